@@ -280,9 +280,11 @@ absl::Status Node::Ready() const {
 
 Directory& Node::directory() const { return inside_->parts->directory(); }
 Membership& Node::members() const { return inside_->parts->members(); }
-SharedState& Node::state() const { return inside_->parts->members().gossip().state(); }
+SharedState& Node::state() const { return gossip().state(); }
 ActorSystem& Node::actors() const { return inside_->parts->actors(); }
 KindStarter& Node::starter() const { return inside_->parts->starter(); }
+GossipMembership& Node::gossip() const { return inside_->parts->members().gossip(); }
+MemberDrain& Node::drain() const { return inside_->parts->drain(); }
 
 NodeStats Node::Stats() const {
   NodeStats stats{.manager = manager_->Stats()};

@@ -26,9 +26,11 @@
 #include "grid/actor/kind.h"
 #include "grid/actor/kind_factory.h"
 #include "grid/actor/kind_starter.h"
+#include "grid/actor/member_drain.h"
 #include "grid/actor/recipients.h"
 #include "grid/directory/directory.h"
 #include "grid/manager.h"
+#include "grid/membership/gossip_membership.h"
 #include "grid/membership/membership.h"
 #include "grid/membership/shared_state.h"
 #include "grid/node_options.h"
@@ -108,6 +110,10 @@ class Node {
   SharedState& state() const;
   ActorSystem& actors() const;
   KindStarter& starter() const;
+  // Takes members in, and removes them, while the cluster runs.
+  GossipMembership& gossip() const;
+  // Takes this member out of service without stopping it.
+  MemberDrain& drain() const;
 
   NodeStats Stats() const;
 

@@ -5,6 +5,7 @@
 namespace grid::live {
 namespace {
 
+using ::testing::HasSubstr;
 using ::testing::IsEmpty;
 
 // Two members; the first serves the page.
@@ -20,11 +21,24 @@ class ConsoleTest : public ToolsTest {
     }));
   }
   Arguments NodeArguments() override {
-    return {"--local",      names_.node, "--peer",
-            names_.dialler, "--admin",   "127.0.0.1:" + PortOf(names_.other)};
+    WriteFile(dir_.File("token"), "s\u00e9same\n");
+    return {"--local",
+            names_.node,
+            "--peer",
+            names_.dialler,
+            "--admin",
+            "127.0.0.1:" + PortOf(names_.other),
+            "--admin-token-file",
+            dir_.File("token")};
   }
   std::string Url() const { return names_.other + "/console"; }
   bool Until(const std::string& condition) { return browser_.Until(condition, kLimit); }
+  bool Says(const std::string& text) {
+    return Until("$('said').textContent.includes('" + text + "')");
+  }
+  void Unlock(const std::string& token) {
+    browser_.Evaluate("$('token').value = '" + token + "'; $('unlock').requestSubmit()");
+  }
 
   std::unique_ptr<Process> other_;
   Browser browser_;
@@ -73,6 +87,31 @@ TEST_F(ConsoleTest, SaysWhenTheNodeHasGone) {
   node_->Signal(SIGTERM);
   EXPECT_EQ(node_->Wait(kLimit), 0);
   EXPECT_TRUE(Until("document.querySelector('#verdict').textContent.includes('no answer')"));
+}
+
+TEST_F(ConsoleTest, ChangesAnotherMember_OnlyWithTheToken) {
+  EXPECT_THAT(Http(names_.other, "POST", "/operate"), HasSubstr(" 403 "));
+  EXPECT_THAT(Http(names_.other, "GET", "/operate"), HasSubstr(" 405 "));
+  ASSERT_TRUE(WaitUntil([&] { return Gridctl({"start", "demo/counter/1"}).status == 0; }));
+  browser_.Open(Url(), {.width = 390});
+  ASSERT_TRUE(Until("$('target').options.length === 2 && document.querySelector('#names button')"));
+  Unlock("sesame");
+  EXPECT_TRUE(Says("not the admin token"));
+  EXPECT_EQ(browser_.Evaluate("$('drain').checkVisibility()"), false);
+  Unlock("s\u00e9same");
+  ASSERT_TRUE(Until("$('drain').checkVisibility()"));
+
+  browser_.Evaluate("window.confirm = () => true; $('target').value = '" + names_.dialler + "'");
+  browser_.Evaluate("$('level').value = 'error'; $('level').dispatchEvent(new Event('change'))");
+  EXPECT_TRUE(Says("log level error"));
+  EXPECT_THAT(Gridctl({"log-level", "--all"}).out, HasSubstr(names_.dialler + "  log level error"));
+  EXPECT_LE(browser_.Evaluate("document.documentElement.scrollWidth").to_number<int>(), 390);
+  browser_.SaveScreenshot(ProgramPath("../screenshots/console-unlocked.png"));
+
+  browser_.Evaluate("document.querySelector('#names button').click()");
+  EXPECT_TRUE(Says("demo/counter/1 stopped"));
+  browser_.Evaluate("$('drain').click()");
+  EXPECT_TRUE(Says("drains, and so do its 0 actors"));
 }
 
 }  // namespace

@@ -43,6 +43,11 @@ std::string Unknown(const CLI::App& app) {
 
 }  // namespace
 
+ParseResult ParseResult::Refuse(std::string_view program, std::string why) {
+  PrintError(program, why);
+  return {kExitBadArguments, std::move(why)};
+}
+
 ParseResult ParseArguments(CLI::App& app, int argc, char** argv) {
   app.set_version_flag("--version", app.get_name() + " " + GRID_VERSION);
   app.add_flag_callback(
@@ -61,8 +66,7 @@ ParseResult ParseArguments(CLI::App& app, int argc, char** argv) {
       why = error.what();
       if (Chosen(app).get_require_subcommand_min() > 0) why += "; --help lists the commands";
     }
-    PrintError(app.get_name(), why);
-    return ParseResult::Exit(kExitBadArguments);
+    return ParseResult::Refuse(app.get_name(), std::move(why));
   }
   return ParseResult::Go();
 }

@@ -2,7 +2,9 @@
 #ifndef GRID_TOOLS_COMMON_COMMAND_LINE_H_
 #define GRID_TOOLS_COMMON_COMMAND_LINE_H_
 
+#include <string>
 #include <string_view>
+#include <utility>
 
 namespace CLI {
 class App;
@@ -16,14 +18,18 @@ inline constexpr int kExitBadArguments = 2;
 // Whether the program may go on, and its exit status where not.
 class ParseResult {
  public:
-  static ParseResult Go() { return ParseResult(-1); }
-  static ParseResult Exit(int status) { return ParseResult(status); }
+  static ParseResult Go() { return {-1, ""}; }
+  static ParseResult Exit(int status) { return {status, ""}; }
+  // Bad arguments: prints `why` as PrintError does.
+  static ParseResult Refuse(std::string_view program, std::string why);
   bool go() const { return status_ < 0; }
   int status() const { return status_; }
+  const std::string& why() const { return why_; }
 
  private:
-  explicit ParseResult(int status) : status_(status) {}
+  ParseResult(int status, std::string why) : status_(status), why_(std::move(why)) {}
   int status_;
+  std::string why_;
 };
 
 // Runs the parser: exit status 0 after --help and the like, kExitBadArguments after bad arguments,

@@ -26,6 +26,8 @@ void AddClientFlags(CLI::App& command, ClientFlags* flags) {
                    "connect as the member --local, for nodes that take no clients (version 1)");
   command.add_option("--remote", flags->remote, "name of the node to talk to: http(s)://HOST:PORT")
       ->required();
+  command.add_option("--admin-token-file", flags->admin_token_file,
+                     "file with the nodes' admin token, to drain, add and remove members");
   AddDurationOption(command, "--timeout", &flags->timeout_text,
                     "limit for connecting, and then for the call, as 500ms or 2s; 10s without it,"
                     " and 1s where nobody listens");

@@ -35,6 +35,7 @@ struct ClientFlags {
   NodeOptions node;
   bool member = false;
   std::string remote;
+  std::string admin_token_file;
   std::string timeout_text;  // as given; empty: the command's own default
   bool verbose = false;
   bool patient = false;  // not of the command line: the remote may not have begun to listen

@@ -41,6 +41,8 @@ void AddTrace(CLI::App& app, Command* chosen);
 void AddMembers(CLI::App& app, Command* chosen);
 void AddState(CLI::App& app, Command* chosen);
 void AddMember(CLI::App& app, Command* chosen);
+void AddLogLevel(CLI::App& app, Command* chosen);
+void AddReload(CLI::App& app, Command* chosen);
 void AddDrain(CLI::App& app, Command* chosen);
 void AddPatrol(CLI::App& app, Command* chosen);
 void AddCompare(CLI::App& app, Command* chosen);

@@ -43,6 +43,8 @@ int Run(int argc, char** argv) {
   AddMembers(app, &chosen);
   AddState(app, &chosen);
   AddMember(app, &chosen);
+  AddLogLevel(app, &chosen);
+  AddReload(app, &chosen);
   AddNames(app, &chosen);
   AddWatch(app, &chosen);
   AddFlush(app, &chosen);

@@ -14,6 +14,7 @@
 #include "tools/common/utf8.h"
 #include "tools/gridctl/cluster_report.h"
 #include "tools/gridctl/command.h"
+#include "tools/gridctl/operate.h"
 #include "tools/gridctl/output.h"
 
 namespace grid::tools {
@@ -72,15 +73,21 @@ bool PrintState(const ClusterReport& report, const std::string& key, bool as_jso
   return as_json ? PrintJson({{"values", std::move(values)}}) : Print(AsBytes(lines));
 }
 
+absl::Status AskToChange(const Connection& node, const MembersFlags& flags) {
+  if (!flags.client.admin_token_file.empty()) {
+    return Operate(node, flags.client, {.what = flags.action, .argument = flags.name}).status();
+  }
+  const auto timeout = DurationOr(flags.client.timeout_text, kDefaultTimeout);
+  return flags.action == "add"
+             ? AskToAdd(node, flags.name, timeout, boost::asio::use_future).get()
+             : AskToRemove(node, flags.name, timeout, boost::asio::use_future).get();
+}
+
 int ChangeMembers(const MembersFlags& flags) {
   return WithClient(flags.client, [&](Client& client) {
-    const auto timeout = DurationOr(flags.client.timeout_text, kDefaultTimeout);
-    const bool adds = flags.action == "add";
-    const absl::Status changed =
-        adds ? AskToAdd(client.peer(), flags.name, timeout, boost::asio::use_future).get()
-             : AskToRemove(client.peer(), flags.name, timeout, boost::asio::use_future).get();
-    if (!changed.ok()) return FailCall(changed);
-    const std::string line = absl::StrCat(flags.name, adds ? " added\n" : " removed\n");
+    const absl::Status changed = AskToChange(client.peer(), flags);
+    if (!changed.ok()) return FailOperation(changed, flags.client);
+    const std::string line = flags.name + (flags.action == "add" ? " added\n" : " removed\n");
     return Print(AsBytes(line)) ? 0 : CantWrite();
   });
 }
@@ -130,8 +137,8 @@ void AddMember(CLI::App& app, Command* chosen) {
       app.add_subcommand("member", "take a node into the cluster while it runs, or remove one");
   command->footer(
       "All members connect to it, until it is removed. It is started with all others as --peer.\n"
-      "After a stop of the whole cluster the configuration counts again. A node lets only members "
-      "do\nit: --member, and a --local that it has as a --peer.");
+      "After a stop of the whole cluster the configuration counts again. It needs the node's\n"
+      "--admin-token-file; or --member, and a --local that the node has as a --peer.");
   auto flags = std::make_shared<MembersFlags>();
   AddClientFlags(*command, &flags->client);
   command->add_option("ACTION", flags->action, "add or remove")

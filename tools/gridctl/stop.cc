@@ -17,6 +17,7 @@
 #include "tools/common/duration_option.h"
 #include "tools/gridctl/command.h"
 #include "tools/gridctl/mesh_client.h"
+#include "tools/gridctl/operate.h"
 #include "tools/gridctl/output.h"
 
 namespace grid::tools {
@@ -109,20 +110,26 @@ int RunStop(const StopFlags& flags) {
   return StopSelected(**mesh, Selector::Of({*name}), flags);
 }
 
+// Returns how many actors drain with the member.
+absl::StatusOr<uint64_t> AskToDrain(MeshClient& mesh, const StopFlags& flags) {
+  const Connection member = mesh.manager().Connection(flags.path);
+  if (flags.client.client.admin_token_file.empty()) {
+    return DrainMember(member, mesh.timeout(), asio::use_future).get();
+  }
+  const absl::StatusOr<Operated> done = Operate(member, flags.client.client, {.what = "drain"});
+  if (!done.ok()) return done.status();
+  return done->actors;
+}
+
 int DrainOne(MeshClient& mesh, const StopFlags& flags) {
   if (mesh.members().View()->Find(flags.path) == nullptr) {
     return Fail(absl::NotFoundError(absl::StrCat(flags.path, " is no member")));
   }
   mesh.Reach({flags.path});
-  const absl::StatusOr<uint64_t> marked =
-      DrainMember(mesh.manager().Connection(flags.path), mesh.timeout(), asio::use_future).get();
+  const absl::StatusOr<uint64_t> marked = AskToDrain(mesh, flags);
   if (!marked.ok()) {
-    const absl::Status& status = marked.status();
-    if (flags.json) PrintJson(ErrorToJson(status));
-    if (!absl::IsPermissionDenied(status)) return FailCall(status);
-    return Fail({status.code(), absl::StrCat(status.message(),
-                                             "; connect as a member: --member, and --local with "
-                                             "a name that it has as a --peer")});
+    if (flags.json) PrintJson(ErrorToJson(marked.status()));
+    return FailOperation(marked.status(), flags.client.client);
   }
   const bool printed = flags.json
                            ? PrintJson(json::object{{"member", flags.path}, {"actors", *marked}})
@@ -177,8 +184,8 @@ void AddDrain(CLI::App& app, Command* chosen) {
       app.add_subcommand("drain", "take a member out of service, or stop all actors below a path");
   command->footer(
       "A member that drains runs on, with its actors: no more are started there, and messages go\n"
-      "to others where there are any. It does so until it is started anew. A node lets only\n"
-      "members ask for it: --member, and a --local that it has as a --peer.\n"
+      "to others where there are any. It does so until it is started anew. That needs the node's\n"
+      "--admin-token-file; or --member, and a --local that the node has as a --peer.\n"
       "The actors below a path finish what waits for them, and stop.");
   auto flags = std::make_shared<StopFlags>();
   AddDirectoryClientFlags(*command, &flags->client);

@@ -33,11 +33,16 @@ Page OwnPage(std::string_view path, const Node& node) {
   return {.status = 404, .body = "no such page\n"};
 }
 
-boost::asio::awaitable<Page> PageOf(std::string_view path, std::string_view query, const Node& node,
+boost::asio::awaitable<Page> PageOf(const PageRequest& request, const Node& node,
                                     Console& console) {
-  if (path == "/names.json") return console.Names();
-  if (path == "/calls") return console.Calls(query);
   const auto at_once = [](Page page) -> boost::asio::awaitable<Page> { co_return page; };
+  const std::string_view path = request.path;
+  if (request.post != (path == "/operate")) {
+    return at_once({.status = 405, .body = request.post ? "only GET and HEAD\n" : "only POST\n"});
+  }
+  if (path == "/operate") return console.Operate(request);
+  if (path == "/names.json") return console.Names();
+  if (path == "/calls") return console.Calls(request.query);
   if (path == "/console" || path == "/") return at_once(Console::Frame());
   if (path == "/cluster.json") return at_once(console.Cluster());
   return at_once(OwnPage(path, node));
@@ -46,9 +51,7 @@ boost::asio::awaitable<Page> PageOf(std::string_view path, std::string_view quer
 }  // namespace
 
 AdminServer::Handler AdminPages(const Node& node, Console& console) {
-  return [&node, &console](std::string_view path, std::string_view query) {
-    return PageOf(path, query, node, console);
-  };
+  return [&node, &console](const PageRequest& request) { return PageOf(request, node, console); };
 }
 
 }  // namespace grid::tools

@@ -15,7 +15,7 @@ namespace grid::tools {
 // | /metrics | every counter and gauge in Prometheus' text format |
 // | /status.json | the same as JSON, with the state of each connection, and the members |
 // | /console, / | a page that shows the whole cluster and keeps itself fresh; it reads those below |
-// | /cluster.json /names.json /calls | console.h |
+// | /cluster.json /names.json /calls /operate | console.h |
 //
 // Both must outlive the server.
 AdminServer::Handler AdminPages(const Node& node, Console& console);

@@ -33,15 +33,28 @@ constexpr uint64_t kMaxBody = 4096;
 
 using Request = http::request<http::string_body>;
 
+std::string_view BearerOf(const Request& request) {
+  const beast::string_view scheme = "Bearer ";
+  beast::string_view value = request[http::field::authorization];
+  if (!beast::iequals(value.substr(0, scheme.size()), scheme)) return {};
+  value.remove_prefix(scheme.size());
+  return {value.data(), value.size()};
+}
+
 asio::awaitable<Page> PageFor(const Request& request, const AdminServer::Handler& handler) {
-  if (request.method() != http::verb::head && request.method() != http::verb::get) {
-    Page page{.status = 405, .body = "only GET and HEAD\n"};
+  const bool post = request.method() == http::verb::post;
+  if (!post && request.method() != http::verb::head && request.method() != http::verb::get) {
+    Page page{.status = 405, .body = "only GET, HEAD and POST\n"};
     co_return page;
   }
   const std::string_view target(request.target().data(), request.target().size());
   const size_t end = std::min(target.find('?'), target.size());
-  Page page =
-      co_await handler(target.substr(0, end), target.substr(std::min(end + 1, target.size())));
+  const PageRequest asked{.post = post,
+                          .path = target.substr(0, end),
+                          .query = target.substr(std::min(end + 1, target.size())),
+                          .token = BearerOf(request),
+                          .body = request.body()};
+  Page page = co_await handler(asked);
   co_return page;
 }
 

@@ -1,7 +1,7 @@
 // AdminServer: a small HTTP server for the operator's pages, on a thread of its own, so that it
 // answers whatever the node's own threads do.
 //
-//   auto admin = AdminServer::Start("127.0.0.1:9100", [](std::string_view path, std::string_view query)
+//   auto admin = AdminServer::Start("127.0.0.1:9100", [](const PageRequest& request)
 //                                                         -> asio::awaitable<Page> { co_return Page{...}; });
 //
 // The handler runs on that thread, and should not block it. The destructor closes everything and joins it.
@@ -29,14 +29,21 @@ struct Page {
   std::function<boost::asio::awaitable<std::string>()> parts = {};
 };
 
+// The views are valid until the handler has ended.
+struct PageRequest {
+  bool post = false;  // otherwise GET or HEAD
+  std::string_view path = {};
+  std::string_view query = {};  // what stands behind the question mark, as it came
+  std::string_view token = {};  // of "Authorization: Bearer"
+  std::string_view body = {};   // at most 4 KiB
+};
+
 class AdminServer {
  public:
-  // `query`: what stands behind the question mark, as it came.
-  using Handler =
-      std::function<boost::asio::awaitable<Page>(std::string_view path, std::string_view query)>;
+  using Handler = std::function<boost::asio::awaitable<Page>(const PageRequest& request)>;
 
-  // Only GET and HEAD reach the handler. At most 64 connections at a time, each closed after 10 s
-  // without a request.
+  // Only GET, HEAD and POST reach the handler. At most 64 connections at a time, each closed after
+  // 10 s without a request.
   static absl::StatusOr<std::unique_ptr<AdminServer>> Start(const std::string& address,
                                                             Handler handler);
   ~AdminServer();

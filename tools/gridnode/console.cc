@@ -5,6 +5,7 @@
 #include <boost/asio/this_coro.hpp>
 #include <boost/asio/use_awaitable.hpp>
 #include <boost/json/array.hpp>
+#include <boost/json/parse.hpp>
 #include <boost/json/serialize.hpp>
 #include <cstddef>
 #include <cstdint>
@@ -15,6 +16,7 @@
 
 #include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
+#include "absl/strings/str_join.h"
 #include "absl/strings/str_split.h"
 #include "grid/internal/node/call_trace.h"
 #include "grid/internal/node/cluster_service.h"
@@ -41,6 +43,17 @@ constexpr int kQuietRounds = 20;
 
 Page Json(const json::object& object) {
   return {.content_type = "application/json", .body = json::serialize(object) + "\n"};
+}
+
+Page Failure(int status, const absl::Status& why) {
+  return {.status = status, .body = absl::StrCat(why.message(), "\n")};
+}
+
+// Empty where `value` has no such text.
+std::string TextIn(const json::value& value, const char* key) {
+  const json::value* const found =
+      value.is_object() ? value.get_object().if_contains(key) : nullptr;
+  return found != nullptr && found->is_string() ? std::string(found->get_string()) : "";
 }
 
 uint64_t NumberIn(std::string_view query, std::string_view key) {
@@ -80,8 +93,8 @@ asio::awaitable<std::string> NextEvent(std::shared_ptr<internal::CallTrace> trac
 
 }  // namespace
 
-Console::Console(const Node& node)
-    : node_(node), has_cluster_(node.Stats().membership.has_value()) {}
+Console::Console(const Node& node, const Operations& operations)
+    : node_(node), operations_(operations), has_cluster_(node.Stats().membership.has_value()) {}
 
 asio::awaitable<void> Console::Watch() {
   const std::shared_ptr<Clock> clock = RealClock();
@@ -119,6 +132,7 @@ Page Console::Cluster() {
         ClusterStatusJson(internal::ReportOf(node_.members(), node_.state()), clock->WallNow());
   }
   cluster["local"] = node_.name();
+  cluster["operable"] = operations_.has_token();
   cluster["seconds"] = seconds_;
   cluster["reports"] = CallsJson(done_).at("members");
   cluster["history"] = history_.Json();
@@ -136,10 +150,7 @@ asio::awaitable<Page> Console::Names() {
   }
   Selector all = Selector::Under(Path::Root());
   absl::StatusOr<Resolution> found = co_await node_.directory().Resolve(std::move(all), kPatience);
-  if (!found.ok()) {
-    Page failed{.status = 503, .body = absl::StrCat(found.status().message(), "\n")};
-    co_return failed;
-  }
+  if (!found.ok()) co_return Failure(503, found.status());
   const bool complete = found->complete && found->entries.size() <= kMostNames;
   if (found->entries.size() > kMostNames) {
     found->entries.erase(found->entries.begin() + kMostNames, found->entries.end());
@@ -156,12 +167,28 @@ asio::awaitable<Page> Console::Calls(std::string_view query) {
       .most = kMostCalls};
   auto begun =
       internal::CallTrace::Begin(node_.manager(), question, co_await asio::this_coro::executor);
-  if (!begun.ok()) {
-    Page failed{.status = 503, .body = absl::StrCat(begun.status().message(), "\n")};
-    co_return failed;
-  }
+  if (!begun.ok()) co_return Failure(503, begun.status());
   const auto trace = std::make_shared<internal::CallTrace>(*std::move(begun));
   Page page{.content_type = "text/event-stream", .parts = [trace] { return NextEvent(trace); }};
+  co_return page;
+}
+
+asio::awaitable<Page> Console::Operate(const PageRequest& request) {
+  const absl::Status allowed = operations_.CheckToken(request.token);
+  if (!allowed.ok()) co_return Failure(403, allowed);
+  boost::system::error_code unreadable;
+  const json::value asked = json::parse(request.body, unreadable);
+  const std::string member = TextIn(asked, "member");
+  if (member.empty()) {
+    co_return Failure(400,
+                      absl::InvalidArgumentError("expected JSON with member, what and argument"));
+  }
+  const Operation operation{.what = TextIn(asked, "what"), .argument = TextIn(asked, "argument")};
+  Operations::Outcome outcome = operations_.PerformAt(member, operation);
+  const absl::StatusOr<Operated> done = co_await std::move(outcome);
+  if (!done.ok())
+    co_return Failure(absl::IsInvalidArgument(done.status()) ? 400 : 503, done.status());
+  Page page{.body = absl::StrJoin(done->said, "\n") + "\n"};
   co_return page;
 }
 

@@ -15,13 +15,14 @@
 #include "grid/node.h"
 #include "tools/common/cluster_history.h"
 #include "tools/gridnode/admin_server.h"
+#include "tools/gridnode/operations.h"
 
 namespace grid::tools {
 
 class Console {
  public:
-  // `node` has started, and outlives this.
-  explicit Console(const Node& node);
+  // `node` has started. Both outlive this.
+  Console(const Node& node, const Operations& operations);
   Console(const Console&) = delete;
   Console& operator=(const Console&) = delete;
 
@@ -32,15 +33,20 @@ class Console {
   static Page Frame();
   // {"local", "seconds", "majority", "members", "problems", "reports", "history"}: as `gridctl status --json`
   // has it; "reports" as `gridctl handlers --all --json`, for the last `seconds`; and ClusterHistory::Json.
+  // "operable": there is an admin token.
   Page Cluster();
   // {"names", "complete"}: as `gridctl names --json`, the first 2,000.
   boost::asio::awaitable<Page> Names();
   // Calls as they end, each as `gridctl trace --json`, in lists of up to 50 and with how many were left out:
   // events {"calls", "missed", "problems"}. `query`: handler=N, errors=1, slower_us=N.
   boost::asio::awaitable<Page> Calls(std::string_view query);
+  // Takes {"member", "what", "argument"}, an Operation for that member, and answers in words. 403 without
+  // the admin token.
+  boost::asio::awaitable<Page> Operate(const PageRequest& request);
 
  private:
   const Node& node_;
+  const Operations& operations_;
   const bool has_cluster_;
   internal::MemberReports totals_;  // the newest
   TimePoint at_;

@@ -5,6 +5,7 @@
 
 #include "grid/internal/node/manager_options.h"
 #include "tools/common/node_flags.h"
+#include "tools/common/operation.h"
 #include "tools/gridnode/yaml_config.h"
 
 namespace grid::tools {
@@ -27,12 +28,11 @@ void AddFlags(CLI::App& app, Flags* flags) {
                "compress what the handlers answer; with the first --dictionary, if there is one");
   app.add_option("--admin", flags->admin,
                  "HOST:PORT that serves /healthz /readyz /metrics /status.json /console");
-  const std::map<std::string, LogLevel> levels = {{"debug", LogLevel::kDebug},
-                                                  {"info", LogLevel::kInfo},
-                                                  {"warning", LogLevel::kWarning},
-                                                  {"error", LogLevel::kError}};
+  app.add_option(
+      "--admin-token-file", flags->admin_token_file,
+      "file with the token that lets the console and gridctl drain, add and remove members");
   app.add_option("--log-level", flags->log_level, "debug, info, warning or error")
-      ->transform(CLI::CheckedTransformer(levels, CLI::ignore_case));
+      ->transform(CLI::CheckedTransformer(LogLevels(), CLI::ignore_case));
   app.set_config("--config", "", "YAML file with any of these flags; the command line wins");
   app.config_formatter(std::make_shared<YamlConfig>(app));
   app.allow_config_extras(false);
@@ -43,13 +43,12 @@ void AddFlags(CLI::App& app, Flags* flags) {
 ParseResult ReadFlags(int argc, char** argv, Flags* flags) {
   CLI::App app("A node of the mesh that hosts the conformance service.", kProgram);
   AddFlags(app, flags);
-  if (const ParseResult parsed = ParseArguments(app, argc, argv); !parsed.go()) return parsed;
+  if (ParseResult parsed = ParseArguments(app, argc, argv); !parsed.go()) return parsed;
   for (const CLI::Option* option : app.get_options()) {
     if (option->count() > 0) flags->given.emplace(option->get_name(), option->results());
   }
   if (const absl::Status status = NameFlags(internal::Tidy(&flags->node)); !status.ok()) {
-    PrintError(kProgram, std::string(status.message()));
-    return ParseResult::Exit(kExitBadArguments);
+    return ParseResult::Refuse(kProgram, std::string(status.message()));
   }
   return ParseResult::Go();
 }

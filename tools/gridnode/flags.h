@@ -21,6 +21,7 @@ inline constexpr char kProgram[] = "gridnode";
 struct Flags {
   NodeOptions node;  // tidy: internal::Tidy
   std::string admin;
+  std::string admin_token_file;
   LogLevel log_level = LogLevel::kInfo;
   bool compress = false;
   std::string kinds;           // "demo" (demo_kinds.h); empty: none

@@ -21,6 +21,7 @@
 #include "tools/gridnode/admin_server.h"
 #include "tools/gridnode/console.h"
 #include "tools/gridnode/flags.h"
+#include "tools/gridnode/operations.h"
 #include "tools/gridnode/reload.h"
 #include "tools/gridnode/signals.h"
 
@@ -60,6 +61,16 @@ absl::Status Furnish(Node& node, const Flags& flags) {
   return absl::OkStatus();
 }
 
+// Null without --admin-token-file.
+absl::StatusOr<std::shared_ptr<Authenticator>> AdminTokens(const Flags& flags) {
+  if (flags.admin_token_file.empty()) return nullptr;
+  auto tokens =
+      MakeFileAuthenticator({.file = flags.admin_token_file, .log = flags.node.manager.log});
+  if (tokens.ok()) return tokens;
+  return absl::InvalidArgumentError(
+      absl::StrCat("--admin-token-file: ", tokens.status().message()));
+}
+
 // Null without --admin.
 absl::StatusOr<std::unique_ptr<AdminServer>> StartAdmin(const Flags& flags, const Node& node,
                                                         Console& console, LogSink& log) {
@@ -87,6 +98,8 @@ int Run(int argc, char** argv) {
   flags.node.start_timeout = {};  // others may come later
   flags.node.actor_threads = 1;   // what is hosted here never blocks
   flags.node.isolated_actors = true;
+  const auto admin_tokens = AdminTokens(flags);
+  if (!admin_tokens.ok()) return Fail(admin_tokens.status());
 
   BlockSignals();
   signal(SIGPIPE, SIG_IGN);
@@ -94,17 +107,20 @@ int Run(int argc, char** argv) {
   absl::Status status = Furnish(node, flags);
   if (status.ok()) status = node.Start();
   if (!status.ok()) return Fail(NameFlags(status));
-  Console console(node);
+  Reloader reloader(argc, argv, flags, node.manager(), *log);
+  const Operations operations(node, *log, *admin_tokens);
+  status = operations.Serve(reloader);
+  Console console(node, operations);
   const auto admin = StartAdmin(flags, node, console, *log);
-  if (!admin.ok()) {
+  status.Update(admin.status());
+  if (!status.ok()) {
     (void)node.Stop();
-    return Fail(admin.status());
+    return Fail(status);
   }
   std::printf("ready %s\n", flags.node.local.c_str());
   std::fflush(stdout);
 
-  Reloader reloader(argc, argv, flags, node.manager(), *log);
-  WaitForStop([&reloader] { reloader.Reload(); });
+  WaitForStop([&reloader] { (void)reloader.Reload("SIGHUP"); });
   const absl::Status stopped = node.Stop();
   if (!stopped.ok()) log->Log(LogLevel::kWarning, std::string(stopped.message()));
   return 0;

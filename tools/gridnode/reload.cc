@@ -32,6 +32,12 @@ std::vector<std::string> HostsOfNames(const Manager& manager, const NodeOptions&
   return hosts.ok() ? *std::move(hosts) : std::vector<std::string>();
 }
 
+std::set<std::string> PeersOf(const Flags& flags) {
+  std::set<std::string> peers;
+  for (const std::string& peer : flags.node.members) peers.insert(NormalName(peer));
+  return peers;
+}
+
 }  // namespace
 
 Reloader::Reloader(int argc, char** argv, Flags flags, Manager& manager, LeveledLog& log)
@@ -40,53 +46,62 @@ Reloader::Reloader(int argc, char** argv, Flags flags, Manager& manager, Leveled
       flags_(std::move(flags)),
       manager_(manager),
       log_(log),
-      hosts_(HostsOfNames(manager_, flags_.node)) {}
+      hosts_(HostsOfNames(manager_, flags_.node)),
+      peers_(PeersOf(flags_)) {}
 
-void Reloader::Reload() {
+absl::StatusOr<Operated> Reloader::Reload(const std::string& cause) {
+  std::lock_guard lock(mutex_);
   Flags fresh;
-  if (!ReadFlags(argc_, argv_, &fresh).go()) {
-    return log_.Log(LogLevel::kWarning, "SIGHUP: these settings are wrong; nothing has changed");
+  if (const ParseResult parsed = ReadFlags(argc_, argv_, &fresh); !parsed.go()) {
+    log_.Log(LogLevel::kWarning, cause + ": these settings are wrong; nothing has changed");
+    return absl::FailedPreconditionError("nothing has changed: " + parsed.why());
   }
   log_.SetLevel(fresh.log_level);
-  std::set<std::string> peers;
-  for (const std::string& peer : fresh.node.members) peers.insert(NormalName(peer));
-  ApplyPeers(peers);
-  TellWhatWaits(fresh);
-  log_.Log(LogLevel::kInfo, "SIGHUP: settings read anew");
+  std::vector<Remark> remarks;
+  ApplyPeers(PeersOf(fresh), &remarks);
+  TellWhatWaits(fresh, &remarks);
+  remarks.push_back({LogLevel::kInfo, "settings read anew"});
+  Operated done;
+  for (Remark& remark : remarks) {
+    log_.Log(remark.level, absl::StrCat(cause, ": ", remark.text));
+    done.said.push_back(std::move(remark.text));
+  }
+  return done;
 }
 
-void Reloader::ApplyPeers(const std::set<std::string>& peers) {
-  const std::vector<std::string> now = manager_.Peers();
-  const std::set<std::string> before(now.begin(), now.end());
+void Reloader::ApplyPeers(const std::set<std::string>& peers, std::vector<Remark>* remarks) {
   const bool by_order = flags_.node.directory == "hosted" && hosts_.size() < kMovingHosts;
-  const auto waits = [this](const std::string& peer) {
-    log_.Log(LogLevel::kWarning,
-             absl::StrCat("SIGHUP: --peer ", peer,
-                          ": would change who keeps the names; that waits for the next start"));
+  const auto warn = [remarks](const std::string& peer, absl::string_view why) {
+    remarks->push_back({LogLevel::kWarning, absl::StrCat("--peer ", peer, ": ", why)});
   };
-  for (const std::string& peer : before) {
+  constexpr char kWaits[] = "would change who keeps the names; that waits for the next start";
+  for (const std::string& peer : std::set(peers_)) {
     if (peers.contains(peer)) continue;
     if (!hosts_.empty() && peer == hosts_.front()) {
-      waits(peer);
+      warn(peer, kWaits);
       continue;
     }
     (void)manager_.RemovePeer(peer);
-    log_.Log(LogLevel::kInfo, absl::StrCat("SIGHUP: ", peer, " is no peer any more"));
+    peers_.erase(peer);
+    remarks->push_back({LogLevel::kInfo, peer + " is no peer any more"});
   }
   for (const std::string& peer : peers) {
-    if (before.contains(peer)) continue;
+    if (peers_.contains(peer)) continue;
     if (by_order && peer < hosts_.front()) {
-      waits(peer);
+      warn(peer, kWaits);
       continue;
     }
     const absl::Status added = manager_.AddPeer(peer);
-    log_.Log(added.ok() ? LogLevel::kInfo : LogLevel::kWarning,
-             added.ok() ? absl::StrCat("SIGHUP: ", peer, " is a peer now")
-                        : absl::StrCat("SIGHUP: --peer ", peer, ": ", added.message()));
+    if (!added.ok() && !absl::IsAlreadyExists(added)) {
+      warn(peer, added.message());
+      continue;
+    }
+    peers_.insert(peer);
+    remarks->push_back({LogLevel::kInfo, peer + " is a peer now"});
   }
 }
 
-void Reloader::TellWhatWaits(const Flags& fresh) {
+void Reloader::TellWhatWaits(const Flags& fresh, std::vector<Remark>* remarks) const {
   // Pairs of name and values that only one of them has.
   std::vector<std::pair<std::string, std::vector<std::string>>> differing;
   std::set_symmetric_difference(flags_.given.begin(), flags_.given.end(), fresh.given.begin(),
@@ -95,8 +110,7 @@ void Reloader::TellWhatWaits(const Flags& fresh) {
   for (const auto& [name, values] : differing) changed.insert(name);
   for (const std::string_view name : kAtOnce) changed.erase(std::string(name));
   for (const std::string& name : changed) {
-    log_.Log(LogLevel::kWarning,
-             absl::StrCat("SIGHUP: ", name, " has changed; that waits for the next start"));
+    remarks->push_back({LogLevel::kWarning, name + " has changed; that waits for the next start"});
   }
 }
 

@@ -1,49 +1,41 @@
-// Reloader: what a SIGHUP does: reads the command line's files anew and applies what can change
-// while the node runs, its peers and the level of its log. Tokens and certificates need no signal.
+// Reloader: what SIGHUP and `gridctl reload` do: reads the command line's files anew and applies what
+// can change while the node runs, its peers and the level of its log. Tokens and certificates need neither.
 //
 //   Reloader reloader(argc, argv, flags, manager, log);
-//   WaitForStop([&] { reloader.Reload(); });
+//   WaitForStop([&] { (void)reloader.Reload("SIGHUP"); });
 #ifndef GRID_TOOLS_GRIDNODE_RELOAD_H_
 #define GRID_TOOLS_GRIDNODE_RELOAD_H_
 
-#include <atomic>
-#include <memory>
+#include <mutex>
 #include <set>
 #include <string>
-#include <string_view>
 #include <vector>
 
-#include "grid/base/log.h"
+#include "absl/status/statusor.h"
 #include "grid/manager.h"
+#include "tools/common/operation.h"
 #include "tools/gridnode/flags.h"
+#include "tools/gridnode/leveled_log.h"
 
 namespace grid::tools {
-
-// A log whose level can change. Any thread.
-class LeveledLog final : public LogSink {
- public:
-  explicit LeveledLog(LogLevel least) : least_(least) {}
-  void Log(LogLevel level, std::string_view message) override {
-    if (level >= least_) log_->Log(level, message);
-  }
-  void SetLevel(LogLevel least) { least_ = least; }
-
- private:
-  const std::shared_ptr<LogSink> log_ = SpdlogLog(kProgram, LogLevel::kDebug);
-  std::atomic<LogLevel> least_;
-};
 
 class Reloader {
  public:
   // All but `flags` must outlive it.
   Reloader(int argc, char** argv, Flags flags, Manager& manager, LeveledLog& log);
 
-  // Leaves everything as it is where the new settings are wrong, and says so.
-  void Reload();
+  // Returns what has changed and what waits for the next start, and logs it behind `cause`. Where the
+  // new settings are wrong, nothing changes: kFailedPrecondition. Blocks; any thread.
+  absl::StatusOr<Operated> Reload(const std::string& cause);
 
  private:
-  void ApplyPeers(const std::set<std::string>& peers);
-  void TellWhatWaits(const Flags& fresh);
+  struct Remark {
+    LogLevel level;
+    std::string text;
+  };
+
+  void ApplyPeers(const std::set<std::string>& peers, std::vector<Remark>* remarks);
+  void TellWhatWaits(const Flags& fresh, std::vector<Remark>* remarks) const;
 
   const int argc_;
   char** const argv_;
@@ -51,6 +43,10 @@ class Reloader {
   Manager& manager_;
   LeveledLog& log_;
   const std::vector<std::string> hosts_;  // of the names; empty: they are kept elsewhere
+
+  std::mutex mutex_;  // one reload at a time
+  // Those of the settings. The manager also has the members that were taken in by gossip.
+  std::set<std::string> peers_;
 };
 
 }  // namespace grid::tools
