@@ -81,10 +81,6 @@ constexpr FieldMetric<ManagerStats> kManager[] = {
 };
 
 // Named after the conventions of OpenTelemetry where they have a name.
-struct HandlerFamilies {
-  std::array<FieldMetric<HandlerStats>, 4> fields;
-  MetricFamily errors, duration, queued;  // without a name: there is none
-};
 constexpr HandlerFamilies kServed = {
     .fields = {{
         {{"rpc_server_calls", kCounter, "Calls of our handlers"}, &HandlerStats::calls},
@@ -115,6 +111,15 @@ constexpr HandlerFamilies kCalled = {
     .queued = {},
 };
 
+double Seconds(std::chrono::nanoseconds time) {
+  return std::chrono::duration<double>(time).count();
+}
+
+}  // namespace
+
+absl::Span<const FieldMetric<ConnectionStats>> ConnectionMetrics() { return kConnection; }
+absl::Span<const FieldMetric<ManagerStats>> ManagerMetrics() { return kManager; }
+
 void ExportHandlers(const HandlerFamilies& families, const std::vector<HandlerStats>& handlers,
                     MetricsSink& sink) {
   std::vector<std::array<MetricLabel, 2>> labels;
@@ -122,7 +127,11 @@ void ExportHandlers(const HandlerFamilies& families, const std::vector<HandlerSt
   ids.reserve(handlers.size());
   for (const HandlerStats& of : handlers) {
     ids.push_back(std::to_string(of.handler));
-    labels.push_back({{{"rpc_method", ids.back()}, {"subroute", of.subroute}}});
+    if (of.kind.empty()) {
+      labels.push_back({{{"rpc_method", ids.back()}, {"subroute", of.subroute}}});
+    } else {
+      labels.push_back({{{"kind", of.kind}, {"message_type", of.message_type}}});
+    }
   }
   for (const auto& [family, value] : families.fields) {
     sink.Begin(family);
@@ -144,15 +153,6 @@ void ExportHandlers(const HandlerFamilies& families, const std::vector<HandlerSt
   histogram(families.duration, &HandlerStats::duration);
   histogram(families.queued, &HandlerStats::queued);
 }
-
-double Seconds(std::chrono::nanoseconds time) {
-  return std::chrono::duration<double>(time).count();
-}
-
-}  // namespace
-
-absl::Span<const FieldMetric<ConnectionStats>> ConnectionMetrics() { return kConnection; }
-absl::Span<const FieldMetric<ManagerStats>> ManagerMetrics() { return kManager; }
 
 void ExportMetrics(const ManagerStats& stats, MetricsSink& sink) {
   const auto each_peer = [&](const MetricFamily& family, auto sample) {

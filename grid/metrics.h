@@ -13,9 +13,11 @@
 #ifndef GRID_GRID_METRICS_H_
 #define GRID_GRID_METRICS_H_
 
+#include <array>
 #include <cstdint>
 #include <string_view>
 #include <variant>
+#include <vector>
 
 #include "absl/types/span.h"
 #include "grid/stats.h"
@@ -79,6 +81,14 @@ void ExportFields(absl::Span<const FieldMetric<Stats>> fields, const Stats& stat
     sink.Sample(family, {}, stats.*value);
   }
 }
+
+// The names under which a list of HandlerStats is exported.
+struct HandlerFamilies {
+  std::array<FieldMetric<HandlerStats>, 4> fields;
+  MetricFamily errors, duration, queued;  // a histogram without a name is left out
+};
+void ExportHandlers(const HandlerFamilies& families, const std::vector<HandlerStats>& handlers,
+                    MetricsSink& sink);
 
 // Exports all of `stats`, family by family, except `total`, which is the sum of the others.
 void ExportMetrics(const ManagerStats& stats, MetricsSink& sink);

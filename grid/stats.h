@@ -59,8 +59,10 @@ struct HandlerStats {
   std::map<std::string, uint64_t> errors = {};
   // From its arrival, or its sending, to its end; without calls that were refused or never left.
   Durations duration = {};
-  Durations queued =
-      {};  // how long requests and streams waited for a worker, of those that need one
+  // How long requests and streams waited for a worker, of those that need one.
+  Durations queued = {};
+  // Only in ActorStats::handlers, in place of `handler` and `subroute`.
+  std::string kind = {}, message_type = {};
 };
 
 struct ManagerStats {

@@ -101,6 +101,18 @@ constexpr MetricFamily kResidentsByKind{"actor_residents_by_kind", kGauge,
 constexpr MetricFamily kWaitingByKind{"actor_waiting_by_kind", kGauge,
                                       "Letters that wait for their turn, by kind"};
 
+constexpr HandlerFamilies kLetterFamilies = {
+    .fields = {{
+        {{"actor_letters", kCounter, "Letters that actors have begun"}, &HandlerStats::calls},
+        {{"actor_letters_running", kGauge, "Letters in their handlers"}, &HandlerStats::running},
+        {{"actor_letter_bytes", kCounter, "Bytes of letters"}, &HandlerStats::request_bytes},
+        {{"actor_answer_bytes", kCounter, "Bytes of answers"}, &HandlerStats::response_bytes},
+    }},
+    .errors = {"actor_letter_errors", kCounter, "Letters that were answered with an error"},
+    .duration = {"actor_handler_duration_seconds", kGauge, "Time of a letter in its handler"},
+    .queued = {"actor_mailbox_duration_seconds", kGauge, "Time of a letter in the mailbox"},
+};
+
 constexpr FieldMetric<KindHostStats> kKindHosts[] = {
     {{"kind_started", kCounter, "Actors started"}, &KindHostStats::started},
     {{"kind_already_running", kCounter, "Starts that found the name held"},
@@ -226,6 +238,7 @@ void ExportMetrics(const ActorStats& stats, MetricsSink& sink) {
   };
   by_kind(kResidentsByKind, stats.residents_by_kind);
   by_kind(kWaitingByKind, stats.waiting_by_kind);
+  ExportHandlers(kLetterFamilies, stats.handlers, sink);
 }
 void ExportMetrics(const KindHostStats& stats, MetricsSink& sink) {
   ExportFields(KindHostMetrics(), stats, sink);

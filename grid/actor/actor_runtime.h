@@ -14,6 +14,7 @@
 #include "grid/actor/actor_options.h"
 #include "grid/actor/actor_stats.h"
 #include "grid/actor/internal/calls/alarms.h"
+#include "grid/actor/internal/hosting/letter_ledger.h"
 #include "grid/base/clock.h"
 #include "grid/base/log.h"
 #include "grid/base/totals.h"
@@ -52,6 +53,7 @@ struct ActorRuntime {
   // in another process, and has to end first.
   std::function<void(StopMode)> stop_self = nullptr;
   Totals<ActorStats> counters;
+  LetterLedger letters;
 };
 
 }  // namespace internal

@@ -5,6 +5,9 @@
 #include <cstdint>
 #include <map>
 #include <string>
+#include <vector>
+
+#include "grid/stats.h"
 
 namespace grid {
 
@@ -69,6 +72,10 @@ struct ActorStats {
   uint64_t target_limit = 0;     // refused by max_targets
   uint64_t fan_out_limit = 0;    // members that waited because of max_fan_out
   uint64_t handle_limit = 0;     // verbs that asked the directory because of max_handles
+
+  // The letters that actors have begun, by kind and message type. `queued` is the time in the
+  // mailbox, `duration` that in the handler. Pairs beyond the first 1,000 are summed as "*", "*".
+  std::vector<HandlerStats> handlers = {};
 };
 
 }  // namespace grid

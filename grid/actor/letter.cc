@@ -4,6 +4,7 @@
 
 #include "absl/strings/cord.h"
 #include "absl/strings/str_cat.h"
+#include "grid/actor/internal/hosting/letter_ledger.h"
 #include "grid/base/text.h"
 #include "handlers/delivery.h"
 
@@ -66,7 +67,10 @@ void ReplyToken::Answer(LetterOutcome outcome) {
   }
   const std::unique_ptr<OutcomeSink> sink = std::move(sink_);
   const auto observer = std::move(observer_);
-  if (observer != nullptr) observer->OnAnswer(outcome, sink != nullptr);
+  if (observer != nullptr) {
+    observer->OnAnswer(outcome, sink != nullptr);
+    if (counters_ != nullptr) counters_->Answered(outcome);
+  }
   if (sink != nullptr) sink->Complete(std::move(outcome));
 }
 

@@ -99,6 +99,8 @@ class OutcomeSink {
 
 namespace internal {
 
+class LetterCounters;
+
 // Tells the actor that handles a letter about the answer, from the ReplyToken. Any thread.
 class AnswerObserver {
  public:
@@ -122,6 +124,7 @@ class ReplyToken {
     if (sink_ != nullptr) Drop();
     sink_ = std::move(other.sink_);
     observer_ = std::move(other.observer_);
+    counters_ = other.counters_;
     return *this;
   }
   // Answers "no reply", unless it was answered.
@@ -144,9 +147,12 @@ class ReplyToken {
   void FailEncoding(std::string_view type, const absl::Status& why);
 
   // For the actor that begins to handle the letter: `observer` is told of the answer, once. The
-  // first observer stays.
-  void Observe(std::shared_ptr<internal::AnswerObserver> observer) {
-    if (observer_ == nullptr) observer_ = std::move(observer);
+  // first observer stays. `counters` may be null, and lives as long as `observer`.
+  void Observe(std::shared_ptr<internal::AnswerObserver> observer,
+               internal::LetterCounters* counters = nullptr) {
+    if (observer_ != nullptr) return;
+    observer_ = std::move(observer);
+    counters_ = counters;
   }
 
  private:
@@ -154,6 +160,7 @@ class ReplyToken {
 
   std::unique_ptr<OutcomeSink> sink_;
   std::shared_ptr<internal::AnswerObserver> observer_;
+  internal::LetterCounters* counters_ = nullptr;  // only with an observer
 };
 
 // "no reply": kInternal, kExecuted. The receiver has dropped the letter.
@@ -179,6 +186,7 @@ struct Letter {
   std::shared_ptr<const Sender> sender = {};        // never null once it is delivered
   std::shared_ptr<Cancellation> cancellation = {};  // may be null
   ReplyToken reply = {};
+  TimePoint arrived = {};  // at its mailbox
 
   // Valid until the letter is changed or moved. A moved-from letter has an empty type.
   std::string_view type() const {

@@ -14,8 +14,8 @@ ClusterHistory::Work ClusterHistory::WorkOf(const internal::MemberReport& done, 
   Work work;
   Durations durations;
   for (const internal::ReportedHandler& of : done.served) {
-    const std::string purpose = PurposeOf(of.handler);
-    if (!purpose.empty() && purpose != "actors") continue;
+    // Letters count where their actors handle them, not where they arrive.
+    if (!PurposeOf(of.handler).empty()) continue;
     work.calls += static_cast<double>(of.calls) / seconds;
     for (const auto& [status, count] : of.errors) {
       work.errors += static_cast<double>(count) / seconds;

@@ -28,6 +28,12 @@ struct HandlerRow {
   HandlerStats stats;
 };
 
+// What tells a handler from the others, in the order of a table: those of actors last.
+template <typename Handler>
+auto HandlerKey(const Handler& of) {
+  return std::tie(of.kind, of.message_type, of.handler, of.subroute);
+}
+
 uint64_t ErrorsOf(const HandlerStats& stats) {
   uint64_t errors = 0;
   for (const auto& [status, count] : stats.errors) errors += count;
@@ -47,7 +53,7 @@ void Subtract(const ReportedDurations& before, ReportedDurations* now) {
 void Subtract(const std::vector<ReportedHandler>& before, std::vector<ReportedHandler>* now) {
   for (ReportedHandler& of : *now) {
     const auto earlier = std::find_if(before.begin(), before.end(), [&](const auto& one) {
-      return one.handler == of.handler && one.subroute == of.subroute;
+      return HandlerKey(one) == HandlerKey(of);
     });
     if (earlier == before.end()) continue;
     of.calls = Grown(earlier->calls, of.calls);
@@ -100,8 +106,7 @@ void Sort(std::vector<HandlerRow>& rows, HandlerOrder order) {
   std::stable_sort(rows.begin(), rows.end(), [order](const HandlerRow& a, const HandlerRow& b) {
     const double of_a = Weight(a.stats, order), of_b = Weight(b.stats, order);
     if (of_a != of_b) return of_a > of_b;
-    return std::tie(a.stats.handler, a.stats.subroute) <
-           std::tie(b.stats.handler, b.stats.subroute);
+    return HandlerKey(a.stats) < HandlerKey(b.stats);
   });
 }
 
@@ -132,6 +137,15 @@ boost::json::array KindsJson(const std::vector<internal::ReportedKind>& kinds) {
 }
 
 }  // namespace
+
+std::string HandlerTitle(const HandlerStats& of) {
+  if (!of.kind.empty()) return Printable(absl::StrCat(of.kind, " ", of.message_type));
+  std::string title = absl::StrCat(of.handler);
+  const std::string purpose = PurposeOf(of.handler);
+  if (!purpose.empty()) absl::StrAppend(&title, " ", purpose);
+  if (!of.subroute.empty()) absl::StrAppend(&title, " ", internal::Quoted(of.subroute));
+  return title;
+}
 
 MemberReports Since(const MemberReports& earlier, MemberReports now) {
   for (MemberReport& member : now.members) {
@@ -178,14 +192,10 @@ std::string CallsText(const MemberReports& report, const CallsView& view,
   std::vector<HandlerRow> rows = RowsOf(report, view.called);
   Sort(rows, view.order);
   for (const auto& [member, stats] : rows) {
-    std::string handler = absl::StrCat(stats.handler);
-    const std::string purpose = PurposeOf(stats.handler);
-    if (!purpose.empty()) absl::StrAppend(&handler, " ", purpose);
-    if (!stats.subroute.empty()) absl::StrAppend(&handler, " ", internal::Quoted(stats.subroute));
     // `in` is what comes to the member.
     const uint64_t in = view.called ? stats.response_bytes : stats.request_bytes;
     const uint64_t out = view.called ? stats.request_bytes : stats.response_bytes;
-    TextRow row = {std::move(handler),
+    TextRow row = {HandlerTitle(stats),
                    Number(static_cast<double>(stats.calls) / seconds),
                    Number(static_cast<double>(ErrorsOf(stats)) / seconds),
                    absl::StrCat(stats.running),

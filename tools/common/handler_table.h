@@ -25,6 +25,9 @@ struct CallsView {
   HandlerOrder order = HandlerOrder::kHandler;
 };
 
+// "9", "9 disk/1", "224 names", "shop/cart cart.add".
+std::string HandlerTitle(const HandlerStats& of);
+
 // What has happened since `earlier`. Members that it has nothing of get an `error` instead.
 internal::MemberReports Since(const internal::MemberReports& earlier, internal::MemberReports now);
 

@@ -169,6 +169,9 @@ json::array HandlersToJson(const std::vector<HandlerStats>& handlers) {
                    {"errors", Reasons(of.errors)},
                    {"duration_us", ToJson(of.duration)},
                    {"queued_us", ToJson(of.queued)}});
+    if (of.kind.empty()) continue;
+    out.back().get_object().insert(
+        {{"kind", Shown(of.kind)}, {"message_type", Shown(of.message_type)}});
   }
   return out;
 }
@@ -199,6 +202,7 @@ json::object StatsToJson(const NodeStats& node) {
   if (node.actors.has_value()) {
     out["residents_by_kind"] = Reasons(node.actors->residents_by_kind);
     out["waiting_by_kind"] = Reasons(node.actors->waiting_by_kind);
+    out["actor_handlers"] = HandlersToJson(node.actors->handlers);
   }
   Add(node.kinds, KindHostMetrics(), out);
   Add(node.isolated, IsolatedProcessesMetrics(), out);

@@ -68,9 +68,9 @@ std::string CheckContextName(const std::string& name) {
 
 // What an option was given, as its environment variable has it. Files are found from anywhere.
 std::string Setting(const CLI::Option& option) {
-  static const std::set<std::string> kFiles = {"--token-file", "--tls-cert",
-                                               "--tls-key",    "--tls-key-passphrase-file",
-                                               "--tls-ca",     "--dictionary"};
+  static const std::set<std::string> kFiles = {
+      "--token-file", "--admin-token-file", "--tls-cert", "--tls-key", "--tls-key-passphrase-file",
+      "--tls-ca",     "--dictionary"};
   std::vector<std::string> values = option.results();
   if (kFiles.contains(option.get_name())) {
     std::error_code ignored;  // a working directory that is gone

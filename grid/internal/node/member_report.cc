@@ -44,7 +44,9 @@ ReportedHandler ToReport(const HandlerStats& stats) {
           .response_bytes = stats.response_bytes,
           .errors = stats.errors,
           .duration = Packed(stats.duration),
-          .queued = Packed(stats.queued)};
+          .queued = Packed(stats.queued),
+          .kind = stats.kind,
+          .message_type = stats.message_type};
 }
 
 MemberReport ReportIn(absl::StatusOr<MemberReports> answer, const std::string& member) {
@@ -90,7 +92,9 @@ HandlerStats FromReport(ReportedHandler reported) {
           .response_bytes = reported.response_bytes,
           .errors = std::move(reported.errors),
           .duration = Unpacked(reported.duration),
-          .queued = Unpacked(reported.queued)};
+          .queued = Unpacked(reported.queued),
+          .kind = std::move(reported.kind),
+          .message_type = std::move(reported.message_type)};
 }
 
 MemberReport ReportOf(const Manager& manager, const ActorSystem* actors) {
@@ -109,6 +113,7 @@ MemberReport ReportOf(const Manager& manager, const ActorSystem* actors) {
   }
   if (actors == nullptr) return report;
   const ActorStats of_actors = actors->Stats();
+  for (const HandlerStats& of : of_actors.handlers) report.served.push_back(ToReport(of));
   std::map<std::string, ReportedKind> kinds;
   for (const auto& [path, count] : of_actors.residents_by_kind) kinds[path].actors = count;
   for (const auto& [path, count] : of_actors.waiting_by_kind) kinds[path].waiting = count;

@@ -32,8 +32,9 @@ struct ReportedHandler {
   uint64_t calls = 0, running = 0, request_bytes = 0, response_bytes = 0;
   std::map<std::string, uint64_t> errors = {};
   ReportedDurations duration = {}, queued = {};
+  std::string kind = {}, message_type = {};
   MSGPACK_DEFINE_MAP(handler, subroute, calls, running, request_bytes, response_bytes, errors,
-                     duration, queued);
+                     duration, queued, kind, message_type);
 };
 // To another host.
 struct ReportedLink {
@@ -49,8 +50,8 @@ struct ReportedKind {
 };
 struct MemberReport {
   std::string member = {};
-  std::string error = {};  // why it does not tell
-  std::vector<ReportedHandler> served = {}, called = {};
+  std::string error = {};                                 // why it does not tell
+  std::vector<ReportedHandler> served = {}, called = {};  // those of actors among the served
   std::vector<ReportedLink> links = {};  // all, or those without a connection where there are many
   std::vector<ReportedKind> kinds = {};
   MSGPACK_DEFINE_MAP(member, error, served, called, links, kinds);

@@ -19,7 +19,8 @@ namespace grid {
 namespace {
 
 TEST(ActorMetricsTest, EveryNumberOfAnActorSystemIsThereOnce) {
-  ExpectAllMetrics(ActorMetrics(), "actor_", 2 * sizeof(std::map<std::string, uint64_t>));
+  ExpectAllMetrics(ActorMetrics(), "actor_",
+                   2 * sizeof(std::map<std::string, uint64_t>) + sizeof(std::vector<HandlerStats>));
 }
 
 TEST(ActorMetricsTest, EveryNumberOfAKindHostIsThereOnce) {

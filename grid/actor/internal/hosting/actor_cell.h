@@ -119,8 +119,10 @@ class ActorCell final : public ResidentBox {
   // Stops the actor, if nothing has used it for ActorOptions::idle.
   void StopIfIdle();
   Next Take(std::optional<Letter>& letter);
-  const Actor::Behaviour* Examine(Letter& letter);
-  void RunPlain(Letter& letter, const Actor::PlainBehaviour& behaviour);
+  const Actor::Behaviour* Examine(Letter& letter, TimePoint now);
+  LetterCounters& CountersOf(const Letter& letter);
+  // Returns when the handler ended.
+  TimePoint RunPlain(Letter& letter, const Actor::PlainBehaviour& behaviour);
   Lane NewLane();
   void StartLane(Letter letter, const Actor::CoroutineBehaviour* behaviour);
   asio::awaitable<void> RunLane(Letter letter, const Actor::CoroutineBehaviour* behaviour);
@@ -141,8 +143,9 @@ class ActorCell final : public ResidentBox {
   Lane body_;             // null: none runs
   absl::Status failure_;  // why the actor is to be restarted or stopped
   Ring<TimePoint> restarts_;
-  uint64_t handled_ = 0;  // not counted yet
-  TimePoint used_;        // when the last letter began, or a coroutine was seen to run
+  LetterCounters* counters_ = nullptr;  // of the last letter
+  uint64_t handled_ = 0;                // not counted yet
+  TimePoint used_;  // when the last letter began, or a coroutine was seen to run
   bool launching_ = false;
   bool launched_ = false;
   bool finished_ = false;

@@ -1,4 +1,5 @@
 // An actor's turns: letters, timers and coroutines, on its strand.
+#include <algorithm>
 #include <boost/asio/bind_cancellation_slot.hpp>
 #include <boost/asio/co_spawn.hpp>
 #include <boost/asio/post.hpp>
@@ -43,7 +44,10 @@ void ActorCell::Run() {
 
 // Handles plain letters and timers until something else is to be done.
 ActorCell::NextLetter ActorCell::Advance(size_t& budget) {
+  // When the handler of the round before ended: the clock is read once for each letter of a burst.
+  std::optional<TimePoint> ended;
   for (;;) {
+    const std::optional<TimePoint> known = std::exchange(ended, std::nullopt);
     if (stopping() >= Stopping::kAfterCurrent || !failure_.ok()) return {Next::kSettle};
     if (budget == 0) return {Next::kYield};
     --budget;
@@ -60,12 +64,14 @@ ActorCell::NextLetter ActorCell::Advance(size_t& budget) {
     const Next next = Take(letter);
     if (next != Next::kCoroutine) return {next};
     if (!letter.has_value()) continue;
-    const Actor::Behaviour* const behaviour = Examine(*letter);
+    const TimePoint now =
+        std::max(known.has_value() ? *known : runtime_->clock->Now(), letter->arrived);
+    const Actor::Behaviour* const behaviour = Examine(*letter, now);
     if (behaviour == nullptr) continue;
     if (const auto* coroutine = std::get_if<Actor::CoroutineBehaviour>(behaviour)) {
       return {Next::kCoroutine, std::move(letter), coroutine};
     }
-    RunPlain(*letter, std::get<Actor::PlainBehaviour>(*behaviour));
+    ended = RunPlain(*letter, std::get<Actor::PlainBehaviour>(*behaviour));
   }
 }
 
@@ -101,8 +107,7 @@ ActorCell::Next ActorCell::Take(std::optional<Letter>& letter) {
 }
 
 // How to handle it; null when it was answered, as it is not to be begun.
-const Actor::Behaviour* ActorCell::Examine(Letter& letter) {
-  const TimePoint now = runtime_->clock->Now();
+const Actor::Behaviour* ActorCell::Examine(Letter& letter, TimePoint now) {
   if (!Holds()) {
     RefuseClosed(letter);
     return nullptr;
@@ -115,11 +120,23 @@ const Actor::Behaviour* ActorCell::Examine(Letter& letter) {
     letter.reply.Refuse(UnknownTypeError(name().text(), letter.type()));
     return nullptr;
   }
-  letter.reply.Observe(answers_);
+  LetterCounters& counters = CountersOf(letter);
+  counters.Begin(letter.body().size(), now - letter.arrived);
+  letter.reply.Observe(answers_, &counters);
   return behaviour;
 }
 
-void ActorCell::RunPlain(Letter& letter, const Actor::PlainBehaviour& behaviour) {
+LetterCounters& ActorCell::CountersOf(const Letter& letter) {
+  if (counters_ == nullptr || counters_->type() != letter.type()) {
+    counters_ = &runtime_->letters.Of(KindOfName(name().text()), letter.type());
+  }
+  return *counters_;
+}
+
+TimePoint ActorCell::RunPlain(Letter& letter, const Actor::PlainBehaviour& behaviour) {
+  // The answer may resume another lane, which begins further letters.
+  LetterCounters& counters = *counters_;
+  const TimePoint begun = used_;
   ActorContext context(*this, &letter);
   try {
     behaviour(letter, context);
@@ -128,6 +145,9 @@ void ActorCell::RunPlain(Letter& letter, const Actor::PlainBehaviour& behaviour)
     if (letter.reply) letter.reply.Fail(failure_);
   }
   ++handled_;
+  const TimePoint ended = runtime_->clock->Now();
+  counters.End(ended - begun);
+  return ended;
 }
 
 bool ActorCell::RunDueTimer() {
@@ -187,6 +207,8 @@ asio::awaitable<void> ActorCell::RunLane(Letter letter,
                                          const Actor::CoroutineBehaviour* behaviour) {
   std::optional<Letter> current(std::move(letter));
   for (size_t budget = kTurn;;) {
+    LetterCounters& counters = CountersOf(*current);
+    const TimePoint begun = used_;
     std::exception_ptr exception;
     {
       ActorContext context(*this, &*current);
@@ -197,6 +219,7 @@ asio::awaitable<void> ActorCell::RunLane(Letter letter,
       }
     }
     ++handled_;
+    counters.End(runtime_->clock->Now() - begun);
     // What a kill ends so is no failure.
     if (exception != nullptr && stopping() != Stopping::kKill) {
       OnException(current->type(), exception);

@@ -52,8 +52,8 @@ ResidentBox::ResidentBox(std::shared_ptr<ActorRuntime> runtime, Name name,
 void ResidentBox::Put(Letter letter) {
   ReplyToken accepted;
   if (letter.acknowledge == Acknowledgement::kAccepted) accepted = std::move(letter.reply);
-  const bool waits = mailbox_.overflow == Overflow::kWaitForCredit;
-  const TimePoint now = waits ? runtime_->clock->Now() : TimePoint();
+  const TimePoint now = runtime_->clock->Now();
+  letter.arrived = now;
   const TimePoint deadline = letter.deadline;
   bool wake = false;
   MailboxQueue::PutResult put = [&] {
@@ -71,6 +71,7 @@ void ResidentBox::Put(Letter letter) {
 }
 
 bool ResidentBox::PutAtOnce(Letter& letter) {
+  letter.arrived = runtime_->clock->Now();
   bool wake = false;
   {
     std::lock_guard lock(mutex_);

@@ -418,7 +418,7 @@ void SystemCore::AddKinds(ActorStats& stats) const {
   std::map<std::string, uint64_t> running, waiting;
   for (const std::shared_ptr<Resident>& resident : All()) {
     const std::string name = resident->entry().name.text();
-    const std::string kind = name.substr(0, name.rfind('/'));
+    const std::string kind(KindOfName(name));
     ++running[kind];
     const std::shared_ptr<ResidentBox> box = resident->box();
     const size_t letters = box == nullptr ? 0 : box->waiting();
@@ -436,6 +436,7 @@ ActorStats SystemCore::Stats() const {
     stats.residents = all_.size();
   }
   AddKinds(stats);
+  stats.handlers = runtime_->letters.Sums();
   runtime_->counters.AddTo(ActorMetrics(), &stats);
   env_->counters().AddTo(ActorMetrics(), &stats);
   stats.missing = residents_->missing();
