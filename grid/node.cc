@@ -17,6 +17,7 @@
 #include "grid/internal/node/manager_options.h"
 #include "grid/internal/node/member_report.h"
 #include "grid/internal/node/node_parts.h"
+#include "grid/internal/node/offered_handlers.h"
 #include "grid/transport/io_strand.h"
 
 namespace grid {
@@ -170,6 +171,7 @@ absl::Status Node::Open() {
   }
   if (!options.client) {
     absl::Status served = internal::ServeCallTrace(*manager_);
+    served.Update(internal::ServeOfferedHandlers(*manager_));
     if (inside_->parts == nullptr) served.Update(internal::ServeMemberReports(*manager_, {}));
     if (!served.ok()) return served;
   }

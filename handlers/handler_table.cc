@@ -59,7 +59,8 @@ HandlerEntry MakeEntry(SingleSpec spec, RunOn run_on, decltype(HandlerEntry::fun
           .run_on = run_on,
           .priority = spec.priority,
           .compression = spec.compression,
-          .function = std::move(function)};
+          .function = std::move(function),
+          .types = std::move(spec.types)};
 }
 
 HandlerEntry MakeEntry(StreamSpec spec, RunOn run_on, decltype(HandlerEntry::function) function) {
@@ -72,7 +73,8 @@ HandlerEntry MakeEntry(StreamSpec spec, RunOn run_on, decltype(HandlerEntry::fun
           .window = spec.window,
           .compression = spec.compression,
           .read_pieces = spec.read_pieces,
-          .function = std::move(function)};
+          .function = std::move(function),
+          .types = std::move(spec.types)};
 }
 
 }  // namespace
@@ -158,6 +160,14 @@ const HandlerEntry* HandlerTable::Find(uint16_t handler, const uint8_t* subroute
   std::shared_lock lock(mutex_);
   const auto found = by_subroute_.find(SubrouteId::FromBytes(subroute));
   return found == by_subroute_.end() ? nullptr : found->second;
+}
+
+std::vector<const HandlerEntry*> HandlerTable::All() const {
+  std::vector<const HandlerEntry*> all;
+  std::shared_lock lock(mutex_);
+  all.reserve(entries_.size());
+  for (const auto& entry : entries_) all.push_back(entry.get());
+  return all;
 }
 
 }  // namespace grid

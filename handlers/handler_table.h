@@ -34,6 +34,7 @@ struct HandlerEntry {
   std::variant<SingleFunction, SingleCoroutine, SingleStarter, StreamFunction, StreamCoroutine,
                StreamStarter>
       function;
+  HandlerTypes types = {};
 
   bool is_stream() const { return function.index() >= 3; }
 };
@@ -58,6 +59,8 @@ class HandlerTable final : public Registrar {
   // The handler of a message; nullptr when there is none. `subroute`: the 32 bytes of the message's
   // trailer, or nullptr. With a subroute the 32 bytes alone decide. Any thread.
   const HandlerEntry* Find(uint16_t handler, const uint8_t* subroute) const;
+  // In the order of their registration. Any thread.
+  std::vector<const HandlerEntry*> All() const;
 
  private:
   // Handlers without a subroute, by the low byte of their id.

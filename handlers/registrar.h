@@ -62,6 +62,13 @@ using StreamCoroutine =
 // the handle, and calls Finish when done. The context is valid until then.
 using StreamStarter = std::function<void(Stream stream, RequestContext&)>;
 
+// What a handler carries, for operators (`gridctl handlers --offered`). Typed handlers fill it in.
+struct HandlerTypes {
+  // Names; empty: plain bytes. Of a stream, `request` opens it and `input` follows.
+  std::string request = {}, input = {}, response = {};
+  bool messagepack = false;  // all of them travel so
+};
+
 struct SingleSpec {
   HandlerId id;
   std::string subroute = {};                // parts joined with "/"; empty: none
@@ -69,6 +76,7 @@ struct SingleSpec {
   Priority priority = Priority::kDefault;   // of answers, unless the caller chooses one
   Compression compression = {};             // of answers; see the warning in compression.h
   std::vector<std::string> subroutes = {};  // several at once; each gets a copy of the function
+  HandlerTypes types = {};
 };
 
 struct StreamSpec {
@@ -88,6 +96,7 @@ struct StreamSpec {
   // `credits`, messages from the caller may then have any length, and arrive in pieces.
   bool read_pieces = false;
   std::vector<std::string> subroutes = {};  // several at once; each gets a copy of the function
+  HandlerTypes types = {};
 };
 
 class Registrar {

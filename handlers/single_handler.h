@@ -79,7 +79,8 @@ class SingleHandler {
                     .run_on = options.run_on,
                     .priority = options.priority,
                     .compression = options.compression,
-                    .subroutes = std::move(options.subroutes)};
+                    .subroutes = std::move(options.subroutes),
+                    .types = internal::TypesOf<Req, NoPayload, Resp>()};
     if constexpr (internal::kIsAwaitable<Result>) {
       return registrar.RegisterSingle(
           std::move(spec),

@@ -106,7 +106,8 @@ class StreamHandler {
                     .window = capacities_.window,
                     .priority = options.priority,
                     .compression = options.compression,
-                    .subroutes = std::move(options.subroutes)};
+                    .subroutes = std::move(options.subroutes),
+                    .types = internal::TypesOf<Payload, Req, Resp>()};
     if constexpr (std::is_same_v<Result, absl::Status>) {
       return registrar.RegisterStream(
           std::move(spec), StreamFunction([function = std::move(function), limits = limits_](

@@ -14,6 +14,7 @@
 #include "absl/status/statusor.h"
 #include "absl/strings/str_cat.h"
 #include "handlers/delivery.h"
+#include "handlers/internal/type_name.h"
 #include "handlers/recycled.h"
 #include "handlers/registrar.h"
 #include "serialization/codec.h"
@@ -30,6 +31,19 @@ struct RegisterOptions {
 };
 
 namespace internal {
+
+template <typename T>
+inline constexpr bool kAsMessagePack =
+    std::is_same_v<T, NoPayload> || std::is_base_of_v<MessagePackCodec<T>, Codec<T>>;
+
+template <typename Request, typename Input, typename Response>
+HandlerTypes TypesOf() {
+  return {
+      .request = TypeName<Request>(),
+      .input = TypeName<Input>(),
+      .response = TypeName<Response>(),
+      .messagepack = kAsMessagePack<Request> && kAsMessagePack<Input> && kAsMessagePack<Response>};
+}
 
 // "request: field "drive" has the wrong type".
 inline absl::Status PayloadError(const char* which, const absl::Status& status) {

@@ -1,6 +1,7 @@
 // What an operator sees of calls: gridctl handlers, top and trace, on two nodes.
 #include <boost/json.hpp>
 
+#include "absl/cleanup/cleanup.h"
 #include "tests/live/terminal.h"
 #include "tests/live/tools_fixture.h"
 
@@ -15,7 +16,7 @@ class WatchingCalls : public ToolsTest {
  protected:
   void SetUp() override {
     ToolsTest::SetUp();
-    other_ = StartNode({"--local", names_.dialler, "--peer", names_.node});
+    other_ = StartNode({"--local", names_.dialler, "--peer", names_.node, "--kinds", "demo"});
     ASSERT_NE(other_, nullptr);
     // Until both know each other.
     for (bool joined = false; !joined;) {
@@ -87,6 +88,43 @@ TEST_F(WatchingCalls, Trace_ShowsCallsAsTheyEnd) {
   const json::value written = json::parse(ReadWholeFile(dir_.File("spans")));
   EXPECT_EQ(written.at("resourceSpans").at(0).at("scopeSpans").at(0).at("spans").at(0).at("name"),
             "78");
+}
+
+TEST_F(WatchingCalls, Handlers_OfActors_ByKindAndType) {
+  ASSERT_TRUE(WaitUntil([&] { return Gridctl({"start", "demo/counter/1"}).status == 0; }));
+  EXPECT_EQ(Gridctl({"ask", "demo/counter/1", "2"}).status, 0);
+  EXPECT_THAT(Gridctl({"handlers", "--all"}).out,
+              ::testing::ContainsRegex("demo/counter demo.message +1 +0 "));
+}
+
+TEST_F(WatchingCalls, OfferedHandlers_HaveTypes_ByWhichCallReadsJson) {
+  const std::string offered = Gridctl({"handlers", "--offered"}).out;
+  EXPECT_THAT(offered,
+              ::testing::ContainsRegex("\n3 [^\n]*bytes, stream of bytes -> stream of bytes"));
+  EXPECT_THAT(offered, ::testing::ContainsRegex("\n79 [^\n]*std::map<std::string, std::string>"));
+  const std::string payload = R"({"a": "b"})";
+  EXPECT_THAT(Gridctl({"call", "79", "--payload", payload}).out, HasSubstr(R"("a":"b")"));
+  EXPECT_EQ(Gridctl({"call", "78", "--payload", payload}).out, payload + "\n");
+}
+
+// tmux shows what the escape sequences make of the screen.
+TEST_F(WatchingCalls, Top_KeepsItsHead_InAWindowThatIsTooSmall) {
+  const Arguments tmux = {"tmux", "-u", "-f", "/dev/null", "-S", dir_.File("tmux")};
+  const Result begun =
+      RunProgram(tmux + Arguments{"new-session", "-d", "-x", "60", "-y", "6"} + At({"top"}));
+  ASSERT_EQ(begun.status, 0) << begun.err;
+  const absl::Cleanup end = [&] { RunProgram(tmux + Arguments{"kill-server"}); };
+  std::vector<std::string> screen;
+  const auto shows = [&](const std::string& head) {
+    return WaitUntil([&] {
+      screen = Lines(RunProgram(tmux + Arguments{"capture-pane", "-p"}).out);
+      return screen.size() == 6 && screen[0].starts_with(head) && screen[4].starts_with("http://");
+    });
+  };
+  ASSERT_TRUE(shows("calls served, sorted by calls")) << ::testing::PrintToString(screen);
+  RunProgram(tmux + Arguments{"send-keys", "se"});
+  ASSERT_TRUE(shows("calls made, sorted by errors")) << ::testing::PrintToString(screen);
+  EXPECT_THAT(screen[2], ::testing::ContainsRegex("^member +handler +calls/s"));
 }
 
 }  // namespace

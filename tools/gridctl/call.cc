@@ -12,6 +12,7 @@
 #include "tools/common/any_message.h"
 #include "tools/gridctl/client.h"
 #include "tools/gridctl/command.h"
+#include "tools/gridctl/offered.h"
 #include "tools/gridctl/output.h"
 
 namespace grid::tools {
@@ -44,6 +45,13 @@ RequestOptions OptionsOf(Client& client, const CallFlags& flags, const HandlerMe
 int FailedCall(const absl::Status& status, const CallFlags& flags) {
   if (flags.json) PrintJson(ErrorToJson(status));
   return FailCall(status);
+}
+
+// No MessagePack value of several bytes begins so. Nodes of version 1, which need --member, are not
+// asked for their types.
+bool MayBeJson(const CallFlags& flags) {
+  return !flags.raw && !flags.client.member && flags.payload.size() > 1 &&
+         std::string_view("{[\"").find(flags.payload.front()) != std::string_view::npos;
 }
 
 int CallTyped(const Requester& to, const CallFlags& flags, const RequestOptions& options) {
@@ -89,7 +97,9 @@ int RunCall(CallFlags flags) {
   const Requester& to =
       flags.handler.subroute.empty() ? static_cast<const Requester&>(peer) : subroute;
   const RequestOptions options = OptionsOf(**client, flags, *meta);
-  if (flags.typed) return CallTyped(to, flags, options);
+  const bool typed =
+      flags.typed || (MayBeJson(flags) && TakesMessagePack(**client, flags.client, flags.handler));
+  if (typed) return CallTyped(to, flags, options);
   const absl::StatusOr<Buffer> reply =
       to.Request(HandlerId{flags.handler.id},
                  flags.has_payload ? AsBytes(flags.payload) : BytesView(), options,
@@ -115,7 +125,7 @@ void AddCall(CLI::App& app, Command* chosen) {
   command
       ->add_flag("--typed", flags->typed,
                  "for a handler with types: the payload and the reply are JSON, and MessagePack "
-                 "on the way")
+                 "on the way; not needed for an object, a list or a quoted text")
       ->excludes(raw);
   AddJsonFlag(*command, &flags->json, "print a JSON object: nil, size, payload_hex, text")
       ->excludes(raw);

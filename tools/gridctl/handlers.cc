@@ -13,6 +13,7 @@
 #include "tools/gridctl/cluster_report.h"
 #include "tools/gridctl/command.h"
 #include "tools/gridctl/key_reader.h"
+#include "tools/gridctl/offered.h"
 #include "tools/gridctl/output.h"
 
 namespace grid::tools {
@@ -35,6 +36,7 @@ struct HandlersFlags {
   ClientFlags client;
   CallsView view;
   milliseconds every{0};
+  bool offered = false;
   bool json = false;
 };
 
@@ -140,20 +142,25 @@ void AddHandlers(CLI::App& app, Command* chosen) {
       "handlers", "what a node's handlers do: calls, errors, how long they take");
   command->footer(
       "Counted since the node began, or with --every a second. running: under way. median, 99 %:\n"
-      "what half of the calls, and 99 of 100, did not exceed. waited: for a worker, 99 of 100. "
-      "in,\n"
-      "out: payloads. Handlers 224 to 255 are the library's own.");
+      "what half of the calls, and 99 of 100, did not exceed. waited: for a worker or in a\n"
+      "mailbox, 99 of 100. in, out: payloads. Handlers 224 to 255 are the library's own; those of\n"
+      "actors are named by kind and message type.");
   auto flags = std::make_shared<HandlersFlags>();
   AddViewFlags(*command, flags.get());
   command->add_flag("--all", flags->view.of_all, "of all members that the node is connected to");
   AddDurationOption(*command, "--every", &flags->every,
                     "again after this time, as 2s, until it is interrupted");
+  command
+      ->add_flag("--offered", flags->offered,
+                 "instead: which handlers the node has, with their types")
+      ->excludes("--all", "--every", "--called", "--sort");
   AddJsonFlag(
       *command, &flags->json,
       "print a JSON object: members, each with member, error, served, called, links and kinds");
   command->callback([=] {
     *chosen = [flags] {
       return WithClient(flags->client, [&](Client& client) {
+        if (flags->offered) return PrintOffered(client, flags->client, flags->json);
         return flags->every.count() > 0 ? Watch(client, *flags, false) : Once(client, *flags);
       });
     };

@@ -1,0 +1,79 @@
+#include "tools/gridctl/offered.h"
+
+#include <algorithm>
+#include <boost/json/array.hpp>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "absl/strings/str_cat.h"
+#include "grid/internal/node/offered_handlers.h"
+#include "tools/common/handler_table.h"
+#include "tools/common/stats_format.h"
+#include "tools/common/text_table.h"
+#include "tools/common/utf8.h"
+#include "tools/gridctl/command.h"
+#include "tools/gridctl/output.h"
+
+namespace grid::tools {
+namespace {
+
+using internal::OfferedHandler;
+using internal::OfferedHandlers;
+
+absl::StatusOr<OfferedHandlers> AskOffered(Client& client, const ClientFlags& flags) {
+  return internal::kOfferedHandlers.CallBlocking(
+      client.peer(), {}, {.timeout = DurationOr(flags.timeout_text, kDefaultTimeout)});
+}
+
+std::string OfferedText(const OfferedHandlers& offered) {
+  std::vector<TextRow> table = {{"handler", "runs on", "takes -> gives"}};
+  for (const OfferedHandler& of : offered.handlers) {
+    table.push_back(
+        {HandlerTitle({.handler = of.handler, .subroute = of.subroute}),
+         of.on_worker ? "worker" : "I/O thread",
+         Printable(absl::StrCat(of.request, of.input.empty() ? "" : ", stream of ", of.input,
+                                " -> ", of.stream ? "stream of " : "", of.response))});
+  }
+  return TextTable(table) + (offered.more > 0 ? absl::StrCat("and ", offered.more, " more\n") : "");
+}
+
+boost::json::object OfferedJson(const OfferedHandlers& offered) {
+  boost::json::array handlers;
+  for (const OfferedHandler& of : offered.handlers) {
+    handlers.push_back({{"handler", of.handler},
+                        {"subroute", Shown(of.subroute)},
+                        {"stream", of.stream},
+                        {"on_worker", of.on_worker},
+                        {"request", Shown(of.request)},
+                        {"input", Shown(of.input)},
+                        {"response", Shown(of.response)},
+                        {"messagepack", of.messagepack}});
+  }
+  return {{"handlers", std::move(handlers)}, {"more", offered.more}};
+}
+
+}  // namespace
+
+int PrintOffered(Client& client, const ClientFlags& flags, bool as_json) {
+  absl::StatusOr<OfferedHandlers> offered = AskOffered(client, flags);
+  if (absl::IsUnimplemented(offered.status())) {
+    return Fail(
+        absl::UnimplementedError(flags.remote + " does not tell: it is of an earlier release"));
+  }
+  if (!offered.ok()) return FailCall(offered.status());
+  std::erase_if(offered->handlers, [](const auto& of) { return !PurposeOf(of.handler).empty(); });
+  const bool printed =
+      as_json ? PrintJson(OfferedJson(*offered)) : Print(AsBytes(OfferedText(*offered)));
+  return printed ? 0 : CantWrite();
+}
+
+bool TakesMessagePack(Client& client, const ClientFlags& flags, const HandlerFlags& handler) {
+  const absl::StatusOr<OfferedHandlers> offered = AskOffered(client, flags);
+  return offered.ok() &&
+         std::any_of(offered->handlers.begin(), offered->handlers.end(), [&](const auto& of) {
+           return of.handler == handler.id && of.subroute == handler.subroute && of.messagepack;
+         });
+}
+
+}  // namespace grid::tools

@@ -1,0 +1,17 @@
+// What gridctl makes of the handlers that a node offers.
+#ifndef GRID_TOOLS_GRIDCTL_OFFERED_H_
+#define GRID_TOOLS_GRIDCTL_OFFERED_H_
+
+#include "tools/gridctl/client.h"
+
+namespace grid::tools {
+
+// Lists them with their types, without the library's own; returns the exit status.
+int PrintOffered(Client& client, const ClientFlags& flags, bool as_json);
+
+// Whether the node says that this handler has types, which travel as MessagePack.
+bool TakesMessagePack(Client& client, const ClientFlags& flags, const HandlerFlags& handler);
+
+}  // namespace grid::tools
+
+#endif  // GRID_TOOLS_GRIDCTL_OFFERED_H_
