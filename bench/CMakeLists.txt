@@ -29,6 +29,7 @@ grid_glob(common_sources common/*.cc)
 list(FILTER common_sources EXCLUDE REGEX "_test\\.cc$")
 grid_library(bench_common SOURCES ${common_sources} LINK grid_tools)
 grid_precompile(bench_common program)
+target_link_libraries(connection_bench PRIVATE bench_common)
 
 if(GRID_BUILD_TESTS)
   grid_gtest(bench_tests SHARDS 1 TIMEOUT 60 SOURCES common/load_test.cc LABELS unit)
@@ -36,10 +37,7 @@ if(GRID_BUILD_TESTS)
 endif()
 
 # The library itself: two processes.
-grid_glob(
-  grid_sources e2e/bench_certificate.cc e2e/grid_client.cc e2e/grid_server.cc e2e/grid_actors.cc
-  e2e/grid_*_lane.cc
-)
+grid_glob(grid_sources e2e/grid_client.cc e2e/grid_server.cc e2e/grid_actors.cc e2e/grid_*_lane.cc)
 grid_program(bench_grid SOURCES e2e/grid_e2e.cc ${grid_sources} LINK bench_common)
 grid_precompile(bench_grid program)
 bench_smoke_test(bench_grid echo twoway oneway)

@@ -10,6 +10,7 @@
 #include <optional>
 
 #include "absl/strings/str_cat.h"
+#include "bench/common/certificate.h"
 #include "bench/common/cpu_meter.h"
 #include "bench/common/flags.h"
 #include "bench/common/report.h"
@@ -33,6 +34,11 @@ int Fail(const System& system, const absl::Status& status) {
 
 void AddPlaceFlags(const System& system, CLI::App& command, Place* place) {
   command.add_option("ADDRESS", place->address, "the server's HOST:PORT")->required();
+  if (system.encrypts()) {
+    command.add_option("--tls", place->certificate,
+                       "speak TLS; the server writes its certificate to this file, and its client "
+                       "reads it there");
+  }
   if (!system.polls()) return;
   AddDurationFlag(command, "--poll", &place->poll, "how long to spin before blocking, as 50us");
 }
@@ -104,7 +110,9 @@ int Main(System& system, int argc, char** argv) {
   }
   try {
     if (run->parsed()) return Run(system, place, flags);
-    const absl::Status served = system.Serve(place);
+    absl::Status served;
+    if (!place.certificate.empty()) served = WriteBenchCertificate(place.certificate);
+    if (served.ok()) served = system.Serve(place);
     return served.ok() ? 0 : Fail(system, served);
   } catch (const std::exception& error) {
     return Fail(system, absl::InternalError(error.what()));

@@ -30,6 +30,7 @@ namespace grid::bench {
 struct Place {
   std::string address;               // HOST:PORT
   std::chrono::nanoseconds poll{0};  // how long to spin before blocking
+  std::string certificate;  // a PEM file with the server's certificate and key; empty: no TLS
 };
 
 // A client that is connected and ready to go.
@@ -50,6 +51,8 @@ class System {
   virtual std::set<Mode> modes() const { return {Mode::kEcho, Mode::kOneWay, Mode::kTwoWay}; }
   // Whether --poll means something to it.
   virtual bool polls() const { return false; }
+  // The same for --tls.
+  virtual bool encrypts() const { return false; }
   // Options of its own.
   virtual void AddServeFlags(CLI::App&) {}
   virtual void AddRunFlags(CLI::App&) {}

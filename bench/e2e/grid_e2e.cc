@@ -7,7 +7,6 @@
 #include "bench/common/address.h"
 #include "bench/common/program.h"
 #include "bench/common/stop.h"
-#include "bench/e2e/bench_certificate.h"
 #include "bench/e2e/grid_actors.h"
 #include "bench/e2e/grid_client.h"
 #include "bench/e2e/grid_place.h"
@@ -23,6 +22,7 @@ class GridSystem final : public System {
  public:
   std::string name() const override { return "grid"; }
   bool polls() const override { return true; }
+  bool encrypts() const override { return true; }
 
   void AddServeFlags(CLI::App& serve) override {
     AddThreads(serve);
@@ -55,11 +55,8 @@ class GridSystem final : public System {
     IoThreads threads(io_threads_,
                       std::chrono::duration_cast<std::chrono::microseconds>(place.poll));
     ManagerOptions options;
-    options.local = ServerName(place.address, !certificate_.empty());
-    if (!certificate_.empty()) {
-      if (absl::Status written = WriteBenchCertificate(certificate_); !written.ok()) return written;
-      options.tls = {.certificate_file = certificate_, .key_file = certificate_};
-    }
+    options.local = ServerName(place.address, !place.certificate.empty());
+    options.tls = {.certificate_file = place.certificate, .key_file = place.certificate};
     options.log = NullLog();
     for (int i = 0; i < io_threads_; ++i) options.io_contexts.push_back(&threads.at(i));
     options.worker_threads = workers_;
@@ -90,7 +87,7 @@ class GridSystem final : public System {
         .bulk_bytes = bulk_bytes_,
         .sockets = sockets_,
         .fragment_bytes = fragment_bytes_,
-        .certificate = certificate_,
+        .certificate = place.certificate,
         .count_calls = count_calls_};
     for (int i = 0; i < peers_; ++i) {
       options.addresses.push_back(
@@ -110,9 +107,6 @@ class GridSystem final : public System {
           sockets_.receive_buffer_bytes = bytes;
         },
         "bytes of the kernel's buffers, in each direction; 0: the system's");
-    command.add_option("--tls", certificate_,
-                       "speak TLS; the server writes its certificate to this file, and its client "
-                       "reads it there");
     command.add_option("--count-calls", count_calls_, "ManagerOptions::count_calls, 1 or 0");
     command.add_option("--no-delay", sockets_.no_delay, "TCP_NODELAY, 1 or 0");
     command.add_option("--unsent", sockets_.unsent_bytes, "TCP_NOTSENT_LOWAT, in bytes; 0: none");
@@ -125,7 +119,6 @@ class GridSystem final : public System {
   int peers_ = 1;
   size_t bulk_bytes_ = 0;
   SocketOptions sockets_;
-  std::string certificate_;
   bool count_calls_ = true;
   uint32_t fragment_bytes_ = ExtensionOptions().fragment_bytes;
   HandlerKind handler_ = HandlerKind::kIo;

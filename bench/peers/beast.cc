@@ -103,25 +103,32 @@ class BeastClient final : public Client {
   const std::string payload_;
 };
 
-void AcceptNext(Acceptor& acceptor, Framing framing) {
+void AcceptNext(Acceptor& acceptor, Framing framing, boost::asio::ssl::context* tls) {
   acceptor.async_accept(
-      [&acceptor, framing](const error_code& error, BufferedSocket::Socket socket) {
+      [&acceptor, framing, tls](const error_code& error, BufferedSocket::Socket socket) {
         if (!error) {
           auto session = std::make_shared<ServerSession>(std::move(socket), framing);
-          if (!session->Accept()) session->Start();
+          if (!session->Accept(tls)) session->Start();
         }
-        AcceptNext(acceptor, framing);
+        AcceptNext(acceptor, framing, tls);
       });
 }
 
 }  // namespace
+
+boost::asio::ssl::context* BeastSystem::TlsFor(const Place& place) {
+  if (place.certificate.empty()) return nullptr;
+  tls_.use_certificate_chain_file(place.certificate);
+  tls_.use_private_key_file(place.certificate, boost::asio::ssl::context::pem);
+  return &tls_;
+}
 
 absl::Status BeastSystem::Serve(const Place& place) {
   ExitOnStop();
   const auto endpoint = ParseEndpoint(place.address);
   if (!endpoint.ok()) return endpoint.status();
   Acceptor acceptor(io_, *endpoint);
-  AcceptNext(acceptor, framing_);
+  AcceptNext(acceptor, framing_, TlsFor(place));
   PrintReady(place.address);
   io_.run();
   return absl::OkStatus();
@@ -136,7 +143,7 @@ absl::StatusOr<std::unique_ptr<Client>> BeastSystem::Connect(const Place& place,
   socket.connect(*endpoint, error);
   if (error) return SocketError("connect", error);
   auto session = std::make_shared<ClientSession>(std::move(socket), framing_, workload.size);
-  error = session->Handshake();
+  error = session->Handshake(TlsFor(place));
   if (error) return SocketError("handshake", error);
   return std::make_unique<BeastClient>(io_, std::move(session), workload);
 }

@@ -18,12 +18,17 @@ class BeastSystem final : public System {
   std::string name() const override {
     return framing_ == Framing::kPacked ? "beast_packed" : "beast";
   }
+  bool encrypts() const override { return true; }
   absl::Status Serve(const Place& place) override;
   absl::StatusOr<std::unique_ptr<Client>> Connect(const Place& place,
                                                   const Workload& workload) override;
 
  private:
+  // Null without TLS.
+  boost::asio::ssl::context* TlsFor(const Place& place);
+
   const Framing framing_;
+  boost::asio::ssl::context tls_{boost::asio::ssl::context::tls};
   boost::asio::io_context io_{1};
 };
 

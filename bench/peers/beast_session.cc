@@ -20,7 +20,7 @@ constexpr size_t kMaskingBytes = (size_t{64} << 10) - 16;
 }  // namespace
 
 BeastSession::BeastSession(BufferedSocket::Socket socket, Framing framing)
-    : ws_(BufferedSocket(std::move(socket))), framing_(framing) {
+    : ws_(std::move(socket)), framing_(framing) {
   ws_.next_layer().socket().set_option(boost::asio::ip::tcp::no_delay(true));
   ws_.binary(true);
   ws_.auto_fragment(false);
@@ -34,15 +34,17 @@ BeastSession::BeastSession(BufferedSocket::Socket socket, Framing framing)
   });
 }
 
-boost::system::error_code BeastSession::Accept() {
+boost::system::error_code BeastSession::Accept(boost::asio::ssl::context* tls) {
   boost::system::error_code error;
-  ws_.accept(error);
+  if (tls != nullptr) ws_.next_layer().Encrypt(*tls, boost::asio::ssl::stream_base::server, error);
+  if (!error) ws_.accept(error);
   return error;
 }
 
-boost::system::error_code BeastSession::Handshake() {
+boost::system::error_code BeastSession::Handshake(boost::asio::ssl::context* tls) {
   boost::system::error_code error;
-  ws_.handshake("bench", "/", error);
+  if (tls != nullptr) ws_.next_layer().Encrypt(*tls, boost::asio::ssl::stream_base::client, error);
+  if (!error) ws_.handshake("bench", "/", error);
   return error;
 }
 

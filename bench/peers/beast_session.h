@@ -24,9 +24,9 @@ class BeastSession : public std::enable_shared_from_this<BeastSession> {
   BeastSession(const BeastSession&) = delete;
   BeastSession& operator=(const BeastSession&) = delete;
 
-  // One of them, first; they block.
-  boost::system::error_code Accept();
-  boost::system::error_code Handshake();
+  // One of them, first; they block. `tls`: null for none.
+  boost::system::error_code Accept(boost::asio::ssl::context* tls);
+  boost::system::error_code Handshake(boost::asio::ssl::context* tls);
 
   // Begins to read.
   void Start() { Read(); }

@@ -1,6 +1,6 @@
 // BufferedSocket: a socket that reads ahead, as the layer below a WebSocket: Beast reads headers in
 // small pieces, each of which would be a system call; and whoever reads can tell whether more is at
-// hand, or this was the last for now.
+// hand, or this was the last for now. TLS is Asio's stream, as in Beast's examples.
 //
 // Used by one thread.
 #ifndef GRID_BENCH_PEERS_BUFFERED_SOCKET_H_
@@ -13,10 +13,12 @@
 #include <boost/asio/io_context.hpp>
 #include <boost/asio/ip/tcp.hpp>
 #include <boost/asio/post.hpp>
+#include <boost/asio/ssl.hpp>
 #include <boost/beast/core/role.hpp>
 #include <boost/beast/websocket/teardown.hpp>
 #include <cstddef>
 #include <cstdint>
+#include <optional>
 #include <utility>
 
 namespace grid::bench {
@@ -30,6 +32,13 @@ class BufferedSocket {
   using error_code = boost::system::error_code;
 
   explicit BufferedSocket(Socket socket) : socket_(std::move(socket)) {}
+  BufferedSocket(BufferedSocket&&) = delete;
+
+  // Before anything else; blocks.
+  void Encrypt(boost::asio::ssl::context& context,
+               boost::asio::ssl::stream_base::handshake_type side, error_code& error) {
+    tls_.emplace(socket_, context).handshake(side, error);
+  }
 
   Socket& socket() { return socket_; }
   executor_type get_executor() { return socket_.get_executor(); }
@@ -43,6 +52,7 @@ class BufferedSocket {
           if (!std::exchange(begun, true)) {
             // Never completes from inside its start.
             if (has_buffered()) return boost::asio::post(socket_.get_executor(), std::move(self));
+            if (tls_) return tls_->async_read_some(boost::asio::buffer(bytes_), std::move(self));
             return socket_.async_read_some(boost::asio::buffer(bytes_), std::move(self));
           }
           if (!has_buffered()) {
@@ -59,25 +69,26 @@ class BufferedSocket {
 
   template <typename Buffers, typename Token>
   auto async_write_some(const Buffers& from, Token&& token) {
+    if (tls_) return tls_->async_write_some(from, std::forward<Token>(token));
     return socket_.async_write_some(from, std::forward<Token>(token));
   }
 
   // For the handshake, past the buffer: nothing has been read ahead yet.
   template <typename Buffers>
   size_t read_some(const Buffers& to, error_code& error) {
-    return socket_.read_some(to, error);
+    return tls_ ? tls_->read_some(to, error) : socket_.read_some(to, error);
   }
   template <typename Buffers>
   size_t read_some(const Buffers& to) {
-    return socket_.read_some(to);
+    return tls_ ? tls_->read_some(to) : socket_.read_some(to);
   }
   template <typename Buffers>
   size_t write_some(const Buffers& from, error_code& error) {
-    return socket_.write_some(from, error);
+    return tls_ ? tls_->write_some(from, error) : socket_.write_some(from, error);
   }
   template <typename Buffers>
   size_t write_some(const Buffers& from) {
-    return socket_.write_some(from);
+    return tls_ ? tls_->write_some(from) : socket_.write_some(from);
   }
 
  private:
@@ -85,6 +96,7 @@ class BufferedSocket {
   static constexpr size_t kBytes = size_t{128} << 10;
 
   Socket socket_;
+  std::optional<boost::asio::ssl::stream<Socket&>> tls_;
   std::array<uint8_t, kBytes> bytes_;
   size_t begin_ = 0;
   size_t end_ = 0;

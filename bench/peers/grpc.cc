@@ -10,6 +10,7 @@
 #include "bench/common/program.h"
 #include "bench/common/stop.h"
 #include "bench/peers/grpc_client.h"
+#include "grid/base/read_file.h"
 
 namespace grid::bench {
 namespace {
@@ -88,15 +89,34 @@ class Service final : public grpc::CallbackGenericService {
   }
 };
 
+std::string PemOf(const Place& place) {
+  return internal::ReadFile(place.certificate, size_t{64} << 10).value();
+}
+
+std::shared_ptr<grpc::ServerCredentials> ServerCredentials(const Place& place) {
+  if (place.certificate.empty()) return grpc::InsecureServerCredentials();
+  grpc::SslServerCredentialsOptions options;
+  options.pem_key_cert_pairs.push_back({PemOf(place), PemOf(place)});
+  return grpc::SslServerCredentials(options);
+}
+
+std::shared_ptr<grpc::ChannelCredentials> ChannelCredentials(const Place& place) {
+  if (place.certificate.empty()) return grpc::InsecureChannelCredentials();
+  grpc::SslCredentialsOptions options;
+  options.pem_root_certs = PemOf(place);
+  return grpc::SslCredentials(options);
+}
+
 class Grpc final : public System {
  public:
   std::string name() const override { return "grpc"; }
+  bool encrypts() const override { return true; }
 
   absl::Status Serve(const Place& place) override {
     BlockStop();
     Service service;
     grpc::ServerBuilder builder;
-    builder.AddListeningPort(place.address, grpc::InsecureServerCredentials());
+    builder.AddListeningPort(place.address, ServerCredentials(place));
     builder.RegisterCallbackGenericService(&service);
     const std::unique_ptr<grpc::Server> server = builder.BuildAndStart();
     if (server == nullptr) return absl::UnavailableError("can't listen on " + place.address);
@@ -108,8 +128,9 @@ class Grpc final : public System {
 
   absl::StatusOr<std::unique_ptr<Client>> Connect(const Place& place,
                                                   const Workload& workload) override {
-    return workload.mode == Mode::kEcho ? MakeGrpcUnaryClient(place.address, workload)
-                                        : MakeGrpcStreamClient(place.address, workload);
+    const auto channel = grpc::CreateChannel(place.address, ChannelCredentials(place));
+    return workload.mode == Mode::kEcho ? MakeGrpcUnaryClient(channel, workload)
+                                        : MakeGrpcStreamClient(channel, workload);
   }
 };
 

@@ -3,8 +3,9 @@
 #ifndef GRID_BENCH_PEERS_GRPC_CLIENT_H_
 #define GRID_BENCH_PEERS_GRPC_CLIENT_H_
 
+#include <grpcpp/channel.h>
+
 #include <memory>
-#include <string>
 
 #include "bench/common/program.h"
 
@@ -15,8 +16,10 @@ inline constexpr char kGrpcEcho[] = "/bench/Echo";
 inline constexpr char kGrpcTwoWay[] = "/bench/TwoWay";
 inline constexpr char kGrpcOneWay[] = "/bench/OneWay/";
 
-std::unique_ptr<Client> MakeGrpcUnaryClient(const std::string& address, const Workload& workload);
-std::unique_ptr<Client> MakeGrpcStreamClient(const std::string& address, const Workload& workload);
+std::unique_ptr<Client> MakeGrpcUnaryClient(const std::shared_ptr<grpc::Channel>& channel,
+                                            const Workload& workload);
+std::unique_ptr<Client> MakeGrpcStreamClient(const std::shared_ptr<grpc::Channel>& channel,
+                                             const Workload& workload);
 
 }  // namespace grid::bench
 

@@ -16,9 +16,8 @@ namespace {
 class StreamClient final : public Client,
                            private grpc::ClientBidiReactor<grpc::ByteBuffer, grpc::ByteBuffer> {
  public:
-  StreamClient(const std::string& address, const Workload& workload)
-      : workload_(workload),
-        stub_(grpc::CreateChannel(address, grpc::InsecureChannelCredentials())) {
+  StreamClient(const std::shared_ptr<grpc::Channel>& channel, const Workload& workload)
+      : workload_(workload), stub_(channel) {
     const grpc::Slice slice(std::string(workload.size, 'x'));
     payload_ = grpc::ByteBuffer(&slice, 1);
   }
@@ -102,8 +101,9 @@ class StreamClient final : public Client,
 
 }  // namespace
 
-std::unique_ptr<Client> MakeGrpcStreamClient(const std::string& address, const Workload& workload) {
-  return std::make_unique<StreamClient>(address, workload);
+std::unique_ptr<Client> MakeGrpcStreamClient(const std::shared_ptr<grpc::Channel>& channel,
+                                             const Workload& workload) {
+  return std::make_unique<StreamClient>(channel, workload);
 }
 
 }  // namespace grid::bench

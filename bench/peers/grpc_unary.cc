@@ -16,10 +16,8 @@ namespace {
 
 class UnaryClient final : public Client {
  public:
-  UnaryClient(const std::string& address, const Workload& workload)
-      : workload_(workload),
-        stub_(grpc::CreateChannel(address, grpc::InsecureChannelCredentials())),
-        calls_(workload.inflight) {
+  UnaryClient(const std::shared_ptr<grpc::Channel>& channel, const Workload& workload)
+      : workload_(workload), stub_(channel), calls_(workload.inflight) {
     const grpc::Slice slice(std::string(workload.size, 'x'));
     payload_ = grpc::ByteBuffer(&slice, 1);
     for (Call& call : calls_) free_.push_back(&call);
@@ -111,8 +109,9 @@ class UnaryClient final : public Client {
 
 }  // namespace
 
-std::unique_ptr<Client> MakeGrpcUnaryClient(const std::string& address, const Workload& workload) {
-  return std::make_unique<UnaryClient>(address, workload);
+std::unique_ptr<Client> MakeGrpcUnaryClient(const std::shared_ptr<grpc::Channel>& channel,
+                                            const Workload& workload) {
+  return std::make_unique<UnaryClient>(channel, workload);
 }
 
 }  // namespace grid::bench

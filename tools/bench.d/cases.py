@@ -34,6 +34,8 @@ TCP = System("tcp", "bench_tcp")
 BEAST = System("beast", "bench_beast")
 PACKED = System("packed beast", "bench_beast_packed")
 GRPC = System("grpc", "bench_grpc")
+PACKED_TLS = System("packed beast TLS", "bench_beast_packed", tls=True)
+GRPC_TLS = System("grpc TLS", "bench_grpc", tls=True)
 CAPNP = System("capnp", "bench_capnp", modes=("echo", "oneway"))
 ZMQ = System("zmq", "bench_zmq", modes=("echo", "oneway"))
 CAF = System("caf", "bench_caf", modes=("echo",))
@@ -54,7 +56,8 @@ class Case:
     serve: tuple | None = None  # arguments of the servers
     ports: int = 1  # that follow each other: one for each server, or what the program listens on
     timed: bool = True  # takes --duration
-    wide: bool = False  # two cores for each side
+    wide: bool = False  # two cores for each side, where there are four
+    parallel: bool = False  # says nothing without them
     patient: bool = False  # so much is in flight that an answer takes most of a second
     tls: bool = False  # both ends get the file of a certificate
 
@@ -141,7 +144,7 @@ def threads(count, peers):
     run = ("--mode", "echo", "--inflight", str(256 * peers), "--size", "512", *IO.flags,
            "--io-threads", str(count), "--peers", str(peers))
     return Case(f"{count} threads, {peers} peers" if count > 1 else "1 thread, 1 peer", IO.name,
-                IO.program, run, (), ports=peers, wide=count > 1)
+                IO.program, run, (), ports=peers, wide=count > 1, parallel=count > 1)
 
 
 # 64 for each of the 64 * 63 pairs of the largest mesh: with few, there is nothing to merge.
@@ -162,11 +165,17 @@ def idle_connections():
     return Case("idle connection", "grid", "bench_idle", ("--connections", "200"), timed=False)
 
 
-def session():
-    run = ("--benchmark_filter=^Requests/512/batch:256$", "--benchmark_format=json",
+def micro(load, program, name):
+    """One benchmark of a program of Google Benchmark's."""
+    run = (f"--benchmark_filter=^{name}(/iterations:.*)?$", "--benchmark_format=json",
            "--benchmark_min_time=0.05")
-    return Case("two sessions, no I/O, 512 B", "grid", "session_bench", run, ports=0,
-                timed=False)
+    return Case(load, "grid", program, run, ports=0, timed=False)
+
+
+SESSION = micro("two sessions, no I/O, 512 B", "session_bench", "Requests/512/batch:256")
+LOOPBACK = micro("two managers, 512 B", "connection_bench", "Loopback/tls:0")
+LOOPBACK_TLS = micro("two managers, TLS, 512 B", "connection_bench", "Loopback/tls:1")
+CIPHER = micro("AES-256-GCM", "connection_bench", "Cipher")
 
 
 INFLIGHT = [1, 16, 64, 256, 1024]
@@ -183,7 +192,7 @@ FULL = [(p, size) for size in SIZES for p in INFLIGHT if p * size <= MAX_IN_FLIG
 
 def all_cases(echoes, most_in_mesh=MESH_INFLIGHT):
     cases = [echo(system, *pair) for pair in echoes for system in SYSTEMS]
-    cases += [echo(TLS, *pair) for pair in ENCRYPTED]
+    cases += [echo(system, *pair) for pair in ENCRYPTED for system in (TLS, PACKED_TLS, GRPC_TLS)]
     cases += [echo(UNCOUNTED, 256, 512)]
     cases += [echo(system, p, 512, poll=True) for p in (1, 16, 64) for system in (IO, TCP)]
     cases += [stream(system, mode, size) for mode in ("oneway", "twoway") for size in (32, 512)
@@ -198,7 +207,7 @@ def all_cases(echoes, most_in_mesh=MESH_INFLIGHT):
     cases += [threads(1, 1), threads(2, 4)]
     cases += [mesh(managers, most_in_mesh) for managers in (2, 4, 16, 64)]
     cases += [mesh(managers, most_in_mesh // 16) for managers in (4, 64)]
-    cases += [session(), idle_streams(), idle_connections()]
+    cases += [SESSION, LOOPBACK, LOOPBACK_TLS, CIPHER, idle_streams(), idle_connections()]
     return cases
 
 
@@ -242,6 +251,8 @@ class Target:
 
     A baseline that is broken lets everything pass. So one that is there to be the ceiling has to
     prove it: `plain` is what it must beat, BEYOND times, before it is compared with.
+
+    With a `cipher`, `against` counts as if each end had also put all its payload through that.
     """
 
     what: str
@@ -251,6 +262,7 @@ class Target:
     bound: float
     at_least: bool = True
     plain: Case | None = None
+    cipher: Case | None = None
 
 
 BEYOND = 2  # packed frames are worth twenty times as much, when they are packed
@@ -271,6 +283,7 @@ def targets():
         Target("io handler, of gRPC unary", echo(IO, *usual), echo(GRPC, *usual), "rps", 40),
         of_packed(IO, "io handler", 0.35, lambda system: echo(system, *small)),
         of_packed(WORKER, "worker handler", 0.25, lambda system: echo(system, *usual)),
+        Target("worker handler, of io handler", echo(WORKER, *usual), echo(IO, *usual), "rps", 0.6),
         Target("latency, of Beast", echo(IO, *one), echo(BEAST, *one), "p50_us", 1.15, **at_most),
         Target("latency, of TCP", echo(IO, *one, poll=True), echo(TCP, *one, poll=True), "p50_us",
                2, **at_most),
@@ -283,6 +296,10 @@ def targets():
         Target("TLS, of the same without", echo(TLS, *small), echo(IO, *small), "rps", 0.8),
         Target("TLS, of the same without", echo(TLS, 16, 64 * KIB), echo(IO, 16, 64 * KIB), "rps",
                0.31),
+        *(Target("TLS, of what plain and cipher allow", echo(TLS, *load), echo(IO, *load),
+                 "bytes_per_s", 0.7, cipher=CIPHER) for load in (usual, small, (16, 64 * KIB))),
+        Target("TLS, of packed Beast's", echo(TLS, *usual), echo(PACKED_TLS, *usual), "rps", 1),
+        Target("TLS, of gRPC's", echo(TLS, *usual), echo(GRPC_TLS, *usual), "rps", 30),
         Target("of one whose calls nobody counts", echo(IO, *usual), echo(UNCOUNTED, *usual), "rps",
                0.97),
         Target("bytes, of Beast", echo(IO, 16, 64 * KIB), echo(BEAST, 16, 64 * KIB), "bytes_per_s",
@@ -296,7 +313,9 @@ def targets():
                "bulk_bytes_per_s", 0.95),
         Target("of one peer and one thread", threads(2, 4), threads(1, 1), "rps", 1.7),
         Target("of a mesh of 4", mesh(64), mesh(4), "rps", 0.8),
-        Target("allocations per request", session(), None, "allocations", 0, **at_most),
+        Target("allocations per request", SESSION, None, "allocations", 0, **at_most),
+        *(Target("allocations per request", case, None, "allocations", 0.001, **at_most)
+          for case in (LOOPBACK, LOOPBACK_TLS)),
         Target("bytes, both ends", idle_streams(), None, "bytes_per_stream", 4 * KIB, **at_most),
         # The dialling ends have a manager each, which is no part of a connection.
         Target("bytes, accepting end", idle_connections(), None, "bytes_per_accepting_end",
@@ -306,5 +325,6 @@ def targets():
 
 def target_cases():
     """What the targets look at, each once."""
-    found = (case for target in targets() for case in (target.case, target.against, target.plain))
+    found = (case for target in targets()
+             for case in (target.case, target.against, target.plain, target.cipher))
     return list(dict.fromkeys(case for case in found if case))

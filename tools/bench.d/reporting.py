@@ -97,7 +97,11 @@ def judge(target, results):
 
     value = of(target.case)
     if target.against:
-        value = ratio(value, of(target.against))
+        base = of(target.against)
+        if target.cipher:
+            cipher = results.get(target.cipher, {}).get("bytes_per_second")
+            base = 1 / (1 / base + 1 / cipher) if base and cipher else None
+        value = ratio(value, base)
     if value is None:
         return None, UNKNOWN
     if target.plain:

@@ -1,6 +1,6 @@
 // A certificate for one run: who serves writes it, who asks trusts it.
-#ifndef GRID_BENCH_E2E_BENCH_CERTIFICATE_H_
-#define GRID_BENCH_E2E_BENCH_CERTIFICATE_H_
+#ifndef GRID_BENCH_COMMON_CERTIFICATE_H_
+#define GRID_BENCH_COMMON_CERTIFICATE_H_
 
 #include <string>
 
@@ -13,4 +13,4 @@ absl::Status WriteBenchCertificate(const std::string& file);
 
 }  // namespace grid::bench
 
-#endif  // GRID_BENCH_E2E_BENCH_CERTIFICATE_H_
+#endif  // GRID_BENCH_COMMON_CERTIFICATE_H_

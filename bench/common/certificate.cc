@@ -1,4 +1,4 @@
-#include "bench/e2e/bench_certificate.h"
+#include "bench/common/certificate.h"
 
 #include <openssl/evp.h>
 #include <openssl/pem.h>
@@ -31,6 +31,10 @@ absl::Status WriteBenchCertificate(const std::string& file) {
   X509_set_version(certificate.get(), X509_VERSION_3);
   X509_gmtime_adj(X509_getm_notBefore(certificate.get()), -60);
   X509_gmtime_adj(X509_getm_notAfter(certificate.get()), 24 * 60 * 60);
+  X509_NAME* const name = X509_get_subject_name(certificate.get());
+  X509_NAME_add_entry_by_txt(name, "CN", MBSTRING_ASC,
+                             reinterpret_cast<const unsigned char*>("bench"), -1, -1, 0);
+  X509_set_issuer_name(certificate.get(), name);
   X509_set_pubkey(certificate.get(), key.get());
   X509_add_ext(certificate.get(), address.get(), -1);
   const std::unique_ptr<std::FILE, Freed<std::fclose>> out(std::fopen(file.c_str(), "w"));
