@@ -46,6 +46,7 @@ if(grid_missing)
 endif()
 include("${modules}/precompiled.cmake")
 include("${modules}/targets.cmake")
+include("${modules}/message_path.cmake")
 
 add_subdirectory(serialization)
 add_subdirectory(handlers)

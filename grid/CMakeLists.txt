@@ -1,11 +1,18 @@
 grid_glob(sources *.cc)
 list(FILTER sources EXCLUDE REGEX "/grid/testing/")
+# A program that uses only a Manager links nothing of what stands on it.
+grid_glob(cluster_sources actor/*.cc directory/*.cc membership/*.cc internal/node/*.cc node*.cc serve.cc service.cc)
+list(REMOVE_DUPLICATES cluster_sources)
+list(REMOVE_ITEM sources ${cluster_sources})
 grid_layer(grid_core SOURCES ${sources})
+grid_add_message_path(grid_core)
 grid_precompile(grid_core library)
+grid_layer(grid_cluster SOURCES ${cluster_sources})
+grid_precompile(grid_cluster library)
 
 # The library, from the objects of every layer: grid::grid is libgrid.a, which the programs and tests
 # link, grid::grid_shared is libgrid.so. A program links one of them, never both.
-foreach(layer grid_serialization grid_handlers grid_core)
+foreach(layer grid_serialization grid_handlers grid_core grid_cluster)
   list(APPEND objects "$<TARGET_OBJECTS:${layer}>")
 endforeach()
 add_library(grid STATIC ${objects})

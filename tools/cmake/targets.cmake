@@ -8,6 +8,13 @@ function(grid_glob out)
   set(${out} "${files}" PARENT_SCOPE)
 endfunction()
 
+# grid_write_unit(<source> <file>...): a source that includes these files.
+function(grid_write_unit source)
+  list(TRANSFORM ARGN REPLACE "(.+)" "#include \"\\1\"\n")
+  string(CONCAT content ${ARGN})
+  file(CONFIGURE OUTPUT "${source}" CONTENT "${content}" @ONLY)
+endfunction()
+
 # grid_unite(<out> <target> <file>...): the sources to compile for these files. With GRID_UNITE each holds up
 # to that many files of one folder, so that what they share is parsed and instantiated once; names at
 # file scope must then differ within a folder. The files are included by their paths in the tree: a compiler
@@ -39,10 +46,8 @@ function(grid_unite out target)
     foreach(part RANGE 1 ${parts})
       math(EXPR begin "(${part} - 1) * ${size}")
       list(SUBLIST files ${begin} ${size} chosen)
-      list(TRANSFORM chosen REPLACE "(.+)" "#include \"\\1\"\n")
-      string(CONCAT content ${chosen})
       set(source "${CMAKE_CURRENT_BINARY_DIR}/united/${target}/${name}_${part}.cc")
-      file(CONFIGURE OUTPUT "${source}" CONTENT "${content}" @ONLY)
+      grid_write_unit("${source}" ${chosen})
       list(APPEND sources "${source}")
     endforeach()
   endforeach()
@@ -65,6 +70,7 @@ endfunction()
 # libgrid.so.
 function(grid_layer name)
   cmake_parse_arguments(arg "" "" "SOURCES" ${ARGN})
+  list(REMOVE_ITEM arg_SOURCES ${grid_message_path})
   grid_unite(sources ${name} ${arg_SOURCES})
   add_library(${name} OBJECT ${sources})
   target_link_libraries(${name} PRIVATE grid_usage ${grid_private})

@@ -1,0 +1,51 @@
+# The sources that every message passes. With GRID_UNITE they are compiled as one, across their layers, so
+# that the compiler can join their many small functions; bench/README.md has what that saves. Link-time
+# optimisation would do the same, but tie libgrid.a to one compiler.
+set(grid_message_path "")
+if(GRID_UNITE)
+  file(
+    GLOB grid_message_path CONFIGURE_DEPENDS
+    serialization/buffer*.cc
+    serialization/checksum.cc
+    serialization/merged.cc
+    serialization/message.cc
+    serialization/internal/msgpack_cursor.cc
+    serialization/internal/pool_state.cc
+    handlers/context.cc
+    handlers/handler_table.cc
+    handlers/stream.cc
+    grid/connection.cc
+    grid/internal/peer_calls.cc
+    grid/mux/*.cc
+    grid/runtime/link.cc
+    grid/runtime/outgoing_message.cc
+    grid/runtime/stream_*.cc
+    grid/runtime/worker_pool.cc
+  )
+endif()
+
+# grid_add_message_path(<layer>): compiles them as a part of that layer.
+function(grid_add_message_path layer)
+  if(NOT grid_message_path)
+    return()
+  endif()
+  string(REPLACE "${PROJECT_SOURCE_DIR}/" "" files "${grid_message_path}")
+  set(source "${CMAKE_CURRENT_BINARY_DIR}/united/message_path.cc")
+  grid_write_unit("${source}" ${files})
+  target_sources(${layer} PRIVATE "${source}")
+  if(NOT CMAKE_CXX_COMPILER_ID STREQUAL "GNU")
+    return()
+  endif()
+  # With its own limits g++ stops inlining in a unit of this size.
+  set(options --param=inline-unit-growth=200 --param=max-inline-insns-auto=150
+              --param=max-inline-insns-single=400)
+  if(CMAKE_SYSTEM_PROCESSOR STREQUAL "x86_64")
+    # It clears a struct of 100 bytes with `rep stos`, whose start takes 3 % of a small request.
+    list(APPEND options -mstringop-strategy=libcall)
+  endif()
+  # The precompiled headers are for other options; this is the one of them that is needed.
+  list(APPEND options -include "${PROJECT_SOURCE_DIR}/tools/cmake/asio_config.h")
+  set_source_files_properties(
+    "${source}" PROPERTIES COMPILE_OPTIONS "${options}" SKIP_PRECOMPILE_HEADERS ON
+  )
+endfunction()
