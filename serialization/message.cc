@@ -73,6 +73,73 @@ DecodeError ReadWideArrayHeader(MsgpackReader& in) {
   }
 }
 
+// The array in every form that MessagePack allows.
+DecodeError ReadAnyArray(BytesView bytes, Message* message, BytesView* payload) {
+  MsgpackReader in(bytes);
+  uint8_t handler = 0;
+  uint8_t op = 0;
+  DecodeError error = DecodeError::kOk;
+  if (!bytes.empty() && bytes[0] == kArrayOf7) [[likely]] {
+    in = MsgpackReader(bytes.subspan(1));
+  } else if ((error = ReadWideArrayHeader(in)) != DecodeError::kOk) {
+    return error;
+  }
+  if ((error = ReadField(in, DecodeError::kBadMuxId, &message->mux_id)) != DecodeError::kOk ||
+      (error = ReadField(in, DecodeError::kBadSeq, &message->seq)) != DecodeError::kOk ||
+      (error = ReadField(in, DecodeError::kBadDeadline, &message->deadline_ms)) !=
+          DecodeError::kOk ||
+      (error = ReadField(in, DecodeError::kBadHandler, &handler)) != DecodeError::kOk ||
+      (error = ReadField(in, DecodeError::kBadOp, &op)) != DecodeError::kOk ||
+      (error = ReadField(in, DecodeError::kBadFlags, &message->flags)) != DecodeError::kOk)
+      [[unlikely]] {
+    return error;
+  }
+  message->handler = handler;
+  message->op = static_cast<Op>(op);
+
+  if (const MsgpackError bin = in.ReadBin(payload); bin != MsgpackError::kOk) [[unlikely]] {
+    return bin == MsgpackError::kTruncated ? DecodeError::kTruncated : DecodeError::kBadPayload;
+  }
+  return DecodeError::kOk;
+}
+
+// Reads an unsigned form that is no wider than T, without a look at the end of the bytes.
+template <typename T>
+[[gnu::always_inline]] inline bool TakeUnsigned(const uint8_t*& p, T* field) {
+  const auto take = [&](uint64_t value, size_t size) {
+    *field = static_cast<T>(value);
+    p += size;
+    return true;
+  };
+  if (*p < 0x80) return take(*p, 1);
+  if (sizeof(T) >= 8 && *p == 0xcf) return take(internal::LoadBig64(p + 1), 9);
+  if (sizeof(T) >= 2 && *p == 0xcd) return take(internal::LoadBig16(p + 1), 3);
+  if (sizeof(T) >= 4 && *p == 0xce) return take(internal::LoadBig32(p + 1), 5);
+  return *p == 0xcc && take(p[1], 2);
+}
+
+// The array as all known peers write it, in half the instructions of ReadAnyArray: one check of the
+// length covers all fields. Returns the payload; nil leaves the message to ReadAnyArray.
+BytesView ReadUsualArray(BytesView bytes, Message* message) {
+  constexpr size_t kLongestHead = kMaxMessageOverhead - kSubrouteIdSize - kCrcSize;
+  if (bytes.size() < kLongestHead || bytes[0] != kArrayOf7) return {};
+  const uint8_t* p = bytes.data() + 1;
+  uint8_t handler = 0;
+  if (!TakeUnsigned(p, &message->mux_id) || !TakeUnsigned(p, &message->seq) ||
+      !TakeUnsigned(p, &message->deadline_ms) || !TakeUnsigned(p, &handler) ||
+      !TakeUnsigned(p, &message->op) || !TakeUnsigned(p, &message->flags) ||
+      (*p != 0xc4 && *p != 0xc5)) {
+    return {};
+  }
+  message->handler = handler;
+  const size_t size = *p == 0xc4 ? p[1] : internal::LoadBig16(p + 1);
+  const BytesView behind(p + (*p == 0xc4 ? 2 : 3), bytes.data() + bytes.size());
+  return size <= behind.size() ? behind.first(size) : BytesView();
+}
+
+// Most fields of most messages take one byte.
+size_t FieldSize(uint64_t value) { return value < 0x80 ? 1 : internal::UintSize(value); }
+
 // The extension block that is all of `tail`; empty: there is none.
 BytesView ExtensionIn(BytesView tail) {
   BytesView block;
@@ -123,11 +190,10 @@ std::string_view DescribeDecodeError(DecodeError error) {
 }
 
 size_t EncodedSize(const Message& message) {
-  using internal::UintSize;
   const size_t payload = message.payload.size();
-  size_t size = 1 + UintSize(message.mux_id) + UintSize(message.seq) +
-                UintSize(message.deadline_ms) + UintSize(ArrayHandler(message)) +
-                UintSize(static_cast<uint8_t>(message.op)) + UintSize(message.flags) +
+  size_t size = 1 + FieldSize(message.mux_id) + FieldSize(message.seq) +
+                FieldSize(message.deadline_ms) + FieldSize(ArrayHandler(message)) +
+                FieldSize(static_cast<uint8_t>(message.op)) + FieldSize(message.flags) +
                 internal::BinHeaderSizeFor(payload) + payload;
   if (const size_t block = message.extension.size(); block != 0) {
     size += internal::BinHeaderSizeFor(block) + block;
@@ -163,42 +229,21 @@ uint8_t* EncodeMessage(const Message& message, uint8_t* out) {
 }
 
 DecodeError DecodeMessage(BytesView bytes, Message* message, BytesView* rest) {
-  MsgpackReader in(bytes);
   message->payload = {};
   message->subroute = nullptr;
   message->extension = {};
   if (rest != nullptr) *rest = {};
 
-  uint8_t handler = 0;
-  uint8_t op = 0;
-  DecodeError error = DecodeError::kOk;
-  if (!bytes.empty() && bytes[0] == kArrayOf7) [[likely]] {
-    in = MsgpackReader(bytes.subspan(1));
-  } else if ((error = ReadWideArrayHeader(in)) != DecodeError::kOk) {
-    return error;
-  }
-  if ((error = ReadField(in, DecodeError::kBadMuxId, &message->mux_id)) != DecodeError::kOk ||
-      (error = ReadField(in, DecodeError::kBadSeq, &message->seq)) != DecodeError::kOk ||
-      (error = ReadField(in, DecodeError::kBadDeadline, &message->deadline_ms)) !=
-          DecodeError::kOk ||
-      (error = ReadField(in, DecodeError::kBadHandler, &handler)) != DecodeError::kOk ||
-      (error = ReadField(in, DecodeError::kBadOp, &op)) != DecodeError::kOk ||
-      (error = ReadField(in, DecodeError::kBadFlags, &message->flags)) != DecodeError::kOk)
-      [[unlikely]] {
-    return error;
-  }
-  message->handler = handler;
-  message->op = static_cast<Op>(op);
-
-  BytesView payload;
-  if (const MsgpackError bin = in.ReadBin(&payload); bin != MsgpackError::kOk) [[unlikely]] {
-    return bin == MsgpackError::kTruncated ? DecodeError::kTruncated : DecodeError::kBadPayload;
+  BytesView payload = ReadUsualArray(bytes, message);
+  if (IsNil(payload)) {
+    if (const DecodeError error = ReadAnyArray(bytes, message, &payload); error != DecodeError::kOk)
+      return error;
   }
 
   // The trailers are taken off the end, last one first: something that only a newer peer knows may
   // stand between the array and them.
-  const uint8_t* const tail = in.position();
-  size_t tail_size = in.remaining();
+  const uint8_t* const tail = payload.data() + payload.size();
+  auto tail_size = static_cast<size_t>(bytes.data() + bytes.size() - tail);
   const uint8_t flags = message->flags;
   if ((flags & kFlagCrc) != 0) {
     if (tail_size < kCrcSize) return DecodeError::kMissingCrc;
@@ -223,6 +268,7 @@ DecodeError DecodeMessage(BytesView bytes, Message* message, BytesView* rest) {
 
 uint64_t PeekMuxId(BytesView bytes) {
   if (bytes.empty() || bytes[0] != kArrayOf7) return 0;
+  if (bytes.size() >= 10 && bytes[1] == 0xcf) return internal::LoadBig64(&bytes[2]);  // as ours are
   uint64_t id = 0;
   MsgpackReader in(bytes.subspan(1));
   return in.ReadUint(std::numeric_limits<uint64_t>::max(), &id) == MsgpackError::kOk ? id : 0;

@@ -95,7 +95,8 @@ struct SessionCounters {
   Counter last_pong_ns;                          // on the steady clock; 0: none yet
   std::array<Counter, static_cast<size_t>(Drop::kCount)> drops;
 
-  void Count(Drop drop) { drops[static_cast<size_t>(drop)].Add(1); }
+  // Cold, so that compilers keep every path that drops something out of the way of those that do not.
+  [[gnu::cold]] void Count(Drop drop) { drops[static_cast<size_t>(drop)].Add(1); }
   uint64_t Dropped(Drop drop) const { return drops[static_cast<size_t>(drop)].Get(); }
 };
 

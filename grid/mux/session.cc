@@ -98,7 +98,7 @@ void Session::Dispatch(BytesView bytes, bool inside_merged) {
       const BytesView inner = next;
       more = reader.Next(&next);
       // Who waits for the next one is on its way into the cache while this one is handled.
-      if (more) calls_.Prefetch(PeekMuxId(next));
+      if (more && calls_.size() > 1) calls_.Prefetch(PeekMuxId(next));
       counters_.merged_in.Add(1);
       Dispatch(inner, true);
     }

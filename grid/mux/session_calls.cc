@@ -9,6 +9,24 @@
 #include "handlers/delivery.h"
 
 namespace grid {
+namespace {
+
+[[gnu::cold, gnu::noinline]] std::unique_ptr<WatchedCall> Watched(CallWatch& watch,
+                                                                  const CallCounters& counters,
+                                                                  const std::string& peer,
+                                                                  size_t payload,
+                                                                  const TraceContext& trace) {
+  return std::make_unique<WatchedCall>(
+      WatchedCall{watch,
+                  {.served = counters.side() == CallCounters::Side::kServed,
+                   .peer = peer,
+                   .handler = counters.handler(),
+                   .subroute = counters.subroute(),
+                   .request_bytes = payload,
+                   .trace = trace}});
+}
+
+}  // namespace
 
 // Rounded up, so that the handler is not told an earlier end than the caller waits for; cut to what
 // the field can hold (49 days).
@@ -90,14 +108,7 @@ CountedCall Session::Begin(CallCounters& counters, size_t payload, const TraceCo
   counters.Begin(payload);
   CountedCall counted{.counters = &counters, .begun = now_};
   if (CallWatch& watch = config_.calls->watch(); watch.active()) {
-    counted.watched = std::make_unique<WatchedCall>(
-        WatchedCall{watch,
-                    {.served = counters.side() == CallCounters::Side::kServed,
-                     .peer = config_.peer,
-                     .handler = counters.handler(),
-                     .subroute = counters.subroute(),
-                     .request_bytes = payload,
-                     .trace = trace}});
+    counted.watched = Watched(watch, counters, config_.peer, payload, trace);
   }
   return counted;
 }

@@ -15,6 +15,7 @@
 #include "grid/runtime/worker_pool.h"
 #include "handlers/context.h"
 #include "handlers/handler_table.h"
+#include "handlers/recycling_new.h"
 #include "handlers/single_reply.h"
 
 namespace grid {
@@ -24,7 +25,8 @@ namespace grid {
 class RunningCall final : public RunningRequest,
                           public LinkTask,
                           public WorkerTask,
-                          public SingleReply::Call {
+                          public SingleReply::Call,
+                          public RecyclingNew<RunningCall> {
  public:
   // `payload`, `meta`: the request's, copied.
   RunningCall(std::shared_ptr<Link> link, const HandlerEntry& entry, const InboundRequest& request,
@@ -159,6 +161,9 @@ inline void RunningCall::RunOnWorker(std::unique_ptr<WorkerTask> self) {
     if (!DecompressPayload()) return Buffer();
     return std::get<SingleFunction>(entry_.function)(payload_, context_);
   });
+  // The worker's next answer takes this block: it is in the cache, and need not come back through
+  // the pool's shared list.
+  payload_ = Buffer();
   Answer(std::unique_ptr<RunningCall>(static_cast<RunningCall*>(self.release())),
          std::move(result));
 }

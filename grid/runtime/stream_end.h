@@ -107,6 +107,10 @@ class StreamEnd final : public StreamBackend,
   Link* LinkHere() const ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_) {
     return link_ != nullptr && link_->loop().RunningHere() ? link_.get() : nullptr;
   }
+  Link* FindLinkHere() {
+    std::lock_guard lock(mutex_);
+    return LinkHere();
+  }
   void Later(Link* here, ReadyCompletion completion);
 
   // stream_end_reads.cc
@@ -118,11 +122,11 @@ class StreamEnd final : public StreamBackend,
   // stream_end_writes.cc
   void StartWrite(PayloadRef payload, OutgoingMessage message, WriteHandler handler);
   absl::Status WriteBlocking(PayloadRef payload, OutgoingMessage message);
-  void SendOrBlock(Session* session, StreamMux* mux, PayloadRef payload, OutgoingMessage* message,
-                   WriteHandler handler);
+  void SendOrBlock(Link* here, Session* session, StreamMux* mux, PayloadRef payload,
+                   OutgoingMessage* message, WriteHandler handler);
   std::optional<absl::Status> Send(Session* session, StreamMux* mux, PayloadRef payload,
                                    OutgoingMessage* message);
-  void FinishWrite(WriteHandler handler, absl::Status status);
+  void FinishWrite(Link* here, WriteHandler handler, absl::Status status);
   void FinishBlockedWrite(absl::Status status);
   void FailBlockedWrite();
   void CancelWrite(uint64_t number);
@@ -151,6 +155,8 @@ class StreamEnd final : public StreamBackend,
   std::optional<absl::Status> finish_after_write_;
 
   std::atomic<bool> draining_{false};
+  // Set with mutex_ held and cleared without, so that a write on the loop's thread locks once.
+  std::atomic<bool> write_pending_{false};
 
   std::mutex mutex_;
   std::shared_ptr<Link> link_ ABSL_GUARDED_BY(mutex_);       // null before Open and after Release
@@ -160,7 +166,6 @@ class StreamEnd final : public StreamBackend,
   std::vector<absl::AnyInvocable<void()>> on_drain_ ABSL_GUARDED_BY(mutex_);
   StreamInbox inbox_ ABSL_GUARDED_BY(mutex_);
   uint64_t write_number_ ABSL_GUARDED_BY(mutex_) = 0;  // tells writes apart, for cancellation
-  bool write_pending_ ABSL_GUARDED_BY(mutex_) = false;
   bool send_closed_ ABSL_GUARDED_BY(mutex_) = false;  // CloseSend or Finish was called, or no input
   bool released_ ABSL_GUARDED_BY(mutex_) = false;     // no session any more
   std::optional<absl::Status> end_ ABSL_GUARDED_BY(mutex_);  // how the stream ended

@@ -21,12 +21,7 @@ absl::Status OneReadError() { return absl::FailedPreconditionError("one Read at 
 
 void StreamEnd::StartRead(ReadHandler handler) {
   if (!read_pieces_ || Inherited()) return StartRead(StreamReader(std::move(handler)));
-  Link* here;
-  {
-    std::lock_guard lock(mutex_);
-    here = LinkHere();
-  }
-  Later(here, handler.With(ReadInPiecesError()));
+  Later(FindLinkHere(), handler.With(ReadInPiecesError()));
 }
 
 void StreamEnd::StartReadPiece(PieceHandler handler) {

@@ -37,7 +37,7 @@ void StreamEnd::StartWrite(PayloadRef payload, OutgoingMessage message, WriteHan
     error = SendError();
     if (error.ok() && write_pending_) error = absl::FailedPreconditionError("one Write at a time");
     if (error.ok()) {
-      write_pending_ = true;
+      write_pending_.store(true, std::memory_order_relaxed);
       number = ++write_number_;
     }
   }
@@ -57,7 +57,7 @@ void StreamEnd::StartWrite(PayloadRef payload, OutgoingMessage message, WriteHan
   }
   if (here != nullptr) {
     // Straight into what is being sent; copied first only if it has to wait.
-    SendOrBlock(&here->session(), mux_, payload, &message, std::move(handler));
+    SendOrBlock(here, &here->session(), mux_, payload, &message, std::move(handler));
     return here->Changed();
   }
   Run([copy = payload.Take(*pool_), message, handler = std::move(handler)](
@@ -69,14 +69,15 @@ void StreamEnd::StartWrite(PayloadRef payload, OutgoingMessage message, WriteHan
         packed = message.Compress(link->compressor(), self.compression_, copy);
       }
     }
-    self.SendOrBlock(session, mux, packed.Wire(std::move(copy)), &message, std::move(handler));
+    self.SendOrBlock(self.FindLinkHere(), session, mux, packed.Wire(std::move(copy)), &message,
+                     std::move(handler));
   });
 }
 
-void StreamEnd::SendOrBlock(Session* session, StreamMux* mux, PayloadRef payload,
+void StreamEnd::SendOrBlock(Link* here, Session* session, StreamMux* mux, PayloadRef payload,
                             OutgoingMessage* message, WriteHandler handler) {
   if (std::optional<absl::Status> status = Send(session, mux, payload, message)) {
-    return FinishWrite(std::move(handler), *std::move(status));
+    return FinishWrite(here, std::move(handler), *std::move(status));
   }
   blocked_write_ = {payload.Take(*pool_), *message, std::move(handler)};
 }
@@ -112,20 +113,15 @@ absl::Status StreamEnd::WhyClosed() {
 }
 
 // Loop thread, or no link.
-void StreamEnd::FinishWrite(WriteHandler handler, absl::Status status) {
-  Link* here;
-  {
-    std::lock_guard lock(mutex_);
-    write_pending_ = false;
-    here = LinkHere();
-  }
+void StreamEnd::FinishWrite(Link* here, WriteHandler handler, absl::Status status) {
+  write_pending_.store(false, std::memory_order_release);
   Later(here, handler.With(std::move(status)));
 }
 
 void StreamEnd::FinishBlockedWrite(absl::Status status) {
   WriteHandler handler = std::move(blocked_write_->handler);
   blocked_write_.reset();
-  FinishWrite(std::move(handler), std::move(status));
+  FinishWrite(FindLinkHere(), std::move(handler), std::move(status));
 }
 
 // The stream has ended.

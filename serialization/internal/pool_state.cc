@@ -34,7 +34,7 @@ constexpr size_t ClassCapacity(int size_class) { return BufferPool::kMinBlock <<
 
 // Blocks of the class that a thread keeps before it gives some to the others.
 constexpr size_t CacheLimit(int size_class) {
-  return std::clamp<size_t>(kCacheBytesPerClass / ClassCapacity(size_class), 1, 64);
+  return std::clamp<size_t>((kCacheBytesPerClass / BufferPool::kMinBlock) >> size_class, 1, 256);
 }
 
 int64_t ToSigned(size_t bytes) {
