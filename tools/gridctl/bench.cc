@@ -38,6 +38,7 @@ struct BenchFlags {
   std::string subroute;
   int inflight = 1;
   double rate = 0;  // 0: none
+  bool retry = false;
   size_t size = 512;
   std::optional<std::string> payload;
   std::string payload_file;
@@ -80,7 +81,8 @@ BenchOptions LoopOptions(const BenchFlags& flags, std::shared_ptr<const BenchPay
           .capacity = flags.capacity,
           .size = flags.size,
           .payload = std::move(payload),
-          .rate = flags.rate / static_cast<double>(links)};
+          .rate = flags.rate / static_cast<double>(links),
+          .retry = flags.retry};
 }
 
 std::unique_ptr<BenchLoop> MakeLoop(BenchLink& link, const BenchFlags& flags,
@@ -138,8 +140,10 @@ std::string LoadText(const BenchFlags& flags, const BenchOptions& options, size_
 absl::Status CheckBench(const BenchFlags& flags) {
   const bool payload =
       flags.payload.has_value() || !flags.payload_file.empty() || !flags.payload_lines.empty();
-  if (flags.mode != "echo" && (flags.rate > 0 || payload || !flags.subroute.empty())) {
-    return absl::InvalidArgumentError("--rate, --subroute and the payloads are for --mode echo");
+  if (flags.mode != "echo" &&
+      (flags.rate > 0 || flags.retry || payload || !flags.subroute.empty())) {
+    return absl::InvalidArgumentError(
+        "--rate, --retry, --subroute and the payloads are for --mode echo");
   }
   if (flags.client.member && (flags.connections > 1 || !flags.also.empty())) {
     return absl::InvalidArgumentError(
@@ -255,6 +259,8 @@ void AddBench(CLI::App& app, Command* chosen) {
       ->add_flag("--json", flags->json,
                  "a JSON object; the default where the output is no terminal")
       ->excludes(csv);
+  command->add_flag("--retry", flags->retry,
+                    "wait for a node that restarts, and send again what it has refused");
   command->callback([=] { *chosen = [flags] { return RunBench(*flags); }; });
 }
 

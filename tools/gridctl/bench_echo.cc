@@ -11,6 +11,7 @@ namespace grid::tools {
 namespace {
 
 constexpr std::chrono::seconds kTimeout{10};
+constexpr uint32_t kAttempts = 5;
 // After requests that could not even leave.
 constexpr std::chrono::milliseconds kPause{10};
 
@@ -22,6 +23,9 @@ class EchoLoop final : public BenchLoop {
            const BenchOptions& options)
       : peer_(std::move(peer)),
         options_(options),
+        request_{.timeout = kTimeout,
+                 .wait_for_ready = options.retry,
+                 .retry = {.attempts = options.retry ? kAttempts : 1}},
         interval_(options.rate > 0 ? static_cast<int64_t>(1e9 / options.rate) : 0),
         slots_(static_cast<size_t>(options.inflight)),
         timer_(io) {
@@ -67,7 +71,7 @@ class EchoLoop final : public BenchLoop {
     due_ += interval_;
     const std::string_view payload = options_.payload->Next(&slot.text);
     slot.size = payload.size();
-    peer_->StartRequest(options_.handler, AsBytes(payload), {.timeout = kTimeout},
+    peer_->StartRequest(options_.handler, AsBytes(payload), request_,
                         ReplyHandler(Completion{&slot}));
   }
 
@@ -126,6 +130,7 @@ class EchoLoop final : public BenchLoop {
 
   const std::unique_ptr<const Requester> peer_;
   const BenchOptions options_;
+  const RequestOptions request_;
   const std::chrono::nanoseconds interval_;  // between requests; 0: no rate
   std::vector<Slot> slots_;
   std::vector<Slot*> free_;

@@ -29,6 +29,7 @@ struct BenchOptions {
   // answered or not; 0: each begins when one is answered.
   std::shared_ptr<const BenchPayload> payload;
   double rate = 0;
+  bool retry = false;  // a request that has certainly not run
 };
 
 class BenchLoop {
