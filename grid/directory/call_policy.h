@@ -49,7 +49,8 @@ struct CallPolicy {
   Acknowledgement acknowledge = Acknowledgement::kProcessed;
   // A message to one target that finds no holder waits for the next one, until this long after the
   // sender saw the last holder go. So it survives a hand-over, and fails at once if the name is
-  // gone for good or never had a holder. Up to 49 days; 0: it never waits.
+  // gone for good or never had a holder. It also waits while a directory that has moved or restarted
+  // is not complete. Up to 49 days; 0: it never waits.
   std::chrono::milliseconds hand_over{10'000};
   // It waits for a holder until its deadline, even if there never was one.
   bool wait_for_holder = false;

@@ -144,8 +144,8 @@ TEST_P(DirectorySuccessionTest, MemberOutsideOfTheList_KeepsItsNameWhenTheKeeper
 }
 
 // While the list is being changed, host by host: the hosts of one list go on among themselves.
-TEST_P(DirectorySuccessionTest, HostWithAnotherList_GetsNoPromise_AndIsToldWhy) {
-  testing::Cluster cluster({.nodes = 3});
+TEST_P(DirectorySuccessionTest, HostWithAnotherList_GetsNoPromise_IsToldWhy_AndLeadsClientsOn) {
+  testing::Cluster cluster({.nodes = 4});
   ASSERT_TRUE(cluster.StartAll());
   std::vector<HostedDirectory> hosted;
   for (int node = 0; node < 3; ++node) {
@@ -170,6 +170,22 @@ TEST_P(DirectorySuccessionTest, HostWithAnotherList_GetsNoPromise_AndIsToldWhy) 
                                    "http://node0:9000, http://node1:9000, http://node2:9000"),
             std::string::npos)
       << cluster.LogText();
+
+  DirectoryOptions options;
+  options.io = &cluster.io();
+  options.clock = cluster.shared_clock();
+  options.log = NullLog();
+  options.member = cluster.name(3);
+  options.client = true;
+  options.seed = 1;
+  auto client =
+      MakeDirectory(options, MakeHostedBackend(cluster.manager(3), cluster.name(0), cluster.io()));
+  ASSERT_TRUE(client.ok());
+  testing::Probe<absl::Status> led("WaitReady of the client");
+  (*client)->WaitReady(seconds(10), led.Handler());
+  ASSERT_TRUE(cluster.RunUntil([&] { return led.done(); }, seconds(20)));
+  EXPECT_TRUE(led.value().ok()) << led.value();
+  client->reset();
   for (HostedDirectory& one : hosted) one.directory.reset();
   hosted.clear();
   cluster.Drain();

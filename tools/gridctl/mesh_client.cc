@@ -5,6 +5,7 @@
 #include <boost/asio/use_awaitable.hpp>
 #include <boost/asio/use_future.hpp>
 #include <optional>
+#include <thread>
 #include <utility>
 
 #include "absl/strings/str_cat.h"
@@ -17,6 +18,7 @@ namespace {
 namespace asio = boost::asio;
 
 constexpr std::chrono::seconds kReach{3};
+constexpr std::chrono::milliseconds kResolveAgain{100};
 
 }  // namespace
 
@@ -102,10 +104,17 @@ void MeshClient::FollowView(const MembershipView& view) {
 }
 
 absl::StatusOr<std::vector<Entry>> MeshClient::Resolve(Selector selector) {
-  absl::StatusOr<Resolution> found =
-      directory().Resolve(std::move(selector), timeout(), asio::use_future).get();
-  if (!found.ok()) return names_->Explain(found.status());
-  return std::move(found->entries);
+  const auto end = std::chrono::steady_clock::now() + timeout();
+  for (;; std::this_thread::sleep_for(kResolveAgain)) {
+    absl::StatusOr<Resolution> found =
+        directory().Resolve(selector, timeout(), asio::use_future).get();
+    if (!found.ok()) return names_->Explain(found.status());
+    if (found->complete || !found->entries.empty()) return std::move(found->entries);
+    if (std::chrono::steady_clock::now() >= end) {
+      return names_->Explain(absl::DeadlineExceededError("nobody is " + selector.ToString() +
+                                                         " yet: members still claim their names"));
+    }
+  }
 }
 
 void MeshClient::Reach(const std::set<std::string>& members) {

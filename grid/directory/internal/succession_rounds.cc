@@ -166,7 +166,9 @@ void SuccessionRounds::OnAnswer(size_t host, const PromiseCall& call, TimePoint 
     if (answer.ok()) succession_.OnAnswer(host, call, FromMessage(*answer), asked, now);
     if (absl::IsUnimplemented(answer.status())) succession_.OnOldRelease(host, call, asked, now);
   }
+  std::erase(with_other_lists_, names_[host]);
   if (absl::IsFailedPrecondition(answer.status()) || absl::IsPermissionDenied(answer.status())) {
+    with_other_lists_.push_back(names_[host]);
     const std::string line =
         absl::StrCat("directory: ", names_[host], " gives no promise: ", answer.status().message());
     if (warnings_.Due(line, options_.clock->Now())) options_.log->Log(LogLevel::kWarning, line);
@@ -192,10 +194,8 @@ void SuccessionRounds::Apply() {
     if (std::exchange(keeps_, false)) {
       options_.log->Log(LogLevel::kWarning, "directory: this host keeps the names no longer");
     }
-    std::vector<std::string> keepers;
-    if (keeper.has_value() && keeper != options_.self) {
-      keepers.push_back(options_.hosts[*keeper].name);
-    }
+    std::vector<std::string> keepers = with_other_lists_;
+    if (keeper.has_value() && keeper != options_.self) keepers = {names_[*keeper]};
     host_->Close(std::move(keepers));
   } else if (!host_->Extend(until, reserved)) {
     Begin(until);

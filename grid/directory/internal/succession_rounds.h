@@ -74,6 +74,8 @@ class SuccessionRounds final : public std::enable_shared_from_this<SuccessionRou
   std::mutex mutex_;
   Succession succession_ ABSL_GUARDED_BY(mutex_);
   std::optional<LoopTimer> timer_;  // the thread of `io`; empty before Start and after Close
+  // Hosts that refuse us for our list. They may have a keeper that we hear nothing of.
+  std::vector<std::string> with_other_lists_;
   bool keeps_ = false;
   LogLimit warnings_{std::chrono::hours(1), 16};
   std::vector<absl::AnyInvocable<void()>> leaving_;

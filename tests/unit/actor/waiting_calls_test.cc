@@ -1,10 +1,13 @@
 // Messages that wait for the next holder of a name: which do, for how long, how many, and what
-// wakes them. Rule 6 of the actor model.
+// wakes them.
 #include <boost/asio/bind_cancellation_slot.hpp>
 #include <boost/asio/cancellation_signal.hpp>
 
 #include "absl/strings/str_cat.h"
 #include "grid/actor/actor_options.h"
+#include "grid/directory/directory_client.h"
+#include "grid/directory/directory_server.h"
+#include "handlers/handler_table.h"
 #include "tests/unit/actor/recipients_fixture.h"
 
 namespace grid {
@@ -323,6 +326,37 @@ TEST_F(WaitingCallsTest, ManyHandOvers_NothingIsLostOrSentTwice) {
   EXPECT_EQ(answered, calls.size()) << "no gap was as long as the hand-over may be";
   EXPECT_EQ(counters().waiting_calls, 0u);
   EXPECT_EQ(counters().under_way, 0u);
+}
+
+TEST_F(WaitingCallsTest, DirectoryThatWaitsForClaims_IsNotTakenForEmpty) {
+  HandlerTable handlers;
+  auto server = DirectoryServer::Serve(
+      handlers, {.io = &io_, .members = {"self", "m0"}, .clock = clock_, .log = NullLog()});
+  ASSERT_TRUE(server.ok()) << server.status();
+  const auto join = [&](const std::string& member) {
+    DirectoryOptions options;
+    options.io = &io_;
+    options.member = member;
+    options.clock = clock_;
+    options.log = NullLog();
+    options.seed = 1;
+    directories_[member] = *MakeDirectory(options, (*server)->Backend(io_, member));
+  };
+  env_->Close();
+  join("self");
+  Open({});
+  post_->script = AnswerOne();
+  const Recipients claimed = To(Under("r/k")), absent = To(Under("r/none"));
+  const auto to_claimed = CallMany(claimed, 1), to_absent = CallMany(absent, 1);
+  RunFor(milliseconds(2'500));
+  EXPECT_FALSE(to_claimed[0]->done() || to_absent[0]->done());
+
+  join("m0");
+  const Registration held = Register("m0", "r/k/1");
+  RunFor(seconds(2));
+  ASSERT_TRUE(to_claimed[0]->done() && to_absent[0]->done());
+  EXPECT_TRUE(to_claimed[0]->value().ok()) << to_claimed[0]->value().status();
+  EXPECT_EQ(to_absent[0]->value().status().code(), absl::StatusCode::kNotFound);
 }
 
 }  // namespace

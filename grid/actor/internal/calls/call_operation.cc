@@ -76,7 +76,8 @@ bool CallOperation::Wait() {
   TargetCache& cache = core_->cache();
   const CallPolicy& policy = core_->policy();
   TimePoint until = message_.deadline;
-  if (!policy.wait_for_holder) {
+  const bool unclaimed = cache.incomplete() && policy.hand_over.count() > 0;
+  if (!policy.wait_for_holder && !unclaimed) {
     const std::optional<TimePoint> since = cache.nobody_since();
     if (!since.has_value()) return false;
     until = std::min(until, *since + policy.hand_over);
@@ -95,7 +96,7 @@ bool CallOperation::Wait() {
   }
   place_ = *place;
   // One that was there already may be about to end: then it has to be started again.
-  if (starts_callee_ || !cache.watching()) {
+  if (starts_callee_ || unclaimed || !cache.watching()) {
     until = std::min(until, now + std::max(policy.back_off.most, kAskAgain));
   }
   alarm_ = env.alarms().At(until, IfAlive(this, &CallOperation::OnWaited, false));

@@ -65,6 +65,7 @@ void TargetCache::OnResolved(absl::StatusOr<Resolution> resolution) {
 }
 
 void TargetCache::Take(const Resolution& resolution) {
+  incomplete_ = !resolution.complete;
   if (resolution.stale) ++env_->counters()[&ActorStats::stale];
   if (!current_.load(std::memory_order_relaxed)) {
     return rotation_.Reset(resolution.entries, /*news=*/false);

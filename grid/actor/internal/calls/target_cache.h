@@ -64,6 +64,8 @@ class TargetCache final : public std::enable_shared_from_this<TargetCache> {
 
   // Since when there is no target, though there was one. Nothing: there is one, or never was.
   std::optional<TimePoint> nobody_since();
+  // The directory's last answer came while holders were still claiming their names from it.
+  bool incomplete() const { return incomplete_; }
   // Calls `resume` once there is a target, or when the watch that would report one has ended; never
   // inside this call. Returns the number of the place in the queue. kResourceExhausted, not sent,
   // beyond ActorLimits::max_waiting_calls.
@@ -109,6 +111,7 @@ class TargetCache final : public std::enable_shared_from_this<TargetCache> {
   const std::chrono::milliseconds timeout_;
   std::atomic<bool> current_{false};  // the watch has reported all targets
   std::atomic<uint64_t> uses_{0};     // before that
+  std::atomic<bool> incomplete_{false};
 
   std::mutex mutex_;
   Rotation rotation_ ABSL_GUARDED_BY(mutex_);
