@@ -31,8 +31,23 @@ struct Durations {
   }
 
   uint64_t count() const { return std::accumulate(counts.begin(), counts.end(), uint64_t{0}); }
-  // What a `part` of them did not exceed, by interpolation; 0 of none. `part`: 0 to 1.
+  // What a `part` of them did not exceed; 0 of none. `part`: 0 to 1. Interpolates within the stretch of
+  // a bucket that agrees with `sum`: of calls that all take 150 ms the median is that, not 201 ms.
   std::chrono::nanoseconds Percentile(double part) const {
+    const auto start = [](size_t i) {
+      return static_cast<double>(i == 0 ? 0 : LimitOf(i - 1).count());
+    };
+    const auto width = [&](size_t i) { return start(i + 1) - start(i); };
+    double starts = 0, widths = 0;
+    for (size_t i = 0; i < kBuckets; ++i) {
+      starts += static_cast<double>(counts[i]) * start(i);
+      widths += static_cast<double>(counts[i]) * width(i);
+    }
+    // Where they lie in their buckets on average, 0 to 1.
+    const double above = static_cast<double>(sum.count()) - starts;
+    const double middle = above > 0 && above < widths ? above / widths : 0.5;
+    const double spread = std::min(middle, 1 - middle);
+
     const double wanted = part * static_cast<double>(count());
     double below = 0;
     for (size_t i = 0; i < kBuckets; ++i) {
@@ -41,10 +56,8 @@ struct Durations {
         below += here;
         continue;
       }
-      const auto least = static_cast<double>(i == 0 ? 0 : LimitOf(i - 1).count());
-      const auto most = static_cast<double>(LimitOf(i).count());
-      return std::chrono::nanoseconds(
-          static_cast<int64_t>(least + (most - least) * (wanted - below) / here));
+      const double place = middle - spread + 2 * spread * (wanted - below) / here;
+      return std::chrono::nanoseconds(static_cast<int64_t>(start(i) + width(i) * place));
     }
     return {};
   }

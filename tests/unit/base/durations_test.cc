@@ -30,5 +30,13 @@ TEST(DurationsTest, Percentiles) {
   EXPECT_EQ(took.Percentile(1), Durations::LimitOf(10));
 }
 
+TEST(DurationsTest, Percentiles_OfEqualTimes_AreNearThatTime) {
+  Durations took;
+  took.counts[Durations::BucketOf(150ms)] = 100;
+  took.sum = 100 * 150ms;
+  EXPECT_EQ(std::chrono::round<std::chrono::milliseconds>(took.Percentile(0.5)), 150ms);
+  EXPECT_LT(took.Percentile(0.99), 170ms);
+}
+
 }  // namespace
 }  // namespace grid
