@@ -43,7 +43,7 @@ TEST_F(OperationsTest, LogLevel_IsShown_Changed_AndTheChangeLogged) {
   EXPECT_THAT(Gridctl({"log-level", "--json"}).out, HasSubstr(R"("said":["log level error"])"));
   node_->Signal(SIGTERM);
   EXPECT_EQ(node_->Wait(kLimit), 0);
-  EXPECT_THAT(Lines(node_->err()).back(), HasSubstr("asked by gridctl@"));
+  EXPECT_THAT(node_->err(), ::testing::ContainsRegex("asked by gridctl@[^ ]*: log level error"));
 }
 
 TEST_F(OperationsTest, Reload_SaysWhatChanged_WhatWaits_AndWhatIsWrong) {

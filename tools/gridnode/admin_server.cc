@@ -5,6 +5,7 @@
 #include <boost/asio/detached.hpp>
 #include <boost/asio/io_context.hpp>
 #include <boost/asio/ip/tcp.hpp>
+#include <boost/asio/post.hpp>
 #include <boost/asio/redirect_error.hpp>
 #include <boost/asio/use_awaitable.hpp>
 #include <boost/asio/write.hpp>
@@ -15,6 +16,7 @@
 #include <thread>
 #include <utility>
 
+#include "absl/cleanup/cleanup.h"
 #include "absl/strings/str_cat.h"
 #include "grid/base/host_url.h"
 
@@ -108,7 +110,10 @@ class AdminServer::Impl {
   explicit Impl(Handler handler) : handler_(std::move(handler)), acceptor_(io_) {}
 
   ~Impl() {
-    io_.stop();
+    asio::post(io_, [this] {
+      closing_ = true;
+      if (asked_ == 0) io_.stop();
+    });
     if (thread_.joinable()) thread_.join();
   }
 
@@ -165,6 +170,16 @@ class AdminServer::Impl {
     }
   }
 
+  // What the handler waits for completes on io_, which must be there until then.
+  asio::awaitable<Page> Ask(const Request& request) {
+    ++asked_;
+    const absl::Cleanup answered = [this] {
+      if (--asked_ == 0 && closing_) io_.stop();
+    };
+    Page page = co_await PageFor(request, handler_);
+    co_return page;
+  }
+
   asio::awaitable<void> Serve(beast::tcp_stream stream) {
     beast::flat_buffer buffer;
     for (;;) {
@@ -174,9 +189,9 @@ class AdminServer::Impl {
       stream.expires_after(kIdle);
       co_await http::async_read(stream, buffer, parser,
                                 asio::redirect_error(asio::use_awaitable, error));
-      if (error) co_return;
+      if (error || closing_) co_return;
       stream.expires_never();  // the handler takes the time that it takes
-      Page page = co_await PageFor(parser.get(), handler_);
+      Page page = co_await Ask(parser.get());
       if (page.parts != nullptr) {
         co_await WriteParts(stream, parser.get(), page);
         break;
@@ -192,6 +207,8 @@ class AdminServer::Impl {
   asio::io_context io_{1};
   tcp::acceptor acceptor_;
   int connections_ = 0;
+  int asked_ = 0;  // handlers under way
+  bool closing_ = false;
   uint16_t port_ = 0;
   bool open_to_all_ = false;
   std::thread thread_;

@@ -4,7 +4,8 @@
 //   auto admin = AdminServer::Start("127.0.0.1:9100", [](const PageRequest& request)
 //                                                         -> asio::awaitable<Page> { co_return Page{...}; });
 //
-// The handler runs on that thread, and should not block it. The destructor closes everything and joins it.
+// The handler runs on that thread, and should not block it. The destructor waits for handlers under way,
+// closes everything and joins the thread.
 #ifndef GRID_TOOLS_GRIDNODE_ADMIN_SERVER_H_
 #define GRID_TOOLS_GRIDNODE_ADMIN_SERVER_H_
 

@@ -18,7 +18,7 @@ class LeveledLog final : public LogSink {
     if (level >= least_) log_->Log(level, message);
   }
   // What an operator has changed is logged at every level.
-  void Record(std::string_view change) { log_->Log(LogLevel::kInfo, change); }
+  void Record(LogLevel level, std::string_view change) { log_->Log(level, change); }
 
   LogLevel level() const { return least_; }
   void SetLevel(LogLevel least) { least_ = least; }

@@ -62,7 +62,8 @@ Operations::Outcome Operations::Perform(const Operation& operation, std::string 
   absl::StatusOr<Operated> done = co_await Choose(operation);
   const bool only_asked = operation.what == "log-level" && operation.argument.empty();
   if (done.ok() && !only_asked) {
-    log_.Record(Printable(absl::StrCat("asked by ", who, ": ", done->said.front())));
+    log_.Record(LogLevel::kInfo,
+                Printable(absl::StrCat("asked by ", who, ": ", done->said.front())));
   }
   co_return done;
 }

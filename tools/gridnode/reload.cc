@@ -63,7 +63,7 @@ absl::StatusOr<Operated> Reloader::Reload(const std::string& cause) {
   remarks.push_back({LogLevel::kInfo, "settings read anew"});
   Operated done;
   for (Remark& remark : remarks) {
-    log_.Log(remark.level, absl::StrCat(cause, ": ", remark.text));
+    log_.Record(remark.level, absl::StrCat(cause, ": ", remark.text));
     done.said.push_back(std::move(remark.text));
   }
   return done;
@@ -86,8 +86,7 @@ void Reloader::ApplyPeers(const std::set<std::string>& peers, std::vector<Remark
     remarks->push_back({LogLevel::kInfo, peer + " is no peer any more"});
   }
   for (const std::string& peer : peers) {
-    if (peers_.contains(peer)) continue;
-    if (by_order && peer < hosts_.front()) {
+    if (!peers_.contains(peer) && by_order && peer < hosts_.front()) {
       warn(peer, kWaits);
       continue;
     }
@@ -96,8 +95,9 @@ void Reloader::ApplyPeers(const std::set<std::string>& peers, std::vector<Remark
       warn(peer, added.message());
       continue;
     }
-    peers_.insert(peer);
-    remarks->push_back({LogLevel::kInfo, peer + " is a peer now"});
+    if (peers_.insert(peer).second || added.ok()) {
+      remarks->push_back({LogLevel::kInfo, peer + " is a peer now"});
+    }
   }
 }
 

@@ -308,5 +308,27 @@ TEST(Message, RandomBytesNeverReadBeyondTheirEnd) {
   }
 }
 
+// A wide header of the array leads past the decoder's short way.
+TEST(Message, EveryChangedByteOfTheHead_IsReadAlikeInBothFormsOfTheArray) {
+  const std::string payload(300, 'x');
+  for (const uint64_t edge : kEdges) {
+    const std::string good = Encoded({.mux_id = edge,
+                                      .seq = static_cast<uint32_t>(edge),
+                                      .deadline_ms = 70'000,
+                                      .handler = 231,
+                                      .op = Op::kRequest,
+                                      .payload = AsBytes(payload).first(edge % 2 == 0 ? 40 : 300)});
+    for (size_t change = 256; change < size_t{32} * 256; ++change) {
+      std::string usual = good;
+      usual[change / 256] = static_cast<char>(change % 256);
+      const std::string wide = std::string("\xdc\x00\x07", 3) + usual.substr(1);
+      Message one, other;
+      const DecodeError error = DecodeMessage(AsBytes(usual), &one);
+      ASSERT_EQ(error, DecodeMessage(AsBytes(wide), &other)) << ToHex(usual);
+      ASSERT_TRUE(error != DecodeError::kOk || Encoded(one) == Encoded(other)) << ToHex(usual);
+    }
+  }
+}
+
 }  // namespace
 }  // namespace grid
