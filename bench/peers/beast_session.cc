@@ -62,7 +62,7 @@ void BeastSession::Read() {
 }
 
 void BeastSession::Flush() {
-  if (busy_ || out_.empty() || ws_.next_layer().has_buffered()) return;
+  if (busy_ || out_.empty() || ws_.next_layer().HasMore()) return;
   std::swap(out_, writing_);
   Write();
 }

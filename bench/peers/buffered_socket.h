@@ -43,6 +43,10 @@ class BufferedSocket {
   Socket& socket() { return socket_; }
   executor_type get_executor() { return socket_.get_executor(); }
   bool has_buffered() const { return begin_ < end_; }
+  // TLS gives one record at a time. If each were answered by itself, batches would only get smaller.
+  bool HasMore() {
+    return has_buffered() || (tls_ && BIO_pending(SSL_get_rbio(tls_->native_handle())) > 0);
+  }
 
   template <typename Buffers, typename Token>
   auto async_read_some(const Buffers& to, Token&& token) {

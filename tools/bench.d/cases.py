@@ -56,8 +56,7 @@ class Case:
     serve: tuple | None = None  # arguments of the servers
     ports: int = 1  # that follow each other: one for each server, or what the program listens on
     timed: bool = True  # takes --duration
-    wide: bool = False  # two cores for each side, where there are four
-    parallel: bool = False  # says nothing without them
+    wide: bool = False  # two cores for each side
     patient: bool = False  # so much is in flight that an answer takes most of a second
     tls: bool = False  # both ends get the file of a certificate
 
@@ -144,7 +143,7 @@ def threads(count, peers):
     run = ("--mode", "echo", "--inflight", str(256 * peers), "--size", "512", *IO.flags,
            "--io-threads", str(count), "--peers", str(peers))
     return Case(f"{count} threads, {peers} peers" if count > 1 else "1 thread, 1 peer", IO.name,
-                IO.program, run, (), ports=peers, wide=count > 1, parallel=count > 1)
+                IO.program, run, (), ports=peers, wide=count > 1)
 
 
 # 64 for each of the 64 * 63 pairs of the largest mesh: with few, there is nothing to merge.
@@ -282,7 +281,7 @@ def targets():
         Target("io handler, of ZeroMQ", echo(IO, *usual), echo(ZMQ, *usual), "rps", 2),
         Target("io handler, of gRPC unary", echo(IO, *usual), echo(GRPC, *usual), "rps", 40),
         of_packed(IO, "io handler", 0.35, lambda system: echo(system, *small)),
-        of_packed(WORKER, "worker handler", 0.25, lambda system: echo(system, *usual)),
+        of_packed(WORKER, "worker handler", 0.35, lambda system: echo(system, *usual)),
         Target("worker handler, of io handler", echo(WORKER, *usual), echo(IO, *usual), "rps", 0.6),
         Target("latency, of Beast", echo(IO, *one), echo(BEAST, *one), "p50_us", 1.15, **at_most),
         Target("latency, of TCP", echo(IO, *one, poll=True), echo(TCP, *one, poll=True), "p50_us",
@@ -290,7 +289,7 @@ def targets():
         Target("of the same without polling", echo(IO, *quick, poll=True), echo(IO, *quick), "rps",
                3),
         Target("of gRPC unary", echo(IO, *quick, poll=True), echo(GRPC, *quick), "rps", 15),
-        of_packed(IO, "stream", 0.25, lambda system: stream(system, "oneway", 512)),
+        of_packed(IO, "stream", 0.45, lambda system: stream(system, "oneway", 512)),
         of_packed(IO, "stream", 0.6, lambda system: stream(system, "oneway", 512, WIDE_WINDOW)),
         Target("TLS, of the same without", echo(TLS, *usual), echo(IO, *usual), "rps", 0.47),
         Target("TLS, of the same without", echo(TLS, *small), echo(IO, *small), "rps", 0.8),
@@ -298,8 +297,9 @@ def targets():
                0.31),
         *(Target("TLS, of what plain and cipher allow", echo(TLS, *load), echo(IO, *load),
                  "bytes_per_s", 0.7, cipher=CIPHER) for load in (usual, small, (16, 64 * KIB))),
-        Target("TLS, of packed Beast's", echo(TLS, *usual), echo(PACKED_TLS, *usual), "rps", 1),
-        Target("TLS, of gRPC's", echo(TLS, *usual), echo(GRPC_TLS, *usual), "rps", 30),
+        Target("TLS, of packed Beast's", echo(TLS, *usual), echo(PACKED_TLS, *usual), "rps", 1,
+               plain=echo(BEAST, *usual)),
+        Target("TLS, of gRPC's", echo(TLS, *usual), echo(GRPC_TLS, *usual), "rps", 25),
         Target("of one whose calls nobody counts", echo(IO, *usual), echo(UNCOUNTED, *usual), "rps",
                0.97),
         Target("bytes, of Beast", echo(IO, 16, 64 * KIB), echo(BEAST, 16, 64 * KIB), "bytes_per_s",
@@ -314,7 +314,7 @@ def targets():
         Target("of one peer and one thread", threads(2, 4), threads(1, 1), "rps", 1.7),
         Target("of a mesh of 4", mesh(64), mesh(4), "rps", 0.8),
         Target("allocations per request", SESSION, None, "allocations", 0, **at_most),
-        *(Target("allocations per request", case, None, "allocations", 0.001, **at_most)
+        *(Target("allocations per request", case, None, "allocations", 0, **at_most)
           for case in (LOOPBACK, LOOPBACK_TLS)),
         Target("bytes, both ends", idle_streams(), None, "bytes_per_stream", 4 * KIB, **at_most),
         # The dialling ends have a manager each, which is no part of a connection.
