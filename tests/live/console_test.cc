@@ -45,11 +45,17 @@ class ConsoleTest : public ToolsTest {
 };
 
 TEST_F(ConsoleTest, FitsItsWindow_InBothThemes_WithoutErrors) {
+  // Empty tables fit any window.
+  ASSERT_TRUE(WaitUntil([&] { return Gridctl({"start", "demo/counter/1"}).status == 0; }));
+  EXPECT_EQ(Gridctl({"ask", "demo/counter/1", "1"}).status, 0);
+  const Process load(
+      {kGridctl, "bench", "--rate", "50", "--duration", "2m", "--remote", names_.node});
   for (const int width : {1280, 390}) {
     for (const bool dark : {false, true}) {
       browser_.Open(Url(), {.width = width, .dark = dark});
       ASSERT_TRUE(
           Until("document.querySelectorAll('#map .member').length === 2 && "
+                "$('handlers').textContent.includes('demo/counter demo.message') && "
                 "document.querySelector('#names details')"));
       EXPECT_LE(browser_.Evaluate("document.documentElement.scrollWidth").to_number<int>(), width);
       browser_.SaveScreenshot(

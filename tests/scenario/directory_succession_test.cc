@@ -19,6 +19,19 @@ std::unique_ptr<World> MakeWorld(WorldOptions options) {
                                        Hosting::kSuccession);
 }
 
+// Node 3 as a client of the directory.
+absl::StatusOr<std::unique_ptr<Directory>> ClientThatAsks(testing::Cluster& cluster, int host) {
+  DirectoryOptions options;
+  options.io = &cluster.io();
+  options.clock = cluster.shared_clock();
+  options.log = NullLog();
+  options.member = cluster.name(3);
+  options.client = true;
+  options.seed = 1;
+  return MakeDirectory(options,
+                       MakeHostedBackend(cluster.manager(3), cluster.name(host), cluster.io()));
+}
+
 TEST_P(DirectorySuccessionTest, KeeperDies_HoldersKeepTheirNames_AndOthersGetNewOnes) {
   Make();
   const Held held = Register(0, "r/k/a"), shared = Register(1, "r/k/s", Holding::kShared);
@@ -79,15 +92,8 @@ TEST_P(DirectorySuccessionTest, Client_FollowsTheDirectoryFromAnyHost) {
   const Held held = Register(1, "r/k/a");
   ASSERT_TRUE(held.ok());
   testing::Cluster& cluster = hosted().cluster();
-  DirectoryOptions options;
-  options.io = &cluster.io();
-  options.clock = cluster.shared_clock();
-  options.log = NullLog();
-  options.member = cluster.name(3);
-  options.client = true;
   // Node 2 keeps nothing, and says who does.
-  auto client =
-      MakeDirectory(options, MakeHostedBackend(cluster.manager(3), cluster.name(2), cluster.io()));
+  auto client = ClientThatAsks(cluster, 2);
   ASSERT_TRUE(client.ok());
   testing::Probe<absl::StatusOr<Resolution>> found("Resolve");
   (*client)->Resolve(Under("r"), seconds(5), found.Handler());
@@ -171,15 +177,7 @@ TEST_P(DirectorySuccessionTest, HostWithAnotherList_GetsNoPromise_IsToldWhy_AndL
             std::string::npos)
       << cluster.LogText();
 
-  DirectoryOptions options;
-  options.io = &cluster.io();
-  options.clock = cluster.shared_clock();
-  options.log = NullLog();
-  options.member = cluster.name(3);
-  options.client = true;
-  options.seed = 1;
-  auto client =
-      MakeDirectory(options, MakeHostedBackend(cluster.manager(3), cluster.name(0), cluster.io()));
+  auto client = ClientThatAsks(cluster, 0);
   ASSERT_TRUE(client.ok());
   testing::Probe<absl::Status> led("WaitReady of the client");
   (*client)->WaitReady(seconds(10), led.Handler());

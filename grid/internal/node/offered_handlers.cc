@@ -1,7 +1,6 @@
 #include "grid/internal/node/offered_handlers.h"
 
 #include <algorithm>
-#include <tuple>
 
 #include "grid/internal/manager_core.h"
 
@@ -28,7 +27,7 @@ absl::Status ServeOfferedHandlers(Manager& manager) {
   return kOfferedHandlers.Register(manager, [&manager](const NoPayload&) {
     std::vector<const HandlerEntry*> all = CoreAccess::Of(manager)->handlers().All();
     std::sort(all.begin(), all.end(), [](const HandlerEntry* a, const HandlerEntry* b) {
-      return std::tie(a->id, a->subroute) < std::tie(b->id, b->subroute);
+      return a->id == b->id ? a->subroute < b->subroute : a->id.value() < b->id.value();
     });
     const size_t told = std::min(all.size(), kMostOffered);
     OfferedHandlers offered{.more = all.size() - told};

@@ -122,7 +122,7 @@ class BenchTest(unittest.TestCase):
         self.program("bench_beast_packed", {"rps": 1000})
         self.program("bench_beast", {"rps": 50})
         self.program("bench_zmq", {"rps": 345})
-        result = self.bench("--quick", "--only", "echo 512 B P=256, (grid io|packed|beast|zmq)",
+        result = self.bench("--quick", "--only", "echo 512 B P=256, (grid io|packed beast|beast|zmq)$",
                             "--repetitions", "1", status=1)
         self.assertEqual(self.cells(result.stdout, "io handler, of packed"),
                          ["echo 512 B P=256", "io handler, of packed Beast", "0.690", ">= × 0.7",
@@ -131,6 +131,12 @@ class BenchTest(unittest.TestCase):
                          ["2.00", ">= × 2", "pass"])
         self.assertEqual(self.cells(result.stdout, "io handler, of gRPC")[-1], "not measured")
         self.assertIn("1 targets are missed", result.stderr)
+
+    def test_tls_is_held_against_plain_and_cipher_together(self):
+        self.program("bench_grid", {"bytes_per_s": 3e9}, {"bytes_per_s": 1.5e9})
+        self.program("connection_bench", {"bytes_per_second": 6e9})
+        out = self.bench("--only", "echo 512 B P=256, grid io( TLS)?$|AES", "--repetitions", "1").stdout
+        self.assertEqual(self.cells(out, "plain and cipher")[2], "0.750")
 
     def test_baseline_that_is_no_ceiling_lets_nothing_pass(self):
         self.program("bench_grid", {"rps": 1500})
