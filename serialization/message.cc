@@ -118,7 +118,7 @@ template <typename T>
   return *p == 0xcc && take(p[1], 2);
 }
 
-// The array as all known peers write it, in half the instructions of ReadAnyArray: one check of the
+// The array as all known peers write it, which saves a quarter of the decoding: one check of the
 // length covers all fields. Returns the payload; nil leaves the message to ReadAnyArray.
 BytesView ReadUsualArray(BytesView bytes, Message* message) {
   constexpr size_t kLongestHead = kMaxMessageOverhead - kSubrouteIdSize - kCrcSize;
