@@ -139,8 +139,9 @@ struct DirectoryStats {
   uint64_t reused = 0;        // to etcd: requests on an open one
   // Refused by a limit of DirectoryLimits.
   uint64_t registration_limit = 0, watch_limit = 0, operation_limit = 0;
-  uint64_t cache_limit = 0;   // resolutions forgotten: max_cached
-  uint64_t answer_limit = 0;  // answers refused: EtcdOptions::max_answer_bytes
+  uint64_t cache_limit = 0;    // resolutions forgotten: max_cached
+  uint64_t answer_limit = 0;   // answers refused: EtcdOptions::max_answer_bytes
+  uint64_t request_limit = 0;  // attempts not sent in time: EtcdOptions::max_requests
 };
 
 class Directory {

@@ -41,6 +41,9 @@ struct EtcdOptions {
   size_t max_idle_connections = 8;
   // One answer, or one event of a watch; a larger one is kResourceExhausted.
   size_t max_answer_bytes = size_t{64} << 20;
+  // Requests that are under way at a time, each on a connection of its own; more wait for their
+  // turn. Watches and the requests for the lease are not counted, and never wait.
+  size_t max_requests = 16;
 };
 
 // kInvalidArgument names the option or the file. The lease is rounded up to whole seconds.

@@ -17,7 +17,7 @@ namespace {
 using internal::EtcdGateway;
 using internal::StateRecord;
 
-// Of each of the two requests that a Load or Save takes.
+// Of each of the two requests that a Load or Save takes, and of the wait for its turn.
 constexpr std::chrono::seconds kLimit{5};
 
 // One Load or Save: reads the record, and replaces it if nobody else has done so meanwhile.
@@ -114,9 +114,14 @@ class EtcdStateStore final : public StateStore {
  private:
   void Start(Name name, uint64_t epoch, std::optional<std::string> state, Change::Done done) {
     std::string key = absl::StrCat(prefix_, "!state/", name.text());
-    PostTo(io_, [change = std::make_shared<Change>(gateway_, std::move(key), std::move(name), epoch,
-                                                   std::move(state), std::move(done))] {
-      change->Read();
+    auto change = [gateway = gateway_, key = std::move(key), name = std::move(name), epoch,
+                   state = std::move(state)](Duration, Change::Done over) mutable {
+      std::make_shared<Change>(gateway, std::move(key), std::move(name), epoch, std::move(state),
+                               std::move(over))
+          ->Read();
+    };
+    PostTo(io_, [gateway = gateway_, change = std::move(change), done = std::move(done)]() mutable {
+      gateway->turns().Run(2 * kLimit, std::move(done), std::move(change));
     });
   }
 

@@ -116,5 +116,14 @@ TEST_F(EtcdGatewayTest, AWatchAsksForAMemberThatHasALeader) {
   EXPECT_THAT(why, HasSubstr("UNAVAILABLE: etcd: no leader"));
 }
 
+TEST_F(EtcdGatewayTest, SeveralFailuresOfOneMember_LeadToTheNext_NotBackToIt) {
+  EXPECT_TRUE(Ask({kToken, kDone}).ok());
+  gateway_->Ask(kRange, {}, seconds(5), [](const auto&) {});
+  const Said away{503, R"({"error":"etcdserver: no leader","code":14})"};
+  EXPECT_FALSE(Ask({away, away}).ok());
+  EXPECT_TRUE(Ask({kDone}).ok());
+  EXPECT_EQ(http_->asked.back().origin, "http://b:1");
+}
+
 }  // namespace
 }  // namespace grid::internal

@@ -46,7 +46,7 @@ EtcdBackend::EtcdBackend(std::shared_ptr<EtcdGateway> gateway, std::string prefi
 
 struct EtcdBackend::Opening {
   LeaseCall call;
-  Duration limit;  // for each of up to four steps: a quarter of the whole
+  TimePoint deadline;
   Done<LeaseGrant> done;
   uint64_t lease = 0;
 };
@@ -55,12 +55,13 @@ void EtcdBackend::Renew(LeaseCall call, Duration limit, Done<LeaseGrant> done) {
   if (lease_ != 0 && incarnation_ == call.incarnation) return KeepAlive(limit, std::move(done));
   lease_ = 0;
   keys_.clear();
-  Grant(std::make_shared<Opening>(
-      Opening{.call = std::move(call), .limit = limit / 4, .done = std::move(done)}));
+  Grant(std::make_shared<Opening>(Opening{
+      .call = std::move(call), .deadline = gateway_->Now() + limit, .done = std::move(done)}));
 }
 
 void EtcdBackend::Grant(const std::shared_ptr<Opening>& opening) {
-  gateway_->Ask("/v3/lease/grant", {{"TTL", std::to_string(ttl_s_)}}, opening->limit,
+  gateway_->Ask("/v3/lease/grant", {{"TTL", std::to_string(ttl_s_)}},
+                opening->deadline - gateway_->Now(),
                 [this, opening](absl::StatusOr<json::object> answer) {
                   if (!answer.ok()) return opening->done(answer.status());
                   opening->lease = EtcdNumber(*answer, "ID");
@@ -69,7 +70,8 @@ void EtcdBackend::Grant(const std::shared_ptr<Opening>& opening) {
 }
 
 void EtcdBackend::ReplaceOlder(const std::shared_ptr<Opening>& opening) {
-  gateway_->Ask("/v3/kv/range", Range(MemberKey(prefix_, opening->call.member)), opening->limit,
+  gateway_->Ask("/v3/kv/range", Range(MemberKey(prefix_, opening->call.member)),
+                opening->deadline - gateway_->Now(),
                 [this, opening](absl::StatusOr<json::object> answer) {
                   if (!answer.ok()) return opening->done(answer.status());
                   const std::vector<json::object> pairs = Pairs(*answer);
@@ -77,12 +79,13 @@ void EtcdBackend::ReplaceOlder(const std::shared_ptr<Opening>& opening) {
                   const json::object value = ValueObject(pairs[0]);
                   if (EtcdNumber(value, "incarnation") > opening->call.incarnation) {
                     gateway_->Ask("/v3/lease/revoke", {{"ID", std::to_string(opening->lease)}},
-                                  opening->limit, [](const absl::StatusOr<json::object>&) {});
+                                  opening->deadline - gateway_->Now(),
+                                  [](const absl::StatusOr<json::object>&) {});
                     return opening->done(absl::FailedPreconditionError(absl::StrCat(
                         "a newer incarnation of ", opening->call.member, " is there")));
                   }
                   gateway_->Ask("/v3/lease/revoke", {{"ID", EtcdText(value, "lease")}},
-                                opening->limit,
+                                opening->deadline - gateway_->Now(),
                                 [this, opening](const absl::StatusOr<json::object>& revoked) {
                                   // Its key goes with it, also where it has gone by itself.
                                   if (!revoked.ok() && !absl::IsNotFound(revoked.status())) {
@@ -98,7 +101,8 @@ void EtcdBackend::PutMember(const std::shared_ptr<Opening>& opening) {
   const std::string value = json::serialize(json::object{
       {"incarnation", opening->call.incarnation}, {"lease", std::to_string(opening->lease)}});
   gateway_->Ask("/v3/kv/txn", Transaction({Created(key, "", 0)}, {Put(key, value, opening->lease)}),
-                opening->limit, [this, opening, value](absl::StatusOr<json::object> answer) {
+                opening->deadline - gateway_->Now(),
+                [this, opening, value](absl::StatusOr<json::object> answer) {
                   if (!answer.ok()) return opening->done(answer.status());
                   if (!Succeeded(*answer)) {
                     return opening->done(absl::UnavailableError("another session is being opened"));
@@ -141,6 +145,33 @@ void EtcdBackend::End(LeaseCall call, Duration limit, StatusDone done) {
                 });
 }
 
+// --- What takes turns ---
+
+template <typename Call, typename Callback>
+void EtcdBackend::InTurn(void (EtcdBackend::*now)(Call, Duration, Callback), Call call,
+                         Duration limit, Callback done) {
+  gateway_->turns().Run(limit, std::move(done),
+                        [this, now, call = std::move(call)](Duration left, Callback over) mutable {
+                          (this->*now)(std::move(call), left, std::move(over));
+                        });
+}
+
+void EtcdBackend::Register(RegisterCall call, Duration limit, Done<Entry> done) {
+  InTurn(&EtcdBackend::RegisterNow, std::move(call), limit, std::move(done));
+}
+
+void EtcdBackend::Update(UpdateCall call, Duration limit, StatusDone done) {
+  InTurn(&EtcdBackend::UpdateNow, std::move(call), limit, std::move(done));
+}
+
+void EtcdBackend::Deregister(DeregisterCall call, Duration limit, StatusDone done) {
+  InTurn(&EtcdBackend::DeregisterNow, std::move(call), limit, std::move(done));
+}
+
+void EtcdBackend::Resolve(Selector selector, Duration limit, Done<std::vector<Entry>> done) {
+  InTurn(&EtcdBackend::ResolveNow, std::move(selector), limit, std::move(done));
+}
+
 // --- Registrations ---
 
 std::string EtcdBackend::KeyOf(const RegisterCall& call) const {
@@ -151,9 +182,11 @@ std::string EtcdBackend::KeyOf(const RegisterCall& call) const {
   return key;
 }
 
-void EtcdBackend::Register(RegisterCall call, Duration limit, Done<Entry> done) {
+void EtcdBackend::RegisterNow(RegisterCall call, Duration limit, Done<Entry> done) {
+  // Its session may have ended while it waited, which says nothing of the next one's lease.
+  const uint64_t lease = incarnation_ == call.incarnation ? lease_ : 0;
   // etcd forgets nothing: there is never anything to claim.
-  const bool mine = lease_ != 0 && incarnation_ == call.incarnation && call.claim == 0;
+  const bool mine = lease != 0 && call.claim == 0;
   const std::string key = KeyOf(call);
   const std::string first = absl::StrCat(prefix_, call.name.text(), "!");
   const std::string behind = absl::StrCat(prefix_, call.name.text(), std::string(1, kBehindMark));
@@ -169,15 +202,17 @@ void EtcdBackend::Register(RegisterCall call, Duration limit, Done<Entry> done) 
   }
   const std::string value =
       ValueText(call.member, call.incarnation, call.request, call.holding, call.attributes);
+  registering_.insert(call.request);
   gateway_->Ask("/v3/kv/txn",
                 Transaction(std::move(compare), {Put(key, value, mine ? lease_ : 0)},
                             {Find(first, behind), Find(session)}),
                 limit,
-                [this, call = std::move(call), key, lease = lease_, mine,
+                [this, call = std::move(call), key, lease, mine, compared = member_.changed,
                  done = std::move(done)](absl::StatusOr<json::object> answer) mutable {
+                  registering_.erase(call.request);
                   if (absl::IsNotFound(answer.status())) return done(Lapsed(lease));
                   if (!answer.ok()) {
-                    unanswered_ = true;  // it may be carried out still
+                    if (compared == member_.changed) unanswered_ = compared;
                     return done(answer.status());
                   }
                   absl::StatusOr<Entry> entry = Entry{.name = call.name,
@@ -218,7 +253,7 @@ absl::StatusOr<Entry> EtcdBackend::Refused(const RegisterCall& call, bool mine, 
       "up just now");
 }
 
-void EtcdBackend::Update(UpdateCall call, Duration limit, StatusDone done) {
+void EtcdBackend::UpdateNow(UpdateCall call, Duration limit, StatusDone done) {
   const auto key = keys_.find(call.epoch);
   const std::string name = call.name.text();
   const std::string at = key == keys_.end() ? prefix_ + "!none" : key->second;
@@ -243,15 +278,22 @@ void EtcdBackend::SawSession(const json::object& pair) {
   member_.changed = std::max(member_.changed, EtcdNumber(pair, "mod_revision"));
 }
 
-void EtcdBackend::Deregister(DeregisterCall call, Duration limit, StatusDone done) {
-  Remove(std::move(call), limit, /*outdated=*/false, std::move(done));
+void EtcdBackend::DeregisterNow(DeregisterCall call, Duration limit, StatusDone done) {
+  const bool may_arrive = registering_.contains(call.request) || unanswered_ == member_.changed;
+  if (!may_arrive) return Remove(std::move(call), limit, std::move(done));
+  const std::string member = call.member;
+  Outdate(member, limit,
+          [this, call = std::move(call), deadline = gateway_->Now() + limit,
+           done = std::move(done)](absl::Status status) mutable {
+            if (!status.ok()) return done(std::move(status));
+            Remove(std::move(call), deadline - gateway_->Now(), std::move(done));
+          });
 }
 
 // Writes the member's key again: registrations that have been sent and not arrived fail from now
 // on, and those that somebody still waits for are tried again.
 void EtcdBackend::Outdate(const std::string& member, Duration limit, StatusDone done) {
   const std::string session = MemberKey(prefix_, member);
-  unanswered_ = false;
   gateway_->Ask(
       "/v3/kv/txn",
       Transaction({Created(session, "", member_.created)}, {Put(session, member_.value, lease_)}),
@@ -260,10 +302,7 @@ void EtcdBackend::Outdate(const std::string& member, Duration limit, StatusDone 
        done = std::move(done)](const absl::StatusOr<json::object>& answer) mutable {
         // Without the session nothing of it is left.
         if (absl::IsNotFound(answer.status())) return done(absl::OkStatus());
-        if (!answer.ok()) {
-          unanswered_ = true;  // nothing is outdated yet
-          return done(answer.status());
-        }
+        if (!answer.ok()) return done(answer.status());
         if (Succeeded(*answer) && member_.created == created) {
           member_.changed = std::max(member_.changed, Revision(*answer));
         }
@@ -271,17 +310,8 @@ void EtcdBackend::Outdate(const std::string& member, Duration limit, StatusDone 
       });
 }
 
-void EtcdBackend::Remove(DeregisterCall call, Duration limit, bool outdated, StatusDone done) {
+void EtcdBackend::Remove(DeregisterCall call, Duration limit, StatusDone done) {
   const std::string first = absl::StrCat(prefix_, call.name.text(), "!");
-  if (!outdated && (call.epoch == 0 || unanswered_)) {
-    const std::string member = call.member;
-    return Outdate(
-        member, limit / 2,
-        [this, call = std::move(call), limit, done = std::move(done)](absl::Status status) mutable {
-          if (!status.ok()) return done(std::move(status));
-          Remove(std::move(call), limit / 2, /*outdated=*/true, std::move(done));
-        });
-  }
   const auto known = keys_.find(call.epoch);
   if (call.epoch != 0 && known != keys_.end()) {
     const std::string key = known->second;
@@ -295,8 +325,8 @@ void EtcdBackend::Remove(DeregisterCall call, Duration limit, bool outdated, Sta
   }
   // What became of it is not known: looked for by the request.
   const std::string behind = absl::StrCat(prefix_, call.name.text(), std::string(1, kBehindMark));
-  gateway_->Ask("/v3/kv/range", Range(first, behind), limit / 2,
-                [this, call = std::move(call), limit, outdated,
+  gateway_->Ask("/v3/kv/range", Range(first, behind), limit,
+                [this, call = std::move(call), deadline = gateway_->Now() + limit,
                  done = std::move(done)](absl::StatusOr<json::object> answer) mutable {
                   if (!answer.ok()) return done(answer.status());
                   for (const json::object& pair : Pairs(*answer)) {
@@ -304,7 +334,7 @@ void EtcdBackend::Remove(DeregisterCall call, Duration limit, bool outdated, Sta
                     if (!entry.has_value() || !IsOf(call, *entry, pair)) continue;
                     keys_[entry->epoch] = EtcdBytes(pair, "key");
                     call.epoch = entry->epoch;
-                    return Remove(std::move(call), limit / 2, outdated, std::move(done));
+                    return Remove(std::move(call), deadline - gateway_->Now(), std::move(done));
                   }
                   done(absl::OkStatus());
                 });
@@ -312,7 +342,7 @@ void EtcdBackend::Remove(DeregisterCall call, Duration limit, bool outdated, Sta
 
 // --- Reading ---
 
-void EtcdBackend::Resolve(Selector selector, Duration limit, Done<std::vector<Entry>> done) {
+void EtcdBackend::ResolveNow(Selector selector, Duration limit, Done<std::vector<Entry>> done) {
   const etcd::EtcdRange range = etcd::RangeOf(prefix_, selector);
   gateway_->Ask("/v3/kv/range", Range(range.begin, range.end), limit,
                 [this, selector = std::move(selector),
@@ -334,6 +364,7 @@ void EtcdBackend::AddStats(DirectoryStats& stats) const {
   const HttpStats http = gateway_->http();
   stats.connections += http.connections;
   stats.reused += http.reused;
+  stats.request_limit += gateway_->turns().missed();
   stats.answer_limit += gateway_->answers_too_large();
 }
 

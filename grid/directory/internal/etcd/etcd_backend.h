@@ -5,6 +5,9 @@
 // are attached to the session's lease, so they disappear with it. The member has a key, too, which
 // names that lease: a new incarnation revokes the old one's.
 //
+// An operation that waits for its turn (etcd_turns.h) behind others with longer limits ends after
+// its own, without having been sent.
+//
 // Flush is in etcd_flush.cc, Subscribe in etcd_subscription.cc. See DirectoryBackend for the thread.
 #ifndef GRID_GRID_DIRECTORY_INTERNAL_ETCD_ETCD_BACKEND_H_
 #define GRID_GRID_DIRECTORY_INTERNAL_ETCD_ETCD_BACKEND_H_
@@ -12,6 +15,7 @@
 #include <map>
 #include <memory>
 #include <optional>
+#include <set>
 #include <string>
 #include <vector>
 
@@ -44,6 +48,13 @@ class EtcdBackend final : public DirectoryBackend {
   void ReplaceOlder(const std::shared_ptr<Opening>& opening);
   void PutMember(const std::shared_ptr<Opening>& opening);
   void KeepAlive(Duration limit, Done<LeaseGrant> done);
+  template <typename Call, typename Callback>
+  void InTurn(void (EtcdBackend::*now)(Call, Duration, Callback), Call call, Duration limit,
+              Callback done);
+  void RegisterNow(RegisterCall call, Duration limit, Done<Entry> done);
+  void UpdateNow(UpdateCall call, Duration limit, StatusDone done);
+  void DeregisterNow(DeregisterCall call, Duration limit, StatusDone done);
+  void ResolveNow(Selector selector, Duration limit, Done<std::vector<Entry>> done);
   std::string KeyOf(const RegisterCall& call) const;
   // What the answer to a Register says that did not succeed: the entry, if an earlier attempt has
   // made it, or the reason.
@@ -51,8 +62,7 @@ class EtcdBackend final : public DirectoryBackend {
                                 const json::object& answer);
   // The lease has gone, and our session with it.
   absl::Status Lapsed(uint64_t lease);
-  // `outdated`: registrations that were sent before can't be carried out any more.
-  void Remove(DeregisterCall call, Duration limit, bool outdated, StatusDone done);
+  void Remove(DeregisterCall call, Duration limit, StatusDone done);
   void Outdate(const std::string& member, Duration limit, StatusDone done);
   void SawSession(const json::object& pair);
 
@@ -67,7 +77,10 @@ class EtcdBackend final : public DirectoryBackend {
     std::string value;
     uint64_t created = 0, changed = 0;  // revisions
   } member_;
-  bool unanswered_ = false;               // a registration was sent, and may be carried out later
+  std::set<uint64_t> registering_;  // requests whose transaction is under way
+  // The revision that a registration without an answer has compared. As long as the member's key has
+  // it, that registration may still be carried out.
+  std::optional<uint64_t> unanswered_;
   std::map<uint64_t, std::string> keys_;  // of our registrations, by epoch
 };
 

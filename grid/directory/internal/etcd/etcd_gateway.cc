@@ -111,6 +111,9 @@ absl::StatusOr<std::shared_ptr<EtcdGateway>> EtcdGateway::Make(EtcdOptions etcd,
   if (etcd.user.empty() != etcd.password.empty()) {
     return absl::InvalidArgumentError("EtcdOptions: user and password go together");
   }
+  if (etcd.max_requests == 0) {
+    return absl::InvalidArgumentError("EtcdOptions::max_requests: must be at least 1");
+  }
   auto http = MakeHttpClient(io, clock,
                              {.certificate_file = etcd.certificate_file,
                               .key_file = etcd.key_file,
@@ -141,12 +144,13 @@ void EtcdGateway::Send(std::string target, const json::object& body, bool author
         // What is beyond is not kept, and makes the answer unusable.
         if (answer->size() <= options_.max_answer_bytes) answer->append(part);
       },
-      [this, number, answer, done = std::move(done)](absl::StatusOr<int> code) mutable {
+      [this, number, endpoint = endpoint_, answer,
+       done = std::move(done)](absl::StatusOr<int> code) mutable {
         // Alive until this has returned.
         const auto exchange = std::move(exchanges_[number]);
         exchanges_.erase(number);
         if (!code.ok()) {
-          NextEndpoint();
+          LeaveEndpoint(endpoint);
           return done(code.status());
         }
         if (answer->size() > options_.max_answer_bytes) {
@@ -163,7 +167,7 @@ void EtcdGateway::Send(std::string target, const json::object& body, bool author
                                                          : json::object(),
                                            *code);
         // Another member may have a leader, or be no learner.
-        if (absl::IsUnavailable(error)) NextEndpoint();
+        if (absl::IsUnavailable(error)) LeaveEndpoint(endpoint);
         done(error);
       });
 }

@@ -23,6 +23,7 @@
 #include "grid/base/clock.h"
 #include "grid/base/log.h"
 #include "grid/directory/etcd_directory.h"
+#include "grid/directory/internal/etcd/etcd_turns.h"
 #include "grid/transport/http_client.h"
 
 namespace grid::internal {
@@ -62,6 +63,8 @@ class EtcdGateway {
                                      absl::AnyInvocable<void(const json::object&)> on_line,
                                      absl::AnyInvocable<void(absl::Status)> done);
 
+  // For operations of which users can begin any number.
+  EtcdTurns& turns() { return turns_; }
   TimePoint Now() const { return clock_->Now(); }
   // Answers and events beyond EtcdOptions::max_answer_bytes; any thread.
   uint64_t answers_too_large() const { return answers_too_large_; }
@@ -73,11 +76,15 @@ class EtcdGateway {
   void Login(Duration limit, absl::AnyInvocable<void(absl::Status)> done);
   void Send(std::string target, const json::object& body, bool authorize, Duration limit,
             Done done);
-  void NextEndpoint() { endpoint_ = (endpoint_ + 1) % options_.endpoints.size(); }
+  // Many requests may fail there at once.
+  void LeaveEndpoint(size_t failed) {
+    if (endpoint_ == failed) endpoint_ = (failed + 1) % options_.endpoints.size();
+  }
 
   const std::shared_ptr<Clock> clock_;
   const EtcdOptions options_;
   const std::unique_ptr<HttpClient> http_;
+  EtcdTurns turns_{*clock_, options_.max_requests};
   size_t endpoint_ = 0;
   std::string token_;
   bool users_off_ = false;  // etcd has said that authentication is off
