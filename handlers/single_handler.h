@@ -13,7 +13,7 @@
 // (serialization/messagepack.h), NoPayload for nothing, std::optional<T> where nil is a value.
 //
 // With g++ 12, give a request in braces or by name: DiskInfoRequest{...} inside a co_await
-// expression is destroyed twice by that compiler (handlers/internal/given.h).
+// expression is destroyed twice by that compiler, with a warning (handlers/internal/given.h).
 #ifndef GRID_HANDLERS_SINGLE_HANDLER_H_
 #define GRID_HANDLERS_SINGLE_HANDLER_H_
 
@@ -125,7 +125,7 @@ class SingleHandler {
   auto Call(To&& to, Given&& request, RequestOptions options = {}, Token&& token = Token()) const {
     static_assert(std::is_base_of_v<Requester, std::decay_t<To>>,
                   "called over a Connection, a Subroute or another Requester");
-    const internal::GivenValue<Req, Given> given(request);
+    const internal::GivenValue<Req, Given, Token> given(request);
     internal::ScratchBuffer payload;
     absl::Status encoded = payload.Encode(*given);
     return asio::async_initiate<Token, void(absl::StatusOr<Resp>)>(

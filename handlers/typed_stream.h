@@ -64,7 +64,7 @@ class TypedStream {
             typename Token = asio::use_awaitable_t<>>
   auto Write(Given&& value, Token&& token = Token()) {
     static_assert(!std::is_same_v<Out, NoPayload>, "this end of the stream writes nothing");
-    const internal::GivenValue<Out, Given> given(value);
+    const internal::GivenValue<Out, Given, Token> given(value);
     internal::ScratchBuffer payload;
     absl::Status encoded = payload.Encode(*given);
     return asio::async_initiate<Token, void(absl::Status)>(

@@ -99,7 +99,7 @@ class ActorSystem {
   template <internal::GivenAs<ActorOptions> Given = internal::InBraces<ActorOptions>,
             typename Token = asio::use_awaitable_t<>>
   auto Start(Name name, ActorFactory factory, Given&& options = {}, Token&& token = Token()) {
-    internal::GivenValue<ActorOptions, Given> given(options);
+    internal::GivenValue<ActorOptions, Given, Token> given(options);
     return internal::Initiate<Token, absl::StatusOr<ActorHandle>>(
         token, &ActorSystem::BeginStart, core_, std::move(name), std::move(factory), given.Take());
   }
@@ -109,7 +109,7 @@ class ActorSystem {
   template <internal::GivenAs<ActorOptions> Given = internal::InBraces<ActorOptions>,
             typename Token = asio::use_awaitable_t<>>
   auto OpenMailbox(Name name, Given&& options = {}, Token&& token = Token()) {
-    internal::GivenValue<ActorOptions, Given> given(options);
+    internal::GivenValue<ActorOptions, Given, Token> given(options);
     return internal::Initiate<Token, absl::StatusOr<Mailbox>>(token, &ActorSystem::BeginOpen, core_,
                                                               std::move(name), given.Take());
   }

@@ -127,7 +127,7 @@ class KindStarter {
   template <internal::GivenAs<StartRequest> Given = internal::InBraces<StartRequest>,
             typename Token = asio::use_awaitable_t<>>
   auto Start(Given&& request, Token&& token = Token()) {
-    internal::GivenValue<StartRequest, Given> given(request);
+    internal::GivenValue<StartRequest, Given, Token> given(request);
     return internal::Initiate<Token, absl::StatusOr<StartResult>>(token, &KindStarter::StartStart,
                                                                   this, given.Take());
   }
@@ -137,7 +137,7 @@ class KindStarter {
   template <internal::GivenAs<StopRequest> Given = internal::InBraces<StopRequest>,
             typename Token = asio::use_awaitable_t<>>
   auto Stop(Given&& request, Token&& token = Token()) {
-    internal::GivenValue<StopRequest, Given> given(request);
+    internal::GivenValue<StopRequest, Given, Token> given(request);
     return internal::Initiate<Token, absl::StatusOr<StopResult>>(token, &KindStarter::StartStop,
                                                                  this, given.Take());
   }

@@ -196,7 +196,7 @@ class Producer {
   template <internal::GivenAs<Item> Given = internal::InBraces<Item>,
             typename Token = asio::use_awaitable_t<>>
   auto Produce(Given&& item, Token&& token = Token()) {
-    const internal::GivenValue<Item, Given> given(item);
+    const internal::GivenValue<Item, Given, Token> given(item);
     Buffer bytes;
     absl::Status encoded = MessagePackCodec<Item>::Encode(*given, bytes);
     return internal::Initiate<Token, absl::Status>(token, &internal::StartProduce, core_,

@@ -150,7 +150,7 @@ class Publisher {
   template <typename Req, typename Resp, internal::GivenAs<Req> Given = internal::InBraces<Req>,
             typename Token = asio::use_awaitable_t<>>
   auto Publish(const MessageType<Req, Resp>& type, Given&& message, Token&& token = Token()) const {
-    const internal::GivenValue<Req, Given> given(message);
+    const internal::GivenValue<Req, Given, Token> given(message);
     return Start(type, *given, std::nullopt, std::forward<Token>(token));
   }
 
@@ -166,7 +166,7 @@ class Publisher {
             typename Token = asio::use_awaitable_t<>>
   auto Republish(const MessageType<Req, Resp>& type, Given&& message, PublishReport report,
                  Token&& token = Token()) const {
-    const internal::GivenValue<Req, Given> given(message);
+    const internal::GivenValue<Req, Given, Token> given(message);
     return Start(type, *given, std::move(report), std::forward<Token>(token));
   }
 

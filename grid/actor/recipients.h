@@ -92,7 +92,7 @@ class Recipients {
   template <typename Req, typename Resp, internal::GivenAs<Req> Given = internal::InBraces<Req>,
             typename Token = asio::use_awaitable_t<>>
   auto Call(const MessageType<Req, Resp>& type, Given&& request, Token&& token = Token()) const {
-    const internal::GivenValue<Req, Given> given(request);
+    const internal::GivenValue<Req, Given, Token> given(request);
     return internal::InitiateDecoded<Token, internal::RawResult>(
         token,
         [limits = type.limits()](const internal::RawResult& raw) -> absl::StatusOr<Answer<Resp>> {
@@ -110,7 +110,7 @@ class Recipients {
   template <typename Req, typename Resp, internal::GivenAs<Req> Given = internal::InBraces<Req>,
             typename Token = asio::use_awaitable_t<>>
   auto Send(const MessageType<Req, Resp>& type, Given&& request, Token&& token = Token()) const {
-    const internal::GivenValue<Req, Given> given(request);
+    const internal::GivenValue<Req, Given, Token> given(request);
     return internal::Initiate<Token, absl::Status>(token, &internal::StartSend, core_,
                                                    Message<NoPayload>(type, *given));
   }
@@ -136,7 +136,7 @@ class Recipients {
             typename Token = asio::use_awaitable_t<>>
   auto GatherAll(const MessageType<Req, Resp>& type, Given&& request,
                  Token&& token = Token()) const {
-    const internal::GivenValue<Req, Given> given(request);
+    const internal::GivenValue<Req, Given, Token> given(request);
     return internal::InitiateDecoded<Token, internal::RawResults>(
         token,
         [limits = type.limits()](internal::RawResults raw) {

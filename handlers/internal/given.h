@@ -1,9 +1,9 @@
 // Given: parameter types for values that callers write in braces. They work around g++ 12, which
 // destroys some of these values twice.
 //
-//   template <internal::GivenAs<Req> Given = internal::InBraces<Req>>
-//   auto Call(Given&& request) {
-//     const internal::GivenValue<Req, Given> given(request);
+//   template <internal::GivenAs<Req> Given = internal::InBraces<Req>, typename Token>
+//   auto Call(Given&& request, Token&& token) {
+//     const internal::GivenValue<Req, Given, Token> given(request);
 //     Encode(*given);
 //
 //   co_await x.Call({.name = "grid"});
@@ -15,10 +15,12 @@
 // place, which may be destroyed.
 //
 // An argument with a type, as in Call(Hello{.name = "grid"}), can't be told from a variable that
-// was moved. It is not protected.
+// was moved or from a function's result, which are safe and must compile. So all three get a
+// warning that says what to write, and which -Werror does not make an error.
 #ifndef GRID_HANDLERS_INTERNAL_GIVEN_H_
 #define GRID_HANDLERS_INTERNAL_GIVEN_H_
 
+#include <boost/asio/use_awaitable.hpp>
 #include <concepts>
 #include <memory>
 #include <new>
@@ -31,9 +33,28 @@ namespace grid::internal {
 template <typename T>
 inline constexpr bool kDestroyedTwice =
     std::is_aggregate_v<T> && !std::is_trivially_destructible_v<T>;
+
+// An inlined call of such a function is warned of even in system headers, unlike [[deprecated]].
+#pragma GCC diagnostic push
+#pragma GCC diagnostic warning "-Wattribute-warning"
+template <typename T>
+[[gnu::noipa,
+  gnu::warning("inside co_await g++ 12 destroys an argument Type{...} twice: write {...} "
+               "without the type, or pass a variable without std::move")]] void
+TemporaryInCoAwait() {}
+template <typename T>
+[[gnu::always_inline]] inline void WarnOfTemporary() {
+#ifndef GRID_NO_TEMPORARY_WARNING
+  TemporaryInCoAwait<T>();
+#endif
+}
+#pragma GCC diagnostic pop
 #else
 template <typename T>
 inline constexpr bool kDestroyedTwice = false;
+
+template <typename T>
+void WarnOfTemporary() {}
 #endif
 
 // The type that is deduced from braces alone.
@@ -43,15 +64,25 @@ using InBraces = std::conditional_t<kDestroyedTwice<T>, const volatile T, T>;
 template <typename Given, typename T>
 concept GivenAs = std::same_as<Given, InBraces<T>> || std::convertible_to<Given, const T&>;
 
+// Whether a completion token is use_awaitable, or wraps it.
+template <typename Token>
+inline constexpr bool kIsAwaited = false;
+template <template <typename...> typename Adapter, typename... Parts>
+inline constexpr bool kIsAwaited<Adapter<Parts...>> = (kIsAwaited<Parts> || ...);
+template <typename Executor>
+inline constexpr bool kIsAwaited<boost::asio::use_awaitable_t<Executor>> = true;
+
 // Whether `object` is on the current stack. It must live at least as long as this call.
 bool IsOnStack(const void* object);
 
 // The argument as a T, converted if it has another type. Must be made in the function that has the
 // parameter.
-template <typename T, typename Given>
+template <typename T, typename Given, typename Token>
 class GivenValue {
  public:
-  explicit GivenValue(Given& given) : value_(static_cast<Given&&>(given)) {}
+  explicit GivenValue(Given& given) : value_(static_cast<Given&&>(given)) {
+    if constexpr (kDestroyedTwice<Given> && kIsAwaited<std::decay_t<Token>>) WarnOfTemporary<T>();
+  }
 
   const T& operator*() const { return value_; }
   // At most once: moves from a temporary.
@@ -63,8 +94,8 @@ class GivenValue {
   std::conditional_t<kIsOne, Given&&, T> value_;
 };
 
-template <typename T>
-class GivenValue<T, const volatile T> {
+template <typename T, typename Token>
+class GivenValue<T, const volatile T, Token> {
  public:
   explicit GivenValue(const volatile T& given)
       : value_(const_cast<T&>(given)), is_copy_(!IsOnStack(std::addressof(value_))) {}

@@ -106,7 +106,7 @@ struct Taker {
   template <internal::GivenAs<Plan> Given = internal::InBraces<Plan>,
             typename Token = asio::use_awaitable_t<>>
   auto Take(Given&& plan, Token&& token = Token()) {
-    internal::GivenValue<Plan, Given> given(plan);
+    internal::GivenValue<Plan, Given, Token> given(plan);
     plans.push_back(given.Take());
     return asio::async_initiate<Token, void()>([](auto done) { std::move(done)(); }, token);
   }
