@@ -52,10 +52,13 @@ def run(command):
 
 def check_client(program, address, pid, mode, more):
     command = [program, "run", address, "--mode", mode, "--inflight", "16", "--size", "100"]
-    command += ["--duration", "200ms", "--warm-up", "50ms", "--server-pid", str(pid)]
-    lines = run(command + more)
-    check(len(lines) == 1, "not one line")
-    report = lines[0]
+    command += ["--warm-up", "50ms", "--server-pid", str(pid)]
+    for duration in ("200ms", "4s"):  # on a busy machine the short one may pass without an answer
+        lines = run(command + ["--duration", duration] + more)
+        check(len(lines) == 1, "not one line")
+        report = lines[0]
+        if report["requests"] > 0:
+            break
     check(set(report) == KEYS, f"other keys: {set(report) ^ KEYS}")
     check(report["requests"] > 0 and report["errors"] == 0, "requests failed")
     check(report["server_cpu_s"] is not None, "the server's processor time is missing")

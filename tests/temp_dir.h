@@ -15,7 +15,9 @@ namespace grid::test {
 class TempDir {
  public:
   // Throws std::runtime_error when there can be none.
-  TempDir() : path_((std::filesystem::temp_directory_path() / "grid-test-XXXXXX").string()) {
+  TempDir() : TempDir(std::filesystem::temp_directory_path()) {}
+  explicit TempDir(const std::filesystem::path& parent)
+      : path_((parent / "grid-test-XXXXXX").string()) {
     if (mkdtemp(path_.data()) == nullptr) throw std::runtime_error("mkdtemp " + path_);
   }
   // Not in a forked child, whose exit() destroys what its parent goes on to use.

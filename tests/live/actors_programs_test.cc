@@ -3,6 +3,7 @@
 #include <boost/json.hpp>
 #include <thread>
 
+#include "absl/strings/match.h"
 #include "tests/live/etcd_process.h"
 #include "tests/live/tools_fixture.h"
 
@@ -134,6 +135,12 @@ TEST_F(ActorsProgramsTest, StartSaysWhereItRuns_AndThatItRunsAlready) {
 TEST_F(ActorsProgramsTest, AnyNodeTellsWhoIsThere_AndHowBusy) {
   WaitForMembers();
   for (const std::string& asked : {first_, west_}) {
+    for (const std::string& name : {first_, east_, west_}) {
+      ASSERT_TRUE(WaitUntil([&] {
+        return absl::StrContains(RunProgram({kGridctl, "members", "--remote", asked}).out,
+                                 name + "  up");
+      })) << name;
+    }
     const Result members = RunProgram({kGridctl, "members", "--remote", asked, "--json"});
     ASSERT_EQ(members.status, 0) << members.err;
     const json::value report = json::parse(members.out);
@@ -375,7 +382,7 @@ TEST_F(ActorsProgramsTest, TwoPatrols_OneActs_TheOtherWaits) {
   // Who wants it once waits as well: it is so already, or it can't be so yet.
   EXPECT_EQ(Gridctl({"patrol", two, "--once"}).status, 0);
   const Result failed =
-      RunProgram({kGridctl, "patrol", three, "--once", "--remote", first_, "--timeout", "2s"});
+      RunProgram({kGridctl, "patrol", three, "--once", "--remote", first_, "--timeout", "4s"});
   EXPECT_EQ(failed.status, 1);
   EXPECT_THAT(failed.err,
               HasSubstr("demo/counter: 1 to start, 0 to stop, and it is not us who act"));

@@ -38,21 +38,22 @@ struct BrowserWindow {
 class Browser {
  public:
   Browser()
-      // Tests that run beside this one measure times.
-      : process_({"nice", "-n", "19", "setpriv", "--pdeathsig", "KILL", "chromium",
-                  "--headless=new", "--no-sandbox", "--disable-gpu", "--disable-dev-shm-usage",
-                  "--no-first-run", "--disable-background-networking", "--remote-debugging-port=0",
+      : process_({"setpriv", "--pdeathsig", "KILL", "chromium", "--headless=new", "--no-sandbox",
+                  "--disable-gpu", "--disable-dev-shm-usage", "--no-first-run",
+                  "--disable-background-networking", "--remote-debugging-port=0",
                   "--user-data-dir=" + profile_.File("profile"), "about:blank"}) {
     // The port stands in the first line of this file, once it listens.
     const std::string file = profile_.File("profile/DevToolsActivePort");
-    std::string port;
-    for (int i = 0; i < 600 && port.empty(); ++i) {
+    std::string port, url;
+    for (int i = 0; i < 2400 && url.empty(); ++i) {
       std::this_thread::sleep_for(std::chrono::milliseconds(50));
-      std::getline(std::ifstream(file), port);
+      if (!std::getline(std::ifstream(file), port)) continue;
+      const auto pages = boost::json::parse(Get(port, "/json/list"));
+      for (const auto& page : pages.as_array()) {
+        if (page.at("type") == "page") url = page.at("webSocketDebuggerUrl").as_string();
+      }
     }
-    if (port.empty()) throw std::runtime_error("no chromium: tools/setup --tests installs it");
-    const auto pages = boost::json::parse(Get(port, "/json/list"));
-    const std::string url(pages.at(0).at("webSocketDebuggerUrl").as_string());
+    if (url.empty()) throw std::runtime_error("no chromium: tools/setup --tests installs it");
     Connect(port);
     socket_.handshake("127.0.0.1:" + port, url.substr(url.find("/devtools")));
     for (const char* domain : {"Page", "Runtime", "Log"}) Ask(absl::StrCat(domain, ".enable"), {});

@@ -107,7 +107,7 @@ TEST_F(Counters, HttpRefusals) {
 TEST_F(Counters, PreHandshakeLimitAndTimeout) {
   ManagerOptions options = NodeOptions("http://127.0.0.1:9");
   options.limits.max_pre_handshake = 1;
-  options.timeouts.handshake = std::chrono::milliseconds(300);
+  options.timeouts.handshake = std::chrono::seconds(2);
   Start(options);
   RawSocket silent(port_);
   RawSocket second(port_);

@@ -122,8 +122,9 @@ TEST_P(EtcdDirectoryTest, PausedForLong_TokensEndInTime) {
   const absl::StatusOr<Resolution> seen = Resolve(1, Under("r"));
   ASSERT_TRUE(seen.ok()) << seen.status();
   EXPECT_TRUE(seen->stale);
-  ASSERT_TRUE(world().RunUntil([&] { return !held->token().valid(); }, lease()));
-  EXPECT_LE(world().Now() - stopped, lease() * 2 / 3 + milliseconds(200));
+  const TimePoint ended = stopped + lease() * 2 / 3 + milliseconds(200);
+  ASSERT_TRUE(world().RunUntil([&] { return world().Now() >= ended; }, lease()));
+  EXPECT_FALSE(held->token().valid());
   etcd_world().etcd().Signal(SIGCONT);
   const Held again = RegisterOnceFree(1, "r/k/a", lease() * 2);
   EXPECT_TRUE(again.ok()) << again.status();

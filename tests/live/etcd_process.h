@@ -4,8 +4,10 @@
 
 #include <chrono>
 #include <cstdint>
+#include <filesystem>
 #include <optional>
 #include <string>
+#include <system_error>
 #include <utility>
 #include <vector>
 
@@ -67,10 +69,17 @@ class EtcdProcess {
   std::string address() const { return absl::StrCat("127.0.0.1:", port_); }
 
  private:
+  // In memory, where there is room: etcd waits for each write, and other tests keep the disk busy.
+  static std::filesystem::path QuickFolder() {
+    std::error_code error;
+    const bool room = std::filesystem::space("/dev/shm", error).available >= uint64_t{1} << 30;
+    return room && !error ? "/dev/shm" : std::filesystem::temp_directory_path();
+  }
+
   const std::string scheme_;
   const std::vector<std::string> more_;
   const uint16_t port_, peer_port_;
-  test::TempDir folder_;
+  test::TempDir folder_{QuickFolder()};
   std::optional<Process> process_;
 };
 

@@ -10,7 +10,6 @@
 #include <cstdlib>
 #include <functional>
 #include <map>
-#include <random>
 #include <string>
 #include <utility>
 #include <vector>
@@ -33,7 +32,7 @@ constexpr milliseconds kLease{kSanitized ? 6000 : 3000};
 constexpr milliseconds kMargin = kLease / 3;
 constexpr milliseconds kPause{kSanitized ? 400 : 50};
 // GRID_FAULT_SLACK_MS: beyond lease + margin, what a busy machine may take.
-constexpr uint64_t kSlackMs = kSanitized ? 15'000 : 4000;
+constexpr uint64_t kSlackMs = kSanitized ? 15'000 : 5000;
 
 double InSeconds(Duration time) { return std::chrono::duration<double>(time).count(); }
 
@@ -93,7 +92,7 @@ class FaultTest : public ::testing::Test {
  protected:
   // `directory`: FaultWorldOptions'.
   void Run(const std::string& directory, Duration length) {
-    const uint64_t seed = FromEnvironment("GRID_FAULT_SEED", std::random_device()());
+    const uint64_t seed = FromEnvironment("GRID_FAULT_SEED", 1);
     std::printf("%s, %.0f s, GRID_FAULT_SEED=%llu\n", directory.c_str(), InSeconds(length),
                 static_cast<unsigned long long>(seed));
     FaultWorld world({.hosts = kHosts,

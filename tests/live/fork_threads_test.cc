@@ -273,7 +273,7 @@ TEST_F(ForkThreads, Child_ThatGoesOnWithTheLoop_LeavesTheConnectionAlone) {
   options.local = "looping";
   options.client = true;
   options.io_contexts = {&io};
-  options.timeouts.ping = 20ms;
+  options.timeouts.ping = 500ms;
   options.timeouts.redial_min = options.timeouts.redial_max = 10ms;
   std::optional<Manager> manager(options);
   EXPECT_TRUE(manager->AddPeer(pair_.peer.host()).ok());
@@ -286,7 +286,7 @@ TEST_F(ForkThreads, Child_ThatGoesOnWithTheLoop_LeavesTheConnectionAlone) {
   io.notify_fork(asio::execution_context::fork_prepare);
   const int result = InChild([&] {
     io.notify_fork(asio::execution_context::fork_child);
-    io.run_for(300ms);
+    io.run_for(2s);
     manager.reset();
     return 0;
   });

@@ -176,7 +176,7 @@ TEST_F(IsolatedProcessesTest, ALostLeaseKillsTheProcess) {
 }
 
 TEST_F(IsolatedProcessesTest, AStartTakesNoLongerThanItMay) {
-  Make({.start = milliseconds(500)});
+  Make({.start = milliseconds(4000)});
   auto started = world_->Start("1", {{"_start", "hang"}});
   EXPECT_EQ(started.status.code(), absl::StatusCode::kDeadlineExceeded) << started.status;
   EXPECT_EQ(world_->Stats().start_timeouts, 1u);

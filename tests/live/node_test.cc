@@ -47,7 +47,7 @@ asio::awaitable<absl::Status> Count(Mailbox& mailbox, ActorContext&) {
 class NodeTest : public ::testing::Test {
  protected:
   NodeOptions Options(size_t member) const {
-    NodeOptions options{.local = members_[member], .members = members_, .lease = 3s};
+    NodeOptions options{.local = members_[member], .members = members_, .lease = 6s};
     options.manager.log = NullLog();
     options.manager.timeouts.redial_min = 50ms;
     options.manager.timeouts.redial_max = 100ms;
@@ -130,11 +130,15 @@ TEST_F(NodeTest, MembersMayStartOneAfterTheOther) {
   }
   EXPECT_EQ(Add(*nodes[0], "t/counter/a")->value, 1);
   // It registers when it tries again.
-  for (int i = 0; i < 100 && !nodes[0]->Ready().ok(); ++i) std::this_thread::sleep_for(100ms);
+  for (int i = 0; i < 600 && !nodes[0]->Ready().ok(); ++i) std::this_thread::sleep_for(100ms);
   EXPECT_TRUE(nodes[0]->Ready().ok()) << nodes[0]->Ready();
   // By what the members tell each other of their load.
+  for (const auto& node : nodes) {
+    const auto reports = [&] { return node->state().Get("load").size(); };
+    for (int i = 0; i < 600 && reports() < 3; ++i) std::this_thread::sleep_for(100ms);
+    EXPECT_EQ(reports(), 3u);
+  }
   EXPECT_EQ(Add(*nodes[1], "t/idlest/a")->value, 1);
-  EXPECT_EQ(nodes[2]->state().Get("load").size(), 3u);
   for (auto& node : nodes) EXPECT_TRUE(node->Stop().ok());
 }
 

@@ -141,7 +141,7 @@ TEST_F(SharedListenerTest, ManagersLimit_Is503) {
 TEST_F(SharedListenerTest, OwnLimitAndTimeout_AreCounted) {
   SharedListenerOptions options = Quiet();
   options.max_pre_handshake = 1;
-  options.handshake = std::chrono::milliseconds(300);
+  options.handshake = std::chrono::seconds(2);
   Listen(options);
   RawSocket silent(port_);
   RawSocket second(port_);

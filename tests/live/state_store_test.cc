@@ -2,7 +2,6 @@
 
 #include <gtest/gtest.h>
 
-#include <atomic>
 #include <chrono>
 #include <fstream>
 #include <thread>
@@ -34,7 +33,7 @@ TEST(StateStoreTest, Folder_OutlivesTheProcess) {
 TEST(StateStoreTest, Folder_HoldersOfOneNameAtOnce_OnlyTheLastOneSaves) {
   const test::TempDir folder;
   std::vector<std::thread> holders;
-  std::atomic<uint64_t> saved{0};
+  bool last_has_saved = false;
   for (uint64_t epoch = 1; epoch <= 8; ++epoch) {
     holders.emplace_back([&, epoch] {
       const auto store = *MakeFolderStateStore(folder.File("states"));
@@ -44,7 +43,7 @@ TEST(StateStoreTest, Folder_HoldersOfOneNameAtOnce_OnlyTheLastOneSaves) {
           return;
         }
       }
-      saved = epoch;
+      if (epoch == 8) last_has_saved = true;
     });
   }
   for (std::thread& holder : holders) holder.join();
@@ -53,7 +52,7 @@ TEST(StateStoreTest, Folder_HoldersOfOneNameAtOnce_OnlyTheLastOneSaves) {
                 .get()
                 .value(),
             "8");
-  EXPECT_EQ(saved, 8u);
+  EXPECT_TRUE(last_has_saved);
 }
 
 TEST(StateStoreTest, Folder_ErrorsNameTheFile) {

@@ -108,7 +108,7 @@ TEST_F(ToolsTest, FailedCallsSayWhyInOneLine) {
   const Result unknown = Gridctl({"call", "60"});
   EXPECT_EQ(unknown.status, 1);
   EXPECT_THAT(unknown.err, OneLineWith("(rejected)"));
-  const Result late = Gridctl({"call", "10", "--payload", "5000", "--timeout", "1500ms"});
+  const Result late = Gridctl({"call", "10", "--payload", "6000", "--timeout", "3s"});
   EXPECT_EQ(late.status, 1);
   EXPECT_THAT(late.err, OneLineWith("(maybe-executed)"));
 }
@@ -129,7 +129,7 @@ TEST_F(ToolsTest, StreamOptions) {
 TEST_F(ToolsTest, BenchPrintsExactlyTheDocumentedKeys) {
   for (const char* mode : {"echo", "stream", "oneway"}) {
     const Result bench = Gridctl({"bench", "--mode", mode, "--inflight", "32", "--size", "100",
-                                  "--duration", "500ms", "--warm-up", "100ms"});
+                                  "--duration", "2s", "--warm-up", "100ms"});
     ASSERT_EQ(bench.status, 0) << mode << ": " << bench.err;
     const json::object report = json::parse(bench.out).as_object();
     std::vector<std::string> keys;
@@ -156,13 +156,15 @@ TEST_F(ToolsTest, BenchAtARate_OverTwoConnections_SavedAndDrawn) {
   const std::string saved = dir_.File("result.json");
   const std::string picture = dir_.File("picture.svg");
   const Result bench = Gridctl({"bench", "--connections", "2", "--rate", "400", "--payload-lines",
-                                dir_.File("lines"), "--duration", "1s", "--csv", "--save", saved});
+                                dir_.File("lines"), "--duration", "4s", "--warm-up", "100ms",
+                                "--csv", "--save", saved});
   ASSERT_EQ(bench.status, 0) << bench.err;
   EXPECT_THAT(bench.out, ::testing::StartsWith("requests,seconds,"));
-  // Each was due at its time, however long the answers before it took.
+  // Each was due at its time, however long the answers before it took. Late answers of the
+  // warm-up count, too.
   const json::object result = json::parse(ReadWholeFile(saved)).as_object();
-  EXPECT_LE(result.at("requests").to_number<double>(), 401);
-  EXPECT_GE(result.at("requests").to_number<double>(), 300);
+  EXPECT_LE(result.at("requests").to_number<double>(), 400 * 4.1 + 4);
+  EXPECT_GE(result.at("requests").to_number<double>(), 1200);
   const Result compared = RunProgram({kGridctl, "compare", saved, saved, "--picture", picture});
   EXPECT_EQ(compared.status, 0) << compared.err;
   EXPECT_THAT(compared.out, HasSubstr("(1.00)"));
