@@ -9,9 +9,10 @@ option(GRID_BUILD_BENCH "Build the benchmarks" ${PROJECT_IS_TOP_LEVEL})
 option(GRID_BENCH_PEERS "Build the baselines of other systems in bench/peers" OFF)
 option(GRID_WERROR "Warnings are errors" ${PROJECT_IS_TOP_LEVEL})
 option(GRID_CCACHE "Compile through ccache where it is installed" ON)
+option(GRID_LLD "Link with lld, in a fraction of the time; the presets do" OFF)
 option(GRID_FUZZ "Build the fuzz targets with libFuzzer (clang++ only)" OFF)
 option(GRID_TEST_INSTALL "Test what is installed by building against it" OFF)
-set(GRID_UNITE 8 CACHE STRING "How many sources of a folder are compiled as one; 0: each by itself")
+set(GRID_UNITE 16 CACHE STRING "How many sources of a folder are compiled as one; 0: each by itself")
 set(GRID_SANITIZE "" CACHE STRING "Sanitizers for every target: address,undefined or thread")
 set(GRID_DEPS_PREFIX
     "${PROJECT_SOURCE_DIR}/.deps"

@@ -64,6 +64,7 @@ bench_smoke_test(
 )
 foreach(program IN ITEMS grid_topics grid_starts)
   grid_program(bench_${program}_sends SOURCES e2e/${program}.cc LINK bench_common)
+  grid_precompile(bench_${program}_sends program)
   bench_smoke_test(
     bench_${program}_sends -- --inflight 16 --duration 100ms --warm-up 50ms --port {port}
   )

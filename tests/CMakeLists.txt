@@ -50,6 +50,8 @@ endforeach()
 grid_program(isolated_host SOURCES live/isolated_host.cc LINK grid_testing)
 # What is killed and suspended while it holds names.
 grid_program(fault_host SOURCES live/fault_host.cc LINK grid_testing)
+grid_test_code(isolated_host example)
+grid_test_code(fault_host example)
 add_dependencies(live_tests gridnode gridctl isolated_host fault_host)
 
 # The rules of the tree, and the scripts that hold it to them.
@@ -95,7 +97,7 @@ if(GRID_TEST_INSTALL)
       "${CMAKE_CURRENT_BINARY_DIR}/packages" "${CMAKE_CXX_COMPILER}"
   )
   set_tests_properties(
-    install_test subproject_test package_test PROPERTIES LABELS install TIMEOUT 600 PROCESSORS 2
+    install_test subproject_test package_test PROPERTIES LABELS install TIMEOUT 600
   )
   # First: it compiles, while others wait.
   set_tests_properties(install_test PROPERTIES COST 1000)

@@ -32,12 +32,13 @@ if(GRID_BUILD_TESTS)
   endif()
   foreach(source IN LISTS example_sources)
     get_filename_component(name "${source}" NAME_WE)
-    set(library grid)
     if(name STREQUAL "hello")
       # tools/demo runs it before the rest of the library is compiled.
-      set(library grid_serialization grid_handlers grid_core grid_usage)
+      grid_program(example_hello SOURCES "${source}" LINK grid_serialization grid_handlers grid_core grid_usage)
+    else()
+      grid_program(example_${name} SOURCES "${source}" LINK grid)
+      grid_test_code(example_${name} example)
     endif()
-    grid_program(example_${name} SOURCES "${source}" LINK ${library})
     add_test(NAME example_${name} COMMAND example_${name})
     set_tests_properties(
       example_${name} PROPERTIES TIMEOUT 180 LABELS example RESOURCE_LOCK example_${name}

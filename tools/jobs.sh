@@ -2,15 +2,15 @@
 # To be sourced by the scripts that build.
 
 # grid_jobs PRESET: how many compilers to run side by side, by the processors and the memory there is.
-# Where the sources of a folder are compiled together, one takes up to 1.5 GB; with sanitizers, 2.5 GB.
+# Where the sources of a folder are compiled together, one takes up to 2.5 GB; with sanitizers, 3 GB.
 grid_jobs() {
   if [ -n "${GRID_JOBS:-}" ]; then
     echo "$GRID_JOBS"
     return
   fi
   case $1 in
-    asan | tsan) each=2500000 ;;
-    *) each=1500000 ;;
+    asan | tsan) each=3000000 ;;
+    *) each=2500000 ;;
   esac
   jobs=$(nproc)
   memory=$(awk '/^MemAvailable:/ { print $2 }' /proc/meminfo)

@@ -23,7 +23,8 @@ endfunction()
 
 program(with_static main.cc "${PUBLIC_HEADERS}" grid::grid)
 target_sources(with_static PRIVATE spellings.cc)
-program(with_shared main.cc "${PUBLIC_HEADERS}" grid::grid_shared)
+add_executable(with_shared main.cc)
+target_link_libraries(with_shared PRIVATE grid::grid_shared)
 program(with_kit kit.cc "${KIT_HEADERS}" grid::testing GTest::gtest)
 
 # An interface from a .proto file, if grid was built with its plug-in.

@@ -18,6 +18,10 @@ if(PROJECT_IS_TOP_LEVEL)
   set(CMAKE_CXX_FLAGS_SANITIZE "-O0 -g1")
 endif()
 
+if(GRID_LLD)
+  add_link_options(-fuse-ld=lld)
+endif()
+
 add_compile_options(-Wall -Wextra)
 if(GRID_WERROR)
   add_compile_options(-Werror)

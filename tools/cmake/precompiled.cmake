@@ -8,11 +8,15 @@ set(grid_common_headers
     <chrono>
     <cstdint>
     <deque>
+    <filesystem>
     <functional>
+    <future>
     <map>
     <memory>
     <mutex>
     <optional>
+    <random>
+    <set>
     <string>
     <string_view>
     <thread>
@@ -22,15 +26,18 @@ set(grid_common_headers
     <absl/functional/any_invocable.h>
     <absl/status/statusor.h>
     <boost/asio/async_result.hpp>
+    <boost/asio/co_spawn.hpp>
     <boost/asio/io_context.hpp>
+    <boost/asio/steady_timer.hpp>
     <boost/asio/use_awaitable.hpp>
 )
 set(grid_library_headers <tools/cmake/asio_config.h> ${grid_common_headers})
+set(grid_example_headers ${grid_common_headers})
 set(grid_test_headers ${grid_common_headers} <boost/json.hpp> <gmock/gmock.h>)
 # Not CLI11: its global validators are compiled into every object that sees them, 4 s each.
 set(grid_program_headers ${grid_common_headers} <boost/json.hpp>)
 
-# grid_precompile(<target> <kind>): kind is library, test or program. The first target of a kind
+# grid_precompile(<target> <kind>): kind is library, example, test or program. The first target of a kind
 # compiles its headers, the others share them; all of a kind are compiled with the same flags.
 function(grid_precompile target kind)
   get_property(owner GLOBAL PROPERTY grid_precompile_${kind})

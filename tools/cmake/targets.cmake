@@ -97,6 +97,19 @@ function(grid_program name)
   set_target_properties(${name} PROPERTIES RUNTIME_OUTPUT_DIRECTORY "${GRID_BIN_DIR}")
 endfunction()
 
+# grid_test_code(<target> <kind of grid_precompile>): a program that is built only to be run as a test.
+function(grid_test_code target kind)
+  grid_precompile(${target} ${kind})
+  if(CMAKE_BUILD_TYPE STREQUAL "RelWithDebInfo")
+    # The library is tested as it is shipped; what tests it need not be quick.
+    target_compile_options(${target} PRIVATE -O0)
+  endif()
+  if(GRID_FUZZ)
+    # No fuzzer reads its coverage.
+    target_compile_options(${target} PRIVATE -fno-sanitize=fuzzer-no-link)
+  endif()
+endfunction()
+
 # grid_gtest(<name> SHARDS <n> TIMEOUT <seconds> SOURCES <file>... [LABELS <label>...]): one test
 # binary, which ctest runs as <n> parts side by side.
 function(grid_gtest name)
@@ -107,11 +120,9 @@ function(grid_gtest name)
   grid_unite(sources ${name} ${arg_SOURCES})
   add_executable(${name} ${sources})
   target_link_libraries(${name} PRIVATE grid_testing grid_tools GTest::gmock_main)
-  grid_precompile(${name} test)
-  if(CMAKE_BUILD_TYPE STREQUAL "RelWithDebInfo")
-    # The library is tested as it is shipped; what tests it need not be quick.
-    target_compile_options(${name} PRIVATE -O0)
-  endif()
+  grid_test_code(${name} test)
+  # Tests also give calls the temporaries that are safe.
+  target_compile_definitions(${name} PRIVATE GRID_NO_TEMPORARY_WARNING)
   math(EXPR last "${arg_SHARDS} - 1")
   foreach(shard RANGE ${last})
     if(arg_SHARDS EQUAL 1)
