@@ -105,13 +105,13 @@ class Leader final : public grid::Actor {
     for (const grid::Member& member : view->members) {
       if (member.state != grid::MemberState::kUp || member.Kinds().empty()) continue;
       const std::string segment = *grid::SegmentOf(member.name);
-      grid::StartRequest worker{
+      const grid::StartRequest worker{
           .name = *grid::Name::Parse(std::string(kWorkers) + "/" + segment),
           .placement = grid::Placement::On(member.name),
           .policy = Once(),
       };
       // That it runs already is as good; and if it failed, it will not answer.
-      (void)co_await node_.starter().Start(std::move(worker));
+      (void)co_await node_.starter().Start(worker);
     }
     const grid::GatherResults<grid::NoPayload> pongs = co_await workers_.GatherAll(kPing, {});
     report_.answered.clear();
