@@ -18,6 +18,7 @@
 #include "tools/gridctl/bench_link.h"
 #include "tools/gridctl/bench_run.h"
 #include "tools/gridctl/command.h"
+#include "tools/gridctl/offered.h"
 #include "tools/gridctl/output.h"
 
 namespace grid::tools {
@@ -48,10 +49,10 @@ struct BenchFlags {
   std::string warm_up;
   std::string save;
   bool csv = false;
-  bool json = false;
+  bool json = isatty(STDOUT_FILENO) == 0;
 };
 
-absl::StatusOr<std::shared_ptr<const BenchPayload>> PayloadOf(const BenchFlags& flags) {
+absl::StatusOr<std::shared_ptr<BenchPayload>> PayloadOf(const BenchFlags& flags) {
   if (flags.payload.has_value()) {
     return std::make_shared<BenchPayload>(std::vector{*flags.payload}, /*templates=*/true);
   }
@@ -152,12 +153,30 @@ absl::Status CheckBench(const BenchFlags& flags) {
   return absl::OkStatus();
 }
 
+// As `call` does.
+absl::Status PackIfTyped(BenchPayload& payload, Client& client, const BenchFlags& flags) {
+  HandlerFlags handler;
+  handler.id = flags.handler;
+  handler.subroute = flags.subroute;
+  const bool typed = !flags.client.member && payload.LooksLikeJson() &&
+                     TakesMessagePack(client, flags.client, handler);
+  return typed ? payload.PackJson() : absl::OkStatus();
+}
+
+bool PrintMeasured(const BenchResult& result, const BenchFlags& flags) {
+  if (flags.csv) return Print(AsBytes(ResultCsv(result)));
+  if (!flags.json) return Print(AsBytes(ResultText(result)));
+  return PrintJsonText(ResultJson(result));
+}
+
 int RunBench(const BenchFlags& flags) {
   if (const absl::Status right = CheckBench(flags); !right.ok()) return Fail(right);
   auto payload = PayloadOf(flags);
   if (!payload.ok()) return Fail(payload.status());
   const absl::StatusOr<BenchLinks> links = ConnectAll(flags);
   if (!links.ok()) return Fail(links.status());
+  const absl::Status packed = PackIfTyped(**payload, links->front()->client(), flags);
+  if (!packed.ok()) return Fail(packed);
   const BenchOptions options = LoopOptions(flags, *std::move(payload), links->size());
   absl::StatusOr<BenchResult> result =
       MeasureLinks(*links, [&](BenchLink& link) { return MakeLoop(link, flags, options); },
@@ -166,12 +185,7 @@ int RunBench(const BenchFlags& flags) {
   if (!result.ok()) return Fail(result.status());
   result->load = LoadText(flags, options, links->size());
 
-  const bool text = !flags.json && isatty(STDOUT_FILENO) != 0;
-  if (!Print(AsBytes(flags.csv ? ResultCsv(*result)
-                     : text    ? ResultText(*result)
-                               : ResultJson(*result)))) {
-    return CantWrite();
-  }
+  if (!PrintMeasured(*result, flags)) return CantWrite();
   if (!flags.save.empty()) {
     const absl::Status saved = WriteFile(flags.save, ResultFile(*result));
     if (!saved.ok()) return Fail(saved);
@@ -255,9 +269,7 @@ void AddBench(CLI::App& app, Command* chosen) {
   AddLoadOptions(*command, flags.get());
   command->add_option("--save", flags->save, "also write the result to this file, for compare");
   CLI::Option* csv = command->add_flag("--csv", flags->csv, "a line of names and one of values");
-  command
-      ->add_flag("--json", flags->json,
-                 "a JSON object; the default where the output is no terminal")
+  AddJsonFlag(*command, &flags->json, "a JSON object; the default where the output is no terminal")
       ->excludes(csv);
   command->add_flag("--retry", flags->retry,
                     "wait for a node that restarts, and send again what it has refused");

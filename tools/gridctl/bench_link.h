@@ -21,6 +21,7 @@ class BenchLink {
   ~BenchLink();
 
   boost::asio::io_context& io() { return thread_.io(); }
+  Client& client() { return *client_; }
   Connection& peer() { return client_->peer(); }
 
   void Start(std::unique_ptr<BenchLoop> loop, BenchLoop::Window window);

@@ -9,6 +9,8 @@
 #include <string_view>
 #include <vector>
 
+#include "absl/status/status.h"
+
 namespace grid::tools {
 
 class BenchPayload {
@@ -18,12 +20,18 @@ class BenchPayload {
   // Each text in its turn. In `templates` {n} stands for the number of the request, from 0.
   BenchPayload(std::vector<std::string> texts, bool templates);
 
+  // Whether each text begins as JSON does.
+  bool LooksLikeJson() const;
+  // From now on they are sent as MessagePack. kInvalidArgument: one is no JSON.
+  absl::Status PackJson();
+
   // Of the next request. `room` keeps a text that had to be put together. Thread-safe.
   std::string_view Next(std::string* room) const;
 
  private:
-  const std::vector<std::string> texts_;
+  std::vector<std::string> texts_;
   const bool numbered_;
+  bool pack_each_ = false;  // once it has its number
   mutable std::atomic<uint64_t> next_{0};
 };
 

@@ -47,21 +47,16 @@ int FailedCall(const absl::Status& status, const CallFlags& flags) {
   return FailCall(status);
 }
 
-// No MessagePack value of several bytes begins so. Nodes of version 1, which need --member, are not
-// asked for their types.
+// Nodes of version 1, which need --member, are not asked for their types.
 bool MayBeJson(const CallFlags& flags) {
-  return !flags.raw && !flags.client.member && flags.payload.size() > 1 &&
-         std::string_view("{[\"").find(flags.payload.front()) != std::string_view::npos;
+  return !flags.raw && !flags.client.member && BeginsLikeJson(flags.payload);
 }
 
 int CallTyped(const Requester& to, const CallFlags& flags, const RequestOptions& options) {
   const SingleHandler<Typed, Typed> handler{HandlerId{flags.handler.id}};
-  const Typed request = flags.has_payload ? AnyMessage::FromText(flags.payload) : std::nullopt;
-  const bool meant_json = flags.payload.starts_with('{') || flags.payload.starts_with('[');
-  if (meant_json && request->value.is_string()) {
-    return Fail(absl::InvalidArgumentError("--payload: begins like JSON, but is none"));
-  }
-  const absl::StatusOr<Typed> reply = handler.CallBlocking(to, request, options);
+  const absl::StatusOr<Typed> request = TypedPayload(flags.has_payload ? flags.payload : "null");
+  if (!request.ok()) return Fail(request.status());
+  const absl::StatusOr<Typed> reply = handler.CallBlocking(to, *request, options);
   if (!reply.ok()) return FailedCall(reply.status(), flags);
   const boost::json::value value = ToJson(*reply);
   const bool printed = flags.json ? PrintJson(boost::json::object{{"reply", value}})

@@ -76,4 +76,16 @@ bool TakesMessagePack(Client& client, const ClientFlags& flags, const HandlerFla
          });
 }
 
+bool BeginsLikeJson(std::string_view payload) {
+  return payload.size() > 1 && std::string_view("{[\"").find(payload[0]) != std::string_view::npos;
+}
+
+absl::StatusOr<std::optional<AnyMessage>> TypedPayload(std::string_view text) {
+  std::optional<AnyMessage> message = AnyMessage::FromText(text);
+  if ((text.starts_with('{') || text.starts_with('[')) && message->value.is_string()) {
+    return absl::InvalidArgumentError("--payload: begins like JSON, but is none");
+  }
+  return message;
+}
+
 }  // namespace grid::tools

@@ -5,6 +5,7 @@
 
 #include <CLI/CLI.hpp>
 #include <algorithm>
+#include <boost/json/parse.hpp>
 #include <boost/json/serialize.hpp>
 #include <cerrno>
 #include <cstdio>
@@ -106,6 +107,10 @@ bool PrintJson(json::object object) {
   json::value exact(std::move(object));
   KeepDigits(exact);
   return Print(AsBytes(as_yaml ? "---\n" + YamlOf(exact) : json::serialize(exact) + "\n"));
+}
+
+bool PrintJsonText(const std::string& text) {
+  return as_yaml ? PrintJson(json::parse(text).as_object()) : Print(AsBytes(text));
 }
 
 }  // namespace grid::tools

@@ -35,6 +35,8 @@ CLI::Option* AddJsonFlag(CLI::App& command, bool* json, const std::string& help)
 // One line of JSON, or a document of YAML. Whole numbers beyond 2^53 are text, as most readers of
 // JSON change their digits.
 bool PrintJson(boost::json::object object);
+// The same for an object that has its layout already.
+bool PrintJsonText(const std::string& text);
 
 }  // namespace grid::tools
 
