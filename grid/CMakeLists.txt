@@ -7,7 +7,13 @@ list(REMOVE_ITEM sources ${cluster_sources})
 grid_layer(grid_core SOURCES ${sources})
 grid_add_message_path(grid_core)
 grid_precompile(grid_core library)
-grid_layer(grid_cluster SOURCES ${cluster_sources})
+file(
+  CONFIGURE OUTPUT release.cc
+  CONTENT [=[#include "grid/internal/node/release.h"
+const char grid::internal::kRelease[] = "@PROJECT_VERSION@";
+]=]
+)
+grid_layer(grid_cluster SOURCES ${cluster_sources} "${CMAKE_CURRENT_BINARY_DIR}/release.cc")
 grid_precompile(grid_cluster library)
 
 # The library, from the objects of every layer: grid::grid is libgrid.a, which the programs and tests

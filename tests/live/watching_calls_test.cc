@@ -127,5 +127,42 @@ TEST_F(WatchingCalls, Top_KeepsItsHead_InAWindowThatIsTooSmall) {
   EXPECT_THAT(screen[2], ::testing::ContainsRegex("^member +handler +calls/s"));
 }
 
+TEST_F(WatchingCalls, Trace_ShowsSlowLetters_AtAnotherMember) {
+  ASSERT_TRUE(WaitUntil([&] { return Gridctl({"start", "demo/sleeper/1"}).status == 0; }));
+  Process trace(At({"trace", "--all", "--slower", "100ms", "--peer", "gridctl", "--count", "1"}));
+  ASSERT_TRUE(WaitUntil([&] {
+    EXPECT_EQ(Gridctl({"ask", "demo/sleeper/1", "150"}).status, 0);
+    return trace.WaitForOutput("OK", std::chrono::milliseconds(300));
+  }));
+  EXPECT_THAT(trace.out(), HasSubstr("  231  " + names_.dialler + " < "));
+}
+
+TEST_F(WatchingCalls, Status_HasWhatTheOtherMemberTells) {
+  EXPECT_EQ(
+      RunProgram({kGridctl, "call", "1", "--payload", "no", "--remote", names_.dialler}).status, 1);
+  EXPECT_TRUE(WaitUntil([&] {
+    json::value status = json::parse(Gridctl({"status", "--json"}).out);
+    for (json::value& member : status.at("members").as_array()) {
+      json::object& of = member.as_object();
+      if (of["name"].as_string() == names_.dialler)
+        return of["version"] == GRID_VERSION && of["errors"] == 1;
+    }
+    return false;
+  }));
+}
+
+TEST_F(WatchingCalls, Bench_SendsJsonToAHandlerWithTypes_OnSeveralNodes) {
+  const Arguments bench = {"bench", "--handler",  "79", "--also",   names_.dialler, "--rate",
+                           "100",   "--duration", "2s", "--output", "yaml",         "--payload"};
+  for (const char* payload : {R"({"a": "b"})", R"({"a": "{n}"})"}) {
+    const Result run = Gridctl(bench + Arguments{payload});
+    EXPECT_EQ(run.status, 0) << run.err;
+    EXPECT_THAT(run.out, HasSubstr("\nerrors: 0\n"));
+  }
+  EXPECT_THAT(RunProgram({kGridctl, "handlers", "--remote", names_.dialler}).out,
+              HasSubstr("\n79 "));
+  EXPECT_THAT(Gridctl(bench + Arguments{"{a}"}).err, HasSubstr("begins like JSON, but is none"));
+}
+
 }  // namespace
 }  // namespace grid::live

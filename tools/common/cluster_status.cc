@@ -9,6 +9,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
+#include "absl/strings/str_join.h"
 #include "grid/directory/internal/incarnation.h"
 #include "grid/directory/internal/text_cursor.h"
 #include "grid/internal/node/load_report.h"
@@ -19,6 +20,8 @@ namespace grid::tools {
 namespace {
 
 using internal::ClusterReport;
+using internal::MemberReport;
+using internal::MemberReports;
 using internal::ReportedMember;
 using internal::ReportedValue;
 using std::chrono::seconds;
@@ -47,6 +50,45 @@ std::optional<seconds> TimeUp(const ReportedMember& member, WallTime now) {
   return std::max(seconds(0), std::chrono::duration_cast<seconds>(up));
 }
 
+const MemberReport* ToldBy(const MemberReports& told, const std::string& member) {
+  for (const MemberReport& one : told.members) {
+    if (one.member == member && one.error.empty()) return &one;
+  }
+  return nullptr;
+}
+
+// Of the program's handlers and actors, since the start.
+uint64_t FailedCalls(const MemberReport& told) {
+  uint64_t failed = 0;
+  for (const internal::ReportedHandler& of : told.served) {
+    if (of.handler >= HandlerId::kFirstOwn && of.handler <= HandlerId::kLastOwn) continue;
+    for (const auto& [status, count] : of.errors) failed += count;
+  }
+  return failed;
+}
+
+// A member as the others see it.
+struct Reach {
+  std::chrono::microseconds round_trip{0};  // the longest; 0: not known
+  std::vector<std::string> not_from;        // quoted
+};
+
+Reach ReachOf(const MemberReports& told, const std::string& member) {
+  Reach reach;
+  for (const MemberReport& other : told.members) {
+    for (const internal::ReportedLink& link : other.links) {
+      if (link.peer != member) continue;
+      if (link.state == ConnectionStateName(ConnectionState::kConnected)) {
+        reach.round_trip =
+            std::max(reach.round_trip, std::chrono::microseconds(link.round_trip_us));
+      } else {
+        reach.not_from.push_back(internal::Quoted(other.member));
+      }
+    }
+  }
+  return reach;
+}
+
 std::string Share(std::optional<double> part) {
   return part.has_value() ? absl::StrFormat("%.0f %%", *part * 100) : "-";
 }
@@ -59,13 +101,13 @@ std::string Bytes(std::optional<double> bytes) {
 
 }  // namespace
 
-std::vector<std::string> ProblemsOf(const ClusterReport& report) {
+std::vector<std::string> ProblemsOf(const ClusterReport& report, const MemberReports& told) {
   std::vector<std::string> problems;
   if (!report.majority) {
     problems.emplace_back("the node that was asked is in a minority: no names, no new actors");
   }
   for (const ReportedMember& member : report.members) {
-    const auto add = [&](const char* what) {
+    const auto add = [&](const std::string& what) {
       problems.push_back(absl::StrCat(internal::Quoted(member.name), " ", what));
     };
     if (member.state == "joining") add("can't hold names yet: no directory has it as a member");
@@ -73,39 +115,53 @@ std::vector<std::string> ProblemsOf(const ClusterReport& report) {
     if (member.state == "leaving") add("drains");
     if (member.state == "down") add("has gone");
     if (member.state == "down" || member.state == "suspect") continue;
+    const Reach reach = ReachOf(told, member.name);
+    if (!reach.not_from.empty()) add("is not reached by " + absl::StrJoin(reach.not_from, ", "));
     if (Metric(report, member, "processor").value_or(0) >= kMuch) add("has a busy machine");
     if (Metric(report, member, "memory").value_or(0) >= kMuch) add("has little memory left");
   }
   return problems;
 }
 
-std::string ClusterStatusText(const ClusterReport& report, WallTime now) {
-  std::vector<TextRow> rows = {{"member", "state", "up", "processor", "memory", "requests",
-                                "messages/s", "bytes/s", "actors"}};
+std::string ClusterStatusText(const ClusterReport& report, WallTime now,
+                              const MemberReports& told) {
+  std::vector<TextRow> rows = {{"member", "state", "version", "up", "round trip", "processor",
+                                "memory", "requests", "errors", "messages/s", "bytes/s", "actors"}};
   for (const ReportedMember& member : report.members) {
     const std::optional<seconds> up = TimeUp(member, now);
     const auto metric = [&](const char* name) { return Metric(report, member, name); };
-    rows.push_back({internal::Quoted(member.name), member.state, up ? TimeText(*up) : "-",
-                    Share(metric("processor")), Share(metric("memory")), Number(metric("requests")),
-                    Number(metric("messages")), Bytes(metric("bytes")), Number(metric("actors"))});
+    const MemberReport* const own = ToldBy(told, member.name);
+    rows.push_back({internal::Quoted(member.name), member.state,
+                    own ? internal::Quoted(own->version) : "-", up ? TimeText(*up) : "-",
+                    ShortTime(ReachOf(told, member.name).round_trip), Share(metric("processor")),
+                    Share(metric("memory")), Number(metric("requests")),
+                    own ? absl::StrCat(FailedCalls(*own)) : "-", Number(metric("messages")),
+                    Bytes(metric("bytes")), Number(metric("actors"))});
   }
   if (report.members.empty()) return "no members yet: the node that was asked is still joining\n";
   std::string text = TextTable(rows);
-  const std::vector<std::string> problems = ProblemsOf(report);
+  const std::vector<std::string> problems = ProblemsOf(report, told);
   if (!problems.empty()) text += "\n";
   for (const std::string& problem : problems) absl::StrAppend(&text, problem, "\n");
   return text;
 }
 
-boost::json::object ClusterStatusJson(const ClusterReport& report, WallTime now) {
+boost::json::object ClusterStatusJson(const ClusterReport& report, WallTime now,
+                                      const MemberReports& told) {
   boost::json::array members = MembersToJson(report);
   for (size_t i = 0; i < members.size(); ++i) {
-    if (const std::optional<seconds> up = TimeUp(report.members[i], now)) {
-      members[i].as_object()["up_seconds"] = up->count();
+    const ReportedMember& member = report.members[i];
+    boost::json::object& out = members[i].as_object();
+    if (const std::optional<seconds> up = TimeUp(member, now)) out["up_seconds"] = up->count();
+    if (const MemberReport* const own = ToldBy(told, member.name)) {
+      out["version"] = internal::Quoted(own->version);
+      out["errors"] = FailedCalls(*own);
     }
+    const Reach reach = ReachOf(told, member.name);
+    if (reach.round_trip.count() > 0) out["round_trip_us"] = reach.round_trip.count();
   }
   boost::json::array problems;
-  for (const std::string& problem : ProblemsOf(report)) problems.emplace_back(problem);
+  for (const std::string& problem : ProblemsOf(report, told)) problems.emplace_back(problem);
   return {{"majority", report.majority},
           {"members", std::move(members)},
           {"problems", std::move(problems)}};

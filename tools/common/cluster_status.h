@@ -1,8 +1,8 @@
 // ClusterStatus: how the members of a cluster are, and what is wrong with them, in words.
 //
-//   member               state    up     processor  memory  requests  messages/s  bytes/s  actors
-//   http://10.0.0.4:9000  up       3d 4h  25 %       30 %    4         2000        3 MB     120
-//   http://10.0.0.5:9000  suspect  3d 4h  25 %       30 %    0         0           0        118
+//   member                state    version  up     round trip  requests  errors  ...
+//   http://10.0.0.4:9000  up       0.1.0    3d 4h  120 µs      4         17
+//   http://10.0.0.5:9000  suspect  -        3d 4h  -           0         -
 //
 //   http://10.0.0.5:9000 does not answer
 #ifndef GRID_TOOLS_COMMON_CLUSTER_STATUS_H_
@@ -14,16 +14,23 @@
 
 #include "grid/base/clock.h"
 #include "grid/internal/node/cluster_service.h"
+#include "grid/internal/node/member_report.h"
 
 namespace grid::tools {
 
+// `told` is what the members say themselves, as far as they were asked.
+
 // One sentence each; none: all is well.
-std::vector<std::string> ProblemsOf(const internal::ClusterReport& report);
+std::vector<std::string> ProblemsOf(const internal::ClusterReport& report,
+                                    const internal::MemberReports& told = {});
 
 // The table, and what is wrong.
-std::string ClusterStatusText(const internal::ClusterReport& report, WallTime now);
-// {"members": as MembersToJson has them, with "up_seconds"; "problems": [...]}
-boost::json::object ClusterStatusJson(const internal::ClusterReport& report, WallTime now);
+std::string ClusterStatusText(const internal::ClusterReport& report, WallTime now,
+                              const internal::MemberReports& told = {});
+// {"members": as MembersToJson has them, with "up_seconds", "version", "round_trip_us" and
+// "errors" where they are known; "problems": [...]}
+boost::json::object ClusterStatusJson(const internal::ClusterReport& report, WallTime now,
+                                      const internal::MemberReports& told = {});
 
 }  // namespace grid::tools
 

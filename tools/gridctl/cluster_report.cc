@@ -1,7 +1,6 @@
 #include "tools/gridctl/cluster_report.h"
 
 #include <boost/asio/use_future.hpp>
-#include <thread>
 
 #include "absl/strings/str_cat.h"
 #include "tools/gridctl/command.h"
@@ -13,27 +12,26 @@ int WithClient(const ClientFlags& flags, absl::FunctionRef<int(Client&)> run) {
   return client.ok() ? run(**client) : Fail(client.status());
 }
 
+int WithClusterReport(Client& client, const ClientFlags& flags,
+                      absl::FunctionRef<bool(const internal::ClusterReport&)> print) {
+  const absl::StatusOr<internal::ClusterReport> report =
+      internal::kClusterReport
+          .Call(client.peer(), {}, {.timeout = DurationOr(flags.timeout_text, kDefaultTimeout)},
+                boost::asio::use_future)
+          .get();
+  if (absl::IsUnimplemented(report.status())) {
+    return Fail(absl::UnimplementedError(absl::StrCat(
+        flags.remote,
+        " has no members to tell of: it has --directory none, or is of an earlier release, "
+        "whose members `gridctl names sys/member` lists")));
+  }
+  if (!report.ok()) return FailCall(report.status());
+  return print(*report) ? 0 : CantWrite();
+}
+
 int WithClusterReport(const ClientFlags& flags,
-                      absl::FunctionRef<bool(const internal::ClusterReport&)> print,
-                      std::chrono::milliseconds every) {
-  return WithClient(flags, [&](Client& client) {
-    for (;; std::this_thread::sleep_for(every)) {
-      const absl::StatusOr<internal::ClusterReport> report =
-          internal::kClusterReport
-              .Call(client.peer(), {}, {.timeout = DurationOr(flags.timeout_text, kDefaultTimeout)},
-                    boost::asio::use_future)
-              .get();
-      if (absl::IsUnimplemented(report.status())) {
-        return Fail(absl::UnimplementedError(absl::StrCat(
-            flags.remote,
-            " has no members to tell of: it has --directory none, or is of an earlier release, "
-            "whose members `gridctl names sys/member` lists")));
-      }
-      if (!report.ok()) return FailCall(report.status());
-      if (!print(*report)) return CantWrite();
-      if (every.count() == 0) return 0;
-    }
-  });
+                      absl::FunctionRef<bool(const internal::ClusterReport&)> print) {
+  return WithClient(flags, [&](Client& client) { return WithClusterReport(client, flags, print); });
 }
 
 }  // namespace grid::tools

@@ -2,8 +2,6 @@
 #ifndef GRID_TOOLS_GRIDCTL_CLUSTER_REPORT_H_
 #define GRID_TOOLS_GRIDCTL_CLUSTER_REPORT_H_
 
-#include <chrono>
-
 #include "absl/functional/function_ref.h"
 #include "grid/internal/node/cluster_service.h"
 #include "tools/gridctl/client.h"
@@ -12,10 +10,11 @@ namespace grid::tools {
 
 // Each returns the exit status; where there is no connection, or no report, it says why.
 int WithClient(const ClientFlags& flags, absl::FunctionRef<int(Client&)> run);
-// `print` returns whether it could. `every`: again and again, until something fails; 0: once.
+// `print` returns whether it could.
+int WithClusterReport(Client& client, const ClientFlags& flags,
+                      absl::FunctionRef<bool(const internal::ClusterReport&)> print);
 int WithClusterReport(const ClientFlags& flags,
-                      absl::FunctionRef<bool(const internal::ClusterReport&)> print,
-                      std::chrono::milliseconds every = {});
+                      absl::FunctionRef<bool(const internal::ClusterReport&)> print);
 
 }  // namespace grid::tools
 

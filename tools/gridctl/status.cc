@@ -1,8 +1,9 @@
-// gridctl status: how all members are, as one of them knows.
+// gridctl status: how all members are.
 #include <CLI/CLI.hpp>
 #include <chrono>
 #include <memory>
 #include <string>
+#include <thread>
 
 #include "grid/base/clock.h"
 #include "tools/common/cluster_status.h"
@@ -19,32 +20,44 @@ struct StatusFlags {
   bool json = false;
 };
 
+int RunStatus(Client& client, const StatusFlags& flags) {
+  const RequestOptions options{.timeout = DurationOr(flags.client.timeout_text, kDefaultTimeout)};
+  const auto print = [&](const internal::ClusterReport& report) {
+    // Without it the table has gaps.
+    const internal::MemberReports told =
+        internal::kMemberReports.CallBlocking(client.peer(), {.of_all = true}, options)
+            .value_or(internal::MemberReports());
+    const WallTime now = RealClock()->WallNow();
+    if (flags.json) return PrintJson(ClusterStatusJson(report, now, told));
+    const std::string text = ClusterStatusText(report, now, told);
+    return flags.every.count() > 0 ? PrintInPlace(text) : Print(AsBytes(text));
+  };
+  for (;; std::this_thread::sleep_for(flags.every)) {
+    const int status = WithClusterReport(client, flags.client, print);
+    if (status != 0 || flags.every.count() == 0) return status;
+  }
+}
+
 }  // namespace
 
 void AddStatus(CLI::App& app, Command* chosen) {
   CLI::App* command =
       app.add_subcommand("status", "how the members are, all at once, and what is wrong");
   command->footer(
-      "Any node knows it of all. requests: under way; messages and bytes: a second, in either\n"
-      "direction, in round numbers. What is wrong stands below the table, in words.");
+      "Any node tells it of all. round trip: the longest of another member to it, where there are\n"
+      "up to 16; requests: under way; errors: of its handlers and actors since its start; "
+      "messages\n"
+      "and bytes: a second, in either direction, in round numbers. What is wrong stands below.");
   auto flags = std::make_shared<StatusFlags>();
   AddClientFlags(*command, &flags->client);
   AddDurationOption(*command, "--every", &flags->every,
                     "again after this time, as 2s, until it is interrupted");
   AddJsonFlag(*command, &flags->json,
               "print a JSON object: majority, members (as `gridctl members` has them, with "
-              "up_seconds), problems");
+              "up_seconds, version, round_trip_us, errors), problems");
   command->callback([=] {
     *chosen = [flags] {
-      return WithClusterReport(
-          flags->client,
-          [&](const internal::ClusterReport& report) {
-            const WallTime now = RealClock()->WallNow();
-            if (flags->json) return PrintJson(ClusterStatusJson(report, now));
-            const std::string text = ClusterStatusText(report, now);
-            return flags->every.count() > 0 ? PrintInPlace(text) : Print(AsBytes(text));
-          },
-          flags->every);
+      return WithClient(flags->client, [&](Client& client) { return RunStatus(client, *flags); });
     };
   });
 }

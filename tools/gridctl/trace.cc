@@ -85,7 +85,7 @@ void AddTrace(CLI::App& app, Command* chosen) {
   command->add_flag("--all", flags->question.of_all, "those of all members");
   command
       ->add_option("--handler", flags->question.handler,
-                   "only of this one; otherwise of all but the library's own, 224 to 255")
+                   "only of this one; otherwise the program's, and letters to actors: 231, 234")
       ->check(CLI::Range(1, HandlerId::kMax));
   command->add_option("--peer", flags->question.peer, "only with a peer whose name contains this");
   command->add_flag("--errors", flags->question.only_errors, "only those that failed");

@@ -14,6 +14,7 @@
 
 #include "absl/base/thread_annotations.h"
 #include "absl/strings/str_cat.h"
+#include "grid/actor/internal/calls/actor_protocol.h"
 #include "grid/internal/manager_core.h"
 
 namespace grid::internal {
@@ -76,7 +77,10 @@ class Feed {
 
  private:
   bool IsWanted(const EndedCall& call) const {
-    const bool own = call.handler >= HandlerId::kFirstOwn && call.handler <= HandlerId::kLastOwn;
+    const bool letter =
+        call.handler == kActorDeliver.value() || call.handler == kActorDeliverMany.value();
+    const bool own =
+        !letter && call.handler >= HandlerId::kFirstOwn && call.handler <= HandlerId::kLastOwn;
     if (question_.handler == 0 ? own : call.handler != question_.handler) return false;
     if (call.peer.find(question_.peer) == std::string::npos) return false;
     if (question_.only_errors && call.code == absl::StatusCode::kOk) return false;

@@ -24,7 +24,7 @@ namespace grid::internal {
 // Which calls; each condition narrows them.
 struct TraceQuestion {
   bool of_all = false;    // the other members' too
-  uint16_t handler = 0;   // 0: any but the library's own
+  uint16_t handler = 0;   // 0: the program's, and those that carry letters
   std::string peer = {};  // whose name contains it
   bool only_errors = false;
   uint64_t slower_than_us = 0;

@@ -12,6 +12,8 @@
 #include <memory>
 #include <utility>
 
+#include "grid/internal/node/release.h"
+
 namespace grid::internal {
 namespace {
 
@@ -99,7 +101,7 @@ HandlerStats FromReport(ReportedHandler reported) {
 
 MemberReport ReportOf(const Manager& manager, const ActorSystem* actors) {
   const ManagerStats stats = manager.Stats();
-  MemberReport report{.member = manager.local()};
+  MemberReport report{.member = manager.local(), .version = kRelease};
   for (const HandlerStats& of : stats.served) report.served.push_back(ToReport(of));
   for (const HandlerStats& of : stats.called) report.called.push_back(ToReport(of));
   for (const auto& [host, link] : stats.peers) {

@@ -54,7 +54,8 @@ struct MemberReport {
   std::vector<ReportedHandler> served = {}, called = {};  // those of actors among the served
   std::vector<ReportedLink> links = {};  // all, or those without a connection where there are many
   std::vector<ReportedKind> kinds = {};
-  MSGPACK_DEFINE_MAP(member, error, served, called, links, kinds);
+  std::string version = {};
+  MSGPACK_DEFINE_MAP(member, error, served, called, links, kinds, version);
 };
 
 struct ReportsQuestion {

@@ -36,15 +36,30 @@ ClusterReport Report() {
   return report;
 }
 
+internal::MemberReports Told() {
+  internal::MemberReport a{.member = "http://a:1", .version = "0.2.0"};
+  a.served = {{.handler = 9, .errors = {{"INTERNAL", 2}, {"NOT_FOUND", 3}}},
+              {.handler = 224, .errors = {{"UNAVAILABLE", 1}}}};
+  a.links = {{.peer = "http://c:1", .state = "connecting", .round_trip_us = 7}};
+  internal::MemberReport c{.member = "http://c:1", .version = "0.1.0"};
+  c.links = {{.peer = "http://a:1", .state = "connected", .round_trip_us = 12'000}};
+  return {.members = {a, {.member = "http://b:1", .error = "disconnected"}, c}};
+}
+
 TEST(ClusterStatusTest, ATableOfAll_AndWhatIsWrong) {
-  EXPECT_EQ(ClusterStatusText(Report(), kNow),
-            "member      state    up     processor  memory  requests  messages/s  bytes/s  actors\n"
-            "http://a:1  up       3d 4h  100 %      30 %    4         2000        3 MB     120\n"
-            "http://b:1  suspect  5m 6s  -          -       -         -           -        -\n"
-            "http://c:1  up       -      -          -       -         -           -        -\n"
+  EXPECT_EQ(ClusterStatusText(Report(), kNow, Told()),
+            "member      state    version  up     round trip  "
+            "processor  memory  requests  errors  messages/s  bytes/s  actors\n"
+            "http://a:1  up       0.2.0    3d 4h  12 ms       "
+            "100 %      30 %    4         5       2000        3 MB     120\n"
+            "http://b:1  suspect  -        5m 6s  -           "
+            "-          -       -         -       -           -        -\n"
+            "http://c:1  up       0.1.0    -      -           "
+            "-          -       -         0       -           -        -\n"
             "\n"
             "http://a:1 has a busy machine\n"
-            "http://b:1 does not answer\n");
+            "http://b:1 does not answer\n"
+            "http://c:1 is not reached by http://a:1\n");
 }
 
 TEST(ClusterStatusTest, Json) {
