@@ -74,6 +74,7 @@ foreach(document IN LISTS documents ITEMS README.md)
   cmake_path(GET document PARENT_PATH folder)
   install(FILES "${document}" DESTINATION "${doc_dir}/${folder}" COMPONENT libgrid-dev)
 endforeach()
+install(FILES tools/README.md DESTINATION "${doc_dir}-tools" COMPONENT grid-tools)
 install(DIRECTORY tools/examples DESTINATION "${doc_dir}/tools" COMPONENT libgrid-dev)
 
 # A package may not rely on a folder outside its prefix that no other package owns.
