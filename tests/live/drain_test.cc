@@ -12,6 +12,7 @@
 #include "grid/manager.h"
 #include "handlers/delivery.h"
 #include "tests/live/tools_fixture.h"
+#include "tests/sanitized.h"
 
 namespace grid::live {
 namespace {
@@ -87,7 +88,7 @@ class Caller {
 // not.
 TEST(GridnodeDrain, UnderLoad_NoCallFails) {
   constexpr int kRounds = 10;
-  constexpr int kInFlight = 3334;  // of each peer
+  constexpr int kInFlight = kSanitized ? 334 : 3334;  // of each peer
   const Names names;
   const Arguments arguments = {"--local", names.node,    "--peer", names.dialler,
                                "--peer",  names.dialled, "--peer", names.other};
@@ -104,6 +105,7 @@ TEST(GridnodeDrain, UnderLoad_NoCallFails) {
     node->Signal(SIGTERM);
     EXPECT_EQ(node->Wait(kLimit), 0) << node->err();
     EXPECT_THAT(node->err(), HasSubstr("draining: "));
+    for (auto& caller : callers) EXPECT_EQ(caller->failed(), 0) << node->err();
     node = StartNode(arguments);
     ASSERT_NE(node, nullptr);
   }

@@ -177,7 +177,7 @@ class Contender {
     const CallPolicy policy{.deadline = milliseconds(1000), .back_off = {}};
     const Recipients to = system_.To(All(), Routing::Random(), policy);
     while (!stopping_) {
-      co_await Sleep(milliseconds(10));
+      co_await Sleep(settings_.pause / 5);
       const absl::StatusOr<Answer<uint64_t>> answer = co_await to.Call(kPoke, int64_t{1});
       if (answer.ok() && answer->value != answer->from.epoch) {
         Die(kWrongAnswer,

@@ -27,7 +27,8 @@ using std::chrono::milliseconds;
 using std::chrono::seconds;
 
 constexpr int kHosts = 5;
-constexpr uint32_t kNames = 200;
+// With sanitizers six processes need more than two cores for 200.
+constexpr uint32_t kNames = kSanitized ? 30 : 200;
 constexpr milliseconds kLease{kSanitized ? 6000 : 3000};
 constexpr milliseconds kMargin = kLease / 3;
 constexpr milliseconds kPause{kSanitized ? 400 : 50};
