@@ -155,6 +155,7 @@ TEST_F(ReadmeCode, DoesWhatItSays) {
   EXPECT_TRUE(ShowDisk(host_, "/d1").ok());
   EXPECT_EQ(ShowDisk(host_, "/d2").message(), "no drive /d2");
 
+  asio::io_context io;  // outlives the threads that post to it
   Manager client({.local = "client",
                   .client = true,
                   .token = "secret",
@@ -164,7 +165,6 @@ TEST_F(ReadmeCode, DoesWhatItSays) {
   ASSERT_TRUE(client.Start().ok());
   const Connection peer = client.Connection(host_);
   EXPECT_EQ(AskAndGiveUp(peer).code(), absl::StatusCode::kCancelled);
-  asio::io_context io;
   std::future<absl::Status> shown = asio::co_spawn(io, ShowSizes(peer), asio::use_future);
   io.run();
   EXPECT_TRUE(shown.get().ok());
