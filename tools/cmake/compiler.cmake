@@ -86,10 +86,15 @@ if(GRID_CCACHE AND NOT CMAKE_CXX_COMPILER_LAUNCHER)
     # One cache serves every clone and every build folder, so their names must not be hashed.
     list(JOIN build_maps " " ignored)
     # The sloppiness is what precompiled headers need: without it each of their users is a miss.
-    set(CMAKE_CXX_COMPILER_LAUNCHER
-        "${CMAKE_COMMAND}" -E env CCACHE_SLOPPINESS=pch_defines,time_macros
-        "CCACHE_BASEDIR=${PROJECT_SOURCE_DIR}" CCACHE_NOHASHDIR=1
-        "CCACHE_IGNOREOPTIONS=${ignored}" "${GRID_CCACHE_PROGRAM}"
-    )
+    set(settings CCACHE_SLOPPINESS=pch_defines,time_macros "CCACHE_BASEDIR=${PROJECT_SOURCE_DIR}"
+                 CCACHE_NOHASHDIR=1 "CCACHE_IGNOREOPTIONS=${ignored}")
+    if(CMAKE_CXX_COMPILER_ID STREQUAL "Clang")
+      # Its precompiled header holds the name of the folder, and so does the -include that CMake adds. A
+      # constant .sum file stands in for it. That is safe only in depend mode, which hashes every header
+      # that went into it.
+      list(APPEND settings CCACHE_PCH_EXTSUM=1 CCACHE_DEPEND=1)
+      set(CMAKE_CXX_COMPILE_OPTIONS_USE_PCH -Xclang -include-pch -Xclang <PCH_FILE>)
+    endif()
+    set(CMAKE_CXX_COMPILER_LAUNCHER "${CMAKE_COMMAND}" -E env ${settings} "${GRID_CCACHE_PROGRAM}")
   endif()
 endif()
