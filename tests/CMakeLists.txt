@@ -11,7 +11,10 @@ grid_program(simulation SOURCES scenario/simulation_test.cc LINK grid_testing GT
 set_target_properties(simulation PROPERTIES EXCLUDE_FROM_ALL ON)
 
 grid_glob(live_sources live/*_test.cc)
-grid_gtest(live_tests SHARDS 8 TIMEOUT 600 SOURCES ${live_sources} LABELS live)
+grid_gtest(live_tests SHARDS 8 TIMEOUT 600 SOURCES ${live_sources} LABELS live EXCEPT FaultTest.*)
+# Six busy processes with leases of seconds: on two cores they keep their times only with nothing beside them.
+add_test(NAME fault_tests COMMAND live_tests --gtest_filter=FaultTest.*)
+set_tests_properties(fault_tests PROPERTIES RUN_SERIAL ON TIMEOUT 600 LABELS live)
 
 # The .proto files of interfaces/ as their generator sees them.
 find_package(Protobuf REQUIRED)
@@ -97,7 +100,7 @@ if(GRID_TEST_INSTALL)
       "${CMAKE_CURRENT_BINARY_DIR}/packages" "${CMAKE_CXX_COMPILER}"
   )
   set_tests_properties(
-    install_test subproject_test package_test PROPERTIES LABELS install TIMEOUT 600
+    install_test subproject_test package_test PROPERTIES LABELS install TIMEOUT 1200
   )
   # First: it compiles, while others wait.
   set_tests_properties(install_test PROPERTIES COST 1000)

@@ -110,10 +110,10 @@ function(grid_test_code target kind)
   endif()
 endfunction()
 
-# grid_gtest(<name> SHARDS <n> TIMEOUT <seconds> SOURCES <file>... [LABELS <label>...]): one test
-# binary, which ctest runs as <n> parts side by side.
+# grid_gtest(<name> SHARDS <n> TIMEOUT <seconds> SOURCES <file>... [LABELS <label>...] [EXCEPT <pattern>]):
+# one test binary, which ctest runs as <n> parts side by side, without the tests that match the pattern.
 function(grid_gtest name)
-  cmake_parse_arguments(arg "" "SHARDS;TIMEOUT" "SOURCES;LABELS" ${ARGN})
+  cmake_parse_arguments(arg "" "SHARDS;TIMEOUT;EXCEPT" "SOURCES;LABELS" ${ARGN})
   if(NOT arg_SOURCES)
     return()
   endif()
@@ -140,5 +140,8 @@ function(grid_gtest name)
         TIMEOUT ${arg_TIMEOUT}
         LABELS "${arg_LABELS}"
     )
+    if(arg_EXCEPT)
+      set_property(TEST ${test} PROPERTY ENVIRONMENT_MODIFICATION "GTEST_FILTER=string_append:-${arg_EXCEPT}")
+    endif()
   endforeach()
 endfunction()

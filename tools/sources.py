@@ -1,0 +1,54 @@
+"""The project's sources, each with the command by which clang++ compiles it: for tools/tidy and tools/alone."""
+
+import dataclasses
+import json
+import os
+import pathlib
+import re
+import shlex
+import subprocess
+import sys
+from concurrent.futures import ThreadPoolExecutor
+
+ROOT = pathlib.Path(__file__).resolve().parent.parent
+# bench/peers is built on its own; tests/consumer and tests/compile_fail are other projects.
+OTHERS = re.compile(r"(bench/peers|tests/consumer|tests/compile_fail)/")
+
+
+@dataclasses.dataclass(frozen=True)
+class Source:
+    path: str
+    target: str
+    command: tuple  # the compiler and its flags, without input and output
+
+
+def output(*command):
+    return subprocess.run(command, check=True, stdout=subprocess.PIPE).stdout
+
+
+def configured(tree, named, *options):
+    """The sources that are `named`, or all. Configures `tree` with `options`, and builds only what they include:
+    the code that protoc writes, and precompiled headers. Changes to the project's folder."""
+    os.chdir(ROOT)
+    output("cmake", "--preset", "clang", "-B", tree, "--log-level=WARNING", *options)
+    known, needed = {}, ["messages"]
+    for entry in json.loads(pathlib.Path(tree, "compile_commands.json").read_text()):
+        *command, _o, made, _c, _file = shlex.split(entry["command"])
+        path = os.path.relpath(entry["file"])
+        known[path] = Source(path, made.partition(".dir/")[0], tuple(command))
+        if made.endswith(".pch"):
+            needed.append(made)
+    subprocess.run(["cmake", "--build", tree, "--target", *needed, "--", "--quiet"], check=True,
+                   stdout=sys.stderr)
+    everything = output("git", "ls-files", "-co", "--exclude-standard", "--", "*.cc").decode().split()
+    paths = sorted(path for path in named or everything if not OTHERS.match(path))
+    for path in paths:
+        if path not in known:
+            print(f"{path} is not compiled on this machine", file=sys.stderr)
+    return [known[path] for path in paths if path in known]
+
+
+def side_by_side(function, items):
+    jobs = int(output("sh", "-c", ". tools/jobs.sh; grid_jobs clang"))
+    with ThreadPoolExecutor(jobs) as pool:
+        return list(pool.map(function, items))
