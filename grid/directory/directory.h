@@ -141,7 +141,7 @@ struct DirectoryStats {
   uint64_t registration_limit = 0, watch_limit = 0, operation_limit = 0;
   uint64_t cache_limit = 0;    // resolutions forgotten: max_cached
   uint64_t answer_limit = 0;   // answers refused: EtcdOptions::max_answer_bytes
-  uint64_t request_limit = 0;  // attempts not sent in time: EtcdOptions::max_requests
+  uint64_t request_limit = 0;  // attempts not sent in time: max_requests
 };
 
 class Directory {

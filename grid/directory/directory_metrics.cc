@@ -41,7 +41,7 @@ constexpr FieldMetric<DirectoryStats> kDirectory[] = {
      &DirectoryStats::cache_limit},
     {{"directory_answer_limit", kCounter, "Answers of etcd not taken: max_answer_bytes"},
      &DirectoryStats::answer_limit},
-    {{"directory_request_limit", kCounter, "Attempts not sent to etcd in time: max_requests"},
+    {{"directory_request_limit", kCounter, "Attempts not sent in time: max_requests"},
      &DirectoryStats::request_limit},
 };
 

@@ -41,6 +41,7 @@ absl::Status DirectoryOptions::Check() const {
   policy.back_off = back_off;
   if (absl::Status status = policy.Check(); !status.ok()) return status;
   if (limits.max_watch_events < 1) return OptionOutOfRange("limits.max_watch_events", "at least 1");
+  if (limits.max_requests < 1) return OptionOutOfRange("limits.max_requests", "at least 1");
   return absl::OkStatus();
 }
 

@@ -11,6 +11,7 @@
 #include "grid/directory/internal/following_backend.h"
 #include "grid/directory/internal/hosted_protocol.h"
 #include "grid/directory/internal/io_gate.h"
+#include "grid/directory/internal/paced_backend.h"
 #include "grid/directory/internal/registry_host.h"
 #include "handlers/delivery.h"
 
@@ -323,6 +324,7 @@ absl::StatusOr<HostedDirectory> MakeHostedDirectory(Manager& manager,
   for (const std::string& host : hosts) members.push_back(NormalName(host));
   options.member = options.member.empty() ? manager.local() : NormalName(options.member);
   if (absl::Status status = options.Check(); !status.ok()) return status;
+  if (options.clock == nullptr) options.clock = RealClock();
 
   const bool moves = hosting == Hosting::kSuccession && members.size() >= kLeastHosts;
   std::vector<DirectoryHost> keepers;
@@ -357,6 +359,8 @@ absl::StatusOr<HostedDirectory> MakeHostedDirectory(Manager& manager,
   std::unique_ptr<DirectoryBackend> backend =
       moves ? std::make_unique<internal::FollowingBackend>(std::move(backends))
             : std::move(backends.front().backend);
+  backend =
+      internal::MakePacedBackend(std::move(backend), options.clock, options.limits.max_requests);
   auto directory = MakeDirectory(std::move(options), std::move(backend));
   if (!directory.ok()) return directory.status();
   hosted.directory = *std::move(directory);

@@ -59,6 +59,27 @@ class HostedDirectoryTest : public DirectoryContract {
   }
 };
 
+TEST(HostedDirectoryOnASlowLine, BurstOfRegistrations_DoesNotCostTheLease) {
+  constexpr size_t kBurst = 3'000;  // half a minute of the line
+  std::vector<absl::StatusOr<Registration>> held;
+  HostedWorld world({}, {.network = {.bytes_per_second = 50'000}});
+  const auto begin = [&](size_t number) {
+    world.At(0).Register(
+        N("r/k/" + std::to_string(number)), Holding::kExclusive, {{"note", std::string(400, 'x')}},
+        seconds(120),
+        [&held](absl::StatusOr<Registration> one) { held.push_back(std::move(one)); });
+  };
+  begin(0);
+  ASSERT_TRUE(world.RunUntil([&] { return !held.empty(); }, seconds(60)));
+  for (size_t number = 1; number < kBurst; ++number) begin(number);
+  ASSERT_TRUE(world.RunUntil([&] { return held.size() == kBurst; }, seconds(150)));
+  for (const absl::StatusOr<Registration>& one : held) {
+    ASSERT_TRUE(one.ok()) << one.status();
+    ASSERT_TRUE(one->token().valid()) << one->token().why();
+  }
+  EXPECT_GT(world.At(0).Stats().request_limit, 0u);
+}
+
 TEST_P(HostedDirectoryTest, ServersRestart_ExclusiveHoldersKeepTheirNamesAndEpochs) {
   Make();
   std::vector<Registration> held;

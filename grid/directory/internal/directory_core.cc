@@ -101,10 +101,11 @@ void DirectoryCore::Renew() {
   renewing_ = true;
   renew_again_ = false;
   renew_timer_->Clear();
+  // The table only counts: a name that it has yet to remove must not pass for a missing claim.
   const LeaseCall call{.member = options_.member,
                        .incarnation = incarnation_,
                        .seen_epoch = seen_epoch_,
-                       .holds = holds_.size()};
+                       .holds = holds_.size() + (AllClaimed() ? 0 : deregistering_)};
   backend_->Renew(call, std::min(options_.attempt, options_.renew),
                   [self = shared_from_this(), incarnation = incarnation_,
                    asked = LeaseNow()](absl::StatusOr<LeaseGrant> grant) {
@@ -174,11 +175,14 @@ void DirectoryCore::OnGranted(TimePoint until, bool fresh) {
   WakeAll();
 }
 
+bool DirectoryCore::AllClaimed() const {
+  return std::all_of(holds_.begin(), holds_.end(),
+                     [](const auto& hold) { return hold->attached(); });
+}
+
 void DirectoryCore::OnClaimed() {
-  const bool all =
-      std::all_of(holds_.begin(), holds_.end(), [](const auto& hold) { return hold->attached(); });
   // So that the others need not wait any longer for what we may have held.
-  if (all) Renew();
+  if (AllClaimed()) Renew();
 }
 
 void DirectoryCore::SetLapseTimer() {

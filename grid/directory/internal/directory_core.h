@@ -137,6 +137,7 @@ class DirectoryCore final : public std::enable_shared_from_this<DirectoryCore> {
   void LoseAll(const absl::Status& why);
   // Converts a time of LeaseNow for timers, which stand still while the machine is suspended.
   TimePoint InLoopTime(TimePoint lease_time) const { return Now() + (lease_time - LeaseNow()); }
+  bool AllClaimed() const;
   void SetLapseTimer();
   void OnLapseTimer();
   void NewIncarnation();
@@ -151,6 +152,7 @@ class DirectoryCore final : public std::enable_shared_from_this<DirectoryCore> {
   bool stopped_ = false;
   std::vector<Completion<absl::Status>> stopping_;  // of Stop
   uint64_t incarnation_ = 0;
+  size_t deregistering_ = 0;  // Deregisters that have not been answered
   uint64_t last_request_ = 0;
   uint64_t seen_epoch_ = 0;
   bool up_ = false;

@@ -92,8 +92,11 @@ void DirectoryCore::AttemptRegister(const std::shared_ptr<RegisterOperation>& op
                          self->TellRestored(*entry, newer_than);
                        }
                        if (operation->over) {
-                         if (entry.ok())
-                           self->Deregister(entry->name, entry->epoch, operation->call.request);
+                         // It may have waited for its turn, and left after FinishRegister's Deregister.
+                         if (entry.ok() || MayPass(entry.status())) {
+                           self->Deregister(operation->call.name, entry.ok() ? entry->epoch : 0,
+                                            operation->call.request);
+                         }
                          return;
                        }
                        if (entry.ok() && incarnation != self->incarnation_) {
@@ -145,6 +148,7 @@ void DirectoryCore::Deregister(const Name& name, uint64_t epoch, uint64_t reques
                             .name = name,
                             .epoch = epoch,
                             .request = request};
+  ++deregistering_;
   StartLoop(
       TimePoint::max(),
       [this, call](Duration limit, RetryLoop::Done done) {
@@ -152,7 +156,10 @@ void DirectoryCore::Deregister(const Name& name, uint64_t epoch, uint64_t reques
         if (incarnation_ != call.incarnation) return done(absl::OkStatus());
         backend_->Deregister(call, limit, std::move(done));
       },
-      std::move(finished));
+      [this, finished = std::move(finished)](absl::Status status) mutable {
+        --deregistering_;
+        finished(std::move(status));
+      });
 }
 
 // --- Resolve, Watch ---

@@ -1,4 +1,4 @@
-// A claim that a restarted directory answers when its name has been lost already.
+// Claims that a restarted directory answers late.
 #include <gtest/gtest.h>
 
 #include <boost/asio/io_context.hpp>
@@ -21,6 +21,8 @@ using std::chrono::seconds;
 struct Table {
   DirectoryBackend::Done<Entry> claim = nullptr;
   std::vector<uint64_t> deregistered = {};  // epochs
+  absl::Status deregister = {};             // its answer
+  uint64_t expected = 0;                    // claims, by the last renewal
 };
 
 // Answers everything at once, but for claims.
@@ -28,7 +30,8 @@ class SlowClaims final : public AnsweringBackend {
  public:
   SlowClaims(boost::asio::io_context& io, Table& table) : AnsweringBackend(io), table_(table) {}
 
-  void Renew(LeaseCall, Duration, Done<LeaseGrant> done) override {
+  void Renew(LeaseCall call, Duration, Done<LeaseGrant> done) override {
+    table_.expected = call.holds;
     Answer(std::move(done), LeaseGrant{.fresh = true});
   }
   void Register(RegisterCall call, Duration, Done<Entry> done) override {
@@ -40,42 +43,68 @@ class SlowClaims final : public AnsweringBackend {
   }
   void Deregister(DeregisterCall call, Duration, StatusDone done) override {
     table_.deregistered.push_back(call.epoch);
-    Answer(std::move(done));
+    Answer(std::move(done), table_.deregister);
   }
 
  private:
   Table& table_;
 };
 
-// Otherwise the session, which goes on, would keep the name from everybody.
-TEST(LateClaimTest, WhatIsClaimedTooLateIsGivenBack) {
-  const auto clock = std::make_shared<testing::VirtualClock>();
-  boost::asio::io_context io;
-  Table table;
-  DirectoryOptions options;
-  options.io = &io;
-  options.member = "http://a:1";
-  options.lease = seconds(5);
-  options.clock = clock;
-  options.log = NullLog();
-  options.seed = 1;
-  const auto directory = MakeDirectory(options, std::make_unique<SlowClaims>(io, table));
-  ASSERT_TRUE(directory.ok()) << directory.status();
-  testing::Drain(io);
-  testing::Probe<absl::StatusOr<Registration>> held("Register");
-  (*directory)
-      ->Register(*Name::Parse("a/b/c"), Holding::kExclusive, {}, milliseconds(0), held.Handler());
-  testing::Drain(io);
-  ASSERT_TRUE(held.value().ok()) << held.value().status();
-  const LeaseToken token = held.value()->token();
+class LateClaimTest : public ::testing::Test {
+ protected:
+  ~LateClaimTest() override {
+    directory_.reset();
+    testing::Drain(io_);
+  }
 
-  testing::RunFor(io, *clock, seconds(6));
-  ASSERT_NE(table.claim, nullptr);
-  EXPECT_FALSE(token.valid());
-  EXPECT_TRUE(table.deregistered.empty());
-  std::exchange(table.claim, nullptr)(Entry{.name = *Name::Parse("a/b/c"), .epoch = 7});
-  testing::Drain(io);
-  EXPECT_EQ(table.deregistered, std::vector<uint64_t>{7});
+  Registration Hold(const char* name) {
+    testing::Drain(io_);
+    testing::Probe<absl::StatusOr<Registration>> held("Register");
+    directory_->Register(*Name::Parse(name), Holding::kExclusive, {}, milliseconds(0),
+                         held.Handler());
+    testing::Drain(io_);
+    return std::move(held.value()).value();
+  }
+  void RunFor(Duration time) { testing::RunFor(io_, *clock_, time); }
+  void AnswerClaim() {
+    ASSERT_NE(table_.claim, nullptr);
+    std::exchange(table_.claim, nullptr)(Entry{.name = *Name::Parse("a/b/c"), .epoch = 7});
+    testing::Drain(io_);
+  }
+
+  const std::shared_ptr<testing::VirtualClock> clock_ = std::make_shared<testing::VirtualClock>();
+  boost::asio::io_context io_;
+  Table table_;
+  std::unique_ptr<Directory> directory_ = MakeDirectory({.io = &io_,
+                                                         .member = "http://a:1",
+                                                         .lease = seconds(5),
+                                                         .clock = clock_,
+                                                         .log = NullLog(),
+                                                         .seed = 1},
+                                                        std::make_unique<SlowClaims>(io_, table_))
+                                              .value();
+};
+
+// Otherwise the session, which goes on, would keep the name from everybody.
+TEST_F(LateClaimTest, WhatIsClaimedTooLateIsGivenBack) {
+  const Registration held = Hold("a/b/c");
+  RunFor(seconds(6));
+  EXPECT_FALSE(held.token().valid());
+  EXPECT_TRUE(table_.deregistered.empty());
+  AnswerClaim();
+  EXPECT_EQ(table_.deregistered, std::vector<uint64_t>{7});
+}
+
+// Otherwise the table would count one of one, and give away the name that is still held.
+TEST_F(LateClaimTest, ANameThatTheTableHasYetToRemove_DoesNotPassForTheMissingClaim) {
+  const Registration held = Hold("a/b/c");
+  table_.deregister = absl::UnavailableError("lost on its way");
+  Hold("a/b/given-back");
+  RunFor(milliseconds(2'500));
+  ASSERT_TRUE(held.token().valid());
+  EXPECT_EQ(table_.expected, 2u);
+  AnswerClaim();
+  EXPECT_EQ(table_.expected, 1u);
 }
 
 }  // namespace

@@ -275,6 +275,18 @@ TEST(SuccessionTest, PromisesOfBeforeTheHandOver_CountNoMore) {
   EXPECT_LT(first.until(), now);
 }
 
+TEST(SuccessionTest, APromiseTellsTheEpochs_AndAReservationNeedsAMajority) {
+  const TimePoint start(seconds(100)), now = start + seconds(10);
+  Succession first({.hosts = 3, .self = 0}, start), second({.hosts = 3, .self = 1}, start);
+  second.OnAsked(2, {.epochs = 500}, now);  // by the keeper before, which the first never heard
+  first.OnAnswer(1, {}, second.OnAsked(0, {}, now), now, now);
+  EXPECT_EQ(first.epochs(), 500u);
+  const PromiseCall call = first.Ask(600, now);
+  EXPECT_EQ(first.reserved(), 0u);
+  first.OnAnswer(1, call, second.OnAsked(0, call, now), now, now);
+  EXPECT_EQ(first.reserved(), 600u);
+}
+
 TEST(SuccessionTest, AFirstHostOfTheLastReleaseIsTheKeeper) {
   const TimePoint start(seconds(100)), now = start + seconds(10);
   Succession second({.hosts = 3, .self = 1}, start);

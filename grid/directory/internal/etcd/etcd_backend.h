@@ -5,7 +5,7 @@
 // are attached to the session's lease, so they disappear with it. The member has a key, too, which
 // names that lease: a new incarnation revokes the old one's.
 //
-// An operation that waits for its turn (etcd_turns.h) behind others with longer limits ends after
+// An operation that waits for its turn (request_turns.h) behind others with longer limits ends after
 // its own, without having been sent.
 //
 // Flush is in etcd_flush.cc, Subscribe in etcd_subscription.cc. See DirectoryBackend for the thread.

@@ -23,7 +23,7 @@
 #include "grid/base/clock.h"
 #include "grid/base/log.h"
 #include "grid/directory/etcd_directory.h"
-#include "grid/directory/internal/etcd/etcd_turns.h"
+#include "grid/directory/internal/request_turns.h"
 #include "grid/transport/http_client.h"
 
 namespace grid::internal {
@@ -64,7 +64,7 @@ class EtcdGateway {
                                      absl::AnyInvocable<void(absl::Status)> done);
 
   // For operations of which users can begin any number.
-  EtcdTurns& turns() { return turns_; }
+  RequestTurns& turns() { return turns_; }
   TimePoint Now() const { return clock_->Now(); }
   // Answers and events beyond EtcdOptions::max_answer_bytes; any thread.
   uint64_t answers_too_large() const { return answers_too_large_; }
@@ -84,7 +84,7 @@ class EtcdGateway {
   const std::shared_ptr<Clock> clock_;
   const EtcdOptions options_;
   const std::unique_ptr<HttpClient> http_;
-  EtcdTurns turns_{*clock_, options_.max_requests};
+  RequestTurns turns_{*clock_, options_.max_requests};
   size_t endpoint_ = 0;
   std::string token_;
   bool users_off_ = false;  // etcd has said that authentication is off

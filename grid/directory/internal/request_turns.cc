@@ -1,16 +1,16 @@
-#include "grid/directory/internal/etcd/etcd_turns.h"
+#include "grid/directory/internal/request_turns.h"
 
 #include "absl/strings/str_cat.h"
 
 namespace grid::internal {
 
-void EtcdTurns::Wait(Duration limit, OnTurn on_turn) {
+void RequestTurns::Wait(Duration limit, OnTurn on_turn) {
   if (under_way_ == most_) return waiting_.push_back({clock_.Now(), limit, std::move(on_turn)});
   ++under_way_;
   on_turn(limit);
 }
 
-bool EtcdTurns::PassOn() {
+bool RequestTurns::PassOn() {
   const std::weak_ptr<bool> alive = alive_;
   while (!alive.expired()) {
     if (waiting_.empty()) {
@@ -26,7 +26,7 @@ bool EtcdTurns::PassOn() {
     }
     ++missed_;
     next.on_turn(absl::UnavailableError(
-        absl::StrCat("max_requests (", most_, "): etcd is busy with earlier ones")));
+        absl::StrCat("max_requests (", most_, "): the directory is busy with earlier ones")));
   }
   return false;
 }

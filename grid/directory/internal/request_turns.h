@@ -1,13 +1,13 @@
-// EtcdTurns: bounds the operations that are under way with etcd. Without a bound a burst opens a
-// connection for each, and etcd answers the lease's requests, which take no turns, too late.
+// RequestTurns: bounds the operations that are under way with a directory's table. Behind a burst
+// without a bound the lease's requests, which take no turns, would be answered too late.
 //
 //   turns.Run(limit, std::move(done), [](Duration left, auto done) { ...requests, then done... });
 //
 // Operations begin in the order in which they came. One whose turn comes after half of its limit
-// ends then with kUnavailable: a slow etcd would spend its time on answers that come too late.
-// Belongs to the gateway's thread.
-#ifndef GRID_GRID_DIRECTORY_INTERNAL_ETCD_ETCD_TURNS_H_
-#define GRID_GRID_DIRECTORY_INTERNAL_ETCD_ETCD_TURNS_H_
+// ends then with kUnavailable: a slow table would spend its time on answers that come too late.
+// Belongs to the directory's thread.
+#ifndef GRID_GRID_DIRECTORY_INTERNAL_REQUEST_TURNS_H_
+#define GRID_GRID_DIRECTORY_INTERNAL_REQUEST_TURNS_H_
 
 #include <atomic>
 #include <cstddef>
@@ -22,9 +22,9 @@
 
 namespace grid::internal {
 
-class EtcdTurns {
+class RequestTurns {
  public:
-  EtcdTurns(const Clock& clock, size_t most) : clock_(clock), most_(most) {}
+  RequestTurns(const Clock& clock, size_t most) : clock_(clock), most_(most) {}
 
   // The turn lasts until `operation` calls its callback, which it must do later, and not after the
   // destructor.
@@ -64,4 +64,4 @@ class EtcdTurns {
 
 }  // namespace grid::internal
 
-#endif  // GRID_GRID_DIRECTORY_INTERNAL_ETCD_ETCD_TURNS_H_
+#endif  // GRID_GRID_DIRECTORY_INTERNAL_REQUEST_TURNS_H_

@@ -1,0 +1,67 @@
+#include "grid/directory/internal/paced_backend.h"
+
+#include <utility>
+#include <vector>
+
+#include "grid/directory/directory.h"
+#include "grid/directory/internal/request_turns.h"
+
+namespace grid::internal {
+namespace {
+
+class PacedBackend final : public DirectoryBackend {
+ public:
+  PacedBackend(std::unique_ptr<DirectoryBackend> table, std::shared_ptr<Clock> clock, size_t most)
+      : clock_(std::move(clock)), turns_(*clock_, most), table_(std::move(table)) {}
+
+  void Register(RegisterCall call, Duration limit, Done<Entry> done) override {
+    if (call.claim != 0) return table_->Register(std::move(call), limit, std::move(done));
+    turns_.Run(limit, std::move(done),
+               [this, call = std::move(call)](Duration left, Done<Entry> answered) mutable {
+                 table_->Register(std::move(call), left, std::move(answered));
+               });
+  }
+
+  void Update(UpdateCall call, Duration limit, StatusDone done) override {
+    table_->Update(std::move(call), limit, std::move(done));
+  }
+  void Deregister(DeregisterCall call, Duration limit, StatusDone done) override {
+    table_->Deregister(std::move(call), limit, std::move(done));
+  }
+  void Resolve(Selector selector, Duration limit, Done<std::vector<Entry>> done) override {
+    table_->Resolve(std::move(selector), limit, std::move(done));
+  }
+  void Renew(LeaseCall call, Duration limit, Done<LeaseGrant> done) override {
+    table_->Renew(std::move(call), limit, std::move(done));
+  }
+  void End(LeaseCall call, Duration limit, StatusDone done) override {
+    table_->End(std::move(call), limit, std::move(done));
+  }
+  void Flush(Duration limit, Done<uint64_t> done) override {
+    table_->Flush(limit, std::move(done));
+  }
+  std::unique_ptr<Subscription> Subscribe(const Selector& selector,
+                                          SubscriptionSink& sink) override {
+    return table_->Subscribe(selector, sink);
+  }
+  bool complete() const override { return table_->complete(); }
+  void AddStats(DirectoryStats& stats) const override {
+    table_->AddStats(stats);
+    stats.request_limit += turns_.missed();
+  }
+  void Close() override { table_->Close(); }
+
+ private:
+  const std::shared_ptr<Clock> clock_;
+  RequestTurns turns_;
+  const std::unique_ptr<DirectoryBackend> table_;
+};
+
+}  // namespace
+
+std::unique_ptr<DirectoryBackend> MakePacedBackend(std::unique_ptr<DirectoryBackend> table,
+                                                   std::shared_ptr<Clock> clock, size_t most) {
+  return std::make_unique<PacedBackend>(std::move(table), std::move(clock), most);
+}
+
+}  // namespace grid::internal

@@ -1,0 +1,53 @@
+// A table answers only within what the other hosts have promised, whether or not anybody closes it.
+#include "grid/directory/internal/registry_host.h"
+
+#include <gtest/gtest.h>
+
+#include <boost/asio/io_context.hpp>
+#include <chrono>
+#include <memory>
+
+#include "grid/testing/virtual_clock.h"
+
+namespace grid::internal {
+namespace {
+
+class RegistryHostTest : public ::testing::Test {
+ protected:
+  RegistryHostTest() { host_->Open({.last_epoch = 100}, until_); }
+
+  absl::StatusOr<Entry> Register(const char* name) {
+    return host_->With([&](Registry& table, TimePoint now) {
+      EXPECT_TRUE(table.Renew({.member = "a", .incarnation = 1}, now).ok());
+      return table.Register(
+          {.member = "a", .incarnation = 1, .request = ++requests_, .name = *Name::Parse(name)},
+          now);
+    });
+  }
+
+  const std::shared_ptr<testing::VirtualClock> clock_ = std::make_shared<testing::VirtualClock>();
+  const std::shared_ptr<RegistryHost> host_ =
+      std::make_shared<RegistryHost>(clock_, RegistryOptions());
+  const TimePoint until_ = clock_->LeaseNow() + std::chrono::seconds(4);
+  uint64_t requests_ = 0;
+};
+
+TEST_F(RegistryHostTest, GivesOutNoEpochThatIsNotReserved) {
+  ASSERT_TRUE(host_->Extend(until_, 101));
+  EXPECT_EQ(Register("a/b/1").value().epoch, 101u);
+  EXPECT_TRUE(absl::IsUnavailable(Register("a/b/2").status()));
+  ASSERT_TRUE(host_->Extend(until_, 102));
+  EXPECT_EQ(Register("a/b/2").value().epoch, 102u);
+}
+
+// As in a process that was suspended, whose timers have not run yet.
+TEST_F(RegistryHostTest, OnceThePromisesHaveLapsed_NeverAnswersAgain) {
+  EXPECT_TRUE(Register("a/b/1").ok());
+  boost::asio::io_context io;
+  testing::RunFor(io, *clock_, std::chrono::seconds(4));
+  EXPECT_TRUE(KeeperOf(Register("a/b/2").status()).has_value());
+  EXPECT_FALSE(host_->Extend(until_ + std::chrono::seconds(4), 1'000));
+}
+
+}  // namespace
+}  // namespace grid::internal
