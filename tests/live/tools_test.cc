@@ -346,5 +346,14 @@ complete_words gridctl trace --sl)",
   EXPECT_EQ(completed.out, "trace train-dictionary\n--slower\n") << completed.err;
 }
 
+TEST(GridctlCompletion, WorksInZsh) {
+  Terminal shell({"env", "TERM=xterm", "zsh", "--no-rcs"});
+  shell.Press("autoload -U compinit && compinit -D -u; source <('" + kGridctl +
+              "' completion); echo $((6 * 7))th\n");
+  ASSERT_TRUE(shell.Shows("42th", kLimit)) << shell.shown();
+  shell.Press("gridctl trac\t--sl\t");
+  EXPECT_TRUE(shell.Shows("ower", kLimit)) << shell.shown();
+}
+
 }  // namespace
 }  // namespace grid::live

@@ -36,10 +36,10 @@ std::string Script(const CLI::App& app) {
                       absl::StrJoin(commands, " "), R"('
   case $COMP_CWORD:$word in
     1:* | *:-*) COMPREPLY=($(compgen -W "$known" -- "$word")) ;;
-    *) COMPREPLY=($(compgen -f -- "$word")) ;;
   esac
 }
-complete -o filenames -F _gridctl gridctl
+[ -z "${ZSH_VERSION:-}" ] || { autoload -U bashcompinit && bashcompinit; }
+complete -o default -F _gridctl gridctl
 )");
 }
 
@@ -48,9 +48,7 @@ complete -o filenames -F _gridctl gridctl
 void AddCompletion(CLI::App& app, Command* chosen) {
   CLI::App* command =
       app.add_subcommand("completion", "what makes a shell complete commands and options");
-  command->footer(
-      "For bash: source <(gridctl completion). For zsh the same, after\n"
-      "autoload -U bashcompinit && bashcompinit.");
+  command->footer("For bash, and for zsh after its compinit: source <(gridctl completion)");
   command->callback([&app, chosen] {
     *chosen = [&app] { return Print(AsBytes(Script(app))) ? 0 : CantWrite(); };
   });
