@@ -3,6 +3,7 @@
 #include <array>
 #include <chrono>
 #include <cstddef>
+#include <map>
 #include <string>
 #include <vector>
 
@@ -58,6 +59,18 @@ constexpr MetricFamily kRefused{"refused", kCounter, "Incoming connections turne
 constexpr MetricFamily kCertificateDays{"certificate_days", kGauge,
                                         "Days until our certificate ends; missing without one"};
 
+// Families of their own: as one more peer they would count a client twice in a sum of rates.
+constexpr FieldMetric<ConnectionStats> kFormerClients[] = {
+    {{"former_clients_connects", kCounter, "Connections of clients that have gone"},
+     &ConnectionStats::connects},
+    {{"former_clients_bytes_in", kCounter, "Bytes received from clients that have gone"},
+     &ConnectionStats::bytes_in},
+    {{"former_clients_bytes_out", kCounter, "Bytes sent to clients that have gone"},
+     &ConnectionStats::bytes_out},
+};
+constexpr MetricFamily kFormerDrops{"former_clients_drops", kCounter,
+                                    "Drops of clients that have gone"};
+
 constexpr FieldMetric<ManagerStats> kManager[] = {
     {{"accepted", kCounter, "Upgraded incoming connections"}, &ManagerStats::accepted},
     {{"handshakes_pending", kGauge, "Incoming connections in their handshake"},
@@ -94,6 +107,7 @@ constexpr HandlerFamilies kServed = {
     .duration = {"rpc_server_call_duration_seconds", kGauge,
                  "Time from the arrival of a call to its end"},
     .queued = {"rpc_server_queue_duration_seconds", kGauge, "Time that a call waited for a worker"},
+    .in_handler = {"rpc_server_handler_duration_seconds", kGauge, "Time of a call in its handler"},
 };
 constexpr HandlerFamilies kCalled = {
     .fields = {{
@@ -113,6 +127,12 @@ constexpr HandlerFamilies kCalled = {
 
 double Seconds(std::chrono::nanoseconds time) {
   return std::chrono::duration<double>(time).count();
+}
+
+void ExportReasons(const MetricFamily& family, const std::map<std::string, uint64_t>& counts,
+                   MetricsSink& sink) {
+  sink.Begin(family);
+  for (const auto& [reason, count] : counts) sink.Sample(family, {{"reason", reason}}, count);
 }
 
 }  // namespace
@@ -152,6 +172,7 @@ void ExportHandlers(const HandlerFamilies& families, const std::vector<HandlerSt
   };
   histogram(families.duration, &HandlerStats::duration);
   histogram(families.queued, &HandlerStats::queued);
+  histogram(families.in_handler, &HandlerStats::in_handler);
 }
 
 void ExportMetrics(const ManagerStats& stats, MetricsSink& sink) {
@@ -183,10 +204,9 @@ void ExportMetrics(const ManagerStats& stats, MetricsSink& sink) {
       sink.Sample(kDrops, {label, {"reason", reason}}, count);
     }
   });
-  sink.Begin(kRefused);
-  for (const auto& [reason, count] : stats.refused) {
-    sink.Sample(kRefused, {{"reason", reason}}, count);
-  }
+  ExportFields<ConnectionStats>(kFormerClients, stats.former_clients, sink);
+  ExportReasons(kFormerDrops, stats.former_clients.drops, sink);
+  ExportReasons(kRefused, stats.refused, sink);
   sink.Begin(kCertificateDays);
   if (stats.certificate_days.has_value()) {
     sink.Sample(kCertificateDays, {}, *stats.certificate_days);

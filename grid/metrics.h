@@ -85,7 +85,7 @@ void ExportFields(absl::Span<const FieldMetric<Stats>> fields, const Stats& stat
 // The names under which a list of HandlerStats is exported.
 struct HandlerFamilies {
   std::array<FieldMetric<HandlerStats>, 4> fields;
-  MetricFamily errors, duration, queued;  // a histogram without a name is left out
+  MetricFamily errors, duration, queued, in_handler = {};  // a histogram without a name is left out
 };
 void ExportHandlers(const HandlerFamilies& families, const std::vector<HandlerStats>& handlers,
                     MetricsSink& sink);

@@ -63,6 +63,8 @@ struct HandlerStats {
   Durations queued = {};
   // Only in ActorStats::handlers, in place of `handler` and `subroute`.
   std::string kind = {}, message_type = {};
+  // Of calls that we serve: the duration without the wait for a worker.
+  Durations in_handler = {};
 };
 
 struct ManagerStats {
@@ -90,6 +92,8 @@ struct ManagerStats {
   // By handler and subroute: those of ours that were called, and those that we have called. Empty
   // without ManagerOptions::count_calls.
   std::vector<HandlerStats> served = {}, called = {};
+  // The sums of all clients that have gone: the part of `total` that is not in `peers`.
+  ConnectionStats former_clients = {};
 };
 
 }  // namespace grid

@@ -76,6 +76,8 @@ struct ActorStats {
   // The letters that actors have begun, by kind and message type. `queued` is the time in the
   // mailbox, `duration` that in the handler. Pairs beyond the first 1,000 are summed as "*", "*".
   std::vector<HandlerStats> handlers = {};
+  // mailbox_letters by name, of the 100 names with most. Not a metric: names come and go.
+  std::map<std::string, uint64_t> waiting_by_name = {};
 };
 
 }  // namespace grid

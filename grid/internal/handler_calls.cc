@@ -25,6 +25,7 @@ void Add(const CallCounters& counters, HandlerStats* sum) {
   }
   counters.duration().AddTo(&sum->duration);
   counters.queued().AddTo(&sum->queued);
+  counters.in_handler().AddTo(&sum->in_handler);
 }
 
 std::vector<HandlerStats> InOrder(Sums&& sums) {

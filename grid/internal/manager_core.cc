@@ -363,7 +363,7 @@ ManagerStats ManagerCore::Stats() const {
     std::lock_guard lock(mutex_);
     peers = AllPeers();
     network = network_;
-    stats.total = clients_gone_;
+    stats.total = stats.former_clients = clients_gone_;
     stats.clients = clients_;
     stats.draining = drain_deadline_.has_value() ? 1 : 0;
     stats.accepted = accepted_;

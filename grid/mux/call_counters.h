@@ -68,11 +68,14 @@ class alignas(64) CallCounters {
   }
   // Stands for the untimed ones before it too. `untimed`: how many may follow.
   void AddTimed(Duration took, uint32_t untimed) {
-    duration_.Add(took, 1 + std::exchange(untimed_, 0));
+    const uint64_t times = 1 + std::exchange(untimed_, 0);
+    duration_.Add(took, times);
+    in_handler_.Add(took, times);
     untimed_left_ = untimed;
   }
   // How long it has waited for a worker.
   void AddQueued(Duration waited) { queued_.Add(waited); }
+  void AddInHandler(Duration took) { in_handler_.Add(took); }
 
   uint64_t begun() const { return begun_.Get(); }
   uint64_t running() const {
@@ -85,6 +88,7 @@ class alignas(64) CallCounters {
   // Without calls since the last that was timed.
   const DurationCounters& duration() const { return duration_; }
   const DurationCounters& queued() const { return queued_; }
+  const DurationCounters& in_handler() const { return in_handler_; }
 
  private:
   // What each call touches stands together.
@@ -93,7 +97,7 @@ class alignas(64) CallCounters {
   uint32_t untimed_left_ = 0;  // until the next is
   const Side side_;
   const uint16_t handler_;
-  DurationCounters duration_, queued_;
+  DurationCounters duration_, queued_, in_handler_;
   std::array<Counter, kCodes> errors_;
   const std::string subroute_;
 };

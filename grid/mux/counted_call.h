@@ -3,6 +3,7 @@
 #ifndef GRID_GRID_MUX_COUNTED_CALL_H_
 #define GRID_GRID_MUX_COUNTED_CALL_H_
 
+#include <algorithm>
 #include <cstddef>
 #include <cstdint>
 #include <memory>
@@ -30,9 +31,11 @@ struct CountedCall {
     if (watched == nullptr) return;
     (of_request ? watched->call.request_bytes : watched->call.response_bytes) += bytes;
   }
-  // It has waited for a worker. 0: it needed none.
-  void AddQueued(Duration waited) {
-    if (counters == nullptr || waited.count() == 0) return;
+  // Its handler has ended. `waited`: for a worker; 0: it needed none.
+  void Handled(Duration waited, TimePoint now) {
+    if (counters == nullptr) return;
+    counters->AddInHandler(std::max(now - begun - waited, Duration::zero()));
+    if (waited.count() == 0) return;
     counters->AddQueued(waited);
     if (watched != nullptr) watched->call.queued = waited;
   }

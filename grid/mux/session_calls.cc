@@ -351,7 +351,7 @@ bool Session::EndRunning(const InboundRequest& request, RunningRequest* running,
     } else {
       if (mux->cancelled) waits = false;
       pending = std::exchange(mux->counted, {});
-      pending.AddQueued(running->queued);
+      pending.Handled(running->queued, now_);
       RemoveServer(mux);
     }
   }

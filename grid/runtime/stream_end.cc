@@ -207,8 +207,9 @@ void StreamEnd::Finish(absl::Status status) {
 void StreamEnd::FinishNow(Session* session, StreamMux* mux, const absl::Status& status) {
   if (mux != nullptr) {
     mux_ = nullptr;
-    mux->counted.AddQueued(context_->queue_time());
-    session->SetTime(CurrentLink()->Now());
+    const TimePoint now = CurrentLink()->Now();
+    mux->counted.Handled(context_->queue_time(), now);
+    session->SetTime(now);
     session->Finish(mux, status);
   }
   End(absl::FailedPreconditionError("the handler has ended the stream"));

@@ -87,6 +87,17 @@ TEST_F(ConsoleTest, ShowsWhatHappens) {
   EXPECT_THAT(browser_.errors(), IsEmpty());
 }
 
+TEST_F(ConsoleTest, NamesTheActorWhoseLettersWait) {
+  ASSERT_TRUE(WaitUntil([&] { return Gridctl({"start", "demo/sleeper/7"}).status == 0; }));
+  const Arguments ask = {kGridctl,    "ask", "demo/sleeper/7", "200000",
+                         "--timeout", "4m",  "--remote",       names_.node};
+  const Process first(ask), second(ask), third(ask);
+  browser_.Open(Url());
+  EXPECT_TRUE(Until("$('mailboxes').innerText.includes('demo/sleeper/7\\t2\\t')"));
+  browser_.SaveScreenshot(ProgramPath("../screenshots/console-mailboxes.png"));
+  EXPECT_THAT(browser_.errors(), IsEmpty());
+}
+
 TEST_F(ConsoleTest, SaysWhenTheNodeHasGone) {
   browser_.Open(Url());
   ASSERT_TRUE(Until("document.querySelector('#map .member')"));

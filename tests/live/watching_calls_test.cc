@@ -2,8 +2,10 @@
 #include <boost/json.hpp>
 
 #include "absl/cleanup/cleanup.h"
+#include "tests/live/raw_socket.h"
 #include "tests/live/terminal.h"
 #include "tests/live/tools_fixture.h"
+#include "tests/sanitized.h"
 
 namespace grid::live {
 namespace {
@@ -88,6 +90,37 @@ TEST_F(WatchingCalls, Trace_ShowsCallsAsTheyEnd) {
   const json::value written = json::parse(ReadWholeFile(dir_.File("spans")));
   EXPECT_EQ(written.at("resourceSpans").at(0).at("scopeSpans").at(0).at("spans").at(0).at("name"),
             "78");
+}
+
+TEST_F(WatchingCalls, Trace_PostsSpans_AndSaysWhenTheCollectorRefuses) {
+  RawServer collector;
+  const Process load(At({"bench", "--rate", "20", "--duration", "2m"}));
+  Process trace(At({"trace", "--otlp", collector.url()}));
+  for (const std::string answer : {"200 OK", "429 Too Many Requests"}) {
+    RawSocket post = collector.Accept();
+    const std::string head = post.ReadUntil("\r\n\r\n"), length = "Content-Length: ";
+    ASSERT_THAT(head, ::testing::StartsWith("POST /v1/traces "));
+    EXPECT_THAT(head, HasSubstr("Content-Type: application/json"));
+    const std::string body = post.Read(std::stoul(head.substr(head.find(length) + length.size())));
+    EXPECT_EQ(json::parse(body).at_pointer("/resourceSpans/0/scopeSpans/0/spans/0/name"), "78");
+    post.Send("HTTP/1.1 " + answer + "\r\nConnection: close\r\nContent-Length: 0\r\n\r\n");
+  }
+  EXPECT_EQ(trace.Wait(kLimit), 1);
+  EXPECT_THAT(trace.err(), HasSubstr("answered with 429"));
+}
+
+TEST_F(WatchingCalls, Trace_WhoseReaderStandsStill_HoldsUpNoCall_AndSaysWhatItMissed) {
+  if (kSanitized) GTEST_SKIP() << "too few calls to fill the stream's window";
+  Process trace(At({"trace"}));
+  ASSERT_TRUE(WaitUntil([&] {
+    Echo("first");
+    return trace.WaitForOutput("OK", std::chrono::milliseconds(200));
+  }));
+  trace.Signal(SIGSTOP);
+  const Result load = Gridctl({"bench", "--rate", "5000", "--duration", "3s"});
+  EXPECT_EQ(load.status, 0) << load.err;
+  trace.Signal(SIGCONT);
+  EXPECT_TRUE(trace.WaitForStderr("calls missed", kLimit)) << trace.err();
 }
 
 TEST_F(WatchingCalls, Handlers_OfActors_ByKindAndType) {

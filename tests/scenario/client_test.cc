@@ -100,6 +100,7 @@ TEST_F(ClientTest, LeavesNothingBehindButTotals) {
   EXPECT_EQ(stats.clients, 0u);
   EXPECT_GE(stats.total.messages_in, before);
   EXPECT_EQ(stats.total.connects, 1u);
+  EXPECT_EQ(stats.former_clients.messages_in, stats.total.messages_in);
   // Its handle is good for nothing any more, even when it comes again.
   back.Request(kEcho, {}, {.wait_for_ready = true}, late.Handler());
   cluster().RunFor(milliseconds(10));

@@ -62,6 +62,8 @@ ManagerStats Sample() {
   peer.drops["late-response"] = 7;
   for (const auto& metric : ManagerMetrics()) stats.*metric.value = next++;
   stats.refused["tls"] = 3;
+  stats.former_clients.bytes_in = 11;
+  stats.former_clients.drops["unknown-op"] = 2;
   stats.certificate_days = 12.5;
   HandlerStats& handler = stats.served.emplace_back();
   handler.handler = 9;
@@ -72,6 +74,7 @@ ManagerStats Sample() {
   handler.response_bytes = 4000;
   handler.errors["UNAVAILABLE"] = 5;
   handler.duration.counts[1] = 98;
+  handler.in_handler.counts[0] = 97;
   return stats;
 }
 
@@ -91,6 +94,8 @@ TEST(ExportMetricsTest, WalksEverythingOnce) {
   EXPECT_EQ(collector.values["since_last_pong_seconds peer=http://b:2"], 1.5);
   EXPECT_EQ(collector.values["drops peer=http://b:2 reason=late-response"], 7);
   EXPECT_EQ(collector.values["refused reason=tls"], 3);
+  EXPECT_EQ(collector.values["former_clients_bytes_in"], 11);
+  EXPECT_EQ(collector.values["former_clients_drops reason=unknown-op"], 2);
   EXPECT_EQ(collector.values["certificate_days"], 12.5);
   const std::string handler = " rpc_method=9 subroute=disk1";
   EXPECT_EQ(collector.values["rpc_server_calls" + handler], 100);
@@ -100,9 +105,10 @@ TEST(ExportMetricsTest, WalksEverythingOnce) {
   EXPECT_EQ(collector.values["rpc_server_errors" + handler + " error_type=UNAVAILABLE"], 5);
   EXPECT_EQ(collector.histograms["rpc_server_call_duration_seconds" + handler], 98u);
   EXPECT_EQ(collector.histograms["rpc_server_queue_duration_seconds" + handler], 0u);
-  EXPECT_EQ(collector.histograms.size(), 2u);
+  EXPECT_EQ(collector.histograms["rpc_server_handler_duration_seconds" + handler], 97u);
+  EXPECT_EQ(collector.histograms.size(), 3u);
   EXPECT_EQ(collector.values.size(),
-            ConnectionMetrics().size() + ManagerMetrics().size() + 3 + 1 + 1 + 1 + 5);
+            ConnectionMetrics().size() + ManagerMetrics().size() + 3 + 1 + 1 + 4 + 1 + 5);
 }
 
 TEST(ExportMetricsTest, FamiliesAreTheSameWithoutPeers) {
@@ -110,7 +116,7 @@ TEST(ExportMetricsTest, FamiliesAreTheSameWithoutPeers) {
   ExportMetrics(Sample(), all);
   ExportMetrics(ManagerStats(), none);
   EXPECT_EQ(all.families, none.families);
-  EXPECT_EQ(none.values.size(), ManagerMetrics().size());
+  EXPECT_EQ(none.values.size(), ManagerMetrics().size() + 3);  // those of former clients
 }
 
 // The list is by hand: no number of the two structs may be forgotten.
@@ -119,8 +125,9 @@ TEST(ExportMetricsTest, ListsEveryNumber) {
   static_assert(sizeof(ConnectionStats) == sizeof(std::string) + sizeof(uint64_t) * (1 + 23 + 2) +
                                                sizeof(std::map<std::string, uint64_t>));
   EXPECT_EQ(ConnectionMetrics().size(), 23u);
-  static_assert(sizeof(ManagerStats) == sizeof(ConnectionStats) + 2 * sizeof(std::map<int, int>) +
-                                            12 * sizeof(uint64_t) + sizeof(std::optional<double>) +
+  static_assert(sizeof(ManagerStats) == 2 * sizeof(ConnectionStats) +
+                                            2 * sizeof(std::map<int, int>) + 12 * sizeof(uint64_t) +
+                                            sizeof(std::optional<double>) +
                                             2 * sizeof(std::vector<HandlerStats>));
   EXPECT_EQ(ManagerMetrics().size(), 12u);
 }

@@ -65,6 +65,7 @@ void Subtract(const std::vector<ReportedHandler>& before, std::vector<ReportedHa
     }
     Subtract(earlier->duration, &of.duration);
     Subtract(earlier->queued, &of.queued);
+    Subtract(earlier->in_handler, &of.in_handler);
   }
 }
 
@@ -228,7 +229,8 @@ boost::json::object CallsJson(const MemberReports& report) {
                        {"served", list(member.served)},
                        {"called", list(member.called)},
                        {"links", LinksJson(member.links)},
-                       {"kinds", KindsJson(member.kinds)}});
+                       {"kinds", KindsJson(member.kinds)},
+                       {"waiting_by_name", CountsToJson(member.waiting_by_name)}});
   }
   return {{"members", std::move(members)}};
 }

@@ -29,12 +29,6 @@ namespace {
 
 namespace json = boost::json;
 
-json::object Reasons(const std::map<std::string, uint64_t>& reasons) {
-  json::object out;
-  for (const auto& [reason, count] : reasons) out[reason] = count;
-  return out;
-}
-
 template <typename Stats>
 void AddFields(absl::Span<const FieldMetric<Stats>> fields, const Stats& stats, json::object& out) {
   for (const auto& [family, value] : fields) {
@@ -52,7 +46,7 @@ json::object ToJson(const ConnectionStats& stats) {
   } else {
     out["since_last_pong_ms"] = stats.since_last_pong.count();
   }
-  out["drops"] = Reasons(stats.drops);
+  out["drops"] = CountsToJson(stats.drops);
   return out;
 }
 
@@ -148,6 +142,12 @@ class Prometheus final : public MetricsSink {
 
 }  // namespace
 
+json::object CountsToJson(const std::map<std::string, uint64_t>& counts) {
+  json::object out;
+  for (const auto& [what, count] : counts) out[Shown(what)] = count;
+  return out;
+}
+
 std::string PurposeOf(int handler) {
   if (handler < HandlerId::kFirstOwn || handler > HandlerId::kLastOwn) return "";
   if (handler <= 230 || handler == 240) return "names";
@@ -166,9 +166,10 @@ json::array HandlersToJson(const std::vector<HandlerStats>& handlers) {
                    {"running", of.running},
                    {"request_bytes", of.request_bytes},
                    {"response_bytes", of.response_bytes},
-                   {"errors", Reasons(of.errors)},
+                   {"errors", CountsToJson(of.errors)},
                    {"duration_us", ToJson(of.duration)},
-                   {"queued_us", ToJson(of.queued)}});
+                   {"queued_us", ToJson(of.queued)},
+                   {"in_handler_us", ToJson(of.in_handler)}});
     if (of.kind.empty()) continue;
     out.back().get_object().insert(
         {{"kind", Shown(of.kind)}, {"message_type", Shown(of.message_type)}});
@@ -190,7 +191,8 @@ json::object StatsToJson(const NodeStats& node) {
     peers[host] = std::move(entry);
   }
   out["peers"] = std::move(peers);
-  out["refused"] = Reasons(stats.refused);
+  out["former_clients"] = ToJson(stats.former_clients);
+  out["refused"] = CountsToJson(stats.refused);
   AddFields(ManagerMetrics(), stats, out);
   if (stats.certificate_days.has_value()) out["certificate_days"] = *stats.certificate_days;
   out["served"] = HandlersToJson(stats.served);
@@ -200,8 +202,9 @@ json::object StatsToJson(const NodeStats& node) {
   Add(node.membership, MembershipMetrics(), out);
   Add(node.actors, ActorMetrics(), out);
   if (node.actors.has_value()) {
-    out["residents_by_kind"] = Reasons(node.actors->residents_by_kind);
-    out["waiting_by_kind"] = Reasons(node.actors->waiting_by_kind);
+    out["residents_by_kind"] = CountsToJson(node.actors->residents_by_kind);
+    out["waiting_by_kind"] = CountsToJson(node.actors->waiting_by_kind);
+    out["waiting_by_name"] = CountsToJson(node.actors->waiting_by_name);
     out["actor_handlers"] = HandlersToJson(node.actors->handlers);
   }
   Add(node.kinds, KindHostMetrics(), out);

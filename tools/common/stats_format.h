@@ -6,6 +6,8 @@
 
 #include <boost/json/array.hpp>
 #include <boost/json/object.hpp>
+#include <cstdint>
+#include <map>
 #include <string>
 #include <vector>
 
@@ -17,11 +19,13 @@ namespace grid::tools {
 // microseconds ("round_trip_us") and milliseconds ("since_last_pong_ms", null before the first).
 boost::json::object StatsToJson(const NodeStats& node);
 
+boost::json::object CountsToJson(const std::map<std::string, uint64_t>& counts);
+
 // What one of the library's own handlers is for: "names", "actors"; empty for those of programs.
 std::string PurposeOf(int handler);
 
-// Of each its fields and "purpose", with "errors" by status, and "duration_us" and "queued_us" as count, mean, p50,
-// p90 and p99.
+// Of each its fields and "purpose", with "errors" by status, and "duration_us", "queued_us" and
+// "in_handler_us" as count, mean, p50, p90 and p99.
 boost::json::array HandlersToJson(const std::vector<HandlerStats>& handlers);
 
 // Prometheus text format 0.0.4: each counter and gauge as grid_<name>, with the label `peer` where

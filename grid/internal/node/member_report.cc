@@ -47,6 +47,7 @@ ReportedHandler ToReport(const HandlerStats& stats) {
           .errors = stats.errors,
           .duration = Packed(stats.duration),
           .queued = Packed(stats.queued),
+          .in_handler = Packed(stats.in_handler),
           .kind = stats.kind,
           .message_type = stats.message_type};
 }
@@ -96,7 +97,8 @@ HandlerStats FromReport(ReportedHandler reported) {
           .duration = Unpacked(reported.duration),
           .queued = Unpacked(reported.queued),
           .kind = std::move(reported.kind),
-          .message_type = std::move(reported.message_type)};
+          .message_type = std::move(reported.message_type),
+          .in_handler = Unpacked(reported.in_handler)};
 }
 
 MemberReport ReportOf(const Manager& manager, const ActorSystem* actors) {
@@ -116,6 +118,7 @@ MemberReport ReportOf(const Manager& manager, const ActorSystem* actors) {
   if (actors == nullptr) return report;
   const ActorStats of_actors = actors->Stats();
   for (const HandlerStats& of : of_actors.handlers) report.served.push_back(ToReport(of));
+  report.waiting_by_name = of_actors.waiting_by_name;
   std::map<std::string, ReportedKind> kinds;
   for (const auto& [path, count] : of_actors.residents_by_kind) kinds[path].actors = count;
   for (const auto& [path, count] : of_actors.waiting_by_kind) kinds[path].waiting = count;

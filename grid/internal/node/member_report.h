@@ -31,10 +31,10 @@ struct ReportedHandler {
   std::string subroute = {};
   uint64_t calls = 0, running = 0, request_bytes = 0, response_bytes = 0;
   std::map<std::string, uint64_t> errors = {};
-  ReportedDurations duration = {}, queued = {};
+  ReportedDurations duration = {}, queued = {}, in_handler = {};
   std::string kind = {}, message_type = {};
   MSGPACK_DEFINE_MAP(handler, subroute, calls, running, request_bytes, response_bytes, errors,
-                     duration, queued, kind, message_type);
+                     duration, queued, in_handler, kind, message_type);
 };
 // To another host.
 struct ReportedLink {
@@ -55,7 +55,8 @@ struct MemberReport {
   std::vector<ReportedLink> links = {};  // all, or those without a connection where there are many
   std::vector<ReportedKind> kinds = {};
   std::string version = {};
-  MSGPACK_DEFINE_MAP(member, error, served, called, links, kinds, version);
+  std::map<std::string, uint64_t> waiting_by_name = {};  // as in ActorStats
+  MSGPACK_DEFINE_MAP(member, error, served, called, links, kinds, version, waiting_by_name);
 };
 
 struct ReportsQuestion {

@@ -227,6 +227,23 @@ TEST_F(CountedCalls, ThatNeverLeft) {
   EXPECT_EQ(Took(Called(test::kSingle)).count(), 0u);
 }
 
+TEST_F(CountedCalls, TimeInTheHandler_IsWithoutTheWaitForAWorker) {
+  b_.host.mode = TestHost::Mode::kHold;
+  CallProbe call;
+  ASSERT_TRUE(a_.Call(&call, "x").ok());
+  Pump();
+  Advance(50ms);
+  TestHost::Held& held = b_.host.requests.back();
+  held.running.queued = 48ms;
+  b_.session.Answer(held.request, &held.running, AsBytes("answer"), now_);
+  Pump();
+  Durations in_handler;
+  Served(test::kSingle).in_handler().AddTo(&in_handler);
+  EXPECT_EQ(in_handler.sum, 2ms);
+  EXPECT_EQ(in_handler.counts[Durations::BucketOf(2ms)], 1u);
+  EXPECT_EQ(Took(Served(test::kSingle)).sum, 50ms);
+}
+
 TEST(SubrouteNamesTest, AreBounded) {
   SubrouteNames names;
   const auto id = [](size_t i) { return MakeSubrouteId(std::to_string(i), 0); };

@@ -45,6 +45,7 @@ HandlerStats LetterCounters::Sum() const {
     sum.request_bytes += stripe.request_bytes;
     sum.response_bytes += stripe.response_bytes;
   }
+  sum.in_handler = sum.duration;
   sum.calls = sum.queued.count();
   sum.running = sum.calls - std::min(sum.calls, sum.duration.count());  // letters go on meanwhile
   for (size_t code = 0; code < errors_.size(); ++code) {

@@ -415,7 +415,7 @@ void SystemCore::WatchThreads() {
 }
 
 void SystemCore::AddKinds(ActorStats& stats) const {
-  std::map<std::string, uint64_t> running, waiting;
+  std::map<std::string, uint64_t> running, waiting, by_name;
   for (const std::shared_ptr<Resident>& resident : All()) {
     const std::string name = resident->entry().name.text();
     const std::string kind(KindOfName(name));
@@ -423,10 +423,13 @@ void SystemCore::AddKinds(ActorStats& stats) const {
     const std::shared_ptr<ResidentBox> box = resident->box();
     const size_t letters = box == nullptr ? 0 : box->waiting();
     stats.mailbox_letters += letters;
-    if (letters > 0) waiting[kind] += letters;
+    if (letters == 0) continue;
+    waiting[kind] += letters;
+    by_name[name] += letters;
   }
   stats.residents_by_kind = WithMost(running);
   stats.waiting_by_kind = WithMost(waiting);
+  stats.waiting_by_name = WithMost(by_name);
 }
 
 ActorStats SystemCore::Stats() const {
