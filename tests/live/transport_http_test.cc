@@ -7,6 +7,7 @@
 #include <string>
 #include <vector>
 
+#include "absl/strings/str_replace.h"
 #include "tests/live/raw_socket.h"
 #include "tests/live/transport_kit.h"
 
@@ -104,7 +105,8 @@ TEST(HttpUpgrade, AnswerHoldsOnlyWhatAnUpgradeNeeds) {
   socket.Send(
       UpgradeRequest("Sec-WebSocket-Protocol: chat\r\n"
                      "Sec-WebSocket-Extensions: permessage-deflate\r\nExpect: 100-continue\r\n"));
-  EXPECT_EQ(socket.ReadUntil("\r\n\r\n"),
+  // Releases of Beast differ in the token's case, which means nothing.
+  EXPECT_EQ(absl::StrReplaceAll(socket.ReadUntil("\r\n\r\n"), {{": Upgrade", ": upgrade"}}),
             "HTTP/1.1 101 Switching Protocols\r\nUpgrade: websocket\r\nConnection: upgrade\r\n"
             "Sec-WebSocket-Accept: s3pPLMBiTxaQ9kYGzzhZRbK+xOo=\r\nServer: grid\r\n\r\n");
   node.Accepted();
