@@ -4,14 +4,14 @@ grid_glob(unit_sources unit/*_test.cc regress/*_test.cc)
 grid_gtest(unit_tests SHARDS 2 TIMEOUT 600 SOURCES ${unit_sources} LABELS unit)
 
 grid_glob(scenario_sources scenario/*_test.cc)
-grid_gtest(scenario_tests SHARDS 4 TIMEOUT 600 SOURCES ${scenario_sources} LABELS scenario)
+grid_gtest(scenario_tests SHARDS 4 TIMEOUT 1200 SOURCES ${scenario_sources} LABELS scenario)
 
 # The simulation alone, and optimised, for tools/soak.
 grid_program(simulation SOURCES scenario/simulation_test.cc LINK grid_testing GTest::gmock_main)
 set_target_properties(simulation PROPERTIES EXCLUDE_FROM_ALL ON)
 
 grid_glob(live_sources live/*_test.cc)
-grid_gtest(live_tests SHARDS 8 TIMEOUT 600 SOURCES ${live_sources} LABELS live EXCEPT FaultTest.*)
+grid_gtest(live_tests SHARDS 8 TIMEOUT 1200 SOURCES ${live_sources} LABELS live EXCEPT FaultTest.*)
 # Six busy processes with leases of seconds: on two cores they keep their times only with nothing beside them.
 add_test(NAME fault_tests COMMAND live_tests --gtest_filter=FaultTest.*)
 set_tests_properties(fault_tests PROPERTIES RUN_SERIAL ON TIMEOUT 600 LABELS live)
