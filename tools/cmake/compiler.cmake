@@ -78,6 +78,10 @@ set(build_maps
     "-ffile-prefix-map=${up}/="
 )
 add_compile_options("-ffile-prefix-map=${PROJECT_SOURCE_DIR}/=" ${build_maps})
+if(CMAKE_CXX_COMPILER_ID STREQUAL "GNU")
+  # Nor the compiler's options, to which ccache adds one where headers are precompiled.
+  add_compile_options(-gno-record-gcc-switches)
+endif()
 
 if(GRID_CCACHE AND NOT CMAKE_CXX_COMPILER_LAUNCHER)
   find_program(GRID_CCACHE_PROGRAM ccache)
