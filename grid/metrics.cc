@@ -129,16 +129,16 @@ double Seconds(std::chrono::nanoseconds time) {
   return std::chrono::duration<double>(time).count();
 }
 
-void ExportReasons(const MetricFamily& family, const std::map<std::string, uint64_t>& counts,
-                   MetricsSink& sink) {
-  sink.Begin(family);
-  for (const auto& [reason, count] : counts) sink.Sample(family, {{"reason", reason}}, count);
-}
-
 }  // namespace
 
 absl::Span<const FieldMetric<ConnectionStats>> ConnectionMetrics() { return kConnection; }
 absl::Span<const FieldMetric<ManagerStats>> ManagerMetrics() { return kManager; }
+
+void ExportCounts(const MetricFamily& family, std::string_view label,
+                  const std::map<std::string, uint64_t>& counts, MetricsSink& sink) {
+  sink.Begin(family);
+  for (const auto& [value, count] : counts) sink.Sample(family, {{label, value}}, count);
+}
 
 void ExportHandlers(const HandlerFamilies& families, const std::vector<HandlerStats>& handlers,
                     MetricsSink& sink) {
@@ -205,8 +205,8 @@ void ExportMetrics(const ManagerStats& stats, MetricsSink& sink) {
     }
   });
   ExportFields<ConnectionStats>(kFormerClients, stats.former_clients, sink);
-  ExportReasons(kFormerDrops, stats.former_clients.drops, sink);
-  ExportReasons(kRefused, stats.refused, sink);
+  ExportCounts(kFormerDrops, "reason", stats.former_clients.drops, sink);
+  ExportCounts(kRefused, "reason", stats.refused, sink);
   sink.Begin(kCertificateDays);
   if (stats.certificate_days.has_value()) {
     sink.Sample(kCertificateDays, {}, *stats.certificate_days);

@@ -15,6 +15,8 @@
 
 #include <array>
 #include <cstdint>
+#include <map>
+#include <string>
 #include <string_view>
 #include <variant>
 #include <vector>
@@ -81,6 +83,10 @@ void ExportFields(absl::Span<const FieldMetric<Stats>> fields, const Stats& stat
     sink.Sample(family, {}, stats.*value);
   }
 }
+
+// One sample for each of `counts`, with its key as the value of `label`.
+void ExportCounts(const MetricFamily& family, std::string_view label,
+                  const std::map<std::string, uint64_t>& counts, MetricsSink& sink);
 
 // The names under which a list of HandlerStats is exported.
 struct HandlerFamilies {

@@ -231,13 +231,8 @@ absl::Span<const FieldMetric<SequenceCheck::Stats>> SequenceCheckMetrics() { ret
 
 void ExportMetrics(const ActorStats& stats, MetricsSink& sink) {
   ExportFields(ActorMetrics(), stats, sink);
-  const auto by_kind = [&sink](const MetricFamily& family,
-                               const std::map<std::string, uint64_t>& counts) {
-    sink.Begin(family);
-    for (const auto& [kind, count] : counts) sink.Sample(family, {{"kind", kind}}, count);
-  };
-  by_kind(kResidentsByKind, stats.residents_by_kind);
-  by_kind(kWaitingByKind, stats.waiting_by_kind);
+  ExportCounts(kResidentsByKind, "kind", stats.residents_by_kind, sink);
+  ExportCounts(kWaitingByKind, "kind", stats.waiting_by_kind, sink);
   ExportHandlers(kLetterFamilies, stats.handlers, sink);
 }
 void ExportMetrics(const KindHostStats& stats, MetricsSink& sink) {
