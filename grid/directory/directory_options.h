@@ -26,8 +26,8 @@ struct DirectoryLimits {
   // Selectors whose last resolution is kept for when the directory can't be reached. Beyond it the
   // oldest is dropped, which is no error.
   size_t max_cached = 1'000;
-  // Of MakeHostedDirectory: new registrations that are sent and not answered yet. More wait, since
-  // the renewal of the lease would stand behind them. etcd has EtcdOptions::max_requests.
+  // Of MakeHostedDirectory: operations that are sent and not answered yet. More wait, since the
+  // renewal of the lease would stand behind them. etcd has EtcdOptions::max_requests.
   size_t max_requests = 64;
 };
 

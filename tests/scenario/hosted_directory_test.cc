@@ -3,6 +3,7 @@
 
 #include <gtest/gtest.h>
 
+#include <functional>
 #include <map>
 
 #include "grid/directory/directory_client.h"
@@ -59,25 +60,64 @@ class HostedDirectoryTest : public DirectoryContract {
   }
 };
 
-TEST(HostedDirectoryOnASlowLine, BurstOfRegistrations_DoesNotCostTheLease) {
-  constexpr size_t kBurst = 3'000;  // half a minute of the line
-  std::vector<absl::StatusOr<Registration>> held;
-  HostedWorld world({}, {.network = {.bytes_per_second = 50'000}});
-  const auto begin = [&](size_t number) {
-    world.At(0).Register(
-        N("r/k/" + std::to_string(number)), Holding::kExclusive, {{"note", std::string(400, 'x')}},
-        seconds(120),
-        [&held](absl::StatusOr<Registration> one) { held.push_back(std::move(one)); });
-  };
-  begin(0);
-  ASSERT_TRUE(world.RunUntil([&] { return !held.empty(); }, seconds(60)));
-  for (size_t number = 1; number < kBurst; ++number) begin(number);
-  ASSERT_TRUE(world.RunUntil([&] { return held.size() == kBurst; }, seconds(150)));
-  for (const absl::StatusOr<Registration>& one : held) {
-    ASSERT_TRUE(one.ok()) << one.status();
-    ASSERT_TRUE(one->token().valid()) << one->token().why();
+class HostedDirectoryOnASlowLine : public ::testing::Test {
+ protected:
+  static constexpr size_t kBurst = 3'000;  // half a minute of the line
+
+  // Long, so that each kind of request takes its time.
+  static Name NameOf(size_t number) {
+    return N("r/" + std::string(60, 'k') + "/" + std::string(60, 'x') + std::to_string(number));
   }
-  EXPECT_GT(world.At(0).Stats().request_limit, 0u);
+  static Attributes Note(char letter) { return {{"note", std::string(300, letter)}}; }
+
+  void SetUp() override {
+    Register(0);
+    ASSERT_TRUE(world_.RunUntil([&] { return !held_.empty(); }, seconds(60)));
+    ASSERT_NO_FATAL_FAILURE(Burst([&](size_t number) { Register(number); }));
+  }
+
+  void Register(size_t number) {
+    world_.At(0).Register(NameOf(number), Holding::kExclusive, Note('a'), seconds(120),
+                          [this](absl::StatusOr<Registration> one) {
+                            Ended(one.status());
+                            if (one.ok()) held_.push_back(*std::move(one));
+                          });
+  }
+  void Ended(const absl::Status& status) {
+    ++ended_;
+    first_error_.Update(status);
+  }
+
+  // Begins an operation for each name but the first, all at once. None may fail, and the first name
+  // must stay held.
+  void Burst(const std::function<void(size_t number)>& begin) {
+    ended_ = 1;
+    for (size_t number = 1; number < kBurst; ++number) begin(number);
+    ASSERT_TRUE(world_.RunUntil([&] { return ended_ == kBurst; }, seconds(150)));
+    ASSERT_TRUE(first_error_.ok()) << first_error_;
+    ASSERT_TRUE(held_[0].token().valid()) << held_[0].token().why();
+  }
+
+  std::vector<Registration> held_;
+  size_t ended_ = 0;
+  absl::Status first_error_;
+  HostedWorld world_{{}, {.network = {.bytes_per_second = 50'000}}};
+};
+
+TEST_F(HostedDirectoryOnASlowLine, BurstsOfRegistrationsUpdatesAndReleases_DoNotCostTheLease) {
+  EXPECT_GT(world_.At(0).Stats().request_limit, 0u);
+  const auto ended = [this](const absl::Status& status) { Ended(status); };
+  ASSERT_NO_FATAL_FAILURE(
+      Burst([&](size_t number) { held_[number].Update(Note('b'), seconds(120), ended); }));
+  Burst([&](size_t number) { held_[number].Release(ended); });
+}
+
+TEST_F(HostedDirectoryOnASlowLine, BurstOfLookUps_DoesNotCostTheLease) {
+  Burst([&](size_t number) {
+    world_.At(0).Resolve(
+        Selector::Of({NameOf(number)}), seconds(120),
+        [this](const absl::StatusOr<Resolution>& found) { Ended(found.status()); });
+  });
 }
 
 TEST_P(HostedDirectoryTest, ServersRestart_ExclusiveHoldersKeepTheirNamesAndEpochs) {

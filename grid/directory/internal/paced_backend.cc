@@ -16,21 +16,18 @@ class PacedBackend final : public DirectoryBackend {
 
   void Register(RegisterCall call, Duration limit, Done<Entry> done) override {
     if (call.claim != 0) return table_->Register(std::move(call), limit, std::move(done));
-    turns_.Run(limit, std::move(done),
-               [this, call = std::move(call)](Duration left, Done<Entry> answered) mutable {
-                 table_->Register(std::move(call), left, std::move(answered));
-               });
+    InTurn(&DirectoryBackend::Register, std::move(call), limit, std::move(done));
   }
-
   void Update(UpdateCall call, Duration limit, StatusDone done) override {
-    table_->Update(std::move(call), limit, std::move(done));
+    InTurn(&DirectoryBackend::Update, std::move(call), limit, std::move(done));
   }
   void Deregister(DeregisterCall call, Duration limit, StatusDone done) override {
-    table_->Deregister(std::move(call), limit, std::move(done));
+    InTurn(&DirectoryBackend::Deregister, std::move(call), limit, std::move(done));
   }
   void Resolve(Selector selector, Duration limit, Done<std::vector<Entry>> done) override {
-    table_->Resolve(std::move(selector), limit, std::move(done));
+    InTurn(&DirectoryBackend::Resolve, std::move(selector), limit, std::move(done));
   }
+
   void Renew(LeaseCall call, Duration limit, Done<LeaseGrant> done) override {
     table_->Renew(std::move(call), limit, std::move(done));
   }
@@ -52,6 +49,15 @@ class PacedBackend final : public DirectoryBackend {
   void Close() override { table_->Close(); }
 
  private:
+  template <typename Call, typename Callback>
+  void InTurn(void (DirectoryBackend::*operation)(Call, Duration, Callback), Call call,
+              Duration limit, Callback done) {
+    turns_.Run(limit, std::move(done),
+               [this, operation, call = std::move(call)](Duration left, Callback answered) mutable {
+                 (*table_.*operation)(std::move(call), left, std::move(answered));
+               });
+  }
+
   const std::shared_ptr<Clock> clock_;
   RequestTurns turns_;
   const std::unique_ptr<DirectoryBackend> table_;

@@ -1,8 +1,7 @@
-// PacedBackend: lets new registrations take turns (request_turns.h), so that a burst of them does
-// not cost the lease.
+// PacedBackend: lets new registrations, updates, releases and look-ups take turns
+// (request_turns.h), so that a burst of them does not cost the lease. They keep their order.
 //
-// Nothing else waits. What is said of a held name must keep its order with renewals and claims, and
-// a Resolve that missed its turn would be answered from the cache.
+// Renewals and claims do not wait: without them names are lost.
 #ifndef GRID_GRID_DIRECTORY_INTERNAL_PACED_BACKEND_H_
 #define GRID_GRID_DIRECTORY_INTERNAL_PACED_BACKEND_H_
 
@@ -14,7 +13,7 @@
 
 namespace grid::internal {
 
-// `most` new registrations are under way with `table` at a time.
+// `most` of them are under way with `table` at a time.
 std::unique_ptr<DirectoryBackend> MakePacedBackend(std::unique_ptr<DirectoryBackend> table,
                                                    std::shared_ptr<Clock> clock, size_t most);
 
