@@ -139,7 +139,8 @@ void DirectoryCore::OnRenewed(uint64_t incarnation, TimePoint asked,
     Log(LogLevel::kWarning, absl::StrCat("the lease was not renewed: ", why.ToString()));
   }
   if (!up_) why_down_ = why;
-  renew_timer_->SetAfterFailure();
+  // While names can still be saved the pauses stay short: each attempt asks only one of the hosts.
+  renew_timer_->SetAfterFailure(up_ ? Now() + options_.renew / 10 : TimePoint::max());
   if (absl::IsAborted(why)) {
     Lapse(why);
   } else if (absl::IsFailedPrecondition(why)) {

@@ -1,0 +1,86 @@
+// What a Directory makes of a table that is away for a while, or was restored from an older state.
+#include <gtest/gtest.h>
+
+#include <boost/asio/io_context.hpp>
+#include <memory>
+#include <utility>
+
+#include "grid/directory/directory_client.h"
+#include "grid/testing/capture_log.h"
+#include "grid/testing/probe.h"
+#include "grid/testing/virtual_clock.h"
+#include "tests/directory/answering_backend.h"
+
+namespace grid {
+namespace {
+
+using std::chrono::milliseconds;
+using std::chrono::seconds;
+
+class ScriptedTable final : public AnsweringBackend {
+ public:
+  using AnsweringBackend::AnsweringBackend;
+
+  void Renew(LeaseCall, Duration, Done<LeaseGrant> done) override {
+    if (refusals == 0) return Answer(std::move(done), LeaseGrant());
+    --refusals;
+    Answer(std::move(done), absl::UnavailableError("not kept here"));
+  }
+  void Register(RegisterCall call, Duration, Done<Entry> done) override {
+    Answer(std::move(done), Entry{.name = call.name, .epoch = next_epoch++, .member = call.member});
+  }
+
+  int refusals = 0;  // of the next renewals
+  uint64_t next_epoch = 100;
+};
+
+class DirectoryCoreTest : public ::testing::Test {
+ protected:
+  DirectoryCoreTest() {
+    auto table = std::make_unique<ScriptedTable>(io_);
+    table_ = table.get();
+    directory_ =
+        MakeDirectory({.io = &io_, .member = "http://a:1", .clock = clock_, .log = log_, .seed = 1},
+                      std::move(table))
+            .value();
+    testing::Drain(io_);
+  }
+  ~DirectoryCoreTest() override {
+    directory_.reset();
+    testing::Drain(io_);
+  }
+
+  Registration Register(const char* name) {
+    testing::Probe<absl::StatusOr<Registration>> held("Register");
+    directory_->Register(*Name::Parse(name), Holding::kExclusive, {}, milliseconds(0),
+                         held.Handler());
+    testing::Drain(io_);
+    return std::move(held.value()).value();
+  }
+
+  const std::shared_ptr<testing::VirtualClock> clock_ = std::make_shared<testing::VirtualClock>();
+  const std::shared_ptr<testing::CaptureLog> log_ = std::make_shared<testing::CaptureLog>(clock_);
+  boost::asio::io_context io_;
+  ScriptedTable* table_ = nullptr;
+  std::unique_ptr<Directory> directory_;
+};
+
+// As while the hosts choose a keeper, and each attempt asks another one of them.
+TEST_F(DirectoryCoreTest, ManyFailedRenewals_FitIntoWhatIsLeftOfTheLease) {
+  const Registration held = Register("a/b/c");
+  table_->refusals = 20;
+  testing::RunFor(io_, *clock_, seconds(30));
+  EXPECT_EQ(table_->refusals, 0);
+  EXPECT_TRUE(held.token().valid()) << held.token().why();
+}
+
+TEST_F(DirectoryCoreTest, EpochsThatGoBack_AreLoggedAsAnError) {
+  const Registration first = Register("a/b/c"), second = Register("a/b/d");
+  EXPECT_EQ(log_->Count("epochs have gone back"), 0u);
+  table_->next_epoch = 50;
+  const Registration third = Register("a/b/e");
+  EXPECT_EQ(log_->Count("epochs have gone back: a/b/e has 50 after 101", LogLevel::kError), 1u);
+}
+
+}  // namespace
+}  // namespace grid
