@@ -199,11 +199,20 @@ void GossipMember::Close() {
 void GossipMember::Round() {
   timer_->Set(options_.clock->Now() + Gossip::kRound);
   UpdatePeers();
+  if (may_be_displaced_) CheckOwnName();
   Gossip::Round round =
       host_->Use([&](Gossip& gossip) { return gossip.Tick(host_->Now(), random_); });
   for (Gossip::Talk& talk : round.talks) Send(std::move(talk), nullptr);
   for (const Gossip::Question& question : round.questions) Ask(question);
   Update();
+}
+
+void GossipMember::CheckOwnName() {
+  {
+    std::lock_guard lock(manager_mutex_);
+    may_be_displaced_ = manager_ != nullptr && manager_->Stats().total.same_name > 0;
+  }
+  host_->Use([&](Gossip& gossip) { gossip.roster().SetDisplaced(may_be_displaced_); });
 }
 
 void GossipMember::UpdatePeers() {
@@ -252,6 +261,7 @@ void GossipMember::Update() {
     renounced = roster.stats().renounced;
   });
   if (std::exchange(renounced_, renounced) != renounced) {
+    may_be_displaced_ = true;
     options_.log->Log(LogLevel::kWarning,
                       "membership: we were down for the others, and join again");
   }

@@ -78,6 +78,8 @@ class GossipMember final : public std::enable_shared_from_this<GossipMember> {
   void PostUpdate();
 
   void Round();
+  // Tells the roster whether peers refuse us because another process has our name.
+  void CheckOwnName();
   // Connects to those who are known now, and to no others.
   void UpdatePeers();
   // Publishes what has changed, and completes those who wait for it.
@@ -99,6 +101,7 @@ class GossipMember final : public std::enable_shared_from_this<GossipMember> {
   std::set<std::string> added_;  // those of them that the manager has from us
   uint64_t peers_view_ = 0;      // the number of the view that they are from
   std::vector<Waiter> waiters_;
+  bool may_be_displaced_ = false;  // we had to join again, or were displaced in the last round
   // What was told.
   uint64_t view_number_ = 0, values_number_ = 0, renounced_ = 0;
   bool left_ = false;

@@ -192,6 +192,7 @@ void Roster::HearOfOurselves(const Fact& fact) {
   }
   // An earlier start of ours, before the clock was set back; or another process of our name.
   const bool later = fact.incarnation > own_.incarnation;
+  if (later && displaced_) return;
   const bool ours = fact.incarnation == own_.incarnation && fact.kind == Fact::kStanding;
   const uint64_t refuted = fact.version + fact.version % 2;
   if (later || (ours && refuted >= kDownStanding)) return JoinAgain(fact.incarnation + 1);

@@ -115,6 +115,9 @@ class Roster {
   void SetTime(TimePoint now, Duration running);
   // Nobody answers us: for all that we know the others are suspect.
   void SetAlone(bool alone);
+  // A newer process has our name. Meanwhile we leave it its incarnations: else each of the two would
+  // outbid the other without end.
+  void SetDisplaced(bool displaced) { displaced_ = displaced; }
 
   // --- Facts for others, and from them ---
 
@@ -186,6 +189,7 @@ class Roster {
   GossipStats stats_;
   Duration running_{0};
   bool alone_ = false;
+  bool displaced_ = false;
 
   FactTable facts_;
   std::map<std::string, Known> known_;

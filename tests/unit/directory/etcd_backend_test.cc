@@ -101,6 +101,23 @@ TEST_F(EtcdBackendTest, AnUnansweredRegistration_IsOutdatedUntilThatHasWorked) {
   }
 }
 
+TEST_F(EtcdBackendTest, ALeaseThatANewerProcessHasRevoked_IsNotFoughtFor) {
+  OpenSession(1);
+  const auto renew = [&](const std::string& member_key) {
+    absl::Status status;
+    backend_->Renew({.member = "http://a:1", .incarnation = 1}, seconds(1),
+                    [&](const auto& grant) { status = grant.status(); });
+    Answer({200, R"({"result":{"ID":"7"}})"});
+    Answer({200, member_key});
+    return status.code();
+  };
+  const std::string newer =
+      R"({"kvs":[{"value":")" + EtcdBase64(R"({"incarnation":2})") + R"("}]})";
+  EXPECT_EQ(renew(newer), absl::StatusCode::kFailedPrecondition);
+  EXPECT_EQ(renew(newer), absl::StatusCode::kFailedPrecondition);
+  EXPECT_EQ(renew("{}"), absl::StatusCode::kAborted) << "it has gone";
+}
+
 TEST_F(EtcdBackendTest, ManyRequests_TakeTurns_AndTheLeaseWaitsForNone) {
   Resolve(1000);
   EXPECT_EQ(http_->waiting.size(), most_);

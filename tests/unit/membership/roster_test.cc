@@ -137,6 +137,15 @@ TEST_F(RosterTest, WeWereDown_SoWeJoinAgain_WithAllThatWeHadSaid) {
   EXPECT_EQ(roster_.stats().renounced, 2u);
 }
 
+TEST_F(RosterTest, ANewerProcessOfOurName_IsOutbidOnlyOnceItHasGone) {
+  roster_.SetDisplaced(true);
+  Hear({Up("me", 500), Standing("me", 500, kDownStanding)});
+  EXPECT_EQ(roster_.incarnation(), 100u);
+  roster_.SetDisplaced(false);
+  Hear({Standing("me", 500, kDownStanding)});
+  EXPECT_EQ(roster_.incarnation(), 501u);
+}
+
 TEST_F(RosterTest, AChangeIsHeardOnceAMessageThatHadItIsAnswered) {
   EXPECT_EQ(roster_.heard(), 1u) << "nobody is there";
   Hear({Up("a", 5)});

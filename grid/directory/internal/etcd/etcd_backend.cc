@@ -33,6 +33,13 @@ bool IsOf(const Call& call, const Entry& entry, const json::object& pair) {
          EtcdNumber(ValueObject(pair), "request") == call.request;
 }
 
+// `session`: the value of the member's key.
+absl::Status CheckNotReplaced(const LeaseCall& call, const json::object& session) {
+  if (EtcdNumber(session, "incarnation") <= call.incarnation) return absl::OkStatus();
+  return absl::FailedPreconditionError(
+      absl::StrCat("a newer incarnation of ", call.member, " is there"));
+}
+
 }  // namespace
 
 EtcdBackend::EtcdBackend(std::shared_ptr<EtcdGateway> gateway, std::string prefix, Duration lease,
@@ -52,7 +59,8 @@ struct EtcdBackend::Opening {
 };
 
 void EtcdBackend::Renew(LeaseCall call, Duration limit, Done<LeaseGrant> done) {
-  if (lease_ != 0 && incarnation_ == call.incarnation) return KeepAlive(limit, std::move(done));
+  if (lease_ != 0 && incarnation_ == call.incarnation)
+    return KeepAlive(std::move(call), limit, std::move(done));
   lease_ = 0;
   keys_.clear();
   Grant(std::make_shared<Opening>(Opening{
@@ -70,30 +78,29 @@ void EtcdBackend::Grant(const std::shared_ptr<Opening>& opening) {
 }
 
 void EtcdBackend::ReplaceOlder(const std::shared_ptr<Opening>& opening) {
-  gateway_->Ask("/v3/kv/range", Range(MemberKey(prefix_, opening->call.member)),
-                opening->deadline - gateway_->Now(),
-                [this, opening](absl::StatusOr<json::object> answer) {
-                  if (!answer.ok()) return opening->done(answer.status());
-                  const std::vector<json::object> pairs = Pairs(*answer);
-                  if (pairs.empty()) return PutMember(opening);
-                  const json::object value = ValueObject(pairs[0]);
-                  if (EtcdNumber(value, "incarnation") > opening->call.incarnation) {
-                    gateway_->Ask("/v3/lease/revoke", {{"ID", std::to_string(opening->lease)}},
-                                  opening->deadline - gateway_->Now(),
-                                  [](const absl::StatusOr<json::object>&) {});
-                    return opening->done(absl::FailedPreconditionError(absl::StrCat(
-                        "a newer incarnation of ", opening->call.member, " is there")));
-                  }
-                  gateway_->Ask("/v3/lease/revoke", {{"ID", EtcdText(value, "lease")}},
-                                opening->deadline - gateway_->Now(),
-                                [this, opening](const absl::StatusOr<json::object>& revoked) {
-                                  // Its key goes with it, also where it has gone by itself.
-                                  if (!revoked.ok() && !absl::IsNotFound(revoked.status())) {
-                                    return opening->done(revoked.status());
-                                  }
-                                  PutMember(opening);
-                                });
-                });
+  gateway_->Ask(
+      "/v3/kv/range", Range(MemberKey(prefix_, opening->call.member)),
+      opening->deadline - gateway_->Now(), [this, opening](absl::StatusOr<json::object> answer) {
+        if (!answer.ok()) return opening->done(answer.status());
+        const std::vector<json::object> pairs = Pairs(*answer);
+        if (pairs.empty()) return PutMember(opening);
+        const json::object value = ValueObject(pairs[0]);
+        if (absl::Status replaced = CheckNotReplaced(opening->call, value); !replaced.ok()) {
+          gateway_->Ask("/v3/lease/revoke", {{"ID", std::to_string(opening->lease)}},
+                        opening->deadline - gateway_->Now(),
+                        [](const absl::StatusOr<json::object>&) {});
+          return opening->done(std::move(replaced));
+        }
+        gateway_->Ask("/v3/lease/revoke", {{"ID", EtcdText(value, "lease")}},
+                      opening->deadline - gateway_->Now(),
+                      [this, opening](const absl::StatusOr<json::object>& revoked) {
+                        // Its key goes with it, also where it has gone by itself.
+                        if (!revoked.ok() && !absl::IsNotFound(revoked.status())) {
+                          return opening->done(revoked.status());
+                        }
+                        PutMember(opening);
+                      });
+      });
 }
 
 void EtcdBackend::PutMember(const std::shared_ptr<Opening>& opening) {
@@ -115,14 +122,30 @@ void EtcdBackend::PutMember(const std::shared_ptr<Opening>& opening) {
                 });
 }
 
-void EtcdBackend::KeepAlive(Duration limit, Done<LeaseGrant> done) {
-  gateway_->Ask(
-      "/v3/lease/keepalive", {{"ID", std::to_string(lease_)}}, limit,
-      [this, lease = lease_, done = std::move(done)](absl::StatusOr<json::object> answer) mutable {
-        if (!answer.ok()) return done(answer.status());
-        if (EtcdNumber(EtcdObject(*answer, "result"), "TTL") > 0) return done(LeaseGrant());
-        done(Lapsed(lease));
-      });
+void EtcdBackend::KeepAlive(LeaseCall call, Duration limit, Done<LeaseGrant> done) {
+  gateway_->Ask("/v3/lease/keepalive", {{"ID", std::to_string(lease_)}}, limit,
+                [this, call = std::move(call), lease = lease_, deadline = gateway_->Now() + limit,
+                 done = std::move(done)](absl::StatusOr<json::object> answer) mutable {
+                  if (!answer.ok()) return done(answer.status());
+                  if (EtcdNumber(EtcdObject(*answer, "result"), "TTL") > 0)
+                    return done(LeaseGrant());
+                  ExplainEnd(std::move(call), lease, deadline - gateway_->Now(), std::move(done));
+                });
+}
+
+// After kAborted a new incarnation begins. That would revoke the lease of a second process of our
+// name, which would do the same to ours.
+void EtcdBackend::ExplainEnd(LeaseCall call, uint64_t lease, Duration limit,
+                             Done<LeaseGrant> done) {
+  gateway_->Ask("/v3/kv/range", Range(MemberKey(prefix_, call.member)), limit,
+                [this, call, lease,
+                 done = std::move(done)](const absl::StatusOr<json::object>& answer) mutable {
+                  for (const json::object& pair : Pairs(answer.value_or(json::object()))) {
+                    absl::Status replaced = CheckNotReplaced(call, ValueObject(pair));
+                    if (!replaced.ok()) return done(std::move(replaced));
+                  }
+                  done(Lapsed(lease));
+                });
 }
 
 absl::Status EtcdBackend::Lapsed(uint64_t lease) {

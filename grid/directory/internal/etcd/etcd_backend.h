@@ -47,7 +47,9 @@ class EtcdBackend final : public DirectoryBackend {
   void Grant(const std::shared_ptr<Opening>& opening);
   void ReplaceOlder(const std::shared_ptr<Opening>& opening);
   void PutMember(const std::shared_ptr<Opening>& opening);
-  void KeepAlive(Duration limit, Done<LeaseGrant> done);
+  void KeepAlive(LeaseCall call, Duration limit, Done<LeaseGrant> done);
+  // `lease` is gone: completes with the reason.
+  void ExplainEnd(LeaseCall call, uint64_t lease, Duration limit, Done<LeaseGrant> done);
   template <typename Call, typename Callback>
   void InTurn(void (EtcdBackend::*now)(Call, Duration, Callback), Call call, Duration limit,
               Callback done);
