@@ -8,6 +8,7 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_split.h"
 #include "grid/actor/patrol_plan.h"
+#include "tools/common/suggestion.h"
 #include "tools/common/yaml_text.h"
 
 namespace grid::tools {
@@ -16,34 +17,53 @@ namespace {
 // Reads one file; the first error ends it.
 class Reader {
  public:
-  explicit Reader(const std::string& file) : file_(file) {}
+  explicit Reader(const YamlFile& file) : file_(file) {}
 
-  absl::StatusOr<std::vector<PatrolEntry>> ReadAll(const YAML::Node& root) {
-    std::vector<PatrolEntry> entries;
-    if (!root.IsSequence()) return Wrong(root, "", "not a list of kinds");
-    std::set<Path> kinds;
-    for (const YAML::Node& node : root) {
-      if (entries.size() == kMaxPatrols) {
-        return Wrong(node, "", absl::StrCat("more than ", kMaxPatrols, " kinds"));
+  absl::StatusOr<std::vector<PatrolEntry>> ReadAll() {
+    absl::StatusOr<std::vector<YAML::Node>> documents = file_.Parse();
+    if (!documents.ok()) return documents.status();
+    if (documents->empty()) documents->emplace_back();
+    for (const YAML::Node& root : *documents) {
+      if (!root.IsSequence()) return Wrong(root, "", "not a list of kinds");
+      for (const YAML::Node& node : root) {
+        if (absl::Status added = Add(node); !added.ok()) return added;
       }
-      absl::StatusOr<PatrolEntry> entry = ReadEntry(node);
-      if (!entry.ok()) return entry.status();
-      if (!kinds.insert(entry->kind).second) {
-        return Wrong(node, "kind", absl::StrCat(entry->kind.text(), " is there twice"));
-      }
-      entries.push_back(*std::move(entry));
     }
-    return entries;
+    return std::move(entries_);
   }
 
  private:
   absl::Status Wrong(const YAML::Node& node, const std::string& field,
                      absl::string_view why) const {
-    return WrongYaml(file_, node, absl::StrCat(field, field.empty() ? "" : ": ", why));
+    return file_.Wrong(node, absl::StrCat(field, field.empty() ? "" : ": ", why));
+  }
+
+  // yaml-cpp keeps both of two equal keys.
+  absl::Status CheckKeys(const YAML::Node& map) const {
+    std::set<std::string> keys;
+    for (const auto& item : map) {
+      if (!item.first.IsScalar() || keys.insert(item.first.Scalar()).second) continue;
+      return Wrong(item.first, "", item.first.Scalar() + " is there twice");
+    }
+    return absl::OkStatus();
+  }
+
+  absl::Status Add(const YAML::Node& node) {
+    if (entries_.size() == kMaxPatrols) {
+      return Wrong(node, "", absl::StrCat("more than ", kMaxPatrols, " kinds"));
+    }
+    absl::StatusOr<PatrolEntry> entry = ReadEntry(node);
+    if (!entry.ok()) return entry.status();
+    if (!kinds_.insert(entry->kind).second) {
+      return Wrong(node, "kind", absl::StrCat(entry->kind.text(), " is there twice"));
+    }
+    entries_.push_back(*std::move(entry));
+    return absl::OkStatus();
   }
 
   absl::StatusOr<PatrolEntry> ReadEntry(const YAML::Node& node) {
     if (!node.IsMap()) return Wrong(node, "", "not a map with kind and count");
+    if (absl::Status keys = CheckKeys(node); !keys.ok()) return keys;
     std::optional<Path> kind;
     std::optional<size_t> count;
     bool each_member = false;
@@ -63,8 +83,10 @@ class Reader {
       } else if (field == "parameters") {
         status = ReadParameters(item.first, value, &parameters);
       } else {
+        const std::string meant = NearestTo(field, {"kind", "count", "placement", "parameters"});
         status =
-            Wrong(item.first, field, "unknown; there are kind, count, placement and parameters");
+            Wrong(item.first, field,
+                  "unknown; there are kind, count, placement and parameters" + DidYouMean(meant));
       }
       if (!status.ok()) return status;
     }
@@ -123,6 +145,7 @@ class Reader {
   absl::Status ReadParameters(const YAML::Node& key, const YAML::Node& node,
                               StartParameters* parameters) {
     if (!node.IsMap()) return Wrong(key, "parameters", "not a map");
+    if (absl::Status keys = CheckKeys(node); !keys.ok()) return keys;
     for (const auto& item : node) {
       if (!item.first.IsScalar() || !item.second.IsScalar()) {
         return Wrong(item.first, "parameters", "not a map of texts to texts");
@@ -133,16 +156,17 @@ class Reader {
     return status.ok() ? status : Wrong(key, "parameters", status.message());
   }
 
-  const std::string& file_;
+  const YamlFile& file_;
+  std::vector<PatrolEntry> entries_;
+  std::set<Path> kinds_;
 };
 
 }  // namespace
 
 absl::StatusOr<std::vector<PatrolEntry>> ParsePatrolFile(const std::string& file,
                                                          const std::string& text) {
-  const absl::StatusOr<YAML::Node> root = ParseYaml(file, text);
-  if (!root.ok()) return root.status();
-  return Reader(file).ReadAll(*root);
+  const YamlFile yaml(file, text);
+  return Reader(yaml).ReadAll();
 }
 
 }  // namespace grid::tools

@@ -1,8 +1,8 @@
-// ParseYaml and WrongYaml: YAML that people have written, and errors that name the file and the
-// line.
+// YamlFile: YAML that people have written, and errors that name the file and the line.
 //
-//   absl::StatusOr<YAML::Node> root = ParseYaml("node.yaml", text);
-//   if (!root->IsMap()) return WrongYaml("node.yaml", *root, "not a map");
+//   const YamlFile file("node.yaml", text);
+//   absl::StatusOr<std::vector<YAML::Node>> documents = file.Parse();
+//   if (!root.IsMap()) return file.Wrong(root, "not a map");
 #ifndef GRID_TOOLS_COMMON_YAML_TEXT_H_
 #define GRID_TOOLS_COMMON_YAML_TEXT_H_
 
@@ -10,18 +10,30 @@
 
 #include <string>
 #include <string_view>
+#include <vector>
 
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
 
 namespace grid::tools {
 
-// kInvalidArgument: "FILE:LINE: what is wrong".
-absl::StatusOr<YAML::Node> ParseYaml(const std::string& file, const std::string& text);
+// Errors are kInvalidArgument: "FILE:LINE: what is wrong". They also name a character that a word
+// processor has put in the place of YAML's.
+class YamlFile {
+ public:
+  YamlFile(std::string name, const std::string& text);
 
-// The same form for what a program finds wrong at `node`. Where that is a text with a character
-// that a word processor puts in the place of YAML's, it says so, too.
-absl::Status WrongYaml(const std::string& file, const YAML::Node& node, const std::string& why);
+  // Its documents, which "---" separates, without the empty ones.
+  absl::StatusOr<std::vector<YAML::Node>> Parse() const;
+  // The error for what a program finds wrong at `node`.
+  absl::Status Wrong(const YAML::Node& node, const std::string& why) const;
+
+ private:
+  absl::Status WrongAt(const YAML::Mark& mark, const std::string& why) const;
+
+  const std::string name_;
+  const std::string text_;
+};
 
 // Whether a text begins with a quotation mark that is none of YAML's, and so is a part of it.
 bool BeginsWithOddQuote(std::string_view text);

@@ -36,19 +36,23 @@ std::vector<std::string> NamesOf(const Flags& flags) {
 // Reads one file; the first error ends it.
 class Reader {
  public:
-  Reader(std::string file, Flags flags) : file_(std::move(file)), flags_(std::move(flags)) {}
+  Reader(const YamlFile& file, Flags flags) : file_(file), flags_(std::move(flags)) {}
 
-  std::vector<CLI::ConfigItem> Read(const std::string& text) {
-    const absl::StatusOr<YAML::Node> root = ParseYaml(file_, text);
-    if (!root.ok()) Fail(root.status());
+  std::vector<CLI::ConfigItem> Read() {
+    const absl::StatusOr<std::vector<YAML::Node>> documents = file_.Parse();
+    if (!documents.ok()) Fail(documents.status());
     std::vector<CLI::ConfigItem> items;
-    if (root->IsNull()) return items;
-    if (!root->IsMap()) Fail(WrongYaml(file_, *root, "not a map of flags to values"));
-    for (const auto& entry : *root) {
-      CLI::ConfigItem item;
-      item.name = KeyOf(entry.first);
-      AddValues(item.name, entry.first, entry.second, &item.inputs);
-      items.push_back(std::move(item));
+    for (const YAML::Node& root : *documents) {
+      if (!root.IsMap()) Fail(file_.Wrong(root, "not a map of flags to values"));
+      for (const auto& entry : root) {
+        CLI::ConfigItem item;
+        item.name = KeyOf(entry.first);
+        const YAML::Node& value = entry.second;
+        const bool empty = value.IsNull() || (value.IsSequence() && value.size() == 0);
+        if (empty && IsList(item.name)) continue;
+        AddValues(item.name, entry.first, value, &item.inputs);
+        items.push_back(std::move(item));
+      }
     }
     return items;
   }
@@ -58,18 +62,18 @@ class Reader {
     throw CLI::ConversionError("--config: " + std::string(why.message()));
   }
 
+  bool IsList(const std::string& key) const { return flags_.at(key)->get_items_expected_max() > 1; }
+
   std::string KeyOf(const YAML::Node& node) {
-    if (!node.IsScalar()) Fail(WrongYaml(file_, node, "not the name of a flag"));
+    if (!node.IsScalar()) Fail(file_.Wrong(node, "not the name of a flag"));
     std::string key =
         absl::AsciiStrToLower(absl::StrReplaceAll(node.Scalar(), {{"_", "-"}, {" ", "-"}}));
     key.erase(0, key.find_first_not_of('-'));
-    const auto flag = flags_.find(key);
-    if (flag == flags_.end()) {
-      Fail(WrongYaml(file_, node,
-                     node.Scalar() + ": unknown" + DidYouMean(NearestTo(key, NamesOf(flags_)))));
+    if (!flags_.contains(key)) {
+      Fail(file_.Wrong(node,
+                       node.Scalar() + ": unknown" + DidYouMean(NearestTo(key, NamesOf(flags_)))));
     }
-    const bool once = flag->second->get_items_expected_max() <= 1;
-    if (!read_.insert(key).second && once) Fail(WrongYaml(file_, node, key + " is there twice"));
+    if (!read_.insert(key).second && !IsList(key)) Fail(file_.Wrong(node, key + " is there twice"));
     return key;
   }
 
@@ -78,23 +82,23 @@ class Reader {
                  std::vector<std::string>* values) const {
     if (value.IsSequence()) {
       for (const YAML::Node& entry : value) {
-        if (!entry.IsScalar()) Fail(WrongYaml(file_, at, key + ": not a list of values"));
+        if (!entry.IsScalar()) Fail(file_.Wrong(at, key + ": not a list of values"));
         AddValue(key, entry, values);
       }
     } else if (value.IsScalar()) {
       AddValue(key, value, values);
     } else {
-      Fail(WrongYaml(file_, at, key + ": neither a value nor a list of values"));
+      Fail(file_.Wrong(at, key + ": neither a value nor a list of values"));
     }
   }
 
   void AddValue(const std::string& key, const YAML::Node& value,
                 std::vector<std::string>* values) const {
-    if (BeginsWithOddQuote(value.Scalar())) Fail(WrongYaml(file_, value, key + ": not in quotes"));
+    if (BeginsWithOddQuote(value.Scalar())) Fail(file_.Wrong(value, key + ": not in quotes"));
     values->push_back(value.Scalar());
   }
 
-  const std::string file_;
+  const YamlFile& file_;
   const Flags flags_;
   std::set<std::string> read_;
 };
@@ -103,7 +107,8 @@ class Reader {
 
 std::vector<CLI::ConfigItem> YamlConfig::from_config(std::istream& input) const {
   const std::string text(std::istreambuf_iterator<char>(input), {});
-  return Reader(app_.get_config_ptr()->as<std::string>(), FlagsOf(app_)).Read(text);
+  const YamlFile file(app_.get_config_ptr()->as<std::string>(), text);
+  return Reader(file, FlagsOf(app_)).Read();
 }
 
 }  // namespace grid::tools

@@ -32,6 +32,14 @@ TEST(PatrolFileTest, ReadsKindsCountsPlacementsAndParameters) {
   EXPECT_TRUE(echo.parameters.empty());
 }
 
+TEST(PatrolFileTest, AllDocumentsCount) {
+  const auto entries =
+      ParsePatrolFile("f.yaml", "- {kind: a/b, count: 1}\n---\n- {kind: a/c, count: 2}\n");
+  ASSERT_TRUE(entries.ok()) << entries.status();
+  ASSERT_EQ(entries->size(), 2u);
+  EXPECT_EQ(entries->back().count, 2u);
+}
+
 TEST(PatrolFileTest, OneOnEachMember_AsPeopleWriteIt) {
   for (const char* count : {"each member", "Each-Member", "'each_member '"}) {
     const auto entries =
@@ -64,6 +72,9 @@ TEST(PatrolFileTest, ErrorsNameFileLineAndField) {
             "f.yaml:4: parameters: not a map of texts to texts");
   EXPECT_EQ(ErrorOf("- kind: a/b\n  count: 1\n  number: 2\n"),
             "f.yaml:3: number: unknown; there are kind, count, placement and parameters");
+  EXPECT_TRUE(ErrorOf("- kind: a/b\n  cuont: 1\n").ends_with("; did you mean count?"));
+  EXPECT_EQ(ErrorOf(good + "  kind: a/c\n  count: 2\n"), "f.yaml:3: kind is there twice");
+  EXPECT_EQ(ErrorOf(good + "  parameters: {a: 1, a: 2}\n"), "f.yaml:3: a is there twice");
   EXPECT_EQ(ErrorOf(good + good), "f.yaml:3: kind: a/b is there twice");
   EXPECT_TRUE(ErrorOf("- kind: [\n").starts_with("f.yaml:2: ")) << ErrorOf("- kind: [\n");
 }
