@@ -50,10 +50,11 @@ class Authenticator {
 // Without tokens, or with an empty first one, it shows nothing and accepts every peer.
 std::shared_ptr<Authenticator> MakeStaticAuthenticator(std::vector<std::string> tokens);
 
-// A file with one token on each line, used as above; white space around a token and empty lines are
-// skipped. At most 64 KiB. When a token is needed, but at most once a second by `clock`, the file
-// is checked for a change of its inode, size or modification time. While the new contents can't be
-// used (no file, no token in it), the old ones stay in force and `log` gets a warning.
+// A file with one token on each line, used as above. White space around a token, empty lines and
+// lines that begin with "# " are skipped. At most 64 KiB. When a token is needed, but at most once a
+// second by `clock`, the file is checked for a change of its inode, size or modification time. While
+// the new contents can't be used (no file, no token in it), the old ones stay in force and `log` gets
+// a warning.
 struct TokenFileOptions {
   std::string file = {};
   std::shared_ptr<Clock> clock = nullptr;  // null: the real one

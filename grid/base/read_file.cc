@@ -5,7 +5,7 @@
 
 #include "absl/strings/ascii.h"
 #include "absl/strings/str_cat.h"
-#include "absl/strings/strip.h"
+#include "grid/base/text_file.h"
 
 namespace grid::internal {
 namespace {
@@ -33,12 +33,10 @@ absl::StatusOr<std::string> ReadFile(const std::string& path, size_t limit) {
 }
 
 absl::StatusOr<std::string> ReadSecret(const char* option, const std::string& path) {
-  const absl::StatusOr<std::string> text = ReadFile(path, kMaxSecretBytes);
-  if (!text.ok()) {
-    return absl::InvalidArgumentError(absl::StrCat(option, ": ", text.status().message()));
-  }
-  absl::string_view secret = absl::StripTrailingAsciiWhitespace(*text);
-  absl::ConsumePrefix(&secret, "\xEF\xBB\xBF");  // some editors put it in front
+  absl::StatusOr<std::string> text = ReadFile(path, kMaxSecretBytes);
+  const absl::Status read = text.ok() ? MakePlainText(path, &*text) : text.status();
+  if (!read.ok()) return absl::InvalidArgumentError(absl::StrCat(option, ": ", read.message()));
+  const absl::string_view secret = absl::StripTrailingAsciiWhitespace(*text);
   if (secret.empty()) {
     return absl::InvalidArgumentError(absl::StrCat(option, ": ", path, " is empty"));
   }

@@ -65,12 +65,17 @@ absl::StatusOr<TextFile> ReadTextFile(const std::string& path, size_t max_bytes)
     return absl::InvalidArgumentError(absl::StrCat(path, " has more than ", max_bytes, " bytes"));
   }
   file.text.resize(size);
-  const auto begins = [&](std::string_view mark) { return file.text.starts_with(mark); };
+  if (absl::Status plain = MakePlainText(path, &file.text); !plain.ok()) return plain;
+  return file;
+}
+
+absl::Status MakePlainText(const std::string& path, std::string* text) {
+  const auto begins = [&](std::string_view mark) { return text->starts_with(mark); };
   if (std::any_of(std::begin(kUtf16Marks), std::end(kUtf16Marks), begins)) {
     return absl::InvalidArgumentError(absl::StrCat(path, " is text in UTF-16; save it as UTF-8"));
   }
-  if (begins(kUtf8Mark)) file.text.erase(0, kUtf8Mark.size());
-  return file;
+  if (begins(kUtf8Mark)) text->erase(0, kUtf8Mark.size());
+  return absl::OkStatus();
 }
 
 }  // namespace grid::internal

@@ -31,6 +31,9 @@ struct TextFile {
 absl::StatusOr<TextFile> ReadTextFile(const std::string& path, size_t max_bytes);
 absl::StatusOr<FileVersion> LookAtFile(const std::string& path);
 
+// Takes the byte order mark off `text`, which was read from `path`. kInvalidArgument: UTF-16.
+absl::Status MakePlainText(const std::string& path, std::string* text);
+
 }  // namespace grid::internal
 
 #endif  // GRID_GRID_BASE_TEXT_FILE_H_

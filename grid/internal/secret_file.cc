@@ -6,14 +6,30 @@
 
 #include "absl/status/status.h"
 #include "absl/strings/ascii.h"
+#include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_split.h"
+#include "absl/strings/strip.h"
 
 namespace grid::internal {
 namespace {
 
 constexpr size_t kMaxBytes = size_t{64} << 10;
 constexpr auto kLookEvery = std::chrono::seconds(1);
+
+// What is copied along unseen from web pages and word processors: no-break and zero-width spaces.
+constexpr absl::string_view kOddSpaces[] = {"\u00A0", "\u202F", "\u200B", "\uFEFF"};
+
+// Empty: the line is blank, or a comment.
+absl::string_view SecretIn(absl::string_view line) {
+  for (size_t before = 0; std::exchange(before, line.size()) != line.size();) {
+    line = absl::StripAsciiWhitespace(line);
+    for (const absl::string_view space : kOddSpaces) {
+      line = absl::StripSuffix(absl::StripPrefix(line, space), space);
+    }
+  }
+  return line == "#" || absl::StartsWith(line, "# ") ? "" : line;
+}
 
 }  // namespace
 
@@ -62,7 +78,7 @@ absl::StatusOr<SecretFile::Content> SecretFile::Read() const {
   if (!file.ok()) return file.status();
   auto lines = std::make_shared<std::vector<std::string>>();
   for (const absl::string_view line : absl::StrSplit(file->text, absl::ByAnyChar("\r\n"))) {
-    const absl::string_view secret = absl::StripAsciiWhitespace(line);
+    const absl::string_view secret = SecretIn(line);
     if (!secret.empty()) lines->emplace_back(secret.data(), secret.size());
   }
   OPENSSL_cleanse(file->text.data(), file->text.size());

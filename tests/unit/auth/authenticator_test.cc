@@ -77,6 +77,15 @@ TEST_F(FileAuthenticatorTest, LinesAreTokens) {
   EXPECT_FALSE(Accepts(*tokens, " second "));
 }
 
+TEST_F(FileAuthenticatorTest, CommentsAndUnseenSpacesAreNoPartOfATokenFile) {
+  file_.Write("# until May\n#\n\u200Bfirst \u00A0\n#second\n");
+  const auto tokens = Open();
+  EXPECT_EQ(Shown(*tokens), "first");
+  EXPECT_TRUE(Accepts(*tokens, "#second"));
+  EXPECT_FALSE(Accepts(*tokens, "# until May"));
+  EXPECT_FALSE(Accepts(*tokens, "#"));
+}
+
 TEST_F(FileAuthenticatorTest, ChangeIsSeenAfterASecond_NotBefore) {
   const auto tokens = Open();
   file_.Write("another token");
