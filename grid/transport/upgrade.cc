@@ -6,8 +6,10 @@
 #include <boost/beast/http/verb.hpp>
 #include <cstddef>
 
+#include "absl/strings/ascii.h"
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
+#include "absl/strings/str_split.h"
 #include "grid/base/text.h"
 
 namespace grid::internal {
@@ -23,10 +25,18 @@ std::string_view Field(const HttpRequest& request, http::field field) {
   return View(request[field]);
 }
 
+bool OffersWebSocket(const HttpRequest& request) {
+  for (const absl::string_view offer :
+       absl::StrSplit(Piece(Field(request, http::field::upgrade)), ',')) {
+    if (absl::EqualsIgnoreCase(absl::StripAsciiWhitespace(offer), "websocket")) return true;
+  }
+  return false;
+}
+
 bool IsWebSocketUpgrade(const HttpRequest& request) {
   if (request.version() < 11 || request.count(http::field::host) != 1) return false;
   if (!http::token_list{request[http::field::connection]}.exists("upgrade")) return false;
-  if (!http::token_list{request[http::field::upgrade]}.exists("websocket")) return false;
+  if (!OffersWebSocket(request)) return false;
   // 16 bytes in base64.
   if (request.count(http::field::sec_websocket_key) != 1) return false;
   const std::string_view key = Field(request, http::field::sec_websocket_key);
@@ -54,16 +64,19 @@ void Join(HttpRequest& request, http::field field) {
 
 }  // namespace
 
+std::string OriginForm(std::string_view target) {
+  const size_t scheme = target.find("://");
+  if (target.starts_with('/') || scheme == std::string_view::npos) return std::string(target);
+  target.remove_prefix(std::min(target.find_first_of("/?", scheme + 3), target.size()));
+  return absl::StrCat(target.starts_with('/') ? "" : "/", Piece(target));
+}
+
 void Simplify(HttpRequest& request) {
   Join(request, http::field::connection);
   Join(request, http::field::upgrade);
-  // A proxy may name the whole URL (RFC 9112, 3.2.2).
-  const std::string target(View(request.target()));
-  const size_t scheme = target.find("://");
-  if (target.empty() || target[0] == '/' || scheme == std::string::npos) return;
-  const size_t path = std::min(target.find_first_of("/?", scheme + 3), target.size());
-  request.target(
-      absl::StrCat(path < target.size() && target[path] == '/' ? "" : "/", target.substr(path)));
+  // Beast reads the list only up to a protocol with a version, such as HTTP/2.0.
+  if (OffersWebSocket(request)) request.set(http::field::upgrade, "websocket");
+  request.target(OriginForm(View(request.target())));
 }
 
 std::string_view BearerToken(const HttpRequest& request) {

@@ -24,6 +24,9 @@ struct Refusal {
   std::string text;  // one line for the client: what to do
 };
 
+// Path and query of a request's target. A proxy may name the whole URL (RFC 9112, 3.2.2).
+std::string OriginForm(std::string_view target);
+
 // Where HTTP allows several spellings, sets the one that most clients use and Beast expects.
 void Simplify(HttpRequest& request);
 

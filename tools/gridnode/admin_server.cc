@@ -13,12 +13,15 @@
 #include <boost/beast/http.hpp>
 #include <chrono>
 #include <exception>
+#include <list>
+#include <set>
 #include <thread>
 #include <utility>
 
 #include "absl/cleanup/cleanup.h"
 #include "absl/strings/str_cat.h"
 #include "grid/base/host_url.h"
+#include "grid/transport/upgrade.h"
 
 namespace grid::tools {
 namespace {
@@ -35,6 +38,11 @@ constexpr uint64_t kMaxBody = 4096;
 
 using Request = http::request<http::string_body>;
 
+bool IsNotOfThisMachine(const error_code& error) {
+  return error == asio::error::address_family_not_supported ||
+         error == boost::system::errc::address_not_available;
+}
+
 std::string_view BearerOf(const Request& request) {
   const beast::string_view scheme = "Bearer ";
   beast::string_view value = request[http::field::authorization];
@@ -49,7 +57,9 @@ asio::awaitable<Page> PageFor(const Request& request, const AdminServer::Handler
     Page page{.status = 405, .body = "only GET, HEAD and POST\n"};
     co_return page;
   }
-  const std::string_view target(request.target().data(), request.target().size());
+  const std::string plain =
+      internal::OriginForm({request.target().data(), request.target().size()});
+  const std::string_view target = plain;
   const size_t end = std::min(target.find('?'), target.size());
   const PageRequest asked{.post = post,
                           .path = target.substr(0, end),
@@ -107,8 +117,6 @@ asio::awaitable<void> WriteParts(beast::tcp_stream& stream, const Request& reque
 
 class AdminServer::Impl {
  public:
-  explicit Impl(Handler handler) : handler_(std::move(handler)), acceptor_(io_) {}
-
   ~Impl() {
     asio::post(io_, [this] {
       closing_ = true;
@@ -117,45 +125,62 @@ class AdminServer::Impl {
     if (thread_.joinable()) thread_.join();
   }
 
-  absl::Status Start(const std::string& text) {
+  absl::Status Listen(const std::string& text) {
     const absl::StatusOr<ListenAddress> address = ParseListenAddress(text);
     if (!address.ok()) return address.status();
-    error_code error;
-    tcp::endpoint endpoint(tcp::v6(), address->port);
-    if (!address->host.empty()) {
-      tcp::resolver resolver(io_);
-      const auto found = resolver.resolve(address->host, std::to_string(address->port),
-                                          tcp::resolver::passive, error);
-      if (!error) endpoint = found.begin()->endpoint();
+    const error_code error =
+        address->host.empty() ? ListenEverywhere(address->port) : ListenOnName(*address);
+    if (!error) return absl::OkStatus();
+    return absl::UnavailableError(absl::StrCat("can't listen on ", text, ": ", error.message()));
+  }
+
+  void Start(Handler handler) {
+    handler_ = std::move(handler);
+    for (tcp::acceptor& acceptor : acceptors_) {
+      asio::co_spawn(io_, AcceptAll(acceptor), asio::detached);
     }
-    if (!error) acceptor_.open(endpoint.protocol(), error);
-    if (address->host.empty() && error == asio::error::address_family_not_supported) {
-      endpoint = tcp::endpoint(tcp::v4(), address->port);  // a machine without IPv6
-      acceptor_.open(endpoint.protocol(), error);
-    }
-    if (!error) acceptor_.set_option(tcp::acceptor::reuse_address(true), error);
-    if (!error) acceptor_.bind(endpoint, error);
-    if (!error) acceptor_.listen(tcp::acceptor::max_listen_connections, error);
-    if (error) {
-      return absl::UnavailableError(absl::StrCat("can't listen on ", text, ": ", error.message()));
-    }
-    port_ = acceptor_.local_endpoint().port();
-    open_to_all_ = endpoint.address().is_unspecified();
-    asio::co_spawn(io_, AcceptAll(), asio::detached);
     thread_ = std::thread([this] { io_.run(); });
-    return absl::OkStatus();
   }
 
   asio::any_io_executor executor() { return io_.get_executor(); }
-  uint16_t port() const { return port_; }
   bool open_to_all() const { return open_to_all_; }
 
  private:
-  asio::awaitable<void> AcceptAll() {
+  error_code ListenEverywhere(uint16_t port) {
+    const error_code error = ListenOn({tcp::v6(), port});
+    return IsNotOfThisMachine(error) ? ListenOn({tcp::v4(), port}) : error;
+  }
+
+  // On each of its addresses that this machine has.
+  error_code ListenOnName(const ListenAddress& address) {
+    error_code error;
+    const auto found = tcp::resolver(io_).resolve(address.host, std::to_string(address.port),
+                                                  tcp::resolver::passive, error);
+    for (const tcp::endpoint& endpoint : std::set<tcp::endpoint>(found.begin(), found.end())) {
+      error = ListenOn(endpoint);
+      if (error && !IsNotOfThisMachine(error)) return error;
+    }
+    return acceptors_.empty() ? error : error_code();
+  }
+
+  error_code ListenOn(const tcp::endpoint& endpoint) {
+    error_code error;
+    tcp::acceptor acceptor(io_);
+    acceptor.open(endpoint.protocol(), error);
+    if (!error) acceptor.set_option(tcp::acceptor::reuse_address(true), error);
+    if (!error) acceptor.bind(endpoint, error);
+    if (!error) acceptor.listen(tcp::acceptor::max_listen_connections, error);
+    if (error) return error;
+    acceptors_.push_back(std::move(acceptor));
+    open_to_all_ |= endpoint.address().is_unspecified();
+    return {};
+  }
+
+  asio::awaitable<void> AcceptAll(tcp::acceptor& acceptor) {
     for (;;) {
       error_code error;
       tcp::socket socket =
-          co_await acceptor_.async_accept(asio::redirect_error(asio::use_awaitable, error));
+          co_await acceptor.async_accept(asio::redirect_error(asio::use_awaitable, error));
       if (error == asio::error::operation_aborted) co_return;
       if (error) {
         // Out of descriptors, say: wait a little rather than spin.
@@ -203,29 +228,27 @@ class AdminServer::Impl {
     stream.socket().shutdown(tcp::socket::shutdown_send, ignored);
   }
 
-  const Handler handler_;
+  Handler handler_;
   asio::io_context io_{1};
-  tcp::acceptor acceptor_;
+  std::list<tcp::acceptor> acceptors_;
   int connections_ = 0;
   int asked_ = 0;  // handlers under way
   bool closing_ = false;
-  uint16_t port_ = 0;
   bool open_to_all_ = false;
   std::thread thread_;
 };
 
-absl::StatusOr<std::unique_ptr<AdminServer>> AdminServer::Start(const std::string& address,
-                                                                Handler handler) {
-  auto impl = std::make_unique<Impl>(std::move(handler));
-  if (absl::Status status = impl->Start(address); !status.ok()) return status;
+absl::StatusOr<std::unique_ptr<AdminServer>> AdminServer::Listen(const std::string& address) {
+  auto impl = std::make_unique<Impl>();
+  if (absl::Status status = impl->Listen(address); !status.ok()) return status;
   return std::unique_ptr<AdminServer>(new AdminServer(std::move(impl)));
 }
 
 AdminServer::AdminServer(std::unique_ptr<Impl> impl) : impl_(std::move(impl)) {}
 AdminServer::~AdminServer() = default;
 
+void AdminServer::Start(Handler handler) { impl_->Start(std::move(handler)); }
 asio::any_io_executor AdminServer::executor() const { return impl_->executor(); }
-uint16_t AdminServer::port() const { return impl_->port(); }
 bool AdminServer::open_to_all() const { return impl_->open_to_all(); }
 
 }  // namespace grid::tools

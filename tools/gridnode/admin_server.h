@@ -1,8 +1,8 @@
 // AdminServer: a small HTTP server for the operator's pages, on a thread of its own, so that it
 // answers whatever the node's own threads do.
 //
-//   auto admin = AdminServer::Start("127.0.0.1:9100", [](const PageRequest& request)
-//                                                         -> asio::awaitable<Page> { co_return Page{...}; });
+//   auto admin = AdminServer::Listen("127.0.0.1:9100");
+//   (*admin)->Start([](const PageRequest& request) -> asio::awaitable<Page> { co_return Page{...}; });
 //
 // The handler runs on that thread, and should not block it. The destructor waits for handlers under way,
 // closes everything and joins the thread.
@@ -11,7 +11,6 @@
 
 #include <boost/asio/any_io_executor.hpp>
 #include <boost/asio/awaitable.hpp>
-#include <cstdint>
 #include <functional>
 #include <memory>
 #include <string>
@@ -43,17 +42,18 @@ class AdminServer {
  public:
   using Handler = std::function<boost::asio::awaitable<Page>(const PageRequest& request)>;
 
-  // Only GET, HEAD and POST reach the handler. At most 64 connections at a time, each closed after
-  // 10 s without a request.
-  static absl::StatusOr<std::unique_ptr<AdminServer>> Start(const std::string& address,
-                                                            Handler handler);
+  // Takes the port, on every address of a name. Connections wait until Start.
+  static absl::StatusOr<std::unique_ptr<AdminServer>> Listen(const std::string& address);
   ~AdminServer();
   AdminServer(const AdminServer&) = delete;
   AdminServer& operator=(const AdminServer&) = delete;
 
+  // Once. Only GET, HEAD and POST reach the handler. At most 64 connections at a time, each closed
+  // after 10 s without a request.
+  void Start(Handler handler);
+
   // For what is to run on the server's thread beside it.
   boost::asio::any_io_executor executor() const;
-  uint16_t port() const;
   bool open_to_all() const;  // on every address of this machine
 
  private:

@@ -72,20 +72,18 @@ absl::StatusOr<std::shared_ptr<Authenticator>> AdminTokens(const Flags& flags) {
 }
 
 // Null without --admin.
-absl::StatusOr<std::unique_ptr<AdminServer>> StartAdmin(const Flags& flags, const Node& node,
-                                                        Console& console, LogSink& log) {
+absl::StatusOr<std::unique_ptr<AdminServer>> ListenForAdmins(const Flags& flags, LogSink& log) {
   if (flags.admin.empty()) return nullptr;
-  auto started = AdminServer::Start(flags.admin, AdminPages(node, console));
-  if (!started.ok()) {
-    return absl::UnavailableError(absl::StrCat("--admin: ", started.status().message()));
+  auto server = AdminServer::Listen(flags.admin);
+  if (!server.ok()) {
+    return absl::UnavailableError(absl::StrCat("--admin: ", server.status().message()));
   }
-  boost::asio::co_spawn((*started)->executor(), console.Watch(), boost::asio::detached);
-  if ((*started)->open_to_all()) {
+  if ((*server)->open_to_all()) {
     log.Log(LogLevel::kWarning, absl::StrCat("--admin ", flags.admin,
                                              ": open to everybody who reaches this machine; "
                                              "127.0.0.1:PORT is for this machine alone"));
   }
-  return started;
+  return server;
 }
 
 int Run(int argc, char** argv) {
@@ -105,17 +103,23 @@ int Run(int argc, char** argv) {
   signal(SIGPIPE, SIG_IGN);
   Node node(flags.node);
   absl::Status status = Furnish(node, flags);
-  if (status.ok()) status = node.Start();
   if (!status.ok()) return Fail(NameFlags(status));
+  // Before the start: a node that is started twice fails before its peers have heard of it.
+  auto listening = ListenForAdmins(flags, *log);
+  status = listening.ok() ? NameFlags(node.Start()) : listening.status();
+  if (!status.ok()) return Fail(status);
   Reloader reloader(argc, argv, flags, node.manager(), *log);
   const Operations operations(node, *log, *admin_tokens);
   status = operations.Serve(reloader);
-  Console console(node, operations);
-  const auto admin = StartAdmin(flags, node, console, *log);
-  status.Update(admin.status());
   if (!status.ok()) {
     (void)node.Stop();
     return Fail(status);
+  }
+  Console console(node, operations);
+  const std::unique_ptr<AdminServer> admin = *std::move(listening);  // ends before the console
+  if (admin != nullptr) {
+    admin->Start(AdminPages(node, console));
+    boost::asio::co_spawn(admin->executor(), console.Watch(), boost::asio::detached);
   }
   std::printf("ready %s\n", flags.node.local.c_str());
   std::fflush(stdout);
