@@ -162,7 +162,7 @@ absl::Status Node::Open() {
   if (choice->kind != internal::DirectoryChoice::Kind::kNone) {
     auto parts = internal::NodeParts::Make(*manager_, inside_->thread.io(), options,
                                            *std::move(choice), std::move(inside_->kinds));
-    if (!parts.ok()) return parts.status();
+    if (!parts.ok()) return internal::InNodeOptions(parts.status());
     inside_->parts = *std::move(parts);
   } else if (hosts) {
     return absl::InvalidArgumentError(

@@ -6,6 +6,7 @@
 #include <vector>
 
 #include "absl/strings/str_cat.h"
+#include "grid/base/host_url.h"
 #include "grid/directory/internal/text_cursor.h"
 #include "grid/directory/rendezvous.h"
 #include "handlers/delivery.h"
@@ -181,8 +182,10 @@ absl::StatusOr<std::string> Place(const Placement& placement, const MembershipVi
   std::vector<const Member*> fit;
   std::string reasons;
   size_t refused = 0;
+  const bool only_one = placement.mode() == Mode::kOn;
+  const std::string named = only_one ? NormalName(placement.argument()) : "";
   for (const Member& member : view.members) {
-    if (placement.mode() == Mode::kOn && member.name != placement.argument()) continue;
+    if (only_one && NormalName(member.name) != named) continue;
     const std::string why = WhyNot(placement, member, query);
     if (why.empty()) {
       fit.push_back(&member);
@@ -194,7 +197,7 @@ absl::StatusOr<std::string> Place(const Placement& placement, const MembershipVi
     if (refused > kShownMembers) {
       absl::StrAppend(&reasons, "; and ", refused - kShownMembers, " more");
     }
-    if (refused == 0) reasons = placement.mode() == Mode::kOn ? "not a member" : "no members";
+    if (refused == 0) reasons = only_one ? "not a member" : "no members";
     return WithDelivery(
         absl::UnavailableError(absl::StrCat("no member for ", query.name.text(), " by ",
                                             placement.ToString(), ": ", reasons)),

@@ -15,6 +15,7 @@
 
 #include "absl/status/status.h"
 #include "absl/strings/str_cat.h"
+#include "absl/strings/strip.h"
 #include "grid/base/text.h"
 
 namespace grid::internal {
@@ -23,13 +24,14 @@ namespace {
 namespace ssl = asio::ssl;
 using boost::system::error_code;
 
+constexpr char kOptions[] = "TlsOptions::";
 constexpr auto kLookEvery = std::chrono::seconds(1);
 // The authorities of a whole system take 200 KiB.
 constexpr size_t kMaxFileBytes = size_t{16} << 20;
 
 absl::Status FileError(std::string_view option, std::string_view file, std::string_view why) {
   return absl::InvalidArgumentError(
-      absl::StrCat("TlsOptions::", Piece(option), " \"", Piece(file), "\": ", Piece(why)));
+      absl::StrCat(kOptions, Piece(option), " \"", Piece(file), "\": ", Piece(why)));
 }
 
 absl::StatusOr<TextFile> ReadFileOf(std::string_view option, const std::string& path) {
@@ -82,7 +84,10 @@ absl::Status UseOwn(ssl::context& context, const TlsOptions& options, const Text
       },
       ec);
   if (!ec) context.use_certificate_chain(asio::buffer(certificate.text), ec);
-  if (ec) return FileError("certificate_file", options.certificate_file, ec.message());
+  if (ec) {
+    return FileError("certificate_file", options.certificate_file,
+                     absl::StrCat("there is no whole certificate in it (", ec.message(), ")"));
+  }
   context.use_private_key(asio::buffer(key.text), ssl::context::pem, ec);
   if (ec && *asked) {
     return FileError("key_file", options.key_file,
@@ -183,8 +188,9 @@ void Certificates::Refresh() {
     warned_.clear();
     return;
   }
-  const std::string warning =
-      absl::StrCat(loaded.status().message(), "; what was there before stays in force");
+  // For operators, who know the file and not the struct.
+  const std::string warning = absl::StrCat(absl::StripPrefix(loaded.status().message(), kOptions),
+                                           "; what was there before stays in force");
   if (std::exchange(warned_, warning) != warning) log_->Log(LogLevel::kWarning, warning);
 }
 

@@ -84,6 +84,11 @@ TEST(Gridnode, SettingsThatAreWrongAreNamedWithTheirLine) {
   EXPECT_EQ(why("local: a\nlocal: b\n"),
             "gridnode: --config: " + file + ":2: local is there twice\n");
   EXPECT_THAT(why("local: “" + names.node + "”\n"), OneLineWith("typographic quotation mark"));
+  // Nothing is passed over: not a second document, nor what follows a comment and a lone CR.
+  for (const char* between : {"\n---\n", "\npeer: []\nwithout:\n# secret\r"}) {
+    EXPECT_THAT(why("local: " + names.node + between + "token-file: /no/such/file\n"),
+                OneLineWith("gridnode: --token-file: "));
+  }
 }
 
 TEST(Gridnode, StartedTwiceItFails_AndThePeersHearNothing) {
@@ -100,7 +105,25 @@ TEST(Gridnode, StartedTwiceItFails_AndThePeersHearNothing) {
   const Result second = RunProgram(Arguments{kGridnode} + twice);
   EXPECT_EQ(second.status, 1);
   EXPECT_THAT(second.err, HasSubstr("gridnode: listening on "));
+  // Only its admin port is taken.
+  const Result third =
+      RunProgram(Arguments{kGridnode} + twice +
+                 Arguments{"--listen", "127.0.0.1:0", "--admin", AddressOf(names.other)});
+  EXPECT_EQ(third.status, 1);
+  EXPECT_THAT(third.err, OneLineWith("gridnode: --admin: can't listen on "));
   EXPECT_THAT(metrics(), HasSubstr(connected));
+}
+
+TEST(Gridnode, MessagesNameTheFlag) {
+  const Names names;
+  const auto why = [&](const Arguments& arguments) {
+    return RunProgram(Arguments{kGridnode, "--local", names.node} + arguments).err;
+  };
+  EXPECT_THAT(why({"--listen", "9000"}), OneLineWith("gridnode: --listen: "));
+  const Arguments etcd = {"--directory", "etcds://127.0.0.1:1", "--etcd-ca", "/no/such/file"};
+  EXPECT_THAT(why(etcd), OneLineWith("gridnode: --etcd-ca \"/no/such/file\": "));
+  EXPECT_THAT(RunProgram(Arguments{kGridctl, "names"} + etcd).err,
+              OneLineWith("gridctl: --etcd-ca \"/no/such/file\": "));
 }
 
 TEST(Gridnode, OfTwoProcessesWithOneName_TheOlderIsToldAndNotReady) {
@@ -230,6 +253,7 @@ TEST(Gridnode, AdminPages) {
   EXPECT_GE(status.at("peers").as_object().at(names.dialler).at("messages_in").to_number<int>(), 1);
   EXPECT_THAT(Http(names.other, "GET", "/console"), HasSubstr("cluster.json"));
   EXPECT_THAT(Http(names.other, "GET", "/status.json"), HasSubstr("\"members\":[{\"name\":"));
+  EXPECT_THAT(Http(names.other, "GET", names.other + "/healthz"), StartsWith("HTTP/1.1 200"));
   EXPECT_THAT(Http(names.other, "GET", "/nothing"), StartsWith("HTTP/1.1 404"));
   EXPECT_THAT(Http(names.other, "POST", "/healthz"), StartsWith("HTTP/1.1 405"));
   const std::string head = Http(names.other, "HEAD", "/healthz");

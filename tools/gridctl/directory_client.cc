@@ -11,6 +11,7 @@
 #include "grid/directory/etcd_directory.h"
 #include "grid/directory/hosted_directory.h"
 #include "grid/internal/node/directory_choice.h"
+#include "grid/internal/node/manager_options.h"
 
 namespace grid::tools {
 
@@ -86,7 +87,7 @@ absl::Status DirectoryClient::Open(const DirectoryClientFlags& flags, DirectoryU
                          : MakeDirectory(std::move(options),
                                          MakeHostedBackend(client_->manager(),
                                                            client_->peer().host(), thread_.io()));
-  if (!directory.ok()) return directory.status();
+  if (!directory.ok()) return NameFlags(internal::InNodeOptions(directory.status()));
   directory_ = *std::move(directory);
   return absl::OkStatus();
 }
@@ -112,8 +113,8 @@ absl::Status DirectoryClient::Explain(const absl::Status& status) const {
   switch (status.code()) {
     case absl::StatusCode::kUnimplemented:
       hint =
-          "; ask another node, or, if the names are in etcd, give --directory etcd://HOST:PORT"
-          " instead";
+          "; ask another node, such as the member whose name sorts first, or, if the names are in "
+          "etcd, give --directory etcd://HOST:PORT instead";
       break;
     case absl::StatusCode::kUnauthenticated:
       hint = "; look at --etcd-user, --etcd-password-file and --etcd-ca";

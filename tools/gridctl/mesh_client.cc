@@ -117,6 +117,13 @@ absl::StatusOr<std::vector<Entry>> MeshClient::Resolve(Selector selector) {
   }
 }
 
+void MeshClient::AwaitMember(const std::string& name) {
+  const auto end = std::chrono::steady_clock::now() + std::min<Duration>(timeout(), kReach);
+  while (members_->View()->Find(name) == nullptr && std::chrono::steady_clock::now() < end) {
+    std::this_thread::sleep_for(kResolveAgain);
+  }
+}
+
 void MeshClient::Reach(const std::set<std::string>& members) {
   std::vector<std::future<absl::Status>> waiting;
   const std::chrono::milliseconds limit = std::min<std::chrono::milliseconds>(timeout(), kReach);

@@ -47,6 +47,9 @@ class MeshClient {
 
   // Who holds what `selector` means; with what to do where that can't be asked.
   absl::StatusOr<std::vector<Entry>> Resolve(Selector selector);
+  // Waits until the directory lists that member, 3 s at most: one that has just started is up for the
+  // others a little earlier.
+  void AwaitMember(const std::string& name);
   // Waits until these members are connected, 3 s at most: who is not by then is left to whatever is
   // asked of it.
   void Reach(const std::set<std::string>& members);

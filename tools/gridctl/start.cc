@@ -8,6 +8,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "grid/actor/placement.h"
+#include "grid/base/host_url.h"
 #include "grid/internal/node/manager_options.h"
 #include "tools/gridctl/command.h"
 #include "tools/gridctl/mesh_client.h"
@@ -65,7 +66,7 @@ int RunStart(StartFlags flags) {
     absl::StatusOr<std::string> member =
         internal::TypedHost("--on", flags.on, flags.client.client.node);
     if (!member.ok()) return Fail(member.status());
-    flags.on = *std::move(member);
+    flags.on = NormalName(*member);
   }
   absl::StatusOr<StartRequest> request = RequestOf(flags);
   if (!request.ok()) return Fail(request.status());
@@ -73,6 +74,7 @@ int RunStart(StartFlags flags) {
   if (!mesh.ok()) return Fail(mesh.status());
   request->policy.deadline = (*mesh)->timeout();
   const std::string name = request->name.text();
+  if (!flags.on.empty()) (*mesh)->AwaitMember(flags.on);
   (*mesh)->Reach(flags.on.empty() ? HostsOf(*(*mesh)->members().View(), request->name)
                                   : std::set<std::string>{flags.on});
   const absl::StatusOr<StartResult> started =

@@ -5,6 +5,7 @@
 #include <utility>
 #include <variant>
 
+#include "absl/strings/ascii.h"
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_split.h"
@@ -12,6 +13,7 @@
 #include "grid/base/host_url.h"
 #include "grid/base/read_file.h"
 #include "grid/directory/directory_client.h"
+#include "grid/internal/node/manager_options.h"
 
 namespace grid::internal {
 namespace {
@@ -53,7 +55,8 @@ absl::StatusOr<std::vector<std::string>> EtcdEndpoints(const NodeOptions& option
   absl::string_view addresses = options.directory;
   const bool tls = absl::ConsumePrefix(&addresses, kTlsEtcd);
   if (!tls) absl::ConsumePrefix(&addresses, kPlainEtcd);
-  for (const absl::string_view address : absl::StrSplit(addresses, ',')) {
+  for (const absl::string_view typed : absl::StrSplit(addresses, ',')) {
+    const absl::string_view address = absl::StripSuffix(absl::StripAsciiWhitespace(typed), "/");
     std::string endpoint = absl::StrCat(tls ? "https://" : "http://", address);
     const absl::StatusOr<HostUrl> url = ParseHostUrl(endpoint);
     if (!url.ok() || !absl::EndsWith(address, absl::StrCat(":", url->port))) {
@@ -100,7 +103,7 @@ absl::StatusOr<DirectoryChoice> ReadDirectory(const NodeOptions& options) {
   if (text == "local") return DirectoryChoice{.kind = Kind::kLocal};
   if (text == "hosted") return DirectoryChoice{.kind = Kind::kHosted};
   if (absl::ConsumePrefix(&text, "hosted:")) {
-    absl::StatusOr<std::string> host = HostName({text.data(), text.size()});
+    absl::StatusOr<std::string> host = HostName({text.data(), text.size()}, DefaultScheme(options));
     if (!host.ok()) return WrongDirectory(options, host.status().message());
     return DirectoryChoice{.kind = Kind::kHosted, .host = *std::move(host)};
   }

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_replace.h"
 #include "grid/authenticator.h"
@@ -90,10 +91,17 @@ std::vector<std::string> ExtensionNames() {
 
 namespace internal {
 
+const char* DefaultScheme(const NodeOptions& options) {
+  if (!options.tls_cert.empty() || absl::StartsWithIgnoreCase(options.local, "https://")) {
+    return "https";
+  }
+  const bool plain = options.tls_ca.empty() || absl::StartsWithIgnoreCase(options.local, "http://");
+  return plain ? "http" : "https";
+}
+
 absl::StatusOr<std::string> TypedHost(const char* option, const std::string& text,
                                       const NodeOptions& options) {
-  const bool tls = !options.tls_cert.empty() || options.local.starts_with("https://");
-  absl::StatusOr<std::string> name = HostName(text, tls ? "https" : "http");
+  absl::StatusOr<std::string> name = HostName(text, DefaultScheme(options));
   if (!name.ok()) return In(option, name.status());
   // As it was written: members of earlier releases know it so.
   return text.find("://") == std::string::npos ? *name : text;
@@ -116,7 +124,11 @@ absl::Status Tidy(NodeOptions* options) {
     members.push_back(*std::move(host));
   }
   options->members = std::move(members);
-  if (!options->listen.empty() || options->client) return absl::OkStatus();
+  if (options->client) return absl::OkStatus();
+  if (!options->listen.empty()) {
+    const absl::Status address = ParseListenAddress(options->listen).status();
+    return address.ok() ? address : In("NodeOptions::listen", address);
+  }
   absl::StatusOr<std::string> own = ListenAddressOf(options->local);
   if (!own.ok()) return own.status();
   options->listen = *std::move(own);
@@ -156,17 +168,22 @@ absl::StatusOr<ManagerOptions> MakeManagerOptions(const NodeOptions& options) {
 }
 
 absl::Status InNodeOptions(const absl::Status& status) {
-  return {status.code(),
-          absl::StrReplaceAll(status.message(),
-                              {{"TlsOptions::certificate_file", "NodeOptions::tls_cert"},
-                               {"TlsOptions::key_file", "NodeOptions::tls_key"},
-                               {"TlsOptions::ca_file", "NodeOptions::tls_ca"},
-                               {"key_passphrase", "NodeOptions::tls_key_passphrase_file"},
-                               {"ManagerOptions::local", "NodeOptions::local"},
-                               {"ManagerOptions::route", "NodeOptions::route"},
-                               {"ManagerOptions::io_threads", "NodeOptions::io_threads"},
-                               {"ManagerOptions::worker_threads", "NodeOptions::workers"},
-                               {"ManagerOptions::dictionaries", "NodeOptions::dictionaries"}})};
+  return {
+      status.code(),
+      absl::StrReplaceAll(status.message(),
+                          {{"TlsOptions::certificate_file", "NodeOptions::tls_cert"},
+                           {"TlsOptions::key_file", "NodeOptions::tls_key"},
+                           {"TlsOptions::ca_file", "NodeOptions::tls_ca"},
+                           {"key_passphrase", "NodeOptions::tls_key_passphrase_file"},
+                           {"EtcdOptions::certificate_file", "NodeOptions::etcd_cert"},
+                           {"EtcdOptions::key_file", "NodeOptions::etcd_key"},
+                           {"EtcdOptions::ca_file", "NodeOptions::etcd_ca"},
+                           {"EtcdOptions::key_passphrase", "NodeOptions::etcd_key_passphrase_file"},
+                           {"ManagerOptions::local", "NodeOptions::local"},
+                           {"ManagerOptions::route", "NodeOptions::route"},
+                           {"ManagerOptions::io_threads", "NodeOptions::io_threads"},
+                           {"ManagerOptions::worker_threads", "NodeOptions::workers"},
+                           {"ManagerOptions::dictionaries", "NodeOptions::dictionaries"}})};
 }
 
 }  // namespace internal

@@ -12,8 +12,11 @@
 
 namespace grid::internal {
 
-// The name of a host as it was typed. One without a scheme gets https if the node has a certificate
-// or an https name, otherwise http. kInvalidArgument begins with `option`.
+// For names that are typed without a scheme: https if the node has a certificate or an https name, or
+// has authorities and no http name. Otherwise http.
+const char* DefaultScheme(const NodeOptions& options);
+
+// The name of a host as it was typed, with a scheme. kInvalidArgument begins with `option`.
 absl::StatusOr<std::string> TypedHost(const char* option, const std::string& text,
                                       const NodeOptions& options);
 
@@ -24,7 +27,7 @@ absl::Status Tidy(NodeOptions* options);
 // kInvalidArgument names the option that is wrong. The token file is read now and when it changes.
 absl::StatusOr<ManagerOptions> MakeManagerOptions(const NodeOptions& options);
 
-// A status of the Manager, with the names of its options replaced by those of the Node's.
+// A status of the Manager or of a directory, with the names of options replaced by the Node's.
 absl::Status InNodeOptions(const absl::Status& status);
 
 }  // namespace grid::internal

@@ -134,6 +134,8 @@ TEST_F(PlaceTest, On_ThatOneAndNoOther) {
   EXPECT_EQ(Pick(Placement::On("a")), "a");
   EXPECT_EQ(Pick(Placement::On("b")), "no member for shop/cart/7 by on(b): b: suspect");
   EXPECT_EQ(Pick(Placement::On("c")), "no member for shop/cart/7 by on(c): not a member");
+  Add("http://d:9000");
+  EXPECT_EQ(Pick(Placement::On("HTTP://D:9000/")), "http://d:9000");
 }
 
 TEST_F(PlaceTest, NearCaller_ItselfThenItsZoneThenAnybody) {

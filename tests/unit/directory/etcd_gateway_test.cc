@@ -105,6 +105,13 @@ TEST_F(EtcdGatewayTest, WhatPassesIsUnavailable_AndTheNextMemberIsAsked) {
   EXPECT_EQ(Ask({full}).code(), absl::StatusCode::kResourceExhausted);
 }
 
+TEST_F(EtcdGatewayTest, ACertificateWithACommonName_IsNamedAsTheCause) {
+  const absl::Status refused =
+      Ask({{400, "CommonName of client sending a request against gateway"}});
+  EXPECT_TRUE(absl::IsUnauthenticated(refused)) << refused;
+  EXPECT_THAT(std::string(refused.message()), HasSubstr("common name (CN): use one without"));
+}
+
 TEST_F(EtcdGatewayTest, AWatchAsksForAMemberThatHasALeader) {
   std::string why;
   const auto stream = gateway_->Open(

@@ -34,12 +34,33 @@ TEST(DirectoryChoiceTest, SayWhereItIs) {
   EXPECT_EQ(tls->etcd.ca_file, "ca");
 }
 
+TEST(DirectoryChoiceTest, AsPeopleTypeThem) {
+  EXPECT_THAT(ChooseDirectory({.directory = "etcd://a:1/, b:2"})->etcd.endpoints,
+              ElementsAre("http://a:1", "http://b:2"));
+  const auto host = [](NodeOptions options) {
+    options.directory = "hosted:A:1";
+    return ChooseDirectory(options)->host;
+  };
+  EXPECT_EQ(host({}), "http://a:1");
+  EXPECT_EQ(host({.local = "HTTPS://b:1"}), "https://a:1");
+  EXPECT_EQ(host({.tls_ca = "ca"}), "https://a:1");
+  EXPECT_EQ(host({.local = "http://b:1", .tls_ca = "ca"}), "http://a:1");
+}
+
 TEST(DirectoryChoiceTest, KnowWhatAClientCanUse) {
   EXPECT_TRUE(IsEtcd({.directory = "etcd://a:1"}));
   EXPECT_TRUE(IsEtcd({.directory = "etcds://a:1"}));
   for (const char* text : {"", "none", "local", "hosted", "hosted:http://a:1", "etcd:http://a:1"}) {
     EXPECT_FALSE(IsEtcd({.directory = text})) << text;
   }
+}
+
+TEST(DirectoryChoiceTest, APasswordInUtf16IsNamedAsThat) {
+  const test::TempDir dir;
+  std::ofstream(dir.File("password")) << std::string("\xFF\xFEs\0", 4);
+  const auto etcd = ChooseDirectory(
+      {.directory = "etcd://a:1", .etcd_user = "root", .etcd_password_file = dir.File("password")});
+  EXPECT_THAT(etcd.status().ToString(), EndsWith("is text in UTF-16; save it as UTF-8"));
 }
 
 TEST(DirectoryChoiceTest, ReadThePassword) {

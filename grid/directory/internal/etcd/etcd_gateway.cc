@@ -7,6 +7,7 @@
 #include "absl/strings/match.h"
 #include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
+#include "absl/strings/str_replace.h"
 #include "grid/base/host_url.h"
 
 namespace grid::internal {
@@ -35,6 +36,18 @@ absl::Status ErrorOf(const json::object& error, int http) {
                       absl::StrContains(message, "too many requests") ||
                       absl::StrContains(message, "not supported for learner");
   return absl::Status(passes ? absl::StatusCode::kUnavailable : known, message);
+}
+
+// Of an answer that is not 200.
+absl::Status ErrorOfBody(std::string_view body, int http) {
+  if (const auto parsed = EtcdParse(body); parsed.ok()) return ErrorOf(*parsed, http);
+  // The gateway's own refusal, in plain text.
+  if (body.find("CommonName") != std::string_view::npos) {
+    return absl::PermissionDeniedError(
+        "etcd has users, and then refuses a client certificate with a common name (CN): use one "
+        "without");
+  }
+  return ErrorOf({}, http);
 }
 
 // Whether the token is to blame: it has run out, users have changed since it was given, or there is
@@ -120,7 +133,12 @@ absl::StatusOr<std::shared_ptr<EtcdGateway>> EtcdGateway::Make(EtcdOptions etcd,
                               .ca_file = etcd.ca_file,
                               .key_passphrase = etcd.key_passphrase},
                              {.max_idle = etcd.max_idle_connections}, std::move(log));
-  if (!http.ok()) return http.status();
+  if (!http.ok()) {
+    return absl::Status(http.status().code(),
+                        absl::StrReplaceAll(http.status().message(),
+                                            {{"TlsOptions", "EtcdOptions"},
+                                             {"key_passphrase", "EtcdOptions::key_passphrase"}}));
+  }
   return std::make_shared<EtcdGateway>(std::move(clock), std::move(etcd), *std::move(http));
 }
 
@@ -162,10 +180,8 @@ void EtcdGateway::Send(std::string target, const json::object& body, bool author
         // What etcd answers as a stream has its error inside.
         const bool inside = parsed.ok() && !EtcdObject(*parsed, "error").empty();
         if (*code == 200 && !inside) return done(std::move(parsed));
-        const absl::Status error = ErrorOf(inside        ? EtcdObject(*parsed, "error")
-                                           : parsed.ok() ? *parsed
-                                                         : json::object(),
-                                           *code);
+        const absl::Status error =
+            inside ? ErrorOf(EtcdObject(*parsed, "error"), *code) : ErrorOfBody(*answer, *code);
         // Another member may have a leader, or be no learner.
         if (absl::IsUnavailable(error)) LeaveEndpoint(endpoint);
         done(error);
@@ -239,9 +255,8 @@ class LineStream final : public HttpExchange {
         std::move(post), [this](std::string_view part) { OnPart(part); },
         [this](absl::StatusOr<int> code) {
           if (!code.ok()) return End(code.status());
-          const absl::StatusOr<json::object> last = EtcdParse(line_);
           End(*code == 200 ? absl::UnavailableError("etcd ended the stream")
-                           : ErrorOf(last.ok() ? *last : json::object(), *code));
+                           : ErrorOfBody(line_, *code));
         });
   }
 
