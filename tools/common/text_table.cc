@@ -4,6 +4,7 @@
 #include <array>
 #include <cstddef>
 #include <cstdint>
+#include <sstream>
 #include <utility>
 
 #include "absl/strings/str_cat.h"
@@ -16,6 +17,16 @@ namespace {
 size_t Width(const std::string& text) {
   return static_cast<size_t>(
       std::count_if(text.begin(), text.end(), [](char c) { return (c & 0xc0) != 0x80; }));
+}
+
+std::string CutToWidth(std::string line, size_t width) {
+  while (Width(line) > width) {
+    const size_t gap = line.rfind("  ");
+    const size_t end = gap != std::string::npos && gap > 0 ? gap : line.rfind(' ');
+    if (end == std::string::npos) break;  // one word, which the terminal cuts
+    line.erase(end);
+  }
+  return line;
 }
 
 }  // namespace
@@ -35,6 +46,15 @@ std::string TextTable(const std::vector<TextRow>& rows) {
     absl::StrAppend(&text, line, "\n");
   }
   return text;
+}
+
+std::string CutToScreen(const std::string& text, size_t lines, size_t width) {
+  std::string shown;
+  std::istringstream all(text);
+  for (std::string line; lines > 0 && std::getline(all, line); --lines) {
+    absl::StrAppend(&shown, CutToWidth(line, width), "\n");
+  }
+  return shown;
 }
 
 std::string BytesText(double bytes) {

@@ -13,6 +13,9 @@ using TextRow = std::vector<std::string>;
 // Columns as wide as their widest text, two spaces apart. All rows have as many cells as the first.
 std::string TextTable(const std::vector<TextRow>& rows);
 
+// As much of `text` as has room on a screen. A table loses whole columns: half a figure would mislead.
+std::string CutToScreen(const std::string& text, size_t lines, size_t width);
+
 std::string BytesText(double bytes);                   // "3 MB"
 std::string TimeText(std::chrono::seconds time);       // "3d 4h", "5m 6s": the two greatest units
 std::string ShortTime(std::chrono::nanoseconds time);  // "0.9 µs", "12 ms", "3.4 s"; "-" for none

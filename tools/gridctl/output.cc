@@ -4,10 +4,10 @@
 #include <unistd.h>
 
 #include <CLI/CLI.hpp>
-#include <algorithm>
 #include <boost/json/parse.hpp>
 #include <boost/json/serialize.hpp>
 #include <cerrno>
+#include <cstdint>
 #include <cstdio>
 #include <fstream>
 #include <string>
@@ -18,6 +18,7 @@
 #include "absl/strings/string_view.h"
 #include "handlers/delivery.h"
 #include "tools/common/json_yaml.h"
+#include "tools/common/text_table.h"
 #include "tools/common/utf8.h"
 
 namespace grid::tools {
@@ -80,14 +81,11 @@ bool Print(BytesView bytes) {
 bool PrintInPlace(const std::string& text) {
   winsize window{};
   if (ioctl(STDOUT_FILENO, TIOCGWINSZ, &window) != 0) return Print(AsBytes(text));
-  size_t end = 0;
-  for (int row = 1; row < window.ws_row && end < text.size(); ++row) {
-    end = std::min(text.find('\n', end), text.size() - 1) + 1;
-  }
-  // Some terminals do not tell their height.
-  if (window.ws_row == 0) end = text.size();
+  // Some terminals do not tell their size.
+  const std::string shown = CutToScreen(text, window.ws_row > 0 ? window.ws_row - 1u : SIZE_MAX,
+                                        window.ws_col > 0 ? window.ws_col : SIZE_MAX);
   // Cleared, and without breaking lines that are too long.
-  return Print(AsBytes(absl::StrCat("\x1b[H\x1b[2J\x1b[?7l", text.substr(0, end), "\x1b[?7h")));
+  return Print(AsBytes(absl::StrCat("\x1b[H\x1b[2J\x1b[?7l", shown, "\x1b[?7h")));
 }
 
 CLI::Option* AddJsonFlag(CLI::App& command, bool* json, const std::string& help) {
