@@ -25,8 +25,9 @@ class OperationsTest : public ToolsTest {
   // It has no admin token.
   void AddSecond() {
     ASSERT_TRUE(MembersShow(names_.node + "  up"));
-    const Result added = AsAdmin({"member", "add", names_.other});
+    const Result added = AsAdmin({"member", "add", names_.other, "--json"});
     ASSERT_EQ(added.status, 0) << added.err;
+    EXPECT_EQ(added.out, R"({"member":")" + names_.other + R"(","outcome":"added"})" + "\n");
     second_ = StartNode(
         {"--local", names_.other, "--peer", names_.node, "--directory", "hosted:" + names_.node});
     ASSERT_TRUE(MembersShow(names_.other + "  up"));

@@ -169,6 +169,10 @@ TEST_F(ToolsTest, BenchAtARate_OverTwoConnections_SavedAndDrawn) {
   EXPECT_EQ(compared.status, 0) << compared.err;
   EXPECT_THAT(compared.out, HasSubstr("(1.00)"));
   EXPECT_THAT(ReadWholeFile(picture), ::testing::StartsWith("<svg "));
+  const json::value both =
+      json::parse(RunProgram({kGridctl, "compare", saved, saved, "--json"}).out);
+  EXPECT_EQ(both.at_pointer("/results/0/ratios"), json::object());
+  EXPECT_EQ(both.at_pointer("/results/1/ratios/rps"), 1.0);
 }
 
 TEST_F(ToolsTest, BenchOnATerminal_InterruptedTellsWhatItHas) {
@@ -194,6 +198,9 @@ TEST_F(ToolsTest, ContextHasWhatIsTheSameInEachCall) {
   EXPECT_EQ(run({"context"}).out,
             "  here  GRIDCTL_REMOTE=" + names_.node +
                 "\n* nowhere  GRIDCTL_REMOTE=http://127.0.0.1:1 GRIDCTL_TIMEOUT=1s\n");
+  EXPECT_EQ(json::parse(run({"context", "--output", "json"}).out).at_pointer("/contexts/1"),
+            json::parse(R"({"name": "nowhere", "in_use": true, "settings":
+                {"GRIDCTL_REMOTE": "http://127.0.0.1:1", "GRIDCTL_TIMEOUT": "1s"}})"));
   EXPECT_THAT(run({"context", "bad", "--remote", "127.0.0.1:99999"}).err, OneLineWith("port"));
   EXPECT_EQ(run({"context", "--remote", names_.node}).status, 2);
   EXPECT_EQ(run({"context", "nowhere", "--remove"}).status, 0);

@@ -36,12 +36,43 @@ std::string MicrosText(double us) {
 
 struct Row {
   const char* name;
+  const char* key;  // in JSON
   std::function<std::optional<double>(const json::object&)> figure;
   std::string (*text)(double);
 };
 
 Row Plain(const char* name, const char* key, std::string (*text)(double)) {
-  return {name, [key](const json::object& figures) { return Number(figures, key); }, text};
+  return {name, key, [key](const json::object& figures) { return Number(figures, key); }, text};
+}
+
+Row PerAnswer(const char* name, const char* key, const char* seconds) {
+  return {name, key, [seconds](const json::object& figures) { return Cost(figures, seconds); },
+          MicrosText};
+}
+
+std::vector<Row> Rows() {
+  const auto whole = [](double number) { return absl::StrFormat("%.0f", number); };
+  const auto bytes = [](double number) { return BytesText(number); };
+  return {
+      Plain("answers a second", "rps", whole),
+      Plain("bytes a second", "bytes_per_s", bytes),
+      Plain("latency 50 %", "p50_us", MicrosText),
+      Plain("90 %", "p90_us", MicrosText),
+      Plain("99 %", "p99_us", MicrosText),
+      Plain("99.9 %", "p999_us", MicrosText),
+      Plain("all", "max_us", MicrosText),
+      Plain("errors", "errors", whole),
+      PerAnswer("processor an answer, here", "client_cpu_us", "client_cpu_s"),
+      PerAnswer("there", "server_cpu_us", "server_cpu_s"),
+  };
+}
+
+// Of a figure to that of the first result, which has none itself.
+std::optional<double> Ratio(const Row& row, const SavedResult& result, const SavedResult& first) {
+  const std::optional<double> number = row.figure(result.figures);
+  const double base = row.figure(first.figures).value_or(0);
+  if (&result == &first || !number.has_value() || base <= 0) return std::nullopt;
+  return *number / base;
 }
 
 absl::StatusOr<LatencyCurve> CurveOf(const SavedResult& result) {
@@ -75,22 +106,6 @@ absl::StatusOr<SavedResult> ParseSavedResult(std::string name, std::string_view 
 }
 
 std::string ComparisonText(const std::vector<SavedResult>& results) {
-  const auto whole = [](double number) { return absl::StrFormat("%.0f", number); };
-  const auto bytes = [](double number) { return BytesText(number); };
-  const Row rows[] = {
-      Plain("answers a second", "rps", whole),
-      Plain("bytes a second", "bytes_per_s", bytes),
-      Plain("latency 50 %", "p50_us", MicrosText),
-      Plain("90 %", "p90_us", MicrosText),
-      Plain("99 %", "p99_us", MicrosText),
-      Plain("99.9 %", "p999_us", MicrosText),
-      Plain("all", "max_us", MicrosText),
-      Plain("errors", "errors", whole),
-      {"processor an answer, here",
-       [](const json::object& figures) { return Cost(figures, "client_cpu_s"); }, MicrosText},
-      {"there", [](const json::object& figures) { return Cost(figures, "server_cpu_s"); },
-       MicrosText},
-  };
   std::string loads;
   std::vector<TextRow> table = {{""}};
   for (const SavedResult& result : results) {
@@ -100,20 +115,34 @@ std::string ComparisonText(const std::vector<SavedResult>& results) {
     absl::StrAppend(&loads, table[0].back(), ": ", Printable(std::string_view(load->get_string())),
                     "\n");
   }
-  for (const Row& row : rows) {
-    const std::optional<double> first = row.figure(results[0].figures);
+  for (const Row& row : Rows()) {
     TextRow cells = {row.name};
     for (const SavedResult& result : results) {
       const std::optional<double> number = row.figure(result.figures);
       std::string cell = number.has_value() ? row.text(*number) : "-";
-      if (&result != &results[0] && number.has_value() && first.value_or(0) > 0) {
-        absl::StrAppendFormat(&cell, " (%.2f)", *number / *first);
+      if (const auto ratio = Ratio(row, result, results[0])) {
+        absl::StrAppendFormat(&cell, " (%.2f)", *ratio);
       }
       cells.push_back(std::move(cell));
     }
     table.push_back(std::move(cells));
   }
   return loads + TextTable(table);
+}
+
+json::object ComparisonJson(const std::vector<SavedResult>& results) {
+  json::array compared;
+  for (const SavedResult& result : results) {
+    json::object figures, ratios;
+    for (const Row& row : Rows()) {
+      if (const auto number = row.figure(result.figures)) figures[row.key] = *number;
+      if (const auto ratio = Ratio(row, result, results[0])) ratios[row.key] = *ratio;
+    }
+    compared.push_back(json::object{{"file", Shown(result.name)},
+                                    {"figures", std::move(figures)},
+                                    {"ratios", std::move(ratios)}});
+  }
+  return {{"results", std::move(compared)}};
 }
 
 absl::StatusOr<std::string> ComparisonPicture(const std::vector<SavedResult>& results) {

@@ -25,6 +25,8 @@ absl::StatusOr<SavedResult> ParseSavedResult(std::string name, std::string_view 
 
 // What each has measured, and a column for each, with ratios to the first.
 std::string ComparisonText(const std::vector<SavedResult>& results);
+// The same as {"results": [{"file", "figures", "ratios"}]}.
+boost::json::object ComparisonJson(const std::vector<SavedResult>& results);
 
 // An SVG of the latencies by percentile, both axes logarithmic. kInvalidArgument: a result has only
 // what `gridctl bench` prints.

@@ -249,7 +249,7 @@ void AddLoadOptions(CLI::App& command, BenchFlags* flags) {
       ->capture_default_str();
   AddDurationOption(command, "--duration", &flags->duration, "measured time, as 5s (the default)");
   AddDurationOption(command, "--warm-up", &flags->warm_up,
-                    "time before it, as 500ms (the default)");
+                    "time before it, as 500ms (the default); of it only errors count");
 }
 
 }  // namespace

@@ -18,6 +18,7 @@ constexpr size_t kMaxResult = size_t{1} << 20;
 struct CompareFlags {
   std::vector<std::string> files;
   std::string picture;
+  bool json = false;
 };
 
 int RunCompare(const CompareFlags& flags) {
@@ -39,7 +40,9 @@ int RunCompare(const CompareFlags& flags) {
       return Fail(written);
     }
   }
-  return Print(AsBytes(ComparisonText(results))) ? 0 : CantWrite();
+  const bool printed =
+      flags.json ? PrintJson(ComparisonJson(results)) : Print(AsBytes(ComparisonText(results)));
+  return printed ? 0 : CantWrite();
 }
 
 }  // namespace
@@ -53,6 +56,8 @@ void AddCompare(CLI::App& app, Command* chosen) {
       ->expected(1, 8);
   command->add_option("--picture", flags->picture,
                       "draw the latencies by percentile into this file, as SVG");
+  AddJsonFlag(*command, &flags->json,
+              "print a JSON object: results, each with file, figures, ratios");
   command->callback([=] { *chosen = [flags] { return RunCompare(*flags); }; });
 }
 

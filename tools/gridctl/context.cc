@@ -6,6 +6,7 @@
 
 #include <CLI/CLI.hpp>
 #include <algorithm>
+#include <boost/json/array.hpp>
 #include <cstdlib>
 #include <filesystem>
 #include <map>
@@ -22,6 +23,7 @@
 #include "grid/base/text_file.h"
 #include "grid/internal/node/manager_options.h"
 #include "tools/common/command_line.h"
+#include "tools/common/utf8.h"
 #include "tools/gridctl/client.h"
 #include "tools/gridctl/command.h"
 #include "tools/gridctl/output.h"
@@ -30,6 +32,7 @@ namespace grid::tools {
 namespace {
 
 namespace fs = std::filesystem;
+namespace json = boost::json;
 
 constexpr size_t kMaxContext = size_t{64} << 10;
 constexpr const char* kFileEnding = ".env";
@@ -105,12 +108,20 @@ absl::StatusOr<Settings> ReadContext(const std::string& name) {
 
 struct ContextFlags {
   ClientFlags client;
+  std::vector<CLI::Option*> settings;  // the options that fill `client`
   std::string name;
   bool remove = false;
+  bool json = false;
 };
 
+std::vector<CLI::Option*> TypedSettings(const ContextFlags& flags) {
+  std::vector<CLI::Option*> typed = flags.settings;
+  std::erase_if(typed, [](const CLI::Option* option) { return option->count() == 0; });
+  return typed;
+}
+
 // Keeps what it has of other options.
-absl::Status SaveContext(const ContextFlags& flags, const CLI::App& command) {
+absl::Status SaveContext(const ContextFlags& flags) {
   absl::StatusOr<Settings> settings = ReadContext(flags.name);
   if (!settings.ok() && !absl::IsNotFound(settings.status())) return settings.status();
   if (!settings.ok()) settings.emplace();
@@ -118,8 +129,7 @@ absl::Status SaveContext(const ContextFlags& flags, const CLI::App& command) {
     const auto remote = internal::TypedHost("--remote", flags.client.remote, flags.client.node);
     if (!remote.ok()) return remote.status();
   }
-  for (const CLI::Option* option : command.get_options()) {
-    if (option->count() == 0 || option->get_positional()) continue;
+  for (const CLI::Option* option : TypedSettings(flags)) {
     if (option->count() > 1 && option->get_delimiter() == '\0') {
       return absl::InvalidArgumentError(
           absl::StrCat(option->get_name(), ": a context has room for one"));
@@ -134,35 +144,43 @@ absl::Status SaveContext(const ContextFlags& flags, const CLI::App& command) {
                    absl::StrJoin(*settings, "\n", absl::PairFormatter("=")) + "\n");
 }
 
-// A line for each: whether it is in use, its name, and what it has.
-std::string ContextList() {
+// Of each: whether it is in use, its name, and what it has.
+bool PrintContexts(bool as_json) {
   std::set<std::string> names;
   std::error_code ignored;
   for (const fs::directory_entry& entry : fs::directory_iterator(ContextFolder(), ignored)) {
     if (entry.path().extension() == kFileEnding) names.insert(entry.path().stem());
   }
-  std::string list;
+  std::string lines;
+  json::array contexts;
   const std::string in_use = ContextInUse();
   for (const std::string& name : names) {
     const absl::StatusOr<Settings> settings = ReadContext(name);
-    absl::StrAppend(&list, name == in_use ? "* " : "  ", name, "  ",
-                    settings.ok() ? absl::StrJoin(*settings, " ", absl::PairFormatter("="))
-                                  : settings.status().message(),
+    const std::string error(settings.status().message());
+    absl::StrAppend(&lines, name == in_use ? "* " : "  ", name, "  ",
+                    settings.ok() ? absl::StrJoin(*settings, " ", absl::PairFormatter("=")) : error,
                     "\n");
+    json::object values;
+    for (const auto& [variable, value] : settings.value_or(Settings())) {
+      values[Shown(variable)] = Shown(value);
+    }
+    json::object context{
+        {"name", Shown(name)}, {"in_use", name == in_use}, {"settings", std::move(values)}};
+    if (!settings.ok()) context["error"] = Shown(error);
+    contexts.push_back(std::move(context));
   }
-  return list;
+  return as_json ? PrintJson({{"contexts", std::move(contexts)}}) : Print(AsBytes(lines));
 }
 
-int RunContext(const ContextFlags& flags, const CLI::App& command) {
+int RunContext(const ContextFlags& flags) {
   if (ContextFolder().empty()) {
     return Fail(absl::FailedPreconditionError("contexts are kept in HOME, which is not set"));
   }
   if (flags.name.empty()) {
-    for (const CLI::Option* option : command.get_options()) {
-      if (option->count() > 0)
-        return Fail(absl::InvalidArgumentError("say which NAME is to have them"));
+    if (!TypedSettings(flags).empty()) {
+      return Fail(absl::InvalidArgumentError("say which NAME is to have them"));
     }
-    return Print(AsBytes(ContextList())) ? 0 : CantWrite();
+    return PrintContexts(flags.json) ? 0 : CantWrite();
   }
   std::error_code failed;
   if (flags.remove) {
@@ -171,7 +189,7 @@ int RunContext(const ContextFlags& flags, const CLI::App& command) {
     return Fail(absl::NotFoundError(absl::StrCat("no context ", flags.name)));
   }
   fs::create_directories(ContextFolder(), failed);
-  absl::Status status = SaveContext(flags, command);
+  absl::Status status = SaveContext(flags);
   if (status.ok()) status = WriteFile(ContextFolder() / kInUseFile, flags.name + "\n");
   return status.ok() ? 0 : Fail(status);
 }
@@ -197,18 +215,20 @@ void AddContext(CLI::App& app, Command* chosen) {
   CLI::App* command =
       app.add_subcommand("context", "settings that are the same in each call, saved under a name");
   command->footer(
-      "Without NAME all are listed, * before the one in use. NAME uses it from now on; with "
-      "options\n"
-      "it has them from now on, and no others. The environment and the command line win.\n"
+      "Without NAME all are listed, * before the one in use. NAME is used from now on; options\n"
+      "that are given with it are added to what it has. The environment and the command line win.\n"
       "GRIDCTL_CONTEXT names the one for a single shell; empty: none.");
   auto flags = std::make_shared<ContextFlags>();
   AddClientFlags(*command, &flags->client);
   // What is saved is what is typed.
-  for (CLI::Option* option : command->get_options()) option->required(false)->envname("");
+  flags->settings = command->get_options();
+  for (CLI::Option* option : flags->settings) option->required(false)->envname("");
   CLI::Option* name =
       command->add_option("NAME", flags->name, "of the context")->check(CheckContextName);
   command->add_flag("--remove", flags->remove, "forget it")->needs(name);
-  command->callback([=] { *chosen = [flags, command] { return RunContext(*flags, *command); }; });
+  AddJsonFlag(*command, &flags->json,
+              "list them as a JSON object: contexts, each with name, in_use, settings");
+  command->callback([=] { *chosen = [flags] { return RunContext(*flags); }; });
 }
 
 }  // namespace grid::tools

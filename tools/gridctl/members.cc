@@ -87,8 +87,11 @@ int ChangeMembers(const MembersFlags& flags) {
   return WithClient(flags.client, [&](Client& client) {
     const absl::Status changed = AskToChange(client.peer(), flags);
     if (!changed.ok()) return FailOperation(changed, flags.client);
-    const std::string line = flags.name + (flags.action == "add" ? " added\n" : " removed\n");
-    return Print(AsBytes(line)) ? 0 : CantWrite();
+    const char* const outcome = flags.action == "add" ? "added" : "removed";
+    const bool printed = flags.json
+                             ? PrintJson({{"member", Shown(flags.name)}, {"outcome", outcome}})
+                             : Print(AsBytes(absl::StrCat(flags.name, " ", outcome, "\n")));
+    return printed ? 0 : CantWrite();
   });
 }
 
@@ -145,6 +148,7 @@ void AddMember(CLI::App& app, Command* chosen) {
       ->required()
       ->check(CLI::IsMember({"add", "remove"}));
   command->add_option("URL", flags->name, "the node's --local")->required();
+  AddJsonFlag(*command, &flags->json, "print a JSON object: member, outcome");
   command->callback([=] { *chosen = [flags] { return ChangeMembers(*flags); }; });
 }
 
