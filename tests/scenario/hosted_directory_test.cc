@@ -71,13 +71,13 @@ class HostedDirectoryOnASlowLine : public ::testing::Test {
   static Attributes Note(char letter) { return {{"note", std::string(300, letter)}}; }
 
   void SetUp() override {
-    Register(0);
+    Register(NameOf(0));
     ASSERT_TRUE(world_.RunUntil([&] { return !held_.empty(); }, seconds(60)));
-    ASSERT_NO_FATAL_FAILURE(Burst([&](size_t number) { Register(number); }));
+    ASSERT_NO_FATAL_FAILURE(Burst([&](size_t number) { Register(NameOf(number)); }));
   }
 
-  void Register(size_t number) {
-    world_.At(0).Register(NameOf(number), Holding::kExclusive, Note('a'), seconds(120),
+  void Register(const Name& name) {
+    world_.At(0).Register(name, Holding::kExclusive, Note('a'), seconds(120),
                           [this](absl::StatusOr<Registration> one) {
                             Ended(one.status());
                             if (one.ok()) held_.push_back(*std::move(one));
@@ -112,11 +112,22 @@ TEST_F(HostedDirectoryOnASlowLine, BurstsOfRegistrationsUpdatesAndReleases_DoNot
   Burst([&](size_t number) { held_[number].Release(ended); });
 }
 
-TEST_F(HostedDirectoryOnASlowLine, BurstOfLookUps_DoesNotCostTheLease) {
-  Burst([&](size_t number) {
+TEST_F(HostedDirectoryOnASlowLine, BurstOfLookUps_DoesNotCostTheLease_AndNoneIsStale) {
+  Burst([&](size_t) {
     world_.At(0).Resolve(
-        Selector::Of({NameOf(number)}), seconds(120),
+        Selector::Of({NameOf(0)}), seconds(120),
         [this](const absl::StatusOr<Resolution>& found) { Ended(found.status()); });
+  });
+  EXPECT_EQ(world_.At(0).Stats().stale, 0u);
+}
+
+TEST_F(HostedDirectoryOnASlowLine, InABurst_NoRegistrationPassesTheReleaseOfItsName) {
+  std::vector<Registration> before = std::exchange(held_, {});
+  held_.push_back(std::move(before[0]));
+  Burst([&](size_t number) {
+    const Name name = before[number].entry().name;
+    before[number] = {};
+    Register(name);
   });
 }
 

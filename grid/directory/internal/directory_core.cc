@@ -140,7 +140,7 @@ void DirectoryCore::OnRenewed(uint64_t incarnation, TimePoint asked,
   }
   if (!up_) why_down_ = why;
   // While names can still be saved the pauses stay short: each attempt asks only one of the hosts.
-  renew_timer_->SetAfterFailure(up_ ? Now() + options_.renew / 10 : TimePoint::max());
+  renew_timer_->SetAfterFailure(up_ ? Now() + Duration(options_.renew) / 10 : TimePoint::max());
   if (absl::IsAborted(why)) {
     Lapse(why);
   } else if (absl::IsFailedPrecondition(why)) {

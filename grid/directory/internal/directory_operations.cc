@@ -6,6 +6,7 @@
 #include "grid/directory/internal/directory_core.h"
 #include "grid/directory/internal/directory_watch.h"
 #include "grid/directory/internal/held_registration.h"
+#include "grid/directory/internal/request_turns.h"
 
 namespace grid::internal {
 
@@ -171,7 +172,9 @@ absl::StatusOr<Resolution> DirectoryCore::Resolved(const Selector& selector,
     Remember(text, *found);
     return Resolution{.entries = *std::move(found), .complete = backend_->complete()};
   }
-  if (!MayPass(found.status())) return found.status();
+  // A table that renews our lease is only busy: it is asked again.
+  const bool busy = MissedItsTurn(found.status()) && !failure_told_;
+  if (busy || !MayPass(found.status())) return found.status();
   std::optional<std::vector<Entry>> seen = LastSeen(selector, text);
   if (!seen.has_value()) return found.status();
   ++stats_[&DirectoryStats::stale];

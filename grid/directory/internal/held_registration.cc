@@ -5,6 +5,11 @@
 #include "absl/strings/str_cat.h"
 
 namespace grid::internal {
+namespace {
+
+absl::Status BeingClaimed() { return absl::UnavailableError("being claimed"); }
+
+}  // namespace
 
 HeldRegistration::HeldRegistration(std::shared_ptr<DirectoryCore> core, Entry entry,
                                    uint64_t request, TimePoint until)
@@ -39,7 +44,7 @@ void HeldRegistration::Update(Attributes attributes, TimePoint deadline, Cancell
   auto attempt = [self = shared_from_this(), values](Duration limit, RetryLoop::Done done) {
     if (self->over_) return done(self->token().why());
     if (!self->core_->up()) return done(self->core_->why_down());
-    if (!self->attached_) return done(absl::UnavailableError("being claimed"));
+    if (!self->attached_) return done(BeingClaimed());
     const Entry entry = self->entry();
     self->core_->backend().Update({.member = entry.member,
                                    .incarnation = entry.incarnation,
@@ -49,6 +54,9 @@ void HeldRegistration::Update(Attributes attributes, TimePoint deadline, Cancell
                                   limit,
                                   [self, done = std::move(done)](absl::Status status) mutable {
                                     if (absl::IsAborted(status)) self->core_->Renew();
+                                    // It has reached a new table ahead of the claim.
+                                    if (absl::IsNotFound(status) && !self->attached_)
+                                      status = BeingClaimed();
                                     done(std::move(status));
                                   });
   };

@@ -22,7 +22,11 @@ class PacedBackend final : public DirectoryBackend {
     InTurn(&DirectoryBackend::Update, std::move(call), limit, std::move(done));
   }
   void Deregister(DeregisterCall call, Duration limit, StatusDone done) override {
-    InTurn(&DirectoryBackend::Deregister, std::move(call), limit, std::move(done));
+    // It never misses its turn, or a later Register of the same name would pass it.
+    turns_.Run(Duration::max(), std::move(done),
+               [this, call = std::move(call), limit](Duration, StatusDone answered) mutable {
+                 table_->Deregister(std::move(call), limit, std::move(answered));
+               });
   }
   void Resolve(Selector selector, Duration limit, Done<std::vector<Entry>> done) override {
     InTurn(&DirectoryBackend::Resolve, std::move(selector), limit, std::move(done));

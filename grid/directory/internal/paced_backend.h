@@ -1,5 +1,5 @@
 // PacedBackend: lets new registrations, updates, releases and look-ups take turns
-// (request_turns.h), so that a burst of them does not cost the lease. They keep their order.
+// (request_turns.h), so that a burst of them does not cost the lease.
 //
 // Renewals and claims do not wait: without them names are lost.
 #ifndef GRID_GRID_DIRECTORY_INTERNAL_PACED_BACKEND_H_

@@ -1,8 +1,18 @@
 #include "grid/directory/internal/request_turns.h"
 
+#include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 
 namespace grid::internal {
+namespace {
+
+constexpr char kBusy[] = "the directory is busy with earlier ones";
+
+}  // namespace
+
+bool MissedItsTurn(const absl::Status& status) {
+  return absl::IsUnavailable(status) && absl::EndsWith(status.message(), kBusy);
+}
 
 void RequestTurns::Wait(Duration limit, OnTurn on_turn) {
   if (under_way_ == most_) return waiting_.push_back({clock_.Now(), limit, std::move(on_turn)});
@@ -25,8 +35,7 @@ bool RequestTurns::PassOn() {
       return true;
     }
     ++missed_;
-    next.on_turn(absl::UnavailableError(
-        absl::StrCat("max_requests (", most_, "): the directory is busy with earlier ones")));
+    next.on_turn(absl::UnavailableError(absl::StrCat("max_requests (", most_, "): ", kBusy)));
   }
   return false;
 }

@@ -22,6 +22,9 @@
 
 namespace grid::internal {
 
+// Whether an operation has ended because its turn came too late.
+bool MissedItsTurn(const absl::Status& status);
+
 class RequestTurns {
  public:
   RequestTurns(const Clock& clock, size_t most) : clock_(clock), most_(most) {}

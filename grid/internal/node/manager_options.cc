@@ -92,11 +92,10 @@ std::vector<std::string> ExtensionNames() {
 namespace internal {
 
 const char* DefaultScheme(const NodeOptions& options) {
-  if (!options.tls_cert.empty() || absl::StartsWithIgnoreCase(options.local, "https://")) {
-    return "https";
-  }
-  const bool plain = options.tls_ca.empty() || absl::StartsWithIgnoreCase(options.local, "http://");
-  return plain ? "http" : "https";
+  const bool only_dials = options.client || options.local.empty();
+  const bool tls = !options.tls_cert.empty() || (only_dials && !options.tls_ca.empty()) ||
+                   absl::StartsWithIgnoreCase(options.local, "https://");
+  return tls ? "https" : "http";
 }
 
 absl::StatusOr<std::string> TypedHost(const char* option, const std::string& text,

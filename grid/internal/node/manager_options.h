@@ -13,7 +13,7 @@
 namespace grid::internal {
 
 // For names that are typed without a scheme: https if the node has a certificate or an https name, or
-// has authorities and no http name. Otherwise http.
+// is a client with authorities. Otherwise http.
 const char* DefaultScheme(const NodeOptions& options);
 
 // The name of a host as it was typed, with a scheme. kInvalidArgument begins with `option`.

@@ -114,6 +114,7 @@ TEST_F(EtcdBackendTest, ALeaseThatANewerProcessHasRevoked_IsNotFoughtFor) {
   const std::string newer =
       R"({"kvs":[{"value":")" + EtcdBase64(R"({"incarnation":2})") + R"("}]})";
   EXPECT_EQ(renew(newer), absl::StatusCode::kFailedPrecondition);
+  EXPECT_EQ(renew("no answer"), absl::StatusCode::kUnavailable);
   EXPECT_EQ(renew(newer), absl::StatusCode::kFailedPrecondition);
   EXPECT_EQ(renew("{}"), absl::StatusCode::kAborted) << "it has gone";
 }

@@ -20,12 +20,13 @@ using std::chrono::seconds;
 // What the test sees and decides.
 struct Table {
   DirectoryBackend::Done<Entry> claim = nullptr;
+  DirectoryBackend::StatusDone update = nullptr;
   std::vector<uint64_t> deregistered = {};  // epochs
   absl::Status deregister = {};             // its answer
   uint64_t expected = 0;                    // claims, by the last renewal
 };
 
-// Answers everything at once, but for claims.
+// Answers everything at once, but for claims and updates.
 class SlowClaims final : public AnsweringBackend {
  public:
   SlowClaims(boost::asio::io_context& io, Table& table) : AnsweringBackend(io), table_(table) {}
@@ -41,6 +42,7 @@ class SlowClaims final : public AnsweringBackend {
     }
     Answer(std::move(done), Entry{.name = call.name, .epoch = 7, .member = call.member});
   }
+  void Update(UpdateCall, Duration, StatusDone done) override { table_.update = std::move(done); }
   void Deregister(DeregisterCall call, Duration, StatusDone done) override {
     table_.deregistered.push_back(call.epoch);
     Answer(std::move(done), table_.deregister);
@@ -93,6 +95,20 @@ TEST_F(LateClaimTest, WhatIsClaimedTooLateIsGivenBack) {
   EXPECT_TRUE(table_.deregistered.empty());
   AnswerClaim();
   EXPECT_EQ(table_.deregistered, std::vector<uint64_t>{7});
+}
+
+TEST_F(LateClaimTest, AnUpdateThatArrivesBeforeTheClaim_IsRepeated) {
+  Registration held = Hold("a/b/c");
+  testing::Probe<absl::Status> updated("Update");
+  held.Update({{"a", "b"}}, seconds(10), updated.Handler());
+  RunFor(milliseconds(1'200));
+  std::exchange(table_.update, nullptr)(absl::NotFoundError("not registered"));
+  AnswerClaim();
+  RunFor(milliseconds(200));
+  ASSERT_NE(table_.update, nullptr);
+  std::exchange(table_.update, nullptr)(absl::OkStatus());
+  testing::Drain(io_);
+  EXPECT_TRUE(updated.value().ok()) << updated.value();
 }
 
 // Otherwise the table would count one of one, and give away the name that is still held.

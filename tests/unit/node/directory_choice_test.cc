@@ -44,7 +44,7 @@ TEST(DirectoryChoiceTest, AsPeopleTypeThem) {
   EXPECT_EQ(host({}), "http://a:1");
   EXPECT_EQ(host({.local = "HTTPS://b:1"}), "https://a:1");
   EXPECT_EQ(host({.tls_ca = "ca"}), "https://a:1");
-  EXPECT_EQ(host({.local = "http://b:1", .tls_ca = "ca"}), "http://a:1");
+  EXPECT_EQ(host({.local = "b:1", .tls_ca = "ca"}), "http://a:1");
 }
 
 TEST(DirectoryChoiceTest, KnowWhatAClientCanUse) {

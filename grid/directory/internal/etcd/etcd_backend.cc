@@ -140,11 +140,13 @@ void EtcdBackend::ExplainEnd(LeaseCall call, uint64_t lease, Duration limit,
   gateway_->Ask("/v3/kv/range", Range(MemberKey(prefix_, call.member)), limit,
                 [this, call, lease,
                  done = std::move(done)](const absl::StatusOr<json::object>& answer) mutable {
+                  if (!answer.ok() && replaced_) return done(answer.status());
+                  absl::Status newer;
                   for (const json::object& pair : Pairs(answer.value_or(json::object()))) {
-                    absl::Status replaced = CheckNotReplaced(call, ValueObject(pair));
-                    if (!replaced.ok()) return done(std::move(replaced));
+                    newer = CheckNotReplaced(call, ValueObject(pair));
                   }
-                  done(Lapsed(lease));
+                  replaced_ = !newer.ok();
+                  done(replaced_ ? newer : Lapsed(lease));
                 });
 }
 

@@ -74,6 +74,7 @@ class EtcdBackend final : public DirectoryBackend {
   const Duration attempt_;
   uint64_t incarnation_ = 0;  // the one that has lease_
   uint64_t lease_ = 0;        // 0: none
+  bool replaced_ = false;     // a newer incarnation has revoked it, and was there when last asked
   // The member's key, which names its lease. Registrations compare its revision.
   struct {
     std::string value;
