@@ -319,6 +319,15 @@ struct ValueReader<std::unique_ptr<T>> : PointerReader<std::unique_ptr<T>> {};
 template <typename T>
 struct ValueReader<std::shared_ptr<T>> : PointerReader<std::shared_ptr<T>> {};
 
+template <typename T>
+void MakeEmpty(T& value) {
+  if constexpr (std::is_array_v<T>) {
+    for (auto& element : value) MakeEmpty(element);
+  } else if constexpr (std::is_move_assignable_v<T>) {
+    value = T();
+  }
+}
+
 // Reads nil as T(), unless nil has a meaning of its own for T: other languages send it for a map,
 // an array or a pointer that was never set.
 template <typename T>
@@ -329,7 +338,7 @@ MsgpackError ReadValue(MessagePackDecoder& decoder, T& value) {
     return error;
   }
   if (decoder.in().position() != begin || !decoder.in().ReadNil()) return error;
-  if constexpr (std::is_move_assignable_v<T>) value = T();
+  MakeEmpty(value);
   return MsgpackError::kOk;
 }
 

@@ -279,6 +279,17 @@ TEST(Nil, InAField_IsAnEmptyValueAndNotTheFieldsDefault) {
   EXPECT_FALSE(fields.maybe.has_value());
 }
 
+struct Corner {
+  int at[2] = {7, 7};
+  MSGPACK_DEFINE_MAP(at);
+};
+
+TEST(Nil, ForAnArrayOfFixedLength_EmptiesItsElements) {
+  const auto corner = Read<Corner>("81a26174c0");
+  EXPECT_EQ(corner.at[0], 0);
+  EXPECT_EQ(corner.at[1], 0);
+}
+
 TEST(Nil, InsideContainers_IsAnEmptyElement) {
   EXPECT_EQ(Read<UrlValues>("81a16bc0"), (UrlValues{{"k", {}}}));
   EXPECT_EQ(Read<std::vector<std::string>>("92c0a161"), (std::vector<std::string>{"", "a"}));
