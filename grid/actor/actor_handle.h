@@ -42,8 +42,8 @@ class ActorHandle {
 
   // Completes once the actor has ended and its name is given back: with OK when it was stopped,
   // otherwise with the error that ended it (kAborted: its lease was lost). A handler of the actor
-  // itself can't wait for that, and gets kFailedPrecondition. The completion runs on its associated
-  // executor, otherwise on the system's control thread.
+  // itself can't wait for that: co_await gives it kFailedPrecondition, and a future would block it
+  // for ever. The completion runs on its associated executor, otherwise on the control thread.
   template <typename Token = asio::use_awaitable_t<>>
   auto WaitStopped(Token&& token = Token()) const {
     return internal::Initiate<Token, absl::Status>(token, &ActorHandle::StartWait, resident_,

@@ -369,15 +369,30 @@ void KindStarter::Core::Stop(const StopRequest& request,
       .epoch = request.epoch,
       .mode = static_cast<uint8_t>(request.mode),
       .limit_ms = static_cast<uint64_t>(std::max<int64_t>(0, request.limit.count()))};
-  caller_->Stop(
-      request.member, message, request.timeout,
-      Completion<absl::StatusOr<StopAnswer>>(BindTo(
-          io(), [self = shared_from_this(), member = request.member,
-                 completion = std::move(completion)](absl::StatusOr<StopAnswer> answer) mutable {
-            absl::Status status = answer.ok() ? StatusOf(*answer, member) : answer.status();
-            if (!status.ok()) return completion.Complete(&self->io(), std::move(status));
-            completion.Complete(&self->io(), StopResult{.killed = answer->killed});
-          })));
+  // For the answer or the cancellation, whichever comes first.
+  auto slot = completion.cancellation_slot();
+  const auto waiting =
+      std::make_shared<Completion<absl::StatusOr<StopResult>>>(std::move(completion));
+  if (slot.is_connected()) {
+    slot.assign([&io = io(), weak = std::weak_ptr(waiting)](asio::cancellation_type) {
+      PostTo(io, [&io, weak] {
+        const auto left = weak.lock();
+        if (left == nullptr || !*left) return;
+        left->Complete(&io,
+                       WithDelivery(absl::CancelledError("cancelled"), Delivery::kMaybeExecuted));
+      });
+    });
+  }
+  caller_->Stop(request.member, message, request.timeout,
+                Completion<absl::StatusOr<StopAnswer>>(
+                    BindTo(io(), [self = shared_from_this(), member = request.member,
+                                  waiting](absl::StatusOr<StopAnswer> answer) {
+                      if (!*waiting) return;
+                      absl::Status status =
+                          answer.ok() ? StatusOf(*answer, member) : answer.status();
+                      if (!status.ok()) return waiting->Complete(&self->io(), std::move(status));
+                      waiting->Complete(&self->io(), StopResult{.killed = answer->killed});
+                    })));
 }
 
 void KindStarter::Core::Close() {

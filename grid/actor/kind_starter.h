@@ -133,7 +133,7 @@ class KindStarter {
   }
 
   // Completes once the actor has stopped and its name is given back. kNotFound, rejected: it is not
-  // there. A stop is not retried.
+  // there. A stop is not retried. Cancellation ends the wait, not the stop.
   template <internal::GivenAs<StopRequest> Given = internal::InBraces<StopRequest>,
             typename Token = asio::use_awaitable_t<>>
   auto Stop(Given&& request, Token&& token = Token()) {

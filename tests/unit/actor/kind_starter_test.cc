@@ -226,6 +226,24 @@ TEST_F(KindStarterTest, Stop_MarksItDrainingFirst) {
   EXPECT_TRUE(stopped.done());
 }
 
+// Otherwise an actor that awaits its own stop could not be killed.
+TEST_F(KindStarterTest, Stop_TheWaitCanBeCancelled_AndTheStopGoesOn) {
+  MakeThree();
+  At("b").actors->queue = seconds(10);
+  ASSERT_TRUE(StartActor("a", Cart("7", Placement::On("b"))).ok());
+  asio::cancellation_signal cancel;
+  testing::Probe<absl::StatusOr<StopResult>> stopped("Stop");
+  At("a").starter->Stop({.name = N("shop/cart/7"), .member = "b"},
+                        asio::bind_cancellation_slot(cancel.slot(), stopped.Handler()));
+  Run(seconds(1));
+  cancel.emit(asio::cancellation_type::terminal);
+  Run(seconds(1));
+  ASSERT_TRUE(stopped.done());
+  EXPECT_EQ(stopped.value().status().code(), absl::StatusCode::kCancelled);
+  Run(seconds(10));
+  EXPECT_TRUE(Held().empty());
+}
+
 TEST_F(KindStarterTest, Stop_OfWhatIsNotThere) {
   MakeThree();
   auto stopped = StopActor("a", {.name = N("shop/cart/7"), .member = "b"});
