@@ -18,6 +18,7 @@
 #include "grid/internal/node/member_report.h"
 #include "grid/internal/node/node_parts.h"
 #include "grid/internal/node/offered_handlers.h"
+#include "grid/runtime/process_mark.h"
 #include "grid/transport/io_strand.h"
 
 namespace grid {
@@ -84,9 +85,13 @@ std::string Missing(const MembershipView& view, const std::vector<std::string>& 
 }  // namespace
 
 struct Node::Inside {
+  // A forked child has none of their threads.
+  bool HasParts() const { return parts != nullptr && !process.Inherited(); }
+
   NodeOptions options;
   absl::Status wrong = {};  // what was said before Start
   KindTable kinds = {};
+  ProcessMark process = {};  // that has started it
   bool opened = false;
   std::atomic<bool> started{false};
   std::atomic<bool> stopped{false};
@@ -105,6 +110,10 @@ Node::Node(NodeOptions options) : inside_(std::make_unique<Inside>()) {
 }
 
 Node::~Node() {
+  if (inside_->process.Inherited()) {
+    KeepInherited(std::move(inside_));
+    return;
+  }
   manager_->Stop();  // first, so that the others hear nothing of what follows
   internal::IoThread& thread = inside_->thread;
   if (!thread.started()) return;  // nothing runs
@@ -178,6 +187,7 @@ absl::Status Node::Open() {
   const absl::Status started =
       options.client ? manager_->Start() : manager_->StartListening(options.listen).status();
   if (!started.ok()) return internal::InNodeOptions(started);
+  inside_->process.Set();
   inside_->thread.Start();
   inside_->started = true;
   for (internal::WantedName& name : names) inside_->parts->Hold(std::move(name));
@@ -218,6 +228,7 @@ absl::Status Node::Join() {
 }
 
 absl::Status Node::Stop() {
+  if (inside_->process.Inherited()) return InheritedError();
   if (inside_->stopped.exchange(true)) return absl::OkStatus();
   const auto end = steady_clock::now() + inside_->options.drain_timeout;
   // The others find us no more; what has found us is served; then all is closed.
@@ -251,15 +262,16 @@ absl::Status Node::Leave() {
 }
 
 Recipients Node::To(std::string_view name, CallPolicy policy) const {
-  if (inside_->parts == nullptr) return Recipients(nullptr);
+  if (!inside_->HasParts()) return Recipients(nullptr);
   return actors().To(name, policy);
 }
 Recipients Node::To(Selector selector, Routing routing, CallPolicy policy) const {
-  if (inside_->parts == nullptr) return Recipients(nullptr);
+  if (!inside_->HasParts()) return Recipients(nullptr);
   return actors().To(std::move(selector), std::move(routing), policy);
 }
 
 absl::Status Node::Ready() const {
+  if (inside_->process.Inherited()) return InheritedError();
   if (inside_->stopped) return absl::UnavailableError("leaving");
   if (!inside_->started) return absl::UnavailableError("starting");
   if (manager_->Stats().total.same_name > 0) {
@@ -290,7 +302,7 @@ MemberDrain& Node::drain() const { return inside_->parts->drain(); }
 
 NodeStats Node::Stats() const {
   NodeStats stats{.manager = manager_->Stats()};
-  if (inside_->parts != nullptr) inside_->parts->AddStats(&stats);
+  if (inside_->HasParts()) inside_->parts->AddStats(&stats);
   return stats;
 }
 

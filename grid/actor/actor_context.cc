@@ -1,5 +1,6 @@
 #include "grid/actor/actor_context.h"
 
+#include <stdexcept>
 #include <utility>
 
 #include "grid/actor/internal/hosting/actor_cell.h"
@@ -15,8 +16,13 @@ ActorContext::~ActorContext() {
 const Name& ActorContext::name() const { return cell_.name(); }
 uint64_t ActorContext::epoch() const { return cell_.epoch(); }
 const LeaseToken& ActorContext::lease() const { return cell_.lease(); }
-ActorSystem& ActorContext::system() const { return *cell_.runtime()->system; }
 boost::asio::any_io_executor ActorContext::executor() const { return cell_.executor(); }
+
+ActorSystem& ActorContext::system() const {
+  if (ActorSystem* const system = cell_.runtime()->system) return *system;
+  throw std::logic_error(
+      "this isolated actor has no system: give RunIsolatedActor a client (isolated_client.h)");
+}
 
 const Sender& ActorContext::sender() const {
   static const auto* const nobody = new Sender;

@@ -52,7 +52,7 @@ class ActorContext {
   // Tells whether the actor still holds its name. Check it before every step that needs the name.
   const LeaseToken& lease() const;
   // An isolated actor has a system only if the program provides one (isolated_client.h). Otherwise
-  // this must not be called.
+  // this throws std::logic_error, which fails the letter.
   ActorSystem& system() const;
   // Where the actor's coroutines run, for work that it starts itself. Such work may run while
   // handlers wait, and must end with the actor (OnStop).

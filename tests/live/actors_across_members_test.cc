@@ -165,6 +165,15 @@ TEST_P(ActorsAcrossMembersTest, TheContextKnowsActorCallerAndDeadline) {
   EXPECT_EQ(seen->pid != getpid(), GetParam());
 }
 
+TEST_P(ActorsAcrossMembersTest, AnIsolatedActorWithoutAClient_IsToldThatItHasNoSystem) {
+  Start("features/1");
+  const absl::Status asked = Get(To("features"), kMember).status();
+  EXPECT_EQ(asked.ok(), !GetParam()) << asked;
+  if (GetParam()) {
+    EXPECT_THAT(asked.ToString(), HasSubstr("this isolated actor has no system"));
+  }
+}
+
 TEST_P(ActorsAcrossMembersTest, SendsAreAcknowledgedAtEachLevel) {
   Start("features/1");
   for (const Acknowledgement level :

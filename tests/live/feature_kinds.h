@@ -17,6 +17,7 @@
 #include <vector>
 
 #include "absl/strings/str_cat.h"
+#include "grid/actor/actor_system.h"
 #include "grid/actor/coroutine_actor.h"
 #include "grid/actor/kind.h"
 #include "grid/actor/sequence_check.h"
@@ -40,6 +41,7 @@ struct ContextSeen {
 inline constexpr MessageType<std::string, std::string> kSame{"same"};
 inline constexpr MessageType<NoPayload, std::string> kNothing{"nothing"};
 inline constexpr MessageType<std::string, ContextSeen> kContext{"context"};
+inline constexpr MessageType<std::string, std::string> kMember{"member"};  // by its system
 // What its sender says besides.
 inline constexpr MessageType<std::string, std::string> kMeta{"meta"};
 inline constexpr MessageType<std::string, int64_t> kCount{"count"};  // since it was made
@@ -78,6 +80,7 @@ class Features final : public Actor {
       return told;
     });
     On(kCount, [this](const std::string&, ActorContext&) -> Number { return ++count_; });
+    On(kMember, [](const std::string&, ActorContext& context) { return context.system().self(); });
     On(kThrow,
        [](const std::string& text, ActorContext&) -> Text { throw std::runtime_error(text); });
     On(kLater, [this](const std::string& text, Reply<std::string> reply, ActorContext&) {

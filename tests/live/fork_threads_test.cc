@@ -18,6 +18,7 @@
 #include <thread>
 
 #include "grid/manager.h"
+#include "grid/node.h"
 #include "grid/shared_listener.h"
 #include "tests/live/own_address.h"
 #include "tests/sanitized.h"
@@ -172,6 +173,23 @@ TEST_F(ForkThreads, Child_IsRefusedEverythingAtOnce) {
   stream.CloseSend();
   const ReadResult end = stream.ReadBlocking();
   EXPECT_TRUE(end.ok() && !end->has_value()) << end.status();
+}
+
+TEST_F(ForkThreads, Child_IsRefusedByItsParentsNode) {
+  constexpr MessageType<std::string> kNote{"note"};
+  auto node = std::make_unique<Node>(NodeOptions{.local = live::OwnHost(1)});
+  ASSERT_TRUE(node->Start().ok());
+  const int result = InChild([&] {
+    Checks checks;
+    const absl::Status sent = node->To("a/b/c").Send(kNote, "hello", use_future).get();
+    checks.Check("To", absl::IsFailedPrecondition(sent), sent.ToString());
+    checks.Refused("Ready", node->Ready());
+    checks.Refused("Stop", node->Stop());
+    node.reset();
+    return checks.failed();
+  });
+  EXPECT_EQ(result, 0);
+  EXPECT_TRUE(node->Stop().ok());
 }
 
 TEST_F(ForkThreads, Child_AwaitsTheErrorInACoroutineOfItsOwn) {
