@@ -92,12 +92,9 @@ class TypedStream {
   // error of the callback, or else the status of the stream. An error cancels the stream at the
   // caller's end; a handler returns the error, which ends the stream.
   template <typename Callback>
-  asio::awaitable<absl::Status> Results(Callback callback) {
-    for (;;) {
-      Result next = co_await Read();
-      const std::optional<absl::Status> done = Take(next, callback);
-      if (done.has_value()) co_return *done;
-    }
+  asio::awaitable<absl::Status> Results(Callback&& callback) {
+    internal::WarnOfCaptures<Callback>();
+    return ReadResults(std::forward<Callback>(callback));
   }
   template <typename Callback>
   absl::Status ResultsBlocking(Callback callback) {
@@ -117,6 +114,15 @@ class TypedStream {
   Stream& raw() { return borrowed_ != nullptr ? *borrowed_ : own_; }
 
  private:
+  template <typename Callback>
+  asio::awaitable<absl::Status> ReadResults(Callback callback) {
+    for (;;) {
+      Result next = co_await Read();
+      const std::optional<absl::Status> done = Take(next, callback);
+      if (done.has_value()) co_return *done;
+    }
+  }
+
   static Result Decoded(const ReadResult& message, const DecodeLimits& limits) {
     if (!message.ok()) return message.status();
     if (!message->has_value()) return std::optional<In>();

@@ -18,6 +18,7 @@
 #include <boost/asio/io_context.hpp>
 #include <boost/asio/use_awaitable.hpp>
 #include <chrono>
+#include <concepts>
 #include <cstddef>
 #include <cstdint>
 #include <memory>
@@ -97,11 +98,14 @@ class ActorSystem {
   //   kResourceExhausted names the limit.
   //   Those of Directory::Register, and of the factory and OnStart, which give the name back.
   template <internal::GivenAs<ActorOptions> Given = internal::InBraces<ActorOptions>,
-            typename Token = asio::use_awaitable_t<>>
-  auto Start(Name name, ActorFactory factory, Given&& options = {}, Token&& token = Token()) {
+            typename Token = asio::use_awaitable_t<>,
+            std::convertible_to<ActorFactory> Factory = ActorFactory>
+  auto Start(Name name, Factory&& factory, Given&& options = {}, Token&& token = Token()) {
+    if constexpr (internal::kIsAwaited<std::decay_t<Token>>) internal::WarnOfCaptures<Factory>();
     internal::GivenValue<ActorOptions, Given, Token> given(options);
     return internal::Initiate<Token, absl::StatusOr<ActorHandle>>(
-        token, &ActorSystem::BeginStart, core_, std::move(name), std::move(factory), given.Take());
+        token, &ActorSystem::BeginStart, core_, std::move(name),
+        ActorFactory(std::forward<Factory>(factory)), given.Take());
   }
 
   // Registers `name` and opens a mailbox without an actor. Of `options` only the mailbox and the
@@ -141,7 +145,8 @@ class ActorSystem {
   //   3. After `drain`, actors that have not finished are killed.
   //   4. Names are given back, and verbs under way end with kCancelled.
   // Completes once all have ended, with OK or with kDeadlineExceeded, which names the killed
-  // actors. Idempotent. An actor's own handler can't wait for that, and gets kFailedPrecondition.
+  // actors. Idempotent. An actor's own handler can't wait for that: co_await gives it
+  // kFailedPrecondition, and a future would block it for ever.
   template <typename Token = asio::use_awaitable_t<>>
   auto Stop(Token&& token = Token()) {
     return internal::Initiate<Token, absl::Status>(token, &ActorSystem::BeginStop, core_);

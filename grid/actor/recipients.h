@@ -124,10 +124,10 @@ class Recipients {
   // holders of the same name get separate messages. Retries follow the policy. If the name has
   // moved, they go to its new holder; with Routing::OnePerNextSegment they go to another target of
   // the group, if there is one.
-  template <typename Req, typename Resp>
-  Gathering<Resp> Gather(const MessageType<Req, Resp>& type,
-                         const std::type_identity_t<Req>& request) const {
-    return Gathering<Resp>(internal::StartGather(core_, Message<Resp>(type, request)),
+  template <typename Req, typename Resp, internal::GivenAs<Req> Given = internal::InBraces<Req>>
+  Gathering<Resp> Gather(const MessageType<Req, Resp>& type, Given&& request) const {
+    const internal::GivenValue<Req, Given> given(request);
+    return Gathering<Resp>(internal::StartGather(core_, Message<Resp>(type, *given)),
                            type.limits());
   }
   // The same, with all results together in a GatherResults<Resp>. If no target was asked, its

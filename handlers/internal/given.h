@@ -16,7 +16,8 @@
 //
 // An argument with a type, as in Call(Hello{.name = "grid"}), can't be told from a variable that
 // was moved or from a function's result, which are safe and must compile. So all three get a
-// warning that says what to write, and which -Werror does not make an error.
+// warning that says what to write, and which -Werror does not make an error. So does a lambda whose
+// captures have destructors: it is made in the same way.
 #ifndef GRID_HANDLERS_INTERNAL_GIVEN_H_
 #define GRID_HANDLERS_INTERNAL_GIVEN_H_
 
@@ -43,9 +44,25 @@ template <typename T>
                "without the type, or pass a variable without std::move")]] void
 TemporaryInCoAwait() {}
 template <typename T>
+[[gnu::noipa, gnu::warning("inside co_await g++ 12 destroys the captures of a lambda twice: make "
+                           "the lambda a variable, and pass that without std::move")]] void
+LambdaInCoAwait() {}
+
+template <typename T>
 [[gnu::always_inline]] inline void WarnOfTemporary() {
 #ifndef GRID_NO_TEMPORARY_WARNING
   TemporaryInCoAwait<T>();
+#endif
+}
+// `Given`: as deduced for a parameter Given&&.
+template <typename Given>
+[[gnu::always_inline]] inline void WarnOfCaptures() {
+#ifndef GRID_NO_TEMPORARY_WARNING
+  // Unlike std::function and its like, a lambda with captures can't be made from nothing.
+  if constexpr (std::is_class_v<Given> && !std::is_default_constructible_v<Given> &&
+                !std::is_trivially_destructible_v<Given>) {
+    LambdaInCoAwait<Given>();
+  }
 #endif
 }
 #pragma GCC diagnostic pop
@@ -55,6 +72,8 @@ inline constexpr bool kDestroyedTwice = false;
 
 template <typename T>
 void WarnOfTemporary() {}
+template <typename Given>
+void WarnOfCaptures() {}
 #endif
 
 // The type that is deduced from braces alone.
@@ -76,8 +95,8 @@ inline constexpr bool kIsAwaited<boost::asio::use_awaitable_t<Executor>> = true;
 bool IsOnStack(const void* object);
 
 // The argument as a T, converted if it has another type. Must be made in the function that has the
-// parameter.
-template <typename T, typename Given, typename Token>
+// parameter. Without a Token that function is not awaited itself, but may stand in a chain that is.
+template <typename T, typename Given, typename Token = void>
 class GivenValue {
  public:
   explicit GivenValue(Given& given) : value_(static_cast<Given&&>(given)) {

@@ -9,6 +9,7 @@
 #include <cstddef>
 #include <cstdint>
 #include <cstring>
+#include <iterator>
 #include <map>
 #include <optional>
 #include <stdexcept>
@@ -246,16 +247,34 @@ struct ValueWriter<std::vector<T>> {
   }
 };
 
+// Lists and trees. They are read by their size, not up to end(): what g++ 12 passes to an awaited call
+// may be a copy of their bytes, whose nodes lead back to the original (handlers/internal/given.h).
 template <typename T>
-struct ValueWriter<std::map<std::string, T>> {
-  static void Write(BufferSink& sink, const std::map<std::string, T>& value) {
-    Packer(sink).pack_map(static_cast<uint32_t>(CheckLength(value.size())));
-    for (const auto& [key, item] : value) {
-      WriteValue(sink, key);
-      WriteValue(sink, item);
+struct LinkedWriter {
+  static void Write(BufferSink& sink, const T& value) {
+    constexpr bool kMap = kContainer<T> == Container::kMap;
+    auto left = static_cast<uint32_t>(CheckLength(value.size()));
+    Packer packer(sink);
+    kMap ? packer.pack_map(left) : packer.pack_array(left);
+    for (auto item = value.begin(); left > 0; ++item, --left) {
+      if constexpr (kMap) {
+        WriteValue(sink, item->first);
+        WriteValue(sink, item->second);
+      } else {
+        WriteValue(sink, *item);
+      }
     }
   }
 };
+
+template <typename T>
+requires(kContainer<T> != Container::kNone && std::bidirectional_iterator<typename T::iterator> &&
+         !std::random_access_iterator<typename T::iterator> &&
+         !kHasAdaptor<T>) struct ValueWriter<T> : LinkedWriter<T> {
+};
+
+template <typename T>
+struct ValueWriter<std::map<std::string, T>> : LinkedWriter<std::map<std::string, T>> {};
 
 template <typename T>
 void WriteValue(BufferSink& sink, const T& value) {

@@ -1,9 +1,10 @@
-// Compiles with -Werror. g++ 12 warns of Typed and Adapted, which it would destroy twice.
+// Compiles with -Werror. g++ 12 warns of Typed, Adapted and one lambda, which it would destroy twice.
 #include <boost/asio/as_tuple.hpp>
 #include <string>
 
 #include "grid/manager.h"
 #include "handlers/single_handler.h"
+#include "handlers/stream_handler.h"
 
 struct Typed {
   std::string name;
@@ -28,4 +29,13 @@ boost::asio::awaitable<void> Ask(grid::Connection peer, Safe variable) {
   (void)co_await kAsk<Safe>.Call(peer, {.name = "a"});
   (void)co_await kAsk<Safe>.Call(peer, variable);
   kAsk<Safe>.Call(peer, Safe{.name = "a"}, {}, [](const absl::StatusOr<int>&) {});
+}
+
+using Names = grid::StreamHandler<Safe, grid::NoPayload, Safe>;
+
+boost::asio::awaitable<void> Read(Names::CallerStream names, std::string text) {
+  (void)co_await names.Results([text](Safe&) { return absl::UnknownError(text); });
+  (void)co_await names.Results([&text](Safe&) { return absl::UnknownError(text); });
+  const auto variable = [text](Safe&) { return absl::UnknownError(text); };
+  (void)co_await names.Results(variable);
 }

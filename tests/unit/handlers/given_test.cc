@@ -7,7 +7,9 @@
 #include <boost/asio/co_spawn.hpp>
 #include <boost/asio/detached.hpp>
 #include <boost/asio/io_context.hpp>
+#include <list>
 #include <map>
+#include <set>
 #include <string>
 #include <vector>
 
@@ -96,6 +98,30 @@ TEST_F(GivenTest, Otherwise) {
     test->Expect(co_await kAsk.Call(to, make()), kLong, "");
   }(this, mirror_));
   EXPECT_EQ(answers_, 5);
+}
+
+struct Linked {
+  std::map<std::string, int> by_name = {};
+  std::map<int, std::string> by_number = {};
+  std::set<std::string> set = {};
+  std::list<int> list = {};
+  MSGPACK_DEFINE_MAP(by_name, by_number, set, list);
+  bool operator==(const Linked&) const = default;
+};
+constexpr SingleHandler<Linked, Linked> kLinked{HandlerId{10}};
+
+TEST_F(GivenTest, ListsAndTrees_InBraces_GivenOrLeftOut) {
+  const Linked full{{{"a", 1}, {kLong, 2}}, {{1, kLong}}, {"a", "b", kLong}, {3, 2, 1}};
+  std::vector<absl::StatusOr<Linked>> answers;
+  Run([](Mirror& to, const Linked& all, auto& out) -> asio::awaitable<void> {
+    out.push_back(co_await kLinked.Call(
+        to,
+        {.by_name = all.by_name, .by_number = all.by_number, .set = all.set, .list = all.list}));
+    out.push_back(co_await kLinked.Call(to, {.list = all.list}));
+  }(mirror_, full, answers));
+  ASSERT_EQ(answers.size(), 2u);
+  EXPECT_EQ(answers[0].value_or(Linked()), full);
+  EXPECT_EQ(answers[1].value_or(Linked()), Linked{.list = full.list});
 }
 
 struct Plan {
