@@ -24,6 +24,7 @@ struct Table {
   std::vector<uint64_t> deregistered = {};  // epochs
   absl::Status deregister = {};             // its answer
   uint64_t expected = 0;                    // claims, by the last renewal
+  bool fresh = true;                        // what renewals are told
 };
 
 // Answers everything at once, but for claims and updates.
@@ -33,7 +34,7 @@ class SlowClaims final : public AnsweringBackend {
 
   void Renew(LeaseCall call, Duration, Done<LeaseGrant> done) override {
     table_.expected = call.holds;
-    Answer(std::move(done), LeaseGrant{.fresh = true});
+    Answer(std::move(done), LeaseGrant{.fresh = table_.fresh});
   }
   void Register(RegisterCall call, Duration, Done<Entry> done) override {
     if (call.claim != 0) {
@@ -103,8 +104,9 @@ TEST_F(LateClaimTest, AnUpdateThatArrivesBeforeTheClaim_IsRepeated) {
   held.Update({{"a", "b"}}, seconds(10), updated.Handler());
   RunFor(milliseconds(1'200));
   std::exchange(table_.update, nullptr)(absl::NotFoundError("not registered"));
+  table_.fresh = false;
   AnswerClaim();
-  RunFor(milliseconds(200));
+  RunFor(seconds(1));
   ASSERT_NE(table_.update, nullptr);
   std::exchange(table_.update, nullptr)(absl::OkStatus());
   testing::Drain(io_);

@@ -89,7 +89,7 @@ TEST(DirectoryChoiceTest, NameWhatIsWrong) {
   EXPECT_THAT(WhyNot({.directory = "hosted:here"}),
               HasSubstr("NodeOptions::directory hosted:here: host"));
   for (const char* address :
-       {"", "a", "a:", "a:x", "a:0", "a:1/", "http://a:1", "u@a:1", "[::80]"}) {
+       {"", "a", "a:", "a:x", "a:0", "a:1/v3", "http://a:1", "u@a:1", "[::80]"}) {
     EXPECT_THAT(WhyNot({.directory = std::string("etcd://b:1,") + address}),
                 EndsWith(std::string(": \"") + address + "\" is not HOST:PORT"));
   }
