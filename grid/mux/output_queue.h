@@ -121,6 +121,8 @@ class OutputQueue {
   // writer, until FinishWrite.
   MutableBytes StartWrite();
   void FinishWrite();
+  // Of the batch that is with the writer.
+  size_t writing_bytes() const { return with_writer_.bytes(); }
 
   // What is not yet written: encoded messages, the batch being written included, and payloads that
   // are to be cut.

@@ -126,6 +126,8 @@ class Session {
     output_.FinishWrite();
     GoOn();
   }
+  // Before FinishWrite, if the socket did not take the batch at once.
+  void OnSlowWrite(TimePoint now) { OnBytesMoved(output_.writing_bytes(), now); }
   // Resumes what waits for the output to become shorter. Must also be called after each event:
   // calls that end remove their messages from the output.
   void GoOn() {
@@ -275,6 +277,11 @@ class Session {
   void Fail(SessionEnd why, std::string_view detail);
   void OnPing(const Message& message);
   void OnPong(const Message& message);
+  // On a slow line a Ping or its Pong waits behind data that is with the kernel already. A full batch
+  // that has come through is therefore as good as a Pong.
+  void OnBytesMoved(size_t bytes, TimePoint now) {
+    if (bytes >= OutputQueue::kBatchBytes / 2) alive_at_ = now;
+  }
   void OnPingTimer();
   void SendPing();
   void SendPong(const Message& ping, const PongMessage& pong);
@@ -469,7 +476,7 @@ class Session {
   Buffer scratch_;  // control payloads are encoded here
 
   TimerNode ping_timer_;
-  TimePoint last_pong_;  // or the start
+  TimePoint alive_at_;  // the last Pong, or what stands for one; at first the start
   TimePoint ping_sent_;
   Duration round_trip_ = Duration::max();  // the shortest that a ping took; max: none has yet
   TimePoint next_ping_;

@@ -190,6 +190,7 @@ void Link::OnWritten() {
   if (!first_.is_nil()) {
     first_ = Buffer();
   } else {
+    session_.OnSlowWrite(Now());
     session_.FinishWrite();
   }
   if (down_) return;

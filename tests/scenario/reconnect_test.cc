@@ -114,6 +114,21 @@ TEST_F(ReconnectTest, StalledPeer_IsDroppedByPingTimeoutAfterTwentySeconds) {
   ExpectIdle();
 }
 
+class SlowLineTest : public ScenarioTest {};
+
+// Each Ping waits 13 s behind what the network has taken already, first in one direction, then in the other.
+TEST_F(SlowLineTest, PongsThatWaitBehindData_DoNotCostTheConnection) {
+  Make({.network = {.bytes_per_second = 40'000, .window_bytes = size_t{512} << 10}});
+  ASSERT_TRUE(cluster().StartAll());
+  const std::string payload(2'000'000, 'x');
+  ReplyProbe probe;
+  cluster().Peer(0, 1).Request(kEcho, AsBytes(payload), {.timeout = minutes(10)}, probe.Handler());
+  ASSERT_TRUE(cluster().RunUntil([&] { return probe.done(); }, minutes(5)));
+  ASSERT_TRUE(probe.value().ok()) << probe.value().status();
+  EXPECT_EQ(probe.value()->size(), payload.size());
+  EXPECT_EQ(Stats(0, 1).connects, 1u);
+}
+
 TEST_F(ReconnectTest, IdleConnection_StaysByItsPings) {
   Start();
   cluster().RunFor(hours(1));
