@@ -16,6 +16,8 @@ namespace {
 
 // How often a write in progress is looked at; what a stalled one lasts longer than the limit.
 constexpr std::chrono::milliseconds kStallCheck{500};
+// Added to that limit: TCP sends a lost segment again after about two round trips, and then after four more.
+constexpr int kStallRoundTrips = 6;
 
 // Bytes of large payloads that one event writes before others have their turn: as much as is read
 // at once.
@@ -315,7 +317,8 @@ void Link::OnStallTimer() {
   if (stall_since_ == TimePoint() || progress != stall_progress_) {
     stall_progress_ = progress;
     stall_since_ = now;
-  } else if (now - stall_since_ >= config_.write_stall - kStallCheck) {
+  } else if (now - stall_since_ >=
+             config_.write_stall + kStallRoundTrips * transport_->round_trip() - kStallCheck) {
     return Close(DisconnectedError("a write made no progress", Delivery::kMaybeExecuted),
                  CloseCode::kPolicyViolation, "close-write-stall");
   }

@@ -34,6 +34,9 @@ class MemoryLink::EndTransport final : public Transport {
     link_->Close(side_, code, reason);
   }
   uint64_t write_progress() const override { return link_->ends_[side_].progress; }
+  std::chrono::microseconds round_trip() const override {
+    return std::chrono::ceil<std::chrono::microseconds>(2 * link_->context_->options.min_latency);
+  }
   const std::string& remote_address() const override {
     return link_->ends_[side_].place.remote_address;
   }

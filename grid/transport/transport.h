@@ -6,6 +6,7 @@
 #ifndef GRID_GRID_TRANSPORT_TRANSPORT_H_
 #define GRID_GRID_TRANSPORT_TRANSPORT_H_
 
+#include <chrono>
 #include <cstdint>
 #include <string>
 #include <string_view>
@@ -75,6 +76,8 @@ class Transport {
   // Changes whenever the peer's kernel has acknowledged bytes. A write during which it stays the
   // same is stalled.
   virtual uint64_t write_progress() const = 0;
+  // How long an acknowledgement takes at present; 0: unknown.
+  virtual std::chrono::microseconds round_trip() const { return {}; }
 
   virtual const std::string& remote_address() const = 0;  // "127.0.0.1:4711"
   virtual const std::string& tls_subject() const = 0;  // of the peer's certificate; empty without

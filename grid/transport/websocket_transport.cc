@@ -1,7 +1,9 @@
 #include "grid/transport/websocket_transport.h"
 
 #include <linux/sockios.h>
+#include <netinet/tcp.h>
 #include <sys/ioctl.h>
+#include <sys/socket.h>
 
 #include <boost/asio/error.hpp>
 #include <boost/asio/ssl/error.hpp>
@@ -108,7 +110,14 @@ class TransportCore final : public std::enable_shared_from_this<TransportCore> {
   uint64_t progress() const {
     int unacknowledged = 0;
     ioctl(channel_.socket().native_handle(), SIOCOUTQ, &unacknowledged);
-    return written_ - static_cast<uint64_t>(unacknowledged);
+    // Behind a lost segment only selective acknowledgements go on.
+    return written_ - static_cast<uint64_t>(unacknowledged) + TcpInfo().tcpi_sacked;
+  }
+  tcp_info TcpInfo() const {
+    tcp_info info{};
+    socklen_t size = sizeof(info);
+    getsockopt(channel_.socket().native_handle(), IPPROTO_TCP, TCP_INFO, &info, &size);
+    return info;
   }
 
  private:
@@ -318,5 +327,8 @@ void WebSocketTransport::Close(CloseCode code, std::string_view reason) {
   core_->Close(code, reason);
 }
 uint64_t WebSocketTransport::write_progress() const { return core_->progress(); }
+std::chrono::microseconds WebSocketTransport::round_trip() const {
+  return std::chrono::microseconds(core_->TcpInfo().tcpi_rtt);
+}
 
 }  // namespace grid::internal

@@ -34,6 +34,7 @@ class WebSocketTransport final : public Transport {
   bool Write(MutableBytes message) override;
   void Close(CloseCode code, std::string_view reason) override;
   uint64_t write_progress() const override;
+  std::chrono::microseconds round_trip() const override;
   const std::string& remote_address() const override { return remote_address_; }
   const std::string& tls_subject() const override { return tls_subject_; }
 

@@ -129,6 +129,19 @@ TEST_F(SlowLineTest, PongsThatWaitBehindData_DoNotCostTheConnection) {
   EXPECT_EQ(Stats(0, 1).connects, 1u);
 }
 
+TEST_F(SlowLineTest, AStalledWrite_HasTheTimeThatTcpNeedsToSendAgain) {
+  Make({.network = {.min_latency = milliseconds(200), .max_latency = milliseconds(200)}});
+  ASSERT_TRUE(cluster().StartAll());
+  const std::string payload(1'000'000, 'x');  // more than the network takes
+  ReplyProbe probe;
+  cluster().Stall(0, 1);
+  cluster().Peer(0, 1).Request(kEcho, AsBytes(payload), {}, probe.Handler());
+  cluster().RunFor(seconds(5));
+  cluster().Heal(0, 1);
+  ASSERT_TRUE(cluster().RunUntil([&] { return probe.done(); }, minutes(1)));
+  EXPECT_TRUE(probe.value().ok()) << probe.value().status();
+}
+
 TEST_F(ReconnectTest, IdleConnection_StaysByItsPings) {
   Start();
   cluster().RunFor(hours(1));
