@@ -16,7 +16,7 @@ namespace {
 
 // How often a write in progress is looked at; what a stalled one lasts longer than the limit.
 constexpr std::chrono::milliseconds kStallCheck{500};
-// Added to that limit: TCP sends a lost segment again after about two round trips, and then after four more.
+// Added to that limit: TCP sends a lost segment again after about two round trips, then after four.
 constexpr int kStallRoundTrips = 6;
 
 // Bytes of large payloads that one event writes before others have their turn: as much as is read

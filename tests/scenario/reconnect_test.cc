@@ -116,7 +116,7 @@ TEST_F(ReconnectTest, StalledPeer_IsDroppedByPingTimeoutAfterTwentySeconds) {
 
 class SlowLineTest : public ScenarioTest {};
 
-// Each Ping waits 13 s behind what the network has taken already, first in one direction, then in the other.
+// Each Ping waits 13 s behind what the network has taken already, in each direction in turn.
 TEST_F(SlowLineTest, PongsThatWaitBehindData_DoNotCostTheConnection) {
   Make({.network = {.bytes_per_second = 40'000, .window_bytes = size_t{512} << 10}});
   ASSERT_TRUE(cluster().StartAll());
