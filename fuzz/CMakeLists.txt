@@ -1,6 +1,6 @@
 # One program for each fuzz_<target>.cc. With GRID_FUZZ it is a libFuzzer binary, and its test
-# searches on from corpus/<target>/ for GRID_FUZZ_SECONDS of its environment; without, a small main runs
-# every file of the corpus.
+# searches on from corpus/<target>/, for GRID_FUZZ_SECONDS and by GRID_FUZZ_SEED of its environment; without, a
+# small main runs every file of the corpus.
 file(GLOB sources CONFIGURE_DEPENDS "${CMAKE_CURRENT_SOURCE_DIR}/fuzz_*.cc")
 add_custom_target(fuzzers)
 foreach(source IN LISTS sources)
@@ -17,8 +17,9 @@ foreach(source IN LISTS sources)
     add_test(
       NAME fuzz_run_${target}
       COMMAND
-        sh -c "exec \"$0\" -max_total_time=\${GRID_FUZZ_SECONDS:-20} \"$@\"" "$<TARGET_FILE:${program}>"
-        -timeout=10 -rss_limit_mb=2048 -print_final_stats=1 -verbosity=0
+        sh -c "exec \"$@\" -max_total_time=\${GRID_FUZZ_SECONDS:-20} -seed=\${GRID_FUZZ_SEED:-1}" -
+        ${CMAKE_CROSSCOMPILING_EMULATOR} "$<TARGET_FILE:${program}>"
+        -timeout=10 -rss_limit_mb=2048 -print_final_stats=1 -verbosity=0 -reload=0
         "${CMAKE_CURRENT_BINARY_DIR}/found/${target}" "${corpus}"
     )
     set_tests_properties(fuzz_run_${target} PROPERTIES LABELS fuzz)

@@ -66,8 +66,9 @@ void RoundTrip(const Message& message, size_t decoded_size) {
   Message again;
   BytesView rest;
   Require(DecodeMessage(out, &again, &rest) == DecodeError::kOk, "an encoded message is refused");
-  const size_t block = message.extension.empty() ? 0 : 2 + message.extension.size();
-  Require(rest.size() == block, "an encoded message has a rest");
+  const size_t block = message.extension.size();
+  Require(rest.size() == (block == 0 ? 0 : internal::BinHeaderSizeFor(block) + block),
+          "an encoded message has a rest");
   Require(again.mux_id == message.mux_id && again.seq == message.seq &&
               again.deadline_ms == message.deadline_ms && again.handler == message.handler &&
               again.op == message.op && again.flags == message.flags &&

@@ -140,12 +140,12 @@ BytesView ReadUsualArray(BytesView bytes, Message* message) {
 // Most fields of most messages take one byte.
 size_t FieldSize(uint64_t value) { return value < 0x80 ? 1 : internal::UintSize(value); }
 
-// The extension block that is all of `tail`; empty: there is none.
+// The extension block that is all of `tail`; nil: there is none. No bytes are no map.
 BytesView ExtensionIn(BytesView tail) {
   BytesView block;
   MsgpackReader reader(tail);
   if (reader.ReadBin(&block) != MsgpackError::kOk || reader.remaining() != 0) return {};
-  return block;
+  return block.empty() ? BytesView() : block;
 }
 
 }  // namespace

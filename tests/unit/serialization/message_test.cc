@@ -249,6 +249,13 @@ TEST(Message, BytesBetweenArrayAndTrailersAreTheRest) {
   EXPECT_EQ(std::string(reinterpret_cast<const char*>(in.subroute), 32), subroute);
 }
 
+TEST(Message, AnExtensionBlockWithoutBytesIsMalformed) {
+  const std::string bytes = FromHex("97050000000e40c400c400");
+  Message in;
+  ASSERT_EQ(DecodeMessage(AsBytes(bytes), &in), DecodeError::kOk);
+  EXPECT_TRUE(IsNil(in.extension));
+}
+
 TEST(Message, UnknownOpsAndFlagsAreRead) {
   const std::string bytes = FromHex("970500000000cce0c400");
   Message in;
