@@ -18,12 +18,24 @@ OTHERS = re.compile(r"(bench/peers|tests/consumer|tests/compile_fail)/")
 @dataclasses.dataclass(frozen=True)
 class Source:
     path: str
-    target: str
+    object: str  # what the build makes of it, in the build's folder
     command: tuple  # the compiler and its flags, without input and output
+
+    @property
+    def target(self):
+        return self.object.partition(".dir/")[0]
 
 
 def output(*command):
     return subprocess.run(command, check=True, stdout=subprocess.PIPE).stdout
+
+
+def compiles(tree, made, *flags):
+    """Runs the build's own command for one object, so that its compiler cache is asked, but not those of the
+    libraries that the build would finish first."""
+    command = output("ninja", "-C", tree, "-t", "commands", "-s", made).decode().strip()
+    pathlib.Path(tree, made).parent.mkdir(parents=True, exist_ok=True)
+    return subprocess.run(" ".join([command, *flags]), shell=True, cwd=tree, check=False).returncode == 0
 
 
 def configured(tree, named, *options):
@@ -31,15 +43,17 @@ def configured(tree, named, *options):
     the code that protoc writes, and precompiled headers. Changes to the project's folder."""
     os.chdir(ROOT)
     output("cmake", "--preset", "clang", "-B", tree, "--log-level=WARNING", *options)
-    known, needed = {}, ["messages"]
+    known, precompiled = {}, []
     for entry in json.loads(pathlib.Path(tree, "compile_commands.json").read_text()):
         *command, _o, made, _c, _file = shlex.split(entry["command"])
         path = os.path.relpath(entry["file"])
-        known[path] = Source(path, made.partition(".dir/")[0], tuple(command))
+        known[path] = Source(path, made, tuple(command))
         if made.endswith(".pch"):
-            needed.append(made)
-    subprocess.run(["cmake", "--build", tree, "--target", *needed, "--", "--quiet"], check=True,
+            precompiled.append(made)
+    subprocess.run(["cmake", "--build", tree, "--target", "messages", "--", "--quiet"], check=True,
                    stdout=sys.stderr)
+    if not all(side_by_side(lambda made: compiles(tree, made), precompiled)):
+        sys.exit("the precompiled headers do not compile")
     everything = output("git", "ls-files", "-co", "--exclude-standard", "--", "*.cc").decode().split()
     paths = sorted(path for path in named or everything if not OTHERS.match(path))
     for path in paths:
