@@ -16,10 +16,10 @@ class PacedBackend final : public DirectoryBackend {
 
   void Register(RegisterCall call, Duration limit, Done<Entry> done) override {
     if (call.claim != 0) return table_->Register(std::move(call), limit, std::move(done));
-    InTurn(&DirectoryBackend::Register, std::move(call), limit, std::move(done));
+    turns_.Run(*table_, &DirectoryBackend::Register, std::move(call), limit, std::move(done));
   }
   void Update(UpdateCall call, Duration limit, StatusDone done) override {
-    InTurn(&DirectoryBackend::Update, std::move(call), limit, std::move(done));
+    turns_.Run(*table_, &DirectoryBackend::Update, std::move(call), limit, std::move(done));
   }
   void Deregister(DeregisterCall call, Duration limit, StatusDone done) override {
     // It never misses its turn, or a later Register of the same name would pass it.
@@ -29,7 +29,7 @@ class PacedBackend final : public DirectoryBackend {
                });
   }
   void Resolve(Selector selector, Duration limit, Done<std::vector<Entry>> done) override {
-    InTurn(&DirectoryBackend::Resolve, std::move(selector), limit, std::move(done));
+    turns_.Run(*table_, &DirectoryBackend::Resolve, std::move(selector), limit, std::move(done));
   }
 
   void Renew(LeaseCall call, Duration limit, Done<LeaseGrant> done) override {
@@ -53,15 +53,6 @@ class PacedBackend final : public DirectoryBackend {
   void Close() override { table_->Close(); }
 
  private:
-  template <typename Call, typename Callback>
-  void InTurn(void (DirectoryBackend::*operation)(Call, Duration, Callback), Call call,
-              Duration limit, Callback done) {
-    turns_.Run(limit, std::move(done),
-               [this, operation, call = std::move(call)](Duration left, Callback answered) mutable {
-                 (*table_.*operation)(std::move(call), left, std::move(answered));
-               });
-  }
-
   const std::shared_ptr<Clock> clock_;
   RequestTurns turns_;
   const std::unique_ptr<DirectoryBackend> table_;

@@ -172,29 +172,22 @@ void EtcdBackend::End(LeaseCall call, Duration limit, StatusDone done) {
 
 // --- What takes turns ---
 
-template <typename Call, typename Callback>
-void EtcdBackend::InTurn(void (EtcdBackend::*now)(Call, Duration, Callback), Call call,
-                         Duration limit, Callback done) {
-  gateway_->turns().Run(limit, std::move(done),
-                        [this, now, call = std::move(call)](Duration left, Callback over) mutable {
-                          (this->*now)(std::move(call), left, std::move(over));
-                        });
-}
-
 void EtcdBackend::Register(RegisterCall call, Duration limit, Done<Entry> done) {
-  InTurn(&EtcdBackend::RegisterNow, std::move(call), limit, std::move(done));
+  gateway_->turns().Run(*this, &EtcdBackend::RegisterNow, std::move(call), limit, std::move(done));
 }
 
 void EtcdBackend::Update(UpdateCall call, Duration limit, StatusDone done) {
-  InTurn(&EtcdBackend::UpdateNow, std::move(call), limit, std::move(done));
+  gateway_->turns().Run(*this, &EtcdBackend::UpdateNow, std::move(call), limit, std::move(done));
 }
 
 void EtcdBackend::Deregister(DeregisterCall call, Duration limit, StatusDone done) {
-  InTurn(&EtcdBackend::DeregisterNow, std::move(call), limit, std::move(done));
+  gateway_->turns().Run(*this, &EtcdBackend::DeregisterNow, std::move(call), limit,
+                        std::move(done));
 }
 
 void EtcdBackend::Resolve(Selector selector, Duration limit, Done<std::vector<Entry>> done) {
-  InTurn(&EtcdBackend::ResolveNow, std::move(selector), limit, std::move(done));
+  gateway_->turns().Run(*this, &EtcdBackend::ResolveNow, std::move(selector), limit,
+                        std::move(done));
 }
 
 // --- Registrations ---

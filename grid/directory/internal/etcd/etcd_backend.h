@@ -50,9 +50,6 @@ class EtcdBackend final : public DirectoryBackend {
   void KeepAlive(LeaseCall call, Duration limit, Done<LeaseGrant> done);
   // `lease` is gone: completes with the reason.
   void ExplainEnd(LeaseCall call, uint64_t lease, Duration limit, Done<LeaseGrant> done);
-  template <typename Call, typename Callback>
-  void InTurn(void (EtcdBackend::*now)(Call, Duration, Callback), Call call, Duration limit,
-              Callback done);
   void RegisterNow(RegisterCall call, Duration limit, Done<Entry> done);
   void UpdateNow(UpdateCall call, Duration limit, StatusDone done);
   void DeregisterNow(DeregisterCall call, Duration limit, StatusDone done);
