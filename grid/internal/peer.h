@@ -164,7 +164,7 @@ class Peer final : public LinkOwner, public std::enable_shared_from_this<Peer> {
   }
   // The error of a call that does not wait. Counts the call if the peer drains.
   absl::Status NotConnected() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
-  void CancelRequest(const std::shared_ptr<CallCancellation>& cancellation, uint64_t waiter);
+  void CancelRequest(const std::shared_ptr<CallCancellation>& cancellation);
 
   const std::shared_ptr<ManagerCore> core_;
   const std::string host_;

@@ -134,22 +134,16 @@ void Peer::StartRequest(HandlerId handler, const SubrouteId* subroute, PayloadRe
 
   std::shared_ptr<CallCancellation> cancellation;
   auto slot = completion.cancellation_slot();
-  auto waiter = std::shared_ptr<std::atomic<uint64_t>>();
   if (slot.is_connected()) {
     cancellation = std::allocate_shared<CallCancellation>(RecyclingAllocator<CallCancellation>());
-    waiter =
-        std::allocate_shared<std::atomic<uint64_t>>(RecyclingAllocator<std::atomic<uint64_t>>(), 0);
-    slot.assign([weak = weak_from_this(), cancellation, waiter](asio::cancellation_type type) {
+    slot.assign([weak = weak_from_this(), cancellation](asio::cancellation_type type) {
       if ((type & asio::cancellation_type::all) == asio::cancellation_type::none) return;
-      if (auto self = weak.lock()) self->CancelRequest(cancellation, waiter->load());
+      if (auto self = weak.lock()) self->CancelRequest(cancellation);
     });
   }
 
   if (here != nullptr) {
-    if (cancellation != nullptr) {
-      std::lock_guard lock(cancellation->mutex);
-      cancellation->link = here->weak_from_this();
-    }
+    if (cancellation != nullptr) cancellation->GoesBy(*here);
     return here->StartCall({.handler = handler.value(),
                             .subroute = subroute,
                             .payload = payload,
@@ -179,10 +173,7 @@ void Peer::StartRequest(HandlerId handler, const SubrouteId* subroute, PayloadRe
       handler, subroute, out.Wire(payload).Take(*core_->pool()), deadline, options, compressed,
       KeptCallMeta(options.meta(), core_->pool().get()), std::move(completion), cancellation);
   if (link != nullptr) {
-    if (cancellation != nullptr) {
-      std::lock_guard lock(cancellation->mutex);
-      cancellation->link = link;
-    }
+    if (cancellation != nullptr) cancellation->GoesBy(*link);
     CallTask* const raw = call.get();
     std::unique_ptr<LinkTask> task = std::move(call);
     if (!link->Post(task)) {
@@ -194,32 +185,24 @@ void Peer::StartRequest(HandlerId handler, const SubrouteId* subroute, PayloadRe
   const auto number = Wait(
       deadline, [shared, self = shared_from_this()](absl::StatusOr<std::shared_ptr<Link>> ready) {
         if (!ready.ok()) return shared->Fail(*self, ready.status());
-        if (shared->cancellation() != nullptr) {
-          std::lock_guard lock(shared->cancellation()->mutex);
-          shared->cancellation()->link = *ready;
-        }
+        if (shared->cancellation() != nullptr) shared->cancellation()->GoesBy(**ready);
         shared->Run(**ready);
       });
   if (!number.ok()) return shared->Fail(*this, number.status());
-  if (waiter == nullptr) return;
-  waiter->store(*number);
+  if (cancellation == nullptr) return;
+  cancellation->waiter = *number;
   // A cancellation that came before the number was known found nobody to end.
-  if (cancellation->IsCancelled()) CancelRequest(cancellation, *number);
+  if (cancellation->cancelled()) CancelRequest(cancellation);
 }
 
-void Peer::CancelRequest(const std::shared_ptr<CallCancellation>& cancellation, uint64_t waiter) {
-  std::shared_ptr<Link> link;
-  {
-    std::lock_guard lock(cancellation->mutex);
-    cancellation->cancelled = true;
-    link = cancellation->link.lock();
-  }
-  if (link != nullptr) {
+void Peer::CancelRequest(const std::shared_ptr<CallCancellation>& cancellation) {
+  if (const std::shared_ptr<Link> link = cancellation->Cancel(); link != nullptr) {
     std::unique_ptr<LinkTask> task = std::make_unique<CancelTask>(cancellation);
     link->Post(task);  // down: the call has been completed
     return;
   }
-  EndWaiter(waiter, WithDelivery(absl::CancelledError("cancelled"), Delivery::kNotSent));
+  EndWaiter(cancellation->waiter,
+            WithDelivery(absl::CancelledError("cancelled"), Delivery::kNotSent));
 }
 
 absl::StatusOr<Stream> Peer::OpenStream(HandlerId handler, const SubrouteId* subroute,

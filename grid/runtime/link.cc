@@ -388,9 +388,20 @@ void Link::Close(const absl::Status& status, CloseCode code, std::string_view ca
 
 // --- Calls ---
 
+void CallCancellation::GoesBy(Link& link) {
+  std::lock_guard lock(mutex_);
+  link_ = link.weak_from_this();
+}
+
+std::shared_ptr<Link> CallCancellation::Cancel() {
+  cancelled_ = true;
+  std::lock_guard lock(mutex_);
+  return link_.lock();
+}
+
 void Link::StartCall(CallArgs&& args, const Compression& compression, ReplyHandler handler,
                      const std::shared_ptr<CallCancellation>& cancellation) {
-  if (cancellation != nullptr && cancellation->IsCancelled()) {
+  if (cancellation != nullptr && cancellation->cancelled()) {
     if (CallLedger* const calls = loop_.calls(); calls != nullptr) {
       calls->AddUnsent(caller_.host, args.handler, args.subroute, absl::StatusCode::kCancelled);
     }

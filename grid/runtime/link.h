@@ -73,16 +73,20 @@ struct LinkServices {
 
 // Connects the cancellation slot of a request with its place in a session. Made only for requests
 // whose completion has a slot.
-struct CallCancellation {
-  std::mutex mutex;
-  bool cancelled ABSL_GUARDED_BY(mutex) = false;
-  std::weak_ptr<Link> link ABSL_GUARDED_BY(mutex);  // once one was chosen
-  uint64_t mux_id = 0;                              // loop thread only
+class CallCancellation {
+ public:
+  void GoesBy(Link& link);
+  // Returns the link that has the request; null: none was chosen yet, or it is gone.
+  std::shared_ptr<Link> Cancel();
+  bool cancelled() const { return cancelled_; }
 
-  bool IsCancelled() {
-    std::lock_guard lock(mutex);
-    return cancelled;
-  }
+  std::atomic<uint64_t> waiter{0};  // its number with the peer, if it waits for a link
+  uint64_t mux_id = 0;              // loop thread only
+
+ private:
+  std::atomic<bool> cancelled_{false};
+  std::mutex mutex_;
+  std::weak_ptr<Link> link_ ABSL_GUARDED_BY(mutex_);
 };
 
 class Link final : public std::enable_shared_from_this<Link>,
