@@ -7,6 +7,7 @@ import platform
 import re
 import statistics
 import subprocess
+import time
 
 import cases
 
@@ -173,6 +174,17 @@ def read(path):
         return ""
 
 
+def busy_cores(seconds=0.25):
+    """How many processors work now. The load average would tell of the build that has just ended."""
+    def worked():
+        user, nice, system = map(int, read("/proc/stat").split()[1:4])
+        return (user + nice + system) / os.sysconf("SC_CLK_TCK")
+
+    before = worked()
+    time.sleep(seconds)
+    return (worked() - before) / seconds
+
+
 def machine(build):
     model = re.search(r"^model name\s*:\s*(.*)$", read("/proc/cpuinfo"), re.MULTILINE)
     compiler = re.search(r"^CMAKE_CXX_COMPILER:\w+=(.*)$", read(build / "CMakeCache.txt"),
@@ -186,6 +198,7 @@ def machine(build):
         "congestion_control":
             read("/proc/sys/net/ipv4/tcp_congestion_control").strip() or "unknown",
         "load_average": os.getloadavg()[0],
+        "busy_cores": busy_cores(),
         "date": datetime.datetime.now().astimezone().isoformat(timespec="minutes"),
     }
 

@@ -121,14 +121,14 @@ class BenchTest(unittest.TestCase):
         self.program("bench_grid", {"rps": 690})
         self.program("bench_beast_packed", {"rps": 1000})
         self.program("bench_beast", {"rps": 50})
-        self.program("bench_zmq", {"rps": 345})
+        self.program("bench_zmq", {"rps": 276})
         result = self.bench("--quick", "--only", "echo 512 B P=256, (grid io|packed beast|beast|zmq)$",
                             "--repetitions", "1", status=1)
         self.assertEqual(self.cells(result.stdout, "io handler, of packed"),
                          ["echo 512 B P=256", "io handler, of packed Beast", "0.690", ">= × 0.7",
                           "FAIL"])
         self.assertEqual(self.cells(result.stdout, "io handler, of ZeroMQ")[2:],
-                         ["2.00", ">= × 2", "pass"])
+                         ["2.50", ">= × 2.5", "pass"])
         self.assertEqual(self.cells(result.stdout, "io handler, of gRPC")[-1], "not measured")
         self.assertIn("1 targets are missed", result.stderr)
 
@@ -155,10 +155,10 @@ class BenchTest(unittest.TestCase):
         self.assertEqual(self.cells(out, "io handler, of packed")[-1], "not measured")
 
     def test_target_of_latency_is_met_below_it(self):
-        self.program("bench_grid", {"p50_us": 80})
+        self.program("bench_grid", {"p50_us": 60})
         self.program("bench_beast", {"p50_us": 75})
         out = self.bench("--only", "512 B P=1, (grid io|beast)", "--repetitions", "1").stdout
-        self.assertEqual(self.cells(out, "latency, of Beast")[2:], ["1.07", "<= × 1.15", "pass"])
+        self.assertEqual(self.cells(out, "latency, of Beast")[2:], ["0.800", "<= × 1", "pass"])
 
     def test_allocations_come_from_a_micro_benchmark(self):
         self.program("session_bench")
@@ -179,8 +179,8 @@ class BenchTest(unittest.TestCase):
         self.assertIn("| echo 512 B P=64 | tcp | 6.00 /s |", text)
         self.assertNotIn("old", text)
         out = json.loads((self.folder / "out.json").read_text())
-        self.assertLessEqual({"cpu", "cores", "kernel", "compiler", "congestion_control", "date"},
-                             out["machine"].keys())
+        self.assertLessEqual({"cpu", "cores", "kernel", "compiler", "congestion_control", "date",
+                              "load_average", "busy_cores"}, out["machine"].keys())
         (case,) = out["cases"]
         self.assertEqual([report["rps"] for report in case["repetitions"]], [5, 7])
         self.assertEqual(case["median"]["rps"], 6)
