@@ -209,7 +209,7 @@ class RandomRun {
 TEST(SimulationTest, WhateverHappens_NothingIsHeldTwice_AndNothingIsLost) {
   for (const uint64_t seed : testing::Seeds(kSanitized ? 4 : 20)) {
     RandomRun run(seed);
-    run.Go();
+    EXPECT_NO_THROW(run.Go());
     ASSERT_FALSE(::testing::Test::HasFailure())
         << "again: GRID_SEEDS=" << seed << "-" << seed << "\n"
         << run.story();

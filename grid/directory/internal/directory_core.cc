@@ -182,8 +182,9 @@ bool DirectoryCore::AllClaimed() const {
 }
 
 void DirectoryCore::OnClaimed() {
-  // So that the others need not wait any longer for what we may have held.
-  if (AllClaimed()) Renew();
+  // So that the others need not wait any longer for what we may have held. The answer to a renewal
+  // under way settles that, or has us claim again: one more behind it would be the next under way.
+  if (AllClaimed() && !renewing_) Renew();
 }
 
 void DirectoryCore::SetLapseTimer() {

@@ -25,6 +25,8 @@ struct Table {
   absl::Status deregister = {};             // its answer
   uint64_t expected = 0;                    // claims, by the last renewal
   bool fresh = true;                        // what renewals are told
+  bool slow_renewals = false;
+  DirectoryBackend::Done<LeaseGrant> renewal = nullptr;  // a slow one
 };
 
 // Answers everything at once, but for claims and updates.
@@ -34,6 +36,10 @@ class SlowClaims final : public AnsweringBackend {
 
   void Renew(LeaseCall call, Duration, Done<LeaseGrant> done) override {
     table_.expected = call.holds;
+    if (table_.slow_renewals) {
+      table_.renewal = std::move(done);
+      return;
+    }
     Answer(std::move(done), LeaseGrant{.fresh = table_.fresh});
   }
   void Register(RegisterCall call, Duration, Done<Entry> done) override {
@@ -121,6 +127,22 @@ TEST_F(LateClaimTest, ANameThatTheTableHasYetToRemove_DoesNotPassForTheMissingCl
   RunFor(milliseconds(2'500));
   ASSERT_TRUE(held.token().valid());
   EXPECT_EQ(table_.expected, 2u);
+  AnswerClaim();
+  EXPECT_EQ(table_.expected, 1u);
+}
+
+// Otherwise each renewal would leave before the claims are answered, count one name too many, and
+// be told to claim again, without a pause.
+TEST_F(LateClaimTest, AClaimThatIsAnsweredDuringARenewal_BeginsNoEndlessRound) {
+  const Registration held = Hold("a/b/c");
+  table_.deregister = absl::UnavailableError("lost on its way");
+  Hold("a/b/given-back");
+  RunFor(milliseconds(1'500));
+  table_.slow_renewals = true;
+  RunFor(seconds(1));
+  AnswerClaim();
+  ASSERT_EQ(table_.expected, 2u);
+  std::exchange(table_.renewal, nullptr)(LeaseGrant{.fresh = true});
   AnswerClaim();
   EXPECT_EQ(table_.expected, 1u);
 }
