@@ -155,10 +155,10 @@ class BenchTest(unittest.TestCase):
         self.assertEqual(self.cells(out, "io handler, of packed")[-1], "not measured")
 
     def test_target_of_latency_is_met_below_it(self):
-        self.program("bench_grid", {"p50_us": 60})
+        self.program("bench_grid", {"p50_us": 80})
         self.program("bench_beast", {"p50_us": 75})
         out = self.bench("--only", "512 B P=1, (grid io|beast)", "--repetitions", "1").stdout
-        self.assertEqual(self.cells(out, "latency, of Beast")[2:], ["0.800", "<= × 1", "pass"])
+        self.assertEqual(self.cells(out, "latency, of Beast")[2:], ["1.07", "<= × 1.15", "pass"])
 
     def test_allocations_come_from_a_micro_benchmark(self):
         self.program("session_bench")
