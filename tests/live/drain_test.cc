@@ -124,11 +124,12 @@ TEST(GridnodeDrain, UnderLoad_NoCallFails) {
 TEST(GridnodeDrain, AtItsTimeOut_WhatRunsIsCut) {
   const Names names;
   const std::unique_ptr<Process> node =
-      StartNode({"--local", names.node, "--peer", names.dialler, "--drain-timeout", "500ms"});
+      StartNode({"--local", names.node, "--peer", names.dialler, "--drain-timeout", "500ms",
+                 "--admin", AddressOf(names.other)});
   ASSERT_NE(node, nullptr);
   Process call(
       {kGridctl, "call", "10", "--payload", "60000", "--timeout", "50s", "--remote", names.node});
-  std::this_thread::sleep_for(seconds(3));
+  ASSERT_TRUE(WaitUntilServing(names.other));
   const auto begin = std::chrono::steady_clock::now();
   node->Signal(SIGTERM);
   EXPECT_EQ(node->Wait(kLimit), 0) << node->err();

@@ -1,6 +1,5 @@
 // gridnode by itself: its flags, configuration, signals, tokens, TLS, and the operator's pages.
 #include <boost/json.hpp>
-#include <thread>
 
 #include "tests/live/tools_fixture.h"
 
@@ -10,8 +9,6 @@ namespace {
 namespace json = boost::json;
 using ::testing::HasSubstr;
 using ::testing::StartsWith;
-
-std::string AddressOf(const std::string& name) { return "127.0.0.1:" + PortOf(name); }
 
 TEST(Gridnode, SaysReadyAndEndsOnSignals) {
   for (const int signal : {SIGTERM, SIGINT}) {
@@ -26,12 +23,13 @@ TEST(Gridnode, SaysReadyAndEndsOnSignals) {
 
 TEST(Gridnode, SecondSignalEndsItAtOnce) {
   const Names names;
-  const std::unique_ptr<Process> node = StartNode({"--local", names.node, "--peer", names.dialler});
+  const std::unique_ptr<Process> node = StartNode(
+      {"--local", names.node, "--peer", names.dialler, "--admin", AddressOf(names.other)});
   ASSERT_NE(node, nullptr);
   // A request that runs keeps the node draining.
   Process call(
       {kGridctl, "call", "10", "--payload", "60000", "--timeout", "50s", "--remote", names.node});
-  std::this_thread::sleep_for(seconds(3));
+  ASSERT_TRUE(WaitUntilServing(names.other));
   const auto begin = std::chrono::steady_clock::now();
   node->Signal(SIGTERM);
   ASSERT_TRUE(node->WaitForStderr("draining: ", kLimit));

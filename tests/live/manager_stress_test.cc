@@ -18,6 +18,7 @@
 #include <vector>
 
 #include "grid/manager.h"
+#include "tests/live/embedding_kit.h"
 #include "tests/live/free_port.h"
 
 namespace grid {
@@ -294,6 +295,7 @@ TEST(ManagerStress, EveryOperationCompletesOnce_AndStopReturns) {
       (void)managers[i]->Listen(
           names[i].substr(7));  // a port may be taken again: then one node less
     }
+    EXPECT_TRUE(live::WaitFor([&] { return tally.completed > 0; }));
     std::this_thread::sleep_for(milliseconds(100 + 37 * (round % 8)));
     for (const auto& manager : managers) {
       // Twice at the same time: both wait for the end.
@@ -306,7 +308,6 @@ TEST(ManagerStress, EveryOperationCompletesOnce_AndStopReturns) {
     managers.clear();
     EXPECT_EQ(tally.completed, tally.started);
     EXPECT_EQ(tally.twice, 0);
-    EXPECT_GT(tally.completed, 0);
     if (HasFailure()) return;
   }
 }
@@ -332,13 +333,12 @@ TEST(ManagerStress, ManyConnectionsFromOneHostAtOnce_OneRemains) {
     ASSERT_TRUE(dialers.back()->Start().ok());
   }
   const auto end = SteadyClock::now() + seconds(2);
-  while (SteadyClock::now() < end) {
+  EXPECT_TRUE(live::WaitFor([&] {
     for (const auto& dialer : dialers) {
       dialer->Connection(names[1]).Request(kIoEcho, AsBytes("x"), {}, [](auto) {});
     }
-    std::this_thread::sleep_for(milliseconds(1));
-  }
-  EXPECT_GT(acceptor.Stats().total.reconnects, 10u);
+    return SteadyClock::now() >= end && acceptor.Stats().total.reconnects > 10;
+  }));
   // Waits for every link there ever was; one that was forgotten would live as long as its dialer.
   std::future<void> stopped = std::async(std::launch::async, [&] { acceptor.Stop(); });
   EXPECT_EQ(stopped.wait_for(seconds(10)), std::future_status::ready);

@@ -177,7 +177,14 @@ TEST_P(SharedIoThreads, ConnectionsThatAreLostUnderLoad) {
     }
   });
   for (int round = 0; round < 20; ++round) {
-    std::this_thread::sleep_for(milliseconds(round));
+    // Some connections are lost when they carry calls, the others wherever their making has got to.
+    if (round % 4 < 2) {
+      EXPECT_TRUE(Echo(*a, hosts_[1]).ok());
+      const int before = answered_;
+      EXPECT_TRUE(WaitFor([&] { return answered_ > before; }));
+    } else {
+      std::this_thread::sleep_for(milliseconds(round));
+    }
     const auto reconnect = [&] {
       EXPECT_TRUE(a->RemovePeer(hosts_[1]).ok());
       EXPECT_TRUE(a->AddPeer(hosts_[1]).ok());
@@ -188,7 +195,6 @@ TEST_P(SharedIoThreads, ConnectionsThatAreLostUnderLoad) {
   caller.join();
   EXPECT_TRUE(Echo(*a, hosts_[1]).ok());
   EXPECT_TRUE(AllCompleted());
-  EXPECT_GT(answered_, 0);
   a->Stop();
   b->Stop();
 }

@@ -40,6 +40,7 @@ inline std::vector<std::string> Lines(const std::string& text) {
 
 // Of a node's name, which is a URL.
 inline std::string PortOf(const std::string& name) { return name.substr(name.rfind(':') + 1); }
+inline std::string AddressOf(const std::string& name) { return "127.0.0.1:" + PortOf(name); }
 
 // Names with free ports of their own; of each pair that a test needs, which dials is known.
 class Names {
@@ -134,6 +135,12 @@ inline bool WaitUntil(const std::function<bool()>& holds) {
     std::this_thread::sleep_for(std::chrono::milliseconds(20));
   }
   return true;
+}
+
+// Until the node whose admin port is that of the name `admin` serves a request of gridctl's.
+inline bool WaitUntilServing(const std::string& admin) {
+  const auto serving = ::testing::ContainsRegex("grid_incoming_requests.peer=.gridctl[^ ]* 1");
+  return WaitUntil([&] { return ::testing::Value(Http(admin, "GET", "/metrics"), serving); });
 }
 
 // A node with two peers that gridctl can be, one for each dial direction; Gridctl is a client.
