@@ -127,7 +127,7 @@ void Peer::Install(Established established) {
 
   IoLoop& loop = *established.loop;
   std::shared_ptr<Link> link;
-  std::list<Waiter> waiting;
+  std::vector<Waiter> waiting;
   std::string restarted;
   {
     std::lock_guard lock(mutex_);
@@ -156,7 +156,7 @@ void Peer::Install(Established established) {
         restarted = *last_instance_ == established.instance ? " again" : ", which has restarted";
       }
       last_instance_ = established.instance;
-      waiting.swap(waiters_);
+      waiting = waiters_.TakeAll();
     }
   }
   // Another connection was installed meanwhile, on another loop: this one replaces it.
@@ -244,13 +244,13 @@ void Peer::Replace(Activity activity) {
 }
 
 void Peer::End(const absl::Status& why, Activity activity, std::string_view cause) {
-  std::list<Waiter> waiting;
+  std::vector<Waiter> waiting;
   std::shared_ptr<Link> link;
   {
     std::lock_guard lock(mutex_);
     state_ = ConnectionState::kShutdown;
     shutdown_why_ = why;
-    waiting.swap(waiters_);
+    waiting = waiters_.TakeAll();
     link = link_;
   }
   const absl::Status unsent = WithDelivery(why, Delivery::kNotSent);

@@ -18,7 +18,6 @@
 
 #include <atomic>
 #include <cstdint>
-#include <list>
 #include <map>
 #include <memory>
 #include <mutex>
@@ -31,6 +30,7 @@
 #include "absl/functional/any_invocable.h"
 #include "absl/status/statusor.h"
 #include "grid/base/log_limit.h"
+#include "grid/base/waiting_line.h"
 #include "grid/options.h"
 #include "grid/runtime/link.h"
 #include "grid/runtime/stream_end.h"
@@ -132,8 +132,6 @@ class Peer final : public LinkOwner, public std::enable_shared_from_this<Peer> {
 
   // A call that waits for a connection, or for its next attempt.
   struct Waiter {
-    uint64_t number = 0;
-    TimePoint deadline;
     Ready ready;
     bool pauses = false;  // for its next attempt: the deadline is no error, but ready(null)
   };
@@ -149,7 +147,8 @@ class Peer final : public LinkOwner, public std::enable_shared_from_this<Peer> {
   static TimePoint Deadline(TimePoint now, std::chrono::milliseconds timeout);
   TimePoint Deadline(std::chrono::milliseconds timeout) const;  // from now on
   absl::StatusOr<uint64_t> Wait(TimePoint deadline, Ready ready);
-  absl::StatusOr<uint64_t> AddWaiter(Waiter waiter) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
+  absl::StatusOr<uint64_t> AddWaiter(TimePoint deadline, Waiter waiter)
+      ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   void WatchDeadlines();
   void ExpireWaiters();
   absl::Status CheckPayload(std::string_view what, size_t bytes);
@@ -186,8 +185,7 @@ class Peer final : public LinkOwner, public std::enable_shared_from_this<Peer> {
   std::shared_ptr<Link> link_ ABSL_GUARDED_BY(mutex_);
   Activity serving_ ABSL_GUARDED_BY(mutex_);            // of link_, until our drain is over
   bool peer_draining_ ABSL_GUARDED_BY(mutex_) = false;  // link_'s peer drains
-  std::list<Waiter> waiters_ ABSL_GUARDED_BY(mutex_);
-  uint64_t next_waiter_ ABSL_GUARDED_BY(mutex_) = 1;
+  WaitingLine<Waiter> waiters_ ABSL_GUARDED_BY(mutex_);
   std::string last_error_ ABSL_GUARDED_BY(mutex_);
   absl::Status shutdown_why_ ABSL_GUARDED_BY(mutex_);
   std::optional<InstanceId> last_instance_ ABSL_GUARDED_BY(mutex_);

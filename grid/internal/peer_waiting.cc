@@ -3,7 +3,9 @@
 #include <atomic>
 #include <boost/asio/associated_cancellation_slot.hpp>
 #include <mutex>
+#include <optional>
 #include <utility>
+#include <vector>
 
 #include "absl/strings/str_cat.h"
 #include "grid/internal/manager_core.h"
@@ -58,7 +60,7 @@ absl::StatusOr<uint64_t> Peer::Wait(TimePoint deadline, Ready ready) {
       });
       return 0;
     }
-    number = AddWaiter({.deadline = deadline, .ready = std::move(ready)});
+    number = AddWaiter(deadline, {.ready = std::move(ready)});
   }
   if (number.ok()) WatchDeadlines();
   return number;
@@ -70,15 +72,15 @@ absl::StatusOr<uint64_t> Peer::Pause(TimePoint until, absl::AnyInvocable<void(ab
     std::lock_guard lock(mutex_);
     if (state_ == ConnectionState::kShutdown) return NotConnected();
     number = AddWaiter(
-        {.deadline = until,
-         .ready = [over = std::move(over)](const auto& link) mutable { over(link.status()); },
+        until,
+        {.ready = [over = std::move(over)](const auto& link) mutable { over(link.status()); },
          .pauses = true});
   }
   if (number.ok()) WatchDeadlines();
   return number;
 }
 
-absl::StatusOr<uint64_t> Peer::AddWaiter(Waiter waiter) {
+absl::StatusOr<uint64_t> Peer::AddWaiter(TimePoint deadline, Waiter waiter) {
   if (waiters_.size() >= core_->options().limits.max_waiting) {
     Count("waiting-limit");
     return WithDelivery(
@@ -86,9 +88,7 @@ absl::StatusOr<uint64_t> Peer::AddWaiter(Waiter waiter) {
                                                   ") requests wait for the connection to ", host_)),
         Delivery::kRejected);
   }
-  waiter.number = next_waiter_++;
-  waiters_.push_back(std::move(waiter));
-  return waiters_.back().number;
+  return waiters_.Add(deadline, std::move(waiter));
 }
 
 void Peer::WatchDeadlines() {
@@ -99,35 +99,25 @@ void Peer::WatchDeadlines() {
 }
 
 void Peer::EndWaiter(uint64_t number, const absl::Status& why) {
-  std::list<Waiter> ended;
+  std::optional<Waiter> ended;
   {
     std::lock_guard lock(mutex_);
-    for (auto it = waiters_.begin(); it != waiters_.end(); ++it) {
-      if (it->number != number) continue;
-      ended.splice(ended.begin(), waiters_, it);
-      break;
-    }
+    ended = waiters_.Take(number);
   }
-  for (Waiter& waiter : ended) waiter.ready(why);
+  if (ended.has_value()) ended->ready(why);
 }
 
 // Home loop: ends who has waited long enough, and sets the timer for the next.
 void Peer::ExpireWaiters() {
   const TimePoint now = core_->clock()->Now();
-  std::list<Waiter> expired;
-  TimePoint next = TimePoint::max();
+  std::vector<Waiter> expired;
+  TimePoint next;
   absl::Status why;
   {
     std::lock_guard lock(mutex_);
     if (state_ == ConnectionState::kShutdown) return;
-    for (auto it = waiters_.begin(); it != waiters_.end();) {
-      const auto current = it++;
-      if (current->deadline <= now) {
-        expired.splice(expired.end(), waiters_, current);
-      } else {
-        next = std::min(next, current->deadline);
-      }
-    }
+    expired = waiters_.TakeDue(now);
+    next = waiters_.next_deadline();
     why = WithDelivery(
         absl::DeadlineExceededError(absl::StrCat("no connection to ", host_, " before the deadline",
                                                  last_error_.empty() ? "" : ": ", last_error_)),

@@ -169,7 +169,8 @@ TEST_P(SharedIoThreads, ConnectionsThatAreLostUnderLoad) {
   std::atomic<bool> over{false};
   std::thread caller([&] {
     while (!over) {
-      for (int i = 0; i < 20; ++i) {
+      // No faster than they end, however slow this machine is.
+      for (int i = 0; i < 20 && started_ - answered_ - failed_ < 400; ++i) {
         Call(*a, hosts_[1], i % 2 == 0 ? kTakeTurn : kTakeTurnLater, i % 4 < 2);
         Call(*b, hosts_[0], kEchoHandler, i % 4 < 2);
       }
