@@ -1,5 +1,11 @@
 # Names and times: ctest --preset release; one part by -R <name> or -L <label>.
 
+set(interface_files "${CMAKE_CURRENT_BINARY_DIR}/interfaces.binpb")
+# First, so that it compiles the headers that all tests share: whoever uses them builds all of their target.
+configure_file(paths.cc.in paths.cc @ONLY)
+add_library(test_paths OBJECT "${CMAKE_CURRENT_BINARY_DIR}/paths.cc")
+grid_gtest_code(test_paths)
+
 grid_glob(unit_sources unit/*_test.cc regress/*_test.cc)
 grid_gtest(unit_tests SHARDS 2 TIMEOUT 600 SOURCES ${unit_sources} LABELS unit)
 
@@ -18,7 +24,6 @@ set_tests_properties(fault_tests PROPERTIES RUN_SERIAL ON TIMEOUT 600 LABELS liv
 
 # The .proto files of interfaces/ as their generator sees them.
 find_package(Protobuf REQUIRED)
-set(interface_files "${CMAKE_CURRENT_BINARY_DIR}/interfaces.binpb")
 grid_glob(protos interfaces/*.proto)
 add_custom_command(
   OUTPUT "${interface_files}"
@@ -45,9 +50,8 @@ if(TARGET grid::protoc-gen-grid)
   target_link_libraries(interface_tests PRIVATE interface_messages)
 endif()
 
-configure_file(paths.cc.in paths.cc @ONLY)
 foreach(target unit_tests live_tests)
-  target_sources(${target} PRIVATE "${CMAKE_CURRENT_BINARY_DIR}/paths.cc")
+  target_link_libraries(${target} PRIVATE test_paths)
 endforeach()
 # A host of actors in processes of their own.
 grid_program(isolated_host SOURCES live/isolated_host.cc LINK grid_testing)

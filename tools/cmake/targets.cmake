@@ -110,6 +110,14 @@ function(grid_test_code target kind)
   endif()
 endfunction()
 
+# grid_gtest_code(<target>): it is compiled and linked as tests of GoogleTest are.
+function(grid_gtest_code target)
+  target_link_libraries(${target} PRIVATE grid_testing grid_tools GTest::gmock_main)
+  grid_test_code(${target} test)
+  # Tests also give calls the temporaries that are safe.
+  target_compile_definitions(${target} PRIVATE GRID_NO_TEMPORARY_WARNING)
+endfunction()
+
 # grid_gtest(<name> SHARDS <n> TIMEOUT <seconds> SOURCES <file>... [LABELS <label>...] [EXCEPT <pattern>]):
 # one test binary, which ctest runs as <n> parts side by side, without the tests that match the pattern.
 function(grid_gtest name)
@@ -119,10 +127,7 @@ function(grid_gtest name)
   endif()
   grid_unite(sources ${name} ${arg_SOURCES})
   add_executable(${name} ${sources})
-  target_link_libraries(${name} PRIVATE grid_testing grid_tools GTest::gmock_main)
-  grid_test_code(${name} test)
-  # Tests also give calls the temporaries that are safe.
-  target_compile_definitions(${name} PRIVATE GRID_NO_TEMPORARY_WARNING)
+  grid_gtest_code(${name})
   math(EXPR last "${arg_SHARDS} - 1")
   foreach(shard RANGE ${last})
     if(arg_SHARDS EQUAL 1)
