@@ -18,6 +18,12 @@ if(PROJECT_IS_TOP_LEVEL)
   set(CMAKE_CXX_FLAGS_SANITIZE "-O0 -g1")
 endif()
 
+# g++ spends a tenth of its time on collecting garbage, where it begins with that at 128 MB.
+set(late_collection --param=ggc-min-heapsize=1000000)
+if(PROJECT_IS_TOP_LEVEL AND CMAKE_CXX_COMPILER_ID STREQUAL "GNU")
+  add_compile_options(${late_collection})
+endif()
+
 if(GRID_LLD)
   add_link_options(-fuse-ld=lld)
 endif()
@@ -89,6 +95,8 @@ if(GRID_CCACHE AND NOT CMAKE_CXX_COMPILER_LAUNCHER)
   if(GRID_CCACHE_PROGRAM)
     # One cache serves every clone and every build folder, so their names must not be hashed.
     list(JOIN build_maps " " ignored)
+    # Nor what leaves the object as it is.
+    string(APPEND ignored " ${late_collection}")
     # The sloppiness is what precompiled headers need: without it each of their users is a miss.
     set(settings CCACHE_SLOPPINESS=pch_defines,time_macros "CCACHE_BASEDIR=${PROJECT_SOURCE_DIR}"
                  CCACHE_NOHASHDIR=1 "CCACHE_IGNOREOPTIONS=${ignored}")
