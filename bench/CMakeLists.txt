@@ -32,7 +32,7 @@ grid_precompile(bench_common program)
 target_link_libraries(connection_bench PRIVATE bench_common)
 
 if(GRID_BUILD_TESTS)
-  grid_gtest(bench_tests SHARDS 1 TIMEOUT 60 SOURCES common/load_test.cc LABELS unit)
+  grid_gtest(bench_tests SHARDS 1 TIMEOUT 60 SOURCES common/load_test.cc LABELS unit bench)
   target_link_libraries(bench_tests PRIVATE bench_common)
 endif()
 
