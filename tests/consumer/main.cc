@@ -2,6 +2,7 @@
 #include <boost/asio/io_context.hpp>
 #include <boost/asio/ip/tcp.hpp>
 #include <boost/asio/use_future.hpp>
+#include <deque>
 #include <iostream>
 #include <string>
 
@@ -10,12 +11,15 @@
 
 namespace {
 
-// A name with a port that is free now.
+// A name whose port the system gives to nobody who asks for any: a socket keeps it, and lets only
+// those have it who ask for it by its number.
 std::string FreeName() {
   using boost::asio::ip::tcp;
-  boost::asio::io_context io;
-  const tcp::acceptor any(io, tcp::endpoint(boost::asio::ip::make_address("127.0.0.1"), 0));
-  return "http://127.0.0.1:" + std::to_string(any.local_endpoint().port());
+  static boost::asio::io_context io;
+  static std::deque<tcp::socket> kept;
+  kept.emplace_back(io, tcp::endpoint(boost::asio::ip::make_address("127.0.0.1"), 0));
+  kept.back().set_option(tcp::socket::reuse_address(true));
+  return "http://127.0.0.1:" + std::to_string(kept.back().local_endpoint().port());
 }
 
 struct Numbers {
