@@ -29,8 +29,8 @@ using std::chrono::seconds;
 constexpr int kHosts = 5;
 // With sanitizers six processes need more than two cores for 200.
 constexpr uint32_t kNames = kSanitized ? 30 : 200;
-constexpr milliseconds kLease{kSanitized ? 6000 : 3000};
-constexpr milliseconds kMargin = kLease / 3;
+// GRID_FAULT_LEASE_MS. Too short to outlast a change of the keeper, so that many names move.
+constexpr uint64_t kLeaseMs = kSanitized ? 6000 : 3000;
 constexpr milliseconds kPause{kSanitized ? 400 : 50};
 // GRID_FAULT_SLACK_MS: beyond lease + margin, what a busy machine may take.
 constexpr uint64_t kSlackMs = kSanitized ? 15'000 : 5000;
@@ -43,6 +43,9 @@ uint64_t FromEnvironment(const char* name, uint64_t otherwise) {
   const char* const text = std::getenv(name);
   return text == nullptr ? otherwise : std::strtoull(text, nullptr, 10);
 }
+
+milliseconds Lease() { return milliseconds(FromEnvironment("GRID_FAULT_LEASE_MS", kLeaseMs)); }
+milliseconds Margin() { return Lease() / 3; }
 
 struct Fault {
   Duration at;
@@ -69,7 +72,7 @@ std::vector<Fault> Schedule(uint64_t seed, int first, Duration length) {
     const Fault fault{.at = at,
                       .host = host,
                       .kill = random.OneIn(2),
-                      .down = random.Between(Duration(milliseconds(50)), Duration(2 * kLease))};
+                      .down = random.Between(Duration(milliseconds(50)), Duration(2 * Lease()))};
     down_until[host] = at + fault.down + milliseconds(100);
     faults.push_back(fault);
     at += random.Between(Duration(milliseconds(300)), Duration(milliseconds(2500)));
@@ -98,7 +101,7 @@ class FaultTest : public ::testing::Test {
                 static_cast<unsigned long long>(seed));
     FaultWorld world({.hosts = kHosts,
                       .names = kNames,
-                      .lease = kLease,
+                      .lease = Lease(),
                       .pause = kPause,
                       .directory = directory});
     // Not all at one moment: some are always on their way to another host.
@@ -155,18 +158,18 @@ class FaultTest : public ::testing::Test {
     line("from going on to a name", world.after_resumes());
     std::printf("  least margin from a token's end to the next holder: %.2f s\n",
                 InSeconds(store.least_margin()));
-    std::printf("  %llu times a lease was lost without a fault\n",
+    std::printf("  %llu names were lost by holders that had no fault themselves\n",
                 static_cast<unsigned long long>(store.lost_without_fault()));
 
     EXPECT_TRUE(store.violations().empty())
         << store.violations().size() << ", the first: " << store.violations().front();
     const milliseconds slack(FromEnvironment("GRID_FAULT_SLACK_MS", kSlackMs));
-    EXPECT_LE(InSeconds(Longest(store.after_faults())), InSeconds(kLease + kMargin + slack));
-    EXPECT_LE(InSeconds(Longest(store.after_ends())), InSeconds(kLease + kMargin + slack));
+    EXPECT_LE(InSeconds(Longest(store.after_faults())), InSeconds(Lease() + Margin() + slack));
+    EXPECT_LE(InSeconds(Longest(store.after_ends())), InSeconds(Lease() + Margin() + slack));
     // The lease is counted from when it was asked for, and the directory had that later. Of one
     // that lost it by being slow, and was then killed, the store does not know which came first.
     if (store.lost_without_fault() == 0) {
-      EXPECT_GE(InSeconds(store.least_margin()), InSeconds(kMargin));
+      EXPECT_GE(InSeconds(store.least_margin()), InSeconds(Margin()));
     }
     EXPECT_FALSE(store.after_faults().empty());
     EXPECT_GT(store.terms(), kNames);
