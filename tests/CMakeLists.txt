@@ -12,9 +12,10 @@ grid_gtest(unit_tests SHARDS 2 TIMEOUT 600 SOURCES ${unit_sources} LABELS unit)
 grid_glob(scenario_sources scenario/*_test.cc)
 grid_gtest(scenario_tests SHARDS 4 TIMEOUT 1200 SOURCES ${scenario_sources} LABELS scenario)
 
-# The simulation alone, and optimised, for tools/soak.
+# The simulations alone, and optimised: for tools/soak, and for a thousand members.
 grid_program(simulation SOURCES scenario/simulation_test.cc LINK grid_testing GTest::gmock_main)
-set_target_properties(simulation PROPERTIES EXCLUDE_FROM_ALL ON)
+grid_program(gossip_simulation SOURCES unit/membership/gossip_simulation_test.cc LINK grid_testing GTest::gmock_main)
+set_target_properties(simulation gossip_simulation PROPERTIES EXCLUDE_FROM_ALL ON)
 
 grid_glob(live_sources live/*_test.cc)
 grid_gtest(live_tests SHARDS 8 TIMEOUT 1200 SOURCES ${live_sources} LABELS live EXCEPT FaultTest.*)

@@ -1,8 +1,11 @@
 // Many members for a long time, with all faults at once. Each test is the same in every run.
 //
-// The largest ones take minutes, and run when they are named:
-//   unit_tests --gtest_also_run_disabled_tests --gtest_filter='GossipSimulation.DISABLED_*'
+// The largest ones take minutes, and need an optimised program:
+//   cmake --build --preset release --target gossip_simulation
+//   build/release/bin/gossip_simulation --gtest_also_run_disabled_tests
 #include <gtest/gtest.h>
+
+#include <cstdio>
 
 #include "tests/sanitized.h"
 #include "tests/unit/membership/gossip_world.h"
@@ -22,11 +25,14 @@ constexpr uint64_t kSeeds = kSanitized ? 2 : 10;
 TEST(GossipSimulation, Members300_AgreeOnAJoinAndACrashWithin10Seconds) {
   GossipWorld world({.members = kSanitized ? 60 : 300, .loss = 0.05});
   ASSERT_TRUE(world.RunUntil([&] { return world.Agree(); }, seconds(20)));
-  const int newcomer = world.Add();
-  EXPECT_TRUE(
-      world.RunUntil([&] { return world.AllSee(newcomer, MemberState::kUp); }, seconds(10)));
+  const auto expect_seen = [&](const char* what, int member, MemberState state) {
+    const TimePoint since = world.now();
+    EXPECT_TRUE(world.RunUntil([&] { return world.AllSee(member, state); }, seconds(10))) << what;
+    std::printf("  %s: %.1f s\n", what, std::chrono::duration<double>(world.now() - since).count());
+  };
+  expect_seen("a join", world.Add(), MemberState::kUp);
   world.Crash(7);
-  EXPECT_TRUE(world.RunUntil([&] { return world.AllSee(7, MemberState::kDown); }, seconds(10)));
+  expect_seen("a crash", 7, MemberState::kDown);
   EXPECT_EQ(world.Sum(&GossipStats::renounced), 0u);
 }
 
@@ -43,7 +49,10 @@ double KibibytesPerSecond(int members, Duration time) {
   }
   uint64_t most = 0;
   for (int i = 0; i < members; ++i) most = std::max(most, world.node(i).bytes);
-  return static_cast<double>(most) / 1024 / std::chrono::duration<double>(time).count();
+  const double rate =
+      static_cast<double>(most) / 1024 / std::chrono::duration<double>(time).count();
+  std::printf("  the busiest of %d members: %.1f KiB/s\n", members, rate);
+  return rate;
 }
 
 TEST(GossipSimulation, TrafficIsSmall) {
