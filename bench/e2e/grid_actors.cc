@@ -2,8 +2,10 @@
 
 #include <boost/asio/use_future.hpp>
 #include <chrono>
+#include <future>
 #include <utility>
 
+#include "grid/actor/kind_factory.h"
 #include "grid/base/log.h"
 
 namespace grid::bench {
@@ -33,7 +35,7 @@ absl::StatusOr<std::unique_ptr<ActorNode>> ActorNode::Make(Manager& manager,
   options.client = manager.local() != server;
   auto names = MakeHostedDirectory(manager, {server}, std::move(options));
   if (!names.ok()) return names.status();
-  std::unique_ptr<ActorNode> node(new ActorNode(*std::move(names)));
+  std::unique_ptr<ActorNode> node(new ActorNode(*std::move(names), io));
   auto system = ActorSystem::Make(manager, *node->names_.directory,
                                   {.io = &io, .threads = 0, .log = NullLog()});
   if (!system.ok()) return system.status();
@@ -42,12 +44,20 @@ absl::StatusOr<std::unique_ptr<ActorNode>> ActorNode::Make(Manager& manager,
 }
 
 absl::Status ActorNode::StartEcho() {
-  return system_
-      ->Start(
-          EchoName(), [] { return std::make_unique<EchoActor>(); },
-          {.mailbox = {.capacity = 100'000}}, boost::asio::use_future)
-      .get()
-      .status();
+  KindTable kinds;
+  absl::Status added =
+      kinds.Add({.path = *Path::Parse("bench/echo"),
+                 .factory = KindFactory([] { return std::make_unique<EchoActor>(); }),
+                 .activation = Activation::OnCall(),
+                 .options = {.mailbox = {.capacity = 100'000}}});
+  if (!added.ok()) return added;
+  host_ = std::make_unique<KindHost>(std::move(kinds), *system_,
+                                     KindHostOptions{.io = &io_, .log = NullLog()});
+  std::future<internal::StartAnswer> answer =
+      internal::Initiate<const boost::asio::use_future_t<>&, internal::StartAnswer>(
+          boost::asio::use_future, &KindHost::Start, host_.get(),
+          StartArguments{.name = EchoName()});
+  return internal::StatusOf(answer.get(), host_->self());
 }
 
 absl::StatusOr<Recipients> ActorNode::FindEcho() {

@@ -10,6 +10,7 @@
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
 #include "grid/actor/actor_system.h"
+#include "grid/actor/kind_host.h"
 #include "grid/actor/recipients.h"
 #include "grid/directory/hosted_directory.h"
 #include "grid/manager.h"
@@ -26,16 +27,19 @@ class ActorNode {
                                                          boost::asio::io_context& io);
 
   // These wait, so not on the thread of `io`.
-  // Starts the actor that answers kActorEcho with what it gets.
+  // Activates the virtual actor that answers kActorEcho with what it gets.
   absl::Status StartEcho();
   // Whoever has that name, once the directory can be reached.
   absl::StatusOr<Recipients> FindEcho();
 
  private:
-  explicit ActorNode(HostedDirectory names) : names_(std::move(names)) {}
+  ActorNode(HostedDirectory names, boost::asio::io_context& io)
+      : io_(io), names_(std::move(names)) {}
 
+  boost::asio::io_context& io_;
   HostedDirectory names_;
   std::unique_ptr<ActorSystem> system_;
+  std::unique_ptr<KindHost> host_;  // null on the client
 };
 
 }  // namespace grid::bench

@@ -305,7 +305,8 @@ def targets():
         Target("bytes, of Beast", echo(IO, 16, 64 * KIB), echo(BEAST, 16, 64 * KIB), "bytes_per_s",
                0.9),
         Target("actor, of a remote one of CAF", ask(ACTOR, 256), ask(CAF, 256), "rps", 5),
-        Target("actor, of a plain handler", ask(ACTOR, 256), ask(IO, 256), "rps", 0.5),
+        *(Target("actor, of a plain handler", ask(ACTOR, p), ask(IO, p), "rps", 0.5)
+          for p in (1, 64, 256)),
         Target("sends per second, delivered", sends(ACTOR, "delivered"), None, "rps", 3e6),
         Target("p99, of that beside nothing", beside_bulk(True), beside_nothing(), "p99_us", 5,
                **at_most),
