@@ -4,10 +4,14 @@
 //
 // The first byte of an input says as what the others are tried.
 
+#include <algorithm>
+#include <chrono>
 #include <cstddef>
 #include <cstdint>
 #include <cstring>
+#include <tuple>
 #include <utility>
+#include <vector>
 
 #include "absl/status/statusor.h"
 #include "fuzz/require.h"
@@ -59,13 +63,34 @@ void TryDelivery(BytesView bytes) {
   Require(!header.targets.empty() && header.targets.size() <= kMaxTargets, "a bad target count");
   Require(arrived->type_offset + header.type_bytes <= bytes.size(), "the type is outside");
   Require(arrived->from.has_value() != header.from.empty(), "the sender came or went");
-  Buffer once = Buffer::Unpooled(MostBytes(header));
-  once.Resize(static_cast<size_t>(WriteHeader(header, once.data()) - once.data()));
+  std::vector<Target> targets;
+  for (const DeliverHeader::To& to : header.targets) {
+    absl::StatusOr<Name> name = Name::Parse(to.name);
+    if (!name.ok()) return;  // no actor has it, and no caller would write it
+    targets.push_back({.name = *std::move(name), .epoch = to.epoch});
+  }
+  const EncodedMessage message{
+      .type = AsText(bytes.subspan(arrived->type_offset, header.type_bytes)),
+      .publication = arrived->publication,
+      .acknowledge = static_cast<Acknowledgement>(header.acknowledge),
+      .from = arrived->from.has_value() ? &*arrived->from : nullptr,
+      .deduplicate = std::chrono::milliseconds(header.deduplicate_ms),
+      .call = header.call};
+  Buffer written = Buffer::Unpooled(MostHeaderBytes(targets, message));
+  written.Resize(
+      static_cast<size_t>(WriteHeader(targets, message, written.data()) - written.data()));
   DeliverHeader again;
-  Require(ReadHeader(once.view(), kMaxTargets, again).ok(), "what was written is refused");
-  Buffer twice = Buffer::Unpooled(MostBytes(again));
-  twice.Resize(static_cast<size_t>(WriteHeader(again, twice.data()) - twice.data()));
-  Require(Same(once.view(), twice.view()), "a header changed on its way");
+  Require(ReadHeader(written.view(), kMaxTargets, again).ok(), "what was written is refused");
+  const auto fields = [](const DeliverHeader& of) {
+    return std::tie(of.type_bytes, of.acknowledge, of.call, of.deduplicate_ms, of.from,
+                    of.published);
+  };
+  const auto same = [](const DeliverHeader::To& a, const DeliverHeader::To& b) {
+    return a.name == b.name && a.epoch == b.epoch;
+  };
+  Require(
+      fields(again) == fields(header) && std::ranges::equal(again.targets, header.targets, same),
+      "a header changed on its way");
 }
 
 void TryOutcome(BytesView bytes) {

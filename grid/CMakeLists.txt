@@ -5,7 +5,7 @@ grid_glob(cluster_sources actor/*.cc directory/*.cc membership/*.cc internal/nod
 list(REMOVE_DUPLICATES cluster_sources)
 list(REMOVE_ITEM sources ${cluster_sources})
 grid_layer(grid_core SOURCES ${sources})
-grid_add_message_path(grid_core)
+grid_add_path(grid_core message)
 grid_precompile(grid_core library)
 file(
   CONFIGURE OUTPUT release.cc
@@ -14,6 +14,7 @@ const char grid::internal::kRelease[] = "@PROJECT_VERSION@";
 ]=]
 )
 grid_layer(grid_cluster SOURCES ${cluster_sources} "${CMAKE_CURRENT_BINARY_DIR}/release.cc")
+grid_add_path(grid_cluster letter)
 grid_precompile(grid_cluster library)
 
 # The library, from the objects of every layer: grid::grid is libgrid.a, which the programs and tests

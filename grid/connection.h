@@ -74,6 +74,9 @@ class Connection final : public Requester, public Streamer {
   absl::StatusOr<Stream> OpenStream(HandlerId handler, BytesView initial,
                                     StreamOptions options) const override;
 
+  // For the library's own layers (internal/attempts.h). Null in a handle to nothing.
+  const std::shared_ptr<internal::Peer>& peer() const { return peer_; }
+
  protected:
   absl::Status CheckMayBlock() const override;
 

@@ -53,7 +53,7 @@ class CompletionOperation : public ReadyOperation {
   void Keep(Result result) { kept_.emplace(std::move(result)); }
 
   // Ends the operation.
-  virtual void Complete(asio::io_context* io, Result result) = 0;
+  virtual void Complete(asio::io_context* io, Result&& result) = 0;
 
   void Run(asio::io_context* io) final { Complete(io, TakeKept()); }
 
@@ -75,7 +75,7 @@ class CompletionOperationFor final : public CompletionOperation<Result> {
     });
   }
 
-  void Complete(asio::io_context* io, Result result) override {
+  void Complete(asio::io_context* io, Result&& result) override {
     if (io == nullptr) {
       return DispatchTo(asio::get_associated_executor(handler_, asio::system_executor()),
                         std::move(result));
@@ -113,10 +113,14 @@ class CompletionOperationFor final : public CompletionOperation<Result> {
   }
 
   template <typename Executor>
-  void DispatchTo(const Executor& executor, Result result) {
+  void DispatchTo(const Executor& executor, Result&& result) {
     asio::dispatch(executor, [handler = Take(), result = std::move(result)]() mutable {
       std::move(handler)(std::move(result));
     });
+  }
+  // What asio::dispatch does there, without moving the handler and the result into a function.
+  void DispatchTo(const asio::system_executor&, Result&& result) noexcept {
+    Take()(std::move(result));
   }
 
   Handler handler_;
@@ -160,7 +164,7 @@ class Completion {
   void Complete(asio::io_context* io, Result result) {
     operation_.release()->Complete(io, std::move(result));
   }
-  void operator()(Result result) { Complete(nullptr, std::move(result)); }
+  void operator()(Result result) { operation_.release()->Complete(nullptr, std::move(result)); }
   // Posts the handler to its associated executor, by default the system executor. Any thread.
   void Post(Result result) { With(std::move(result)).Post(); }
   // Calls the handler when the ReadyCompletion is run; never, if that is dropped.

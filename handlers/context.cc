@@ -38,6 +38,8 @@ struct RequestContext::Watchers final : RecyclingNew<Watchers> {
   Callbacks on_drain;
   std::vector<std::thread::id> runners;  // threads inside a callback
   bool orphaned = false;
+  // Set by Finish: no callback runs, and none will.
+  bool unused = false;
 };
 
 void RequestContext::Watchers::Add(Callbacks& callbacks, const std::atomic<bool>& happened,
@@ -62,7 +64,7 @@ void RequestContext::Watchers::Run(Callback callback, std::unique_lock<std::mute
 }
 
 void RequestContext::Watchers::Orphan() {
-  {
+  if (!unused) {
     std::lock_guard lock(mutex);
     orphaned = true;
     if (!runners.empty()) return;
@@ -153,15 +155,16 @@ void RequestContext::FinishReturned() {
 void RequestContext::FinishWatchers() {
   Watchers* const watchers = watchers_.load(std::memory_order_seq_cst);
   if (watchers == nullptr) return;
-  Watchers::Callbacks dropped, dropped_too;  // destroyed without the lock
   std::unique_lock lock(watchers->mutex);
-  dropped.swap(watchers->on_cancel);
-  dropped_too.swap(watchers->on_drain);
+  const Watchers::Callbacks dropped = std::move(watchers->on_cancel);
+  const Watchers::Callbacks dropped_too = std::move(watchers->on_drain);
   const std::thread::id self = std::this_thread::get_id();
   watchers->callback_done.wait(lock, [&] {
     return std::all_of(watchers->runners.begin(), watchers->runners.end(),
                        [&](auto id) { return id == self; });
   });
+  watchers->unused = watchers->runners.empty();
+  lock.unlock();  // before the callbacks are destroyed
 }
 
 }  // namespace grid

@@ -31,6 +31,8 @@ struct Caller {
   InstanceId instance{};         // new with every start of that process
   std::string address = {};      // remote address of the socket, "127.0.0.1:4711"
   std::string tls_subject = {};  // subject of its TLS certificate; empty without one
+  // The number of the connection, from 1: this process never has two with the same. 0: none.
+  uint64_t connection = 0;
 };
 
 class RequestContext {
@@ -52,6 +54,8 @@ class RequestContext {
   std::string_view subroute() const { return subroute_; }
   // On the manager's clock. kNoDeadline for a stream without one.
   TimePoint deadline() const { return deadline_; }
+  // When the call was read from the connection, on the manager's clock.
+  TimePoint received() const { return received_; }
   // How long the call waited for a worker, on the manager's clock; 0 for what runs on the I/O
   // thread.
   std::chrono::nanoseconds queue_time() const { return queue_time_; }
@@ -88,6 +92,8 @@ class RequestContext {
   // For the runtime, before the handler starts. The viewed bytes must outlive the context.
   void set_meta(const CallMeta& meta) { meta_ = meta; }
   void set_meta(const TraceContext& trace, MetadataView metadata) { meta_ = {trace, metadata}; }
+  // For the runtime, before the handler starts.
+  void set_received(TimePoint at) { received_ = at; }
   // For the runtime, just before a worker starts the handler.
   void set_queue_time(std::chrono::nanoseconds waited) { queue_time_ = waited; }
   // For the runtime: marks the call as cancelled (`why` must not be OK) and runs the callbacks. Has
@@ -114,6 +120,7 @@ class RequestContext {
   HandlerId handler_;
   std::string_view subroute_;
   TimePoint deadline_;
+  TimePoint received_;
   BufferPool* pool_;
   CallMeta meta_;
   std::chrono::nanoseconds queue_time_{0};

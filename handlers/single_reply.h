@@ -6,6 +6,7 @@
 #ifndef GRID_HANDLERS_SINGLE_REPLY_H_
 #define GRID_HANDLERS_SINGLE_REPLY_H_
 
+#include <memory>
 #include <utility>
 
 #include "absl/status/status.h"
@@ -17,11 +18,21 @@ namespace grid {
 // Move-only. Any thread, one at a time. Dropping it unused answers with kInternal.
 class SingleReply {
  public:
+  // Is told when nobody waits for the answer any more; see Watch.
+  class Watcher {
+   public:
+    virtual void OnCancel(const absl::Status& why) = 0;
+
+   protected:
+    ~Watcher() = default;
+  };
+
   // The request that waits for the answer. Implemented by the runtime.
   class Call {
    public:
     // Called once; destroys the Call.
     virtual void Reply(absl::StatusOr<Buffer> result) = 0;
+    virtual void Watch(std::shared_ptr<Watcher> /*watcher*/) {}
 
    protected:
     ~Call() = default;
@@ -43,6 +54,11 @@ class SingleReply {
   void operator()(absl::StatusOr<Buffer> result) {
     std::exchange(call_, nullptr)->Reply(std::move(result));
   }
+
+  // For the library's own handlers: RequestContext::OnCancel without its locks. At most once, inside
+  // the SingleStarter and before the answer. `watcher` is called on the I/O thread, perhaps while
+  // another thread answers, or afterwards.
+  void Watch(std::shared_ptr<Watcher> watcher) { call_->Watch(std::move(watcher)); }
 
  private:
   void Drop() {

@@ -98,8 +98,8 @@ struct ConvertingHandler {
   Convert convert;
 
   template <typename Result>
-  void operator()(Result result) {
-    std::move(handler)(convert(std::move(result)));
+  void operator()(Result&& result) {
+    std::move(handler)(convert(std::forward<Result>(result)));
   }
 };
 

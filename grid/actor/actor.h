@@ -138,13 +138,13 @@ using ActorFactory = std::function<absl::StatusOr<std::unique_ptr<Actor>>()>;
 
 namespace internal {
 
-template <typename Resp, typename Returned>
-absl::StatusOr<Resp> ToAnswer(Returned returned) {
-  if constexpr (std::is_same_v<Returned, absl::Status>) {
-    if (!returned.ok()) return returned;
-    return Resp();
+// Answers with what a handler has returned.
+template <typename Req, typename Resp, typename Returned>
+void AnswerReturned(Letter& letter, const MessageType<Req, Resp>& type, Returned&& returned) {
+  if constexpr (std::is_same_v<std::decay_t<Returned>, absl::Status>) {
+    returned.ok() ? letter.Answer(type, Resp()) : letter.Answer(type, returned);
   } else {
-    return returned;
+    letter.Answer(type, std::forward<Returned>(returned));
   }
 }
 
@@ -176,7 +176,8 @@ Actor::Behaviour BehaviourOf(const MessageType<Req, Resp>& type, Function functi
             Reply<Resp> reply(std::move(letter.reply), type.name());
             co_await function(*request, std::move(reply), context);
           } else {
-            letter.Answer(type, ToAnswer<Resp>(co_await function(*request, context)));
+            auto returned = co_await function(*request, context);
+            AnswerReturned(letter, type, std::move(returned));
           }
         });
   } else {
@@ -187,7 +188,7 @@ Actor::Behaviour BehaviourOf(const MessageType<Req, Resp>& type, Function functi
       } else if constexpr (kReplies) {
         function(*request, Reply<Resp>(std::move(letter.reply), type.name()), context);
       } else {
-        letter.Answer(type, ToAnswer<Resp>(function(*request, context)));
+        AnswerReturned(letter, type, function(*request, context));
       }
     });
   }

@@ -56,6 +56,14 @@ void Cancellation::Cancel(const absl::Status& why) {
   for (Callback& callback : callbacks) callback.run();
 }
 
+Buffer OutcomeSink::NewBuffer(size_t bytes) {
+  // Room for most answers: growing to it step by step costs more.
+  constexpr size_t kUsualBytes = 1000;
+  Buffer buffer = Buffer::Empty();
+  buffer.Reserve(std::max(bytes, kUsualBytes));
+  return buffer;
+}
+
 void ReplyToken::Drop() {
   if (observer_ != nullptr) observer_->OnNoReply();
   Answer(NoReplyError());

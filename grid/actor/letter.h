@@ -95,6 +95,8 @@ class OutcomeSink {
   virtual void Complete(LetterOutcome outcome) = 0;
   // Null if the letter can't be cancelled.
   virtual std::shared_ptr<Cancellation> cancellation() { return nullptr; }
+  // An empty Buffer for an answer of about `bytes`. Complete must follow without delay.
+  virtual Buffer NewBuffer(size_t bytes);
 };
 
 namespace internal {
@@ -146,6 +148,9 @@ class ReplyToken {
   // Answers that the answer to a `type` can't be encoded: kInternal, kExecuted, and logged.
   void FailEncoding(std::string_view type, const absl::Status& why);
 
+  // As OutcomeSink's. A sender must be waiting.
+  Buffer NewBuffer(size_t bytes) { return sink_->NewBuffer(bytes); }
+
   // For the actor that begins to handle the letter: `observer` is told of the answer, once. The
   // first observer stays. `counters` may be null, and lives as long as `observer`.
   void Observe(std::shared_ptr<internal::AnswerObserver> observer,
@@ -186,7 +191,7 @@ struct Letter {
   std::shared_ptr<const Sender> sender = {};        // never null once it is delivered
   std::shared_ptr<Cancellation> cancellation = {};  // may be null
   ReplyToken reply = {};
-  TimePoint arrived = {};  // at its mailbox
+  TimePoint arrived = {};  // when it was read from the connection, or put into its mailbox
 
   // Valid until the letter is changed or moved. A moved-from letter has an empty type.
   std::string_view type() const {
@@ -219,9 +224,6 @@ absl::Status WrongTypeError(std::string_view type, std::string_view wanted);
 absl::Status UnknownTypeError(std::string_view name, std::string_view type);
 absl::Status UnreadableError(std::string_view type, const absl::Status& why);
 
-// Room for most answers: growing to it step by step costs more.
-inline constexpr size_t kUsualAnswerBytes = 1000;
-
 template <typename Resp>
 void AnswerWith(ReplyToken& token, std::string_view type, const absl::StatusOr<Resp>& answer) {
   if (!answer.ok()) return token.Fail(answer.status());
@@ -229,9 +231,14 @@ void AnswerWith(ReplyToken& token, std::string_view type, const absl::StatusOr<R
   if constexpr (std::is_same_v<Resp, NoPayload>) {
     token.Answer(Buffer());
   } else {
-    Buffer bytes = Buffer::Empty();
-    bytes.Reserve(kUsualAnswerBytes);
-    const absl::Status encoded = Encode(*answer, bytes);
+    Buffer bytes = token.NewBuffer(SizeHint(*answer));
+    absl::Status encoded;
+    try {
+      encoded = Encode(*answer, bytes);
+    } catch (...) {
+      token.FailEncoding(type, absl::InternalError("an exception"));  // as NewBuffer demands
+      throw;
+    }
     if (!encoded.ok()) return token.FailEncoding(type, encoded);
     token.Answer(std::move(bytes));
   }
@@ -242,7 +249,7 @@ void AnswerWith(ReplyToken& token, std::string_view type, const absl::StatusOr<R
 template <typename Req, typename Resp>
 absl::StatusOr<Req> Letter::Read(const MessageType<Req, Resp>& type) const {
   if (!Is(type)) return internal::WrongTypeError(this->type(), type.name());
-  absl::StatusOr<Req> request{Req{}};
+  absl::StatusOr<Req> request(absl::in_place);
   const absl::Status read = Decode(body(), *request, type.limits());
   if (!read.ok()) request = internal::UnreadableError(type.name(), read);
   return request;

@@ -95,10 +95,8 @@ class Recipients {
     const internal::GivenValue<Req, Given, Token> given(request);
     return internal::InitiateDecoded<Token, internal::RawResult>(
         token,
-        [limits = type.limits()](const internal::RawResult& raw) -> absl::StatusOr<Answer<Resp>> {
-          absl::StatusOr<Resp> value = internal::DecodeAnswer<Resp>(raw, limits);
-          if (!value.ok()) return value.status();
-          return Answer<Resp>{.value = *std::move(value), .from = *raw.target};
+        [limits = type.limits()](const internal::RawResult& raw) {
+          return raw.answer.ok() ? Decoded<Resp>(raw, limits) : raw.answer.status();
         },
         &internal::StartCall, core_, Message<Resp>(type, *given));
   }
@@ -150,6 +148,15 @@ class Recipients {
   template <typename Item>
   friend class Producer;
 
+  // Decodes into the result itself: each move of it would move three values.
+  template <typename Resp>
+  static absl::StatusOr<Answer<Resp>> Decoded(const internal::RawResult& raw,
+                                              const DecodeLimits& limits) {
+    absl::StatusOr<Answer<Resp>> answer(Answer<Resp>{.value = Resp{}, .from = *raw.target});
+    const absl::Status decoded = Decode(raw.answer->view(), answer->value, limits);
+    if (!decoded.ok()) answer = internal::UndecodableError(decoded, *raw.target);
+    return answer;
+  }
   template <typename Resp, typename Req, typename Any>
   internal::EncodedMessage Message(const MessageType<Req, Any>& type, const Req& request) const {
     internal::EncodedMessage message = Encoded<Resp>(type, request);

@@ -124,6 +124,8 @@ void Peer::Install(Established established) {
   caller.instance = established.instance;
   caller.address = established.transport->remote_address();
   caller.tls_subject = established.transport->tls_subject();
+  static std::atomic<uint64_t> connections{0};
+  caller.connection = ++connections;
 
   IoLoop& loop = *established.loop;
   std::shared_ptr<Link> link;
@@ -249,6 +251,7 @@ void Peer::End(const absl::Status& why, Activity activity, std::string_view caus
   {
     std::lock_guard lock(mutex_);
     state_ = ConnectionState::kShutdown;
+    ended_.store(true, std::memory_order_release);
     shutdown_why_ = why;
     waiting = waiters_.TakeAll();
     link = link_;

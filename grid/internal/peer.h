@@ -128,6 +128,11 @@ class Peer final : public LinkOwner, public std::enable_shared_from_this<Peer> {
   void OnAttemptFailed(const absl::Status& why);
 
  private:
+  friend bool HasEnded(const Peer&);
+  friend BufferPool& PoolOf(const Peer&);
+  friend void StartAttempt(Peer&, HandlerId, PayloadRef, const CallMeta&, TimePoint, ReplyHandler,
+                           const std::shared_ptr<CallCancellation>&);
+
   using Ready = absl::AnyInvocable<void(absl::StatusOr<std::shared_ptr<Link>>)>;
 
   // A call that waits for a connection, or for its next attempt.
@@ -144,6 +149,13 @@ class Peer final : public LinkOwner, public std::enable_shared_from_this<Peer> {
   // True in a forked child: no thread serves the connection there, and a lock may stay locked.
   bool Inherited() const { return home_.loops->Inherited(); }
   Link* LinkHere() const;
+  // Hands a request to the link, or has it wait for one. `here`: LinkHere(). `cancellation` may be
+  // null.
+  void Send(Link* here, CallArgs&& args, const RequestOptions& options, ReplyHandler completion,
+            const std::shared_ptr<CallCancellation>& cancellation);
+  void SendFromElsewhere(const CallArgs& args, const RequestOptions& options,
+                         ReplyHandler completion,
+                         const std::shared_ptr<CallCancellation>& cancellation);
   static TimePoint Deadline(TimePoint now, std::chrono::milliseconds timeout);
   TimePoint Deadline(std::chrono::milliseconds timeout) const;  // from now on
   absl::StatusOr<uint64_t> Wait(TimePoint deadline, Ready ready);
@@ -175,6 +187,7 @@ class Peer final : public LinkOwner, public std::enable_shared_from_this<Peer> {
   // loop; local_[i] is touched on loop i only.
   std::atomic<IoLoop*> link_loop_{nullptr};
   std::vector<Link*> local_;
+  std::atomic<bool> ended_{false};  // state_ is kShutdown
 
   // Home loop only.
   std::unique_ptr<Dialer> dialer_;

@@ -5,12 +5,12 @@
 #include <utility>
 
 #include "absl/strings/str_cat.h"
+#include "grid/internal/attempts.h"
 #include "grid/internal/manager_core.h"
 #include "grid/internal/peer.h"
 #include "grid/internal/retried_request.h"
 #include "grid/runtime/complete.h"
 #include "handlers/delivery.h"
-#include "handlers/recycling_allocator.h"
 
 namespace grid::internal {
 namespace {
@@ -18,20 +18,20 @@ namespace {
 // A request on its way to the link's thread.
 class CallTask final : public LinkTask {
  public:
-  // `options` but for the time, which is the deadline's.
-  CallTask(HandlerId handler, const SubrouteId* subroute, Buffer payload, TimePoint deadline,
-           const RequestOptions& options, const Compressed& compressed, KeptCallMeta meta,
-           ReplyHandler completion, std::shared_ptr<CallCancellation> cancellation)
-      : handler_(handler),
+  // `payload`, `compressed` and `meta` take the place of those in `args`.
+  CallTask(const CallArgs& args, Buffer payload, const Compression& compression,
+           const Compressed& compressed, KeptCallMeta meta, ReplyHandler completion,
+           std::shared_ptr<CallCancellation> cancellation)
+      : handler_(args.handler),
         payload_(std::move(payload)),
         meta_(std::move(meta)),
-        deadline_(deadline),
-        priority_(options.priority),
-        compression_(options.compression),
+        deadline_(args.deadline),
+        priority_(args.priority),
+        compression_(compression),
         compressed_(compressed),
         completion_(std::move(completion)),
         cancellation_(std::move(cancellation)) {
-    if (subroute != nullptr) subroute_ = *subroute;
+    if (args.subroute != nullptr) subroute_ = *args.subroute;
   }
 
   void Run(Link& link) override {
@@ -61,16 +61,6 @@ class CallTask final : public LinkTask {
   const Compression compression_;
   const Compressed compressed_;  // what payload_ was
   ReplyHandler completion_;
-  const std::shared_ptr<CallCancellation> cancellation_;
-};
-
-class CancelTask final : public LinkTask {
- public:
-  explicit CancelTask(std::shared_ptr<CallCancellation> cancellation)
-      : cancellation_(std::move(cancellation)) {}
-  void Run(Link& link) override { link.CancelCall(*cancellation_); }
-
- private:
   const std::shared_ptr<CallCancellation> cancellation_;
 };
 
@@ -135,24 +125,48 @@ void Peer::StartRequest(HandlerId handler, const SubrouteId* subroute, PayloadRe
   std::shared_ptr<CallCancellation> cancellation;
   auto slot = completion.cancellation_slot();
   if (slot.is_connected()) {
-    cancellation = std::allocate_shared<CallCancellation>(RecyclingAllocator<CallCancellation>());
+    cancellation = CallCancellation::Make();
     slot.assign([weak = weak_from_this(), cancellation](asio::cancellation_type type) {
       if ((type & asio::cancellation_type::all) == asio::cancellation_type::none) return;
       if (auto self = weak.lock()) self->CancelRequest(cancellation);
     });
   }
+  Send(here,
+       {.handler = handler.value(),
+        .subroute = subroute,
+        .payload = payload,
+        .deadline = deadline,
+        .priority = options.priority,
+        .meta = options.meta()},
+       options, std::move(completion), cancellation);
+}
 
-  if (here != nullptr) {
-    if (cancellation != nullptr) cancellation->GoesBy(*here);
-    return here->StartCall({.handler = handler.value(),
-                            .subroute = subroute,
-                            .payload = payload,
-                            .deadline = deadline,
-                            .priority = options.priority,
-                            .meta = options.meta()},
-                           options.compression, std::move(completion), cancellation);
-  }
+bool HasEnded(const Peer& peer) { return peer.ended_.load(std::memory_order_acquire); }
 
+BufferPool& PoolOf(const Peer& peer) { return *peer.core_->pool(); }
+
+void StartAttempt(Peer& peer, HandlerId handler, PayloadRef payload, const CallMeta& meta,
+                  TimePoint deadline, ReplyHandler completion,
+                  const std::shared_ptr<CallCancellation>& cancellation) {
+  static constexpr RequestOptions kDefaults;
+  if (peer.Inherited()) return FailLater(peer.home_, std::move(completion), InheritedError());
+  peer.Send(peer.LinkHere(),
+            {.handler = handler.value(), .payload = payload, .deadline = deadline, .meta = meta},
+            kDefaults, std::move(completion), cancellation);
+}
+
+void Peer::Send(Link* here, CallArgs&& args, const RequestOptions& options, ReplyHandler completion,
+                const std::shared_ptr<CallCancellation>& cancellation) {
+  if (here == nullptr) return SendFromElsewhere(args, options, std::move(completion), cancellation);
+  if (cancellation != nullptr) cancellation->GoesBy(*here);
+  here->StartCall(std::move(args), options.compression, std::move(completion), cancellation);
+}
+
+void Peer::SendFromElsewhere(const CallArgs& args, const RequestOptions& options,
+                             ReplyHandler completion,
+                             const std::shared_ptr<CallCancellation>& cancellation) {
+  const auto fail = [&](const absl::Status& why) { FailLater(home_, std::move(completion), why); };
+  const PayloadRef payload = args.payload;
   std::shared_ptr<Link> link;
   absl::Status none;
   {
@@ -161,7 +175,7 @@ void Peer::StartRequest(HandlerId handler, const SubrouteId* subroute, PayloadRe
     if (link == nullptr && !options.wait_for_ready) none = NotConnected();
   }
   if (!none.ok()) {
-    CountUnsent(handler, subroute, none);
+    CountUnsent(HandlerId(args.handler), args.subroute, none);
     return fail(none);
   }
   const absl::Status fits = CheckPayload("a payload", payload.size());
@@ -170,8 +184,8 @@ void Peer::StartRequest(HandlerId handler, const SubrouteId* subroute, PayloadRe
   if (link != nullptr) out = link->compressor().Compress(options.compression, payload.view());
   const Compressed compressed = out.compressed;
   auto call = std::make_unique<CallTask>(
-      handler, subroute, out.Wire(payload).Take(*core_->pool()), deadline, options, compressed,
-      KeptCallMeta(options.meta(), core_->pool().get()), std::move(completion), cancellation);
+      args, out.Wire(payload).Take(*core_->pool()), options.compression, compressed,
+      KeptCallMeta(args.meta, core_->pool().get()), std::move(completion), cancellation);
   if (link != nullptr) {
     if (cancellation != nullptr) cancellation->GoesBy(*link);
     CallTask* const raw = call.get();
@@ -182,12 +196,13 @@ void Peer::StartRequest(HandlerId handler, const SubrouteId* subroute, PayloadRe
     return;
   }
   auto shared = std::shared_ptr<CallTask>(std::move(call));
-  const auto number = Wait(
-      deadline, [shared, self = shared_from_this()](absl::StatusOr<std::shared_ptr<Link>> ready) {
-        if (!ready.ok()) return shared->Fail(*self, ready.status());
-        if (shared->cancellation() != nullptr) shared->cancellation()->GoesBy(**ready);
-        shared->Run(**ready);
-      });
+  const auto number =
+      Wait(args.deadline,
+           [shared, self = shared_from_this()](absl::StatusOr<std::shared_ptr<Link>> ready) {
+             if (!ready.ok()) return shared->Fail(*self, ready.status());
+             if (shared->cancellation() != nullptr) shared->cancellation()->GoesBy(**ready);
+             shared->Run(**ready);
+           });
   if (!number.ok()) return shared->Fail(*this, number.status());
   if (cancellation == nullptr) return;
   cancellation->waiter = *number;
@@ -196,11 +211,7 @@ void Peer::StartRequest(HandlerId handler, const SubrouteId* subroute, PayloadRe
 }
 
 void Peer::CancelRequest(const std::shared_ptr<CallCancellation>& cancellation) {
-  if (const std::shared_ptr<Link> link = cancellation->Cancel(); link != nullptr) {
-    std::unique_ptr<LinkTask> task = std::make_unique<CancelTask>(cancellation);
-    link->Post(task);  // down: the call has been completed
-    return;
-  }
+  if (CallCancellation::Cancel(cancellation)) return;
   EndWaiter(cancellation->waiter,
             WithDelivery(absl::CancelledError("cancelled"), Delivery::kNotSent));
 }

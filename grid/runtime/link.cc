@@ -388,17 +388,6 @@ void Link::Close(const absl::Status& status, CloseCode code, std::string_view ca
 
 // --- Calls ---
 
-void CallCancellation::GoesBy(Link& link) {
-  std::lock_guard lock(mutex_);
-  link_ = link.weak_from_this();
-}
-
-std::shared_ptr<Link> CallCancellation::Cancel() {
-  cancelled_ = true;
-  std::lock_guard lock(mutex_);
-  return link_.lock();
-}
-
 void Link::StartCall(CallArgs&& args, const Compression& compression, ReplyHandler handler,
                      const std::shared_ptr<CallCancellation>& cancellation) {
   if (cancellation != nullptr && cancellation->cancelled()) {
@@ -460,6 +449,7 @@ SessionHost::Admit Link::Serve(const HandlerEntry& entry, const InboundRequest& 
     RequestContext context(caller_, entry.id, entry.subroute, request.deadline,
                            services_.pool.get());
     if (!request.meta.empty()) context.set_meta(request.meta);
+    context.set_received(Now());
     absl::StatusOr<Buffer> result = RunGuarded(
         [&]() -> absl::StatusOr<Buffer> { return (*function)(request.payload, context); });
     context.FinishReturned();

@@ -13,21 +13,19 @@
 #ifndef GRID_GRID_RUNTIME_LINK_H_
 #define GRID_GRID_RUNTIME_LINK_H_
 
-#include <atomic>
 #include <chrono>
 #include <cstdint>
 #include <memory>
-#include <mutex>
 #include <optional>
 #include <string>
 #include <string_view>
 #include <vector>
 
-#include "absl/base/thread_annotations.h"
 #include "absl/status/status.h"
 #include "grid/base/clock.h"
 #include "grid/mux/session.h"
 #include "grid/runtime/activity.h"
+#include "grid/runtime/call_cancellation.h"
 #include "grid/runtime/io_loop.h"
 #include "grid/runtime/payload_compressor.h"
 #include "grid/runtime/task_queue.h"
@@ -69,24 +67,6 @@ struct LinkServices {
   WorkerPool* workers = nullptr;
   std::shared_ptr<ZstdCodec> codec;
   std::shared_ptr<IoLoops> loops;
-};
-
-// Connects the cancellation slot of a request with its place in a session. Made only for requests
-// whose completion has a slot.
-class CallCancellation {
- public:
-  void GoesBy(Link& link);
-  // Returns the link that has the request; null: none was chosen yet, or it is gone.
-  std::shared_ptr<Link> Cancel();
-  bool cancelled() const { return cancelled_; }
-
-  std::atomic<uint64_t> waiter{0};  // its number with the peer, if it waits for a link
-  uint64_t mux_id = 0;              // loop thread only
-
- private:
-  std::atomic<bool> cancelled_{false};
-  std::mutex mutex_;
-  std::weak_ptr<Link> link_ ABSL_GUARDED_BY(mutex_);
 };
 
 class Link final : public std::enable_shared_from_this<Link>,

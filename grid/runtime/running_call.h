@@ -30,16 +30,16 @@ class RunningCall final : public RunningRequest,
  public:
   // `payload`, `meta`: the request's, copied.
   RunningCall(std::shared_ptr<Link> link, const HandlerEntry& entry, const InboundRequest& request,
-              Buffer payload, KeptCallMeta meta)
+              Buffer&& payload, KeptCallMeta&& meta)
       : link_(std::move(link)),
         activity_(link_->activity()),
         entry_(entry),
         request_(request),
         payload_(std::move(payload)),
         meta_(std::move(meta)),
-        received_(link_->Now()),
         context_(link_->caller(), entry.id, entry.subroute, request.deadline, &link_->pool()) {
-    context_.set_meta(meta_.view());
+    if (!request.meta.empty()) context_.set_meta(meta_.view());
+    context_.set_received(link_->Now());
   }
 
   RequestContext& context() { return context_; }
@@ -47,6 +47,7 @@ class RunningCall final : public RunningRequest,
   void Cancel(const absl::Status& why) {
     in_callback_ = true;
     context_.Cancel(why);
+    if (watcher_ != nullptr) watcher_->OnCancel(why);
     in_callback_ = false;
   }
   // Loop thread: the server drains.
@@ -58,7 +59,7 @@ class RunningCall final : public RunningRequest,
   Buffer TakePayload() { return std::move(payload_); }
 
   // Any thread: the handler has returned.
-  static void Answer(std::unique_ptr<RunningCall> call, absl::StatusOr<Buffer> result) {
+  static void Answer(std::unique_ptr<RunningCall> call, absl::StatusOr<Buffer>&& result) {
     call->context_.Finish();
     call->result_ = std::move(result);
     call->CompressResult();
@@ -85,6 +86,9 @@ class RunningCall final : public RunningRequest,
   // Of a call that its SingleReply owns.
   void Reply(absl::StatusOr<Buffer> result) override {
     Answer(std::unique_ptr<RunningCall>(this), std::move(result));
+  }
+  void Watch(std::shared_ptr<SingleReply::Watcher> watcher) override {
+    watcher_ = std::move(watcher);
   }
 
   // On a worker: a SingleFunction.
@@ -130,8 +134,8 @@ class RunningCall final : public RunningRequest,
   const InboundRequest request_;  // its views are not used
   Buffer payload_;
   const KeptCallMeta meta_;
-  const TimePoint received_;
   RequestContext context_;
+  std::shared_ptr<SingleReply::Watcher> watcher_;  // may be null
   std::unique_ptr<RunningCall>* starting_ = nullptr;
   absl::StatusOr<Buffer> result_ = Buffer();
   Compressed compressed_;                             // what result_ was before compression
@@ -152,7 +156,7 @@ auto RunGuarded(Function&& function) -> decltype(function()) {
 }
 
 inline void RunningCall::RunOnWorker(std::unique_ptr<WorkerTask> self) {
-  context_.set_queue_time(link_->services().clock->Now() - received_);
+  context_.set_queue_time(link_->services().clock->Now() - context_.received());
   absl::StatusOr<Buffer> result = RunGuarded([&]() -> absl::StatusOr<Buffer> {
     // The payload of a cancelled request is not decompressed.
     if (request_.compressed.original_bytes != 0 && context_.cancelled()) {

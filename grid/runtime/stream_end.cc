@@ -126,6 +126,7 @@ StreamSink* StreamEnd::Serve(std::shared_ptr<Link> link, const HandlerEntry& ent
   }
   end->context_.emplace(link->caller(), entry.id, entry.subroute, stream.deadline, &link->pool());
   end->context_->set_meta(end->meta_.view());
+  end->context_->set_received(link->Now());
   end->mux_ = stream.mux;
   {
     std::lock_guard lock(end->mutex_);

@@ -30,14 +30,9 @@ std::string_view DescribeMsgpackError(MsgpackError error) {
   return "is invalid";
 }
 
-MsgpackError MsgpackReader::ReadContainer(uint8_t fix_tag, uint8_t wide_tag, uint32_t* count) {
+MsgpackError MsgpackReader::ReadWideContainer(uint8_t wide_tag, uint32_t* count) {
   if (pos_ == end_) return MsgpackError::kTruncated;
   const uint8_t tag = *pos_;
-  if ((tag & 0xf0) == fix_tag) {
-    *count = tag & 0x0f;
-    ++pos_;
-    return MsgpackError::kOk;
-  }
   if (tag != wide_tag && tag != wide_tag + 1) return MsgpackError::kWrongType;
   size_t length = 0;
   const MsgpackError error = ReadLength(tag == wide_tag ? 2 : 4, &length);
@@ -93,13 +88,6 @@ MsgpackError MsgpackReader::ReadInt(int64_t min, int64_t max, int64_t* value) {
   if (v < min || v > max) return MsgpackError::kOutOfRange;
   pos_ += 1 + width;
   *value = v;
-  return MsgpackError::kOk;
-}
-
-MsgpackError MsgpackReader::ReadBool(bool* value) {
-  if (pos_ == end_) return MsgpackError::kTruncated;
-  if ((*pos_ & 0xfe) != 0xc2) return MsgpackError::kWrongType;
-  *value = *pos_++ == 0xc3;
   return MsgpackError::kOk;
 }
 

@@ -142,7 +142,12 @@ class MsgpackReader {
     pos_ += kSize;
     return true;
   }
-  MsgpackError ReadBool(bool* value);
+  MsgpackError ReadBool(bool* value) {
+    if (pos_ == end_) return MsgpackError::kTruncated;
+    if ((*pos_ & 0xfe) != 0xc2) return MsgpackError::kWrongType;
+    *value = *pos_++ == 0xc3;
+    return MsgpackError::kOk;
+  }
   // The type is the application's (0 to 127) or predefined (negative).
   MsgpackError ReadExt(int8_t* type, BytesView* value);
   // True when the next object is nil, which is then consumed.
@@ -211,7 +216,12 @@ class MsgpackReader {
 
   MsgpackError ReadWideBin(BytesView* value);
   MsgpackError ReadWideStr(std::string_view* value);
-  MsgpackError ReadContainer(uint8_t fix_tag, uint8_t wide_tag, uint32_t* count);
+  MsgpackError ReadContainer(uint8_t fix_tag, uint8_t wide_tag, uint32_t* count) {
+    if (pos_ == end_ || (*pos_ & 0xf0) != fix_tag) return ReadWideContainer(wide_tag, count);
+    *count = *pos_++ & 0x0f;
+    return MsgpackError::kOk;
+  }
+  MsgpackError ReadWideContainer(uint8_t wide_tag, uint32_t* count);
 
   const uint8_t* pos_;
   const uint8_t* end_;

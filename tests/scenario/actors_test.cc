@@ -344,6 +344,39 @@ TEST_F(ActorsTest, CancellingACallReachesTheActor) {
   EXPECT_EQ(At(1).Stats().deliveries, 0u);
 }
 
+TEST_F(ActorsTest, AHandleReachesAMemberThatWasRemovedAndAddedAgain) {
+  Make();
+  ASSERT_TRUE(Start(1, "r/k/a").ok());
+  const Recipients to = At(2).To(Only("r/k/a"), Routing::RoundRobin(), Once());
+  for (int i = 0; i < 3; ++i) ASSERT_TRUE(CallAdd(to, 1).ok());
+
+  const Connection old = cluster().Peer(2, 1);  // keeps what the handle remembers alive
+  ASSERT_TRUE(cluster().manager(2).RemovePeer(cluster().name(1)).ok());
+  cluster().RunFor(milliseconds(100));
+  EXPECT_EQ(DeliveryOf(CallAdd(to, 1).status()), Delivery::kNotSent);
+  ASSERT_TRUE(cluster().manager(2).AddPeer(cluster().name(1)).ok());
+  ASSERT_TRUE(cluster().RunUntilConnected(2, 1));
+  EXPECT_TRUE(CallAdd(to, 1).ok());
+  EXPECT_EQ(SeenBy(1, "r/k/a").added, 4);
+}
+
+TEST_F(ActorsTest, EachLetterHasItsOwnSender_WhileConnectionsComeAndGo) {
+  Make();
+  ASSERT_TRUE(Start(1, "r/k/a").ok());
+  std::vector<std::string> expected;
+  // More connections than a thread remembers senders of.
+  for (int round = 0; round < 40; ++round) {
+    for (const int from : {2, 3}) {
+      ASSERT_TRUE(CallAdd(At(from).To(Only("r/k/a")), 1).ok());
+      expected.push_back(cluster().name(from));
+    }
+    cluster().Sever(2, 1);
+    cluster().RunFor(milliseconds(10));
+    ASSERT_TRUE(cluster().RunUntilConnected(2, 1, seconds(60)));
+  }
+  EXPECT_EQ(SeenBy(1, "r/k/a").senders, expected);
+}
+
 TEST_F(ActorsTest, AClientHostsNothing_AndCallsInSeveralRealms) {
   Make({.nodes = 4, .clients = {3}});
   ASSERT_TRUE(Start(1, "red/k/a").ok() && Start(2, "blue/k/a").ok());

@@ -88,6 +88,28 @@ TEST_F(SingleStarterTest, AnswersLater_InAnyOrder) {
   ExpectIdle();
 }
 
+TEST_F(SingleStarterTest, TheContextTellsWhenAndOnWhichConnectionTheRequestCame) {
+  boost::asio::cancellation_signal unused;
+  ReplyProbe first("first"), second("second");
+  const TimePoint before = cluster().Now();
+  Ask("first", unused, first);
+  const TimePoint arrived = cluster().Now();
+  cluster().RunFor(std::chrono::seconds(1));
+  EXPECT_GE(contexts_["first"]->received(), before);
+  EXPECT_LE(contexts_["first"]->received(), arrived);
+  const uint64_t connection = contexts_["first"]->caller().connection;
+  EXPECT_NE(connection, 0u);
+  waiting_["first"](Buffer());
+
+  cluster().Sever(0, 1);
+  cluster().RunFor(std::chrono::milliseconds(10));
+  ASSERT_TRUE(cluster().RunUntilConnected(0, 1));
+  Ask("second", unused, second);
+  EXPECT_GT(contexts_["second"]->caller().connection, connection);
+  waiting_["second"](Buffer());
+  EXPECT_TRUE(cluster().RunUntil([&] { return second.done(); }, std::chrono::seconds(1)));
+}
+
 TEST_F(SingleStarterTest, ADroppedRequestIsAnswered) {
   for (const char* what : {"drop", "throw"}) {
     const RawReply reply = Ask(what);

@@ -1,7 +1,9 @@
-# The sources that every message passes. With GRID_UNITE they are compiled as one, across their layers, so
-# that the compiler can join their many small functions; bench/README.md has what that saves. Link-time
-# optimisation would do the same, but tie libgrid.a to one compiler.
+# The sources that every message passes, and those that every letter to an actor passes besides. With
+# GRID_UNITE each set is compiled as one, across its folders, so that the compiler can join their many small
+# functions; bench/README.md has what that saves. Link-time optimisation would do the same, but tie libgrid.a
+# to one compiler.
 set(grid_message_path "")
+set(grid_letter_path "")
 if(GRID_UNITE)
   file(
     GLOB grid_message_path CONFIGURE_DEPENDS
@@ -17,20 +19,42 @@ if(GRID_UNITE)
     grid/connection.cc
     grid/internal/peer_calls.cc
     grid/mux/*.cc
+    grid/runtime/call_cancellation.cc
     grid/runtime/link.cc
     grid/runtime/outgoing_message.cc
     grid/runtime/stream_*.cc
     grid/runtime/worker_pool.cc
   )
+  file(
+    GLOB grid_letter_path CONFIGURE_DEPENDS
+    grid/actor/actor.cc
+    grid/actor/letter.cc
+    grid/actor/recipients.cc
+    grid/actor/internal/calls/actor_protocol.cc
+    grid/actor/internal/calls/call_operation.cc
+    grid/actor/internal/calls/deliver_header.cc
+    grid/actor/internal/calls/letter_carrier.cc
+    grid/actor/internal/calls/post_office.cc
+    grid/actor/internal/calls/recipients_core.cc
+    grid/actor/internal/calls/rotation.cc
+    grid/actor/internal/calls/target_cache.cc
+    grid/actor/internal/calls/verb.cc
+    grid/actor/internal/hosting/actor_turns.cc
+    grid/actor/internal/hosting/delivery_server.cc
+    grid/actor/internal/hosting/letter_ledger.cc
+    grid/actor/internal/hosting/mailbox_queue.cc
+    grid/actor/internal/hosting/resident_box.cc
+    grid/actor/internal/hosting/residents.cc
+  )
 endif()
 
-# grid_add_message_path(<layer>): compiles them as a part of that layer.
-function(grid_add_message_path layer)
-  if(NOT grid_message_path)
+# grid_add_path(<layer> message|letter): compiles that set as a part of the layer.
+function(grid_add_path layer path)
+  if(NOT grid_${path}_path)
     return()
   endif()
-  string(REPLACE "${PROJECT_SOURCE_DIR}/" "" files "${grid_message_path}")
-  set(source "${CMAKE_CURRENT_BINARY_DIR}/united/message_path.cc")
+  string(REPLACE "${PROJECT_SOURCE_DIR}/" "" files "${grid_${path}_path}")
+  set(source "${CMAKE_CURRENT_BINARY_DIR}/united/${path}_path.cc")
   grid_write_unit("${source}" ${files})
   target_sources(${layer} PRIVATE "${source}")
   if(NOT CMAKE_CXX_COMPILER_ID STREQUAL "GNU")

@@ -70,7 +70,7 @@ endfunction()
 # libgrid.so.
 function(grid_layer name)
   cmake_parse_arguments(arg "" "" "SOURCES" ${ARGN})
-  list(REMOVE_ITEM arg_SOURCES ${grid_message_path})
+  list(REMOVE_ITEM arg_SOURCES ${grid_message_path} ${grid_letter_path})
   grid_unite(sources ${name} ${arg_SOURCES})
   add_library(${name} OBJECT ${sources})
   target_link_libraries(${name} PRIVATE grid_usage ${grid_private})

@@ -165,6 +165,7 @@ TEST_F(ActorCellTest, OnOther_TakesWhatNobodyElseDoes) {
 }
 
 struct Unencodable {
+  bool throws = false;
   int value = 0;
 };
 
@@ -172,7 +173,8 @@ struct Unencodable {
 
 template <>
 struct Codec<Unencodable> {
-  static absl::Status Encode(const Unencodable&, Buffer&) {
+  static absl::Status Encode(const Unencodable& value, Buffer&) {
+    if (value.throws) throw std::runtime_error("out of order");
     return absl::InvalidArgumentError("value is too large");
   }
   static absl::Status Decode(BytesView, Unencodable&, const DecodeLimits&) {
@@ -196,6 +198,21 @@ TEST_F(ActorCellTest, AnAnswerThatCantBeEncoded_IsAnError_AndLogged) {
   EXPECT_THAT(outcome.text(), HasSubstr("test.unencodable"));
   EXPECT_EQ(log_->Count("value is too large", LogLevel::kError), 1u);
   EXPECT_EQ(counters().unencodable, 1u);
+}
+
+TEST_F(ActorCellTest, ACodecThatThrows_AnswersAtOnce_ThoughTheReplyIsKept) {
+  constexpr MessageType<Add, Unencodable> kType{"test.unencodable"};
+  std::optional<Reply<Unencodable>> kept;
+  auto cell = Start(Shared(), [&](TestActor& actor) {
+    actor.On(kType,
+             [&](const Add&, Reply<Unencodable> reply, ActorContext&) { kept = std::move(reply); });
+  });
+  Outcome outcome = Ask(*cell, kType, Add{});
+  Run();
+  ASSERT_TRUE(kept.has_value());
+  EXPECT_THROW((*kept)(Unencodable{.throws = true}), std::runtime_error);
+  EXPECT_FALSE(*kept);
+  EXPECT_EQ(outcome.code(), absl::StatusCode::kInternal);
 }
 
 TEST_F(ActorCellTest, ARequestThatIsDropped_IsAnsweredAtOnce) {

@@ -177,6 +177,14 @@ TEST(ActorProtocolTest, AnAnswerComesAsItWasGiven) {
   EXPECT_EQ(bytes->text(), "an answer");
 }
 
+TEST(ActorProtocolTest, AnAnswerEncodedInPlaceHasTheSameBytes) {
+  for (const std::string_view answer : {"", "an answer"}) {
+    Buffer copied;
+    EncodeOutcome(Buffer::CopyOf(answer), copied);
+    EXPECT_EQ(EncodeInPlace(Buffer::CopyOf(answer)).text(), copied.text());
+  }
+}
+
 TEST(ActorProtocolTest, AnErrorKeepsItsCodeItsClassAndItsDetails) {
   for (const Delivery delivery :
        {Delivery::kNotSent, Delivery::kRejected, Delivery::kMaybeExecuted, Delivery::kExecuted}) {

@@ -30,6 +30,19 @@ TEST_F(CallTest, SaysWhoAnswered) {
   EXPECT_EQ(counters().under_way, 0u);
 }
 
+TEST_F(CallTest, ADeadlineThatPassesWhileTheDirectoryIsAsked_SendsNothing) {
+  const auto held = RegisterRing(1);
+  CallPolicy policy;
+  policy.deadline = milliseconds(100);
+  testing::Probe<Called> called("Call");
+  To(Under("r/k"), Routing::RoundRobin(), policy).Call(kAddNumber, 1, called.Handler());
+  clock_->Advance(policy.deadline);  // before any handler has run
+  ASSERT_TRUE(Run([&] { return called.done(); }, seconds(1)));
+  EXPECT_EQ(called.value().status().code(), absl::StatusCode::kDeadlineExceeded);
+  EXPECT_EQ(DeliveryOf(called.value().status()), Delivery::kNotSent);
+  EXPECT_TRUE(post_->sent.empty());
+}
+
 TEST_F(CallTest, TheAsynchronousFormGivesAFuture) {
   const Registration held = Register("a", "r/k/1");
   const Recipients to = To(Selector::Of({N("r/k/1")}));
@@ -155,7 +168,7 @@ TEST_F(CallTest, EachAttemptGoesToWhoeverIsNext) {
 // Where letters arrive that nobody waits for.
 class CallBox final : public internal::LetterBox {
  public:
-  void Put(Letter) override { ADD_FAILURE() << "a LetterCarrier brings these"; }
+  void Put(Letter&&) override { ADD_FAILURE() << "a LetterCarrier brings these"; }
   bool PutAtOnce(Letter& letter) override {
     if (!has_room) return false;
     EXPECT_NE(letter.acknowledge, Acknowledgement::kProcessed);

@@ -55,9 +55,10 @@ class FakeCarrier final : public internal::LetterCarrier {
 
   std::shared_ptr<const internal::LocalLetters> letters() const override { return letters_; }
 
-  void Deliver(const Target& target, const internal::EncodedMessage& message,
-               std::unique_ptr<OutcomeSink> sink) override {
-    Add(target, message, messages++, std::move(sink));
+  void Deliver(internal::Addressee& to, const internal::EncodedMessage& message,
+               std::unique_ptr<OutcomeSink> sink,
+               const std::shared_ptr<CallCancellation>&) override {
+    Add(to.target, message, messages++, std::move(sink));
     Run(sent.size() - 1, sent.size());
   }
 

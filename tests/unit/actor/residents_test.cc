@@ -16,7 +16,7 @@ namespace {
 
 class Box final : public LetterBox {
  public:
-  void Put(Letter letter) override {
+  void Put(Letter&& letter) override {
     ++letters;
     letter.reply.Answer(Buffer::CopyOf("taken"));
   }

@@ -34,6 +34,17 @@ TEST(Ring, LetsGoOfWhatIsTaken) {
   EXPECT_EQ(value.use_count(), 1);
 }
 
+TEST(Ring, Reserve_KeepsTheOrder_AndNeverShrinks) {
+  Ring<int> ring;
+  for (int i = 0; i < 4; ++i) ring.PushBack(i);
+  ring.DropFront();
+  ring.PushBack(4);  // around the end
+  ring.Reserve(100);
+  ring.Reserve(2);
+  EXPECT_EQ(ring.places(), 128u);
+  for (int i = 1; i <= 4; ++i) EXPECT_EQ(ring.PopFront(), i);
+}
+
 TEST(Ring, RandomUse_IsThatOfADeque) {
   testing::Random random(11);
   Ring<int> ring;

@@ -1,5 +1,6 @@
 #include "grid/actor/internal/calls/actor_protocol.h"
 
+#include <algorithm>
 #include <cstring>
 #include <limits>
 #include <map>
@@ -37,43 +38,11 @@ absl::Status Wrong(absl::string_view what) {
   return absl::InvalidArgumentError(absl::StrCat("delivery: ", what));
 }
 
-}  // namespace
-
-absl::StatusOr<Buffer> EncodeDelivery(std::span<const Target> targets,
-                                      const EncodedMessage& message, BufferPool& pool) {
-  const BytesView body = message.bytes();
-  if (message.type.empty() || message.type.size() > kMaxMessageTypeBytes) {
-    return absl::InvalidArgumentError(absl::StrCat("the message type's name must have 1 to ",
-                                                   kMaxMessageTypeBytes, " bytes, not ",
-                                                   message.type.size()));
-  }
-  DeliverHeader header{.type_bytes = static_cast<uint32_t>(message.type.size()),
-                       .nil_body = IsNil(body),
-                       .acknowledge = static_cast<uint8_t>(message.acknowledge),
-                       .call = message.call,
-                       .deduplicate_ms = static_cast<uint64_t>(message.deduplicate.count()),
-                       .from = message.from == nullptr ? std::string_view() : message.from->text(),
-                       .published = WirePublication(message.publication)};
-  header.targets.reserve(targets.size());
-  for (const Target& target : targets) {
-    header.targets.push_back({.name = target.name.text(), .epoch = target.epoch});
-  }
-  Buffer payload = pool.Take(kLengthBytes + MostBytes(header) + message.type.size() + body.size());
-  uint8_t* const begin = payload.data() + kLengthBytes;
-  const auto length = static_cast<size_t>(WriteHeader(header, begin) - begin);
-  StoreBig32(static_cast<uint32_t>(length), payload.data());
-  payload.Resize(kLengthBytes + length);
-  payload.Append(AsBytes(message.type));
-  payload.Append(body);
-  return payload;
-}
-
-absl::StatusOr<ArrivedDelivery> DecodeDelivery(BytesView payload, size_t max_targets) {
+absl::Status ReadDelivery(BytesView payload, size_t max_targets, ArrivedDelivery& arrived) {
   if (payload.size() < kLengthBytes) return Wrong("it is too short");
   const size_t length = LoadBig32(payload.data());
   if (length > payload.size() - kLengthBytes) return Wrong("the header is cut off");
-  ArrivedDelivery arrived{
-      .header = {}, .type_offset = kLengthBytes + length, .from = {}, .publication = {}};
+  arrived.type_offset = kLengthBytes + length;
   DeliverHeader& header = arrived.header;
   absl::Status read = ReadHeader(payload.subspan(kLengthBytes, length), max_targets, header);
   if (!read.ok()) return read;
@@ -99,33 +68,42 @@ absl::StatusOr<ArrivedDelivery> DecodeDelivery(BytesView payload, size_t max_tar
   absl::StatusOr<std::optional<Publication>> publication = PublicationFrom(header.published);
   if (!publication.ok()) return Wrong(publication.status().message());
   arrived.publication = *publication;
+  return absl::OkStatus();
+}
+
+}  // namespace
+
+absl::StatusOr<Buffer> EncodeDelivery(std::span<const Target> targets,
+                                      const EncodedMessage& message, BufferPool& pool) {
+  const BytesView body = message.bytes();
+  if (message.type.empty() || message.type.size() > kMaxMessageTypeBytes) {
+    return absl::InvalidArgumentError(absl::StrCat("the message type's name must have 1 to ",
+                                                   kMaxMessageTypeBytes, " bytes, not ",
+                                                   message.type.size()));
+  }
+  Buffer payload = pool.Take(kLengthBytes + MostHeaderBytes(targets, message) +
+                             message.type.size() + body.size());
+  uint8_t* const begin = payload.data() + kLengthBytes;
+  uint8_t* end = WriteHeader(targets, message, begin);
+  StoreBig32(static_cast<uint32_t>(end - begin), payload.data());
+  end = std::copy_n(AsBytes(message.type).data(), message.type.size(), end);
+  end = std::copy_n(body.data(), body.size(), end);
+  payload.Resize(static_cast<size_t>(end - payload.data()));
+  return payload;
+}
+
+absl::StatusOr<ArrivedDelivery> DecodeDelivery(BytesView payload, size_t max_targets) {
+  absl::StatusOr<ArrivedDelivery> arrived(absl::in_place);
+  if (absl::Status read = ReadDelivery(payload, max_targets, *arrived); !read.ok()) arrived = read;
   return arrived;
-}
-
-std::vector<uint64_t> WirePublication(const std::optional<Publication>& publication) {
-  if (!publication.has_value()) return {};
-  return {publication->publisher, publication->incarnation, publication->sequence};
-}
-
-absl::StatusOr<std::optional<Publication>> PublicationFrom(const std::vector<uint64_t>& wire) {
-  if (wire.empty()) return std::nullopt;
-  if (wire.size() != 3) {
-    return absl::InvalidArgumentError(
-        absl::StrCat("published has ", wire.size(), " numbers, not 0 or 3"));
-  }
-  const Publication publication{.publisher = wire[0], .incarnation = wire[1], .sequence = wire[2]};
-  if (publication.publisher == 0 || publication.incarnation == 0 || publication.sequence == 0) {
-    return absl::InvalidArgumentError("published has a 0");
-  }
-  return publication;
 }
 
 void EncodeOutcome(const LetterOutcome& outcome, Buffer& out) {
   if (outcome.ok()) {
-    const uint8_t kind = outcome->is_nil() ? kNil : kBytes;
-    out.Reserve(out.size() + 1 + outcome->size());
-    out.Append(BytesView(&kind, 1));
-    if (kind == kBytes) out.Append(outcome->view());
+    const size_t at = out.size();
+    out.Resize(at + 1 + outcome->size());
+    out.data()[at] = outcome->is_nil() ? kNil : kBytes;
+    std::copy_n(outcome->data(), outcome->size(), out.data() + at + 1);
     return;
   }
   const absl::Status& status = outcome.status();
@@ -143,7 +121,15 @@ void EncodeOutcome(const LetterOutcome& outcome, Buffer& out) {
   Encode(message, out).IgnoreError();
 }
 
-LetterOutcome DecodeOutcome(BytesView bytes) {
+Buffer EncodeInPlace(Buffer answer) {
+  const size_t size = answer.size();
+  answer.Resize(size + 1);
+  std::memmove(answer.data() + 1, answer.data(), size);
+  answer.data()[0] = kBytes;
+  return answer;
+}
+
+LetterOutcome DecodeOutcome(BytesView bytes, BufferPool* pool) {
   const auto wrong = [](absl::string_view why) {
     return WithDelivery(absl::InvalidArgumentError(absl::StrCat("the answer: ", why)),
                         Delivery::kMaybeExecuted);
@@ -153,11 +139,8 @@ LetterOutcome DecodeOutcome(BytesView bytes) {
   switch (bytes[0]) {
     case kNil:
       return Buffer();
-    case kBytes: {
-      Buffer body = Buffer::Empty();
-      body.Append(rest);
-      return body;
-    }
+    case kBytes:
+      return pool != nullptr ? pool->Copy(rest) : Buffer::CopyOf(rest);
     case kError:
       break;
     default:

@@ -54,15 +54,13 @@ absl::StatusOr<Buffer> EncodeDelivery(std::span<const Target> targets,
 // kInvalidArgument names the field that is wrong; `max_targets` at the most.
 absl::StatusOr<ArrivedDelivery> DecodeDelivery(BytesView payload, size_t max_targets);
 
-// A publication as it travels: publisher, incarnation, sequence; none: empty.
-std::vector<uint64_t> WirePublication(const std::optional<Publication>& publication);
-// kInvalidArgument for any other length, and for a 0.
-absl::StatusOr<std::optional<Publication>> PublicationFrom(const std::vector<uint64_t>& wire);
-
 // Appends the outcome to `out`.
 void EncodeOutcome(const LetterOutcome& outcome, Buffer& out);
+// The same for an answer that is not nil, in its own memory.
+Buffer EncodeInPlace(Buffer answer);
 // Errors are marked as remote. Bytes that are no outcome: kInvalidArgument, kMaybeExecuted.
-LetterOutcome DecodeOutcome(BytesView bytes);
+// The answer is copied into a block of `pool`, if there is one.
+LetterOutcome DecodeOutcome(BytesView bytes, BufferPool* pool = nullptr);
 // The same; the answer stays in the memory of `bytes`.
 LetterOutcome DecodeOutcome(Buffer bytes);
 

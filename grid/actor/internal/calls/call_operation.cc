@@ -39,14 +39,21 @@ void CallOperation::Proceed() {
         absl::StrCat(only_last_ ? "its member does not hold it any more: " : "nobody is ",
                      core_->selector().ToString()))));
   }
+  // Time has passed only for a call that has waited. Here it is still known not to be sent.
+  const bool waited = asked_ || last_ != nullptr;
+  if (waited && !candidate->here && message_.deadline <= core_->env().clock().Now()) {
+    return Fail(NotSent(absl::DeadlineExceededError("the deadline has passed")));
+  }
+  const auto request = candidate->here ? nullptr : CallCancellation::Make();
   {
     std::lock_guard lock(mutex_);
     if (over_) return;
     delivered_ = candidate;
+    request_ = request;
     ++attempts_.made;
   }
   candidate->outstanding.fetch_add(1, std::memory_order_relaxed);
-  post_->Deliver(candidate->target, message_, SinkFor(0));
+  post_->Deliver(*candidate, message_, SinkFor(0), request);
 }
 
 bool CallOperation::StartCallee() {
@@ -123,7 +130,7 @@ void CallOperation::OnWaited(bool in_time) {
 
 // --- What became of it ---
 
-void CallOperation::OnOutcome(size_t /*index*/, LetterOutcome outcome) {
+void CallOperation::OnOutcome(size_t /*index*/, LetterOutcome&& outcome) {
   CandidatePtr candidate;
   CallCompletion completion;
   {
@@ -137,8 +144,9 @@ void CallOperation::OnOutcome(size_t /*index*/, LetterOutcome outcome) {
   if (!outcome.ok()) return OnFailure(candidate, outcome.status());
   core_->cache().Answered(*candidate);
   if (!completion) return;
+  const Target* const from = &candidate->target;
   Complete(std::move(completion),
-           {.answer = std::move(outcome), .target = {candidate, &candidate->target}});
+           {.answer = std::move(outcome), .target = {std::move(candidate), from}});
 }
 
 void CallOperation::OnFailure(const CandidatePtr& candidate, const absl::Status& failure) {
@@ -179,14 +187,17 @@ void CallOperation::Fail(const absl::Status& why) {
 
 bool CallOperation::End(absl::Status why) {
   CandidatePtr delivered;
+  std::shared_ptr<CallCancellation> request;
   {
     std::lock_guard lock(mutex_);
     if (std::exchange(over_, true)) return false;
     delivered = delivered_;
+    if (delivered != nullptr) request = request_;
     StopWaiting();
   }
   // The LetterCarrier may know that the message has never left; otherwise it may have been executed.
   if (delivered != nullptr) cancellation_.Cancel(why);
+  if (request != nullptr) CallCancellation::Cancel(request);
   absl::Status error;
   CallCompletion completion;
   {
@@ -200,7 +211,7 @@ bool CallOperation::End(absl::Status why) {
   return true;
 }
 
-void CallOperation::Complete(CallCompletion completion, RawResult result) {
+void CallOperation::Complete(CallCompletion completion, RawResult&& result) {
   core_->Finish(*this);
   core_->env().Complete(std::move(completion), std::move(result));
 }

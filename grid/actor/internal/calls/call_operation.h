@@ -38,7 +38,7 @@ class CallOperation final : public Verb {
   // Picks a target, and delivers the message to it.
   void Proceed() override;
   void Fail(const absl::Status& why) override;
-  void OnOutcome(size_t index, LetterOutcome outcome) override;
+  void OnOutcome(size_t index, LetterOutcome&& outcome) override;
 
   CandidatePtr Pick();
   // Each of these two: true when the operation goes on by itself.
@@ -48,7 +48,7 @@ class CallOperation final : public Verb {
   void OnWaited(bool in_time);
   void StopWaiting() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   void OnFailure(const CandidatePtr& candidate, const absl::Status& failure);
-  void Complete(CallCompletion completion, RawResult result);
+  void Complete(CallCompletion completion, RawResult&& result);
 
   // Of the step that is under way.
   CandidatePtr first_;
@@ -62,6 +62,8 @@ class CallOperation final : public Verb {
 
   CallCompletion completion_ ABSL_GUARDED_BY(mutex_);
   CandidatePtr delivered_ ABSL_GUARDED_BY(mutex_);  // a message is under way to it
+  // Of that message; null if it stays in this process.
+  std::shared_ptr<CallCancellation> request_ ABSL_GUARDED_BY(mutex_);
   RetryState attempts_ ABSL_GUARDED_BY(mutex_);
   // While it pauses, or waits for a holder.
   std::optional<Alarms::Id> alarm_ ABSL_GUARDED_BY(mutex_);

@@ -20,116 +20,122 @@ uint8_t* WriteArrayHeader(size_t count, uint8_t* out) {
   return StoreBig32(static_cast<uint32_t>(count), out + 1);
 }
 
-// Reads one field after the other, until one is wrong.
-class HeaderFields {
- public:
-  explicit HeaderFields(BytesView bytes) : in_(bytes) { error_ = in_.ReadArrayHeader(&left_); }
+std::string_view FromOf(const EncodedMessage& message) {
+  return message.from == nullptr ? std::string_view() : message.from->text();
+}
 
-  template <typename Function>
-  void Next(const char* name, Function read) {
-    if (error_ != MsgpackError::kOk || left_ == 0) return;
-    --left_;
-    name_ = name;
-    error_ = read(in_);
-  }
-  template <typename Number>
-  void Next(const char* name, Number* number) {
-    Next(name, [number](MsgpackReader& in) {
-      uint64_t value = 0;
-      const MsgpackError error = in.ReadUint(std::numeric_limits<Number>::max(), &value);
-      *number = static_cast<Number>(value);
-      return error;
-    });
-  }
-  absl::Status End() {
-    while (left_ > 0 && error_ == MsgpackError::kOk) {
-      Next("what follows", [](MsgpackReader& in) { return in.Skip(); });
-    }
-    if (error_ == MsgpackError::kOk) return absl::OkStatus();
-    const std::string_view what = DescribeMsgpackError(error_);
-    return absl::InvalidArgumentError(
-        absl::StrCat("delivery: ", name_, " ", absl::string_view(what.data(), what.size())));
-  }
+template <typename Number>
+MsgpackError ReadNumber(MsgpackReader& in, Number& number) {
+  uint64_t value = 0;
+  const MsgpackError error = in.ReadUint(std::numeric_limits<Number>::max(), &value);
+  number = static_cast<Number>(value);
+  return error;
+}
 
- private:
-  MsgpackReader in_;
-  uint32_t left_ = 0;
-  const char* name_ = "the header";
-  MsgpackError error_;
-};
+MsgpackError ReadPublished(MsgpackReader& in, std::vector<uint64_t>& published) {
+  uint32_t count = 0;
+  MsgpackError error = in.ReadArrayHeader(&count);
+  if (count > kMostPublished) return MsgpackError::kTooMany;
+  for (; count > 0 && error == MsgpackError::kOk; --count) {
+    error = ReadNumber(in, published.emplace_back());
+  }
+  return error;
+}
+
+absl::Status FieldError(const char* field, MsgpackError error) {
+  const std::string_view what = DescribeMsgpackError(error);
+  return absl::InvalidArgumentError(
+      absl::StrCat("delivery: ", field, " ", absl::string_view(what.data(), what.size())));
+}
 
 MsgpackError ReadTarget(MsgpackReader& in, DeliverHeader::To& target) {
   uint32_t fields = 0;
   MsgpackError error = in.ReadArrayHeader(&fields);
   if (error == MsgpackError::kOk && fields > 0) error = in.ReadStr(&target.name);
-  if (error == MsgpackError::kOk && fields > 1) {
-    error = in.ReadUint(std::numeric_limits<uint64_t>::max(), &target.epoch);
-  }
+  if (error == MsgpackError::kOk && fields > 1) error = ReadNumber(in, target.epoch);
   for (; error == MsgpackError::kOk && fields > 2; --fields) error = in.Skip();
   return error;
 }
 
 }  // namespace
 
-size_t MostBytes(const DeliverHeader& header) {
-  size_t bytes = 1 + 2 * kMostArrayBytes + 5 * kMostNumberBytes + kMaxStrHeader +
-                 header.from.size() + header.published.size() * kMostNumberBytes;
-  for (const DeliverHeader::To& target : header.targets) {
-    bytes += 1 + kMaxStrHeader + target.name.size() + kMostNumberBytes;
+std::vector<uint64_t> WirePublication(const std::optional<Publication>& publication) {
+  if (!publication.has_value()) return {};
+  return {publication->publisher, publication->incarnation, publication->sequence};
+}
+
+absl::StatusOr<std::optional<Publication>> PublicationFrom(const std::vector<uint64_t>& wire) {
+  if (wire.empty()) return std::nullopt;
+  if (wire.size() != 3) {
+    return absl::InvalidArgumentError(
+        absl::StrCat("published has ", wire.size(), " numbers, not 0 or 3"));
+  }
+  const Publication publication{.publisher = wire[0], .incarnation = wire[1], .sequence = wire[2]};
+  if (publication.publisher == 0 || publication.incarnation == 0 || publication.sequence == 0) {
+    return absl::InvalidArgumentError("published has a 0");
+  }
+  return publication;
+}
+
+size_t MostHeaderBytes(std::span<const Target> targets, const EncodedMessage& message) {
+  size_t bytes = 1 + 2 * kMostArrayBytes + (5 + kMostPublished) * kMostNumberBytes + kMaxStrHeader +
+                 FromOf(message).size();
+  for (const Target& target : targets) {
+    bytes += 1 + kMaxStrHeader + target.name.text().size() + kMostNumberBytes;
   }
   return bytes;
 }
 
-uint8_t* WriteHeader(const DeliverHeader& header, uint8_t* out) {
+uint8_t* WriteHeader(std::span<const Target> targets, const EncodedMessage& message, uint8_t* out) {
   out = WriteFixArray(kHeaderFields, out);
-  out = WriteArrayHeader(header.targets.size(), out);
-  for (const DeliverHeader::To& target : header.targets) {
+  out = WriteArrayHeader(targets.size(), out);
+  for (const Target& target : targets) {
     out = WriteFixArray(2, out);
-    out = WriteStr(target.name, out);
+    out = WriteStr(target.name.text(), out);
     out = WriteUint(target.epoch, out);
   }
-  out = WriteUint(header.type_bytes, out);
-  out = WriteBool(header.nil_body, out);
-  out = WriteUint(header.acknowledge, out);
-  out = WriteUint(header.call, out);
-  out = WriteUint(header.deduplicate_ms, out);
-  out = WriteStr(header.from, out);
-  out = WriteArrayHeader(header.published.size(), out);
-  for (const uint64_t number : header.published) out = WriteUint(number, out);
+  out = WriteUint(message.type.size(), out);
+  out = WriteBool(IsNil(message.bytes()), out);
+  out = WriteUint(static_cast<uint8_t>(message.acknowledge), out);
+  out = WriteUint(message.call, out);
+  out = WriteUint(static_cast<uint64_t>(message.deduplicate.count()), out);
+  out = WriteStr(FromOf(message), out);
+  const std::vector<uint64_t> published = WirePublication(message.publication);
+  out = WriteArrayHeader(published.size(), out);
+  for (const uint64_t number : published) out = WriteUint(number, out);
   return out;
 }
 
 absl::Status ReadHeader(BytesView bytes, size_t max_targets, DeliverHeader& header) {
+  MsgpackReader in(bytes);
+  uint32_t fields = 0;
   uint32_t targets = 0;
-  HeaderFields fields(bytes);
-  fields.Next("targets", [&](MsgpackReader& in) {
-    MsgpackError error = in.ReadArrayHeader(&targets);
-    if (targets > max_targets) return MsgpackError::kTooMany;
-    for (uint32_t i = 0; i < targets && error == MsgpackError::kOk; ++i) {
-      error = ReadTarget(in, header.targets.emplace_back());
-    }
-    return error;
-  });
+  const char* field = "the header";
+  MsgpackError error = in.ReadArrayHeader(&fields);
+  // Whether there is a further field to read, which is then called `name`.
+  const auto next = [&](const char* name) {
+    if (error != MsgpackError::kOk || fields == 0) return false;
+    --fields;
+    field = name;
+    return true;
+  };
+  if (next("targets")) error = in.ReadArrayHeader(&targets);
   if (targets > max_targets) {
     return absl::InvalidArgumentError(
         absl::StrCat("delivery: ", targets, " targets, more than ", max_targets));
   }
-  fields.Next("type_bytes", &header.type_bytes);
-  fields.Next("nil_body", [&](MsgpackReader& in) { return in.ReadBool(&header.nil_body); });
-  fields.Next("acknowledge", &header.acknowledge);
-  fields.Next("call", &header.call);
-  fields.Next("deduplicate_ms", &header.deduplicate_ms);
-  fields.Next("from", [&](MsgpackReader& in) { return in.ReadStr(&header.from); });
-  fields.Next("published", [&](MsgpackReader& in) {
-    uint32_t count = 0;
-    MsgpackError error = in.ReadArrayHeader(&count);
-    if (count > kMostPublished) return MsgpackError::kTooMany;
-    for (; count > 0 && error == MsgpackError::kOk; --count) {
-      error = in.ReadUint(std::numeric_limits<uint64_t>::max(), &header.published.emplace_back());
-    }
-    return error;
-  });
-  return fields.End();
+  for (; targets > 0 && error == MsgpackError::kOk; --targets) {
+    error = ReadTarget(in, header.targets.emplace_back());
+  }
+  if (next("type_bytes")) error = ReadNumber(in, header.type_bytes);
+  if (next("nil_body")) error = in.ReadBool(&header.nil_body);
+  if (next("acknowledge")) error = ReadNumber(in, header.acknowledge);
+  if (next("call")) error = ReadNumber(in, header.call);
+  if (next("deduplicate_ms")) error = ReadNumber(in, header.deduplicate_ms);
+  if (next("from")) error = in.ReadStr(&header.from);
+  if (next("published")) error = ReadPublished(in, header.published);
+  while (next("what follows")) error = in.Skip();
+  return error == MsgpackError::kOk ? absl::OkStatus() : FieldError(field, error);
 }
 
 }  // namespace grid::internal

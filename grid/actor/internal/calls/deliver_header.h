@@ -11,16 +11,22 @@
 
 #include <cstddef>
 #include <cstdint>
+#include <optional>
+#include <span>
 #include <string_view>
 #include <vector>
 
 #include "absl/container/inlined_vector.h"
 #include "absl/status/status.h"
+#include "absl/status/statusor.h"
+#include "grid/actor/internal/calls/encoded_message.h"
+#include "grid/actor/publication.h"
+#include "grid/actor/target.h"
 #include "serialization/bytes.h"
 
 namespace grid::internal {
 
-// The texts lie in the bytes that were read, or belong to whoever writes it.
+// The texts lie in the bytes that were read.
 struct DeliverHeader {
   struct To {
     std::string_view name = {};
@@ -36,9 +42,14 @@ struct DeliverHeader {
   std::vector<uint64_t> published = {};  // WirePublication
 };
 
-// Writes the header at `out`, which has room for MostBytes, and returns its end.
-size_t MostBytes(const DeliverHeader& header);
-uint8_t* WriteHeader(const DeliverHeader& header, uint8_t* out);
+// A publication as it travels: publisher, incarnation, sequence; none: empty.
+std::vector<uint64_t> WirePublication(const std::optional<Publication>& publication);
+// kInvalidArgument for any other length, and for a 0.
+absl::StatusOr<std::optional<Publication>> PublicationFrom(const std::vector<uint64_t>& wire);
+
+// Writes the header at `out`, which has room for MostHeaderBytes, and returns its end.
+size_t MostHeaderBytes(std::span<const Target> targets, const EncodedMessage& message);
+uint8_t* WriteHeader(std::span<const Target> targets, const EncodedMessage& message, uint8_t* out);
 // kInvalidArgument names the field that is wrong; `max_targets` at the most.
 absl::Status ReadHeader(BytesView bytes, size_t max_targets, DeliverHeader& header);
 

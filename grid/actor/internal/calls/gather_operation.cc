@@ -111,7 +111,7 @@ void GatherOperation::Pump() {
   pumping_ = false;
 }
 
-void GatherOperation::OnOutcome(size_t slot, LetterOutcome outcome) {
+void GatherOperation::OnOutcome(size_t slot, LetterOutcome&& outcome) {
   const absl::Status failure = outcome.status();
   CandidatePtr candidate;
   AfterFailure next;

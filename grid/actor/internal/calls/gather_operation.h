@@ -64,7 +64,7 @@ class GatherOperation final : public Verb {
 
   void Proceed() override;
   void Fail(const absl::Status& why) override { Finish(why, /*show_open=*/false); }
-  void OnOutcome(size_t slot, LetterOutcome outcome) override;
+  void OnOutcome(size_t slot, LetterOutcome&& outcome) override;
 
   void Enqueue(const std::vector<size_t>& slots) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   void Pump();

@@ -13,9 +13,11 @@
 
 #include "absl/functional/any_invocable.h"
 #include "absl/status/status.h"
+#include "grid/actor/internal/calls/addressee.h"
 #include "grid/actor/internal/calls/encoded_message.h"
 #include "grid/actor/letter.h"
 #include "grid/actor/target.h"
+#include "grid/runtime/call_cancellation.h"
 #include "serialization/buffer_pool.h"
 
 namespace grid::internal {
@@ -27,7 +29,7 @@ class LetterBox {
   // Takes the letter, whose sender and deadline are set, and answers its ReplyToken in any case.
   // Where letter.acknowledge is kDelivered, the answer is nil once the letter is in the mailbox;
   // where it is kAccepted, at once. An error of the handler is then only logged and counted.
-  virtual void Put(Letter letter) = 0;
+  virtual void Put(Letter&& letter) = 0;
   // Takes a letter without a ReplyToken, if there is room. False: the letter is unchanged, and must
   // go through Put.
   virtual bool PutAtOnce(Letter& /*letter*/) { return false; }
@@ -41,7 +43,6 @@ class LocalLetters {
   explicit LocalLetters(std::string self);
 
   const std::string& self() const { return self_; }
-  BufferPool& pool() const { return *pool_; }
   // A letter with a copy of the message's bytes, without a ReplyToken and a Cancellation.
   Letter Make(const EncodedMessage& message) const;
 
@@ -53,8 +54,9 @@ class LocalLetters {
 
 // Copies the bytes of a message before the function that gets it returns. The sinks get the
 // outcomes on any thread, perhaps inside that function: the answer's bytes (nil where acknowledge
-// is less than kProcessed), or a status with its delivery class. Their Cancellation gives up what
-// has no outcome yet: kCancelled, kMaybeExecuted unless it was never sent.
+// is less than kProcessed), or a status with its delivery class. A message without an outcome is
+// given up through its sinks' Cancellation, or as Deliver says: kCancelled, kMaybeExecuted unless
+// it was never sent.
 class LetterCarrier {
  public:
   virtual ~LetterCarrier() = default;
@@ -62,8 +64,11 @@ class LetterCarrier {
   // For targets of our own member, which are reached without a connection.
   virtual std::shared_ptr<const LocalLetters> letters() const = 0;
 
-  virtual void Deliver(const Target& target, const EncodedMessage& message,
-                       std::unique_ptr<OutcomeSink> sink) = 0;
+  // A message that goes over a connection is given up through `request`, which costs less than a
+  // callback of the sink's Cancellation. Null only for a target of our own member.
+  virtual void Deliver(Addressee& to, const EncodedMessage& message,
+                       std::unique_ptr<OutcomeSink> sink,
+                       const std::shared_ptr<CallCancellation>& request) = 0;
   // The same to several targets of one member, as one message. Each target has a sink, and all
   // sinks have the same Cancellation.
   virtual void DeliverMany(const std::string& member, const std::vector<Target>& targets,

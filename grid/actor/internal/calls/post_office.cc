@@ -1,15 +1,14 @@
 #include "grid/actor/internal/calls/post_office.h"
 
-#include <boost/asio/bind_cancellation_slot.hpp>
-#include <boost/asio/cancellation_signal.hpp>
+#include <chrono>
 #include <limits>
 #include <optional>
 #include <utility>
 
 #include "grid/actor/internal/calls/actor_protocol.h"
 #include "grid/base/if_alive.h"
+#include "grid/internal/attempts.h"
 #include "handlers/delivery.h"
-#include "handlers/recycling_allocator.h"
 
 namespace grid::internal {
 namespace {
@@ -60,6 +59,14 @@ class RemoteCalls final : public std::enable_shared_from_this<RemoteCalls> {
   std::vector<std::unique_ptr<OutcomeSink>> sinks_;  // null: answered
 };
 
+// Reads the reply to kActorDeliver, for a ReplyHandler.
+struct OutcomeDecoder {
+  LetterOutcome operator()(BytesView reply, BufferPool& pool) const {
+    return DecodeOutcome(reply, &pool);
+  }
+  LetterOutcome operator()(Buffer reply) const { return DecodeOutcome(std::move(reply)); }
+};
+
 CallMeta MetaOf(const EncodedMessage& message) {
   return message.meta != nullptr ? message.meta->view() : CallMeta();
 }
@@ -71,35 +78,19 @@ PostOffice::PostOffice(Manager& manager, std::shared_ptr<Residents> residents,
     : letters_(std::make_shared<LocalLetters>(manager.local())),
       residents_(std::move(residents)),
       clock_(std::move(clock)),
-      manager_(&manager) {}
+      manager_(manager) {}
 
 void PostOffice::Close() {
   std::lock_guard lock(mutex_);
-  manager_ = nullptr;
+  closed_ = true;
 }
 
 absl::StatusOr<Connection> PostOffice::To(const std::string& member) const {
   std::shared_lock lock(mutex_);
-  if (manager_ == nullptr) {
+  if (closed_) {
     return NotSent(absl::FailedPreconditionError("the actor system was stopped"));
   }
-  return manager_->Connection(member);
-}
-
-absl::StatusOr<PostOffice::RemoteMessage> PostOffice::Pack(const std::string& member,
-                                                           std::span<const Target> targets,
-                                                           const EncodedMessage& message) const {
-  absl::StatusOr<Connection> peer = To(member);
-  if (!peer.ok()) return peer.status();
-  const Duration left = message.deadline - clock_->Now();
-  if (left <= Duration::zero()) {
-    return NotSent(absl::DeadlineExceededError("the deadline has passed"));
-  }
-  absl::StatusOr<Buffer> payload = EncodeDelivery(targets, message, letters_->pool());
-  if (!payload.ok()) return NotSent(payload.status());
-  return RemoteMessage{.peer = *std::move(peer),
-                       .timeout = std::chrono::ceil<std::chrono::milliseconds>(left),
-                       .payload = *std::move(payload)};
+  return manager_.Connection(member);
 }
 
 std::shared_ptr<LetterBox> PostOffice::BoxHere(const Target& target) {
@@ -118,36 +109,30 @@ void PostOffice::DeliverHere(const Target& target, const EncodedMessage& message
                       std::move(letter));
 }
 
-void PostOffice::Deliver(const Target& target, const EncodedMessage& message,
-                         std::unique_ptr<OutcomeSink> sink) {
-  if (target.member == letters_->self()) return DeliverHere(target, message, std::move(sink));
-  absl::StatusOr<RemoteMessage> out = Pack(target.member, {&target, 1}, message);
-  if (!out.ok()) return sink->Complete(out.status());
-  const CallMeta meta = MetaOf(message);
-  const auto signal = std::allocate_shared<asio::cancellation_signal>(
-      RecyclingAllocator<asio::cancellation_signal>());
-  const std::shared_ptr<Cancellation> cancellation = sink->cancellation();
-  // The signal goes with the handler: it is what the slot belongs to.
-  auto done = [signal, sink = std::move(sink)](absl::StatusOr<Buffer> reply) {
-    sink->Complete(reply.ok() ? DecodeOutcome(*std::move(reply)) : LetterOutcome(reply.status()));
+void PostOffice::Deliver(Addressee& to, const EncodedMessage& message,
+                         std::unique_ptr<OutcomeSink> sink,
+                         const std::shared_ptr<CallCancellation>& request) {
+  std::shared_ptr<Peer> peer = to.peer();
+  if (peer == nullptr || HasEnded(*peer) || closed_) {
+    const std::string& member = to.target.member;
+    if (member == letters_->self()) return DeliverHere(to.target, message, std::move(sink));
+    const absl::StatusOr<Connection> found = To(member);
+    if (!found.ok()) return sink->Complete(found.status());
+    peer = found->peer();
+    if (!HasEnded(*peer)) to.KeepPeer(peer);
+  }
+  absl::StatusOr<Buffer> payload = EncodeDelivery({&to.target, 1}, message, PoolOf(*peer));
+  if (!payload.ok()) return sink->Complete(NotSent(payload.status()));
+  auto done = [sink = std::move(sink)](LetterOutcome outcome) {
+    sink->Complete(std::move(outcome));
   };
-  out->peer.StartRequest(
-      kActorDeliver, std::move(out->payload),
-      {.timeout = out->timeout,
-       .trace = meta.trace,
-       .metadata = meta.metadata,
-       .trace_state = meta.trace_state},
-      ReplyHandler(asio::bind_cancellation_slot(signal->slot(), std::move(done))));
-  cancellation->OnCancel([weak = std::weak_ptr<asio::cancellation_signal>(signal)] {
-    if (const auto held = weak.lock()) held->emit(asio::cancellation_type::terminal);
-  });
+  StartAttempt(*peer, kActorDeliver, *std::move(payload), MetaOf(message), message.deadline,
+               ReplyHandler(std::move(done), OutcomeDecoder()), request);
 }
 
 void PostOffice::DeliverMany(const std::string& member, const std::vector<Target>& targets,
                              const EncodedMessage& message,
                              std::vector<std::unique_ptr<OutcomeSink>> sinks) {
-  // A request costs a third of a stream.
-  if (targets.size() == 1) return Deliver(targets.front(), message, std::move(sinks.front()));
   if (member == letters_->self()) {
     for (size_t i = 0; i < targets.size(); ++i) {
       DeliverHere(targets[i], message, std::move(sinks[i]));
@@ -157,15 +142,28 @@ void PostOffice::DeliverMany(const std::string& member, const std::vector<Target
   const auto fail = [&](const absl::Status& why) {
     for (const auto& sink : sinks) sink->Complete(why);
   };
-  const absl::StatusOr<RemoteMessage> out = Pack(member, targets, message);
-  if (!out.ok()) return fail(out.status());
+  const auto left = std::chrono::ceil<std::chrono::milliseconds>(message.deadline - clock_->Now());
+  if (left.count() <= 0) {
+    return fail(NotSent(absl::DeadlineExceededError("the deadline has passed")));
+  }
+  // A request costs a third of a stream.
+  if (targets.size() == 1) {
+    Addressee only(targets.front());
+    const auto request = CallCancellation::Make();
+    sinks.front()->cancellation()->OnCancel([request] { CallCancellation::Cancel(request); });
+    return Deliver(only, message, std::move(sinks.front()), request);
+  }
+  const absl::StatusOr<Connection> to = To(member);
+  if (!to.ok()) return fail(to.status());
+  const absl::StatusOr<Buffer> payload = EncodeDelivery(targets, message, PoolOf(*to->peer()));
+  if (!payload.ok()) return fail(NotSent(payload.status()));
   const CallMeta meta = MetaOf(message);
-  absl::StatusOr<Stream> stream = out->peer.OpenStream(kActorDeliverMany, out->payload.view(),
-                                                       {.out_capacity = kDeliverManyCapacity,
-                                                        .timeout = out->timeout,
-                                                        .trace = meta.trace,
-                                                        .metadata = meta.metadata,
-                                                        .trace_state = meta.trace_state});
+  absl::StatusOr<Stream> stream = to->OpenStream(kActorDeliverMany, payload->view(),
+                                                 {.out_capacity = kDeliverManyCapacity,
+                                                  .timeout = left,
+                                                  .trace = meta.trace,
+                                                  .metadata = meta.metadata,
+                                                  .trace_state = meta.trace_state});
   if (!stream.ok()) return fail(stream.status());
   std::make_shared<RemoteCalls>(*std::move(stream), std::move(sinks))->Start();
 }

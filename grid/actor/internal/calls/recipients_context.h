@@ -111,7 +111,7 @@ class RecipientsContext final : public std::enable_shared_from_this<RecipientsCo
   // starts the next verb, and so on, the stack would have no end: beyond kMostNested completions
   // inside each other, they are posted to the control thread.
   template <typename Result>
-  void Complete(Completion<Result> completion, std::type_identity_t<Result> result) {
+  void Complete(Completion<Result> completion, std::type_identity_t<Result>&& result) {
     if (nested_ < kMostNested) {
       ++nested_;
       const absl::Cleanup leave = [] { --nested_; };

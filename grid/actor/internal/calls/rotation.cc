@@ -42,7 +42,7 @@ std::string_view GroupOf(const Name& name, size_t segments) {
 }  // namespace
 
 Candidate::Candidate(const Entry& entry, std::string_view self)
-    : target{.name = entry.name, .member = entry.member, .epoch = entry.epoch},
+    : Addressee({.name = entry.name, .member = entry.member, .epoch = entry.epoch}),
       here(entry.member == self),
       draining(Drains(entry)) {}
 
@@ -200,6 +200,7 @@ CandidatePtr Rotation::Least(std::span<const CandidatePtr> tried) {
 CandidatePtr Rotation::Pick(std::span<const CandidatePtr> tried) {
   Rebuild();
   if (in_.empty()) return nullptr;
+  if (in_.size() == 1) return in_.front();
   CandidatePtr picked;
   switch (routing_.mode()) {
     case Routing::Mode::kLocalFirst:

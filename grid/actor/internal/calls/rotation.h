@@ -24,6 +24,7 @@
 #include <utility>
 #include <vector>
 
+#include "grid/actor/internal/calls/addressee.h"
 #include "grid/actor/target.h"
 #include "grid/directory/entry.h"
 #include "grid/directory/routing.h"
@@ -33,11 +34,10 @@ namespace grid::internal {
 
 class LetterBox;
 
-struct Candidate {
+struct Candidate : Addressee {
   // `self`: our own member.
   Candidate(const Entry& entry, std::string_view self);
 
-  const Target target;
   const bool here;  // in our own process
   bool draining = false;
   bool closed = false;

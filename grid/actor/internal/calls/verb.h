@@ -75,7 +75,7 @@ class Verb : public std::enable_shared_from_this<Verb> {
   // Ends it with `why`, which has its delivery class.
   virtual void Fail(const absl::Status& why) = 0;
   // The outcome for the target that has the number `index`.
-  virtual void OnOutcome(size_t index, LetterOutcome outcome) = 0;
+  virtual void OnOutcome(size_t index, LetterOutcome&& outcome) = 0;
 
   // Asks the directory; then Proceed, or Fail.
   void Ask();

@@ -100,7 +100,8 @@ ActorCell::Next ActorCell::Take(std::optional<Letter>& letter) {
     for (ReplyToken& token : delivered) token.Answer(Buffer());
   }
   if (!batch_.empty()) {
-    letter = batch_.PopFront();
+    letter.emplace(std::move(batch_.front()));
+    batch_.DropFront();
     SetHeld(batch_.size(), held_bytes() - letter->content().size());
   }
   return Next::kCoroutine;

@@ -1,15 +1,16 @@
 #include "grid/actor/internal/hosting/delivery_server.h"
 
+#include <array>
 #include <deque>
 #include <mutex>
 
 #include "absl/base/thread_annotations.h"
-#include "absl/hash/hash.h"
 #include "absl/strings/str_cat.h"
 #include "grid/actor/internal/calls/actor_protocol.h"
 #include "grid/actor/internal/hosting/reply_to.h"
 #include "handlers/delivery.h"
 #include "handlers/recycling_allocator.h"
+#include "handlers/recycling_new.h"
 
 namespace grid::internal {
 namespace {
@@ -18,27 +19,38 @@ absl::Status RejectedLetter(absl::Status status) {
   return WithDelivery(std::move(status), Delivery::kRejected);
 }
 
-// What the letters of one delivery have in common.
-struct Arrival {
-  const TimePoint deadline;
-  const std::shared_ptr<const Sender> sender;
-  const std::shared_ptr<Cancellation> cancellation =
-      std::allocate_shared<Cancellation>(RecyclingAllocator<Cancellation>());
-
-  // `message`: the type and the body begin at `offset`.
-  Letter LetterOf(const ArrivedDelivery& arrived, Buffer message, size_t offset) const {
-    Letter letter;
-    letter.message = std::move(message);
-    letter.offset = static_cast<uint32_t>(offset);
-    letter.type_bytes = arrived.header.type_bytes;
-    letter.nil_body = arrived.header.nil_body;
-    letter.acknowledge = static_cast<Acknowledgement>(arrived.header.acknowledge);
-    letter.deadline = deadline;
-    letter.sender = sender;
-    letter.cancellation = cancellation;
-    return letter;
+// The sender of a delivery. For a process that names no actor, one object serves many letters.
+std::shared_ptr<const Sender> SenderOf(const ArrivedDelivery& arrived,
+                                       const RequestContext& context) {
+  const Caller& process = context.caller();
+  const auto make = [&] {
+    Sender sender{.process = process, .actor = arrived.from, .publication = arrived.publication};
+    if (!context.meta().empty()) {
+      sender.meta = std::make_shared<const KeptCallMeta>(context.meta());
+    }
+    return std::make_shared<const Sender>(std::move(sender));
+  };
+  if (arrived.from.has_value() || arrived.publication.has_value() || !context.meta().empty() ||
+      process.connection == 0) {
+    return make();
   }
-};
+  thread_local std::array<std::shared_ptr<const Sender>, 64> senders;
+  std::shared_ptr<const Sender>& known = senders[process.connection % senders.size()];
+  if (known == nullptr || known->process.connection != process.connection) known = make();
+  return known;
+}
+
+// `message`: the type and the body begin at `offset`.
+Letter LetterOf(const ArrivedDelivery& arrived, const RequestContext& context, Buffer message,
+                size_t offset) {
+  return {.message = std::move(message),
+          .offset = static_cast<uint32_t>(offset),
+          .type_bytes = arrived.header.type_bytes,
+          .nil_body = arrived.header.nil_body,
+          .acknowledge = static_cast<Acknowledgement>(arrived.header.acknowledge),
+          .deadline = context.deadline(),
+          .arrived = context.received()};
+}
 
 LocalDelivery To(const DeliverHeader& header, size_t index) {
   return {.name = header.targets[index].name,
@@ -47,12 +59,10 @@ LocalDelivery To(const DeliverHeader& header, size_t index) {
           .call = header.call};
 }
 
-bool Same(const Caller& a, const Caller& b) {
-  return a.host == b.host && a.is_client == b.is_client && a.instance == b.instance &&
-         a.address == b.address && a.tls_subject == b.tls_subject;
-}
-
-Buffer Encoded(const LetterOutcome& outcome, const RequestContext& context) {
+Buffer Encoded(LetterOutcome&& outcome, const RequestContext& context) {
+  if (outcome.ok() && outcome->capacity() > outcome->size()) {
+    return EncodeInPlace(*std::move(outcome));
+  }
   Buffer answer = context.NewBuffer(outcome.ok() ? outcome->size() + 1 : 256);
   EncodeOutcome(outcome, answer);
   return answer;
@@ -62,35 +72,60 @@ Buffer Encoded(const LetterOutcome& outcome, const RequestContext& context) {
 
 // One request: answered by the outcome, or when nobody wants it any more, whichever comes first.
 // Any thread.
-class DeliveryServer::Single {
+class DeliveryServer::Single final : public SingleReply::Watcher {
  public:
-  Single(std::shared_ptr<DeliveryServer> server, RequestContext& context, SingleReply reply,
-         std::shared_ptr<Cancellation> cancellation)
-      : server_(std::move(server)),
-        context_(context),
-        reply_(std::move(reply)),
-        cancellation_(std::move(cancellation)) {}
+  // The letter's end of it.
+  class Sink final : public OutcomeSink, public RecyclingNew<Sink> {
+   public:
+    explicit Sink(std::shared_ptr<Single> single) : single_(std::move(single)) {}
 
-  void Complete(const LetterOutcome& outcome) {
-    if (answered_.exchange(true)) return;
-    --server_->open();
-    // The context is there until the answer is given, which whoever comes first does.
-    reply_(Encoded(outcome, context_));
+    Buffer NewBuffer(size_t bytes) override {
+      return Answers() ? single_->context_.NewBuffer(bytes + 1) : OutcomeSink::NewBuffer(bytes);
+    }
+    void Complete(LetterOutcome outcome) override {
+      if (Answers()) single_->Answer(std::move(outcome));
+    }
+
+   private:
+    bool Answers() { return answers_ = answers_ || single_->Claim(); }
+
+    const std::shared_ptr<Single> single_;
+    bool answers_ = false;
+  };
+
+  Single(DeliveryServer& server, RequestContext& context, SingleReply reply)
+      : server_(server), context_(context), reply_(std::move(reply)) {}
+
+  // Makes the Single of a request, which answers `letter` and passes a cancellation on to it.
+  static void Attach(DeliveryServer& server, RequestContext& context, SingleReply reply,
+                     Letter& letter) {
+    auto single = std::allocate_shared<Single>(RecyclingAllocator<Single>(), server, context,
+                                               std::move(reply));
+    single->reply_.Watch(single);
+    letter.cancellation = {single, &single->cancellation_};
+    letter.reply = ReplyToken(std::make_unique<Sink>(std::move(single)));
   }
 
-  // In a callback of the context's.
-  void Cancel() {
-    const absl::Status why = context_.cancellation();
-    cancellation_->Cancel(why);
-    Complete(why);
+  void OnCancel(const absl::Status& why) override {
+    if (!Claim()) return;
+    cancellation_.Cancel(why);
+    Answer(why);
   }
 
  private:
-  const std::shared_ptr<DeliveryServer> server_;
+  // True for the first caller, which must Answer.
+  bool Claim() { return !claimed_.exchange(true); }
+  void Answer(LetterOutcome&& outcome) {
+    --server_.open();
+    reply_(Encoded(std::move(outcome), context_));
+  }
+
+  // Valid until the answer is given: so long the request keeps its handler, which owns the server.
+  DeliveryServer& server_;
   RequestContext& context_;
   SingleReply reply_;
-  const std::shared_ptr<Cancellation> cancellation_;
-  std::atomic<bool> answered_{false};
+  std::atomic<bool> claimed_{false};
+  Cancellation cancellation_;
 };
 
 // The stream of one message to several targets: writes their outcomes as they come. Any thread.
@@ -191,25 +226,6 @@ absl::Status DeliveryServer::Admit(size_t count) {
   return absl::OkStatus();
 }
 
-std::shared_ptr<const Sender> DeliveryServer::SenderOf(const ArrivedDelivery& arrived,
-                                                       const RequestContext& context) {
-  const Caller& process = context.caller();
-  const auto make = [&] {
-    Sender sender{.process = process, .actor = arrived.from, .publication = arrived.publication};
-    if (!context.meta().empty()) {
-      sender.meta = std::make_shared<const KeptCallMeta>(context.meta());
-    }
-    return std::make_shared<const Sender>(std::move(sender));
-  };
-  if (arrived.from.has_value() || arrived.publication.has_value() || !context.meta().empty()) {
-    return make();
-  }
-  std::lock_guard lock(senders_mutex_);
-  std::shared_ptr<const Sender>& known = senders_[absl::HashOf(process.address) % senders_.size()];
-  if (known == nullptr || !Same(known->process, process)) known = make();
-  return known;
-}
-
 void DeliveryServer::ServeOne(Buffer request, RequestContext& context, SingleReply reply) {
   absl::StatusOr<ArrivedDelivery> arrived = DecodeDelivery(request.view(), 1);
   if (!arrived.ok()) {
@@ -219,13 +235,9 @@ void DeliveryServer::ServeOne(Buffer request, RequestContext& context, SingleRep
   if (absl::Status admitted = Admit(1); !admitted.ok()) {
     return reply(Encoded(std::move(admitted), context));
   }
-  const Arrival arrival{context.deadline(), SenderOf(*arrived, context)};
-  Letter letter = arrival.LetterOf(*arrived, std::move(request), arrived->type_offset);
-  auto single = std::allocate_shared<Single>(RecyclingAllocator<Single>(), shared_from_this(),
-                                             context, std::move(reply), arrival.cancellation);
-  context.OnCancel([single] { single->Cancel(); });
-  letter.reply = ReplyTo(
-      [single = std::move(single)](const LetterOutcome& outcome) { single->Complete(outcome); });
+  Letter letter = LetterOf(*arrived, context, std::move(request), arrived->type_offset);
+  letter.sender = SenderOf(*arrived, context);
+  Single::Attach(*this, context, std::move(reply), letter);
   residents_->Deliver(To(arrived->header, 0), std::move(letter));
 }
 
@@ -239,10 +251,11 @@ void DeliveryServer::ServeMany(Stream stream, RequestContext& context) {
   const absl::Status admitted = Admit(targets);
   // Without the header, which has the names of all targets.
   const Buffer message = Buffer::CopyOf(stream.initial().subspan(arrived->type_offset));
-  const Arrival arrival{context.deadline(), SenderOf(*arrived, context)};
+  const std::shared_ptr<const Sender> sender = SenderOf(*arrived, context);
+  const auto cancellation = std::make_shared<Cancellation>();
   auto many = std::make_shared<Many>(shared_from_this(), std::move(stream), targets,
                                      admitted.ok() ? targets : 0);
-  context.OnCancel([&context, many, cancellation = arrival.cancellation] {
+  context.OnCancel([&context, many, cancellation] {
     cancellation->Cancel(context.cancellation());
     many->End(context.cancellation());
   });
@@ -250,7 +263,9 @@ void DeliveryServer::ServeMany(Stream stream, RequestContext& context) {
   for (uint32_t i = 0; !admitted.ok() && i < targets; ++i) many->Answer(i, admitted);
   if (!admitted.ok()) return;
   for (uint32_t i = 0; i < targets; ++i) {
-    Letter letter = arrival.LetterOf(*arrived, Buffer::CopyOf(message.view()), 0);
+    Letter letter = LetterOf(*arrived, context, Buffer::CopyOf(message.view()), 0);
+    letter.sender = sender;
+    letter.cancellation = cancellation;
     letter.reply = ReplyTo([many, i](const LetterOutcome& outcome) { many->Answer(i, outcome); });
     residents_->Deliver(To(arrived->header, i), std::move(letter));
   }

@@ -2,15 +2,12 @@
 #ifndef GRID_GRID_ACTOR_INTERNAL_HOSTING_DELIVERY_SERVER_H_
 #define GRID_GRID_ACTOR_INTERNAL_HOSTING_DELIVERY_SERVER_H_
 
-#include <array>
 #include <atomic>
 #include <cstddef>
 #include <cstdint>
 #include <memory>
-#include <mutex>
 #include <utility>
 
-#include "absl/base/thread_annotations.h"
 #include "absl/status/status.h"
 #include "grid/actor/actor_limits.h"
 #include "grid/actor/actor_runtime.h"
@@ -18,8 +15,6 @@
 #include "handlers/registrar.h"
 
 namespace grid::internal {
-
-struct ArrivedDelivery;
 
 class DeliveryServer : public std::enable_shared_from_this<DeliveryServer> {
  public:
@@ -38,9 +33,6 @@ class DeliveryServer : public std::enable_shared_from_this<DeliveryServer> {
 
   void ServeOne(Buffer request, RequestContext& context, SingleReply reply);
   void ServeMany(Stream stream, RequestContext& context);
-  // The sender of a delivery. For a process that names no actor, one object serves many letters.
-  std::shared_ptr<const Sender> SenderOf(const ArrivedDelivery& arrived,
-                                         const RequestContext& context);
   // Takes `count` of max_deliveries.
   absl::Status Admit(size_t count);
   // Letters whose outcome is open.
@@ -49,9 +41,6 @@ class DeliveryServer : public std::enable_shared_from_this<DeliveryServer> {
   const std::shared_ptr<ActorRuntime> runtime_;
   const std::shared_ptr<Residents> residents_;
   const ActorLimits limits_;
-  std::mutex senders_mutex_;
-  // By their address.
-  std::array<std::shared_ptr<const Sender>, 64> senders_ ABSL_GUARDED_BY(senders_mutex_);
   std::atomic<bool> closed_{false};
 };
 

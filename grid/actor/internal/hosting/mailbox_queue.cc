@@ -53,7 +53,10 @@ MailboxQueue::PutResult MailboxQueue::Put(Letter& letter, TimePoint now, HeldLet
   }
   result.delivered = TakeDelivered(letter);
   bytes_ += bytes;
+  // A burst is likely to be as long as the last one: growing to that in steps would move letters.
+  if (letters_.size() == letters_.places() && !letters_.empty()) letters_.Reserve(last_longest_);
   letters_.PushBack(std::move(letter));
+  longest_ = std::max(longest_, letters_.size());
   return result;
 }
 
@@ -83,6 +86,7 @@ HeldLetters MailboxQueue::TakeAll(Ring<Letter>& letters) {
 void MailboxQueue::Reuse(Ring<Letter>& spare) {
   if (letters_.empty() && letters_.places() < spare.places()) std::swap(letters_, spare);
   spare = {};
+  if (longest_ > 0) last_longest_ = std::exchange(longest_, 0);
   if (letters_.empty() && letters_.places() > kIdlePlaces) letters_ = {};
 }
 

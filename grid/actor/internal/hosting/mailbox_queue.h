@@ -79,6 +79,9 @@ class MailboxQueue {
   bool closed_ = false;
   Ring<Letter> letters_;
   size_t bytes_ = 0;
+  // The greatest size of letters_ since the last Reuse, and before it.
+  size_t longest_ = 0;
+  size_t last_longest_ = 0;
   Ring<Letter> waiting_;
   size_t waiting_bytes_ = 0;
 };

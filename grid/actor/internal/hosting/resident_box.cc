@@ -49,11 +49,11 @@ ResidentBox::ResidentBox(std::shared_ptr<ActorRuntime> runtime, Name name,
 
 // --- Letters ---
 
-void ResidentBox::Put(Letter letter) {
+void ResidentBox::Put(Letter&& letter) {
   ReplyToken accepted;
   if (letter.acknowledge == Acknowledgement::kAccepted) accepted = std::move(letter.reply);
-  const TimePoint now = runtime_->clock->Now();
-  letter.arrived = now;
+  if (letter.arrived == TimePoint()) letter.arrived = runtime_->clock->Now();
+  const TimePoint now = letter.arrived;
   const TimePoint deadline = letter.deadline;
   bool wake = false;
   MailboxQueue::PutResult put = [&] {

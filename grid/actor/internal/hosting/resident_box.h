@@ -63,7 +63,7 @@ class ResidentBox : public LetterBox, public std::enable_shared_from_this<Reside
   uint64_t epoch() const { return epoch_; }
   const LeaseToken& lease() const { return lease_; }
 
-  void Put(Letter letter) final;
+  void Put(Letter&& letter) final;
   bool PutAtOnce(Letter& letter) final;
   size_t waiting() final;
 

@@ -111,7 +111,7 @@ std::shared_ptr<LetterBox> Residents::Find(std::string_view name, uint64_t epoch
   return SlotIn(shard, key, hash, epoch).box;
 }
 
-void Residents::Deliver(const LocalDelivery& to, Letter letter) {
+void Residents::Deliver(const LocalDelivery& to, Letter&& letter) {
   const absl::string_view name(to.name.data(), to.name.size());
   const size_t hash = HashOf(name);
   Shard& shard = ShardOf(hash);

@@ -52,7 +52,7 @@ class Residents {
 
   // Puts the letter, whose sender is set, into its box; or answers it: NoSuchTargetError,
   // kPermissionDenied for an untrusted sender (both kRejected), or from RememberedCalls.
-  void Deliver(const LocalDelivery& to, Letter letter);
+  void Deliver(const LocalDelivery& to, Letter&& letter);
 
   // The box, for letters of our own process; null when there is no such target.
   std::shared_ptr<LetterBox> Find(std::string_view name, uint64_t epoch);
