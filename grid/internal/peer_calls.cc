@@ -159,6 +159,7 @@ void Peer::Send(Link* here, CallArgs&& args, const RequestOptions& options, Repl
                 const std::shared_ptr<CallCancellation>& cancellation) {
   if (here == nullptr) return SendFromElsewhere(args, options, std::move(completion), cancellation);
   if (cancellation != nullptr) cancellation->GoesBy(*here);
+  // NOLINTNEXTLINE(performance-move-const-arg): StartCall may change them
   here->StartCall(std::move(args), options.compression, std::move(completion), cancellation);
 }
 
