@@ -69,20 +69,20 @@ void TryDelivery(BytesView bytes) {
     if (!name.ok()) return;  // no actor has it, and no caller would write it
     targets.push_back({.name = *std::move(name), .epoch = to.epoch});
   }
-  const EncodedMessage message{
-      .type = AsText(bytes.subspan(arrived->type_offset, header.type_bytes)),
-      .publication = arrived->publication,
-      .acknowledge = static_cast<Acknowledgement>(header.acknowledge),
-      .from = arrived->from.has_value() ? &*arrived->from : nullptr,
-      .deduplicate = std::chrono::milliseconds(header.deduplicate_ms),
-      .call = header.call};
+  EncodedMessage message{.type = AsText(bytes.subspan(arrived->type_offset, header.type_bytes)),
+                         .publication = arrived->publication,
+                         .acknowledge = static_cast<Acknowledgement>(header.acknowledge),
+                         .from = arrived->from.has_value() ? &*arrived->from : nullptr,
+                         .deduplicate = std::chrono::milliseconds(header.deduplicate_ms),
+                         .call = header.call};
+  if (!header.nil_body) Require(message.body.Encode(true).ok(), "a body can't be written");
   Buffer written = Buffer::Unpooled(MostHeaderBytes(targets, message));
   written.Resize(
       static_cast<size_t>(WriteHeader(targets, message, written.data()) - written.data()));
   DeliverHeader again;
   Require(ReadHeader(written.view(), kMaxTargets, again).ok(), "what was written is refused");
   const auto fields = [](const DeliverHeader& of) {
-    return std::tie(of.type_bytes, of.acknowledge, of.call, of.deduplicate_ms, of.from,
+    return std::tie(of.type_bytes, of.nil_body, of.acknowledge, of.call, of.deduplicate_ms, of.from,
                     of.published);
   };
   const auto same = [](const DeliverHeader::To& a, const DeliverHeader::To& b) {
