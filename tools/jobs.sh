@@ -19,12 +19,24 @@ grid_jobs() {
   echo "$jobs"
 }
 
-# grid_build PRESET [TARGET...]: builds, and shows that it goes on: on a terminal each step, in a log a line
-# every half a minute, and what went wrong.
+# grid_build PRESET [TARGET...]: builds, and fails with a hint if the disk is full: lld then dies of a bus
+# error, and asks for a bug report.
 grid_build() {
   preset=$1
   shift
-  set -- cmake --build --preset "$preset" -j "$(grid_jobs "$preset")" ${1:+--target "$@"}
+  grid_show_progress cmake --build --preset "$preset" -j "$(grid_jobs "$preset")" ${1:+--target "$@"} && return
+  for folder in build "${TMPDIR:-/tmp}" "$(ccache --get-config cache_dir 2>/dev/null)"; do
+    free=$(df -Pm "$folder" 2>/dev/null | awk 'NR == 2 { print $4 }')
+    [ "${free:-1000}" -lt 1000 ] || continue
+    echo "The disk of $folder has only $free MiB free, and may have been full. A build takes up to 5 GiB." >&2
+    break
+  done
+  return 1
+}
+
+# grid_show_progress COMMAND...: runs a build, and shows that it goes on: on a terminal each step, in a log a
+# line every half a minute, and what went wrong.
+grid_show_progress() {
   if [ -t 1 ]; then
     "$@"
     return

@@ -159,5 +159,31 @@ class Changed(CheckTest):
         self.assertEqual(changed.stdout.split()[2:], ["m.cc", "z.cc"])
 
 
+class Build(CheckTest):
+    """grid_build of tools/jobs.sh, with a cmake and a df that say what they are told."""
+
+    def build(self, status, free_mib):
+        self.write("bin/cmake", f"#!/bin/sh\nexit {status}\n")
+        self.write("bin/df", f"#!/bin/sh\necho heading\necho disk 9999 1 {free_mib} 1% /\n")
+        for program in (self.root / "bin").iterdir():
+            program.chmod(0o755)
+        script = 'set -eu; PATH=$PWD/bin:$PATH; . "$0"; grid_build release'
+        return subprocess.run(["sh", "-c", script, str(ROOT / "tools" / "jobs.sh")], cwd=self.root,
+                              capture_output=True, text=True, check=False)
+
+    def test_failure_on_a_full_disk_names_it(self):
+        result = self.build(status=1, free_mib=12)
+        self.assertEqual(result.returncode, 1)
+        self.assertIn("only 12 MiB free", result.stderr)
+
+    def test_failure_with_room_does_not(self):
+        result = self.build(status=1, free_mib=5000)
+        self.assertEqual((result.returncode, result.stderr), (1, ""))
+
+    def test_success_does_not(self):
+        result = self.build(status=0, free_mib=12)
+        self.assertEqual((result.returncode, result.stderr), (0, ""))
+
+
 if __name__ == "__main__":
     unittest.main()
