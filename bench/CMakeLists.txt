@@ -37,8 +37,13 @@ if(GRID_BUILD_TESTS)
 endif()
 
 # The library itself: two processes.
-grid_glob(grid_sources e2e/grid_client.cc e2e/grid_server.cc e2e/grid_actors.cc e2e/grid_*_lane.cc)
-grid_program(bench_grid SOURCES e2e/grid_e2e.cc ${grid_sources} LINK bench_common)
+grid_program(
+  bench_grid
+  SOURCES e2e/grid_e2e.cc e2e/grid_client.cc e2e/grid_bulk_lane.cc e2e/grid_stream_lane.cc
+  LINK bench_common
+)
+# What runs for each request is compiled by itself: in a large unit g++ stops inlining, even std::string.
+target_sources(bench_grid PRIVATE e2e/grid_actors.cc e2e/grid_echo_lane.cc e2e/grid_server.cc)
 grid_precompile(bench_grid program)
 bench_smoke_test(bench_grid echo twoway oneway)
 

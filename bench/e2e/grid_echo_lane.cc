@@ -76,13 +76,12 @@ class EchoLane final : public Lane {
   }
 
   void Issue(Slot& slot) {
-    const RequestOptions options{.timeout = kTimeout};
     if (place_.handler == HandlerKind::kTyped) {
-      kTypedEcho.Call(place_.peer, blob_, options, Completion{&slot});
+      kTypedEcho.Call(place_.peer, blob_, options_, Completion{&slot});
     } else if (place_.actor.has_value()) {
       place_.actor->Call(kActorEcho, payload_, Completion{&slot});
     } else {
-      place_.peer.StartRequest(EchoId(place_.handler), AsBytes(payload_), options,
+      place_.peer.StartRequest(EchoId(place_.handler), AsBytes(payload_), options_,
                                ReplyHandler(Completion{&slot}));
     }
   }
@@ -115,6 +114,7 @@ class EchoLane final : public Lane {
 
   const LanePlace place_;
   const Workload workload_;
+  const RequestOptions options_{.timeout = kTimeout};
   const std::string payload_;
   const Blob blob_;
   std::vector<Slot> slots_;
