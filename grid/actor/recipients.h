@@ -165,12 +165,11 @@ class Recipients {
   }
   template <typename Resp, typename Req, typename Any>
   static internal::EncodedMessage Encoded(const MessageType<Req, Any>& type, const Req& request) {
-    internal::ScratchBuffer body;
-    absl::Status encoded = body.Encode(request);
-    return {.type = type.name(),
-            .body = std::move(body),
-            .encoded = std::move(encoded),
-            .answered = !std::is_same_v<Resp, NoPayload>};
+    internal::EncodedMessage message;  // with braces g++ would clear it first, slowly
+    message.type = type.name();
+    message.encoded = message.body.Encode(request);
+    message.answered = !std::is_same_v<Resp, NoPayload>;
+    return message;
   }
 
   std::shared_ptr<internal::RecipientsCore> core_;

@@ -1,36 +1,47 @@
 // Ring: a queue that keeps its memory: it allocates only when it gets longer than ever before.
 //
-// Not thread-safe. `T` must be movable.
+// Move-only, and not thread-safe. Moving a `T` must not throw.
 #ifndef GRID_GRID_BASE_RING_H_
 #define GRID_GRID_BASE_RING_H_
 
 #include <algorithm>
 #include <bit>
 #include <cstddef>
-#include <optional>
+#include <memory>
 #include <utility>
-#include <vector>
 
 namespace grid {
 
 template <typename T>
 class Ring {
  public:
+  Ring() = default;
+  // The moved-from ring is empty.
+  Ring(Ring&& other) noexcept { Swap(other); }
+  Ring& operator=(Ring&& other) noexcept {
+    Ring(std::move(other)).Swap(*this);
+    return *this;
+  }
+  ~Ring() {
+    Clear();
+    if (values_ != nullptr) std::allocator<T>().deallocate(values_, places_);
+  }
+
   bool empty() const { return count_ == 0; }
   size_t size() const { return count_; }
   // How long it can get without an allocation.
-  size_t places() const { return places_.size(); }
+  size_t places() const { return places_; }
 
   // Must not be called on an empty ring. A reference is valid until its value is removed, or until
   // the next PushBack or Reserve.
-  T& front() { return *places_[head_]; }
-  const T& front() const { return *places_[head_]; }
-  T& back() { return *places_[Place(count_ - 1)]; }
-  const T& back() const { return *places_[Place(count_ - 1)]; }
+  T& front() { return values_[head_]; }
+  const T& front() const { return values_[head_]; }
+  T& back() { return values_[Place(count_ - 1)]; }
+  const T& back() const { return values_[Place(count_ - 1)]; }
 
   T& PushBack(T&& value) {
-    if (count_ == places_.size()) Reserve(std::max<size_t>(4, count_ * 2));
-    return places_[Place(count_++)].emplace(std::move(value));
+    if (count_ == places_) Reserve(std::max<size_t>(4, count_ * 2));
+    return *std::construct_at(&values_[Place(count_++)], std::move(value));
   }
   T& PushBack(const T& value) { return PushBack(T(value)); }
   T PopFront() {
@@ -39,31 +50,42 @@ class Ring {
     return value;
   }
   void DropFront() {
-    places_[head_].reset();
+    std::destroy_at(&front());
     head_ = Place(1);
     --count_;
   }
   // The oldest first.
   template <typename Visit>
   void ForEach(Visit&& visit) const {
-    for (size_t i = 0; i < count_; ++i) visit(*places_[Place(i)]);
+    for (size_t i = 0; i < count_; ++i) visit(std::as_const(values_[Place(i)]));
   }
   void Clear() {
     while (!empty()) DropFront();
   }
   // Makes room for `count` values in all.
   void Reserve(size_t count) {
-    if (count <= places_.size()) return;
-    std::vector<std::optional<T>> larger(std::bit_ceil(count));
-    for (size_t i = 0; i < count_; ++i) larger[i].emplace(*std::move(places_[Place(i)]));
-    places_ = std::move(larger);
-    head_ = 0;
+    if (count <= places_) return;
+    Ring larger;
+    larger.places_ = std::bit_ceil(count);
+    larger.values_ = std::allocator<T>().allocate(larger.places_);
+    for (; !empty(); DropFront()) {
+      std::construct_at(&larger.values_[larger.count_++], std::move(front()));
+    }
+    Swap(larger);
   }
 
  private:
-  size_t Place(size_t index) const { return (head_ + index) & (places_.size() - 1); }
+  size_t Place(size_t index) const { return (head_ + index) & (places_ - 1); }
+  void Swap(Ring& other) {
+    std::swap(values_, other.values_);
+    std::swap(places_, other.places_);
+    std::swap(head_, other.head_);
+    std::swap(count_, other.count_);
+  }
 
-  std::vector<std::optional<T>> places_;  // their number is a power of two
+  // Raw memory: a place that is not in use is neither read nor written, so room costs no time.
+  T* values_ = nullptr;
+  size_t places_ = 0;  // a power of two, or 0
   size_t head_ = 0;
   size_t count_ = 0;
 };

@@ -35,6 +35,11 @@ class LeaseToken {
   bool valid(TimePoint now) const {
     return state_ != nullptr && state_->Valid(now + state_->Suspended());
   }
+  // The same, if the caller has just read `lease_now` from `clock` (Clock::LeaseNow). Reads no
+  // clock, unless the directory has another one.
+  bool valid(const Clock& clock, TimePoint lease_now) const {
+    return state_ != nullptr && state_->clock_.get() == &clock ? state_->Valid(lease_now) : valid();
+  }
   // When the token expires unless the lease is renewed; in the past once it is not valid.
   TimePoint until() const;
   // Why the token is not valid; OK while it is.

@@ -422,6 +422,24 @@ TEST_F(ActorLeaseTest, RunOut_WhileAHandlerRuns_ItIsNotRestarted) {
   EXPECT_EQ(why_.code(), absl::StatusCode::kAborted);
 }
 
+TEST_F(ActorLeaseTest, RunOut_InASuspensionDuringOneLetter_TheNextIsNotBegun) {
+  int begun = 0;
+  auto cell = Make(ActorOptions(), [&](TestActor& actor) {
+    actor.On(kEcho, [&](const std::string& text, ActorContext&) {
+      ++begun;
+      clock_->Suspend(seconds(10));
+      return text;
+    });
+  });
+  EXPECT_TRUE(StartWithLease(*cell).ok());
+  Outcome first = Ask(*cell, kEcho, std::string("x"));
+  Outcome second = Ask(*cell, kEcho, std::string("y"));
+  Run();
+  EXPECT_EQ(begun, 1);
+  EXPECT_EQ(first.As<std::string>(), "x");
+  EXPECT_EQ(second.delivery(), Delivery::kRejected);
+}
+
 TEST_F(ActorLeaseTest, Lost_LeavesSharedHoldersAlone) {
   auto cell = StartHolding(Holding::kShared);
   cell->LoseLease(absl::UnavailableError("x"));

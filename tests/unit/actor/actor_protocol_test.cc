@@ -5,6 +5,7 @@
 
 #include <memory>
 #include <string>
+#include <tuple>
 #include <vector>
 
 #include "absl/strings/cord.h"
@@ -137,6 +138,26 @@ TEST(ActorProtocolTest, HeadersOfOtherReleasesAreRead) {
   EXPECT_EQ(shorter.from, "");
   const absl::Status wrong = ReadHeader(AsBytes("\x92\x91" + target + "\xc3"), 1, shorter);
   EXPECT_EQ(wrong.message(), "delivery: type_bytes has the wrong type");
+}
+
+// The usual header is read in one step. A further field has the same header read field by field.
+TEST(ActorProtocolTest, TheUsualHeaderAndThoseNearIt_MeanTheSameWithAFurtherField) {
+  const std::string front = "\x91\x92\xa5r/k/a\x07\x01";
+  const std::string usual("\xc2\x02\x00\x00\xa0\x90", 6);
+  const auto read = [](const std::string& bytes) {
+    DeliverHeader header;
+    EXPECT_TRUE(ReadHeader(AsBytes(bytes), 1, header).ok());
+    return std::tuple(header.type_bytes, header.nil_body, header.acknowledge, header.call,
+                      header.deduplicate_ms, std::string(header.from), header.published);
+  };
+  std::vector<std::string> ends(5, usual);
+  ends[1][0] = '\xc3';
+  ends[2][1] = ends[3][2] = ends[4][3] = 1;
+  for (const std::string& end : ends) {
+    const std::string fields = front + end;
+    EXPECT_EQ(read("\x98" + fields), read("\x99" + fields + "\xc0"));
+  }
+  EXPECT_EQ(read("\x92" + front + usual), read("\x92" + front));
 }
 
 TEST(ActorProtocolTest, WhatIsNoPublicationIsRefused) {

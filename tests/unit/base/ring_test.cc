@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <deque>
 #include <memory>
+#include <utility>
 #include <vector>
 
 #include "grid/testing/random.h"
@@ -31,6 +32,21 @@ TEST(Ring, LetsGoOfWhatIsTaken) {
   ring.PopFront();
   EXPECT_EQ(value.use_count(), 2);
   ring.Clear();
+  EXPECT_EQ(value.use_count(), 1);
+}
+
+TEST(Ring, WhenMovedGrownOrDestroyed_EachValueLivesOnce) {
+  const auto value = std::make_shared<int>(1);
+  {
+    Ring<std::shared_ptr<int>> from, to;
+    for (int i = 0; i < 9; ++i) from.PushBack(value);
+    to.PushBack(value);
+    EXPECT_EQ(value.use_count(), 11);
+    to = std::exchange(from, {});
+    EXPECT_EQ(to.size(), 9u);
+    EXPECT_EQ(from.places(), 0u);
+    EXPECT_EQ(value.use_count(), 10);
+  }
   EXPECT_EQ(value.use_count(), 1);
 }
 

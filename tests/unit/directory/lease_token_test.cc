@@ -48,6 +48,16 @@ TEST_F(LeaseTokenTest, OfATimeThatWasReadBefore) {
   EXPECT_FALSE(LeaseToken().valid(clock_->Now()));
 }
 
+TEST_F(LeaseTokenTest, OfALeaseTimeThatWasReadBefore_OnlyTheDirectorysClockCounts) {
+  const testing::VirtualClock other;
+  const TimePoint end = clock_->LeaseNow() + seconds(10);
+  EXPECT_TRUE(token_.valid(other, end));
+  EXPECT_TRUE(token_.valid(*clock_, end - milliseconds(1)));
+  EXPECT_FALSE(token_.valid(*clock_, end));
+  EXPECT_FALSE(token_.valid(other, other.LeaseNow()));
+  EXPECT_FALSE(LeaseToken().valid(*clock_, clock_->LeaseNow()));
+}
+
 TEST_F(LeaseTokenTest, ExtensionThatComesInTime_MovesTheEnd) {
   clock_->Advance(seconds(9));
   EXPECT_TRUE(state_->Extend(clock_->Now() + seconds(10)));

@@ -130,8 +130,10 @@ TEST(MsgpackCursor, StringsRoundTrip) {
     const std::string text(size, 's');
     std::string out(size + kMaxStrHeader, '\0');
     auto* const begin = reinterpret_cast<uint8_t*>(out.data());
-    MsgpackReader reader({begin, WriteStr(text, begin)});
+    uint8_t* const end = WriteStr(text, begin);
     std::string_view back;
+    EXPECT_EQ(MsgpackReader({begin, end - 1}).ReadStr(&back), MsgpackError::kTruncated);
+    MsgpackReader reader({begin, end});
     ASSERT_EQ(reader.ReadStr(&back), MsgpackError::kOk);
     EXPECT_EQ(back, text);
     EXPECT_EQ(reader.remaining(), 0u);

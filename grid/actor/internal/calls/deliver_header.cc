@@ -1,5 +1,7 @@
 #include "grid/actor/internal/calls/deliver_header.h"
 
+#include <algorithm>
+#include <array>
 #include <limits>
 
 #include "absl/strings/str_cat.h"
@@ -13,6 +15,9 @@ constexpr size_t kMostNumberBytes = 9;  // at the most
 constexpr size_t kMostArrayBytes = 5;
 // More numbers are no publication, whichever they are.
 constexpr size_t kMostPublished = 4;
+// The fields behind type_bytes of most letters, a byte each: a body, kProcessed, no call, no
+// deduplication, no sending actor, no publication. They are compared as one.
+constexpr std::array<uint8_t, 6> kPlainCall = {0xc2, 2, 0, 0, 0xa0, 0x90};
 
 uint8_t* WriteArrayHeader(size_t count, uint8_t* out) {
   if (count < 16) return WriteFixArray(static_cast<unsigned>(count), out);
@@ -128,6 +133,11 @@ absl::Status ReadHeader(BytesView bytes, size_t max_targets, DeliverHeader& head
     error = ReadTarget(in, header.targets.emplace_back());
   }
   if (next("type_bytes")) error = ReadNumber(in, header.type_bytes);
+  if (error == MsgpackError::kOk && fields == kPlainCall.size() &&
+      std::ranges::equal(bytes.last(in.remaining()), kPlainCall)) {
+    header.acknowledge = static_cast<uint8_t>(Acknowledgement::kProcessed);
+    return absl::OkStatus();
+  }
   if (next("nil_body")) error = in.ReadBool(&header.nil_body);
   if (next("acknowledge")) error = ReadNumber(in, header.acknowledge);
   if (next("call")) error = ReadNumber(in, header.call);

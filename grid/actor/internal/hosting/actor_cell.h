@@ -32,6 +32,7 @@
 #include "grid/actor/actor_options.h"
 #include "grid/actor/internal/hosting/actor_timers.h"
 #include "grid/actor/internal/hosting/resident_box.h"
+#include "grid/actor/internal/hosting/turn_clock.h"
 #include "grid/base/ring.h"
 #include "handlers/completion.h"
 
@@ -119,10 +120,10 @@ class ActorCell final : public ResidentBox {
   // Stops the actor, if nothing has used it for ActorOptions::idle.
   void StopIfIdle();
   Next Take(std::optional<Letter>& letter);
-  const Actor::Behaviour* Examine(Letter& letter, TimePoint now);
+  const Actor::Behaviour* Examine(Letter& letter, const TurnClock& time);
   LetterCounters& CountersOf(const Letter& letter);
-  // Returns when the handler ended.
-  TimePoint RunPlain(Letter& letter, const Actor::PlainBehaviour& behaviour);
+  // Reads `time` when the handler has ended.
+  void RunPlain(Letter& letter, const Actor::PlainBehaviour& behaviour, TurnClock& time);
   Lane NewLane();
   void StartLane(Letter letter, const Actor::CoroutineBehaviour* behaviour);
   asio::awaitable<void> RunLane(Letter letter, const Actor::CoroutineBehaviour* behaviour);

@@ -44,10 +44,11 @@ void ActorCell::Run() {
 
 // Handles plain letters and timers until something else is to be done.
 ActorCell::NextLetter ActorCell::Advance(size_t& budget) {
-  // When the handler of the round before ended: the clock is read once for each letter of a burst.
-  std::optional<TimePoint> ended;
+  // The reading at the end of a plain handler is good for the letter right behind it, too.
+  std::optional<TurnClock> time;
+  bool handled = false;
   for (;;) {
-    const std::optional<TimePoint> known = std::exchange(ended, std::nullopt);
+    const bool just_read = std::exchange(handled, false);
     if (stopping() >= Stopping::kAfterCurrent || !failure_.ok()) return {Next::kSettle};
     if (budget == 0) return {Next::kYield};
     --budget;
@@ -64,14 +65,14 @@ ActorCell::NextLetter ActorCell::Advance(size_t& budget) {
     const Next next = Take(letter);
     if (next != Next::kCoroutine) return {next};
     if (!letter.has_value()) continue;
-    const TimePoint now =
-        std::max(known.has_value() ? *known : runtime_->clock->Now(), letter->arrived);
-    const Actor::Behaviour* const behaviour = Examine(*letter, now);
+    if (!just_read) time.emplace(*runtime_->clock);
+    const Actor::Behaviour* const behaviour = Examine(*letter, *time);
     if (behaviour == nullptr) continue;
     if (const auto* coroutine = std::get_if<Actor::CoroutineBehaviour>(behaviour)) {
       return {Next::kCoroutine, std::move(letter), coroutine};
     }
-    ended = RunPlain(*letter, std::get<Actor::PlainBehaviour>(*behaviour));
+    RunPlain(*letter, std::get<Actor::PlainBehaviour>(*behaviour), *time);
+    handled = true;
   }
 }
 
@@ -108,11 +109,12 @@ ActorCell::Next ActorCell::Take(std::optional<Letter>& letter) {
 }
 
 // How to handle it; null when it was answered, as it is not to be begun.
-const Actor::Behaviour* ActorCell::Examine(Letter& letter, TimePoint now) {
-  if (!Holds()) {
+const Actor::Behaviour* ActorCell::Examine(Letter& letter, const TurnClock& time) {
+  if (!Holds(time.lease_now())) {
     RefuseClosed(letter);
     return nullptr;
   }
+  const TimePoint now = std::max(time.now(), letter.arrived);
   if (RefuseLate(letter, now)) return nullptr;
   used_ = now;
   const Actor::Behaviour* const behaviour = actor_->Find(letter.type());
@@ -134,7 +136,7 @@ LetterCounters& ActorCell::CountersOf(const Letter& letter) {
   return *counters_;
 }
 
-TimePoint ActorCell::RunPlain(Letter& letter, const Actor::PlainBehaviour& behaviour) {
+void ActorCell::RunPlain(Letter& letter, const Actor::PlainBehaviour& behaviour, TurnClock& time) {
   // The answer may resume another lane, which begins further letters.
   LetterCounters& counters = *counters_;
   const TimePoint begun = used_;
@@ -146,9 +148,8 @@ TimePoint ActorCell::RunPlain(Letter& letter, const Actor::PlainBehaviour& behav
     if (letter.reply) letter.reply.Fail(failure_);
   }
   ++handled_;
-  const TimePoint ended = runtime_->clock->Now();
-  counters.End(ended - begun);
-  return ended;
+  time.Read();
+  counters.End(time.now() - begun);
 }
 
 bool ActorCell::RunDueTimer() {

@@ -27,7 +27,7 @@ void LetterCounters::Begin(size_t bytes, Duration waited) {
   own.waited.Add(waited);
 }
 
-void LetterCounters::End(Duration took) { OwnStripe().took.Add(took); }
+void LetterCounters::End(Duration took) { OwnStripe().took.Add(std::max(took, Duration(0))); }
 
 void LetterCounters::Answered(const absl::StatusOr<Buffer>& outcome) {
   if (outcome.ok()) {

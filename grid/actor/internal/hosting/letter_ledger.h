@@ -40,6 +40,7 @@ class LetterCounters {
   const std::string& type() const { return type_; }
 
   void Begin(size_t bytes, Duration waited);
+  // `took` may be a little below 0 (TurnClock), and then counts as 0.
   void End(Duration took);
   // Before or after End, and not for every letter.
   void Answered(const absl::StatusOr<Buffer>& outcome);

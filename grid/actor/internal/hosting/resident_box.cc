@@ -183,8 +183,8 @@ bool ResidentBox::RefuseLate(Letter& letter, TimePoint now) const {
 
 // --- The lease, and the end ---
 
-bool ResidentBox::Holds() {
-  if (holding_ == Holding::kShared || lease_.valid()) return true;
+bool ResidentBox::Holds(TimePoint lease_now) {
+  if (holding_ == Holding::kShared || lease_.valid(*runtime_->clock, lease_now)) return true;
   LoseLease(lease_.why());
   return false;
 }

@@ -89,7 +89,9 @@ class ResidentBox : public LetterBox, public std::enable_shared_from_this<Reside
 
   // Checks the lease of an exclusive holder: in a process that was suspended it may have expired
   // without a notice. False: the name is lost, and nothing more may be begun.
-  bool Holds();
+  bool Holds() { return holding_ == Holding::kShared || Holds(runtime_->clock->LeaseNow()); }
+  // The same, if the caller has just read the runtime's Clock::LeaseNow.
+  bool Holds(TimePoint lease_now);
   // Letters that were taken out and have not begun, and their bytes.
   void SetHeld(size_t letters, size_t bytes);
   size_t held_bytes() const { return held_bytes_.load(std::memory_order_relaxed); }
