@@ -1,6 +1,6 @@
 // Ring: a queue that keeps its memory: it allocates only when it gets longer than ever before.
 //
-// Move-only, and not thread-safe. Moving a `T` must not throw.
+// Not thread-safe. `T` must be movable.
 #ifndef GRID_GRID_BASE_RING_H_
 #define GRID_GRID_BASE_RING_H_
 
@@ -16,10 +16,12 @@ template <typename T>
 class Ring {
  public:
   Ring() = default;
-  // The moved-from ring is empty.
+  Ring(const Ring& other) : Ring() {
+    other.ForEach([this](const T& value) { PushBack(value); });
+  }
   Ring(Ring&& other) noexcept { Swap(other); }
-  Ring& operator=(Ring&& other) noexcept {
-    Ring(std::move(other)).Swap(*this);
+  Ring& operator=(Ring other) noexcept {
+    Swap(other);
     return *this;
   }
   ~Ring() {
@@ -41,7 +43,7 @@ class Ring {
 
   T& PushBack(T&& value) {
     if (count_ == places_) Reserve(std::max<size_t>(4, count_ * 2));
-    return *std::construct_at(&values_[Place(count_++)], std::move(value));
+    return Append(std::move(value));
   }
   T& PushBack(const T& value) { return PushBack(T(value)); }
   T PopFront() {
@@ -68,14 +70,18 @@ class Ring {
     Ring larger;
     larger.places_ = std::bit_ceil(count);
     larger.values_ = std::allocator<T>().allocate(larger.places_);
-    for (; !empty(); DropFront()) {
-      std::construct_at(&larger.values_[larger.count_++], std::move(front()));
-    }
+    for (; !empty(); DropFront()) larger.Append(std::move(front()));
     Swap(larger);
   }
 
  private:
   size_t Place(size_t index) const { return (head_ + index) & (places_ - 1); }
+  // There is room.
+  T& Append(T&& value) {
+    T* const made = std::construct_at(&values_[Place(count_)], std::move(value));
+    ++count_;
+    return *made;
+  }
   void Swap(Ring& other) {
     std::swap(values_, other.values_);
     std::swap(places_, other.places_);

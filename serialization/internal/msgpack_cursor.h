@@ -128,7 +128,7 @@ class MsgpackReader {
         return MsgpackError::kOk;
       }
     }
-    if (left >= 3 && *pos_ == 0xda && LoadBig16(pos_ + 1) <= left - 3) {  // that below 64 KiB
+    if (left >= 3 && *pos_ == 0xda && LoadBig16(pos_ + 1) <= left - 3) {  // the form below 64 KiB
       *value = AsText(BytesView(pos_ + 3, LoadBig16(pos_ + 1)));
       pos_ += 3 + value->size();
       return MsgpackError::kOk;

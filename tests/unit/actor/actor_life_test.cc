@@ -328,6 +328,13 @@ class ActorLeaseTest : public ActorLifeTest {
     Run();
     return started.value();
   }
+  // While its sender gets the outcome, the machine is suspended until the lease has run out.
+  Letter SuspendingLetter(Acknowledgement acknowledge) {
+    Letter letter = MakeLetter(kTell, std::string("suspends"));
+    letter.acknowledge = acknowledge;
+    letter.reply = TokenFor([this](const LetterOutcome&) { clock_->Suspend(seconds(10)); });
+    return letter;
+  }
   std::shared_ptr<LeaseToken::State> MakeLease() {
     return std::make_shared<LeaseToken::State>(clock_, clock_->Now() + seconds(10));
   }
@@ -438,6 +445,33 @@ TEST_F(ActorLeaseTest, RunOut_InASuspensionDuringOneLetter_TheNextIsNotBegun) {
   EXPECT_EQ(begun, 1);
   EXPECT_EQ(first.As<std::string>(), "x");
   EXPECT_EQ(second.delivery(), Delivery::kRejected);
+}
+
+// A sender in this process hears "no reply" between two letters, on the actor's thread.
+TEST_F(ActorLeaseTest, RunOut_WhileASenderHearsOfNoReply_TheNextLetterIsNotBegun) {
+  int begun = 0;
+  auto cell = Make(ActorOptions(), [&](TestActor& actor) {
+    actor.OnOther(Actor::PlainBehaviour([&](Letter&, ActorContext&) { ++begun; }));
+  });
+  EXPECT_TRUE(StartWithLease(*cell).ok());
+  cell->Put(SuspendingLetter(Acknowledgement::kProcessed));
+  Outcome second = Ask(*cell, kEcho, std::string("y"));
+  Run();
+  EXPECT_EQ(begun, 1);
+  EXPECT_EQ(second.delivery(), Delivery::kRejected);
+}
+
+// The third letter gets room, and its sender hears that, when the second is taken.
+TEST_F(ActorLeaseTest, RunOut_WhileASenderHearsOfRoom_TheNextLetterIsNotBegun) {
+  ActorOptions options;
+  options.mailbox = {.capacity = 1, .overflow = Overflow::kWaitForCredit};
+  auto cell = Make(options, [this](TestActor& actor) { Equip(actor); });
+  EXPECT_TRUE(StartWithLease(*cell).ok());
+  cell->Put(MakeLetter(kTell, std::string("a")));
+  cell->Put(MakeLetter(kTell, std::string("b")));
+  cell->Put(SuspendingLetter(Acknowledgement::kDelivered));
+  Run();
+  EXPECT_EQ(told_, "a");
 }
 
 TEST_F(ActorLeaseTest, Lost_LeavesSharedHoldersAlone) {

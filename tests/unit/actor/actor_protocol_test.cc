@@ -153,6 +153,8 @@ TEST(ActorProtocolTest, TheUsualHeaderAndThoseNearIt_MeanTheSameWithAFurtherFiel
   std::vector<std::string> ends(5, usual);
   ends[1][0] = '\xc3';
   ends[2][1] = ends[3][2] = ends[4][3] = 1;
+  ends.push_back(usual.substr(0, 4) + "\xa5r/k/b\x90");
+  ends.push_back(usual.substr(0, 5) + "\x91\x01");
   for (const std::string& end : ends) {
     const std::string fields = front + end;
     EXPECT_EQ(read("\x98" + fields), read("\x99" + fields + "\xc0"));

@@ -14,6 +14,13 @@ class LetterLedgerTest : public ActorTest {
   Gate gate_{io_};
 };
 
+TEST(LetterCountersTest, ATimeBelowZeroCountsAsZero) {
+  internal::LetterCounters counters("kind", "type");
+  counters.End(std::chrono::nanoseconds(-30));
+  EXPECT_EQ(counters.Sum().duration.count(), 1u);
+  EXPECT_EQ(counters.Sum().duration.sum, seconds(0));
+}
+
 TEST_F(LetterLedgerTest, TellsTheTimeInTheMailboxFromThatInTheHandler) {
   auto cell = Start(Shared(), [&](TestActor& actor) {
     actor.On(kAdd, [this](const Add&, ActorContext&) -> asio::awaitable<int64_t> {

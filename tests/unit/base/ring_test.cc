@@ -35,16 +35,17 @@ TEST(Ring, LetsGoOfWhatIsTaken) {
   EXPECT_EQ(value.use_count(), 1);
 }
 
-TEST(Ring, WhenMovedGrownOrDestroyed_EachValueLivesOnce) {
+TEST(Ring, WhenGrownCopiedMovedOrDestroyed_EachValueLivesOnce) {
   const auto value = std::make_shared<int>(1);
   {
     Ring<std::shared_ptr<int>> from, to;
     for (int i = 0; i < 9; ++i) from.PushBack(value);
     to.PushBack(value);
     EXPECT_EQ(value.use_count(), 11);
-    to = std::exchange(from, {});
+    to = from;
+    EXPECT_EQ(value.use_count(), 19);
+    to = std::move(from);
     EXPECT_EQ(to.size(), 9u);
-    EXPECT_EQ(from.places(), 0u);
     EXPECT_EQ(value.use_count(), 10);
   }
   EXPECT_EQ(value.use_count(), 1);

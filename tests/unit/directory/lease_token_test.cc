@@ -54,8 +54,13 @@ TEST_F(LeaseTokenTest, OfALeaseTimeThatWasReadBefore_OnlyTheDirectorysClockCount
   EXPECT_TRUE(token_.valid(other, end));
   EXPECT_TRUE(token_.valid(*clock_, end - milliseconds(1)));
   EXPECT_FALSE(token_.valid(*clock_, end));
-  EXPECT_FALSE(token_.valid(other, other.LeaseNow()));
   EXPECT_FALSE(LeaseToken().valid(*clock_, clock_->LeaseNow()));
+}
+
+TEST_F(LeaseTokenTest, EndsWithTheDirectorysClock_ThoughAnotherIsBehind) {
+  const testing::VirtualClock other;
+  clock_->Advance(seconds(10));
+  EXPECT_FALSE(token_.valid(other, other.LeaseNow()));
 }
 
 TEST_F(LeaseTokenTest, ExtensionThatComesInTime_MovesTheEnd) {

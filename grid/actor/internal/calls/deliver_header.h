@@ -50,7 +50,8 @@ absl::StatusOr<std::optional<Publication>> PublicationFrom(const std::vector<uin
 // Writes the header at `out`, which has room for MostHeaderBytes, and returns its end.
 size_t MostHeaderBytes(std::span<const Target> targets, const EncodedMessage& message);
 uint8_t* WriteHeader(std::span<const Target> targets, const EncodedMessage& message, uint8_t* out);
-// kInvalidArgument names the field that is wrong; `max_targets` at the most.
+// `header` must be in its default state. kInvalidArgument names the field that is wrong;
+// `max_targets` at the most.
 absl::Status ReadHeader(BytesView bytes, size_t max_targets, DeliverHeader& header);
 
 }  // namespace grid::internal

@@ -44,15 +44,17 @@ void ActorCell::Run() {
 
 // Handles plain letters and timers until something else is to be done.
 ActorCell::NextLetter ActorCell::Advance(size_t& budget) {
-  // The reading at the end of a plain handler is good for the letter right behind it, too.
   std::optional<TurnClock> time;
-  bool handled = false;
+  bool handled = false;  // the round before has ended with a plain handler, and a reading of `time`
   for (;;) {
-    const bool just_read = std::exchange(handled, false);
+    // The lease is checked against that reading only if nothing comes between that may wait or call
+    // out: no alarm, and no Take from the mailbox.
+    const bool alarm = alarm_due_.load(std::memory_order_acquire);
+    const bool just_read = std::exchange(handled, false) && !alarm && !batch_.empty();
     if (stopping() >= Stopping::kAfterCurrent || !failure_.ok()) return {Next::kSettle};
     if (budget == 0) return {Next::kYield};
     --budget;
-    if (alarm_due_.load(std::memory_order_acquire)) {
+    if (alarm) {
       if (RunDueTimer()) continue;
       // In this order: an alarm that fires now is asked for again.
       alarm_due_.store(false, std::memory_order_release);
@@ -147,6 +149,7 @@ void ActorCell::RunPlain(Letter& letter, const Actor::PlainBehaviour& behaviour,
     OnException(letter.type(), std::current_exception());
     if (letter.reply) letter.reply.Fail(failure_);
   }
+  if (letter.reply) letter.reply = {};  // "no reply" may run the sender's callback
   ++handled_;
   time.Read();
   counters.End(time.now() - begun);
