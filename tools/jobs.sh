@@ -28,7 +28,7 @@ grid_build() {
   for folder in build "${TMPDIR:-/tmp}" "$(ccache --get-config cache_dir 2>/dev/null)"; do
     free=$(df -Pm "$folder" 2>/dev/null | awk 'NR == 2 { print $4 }')
     [ "${free:-1000}" -lt 1000 ] || continue
-    echo "The disk of $folder has only $free MiB free, and may have been full. A build takes up to 5 GiB." >&2
+    echo "The disk of $folder has only $free MiB free, and may have been full. A build takes up to 6 GiB." >&2
     break
   done
   return 1
