@@ -100,6 +100,21 @@ class ActorsAcrossMembersTest : public ::testing::TestWithParam<bool> {
     }
     return seen;
   }
+  // Calls an actor that is ending, and must not answer, until its name is free or for 10 s. Returns
+  // the last error.
+  template <typename Resp>
+  absl::Status UntilGone(const std::string& path, const MessageType<std::string, Resp>& type,
+                         const std::string& text = "") {
+    CallPolicy policy = Policy();
+    policy.hand_over = milliseconds(0);
+    absl::Status status;
+    for (int i = 0; i < 1000; ++i) {
+      status = Get(To(path, {}, policy), type, text).status();
+      if (status.ok() || absl::IsNotFound(status)) break;
+      usleep(10'000);
+    }
+    return status;
+  }
 
   const std::vector<std::string> hosts_ = {OwnHost(0), OwnHost(1)};
   CallingMember caller_{hosts_, 0};
@@ -256,12 +271,7 @@ TEST_P(ActorsAcrossMembersTest, ACoroutineReadsSeveralLettersBeforeItAnswers_And
   EXPECT_EQ(*ValueOf<std::string>(std::move(first)), "b");
   EXPECT_EQ(*ValueOf<std::string>(std::move(second)), "a");
   EXPECT_EQ(*Get(to, kSame, "end"), "end");
-  CallPolicy policy = Policy();
-  policy.hand_over = milliseconds(0);
-  absl::Status gone;
-  for (int i = 0; i < 1000 && !absl::IsNotFound(gone); ++i) {
-    gone = Get(To("exchange", {}, policy), kSame, "end").status();
-  }
+  const absl::Status gone = UntilGone("exchange", kSame, "end");
   EXPECT_TRUE(absl::IsNotFound(gone)) << "it is not restarted: " << gone;
 }
 
@@ -296,22 +306,12 @@ TEST_P(ActorsAcrossMembersTest, AnExceptionIsAnAnswer_AndRestartsTheActorOrEndsI
   EXPECT_EQ(*Get(to, kCount), 1);
   // One more than max_restarts.
   for (int i = 0; i < 10; ++i) EXPECT_FALSE(Get(to, kThrow).ok());
-  CallPolicy policy = Policy();
-  policy.hand_over = milliseconds(0);
-  absl::Status gone;
-  for (int i = 0; i < 1000 && !absl::IsNotFound(gone); ++i) {
-    gone = Get(To("features", {}, policy), kCount).status();
-    ASSERT_FALSE(gone.ok());
-  }
+  const absl::Status gone = UntilGone("features", kCount);
   EXPECT_TRUE(absl::IsNotFound(gone)) << gone;
 
   Start("fragile/1");
   EXPECT_FALSE(Get(To("fragile"), kThrow).ok());
-  absl::Status ended;
-  for (int i = 0; i < 1000 && !absl::IsNotFound(ended); ++i) {
-    ended = Get(To("fragile", {}, policy), kCount).status();
-    ASSERT_FALSE(ended.ok());
-  }
+  const absl::Status ended = UntilGone("fragile", kCount);
   EXPECT_TRUE(absl::IsNotFound(ended)) << ended;
 }
 
