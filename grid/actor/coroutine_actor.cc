@@ -53,10 +53,7 @@ class HandOvers {
 class CoroutineActor final : public Actor {
  public:
   explicit CoroutineActor(ActorBody body) : body_(std::move(body)) {
-    OnOther(CoroutineBehaviour([this](Letter& letter, ActorContext&) {
-      end_->Put(std::move(letter));
-      return hand_overs_->Wait();
-    }));
+    OnOther(CoroutineBehaviour([this](Letter& letter, ActorContext&) { return HandOver(letter); }));
   }
 
   asio::awaitable<absl::Status> OnStart(ActorContext& context) override {
@@ -74,6 +71,13 @@ class CoroutineActor final : public Actor {
   }
 
  private:
+  asio::awaitable<void> HandOver(Letter& letter) {
+    end_->Put(std::move(letter));
+    // The mailbox refuses a letter that has become late just now. Then the same Receive waits on,
+    // and no next one would release us.
+    if (!end_->receiving()) co_await hand_overs_->Wait();
+  }
+
   asio::awaitable<absl::Status> Run() {
     // Also when an exception ends it.
     struct Ended {

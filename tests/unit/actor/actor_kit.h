@@ -189,7 +189,7 @@ class ActorTest : public ::testing::Test {
   const std::shared_ptr<testing::VirtualClock> clock_ = std::make_shared<testing::VirtualClock>();
   asio::io_context io_;
   const std::shared_ptr<testing::CaptureLog> log_ = std::make_shared<testing::CaptureLog>(clock_);
-  const std::shared_ptr<internal::ActorRuntime> runtime_ =
+  std::shared_ptr<internal::ActorRuntime> runtime_ =
       std::make_shared<internal::ActorRuntime>(io_, io_, clock_, log_);
   std::vector<std::shared_ptr<internal::ActorCell>> cells_;
   int made_ = 0;

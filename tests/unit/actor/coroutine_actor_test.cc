@@ -95,6 +95,37 @@ TEST_F(CoroutineActorTest, OneLetterAtATime_TheOthersStayInTheMailbox) {
   EXPECT_GE(ticks_, 1);
 }
 
+// Moves on by a nanosecond at each reading, so that a deadline can pass between any two.
+class TickingClock final : public Clock {
+ public:
+  explicit TickingClock(std::shared_ptr<testing::VirtualClock> base) : base_(std::move(base)) {}
+
+  TimePoint Now() const override { return base_->Now() + std::chrono::nanoseconds(++readings_); }
+  WallTime WallNow() const override { return base_->WallNow(); }
+  std::unique_ptr<Alarm> NewAlarm(absl::AnyInvocable<void()> fire) override {
+    return base_->NewAlarm(std::move(fire));
+  }
+
+ private:
+  const std::shared_ptr<testing::VirtualClock> base_;
+  mutable int64_t readings_ = 0;
+};
+
+TEST_F(CoroutineActorTest, WhereverADeadlinePassesOnTheWay_TheNextLetterIsRead) {
+  const auto clock = std::make_shared<TickingClock>(clock_);
+  runtime_ = std::make_shared<internal::ActorRuntime>(io_, io_, clock, log_);
+  auto cell = StartSum();
+  for (int readings = 0; total_ == 0; ++readings) {
+    Letter letter = MakeLetter(kAdd, Add{.by = 1});
+    letter.deadline = clock->Now() + std::chrono::nanoseconds(readings);
+    cell->Put(std::move(letter));
+    Outcome next = AskAdd(*cell, 0);
+    Run();
+    ASSERT_TRUE(next.done()) << "the deadline passed after " << readings << " readings";
+  }
+  EXPECT_GT(counters().expired, 0u);
+}
+
 TEST_F(CoroutineActorTest, Stop_EndsReceive_AndWaitsForTheCoroutine) {
   auto cell = StartSum();
   lingers_ = true;

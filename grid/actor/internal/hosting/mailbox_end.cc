@@ -36,6 +36,11 @@ void MailboxEnd::StartReceive(Completion<absl::StatusOr<Letter>> completion) {
   if (Serve() && on_waiting_) on_waiting_();
 }
 
+bool MailboxEnd::receiving() {
+  std::lock_guard lock(mutex_);
+  return static_cast<bool>(receiver_);
+}
+
 bool MailboxEnd::Serve() {
   // In a process that was suspended nobody may have told us.
   Holds();

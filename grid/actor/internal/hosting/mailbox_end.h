@@ -27,6 +27,8 @@ class MailboxEnd final : public ResidentBox {
 
   // As Mailbox::Receive.
   void StartReceive(Completion<absl::StatusOr<Letter>> completion);
+  // Whether a Receive waits for a letter.
+  bool receiving();
   // Calls `callback` whenever a Receive begins to wait, on its thread. Set before the first one.
   void OnWaiting(absl::AnyInvocable<void()> callback) { on_waiting_ = std::move(callback); }
 
