@@ -5,6 +5,7 @@
 #include <stdexcept>
 
 #include "tests/unit/actor/actor_kit.h"
+#include "tests/unit/stepping_clock.h"
 
 namespace grid {
 namespace {
@@ -95,24 +96,9 @@ TEST_F(CoroutineActorTest, OneLetterAtATime_TheOthersStayInTheMailbox) {
   EXPECT_GE(ticks_, 1);
 }
 
-// Moves on by a nanosecond at each reading, so that a deadline can pass between any two.
-class TickingClock final : public Clock {
- public:
-  explicit TickingClock(std::shared_ptr<testing::VirtualClock> base) : base_(std::move(base)) {}
-
-  TimePoint Now() const override { return base_->Now() + std::chrono::nanoseconds(++readings_); }
-  WallTime WallNow() const override { return base_->WallNow(); }
-  std::unique_ptr<Alarm> NewAlarm(absl::AnyInvocable<void()> fire) override {
-    return base_->NewAlarm(std::move(fire));
-  }
-
- private:
-  const std::shared_ptr<testing::VirtualClock> base_;
-  mutable int64_t readings_ = 0;
-};
-
 TEST_F(CoroutineActorTest, WhereverADeadlinePassesOnTheWay_TheNextLetterIsRead) {
-  const auto clock = std::make_shared<TickingClock>(clock_);
+  const auto clock = std::make_shared<test::SteppingClock>();
+  clock->step = std::chrono::nanoseconds(1);  // a deadline can pass between any two readings
   runtime_ = std::make_shared<internal::ActorRuntime>(io_, io_, clock, log_);
   auto cell = StartSum();
   for (int readings = 0; total_ == 0; ++readings) {

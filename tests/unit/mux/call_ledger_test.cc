@@ -9,12 +9,14 @@
 #include <vector>
 
 #include "tests/unit/mux/stream_fixture.h"
+#include "tests/unit/stepping_clock.h"
 
 namespace grid {
 namespace {
 
 using namespace std::chrono_literals;  // NOLINT(google-build-using-namespace)
 using test::CallProbe;
+using test::SteppingClock;
 using test::StreamProbe;
 using test::TestHost;
 using Code = absl::StatusCode;
@@ -298,19 +300,6 @@ TEST_F(CountedCalls, WhoWatchesIsToldOfWhatBeginsFromThenOn) {
 }
 
 // --- QuickCall ---
-
-class SteppingClock final : public Clock {
- public:
-  TimePoint Now() const override {
-    ++reads;
-    return now += step;
-  }
-  WallTime WallNow() const override { return {}; }
-
-  mutable TimePoint now = test::kStart;
-  mutable int reads = 0;
-  Duration step{};
-};
 
 Durations TimesOf(SteppingClock& clock, int calls) {
   CallCounters counters(CallCounters::Side::kServed, 1, "");
