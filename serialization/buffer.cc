@@ -18,11 +18,13 @@ Buffer Buffer::CopyOf(BytesView bytes) {
 
 internal::BufferBlock* Buffer::MoveToLargerBlock(size_t capacity) {
   internal::BufferBlock* const old = block_;
-  internal::BufferBlock* const larger =
-      internal::AllocateBlock(old == nullptr ? nullptr : old->owner, capacity);
-  if (old != nullptr) std::memcpy(larger->bytes(), old->bytes(), size_);
+  const size_t front = headroom();
+  // If the sum wraps around, `capacity` alone is too much as well.
+  internal::BufferBlock* const larger = internal::AllocateBlock(
+      old == nullptr ? nullptr : old->owner, std::max(capacity, front + capacity));
+  if (old != nullptr) std::memcpy(larger->bytes() + front, data(), size_);
   block_ = larger;
-  empty_ = false;
+  front_ = front;
   return old;
 }
 
@@ -41,7 +43,7 @@ void Buffer::Append(BytesView bytes) {
   if (!bytes.empty()) std::memcpy(data() + size_, bytes.data(), bytes.size());
   if (old != nullptr) internal::ReleaseBlock(old);
   size_ += bytes.size();
-  empty_ = block_ == nullptr;
+  if (block_ == nullptr) front_ = kEmpty;
 }
 
 }  // namespace grid

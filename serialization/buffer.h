@@ -56,12 +56,12 @@ class Buffer {
   Buffer(Buffer&& other) noexcept
       : block_(std::exchange(other.block_, nullptr)),
         size_(std::exchange(other.size_, 0)),
-        empty_(std::exchange(other.empty_, false)) {}
+        front_(std::exchange(other.front_, 0)) {}
   Buffer& operator=(Buffer&& other) noexcept {
     Buffer taken(std::move(other));
     std::swap(block_, taken.block_);
     std::swap(size_, taken.size_);
-    std::swap(empty_, taken.empty_);
+    std::swap(front_, taken.front_);
     return *this;
   }
   Buffer(const Buffer&) = delete;
@@ -77,7 +77,7 @@ class Buffer {
   // Not nil, no bytes, no allocation.
   static Buffer Empty() {
     Buffer buffer;
-    buffer.empty_ = true;
+    buffer.front_ = kEmpty;
     return buffer;
   }
 
@@ -87,14 +87,14 @@ class Buffer {
 #pragma GCC diagnostic push
 #pragma GCC diagnostic ignored "-Wmaybe-uninitialized"
 #endif
-  bool is_nil() const { return block_ == nullptr && !empty_; }
+  bool is_nil() const { return block_ == nullptr && front_ != kEmpty; }
   size_t size() const { return size_; }
-  size_t capacity() const { return block_ == nullptr ? 0 : block_->capacity; }
+  size_t capacity() const { return block_ == nullptr ? 0 : block_->capacity - front_; }
   // Null only when nil. Must not be dereferenced while capacity() is 0.
   uint8_t* data() { return const_cast<uint8_t*>(std::as_const(*this).data()); }
   const uint8_t* data() const {
-    if (block_ != nullptr) return block_->bytes();
-    return empty_ ? EmptyBytes().data() : nullptr;
+    if (block_ != nullptr) return block_->bytes() + front_;
+    return front_ == kEmpty ? EmptyBytes().data() : nullptr;
   }
   BytesView view() const { return {data(), size_}; }
   operator BytesView() const { return view(); }  // NOLINT(google-explicit-constructor)
@@ -110,7 +110,7 @@ class Buffer {
   void Resize(size_t size) {
     Reserve(size);
     size_ = size;
-    empty_ = block_ == nullptr;
+    if (block_ == nullptr) front_ = kEmpty;
   }
   // Makes capacity() at least `capacity`, keeping the contents and the size. A nil Buffer becomes
   // empty, unless `capacity` is 0.
@@ -121,8 +121,23 @@ class Buffer {
   // Buffer. Appending nil changes nothing; appending empty makes a nil Buffer empty.
   void Append(BytesView bytes);
 
+  // Takes the first `count` bytes off, at most size(), and moves none. Their place is headroom from
+  // then on, also after the Buffer has grown: it is no part of capacity().
+  void DropFront(size_t count) {
+    front_ += count;
+    size_ -= count;
+  }
+  size_t headroom() const { return block_ == nullptr ? 0 : front_; }
+  // Adds `count` uninitialised bytes at the front, at most headroom().
+  void GrowFront(size_t count) {
+    front_ -= count;
+    size_ += count;
+  }
+
  private:
   friend class BufferPool;
+  static constexpr size_t kEmpty = 1;
+
   Buffer(internal::BufferBlock* block, size_t size) : block_(block), size_(size) {}
 
   void Grow(size_t capacity);
@@ -132,7 +147,7 @@ class Buffer {
 
   internal::BufferBlock* block_ = nullptr;
   size_t size_ = 0;
-  bool empty_ = false;  // distinguishes "empty" from "nil" when there is no block
+  size_t front_ = 0;  // the headroom; without a block kEmpty, or 0 for nil
 };
 
 }  // namespace grid

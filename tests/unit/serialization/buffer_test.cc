@@ -124,6 +124,40 @@ TEST(Buffer, AppendOfItsOwnBytes) {
   for (size_t i = 0; i < buffer.size(); i += 8) EXPECT_EQ(buffer.text().substr(i, 8), "abcdefgh");
 }
 
+TEST(Buffer, ItsFrontComesAndGoes_WithoutMovingTheRest) {
+  Buffer buffer = Buffer::CopyOf("head:body");
+  EXPECT_EQ(buffer.headroom(), 0u);
+  const uint8_t* const body = buffer.data() + 5;
+  buffer.DropFront(5);
+  EXPECT_EQ(buffer.text(), "body");
+  EXPECT_EQ(buffer.data(), body);
+  EXPECT_EQ(buffer.capacity(), 4u);
+  buffer.GrowFront(1);
+  buffer.data()[0] = '>';
+  EXPECT_EQ(buffer.text(), ">body");
+  EXPECT_EQ(buffer.headroom(), 4u);
+  buffer.DropFront(5);
+  EXPECT_EQ(buffer.size(), 0u);
+  EXPECT_FALSE(buffer.is_nil());
+}
+
+TEST(Buffer, HeadroomStaysWithItsBytes_WhenTheyGrowOrAreMoved) {
+  const auto pool = BufferPool::Create();
+  Buffer buffer = pool->Copy(AsBytes("head:body"));
+  buffer.DropFront(5);
+  const std::string more(60, 'x');  // would fit, but for the headroom
+  buffer.Append(AsBytes(more));
+  Buffer moved = std::exchange(buffer, Buffer());
+  EXPECT_EQ(moved.text(), "body" + more);
+  EXPECT_EQ(moved.headroom(), 5u);
+  EXPECT_TRUE(buffer.is_nil());
+  EXPECT_EQ(buffer.headroom(), 0u);
+  EXPECT_EQ(Buffer::Empty().headroom(), 0u);
+  EXPECT_THROW(moved.Reserve(SIZE_MAX - 2), std::bad_alloc);
+  moved = Buffer();
+  EXPECT_EQ(pool->Stats().bytes_in_use, 0u);
+}
+
 TEST(Buffer, PooledGrowsWithinItsPool) {
   const auto pool = BufferPool::Create();
   Buffer buffer = pool->Copy(AsBytes("hello"));
