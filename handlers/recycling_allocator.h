@@ -36,50 +36,51 @@ template <size_t kBytes, size_t kMost>
 class IdleBlocks {
  public:
   static void* Take() {
-    if (first_ == nullptr) return ::operator new(kBytes);
-    Block* const block = first_;
-    first_ = block->next;
-    --count_;
+    List& list = list_;
+    Block* const block = list.first;
+    if (block == nullptr) return ::operator new(kBytes);
+    list.first = block->next;
+    ++list.room;
     return block;
   }
 
   static void Give(void* memory) {
-    if (count_ == most_ && !Open()) return ::operator delete(memory);
-    first_ = new (memory) Block{first_};
-    ++count_;
+    List& list = list_;
+    if (list.room == 0 && !Open()) return ::operator delete(memory);
+    list.first = new (memory) Block{list.first};
+    --list.room;
   }
 
  private:
   struct Block {
     Block* next;
   };
+  // One thread_local: in position-independent code each costs a call.
+  struct List {
+    Block* first = nullptr;
+    size_t room = 0;  // for further blocks
+    bool opened = false;
+  };
   struct Closer {
     // Memory that is freed after this goes back to the system at once.
     ~Closer() {
-      most_ = count_ = 0;
-      closed_ = true;
-      while (first_ != nullptr) {
-        Block* const block = first_;
-        first_ = block->next;
-        ::operator delete(block);
-      }
+      while (list_.first != nullptr) ::operator delete(Take());
+      list_.room = 0;
     }
   };
 
   // Opens the cache for the first block of this thread; false if it was opened before. So the usual
-  // path checks only most_, and not `closer`, a thread_local with a destructor.
-  static bool Open() {
-    if (most_ != 0 || closed_) return false;
+  // path checks only `room`, and not `closer`, a thread_local with a destructor.
+  [[gnu::cold, gnu::noinline]] static bool Open() {
+    if (list_.opened) return false;
     static thread_local Closer closer;
     static_cast<void>(&closer);
-    most_ = kMost;
+    list_.opened = true;
+    list_.room = kMost;
     return true;
   }
 
-  static inline constinit thread_local Block* first_ = nullptr;
-  static inline constinit thread_local size_t count_ = 0;
-  static inline constinit thread_local size_t most_ = 0;
-  static inline constinit thread_local bool closed_ = false;
+  static inline constinit thread_local List list_ = {};
 };
 
 }  // namespace internal
