@@ -5,7 +5,6 @@
 #include <utility>
 
 #include "absl/strings/str_cat.h"
-#include "grid/mux/sorted_keys.h"
 #include "handlers/delivery.h"
 #include "serialization/merged.h"
 
@@ -397,8 +396,8 @@ void Session::Shutdown(const absl::Status& status) {
     }
   }
 
-  for (const uint64_t id : SortedKeys(serving_)) {
-    ServerMux* mux = FindServer(id);
+  for (const uint64_t id : serving_.Ids()) {
+    ServerMux* mux = serving_.Find(id);
     if (mux == nullptr) continue;
     mux->counted.End(maybe.code(), now_);
     if (mux->stream != nullptr) {

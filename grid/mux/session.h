@@ -24,7 +24,6 @@
 #include <string_view>
 #include <vector>
 
-#include "absl/container/flat_hash_map.h"
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
 #include "grid/base/clock.h"
@@ -34,6 +33,7 @@
 #include "grid/mux/output_queue.h"
 #include "grid/mux/rate_limit.h"
 #include "grid/mux/reassembly.h"
+#include "grid/mux/server_table.h"
 #include "grid/mux/session_host.h"
 #include "grid/mux/stream_mux.h"
 #include "grid/mux/timer_wheel.h"
@@ -243,17 +243,6 @@ class Session {
     kReassembly,
   };
 
-  // A request or stream of the peer's.
-  struct ServerMux {
-    TimerNode deadline_timer;  // of a request
-    CountedCall counted;       // the same
-    uint64_t id = 0;
-    uint32_t seq = 0;
-    bool cancelled = false;  // the caller no longer waits for the answer
-    RunningRequest* running = nullptr;
-    std::unique_ptr<StreamMux> stream;
-  };
-
   // Where an outgoing message waits to be written.
   enum class Room : uint8_t { kControl, kLarge, kOthers };
   // Bytes of messages with Priority::kControl, beside max_output_bytes.
@@ -342,7 +331,6 @@ class Session {
                              Priority priority, TimePoint deadline);
   bool AdmitInbound(const Message& message);
   ServerMux* AddServer(uint64_t id);
-  ServerMux* FindServer(uint64_t id);
   void RemoveServer(ServerMux* mux);
   void CountServed();
 
@@ -465,13 +453,11 @@ class Session {
   Buffer assembled_;  // of the message being processed, if it came in fragments or compressed
   TimerWheel wheel_;
   MuxTable calls_;
-  absl::flat_hash_map<uint64_t, ServerMux*> serving_;
+  ServerTable serving_;
   uint32_t serving_streams_ = 0;  // of these, how many are streams
   uint64_t window_bytes_ = 0;     // sum of all receive windows
   uint32_t piece_readers_ = 0;    // streams that we read in pieces
   std::vector<Waiter> output_waiters_;
-  std::vector<std::unique_ptr<ServerMux>> server_pool_;  // all of them
-  std::vector<ServerMux*> server_free_;
   std::vector<std::unique_ptr<StreamMux>> stream_free_;
   Buffer scratch_;  // control payloads are encoded here
 

@@ -258,7 +258,7 @@ absl::Status Session::NoRoomError() {
 }
 
 bool Session::AdmitInbound(const Message& message) {
-  if (!serving_.empty() && serving_.contains(message.mux_id)) {
+  if (!serving_.empty() && serving_.Find(message.mux_id) != nullptr) {
     counters_.Count(Drop::kDuplicateMux);
     return false;
   }
@@ -304,6 +304,7 @@ void Session::OnRequest(const Message& message) {
   mux->seq = message.seq;
   mux->counted = std::move(counted);
   mux->running = running;
+  running->mux = mux;
   mux->deadline_timer.kind = kRequestDeadline;
   mux->deadline_timer.owner = mux;
   wheel_.Set(&mux->deadline_timer, request.deadline);
@@ -343,7 +344,7 @@ bool Session::EndRunning(const InboundRequest& request, RunningRequest* running,
   bool waits = !ended_ && in_time;
   CountedCall pending;
   if (running != nullptr) {
-    ServerMux* mux = FindServer(request.mux_id);
+    ServerMux* const mux = running->mux;
     // Its own entry stays until it answers, so this is only a safeguard against a host that answers
     // twice.
     if (mux == nullptr || mux->running != running) {
@@ -373,7 +374,7 @@ void Session::OnRequestDeadline(ServerMux* mux) {
 
 void Session::OnDisconnectServerMux(const Message& message) {
   DropPartsOfHandler(message.mux_id);
-  ServerMux* mux = FindServer(message.mux_id);
+  ServerMux* mux = serving_.Find(message.mux_id);
   if (mux == nullptr) return;  // it has been answered meanwhile
   const absl::Status why = absl::CancelledError("cancelled by the caller");
   if (mux->stream != nullptr) {
@@ -387,23 +388,10 @@ void Session::OnDisconnectServerMux(const Message& message) {
   host_.OnRequestCancelled(mux->running, why);
 }
 
-Session::ServerMux* Session::AddServer(uint64_t id) {
-  if (server_free_.empty()) {
-    server_pool_.push_back(std::make_unique<ServerMux>());
-    server_free_.push_back(server_pool_.back().get());
-  }
-  ServerMux* mux = server_free_.back();
-  server_free_.pop_back();
-  mux->id = id;
+ServerMux* Session::AddServer(uint64_t id) {
+  ServerMux* const mux = serving_.Add(id);
   mux->cancelled = false;
-  mux->running = nullptr;
-  serving_.emplace(id, mux);
   return mux;
-}
-
-Session::ServerMux* Session::FindServer(uint64_t id) {
-  const auto it = serving_.find(id);
-  return it == serving_.end() ? nullptr : it->second;
 }
 
 void Session::RemoveServer(ServerMux* mux) {
@@ -417,9 +405,8 @@ void Session::RemoveServer(ServerMux* mux) {
     stream_free_.push_back(std::move(mux->stream));
     --serving_streams_;
   }
-  serving_.erase(mux->id);
   mux->running = nullptr;
-  server_free_.push_back(mux);
+  serving_.Remove(mux);
   CountServed();
 }
 

@@ -1,7 +1,6 @@
 // Session: draining, at both ends, and the budget of resets.
 #include "absl/strings/str_cat.h"
 #include "grid/mux/session.h"
-#include "grid/mux/sorted_keys.h"
 #include "handlers/delivery.h"
 
 namespace grid {
@@ -27,8 +26,8 @@ void Session::Drain(TimePoint deadline, TimePoint now) {
     Push(begins);
   }
   // By id: a handler that is told may end, and others with it.
-  for (const uint64_t id : SortedKeys(serving_)) {
-    ServerMux* mux = FindServer(id);
+  for (const uint64_t id : serving_.Ids()) {
+    ServerMux* mux = serving_.Find(id);
     if (mux == nullptr || mux->cancelled) continue;
     if (mux->stream == nullptr) {
       host_.OnRequestDraining(mux->running);

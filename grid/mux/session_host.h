@@ -23,6 +23,7 @@
 namespace grid {
 
 struct ClientMux;
+struct ServerMux;
 struct StreamMux;
 
 // Receives what happens on one stream, at either end.
@@ -74,7 +75,8 @@ struct InboundStream {
 
 // A request that is being served; made by the host, opaque to the session.
 struct RunningRequest {
-  Duration queued{0};  // it waited for a worker; to be set before the answer
+  Duration queued{0};        // it waited for a worker; to be set before the answer
+  ServerMux* mux = nullptr;  // the session's
 };
 
 class SessionHost {

@@ -142,7 +142,7 @@ void Session::OnConnectMux(const Message& message) {
   const InboundStream stream{mux, deadline, message.payload, mux->received_eof, meta};
   StreamSink* sink = host_.OnStream(*entry, stream);
   // The handler may have finished already, and its mux be gone.
-  server = FindServer(message.mux_id);
+  server = serving_.Find(message.mux_id);
   if (server == nullptr) return;
   if (sink == nullptr) {
     counters_.Count(Drop::kHandlerRefused);
@@ -174,7 +174,7 @@ StreamMux* Session::FindStream(uint64_t id, StreamMux::Side side) {
     ClientMux* mux = calls_.Find(id);
     return mux == nullptr ? nullptr : mux->stream.get();
   }
-  ServerMux* mux = FindServer(id);
+  ServerMux* mux = serving_.Find(id);
   return mux == nullptr ? nullptr : mux->stream.get();
 }
 
@@ -359,7 +359,7 @@ void Session::EndHandlerStream(StreamMux* mux, const absl::Status& status) {
   GiveUpPayload(reassembly_.Find({mux->id, true}));
   wheel_.Clear(&mux->deadline_timer);
   wheel_.Clear(&mux->ping_timer);
-  if (mux->finishing) return RemoveServer(FindServer(mux->id));
+  if (mux->finishing) return RemoveServer(serving_.Find(mux->id));
   mux->sink->OnEnd(status);
 }
 
@@ -368,7 +368,7 @@ void Session::Finish(StreamMux* mux, const absl::Status& status) {
   mux->sink = nullptr;
   mux->finishing = true;
   mux->finish_status = status;
-  if (ended_ || mux->over) return RemoveServer(FindServer(mux->id));
+  if (ended_ || mux->over) return RemoveServer(serving_.Find(mux->id));
   if (mux->send.open()) SendEnd(mux);
 }
 
@@ -384,7 +384,7 @@ void Session::SendEnd(StreamMux* mux) {
   mux->over = true;
   wheel_.Clear(&mux->deadline_timer);
   wheel_.Clear(&mux->ping_timer);
-  RemoveServer(FindServer(id));
+  RemoveServer(serving_.Find(id));
 }
 
 void Session::Abort(StreamMux* mux, const absl::Status& status) {
