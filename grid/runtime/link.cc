@@ -468,10 +468,8 @@ SessionHost::Admit Link::Serve(const HandlerEntry& entry, const InboundRequest& 
   if (payload.is_nil() && !services_.pool->TryCopy(request.payload, &payload)) {
     return Admit::kRefused;
   }
-  KeptCallMeta meta;
-  if (!meta.TryKeep(request.meta, *services_.pool)) return Admit::kRefused;
-  auto call = std::make_unique<RunningCall>(shared_from_this(), entry, request, std::move(payload),
-                                            std::move(meta));
+  auto call = std::make_unique<RunningCall>(shared_from_this(), entry, request, std::move(payload));
+  if (!request.meta.empty() && !call->KeepMeta(request.meta)) return Admit::kRefused;
   if (function != nullptr) {
     *running = call.get();
     return RunOnWorker(std::move(call)) ? Admit::kPending : Admit::kRefused;

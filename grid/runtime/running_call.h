@@ -28,18 +28,22 @@ class RunningCall final : public RunningRequest,
                           public SingleReply::Call,
                           public RecyclingNew<RunningCall> {
  public:
-  // `payload`, `meta`: the request's, copied.
+  // `payload`: the request's, copied.
   RunningCall(std::shared_ptr<Link> link, const HandlerEntry& entry, const InboundRequest& request,
-              Buffer&& payload, KeptCallMeta&& meta)
+              Buffer&& payload)
       : link_(std::move(link)),
         activity_(link_->activity()),
         entry_(entry),
         request_(request),
         payload_(std::move(payload)),
-        meta_(std::move(meta)),
         context_(link_->caller(), entry.id, entry.subroute, request.deadline, &link_->pool()) {
-    if (!request.meta.empty()) context_.set_meta(meta_.view());
     context_.set_received(link_->Now());
+  }
+  // Copies the request's trace and metadata into the context. False: the pool has no room.
+  bool KeepMeta(const CallMeta& meta) {
+    if (!meta_.TryKeep(meta, link_->pool())) return false;
+    context_.set_meta(meta_.view());
+    return true;
   }
 
   RequestContext& context() { return context_; }
@@ -63,17 +67,19 @@ class RunningCall final : public RunningRequest,
     call->context_.Finish();
     call->result_ = std::move(result);
     call->CompressResult();
-    const std::shared_ptr<Link> keep = call->link_;
+    // From here on the link owns the call.
+    const std::shared_ptr<Link> keep = std::move(call->link_);
     Link& link = *keep;
     // A coroutine may end before the session has noted that it is pending. If it ends on another
     // thread, its answer goes through the queue, which runs after that.
-    if (link.loop().RunningHere() && call->starting_ != nullptr) {
+    const bool here = link.loop().RunningHere();
+    if (here && call->starting_ != nullptr) {
       *call->starting_ = std::move(call);
       return;
     }
     // If a callback inside Cancel or Drain has ended the handler, the answer goes through the
     // queue: giving it destroys the call, and with it the context that runs the callbacks.
-    if (link.loop().RunningHere() && !call->in_callback_ && !link.down()) {
+    if (here && !call->in_callback_ && !link.down()) {
       call->Run(link);
       call.reset();
       link.Changed();
@@ -128,12 +134,12 @@ class RunningCall final : public RunningRequest,
     return fault_ == CompressionFault::kNone;
   }
 
-  const std::shared_ptr<Link> link_;
+  std::shared_ptr<Link> link_;  // until Answer
   const Activity activity_;
   const HandlerEntry& entry_;
   const InboundRequest request_;  // its views are not used
   Buffer payload_;
-  const KeptCallMeta meta_;
+  KeptCallMeta meta_;
   RequestContext context_;
   std::shared_ptr<SingleReply::Watcher> watcher_;  // may be null
   std::unique_ptr<RunningCall>* starting_ = nullptr;
