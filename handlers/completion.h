@@ -5,6 +5,9 @@
 // plain call. Its memory comes from its associated allocator, by default a RecyclingAllocator:
 // nothing is allocated per operation once warm.
 //
+// A Result may refer to memory that is valid only while it is being completed with. It then has a
+// member function Unborrow, which is called if the handler may run later than that.
+//
 //   Completion<absl::Status> done(std::move(handler));
 //   done.Complete(&io, absl::OkStatus());          // in an event of the I/O thread's
 //   later.push_back(done.With(absl::OkStatus()));  // the handler is called by later[0].Run(&io)
@@ -29,6 +32,11 @@ namespace grid {
 
 namespace internal {
 
+template <typename Result>
+void Unborrow(Result& result) {
+  if constexpr (requires { result.Unborrow(); }) result.Unborrow();
+}
+
 class ReadyOperation {
  public:
   ReadyOperation() = default;
@@ -50,7 +58,7 @@ class CompletionOperation : public ReadyOperation {
   explicit CompletionOperation(asio::cancellation_slot slot) : slot_(slot) {}
 
   asio::cancellation_slot slot() const { return slot_; }
-  void Keep(Result result) { kept_.emplace(std::move(result)); }
+  void Keep(Result result) { Unborrow(kept_.emplace(std::move(result))); }
 
   // Ends the operation.
   virtual void Complete(asio::io_context* io, Result&& result) = 0;
@@ -114,6 +122,7 @@ class CompletionOperationFor final : public CompletionOperation<Result> {
 
   template <typename Executor>
   void DispatchTo(const Executor& executor, Result&& result) {
+    Unborrow(result);
     asio::dispatch(executor, [handler = Take(), result = std::move(result)]() mutable {
       std::move(handler)(std::move(result));
     });
@@ -161,7 +170,9 @@ class Completion {
 
   // Calls the handler. `io` is the connection's io_context on its own thread, and null on any other
   // thread. Must not be called inside the function that starts the operation.
-  void Complete(asio::io_context* io, Result result) {
+  void Complete(asio::io_context* io, Result result) { CompleteFrom(io, result); }
+  // The same with one move less. `result` must outlive the call, and may be moved from.
+  void CompleteFrom(asio::io_context* io, Result& result) {
     operation_.release()->Complete(io, std::move(result));
   }
   void operator()(Result result) { operation_.release()->Complete(nullptr, std::move(result)); }

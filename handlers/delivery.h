@@ -29,7 +29,8 @@ std::string_view DeliveryName(Delivery delivery);
 
 // A copy of `status` (which must not be OK) that carries the class. `remote`: the error came from
 // the peer, and its text is the peer's.
-absl::Status WithDelivery(absl::Status status, Delivery delivery, bool remote = false);
+[[gnu::cold]] absl::Status WithDelivery(absl::Status status, Delivery delivery,
+                                        bool remote = false);
 
 // The same for a call that never left this process.
 inline absl::Status NotSent(absl::Status status) {
@@ -48,7 +49,7 @@ bool IsSafeToRetry(const absl::Status& status);
 
 // The status of calls and streams that fail because the connection is lost or missing:
 // kUnavailable, with a message that starts with "disconnected".
-absl::Status DisconnectedError(std::string_view detail, Delivery delivery);
+[[gnu::cold]] absl::Status DisconnectedError(std::string_view detail, Delivery delivery);
 bool IsDisconnected(const absl::Status& status);
 
 }  // namespace grid

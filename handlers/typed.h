@@ -2,8 +2,10 @@
 #ifndef GRID_HANDLERS_TYPED_H_
 #define GRID_HANDLERS_TYPED_H_
 
+#include <algorithm>
 #include <boost/asio/associator.hpp>
 #include <boost/asio/awaitable.hpp>
+#include <cstring>
 #include <functional>
 #include <string>
 #include <type_traits>
@@ -51,11 +53,12 @@ inline absl::Status PayloadError(const char* which, const absl::Status& status) 
 }
 
 // A Buffer to encode into. Each thread keeps up to kMaxIdle of them for reuse, of at most kMaxBytes
-// each.
+// each. It has headroom, for a header that is known only later.
 class ScratchBuffer {
  public:
   static constexpr size_t kMaxIdle = 8;
   static constexpr size_t kMaxBytes = size_t{64} << 10;
+  static constexpr size_t kHeadroom = 192;
 
   ScratchBuffer() : buffer_(Take()) {}
   ScratchBuffer(ScratchBuffer&&) = default;
@@ -73,11 +76,25 @@ class ScratchBuffer {
   absl::Status Encode(const T& value) {
     if constexpr (std::is_same_v<T, NoPayload>) return absl::OkStatus();
     encoded_ = true;
+    if (buffer_.is_nil()) Allocate(SizeHint(value));
     return grid::Encode(value, buffer_);
   }
   BytesView view() const { return encoded_ ? buffer_.view() : BytesView(); }
+  // Writes `header` in front of view(), which stays as it is, and returns both. Nil if the header
+  // does not fit: a codec may have replaced the Buffer.
+  BytesView Behind(BytesView header) {
+    if (!encoded_ || header.size() > buffer_.headroom()) return {};
+    uint8_t* const begin = buffer_.data() - header.size();
+    std::memcpy(begin, header.data(), header.size());
+    return {begin, header.size() + buffer_.size()};
+  }
 
  private:
+  void Allocate(size_t bytes) {
+    buffer_ = Buffer::Unpooled(kHeadroom + std::max<size_t>(bytes, 64));
+    buffer_.DropFront(kHeadroom);
+    buffer_.Resize(0);
+  }
   static Buffer Take() {
     std::vector<Buffer>* idle = ThreadIdle<Buffer>();
     if (idle == nullptr || idle->empty()) return Buffer();

@@ -52,6 +52,7 @@
 #include "grid/actor/actor_context.h"
 #include "grid/actor/letter.h"
 #include "grid/actor/message_type.h"
+#include "handlers/recycled.h"
 #include "handlers/typed.h"
 
 namespace grid {
@@ -148,6 +149,22 @@ void AnswerReturned(Letter& letter, const MessageType<Req, Resp>& type, Returned
   }
 }
 
+// Calls `handle` with the request in a letter of `type`, or refuses a letter that can't be read.
+template <typename Req, typename Resp, typename Handle>
+void WithRequest(Letter& letter, const MessageType<Req, Resp>& type, Handle handle) {
+  // Not every kRecyclable: nothing asks of a message's Clear() that it leaves the value like new.
+  if constexpr (kIsContainer<Req>) {
+    Recycled<Req> request;
+    const BytesView body = letter.body();
+    request.Saw(body.size());
+    const absl::Status read = Decode(body, *request, type.limits());
+    read.ok() ? handle(*request) : letter.reply.Refuse(UnreadableError(type.name(), read));
+  } else {
+    const absl::StatusOr<Req> request = letter.Read(type);
+    request.ok() ? handle(*request) : letter.reply.Refuse(request.status());
+  }
+}
+
 // Reads the message, and calls `function`, which is given the Reply, or returns the answer.
 template <typename Req, typename Resp, typename Function>
 Actor::Behaviour BehaviourOf(const MessageType<Req, Resp>& type, Function function) {
@@ -182,14 +199,13 @@ Actor::Behaviour BehaviourOf(const MessageType<Req, Resp>& type, Function functi
         });
   } else {
     return Actor::PlainBehaviour([type, function](Letter& letter, ActorContext& context) mutable {
-      const absl::StatusOr<Req> request = letter.Read(type);
-      if (!request.ok()) {
-        letter.reply.Refuse(request.status());
-      } else if constexpr (kReplies) {
-        function(*request, Reply<Resp>(std::move(letter.reply), type.name()), context);
-      } else {
-        AnswerReturned(letter, type, function(*request, context));
-      }
+      WithRequest(letter, type, [&](const Req& request) {
+        if constexpr (kReplies) {
+          function(request, Reply<Resp>(std::move(letter.reply), type.name()), context);
+        } else {
+          AnswerReturned(letter, type, function(request, context));
+        }
+      });
     });
   }
 }

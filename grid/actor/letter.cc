@@ -35,7 +35,7 @@ void Cancellation::OnCancel(absl::AnyInvocable<void()> callback, const void* own
 }
 
 void Cancellation::Forget(const void* owner) {
-  absl::InlinedVector<Callback, 1> dropped;  // destroyed without the lock
+  std::vector<Callback> dropped;  // destroyed without the lock
   std::lock_guard lock(mutex_);
   const auto first =
       std::stable_partition(callbacks_.begin(), callbacks_.end(),
@@ -45,7 +45,7 @@ void Cancellation::Forget(const void* owner) {
 }
 
 void Cancellation::Cancel(const absl::Status& why) {
-  absl::InlinedVector<Callback, 1> callbacks;
+  std::vector<Callback> callbacks;
   {
     std::lock_guard lock(mutex_);
     if (!why_.ok()) return;

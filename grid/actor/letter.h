@@ -27,13 +27,13 @@
 #include <vector>
 
 #include "absl/base/thread_annotations.h"
-#include "absl/container/inlined_vector.h"
 #include "absl/functional/any_invocable.h"
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
 #include "grid/actor/message_type.h"
 #include "grid/actor/publication.h"
 #include "grid/base/clock.h"
+#include "grid/base/light_mutex.h"
 #include "grid/directory/call_policy.h"
 #include "grid/directory/name.h"
 #include "handlers/call_meta.h"
@@ -82,9 +82,9 @@ class Cancellation {
   };
 
   std::atomic<bool> cancelled_{false};
-  mutable std::mutex mutex_;
+  mutable internal::LightMutex mutex_;
   absl::Status why_ ABSL_GUARDED_BY(mutex_);
-  absl::InlinedVector<Callback, 1> callbacks_ ABSL_GUARDED_BY(mutex_);
+  std::vector<Callback> callbacks_ ABSL_GUARDED_BY(mutex_);
 };
 
 // Receives the outcome of a letter. Complete is called once, on any thread, perhaps inside the

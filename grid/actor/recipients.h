@@ -152,8 +152,12 @@ class Recipients {
   template <typename Resp>
   static absl::StatusOr<Answer<Resp>> Decoded(const internal::RawResult& raw,
                                               const DecodeLimits& limits) {
-    absl::StatusOr<Answer<Resp>> answer(Answer<Resp>{.value = Resp{}, .from = *raw.target});
-    const absl::Status decoded = Decode(raw.answer->view(), answer->value, limits);
+    struct Blank {
+      explicit operator Answer<Resp>() const { return {.value = Resp{}, .from = from}; }
+      const Target& from;
+    };
+    absl::StatusOr<Answer<Resp>> answer(absl::in_place, Blank{*raw.target});
+    const absl::Status decoded = Decode(raw.bytes(), answer->value, limits);
     if (!decoded.ok()) answer = internal::UndecodableError(decoded, *raw.target);
     return answer;
   }

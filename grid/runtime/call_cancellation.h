@@ -1,5 +1,5 @@
 // CallCancellation: finds the place of a request in a session, to end it there. Made only for
-// requests that may be cancelled; one for each. Any thread.
+// requests that may be cancelled; one for each that is under way. Any thread.
 #ifndef GRID_GRID_RUNTIME_CALL_CANCELLATION_H_
 #define GRID_GRID_RUNTIME_CALL_CANCELLATION_H_
 
@@ -19,7 +19,12 @@ class CallCancellation {
     return std::allocate_shared<CallCancellation>(RecyclingAllocator<CallCancellation>());
   }
 
-  // At most once, before the link gets the request.
+  // For the next request, once the last has completed. Must not be called after or beside Cancel.
+  void Reuse() {
+    has_link_.store(false, std::memory_order_relaxed);
+    mux_id = 0;
+  }
+  // At most once for a request, before the link gets it.
   void GoesBy(Link& link);
   // Has the link complete the request with kCancelled. False: no link was chosen yet; the link that
   // gets the request later does not send it.

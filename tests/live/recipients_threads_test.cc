@@ -40,10 +40,9 @@ class BusyPost final : public internal::LetterCarrier {
   }
 
   std::shared_ptr<const internal::LocalLetters> letters() const override { return letters_; }
-  void Deliver(internal::Addressee& to, const internal::EncodedMessage&,
-               std::unique_ptr<OutcomeSink> sink,
-               const std::shared_ptr<CallCancellation>&) override {
-    Answer(to.target, std::move(sink));
+  void Deliver(internal::Addressee& to, internal::EncodedMessage&,
+               internal::Attempt& attempt) override {
+    Answer(to.target, attempt.AsSink());
   }
   void DeliverMany(const std::string&, const std::vector<Target>& targets,
                    const internal::EncodedMessage&,

@@ -3,6 +3,7 @@
 #include <gtest/gtest.h>
 
 #include <boost/asio/bind_cancellation_slot.hpp>
+#include <boost/asio/bind_executor.hpp>
 #include <boost/asio/cancellation_signal.hpp>
 #include <memory>
 #include <set>
@@ -342,6 +343,49 @@ TEST_F(ActorsTest, CancellingACallReachesTheActor) {
   }
   cluster().RunFor(seconds(1));
   EXPECT_EQ(At(1).Stats().deliveries, 0u);
+}
+
+TEST_F(ActorsTest, CancellingACallReachesTheActor_AlsoInItsSecondAttempt) {
+  Make();
+  const absl::StatusOr<ActorHandle> first = Start(1, "r/k/a");
+  ASSERT_TRUE(first.ok());
+  const Recipients to = At(3).To(Only("r/k/a"));
+  for (int i = 0; i < 3; ++i) ASSERT_TRUE(CallAdd(to, 1).ok());
+  asio::cancellation_signal signal;
+  testing::Probe<absl::StatusOr<Answer<Text>>> answer("Call");
+  to.Call(kSleep, Text{}, asio::bind_cancellation_slot(signal.slot(), answer.Handler()));
+  ASSERT_TRUE(Stop(*first).ok());  // before the letter arrives
+  ASSERT_TRUE(Start(2, "r/k/a").ok());
+  ASSERT_TRUE(cluster().RunUntil([&] { return At(2).Stats().deliveries == 1; }, seconds(5)));
+  EXPECT_GT(At(3).Stats().retries + At(3).Stats().refreshed, 0u);
+  signal.emit(asio::cancellation_type::terminal);
+  EXPECT_EQ(Await(answer).status().code(), absl::StatusCode::kCancelled);
+  cluster().RunFor(seconds(1));
+  EXPECT_EQ(At(2).Stats().deliveries, 0u);
+}
+
+// Small answers and those in fragments; a name that fits in front of the body, and one that doesn't.
+TEST_F(ActorsTest, AnswersAreWhole_AlsoForACallerThatRunsLater) {
+  Make();
+  asio::io_context callers;
+  for (const std::string& name :
+       {std::string("r/k/a"), "r/" + std::string(100, 'k') + "/" + std::string(100, 'a')}) {
+    ASSERT_TRUE(Start(1, name).ok());
+    const Recipients to = At(2).To(Only(name));
+    std::set<std::string> wanted, got;
+    for (const size_t size : {0u, 1u, 700u, 300'000u, 20u}) {
+      const Text text{.text = std::string(size, static_cast<char>('a' + wanted.size()))};
+      wanted.insert(text.text + " from " + name);
+      to.Call(kEcho, text, asio::bind_executor(callers, [&](absl::StatusOr<Answer<Text>> answer) {
+                got.insert(answer.ok() ? answer->value.text : answer.status().ToString());
+              }));
+      cluster().RunFor(seconds(1));
+    }
+    EXPECT_TRUE(got.empty());
+    callers.restart();
+    callers.poll();
+    EXPECT_TRUE(got == wanted) << name;
+  }
 }
 
 TEST_F(ActorsTest, AHandleReachesAMemberThatWasRemovedAndAddedAgain) {

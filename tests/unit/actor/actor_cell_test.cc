@@ -4,6 +4,10 @@
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
+#include <map>
+#include <string>
+#include <vector>
+
 #include "tests/unit/actor/actor_kit.h"
 
 namespace grid {
@@ -60,6 +64,29 @@ TEST_F(ActorCellTest, PutAtOnce_WhereThereIsRoom_AndOtherwiseNothing) {
   EXPECT_EQ(total_, 3);
   EXPECT_EQ(runtime_->counters[&ActorStats::rejected_full], 0u);
   EXPECT_EQ(runtime_->counters[&ActorStats::closed], 0u);
+}
+
+TEST_F(ActorCellTest, ARequestHasNothingOfTheOneBefore_AlsoIfThatCouldNotBeRead) {
+  using Map = std::map<std::string, int64_t>;
+  constexpr MessageType<Map> kMap{"test.map"};
+  std::vector<Map> seen;
+  auto cell = Start(Shared(), [&](TestActor& actor) {
+    actor.On(kMap, [&](const Map& map, ActorContext&) {
+      seen.push_back(map);
+      return absl::OkStatus();
+    });
+  });
+  cell->Put(MakeLetter(kMap, Map{{"a", 1}}));
+  Letter cut = MakeLetter(kMap, Map{{"b", 2}, {"c", 3}});
+  cut.message.Resize(cut.message.size() - 1);
+  Outcome refused;
+  cut.reply = refused.Token();
+  cell->Put(std::move(cut));
+  cell->Put(MakeLetter(kMap, Map{{"d", 4}}));
+  testing::Drain(io_);
+  EXPECT_EQ(seen, (std::vector<Map>{{{"a", 1}}, {{"d", 4}}}));
+  EXPECT_EQ(refused.code(), absl::StatusCode::kInvalidArgument);
+  EXPECT_EQ(refused.delivery(), Delivery::kRejected);
 }
 
 TEST_F(ActorCellTest, EveryFormOfHandler_Answers) {

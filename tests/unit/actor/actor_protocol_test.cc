@@ -6,6 +6,7 @@
 #include <memory>
 #include <string>
 #include <tuple>
+#include <utility>
 #include <vector>
 
 #include "absl/strings/cord.h"
@@ -73,6 +74,34 @@ TEST(ActorProtocolTest, ADeliveryComesAsItWasSent) {
   const std::string_view rest = AsText(payload->view().subspan(arrived->type_offset));
   EXPECT_EQ(rest, "counter.addthe body");
   EXPECT_EQ(arrived->header.type_bytes, 11u);
+}
+
+// Released nodes write and read these bytes field by field.
+TEST(ActorProtocolTest, APlainCallHasTheBytesOfItsFields) {
+  const std::string bytes(
+      "\0\0\0\x13\x98\x91\x92\xa5r/k/a\xcd\x01\x2c\x01\xc2\x02\0\0\xa0\x90tbody", 28);
+  EXPECT_EQ(Encoded({T("r/k/a", 300)}, {.type = "t", .body = Body("body")})->text(), bytes);
+  const absl::StatusOr<ArrivedDelivery> arrived = DecodeDelivery(AsBytes(bytes), 1);
+  ASSERT_TRUE(arrived.ok()) << arrived.status();
+  ASSERT_EQ(arrived->header.targets.size(), 1u);
+  EXPECT_EQ(arrived->header.targets[0].name, "r/k/a");
+  EXPECT_EQ(arrived->header.targets[0].epoch, 300u);
+  EXPECT_EQ(arrived->header.type_bytes, 1u);
+  EXPECT_EQ(arrived->header.acknowledge, static_cast<uint8_t>(Acknowledgement::kProcessed));
+}
+
+// One message to one target after the other, as when it is retried.
+TEST(ActorProtocolTest, ADeliveryEncodedInPlaceHasTheSameBytes_AsLongAsItsHeaderFits) {
+  EncodedMessage message{.type = "counter.add", .body = Body("the body")};
+  for (const size_t key : {100u, 1u, 40u}) {
+    const Target target = T(("r/k/" + std::string(key, 'x')).c_str(), key);
+    const std::string in_place(AsText(EncodeDeliveryInPlace(target, message)));
+    EXPECT_EQ(in_place, Encoded({target}, message)->text());
+  }
+  const Target far = T(("r/" + std::string(100, 'k') + "/" + std::string(100, 'x')).c_str(), 1);
+  EXPECT_TRUE(IsNil(EncodeDeliveryInPlace(far, message)));
+  EncodedMessage nil{.type = "t"};
+  EXPECT_TRUE(IsNil(EncodeDeliveryInPlace(T("r/k/a", 1), nil)));
 }
 
 TEST(ActorProtocolTest, NilAndEmptyBodiesAreTwoThings) {
@@ -204,7 +233,9 @@ TEST(ActorProtocolTest, AnAnswerEncodedInPlaceHasTheSameBytes) {
   for (const std::string_view answer : {"", "an answer"}) {
     Buffer copied;
     EncodeOutcome(Buffer::CopyOf(answer), copied);
-    EXPECT_EQ(EncodeInPlace(Buffer::CopyOf(answer)).text(), copied.text());
+    Buffer with_headroom = Buffer::CopyOf("?" + std::string(answer));
+    with_headroom.DropFront(kOutcomeHeadroom);
+    EXPECT_EQ(EncodeInPlace(std::move(with_headroom)).text(), copied.text());
   }
 }
 

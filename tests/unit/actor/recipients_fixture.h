@@ -55,10 +55,9 @@ class FakeCarrier final : public internal::LetterCarrier {
 
   std::shared_ptr<const internal::LocalLetters> letters() const override { return letters_; }
 
-  void Deliver(internal::Addressee& to, const internal::EncodedMessage& message,
-               std::unique_ptr<OutcomeSink> sink,
-               const std::shared_ptr<CallCancellation>&) override {
-    Add(to.target, message, messages++, std::move(sink));
+  void Deliver(internal::Addressee& to, internal::EncodedMessage& message,
+               internal::Attempt& attempt) override {
+    Add(to.target, message, messages++, attempt.AsSink());
     Run(sent.size() - 1, sent.size());
   }
 

@@ -8,6 +8,7 @@
 #include <boost/asio/cancellation_signal.hpp>
 #include <cstddef>
 #include <memory>
+#include <utility>
 
 #include "tools/common/handler_memory.h"
 
@@ -51,6 +52,29 @@ TEST(Completion, GoesThroughItsOwnExecutor) {
     own.poll();
     EXPECT_EQ(got, 7);
   }
+}
+
+struct Borrowing {
+  void Unborrow() { kept = *std::exchange(borrowed, nullptr); }
+
+  const int* borrowed = nullptr;
+  int kept = 0;
+};
+
+TEST(Completion, AResultKeepsWhatItHasBorrowed_OnlyIfTheHandlerRunsLater) {
+  asio::io_context io, own;
+  const int value = 7;
+  Borrowing got;
+  const auto handler = [&](Borrowing result) { got = result; };
+  Completion<Borrowing>(handler).Complete(&io, {.borrowed = &value});
+  EXPECT_EQ(got.borrowed, &value);
+
+  Completion<Borrowing>(asio::bind_executor(own, handler)).Complete(&io, {.borrowed = &value});
+  own.poll();
+  EXPECT_EQ(std::exchange(got, {}).kept, 7);
+
+  Completion<Borrowing>(handler).With({.borrowed = &value}).Run(&io);
+  EXPECT_EQ(got.kept, 7);
 }
 
 // Whoever waits for the thread that posts has waited for all that use the executor.

@@ -1,7 +1,7 @@
 #include "grid/actor/internal/calls/actor_protocol.h"
 
 #include <algorithm>
-#include <cstring>
+#include <array>
 #include <limits>
 #include <map>
 #include <string>
@@ -34,7 +34,7 @@ struct ErrorMessage {
   MSGPACK_DEFINE_ARRAY(code, text, delivery, details);
 };
 
-absl::Status Wrong(absl::string_view what) {
+[[gnu::cold]] absl::Status Wrong(absl::string_view what) {
   return absl::InvalidArgumentError(absl::StrCat("delivery: ", what));
 }
 
@@ -65,10 +65,27 @@ absl::Status ReadDelivery(BytesView payload, size_t max_targets, ArrivedDelivery
     if (!from.ok()) return Wrong(absl::StrCat("from: ", from.status().message()));
     arrived.from = *std::move(from);
   }
+  if (header.published.empty()) return absl::OkStatus();
   absl::StatusOr<std::optional<Publication>> publication = PublicationFrom(header.published);
   if (!publication.ok()) return Wrong(publication.status().message());
   arrived.publication = *publication;
   return absl::OkStatus();
+}
+
+bool HasValidType(const EncodedMessage& message) {
+  return !message.type.empty() && message.type.size() <= kMaxMessageTypeBytes;
+}
+
+// What comes before the body.
+size_t MostFrontBytes(std::span<const Target> targets, const EncodedMessage& message) {
+  return kLengthBytes + MostHeaderBytes(targets, message) + message.type.size();
+}
+
+uint8_t* WriteFront(std::span<const Target> targets, const EncodedMessage& message, uint8_t* out) {
+  uint8_t* const begin = out + kLengthBytes;
+  uint8_t* const end = WriteHeader(targets, message, begin);
+  StoreBig32(static_cast<uint32_t>(end - begin), out);
+  return std::copy_n(AsBytes(message.type).data(), message.type.size(), end);
 }
 
 }  // namespace
@@ -76,20 +93,25 @@ absl::Status ReadDelivery(BytesView payload, size_t max_targets, ArrivedDelivery
 absl::StatusOr<Buffer> EncodeDelivery(std::span<const Target> targets,
                                       const EncodedMessage& message, BufferPool& pool) {
   const BytesView body = message.bytes();
-  if (message.type.empty() || message.type.size() > kMaxMessageTypeBytes) {
+  if (!HasValidType(message)) {
     return absl::InvalidArgumentError(absl::StrCat("the message type's name must have 1 to ",
                                                    kMaxMessageTypeBytes, " bytes, not ",
                                                    message.type.size()));
   }
-  Buffer payload = pool.Take(kLengthBytes + MostHeaderBytes(targets, message) +
-                             message.type.size() + body.size());
-  uint8_t* const begin = payload.data() + kLengthBytes;
-  uint8_t* end = WriteHeader(targets, message, begin);
-  StoreBig32(static_cast<uint32_t>(end - begin), payload.data());
-  end = std::copy_n(AsBytes(message.type).data(), message.type.size(), end);
+  Buffer payload = pool.Take(MostFrontBytes(targets, message) + body.size());
+  uint8_t* end = WriteFront(targets, message, payload.data());
   end = std::copy_n(body.data(), body.size(), end);
   payload.Resize(static_cast<size_t>(end - payload.data()));
   return payload;
+}
+
+BytesView EncodeDeliveryInPlace(const Target& target, EncodedMessage& message) {
+  std::array<uint8_t, 2 * ScratchBuffer::kHeadroom> room;  // MostFrontBytes is generous
+  if (message.same != nullptr || !HasValidType(message) ||
+      MostFrontBytes({&target, 1}, message) > room.size()) {
+    return {};
+  }
+  return message.body.Behind({room.data(), WriteFront({&target, 1}, message, room.data())});
 }
 
 absl::StatusOr<ArrivedDelivery> DecodeDelivery(BytesView payload, size_t max_targets) {
@@ -122,11 +144,14 @@ void EncodeOutcome(const LetterOutcome& outcome, Buffer& out) {
 }
 
 Buffer EncodeInPlace(Buffer answer) {
-  const size_t size = answer.size();
-  answer.Resize(size + 1);
-  std::memmove(answer.data() + 1, answer.data(), size);
+  answer.GrowFront(kOutcomeHeadroom);
   answer.data()[0] = kBytes;
   return answer;
+}
+
+std::optional<BytesView> AnswerIn(BytesView outcome) {
+  if (outcome.empty() || outcome[0] != kBytes) return std::nullopt;
+  return outcome.subspan(1);
 }
 
 LetterOutcome DecodeOutcome(BytesView bytes, BufferPool* pool) {
@@ -158,10 +183,20 @@ LetterOutcome DecodeOutcome(BytesView bytes, BufferPool* pool) {
 }
 
 LetterOutcome DecodeOutcome(Buffer bytes) {
-  if (bytes.size() == 0 || bytes.data()[0] != kBytes) return DecodeOutcome(bytes.view());
-  std::memmove(bytes.data(), bytes.data() + 1, bytes.size() - 1);
-  bytes.Resize(bytes.size() - 1);
+  if (!AnswerIn(bytes).has_value()) return DecodeOutcome(bytes.view());
+  bytes.DropFront(1);
   return bytes;
+}
+
+ReplyHandler ReplyHandlerFor(std::unique_ptr<OutcomeSink> sink) {
+  struct Decoder {
+    LetterOutcome operator()(BytesView reply, BufferPool& pool) const {
+      return DecodeOutcome(reply, &pool);
+    }
+    LetterOutcome operator()(Buffer reply) const { return DecodeOutcome(std::move(reply)); }
+  };
+  return {[sink = std::move(sink)](LetterOutcome outcome) { sink->Complete(std::move(outcome)); },
+          Decoder()};
 }
 
 void EncodeIndex(uint32_t index, Buffer& out) {

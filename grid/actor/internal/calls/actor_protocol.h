@@ -17,6 +17,7 @@
 
 #include <cstddef>
 #include <cstdint>
+#include <memory>
 #include <optional>
 #include <span>
 #include <vector>
@@ -29,6 +30,7 @@
 #include "grid/actor/publication.h"
 #include "grid/actor/target.h"
 #include "handlers/handler_id.h"
+#include "handlers/reply_handler.h"
 #include "serialization/buffer.h"
 #include "serialization/buffer_pool.h"
 #include "serialization/bytes.h"
@@ -51,18 +53,26 @@ struct ArrivedDelivery {
 // kInvalidArgument names what can't be encoded: a type's name that is empty or too long.
 absl::StatusOr<Buffer> EncodeDelivery(std::span<const Target> targets,
                                       const EncodedMessage& message, BufferPool& pool);
+// The same bytes without a copy of the body: the rest is written into its headroom, and is valid
+// until the next call. Nil where that is not possible: EncodeDelivery is needed.
+BytesView EncodeDeliveryInPlace(const Target& target, EncodedMessage& message);
 // kInvalidArgument names the field that is wrong; `max_targets` at the most.
 absl::StatusOr<ArrivedDelivery> DecodeDelivery(BytesView payload, size_t max_targets);
 
 // Appends the outcome to `out`.
 void EncodeOutcome(const LetterOutcome& outcome, Buffer& out);
-// The same for an answer that is not nil, in its own memory.
+// The same for an answer with kOutcomeHeadroom, in its own memory.
 Buffer EncodeInPlace(Buffer answer);
+inline constexpr size_t kOutcomeHeadroom = 1;
+// The answer in an outcome, if it has one that is not nil.
+std::optional<BytesView> AnswerIn(BytesView outcome);
 // Errors are marked as remote. Bytes that are no outcome: kInvalidArgument, kMaybeExecuted.
 // The answer is copied into a block of `pool`, if there is one.
 LetterOutcome DecodeOutcome(BytesView bytes, BufferPool* pool = nullptr);
 // The same; the answer stays in the memory of `bytes`.
 LetterOutcome DecodeOutcome(Buffer bytes);
+// Decodes the reply to kActorDeliver, and completes `sink` with it.
+ReplyHandler ReplyHandlerFor(std::unique_ptr<OutcomeSink> sink);
 
 // The 4 bytes in front of each answer of kActorDeliverMany.
 void EncodeIndex(uint32_t index, Buffer& out);

@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "absl/strings/str_cat.h"
+#include "grid/actor/internal/calls/actor_protocol.h"
 #include "grid/base/if_alive.h"
 #include "handlers/delivery.h"
 
@@ -20,7 +21,10 @@ constexpr std::chrono::milliseconds kStartCallee{5'000};
 
 CandidatePtr CallOperation::Pick() {
   if (first_ != nullptr) return std::exchange(first_, nullptr);
-  if (!only_last_) return core_->cache().Pick(tried_);
+  return only_last_ ? PickLast() : core_->cache().Pick(tried_);
+}
+
+CandidatePtr CallOperation::PickLast() {
   CandidatePtr found;
   // Its member remembers the call by the name, whichever registration has it by now.
   for (CandidatePtr& holder : core_->cache().Holders(last_->target.name)) {
@@ -30,30 +34,37 @@ CandidatePtr CallOperation::Pick() {
 }
 
 void CallOperation::Proceed() {
-  const CandidatePtr candidate = Pick();
-  if (candidate == nullptr) {
-    // What was registered just now may not have been heard of.
-    if (!asked_) return Ask();
-    if (!only_last_ && (StartCallee() || Wait())) return;
-    return Fail(NotSent(absl::NotFoundError(
-        absl::StrCat(only_last_ ? "its member does not hold it any more: " : "nobody is ",
-                     core_->selector().ToString()))));
-  }
+  CandidatePtr picked = Pick();
+  if (picked == nullptr) return ProceedWithoutTarget();
+  Candidate& candidate = *picked;
   // Time has passed only for a call that has waited. Here it is still known not to be sent.
   const bool waited = asked_ || last_ != nullptr;
-  if (waited && !candidate->here && message_.deadline <= core_->env().clock().Now()) {
+  if (waited && !candidate.here && message_.deadline <= core_->env().clock().Now()) {
     return Fail(NotSent(absl::DeadlineExceededError("the deadline has passed")));
   }
-  const auto request = candidate->here ? nullptr : CallCancellation::Make();
   {
     std::lock_guard lock(mutex_);
     if (over_) return;
-    delivered_ = candidate;
-    request_ = request;
+    delivered_ = std::move(picked);
+    sent_.cancellation.Reuse();
     ++attempts_.made;
   }
-  candidate->outstanding.fetch_add(1, std::memory_order_relaxed);
-  post_->Deliver(*candidate, message_, SinkFor(0), request);
+  candidate.outstanding.fetch_add(1, std::memory_order_relaxed);
+  post_->Deliver(candidate, message_, *this);
+}
+
+Attempt::Request CallOperation::AsRequest() {
+  sent_.call = std::static_pointer_cast<CallOperation>(shared_from_this());
+  return {ReplyHandler::Of(&sent_), {sent_.call, &sent_.cancellation}};
+}
+
+void CallOperation::ProceedWithoutTarget() {
+  // What was registered just now may not have been heard of.
+  if (!asked_) return Ask();
+  if (!only_last_ && (StartCallee() || Wait())) return;
+  Fail(NotSent(absl::NotFoundError(
+      absl::StrCat(only_last_ ? "its member does not hold it any more: " : "nobody is ",
+                   core_->selector().ToString()))));
 }
 
 bool CallOperation::StartCallee() {
@@ -130,26 +141,52 @@ void CallOperation::OnWaited(bool in_time) {
 
 // --- What became of it ---
 
+void CallOperation::Sent::Reply(asio::io_context& io, BufferPool& pool, PayloadRef reply) {
+  const auto self = std::move(call);
+  const std::optional<BytesView> answer = AnswerIn(reply.view());
+  if (reply.is_owned() || !answer.has_value()) {
+    return self->OnOutcome(0, DecodeOutcome(reply.Take(pool)));
+  }
+  self->OnAnswer({.answer = Buffer(), .borrowed = *answer, .pool = &pool}, &io);
+}
+
+void CallOperation::Sent::Fail(asio::io_context* io, absl::Status why) {
+  ReplyHandlerFor(std::exchange(call, nullptr)->AsSink()).Fail(io, std::move(why));
+}
+
+// A sink that is dropped tells that the message was lost.
+void CallOperation::Sent::Drop() { std::exchange(call, nullptr)->AsSink(); }
+
 void CallOperation::OnOutcome(size_t /*index*/, LetterOutcome&& outcome) {
+  outcome.ok() ? OnAnswer({.answer = std::move(outcome)}, nullptr) : OnFailure(outcome.status());
+}
+
+void CallOperation::OnAnswer(RawResult&& result, asio::io_context* io) {
   CandidatePtr candidate;
   CallCompletion completion;
   {
     std::lock_guard lock(mutex_);
     candidate = std::move(delivered_);
     // For End, which may be waiting to hear how far the message came.
-    if (over_) attempts_.Failed(outcome.ok() ? Delivery::kExecuted : DeliveryOf(outcome.status()));
-    if (outcome.ok() && !std::exchange(over_, true)) completion = std::move(completion_);
+    attempts_.Failed(Delivery::kExecuted);
+    if (!std::exchange(over_, true)) completion = std::move(completion_);
   }
   candidate->outstanding.fetch_sub(1, std::memory_order_relaxed);
-  if (!outcome.ok()) return OnFailure(candidate, outcome.status());
   core_->cache().Answered(*candidate);
   if (!completion) return;
   const Target* const from = &candidate->target;
-  Complete(std::move(completion),
-           {.answer = std::move(outcome), .target = {std::move(candidate), from}});
+  result.target = {std::move(candidate), from};
+  Complete(std::move(completion), std::move(result), io);
 }
 
-void CallOperation::OnFailure(const CandidatePtr& candidate, const absl::Status& failure) {
+void CallOperation::OnFailure(const absl::Status& failure) {
+  CandidatePtr candidate;
+  {
+    std::lock_guard lock(mutex_);
+    candidate = std::move(delivered_);
+    attempts_.Failed(DeliveryOf(failure));  // for End, as above
+  }
+  candidate->outstanding.fetch_sub(1, std::memory_order_relaxed);
   core_->cache().Failed(*candidate, failure);
   AfterFailure next;
   {
@@ -187,17 +224,17 @@ void CallOperation::Fail(const absl::Status& why) {
 
 bool CallOperation::End(absl::Status why) {
   CandidatePtr delivered;
-  std::shared_ptr<CallCancellation> request;
   {
     std::lock_guard lock(mutex_);
     if (std::exchange(over_, true)) return false;
     delivered = delivered_;
-    if (delivered != nullptr) request = request_;
     StopWaiting();
   }
   // The LetterCarrier may know that the message has never left; otherwise it may have been executed.
-  if (delivered != nullptr) cancellation_.Cancel(why);
-  if (request != nullptr) CallCancellation::Cancel(request);
+  if (delivered != nullptr) {
+    cancellation_.Cancel(why);
+    CallCancellation::Cancel({shared_from_this(), &sent_.cancellation});
+  }
   absl::Status error;
   CallCompletion completion;
   {
@@ -211,9 +248,9 @@ bool CallOperation::End(absl::Status why) {
   return true;
 }
 
-void CallOperation::Complete(CallCompletion completion, RawResult&& result) {
+void CallOperation::Complete(CallCompletion completion, RawResult&& result, asio::io_context* io) {
   core_->Finish(*this);
-  core_->env().Complete(std::move(completion), std::move(result));
+  core_->env().Complete(std::move(completion), std::move(result), io);
 }
 
 }  // namespace grid::internal

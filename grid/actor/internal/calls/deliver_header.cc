@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <array>
+#include <cstring>
 #include <limits>
 
 #include "absl/strings/str_cat.h"
@@ -15,9 +16,11 @@ constexpr size_t kMostNumberBytes = 9;  // at the most
 constexpr size_t kMostArrayBytes = 5;
 // More numbers are no publication, whichever they are.
 constexpr size_t kMostPublished = 4;
-// The fields behind type_bytes of most letters, a byte each: a body, kProcessed, no call, no
-// deduplication, no sending actor, no publication. They are compared as one.
-constexpr std::array<uint8_t, 6> kPlainCall = {0xc2, 2, 0, 0, 0xa0, 0x90};
+// The header of most letters is that of a plain call. In front of the name it has: 8 fields, one
+// target, of 2 fields. Behind type_bytes: a body, kProcessed, no call, no deduplication, no sending
+// actor, no publication.
+constexpr std::array<uint8_t, 3> kPlainBegin = {0x98, 0x91, 0x92};
+constexpr std::array<uint8_t, 6> kPlainEnd = {0xc2, 2, 0, 0, 0xa0, 0x90};
 
 uint8_t* WriteArrayHeader(size_t count, uint8_t* out) {
   if (count < 16) return WriteFixArray(static_cast<unsigned>(count), out);
@@ -27,6 +30,12 @@ uint8_t* WriteArrayHeader(size_t count, uint8_t* out) {
 
 std::string_view FromOf(const EncodedMessage& message) {
   return message.from == nullptr ? std::string_view() : message.from->text();
+}
+
+bool IsPlainCall(const EncodedMessage& message) {
+  return !IsNil(message.bytes()) && message.acknowledge == Acknowledgement::kProcessed &&
+         message.call == 0 && message.deduplicate.count() == 0 && message.from == nullptr &&
+         !message.publication.has_value();
 }
 
 template <typename Number>
@@ -60,6 +69,60 @@ MsgpackError ReadTarget(MsgpackReader& in, DeliverHeader::To& target) {
   if (error == MsgpackError::kOk && fields > 1) error = ReadNumber(in, target.epoch);
   for (; error == MsgpackError::kOk && fields > 2; --fields) error = in.Skip();
   return error;
+}
+
+// False: it is another header, and `header` is unchanged.
+bool ReadPlainCall(BytesView bytes, DeliverHeader& header) {
+  constexpr size_t kFixed = kPlainBegin.size() + kPlainEnd.size();
+  if (bytes.size() < kFixed ||
+      std::memcmp(bytes.data(), kPlainBegin.data(), kPlainBegin.size()) != 0 ||
+      std::memcmp(bytes.last<kPlainEnd.size()>().data(), kPlainEnd.data(), kPlainEnd.size()) != 0) {
+    return false;
+  }
+  MsgpackReader in(bytes.subspan(kPlainBegin.size(), bytes.size() - kFixed));
+  DeliverHeader::To to;
+  uint32_t type_bytes = 0;
+  if (in.ReadStr(&to.name) != MsgpackError::kOk || ReadNumber(in, to.epoch) != MsgpackError::kOk ||
+      ReadNumber(in, type_bytes) != MsgpackError::kOk || in.remaining() != 0) {
+    return false;
+  }
+  header.targets.push_back(to);
+  header.type_bytes = type_bytes;
+  header.acknowledge = static_cast<uint8_t>(Acknowledgement::kProcessed);
+  return true;
+}
+
+[[gnu::noinline]] absl::Status ReadFields(BytesView bytes, size_t max_targets,
+                                          DeliverHeader& header) {
+  MsgpackReader in(bytes);
+  uint32_t fields = 0;
+  uint32_t targets = 0;
+  const char* field = "the header";
+  MsgpackError error = in.ReadArrayHeader(&fields);
+  // Whether there is a further field to read, which is then called `name`.
+  const auto next = [&](const char* name) {
+    if (error != MsgpackError::kOk || fields == 0) return false;
+    --fields;
+    field = name;
+    return true;
+  };
+  if (next("targets")) error = in.ReadArrayHeader(&targets);
+  if (targets > max_targets) {
+    return absl::InvalidArgumentError(
+        absl::StrCat("delivery: ", targets, " targets, more than ", max_targets));
+  }
+  for (; targets > 0 && error == MsgpackError::kOk; --targets) {
+    error = ReadTarget(in, header.targets.emplace_back());
+  }
+  if (next("type_bytes")) error = ReadNumber(in, header.type_bytes);
+  if (next("nil_body")) error = in.ReadBool(&header.nil_body);
+  if (next("acknowledge")) error = ReadNumber(in, header.acknowledge);
+  if (next("call")) error = ReadNumber(in, header.call);
+  if (next("deduplicate_ms")) error = ReadNumber(in, header.deduplicate_ms);
+  if (next("from")) error = in.ReadStr(&header.from);
+  if (next("published")) error = ReadPublished(in, header.published);
+  while (next("what follows")) error = in.Skip();
+  return error == MsgpackError::kOk ? absl::OkStatus() : FieldError(field, error);
 }
 
 }  // namespace
@@ -100,6 +163,7 @@ uint8_t* WriteHeader(std::span<const Target> targets, const EncodedMessage& mess
     out = WriteUint(target.epoch, out);
   }
   out = WriteUint(message.type.size(), out);
+  if (IsPlainCall(message)) return std::copy(kPlainEnd.begin(), kPlainEnd.end(), out);
   out = WriteBool(IsNil(message.bytes()), out);
   out = WriteUint(static_cast<uint8_t>(message.acknowledge), out);
   out = WriteUint(message.call, out);
@@ -112,40 +176,8 @@ uint8_t* WriteHeader(std::span<const Target> targets, const EncodedMessage& mess
 }
 
 absl::Status ReadHeader(BytesView bytes, size_t max_targets, DeliverHeader& header) {
-  MsgpackReader in(bytes);
-  uint32_t fields = 0;
-  uint32_t targets = 0;
-  const char* field = "the header";
-  MsgpackError error = in.ReadArrayHeader(&fields);
-  // Whether there is a further field to read, which is then called `name`.
-  const auto next = [&](const char* name) {
-    if (error != MsgpackError::kOk || fields == 0) return false;
-    --fields;
-    field = name;
-    return true;
-  };
-  if (next("targets")) error = in.ReadArrayHeader(&targets);
-  if (targets > max_targets) {
-    return absl::InvalidArgumentError(
-        absl::StrCat("delivery: ", targets, " targets, more than ", max_targets));
-  }
-  for (; targets > 0 && error == MsgpackError::kOk; --targets) {
-    error = ReadTarget(in, header.targets.emplace_back());
-  }
-  if (next("type_bytes")) error = ReadNumber(in, header.type_bytes);
-  if (error == MsgpackError::kOk && fields == kPlainCall.size() &&
-      std::ranges::equal(bytes.last(in.remaining()), kPlainCall)) {
-    header.acknowledge = static_cast<uint8_t>(Acknowledgement::kProcessed);
-    return absl::OkStatus();
-  }
-  if (next("nil_body")) error = in.ReadBool(&header.nil_body);
-  if (next("acknowledge")) error = ReadNumber(in, header.acknowledge);
-  if (next("call")) error = ReadNumber(in, header.call);
-  if (next("deduplicate_ms")) error = ReadNumber(in, header.deduplicate_ms);
-  if (next("from")) error = in.ReadStr(&header.from);
-  if (next("published")) error = ReadPublished(in, header.published);
-  while (next("what follows")) error = in.Skip();
-  return error == MsgpackError::kOk ? absl::OkStatus() : FieldError(field, error);
+  if (max_targets > 0 && ReadPlainCall(bytes, header)) return absl::OkStatus();
+  return ReadFields(bytes, max_targets, header);
 }
 
 }  // namespace grid::internal

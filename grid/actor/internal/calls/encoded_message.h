@@ -9,6 +9,7 @@
 #include <memory>
 #include <optional>
 #include <string_view>
+#include <utility>
 #include <vector>
 
 #include "absl/status/status.h"
@@ -22,6 +23,7 @@
 #include "handlers/completion.h"
 #include "handlers/typed.h"
 #include "serialization/buffer.h"
+#include "serialization/buffer_pool.h"
 
 namespace grid::internal {
 
@@ -54,6 +56,15 @@ struct EncodedMessage {
 struct RawResult {
   absl::StatusOr<Buffer> answer;
   std::shared_ptr<const Target> target = {};  // of a Call, only with an answer
+  // With a `pool`, the bytes of an answer to a Call are still where they arrived (Completion).
+  BytesView borrowed = {};
+  BufferPool* pool = nullptr;
+
+  // Must not be called if `answer` is an error.
+  BytesView bytes() const { return pool != nullptr ? borrowed : answer->view(); }
+  void Unborrow() {
+    if (pool != nullptr) answer = std::exchange(pool, nullptr)->Copy(borrowed);
+  }
 };
 
 struct RawResults {

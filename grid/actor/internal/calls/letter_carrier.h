@@ -1,4 +1,5 @@
 // LetterCarrier: brings messages to targets, in this process or over grid, for Recipients.
+// Attempt: takes the outcome of one message to one target.
 // LetterBox: where the letters for one target arrive.
 // LocalLetters: makes the letters that stay in this process.
 //
@@ -18,6 +19,7 @@
 #include "grid/actor/letter.h"
 #include "grid/actor/target.h"
 #include "grid/runtime/call_cancellation.h"
+#include "handlers/reply_handler.h"
 #include "serialization/buffer_pool.h"
 
 namespace grid::internal {
@@ -52,10 +54,26 @@ class LocalLetters {
   const std::shared_ptr<BufferPool> pool_ = BufferPool::Create();
 };
 
+// The LetterCarrier calls one of the two functions, once.
+class Attempt {
+ public:
+  struct Request {
+    ReplyHandler reply;  // gets the bytes of an outcome (actor_protocol.h)
+    std::shared_ptr<CallCancellation> cancellation;
+  };
+
+  virtual std::unique_ptr<OutcomeSink> AsSink() = 0;
+  // For a message that goes over a connection: it costs less than a sink and its Cancellation.
+  virtual Request AsRequest() = 0;
+
+ protected:
+  ~Attempt() = default;
+};
+
 // Copies the bytes of a message before the function that gets it returns. The sinks get the
 // outcomes on any thread, perhaps inside that function: the answer's bytes (nil where acknowledge
 // is less than kProcessed), or a status with its delivery class. A message without an outcome is
-// given up through its sinks' Cancellation, or as Deliver says: kCancelled, kMaybeExecuted unless
+// given up through its sinks' Cancellation, or that of its request: kCancelled, kMaybeExecuted unless
 // it was never sent.
 class LetterCarrier {
  public:
@@ -64,11 +82,9 @@ class LetterCarrier {
   // For targets of our own member, which are reached without a connection.
   virtual std::shared_ptr<const LocalLetters> letters() const = 0;
 
-  // A message that goes over a connection is given up through `request`, which costs less than a
-  // callback of the sink's Cancellation. Null only for a target of our own member.
-  virtual void Deliver(Addressee& to, const EncodedMessage& message,
-                       std::unique_ptr<OutcomeSink> sink,
-                       const std::shared_ptr<CallCancellation>& request) = 0;
+  // `to` is valid until the attempt has its outcome, which may be before this function returns.
+  // The headroom of the message's body may be written to.
+  virtual void Deliver(Addressee& to, EncodedMessage& message, Attempt& attempt) = 0;
   // The same to several targets of one member, as one message. Each target has a sink, and all
   // sinks have the same Cancellation.
   virtual void DeliverMany(const std::string& member, const std::vector<Target>& targets,

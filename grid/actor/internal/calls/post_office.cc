@@ -59,16 +59,13 @@ class RemoteCalls final : public std::enable_shared_from_this<RemoteCalls> {
   std::vector<std::unique_ptr<OutcomeSink>> sinks_;  // null: answered
 };
 
-// Reads the reply to kActorDeliver, for a ReplyHandler.
-struct OutcomeDecoder {
-  LetterOutcome operator()(BytesView reply, BufferPool& pool) const {
-    return DecodeOutcome(reply, &pool);
-  }
-  LetterOutcome operator()(Buffer reply) const { return DecodeOutcome(std::move(reply)); }
-};
-
 CallMeta MetaOf(const EncodedMessage& message) {
   return message.meta != nullptr ? message.meta->view() : CallMeta();
+}
+
+void Send(Peer& peer, PayloadRef payload, const EncodedMessage& message, Attempt::Request request) {
+  StartAttempt(peer, kActorDeliver, payload, MetaOf(message), message.deadline,
+               std::move(request.reply), request.cancellation);
 }
 
 }  // namespace
@@ -109,25 +106,30 @@ void PostOffice::DeliverHere(const Target& target, const EncodedMessage& message
                       std::move(letter));
 }
 
-void PostOffice::Deliver(Addressee& to, const EncodedMessage& message,
-                         std::unique_ptr<OutcomeSink> sink,
-                         const std::shared_ptr<CallCancellation>& request) {
+absl::StatusOr<std::shared_ptr<Peer>> PostOffice::FindPeer(Addressee& to) const {
+  const absl::StatusOr<Connection> found = To(to.target.member);
+  if (!found.ok()) return found.status();
+  if (!HasEnded(*found->peer())) to.KeepPeer(found->peer());
+  return found->peer();
+}
+
+void PostOffice::Deliver(Addressee& to, EncodedMessage& message, Attempt& attempt) {
   std::shared_ptr<Peer> peer = to.peer();
-  if (peer == nullptr || HasEnded(*peer) || closed_) {
-    const std::string& member = to.target.member;
-    if (member == letters_->self()) return DeliverHere(to.target, message, std::move(sink));
-    const absl::StatusOr<Connection> found = To(member);
-    if (!found.ok()) return sink->Complete(found.status());
-    peer = found->peer();
-    if (!HasEnded(*peer)) to.KeepPeer(peer);
+  if (peer == nullptr || HasEnded(*peer) || closed_) [[unlikely]] {
+    if (to.target.member == letters_->self()) {
+      return DeliverHere(to.target, message, attempt.AsSink());
+    }
+    absl::StatusOr<std::shared_ptr<Peer>> found = FindPeer(to);
+    if (!found.ok()) return attempt.AsSink()->Complete(found.status());
+    peer = *std::move(found);
+  }
+  if (const BytesView payload = EncodeDeliveryInPlace(to.target, message); !IsNil(payload))
+      [[likely]] {
+    return Send(*peer, payload, message, attempt.AsRequest());
   }
   absl::StatusOr<Buffer> payload = EncodeDelivery({&to.target, 1}, message, PoolOf(*peer));
-  if (!payload.ok()) return sink->Complete(NotSent(payload.status()));
-  auto done = [sink = std::move(sink)](LetterOutcome outcome) {
-    sink->Complete(std::move(outcome));
-  };
-  StartAttempt(*peer, kActorDeliver, *std::move(payload), MetaOf(message), message.deadline,
-               ReplyHandler(std::move(done), OutcomeDecoder()), request);
+  if (!payload.ok()) return attempt.AsSink()->Complete(NotSent(payload.status()));
+  Send(*peer, *std::move(payload), message, attempt.AsRequest());
 }
 
 void PostOffice::DeliverMany(const std::string& member, const std::vector<Target>& targets,
@@ -146,17 +148,17 @@ void PostOffice::DeliverMany(const std::string& member, const std::vector<Target
   if (left.count() <= 0) {
     return fail(NotSent(absl::DeadlineExceededError("the deadline has passed")));
   }
-  // A request costs a third of a stream.
-  if (targets.size() == 1) {
-    Addressee only(targets.front());
-    const auto request = CallCancellation::Make();
-    sinks.front()->cancellation()->OnCancel([request] { CallCancellation::Cancel(request); });
-    return Deliver(only, message, std::move(sinks.front()), request);
-  }
   const absl::StatusOr<Connection> to = To(member);
   if (!to.ok()) return fail(to.status());
-  const absl::StatusOr<Buffer> payload = EncodeDelivery(targets, message, PoolOf(*to->peer()));
+  absl::StatusOr<Buffer> payload = EncodeDelivery(targets, message, PoolOf(*to->peer()));
   if (!payload.ok()) return fail(NotSent(payload.status()));
+  // A request costs a third of a stream.
+  if (targets.size() == 1) {
+    const auto request = CallCancellation::Make();
+    sinks.front()->cancellation()->OnCancel([request] { CallCancellation::Cancel(request); });
+    return Send(*to->peer(), *std::move(payload), message,
+                {ReplyHandlerFor(std::move(sinks.front())), request});
+  }
   const CallMeta meta = MetaOf(message);
   absl::StatusOr<Stream> stream = to->OpenStream(kActorDeliverMany, payload->view(),
                                                  {.out_capacity = kDeliverManyCapacity,

@@ -27,8 +27,7 @@ class PostOffice final : public LetterCarrier {
   void Close();
 
   std::shared_ptr<const LocalLetters> letters() const override { return letters_; }
-  void Deliver(Addressee& to, const EncodedMessage& message, std::unique_ptr<OutcomeSink> sink,
-               const std::shared_ptr<CallCancellation>& request) override;
+  void Deliver(Addressee& to, EncodedMessage& message, Attempt& attempt) override;
   void DeliverMany(const std::string& member, const std::vector<Target>& targets,
                    const EncodedMessage& message,
                    std::vector<std::unique_ptr<OutcomeSink>> sinks) override;
@@ -39,6 +38,8 @@ class PostOffice final : public LetterCarrier {
  private:
   void DeliverHere(const Target& target, const EncodedMessage& message,
                    std::unique_ptr<OutcomeSink> sink);
+  // As To; and the Addressee keeps the peer.
+  absl::StatusOr<std::shared_ptr<Peer>> FindPeer(Addressee& to) const;
   // Errors: not sent.
   absl::StatusOr<Connection> To(const std::string& member) const;
 

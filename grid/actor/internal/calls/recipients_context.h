@@ -109,13 +109,14 @@ class RecipientsContext final : public std::enable_shared_from_this<RecipientsCo
 
   // Calls the completion of a verb. A verb that is over at once completes inside its start. If that
   // starts the next verb, and so on, the stack would have no end: beyond kMostNested completions
-  // inside each other, they are posted to the control thread.
+  // inside each other, they are posted to the control thread. `io`: as for Completion::Complete.
   template <typename Result>
-  void Complete(Completion<Result> completion, std::type_identity_t<Result>&& result) {
+  void Complete(Completion<Result> completion, std::type_identity_t<Result>&& result,
+                boost::asio::io_context* io = nullptr) {
     if (nested_ < kMostNested) {
       ++nested_;
       const absl::Cleanup leave = [] { --nested_; };
-      return completion(std::move(result));
+      return completion.CompleteFrom(io, result);
     }
     auto later = [ready = completion.With(std::move(result))]() mutable { ready.Run(nullptr); };
     if (!TakeToControl(later)) later();

@@ -53,23 +53,23 @@ RecipientsCore::~RecipientsCore() {
 }
 
 absl::Status RecipientsCore::Check(const EncodedMessage& message, bool one) const {
-  absl::Status status = check_;
+  if (!check_.ok()) return NotSent(check_);
   if (message.type.empty() || message.type.size() > kMaxMessageTypeBytes) {
-    status.Update(absl::InvalidArgumentError(absl::StrCat("message type: ", message.type.size(),
-                                                          " bytes, 1 to ", kMaxMessageTypeBytes,
-                                                          " are allowed")));
+    return NotSent(absl::InvalidArgumentError(absl::StrCat("message type: ", message.type.size(),
+                                                           " bytes, 1 to ", kMaxMessageTypeBytes,
+                                                           " are allowed")));
   }
   if (message.answered && policy_.acknowledge != Acknowledgement::kProcessed) {
-    status.Update(
+    return NotSent(
         absl::InvalidArgumentError("acknowledge: there is no answer before \"processed\""));
   }
-  if (!message.encoded.ok()) status.Update(PayloadError("request", message.encoded));
+  if (!message.encoded.ok()) return NotSent(PayloadError("request", message.encoded));
   if (routing_.one() != one) {
-    status.Update(absl::InvalidArgumentError(
+    return NotSent(absl::InvalidArgumentError(
         absl::StrCat("routing: ", routing_.ToString(),
                      one ? " takes several, Call takes one" : " takes one, Gather takes several")));
   }
-  return status.ok() ? status : NotSent(std::move(status));
+  return absl::OkStatus();
 }
 
 void RecipientsCore::Stamp(EncodedMessage& message) const {

@@ -14,6 +14,7 @@
 #include "grid/actor/internal/calls/encoded_message.h"
 #include "grid/actor/internal/calls/recipients_context.h"
 #include "grid/actor/internal/calls/target_cache.h"
+#include "grid/base/light_mutex.h"
 #include "grid/directory/call_policy.h"
 #include "grid/directory/routing.h"
 #include "grid/directory/selector.h"
@@ -74,7 +75,7 @@ class RecipientsCore final : public std::enable_shared_from_this<RecipientsCore>
   const absl::Status check_;
   const std::shared_ptr<TargetCache> cache_;
 
-  std::mutex mutex_;
+  LightMutex mutex_;
   std::shared_ptr<LetterCarrier> post_ ABSL_GUARDED_BY(mutex_);  // null: closed
   // All have the same time limit, so the first to begin is the first to expire.
   Verb* first_ ABSL_GUARDED_BY(mutex_) = nullptr;

@@ -28,6 +28,7 @@
 #include "absl/status/status.h"
 #include "grid/actor/internal/calls/recipients_context.h"
 #include "grid/actor/internal/calls/rotation.h"
+#include "grid/base/light_mutex.h"
 #include "grid/directory/directory.h"
 
 namespace grid::internal {
@@ -113,7 +114,7 @@ class TargetCache final : public std::enable_shared_from_this<TargetCache> {
   std::atomic<uint64_t> uses_{0};     // before that
   std::atomic<bool> incomplete_{false};
 
-  std::mutex mutex_;
+  LightMutex mutex_;
   Rotation rotation_ ABSL_GUARDED_BY(mutex_);
   bool closed_ ABSL_GUARDED_BY(mutex_) = false;
   std::optional<Watcher> watcher_ ABSL_GUARDED_BY(mutex_);

@@ -41,12 +41,9 @@ void Verb::Start(uint64_t ActorStats::*counter, asio::cancellation_slot slot) {
     env.OnCancel(slot, asio::cancellation_type::terminal,
                  IfAlive(this, &Verb::End, absl::CancelledError("cancelled")));
   }
-  absl::Status refused = core_->Check(message_, one_);
-  if (refused.ok()) {
-    ++env.counters()[counter];
-    refused = core_->Begin(shared_from_this());
-  }
-  if (!refused.ok()) return Fail(refused);
+  if (const absl::Status valid = core_->Check(message_, one_); !valid.ok()) return Fail(valid);
+  ++env.counters()[counter];
+  if (const absl::Status begun = core_->Begin(shared_from_this()); !begun.ok()) return Fail(begun);
   core_->cache().Current() ? Proceed() : Ask();
 }
 

@@ -27,6 +27,7 @@
 #include "grid/actor/internal/calls/recipients_core.h"
 #include "grid/actor/letter.h"
 #include "grid/actor/target.h"
+#include "grid/base/light_mutex.h"
 #include "handlers/delivery.h"
 
 namespace grid::internal {
@@ -90,7 +91,7 @@ class Verb : public std::enable_shared_from_this<Verb> {
   bool asked_ = false;                   // it has asked the directory
   Cancellation cancellation_;            // of what was delivered
 
-  std::mutex mutex_;
+  LightMutex mutex_;
   bool over_ ABSL_GUARDED_BY(mutex_) = false;
 
  private:

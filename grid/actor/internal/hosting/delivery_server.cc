@@ -3,6 +3,7 @@
 #include <array>
 #include <deque>
 #include <mutex>
+#include <new>
 
 #include "absl/base/thread_annotations.h"
 #include "absl/strings/str_cat.h"
@@ -10,7 +11,6 @@
 #include "grid/actor/internal/hosting/reply_to.h"
 #include "handlers/delivery.h"
 #include "handlers/recycling_allocator.h"
-#include "handlers/recycling_new.h"
 
 namespace grid::internal {
 namespace {
@@ -60,7 +60,7 @@ LocalDelivery To(const DeliverHeader& header, size_t index) {
 }
 
 Buffer Encoded(LetterOutcome&& outcome, const RequestContext& context) {
-  if (outcome.ok() && outcome->capacity() > outcome->size()) {
+  if (outcome.ok() && outcome->headroom() >= kOutcomeHeadroom) {
     return EncodeInPlace(*std::move(outcome));
   }
   Buffer answer = context.NewBuffer(outcome.ok() ? outcome->size() + 1 : 256);
@@ -72,40 +72,37 @@ Buffer Encoded(LetterOutcome&& outcome, const RequestContext& context) {
 
 // One request: answered by the outcome, or when nobody wants it any more, whichever comes first.
 // Any thread.
-class DeliveryServer::Single final : public SingleReply::Watcher {
+class DeliveryServer::Single final : public OutcomeSink, public SingleReply::Watcher {
  public:
-  // The letter's end of it.
-  class Sink final : public OutcomeSink, public RecyclingNew<Sink> {
-   public:
-    explicit Sink(std::shared_ptr<Single> single) : single_(std::move(single)) {}
-
-    Buffer NewBuffer(size_t bytes) override {
-      return Answers() ? single_->context_.NewBuffer(bytes + 1) : OutcomeSink::NewBuffer(bytes);
-    }
-    void Complete(LetterOutcome outcome) override {
-      if (Answers()) single_->Answer(std::move(outcome));
-    }
-
-   private:
-    bool Answers() { return answers_ = answers_ || single_->Claim(); }
-
-    const std::shared_ptr<Single> single_;
-    bool answers_ = false;
-  };
-
   Single(DeliveryServer& server, RequestContext& context, SingleReply reply)
       : server_(server), context_(context), reply_(std::move(reply)) {}
 
   // Makes the Single of a request, which answers `letter` and passes a cancellation on to it.
   static void Attach(DeliveryServer& server, RequestContext& context, SingleReply reply,
                      Letter& letter) {
-    auto single = std::allocate_shared<Single>(RecyclingAllocator<Single>(), server, context,
+    auto shared = std::allocate_shared<Single>(RecyclingAllocator<Single>(), server, context,
                                                std::move(reply));
-    single->reply_.Watch(single);
-    letter.cancellation = {single, &single->cancellation_};
-    letter.reply = ReplyToken(std::make_unique<Sink>(std::move(single)));
+    Single& single = *shared;
+    single.reply_.Watch(shared);
+    letter.cancellation = {shared, &single.cancellation_};
+    single.as_sink_ = std::move(shared);
+    letter.reply = ReplyToken(std::unique_ptr<OutcomeSink>(&single));
+  }
+  // The ReplyToken is one owner of three: its `delete` gives up its share, and destroys nothing.
+  static void operator delete(Single* single, std::destroying_delete_t) {
+    const std::shared_ptr<Single> share = std::move(single->as_sink_);
   }
 
+  Buffer NewBuffer(size_t bytes) override {
+    if (!SinkAnswers()) return OutcomeSink::NewBuffer(bytes);
+    Buffer buffer = context_.NewBuffer(kOutcomeHeadroom + bytes);
+    buffer.Resize(kOutcomeHeadroom);
+    buffer.DropFront(kOutcomeHeadroom);
+    return buffer;
+  }
+  void Complete(LetterOutcome outcome) override {
+    if (SinkAnswers()) Answer(std::move(outcome));
+  }
   void OnCancel(const absl::Status& why) override {
     if (!Claim()) return;
     cancellation_.Cancel(why);
@@ -115,6 +112,7 @@ class DeliveryServer::Single final : public SingleReply::Watcher {
  private:
   // True for the first caller, which must Answer.
   bool Claim() { return !claimed_.exchange(true); }
+  bool SinkAnswers() { return sink_answers_ = sink_answers_ || Claim(); }
   void Answer(LetterOutcome&& outcome) {
     --server_.open();
     reply_(Encoded(std::move(outcome), context_));
@@ -124,7 +122,9 @@ class DeliveryServer::Single final : public SingleReply::Watcher {
   DeliveryServer& server_;
   RequestContext& context_;
   SingleReply reply_;
+  std::shared_ptr<Single> as_sink_;
   std::atomic<bool> claimed_{false};
+  bool sink_answers_ = false;
   Cancellation cancellation_;
 };
 

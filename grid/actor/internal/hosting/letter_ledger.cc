@@ -17,7 +17,8 @@ void LetterCounters::Times::AddTo(Durations* sum) const {
 
 LetterCounters::Stripe& LetterCounters::OwnStripe() {
   static std::atomic<size_t> threads = 0;
-  thread_local const size_t number = threads++;
+  static constinit thread_local size_t number = 0;  // from 1: an initialiser would cost a guard
+  if (number == 0) number = ++threads;
   return stripes_[number % stripes_.size()];
 }
 

@@ -52,12 +52,16 @@ MailboxQueue::PutResult MailboxQueue::Put(Letter& letter, TimePoint now, HeldLet
     }
   }
   result.delivered = TakeDelivered(letter);
-  bytes_ += bytes;
+  Push(std::move(letter));
+  return result;
+}
+
+void MailboxQueue::Push(Letter&& letter) {
+  bytes_ += letter.content().size();
   // A burst is likely to be as long as the last one: growing to that in steps would move letters.
   if (letters_.size() == letters_.places() && !letters_.empty()) letters_.Reserve(last_longest_);
   letters_.PushBack(std::move(letter));
   longest_ = std::max(longest_, letters_.size());
-  return result;
 }
 
 std::optional<Letter> MailboxQueue::Take(std::vector<ReplyToken>& delivered) {

@@ -42,6 +42,8 @@ class MailboxQueue {
   bool HasRoomFor(const Letter& letter, HeldLetters held = {}) const {
     return !closed_ && waiting_.empty() && HasRoom(letter.content().size(), held);
   }
+  // Queues a letter that HasRoomFor has allowed. Its ReplyToken stays with it.
+  void Push(Letter&& letter);
   // `letter` is unchanged unless the outcome is kQueued or kWaiting.
   PutResult Put(Letter& letter, TimePoint now, HeldLetters held = {});
 

@@ -50,9 +50,13 @@ ResidentBox::ResidentBox(std::shared_ptr<ActorRuntime> runtime, Name name,
 // --- Letters ---
 
 void ResidentBox::Put(Letter&& letter) {
+  if (letter.arrived == TimePoint()) letter.arrived = runtime_->clock->Now();
+  if (letter.acknowledge != Acknowledgement::kProcessed || !Queue(letter)) PutAndSettle(letter);
+}
+
+void ResidentBox::PutAndSettle(Letter& letter) {
   ReplyToken accepted;
   if (letter.acknowledge == Acknowledgement::kAccepted) accepted = std::move(letter.reply);
-  if (letter.arrived == TimePoint()) letter.arrived = runtime_->clock->Now();
   const TimePoint now = letter.arrived;
   const TimePoint deadline = letter.deadline;
   bool wake = false;
@@ -72,11 +76,15 @@ void ResidentBox::Put(Letter&& letter) {
 
 bool ResidentBox::PutAtOnce(Letter& letter) {
   letter.arrived = runtime_->clock->Now();
+  return Queue(letter);
+}
+
+bool ResidentBox::Queue(Letter& letter) {
   bool wake = false;
   {
     std::lock_guard lock(mutex_);
     if (!queue_.HasRoomFor(letter, held())) return false;
-    queue_.Put(letter, TimePoint(), held());
+    queue_.Push(std::move(letter));
     wake = !std::exchange(looking_, true);
   }
   if (wake) Wake();

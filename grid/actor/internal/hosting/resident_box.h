@@ -26,6 +26,7 @@
 #include "grid/actor/internal/calls/letter_carrier.h"
 #include "grid/actor/internal/hosting/mailbox_queue.h"
 #include "grid/actor/letter.h"
+#include "grid/base/light_mutex.h"
 #include "grid/directory/lease_token.h"
 #include "grid/directory/name.h"
 
@@ -113,7 +114,7 @@ class ResidentBox : public LetterBox, public std::enable_shared_from_this<Reside
   const std::shared_ptr<BoxAnswers> answers_;
   std::atomic<bool> alarm_due_{false};  // set with the lock
 
-  std::mutex mutex_;
+  LightMutex mutex_;
   MailboxQueue queue_ ABSL_GUARDED_BY(mutex_);
   // Letters are looked for, or will be, without a Wake.
   bool looking_ ABSL_GUARDED_BY(mutex_) = true;
@@ -127,6 +128,10 @@ class ResidentBox : public LetterBox, public std::enable_shared_from_this<Reside
  private:
   HeldLetters held() const { return {held_letters_.load(std::memory_order_relaxed), held_bytes()}; }
   void OnAlarm();
+  // Queues a letter that needs no acknowledgement now. False: there is no room, and it is unchanged.
+  bool Queue(Letter& letter);
+  // Put, for every other letter.
+  void PutAndSettle(Letter& letter);
   // After a Put: answers the letter if it was refused, and those that made room for it.
   void Settle(Letter& letter, MailboxQueue::PutResult& put) const;
   void RefuseFull(Letter& letter) const;

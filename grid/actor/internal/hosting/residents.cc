@@ -8,7 +8,6 @@
 #include "grid/actor/actor_options.h"
 #include "grid/actor/target.h"
 #include "grid/base/host_url.h"
-#include "handlers/delivery.h"
 
 namespace grid::internal {
 
@@ -51,12 +50,9 @@ void Residents::Add(const Name& name, uint64_t epoch, std::shared_ptr<LetterBox>
   uint64_t seen = view_.load();
   while (seen < epoch && !view_.compare_exchange_weak(seen, epoch)) {
   }
-  Slot slot{.epoch = epoch, .box = std::move(box)};
   // Callers come in one spelling.
   for (std::string& caller : trusted_callers) caller = NormalName(caller);
-  if (!trusted_callers.empty()) {
-    slot.trusted = std::make_shared<const std::vector<std::string>>(std::move(trusted_callers));
-  }
+  Slot slot{.epoch = epoch, .box = std::move(box), .trusted = std::move(trusted_callers)};
   Shard& shard = ShardOf(HashOf(name.text()));
   std::vector<Early> letters;
   {
@@ -84,23 +80,21 @@ void Residents::Remove(const Name& name, uint64_t epoch) {
 }
 
 bool Residents::Trusts(const Slot& slot, const Sender& sender) const {
-  if (slot.trusted == nullptr) return true;
   const Caller& process = sender.process;
   if (process.host == self_ && !process.is_client) return true;
-  return std::any_of(slot.trusted->begin(), slot.trusted->end(), [&](const std::string& one) {
+  return std::any_of(slot.trusted.begin(), slot.trusted.end(), [&](const std::string& one) {
     return one == process.host || (!one.empty() && one == process.tls_subject);
   });
 }
 
-Residents::Slot Residents::SlotIn(const Shard& shard, absl::string_view name, size_t hash,
-                                  uint64_t epoch) {
+const Residents::Slot* Residents::SlotIn(const Shard& shard, absl::string_view name, size_t hash,
+                                         uint64_t epoch) {
   const auto found = shard.slots.find(name, hash);
-  if (found != shard.slots.end()) {
-    for (const Slot& one : found->second) {
-      if (one.epoch == epoch) return one;
-    }
+  if (found == shard.slots.end()) return nullptr;
+  for (const Slot& slot : found->second) {
+    if (slot.epoch == epoch) return &slot;
   }
-  return {};
+  return nullptr;
 }
 
 std::shared_ptr<LetterBox> Residents::Find(std::string_view name, uint64_t epoch) {
@@ -108,46 +102,57 @@ std::shared_ptr<LetterBox> Residents::Find(std::string_view name, uint64_t epoch
   const size_t hash = HashOf(key);
   Shard& shard = ShardOf(hash);
   std::lock_guard lock(shard.mutex);
-  return SlotIn(shard, key, hash, epoch).box;
+  const Slot* const slot = SlotIn(shard, key, hash, epoch);
+  return slot != nullptr ? slot->box : nullptr;
 }
 
 void Residents::Deliver(const LocalDelivery& to, Letter&& letter) {
   const absl::string_view name(to.name.data(), to.name.size());
   const size_t hash = HashOf(name);
   Shard& shard = ShardOf(hash);
-  Slot slot;
+  std::shared_ptr<LetterBox> box;
+  bool trusted = false;
   {
     std::lock_guard lock(shard.mutex);
-    slot = SlotIn(shard, name, hash, to.epoch);
-    if (slot.box == nullptr) {
-      const auto claim = shard.claims.find(name, hash);
-      if (claim != shard.claims.end() && to.epoch > claim->second.after) {
-        claim->second.letters.push_back({to, std::move(letter)});
-        return;
-      }
+    if (const Slot* const slot = SlotIn(shard, name, hash, to.epoch)) {
+      box = slot->box;
+      trusted = slot->trusted.empty() || Trusts(*slot, *letter.sender);
+    } else if (KeepEarly(shard, to, letter)) {
+      return;
     }
   }
-  if (slot.box == nullptr) {
-    missing_.fetch_add(1, std::memory_order_relaxed);
-    return letter.reply.Answer(NoSuchTargetError(to.name, to.epoch, view()));
-  }
-  if (!Trusts(slot, *letter.sender)) {
-    untrusted_.fetch_add(1, std::memory_order_relaxed);
-    return letter.reply.Answer(WithDelivery(
-        absl::PermissionDeniedError(absl::StrCat(letter.sender->process.host,
-                                                 " is no trusted caller of ", name, " (attribute ",
-                                                 kTrustedCallers, ")")),
-        Delivery::kRejected));
-  }
-  if (to.deduplicate.count() > 0) {
-    const Caller& process = letter.sender->process;
-    CallKey key{.caller = process.instance,
-                .host = process.host,
-                .call = to.call,
-                .name = std::string(to.name)};
-    if (!remembered_->Admit(std::move(key), to.deduplicate, letter)) return;
-  }
-  slot.box->Put(std::move(letter));
+  if (box == nullptr) return RefuseMissing(to, letter);
+  if (!trusted) return RefuseUntrusted(to, letter);
+  if (to.deduplicate.count() > 0 && !IsFirst(to, letter)) return;
+  box->Put(std::move(letter));
+}
+
+bool Residents::KeepEarly(Shard& shard, const LocalDelivery& to, Letter& letter) {
+  const auto claim = shard.claims.find(absl::string_view(to.name.data(), to.name.size()));
+  if (claim == shard.claims.end() || to.epoch <= claim->second.after) return false;
+  claim->second.letters.push_back({to, std::move(letter)});
+  return true;
+}
+
+void Residents::RefuseMissing(const LocalDelivery& to, Letter& letter) {
+  missing_.fetch_add(1, std::memory_order_relaxed);
+  letter.reply.Answer(NoSuchTargetError(to.name, to.epoch, view()));
+}
+
+void Residents::RefuseUntrusted(const LocalDelivery& to, Letter& letter) {
+  untrusted_.fetch_add(1, std::memory_order_relaxed);
+  letter.reply.Refuse(absl::PermissionDeniedError(
+      absl::StrCat(letter.sender->process.host, " is no trusted caller of ", std::string(to.name),
+                   " (attribute ", kTrustedCallers, ")")));
+}
+
+bool Residents::IsFirst(const LocalDelivery& to, Letter& letter) {
+  const Caller& process = letter.sender->process;
+  CallKey key{.caller = process.instance,
+              .host = process.host,
+              .call = to.call,
+              .name = std::string(to.name)};
+  return remembered_->Admit(std::move(key), to.deduplicate, letter);
 }
 
 }  // namespace grid::internal

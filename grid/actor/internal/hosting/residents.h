@@ -21,6 +21,7 @@
 #include "grid/actor/internal/calls/letter_carrier.h"
 #include "grid/actor/internal/hosting/remembered_calls.h"
 #include "grid/actor/letter.h"
+#include "grid/base/light_mutex.h"
 #include "grid/directory/name.h"
 
 namespace grid::internal {
@@ -69,7 +70,7 @@ class Residents {
   struct Slot {
     uint64_t epoch = 0;
     std::shared_ptr<LetterBox> box = {};
-    std::shared_ptr<const std::vector<std::string>> trusted = {};  // null: every caller
+    std::vector<std::string> trusted = {};  // empty: every caller
   };
   // A letter that waits for the registration. Its name is the claim's.
   struct Early {
@@ -82,7 +83,7 @@ class Residents {
     std::vector<Early> letters = {};
   };
   struct Shard {
-    std::mutex mutex;
+    LightMutex mutex;
     // A name has several slots where several hold it, shared.
     absl::flat_hash_map<std::string, std::vector<Slot>> slots ABSL_GUARDED_BY(mutex);
     absl::flat_hash_map<std::string, Claim> claims ABSL_GUARDED_BY(mutex);
@@ -92,11 +93,18 @@ class Residents {
     // Other bits than those that the table inside looks at first.
     return shards_[(hash >> 48) % kShards];
   }
-  // The box is null if there is no such target.
-  static Slot SlotIn(const Shard& shard, absl::string_view name, size_t hash, uint64_t epoch)
+  // Null if there is no such target.
+  static const Slot* SlotIn(const Shard& shard, absl::string_view name, size_t hash, uint64_t epoch)
       ABSL_EXCLUSIVE_LOCKS_REQUIRED(shard.mutex);
   void DeliverEarly(const Name& name, std::vector<Early> letters);
   bool Trusts(const Slot& slot, const Sender& sender) const;
+  // Takes the letter, if the registration of its target may be under way.
+  [[gnu::cold]] static bool KeepEarly(Shard& shard, const LocalDelivery& to, Letter& letter)
+      ABSL_EXCLUSIVE_LOCKS_REQUIRED(shard.mutex);
+  [[gnu::cold]] void RefuseMissing(const LocalDelivery& to, Letter& letter);
+  [[gnu::cold]] void RefuseUntrusted(const LocalDelivery& to, Letter& letter);
+  // False: the call was here before, and RememberedCalls answers it.
+  bool IsFirst(const LocalDelivery& to, Letter& letter);
 
   const std::string self_;
   const std::shared_ptr<RememberedCalls> remembered_;
