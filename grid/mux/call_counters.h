@@ -72,7 +72,11 @@ class alignas(64) CallCounters {
     duration_.Add(took, times);
     in_handler_.Add(took, times);
     untimed_left_ = untimed;
+    deferred_ = false;
   }
+  // The call that was due was not answered at once. The next one is due in its place.
+  void Defer() { deferred_ = true; }
+  bool deferred() const { return deferred_; }
   // How long it has waited for a worker.
   void AddQueued(Duration waited) { queued_.Add(waited); }
   void AddInHandler(Duration took) { in_handler_.Add(took); }
@@ -95,6 +99,7 @@ class alignas(64) CallCounters {
   Counter begun_, ended_, request_bytes_, response_bytes_;
   uint32_t untimed_ = 0;       // since the last one that was timed
   uint32_t untimed_left_ = 0;  // until the next is
+  bool deferred_ = false;
   const Side side_;
   const uint16_t handler_;
   DurationCounters duration_, queued_, in_handler_;

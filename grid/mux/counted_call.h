@@ -70,7 +70,8 @@ struct CountedCall {
 };
 
 // Reading the clock twice takes as long as a quick handler does. So of quick calls every 16th is timed, and
-// stands for those before it.
+// stands for those before it. A handler that has answered later is likely to do so again: its next
+// call counts from when it was read, like all that are answered later, and needs no reading.
 class QuickCall {
  public:
   // `call`: may be null. It has not ended.
@@ -79,7 +80,7 @@ class QuickCall {
         counters_(call == nullptr ? nullptr : call->counters),
         clock_(clock),
         timed_(counters_ != nullptr && (counters_->IsDue() || call->watched != nullptr)),
-        begun_(timed_ ? clock.Now() : TimePoint()) {}
+        begun_(timed_ ? Begun() : TimePoint()) {}
 
   void Answered() {
     if (counters_ == nullptr) return;
@@ -88,10 +89,15 @@ class QuickCall {
     counters_->AddTimed(took, took < kQuick ? kUntimed : 0);
     call_->Tell(took);
   }
+  void NotAnswered() {
+    if (timed_) counters_->Defer();
+  }
 
  private:
   static constexpr Duration kQuick = std::chrono::microseconds(2);
   static constexpr uint32_t kUntimed = 15;
+
+  TimePoint Begun() const { return counters_->deferred() ? call_->begun : clock_.Now(); }
 
   CountedCall* const call_;
   CallCounters* const counters_;

@@ -438,7 +438,7 @@ SessionHost::Admit Link::OnRequest(const HandlerEntry& entry, const InboundReque
   const bool here = entry.run_on == RunOn::kIoThread;
   QuickCall call(here ? request.counted : nullptr, *services_.clock);
   const Admit admitted = Serve(entry, request, running);
-  if (admitted == Admit::kAnswered) call.Answered();
+  admitted == Admit::kAnswered ? call.Answered() : call.NotAnswered();
   return admitted;
 }
 

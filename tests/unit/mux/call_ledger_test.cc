@@ -332,6 +332,22 @@ TEST(QuickCallTest, SlowOnesAreAllTimed) {
   EXPECT_EQ(took.sum, 40 * 5us);
 }
 
+TEST(QuickCallTest, CallsThatAreAnsweredLaterReadNoClock_AndTheNextQuickOneIsTimed) {
+  SteppingClock clock;
+  clock.step = 5us;
+  CallCounters counters(CallCounters::Side::kServed, 1, "");
+  CountedCall call{.counters = &counters, .begun = clock.Now()};
+  for (int i = 0; i < 40; ++i) QuickCall(&call, clock).NotAnswered();
+  EXPECT_EQ(clock.reads, 2);
+
+  call.begun = clock.Now();
+  QuickCall(&call, clock).Answered();
+  QuickCall(&call, clock).Answered();  // from a reading of its own again
+  Durations took;
+  counters.duration().AddTo(&took);
+  EXPECT_EQ(took.sum, 2 * 5us);
+}
+
 TEST(QuickCallTest, NobodyCounts) {
   SteppingClock clock;
   QuickCall(nullptr, clock).Answered();
