@@ -152,8 +152,8 @@ void AnswerReturned(Letter& letter, const MessageType<Req, Resp>& type, Returned
 // Calls `handle` with the request in a letter of `type`, or refuses a letter that can't be read.
 template <typename Req, typename Resp, typename Handle>
 void WithRequest(Letter& letter, const MessageType<Req, Resp>& type, Handle handle) {
-  // Not every kRecyclable: nothing asks of a message's Clear() that it leaves the value like new.
-  if constexpr (kIsContainer<Req>) {
+  // Only these keep no more memory than their message had bytes.
+  if constexpr (std::is_same_v<Req, std::string> || std::is_same_v<Req, Bytes>) {
     Recycled<Req> request;
     const BytesView body = letter.body();
     request.Saw(body.size());

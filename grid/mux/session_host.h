@@ -73,7 +73,7 @@ struct InboundStream {
   CallMeta meta = {};         // its views are valid during the call
 };
 
-// A request that is being served; made by the host, opaque to the session.
+// A request that is being served; made by the host, which derives from it.
 struct RunningRequest {
   Duration queued{0};        // it waited for a worker; to be set before the answer
   ServerMux* mux = nullptr;  // the session's

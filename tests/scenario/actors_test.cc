@@ -7,6 +7,7 @@
 #include <boost/asio/cancellation_signal.hpp>
 #include <memory>
 #include <set>
+#include <stdexcept>
 #include <string>
 #include <vector>
 
@@ -386,6 +387,22 @@ TEST_F(ActorsTest, AnswersAreWhole_AlsoForACallerThatRunsLater) {
     callers.poll();
     EXPECT_TRUE(got == wanted) << name;
   }
+}
+
+TEST_F(ActorsTest, AnExceptionOfACompletion_LeavesTheLoop_AndCostsNoOtherAnswer) {
+  Make();
+  ASSERT_TRUE(Start(1, "r/k/a").ok());
+  const Recipients to = At(2).To(Only("r/k/a"), Routing::RoundRobin(), Once());
+  for (int i = 0; i < 3; ++i) ASSERT_TRUE(CallAdd(to, 1).ok());
+  const auto throws = [](const absl::StatusOr<Answer<int64_t>>&) {
+    throw std::range_error("ours");
+  };
+  testing::Probe<absl::StatusOr<Answer<int64_t>>> behind("Call");
+  to.Call(kAdd, Add{.by = 1}, asio::bind_executor(cluster().io(), throws));
+  to.Call(kAdd, Add{.by = 1}, behind.Handler());
+  EXPECT_THROW(cluster().RunFor(seconds(1)), std::range_error);
+  EXPECT_TRUE(Await(behind).ok());
+  EXPECT_TRUE(CallAdd(to, 1).ok());
 }
 
 TEST_F(ActorsTest, AHandleReachesAMemberThatWasRemovedAndAddedAgain) {

@@ -4,7 +4,6 @@
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
-#include <map>
 #include <string>
 #include <vector>
 
@@ -67,24 +66,24 @@ TEST_F(ActorCellTest, PutAtOnce_WhereThereIsRoom_AndOtherwiseNothing) {
 }
 
 TEST_F(ActorCellTest, ARequestHasNothingOfTheOneBefore_AlsoIfThatCouldNotBeRead) {
-  using Map = std::map<std::string, int64_t>;
-  constexpr MessageType<Map> kMap{"test.map"};
-  std::vector<Map> seen;
+  std::vector<std::string> seen;
   auto cell = Start(Shared(), [&](TestActor& actor) {
-    actor.On(kMap, [&](const Map& map, ActorContext&) {
-      seen.push_back(map);
+    actor.On(kTell, [&](const std::string& text, ActorContext&) {
+      seen.push_back(text);
       return absl::OkStatus();
     });
   });
-  cell->Put(MakeLetter(kMap, Map{{"a", 1}}));
-  Letter cut = MakeLetter(kMap, Map{{"b", 2}, {"c", 3}});
+  const std::vector<std::string> texts = {std::string(100, 'a'), "", "c"};
+  cell->Put(MakeLetter(kTell, texts[0]));
+  Letter cut = MakeLetter(kTell, std::string("cut off"));
   cut.message.Resize(cut.message.size() - 1);
   Outcome refused;
   cut.reply = refused.Token();
   cell->Put(std::move(cut));
-  cell->Put(MakeLetter(kMap, Map{{"d", 4}}));
+  cell->Put(MakeLetter(kTell, texts[1]));
+  cell->Put(MakeLetter(kTell, texts[2]));
   testing::Drain(io_);
-  EXPECT_EQ(seen, (std::vector<Map>{{{"a", 1}}, {{"d", 4}}}));
+  EXPECT_EQ(seen, texts);
   EXPECT_EQ(refused.code(), absl::StatusCode::kInvalidArgument);
   EXPECT_EQ(refused.delivery(), Delivery::kRejected);
 }
