@@ -153,7 +153,7 @@ void AnswerReturned(Letter& letter, const MessageType<Req, Resp>& type, Returned
 template <typename Req, typename Resp, typename Handle>
 void WithRequest(Letter& letter, const MessageType<Req, Resp>& type, Handle handle) {
   // Only these keep no more memory than their message had bytes.
-  if constexpr (std::is_same_v<Req, std::string> || std::is_same_v<Req, Bytes>) {
+  if constexpr (std::is_same_v<Req, std::string> || std::is_same_v<Req, grid::Bytes>) {
     Recycled<Req> request;
     const BytesView body = letter.body();
     request.Saw(body.size());
