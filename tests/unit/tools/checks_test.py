@@ -1,5 +1,6 @@
 """The scripts that check the tree, run on small trees made up here: what they refuse and let be."""
 
+import os
 import pathlib
 import subprocess
 import sys
@@ -154,7 +155,7 @@ class Changed(CheckTest):
         self.write("a.cc", "int y;\n")
         self.write("new.cc", "int x;\n")
         changed = subprocess.run(["sh", str(self.root / "tools" / "changed"), "*.cc"], capture_output=True,
-                                 text=True, check=True)
+                                 text=True, check=True, env={**os.environ, "GRID_BASE": ""})
         self.assertEqual(sorted(changed.stdout.split()[:2]), ["a.cc", "new.cc"])
         self.assertEqual(changed.stdout.split()[2:], ["m.cc", "z.cc"])
 
