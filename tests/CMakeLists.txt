@@ -69,6 +69,11 @@ add_test(NAME check_tests COMMAND Python3::Interpreter "${PROJECT_SOURCE_DIR}/to
 add_test(
   NAME checks_test COMMAND Python3::Interpreter "${CMAKE_CURRENT_SOURCE_DIR}/unit/tools/checks_test.py"
 )
+add_test(NAME check_docs COMMAND Python3::Interpreter "${PROJECT_SOURCE_DIR}/tools/check_docs.py")
+add_test(
+  NAME check_docs_test
+  COMMAND Python3::Interpreter "${CMAKE_CURRENT_SOURCE_DIR}/unit/tools/check_docs_test.py"
+)
 add_test(
   NAME bench_tool_test
   COMMAND Python3::Interpreter "${CMAKE_CURRENT_SOURCE_DIR}/unit/tools/bench_test.py"
@@ -81,7 +86,8 @@ add_test(
     "-I${PROJECT_SOURCE_DIR}" -isystem "${MsgpackCxx_INCLUDE_DIR}"
 )
 set_tests_properties(
-  check_layers check_tests checks_test bench_tool_test compile_fail PROPERTIES LABELS static
+  check_layers check_tests checks_test check_docs check_docs_test bench_tool_test compile_fail
+  PROPERTIES LABELS static
 )
 
 # What cmake --install leaves is used as its users do.
