@@ -74,6 +74,7 @@ add_test(
   NAME check_docs_test
   COMMAND Python3::Interpreter "${CMAKE_CURRENT_SOURCE_DIR}/unit/tools/check_docs_test.py"
 )
+add_test(NAME lint_test COMMAND Python3::Interpreter "${CMAKE_CURRENT_SOURCE_DIR}/unit/tools/lint_test.py")
 add_test(
   NAME bench_tool_test
   COMMAND Python3::Interpreter "${CMAKE_CURRENT_SOURCE_DIR}/unit/tools/bench_test.py"
@@ -86,7 +87,7 @@ add_test(
     "-I${PROJECT_SOURCE_DIR}" -isystem "${MsgpackCxx_INCLUDE_DIR}"
 )
 set_tests_properties(
-  check_layers check_tests checks_test check_docs check_docs_test bench_tool_test compile_fail
+  check_layers check_tests checks_test check_docs check_docs_test lint_test bench_tool_test compile_fail
   PROPERTIES LABELS static
 )
 
