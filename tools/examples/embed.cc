@@ -76,11 +76,13 @@ class HttpServer {
       const auto [read_error, read_bytes] = co_await std::move(read);
       if (read_error) co_return;
 
+      // [embed-accept]
       absl::Status refused;
       if (beast::websocket::is_upgrade(request)) {
         refused = grid::Accept(*manager_, std::move(stream), request, buffer);
-        if (refused.ok()) co_return;  // the manager's from here on
+        if (refused.ok()) co_return;  // the manager owns the connection now
       }
+      // [embed-accept]
       http::response<http::string_body> response = Answer(request, refused);
       keep_alive = response.keep_alive();
       auto write = http::async_write(stream, response, asio::as_tuple(asio::use_awaitable));

@@ -1,13 +1,13 @@
-// Two nodes in one process, one typed request. README.md shows what stands between the markers; a
-// test compares the two.
+// Two nodes in one process, one typed request. README.md and grid/docs/getting-started.md show the
+// lines between the markers.
 
-// [example]
+// [hello]
 #include <iostream>
 
 #include "grid/manager.h"
 #include "handlers/single_handler.h"
 
-// One definition for both ends: what is asked, what is answered, and an id.
+// One definition for both ends: the request type, the response type and an id.
 constexpr grid::SingleHandler<std::string, std::string> kHello{grid::HandlerId{9}};
 
 int main() {
@@ -27,4 +27,4 @@ int main() {
   std::cout << (status.ok() ? *greeting : status.ToString()) << "\n";
   return status.ok() ? 0 : 1;
 }
-// [example]
+// [hello]

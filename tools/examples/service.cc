@@ -1,5 +1,5 @@
 // Interfaces from shop.proto, between two nodes: Stock is served by handlers, Cart by actors, and both
-// nodes call. handlers/README.md shows what stands between the markers; a test compares the two.
+// nodes call. grid/docs/interfaces.md shows the lines between the markers.
 #include <boost/asio/use_future.hpp>
 #include <future>
 #include <iostream>
@@ -8,7 +8,7 @@
 #include "grid/node.h"
 #include "tools/examples/demonstration.h"
 
-// [example]
+// [proto-service]
 #include <shop.grid.h>
 
 #include <atomic>
@@ -47,7 +47,7 @@ absl::StatusOr<int64_t> Buy(grid::Node& node, const std::string& host, const sho
   if (!all.ok()) return all.status();
   return all->value.count();
 }
-// [example]
+// [proto-service]
 
 namespace {
 

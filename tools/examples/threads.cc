@@ -62,6 +62,7 @@ std::string Ask(const tcp::endpoint& server, const std::string& line) {
 }
 
 int Run() {
+  // [embed-threads]
   asio::io_context io;
   auto work = asio::make_work_guard(io);
   std::vector<std::thread> threads;
@@ -69,6 +70,7 @@ int Run() {
 
   grid::Manager store({.local = "http://127.0.0.1:7426", .io_contexts = {&io}});
   grid::Manager server({.local = "http://127.0.0.2:7426", .io_contexts = {&io}});
+  // [embed-threads]
   absl::Status status = kCapitals.Register(store, Capitals);
   status.Update(store.AddPeer(server.local()));
   status.Update(server.AddPeer(store.local()));

@@ -3,7 +3,7 @@
 cmake_minimum_required(VERSION 3.25)
 project(host VERSION 2.5 LANGUAGES CXX)
 
-# ON: FetchContent. OFF: the lines of grid/EMBEDDING.md.
+# ON: FetchContent. OFF: the lines of grid/docs/embedding.md.
 option(FETCH "" OFF)
 # A file that includes all public headers.
 set(PUBLIC_HEADERS "" CACHE FILEPATH "")

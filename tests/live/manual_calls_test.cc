@@ -1,0 +1,252 @@
+// The examples of the manual's pages on calls, streams, serialization, security and testing. A block
+// "cpp NAME" in grid/docs/ equals the lines between the two markers of that name here.
+#include <gtest/gtest.h>
+
+#include <boost/asio/bind_cancellation_slot.hpp>
+#include <boost/asio/cancellation_signal.hpp>
+#include <boost/asio/co_spawn.hpp>
+#include <boost/asio/use_future.hpp>
+#include <chrono>
+#include <future>
+#include <iostream>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "grid/manager.h"
+#include "grid/testing/cluster.h"
+#include "grid/testing/probe.h"
+#include "handlers/single_handler.h"
+#include "handlers/stream_handler.h"
+#include "tests/live/test_certificates.h"
+#include "tests/live/tools_fixture.h"
+
+namespace grid::manual_calls {
+namespace {
+
+using namespace std::chrono_literals;
+namespace asio = boost::asio;
+
+// [call-handler]
+struct Query {
+  std::string drive;
+  MSGPACK_DEFINE_MAP(drive);
+};
+struct Disk {
+  uint64_t total = 0, free = 0;
+  MSGPACK_DEFINE_MAP(total, free);
+};
+constexpr grid::SingleHandler<Query, Disk> kDisk{grid::HandlerId{10}};
+
+// The server calls kDisk.Register(manager, Stat).
+absl::StatusOr<Disk> Stat(const Query& query) {
+  if (query.drive != "/d1") return absl::NotFoundError("no drive " + query.drive);
+  return Disk{.total = 100, .free = 40};
+}
+// [call-handler]
+
+// [call-with-retries]
+absl::Status ShowDisk(const grid::Connection& peer, const std::string& drive) {
+  const absl::StatusOr<Disk> disk = kDisk.CallBlocking(
+      peer, {.drive = drive}, {.timeout = 5s, .wait_for_ready = true, .retry = {.attempts = 3}});
+  if (disk.ok()) {
+    std::cout << disk->free << " of " << disk->total << " free\n";
+  } else if (grid::IsSafeToRetry(disk.status())) {
+    std::cout << "the handler did not run: " << disk.status() << "\n";
+  } else {
+    std::cout << "the handler ran, or may have run: " << disk.status() << "\n";
+  }
+  return disk.status();
+}
+// [call-with-retries]
+
+// [call-cancel]
+absl::Status CallAndCancel(const grid::Connection& peer) {
+  asio::cancellation_signal cancel;
+  std::future<absl::StatusOr<Disk>> disk =
+      kDisk.Call(peer, {.drive = "/d1"}, {.wait_for_ready = true},
+                 asio::bind_cancellation_slot(cancel.slot(), asio::use_future));
+  cancel.emit(asio::cancellation_type::terminal);
+  return disk.get().status();  // kCancelled, unless the response came first
+}
+// [call-cancel]
+
+// [call-a-client]
+constexpr grid::SingleHandler<Query, Disk> kCheckIn{grid::HandlerId{12}};
+
+// A client calls kCheckIn, and the server calls the kDisk that this client has registered.
+absl::Status ServeCheckIn(grid::Manager& server) {
+  return kCheckIn.Register(server, [&server](const Query& query, grid::RequestContext& context) {
+    return kDisk.CallBlocking(server.Connection(context.caller().host), query);
+  });
+}
+// [call-a-client]
+
+// [stream-handler]
+// A prefix opens the stream. The caller then sends strings, and receives numbers.
+constexpr grid::StreamHandler<std::string, std::string, uint64_t> kSizes{grid::HandlerId{11}};
+
+// The server calls kSizes.Register(manager, Sizes).
+absl::Status Sizes(const std::string& prefix, grid::TypedStream<uint64_t, std::string>& stream,
+                   grid::RequestContext&) {
+  return stream.ResultsBlocking(
+      [&](const std::string& text) { return stream.WriteBlocking(prefix.size() + text.size()); });
+}
+// [stream-handler]
+
+// [stream-caller]
+asio::awaitable<absl::Status> ShowSizes(grid::Connection peer) {
+  auto stream = kSizes.Open(peer, "/d1/", {.wait_for_ready = true});
+  if (!stream.ok()) co_return stream.status();
+  for (const char* text : {"one", "three"}) {
+    const absl::Status written = co_await stream->Write(text);  // waits while the window is full
+    if (!written.ok()) co_return written;
+  }
+  stream->CloseSend();
+  co_return co_await stream->Results([](uint64_t size) {
+    std::cout << size << "\n";
+    return absl::OkStatus();
+  });
+}
+// [stream-caller]
+
+// [value-types]
+enum class State { kOnline, kHealing };
+
+struct Drive {
+  State state = State::kOnline;
+  std::vector<std::string> buckets = {};
+  std::optional<uint64_t> quota = {};
+  MSGPACK_DEFINE_MAP(state, buckets, quota);
+};
+
+// Typed handlers make these two calls for you.
+absl::Status EncodeAndDecode(const Drive& drive, Drive& copy) {
+  grid::Buffer bytes;
+  const absl::Status encoded = grid::Encode(drive, bytes);
+  return encoded.ok() ? grid::Decode(bytes.view(), copy) : encoded;
+}
+// [value-types]
+
+// [test-a-handler]
+TEST(DiskTest, NamesTheMissingDrive) {
+  // Two nodes on a virtual clock, without sockets.
+  grid::testing::Cluster cluster({.setup = [](int, grid::Manager& manager) {
+    EXPECT_TRUE(kDisk.Register(manager, Stat).ok());
+  }});
+  ASSERT_TRUE(cluster.StartAll());
+
+  grid::testing::Probe<absl::StatusOr<Disk>> disk;
+  kDisk.Call(cluster.Peer(0, 1), {.drive = "/d9"}, {}, disk.Handler());
+  ASSERT_TRUE(cluster.RunUntil([&] { return disk.done(); }, 1s));
+  EXPECT_EQ(disk.value().status().message(), "no drive /d9");
+}
+// [test-a-handler]
+
+TEST(ManualValues, SurviveEncoding) {
+  Drive copy;
+  ASSERT_TRUE(EncodeAndDecode({.state = State::kHealing, .buckets = {"photos"}}, copy).ok());
+  EXPECT_EQ(copy.state, State::kHealing);
+  EXPECT_EQ(copy.buckets, std::vector<std::string>{"photos"});
+  EXPECT_FALSE(copy.quota.has_value());
+}
+
+class ManualCalls : public ::testing::Test {
+ protected:
+  ManualCalls() {
+    absl::Status status = kDisk.Register(server_, Stat);
+    status.Update(kSizes.Register(server_, Sizes));
+    status.Update(ServeCheckIn(server_));
+    status.Update(server_.StartListening().status());
+    status.Update(client_.AddPeer(host_));
+    EXPECT_TRUE(status.ok()) << status;
+  }
+
+  Connection Connect() {
+    EXPECT_TRUE(client_.Start().ok());
+    return client_.Connection(host_);
+  }
+
+  asio::io_context io_;  // outlives the threads that post to it
+  const std::string host_ = live::Names().node;
+  Manager server_{{.local = host_, .log = NullLog()}};
+  Manager client_{{.local = "console", .client = true, .log = NullLog()}};
+};
+
+TEST_F(ManualCalls, HandlersErrorIsNotSafeToRetry) {
+  const Connection peer = Connect();
+  EXPECT_TRUE(ShowDisk(peer, "/d1").ok());
+  const absl::Status missing = ShowDisk(peer, "/d2");
+  EXPECT_EQ(missing.message(), "no drive /d2");
+  EXPECT_EQ(DeliveryOf(missing), Delivery::kExecuted);
+}
+
+TEST_F(ManualCalls, CallIsCancelled) {
+  server_.Stop();  // so that no response can come first
+  EXPECT_EQ(CallAndCancel(Connect()).code(), absl::StatusCode::kCancelled);
+}
+
+TEST_F(ManualCalls, ServerCallsItsClient) {
+  ASSERT_TRUE(kDisk.Register(client_, [](const Query&) { return Disk{.total = 7}; }).ok());
+  const absl::StatusOr<Disk> disk =
+      kCheckIn.CallBlocking(Connect(), {.drive = "/d1"}, {.wait_for_ready = true});
+  ASSERT_TRUE(disk.ok()) << disk.status();
+  EXPECT_EQ(disk->total, 7u);
+}
+
+TEST_F(ManualCalls, StreamCarriesBothDirections) {
+  std::future<absl::Status> shown = asio::co_spawn(io_, ShowSizes(Connect()), asio::use_future);
+  io_.run();
+  EXPECT_TRUE(shown.get().ok());
+}
+
+TEST(ManualSecurity, ServerDemandsClientCertificates) {
+  live::TestCertificates authority("authority");
+  const std::string ca_file = authority.ca_file(), token = "secret";
+  const live::CertificateFiles server_files = authority.Issue("node", "IP:127.0.0.1");
+  const live::CertificateFiles alice_files = authority.Issue("alice", "");
+  const std::string url = live::Names("https").node;
+
+  // [mutual-tls]
+  constexpr grid::SingleHandler<std::string, std::string> kGreet{grid::HandlerId{13}};
+
+  grid::Manager server({.local = url,  // must be https, such as "https://10.0.0.1:7420"
+                        .token = token,
+                        .tls = {.certificate_file = server_files.certificate,
+                                .key_file = server_files.key,
+                                .ca_file = ca_file,  // the CA that signs client certificates
+                                .require_client_certificate = true}});
+  absl::Status status =
+      kGreet.Register(server, [](const std::string& word, grid::RequestContext& context) {
+        return word + " " + context.caller().tls_subject;
+      });
+  status.Update(server.StartListening().status());
+
+  grid::Manager client({.local = "alice-1",
+                        .client = true,
+                        .token = token,
+                        .tls = {.certificate_file = alice_files.certificate,
+                                .key_file = alice_files.key,
+                                .ca_file = ca_file}});  // the CA that signs the server's
+  status.Update(client.AddPeer(url));
+  status.Update(client.Start());
+  const absl::StatusOr<std::string> greeting =  // "hello CN=alice,O=Grid Test"
+      kGreet.CallBlocking(client.Connection(url), "hello", {.wait_for_ready = true});
+  // [mutual-tls]
+  ASSERT_TRUE(status.ok()) << status;
+  ASSERT_TRUE(greeting.ok()) << greeting.status();
+  EXPECT_EQ(*greeting, "hello CN=alice,O=Grid Test");
+
+  Manager stranger({.local = "stranger",
+                    .client = true,
+                    .token = token,
+                    .tls = {.ca_file = ca_file},
+                    .log = NullLog()});
+  ASSERT_TRUE(stranger.AddPeer(url).ok());
+  ASSERT_TRUE(stranger.Start().ok());
+  EXPECT_TRUE(live::WaitUntil([&] { return server.Stats().refused.contains("tls"); }));
+  EXPECT_FALSE(kGreet.CallBlocking(stranger.Connection(url), "hello").ok());
+}
+
+}  // namespace
+}  // namespace grid::manual_calls
