@@ -36,12 +36,13 @@ constexpr grid::MessageType<int64_t, int64_t> kAdd{"demo.add"};
 
 // --- The actor ---
 
+// [actor-state]
 class Counter final : public grid::Actor {
  public:
   explicit Counter(std::shared_ptr<grid::StateStore> store) : store_(std::move(store)) {
     On(kAdd, [this](int64_t by, grid::ActorContext& context) { return Add(by, context); });
   }
-  // The count of those before us. From now on they can't change it any more.
+  // Loads the count that earlier holders of the name saved. From now on their saves fail.
   asio::awaitable<absl::Status> OnStart(grid::ActorContext& context) override {
     const auto state = co_await store_->Load(context.name(), context.epoch());
     if (!state.ok()) co_return state.status();
@@ -50,7 +51,7 @@ class Counter final : public grid::Actor {
   }
 
  private:
-  // It is answered only once it is saved.
+  // Responds only after the new count is saved.
   asio::awaitable<absl::StatusOr<int64_t>> Add(int64_t by, grid::ActorContext& context) {
     const absl::Status saved =
         co_await store_->Save(context.name(), context.epoch(), std::to_string(count_ + by));
@@ -61,6 +62,7 @@ class Counter final : public grid::Actor {
   const std::shared_ptr<grid::StateStore> store_;
   int64_t count_ = 0;
 };
+// [actor-state]
 
 grid::NodeOptions Options(std::string local, std::vector<std::string> members) {
   grid::NodeOptions options{.local = std::move(local), .members = std::move(members)};

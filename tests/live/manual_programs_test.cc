@@ -1,4 +1,5 @@
-// Runs the command lines that tools/README.md shows: each block "sh run", as it stands, on free ports.
+// Runs the command lines that the manual shows: each block "sh run", as it stands, on free ports.
+#include <filesystem>
 #include <map>
 #include <regex>
 #include <set>
@@ -16,8 +17,14 @@ using ::testing::HasSubstr;
 
 std::vector<std::string> Commands() {
   std::vector<std::string> scripts;
-  for (const docs::Block& block : docs::Blocks(docs::ReadSource("tools/README.md"))) {
-    if (block.info == "sh run") scripts.push_back(block.text);
+  std::set<std::string> pages;
+  for (const auto& file : std::filesystem::directory_iterator(SourcePath("grid/docs"))) {
+    if (file.path().extension() == ".md") pages.insert(file.path().filename().string());
+  }
+  for (const std::string& page : pages) {
+    for (const docs::Block& block : docs::Blocks(docs::ReadSource("grid/docs/" + page))) {
+      if (block.info == "sh run") scripts.push_back(block.text);
+    }
   }
   return scripts;
 }
@@ -42,7 +49,7 @@ std::string OnFreePorts(const std::string& script) {
   return out + script.substr(at);
 }
 
-TEST(Readme, CommandLinesPrintWhatItSays) {
+TEST(ManualPrograms, CommandLinesPrintWhatItSays) {
   const std::vector<std::string> scripts = Commands();
   ASSERT_FALSE(scripts.empty());
   for (const std::string& script : scripts) {
@@ -64,8 +71,8 @@ TEST(Readme, CommandLinesPrintWhatItSays) {
   }
 }
 
-// Every option that tools/README.md names is one of the programs', and the other way round.
-TEST(Readme, OptionsAreThoseOfTheHelp) {
+// Every option that programs.md names is one of the programs', and the other way round.
+TEST(ManualPrograms, OptionsAreThoseOfTheHelp) {
   const auto options = [](const std::string& text) {
     const std::regex option("--[a-z][a-z-]*");
     return std::set<std::string>(std::sregex_token_iterator(text.begin(), text.end(), option),
@@ -86,7 +93,7 @@ TEST(Readme, OptionsAreThoseOfTheHelp) {
   std::set<std::string> known = options(help);
   known.erase("--help");
   known.erase("--warm-up");  // for measurements only
-  EXPECT_EQ(options(docs::ReadSource("tools/README.md")), known);
+  EXPECT_EQ(options(docs::ReadSource("grid/docs/programs.md")), known);
 }
 
 }  // namespace
