@@ -32,7 +32,9 @@ grid_precompile(bench_common program)
 target_link_libraries(connection_bench PRIVATE bench_common)
 
 if(GRID_BUILD_TESTS)
-  grid_gtest(bench_tests SHARDS 1 TIMEOUT 60 SOURCES common/load_test.cc LABELS unit bench)
+  grid_gtest(
+    bench_tests SHARDS 1 TIMEOUT 60 SOURCES common/load_test.cc common/overload_test.cc LABELS unit bench
+  )
   target_link_libraries(bench_tests PRIVATE bench_common)
 endif()
 
@@ -46,6 +48,9 @@ grid_program(
 target_sources(bench_grid PRIVATE e2e/grid_actors.cc e2e/grid_echo_lane.cc e2e/grid_server.cc)
 grid_precompile(bench_grid program)
 bench_smoke_test(bench_grid echo twoway oneway)
+# The programs of the overload benchmark are tried by tools_bench_smoke.
+grid_program(bench_grid_overload SOURCES e2e/grid_overload.cc LINK bench_common)
+grid_precompile(bench_grid_overload program)
 
 # The library in one process.
 grid_program(bench_mesh SOURCES e2e/grid_mesh.cc e2e/grid_server.cc LINK bench_common)
@@ -94,6 +99,7 @@ if(GRID_BENCH_PEERS)
       LINK bench_common gRPC::grpc++
     )
     bench_smoke_test(bench_grpc echo twoway oneway)
+    grid_program(bench_grpc_overload SOURCES peers/grpc_overload.cc LINK bench_common gRPC::grpc++)
   else()
     message(STATUS "bench_grpc: skipped, needs libgrpc++-dev")
   endif()

@@ -7,20 +7,23 @@ import platform
 import re
 import statistics
 import subprocess
+import textwrap
 import time
 
 import cases
+import overload_plot
 
 BEGIN, END = "<!-- bench: begin -->", "<!-- bench: end -->"
 
 
 def medians(repetitions):
-    """Of each number that every repetition has; of what is no number, the first."""
+    """Of each number that most repetitions have; of anything else, the first that is no number."""
     out = {}
-    for key, first in repetitions[0].items():
+    for key in repetitions[0]:
         values = [report.get(key) for report in repetitions]
-        numbers = all(isinstance(v, (int, float)) and not isinstance(v, bool) for v in values)
-        out[key] = statistics.median(values) if numbers else first
+        numbers = [v for v in values if isinstance(v, (int, float)) and not isinstance(v, bool)]
+        others = [v for v in values if v not in numbers]
+        out[key] = statistics.median(numbers) if len(numbers) > len(others) else others[0]
     return out
 
 
@@ -66,12 +69,16 @@ def payload_rate(report):
     return sum(rates) if rates else None
 
 
+def options_text(case):
+    return ", ".join(case.options) or "defaults"
+
+
 def main_table(results):
     """`results`: {case: medians}, in the order of the table."""
     systems = {case.system for case in results}
     baselines = [base for base in (*cases.BASELINES, cases.DEFAULT) if base.name in systems]
     rows = [["load", "system", "rate", "MB/s", "p50 µs", "p99 µs", "p99.9 µs", "client CPU",
-             "server CPU", *(f"× {base.name}" for base in baselines)]]
+             "server CPU", *(f"× {base.name}" for base in baselines), "options"]]
     rates = {(case.load, case.system): report.get("rps") for case, report in results.items()}
     load = None
     for case, report in results.items():
@@ -83,7 +90,7 @@ def main_table(results):
             number(payload_rate(report), 1e6), number(report.get("p50_us")),
             number(report.get("p99_us")), number(report.get("p999_us")),
             number(report.get("client_cpu_us")), number(report.get("server_cpu_us")),
-            *(number(ratio(report["rps"], base)) for base in against)])
+            *(number(ratio(report["rps"], base)) for base in against), options_text(case)])
         load = case.load
     return rows
 
@@ -103,6 +110,9 @@ def judge(target, results):
             cipher = results.get(target.cipher, {}).get("bytes_per_second")
             base = 1 / (1 / base + 1 / cipher) if base and cipher else None
         value = ratio(value, base)
+    elif target.peak:
+        values = [of(case) for case in target.peak]
+        value = None if None in values else ratio(value, max(values)) or 0
     if value is None:
         return None, UNKNOWN
     if target.plain:
@@ -123,17 +133,51 @@ def unsound_notes(judged):
     """A line for each baseline that is none."""
     return list(dict.fromkeys(
         f"{target.against.name} is not {cases.BEYOND} times as fast as {target.plain.system}: "
-        "ratios to it say nothing" for target, _, verdict in judged if verdict == UNSOUND))
+        "ratios to it are not valid" for target, _, verdict in judged if verdict == UNSOUND))
+
+
+def bound_text(target):
+    return f"{'>=' if target.at_least else '<='} {'× ' if target.is_ratio else ''}{target.bound:g}"
 
 
 def target_table(judged):
-    rows = [["target", "of", "measured", "wanted", ""]]
+    rows = [["load", "system", "target", "measured", "wanted", ""]]
     for target, value, verdict in judged:
-        sign = ">=" if target.at_least else "<="
-        times = "" if target.against is None else "× "
-        rows.append([target.case.load, target.what, number(value),
-                     f"{sign} {times}{target.bound:g}", verdict])
+        rows.append([target.case.load, target.case.system, target.what, number(value),
+                     bound_text(target), verdict])
     return rows
+
+
+def page_table(results, judged):
+    """The one table of the page: a row for each case, with its ratios and targets."""
+    rates = {(case.load, case.system): report.get("rps") for case, report in results.items()}
+    rows = [["load", "system", "options", "rate", "MB/s", "p50 µs", "p99 µs", "client CPU µs",
+             "server CPU µs", "rate vs baselines", "targets"]]
+    load = None
+    for case, report in results.items():
+        ratios = []
+        if case.system.startswith("grid"):
+            for base in (*cases.BASELINES, cases.CAPNP):
+                times = ratio(report.get("rps"), rates.get((case.load, base.name)))
+                if times is not None:
+                    ratios.append(f"{number(times)} × {base.name}")
+        targets = [target_text(*each) for each in judged if each[0].case == case]
+        payload = payload_rate(report) or report.get("bytes_per_second")
+        rows.append([
+            case.load if case.load != load else "", case.system, options_text(case),
+            rate(report.get("rps")), number(payload, 1e6),
+            *(number(report.get(key)) for key in ("p50_us", "p99_us", "client_cpu_us", "server_cpu_us")),
+            ", ".join(ratios), "; ".join(targets)])
+        load = case.load
+    return rows
+
+
+def target_text(target, value, verdict):
+    if value is None:
+        return f"{target.what}: {verdict}"
+    kind = "target" if target.is_ratio else "budget"
+    sign = "≥" if target.at_least else "≤"
+    return f"{target.what}: {number(value)} ({kind} {sign} {target.bound:g}, {verdict})"
 
 
 def figures(rows):
@@ -155,6 +199,34 @@ def as_text(rows):
 def as_markdown(rows):
     rule = ["---:" if right else "---" for right in figures(rows)]
     return "".join(f"| {' | '.join(row)} |\n" for row in [rows[0], rule, *rows[1:]])
+
+
+# --- Overload ---
+
+
+def overload_curves(results):
+    """{system: points}, of what was measured."""
+    curves = {}
+    for system in cases.OVERLOADED:
+        for times in cases.OFFERED:
+            report = results.get(cases.overload(system, times))
+            if report:
+                p99 = ratio(report.get("p99_us"), 1000)
+                curves.setdefault(system.name, []).append(overload_plot.Point(times, report["rps"], p99))
+    return curves
+
+
+def overload_notes(results):
+    """Where something other than the disk was the bottleneck."""
+    notes = []
+    for case in cases.overload_cases():
+        report = results.get(case, {})
+        if report.get("on_schedule", 1) < 0.9:
+            notes.append(f"{case.name}: the client sent only {report['on_schedule']:.0%} of its calls "
+                         "on time")
+        if (ratio(report.get("server_cpu_s"), report.get("seconds")) or 0) > 0.9:
+            notes.append(f"{case.name}: the server used all of its core")
+    return notes
 
 
 # --- The machine ---
@@ -221,7 +293,7 @@ def as_json(run, judged):
     targets = [{"target": f"{target.case.name}: {target.what}", "measured": value,
                 "bound": target.bound, "at_least": target.at_least, "verdict": verdict}
                for target, value, verdict in judged]
-    plain = {key: run[key] for key in ("machine", "repetitions", "duration", "notes")}
+    plain = {key: run[key] for key in ("machine", "command", "repetitions", "duration", "notes")}
     return {**plain, "cases": cases_, "targets": targets}
 
 
@@ -233,7 +305,22 @@ def split_at_marks(path):
     return old.split(BEGIN)[0], old.split(END)[1]
 
 
-def update_markdown(path, text):
+def write_page(path, run, judged):
+    """Replaces all between the marks, and the plot beside the page: nothing of an earlier run stays."""
+    def paragraph(text):
+        return textwrap.fill(text, 100, break_long_words=False, break_on_hyphens=False) + "\n"
+
+    parts = [paragraph(f"{describe(run)}."), paragraph(f"Command: `{run['command']}`"),
+             as_markdown(page_table(run["results"], judged))]
+    if run["notes"]:
+        parts += ["Notes:\n", "".join(paragraph(f"- {note}") for note in run["notes"])]
+    picture = path.with_name(f"{path.stem}-overload.svg")
+    picture.unlink(missing_ok=True)
+    if curves := overload_curves(run["results"]):
+        svg = overload_plot.as_svg(curves, cases.CAPACITY, cases.DEADLINE_MS)
+        picture.write_text(svg, encoding="utf-8")
+        parts.append(f"![Goodput and p99 against offered load]({picture.name})\n")
+    text = "\n".join(parts)
     head, tail = split_at_marks(path)
     path.write_text(f"{head}{BEGIN}\n{text}{END}{tail}", encoding="utf-8")
 

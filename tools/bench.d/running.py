@@ -13,10 +13,15 @@ import tempfile
 import time
 
 LIMIT = 30  # seconds, for what takes no time of its own
+STOP_LIMIT = 3  # seconds from SIGTERM to SIGKILL
 
 
 class Failed(Exception):
     """A case that could not be measured; says why in one line."""
+
+
+class Hung(Failed):
+    """A failure that has cost a whole time limit."""
 
 
 @dataclasses.dataclass(frozen=True)
@@ -26,6 +31,7 @@ class Settings:
     warm_up: str
     patience: str  # the warm-up of patient cases
     cores: list  # for server, client and, where each has two, server and client again; or empty
+    release: pathlib.Path | None = None  # the folder of an earlier release's programs
 
 
 def seconds(text):
@@ -64,14 +70,16 @@ def free_ports(count):
 
 
 @contextlib.contextmanager
-def serving(program, address, arguments, cores):
+def serving(command, cores):
     """A server that is ready, ended afterwards: gives its pid."""
     with tempfile.TemporaryFile() as errors:
-        server = subprocess.Popen([program, "serve", address, *arguments], stdout=subprocess.PIPE,
-                                  stderr=errors, stdin=subprocess.DEVNULL, preexec_fn=pin(cores))
+        server = subprocess.Popen(command, stdout=subprocess.PIPE, stderr=errors,
+                                  stdin=subprocess.DEVNULL, preexec_fn=pin(cores))
         try:
+            begin = time.monotonic()
             if not read_line(server.stdout).startswith("ready "):
-                raise Failed(f"the server did not start: {last_line(errors)}")
+                kind = Hung if time.monotonic() - begin >= LIMIT else Failed
+                raise kind(f"the server did not start: {last_line(errors)}")
             yield server.pid
             if server.poll() is not None:
                 raise Failed(f"the server ended: {last_line(errors)}")
@@ -79,7 +87,7 @@ def serving(program, address, arguments, cores):
             server.stdout.close()
             server.terminate()
             try:
-                server.wait(LIMIT)
+                server.wait(STOP_LIMIT)
             except subprocess.TimeoutExpired:
                 server.kill()
                 server.wait()
@@ -99,56 +107,76 @@ def read_line(pipe):
 
 
 def run_client(command, cores, limit):
+    # The user's settings of gridctl must not change what is measured.
+    env = {name: value for name, value in os.environ.items() if not name.startswith("GRIDCTL_")}
+    env["GRIDCTL_CONTEXT"] = ""
     with tempfile.TemporaryFile() as errors:
         try:
             done = subprocess.run(command, stdout=subprocess.PIPE, stderr=errors, check=False,
-                                  stdin=subprocess.DEVNULL, timeout=limit, preexec_fn=pin(cores))
+                                  stdin=subprocess.DEVNULL, timeout=limit, preexec_fn=pin(cores),
+                                  env=env)
         except subprocess.TimeoutExpired:
-            raise Failed(f"not done after {limit:.0f} s") from None
+            raise Hung(f"not done after {limit:.0f} s") from None
         if done.returncode != 0:
             raise Failed(f"exit status {done.returncode}: {last_line(errors)}")
     try:
         report = json.loads(done.stdout)
-    except ValueError:
-        raise Failed("what it printed is not JSON") from None
-    # A program of Google Benchmark's: one benchmark.
-    return report["benchmarks"][0] if "benchmarks" in report else report
+        # A program of Google Benchmark's: one benchmark.
+        return dict(report["benchmarks"][0] if "benchmarks" in report else report)
+    except (ValueError, TypeError, LookupError):
+        raise Failed("its output is not a report in JSON") from None
 
 
 def has_option(program, option):
     """Whether the client knows it."""
-    shown = subprocess.run([program, "run", "--help"], capture_output=True, text=True, check=False)
+    try:
+        shown = subprocess.run([program, "run", "--help"], capture_output=True, text=True, check=False,
+                               timeout=LIMIT)
+    except (OSError, subprocess.TimeoutExpired):
+        return False
     return option in shown.stdout
+
+
+def server_command(case, folder, port):
+    if case.client:
+        return [folder / case.program, "--local", f"http://127.0.0.1:{port}"]
+    return [folder / case.program, "serve", f"127.0.0.1:{port}"]
+
+
+def client_command(case, folder, port, pids):
+    if case.client:
+        return [folder / case.client, "bench", "--remote", f"http://127.0.0.1:{port}", "--json"]
+    command = [folder / case.program, "run", f"127.0.0.1:{port}"]
+    return command + ["--server-pid", str(pids[0])] if len(pids) == 1 else command
 
 
 def measure(case, settings):
     """One repetition: the report of the case's program."""
-    program = str(settings.folder / case.program)
+    folder = settings.release if case.released else settings.folder
     arguments, limit = list(case.run), LIMIT
     if case.timed:
-        warm_up = settings.patience if case.patient else settings.warm_up
-        arguments += ["--duration", settings.duration, "--warm-up", warm_up]
-        limit += 3 * (seconds(settings.duration) + seconds(warm_up))
+        usual = (settings.patience if case.patient else settings.warm_up, settings.duration)
+        warm_up, duration = case.timing or usual
+        arguments += ["--duration", duration, "--warm-up", warm_up]
+        limit += 3 * (seconds(duration) + seconds(warm_up))
     port = free_ports(case.ports)
     if case.serve is None:
         if case.ports:
             arguments += ["--port", str(port)]
-        return run_client([program, *arguments], settings.cores[:1], limit)
+        return run_client([folder / case.program, *arguments], settings.cores[:1], limit)
     server_cores, client_cores = settings.cores[0:1], settings.cores[1:2]
     if case.wide:
         server_cores, client_cores = settings.cores[0:4:2], settings.cores[1:4:2]
     with contextlib.ExitStack() as stack:
         serve = case.serve
         if case.tls:
-            folder = stack.enter_context(tempfile.TemporaryDirectory())
-            tls = ("--tls", os.path.join(folder, "certificate.pem"))
+            scratch = stack.enter_context(tempfile.TemporaryDirectory())
+            tls = ("--tls", os.path.join(scratch, "certificate.pem"))
             serve, arguments = (*serve, *tls), [*arguments, *tls]
-        pids = [stack.enter_context(serving(program, f"127.0.0.1:{port + i}", serve,
+        pids = [stack.enter_context(serving([*server_command(case, folder, port + i), *serve],
                                             server_cores))
                 for i in range(case.ports)]
-        command = [program, "run", f"127.0.0.1:{port}", *arguments]
-        if case.ports == 1:
-            command += ["--server-pid", str(pids[0])]
+        command = [*client_command(case, folder, port, pids), *arguments]
         report = run_client(command, client_cores, limit)
         missing = {"rps", "p50_us", "requests", "errors", "client_cpu_s"} - report.keys()
         if missing:

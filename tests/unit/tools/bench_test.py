@@ -9,14 +9,17 @@ import subprocess
 import sys
 import tempfile
 import unittest
+import xml.etree.ElementTree
 
 ROOT = pathlib.Path(__file__).resolve().parents[3]
 BENCH = ROOT / "tools" / "bench"
+PAGE = "grid/docs/performance.md"
 REPORT = {"requests": 1000, "seconds": 1, "rps": 1000, "p50_us": 10, "p99_us": 20, "p999_us": 30,
           "errors": 0, "bytes_per_s": 1e6, "client_cpu_s": 0.002, "server_cpu_s": None}
 # Keeps a note of each run, and prints the next of the reports prepared for it.
 PROGRAM = """#!/bin/sh
-if [ "$1" = serve ]; then
+[ "$1" != --version ] || exec echo "{name} 0.0.1"
+if [ "$1" = serve ] || [ "$1" = --local ]; then
   echo $$ >>{folder}/servers
   echo "ready $2"
   exec sleep 100
@@ -124,19 +127,19 @@ class BenchTest(unittest.TestCase):
         self.program("bench_zmq", {"rps": 276})
         result = self.bench("--quick", "--only", "echo 512 B P=256, (grid io|packed beast|beast|zmq)$",
                             "--repetitions", "1", status=1)
-        self.assertEqual(self.cells(result.stdout, "io handler, of packed"),
-                         ["echo 512 B P=256", "io handler, of packed Beast", "0.690", ">= × 0.7",
+        self.assertEqual(self.cells(result.stdout, "rate vs packed"),
+                         ["echo 512 B P=256", "grid io", "rate vs packed Beast", "0.690", ">= × 0.7",
                           "FAIL"])
-        self.assertEqual(self.cells(result.stdout, "io handler, of ZeroMQ")[2:],
+        self.assertEqual(self.cells(result.stdout, "rate vs ZeroMQ")[3:],
                          ["2.50", ">= × 2.5", "pass"])
-        self.assertEqual(self.cells(result.stdout, "io handler, of gRPC")[-1], "not measured")
+        self.assertEqual(self.cells(result.stdout, "rate vs gRPC")[-1], "not measured")
         self.assertIn("1 targets are missed", result.stderr)
 
     def test_tls_is_held_against_plain_and_cipher_together(self):
         self.program("bench_grid", {"bytes_per_s": 3e9}, {"bytes_per_s": 1.5e9})
         self.program("connection_bench", {"bytes_per_second": 6e9})
         out = self.bench("--only", "echo 512 B P=256, grid io( TLS)?$|AES", "--repetitions", "1").stdout
-        self.assertEqual(self.cells(out, "plain and cipher")[2], "0.750")
+        self.assertEqual(self.cells(out, "plus cipher")[3], "0.750")
 
     def test_baseline_that_is_no_ceiling_lets_nothing_pass(self):
         self.program("bench_grid", {"rps": 1500})
@@ -144,7 +147,7 @@ class BenchTest(unittest.TestCase):
         self.program("bench_beast", {"rps": 90})
         result = self.bench("--quick", "--only", "echo 512 B P=256,", "--repetitions", "1",
                             status=1)
-        self.assertEqual(self.cells(result.stdout, "io handler, of packed")[-1],
+        self.assertEqual(self.cells(result.stdout, "rate vs packed")[-1],
                          "baseline UNSOUND")
         self.assertIn("packed beast is not 2 times as fast as beast", result.stdout)
 
@@ -152,20 +155,20 @@ class BenchTest(unittest.TestCase):
         self.program("bench_grid", {"rps": 1500})
         self.program("bench_beast_packed", {"rps": 100})
         out = self.bench("--quick", "--only", "echo 512 B P=256,", "--repetitions", "1").stdout
-        self.assertEqual(self.cells(out, "io handler, of packed")[-1], "not measured")
+        self.assertEqual(self.cells(out, "rate vs packed")[-1], "not measured")
 
     def test_target_of_latency_is_met_below_it(self):
         self.program("bench_grid", {"p50_us": 80})
         self.program("bench_beast", {"p50_us": 75})
         out = self.bench("--only", "512 B P=1, (grid io|beast)", "--repetitions", "1").stdout
-        self.assertEqual(self.cells(out, "latency, of Beast")[2:], ["1.07", "<= × 1.15", "pass"])
+        self.assertEqual(self.cells(out, "p50 vs Beast")[3:], ["1.07", "<= × 1.15", "pass"])
 
     def test_allocations_come_from_a_micro_benchmark(self):
         self.program("session_bench")
         report = {"benchmarks": [{"name": "Requests", "allocations": 0.0}]}
         (self.folder / "session_bench.1").write_text(json.dumps(report))
         out = self.bench("--quick", "--only", "two sessions").stdout
-        self.assertEqual(self.cells(out, "allocations")[2:], ["0", "<= 0", "pass"])
+        self.assertEqual(self.cells(out, "allocations")[3:], ["0", "<= 0", "pass"])
 
     def test_files(self):
         self.program("bench_tcp", {"rps": 5}, {"rps": 7})
@@ -176,7 +179,7 @@ class BenchTest(unittest.TestCase):
         text = page.read_text()
         self.assertRegex(text, r"^before\n<!-- bench: begin -->\n")
         self.assertRegex(text, r"\n<!-- bench: end -->\nbehind\n$")
-        self.assertIn("| echo 512 B P=64 | tcp | 6.00 /s |", text)
+        self.assertIn("| echo 512 B P=64 | tcp | TCP_NODELAY | 6.00 /s |", text)
         self.assertNotIn("old", text)
         out = json.loads((self.folder / "out.json").read_text())
         self.assertLessEqual({"cpu", "cores", "kernel", "compiler", "congestion_control", "date",
@@ -185,6 +188,89 @@ class BenchTest(unittest.TestCase):
         self.assertEqual([report["rps"] for report in case["repetitions"]], [5, 7])
         self.assertEqual(case["median"]["rps"], 6)
         self.assertGreater(len(out["targets"]), 10)
+
+    def page(self):
+        page = self.folder / "page.md"
+        page.write_text("<!-- bench: begin -->\n<!-- bench: end -->\n")
+        return page
+
+    def overloaded(self, name, goodputs, after_burst=6000):
+        """Reports for 0.5, 1, 2, 5 and 10 times the capacity, and for the time after the burst."""
+        self.program(name, *({"rps": rps, "p99_us": 5000 if rps else None, "p99_all_us": 5000}
+                             for rps in goodputs), {"p99_all_us": after_burst})
+
+    def test_overload_is_plotted_and_judged(self):
+        self.overloaded("bench_grid_overload", [800, 1600, 1520, 1500, 1400])
+        self.overloaded("bench_grpc_overload", [800, 1600, 10, 0, 0])
+        page = self.page()
+        out = self.bench("--only", "overload", "--repetitions", "1", "--markdown", str(page),
+                         status=1).stdout
+        judged = [re.split(r"  +", line)[3:] for line in out.splitlines() if " vs " in line]
+        self.assertEqual(judged, [["0.950", ">= × 0.9", "pass"], ["0.875", ">= × 0.9", "FAIL"],
+                                  ["1.20", "<= × 2", "pass"]])
+        self.assertRegex(out, r"0.5 ×  grid \|#{25} {25}\| 800\n +grpc \|#{25} ")
+        self.assertIn("no call succeeded", out)
+        picture = xml.etree.ElementTree.parse(self.folder / "page-overload.svg")
+        self.assertEqual(len(picture.findall(".//{*}circle")), 10 + 8)
+        self.assertIn("](page-overload.svg)", page.read_text())
+        self.assertRegex(self.lines("runs")[-1], "--rate 800 .*--burst-rate 16000 .*--warm-up 3500ms")
+
+    def test_calls_that_fail_after_the_burst_miss_the_target(self):
+        self.overloaded("bench_grid_overload", [800, *[1600] * 4], after_burst=200_000)
+        out = self.bench("--only", "overload", "--repetitions", "1", status=1).stdout
+        self.assertEqual(self.cells(out, "vs no burst")[3:], ["40.0", "<= × 2", "FAIL"])
+
+    def test_peak_needs_every_load(self):
+        self.program("bench_grid_overload")
+        out = self.bench("--only", "overload 10", "--repetitions", "1").stdout
+        self.assertEqual(self.cells(out, "vs peak")[-1], "not measured")
+
+    def test_another_bottleneck_than_the_disk_is_noted(self):
+        self.program("bench_grpc_overload", {"on_schedule": 0.5, "server_cpu_s": 0.99})
+        out = self.bench("--only", "overload 10", "--repetitions", "1").stdout
+        self.assertIn("grpc: the client sent only 50% of its calls on time", out)
+        self.assertIn("grpc: the server used all of its core", out)
+
+    def test_release_alternates_with_this_tree(self):
+        release = self.folder / "v1"
+        release.mkdir()
+        for name, rps in (("gridnode", 0), ("gridctl", 940)):
+            self.program(f"old_{name}", {"rps": 1000})
+            (self.folder / "bin" / f"old_{name}").rename(release / name)
+            self.program(name, {"rps": rps})
+        self.assertNotIn("gridnode", self.bench("--list").stdout)
+        page = self.page()
+        out = self.bench("--only", "gridnode", "--repetitions", "1", "--release", str(release),
+                         "--markdown", str(page), status=1).stdout
+        self.assertEqual(self.cells(out, "vs release")[3:], ["0.940", ">= × 0.95", "FAIL"])
+        self.assertEqual([line.split()[0] for line in self.lines("runs")], ["gridctl", "old_gridctl"] * 5)
+        self.assertIn("--handler 2 --subroute sub/route", self.lines("runs")[0])
+        self.assertIn("0.0.1 (v1)", page.read_text())
+        self.assertNotIn(str(self.folder), page.read_text())
+
+    def test_page_has_one_table_of_one_run(self):
+        for name in ("bench_grid_overload", "bench_grid", "bench_zmq"):
+            self.program(name)
+        self.program("bench_grpc", text="not a program")
+        page = self.page()
+        self.bench("--only", "overload 1 ", "--repetitions", "1", "--markdown", str(page))
+        self.assertIn("| grid | defaults |", page.read_text())
+        self.bench("--only", "echo 512 B P=256, (grid io|zmq|grpc)$", "--repetitions", "1", "--markdown",
+                   str(page), status=1)
+        text = page.read_text()
+        self.assertNotIn("overload", text)
+        self.assertFalse((self.folder / "page-overload.svg").exists())
+        self.assertEqual(text.count("\n| ---"), 1)
+        for part in ("Command: `tools/bench --only 'echo", "| grid io | embedded, run_on=kIoThread |",
+                     "| 1.00 × zmq |", "rate vs ZeroMQ: 1.00 (target ≥ 2.5, FAIL)",
+                     "rate vs gRPC: not measured", "- failed: echo 512 B P=256, grpc"):
+            self.assertIn(part, text)
+
+    def test_time_limit_ends_the_run_after_a_whole_round(self):
+        self.program("bench_tcp")
+        out = self.bench("--only", "echo 512 B P=(1|64), tcp", "--time-limit", "1us").stdout
+        self.assertEqual(len(self.lines("runs")), 2)
+        self.assertIn("medians of 1 repetitions", out)
 
     def test_programs_that_are_not_there_are_noted(self):
         self.program("bench_tcp")
@@ -205,6 +291,7 @@ class BenchTest(unittest.TestCase):
         for arguments in (["--nonsense"], ["--repetitions", "0"], ["--duration", "soon"],
                           ["--only", "("], ["--cores", "0"], ["--cores", "0,0"],
                           ["--cores", "0,9999"], ["--quick", "--full"],
+                          ["--release", str(self.folder)], ["--time-limit", "soon"],
                           ["--markdown", str(self.folder / "plain.md")],
                           ["--json", str(self.folder / "none" / "out.json")]):
             self.bench(*arguments, status=2)
@@ -226,7 +313,7 @@ class Documents(unittest.TestCase):
                               text=True, check=True).stdout
 
     def commands(self):
-        for name in ("README.md", "bench/README.md"):
+        for name in ("README.md", PAGE):
             text = (ROOT / name).read_text(encoding="utf-8")
             for block in re.findall(r"```sh\n(.*?)```", text, re.DOTALL):
                 for line in block.splitlines():
@@ -235,7 +322,7 @@ class Documents(unittest.TestCase):
 
     def test_command_lines_are_understood(self):
         shown = list(self.commands())
-        self.assertEqual({name for name, _ in shown}, {"README.md", "bench/README.md"})
+        self.assertEqual({name for name, _ in shown}, {"README.md", PAGE})
         for _, command in shown:
             result = subprocess.run([sys.executable, str(BENCH), *command[1:], "--list"], cwd=ROOT,
                                     capture_output=True, text=True, check=False)
@@ -243,10 +330,10 @@ class Documents(unittest.TestCase):
             self.assertNotEqual(result.stdout, "", command)
 
     def test_options(self):
-        text = (ROOT / "bench" / "README.md").read_text(encoding="utf-8")
+        text = (ROOT / PAGE).read_text(encoding="utf-8")
         shown = {option for _, command in self.commands() for option in command[1:]
                  if option.startswith("--")}
-        section = text[text.index("## Running"):text.index("## Reading")]
+        section = text[text.index("## Running"):text.index("## Method")]
         named = shown | set(re.findall(r"`(--[a-z-]+)", section))
         self.assertEqual(named, set(re.findall(r"--[a-z][a-z-]+", self.help())) - {"--help"})
 
