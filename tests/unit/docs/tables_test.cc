@@ -1,5 +1,5 @@
-// The tables of grid/LIMITS.md and grid/STATISTICS.md against the library: defaults, and the names of
-// what is counted.
+// The tables of grid/docs/limits.md and grid/docs/metrics.md against the library: the defaults, and
+// the names of the metrics.
 #include <gtest/gtest.h>
 
 #include <chrono>
@@ -8,10 +8,19 @@
 #include <utility>
 #include <vector>
 
+#include "grid/actor/actor_limits.h"
+#include "grid/actor/actor_options.h"
+#include "grid/directory/call_policy.h"
+#include "grid/directory/directory_options.h"
+#include "grid/directory/registry.h"
+#include "grid/membership/gossip_membership.h"
 #include "grid/metrics.h"
 #include "grid/mux/counters.h"
+#include "grid/node_options.h"
 #include "grid/options.h"
 #include "handlers/compression.h"
+#include "handlers/stream_window.h"
+#include "serialization/codec.h"
 #include "tests/unit/docs/markdown.h"
 
 namespace grid::docs {
@@ -41,6 +50,7 @@ std::string Shown(const std::string& document, const std::string& name) {
 }
 
 std::string Bytes(size_t bytes) {
+  if (bytes < (size_t{1} << 20)) return std::to_string(bytes >> 10) + " KiB";
   return bytes % (size_t{1} << 30) == 0 ? std::to_string(bytes >> 30) + " GiB"
                                         : std::to_string(bytes >> 20) + " MiB";
 }
@@ -83,18 +93,76 @@ TEST(LimitsPage, ShowsTheDefaults) {
       {"clock_skew", std::to_string(timeouts.clock_skew.count()) + " min"},
       {"credits", Switch(offered.credits)},
       {"status", Switch(offered.status)},
-      {"fragment_bytes", std::to_string(offered.fragment_bytes >> 10) + " KiB"},
+      {"fragment_bytes", Bytes(offered.fragment_bytes)},
       {"zstd_level", std::to_string(offered.zstd_level)},
       {"meta", Switch(offered.meta)},
       {"handlers16", Switch(offered.handlers16)},
       {"goaway", Switch(offered.goaway)},
       {"client", Switch(offered.client)}};
   for (const auto& [name, value] : defaults)
-    EXPECT_EQ(Shown("grid/LIMITS.md", name), value) << name;
+    EXPECT_EQ(Shown("grid/docs/limits.md", name), value) << name;
 }
 
-TEST(StatisticsPage, ExplainsEveryReason) {
-  constexpr char kPage[] = "grid/STATISTICS.md";
+// Rows that name an option with its struct.
+TEST(LimitsPage, ShowsTheDefaultsOfStreamsClustersAndActors) {
+#define GRID_DEFAULT(format, Options, field) \
+  { #Options "::" #field, format(::grid::Options{}.field) }
+  const std::map<std::string, std::string> defaults = {
+      GRID_DEFAULT(std::to_string, StreamWindow, messages),
+      GRID_DEFAULT(Bytes, StreamWindow, bytes),
+      GRID_DEFAULT(Bytes, StreamWindow, max_bytes),
+      GRID_DEFAULT(std::to_string, DecodeLimits, max_depth),
+      GRID_DEFAULT(Bytes, DecodeLimits, max_length),
+      GRID_DEFAULT(std::to_string, DecodeLimits, max_elements),
+      GRID_DEFAULT(Bytes, DecodeLimits, max_total),
+      GRID_DEFAULT(Time, NodeOptions, lease),
+      GRID_DEFAULT(Time, NodeOptions, start_timeout),
+      GRID_DEFAULT(Time, NodeOptions, drain_timeout),
+      GRID_DEFAULT(std::to_string, DirectoryLimits, max_registrations),
+      GRID_DEFAULT(std::to_string, DirectoryLimits, max_watches),
+      GRID_DEFAULT(std::to_string, DirectoryLimits, max_watch_events),
+      GRID_DEFAULT(std::to_string, DirectoryLimits, max_operations),
+      GRID_DEFAULT(std::to_string, DirectoryLimits, max_cached),
+      GRID_DEFAULT(std::to_string, DirectoryLimits, max_requests),
+      GRID_DEFAULT(std::to_string, RegistryLimits, max_entries),
+      GRID_DEFAULT(std::to_string, RegistryLimits, max_sessions),
+      GRID_DEFAULT(std::to_string, RegistryLimits, max_watches),
+      GRID_DEFAULT(std::to_string, RegistryLimits, max_watch_events),
+      GRID_DEFAULT(Time, GossipMembershipOptions, lost),
+      GRID_DEFAULT(Time, GossipMembershipOptions, silent),
+      GRID_DEFAULT(Time, GossipMembershipOptions, forget),
+      GRID_DEFAULT(std::to_string, GossipMembershipOptions, max_members),
+      GRID_DEFAULT(std::to_string, GossipMembershipOptions, max_watches),
+      GRID_DEFAULT(std::to_string, GossipMembershipOptions, max_keys),
+      GRID_DEFAULT(Bytes, GossipMembershipOptions, max_value_bytes),
+      GRID_DEFAULT(Bytes, GossipMembershipOptions, max_message_bytes),
+      GRID_DEFAULT(std::to_string, ActorLimits, max_actors),
+      GRID_DEFAULT(std::to_string, ActorLimits, max_deliveries),
+      GRID_DEFAULT(std::to_string, ActorLimits, max_calls),
+      GRID_DEFAULT(std::to_string, ActorLimits, max_waiting_calls),
+      GRID_DEFAULT(std::to_string, ActorLimits, max_targets),
+      GRID_DEFAULT(std::to_string, ActorLimits, max_fan_out),
+      GRID_DEFAULT(std::to_string, ActorLimits, max_handles),
+      GRID_DEFAULT(std::to_string, ActorLimits, max_remembered),
+      GRID_DEFAULT(Bytes, ActorLimits, max_remembered_bytes),
+      GRID_DEFAULT(std::to_string, MailboxOptions, capacity),
+      GRID_DEFAULT(Bytes, MailboxOptions, max_bytes),
+      GRID_DEFAULT(std::to_string, MailboxOptions, max_waiting),
+      GRID_DEFAULT(std::to_string, ActorOptions, concurrency),
+      GRID_DEFAULT(std::to_string, ActorOptions, max_restarts),
+      GRID_DEFAULT(Time, ActorOptions, restart_window),
+      GRID_DEFAULT(std::to_string, ActorOptions, max_timers),
+      GRID_DEFAULT(Time, CallPolicy, deadline),
+      GRID_DEFAULT(std::to_string, CallPolicy, attempts),
+      GRID_DEFAULT(Time, CallPolicy, hand_over),
+  };
+#undef GRID_DEFAULT
+  for (const auto& [name, value] : defaults)
+    EXPECT_EQ(Shown("grid/docs/limits.md", name), value) << name;
+}
+
+TEST(MetricsPage, ExplainsEveryReason) {
+  constexpr char kPage[] = "grid/docs/metrics.md";
   for (size_t i = 0; i < static_cast<size_t>(Drop::kCount); ++i) {
     const std::string name(DropName(static_cast<Drop>(i)));
     EXPECT_NE(Shown(kPage, name), "") << name;
@@ -105,14 +173,14 @@ TEST(StatisticsPage, ExplainsEveryReason) {
   }
 }
 
-TEST(StatisticsPage, ExplainsEveryField) {
+TEST(MetricsPage, ExplainsEveryField) {
   for (const auto& metric : ConnectionMetrics()) {
     const std::string name(metric.family.name);
-    EXPECT_NE(Shown("grid/STATISTICS.md", name), "") << name;
+    EXPECT_NE(Shown("grid/docs/metrics.md", name), "") << name;
   }
   for (const auto& metric : ManagerMetrics()) {
     const std::string name(metric.family.name);
-    EXPECT_NE(Shown("grid/STATISTICS.md", name), "") << name;
+    EXPECT_NE(Shown("grid/docs/metrics.md", name), "") << name;
   }
 }
 
