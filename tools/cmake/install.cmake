@@ -7,7 +7,8 @@
 #   bin/                gridnode gridctl protoc-gen-grid
 #   lib/systemd/system/ gridnode.service, and its user in lib/sysusers.d/
 #   share/man/man1/     gridnode gridctl
-#   share/doc/grid/     documents and examples, in the same folders as here, so that links work
+#   share/doc/grid/     the manual and the examples, in the same folders as here, so that links work
+#   share/doc/grid-tools/   the same, for the package of the programs
 # package.cmake makes a package of each component: libgrid, libgrid-dev, grid-tools, protoc-gen-grid.
 include(CMakePackageConfigHelpers)
 
@@ -64,18 +65,16 @@ install(
   FILES grid/handler_id.proto DESTINATION "${GRID_INSTALL_INCLUDEDIR}/grid" COMPONENT libgrid-dev
 )
 
-set(doc_dir "${CMAKE_INSTALL_DATAROOTDIR}/doc/grid")
-file(
-  GLOB_RECURSE documents
-  RELATIVE "${PROJECT_SOURCE_DIR}"
-  "grid/*.md" "handlers/*.md" "serialization/*.md" "bench/*.md" "tools/README.md"
-)
-foreach(document IN LISTS documents ITEMS README.md)
-  cmake_path(GET document PARENT_PATH folder)
-  install(FILES "${document}" DESTINATION "${doc_dir}/${folder}" COMPONENT libgrid-dev)
-endforeach()
-install(FILES tools/README.md DESTINATION "${doc_dir}-tools" COMPONENT grid-tools)
-install(DIRECTORY tools/examples DESTINATION "${doc_dir}/tools" COMPONENT libgrid-dev)
+# Either package may be installed alone, and the pages link to each other and to the examples. Each
+# package therefore has all of them.
+function(grid_install_manual folder component)
+  set(top "${CMAKE_INSTALL_DATAROOTDIR}/doc/${folder}")
+  install(FILES README.md DESTINATION "${top}" COMPONENT ${component})
+  install(DIRECTORY grid/docs DESTINATION "${top}/grid" COMPONENT ${component})
+  install(DIRECTORY tools/examples DESTINATION "${top}/tools" COMPONENT ${component})
+endfunction()
+grid_install_manual(grid libgrid-dev)
+grid_install_manual(grid-tools grid-tools)
 
 # A package may not rely on a folder outside its prefix that no other package owns.
 set(third_party "")

@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 """Doxygen's INPUT_FILTER: plain // comments as documentation, so that headers need no other kind;
-and headings of Markdown with the anchors that links within a document use.
+and headings of Markdown with the anchors that links to them use.
 
     tools/doxygen/filter.py FILE        prints the file as Doxygen is to read it
 
@@ -17,6 +17,8 @@ import sys
 SCOPE = re.compile(r"\b(namespace|class|struct|union|enum)\b")
 LITERAL = re.compile(r"R\"\((?:.*?)\)\"|\"(?:[^\"\\]|\\.)*\"|(?<![0-9a-fA-F])'(?:[^'\\]|\\.)+'")
 APOSTROPHE = re.compile(r"(?<=[A-Za-z])'(?=[a-z])")
+# Not an image, and not code such as `[this](int)`.
+LINK = re.compile(r"(?<![!`])\[([^\]]+)\]\(([^\s)]+)\)")
 LIST_ITEM = re.compile(r"\s*([-*+]|[0-9]+[.)])\s")
 
 
@@ -147,17 +149,33 @@ def anchor(file, heading):
     return re.sub(r"\W", "-", file).lower() + "-" + name
 
 
+def convert_link(file, link):
+    """A link as Doxygen resolves it. It has no pages for examples, so a link to one becomes plain text."""
+    text, target = link.groups()
+    if re.match(r"[a-z]+:", target):
+        return link.group()
+    path, _, heading = target.partition("#")
+    page = os.path.normpath(os.path.join(os.path.dirname(file), path)) if path else file
+    if not page.endswith(".md") or page.startswith(("tools/", "bench/")):
+        return text
+    return f"[{text}](#{anchor(page, heading)})" if heading else link.group()
+
+
 def convert_markdown(file, lines):
     out, fenced = [], False
     for line in lines:
-        fenced ^= line.startswith("```")
-        if not fenced:
+        if line.startswith("```"):
+            fenced = not fenced
+            line = line.split()[0]  # Doxygen would show the name of a block as its first word
+        elif not fenced:
             heading = re.match(r"##+ (.*)", line)
             if heading:
                 line += " {#" + anchor(file, heading.group(1)) + "}"
-            line = re.sub(r"\]\(#([\w-]+)\)", lambda m: f"](#{anchor(file, m.group(1))})", line)
         out.append(line)
-    return out
+    # The text of a link may span lines. Every second part is a block of code.
+    parts = re.split(r"(?ms)(^```.*?^```)", "\n".join(out))
+    parts[::2] = [LINK.sub(lambda link: convert_link(file, link), prose) for prose in parts[::2]]
+    return "".join(parts).split("\n")
 
 
 def main():
