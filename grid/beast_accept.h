@@ -94,14 +94,14 @@ void TakeApart(Stream& stream, HostConnection* out, boost::system::error_code* e
 
 }  // namespace internal
 
-// Runs the rest of the handshake as for a connection of Manager::Listen: the answer to the upgrade
-// request (101, or 400, 403, 426 with one line of text), then Connect and its checks. It has
-// Timeouts::handshake from now, and counts in the same statistics. If the host has upgraded the
+// Runs the rest of the handshake as for a connection of Manager::Listen: the response to the
+// upgrade request (101, or 400, 403, 426 with one line of text), then Connect and its checks. It
+// has Timeouts::handshake from now, and counts in the same statistics. If the host has upgraded the
 // stream, a refusal is a close frame with code 1008.
 //
 // `request` is the upgrade request that the host has read; one with a body is refused. If the host
-// has answered it already, it is checked again here, the token included. `leftover` are bytes that
-// the host has read behind the request; the manager reads them first.
+// has responded to it already, it is checked again here, the token included. `leftover` are bytes
+// that the host has read behind the request; the manager reads them first.
 //
 // Thread safety: see above for `stream`; the manager may be used from any thread.
 //
@@ -111,7 +111,8 @@ void TakeApart(Stream& stream, HostConnection* out, boost::system::error_code* e
 //   kInvalidArgument     no WebSocket upgrade request; or more than 64 KiB of `leftover`
 //   kResourceExhausted   Limits::max_pre_handshake; counted
 //   kUnavailable         the stream has no connection any more
-// After an error other than kUnavailable the stream is untouched, and the host answers the request.
+// After an error other than kUnavailable the stream is untouched, and the host responds to the
+// request.
 template <typename Stream>
 absl::Status Accept(Manager& manager, Stream&& stream,
                     const boost::beast::http::request_header<>& request,

@@ -1,4 +1,5 @@
-// Connection: a handle to one remote host; and Subroute: the same, restricted to a static subroute.
+// Connection: a handle for calling one peer. Subroute: such a handle, restricted to a static
+// subroute.
 //
 // Obtained from Manager::Connection. Handles are cheap to copy, safe to use from any thread, and
 // may outlive the manager: calls then fail with a status. There is one WebSocket per host,
@@ -51,7 +52,7 @@ class Subroute final : public Requester, public Streamer {
 
 class Connection final : public Requester, public Streamer {
  public:
-  // A handle to nothing: calls fail with kFailedPrecondition, not sent.
+  // An empty handle. Its calls fail with kFailedPrecondition, not sent.
   Connection() = default;
   explicit Connection(std::shared_ptr<internal::Peer> peer) : peer_(std::move(peer)) {}
 
@@ -61,8 +62,9 @@ class Connection final : public Requester, public Streamer {
   ConnectionState state() const;
   ConnectionStats Stats() const;
 
-  // Completes with OK once the connection is established (at once if it is), with kDeadlineExceeded
-  // after `timeout`, naming the reason of the last failure, or with the reason of a shutdown.
+  // Completes with OK once the connection is established, immediately if it already is. After
+  // `timeout` it completes with kDeadlineExceeded, which names the reason of the last failure. If
+  // the manager shuts down first, it completes with the reason of the shutdown.
   template <typename Token = asio::use_awaitable_t<>>
   auto WaitConnected(std::chrono::milliseconds timeout, Token&& token = Token()) const {
     return internal::Initiate<Token, absl::Status>(token, &Connection::StartWaitConnected, *this,
@@ -74,7 +76,7 @@ class Connection final : public Requester, public Streamer {
   absl::StatusOr<Stream> OpenStream(HandlerId handler, BytesView initial,
                                     StreamOptions options) const override;
 
-  // For the library's own layers (internal/attempts.h). Null in a handle to nothing.
+  // For use inside the library (internal/attempts.h). Null in an empty handle.
   const std::shared_ptr<internal::Peer>& peer() const { return peer_; }
 
  protected:

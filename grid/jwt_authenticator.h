@@ -1,12 +1,12 @@
-// MakeJwtAuthenticator: tokens that expire: JSON Web Tokens (RFC 7519), signed with a secret that
-// the nodes share.
+// MakeJwtAuthenticator: authentication with tokens that expire. They are JSON Web Tokens (RFC
+// 7519), signed with a secret that the nodes share.
 //
 //   auto tokens = MakeJwtAuthenticator({.secret_file = "/etc/grid/jwt", .audience = "storage"});
 //   if (!tokens.ok()) return tokens.status();
 //   options.authenticator = *tokens;
 //
-// A token names the node that shows it (sub: its name in the mesh) and its audience (aud), and is
-// valid from iat to exp. A node makes it once and shows it until half of its lifetime is over.
+// A token contains the name of the node that sends it (sub) and its audience (aud), and is valid
+// from iat to exp. A node reuses a token until half of its lifetime has passed.
 //
 // The checking node's clock may be behind by `leeway`, or ahead by half of the lifetime. The
 // manager itself refuses a Connect whose clock is off by more than Timeouts::clock_skew.
@@ -34,21 +34,24 @@ struct JwtOptions {
   // Tokens signed in another way are refused, whatever their header says.
   JwtAlgorithm algorithm = JwtAlgorithm::kHs512;
 
-  // The first secret signs, each is accepted: give two while a new one is rolled out. Set these, or
-  // a file with one on each line, which is read again when it changes (TokenFileOptions). Should be
-  // random and as long as the algorithm's digest: 32 or 64 bytes.
+  // The first secret signs tokens and every secret is accepted, so pass two during a rotation. Set
+  // either `secrets` or `secret_file`. The file has one secret on each line, and is read again when
+  // it changes (TokenFileOptions). A secret should be random and as long as the algorithm's digest:
+  // 32 or 64 bytes.
   std::vector<std::string> secrets = {};
   std::string secret_file = {};
 
-  // Put into our tokens and demanded of others'; empty: neither.
+  // The audience that this node writes into its tokens and requires in those of its peers. If it is
+  // empty, the node does neither.
   std::string audience = {};
-  // Lifetime of our tokens; at least 1 s. Other nodes choose that of theirs.
+  // The lifetime of this node's tokens; at least 1 s. Each node chooses the lifetime of its own.
   std::chrono::seconds lifetime{15 * 60};
-  // How long before its start (nbf, iat) a token is accepted, as clocks differ. None after exp.
+  // How long before its start (nbf, iat) a token is accepted, to allow for clock skew. There is no
+  // leeway after exp.
   std::chrono::seconds leeway{60};
   // Requires that the token's subject is the host that Connect names.
   bool check_subject = true;
-  // Of our tokens; empty: the manager's own name.
+  // The subject of this node's tokens; empty: the manager's own name.
   std::string subject = {};
   // Subjects that are accepted besides the host's name. The claim accessKey counts as well as sub.
   std::vector<std::string> subjects = {};
@@ -57,7 +60,7 @@ struct JwtOptions {
   std::shared_ptr<LogSink> log = nullptr;  // for a secret file that can't be read; null: none
 };
 
-// Errors name the option or the file that is wrong. Those of CheckToken name the claim.
+// An error names the invalid option or file. Errors of CheckToken name the JWT claim that failed.
 absl::StatusOr<std::shared_ptr<Authenticator>> MakeJwtAuthenticator(JwtOptions options);
 
 }  // namespace grid

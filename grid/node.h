@@ -1,17 +1,18 @@
-// Node: a member of a cluster in one object: connections, names, membership and actors.
+// Node: one member of a cluster as an object, with its connections, directory, membership and
+// actors.
 //
 //   grid::Node node({.local = "http://10.0.0.1:7420",
 //                    .members = {"http://10.0.0.1:7420", "http://10.0.0.2:7420"}});
-//   node.Host("shop/cart", MakeCart);              // a cart starts when somebody calls it
+//   node.Host("shop/cart", MakeCart);              // a cart starts on its first message
 //   node.KeepRunning("shop/leader", 1, MakeLeader);    // one in the whole cluster, always
 //   kDiskInfo.Register(node.manager(), Stat);      // plain RPC beside it
 //
 //   absl::Status status = node.Start();            // returns once this node is a member
 //   auto total = co_await node.To("shop/cart/4711").Call(kAdd, {.by = 2});
-//   status = node.Stop();                          // finishes what runs, hands over, leaves
+//   status = node.Stop();                          // drains, releases names, leaves
 //
-// Start, Stop and the destructor block. They and the functions to call before Start belong to one
-// thread, which must not be one of the node's own. All other functions are thread-safe.
+// Start, Stop and the destructor block. Call them, and the functions that must precede Start, from
+// a single thread that is not one of the node's own. All other functions are thread-safe.
 #ifndef GRID_GRID_NODE_H_
 #define GRID_GRID_NODE_H_
 
@@ -41,12 +42,13 @@ namespace grid {
 class Node {
  public:
   explicit Node(NodeOptions options);
-  // Without Stop the others take this node for dead: its names stay taken until the lease expires.
+  // If Stop was not called, the other members treat this node as failed, and its names stay
+  // registered until the lease expires.
   ~Node();
   Node(const Node&) = delete;
   Node& operator=(const Node&) = delete;
 
-  // --- Before Start, which returns their errors ---
+  // --- Call these before Start. Start returns their errors. ---
 
   // Hosts the actors below `path`, such as shop/cart/4711 below shop/cart. Each starts when it gets
   // its first message, on one of the members that host `path`. `make` is any of
@@ -61,56 +63,61 @@ class Node {
   void Host(std::string_view path, Make make) {
     Host(path, Activation::OnCall(), KindFactory(std::move(make)));
   }
-  // Keeps `count` actors running, <path>/0 to <path>/<count - 1>, while any member that called this
-  // is there. Each runs once in the cluster; a lost one starts elsewhere when its lease expires.
+  // Keeps `count` actors running, <path>/0 to <path>/<count - 1>, as long as any member that called
+  // this function is up. Each actor runs once in the cluster. An actor that is lost starts on
+  // another member when its lease expires.
   template <typename Make>
   void KeepRunning(std::string_view path, size_t count, Make make) {
     Host(path, Activation::Count(count), KindFactory(std::move(make)));
   }
-  // Keeps one running on each member that called this.
+  // Keeps one actor running on each member that called this function.
   template <typename Make>
   void KeepRunningOnEach(std::string_view path, Make make) {
     Host(path, Activation::EachMember(), KindFactory(std::move(make)));
   }
-  // The same with all options of a Kind.
+  // Hosts actors like the functions above, with all options of a Kind.
   void Host(Kind kind);
 
-  // Listens, joins, and returns once this node is a member and names can be used. Where the members
-  // keep the names themselves, that takes most of them: while some are missing it waits for three
-  // seconds, so that members may start one after the other, and calls to actors wait for the rest.
-  // If this node can't join within NodeOptions::start_timeout, it returns the reason.
-  // kInvalidArgument names the wrong option. After an error the node can only be destroyed.
+  // Listens, joins the cluster, and returns once this node is a member and the directory is usable.
+  // A hosted directory needs a majority of its voters. While members are missing, Start waits for
+  // only three seconds, so that members can be started one after the other; calls to actors then
+  // wait for the remaining members.
+  //
+  // If this node can't join within NodeOptions::start_timeout, Start returns the reason.
+  // kInvalidArgument names the invalid option. After an error the node can only be destroyed.
   absl::Status Start();
 
-  // Takes on nothing new, lets calls and actors finish for NodeOptions::drain_timeout, gives the
-  // names back and closes the connections. kDeadlineExceeded names the actors that were killed.
-  // A node does not start again. Idempotent.
+  // Refuses new work, lets calls and actors finish for up to NodeOptions::drain_timeout, releases
+  // the node's names and closes the connections. kDeadlineExceeded names the actors that were
+  // killed. A stopped node can't be started again. Idempotent.
   absl::Status Stop();
 
-  // The actor of that name, for Call and Send (actor/recipients.h). Before Start, and if `name` is
-  // no valid name, every call fails.
+  // Returns a handle for Call and Send to the actor `name` (actor/recipients.h). Before Start, or
+  // if `name` is not a valid name, every call fails.
   Recipients To(std::string_view name, CallPolicy policy = {}) const;
-  // One or several of the actors that match `selector`, as `routing` says.
+  // Returns a handle for the actors that match `selector`. `routing` chooses one or several of
+  // them.
   Recipients To(Selector selector, Routing routing = {}, CallPolicy policy = {}) const;
 
   const std::string& name() const { return manager_->local(); }
 
-  // OK while this node takes part in the cluster, for load balancers and the like. Otherwise
-  // kUnavailable says why not: it has not started or joined, it leaves, it is cut off from most
-  // members, or another process has its name. Any thread, after the constructor.
+  // A readiness check, for example for a load balancer. Returns OK while this node takes part in
+  // the cluster. Otherwise kUnavailable gives the reason: the node has not started or joined, is
+  // leaving, is cut off from the majority of members, or another process has its name. May be
+  // called from any thread once the constructor has returned.
   absl::Status Ready() const;
 
-  // --- What the node is made of ---
+  // --- The node's components ---
 
   Manager& manager() const { return *manager_; }
-  // Only after a successful Start, and not if NodeOptions::directory is "none".
+  // These need a successful Start, and a NodeOptions::directory other than "none".
   Directory& directory() const;
   Membership& members() const;
-  // What the members tell each other of themselves; `load` comes from the nodes.
+  // The values that members publish to each other. Each node publishes `load` automatically.
   SharedState& state() const;
   ActorSystem& actors() const;
   KindStarter& starter() const;
-  // Takes members in, and removes them, while the cluster runs.
+  // Adds and removes members while the cluster runs.
   GossipMembership& gossip() const;
   // Takes this member out of service without stopping it.
   MemberDrain& drain() const;

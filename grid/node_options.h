@@ -15,12 +15,14 @@
 namespace grid {
 
 struct NodeOptions {
-  // The name under which others reach us: "http://10.0.0.1:7420", or "10.0.0.1:7420". Required.
-  // A client may have any name.
+  // The name at which other nodes reach this one: "http://10.0.0.1:7420" or "10.0.0.1:7420".
+  // Required. A client's name need not be an address, but no other node may use the same name.
   std::string local = {};
-  // The names of all members, the same list everywhere, in any order. Our own may be among them.
+  // The names of all members, in any order. Every node needs the same list, which may include this
+  // node's own name.
   std::vector<std::string> members = {};
-  // We are no member: we dial the members, call their actors and host none.
+  // Makes this node a client instead of a member: it dials the members and calls their actors, but
+  // hosts no actors.
   bool client = false;
   // HOST:PORT to accept connections on. Empty: the address of `local`.
   std::string listen = {};
@@ -29,21 +31,21 @@ struct NodeOptions {
   std::string route = "/minio/grid/v1";        // path of the WebSocket
   std::string token_file = {};                 // the token that the members share
   std::vector<std::string> dictionaries = {};  // files, for compression
-  std::string tls_cert = {};                   // PEM files: ours, to listen under an https name
+  std::string tls_cert = {};                   // PEM files for listening under an https name
   std::string tls_key = {};
   std::string tls_key_passphrase_file = {};
-  std::string tls_ca = {};                // authorities that certify members; empty: the system's
+  std::string tls_ca = {};                // CAs that certify members; empty: the system's
   std::vector<std::string> without = {};  // extensions of the protocol not to offer, or "all"
   int io_threads = 1;                     // ManagerOptions::io_threads
   int workers = 8;                        // ManagerOptions::worker_threads
 
   // --- Names ---
-  // Where names are kept:
-  //   "hosted"                       by the members: one keeps them, and of three and more another
-  //                                  takes over when it is lost
-  //   "hosted:URL"                   by that member
+  // Where the directory of names is stored:
+  //   "hosted"                       on the members: one is the directory leader, and with three
+  //                                  or more members another takes over when the leader fails
+  //   "hosted:URL"                   on that member
   //   "etcd://HOST:PORT,HOST:PORT"   in etcd; etcds:// for TLS
-  //   "local"                        here, for this node alone
+  //   "local"                        in this process, for this node alone
   //   "none"                         nowhere: there are no names, and no actors
   std::string directory = "hosted";
   std::string etcd_user = {};
@@ -53,10 +55,10 @@ struct NodeOptions {
   std::string etcd_cert = {};
   std::string etcd_key = {};
   std::string etcd_key_passphrase_file = {};
-  // Names to hold while the node runs: "[shared:]NAME[=KEY:VALUE,...]".
+  // Names that the node registers while it runs: "[shared:]NAME[=KEY:VALUE,...]".
   std::vector<std::string> names = {};
-  // How long a member that has died keeps its names; until then its actors can't start elsewhere.
-  // Must be the same on all members.
+  // How long the names of a failed member stay registered. Its actors can't start on another member
+  // until then. Must be the same on all members.
   std::chrono::milliseconds lease{15'000};
 
   // --- Actors ---
@@ -67,14 +69,14 @@ struct NodeOptions {
   // (actor/isolated_processes.h).
   bool isolated_actors = false;
 
-  // How long Start waits until this node is a member. A hosted directory that has just begun takes
-  // members once all of them are there, or after `lease`: leave more time than that. 0: it returns
-  // once the node listens, and the node joins by itself.
+  // How long Start waits for this node to become a member. A newly started hosted directory admits
+  // members once all of them are present, or else after `lease`, so choose a longer time than
+  // `lease`. With 0, Start returns once the node listens, and the node joins in the background.
   std::chrono::milliseconds start_timeout{30'000};
   // How long Stop lets calls and actors finish.
   std::chrono::milliseconds drain_timeout{30'000};
 
-  // Options without a field above: limits, time-outs, clock, log, the program's own io_contexts.
+  // Options without a field above: limits, timeouts, clock, log, the program's own io_contexts.
   // A field above that is set takes precedence over the same one here.
   ManagerOptions manager = {};
 };

@@ -26,8 +26,9 @@ struct ServeOptions {
 };
 
 // Starts `manager`, listens (unless it is a client), waits for SIGTERM or SIGINT, drains and stops.
-// Returns the error of Start or Listen, or OK once all is over. Further signals end the process as
-// they do by default. Not on an I/O thread, nor if the program handles these signals itself.
+// Returns the error of Start or Listen, or OK once the manager has stopped. A further signal has
+// its default effect and ends the process. Do not call Serve on an I/O thread, or in a program that
+// handles these signals itself.
 absl::Status Serve(Manager& manager, const ServeOptions& options = {});
 
 // The same for a Node, whose options say where it listens and how long it drains. It does not wait

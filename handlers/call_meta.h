@@ -33,7 +33,8 @@ class KeptCallMeta {
     if (!meta.empty()) Keep(meta, pool);
   }
 
-  // The same, unless that would exceed the pool's budget: then false. Of an empty one.
+  // Copies `meta` like the constructor, but returns false if that would exceed the pool's budget.
+  // This object must be empty.
   bool TryKeep(const CallMeta& meta, BufferPool& pool) {
     return meta.empty() || TryKeepBytes(meta, pool);
   }

@@ -11,9 +11,9 @@
 
 namespace grid {
 
-// In the options of a request or stream: for what the caller sends. In a registration: for the
-// answers, whatever the caller chose. Errors are never compressed, nor are payloads that would not
-// become smaller by at least an eighth.
+// In the options of a request or stream, this applies to the caller's payloads. In a registration
+// it applies to the responses, whatever the caller chose. Errors are never compressed, nor are
+// payloads that would not become smaller by at least an eighth.
 //
 // A payload is compressed on the thread that calls Request, OpenStream or Write, or on which the
 // handler ends. If that is the connection's I/O thread, or if there is no connection yet, the I/O

@@ -31,7 +31,7 @@ struct Caller {
   InstanceId instance{};         // new with every start of that process
   std::string address = {};      // remote address of the socket, "127.0.0.1:4711"
   std::string tls_subject = {};  // subject of its TLS certificate; empty without one
-  // The number of the connection, from 1: this process never has two with the same. 0: none.
+  // The number of the connection, unique within this process and counted from 1. 0: no connection.
   uint64_t connection = 0;
 };
 
@@ -56,8 +56,8 @@ class RequestContext {
   TimePoint deadline() const { return deadline_; }
   // When the call was read from the connection, on the manager's clock.
   TimePoint received() const { return received_; }
-  // How long the call waited for a worker, on the manager's clock; 0 for what runs on the I/O
-  // thread.
+  // How long the call waited for a worker, on the manager's clock; 0 for a handler that runs on the
+  // I/O thread.
   std::chrono::nanoseconds queue_time() const { return queue_time_; }
 
   // The caller's trace and metadata. Empty if the caller sent none, or if one end does not offer
@@ -70,11 +70,11 @@ class RequestContext {
   std::string_view trace_state() const { return meta_.trace_state; }  // W3C's tracestate
   const CallMeta& meta() const { return meta_; }
 
-  // An empty Buffer of at least `capacity` bytes for the answer, from the manager's pool.
+  // An empty Buffer of at least `capacity` bytes for the response, from the manager's pool.
   Buffer NewBuffer(size_t capacity) const;
 
-  // True once nobody waits for the answer any more: the caller cancelled, the deadline passed, or
-  // the connection is gone. Work done after that is wasted.
+  // True once the caller no longer waits for the response: it has cancelled the call, the deadline
+  // has passed, or the connection is lost. Work done after that is wasted.
   bool cancelled() const { return cancelled_.load(std::memory_order_acquire); }
   // The reason; OK while cancelled() is false.
   absl::Status cancellation() const;
@@ -107,7 +107,7 @@ class RequestContext {
   void Finish();
   // For the runtime: a cheaper Finish for a plain function that has returned. No other thread may
   // use the context any more. So this needs no locked instruction, which would wait for all earlier
-  // stores, such as those of the answer.
+  // stores, such as those of the response.
   void FinishReturned();
 
  private:

@@ -1,7 +1,7 @@
-// Delivery: how far a failed call came, which decides whether a retry is safe.
+// Delivery: how far a failed call got, which decides whether a retry is safe.
 //
-// An absl::Status carries this class, and whether the error is the peer's, as a payload. So every
-// API of this library can return plain statuses:
+// An absl::Status carries this delivery class as a payload, together with a flag that says whether
+// the error came from the peer. Every API of this library can therefore return plain statuses:
 //
 //   absl::StatusOr<Buffer> reply = co_await peer.Request(kDiskInfo, payload);
 //   if (!reply.ok() && IsSafeToRetry(reply.status())) ...   // never ran on the peer
@@ -20,7 +20,7 @@ namespace grid {
 enum class Delivery {
   kNotSent,        // never left this process
   kRejected,       // the peer (or a local limit) refused it before anything ran
-  kMaybeExecuted,  // sent, and the answer was lost: time-out, cancellation, lost connection
+  kMaybeExecuted,  // sent, and the response was lost: timeout, cancellation, lost connection
   kExecuted,       // the handler ran and returned this error
 };
 

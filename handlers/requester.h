@@ -33,12 +33,12 @@
 namespace grid {
 
 struct RequestOptions {
-  // From the call until the answer; 1 ms to 49 days (longer is cut). 0: the manager's default (1
-  // minute). A negative time-out fails with kDeadlineExceeded, not sent.
+  // The time from the call until the response, 1 ms to 49 days; a longer time is reduced to that.
+  // 0: the manager's default (1 minute). A negative timeout fails with kDeadlineExceeded, not sent.
   std::chrono::milliseconds timeout{0};
-  // While there is no connection: wait for one until the time-out instead of failing at once.
+  // If there is no connection, the call waits for one until the timeout instead of failing at once.
   bool wait_for_ready = false;
-  Priority priority = Priority::kDefault;  // of the request and its answer
+  Priority priority = Priority::kDefault;  // of the request and its response
   Compression compression = {};            // of the request; see the warning in compression.h
   // The trace that the call belongs to. A handler passes on context.trace(), or a Child of it.
   TraceContext trace = {};
@@ -55,15 +55,15 @@ struct RequestOptions {
 };
 
 struct StreamOptions {
-  // True: the caller will Write, and CloseSend. False: the peer is told at once that nothing
-  // follows.
+  // True if the caller will call Write and CloseSend. If false, the peer is notified at once that
+  // no messages follow.
   bool has_input = false;
   // The handler's registered capacities (StreamSpec); both ends must agree, unless both offer the
   // extension `credits`.
   uint32_t in_capacity = 1;
   uint32_t out_capacity = 1;
-  // With the extension `credits`, instead of out_capacity: how much from the handler may wait
-  // unread.
+  // How much data from the handler may wait unread. With the extension `credits`, this replaces
+  // out_capacity.
   StreamWindow window = {};
   // The caller reads with ReadPiece. Where both ends offer the extensions `fragments` and
   // `credits`, messages from the handler may then have any length, and arrive in pieces.
@@ -86,9 +86,9 @@ class Requester {
   virtual ~Requester() = default;
 
   // Sends `payload` to `handler` and completes exactly once, with the reply (nil stays nil) or with
-  // a status that carries its delivery class (handlers/delivery.h). A handler's own error is remote
-  // and kExecuted, its text the message. The bytes are copied before Request returns (with an
-  // awaitable: when it is awaited). Any thread.
+  // a status that carries its delivery class (handlers/delivery.h). An error that the handler
+  // returned is marked remote and kExecuted, and has the handler's text as its message. The bytes
+  // are copied before Request returns (with an awaitable: when it is awaited). Any thread.
   //
   // The completion runs on its associated executor, by default on an I/O thread (do not block
   // there), and never inside Request. Cancellation through its cancellation slot completes with
@@ -116,8 +116,8 @@ class Requester {
   }
 
   // The same for threads that may block: waits for the reply and returns it. Fails with
-  // kFailedPrecondition, not sent, before the Start of the connection's manager, and on the
-  // manager's I/O threads, which would wait for themselves.
+  // kFailedPrecondition, not sent, if the connection's manager has not been started, or on one of
+  // the manager's I/O threads, where waiting would deadlock.
   absl::StatusOr<Buffer> RequestBlocking(HandlerId handler, PayloadRef payload,
                                          const RequestOptions& options = {}) const;
 

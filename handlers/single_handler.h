@@ -1,4 +1,4 @@
-// SingleHandler: a request and its answer as values. One definition, shared by both ends:
+// SingleHandler: a unary call with a typed request and response. Both ends share one definition:
 //
 //   struct DiskInfoRequest { std::string drive;  MSGPACK_DEFINE_MAP(drive); };
 //   struct DiskInfo { uint64_t total = 0, free = 0;  MSGPACK_DEFINE_MAP(total, free); };
@@ -37,7 +37,7 @@
 
 namespace grid {
 
-// An answer that the handler keeps and other threads may read at the same time, such as a cached
+// A response that the handler keeps and other threads may read at the same time, such as a cached
 // listing. It is encoded without a copy, and never recycled.
 template <typename T>
 using SharedResponse = std::shared_ptr<const T>;
@@ -66,8 +66,8 @@ class SingleHandler {
   // absl::Status. Plain functions run where `options` say, coroutines on the I/O thread. The
   // request is valid until the function has returned.
   //
-  // A request that can't be decoded is answered with an error that names its field; `function` is
-  // not called. Errors: those of Registrar::RegisterSingle.
+  // If a request can't be decoded, the caller gets an error that names the field, and `function` is
+  // not called. Register fails with the errors of Registrar::RegisterSingle.
   template <typename Function>
   absl::Status Register(Registrar& registrar, Function function,
                         RegisterOptions options = {}) const {
@@ -113,13 +113,13 @@ class SingleHandler {
     }
   }
 
-  // Calls the handler over `to`, a Connection or a Subroute, and completes with the answer.
-  // `request` is encoded before Call returns. A temporary `to` is kept; any other must live until
-  // the call is awaited.
+  // Calls the handler over `to`, a Connection or a Subroute, and completes with the response.
+  // `request` is encoded before Call returns. If `to` is a temporary, the call keeps it. Otherwise
+  // `to` must live until the call is awaited.
   //
   // Errors: those of Requester::Request, and
   //   kInvalidArgument, not sent  the request can't be encoded; may complete inside Call
-  //   kInvalidArgument, executed  the answer can't be decoded; names the field
+  //   kInvalidArgument, executed  the response can't be decoded; names the field
   template <typename To, internal::GivenAs<Req> Given = internal::InBraces<Req>,
             typename Token = asio::use_awaitable_t<>>
   auto Call(To&& to, Given&& request, RequestOptions options = {}, Token&& token = Token()) const {
@@ -137,7 +137,7 @@ class SingleHandler {
         std::move(encoded), options);
   }
 
-  // The same for threads that may block: waits for the answer and returns it. Fails where
+  // The same for threads that may block: waits for the response and returns it. Fails where
   // Requester::RequestBlocking does.
   absl::StatusOr<Resp> CallBlocking(const Requester& to, const Req& request,
                                     const RequestOptions& options = {}) const {

@@ -16,7 +16,8 @@
 //   }
 //
 // Reading gives the peer credit to send more. The stream's window (handlers/stream_window.h) limits
-// how much waits unread; with a version 1 peer its capacity in messages does.
+// how much data may wait unread. With a version 1 peer, the limit is the stream's capacity in
+// messages.
 #ifndef GRID_HANDLERS_STREAM_H_
 #define GRID_HANDLERS_STREAM_H_
 
@@ -65,8 +66,8 @@ class StreamBackend {
   virtual void CloseSend() = 0;
   virtual void Cancel() = 0;
   virtual void Finish(absl::Status status) = 0;
-  // The handle is gone: cancels the stream (caller) or finishes it with an error (handler), unless
-  // it has ended.
+  // Called when the handle is destroyed. Unless the stream has ended, this cancels it at the
+  // caller's end, and finishes it with an error at the handler's end.
   virtual void Abandon() = 0;
   virtual BytesView initial() const = 0;
   virtual bool draining() const { return false; }
@@ -76,17 +77,17 @@ class StreamBackend {
 class Stream {
  public:
   // An empty handle, as after a move: every operation fails with kFailedPrecondition. Read and
-  // Write then complete on the associated executor of their completion handler; without one, or if
-  // already there, before they return.
+  // Write then complete on the associated executor of their completion handler. If the handler has
+  // none, or the caller already runs on it, they complete before they return.
   Stream() = default;
   explicit Stream(std::shared_ptr<StreamBackend> backend) : backend_(std::move(backend)) {}
   Stream(Stream&&) noexcept = default;
   Stream& operator=(Stream&& other) noexcept;
   ~Stream();
 
-  // Completes with the next message; with nullopt when the other side sends no more and ended
-  // without error; with the stream's status when it failed. What arrived before an error is read
-  // first. Cancelling a Read completes it with kCancelled and loses no message.
+  // Completes with the next message, with nullopt if the other end has finished sending without an
+  // error, or with the stream's status if the stream has failed. Messages that arrived before an
+  // error are read first. Cancelling a Read completes it with kCancelled and loses no message.
   template <typename Token = asio::use_awaitable_t<>>
   auto Read(Token&& token = Token()) {
     return asio::async_initiate<Token, void(ReadResult)>(
@@ -147,7 +148,7 @@ class Stream {
   //
   // Fails with kFailedPrecondition if the peer does not read in pieces, by its choice or because
   // `fragments` or `credits` is off. Write fails with the same code in the middle of a message. End
-  // the message before the stream: otherwise the peer's ReadPiece fails with kDataLoss.
+  // the message before ending the stream, or the peer's ReadPiece fails with kDataLoss.
   // Cancellation has no effect once some of the part has been sent.
   template <typename Token = asio::use_awaitable_t<>>
   auto WritePiece(BytesView piece, bool last, Token&& token = Token()) {
@@ -170,8 +171,8 @@ class Stream {
   // Caller's end: nothing more will be written; the peer's Read ends after what was sent.
   // Idempotent.
   void CloseSend();
-  // Caller's end: gives the stream up. The peer's handler is told; pending operations complete with
-  // kCancelled. Idempotent.
+  // Caller's end: cancels the stream. The peer's handler is notified, and pending operations
+  // complete with kCancelled. Idempotent.
   void Cancel();
   // Handler's end, for a StreamStarter (other handlers return the status instead): ends the stream
   // after what was written. An error reaches the caller as that of a SingleFunction does.

@@ -15,8 +15,8 @@
 //   if (!changes.ok()) ...
 //   absl::Status ended = co_await changes->Results([](Change& change) { return Apply(change); });
 //
-// NoPayload leaves a part out: as Payload, the stream opens without one; as Req, the caller sends
-// nothing; as Resp, the handler sends nothing but its status.
+// NoPayload omits a part. If Payload is NoPayload, the stream opens without a payload. If Req is,
+// the caller sends no messages. If Resp is, the handler sends only its status.
 #ifndef GRID_HANDLERS_STREAM_HANDLER_H_
 #define GRID_HANDLERS_STREAM_HANDLER_H_
 
@@ -37,8 +37,8 @@
 
 namespace grid {
 
-// Messages that may wait unread in each direction; see StreamSpec. `in` counts only where the
-// caller sends.
+// The number of messages that may wait unread in each direction; see StreamSpec. `in` applies only
+// if the caller sends messages.
 struct StreamCapacities {
   uint32_t in = 1;
   uint32_t out = 1;
@@ -82,9 +82,9 @@ class StreamHandler {
   //   asio::awaitable<absl::Status>  (const Payload&, HandlerStream&, RequestContext&)   I/O thread
   //   void                           (Payload, HandlerStream, RequestContext&)           I/O thread
   //
-  // without the first argument where Payload is NoPayload. The first runs on the worker pool, and
-  // the status that it or the second returns ends the stream. The third returns at once, keeps the
-  // stream and calls Finish; the context is valid until then.
+  // Omit the first argument if Payload is NoPayload. The first form runs on the worker pool. With
+  // the first two forms, the returned status ends the stream. The third form returns at once, keeps
+  // the stream and calls Finish later; the context is valid until then.
   //
   // An opening payload that can't be decoded ends the stream with an error that names the field;
   // `function` is not called. Errors: those of Registrar::RegisterStream.

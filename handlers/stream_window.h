@@ -10,11 +10,11 @@ namespace grid {
 // both ends offer the extension `credits` (grid/PROTOCOL.md, "Extensions"). A message may be sent
 // while there is room for one message and one byte, so one larger than the window passes too.
 struct StreamWindow {
-  // Messages at first, at least 1. Grows in proportion to the bytes.
+  // The initial window in messages, at least 1. It grows in proportion to the window in bytes.
   uint32_t messages = 8192;
-  // Bytes of payload at first, at least 1. Doubles while the receiver reads more than a third of
-  // the window per round trip, up to `max_bytes`. Limits::max_window_bytes may keep it smaller, but
-  // not below 4 KiB, unless this value is.
+  // The initial window in bytes of payload, at least 1. It doubles, up to `max_bytes`, while the
+  // receiver reads more than a third of the window per round trip. Limits::max_window_bytes may
+  // keep it smaller, but never below 4 KiB or this value, whichever is less.
   uint64_t bytes = uint64_t{256} << 10;
   // The window grows up to this size. With a value of at most `bytes` it never grows.
   uint64_t max_bytes = uint64_t{16} << 20;

@@ -5,9 +5,9 @@
 //   stream.CloseSend();
 //   absl::Status ended = co_await stream.Results([](Ack& ack) { return Note(ack); });
 //
-// Everything said of Stream (handlers/stream.h) holds here: one Read and one Write at a time each,
-// dropping the caller's handle cancels. An awaitable Read or Write refers to this object until it
-// is awaited.
+// The rules of Stream (handlers/stream.h) apply: at most one Read and one Write may be pending, and
+// dropping the caller's handle cancels the stream. An awaitable Read or Write refers to this object
+// until it is awaited.
 #ifndef GRID_HANDLERS_TYPED_STREAM_H_
 #define GRID_HANDLERS_TYPED_STREAM_H_
 
@@ -42,9 +42,9 @@ class TypedStream {
   explicit TypedStream(Stream* stream, DecodeLimits limits = {})
       : borrowed_(stream), limits_(limits) {}
 
-  // Completes with the next value; with nullopt when the other side sends no more and ended without
-  // error; with kInvalidArgument, which names the field, for a message that can't be decoded (the
-  // next Read goes on behind it); otherwise with the stream's status.
+  // Completes with the next value, with nullopt if the other end has finished sending without an
+  // error, or with the stream's status if the stream has failed. A message that can't be decoded
+  // gives kInvalidArgument, which names the field; the next Read continues after that message.
   template <typename Token = asio::use_awaitable_t<>>
   auto Read(Token&& token = Token()) {
     static_assert(!std::is_same_v<In, NoPayload>, "this end of the stream reads nothing");
@@ -89,8 +89,8 @@ class TypedStream {
   }
 
   // Reads to the end, and calls `callback`, absl::Status(In&), with each value. Returns the first
-  // error of the callback, or else the status of the stream. An error cancels the stream at the
-  // caller's end; a handler returns the error, which ends the stream.
+  // error of the callback, or else the status of the stream. At the caller's end, an error cancels
+  // the stream. A handler ends the stream by returning the error.
   template <typename Callback>
   asio::awaitable<absl::Status> Results(Callback&& callback) {
     internal::WarnOfCaptures<Callback>();

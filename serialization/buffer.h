@@ -1,5 +1,5 @@
-// Buffer: a move-only handle to a block of bytes that carries its share of a pool's memory budget.
-// Dropping it gives the block and the budget back.
+// Buffer: a move-only handle to a block of bytes, which counts against its pool's memory budget.
+// Destroying the Buffer releases the block and its share of the budget.
 //
 // A Buffer may be moved between threads, but not used by two at once. Views taken from it (view(),
 // data()) are valid until it is destroyed, moved from or grown.
@@ -70,7 +70,7 @@ class Buffer {
     if (block_ != nullptr) internal::ReleaseBlock(block_);
   }
 
-  // A Buffer outside any pool. CopyOf keeps nil nil and empty empty.
+  // These create a Buffer outside any pool. CopyOf preserves the difference between nil and empty.
   static Buffer Unpooled(size_t size);
   static Buffer CopyOf(BytesView bytes);
   static Buffer CopyOf(std::string_view text) { return CopyOf(AsBytes(text)); }
@@ -121,8 +121,8 @@ class Buffer {
   // Buffer. Appending nil changes nothing; appending empty makes a nil Buffer empty.
   void Append(BytesView bytes);
 
-  // Takes the first `count` bytes off, at most size(), and moves none. Their place is headroom from
-  // then on, also after the Buffer has grown: it is no part of capacity().
+  // Removes the first `count` bytes, at most size(), without moving the others. Their space becomes
+  // headroom, which is not part of capacity() and remains when the Buffer grows.
   void DropFront(size_t count) {
     front_ += count;
     size_ -= count;

@@ -1,5 +1,5 @@
-// Actor: state that only one thread at a time works on. Its class has a handler for each type of
-// message:
+// Actor: an object that handles messages on one thread at a time. Its class has a handler for each
+// type of message:
 //
 //   class Counter final : public grid::Actor {
 //    public:
@@ -16,19 +16,19 @@
 //
 //   absl::StatusOr<Resp> (const Req&, ActorContext&)               or Resp, or absl::Status
 //   asio::awaitable<...> (const Req&, ActorContext&)               the same as a coroutine
-//   void                 (const Req&, Reply<Resp>, ActorContext&)  answers when it likes; also
+// responds at any time; also
 //                                                                  asio::awaitable<void>
 //
-// and copyable. The request lives until the handler has finished. An error that a handler returns
-// reaches the sender as kExecuted, even if it comes from a call that the handler made.
+// and must be copyable. The request lives until the handler has finished. An error that a handler
+// returns reaches the sender as kExecuted, even if it comes from a call that the handler made.
 //
 // An actor runs on the threads of its ActorSystem, never on two at once. At most
-// ActorOptions::concurrency of its handlers are under way at a time, by default one: the next
-// letter waits until the coroutine has ended.
+// ActorOptions::concurrency of its handlers are in progress at a time. The default is one, so the
+// next message waits until a coroutine handler has ended.
 //
-// Handlers must not block: other actors need the thread. If they block all threads for a second, a
-// warning is logged. Disk access and waiting for locks belong on threads of the program's own,
-// which answer through a Reply.
+// Handlers must not block, because other actors need the thread. If handlers block all threads for
+// a second, a warning is logged. Do disk access and wait for locks on the program's own threads,
+// and respond from there through a Reply.
 //
 // An exception is logged, and restarts or stops the actor (ActorOptions::on_exception). The sender
 // gets kInternal ("no reply" if the exception has destroyed the Reply).
@@ -59,16 +59,16 @@ namespace grid {
 
 namespace asio = boost::asio;
 
-// The answer to one message. It can be given once, on any thread, also after the handler has
-// returned. A Reply that is destroyed without an answer answers "no reply".
+// Sends the response to one message. It can be used once, on any thread, even after the handler has
+// returned. If a Reply is destroyed unused, the sender gets the error "no reply".
 template <typename Resp>
 class Reply {
  public:
   Reply(ReplyToken token, std::string_view type) : token_(std::move(token)), type_(type) {}
 
-  // False: the sender waits for no answer, or it was given.
+  // False if the sender expects no response, or the response has been sent.
   explicit operator bool() const { return static_cast<bool>(token_); }
-  // Answers like the return value of a handler. A second call has no effect.
+  // Responds with `answer`, as if a handler had returned it. A second call has no effect.
   void operator()(const absl::StatusOr<Resp>& answer) {
     internal::AnswerWith(token_, type_, answer);
   }
@@ -88,18 +88,19 @@ class Actor {
  public:
   virtual ~Actor() = default;
 
-  // Runs before the first message, also after a restart. An error stops the actor, and is what its
-  // start completes with; at a restart it counts as another failure. If the awaitable is not
-  // valid(), as by default, there is nothing to wait for.
+  // Runs before the first message, and again after each restart. An error stops the actor, and the
+  // start of the actor completes with that error. During a restart, an error counts as another
+  // failure. The default returns an awaitable that is not valid(), which means that there is
+  // nothing to wait for.
   virtual asio::awaitable<absl::Status> OnStart(ActorContext& context);
-  // Runs after the last message, before the name is given back; not after a failed OnStart, and not
-  // at a restart. `why`: OK when the actor was stopped; kInternal when an exception has stopped it;
-  // kAborted when its lease was lost: by now the actor must have stopped everything that needs the
-  // name.
+  // Runs after the last message, before the name is released. It does not run after a failed
+  // OnStart or at a restart. `why` is OK if the actor was stopped, kInternal if an exception
+  // stopped it, and kAborted if its lease was lost. In the last case the actor must by now have
+  // stopped all work that depends on holding the name.
   virtual void OnStop(const absl::Status& why);
 
-  // How one message is handled, for the ActorCell. The behaviour answers through the letter's
-  // ReplyToken; dropping `letter` answers "no reply".
+  // How one message is handled, for the ActorCell. The behaviour responds through the Letter's
+  // ReplyToken; dropping `letter` sends "no reply".
   using PlainBehaviour = std::function<void(Letter& letter, ActorContext& context)>;
   using CoroutineBehaviour =
       std::function<asio::awaitable<void>(Letter& letter, ActorContext& context)>;
@@ -112,10 +113,12 @@ class Actor {
   Actor(const Actor&) = delete;
   Actor& operator=(const Actor&) = delete;
 
-  // In the constructor or in OnStart. A second one for a type replaces the first.
+  // Registers the handler for `type`. Call it in the constructor or in OnStart. A second handler
+  // for a type replaces the first.
   template <typename Req, typename Resp, typename Function>
   void On(const MessageType<Req, Resp>& type, Function function);
-  // For letters of every other type, which are otherwise answered with kUnimplemented.
+  // Registers the handler for messages of all other types. Without it they fail with
+  // kUnimplemented.
   void OnOther(Behaviour behaviour) { other_ = std::make_unique<Behaviour>(std::move(behaviour)); }
 
  private:
@@ -128,18 +131,18 @@ class Actor {
   void Set(std::string_view type, Behaviour behaviour);
 
   absl::flat_hash_map<std::string, Behaviour> behaviours_;
-  // Letters of one type mostly come in a row. Null: none, or `behaviours_` has changed.
+  // Messages of one type mostly come in a row. Null: none, or `behaviours_` has changed.
   mutable const std::pair<const std::string, Behaviour>* last_found_ = nullptr;
   std::unique_ptr<Behaviour> other_;
 };
 
-// Makes an actor, when it starts and at every restart. Never null; an exception is the start's
-// error.
+// Creates an actor at its start and at every restart. It must not return null. If it throws, the
+// exception becomes the error of the start.
 using ActorFactory = std::function<absl::StatusOr<std::unique_ptr<Actor>>()>;
 
 namespace internal {
 
-// Answers with what a handler has returned.
+// Responds with what a handler has returned.
 template <typename Req, typename Resp, typename Returned>
 void AnswerReturned(Letter& letter, const MessageType<Req, Resp>& type, Returned&& returned) {
   if constexpr (std::is_same_v<std::decay_t<Returned>, absl::Status>) {
@@ -149,7 +152,7 @@ void AnswerReturned(Letter& letter, const MessageType<Req, Resp>& type, Returned
   }
 }
 
-// Calls `handle` with the request in a letter of `type`, or refuses a letter that can't be read.
+// Calls `handle` with the request in a message of `type`, or refuses a message that can't be read.
 template <typename Req, typename Resp, typename Handle>
 void WithRequest(Letter& letter, const MessageType<Req, Resp>& type, Handle handle) {
   // Only these keep no more memory than their message had bytes.
@@ -165,7 +168,7 @@ void WithRequest(Letter& letter, const MessageType<Req, Resp>& type, Handle hand
   }
 }
 
-// Reads the message, and calls `function`, which is given the Reply, or returns the answer.
+// Reads the message, and calls `function`, which is given the Reply, or returns the response.
 template <typename Req, typename Resp, typename Function>
 Actor::Behaviour BehaviourOf(const MessageType<Req, Resp>& type, Function function) {
   constexpr bool kReplies = std::is_invocable_v<Function&, const Req&, Reply<Resp>, ActorContext&>;

@@ -29,7 +29,8 @@ class ActorHandle {
   explicit ActorHandle(std::shared_ptr<internal::Resident> resident)
       : resident_(std::move(resident)) {}
 
-  // As the directory has it now. An actor with a shared name gets a new epoch after a lost lease.
+  // The actor's current registration in the directory. An actor with a shared name gets a new epoch
+  // after a lost lease.
   Target target() const;
   LeaseToken lease() const;
   bool running() const;
@@ -40,10 +41,10 @@ class ActorHandle {
     return internal::Initiate<Token, absl::Status>(token, &ActorHandle::StartWait, resident_, mode);
   }
 
-  // Completes once the actor has ended and its name is given back: with OK when it was stopped,
-  // otherwise with the error that ended it (kAborted: its lease was lost). A handler of the actor
-  // itself can't wait for that: co_await gives it kFailedPrecondition, and a future would block it
-  // for ever. The completion runs on its associated executor, otherwise on the control thread.
+  // Completes once the actor has ended and its name is released: with OK if it was stopped,
+  // otherwise with the error that ended it (kAborted if its lease was lost). The actor's own
+  // handlers can't wait for this: co_await gives them kFailedPrecondition, and a future would block
+  // them forever. The completion runs on its associated executor, otherwise on the control thread.
   template <typename Token = asio::use_awaitable_t<>>
   auto WaitStopped(Token&& token = Token()) const {
     return internal::Initiate<Token, absl::Status>(token, &ActorHandle::StartWait, resident_,

@@ -1,5 +1,5 @@
-// ActorSystem: hosts the actors of one process, and sends to actors of all processes. One for each
-// Manager.
+// ActorSystem: hosts the actors of one process, and sends messages to actors in any process. A
+// Manager has at most one.
 //
 //   absl::StatusOr<std::unique_ptr<ActorSystem>> system =
 //       ActorSystem::Make(manager, *directory, {.io = &io});           // before manager.Start()
@@ -62,9 +62,9 @@ struct ActorSystemOptions {
   int threads = -1;
 
   ActorLimits limits = {};
-  // How long Stop lets actors finish what waits in their mailboxes, before it kills them.
+  // How long Stop lets actors process the messages in their mailboxes before it kills them.
   std::chrono::milliseconds drain{30'000};
-  // The sending actor where To() names none; for a process that is there for one actor.
+  // The sending actor if To() names none. Useful for a process that runs a single actor.
   std::optional<Name> from = std::nullopt;
 
   // Null: the manager's real clock, DefaultLog. The clock must be the manager's.
@@ -78,9 +78,9 @@ struct ActorSystemOptions {
 
 class ActorSystem {
  public:
-  // Registers the handlers with `manager`, which must not have another system (kAlreadyExists).
-  // `directory` is that of the same member. Both must outlive the system. kInvalidArgument names
-  // the option.
+  // Registers the system's handlers with `manager`, which must not have another system
+  // (kAlreadyExists). `directory` must belong to the same member. Both must outlive the system.
+  // kInvalidArgument names the invalid option.
   static absl::StatusOr<std::unique_ptr<ActorSystem>> Make(Manager& manager, Directory& directory,
                                                            ActorSystemOptions options);
   // Kills all actors, as Stop does after `drain`. If the system has threads of its own, the
@@ -89,14 +89,16 @@ class ActorSystem {
   ActorSystem(const ActorSystem&) = delete;
   ActorSystem& operator=(const ActorSystem&) = delete;
 
-  const std::string& self() const;  // our member
+  const std::string& self() const;  // the name of this member
 
   // Registers `name`, starts the actor that `factory` makes (CoroutineActor makes one from a
   // coroutine), and completes once it runs. Errors:
-  //   kAlreadyExists: the name is held, perhaps by us. HolderOf(status) is the holder; it goes on.
-  //   kFailedPrecondition: the system is a client's, or was stopped.
-  //   kResourceExhausted names the limit.
-  //   Those of Directory::Register, and of the factory and OnStart, which give the name back.
+  //   kAlreadyExists: the name is held, possibly by this member. HolderOf(status) returns the
+  //     holder, which keeps running.
+  //   kFailedPrecondition: the system belongs to a client, or was stopped.
+  //   kResourceExhausted: a limit was reached, which the error names.
+  //   The errors of Directory::Register.
+  //   The errors of the factory and of OnStart. The name is released after these.
   template <internal::GivenAs<ActorOptions> Given = internal::InBraces<ActorOptions>,
             typename Token = asio::use_awaitable_t<>,
             std::convertible_to<ActorFactory> Factory = ActorFactory>
@@ -118,42 +120,47 @@ class ActorSystem {
                                                               std::move(name), given.Take());
   }
 
-  // A handle for sending to the targets of `selector`. If an argument is invalid (Selector::Check,
-  // Routing::Check, CallPolicy::Check), every verb fails with that error. `from`: the sending
-  // actor, for the receiver's Sender; none: ActorSystemOptions::from.
+  // Returns a handle for sending to the targets of `selector`. If an argument is invalid
+  // (Selector::Check, Routing::Check, CallPolicy::Check), every operation fails with that error.
+  // `from` is the sending actor that the receiver sees in Sender. It defaults to
+  // ActorSystemOptions::from.
   Recipients To(Selector selector, Routing routing = {}, CallPolicy policy = {},
                 std::optional<Name> from = std::nullopt) const;
 
-  // The same for the actor `name`. If that is not a valid name, every verb fails with that error.
+  // The same for the actor `name`. If the name is invalid, every operation fails with that error.
   Recipients To(std::string_view name, CallPolicy policy = {}) const;
 
-  // From now on a Call or Send to one name without an actor starts the actor through `starter`, if
-  // its Kind says so (Activation::OnCall). `starter` may be destroyed before the system.
+  // Enables activation on demand: a Call or Send to a single name that has no actor starts the
+  // actor through `starter`, if its Kind has Activation::OnCall. `starter` may be destroyed before
+  // the system.
   void StartCalleesBy(const KindStarter& starter);
 
   // The actors and mailboxes of this process, sorted by name, then epoch.
   std::vector<Entry> Residents() const;
 
-  // Marks all actors and mailboxes of this process kDraining, as Stop does first: Recipients skip
-  // them, but nothing ends. Returns their number. What starts later is not marked.
+  // Marks all actors and mailboxes of this process kDraining, as Stop does first, and returns their
+  // number. They keep running, but Recipients skip them. Actors and mailboxes that start later are
+  // not marked.
   size_t MarkDraining();
 
   // Ends everything, in this order:
   //   1. Starts are refused.
   //   2. Actors are marked kDraining, so that Recipients skip them, and finish their mailboxes
-  //      (StopMode::kAfterQueue); new letters get "closed, not executed". A Mailbox closes at once.
+  //      (StopMode::kAfterQueue); new messages get "closed, not executed". A Mailbox closes at
+  //      once.
   //   3. After `drain`, actors that have not finished are killed.
-  //   4. Names are given back, and verbs under way end with kCancelled.
-  // Completes once all have ended, with OK or with kDeadlineExceeded, which names the killed
-  // actors. Idempotent. An actor's own handler can't wait for that: co_await gives it
-  // kFailedPrecondition, and a future would block it for ever.
+  //   4. Names are released, and operations in flight end with kCancelled.
+  // Completes once all actors have ended, with OK or with kDeadlineExceeded, which names the killed
+  // actors. Idempotent. An actor's handler can't wait for Stop: co_await gives it
+  // kFailedPrecondition, and a future would block it forever.
   template <typename Token = asio::use_awaitable_t<>>
   auto Stop(Token&& token = Token()) {
     return internal::Initiate<Token, absl::Status>(token, &ActorSystem::BeginStop, core_);
   }
 
-  // What the destructor does, for a program that has to destroy the system on a thread of `io`. Not
-  // on such a thread itself: the coroutines of actors may need it to end. Idempotent.
+  // Does the work of the destructor in advance, for a program that has to destroy the system on a
+  // thread of `io`. Do not call Kill itself on such a thread, because the coroutines of actors may
+  // need that thread to end. Idempotent.
   void Kill();
 
   ActorStats Stats() const;

@@ -12,8 +12,8 @@
 //   }
 //   system.Start(name, CoroutineActor(Count));
 //
-// A letter counts as handled once the next Receive begins. Until then the next letter stays in the
-// actor's mailbox, and timers and stopping wait. ActorOptions::concurrency lets more letters
+// A message counts as handled once the next Receive begins. Until then the next message stays in
+// the actor's mailbox, and timers and stopping wait. ActorOptions::concurrency lets more messages
 // through at a time.
 //
 // When the actor is stopped, Receive fails, and the coroutine should end; StopMode::kKill also

@@ -1,5 +1,5 @@
-// Gathering: the results of one message to several targets, each as it comes. GatherResults: all of
-// them, by target.
+// Gathering: the results of one message to several targets, delivered as they arrive.
+// GatherResults: all such results together, by target.
 //
 //   Gathering<int64_t> sums = workers.Gather(kSum, numbers);
 //   for (;;) {
@@ -49,7 +49,7 @@ struct TargetResult {
 
 namespace internal {
 
-// Decodes an answer. What can't be decoded is kInvalidArgument, executed.
+// Decodes a response. What can't be decoded is kInvalidArgument, executed.
 template <typename Resp>
 absl::StatusOr<Resp> DecodeAnswer(const RawResult& raw, const DecodeLimits& limits) {
   if (!raw.answer.ok()) return raw.answer.status();
@@ -90,19 +90,19 @@ class GatherResults {
   // OK, or the reason why no target was asked, or kCancelled.
   const absl::Status& status() const { return status_; }
 
-  // Each target that was asked, with its answer or its error.
+  // Each target that was asked, with its response or its error.
   const Map& results() const { return results_; }
   auto begin() const { return results_.begin(); }
   auto end() const { return results_.end(); }
   bool empty() const { return results_.empty(); }
   size_t size() const { return results_.size(); }
-  // How many targets were given up because enough others had succeeded (Routing::First). They have
-  // no result here, as it is not known whether they would have failed; each may have been executed.
+  // How many calls were cancelled because enough others had succeeded (Routing::First). Their
+  // targets have no result here, because the outcome is unknown. Each call may have been executed.
   size_t cancelled() const { return cancelled_; }
 
-  // The names all of whose targets have succeeded: for Selector::Except.
+  // The names for which every target has succeeded. Pass them to Selector::Except for a retry.
   std::vector<Name> succeeded() const { return NamesWhere(true); }
-  // The others.
+  // The names for which at least one target has failed.
   std::vector<Name> failed() const { return NamesWhere(false); }
 
   // Adds the results of a later GatherAll, and takes its status. A success is never replaced. If a
@@ -150,7 +150,7 @@ class GatherResults {
   size_t cancelled_ = 0;
 };
 
-// A Gather under way. Move-only; dropping it cancels the targets that have no result yet. Any
+// A Gather in flight. Move-only; dropping it cancels the targets that have no result yet. Any
 // thread, one at a time.
 template <typename Resp>
 class Gathering {
@@ -168,12 +168,12 @@ class Gathering {
   }
   ~Gathering() { Drop(); }
 
-  // Completes with the next result: one for each target, in the order in which they arrive. At most
-  // ActorLimits::max_targets results wait to be read. Targets that were given up (Routing::First)
-  // have none. After the last result it completes with nothing, or with an error each time if no
-  // target was asked or the system was stopped. One Next at a time (a second one fails with
-  // kFailedPrecondition). Cancellation of any kind completes it with kCancelled and loses no
-  // result.
+  // Completes with the next result. There is one for each target, in the order of arrival, except
+  // for targets that were cancelled (Routing::First). At most ActorLimits::max_targets results wait
+  // to be read. After the last result, Next completes with nullopt; if no target was asked or the
+  // system was stopped, it completes with an error each time instead. Only one Next may be pending
+  // (a second one fails with kFailedPrecondition). Cancellation of any kind completes it with
+  // kCancelled and loses no result.
   template <typename Token = asio::use_awaitable_t<>>
   auto Next(Token&& token = Token()) {
     return internal::InitiateDecoded<Token, absl::StatusOr<std::optional<internal::RawResult>>>(

@@ -9,21 +9,21 @@
 //     IsolatedProcesses processes({.io = &io});
 //     KindHost host(std::move(kinds), actors, {.io = &io, .isolate = processes.isolate()});
 //
-// Name, mailbox and lease stay with the host. An ordinary actor there passes letters on, as many at
-// a time as the Kind's concurrency, and returns the answers. An exception of the actor restarts or
-// stops it as everywhere.
+// The name, the mailbox and the lease stay in the host process. A proxy actor there forwards
+// messages, as many at a time as the Kind's concurrency allows, and returns the responses. An
+// exception restarts or stops the actor, as it does for any other actor.
 //
-// A process ends with its actor and with the host. If it dies before, the letters under way fail
-// (kUnavailable, maybe executed), and the host treats that as an exception of the actor: it
-// restarts in a new process, or stops, as the Kind's ActorOptions::on_exception says. Other actors
-// go on. If a handler hangs, its sender waits until the deadline, and the process ends when the
-// actor is stopped. What the process writes to standard error goes to the host's log.
+// A process ends when its actor or the host ends. If it dies earlier, the messages in flight fail
+// (kUnavailable, maybe executed), and the host treats that as an exception of the actor: the actor
+// restarts in a new process or stops, as the Kind's ActorOptions::on_exception says. Other actors
+// keep running. If a handler hangs, its sender waits until the deadline, and the process ends when
+// the actor is stopped. The standard error of the process goes to the host's log.
 //
 // In the process, the actor's lease ends when the host's does, by the same clock. The actor's
 // context has no system unless RunIsolatedActor is given a `client` (isolated_client.h). When the
-// actor is stopped, its name is given back once the process has ended: after OnStop, or `stop`
-// later, when the process is killed. StopMode::kKill and a lost lease kill it at once, without
-// OnStop.
+// actor is stopped, its name is released once the process has ended. That happens after OnStop, or
+// when the process is killed because the time `stop` has passed. StopMode::kKill and a lost lease
+// kill the process at once, without OnStop.
 //
 // POSIX. Any thread, but the destructor must run on a thread that runs `io`, or while none does. It
 // kills the processes that are left, and waits for them.
@@ -52,8 +52,8 @@ class ProcessRunner;
 
 struct IsolatedProcessesOptions {
   // Starts the processes and reads from them. It must outlive the IsolatedProcesses and its actors.
-  // Each thread that runs it must do so as long as there are processes: the kernel ends a process
-  // with the thread that has started it. Required.
+  // Each thread that runs it must keep doing so while processes exist, because the kernel ends a
+  // process when the thread that started it ends. Required.
   boost::asio::io_context* io = nullptr;
   // The program to run, which needs the hook and the same kinds.
   std::string program = "/proc/self/exe";
@@ -66,7 +66,7 @@ struct IsolatedProcessesOptions {
   std::chrono::milliseconds stop{5'000};
 
   size_t max_processes = 100;                  // beyond it starts fail, kResourceExhausted
-  size_t max_frame_bytes = size_t{128} << 20;  // of one letter or answer, with its header
+  size_t max_frame_bytes = size_t{128} << 20;  // of one message or response, with its header
   size_t max_line_bytes = 4096;                // of standard error; longer lines are split
   std::shared_ptr<LogSink> log = nullptr;      // null: DefaultLog
 };
@@ -81,7 +81,7 @@ struct IsolatedProcessesStats {
   uint64_t killed = 0;          // processes that had not stopped in time
   uint64_t letters = 0;
   uint64_t process_limit = 0;  // starts refused because of max_processes
-  uint64_t frame_limit = 0;    // letters refused because of max_frame_bytes
+  uint64_t frame_limit = 0;    // messages refused because of max_frame_bytes
 };
 
 class IsolatedProcesses {
@@ -97,9 +97,9 @@ class IsolatedProcesses {
   const std::shared_ptr<internal::ProcessRunner> runner_;
 };
 
-// Returns nothing in the host program itself. In the process of an actor it runs the actor, and
-// ends the process; a value that it returns is the status to exit with. Call it before threads are
-// started or files opened. `client`: how the actor reaches others; null: it does not.
+// Returns nullopt in the host program. In the process of an actor it runs the actor and ends the
+// process; if it returns a value, exit with that status. Call it before starting threads or opening
+// files. `client` lets the actor send to other actors, which it can't do if `client` is null.
 std::optional<int> RunIsolatedActor(int argc, char** argv, const KindTable& kinds,
                                     const IsolatedClientFunction& client = nullptr);
 

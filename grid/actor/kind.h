@@ -1,5 +1,5 @@
-// Kind: how the actors below one path start: their factory, on which member, when, and who may ask
-// for it.
+// Kind: describes the actors below one path: their factory, on which member and when they start,
+// and which callers may start them.
 //
 //   Kind cart{.path = *Path::Parse("shop/cart"),
 //             .factory = [](const StartArguments& start) { return MakeCart(start.parameters); },
@@ -32,17 +32,18 @@
 
 namespace grid {
 
-// The parameters of a start, by key; as many, and as large, as attributes. The factory and the
-// filter get all of them. Those whose key begins with "_" are hidden, and appear in no listing and
-// no log; the others are in the directory as attributes kParameterPrefix + key.
+// The parameters of a start, by key. Their number and size have the same limits as attributes. The
+// factory and the admission filter get all of them. A parameter whose key begins with "_" is
+// hidden, and appears in no listing and no log. The others are stored in the directory as the
+// attributes kParameterPrefix + key.
 using StartParameters = std::map<std::string, std::string>;
 inline constexpr char kParameterPrefix[] = "start.";
 // kInvalidArgument names the parameter and the limit.
 absl::Status CheckStartParameters(const StartParameters& parameters);
-// Without the hidden ones.
+// Returns `parameters` without the hidden ones.
 StartParameters VisibleParameters(const StartParameters& parameters);
 
-// Selectors of what an actor works with, by the names that its factory uses.
+// Selectors for the resources that an actor works with, under the names that its factory uses.
 using Resources = std::map<std::string, Selector>;
 inline constexpr size_t kMaxResources = 64;
 
@@ -50,7 +51,7 @@ struct StartArguments {
   Name name;
   StartParameters parameters = {};
   Resources resources = {};  // the Kind's, overridden by those of the start
-  Caller caller = {};        // the process that asked; our own has no address
+  Caller caller = {};        // the requesting process; no address if it is this one
   // The start asks for a process of its own, whatever the Kind's placement says.
   bool isolated = false;
 };
@@ -58,24 +59,25 @@ struct StartArguments {
 // When the actors of a Kind start.
 class Activation {
  public:
-  // Returns how many actors are to run. Called on the thread of the Patrol. An exception is logged,
-  // and the last count stays.
+  // Returns how many actors should run. It is called on the thread of the supervisor (Patrol). If
+  // it throws, the exception is logged and the last count stays in force.
   using CountFunction = std::function<size_t(const MembershipView&)>;
 
   Activation() = default;  // Explicit
-  // Each actor by a start of its own (KindStarter::Start).
+  // Each actor is started explicitly, with KindStarter::Start.
   static Activation Explicit() { return Activation(); }
-  // Each actor by its first message: a Call or Send to its name while no actor has it. The sender's
-  // ActorSystem must know a KindStarter (ActorSystem::StartCalleesBy). It ends after `idle` without
-  // a message, unless Kind::options says otherwise, and the next message starts it again.
+  // Each actor is started by its first message: a Call or Send to its name while no actor holds
+  // that name. The sender's ActorSystem needs a KindStarter (ActorSystem::StartCalleesBy). The
+  // actor ends after `idle` without a message, unless Kind::options says otherwise, and the next
+  // message starts it again.
   static Activation OnCall(std::chrono::milliseconds idle = std::chrono::minutes(15)) {
     Activation activation;
     activation.on_call_ = true;
     activation.idle_ = idle;
     return activation;
   }
-  // `count` actors are kept running, named <path>/0, /1, ... by a Patrol. A Node makes it by
-  // itself, other programs with count() (patrol.h).
+  // A supervisor (Patrol) keeps `count` actors running, named <path>/0, <path>/1 and so on. A Node
+  // creates the supervisor automatically. Other programs create it with count() (patrol.h).
   static Activation Count(size_t count) {
     return Count([count](const MembershipView&) { return count; });
   }
@@ -85,8 +87,9 @@ class Activation {
     return activation;
   }
 
-  // One actor is kept running on each member that hosts the Kind, and that its placement's `with`
-  // admits: when members come and go, too. They have the names of Count, in any order.
+  // One actor is kept running on each member that hosts the Kind and matches the `with` attributes
+  // of its placement, also as members join and leave. The actors are named as with Count, and any
+  // of them may run on any of these members.
   static Activation EachMember() {
     Activation activation;
     activation.each_member_ = true;
@@ -107,10 +110,10 @@ class Activation {
 };
 
 struct Kind {
-  // Never null; an exception is an error of the start.
+  // Must not return null. If it throws, the exception becomes the error of the start.
   using Factory = std::function<absl::StatusOr<std::unique_ptr<Actor>>(const StartArguments&)>;
-  // An error or an exception refuses the start, rejected. The code is kPermissionDenied if the
-  // filter says so, otherwise kFailedPrecondition.
+  // An error or an exception refuses the start, with the delivery class kRejected. The code is
+  // kPermissionDenied if the filter returned that code, otherwise kFailedPrecondition.
   using AdmissionFilter = std::function<absl::Status(const StartArguments&)>;
 
   // Names below it are of this kind; two segments or more.

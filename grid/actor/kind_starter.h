@@ -11,7 +11,7 @@
 // Any thread, but the destructor must run on a thread that runs `io`, or while none does.
 // Completions run on their associated executor, otherwise on the starter's thread (do not block
 // there). The Directory, the Membership and the Manager must outlive the starter. Its destructor
-// completes what is under way with kCancelled.
+// completes what is in flight with kCancelled.
 #ifndef GRID_GRID_ACTOR_KIND_STARTER_H_
 #define GRID_GRID_ACTOR_KIND_STARTER_H_
 
@@ -51,16 +51,17 @@ class MemberCaller;
 
 struct StartRequest {
   Name name;
-  // Nothing: the placement of the Kind, if this process hosts it (KindStarterOptions::host),
-  // otherwise Spread. An isolated placement gives the actor a process of its own, as every actor of
-  // an isolated Kind has. A member that can't start processes refuses (kUnimplemented, rejected).
-  // An actor that runs already stays as it is.
+  // If unset, the placement is that of the Kind if this process hosts it
+  // (KindStarterOptions::host), and otherwise Spread. An isolated placement gives the actor a
+  // process of its own, which every actor of an isolated Kind also gets. A member that can't start
+  // processes refuses (kUnimplemented, rejected). An actor that is already running is not affected.
   std::optional<Placement> placement = {};
   StartParameters parameters = {};
   Resources resources = {};
   CallPolicy policy = {};
   std::string caller = {};  // for Placement::NearCaller; empty: our own member
-  // Actors of the kind on each member, for Spread and Least. Nothing: the directory is asked.
+  // The number of actors of the kind on each member, for Spread and Least. If unset, the directory
+  // is queried.
   std::optional<std::map<std::string, size_t>> running = {};
 };
 
@@ -77,7 +78,7 @@ struct StopRequest {
   StopMode mode = StopMode::kAfterQueue;
   // An actor that has not stopped by then is killed. 0: it is never killed.
   std::chrono::milliseconds limit{30'000};
-  std::chrono::milliseconds timeout{60'000};  // for the answer
+  std::chrono::milliseconds timeout{60'000};  // for the response
 };
 
 struct StopResult {
@@ -95,8 +96,8 @@ struct KindStarterStats {
 };
 
 struct KindStarterOptions {
-  // The starter's thread. If several threads run the io_context, they take turns. It must exist
-  // until the starter is gone and the manager has stopped. Required.
+  // Runs the starter. If several threads run the io_context, the starter uses one at a time. It
+  // must exist until the starter is destroyed and the manager has stopped. Required.
   boost::asio::io_context* io = nullptr;
   KindHost* host = nullptr;       // of this process, if it has one; must outlive the starter
   size_t max_under_way = 10'000;  // starts; beyond it kResourceExhausted, not sent
@@ -115,8 +116,8 @@ class KindStarter {
   KindStarter(const KindStarter&) = delete;
   KindStarter& operator=(const KindStarter&) = delete;
 
-  // Completes with where the actor runs, whether it was started or ran already. An error carries
-  // its delivery class and, if a member answered, the member's name:
+  // Completes with the actor's location, whether it was started or was already running. An error
+  // carries its delivery class and, if a member responded, the member's name:
   //   kPermissionDenied or kFailedPrecondition, rejected: the admission filter refused.
   //   kUnavailable, not sent: no member fits.
   //   kNotFound, rejected: the member does not have the kind.
@@ -132,8 +133,9 @@ class KindStarter {
                                                                   this, given.Take());
   }
 
-  // Completes once the actor has stopped and its name is given back. kNotFound, rejected: it is not
-  // there. A stop is not retried. Cancellation ends the wait, not the stop.
+  // Completes once the actor has stopped and its name is released. Fails with kNotFound, rejected,
+  // if the member does not have the actor. A stop is not retried. Cancellation ends the wait, not
+  // the stop.
   template <internal::GivenAs<StopRequest> Given = internal::InBraces<StopRequest>,
             typename Token = asio::use_awaitable_t<>>
   auto Stop(Given&& request, Token&& token = Token()) {

@@ -1,8 +1,8 @@
-// Letter: one message on its way to one actor. ReplyToken: the right to answer it, once.
+// Letter: one message on its way to one actor. ReplyToken: the right to respond to it, once.
 //
-// A letter holds the bytes of the message and, if its sender waits, a ReplyToken. The receiver
-// answers the letter or drops it, which answers "no reply" at once, so that no sender waits in
-// vain.
+// A Letter holds the bytes of the message and, if its sender waits, a ReplyToken. The receiver
+// either responds or drops the Letter. Dropping it sends the error "no reply" at once, so that the
+// sender does not wait in vain.
 //
 //   if (letter.Is(kAdd)) {
 //     absl::StatusOr<Add> add = letter.Read(kAdd);
@@ -43,23 +43,24 @@
 
 namespace grid {
 
-// Who sent a letter.
+// The sender of a message.
 struct Sender {
   // The sending process, as its connection states it. For a sender in this process only `host` is
-  // set, to our own member.
+  // set, to this member's name.
   Caller process = {};
-  // The sending actor, if an actor sent the letter. The process claims this; it is not verified.
+  // The sending actor, if an actor sent the message. The sending process states this; it is not
+  // verified.
   std::optional<Name> actor = {};
-  // If the letter was published, its number. The process claims this as well.
+  // The number of the message, if it was published. This is not verified either.
   std::optional<Publication> publication = {};
-  // Trace and metadata of the letter (Recipients::With); null: none.
+  // Trace and metadata of the message (Recipients::With); null: none.
   std::shared_ptr<const KeptCallMeta> meta = {};
 };
 
-// What the sender of a letter gets: an answer, or an error with its delivery class.
+// The result that the sender gets: a response, or an error with its delivery class.
 using LetterOutcome = absl::StatusOr<Buffer>;
 
-// Tells the receiver of a letter whether the sender has given up waiting for the answer. Any
+// Tells the receiver of a message whether the sender has stopped waiting for the response. Any
 // thread.
 class Cancellation {
  public:
@@ -87,15 +88,15 @@ class Cancellation {
   std::vector<Callback> callbacks_ ABSL_GUARDED_BY(mutex_);
 };
 
-// Receives the outcome of a letter. Complete is called once, on any thread, perhaps inside the
-// function that delivers the letter.
+// Receives the outcome of a message. Complete is called once, on any thread, perhaps inside the
+// function that delivers the message.
 class OutcomeSink {
  public:
   virtual ~OutcomeSink() = default;
   virtual void Complete(LetterOutcome outcome) = 0;
-  // Null if the letter can't be cancelled.
+  // Null if the message can't be cancelled.
   virtual std::shared_ptr<Cancellation> cancellation() { return nullptr; }
-  // An empty Buffer for an answer of about `bytes`. Complete must follow without delay.
+  // An empty Buffer for a response of about `bytes`. Complete must follow without delay.
   virtual Buffer NewBuffer(size_t bytes);
 };
 
@@ -103,15 +104,16 @@ namespace internal {
 
 class LetterCounters;
 
-// Tells the actor that handles a letter about the answer, from the ReplyToken. Any thread.
+// Tells the actor that handles a message about the response, from the ReplyToken. Any thread.
 class AnswerObserver {
  public:
   virtual ~AnswerObserver() = default;
-  // Called before an answer is given, and may replace it. `heard`: the sender waits for it.
+  // Called before a response is sent, and may replace it. `heard` is true if the sender waits for
+  // it.
   virtual void OnAnswer(LetterOutcome& outcome, bool heard) = 0;
-  // The letter was dropped while its sender waits. OnAnswer comes next.
+  // The message was dropped while its sender waits. OnAnswer comes next.
   virtual void OnNoReply() = 0;
-  // The answer can't be encoded. OnAnswer comes next, with `error`.
+  // The response can't be encoded. OnAnswer comes next, with `error`.
   virtual void OnUnencodable(const absl::Status& error) = 0;
 };
 
@@ -129,30 +131,32 @@ class ReplyToken {
     counters_ = other.counters_;
     return *this;
   }
-  // Answers "no reply", unless it was answered.
+  // Sends the error "no reply", unless a response was sent.
   ~ReplyToken() {
     if (sink_ != nullptr) Drop();
   }
 
-  // False: no sender waits, or the answer was given.
+  // False if no sender waits, or the response has been sent.
   explicit operator bool() const { return sink_ != nullptr; }
 
-  // Gives the answer. If no sender waits, an error is logged, and nothing else happens. An error
-  // without a delivery class is the actor's own, kExecuted. For an error that comes from another
-  // call, and carries the class of that, use Fail.
+  // Sends the response. If no sender waits, an error is logged and nothing else happens. An error
+  // without a delivery class counts as the actor's own, kExecuted. To pass on the error of another
+  // call, which carries that call's class, use Fail.
   void Answer(LetterOutcome outcome);
-  // Answers with an error of the actor's own: kExecuted, whatever class it carries.
+  // Responds with an error of the actor's own. The sender sees kExecuted, whatever class `error`
+  // carries.
   void Fail(const absl::Status& error);
-  // Answers that nothing was done: kRejected.
+  // Responds that the message was not executed (kRejected).
   void Refuse(const absl::Status& why);
-  // Answers that the answer to a `type` can't be encoded: kInternal, kExecuted, and logged.
+  // Responds that the response to a message of `type` can't be encoded (kInternal, kExecuted), and
+  // logs that.
   void FailEncoding(std::string_view type, const absl::Status& why);
 
   // As OutcomeSink's. A sender must be waiting.
   Buffer NewBuffer(size_t bytes) { return sink_->NewBuffer(bytes); }
 
-  // For the actor that begins to handle the letter: `observer` is told of the answer, once. The
-  // first observer stays. `counters` may be null, and lives as long as `observer`.
+  // For the actor that begins to handle the message: `observer` is notified of the response, once.
+  // Only the first observer is kept. `counters` may be null, and must live as long as `observer`.
   void Observe(std::shared_ptr<internal::AnswerObserver> observer,
                internal::LetterCounters* counters = nullptr) {
     if (observer_ != nullptr) return;
@@ -168,23 +172,23 @@ class ReplyToken {
   internal::LetterCounters* counters_ = nullptr;  // only with an observer
 };
 
-// "no reply": kInternal, kExecuted. The receiver has dropped the letter.
+// "no reply": kInternal, kExecuted. The receiver has dropped the message.
 absl::Status NoReplyError();
 // "closed, not executed": kUnavailable, kRejected.
 absl::Status ClosedError(std::string_view name);
-// Whether `status` is a ClosedError, so that this target takes no more letters. False if an actor
-// has passed on the error of a call of its own.
+// Whether `status` is a ClosedError, which means that the target accepts no more messages. False if
+// an actor has only passed on such an error from a call that it made.
 bool IsClosed(const absl::Status& status);
 
 struct Letter {
   static constexpr TimePoint kNoDeadline = TimePoint::max();
 
-  // The name of the letter's type begins at `offset`, and the body follows it.
+  // The name of the message's type begins at `offset`, and the body follows it.
   Buffer message = {};
   uint32_t offset = 0;
   uint32_t type_bytes = 0;
   bool nil_body = false;  // there is no body, not even an empty one
-  // When the sender gets its acknowledgement: at once, when the letter is in the mailbox, or when
+  // When the sender gets its acknowledgement: at once, when the message is in the mailbox, or when
   // it was processed.
   Acknowledgement acknowledge = Acknowledgement::kProcessed;
   TimePoint deadline = kNoDeadline;
@@ -193,12 +197,12 @@ struct Letter {
   ReplyToken reply = {};
   TimePoint arrived = {};  // when it was read from the connection, or put into its mailbox
 
-  // Valid until the letter is changed or moved. A moved-from letter has an empty type.
+  // Valid until the Letter is changed or moved. A moved-from Letter has an empty type.
   std::string_view type() const {
     return message.is_nil() ? std::string_view() : AsText(content().first(type_bytes));
   }
   BytesView body() const { return nil_body ? BytesView() : content().subspan(type_bytes); }
-  // The type's name and the body: what a copy of the letter needs, and what a mailbox counts.
+  // The type's name and the body: what a copy of the message needs, and what a mailbox counts.
   // `message` may have other bytes in front of them.
   BytesView content() const { return message.view().subspan(offset); }
 
@@ -206,12 +210,12 @@ struct Letter {
   bool Is(const MessageType<Req, Resp>& type) const {
     return this->type() == type.name();
   }
-  // Decodes the message. kInvalidArgument names the field that can't be read, or the type that the
-  // letter has instead.
+  // Decodes the message. kInvalidArgument names the field that can't be decoded or, if the message
+  // has another type, that type.
   template <typename Req, typename Resp>
   absl::StatusOr<Req> Read(const MessageType<Req, Resp>& type) const;
-  // Answers with a value of the type's, or with an error of the actor's own (kExecuted). A value
-  // that can't be encoded is answered with kInternal, kExecuted.
+  // Responds with a value, or with an error of the actor's own (kExecuted). If the value can't be
+  // encoded, the sender gets kInternal, kExecuted.
   template <typename Req, typename Resp>
   void Answer(const MessageType<Req, Resp>& type,
               const std::type_identity_t<absl::StatusOr<Resp>>& answer);

@@ -1,4 +1,4 @@
-// Mailbox: a name that gets letters without an actor; the program reads them.
+// Mailbox: a named message queue without an actor. The program reads the messages itself.
 //
 //   absl::StatusOr<Mailbox> mailbox = co_await system.OpenMailbox(*Name::Parse("shop/orders/in"));
 //   for (;;) {
@@ -9,9 +9,9 @@
 //     else letter->Answer(kOrder, Take(*order));
 //   }
 //
-// It has the same bounded queue as an actor (MailboxOptions). When it closes, waiting letters are
-// answered "closed, not executed", and the name is given back. A lost lease closes it if the name
-// is exclusive; a shared name is registered again. Any thread.
+// It has the same bounded queue as an actor (MailboxOptions). When it closes, waiting messages fail
+// with "closed, not executed", and the name is released. If the lease is lost, a mailbox with an
+// exclusive name closes, and one with a shared name is registered again. Any thread.
 #ifndef GRID_GRID_ACTOR_MAILBOX_H_
 #define GRID_GRID_ACTOR_MAILBOX_H_
 
@@ -51,11 +51,11 @@ class Mailbox {
   uint64_t epoch() const;
   const LeaseToken& lease() const;
 
-  // Completes with the next letter, the oldest first; letters whose senders have given up are
-  // skipped. Fails with kCancelled once the mailbox was closed, with kAborted once the lease of an
-  // exclusive name was lost, and with kFailedPrecondition while another Receive is under way.
-  // Terminal or partial cancellation completes it with kCancelled and loses no letter. The
-  // completion runs on its associated executor, otherwise on the system's threads.
+  // Completes with the oldest message, skipping those whose senders no longer wait. Fails with
+  // kCancelled once the mailbox was closed, with kAborted once the lease of an exclusive name was
+  // lost, and with kFailedPrecondition while another Receive is pending. Terminal or partial
+  // cancellation completes it with kCancelled and loses no message. The completion runs on its
+  // associated executor, otherwise on the system's threads.
   template <typename Token = asio::use_awaitable_t<>>
   auto Receive(Token&& token = Token()) {
     return internal::Initiate<Token, absl::StatusOr<Letter>>(token, &internal::StartReceive, end_);

@@ -1,13 +1,13 @@
-// MemberDrain: takes our member out of service without ending anything. Starts are refused,
+// MemberDrain: takes this member out of service without stopping anything. Starts are refused,
 // placement leaves the member out, and Recipients skip its actors. These are the first steps of
-// stopping a member; other members may ask for them, too:
+// stopping a member. Other members can request them, too:
 //
 //   MemberDrain drain(host, actors, *members);
 //   absl::Status status = drain.Serve(manager);      // before manager.Start()
 //   absl::Status told = co_await drain.Drain();      // our own
 //   auto marked = co_await DrainMember(manager.Connection("http://b:1"), timeout);   // another one
 //
-// A member drains until its process is started anew. Any thread.
+// A member keeps draining until its process is restarted. Any thread.
 #ifndef GRID_GRID_ACTOR_MEMBER_DRAIN_H_
 #define GRID_GRID_ACTOR_MEMBER_DRAIN_H_
 
@@ -37,13 +37,13 @@ class MemberDrain {
   MemberDrain(const MemberDrain&) = delete;
   MemberDrain& operator=(const MemberDrain&) = delete;
 
-  // Registers handler 235, for other members: a client is refused, kPermissionDenied. Errors: those
-  // of Registrar::RegisterSingle.
+  // Registers handler 235, which serves other members and refuses clients with kPermissionDenied.
+  // Errors: those of Registrar::RegisterSingle.
   absl::Status Serve(Registrar& registrar);
 
   // Completes with the number of actors that were marked, once other members can see that this one
-  // drains. Fails as Membership::Change does: our member drains all the same, and the others are
-  // told as soon as that is possible. Idempotent.
+  // is draining. Errors are those of Membership::Change. After an error this member still drains,
+  // and the others are notified as soon as possible. Idempotent.
   template <typename Token = asio::use_awaitable_t<>>
   auto Drain(Token&& token = Token()) {
     return internal::Initiate<Token, absl::StatusOr<uint64_t>>(token, &MemberDrain::StartDrain,
@@ -62,9 +62,9 @@ void StartDrainMember(const Connection& member, std::chrono::milliseconds timeou
                       Completion<absl::StatusOr<uint64_t>> completion);
 }
 
-// Asks `member` to drain, and completes as its Drain does. Fails with kPermissionDenied, rejected,
-// if we are a client, or with the reason why the member was not reached, after `timeout` at the
-// latest. Each error carries its delivery class.
+// Asks `member` to drain, and completes with the result of its Drain. Fails with kPermissionDenied,
+// rejected, if this node is a client. If the member is unreachable, fails with the reason, after
+// `timeout` at the latest. Each error carries its delivery class.
 template <typename Token = asio::use_awaitable_t<>>
 auto DrainMember(const Connection& member, std::chrono::milliseconds timeout,
                  Token&& token = Token()) {

@@ -1,11 +1,11 @@
-// MessageType: a type of message for actors, and the type of its answer. One definition, shared by
-// both ends:
+// MessageType: a type of message for actors, and the type of its response. One definition, shared
+// by both ends:
 //
 //   struct Add { int64_t by = 0;  MSGPACK_DEFINE_MAP(by); };
 //   inline constexpr grid::MessageType<Add, int64_t> kAdd{"counter.add"};
 //
 // The name travels with the message and selects the handler. An actor without a handler for it
-// answers with an error. Values are encoded as those of typed handlers (serialization/codec.h), by
+// responds with an error. Values are encoded as for typed handlers (serialization/codec.h), by
 // default as MessagePack. Any thread.
 #ifndef GRID_GRID_ACTOR_MESSAGE_TYPE_H_
 #define GRID_GRID_ACTOR_MESSAGE_TYPE_H_
@@ -28,8 +28,8 @@ class MessageType {
   using Request = Req;
   using Response = Resp;
 
-  // `name`: 1 to kMaxMessageTypeBytes bytes that live for ever. `limits` apply to what either end
-  // decodes.
+  // `name` has 1 to kMaxMessageTypeBytes bytes, which must stay valid forever. `limits` apply to
+  // what either end decodes.
   constexpr explicit MessageType(std::string_view name, DecodeLimits limits = {})
       : name_(name), limits_(limits) {}
 

@@ -1,23 +1,24 @@
-// Patrol: keeps the desired number of actors of a kind running. It starts missing ones, and drains
-// surplus ones.
+// Patrol: a supervisor that keeps the desired number of actors of a kind running. It starts missing
+// actors and drains surplus ones.
 //
 //   absl::StatusOr<std::unique_ptr<Patrol>> patrol = Patrol::Make(
 //       *directory, *members, starter, {.io = &io, .path = *Path::Parse("shop/worker"),
 //                                       .count = Activation::Count(4).count()});
 //
 // Every member may have a Patrol for the same kind, and so may every client whose Directory can
-// register names. Only the Patrol that holds the name sys/patrol/<realm>.<kind> acts:
+// register names. Only the Patrol that holds the lock sys/patrol/<realm>.<kind> is active:
 //
-//   waiting --nobody holds the name, we get it--> acting --lease lost, or stopped--> waiting
+//   waiting --acquires the free lock--> active --lease lost, or stopped--> waiting
 //
-// The acting Patrol checks what runs at every change under the path, and once per period. So a lost
-// actor is started again within lease + period, even if the acting Patrol was lost with it. Failed
-// starts and stops are retried after a pause, without end. A singleton is a count of 1: <path>/0 is
-// an exclusive name, and the token of its holder ends before another one can begin.
+// The active Patrol checks the running actors at every change under the path, and once per period.
+// A lost actor is therefore started again within lease + period, even if the active Patrol was lost
+// with it. Failed starts and stops are retried indefinitely, with a backoff. A singleton is a count
+// of 1: <path>/0 is an exclusive name, and the lease token of its holder expires before that of the
+// next holder becomes valid.
 //
-// A start from the previous Patrol may arrive late. Then the name is held already, or the start
-// provides the missing actor. Two Patrols never act at once, as long as both clocks run equally
-// fast within the margin of the lease.
+// A start request from the previous Patrol may arrive late. It then either finds the name held or
+// starts the missing actor. Two Patrols are never active at once, as long as the drift between
+// their clocks stays within the margin of the lease.
 //
 // Any thread, but the destructor must run on a thread that runs `io`, or while none does. The
 // Directory, the Membership and the KindStarter must outlive the Patrol.
@@ -54,19 +55,19 @@ class PatrolCore;
 }
 
 struct PatrolOptions {
-  // The Patrol's thread, which is also the KindStarter's. If several threads run the io_context,
-  // they take turns. Required.
+  // Runs the Patrol, and must also be the KindStarter's io_context. If several threads run it, the
+  // Patrol uses one at a time. Required.
   boost::asio::io_context* io = nullptr;
   Path path;                             // of the kind
-  Activation::CountFunction count = {};  // required, unless there is one on each member:
+  Activation::CountFunction count = {};  // required unless `each_member` is set
   bool each_member = false;              // Activation::EachMember
   // As StartRequest's.
   std::optional<Placement> placement = {};
   StartParameters parameters = {};
 
   std::chrono::milliseconds period{1'000};  // 1 ms to a day
-  // How long a surplus actor may take to finish what waits in its mailbox, before it is killed. 0:
-  // it is never killed, but told again to stop every `stop_timeout`.
+  // How long a surplus actor may take to process the messages in its mailbox before it is killed.
+  // With 0 it is never killed, and the stop request is repeated every `stop_timeout`.
   std::chrono::milliseconds drain{30'000};
   std::chrono::milliseconds stop_timeout{60'000};
   // For one start, including its attempts at several members.
@@ -85,14 +86,14 @@ struct PatrolOptions {
 
 // Totals, except the fields marked as gauges.
 struct PatrolStats {
-  uint64_t acting = 0;                // gauge: 1 while this Patrol acts
-  uint64_t desired = 0, running = 0;  // gauges; valid while this Patrol acts
+  uint64_t acting = 0;                // gauge: 1 while this Patrol is active
+  uint64_t desired = 0, running = 0;  // gauges; valid while this Patrol is active
   uint64_t started = 0, stopped = 0;
   uint64_t killed = 0;  // actors that had not stopped in time
   uint64_t start_failures = 0, stop_failures = 0;
   uint64_t count_errors = 0;  // counts that threw, or were too great
-  uint64_t terms = 0;         // how often this Patrol began to act
-  uint64_t lost = 0;          // how often it lost its lease while acting
+  uint64_t terms = 0;         // how often this Patrol became active
+  uint64_t lost = 0;          // how often it lost its lease while active
 };
 
 class Patrol {
@@ -106,12 +107,12 @@ class Patrol {
 
   // Replaces the count, or `each_member`, with immediate effect. Must not be null.
   void SetCount(Activation::CountFunction count);
-  // Whether this Patrol acts right now. The clock decides whether its lease still holds.
+  // Whether this Patrol is active right now. This checks its lease against the clock.
   bool acting() const;
   PatrolStats Stats() const;
 
-  // Lets another Patrol act: completes with OK once the name is given back. Actors go on running.
-  // Starts and stops under way go on, too, but their results are ignored.
+  // Lets another Patrol take over, and completes with OK once the lock is released. Actors keep
+  // running. Starts and stops in flight continue too, but their results are ignored.
   template <typename Token = asio::use_awaitable_t<>>
   auto Stop(Token&& token = Token()) {
     return internal::Initiate<Token, absl::Status>(token, &Patrol::StartStop, this);

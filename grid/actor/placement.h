@@ -13,8 +13,8 @@
 //   Placement::Random().With("disk", "ssd")           "with(disk=ssd)"
 //   Placement::Spread().Isolated()                    "isolated(spread)": in a process of its own
 //
-// A pure value; ToString and Parse are exact inverses: there is one text for each placement. Place
-// is a pure function. Any thread.
+// A plain value. Each placement has exactly one text, so ToString and Parse are exact inverses.
+// Place is a pure function. Any thread.
 #ifndef GRID_GRID_ACTOR_PLACEMENT_H_
 #define GRID_GRID_ACTOR_PLACEMENT_H_
 
@@ -48,9 +48,10 @@ class Placement {
   static Placement NearCaller() { return Placement(Mode::kNearCaller); }
   static Placement Hash() { return Placement(Mode::kHash); }
 
-  // Only members that also have this attribute; a second value for a key replaces the first.
+  // Restricts the placement to members that also have this attribute. A second value for a key
+  // replaces the first.
   Placement With(std::string key, std::string value) &&;
-  // In a process of its own on that member.
+  // Runs the actor in a process of its own on the chosen member.
   Placement Isolated() &&;
 
   Mode mode() const { return mode_; }
@@ -63,7 +64,8 @@ class Placement {
   // attributes that no member can have.
   absl::Status Check() const;
   std::string ToString() const;
-  // kInvalidArgument says at which byte, counted from 0, and includes what Check finds.
+  // kInvalidArgument gives the byte offset of a syntax error, counted from 0, or the error of
+  // Check.
   static absl::StatusOr<Placement> Parse(std::string_view text);
 
   friend bool operator==(const Placement&, const Placement&) = default;
@@ -84,16 +86,16 @@ struct PlacementQuery {
   std::string_view caller = {};                   // the member that asked; empty: none
   std::map<std::string, size_t> running = {};     // actors of the kind, by member
   std::set<std::string, std::less<>> tried = {};  // members to leave out
-  // The metric of kLeast, of members that have no such attribute.
+  // The metric for kLeast, by member. It is used for members that have no such attribute.
   std::map<std::string, double> metric = {};
   uint64_t turn = 0;  // for round-robin: greater by one each time
   uint64_t random = 0;
 };
 
-// Picks a member for query.name, among those that are up, are no clients, do not drain, and host a
-// kind that the name belongs to (Member::kKinds). Between equal members, kSpread and kLeast take
-// the one with the fewest actors, then the one that the name hashes to. kUnavailable, not sent,
-// names the members and why each does not fit.
+// Picks a member for query.name. The candidates are the members that are up, are not clients, are
+// not draining, and host a kind that the name belongs to (Member::kKinds). kSpread and kLeast break
+// a tie by the fewest actors, then by the hash of the name. If there is no candidate, the error is
+// kUnavailable, not sent, and says for each member why it is unsuitable.
 absl::StatusOr<std::string> Place(const Placement& placement, const MembershipView& view,
                                   const PlacementQuery& query);
 

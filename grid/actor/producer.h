@@ -12,19 +12,19 @@
 //   absl::Status sent = co_await (*log)->Produce(line);
 //   ProducerRest left = co_await (*log)->Stop();
 //
-// Items are sent in the order of Produce. While a batch is under way, the next one fills. Without
-// `linger` it is sent as soon as the one before is done, so a lone item is sent at once.
+// Items are sent in the order of Produce. While a batch is in flight, the next one fills. Without
+// `linger`, a batch is sent as soon as the previous one is done, so a single item is sent at once.
 //
 // If a batch fails after all attempts of the CallPolicy, `on_failure` decides what happens to it.
-// It is told the worst delivery class of all attempts, and nothing is sent again unless it says so.
-// A retry sends the same batch, also to Recipients that have it already. On a topic (Publisher)
-// only the subscribers that were not reached get it, under the same number; if no subscriber had
-// been asked, it gets a new number.
+// The function gets the worst delivery class of all attempts, and nothing is sent again unless it
+// asks for a retry. A retry sends the same batch, even to Recipients that already have it. On a
+// topic (Publisher) a retry goes only to the subscribers that were not reached, under the same
+// number. If no subscriber was contacted before, the batch gets a new number.
 //
-// Any thread, but the destructor must run on a thread that runs `io`, or while none does. It gives
-// up the items that are left. Completions run on their associated executor, otherwise on the thread
-// of `io`, never inside the call that starts them. A Producer may outlive the ActorSystem: then
-// batches fail.
+// Any thread, but the destructor must run on a thread that runs `io`, or while none does. The
+// destructor abandons the remaining items. Completions run on their associated executor, otherwise
+// on the thread of `io`, never inside the call that starts them. A Producer may outlive the
+// ActorSystem: batches then fail.
 #ifndef GRID_GRID_ACTOR_PRODUCER_H_
 #define GRID_GRID_ACTOR_PRODUCER_H_
 
@@ -85,15 +85,15 @@ struct ProducerDecision {
 };
 
 struct ProducerOptions {
-  // The producer's thread. If several threads run the io_context, they take turns. It must exist
-  // until the producer is gone and the manager has stopped. Required.
+  // Runs the producer. If several threads run the io_context, the producer uses one at a time. It
+  // must exist until the producer is destroyed and the manager has stopped. Required.
   boost::asio::io_context* io = nullptr;
-  // Of one batch. The first item of a batch may be larger than `max_batch_bytes`.
+  // Limits for one batch. The first item of a batch may be larger than `max_batch_bytes`.
   size_t max_batch = 2'000;  // items, 1 to 1,000,000, and no more than the message type can decode
   size_t max_batch_bytes = size_t{4} << 20;  // at least 1
   // How long an item may wait for others to fill its batch; 0 to a day.
   std::chrono::milliseconds linger{0};
-  // Limits of the items that are not sent yet, including the batch under way. Beyond them Produce
+  // Limits of the items that are not sent yet, including the batch in flight. Beyond them Produce
   // is rejected. An empty queue takes an item of any size.
   size_t max_queue = 100'000;  // 1 to 100,000,000
   size_t max_queue_bytes = size_t{64} << 20;
@@ -132,7 +132,7 @@ struct ProducerStats {
   uint64_t decision_errors = 0;        // exceptions of on_failure
   uint64_t waiting = 0;                // gauge: items that are not sent yet
   uint64_t waiting_bytes = 0;          // gauge: bytes of these
-  uint64_t under_way = 0;              // gauge: items of the batch under way, 0 in a pause
+  uint64_t under_way = 0;              // gauge: items of the batch in flight, 0 in a pause
 };
 
 namespace internal {
@@ -190,9 +190,11 @@ class Producer {
   Producer(const Producer&) = delete;
   Producer& operator=(const Producer&) = delete;
 
-  // Completes with OK once the item's batch is sent, or with the failure of the batch if that is
-  // given up. Other errors: kResourceExhausted, rejected: the queue is full. kInvalidArgument, not
-  // sent: the item can't be encoded. kFailedPrecondition, not sent: the producer has stopped.
+  // Completes with OK once the item's batch is sent, or with the batch's error if the batch fails
+  // and is not retried. Other errors:
+  //   kResourceExhausted, rejected: the queue is full.
+  //   kInvalidArgument, not sent: the item can't be encoded.
+  //   kFailedPrecondition, not sent: the producer has stopped.
   template <internal::GivenAs<Item> Given = internal::InBraces<Item>,
             typename Token = asio::use_awaitable_t<>>
   auto Produce(Given&& item, Token&& token = Token()) {

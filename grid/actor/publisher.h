@@ -1,8 +1,8 @@
 // Publisher: sends numbered messages to every subscriber of a topic.
 //
 // A topic is a path. Its subscribers are the shared registrations under it: actors or mailboxes
-// that were started there with Holding::kShared, in any process. There is no broker, so none can be
-// lost.
+// that were started there with Holding::kShared, in any process. There is no broker that could
+// fail.
 //
 //   Publisher orders(system.To(Selector::Under(*Path::Parse("shop/orders")), Routing::All()));
 //   absl::StatusOr<PublishReport> report = co_await orders.Publish(kOrder, order);
@@ -11,29 +11,30 @@
 //   co_await system.Start(*Name::Parse("shop/orders/audit"), MakeAudit,   // a subscriber
 //                         {.holding = Holding::kShared});
 //
-// The Recipients say who the subscribers are (Selector), whether all of them get a message or one
+// The Recipients define the subscribers (Selector), whether a message goes to all of them or to one
 // of each group below the path (Routing::All, OnePerNextSegment), and when a subscriber counts as
 // reached (CallPolicy::acknowledge). Subscribers see the numbers (Sender::publication,
 // SequenceCheck).
 //
-// Order: messages are numbered in the order in which one thread calls Publish. With `max_under_way`
-// 1, the default, a message is sent once each subscriber was reached by the one before, or has
-// failed. So each mailbox gets them in the order of their numbers, whatever was retried. There is
-// one exception: a message that may have been executed (a deadline, a lost connection) may still
-// arrive later. A slow subscriber delays all others, until the policy's deadline at most; if the
-// acknowledgement is less than kProcessed, only a full mailbox is slow. With a greater
-// `max_under_way` messages may overtake each other, and their numbers show it.
+// Order: messages are numbered in the order in which one thread calls Publish. With the default
+// `max_under_way` of 1, a message is sent only after the previous one has reached each subscriber
+// or failed there. Each mailbox therefore gets the messages in the order of their numbers, even
+// with retries. The one exception is a message that failed but may have been executed (after a
+// deadline or a lost connection), which may still arrive later. With a greater `max_under_way`,
+// messages may overtake each other, and their numbers show it.
 //
-// Pace: with PublisherOptions::slow nobody waits for a slow subscriber. Each has a queue of its own,
-// and still gets the messages in order:
+// Slow subscribers: by default a slow subscriber delays all others, at most until the policy's
+// deadline. If the acknowledgement level is below kProcessed, only a full mailbox causes a delay.
+// PublisherOptions::slow avoids the delay. Each subscriber then has a queue of its own, and still
+// gets the messages in order:
 //
 //   Publisher prices(system.To(topic, Routing::All()),
 //                    {.slow = PublisherOptions::Slow::kDropOldest, .max_behind = 100});
 //
-// Copies are the same publisher. Publications under way go on after the last copy is gone. It may
-// outlive the system: then everything fails with kFailedPrecondition or kCancelled. Any thread.
-// Completions run on their associated executor, otherwise on the thread that has the outcome (do
-// not block there), perhaps before Publish returns.
+// Copies are the same publisher. Publications in flight continue after the last copy is destroyed.
+// A Publisher may outlive the system: everything then fails with kFailedPrecondition or kCancelled.
+// Any thread. Completions run on their associated executor, otherwise on the thread that produces
+// the result (do not block there), possibly before Publish returns.
 #ifndef GRID_GRID_ACTOR_PUBLISHER_H_
 #define GRID_GRID_ACTOR_PUBLISHER_H_
 
@@ -66,24 +67,25 @@ struct PublisherOptions {
   enum class Slow {
     kWaitFor,     // the next message waits for it, as "Order" says
     kDropOldest,  // once `max_behind` messages wait for it, it misses the oldest of them
-    kDropNewest,  // it misses those that come then
+    kDropNewest,  // once `max_behind` messages wait for it, it misses new ones
     kGiveUp,      // it gets nothing more, until it subscribes again
   };
 
   // Identifies the publisher to its subscribers. 0: random. With a fixed id, subscribers recognise
-  // a publisher that is made anew, and notice the restart. No two publishers may have the same id
-  // at a time.
+  // a publisher that is created again, and notice the restart. No two publishers may have the same
+  // id at a time.
   uint64_t id = 0;
   size_t max_under_way = 1;  // publications at a time; 1 to 1000; see "Order"
-  // Limits of the publications that wait for their turn. Beyond them Publish is rejected.
+  // Limits for the publications that are queued for sending. Beyond them Publish is rejected.
   size_t max_queue = 10'000;  // 0 to 1,000,000
-  // At least 1. If none waits, one of any size is taken.
+  // At least 1. An empty queue accepts a publication of any size.
   size_t max_queue_bytes = size_t{64} << 20;
 
-  // Unless it is kWaitFor, Publish completes as soon as the message waits for each subscriber: these
-  // count as `reached` in its report. `max_queue_bytes` then is a limit of each subscriber's queue,
-  // as `max_behind` is, `max_queue` one of the publications that wait until the directory has said who
-  // subscribes, and `max_under_way` has no effect. A publication can't be cancelled.
+  // With any value but kWaitFor, Publish completes as soon as the message is in each subscriber's
+  // queue, and its report counts these subscribers as `reached`. `max_queue_bytes` and `max_behind`
+  // then limit each subscriber's queue. `max_queue` limits the publications that wait for the
+  // directory to list the subscribers. `max_under_way` has no effect, and a publication can't be
+  // cancelled.
   Slow slow = Slow::kWaitFor;
   size_t max_behind = 1'000;  // messages; 1 to 1,000,000
 
@@ -102,7 +104,7 @@ struct PublishReport {
   std::vector<Target> reached;  // at the policy's acknowledgement level
   std::vector<Failure> failed = {};
 
-  // How many subscribers it was meant for.
+  // The number of subscribers that the message was addressed to.
   size_t meant() const { return reached.size() + failed.size(); }
   // OK if no subscriber has failed, also if there is none. Otherwise the first error, with the
   // number of failures in its text, and the worst delivery class: kExecuted if any subscriber was
@@ -138,15 +140,16 @@ class Publisher {
   // If the options or the Routing are invalid, every Publish fails with that error.
   explicit Publisher(const Recipients& to, const PublisherOptions& options = {});
 
-  // Completes with the report once each subscriber was reached, or has failed for good by the
-  // policy. Fails, not sent or rejected, only if no subscriber was asked: with kResourceExhausted
-  // if the queue is full, with kInvalidArgument if the message can't be published, or with the
-  // directory's error.
+  // Completes with the report once each subscriber was reached or has failed after the policy's
+  // retries. Publish itself fails (not sent or rejected) only if no subscriber was contacted: with
+  // kResourceExhausted if the queue is full, with kInvalidArgument if the message can't be
+  // published, or with the directory's error.
   //
-  // A message that is refused or cancelled before its turn takes no number. One that fails in its
-  // turn does, so that subscribers notice. The policy's deadline begins with its turn. Terminal
-  // cancellation completes with kCancelled, or with a report in which the subscribers not reached
-  // yet have failed with kCancelled.
+  // A message that is refused, or cancelled while it is queued, gets no number. A message that
+  // fails after it has left the queue does use a number, so that subscribers notice the gap. The
+  // policy's deadline begins when the message leaves the queue. Terminal cancellation completes
+  // with kCancelled, or with a report in which the subscribers not yet reached have failed with
+  // kCancelled.
   template <typename Req, typename Resp, internal::GivenAs<Req> Given = internal::InBraces<Req>,
             typename Token = asio::use_awaitable_t<>>
   auto Publish(const MessageType<Req, Resp>& type, Given&& message, Token&& token = Token()) const {
@@ -154,14 +157,14 @@ class Publisher {
     return Start(type, *given, std::nullopt, std::forward<Token>(token));
   }
 
-  // Sends the same message once more, with its number, to the subscribers that `report` has as
-  // failed. They are selected by name: if several hold one name, each of them gets it. If more
-  // names have failed than a Selector takes, all subscribers get it. A subscriber that had the
+  // Sends the same message again, with its original number, to the subscribers that `report` lists
+  // as failed. They are selected by name, so all holders of such a name get it. If more names have
+  // failed than a Selector can hold, all subscribers get it. A subscriber that already had the
   // message recognises it by its number.
   //
-  // Completes as Publish, with the report brought up to date: reached subscribers stay in it, those
-  // that have gone are left out. kInvalidArgument for a report of another publisher, or of another
-  // incarnation.
+  // Completes like Publish, with an updated report: reached subscribers stay in it, and subscribers
+  // that no longer exist are left out. Fails with kInvalidArgument for a report of another
+  // publisher or another incarnation.
   template <typename Req, typename Resp, internal::GivenAs<Req> Given = internal::InBraces<Req>,
             typename Token = asio::use_awaitable_t<>>
   auto Republish(const MessageType<Req, Resp>& type, Given&& message, PublishReport report,

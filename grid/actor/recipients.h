@@ -1,34 +1,36 @@
-// Recipients: a handle for sending to actors, with three verbs. Its Selector says which targets are
-// meant, its Routing how many of them are taken, and its CallPolicy what happens on failure.
+// Recipients: a handle for sending to actors with Call, Send and Gather. Its Selector defines the
+// possible targets, its Routing chooses among them, and its CallPolicy handles failures.
 //
 //   Recipients workers = system.To(Selector::Under(*path), Routing::LeastOutstanding());
 //   absl::StatusOr<Answer<int64_t>> sum = co_await workers.Call(kSum, numbers);   // one of them
 //   absl::Status sent = co_await workers.Send(kLog, line);                        // no reply
 //   GatherResults<int64_t> all = co_await everyone.GatherAll(kSum, numbers);      // all of them
 //
-// A handle caches the targets. On its first use it asks the directory, and from the second on it
-// watches the directory for changes. While it watches, it asks again only if a member answers "no
-// such target" or if there is no target at all, once in each call.
+// A handle caches its targets. On its first use it queries the directory, and from its second use
+// on it watches the directory for changes. While it watches, it queries again only if a member
+// responds "no such target" or if there is no target at all, and at most once per call.
 //
-// A target that could not be reached is skipped until the directory has news of it, its member is
-// connected again, or it answers another message. If that leaves no target, all are tried. Targets
-// marked kDraining are skipped as well, but a selector of names takes them if it has no others.
+// An unreachable target is skipped until the directory reports a change to it, its member
+// reconnects, or it responds to another message. If that leaves no target, all are tried. Targets
+// marked kDraining are skipped as well, but a selector of names uses them if it has no others.
 //
-// A message for one target that finds none waits for the next holder, if there was one just now
-// (CallPolicy::hand_over) or in any case (wait_for_holder).
+// If a message for a single target finds none, it waits for the next holder of the name in two
+// cases: the name had a holder recently (CallPolicy::hand_over), or CallPolicy::wait_for_holder is
+// set.
 //
 // Copies are the same handle, with one cache. They may outlive the system: calls then fail with
 // kFailedPrecondition, not sent. Any thread. Completions run on their associated executor,
-// otherwise on the thread that has the outcome (do not block there), perhaps before the verb
-// returns. Terminal cancellation completes with kCancelled, and is passed on to the target. The
-// policy's deadline is for all attempts together, and travels with the message. An error carries
-// the worst delivery class of all attempts (DeliveryOf).
+// otherwise on the thread that produces the result (do not block there), possibly before the
+// initiating function returns. Terminal cancellation completes with kCancelled, and is passed on to
+// the target. The policy's deadline covers all attempts together, and travels with the message. An
+// error carries the worst delivery class of all attempts (DeliveryOf).
 //
 // With CallPolicy::deduplicate, a call that may have been executed is retried only with the member
 // that remembers it, and cancellation does not reach the target.
 //
-// kInvalidArgument, not sent: a selector, routing or policy is out of range or does not fit the
-// verb, or an answer is wanted with an acknowledgement of less than kProcessed.
+// An operation fails with kInvalidArgument, not sent, if the selector, routing or policy is out of
+// range or does not suit the operation, or if it needs a response while the acknowledgement level
+// is below kProcessed.
 #ifndef GRID_GRID_ACTOR_RECIPIENTS_H_
 #define GRID_GRID_ACTOR_RECIPIENTS_H_
 
@@ -54,7 +56,7 @@ namespace grid {
 
 namespace asio = boost::asio;
 
-// An answer, and the target that gave it.
+// A response, and the target that gave it.
 template <typename T>
 struct Answer {
   T value;
@@ -63,7 +65,7 @@ struct Answer {
 
 class Recipients {
  public:
-  // For ActorSystem. If `core` is null, every verb fails with kFailedPrecondition, not sent.
+  // For ActorSystem. If `core` is null, every operation fails with kFailedPrecondition, not sent.
   explicit Recipients(std::shared_ptr<internal::RecipientsCore> core) : core_(std::move(core)) {}
 
   // Must not be called if `core` was null.
@@ -71,24 +73,25 @@ class Recipients {
   const Routing& routing() const;
   const CallPolicy& policy() const;
 
-  // The same handle, whose verbs also send the trace and the metadata of `meta`, which is copied.
-  // The receiver has them in ActorContext::meta.
+  // Returns the same handle, except that its operations also send the trace and the metadata of
+  // `meta`, which is copied. The receiver finds them in ActorContext::meta.
   //
   //   co_await carts.With(context.meta()).Call(kAdd, item);    // in the trace of our caller
   //
-  // Publishers and Producers ignore it: their letters belong to no single call.
+  // Publishers and Producers ignore it: their messages belong to no single call.
   Recipients With(const CallMeta& meta) const {
     Recipients with(core_);
     with.meta_ = std::make_shared<const KeptCallMeta>(meta);
     return with;
   }
 
-  // Sends to one target, and completes with its answer. The Routing must take one target
-  // (Routing::one(); otherwise kInvalidArgument). Retries follow the policy, each with the next
-  // target; with Routing::Hash they stay with the same one while it can be reached. kNotFound, not
-  // sent: there is no target, and was none within CallPolicy::hand_over. Otherwise the error is
-  // that of the last attempt, and its text names the target. An answer that can't be decoded is
-  // kInvalidArgument, executed.
+  // Sends to one target, and completes with its response. The Routing must choose a single target
+  // (Routing::one(); otherwise kInvalidArgument). Retries follow the policy, and each goes to the
+  // next target. With Routing::Hash they go to the same target as long as it is reachable.
+  //
+  // Fails with kNotFound, not sent, if there is no target and there was none within
+  // CallPolicy::hand_over. Otherwise the error is that of the last attempt, and its text names the
+  // target. A response that can't be decoded gives kInvalidArgument, executed.
   template <typename Req, typename Resp, internal::GivenAs<Req> Given = internal::InBraces<Req>,
             typename Token = asio::use_awaitable_t<>>
   auto Call(const MessageType<Req, Resp>& type, Given&& request, Token&& token = Token()) const {
@@ -101,10 +104,11 @@ class Recipients {
         &internal::StartCall, core_, Message<Resp>(type, *given));
   }
 
-  // Sends to one target, or to all if the Routing takes several, without an answer. Completes once
-  // the policy's acknowledgement level is reached. With several targets: OK if each has reached it
-  // (with Routing::First(k), if k have), otherwise the first error, with the number of failures.
-  // Without any target: kNotFound, not sent, if the Routing takes one, otherwise OK.
+  // Sends a message without a response to one target, or to all if the Routing chooses several.
+  // Completes once the policy's acknowledgement level is reached. With several targets, the result
+  // is OK if each has reached that level (with Routing::First(k), if k have), and otherwise the
+  // first error with the number of failures. If there is no target, the result is kNotFound, not
+  // sent, for a Routing that chooses one target, and OK for any other.
   template <typename Req, typename Resp, internal::GivenAs<Req> Given = internal::InBraces<Req>,
             typename Token = asio::use_awaitable_t<>>
   auto Send(const MessageType<Req, Resp>& type, Given&& request, Token&& token = Token()) const {
@@ -113,9 +117,9 @@ class Recipients {
                                                    Message<NoPayload>(type, *given));
   }
 
-  // Sends to all targets, and gives each result as it arrives: see Gathering. The Routing must take
-  // several targets (otherwise kInvalidArgument). With Routing::First(k) the others are cancelled
-  // once k have succeeded. No target at all is no error.
+  // Sends to all targets, and delivers each result as it arrives; see Gathering. The Routing must
+  // choose several targets (otherwise kInvalidArgument). With Routing::First(k) the remaining calls
+  // are cancelled once k have succeeded. It is not an error if there is no target.
   //
   // Each target gets the message once, even if it is selected twice. Each member gets one message
   // for all its targets, at most ActorLimits::max_fan_out members at a time. With `deduplicate`,

@@ -1,5 +1,5 @@
-// SequenceCheck: tells a subscriber by the numbers of publications which of them are missing,
-// repeated or late, and when a publisher was made anew.
+// SequenceCheck: uses the numbers of publications to detect missing, duplicate and late messages,
+// and restarts of a publisher.
 //
 //   SequenceCheck check_;
 //   On(kOrder, [this](const Order& order, ActorContext& context) -> absl::Status {
@@ -11,10 +11,10 @@
 //     ...
 //   });
 //
-// Each subscriber needs one of its own, and must show it every publication that it gets. It is of
-// no use where subscribers share the publications (Routing::OnePerNextSegment): every number that
-// another subscriber gets looks like a gap. Publishers are told apart by their ids, and the most
-// recent ones are remembered.
+// Each subscriber needs its own SequenceCheck, and must pass it every publication that it gets. The
+// check is of no use if subscribers share the publications (Routing::OnePerNextSegment), because
+// every number that another subscriber gets looks like a gap. Publishers are identified by their
+// ids, and the most recent ones are remembered.
 //
 // A state machine without a clock. Not thread-safe.
 #ifndef GRID_GRID_ACTOR_SEQUENCE_CHECK_H_
@@ -36,9 +36,9 @@ class SequenceCheck {
     kNext,       // the one after the last
     kGap,        // Result::missed numbers lie between it and the last
     kLate,       // one of the missing numbers
-    kDuplicate,  // seen before; also assumed of what is kWindow or more behind
-    kRestart,    // the publisher was made anew; Result::missed of its new numbers are missing. Its
-                 // last numbers before that may be, too
+    kDuplicate,  // seen before, or assumed so because it is kWindow or more behind
+    kRestart,    // the publisher has restarted, and Result::missed of its new numbers are missing.
+                 // Its last numbers before the restart may be missing too.
     kOutdated,   // late, from before the last restart of its publisher
   };
   struct Result {
@@ -47,8 +47,8 @@ class SequenceCheck {
     // Whether it was not seen before, as far as can be told.
     bool fresh() const { return verdict != Verdict::kDuplicate; }
   };
-  // Late publications are told from repeated ones if they are less than this behind the last number
-  // of their publisher.
+  // A late publication can be distinguished from a duplicate only if it is less than this far
+  // behind the last number of its publisher.
   static constexpr uint64_t kWindow = 64;
 
   // Totals, except the fields marked as gauges.

@@ -1,4 +1,4 @@
-// Subscribers of a topic that need no class: a function, and an actor elsewhere.
+// Ready-made subscribers of a topic: Hears calls a function, and PassesOn forwards to an actor.
 //
 //   const ActorOptions subscriber{.holding = Holding::kShared};
 //   co_await system.Start(*Name::Parse("shop/orders/log"),
@@ -6,7 +6,7 @@
 //   co_await system.Start(*Name::Parse("shop/orders/audit"),
 //                         PassesOn(kOrder, system.To("shop/audit/7")), subscriber);
 //
-// The second one starts shop/audit/7 where that is an actor that calls start.
+// The second subscriber also activates shop/audit/7, if its Kind has Activation::OnCall.
 #ifndef GRID_GRID_ACTOR_SUBSCRIBER_H_
 #define GRID_GRID_ACTOR_SUBSCRIBER_H_
 
@@ -50,7 +50,8 @@ ActorFactory Hears(const MessageType<Req>& type, Hear hear) {
       });
 }
 
-// Each message counts as processed when `to` has it, as the policy of `to` says.
+// Forwards each message to `to`. The message counts as processed once `to` has acknowledged it, at
+// the level that its policy sets.
 template <typename Req>
 ActorFactory PassesOn(const MessageType<Req>& type, Recipients to) {
   return internal::SubscriberFactory(

@@ -1,5 +1,5 @@
-// Clock: the time, injected. One per manager; every timer, deadline, ping and back-off goes through
-// it.
+// Clock: the injected source of time. Each manager has one, which all its timers, deadlines, pings
+// and backoffs use.
 //
 // RealClock() is the default. Tests use testing::VirtualClock, on which nothing takes real time.
 #ifndef GRID_GRID_BASE_CLOCK_H_
@@ -28,11 +28,12 @@ class Clock {
  public:
   virtual ~Clock() = default;
   virtual TimePoint Now() const = 0;  // monotonic
-  // Like Now, but also runs while the machine is suspended, as the leases at other members do.
+  // Like Now, but it also advances while the machine is suspended, because leases keep expiring at
+  // other members during that time.
   virtual TimePoint LeaseNow() const { return Now(); }
   virtual WallTime WallNow() const = 0;
-  // An alarm that calls `fire` from the clock's own driver; nullptr from clocks that run in real
-  // time: the I/O loop's timers are used for them.
+  // Returns an alarm that calls `fire` from the clock's own driver. A clock that runs in real time
+  // returns nullptr, and the I/O loop's timers are used instead.
   virtual std::unique_ptr<Alarm> NewAlarm(absl::AnyInvocable<void()> fire) {
     (void)fire;
     return nullptr;

@@ -9,19 +9,19 @@ namespace grid {
 struct SocketOptions {
   // TCP_NODELAY: small writes leave at once. Messages are merged above the socket already.
   bool no_delay = true;
-  // SO_SNDBUF and SO_RCVBUF; 0: the system's, which adapt themselves. The kernel clips what it
-  // finds too large.
+  // SO_SNDBUF and SO_RCVBUF; 0: the system's defaults, which are tuned automatically. The kernel
+  // reduces values that exceed its limits.
   int send_buffer_bytes = 0;
   int receive_buffer_bytes = 0;
-  // TCP_NOTSENT_LOWAT: most bytes that the kernel holds unsent; 0: the system's, which is no limit.
-  // Later messages of higher priority can't overtake these bytes. Bytes in flight don't count, so
-  // throughput is not limited.
+  // TCP_NOTSENT_LOWAT: the maximum number of unsent bytes that the kernel holds; 0: the system's
+  // default, which is no limit. Later messages of higher priority can't overtake these bytes. Bytes
+  // in flight don't count, so throughput is not limited.
   int unsent_bytes = 128 << 10;
   // TCP_QUICKACK, set once per connection: the kernel acknowledges at once until it finds the
   // connection interactive. Without effect on throughput here.
   bool quick_ack = false;
-  // TCP_CONGESTION, "cubic" say; empty: the system's. A name that the kernel does not know, or does
-  // not allow, leaves the system's. On loopback cubic carries twice the bytes of bbr.
+  // TCP_CONGESTION, such as "cubic". The system's default applies if this is empty, or if the
+  // kernel does not know or allow the name. On loopback, cubic has twice the throughput of bbr.
   std::string congestion_control = {};
 };
 

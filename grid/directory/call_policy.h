@@ -35,7 +35,7 @@ std::string_view AcknowledgementName(Acknowledgement level);
 struct CallPolicy {
   // For all attempts together; 1 ms to 49 days.
   std::chrono::milliseconds deadline{60'000};
-  // Most attempts; 1 to 1000. The deadline ends them, even if some are left.
+  // The maximum number of attempts; 1 to 1000. No attempt is made after the deadline.
   uint32_t attempts = 3;
   BackOff back_off = {};
   // The delivery classes that are retried. Set the last two only if the call is idempotent or
@@ -44,15 +44,16 @@ struct CallPolicy {
   bool retry_rejected = true;
   bool retry_maybe_executed = false;
   bool retry_executed = false;
-  // How long the callee remembers the call, to answer a duplicate from memory; 0: off, to 49 days.
+  // How long the callee remembers the call, so that it can respond to a duplicate from memory. Up
+  // to 49 days; 0: off.
   std::chrono::milliseconds deduplicate{0};
   Acknowledgement acknowledge = Acknowledgement::kProcessed;
-  // A message to one target that finds no holder waits for the next one, until this long after the
-  // sender saw the last holder go. So it survives a hand-over, and fails at once if the name is
-  // gone for good or never had a holder. It also waits while a directory that has moved or restarted
-  // is not complete. Up to 49 days; 0: it never waits.
+  // If a message to a single target finds no holder, it waits for the next holder until this long
+  // after the sender saw the last holder disappear. The message therefore survives a handover, but
+  // fails at once if the name has been free for longer or never had a holder. It also waits while
+  // the directory is incomplete after a failover or restart. Up to 49 days; 0: it never waits.
   std::chrono::milliseconds hand_over{10'000};
-  // It waits for a holder until its deadline, even if there never was one.
+  // Makes a message wait for a holder until its deadline, even if the name never had one.
   bool wait_for_holder = false;
 
   bool Retries(Delivery delivery) const;
@@ -60,7 +61,8 @@ struct CallPolicy {
   // kInvalidArgument names the field and its range.
   absl::Status Check() const;
   std::string ToString() const;
-  // kInvalidArgument says at which byte, counted from 0, and includes what Check finds.
+  // kInvalidArgument gives the byte offset of a syntax error, counted from 0, or the error of
+  // Check.
   static absl::StatusOr<CallPolicy> Parse(std::string_view text);
 
   friend bool operator==(const CallPolicy&, const CallPolicy&) = default;

@@ -1,10 +1,11 @@
-// Directory: the names of a cluster and their holders. Every member has one, and all see the same.
+// Directory: the name service of a cluster, which maps names to their holders. Every member has a
+// Directory object, and all of them see the same names.
 //
 //   // By local_directory.h, hosted_directory.h or etcd_directory.h.
 //   std::unique_ptr<Directory> names = ...;
 //   absl::StatusOr<Registration> held =
 //       co_await names->Register(*Name::Parse("shop/leader/0"), Holding::kExclusive);
-//   if (std::optional<HolderInfo> other = HolderOf(held.status())) ...   // somebody else has it
+//   if (std::optional<HolderInfo> other = HolderOf(held.status())) ...   // already held
 //   held->token().OnLost([] { ... });
 //
 //   absl::StatusOr<Resolution> found = co_await names->Resolve(Selector::Under(*path));
@@ -14,10 +15,10 @@
 //     if (!event.ok()) break;
 //   }
 //
-// The member has one session with the directory, whose lease this object renews. If the lease
+// The member has one session with the directory, and this object renews its lease. If the lease
 // expires, all registrations are lost (LeaseToken::OnLost), and a new session begins under a new
-// incarnation. While the directory can't be reached, operations wait until their time-out, and
-// Resolve answers from what it has seen before.
+// incarnation. While the directory is unreachable, operations wait until their timeout, and Resolve
+// returns cached results.
 //
 // Any thread. Completions run on their associated executor, otherwise on the directory's thread (do
 // not block there).
@@ -57,7 +58,7 @@ class RegistrationBackend {
   virtual void StartRelease(Completion<absl::Status> completion) = 0;
 };
 
-// A name that this process holds. Move-only. The destructor gives the name back; it never removes a
+// A name that this process holds. Move-only. The destructor releases the name; it never removes a
 // later registration of the same name.
 class Registration {
  public:
@@ -75,7 +76,7 @@ class Registration {
   LeaseToken token() const { return backend_ != nullptr ? backend_->token() : LeaseToken(); }
 
   // Replaces the attributes. Completes with OK; with kFailedPrecondition while another Update is
-  // under way; with the token's status when the registration is lost; or with kDeadlineExceeded,
+  // in flight; with the token's status when the registration is lost; or with kDeadlineExceeded,
   // naming the reason, when the directory can't be reached.
   template <typename Token = asio::use_awaitable_t<>>
   auto Update(Attributes attributes,
@@ -85,8 +86,8 @@ class Registration {
                                                    std::move(attributes), timeout);
   }
 
-  // Gives the name back, as the destructor does. Completes with OK once the directory knows, or the
-  // session has ended; with kCancelled when the Directory is stopped before.
+  // Releases the name, as the destructor does. Completes with OK once the directory has recorded
+  // that or the session has ended, and with kCancelled if the Directory is stopped first.
   template <typename Token = asio::use_awaitable_t<>>
   auto Release(Token&& token = Token()) {
     return internal::Initiate<Token, absl::Status>(token, &Registration::StartRelease,
@@ -105,9 +106,10 @@ class Registration {
 // The implementation of a Watcher.
 using WatcherBackend = EventSource<WatchEvent>;
 
-// A watch: a snapshot, then every change, without a gap. Next (event_watcher.h) waits for a lost
-// directory; then comes kResynchronised. It completes with kPermissionDenied, kUnauthenticated or
-// kResourceExhausted where the directory refuses the watch, which ends it.
+// A watch delivers a snapshot and then every change, without a gap. If the directory becomes
+// unreachable, Next (event_watcher.h) waits for it and then delivers kResynchronised. If the
+// directory refuses the watch, Next completes with kPermissionDenied, kUnauthenticated or
+// kResourceExhausted, and the watch ends.
 class Watcher : public EventWatcher<WatchEvent> {
  public:
   using EventWatcher::EventWatcher;
@@ -115,9 +117,9 @@ class Watcher : public EventWatcher<WatchEvent> {
 
 struct Resolution {
   std::vector<Entry> entries = {};  // by name, then epoch
-  // The directory could not be reached, and this is what was last seen of it.
+  // True if the directory was unreachable, so that the entries come from the cache.
   bool stale = false;
-  // False: the directory has restarted, and still waits for members to say what they hold.
+  // False if the directory has restarted and still waits for members to re-register their names.
   bool complete = true;
 };
 
@@ -126,13 +128,13 @@ struct DirectoryStats {
   uint64_t ready = 0;          // gauge: 1 while the session's lease runs
   uint64_t registrations = 0;  // gauge: held, or being registered
   uint64_t watches = 0;        // gauge
-  uint64_t operations = 0;     // gauge: under way
+  uint64_t operations = 0;     // gauge: in flight
   uint64_t renewals = 0, renewals_failed = 0;
   uint64_t lapsed = 0;        // sessions whose lease ran out, or was ended
   uint64_t lost = 0;          // registrations lost with their session
-  uint64_t claimed = 0;       // registrations renewed after the directory's restart
+  uint64_t claimed = 0;       // names re-registered after the directory's restart
   uint64_t retries = 0;       // attempts after the first
-  uint64_t stale = 0;         // answers of Resolve from what was seen before
+  uint64_t stale = 0;         // results of Resolve that came from the cache
   uint64_t coalesced = 0;     // watches whose reader was too slow
   uint64_t resubscribed = 0;  // watches begun again after the directory was lost
   uint64_t connections = 0;   // to etcd: opened
@@ -140,7 +142,7 @@ struct DirectoryStats {
   // Refused by a limit of DirectoryLimits.
   uint64_t registration_limit = 0, watch_limit = 0, operation_limit = 0;
   uint64_t cache_limit = 0;    // resolutions forgotten: max_cached
-  uint64_t answer_limit = 0;   // answers refused: EtcdOptions::max_answer_bytes
+  uint64_t answer_limit = 0;   // responses refused: EtcdOptions::max_answer_bytes
   uint64_t request_limit = 0;  // attempts not sent in time: max_requests
 };
 
@@ -148,12 +150,15 @@ class Directory {
  public:
   virtual ~Directory() = default;
 
-  // Completes with the registration once the directory has it. `timeout` 0: DirectoryOptions::
-  // timeout. kAlreadyExists when the name has a holder, perhaps this member itself, and one of the
-  // two registrations is exclusive: HolderOf(status) is the holder. kInvalidArgument names a bad
-  // attribute. kDeadlineExceeded names the reason of the last attempt; kPermissionDenied,
-  // kUnauthenticated; kResourceExhausted names the limit. After a time-out or a terminal
-  // cancellation (kCancelled) the name is not held.
+  // Completes with the registration once the directory has recorded it. A `timeout` of 0 means
+  // DirectoryOptions::timeout. After a timeout or a terminal cancellation (kCancelled) the name is
+  // not held. Errors:
+  //   kAlreadyExists: the name has a holder, possibly this member, and one of the two registrations
+  //     is exclusive. HolderOf(status) returns the holder.
+  //   kInvalidArgument names the invalid attribute.
+  //   kDeadlineExceeded names the reason why the last attempt failed.
+  //   kPermissionDenied or kUnauthenticated: the directory refused access.
+  //   kResourceExhausted names the limit.
   template <typename Token = asio::use_awaitable_t<>>
   auto Register(Name name, Holding holding, Attributes attributes = {},
                 std::chrono::milliseconds timeout = std::chrono::milliseconds(0),
@@ -163,9 +168,9 @@ class Directory {
                                                                    std::move(attributes), timeout);
   }
 
-  // Completes with the entries that match. While the directory can't be reached: with those last
-  // seen, if the same selector was resolved before or is watched; otherwise it waits until the
-  // time-out, and completes with kDeadlineExceeded, naming the reason.
+  // Completes with the entries that match. While the directory is unreachable, it completes with
+  // cached entries if the same selector was resolved before or is being watched. Otherwise it waits
+  // until the timeout, and completes with kDeadlineExceeded, which names the reason.
   template <typename Token = asio::use_awaitable_t<>>
   auto Resolve(Selector selector, std::chrono::milliseconds timeout = std::chrono::milliseconds(0),
                Token&& token = Token()) {
@@ -173,16 +178,18 @@ class Directory {
         token, &Directory::StartResolve, this, std::move(selector), timeout);
   }
 
-  // Begins to watch. Fails at once with kInvalidArgument for a selector that is too large, with
-  // kResourceExhausted for one watch too many, with kCancelled when stopped.
+  // Starts a watch. Fails at once with kInvalidArgument if the selector is too large, with
+  // kResourceExhausted if there are too many watches, and with kCancelled after Stop.
   virtual absl::StatusOr<Watcher> Watch(Selector selector) = 0;
 
-  // Takes every name from its holder, ours too, and completes with the number of registrations that
-  // the last attempt removed. Tokens end at their member's next renewal. No name is given out until
-  // all members have learned of the flush, or a lease has passed. Names registered before this
-  // completes may be lost as well. kPermissionDenied for a client of the mesh; in etcd, everybody
-  // who may write there may flush. In etcd our lease must not be shorter than the holders'.
-  // kDeadlineExceeded names the reason why the directory can't be reached.
+  // Removes all registrations, including this member's, and completes with the number that the last
+  // attempt removed. Lease tokens become invalid at their member's next renewal. No name is granted
+  // until all members have learned of the flush or one lease period has passed. Names that are
+  // registered before Flush completes may be lost as well.
+  //
+  // A client of the mesh gets kPermissionDenied. With etcd, any process with write access may
+  // flush, and its lease must not be shorter than the holders' leases. kDeadlineExceeded names the
+  // reason why the directory is unreachable.
   template <typename Token = asio::use_awaitable_t<>>
   auto Flush(std::chrono::milliseconds timeout = std::chrono::milliseconds(0),
              Token&& token = Token()) {
@@ -190,27 +197,28 @@ class Directory {
                                                                timeout);
   }
 
-  // Completes with OK once the directory was reached and has accepted our session; at once with an
-  // error that no retry can help (a wrong password, say); and with kDeadlineExceeded after
-  // `timeout`, naming the reason why the directory can't be reached.
+  // Completes with OK once the directory has accepted this member's session. An error that a retry
+  // can't fix, such as a wrong password, is reported at once. After `timeout` it completes with
+  // kDeadlineExceeded, which names the reason why the directory is unreachable.
   template <typename Token = asio::use_awaitable_t<>>
   auto WaitReady(std::chrono::milliseconds timeout, Token&& token = Token()) {
     return internal::Initiate<Token, absl::Status>(token, &Directory::StartWaitReady, this,
                                                    timeout);
   }
 
-  // Ends everything: tokens are lost, pending operations complete with kCancelled, and the names
-  // are given back. Completes when the directory knows, or after DirectoryOptions::stop without an
-  // answer: then the names stay taken until the lease expires. No operation is pending by then. The
-  // destructor does the same without telling the directory, and without waiting.
+  // Invalidates all lease tokens, completes pending operations with kCancelled, and releases the
+  // names. Completes when the directory has confirmed that, or after DirectoryOptions::stop without
+  // a response, in which case the names stay registered until the lease expires. No operation is
+  // pending by then. The destructor does the same without notifying the directory, and without
+  // waiting.
   template <typename Token = asio::use_awaitable_t<>>
   auto Stop(Token&& token = Token()) {
     return internal::Initiate<Token, absl::Status>(token, &Directory::StartStop, this);
   }
 
-  // Ends our session as an expired lease does: all tokens are lost, and a new session begins under
-  // a new incarnation, which ends the old one at the directory. No effect if `incarnation` is no
-  // longer ours, or for a client.
+  // Ends this member's session as if its lease had expired. All lease tokens become invalid, and a
+  // new session begins under a new incarnation, which ends the old session at the directory. Has no
+  // effect if `incarnation` is not the current one, or on a client.
   virtual void Renounce(uint64_t incarnation, std::string why) = 0;
 
   virtual DirectoryStats Stats() const = 0;

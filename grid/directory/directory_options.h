@@ -21,37 +21,39 @@ namespace grid {
 struct DirectoryLimits {
   size_t max_registrations = 100'000;  // held, or being registered
   size_t max_watches = 1'000;
-  size_t max_watch_events = 1'000;  // unread ones of a watch; beyond it, all entries anew
-  size_t max_operations = 10'000;   // under way
+  size_t max_watch_events = 1'000;  // unread events per watch; beyond it, all entries are resent
+  size_t max_operations = 10'000;   // in flight
   // Selectors whose last resolution is kept for when the directory can't be reached. Beyond it the
   // oldest is dropped, which is no error.
   size_t max_cached = 1'000;
-  // Of MakeHostedDirectory: operations that are sent and not answered yet. More wait, since the
-  // renewal of the lease would stand behind them. etcd has EtcdOptions::max_requests.
+  // For MakeHostedDirectory: the number of requests in flight. Further operations wait, so that
+  // they do not delay the renewal of the lease. For etcd, see EtcdOptions::max_requests.
   size_t max_requests = 64;
 };
 
 struct DirectoryOptions {
-  // The directory's thread. Several threads may run it, and take turns. It must outlive the
-  // Directory, and run until Stop has completed, or the functions that the destructor posts have
-  // run. Then nothing uses it any more, even if a Manager or handles remain. Required.
+  // Runs the directory. If several threads run the io_context, the directory uses one at a time. It
+  // must outlive the Directory, and run until Stop has completed or the functions that the
+  // destructor posts have run. After that it is no longer used, even if a Manager or handles
+  // remain. Required.
   boost::asio::io_context* io = nullptr;
-  // Our name in the mesh. Required, but for a hosted directory, which takes the Manager's. Make one
-  // Directory for each member: a newer one ends the session of the one before.
+  // This node's name. Required, except for a hosted directory, which uses the Manager's name.
+  // Create only one Directory for each member, because a newer one ends the session of the older.
   std::string member = {};
-  // We hold nothing: Register fails with kFailedPrecondition, and there is no session.
+  // Makes this node a client, which has no session and holds no names. Register fails with
+  // kFailedPrecondition.
   bool client = false;
 
-  // How long the directory keeps our registrations without hearing from us; 1 s to a day.
+  // How long the directory keeps this member's registrations without a renewal; 1 s to a day.
   std::chrono::milliseconds lease{15'000};
   // How long before the lease expires its tokens become invalid. 0: a third of the lease.
   std::chrono::milliseconds margin{0};
   // Time between renewals; less than `lease` minus `margin`. 0: a fifth of the lease.
   std::chrono::milliseconds renew{0};
 
-  // Default time-out of an operation, for all its attempts together.
+  // Default timeout of an operation, for all its attempts together.
   std::chrono::milliseconds timeout{60'000};
-  // Time-out of one attempt; for a renewal at most `renew`.
+  // Timeout of one attempt; for a renewal at most `renew`.
   std::chrono::milliseconds attempt{2'000};
   // How long Stop waits for the directory.
   std::chrono::milliseconds stop{1'000};
@@ -62,7 +64,7 @@ struct DirectoryOptions {
   // Null: the real clock, DefaultLog.
   std::shared_ptr<Clock> clock = {};
   std::shared_ptr<LogSink> log = {};
-  // Of pauses and incarnations; 0: from the system.
+  // The random seed for backoff and incarnations; 0: chosen by the system.
   uint64_t seed = 0;
 
   // kInvalidArgument names the field and its range.

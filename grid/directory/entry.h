@@ -25,8 +25,8 @@ enum class Holding {
 // "exclusive", "shared".
 std::string_view HoldingName(Holding holding);
 
-// Facts about a registration, such as its owner, load or version. At most 64; keys of 1 to 255
-// bytes, values of up to 4096, 16 KiB together.
+// Properties of a registration, such as its owner, load or version. There may be at most 64, with
+// keys of 1 to 255 bytes, values of up to 4096 bytes, and 16 KiB in total.
 using Attributes = std::map<std::string, std::string>;
 inline constexpr size_t kMaxAttributes = 64;
 inline constexpr size_t kMaxAttributeKeyBytes = 255;
@@ -38,8 +38,8 @@ absl::Status CheckAttributes(const Attributes& attributes);
 struct Entry {
   Name name;
   Holding holding = Holding::kExclusive;
-  // The fencing token: of two registrations of a name the later one has the greater epoch. No two
-  // registrations of a directory have the same.
+  // The fencing token: a later registration of a name has a greater epoch. Epochs are unique within
+  // a directory.
   uint64_t epoch = 0;
   std::string member = {};   // the holder's name in the mesh
   uint64_t incarnation = 0;  // of that member: a restart or an expired lease begins a new one
@@ -58,7 +58,8 @@ struct HolderInfo {
   Holding holding = Holding::kExclusive;
 };
 std::optional<HolderInfo> HolderOf(const absl::Status& status);
-// Removes the holder, for a caller that has asked for another name: HolderOf finds none.
+// Returns `status` without the holder, so that HolderOf finds none. Use it when passing the error
+// on to a caller that asked for a different name.
 absl::Status WithoutHolder(absl::Status status);
 
 }  // namespace grid

@@ -1,5 +1,5 @@
-// HostedDirectory: a directory that the members themselves keep: the default for a small cluster,
-// which needs nothing else.
+// HostedDirectory: a directory that the members run themselves. It needs no external service, and
+// is the default for a small cluster.
 //
 //   std::vector<std::string> hosts = {"http://a:9000", "http://b:9000", "http://c:9000"};
 //   // On each, once the peers are added and before the manager starts.
@@ -7,7 +7,8 @@
 //       MakeHostedDirectory(manager, hosts, {.io = &io}, {}, Hosting::kSuccession);
 //   absl::Status ready = co_await names->directory->WaitReady(10s);
 //
-// One host keeps the names in memory. A restart loses no registrations: see DirectoryServer.
+// One member, the directory leader, holds the names in memory. Its restart loses no registrations;
+// see DirectoryServer.
 #ifndef GRID_GRID_DIRECTORY_HOSTED_DIRECTORY_H_
 #define GRID_GRID_DIRECTORY_HOSTED_DIRECTORY_H_
 
@@ -25,36 +26,38 @@
 namespace grid {
 
 enum class Hosting {
-  // The first host keeps the names. While it is down, Resolve answers from what was seen before, no
-  // new name can be registered, and leases expire.
+  // The first host is always the leader. While it is down, Resolve returns cached results, no new
+  // name can be registered, and leases expire.
   kFirst,
-  // When the host that keeps the names is lost, another takes over within 10 s, as long as a
-  // majority of the hosts is there. With fewer than three hosts this is kFirst.
+  // When the leader fails, another is elected within 10 s, as long as a majority of the voters is
+  // available. With fewer than three hosts this is the same as kFirst.
   kSuccession,
 };
 
 struct HostedDirectory {
-  std::unique_ptr<DirectoryServer> server;  // null on a host that never keeps the names
+  std::unique_ptr<DirectoryServer> server;  // null on a member that is never the leader
   std::unique_ptr<Directory> directory;     // to be destroyed first
-  bool needs_majority = false;            // of the hosts: Hosting::kSuccession, with enough of them
-  std::vector<std::string> keepers = {};  // the members that can keep the names
+  bool needs_majority = false;              // true with kSuccession and enough hosts
+  std::vector<std::string> keepers = {};    // the members that can be the leader
 };
 
-// `hosts`: the members, the same list in the same order everywhere; other processes may connect as
-// clients. Empty `options.member`: the manager's name. Lease and clock apply to the server as well,
-// and must be the same everywhere. The manager may be destroyed before the directory, which then
-// reaches no host, or after it and `options.io`. `hosting` must be the same everywhere; of more than
-// 9 hosts the first 9 can keep the names. kInvalidArgument names the option.
+// `hosts` lists the members. Other processes may connect as clients. With more than 9 hosts, the
+// first 9 are the voters. `hosts`, its order, `hosting`, the lease and the clock must be the same
+// on all members. The lease and the clock also apply to the server. An empty `options.member` means
+// the manager's name.
+//
+// The manager may be destroyed before the directory, which then can't reach any host, or after both
+// the directory and `options.io`. kInvalidArgument names the invalid option.
 absl::StatusOr<HostedDirectory> MakeHostedDirectory(Manager& manager,
                                                     const std::vector<std::string>& hosts,
                                                     DirectoryOptions options,
                                                     RegistryLimits limits = {},
                                                     Hosting hosting = Hosting::kFirst);
 
-// The backend alone: asks the host at the other end of `server`.
+// Creates only the backend, which sends its requests to the host at the other end of `server`.
 std::unique_ptr<DirectoryBackend> MakeHostedBackend(Connection server, boost::asio::io_context& io);
-// The same for a client of the mesh that knows one host: where another one keeps the names, it adds
-// that one as a peer, and asks it. `manager` must outlive the backend.
+// The same for a client that knows one host. If another host is the leader, the backend adds that
+// host as a peer and sends its requests there. `manager` must outlive the backend.
 std::unique_ptr<DirectoryBackend> MakeHostedBackend(Manager& manager, const std::string& host,
                                                     boost::asio::io_context& io);
 

@@ -1,12 +1,13 @@
-// LeaseToken: tells whether a registration is still ours. It expires DirectoryOptions::margin
-// before another member can get the name: time to stop what needs it.
+// LeaseToken: tells whether this process still holds a registration. The token expires
+// DirectoryOptions::margin before another member can get the name, which leaves time to stop the
+// work that depends on the name.
 //
 //   LeaseToken token = registration.token();
 //   if (!token.valid()) return;                   // before every step that needs the name
 //   token.OnLost([] { ... stop ... });
 //
-// valid() looks at the clock, so it is right even in a process, or on a machine, that was suspended
-// for minutes and has just resumed. Once false it stays false. Copies are the same token; any
+// valid() reads the clock, so it is correct even in a process, or on a machine, that was suspended
+// for minutes and has just resumed. Once false, it stays false. Copies are the same token. Any
 // thread.
 #ifndef GRID_GRID_DIRECTORY_LEASE_TOKEN_H_
 #define GRID_GRID_DIRECTORY_LEASE_TOKEN_H_

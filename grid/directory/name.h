@@ -21,8 +21,8 @@
 
 namespace grid {
 
-// A patrol (grid/actor/patrol.h) holds a name below this path. Clients of the mesh may hold no
-// other names.
+// A supervisor (grid/actor/patrol.h) holds its lock as a name below this path. Clients of the mesh
+// may hold no other names.
 inline constexpr char kPatrolsPath[] = "sys/patrol";
 
 class Name;
@@ -34,7 +34,7 @@ class Path {
   static constexpr size_t kMaxSegments = 16;
 
   static absl::StatusOr<Path> Parse(std::string_view text);
-  // The path of no segment, below which every name lies. It has no text, so Parse gives none.
+  // The empty path, which contains every name. It has no text, so Parse never returns it.
   static Path Root() { return Path(std::string()); }
 
   const std::string& text() const { return text_; }

@@ -3,10 +3,10 @@
 //   Routing::LocalFirst()        "one(local-first)"     one in this process if there is any
 //   Routing::Random()            "one(random)"
 //   Routing::RoundRobin()        "one(round-robin)"
-//   Routing::LeastOutstanding()  "one(least-outstanding)"  the one with the fewest calls of ours
-//   Routing::Hash("user-7")      "one(hash(user-7))"    for a key always the same, see rendezvous.h
+// the one with our fewest calls in flight
+// the same one for each key; see rendezvous.h
 //   Routing::All()               "all"
-//   Routing::First(3)            "first(3)"             all; the first 3 answers count
+//   Routing::First(3)            "first(3)"             all; the first 3 responses count
 //   Routing::OnePerNextSegment() "one-per-next-segment" one of each group below the path
 //
 // A pure value; ToString and Parse are exact inverses. Any thread.
@@ -50,7 +50,7 @@ class Routing {
   static Routing First(uint32_t count) { return Routing(Mode::kFirst, {}, count); }
 
   Mode mode() const { return mode_; }
-  // True for the modes that take exactly one target: what Send and Call need.
+  // True for the modes that choose exactly one target, as Call requires.
   bool one() const { return mode_ <= Mode::kHash; }
   const std::string& key() const { return key_; }  // of kHash; otherwise empty
   uint32_t count() const { return count_; }        // of kFirst; otherwise 0
@@ -58,7 +58,8 @@ class Routing {
   // kInvalidArgument for a key of more than kMaxKeyBytes, or a count outside 1 to kMaxCount.
   absl::Status Check() const;
   std::string ToString() const;
-  // kInvalidArgument says at which byte, counted from 0, and includes what Check finds.
+  // kInvalidArgument gives the byte offset of a syntax error, counted from 0, or the error of
+  // Check.
   static absl::StatusOr<Routing> Parse(std::string_view text);
 
   friend bool operator==(const Routing&, const Routing&) = default;

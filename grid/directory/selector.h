@@ -1,15 +1,15 @@
-// Selector: selects entries of a directory: certain names, or all below a path; of these only those
-// with certain attributes, and without excluded names.
+// Selector: selects entries of a directory, either by a list of names or by a path. It can also
+// require attributes and exclude names.
 //
 //   Selector::Of({*name})                                     "names(shop/cart/7)"
 //   Selector::Under(*path).Where("version", "1.1")            "under(shop/cart) where(version=1.1)"
 //   Selector::Under(*path).Except({*name})                    "under(shop) except(shop/cart/7)"
 //   Selector::Under(Path::Root())                             "under()": all names
 //
-// A pure value. How many of the matches get a message is up to Routing (routing.h), and retries to
-// CallPolicy (call_policy.h). ToString and Parse are exact inverses: there is one text for each
-// selector. Attributes with characters besides letters, digits and . _ - / : + are quoted. Any
-// thread.
+// A plain value. Routing (routing.h) decides how many of the matches get a message, and CallPolicy
+// (call_policy.h) decides about retries. Each selector has exactly one text, so ToString and Parse
+// are exact inverses. Attributes with characters besides messages, digits and . _ - / : + are
+// quoted. Any thread.
 #ifndef GRID_GRID_DIRECTORY_SELECTOR_H_
 #define GRID_GRID_DIRECTORY_SELECTOR_H_
 
@@ -59,7 +59,8 @@ class Selector {
   // kMaxTextBytes of text, or attributes that no entry can have.
   absl::Status Check() const;
   std::string ToString() const;
-  // kInvalidArgument says at which byte, counted from 0, and includes what Check finds.
+  // kInvalidArgument gives the byte offset of a syntax error, counted from 0, or the error of
+  // Check.
   static absl::StatusOr<Selector> Parse(std::string_view text);
 
   friend bool operator==(const Selector&, const Selector&) = default;

@@ -1,15 +1,15 @@
-// StateStore: keeps the state of what holds a name, such as an actor, for the next holder. The
-// epoch of the name's registration is a fence: a holder that has lost the name, and does not know
-// it yet, can't overwrite what a later one has.
+// StateStore: stores the state of a name's holder, such as an actor, for the next holder. The epoch
+// of the registration is a fencing token: a holder that has lost the name without noticing can't
+// overwrite the state of a later holder.
 //
 //   std::shared_ptr<StateStore> store = *MakeFolderStateStore("/var/lib/shop/state");
 //   absl::StatusOr<std::optional<std::string>> state = co_await store->Load(name, epoch);   // first
-//   absl::Status saved = co_await store->Save(name, epoch, "17");     // before it is answered for
+//   absl::Status saved = co_await store->Save(name, epoch, "17");     // before responding
 //
-// An actor finds both in its context: ActorContext::name and epoch. Load and Save fail with
-// kFailedPrecondition once a holder with a greater epoch has called Load: stop then, and answer
-// nothing that depends on the state. After kUnavailable or kDeadlineExceeded a Save may have been
-// done or not; it may be repeated.
+// An actor finds its name and epoch in ActorContext::name and ActorContext::epoch. Load and Save
+// fail with kFailedPrecondition once a holder with a greater epoch has called Load. The caller must
+// then stop, and send no response that depends on the state. After kUnavailable or
+// kDeadlineExceeded it is unknown whether a Save took effect, and the Save may be repeated.
 //
 // Any thread. Completions run on their associated executor, otherwise on a thread of the store.
 #ifndef GRID_GRID_DIRECTORY_STATE_STORE_H_
@@ -35,18 +35,20 @@ namespace asio = boost::asio;
 class StateStore {
  public:
   using Loaded = absl::StatusOr<std::optional<std::string>>;
-  // Of one state; more is kResourceExhausted.
+  // The maximum size of one state. A larger state gives kResourceExhausted.
   static constexpr size_t kMaxBytes = size_t{64} << 20;
 
   virtual ~StateStore() = default;
 
-  // Completes with what was saved last, or nothing; holders with smaller epochs are fenced off.
+  // Completes with the state that was saved last, or nullopt if there is none. Holders with smaller
+  // epochs are fenced off from then on.
   template <typename Token = asio::use_awaitable_t<>>
   auto Load(Name name, uint64_t epoch, Token&& token = Token()) {
     return internal::Initiate<Token, Loaded>(token, &StateStore::StartLoad, this, std::move(name),
                                              epoch);
   }
-  // Completes with OK once the state outlives this process, if the store does.
+  // Completes with OK once the state is stored. It then survives this process, if the store is
+  // persistent.
   template <typename Token = asio::use_awaitable_t<>>
   auto Save(Name name, uint64_t epoch, std::string state, Token&& token = Token()) {
     return internal::Initiate<Token, absl::Status>(token, &StateStore::StartSave, this,

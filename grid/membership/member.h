@@ -15,7 +15,7 @@
 
 namespace grid {
 
-// Which of them a member passes through depends on the source (README.md).
+// The states of a member. Which of them occur depends on the membership source (README.md).
 //
 //   joining --> up <--> suspect --> down
 //               up <--> leaving --> down, also by way of suspect
@@ -23,8 +23,8 @@ enum class MemberState {
   kJoining,  // it has started, but others don't see it yet
   kUp,
   kSuspect,  // missing at the source; it may be alive
-  kLeaving,  // it drains: takes on nothing new
-  kDown,     // this incarnation is gone for good; a new one is welcome
+  kLeaving,  // it is draining, and accepts no new work
+  kDown,     // this incarnation is gone for good; a new one may join
 };
 // "joining", "up", "suspect", "leaving", "down".
 std::string_view MemberStateName(MemberState state);
@@ -33,14 +33,14 @@ struct Member {
   // Attributes that have a meaning here.
   static constexpr char kUrl[] = "url";      // the member's name; can't be changed
   static constexpr char kKinds[] = "kinds";  // paths of the kinds it hosts, separated by commas
-  // Those of kKinds whose actors start when they are called.
+  // The paths in kKinds whose actors are activated by their first message.
   static constexpr char kStartedByCalls[] = "started-by-calls";
   static constexpr char kDraining[] = "draining";  // "true": leaving
-  static constexpr char kZone[] = "zone";          // those of one zone are near each other
+  static constexpr char kZone[] = "zone";          // members of one zone are near each other
 
   std::string name = {};  // in the mesh: its URL
-  // The time of its start and random bits, so it is greater after a restart. 0 if the source does
-  // not know it.
+  // Made of the member's start time and random bits, so it is greater after a restart. 0 if the
+  // membership source does not know it.
   uint64_t incarnation = 0;
   MemberState state = MemberState::kUp;
   bool client = false;  // hosts nothing; nothing is ever placed on it
@@ -48,17 +48,18 @@ struct Member {
 
   // Empty for an attribute that it does not have.
   std::string_view Attribute(std::string_view key) const;
-  // A metric such as its load; nothing where there is none, or where it is no finite number.
+  // The value of a metric such as the load; nullopt if it is missing or not a finite number.
   std::optional<double> Metric(std::string_view key) const;
-  // What it hosts, as kKinds says.
+  // The paths of the kinds that the member hosts, from kKinds.
   std::vector<std::string_view> Kinds() const;
   std::vector<std::string_view> KindsStartedByCalls() const;
 
   friend bool operator==(const Member&, const Member&) = default;
 };
 
-// `text` as one segment of a name: "_", and bytes not allowed there, become "_" and two hex digits.
-// Different texts give different segments. kInvalidArgument when it is empty or gets too long.
+// Escapes `text` for use as one segment of a name: "_" and all bytes that a segment does not allow
+// become "_" and two hex digits. Different texts give different segments. Fails with
+// kInvalidArgument if the result is empty or too long.
 absl::StatusOr<std::string> SegmentOf(std::string_view text);
 
 }  // namespace grid

@@ -1,4 +1,5 @@
-// Membership: which members are alive. It alone decides that; the Directory knows who holds a name.
+// Membership: tracks which members are alive, and is the only authority on that. The Directory
+// tracks the holders of names.
 //
 //   std::unique_ptr<Membership> members = ...;  // static_membership.h, directory_membership.h
 //   for (const Member& member : members->View()->members) ...
@@ -11,7 +12,7 @@
 //   absl::Status told = co_await members->Change(load);
 //   absl::Status blocked = co_await members->DeclareDown(member.name, member.incarnation);
 //
-// A process that joins as a client sees the members, but is none: no actors are placed on it.
+// A process that joins as a client sees the members but is not one, so no actors are placed on it.
 //
 // Any thread. Completions run on their associated executor, otherwise on the membership's thread
 // (do not block there).
@@ -56,10 +57,10 @@ struct MembershipStats {
   uint64_t views = 0;         // the number of the newest
   uint64_t lost = 0;          // times that we lost our membership with its lease
   uint64_t suspected = 0;     // times that a member became suspect
-  uint64_t retries = 0;       // attempts to join, to tell of a change, or to watch, after a failure
-  uint64_t tombstones = 0;    // gauge: incarnations that somebody has declared down
+  uint64_t retries = 0;       // retries of joining, publishing a change or watching
+  uint64_t tombstones = 0;    // gauge: incarnations that were declared down
   uint64_t declared = 0;      // times that we have declared one down
-  uint64_t renounced = 0;     // times that we were declared down, and joined again as another one
+  uint64_t renounced = 0;     // times that we were declared down and rejoined as a new incarnation
   uint64_t ignored = 0;       // entries registered under the name of another member
   uint64_t member_limit = 0;  // members left out because of max_members
   uint64_t watch_limit = 0;   // Watch refused because of max_watches
@@ -67,7 +68,7 @@ struct MembershipStats {
   uint64_t tombstone_limit = 0;
   // Of gossip (gossip_membership.h):
   uint64_t refuted = 0;        // times that we were suspect, and showed that we are alive
-  uint64_t bad_links = 0;      // times that others reached a member that did not answer us
+  uint64_t bad_links = 0;      // times that others reached a member that did not respond to us
   uint64_t key_limit = 0;      // values refused or left out because of max_keys
   uint64_t value_limit = 0;    // the same for max_value_bytes
   uint64_t message_limit = 0;  // messages that were full: max_message_bytes
@@ -84,37 +85,45 @@ class Membership {
   // kResourceExhausted for more than max_watches.
   virtual absl::StatusOr<MembershipWatcher> Watch() = 0;
   virtual MembershipStats Stats() const = 0;
-  // A metric that members tell beside their attributes, such as their load: its value, by member.
+  // Returns, by member, the values of a metric that members publish apart from their attributes,
+  // such as their load.
   virtual std::map<std::string, double> Metric(std::string_view /*key*/) const { return {}; }
 
-  // Changes our own attributes. Completes with OK once others can see the change, which does not
-  // mean that each has. kInvalidArgument names a bad attribute, and changes nothing;
-  // kFailedPrecondition for a client; kCancelled once we have left. After any other error, say
-  // because the source can't be reached, the change is still published as soon as possible, even
-  // after a lost lease.
+  // Changes this member's attributes. Completes with OK once the change is available to other
+  // members, which may not all have seen it yet. Errors:
+  //   kInvalidArgument names the invalid attribute. Nothing is changed.
+  //   kFailedPrecondition: this node is a client.
+  //   kCancelled: this member has left.
+  // After any other error, such as an unreachable membership source, the change is still published
+  // as soon as possible, even after a lost lease.
   template <typename Token = asio::use_awaitable_t<>>
   auto Change(AttributeChanges changes, Token&& token = Token()) {
     return internal::Initiate<Token, absl::Status>(token, &Membership::StartChange, this,
                                                    std::move(changes));
   }
 
-  // Ends our membership, and completes with OK once others can see that: at once if the source can
-  // be reached, otherwise when our lease has expired. Watches go on.
+  // Leaves the cluster, and completes with OK once other members can see that. This happens at once
+  // if the membership source is reachable, and otherwise when this member's lease has expired.
+  // Watches continue.
   template <typename Token = asio::use_awaitable_t<>>
   auto Leave(Token&& token = Token()) {
     return internal::Initiate<Token, absl::Status>(token, &Membership::StartLeave, this);
   }
 
-  // Declares this incarnation of a member down, for the whole cluster: it is down in all views, no
-  // actors are placed on it, and it can't come back. If its process is alive, it learns of this,
-  // gives up all its names, and joins again as a new incarnation: an address is never blocked. The
-  // tombstone lasts as long as members that are down stay in the view. Any member may declare any
-  // member down, also itself.
+  // Declares this incarnation of a member down for the whole cluster. It is down in all views, no
+  // actors are placed on it, and it can't come back. If its process is alive, the process learns of
+  // this, releases all its names, and joins again as a new incarnation, so an address is never
+  // blocked. The tombstone lasts as long as members that are down stay in the view. Any member may
+  // declare any member down, including itself.
   //
-  // Completes with OK once others can see it, at once where that incarnation is down already or has
-  // been replaced; with kNotFound for one that nobody knows; kFailedPrecondition for a client;
-  // kResourceExhausted names the limit; kUnimplemented by a source that can't tell others (a static
-  // list); kCancelled once we have left; or with the error of Directory::Register.
+  // Completes with OK once other members can see the declaration, or at once if the incarnation is
+  // already down or has been replaced. Errors:
+  //   kNotFound: the incarnation is unknown.
+  //   kFailedPrecondition: this node is a client.
+  //   kResourceExhausted names the limit.
+  //   kUnimplemented: the membership source can't notify other members (a static list).
+  //   kCancelled: this member has left.
+  //   The errors of Directory::Register.
   template <typename Token = asio::use_awaitable_t<>>
   auto DeclareDown(std::string name, uint64_t incarnation, Token&& token = Token()) {
     return internal::Initiate<Token, absl::Status>(token, &Membership::StartDeclareDown, this,

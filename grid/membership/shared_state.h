@@ -1,5 +1,5 @@
-// SharedState: small facts that each member tells all others: its load, its configuration's version,
-// what its release can do. Each member has a value of its own for a key.
+// SharedState: small values that each member publishes to all others, such as its load, the version
+// of its configuration or the features of its release. Each member has its own value for a key.
 //
 //   SharedState& state = members->state();  // gossip_membership.h
 //   absl::Status set = state.Set("load", "0.7");
@@ -8,9 +8,9 @@
 //   absl::StatusOr<std::vector<SharedValue>> loads = co_await watcher->Next();
 //   absl::StatusOr<std::string> version = co_await state.Agreed("schema");  // all have the same
 //
-// A change reaches all members within some seconds at most, usually in one. Each costs every member
-// about 0.6 KiB of traffic: a cluster may have some 20 changes a second. Values are not kept on
-// disk, and go with their member when it is down.
+// A change reaches all members within a few seconds, usually within one. Each change costs every
+// member about 0.6 KiB of traffic, so a cluster can sustain about 20 changes/s. Values are not
+// stored on disk, and a member's values disappear when it is down.
 //
 // Any thread. Completions run on their associated executor, otherwise on the membership's thread
 // (do not block there).
@@ -34,7 +34,7 @@ namespace grid {
 struct SharedValue {
   std::string member = {};
   std::string value = {};
-  // Since that member has set it, whatever its clock says; exact to about a second.
+  // The time since the member set the value, accurate to about a second whatever its clock shows.
   std::chrono::milliseconds age{0};
 };
 
@@ -50,22 +50,25 @@ class SharedState {
  public:
   virtual ~SharedState() = default;
 
-  // Sets this member's own value. It stays until the next Set, also when this member was down for
-  // the others and joins again. kInvalidArgument for an empty key, or one of more than 255 bytes;
-  // kResourceExhausted names the limit: max_keys, max_value_bytes; kFailedPrecondition for a client;
-  // kCancelled once we have left.
+  // Sets this member's value for `key`. The value stays until the next Set, even if this member is
+  // marked down and joins again. Errors:
+  //   kInvalidArgument: the key is empty or has more than 255 bytes.
+  //   kResourceExhausted names the limit, max_keys or max_value_bytes.
+  //   kFailedPrecondition: this node is a client.
+  //   kCancelled: this member has left.
   virtual absl::Status Set(const std::string& key, std::string value) = 0;
   // The values of all members that have one and are not down, by member.
   virtual std::vector<SharedValue> Get(std::string_view key) const = 0;
-  // Those for which a member has a value, sorted.
+  // The keys for which any member has a value, sorted.
   virtual std::vector<std::string> Keys() const = 0;
-  // kResourceExhausted for more than max_watches, together with those who wait in Agreed.
+  // Fails with kResourceExhausted if watches and pending calls of Agreed together exceed
+  // max_watches.
   virtual absl::StatusOr<SharedStateWatcher> Watch(std::string key) = 0;
 
-  // Completes with the value once all members have the same one. A suspect is waited for until it is
-  // up again, or down. Members of a release without SharedState have no value: while there is one,
-  // nothing is agreed. kResourceExhausted as Watch; kCancelled by terminal or partial cancellation,
-  // and when the membership ends.
+  // Completes with the value once all members have the same one. It waits for a suspect until that
+  // member is up again or down. A member whose release has no SharedState has no value, so there is
+  // no agreement while such a member exists. Fails with kResourceExhausted like Watch, and with
+  // kCancelled on terminal or partial cancellation or when the membership ends.
   template <typename Token = asio::use_awaitable_t<>>
   auto Agreed(std::string key, Token&& token = Token()) {
     return internal::Initiate<Token, absl::StatusOr<std::string>>(token, &SharedState::StartAgreed,

@@ -1,5 +1,5 @@
-// Cluster: several managers on one io_context, a virtual clock and a memory network: a mesh in one
-// thread, from a seed.
+// Cluster: several managers on one io_context, with a virtual clock and an in-memory network. The
+// whole mesh runs in one thread, and a seed determines the run.
 //
 // The test owns it. Everything happens inside RunFor, RunUntil and Drain. The handlers of the
 // worker pool run there too, and may block: each has a thread, but no two threads run at the same
@@ -34,19 +34,20 @@ class HandlerThreads;
 
 struct ClusterOptions {
   int nodes = 2;
-  // Of the managers and of the network.
+  // The random seed of the managers and of the network.
   uint64_t seed = 1;
   MemoryNetworkOptions network = {};
-  // Lets alarms overtake handlers that are ready (RunUntil), by the seed.
+  // Lets alarms overtake handlers that are ready to run (RunUntil), as the seed decides.
   bool interleave = false;
   // Names of the nodes; those missing are "http://node<i>:9000".
   std::vector<std::string> names = {};
-  // Each node gets all others as peers, but for clients.
+  // Gives each node all other nodes as peers, except for clients.
   bool add_peers = true;
   // Nodes that are clients of the others (ManagerOptions::client); any name will do for them.
   std::vector<int> clients = {};
-  // Called before a manager is made, each time the node starts. A worker_executor that it sets
-  // lends its threads; that of an io_context runs the handlers on its own, where they can't block.
+  // Called before a manager is created, each time the node starts. If it sets a worker_executor,
+  // handlers use that executor's threads. The executor of an io_context runs them on the
+  // io_context's own thread, where they can't block.
   std::function<void(int node, ManagerOptions& options)> adjust = {};
   // Called before a manager is started: where handlers are registered.
   std::function<void(int node, Manager& manager)> setup = {};
@@ -55,23 +56,24 @@ struct ClusterOptions {
 class Cluster {
  public:
   explicit Cluster(ClusterOptions options = {});
-  // Kills the nodes that run, and waits for their handlers. Never throws: what does not stop is
-  // told on standard error.
+  // Kills the running nodes and waits for their handlers. Never throws: anything that fails to stop
+  // is reported on standard error.
   ~Cluster();
   Cluster(const Cluster&) = delete;
   Cluster& operator=(const Cluster&) = delete;
 
-  // Makes, starts and lets listen node `node`. It must not be running.
+  // Creates and starts node `node`, and makes it listen. The node must not be running.
   absl::Status Start(int node);
   // Starts all nodes and runs until every pair is connected; false after 10 s.
   bool StartAll();
-  // Stops and destroys the manager in good order: its peers hear of it. Takes the time that it
-  // takes; throws std::runtime_error when that is more than a minute.
+  // Stops the manager in an orderly way, so that its peers are notified, and destroys it. Runs the
+  // cluster until that is done, and throws std::runtime_error if it takes more than a minute.
   void Stop(int node);
   // Drains the node, then destroys its manager. Throws as Stop does when that takes a minute longer
   // than `limit`.
   void StopGracefully(int node, std::chrono::milliseconds limit);
-  // The process dies: its connections are reset, and nothing else leaves it. Throws as Stop does.
+  // Simulates a crash: the node's connections are reset, and it sends nothing more. Throws as Stop
+  // does.
   void Kill(int node);
   // Kill, then Start.
   absl::Status Restart(int node);
@@ -85,8 +87,8 @@ class Cluster {
     return managers_[Index(from)]->Connection(names_[Index(to)]);
   }
 
-  // One request from one node to another, run until it completes or two minutes more than its
-  // time-out.
+  // Sends one request from one node to another, and runs the cluster until the request completes,
+  // at most for its timeout plus two minutes.
   absl::StatusOr<Buffer> Call(int from, int to, HandlerId handler, BytesView payload,
                               RequestOptions options = {});
   // Starts a coroutine on the cluster's io_context; exceptions come out of RunUntil.
@@ -98,7 +100,7 @@ class Cluster {
   bool RunUntil(absl::FunctionRef<bool()> predicate, Duration limit);
   void Drain();
   bool Connected(int a, int b);
-  // Until the two are connected to each other; false after `limit`.
+  // Runs until the two nodes are connected to each other; false after `limit`.
   bool RunUntilConnected(int a, int b, Duration limit = std::chrono::seconds(10));
   asio::awaitable<void> Sleep(Duration duration);
 

@@ -1,7 +1,7 @@
 // MemoryNetwork: the network of a whole cluster in one process's memory, on a virtual clock, with
 // faults on demand.
 //
-// Each node gets its own grid::Network from Host(name), so that the network knows who dials;
+// Each node gets its own grid::Network from Host(name), so that the network knows which node dials;
 // everything between two nodes can then be severed, stalled or partitioned by their names. One
 // thread: the one that drives the clock and polls the io_contexts. Listeners, transports and dials
 // may outlive the MemoryNetwork.
@@ -11,11 +11,11 @@
 //   ...
 //   network.Sever("http://node1:9000", "http://node2:9000");
 //
-// What it takes from a real one, and what it doesn't: messages arrive whole, in order, after a
-// random latency, and at a limited rate if one is set; a direction holds a bounded number of bytes
-// that the receiver has not taken, and a writer above that waits; bytes of a message that is being
-// written are changed, as masking does. There are no frames and no HTTP: refusals of the upgrade
-// are statuses that name the code.
+// As in a real network, messages arrive whole and in order, after a random latency, and at a
+// limited rate if one is set. Each direction buffers a bounded number of unread bytes, and a writer
+// waits when that buffer is full. The bytes of a message are modified while it is written, as
+// WebSocket masking does. Unlike a real network it has no frames and no HTTP: a refused upgrade is
+// a status that names the HTTP code.
 #ifndef GRID_GRID_TESTING_MEMORY_NETWORK_H_
 #define GRID_GRID_TESTING_MEMORY_NETWORK_H_
 
@@ -37,7 +37,8 @@ struct MemoryNetworkOptions {
   // From the moment the last byte of a message was taken until OnWritten.
   Duration min_write = std::chrono::microseconds(1);
   Duration max_write = std::chrono::microseconds(20);
-  // How fast the bytes of one direction leave, each message before its latency; 0: at once.
+  // The bandwidth of one direction. A message's latency begins after it is transmitted. 0:
+  // unlimited.
   uint64_t bytes_per_second = 0;
   // Bytes of one direction that were taken from the writer and not yet by the receiver.
   size_t window_bytes = size_t{256} << 10;
@@ -72,12 +73,12 @@ class MemoryNetwork {
   // Freezes the connections that exist between the two now, as if the other process had been
   // stopped: nothing arrives, not even the end of the connection. New dials work.
   void Stall(const std::string& a, const std::string& b);
-  // Nothing passes between the two, silently: connections freeze, dials run into their time-out.
+  // Nothing passes between the two, silently: connections freeze, dials run into their timeout.
   void Partition(const std::string& a, const std::string& b);
   // Ends Stall and Partition; what was held back moves on.
   void Heal(const std::string& a, const std::string& b);
   void HealAll();
-  // Dials to `host` fail at once, as with nobody listening.
+  // Dials to `host` fail at once, as if it were not listening.
   void RefuseDials(const std::string& host, bool refuse);
 
   // Connections between the two of which neither end has been told that it is over.

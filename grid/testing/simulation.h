@@ -1,6 +1,6 @@
-// Simulation: a cluster of whole members (names, gossip, actors) in memory and on a virtual clock,
-// under faults that a seed decides: processes crash, stand still and start again, links fail for
-// some or for all, and clocks run apart.
+// Simulation: a cluster of complete members (directory, gossip, actors) in memory and on a virtual
+// clock. A seed decides the faults: processes crash, freeze and restart, some or all links fail,
+// and clocks drift.
 //
 //   testing::Simulation simulation({.nodes = 5, .seed = seed, .kinds = [] { return MyKinds(); }});
 //   for (int i = 0; i < 1000; ++i) {
@@ -37,23 +37,24 @@ struct SimulationOptions {
   int nodes = 3;
   uint64_t seed = 1;
   MemoryNetworkOptions network = {};
-  // How far apart two clocks may run: 0.1 is a tenth.
+  // How much the rates of two clocks may differ: 0.1 is 10%.
   double drift = 0.05;
-  // Of each member; names, members and clocks are the simulation's.
+  // The options of each member. The simulation sets the names, the member lists and the clocks.
   NodeOptions node = {};
   std::function<KindTable()> kinds = nullptr;  // that each member hosts; null: none
 };
 
 class Simulation {
  public:
-  // Starts all members. They need some seconds until they are a cluster.
+  // Starts all members. They need a few seconds to form a cluster.
   explicit Simulation(SimulationOptions options);
   ~Simulation();
   Simulation(const Simulation&) = delete;
   Simulation& operator=(const Simulation&) = delete;
 
   int size() const { return cluster_->size(); }
-  // Its process runs, and is not suspended. Only then may the others below be called for it.
+  // True if the node's process runs and is not suspended. Only then may the functions below be
+  // called for the node.
   bool runs(int node) const { return cluster_->running(node) && !hosts_[Index(node)].suspended; }
   ActorSystem& actors(int node) { return parts(node).actors(); }
   Directory& directory(int node) { return parts(node).directory(); }
@@ -71,11 +72,11 @@ class Simulation {
 
   // --- Faults ---
 
-  // One more, or one less, by the seed.
+  // Adds or removes one fault, as the seed decides.
   void ChangeFaults();
-  // Ends all, and starts the members that have crashed.
+  // Ends all faults, and starts the members that have crashed.
   void Heal();
-  // Nothing leaves the process any more.
+  // Crashes the node's process, which sends nothing more.
   void Crash(int node);
   void Start(int node);
   // As SIGSTOP and SIGCONT.
