@@ -128,7 +128,7 @@ TEST_F(ActorsProgramsTest, StartSaysWhereItRuns_AndThatItRunsAlready) {
   EXPECT_THAT(nowhere.err, OneLineWith("hosts no such kind (not-sent)"));
   const Result wrong_number = Gridctl({"start", "demo/counter/2", "--param", "from=x", "--json"});
   EXPECT_EQ(wrong_number.status, 1);
-  EXPECT_THAT(wrong_number.err, OneLineWith("parameter from: no integer: x"));
+  EXPECT_THAT(wrong_number.err, OneLineWith("parameter from: not an integer: x"));
   EXPECT_EQ(json::parse(wrong_number.out).at("code"), "INVALID_ARGUMENT");
 }
 
@@ -158,7 +158,7 @@ TEST_F(ActorsProgramsTest, AnyNodeTellsWhoIsThere_AndHowBusy) {
   EXPECT_EQ(Gridctl({"state", "nothing"}).out, "");
   const Result member = Gridctl({"member", "add", "http://127.0.0.1:1"});
   EXPECT_EQ(member.status, 1);
-  EXPECT_THAT(member.err, HasSubstr("a client adds and removes no members"));
+  EXPECT_THAT(member.err, HasSubstr("a client can't add or remove members"));
 }
 
 TEST_F(ActorsProgramsTest, WhatIsPublishedIsHeard) {
@@ -190,7 +190,7 @@ TEST_F(ActorsProgramsTest, AnIsolatedStartGetsAProcessOfItsOwn) {
   EXPECT_EQ(patrolled.out, "started demo/crasher/0 at " + west_ + "\n") << patrolled.err;
   EXPECT_THAT(PageOf(more_.other, "/metrics"), HasSubstr("grid_isolated_running 1\n"));
   EXPECT_THAT(Gridctl({"ask", "demo/crasher", "crash"}).err,
-              OneLineWith("let out an exception: crash"));
+              OneLineWith("threw an exception: crash"));
   EXPECT_EQ(Gridctl({"ask", "demo/crasher", "hi"}).out, "1\n");
 
   EXPECT_EQ(Gridctl({"stop", "demo/counter/1"}).status, 0);
@@ -218,7 +218,7 @@ TEST_F(ActorsProgramsTest, SendAskAndGather) {
   EXPECT_EQ(Gridctl({"ask", "demo/crasher", "hi"}).out, "2\n");
   const Result crash = Gridctl({"ask", "demo/crasher", "crash"});
   EXPECT_EQ(crash.status, 1);
-  EXPECT_THAT(crash.err, OneLineWith("let out an exception: crash"));
+  EXPECT_THAT(crash.err, OneLineWith("threw an exception: crash"));
   EXPECT_THAT(crash.err, HasSubstr("(executed)"));
   EXPECT_EQ(Gridctl({"ask", "demo/crasher", "hi"}).out, "1\n");
 
@@ -239,7 +239,7 @@ TEST_F(ActorsProgramsTest, SendAskAndGather) {
   EXPECT_EQ(json::parse(none.out).at("delivery"), "executed");
   const Result nobody = Gridctl({"gather", "demo/none", "1"});
   EXPECT_EQ(nobody.status, 1);
-  EXPECT_THAT(nobody.err, OneLineWith("nobody is at demo/none"));
+  EXPECT_THAT(nobody.err, OneLineWith("no actor at demo/none"));
   const Result asked = Gridctl({"ask", "demo/none", "1"});
   EXPECT_EQ(asked.status, 1);
   EXPECT_THAT(asked.err, OneLineWith("(not-sent)"));
@@ -260,7 +260,7 @@ TEST_F(ActorsProgramsTest, StopFindsTheHolder_DrainTakesAllBelowAPath) {
   EXPECT_THAT(stopped.out, MatchesRegex("demo/echo/1 stopped at " + Host() + "\n"));
   const Result again = Gridctl({"stop", "demo/echo/1"});
   EXPECT_EQ(again.status, 1);
-  EXPECT_THAT(again.err, OneLineWith("nobody is at demo/echo/1"));
+  EXPECT_THAT(again.err, OneLineWith("no actor at demo/echo/1"));
   // One that does not finish in time.
   ASSERT_EQ(Gridctl({"send", "demo/sleeper", "600000", "--ack", "delivered"}).status, 0);
   const Result killed = Gridctl({"stop", "demo/sleeper/1", "--limit", "100ms", "--json"});
@@ -306,7 +306,7 @@ TEST_F(DrainMemberProgramsTest, AMemberThatDrainsGetsNoMore_AndRunsOn) {
   EXPECT_THAT(client.err, OneLineWith("connect as a member: --member"));
   const Result drained = GridctlAsMember({"drain", east_});
   EXPECT_EQ(drained.status, 0) << drained.err;
-  EXPECT_EQ(drained.out, east_ + " drains, and so do its 1 actors\n");
+  EXPECT_EQ(drained.out, east_ + " is draining, with its 1 actors\n");
   for (const char* name : {"demo/echo/2", "demo/echo/3"}) {
     EXPECT_EQ(Gridctl({"start", name}).out, std::string(name) + " started at " + west_ + "\n");
   }
@@ -319,7 +319,7 @@ TEST_F(DrainMemberProgramsTest, AMemberThatDrainsGetsNoMore_AndRunsOn) {
   EXPECT_EQ(Gridctl({"ask", "demo/echo/1", "1"}).out, "1\n");
   const Result unknown = GridctlAsMember({"drain", "http://127.0.0.1:1"});
   EXPECT_EQ(unknown.status, 1);
-  EXPECT_THAT(unknown.err, OneLineWith("http://127.0.0.1:1 is no member"));
+  EXPECT_THAT(unknown.err, OneLineWith("http://127.0.0.1:1 is not a member"));
 }
 
 TEST_F(ActorsProgramsTest, PatrolKeepsWhatTheFileSays) {
@@ -376,7 +376,9 @@ TEST_F(ActorsProgramsTest, TwoPatrols_OneActs_TheOtherWaits) {
   Process first({kGridctl, "patrol", two, "--local", "first@here", "--remote", first_});
   ASSERT_TRUE(first.WaitForOutput("started demo/counter/1 at ", kLimit)) << first.err();
   Process second({kGridctl, "patrol", three, "--remote", first_});
-  ASSERT_TRUE(second.WaitForStderr("it is first@here who acts; we wait", kLimit)) << second.err();
+  ASSERT_TRUE(
+      second.WaitForStderr("first@here is the active supervisor; this node is on standby", kLimit))
+      << second.err();
   ASSERT_TRUE(second.WaitForOutput("runs demo/counter/1 at ", kLimit)) << second.err();
 
   // Who wants it once waits as well: it is so already, or it can't be so yet.
@@ -384,8 +386,10 @@ TEST_F(ActorsProgramsTest, TwoPatrols_OneActs_TheOtherWaits) {
   const Result failed =
       RunProgram({kGridctl, "patrol", three, "--once", "--remote", first_, "--timeout", "4s"});
   EXPECT_EQ(failed.status, 1);
-  EXPECT_THAT(failed.err,
-              HasSubstr("demo/counter: 1 to start, 0 to stop, and it is not us who act"));
+  EXPECT_THAT(
+      failed.err,
+      HasSubstr(
+          "demo/counter: 1 to start, 0 to stop, and this process is not the active supervisor"));
   // A period has passed by far: the second one would have acted.
   EXPECT_EQ(Lines(Gridctl({"names", "demo/counter"}).out).size(), 2u);
 
@@ -447,7 +451,8 @@ TEST(ActorsProgramsLocalTest, NodeWithoutPeersServesActors_AndPeersDoNotTakePart
   const auto other = StartNode({"--local", names.other, "--peer", names.node, "--directory",
                                 "hosted:" + names.node, "--register", "shop/web/2"});
   ASSERT_NE(other, nullptr);
-  EXPECT_TRUE(other->WaitForStderr("for that member's names alone", kLimit)) << other->err();
+  EXPECT_TRUE(other->WaitForStderr("is local and holds only its own names", kLimit))
+      << other->err();
   EXPECT_EQ(gridctl({"names"}).out, all.out);
   EXPECT_EQ(gridctl({"stop", "demo/counter/1"}).status, 0);
 }

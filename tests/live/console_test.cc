@@ -103,7 +103,7 @@ TEST_F(ConsoleTest, SaysWhenTheNodeHasGone) {
   ASSERT_TRUE(Until("document.querySelector('#map .member')"));
   node_->Signal(SIGTERM);
   EXPECT_EQ(node_->Wait(kLimit), 0);
-  EXPECT_TRUE(Until("document.querySelector('#verdict').textContent.includes('no answer')"));
+  EXPECT_TRUE(Until("document.querySelector('#verdict').textContent.includes('no response')"));
 }
 
 TEST_F(ConsoleTest, ChangesAnotherMember_OnlyWithTheToken) {
@@ -113,7 +113,7 @@ TEST_F(ConsoleTest, ChangesAnotherMember_OnlyWithTheToken) {
   browser_.Open(Url(), {.width = 390});
   ASSERT_TRUE(Until("$('target').options.length === 2 && document.querySelector('#names button')"));
   Unlock("sesame");
-  EXPECT_TRUE(Says("not the admin token"));
+  EXPECT_TRUE(Says("wrong admin token"));
   EXPECT_EQ(browser_.Evaluate("$('drain').checkVisibility()"), false);
   Unlock("s\u00e9same");
   ASSERT_TRUE(Until("$('drain').checkVisibility()"));
@@ -128,7 +128,7 @@ TEST_F(ConsoleTest, ChangesAnotherMember_OnlyWithTheToken) {
   browser_.Evaluate("document.querySelector('#names button').click()");
   EXPECT_TRUE(Says("demo/counter/1 stopped"));
   browser_.Evaluate("$('drain').click()");
-  EXPECT_TRUE(Says("drains, and so do its 0 actors"));
+  EXPECT_TRUE(Says("is draining, with its 0 actors"));
 }
 
 }  // namespace

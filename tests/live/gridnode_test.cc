@@ -80,7 +80,7 @@ TEST(Gridnode, SettingsThatAreWrongAreNamedWithTheirLine) {
   EXPECT_EQ(why("local: " + names.node + "\nio-thread: 2\n"),
             "gridnode: --config: " + file + ":2: io-thread: unknown; did you mean io-threads?\n");
   EXPECT_EQ(why("local: a\nlocal: b\n"),
-            "gridnode: --config: " + file + ":2: local is there twice\n");
+            "gridnode: --config: " + file + ":2: local is listed twice\n");
   EXPECT_THAT(why("local: “" + names.node + "”\n"), OneLineWith("typographic quotation mark"));
   // Nothing is passed over: not a second document, nor what follows a comment and a lone CR.
   for (const char* between : {"\n---\n", "\npeer: []\nwithout:\n# secret\r"}) {
@@ -102,7 +102,7 @@ TEST(Gridnode, StartedTwiceItFails_AndThePeersHearNothing) {
   EXPECT_TRUE(WaitUntil([&] { return metrics().find(connected) != std::string::npos; }));
   const Result second = RunProgram(Arguments{kGridnode} + twice);
   EXPECT_EQ(second.status, 1);
-  EXPECT_THAT(second.err, HasSubstr("gridnode: listening on "));
+  EXPECT_THAT(second.err, HasSubstr("gridnode: can't listen on "));
   // Only its admin port is taken.
   const Result third =
       RunProgram(Arguments{kGridnode} + twice +
@@ -165,7 +165,7 @@ TEST(Gridnode, HangUpReadsItsSettingsAnew) {
   EXPECT_EQ(status().find(names.dialler), std::string::npos);
   node->Signal(SIGTERM);
   EXPECT_EQ(node->Wait(kLimit), 0);
-  EXPECT_THAT(node->err(), HasSubstr("--workers has changed; that waits for the next start"));
+  EXPECT_THAT(node->err(), HasSubstr("--workers has changed; restart the node to apply it"));
 }
 
 TEST(Gridctl, NamesWhatItDoesNotKnow) {

@@ -117,7 +117,9 @@ TEST(NamesTest, NameThatIsHeldIsWaitedFor) {
       RunProgram(Arguments{kGridctl, "names"} + at).out.find(names.other) != std::string::npos;
   Process& holder = first ? *one : *two;
   Process& waits = first ? *two : *one;
-  EXPECT_TRUE(waits.WaitForStderr("waits for shop/leader/0: ", kLimit)) << waits.err();
+  EXPECT_TRUE(
+      waits.WaitForStderr("can't register the name shop/leader/0 yet, will retry: ", kLimit))
+      << waits.err();
   holder.Signal(SIGTERM);
   EXPECT_EQ(holder.Wait(kLimit), 0) << holder.err();
   EXPECT_TRUE(NamesShow(at, first ? names.dialler : names.other)) << waits.err();
@@ -144,7 +146,8 @@ TEST(NamesTest, FlushIsForMembersThatConfirm) {
   EXPECT_EQ(flushed.status, 0) << flushed.err;
   EXPECT_EQ(flushed.out, "2 names flushed\n");
   // The node finds out, and asks for its name again.
-  EXPECT_TRUE(server->WaitForStderr("lost shop/web/1: the directory was flushed", kLimit))
+  EXPECT_TRUE(server->WaitForStderr(
+      "lost the name shop/web/1, registering it again: the directory was flushed", kLimit))
       << server->err();
   ASSERT_TRUE(NamesShow(at, "shop/web/1"));
   EXPECT_NE(RunProgram(Arguments{kGridctl, "names"} + at).out, before);
@@ -166,7 +169,7 @@ TEST(NamesTest, InEtcd) {
   EXPECT_EQ(other.out, "");
   const Result flushed = RunProgram(Arguments{kGridctl, "flush", "--confirm", "--json"} + at);
   EXPECT_EQ(flushed.out, "{\"flushed\":2}\n") << flushed.err;
-  EXPECT_TRUE(node->WaitForStderr("lost shop/web/1", kLimit)) << node->err();
+  EXPECT_TRUE(node->WaitForStderr("lost the name shop/web/1", kLimit)) << node->err();
   ASSERT_TRUE(NamesShow(at, "shop/web/1 ")) << node->err();
 }
 
@@ -187,7 +190,7 @@ TEST(NamesTest, EtcdThatIsNotThere_IsAnErrorThatSaysSo) {
   const Arguments nobody = {"--directory", "etcd://" + names.node.substr(7)};
   const Result none = RunProgram(Arguments{kGridctl, "names", "--timeout", "500ms"} + nobody);
   EXPECT_EQ(none.status, 1);
-  EXPECT_THAT(none.err, OneLineWith("look whether etcd runs"));
+  EXPECT_THAT(none.err, OneLineWith("check that etcd runs"));
   // The node itself waits for it.
   const auto node = StartNode(Arguments{"--local", names.other} + nobody);
   ASSERT_NE(node, nullptr);

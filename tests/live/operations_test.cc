@@ -52,7 +52,7 @@ TEST_F(OperationsTest, Reload_SaysWhatChanged_WhatWaits_AndWhatIsWrong) {
   const Result done = Gridctl({"reload"});
   EXPECT_EQ(done.status, 0) << done.err;
   EXPECT_THAT(done.out, HasSubstr(names_.other + " is a peer now"));
-  EXPECT_THAT(done.out, HasSubstr("--workers has changed; that waits for the next start"));
+  EXPECT_THAT(done.out, HasSubstr("--workers has changed; restart the node to apply it"));
   WriteFile(config_, "log-level: error\nwrokers: 3\n");
   const Result wrong = Gridctl({"reload"});
   EXPECT_EQ(wrong.status, 1);
@@ -63,8 +63,8 @@ TEST_F(OperationsTest, Reload_SaysWhatChanged_WhatWaits_AndWhatIsWrong) {
 TEST_F(OperationsTest, Reload_OfAll_KeepsAMemberThatWasTakenIn) {
   ASSERT_NO_FATAL_FAILURE(AddSecond());
   EXPECT_THAT(Lines(Gridctl({"reload", "--all"}).out),
-              ::testing::UnorderedElementsAre(names_.node + "  settings read anew",
-                                              names_.other + "  settings read anew"));
+              ::testing::UnorderedElementsAre(names_.node + "  settings reloaded",
+                                              names_.other + "  settings reloaded"));
 }
 
 TEST_F(OperationsTest, Members_ChangeOnlyWithTheAdminToken) {
@@ -74,7 +74,7 @@ TEST_F(OperationsTest, Members_ChangeOnlyWithTheAdminToken) {
        {Arguments{"drain", names_.node}, Arguments{"member", "remove", names_.other}}) {
     EXPECT_THAT(Gridctl(command).err, OneLineWith("--admin-token-file"));
     EXPECT_THAT(Gridctl(command + Arguments{"--admin-token-file", dir_.File("wrong")}).err,
-                OneLineWith("not the admin token"));
+                OneLineWith("wrong admin token"));
   }
   EXPECT_THAT(AsAdmin({"drain", names_.other}).err, OneLineWith("has no --admin-token-file"));
   EXPECT_THAT(Gridctl({"members"}).out, Not(HasSubstr("draining")));

@@ -61,7 +61,7 @@ TEST_F(TrainDictionaryTool, WhatIsWrong_IsOneLine) {
   WriteFile(dir_.File("bad"), "00\nxyz\n");
   const Result no_hex = Train({dir_.File("bad"), "--hex-lines", "--out", out});
   EXPECT_EQ(no_hex.status, 1);
-  EXPECT_THAT(no_hex.err, OneLineWith("bad line 2: hex: character 1 is no hex digit"));
+  EXPECT_THAT(no_hex.err, OneLineWith("bad line 2: hex: character 1 is not a hex digit"));
   EXPECT_THAT(Train({dir_.File("none"), "--out", out}).err, OneLineWith("can't open"));
   EXPECT_THAT(Train({dir_.File("bad"), "--out", out}).err,
               OneLineWith("no dictionary can be made of 1 payloads of 7 bytes"));
@@ -95,7 +95,7 @@ TEST_F(TrainDictionaryTool, NodeAndClient_UseIt) {
   const Result bad = RunProgram(
       {kGridctl, "call", "78", "--remote", names.node, "--dictionary", dir_.File("bad")});
   EXPECT_EQ(bad.status, 2);
-  EXPECT_THAT(bad.err, OneLineWith("--dictionary: dictionary 1 is no zstd dictionary"));
+  EXPECT_THAT(bad.err, OneLineWith("--dictionary: dictionary 1 is not a zstd dictionary"));
 }
 
 }  // namespace

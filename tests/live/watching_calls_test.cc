@@ -194,7 +194,8 @@ TEST_F(WatchingCalls, Bench_SendsJsonToAHandlerWithTypes_OnSeveralNodes) {
   }
   EXPECT_THAT(RunProgram({kGridctl, "handlers", "--remote", names_.dialler}).out,
               HasSubstr("\n79 "));
-  EXPECT_THAT(Gridctl(bench + Arguments{"{a}"}).err, HasSubstr("begins like JSON, but is none"));
+  EXPECT_THAT(Gridctl(bench + Arguments{"{a}"}).err,
+              HasSubstr("begins like JSON, but is not valid JSON"));
 }
 
 }  // namespace

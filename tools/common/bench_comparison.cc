@@ -54,16 +54,16 @@ std::vector<Row> Rows() {
   const auto whole = [](double number) { return absl::StrFormat("%.0f", number); };
   const auto bytes = [](double number) { return BytesText(number); };
   return {
-      Plain("answers a second", "rps", whole),
-      Plain("bytes a second", "bytes_per_s", bytes),
-      Plain("latency 50 %", "p50_us", MicrosText),
-      Plain("90 %", "p90_us", MicrosText),
-      Plain("99 %", "p99_us", MicrosText),
-      Plain("99.9 %", "p999_us", MicrosText),
-      Plain("all", "max_us", MicrosText),
+      Plain("calls/s", "rps", whole),
+      Plain("bytes/s", "bytes_per_s", bytes),
+      Plain("latency p50", "p50_us", MicrosText),
+      Plain("p90", "p90_us", MicrosText),
+      Plain("p99", "p99_us", MicrosText),
+      Plain("p99.9", "p999_us", MicrosText),
+      Plain("max", "max_us", MicrosText),
       Plain("errors", "errors", whole),
-      PerAnswer("processor an answer, here", "client_cpu_us", "client_cpu_s"),
-      PerAnswer("there", "server_cpu_us", "server_cpu_s"),
+      PerAnswer("client CPU per call", "client_cpu_us", "client_cpu_s"),
+      PerAnswer("server CPU per call", "server_cpu_us", "server_cpu_s"),
   };
 }
 
@@ -100,7 +100,7 @@ absl::StatusOr<SavedResult> ParseSavedResult(std::string name, std::string_view 
   json::value value = json::parse(json::string_view(text.data(), text.size()), error);
   if (error || !value.is_object() || !Number(value.get_object(), "rps").has_value()) {
     return absl::InvalidArgumentError(
-        absl::StrCat(Printable(name), ": is not what gridctl bench saves or prints"));
+        absl::StrCat(Printable(name), ": is not a result of gridctl bench"));
   }
   return SavedResult{.name = std::move(name), .figures = std::move(value.get_object())};
 }

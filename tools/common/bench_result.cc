@@ -127,18 +127,18 @@ std::string ResultText(const BenchResult& result) {
   const auto percentile = [&](double of) { return ShortTime(latency.Percentile(of)); };
   return absl::StrCat(
       TextTable({{"load", result.load},
-                 {"answers", absl::StrFormat("%d in %.1f s, %d errors", counts.requests,
-                                             result.seconds, counts.errors)},
-                 {"a second",
+                 {"responses", absl::StrFormat("%d in %.1f s, %d errors", counts.requests,
+                                               result.seconds, counts.errors)},
+                 {"calls/s",
                   absl::StrFormat("%.0f, %s", static_cast<double>(counts.requests) / result.seconds,
                                   BytesText(static_cast<double>(counts.bytes) / result.seconds))},
-                 {"latency", absl::StrCat("50 % ", percentile(50), ", 90 % ", percentile(90),
-                                          ", 99 % ", percentile(99), ", 99.9 % ", percentile(99.9),
-                                          ", all ", ShortTime(latency.max()))},
-                 {"processor",
-                  absl::StrFormat("%.1f s here", result.client_cpu_s) +
-                      (result.server_cpu_s ? absl::StrFormat(", %.1f s there", *result.server_cpu_s)
-                                           : "")}}),
+                 {"latency", absl::StrCat("p50 ", percentile(50), ", p90 ", percentile(90),
+                                          ", p99 ", percentile(99), ", p99.9 ", percentile(99.9),
+                                          ", max ", ShortTime(latency.max()))},
+                 {"CPU", absl::StrFormat("%.1f s client", result.client_cpu_s) +
+                             (result.server_cpu_s
+                                  ? absl::StrFormat(", %.1f s server", *result.server_cpu_s)
+                                  : "")}}),
       HistogramText(latency));
 }
 

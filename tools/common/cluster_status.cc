@@ -104,29 +104,38 @@ std::string Bytes(std::optional<double> bytes) {
 std::vector<std::string> ProblemsOf(const ClusterReport& report, const MemberReports& told) {
   std::vector<std::string> problems;
   if (!report.majority) {
-    problems.emplace_back("the node that was asked is in a minority: no names, no new actors");
+    problems.emplace_back(
+        "the queried node is in a minority, so it can't register names or start actors; check the "
+        "network and the other members");
   }
   for (const ReportedMember& member : report.members) {
     const auto add = [&](const std::string& what) {
       problems.push_back(absl::StrCat(internal::Quoted(member.name), " ", what));
     };
-    if (member.state == "joining") add("can't hold names yet: no directory has it as a member");
-    if (member.state == "suspect") add("does not answer");
-    if (member.state == "leaving") add("drains");
-    if (member.state == "down") add("has gone");
+    if (member.state == "joining")
+      add("is still joining; if this lasts, check that the directory has a leader that lists it as "
+          "a --peer");
+    if (member.state == "suspect") add("does not respond; check its process and the network");
+    if (member.state == "leaving") add("is draining");
+    if (member.state == "down") add("is down; restart it, or remove it from the member lists");
     if (member.state == "down" || member.state == "suspect") continue;
     const Reach reach = ReachOf(told, member.name);
-    if (!reach.not_from.empty()) add("is not reached by " + absl::StrJoin(reach.not_from, ", "));
-    if (Metric(report, member, "processor").value_or(0) >= kMuch) add("has a busy machine");
-    if (Metric(report, member, "memory").value_or(0) >= kMuch) add("has little memory left");
+    if (!reach.not_from.empty()) {
+      add("is unreachable from " + absl::StrJoin(reach.not_from, ", ") +
+          "; the log of the dialling node has the reason");
+    }
+    if (Metric(report, member, "processor").value_or(0) >= kMuch)
+      add("has high CPU usage on its machine; see gridctl top");
+    if (Metric(report, member, "memory").value_or(0) >= kMuch)
+      add("is low on memory; see gridctl top");
   }
   return problems;
 }
 
 std::string ClusterStatusText(const ClusterReport& report, WallTime now,
                               const MemberReports& told) {
-  std::vector<TextRow> rows = {{"member", "state", "version", "up", "round trip", "processor",
-                                "memory", "requests", "errors", "messages/s", "bytes/s", "actors"}};
+  std::vector<TextRow> rows = {{"member", "state", "version", "up", "round trip", "CPU", "memory",
+                                "requests", "errors", "messages/s", "bytes/s", "actors"}};
   for (const ReportedMember& member : report.members) {
     const std::optional<seconds> up = TimeUp(member, now);
     const auto metric = [&](const char* name) { return Metric(report, member, name); };
@@ -138,7 +147,7 @@ std::string ClusterStatusText(const ClusterReport& report, WallTime now,
                     own ? absl::StrCat(FailedCalls(*own)) : "-", Number(metric("messages")),
                     Bytes(metric("bytes")), Number(metric("actors"))});
   }
-  if (report.members.empty()) return "no members yet: the node that was asked is still joining\n";
+  if (report.members.empty()) return "no members yet: the queried node is still joining\n";
   std::string text = TextTable(rows);
   const std::vector<std::string> problems = ProblemsOf(report, told);
   if (!problems.empty()) text += "\n";

@@ -36,7 +36,7 @@ std::string Unknown(const CLI::App& app) {
     for (const CLI::App* command : chosen.get_subcommands({})) known.push_back(command->get_name());
   }
   const std::string nearest = NearestTo(typed, known);
-  if (nearest == typed) return typed + " belongs behind the command";
+  if (nearest == typed) return typed + " must come after the command";
   const char* what = is_flag ? "unknown flag " : known.empty() ? "unexpected " : "unknown command ";
   return what + typed + DidYouMean(nearest);
 }
@@ -52,7 +52,7 @@ ParseResult ParseArguments(CLI::App& app, int argc, char** argv) {
   app.set_version_flag("--version", app.get_name() + " " + GRID_VERSION);
   app.add_flag_callback(
          "--manual", [&app] { throw CLI::CallForVersion(ManualPage(app), 0); },
-         "Print the page for man")
+         "Print the man page")
       ->configurable(false);
   try {
     app.parse(argc, argv);

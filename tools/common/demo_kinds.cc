@@ -94,7 +94,8 @@ absl::StatusOr<std::unique_ptr<Actor>> MakeCounter(const StartArguments& start) 
   int64_t from = 0;
   const auto given = start.parameters.find(kFrom);
   if (given != start.parameters.end() && !absl::SimpleAtoi(given->second, &from)) {
-    return absl::InvalidArgumentError(absl::StrCat("parameter from: no integer: ", given->second));
+    return absl::InvalidArgumentError(
+        absl::StrCat("parameter from: not an integer: ", given->second));
   }
   return std::make_unique<Counter>(from);
 }

@@ -320,7 +320,8 @@ absl::StatusOr<std::string> ParseHex(std::string_view text) {
     const auto c = static_cast<unsigned char>(text[i]);
     if (absl::ascii_isspace(c)) continue;
     if (!absl::ascii_isxdigit(c)) {
-      return absl::InvalidArgumentError(absl::StrCat("hex: character ", i + 1, " is no hex digit"));
+      return absl::InvalidArgumentError(
+          absl::StrCat("hex: character ", i + 1, " is not a hex digit"));
     }
     digits.push_back(static_cast<char>(c));
   }

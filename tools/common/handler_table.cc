@@ -184,7 +184,7 @@ std::string CallsText(const MemberReports& report, const CallsView& view,
                   absl::StrCat("errors", each),
                   "running",
                   "median",
-                  "99 %",
+                  "p99",
                   "waited",
                   absl::StrCat("in", each),
                   absl::StrCat("out", each)};

@@ -20,7 +20,7 @@ constexpr double kLeft = 70, kRight = 50, kTop = 30, kBottom = 50;
 constexpr std::array kColours = {"#0072b2", "#d55e00", "#009e73", "#cc79a7",
                                  "#56b4e9", "#e69f00", "#000000", "#999999"};
 constexpr double kSteps = 5;  // to 99.999 %
-constexpr std::array kStepNames = {"0 %", "90 %", "99 %", "99.9 %", "99.99 %", "99.999 %"};
+constexpr std::array kStepNames = {"0 %", "p90", "p99", "p99.9", "99.99 %", "99.999 %"};
 
 double Across(double percentile) {
   const double step = std::min(-std::log10(1 - percentile / 100), kSteps);
@@ -77,8 +77,7 @@ std::string Axes(const Scale& scale) {
     out += Ruler(x, kTop, x, kHeight - kBottom);
     out += Label(x, kHeight - kBottom + 20, "middle", kStepNames[step]);
   }
-  return out + Label((kLeft + kWidth - kRight) / 2, kHeight - 10, "middle",
-                     "share of the answers that took at most so long");
+  return out + Label((kLeft + kWidth - kRight) / 2, kHeight - 10, "middle", "latency percentile");
 }
 
 }  // namespace

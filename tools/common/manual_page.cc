@@ -34,7 +34,7 @@ std::string NamesOf(const CLI::Option& option) {
 std::string OptionText(const CLI::Option& option) {
   std::string text = option.get_description();
   if (!option.get_default_str().empty()) {
-    absl::StrAppend(&text, "; otherwise ", option.get_default_str());
+    absl::StrAppend(&text, "; default: ", option.get_default_str());
   }
   if (!option.get_envname().empty()) absl::StrAppend(&text, " (", option.get_envname(), ")");
   return absl::StrCat(".TP\n.B ", Plain(NamesOf(option)), "\n", Plain(text), "\n");

@@ -43,7 +43,7 @@ class Reader {
     std::set<std::string> keys;
     for (const auto& item : map) {
       if (!item.first.IsScalar() || keys.insert(item.first.Scalar()).second) continue;
-      return Wrong(item.first, "", item.first.Scalar() + " is there twice");
+      return Wrong(item.first, "", item.first.Scalar() + " is listed twice");
     }
     return absl::OkStatus();
   }
@@ -55,7 +55,7 @@ class Reader {
     absl::StatusOr<PatrolEntry> entry = ReadEntry(node);
     if (!entry.ok()) return entry.status();
     if (!kinds_.insert(entry->kind).second) {
-      return Wrong(node, "kind", absl::StrCat(entry->kind.text(), " is there twice"));
+      return Wrong(node, "kind", absl::StrCat(entry->kind.text(), " is listed twice"));
     }
     entries_.push_back(*std::move(entry));
     return absl::OkStatus();
@@ -86,7 +86,7 @@ class Reader {
         const std::string meant = NearestTo(field, {"kind", "count", "placement", "parameters"});
         status =
             Wrong(item.first, field,
-                  "unknown; there are kind, count, placement and parameters" + DidYouMean(meant));
+                  "unknown key; expected kind, count, placement or parameters" + DidYouMean(meant));
       }
       if (!status.ok()) return status;
     }
@@ -108,7 +108,7 @@ class Reader {
     if (!node.IsScalar()) return Wrong(key, "kind", "not the path of a kind");
     absl::StatusOr<Path> path = Path::Parse(node.Scalar());
     if (!path.ok()) return Wrong(key, "kind", path.status().message());
-    if (path->size() < 2) return Wrong(key, "kind", "a path of two segments or more");
+    if (path->size() < 2) return Wrong(key, "kind", "must be a path of two segments or more");
     *kind = *std::move(path);
     return absl::OkStatus();
   }
@@ -135,7 +135,7 @@ class Reader {
 
   absl::Status ReadPlacement(const YAML::Node& key, const YAML::Node& node,
                              std::optional<Placement>* placement) {
-    if (!node.IsScalar()) return Wrong(key, "placement", "not a text");
+    if (!node.IsScalar()) return Wrong(key, "placement", "not a string");
     absl::StatusOr<Placement> parsed = Placement::Parse(node.Scalar());
     if (!parsed.ok()) return Wrong(key, "placement", parsed.status().message());
     *placement = *std::move(parsed);
@@ -148,7 +148,7 @@ class Reader {
     if (absl::Status keys = CheckKeys(node); !keys.ok()) return keys;
     for (const auto& item : node) {
       if (!item.first.IsScalar() || !item.second.IsScalar()) {
-        return Wrong(item.first, "parameters", "not a map of texts to texts");
+        return Wrong(item.first, "parameters", "not a map of strings to strings");
       }
       parameters->insert_or_assign(item.first.Scalar(), item.second.Scalar());
     }

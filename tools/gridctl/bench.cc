@@ -67,7 +67,7 @@ absl::StatusOr<std::shared_ptr<BenchPayload>> PayloadOf(const BenchFlags& flags)
   std::vector<std::string> lines =
       absl::StrSplit(file->text, absl::ByAnyChar("\r\n"), absl::SkipEmpty());
   if (lines.empty()) {
-    return absl::InvalidArgumentError(absl::StrCat(flags.payload_lines, ": has no line"));
+    return absl::InvalidArgumentError(absl::StrCat(flags.payload_lines, ": has no lines"));
   }
   return std::make_shared<BenchPayload>(std::move(lines), /*templates=*/true);
 }
@@ -122,8 +122,8 @@ absl::StatusOr<BenchLinks> ConnectAll(const BenchFlags& flags) try {
   }
   return links;
 } catch (const std::runtime_error& error) {
-  return absl::ResourceExhaustedError(absl::StrCat(
-      "--connections: the system gives no more threads or open files: ", error.what()));
+  return absl::ResourceExhaustedError(
+      absl::StrCat("--connections: out of threads or file descriptors: ", error.what()));
 }
 
 std::string LoadText(const BenchFlags& flags, const BenchOptions& options, size_t links) {
@@ -134,7 +134,7 @@ std::string LoadText(const BenchFlags& flags, const BenchOptions& options, size_
     std::string room;
     absl::StrAppend(&text, ", ", options.payload->Next(&room).size(), " B");
   }
-  if (flags.rate > 0) absl::StrAppend(&text, ", ", flags.rate, " a second asked for");
+  if (flags.rate > 0) absl::StrAppend(&text, ", ", flags.rate, " calls/s requested");
   return text;
 }
 
@@ -197,7 +197,7 @@ int RunBench(const BenchFlags& flags) {
 }
 
 void AddLoadOptions(CLI::App& command, BenchFlags* flags) {
-  command.add_option("--also", flags->also, "another node to load as well; may be given again")
+  command.add_option("--also", flags->also, "an additional node to load; repeatable")
       ->allow_extra_args(false);
   command.add_option("--connections", flags->connections, "connections to each node")
       ->check(CLI::Range(1, 1000))
@@ -206,7 +206,8 @@ void AddLoadOptions(CLI::App& command, BenchFlags* flags) {
       ->check(CLI::IsMember({"echo", "stream", "oneway"}))
       ->capture_default_str();
   command
-      .add_option("--handler", flags->handler, "id of the handler; otherwise 78, 4 or 9 by mode")
+      .add_option("--handler", flags->handler,
+                  "id of the handler; default: 78, 4 or 9, depending on the mode")
       ->check(CLI::Range(1, HandlerId::kMax));
   command.add_option("--subroute", flags->subroute, "subroute of the handler");
   CLI::Option* inflight =
@@ -222,11 +223,11 @@ void AddLoadOptions(CLI::App& command, BenchFlags* flags) {
             flags->rate = rate;
             if (inflight->count() == 0) flags->inflight = kInflightWithRate;
           },
-          "requests to begin in a second, in all, whether others are answered or not")
+          "total requests to start per second, without waiting for responses (open loop)")
       ->transform(CLI::AsNumberWithUnit(std::map<std::string, double>{{"k", 1e3}, {"m", 1e6}}))
       ->check(CLI::Range(0.001, 1e8));
   CLI::Option* size =
-      command.add_option("--size", flags->size, "bytes of payload, as 512, 64k or 1MiB")
+      command.add_option("--size", flags->size, "payload size, such as 512, 64k or 1MiB")
           ->transform(CLI::AsSizeValue(/*kb_is_1000=*/false))
           ->check(CLI::Range(size_t{0}, kMaxBenchPayload))
           ->capture_default_str();
@@ -247,32 +248,36 @@ void AddLoadOptions(CLI::App& command, BenchFlags* flags) {
   command.add_option("--capacity", flags->capacity, "capacity of a stream's handler, both ways")
       ->check(CLI::Range(1, 4096))
       ->capture_default_str();
-  AddDurationOption(command, "--duration", &flags->duration, "measured time, as 5s (the default)");
+  AddDurationOption(command, "--duration", &flags->duration,
+                    "duration of the measurement; default: 5s");
   AddDurationOption(command, "--warm-up", &flags->warm_up,
-                    "time before it, as 500ms (the default); of it only errors count");
+                    "warm-up time, during which only errors are counted; default: 500ms");
 }
 
 }  // namespace
 
 void AddBench(CLI::App& app, Command* chosen) {
-  CLI::App* command =
-      app.add_subcommand("bench", "how much a handler achieves, and how long each answer takes");
+  CLI::App* command = app.add_subcommand("bench", "measure a handler's throughput and latency");
   command->footer(
-      "Modes: echo, single requests; stream, two-way streams; oneway, streams that the peer fills\n"
-      "(--size is without effect; the latencies are times between messages). bytes_per_s counts\n"
-      "payload in both directions. server_cpu_s is null unless the remotes run on this machine.\n"
-      "With --rate a latency counts from when the request was due. SIGINT ends it sooner, with "
-      "what\n"
-      "was measured until then.");
+      "Modes: echo (unary calls), stream (bidirectional streams), oneway (server streams; --size "
+      "has\n"
+      "no effect, and latencies are the times between messages). bytes_per_s counts payload in "
+      "both\n"
+      "directions. server_cpu_s is null unless the remote nodes run on this machine. With --rate,\n"
+      "latency is measured from when the request was due. SIGINT ends the run early and prints "
+      "the\n"
+      "results so far.");
   auto flags = std::make_shared<BenchFlags>();
   AddClientFlags(*command, &flags->client);
   AddLoadOptions(*command, flags.get());
   command->add_option("--save", flags->save, "also write the result to this file, for compare");
-  CLI::Option* csv = command->add_flag("--csv", flags->csv, "a line of names and one of values");
-  AddJsonFlag(*command, &flags->json, "a JSON object; the default where the output is no terminal")
+  CLI::Option* csv =
+      command->add_flag("--csv", flags->csv, "print CSV: a header line and a line of values");
+  AddJsonFlag(*command, &flags->json,
+              "print a JSON object; the default if the output is not a terminal")
       ->excludes(csv);
   command->add_flag("--retry", flags->retry,
-                    "wait for a node that restarts, and send again what it has refused");
+                    "wait for a restarting node, and retry the calls that it refused");
   command->callback([=] { *chosen = [flags] { return RunBench(*flags); }; });
 }
 

@@ -83,7 +83,7 @@ class EchoLoop final : public BenchLoop {
       CountError(reply.status());
       again = IsRemote(reply.status());
     } else if (options_.echoes && reply->size() != slot.size) {
-      CountError(absl::DataLossError("the answer is not as long as the request"));
+      CountError(absl::DataLossError("the response differs in length from the request"));
     } else {
       CountAnswer(HasRate() ? slot.sent : now, now - slot.sent, slot.size + reply->size());
     }

@@ -75,7 +75,7 @@ BenchCounts CountsOf(const BenchLinks& links) {
 void ShowProgress(const BenchLinks& links, Clock::duration time) {
   const BenchCounts counts = CountsOf(links);
   const double seconds = std::chrono::duration<double>(time).count();
-  absl::FPrintF(stderr, "\r\x1b[K%.0f s: %.0f a second, %d errors, 99 %% within %s", seconds,
+  absl::FPrintF(stderr, "\r\x1b[K%.0f s: %.0f calls/s, %d errors, p99 %s", seconds,
                 static_cast<double>(counts.requests) / seconds, counts.errors,
                 ShortTime(counts.latency.Percentile(99)));
 }

@@ -126,7 +126,7 @@ class TwoWayLoop final : public StreamsLoop {
 
   void OnMessage(Lane& lane, BytesView message) override {
     if (lane.in_flight == 0 || message.size() != payload_.size()) {
-      CountError(absl::DataLossError("an answer that is not the echo"));
+      CountError(absl::DataLossError("the response is not an echo of the request"));
       return;
     }
     const Clock::time_point now = Clock::now();

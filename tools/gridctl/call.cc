@@ -106,21 +106,22 @@ int RunCall(CallFlags flags) {
 }  // namespace
 
 void AddCall(CLI::App& app, Command* chosen) {
-  CLI::App* command = app.add_subcommand("call", "one request; the reply goes to standard output");
+  CLI::App* command = app.add_subcommand("call", "make one call and print the response");
   auto flags = std::make_shared<CallFlags>();
   AddClientFlags(*command, &flags->client);
   AddHandlerFlags(*command, &flags->handler);
-  CLI::Option* payload = command->add_option("--payload", flags->payload, "the payload; none: nil");
+  CLI::Option* payload =
+      command->add_option("--payload", flags->payload, "the payload; default: nil");
   CLI::Option* file =
       command
           ->add_option("--payload-file", flags->payload_file, "file with the payload; - is stdin")
           ->excludes(payload);
-  CLI::Option* raw =
-      command->add_flag("--raw", flags->raw, "the reply's bytes and no newline behind them");
+  CLI::Option* raw = command->add_flag("--raw", flags->raw,
+                                       "print the response's bytes without a trailing newline");
   command
       ->add_flag("--typed", flags->typed,
-                 "for a handler with types: the payload and the reply are JSON, and MessagePack "
-                 "on the way; not needed for an object, a list or a quoted text")
+                 "for a typed handler: convert the payload from JSON to MessagePack, and the "
+                 "response back; implied by a JSON object, array or quoted string")
       ->excludes(raw);
   AddJsonFlag(*command, &flags->json, "print a JSON object: nil, size, payload_hex, text")
       ->excludes(raw);

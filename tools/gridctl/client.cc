@@ -22,15 +22,16 @@ using std::chrono::milliseconds;
 void AddClientFlags(CLI::App& command, ClientFlags* flags) {
   const size_t others = command.get_options().size();
   AddNodeFlags(command, NodeOption::Subject::kConnections, &flags->node);
-  command.add_flag("--member", flags->member,
-                   "connect as the member --local, for nodes that take no clients (version 1)");
+  command.add_flag(
+      "--member", flags->member,
+      "connect as the member --local, for nodes that do not accept clients (version 1)");
   command.add_option("--remote", flags->remote, "name of the node to talk to: http(s)://HOST:PORT")
       ->required();
   command.add_option("--admin-token-file", flags->admin_token_file,
                      "file with the nodes' admin token, to drain, add and remove members");
   AddDurationOption(command, "--timeout", &flags->timeout_text,
-                    "limit for connecting, and then for the call, as 500ms or 2s; 10s without it,"
-                    " and 1s where nobody listens");
+                    "timeout for connecting, and again for the call, such as 500ms or 2s; default: "
+                    "10s, or 1s if nothing listens there");
   command.add_flag("--verbose", flags->verbose, "show the node's log on standard error");
   const std::vector<CLI::Option*> options = command.get_options();
   for (size_t i = others; i < options.size(); ++i)
@@ -48,14 +49,11 @@ void AddHandlerFlags(CLI::App& command, HandlerFlags* flags) {
       ->check(CLI::Range(1, HandlerId::kMax));
   command.add_option("--subroute", flags->subroute, "subroute of the handler, parts joined with /");
   command.add_flag("--compress", flags->compress,
-                   "compress what is sent; with the first --dictionary, if there is one");
+                   "compress requests, with the first --dictionary if there is one");
   command.add_option("--traceparent", flags->traceparent,
-                     "the trace that the call belongs to, as W3C writes it: 00-TRACE-PARENT-FLAGS");
-  command.add_option("--tracestate", flags->tracestate,
-                     "what systems that trace have noted beside it: NAME=VALUE,...");
-  command
-      .add_option("--metadata", flags->metadata,
-                  "KEY=VALUE for the handler; may be given again and again")
+                     "W3C trace context of the call: 00-TRACE-PARENT-FLAGS");
+  command.add_option("--tracestate", flags->tracestate, "W3C trace state: NAME=VALUE,...");
+  command.add_option("--metadata", flags->metadata, "KEY=VALUE for the handler; repeatable")
       ->allow_extra_args(false);
 }
 

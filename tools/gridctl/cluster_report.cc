@@ -20,10 +20,10 @@ int WithClusterReport(Client& client, const ClientFlags& flags,
                 boost::asio::use_future)
           .get();
   if (absl::IsUnimplemented(report.status())) {
-    return Fail(absl::UnimplementedError(absl::StrCat(
-        flags.remote,
-        " has no members to tell of: it has --directory none, or is of an earlier release, "
-        "whose members `gridctl names sys/member` lists")));
+    return Fail(absl::UnimplementedError(
+        absl::StrCat(flags.remote,
+                     " has no member list: it runs with --directory none, or runs an older release "
+                     "(use `gridctl names sys/member` there)")));
   }
   if (!report.ok()) return FailCall(report.status());
   return print(*report) ? 0 : CantWrite();

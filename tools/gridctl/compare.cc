@@ -23,7 +23,7 @@ struct CompareFlags {
 
 int RunCompare(const CompareFlags& flags) {
   if (!flags.picture.empty() && !absl::EndsWithIgnoreCase(flags.picture, ".svg")) {
-    return Fail(absl::InvalidArgumentError("--picture: it is an SVG; call it NAME.svg"));
+    return Fail(absl::InvalidArgumentError("--picture: the format is SVG; name the file NAME.svg"));
   }
   std::vector<SavedResult> results;
   for (const std::string& path : flags.files) {
@@ -48,10 +48,10 @@ int RunCompare(const CompareFlags& flags) {
 }  // namespace
 
 void AddCompare(CLI::App& app, Command* chosen) {
-  CLI::App* command = app.add_subcommand("compare", "results of bench beside each other");
-  command->footer("Behind each figure stands its ratio to the first file's.");
+  CLI::App* command = app.add_subcommand("compare", "compare results of bench side by side");
+  command->footer("Each figure is followed by its ratio to that of the first file.");
   auto flags = std::make_shared<CompareFlags>();
-  command->add_option("FILE", flags->files, "what bench has saved, or printed as JSON")
+  command->add_option("FILE", flags->files, "results that bench saved or printed as JSON")
       ->required()
       ->expected(1, 8);
   command->add_option("--picture", flags->picture,

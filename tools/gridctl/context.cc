@@ -132,13 +132,13 @@ absl::Status SaveContext(const ContextFlags& flags) {
   for (const CLI::Option* option : TypedSettings(flags)) {
     if (option->count() > 1 && option->get_delimiter() == '\0') {
       return absl::InvalidArgumentError(
-          absl::StrCat(option->get_name(), ": a context has room for one"));
+          absl::StrCat(option->get_name(), ": a context can store only one value"));
     }
     (*settings)[EnvironmentName(*option)] = Setting(*option);
   }
   if (settings->empty()) {
     return absl::NotFoundError(
-        absl::StrCat("no context ", flags.name, "; give it the options that it is to have"));
+        absl::StrCat("no context ", flags.name, "; pass options to create it"));
   }
   return WriteFile(FileOf(flags.name),
                    absl::StrJoin(*settings, "\n", absl::PairFormatter("=")) + "\n");
@@ -178,7 +178,8 @@ int RunContext(const ContextFlags& flags) {
   }
   if (flags.name.empty()) {
     if (!TypedSettings(flags).empty()) {
-      return Fail(absl::InvalidArgumentError("say which NAME is to have them"));
+      return Fail(
+          absl::InvalidArgumentError("give the NAME of the context that stores these options"));
     }
     return PrintContexts(flags.json) ? 0 : CantWrite();
   }
@@ -213,19 +214,20 @@ absl::Status LoadContext() {
 
 void AddContext(CLI::App& app, Command* chosen) {
   CLI::App* command =
-      app.add_subcommand("context", "settings that are the same in each call, saved under a name");
+      app.add_subcommand("context", "save options under a name, as defaults for later commands");
   command->footer(
-      "Without NAME all are listed, * before the one in use. NAME is used from now on; options\n"
-      "that are given with it are added to what it has. The environment and the command line win.\n"
-      "GRIDCTL_CONTEXT names the one for a single shell; empty: none.");
+      "Without NAME, lists all contexts and marks the current one with *. With NAME, makes it the\n"
+      "current context and adds the given options to it. The environment and the command line "
+      "take\n"
+      "precedence. GRIDCTL_CONTEXT selects a context for one shell; an empty value selects none.");
   auto flags = std::make_shared<ContextFlags>();
   AddClientFlags(*command, &flags->client);
   // What is saved is what is typed.
   flags->settings = command->get_options();
   for (CLI::Option* option : flags->settings) option->required(false)->envname("");
   CLI::Option* name =
-      command->add_option("NAME", flags->name, "of the context")->check(CheckContextName);
-  command->add_flag("--remove", flags->remove, "forget it")->needs(name);
+      command->add_option("NAME", flags->name, "name of the context")->check(CheckContextName);
+  command->add_flag("--remove", flags->remove, "delete the context")->needs(name);
   AddJsonFlag(*command, &flags->json,
               "list them as a JSON object: contexts, each with name, in_use, settings");
   command->callback([=] { *chosen = [flags] { return RunContext(*flags); }; });

@@ -21,7 +21,8 @@ void AddDirectoryClientFlags(CLI::App& command, DirectoryClientFlags* flags) {
   flags->client.node.directory.clear();
   AddNodeFlags(command, NodeOption::Subject::kNames, &flags->client.node);
   command.get_option("--directory")
-      ->description("etcd://HOST:PORT[,HOST:PORT]..., or etcds:// for TLS: ask etcd, and no node");
+      ->description(
+          "etcd://HOST:PORT[,HOST:PORT]..., or etcds:// for TLS: query etcd instead of a node");
 }
 
 absl::StatusOr<Selector> SelectorOf(const std::string& path) {
@@ -51,10 +52,9 @@ absl::Status DirectoryClient::Open(const DirectoryClientFlags& flags, DirectoryU
   const bool mesh = use != DirectoryUse::kNames;
   etcd_ = internal::IsEtcd(flags.client.node);
   if (!etcd_ && !flags.client.node.directory.empty()) {
-    return absl::InvalidArgumentError(
-        absl::StrCat("--directory ", flags.client.node.directory,
-                     ": not etcd://HOST:PORT,... or etcds://HOST:PORT,...; a node that serves names"
-                     " is the --remote"));
+    return absl::InvalidArgumentError(absl::StrCat(
+        "--directory ", flags.client.node.directory,
+        ": not etcd://HOST:PORT,... or etcds://HOST:PORT,...; to query a node, use --remote"));
   }
   ClientFlags node = flags.client;
   // What is in the environment is for the commands that need it.
@@ -62,12 +62,12 @@ absl::Status DirectoryClient::Open(const DirectoryClientFlags& flags, DirectoryU
   if (etcd_ && usual != nullptr && node.remote == usual) node.remote.clear();
   if (etcd_ != node.remote.empty()) {
     return absl::InvalidArgumentError(
-        "say where names are: --remote with one of the nodes, or --directory with etcd");
+        "no directory given: pass --remote with a node, or --directory with etcd");
   }
   // What it holds would take the place of what the member of that name holds.
   if (use == DirectoryUse::kPatrol && !flags.client.member &&
       absl::StrContains(flags.client.node.local, "://")) {
-    return absl::InvalidArgumentError("--local: a URL is the name of a member, with --member");
+    return absl::InvalidArgumentError("--local: a URL names a member and requires --member");
   }
   absl::StatusOr<internal::DirectoryChoice> choice = internal::ChooseDirectory(flags.client.node);
   if (!choice.ok()) return NameFlags(choice.status());
@@ -117,17 +117,16 @@ absl::Status DirectoryClient::Explain(const absl::Status& status) const {
           "etcd, give --directory etcd://HOST:PORT instead";
       break;
     case absl::StatusCode::kUnauthenticated:
-      hint = "; look at --etcd-user, --etcd-password-file and --etcd-ca";
+      hint = "; check --etcd-user, --etcd-password-file and --etcd-ca";
       break;
     case absl::StatusCode::kPermissionDenied:
-      hint = etcd_ ? "; the user of etcd needs the right to read and write its prefix"
+      hint = etcd_ ? "; the etcd user needs read and write permission on the prefix"
                    : "; connect as a member: --member, and --local with a name that"
                      " the node has as a --peer and that is not in use";
       break;
     case absl::StatusCode::kDeadlineExceeded:
-      hint = etcd_ ? "; look whether etcd runs at the --directory, or give it more"
-                     " --timeout"
-                   : "; see what gridctl status says, or give it more --timeout";
+      hint = etcd_ ? "; check that etcd runs at the --directory address, or raise --timeout"
+                   : "; check gridctl status, or raise --timeout";
       break;
     default:
       break;

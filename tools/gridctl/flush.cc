@@ -22,8 +22,7 @@ struct FlushFlags {
 int RunFlush(const FlushFlags& flags) {
   if (!flags.confirm) {
     return Fail(absl::InvalidArgumentError(
-        "flush: takes every name of the whole cluster from its holder; say --confirm if you mean "
-        "that"));
+        "flush: revokes every name in the cluster; pass --confirm to proceed"));
   }
   auto client = DirectoryClient::Connect(flags.client);
   if (!client.ok()) return Fail(client.status());
@@ -39,15 +38,14 @@ int RunFlush(const FlushFlags& flags) {
 }  // namespace
 
 void AddFlush(CLI::App& app, Command* chosen) {
-  CLI::App* command = app.add_subcommand("flush", "take every name from its holder");
+  CLI::App* command = app.add_subcommand("flush", "revoke every registered name");
   command->footer(
-      "The holders find out with the next renewals of their leases, and give up what stands on "
-      "the\n"
-      "names; until then, a lease at most, nobody gets a name. A node lets only members do it:\n"
-      "--member, and a --local that it has as a --peer.");
+      "Holders notice at their next lease renewal and stop the work that depends on their names.\n"
+      "Until then, for one lease at most, no names are granted. Only a member may flush: pass\n"
+      "--member, and a --local that the node has as a --peer.");
   auto flags = std::make_shared<FlushFlags>();
   AddDirectoryClientFlags(*command, &flags->client);
-  command->add_flag("--confirm", flags->confirm, "really; without it nothing is done");
+  command->add_flag("--confirm", flags->confirm, "required; without it nothing is flushed");
   AddJsonFlag(*command, &flags->json, "print a JSON object: flushed");
   command->callback([=] { *chosen = [flags] { return RunFlush(*flags); }; });
 }

@@ -49,8 +49,8 @@ std::optional<MemberReports> Ask(Client& client, const HandlersFlags& flags) {
                                              .get();
   if (report.ok()) return *std::move(report);
   if (absl::IsUnimplemented(report.status())) {
-    Fail(absl::UnimplementedError(
-        absl::StrCat(flags.client.remote, " does not tell: it is of an earlier release")));
+    Fail(absl::UnimplementedError(absl::StrCat(
+        flags.client.remote, " does not support this command: it runs an older release")));
   } else {
     FailCall(report.status());
   }
@@ -127,8 +127,7 @@ int Once(Client& client, const HandlersFlags& flags) {
 
 void AddViewFlags(CLI::App& command, HandlersFlags* flags) {
   AddClientFlags(command, &flags->client);
-  command.add_flag("--called", flags->view.called,
-                   "what the nodes call, instead of what they serve");
+  command.add_flag("--called", flags->view.called, "show outgoing calls instead of served calls");
   command
       .add_option("--sort", flags->view.order,
                   "by handler, calls, errors, running, median, 99, waited or bytes")
@@ -138,21 +137,24 @@ void AddViewFlags(CLI::App& command, HandlersFlags* flags) {
 }  // namespace
 
 void AddHandlers(CLI::App& app, Command* chosen) {
-  CLI::App* command = app.add_subcommand(
-      "handlers", "what a node's handlers do: calls, errors, how long they take");
+  CLI::App* command =
+      app.add_subcommand("handlers", "show calls, errors and latencies of a node's handlers");
   command->footer(
-      "Counted since the node began, or with --every a second. running: under way. median, 99 %:\n"
-      "what half of the calls, and 99 of 100, did not exceed. waited: for a worker or in a\n"
-      "mailbox, 99 of 100. in, out: payloads. Handlers 224 to 255 are the library's own; those of\n"
-      "actors are named by kind and message type.");
+      "Totals since the node started, or rates per second with --every. running: calls in flight.\n"
+      "median, p99: latency. waited: p99 of the time queued for a worker or in a mailbox. in, "
+      "out:\n"
+      "payload bytes. Handlers 224 to 255 are the library's own. Actor handlers are listed by "
+      "kind\n"
+      "and message type.");
   auto flags = std::make_shared<HandlersFlags>();
   AddViewFlags(*command, flags.get());
-  command->add_flag("--all", flags->view.of_all, "of all members that the node is connected to");
+  command->add_flag("--all", flags->view.of_all,
+                    "include all members that the node is connected to");
   AddDurationOption(*command, "--every", &flags->every,
-                    "again after this time, as 2s, until it is interrupted");
+                    "repeat at this interval, such as 2s, until interrupted");
   command
       ->add_flag("--offered", flags->offered,
-                 "instead: which handlers the node has, with their types")
+                 "list the node's registered handlers and their types instead")
       ->excludes("--all", "--every", "--called", "--sort");
   AddJsonFlag(
       *command, &flags->json,
@@ -168,14 +170,15 @@ void AddHandlers(CLI::App& app, Command* chosen) {
 }
 
 void AddTop(CLI::App& app, Command* chosen) {
-  CLI::App* command =
-      app.add_subcommand("top", "the handlers of all members, live, by what hurts: q quits");
-  command->footer("As `gridctl handlers --all --every 1s`, and a key press sorts it.");
+  CLI::App* command = app.add_subcommand(
+      "top", "show a live, sortable table of the handlers of all members; q quits");
+  command->footer(
+      "Like `gridctl handlers --all --every 1s`, with keys that change the sort order.");
   auto flags = std::make_shared<HandlersFlags>();
   flags->view = {.of_all = true, .order = HandlerOrder::kCalls};
   flags->every = std::chrono::seconds(1);
   AddViewFlags(*command, flags.get());
-  AddDurationOption(*command, "--every", &flags->every, "how often; 1s");
+  AddDurationOption(*command, "--every", &flags->every, "refresh interval; default: 1s");
   command->callback([=] {
     *chosen = [flags] {
       return WithClient(flags->client, [&](Client& client) { return Watch(client, *flags, true); });

@@ -99,10 +99,11 @@ int ChangeMembers(const MembersFlags& flags) {
 
 void AddMembers(CLI::App& app, Command* chosen) {
   CLI::App* command = app.add_subcommand(
-      "members", "who belongs to the cluster, and in what state, as a node sees it");
+      "members", "list the cluster's members and their states, as one node sees them");
   command->footer(
       "Each line has a member's name, state and attributes. joining: it can't hold names yet;\n"
-      "suspect: it does not answer; leaving: it drains; down: it has gone, for a minute.");
+      "suspect: it does not respond; leaving: it is draining; down: it stopped or is unreachable,\n"
+      "and stays listed for a minute.");
   auto flags = std::make_shared<MembersFlags>();
   AddClientFlags(*command, &flags->client);
   AddJsonFlag(*command, &flags->json,
@@ -119,11 +120,11 @@ void AddMembers(CLI::App& app, Command* chosen) {
 
 void AddState(CLI::App& app, Command* chosen) {
   CLI::App* command =
-      app.add_subcommand("state", "what the members tell each other of themselves: their load");
+      app.add_subcommand("state", "show the state that members share, such as their load");
   command->footer("Each line has a key, the member, and its value.");
   auto flags = std::make_shared<MembersFlags>();
   AddClientFlags(*command, &flags->client);
-  command->add_option("KEY", flags->key, "only this one: load, or one of the program's");
+  command->add_option("KEY", flags->key, "only this key: load, or a key of the application");
   AddJsonFlag(*command, &flags->json,
               "print a JSON object: values, each with key, member, value, age_ms");
   command->callback([=] {
@@ -137,10 +138,11 @@ void AddState(CLI::App& app, Command* chosen) {
 
 void AddMember(CLI::App& app, Command* chosen) {
   CLI::App* command =
-      app.add_subcommand("member", "take a node into the cluster while it runs, or remove one");
+      app.add_subcommand("member", "add a node to the running cluster, or remove one");
   command->footer(
-      "All members connect to it, until it is removed. It is started with all others as --peer.\n"
-      "After a stop of the whole cluster the configuration counts again. It needs the node's\n"
+      "All members connect to an added node until it is removed. Start it with all others as "
+      "--peer.\n"
+      "A stop of the whole cluster restores the configured members. The command needs the node's\n"
       "--admin-token-file; or --member, and a --local that the node has as a --peer.");
   auto flags = std::make_shared<MembersFlags>();
   AddClientFlags(*command, &flags->client);

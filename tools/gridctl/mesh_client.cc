@@ -111,8 +111,9 @@ absl::StatusOr<std::vector<Entry>> MeshClient::Resolve(Selector selector) {
     if (!found.ok()) return names_->Explain(found.status());
     if (found->complete || !found->entries.empty()) return std::move(found->entries);
     if (std::chrono::steady_clock::now() >= end) {
-      return names_->Explain(absl::DeadlineExceededError("nobody is " + selector.ToString() +
-                                                         " yet: members still claim their names"));
+      return names_->Explain(
+          absl::DeadlineExceededError("no actor matches " + selector.ToString() +
+                                      " yet: members are still re-registering their names"));
     }
   }
 }

@@ -164,7 +164,7 @@ int RunGather(const MessageFlags& flags) {
                  if (!PrintResult(**next, flags.json)) return CantWrite();
                }
                PrintError("gridctl", asked == 0
-                                         ? absl::StrCat("nobody is at ", flags.path)
+                                         ? absl::StrCat("no actor at ", flags.path)
                                          : absl::StrCat(answered, " of ", asked, " answered"));
                return answered > 0 ? 0 : kExitFailure;
              });
@@ -191,26 +191,31 @@ CLI::App* AddMessage(CLI::App& app, const char* name, const char* help, MessageF
   AddDirectoryClientFlags(*command, &flags->client);
   command
       ->add_option("PATH", flags->path,
-                   "an actor by its name; where nobody has it, all that are below")
+                   "an actor's name; if no actor has it, all actors below this path")
       ->required();
   command
       ->add_option("MSG", flags->message,
-                   "the message: JSON, or where it is none, the string itself; sent as MessagePack")
+                   "the message as JSON, or else taken as a string; sent as MessagePack")
       ->required();
   command->add_option("--type", flags->type, "registered name of its type")->capture_default_str();
-  command->add_option("--routing", flags->routing,
-                      "who of them: one(random), one(round-robin), one(least-outstanding), "
-                      "one(hash(KEY)), all, first(K), one-per-next-segment");
+  command->add_option(
+      "--routing", flags->routing,
+      "how to select targets: one(random), one(round-robin), one(least-outstanding), "
+      "one(hash(KEY)), all, first(K), one-per-next-segment");
   return command;
 }
 
 void AddKey(CLI::App& command, MessageFlags* flags) {
-  command.add_option("--key", flags->key, "one of them, for a key always the same: one(hash(KEY))")
+  command
+      .add_option("--key", flags->key,
+                  "select one target, always the same for a key: one(hash(KEY))")
       ->excludes("--routing");
 }
 
 void AddFirst(CLI::App& command, MessageFlags* flags) {
-  command.add_option("--first", flags->first, "all of them, until K have answered: first(K)")
+  command
+      .add_option("--first", flags->first,
+                  "send to all, and finish when K have responded: first(K)")
       ->check(CLI::Range(uint32_t{1}, Routing::kMaxCount))
       ->excludes("--routing");
 }
@@ -219,14 +224,14 @@ void AddFirst(CLI::App& command, MessageFlags* flags) {
 
 void AddSend(CLI::App& app, Command* chosen) {
   auto flags = std::make_shared<MessageFlags>();
-  CLI::App* command =
-      AddMessage(app, "send", "a message to actors, without an answer", flags.get());
-  command->footer("To one of them by chance, unless --routing, --key or --first say otherwise.");
+  CLI::App* command = AddMessage(app, "send", "send a one-way message to actors", flags.get());
+  command->footer("The target is chosen at random, unless --routing, --key or --first is given.");
   AddKey(*command, flags.get());
   AddFirst(*command, flags.get());
   command->get_option("--first")->excludes("--key");
   command
-      ->add_option("--ack", flags->acknowledge, "when it is done: accepted, delivered, processed")
+      ->add_option("--ack", flags->acknowledge,
+                   "when the send counts as done: accepted, delivered or processed")
       ->check(CLI::IsMember({"accepted", "delivered", "processed"}))
       ->capture_default_str();
   AddJsonFlag(*command, &flags->json, "print a JSON object: acknowledged");
@@ -236,31 +241,34 @@ void AddSend(CLI::App& app, Command* chosen) {
 void AddAsk(CLI::App& app, Command* chosen) {
   auto flags = std::make_shared<MessageFlags>();
   CLI::App* command =
-      AddMessage(app, "ask", "a message to one actor; its answer as JSON", flags.get());
-  command->footer("To one of them by chance, unless --routing or --key say otherwise.");
+      AddMessage(app, "ask", "call one actor and print its response as JSON", flags.get());
+  command->footer("The target is chosen at random, unless --routing or --key is given.");
   AddKey(*command, flags.get());
-  AddJsonFlag(*command, &flags->json,
-              "print a JSON object: from, member, epoch, answer; of a failure error, code, "
-              "delivery");
+  AddJsonFlag(
+      *command, &flags->json,
+      "print a JSON object: from, member, epoch, answer; on failure: error, code, delivery");
   command->callback([=] { *chosen = [flags] { return RunAsk(*flags); }; });
 }
 
 void AddPub(CLI::App& app, Command* chosen) {
   auto flags = std::make_shared<MessageFlags>();
-  CLI::App* command = AddMessage(
-      app, "pub", "a message to all that subscribe to a topic: `gridctl sub`, actors", flags.get());
-  command->footer("Fails where one of them was not reached. With nobody there it is done at once.");
+  CLI::App* command =
+      AddMessage(app, "pub", "publish a message to a topic's subscribers: actors and `gridctl sub`",
+                 flags.get());
+  command->footer(
+      "Fails if a subscriber was not reached. Succeeds at once if there are no subscribers.");
   AddJsonFlag(*command, &flags->json, "print a JSON object: reached, failed");
   command->callback([=] { *chosen = [flags] { return RunPub(*flags); }; });
 }
 
 void AddGather(CLI::App& app, Command* chosen) {
   auto flags = std::make_shared<MessageFlags>();
-  CLI::App* command = AddMessage(
-      app, "gather", "a message to all actors at a path; their answers as they come", flags.get());
+  CLI::App* command =
+      AddMessage(app, "gather",
+                 "call all actors at a path and print their responses as they arrive", flags.get());
   command->footer(
-      "Each line has who answered, and the answer as JSON, or what went wrong. Fails where nobody\n"
-      "has answered.");
+      "Each line has an actor and its response as JSON, or its error. Fails if no actor "
+      "responded.");
   AddFirst(*command, flags.get());
   AddJsonFlag(*command, &flags->json,
               "each result as a JSON object: from, member, epoch, and answer, or error, "

@@ -46,8 +46,8 @@ int RunNames(const NamesFlags& flags) {
   if (!printed) return CantWrite();
   if (!found->complete) {
     PrintError("gridctl",
-               "the directory has restarted, and some members have not said yet what they "
-               "hold: names may be missing");
+               "the directory has restarted, and some members have not re-registered yet: names "
+               "may be missing");
   }
   return 0;
 }
@@ -55,12 +55,12 @@ int RunNames(const NamesFlags& flags) {
 }  // namespace
 
 void AddNames(CLI::App& app, Command* chosen) {
-  CLI::App* command = app.add_subcommand("names", "who holds which name, one per line");
+  CLI::App* command = app.add_subcommand("names", "list the registered names and their holders");
   auto flags = std::make_shared<NamesFlags>();
   AddDirectoryClientFlags(*command, &flags->client);
   command->add_option("PATH", flags->path, "only this name, and those below it: realm/kind/...");
   command->add_flag("--attributes", flags->attributes,
-                    "with attributes; those whose key begins with _ are never shown");
+                    "show attributes, except those whose key begins with _");
   AddJsonFlag(*command, &flags->json,
               "print a JSON object: names, each with name, holding, epoch, member, "
               "incarnation (text, as jq changes the digits of such numbers), attributes; and "

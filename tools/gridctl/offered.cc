@@ -27,7 +27,7 @@ absl::StatusOr<OfferedHandlers> AskOffered(Client& client, const ClientFlags& fl
 }
 
 std::string OfferedText(const OfferedHandlers& offered) {
-  std::vector<TextRow> table = {{"handler", "runs on", "takes -> gives"}};
+  std::vector<TextRow> table = {{"handler", "runs on", "request -> response"}};
   for (const OfferedHandler& of : offered.handlers) {
     table.push_back(
         {HandlerTitle({.handler = of.handler, .subroute = of.subroute}),
@@ -58,8 +58,8 @@ boost::json::object OfferedJson(const OfferedHandlers& offered) {
 int PrintOffered(Client& client, const ClientFlags& flags, bool as_json) {
   absl::StatusOr<OfferedHandlers> offered = AskOffered(client, flags);
   if (absl::IsUnimplemented(offered.status())) {
-    return Fail(
-        absl::UnimplementedError(flags.remote + " does not tell: it is of an earlier release"));
+    return Fail(absl::UnimplementedError(
+        flags.remote + " does not support this command: it runs an older release"));
   }
   if (!offered.ok()) return FailCall(offered.status());
   std::erase_if(offered->handlers, [](const auto& of) { return !PurposeOf(of.handler).empty(); });
@@ -83,7 +83,7 @@ bool BeginsLikeJson(std::string_view payload) {
 absl::StatusOr<std::optional<AnyMessage>> TypedPayload(std::string_view text) {
   std::optional<AnyMessage> message = AnyMessage::FromText(text);
   if ((text.starts_with('{') || text.starts_with('[')) && message->value.is_string()) {
-    return absl::InvalidArgumentError("--payload: begins like JSON, but is none");
+    return absl::InvalidArgumentError("--payload: begins like JSON, but is not valid JSON");
   }
   return message;
 }

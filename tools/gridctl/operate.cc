@@ -37,7 +37,7 @@ absl::StatusOr<Operated> CallGridnode(const SingleHandler<Request, Operated>& ha
       node, request, {.timeout = DurationOr(flags.timeout_text, kDefaultTimeout)});
   if (!absl::IsUnimplemented(done.status())) return done;
   return WithDelivery(
-      absl::UnimplementedError("the node is no gridnode, or one of an earlier release"),
+      absl::UnimplementedError("the node is not a gridnode, or runs an older release"),
       Delivery::kRejected);
 }
 
@@ -83,7 +83,8 @@ int AskEach(const SettingFlags& flags, AskNode ask) {
 std::shared_ptr<SettingFlags> AddSettingFlags(CLI::App& command) {
   auto flags = std::make_shared<SettingFlags>();
   AddClientFlags(command, &flags->client);
-  command.add_flag("--all", flags->all, "at every member that is not down, one after the other");
+  command.add_flag("--all", flags->all,
+                   "apply to every member that is not down, one after the other");
   AddJsonFlag(command, &flags->json, "print a JSON object for each node: member, said");
   return flags;
 }
@@ -113,8 +114,8 @@ int FailOperation(const absl::Status& status, const ClientFlags& flags) {
 }
 
 void AddLogLevel(CLI::App& app, Command* chosen) {
-  CLI::App* command = app.add_subcommand("log-level", "show or change how much a gridnode logs");
-  command->footer("The level holds until the node reads its settings again.");
+  CLI::App* command = app.add_subcommand("log-level", "show or change a gridnode's log level");
+  command->footer("The level stays in effect until the node reloads its settings.");
   const auto flags = AddSettingFlags(*command);
   command->add_option("LEVEL", flags->level, "the new level; without one nothing changes")
       ->transform(CLI::IsMember(LogLevels(), CLI::ignore_case));
@@ -130,8 +131,8 @@ void AddLogLevel(CLI::App& app, Command* chosen) {
 
 void AddReload(CLI::App& app, Command* chosen) {
   CLI::App* command =
-      app.add_subcommand("reload", "have a gridnode read its settings again, as SIGHUP does");
-  command->footer("Prints what has changed, and what waits for the next start.");
+      app.add_subcommand("reload", "make a gridnode reload its settings, as SIGHUP does");
+  command->footer("Prints the changes that were applied, and those that need a restart.");
   const auto flags = AddSettingFlags(*command);
   command->callback([=] {
     *chosen = [flags] {

@@ -97,9 +97,10 @@ class Patrols {
     for (const Patrolled& kind : kinds_) {
       const PatrolPlan plan = PlanOf(kind);
       if (kind.known && plan.start.empty() && plan.stop.empty()) continue;
-      open.push_back(absl::StrCat(kind.wanted.kind.text(), ": ", plan.start.size(), " to start, ",
-                                  plan.stop.size(), " to stop",
-                                  kind.patrol->acting() ? "" : ", and it is not us who act"));
+      open.push_back(absl::StrCat(
+          kind.wanted.kind.text(), ": ", plan.start.size(), " to start, ", plan.stop.size(),
+          " to stop",
+          kind.patrol->acting() ? "" : ", and this process is not the active supervisor"));
     }
     return absl::StrJoin(open, "; ");
   }
@@ -192,8 +193,8 @@ absl::Status Wait(MeshClient& mesh, Patrols& patrols, const PatrolFlags& flags) 
   const auto limit = DurationOr(flags.client.client.timeout_text, kDefaultOnce);
   if (ended.wait_for(limit) != std::future_status::ready) {
     asio::post(mesh.io(), [&patrols, limit] {
-      patrols.End(absl::DeadlineExceededError(
-          absl::StrCat("not so after ", limit.count(), " ms: ", patrols.Open())));
+      patrols.End(absl::DeadlineExceededError(absl::StrCat(
+          "the desired state was not reached after ", limit.count(), " ms: ", patrols.Open())));
     });
   }
   return ended.get();
@@ -225,25 +226,25 @@ int RunPatrol(const PatrolFlags& flags) {
 
 void AddPatrol(CLI::App& app, Command* chosen) {
   CLI::App* command = app.add_subcommand(
-      "patrol", "keep as many actors of each kind running as a file says, until it is interrupted");
+      "patrol",
+      "supervise actors: keep the numbers that a file specifies running, until interrupted");
   command->footer(
       "The file is YAML, a list of kinds:\n"
       "  - kind: demo/counter      # its actors are demo/counter/0, demo/counter/1, ...\n"
       "    count: 2                # or: each member\n"
-      "    placement: spread       # may be missing, as of gridctl start\n"
-      "    parameters: {from: 10}  # may be missing\n"
-      "Each line says what happened to which actor: runs (it did before), started, ended. What "
-      "runs\n"
-      "runs on afterwards. SIGINT and SIGTERM end it with status 0. Of all that patrol a kind, "
-      "gridctl\n"
-      "or programs, one acts; the others wait, and say for whom, until it ends or its lease runs "
-      "out.\n"
-      "With --once it does not matter who has made it so.");
+      "    placement: spread       # optional, as for gridctl start\n"
+      "    parameters: {from: 10}  # optional\n"
+      "Each output line has an actor and an event: runs (it was already running), started or "
+      "ended.\n"
+      "SIGINT and SIGTERM end the command with status 0, and the actors keep running. Each kind "
+      "has\n"
+      "one active supervisor, either gridctl or a program. The others name it and wait until it\n"
+      "exits or its lease expires. --once succeeds no matter which supervisor did the work.");
   auto flags = std::make_shared<PatrolFlags>();
   AddDirectoryClientFlags(*command, &flags->client);
-  command->add_option("FILE", flags->file, "what is to run; - is stdin")->required();
+  command->add_option("FILE", flags->file, "file with the desired actors; - is stdin")->required();
   command->add_flag("--once", flags->once,
-                    "end once all is so; fail when it is not within --timeout, otherwise 60s");
+                    "exit when the desired state is reached; fail after --timeout (default: 60s)");
   AddJsonFlag(*command, &flags->json, "each line as a JSON object: event, name, member, epoch");
   command->callback([=] { *chosen = [flags] { return RunPatrol(*flags); }; });
 }

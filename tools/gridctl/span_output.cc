@@ -55,7 +55,7 @@ absl::Status SpanOutput::Post(std::string body) {
   io_.restart();
   while (!code.has_value() && io_.run_one() > 0) {
   }
-  if (!code.has_value()) return absl::InternalError("the exchange had no end");
+  if (!code.has_value()) return absl::InternalError("the HTTP request did not complete");
   if (!code->ok()) {
     return {code->status().code(), absl::StrCat(name_, ": ", code->status().message())};
   }

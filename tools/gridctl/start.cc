@@ -96,8 +96,8 @@ int RunStart(StartFlags flags) {
 }  // namespace
 
 void AddStart(CLI::App& app, Command* chosen) {
-  CLI::App* command = app.add_subcommand("start", "start an actor, and say where it runs");
-  command->footer("That it runs already is a success, too.");
+  CLI::App* command = app.add_subcommand("start", "start an actor and print where it runs");
+  command->footer("The command also succeeds if the actor is already running.");
   auto flags = std::make_shared<StartFlags>();
   AddDirectoryClientFlags(*command, &flags->client);
   command->add_option("NAME", flags->name, "REALM/KIND/KEY: the path of its kind, and a key")
@@ -105,14 +105,14 @@ void AddStart(CLI::App& app, Command* chosen) {
   CLI::Option* on = command->add_option("--on", flags->on, "on this member and no other");
   command
       ->add_option("--placement", flags->placement,
-                   "which member: random, round-robin, least(METRIC), spread (the default), "
-                   "near-caller, hash; and with(KEY=VALUE). isolated(...) of any: in a process of "
-                   "its own")
+                   "how to choose the member: random, round-robin, least(METRIC), spread (the "
+                   "default), near-caller, hash or with(KEY=VALUE). isolated(...) around any of "
+                   "them runs the actor in its own process")
       ->excludes(on);
   command
       ->add_option("--param", flags->parameters,
-                   "KEY=VALUE for whoever makes it; may be given again. In no listing where the "
-                   "key begins with _")
+                   "KEY=VALUE for the actor's factory; repeatable. Keys that begin with _ are "
+                   "hidden from listings")
       ->allow_extra_args(false);
   AddJsonFlag(*command, &flags->json,
               "print a JSON object: name, outcome (started, already running), member, epoch");

@@ -42,16 +42,16 @@ int RunStatus(Client& client, const StatusFlags& flags) {
 
 void AddStatus(CLI::App& app, Command* chosen) {
   CLI::App* command =
-      app.add_subcommand("status", "how the members are, all at once, and what is wrong");
+      app.add_subcommand("status", "show the health of all members, and any problems");
   command->footer(
-      "Any node tells it of all. round trip: the longest of another member to it, where there are\n"
-      "up to 16; requests: under way; errors: of its handlers and actors since its start; "
-      "messages\n"
-      "and bytes: a second, in either direction, in round numbers. What is wrong stands below.");
+      "Any node reports on all members. round trip: the longest from another member, in clusters "
+      "of\n"
+      "up to 16; requests: in flight; errors: of handlers and actors since the member started;\n"
+      "messages/s and bytes/s: both directions, rounded. Problems are listed below the table.");
   auto flags = std::make_shared<StatusFlags>();
   AddClientFlags(*command, &flags->client);
   AddDurationOption(*command, "--every", &flags->every,
-                    "again after this time, as 2s, until it is interrupted");
+                    "repeat at this interval, such as 2s, until interrupted");
   AddJsonFlag(*command, &flags->json,
               "print a JSON object: majority, members (as `gridctl members` has them, with "
               "up_seconds, version, round_trip_us, errors), problems");

@@ -95,15 +95,16 @@ int StopAll(MeshClient& mesh, const std::vector<Entry>& entries, const StopFlags
 int StopSelected(MeshClient& mesh, Selector selector, const StopFlags& flags) {
   const absl::StatusOr<std::vector<Entry>> entries = mesh.Resolve(std::move(selector));
   if (!entries.ok()) return Fail(entries.status());
-  if (entries->empty()) return Fail(absl::NotFoundError("nobody is at " + flags.path));
+  if (entries->empty()) return Fail(absl::NotFoundError("no actor at " + flags.path));
   return StopAll(mesh, *entries, flags);
 }
 
 int RunStop(const StopFlags& flags) {
   absl::StatusOr<Name> name = Name::Parse(flags.path);
   if (!name.ok()) {
-    return Fail(absl::InvalidArgumentError(absl::StrCat(
-        name.status().message(), "; stop takes a whole name, drain all that is below a path")));
+    return Fail(absl::InvalidArgumentError(
+        absl::StrCat(name.status().message(),
+                     "; stop needs a full name; use drain for all actors below a path")));
   }
   auto mesh = MeshClient::Connect(flags.client);
   if (!mesh.ok()) return Fail(mesh.status());
@@ -123,7 +124,7 @@ absl::StatusOr<uint64_t> AskToDrain(MeshClient& mesh, const StopFlags& flags) {
 
 int DrainOne(MeshClient& mesh, const StopFlags& flags) {
   if (mesh.members().View()->Find(flags.path) == nullptr) {
-    return Fail(absl::NotFoundError(absl::StrCat(flags.path, " is no member")));
+    return Fail(absl::NotFoundError(absl::StrCat(flags.path, " is not a member")));
   }
   mesh.Reach({flags.path});
   const absl::StatusOr<uint64_t> marked = AskToDrain(mesh, flags);
@@ -133,7 +134,7 @@ int DrainOne(MeshClient& mesh, const StopFlags& flags) {
   }
   const bool printed = flags.json
                            ? PrintJson(json::object{{"member", flags.path}, {"actors", *marked}})
-                           : Print(AsBytes(absl::StrCat(flags.path, " drains, and so do its ",
+                           : Print(AsBytes(absl::StrCat(flags.path, " is draining, with its ",
                                                         *marked, " actors\n")));
   return printed ? 0 : CantWrite();
 }
@@ -157,7 +158,7 @@ int RunDrain(StopFlags flags) {
 
 void AddLimit(CLI::App& command, StopFlags* flags) {
   AddDurationOption(command, "--limit", &flags->limit,
-                    "kill what has not stopped by then, as 5s; otherwise 30s");
+                    "kill actors that have not stopped after this time; default: 30s");
 }
 
 }  // namespace
@@ -166,11 +167,14 @@ void AddStop(CLI::App& app, Command* chosen) {
   CLI::App* command = app.add_subcommand("stop", "stop an actor, wherever it runs");
   auto flags = std::make_shared<StopFlags>();
   AddDirectoryClientFlags(*command, &flags->client);
-  command->add_option("PATH", flags->path, "its whole name; of a shared one all that have it")
+  command
+      ->add_option("PATH", flags->path,
+                   "the actor's full name; a shared name stops all its holders")
       ->required();
   command
-      ->add_option("--mode", flags->mode,
-                   "after-current: what waits is refused; after-queue: is handled; or kill")
+      ->add_option(
+          "--mode", flags->mode,
+          "after-current (reject queued messages), after-queue (handle them first) or kill")
       ->check(CLI::IsMember({"after-current", "after-queue", "kill"}))
       ->capture_default_str();
   AddLimit(*command, flags.get());
@@ -183,16 +187,17 @@ void AddDrain(CLI::App& app, Command* chosen) {
   CLI::App* command =
       app.add_subcommand("drain", "take a member out of service, or stop all actors below a path");
   command->footer(
-      "A member that drains runs on, with its actors: no more are started there, and messages go\n"
-      "to others where there are any. It does so until it is started anew. That needs the node's\n"
-      "--admin-token-file; or --member, and a --local that the node has as a --peer.\n"
-      "The actors below a path finish what waits for them, and stop.");
+      "A draining member and its actors keep running, but no new actors start there, and messages "
+      "go\n"
+      "to other members where possible. This lasts until it restarts. Draining a member needs the\n"
+      "node's --admin-token-file; or --member, and a --local that the node has as a --peer.\n"
+      "The actors below a path handle their queued messages and then stop.");
   auto flags = std::make_shared<StopFlags>();
   AddDirectoryClientFlags(*command, &flags->client);
-  command->add_option("PATH", flags->path, "MEMBER, its URL; or the path of actors")->required();
+  command->add_option("PATH", flags->path, "a member's URL, or a path of actors")->required();
   AddLimit(*command, flags.get());
   AddJsonFlag(*command, &flags->json,
-              "print JSON objects: member, actors; or as stop does of each actor");
+              "print JSON objects: member, actors; for a path, the same as stop");
   command->callback([=] { *chosen = [flags] { return RunDrain(*flags); }; });
 }
 

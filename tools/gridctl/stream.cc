@@ -92,21 +92,21 @@ int RunStream(const StreamFlags& flags) {
 
 void AddStream(CLI::App& app, Command* chosen) {
   CLI::App* command = app.add_subcommand(
-      "stream", "one stream: lines from standard input in, messages out, one per line");
+      "stream", "open a stream: send the lines of standard input, and print one message per line");
   command->footer(
-      "The stream is opened without input when standard input is at its end at once, or with\n"
-      "--no-input; otherwise every line is a message, and the end of the input closes our side.");
+      "With --no-input or an empty standard input, the stream is opened without input. Otherwise\n"
+      "every line is a message, and the end of the input closes the sending side.");
   auto flags = std::make_shared<StreamFlags>();
   AddClientFlags(*command, &flags->client);
   AddHandlerFlags(*command, &flags->handler);
-  CLI::Option* payload =
-      command->add_option("--payload", flags->payload, "payload that opens the stream; none: nil");
+  CLI::Option* payload = command->add_option("--payload", flags->payload,
+                                             "payload that opens the stream; default: nil");
   command
       ->add_option("--capacity", flags->capacity,
                    "capacity of the handler's registration, both ways")
       ->check(CLI::Range(1, 1 << 20))
       ->capture_default_str();
-  command->add_flag("--no-input", flags->no_input, "leave standard input alone");
+  command->add_flag("--no-input", flags->no_input, "do not read standard input");
   AddJsonFlag(*command, &flags->json,
               "each message as a JSON object: nil, size, payload_hex, text");
   command->callback([=] {

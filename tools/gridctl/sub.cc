@@ -71,15 +71,16 @@ int RunSub(const SubFlags& flags) {
 
 void AddSub(CLI::App& app, Command* chosen) {
   CLI::App* command = app.add_subcommand(
-      "sub", "what is published to a topic, a line each, until it is interrupted");
+      "sub", "subscribe to a topic and print one message per line, until interrupted");
   command->footer(
-      "Each line has the type of the message, and the message as JSON. No publisher waits for it:\n"
-      "of messages that come faster than they are read the oldest are left out, and counted on\n"
+      "Each line has the message's type and the message as JSON. Publishers never wait for this\n"
+      "command: if messages arrive faster than they are read, the oldest are dropped and counted "
+      "on\n"
       "standard error.");
   auto flags = std::make_shared<SubFlags>();
   AddClientFlags(*command, &flags->client);
   command->add_option("PATH", flags->path, "the topic: realm/topic")->required();
-  command->add_option("--count", flags->count, "end after so many messages")
+  command->add_option("--count", flags->count, "exit after this many messages")
       ->check(CLI::Range(uint64_t{1}, uint64_t{1} << 53));
   AddJsonFlag(*command, &flags->json,
               "each message as a JSON object: type, message, from, number, missed");

@@ -42,8 +42,8 @@ int RunTrace(Client& client, TraceFlags& flags) {
   for (uint64_t shown = 0; flags.count == 0 || shown < flags.count;) {
     auto next = stream->ReadBlocking();
     if (absl::IsUnimplemented(next.status())) {
-      return Fail(absl::UnimplementedError(
-          absl::StrCat(flags.client.remote, " does not tell: it is of an earlier release")));
+      return Fail(absl::UnimplementedError(absl::StrCat(
+          flags.client.remote, " does not support this command: it runs an older release")));
     }
     if (!next.ok()) return FailCall(next.status());
     if (!next->has_value()) return 0;
@@ -71,35 +71,34 @@ int RunTrace(Client& client, TraceFlags& flags) {
 
 void AddTrace(CLI::App& app, Command* chosen) {
   CLI::App* command =
-      app.add_subcommand("trace", "calls as they end, a line each, until it is interrupted");
+      app.add_subcommand("trace", "print a line for each completed call, until interrupted");
   command->footer(
-      "Each line has the time, the handler and its subroute, the member and its peer (< it served, "
-      ">\n"
-      "it called), how long the call took, of that how long it waited for a worker, the bytes "
-      "there\n"
-      "and back, the status, and the trace. No call waits for it: of those that end faster than "
+      "Each line has the time, the handler and its subroute, the member and its peer (< served, >\n"
+      "called), the duration, the time queued for a worker, the request and response bytes, the\n"
+      "status, and the trace. Calls never wait for this command: if they complete faster than "
       "they\n"
-      "are read some are left out, and counted on standard error.");
+      "are read, some are dropped from the output and counted on standard error.");
   auto flags = std::make_shared<TraceFlags>();
   AddClientFlags(*command, &flags->client);
-  command->add_flag("--all", flags->question.of_all, "those of all members");
+  command->add_flag("--all", flags->question.of_all, "trace the calls of all members");
   command
-      ->add_option("--handler", flags->question.handler,
-                   "only of this one; otherwise the program's, and letters to actors: 231, 234")
+      ->add_option(
+          "--handler", flags->question.handler,
+          "only this handler; default: the application's handlers and actor messages (231, 234)")
       ->check(CLI::Range(1, HandlerId::kMax));
   command->add_option("--peer", flags->question.peer, "only with a peer whose name contains this");
-  command->add_flag("--errors", flags->question.only_errors, "only those that failed");
-  AddDurationOption(*command, "--slower", &flags->slower, "only those that took so long, as 10ms");
+  command->add_flag("--errors", flags->question.only_errors, "only failed calls");
+  AddDurationOption(*command, "--slower", &flags->slower,
+                    "only calls that took at least this long, such as 10ms");
   command->add_option("--larger", flags->question.larger_than,
-                      "only those of so many bytes, there and back");
-  command->add_option("--one-of", flags->question.one_of, "one of so many that are left")
+                      "only calls with at least this many bytes, request plus response");
+  command->add_option("--one-of", flags->question.one_of, "sample one in this many matching calls")
       ->check(CLI::Range(uint64_t{1}, uint64_t{1} << 53));
-  command->add_option("--count", flags->count, "end after so many")
+  command->add_option("--count", flags->count, "exit after this many calls")
       ->check(CLI::Range(uint64_t{1}, uint64_t{1} << 53));
   command->add_option(
       "--otlp", flags->otlp,
-      "put them, as spans of OpenTelemetry in JSON, into this file, or send them to "
-      "http://HOST:PORT");
+      "write OpenTelemetry spans as JSON to this file, or send them to http://HOST:PORT");
   AddJsonFlag(*command, &flags->json,
               "each as a JSON object: member, served, peer, handler, subroute, status, ended_ms, "
               "took_us, queued_us, request_bytes, response_bytes, trace");

@@ -168,25 +168,25 @@ int RunTrain(const TrainFlags& flags) {
 }  // namespace
 
 void AddTrainDictionary(CLI::App& app, Command* chosen) {
-  CLI::App* command = app.add_subcommand("train-dictionary",
-                                         "make a dictionary for compression of recorded payloads");
+  CLI::App* command =
+      app.add_subcommand("train-dictionary", "train a compression dictionary on recorded payloads");
   command->footer(
-      "Some hundreds of payloads of one handler, 100 times the dictionary's size together, are a\n"
-      "good measure. What it prints is of the same payloads: others will be saved a little less.\n"
-      "A dictionary holds pieces of the payloads: never train one with secrets. Its id stands for\n"
-      "these bytes on every node; a new dictionary needs a new one.");
+      "Use a few hundred payloads of one handler, in total about 100 times the dictionary's size.\n"
+      "The printed savings are for the training payloads; other payloads save a little less.\n"
+      "A dictionary contains pieces of the payloads: never train one on secrets. Its id must mean\n"
+      "the same bytes on every node, so a new dictionary needs a new id.");
   auto flags = std::make_shared<TrainFlags>();
   command
       ->add_option("PATH", flags->paths,
-                   "files, each a payload; of a directory, all the files in it")
+                   "files with one payload each, or directories of such files")
       ->required();
   command->add_option("--out", flags->out, "file to write the dictionary to")->required();
-  command->add_option("--size", flags->size, "most bytes of the dictionary")
+  command->add_option("--size", flags->size, "maximum size of the dictionary in bytes")
       ->check(CLI::Range(kMinTrainedBytes, ZstdCodec::kMaxDictionaryBytes))
       ->capture_default_str();
-  command->add_option("--id", flags->id, "its id; otherwise one that is made of its contents")
+  command->add_option("--id", flags->id, "the dictionary's id; default: derived from its contents")
       ->check(CLI::Range(uint32_t{1}, UINT32_MAX));
-  command->add_option("--level", flags->level, "level for the sizes that are printed")
+  command->add_option("--level", flags->level, "compression level for the printed sizes")
       ->check(CLI::Range(ZstdCodec::kMinLevel, ZstdCodec::kMaxLevel))
       ->capture_default_str();
   command->add_flag("--hex-lines", flags->hex, "each line of a file is a payload in hex digits");

@@ -82,19 +82,19 @@ int RunWatch(const WatchFlags& flags) {
 }  // namespace
 
 void AddWatch(CLI::App& app, Command* chosen) {
-  CLI::App* command =
-      app.add_subcommand("watch", "the names that are held, then every change, as lines");
+  CLI::App* command = app.add_subcommand("watch", "print the registered names, then every change");
   command->footer(
-      "Each line begins with what happened: snapshot (what there is at the beginning), added,\n"
-      "changed, removed, or resynchronised (all there is, after the directory was not reached).\n"
-      "SIGINT and SIGTERM end it with status 0.");
+      "Each line begins with the event: snapshot (the initial names), added, changed, removed, or\n"
+      "resynchronised (all names again, after the directory was unreachable).\n"
+      "SIGINT and SIGTERM end the command with status 0.");
   auto flags = std::make_shared<WatchFlags>();
   AddDirectoryClientFlags(*command, &flags->client);
   command->add_option("PATH", flags->path, "only this name, and those below it: realm/kind/...");
-  command->add_option("--count", flags->count, "end after so many events, the snapshot being one")
+  command
+      ->add_option("--count", flags->count, "exit after this many events, including the snapshot")
       ->check(CLI::Range(uint64_t{1}, uint64_t{1} << 53));
   command->add_flag("--attributes", flags->attributes,
-                    "with attributes; those whose key begins with _ are never shown");
+                    "show attributes, except those whose key begins with _");
   AddJsonFlag(*command, &flags->json, "each event as a JSON object: event, names");
   command->callback([=] { *chosen = [flags] { return RunWatch(*flags); }; });
 }

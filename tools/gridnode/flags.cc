@@ -19,13 +19,13 @@ void AddFlags(CLI::App& app, Flags* flags) {
   app.get_option("--local")->required();
   CLI::Option* const kinds =
       app.add_option("--kinds", flags->kinds,
-                     "kinds of actors to host: demo, which is echo, counter, sleeper and crasher")
+                     "kinds of actors to host: demo (echo, counter, sleeper and crasher)")
           ->check(CLI::IsMember({"demo"}));
-  app.add_option("--realm", flags->realm, "first segment of their names")
+  app.add_option("--realm", flags->realm, "first segment of the names of these actors")
       ->capture_default_str()
       ->needs(kinds);
   app.add_flag("--compress", flags->compress,
-               "compress what the handlers answer; with the first --dictionary, if there is one");
+               "compress responses, with the first --dictionary if there is one");
   app.add_option("--admin", flags->admin,
                  "HOST:PORT that serves /healthz /readyz /metrics /status.json /console");
   app.add_option(

@@ -79,9 +79,10 @@ absl::StatusOr<std::unique_ptr<AdminServer>> ListenForAdmins(const Flags& flags,
     return absl::UnavailableError(absl::StrCat("--admin: ", server.status().message()));
   }
   if ((*server)->open_to_all()) {
-    log.Log(LogLevel::kWarning, absl::StrCat("--admin ", flags.admin,
-                                             ": open to everybody who reaches this machine; "
-                                             "127.0.0.1:PORT is for this machine alone"));
+    log.Log(LogLevel::kWarning,
+            absl::StrCat("--admin ", flags.admin,
+                         ": the admin pages are open to every host that can reach this machine; "
+                         "use 127.0.0.1:PORT to restrict them to this machine"));
   }
   return server;
 }

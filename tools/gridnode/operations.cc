@@ -40,7 +40,7 @@ absl::Status Operations::CheckToken(std::string_view token) const {
     return absl::PermissionDeniedError(node_.name() + " has no --admin-token-file");
   }
   if (tokens_->CheckToken(token, "").ok()) return absl::OkStatus();
-  return absl::PermissionDeniedError("that is not the admin token of " + node_.name());
+  return absl::PermissionDeniedError("wrong admin token for " + node_.name());
 }
 
 Operations::Outcome Operations::Answer(const Operation& operation, const Caller& caller) const {
@@ -94,7 +94,7 @@ Operations::Outcome Operations::SetLogLevel(const std::string& level) const {
 Operations::Outcome Operations::Drain() const {
   const absl::StatusOr<uint64_t> marked = co_await node_.drain().Drain();
   if (!marked.ok()) co_return marked.status();
-  Operated done = Said(absl::StrCat("drains, and so do its ", *marked, " actors"));
+  Operated done = Said(absl::StrCat("is draining, with its ", *marked, " actors"));
   done.actors = *marked;
   co_return done;
 }

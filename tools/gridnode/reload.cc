@@ -53,14 +53,17 @@ absl::StatusOr<Operated> Reloader::Reload(const std::string& cause) {
   std::lock_guard lock(mutex_);
   Flags fresh;
   if (const ParseResult parsed = ReadFlags(argc_, argv_, &fresh); !parsed.go()) {
-    log_.Log(LogLevel::kWarning, cause + ": these settings are wrong; nothing has changed");
+    log_.Log(
+        LogLevel::kWarning,
+        cause +
+            ": the new settings are invalid, so nothing has changed; fix them and reload again");
     return absl::FailedPreconditionError("nothing has changed: " + parsed.why());
   }
   log_.SetLevel(fresh.log_level);
   std::vector<Remark> remarks;
   ApplyPeers(PeersOf(fresh), &remarks);
   TellWhatWaits(fresh, &remarks);
-  remarks.push_back({LogLevel::kInfo, "settings read anew"});
+  remarks.push_back({LogLevel::kInfo, "settings reloaded"});
   Operated done;
   for (Remark& remark : remarks) {
     log_.Record(remark.level, absl::StrCat(cause, ": ", remark.text));
@@ -74,7 +77,7 @@ void Reloader::ApplyPeers(const std::set<std::string>& peers, std::vector<Remark
   const auto warn = [remarks](const std::string& peer, absl::string_view why) {
     remarks->push_back({LogLevel::kWarning, absl::StrCat("--peer ", peer, ": ", why)});
   };
-  constexpr char kWaits[] = "would change who keeps the names; that waits for the next start";
+  constexpr char kWaits[] = "would change the directory leader; restart the node to apply it";
   for (const std::string& peer : std::set(peers_)) {
     if (peers.contains(peer)) continue;
     if (!hosts_.empty() && peer == hosts_.front()) {
@@ -83,7 +86,7 @@ void Reloader::ApplyPeers(const std::set<std::string>& peers, std::vector<Remark
     }
     (void)manager_.RemovePeer(peer);
     peers_.erase(peer);
-    remarks->push_back({LogLevel::kInfo, peer + " is no peer any more"});
+    remarks->push_back({LogLevel::kInfo, peer + " is no longer a peer"});
   }
   for (const std::string& peer : peers) {
     if (!peers_.contains(peer) && by_order && peer < hosts_.front()) {
@@ -110,7 +113,7 @@ void Reloader::TellWhatWaits(const Flags& fresh, std::vector<Remark>* remarks) c
   for (const auto& [name, values] : differing) changed.insert(name);
   for (const std::string_view name : kAtOnce) changed.erase(std::string(name));
   for (const std::string& name : changed) {
-    remarks->push_back({LogLevel::kWarning, name + " has changed; that waits for the next start"});
+    remarks->push_back({LogLevel::kWarning, name + " has changed; restart the node to apply it"});
   }
 }
 

@@ -73,7 +73,8 @@ class Reader {
       Fail(file_.Wrong(node,
                        node.Scalar() + ": unknown" + DidYouMean(NearestTo(key, NamesOf(flags_)))));
     }
-    if (!read_.insert(key).second && !IsList(key)) Fail(file_.Wrong(node, key + " is there twice"));
+    if (!read_.insert(key).second && !IsList(key))
+      Fail(file_.Wrong(node, key + " is listed twice"));
     return key;
   }
 

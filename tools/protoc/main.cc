@@ -35,7 +35,7 @@ class GridGenerator : public protobuf::compiler::CodeGenerator {
                    const std::string& parameter, protobuf::compiler::GeneratorContext* context,
                    std::string* error) const override {
     if (!parameter.empty() && parameter != "actors" && parameter != "ids") {
-      *error = "not an option of grid's: " + parameter + "; there are: actors, ids";
+      *error = "unknown option: " + parameter + "; the options are: actors, ids";
       return false;
     }
     if (const absl::Status ids = grid::protoc::CheckHandlerIds(files); !ids.ok()) {

@@ -35,7 +35,7 @@ TEST(BenchResult, Forms) {
             "client_cpu_s,server_cpu_s\n"
             "100,1.000,100.0,40.4,40.4,40.4,3000.0,3000.0,0,51200,0.010,0.250\n");
   const std::string text = ResultText(result);
-  EXPECT_THAT(text, HasSubstr("a second   100, 51 kB\n"));
+  EXPECT_THAT(text, HasSubstr("calls/s    100, 51 kB\n"));
   EXPECT_THAT(text, HasSubstr("  up to 50 µs   99.00 %  ████"));
   EXPECT_THAT(text, HasSubstr("  up to 2.0 ms  0.00 %\n  up to 5.0 ms  1.00 %   █\n"));
   EXPECT_THAT(text, Not(HasSubstr("up to 10 ms")));
@@ -43,7 +43,7 @@ TEST(BenchResult, Forms) {
 
 TEST(BenchResult, OfNothing) {
   const BenchResult none{.load = "echo", .seconds = 1};
-  EXPECT_THAT(ResultText(none), HasSubstr("answers    0 in 1.0 s, 0 errors\n"));
+  EXPECT_THAT(ResultText(none), HasSubstr("responses  0 in 1.0 s, 0 errors\n"));
   EXPECT_THAT(ResultText(none), Not(HasSubstr("up to")));
 }
 
@@ -54,7 +54,7 @@ TEST(BenchComparison, RatiosToTheFirst) {
   const std::string text = ComparisonText({*before, *after});
   EXPECT_THAT(text, HasSubstr("before  after\n"));
   EXPECT_THAT(text, HasSubstr("100     200 (2.00)\n"));
-  EXPECT_THAT(text, HasSubstr("\nthere                      -       -\n"));
+  EXPECT_THAT(text, HasSubstr("\nserver CPU per call  -       -\n"));
 
   EXPECT_THAT(std::string(ComparisonPicture({*before, *after}).status().message()),
               HasSubstr("after: has no latencies to draw"));
@@ -74,7 +74,7 @@ TEST(BenchComparison, PictureKeepsTextAsText) {
 TEST(BenchComparison, OtherFilesAreRefusedByName) {
   for (const char* text : {"", "[]", "{}", "requests,seconds", "{\"rps\": \"many\"}"}) {
     EXPECT_EQ(ParseSavedResult("x.json", text).status().message(),
-              "x.json: is not what gridctl bench saves or prints");
+              "x.json: is not a result of gridctl bench");
   }
 }
 

@@ -47,19 +47,20 @@ internal::MemberReports Told() {
 }
 
 TEST(ClusterStatusTest, ATableOfAll_AndWhatIsWrong) {
-  EXPECT_EQ(ClusterStatusText(Report(), kNow, Told()),
-            "member      state    version  up     round trip  "
-            "processor  memory  requests  errors  messages/s  bytes/s  actors\n"
-            "http://a:1  up       0.2.0    3d 4h  12 ms       "
-            "100 %      30 %    4         5       2000        3 MB     120\n"
-            "http://b:1  suspect  -        5m 6s  -           "
-            "-          -       -         -       -           -        -\n"
-            "http://c:1  up       0.1.0    -      -           "
-            "-          -       -         0       -           -        -\n"
-            "\n"
-            "http://a:1 has a busy machine\n"
-            "http://b:1 does not answer\n"
-            "http://c:1 is not reached by http://a:1\n");
+  EXPECT_EQ(
+      ClusterStatusText(Report(), kNow, Told()),
+      "member      state    version  up     round trip  CPU    memory  requests  errors  "
+      "messages/s  bytes/s  actors\n"
+      "http://a:1  up       0.2.0    3d 4h  12 ms       100 %  30 %    4         5       2000      "
+      "  3 MB     120\n"
+      "http://b:1  suspect  -        5m 6s  -           -      -       -         -       -         "
+      "  -        -\n"
+      "http://c:1  up       0.1.0    -      -           -      -       -         0       -         "
+      "  -        -\n"
+      "\n"
+      "http://a:1 has high CPU usage on its machine; see gridctl top\n"
+      "http://b:1 does not respond; check its process and the network\n"
+      "http://c:1 is unreachable from http://a:1; the log of the dialling node has the reason\n");
 }
 
 TEST(ClusterStatusTest, Json) {
@@ -75,10 +76,10 @@ TEST(ClusterStatusTest, EveryStateHasItsWords) {
   report.members[0].state = "joining";
   report.members[1].state = "leaving";
   report.members[2].state = "down";
-  EXPECT_THAT(
-      ProblemsOf(report),
-      ElementsAre(HasSubstr("in a minority"), HasSubstr("a:1 can't hold names yet"),
-                  HasSubstr("a:1 has a busy machine"), "http://b:1 drains", "http://c:1 has gone"));
+  EXPECT_THAT(ProblemsOf(report),
+              ElementsAre(HasSubstr("in a minority"), HasSubstr("a:1 is still joining"),
+                          HasSubstr("a:1 has high CPU usage"), "http://b:1 is draining",
+                          "http://c:1 is down; restart it, or remove it from the member lists"));
 }
 
 // Names come from others: they must not look like something else.

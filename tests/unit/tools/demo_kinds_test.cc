@@ -27,7 +27,7 @@ TEST(DemoKindsTest, ACounterBeginsWhereItIsTold) {
   ASSERT_NE(counter, nullptr);
   EXPECT_TRUE(counter->factory({.name = name, .parameters = {{"from", "-7"}}}).ok());
   EXPECT_EQ(counter->factory({.name = name, .parameters = {{"from", "x"}}}).status().message(),
-            "parameter from: no integer: x");
+            "parameter from: not an integer: x");
 }
 
 }  // namespace

@@ -29,7 +29,7 @@ TEST(ParseHex, TakesWhiteSpaceAndAPrefix) {
 }
 
 TEST(ParseHex, SaysWhereItIsWrong) {
-  EXPECT_EQ(ParseHex("4g").status().message(), "hex: character 2 is no hex digit");
+  EXPECT_EQ(ParseHex("4g").status().message(), "hex: character 2 is not a hex digit");
   EXPECT_EQ(ParseHex("484").status().message(), "hex: an odd number of digits (3)");
   EXPECT_EQ(ParseHex(" \n").status().message(), "hex: no digits");
 }

@@ -35,11 +35,11 @@ TEST(HandlerTableTest, TotalsOfOne) {
   MemberReports report = MixedCalls();
   report.members.pop_back();
   EXPECT_EQ(CallsText(report, {}, {}),
-            "handler     calls  errors  running  median  99 %    waited  in      out\n"
+            "handler     calls  errors  running  median  p99     waited  in      out\n"
             "9 disk1     100    3       2        25 µs   33 µs   -       10 kB   0 B\n"
             "231 actors  5000   0       0        0.5 µs  1.0 µs  -       500 kB  0 B\n");
   EXPECT_EQ(CallsText(report, {.called = true}, {}),
-            "handler  calls  errors  running  median  99 %    waited  in   out\n"
+            "handler  calls  errors  running  median  p99     waited  in   out\n"
             "10       7      0       0        6.1 µs  8.2 µs  -       0 B  700 B\n");
 }
 

@@ -64,7 +64,7 @@ TEST(NodeFlags, Without_RefusesWhatThereIsNot) {
   const absl::StatusOr<ManagerOptions> client = Parse({"--without", "client"}, /*client=*/true);
   EXPECT_EQ(client.status().code(), absl::StatusCode::kInvalidArgument);
   EXPECT_THAT(std::string(client.status().message()),
-              HasSubstr("--without client: only as a member"));
+              HasSubstr("--without client: allowed only for a member"));
 }
 
 }  // namespace

@@ -69,13 +69,13 @@ TEST(PatrolFileTest, ErrorsNameFileLineAndField) {
   EXPECT_EQ(ErrorOf("- kind: a/b\n  count: 1\n  parameters: [a]\n"),
             "f.yaml:3: parameters: not a map");
   EXPECT_EQ(ErrorOf("- kind: a/b\n  count: 1\n  parameters:\n    a: [1]\n"),
-            "f.yaml:4: parameters: not a map of texts to texts");
+            "f.yaml:4: parameters: not a map of strings to strings");
   EXPECT_EQ(ErrorOf("- kind: a/b\n  count: 1\n  number: 2\n"),
-            "f.yaml:3: number: unknown; there are kind, count, placement and parameters");
+            "f.yaml:3: number: unknown key; expected kind, count, placement or parameters");
   EXPECT_TRUE(ErrorOf("- kind: a/b\n  cuont: 1\n").ends_with("; did you mean count?"));
-  EXPECT_EQ(ErrorOf(good + "  kind: a/c\n  count: 2\n"), "f.yaml:3: kind is there twice");
-  EXPECT_EQ(ErrorOf(good + "  parameters: {a: 1, a: 2}\n"), "f.yaml:3: a is there twice");
-  EXPECT_EQ(ErrorOf(good + good), "f.yaml:3: kind: a/b is there twice");
+  EXPECT_EQ(ErrorOf(good + "  kind: a/c\n  count: 2\n"), "f.yaml:3: kind is listed twice");
+  EXPECT_EQ(ErrorOf(good + "  parameters: {a: 1, a: 2}\n"), "f.yaml:3: a is listed twice");
+  EXPECT_EQ(ErrorOf(good + good), "f.yaml:3: kind: a/b is listed twice");
   EXPECT_TRUE(ErrorOf("- kind: [\n").starts_with("f.yaml:2: ")) << ErrorOf("- kind: [\n");
 }
 
