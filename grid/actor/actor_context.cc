@@ -21,7 +21,8 @@ boost::asio::any_io_executor ActorContext::executor() const { return cell_.execu
 ActorSystem& ActorContext::system() const {
   if (ActorSystem* const system = cell_.runtime()->system) return *system;
   throw std::logic_error(
-      "this isolated actor has no system: give RunIsolatedActor a client (isolated_client.h)");
+      "this isolated actor has no actor system: pass a client to RunIsolatedActor "
+      "(isolated_client.h)");
 }
 
 const Sender& ActorContext::sender() const {

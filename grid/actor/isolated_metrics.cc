@@ -6,21 +6,23 @@ namespace {
 using enum MetricKind;
 
 constexpr FieldMetric<IsolatedProcessesStats> kIsolated[] = {
-    {{"isolated_running", kGauge, "Processes that run"}, &IsolatedProcessesStats::running},
+    {{"isolated_running", kGauge, "Running processes of isolated actors"},
+     &IsolatedProcessesStats::running},
     {{"isolated_started", kCounter, "Processes whose actor has started"},
      &IsolatedProcessesStats::started},
-    {{"isolated_start_failures", kCounter, "Processes whose actor has not"},
+    {{"isolated_start_failures", kCounter, "Processes whose actor failed to start"},
      &IsolatedProcessesStats::start_failures},
-    {{"isolated_start_timeouts", kCounter, "Of these, those that took too long"},
+    {{"isolated_start_timeouts", kCounter, "Processes whose actor did not start in time"},
      &IsolatedProcessesStats::start_timeouts},
-    {{"isolated_died", kCounter, "Processes that ended without having been told to"},
+    {{"isolated_died", kCounter, "Processes that exited unexpectedly"},
      &IsolatedProcessesStats::died},
-    {{"isolated_killed", kCounter, "Processes killed, as they had not ended in time"},
+    {{"isolated_killed", kCounter, "Processes killed because they did not exit in time"},
      &IsolatedProcessesStats::killed},
-    {{"isolated_letters", kCounter, "Letters sent to processes"}, &IsolatedProcessesStats::letters},
+    {{"isolated_letters", kCounter, "Messages sent to processes"},
+     &IsolatedProcessesStats::letters},
     {{"isolated_process_limit", kCounter, "Starts refused: max_processes"},
      &IsolatedProcessesStats::process_limit},
-    {{"isolated_frame_limit", kCounter, "Letters refused: max_frame_bytes"},
+    {{"isolated_frame_limit", kCounter, "Messages refused: max_frame_bytes"},
      &IsolatedProcessesStats::frame_limit},
 };
 

@@ -44,7 +44,7 @@ absl::Status KindTable::Add(Kind kind) {
                                                      kMaxAttributeValueBytes, " bytes together"));
   }
   if (kinds_.contains(path)) {
-    return absl::AlreadyExistsError(absl::StrCat("kind ", path, ": there is one already"));
+    return absl::AlreadyExistsError(absl::StrCat("kind ", path, ": already added"));
   }
   kinds_.emplace(std::move(path), std::move(kind));
   return absl::OkStatus();

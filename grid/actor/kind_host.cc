@@ -91,7 +91,8 @@ absl::Status KindHost::Core::Enter() {
   --totals_[&KindHostStats::under_way];
   ++totals_[&KindHostStats::limit];
   return absl::ResourceExhaustedError(
-      absl::StrCat("more than max_under_way, ", options_.max_under_way, ", starts and stops"));
+      absl::StrCat("too many starts and stops in progress: the limit max_under_way is ",
+                   options_.max_under_way));
 }
 
 void KindHost::Core::Start(StartArguments arguments, Completion<StartAnswer> completion) {
@@ -165,7 +166,7 @@ void KindHost::Core::Stop(const StopMessage& message, Completion<StopAnswer> com
   absl::StatusOr<Name> name = Name::Parse(message.name);
   absl::Status status = name.status();
   if (status.ok() && message.mode > static_cast<uint8_t>(StopMode::kKill)) {
-    status = absl::InvalidArgumentError(absl::StrCat("no mode of stopping: ", message.mode));
+    status = absl::InvalidArgumentError(absl::StrCat("unknown stop mode: ", message.mode));
   }
   if (status.ok()) status = Enter();
   if (!status.ok())
@@ -228,7 +229,8 @@ absl::Status KindHost::Serve(Registrar& registrar) {
     const auto core = weak.lock();
     absl::StatusOr<StartArguments> arguments = internal::FromMessage(message);
     absl::Status refused = arguments.status();
-    if (core == nullptr) refused = absl::UnavailableError("no actors are started any more");
+    if (core == nullptr)
+      refused = absl::UnavailableError("can't start actors: this member is shutting down");
     if (!refused.ok()) co_return Rejected(StartAnswer::kFailed, refused);
     arguments->caller = context.caller();
     co_return co_await internal::Initiate<const asio::use_awaitable_t<>, StartAnswer>(
@@ -243,7 +245,8 @@ absl::Status KindHost::Serve(Registrar& registrar) {
         const auto core = weak.lock();
         if (core == nullptr) {
           co_return internal::CarryStatus<StopAnswer>(
-              absl::UnavailableError("no actors are stopped any more"), Delivery::kRejected);
+              absl::UnavailableError("can't stop actors: this member is shutting down"),
+              Delivery::kRejected);
         }
         co_return co_await internal::Initiate<const asio::use_awaitable_t<>, StopAnswer>(
             asio::use_awaitable, &Core::Stop, core, message);

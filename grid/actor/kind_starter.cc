@@ -28,7 +28,7 @@ std::chrono::milliseconds Millis(Duration duration) {
                   std::chrono::ceil<std::chrono::milliseconds>(duration));
 }
 
-absl::Status EndedError() { return absl::CancelledError("the starter has ended"); }
+absl::Status EndedError() { return absl::CancelledError("the starter has stopped"); }
 
 // The path of the kind that `name` belongs to, as the members say; its realm/kind where none does.
 Path KindPathOf(const MembershipView& view, const Name& name) {
@@ -173,8 +173,8 @@ void KindStarter::Core::Begin(StartRequest request,
   if (request.placement.has_value()) refused.Update(request.placement->Check());
   if (refused.ok() && operations_.size() >= options_.max_under_way) {
     ++totals_[&KindStarterStats::limit];
-    refused = absl::ResourceExhaustedError(
-        absl::StrCat("more than max_under_way, ", options_.max_under_way, ", starts"));
+    refused = absl::ResourceExhaustedError(absl::StrCat(
+        "too many starts in progress: the limit max_under_way is ", options_.max_under_way));
   }
   if (closed_) refused = EndedError();
   if (!refused.ok()) {
@@ -302,7 +302,8 @@ void KindStarter::Core::OnAnswer(const Operation& operation, absl::StatusOr<Star
     // It has no kActorStartIsolated.
     status = WithDelivery(
         absl::UnimplementedError(absl::StrCat(
-            member, " is of a release that isolates actors only where their Kind says so: ask for ",
+            member,
+            " runs an older release that isolates actors only if their Kind says so: ask for ",
             "a placement without isolated(...)")),
         Delivery::kRejected);
   }

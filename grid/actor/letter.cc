@@ -90,7 +90,7 @@ void ReplyToken::Refuse(const absl::Status& why) { Answer(WithDelivery(why, Deli
 
 void ReplyToken::FailEncoding(std::string_view type, const absl::Status& why) {
   const absl::Status error = absl::InternalError(absl::StrCat(
-      "the answer to \"", internal::Piece(type), "\" can't be encoded: ", why.message()));
+      "the response to \"", internal::Piece(type), "\" can't be encoded: ", why.message()));
   if (observer_ != nullptr) observer_->OnUnencodable(error);
   Fail(error);
 }
@@ -114,7 +114,7 @@ namespace internal {
 
 absl::Status WrongTypeError(std::string_view type, std::string_view wanted) {
   return absl::InvalidArgumentError(
-      absl::StrCat("message \"", Piece(type), "\" is no \"", Piece(wanted), "\""));
+      absl::StrCat("message \"", Piece(type), "\" is not of type \"", Piece(wanted), "\""));
 }
 
 absl::Status UnknownTypeError(std::string_view name, std::string_view type) {

@@ -30,7 +30,7 @@ class MemberDrain::Core final {
       return completion(
           WithDelivery(absl::UnavailableError("the member has stopped"), Delivery::kRejected));
     }
-    kinds_->Refuse(absl::UnavailableError("this member drains"));
+    kinds_->Refuse(absl::UnavailableError("this member is draining"));
     members_->Change({{Member::kDraining, "true"}}, [completion = std::move(completion),
                                                      marked = actors_->MarkDraining()](
                                                         const absl::Status& told) mutable {
@@ -60,8 +60,7 @@ absl::Status MemberDrain::Serve(Registrar& registrar) {
           -> asio::awaitable<absl::StatusOr<DrainAnswer>> {
         if (context.caller().is_client) {
           co_return CarryStatus<DrainAnswer>(
-              absl::PermissionDeniedError("a client takes no member out of service"),
-              Delivery::kRejected);
+              absl::PermissionDeniedError("a client can't drain a member"), Delivery::kRejected);
         }
         const auto core = weak.lock();
         if (core == nullptr) {

@@ -72,7 +72,7 @@ class PatrolCore final : public std::enable_shared_from_this<PatrolCore> {
   };
 
   void Log(LogLevel level, const std::string& what) const {
-    options_.log->Log(level, absl::StrCat("patrol of ", options_.path.text(), ": ", what));
+    options_.log->Log(level, absl::StrCat("supervisor of ", options_.path.text(), ": ", what));
   }
 
   Attributes With() const {
@@ -127,8 +127,9 @@ class PatrolCore final : public std::enable_shared_from_this<PatrolCore> {
 
   // The patrol's name, and its holder.
   const Name name_;
-  Watch patrols_{
-      .what = "who patrols", .selector = Selector::Of({name_}), .changed = &PatrolCore::OnPatrols};
+  Watch patrols_{.what = "the supervisor lock",
+                 .selector = Selector::Of({name_}),
+                 .changed = &PatrolCore::OnPatrols};
   std::string patroller_;  // the member that was logged last
   bool contending_ = false;
   Registration registration_;
@@ -137,8 +138,9 @@ class PatrolCore final : public std::enable_shared_from_this<PatrolCore> {
 
   // While we act.
   bool in_term_ = false;
-  Watch held_{
-      .what = "what runs", .selector = Selector::Under(options_.path), .changed = &PatrolCore::Act};
+  Watch held_{.what = "the running actors",
+              .selector = Selector::Under(options_.path),
+              .changed = &PatrolCore::Act};
   std::map<Name, Work> work_;
   size_t under_way_ = 0;
 };
@@ -205,7 +207,8 @@ void PatrolCore::OnPatrols() {
   if (patroller != patroller_) {
     patroller_ = std::move(patroller);
     if (!patroller_.empty() && patroller_ != members_.self()) {
-      Log(LogLevel::kInfo, absl::StrCat("it is ", patroller_, " who acts; we wait"));
+      Log(LogLevel::kInfo,
+          absl::StrCat(patroller_, " is the active supervisor; this node is on standby"));
     }
   }
   Contend();
@@ -226,7 +229,8 @@ void PatrolCore::OnRegistered(uint64_t term, absl::StatusOr<Registration> regist
     // Somebody was faster; the watch says when they are gone. Anything else passes, or not: the
     // period's timer tries again.
     if (!HolderOf(registered.status()).has_value()) {
-      Log(LogLevel::kWarning, absl::StrCat("can't take it over: ", registered.status().message()));
+      Log(LogLevel::kWarning, absl::StrCat("can't become the active supervisor, will retry: ",
+                                           registered.status().message()));
     }
     return;
   }
@@ -246,7 +250,7 @@ void PatrolCore::OnRegistered(uint64_t term, absl::StatusOr<Registration> regist
 void PatrolCore::OnLost(uint64_t epoch) {
   if (!registration_ || registration_.epoch() != epoch) return;
   ++totals_[&PatrolStats::lost];
-  Log(LogLevel::kWarning, "lost, with the lease");
+  Log(LogLevel::kWarning, "this node lost its lease and is no longer the active supervisor");
   registration_ = Registration();
   EndTerm();
 }
@@ -257,7 +261,7 @@ void PatrolCore::BeginTerm() {
   ++term_;
   ++totals_[&PatrolStats::terms];
   in_term_ = true;
-  Log(LogLevel::kInfo, "it is us who act");
+  Log(LogLevel::kInfo, "this node is now the active supervisor");
   Begin(held_);
 }
 
@@ -300,7 +304,8 @@ bool PatrolCore::UpdateDesired() {
     error = "an exception";
   }
   ++totals_[&PatrolStats::count_errors];
-  Log(LogLevel::kError, absl::StrCat("the count stays as it was: ", error));
+  Log(LogLevel::kError,
+      absl::StrCat("the count function failed, so the previous count stays in effect: ", error));
   return counted_;
 }
 

@@ -47,7 +47,7 @@ std::string WhyNot(const Placement& placement, const Member& member, const Place
   if (member.client) return "a client";
   if (member.state != MemberState::kUp) return std::string(MemberStateName(member.state));
   if (member.Attribute(Member::kDraining) == "true") return "draining";
-  if (query.tried.contains(member.name)) return "was tried";
+  if (query.tried.contains(member.name)) return "already tried";
   if (HostedKind(member, query.name).empty()) return "hosts no such kind";
   for (const auto& [key, value] : placement.with()) {
     const auto has = member.attributes.find(key);
@@ -160,7 +160,7 @@ absl::StatusOr<Placement> Placement::Parse(std::string_view text) {
   }
   absl::Status status;
   if (placement.isolated_) status = cursor.Expect(")");
-  if (status.ok() && !cursor.done()) status = cursor.Refuse("nothing follows here");
+  if (status.ok() && !cursor.done()) status = cursor.Refuse("unexpected text at the end");
   if (status.ok()) status = placement.Check();
   if (!status.ok()) return status;
   return placement;

@@ -185,7 +185,7 @@ TEST_P(ActorsAcrossMembersTest, AnIsolatedActorWithoutAClient_IsToldThatItHasNoS
   const absl::Status asked = Get(To("features"), kMember).status();
   EXPECT_EQ(asked.ok(), !GetParam()) << asked;
   if (GetParam()) {
-    EXPECT_THAT(asked.ToString(), HasSubstr("this isolated actor has no system"));
+    EXPECT_THAT(asked.ToString(), HasSubstr("this isolated actor has no actor system"));
   }
 }
 
@@ -302,7 +302,7 @@ TEST_P(ActorsAcrossMembersTest, AnExceptionIsAnAnswer_AndRestartsTheActorOrEndsI
   const absl::Status thrown = Get(to, kThrow, "no luck").status();
   EXPECT_EQ(thrown.code(), absl::StatusCode::kInternal) << thrown;
   EXPECT_EQ(DeliveryOf(thrown), Delivery::kExecuted);
-  EXPECT_THAT(std::string(thrown.message()), HasSubstr("throw let out an exception: no luck"));
+  EXPECT_THAT(std::string(thrown.message()), HasSubstr("throw threw an exception: no luck"));
   EXPECT_EQ(*Get(to, kCount), 1);
   // One more than max_restarts.
   for (int i = 0; i < 10; ++i) EXPECT_FALSE(Get(to, kThrow).ok());
@@ -347,7 +347,7 @@ TEST_P(ActorsAcrossMembersTest, AFullMailboxRefuses) {
   EXPECT_TRUE(waits.ok()) << waits;
   const absl::Status full = Get(To("narrow"), kCount).status();
   EXPECT_EQ(full.code(), absl::StatusCode::kResourceExhausted) << full;
-  EXPECT_THAT(std::string(full.message()), HasSubstr("the mailbox is full: 1 letters"));
+  EXPECT_THAT(std::string(full.message()), HasSubstr("the mailbox is full: 1 messages"));
   EXPECT_EQ(DeliveryOf(full), Delivery::kRejected);
   call.GiveUp();
 }

@@ -194,7 +194,7 @@ TEST_F(ActorLifeTest, AnException_AnswersTheSender_AndRestarts_WithTheMailboxKep
   EXPECT_EQ(counters().exceptions, 3u);
   EXPECT_EQ(counters().restarts, 3u);
   EXPECT_EQ(
-      log_->Count("actor test/actor/1: test.add let out an exception: thirteen", LogLevel::kError),
+      log_->Count("actor test/actor/1: test.add threw an exception: thirteen", LogLevel::kError),
       1u);
   EXPECT_EQ(ended_, 0);
 }
@@ -304,7 +304,7 @@ TEST_F(ActorLifeTest, AnExceptionOutOfOnStop_IsLogged) {
   cell->Stop(StopMode::kAfterCurrent);
   Run();
   EXPECT_EQ(ended, 1);
-  EXPECT_EQ(log_->Count("OnStop let out an exception: late"), 1u);
+  EXPECT_EQ(log_->Count("OnStop threw an exception: late"), 1u);
 }
 
 // ---- The lease

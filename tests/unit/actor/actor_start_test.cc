@@ -62,7 +62,7 @@ TEST_F(ActorStartTest, WhatOnStartFailsWith_IsTheOutcome_AndOnStopIsNotCalled) {
               co_return absl::OkStatus();
             }).code(),
             absl::StatusCode::kInternal);
-  EXPECT_EQ(log_->Count("OnStart let out an exception: bang"), 1u);
+  EXPECT_EQ(log_->Count("OnStart threw an exception: bang"), 1u);
   EXPECT_EQ(StartWith([](ActorContext&) -> asio::awaitable<absl::Status> {
               throw std::runtime_error("not even a coroutine");
             }).code(),

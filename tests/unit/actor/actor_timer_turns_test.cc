@@ -155,7 +155,7 @@ TEST_F(ActorTimerTest, AnExceptionOutOfOne_RestartsTheActor) {
   RunFor(milliseconds(50));
   EXPECT_EQ(starts, 2);
   EXPECT_EQ(ran_, "");
-  EXPECT_EQ(log_->Count("a timer let out an exception: tick"), 1u);
+  EXPECT_EQ(log_->Count("a timer threw an exception: tick"), 1u);
 }
 
 }  // namespace

@@ -171,7 +171,7 @@ TEST_F(CallEndTest, BeyondMaxCallsTheyAreRefused) {
   ASSERT_TRUE(calls[2].done());
   EXPECT_TRUE(absl::IsResourceExhausted(calls[2].value().status()));
   EXPECT_EQ(DeliveryOf(calls[2].value().status()), Delivery::kRejected);
-  EXPECT_NE(calls[2].value().status().message().find("max_calls (2)"), absl::string_view::npos);
+  EXPECT_NE(calls[2].value().status().message().find("max_calls is 2"), absl::string_view::npos);
   EXPECT_EQ(counters().call_limit, 1u);
   EXPECT_EQ(counters().under_way, 2u);
   RunFor(seconds(11));

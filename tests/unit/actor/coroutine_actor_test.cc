@@ -171,7 +171,7 @@ TEST_F(CoroutineActorTest, AnException_OrAnError_RestartsIt_WithTheMailboxKept) 
   EXPECT_EQ(between.As<int64_t>(), 1);
   EXPECT_EQ(after.As<int64_t>(), 3);
   EXPECT_EQ(counters().restarts, 2u);
-  EXPECT_EQ(log_->Count("let out an exception: thirteen", LogLevel::kError), 1u);
+  EXPECT_EQ(log_->Count("threw an exception: thirteen", LogLevel::kError), 1u);
   EXPECT_EQ(log_->Count("fourteen", LogLevel::kError), 1u);
   EXPECT_EQ(stopped_, 0);
 }

@@ -293,12 +293,12 @@ TEST_F(PatrolTest, WhoWaitsSaysForWhom) {
   const auto log = std::make_shared<testing::CaptureLog>(clock_);
   StartPatrol(Start("b", {}), "shop/worker", Count(3), log);
   RunChecked(seconds(10));
-  EXPECT_EQ(log->Count("it is a who acts"), 1u) << log->Text();
+  EXPECT_EQ(log->Count("a is the active supervisor"), 1u) << log->Text();
   Kill("a");
   RunChecked(kHealed);
   EXPECT_EQ(Acting(), (std::vector<std::string>{"b"}));
-  EXPECT_EQ(log->Count("it is us who act"), 1u) << log->Text();
-  EXPECT_EQ(log->Count("who acts"), 1u) << log->Text();
+  EXPECT_EQ(log->Count("this node is now the active supervisor"), 1u) << log->Text();
+  EXPECT_EQ(log->Count("is on standby"), 1u) << log->Text();
 }
 
 TEST_F(PatrolTest, ManyAtOnceAreBoundedAndSpread) {

@@ -43,9 +43,9 @@ TEST(PlacementTest, RefusalsGiveThePosition) {
       {"isolated(best)", "at byte 9: expected random"},
       {"isolated(spread", "at byte 15: expected \")\""},
       {"isolated(isolated(spread))", "at byte 9: expected random"},
-      {"spread)", "at byte 6: nothing follows here"},
-      {"spread ", "at byte 6: nothing follows here"},
-      {"randomly", "at byte 6: nothing follows here"},
+      {"spread)", "at byte 6: unexpected text at the end"},
+      {"spread ", "at byte 6: unexpected text at the end"},
+      {"randomly", "at byte 6: unexpected text at the end"},
       {"least()", "at byte 6: expected a value"},
       {"least(\"\")", "the argument of least has 0 bytes"},
       {"on(a", "at byte 4: expected \")\""},
@@ -211,7 +211,7 @@ TEST_F(PlaceTest, DrainingMembersAndClients_Never) {
   Add("g");
   EXPECT_EQ(Pick(Placement::Random(), {.name = name_, .tried = {"g"}}),
             "no member for shop/cart/7 by random: a: draining; b: leaving; c: joining; d: down; e: "
-            "a client; f: hosts no such kind; g: was tried");
+            "a client; f: hosts no such kind; g: already tried");
   EXPECT_EQ(Pick(Placement::Random()), "g");
 }
 

@@ -207,7 +207,7 @@ TEST_F(WaitingCallsTest, BeyondMaxWaitingCalls_RefusedByName) {
   for (size_t i = 3; i < 5; ++i) {
     const absl::Status status = calls[i]->value().status();
     EXPECT_TRUE(absl::IsResourceExhausted(status)) << status;
-    EXPECT_NE(status.message().find("max_waiting_calls (3)"), absl::string_view::npos) << status;
+    EXPECT_NE(status.message().find("max_waiting_calls is 3"), absl::string_view::npos) << status;
     EXPECT_EQ(DeliveryOf(status), Delivery::kNotSent);
   }
   EXPECT_EQ(counters().waiting_calls, 3u);

@@ -156,7 +156,7 @@ std::optional<BytesView> AnswerIn(BytesView outcome) {
 
 LetterOutcome DecodeOutcome(BytesView bytes, BufferPool* pool) {
   const auto wrong = [](absl::string_view why) {
-    return WithDelivery(absl::InvalidArgumentError(absl::StrCat("the answer: ", why)),
+    return WithDelivery(absl::InvalidArgumentError(absl::StrCat("invalid response: ", why)),
                         Delivery::kMaybeExecuted);
   };
   if (bytes.empty()) return wrong("it is empty");

@@ -65,7 +65,7 @@ void CallOperation::ProceedWithoutTarget() {
   if (!asked_) return Ask();
   if (!only_last_ && (StartCallee() || Wait())) return;
   Fail(NotSent(absl::NotFoundError(
-      absl::StrCat(only_last_ ? "its member does not hold it any more: " : "nobody is ",
+      absl::StrCat(only_last_ ? "its member no longer holds the name: " : "no actor matches ",
                    core_->selector().ToString()))));
 }
 

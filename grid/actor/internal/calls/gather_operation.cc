@@ -26,8 +26,9 @@ void GatherOperation::Proceed() {
   const size_t most = env.limits().max_targets;
   if (selected.size() > most) {
     ++env.counters()[&ActorStats::target_limit];
-    return Fail(NotSent(absl::ResourceExhaustedError(absl::StrCat(
-        core_->selector().ToString(), " means ", selected.size(), ", max_targets is ", most))));
+    return Fail(NotSent(absl::ResourceExhaustedError(
+        absl::StrCat(core_->selector().ToString(), " matches ", selected.size(),
+                     " targets, but the limit max_targets is ", most))));
   }
   {
     std::lock_guard lock(mutex_);
@@ -218,7 +219,7 @@ void GatherOperation::Next(NextCompletion completion) {
     if (next_) {
       lock.unlock();
       return env.Complete(std::move(completion),
-                          absl::FailedPreconditionError("another Next is under way"));
+                          absl::FailedPreconditionError("another Next is in progress"));
     }
     env.OnCancel(completion.cancellation_slot(), asio::cancellation_type::all,
                  IfAlive(this, &GatherOperation::CancelNext, ++next_number_));
@@ -306,7 +307,8 @@ bool GatherOperation::Finish(absl::Status status, bool show_open) {
   }
   for (const auto& [group, paused] : pausing) core_->env().alarms().Cancel(paused.alarm);
   if (under_way) {
-    cancellation_.Cancel(status.ok() ? absl::CancelledError("others have answered") : status);
+    cancellation_.Cancel(status.ok() ? absl::CancelledError("enough other targets have responded")
+                                     : status);
   }
   core_->Finish(*this);
   Tell();

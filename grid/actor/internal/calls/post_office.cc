@@ -34,15 +34,17 @@ class RemoteCalls final : public std::enable_shared_from_this<RemoteCalls> {
   void OnRead(ReadResult read) {
     if (!read.ok()) return Fail(read.status());
     if (!read->has_value()) {
-      return Fail(WithDelivery(absl::InternalError("the member has ended without an answer"),
-                               Delivery::kMaybeExecuted));
+      return Fail(
+          WithDelivery(absl::InternalError("the member ended the stream without a response"),
+                       Delivery::kMaybeExecuted));
     }
     const BytesView bytes = (*read)->view();
     const std::optional<uint32_t> index = DecodeIndex(bytes);
     if (!index.has_value() || *index >= sinks_.size() || sinks_[*index] == nullptr) {
       stream_.Cancel();
-      return Fail(WithDelivery(absl::InvalidArgumentError("an answer of no target"),
-                               Delivery::kMaybeExecuted));
+      return Fail(
+          WithDelivery(absl::InvalidArgumentError("received a response for an unknown target"),
+                       Delivery::kMaybeExecuted));
     }
     std::exchange(sinks_[*index], nullptr)->Complete(DecodeOutcome(bytes.subspan(kIndexBytes)));
     // To the end, also behind the last one: a stream that is let go before is one that is given up.

@@ -61,13 +61,14 @@ absl::Status RecipientsCore::Check(const EncodedMessage& message, bool one) cons
   }
   if (message.answered && policy_.acknowledge != Acknowledgement::kProcessed) {
     return NotSent(
-        absl::InvalidArgumentError("acknowledge: there is no answer before \"processed\""));
+        absl::InvalidArgumentError("acknowledge: a call with a response requires \"processed\""));
   }
   if (!message.encoded.ok()) return NotSent(PayloadError("request", message.encoded));
   if (routing_.one() != one) {
     return NotSent(absl::InvalidArgumentError(
         absl::StrCat("routing: ", routing_.ToString(),
-                     one ? " takes several, Call takes one" : " takes one, Gather takes several")));
+                     one ? " selects several targets, but Call needs one"
+                         : " selects one target, but Gather needs several")));
   }
   return absl::OkStatus();
 }
@@ -86,9 +87,9 @@ absl::Status RecipientsCore::Begin(std::shared_ptr<Verb> verb) {
   if (counters[&ActorStats::under_way].fetch_add(1, std::memory_order_relaxed) >= most) {
     --counters[&ActorStats::under_way];
     ++counters[&ActorStats::call_limit];
-    return WithDelivery(
-        absl::ResourceExhaustedError(absl::StrCat("max_calls (", most, ") are under way")),
-        Delivery::kRejected);
+    return WithDelivery(absl::ResourceExhaustedError(absl::StrCat(
+                            "too many calls in flight: the limit max_calls is ", most)),
+                        Delivery::kRejected);
   }
   Stamp(verb->message_);
   std::lock_guard lock(mutex_);

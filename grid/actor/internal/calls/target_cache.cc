@@ -194,8 +194,9 @@ absl::StatusOr<uint64_t> TargetCache::Wait(absl::AnyInvocable<void()> resume) {
     --counters[&ActorStats::waiting_calls];
     ++counters[&ActorStats::waiting_limit];
     return WithDelivery(
-        absl::ResourceExhaustedError(absl::StrCat("nobody is ", selector_.ToString(),
-                                                  ", and max_waiting_calls (", most, ") wait")),
+        absl::ResourceExhaustedError(absl::StrCat(
+            "no actor matches ", selector_.ToString(),
+            ", and too many calls are waiting: the limit max_waiting_calls is ", most)),
         Delivery::kNotSent);
   }
   waiting_.emplace(++last_place_, std::move(resume));

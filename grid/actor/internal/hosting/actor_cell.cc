@@ -22,7 +22,7 @@ std::string ThrownText(const std::exception_ptr& exception) {
   } catch (const std::exception& error) {
     return error.what();
   } catch (...) {
-    return "an exception that is no std::exception";
+    return "an exception that is not a std::exception";
   }
 }
 
@@ -119,7 +119,7 @@ absl::Status ActorCell::MakeActor() {
   try {
     absl::StatusOr<std::unique_ptr<Actor>> made = factory_();
     if (!made.ok()) return made.status();
-    if (*made == nullptr) return absl::InternalError("the actor's factory made none");
+    if (*made == nullptr) return absl::InternalError("the actor's factory returned null");
     actor_ = *std::move(made);
     return absl::OkStatus();
   } catch (...) {
@@ -158,7 +158,7 @@ void ActorCell::RunBody(asio::awaitable<absl::Status> body) {
 void ActorCell::OnException(std::string_view where, const std::exception_ptr& thrown) {
   Count(runtime_->counters[&ActorStats::exceptions]);
   const std::string text = absl::StrCat(absl::string_view(where.data(), where.size()),
-                                        " let out an exception: ", ThrownText(thrown));
+                                        " threw an exception: ", ThrownText(thrown));
   answers_->Log(LogLevel::kError, text);
   failure_ = absl::InternalError(absl::StrCat(name().text(), ": ", text));
 }
@@ -220,8 +220,8 @@ void ActorCell::Restart() {
     if (options_.on_exception == OnException::kRestart) {
       Count(runtime_->counters[&ActorStats::restart_limit]);
       answers_->Log(LogLevel::kError,
-                    absl::StrCat("is stopped: ", options_.max_restarts, " restarts within ",
-                                 options_.restart_window.count(), " ms"));
+                    absl::StrCat("stopped after too many restarts: ", options_.max_restarts,
+                                 " restarts within ", options_.restart_window.count(), " ms"));
     }
     StopBecause(StopMode::kAfterCurrent, failure);
     return;

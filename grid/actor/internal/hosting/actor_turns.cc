@@ -189,7 +189,7 @@ void ActorCell::StopIfIdle() {
 absl::StatusOr<ActorTimer> ActorCell::AddTimer(milliseconds step, ActorTimers::Repeat repeat,
                                                ActorContext::TimerFunction function) {
   if (step < milliseconds(1) || step > milliseconds(UINT32_MAX)) {
-    return absl::InvalidArgumentError("a timer's time must be 1 ms to 49 days");
+    return absl::InvalidArgumentError("a timer's interval must be 1 ms to 49 days");
   }
   if (timers_ == nullptr) timers_ = std::make_unique<ActorTimers>();
   if (timers_->size() >= options_.max_timers) {

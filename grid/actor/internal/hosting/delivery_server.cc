@@ -220,8 +220,8 @@ absl::Status DeliveryServer::Admit(size_t count) {
   if ((open() += count) > limits_.max_deliveries) {
     open() -= count;
     Count(runtime_->counters[&ActorStats::delivery_limit], count);
-    return RejectedLetter(absl::ResourceExhaustedError(
-        absl::StrCat(limits_.max_deliveries, " letters are open (ActorLimits::max_deliveries)")));
+    return RejectedLetter(absl::ResourceExhaustedError(absl::StrCat(
+        limits_.max_deliveries, " messages are already in flight (ActorLimits::max_deliveries)")));
   }
   return absl::OkStatus();
 }

@@ -22,7 +22,7 @@ void MailboxEnd::StartReceive(Completion<absl::StatusOr<Letter>> completion) {
   {
     std::unique_lock lock(mutex_);
     const absl::Status refused =
-        receiver_ ? absl::FailedPreconditionError("another Receive of this mailbox is under way")
+        receiver_ ? absl::FailedPreconditionError("another Receive on this mailbox is in progress")
                   : why_;
     if (!refused.ok()) {
       lock.unlock();

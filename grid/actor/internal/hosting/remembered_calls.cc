@@ -44,7 +44,7 @@ bool RememberedCalls::Admit(CallKey key, Duration window, Letter& letter) {
       ++refused_;
       known = WithDelivery(
           absl::ResourceExhaustedError(absl::StrCat(
-              "no room to remember the call: ", calls_.size(), " of ", max_calls_, " calls, ",
+              "the deduplication table is full: ", calls_.size(), " of ", max_calls_, " calls, ",
               bytes_, " of ", max_bytes_, " bytes (ActorLimits::max_remembered)")),
           Delivery::kRejected);
     }

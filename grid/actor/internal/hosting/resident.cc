@@ -75,10 +75,9 @@ void Resident::StartWait(Completion<absl::Status> completion) {
   if (!completion.cancellation_slot().is_connected() || !RunsHere()) {
     return waiting_->Add(std::move(completion));
   }
-  CompleteOn(
-      io_, std::move(completion),
-      absl::FailedPreconditionError(absl::StrCat(
-          entry().name.text(), " can't wait for its own end, which comes once this has finished")));
+  CompleteOn(io_, std::move(completion),
+             absl::FailedPreconditionError(absl::StrCat(
+                 entry().name.text(), " can't wait for its own stop: that would deadlock")));
 }
 
 void Resident::StartUpdate(Attributes attributes, std::chrono::milliseconds timeout,

@@ -20,8 +20,8 @@ void BoxAnswers::OnAnswer(LetterOutcome& outcome, bool heard) {
   Count(runtime_->counters[&ActorStats::failed]);
   if (heard) return;
   Count(runtime_->counters[&ActorStats::unheard]);
-  Log(LogLevel::kWarning,
-      absl::StrCat("an error that nobody waits for: ", outcome.status().ToString()));
+  Log(LogLevel::kWarning, absl::StrCat("a handler failed, and no caller is waiting for the error: ",
+                                       outcome.status().ToString()));
 }
 
 void BoxAnswers::OnNoReply() {
@@ -147,13 +147,13 @@ void ResidentBox::Settle(Letter& letter, MailboxQueue::PutResult& put) const {
     Count(runtime_->counters[&ActorStats::waiting_rejected]);
     letter.reply.Refuse(absl::ResourceExhaustedError(
         absl::StrCat(name_.text(), ": the mailbox is full, and ", mailbox_.max_waiting,
-                     " letters or ", mailbox_.max_bytes, " bytes wait for room")));
+                     " messages or ", mailbox_.max_bytes, " bytes wait for room")));
   }
 }
 
 void ResidentBox::RefuseFull(Letter& letter) const {
   letter.reply.Refuse(absl::ResourceExhaustedError(
-      absl::StrCat(name_.text(), ": the mailbox is full: ", mailbox_.capacity, " letters or ",
+      absl::StrCat(name_.text(), ": the mailbox is full: ", mailbox_.capacity, " messages or ",
                    mailbox_.max_bytes, " bytes")));
 }
 
@@ -185,7 +185,7 @@ bool ResidentBox::RefuseLate(Letter& letter, TimePoint now) const {
   }
   Count(runtime_->counters[&ActorStats::cancelled]);
   letter.reply.Refuse(absl::CancelledError(absl::StrCat(
-      name_.text(), ": given up in the mailbox: ", letter.cancellation->why().message())));
+      name_.text(), ": cancelled in the mailbox: ", letter.cancellation->why().message())));
   return true;
 }
 

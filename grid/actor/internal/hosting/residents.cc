@@ -142,8 +142,8 @@ void Residents::RefuseMissing(const LocalDelivery& to, Letter& letter) {
 void Residents::RefuseUntrusted(const LocalDelivery& to, Letter& letter) {
   untrusted_.fetch_add(1, std::memory_order_relaxed);
   letter.reply.Refuse(absl::PermissionDeniedError(
-      absl::StrCat(letter.sender->process.host, " is no trusted caller of ", std::string(to.name),
-                   " (attribute ", kTrustedCallers, ")")));
+      absl::StrCat(letter.sender->process.host, " is not a trusted caller of ",
+                   std::string(to.name), " (attribute ", kTrustedCallers, ")")));
 }
 
 bool Residents::IsFirst(const LocalDelivery& to, Letter& letter) {

@@ -68,7 +68,7 @@ absl::Status SystemCore::Serve(Manager& manager) {
 
 void SystemCore::Claim(const Name& name, const ActorOptions& options, ClaimedFunction done) {
   absl::Status refused = options.Check();
-  if (client_) refused = NotSent(absl::FailedPreconditionError("a client hosts no actors"));
+  if (client_) refused = NotSent(absl::FailedPreconditionError("a client can't host actors"));
   {
     std::lock_guard lock(mutex_);
     if (stopping_ || directory_ == nullptr) refused = StoppedError();
@@ -327,8 +327,8 @@ void SystemCore::Stop(Completion<absl::Status> completion) {
       std::any_of(all.begin(), all.end(), [](const auto& one) { return one->RunsHere(); });
   if (waits_for_itself) {
     CompleteOn(*options_.io, std::move(completion),
-               absl::FailedPreconditionError("an actor can't wait for the end of its system, which "
-                                             "comes once it has finished"));
+               absl::FailedPreconditionError(
+                   "an actor can't wait for its own actor system to stop: that would deadlock"));
   } else {
     stop_waiting_->Add(std::move(completion));
   }
@@ -374,7 +374,7 @@ void SystemCore::CheckStopped() {
     stopped_ = true;
     runtime_->alarms->Cancel(drain_limit_);
     if (!killed_.empty()) {
-      result = absl::DeadlineExceededError(absl::StrCat("killed, as they had not finished within ",
+      result = absl::DeadlineExceededError(absl::StrCat("killed actors that did not finish within ",
                                                         options_.drain.count(),
                                                         " ms: ", absl::StrJoin(killed_, ", ")));
     }
@@ -405,10 +405,10 @@ void SystemCore::WatchThreads() {
   if (!threads_.Respond()) {
     Count(runtime_->counters[&ActorStats::starved]);
     if (starved_told_.Due("", now)) {
-      options_.log->Log(LogLevel::kWarning,
-                        "handlers of actors have kept all their threads for over a second, and the "
-                        "others wait: what blocks belongs elsewhere (grid/actor/actor.h), or needs "
-                        "more ActorSystemOptions::threads");
+      options_.log->Log(
+          LogLevel::kWarning,
+          "actor handlers have blocked all actor threads for over a second, and other actors are "
+          "waiting; move blocking work to other threads, or raise ActorSystemOptions::threads");
     }
   }
   runtime_->alarms->At(now + kBeat, IfAlive(this, &SystemCore::WatchThreads));

@@ -117,7 +117,7 @@ class IsolatedMain {
         return Put(std::move(frame), std::move(payload));
       case IsolatedFrame::kCancel:
         if (const auto found = open_.find(frame.id); found != open_.end()) {
-          found->second->Cancel(absl::CancelledError("the sender has given up"));
+          found->second->Cancel(absl::CancelledError("cancelled by the sender"));
         }
         return;
       case IsolatedFrame::kLease:

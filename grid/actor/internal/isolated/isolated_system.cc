@@ -60,7 +60,7 @@ absl::Status IsolatedSystem::Start(const IsolatedClient& client, const Name& act
   absl::StatusOr<std::unique_ptr<Directory>> directory =
       client.directory(manager_, std::move(options));
   if (!directory.ok()) return directory.status();
-  if (*directory == nullptr) return absl::InternalError("IsolatedClient::directory made none");
+  if (*directory == nullptr) return absl::InternalError("IsolatedClient::directory returned null");
   directory_ = *std::move(directory);
   // No actor runs in it: the one that there is runs on a thread of its own.
   absl::StatusOr<std::unique_ptr<ActorSystem>> actors = ActorSystem::Make(

@@ -56,11 +56,12 @@ ProcessRunner::ProcessRunner(IsolatedProcessesOptions options)
     : options_(WithDefaults(std::move(options))), clock_(RealClock()) {}
 
 absl::Status ProcessRunner::Enter(const std::shared_ptr<IsolatedProcess>& process) {
-  if (closed_) return absl::CancelledError("no processes are started any more");
+  if (closed_) return absl::CancelledError("can't start a process: shutting down");
   if (processes_.size() >= options_.max_processes) {
     ++counters_[&IsolatedProcessesStats::process_limit];
-    return absl::ResourceExhaustedError(absl::StrCat(
-        "more than max_processes, ", options_.max_processes, ", processes of isolated actors"));
+    return absl::ResourceExhaustedError(
+        absl::StrCat("too many processes of isolated actors: the limit max_processes is ",
+                     options_.max_processes));
   }
   processes_.insert(process);
   counters_[&IsolatedProcessesStats::running] = processes_.size();
@@ -91,7 +92,8 @@ void IsolatedProcess::Start(IsolatedFrame start, LeaseToken lease, StopFunction 
   start_ = std::move(completion);
   lease_ = std::move(lease);
   stop_ = std::move(stop);
-  if (stopping_) return FinishStart(absl::CancelledError("the actor was stopped before"));
+  if (stopping_)
+    return FinishStart(absl::CancelledError("the actor was stopped before it had started"));
   if (absl::Status entered = runner_->Enter(shared_from_this()); !entered.ok()) {
     // Another member may have room.
     return FinishStart(WithDelivery(std::move(entered), Delivery::kRejected));
@@ -210,7 +212,8 @@ void IsolatedProcess::OnLimit() {
   } else {
     ++runner_->counters()[&IsolatedProcessesStats::killed];
     runner_->Log(LogLevel::kWarning, absl::StrCat("actor ", name_, ", process ", pid_,
-                                                  ": has not stopped in time, and is killed"));
+                                                  ": did not stop in time and is being killed; "
+                                                  "allow a longer stop timeout if it needs one"));
   }
   Kill();
 }

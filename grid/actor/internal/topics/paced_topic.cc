@@ -27,11 +27,13 @@ void PacedTopic::Publish(EncodedMessage&& message, PublishCompletion completion)
   if (arrived_.size() >= std::max<size_t>(options_.max_queue, 1)) {
     ++stats_.queue_limit;
     lock.unlock();
-    return to_->env().Complete(std::move(completion),
-                               WithDelivery(absl::ResourceExhaustedError(absl::StrCat(
-                                                "PublisherOptions::max_queue, ", options_.max_queue,
-                                                ", publications wait for the directory")),
-                                            Delivery::kRejected));
+    return to_->env().Complete(
+        std::move(completion),
+        WithDelivery(absl::ResourceExhaustedError(
+                         absl::StrCat("too many publications are waiting for the directory: the "
+                                      "limit PublisherOptions::max_queue is ",
+                                      options_.max_queue)),
+                     Delivery::kRejected));
   }
   arrived_.push_back({.message = std::make_shared<EncodedMessage>(std::move(message)),
                       .completion = std::move(completion)});
@@ -40,7 +42,7 @@ void PacedTopic::Publish(EncodedMessage&& message, PublishCompletion completion)
   if (to_->cache().Current()) return SpreadArrived(absl::OkStatus());
   // The function is dropped where nobody will answer any more.
   absl::Cleanup dropped = [self = shared_from_this()] {
-    self->SpreadArrived(absl::CancelledError("the actor system ends"));
+    self->SpreadArrived(absl::CancelledError("the actor system is stopping"));
   };
   to_->cache().Refresh(
       [self = shared_from_this(), dropped = std::move(dropped)](const absl::Status& asked) mutable {
@@ -110,7 +112,7 @@ absl::Status PacedTopic::Enqueue(const Target& target, const Message& message,
   };
   if (queue.given_up == target.epoch) {
     ++stats_.missed;
-    return refused("it was too slow, and given up");
+    return refused("the subscriber was evicted because it was too slow");
   }
   const size_t bytes = message->body.view().size();
   const auto is_full = [&] {
@@ -126,14 +128,14 @@ absl::Status PacedTopic::Enqueue(const Target& target, const Message& message,
     }
     if (options_.slow == Slow::kDropNewest) {
       ++stats_.missed;
-      return refused("it is too slow, and misses this one");
+      return refused("the subscriber is too slow and misses this message");
     }
     ++stats_.given_up;
     stats_.missed += queue.waiting.size() + 1;
     queue.waiting.clear();
     queue.bytes = 0;
     queue.given_up = target.epoch;
-    return refused("it is too slow, and given up");
+    return refused("the subscriber is too slow and is evicted");
   }
   queue.given_up = 0;
   queue.bytes += bytes;

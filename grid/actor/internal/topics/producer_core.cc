@@ -268,7 +268,7 @@ void ProducerCore::TellStopped() {
 
 void ProducerCore::Close() {
   if (ended_) return;
-  rest_.status = absl::CancelledError("the producer has gone");
+  rest_.status = absl::CancelledError("the producer was destroyed");
   GiveUp(absl::OkStatus(), rest_.status);
 }
 

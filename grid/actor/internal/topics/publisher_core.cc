@@ -18,7 +18,7 @@ absl::Status CheckPublisher(const RecipientsCore* to, const PublisherOptions& op
   const Routing& routing = to->routing();
   if (routing.one() || routing.mode() == Routing::Mode::kFirst) {
     return absl::InvalidArgumentError(
-        absl::StrCat("routing: ", routing.ToString(), " does not take all that subscribe"));
+        absl::StrCat("routing: ", routing.ToString(), " does not select all subscribers"));
   }
   return options.Check();
 }
@@ -60,7 +60,7 @@ absl::Status PublisherCore::Check(const EncodedMessage& message,
   if (!check_.ok()) return NotSent(check_);
   if (again.has_value() &&
       (again->publication.publisher != id_ || again->publication.incarnation != incarnation_)) {
-    return NotSent(absl::InvalidArgumentError("report: it is of another publisher"));
+    return NotSent(absl::InvalidArgumentError("report: it belongs to another publisher"));
   }
   return to_->Check(message, /*one=*/false);
 }
