@@ -14,7 +14,8 @@ absl::Status CheckAgainst(const std::vector<std::string>& tokens, std::string_vi
     if (internal::SameSecret(candidate, token)) known = true;
   }
   if (known) return absl::OkStatus();
-  return absl::PermissionDeniedError(token.empty() ? "no token" : "another token than ours");
+  return absl::PermissionDeniedError(token.empty() ? "no token"
+                                                   : "the token differs from this node's");
 }
 
 class StaticAuthenticator final : public Authenticator {

@@ -23,7 +23,7 @@ absl::StatusOr<std::shared_ptr<AcceptTicket>> ReserveAccept(
   const std::shared_ptr<ManagerCore> core = CoreAccess::Of(manager);
   if (leftover.size() > kMaxLeftoverBytes) {
     return absl::InvalidArgumentError(
-        absl::StrCat(leftover.size(), " bytes behind the request; at most ", kMaxLeftoverBytes));
+        absl::StrCat(leftover.size(), " bytes after the request; at most ", kMaxLeftoverBytes));
   }
   auto ticket = std::make_shared<AcceptTicket>();
   AdoptedConnection& connection = *ticket->connection;

@@ -55,7 +55,7 @@ bool LooksLikeToken(std::string_view token) {
 absl::StatusOr<std::optional<int64_t>> Seconds(const nlohmann::json& claims, const char* name) {
   const auto claim = claims.find(name);
   if (claim == claims.end()) return std::nullopt;
-  if (!claim->is_number()) return Refused(absl::StrCat(name, " is no number"));
+  if (!claim->is_number()) return Refused(absl::StrCat(name, " is not a number"));
   // Version 8 of the standard allows fractions; years beyond what 64 bits hold are as good as ever.
   constexpr double kLimit = 1e15;
   return static_cast<int64_t>(std::clamp(claim->get<double>(), -kLimit, kLimit));
@@ -96,23 +96,25 @@ class JwtAuthenticator final : public Authenticator {
   }
 
   absl::Status CheckToken(std::string_view token, std::string_view host) override {
-    if (token.empty()) return Refused("none shown");
-    if (!LooksLikeToken(token)) return Refused("no JSON Web Token");
+    if (token.empty()) return Refused("none was sent");
+    if (!LooksLikeToken(token)) return Refused("not a JSON Web Token");
     // The signature comes first: nothing that a stranger made is taken apart.
-    if (!SignedByUs(token)) return Refused("not signed with a secret of ours");
+    if (!SignedByUs(token)) return Refused("not signed with a known secret");
     try {
       std::error_code ec;
       const auto object =
           jwt::decode(jwt::string_view(token.data(), token.size()),
                       jwt::params::algorithms({Name()}), ec, jwt::params::verify(false));
       if (ec) return Refused(ec.message());
-      if (object.header().algo() != Algorithm()) return Refused("alg is not what was agreed on");
+      if (object.header().algo() != Algorithm())
+        return Refused("alg is not the configured algorithm");
       // What must be understood (RFC 7515, 4.1.11) is nothing that we know.
-      if (object.header().create_json_obj().contains("crit")) return Refused("crit is not heeded");
+      if (object.header().create_json_obj().contains("crit"))
+        return Refused("crit is not supported");
       return CheckClaims(object.payload().create_json_obj(), host);
     } catch (const std::exception&) {
       // Its text may quote the token.
-      return Refused("not as a JSON Web Token must be");
+      return Refused("malformed JSON Web Token");
     }
   }
 
@@ -173,17 +175,17 @@ class JwtAuthenticator final : public Authenticator {
   }
 
   absl::Status CheckClaims(const nlohmann::json& claims, std::string_view host) const {
-    if (!claims.is_object()) return Refused("its claims are no object");
+    if (!claims.is_object()) return Refused("its claims are not a JSON object");
     using std::chrono::duration_cast;
     const int64_t now =
         duration_cast<std::chrono::seconds>(options_.clock->WallNow().time_since_epoch()).count();
     const int64_t leeway = options_.leeway.count();
     const auto expiry = Seconds(claims, "exp");
     if (!expiry.ok()) return expiry.status();
-    if (!expiry->has_value()) return Refused("exp is missing: it would hold for ever");
+    if (!expiry->has_value()) return Refused("exp is missing: the token would never expire");
     if (now >= **expiry) {
-      return Refused(absl::StrCat("exp is past since ", now - **expiry,
-                                  " s; either it is an old one, or the clocks differ"));
+      return Refused(absl::StrCat("exp passed ", now - **expiry,
+                                  " s ago; either the token is old, or the clocks differ"));
     }
     for (const char* name : {"nbf", "iat"}) {
       const auto from = Seconds(claims, name);
@@ -237,7 +239,7 @@ absl::StatusOr<std::shared_ptr<Authenticator>> MakeJwtAuthenticator(JwtOptions o
     return Wrong("lifetime must be a second to a hundred years");
   }
   if (options.leeway < std::chrono::seconds(0) || options.leeway > kMost) {
-    return Wrong("leeway must be nothing to a hundred years");
+    return Wrong("leeway must be zero to a hundred years");
   }
   std::unique_ptr<internal::SecretFile> file;
   if (!options.secret_file.empty()) {

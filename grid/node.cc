@@ -152,7 +152,7 @@ absl::Status Node::Open() {
   const NodeOptions& options = inside_->options;
   if (!inside_->wrong.ok()) return inside_->wrong;
   if (std::exchange(inside_->opened, true)) {
-    return absl::FailedPreconditionError("a node starts once");
+    return absl::FailedPreconditionError("a node can be started only once");
   }
   absl::StatusOr<internal::DirectoryChoice> choice = internal::ChooseDirectory(options);
   if (!choice.ok()) return choice.status();
@@ -247,7 +247,7 @@ absl::Status Node::Leave() {
   for (const auto& patrol : parts.patrols()) patrol->Stop(asio::use_future).wait_for(kTell);
   std::future<absl::Status> stopped = actors().Stop(asio::use_future);
   absl::Status status = absl::DeadlineExceededError(
-      "actors did not end in time: their names are given back when the lease has run out");
+      "actors did not stop in time: their names are released when the lease expires");
   if (stopped.wait_for(inside_->options.drain_timeout + kTell) == std::future_status::ready) {
     status = stopped.get();
   }

@@ -48,8 +48,7 @@ bool ReadEntry(MsgpackReader& in, MetadataView::Entry* entry) {
 
 absl::StatusOr<MetadataView> MetadataView::Parse(BytesView bytes) {
   // With longer headers than needed they would not fit the block of a call that carries them on.
-  if (bytes.size() > Metadata::kMaxBytes)
-    return WrongMetadata("more bytes than any that keeps the limits");
+  if (bytes.size() > Metadata::kMaxBytes) return WrongMetadata("larger than the limits allow");
   MsgpackReader in(bytes);
   uint32_t count = 0;
   if (in.ReadMapHeader(&count) != MsgpackError::kOk || in.position() != bytes.data() + 1) {
@@ -58,10 +57,11 @@ absl::StatusOr<MetadataView> MetadataView::Parse(BytesView bytes) {
   Rules rules;
   for (uint32_t i = 0; i < count; ++i) {
     Entry entry;
-    if (!ReadEntry(in, &entry)) return WrongMetadata("a key or a value is no text, or is cut off");
+    if (!ReadEntry(in, &entry))
+      return WrongMetadata("a key or a value is not a string, or is truncated");
     if (absl::Status status = rules.Add(entry); !status.ok()) return status;
   }
-  if (in.remaining() != 0) return WrongMetadata("something follows the entries");
+  if (in.remaining() != 0) return WrongMetadata("unexpected bytes after the entries");
   return count == 0 ? MetadataView() : MetadataView(bytes);
 }
 

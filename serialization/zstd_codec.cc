@@ -77,7 +77,7 @@ absl::Status ZstdCodec::Add(const std::string& bytes) {
   auto dictionary = std::make_unique<Dictionary>();
   dictionary->bytes = bytes;
   dictionary->id = IdOf(bytes);
-  if (dictionary->id == 0) return Refused(number, "is no zstd dictionary with an id");
+  if (dictionary->id == 0) return Refused(number, "is not a zstd dictionary with an id");
   dictionary->to_read.reset(ZSTD_createDDict(dictionary->bytes.data(), dictionary->bytes.size()));
   if (dictionary->to_read == nullptr) return Refused(number, "can't be read: it is damaged");
   if (!ids_.Add(dictionary->id)) {

@@ -100,7 +100,7 @@ absl::StatusOr<HostUrl> ParseHostUrl(std::string_view text) {
     if (!address.has_value()) return Bad(text, "not an IPv6 address");
     result.host = *std::move(address);
   } else {
-    if (!IsName(host)) return Bad(text, "a host has no such character; IPv6 needs brackets");
+    if (!IsName(host)) return Bad(text, "invalid character in the host; IPv6 needs brackets");
     // The dot at the end says that the name is complete.
     if (host.size() > 1 && host.back() == '.') host.remove_suffix(1);
     result.host = absl::AsciiStrToLower(internal::Piece(host));

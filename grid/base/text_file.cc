@@ -47,7 +47,7 @@ absl::StatusOr<TextFile> ReadTextFile(const std::string& path, size_t max_bytes)
   struct stat status = {};
   if (::fstat(fd, &status) != 0) return ReadError(path, errno);
   if (!S_ISREG(status.st_mode)) {
-    return absl::InvalidArgumentError(absl::StrCat(path, " is no regular file"));
+    return absl::InvalidArgumentError(absl::StrCat(path, " is not a regular file"));
   }
   TextFile file{VersionOf(status), {}};
   // A byte more than it has, to find its end; some files of the kernel's don't tell their size.

@@ -3,7 +3,7 @@
 namespace grid {
 namespace {
 
-absl::Status Nothing() { return absl::FailedPreconditionError("a handle to nothing"); }
+absl::Status Nothing() { return absl::FailedPreconditionError("the handle is empty"); }
 
 }  // namespace
 

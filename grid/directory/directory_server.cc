@@ -127,24 +127,26 @@ using internal::RegistryHost;
 using internal::ToMessage;
 using internal::ToOutcome;
 
-absl::Status Gone() { return absl::UnavailableError("the directory is served no longer"); }
+absl::Status Gone() { return absl::UnavailableError("the directory server has stopped"); }
 
 // A client of the mesh may call itself what its token allows, also as a member is called: what that
 // member holds is not to be touched.
 absl::Status CheckSession(const Caller& caller, bool one_member) {
   if (one_member && !caller.is_client) {
-    return absl::PermissionDeniedError("the directory there is for that member's names alone");
+    return absl::PermissionDeniedError(
+        "that member's directory is local and holds only its own names");
   }
   if (!caller.is_client || !absl::StrContains(caller.host, "://")) return absl::OkStatus();
   return absl::PermissionDeniedError(
-      absl::StrCat("a client that is called as members are, ", caller.host, ", holds no names"));
+      absl::StrCat("the client ", caller.host,
+                   " can't hold names: its name is a URL, which is reserved for members"));
 }
 
 // Nobody is led to a client: it says that it patrols, and no more.
 absl::Status CheckHolder(const Caller& caller, const Name& name) {
   if (!caller.is_client || Path::Parse(kPatrolsPath)->Contains(name)) return absl::OkStatus();
   return absl::PermissionDeniedError(
-      absl::StrCat("a client holds no names but those of patrols, ", kPatrolsPath, "/..."));
+      absl::StrCat("a client can register only supervisor locks, ", kPatrolsPath, "/..."));
 }
 
 // Answers to the requests about the table; an error is the outcome.
@@ -220,7 +222,7 @@ absl::StatusOr<Outcome> ServeEnd(Registry& table, TimePoint now,
 
 absl::StatusOr<Outcome> ServeFlush(Registry& table, TimePoint now, const NoPayload&,
                                    const Caller& caller) {
-  if (caller.is_client) return absl::PermissionDeniedError("a client flushes no names");
+  if (caller.is_client) return absl::PermissionDeniedError("a client can't flush the directory");
   return Outcome{.count = table.Flush(now)};
 }
 
@@ -251,8 +253,8 @@ struct TableServer {
           // Clients hold nothing that must not be held twice for a moment.
           const bool counts = hosts != nullptr && !context.caller().is_client;
           if (counts && !hosts->Admits(context.caller().host)) {
-            return ToOutcome(
-                absl::UnavailableError("the other hosts are being told of this member"));
+            return ToOutcome(absl::UnavailableError(
+                "the directory leader is still announcing this member to the other voters"));
           }
           absl::StatusOr<Outcome> outcome = table->With([&](Registry& registry, TimePoint now) {
             return answer(registry, now, message, context.caller());

@@ -62,7 +62,7 @@ class EventWatcher {
   static void StartNext(const std::shared_ptr<EventSource<Event>>& source,
                         Completion<absl::StatusOr<Event>> completion) {
     if (source != nullptr) return source->StartNext(std::move(completion));
-    completion.Post(absl::FailedPreconditionError("this watcher watches nothing"));
+    completion.Post(absl::FailedPreconditionError("this watcher is empty"));
   }
 
   std::shared_ptr<EventSource<Event>> source_;

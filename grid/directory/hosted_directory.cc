@@ -32,7 +32,8 @@ constexpr size_t kMostHosts = 9;
 absl::Status NotReached(const absl::Status& why) {
   if (absl::IsDeadlineExceeded(why) || internal::KeeperOf(why).has_value()) return why;
   // But there is no table there.
-  if (absl::IsUnimplemented(why)) return absl::UnimplementedError("that host serves no directory");
+  if (absl::IsUnimplemented(why))
+    return absl::UnimplementedError("that member does not serve a directory");
   return internal::NotKeptHere(why.message(), "");
 }
 
@@ -94,9 +95,9 @@ class WatchReader final : public std::enable_shared_from_this<WatchReader> {
   absl::Status Take(WatchEventMessage message) {
     if (!message.keeper.empty()) {
       const std::string& keeper = message.keeper[0];
-      return internal::NotKeptHere(
-          keeper.empty() ? "no host keeps the directory at the moment" : "the directory has moved",
-          keeper);
+      return internal::NotKeptHere(keeper.empty() ? "the directory has no leader at the moment"
+                                                  : "the directory leader has changed",
+                                   keeper);
     }
     std::vector<Entry> entries;
     for (internal::EntryMessage& part : message.entries) {
@@ -164,7 +165,7 @@ class HostedResolve final : public SubscriptionSink {
 
   Done done_;
   absl::StatusOr<std::vector<Entry>> entries_ =
-      absl::UnavailableError("the directory said nothing");
+      absl::UnavailableError("the directory sent no response");
   const std::shared_ptr<WatchReader> reader_;
 };
 

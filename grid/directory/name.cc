@@ -42,7 +42,8 @@ absl::Status CheckSegment(const char* what, std::string_view text, size_t begin,
   }
   const std::string_view segment = text.substr(begin, end - begin);
   if (segment == "." || segment == "..") {
-    return Refused(what, text, begin, absl::StrCat("\"", std::string(segment), "\" is no segment"));
+    return Refused(what, text, begin,
+                   absl::StrCat("\"", std::string(segment), "\" is not a valid segment"));
   }
   return absl::OkStatus();
 }

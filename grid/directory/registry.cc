@@ -38,7 +38,7 @@ absl::StatusOr<LeaseGrant> Registry::Renew(const LeaseCall& call, TimePoint now)
   auto found = sessions_.find(call.member);
   if (found != sessions_.end() && found->second.incarnation > call.incarnation) {
     return absl::FailedPreconditionError(
-        absl::StrCat("a newer incarnation of ", call.member, " is there"));
+        absl::StrCat("a newer incarnation of ", call.member, " has a session"));
   }
   if (found != sessions_.end() && found->second.flushed &&
       found->second.incarnation == call.incarnation) {
@@ -55,8 +55,8 @@ absl::StatusOr<LeaseGrant> Registry::Renew(const LeaseCall& call, TimePoint now)
   if (found == sessions_.end()) {
     if (sessions_.size() >= options_.limits.max_sessions) {
       ++stats_.session_limit;
-      return absl::ResourceExhaustedError(
-          absl::StrCat("max_sessions (", options_.limits.max_sessions, ") members are there"));
+      return absl::ResourceExhaustedError(absl::StrCat(
+          "too many sessions: the limit max_sessions is ", options_.limits.max_sessions));
     }
     found = sessions_.emplace(call.member, Session{.incarnation = call.incarnation}).first;
     grant.fresh = true;
@@ -151,10 +151,11 @@ absl::StatusOr<Entry> Registry::Register(const RegisterCall& call, TimePoint now
   }
   // Whoever may have held the name since then has not been told of this holder.
   if (call.claim != 0 && !InGrace(now)) {
-    return absl::NotFoundError(absl::StrCat(call.name.text(), ": its lease has run out"));
+    return absl::NotFoundError(absl::StrCat(call.name.text(), ": its lease has expired"));
   }
   if (call.claim != 0 && session->holds.contains(call.claim)) {
-    return absl::InvalidArgumentError(absl::StrCat("claim: epoch ", call.claim, " came before"));
+    return absl::InvalidArgumentError(
+        absl::StrCat("re-registration: epoch ", call.claim, " is already in use"));
   }
   if (const std::optional<Entry> holder = Conflict(call)) {
     ++stats_.already_held;
@@ -163,7 +164,7 @@ absl::StatusOr<Entry> Registry::Register(const RegisterCall& call, TimePoint now
   if (stats_.entries >= options_.limits.max_entries) {
     ++stats_.entry_limit;
     return absl::ResourceExhaustedError(
-        absl::StrCat("max_entries (", options_.limits.max_entries, ") names are held"));
+        absl::StrCat("too many names: the limit max_entries is ", options_.limits.max_entries));
   }
   return Insert(*session, call);
 }
@@ -171,15 +172,15 @@ absl::StatusOr<Entry> Registry::Register(const RegisterCall& call, TimePoint now
 absl::Status Registry::WhyNotNow(TimePoint now) const {
   if (flushed_sessions_ > 0) {
     return absl::UnavailableError(
-        absl::StrCat("the directory was flushed; names are given away once ", flushed_sessions_,
-                     " members know, or their leases have run out"));
+        absl::StrCat("the directory was flushed; names are granted again once ", flushed_sessions_,
+                     " members have noticed or their leases have expired"));
   }
   if (!InGrace(now)) {
     if (last_epoch_ < reserved_epochs_) return absl::OkStatus();
-    return absl::UnavailableError("the directory is reserving epochs at its other hosts");
+    return absl::UnavailableError("the directory leader is reserving epochs with the other voters");
   }
   return absl::UnavailableError(absl::StrCat(
-      "the directory has restarted; names are given to others than their holders in ",
+      "the directory has restarted and waits for holders to re-register; new names are granted in ",
       std::chrono::duration_cast<std::chrono::milliseconds>(options_.grace_end - now).count(),
       " ms at the latest"));
 }
@@ -301,7 +302,7 @@ absl::StatusOr<std::unique_ptr<Registry::Watch>> Registry::StartWatch(
   if (watches_.size() >= options_.limits.max_watches) {
     ++stats_.watch_limit;
     return absl::ResourceExhaustedError(
-        absl::StrCat("max_watches (", options_.limits.max_watches, ") are there"));
+        absl::StrCat("too many watches: the limit max_watches is ", options_.limits.max_watches));
   }
   std::unique_ptr<Watch> watch(
       new Watch(this, selector, options_.limits.max_watch_events, std::move(ready)));

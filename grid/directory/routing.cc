@@ -66,7 +66,7 @@ absl::StatusOr<Routing> Routing::Parse(std::string_view text) {
         "expected one(local-first), one(random), one(round-robin), one(least-outstanding), "
         "one(hash(KEY)), all, one-per-next-segment or first(N)");
   }
-  if (status.ok() && !cursor.done()) status = cursor.Refuse("nothing follows here");
+  if (status.ok() && !cursor.done()) status = cursor.Refuse("unexpected text at the end");
   if (status.ok()) status = routing.Check();
   if (!status.ok()) return status;
   return routing;

@@ -138,7 +138,7 @@ absl::StatusOr<Selector> Selector::Parse(std::string_view text) {
       status = ReadNames(cursor, selector.except_);
     }
   }
-  if (status.ok() && !cursor.done()) status = cursor.Refuse("nothing follows here");
+  if (status.ok() && !cursor.done()) status = cursor.Refuse("unexpected text at the end");
   if (status.ok()) status = selector.Check();
   if (!status.ok()) return status;
   return selector;

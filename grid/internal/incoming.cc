@@ -78,7 +78,7 @@ void Incoming::OnMessage(BytesView message) {
   if (peer == nullptr) {
     return Refuse("client-limit",
                   absl::ResourceExhaustedError(absl::StrCat(
-                      "max_clients (", options.limits.max_clients, ") clients are connected")));
+                      "too many clients: the limit max_clients is ", options.limits.max_clients)));
   }
 
   answered_ = true;

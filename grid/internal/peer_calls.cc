@@ -222,8 +222,7 @@ absl::StatusOr<Stream> Peer::OpenStream(HandlerId handler, const SubrouteId* sub
   if (Inherited()) return InheritedError();
   if (!handler.valid()) return InvalidHandler();
   if (options.timeout.count() < 0) {
-    return WithDelivery(absl::DeadlineExceededError("the time-out is negative"),
-                        Delivery::kNotSent);
+    return WithDelivery(absl::DeadlineExceededError("the timeout is negative"), Delivery::kNotSent);
   }
   absl::Status fits = CheckPayload("an initial payload", initial.size());
   if (fits.ok()) fits = CheckDictionary(options.compression);

@@ -67,7 +67,7 @@ void SecretFile::Refresh() {
     return;
   }
   const std::string warning =
-      absl::StrCat(content.status().message(), "; what it held before stays in force");
+      absl::StrCat(content.status().message(), "; its previous content stays in use");
   if (warning == warned_) return;
   warned_ = warning;
   options_.log->Log(LogLevel::kWarning, warning);

@@ -16,7 +16,7 @@ using internal::GossipMember;
 using internal::Roster;
 
 absl::Status NobodyAnswers() {
-  return absl::UnavailableError("no member answers; they are told as soon as one does");
+  return absl::UnavailableError("no member responds; the change is sent as soon as one does");
 }
 
 // Under which others know the host: a name without a scheme has ours.

@@ -58,7 +58,7 @@ std::vector<std::string_view> Member::KindsStartedByCalls() const {
 
 absl::StatusOr<std::string> SegmentOf(std::string_view text) {
   constexpr std::string_view kHex = "0123456789abcdef";
-  if (text.empty()) return absl::InvalidArgumentError("an empty text is no segment");
+  if (text.empty()) return absl::InvalidArgumentError("a segment can't be empty");
   const bool dots = text == "." || text == "..";
   std::string segment;
   for (const char c : text) {

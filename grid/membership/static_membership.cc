@@ -42,7 +42,7 @@ class StaticMembership final : public Membership {
   void StartChange(AttributeChanges changes, Completion<absl::Status> completion) override {
     Alter(std::move(completion), [changes = std::move(changes)](Member& own) {
       if (own.state == MemberState::kDown)
-        return absl::Status(absl::CancelledError("we have left"));
+        return absl::Status(absl::CancelledError("this node has left the cluster"));
       absl::StatusOr<Attributes> attributes = WithChanges(own.attributes, changes);
       if (!attributes.ok()) return attributes.status();
       own.attributes = *std::move(attributes);
@@ -59,8 +59,8 @@ class StaticMembership final : public Membership {
   }
   void StartDeclareDown(std::string /*name*/, uint64_t /*incarnation*/,
                         Completion<absl::Status> completion) override {
-    completion.Complete(&board_->io(),
-                        absl::UnimplementedError("a static list can't tell others who is down"));
+    completion.Complete(
+        &board_->io(), absl::UnimplementedError("a static member list can't declare members down"));
   }
 
  private:
@@ -73,7 +73,7 @@ class StaticMembership final : public Membership {
       const auto own = std::find_if(members.begin(), members.end(),
                                     [&](const Member& member) { return member.name == self; });
       absl::Status status = own == members.end() || own->client
-                                ? absl::FailedPreconditionError("a client is no member")
+                                ? absl::FailedPreconditionError("a client is not a member")
                                 : change(*own);
       if (status.ok()) board->Publish(std::move(members));
       completion.Complete(&board->io(), std::move(status));
@@ -99,7 +99,8 @@ absl::StatusOr<std::unique_ptr<Membership>> MakeStaticMembership(StaticMembershi
     const std::string& name = members[i].name;
     absl::Status status = CheckAttributes(members[i].attributes);
     if (name.empty()) status = absl::InvalidArgumentError("a member has no name");
-    if (i > 0 && name == members[i - 1].name) status = absl::InvalidArgumentError("is there twice");
+    if (i > 0 && name == members[i - 1].name)
+      status = absl::InvalidArgumentError("is listed twice");
     if (!status.ok()) {
       return absl::InvalidArgumentError(
           absl::StrCat("StaticMembershipOptions::members: \"", name, "\": ", status.message()));

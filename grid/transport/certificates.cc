@@ -59,7 +59,7 @@ X509_STORE* SystemAuthorities() {
 absl::Status Trust(ssl::context& context, const TextFile* authorities, const std::string& path) {
   if (authorities == nullptr) {
     X509_STORE* const store = SystemAuthorities();
-    if (store == nullptr) return absl::InternalError("can't read the system's authorities");
+    if (store == nullptr) return absl::InternalError("can't read the system's CA certificates");
     SSL_CTX_set1_cert_store(context.native_handle(), store);
     return absl::OkStatus();
   }
@@ -190,7 +190,7 @@ void Certificates::Refresh() {
   }
   // For operators, who know the file and not the struct.
   const std::string warning = absl::StrCat(absl::StripPrefix(loaded.status().message(), kOptions),
-                                           "; what was there before stays in force");
+                                           "; the previously loaded files stay in use");
   if (std::exchange(warned_, warning) != warning) log_->Log(LogLevel::kWarning, warning);
 }
 

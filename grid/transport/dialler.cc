@@ -104,7 +104,7 @@ class DialAttempt final : public std::enable_shared_from_this<DialAttempt> {
 
     absl::StatusOr<Channel::Socket> socket = co_await connector_.Connect(url_.host, url_.port);
     if (!socket.ok()) co_return socket.status();
-    if (done_ == nullptr) co_return absl::CancelledError("given up");
+    if (done_ == nullptr) co_return absl::CancelledError("cancelled");
     TlsContext tls;
     if (url_.tls) {
       absl::StatusOr<TlsContext> ours = config_->certificates->ForDialling();

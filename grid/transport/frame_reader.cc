@@ -38,7 +38,7 @@ FrameReader::Frame FrameReader::Check(const FrameHeader& header) {
       if (in_message_) return Bad("a new message inside another");
       break;
     case Opcode::kContinuation:
-      if (!in_message_) return Bad("a continuation of nothing");
+      if (!in_message_) return Bad("a continuation frame outside a message");
       break;
     default:
       return Bad("a frame with a reserved opcode");

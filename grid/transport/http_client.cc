@@ -98,7 +98,7 @@ class Exchange final : public std::enable_shared_from_this<Exchange> {
     ++idle_->opened;
     absl::StatusOr<Channel::Socket> socket = co_await connector_.Connect(url->host, url->port);
     if (!socket.ok()) co_return socket.status();
-    if (done_ == nullptr) co_return absl::CancelledError("given up");
+    if (done_ == nullptr) co_return absl::CancelledError("cancelled");
     TlsContext tls;
     if (url->tls) {
       absl::StatusOr<TlsContext> ours = certificates_->ForDialling();
@@ -146,9 +146,9 @@ class Exchange final : public std::enable_shared_from_this<Exchange> {
       if (ec == http::error::need_buffer) ec = {};
       if (ec) co_return Failed("reading", ec);
       const size_t got = part.size() - parser.get().body().size;
-      if (done_ == nullptr) co_return absl::CancelledError("given up");
+      if (done_ == nullptr) co_return absl::CancelledError("cancelled");
       if (got > 0) on_part_(std::string_view(part.data(), got));
-      if (done_ == nullptr) co_return absl::CancelledError("given up");
+      if (done_ == nullptr) co_return absl::CancelledError("cancelled");
     }
     reusable_ = !post_.endless && parser.keep_alive() && buffer.size() == 0;
     co_return static_cast<int>(parser.get().result_int());

@@ -98,7 +98,8 @@ class ListenerCore final : public std::enable_shared_from_this<ListenerCore> {
     if (!acceptor_.is_open()) return;
     if (ec && ec != asio::error::connection_aborted) {
       config_->log->Log(LogLevel::kWarning,
-                        absl::StrCat("listening on ", request_->address, ": ", ec.message()));
+                        absl::StrCat("can't accept connections on ", request_->address, ": ",
+                                     ec.message(), "; check the limit on open files"));
       return pause_.Set(config_->clock->Now() + kAcceptPause);
     }
     if (!ec) Admit(io, std::move(socket));
@@ -241,7 +242,7 @@ absl::StatusOr<std::unique_ptr<Listener>> StartListener(std::shared_ptr<const Be
   }
   if (ec) {
     return absl::UnavailableError(
-        absl::StrCat("listening on ", shared->address, ": ", ec.message()));
+        absl::StrCat("can't listen on ", shared->address, ": ", ec.message()));
   }
   for (const auto& core : cores) core->Accept();
   return std::make_unique<BeastListener>(std::move(cores));

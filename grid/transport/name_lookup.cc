@@ -90,7 +90,7 @@ class Lookups {
           std::find_if(name.callers.begin(), name.callers.end(),
                        [number](const Caller& one) { return one.number == number; });
       if (caller == name.callers.end()) continue;
-      Tell(*caller, absl::CancelledError("the lookup was given up"));
+      Tell(*caller, absl::CancelledError("the lookup was cancelled"));
       name.callers.erase(caller);
       if (name.callers.empty() && !name.running) names_.erase(host);
       return;
@@ -134,7 +134,8 @@ class Lookups {
       }).detach();
       name.running = true;
     } catch (const std::system_error& error) {
-      Answer(host, absl::UnavailableError(absl::StrCat("no thread for it: ", error.what())));
+      Answer(host, absl::UnavailableError(
+                       absl::StrCat("can't start a thread for the lookup: ", error.what())));
     }
   }
 

@@ -105,7 +105,7 @@ void ServerHandshake::Abort() {
 
 void ServerHandshake::OnTimeout() {
   const auto self = shared_from_this();
-  Refuse(HttpRefusal::kTimeout, "no WebSocket upgrade within the handshake time-out");
+  Refuse(HttpRefusal::kTimeout, "no WebSocket upgrade within the handshake timeout");
 }
 
 void ServerHandshake::Refuse(HttpRefusal kind, std::string_view detail) {
@@ -120,7 +120,7 @@ void ServerHandshake::Report(HttpRefusal kind, std::string_view detail) {
   // Without its port, which is another one the next time.
   error_code ec;
   const auto remote = ws_.next_layer().socket().remote_endpoint(ec);
-  const std::string from = ec ? "somebody who has gone" : remote.address().to_string();
+  const std::string from = ec ? "unknown address" : remote.address().to_string();
   request_->on_refuse(kind, absl::StrCat(from, ": ", Piece(detail)));
 }
 

@@ -134,9 +134,9 @@ asio::awaitable<Connected> TcpConnector::Connect(std::string host, uint16_t port
   const asio::ip::address numeric = asio::ip::make_address(host, ec);
   if (!ec) {
     if (numeric.is_v6() && numeric.to_v6().is_link_local() && numeric.to_v6().scope_id() == 0) {
-      co_return Failed("connecting",
-                       "a link-local address needs the zone of a network interface "
-                       "that there is: [fe80::1%eth0]");
+      co_return Failed(
+          "connecting",
+          "a link-local address needs the zone of an existing network interface: [fe80::1%eth0]");
     }
     addresses.push_back(numeric);
   } else {

@@ -35,7 +35,7 @@ asio::awaitable<absl::Status> HandshakeTlsClient(Channel::TlsStream& tls, const 
   const long verdict = SSL_get_verify_result(tls.native_handle());
   if (verdict == X509_V_OK || verdict == X509_V_ERR_UNSPECIFIED) {
     co_return absl::UnauthenticatedError(
-        absl::StrCat("the server's certificate is not one for ", host));
+        absl::StrCat("the server's certificate is not valid for ", host));
   }
   co_return absl::UnauthenticatedError(
       absl::StrCat("the server's certificate: ", X509_verify_cert_error_string(verdict)));

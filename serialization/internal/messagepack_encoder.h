@@ -94,7 +94,7 @@ inline constexpr size_t kMaxHeader = 9;
 
 // MessagePack counts in 32 bits.
 inline size_t CheckLength(size_t size) {
-  if (size > UINT32_MAX) throw std::length_error("longer than MessagePack can say");
+  if (size > UINT32_MAX) throw std::length_error("longer than MessagePack can represent");
   return size;
 }
 
@@ -206,7 +206,7 @@ struct ValueWriter {
     WireTime time;
     const auto ticks = static_cast<int64_t>(value.time_since_epoch().count());
     if (!TicksToTime(ticks, TickOf<T>::num, TickOf<T>::den, &time)) {
-      throw std::out_of_range("a time beyond what MessagePack can say");
+      throw std::out_of_range("a time that MessagePack can't represent");
     }
     sink.Advance(WriteTimestamp(time, sink.Room(kMaxTimeSize)));
   }

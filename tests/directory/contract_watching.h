@@ -120,19 +120,19 @@ TEST_P(DirectoryContract, LimitsAreNamedAndCounted) {
   for (int i = 0; i < 2; ++i) held.push_back(*Register(0, "r/k/" + std::to_string(i)));
   const absl::Status third = Register(0, "r/k/2").status();
   EXPECT_EQ(third.code(), absl::StatusCode::kResourceExhausted);
-  EXPECT_NE(std::string(third.message()).find("max_registrations (2)"), std::string::npos);
+  EXPECT_NE(std::string(third.message()).find("max_registrations is 2"), std::string::npos);
   held.pop_back();
   world().RunFor(seconds(1));
   EXPECT_TRUE(Register(0, "r/k/2").ok());
   Watcher watcher = Watch(0, Under("r"));
   const absl::Status second = At(0).Watch(Under("r")).status();
-  EXPECT_NE(std::string(second.message()).find("max_watches (1)"), std::string::npos) << second;
+  EXPECT_NE(std::string(second.message()).find("max_watches is 1"), std::string::npos) << second;
   std::vector<testing::Probe<absl::StatusOr<Resolution>>> probes;
   for (int i = 0; i < 3; ++i) probes.emplace_back("probe");
   for (auto& probe : probes) At(0).Resolve(Under("r"), milliseconds(0), probe.Handler());
   ASSERT_TRUE(world().RunUntil(
       [&] { return probes[0].done() && probes[1].done() && probes[2].done(); }, seconds(5)));
-  EXPECT_NE(std::string(probes[2].value().status().message()).find("max_operations (2)"),
+  EXPECT_NE(std::string(probes[2].value().status().message()).find("max_operations is 2"),
             std::string::npos);
   const DirectoryStats stats = At(0).Stats();
   EXPECT_EQ(stats.registration_limit, 1u);

@@ -62,7 +62,7 @@ TEST_F(CertificatesTest, ThoseThatAreRenewedAreShownFromThenOn) {
   EXPECT_EQ(Serial(certificates), first);
   clock_->Advance(seconds(1));
   EXPECT_EQ(Serial(certificates), first);
-  EXPECT_EQ(log_->Count("stays in force", LogLevel::kWarning), 1u);
+  EXPECT_EQ(log_->Count("stay in use", LogLevel::kWarning), 1u);
   std::filesystem::rename(fresh.key, files.key);
   clock_->Advance(seconds(1));
   EXPECT_EQ(Serial(certificates), first + 1);

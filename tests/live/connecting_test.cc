@@ -96,7 +96,7 @@ TEST_F(ConnectingTest, ASilentNameServerHoldsUpNobodyElse) {
   EXPECT_EQ(Connect(*other, "two.test").get(), "127.0.0.1");
   EXPECT_NE(waits.wait_for(std::chrono::seconds(0)), std::future_status::ready);
   thread_.Run([&silent] { silent->Cancel(); });
-  EXPECT_THAT(waits.get(), ::testing::HasSubstr("given up"));
+  EXPECT_THAT(waits.get(), ::testing::HasSubstr("the lookup was cancelled"));
   NameServer().set_value();
   Destroy(std::move(silent));
   Destroy(std::move(other));

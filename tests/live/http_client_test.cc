@@ -74,7 +74,7 @@ TEST_F(HttpClientTls, CertificateForAnotherHost_IsUnauthenticated_AndNamesTheHos
   for (const std::string host : {"localhost", "127.0.0.1"}) {
     const absl::Status status = Post(host, Trusting()).status();
     EXPECT_EQ(status.code(), absl::StatusCode::kUnauthenticated) << status;
-    EXPECT_THAT(std::string(status.message()), HasSubstr("not one for " + host));
+    EXPECT_THAT(std::string(status.message()), HasSubstr("not valid for " + host));
   }
   TlsOptions lax = Trusting();
   lax.verify_server = false;

@@ -110,7 +110,7 @@ TEST_F(HostedDirectoryLifetimeTest, ServersThreadMayGoWithWatchesOpen) {
                                    held.Handler());
   RunUntil([&] { return held.done(); });
   EXPECT_TRUE(absl::IsDeadlineExceeded(held.value().status())) << held.value().status();
-  EXPECT_NE(held.value().status().message().find("served no longer"), std::string::npos)
+  EXPECT_NE(held.value().status().message().find("directory server has stopped"), std::string::npos)
       << held.value().status();
   asker_.names.directory.reset();
   Poll(asker_);

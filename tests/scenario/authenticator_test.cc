@@ -61,7 +61,7 @@ TEST_F(AuthenticatorTest, OtherSecret_IsRefusedAtTheUpgrade_AndTheLogSaysWhy) {
   cluster().RunFor(seconds(5));
   EXPECT_FALSE(cluster().Connected(0, 1));
   EXPECT_GE(Refused(1, "http-bad-token"), 2u);
-  EXPECT_GE(cluster().log(1).Count("not signed with a secret of ours"), 1u);
+  EXPECT_GE(cluster().log(1).Count("not signed with a known secret"), 1u);
   EXPECT_EQ(cluster().log(0).Count("not signed"), 0u);
 }
 

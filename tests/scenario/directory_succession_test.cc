@@ -171,10 +171,11 @@ TEST_P(DirectorySuccessionTest, HostWithAnotherList_GetsNoPromise_IsToldWhy_AndL
   hosted[0].directory->WaitReady(seconds(20), ready.Handler());
   ASSERT_TRUE(cluster.RunUntil([&] { return ready.done(); }, seconds(30)));
   EXPECT_TRUE(ready.value().ok()) << ready.value();
-  EXPECT_NE(cluster.LogText().find("http://node1:9000 gives no promise: this host knows other "
-                                   "members that can keep the directory: "
-                                   "http://node0:9000, http://node1:9000, http://node2:9000"),
-            std::string::npos)
+  EXPECT_NE(
+      cluster.LogText().find("http://node1:9000 refused to vote: the member lists differ; restart "
+                             "the members one at a time with the same list. This voter has: "
+                             "http://node0:9000, http://node1:9000, http://node2:9000"),
+      std::string::npos)
       << cluster.LogText();
 
   auto client = ClientThatAsks(cluster, 0);

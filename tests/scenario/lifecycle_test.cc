@@ -30,7 +30,7 @@ TEST(ManagerOptionsTest, StartNamesTheFieldThatIsWrong) {
       {"limits.max_reassemblies", [](ManagerOptions& o) { o.limits.max_reassemblies = 0; }},
       {"extensions.fragment_bytes", [](ManagerOptions& o) { o.extensions.fragment_bytes = 1023; }},
       {"extensions.zstd_level", [](ManagerOptions& o) { o.extensions.zstd_level = 13; }},
-      {"dictionaries: dictionary 1 is no zstd dictionary",
+      {"dictionaries: dictionary 1 is not a zstd dictionary",
        [](ManagerOptions& o) { o.dictionaries = {"x"}; }},
       {"extensions.fragment_bytes",
        [](ManagerOptions& o) { o.extensions.fragment_bytes = (16u << 20) + 1; }},

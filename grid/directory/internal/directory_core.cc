@@ -28,7 +28,7 @@ DirectoryOptions WithDefaults(DirectoryOptions options) {
 
 absl::Status OverdueError() {
   return absl::DeadlineExceededError(
-      "the lease has run out: the directory was not reached in time");
+      "the lease has expired: the directory was not reached in time");
 }
 
 }  // namespace
@@ -120,7 +120,8 @@ void DirectoryCore::OnRenewed(uint64_t incarnation, TimePoint asked,
   if (incarnation != incarnation_) return Renew();
   const TimePoint until = asked + options_.lease - options_.margin;
   if (grant.ok() && LeaseNow() >= until) {
-    grant = absl::DeadlineExceededError("the directory's answer came when the lease had run out");
+    grant =
+        absl::DeadlineExceededError("the directory's response arrived after the lease had expired");
   }
   if (grant.ok()) {
     ++stats_[&DirectoryStats::renewals];
@@ -136,7 +137,9 @@ void DirectoryCore::OnRenewed(uint64_t incarnation, TimePoint asked,
   const bool starts = stats_[&DirectoryStats::renewals] == 0 && MayPass(why) &&
                       renew_timer_->failures() < kQuietFailures;
   if (!starts && !std::exchange(failure_told_, true)) {
-    Log(LogLevel::kWarning, absl::StrCat("the lease was not renewed: ", why.ToString()));
+    Log(LogLevel::kWarning, absl::StrCat("can't renew the directory lease, will retry; if this "
+                                         "repeats, check the directory leader or etcd: ",
+                                         why.ToString()));
   }
   if (!up_) why_down_ = why;
   // While names can still be saved the pauses stay short: each attempt asks only one of the hosts.
@@ -158,17 +161,18 @@ void DirectoryCore::OnRenewed(uint64_t incarnation, TimePoint asked,
 void DirectoryCore::OnGranted(TimePoint until, bool fresh) {
   // What has run out meanwhile was not seen by the timer yet.
   if (up_ && LeaseNow() >= until_) {
-    return Lapse(absl::DeadlineExceededError("the lease has run out"));
+    return Lapse(absl::DeadlineExceededError("the lease has expired"));
   }
   if (fresh) {
-    if (!holds_.empty()) Log(LogLevel::kInfo, "the directory was restarted; names are claimed");
+    if (!holds_.empty())
+      Log(LogLevel::kInfo, "the directory restarted or has a new leader; re-registering names");
     for (const auto& hold : holds_) hold->Detach();
   }
   SetUp(true);
   until_ = until;
   for (const auto& hold : holds_) {
     if (hold->attached() && !hold->Extend(until)) {
-      return Lapse(absl::DeadlineExceededError("the lease has run out"));
+      return Lapse(absl::DeadlineExceededError("the lease has expired"));
     }
   }
   for (const auto& hold : holds_) hold->Claim();
@@ -211,8 +215,10 @@ void DirectoryCore::OnLapseTimer() {
 
 void DirectoryCore::EndSession(const absl::Status& why) {
   ++stats_[&DirectoryStats::lapsed];
-  Log(LogLevel::kWarning, absl::StrCat("the session has ended, with ", holds_.size(),
-                                       " registrations: ", why.message()));
+  Log(LogLevel::kWarning, absl::StrCat("the directory session ended and its ", holds_.size(),
+                                       " registrations are lost; if this is unexpected, check for "
+                                       "a paused process or a network fault: ",
+                                       why.message()));
   SetUp(false);
   why_down_ = absl::UnavailableError(why.message());
   NewIncarnation();

@@ -15,8 +15,9 @@ void DirectoryCore::Run(TimePoint deadline, Cancellation& cancellation, RetryLoo
   if (stopped_) return finished(IoGate::StoppedError());
   if (stats_[&DirectoryStats::operations] >= options_.limits.max_operations) {
     ++stats_[&DirectoryStats::operation_limit];
-    return finished(absl::ResourceExhaustedError(absl::StrCat(
-        "max_operations (", options_.limits.max_operations, ") of the directory are under way")));
+    return finished(absl::ResourceExhaustedError(
+        absl::StrCat("too many directory operations in flight: the limit max_operations is ",
+                     options_.limits.max_operations)));
   }
   ++stats_[&DirectoryStats::operations];
   const std::weak_ptr<RetryLoop> loop =
@@ -59,11 +60,12 @@ void DirectoryCore::Register(RegisterCall call, TimePoint deadline, Cancellation
                              Completion<absl::StatusOr<Registration>> completion) {
   absl::Status refused = CheckAttributes(call.attributes);
   if (options_.client) {
-    refused = absl::FailedPreconditionError("a client of the directory holds no names");
+    refused = absl::FailedPreconditionError("a client of the directory can't hold names");
   } else if (stats_[&DirectoryStats::registrations] >= options_.limits.max_registrations) {
     ++stats_[&DirectoryStats::registration_limit];
-    refused = absl::ResourceExhaustedError(absl::StrCat(
-        "max_registrations (", options_.limits.max_registrations, ") are held or wanted"));
+    refused = absl::ResourceExhaustedError(
+        absl::StrCat("too many registrations: the limit max_registrations is ",
+                     options_.limits.max_registrations));
   }
   if (!refused.ok()) return completion.Complete(&io_, std::move(refused));
   ++stats_[&DirectoryStats::registrations];
@@ -86,38 +88,38 @@ void DirectoryCore::AttemptRegister(const std::shared_ptr<RegisterOperation>& op
   // with what its first attempt got.
   const uint64_t newer_than = operation->unanswered ? 0 : seen_epoch_;
   operation->unanswered = true;
-  backend_->Register(operation->call, limit,
-                     [self = shared_from_this(), operation, incarnation = incarnation_, newer_than,
-                      done = std::move(done)](absl::StatusOr<Entry> entry) mutable {
-                       if (entry.ok() && entry->epoch <= newer_than) {
-                         self->TellRestored(*entry, newer_than);
-                       }
-                       if (operation->over) {
-                         // It may have waited for its turn, and left after FinishRegister's Deregister.
-                         if (entry.ok() || MayPass(entry.status())) {
-                           self->Deregister(operation->call.name, entry.ok() ? entry->epoch : 0,
-                                            operation->call.request);
-                         }
-                         return;
-                       }
-                       if (entry.ok() && incarnation != self->incarnation_) {
-                         // It went with its session.
-                         return done(absl::UnavailableError("the lease ran out meanwhile"));
-                       }
-                       if (entry.ok() || !MayPass(entry.status())) operation->unanswered = false;
-                       if (absl::IsAborted(entry.status())) self->Renew();
-                       if (entry.ok()) operation->entry = *entry;
-                       done(entry.status());
-                     });
+  backend_->Register(
+      operation->call, limit,
+      [self = shared_from_this(), operation, incarnation = incarnation_, newer_than,
+       done = std::move(done)](absl::StatusOr<Entry> entry) mutable {
+        if (entry.ok() && entry->epoch <= newer_than) {
+          self->TellRestored(*entry, newer_than);
+        }
+        if (operation->over) {
+          // It may have waited for its turn, and left after FinishRegister's Deregister.
+          if (entry.ok() || MayPass(entry.status())) {
+            self->Deregister(operation->call.name, entry.ok() ? entry->epoch : 0,
+                             operation->call.request);
+          }
+          return;
+        }
+        if (entry.ok() && incarnation != self->incarnation_) {
+          // It went with its session.
+          return done(absl::UnavailableError("the lease expired during the operation"));
+        }
+        if (entry.ok() || !MayPass(entry.status())) operation->unanswered = false;
+        if (absl::IsAborted(entry.status())) self->Renew();
+        if (entry.ok()) operation->entry = *entry;
+        done(entry.status());
+      });
 }
 
 void DirectoryCore::TellRestored(const Entry& entry, uint64_t seen) {
   Log(LogLevel::kError,
-      absl::StrCat("epochs have gone back: ", entry.name.text(), " has ", entry.epoch, " after ",
-                   seen,
-                   " was seen. What keeps the names was restored from an older state; who "
-                   "compares epochs takes new holders for old ones (grid/directory/README.md, "
-                   "\"etcd\")"));
+      absl::StrCat(
+          "epochs have gone back: ", entry.name.text(), " has ", entry.epoch, " after ", seen,
+          " was seen. The directory was restored from an older state, so fencing can mistake new "
+          "holders for old ones (grid/docs/operating.md, \"Restoring etcd\")"));
 }
 
 void DirectoryCore::FinishRegister(RegisterOperation& operation, absl::Status status) {
@@ -125,7 +127,7 @@ void DirectoryCore::FinishRegister(RegisterOperation& operation, absl::Status st
   const RegisterCall& call = operation.call;
   // The timer may not have seen yet that the lease has run out.
   if (status.ok() && (!up_ || LeaseNow() >= until_)) {
-    status = absl::UnavailableError("the lease ran out meanwhile");
+    status = absl::UnavailableError("the lease expired during the operation");
     operation.unanswered = true;
   }
   if (!status.ok()) {
@@ -212,7 +214,7 @@ absl::StatusOr<Watcher> DirectoryCore::Watch(Selector selector) {
     --stats_[&DirectoryStats::watches];
     ++stats_[&DirectoryStats::watch_limit];
     return absl::ResourceExhaustedError(
-        absl::StrCat("max_watches (", options_.limits.max_watches, ") are there"));
+        absl::StrCat("too many watches: the limit max_watches is ", options_.limits.max_watches));
   }
   auto watch = std::make_shared<DirectoryWatch>(shared_from_this(), std::move(selector));
   gate_->Post([self = shared_from_this(), watch] {

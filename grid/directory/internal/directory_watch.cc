@@ -54,8 +54,8 @@ void DirectoryWatch::OnRemove(const Name& name, uint64_t epoch) {
 void DirectoryWatch::OnEnd(absl::Status why) {
   subscription_.reset();
   if (!why.ok() && !MayPass(why)) return End(std::move(why));
-  core_->Log(LogLevel::kDebug, absl::StrCat("a watch of ", view_.selector().ToString(),
-                                            " begins again: ", why.message()));
+  core_->Log(LogLevel::kDebug, absl::StrCat("restarting the watch of ", view_.selector().ToString(),
+                                            ": ", why.message()));
   retry_->SetAfterFailure();
 }
 

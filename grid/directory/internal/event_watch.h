@@ -61,7 +61,7 @@ class EventWatch : public EventSource<Event>,
 
   void Wait(Completion<absl::StatusOr<Event>> next, Cancellation& cancellation) {
     if (next_) {
-      return next.Complete(&io_, absl::FailedPreconditionError("another Next is under way"));
+      return next.Complete(&io_, absl::FailedPreconditionError("another Next is in progress"));
     }
     next_ = std::move(next);
     cancellation.Then([weak = this->weak_from_this(), number = ++number_] {

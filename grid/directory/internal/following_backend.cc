@@ -9,7 +9,7 @@
 namespace grid::internal {
 namespace {
 
-absl::Status Moved() { return absl::UnavailableError("the directory has moved to another host"); }
+absl::Status Moved() { return absl::UnavailableError("the directory leader has changed"); }
 
 const absl::Status& StatusIn(const absl::Status& status) { return status; }
 template <typename T>

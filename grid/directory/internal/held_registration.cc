@@ -7,7 +7,7 @@
 namespace grid::internal {
 namespace {
 
-absl::Status BeingClaimed() { return absl::UnavailableError("being claimed"); }
+absl::Status BeingClaimed() { return absl::UnavailableError("the name is being re-registered"); }
 
 }  // namespace
 
@@ -37,7 +37,7 @@ void HeldRegistration::Update(Attributes attributes, TimePoint deadline, Cancell
                               Completion<absl::Status> completion) {
   absl::Status refused = CheckAttributes(attributes);
   if (over_) refused = token().why();
-  if (updating_) refused = absl::FailedPreconditionError("another Update is under way");
+  if (updating_) refused = absl::FailedPreconditionError("another Update is in progress");
   if (!refused.ok()) return completion.Complete(&core_->io(), std::move(refused));
   updating_ = true;
   const auto values = std::make_shared<const Attributes>(std::move(attributes));
@@ -84,7 +84,7 @@ void HeldRegistration::Release(Completion<absl::Status> completion) {
     if (completion) completion.Complete(&core_->io(), absl::OkStatus());
     return;
   }
-  Lose(absl::CancelledError("the registration was given back"));
+  Lose(absl::CancelledError("the registration was released"));
   const Entry entry = this->entry();
   core_->Deregister(entry.name, entry.epoch, request_,
                     [&io = core_->io(), done = std::move(completion)](absl::Status status) mutable {

@@ -67,10 +67,10 @@ bool RegistryHost::Keeps() const { return registry_ != nullptr && clock_->LeaseN
 absl::Status RegistryHost::Refusal() {
   // A table whose time has run out: we are the last to know who follows.
   if (registry_ != nullptr || keepers_.empty()) {
-    return NotKeptHere("no host keeps the directory at the moment", "");
+    return NotKeptHere("the directory has no leader at the moment", "");
   }
   const std::string& keeper = keepers_[referred_++ % keepers_.size()];
-  return NotKeptHere(absl::StrCat("the directory is kept by ", keeper), keeper);
+  return NotKeptHere(absl::StrCat("the directory leader is ", keeper), keeper);
 }
 
 std::optional<uint64_t> RegistryHost::last_epoch() const {

@@ -56,7 +56,7 @@ absl::Status SuccessionRounds::Serve(Registrar& registrar) {
       [weak = weak_from_this()](const PromiseCallMessage& message,
                                 RequestContext& context) -> absl::StatusOr<PromiseAnswerMessage> {
         const auto self = weak.lock();
-        if (self == nullptr) return absl::UnavailableError("the directory is served no longer");
+        if (self == nullptr) return absl::UnavailableError("the directory server has stopped");
         return self->OnAsked(message, context.caller().host);
       },
       {.run_on = RunOn::kIoThread, .priority = Priority::kControl});
@@ -68,11 +68,12 @@ absl::StatusOr<PromiseAnswerMessage> SuccessionRounds::OnAsked(const PromiseCall
                                   [&](const DirectoryHost& host) { return host.name == caller; });
   if (known == options_.hosts.end()) {
     return absl::PermissionDeniedError(
-        absl::StrCat(caller, " is none of the hosts of the directory that this member knows"));
+        absl::StrCat(caller, " is not in this member's list of voters"));
   }
   if (message.hosts != names_) {
     return absl::FailedPreconditionError(
-        absl::StrCat("this host knows other members that can keep the directory: ",
+        absl::StrCat("the member lists differ; restart the members one at a time with the same "
+                     "list. This voter has: ",
                      absl::StrJoin(names_, ", ")));
   }
   const size_t host = static_cast<size_t>(known - options_.hosts.begin());
@@ -170,7 +171,7 @@ void SuccessionRounds::OnAnswer(size_t host, const PromiseCall& call, TimePoint 
   if (absl::IsFailedPrecondition(answer.status()) || absl::IsPermissionDenied(answer.status())) {
     with_other_lists_.push_back(names_[host]);
     const std::string line =
-        absl::StrCat("directory: ", names_[host], " gives no promise: ", answer.status().message());
+        absl::StrCat("directory: ", names_[host], " refused to vote: ", answer.status().message());
     if (warnings_.Due(line, options_.clock->Now())) options_.log->Log(LogLevel::kWarning, line);
   }
   if (call.leaving && unheard_ > 0 && --unheard_ == 0) {
@@ -192,7 +193,9 @@ void SuccessionRounds::Apply() {
   }
   if (now >= until) {
     if (std::exchange(keeps_, false)) {
-      options_.log->Log(LogLevel::kWarning, "directory: this host keeps the names no longer");
+      options_.log->Log(
+          LogLevel::kWarning,
+          "directory: this node is no longer the leader (it is stopping or has lost the majority)");
     }
     std::vector<std::string> keepers = with_other_lists_;
     if (keeper.has_value() && keeper != options_.self) keepers = {names_[*keeper]};
@@ -205,7 +208,7 @@ void SuccessionRounds::Apply() {
 
 void SuccessionRounds::Begin(TimePoint until) {
   keeps_ = true;
-  options_.log->Log(LogLevel::kInfo, "directory: this host keeps the names now");
+  options_.log->Log(LogLevel::kInfo, "directory: this node is now the leader");
   const auto wall = std::chrono::duration_cast<std::chrono::microseconds>(
       options_.clock->WallNow().time_since_epoch());
   RegistryOptions table = options_.table;

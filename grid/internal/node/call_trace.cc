@@ -142,7 +142,7 @@ class Others : public std::enable_shared_from_this<Others> {
     });
     other.calls = nullptr;
     if (self->ended_) co_return;
-    self->Explain(name, other, ended.ok() ? "it stops" : ended.message());
+    self->Explain(name, other, ended.ok() ? "the member is stopping" : ended.message());
   }
   // Once, however often it is tried again.
   void Explain(const std::string& name, Other& other, absl::string_view problem) {

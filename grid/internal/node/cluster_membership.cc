@@ -63,7 +63,8 @@ asio::awaitable<void> ClusterMembership::FollowOurselves(MembershipWatcher views
     if (before == 0 || before == incarnation) continue;
     const std::shared_ptr<const MembershipView> listed = parts->registered->View();
     const Member* const entry = listed->Find(name);
-    if (entry != nullptr) parts->directory.Renounce(entry->incarnation, "we were declared down");
+    if (entry != nullptr)
+      parts->directory.Renounce(entry->incarnation, "this node was declared down");
   }
 }
 

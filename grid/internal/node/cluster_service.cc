@@ -19,7 +19,7 @@ namespace {
 constexpr size_t kMostBehind = 1'000;
 constexpr size_t kMostBytesBehind = size_t{16} << 20;
 
-absl::Status Stops() { return absl::UnavailableError("this node stops"); }
+absl::Status Stops() { return absl::UnavailableError("this node is stopping"); }
 
 // One who hears a topic: a subscriber that takes everything at once, so that no publisher waits, and
 // passes it on as fast as it is read. Any thread.
@@ -82,7 +82,8 @@ class TopicListener final : public std::enable_shared_from_this<TopicListener> {
     const Sender& sender = *letter.sender;
     // It was meant for somebody who does something about it.
     if (!sender.publication.has_value()) {
-      return letter.reply.Refuse(absl::UnimplementedError("only what is published is heard here"));
+      return letter.reply.Refuse(
+          absl::UnimplementedError("this subscriber accepts only published messages"));
     }
     HeardMessage message{
         .type = std::string(letter.type()),

@@ -140,7 +140,7 @@ absl::StatusOr<std::vector<std::string>> DirectoryHosts(std::vector<std::string>
   if (host.empty()) return members;
   const auto serves = std::find(members.begin(), members.end(), host);
   if (serves == members.end()) {
-    return Wrong(absl::StrCat("NodeOptions::directory hosted:", host, ": none of the members"));
+    return Wrong(absl::StrCat("NodeOptions::directory hosted:", host, ": not one of the members"));
   }
   std::rotate(members.begin(), serves, serves + 1);
   return members;

@@ -58,7 +58,8 @@ asio::awaitable<void> HoldName(std::weak_ptr<Directory*> directory, asio::io_con
         co_await from->Register(wanted.name, wanted.holding, wanted.attributes);
     if (absl::IsCancelled(held.status())) co_return;  // stopped
     if (held.ok()) {
-      log->Log(LogLevel::kInfo, absl::StrCat("holds ", name, ", epoch ", held->epoch()));
+      log->Log(LogLevel::kInfo,
+               absl::StrCat("registered the name ", name, ", epoch ", held->epoch()));
       told.clear();
       timer->expires_at(asio::steady_timer::time_point::max());
       // Its end may have come before the wait begins.
@@ -66,12 +67,14 @@ asio::awaitable<void> HoldName(std::weak_ptr<Directory*> directory, asio::io_con
       co_await timer->async_wait(asio::as_tuple(asio::use_awaitable));
       const absl::Status why = held->token().why();
       if (absl::IsCancelled(why)) co_return;
-      log->Log(LogLevel::kWarning, absl::StrCat("lost ", name, ": ", why.message()));
+      log->Log(LogLevel::kWarning,
+               absl::StrCat("lost the name ", name, ", registering it again: ", why.message()));
       continue;
     }
     const std::string why(held.status().message());
     if (std::exchange(told, why) != why) {
-      log->Log(LogLevel::kWarning, absl::StrCat("waits for ", name, ": ", why));
+      log->Log(LogLevel::kWarning,
+               absl::StrCat("can't register the name ", name, " yet, will retry: ", why));
     }
     timer->expires_after(kPause);
     co_await timer->async_wait(asio::as_tuple(asio::use_awaitable));

@@ -161,7 +161,7 @@ absl::StatusOr<ManagerOptions> MakeManagerOptions(const NodeOptions& options) {
   status.Update(SwitchOff(options.without, &made.extensions));
   if (!status.ok()) return status;
   if (options.client && !made.extensions.client) {
-    return absl::InvalidArgumentError("NodeOptions::without client: only as a member");
+    return absl::InvalidArgumentError("NodeOptions::without client: allowed only for a member");
   }
   return made;
 }

@@ -55,8 +55,9 @@ ReportedHandler ToReport(const HandlerStats& stats) {
 MemberReport ReportIn(absl::StatusOr<MemberReports> answer, const std::string& member) {
   if (answer.ok() && !answer->members.empty()) return std::move(answer->members.front());
   return {.member = member,
-          .error = absl::IsUnimplemented(answer.status()) ? "of a release that does not count calls"
-                                                          : std::string(answer.status().message())};
+          .error = absl::IsUnimplemented(answer.status())
+                       ? "runs an older release that does not count calls"
+                       : std::string(answer.status().message())};
 }
 
 // What the other members tell, all asked at once. On one strand.

@@ -8,7 +8,7 @@
 namespace grid::internal {
 namespace {
 
-absl::Status Left() { return absl::CancelledError("we have left the cluster"); }
+absl::Status Left() { return absl::CancelledError("this node has left the cluster"); }
 
 }  // namespace
 
@@ -72,7 +72,7 @@ void DirectoryMember::Close() {
 
 void DirectoryMember::Change(const AttributeChanges& changes, Completion<absl::Status> completion) {
   if (options_.client) {
-    return completion.Complete(&io(), absl::FailedPreconditionError("a client is no member"));
+    return completion.Complete(&io(), absl::FailedPreconditionError("a client is not a member"));
   }
   if (left_) return completion.Complete(&io(), Left());
   absl::StatusOr<Attributes> attributes = WithChanges(attributes_, changes);
@@ -159,9 +159,12 @@ void DirectoryMember::OnTold(uint64_t version, const absl::Status& told) {
 
 void DirectoryMember::OnLost(uint64_t epoch) {
   if (!registration_ || registration_.epoch() != epoch || left_) return;
-  options_.log->Log(LogLevel::kWarning,
-                    absl::StrCat("membership: ", name_.text(), " is lost, joining again: ",
-                                 registration_.token().why().message()));
+  options_.log->Log(
+      LogLevel::kWarning,
+      absl::StrCat(
+          "membership: lost the registration ", name_.text(),
+          ", joining again; if this is unexpected, check for a paused process or a network fault: ",
+          registration_.token().why().message()));
   registration_ = Registration();
   stats_[&MembershipStats::joined] = 0;
   ++stats_[&MembershipStats::lost];

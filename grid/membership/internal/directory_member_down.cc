@@ -13,8 +13,8 @@ void DirectoryMember::DeclareDown(const Tombstone& tombstone, Completion<absl::S
   const std::string& name = tombstone.first;
   const uint64_t incarnation = tombstone.second;
   const auto refuse = [&](absl::Status why) { completion.Complete(&io(), std::move(why)); };
-  if (options_.client) return refuse(absl::FailedPreconditionError("a client is no member"));
-  if (left_) return refuse(absl::CancelledError("we have left the cluster"));
+  if (options_.client) return refuse(absl::FailedPreconditionError("a client is not a member"));
+  if (left_) return refuse(absl::CancelledError("this node has left the cluster"));
   const auto view = board_->View();
   const Member* const member = view->Find(name);
   if (member == nullptr || member->incarnation < incarnation || incarnation == 0) {
@@ -26,7 +26,8 @@ void DirectoryMember::DeclareDown(const Tombstone& tombstone, Completion<absl::S
   if (held_up_.size() + declaring_.size() >= options_.max_tombstones) {
     ++stats_[&MembershipStats::tombstone_limit];
     return refuse(absl::ResourceExhaustedError(
-        absl::StrCat("max_tombstones (", options_.max_tombstones, ") are held up by us")));
+        absl::StrCat("this node holds too many tombstones: the limit max_tombstones is ",
+                     options_.max_tombstones)));
   }
   absl::StatusOr<Name> what = TombstoneName(tombstone);
   if (!what.ok()) return refuse(what.status());
@@ -51,8 +52,8 @@ void DirectoryMember::OnDeclared(uint64_t number, const Tombstone& tombstone,
   if (status.ok()) {
     ++stats_[&MembershipStats::declared];
     options_.log->Log(LogLevel::kWarning,
-                      absl::StrCat("membership: declared down: ", tombstone.first, ", incarnation ",
-                                   tombstone.second));
+                      absl::StrCat("membership: this node declared a member down: ",
+                                   tombstone.first, ", incarnation ", tombstone.second));
     const TimePoint until = options_.clock->Now() + options_.forget;
     held_up_.emplace(until, *std::move(put_up));
     take_down_.Set(held_up_.begin()->first);
@@ -98,8 +99,9 @@ void DirectoryMember::CheckOurselves() {
   const uint64_t incarnation = registration_.entry().incarnation;
   if (!tombstones_.contains({options_.member, incarnation})) return;
   if (std::exchange(renounced_last_, incarnation) == incarnation) return;
-  options_.log->Log(LogLevel::kWarning,
-                    absl::StrCat("membership: we were declared down, and join again"));
+  options_.log->Log(
+      LogLevel::kWarning,
+      absl::StrCat("membership: another member declared this node down; joining again"));
   ++stats_[&MembershipStats::renounced];
   // The registration is lost with the session, and begun again for that.
   WithDirectory([&](Directory& directory) {

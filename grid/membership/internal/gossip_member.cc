@@ -57,7 +57,7 @@ absl::Status GossipMember::Serve(Registrar& registrar) {
         const auto self = weak.lock();
         if (self == nullptr) co_return Ended();
         if (context.caller().is_client) {
-          co_return absl::PermissionDeniedError("a client has nobody tried");
+          co_return absl::PermissionDeniedError("a client can't request an indirect probe");
         }
         const Opinion opinion = co_await Initiate<const asio::use_awaitable_t<>, Opinion>(
             asio::use_awaitable, &GossipMember::StartReach, self, question.member);
@@ -71,7 +71,7 @@ absl::Status GossipMember::Serve(Registrar& registrar) {
         const auto self = weak.lock();
         if (self == nullptr) return Ended();
         if (context.caller().is_client) {
-          return absl::PermissionDeniedError("a client adds and removes no members");
+          return absl::PermissionDeniedError("a client can't add or remove members");
         }
         const absl::StatusOr<std::string> host = HostName(message.member);
         if (!host.ok()) return host.status();
@@ -263,10 +263,11 @@ void GossipMember::Update() {
   if (std::exchange(renounced_, renounced) != renounced) {
     may_be_displaced_ = true;
     options_.log->Log(LogLevel::kWarning,
-                      "membership: we were down for the others, and join again");
+                      "membership: the other members marked this node down; joining again. Check "
+                      "for a paused process or a network fault");
   }
   if (!std::exchange(left_, left) && left) {
-    options_.log->Log(LogLevel::kInfo, "membership: we have left the cluster");
+    options_.log->Log(LogLevel::kInfo, "membership: this node has left the cluster");
   }
   const auto last = board_->View();
   const bool news = members.has_value() && (*members != last->members || last->number == 0);

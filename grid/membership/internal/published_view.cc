@@ -33,8 +33,8 @@ absl::StatusOr<MembershipWatcher> PublishedView::Watch() {
   std::erase_if(watches_, [](const auto& watch) { return watch.expired(); });
   if (watches_.size() >= max_watches_) {
     ++watch_limit_;
-    return absl::ResourceExhaustedError(
-        absl::StrCat("more than max_watches, ", max_watches_, ", watches of the membership"));
+    return absl::ResourceExhaustedError(absl::StrCat(
+        "too many watches of the membership: the limit max_watches is ", max_watches_));
   }
   auto watch = std::make_shared<ViewWatch>(shared_from_this());
   watches_.push_back(watch);

@@ -10,8 +10,8 @@
 namespace grid::internal {
 
 absl::Status Roster::CheckMember() const {
-  if (options_.client) return absl::FailedPreconditionError("a client is no member");
-  if (left_) return absl::CancelledError("we have left the cluster");
+  if (options_.client) return absl::FailedPreconditionError("a client is not a member");
+  if (left_) return absl::CancelledError("this node has left the cluster");
   return absl::OkStatus();
 }
 
@@ -90,7 +90,7 @@ absl::StatusOr<uint64_t> Roster::Set(const std::string& key, std::string value) 
       facts_.CountValues(options_.self) >= options_.max_keys) {
     ++stats_.key_limit;
     return absl::ResourceExhaustedError(
-        absl::StrCat("more than max_keys, ", options_.max_keys, ", have a value"));
+        absl::StrCat("too many keys: the limit max_keys is ", options_.max_keys));
   }
   ++values_number_;
   return Make({.member = options_.self,
@@ -128,7 +128,7 @@ absl::StatusOr<uint64_t> Roster::List(const std::string& name, bool listed) {
   if (absl::Status status = CheckMember(); !status.ok()) return status;
   if (name == options_.self) {
     return listed ? absl::StatusOr<uint64_t>(0)
-                  : absl::InvalidArgumentError("a member does not remove itself: it leaves");
+                  : absl::InvalidArgumentError("a member can't remove itself: use Leave");
   }
   Known* known = Find(name);
   if (listed) {
@@ -136,14 +136,14 @@ absl::StatusOr<uint64_t> Roster::List(const std::string& name, bool listed) {
     known = FindOrAdd(name);
     if (known == nullptr) {
       return absl::ResourceExhaustedError(
-          absl::StrCat("more than max_members, ", options_.max_members));
+          absl::StrCat("too many members: the limit max_members is ", options_.max_members));
     }
   } else {
-    if (known == nullptr) return absl::NotFoundError(absl::StrCat(name, " is no member"));
+    if (known == nullptr) return absl::NotFoundError(absl::StrCat(name, " is not a member"));
     if (known->removed()) return 0;
     if (known->seed) {
       return absl::FailedPreconditionError(
-          absl::StrCat(name, " is one of the configured members, which are never forgotten"));
+          absl::StrCat(name, " is a configured member and can't be removed at run time"));
     }
   }
   // The next odd version, or the next even one.

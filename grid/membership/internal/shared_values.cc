@@ -57,8 +57,8 @@ absl::Status SharedValues::CheckLimit() {
   std::erase_if(watches_, [](const auto& watch) { return watch.expired(); });
   if (watches_.size() + waiting_ < max_watches_) return absl::OkStatus();
   ++watch_limit_;
-  return absl::ResourceExhaustedError(
-      absl::StrCat("more than max_watches, ", max_watches_, ", watches of the shared state"));
+  return absl::ResourceExhaustedError(absl::StrCat(
+      "too many watches of the shared state: the limit max_watches is ", max_watches_));
 }
 
 absl::StatusOr<SharedStateWatcher> SharedValues::Watch(std::string key) {

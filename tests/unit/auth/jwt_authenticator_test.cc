@@ -115,12 +115,11 @@ TEST_F(JwtAuthenticatorTest, TokenOfAnotherImplementation_IsAccepted) {
 
 TEST_F(JwtAuthenticatorTest, EndsAtItsExpiry) {
   EXPECT_EQ(Verdict(Sign(header_, Claims(1))), "");
-  EXPECT_THAT(Verdict(Sign(header_, Claims(0))), HasSubstr("exp is past since 0 s"));
+  EXPECT_THAT(Verdict(Sign(header_, Claims(0))), HasSubstr("exp passed 0 s ago"));
   EXPECT_THAT(Verdict(Sign(header_, R"({"aud":"storage"})")), HasSubstr("exp is missing"));
   EXPECT_THAT(Verdict(Sign(header_, R"({"aud":"storage","exp":"soon"})")),
-              HasSubstr("exp is no number"));
-  EXPECT_THAT(Verdict(Sign(header_, R"({"aud":"storage","exp":-1e300})")),
-              HasSubstr("exp is past"));
+              HasSubstr("exp is not a number"));
+  EXPECT_THAT(Verdict(Sign(header_, R"({"aud":"storage","exp":-1e300})")), HasSubstr("exp passed"));
   EXPECT_EQ(Verdict(Sign(header_, R"({"aud":"storage","exp":1e300})")), "");
 }
 
@@ -174,7 +173,7 @@ TEST_F(JwtAuthenticatorTest, OtherAlgorithms_AreRefusedWhateverTheySay) {
   EXPECT_THAT(Verdict(Sign(R"({"alg":"HS256"})", Claims())), HasSubstr("alg"));
   std::string none = Sign(R"({"alg":"none"})", Claims());
   none.erase(none.rfind('.') + 1);
-  EXPECT_THAT(Verdict(none), HasSubstr("no JSON Web Token"));
+  EXPECT_THAT(Verdict(none), HasSubstr("not a JSON Web Token"));
 }
 
 TEST_F(JwtAuthenticatorTest, WrongSecretOrChangedToken_IsRefused) {
@@ -189,11 +188,11 @@ TEST_F(JwtAuthenticatorTest, WrongSecretOrChangedToken_IsRefused) {
 }
 
 TEST_F(JwtAuthenticatorTest, WhatIsNoToken_IsRefused) {
-  EXPECT_THAT(Verdict(""), HasSubstr("none shown"));
+  EXPECT_THAT(Verdict(""), HasSubstr("none was sent"));
   for (const std::string& text : std::vector<std::string>{
            "a", "a.b", ".a.b", "a..b", "a.b.", "a.b.c.d", "a.b.\xFF", "a\x80.b.c", "a.b.c ",
            "a.b.c=", std::string("a.b.\0c", 6), "a.b." + std::string(9000, 'c')}) {
-    EXPECT_THAT(Verdict(text), HasSubstr("no JSON Web Token")) << text;
+    EXPECT_THAT(Verdict(text), HasSubstr("not a JSON Web Token")) << text;
   }
   // Signed, and still nothing that can be read.
   for (const std::string& header :
@@ -219,7 +218,7 @@ TEST_F(JwtAuthenticatorTest, TokenIsKeptForHalfOfItsLife) {
   EXPECT_NE(second, first);
   EXPECT_EQ(Verdict(second), "");
   clock_->Advance(minutes(11));
-  EXPECT_THAT(Verdict(first), HasSubstr("exp is past"));
+  EXPECT_THAT(Verdict(first), HasSubstr("exp passed"));
 }
 
 TEST_F(JwtAuthenticatorTest, RotationOfSecrets) {

@@ -95,8 +95,8 @@ INSTANTIATE_TEST_SUITE_P(
         std::pair("http://", "host is missing"), std::pair("http://:9000", "host is missing"),
         std::pair("http://a:0", "1..65535"), std::pair("http://a:65536", "1..65535"),
         std::pair("http://a:", "1..65535"), std::pair("http://a:9x", "the port"),
-        std::pair("http://a b", "no such character"), std::pair("http://[::1", "IPv6"),
-        std::pair("http://a%20b", "no such character"), std::pair("http://[v1.x]", "IPv6"),
+        std::pair("http://a b", "invalid character"), std::pair("http://[::1", "IPv6"),
+        std::pair("http://a%20b", "invalid character"), std::pair("http://[v1.x]", "IPv6"),
         std::pair("http://[", "IPv6"), std::pair("http://::1", "brackets")));
 
 TEST(ParseHostUrl, NullCharacterBehindAnAddress_IsRefused) {

@@ -40,8 +40,8 @@ TEST(NameTest, RefusalsGiveThePosition) {
   EXPECT_EQ(Refusal("/a/b/c"), "name \"/a/b/c\": at byte 0: a segment is empty");
   EXPECT_EQ(Refusal("a//b/c"), "name \"a//b/c\": at byte 2: a segment is empty");
   EXPECT_EQ(Refusal("a/b/c/"), "name \"a/b/c/\": at byte 6: a segment is empty");
-  EXPECT_EQ(Refusal("a/./c"), "name \"a/./c\": at byte 2: \".\" is no segment");
-  EXPECT_EQ(Refusal("a/b/.."), "name \"a/b/..\": at byte 4: \"..\" is no segment");
+  EXPECT_EQ(Refusal("a/./c"), "name \"a/./c\": at byte 2: \".\" is not a valid segment");
+  EXPECT_EQ(Refusal("a/b/.."), "name \"a/b/..\": at byte 4: \"..\" is not a valid segment");
   EXPECT_EQ(Refusal("a/b"),
             "name \"a/b\": at byte 3: the text ends, but a name is realm/kind/key or longer");
   EXPECT_EQ(Refusal(std::string_view("a/b\0/c", 6)),

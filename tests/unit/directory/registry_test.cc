@@ -169,10 +169,10 @@ TEST_F(RegistryTest, LimitsAreNamedAndCounted) {
   ASSERT_TRUE(Renew(registry, "b", 1).ok());
   const absl::Status session = Renew(registry, "c", 1);
   EXPECT_EQ(session.code(), absl::StatusCode::kResourceExhausted);
-  EXPECT_EQ(session.message(), "max_sessions (2) members are there");
+  EXPECT_EQ(session.message(), "too many sessions: the limit max_sessions is 2");
   ASSERT_TRUE(Register(registry, "a", 1, "r/k/a").ok());
   EXPECT_EQ(Register(registry, "a", 2, "r/k/b").status().message(),
-            "max_entries (1) names are held");
+            "too many names: the limit max_entries is 1");
   const auto first = registry.StartWatch(
       Selector(), [] {}, now_);
   ASSERT_TRUE(first.ok());
@@ -181,7 +181,7 @@ TEST_F(RegistryTest, LimitsAreNamedAndCounted) {
                     Selector(), [] {}, now_)
                 .status()
                 .message(),
-            "max_watches (1) are there");
+            "too many watches: the limit max_watches is 1");
   const RegistryStats stats = registry.Stats();
   EXPECT_EQ(stats.session_limit, 1u);
   EXPECT_EQ(stats.entry_limit, 1u);

@@ -14,7 +14,7 @@ namespace {
 using std::chrono::milliseconds;
 using std::chrono::seconds;
 
-constexpr char kLine[] = "the lease was not renewed";
+constexpr char kLine[] = "can't renew the directory lease";
 
 // Members that start together wait for each other: that is no fault, unless it lasts.
 TEST(RenewalLogTest, TheFirstFailuresAreQuiet_AndLaterOnesAreToldOnce) {

@@ -43,7 +43,7 @@ TEST(RoutingTest, RefusalsGiveThePosition) {
       {"first(01)", "at byte 6: expected a number"},
       {"first(1000001)", "at byte 6: expected a number of at most 1000000"},
       {"first(3", "at byte 7: expected \")\""},
-      {"first(3) ", "at byte 8: nothing follows here"},
+      {"first(3) ", "at byte 8: unexpected text at the end"},
       {"one(hash(a)", "at byte 10: expected \"))\""},
       {"one(hash())", "at byte 9: expected a value"},
   };

@@ -52,8 +52,8 @@ TEST(SelectorTest, RefusalsGiveThePosition) {
       {"under(a) where(k=\"b c)", "at byte 17: the quotation mark is never closed"},
       {"under(a) where(k=\"\\q\")", "at byte 18: expected \\\", \\\\ or \\x"},
       {"under(a) except()", "at byte 17: except() without a name"},
-      {"under(a) except(a/b/c) where(k=1)", "at byte 22: nothing follows here"},
-      {"under(a) ", "at byte 8: nothing follows here"},
+      {"under(a) except(a/b/c) where(k=1)", "at byte 22: unexpected text at the end"},
+      {"under(a) ", "at byte 8: unexpected text at the end"},
   };
   for (const auto& [text, expected] : cases) {
     const absl::Status status = Selector::Parse(text).status();

@@ -378,7 +378,7 @@ TEST_F(DirectoryMembershipTest, MaxTombstones_IsALimitThatIsNamedAndCounted) {
   EXPECT_TRUE(DeclareDown(a, "http://b", incarnation("http://b")).ok());
   const absl::Status refused = DeclareDown(a, "http://c", incarnation("http://c"));
   EXPECT_EQ(refused.code(), absl::StatusCode::kResourceExhausted);
-  EXPECT_NE(refused.message().find("max_tombstones (1)"), absl::string_view::npos) << refused;
+  EXPECT_NE(refused.message().find("max_tombstones is 1"), absl::string_view::npos) << refused;
   EXPECT_EQ(a.members->Stats().tombstone_limit, 1u);
   // Another's is one too many for those who hear of it.
   EXPECT_TRUE(DeclareDown(c, "http://a", incarnation("http://a")).ok());

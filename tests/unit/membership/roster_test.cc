@@ -211,7 +211,7 @@ TEST_F(RosterTest, LimitsAreNamedAndCounted) {
   EXPECT_TRUE(roster_.Set("one", "1").ok());
   EXPECT_TRUE(roster_.Set("two", "2").ok());
   EXPECT_TRUE(roster_.Set("two", "3").ok());
-  EXPECT_NE(roster_.Set("three", "3").status().message().find("max_keys, 2"),
+  EXPECT_NE(roster_.Set("three", "3").status().message().find("max_keys is 2"),
             absl::string_view::npos);
   EXPECT_NE(roster_.Set("two", std::string(11, 'v')).status().message().find("max_value_bytes, 10"),
             absl::string_view::npos);

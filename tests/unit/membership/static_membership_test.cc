@@ -154,7 +154,7 @@ TEST_F(StaticMembershipTest, BadListsAreRefused) {
             .status()
             .message());
   };
-  EXPECT_NE(refused({{.name = "a"}, {.name = "a"}}).find("\"a\": is there twice"),
+  EXPECT_NE(refused({{.name = "a"}, {.name = "a"}}).find("\"a\": is listed twice"),
             std::string::npos);
   EXPECT_NE(refused({{.name = ""}}).find("no name"), std::string::npos);
   EXPECT_NE(refused({{.name = "a", .attributes = {{"", "x"}}}}).find("the key is empty"),

@@ -143,7 +143,7 @@ TEST_F(SessionMeta, WhatCannotBeRead_EndsThatCallAlone) {
     ReceiveOpening(op, handler, {.traceparent = "00-0-0-0"});
     ExpectRefused("traceparent: 8 characters", Drop::kBadMetadata);
     ReceiveOpening(op, handler, {.traceparent = kTraceText, .metadata = AsBytes("\x81\xa1k\x05")});
-    ExpectRefused("metadata: a key or a value is no text", Drop::kBadMetadata);
+    ExpectRefused("metadata: a key or a value is not a string", Drop::kBadMetadata);
   }
   EXPECT_EQ(end_->Dropped(Drop::kBadMetadata), 4u);
   EXPECT_TRUE(host().requests.empty());

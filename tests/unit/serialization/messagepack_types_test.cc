@@ -191,7 +191,7 @@ TEST(Times, TheFirstAndTheLast_ComeBack) {
   }
   EXPECT_TRUE(Read<sys_seconds>(HexOf(sys_seconds::max())) == sys_seconds::max());
   EXPECT_EQ(HexOf(sys_time<hours>(hours::max())),
-            "can't be packed: a time beyond what MessagePack can say");
+            "can't be packed: a time that MessagePack can't represent");
 }
 
 TEST(Times, InAUnitThatIsTooShort_AreRefused) {

@@ -215,7 +215,7 @@ TEST_F(ZstdCodecTest, BadDictionaries_AreNamed) {
     return std::string(ZstdCodec::Create(dictionaries).status().message());
   };
   const std::string& good = TrainedDictionary();
-  EXPECT_EQ(error({good, "plain bytes"}), "dictionary 2 is no zstd dictionary with an id");
+  EXPECT_EQ(error({good, "plain bytes"}), "dictionary 2 is not a zstd dictionary with an id");
   EXPECT_EQ(error({good, good}), "dictionary 2 has the id of an earlier one: 7");
   EXPECT_EQ(error({good.substr(0, 12)}), "dictionary 1 can't be read: it is damaged");
   EXPECT_EQ(error({std::string((1 << 20) + 1, 'x')}),

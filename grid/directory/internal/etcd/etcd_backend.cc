@@ -37,7 +37,7 @@ bool IsOf(const Call& call, const Entry& entry, const json::object& pair) {
 absl::Status CheckNotReplaced(const LeaseCall& call, const json::object& session) {
   if (EtcdNumber(session, "incarnation") <= call.incarnation) return absl::OkStatus();
   return absl::FailedPreconditionError(
-      absl::StrCat("a newer incarnation of ", call.member, " is there"));
+      absl::StrCat("a newer incarnation of ", call.member, " has a session"));
 }
 
 }  // namespace
@@ -266,9 +266,8 @@ absl::StatusOr<Entry> EtcdBackend::Refused(const RegisterCall& call, bool mine, 
   // Gone between the two, not to be had before the tokens of those who held names have ended, or
   // outdated with another call.
   return absl::UnavailableError(
-      "etcd: the name was held, names were flushed within the last lease, or another call was "
-      "given "
-      "up just now");
+      "etcd: the name was held, names were flushed within the last lease, or another call was just "
+      "cancelled");
 }
 
 void EtcdBackend::UpdateNow(UpdateCall call, Duration limit, StatusDone done) {

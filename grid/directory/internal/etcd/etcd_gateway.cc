@@ -44,8 +44,8 @@ absl::Status ErrorOfBody(std::string_view body, int http) {
   // The gateway's own refusal, in plain text.
   if (body.find("CommonName") != std::string_view::npos) {
     return absl::PermissionDeniedError(
-        "etcd has users, and then refuses a client certificate with a common name (CN): use one "
-        "without");
+        "etcd with authentication enabled refuses a client certificate with a common name (CN): "
+        "use one without");
   }
   return ErrorOf({}, http);
 }
@@ -104,7 +104,8 @@ absl::StatusOr<json::object> EtcdParse(std::string_view text) {
   json::parse_options options;
   options.allow_invalid_utf8 = true;
   json::value value = json::parse(View(text), ec, {}, options);
-  if (ec || !value.is_object()) return absl::UnavailableError("etcd's answer is no JSON object");
+  if (ec || !value.is_object())
+    return absl::UnavailableError("etcd's response is not a JSON object");
   return std::move(value.get_object());
 }
 
@@ -173,8 +174,8 @@ void EtcdGateway::Send(std::string target, const json::object& body, bool author
         }
         if (answer->size() > options_.max_answer_bytes) {
           ++answers_too_large_;
-          return done(absl::ResourceExhaustedError(
-              absl::StrCat("max_answer_bytes (", options_.max_answer_bytes, "): etcd says more")));
+          return done(absl::ResourceExhaustedError(absl::StrCat(
+              "max_answer_bytes (", options_.max_answer_bytes, "): etcd's response is larger")));
         }
         absl::StatusOr<json::object> parsed = EtcdParse(*answer);
         // What etcd answers as a stream has its error inside.
