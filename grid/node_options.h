@@ -95,7 +95,7 @@ struct NodeOption {
 };
 std::span<const NodeOption> NodeOptionTable();
 
-// The extensions that `without` can name (grid/PROTOCOL.md, "Extensions").
+// The extensions that `without` can name (grid/docs/protocol.md, "Extensions").
 std::vector<std::string> ExtensionNames();
 
 }  // namespace grid

@@ -23,7 +23,7 @@ class Authenticator;
 class Network;
 
 // Limits of a manager. Reaching one is reported by a status that names it, and counted; see
-// grid/LIMITS.md.
+// grid/docs/limits.md.
 struct Limits {
   // One WebSocket message; with fragments off, also one payload with its header. A larger one is
   // refused when sent, and ends the connection when received.
@@ -69,7 +69,7 @@ struct Limits {
   uint32_t resets_per_second = 1'000;
 };
 
-// All durations that the protocol and the library use (grid/PROTOCOL.md says which are the
+// All durations that the protocol and the library use (grid/docs/protocol.md says which are the
 // protocol's).
 struct Timeouts {
   std::chrono::milliseconds request{60'000};  // where a request gives none
@@ -87,7 +87,7 @@ struct Timeouts {
 };
 
 // What we offer beyond version 1 of the protocol; used with peers that offer it too
-// (grid/PROTOCOL.md, "Extensions").
+// (grid/docs/protocol.md, "Extensions").
 struct ExtensionOptions {
   // Streams are limited by windows in bytes as well as in messages, which each end chooses for what
   // it receives (StreamWindow); the capacities of the two ends need not match. Credit is given in

@@ -10,7 +10,7 @@
 //   co_await node.To("shop/cart/4711").Call(kAdd, item);
 //
 // From a .proto file with a service, protoc-gen-grid writes such definitions and classes for both
-// ends; handlers/README.md shows how.
+// ends; grid/docs/interfaces.md shows how.
 #ifndef GRID_GRID_SERVICE_H_
 #define GRID_GRID_SERVICE_H_
 

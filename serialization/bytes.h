@@ -1,8 +1,8 @@
 // Views of bytes, and the difference between "no payload" and "an empty payload".
 //
-// The wire protocol tells nil and empty payloads apart (PROTOCOL.md, PayloadIsZero), so a BytesView
-// does too: a view whose data() is null is nil; a view of length zero with any other data() is
-// empty.
+// The wire protocol tells nil and empty payloads apart (grid/docs/protocol.md, PayloadIsZero), so a
+// BytesView does too: a view whose data() is null is nil; a view of length zero with any other
+// data() is empty.
 //
 //   BytesView nil;                       // no payload
 //   BytesView empty = AsBytes("");       // a payload of no bytes

@@ -1,5 +1,5 @@
-// Extensions: the optional features beyond version 1 (grid/PROTOCOL.md, "Extensions"). Each end
-// announces its own in the Connect exchange, and uses those that both have.
+// Extensions: the optional features beyond version 1 (grid/docs/protocol.md, "Extensions"). Each
+// end announces its own in the Connect exchange, and uses those that both have.
 #ifndef GRID_SERIALIZATION_EXTENSIONS_H_
 #define GRID_SERIALIZATION_EXTENSIONS_H_
 

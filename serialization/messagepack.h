@@ -11,7 +11,7 @@
 //   };                                                          // and go. MSGPACK_DEFINE: an
 //                                                               // array, by position
 //
-// serialization/README.md lists all types and their bytes. A field of another type is a compile
+// grid/docs/serialization.md lists all types and encodings. A field of another type is a compile
 // error where its class is defined. Include this header, or that of a typed handler, before the
 // definition.
 //

@@ -1,5 +1,5 @@
 // Metadata: keys and values that a caller sends to a handler besides the payload; and MetadataView,
-// a view of their bytes on the wire (grid/PROTOCOL.md, "Meta").
+// a view of their bytes on the wire (grid/docs/protocol.md, "Meta").
 //
 //   Metadata tags;
 //   absl::Status added = tags.Add("tenant", "blue");    // kInvalidArgument: a limit

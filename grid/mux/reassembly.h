@@ -1,5 +1,5 @@
 // Reassembly: collects payloads that come in fragments, one at a time for each direction of a mux,
-// until they are whole (grid/PROTOCOL.md, "Fragments").
+// until they are whole (grid/docs/protocol.md, "Fragments").
 //
 // Memory grows with the bytes that have come, never with what a peer announces, and is taken from a
 // pool within its budget. Belongs to one session; not thread-safe.

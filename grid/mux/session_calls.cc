@@ -205,7 +205,7 @@ void Session::OnMuxConnectError(const Message& message) {
     counters_.Count(Drop::kBadControlPayload);
     error.error = "refused by the peer, which gave no reason that can be read";
   }
-  // The only text of version 1 that is stable enough to be told apart (PROTOCOL.md, "Version 1
+  // The only text of version 1 stable enough to be told apart (grid/docs/protocol.md, "Version 1
   // peers").
   const bool unknown = absl::StartsWith(error.error, "Invalid Handler");
   const absl::Status status = RemoteError(

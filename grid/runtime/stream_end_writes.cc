@@ -9,7 +9,7 @@
 namespace grid {
 namespace {
 
-// A stream message is never nil: version 1 can't carry that (PROTOCOL.md, "Version 1 peers").
+// Version 1 can't carry a nil stream message (grid/docs/protocol.md, "Version 1 peers").
 PayloadRef NotNil(PayloadRef payload) {
   return IsNil(payload.view()) ? PayloadRef(EmptyBytes()) : payload;
 }

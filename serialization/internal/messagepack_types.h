@@ -191,7 +191,7 @@ struct CheckedType {
                 "units, or a duration; other clocks differ from process to process");
   static_assert(Sendable<T> || kIsLink || kIsTimePoint<T>,
                 "this structure can't be sent: name its fields with MSGPACK_DEFINE_MAP(field, ...) "
-                "inside it, or use one of the types that serialization/README.md lists");
+                "inside it, or use one of the types that grid/docs/serialization.md lists");
 };
 // Asks for the size of each, which instantiates it.
 template <typename... T>

@@ -1,7 +1,7 @@
 # The sources that every message passes, and those that every letter to an actor passes besides. With
 # GRID_UNITE each set is compiled as one, across its folders, so that the compiler can join their many small
-# functions; bench/README.md has what that saves. Link-time optimisation would do the same, but tie libgrid.a
-# to one compiler.
+# functions (grid/docs/architecture.md, "The path of a request"). Link-time optimisation would do the same,
+# but tie libgrid.a to one compiler.
 set(grid_message_path "")
 set(grid_letter_path "")
 if(GRID_UNITE)
