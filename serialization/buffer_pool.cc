@@ -47,6 +47,8 @@ size_t BufferPool::CapacityFor(size_t size) {
   return std::bit_ceil(std::max(size, kMinBlock));
 }
 
+size_t BufferPool::Available() const { return state_->Available(); }
+
 void BufferPool::Trim() { state_->Trim(); }
 
 BufferPoolStats BufferPool::Stats() const { return state_->Stats(); }

@@ -66,6 +66,9 @@ class BufferPool : public std::enable_shared_from_this<BufferPool> {
   // The same, unless the budget would be exceeded: then false, and nothing changes.
   bool TryCopy(BytesView bytes, Buffer* copy);
 
+  // Bytes of the budget that are not in use, as this thread sees it.
+  size_t Available() const;
+
   // Capacity that a Take(size) gets.
   static size_t CapacityFor(size_t size);
 

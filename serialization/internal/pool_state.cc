@@ -80,15 +80,11 @@ inline BufferBlock* FreeList::Pop() {
   return block;
 }
 
-void FreeList::MoveTo(FreeList* other, size_t n) {
-  for (n = std::min(n, count); n != 0; --n) {
-    BufferBlock* const block = head;
-    head = block->next;
-    --count;
-    block->next = other->head;
-    other->head = block;
-    ++other->count;
-  }
+FreeList FreeList::SplitOff(size_t keep) {
+  if (keep >= count) return {};
+  BufferBlock** link = &head;
+  for (size_t i = 0; i < keep; ++i) link = &(*link)->next;
+  return {std::exchange(*link, nullptr), std::exchange(count, keep) - keep};
 }
 
 namespace {
@@ -206,13 +202,19 @@ BufferBlock* PoolState::TakeSlow(ThreadCache* cache, int size_class) {
   {
     SharedList& shared = shared_[size_class];
     std::lock_guard lock(shared.mutex);
-    const size_t wanted = cache == nullptr ? 1 : std::max<size_t>(1, CacheLimit(size_class) / 2);
-    shared.list.MoveTo(&batch, wanted);
+    if (!shared.batches.empty()) {
+      batch = shared.batches.back();
+      shared.batches.pop_back();
+    }
   }
   if (batch.head == nullptr) return Allocate(cache, ClassCapacity(size_class));
   BufferBlock* const block = batch.Pop();
   block->owner = this;
-  if (cache != nullptr) batch.MoveTo(&cache->lists[size_class], batch.count);
+  if (cache != nullptr) {
+    cache->lists[size_class] = batch;  // it was empty
+  } else {
+    Share(size_class, batch);
+  }
   CountTaken(cache, ClassCapacity(size_class));
   return block;
 }
@@ -242,27 +244,26 @@ void PoolState::Return(BufferBlock* block) {
   if (cache == nullptr) {
     FreeList one;
     one.Push(block);
-    Share(size_class, &one, 1);
+    Share(size_class, one);
     return;
   }
   FreeList& list = cache->lists[size_class];
   list.Push(block);
   const size_t limit = CacheLimit(size_class);
   if (list.count > limit) [[unlikely]] {
-    Share(size_class, &list, list.count - limit / 2);
+    Share(size_class, list.SplitOff(limit / 2));
   }
 }
 
-void PoolState::Share(int size_class, FreeList* from, size_t n) {
-  FreeList batch;
-  from->MoveTo(&batch, n);
+void PoolState::Share(int size_class, FreeList batch) {
+  if (batch.head == nullptr) return;
   {
     SharedList& shared = shared_[size_class];
     std::lock_guard lock(shared.mutex);
     // Shutdown sets the limit before it empties this list, so a block put here after that would
     // stay.
     if (!IsGone()) {
-      batch.MoveTo(&shared.list, batch.count);
+      shared.batches.push_back(batch);
       return;  // nothing may be touched from here on: the blocks kept the state alive
     }
   }
@@ -288,17 +289,22 @@ bool PoolState::Fits(size_t size) {
   return capacity <= budget_ && InUseSeenBy(LocalCache(this)) <= budget_ - capacity;
 }
 
+size_t PoolState::Available() {
+  const int64_t in_use = std::clamp<int64_t>(InUseSeenBy(LocalCache(this)), 0, budget_);
+  return static_cast<size_t>(budget_ - in_use);
+}
+
 void PoolState::Trim() {
   if (ThreadCache* const cache = LocalCache(this); cache != nullptr) {
     for (FreeList& list : cache->lists) FreeAll(&list);
   }
   for (SharedList& shared : shared_) {
-    FreeList batch;
+    std::vector<FreeList> batches;
     {
       std::lock_guard lock(shared.mutex);
-      std::swap(batch, shared.list);
+      batches.swap(shared.batches);
     }
-    FreeAll(&batch);
+    for (FreeList& batch : batches) FreeAll(&batch);
   }
 }
 
@@ -343,7 +349,7 @@ void PoolState::Detach(ThreadCache* cache) {
     std::erase(caches_, cache);
   }
   for (int i = 0; i < kPoolClasses; ++i) {
-    if (cache->lists[i].head != nullptr) Share(i, &cache->lists[i], cache->lists[i].count);
+    Share(i, cache->lists[i]);
   }
   delete cache;
   Unref();

@@ -43,8 +43,9 @@ struct FreeList {
   void Push(BufferBlock* block);
   // Must not be called on an empty list.
   BufferBlock* Pop();
-  // Moves up to `n` blocks.
-  void MoveTo(FreeList* other, size_t n);
+  // Keeps the `keep` blocks that were pushed last, and returns the others without touching them:
+  // they are the least likely to be in the CPU's cache.
+  FreeList SplitOff(size_t keep);
 };
 
 // One thread's free blocks of one pool. Only its thread touches the lists; the counters are read by
@@ -66,6 +67,7 @@ class PoolState {
   void Return(BufferBlock* block);
   // Whether a block for `size` bytes fits into the budget.
   bool Fits(size_t size);
+  size_t Available();
   void CountRefused();
   void Trim();
   // For the BufferPool's destructor; gives up its reference.
@@ -81,15 +83,15 @@ class PoolState {
  private:
   struct alignas(64) SharedList {
     std::mutex mutex;
-    FreeList list;
+    std::vector<FreeList> batches;  // none is empty
   };
 
   BufferBlock* TakeSlow(ThreadCache* cache, int size_class);
   BufferBlock* Allocate(ThreadCache* cache, size_t capacity);
   void Free(BufferBlock* block);
   void FreeAll(FreeList* list);
-  // Moves `n` blocks to the shared list, or frees them when the pool is gone.
-  void Share(int size_class, FreeList* from, size_t n);
+  // Adds `batch` to the shared list, or frees it when the pool is gone.
+  void Share(int size_class, FreeList batch);
   void Unref();
 
   // With no cache (the thread is ending) the counts go straight to the shared counters.
