@@ -52,15 +52,27 @@ void ActorContext::OnCancel(absl::AnyInvocable<void()> callback) {
 
 absl::StatusOr<ActorTimer> ActorContext::Once(std::chrono::milliseconds delay,
                                               TimerFunction function) {
-  return cell_.AddTimer(delay, Repeat::kNever, std::move(function));
+  return cell_.AddTimer(delay, Repeat::kNever, {.plain = std::move(function)});
 }
 absl::StatusOr<ActorTimer> ActorContext::Every(std::chrono::milliseconds period,
                                                TimerFunction function) {
-  return cell_.AddTimer(period, Repeat::kPeriod, std::move(function));
+  return cell_.AddTimer(period, Repeat::kPeriod, {.plain = std::move(function)});
 }
 absl::StatusOr<ActorTimer> ActorContext::AfterEach(std::chrono::milliseconds pause,
                                                    TimerFunction function) {
-  return cell_.AddTimer(pause, Repeat::kPause, std::move(function));
+  return cell_.AddTimer(pause, Repeat::kPause, {.plain = std::move(function)});
+}
+absl::StatusOr<ActorTimer> ActorContext::StartOnce(std::chrono::milliseconds delay,
+                                                   TimerCoroutine coroutine) {
+  return cell_.AddTimer(delay, Repeat::kNever, {.coroutine = std::move(coroutine)});
+}
+absl::StatusOr<ActorTimer> ActorContext::StartEvery(std::chrono::milliseconds period,
+                                                    TimerCoroutine coroutine) {
+  return cell_.AddTimer(period, Repeat::kPeriod, {.coroutine = std::move(coroutine)});
+}
+absl::StatusOr<ActorTimer> ActorContext::StartAfterEach(std::chrono::milliseconds pause,
+                                                        TimerCoroutine coroutine) {
+  return cell_.AddTimer(pause, Repeat::kPause, {.coroutine = std::move(coroutine)});
 }
 bool ActorContext::CancelTimer(ActorTimer timer) { return cell_.CancelTimer(timer); }
 

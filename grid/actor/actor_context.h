@@ -7,10 +7,13 @@
 #define GRID_GRID_ACTOR_ACTOR_CONTEXT_H_
 
 #include <boost/asio/any_io_executor.hpp>
+#include <boost/asio/awaitable.hpp>
 #include <chrono>
 #include <cstdint>
 #include <functional>
 #include <memory>
+#include <type_traits>
+#include <utility>
 
 #include "absl/functional/any_invocable.h"
 #include "absl/status/statusor.h"
@@ -20,6 +23,7 @@
 #include "grid/directory/lease_token.h"
 #include "grid/directory/name.h"
 #include "handlers/call_meta.h"
+#include "handlers/typed.h"
 
 namespace grid {
 
@@ -36,14 +40,23 @@ struct ActorTimer {
   uint64_t id = 0;
 };
 
+class ActorContext;
+
+namespace internal {
+// std::function<void(ActorContext&)> would accept such a function, and never run its body.
+template <typename Function>
+concept TimerCoroutineFunction = kIsAwaitable<std::invoke_result_t<Function&, ActorContext&>>;
+}  // namespace internal
+
 class ActorContext {
  public:
   ActorContext(const ActorContext&) = delete;
   ActorContext& operator=(const ActorContext&) = delete;
   ~ActorContext();
 
-  // Runs when the timer is due, in its turn among the actor's letters.
+  // Runs when the timer is due, between the actor's messages.
   using TimerFunction = std::function<void(ActorContext&)>;
+  using TimerCoroutine = std::function<boost::asio::awaitable<void>(ActorContext&)>;
 
   // The actor. For a shared name, epoch and lease are those of the first registration, also after
   // the lease was lost and the name registered again.
@@ -71,12 +84,26 @@ class ActorContext {
   void OnCancel(absl::AnyInvocable<void()> callback);
 
   // Timers run `function` on the actor. Once: after `delay`. Every: each `period`, without drift;
-  // missed turns are skipped. AfterEach: after `pause`, and again `pause` after the end of each
+  // missed runs are skipped. AfterEach: after `pause`, and again `pause` after the end of each
   // run. Timers end with the actor, and at a restart. kInvalidArgument: the time is not 1 ms to 49
   // days. kResourceExhausted: ActorOptions::max_timers are set.
   absl::StatusOr<ActorTimer> Once(std::chrono::milliseconds delay, TimerFunction function);
   absl::StatusOr<ActorTimer> Every(std::chrono::milliseconds period, TimerFunction function);
   absl::StatusOr<ActorTimer> AfterEach(std::chrono::milliseconds pause, TimerFunction function);
+  // The same with a coroutine, whose result is ignored. Like a handler that is a
+  // coroutine, it counts for ActorOptions::concurrency. Two runs of one timer never overlap.
+  template <internal::TimerCoroutineFunction Function>
+  absl::StatusOr<ActorTimer> Once(std::chrono::milliseconds delay, Function function) {
+    return StartOnce(delay, Erased(std::move(function)));
+  }
+  template <internal::TimerCoroutineFunction Function>
+  absl::StatusOr<ActorTimer> Every(std::chrono::milliseconds period, Function function) {
+    return StartEvery(period, Erased(std::move(function)));
+  }
+  template <internal::TimerCoroutineFunction Function>
+  absl::StatusOr<ActorTimer> AfterEach(std::chrono::milliseconds pause, Function function) {
+    return StartAfterEach(pause, Erased(std::move(function)));
+  }
   // Never runs again, also when it was already due. False: it has ended.
   bool CancelTimer(ActorTimer timer);
 
@@ -88,6 +115,19 @@ class ActorContext {
   friend class internal::CoroutineActor;
   friend class internal::IsolatedActor;
   ActorContext(internal::ActorCell& cell, const Letter* letter) : cell_(cell), letter_(letter) {}
+
+  template <typename Function>
+  static TimerCoroutine Erased(Function function) {
+    return [function = std::move(function)](
+               ActorContext& context) mutable -> boost::asio::awaitable<void> {
+      auto running = function(context);
+      (void)co_await std::move(running);
+    };
+  }
+  absl::StatusOr<ActorTimer> StartOnce(std::chrono::milliseconds delay, TimerCoroutine coroutine);
+  absl::StatusOr<ActorTimer> StartEvery(std::chrono::milliseconds period, TimerCoroutine coroutine);
+  absl::StatusOr<ActorTimer> StartAfterEach(std::chrono::milliseconds pause,
+                                            TimerCoroutine coroutine);
 
   internal::ActorCell& cell_;
   const Letter* letter_;  // null: no message

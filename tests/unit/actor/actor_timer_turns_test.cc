@@ -60,6 +60,48 @@ TEST_F(ActorTimerTest, Once_Every_AfterEach) {
   EXPECT_EQ(counters().timers_run, 6u);
 }
 
+TEST_F(ActorTimerTest, ACoroutine_RunsLikeAHandler_AndItsRunsNeverOverlap) {
+  auto cell = StartTimers([this](ActorContext& context) {
+    const auto round = [this](ActorContext& timer) -> asio::awaitable<void> {
+      Note("begin")(timer);
+      co_await gate_.Wait();
+      Note("end")(timer);
+    };
+    EXPECT_TRUE(context.AfterEach(milliseconds(10), round).ok());
+  });
+  RunFor(milliseconds(15));
+  on_add_ = [this](ActorContext&) { ran_ += "add "; };
+  Outcome outcome = AskAdd(*cell, 1);
+  RunFor(milliseconds(20));
+  EXPECT_EQ(ran_, "begin10 ");
+  gate_.Open();
+  Run();
+  gate_.Open();
+  RunFor(milliseconds(10));
+  EXPECT_EQ(ran_, "begin10 end35 add begin45 ");
+  EXPECT_EQ(counters().timers_run, 2u);
+  cell->Stop(StopMode::kKill);
+  Run();
+  gate_.Open();
+  Run();
+  EXPECT_EQ(ran_, "begin10 end35 add begin45 ") << "it was cancelled";
+  EXPECT_EQ(counters().exceptions, 0u);
+}
+
+TEST_F(ActorTimerTest, ACoroutineThatThrows_RestartsTheActor) {
+  bool first = true;
+  StartTimers([&](ActorContext& context) {
+    const auto fails = [](ActorContext&) -> asio::awaitable<absl::Status> {
+      throw std::runtime_error("tick");
+      co_return absl::OkStatus();
+    };
+    if (!std::exchange(first, false)) return;
+    EXPECT_TRUE(context.Once(milliseconds(5), fails).ok());
+  });
+  RunFor(milliseconds(10));
+  EXPECT_EQ(counters().restarts, 1u);
+}
+
 TEST_F(ActorTimerTest, NeverBesideAHandler_MissedTurnsAreLeftOut) {
   auto cell = StartTimers([this](ActorContext& context) {
     EXPECT_TRUE(context.Every(milliseconds(10), Note("every")).ok());

@@ -13,14 +13,14 @@ using Repeat = ActorTimers::Repeat;
 class ActorTimersTest : public ::testing::Test {
  protected:
   ActorTimer Add(int step, Repeat repeat) {
-    return timers_.Add(now_, milliseconds(step), repeat, [](ActorContext&) {});
+    return timers_.Add(now_, milliseconds(step), repeat, {.plain = [](ActorContext&) {}});
   }
   // Runs all that is due, each for `takes`: their numbers.
   std::string RunDue(milliseconds takes = milliseconds(0)) {
     std::string ran;
     while (std::optional<ActorTimers::Due> due = timers_.Take(now_)) {
       ran += std::to_string(due->id);
-      EXPECT_TRUE(due->function);
+      EXPECT_TRUE(due->function.plain);
       now_ += takes;
       timers_.Done(*std::move(due), now_);
     }

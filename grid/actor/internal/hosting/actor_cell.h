@@ -64,7 +64,7 @@ class ActorCell final : public ResidentBox {
   // For ActorContext and CoroutineActor, on the strand.
 
   absl::StatusOr<ActorTimer> AddTimer(std::chrono::milliseconds step, ActorTimers::Repeat repeat,
-                                      ActorContext::TimerFunction function);
+                                      ActorTimers::Function function);
   bool CancelTimer(ActorTimer timer);
   void StopSelf(StopMode mode) {
     runtime_->stop_self != nullptr ? runtime_->stop_self(mode) : Stop(mode);
@@ -79,6 +79,7 @@ class ActorCell final : public ResidentBox {
   // What there is to do next.
   enum class Next {
     kCoroutine,  // this letter, in a lane
+    kTimer,      // the timer that is due, a coroutine, in a lane
     kIdle,       // nothing: the next letter or alarm wakes us
     kYield,      // the turn of other actors
     kSettle,     // no further letter: the actor stops or restarts
@@ -115,7 +116,9 @@ class ActorCell final : public ResidentBox {
   // The strand: turns (actor_turns.cc).
   void Run();
   NextLetter Advance(size_t& budget);
-  bool RunDueTimer();
+  // False: none is due.
+  bool RunDueTimer(TimePoint now);
+  asio::awaitable<void> RunTimerCoroutine(ActorTimers::Due due);
   void AskTimers();
   // Stops the actor, if nothing has used it for ActorOptions::idle.
   void StopIfIdle();
@@ -125,7 +128,7 @@ class ActorCell final : public ResidentBox {
   // Reads `time` when the handler has ended.
   void RunPlain(Letter& letter, const Actor::PlainBehaviour& behaviour, TurnClock& time);
   Lane NewLane();
-  void StartLane(Letter letter, const Actor::CoroutineBehaviour* behaviour);
+  void StartLane(asio::awaitable<void> coroutine);
   asio::awaitable<void> RunLane(Letter letter, const Actor::CoroutineBehaviour* behaviour);
   void CancelLanes();
   void FlushCounts();

@@ -24,6 +24,11 @@ std::optional<TimePoint> ActorTimers::NextDue() const {
   return order_.begin()->first;
 }
 
+bool ActorTimers::CoroutineIsDue(TimePoint now) const {
+  return !order_.empty() && order_.begin()->first <= now &&
+         timers_.at(order_.begin()->second).function.coroutine != nullptr;
+}
+
 std::optional<ActorTimers::Due> ActorTimers::Take(TimePoint now) {
   if (order_.empty() || order_.begin()->first > now) return std::nullopt;
   const uint64_t id = order_.begin()->second;

@@ -24,7 +24,11 @@ namespace grid::internal {
 
 class ActorTimers {
  public:
-  using Function = ActorContext::TimerFunction;
+  // One of the two is set.
+  struct Function {
+    ActorContext::TimerFunction plain = nullptr;
+    ActorContext::TimerCoroutine coroutine = nullptr;
+  };
   enum class Repeat { kNever, kPeriod, kPause };
 
   // Due `step` from now. kPeriod: then every `step`, counted from when it was due; times that have
@@ -36,11 +40,14 @@ class ActorTimers {
   size_t size() const { return timers_.size(); }
   std::optional<TimePoint> NextDue() const;
 
+  // Whether Take would return a coroutine.
+  bool CoroutineIsDue(TimePoint now) const;
+
   struct Due {
     uint64_t id = 0;
-    Function function = nullptr;
+    Function function = {};
   };
-  // The next one that is due at `now`. One at a time: Done comes before the next Take.
+  // The next one that is due at `now`. It is not due again before Done.
   std::optional<Due> Take(TimePoint now);
   void Done(Due due, TimePoint now);
 

@@ -30,7 +30,10 @@ void ActorCell::Run() {
     NextLetter next = Advance(budget);
     switch (next.next) {
       case Next::kCoroutine:
-        StartLane(*std::move(next.letter), next.behaviour);
+        StartLane(RunLane(*std::move(next.letter), next.behaviour));
+        break;
+      case Next::kTimer:
+        RunDueTimer(runtime_->clock->Now());
         break;
       case Next::kIdle:
         return;
@@ -55,7 +58,10 @@ ActorCell::NextLetter ActorCell::Advance(size_t& budget) {
     if (budget == 0) return {Next::kYield};
     --budget;
     if (alarm) {
-      if (RunDueTimer()) continue;
+      const TimePoint now = runtime_->clock->Now();
+      // Only Run starts a lane: this may be one, which has to end first.
+      if (timers_ != nullptr && timers_->CoroutineIsDue(now)) return {Next::kTimer};
+      if (RunDueTimer(now)) continue;
       // In this order: an alarm that fires now is asked for again.
       alarm_due_.store(false, std::memory_order_release);
       StopIfIdle();
@@ -155,20 +161,36 @@ void ActorCell::RunPlain(Letter& letter, const Actor::PlainBehaviour& behaviour,
   counters.End(time.now() - begun);
 }
 
-bool ActorCell::RunDueTimer() {
+bool ActorCell::RunDueTimer(TimePoint now) {
   if (timers_ == nullptr) return false;
-  std::optional<ActorTimers::Due> due = timers_->Take(runtime_->clock->Now());
+  std::optional<ActorTimers::Due> due = timers_->Take(now);
   if (!due.has_value()) return false;
   if (!Holds()) return true;
   Count(runtime_->counters[&ActorStats::timers_run]);
+  if (due->function.coroutine != nullptr) {
+    StartLane(RunTimerCoroutine(*std::move(due)));
+    return true;
+  }
   ActorContext context(*this, nullptr);
   try {
-    due->function(context);
+    due->function.plain(context);
   } catch (...) {
     OnException("a timer", std::current_exception());
   }
   timers_->Done(*std::move(due), runtime_->clock->Now());
   return true;
+}
+
+asio::awaitable<void> ActorCell::RunTimerCoroutine(ActorTimers::Due due) {
+  ActorContext context(*this, nullptr);
+  try {
+    co_await due.function.coroutine(context);
+  } catch (...) {
+    // An operation that a kill has cancelled is no failure.
+    if (stopping() != Stopping::kKill) OnException("a timer", std::current_exception());
+  }
+  timers_->Done(std::move(due), runtime_->clock->Now());
+  AskTimers();
 }
 
 void ActorCell::AskTimers() {
@@ -187,7 +209,7 @@ void ActorCell::StopIfIdle() {
 }
 
 absl::StatusOr<ActorTimer> ActorCell::AddTimer(milliseconds step, ActorTimers::Repeat repeat,
-                                               ActorContext::TimerFunction function) {
+                                               ActorTimers::Function function) {
   if (step < milliseconds(1) || step > milliseconds(UINT32_MAX)) {
     return absl::InvalidArgumentError("a timer's interval must be 1 ms to 49 days");
   }
@@ -247,14 +269,14 @@ ActorCell::Lane ActorCell::NewLane() {
   return *lanes_.insert(std::make_shared<asio::cancellation_signal>()).first;
 }
 
-void ActorCell::StartLane(Letter letter, const Actor::CoroutineBehaviour* behaviour) {
+void ActorCell::StartLane(asio::awaitable<void> coroutine) {
   const Lane lane = NewLane();
   auto ended = [self = Self(), lane](const std::exception_ptr& thrown) {
     if (thrown != nullptr) self->OnException("a coroutine", thrown);
     self->lanes_.erase(lane);
     self->Run();
   };
-  asio::co_spawn(strand_, RunLane(std::move(letter), behaviour),
+  asio::co_spawn(strand_, std::move(coroutine),
                  asio::bind_cancellation_slot(lane->slot(), std::move(ended)));
 }
 
