@@ -1,9 +1,17 @@
 // Recycled<T>: a default T that reuses the memory of a T which this thread has used before.
 //
-// Recycles std::string, std::vector, std::map, and types with a member Clear(), such as messages of
-// Protocol Buffers. Clear() must leave the value like a new one. Any other T is constructed anew
-// each time. Each thread keeps at most kMaxIdle values of a type. A Recycled may be destroyed on
-// another thread than the one that made it.
+// A value is recycled only if it is known to be reset completely, so that nothing of one caller's
+// request reaches another's. That holds for std::string, std::vector, std::map and messages of
+// Protocol Buffers. Another type can opt in, if its Clear() leaves every field like a new one's:
+//
+//   struct Listing {
+//     static constexpr bool kRecycle = true;
+//     void Clear() { names.clear(); }
+//     std::vector<std::string> names;
+//   };
+//
+// Any other T is constructed each time. Each thread keeps at most kMaxIdle values of a type. A
+// Recycled may be destroyed on another thread than the one that made it.
 #ifndef GRID_HANDLERS_RECYCLED_H_
 #define GRID_HANDLERS_RECYCLED_H_
 
@@ -12,8 +20,11 @@
 #include <map>
 #include <memory>
 #include <string>
+#include <type_traits>
 #include <utility>
 #include <vector>
+
+#include "serialization/codec.h"
 
 namespace grid {
 
@@ -32,10 +43,12 @@ std::vector<T>* ThreadIdle() {
   return gone ? nullptr : &list.values;
 }
 
+// Whether T::Clear() resets a value completely, by the word of T or of its codec. A derived class
+// may have more fields than the Clear() that it inherits knows of, so it does not inherit the word.
 template <typename T>
-inline constexpr bool kEmptiesItself = requires(T& value) {
-  value.Clear();
-};
+concept ClearResets =
+    (T::kRecycle && std::is_same_v<decltype(&T::Clear), void (T::*)()>) ||
+    (T::kRecycle && std::is_same_v<decltype(&T::Clear), void (T::*)() noexcept>) || kClearResets<T>;
 
 template <typename T>
 inline constexpr bool kIsContainer = false;
@@ -49,7 +62,7 @@ inline constexpr bool kIsContainer<std::map<Ts...>> = true;
 }  // namespace internal
 
 template <typename T>
-inline constexpr bool kRecyclable = internal::kEmptiesItself<T> || internal::kIsContainer<T>;
+inline constexpr bool kRecyclable = internal::ClearResets<T> || internal::kIsContainer<T>;
 
 template <std::default_initializable T>
 class Recycled {
@@ -80,7 +93,7 @@ class Recycled<T> {
   ~Recycled() {
     std::vector<std::unique_ptr<T>>* idle = internal::ThreadIdle<std::unique_ptr<T>>();
     if (!keep_ || idle == nullptr || idle->size() == kMaxIdle) return;
-    if constexpr (internal::kEmptiesItself<T>) {
+    if constexpr (internal::ClearResets<T>) {
       value_->Clear();
     } else {
       value_->clear();

@@ -48,7 +48,8 @@ struct Codec;
 //   Decode  sets `value`, which is in its default state before, from the whole of `bytes` (nil: no
 //           payload), and keeps no view of them. kInvalidArgument names the field.
 //
-// Both are called from any thread, several at once.
+// Both are called from any thread, several at once. An exception from either is the error of that
+// call: kInternal, with its what().
 template <typename T>
 concept Encodable = std::default_initializable<T> &&
     requires(const T& value, T& result, Buffer& out, BytesView bytes, const DecodeLimits& limits) {
@@ -63,8 +64,15 @@ concept HasSizeBound = requires(const T& value) {
   { Codec<T>::SizeBound(value) } -> std::convertible_to<size_t>;
 };
 
+namespace internal {
+// True for families of types whose Clear() is known to reset them; see handlers/recycled.h.
+template <typename T>
+inline constexpr bool kClearResets = false;
+}  // namespace internal
+
 // Stands for "nothing to carry" in the types of a typed handler: sent as nil (no payload);
-// whatever arrives is accepted.
+// whatever arrives is accepted. A later release of a program can replace it with a struct, an
+// optional or a message of Protocol Buffers: these read a missing payload as their default value.
 struct NoPayload {};
 
 template <>
@@ -80,13 +88,20 @@ namespace internal {
 // The size of the last value of this type that this thread has encoded.
 template <typename T>
 inline thread_local size_t last_encoded_size = 0;
+
+// For a catch block: the error for the current exception.
+[[gnu::cold]] absl::Status CodecThrew();
 }  // namespace internal
 
 // How many bytes to reserve for `value`: the bound that its codec gives, or a guess.
 template <Encodable T>
 size_t SizeHint(const T& value) {
   if constexpr (HasSizeBound<T>) {
-    return Codec<T>::SizeBound(value);
+    try {
+      return Codec<T>::SizeBound(value);
+    } catch (...) {
+      return 0;  // it is only a hint; Encode reports a value that can't be encoded
+    }
   } else {
     return internal::last_encoded_size<T>;
   }
@@ -103,18 +118,22 @@ concept DecodableValue = !std::is_pointer_v<T> && Encodable<T>;
 
 // Appends `value` to `out`, which is grown once where the size is known.
 template <typename T, internal::OutputOf<T> Out>
-absl::Status Encode(const T& value, Out& out) {
+absl::Status Encode(const T& value, Out& out) try {
   const size_t before = out.size();
   if (const size_t hint = SizeHint(value); hint > 0) out.Reserve(before + hint);
   absl::Status status = Codec<T>::Encode(value, out);
   if constexpr (!HasSizeBound<T>) internal::last_encoded_size<T> = out.size() - before;
   return status;
+} catch (...) {
+  return internal::CodecThrew();
 }
 
 // Sets `value`, which must be in its default state.
 template <internal::DecodableValue T>
-absl::Status Decode(BytesView bytes, T& value, const DecodeLimits& limits = {}) {
+absl::Status Decode(BytesView bytes, T& value, const DecodeLimits& limits = {}) try {
   return Codec<T>::Decode(bytes, value, limits);
+} catch (...) {
+  return internal::CodecThrew();
 }
 
 }  // namespace grid

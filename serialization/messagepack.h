@@ -18,7 +18,8 @@
 // Decoding skips entries of unknown name. Missing fields keep their default. If an entry comes
 // twice, the last one counts. Bytes after the value are ignored. Nil becomes T(), an empty value,
 // unless T is a std::optional or a smart pointer: other languages send nil for values that were
-// never set. An error names the field, as in: field "drives[3]" has the wrong type.
+// never set. A missing payload, as NoPayload sends it, is the default value of a class, an optional
+// or a smart pointer. An error names the field, as in: field "drives[3]" has the wrong type.
 //
 // Only types with a conversion of their own (a member msgpack_unpack written by hand,
 // msgpack::adaptor::convert) are read through msgpack-c's tree of objects.
@@ -69,6 +70,7 @@ struct MessagePackCodec {
   }
 
   static absl::Status Decode(BytesView bytes, T& value, const DecodeLimits& limits) {
+    if (internal::kMayBeAbsent<T> && bytes.empty()) return absl::OkStatus();
     internal::MessagePackDecoder decoder(bytes, limits);
     const internal::MsgpackError error = internal::ReadValue(decoder, value);
     return error == internal::MsgpackError::kOk ? absl::OkStatus() : decoder.Describe(error);

@@ -28,6 +28,11 @@
 
 namespace grid {
 
+namespace internal {
+template <std::derived_from<google::protobuf::MessageLite> T>
+inline constexpr bool kClearResets<T> = true;
+}  // namespace internal
+
 template <std::derived_from<google::protobuf::MessageLite> T>
 struct Codec<T> {
   static size_t SizeBound(const T& value) { return value.ByteSizeLong(); }

@@ -236,13 +236,7 @@ void AnswerWith(ReplyToken& token, std::string_view type, const absl::StatusOr<R
     token.Answer(Buffer());
   } else {
     Buffer bytes = token.NewBuffer(SizeHint(*answer));
-    absl::Status encoded;
-    try {
-      encoded = Encode(*answer, bytes);
-    } catch (...) {
-      token.FailEncoding(type, absl::InternalError("an exception"));  // as NewBuffer demands
-      throw;
-    }
+    const absl::Status encoded = Encode(*answer, bytes);
     if (!encoded.ok()) return token.FailEncoding(type, encoded);
     token.Answer(std::move(bytes));
   }

@@ -104,6 +104,17 @@ struct PartsOf<std::tuple<T...>> {
   using type = std::tuple<T...>;
 };
 
+// Types whose default value says "nothing was given", and so stands for a missing payload. For a
+// number or a string it would be a value that the sender never chose.
+template <typename T>
+inline constexpr bool kMayBeAbsent = kPacksItself<T>;
+template <typename T>
+inline constexpr bool kMayBeAbsent<std::optional<T>> = true;
+template <typename T>
+inline constexpr bool kMayBeAbsent<std::unique_ptr<T>> = true;
+template <typename T>
+inline constexpr bool kMayBeAbsent<std::shared_ptr<T>> = true;
+
 // True for types for which a program specialises msgpack::adaptor. Such a specialisation hides the
 // one that msgpack-c derives from its older interface.
 template <typename T>

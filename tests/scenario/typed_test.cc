@@ -33,6 +33,7 @@ struct OtherRequest {
 struct Batch {
   std::vector<std::string> items;
   int number = 7;
+  static constexpr bool kRecycle = true;
   void Clear() {
     items.clear();
     number = 7;

@@ -236,9 +236,10 @@ TEST_F(ActorCellTest, ACodecThatThrows_AnswersAtOnce_ThoughTheReplyIsKept) {
   Outcome outcome = Ask(*cell, kType, Add{});
   Run();
   ASSERT_TRUE(kept.has_value());
-  EXPECT_THROW((*kept)(Unencodable{.throws = true}), std::runtime_error);
+  (*kept)(Unencodable{.throws = true});
   EXPECT_FALSE(*kept);
   EXPECT_EQ(outcome.code(), absl::StatusCode::kInternal);
+  EXPECT_THAT(outcome.text(), HasSubstr("out of order"));
 }
 
 TEST_F(ActorCellTest, ARequestThatIsDropped_IsAnsweredAtOnce) {
