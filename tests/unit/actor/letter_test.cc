@@ -97,7 +97,7 @@ TEST(LetterTest, ReadsWhatItIs_AndNothingElse) {
   EXPECT_EQ(letter.Read(kAdd)->by, 3);
   const absl::Status wrong = letter.Read(kEcho).status();
   EXPECT_EQ(wrong.code(), absl::StatusCode::kInvalidArgument);
-  EXPECT_THAT(std::string(wrong.message()), HasSubstr("\"test.add\" is no \"test.echo\""));
+  EXPECT_THAT(std::string(wrong.message()), HasSubstr("\"test.add\" is not of type \"test.echo\""));
 }
 
 TEST(LetterTest, WhatCantBeRead_NamesTheField) {

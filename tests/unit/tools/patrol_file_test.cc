@@ -55,7 +55,7 @@ TEST(PatrolFileTest, ErrorsNameFileLineAndField) {
   EXPECT_EQ(ErrorOf("kind: a/b\n"), "f.yaml:1: not a list of kinds");
   EXPECT_EQ(ErrorOf(good + "- text\n"), "f.yaml:3: not a map with kind and count");
   EXPECT_EQ(ErrorOf(good + "- kind: a\n  count: 1\n"),
-            "f.yaml:3: kind: a path of two segments or more");
+            "f.yaml:3: kind: must be a path of two segments or more");
   EXPECT_TRUE(ErrorOf("- kind: a/b c\n  count: 1\n").starts_with("f.yaml:1: kind: "))
       << ErrorOf("- kind: a/b c\n  count: 1\n");
   EXPECT_EQ(ErrorOf("- count: 1\n"), "f.yaml:1: kind: missing");
