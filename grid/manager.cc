@@ -7,6 +7,7 @@
 #include "grid/internal/manager_core.h"
 #include "grid/internal/peer.h"
 #include "grid/runtime/handshake.h"
+#include "handlers/background.h"
 
 namespace grid {
 namespace {
@@ -37,8 +38,19 @@ Manager::~Manager() {
     KeepInherited(std::move(core_));
     return;
   }
-  Stop();
-  core_->Clear();
+  if (!core_->OnOwnThread()) {
+    Stop();
+    core_->Clear();
+    return;
+  }
+  // A thread can't wait for itself, so the rest follows when the manager has stopped.
+  core_->StopAsync([core = core_] {
+    const auto finish = [core] {
+      core->Join();
+      core->Clear();
+    };
+    core->OnOwnThread() ? internal::RunInBackground(finish) : finish();
+  });
 }
 
 absl::Status Manager::Start() { return core_->Start(); }
@@ -61,12 +73,13 @@ void Manager::Stop() {
   core_->Join();
 }
 
+// These two keep the core: `stopped` may destroy the Manager before they return.
 void Manager::StopAsync(absl::AnyInvocable<void()> stopped) {
-  core_->StopAsync(std::move(stopped));
+  std::shared_ptr(core_)->StopAsync(std::move(stopped));
 }
 
 void Manager::Drain(std::chrono::milliseconds limit, absl::AnyInvocable<void()> stopped) {
-  core_->Drain(limit, std::move(stopped));
+  std::shared_ptr(core_)->Drain(limit, std::move(stopped));
 }
 
 absl::Status Manager::AddPeer(const std::string& host) { return core_->AddPeer(host); }

@@ -10,10 +10,11 @@
 //   started = manager.Listen().status();              // or a SharedListener, or Serve
 //   grid::Connection peer = manager.Connection("http://127.0.0.1:9002");
 //
-// Thread safety: every function may be called from any thread, also from handlers and completions,
-// with one exception: Stop and the destructor wait for the I/O and worker threads, and so must not
-// be called on one of them. A program that runs everything on one thread of its own uses StopAsync
-// first.
+// Thread safety: every function may be called from any thread, also from handlers and completions.
+// Stop and the destructor wait until everything has ended, except on the manager's own I/O and
+// worker threads: there they only begin the stop, and the manager finishes it by itself. So a
+// Manager may be destroyed in one of its completions, or in `stopped`. A program that runs
+// everything on one thread of its own uses StopAsync to learn when the stop is complete.
 //
 // A Manager belongs to the process that starts it. In a child that is forked later, functions that
 // can fail do so at once with kFailedPrecondition, and the others do nothing: make a Manager after
@@ -69,9 +70,12 @@ class Manager final : public Registrar {
   // fails, the manager has been stopped.
   absl::StatusOr<uint16_t> StartListening(const std::string& address = {});
 
-  // Ends everything: running calls complete with "disconnected", handlers' contexts are cancelled,
-  // connections close, handlers that run are waited for. Idempotent. Registered handlers,
-  // Connections and Streams may be used afterwards; they answer with a status.
+  // Ends everything. Our calls complete with "disconnected", and connections close. Calls of peers
+  // that have not started are dropped; the contexts of the others are cancelled, and coroutines are
+  // cancelled through their cancellation slot. Waits for the handlers that still run, and names them
+  // in the log after a second. Does not wait for a Stream or SingleReply that the program keeps.
+  // Idempotent. Connections, Streams and replies may be used afterwards; they have no effect, or
+  // return a status.
   void Stop();
   // The same without waiting: `stopped` is called once everything has ended, on the thread that
   // ended last (at once if nothing was running). The host program's own io_contexts must run until

@@ -20,7 +20,7 @@ constexpr FieldMetric<ConnectionStats> kConnection[] = {
     {{"merged_in", kCounter, "Messages received inside a Merged"}, &ConnectionStats::merged_in},
     {{"merged_out", kCounter, "Messages sent inside a Merged"}, &ConnectionStats::merged_out},
     {{"writes", kCounter, "WebSocket messages written"}, &ConnectionStats::writes},
-    {{"outgoing_requests", kGauge, "Requests waiting for an answer"},
+    {{"outgoing_requests", kGauge, "Requests waiting for a response"},
      &ConnectionStats::outgoing_requests},
     {{"incoming_requests", kGauge, "Requests being served"}, &ConnectionStats::incoming_requests},
     {{"outgoing_streams", kGauge, "Streams opened to the peer"},
@@ -33,14 +33,16 @@ constexpr FieldMetric<ConnectionStats> kConnection[] = {
      &ConnectionStats::saved_bytes_in},
     {{"saved_bytes_out", kCounter, "Bytes that compression saved of payloads sent"},
      &ConnectionStats::saved_bytes_out},
-    {{"compression_skipped", kCounter, "Payloads sent as they are as compression saved too little"},
+    {{"compression_skipped", kCounter,
+      "Payloads sent uncompressed because compression saved too little"},
      &ConnectionStats::compression_skipped},
-    {{"resets", kCounter, "Requests and streams that the peer gave up while they ran"},
+    {{"resets", kCounter, "Requests and streams that the peer cancelled while they ran"},
      &ConnectionStats::resets},
     {{"drained", kCounter, "Requests and streams of the peer that ended in a drain"},
      &ConnectionStats::drained},
-    {{"peer_draining", kGauge, "1 while the peer drains"}, &ConnectionStats::peer_draining},
-    {{"same_name", kGauge, "1 while the peer refuses us, as another process has our name"},
+    {{"peer_draining", kGauge, "1 while the peer is draining"}, &ConnectionStats::peer_draining},
+    {{"same_name", kGauge,
+      "1 while the peer refuses this node because another process has its name"},
      &ConnectionStats::same_name},
     {{"output_bytes", kGauge, "Bytes encoded and not yet written"}, &ConnectionStats::output_bytes},
     {{"connects", kCounter, "Connections established"}, &ConnectionStats::connects},
@@ -53,30 +55,30 @@ constexpr MetricFamily kRoundTrip{"round_trip_seconds", kGauge,
                                   "Round trip of the last answered connection ping"};
 constexpr MetricFamily kSincePong{"since_last_pong_seconds", kGauge,
                                   "Time since the last pong; missing before the first"};
-constexpr MetricFamily kDrops{"drops", kCounter,
-                              "What was dropped, refused or ignored, and how connections ended"};
-constexpr MetricFamily kRefused{"refused", kCounter, "Incoming connections turned down"};
-constexpr MetricFamily kCertificateDays{"certificate_days", kGauge,
-                                        "Days until our certificate ends; missing without one"};
+constexpr MetricFamily kDrops{
+    "drops", kCounter, "Dropped, refused or ignored messages and closed connections, by reason"};
+constexpr MetricFamily kRefused{"refused", kCounter, "Incoming connections refused"};
+constexpr MetricFamily kCertificateDays{
+    "certificate_days", kGauge, "Days until this node's certificate expires; missing without one"};
 
 // Families of their own: as one more peer they would count a client twice in a sum of rates.
 constexpr FieldMetric<ConnectionStats> kFormerClients[] = {
-    {{"former_clients_connects", kCounter, "Connections of clients that have gone"},
+    {{"former_clients_connects", kCounter, "Connections of disconnected clients"},
      &ConnectionStats::connects},
-    {{"former_clients_bytes_in", kCounter, "Bytes received from clients that have gone"},
+    {{"former_clients_bytes_in", kCounter, "Bytes received from disconnected clients"},
      &ConnectionStats::bytes_in},
-    {{"former_clients_bytes_out", kCounter, "Bytes sent to clients that have gone"},
+    {{"former_clients_bytes_out", kCounter, "Bytes sent to disconnected clients"},
      &ConnectionStats::bytes_out},
 };
 constexpr MetricFamily kFormerDrops{"former_clients_drops", kCounter,
-                                    "Drops of clients that have gone"};
+                                    "Drops of disconnected clients"};
 
 constexpr FieldMetric<ManagerStats> kManager[] = {
     {{"accepted", kCounter, "Upgraded incoming connections"}, &ManagerStats::accepted},
     {{"handshakes_pending", kGauge, "Incoming connections in their handshake"},
      &ManagerStats::handshakes_pending},
     {{"clients", kGauge, "Clients that are connected"}, &ManagerStats::clients},
-    {{"draining", kGauge, "1 while this node drains"}, &ManagerStats::draining},
+    {{"draining", kGauge, "1 while this node is draining"}, &ManagerStats::draining},
     {{"worker_queue", kGauge, "Handlers waiting for a worker"}, &ManagerStats::worker_queue},
     {{"worker_threads", kGauge, "Threads for handlers that may block"},
      &ManagerStats::worker_threads},
@@ -91,38 +93,44 @@ constexpr FieldMetric<ManagerStats> kManager[] = {
      &ManagerStats::buffers_allocated},
     {{"buffers_refused", kCounter, "Buffers refused: max_buffered_bytes"},
      &ManagerStats::buffers_refused},
+    {{"callback_exceptions", kCounter, "Exceptions of completions and callbacks that were logged"},
+     &ManagerStats::callback_exceptions},
 };
 
 // Named after the conventions of OpenTelemetry where they have a name.
 constexpr HandlerFamilies kServed = {
     .fields = {{
-        {{"rpc_server_calls", kCounter, "Calls of our handlers"}, &HandlerStats::calls},
-        {{"rpc_server_running", kGauge, "Calls that our handlers serve"}, &HandlerStats::running},
-        {{"rpc_server_request_bytes", kCounter, "Bytes of payload that came with calls"},
+        {{"rpc_server_calls", kCounter, "Calls served"}, &HandlerStats::calls},
+        {{"rpc_server_running", kGauge, "Calls being served"}, &HandlerStats::running},
+        {{"rpc_server_request_bytes", kCounter, "Request bytes received"},
          &HandlerStats::request_bytes},
-        {{"rpc_server_response_bytes", kCounter, "Bytes of payload that our handlers sent"},
+        {{"rpc_server_response_bytes", kCounter, "Response bytes sent"},
          &HandlerStats::response_bytes},
     }},
-    .errors = {"rpc_server_errors", kCounter, "Calls of our handlers that failed"},
+    .errors = {"rpc_server_errors", kCounter, "Served calls that failed"},
     .duration = {"rpc_server_call_duration_seconds", kGauge,
                  "Time from the arrival of a call to its end"},
     .queued = {"rpc_server_queue_duration_seconds", kGauge, "Time that a call waited for a worker"},
     .in_handler = {"rpc_server_handler_duration_seconds", kGauge, "Time of a call in its handler"},
+    .shed = {"rpc_server_shed", kCounter, "Calls dropped or rejected before their handler started"},
+    .waiting = {"rpc_server_waiting", kGauge, "Calls that wait in the scheduler"},
+    .concurrency_limit = {"rpc_server_concurrency_limit", kGauge,
+                          "Calls that may run at a time; 0 without a limit"},
 };
 constexpr HandlerFamilies kCalled = {
     .fields = {{
-        {{"rpc_client_calls", kCounter, "Calls that we made"}, &HandlerStats::calls},
-        {{"rpc_client_running", kGauge, "Calls of ours that are under way"},
-         &HandlerStats::running},
-        {{"rpc_client_request_bytes", kCounter, "Bytes of payload that went with calls"},
+        {{"rpc_client_calls", kCounter, "Outgoing calls"}, &HandlerStats::calls},
+        {{"rpc_client_running", kGauge, "Outgoing calls in flight"}, &HandlerStats::running},
+        {{"rpc_client_request_bytes", kCounter, "Request bytes sent"},
          &HandlerStats::request_bytes},
-        {{"rpc_client_response_bytes", kCounter, "Bytes of payload that our calls have brought"},
+        {{"rpc_client_response_bytes", kCounter, "Response bytes received"},
          &HandlerStats::response_bytes},
     }},
-    .errors = {"rpc_client_errors", kCounter, "Calls that we made and that failed"},
+    .errors = {"rpc_client_errors", kCounter, "Outgoing calls that failed"},
     .duration = {"rpc_client_call_duration_seconds", kGauge,
                  "Time from the sending of a call to its end"},
     .queued = {},
+    .shed = {"rpc_client_shed", kCounter, "Retries that the retry budget has prevented"},
 };
 
 double Seconds(std::chrono::nanoseconds time) {
@@ -153,16 +161,26 @@ void ExportHandlers(const HandlerFamilies& families, const std::vector<HandlerSt
       labels.push_back({{{"kind", of.kind}, {"message_type", of.message_type}}});
     }
   }
-  for (const auto& [family, value] : families.fields) {
+  const auto field = [&](const MetricFamily& family, uint64_t HandlerStats::*value) {
+    if (family.name.empty()) return;
     sink.Begin(family);
     for (size_t i = 0; i < handlers.size(); ++i) sink.Sample(family, labels[i], handlers[i].*value);
-  }
-  sink.Begin(families.errors);
-  for (size_t i = 0; i < handlers.size(); ++i) {
-    for (const auto& [status, count] : handlers[i].errors) {
-      sink.Sample(families.errors, {labels[i][0], labels[i][1], {"error_type", status}}, count);
+  };
+  for (const auto& [family, value] : families.fields) field(family, value);
+  field(families.waiting, &HandlerStats::waiting);
+  field(families.concurrency_limit, &HandlerStats::concurrency_limit);
+  const auto counts = [&](const MetricFamily& family, std::string_view label,
+                          std::map<std::string, uint64_t> HandlerStats::*by_value) {
+    if (family.name.empty()) return;
+    sink.Begin(family);
+    for (size_t i = 0; i < handlers.size(); ++i) {
+      for (const auto& [value, count] : handlers[i].*by_value) {
+        sink.Sample(family, {labels[i][0], labels[i][1], {label, value}}, count);
+      }
     }
-  }
+  };
+  counts(families.errors, "error_type", &HandlerStats::errors);
+  counts(families.shed, "reason", &HandlerStats::shed);
   const auto histogram = [&](const MetricFamily& family, Durations HandlerStats::*durations) {
     if (family.name.empty()) return;
     sink.BeginHistogram(family);

@@ -92,6 +92,7 @@ void ExportCounts(const MetricFamily& family, std::string_view label,
 struct HandlerFamilies {
   std::array<FieldMetric<HandlerStats>, 4> fields;
   MetricFamily errors, duration, queued, in_handler = {};  // a histogram without a name is left out
+  MetricFamily shed = {}, waiting = {}, concurrency_limit = {};  // the same
 };
 void ExportHandlers(const HandlerFamilies& families, const std::vector<HandlerStats>& handlers,
                     MetricsSink& sink);

@@ -42,11 +42,13 @@ struct Limits {
   size_t max_output_bytes = size_t{64} << 20;
   // Requests and streams in flight on one connection, in each direction.
   uint32_t max_inflight = 100'000;
-  // Requests and new streams that wait for a worker, per manager; further ones are rejected.
+  // Requests and new streams that wait for a worker, per manager; beyond it calls of the peer with
+  // the longest backlog are rejected.
   size_t max_worker_queue = 100'000;
   // Threads for handlers of the worker pool, per manager: worker_threads, and those that are added
-  // while handlers block (see worker_threads). If long handlers keep all of them, others wait,
-  // which is logged and counted. 1 to 32768; a value below worker_threads means worker_threads.
+  // while handlers block (see worker_threads). One handler can't take the last eighth of them, unless
+  // that would leave it fewer than worker_threads. Calls that have to wait for a thread for this
+  // reason are logged and counted. 1 to 32768; a value below worker_threads means worker_threads.
   size_t max_worker_threads = 512;
   // Incoming connections whose handshake has not finished, per listener; further ones are closed at
   // once.
@@ -54,6 +56,7 @@ struct Limits {
   // Bytes held in buffers, per manager: requests that wait for or run on a worker or a coroutine,
   // stream messages not yet read, and output. Beyond it incoming requests are rejected and streams
   // that receive more end with kResourceExhausted; what we send ourselves has its own limits.
+  // One peer may hold four times the bytes that are still free.
   size_t max_buffered_bytes = size_t{1} << 30;
   // Sum of the byte windows (StreamWindow) of all streams on one connection. A window gets at most
   // half of what is left, at first and when it grows, but never less than 4 KiB. Applies where both
@@ -63,8 +66,10 @@ struct Limits {
   size_t max_waiting = 10'000;
   // Clients (ManagerOptions::client) that are connected, per manager; further ones are refused.
   size_t max_clients = 1'000;
-  // Running calls that a peer may cancel on one connection: at once, and per second in the long
-  // run. Beyond it the connection is dropped, as it makes us work for nothing.
+  // A peer may cancel any number of calls. But while a handler still runs max_resets calls that one
+  // peer cancelled over a second ago, that peer's further calls to it are rejected.
+  // A peer that breaks the protocol on more than max_resets streams at once, or on more than
+  // resets_per_second in the long run, loses its connection.
   uint32_t max_resets = 10'000;
   uint32_t resets_per_second = 1'000;
 };
@@ -97,7 +102,8 @@ struct ExtensionOptions {
   bool status = true;
   // Payloads of more bytes are sent in fragments, so that they don't hold up other messages, and
   // priorities take effect (handlers/priority.h). 1 KiB to 16 MiB; 0: off. Capped at
-  // max_message_bytes less 1 KiB; off if max_message_bytes is below 128 KiB.
+  // max_message_bytes less 1 KiB; off if max_message_bytes is below 128 KiB. Bytes that have gathered
+  // in the socket of a slow receiver can't be overtaken.
   uint32_t fragment_bytes = 64 << 10;
   // Payloads are compressed with zstd where a call or handler asks for it (handlers/compression.h),
   // at the lower of this level and the peer's. 1 (fast) to 12; 0: off in both directions.
@@ -142,11 +148,11 @@ struct ManagerOptions {
   // Threads that own connections; 1 to 256. Ignored with `io_contexts`.
   int io_threads = 1;
   // How long an I/O thread of the manager's own polls for more work before it blocks; 0 to 1 ms.
-  // Ignored with `io_contexts`. Under load it saves every round trip the time of waking threads,
-  // some 35 µs each way, and costs up to one core per I/O thread. A thread that polls in vain gives
-  // it up, and polling for over 100 µs takes at most an eleventh of the time, so an idle manager
-  // uses little more CPU time than with 0. Worth setting (50 µs to 200 µs) if both hosts have a
-  // spare core for each I/O thread.
+  // Ignored with `io_contexts`. Polling can save a round trip the time that waking a thread takes,
+  // and costs up to one core per I/O thread. A thread that polls in vain stops doing so, and
+  // polling for over 100 µs takes at most an eleventh of the time, so an idle manager uses little
+  // more CPU time than with 0. Try 50 µs to 200 µs, and only if both hosts have a spare core for
+  // each I/O thread: on a shared core a polling thread delays the next one for a whole time slice.
   std::chrono::microseconds poll_budget{0};
   // Threads for handlers registered with RunOn::kWorkerPool, and for stream handlers that are plain
   // functions; 1 to 4096. When a handler takes longer than 10 ms while others wait, the pool adds a
@@ -176,7 +182,8 @@ struct ManagerOptions {
   // Where handlers of the worker pool run instead of the manager's own threads. It must run what is
   // posted to it until Stop has returned (or StopAsync has called `stopped`), on threads that run
   // none of the io_contexts, if any handler blocks. It needs a thread for each handler that may
-  // block at the same time, and some for the others: the manager adds none.
+  // block at the same time, and some for the others: the manager adds none. It does not know
+  // their number either, so a handler that may get stuck needs HandlerLimits::max_concurrent.
   // ManagerStats::worker_queue counts the handlers that wait.
   boost::asio::any_io_executor worker_executor = {};
 

@@ -65,6 +65,12 @@ struct HandlerStats {
   std::string kind = {}, message_type = {};
   // Of calls that we serve: the duration without the wait for a worker.
   Durations in_handler = {};
+  // Calls that were dropped or rejected before their handler started, by reason ("expired",
+  // "cannot-meet-deadline", …); of calls that we make, retries that the budget has prevented.
+  std::map<std::string, uint64_t> shed = {};
+  // Gauges, of calls that we serve: those that wait in the scheduler, and how many may run at a time
+  // by HandlerLimits or the adaptive limit (0: neither applies).
+  uint64_t waiting = 0, concurrency_limit = 0;
 };
 
 struct ManagerStats {
@@ -79,7 +85,7 @@ struct ManagerStats {
   uint64_t draining = 0;                         // gauge: 1 since Manager::Drain
   uint64_t worker_queue = 0;                     // gauge
   uint64_t worker_threads = 0;                   // gauge: of our own
-  // Times that handlers began to wait because long ones kept all of max_worker_threads.
+  // Times that handlers began to wait because long ones kept all the threads that they may use.
   uint64_t workers_exhausted = 0;
   // The Manager's own pool of buffers.
   uint64_t buffer_bytes_in_use = 0;    // gauge
@@ -94,6 +100,8 @@ struct ManagerStats {
   std::vector<HandlerStats> served = {}, called = {};
   // The sums of all clients that have gone: the part of `total` that is not in `peers`.
   ConnectionStats former_clients = {};
+  // Exceptions of completions and callbacks that were caught on the manager's own I/O threads.
+  uint64_t callback_exceptions = 0;
 };
 
 }  // namespace grid

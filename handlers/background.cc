@@ -12,6 +12,7 @@
 #include <utility>
 
 #include "absl/base/thread_annotations.h"
+#include "handlers/internal/user_code.h"
 
 namespace grid::internal {
 namespace {
@@ -42,7 +43,7 @@ class Background {
       absl::AnyInvocable<void()> function = std::move(waiting_.front());
       waiting_.pop_front();
       lock.unlock();
-      function();
+      RunCallback(nullptr, function);
       function = nullptr;
       lock.lock();
     }

@@ -3,7 +3,9 @@
 //
 // The handler is called once, through its associated executor; on the I/O thread itself that is a
 // plain call. Its memory comes from its associated allocator, by default a RecyclingAllocator:
-// nothing is allocated per operation once warm.
+// nothing is allocated per operation once warm. Until then the operation counts as outstanding work
+// of that executor. An exception from the handler is not passed to the code that completes it; see
+// handlers/internal/user_code.h.
 //
 // A Result may refer to memory that is valid only while it is being completed with. It then has a
 // member function Unborrow, which is called if the handler may run later than that.
@@ -128,9 +130,7 @@ class CompletionOperationFor final : public CompletionOperation<Result> {
     });
   }
   // What asio::dispatch does there, without moving the handler and the result into a function.
-  void DispatchTo(const asio::system_executor&, Result&& result) noexcept {
-    Take()(std::move(result));
-  }
+  void DispatchTo(const asio::system_executor&, Result&& result) { Take()(std::move(result)); }
 
   Handler handler_;
 };
@@ -143,7 +143,9 @@ class ReadyCompletion {
   explicit ReadyCompletion(internal::ReadyOperation* operation) : operation_(operation) {}
 
   // As Completion::Complete.
-  void Run(asio::io_context* io) { operation_.release()->Run(io); }
+  void Run(asio::io_context* io) {
+    internal::RunCallback(io, [&] { operation_.release()->Run(io); });
+  }
   // As Completion::Post.
   void Post() { operation_.release()->Post(); }
 
@@ -159,8 +161,8 @@ class Completion {
   template <typename Handler>
   requires(!std::is_same_v<std::decay_t<Handler>, Completion>) explicit Completion(
       Handler&& handler)
-      : operation_(internal::CompletionOperationFor<std::decay_t<Handler>, Result>::New(
-            std::forward<Handler>(handler))) {}
+      : operation_(internal::CompletionOperationFor<internal::CountedAsWork<Handler>, Result>::New(
+            internal::CountingAsWork(std::forward<Handler>(handler)))) {}
 
   explicit operator bool() const { return operation_ != nullptr; }
   // The slot through which the caller cancels the operation; may be unconnected.
@@ -173,9 +175,9 @@ class Completion {
   void Complete(asio::io_context* io, Result result) { CompleteFrom(io, result); }
   // The same with one move less. `result` must outlive the call, and may be moved from.
   void CompleteFrom(asio::io_context* io, Result& result) {
-    operation_.release()->Complete(io, std::move(result));
+    internal::RunCallback(io, [&] { operation_.release()->Complete(io, std::move(result)); });
   }
-  void operator()(Result result) { operation_.release()->Complete(nullptr, std::move(result)); }
+  void operator()(Result result) { CompleteFrom(nullptr, result); }
   // Posts the handler to its associated executor, by default the system executor. Any thread.
   void Post(Result result) { With(std::move(result)).Post(); }
   // Calls the handler when the ReadyCompletion is run; never, if that is dropped.

@@ -10,6 +10,7 @@
 
 #include "absl/container/inlined_vector.h"
 #include "handlers/internal/status_text.h"
+#include "handlers/internal/user_code.h"
 #include "handlers/recycling_new.h"
 
 namespace grid {
@@ -53,7 +54,7 @@ void RequestContext::Watchers::Add(Callbacks& callbacks, const std::atomic<bool>
 void RequestContext::Watchers::Run(Callback callback, std::unique_lock<std::mutex>& lock) {
   runners.push_back(std::this_thread::get_id());
   lock.unlock();
-  callback();
+  internal::RunCallback(nullptr, callback);
   callback = nullptr;  // what it owns is gone too before Finish returns
   lock.lock();
   runners.erase(std::find(runners.begin(), runners.end(), std::this_thread::get_id()));

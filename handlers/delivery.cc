@@ -62,6 +62,10 @@ bool IsSafeToRetry(const absl::Status& status) {
   return delivery == Delivery::kNotSent || delivery == Delivery::kRejected;
 }
 
+bool IsOverload(const absl::Status& status) {
+  return absl::IsResourceExhausted(status) && DeliveryOf(status) == Delivery::kRejected;
+}
+
 absl::Status DisconnectedError(std::string_view detail, Delivery delivery) {
   return WithDelivery(
       absl::UnavailableError(

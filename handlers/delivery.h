@@ -47,6 +47,9 @@ bool IsRemote(const absl::Status& status);
 // True for kNotSent and kRejected: the handler did not run.
 bool IsSafeToRetry(const absl::Status& status);
 
+// True for a call that a limit or the scheduler has rejected: kResourceExhausted and kRejected.
+bool IsOverload(const absl::Status& status);
+
 // The status of calls and streams that fail because the connection is lost or missing:
 // kUnavailable, with a message that starts with "disconnected".
 [[gnu::cold]] absl::Status DisconnectedError(std::string_view detail, Delivery delivery);

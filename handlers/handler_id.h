@@ -4,6 +4,7 @@
 
 #include <compare>
 #include <cstdint>
+#include <string_view>
 
 namespace grid {
 
@@ -21,13 +22,25 @@ class HandlerId {
   constexpr explicit HandlerId(int value)
       : value_(static_cast<uint16_t>(value > 0 && value <= kMax ? value : 0)) {}
 
+  // For an id that was derived from the name of a method, and that another method may have as well.
+  // A server refuses a call with kUnimplemented if both ends name a method, and the names differ.
+  constexpr HandlerId(int value, std::string_view method) : HandlerId(value) {
+    uint32_t hash = 0x811c9dc5;  // FNV-1a
+    for (const char c : method) hash = (hash ^ static_cast<unsigned char>(c)) * 0x01000193;
+    fingerprint_ = hash == 0 ? 1 : hash;
+  }
+
   constexpr bool valid() const { return value_ != 0; }
   constexpr uint16_t value() const { return value_; }
+  // A hash of the method's name; 0: none. Comparisons ignore it.
+  constexpr uint32_t fingerprint() const { return fingerprint_; }
 
-  friend constexpr auto operator<=>(HandlerId, HandlerId) = default;
+  friend constexpr bool operator==(HandlerId a, HandlerId b) { return a.value_ == b.value_; }
+  friend constexpr auto operator<=>(HandlerId a, HandlerId b) { return a.value_ <=> b.value_; }
 
  private:
   uint16_t value_;
+  uint32_t fingerprint_ = 0;
 };
 
 }  // namespace grid

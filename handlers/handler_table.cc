@@ -10,16 +10,6 @@
 namespace grid {
 namespace {
 
-// "handler 9" or `handler 9 on subroute "a/b"`, for statuses.
-std::string Describe(const HandlerEntry& entry) {
-  std::string text = absl::StrCat("handler ", entry.id.value());
-  if (!entry.subroute.empty()) {
-    absl::StrAppend(&text, " on subroute \"", absl::CHexEscape(entry.subroute.substr(0, 200)),
-                    "\"");
-  }
-  return text;
-}
-
 bool HasFunction(const HandlerEntry& entry) {
   return std::visit([](const auto& function) { return static_cast<bool>(function); },
                     entry.function);
@@ -28,27 +18,31 @@ bool HasFunction(const HandlerEntry& entry) {
 absl::Status Validate(const HandlerEntry& entry, const DictionaryIds& dictionaries) {
   if (!entry.id.valid()) {
     return absl::InvalidArgumentError(
-        absl::StrCat(Describe(entry), ": the handler id must be 1 to ", HandlerId::kMax));
+        absl::StrCat(entry.Describe(), ": the handler id must be 1 to ", HandlerId::kMax));
   }
   if (entry.subroute.size() > Registrar::kMaxSubroute) {
-    return absl::InvalidArgumentError(absl::StrCat(Describe(entry), ": the subroute has ",
+    return absl::InvalidArgumentError(absl::StrCat(entry.Describe(), ": the subroute has ",
                                                    entry.subroute.size(), " bytes, more than ",
                                                    Registrar::kMaxSubroute));
   }
   if (!HasFunction(entry)) {
-    return absl::InvalidArgumentError(absl::StrCat(Describe(entry), ": the function is empty"));
+    return absl::InvalidArgumentError(absl::StrCat(entry.Describe(), ": the function is empty"));
   }
   if (entry.is_stream() && entry.out_capacity == 0) {
     return absl::InvalidArgumentError(
-        absl::StrCat(Describe(entry), ": out_capacity must be at least 1"));
+        absl::StrCat(entry.Describe(), ": out_capacity must be at least 1"));
   }
   if (entry.is_stream() && (entry.window.messages == 0 || entry.window.bytes == 0)) {
     return absl::InvalidArgumentError(
-        absl::StrCat(Describe(entry), ": the window must hold a message and a byte"));
+        absl::StrCat(entry.Describe(), ": the window must hold a message and a byte"));
+  }
+  if (entry.limits.max_concurrent == 0) {
+    return absl::InvalidArgumentError(
+        absl::StrCat(entry.Describe(), ": limits.max_concurrent must be at least 1"));
   }
   if (const uint32_t id = entry.compression.dictionary; id != 0 && !dictionaries.contains(id)) {
-    return absl::InvalidArgumentError(absl::StrCat(Describe(entry), ": there is no dictionary ", id,
-                                                   " among ManagerOptions::dictionaries"));
+    return absl::InvalidArgumentError(absl::StrCat(entry.Describe(), ": there is no dictionary ",
+                                                   id, " among ManagerOptions::dictionaries"));
   }
   return absl::OkStatus();
 }
@@ -60,7 +54,8 @@ HandlerEntry MakeEntry(SingleSpec spec, RunOn run_on, decltype(HandlerEntry::fun
           .priority = spec.priority,
           .compression = spec.compression,
           .function = std::move(function),
-          .types = std::move(spec.types)};
+          .types = std::move(spec.types),
+          .limits = spec.limits};
 }
 
 HandlerEntry MakeEntry(StreamSpec spec, RunOn run_on, decltype(HandlerEntry::function) function) {
@@ -74,10 +69,19 @@ HandlerEntry MakeEntry(StreamSpec spec, RunOn run_on, decltype(HandlerEntry::fun
           .compression = spec.compression,
           .read_pieces = spec.read_pieces,
           .function = std::move(function),
-          .types = std::move(spec.types)};
+          .types = std::move(spec.types),
+          .limits = spec.limits};
 }
 
 }  // namespace
+
+std::string HandlerEntry::Describe() const {
+  std::string text = absl::StrCat("handler ", id.value());
+  if (!subroute.empty()) {
+    absl::StrAppend(&text, " on subroute \"", absl::CHexEscape(subroute.substr(0, 200)), "\"");
+  }
+  return text;
+}
 
 absl::Status HandlerTable::RegisterSingle(SingleSpec spec, SingleFunction function) {
   const RunOn run_on = spec.run_on;
@@ -112,17 +116,22 @@ absl::Status HandlerTable::Add(Spec spec, RunOn run_on, Function function) {
   subroutes.erase(std::unique(subroutes.begin(), subroutes.end()), subroutes.end());
 
   HandlerEntry entry = MakeEntry(std::move(spec), run_on, std::move(function));
-  std::vector<std::unique_ptr<const HandlerEntry>> added;
+  std::vector<std::unique_ptr<HandlerEntry>> added;
   for (std::string& subroute : subroutes) {
     entry.subroute = std::move(subroute);
     if (absl::Status valid = Validate(entry, dictionaries_); !valid.ok()) return valid;
-    added.push_back(std::make_unique<const HandlerEntry>(entry));
+    added.push_back(std::make_unique<HandlerEntry>(entry));
   }
 
   std::unique_lock lock(mutex_);
   for (const auto& one : added) {
-    if (!Has(*one)) continue;
-    return absl::AlreadyExistsError(absl::StrCat(Describe(*one), " is registered already"));
+    if (Has(*one)) {
+      return absl::AlreadyExistsError(absl::StrCat(one->Describe(), " is registered already"));
+    }
+    if (ConflictsWithSharedLimits(*one)) {
+      return absl::InvalidArgumentError(absl::StrCat(
+          one->Describe(), ": another handler has set different limits for the whole subroute"));
+    }
   }
   for (auto& one : added) {
     const uint16_t id = one->id.value();
@@ -131,6 +140,7 @@ absl::Status HandlerTable::Add(Spec spec, RunOn run_on, Function function) {
     } else {
       by_subroute_.emplace(MakeSubrouteId(one->subroute, id), one.get());
     }
+    if (one->limits.whole_subroute) shared_limits_.emplace(one->subroute, one->limits);
     entries_.push_back(std::move(one));
   }
   return absl::OkStatus();
@@ -141,6 +151,12 @@ bool HandlerTable::Has(const HandlerEntry& entry) const {
   if (!entry.subroute.empty()) return by_subroute_.contains(MakeSubrouteId(entry.subroute, id));
   const Page* const page = pages_[id >> 8].load(std::memory_order_relaxed);
   return page != nullptr && (*page)[id & 255].load(std::memory_order_relaxed) != nullptr;
+}
+
+bool HandlerTable::ConflictsWithSharedLimits(const HandlerEntry& entry) const {
+  if (!entry.limits.whole_subroute) return false;
+  const auto found = shared_limits_.find(entry.subroute);
+  return found != shared_limits_.end() && found->second != entry.limits;
 }
 
 HandlerTable::Page& HandlerTable::PageOf(uint16_t id) {
@@ -168,6 +184,13 @@ std::vector<const HandlerEntry*> HandlerTable::All() const {
   all.reserve(entries_.size());
   for (const auto& entry : entries_) all.push_back(entry.get());
   return all;
+}
+
+void HandlerTable::DropFunctions() {
+  std::vector<decltype(HandlerEntry::function)> dropped;  // destroyed without the lock
+  std::unique_lock lock(mutex_);
+  dropped.reserve(entries_.size());
+  for (const auto& entry : entries_) dropped.push_back(std::exchange(entry->function, {}));
 }
 
 }  // namespace grid

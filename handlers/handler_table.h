@@ -35,8 +35,15 @@ struct HandlerEntry {
                StreamStarter>
       function;
   HandlerTypes types = {};
+  HandlerLimits limits = {};
 
   bool is_stream() const { return function.index() >= 3; }
+  // Whether its calls pass the scheduler. Others start as soon as they arrive.
+  bool is_scheduled() const {
+    return run_on == RunOn::kWorkerPool || limits.max_concurrent != HandlerLimits::kUnlimited;
+  }
+  // "handler 9" or `handler 9 on subroute "a/b"`, for statuses and logs.
+  std::string Describe() const;
 };
 
 class HandlerTable final : public Registrar {
@@ -61,6 +68,8 @@ class HandlerTable final : public Registrar {
   const HandlerEntry* Find(uint16_t handler, const uint8_t* subroute) const;
   // In the order of their registration. Any thread.
   std::vector<const HandlerEntry*> All() const;
+  // Destroys the functions, and with them what they own. None may run, now or later.
+  void DropFunctions();
 
  private:
   // Handlers without a subroute, by the low byte of their id.
@@ -69,7 +78,9 @@ class HandlerTable final : public Registrar {
   // Adds an entry for each subroute, or, on an error, none at all.
   template <typename Spec, typename Function>
   absl::Status Add(Spec spec, RunOn run_on, Function function);
-  bool Has(const HandlerEntry& entry) const;  // with mutex_ held
+  // With mutex_ held.
+  bool Has(const HandlerEntry& entry) const;
+  bool ConflictsWithSharedLimits(const HandlerEntry& entry) const;
   Page& PageOf(uint16_t id);
 
   Page first_page_{};
@@ -80,7 +91,8 @@ class HandlerTable final : public Registrar {
   // Guarded by mutex_, which also guards writes to pages_ and to the pages themselves.
   std::vector<std::unique_ptr<Page>> more_pages_;
   absl::flat_hash_map<SubrouteId, const HandlerEntry*> by_subroute_;
-  std::vector<std::unique_ptr<const HandlerEntry>> entries_;
+  absl::flat_hash_map<std::string, HandlerLimits> shared_limits_;  // by subroute
+  std::vector<std::unique_ptr<HandlerEntry>> entries_;
 };
 
 }  // namespace grid

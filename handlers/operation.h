@@ -6,8 +6,12 @@
 #define GRID_HANDLERS_OPERATION_H_
 
 #include <boost/asio/associated_allocator.hpp>
+#include <boost/asio/associated_executor.hpp>
+#include <boost/asio/associator.hpp>
+#include <boost/asio/awaitable.hpp>
 #include <boost/asio/dispatch.hpp>
 #include <boost/asio/execution.hpp>
+#include <boost/asio/executor_work_guard.hpp>
 #include <boost/asio/io_context.hpp>
 #include <boost/asio/post.hpp>
 #include <boost/asio/system_executor.hpp>
@@ -16,6 +20,7 @@
 #include <utility>
 
 #include "handlers/background.h"
+#include "handlers/internal/user_code.h"
 #include "handlers/recycling_allocator.h"
 
 namespace grid {
@@ -54,6 +59,54 @@ void PostOn(const Executor& executor, Function function) {
     });
   }
 }
+
+// A completion handler with something added. `call(handler, result)` calls it. The wrapper has the
+// handler's executor, allocator and cancellation slot.
+template <typename Handler, typename Call>
+struct WrappedHandler {
+  Handler handler;
+  Call call;
+
+  template <typename Result>
+  void operator()(Result&& result) {
+    call(std::move(handler), std::forward<Result>(result));
+  }
+};
+
+// Whether the handler's executor must be told that an operation is pending. The system executor
+// counts no work, and co_spawn does so for the whole life of a coroutine.
+template <typename Handler>
+inline constexpr bool kNeedsWorkGuard =
+    !std::is_same_v<asio::associated_executor_t<Handler>, asio::system_executor> &&
+    !std::is_base_of_v<asio::detail::awaitable_thread<asio::any_io_executor>, Handler>;
+template <typename Handler, typename Call>
+inline constexpr bool kNeedsWorkGuard<WrappedHandler<Handler, Call>> = kNeedsWorkGuard<Handler>;
+
+template <typename Executor>
+struct CallWithWork {
+  asio::executor_work_guard<Executor> work;
+
+  template <typename Handler, typename Result>
+  void operator()(Handler&& handler, Result&& result) const {
+    std::forward<Handler>(handler)(std::forward<Result>(result));
+  }
+};
+
+// `handler`, which counts as outstanding work of its executor until it has run: Asio requires that
+// io_context::run does not return before. The guard moves with the handler, so it is released on
+// that executor and not on our thread, when the program may have destroyed it.
+template <typename Handler>
+auto CountingAsWork(Handler handler) {
+  if constexpr (kNeedsWorkGuard<Handler>) {
+    using Executor = asio::associated_executor_t<Handler>;
+    asio::executor_work_guard<Executor> work(asio::get_associated_executor(handler));
+    return WrappedHandler<Handler, CallWithWork<Executor>>{std::move(handler), {std::move(work)}};
+  } else {
+    return handler;
+  }
+}
+template <typename Handler>
+using CountedAsWork = decltype(CountingAsWork(std::declval<Handler>()));
 
 // Allocates an Operation that holds a Handler, with the handler's associated allocator or, without
 // one, a RecyclingAllocator.
@@ -99,5 +152,22 @@ struct OperationDropper {
 
 }  // namespace internal
 }  // namespace grid
+
+namespace boost::asio {
+
+template <template <typename, typename> class Associator, typename Handler, typename Call,
+          typename Default>
+struct associator<Associator, grid::internal::WrappedHandler<Handler, Call>, Default>
+    : Associator<Handler, Default> {
+  static auto get(const grid::internal::WrappedHandler<Handler, Call>& wrapped) noexcept {
+    return Associator<Handler, Default>::get(wrapped.handler);
+  }
+  static auto get(const grid::internal::WrappedHandler<Handler, Call>& wrapped,
+                  const Default& fallback) noexcept {
+    return Associator<Handler, Default>::get(wrapped.handler, fallback);
+  }
+};
+
+}  // namespace boost::asio
 
 #endif  // GRID_HANDLERS_OPERATION_H_

@@ -1,4 +1,5 @@
-// Priority: the order in which a connection sends the messages that wait.
+// Priority: the order in which a connection sends waiting messages, and in which the server starts
+// waiting calls.
 #ifndef GRID_HANDLERS_PRIORITY_H_
 #define GRID_HANDLERS_PRIORITY_H_
 

@@ -41,7 +41,8 @@ enum class RunOn {
 // with its what(). Called from several threads at once.
 using SingleFunction = std::function<absl::StatusOr<Buffer>(BytesView request, RequestContext&)>;
 
-// The same as a coroutine; runs on the connection's I/O thread, and must not block it.
+// The same as a coroutine; runs on the connection's I/O thread, and must not block it. When the
+// manager stops, the coroutine is cancelled through its cancellation slot.
 using SingleCoroutine =
     std::function<asio::awaitable<absl::StatusOr<Buffer>>(Buffer request, RequestContext&)>;
 
@@ -69,6 +70,24 @@ struct HandlerTypes {
   bool messagepack = false;  // all of them travel so
 };
 
+// Bounds the calls of a handler, from all peers together. Each subroute has limits of its own.
+// They apply to every form of handler: a call runs until it is answered, or its stream is finished.
+//
+//   kRead.Register(manager, read, {.limits = {.max_concurrent = 4, .max_queued = 100}});
+struct HandlerLimits {
+  static constexpr uint32_t kUnlimited = UINT32_MAX;
+
+  // Calls that run at the same time; at least 1. Further calls wait.
+  uint32_t max_concurrent = kUnlimited;
+  // Calls that wait; may be 0. Further calls are rejected with kResourceExhausted, safe to retry.
+  uint32_t max_queued = kUnlimited;
+  // True: all handlers on this subroute that set it share one pair of limits, such as the reads and
+  // writes of one disk. They must state the same numbers.
+  bool whole_subroute = false;
+
+  friend bool operator==(const HandlerLimits&, const HandlerLimits&) = default;
+};
+
 struct SingleSpec {
   HandlerId id;
   std::string subroute = {};                // parts joined with "/"; empty: none
@@ -77,6 +96,7 @@ struct SingleSpec {
   Compression compression = {};             // of answers; see the warning in compression.h
   std::vector<std::string> subroutes = {};  // several at once; each gets a copy of the function
   HandlerTypes types = {};
+  HandlerLimits limits = {};
 };
 
 struct StreamSpec {
@@ -97,6 +117,7 @@ struct StreamSpec {
   bool read_pieces = false;
   std::vector<std::string> subroutes = {};  // several at once; each gets a copy of the function
   HandlerTypes types = {};
+  HandlerLimits limits = {};
 };
 
 class Registrar {
@@ -107,7 +128,8 @@ class Registrar {
   virtual ~Registrar() = default;
 
   // kInvalidArgument: the id is not valid, the subroute is too long, the function is empty, there
-  // is no such dictionary, or out_capacity or a part of the window is 0.
+  // is no such dictionary, out_capacity, max_concurrent or a part of the window is 0, or the
+  // subroute has other shared limits already.
   // kAlreadyExists: there is a handler with this id and subroute. Nothing is registered then.
   virtual absl::Status RegisterSingle(SingleSpec spec, SingleFunction function) = 0;
   virtual absl::Status RegisterSingle(SingleSpec spec, SingleCoroutine function) = 0;

@@ -4,7 +4,7 @@
 // The handler is called once, through its associated executor. On the I/O thread itself that is a
 // plain call, and the reply is decoded from the bytes where they arrived. The memory comes from the
 // handler's associated allocator, by default a RecyclingAllocator: nothing is allocated per request
-// once warm.
+// once warm. Outstanding work and exceptions are as for a Completion (handlers/completion.h).
 #ifndef GRID_HANDLERS_REPLY_HANDLER_H_
 #define GRID_HANDLERS_REPLY_HANDLER_H_
 
@@ -82,6 +82,8 @@ class ReplyOperationFor final : public ReplyOperation {
   void Fail(asio::io_context* io, absl::Status why) override {
     if (io != nullptr) {
       const auto executor = asio::get_associated_executor(handler_, io->get_executor());
+      // Not by dispatch: Asio would catch an exception there, and keep only the first of an event.
+      if (RunsHere(executor, *io)) return Failure(std::move(why))();
       asio::dispatch(executor, Failure(std::move(why)));
     } else {
       const auto executor = asio::get_associated_executor(handler_, asio::system_executor());
@@ -136,8 +138,8 @@ class ReplyHandler {
   //   (Buffer)                  for handlers with another executor, and for large replies
   template <typename Handler, typename Decode>
   ReplyHandler(Handler&& handler, Decode decode)
-      : operation_(internal::ReplyOperationFor<std::decay_t<Handler>, Decode>::New(
-            std::forward<Handler>(handler), std::move(decode))) {}
+      : operation_(internal::ReplyOperationFor<internal::CountedAsWork<Handler>, Decode>::New(
+            internal::CountingAsWork(std::forward<Handler>(handler)), std::move(decode))) {}
 
   // Converts to the PendingCall that a session keeps, and back. Both transfer the ownership.
   PendingCall* Release() { return operation_.release(); }
@@ -155,10 +157,10 @@ class ReplyHandler {
   // Once the io_context no longer runs, pass null: the handler is then posted to its executor, by
   // default the system executor.
   void Reply(asio::io_context& io, BufferPool& pool, PayloadRef reply) {
-    operation_.release()->Reply(io, pool, reply);
+    internal::RunCallback(&io, [&] { operation_.release()->Reply(io, pool, reply); });
   }
   void Fail(asio::io_context* io, absl::Status why) {
-    operation_.release()->Fail(io, std::move(why));
+    internal::RunCallback(io, [&] { operation_.release()->Fail(io, std::move(why)); });
   }
 
  private:

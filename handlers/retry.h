@@ -3,7 +3,8 @@
 //   co_await kDiskInfo.Call(peer, request, {.timeout = 5s, .retry = {.attempts = 4}});
 //
 // The delivery class of the failure decides (handlers/delivery.h): a call that was not sent, or was
-// rejected, is retried; an error that the handler returned is not.
+// rejected, is retried; an error that the handler returned is not. Retries of calls that a peer
+// rejected for overload have a budget for each peer (grid/docs/overload.md).
 #ifndef GRID_HANDLERS_RETRY_H_
 #define GRID_HANDLERS_RETRY_H_
 

@@ -80,7 +80,8 @@ class SingleHandler {
                     .priority = options.priority,
                     .compression = options.compression,
                     .subroutes = std::move(options.subroutes),
-                    .types = internal::TypesOf<Req, NoPayload, Resp>()};
+                    .types = internal::TypesOf<Req, NoPayload, Resp>(),
+                    .limits = options.limits};
     if constexpr (internal::kIsAwaitable<Result>) {
       return registrar.RegisterSingle(
           std::move(spec),

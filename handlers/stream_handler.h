@@ -108,7 +108,8 @@ class StreamHandler {
                     .priority = options.priority,
                     .compression = options.compression,
                     .subroutes = std::move(options.subroutes),
-                    .types = internal::TypesOf<Payload, Req, Resp>()};
+                    .types = internal::TypesOf<Payload, Req, Resp>(),
+                    .limits = options.limits};
     if constexpr (std::is_same_v<Result, absl::Status>) {
       return registrar.RegisterStream(
           std::move(spec), StreamFunction([function = std::move(function), limits = limits_](

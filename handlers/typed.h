@@ -3,7 +3,6 @@
 #define GRID_HANDLERS_TYPED_H_
 
 #include <algorithm>
-#include <boost/asio/associator.hpp>
 #include <boost/asio/awaitable.hpp>
 #include <cstring>
 #include <functional>
@@ -17,6 +16,7 @@
 #include "absl/strings/str_cat.h"
 #include "handlers/delivery.h"
 #include "handlers/internal/type_name.h"
+#include "handlers/operation.h"
 #include "handlers/recycled.h"
 #include "handlers/registrar.h"
 #include "serialization/codec.h"
@@ -30,6 +30,7 @@ struct RegisterOptions {
   Priority priority = Priority::kDefault;   // of answers, unless the caller chooses one
   Compression compression = {};             // of answers; see the warning in compression.h
   std::vector<std::string> subroutes = {};  // several at once; each gets a copy of the function
+  HandlerLimits limits = {};                // concurrency and queue
 };
 
 namespace internal {
@@ -107,22 +108,21 @@ class ScratchBuffer {
   bool encoded_ = false;
 };
 
-// Wraps a completion handler: converts the result with `convert` and passes it on. Has the same
-// executor, allocator and cancellation slot.
-template <typename Handler, typename Convert>
-struct ConvertingHandler {
-  Handler handler;
+template <typename Convert>
+struct CallConverted {
   Convert convert;
 
-  template <typename Result>
-  void operator()(Result&& result) {
-    std::move(handler)(convert(std::forward<Result>(result)));
+  template <typename Handler, typename Result>
+  void operator()(Handler&& handler, Result&& result) {
+    std::forward<Handler>(handler)(convert(std::forward<Result>(result)));
   }
 };
 
+// Wraps a completion handler: converts the result with `convert` and passes it on.
 template <typename Handler, typename Convert>
-ConvertingHandler<std::decay_t<Handler>, Convert> Converting(Handler&& handler, Convert convert) {
-  return {std::forward<Handler>(handler), std::move(convert)};
+WrappedHandler<std::decay_t<Handler>, CallConverted<Convert>> Converting(Handler&& handler,
+                                                                         Convert convert) {
+  return {std::forward<Handler>(handler), {std::move(convert)}};
 }
 
 // Keeps the handle `to` for an operation that starts later: a temporary by value, any other by
@@ -158,22 +158,5 @@ inline constexpr bool kAlwaysFalse = false;
 
 }  // namespace internal
 }  // namespace grid
-
-namespace boost::asio {
-
-template <template <typename, typename> class Associator, typename Handler, typename Convert,
-          typename Default>
-struct associator<Associator, grid::internal::ConvertingHandler<Handler, Convert>, Default>
-    : Associator<Handler, Default> {
-  static auto get(const grid::internal::ConvertingHandler<Handler, Convert>& handler) noexcept {
-    return Associator<Handler, Default>::get(handler.handler);
-  }
-  static auto get(const grid::internal::ConvertingHandler<Handler, Convert>& handler,
-                  const Default& fallback) noexcept {
-    return Associator<Handler, Default>::get(handler.handler, fallback);
-  }
-};
-
-}  // namespace boost::asio
 
 #endif  // GRID_HANDLERS_TYPED_H_

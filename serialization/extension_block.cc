@@ -27,6 +27,7 @@ enum Key : uint8_t {
   kPriority,
   kPieces,
   kTracestate,
+  kFingerprint,
 };
 
 template <typename T>
@@ -71,6 +72,8 @@ MsgpackError ReadValue(MsgpackReader& in, uint64_t key, ExtensionFields* fields)
       return in.ReadBool(&fields->pieces);
     case kTracestate:
       return in.ReadStr(&fields->tracestate);
+    case kFingerprint:
+      return ReadField(in, &fields->fingerprint);
     default:
       return in.Skip();
   }
@@ -109,12 +112,12 @@ class Entries {
 
 bool ExtensionBlock::Write(const ExtensionFields& fields) {
   size_ = 0;
-  // A header, 15 keys, 4 integers of 64 bits, 3 of 32, 2 bools, one of 16, 3 of 8, and two headers.
-  static_assert(1 + 15 + 4 * 9 + 3 * 5 + 2 + 3 + 3 * 2 + 2 * internal::kMaxStrHeader <=
+  // A header, 16 keys, 4 integers of 64 bits, 4 of 32, 2 bools, one of 16, 3 of 8, and two headers.
+  static_assert(1 + 16 + 4 * 9 + 4 * 5 + 2 + 3 + 3 * 2 + 2 * internal::kMaxStrHeader <=
                 kMaxFixedPart);
-  // A Request or ConnectMux has room for the largest metadata, whatever else it says: a header, 11
-  // keys, 3 integers of 64 bits, 2 of 32, 2 bools, one of 16, one of 8, and two headers.
-  static_assert(1 + 11 + 3 * 9 + 2 * 5 + 2 + 3 + 2 + 2 * 2 + std::tuple_size_v<TraceContext::Text> +
+  // A Request or ConnectMux has room for the largest metadata, whatever else it says: a header, 12
+  // keys, 3 integers of 64 bits, 3 of 32, 2 bools, one of 16, one of 8, and two headers.
+  static_assert(1 + 12 + 3 * 9 + 3 * 5 + 2 + 3 + 2 + 2 * 2 + std::tuple_size_v<TraceContext::Text> +
                     Metadata::kMaxBytes <=
                 kMaxExtensionBytes);
   if (fields.traceparent.size() + fields.metadata.size() > kMaxExtensionBytes ||
@@ -137,6 +140,7 @@ bool ExtensionBlock::Write(const ExtensionFields& fields) {
   out.AddUint(kHandler, fields.handler);
   out.AddUint(kPriority, fields.priority);
   out.AddTrue(kPieces, fields.pieces);
+  out.AddUint(kFingerprint, fields.fingerprint);
   const auto usual = static_cast<size_t>(out.end() - bytes_.data());
   out.AddStr(kTracestate, fields.tracestate);
   if (usual > kMaxExtensionBytes || out.count() > kMaxFields) return false;

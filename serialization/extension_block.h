@@ -57,17 +57,19 @@ struct ExtensionFields {
   bool pieces = false;  // key 15
   // meta. A W3C tracestate, of at most kMaxTraceStateBytes.
   std::string_view tracestate = {};  // key 16
+  // handlers16. On Request and ConnectMux: HandlerId::fingerprint.
+  uint32_t fingerprint = 0;  // key 17
 };
 
 class ExtensionBlock {
  public:
-  // False if the fields exceed the limits above, or if all 16 are set; the block is empty then.
+  // False if the fields exceed the limits above, or if more than 15 are set; the block is empty then.
   bool Write(const ExtensionFields& fields);
   // Valid while the block is.
   BytesView view() const { return {bytes_.data(), size_}; }
 
  private:
-  static constexpr size_t kMaxFixedPart = 96;  // every field but the views
+  static constexpr size_t kMaxFixedPart = 104;  // every field but the views
 
   static constexpr unsigned kMaxFields = 15;  // the most that a map's shortest header can count
 

@@ -46,6 +46,9 @@ inline constexpr uint8_t kMaxOp = 17;
 // The op's name as the protocol document writes it ("ConnectMux"), "Unknown" for other values.
 std::string_view OpName(Op op);
 
+// Whether it begins a call: a request or a stream.
+inline bool Opens(Op op) { return op == Op::kRequest || op == Op::kConnectMux; }
+
 // Whether the payload is the application's. Only such payloads are sent in fragments or compressed.
 inline bool CarriesPayload(Op op) {
   return op == Op::kRequest || op == Op::kResponse || op == Op::kConnectMux ||

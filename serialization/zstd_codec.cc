@@ -38,7 +38,7 @@ const char* DescribeCompressionFault(CompressionFault fault) {
     case CompressionFault::kTooBig:
       return "a compressed payload has more OriginalBytes than a payload may have";
     case CompressionFault::kNoRoom:
-      return "no room for a decompressed payload: max_buffered_bytes are held";
+      return "no room for a decompressed payload: the limit max_buffered_bytes is reached";
   }
   return "an unknown fault";
 }

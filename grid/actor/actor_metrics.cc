@@ -80,6 +80,8 @@ constexpr FieldMetric<ActorStats> kActors[] = {
     {{"actor_under_way", kGauge, "Calls, sends and gathers in flight"}, &ActorStats::under_way},
     {{"actor_watches", kGauge, "Handles that watch the directory"}, &ActorStats::watches},
     {{"actor_retries", kCounter, "Retries"}, &ActorStats::retries},
+    {{"actor_retry_budget", kCounter, "Retries after overload that the retry budget prevented"},
+     &ActorStats::retry_budget},
     {{"actor_refreshed", kCounter, "Directory lookups repeated because the target was not found"},
      &ActorStats::refreshed},
     {{"actor_resolved", kCounter, "Directory lookups"}, &ActorStats::resolved},

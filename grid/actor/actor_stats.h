@@ -78,6 +78,7 @@ struct ActorStats {
   std::vector<HandlerStats> handlers = {};
   // mailbox_letters by name, of the 100 names with most. Not a metric: names come and go.
   std::map<std::string, uint64_t> waiting_by_name = {};
+  uint64_t retry_budget = 0;  // retries after overload that the retry budget has prevented
 };
 
 }  // namespace grid

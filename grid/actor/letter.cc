@@ -7,6 +7,7 @@
 #include "grid/actor/internal/hosting/letter_ledger.h"
 #include "grid/base/text.h"
 #include "handlers/delivery.h"
+#include "handlers/internal/user_code.h"
 
 namespace grid {
 namespace {
@@ -53,7 +54,7 @@ void Cancellation::Cancel(const absl::Status& why) {
     cancelled_.store(true, std::memory_order_release);
     callbacks.swap(callbacks_);
   }
-  for (Callback& callback : callbacks) callback.run();
+  for (Callback& callback : callbacks) internal::RunCallback(nullptr, callback.run);
 }
 
 Buffer OutcomeSink::NewBuffer(size_t bytes) {
@@ -123,7 +124,9 @@ absl::Status UnknownTypeError(std::string_view name, std::string_view type) {
 }
 
 absl::Status UnreadableError(std::string_view type, const absl::Status& why) {
-  return absl::InvalidArgumentError(absl::StrCat("message \"", Piece(type), "\": ", why.message()));
+  // kInternal: the codec has thrown an exception.
+  return absl::Status(absl::IsInternal(why) ? why.code() : absl::StatusCode::kInvalidArgument,
+                      absl::StrCat("message \"", Piece(type), "\": ", why.message()));
 }
 
 }  // namespace internal

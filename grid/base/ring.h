@@ -38,6 +38,7 @@ class Ring {
   // the next PushBack or Reserve.
   T& front() { return values_[head_]; }
   const T& front() const { return values_[head_]; }
+  T& operator[](size_t index) { return values_[Place(index)]; }  // 0 is the oldest
   T& back() { return values_[Place(count_ - 1)]; }
   const T& back() const { return values_[Place(count_ - 1)]; }
 

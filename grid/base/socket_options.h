@@ -10,7 +10,7 @@ struct SocketOptions {
   // TCP_NODELAY: small writes leave at once. Messages are merged above the socket already.
   bool no_delay = true;
   // SO_SNDBUF and SO_RCVBUF; 0: the system's defaults, which are tuned automatically. The kernel
-  // reduces values that exceed its limits.
+  // reduces values that exceed its limits. Small fixed buffers slow down large payloads.
   int send_buffer_bytes = 0;
   int receive_buffer_bytes = 0;
   // TCP_NOTSENT_LOWAT: the maximum number of unsent bytes that the kernel holds; 0: the system's
@@ -21,7 +21,7 @@ struct SocketOptions {
   // connection interactive. Without effect on throughput here.
   bool quick_ack = false;
   // TCP_CONGESTION, such as "cubic". The system's default applies if this is empty, or if the
-  // kernel does not know or allow the name. On loopback, cubic has twice the throughput of bbr.
+  // kernel does not know or allow the name.
   std::string congestion_control = {};
 };
 

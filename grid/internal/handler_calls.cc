@@ -23,6 +23,12 @@ void Add(const CallCounters& counters, HandlerStats* sum) {
       sum->errors[absl::StatusCodeToString(static_cast<absl::StatusCode>(code))] += failed;
     }
   }
+  for (size_t i = 0; i < static_cast<size_t>(Shed::kCount); ++i) {
+    const auto why = static_cast<Shed>(i);
+    if (const uint64_t shed = counters.shed(why); shed > 0) {
+      sum->shed[std::string(ShedName(why))] += shed;
+    }
+  }
   counters.duration().AddTo(&sum->duration);
   counters.queued().AddTo(&sum->queued);
   counters.in_handler().AddTo(&sum->in_handler);
@@ -52,7 +58,12 @@ void HandlerCalls::CountUnsent(const std::string& peer, HandlerId handler,
   unsent_.AddUnsent(peer, handler.value(), subroute, why.code());
 }
 
-void HandlerCalls::AddTo(ManagerStats* stats) const {
+void HandlerCalls::CountRetryPrevented(HandlerId handler, const SubrouteId* subroute) {
+  std::lock_guard lock(mutex_);
+  unsent_.Called(handler.value(), subroute).AddShed(Shed::kRetryBudget);
+}
+
+void HandlerCalls::AddTo(const WorkerPool& workers, ManagerStats* stats) const {
   Sums served, called;
   const auto add = [&](const CallCounters& counters) {
     Sums& sums = counters.side() == CallCounters::Side::kServed ? served : called;
@@ -60,6 +71,11 @@ void HandlerCalls::AddTo(ManagerStats* stats) const {
   };
   for (size_t i = 0; i < loops_->size(); ++i) loops_->at(i).calls()->ForEach(add);
   unsent_.ForEach(add);
+  for (const Scheduler::RouteState& route : workers.Routes()) {
+    HandlerStats& sum = served[{route.entry->id.value(), route.entry->subroute}];
+    sum.waiting = route.waiting;
+    sum.concurrency_limit = route.limit == SIZE_MAX ? 0 : route.limit;
+  }
   stats->served = InOrder(std::move(served));
   stats->called = InOrder(std::move(called));
 }

@@ -11,6 +11,7 @@
 #include "absl/status/status.h"
 #include "grid/mux/call_ledger.h"
 #include "grid/runtime/io_loop.h"
+#include "grid/runtime/worker_pool.h"
 #include "grid/stats.h"
 #include "handlers/handler_id.h"
 #include "serialization/subroute_id.h"
@@ -27,8 +28,9 @@ class HandlerCalls {
   // Of a call to `peer`.
   void CountUnsent(const std::string& peer, HandlerId handler, const SubrouteId* subroute,
                    const absl::Status& why);
+  void CountRetryPrevented(HandlerId handler, const SubrouteId* subroute);
   CallWatch& watch() const { return *watch_; }
-  void AddTo(ManagerStats* stats) const;
+  void AddTo(const WorkerPool& workers, ManagerStats* stats) const;
 
  private:
   const std::shared_ptr<SubrouteNames> names_ = std::make_shared<SubrouteNames>();

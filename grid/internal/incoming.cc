@@ -34,7 +34,7 @@ void Incoming::Start() {
 void Incoming::Cancel() {
   loop_.Post([self = shared_from_this()] {
     if (self->transport_ != nullptr) {
-      self->transport_->Close(CloseCode::kGoingAway, "the manager stops");
+      self->transport_->Close(CloseCode::kGoingAway, "the manager is stopping");
     }
   });
 }

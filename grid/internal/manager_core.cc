@@ -16,9 +16,26 @@
 #include "grid/internal/tls_options.h"
 #include "grid/transport/beast_network.h"
 #include "handlers/delivery.h"
+#include "handlers/internal/user_code.h"
 
 namespace grid::internal {
 namespace {
+
+// The library logs in the middle of its work, which an exception must not interrupt.
+class GuardedLog final : public LogSink {
+ public:
+  explicit GuardedLog(std::shared_ptr<LogSink> log) : log_(std::move(log)) {}
+  void Log(LogLevel level, std::string_view message) override {
+    try {
+      log_->Log(level, message);
+    } catch (...) {
+      // There is no log to report it to.
+    }
+  }
+
+ private:
+  const std::shared_ptr<LogSink> log_;
+};
 
 ManagerOptions WithDefaults(ManagerOptions options) {
   if (!options.client) {
@@ -26,7 +43,7 @@ ManagerOptions WithDefaults(ManagerOptions options) {
     if (auto name = HostName(options.local); name.ok()) options.local = *std::move(name);
   }
   if (options.clock == nullptr) options.clock = RealClock();
-  if (options.log == nullptr) options.log = DefaultLog();
+  options.log = options.log == nullptr ? DefaultLog() : std::make_shared<GuardedLog>(options.log);
   return options;
 }
 
@@ -40,6 +57,16 @@ std::shared_ptr<IoLoops> MakeLoops(const ManagerOptions& options) {
   const bool usable = std::find(hosts.begin(), hosts.end(), nullptr) == hosts.end();
   if (!hosts.empty() && usable) return std::make_shared<IoLoops>(hosts);
   return std::make_shared<IoLoops>(std::clamp(options.io_threads, 1, 256), options.poll_budget);
+}
+
+std::shared_ptr<WorkerPool> MakeWorkers(const ManagerOptions& options) {
+  return std::make_shared<WorkerPool>(WorkerPoolOptions{
+      .scheduler = {.threads = static_cast<size_t>(std::clamp(options.worker_threads, 1, 4096)),
+                    .max_threads = options.limits.max_worker_threads,
+                    .max_queue = options.limits.max_worker_queue},
+      .executor = options.worker_executor,
+      .clock = options.clock,
+      .log = options.log});
 }
 
 std::mt19937_64 MakeRandom(uint64_t seed) {
@@ -61,11 +88,7 @@ ManagerCore::ManagerCore(ManagerOptions options)
       codec_(ZstdCodec::Create(options_.dictionaries)),
       loops_(MakeLoops(options_)),
       calls_(options_.count_calls ? std::make_unique<HandlerCalls>(loops_) : nullptr),
-      workers_({.threads = static_cast<size_t>(std::clamp(options_.worker_threads, 1, 4096)),
-                .max_threads = options_.limits.max_worker_threads,
-                .max_queue = options_.limits.max_worker_queue,
-                .executor = options_.worker_executor,
-                .log = options_.log}),
+      workers_(MakeWorkers(options_)),
       random_(MakeRandom(options_.seed)) {
   for (size_t i = 0; i < instance_.size(); i += sizeof(uint64_t)) {
     const uint64_t word = random_();
@@ -124,20 +147,21 @@ absl::StatusOr<ManagerCore::PeerList> ManagerCore::Open() {
                                     : "the manager has been stopped and can't start again");
     }
     // With the lock held: a peer added, or a stop asked for, from now on finds the threads running.
-    workers_.Start();
-    loops_->Start();
+    workers_->Start();
+    loops_->Start(options_.log);
     phase_ = Phase::kRunning;
     network_ = std::move(network);
     activity_ = MakeActivity([self = shared_from_this()] { self->OnIdle(); });
     shares_ = activity_;
-    serving_ = MakeActivity([self = shared_from_this()] { self->StopAsync([] {}); });
+    serving_ = MakeActivity([self = shared_from_this()] { self->BeginStop([] {}); });
     serving_shares_ = serving_;
     peers = AllPeers();
   }
   if (options_.authenticator == nullptr && options_.token.empty()) {
-    Log(LogLevel::kInfo, options_.extensions.client && !options_.client
-                             ? "no token is set: everybody may connect, as a peer or as a client"
-                             : "no token is set: every host that is a peer may connect");
+    Log(LogLevel::kInfo,
+        options_.extensions.client && !options_.client
+            ? "no auth token is set: any host that reaches the port can connect as a peer or client"
+            : "no auth token is set: any host that uses a peer's name can connect");
   }
   return peers;
 }
@@ -155,7 +179,7 @@ ManagerCore::PeerList ManagerCore::AllPeers() const {
   return peers;
 }
 
-bool ManagerCore::OnOwnThread() const { return loops_->OnTheirThread() || workers_.RunningHere(); }
+bool ManagerCore::OnOwnThread() const { return loops_->OnTheirThread() || workers_->RunningHere(); }
 
 // --- Peers ---
 
@@ -204,7 +228,7 @@ std::shared_ptr<Peer> ManagerCore::AddClient(const std::string& host) {
     if (is_free && clients_ >= options_.limits.max_clients) return nullptr;
     if (phase_ != Phase::kRunning || (!is_free && !at->second->is_client())) {
       // We stop, or it has just been made a member: its connection is dropped.
-      client->Shutdown(DisconnectedError("no place for a client", Delivery::kNotSent), nullptr);
+      client->Shutdown(DisconnectedError("can't add another client", Delivery::kNotSent), nullptr);
     } else if (is_free) {
       peers_.emplace(host, client);
       ++clients_;
@@ -233,7 +257,7 @@ absl::Status ManagerCore::RemovePeer(const std::string& host) {
   {
     std::lock_guard lock(mutex_);
     const auto it = Locate(host);
-    if (it == peers_.end()) return absl::NotFoundError(absl::StrCat(host, " is no peer"));
+    if (it == peers_.end()) return absl::NotFoundError(absl::StrCat(host, " is not a peer"));
     peer = it->second;
     if (peer->is_client()) --clients_;
     peers_.erase(it);
@@ -275,7 +299,8 @@ std::shared_ptr<Peer> ManagerCore::FindOrMissing(const std::string& host) {
     if (const auto it = Locate(host); it != peers_.end()) return it->second;
   }
   auto missing = std::make_shared<Peer>(shared_from_this(), host, 0);
-  missing->Shutdown(absl::NotFoundError(absl::StrCat(host, " is no peer: AddPeer first")), nullptr);
+  missing->Shutdown(absl::NotFoundError(absl::StrCat(host, " is not a peer: call AddPeer first")),
+                    nullptr);
   return missing;
 }
 
@@ -303,8 +328,8 @@ Extensions ManagerCore::extensions(Side side) const {
 }
 
 LinkServices ManagerCore::services() {
-  return {options_.clock, handlers_.get(), pool_, &workers_, codec_.ok() ? *codec_ : nullptr,
-          loops_};
+  return {options_.clock, handlers_.get(), pool_, workers_.get(), codec_.ok() ? *codec_ : nullptr,
+          loops_,         orphans_};
 }
 
 Activity ManagerCore::activity() const {
@@ -313,7 +338,7 @@ Activity ManagerCore::activity() const {
 }
 
 bool ManagerCore::TokenAllowed(std::string_view token, std::string_view host) const {
-  const absl::Status checked = authenticator_->CheckToken(token, host);
+  const absl::Status checked = RunHandler([&] { return authenticator_->CheckToken(token, host); });
   if (!checked.ok()) {
     Log(LogLevel::kDebug, absl::StrCat("refused a token: ", std::string(checked.message())));
   }
@@ -321,7 +346,7 @@ bool ManagerCore::TokenAllowed(std::string_view token, std::string_view host) co
 }
 
 absl::StatusOr<std::string> ManagerCore::MakeToken(const std::string& host) const {
-  return authenticator_->MakeToken(written_local_, host);
+  return RunHandler([&] { return authenticator_->MakeToken(written_local_, host); });
 }
 
 uint64_t ManagerCore::Random() {
@@ -378,10 +403,11 @@ ManagerStats ManagerCore::Stats() const {
     AddStats(one, &stats.total);
     stats.peers.emplace(peer->host(), std::move(one));
   }
-  if (calls_ != nullptr) calls_->AddTo(&stats);
-  stats.worker_queue = workers_.waiting();
-  stats.worker_threads = workers_.threads();
-  stats.workers_exhausted = workers_.exhausted();
+  if (calls_ != nullptr) calls_->AddTo(*workers_, &stats);
+  stats.callback_exceptions = loops_->exceptions();
+  stats.worker_queue = workers_->waiting();
+  stats.worker_threads = workers_->threads();
+  stats.workers_exhausted = workers_->exhausted();
   const BufferPoolStats pool = pool_->Stats();
   stats.buffer_bytes_in_use = pool.bytes_in_use;
   stats.buffer_bytes_retained = pool.bytes_retained;

@@ -76,7 +76,8 @@ class ManagerCore final : public std::enable_shared_from_this<ManagerCore> {
   Activity serving() const;
   // Ends the threads. Must be called after `stopped`, and not on one of them.
   void Join();
-  // For the destructor of Manager: drops the peers and handlers, which hold references to this.
+  // After Join, for the destructor of Manager: drops the peers and handlers, which hold references
+  // to this.
   void Clear();
   bool OnOwnThread() const;
   // True in a forked child of the process that started this. Every public operation checks it
@@ -142,7 +143,9 @@ class ManagerCore final : public std::enable_shared_from_this<ManagerCore> {
   void OnAccept(AcceptedTransport accepted);
   void OnIdle();
   void OnPassed();
+  void BeginStop(absl::AnyInvocable<void()> stopped);
   void StartDrainTimer(TimePoint deadline);
+  void WatchStop();
   using PeerMap = std::map<std::string, std::shared_ptr<Peer>>;
   PeerMap::const_iterator Locate(const std::string& host) const
       ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
@@ -156,16 +159,19 @@ class ManagerCore final : public std::enable_shared_from_this<ManagerCore> {
   const std::string written_local_;
   ManagerOptions options_;
   const std::shared_ptr<Authenticator> authenticator_;
-  std::unique_ptr<HandlerTable> handlers_ = std::make_unique<HandlerTable>();  // until Clear
+  const std::unique_ptr<HandlerTable> handlers_ = std::make_unique<HandlerTable>();
   const std::shared_ptr<BufferPool> pool_;
   const absl::StatusOr<std::shared_ptr<ZstdCodec>> codec_;  // Start returns its error
   std::shared_ptr<IoLoops> loops_;
   const std::unique_ptr<HandlerCalls> calls_;
-  WorkerPool workers_;
+  const std::shared_ptr<WorkerPool> workers_;
+  const std::shared_ptr<Orphans> orphans_ = std::make_shared<Orphans>();
   InstanceId instance_{};
   std::shared_ptr<Network> network_;  // set by Start
 
-  std::unique_ptr<LoopTimer> drain_timer_;  // first loop only
+  // First loop only.
+  std::unique_ptr<LoopTimer> drain_timer_;
+  std::unique_ptr<LoopTimer> warning_timer_;  // during the stop
 
   std::mutex join_mutex_;  // held by Join while it waits
   mutable std::mutex mutex_;

@@ -87,9 +87,9 @@ absl::StatusOr<uint16_t> ManagerCore::Listen(const std::string& address) {
   if (request.tls && !address.empty() && options_.tls.certificate_file.empty() &&
       options_.network == nullptr) {
     request.tls = false;
-    Log(LogLevel::kWarning, absl::StrCat("listening on ", address,
-                                         " without TLS, as no certificate is set: ", options_.local,
-                                         " needs a proxy in front that ends it"));
+    Log(LogLevel::kWarning,
+        absl::StrCat("listening on ", address, " without TLS because no certificate is set: ",
+                     options_.local, " needs a proxy in front that terminates TLS"));
   }
   request.keep = activity;
   const auto gate = request.gate;
@@ -97,7 +97,7 @@ absl::StatusOr<uint16_t> ManagerCore::Listen(const std::string& address) {
   if (!listener.ok()) return listener.status();
   const uint16_t port = (*listener)->port();
   std::lock_guard lock(mutex_);
-  if (phase_ != Phase::kRunning) return absl::FailedPreconditionError("the manager stops");
+  if (phase_ != Phase::kRunning) return absl::FailedPreconditionError("the manager is stopping");
   listeners_.push_back(*std::move(listener));
   gates_.push_back(gate);
   return port;

@@ -9,8 +9,16 @@
 #include "grid/internal/peer.h"
 #include "grid/transport/adopter.h"
 #include "handlers/delivery.h"
+#include "handlers/internal/user_code.h"
 
 namespace grid::internal {
+namespace {
+
+// When a stop that is held up by handlers names them in the log.
+constexpr std::chrono::seconds kFirstStopWarning{1};
+constexpr std::chrono::seconds kNextStopWarning{10};
+
+}  // namespace
 
 void ManagerCore::Drain(std::chrono::milliseconds limit, absl::AnyInvocable<void()> stopped) {
   if (Inherited()) return stopped();
@@ -31,7 +39,7 @@ void ManagerCore::Drain(std::chrono::milliseconds limit, absl::AnyInvocable<void
       peers = AllPeers();
     }
   }
-  if (stopped != nullptr) return StopAsync(std::move(stopped));
+  if (stopped != nullptr) return BeginStop(std::move(stopped));
   const ConnectionStats now = Stats().total;
   Log(LogLevel::kInfo, absl::StrCat("draining: ", now.incoming_requests, " requests and ",
                                     now.incoming_streams, " streams are being served"));
@@ -44,12 +52,9 @@ void ManagerCore::Drain(std::chrono::milliseconds limit, absl::AnyInvocable<void
 }
 
 void ManagerCore::StartDrainTimer(TimePoint deadline) {
-  {
-    std::lock_guard lock(mutex_);
-    if (phase_ != Phase::kRunning) return;
-  }
   drain_timer_ = std::make_unique<LoopTimer>(loops_->at(0).io(), *clock(), [this] {
-    Log(LogLevel::kWarning, "the drain took too long: what runs is cancelled");
+    Log(LogLevel::kWarning,
+        "the drain has reached its time limit: the remaining calls are cancelled");
     StopAsync([] {});
   });
   drain_timer_->Set(deadline);
@@ -67,6 +72,13 @@ Activity ManagerCore::serving() const {
 
 void ManagerCore::StopAsync(absl::AnyInvocable<void()> stopped) {
   if (Inherited()) return stopped();
+  orphans_->CancelCoroutines();
+  BeginStop(std::move(stopped));
+}
+
+// A drain comes here as soon as no connection has a call left. Coroutines whose caller has
+// disconnected may still run then, and have until the limit of the drain.
+void ManagerCore::BeginStop(absl::AnyInvocable<void()> stopped) {
   std::vector<std::shared_ptr<Peer>> peers;
   std::vector<std::unique_ptr<Listener>> listeners;
   std::shared_ptr<Adopter> adopter;
@@ -99,11 +111,22 @@ void ManagerCore::StopAsync(absl::AnyInvocable<void()> stopped) {
   if (activity != nullptr) {
     loops_->PostTo(0, [&](IoLoop* loop) {
       if (loop == nullptr) return;
-      loop->Post([self = shared_from_this(), activity] { self->drain_timer_.reset(); });
+      loop->Post([self = shared_from_this(), activity] { self->WatchStop(); });
     });
   }
   activity.reset();
   if (stopped != nullptr) stopped();
+}
+
+void ManagerCore::WatchStop() {
+  warning_timer_ = std::make_unique<LoopTimer>(loops_->at(0).io(), *clock(), [this] {
+    if (const std::string handlers = orphans_->Describe(); !handlers.empty()) {
+      Log(LogLevel::kWarning,
+          absl::StrCat("the stop waits for cancelled handlers that have not returned: ", handlers));
+    }
+    warning_timer_->Set(clock()->Now() + kNextStopWarning);
+  });
+  warning_timer_->Set(clock()->Now() + kFirstStopWarning);
 }
 
 void ManagerCore::OnIdle() {
@@ -112,7 +135,12 @@ void ManagerCore::OnIdle() {
   const Activity passing = MakeActivity([self = shared_from_this()] { self->OnPassed(); });
   for (size_t i = 0; i < loops_->size(); ++i) {
     loops_->PostTo(i, [&](IoLoop* loop) {
-      if (loop != nullptr) loop->Post([passing] {});
+      if (loop == nullptr) return;
+      loop->Post([this, i, passing] {
+        if (i != 0) return;
+        drain_timer_.reset();
+        warning_timer_.reset();
+      });
     });
   }
 }
@@ -126,22 +154,21 @@ void ManagerCore::OnPassed() {
     phase_ = Phase::kStopped;
     stopped.swap(on_stopped_);
   }
-  for (auto& callback : stopped) callback();
+  for (auto& callback : stopped) RunCallback(nullptr, callback);
 }
 
 void ManagerCore::Join() {
   std::lock_guard lock(join_mutex_);
-  workers_.Stop();
+  workers_->Stop();
   loops_->Stop();
 }
 
 void ManagerCore::Clear() {
-  std::map<std::string, std::shared_ptr<Peer>> peers;
-  std::unique_ptr<HandlerTable> handlers;
+  // Handlers may own Connections, and those share this.
+  handlers_->DropFunctions();
+  PeerMap peers;  // destroyed without the lock
   std::lock_guard lock(mutex_);
   peers.swap(peers_);
-  // Handlers may own Connections, and those share this.
-  if (phase_ == Phase::kStopped) handlers = std::move(handlers_);
 }
 
 }  // namespace grid::internal

@@ -233,7 +233,7 @@ void Peer::OnPeerDraining(Link& link) {
     peer_draining_ = true;
     link_loop_.store(nullptr, std::memory_order_release);
   }
-  core_->Log(LogLevel::kInfo, absl::StrCat(host_, " drains: it takes no new calls"));
+  core_->Log(LogLevel::kInfo, absl::StrCat(host_, " is draining and accepts no new calls"));
 }
 
 void Peer::Shutdown(const absl::Status& why, Activity activity) {

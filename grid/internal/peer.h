@@ -30,6 +30,7 @@
 #include "absl/functional/any_invocable.h"
 #include "absl/status/statusor.h"
 #include "grid/base/log_limit.h"
+#include "grid/base/retry_budget.h"
 #include "grid/base/waiting_line.h"
 #include "grid/options.h"
 #include "grid/runtime/link.h"
@@ -121,6 +122,8 @@ class Peer final : public LinkOwner, public std::enable_shared_from_this<Peer> {
   // EndWaiter with the returned number. kResourceExhausted: max_waiting.
   absl::StatusOr<uint64_t> Pause(TimePoint until, absl::AnyInvocable<void(absl::Status)> over);
   void EndWaiter(uint64_t number, const absl::Status& why);
+  // Whether a call that the peer has rejected for overload may be retried; counts it otherwise.
+  bool TakeRetry(HandlerId handler, const SubrouteId* subroute);
   const LoopRef& home() const { return home_; }
 
   // For the Dialer: an attempt begins; it has failed.
@@ -188,6 +191,9 @@ class Peer final : public LinkOwner, public std::enable_shared_from_this<Peer> {
   std::atomic<IoLoop*> link_loop_{nullptr};
   std::vector<Link*> local_;
   std::atomic<bool> ended_{false};  // state_ is kShutdown
+
+  std::atomic<uint64_t> retriable_calls_{0};
+  RetryBudget retry_budget_;
 
   // Home loop only.
   std::unique_ptr<Dialer> dialer_;

@@ -23,6 +23,7 @@ class CallTask final : public LinkTask {
            const Compressed& compressed, KeptCallMeta meta, ReplyHandler completion,
            std::shared_ptr<CallCancellation> cancellation)
       : handler_(args.handler),
+        fingerprint_(args.fingerprint),
         payload_(std::move(payload)),
         meta_(std::move(meta)),
         deadline_(args.deadline),
@@ -41,7 +42,8 @@ class CallTask final : public LinkTask {
                     .deadline = deadline_,
                     .priority = priority_,
                     .compressed = compressed_,
-                    .meta = meta_.view()},
+                    .meta = meta_.view(),
+                    .fingerprint = fingerprint_},
                    compression_, std::move(completion_), cancellation_);
   }
   // It has not left for `peer`.
@@ -53,6 +55,7 @@ class CallTask final : public LinkTask {
 
  private:
   const HandlerId handler_;
+  const uint32_t fingerprint_;
   std::optional<SubrouteId> subroute_;
   Buffer payload_;
   const KeptCallMeta meta_;
@@ -96,6 +99,13 @@ void Peer::CountUnsent(HandlerId handler, const SubrouteId* subroute,
   if (core_->calls() != nullptr) core_->calls()->CountUnsent(host_, handler, subroute, why);
 }
 
+bool Peer::TakeRetry(HandlerId handler, const SubrouteId* subroute) {
+  const uint64_t calls = retriable_calls_.load(std::memory_order_relaxed);
+  if (retry_budget_.Take(calls, core_->clock()->Now())) return true;
+  if (core_->calls() != nullptr) core_->calls()->CountRetryPrevented(handler, subroute);
+  return false;
+}
+
 Link* Peer::LinkHere() const {
   IoLoop* const loop = link_loop_.load(std::memory_order_acquire);
   return loop != nullptr && loop->RunningHere() ? local_[loop->index()] : nullptr;
@@ -115,6 +125,7 @@ void Peer::StartRequest(HandlerId handler, const SubrouteId* subroute, PayloadRe
       Deadline(here != nullptr ? here->Now() : core_->clock()->Now(),
                options.timeout.count() == 0 ? core_->options().timeouts.request : options.timeout);
   if (options.retry.attempts > 1) {
+    retriable_calls_.fetch_add(1, std::memory_order_relaxed);
     return std::make_shared<RetriedRequest>(core_, shared_from_this(), handler, subroute,
                                             payload.Take(*core_->pool()),
                                             KeptCallMeta(options.meta(), core_->pool().get()),
@@ -137,7 +148,8 @@ void Peer::StartRequest(HandlerId handler, const SubrouteId* subroute, PayloadRe
         .payload = payload,
         .deadline = deadline,
         .priority = options.priority,
-        .meta = options.meta()},
+        .meta = options.meta(),
+        .fingerprint = handler.fingerprint()},
        options, std::move(completion), cancellation);
 }
 

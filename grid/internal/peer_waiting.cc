@@ -28,7 +28,7 @@ absl::Status Peer::NotConnected() {
   if (peer_draining_) {
     Count(Drop::kPeerDraining);
     return WithDelivery(
-        absl::UnavailableError(absl::StrCat(host_, " drains: it takes no new calls")),
+        absl::UnavailableError(absl::StrCat(host_, " is draining and accepts no new calls")),
         Delivery::kRejected);
   }
   return DisconnectedError(last_error_.empty()

@@ -72,6 +72,12 @@ void RetriedRequest::OnReply(absl::StatusOr<Buffer> reply) {
   if (attempts_ >= retry_.attempts || !retry_.Permits(delivery) || next >= deadline_) {
     return Fail(reply.status());
   }
+  if (IsOverload(reply.status()) && IsRemote(reply.status()) &&
+      !peer_->TakeRetry(handler_, subroute_.has_value() ? &*subroute_ : nullptr)) {
+    return Fail(WithText(
+        reply.status(),
+        absl::StrCat(reply.status().message(), "; not retried: the retry budget is used up")));
+  }
   Pause(next, std::move(reply).status());
 }
 

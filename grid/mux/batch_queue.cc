@@ -2,6 +2,8 @@
 
 #include <algorithm>
 #include <bit>
+#include <chrono>
+#include <utility>
 
 #include "serialization/merged.h"
 
@@ -9,8 +11,14 @@ namespace grid {
 namespace {
 
 constexpr size_t kHeadroom = kMaxMergedHeader;
+constexpr size_t kSpareNotes = 32;
 
 }  // namespace
+
+uint32_t RemainingMs(TimePoint deadline, TimePoint now) {
+  const auto left = std::chrono::ceil<std::chrono::milliseconds>(deadline - now).count();
+  return static_cast<uint32_t>(std::clamp<int64_t>(left, 1, UINT32_MAX));
+}
 
 size_t Batch::bytes() const { return block.size() - kHeadroom; }
 
@@ -21,17 +29,47 @@ MutableBytes Batch::Seal() {
   return {begin, block.data() + block.size()};
 }
 
+void Batch::Append(const Message& message, size_t size) {
+  const size_t header = BinHeaderSize(size);
+  const size_t at = block.size();
+  block.Resize(at + header + size);
+  EncodeMessage(message, WriteBinHeader(size, block.data() + at));
+  if (messages++ == 0) first_header = static_cast<uint32_t>(header);
+}
+
+void Batch::Rewrite(TimePoint now, BufferPool& pool) {
+  const Buffer old = std::exchange(block, pool.Take(block.size()));
+  block.Resize(kHeadroom);
+  MergedReader reader(std::exchange(messages, 0), old.view().subspan(kHeadroom));
+  for (const MessageNote& note : notes) {
+    BytesView bytes;
+    Message message;
+    if (!reader.Next(&bytes) || note.op == Op::kInvalid) continue;
+    DecodeMessage(bytes, &message);  // our own encoding
+    if (Opens(note.op) && note.deadline != TimePoint::max()) {
+      message.deadline_ms = std::min(message.deadline_ms, RemainingMs(note.deadline, now));
+    }
+    Append(message, EncodedSize(message));
+  }
+  std::erase_if(notes, [](const MessageNote& note) { return note.op == Op::kInvalid; });
+}
+
 size_t BatchQueue::Push(const Message& message, BufferPool& pool) {
   const size_t size = EncodedSize(message);
   const size_t header = BinHeaderSize(size);
   Batch& batch = BatchFor(header + size, pool);
-  const size_t at = batch.block.size();
-  batch.block.Resize(at + header + size);
-  uint8_t* out = batch.block.data() + at;
-  EncodeMessage(message, WriteBinHeader(size, out));
-  if (batch.messages++ == 0) batch.first_header = static_cast<uint32_t>(header);
-  pushed_ += header + size;
+  batch.Append(message, size);
+  batch.end = pushed_ += header + size;
   return header + size;
+}
+
+void BatchQueue::Note(const MessageNote& note) {
+  std::vector<MessageNote>& notes = batches_.back().notes;
+  if (notes.capacity() == 0 && !spare_notes_.empty()) {
+    notes = std::move(spare_notes_.back());
+    spare_notes_.pop_back();
+  }
+  notes.push_back(note);
 }
 
 bool BatchQueue::HasRoomFor(size_t payload) const {
@@ -61,10 +99,33 @@ Batch& BatchQueue::BatchFor(size_t size, BufferPool& pool) {
 
 Batch BatchQueue::Pop() {
   Batch batch = batches_.PopFront();
+  Retire(batch);
+  popped_ = batches_.empty() ? pushed_ : batch.end;
   if (batches_.empty()) open_ = false;
-  popped_ += batch.bytes();
   usual_ = std::clamp(std::bit_ceil(batch.block.size()), size_t{1024}, kBatchBytes);
   return batch;
+}
+
+void BatchQueue::Retire(Batch& batch) {
+  if (batch.notes.capacity() == 0 || spare_notes_.size() == kSpareNotes) return;
+  batch.notes.clear();
+  spare_notes_.push_back(std::move(batch.notes));
+}
+
+void BatchQueue::Change(absl::FunctionRef<bool(Batch&)> change) {
+  size_t seen = 0;
+  for (bool more = true; more && seen < batches_.size();) more = change(batches_[seen++]);
+  if (seen == batches_.size() && seen > 0 && back().messages == 0) open_ = false;
+  // Moves those that have messages left towards the back, and drops the others from the front.
+  size_t first = seen;
+  for (size_t i = seen; i-- > 0;) {
+    if (batches_[i].messages > 0 && --first != i) std::swap(batches_[first], batches_[i]);
+  }
+  for (; first > 0; --first) {
+    Retire(batches_.front());
+    batches_.DropFront();
+  }
+  if (batches_.empty()) popped_ = pushed_;
 }
 
 size_t BatchQueue::Clear() {

@@ -14,7 +14,10 @@
 
 #include <cstddef>
 #include <cstdint>
+#include <vector>
 
+#include "absl/functional/function_ref.h"
+#include "grid/base/clock.h"
 #include "grid/base/ring.h"
 #include "serialization/buffer.h"
 #include "serialization/buffer_pool.h"
@@ -23,17 +26,39 @@
 
 namespace grid {
 
+// What is known of a message that waits, without decoding it.
+struct MessageNote {
+  uint64_t mux_id = 0;
+  TimePoint deadline = TimePoint::max();  // of a call that it opens or answers
+  Op op = Op::kInvalid;
+};
+
 // The messages of one future WebSocket message.
 struct Batch {
   Buffer block;
   uint32_t messages = 0;
   uint32_t first_header = 0;  // size of the first message's bin header
+  uint64_t end = 0;           // the position behind its last message
+  // For OutputQueue::Prune: a note for each message; the time, and the number of ended calls, up to
+  // which the batch can be written as it is.
+  std::vector<MessageNote> notes;
+  TimePoint fresh_until = TimePoint::max();
+  uint64_t fresh_for = 0;
 
+  // Encodes `message`, whose EncodedSize is `size`, behind the others. The block must have room.
+  void Append(const Message& message, size_t size);
+  // Removes the messages whose note has Op::kInvalid, and lowers the deadline of requests and new
+  // streams to what is left at `now`.
+  void Rewrite(TimePoint now, BufferPool& pool);
   // Encoded messages with their bin headers.
   size_t bytes() const;
   // What to write: a Merged, or the lone message as it is.
   MutableBytes Seal();
 };
+
+// The time until `deadline` as a message states it. Rounded up, so that the handler is not told an
+// earlier end than the caller waits for; cut to what the field can hold (49 days).
+uint32_t RemainingMs(TimePoint deadline, TimePoint now);
 
 class BatchQueue {
  public:
@@ -51,12 +76,18 @@ class BatchQueue {
   bool HasRoomFor(size_t payload) const;
   // Takes out the oldest batch; there must be one.
   Batch Pop();
+  // Notes the message that was pushed last.
+  void Note(const MessageNote& note);
+  // Calls `change` for the oldest batches, until it returns false. It may remove messages; a batch
+  // that is left without any is dropped.
+  void Change(absl::FunctionRef<bool(Batch&)> change);
   // Drops everything; returns the bytes that it took.
   size_t Clear();
 
   bool empty() const { return batches_.empty(); }
   const Batch& front() const { return batches_.front(); }
   const Batch& back() const { return batches_.back(); }
+  Batch& back() { return batches_.back(); }
 
   // Positions behind the last message pushed, and behind the last batch taken out. A message whose
   // position is above `popped()` is still here.
@@ -65,9 +96,11 @@ class BatchQueue {
 
  private:
   Batch& BatchFor(size_t size, BufferPool& pool);
+  void Retire(Batch& batch);
 
   Ring<Batch> batches_;
-  bool open_ = false;  // the last batch may take more
+  std::vector<std::vector<MessageNote>> spare_notes_;  // empty; kept for their memory
+  bool open_ = false;                                  // the last batch may take more
   uint64_t pushed_ = 0;
   uint64_t popped_ = 0;
   size_t usual_ = 1024;  // capacity to begin a batch with: what the last ones needed

@@ -15,6 +15,7 @@
 #include "grid/base/clock.h"
 #include "grid/base/durations.h"
 #include "grid/mux/counters.h"
+#include "grid/mux/shed.h"
 
 namespace grid {
 
@@ -80,6 +81,7 @@ class alignas(64) CallCounters {
   // How long it has waited for a worker.
   void AddQueued(Duration waited) { queued_.Add(waited); }
   void AddInHandler(Duration took) { in_handler_.Add(took); }
+  void AddShed(Shed why) { shed_[static_cast<size_t>(why)].Add(1); }
 
   uint64_t begun() const { return begun_.Get(); }
   uint64_t running() const {
@@ -89,6 +91,7 @@ class alignas(64) CallCounters {
   uint64_t request_bytes() const { return request_bytes_.Get(); }
   uint64_t response_bytes() const { return response_bytes_.Get(); }
   uint64_t errors(size_t code) const { return errors_[code].Get(); }
+  uint64_t shed(Shed why) const { return shed_[static_cast<size_t>(why)].Get(); }
   // Without calls since the last that was timed.
   const DurationCounters& duration() const { return duration_; }
   const DurationCounters& queued() const { return queued_; }
@@ -104,6 +107,7 @@ class alignas(64) CallCounters {
   const uint16_t handler_;
   DurationCounters duration_, queued_, in_handler_;
   std::array<Counter, kCodes> errors_;
+  std::array<Counter, static_cast<size_t>(Shed::kCount)> shed_;
   const std::string subroute_;
 };
 

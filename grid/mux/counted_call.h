@@ -51,6 +51,11 @@ struct CountedCall {
     EndUntimed(code);
     Tell({});
   }
+  // The same, by a decision that is counted.
+  void Refuse(absl::StatusCode code, Shed why) {
+    if (counters != nullptr) counters->AddShed(why);
+    Refuse(code);
+  }
   // QuickCall adds the time.
   void EndUntimed(absl::StatusCode code) {
     if (counters == nullptr) return;

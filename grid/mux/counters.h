@@ -57,6 +57,7 @@ enum class Drop : uint8_t {
   kHandlerNotSent,  // refused: an id above 255, by us, because the peer does not speak handlers16
   kBadCompression,  // a compressed payload that can't be decompressed: ended its mux
   kUnknownDictionary,  // compressed with a dictionary that we do not have: ended its mux
+  kDeadOutput,  // a message whose call had ended, taken out of the output before it was written
   kCount,
 };
 // "late-response", …
@@ -71,7 +72,7 @@ enum class SessionEnd : uint8_t {
   kPingTimeout,
   kOutputOverflow,  // the peer does not read
   kPeerDisconnect,  // the peer said that it is going away
-  kTooManyResets,   // the peer gives up too many of the calls that it makes
+  kTooManyResets,   // the peer breaks the protocol on too many of its streams
   kCount,
 };
 // "malformed-message", …

@@ -40,6 +40,10 @@ class Fragmenter {
   size_t left() const { return payload_.size() - offset_; }
   // The largest fragment, without its header.
   size_t most() const { return most_; }
+  // Replaces the message's deadline, unless a fragment has been taken.
+  void set_deadline_ms(uint32_t deadline_ms) {
+    if (offset_ == 0) whole_.deadline_ms = deadline_ms;
+  }
   // The next fragment; `block` receives its extension block. Valid until the next call, while
   // `block` and this object stay where they are. Must not be called when nothing is left.
   Message Next(ExtensionBlock* block);

@@ -53,6 +53,7 @@ OutputQueue::Lane* OutputQueue::OpenLane(MuxDirection from, Class of) {
   lane->from = from;
   lane->serial = ++lanes_opened_;
   lane->of = of;
+  lane->deadline = TimePoint::max();
   lane->after = classes_[of].pushed();
   lane->pushed = lane->left = 0;
   lane->deficit = 0;
@@ -145,6 +146,9 @@ Batch OutputQueue::TakeFrom(Lane* lane) {
     return batch;
   }
   Fragmenter& cut = lane->large.front().cut;
+  if (Opens(cut.op()) && lane->deadline != TimePoint::max()) {
+    cut.set_deadline_ms(RemainingMs(lane->deadline, now_));
+  }
   bytes_ -= cut.left();
   SubtractLarge(cut);
   ExtensionBlock block;

@@ -12,11 +12,17 @@
 // Each mux keeps its order: while it has a lane, all its messages go through the lane, and a new
 // lane starts only when the earlier messages of its mux have left.
 //
+// Messages of calls that have ended are taken out again (Prune), and a request that has waited
+// leaves with the time that its caller has left.
+//
 // Belongs to one session; not thread-safe.
 #ifndef GRID_GRID_MUX_OUTPUT_QUEUE_H_
 #define GRID_GRID_MUX_OUTPUT_QUEUE_H_
 
+#include <algorithm>
 #include <array>
+#include <bit>
+#include <chrono>
 #include <cstddef>
 #include <cstdint>
 #include <memory>
@@ -24,6 +30,8 @@
 #include <vector>
 
 #include "absl/container/flat_hash_map.h"
+#include "absl/functional/function_ref.h"
+#include "grid/base/clock.h"
 #include "grid/base/ring.h"
 #include "grid/mux/batch_queue.h"
 #include "grid/mux/counters.h"
@@ -86,6 +94,8 @@ class OutputQueue {
   Ticket Push(const Message& message, Class of = kNormal) {
     BatchQueue& queue = classes_[of];
     Pushed(queue.Push(message, pool_), of);
+    queue.Note({.mux_id = message.mux_id, .op = message.op});
+    if (queue.back().messages == 1) queue.back().fresh_for = ended_;
     return {.position = queue.pushed(), .of = of};
   }
   // The same, in the lane of `from`, which is opened in class `of` if there is none.
@@ -99,6 +109,33 @@ class OutputQueue {
   // Drops what waits in the lane, if there is one.
   void DropLane(MuxDirection from);
 
+  // Sets the deadline of the call that the message opens or answers. It must be the last one pushed.
+  void SetDeadline(Ticket ticket, MuxDirection from, TimePoint deadline, TimePoint now) {
+    if (ticket.lane != 0) return SetLaneDeadline(from, deadline);
+    if (ticket.position == 0) return;  // nothing was pushed
+    Batch& batch = classes_[ticket.of].back();
+    batch.notes.back().deadline = deadline;
+    batch.fresh_until = std::min(batch.fresh_until, FreshUntil(batch.notes.back(), now));
+  }
+  // A call has ended whose request or response may still wait here.
+  void OnCallEnded() { ++ended_; }
+  // Whether the call of a message has ended, by what the session knows.
+  using HasEnded = absl::FunctionRef<bool(const MessageNote&)>;
+  // Must be called before StartWrite. Removes the requests and responses of calls that have ended
+  // from the batches that may be written next.
+  void PruneNext(TimePoint now, HasEnded has_ended) {
+    now_ = now;
+    if (now >= lanes_fresh_until_) PruneLanes();
+    for (unsigned of = waiting_ & ((1u << kClasses) - 1); of != 0; of &= of - 1) {
+      const auto level = static_cast<Class>(std::countr_zero(of));
+      if (!IsFresh(classes_[level].front())) Prune(level, Extent::kNext, has_ended);
+    }
+  }
+  // Removes them everywhere, and the messages of streams that have ended, too. Those are removed
+  // only here, all at once: a gap in a stream would be an error to the peer.
+  void PruneAll(TimePoint now, HasEnded has_ended);
+
+  bool has_waiting() const { return waiting_ != 0; }
   // Whether a message waits and none is being written.
   bool CanStartWrite() const { return !writing_ && waiting_ != 0; }
   // Whether to write now, even while more messages are being made: the peer would otherwise be idle
@@ -170,6 +207,7 @@ class OutputQueue {
 
     MuxDirection from;
     uint64_t serial = 0;
+    TimePoint deadline = TimePoint::max();  // of the call that its first message opens or answers
     Class of = kNormal;
     uint64_t after = 0;    // starts once its class has popped this position
     uint64_t pushed = 0;   // messages so far
@@ -191,6 +229,24 @@ class OutputQueue {
     waiting_ |= 1u << level;
     counters_.output_bytes.Set(bytes_);
   }
+
+  // output_pruning.cc
+  enum class Extent { kNext, kAll };
+  // Until when a message may leave as it was encoded at `now`. Encoding a request again costs two
+  // passes over its bytes, so the deadline that it states may be a little late.
+  static TimePoint FreshUntil(const MessageNote& note, TimePoint now) {
+    if (!Opens(note.op)) return note.deadline;
+    return now + std::clamp<Duration>((note.deadline - now) / 128, std::chrono::milliseconds(1),
+                                      std::chrono::milliseconds(50));
+  }
+  bool IsFresh(const Batch& batch) const {
+    return now_ < batch.fresh_until && batch.fresh_for == ended_;
+  }
+  void SetLaneDeadline(MuxDirection from, TimePoint deadline);
+  void Prune(Class of, Extent extent, HasEnded has_ended);
+  void Prune(Batch& batch, Extent extent, HasEnded has_ended);
+  void PruneLanes();
+
   int NextLevel();
   Lane* NextLane(Class of);
   Lane* LaneOf(MuxDirection from, Class of);
@@ -216,6 +272,10 @@ class OutputQueue {
   size_t largest_ = kBatchBytes;          // the largest batch of a lane: the share of each turn
   unsigned waiting_ = 0;                  // levels where something waits, as bits
   std::array<size_t, kLevels> passed_{};  // bytes of others that left while a level waits
+
+  TimePoint now_;                                   // of the last pruning
+  uint64_t ended_ = 0;                              // calls of OnCallEnded
+  TimePoint lanes_fresh_until_ = TimePoint::max();  // no response in a lane expires earlier
 
   Batch with_writer_;
   bool writing_ = false;

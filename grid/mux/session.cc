@@ -52,13 +52,14 @@ Session::Session(const SessionConfig& config, const HandlerTable& handlers, Buff
       compressed_flag_(config.extensions == Extensions() ? 0 : kFlagCompressed),
       start_(now),
       now_(now),
-      resets_(config.max_resets, config.resets_per_second),
+      broken_streams_(config.max_resets, config.resets_per_second),
       output_(pool, counters, config.max_output_bytes / kLargeAtOnce),
       reassembly_(config.reassembly, pool),
       wheel_(now),
       calls_(config.first_generation),
       alive_at_(now),
       next_ping_(now + config.ping_interval) {
+  prune_timer_.kind = kPrune;
   ping_timer_.kind = kPing;
   wheel_.Set(&ping_timer_, next_ping_);
 }
@@ -214,23 +215,22 @@ Message Session::CopyOf(const Message& message) const {
 }
 
 // With `error` as its payload and, where the peer understands them, its code and delivery class.
-void Session::PushError(Message message, const absl::Status& error, Priority priority) {
+OutputQueue::Ticket Session::PushError(Message message, const absl::Status& error,
+                                       Priority priority) {
   // An error must fit; what is cut off is only text.
   const std::string text =
       ErrorText(error).substr(0, config_.max_message_bytes - kMaxMessageOverhead);
   message.payload = AsBytes(text);
-  PushWithStatus(message, error, priority);
+  return PushWithStatus(message, error, priority);
 }
 
-void Session::PushWithStatus(Message message, const absl::Status& error, Priority priority) {
-  if (config_.extensions.status == 0) {
-    Push(message, priority);
-    return;
-  }
-  PushExtended(message,
-               {.code = static_cast<uint8_t>(error.code()),
-                .delivery = static_cast<uint8_t>(1 + static_cast<int>(DeliveryOf(error)))},
-               priority);
+OutputQueue::Ticket Session::PushWithStatus(Message message, const absl::Status& error,
+                                            Priority priority) {
+  if (config_.extensions.status == 0) return Push(message, priority);
+  return PushExtended(message,
+                      {.code = static_cast<uint8_t>(error.code()),
+                       .delivery = static_cast<uint8_t>(1 + static_cast<int>(DeliveryOf(error)))},
+                      priority);
 }
 
 // An error that has come: as its block says, or else with `code` and `delivery`.
@@ -296,6 +296,10 @@ void Session::OnTimer(TimePoint now) {
         return OnPingTimer();
       case kReassembly:
         return GiveUpPayload(static_cast<Reassembly::Partial*>(timer->owner));
+      case kLinger:
+        return OnLingerTimer(static_cast<ServerMux*>(timer->owner));
+      case kPrune:
+        return OnPruneTimer();
     }
   });
 }
@@ -373,6 +377,7 @@ void Session::Shutdown(const absl::Status& status) {
   // State first, then timers, then callbacks: whatever they call finds a session that is over.
   ended_ = true;
   wheel_.Clear(&ping_timer_);
+  wheel_.Clear(&prune_timer_);
   output_waiters_.clear();
   const absl::Status maybe = WithDelivery(status, Delivery::kMaybeExecuted);
   const absl::Status unsent = WithDelivery(status, Delivery::kNotSent);
@@ -404,8 +409,21 @@ void Session::Shutdown(const absl::Status& status) {
       EndHandlerStream(mux->stream.get(), maybe);
     } else if (!mux->cancelled) {
       mux->cancelled = true;
-      wheel_.Clear(&mux->deadline_timer);
+      wheel_.Clear(&mux->timer);
       host_.OnRequestCancelled(mux->running, maybe);
+    }
+  }
+}
+
+void Session::ForEachRunning(absl::FunctionRef<void(RunningRequest*)> request,
+                             absl::FunctionRef<void(StreamSink*)> stream) {
+  for (const uint64_t id : serving_.Ids()) {
+    const ServerMux* const mux = serving_.Find(id);
+    if (mux == nullptr) continue;
+    if (mux->stream == nullptr) {
+      request(mux->running);
+    } else if (mux->stream->sink != nullptr) {
+      stream(mux->stream->sink);
     }
   }
 }

@@ -24,6 +24,9 @@
 #include <string_view>
 #include <vector>
 
+#include "absl/container/flat_hash_map.h"
+#include "absl/container/flat_hash_set.h"
+#include "absl/functional/function_ref.h"
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
 #include "grid/base/clock.h"
@@ -60,9 +63,9 @@ struct SessionConfig {
   size_t max_message_bytes = size_t{32} << 20;
   ReassemblyLimits reassembly = {};  // where both ends speak fragments
   size_t max_output_bytes = size_t{64} << 20;
-  uint32_t max_inflight = 100'000;     // per direction; below 1 << MuxTable::kIndexBits
-  uint32_t max_resets = 10'000;        // by the peer, at once,
-  uint32_t resets_per_second = 1'000;  // and in the long run
+  uint32_t max_inflight = 100'000;  // per direction; below 1 << MuxTable::kIndexBits
+  uint32_t max_resets = 10'000;     // as in Limits
+  uint32_t resets_per_second = 1'000;
   uint64_t max_window_bytes = uint64_t{256} << 20;
   std::chrono::milliseconds default_timeout{60'000};
   std::chrono::milliseconds ping_interval{10'000};
@@ -84,6 +87,7 @@ struct CallArgs {
   Priority priority = Priority::kDefault;
   Compressed compressed = {};  // what `payload` was before compression; only with zstd
   const CallMeta& meta = kNoMeta;
+  uint32_t fingerprint = 0;  // HandlerId::fingerprint
 };
 
 struct StreamArgs {
@@ -99,6 +103,7 @@ struct StreamArgs {
   Priority priority = Priority::kDefault;
   Compressed compressed = {};  // what `initial` was before compression
   CallMeta meta = {};
+  uint32_t fingerprint = 0;  // HandlerId::fingerprint
 };
 
 class Session {
@@ -114,14 +119,24 @@ class Session {
 
   // One whole WebSocket message.
   void OnMessage(BytesView message, TimePoint now);
-  bool CanStartWrite() const { return output_.CanStartWrite(); }
+  // Whether there is something to write. First drops what is no longer wanted.
+  bool CanStartWrite() {
+    if (!output_.CanStartWrite()) return false;
+    output_.PruneNext(now_, [this](const MessageNote& note) { return HasEnded(note); });
+    return output_.CanStartWrite();
+  }
   bool ShouldWrite() const { return output_.IsRipe(calls_.size()); }
   // Whether to write the answers so far. Only for an end that makes no calls itself: the peer sent
   // the requests of one WebSocket message together, and can go on with their answers together.
   bool ShouldAnswer() const { return calls_.size() == 0 && output_.PaysForWrite(); }
   // Whether only large payloads wait: then the writer may handle other events first.
   bool OnlyBulkWaits() const { return output_.OnlyLanesWait(); }
-  MutableBytes StartWrite() { return output_.StartWrite(); }
+  // Only directly after CanStartWrite.
+  MutableBytes StartWrite() {
+    const MutableBytes bytes = output_.StartWrite();
+    PruneSoon();
+    return bytes;
+  }
   void FinishWrite() {
     output_.FinishWrite();
     GoOn();
@@ -133,12 +148,13 @@ class Session {
   void GoOn() {
     if (!output_waiters_.empty()) ResumeWaiters();
     if (answer_due_) AnswerDrain();
+    if (!output_.CanStartWrite()) PruneSoon();
   }
 
   // --- Time ---
 
-  // For the functions that are not given the time, and tell how long a call took: CancelCall,
-  // CancelStream, Finish, Shutdown.
+  // For the functions that are not given the time, but need it: CanStartWrite, CancelCall,
+  // CancelStream, Finish, Reject, Shutdown.
   void SetTime(TimePoint now) { now_ = now; }
   // When OnTimer is due; may be earlier than needed.
   TimePoint NextTimer() const { return wheel_.Next(); }
@@ -151,8 +167,8 @@ class Session {
   // neither. On an error, which carries its delivery class, `call` is not kept.
   absl::StatusOr<uint64_t> StartCall(const CallArgs& args, PendingCall* call, TimePoint now);
   // Cancels a call, tells the peer, and returns what StartCall was given. Null when the call has
-  // ended already.
-  PendingCall* CancelCall(uint64_t mux_id);
+  // ended already. Sets `delivery`, unless that is null, to how far the call came.
+  PendingCall* CancelCall(uint64_t mux_id, Delivery* delivery = nullptr);
 
   // Answers a request. `running`: what OnRequest gave, or nullptr inside OnRequest. A late answer
   // is dropped.
@@ -163,6 +179,8 @@ class Session {
   // Instead, when the request's payload could not be decompressed: the handler has not run.
   void RefuseCompressed(const InboundRequest& request, RunningRequest* running,
                         CompressionFault fault, TimePoint now);
+  // Instead, when the handler has not run, and never will. A caller that still waits is told `why`.
+  void Reject(const InboundRequest& request, RunningRequest* running, const absl::Status& why);
 
   // --- Streams ---
 
@@ -190,6 +208,8 @@ class Session {
   // Handler's end: the handler has returned. The end is sent as soon as there is a credit for it.
   // `mux` must not be used afterwards, and the sink is not called any more.
   void Finish(StreamMux* mux, const absl::Status& status);
+  // Instead of Finish, when the handler has not run, and never will.
+  void Reject(StreamMux* mux, const absl::Status& why);
   // Either end: ends the stream with `status`, which must not be OK, and tells the peer. The sink
   // gets OnEnd, unless the stream is over already (handler's end).
   void Abort(StreamMux* mux, const absl::Status& status);
@@ -213,6 +233,16 @@ class Session {
   // Ends every call and stream with `status` (made not-sent for calls that never left), tells
   // handlers, and refuses everything afterwards. Idempotent.
   void Shutdown(const absl::Status& status);
+
+  // After Shutdown: calls one of the two for each handler that has not ended.
+  void ForEachRunning(absl::FunctionRef<void(RunningRequest*)> request,
+                      absl::FunctionRef<void(StreamSink*)> stream);
+
+  // Whether the peer may make us hold `bytes` more. It may hold four times as much of the pool as
+  // is left for others, so the peer with the backlog is refused before the pool is full.
+  // `own`: held already for the payload in question. It does not count, so that a single payload
+  // can be as large as the pool allows.
+  bool WithinShare(size_t bytes, size_t own = 0) const;
 
   // Inside OnRequest, OnReply and OnData: the payload, if it came in fragments or compressed, so
   // that it need not be copied; otherwise nil. Once. The view that came with the callback stays
@@ -241,6 +271,8 @@ class Session {
     kStreamPing,
     kPing,
     kReassembly,
+    kLinger,
+    kPrune,
   };
 
   // Where an outgoing message waits to be written.
@@ -251,6 +283,9 @@ class Session {
   static constexpr size_t kControlCalls = 1'000;
   // Large payloads of any length.
   static constexpr size_t kLargeAtOnce = 4;
+
+  // How often a backlog in the output is searched for messages of calls that have ended.
+  static constexpr std::chrono::milliseconds kPruneEvery{100};
 
   // A stream that has been told to wait for room in the output; it may have ended.
   struct Waiter {
@@ -288,8 +323,8 @@ class Session {
   }
   OutputQueue::Ticket PushExtended(Message message, const ExtensionFields& fields,
                                    Priority priority, PayloadRef payload = {});
-  void PushError(Message message, const absl::Status& error, Priority priority);
-  void PushWithStatus(Message message, const absl::Status& error, Priority priority);
+  OutputQueue::Ticket PushError(Message message, const absl::Status& error, Priority priority);
+  OutputQueue::Ticket PushWithStatus(Message message, const absl::Status& error, Priority priority);
   absl::Status RemoteError(std::string_view text, absl::StatusCode code, Delivery delivery) const;
   bool TakeFields(Message* message);
   Message CopyOf(const Message& message) const;
@@ -317,7 +352,8 @@ class Session {
                            Priority priority = Priority::kDefault);
   void RefuseUnknownHandler(const Message& request);
   static absl::Status NoRoomError();
-  static uint32_t RemainingMs(TimePoint deadline, TimePoint now);
+  const HandlerEntry* FindHandler(const Message& message);
+  bool HasLeft(const ClientMux& mux);
   bool EndRunning(const InboundRequest& request, RunningRequest* running, absl::StatusCode code,
                   size_t payload = 0);
   // Where a call of ours, or of a handler of ours, is counted from now on.
@@ -329,8 +365,8 @@ class Session {
   // `payload`: its bytes before compression; `wire`: those after it; `extension`: those of a block.
   absl::Status CheckOutgoing(uint16_t handler, size_t payload, size_t wire, size_t extension,
                              Priority priority, TimePoint deadline);
-  bool AdmitInbound(const Message& message);
-  ServerMux* AddServer(uint64_t id);
+  bool AdmitInbound(const Message& message, const HandlerEntry& entry);
+  ServerMux* AddServer(const Message& message, const HandlerEntry& entry);
   void RemoveServer(ServerMux* mux);
   void CountServed();
 
@@ -356,7 +392,20 @@ class Session {
   void AnswerDrain();
   absl::Status PeerDrainingError();
   bool RefuseDraining(const Message& message);
-  void CountReset();
+
+  // session_overload.cc
+  void HoldUnread(StreamMux* mux, size_t bytes);
+  void PruneSoon() {
+    if (output_.has_waiting() && !prune_timer_.set()) wheel_.Set(&prune_timer_, now_ + kPruneEvery);
+  }
+  void OnPruneTimer();
+  bool HasEnded(const MessageNote& note);
+  void ForgetAnswers(uint64_t id);
+  void CountCancelled(ServerMux* mux);
+  void OnLingerTimer(ServerMux* mux);
+  void StopLingering(ServerMux* mux);
+  bool RefuseLingering(const Message& message, const HandlerEntry& entry);
+  void CountBrokenStream();
 
   // session_streams.cc
   void OnConnectMux(const Message& message);
@@ -446,7 +495,11 @@ class Session {
   bool drain_answered_ = false;  // the peer sends no more calls
   bool peer_draining_ = false;
   bool answer_due_ = false;  // our answer to its drain has to wait until our calls have left
-  RateLimit resets_;
+  RateLimit broken_streams_;
+  size_t held_bytes_ = 0;  // payloads of the peer's calls, and its unread stream messages
+  absl::flat_hash_map<const HandlerEntry*, uint32_t> lingering_;  // see ServerMux::lingers
+  // Calls that the peer has cancelled since the last pruning, while messages waited.
+  absl::flat_hash_set<uint64_t> cancelled_by_peer_;
 
   OutputQueue output_;
   Reassembly reassembly_;
@@ -454,6 +507,9 @@ class Session {
   TimerWheel wheel_;
   MuxTable calls_;
   ServerTable serving_;
+  // The last handler that was found by its subroute: calls come in runs, and the table takes a lock.
+  SubrouteId last_subroute_;
+  const HandlerEntry* last_subrouted_ = nullptr;
   uint32_t serving_streams_ = 0;  // of these, how many are streams
   uint64_t window_bytes_ = 0;     // sum of all receive windows
   uint32_t piece_readers_ = 0;    // streams that we read in pieces
@@ -461,6 +517,7 @@ class Session {
   std::vector<std::unique_ptr<StreamMux>> stream_free_;
   Buffer scratch_;  // control payloads are encoded here
 
+  TimerNode prune_timer_;
   TimerNode ping_timer_;
   TimePoint alive_at_;  // the last Pong, or what stands for one; at first the start
   TimePoint ping_sent_;

@@ -28,13 +28,6 @@ namespace {
 
 }  // namespace
 
-// Rounded up, so that the handler is not told an earlier end than the caller waits for; cut to what
-// the field can hold (49 days).
-uint32_t Session::RemainingMs(TimePoint deadline, TimePoint now) {
-  const auto left = std::chrono::ceil<std::chrono::milliseconds>(deadline - now).count();
-  return static_cast<uint32_t>(std::clamp<int64_t>(left, 1, UINT32_MAX));
-}
-
 // --- The caller's end ---
 
 std::string Session::TooBig(std::string_view what, size_t payload) const {
@@ -59,10 +52,10 @@ absl::Status Session::CheckOutgoing(uint16_t handler, size_t payload, size_t wir
   }
   if (handler > UINT8_MAX && config_.extensions.handlers16 == 0) {
     counters_.Count(Drop::kHandlerNotSent);
-    return WithDelivery(
-        absl::UnimplementedError(absl::StrCat("handler id ", handler,
-                                              " is above 255: the peer does not speak handlers16")),
-        Delivery::kNotSent);
+    return WithDelivery(absl::UnimplementedError(absl::StrCat(
+                            "handler id ", handler,
+                            " is above 255: the peer does not support the extension handlers16")),
+                        Delivery::kNotSent);
   }
   // Where fragments are on, a block of its own is no part of the payload's limit.
   const size_t beside = config_.extensions.fragments != 0 ? 0 : extension;
@@ -147,9 +140,10 @@ absl::StatusOr<uint64_t> Session::StartCall(const CallArgs& args, PendingCall* c
     message.subroute = args.subroute->bytes.data();
   }
   mux->priority = args.priority;
-  mux->opening =
-      extended ? PushOpening(message, args.priority, args.payload, args.compressed, args.meta, {})
-               : PushPayload(message, args.priority, args.payload, args.compressed);
+  mux->opening = extended ? PushOpening(message, args.priority, args.payload, args.compressed,
+                                        args.meta, {.fingerprint = args.fingerprint})
+                          : PushPayload(message, args.priority, args.payload, args.compressed);
+  output_.SetDeadline(mux->opening, {id, true}, args.deadline, now);
   return id;
 }
 
@@ -167,22 +161,35 @@ void Session::EndCall(ClientMux* mux, const absl::Status& status) {
   host_.OnCallFailed(ForgetCall(mux), status);
 }
 
-PendingCall* Session::CancelCall(uint64_t mux_id) {
+// For a call that is about to end. False: the peer will never get the whole request.
+bool Session::HasLeft(const ClientMux& mux) {
+  if (output_.HasLeft(mux.opening, {mux.id, true})) return true;
+  output_.OnCallEnded();
+  return false;
+}
+
+PendingCall* Session::CancelCall(uint64_t mux_id, Delivery* delivery) {
   ClientMux* mux = calls_.Find(mux_id);
   if (mux == nullptr || mux->call == nullptr) return nullptr;
-  // Ahead of what waits, but not of the request itself.
-  const bool left = output_.HasLeft(mux->opening, {mux_id, true});
-  const Priority priority = left ? Priority::kControl : mux->priority;
+  const bool left = HasLeft(*mux);
+  // The peer may hold the first fragments of a large request.
+  const bool peer_knows = left || mux->opening.lane != 0;
+  if (delivery != nullptr) *delivery = left ? Delivery::kMaybeExecuted : Delivery::kNotSent;
   mux->counted.End(absl::StatusCode::kCancelled, now_);
   PendingCall* call = ForgetCall(mux);
-  SendDisconnect(mux_id, Op::kDisconnectServerMux, absl::OkStatus(), priority);
+  if (peer_knows) {
+    SendDisconnect(mux_id, Op::kDisconnectServerMux, absl::OkStatus(), Priority::kControl);
+  }
   return call;
 }
 
 void Session::OnCallDeadline(ClientMux* mux) {
-  // Even a request that still waits to be written will be: it can't be taken out of its batch.
-  EndCall(mux, WithDelivery(absl::DeadlineExceededError("no answer before the deadline"),
-                            Delivery::kMaybeExecuted));
+  if (HasLeft(*mux)) {
+    return EndCall(mux, WithDelivery(absl::DeadlineExceededError("no response before the deadline"),
+                                     Delivery::kMaybeExecuted));
+  }
+  EndCall(mux, NotSent(absl::DeadlineExceededError(
+                   "the deadline passed while the request waited to be sent")));
 }
 
 void Session::OnResponse(const Message& message) {
@@ -203,7 +210,7 @@ void Session::OnMuxConnectError(const Message& message) {
   MuxConnectError error;
   if (!Decode(message.payload, &error).ok()) {
     counters_.Count(Drop::kBadControlPayload);
-    error.error = "refused by the peer, which gave no reason that can be read";
+    error.error = "refused by the peer without a readable reason";
   }
   // The only text of version 1 stable enough to be told apart (grid/docs/protocol.md, "Version 1
   // peers").
@@ -223,7 +230,7 @@ void Session::OnDisconnectClientMux(const Message& message) {
   const absl::Status status =
       has_reason
           ? RemoteError(AsText(message.payload), absl::StatusCode::kUnknown, Delivery::kExecuted)
-          : WithDelivery(absl::AbortedError("ended by the peer without an answer"),
+          : WithDelivery(absl::AbortedError("ended by the peer without a response"),
                          Delivery::kMaybeExecuted, /*remote=*/true);
   if (mux->stream != nullptr) return EndCallerStream(mux->stream.get(), status);
   EndCall(mux, status);
@@ -254,10 +261,27 @@ void Session::SendMuxConnectError(const Message& request, const absl::Status& wh
 
 absl::Status Session::NoRoomError() {
   return absl::ResourceExhaustedError(
-      "no room to run the handler: max_worker_queue or max_buffered_bytes is reached");
+      "overloaded: max_buffered_bytes, or this caller's share of it, is in use");
 }
 
-bool Session::AdmitInbound(const Message& message) {
+// Null also if the id was derived from the name of another method than the caller means.
+const HandlerEntry* Session::FindHandler(const Message& message) {
+  if (message.handler == 0) return nullptr;
+  if (message.subroute != nullptr) {
+    const SubrouteId id = SubrouteId::FromBytes(message.subroute);
+    if (last_subrouted_ == nullptr || id != last_subroute_) {
+      last_subroute_ = id;
+      last_subrouted_ = handlers_.Find(message.handler, message.subroute);
+    }
+  }
+  const HandlerEntry* const entry =
+      message.subroute != nullptr ? last_subrouted_ : handlers_.Find(message.handler, nullptr);
+  if (entry == nullptr || entry->is_stream() != (message.op == Op::kConnectMux)) return nullptr;
+  const uint32_t ours = entry->id.fingerprint(), theirs = fields_.fingerprint;
+  return ours == 0 || theirs == 0 || ours == theirs ? entry : nullptr;
+}
+
+bool Session::AdmitInbound(const Message& message, const HandlerEntry& entry) {
   if (!serving_.empty() && serving_.Find(message.mux_id) != nullptr) {
     counters_.Count(Drop::kDuplicateMux);
     return false;
@@ -270,14 +294,14 @@ bool Session::AdmitInbound(const Message& message) {
                                                   config_.max_inflight, ")")));
     return false;
   }
-  return true;
+  if (!cancelled_by_peer_.empty()) cancelled_by_peer_.erase(message.mux_id);  // it is used again
+  return lingering_.empty() || !RefuseLingering(message, entry);
 }
 
 void Session::OnRequest(const Message& message) {
-  const HandlerEntry* entry =
-      message.handler == 0 ? nullptr : handlers_.Find(message.handler, message.subroute);
-  if (entry == nullptr || entry->is_stream()) return RefuseUnknownHandler(message);
-  if (!AdmitInbound(message)) return;
+  const HandlerEntry* entry = FindHandler(message);
+  if (entry == nullptr) return RefuseUnknownHandler(message);
+  if (!AdmitInbound(message, *entry)) return;
   const auto timeout = message.deadline_ms == 0 ? config_.default_timeout
                                                 : std::chrono::milliseconds(message.deadline_ms);
   InboundRequest request{.mux_id = message.mux_id,
@@ -295,19 +319,18 @@ void Session::OnRequest(const Message& message) {
       return;
     case SessionHost::Admit::kRefused:
       counters_.Count(Drop::kHandlerRefused);
-      counted.Refuse(NoRoomError().code());
+      counted.Refuse(NoRoomError().code(), Shed::kBufferLimit);
       return SendMuxConnectError(message, NoRoomError());
     case SessionHost::Admit::kPending:
       break;
   }
-  ServerMux* mux = AddServer(message.mux_id);
+  ServerMux* mux = AddServer(message, *entry);
   mux->seq = message.seq;
   mux->counted = std::move(counted);
   mux->running = running;
   running->mux = mux;
-  mux->deadline_timer.kind = kRequestDeadline;
-  mux->deadline_timer.owner = mux;
-  wheel_.Set(&mux->deadline_timer, request.deadline);
+  mux->timer.kind = kRequestDeadline;
+  wheel_.Set(&mux->timer, request.deadline);
   CountServed();
 }
 
@@ -322,7 +345,8 @@ void Session::Answer(const InboundRequest& request, RunningRequest* running, Pay
   Message message{
       .mux_id = request.mux_id, .seq = request.seq, .op = Op::kResponse, .flags = kFlagEof};
   if (payload.size() == 0 && !IsNil(payload.view())) message.flags |= kFlagPayloadIsZero;
-  PushPayload(message, request.priority, payload, compressed);
+  const OutputQueue::Ticket ticket = PushPayload(message, request.priority, payload, compressed);
+  output_.SetDeadline(ticket, {request.mux_id, false}, request.deadline, now);
 }
 
 void Session::AnswerError(const InboundRequest& request, RunningRequest* running,
@@ -330,11 +354,25 @@ void Session::AnswerError(const InboundRequest& request, RunningRequest* running
   now_ = now;
   if (!EndRunning(request, running, error.code())) return;
   // The handler has run, whatever a call of its own may have met with.
-  PushError({.mux_id = request.mux_id,
-             .seq = request.seq,
-             .op = Op::kResponse,
-             .flags = kFlagEof | kFlagPayloadIsErr},
-            WithDelivery(error, Delivery::kExecuted), request.priority);
+  const OutputQueue::Ticket ticket =
+      PushError({.mux_id = request.mux_id,
+                 .seq = request.seq,
+                 .op = Op::kResponse,
+                 .flags = kFlagEof | kFlagPayloadIsErr},
+                WithDelivery(error, Delivery::kExecuted), request.priority);
+  output_.SetDeadline(ticket, {request.mux_id, false}, request.deadline, now);
+}
+
+void Session::Reject(const InboundRequest& request, RunningRequest* running,
+                     const absl::Status& why) {
+  ServerMux* const mux = running->mux;
+  const bool waits = !ended_ && !mux->cancelled && request.deadline > now_;
+  mux->counted.Refuse(why.code());
+  RemoveServer(mux);
+  if (!waits) return;
+  counters_.Count(Drop::kHandlerRefused);
+  SendMuxConnectError({.mux_id = request.mux_id, .seq = request.seq, .flags = kFlagEof}, why,
+                      request.priority);
 }
 
 // False when nobody waits for the answer any more.
@@ -375,21 +413,25 @@ void Session::OnRequestDeadline(ServerMux* mux) {
 void Session::OnDisconnectServerMux(const Message& message) {
   DropPartsOfHandler(message.mux_id);
   ServerMux* mux = serving_.Find(message.mux_id);
+  if (mux == nullptr || mux->stream != nullptr) ForgetAnswers(message.mux_id);
   if (mux == nullptr) return;  // it has been answered meanwhile
   const absl::Status why = absl::CancelledError("cancelled by the caller");
   if (mux->stream != nullptr) {
-    if (!mux->stream->over) CountReset();
+    if (!mux->stream->over) CountCancelled(mux);
     return EndHandlerStream(mux->stream.get(), why);
   }
   if (mux->cancelled) return;
-  CountReset();
+  CountCancelled(mux);
   mux->cancelled = true;
-  wheel_.Clear(&mux->deadline_timer);
   host_.OnRequestCancelled(mux->running, why);
 }
 
-ServerMux* Session::AddServer(uint64_t id) {
-  ServerMux* const mux = serving_.Add(id);
+ServerMux* Session::AddServer(const Message& message, const HandlerEntry& entry) {
+  ServerMux* const mux = serving_.Add(message.mux_id);
+  mux->timer.owner = mux;
+  mux->entry = &entry;
+  mux->held_bytes = message.payload.size();
+  held_bytes_ += mux->held_bytes;
   mux->cancelled = false;
   return mux;
 }
@@ -397,8 +439,11 @@ ServerMux* Session::AddServer(uint64_t id) {
 void Session::RemoveServer(ServerMux* mux) {
   GiveUpPayload(reassembly_.Find({mux->id, true}));
   if (draining_ && !ended_) counters_.drained.Add(1);
-  wheel_.Clear(&mux->deadline_timer);
+  wheel_.Clear(&mux->timer);
+  if (mux->lingers) StopLingering(mux);
+  held_bytes_ -= mux->held_bytes;
   if (mux->stream != nullptr) {
+    held_bytes_ -= mux->stream->unread_bytes;
     wheel_.Clear(&mux->stream->deadline_timer);
     wheel_.Clear(&mux->stream->ping_timer);
     ReleaseWindow(*mux->stream);

@@ -1,5 +1,4 @@
-// Session: draining, at both ends, and the budget of resets.
-#include "absl/strings/str_cat.h"
+// Session: draining, at both ends.
 #include "grid/mux/session.h"
 #include "handlers/delivery.h"
 
@@ -86,19 +85,8 @@ void Session::AnswerDrain() {
 
 absl::Status Session::PeerDrainingError() {
   counters_.Count(Drop::kPeerDraining);
-  return WithDelivery(absl::UnavailableError("the peer drains: it takes no new calls"),
+  return WithDelivery(absl::UnavailableError("the peer is draining and accepts no new calls"),
                       Delivery::kRejected);
-}
-
-// --- Resets ---
-
-// A call of the peer's that it has given up, or broken, while it ran: work for nothing.
-void Session::CountReset() {
-  counters_.resets.Add(1);
-  if (resets_.Take(now_)) return;
-  Fail(SessionEnd::kTooManyResets,
-       absl::StrCat("the peer gives up too many of its calls: max_resets (", config_.max_resets,
-                    ") and resets_per_second (", config_.resets_per_second, ") are exceeded"));
 }
 
 }  // namespace grid

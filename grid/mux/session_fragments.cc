@@ -76,27 +76,30 @@ void Session::OnFragmentOrWhole(const Message& message) {
                          fragment ? "a fragment is larger than agreed"
                                   : "a message came between the fragments of another");
   }
+  if (from.from_opener && !WithinShare(message.payload.size(), partial->payload.size())) {
+    return RefusePayload(message, partial->op, Drop::kReassemblyLimit,
+                         "this caller's share of max_buffered_bytes is in use");
+  }
   switch (reassembly_.Add(partial, message, fields_.offset)) {
     case Reassembly::Added::kYes:
       return fields_.more ? AwaitMore(partial) : FinishPayload(message, partial);
     case Reassembly::Added::kMisfit:
-      return RefusePayload(message, partial->op, Drop::kBadFragment,
-                           "a fragment is not the next of its message");
+      return RefusePayload(message, partial->op, Drop::kBadFragment, "a fragment is out of order");
     case Reassembly::Added::kPayloadLimit:
       return RefusePayload(message, partial->op, Drop::kPayloadTooBig,
                            "the payload exceeds max_payload_bytes");
     case Reassembly::Added::kTotalLimit:
       return RefusePayload(message, partial->op, Drop::kReassemblyLimit,
-                           "max_reassembly_bytes of payloads are incomplete");
+                           "incomplete payloads have reached the limit max_reassembly_bytes");
     case Reassembly::Added::kBufferedLimit:
       return RefusePayload(message, partial->op, Drop::kReassemblyLimit,
-                           "max_buffered_bytes are held");
+                           "the limit max_buffered_bytes is reached");
   }
 }
 
 // Null: it was refused, or nobody waits for it.
 Reassembly::Partial* Session::BeginPayload(const Message& message, MuxDirection from) {
-  const bool opens = message.op == Op::kRequest || message.op == Op::kConnectMux;
+  const bool opens = Opens(message.op);
   if (fields_.offset != 0) {
     // Of a payload that was refused or given up, unless there is a mux that should have its
     // beginning.
@@ -111,7 +114,7 @@ Reassembly::Partial* Session::BeginPayload(const Message& message, MuxDirection 
   Reassembly::Partial* partial = reassembly_.Begin(from, message);
   if (partial == nullptr) {
     RefusePayload(message, message.op, Drop::kReassemblyLimit,
-                  "max_reassemblies payloads are incomplete");
+                  "incomplete payloads have reached the limit max_reassemblies");
     return nullptr;
   }
   // Requests and new streams have no mux yet whose deadline would end them.
@@ -133,14 +136,13 @@ bool Session::AdmitPayload(const Message& message, Drop late) {
   switch (message.op) {
     case Op::kRequest:
     case Op::kConnectMux: {
-      const HandlerEntry* entry =
-          message.handler == 0 ? nullptr : handlers_.Find(message.handler, message.subroute);
-      if (entry == nullptr || entry->is_stream() != (message.op == Op::kConnectMux)) {
+      const HandlerEntry* entry = FindHandler(message);
+      if (entry == nullptr) {
         RefuseUnknownHandler(message);
         return false;
       }
       if (draining_) return RefuseDraining(message);
-      return AdmitInbound(message);
+      return AdmitInbound(message, *entry);
     }
     case Op::kResponse: {
       const ClientMux* mux = calls_.Find(message.mux_id);
@@ -218,7 +220,7 @@ void Session::RefusePayload(const Message& fragment, Op op, Drop why, std::strin
                     op == Op::kMuxClientMsg ? StreamMux::Side::kHandler : StreamMux::Side::kCaller);
       if (mux == nullptr) break;
       counters_.Count(why);
-      if (op == Op::kMuxClientMsg) CountReset();
+      if (op == Op::kMuxClientMsg) CountBrokenStream();
       return Abort(mux, status);
     }
   }

@@ -66,7 +66,7 @@ struct InboundRequest {
 };
 
 struct InboundStream {
-  StreamMux* mux = nullptr;   // valid until Session::Finish
+  StreamMux* mux = nullptr;   // valid until Session::Finish or Reject
   TimePoint deadline;         // TimePoint::max() for none
   BytesView initial;          // valid during the call
   bool input_closed = false;  // the caller sends nothing
@@ -89,7 +89,7 @@ class SessionHost {
   enum class Admit { kAnswered, kPending, kRefused };
 
   // Runs the handler of a request. kAnswered: Session::Answer was called already. kPending: it will
-  // be, later; *running then identifies the request in OnRequestCancelled. kRefused: no room to run
+  // be, later; *running then identifies the request in OnRequestCancelled. kRefused: no memory to run
   // it; the session tells the caller.
   virtual Admit OnRequest(const HandlerEntry& entry, const InboundRequest& request,
                           RunningRequest** running) = 0;
@@ -101,7 +101,7 @@ class SessionHost {
   // The peer has begun to drain: it takes no new calls. At most once.
   virtual void OnPeerDraining() {}
 
-  // Runs the handler of a stream, which must end in Session::Finish. Null: no room to run it.
+  // Runs the handler of a stream, which must end in Session::Finish. Null: no memory to run it.
   virtual StreamSink* OnStream(const HandlerEntry& entry, const InboundStream& stream) = 0;
 
   // The connection can't go on. The session ignores all further input. The host must close the

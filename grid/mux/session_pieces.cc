@@ -91,12 +91,6 @@ bool Session::OnPiece(const Message& message) {
 void Session::OnPiece(const Message& message, StreamMux* mux) {
   OpenMessage& open = mux->receiving;
   const size_t size = message.payload.size();
-  if (mux->finishing) {
-    // What still comes is dropped; numbers go on.
-    if (!fields_.more && fields_.offset == 0) return Process(message);
-    if (fields_.offset == 0 && !CheckSequence(message, mux)) return;
-    return counters_.Count(Drop::kLateStreamMessage);
-  }
   const bool compressed = (message.flags & compressed_flag_) != 0;
   if (compressed || (!fields_.more && fields_.offset == 0)) {
     if (!open.open || (message.flags & kFlagPayloadIsErr) != 0) return Process(message);
@@ -105,7 +99,7 @@ void Session::OnPiece(const Message& message, StreamMux* mux) {
                                 : "a message came between the fragments of another");
   }
   if (open.open ? message.seq != open.seq || fields_.offset != open.offset : fields_.offset != 0) {
-    return RefusePiece(mux, "a fragment is not the next of its message");
+    return RefusePiece(mux, "a fragment is out of order");
   }
   if (size > config_.extensions.fragments) {
     return RefusePiece(mux, "a fragment is larger than agreed");
@@ -125,6 +119,7 @@ void Session::OnPiece(const Message& message, StreamMux* mux) {
   open.open = fields_.more;
   open.offset += size;
   mux->CountReceived(size);
+  HoldUnread(mux, size);
   // The sink may end the stream.
   const Credits grant{fields_.grant_messages, fields_.grant_bytes};
   const StreamMux::Side side = mux->side;
@@ -135,7 +130,7 @@ void Session::OnPiece(const Message& message, StreamMux* mux) {
 
 void Session::RefusePiece(StreamMux* mux, std::string_view what) {
   counters_.Count(Drop::kBadFragment);
-  if (mux->side == StreamMux::Side::kHandler) CountReset();
+  if (mux->side == StreamMux::Side::kHandler) CountBrokenStream();
   Abort(mux,
         WithDelivery(absl::DataLossError({what.data(), what.size()}), Delivery::kMaybeExecuted));
 }

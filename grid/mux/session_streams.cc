@@ -69,7 +69,7 @@ absl::StatusOr<StreamMux*> Session::OpenStream(const StreamArgs& args, StreamSin
     message.flags |= kFlagSubroute;
     message.subroute = args.subroute->bytes.data();
   }
-  ExtensionFields fields;
+  ExtensionFields fields{.fingerprint = args.fingerprint};
   if (credits) {
     OpenReceiveWindow(mux, args.window);
     AddWindow(mux->receive, &fields);
@@ -80,6 +80,9 @@ absl::StatusOr<StreamMux*> Session::OpenStream(const StreamArgs& args, StreamSin
   slot->opening = extended ? PushOpening(message, args.priority, args.initial, args.compressed,
                                          args.meta, fields)
                            : PushPayload(message, args.priority, args.initial, args.compressed);
+  if (args.deadline != TimePoint::max()) {
+    output_.SetDeadline(slot->opening, {mux->id, true}, args.deadline, now);
+  }
   MeasureRoundTrip();
   return mux;
 }
@@ -90,23 +93,22 @@ void Session::OnConnectMux(const Message& message) {
     return SendMuxConnectError(message,
                                absl::UnimplementedError("stateless streams are not supported"));
   }
-  const HandlerEntry* entry =
-      message.handler == 0 ? nullptr : handlers_.Find(message.handler, message.subroute);
-  if (entry == nullptr || !entry->is_stream()) return RefuseUnknownHandler(message);
+  const HandlerEntry* entry = FindHandler(message);
+  if (entry == nullptr) return RefuseUnknownHandler(message);
   if (StreamMux* open = FindAlive(message.mux_id, StreamMux::Side::kHandler); open != nullptr) {
     // A repeat of number 0 in a stream that is past it.
     counters_.Count(Drop::kDuplicateMux);
-    CountReset();
+    CountBrokenStream();
     return Abort(open, absl::DataLossError("out of sequence: the stream was opened twice"));
   }
-  if (!AdmitInbound(message)) return;
+  if (!AdmitInbound(message, *entry)) return;
   CallMeta meta;
   if (has_fields_ && !TakeMeta(message, &meta)) return;
 
   const TimePoint deadline = message.deadline_ms == 0
                                  ? TimePoint::max()
                                  : now_ + std::chrono::milliseconds(message.deadline_ms);
-  ServerMux* server = AddServer(message.mux_id);
+  ServerMux* server = AddServer(message, *entry);
   server->stream = NewStream(StreamMux::Side::kHandler, message.mux_id, deadline);
   ++serving_streams_;
   CountServed();
@@ -147,7 +149,7 @@ void Session::OnConnectMux(const Message& message) {
   if (sink == nullptr) {
     counters_.Count(Drop::kHandlerRefused);
     const Priority priority = mux->priority;
-    mux->counted.Refuse(NoRoomError().code());
+    mux->counted.Refuse(NoRoomError().code(), Shed::kBufferLimit);
     RemoveServer(server);
     return SendMuxConnectError(message, NoRoomError(), priority);
   }
@@ -191,7 +193,7 @@ bool Session::CheckSequence(const Message& message, StreamMux* mux) {
     return true;
   }
   counters_.Count(Drop::kOutOfSequence);
-  if (mux->side == StreamMux::Side::kHandler) CountReset();
+  if (mux->side == StreamMux::Side::kHandler) CountBrokenStream();
   Abort(mux, WithDelivery(
                  absl::DataLossError(absl::StrCat("out of sequence: got message ", message.seq,
                                                   " of the stream, expected ", mux->next_receive)),
@@ -203,7 +205,7 @@ bool Session::CheckSequence(const Message& message, StreamMux* mux) {
 bool Session::CheckCredit(StreamMux* mux) {
   if (!mux->received_eof && mux->receive.open()) return true;
   counters_.Count(Drop::kCreditExceeded);
-  if (mux->side == StreamMux::Side::kHandler) CountReset();
+  if (mux->side == StreamMux::Side::kHandler) CountBrokenStream();
   Abort(mux,
         WithDelivery(absl::ResourceExhaustedError(
                          mux->received_eof ? "handler blocked: a message after the end of input"
@@ -246,6 +248,7 @@ void Session::OnStreamData(const Message& message, StreamMux* mux) {
     if (!CheckCredit(mux)) return;
     mux->receive.Receive(message.payload.size());
     mux->CountReceived(message.payload.size());
+    HoldUnread(mux, message.payload.size());
     const uint64_t id = mux->id;
     mux->sink->OnData(message.payload);
     if (!eof) return;
@@ -369,7 +372,19 @@ void Session::Finish(StreamMux* mux, const absl::Status& status) {
   mux->finishing = true;
   mux->finish_status = status;
   if (ended_ || mux->over) return RemoveServer(serving_.Find(mux->id));
-  if (mux->send.open()) SendEnd(mux);
+  // A caller that waits for credit to write may never read, and so never give us credit. Peers with
+  // `credits` take the end without one. To others an error can travel in the disconnect.
+  if (mux->send.open() || config_.extensions.credits != 0) return SendEnd(mux);
+  if (!status.ok() && !mux->received_eof) Abort(mux, WithDelivery(status, Delivery::kExecuted));
+}
+
+void Session::Reject(StreamMux* mux, const absl::Status& why) {
+  mux->counted.Refuse(why.code());
+  if (!ended_ && !mux->over) {
+    counters_.Count(Drop::kHandlerRefused);
+    SendMuxConnectError({.mux_id = mux->id}, why, mux->priority);
+  }
+  RemoveServer(serving_.Find(mux->id));
 }
 
 void Session::SendEnd(StreamMux* mux) {

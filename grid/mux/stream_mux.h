@@ -57,6 +57,7 @@ struct StreamMux {
   uint32_t next_send = 0;     // number of the next message that we send
   uint32_t next_receive = 0;  // number that the peer's next message must have
   uint32_t in_capacity = 0;   // caller's end: credits that AckMux brings, unless it names them
+  size_t unread_bytes = 0;    // handler's end: received and not consumed
   SendWindow send;
   ReceiveWindow receive;
   OpenMessage sending;    // where the peer reads in pieces

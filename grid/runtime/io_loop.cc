@@ -3,7 +3,9 @@
 #include <algorithm>
 #include <mutex>
 
+#include "grid/base/log_limit.h"
 #include "grid/runtime/poll_loop.h"
+#include "handlers/internal/user_code.h"
 
 namespace grid {
 
@@ -25,7 +27,8 @@ IoLoops::IoLoops(const std::vector<asio::io_context*>& external) {
 
 IoLoops::~IoLoops() { Stop(); }
 
-void IoLoops::Start() {
+void IoLoops::Start(std::shared_ptr<LogSink> log) {
+  log_ = std::move(log);
   // A program may become a daemon in between; its io_contexts would go on sharing their descriptors
   // with those of the parent.
   if (made_.Inherited()) {
@@ -38,8 +41,18 @@ void IoLoops::Start() {
   }
   for (auto& io : owned_) {
     guards_.push_back(asio::make_work_guard(*io));
-    threads_.emplace_back([this, io = io.get()] { RunPolling(*io, poll_budget_); });
+    threads_.emplace_back(
+        [this, io = io.get()] { KeepRunning([&] { RunPolling(*io, poll_budget_); }); });
   }
+}
+
+void IoLoops::KeepRunning(absl::FunctionRef<void()> run) {
+  // A callback that always throws must not flood the log.
+  LogLimit limit(std::chrono::seconds(10), 100);
+  internal::KeepRunning(run, [&](std::string_view line) {
+    exceptions_.fetch_add(1, std::memory_order_relaxed);
+    if (limit.Due(line, std::chrono::steady_clock::now())) log_->Log(LogLevel::kError, line);
+  });
 }
 
 void IoLoops::Stop() {
@@ -58,7 +71,7 @@ void IoLoops::Stop() {
     ran = 0;
     for (auto& io : owned_) {
       io->restart();
-      ran += io->poll();
+      KeepRunning([&] { ran += io->poll(); });
     }
   } while (ran > 0);
 }
@@ -70,7 +83,7 @@ bool IoLoops::OnTheirThread() const {
     if (!running_) return false;
   }
   return std::any_of(loops_.begin(), loops_.end(), [](const auto& loop) {
-    return loop->io().get_executor().running_in_this_thread();
+    return loop->io().get_executor().running_in_this_thread() || loop->DrivenByThisThread();
   });
 }
 
@@ -81,7 +94,9 @@ absl::Status IoLoops::CheckMayBlock() const {
         "the Manager has not been started: a blocking call would wait until it is");
   }
   if (!OnTheirThread()) return absl::OkStatus();
-  return absl::FailedPreconditionError("a blocking call on an I/O thread would dead-lock it");
+  return absl::FailedPreconditionError(
+      "a blocking call would deadlock: this thread runs the manager's I/O, or drives its test "
+      "cluster; use a completion or a coroutine");
 }
 
 void LoopRef::PostCompletion(absl::FunctionRef<void(IoLoop*)> post) const {
@@ -89,7 +104,7 @@ void LoopRef::PostCompletion(absl::FunctionRef<void(IoLoop*)> post) const {
   auto io = std::make_unique<asio::io_context>();
   IoLoop loop(*io, 0);
   post(&loop);
-  std::thread([io = std::move(io)] { io->run(); }).detach();
+  std::thread([io = std::move(io)] { internal::KeepRunning([&] { io->run(); }); }).detach();
 }
 
 std::vector<asio::io_context*> IoLoops::contexts() const {

@@ -8,6 +8,7 @@
 #include <boost/asio/io_context.hpp>
 #include <chrono>
 #include <cstddef>
+#include <cstdint>
 #include <memory>
 #include <shared_mutex>
 #include <thread>
@@ -17,6 +18,7 @@
 #include "absl/base/thread_annotations.h"
 #include "absl/functional/function_ref.h"
 #include "absl/status/status.h"
+#include "grid/base/log.h"
 #include "grid/mux/call_ledger.h"
 #include "grid/runtime/process_mark.h"
 #include "grid/transport/io_strand.h"
@@ -33,6 +35,7 @@ class IoLoop {
   size_t index() const { return index_; }
   // Whether the caller runs on this loop, and may use what belongs to it.
   bool RunningHere() const { return strand_.RunningHere(); }
+  bool DrivenByThisThread() const { return strand_.DrivenByThisThread(); }
   // Runs `function` on this loop, later. Any thread, while the loop is sure to run.
   template <typename Function>
   void Post(Function&& function) {
@@ -68,7 +71,8 @@ class IoLoops {
   explicit IoLoops(const std::vector<asio::io_context*>& external);
   ~IoLoops();  // Stop()
 
-  void Start();
+  // `log` gets the exceptions that completions and callbacks throw on own threads.
+  void Start(std::shared_ptr<LogSink> log = NullLog());
   // Ends own threads, then runs what is still queued on the caller's thread. PostTo finds no loop
   // any more, and the host program's io_contexts are not used again. Must not be called on an own
   // thread, nor on two threads at once. Idempotent.
@@ -98,8 +102,11 @@ class IoLoops {
   // needs these threads to run.
   absl::Status CheckMayBlock() const;
   std::vector<asio::io_context*> contexts() const;
+  uint64_t exceptions() const { return exceptions_.load(std::memory_order_relaxed); }
 
  private:
+  void KeepRunning(absl::FunctionRef<void()> run);
+
   const std::chrono::microseconds poll_budget_{0};
   std::vector<std::unique_ptr<asio::io_context>> owned_;
   std::vector<std::unique_ptr<IoLoop>> loops_;
@@ -107,6 +114,8 @@ class IoLoops {
   std::vector<std::thread> threads_;
   std::atomic<size_t> next_{0};
   ProcessMark made_, started_;
+  std::shared_ptr<LogSink> log_;
+  std::atomic<uint64_t> exceptions_{0};
 
   mutable std::shared_mutex mutex_;
   bool running_ ABSL_GUARDED_BY(mutex_) = false;

@@ -1,7 +1,5 @@
 #include "grid/runtime/link.h"
 
-#include <boost/asio/co_spawn.hpp>
-#include <boost/asio/detached.hpp>
 #include <utility>
 #include <variant>
 
@@ -10,6 +8,7 @@
 #include "grid/runtime/running_call.h"
 #include "grid/runtime/stream_end.h"
 #include "handlers/delivery.h"
+#include "handlers/internal/user_code.h"
 
 namespace grid {
 namespace {
@@ -60,32 +59,6 @@ std::string_view CauseName(CloseCause cause) {
       break;
   }
   return "close-io-error";
-}
-
-asio::awaitable<void> RunCoroutine(std::unique_ptr<RunningCall> call,
-                                   const SingleCoroutine& coroutine) {
-  absl::StatusOr<Buffer> result;
-  try {
-    // In steps: g++ 12 destroys a temporary of a co_await expression twice.
-    Buffer payload = call->TakePayload();
-    asio::awaitable<absl::StatusOr<Buffer>> running =
-        coroutine(std::move(payload), call->context());
-    result = co_await std::move(running);
-  } catch (...) {
-    result = StatusFrom(std::current_exception());
-  }
-  RunningCall::Answer(std::move(call), std::move(result));
-}
-
-void RunStarter(std::unique_ptr<RunningCall> call, const SingleStarter& starter) {
-  Buffer payload = call->TakePayload();
-  RequestContext& context = call->context();
-  SingleReply reply(call.release());
-  try {
-    starter(std::move(payload), context, std::move(reply));
-  } catch (...) {
-    // Its reply, which answers for it, went with what has thrown.
-  }
 }
 
 SessionConfig ConfigFor(SessionConfig config, const IoLoop& loop, const Caller& peer) {
@@ -152,12 +125,13 @@ void Link::Start(Buffer first, bool writing) {
 void Link::BeginEvent() {
   in_event_ = true;
   now_ = services_.clock->Now();
+  session_.SetTime(now_);
 }
 
 void Link::EndEvent() {
   RunReady();
   in_event_ = false;
-  HandOver();
+  if (!for_workers_.empty()) services_.workers->Submit(for_workers_);
   Settle();
 }
 
@@ -329,14 +303,15 @@ void Link::OnStallTimer() {
 // --- Other threads ---
 
 bool Link::Post(std::unique_ptr<LinkTask>& task) {
-  switch (tasks_.Push(task)) {
+  std::shared_ptr<Link> self;
+  switch (tasks_.Push(task, [&] { self = shared_from_this(); })) {
     case TaskQueue::Pushed::kSealed:
       return false;
     case TaskQueue::Pushed::kFirst:
       // The link, and with it the manager, may have ended since: then Seal has run the task, and
       // the io_context may be stopped or gone.
-      services_.loops->PostTo(loop_.index(), [this](IoLoop* loop) {
-        if (loop != nullptr) loop->Post([self = shared_from_this()] { self->RunTasks(); });
+      services_.loops->PostTo(loop_.index(), [&](IoLoop* loop) {
+        if (loop != nullptr) loop->Post([self] { self->RunTasks(); });
       });
       return true;
     case TaskQueue::Pushed::kQueued:
@@ -351,14 +326,9 @@ void Link::RunTasks() {
   tasks_.Drain([this](std::unique_ptr<LinkTask> task) { task->Run(*this); });
 }
 
-bool Link::RunOnWorker(std::unique_ptr<WorkerTask> task) {
-  if (!services_.workers->Reserve()) return false;
-  for_workers_.Push(std::move(task));
-  return true;
-}
-
-void Link::HandOver() {
-  if (!for_workers_.empty()) services_.workers->Submit(std::move(for_workers_));
+absl::Status Link::CountShed(Shed why, const HandlerEntry& entry) {
+  if (CallLedger* const calls = loop_.calls(); calls != nullptr) calls->Served(entry).AddShed(why);
+  return services_.workers->ErrorFor(why, entry);
 }
 
 // --- The end ---
@@ -375,8 +345,15 @@ void Link::Down(const absl::Status& status, std::string_view cause) {
   owner_->OnLinkDown(*this, status, cause);
   session_.SetTime(Now());
   session_.Shutdown(status);
-  HandOver();  // the event may have no other end
-  tasks_.Seal([this](std::unique_ptr<LinkTask> task) { task->Run(*this); });
+  services_.workers->Submit(for_workers_);  // the event may have no other end
+  services_.workers->Forget(caller_.connection);
+  const auto run = [this](std::unique_ptr<LinkTask> task) { task->Run(*this); };
+  tasks_.Drain(run);
+  // Before the queue is sealed: from then on other threads destroy the calls that they end.
+  session_.ForEachRunning(
+      [](RunningRequest* running) { static_cast<RunningCall*>(running)->Orphan(); },
+      [](StreamSink* sink) { static_cast<StreamEnd*>(sink)->Orphan(); });
+  tasks_.Seal(run);
 }
 
 void Link::Close(const absl::Status& status, CloseCode code, std::string_view cause) {
@@ -414,11 +391,12 @@ void Link::StartCall(CallArgs&& args, const Compression& compression, ReplyHandl
 void Link::CancelCall(CallCancellation& cancellation) {
   if (cancellation.mux_id == 0) return;
   session_.SetTime(Now());
-  PendingCall* const call = session_.CancelCall(cancellation.mux_id);
+  Delivery delivery = Delivery::kMaybeExecuted;
+  PendingCall* const call = session_.CancelCall(cancellation.mux_id, &delivery);
   if (call == nullptr) return;
   Changed();
   FailLater(home(), ReplyHandler::Of(call),
-            WithDelivery(absl::CancelledError("cancelled"), Delivery::kMaybeExecuted));
+            WithDelivery(absl::CancelledError("cancelled"), delivery));
 }
 
 void Link::OnReply(PendingCall* call, BytesView payload) {
@@ -435,7 +413,7 @@ void Link::OnCallFailed(PendingCall* call, const absl::Status& status) {
 
 SessionHost::Admit Link::OnRequest(const HandlerEntry& entry, const InboundRequest& request,
                                    RunningRequest** running) {
-  const bool here = entry.run_on == RunOn::kIoThread;
+  const bool here = !entry.is_scheduled();
   QuickCall call(here ? request.counted : nullptr, *services_.clock);
   const Admit admitted = Serve(entry, request, running);
   admitted == Admit::kAnswered ? call.Answered() : call.NotAnswered();
@@ -445,12 +423,12 @@ SessionHost::Admit Link::OnRequest(const HandlerEntry& entry, const InboundReque
 SessionHost::Admit Link::Serve(const HandlerEntry& entry, const InboundRequest& request,
                                RunningRequest** running) {
   const auto* function = std::get_if<SingleFunction>(&entry.function);
-  if (function != nullptr && entry.run_on == RunOn::kIoThread) {
+  if (function != nullptr && !entry.is_scheduled()) {
     RequestContext context(caller_, entry.id, entry.subroute, request.deadline,
                            services_.pool.get());
     if (!request.meta.empty()) context.set_meta(request.meta);
     context.set_received(Now());
-    absl::StatusOr<Buffer> result = RunGuarded(
+    absl::StatusOr<Buffer> result = internal::RunHandler(
         [&]() -> absl::StatusOr<Buffer> { return (*function)(request.payload, context); });
     context.FinishReturned();
     if (result.ok()) {
@@ -464,32 +442,22 @@ SessionHost::Admit Link::Serve(const HandlerEntry& entry, const InboundRequest& 
     return Admit::kAnswered;
   }
 
+  // A payload that came in fragments has been checked against the peer's share already.
   Buffer payload = session_.TakePayload();
-  if (payload.is_nil() && !services_.pool->TryCopy(request.payload, &payload)) {
-    return Admit::kRefused;
+  if (payload.is_nil()) {
+    const bool allowed =
+        request.priority == Priority::kControl || session_.WithinShare(request.payload.size());
+    if (!allowed || !services_.pool->TryCopy(request.payload, &payload)) return Admit::kRefused;
   }
-  auto call = std::make_unique<RunningCall>(shared_from_this(), entry, request, std::move(payload));
+  auto call = std::make_unique<RunningCall>(*this, entry, request, std::move(payload));
   if (!request.meta.empty() && !call->KeepMeta(request.meta)) return Admit::kRefused;
-  if (function != nullptr) {
-    *running = call.get();
-    return RunOnWorker(std::move(call)) ? Admit::kPending : Admit::kRefused;
-  }
-
-  RunningCall* const raw = call.get();
-  std::unique_ptr<RunningCall> early;
-  raw->set_starting(&early);
-  if (const auto* starter = std::get_if<SingleStarter>(&entry.function)) {
-    RunStarter(std::move(call), *starter);
-  } else {
-    const auto& coroutine = std::get<SingleCoroutine>(entry.function);
-    asio::co_spawn(loop_.executor(), RunCoroutine(std::move(call), coroutine), asio::detached);
-  }
-  if (early != nullptr) {
-    early->Give(*this, nullptr);
+  *running = call.get();
+  if (entry.is_scheduled()) {
+    Schedule(std::move(call));
+  } else if (const auto answered = RunningCall::StartAtOnce(std::move(call))) {
+    answered->Give(nullptr);
     return Admit::kAnswered;
   }
-  raw->set_starting(nullptr);
-  *running = raw;
   return Admit::kPending;
 }
 

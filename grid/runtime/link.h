@@ -3,8 +3,8 @@
 //
 // Life: made by a Peer after the handshake -> Start -> Close (or the transport or session fails) ->
 // "down": every call and stream has ended, nothing gets in -> "gone": the transport is closed. A
-// Link never comes back; the next connection is another one. Shared by its Peer, by running
-// handlers and by streams.
+// Link never comes back; the next connection is another one. Shared by its Peer, by streams,
+// and by handlers that outlive the connection.
 //
 //   loop thread:   OnMessage -> session -> completions, handlers -> Flush -> transport.Write
 //   other threads: Post(task) -> woken once per batch -> session -> Flush
@@ -27,6 +27,7 @@
 #include "grid/runtime/activity.h"
 #include "grid/runtime/call_cancellation.h"
 #include "grid/runtime/io_loop.h"
+#include "grid/runtime/orphans.h"
 #include "grid/runtime/payload_compressor.h"
 #include "grid/runtime/task_queue.h"
 #include "grid/runtime/worker_pool.h"
@@ -67,6 +68,7 @@ struct LinkServices {
   WorkerPool* workers = nullptr;
   std::shared_ptr<ZstdCodec> codec;
   std::shared_ptr<IoLoops> loops;
+  std::shared_ptr<Orphans> orphans;
 };
 
 class Link final : public std::enable_shared_from_this<Link>,
@@ -88,12 +90,14 @@ class Link final : public std::enable_shared_from_this<Link>,
   // Refuses new calls of the peer, and tells it and the handlers so. Idempotent.
   void Drain(TimePoint deadline);
 
-  // Any thread. False when the link is down; `task` stays with the caller then.
+  // Any thread. False when the link is down; `task` stays with the caller then. The link must be
+  // alive at the call, but `task` may be all that keeps it so.
   bool Post(std::unique_ptr<LinkTask>& task);
 
-  // Hands `task` to the workers at the end of the present event. False: there is no room, and
-  // `task` is destroyed.
-  bool RunOnWorker(std::unique_ptr<WorkerTask> task);
+  // Submits `task` to the scheduler at the end of the present event.
+  void Schedule(std::unique_ptr<WorkerTask> task) { for_workers_.push_back(std::move(task)); }
+  // Counts a call whose handler will not run, and returns its error.
+  absl::Status CountShed(Shed why, const HandlerEntry& entry);
 
   // Sends a request, its payload compressed as `compression` says unless that was tried already;
   // completes through the loop.
@@ -145,7 +149,6 @@ class Link final : public std::enable_shared_from_this<Link>,
   void RunTasks();
   void RunReady();
   void Settle();
-  void HandOver();
   void PostEvent();
   void BeginEvent();
   void EndEvent();

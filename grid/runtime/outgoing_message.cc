@@ -32,14 +32,15 @@ absl::Status OutgoingMessage::ErrorOf(Session::SendResult result, const Session&
                           Delivery::kNotSent);
     case Session::SendResult::kOutputFull:
       return WithDelivery(
-          absl::ResourceExhaustedError("max_output_bytes wait to be written on the connection"),
+          absl::ResourceExhaustedError(
+              "the connection's output queue has reached the limit max_output_bytes"),
           Delivery::kRejected);
     case Session::SendResult::kInPieces:
       return absl::FailedPreconditionError(
-          "a message has been begun with WritePiece, and not ended");
+          "a message that was started with WritePiece is not finished");
     case Session::SendResult::kNoPieces:
       return absl::FailedPreconditionError(
-          "the peer does not read this stream in pieces: that takes the extensions fragments and "
+          "the peer does not read this stream in pieces: this needs the extensions fragments and "
           "credits, and its read_pieces");
     case Session::SendResult::kSent:
     case Session::SendResult::kNoCredit:

@@ -3,8 +3,8 @@
 #include <utility>
 
 #include "grid/runtime/complete.h"
-#include "grid/runtime/start_stream_handler.h"
 #include "handlers/delivery.h"
+#include "handlers/internal/user_code.h"
 
 namespace grid {
 
@@ -87,7 +87,8 @@ void StreamEnd::Open(const std::shared_ptr<Link>& link, const OutgoingStream& ou
        .read_pieces = out.read_pieces,
        .priority = out.priority,
        .compressed = out.compressed.tried() ? out.compressed : initial.compressed,
-       .meta = out.meta.view()},
+       .meta = out.meta.view(),
+       .fingerprint = out.handler.fingerprint()},
       this, link->Now());
   if (!mux.ok()) {
     const std::shared_ptr<StreamEnd> keep = shared_from_this();
@@ -116,32 +117,6 @@ void StreamEnd::Fail(const absl::Status& status) {
   for (Action& action : waiting) action(*this, nullptr, nullptr);
 }
 
-StreamSink* StreamEnd::Serve(std::shared_ptr<Link> link, const HandlerEntry& entry,
-                             const InboundStream& stream) {
-  auto end = std::make_shared<StreamEnd>(link->services().pool, link->home(), entry.compression,
-                                         entry.read_pieces);
-  if (!link->pool().TryCopy(stream.initial, &end->initial_) ||
-      !end->meta_.TryKeep(stream.meta, link->pool())) {
-    return nullptr;
-  }
-  end->context_.emplace(link->caller(), entry.id, entry.subroute, stream.deadline, &link->pool());
-  end->context_->set_meta(end->meta_.view());
-  end->context_->set_received(link->Now());
-  end->mux_ = stream.mux;
-  {
-    std::lock_guard lock(end->mutex_);
-    end->link_ = link;
-    end->self_ = end;
-    end->activity_ = link->activity();
-    if (stream.input_closed) end->inbox_.Close(absl::OkStatus());
-  }
-  if (!StartStreamHandler(*link, entry, end, *end->context_)) {
-    end->Release();
-    return nullptr;
-  }
-  return end.get();
-}
-
 // --- Ending ---
 
 void StreamEnd::CloseSend() {
@@ -163,7 +138,7 @@ void StreamEnd::CloseSend() {
 
 void StreamEnd::Cancel() {
   if (Inherited()) return;
-  if (is_handler()) return Finish(absl::CancelledError("the handler gave the stream up"));
+  if (is_handler()) return Finish(absl::CancelledError("the handler cancelled the stream"));
   const absl::Status unsent =
       WithDelivery(absl::CancelledError("the stream was cancelled"), Delivery::kNotSent);
   bool unopened;
@@ -198,8 +173,12 @@ void StreamEnd::Finish(absl::Status status) {
   context_->Finish();
   Run([status = std::move(status)](StreamEnd& self, Session* session, StreamMux* mux) {
     if (mux != nullptr && self.blocked_write_.has_value()) {
-      self.finish_after_write_ = status;
-      return;
+      // A caller that still writes may never read, and so never give credit for this write.
+      if (status.ok() || mux->received_eof) {
+        self.finish_after_write_ = status;
+        return;
+      }
+      self.FinishBlockedWrite(absl::AbortedError("the handler has ended the stream with an error"));
     }
     self.FinishNow(session, mux, status);
   });
@@ -233,6 +212,7 @@ void StreamEnd::OnEnd(const absl::Status& status) {
   End(status);
   FailBlockedWrite();
   if (!is_handler()) return Release();
+  if (WithdrawHandler(status)) return;
   context_->Cancel(status);
   if (!finish_after_write_.has_value()) return;
   const std::shared_ptr<Link> link = CurrentLink();
@@ -258,7 +238,7 @@ void StreamEnd::OnDraining() {
     draining_.store(true, std::memory_order_release);
     callbacks.swap(on_drain_);
   }
-  for (auto& callback : callbacks) callback();
+  for (auto& callback : callbacks) internal::RunCallback(nullptr, callback);
   if (is_handler()) context_->Drain();
 }
 
@@ -285,6 +265,7 @@ void StreamEnd::Release() {
   std::shared_ptr<StreamEnd> self;
   std::shared_ptr<Link> link;
   Activity activity;
+  std::shared_ptr<void> orphan;
   std::vector<absl::AnyInvocable<void()>> dropped;
   {
     std::lock_guard lock(mutex_);
@@ -293,6 +274,8 @@ void StreamEnd::Release() {
     self.swap(self_);
     link.swap(link_);
     activity.swap(activity_);
+    orphan.swap(orphan_);
+    permit_.Reset();
   }
 }
 

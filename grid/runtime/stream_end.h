@@ -56,9 +56,11 @@ class StreamEnd final : public StreamBackend,
   // There is no link and will be none. Any thread.
   void Fail(const absl::Status& status);
 
-  // Loop thread: the handler's end. Starts the handler; null when there is no room to run it.
+  // Loop thread: the handler's end. Starts the handler; null when there is no memory to run it.
   static StreamSink* Serve(std::shared_ptr<Link> link, const HandlerEntry& entry,
                            const InboundStream& stream);
+  // Loop thread, handler's end: the link has gone down, and the handler has not finished.
+  void Orphan();
 
   // StreamBackend
   void StartRead(ReadHandler handler) override;
@@ -90,6 +92,7 @@ class StreamEnd final : public StreamBackend,
   // the link is down or there never was one.
   using Action = absl::AnyInvocable<void(StreamEnd&, Session*, StreamMux*)>;
   class Task;
+  class HandlerTask;
   // A write that waits for credit, with its completion.
   struct BlockedWrite {
     Buffer payload;
@@ -112,6 +115,12 @@ class StreamEnd final : public StreamBackend,
     return LinkHere();
   }
   void Later(Link* here, ReadyCompletion completion);
+
+  // stream_end_handler.cc
+  void StartOnLoop(Link& link);
+  static asio::awaitable<void> RunCoroutine(std::shared_ptr<StreamEnd> end);
+  bool WithdrawHandler(const absl::Status& why);
+  void Reject(Shed why);
 
   // stream_end_reads.cc
   void StartRead(StreamReader reader);
@@ -144,6 +153,7 @@ class StreamEnd final : public StreamBackend,
   const Compression compression_;
   const bool read_pieces_;
   // Handler's end; set before the object is shared.
+  const HandlerEntry* entry_ = nullptr;
   Buffer initial_;
   KeptCallMeta meta_;
   std::optional<RequestContext> context_;
@@ -153,6 +163,9 @@ class StreamEnd final : public StreamBackend,
   std::optional<BlockedWrite> blocked_write_;
   bool close_after_write_ = false;
   std::optional<absl::Status> finish_after_write_;
+  std::weak_ptr<asio::cancellation_signal> coroutine_;  // of the handler
+  bool kept_ = false;                                   // a StreamStarter has got the stream
+  std::shared_ptr<Link> former_link_;  // of a kept stream, whose context refers to it
 
   std::atomic<bool> draining_{false};
   // Set with mutex_ held and cleared without, so that a write on the loop's thread locks once.
@@ -162,6 +175,9 @@ class StreamEnd final : public StreamBackend,
   std::shared_ptr<Link> link_ ABSL_GUARDED_BY(mutex_);       // null before Open and after Release
   std::shared_ptr<StreamEnd> self_ ABSL_GUARDED_BY(mutex_);  // the same; the session refers to this
   Activity activity_ ABSL_GUARDED_BY(mutex_);                // handler's end, until it has finished
+  WorkerTask* scheduled_ ABSL_GUARDED_BY(mutex_) = nullptr;  // until it runs or is rejected
+  HeldPermit permit_ ABSL_GUARDED_BY(mutex_);  // of a handler on the I/O thread that has a limit
+  std::shared_ptr<void> orphan_ ABSL_GUARDED_BY(mutex_);  // its place among the Orphans
   std::vector<Action> before_open_ ABSL_GUARDED_BY(mutex_);
   std::vector<absl::AnyInvocable<void()>> on_drain_ ABSL_GUARDED_BY(mutex_);
   StreamInbox inbox_ ABSL_GUARDED_BY(mutex_);

@@ -13,7 +13,7 @@ absl::Status ReadInPiecesError() {
   return absl::FailedPreconditionError("the stream is read with ReadPiece");
 }
 
-absl::Status OneReadError() { return absl::FailedPreconditionError("one Read at a time"); }
+absl::Status OneReadError() { return absl::FailedPreconditionError("another Read is in progress"); }
 
 }  // namespace
 
@@ -113,7 +113,9 @@ void StreamEnd::Arrive(BytesView payload, bool last) {
     link = link_.get();
     bytes = link->session().TakePayload();
     if (bytes.is_nil() && inbox_.Join(payload, last)) return;
-    fits = !bytes.is_nil() || pool_->TryCopy(payload, &bytes);
+    // The session has counted the payload as held already.
+    const bool allowed = !is_handler() || link->session().WithinShare(0, payload.size());
+    fits = !bytes.is_nil() || (allowed && pool_->TryCopy(payload, &bytes));
     if (fits) {
       reader = inbox_.TakeReader();
       if (!reader) return inbox_.Put({std::move(bytes), last});
@@ -122,9 +124,11 @@ void StreamEnd::Arrive(BytesView payload, bool last) {
   if (!fits) {
     link->CountBufferedLimit();
     return link->session().Abort(
-        mux_, WithDelivery(absl::ResourceExhaustedError(
-                               "max_buffered_bytes are held by messages that are not read"),
-                           Delivery::kMaybeExecuted));
+        mux_,
+        WithDelivery(
+            absl::ResourceExhaustedError(
+                "max_buffered_bytes, or this caller's share of it, is held by unread messages"),
+            Delivery::kMaybeExecuted));
   }
   link->session().Consumed(mux_, last ? 1 : 0, payload.size(), link->Now());
   reader.Complete(&link->loop().io(), std::optional<Piece>({std::move(bytes), last}));

@@ -35,7 +35,8 @@ void StreamEnd::StartWrite(PayloadRef payload, OutgoingMessage message, WriteHan
     here = LinkHere();
     if (compression_.enabled) link = link_;
     error = SendError();
-    if (error.ok() && write_pending_) error = absl::FailedPreconditionError("one Write at a time");
+    if (error.ok() && write_pending_)
+      error = absl::FailedPreconditionError("another Write is in progress");
     if (error.ok()) {
       write_pending_.store(true, std::memory_order_relaxed);
       number = ++write_number_;

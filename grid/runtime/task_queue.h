@@ -33,11 +33,17 @@ class TaskQueue {
   TaskQueue& operator=(const TaskQueue&) = delete;
 
   // Any thread. kFirst: the queue was empty, the consumer has to be woken. kSealed: `task` stays
-  // with the caller.
+  // with the caller. `before_first` is called before a push that may be kFirst, perhaps repeatedly:
+  // once the task is in the queue, the consumer may destroy the queue.
   Pushed Push(std::unique_ptr<LinkTask>& task) {
+    return Push(task, [] {});
+  }
+  template <typename BeforeFirst>
+  Pushed Push(std::unique_ptr<LinkTask>& task, BeforeFirst before_first) {
     LinkTask* head = head_.load(std::memory_order_acquire);
     do {
       if (head == &sealed_) return Pushed::kSealed;
+      if (head == nullptr) before_first();
       task->next_ = head;
     } while (!head_.compare_exchange_weak(head, task.get(), std::memory_order_acq_rel));
     static_cast<void>(task.release());

@@ -1,9 +1,9 @@
 #include "grid/runtime/worker_pool.h"
 
+#include <time.h>
+
 #include <algorithm>
 #include <boost/asio/post.hpp>
-#include <memory>
-#include <mutex>
 #include <system_error>
 #include <utility>
 
@@ -14,6 +14,15 @@ namespace {
 
 // The pool whose task this thread runs.
 thread_local const WorkerPool* current_pool = nullptr;
+
+// Reading the CPU time takes a system call, which is worth it only for calls of this length.
+constexpr std::chrono::milliseconds kMeasureCpuFrom{1};
+
+Duration CpuTimeOfThread() {
+  timespec time{};
+  clock_gettime(CLOCK_THREAD_CPUTIME_ID, &time);
+  return std::chrono::seconds(time.tv_sec) + std::chrono::nanoseconds(time.tv_nsec);
+}
 
 // Between two warnings of too few threads.
 constexpr std::chrono::minutes kWarnEvery{1};
@@ -27,124 +36,221 @@ class Current {
   const WorkerPool* const outer_;
 };
 
-void RunTask(std::unique_ptr<WorkerTask> task) {
-  WorkerTask& running = *task;
-  running.RunOnWorker(std::move(task));
+// A call that is cancelled while it waits is withdrawn. This covers the moments before and after.
+void RejectIfCancelled(std::unique_ptr<WorkerTask>& task, Scheduler::Rejections& rejected) {
+  const absl::Status why = task->cancellation();
+  if (!why.ok()) rejected.push_back({std::move(task), ShedFor(why)});
+}
+
+SchedulerOptions SchedulerOptionsOf(const WorkerPoolOptions& options) {
+  SchedulerOptions scheduler = options.scheduler;
+  scheduler.cores = std::max(std::thread::hardware_concurrency(), 1u);
+  if (options.executor) scheduler.threads = scheduler.max_threads = SchedulerOptions::kUnknown;
+  return scheduler;
 }
 
 }  // namespace
 
-WorkerPool::WorkerPool(WorkerPoolOptions options) : options_(std::move(options)) {}
+WorkerPool::WorkerPool(WorkerPoolOptions options)
+    : options_(std::move(options)), scheduler_(SchedulerOptionsOf(options_)) {}
 
 WorkerPool::~WorkerPool() { Stop(); }
 
 void WorkerPool::Start() {
   if (options_.executor) return;
   std::lock_guard lock(mutex_);
-  while (workers_.size() < options_.threads) AddWorker();
-  keeper_ = std::thread([this] { Keep(); });
+  while (workers_.size() < options_.scheduler.threads) AddWorker();
+  monitor_ = std::thread([this] { Monitor(); });
 }
 
-bool WorkerPool::Reserve() {
-  if (stopping_.load(std::memory_order_relaxed)) return false;
-  size_t waiting = waiting_.load(std::memory_order_relaxed);
-  do {
-    if (waiting >= options_.max_queue) return false;
-  } while (!waiting_.compare_exchange_weak(waiting, waiting + 1, std::memory_order_relaxed));
+void WorkerPool::Submit(WorkerTasks& tasks) {
+  if (tasks.empty()) return;
+  const TimePoint now = tasks.back()->demand().received;
+  Due due;
+  for (auto& task : tasks) RejectIfCancelled(task, due.rejected);
+  {
+    std::lock_guard lock(mutex_);
+    for (auto& task : tasks) {
+      if (task != nullptr) scheduler_.Submit(std::move(task), now, due.rejected);
+    }
+    FindWorkers(tasks.size(), due);
+  }
+  tasks.clear();
+  Do(due);
+}
+
+std::unique_ptr<WorkerTask> WorkerPool::Withdraw(WorkerTask& task) {
+  std::lock_guard lock(mutex_);
+  return scheduler_.Withdraw(task);
+}
+
+void WorkerPool::Finish(const Permit& permit) {
+  const TimePoint now = options_.clock->Now();
+  Due due;
+  {
+    std::lock_guard lock(mutex_);
+    scheduler_.Finish(permit, now);
+    FindWorkers(1, due);
+  }
+  Do(due);
+}
+
+void WorkerPool::Forget(uint64_t peer) {
+  std::lock_guard lock(mutex_);
+  scheduler_.Forget(peer);
+}
+
+absl::Status WorkerPool::ErrorFor(Shed why, const HandlerEntry& entry) const {
+  switch (why) {
+    case Shed::kExpired:
+      return absl::DeadlineExceededError("the deadline passed before the handler started");
+    case Shed::kCancelled:
+      return absl::CancelledError("the call was cancelled before the handler started");
+    case Shed::kDisconnected:
+      return absl::UnavailableError("the connection was lost before the handler started");
+    case Shed::kHandlerQueueLimit:
+      return absl::ResourceExhaustedError(absl::StrCat("overloaded: the queue of ",
+                                                       entry.Describe(), " is full: max_queued is ",
+                                                       entry.limits.max_queued));
+    case Shed::kWorkerQueueLimit:
+      return absl::ResourceExhaustedError(
+          absl::StrCat("overloaded: too many calls wait for a worker: max_worker_queue is ",
+                       options_.scheduler.max_queue));
+    default:
+      return absl::ResourceExhaustedError(
+          absl::StrCat("overloaded: the call would wait too long for ", entry.Describe(),
+                       " to meet its deadline"));
+  }
+}
+
+// --- Workers ---
+
+// Whenever tasks and idle workers both wait, a worker is on its way. If that one leaves tasks
+// behind it calls this before it runs its own, and so on until no task can start or no worker is
+// idle. Then the monitor watches.
+void WorkerPool::FindWorkers(size_t tasks, Due& due) {
+  if (scheduler_.waiting() == 0 || stopping_) return;
+  if (options_.executor) {
+    due.posts = std::min(tasks, scheduler_.waiting() - std::min(scheduler_.waiting(), posted_));
+    posted_ += due.posts;
+    return;
+  }
+  if (waking_) return;
+  if (idle_.empty()) {
+    if (!std::exchange(watching_, true)) watch_.notify_one();
+    return;
+  }
+  waking_ = idle_.back()->wanted = true;
+  due.wake = idle_.back()->wake;
+  idle_.pop_back();
+}
+
+void WorkerPool::Do(Due& due) {
+  if (due.wake != nullptr) due.wake->notify_one();
+  for (size_t i = 0; i < due.posts; ++i) {
+    boost::asio::post(options_.executor, [weak = weak_from_this()] {
+      if (const auto self = weak.lock()) self->WorkOnce();
+    });
+  }
+  for (auto& [task, why] : due.rejected) {
+    WorkerTask& rejected = *task;
+    rejected.Reject(std::move(task), why);
+  }
+}
+
+// False: there was nothing to do, and the lock was not released. `now` is kept up to date, and so is
+// `began`, the Worker's, unless it is null.
+bool WorkerPool::RunNext(std::unique_lock<std::mutex>& lock, TimePoint& now, uint64_t* began) {
+  Due due;
+  auto [task, permit] = scheduler_.Next(now, due.rejected);
+  if (task == nullptr && due.rejected.empty()) return false;
+  if (began != nullptr) {
+    // A call that is going to be long counts as long at once. Otherwise the young calls alone would
+    // fill the threads for short ones, and the pool would stop growing.
+    *began = permit.expected >= options_.scheduler.long_call ? 0 : looks_;
+    if (task != nullptr) FindWorkers(1, due);
+  }
+  lock.unlock();
+  if (task != nullptr) RejectIfCancelled(task, due.rejected);
+  const bool keeps_permit = task != nullptr && task->demand().entry->run_on == RunOn::kIoThread;
+  Do(due);
+  const bool measures = began != nullptr && permit.expected >= kMeasureCpuFrom;
+  const Duration cpu_before = measures ? CpuTimeOfThread() : Duration();
+  if (WorkerTask* const running = task.get()) running->RunOnWorker(std::move(task), permit);
+  const Duration cpu = measures ? CpuTimeOfThread() - cpu_before : Duration();
+  now = options_.clock->Now();
+  lock.lock();
+  if (began != nullptr) *began = UINT64_MAX;
+  if (permit.flow != nullptr && !keeps_permit) scheduler_.Finish(permit, now, cpu);
   return true;
 }
 
-void WorkerPool::Submit(WorkerTasks tasks) {
-  if (options_.executor) {
-    while (!tasks.empty()) Post(tasks.Pop());
-    return;
-  }
-  std::condition_variable* wake;
-  {
-    std::lock_guard lock(mutex_);
-    if (stopping_.load(std::memory_order_relaxed)) return GiveBack(tasks.size());  // drops them
-    queue_.Append(tasks);
-    wake = WhomToWake();
-  }
-  if (wake != nullptr) wake->notify_one();
+// On the executor. The task is chosen only now, so priorities and shares hold there, too.
+void WorkerPool::WorkOnce() {
+  const Current current(this);
+  TimePoint now = options_.clock->Now();
+  std::unique_lock lock(mutex_);
+  --posted_;
+  if (stopping_ || !RunNext(lock, now, nullptr)) return;
+  Due due;
+  FindWorkers(1, due);  // a task may have waited for this one's permit
+  lock.unlock();
+  Do(due);
 }
 
-void WorkerPool::Post(std::unique_ptr<WorkerTask> task) {
-  // Asio copies what it posts through a type-erased executor; the task can only be moved.
-  auto shared = std::make_shared<std::unique_ptr<WorkerTask>>(std::move(task));
-  boost::asio::post(options_.executor, [this, shared] {
-    GiveBack(1);
-    const Current current(this);
-    RunTask(std::move(*shared));
-  });
-}
-
-// Whenever tasks and idle workers both wait, a worker is on its way. If that one leaves tasks
-// behind it calls this before it runs its own, and so on until no task waits or no worker is idle.
-// Then the keeper watches.
-std::condition_variable* WorkerPool::WhomToWake() {
-  if (queue_.empty()) return nullptr;
-  bool& told = idle_ > 0 ? waking_ : watching_;
-  if (std::exchange(told, true)) return nullptr;
-  return idle_ > 0 ? &work_ : &keep_;
+void WorkerPool::Work(Workers::iterator self) {
+  const Current current(this);
+  std::unique_lock lock(mutex_);
+  do {
+    TimePoint now = options_.clock->Now();
+    while (!stopping_ && RunNext(lock, now, &self->began)) continue;
+  } while (AwaitWork(*self, lock));
+  if (stopping_) return;
+  ended_.splice(ended_.end(), workers_, self);
+  scheduler_.set_threads(workers_.size());
+  watch_.notify_one();
 }
 
 // False: the worker is not needed any more.
-bool WorkerPool::AwaitTask(std::unique_lock<std::mutex>& lock) {
-  while (queue_.empty() && !stopping_.load(std::memory_order_relaxed)) {
-    auto woken = std::cv_status::no_timeout;
-    ++idle_;
-    if (workers_.size() > options_.threads) {
-      woken = work_.wait_for(lock, options_.keep_idle);
-    } else {
-      work_.wait(lock);
+bool WorkerPool::AwaitWork(Worker& self, std::unique_lock<std::mutex>& lock) {
+  // The tasks that wait are at a limit. An adaptive one can end without any other event.
+  if (scheduler_.waiting() > 0 && !std::exchange(watching_, true)) watch_.notify_one();
+  const size_t threads = options_.scheduler.threads;
+  const auto woken = [&] { return self.wanted || stopping_; };
+  idle_.push_back(&self);
+  while (!woken()) {
+    if (workers_.size() <= threads) {
+      self.wake->wait(lock, woken);
+    } else if (!self.wake->wait_for(lock, options_.keep_idle, woken) && idle_.size() > threads) {
+      break;
     }
-    --idle_;
+  }
+  if (std::exchange(self.wanted, false)) {
     waking_ = false;
-    if (woken == std::cv_status::timeout && queue_.empty() && idle_ >= options_.threads) {
-      return false;
-    }
+    return !stopping_;
   }
-  return !stopping_.load(std::memory_order_relaxed);
+  std::erase(idle_, &self);
+  return false;
 }
 
-void WorkerPool::Run(Workers::iterator self) {
-  const Current current(this);
-  std::unique_lock lock(mutex_);
-  while (AwaitTask(lock)) {
-    std::unique_ptr<WorkerTask> task = queue_.Pop();
-    GiveBack(1);
-    self->began = looks_;
-    std::condition_variable* const wake = WhomToWake();
-    lock.unlock();
-    if (wake != nullptr) wake->notify_one();
-    RunTask(std::move(task));
-    lock.lock();
-    self->began = UINT64_MAX;
-  }
-  if (stopping_.load(std::memory_order_relaxed)) return;
-  ended_.splice(ended_.end(), workers_, self);
-  keep_.notify_one();
-}
+// --- The monitor ---
 
-// --- The keeper ---
-
-void WorkerPool::Keep() {
+void WorkerPool::Monitor() {
   using Clock = std::chrono::steady_clock;
-  const auto stopping = [this] { return stopping_.load(std::memory_order_relaxed); };
+  const auto stopping = [this] { return stopping_; };
   Clock::time_point quiet_until = Clock::time_point::min();
   bool was_exhausted = false;
   std::unique_lock lock(mutex_);
-  while (!stopping()) {
-    keep_.wait(lock, [&] { return watching_ || !ended_.empty() || stopping(); });
+  while (!stopping_) {
+    watch_.wait(lock, [&] { return watching_ || !ended_.empty() || stopping_; });
     Workers ended;
     ended.swap(ended_);
     std::string trouble;
     if (watching_) {
       ++looks_;
-      keep_.wait_for(lock, options_.long_task, stopping);
-      watching_ = !queue_.empty();
-      if (watching_) trouble = AddWorkers();
+      watch_.wait_for(lock, options_.scheduler.long_call, stopping);
+      watching_ = scheduler_.waiting() > 0;
+      if (watching_ && !stopping_) trouble = AddWorkers();
       if (!trouble.empty() && !was_exhausted) ++exhausted_;
       was_exhausted = !trouble.empty();
     }
@@ -161,44 +267,52 @@ void WorkerPool::Keep() {
 void WorkerPool::AddWorker() {
   const auto worker = workers_.emplace(workers_.end());
   try {
-    worker->thread = std::thread([this, worker] { Run(worker); });
+    worker->thread = std::thread([this, worker] { Work(worker); });
   } catch (...) {
     workers_.erase(worker);
     throw;
   }
+  scheduler_.set_threads(workers_.size());
 }
 
 std::string WorkerPool::AddWorkers() {
-  const size_t most = std::max(options_.threads, options_.max_threads);
+  const size_t threads = options_.scheduler.threads;
+  const size_t most = std::max(threads, options_.scheduler.max_threads);
   const auto busy = static_cast<size_t>(
       std::count_if(workers_.begin(), workers_.end(),
                     [this](const Worker& worker) { return worker.began < looks_; }));
-  try {
-    while (workers_.size() < std::min(busy + options_.threads, most)) AddWorker();
-  } catch (const std::system_error& error) {
-    return absl::StrCat("handlers wait: there are ", workers_.size(),
-                        " threads for them, and the system gives no more: ", error.what());
+  const TimePoint now = options_.clock->Now();
+  if (scheduler_.CanStart(now)) {
+    Due due;
+    FindWorkers(1, due);
+    Do(due);  // only a notification, which may be made with the lock
+    try {
+      while (workers_.size() < std::min(busy + threads, most)) AddWorker();
+    } catch (const std::system_error& error) {
+      return absl::StrCat("calls wait for a worker thread: there are ", workers_.size(),
+                          ", and the system refuses to create more: ", error.what());
+    }
   }
-  if (busy < most) return "";
-  return absl::StrCat("handlers wait: each of max_worker_threads (", most,
-                      ") runs another for long; set ManagerOptions::limits.max_worker_threads "
-                      "higher, or make handlers that wait coroutines");
+  // Short calls that fill a small pool are ordinary load.
+  const HandlerEntry* const entry = 2 * busy > most ? scheduler_.OutOfThreads(now) : nullptr;
+  if (entry == nullptr) return "";
+  return absl::StrCat("calls of ", entry->Describe(), " wait for a worker thread: long calls hold ",
+                      busy, " of max_worker_threads (", most,
+                      "). Check whether the handler is stuck; otherwise raise the limit, or make "
+                      "handlers that wait coroutines");
 }
 
 // --- The end ---
 
 void WorkerPool::Stop() {
-  WorkerTasks dropped;  // destroyed without the lock
   {
     std::lock_guard lock(mutex_);
-    stopping_.store(true, std::memory_order_relaxed);
-    dropped.Append(queue_);
-    GiveBack(dropped.size());
-    work_.notify_all();
-    keep_.notify_all();
+    stopping_ = true;
+    for (const Worker* worker : idle_) worker->wake->notify_one();
+    watch_.notify_all();
   }
   // Then none is added.
-  if (keeper_.joinable()) keeper_.join();
+  if (monitor_.joinable()) monitor_.join();
   Workers all;
   {
     std::lock_guard lock(mutex_);
@@ -206,6 +320,11 @@ void WorkerPool::Stop() {
     all.splice(all.end(), ended_);
   }
   for (Worker& worker : all) worker.thread.join();
+}
+
+size_t WorkerPool::waiting() const {
+  std::lock_guard lock(mutex_);
+  return scheduler_.waiting();
 }
 
 size_t WorkerPool::threads() const {
@@ -216,6 +335,12 @@ size_t WorkerPool::threads() const {
 uint64_t WorkerPool::exhausted() const {
   std::lock_guard lock(mutex_);
   return exhausted_;
+}
+
+std::vector<Scheduler::RouteState> WorkerPool::Routes() const {
+  const TimePoint now = options_.clock->Now();
+  std::lock_guard lock(mutex_);
+  return scheduler_.Routes(now);
 }
 
 bool WorkerPool::RunningHere() const { return current_pool == this; }

@@ -28,6 +28,7 @@ Cluster::Cluster(ClusterOptions options)
       names_(options_.names),
       network_(clock_, WithSeed(options_.network, options_.seed)),
       handler_threads_(std::make_shared<internal::HandlerThreads>(io_, clock_)) {
+  Drain();  // from now on a blocking call on this thread fails, and does not hang
   for (int node = static_cast<int>(names_.size()); node < options_.nodes; ++node) {
     names_.push_back(absl::StrCat("http://node", node, ":9000"));
   }

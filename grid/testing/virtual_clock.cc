@@ -110,7 +110,7 @@ void VirtualClock::MoveTo(TimePoint at) {
 size_t VirtualClock::pending() const { return state_->alarms.size(); }
 
 size_t Drain(asio::io_context& io) {
-  IoStrand::Of(io).AssumeOneThread();
+  IoStrand::Of(io).DriveByThisThread();
   // poll_one() stops an io_context that is out of work, and a stopped one runs nothing.
   io.restart();
   size_t total = 0;
@@ -124,7 +124,7 @@ size_t Drain(asio::io_context& io) {
 
 bool RunUntil(asio::io_context& io, VirtualClock& clock, absl::FunctionRef<bool()> predicate,
               Duration limit, Random* interleave) {
-  IoStrand::Of(io).AssumeOneThread();
+  IoStrand::Of(io).DriveByThisThread();
   const TimePoint end = clock.Now() + limit;
   // Fired from inside the io_context: to the code under test that is its I/O thread.
   const auto fire_next = [&] { asio::post(io, [&clock] { clock.AdvanceToNextAlarm(); }); };

@@ -10,6 +10,7 @@
 #ifndef GRID_GRID_TRANSPORT_IO_STRAND_H_
 #define GRID_GRID_TRANSPORT_IO_STRAND_H_
 
+#include <atomic>
 #include <boost/asio/any_io_executor.hpp>
 #include <boost/asio/bind_executor.hpp>
 #include <boost/asio/dispatch.hpp>
@@ -19,6 +20,7 @@
 #include <boost/asio/strand.hpp>
 #include <mutex>
 #include <optional>
+#include <thread>
 #include <type_traits>
 #include <utility>
 
@@ -35,6 +37,16 @@ class IoStrand final : public boost::asio::execution_context::service {
   // From now on only one thread at a time may run the io_context: its own queue is then enough,
   // without a lock. Must not be called while another thread uses the io_context.
   void AssumeOneThread() { strand_.reset(); }
+
+  // For the test kit: only this thread runs the io_context, now and then. So this thread must not
+  // wait for it, even between two runs.
+  void DriveByThisThread() {
+    AssumeOneThread();
+    driver_.store(std::this_thread::get_id(), std::memory_order_relaxed);
+  }
+  bool DrivenByThisThread() const {
+    return driver_.load(std::memory_order_relaxed) == std::this_thread::get_id();
+  }
 
   // Whether the caller is inside a function that runs here.
   bool RunningHere() const {
@@ -110,6 +122,7 @@ class IoStrand final : public boost::asio::execution_context::service {
 
   boost::asio::io_context& io_;
   std::recursive_mutex running_;  // what runs here may call RunNow
+  std::atomic<std::thread::id> driver_{};
   // Empty after AssumeOneThread.
   std::optional<boost::asio::strand<boost::asio::io_context::executor_type>> strand_;
 };

@@ -19,7 +19,7 @@ void Spawn(boost::asio::io_context& io,
                           } catch (const std::exception& e) {
                             failed(e.what());
                           } catch (...) {
-                            failed("an exception that is no std::exception");
+                            failed("an exception that is not a std::exception");
                           }
                         });
 }

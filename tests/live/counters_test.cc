@@ -143,17 +143,20 @@ TEST_F(Counters, ConnectRefusals) {
   EXPECT_EQ(node_->Stats().accepted, 5u);
 }
 
-// What one read brings goes to the workers together, also when it ends the connection.
-TEST_F(Counters, RequestInFrontOfABadFrame_ReachesAWorker) {
+// What one read brings goes to the scheduler together, at its end. By then the connection is lost.
+TEST_F(Counters, RequestInFrontOfABadFrame_NeverStarts) {
   Start();
   const Message request{
       .mux_id = 1, .deadline_ms = 60'000, .handler = kWorkerHandler.value(), .op = Op::kRequest};
   std::string bytes(EncodedSize(request), '\0');
   EncodeMessage(request, reinterpret_cast<uint8_t*>(bytes.data()));
   ExpectClosed(Frame(0x82, bytes, true) + Frame(0x81, "text", true), "close-text-frame");
-  EXPECT_TRUE(WaitFor([&] { return worker_requests_ == 1; }));
-  EXPECT_EQ(node_->Stats().worker_queue, 0u);
-  node_->Stop();  // which waits for the request
+  node_->Stop();
+  EXPECT_EQ(worker_requests_, 0);
+  const ManagerStats stats = node_->Stats();
+  EXPECT_EQ(stats.worker_queue, 0u);
+  ASSERT_EQ(stats.served.size(), 1u);
+  EXPECT_EQ(stats.served[0].shed, (std::map<std::string, uint64_t>{{"disconnected", 1}}));
 }
 
 TEST_F(Counters, WaysToEndAConnection) {

@@ -45,6 +45,15 @@ absl::StatusOr<Disk> Stat(const Query& query) {
 }
 // [call-handler]
 
+// [handler-limits]
+// At most 4 calls run at a time on each of the two disks, and at most 100 wait for each.
+absl::Status ServeDisks(grid::Manager& manager) {
+  return kDisk.Register(
+      manager, Stat,
+      {.subroutes = {"disk1", "disk2"}, .limits = {.max_concurrent = 4, .max_queued = 100}});
+}
+// [handler-limits]
+
 // [call-with-retries]
 absl::Status ShowDisk(const grid::Connection& peer, const std::string& drive) {
   const absl::StatusOr<Disk> disk = kDisk.CallBlocking(
@@ -172,6 +181,16 @@ class ManualCalls : public ::testing::Test {
   Manager server_{{.local = host_, .log = NullLog()}};
   Manager client_{{.local = "console", .client = true, .log = NullLog()}};
 };
+
+TEST_F(ManualCalls, HandlerLimits) {
+  ASSERT_TRUE(ServeDisks(server_).ok());
+  EXPECT_TRUE(
+      kDisk.CallBlocking(Connect().Subroute("disk2"), {"/d1"}, {.wait_for_ready = true}).ok());
+  const ManagerStats stats = server_.Stats();
+  ASSERT_EQ(stats.served.size(), 1u);
+  EXPECT_EQ(stats.served[0].subroute, "disk2");
+  EXPECT_EQ(stats.served[0].concurrency_limit, 4u);
+}
 
 TEST_F(ManualCalls, HandlersErrorIsNotSafeToRetry) {
   const Connection peer = Connect();

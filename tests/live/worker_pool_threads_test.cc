@@ -17,27 +17,30 @@
 namespace grid {
 namespace {
 
+const HandlerEntry kOneRoute = {.id = HandlerId{9}, .function = {}};
+const HandlerEntry kAnotherRoute = {.id = HandlerId{10}, .function = {}};
+
 class FunctionTask final : public WorkerTask {
  public:
-  explicit FunctionTask(std::function<void()> function) : function_(std::move(function)) {}
-  void RunOnWorker(std::unique_ptr<WorkerTask>) override { function_(); }
+  FunctionTask(const HandlerEntry& route, std::function<void()> function)
+      : WorkerTask({.entry = &route}), function_(std::move(function)) {}
+  void RunOnWorker(std::unique_ptr<WorkerTask>, const Permit&) override { function_(); }
+  void Reject(std::unique_ptr<WorkerTask>, Shed why) override { ADD_FAILURE() << ShedName(why); }
+  absl::Status cancellation() const override { return absl::OkStatus(); }
 
  private:
   const std::function<void()> function_;
 };
 
-// False: there was no room.
-bool Add(WorkerPool& pool, WorkerTasks& tasks, std::function<void()> function) {
-  if (!pool.Reserve()) return false;
-  tasks.Push(std::make_unique<FunctionTask>(std::move(function)));
-  return true;
+void Add(WorkerTasks& tasks, std::function<void()> function) {
+  tasks.push_back(std::make_unique<FunctionTask>(kOneRoute, std::move(function)));
 }
 
-bool Submit(WorkerPool& pool, std::function<void()> function) {
+void Submit(WorkerPool& pool, std::function<void()> function,
+            const HandlerEntry& route = kOneRoute) {
   WorkerTasks one;
-  if (!Add(pool, one, std::move(function))) return false;
-  pool.Submit(std::move(one));
-  return true;
+  one.push_back(std::make_unique<FunctionTask>(route, std::move(function)));
+  pool.Submit(one);
 }
 
 constexpr int kWorkers = 4;
@@ -46,7 +49,7 @@ class WorkerPoolThreads : public ::testing::Test {
  protected:
   void SetUp() override { pool_.Start(); }
 
-  WorkerPool pool_{{.threads = kWorkers, .max_queue = 1000}};
+  WorkerPool pool_{{.scheduler = {.threads = kWorkers}}};
 };
 
 TEST_F(WorkerPoolThreads, EveryTaskRunsOnce_SubmittedByManyInBatchesOfAnySize) {
@@ -61,15 +64,13 @@ TEST_F(WorkerPoolThreads, EveryTaskRunsOnce_SubmittedByManyInBatchesOfAnySize) {
       size_t batch = 1;
       WorkerTasks tasks;
       for (int i = 0; i < kTasks;) {
-        const bool room = Add(pool_, tasks, [&, n = s * kTasks + i] {
+        Add(tasks, [&, n = s * kTasks + i] {
           ++runs[n];
           if (--left == 0) all.set_value();
         });
-        if (room) ++i;
-        if (room && tasks.size() < batch && i < kTasks) continue;
-        pool_.Submit(std::move(tasks));
+        if (++i < kTasks && tasks.size() < batch) continue;
+        pool_.Submit(tasks);
         batch = batch % 37 + 1;
-        if (!room) std::this_thread::yield();
       }
     });
   }
@@ -92,18 +93,18 @@ TEST_F(WorkerPoolThreads, BlockedTasks_DelayNothingWhileAWorkerIsIdle) {
     Round& round = rounds.emplace_back();
     WorkerTasks tasks;
     for (int j = 1; j < kWorkers; ++j) {
-      ASSERT_TRUE(Add(pool_, tasks, [&round] {
+      Add(tasks, [&round] {
         round.blocked.count_down();
         round.released.wait();
-      }));
+      });
     }
     for (int j = 0; j < 10; ++j) {
-      ASSERT_TRUE(Add(pool_, tasks, [&round] { round.quick.count_down(); }));
+      Add(tasks, [&round] { round.quick.count_down(); });
     }
-    pool_.Submit(std::move(tasks));
+    pool_.Submit(tasks);
     round.blocked.wait();
     for (int j = 0; j < 10; ++j) {
-      ASSERT_TRUE(Submit(pool_, [&round] { round.quick.count_down(); }));
+      Submit(pool_, [&round] { round.quick.count_down(); });
     }
     round.quick.wait();  // for ever, if one waits behind a blocked task
     round.go.set_value();
@@ -115,10 +116,10 @@ TEST_F(WorkerPoolThreads, BlockedTasks_DelayNothingWhileAWorkerIsIdle) {
 TEST_F(WorkerPoolThreads, TaskSubmittedByOneThatBlocks_FindsAnotherWorker) {
   std::deque<std::latch> rounds;
   const std::function<void(std::latch&, int)> start = [&](std::latch& all, int n) {
-    EXPECT_TRUE(Submit(pool_, [&start, &all, n] {
+    Submit(pool_, [&start, &all, n] {
       if (n > 1) start(all, n - 1);
       all.arrive_and_wait();
-    }));
+    });
   };
   for (int i = 0; i < 300; ++i) {
     SCOPED_TRACE(i);
@@ -135,16 +136,21 @@ TEST_F(WorkerPoolThreads, Stop_WaitsForWhatRunsAndDropsTheRest) {
   const std::shared_future<void> released = go.get_future().share();
   std::atomic<int> finished = 0;
   for (int i = 0; i < 3 * kWorkers; ++i) {
-    ASSERT_TRUE(Submit(pool_, [&] {
+    Submit(pool_, [&] {
       running.count_down();
       released.wait();
       ++finished;
-    }));
+    });
   }
   running.wait();
   EXPECT_EQ(pool_.waiting(), 2u * kWorkers);
-  std::thread stopping([&] { pool_.Stop(); });
-  while (pool_.waiting() > 0) std::this_thread::yield();  // until it has begun
+  std::atomic<bool> stopped = false;
+  std::thread stopping([&] {
+    pool_.Stop();
+    stopped = true;
+  });
+  while (pool_.threads() > 0) std::this_thread::yield();  // until it has begun
+  EXPECT_FALSE(stopped);
   go.set_value();
   stopping.join();
   EXPECT_EQ(finished, kWorkers);
@@ -168,11 +174,11 @@ class GrowingPoolThreads : public ::testing::Test {
   void SetUp() override { pool_.Start(); }
   void Block(int tasks) {
     for (int i = 0; i < tasks; ++i) {
-      ASSERT_TRUE(Submit(pool_, [this] {
+      Submit(pool_, [this] {
         ++blocked_;
         released_.wait();
         --blocked_;
-      }));
+      });
     }
   }
 
@@ -181,8 +187,7 @@ class GrowingPoolThreads : public ::testing::Test {
   std::atomic<int> blocked_ = 0;
   const std::shared_ptr<testing::CaptureLog> log_ =
       std::make_shared<testing::CaptureLog>(RealClock());
-  WorkerPool pool_{{.threads = 2,
-                    .max_threads = kMost,
+  WorkerPool pool_{{.scheduler = {.threads = 2, .max_threads = kMost},
                     .log = log_,
                     .keep_idle = std::chrono::milliseconds(50)}};
 };
@@ -191,7 +196,7 @@ TEST_F(GrowingPoolThreads, TasksThatBlock_GetThreadsAndLeaveSomeForOthers) {
   EXPECT_EQ(pool_.threads(), 2u);
   Block(15);
   std::promise<void> quick;
-  ASSERT_TRUE(Submit(pool_, [&] { quick.set_value(); }));
+  Submit(pool_, [&] { quick.set_value(); });
   quick.get_future().wait();
   EXPECT_TRUE(Await([&] { return blocked_ == 15; }));
   EXPECT_LE(pool_.threads(), 17u);
@@ -199,19 +204,24 @@ TEST_F(GrowingPoolThreads, TasksThatBlock_GetThreadsAndLeaveSomeForOthers) {
   go_.set_value();
   EXPECT_TRUE(Await([&] { return pool_.threads() == 2; })) << "those that are idle end";
   std::promise<void> later;
-  ASSERT_TRUE(Submit(pool_, [&] { later.set_value(); }));
+  Submit(pool_, [&] { later.set_value(); });
   later.get_future().wait();
 }
 
-TEST_F(GrowingPoolThreads, Limit_IsToldOnceAndKept) {
-  Block(kMost + 5);
-  EXPECT_TRUE(Await([&] { return pool_.exhausted() == 1; }));
-  std::this_thread::sleep_for(std::chrono::milliseconds(50));
-  EXPECT_EQ(blocked_, static_cast<int>(kMost));
-  EXPECT_EQ(pool_.threads(), kMost);
+TEST_F(GrowingPoolThreads, AStuckRoute_IsNamedOnce_AndLeavesTheReserveToOthers) {
+  constexpr int kBeforeReserve = kMost - kMost / 8;
+  Block(kBeforeReserve + 5);
+  EXPECT_TRUE(Await([&] { return blocked_ == kBeforeReserve && pool_.exhausted() == 1; }));
+  std::promise<void> other;
+  Submit(
+      pool_, [&] { other.set_value(); }, kAnotherRoute);
+  other.get_future().wait();
+  EXPECT_EQ(blocked_, kBeforeReserve);
+  EXPECT_LE(pool_.threads(), kMost);
   EXPECT_EQ(pool_.waiting(), 5u);
   EXPECT_EQ(pool_.exhausted(), 1u);
-  EXPECT_EQ(log_->Count("max_worker_threads", LogLevel::kWarning), 1u);
+  EXPECT_TRUE(
+      Await([&] { return log_->Count("calls of handler 9 wait", LogLevel::kWarning) == 1; }));
   go_.set_value();
   EXPECT_TRUE(Await([&] { return pool_.waiting() == 0 && blocked_ == 0; }));
 }
@@ -219,7 +229,7 @@ TEST_F(GrowingPoolThreads, Limit_IsToldOnceAndKept) {
 TEST_F(WorkerPoolThreads, RunningHere_OnAWorkerOnly) {
   EXPECT_FALSE(pool_.RunningHere());
   std::promise<bool> there;
-  ASSERT_TRUE(Submit(pool_, [&] { there.set_value(pool_.RunningHere()); }));
+  Submit(pool_, [&] { there.set_value(pool_.RunningHere()); });
   EXPECT_TRUE(there.get_future().get());
 }
 

@@ -172,6 +172,8 @@ TEST_F(BlockingHandlersTest, CoroutineThatNeverReturns_DoesNotEndTheProgramWithT
                   {.id = HandlerId{113}},
                   SingleCoroutine(
                       [&all](Buffer, RequestContext&) -> asio::awaitable<absl::StatusOr<Buffer>> {
+                        co_await asio::this_coro::reset_cancellation_state(
+                            asio::disable_cancellation());
                         co_await all->Sleep(hours(100));
                         co_return Buffer();
                       }))

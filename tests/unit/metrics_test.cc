@@ -75,6 +75,9 @@ ManagerStats Sample() {
   handler.errors["UNAVAILABLE"] = 5;
   handler.duration.counts[1] = 98;
   handler.in_handler.counts[0] = 97;
+  stats.served[0].shed = {{"expired", 6}};
+  stats.served[0].waiting = 7;
+  stats.served[0].concurrency_limit = 8;
   return stats;
 }
 
@@ -103,12 +106,15 @@ TEST(ExportMetricsTest, WalksEverythingOnce) {
   EXPECT_EQ(collector.values["rpc_server_request_bytes" + handler], 3000);
   EXPECT_EQ(collector.values["rpc_server_response_bytes" + handler], 4000);
   EXPECT_EQ(collector.values["rpc_server_errors" + handler + " error_type=UNAVAILABLE"], 5);
+  EXPECT_EQ(collector.values["rpc_server_shed" + handler + " reason=expired"], 6);
+  EXPECT_EQ(collector.values["rpc_server_waiting" + handler], 7);
+  EXPECT_EQ(collector.values["rpc_server_concurrency_limit" + handler], 8);
   EXPECT_EQ(collector.histograms["rpc_server_call_duration_seconds" + handler], 98u);
   EXPECT_EQ(collector.histograms["rpc_server_queue_duration_seconds" + handler], 0u);
   EXPECT_EQ(collector.histograms["rpc_server_handler_duration_seconds" + handler], 97u);
   EXPECT_EQ(collector.histograms.size(), 3u);
   EXPECT_EQ(collector.values.size(),
-            ConnectionMetrics().size() + ManagerMetrics().size() + 3 + 1 + 1 + 4 + 1 + 5);
+            ConnectionMetrics().size() + ManagerMetrics().size() + 3 + 1 + 1 + 4 + 1 + 8);
 }
 
 TEST(ExportMetricsTest, FamiliesAreTheSameWithoutPeers) {
@@ -126,10 +132,10 @@ TEST(ExportMetricsTest, ListsEveryNumber) {
                                                sizeof(std::map<std::string, uint64_t>));
   EXPECT_EQ(ConnectionMetrics().size(), 23u);
   static_assert(sizeof(ManagerStats) == 2 * sizeof(ConnectionStats) +
-                                            2 * sizeof(std::map<int, int>) + 12 * sizeof(uint64_t) +
+                                            2 * sizeof(std::map<int, int>) + 13 * sizeof(uint64_t) +
                                             sizeof(std::optional<double>) +
                                             2 * sizeof(std::vector<HandlerStats>));
-  EXPECT_EQ(ManagerMetrics().size(), 12u);
+  EXPECT_EQ(ManagerMetrics().size(), 13u);
 }
 
 }  // namespace

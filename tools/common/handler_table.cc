@@ -50,6 +50,13 @@ void Subtract(const ReportedDurations& before, ReportedDurations* now) {
   now->sum_ns = Grown(before.sum_ns, now->sum_ns);
 }
 
+void Subtract(const std::map<std::string, uint64_t>& before, std::map<std::string, uint64_t>* now) {
+  for (auto& [key, count] : *now) {
+    const auto found = before.find(key);
+    if (found != before.end()) count = Grown(found->second, count);
+  }
+}
+
 void Subtract(const std::vector<ReportedHandler>& before, std::vector<ReportedHandler>* now) {
   for (ReportedHandler& of : *now) {
     const auto earlier = std::find_if(before.begin(), before.end(), [&](const auto& one) {
@@ -59,10 +66,8 @@ void Subtract(const std::vector<ReportedHandler>& before, std::vector<ReportedHa
     of.calls = Grown(earlier->calls, of.calls);
     of.request_bytes = Grown(earlier->request_bytes, of.request_bytes);
     of.response_bytes = Grown(earlier->response_bytes, of.response_bytes);
-    for (auto& [status, count] : of.errors) {
-      const auto found = earlier->errors.find(status);
-      if (found != earlier->errors.end()) count = Grown(found->second, count);
-    }
+    Subtract(earlier->errors, &of.errors);
+    Subtract(earlier->shed, &of.shed);
     Subtract(earlier->duration, &of.duration);
     Subtract(earlier->queued, &of.queued);
     Subtract(earlier->in_handler, &of.in_handler);

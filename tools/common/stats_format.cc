@@ -169,7 +169,10 @@ json::array HandlersToJson(const std::vector<HandlerStats>& handlers) {
                    {"errors", CountsToJson(of.errors)},
                    {"duration_us", ToJson(of.duration)},
                    {"queued_us", ToJson(of.queued)},
-                   {"in_handler_us", ToJson(of.in_handler)}});
+                   {"in_handler_us", ToJson(of.in_handler)},
+                   {"shed", CountsToJson(of.shed)},
+                   {"waiting", of.waiting},
+                   {"concurrency_limit", of.concurrency_limit}});
     if (of.kind.empty()) continue;
     out.back().get_object().insert(
         {{"kind", Shown(of.kind)}, {"message_type", Shown(of.message_type)}});

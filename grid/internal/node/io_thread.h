@@ -12,6 +12,8 @@
 #include <boost/asio/io_context.hpp>
 #include <thread>
 
+#include "handlers/internal/user_code.h"
+
 namespace grid::internal {
 
 class IoThread {
@@ -27,7 +29,7 @@ class IoThread {
 
   boost::asio::io_context& io() { return io_; }
   void Start() {
-    thread_ = std::thread([this] { io_.run(); });
+    thread_ = std::thread([this] { KeepRunning([this] { io_.run(); }); });
   }
   bool started() const { return thread_.joinable(); }
   // Nothing runs there afterwards. Idempotent; not from that thread.

@@ -49,7 +49,10 @@ ReportedHandler ToReport(const HandlerStats& stats) {
           .queued = Packed(stats.queued),
           .in_handler = Packed(stats.in_handler),
           .kind = stats.kind,
-          .message_type = stats.message_type};
+          .message_type = stats.message_type,
+          .shed = stats.shed,
+          .waiting = stats.waiting,
+          .concurrency_limit = stats.concurrency_limit};
 }
 
 MemberReport ReportIn(absl::StatusOr<MemberReports> answer, const std::string& member) {
@@ -99,7 +102,10 @@ HandlerStats FromReport(ReportedHandler reported) {
           .queued = Unpacked(reported.queued),
           .kind = std::move(reported.kind),
           .message_type = std::move(reported.message_type),
-          .in_handler = Unpacked(reported.in_handler)};
+          .in_handler = Unpacked(reported.in_handler),
+          .shed = std::move(reported.shed),
+          .waiting = reported.waiting,
+          .concurrency_limit = reported.concurrency_limit};
 }
 
 MemberReport ReportOf(const Manager& manager, const ActorSystem* actors) {

@@ -33,8 +33,11 @@ struct ReportedHandler {
   std::map<std::string, uint64_t> errors = {};
   ReportedDurations duration = {}, queued = {}, in_handler = {};
   std::string kind = {}, message_type = {};
+  std::map<std::string, uint64_t> shed = {};
+  uint64_t waiting = 0, concurrency_limit = 0;
   MSGPACK_DEFINE_MAP(handler, subroute, calls, running, request_bytes, response_bytes, errors,
-                     duration, queued, in_handler, kind, message_type);
+                     duration, queued, in_handler, kind, message_type, shed, waiting,
+                     concurrency_limit);
 };
 // To another host.
 struct ReportedLink {

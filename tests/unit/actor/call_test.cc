@@ -146,10 +146,22 @@ TEST_F(CallTest, PausesBetweenAttemptsBackOff) {
 TEST_F(CallTest, WithoutAPauseAThousandAttemptsDoNotPileUp) {
   const Registration held = Register("a", "r/k/1");
   post_->script = [](const FakeCarrier::Sent&) {
-    return Failure(Delivery::kRejected, absl::StatusCode::kResourceExhausted);
+    return Failure(Delivery::kRejected, absl::StatusCode::kFailedPrecondition);
   };
   (void)Call(To(Selector::Of({N("r/k/1")}), {}, P("attempts=1000 backoff=0ms*2..0ms")));
   EXPECT_EQ(post_->sent.size(), 1000u);
+}
+
+TEST_F(CallTest, RetriesAfterOverloadHaveABudget) {
+  const Registration held = Register("a", "r/k/1");
+  post_->script = [](const FakeCarrier::Sent&) {
+    return Failure(Delivery::kRejected, absl::StatusCode::kResourceExhausted);
+  };
+  const Called called =
+      Call(To(Selector::Of({N("r/k/1")}), {}, P("attempts=1000 backoff=0ms*2..0ms")));
+  EXPECT_TRUE(IsOverload(called.status())) << called.status();
+  EXPECT_EQ(post_->sent.size(), 101u);
+  EXPECT_EQ(counters().retry_budget, 1u);
 }
 
 TEST_F(CallTest, EachAttemptGoesToWhoeverIsNext) {

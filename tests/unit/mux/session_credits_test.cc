@@ -228,12 +228,9 @@ TEST_F(SessionCredits, GrantWithoutTheExtension_IsIgnored) {
   EXPECT_EQ(Send(mux, "x"), Result::kNoCredit);
 }
 
-TEST_F(SessionCredits, GrantWithData_FreesTheEndThatWaits) {
+TEST_F(SessionCredits, TheEndNeedsNoCredit) {
   StreamMux* mux = Serve({});
   session().Finish(mux, absl::OkStatus());
-  EXPECT_TRUE(Sent().empty());
-  ReceiveWith({.mux_id = 1, .seq = 1, .op = Op::kMuxClientMsg, .payload = AsBytes("data")},
-              {.grant_messages = 1, .grant_bytes = 1});
   EXPECT_EQ(Sent().size(), 2u);
   EXPECT_TRUE(session().Idle());
 }

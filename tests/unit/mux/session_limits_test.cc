@@ -243,9 +243,10 @@ class SessionResets : public SessionLimits {
   void OpenStream() { Open({.handler = test::kStreamOne, .op = Op::kConnectMux}); }
   // The last one.
   void GiveUp() { Receive({.mux_id = id_, .op = Op::kDisconnectServerMux}); }
+  // Breaks the protocol on a new stream.
   void ResetOne() {
-    id_ % 2 == 0 ? OpenRequest() : OpenStream();
-    GiveUp();
+    OpenStream();
+    Receive({.mux_id = id_, .seq = 9, .op = Op::kMuxClientMsg, .payload = AsBytes("x")});
   }
   size_t ends() { return host().ends.size(); }
 

@@ -287,6 +287,8 @@ TEST_F(SessionStreams, FinishWithoutCredit_WaitsForOne) {
   StreamProbe probe;
   StreamMux* mux = Open(&probe, test::kStreamOne);
   EXPECT_EQ(SendB("data"), Result::kSent);
+  a_.session.CloseSend(mux);  // otherwise an error does not wait
+  Pump();
   b_.session.Finish(served().mux, absl::UnknownError("stream failed"));
   Pump();
   EXPECT_EQ(probe.ends, 0);
@@ -344,11 +346,8 @@ TEST_F(SessionStreams, FinishInsideOnStream_Works) {
     b_.session.Finish(s.mux, absl::UnknownError("failed at once"));
   };
   StreamProbe blocked;
-  StreamMux* mux = Open(&blocked, test::kStreamOne);
+  Open(&blocked, test::kStreamOne);
   EXPECT_EQ(blocked.data.size(), 1u);
-  EXPECT_EQ(blocked.ends, 0);
-  a_.session.Consumed(mux, 1, 1, now_);
-  Pump();
   EXPECT_EQ(blocked.end.message(), "failed at once");
   StreamProbe at_once;
   Open(&at_once, test::kStreamSixteen);

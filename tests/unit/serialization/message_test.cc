@@ -267,8 +267,7 @@ TEST(Message, UnknownOpsAndFlagsAreRead) {
   EXPECT_EQ(in.flags, 0xc0);
 }
 
-// The bytes that grid/docs/serialization.md prints.
-TEST(Message, README_WorkedExample) {
+TEST(Message, ARequest_ByteByByte) {
   const Message message{.mux_id = 2,
                         .deadline_ms = 60000,
                         .handler = 78,

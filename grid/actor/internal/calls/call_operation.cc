@@ -1,8 +1,6 @@
 #include "grid/actor/internal/calls/call_operation.h"
 
 #include <algorithm>
-#include <boost/asio/post.hpp>
-#include <exception>
 #include <set>
 #include <utility>
 
@@ -149,12 +147,7 @@ void CallOperation::Sent::Reply(asio::io_context& io, BufferPool& pool, PayloadR
   if (reply.is_owned() || !answer.has_value()) {
     return self->OnOutcome(0, DecodeOutcome(reply.Take(pool)));
   }
-  try {
-    self->OnAnswer({.answer = Buffer(), .borrowed = *answer, .pool = &pool}, &io);
-  } catch (...) {
-    // The caller's exception leaves io.run(), as after a dispatch, and not through the connection.
-    asio::post(io, [thrown = std::current_exception()] { std::rethrow_exception(thrown); });
-  }
+  self->OnAnswer({.answer = Buffer(), .borrowed = *answer, .pool = &pool}, &io);
 }
 
 void CallOperation::Sent::Fail(asio::io_context* io, absl::Status why) {

@@ -33,6 +33,7 @@
 #include "grid/actor/internal/calls/callee_starter.h"
 #include "grid/actor/internal/calls/letter_carrier.h"
 #include "grid/base/clock.h"
+#include "grid/base/retry_budget.h"
 #include "grid/base/totals.h"
 #include "grid/directory/directory.h"
 #include "grid/transport/io_strand.h"
@@ -65,6 +66,7 @@ class RecipientsContext final : public std::enable_shared_from_this<RecipientsCo
   const LocalLetters& letters() const { return *letters_; }
   const ActorLimits& limits() const { return limits_; }
   Totals<ActorStats>& counters() { return counters_; }
+  RetryBudget& retry_budget() { return retry_budget_; }
   Alarms& alarms() { return *alarms_; }
   const std::string& self() const { return letters_->self(); }
 
@@ -151,6 +153,7 @@ class RecipientsContext final : public std::enable_shared_from_this<RecipientsCo
   std::atomic<uint64_t> random_;
   std::atomic<uint64_t> numbers_;
   Totals<ActorStats> counters_;
+  RetryBudget retry_budget_;
 
   std::mutex mutex_;
   bool closed_ ABSL_GUARDED_BY(mutex_) = false;

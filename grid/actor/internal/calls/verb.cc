@@ -9,6 +9,19 @@
 #include "handlers/recycling_new.h"
 
 namespace grid::internal {
+namespace {
+
+// False, and counted, when the retry budget is used up.
+bool TakeRetry(RecipientsContext& env) {
+  Totals<ActorStats>& counters = env.counters();
+  const uint64_t operations =
+      counters[&ActorStats::calls] + counters[&ActorStats::sends] + counters[&ActorStats::gathers];
+  if (env.retry_budget().Take(operations, env.clock().Now())) return true;
+  ++counters[&ActorStats::retry_budget];
+  return false;
+}
+
+}  // namespace
 
 class Verb::Sink final : public OutcomeSink, public RecyclingNew<Sink> {
  public:
@@ -75,6 +88,7 @@ Verb::AfterFailure Verb::Retry(RetryState& attempts, const absl::Status& failure
   if (!policy.Retries(delivery) || attempts.made >= policy.attempts) return {};
   std::chrono::milliseconds pause = policy.back_off.Pause(attempts.made + 1, env.Fraction());
   if (env.clock().Now() + pause >= message_.deadline) return {};
+  if (IsOverload(failure) && !TakeRetry(env)) return {};
   if (waits) pause = std::max(pause, kAskAgain);
   ++env.counters()[&ActorStats::retries];
   // The next attempt is for whoever is known by then.

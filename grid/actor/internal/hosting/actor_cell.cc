@@ -8,22 +8,13 @@
 #include <utility>
 
 #include "absl/strings/str_cat.h"
+#include "handlers/internal/user_code.h"
 
 namespace grid::internal {
 namespace {
 
 absl::Status StoppedBeforeError() {
   return absl::CancelledError("the actor was stopped before it had started");
-}
-
-std::string ThrownText(const std::exception_ptr& exception) {
-  try {
-    std::rethrow_exception(exception);
-  } catch (const std::exception& error) {
-    return error.what();
-  } catch (...) {
-    return "an exception that is not a std::exception";
-  }
 }
 
 }  // namespace
@@ -158,7 +149,7 @@ void ActorCell::RunBody(asio::awaitable<absl::Status> body) {
 void ActorCell::OnException(std::string_view where, const std::exception_ptr& thrown) {
   Count(runtime_->counters[&ActorStats::exceptions]);
   const std::string text = absl::StrCat(absl::string_view(where.data(), where.size()),
-                                        " threw an exception: ", ThrownText(thrown));
+                                        " threw an exception: ", ExceptionText(thrown));
   answers_->Log(LogLevel::kError, text);
   failure_ = absl::InternalError(absl::StrCat(name().text(), ": ", text));
 }

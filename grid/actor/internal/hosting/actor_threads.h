@@ -11,6 +11,8 @@
 #include <thread>
 #include <vector>
 
+#include "handlers/internal/user_code.h"
+
 namespace grid::internal {
 
 class ActorThreads {
@@ -21,7 +23,9 @@ class ActorThreads {
     if (count == 0) return;
     own_.emplace(count);
     work_.emplace(own_->get_executor());
-    for (int i = 0; i < count; ++i) threads_.emplace_back([this] { own_->run(); });
+    for (int i = 0; i < count; ++i) {
+      threads_.emplace_back([this] { KeepRunning([this] { own_->run(); }); });
+    }
   }
   ~ActorThreads() { Join(); }
   ActorThreads(const ActorThreads&) = delete;

@@ -1,0 +1,103 @@
+// Session: the bounds on what one peer can make this end hold, send or do for nothing.
+#include "absl/strings/str_cat.h"
+#include "grid/mux/session.h"
+
+namespace grid {
+namespace {
+
+// A peer may hold this many times the bytes that are still free.
+constexpr size_t kShareOfFree = 4;
+// A handler that still runs this long after its call was cancelled lingers.
+constexpr std::chrono::seconds kLingerAfter{1};
+
+}  // namespace
+
+// --- Memory ---
+
+bool Session::WithinShare(size_t bytes, size_t own) const {
+  const size_t held = held_bytes_ + reassembly_.bytes() + output_.bytes() - own;
+  return held == 0 || bytes + held / kShareOfFree <= pool_.Available();
+}
+
+void Session::HoldUnread(StreamMux* mux, size_t bytes) {
+  if (mux->side != StreamMux::Side::kHandler) return;
+  mux->unread_bytes += bytes;
+  held_bytes_ += bytes;
+}
+
+// --- Output that is no longer wanted ---
+
+void Session::OnPruneTimer() {
+  output_.PruneAll(now_, [this](const MessageNote& note) { return HasEnded(note); });
+  cancelled_by_peer_.clear();
+  PruneSoon();
+}
+
+bool Session::HasEnded(const MessageNote& note) {
+  switch (note.op) {
+    case Op::kPing:
+    case Op::kRequest:
+    case Op::kConnectMux:
+    case Op::kMuxClientMsg:
+    case Op::kUnblockSrvMux:
+      return note.mux_id != 0 && calls_.Find(note.mux_id) == nullptr;
+    case Op::kResponse:
+    case Op::kMuxServerMsg:
+      return cancelled_by_peer_.contains(note.mux_id);
+    default:
+      return false;
+  }
+}
+
+// The peer has cancelled a call whose response or stream messages may wait to be written.
+void Session::ForgetAnswers(uint64_t id) {
+  if (!output_.has_waiting() || cancelled_by_peer_.size() >= config_.max_inflight) return;
+  cancelled_by_peer_.insert(id);
+  output_.OnCallEnded();
+  PruneSoon();
+}
+
+// --- Cancelled calls ---
+
+// Cancelling is free, however often a peer does it. It wastes work only if the handler runs on.
+void Session::CountCancelled(ServerMux* mux) {
+  counters_.resets.Add(1);
+  mux->timer.kind = kLinger;
+  wheel_.Set(&mux->timer, now_ + kLingerAfter);
+}
+
+void Session::OnLingerTimer(ServerMux* mux) {
+  mux->lingers = true;
+  ++lingering_[mux->entry];
+}
+
+void Session::StopLingering(ServerMux* mux) {
+  mux->lingers = false;
+  const auto found = lingering_.find(mux->entry);
+  if (--found->second == 0) lingering_.erase(found);
+}
+
+// True: the call was refused.
+bool Session::RefuseLingering(const Message& message, const HandlerEntry& entry) {
+  const auto found = lingering_.find(&entry);
+  if (found == lingering_.end() || found->second < config_.max_resets) return false;
+  counters_.Count(Drop::kHandlerRefused);
+  const absl::Status why = absl::ResourceExhaustedError(
+      absl::StrCat("overloaded: ", entry.Describe(), " still runs max_resets (", config_.max_resets,
+                   ") calls that this caller has cancelled"));
+  BeginServed(entry, message.payload.size(), {}).Refuse(why.code(), Shed::kCancelledLimit);
+  SendMuxConnectError(message, why);
+  return true;
+}
+
+// The peer has broken the protocol on a stream that it opened.
+void Session::CountBrokenStream() {
+  counters_.resets.Add(1);
+  if (broken_streams_.Take(now_)) return;
+  Fail(SessionEnd::kTooManyResets,
+       absl::StrCat("the peer breaks the protocol on too many streams: max_resets (",
+                    config_.max_resets, ") and resets_per_second (", config_.resets_per_second,
+                    ") are exceeded"));
+}
+
+}  // namespace grid

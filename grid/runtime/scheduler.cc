@@ -1,0 +1,282 @@
+// Scheduler: the queues, and the order in which calls start.
+#include "grid/runtime/scheduler.h"
+
+#include <algorithm>
+#include <bit>
+#include <tuple>
+
+namespace grid {
+namespace {
+
+// The reserve is this part of all threads. A route gets this part of the reserve that is free, and
+// this part of the reserve is left to control calls.
+constexpr size_t kReservePart = 8;
+constexpr std::chrono::seconds kStalled{1};
+// A peer with more flows loses those that are unused.
+constexpr size_t kKeptFlows = 64;
+
+}  // namespace
+
+Scheduler::Scheduler(const SchedulerOptions& options)
+    : options_(options),
+      max_threads_(std::max(options.threads, options.max_threads)),
+      // One route can always use as many threads as the program has asked for.
+      reserve_(std::min(max_threads_ / kReservePart, max_threads_ - options.threads)),
+      threads_(options.threads) {}
+
+Scheduler::~Scheduler() {
+  for (const auto& [id, peer] : peers_) {
+    for (const auto& [key, flow] : peer->flows) {
+      flow->tasks.clear_and_dispose(std::default_delete<WorkerTask>());
+    }
+  }
+}
+
+// --- Queues ---
+
+Scheduler::Route& Scheduler::RouteOf(const HandlerEntry& entry) {
+  std::unique_ptr<Route>& route = routes_[&entry];
+  if (route != nullptr) return *route;
+  auto bulkhead = std::make_shared<Bulkhead>(Bulkhead{entry.limits});
+  if (entry.limits.whole_subroute) {
+    bulkhead = shared_bulkheads_.emplace(entry.subroute, bulkhead).first->second;
+  }
+  const bool needs_thread = entry.run_on == RunOn::kWorkerPool;
+  route = std::make_unique<Route>(Route{
+      .entry = &entry,
+      .needs_thread = needs_thread,
+      .is_stream = entry.is_stream(),
+      .bulkhead = std::move(bulkhead),
+      .load =
+          RouteLoad(needs_thread ? options_.threads : SchedulerOptions::kUnknown, options_.cores)});
+  return *route;
+}
+
+Scheduler::Flow& Scheduler::FlowOf(const Demand& demand) {
+  const OutputQueue::Class of = OutputQueue::ClassOf(demand.priority);
+  if (last_flow_ != nullptr && last_flow_->route.entry == demand.entry &&
+      last_flow_->peer.id == demand.peer && last_flow_->of == of) {
+    return *last_flow_;
+  }
+  std::unique_ptr<PeerLoad>& peer = peers_[demand.peer];
+  if (peer == nullptr) {
+    peer = std::make_unique<PeerLoad>();
+    peer->id = demand.peer;
+  }
+  const std::pair key(demand.entry, of);
+  auto found = peer->flows.find(key);
+  if (found == peer->flows.end()) {
+    // Only when the map is about to grow, so that the search costs little for each new flow.
+    if (const size_t flows = peer->flows.size();
+        flows >= kKeptFlows && std::has_single_bit(flows)) {
+      absl::erase_if(peer->flows, [](const auto& flow) {
+        return flow.second->tasks.empty() && flow.second->running == 0;
+      });
+    }
+    found =
+        peer->flows.emplace(key, std::make_unique<Flow>(RouteOf(*demand.entry), *peer, of)).first;
+  }
+  last_flow_ = found->second.get();
+  return *last_flow_;
+}
+
+void Scheduler::Enqueue(std::unique_ptr<WorkerTask> task, Flow& flow) {
+  if (flow.tasks.empty()) {
+    Backlog& backlog = flow.peer.backlogs[flow.of];
+    if (backlog.flows.empty()) {
+      auto& all = backlogs_[flow.of];
+      const bool first = all.empty() || backlog.last_start < all.front().last_start;
+      all.insert(first ? all.begin() : all.end(), backlog);
+    }
+    backlog.flows.push_back(flow);
+  }
+  task->flow_ = &flow;
+  task->number_ = ++arrivals_;
+  task->starts_before_ = flow.starts;
+  flow.tasks.push_back(*task.release());
+  ++flow.peer.waiting;
+  ++flow.route.waiting;
+  ++flow.route.bulkhead->waiting;
+  ++waiting_;
+}
+
+std::unique_ptr<WorkerTask> Scheduler::Withdraw(WorkerTask& task) {
+  Flow* const flow = std::exchange(task.flow_, nullptr);
+  if (flow == nullptr) return nullptr;
+  flow->tasks.erase(flow->tasks.iterator_to(task));
+  --flow->peer.waiting;
+  --flow->route.waiting;
+  --flow->route.bulkhead->waiting;
+  --waiting_;
+  if (flow->tasks.empty()) {
+    Backlog& backlog = flow->peer.backlogs[flow->of];
+    backlog.flows.erase(backlog.flows.iterator_to(*flow));
+    auto& all = backlogs_[flow->of];
+    if (backlog.flows.empty()) all.erase(all.iterator_to(backlog));
+    if (all.empty()) passed_[flow->of] = 0;
+    DropIfUnused(flow->peer);
+  }
+  return std::unique_ptr<WorkerTask>(&task);
+}
+
+void Scheduler::Forget(uint64_t peer) {
+  const auto found = peers_.find(peer);
+  if (found == peers_.end()) return;
+  found->second->gone = true;
+  DropIfUnused(*found->second);
+}
+
+void Scheduler::DropIfUnused(PeerLoad& peer) {
+  if (!peer.gone || peer.waiting > 0 || peer.running > 0) return;
+  last_flow_ = nullptr;
+  const uint64_t id = peer.id;
+  peers_.erase(id);
+}
+
+// --- Limits ---
+
+size_t Scheduler::LimitOf(const Route& route, TimePoint now) {
+  const uint32_t given = route.bulkhead->limits.max_concurrent;
+  return std::min(given == HandlerLimits::kUnlimited ? SIZE_MAX : given, route.load.limit(now));
+}
+
+bool Scheduler::BelowLimit(const Route& route, TimePoint now) {
+  if (route.bulkhead->running >= route.bulkhead->limits.max_concurrent) return false;
+  // The calls that run may wait for one that does not. So while none ends, another may start now and
+  // then, whatever the adaptive limit is.
+  return route.running < route.load.limit(now) ||
+         now - route.last_change >= kStalled + 2 * route.load.high();
+}
+
+bool Scheduler::HasThreadFor(const Flow& flow) const {
+  size_t free = max_threads_ - busy_threads_;
+  if (free > reserve_ || !flow.route.needs_thread) return true;
+  if (flow.of != OutputQueue::kControl) free -= std::min(free, reserve_ / kReservePart);
+  // A flow that holds many threads already leaves its route's part to other peers.
+  return std::max(flow.route.in_reserve, flow.running) * kReservePart < free;
+}
+
+const HandlerEntry* Scheduler::OutOfThreads(TimePoint now) const {
+  const Route* most = nullptr;
+  ForEachWaiting([&](const Flow& flow) {
+    if (HasThreadFor(flow) || !BelowLimit(flow.route, now)) return;
+    if (most == nullptr || flow.route.running > most->running) most = &flow.route;
+  });
+  return most == nullptr ? nullptr : most->entry;
+}
+
+std::vector<Scheduler::RouteState> Scheduler::Routes(TimePoint now) const {
+  std::vector<RouteState> routes;
+  routes.reserve(routes_.size());
+  for (const auto& [entry, route] : routes_) {
+    routes.push_back({entry, route->waiting, LimitOf(*route, now)});
+  }
+  return routes;
+}
+
+// --- Starting ---
+
+Scheduler::Flow* Scheduler::Choose(TimePoint now) {
+  if (waiting_ == 0) return nullptr;
+  if (last_flow_ != nullptr && last_flow_->tasks.size() == waiting_) {  // there is no choice
+    return MayStart(*last_flow_, now) ? last_flow_ : nullptr;
+  }
+  for (size_t priority = backlogs_.size(); priority-- > 0;) {
+    if (passed_[priority] < kPatience) continue;
+    if (Flow* const flow = ChooseIn(priority, now); flow != nullptr) return flow;
+  }
+  for (size_t priority = 0; priority < backlogs_.size(); ++priority) {
+    if (Flow* const flow = ChooseIn(priority, now); flow != nullptr) return flow;
+  }
+  return nullptr;
+}
+
+// Only flows that compete for the next start count for a peer's share. Otherwise a peer with open
+// streams or stuck calls would lose against every other peer, for ever.
+Scheduler::Flow* Scheduler::ChooseIn(size_t priority, TimePoint now) {
+  const auto rank = [](const Flow& flow) {
+    return std::tuple(flow.running, flow.tasks.front().number_);
+  };
+  Flow* chosen = nullptr;
+  size_t least = SIZE_MAX;
+  for (Backlog& backlog : backlogs_[priority]) {
+    Flow* next = nullptr;
+    size_t running = 0;
+    for (Flow& flow : backlog.flows) {
+      if (!MayStart(flow, now)) continue;
+      running += flow.running;
+      if (next == nullptr || rank(flow) < rank(*next)) next = &flow;
+    }
+    if (next == nullptr || running >= least) continue;
+    chosen = next;
+    least = running;
+    if (least == 0) break;
+  }
+  return chosen;
+}
+
+Scheduler::Started Scheduler::Next(TimePoint now, Rejections& rejected) {
+  while (Flow* const flow = Choose(now)) {
+    WorkerTask& task = flow->tasks.front();
+    if (!IsTooLate(flow->route, task.demand(), now)) {
+      const Permit permit = Start(*flow, task.demand(), now);
+      return {Withdraw(task), permit};
+    }
+    const Shed why = now >= task.demand().deadline ? Shed::kExpired : Shed::kCannotMeetDeadline;
+    rejected.push_back({Withdraw(task), why});
+  }
+  return {};
+}
+
+Permit Scheduler::Start(Flow& flow, const Demand& demand, TimePoint now) {
+  Backlog& backlog = flow.peer.backlogs[flow.of];
+  if (flow.tasks.size() < waiting_) {  // others wait, too
+    for (size_t priority = 0; priority < backlogs_.size(); ++priority) {
+      if (!backlogs_[priority].empty()) ++passed_[priority];
+    }
+    auto& all = backlogs_[flow.of];
+    all.splice(all.end(), all, all.iterator_to(backlog));
+  }
+  passed_[flow.of] = 0;
+  backlog.last_start = ++starts_;
+
+  Route& route = flow.route;
+  const bool in_reserve = route.needs_thread && max_threads_ - busy_threads_ <= reserve_;
+  ++flow.starts;
+  ++flow.running;
+  ++flow.peer.running;
+  ++route.running;
+  ++route.bulkhead->running;
+  if (in_reserve) ++route.in_reserve;
+  if (route.needs_thread) ++busy_threads_;
+  route.last_change = now;
+  // How long a stream lasts says nothing about contention.
+  const bool adapts = !route.is_stream && demand.deadline != TimePoint::max();
+  return {.flow = &flow,
+          .started = now,
+          .timeout = adapts ? demand.deadline - demand.received : Duration::max(),
+          .running = route.running,
+          .in_reserve = in_reserve,
+          .expected = route.load.mean()};
+}
+
+void Scheduler::Finish(const Permit& permit, TimePoint now, Duration cpu) {
+  Flow& flow = *permit.flow;
+  Route& route = flow.route;
+  route.load.Add({.took = now - permit.started,
+                  .timeout = permit.timeout,
+                  .running_at_start = permit.running,
+                  .running_at_end = route.running,
+                  .cpu = route.is_stream ? Duration() : cpu},
+                 now);
+  route.last_change = now;
+  if (route.needs_thread) --busy_threads_;
+  if (permit.in_reserve) --route.in_reserve;
+  --route.bulkhead->running;
+  --route.running;
+  --flow.running;
+  --flow.peer.running;
+  DropIfUnused(flow.peer);
+}
+
+}  // namespace grid
