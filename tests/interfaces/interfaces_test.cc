@@ -79,6 +79,28 @@ struct NamesActor : NamesRpc_::CoroutineActor {
   }
 };
 
+struct OwnNames : awkward::grid::v1::OwnNamesRpc::Service {
+  absl::Status Token(const Text&, Text&, RequestContext&) override { return absl::OkStatus(); }
+  absl::Status Result(const Text&, Text&, RequestContext&) override { return absl::OkStatus(); }
+};
+
+TEST(GeneratedNames, MethodsNamedAsTheGeneratedCodesOwnWords_Compile) {
+  using awkward::grid::v1::OwnNamesRpc;
+  HandlerTable table;
+  EXPECT_TRUE(OwnNamesRpc::Register(table, std::make_shared<OwnNames>()).ok());
+  EXPECT_EQ(table.All().size(), 20u);
+  const OwnNamesRpc::Client client{Connection()};
+  EXPECT_TRUE(absl::IsFailedPrecondition(client.TokenBlocking(Text()).status()));
+  EXPECT_NE(OwnNamesRpc::Actor().Find("awkward.grid.v1.OwnNames.To"), nullptr);
+}
+
+TEST(GeneratedNames, OnlyADerivedIdNamesItsMethod) {
+  EXPECT_EQ(TypesRpc::kNothing.id().fingerprint(),
+            HandlerId(1, "awkward.grid.v1.Types.Nothing").fingerprint());
+  EXPECT_NE(StreamsRpc::kEcho.id().fingerprint(), 0u);
+  EXPECT_EQ(TypesRpc::kNumbered.id().fingerprint(), 0u) << "it may be renamed";
+}
+
 // Two nodes; node 0 has actors, too.
 class Interfaces : public ::testing::Test {
  protected:

@@ -49,6 +49,18 @@ std::string Identifier(std::string_view name) {
   return std::string(name) + (keyword ? "_" : "");
 }
 
+std::string FunctionName(std::string_view name) {
+  constexpr std::string_view kBuiltIn[] = {
+      "_Accum",   "_Alignas",    "_Alignof",       "_Atomic",      "_BitInt",   "_Bool",
+      "_Complex", "_Decimal128", "_Decimal32",     "_Decimal64",   "_ExtInt",   "_Float16",
+      "_Fract",   "_Generic",    "_Imaginary",     "_Nonnull",     "_Noreturn", "_Nullable",
+      "_Pragma",  "_Sat",        "_Static_assert", "_Thread_local"};
+  const bool reserved =
+      name.starts_with("__") ||
+      std::find(std::begin(kBuiltIn), std::end(kBuiltIn), name) != std::end(kBuiltIn);
+  return (reserved ? "rpc" : "") + std::string(name);
+}
+
 std::string ClassName(const google::protobuf::Descriptor& message) {
   const std::string scope = Namespace(*message.file());
   return (scope.empty() ? "" : "::" + scope) + "::" + Identifier(FlatName(message));

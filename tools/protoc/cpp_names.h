@@ -13,6 +13,9 @@ namespace grid::protoc {
 // `name`, or `name_` for a keyword of C++.
 std::string Identifier(std::string_view name);
 
+// `name`; with "rpc" in front if C++ reserves it for the compiler, as `__LINE__` or `_Pragma`.
+std::string FunctionName(std::string_view name);
+
 // The class that protoc makes of a message: "::shop::v1::Cart_Item".
 std::string ClassName(const google::protobuf::Descriptor& message);
 

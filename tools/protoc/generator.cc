@@ -24,11 +24,12 @@ using google::protobuf::ServiceDescriptor;
 constexpr size_t kMaxMessageTypeBytes = 255;
 
 // What a method's function can't be called: members of the generated classes and of grid::Actor that
-// it would hide, and macros.
+// it would hide, macros that programs rely on, and keywords of the preprocessor and of GNU C++.
 const std::set<std::string, std::less<>> kTaken = {
-    "ActorClient",  "BasicActor", "BasicService", "ClientTo", "EOF",          "On",
-    "OnMailboxEnd", "OnOther",    "OnStart",      "OnStop",   "ServiceActor", "ServiceBase",
-    "assert",       "errno",      "stderr",       "stdin",    "stdout",       "to_"};
+    "ActorClient",  "BasicActor",   "BasicService", "ClientTo", "EOF",
+    "On",           "OnMailboxEnd", "OnOther",      "OnStart",  "OnStop",
+    "ServiceActor", "ServiceBase",  "assert",       "errno",    "stderr",
+    "stdin",        "stdout",       "to_",          "defined",  "typeof"};
 
 using Values = std::map<std::string_view, std::string>;
 
@@ -75,12 +76,34 @@ struct Method {
   bool unary() const { return !descriptor->client_streaming() && !descriptor->server_streaming(); }
 };
 
-std::vector<Method> MethodsOf(const ServiceDescriptor& service) {
+// "CartRpc", unless the package has something else of this name.
+std::string ScopeName(const ServiceDescriptor& service) {
+  const FileDescriptor& file = *service.file();
+  const google::protobuf::DescriptorPool& pool = *file.pool();
+  const std::string prefix = file.package().empty() ? "" : file.package() + ".";
+  std::string name = service.name() + "Rpc";
+  while (pool.FindFileContainingSymbol(prefix + name) != nullptr) name += "_";
+  return name;
+}
+
+// An id that is derived from the name carries the name: another method may have the same number.
+std::string IdArguments(const MethodDescriptor& method) {
+  const std::string id = std::to_string(HandlerIdOf(method));
+  return HasGivenId(method) ? id : absl::StrCat(id, ", \"", method.full_name(), "\"");
+}
+
+// Methods get their names first. `own` receives those of the template parameters and aliases, which
+// must differ from them.
+std::vector<Method> MethodsOf(const ServiceDescriptor& service, Values* own) {
   std::vector<Method> methods;
   NameScope names(kTaken);
   for (int i = 0; i < service.method_count(); ++i) {
     const MethodDescriptor* const method = service.method(i);
-    methods.push_back({.descriptor = method, .function = names.Take(method->name())});
+    methods.push_back({.descriptor = method, .function = names.Take(FunctionName(method->name()))});
+  }
+  names.Take(ScopeName(service));  // a constant can't have the name of its class
+  for (const std::string_view name : {"Base", "Result", "To", "Token"}) {
+    (*own)[name] = names.Take(name);
   }
   for (Method& method : methods) {
     const MethodDescriptor& descriptor = *method.descriptor;
@@ -88,9 +111,10 @@ std::vector<Method> MethodsOf(const ServiceDescriptor& service) {
                      {"constant", names.Take("k" + UpperCamel(descriptor.name()))},
                      {"blocking", names.Take(descriptor.name() + "Blocking")},
                      {"name", descriptor.full_name()},
-                     {"id", std::to_string(HandlerIdOf(descriptor))},
+                     {"id", IdArguments(descriptor)},
                      {"Request", ClassName(*descriptor.input_type())},
                      {"Response", ClassName(*descriptor.output_type())}};
+    method.values.insert(own->begin(), own->end());
   }
   return methods;
 }
@@ -127,33 +151,34 @@ constexpr Texts kDefinition = {
 
 constexpr Texts kServiceFunction = {
     .unary =
-        R"(    virtual Result $function$(const $Request$& /*request*/, $Response$& /*response*/,
+        R"(    virtual $Result$ $function$(const $Request$& /*request*/, $Response$& /*response*/,
         ::grid::RequestContext& /*context*/) {
-      return ::grid::generated::NotOverridden<Result>("$name$");
+      return ::grid::generated::NotOverridden<$Result$>("$name$");
     }
 )",
-    .server_streams = R"(    virtual Result $function$(const $Request$& /*request*/,
+    .server_streams = R"(    virtual $Result$ $function$(const $Request$& /*request*/,
         ::grid::TypedStream<$Response$, ::grid::NoPayload>& /*responses*/,
         ::grid::RequestContext& /*context*/) {
-      return ::grid::generated::NotOverridden<Result>("$name$");
+      return ::grid::generated::NotOverridden<$Result$>("$name$");
     }
 )",
     .client_streams =
-        R"(    virtual Result $function$(::grid::TypedStream<::grid::NoPayload, $Request$>& /*requests*/,
+        R"(    virtual $Result$ $function$(::grid::TypedStream<::grid::NoPayload, $Request$>& /*requests*/,
         $Response$& /*response*/, ::grid::RequestContext& /*context*/) {
-      return ::grid::generated::NotOverridden<Result>("$name$");
+      return ::grid::generated::NotOverridden<$Result$>("$name$");
     }
 )",
     .both_stream =
-        R"(    virtual Result $function$(::grid::TypedStream<$Response$, $Request$>& /*stream*/,
+        R"(    virtual $Result$ $function$(::grid::TypedStream<$Response$, $Request$>& /*stream*/,
         ::grid::RequestContext& /*context*/) {
-      return ::grid::generated::NotOverridden<Result>("$name$");
+      return ::grid::generated::NotOverridden<$Result$>("$name$");
     }
 )"};
 
-constexpr std::string_view kAddStream = R"(    methods.Add("$name$", $constant$, &Base::$function$);
+constexpr std::string_view kAddStream =
+    R"(    methods.Add("$name$", $constant$, &$Base$::$function$);
 )";
-constexpr Texts kRegistration = {.unary = R"(    methods.Add($constant$, &Base::$function$);
+constexpr Texts kRegistration = {.unary = R"(    methods.Add($constant$, &$Base$::$function$);
 )",
                                  .server_streams = kAddStream,
                                  .client_streams = kAddStream,
@@ -166,10 +191,10 @@ constexpr std::string_view kOpen =
     }
 )";
 constexpr Texts kClientFunction = {
-    .unary = R"(    template <typename Token = ::boost::asio::use_awaitable_t<>>
+    .unary = R"(    template <typename $Token$ = ::boost::asio::use_awaitable_t<>>
     auto $function$(const $Request$& request, ::grid::RequestOptions options = {},
-        Token&& token = Token()) const {
-      return $constant$.Call(to_, request, options, ::std::forward<Token>(token));
+        $Token$&& token = $Token$()) const {
+      return $constant$.Call(to_, request, options, ::std::forward<$Token$>(token));
     }
     ::absl::StatusOr<$Response$> $blocking$(const $Request$& request,
         const ::grid::RequestOptions& options = {}) const {
@@ -186,16 +211,16 @@ constexpr Texts kClientFunction = {
     .both_stream = kOpen};
 
 constexpr std::string_view kActorFunction =
-    R"(    virtual Result $function$(const $Request$& /*request*/, $Response$& /*response*/,
+    R"(    virtual $Result$ $function$(const $Request$& /*request*/, $Response$& /*response*/,
         ::grid::ActorContext& /*context*/) {
-      return ::grid::generated::NotOverridden<Result>("$name$");
+      return ::grid::generated::NotOverridden<$Result$>("$name$");
     }
 )";
 
 constexpr std::string_view kActorClientFunction =
-    R"(    template <typename Token = ::boost::asio::use_awaitable_t<>>
-    auto $function$(const $Request$& request, Token&& token = Token()) const {
-      return to_.Call($constant$, request, ::std::forward<Token>(token));
+    R"(    template <typename $Token$ = ::boost::asio::use_awaitable_t<>>
+    auto $function$(const $Request$& request, $Token$&& token = $Token$()) const {
+      return to_.Call($constant$, request, ::std::forward<$Token$>(token));
     }
 )";
 
@@ -230,79 +255,83 @@ absl::Status CheckActor(const std::vector<Method>& methods) {
   return absl::OkStatus();
 }
 
-// "CartRpc", unless the package has something else of this name.
-std::string ScopeName(const ServiceDescriptor& service) {
-  const FileDescriptor& file = *service.file();
-  const google::protobuf::DescriptorPool& pool = *file.pool();
-  const std::string prefix = file.package().empty() ? "" : file.package() + ".";
-  std::string name = service.name() + "Rpc";
-  while (pool.FindFileContainingSymbol(prefix + name) != nullptr) name += "_";
-  return name;
+// `text`, in which the names of the methods are no macros. Any header may define one: `major`,
+// `linux`, `EINVAL`.
+std::string WithoutMacros(const std::vector<Method>& methods, const std::string& text) {
+  return ForEach(methods,
+                 std::string_view("#pragma push_macro(\"$function$\")\n#undef $function$\n")) +
+         text + ForEach(methods, std::string_view("#pragma pop_macro(\"$function$\")\n"));
 }
 
 absl::StatusOr<std::string> GenerateService(const ServiceDescriptor& service,
                                             const GeneratorOptions& options) {
-  const std::vector<Method> methods = MethodsOf(service);
+  Values own;
+  const std::vector<Method> methods = MethodsOf(service, &own);
   const absl::Status actor = CheckActor(methods);
   if (options.actors && !actor.ok()) return actor;
 
   std::string text = Comment(service, "");
   if (text.empty()) text = "// The service " + service.full_name() + ".\n";
-  text += "struct " + ScopeName(service) + " {\n  // What both ends share.\n\n";
+  text += "struct " + ScopeName(service) + " {\n  // Definitions that both ends share.\n\n";
   for (const Method& method : methods) {
     text += Comment(*method.descriptor, "  ") + kDefinition.For(method);
   }
 
-  text += R"(
+  text += Fill(R"(
   // Handlers of a server: override them, and Register the object.
-  template <typename Result>
+  template <typename $Result$>
   class BasicService {
    public:
     using ServiceBase = BasicService;
     virtual ~BasicService() = default;
-)";
+)",
+               own);
   text += ForEach(methods, kServiceFunction);
-  text += R"(  };
+  text += Fill(R"(  };
   // Its functions run on worker threads, several at a time, and may block.
   using Service = BasicService<::absl::Status>;
   // Its functions are coroutines on the I/O thread.
   using CoroutineService = BasicService<::boost::asio::awaitable<::absl::Status>>;
 
-  // Serves all methods by `service`, which lives as long as the registrar. The error is the first
+  // Serves all methods with `service`, which lives as long as the registrar. The error is the first
   // one, with the name of its method; the other methods are registered then.
   template <typename Server>
   static ::absl::Status Register(::grid::Registrar& registrar, ::std::shared_ptr<Server> service,
       ::grid::RegisterOptions options = {}) {
-    using Base = typename Server::ServiceBase;
-    ::grid::generated::Registration<Base> methods(registrar, ::std::move(service),
+    using $Base$ = typename Server::ServiceBase;
+    ::grid::generated::Registration<$Base$> methods(registrar, ::std::move(service),
         ::std::move(options));
-)";
+)",
+               own);
   text += ForEach(methods, kRegistration);
-  text += R"(    return methods.status();
+  text += Fill(R"(    return methods.status();
   }
 
   // Calls the handlers over a Connection, or over a Subroute. Must live until a call is awaited.
-  template <typename To>
+  template <typename $To$>
   class ClientTo {
    public:
-    explicit ClientTo(To to) : to_(::std::move(to)) {}
-)";
+    explicit ClientTo($To$ to) : to_(::std::move(to)) {}
+)",
+               own);
   text += ForEach(methods, kClientFunction);
-  text += R"(
+  text += Fill(R"(
    private:
-    To to_;
+    $To$ to_;
   };
   using Client = ClientTo<::grid::Connection>;
-)";
+)",
+               own);
 
   if (actor.ok()) {
-    text += R"(
+    text += Fill(R"(
   // An actor: override its functions.
-  template <typename Result>
+  template <typename $Result$>
   class BasicActor : public ::grid::generated::ServiceActor {
    public:
     BasicActor() {
-)";
+)",
+                 own);
     text += ForEach(
         methods,
         std::string_view(
@@ -329,7 +358,7 @@ absl::StatusOr<std::string> GenerateService(const ServiceDescriptor& service,
 )";
   }
   text += "};\n";
-  return text;
+  return WithoutMacros(methods, text);
 }
 
 // The name of `file` as a part of a macro's.

@@ -75,6 +75,8 @@ int HandlerIdOf(const MethodDescriptor& method) {
   return given.has_value() ? static_cast<int>(*given) : DerivedId(method.full_name());
 }
 
+bool HasGivenId(const MethodDescriptor& method) { return GivenId(method).has_value(); }
+
 absl::Status CheckHandlerIds(const std::vector<const FileDescriptor*>& files) {
   std::set<const FileDescriptor*> seen;
   std::vector<const FileDescriptor*> all;

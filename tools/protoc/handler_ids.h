@@ -24,6 +24,8 @@ inline constexpr int kFirstDerived = 16384;
 int DerivedId(std::string_view full_name);
 
 int HandlerIdOf(const google::protobuf::MethodDescriptor& method);
+// False: its id is derived.
+bool HasGivenId(const google::protobuf::MethodDescriptor& method);
 
 // Errors, each with file and line: an id that is not valid, and two methods with one id. Looks at
 // all services of `files` and of what these import.

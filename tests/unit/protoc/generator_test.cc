@@ -87,7 +87,7 @@ TEST_F(Generator, MakesActorsOfServicesWithoutStreams) {
 
   const absl::Status error = GenerateHeader(File("awkward.proto"), {.actors = true}).status();
   EXPECT_EQ(error.message(),
-            "awkward.proto:53:3: awkward.grid.v1.Streams.Split is a streaming method, which actors "
+            "awkward.proto:83:3: awkward.grid.v1.Streams.Split is a streaming method, which actors "
             "can't serve: move it to another service, or leave out the option actors and serve it "
             "by handlers");
 }
