@@ -45,11 +45,12 @@ void StreamEnd::StartWrite(PayloadRef payload, OutgoingMessage message, WriteHan
   if (!error.ok()) return Later(here, handler.With(std::move(error)));
   // Here, on the caller's thread: the slot is not ours to touch on any other.
   auto slot = handler.cancellation_slot();
-  if (slot.is_connected()) {
+  const auto make_cancellable = [&] {
+    if (!slot.is_connected()) return;
     slot.assign([weak = weak_from_this(), number](asio::cancellation_type) {
       if (auto self = weak.lock()) self->CancelWrite(number);
     });
-  }
+  };
   payload = NotNil(payload);
   OutgoingPayload packed;
   if (link != nullptr) {
@@ -59,8 +60,11 @@ void StreamEnd::StartWrite(PayloadRef payload, OutgoingMessage message, WriteHan
   if (here != nullptr) {
     // Straight into what is being sent; copied first only if it has to wait.
     SendOrBlock(here, &here->session(), mux_, payload, &message, std::move(handler));
+    // Every coroutine handler has a slot, and most of its writes are done already.
+    if (blocked_write_.has_value()) make_cancellable();
     return here->Changed();
   }
+  make_cancellable();
   Run([copy = payload.Take(*pool_), message, handler = std::move(handler)](
           StreamEnd& self, Session* session, StreamMux* mux) mutable {
     OutgoingPayload packed;
