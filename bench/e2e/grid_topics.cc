@@ -1,5 +1,6 @@
 // bench_grid_topics_sends: one member publishes to subscribers on another one, over a connection.
 #include <boost/asio/use_future.hpp>
+#include <iostream>
 #include <memory>
 #include <string>
 #include <utility>
@@ -84,7 +85,10 @@ class GridTopics final : public TopicSystem {
     return absl::OkStatus();
   }
   void Publish(const std::string& message) override {
-    topic_->Publish(kNews, message, [](const absl::StatusOr<PublishReport>&) {});
+    topic_->Publish(kNews, message, [](const absl::StatusOr<PublishReport>& report) {
+      const absl::Status status = report.ok() ? report->status() : report.status();
+      if (!status.ok()) std::cerr << "a publication failed: " << status << "\n";
+    });
   }
 
   IoThreads threads_{2};

@@ -40,6 +40,33 @@ TEST_F(GatherTest, OneMessagePerMember_EachTargetOnce) {
   EXPECT_EQ(counters().under_way, 0u);
 }
 
+TEST_F(GatherTest, AllTargetsShareOneTokenOfTheRetryBudgetForEachAttempt) {
+  std::vector<Registration> held;
+  for (int i = 0; i < 300; ++i) held.push_back(Register("a", ("r/k/" + std::to_string(i)).c_str()));
+  post_->script = [&](const FakeCarrier::Sent&) -> LetterOutcome {
+    if (post_->sent.size() > 300) return Number(1);
+    return Failure(Delivery::kRejected, absl::StatusCode::kResourceExhausted);
+  };
+  const GatherResults<int64_t> results = GatherAll(To(Under("r/k"), Routing::All()));
+  EXPECT_TRUE(results.status().ok()) << results.status();
+  EXPECT_EQ(Sum(results), 300);
+  EXPECT_EQ(counters().retries, 300u);
+  EXPECT_EQ(counters().retry_budget, 0u);
+}
+
+TEST_F(GatherTest, RetriesAfterOverloadHaveABudget) {
+  const auto held = RegisterRing(3);
+  post_->script = [](const FakeCarrier::Sent&) {
+    return Failure(Delivery::kRejected, absl::StatusCode::kResourceExhausted);
+  };
+  const GatherResults<int64_t> results =
+      GatherAll(To(Under("r/k"), Routing::All(), P("attempts=1000 backoff=0ms*2..0ms")));
+  ASSERT_EQ(results.size(), 3u);
+  for (const auto& [target, value] : results) EXPECT_TRUE(IsOverload(value.status()));
+  EXPECT_EQ(post_->sent.size(), 3 * 101u);
+  EXPECT_EQ(counters().retry_budget, 3u);
+}
+
 TEST_F(GatherTest, Nobody) {
   const GatherResults<int64_t> results = GatherAll(To(Under("r/k"), Routing::All()));
   EXPECT_TRUE(results.status().ok());

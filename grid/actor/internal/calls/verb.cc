@@ -9,19 +9,6 @@
 #include "handlers/recycling_new.h"
 
 namespace grid::internal {
-namespace {
-
-// False, and counted, when the retry budget is used up.
-bool TakeRetry(RecipientsContext& env) {
-  Totals<ActorStats>& counters = env.counters();
-  const uint64_t operations =
-      counters[&ActorStats::calls] + counters[&ActorStats::sends] + counters[&ActorStats::gathers];
-  if (env.retry_budget().Take(operations, env.clock().Now())) return true;
-  ++counters[&ActorStats::retry_budget];
-  return false;
-}
-
-}  // namespace
 
 class Verb::Sink final : public OutcomeSink, public RecyclingNew<Sink> {
  public:
@@ -88,12 +75,26 @@ Verb::AfterFailure Verb::Retry(RetryState& attempts, const absl::Status& failure
   if (!policy.Retries(delivery) || attempts.made >= policy.attempts) return {};
   std::chrono::milliseconds pause = policy.back_off.Pause(attempts.made + 1, env.Fraction());
   if (env.clock().Now() + pause >= message_.deadline) return {};
-  if (IsOverload(failure) && !TakeRetry(env)) return {};
+  if (IsOverload(failure) && !TakeRetry(attempts.made)) return {};
   if (waits) pause = std::max(pause, kAskAgain);
   ++env.counters()[&ActorStats::retries];
   // The next attempt is for whoever is known by then.
   if (unreachable && !core_->cache().Current()) core_->cache().Refresh([](const absl::Status&) {});
   return {.pause = pause};
+}
+
+bool Verb::TakeRetry(uint32_t attempt) {
+  if (attempt <= budgeted_attempt_) return true;
+  RecipientsContext& env = core_->env();
+  Totals<ActorStats>& counters = env.counters();
+  const uint64_t operations =
+      counters[&ActorStats::calls] + counters[&ActorStats::sends] + counters[&ActorStats::gathers];
+  if (!env.retry_budget().Take(operations, env.clock().Now())) {
+    ++counters[&ActorStats::retry_budget];
+    return false;
+  }
+  budgeted_attempt_ = attempt;
+  return true;
 }
 
 absl::Status Verb::RetryState::Error(const absl::Status& last, const Target* target) const {

@@ -82,7 +82,8 @@ class Verb : public std::enable_shared_from_this<Verb> {
   void Ask();
   // Gets the outcome for the target `index`, and passes it to OnOutcome.
   std::unique_ptr<OutcomeSink> SinkFor(size_t index);
-  AfterFailure Retry(RetryState& attempts, const absl::Status& failure);
+  AfterFailure Retry(RetryState& attempts, const absl::Status& failure)
+      ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
 
   const std::shared_ptr<RecipientsCore> core_;
   EncodedMessage message_;
@@ -99,6 +100,11 @@ class Verb : public std::enable_shared_from_this<Verb> {
   friend class RecipientsCore;
 
   void OnAsked(const absl::Status& asked);
+  // Whether the retry budget allows a retry of attempt number `attempt`. A message to many targets
+  // adds to the budget as one call, so all its targets share one token for each attempt.
+  bool TakeRetry(uint32_t attempt) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
+
+  uint32_t budgeted_attempt_ ABSL_GUARDED_BY(mutex_) = 0;  // the last one that has taken a token
 
   // The RecipientsCore's, under its lock.
   bool finished_ = false;
