@@ -46,8 +46,8 @@ struct Limits {
   // the longest backlog are rejected.
   size_t max_worker_queue = 100'000;
   // Threads for handlers of the worker pool, per manager: worker_threads, and those that are added
-  // while handlers block (see worker_threads). One handler can't take the last eighth of them, unless
-  // that would leave it fewer than worker_threads. Calls that have to wait for a thread for this
+  // while handlers block (see worker_threads). The last eighth is a reserve, of which one handler gets
+  // only a small part (see grid/docs/overload.md). Calls that have to wait for a thread for this
   // reason are logged and counted. 1 to 32768; a value below worker_threads means worker_threads.
   size_t max_worker_threads = 512;
   // Incoming connections whose handshake has not finished, per listener; further ones are closed at

@@ -30,7 +30,7 @@ struct BackOff {
 };
 
 struct Retry {
-  // Most attempts, including the first. The call's time-out covers all attempts and pauses.
+  // Most attempts, including the first. The call's timeout covers all attempts and pauses.
   uint32_t attempts = 1;
   // Retries also if the handler may have run (Delivery::kMaybeExecuted): only for calls that may be
   // executed twice.

@@ -11,11 +11,11 @@ namespace grid {
 
 struct ActorLimits {
   size_t max_actors = 100'000;        // actors and mailboxes of this process
-  size_t max_deliveries = 100'000;    // unanswered letters from other processes
-  size_t max_calls = 100'000;         // Call, Send and Gather under way
+  size_t max_deliveries = 100'000;    // unanswered messages from other processes
+  size_t max_calls = 100'000;         // Call, Send and Gather in flight
   size_t max_waiting_calls = 10'000;  // of these, the ones that wait for a target
   size_t max_targets = 100'000;       // of one message
-  size_t max_fan_out = 64;            // members that one message is under way to, at a time
+  size_t max_fan_out = 64;            // members that one message is in flight to, at a time
   size_t max_handles = 1'000;  // Recipients that watch the directory; others ask it each time
   // Outcomes kept to answer repeated calls (CallPolicy::deduplicate), and their bytes.
   size_t max_remembered = 100'000;
