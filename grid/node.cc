@@ -5,13 +5,17 @@
 #include <boost/asio/use_future.hpp>
 #include <chrono>
 #include <future>
+#include <mutex>
+#include <set>
 #include <string>
 #include <vector>
 
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
+#include "grid/base/host_url.h"
 #include "grid/internal/node/call_trace.h"
 #include "grid/internal/node/directory_choice.h"
+#include "grid/internal/node/discovery.h"
 #include "grid/internal/node/held_names.h"
 #include "grid/internal/node/io_thread.h"
 #include "grid/internal/node/manager_options.h"
@@ -29,9 +33,6 @@ using std::chrono::steady_clock;
 
 namespace {
 
-// How long the directory is waited for that is to be told that we go. Where it can't be reached,
-// the others find out when the lease has run out.
-constexpr std::chrono::seconds kTell{1};
 // How long Start waits for names that the members keep, while some of them are not there.
 constexpr std::chrono::seconds kWithoutAll{3};
 
@@ -60,6 +61,7 @@ std::unique_ptr<Manager> MakeManager(const NodeOptions& options, absl::Status* w
   auto manager = std::make_unique<Manager>(made.ok() ? *std::move(made) : ManagerOptions());
   if (!wrong->ok()) return manager;
   for (const std::string& member : options.members) {
+    if (internal::IsDnsSeed(member)) continue;
     const absl::Status added = manager->AddPeer(member);
     if (added.ok()) continue;
     wrong->Update(
@@ -68,16 +70,26 @@ std::unique_ptr<Manager> MakeManager(const NodeOptions& options, absl::Status* w
   return manager;
 }
 
+absl::Status CheckWithoutDirectory(const NodeOptions& options) {
+  if (options.join.empty() &&
+      std::none_of(options.members.begin(), options.members.end(), internal::IsDnsSeed)) {
+    return absl::OkStatus();
+  }
+  return absl::InvalidArgumentError(
+      "NodeOptions::directory none: then NodeOptions::members must name each member");
+}
+
 bool IsUp(const MembershipView& view, const std::string& name) {
   const Member* const member = view.Find(name);
   return member != nullptr && member->state == MemberState::kUp;
 }
 
 // Those of `members` that are not up.
-std::string Missing(const MembershipView& view, const std::vector<std::string>& members) {
+std::string Missing(const MembershipView& view, const std::vector<std::string>& members,
+                    const std::string& self) {
   std::vector<std::string> missing;
   for (const std::string& member : members) {
-    if (!IsUp(view, member)) missing.push_back(member);
+    if (member != self && !IsUp(view, member)) missing.push_back(member);
   }
   return absl::StrJoin(missing, " and ");
 }
@@ -99,6 +111,8 @@ struct Node::Inside {
   // begins once the port is ours: a program that is started twice by mistake must not take the
   // names of the first.
   internal::IoThread thread{internal::IoThread::Begin::kLater};
+  std::mutex members_mutex = {};                    // one SetMembers at a time
+  std::vector<std::string> members = {};            // of the last SetMembers, or of the options
   std::unique_ptr<internal::NodeParts> parts = {};  // null before Start, and without names
 };
 
@@ -106,6 +120,7 @@ Node::Node(NodeOptions options) : inside_(std::make_unique<Inside>()) {
   if (options.manager.log == nullptr) options.manager.log = DefaultLog();
   inside_->wrong = internal::Tidy(&options);
   manager_ = MakeManager(options, &inside_->wrong);
+  inside_->members = options.members;
   inside_->options = std::move(options);
 }
 
@@ -173,6 +188,8 @@ absl::Status Node::Open() {
                                            *std::move(choice), std::move(inside_->kinds));
     if (!parts.ok()) return internal::InNodeOptions(parts.status());
     inside_->parts = *std::move(parts);
+  } else if (absl::Status unusable = CheckWithoutDirectory(options); !unusable.ok()) {
+    return unusable;
   } else if (hosts) {
     return absl::InvalidArgumentError(
         "NodeOptions::directory none: then there are no NodeOptions::names, no NodeOptions::zone "
@@ -197,32 +214,37 @@ absl::Status Node::Open() {
 absl::Status Node::Join() {
   if (inside_->parts == nullptr) return absl::OkStatus();
   const NodeOptions& options = inside_->options;
+  const internal::NodeParts& parts = *inside_->parts;
   const auto end = steady_clock::now() + options.start_timeout;
   const auto is_there = [&](const MembershipView& view) {
     return options.client || IsUp(view, name());
   };
   const auto missing = [&] {
     const bool matters = inside_->parts->needs_majority() && !options.client;
-    return matters ? Missing(*members().View(), options.members) : "";
+    return matters ? Missing(*members().View(), parts.discovery().lists().seeds, name()) : "";
   };
   absl::Status status = AwaitView(members(), end, [&](const MembershipView& view) {
     return options.client || view.Find(name()) != nullptr;
   });
   for (bool last = false; status.ok() && !last;) {
-    last = missing().empty() || end - steady_clock::now() < kWithoutAll;
+    last = end - steady_clock::now() < kWithoutAll;
     const auto until = last ? end : steady_clock::now() + kWithoutAll;
     status = directory().WaitReady(LeftUntil(until), asio::use_future).get();
     // Until then members of a release without gossip don't know us.
     if (status.ok()) status = AwaitView(inside_->parts->members().registered(), until, is_there);
     if (status.ok()) status = AwaitView(members(), until, is_there);
+    // Only a change of the configuration can end such a fault.
+    absl::Status fault = parts.discovery().lists().fault;
+    if (!fault.ok() && !absl::IsUnavailable(fault)) return fault;
     if (status.ok() || last || !absl::IsDeadlineExceeded(status)) break;
-    if (!missing().empty()) return absl::OkStatus();
-    status = absl::OkStatus();  // now they are all there
+    if (!missing().empty() && options.join.empty()) return absl::OkStatus();
+    status = absl::OkStatus();
   }
   if (!absl::IsDeadlineExceeded(status)) return status;
   std::string why = absl::StrCat(name(), " has not joined within NodeOptions::start_timeout, ",
                                  options.start_timeout.count(), " ms");
   if (!missing().empty()) absl::StrAppend(&why, ", without ", missing());
+  if (absl::Status blocked = parts.Blocked(); !blocked.ok()) status = std::move(blocked);
   if (!status.message().empty()) absl::StrAppend(&why, ": ", status.message());
   return absl::DeadlineExceededError(why);
 }
@@ -241,24 +263,41 @@ absl::Status Node::Stop() {
 }
 
 absl::Status Node::Leave() {
-  const internal::NodeParts& parts = *inside_->parts;
-  const bool member = !inside_->options.client;
-  if (member) parts.drain().Drain(asio::use_future).wait_for(kTell);
-  for (const auto& patrol : parts.patrols()) patrol->Stop(asio::use_future).wait_for(kTell);
-  std::future<absl::Status> stopped = actors().Stop(asio::use_future);
-  absl::Status status = absl::DeadlineExceededError(
-      "actors did not stop in time: their names are released when the lease expires");
-  if (stopped.wait_for(inside_->options.drain_timeout + kTell) == std::future_status::ready) {
-    status = stopped.get();
+  return inside_->parts->Leave([](std::future<absl::Status>& step, Duration limit) {
+    return step.wait_for(limit) == std::future_status::ready;
+  });
+}
+
+absl::Status Node::SetMembers(std::vector<std::string> members, std::vector<std::string> voters) {
+  if (inside_->process.Inherited()) return InheritedError();
+  if (!inside_->started || inside_->stopped) {
+    return absl::FailedPreconditionError("the node is not running");
   }
-  if (member) members().Leave(asio::use_future).wait_for(kTell);
-  (void)directory().Stop(asio::use_future).get();
-  if (DirectoryServer* const server = parts.directory_server()) {
-    const auto handed_over = std::make_shared<std::promise<void>>();
-    server->Leave([handed_over] { handed_over->set_value(); });
-    handed_over->get_future().wait_for(kTell);
+  NodeOptions options = inside_->options;
+  if (!options.join.empty()) {
+    return absl::FailedPreconditionError("a node with NodeOptions::join has no list of members");
   }
-  return status;
+  options.members = std::move(members);
+  options.voters = std::move(voters);
+  if (absl::Status invalid = internal::Tidy(&options); !invalid.ok()) return invalid;
+  std::lock_guard lock(inside_->members_mutex);
+  absl::Status status = inside_->parts != nullptr ? inside_->parts->discovery().Reconfigure(options)
+                                                  : CheckWithoutDirectory(options);
+  if (!status.ok()) return status;
+  std::set<std::string> removed;
+  for (const std::string& member : inside_->members) removed.insert(NormalName(member));
+  for (const std::string& member : options.members) {
+    // Tidy has checked the name, and the member may be a peer already.
+    if (removed.erase(NormalName(member)) == 0 && !internal::IsDnsSeed(member)) {
+      manager_->AddPeer(member).IgnoreError();
+    }
+  }
+  // With a directory, gossip disconnects a former member once it has gone.
+  for (const std::string& member : removed) {
+    if (inside_->parts == nullptr) manager_->RemovePeer(member).IgnoreError();
+  }
+  inside_->members = std::move(options.members);
+  return absl::OkStatus();
 }
 
 Recipients Node::To(std::string_view name, CallPolicy policy) const {
@@ -278,6 +317,9 @@ absl::Status Node::Ready() const {
     return absl::UnavailableError("another process has this node's name");
   }
   if (inside_->parts == nullptr || inside_->options.client) return absl::OkStatus();
+  if (const absl::Status blocked = inside_->parts->Blocked(); !blocked.ok()) {
+    return absl::UnavailableError(blocked.message());
+  }
   const std::shared_ptr<const MembershipView> view = members().View();
   const Member* const self = view->Find(manager_->local());
   if (self == nullptr || self->state == MemberState::kJoining) {
@@ -285,7 +327,8 @@ absl::Status Node::Ready() const {
   }
   if (inside_->parts->needs_majority() && !view->majority) {
     return absl::UnavailableError(
-        absl::StrCat("in a minority, without ", Missing(*view, inside_->options.members)));
+        absl::StrCat("in a minority, without ",
+                     Missing(*view, inside_->parts->discovery().lists().seeds, name())));
   }
   if (self->state == MemberState::kUp) return absl::OkStatus();
   return absl::UnavailableError(

@@ -21,6 +21,7 @@
 #include <string>
 #include <string_view>
 #include <utility>
+#include <vector>
 
 #include "absl/status/status.h"
 #include "grid/actor/actor_system.h"
@@ -92,6 +93,12 @@ class Node {
   // killed. A stopped node can't be started again. Idempotent.
   absl::Status Stop();
 
+  // Replaces NodeOptions::members and NodeOptions::voters while the node runs. Change the voters by
+  // one member at a time, on all nodes (grid/docs/changing-clusters.md). A member that is no longer
+  // listed stays in the cluster until it stops. kInvalidArgument names the invalid entry, and nothing
+  // has changed then. kFailedPrecondition: the node is not running, or has NodeOptions::join.
+  absl::Status SetMembers(std::vector<std::string> members, std::vector<std::string> voters = {});
+
   // Returns a handle for Call and Send to the actor `name` (actor/recipients.h). Before Start, or
   // if `name` is not a valid name, every call fails.
   Recipients To(std::string_view name, CallPolicy policy = {}) const;
@@ -103,7 +110,7 @@ class Node {
 
   // A readiness check, for example for a load balancer. Returns OK while this node takes part in
   // the cluster. Otherwise kUnavailable gives the reason: the node has not started or joined, is
-  // leaving, is cut off from the majority of members, or another process has its name. May be
+  // leaving, is cut off from the majority of members, has a list of voters that blocks the election, or another process has its name. May be
   // called from any thread once the constructor has returned.
   absl::Status Ready() const;
 

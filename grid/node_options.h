@@ -19,7 +19,8 @@ struct NodeOptions {
   // Required. A client's name need not be an address, but no other node may use the same name.
   std::string local = {};
   // The names of all members, in any order. Every node needs the same list, which may include this
-  // node's own name.
+  // node's own name. Node::SetMembers changes it. An entry may also stand for many members:
+  // "dns://NAME:PORT" for the A and AAAA records of NAME, or "srv://NAME" for its SRV records.
   std::vector<std::string> members = {};
   // Makes this node a client instead of a member: it dials the members and calls their actors, but
   // hosts no actors.
@@ -41,8 +42,8 @@ struct NodeOptions {
 
   // --- Names ---
   // Where the directory of names is stored:
-  //   "hosted"                       on the members: one is the directory leader, and with three
-  //                                  or more members another takes over when the leader fails
+  //   "hosted"                       on the members: the voters elect a directory leader, and
+  //                                  with three or more another takes over when the leader fails
   //   "hosted:URL"                   on that member
   //   "etcd://HOST:PORT,HOST:PORT"   in etcd; etcds:// for TLS
   //   "local"                        in this process, for this node alone
@@ -70,8 +71,8 @@ struct NodeOptions {
   bool isolated_actors = false;
 
   // How long Start waits for this node to become a member. A newly started hosted directory admits
-  // members once all of them are present, or else after `lease`, so choose a longer time than
-  // `lease`. With 0, Start returns once the node listens, and the node joins in the background.
+  // members once all of them are present, or else 5 s after `lease`, so choose a longer time than
+  // that. With 0, Start returns once the node listens, and the node joins in the background.
   std::chrono::milliseconds start_timeout{30'000};
   // How long Stop lets calls and actors finish.
   std::chrono::milliseconds drain_timeout{30'000};
@@ -79,6 +80,20 @@ struct NodeOptions {
   // Options without a field above: limits, timeouts, clock, log, the program's own io_contexts.
   // A field above that is set takes precedence over the same one here.
   ManagerOptions manager = {};
+
+  // --- Clusters that change (grid/docs/changing-clusters.md) ---
+  // The members that elect the leader of a "hosted" directory; at most nine, and the same on all
+  // members. They need not be repeated in `members`. Empty: the first nine members by name, or the
+  // first one of two. Required if members are found by DNS.
+  std::vector<std::string> voters = {};
+  // The name of one running member, in place of `members` and `voters`. This node learns the
+  // cluster from it, never votes, and never forms a cluster by itself.
+  std::string join = {};
+  // The names that may join the cluster through this member, with the wildcard *, such as
+  // "http://10.0.0.*:7420". Empty: none.
+  std::vector<std::string> allow_join = {};
+  // The limit on names: of the cluster with a hosted directory, and of each member with etcd.
+  int max_names = 1'000'000;
 };
 
 // One of the fields that programs offer as flags and as keys of YAML files.

@@ -58,6 +58,9 @@ endforeach()
 grid_program(isolated_host SOURCES live/isolated_host.cc LINK grid_testing)
 # What is killed and suspended while it holds names.
 grid_program(fault_host SOURCES live/fault_host.cc LINK grid_testing)
+# A member of the clusters of tools/soak --real.
+grid_program(soak_member SOURCES live/soak_member.cc LINK grid_testing)
+grid_test_code(soak_member example)
 grid_test_code(isolated_host example)
 grid_test_code(fault_host example)
 add_dependencies(live_tests gridnode gridctl isolated_host fault_host)
@@ -79,6 +82,10 @@ add_test(
   NAME bench_tool_test
   COMMAND Python3::Interpreter "${CMAKE_CURRENT_SOURCE_DIR}/unit/tools/bench_test.py"
 )
+add_test(
+  NAME soak_history_test
+  COMMAND Python3::Interpreter "${CMAKE_CURRENT_SOURCE_DIR}/unit/tools/soak_history_test.py"
+)
 # What users get wrong is an error that they can read, by either compiler.
 add_test(
   NAME compile_fail
@@ -87,7 +94,8 @@ add_test(
     "-I${PROJECT_SOURCE_DIR}" -isystem "${MsgpackCxx_INCLUDE_DIR}"
 )
 set_tests_properties(
-  check_layers check_tests checks_test check_docs check_docs_test lint_test bench_tool_test compile_fail
+  check_layers check_tests checks_test check_docs check_docs_test lint_test bench_tool_test
+  soak_history_test compile_fail
   PROPERTIES LABELS static
 )
 

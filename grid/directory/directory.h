@@ -144,6 +144,9 @@ struct DirectoryStats {
   uint64_t cache_limit = 0;    // resolutions forgotten: max_cached
   uint64_t answer_limit = 0;   // responses refused: EtcdOptions::max_answer_bytes
   uint64_t request_limit = 0;  // attempts not sent in time: max_requests
+
+  uint64_t watches_interrupted = 0;  // gauge: watches that wait to subscribe again
+  uint64_t watches_silent = 0;       // watches that were ended because etcd did not respond
 };
 
 class Directory {
@@ -221,6 +224,17 @@ class Directory {
   // effect if `incarnation` is not the current one, or on a client.
   virtual void Renounce(uint64_t incarnation, std::string why) = 0;
 
+  // Makes all later epochs of the directory greater than `floor`. Existing registrations keep their
+  // epochs. Use it when storage has seen greater epochs than the directory issues, for example after
+  // a move to etcd. Actors do that by themselves (state_store.h). Errors: kInvalidArgument above
+  // 2^62, kFailedPrecondition on a client, and kDeadlineExceeded as for Register.
+  template <typename Token = asio::use_awaitable_t<>>
+  auto LiftEpochs(uint64_t floor, std::chrono::milliseconds timeout = std::chrono::milliseconds(0),
+                  Token&& token = Token()) {
+    return internal::Initiate<Token, absl::Status>(token, &Directory::StartLiftEpochs, this, floor,
+                                                   timeout);
+  }
+
   virtual DirectoryStats Stats() const = 0;
 
   virtual void StartRegister(Name name, Holding holding, Attributes attributes,
@@ -233,6 +247,10 @@ class Directory {
   virtual void StartFlush(std::chrono::milliseconds timeout,
                           Completion<absl::StatusOr<uint64_t>> completion) = 0;
   virtual void StartStop(Completion<absl::Status> completion) = 0;
+  virtual void StartLiftEpochs(uint64_t /*floor*/, std::chrono::milliseconds /*timeout*/,
+                               Completion<absl::Status> completion) {
+    completion.Post(absl::UnimplementedError("this directory can't lift its epochs"));
+  }
 };
 
 }  // namespace grid

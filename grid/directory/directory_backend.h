@@ -38,11 +38,21 @@ struct LeaseCall {
   // How many registrations the member holds. After a restart of the directory the member has
   // claimed all of them once the session has as many.
   uint64_t holds = 0;
+  // The least incarnation whose session this one may end. After a lapse it is the process's own
+  // last incarnation, so that the live session of another process with this name is safe.
+  uint64_t replaces = 0;
 };
 
 struct LeaseGrant {
   // The directory does not know what the member holds: it must be claimed.
   bool fresh = false;
+  // Identifies the table, so that claims need not begin again at each renewal; 0: unknown.
+  uint64_t table = 0;
+  // No name is granted to others for a lease from now, or until the member has claimed all of its
+  // own. The renewal therefore also extends the registrations that are not claimed yet.
+  bool reserved = false;
+  // The greatest incarnation that the member has had before, if the directory knows one.
+  uint64_t earlier = 0;
 };
 
 struct RegisterCall {
@@ -101,6 +111,12 @@ class DirectoryBackend {
 
   virtual void Renew(LeaseCall call, Duration limit, Done<LeaseGrant> done) = 0;
   virtual void Register(RegisterCall call, Duration limit, Done<Entry> done) = 0;
+  // Claims several registrations, and completes with the status of each. By default it calls
+  // Register for each. `calls` is not empty.
+  virtual void Reregister(std::vector<RegisterCall> calls, Duration limit,
+                          Done<std::vector<absl::Status>> done);
+  // Makes all later epochs greater than `call.seen_epoch`. By default it calls Renew.
+  virtual void LiftEpochs(LeaseCall call, Duration limit, StatusDone done);
   virtual void Update(UpdateCall call, Duration limit, StatusDone done) = 0;
   virtual void Deregister(DeregisterCall call, Duration limit, StatusDone done) = 0;
   virtual void End(LeaseCall call, Duration limit, StatusDone done) = 0;
@@ -114,6 +130,9 @@ class DirectoryBackend {
   // `sink` must outlive the Subscription.
   virtual std::unique_ptr<Subscription> Subscribe(const Selector& selector,
                                                   SubscriptionSink& sink) = 0;
+  // Sets a function that the backend may call when it has found the table after a failure. The
+  // Directory then retries at once.
+  virtual void OnFound(absl::AnyInvocable<void()> found) { (void)found; }
   // Adds what the backend itself counts. Any thread.
   virtual void AddStats(DirectoryStats& stats) const { (void)stats; }
   // Called when the Directory is destroyed, on any thread. Once Close has returned, no other thread

@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "grid/directory/internal/directory_core.h"
+#include "grid/directory/internal/epoch_range.h"
 
 namespace grid {
 namespace {
@@ -76,6 +77,29 @@ class DirectoryClient final : public Directory {
             if (removed.ok()) core.Renew();
             done(std::move(removed));
           });
+        });
+  }
+  void StartLiftEpochs(uint64_t floor, std::chrono::milliseconds timeout,
+                       Completion<absl::Status> completion) override {
+    Run(std::move(completion), core_->Deadline(timeout),
+        [floor](DirectoryCore& core, Duration limit, auto done) {
+          if (absl::Status status = internal::CheckEpoch("floor", floor); !status.ok()) {
+            return done(std::move(status));
+          }
+          if (core.options().client) {
+            return done(
+                absl::FailedPreconditionError("a client can't lift the directory's epochs"));
+          }
+          if (!core.up()) return done(core.why_down());
+          LeaseCall call = core.NextLeaseCall();
+          call.seen_epoch = floor;
+          core.backend().LiftEpochs(
+              std::move(call), limit,
+              [&core, floor, done = std::move(done)](absl::Status status) mutable {
+                // Renewals take the floor to the next leader, even if this one fails at once.
+                if (status.ok()) core.SawEpoch(floor);
+                done(std::move(status));
+              });
         });
   }
   void StartStop(Completion<absl::Status> completion) override {

@@ -41,6 +41,10 @@ constexpr FieldMetric<DirectoryStats> kDirectory[] = {
      &DirectoryStats::answer_limit},
     {{"directory_request_limit", kCounter, "Attempts not sent in time: max_requests"},
      &DirectoryStats::request_limit},
+    {{"directory_watches_interrupted", kGauge, "Watches that have lost the directory"},
+     &DirectoryStats::watches_interrupted},
+    {{"directory_watches_silent", kCounter, "Watches restarted because etcd did not respond"},
+     &DirectoryStats::watches_silent},
 };
 
 constexpr FieldMetric<RegistryStats> kRegistry[] = {

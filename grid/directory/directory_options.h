@@ -19,7 +19,7 @@ namespace grid {
 // Unless a limit says otherwise, reaching it is kResourceExhausted, which names it. Each has a
 // counter in DirectoryStats.
 struct DirectoryLimits {
-  size_t max_registrations = 100'000;  // held, or being registered
+  size_t max_registrations = 100'000;  // held or being registered; see kFreeSystemNames
   size_t max_watches = 1'000;
   size_t max_watch_events = 1'000;  // unread events per watch; beyond it, all entries are resent
   size_t max_operations = 10'000;   // in flight

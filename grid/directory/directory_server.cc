@@ -1,17 +1,19 @@
 #include "grid/directory/directory_server.h"
 
 #include <algorithm>
+#include <map>
 #include <optional>
 #include <set>
 #include <utility>
 
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
+#include "grid/directory/internal/election_rounds.h"
 #include "grid/directory/internal/hosted_protocol.h"
 #include "grid/directory/internal/io_gate.h"
 #include "grid/directory/internal/local_backend.h"
 #include "grid/directory/internal/registry_host.h"
-#include "grid/directory/internal/succession_rounds.h"
+#include "grid/directory/internal/reregistration.h"
 
 namespace grid {
 namespace internal {
@@ -71,7 +73,7 @@ class ServedWatch final : public std::enable_shared_from_this<ServedWatch> {
 
   // Ends the watch. A reader whose directory has moved is told where to.
   void Refuse(const absl::Status& why) {
-    const std::optional<std::string> keeper = KeeperOf(why);
+    const std::optional<std::string> keeper = LeaderHint(why);
     if (!keeper.has_value()) return End(why);
     Write({.kind = WatchEventMessage::kPut, .keeper = {*keeper}}, true);
   }
@@ -156,27 +158,51 @@ absl::StatusOr<Outcome> ServeRenew(Registry& table, TimePoint now,
   const absl::StatusOr<LeaseGrant> grant = table.Renew({.member = caller.host,
                                                         .incarnation = message.incarnation,
                                                         .seen_epoch = message.seen_epoch,
-                                                        .holds = message.holds},
+                                                        .holds = message.holds,
+                                                        .replaces = message.replaces},
                                                        now);
   if (!grant.ok()) return grant.status();
-  return Outcome{.fresh = grant->fresh};
+  return Outcome{.fresh = grant->fresh,
+                 .table = grant->table,
+                 .reserved = grant->reserved,
+                 .earlier = grant->earlier};
+}
+
+absl::StatusOr<Entry> RegisterFor(const Caller& caller, const internal::RegisterMessage& message,
+                                  Registry& table, TimePoint now) {
+  absl::StatusOr<Name> name = Name::Parse(message.name);
+  if (!name.ok()) return name.status();
+  if (absl::Status refused = CheckHolder(caller, *name); !refused.ok()) return refused;
+  return table.Register({.member = caller.host,
+                         .incarnation = message.incarnation,
+                         .request = message.request,
+                         .name = *std::move(name),
+                         .holding = message.shared ? Holding::kShared : Holding::kExclusive,
+                         .attributes = message.attributes,
+                         .claim = message.claim},
+                        now);
+}
+
+absl::StatusOr<Outcome> ServeReregister(Registry& table, TimePoint now,
+                                        const internal::ReregisterMessage& message,
+                                        const Caller& caller) {
+  if (message.claims.size() > internal::kClaimsPerBatch) {
+    return absl::InvalidArgumentError(
+        absl::StrCat("a batch may have at most ", internal::kClaimsPerBatch, " registrations"));
+  }
+  Outcome outcome;
+  for (uint32_t i = 0; i < message.claims.size(); ++i) {
+    const absl::Status status = RegisterFor(caller, message.claims[i], table, now).status();
+    if (!status.ok())
+      outcome.refused.push_back({i, status.raw_code(), std::string(status.message())});
+  }
+  return outcome;
 }
 
 absl::StatusOr<Outcome> ServeRegister(Registry& table, TimePoint now,
                                       const internal::RegisterMessage& message,
                                       const Caller& caller) {
-  absl::StatusOr<Name> name = Name::Parse(message.name);
-  if (!name.ok()) return name.status();
-  if (absl::Status refused = CheckHolder(caller, *name); !refused.ok()) return refused;
-  const absl::StatusOr<Entry> entry =
-      table.Register({.member = caller.host,
-                      .incarnation = message.incarnation,
-                      .request = message.request,
-                      .name = *std::move(name),
-                      .holding = message.shared ? Holding::kShared : Holding::kExclusive,
-                      .attributes = message.attributes,
-                      .claim = message.claim},
-                     now);
+  const absl::StatusOr<Entry> entry = RegisterFor(caller, message, table, now);
   if (entry.ok()) return Outcome{.entry = ToMessage(*entry)};
   Outcome outcome = ToOutcome(entry.status());
   if (const auto holder = HolderOf(entry.status())) {
@@ -230,7 +256,7 @@ absl::StatusOr<Outcome> ServeFlush(Registry& table, TimePoint now, const NoPaylo
 struct TableServer {
   Registrar& registrar;
   const std::shared_ptr<RegistryHost>& host;
-  const std::shared_ptr<internal::SuccessionRounds>& rounds;  // may be null
+  const std::shared_ptr<internal::ElectionRounds>& rounds;  // may be null
   const bool one_member;
 
   template <typename Message>
@@ -242,7 +268,7 @@ struct TableServer {
     return handler.Register(
         registrar,
         [weak = std::weak_ptr<RegistryHost>(host),
-         others = std::weak_ptr<internal::SuccessionRounds>(rounds), one = one_member,
+         others = std::weak_ptr<internal::ElectionRounds>(rounds), one = one_member,
          answer](const Message& message, RequestContext& context) -> absl::StatusOr<Outcome> {
           const auto table = weak.lock();
           if (table == nullptr) return Gone();
@@ -293,6 +319,31 @@ absl::Status ServeWatches(Registrar& registrar, const std::shared_ptr<internal::
 
 absl::StatusOr<std::unique_ptr<DirectoryServer>> DirectoryServer::Serve(
     Registrar& registrar, DirectoryServerOptions options) {
+  if (options.hosts.empty()) {
+    return internal::DirectoryServerAccess::Serve(registrar, std::move(options), std::nullopt);
+  }
+  std::string self;
+  internal::MemberLists lists{.members = options.members};
+  std::map<std::string, Connection> connections;
+  for (const DirectoryHost& host : options.hosts) {
+    if (host.connection.host().empty()) self = host.name;
+    lists.voters.push_back(host.name);
+    connections.emplace(host.name, host.connection);
+  }
+  if (options.hosts.size() < 3 || self.empty()) {
+    return absl::InvalidArgumentError(
+        "DirectoryServerOptions::hosts must be empty, or 3 and more with this process");
+  }
+  // Without a list of members, a new leader always waits for a whole lease.
+  const bool open = lists.members.empty();
+  return internal::DirectoryServerAccess::Serve(
+      registrar, std::move(options),
+      internal::ElectionSetup{std::move(self), std::move(lists),
+                              internal::MemberLinks(std::move(connections)), open});
+}
+
+absl::StatusOr<std::unique_ptr<DirectoryServer>> internal::DirectoryServerAccess::Serve(
+    Registrar& registrar, DirectoryServerOptions options, std::optional<ElectionSetup> election) {
   if (options.io == nullptr) {
     return absl::InvalidArgumentError("DirectoryServerOptions::io must be set");
   }
@@ -315,28 +366,15 @@ absl::StatusOr<std::unique_ptr<DirectoryServer>> DirectoryServer::Serve(
       new DirectoryServer(*options.io, std::make_shared<RegistryHost>(options.clock, first)));
   if (!options.keepers.empty()) server->host_->Close(std::move(options.keepers));
   absl::Status status;
-  if (!options.hosts.empty()) {
-    const auto self =
-        std::find_if(options.hosts.begin(), options.hosts.end(),
-                     [](const DirectoryHost& host) { return host.connection.host().empty(); });
-    if (options.hosts.size() < 3 || self == options.hosts.end()) {
-      return absl::InvalidArgumentError(
-          "DirectoryServerOptions::hosts must be empty, or 3 and more with this process");
-    }
-    const size_t place = static_cast<size_t>(self - options.hosts.begin());
-    server->rounds_ = std::make_shared<internal::SuccessionRounds>(
-        internal::SuccessionRoundsOptions{.io = options.io,
-                                          .clock = options.clock,
-                                          .log = options.log,
-                                          .hosts = std::move(options.hosts),
-                                          .self = place,
-                                          .table = first},
-        server->host_);
+  if (election.has_value()) {
+    server->rounds_ =
+        std::make_shared<internal::ElectionRounds>(options, *std::move(election), server->host_);
     status = server->rounds_->Serve(registrar);
   }
   const TableServer table{registrar, server->host_, server->rounds_, options.one_member};
   status.Update(table.Serve(internal::kDirectoryRenew, ServeRenew));
   status.Update(table.Serve(internal::kDirectoryRegister, ServeRegister));
+  status.Update(table.Serve(internal::kDirectoryReregister, ServeReregister));
   status.Update(table.Serve(internal::kDirectoryUpdate, ServeUpdate));
   status.Update(table.Serve(internal::kDirectoryDeregister, ServeDeregister));
   status.Update(table.Serve(internal::kDirectoryEnd, ServeEnd));

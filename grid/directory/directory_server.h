@@ -1,6 +1,6 @@
 // DirectoryServer: the member that keeps the table of a hosted directory, in memory.
 //
-// It serves the table to its peers by the handlers 224 to 230, and to its own process by Backend.
+// It serves the table to its peers by the handlers 224 to 230 and 237, and to its own process by Backend.
 // One member does this for the whole cluster; if there are several `hosts`, another takes over when
 // that one is lost. After a restart or a move the holders claim their registrations; until all have
 // done so, or a lease has passed, no other name is given out.
@@ -32,7 +32,8 @@ namespace internal {
 class IoGate;
 struct OpenWatches;
 class RegistryHost;
-class SuccessionRounds;
+struct DirectoryServerAccess;
+class ElectionRounds;
 }  // namespace internal
 
 // A host that can keep the table. The one without a connection is this process.
@@ -52,9 +53,8 @@ struct DirectoryServerOptions {
   // Only this process may register names. Other members may only watch (kPermissionDenied for the
   // rest); clients keep their usual rights.
   bool one_member = false;
-  // The hosts that can keep the table, this one included, the same list everywhere; earlier ones are
-  // preferred. One keeps it while a majority of them promises to follow it. At least 3; empty: this
-  // process always keeps it.
+  // The voters, including this process. One of them leads while a majority votes for it, and
+  // earlier ones are preferred. At least 3; empty: this process always leads.
   std::vector<DirectoryHost> hosts = {};
   RegistryLimits limits = {};
   std::shared_ptr<Clock> clock = nullptr;  // null: the real one
@@ -85,13 +85,15 @@ class DirectoryServer {
   void Leave(absl::AnyInvocable<void()> done);
 
  private:
+  friend struct internal::DirectoryServerAccess;
+
   DirectoryServer(boost::asio::io_context& io, std::shared_ptr<internal::RegistryHost> host);
 
   boost::asio::io_context& io_;
   const std::shared_ptr<internal::RegistryHost> host_;
   const std::shared_ptr<internal::IoGate> gate_;
   const std::shared_ptr<internal::OpenWatches> open_;
-  std::shared_ptr<internal::SuccessionRounds> rounds_;  // null: this process always keeps the table
+  std::shared_ptr<internal::ElectionRounds> rounds_;  // null: there is no election
 };
 
 }  // namespace grid

@@ -19,8 +19,8 @@ absl::StatusOr<std::unique_ptr<Directory>> MakeEtcdDirectory(EtcdOptions etcd,
   auto gateway =
       internal::EtcdGateway::Make(std::move(etcd), *options.io, options.clock, options.log);
   if (!gateway.ok()) return gateway.status();
-  auto backend = std::make_unique<internal::EtcdBackend>(*std::move(gateway), prefix, options.lease,
-                                                         options.attempt);
+  auto backend = std::make_unique<internal::EtcdBackend>(*options.io, *std::move(gateway), prefix,
+                                                         options.lease, options.attempt);
   return MakeDirectory(std::move(options), std::move(backend));
 }
 

@@ -6,12 +6,13 @@
 //       {.endpoints = {"http://10.0.0.5:2379"}}, {.io = &io, .member = "http://10.0.0.1:9000"});
 //   absl::Status ready = co_await (*names)->WaitReady(10s);    // says why when etcd is not there
 //
-// A session is an etcd lease, and an epoch is the revision at which a registration was made. A key
+// A session is an etcd lease, and an epoch is the revision at which a registration was made, plus the offset of Directory::LiftEpochs. A key
 // consists of `prefix`, the name and "!", with a unique suffix if the name is shared. The values
 // are JSON.
 #ifndef GRID_GRID_DIRECTORY_ETCD_DIRECTORY_H_
 #define GRID_GRID_DIRECTORY_ETCD_DIRECTORY_H_
 
+#include <chrono>
 #include <cstddef>
 #include <memory>
 #include <string>
@@ -46,6 +47,10 @@ struct EtcdOptions {
   // The number of requests in flight, each on a connection of its own. Further requests are queued.
   // Watches and the requests for the lease are not counted, and never wait.
   size_t max_requests = 16;
+  // How often each watch asks etcd for its progress. After three of these intervals without a
+  // response, the watch starts again at the next endpoint. 0 turns this off, for a proxy that can't
+  // pass on a request while its response is running.
+  std::chrono::milliseconds watch_progress{2'000};
 };
 
 // kInvalidArgument names the option or the file. The lease is rounded up to whole seconds.

@@ -57,7 +57,10 @@ class Change final : public std::enable_shared_from_this<Change> {
       record = *std::move(found);
     }
     const uint64_t before = record.epoch;
-    if (absl::Status refused = record.Enter(name_, epoch_); !refused.ok()) return done_(refused);
+    const auto access =
+        state_.has_value() ? StateRecord::Access::kSave : StateRecord::Access::kLoad;
+    if (absl::Status refused = record.Enter(name_, epoch_, access); !refused.ok())
+      return done_(refused);
     if (!state_.has_value() && epoch_ == before) return done_(std::move(record));
     if (state_.has_value()) record.state = state_;
     internal::json::object put = internal::etcd::PutWithoutLease(key_, record.ToString());

@@ -3,6 +3,10 @@
 //   auto store = MakeEtcdStateStore({.endpoints = {"http://10.0.0.5:2379"}}, io);
 //
 // etcd refuses values of more than 1.5 MiB, unless its --max-request-bytes says otherwise.
+//
+// Every Save adds a revision with the whole state, and etcd keeps all revisions until it is told to
+// compact. Run it with --auto-compaction-retention, and with a --quota-backend-bytes above twice the
+// states plus all bytes saved in two retention periods. A full etcd gives kResourceExhausted.
 #ifndef GRID_GRID_DIRECTORY_ETCD_STATE_STORE_H_
 #define GRID_GRID_DIRECTORY_ETCD_STATE_STORE_H_
 

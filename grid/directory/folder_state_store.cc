@@ -1,14 +1,29 @@
+// The state of a name is the file !state in the name's folder. Every Load and Save is one change:
+//
+//   1. It creates a draft, !drafts/EPOCH.RANDOM.
+//   2. It lists the drafts. It fails if one has a greater epoch, and deletes those with smaller ones.
+//   3. It reads !state, and fails if that has a greater epoch.
+//   4. It writes the draft, and renames it to !state. That is the commit.
+//
+// Of two holders that overlap, at least one sees the other's draft in step 2. Either the earlier
+// holder fails there, or the later one deletes the earlier one's draft, whose rename then fails. So
+// no holder waits for another, and a holder that hangs can't commit after a later Load.
 #include <fcntl.h>
-#include <sys/file.h>
 #include <unistd.h>
 
+#include <algorithm>
 #include <boost/asio/post.hpp>
+#include <boost/asio/strand.hpp>
 #include <boost/asio/thread_pool.hpp>
 #include <cerrno>
 #include <filesystem>
+#include <random>
 #include <system_error>
 #include <utility>
+#include <vector>
 
+#include "absl/hash/hash.h"
+#include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
 #include "grid/directory/internal/state_record.h"
 #include "grid/directory/state_store.h"
@@ -21,15 +36,15 @@ using internal::StateRecord;
 
 // No segment of a name begins so: what belongs to a name is beside the folders of longer ones.
 constexpr char kState[] = "!state";
-constexpr char kNew[] = "!new";
-constexpr char kLock[] = "!lock";
+constexpr char kDrafts[] = "!drafts";
+constexpr char kOldDraft[] = "!new";  // of release 0ec00e1
 
 absl::Status SystemError(const char* what, const fs::path& file, int error) {
   return absl::UnavailableError(absl::StrCat("can't ", what, " ", file.string(), ": ",
                                              std::generic_category().message(error)));
 }
 
-// A descriptor that is closed, with the lock that it may have.
+// A descriptor that is closed.
 class File {
  public:
   File(const fs::path& path, int flags) : number_(open(path.c_str(), flags | O_CLOEXEC, 0600)) {}
@@ -73,45 +88,86 @@ absl::StatusOr<StateRecord> Read(const fs::path& path) {
                       absl::StrCat(path.string(), " ", record.status().message()));
 }
 
-// Whoever reads sees the old state or the new one, also after a loss of power.
-absl::Status Write(const fs::path& folder, const StateRecord& record) {
-  const fs::path next = folder / kNew;
-  const std::string text = record.ToString();
-  {
-    const File file(next, O_WRONLY | O_CREAT | O_TRUNC);
-    if (!file.ok()) return SystemError("open", next, errno);
+// The next content of a state file. It is deleted unless it is committed.
+class Draft {
+ public:
+  Draft(const fs::path& folder, uint64_t epoch)
+      : folder_(folder),
+        epoch_(epoch),
+        path_(folder / kDrafts / absl::StrCat(epoch, ".", std::random_device()())),
+        file_(path_, O_WRONLY | O_CREAT | O_EXCL),
+        error_(errno) {}
+  ~Draft() {
+    if (file_.ok()) unlink(path_.c_str());
+  }
+  Draft(const Draft&) = delete;
+  Draft& operator=(const Draft&) = delete;
+
+  // Deletes the drafts of earlier holders. Returns the greatest epoch of any draft.
+  absl::StatusOr<uint64_t> DisplaceEarlier() const {
+    if (!file_.ok()) return SystemError("open", path_, error_);
+    uint64_t greatest = epoch_;
+    std::error_code error;
+    fs::directory_iterator other(path_.parent_path(), error);
+    for (; !error && other != fs::directory_iterator(); other.increment(error)) {
+      uint64_t epoch = 0;
+      if (!absl::SimpleAtoi(other->path().stem().string(), &epoch)) continue;
+      greatest = std::max(greatest, epoch);
+      if (epoch < epoch_ && unlink(other->path().c_str()) < 0 && errno != ENOENT) {
+        return SystemError("delete", other->path(), errno);
+      }
+    }
+    if (error) return SystemError("list", path_.parent_path(), error.value());
+    return greatest;
+  }
+
+  // Readers see the old state or the new one, also after a loss of power. Returns false if a later
+  // holder has deleted this draft.
+  absl::StatusOr<bool> Commit(const std::string& text) const {
     for (size_t done = 0; done < text.size();) {
       const ssize_t size = Uninterrupted(
-          [&] { return write(file.number(), text.data() + done, text.size() - done); });
-      if (size < 0) return SystemError("write", next, errno);
+          [&] { return write(file_.number(), text.data() + done, text.size() - done); });
+      if (size < 0) return SystemError("write", path_, errno);
       done += static_cast<size_t>(size);
     }
-    if (fsync(file.number()) < 0) return SystemError("write", next, errno);
+    if (fsync(file_.number()) < 0) return SystemError("write", path_, errno);
+    std::error_code error;
+    fs::rename(path_, folder_ / kState, error);
+    if (error == std::errc::no_such_file_or_directory) return false;
+    if (error) return SystemError("replace", folder_ / kState, error.value());
+    const File entries(folder_, O_RDONLY | O_DIRECTORY);
+    if (!entries.ok() || fsync(entries.number()) < 0) return SystemError("write", folder_, errno);
+    return true;
   }
-  std::error_code error;
-  fs::rename(next, folder / kState, error);
-  if (error) return SystemError("replace", folder / kState, error.value());
-  const File entries(folder, O_RDONLY | O_DIRECTORY);
-  if (!entries.ok() || fsync(entries.number()) < 0) return SystemError("write", folder, errno);
-  return absl::OkStatus();
-}
+
+ private:
+  const fs::path folder_;
+  const uint64_t epoch_;
+  const fs::path path_;
+  const File file_;
+  const int error_;  // of opening the file
+};
 
 class FolderStateStore final : public StateStore {
  public:
-  explicit FolderStateStore(fs::path folder) : folder_(std::move(folder)) {}
+  explicit FolderStateStore(fs::path folder) : folder_(std::move(folder)) {
+    for (int i = 0; i < 256; ++i) strands_.push_back(asio::make_strand(threads_));
+  }
   ~FolderStateStore() override { threads_.join(); }
 
   void StartLoad(Name name, uint64_t epoch, Completion<Loaded> completion) override {
-    asio::post(threads_, [this, name = std::move(name), epoch,
-                          completion = std::move(completion)]() mutable {
+    Strand& strand = StrandOf(name);
+    asio::post(strand, [this, name = std::move(name), epoch,
+                        completion = std::move(completion)]() mutable {
       absl::StatusOr<StateRecord> record = Change(name, epoch, std::nullopt);
       completion.Post(record.ok() ? Loaded(std::move(record->state)) : Loaded(record.status()));
     });
   }
   void StartSave(Name name, uint64_t epoch, std::string state,
                  Completion<absl::Status> completion) override {
-    asio::post(threads_, [this, name = std::move(name), epoch, state = std::move(state),
-                          completion = std::move(completion)]() mutable {
+    Strand& strand = StrandOf(name);
+    asio::post(strand, [this, name = std::move(name), epoch, state = std::move(state),
+                        completion = std::move(completion)]() mutable {
       absl::Status status = internal::CheckStateSize(name, state);
       if (status.ok()) status = Change(name, epoch, std::move(state)).status();
       completion.Post(std::move(status));
@@ -119,31 +175,43 @@ class FolderStateStore final : public StateStore {
   }
 
  private:
+  using Strand = asio::strand<asio::thread_pool::executor_type>;
+
+  // The changes of one name run in order: a Load must not write back what a Save has just replaced.
+  Strand& StrandOf(const Name& name) {
+    return strands_[absl::Hash<Name>()(name) % strands_.size()];
+  }
+
   // Lets the holder in, with a new state if there is one. Returns what is there afterwards.
   absl::StatusOr<StateRecord> Change(const Name& name, uint64_t epoch,
-                                     std::optional<std::string> state) const {
+                                     const std::optional<std::string>& state) const {
     const fs::path folder = folder_ / name.text();
     std::error_code error;
-    fs::create_directories(folder, error);
-    if (error) return SystemError("make", folder, error.value());
-    // Also held back from other processes.
-    const File lock(folder / kLock, O_RDWR | O_CREAT);
-    if (!lock.ok() || Uninterrupted([&] { return flock(lock.number(), LOCK_EX); }) < 0) {
-      return SystemError("lock", folder / kLock, errno);
+    fs::create_directories(folder / kDrafts, error);
+    if (error) return SystemError("make", folder / kDrafts, error.value());
+    const auto access = state.has_value() ? StateRecord::Access::kSave : StateRecord::Access::kLoad;
+    // The second attempt finds the epoch of the holder that has deleted the first one's draft.
+    for (int attempt = 0; attempt < 2; ++attempt) {
+      const Draft draft(folder, epoch);
+      const absl::StatusOr<uint64_t> newest = draft.DisplaceEarlier();
+      if (!newest.ok()) return newest.status();
+      absl::StatusOr<StateRecord> record = Read(folder / kState);
+      if (!record.ok()) return record;
+      const uint64_t stored = std::exchange(record->epoch, std::max(record->epoch, *newest));
+      if (absl::Status fenced = record->Enter(name, epoch, access); !fenced.ok()) return fenced;
+      if (!state.has_value() && epoch == stored) return record;  // nothing changes
+      if (epoch > stored) unlink((folder / kOldDraft).c_str());
+      if (state.has_value()) record->state = state;
+      const absl::StatusOr<bool> committed = draft.Commit(record->ToString());
+      if (!committed.ok()) return committed.status();
+      if (*committed) return record;
     }
-    absl::StatusOr<StateRecord> record = Read(folder / kState);
-    if (!record.ok()) return record;
-    const uint64_t before = record->epoch;
-    absl::Status status = record->Enter(name, epoch);
-    if (status.ok() && !state.has_value() && epoch == before) return record;  // nothing changes
-    if (state.has_value()) record->state = std::move(state);
-    if (status.ok()) status = Write(folder, *record);
-    if (!status.ok()) return status;
-    return record;
+    return SystemError("replace", folder / kState, ENOENT);
   }
 
   const fs::path folder_;
   asio::thread_pool threads_{4};  // that wait for the disk
+  std::vector<Strand> strands_;
 };
 
 }  // namespace

@@ -1,319 +1,117 @@
 #include "grid/directory/hosted_directory.h"
 
 #include <algorithm>
-#include <boost/asio/executor_work_guard.hpp>
-#include <map>
-#include <optional>
 #include <utility>
 
 #include "grid/base/host_url.h"
 #include "grid/directory/directory_client.h"
+#include "grid/directory/internal/elected_directory.h"
+#include "grid/directory/internal/election_rounds.h"
 #include "grid/directory/internal/following_backend.h"
-#include "grid/directory/internal/hosted_protocol.h"
-#include "grid/directory/internal/io_gate.h"
+#include "grid/directory/internal/hosted_backend.h"
+#include "grid/directory/internal/local_backend.h"
 #include "grid/directory/internal/paced_backend.h"
-#include "grid/directory/internal/registry_host.h"
-#include "handlers/delivery.h"
+#include "grid/internal/peer_access.h"
 
 namespace grid {
 namespace {
 
-using internal::IoGate;
-using internal::Outcome;
-using internal::WatchEventMessage;
-using WatchStream = decltype(internal::kDirectoryWatch)::CallerStream;
+using internal::FollowingBackend;
+using internal::PeerAccess;
 
-// Of two hosts one alone can't know whether the other still keeps the names.
-constexpr size_t kLeastHosts = 3;
-constexpr size_t kMostHosts = 9;
-
-// What keeps us from asking the table is no answer of its own, whatever it is: it may be otherwise
-// the next time.
-absl::Status NotReached(const absl::Status& why) {
-  if (absl::IsDeadlineExceeded(why) || internal::KeeperOf(why).has_value()) return why;
-  // But there is no table there.
-  if (absl::IsUnimplemented(why))
-    return absl::UnimplementedError("that member does not serve a directory");
-  return internal::NotKeptHere(why.message(), "");
+absl::Status CompleteOptions(const Manager& manager, DirectoryOptions& options) {
+  options.member = options.member.empty() ? manager.local() : NormalName(options.member);
+  if (options.clock == nullptr) options.clock = RealClock();
+  return options.Check();
 }
 
-// How a watch ended: the table's own refusals are answers.
-absl::Status EndOf(const absl::Status& why) {
-  const bool answer = absl::IsResourceExhausted(why) || absl::IsInvalidArgument(why);
-  return answer && IsRemote(why) ? absl::Status(why.code(), why.message()) : NotReached(why);
+DirectoryServerOptions ServerOptions(const DirectoryOptions& options, RegistryLimits limits) {
+  return {.io = options.io,
+          .lease = options.lease,
+          .limits = limits,
+          .clock = options.clock,
+          .log = options.log};
 }
 
-// The stream of one watch, read one message at a time. On the directory's thread; what it waits for
-// does not keep it.
-class WatchReader final : public std::enable_shared_from_this<WatchReader> {
- public:
-  // Without `follow` it ends with OK after the first event.
-  WatchReader(std::shared_ptr<IoGate> gate, bool follow, SubscriptionSink& sink)
-      : gate_(std::move(gate)), follow_(follow), sink_(sink) {}
+std::unique_ptr<DirectoryBackend> BackendOfPeer(const PeerAccess& peers, const std::string& host,
+                                                asio::io_context& io) {
+  return internal::MakeBackendOf([peers, host] { return peers.To(host); }, io);
+}
 
-  void Start(const Connection& server, const Selector& selector,
-             std::chrono::milliseconds timeout) {
-    absl::StatusOr<WatchStream> stream =
-        internal::kDirectoryWatch.Open(server, {.selector = selector.ToString(), .follow = follow_},
-                                       {.timeout = timeout, .priority = Priority::kControl});
-    if (!stream.ok()) {
-      gate_->PostTo(weak_from_this(),
-                    [why = stream.status()](WatchReader& self) { self.End(why); });
-      return;
-    }
-    stream_.emplace(*std::move(stream));
-    Read();
+absl::StatusOr<HostedDirectory> WithDirectory(HostedDirectory hosted, DirectoryOptions options,
+                                              std::unique_ptr<DirectoryBackend> backend) {
+  backend =
+      internal::MakePacedBackend(std::move(backend), options.clock, options.limits.max_requests);
+  auto directory = MakeDirectory(std::move(options), std::move(backend));
+  if (!directory.ok()) return directory.status();
+  hosted.directory = *std::move(directory);
+  return hosted;
+}
+
+// Hosting::kFirst.
+absl::StatusOr<HostedDirectory> MakeFixedDirectory(Manager& manager,
+                                                   const std::vector<std::string>& members,
+                                                   DirectoryOptions options,
+                                                   RegistryLimits limits) {
+  if (absl::Status status = CompleteOptions(manager, options); !status.ok()) return status;
+  HostedDirectory hosted;
+  hosted.keepers = {members.front()};
+  if (members.front() != manager.local()) {
+    auto backend = MakeHostedBackend(manager.Connection(members.front()), *options.io);
+    return WithDirectory(std::move(hosted), std::move(options), std::move(backend));
   }
-  void Stop() {
-    over_ = true;
-    if (stream_.has_value()) stream_->Cancel();
-  }
-  // See DirectoryBackend::complete.
-  bool complete() const { return complete_; }
-
- private:
-  void Read() {
-    stream_->Read([gate = gate_, weak = weak_from_this()](WatchStream::Result message) {
-      gate->PostTo(weak, [message = std::move(message)](WatchReader& self) mutable {
-        self.OnRead(std::move(message));
-      });
-    });
-  }
-  void OnRead(WatchStream::Result message) {
-    if (over_) return;
-    if (!message.ok()) return End(message.status());
-    if (!message->has_value()) {
-      // The server ends a watch that follows only when it stops.
-      return End(follow_ ? absl::UnavailableError("the directory ended the watch")
-                         : absl::OkStatus());
-    }
-    const absl::Status taken = Take(**std::move(message));
-    if (!taken.ok()) return End(taken);
-    if (!over_) Read();
-  }
-
-  absl::Status Take(WatchEventMessage message) {
-    if (!message.keeper.empty()) {
-      const std::string& keeper = message.keeper[0];
-      return internal::NotKeptHere(keeper.empty() ? "the directory has no leader at the moment"
-                                                  : "the directory leader has changed",
-                                   keeper);
-    }
-    std::vector<Entry> entries;
-    for (internal::EntryMessage& part : message.entries) {
-      absl::StatusOr<Entry> entry = internal::FromMessage(std::move(part));
-      if (!entry.ok()) return absl::UnavailableError(entry.status().message());
-      entries.push_back(*std::move(entry));
-    }
-    if (message.kind == WatchEventMessage::kAll) {
-      complete_ = !message.incomplete;
-      std::move(entries.begin(), entries.end(), std::back_inserter(all_));
-      if (!message.more) sink_.OnAll(std::exchange(all_, {}));
-      return absl::OkStatus();
-    }
-    for (Entry& entry : entries) {
-      if (over_) break;
-      message.kind == WatchEventMessage::kPut ? sink_.OnPut(std::move(entry))
-                                              : sink_.OnRemove(entry.name, entry.epoch);
-    }
-    return absl::OkStatus();
-  }
-
-  void End(const absl::Status& why) {
-    if (std::exchange(over_, true)) return;
-    sink_.OnEnd(why.ok() ? why : EndOf(why));
-  }
-
-  const std::shared_ptr<IoGate> gate_;
-  const bool follow_;
-  SubscriptionSink& sink_;
-  std::optional<WatchStream> stream_;
-  std::vector<Entry> all_;  // what has come of a kAll in several parts
-  bool complete_ = true;    // as the last kAll has said
-  bool over_ = false;
-};
-
-class HostedSubscription final : public Subscription {
- public:
-  explicit HostedSubscription(std::shared_ptr<WatchReader> reader) : reader_(std::move(reader)) {}
-  ~HostedSubscription() override { reader_->Stop(); }
-
- private:
-  const std::shared_ptr<WatchReader> reader_;
-};
-
-// One Resolve: the snapshot of a watch that ends behind it.
-class HostedResolve final : public SubscriptionSink {
- public:
-  using Done = absl::AnyInvocable<void(absl::StatusOr<std::vector<Entry>>, bool complete)>;
-
-  HostedResolve(std::shared_ptr<IoGate> gate, Done done)
-      : done_(std::move(done)),
-        reader_(std::make_shared<WatchReader>(std::move(gate), /*follow=*/false, *this)) {}
-
-  WatchReader& reader() { return *reader_; }
-
- private:
-  void OnAll(std::vector<Entry> entries) override { entries_ = std::move(entries); }
-  void OnPut(Entry) override {}
-  void OnRemove(const Name&, uint64_t) override {}
-  void OnEnd(absl::Status why) override {
-    if (!why.ok()) entries_ = std::move(why);
-    // Taken out before: it may be what ends us.
-    std::exchange(done_, nullptr)(std::move(entries_), reader_->complete());
-  }
-
-  Done done_;
-  absl::StatusOr<std::vector<Entry>> entries_ =
-      absl::UnavailableError("the directory sent no response");
-  const std::shared_ptr<WatchReader> reader_;
-};
-
-class HostedBackend final : public DirectoryBackend {
- public:
-  HostedBackend(Connection server, asio::io_context& io)
-      : server_(std::move(server)), io_(io), gate_(std::make_shared<IoGate>(io)) {}
-  ~HostedBackend() override { gate_->Close(); }
-
-  void Renew(LeaseCall call, Duration limit, Done<LeaseGrant> done) override {
-    Ask(internal::kDirectoryRenew,
-        {.incarnation = call.incarnation, .seen_epoch = call.seen_epoch, .holds = call.holds},
-        limit, std::move(done),
-        [](const Outcome& outcome) { return LeaseGrant{.fresh = outcome.fresh}; });
-  }
-
-  void Register(RegisterCall call, Duration limit, Done<Entry> done) override {
-    Ask(internal::kDirectoryRegister,
-        {.incarnation = call.incarnation,
-         .request = call.request,
-         .name = call.name.text(),
-         .shared = call.holding == Holding::kShared,
-         .attributes = std::move(call.attributes),
-         .claim = call.claim},
-        limit, std::move(done),
-        [](const Outcome& outcome) { return internal::FromMessage(outcome.entry); });
-  }
-
-  void Update(UpdateCall call, Duration limit, StatusDone done) override {
-    Ask(internal::kDirectoryUpdate,
-        {.incarnation = call.incarnation,
-         .name = call.name.text(),
-         .epoch = call.epoch,
-         .attributes = std::move(call.attributes)},
-        limit, std::move(done), Nothing);
-  }
-
-  void Deregister(DeregisterCall call, Duration limit, StatusDone done) override {
-    Ask(internal::kDirectoryDeregister,
-        {.incarnation = call.incarnation,
-         .name = call.name.text(),
-         .epoch = call.epoch,
-         .request = call.request},
-        limit, std::move(done), Nothing);
-  }
-
-  void End(LeaseCall call, Duration limit, StatusDone done) override {
-    Ask(internal::kDirectoryEnd, {.incarnation = call.incarnation}, limit, std::move(done),
-        Nothing);
-  }
-
-  void Flush(Duration limit, Done<uint64_t> done) override {
-    Ask(internal::kDirectoryFlush, {}, limit, std::move(done),
-        [](const Outcome& outcome) { return outcome.count; });
-  }
-
-  void Resolve(Selector selector, Duration limit, Done<std::vector<Entry>> done) override {
-    const uint64_t number = ++last_;
-    const auto [at, added] = resolving_.try_emplace(
-        number, gate_, [this, number, done = std::move(done)](auto entries, bool complete) mutable {
-          resolving_.erase(number);
-          complete_ = complete;
-          done(std::move(entries));
-        });
-    at->second.reader().Start(server_, selector, Millis(limit));
-  }
-
-  bool complete() const override { return complete_; }
-
-  std::unique_ptr<Subscription> Subscribe(const Selector& selector,
-                                          SubscriptionSink& sink) override {
-    auto reader = std::make_shared<WatchReader>(gate_, /*follow=*/true, sink);
-    reader->Start(server_, selector, std::chrono::milliseconds(0));
-    return std::make_unique<HostedSubscription>(std::move(reader));
-  }
-
-  void Close() override { gate_->Close(); }
-
- private:
-  // A call that is under way; the thread runs on until it has ended.
-  struct Question {
-    absl::AnyInvocable<void(absl::StatusOr<Outcome>)> done;
-    asio::executor_work_guard<asio::io_context::executor_type> work;
-  };
-  using Questions = std::map<uint64_t, Question>;
-
-  static std::chrono::milliseconds Millis(Duration limit) {
-    return std::max(std::chrono::duration_cast<std::chrono::milliseconds>(limit),
-                    std::chrono::milliseconds(1));
-  }
-
-  static absl::Status Nothing(const Outcome&) { return absl::OkStatus(); }
-
-  // Calls `handler`, and gives `done` what `read` finds in the outcome, or what kept us from having
-  // one.
-  template <typename Message, typename DoneFor, typename Read>
-  void Ask(const SingleHandler<Message, Outcome>& handler, const Message& message, Duration limit,
-           DoneFor done, Read read) {
-    const uint64_t number = ++last_;
-    auto answered = [done = std::move(done), read](absl::StatusOr<Outcome> outcome) mutable {
-      outcome.ok() ? done(read(*outcome)) : done(outcome.status());
-    };
-    asked_->emplace(number, Question{std::move(answered), asio::make_work_guard(io_)});
-    handler.Call(server_, message, {.timeout = Millis(limit), .priority = Priority::kControl},
-                 // On any thread, and after we have gone.
-                 [gate = gate_, asked = std::weak_ptr<Questions>(asked_),
-                  number](absl::StatusOr<Outcome> outcome) {
-                   if (!outcome.ok()) {
-                     outcome = NotReached(outcome.status());
-                   } else if (outcome->code != 0) {
-                     outcome = StatusOf(*outcome);
-                   }
-                   gate->PostTo(
-                       asked, [number, outcome = std::move(outcome)](Questions& questions) mutable {
-                         // Taken out before: it may be what ends us.
-                         questions.extract(number).mapped().done(std::move(outcome));
-                       });
-                 });
-  }
-
-  const Connection server_;
-  asio::io_context& io_;
-  const std::shared_ptr<IoGate> gate_;
-  uint64_t last_ = 0;
-  bool complete_ = true;
-  // Only we hold what waits, so that it goes with us, on the directory's thread.
-  const std::shared_ptr<Questions> asked_ = std::make_shared<Questions>();
-  std::map<uint64_t, HostedResolve> resolving_;
-};
+  DirectoryServerOptions serving = ServerOptions(options, limits);
+  serving.members = members;
+  auto server = DirectoryServer::Serve(manager, std::move(serving));
+  if (!server.ok()) return server.status();
+  hosted.server = *std::move(server);
+  auto backend = hosted.server->Backend(*options.io, options.member);
+  return WithDirectory(std::move(hosted), std::move(options), std::move(backend));
+}
 
 }  // namespace
 
+absl::StatusOr<HostedDirectory> internal::MakeElectedDirectory(Manager& manager,
+                                                               ElectedDirectoryOptions elected) {
+  DirectoryOptions& options = elected.directory;
+  if (absl::Status status = CompleteOptions(manager, options); !status.ok()) return status;
+  const PeerAccess peers(manager);
+  HostedDirectory hosted;
+  std::shared_ptr<RegistryHost> own;
+  if (elected.lists.has_value()) {
+    auto server =
+        DirectoryServerAccess::Serve(manager, ServerOptions(options, elected.limits),
+                                     ElectionSetup{manager.local(), *std::move(elected.lists),
+                                                   MemberLinks(peers), elected.open});
+    if (!server.ok()) return server.status();
+    hosted.server = *std::move(server);
+    own = DirectoryServerAccess::Host(*hosted.server);
+  }
+  auto connect = [peers, own, self = manager.local(), member = options.member,
+                  &io = *options.io](const std::string& host) -> std::unique_ptr<DirectoryBackend> {
+    if (own != nullptr && host == self) return std::make_unique<LocalBackend>(own, io, member);
+    return BackendOfPeer(peers, host, io);
+  };
+  auto backend = std::make_unique<FollowingBackend>(*options.io, options.clock,
+                                                    std::move(elected.voters), std::move(connect));
+  return WithDirectory(std::move(hosted), std::move(options), std::move(backend));
+}
+
 std::unique_ptr<DirectoryBackend> MakeHostedBackend(Connection server, asio::io_context& io) {
-  return std::make_unique<HostedBackend>(std::move(server), io);
+  return internal::MakeBackendOf([server = std::move(server)] { return server; }, io);
 }
 
 std::unique_ptr<DirectoryBackend> MakeHostedBackend(Manager& manager, const std::string& host,
                                                     asio::io_context& io) {
-  std::vector<internal::FollowingBackend::Host> hosts;
-  hosts.push_back(
-      {.name = NormalName(host), .backend = MakeHostedBackend(manager.Connection(host), io)});
-  const auto connect = [&manager,
-                        &io](const std::string& keeper) -> std::unique_ptr<DirectoryBackend> {
-    const absl::Status added = manager.AddPeer(keeper);
-    if (!added.ok() && !absl::IsAlreadyExists(added)) return nullptr;
-    return MakeHostedBackend(manager.Connection(keeper), io);
-  };
-  return std::make_unique<internal::FollowingBackend>(std::move(hosts), connect);
+  const PeerAccess peers(manager);
+  const std::string first = NormalName(host);
+  return std::make_unique<FollowingBackend>(
+      io, peers.clock(), [first] { return std::vector{first}; },
+      [peers, first, &io](const std::string& leader) {
+        // If that fails, so do the calls.
+        if (leader != first) peers.AddPeer(leader).IgnoreError();
+        return BackendOfPeer(peers, leader, io);
+      });
 }
 
 absl::StatusOr<HostedDirectory> MakeHostedDirectory(Manager& manager,
@@ -323,48 +121,21 @@ absl::StatusOr<HostedDirectory> MakeHostedDirectory(Manager& manager,
   if (hosts.empty()) return absl::InvalidArgumentError("hosts: empty; the first one serves");
   std::vector<std::string> members;
   for (const std::string& host : hosts) members.push_back(NormalName(host));
-  options.member = options.member.empty() ? manager.local() : NormalName(options.member);
-  if (absl::Status status = options.Check(); !status.ok()) return status;
-  if (options.clock == nullptr) options.clock = RealClock();
-
-  const bool moves = hosting == Hosting::kSuccession && members.size() >= kLeastHosts;
-  std::vector<DirectoryHost> keepers;
-  for (const std::string& member : members) {
-    if (keepers.size() == (moves ? kMostHosts : 1)) break;
-    const bool ours = member == manager.local();
-    keepers.push_back(
-        {.name = member, .connection = ours ? Connection() : manager.Connection(member)});
+  if (hosting == Hosting::kFirst) {
+    return MakeFixedDirectory(manager, members, std::move(options), limits);
   }
-  const auto is_ours = [](const DirectoryHost& host) { return host.connection.host().empty(); };
-  HostedDirectory hosted;
-  hosted.needs_majority = moves;
-  for (const DirectoryHost& keeper : keepers) hosted.keepers.push_back(keeper.name);
-  if (std::any_of(keepers.begin(), keepers.end(), is_ours)) {
-    auto server =
-        DirectoryServer::Serve(manager, {.io = options.io,
-                                         .lease = options.lease,
-                                         .members = members,
-                                         .hosts = moves ? keepers : std::vector<DirectoryHost>(),
-                                         .limits = limits,
-                                         .clock = options.clock,
-                                         .log = options.log});
-    if (!server.ok()) return server.status();
-    hosted.server = *std::move(server);
+  const std::vector<std::string> voters = internal::DefaultVoters(members);
+  internal::ElectedDirectoryOptions elected{
+      .directory = std::move(options), .limits = limits, .voters = [voters] { return voters; }};
+  if (std::find(voters.begin(), voters.end(), manager.local()) != voters.end()) {
+    elected.lists = {.voters = voters, .members = members};
   }
-  std::vector<internal::FollowingBackend::Host> backends;
-  for (DirectoryHost& host : keepers) {
-    auto backend = is_ours(host) ? hosted.server->Backend(*options.io, options.member)
-                                 : MakeHostedBackend(std::move(host.connection), *options.io);
-    backends.push_back({.name = std::move(host.name), .backend = std::move(backend)});
+  absl::StatusOr<HostedDirectory> hosted =
+      internal::MakeElectedDirectory(manager, std::move(elected));
+  if (hosted.ok()) {
+    hosted->needs_majority = voters.size() > 1;
+    hosted->keepers = voters;
   }
-  std::unique_ptr<DirectoryBackend> backend =
-      moves ? std::make_unique<internal::FollowingBackend>(std::move(backends))
-            : std::move(backends.front().backend);
-  backend =
-      internal::MakePacedBackend(std::move(backend), options.clock, options.limits.max_requests);
-  auto directory = MakeDirectory(std::move(options), std::move(backend));
-  if (!directory.ok()) return directory.status();
-  hosted.directory = *std::move(directory);
   return hosted;
 }
 

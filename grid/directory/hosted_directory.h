@@ -30,7 +30,7 @@ enum class Hosting {
   // name can be registered, and leases expire.
   kFirst,
   // When the leader fails, another is elected within 10 s, as long as a majority of the voters is
-  // available. With fewer than three hosts this is the same as kFirst.
+  // available. With fewer than three hosts only the first one votes.
   kSuccession,
 };
 
@@ -43,7 +43,7 @@ struct HostedDirectory {
 
 // `hosts` lists the members. Other processes may connect as clients. With more than 9 hosts, the
 // first 9 are the voters. `hosts`, its order, `hosting`, the lease and the clock must be the same
-// on all members. The lease and the clock also apply to the server. An empty `options.member` means
+// on all members. Use a Node for a cluster whose members change. The lease and the clock also apply to the server. An empty `options.member` means
 // the manager's name.
 //
 // The manager may be destroyed before the directory, which then can't reach any host, or after both

@@ -9,6 +9,8 @@
 namespace grid {
 namespace {
 
+using Access = internal::StateRecord::Access;
+
 class MemoryStateStore final : public StateStore {
  public:
   void StartLoad(Name name, uint64_t epoch, Completion<Loaded> completion) override {
@@ -23,14 +25,15 @@ class MemoryStateStore final : public StateStore {
   Loaded Load(const Name& name, uint64_t epoch) {
     std::lock_guard lock(mutex_);
     internal::StateRecord& record = records_[name];
-    if (absl::Status refused = record.Enter(name, epoch); !refused.ok()) return refused;
+    if (absl::Status refused = record.Enter(name, epoch, Access::kLoad); !refused.ok())
+      return refused;
     return record.state;
   }
   absl::Status Save(const Name& name, uint64_t epoch, std::string state) {
     absl::Status status = internal::CheckStateSize(name, state);
     std::lock_guard lock(mutex_);
     internal::StateRecord& record = records_[name];
-    if (status.ok()) status = record.Enter(name, epoch);
+    if (status.ok()) status = record.Enter(name, epoch, Access::kSave);
     if (status.ok()) record.state = std::move(state);
     return status;
   }

@@ -24,6 +24,10 @@ namespace grid {
 // A supervisor (grid/actor/patrol.h) holds its lock as a name below this path. Clients of the mesh
 // may hold no other names.
 inline constexpr char kPatrolsPath[] = "sys/patrol";
+// The library's own names are in the realm "sys". So many of them for each member don't count
+// against the limits on names, so that a member can join a cluster that is full.
+inline constexpr std::string_view kSystemRealm = "sys";
+inline constexpr size_t kFreeSystemNames = 64;
 
 class Name;
 

@@ -3,26 +3,33 @@
 #include <algorithm>
 
 #include "absl/strings/str_cat.h"
+#include "grid/directory/internal/epoch_range.h"
+#include "grid/directory/internal/incarnation.h"
 
 namespace grid {
 namespace {
 
-// Beyond it an epoch that somebody claims to have seen is no epoch.
-constexpr uint64_t kMaxEpoch = uint64_t{1} << 62;
+using internal::CheckEpoch;
+using internal::kMaxEpoch;
 
 absl::Status NoSession(const std::string& member) {
   return absl::AbortedError(absl::StrCat(member, " has no session, or another one"));
 }
 
-absl::Status CheckEpoch(const char* field, uint64_t epoch) {
-  if (epoch <= kMaxEpoch) return absl::OkStatus();
-  return absl::InvalidArgumentError(absl::StrCat(field, ": ", epoch, " is more than 2^62"));
+std::vector<std::string> WatchKeys(const Selector& selector) {
+  if (selector.under().has_value()) return {selector.under()->text()};
+  std::vector<std::string> keys;
+  for (const Name& name : selector.names()) keys.push_back(name.text());
+  return keys;
 }
 
 }  // namespace
 
 Registry::Registry(RegistryOptions options)
-    : options_(std::move(options)), last_epoch_(std::min(options_.last_epoch, kMaxEpoch)) {}
+    : options_(std::move(options)),
+      awaited_(options_.expected.begin(), options_.expected.end()),
+      awaits_unknown_(awaited_.empty()),
+      last_epoch_(std::min(options_.last_epoch, kMaxEpoch)) {}
 
 // --- Sessions ---
 
@@ -35,47 +42,59 @@ Registry::Session* Registry::FindSession(const std::string& member, uint64_t inc
 absl::StatusOr<LeaseGrant> Registry::Renew(const LeaseCall& call, TimePoint now) {
   Expire(now);
   if (absl::Status status = CheckEpoch("seen_epoch", call.seen_epoch); !status.ok()) return status;
+  // No two tables begin with the same epoch at the same time.
+  const auto began = static_cast<uint64_t>(options_.grace_end.time_since_epoch().count());
+  LeaseGrant grant{.table = options_.last_epoch ^ began};
   auto found = sessions_.find(call.member);
-  if (found != sessions_.end() && found->second.incarnation > call.incarnation) {
-    return absl::FailedPreconditionError(
-        absl::StrCat("a newer incarnation of ", call.member, " has a session"));
-  }
-  if (found != sessions_.end() && found->second.flushed &&
-      found->second.incarnation == call.incarnation) {
-    // It stays until the member comes back as another incarnation: this answer may be lost, and the
-    // member go on with what it held.
-    return absl::AbortedError("the directory was flushed");
-  }
-  if (found != sessions_.end() && found->second.incarnation < call.incarnation) {
-    ++stats_.superseded;
-    EndSession(found);
-    found = sessions_.end();
-  }
-  LeaseGrant grant;
-  if (found == sessions_.end()) {
-    if (sessions_.size() >= options_.limits.max_sessions) {
-      ++stats_.session_limit;
-      return absl::ResourceExhaustedError(absl::StrCat(
-          "too many sessions: the limit max_sessions is ", options_.limits.max_sessions));
-    }
-    found = sessions_.emplace(call.member, Session{.incarnation = call.incarnation}).first;
+  if (found == sessions_.end() || found->second.incarnation != call.incarnation) {
+    if (absl::Status opened = OpenSession(call); !opened.ok()) return opened;
+    found = sessions_.find(call.member);
     grant.fresh = true;
   }
-  last_epoch_ = std::max(last_epoch_, call.seen_epoch);
   Session& session = found->second;
-  session.settled = session.holds.size() >= call.holds;
-  // Again, until it has claimed what it holds: the answer that said so may have been lost.
-  grant.fresh |= !session.settled;
+  // It stays until the member comes back as another incarnation: this answer may be lost, and the
+  // member go on with what it held.
+  if (session.flushed) return absl::AbortedError("the directory was flushed");
+  last_epoch_ = std::max(last_epoch_, call.seen_epoch);
   expiries_.erase({session.expires, call.member});
   session.expires = now + options_.lease;
   expiries_.emplace(session.expires, call.member);
+  if (const auto ended = ended_.find(call.member); ended != ended_.end()) {
+    grant.earlier = ended->second;
+  }
+  if (session.holds.size() >= call.holds) {
+    awaited_.erase(call.member);
+    claiming_until_.erase(call.member);
+    return grant;
+  }
+  // Again, until it has claimed what it holds: the answer that said so may have been lost.
+  grant.fresh = true;
+  grant.reserved = AwaitsMembers(now) && !claims_over_;
+  if (grant.reserved) claiming_until_[call.member] = session.expires;
   return grant;
+}
+
+absl::Status Registry::OpenSession(const LeaseCall& call) {
+  if (const auto found = sessions_.find(call.member); found != sessions_.end()) {
+    const uint64_t other = found->second.incarnation;
+    if (absl::Status allowed = internal::CheckReplaces(call, other); !allowed.ok()) return allowed;
+    ++stats_.superseded;
+    EndSession(found);
+  }
+  if (sessions_.size() >= options_.limits.max_sessions) {
+    ++stats_.session_limit;
+    return absl::ResourceExhaustedError(absl::StrCat(
+        "too many sessions: the limit max_sessions is ", options_.limits.max_sessions));
+  }
+  sessions_.emplace(call.member, Session{.incarnation = call.incarnation});
+  return absl::OkStatus();
 }
 
 void Registry::End(const LeaseCall& call, TimePoint now) {
   Expire(now);
   const auto found = sessions_.find(call.member);
   if (found == sessions_.end() || found->second.incarnation != call.incarnation) return;
+  awaited_.erase(call.member);
   EndSession(found);
 }
 
@@ -91,6 +110,10 @@ void Registry::EndSession(Sessions::iterator found) {
   RemoveAll(session);
   if (session.flushed) --flushed_sessions_;
   expiries_.erase({session.expires, found->first});
+  claiming_until_.erase(found->first);
+  if (ended_.size() >= options_.limits.max_sessions) ended_.erase(ended_.begin());
+  uint64_t& ended = ended_[found->first];
+  ended = std::max(ended, session.incarnation);
   sessions_.erase(found);
 }
 
@@ -106,14 +129,25 @@ std::optional<TimePoint> Registry::NextExpiry() const {
   return expiries_.begin()->first;
 }
 
+bool Registry::AwaitsMembers(TimePoint now) const {
+  return now < options_.grace_end && (awaits_unknown_ || !awaited_.empty());
+}
+
 bool Registry::InGrace(TimePoint now) const {
-  if (now >= options_.grace_end) return false;
-  if (options_.expected.empty()) return true;
-  return !std::all_of(options_.expected.begin(), options_.expected.end(),
-                      [this](const std::string& member) {
-                        const auto found = sessions_.find(member);
-                        return found != sessions_.end() && found->second.settled;
-                      });
+  return AwaitsMembers(now) || std::any_of(claiming_until_.begin(), claiming_until_.end(),
+                                           [now](const auto& one) { return now < one.second; });
+}
+
+std::optional<std::vector<std::string>> Registry::Holders(TimePoint now) const {
+  if (AwaitsMembers(now) && awaits_unknown_) return std::nullopt;
+  std::set<std::string> holders = AwaitsMembers(now) ? awaited_ : std::set<std::string>();
+  for (const auto& [member, session] : sessions_) {
+    const bool holds =
+        !session.holds.empty() || session.flushed || claiming_until_.contains(member);
+    // Only members have URLs as their names.
+    if (holds && member.find("://") != std::string::npos) holders.insert(member);
+  }
+  return std::vector(holders.begin(), holders.end());
 }
 
 // --- Registrations ---
@@ -122,9 +156,13 @@ Registry::Record* Registry::FindOwn(const Session& session, const Name& name, ui
                                     uint64_t request) {
   const auto holders = names_.find(name.text());
   if (holders == names_.end()) return nullptr;
+  if (epoch != 0) {
+    const auto found = holders->second.find(epoch);
+    return found != holders->second.end() && session.holds.contains(epoch) ? &found->second
+                                                                           : nullptr;
+  }
   for (auto& [key, record] : holders->second) {
-    if (!session.holds.contains(key)) continue;
-    if (epoch != 0 ? key == epoch : record.request == request) return &record;
+    if (record.request == request && session.holds.contains(key)) return &record;
   }
   return nullptr;
 }
@@ -144,7 +182,7 @@ absl::StatusOr<Entry> Registry::Register(const RegisterCall& call, TimePoint now
   if (!checked.ok()) return checked;
   Session* const session = FindSession(call.member, call.incarnation);
   if (session == nullptr) return NoSession(call.member);
-  if (const Record* own = FindOwn(*session, call.name, 0, call.request)) return own->entry;
+  if (const Record* own = FindOwn(*session, call.name, call.claim, call.request)) return own->entry;
   if (absl::Status why = WhyNotNow(now); call.claim == 0 && !why.ok()) return why;
   if (call.claim != 0 && claims_over_) {
     return absl::NotFoundError(absl::StrCat(call.name.text(), ": the directory was flushed"));
@@ -161,10 +199,12 @@ absl::StatusOr<Entry> Registry::Register(const RegisterCall& call, TimePoint now
     ++stats_.already_held;
     return AlreadyHeldError(*holder);
   }
-  if (stats_.entries >= options_.limits.max_entries) {
+  const bool free = call.name.realm() == kSystemRealm && session->system_names < kFreeSystemNames;
+  if (!free && stats_.entries - free_entries_ >= options_.limits.max_entries) {
     ++stats_.entry_limit;
     return absl::ResourceExhaustedError(
-        absl::StrCat("too many names: the limit max_entries is ", options_.limits.max_entries));
+        absl::StrCat("too many names: the limit max_names (RegistryLimits::max_entries) is ",
+                     options_.limits.max_entries));
   }
   return Insert(*session, call);
 }
@@ -179,9 +219,11 @@ absl::Status Registry::WhyNotNow(TimePoint now) const {
     if (last_epoch_ < reserved_epochs_) return absl::OkStatus();
     return absl::UnavailableError("the directory leader is reserving epochs with the other voters");
   }
+  TimePoint end = options_.grace_end;
+  for (const auto& [member, until] : claiming_until_) end = std::max(end, until);
   return absl::UnavailableError(absl::StrCat(
       "the directory has restarted and waits for holders to re-register; new names are granted in ",
-      std::chrono::duration_cast<std::chrono::milliseconds>(options_.grace_end - now).count(),
+      std::chrono::duration_cast<std::chrono::milliseconds>(end - now).count(),
       " ms at the latest"));
 }
 
@@ -203,15 +245,31 @@ Entry Registry::Insert(Session& session, const RegisterCall& call) {
   names_[call.name.text()].insert_or_assign(epoch, Record{.entry = entry, .request = call.request});
   session.holds.insert_or_assign(epoch, call.name);
   ++stats_.entries;
+  if (call.name.realm() == kSystemRealm && ++session.system_names <= kFreeSystemNames) {
+    ++free_entries_;
+  }
   Tell(entry);
   return entry;
 }
 
-void Registry::Tell(const Entry& entry) {
-  for (Watch* watch : watches_) {
-    watch->view_.Put(entry);
-    if (watch->ready()) watch->notify_();
+template <typename Change>
+void Registry::ChangeViews(const Name& name, Change change) {
+  const std::string_view text = name.text();
+  // The root, each path above the name, and the name itself.
+  for (size_t end = 0;; end = std::min(text.find('/', end + 1), text.size())) {
+    if (const auto found = watches_by_key_.find(text.substr(0, end));
+        found != watches_by_key_.end()) {
+      for (Watch* watch : found->second) {
+        change(watch->view_);
+        if (watch->ready()) watch->notify_();
+      }
+    }
+    if (end == text.size()) return;
   }
+}
+
+void Registry::Tell(const Entry& entry) {
+  ChangeViews(entry.name, [&](WatchView& view) { view.Put(entry); });
 }
 
 absl::Status Registry::Update(const UpdateCall& call, TimePoint now) {
@@ -246,10 +304,8 @@ void Registry::Remove(Session& session, const Name& name, uint64_t epoch) {
   if (holders == names_.end() || holders->second.erase(epoch) == 0) return;
   if (holders->second.empty()) names_.erase(holders);
   --stats_.entries;
-  for (Watch* watch : watches_) {
-    watch->view_.Remove(name, epoch);
-    if (watch->ready()) watch->notify_();
-  }
+  if (name.realm() == kSystemRealm && session.system_names-- <= kFreeSystemNames) --free_entries_;
+  ChangeViews(name, [&](WatchView& view) { view.Remove(name, epoch); });
 }
 
 uint64_t Registry::Flush(TimePoint now) {
@@ -270,7 +326,7 @@ uint64_t Registry::Flush(TimePoint now) {
 
 template <typename Visit>
 void Registry::ForEach(const Selector& selector, Visit visit) const {
-  const auto visit_all = [&](const Holders& holders) {
+  const auto visit_all = [&](const Records& holders) {
     for (const auto& [epoch, record] : holders) visit(record.entry);
   };
   if (!selector.under().has_value()) {
@@ -308,11 +364,17 @@ absl::StatusOr<std::unique_ptr<Registry::Watch>> Registry::StartWatch(
       new Watch(this, selector, options_.limits.max_watch_events, std::move(ready)));
   watch->view_.Reset(Resolve(selector, now));
   watches_.insert(watch.get());
+  for (const std::string& key : WatchKeys(selector)) watches_by_key_[key].insert(watch.get());
   return watch;
 }
 
 Registry::Watch::~Watch() {
   registry_->watches_.erase(this);
+  for (const std::string& key : WatchKeys(view_.selector())) {
+    const auto found = registry_->watches_by_key_.find(key);
+    found->second.erase(this);
+    if (found->second.empty()) registry_->watches_by_key_.erase(found);
+  }
   registry_->stats_.coalesced += view_.coalesced();
 }
 

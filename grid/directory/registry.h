@@ -7,7 +7,8 @@
 //
 // A registry that replaces an earlier one does not know its entries. So it has a grace period in
 // which holders claim what they had (RegisterCall::claim), and all other registrations wait. The
-// period ends early once all expected members have claimed their entries.
+// period ends early once all expected members have claimed their entries. A member that renews its
+// session in that period has a lease from then for its claims. Once over, it never begins again.
 //
 // Flush removes all entries, and ends the sessions that held any; their members learn of it at
 // their next renewal. No name is given out until all these members are back as a new incarnation,
@@ -23,6 +24,7 @@
 
 #include <cstddef>
 #include <cstdint>
+#include <functional>
 #include <map>
 #include <memory>
 #include <optional>
@@ -44,7 +46,7 @@ namespace grid {
 
 // What a registry bounds; each has a counter in RegistryStats.
 struct RegistryLimits {
-  size_t max_entries = 100'000;
+  size_t max_entries = 100'000;  // without the first kFreeSystemNames of each session
   size_t max_sessions = 10'000;
   size_t max_watches = 10'000;
   size_t max_watch_events = 1'000;  // that wait for one watch; see WatchView
@@ -78,7 +80,7 @@ class Registry {
   Registry(const Registry&) = delete;
   Registry& operator=(const Registry&) = delete;
 
-  // Opens the session or renews it. kFailedPrecondition: a newer incarnation of the member has one.
+  // Opens the session or renews it. kFailedPrecondition: another process of the member has one.
   // kResourceExhausted: max_sessions. kAborted: the session was flushed.
   absl::StatusOr<LeaseGrant> Renew(const LeaseCall& call, TimePoint now);
 
@@ -112,6 +114,10 @@ class Registry {
   std::optional<TimePoint> NextExpiry() const;
 
   bool InGrace(TimePoint now) const;
+  // Lets the grace period run to its end, unless all expected members are already done.
+  void AwaitUnknownMembers() { awaits_unknown_ |= !awaited_.empty(); }
+  // The members that may hold names, without clients; nullopt while some of them may be unknown.
+  std::optional<std::vector<std::string>> Holders(TimePoint now) const;
   // The last epoch that was given out, claimed or seen.
   uint64_t last_epoch() const { return last_epoch_; }
   // No epoch above this is given out: Register fails with kUnavailable. At first there is no limit.
@@ -126,19 +132,24 @@ class Registry {
   struct Session {
     uint64_t incarnation = 0;
     TimePoint expires = {};
-    bool settled = false;
+    size_t system_names = 0;
     bool flushed = false;                 // over, but the member does not know it yet
     std::map<uint64_t, Name> holds = {};  // by epoch
   };
-  using Holders = std::map<uint64_t, Record>;  // of one name, by epoch
+  using Records = std::map<uint64_t, Record>;  // of one name, by epoch
   using Sessions = std::map<std::string, Session>;
 
   Session* FindSession(const std::string& member, uint64_t incarnation);
   Record* FindOwn(const Session& session, const Name& name, uint64_t epoch, uint64_t request);
   std::optional<Entry> Conflict(const RegisterCall& call) const;
   Entry Insert(Session& session, const RegisterCall& call);
+  absl::Status OpenSession(const LeaseCall& call);
+  bool AwaitsMembers(TimePoint now) const;
   // Tells the watches of an entry that is new or has changed.
   void Tell(const Entry& entry);
+  // Calls `change` with the view of every watch that may match `name`.
+  template <typename Change>
+  void ChangeViews(const Name& name, Change change);
   void Remove(Session& session, const Name& name, uint64_t epoch);
   void RemoveAll(Session& session);
   void EndSession(Sessions::iterator found);
@@ -148,10 +159,17 @@ class Registry {
   void ForEach(const Selector& selector, Visit visit) const;
 
   const RegistryOptions options_;
-  std::map<std::string, Holders> names_;  // by name, as text
+  std::map<std::string, Records> names_;  // by name, as text
   Sessions sessions_;                     // by member
   std::set<std::pair<TimePoint, std::string>> expiries_;
   std::set<Watch*> watches_;
+  // Each watch under its path, or under each of its names.
+  std::map<std::string, std::set<Watch*>, std::less<>> watches_by_key_;
+  std::set<std::string> awaited_;                    // expected, and not done with their claims
+  bool awaits_unknown_;                              // there are more members than those
+  std::map<std::string, TimePoint> claiming_until_;  // LeaseGrant::reserved, by member
+  std::map<std::string, uint64_t> ended_;            // the greatest past incarnation, by member
+  size_t free_entries_ = 0;                          // that don't count against max_entries
   uint64_t last_epoch_ = 0;
   uint64_t reserved_epochs_ = UINT64_MAX;
   size_t flushed_sessions_ = 0;

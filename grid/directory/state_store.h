@@ -11,6 +11,11 @@
 // then stop, and send no response that depends on the state. After kUnavailable or
 // kDeadlineExceeded it is unknown whether a Save took effect, and the Save may be repeated.
 //
+// After a move to another directory, or after clocks were corrected, the store may have seen greater
+// epochs than the directory issues. The error of Load therefore carries the store's epoch (FenceOf).
+// If an actor's OnStart returns that error, the actor system lifts the directory's epochs above it
+// and starts the actor again.
+//
 // Any thread. Completions run on their associated executor, otherwise on a thread of the store.
 #ifndef GRID_GRID_DIRECTORY_STATE_STORE_H_
 #define GRID_GRID_DIRECTORY_STATE_STORE_H_
@@ -60,10 +65,16 @@ class StateStore {
                          Completion<absl::Status> completion) = 0;
 };
 
+// Returns `status` with the epoch that has fenced its caller off. A StateStore of your own should
+// return this from Load, and not from Save.
+absl::Status WithFence(absl::Status status, uint64_t epoch);
+std::optional<uint64_t> FenceOf(const absl::Status& status);
+
 // In the memory of this process, for tests.
 std::shared_ptr<StateStore> MakeMemoryStateStore();
 // In files below `folder`, which is made if it does not exist. Several processes may share it, also
-// over a network file system that has locks. Each Save waits for the disk. An error names the file.
+// over a network file system with an atomic rename and without cached folder listings. No lock is
+// held, so a process that hangs blocks no other. Each Save waits for the disk. An error names the file.
 absl::StatusOr<std::shared_ptr<StateStore>> MakeFolderStateStore(const std::string& folder);
 
 }  // namespace grid

@@ -24,9 +24,8 @@ class Dialer::Exchange final : public TransportHandler {
 
   void Start(const std::string& token) {
     ManagerCore& core = dialer_.core_;
-    request_ =
-        EncodeConnect({core.instance(), core.written_local(), ToWireTime(core.clock()->WallNow()),
-                       token, core.extensions(ManagerCore::Side::kDialer)});
+    request_ = EncodeConnect({core.instance(), dialer_.OwnName(),
+                              ToWireTime(core.clock()->WallNow()), token, dialer_.Offered()});
     timer_.Set(core.clock()->Now() + core.options().timeouts.dial);
     transport_->SetMaxMessageBytes(kMaxHandshakeBytes);
     transport_->Start(this);
@@ -65,8 +64,7 @@ class Dialer::Exchange final : public TransportHandler {
     established.transport = std::move(transport_);
     established.loop = &dialer_.loop_;
     established.instance = answer.id;
-    established.extensions =
-        Agree(dialer_.core_.extensions(ManagerCore::Side::kDialer), answer.extensions);
+    established.extensions = Agree(dialer_.Offered(), answer.extensions);
     if (!written_) established.first = std::move(request_);
     established.writing = !written_;
     std::unique_ptr<Exchange> self = std::move(dialer_.exchange_);
@@ -105,6 +103,16 @@ Dialer::~Dialer() {
   if (dialling_ != nullptr) dialling_->Cancel();
 }
 
+const std::string& Dialer::OwnName() const {
+  return peer_.guest() != nullptr ? peer_.guest()->name : core_.written_local();
+}
+
+Extensions Dialer::Offered() const {
+  Extensions offered = core_.extensions(ManagerCore::Side::kDialer);
+  if (peer_.guest() != nullptr) offered.client = 1;
+  return offered;
+}
+
 void Dialer::Redial() {
   const TimePoint now = core_.clock()->Now();
   // Whoever lets us in and out again is not asked more often for that.
@@ -127,9 +135,10 @@ void Dialer::Attempt() {
   not_before_ = core_.clock()->Now() +
                 core_.RandomBetween(timeouts.redial_min, timeouts.redial_max) / shorter;
   peer_.OnAttempt();
-  absl::StatusOr<std::string> token = core_.MakeToken(peer_.host());
+  absl::StatusOr<std::string> token = core_.MakeToken(OwnName(), peer_.host());
   if (!token.ok()) return Failed(token.status());
   DialRequest request;
+  if (peer_.guest() != nullptr) request.address = peer_.guest()->address;
   request.io = &loop_.io();
   request.host = peer_.host();
   request.route = core_.options().route;
@@ -149,7 +158,7 @@ void Dialer::OnDialled(uint64_t attempt, DialResult result) {
   dialling_.reset();
   if (!result.ok()) return Failed(result.status());
   // Another one: what was shown for the upgrade may be over by now.
-  const absl::StatusOr<std::string> token = core_.MakeToken(peer_.host());
+  const absl::StatusOr<std::string> token = core_.MakeToken(OwnName(), peer_.host());
   if (!token.ok()) return Failed(token.status());
   Activity serving = core_.serving();
   if (serving == nullptr) return;  // we have drained: the peer is shut down next

@@ -13,6 +13,7 @@
 #include "grid/transport/loop_timer.h"
 #include "grid/transport/network.h"
 #include "serialization/buffer.h"
+#include "serialization/control_payloads.h"
 
 namespace grid::internal {
 
@@ -30,6 +31,9 @@ class Dialer {
  private:
   class Exchange;
 
+  // What we state in Connect.
+  const std::string& OwnName() const;
+  Extensions Offered() const;
   void Attempt();
   void OnDialled(uint64_t attempt, DialResult result);
   void Failed(const absl::Status& why);

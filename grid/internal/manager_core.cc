@@ -174,7 +174,7 @@ TransportLimits ManagerCore::NetworkLimits() const {
 }
 
 ManagerCore::PeerList ManagerCore::AllPeers() const {
-  PeerList peers;
+  PeerList peers = guests_;
   for (const auto& [host, peer] : peers_) peers.push_back(peer);
   return peers;
 }
@@ -267,6 +267,46 @@ absl::Status ManagerCore::RemovePeer(const std::string& host) {
   return absl::OkStatus();
 }
 
+std::shared_ptr<Peer> ManagerCore::AddGuest(const std::string& host, std::string address) {
+  if (Inherited()) return nullptr;
+  // Only members have URLs as their names.
+  const size_t scheme = options_.local.find("://");
+  const std::string ours = options_.local.substr(scheme == std::string::npos ? 0 : scheme + 3, 200);
+  std::shared_ptr<Peer> guest;
+  {
+    std::lock_guard lock(mutex_);
+    if (phase_ != Phase::kRunning) return nullptr;
+    guest = std::make_shared<Peer>(
+        shared_from_this(), host, loops_->Next().index(),
+        Peer::Guest{absl::StrCat(ours, "/guest-", ++guests_made_), std::move(address)});
+    guests_.push_back(guest);
+  }
+  guest->Start();
+  return guest;
+}
+
+void ManagerCore::RemoveGuest(const std::shared_ptr<Peer>& guest) {
+  if (Inherited()) return;
+  {
+    std::lock_guard lock(mutex_);
+    // A stop has ended the connection already.
+    if (std::erase(guests_, guest) == 0 || phase_ != Phase::kRunning) return;
+  }
+  guest->Shutdown(DisconnectedError("the guest connection was closed", Delivery::kMaybeExecuted),
+                  activity());
+}
+
+void ManagerCore::LookUp(const std::string& name, DnsType type,
+                         absl::AnyInvocable<void(DnsResult)> done) {
+  std::shared_ptr<Network> network;
+  if (!Inherited()) {
+    std::lock_guard lock(mutex_);
+    if (phase_ == Phase::kRunning) network = network_;
+  }
+  if (network == nullptr) return done(absl::CancelledError("the manager is not running"));
+  network->LookUp(name, type, std::move(done));
+}
+
 std::vector<std::string> ManagerCore::Peers() const {
   if (Inherited()) return {};
   std::lock_guard lock(mutex_);
@@ -345,8 +385,9 @@ bool ManagerCore::TokenAllowed(std::string_view token, std::string_view host) co
   return checked.ok();
 }
 
-absl::StatusOr<std::string> ManagerCore::MakeToken(const std::string& host) const {
-  return RunHandler([&] { return authenticator_->MakeToken(written_local_, host); });
+absl::StatusOr<std::string> ManagerCore::MakeToken(const std::string& local,
+                                                   const std::string& host) const {
+  return RunHandler([&] { return authenticator_->MakeToken(local, host); });
 }
 
 uint64_t ManagerCore::Random() {
@@ -399,6 +440,7 @@ ManagerStats ManagerCore::Stats() const {
   }
   stats.total.host = options_.local;
   for (const auto& peer : peers) {
+    if (peer->guest() != nullptr) continue;
     ConnectionStats one = peer->Stats();
     AddStats(one, &stats.total);
     stats.peers.emplace(peer->host(), std::move(one));

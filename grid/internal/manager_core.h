@@ -92,6 +92,11 @@ class ManagerCore final : public std::enable_shared_from_this<ManagerCore> {
   std::shared_ptr<Peer> AddClient(const std::string& host);
   // Called by the Peer of a client when its connection has ended.
   void OnClientGone(Peer& client);
+  // Begins to dial `host` as a client (GuestConnection). Null unless the manager is running.
+  std::shared_ptr<Peer> AddGuest(const std::string& host, std::string address);
+  void RemoveGuest(const std::shared_ptr<Peer>& guest);
+  // Network::LookUp, which fails unless the manager is running.
+  void LookUp(const std::string& name, DnsType type, absl::AnyInvocable<void(DnsResult)> done);
   // The peer or connected client that uses this name in its Connect; null if there is none.
   std::shared_ptr<Peer> FindCaller(const std::string& host) const;
   // The Peer of `host`; if there is none, one whose calls fail.
@@ -123,7 +128,7 @@ class ManagerCore final : public std::enable_shared_from_this<ManagerCore> {
 
   // `host` is empty before Connect has named one.
   bool TokenAllowed(std::string_view token, std::string_view host) const;
-  absl::StatusOr<std::string> MakeToken(const std::string& host) const;
+  absl::StatusOr<std::string> MakeToken(const std::string& local, const std::string& host) const;
   void Log(LogLevel level, std::string_view message) const { options_.log->Log(level, message); }
   uint64_t Random();
   double RandomFraction();  // 0 to 1
@@ -183,6 +188,8 @@ class ManagerCore final : public std::enable_shared_from_this<ManagerCore> {
   std::optional<TimePoint> drain_deadline_ ABSL_GUARDED_BY(mutex_);
   std::vector<absl::AnyInvocable<void()>> on_stopped_ ABSL_GUARDED_BY(mutex_);
   PeerMap peers_ ABSL_GUARDED_BY(mutex_);
+  PeerList guests_ ABSL_GUARDED_BY(mutex_);
+  uint64_t guests_made_ ABSL_GUARDED_BY(mutex_) = 0;
   size_t clients_ ABSL_GUARDED_BY(mutex_) = 0;  // of peers_
   ConnectionStats clients_gone_ ABSL_GUARDED_BY(mutex_);
   std::vector<std::unique_ptr<Listener>> listeners_ ABSL_GUARDED_BY(mutex_);

@@ -167,8 +167,10 @@ void ManagerCore::Clear() {
   // Handlers may own Connections, and those share this.
   handlers_->DropFunctions();
   PeerMap peers;  // destroyed without the lock
+  PeerList guests;
   std::lock_guard lock(mutex_);
   peers.swap(peers_);
+  guests.swap(guests_);
 }
 
 }  // namespace grid::internal

@@ -20,10 +20,16 @@ Peer::Peer(std::shared_ptr<ManagerCore> core, std::string host, size_t home, Kin
       host_(std::move(host)),
       home_{core_->loops(), home},
       kind_(kind),
-      dials_(kind == Kind::kMember &&
-             (core_->options().client || MayDial(core_->spelled_local(), {host_, written}))),
+      dials_(kind == Kind::kGuest ||
+             (kind == Kind::kMember &&
+              (core_->options().client || MayDial(core_->spelled_local(), {host_, written})))),
       local_(core_->loops()->size(), nullptr) {
   totals_.host = host_;
+}
+
+Peer::Peer(std::shared_ptr<ManagerCore> core, std::string host, size_t home, Guest guest)
+    : Peer(std::move(core), std::move(host), home, Kind::kGuest) {
+  guest_ = std::move(guest);
 }
 
 Peer::~Peer() = default;
@@ -57,7 +63,8 @@ void Peer::OnAttemptFailed(const absl::Status& why) {
     state_ = ConnectionState::kConnectionError;
     last_error_ = std::string(why.message());
     same_name_ = absl::StrContains(why.message(), Piece(kSameName));
-    if (!failures_.Due(last_error_, now)) return;
+    dial_error_ = why;
+    if (kind_ == Kind::kGuest || !failures_.Due(last_error_, now)) return;
   }
   core_->Log(LogLevel::kWarning, absl::StrCat("can't connect to ", host_, ": ",
                                               std::string(why.message()), "; trying again"));
@@ -99,7 +106,7 @@ void Peer::Install(Established established) {
   const ManagerOptions& options = core_->options();
   const LinkServices services = core_->services();
   LinkConfig config;
-  config.session.checksums = UsesChecksums(options.local, host_);
+  config.session.checksums = UsesChecksums(guest() ? guest_.name : options.local, host_);
   config.session.extensions = established.extensions;
   config.session.codec = services.codec;
   config.session.max_message_bytes = options.limits.max_message_bytes;
@@ -120,7 +127,7 @@ void Peer::Install(Established established) {
 
   Caller caller;
   caller.host = host_;
-  caller.is_client = is_client();
+  caller.is_client = kind_ != Kind::kMember;
   caller.instance = established.instance;
   caller.address = established.transport->remote_address();
   caller.tls_subject = established.transport->tls_subject();
@@ -150,6 +157,7 @@ void Peer::Install(Established established) {
       peer_draining_ = false;
       state_ = ConnectionState::kConnected;
       last_error_.clear();
+      dial_error_ = absl::OkStatus();
       failures_.Reset();
       same_name_ = false;
       if (displaced_ == established.instance) displaced_.reset();
@@ -233,7 +241,8 @@ void Peer::OnPeerDraining(Link& link) {
     peer_draining_ = true;
     link_loop_.store(nullptr, std::memory_order_release);
   }
-  core_->Log(LogLevel::kInfo, absl::StrCat(host_, " is draining and accepts no new calls"));
+  core_->Log(guest() ? LogLevel::kDebug : LogLevel::kInfo,
+             absl::StrCat(host_, " is draining and accepts no new calls"));
 }
 
 void Peer::Shutdown(const absl::Status& why, Activity activity) {
@@ -276,6 +285,12 @@ ConnectionState Peer::state() const {
   if (Inherited()) return ConnectionState::kShutdown;
   std::lock_guard lock(mutex_);
   return state_;
+}
+
+absl::Status Peer::dial_error() const {
+  if (Inherited()) return InheritedError();
+  std::lock_guard lock(mutex_);
+  return dial_error_;
 }
 
 ConnectionStats Peer::Stats() const {

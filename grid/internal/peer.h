@@ -75,18 +75,26 @@ struct Established {
 
 class Peer final : public LinkOwner, public std::enable_shared_from_this<Peer> {
  public:
-  // A member of the mesh, or a client of ours, which lives as long as its one connection.
-  enum class Kind { kMember, kClient };
+  // A member of the mesh, or a client of ours, which lives as long as its one connection. Or a
+  // node that we dial as a client although we are a member (GuestConnection).
+  enum class Kind { kMember, kClient, kGuest };
+  struct Guest {
+    std::string name;     // that we connect under
+    std::string address;  // see DialRequest::address
+  };
 
   // `written`: the member's name as the program wrote it.
   Peer(std::shared_ptr<ManagerCore> core, std::string host, size_t home, Kind kind = Kind::kMember,
        std::string_view written = {});
+  Peer(std::shared_ptr<ManagerCore> core, std::string host, size_t home, Guest guest);
   ~Peer();
 
   const std::string& host() const { return host_; }
   bool is_client() const { return kind_ == Kind::kClient; }
   // Of its coming and going. Programs that connect for one call would fill the log.
-  LogLevel level() const { return is_client() ? LogLevel::kDebug : LogLevel::kInfo; }
+  LogLevel level() const { return kind_ == Kind::kMember ? LogLevel::kInfo : LogLevel::kDebug; }
+  // Null unless the kind is kGuest.
+  const Guest* guest() const { return kind_ == Kind::kGuest ? &guest_ : nullptr; }
 
   // Begins to dial, if this side dials.
   void Start();
@@ -116,6 +124,8 @@ class Peer final : public LinkOwner, public std::enable_shared_from_this<Peer> {
 
   ConnectionState state() const;
   ConnectionStats Stats() const;
+  // Why the last dial has failed. OK before the first failure, and once a dial has succeeded.
+  absl::Status dial_error() const;
 
   // For the pauses of RetriedRequest. Calls `over` once, never inside this call: with OK at
   // `until`, or earlier when a connection is made; with an error when the peer is shut down, or by
@@ -185,6 +195,7 @@ class Peer final : public LinkOwner, public std::enable_shared_from_this<Peer> {
   const LoopRef home_;  // where dialling and waiting are timed
   const Kind kind_;
   const bool dials_;
+  Guest guest_;
 
   // The link, for callers on its own thread: no lock, no reference count. link_loop_ names the
   // loop; local_[i] is touched on loop i only.
@@ -206,6 +217,7 @@ class Peer final : public LinkOwner, public std::enable_shared_from_this<Peer> {
   bool peer_draining_ ABSL_GUARDED_BY(mutex_) = false;  // link_'s peer drains
   WaitingLine<Waiter> waiters_ ABSL_GUARDED_BY(mutex_);
   std::string last_error_ ABSL_GUARDED_BY(mutex_);
+  absl::Status dial_error_ ABSL_GUARDED_BY(mutex_);
   absl::Status shutdown_why_ ABSL_GUARDED_BY(mutex_);
   std::optional<InstanceId> last_instance_ ABSL_GUARDED_BY(mutex_);
   // The process of the same name whose connection the present one has replaced.

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <random>
+#include <set>
 
 #include "absl/strings/str_cat.h"
 #include "grid/base/host_url.h"
@@ -22,6 +23,20 @@ absl::Status NobodyAnswers() {
 // Under which others know the host: a name without a scheme has ours.
 absl::StatusOr<std::string> NameOf(const std::string& host, const std::string& self) {
   return HostName(host, self.starts_with("https:") ? "https" : "http");
+}
+
+// Sorted, and each name once.
+absl::StatusOr<std::vector<std::string>> NamesOf(const std::vector<std::string>& hosts,
+                                                 const std::string& self) {
+  std::set<std::string> names;
+  for (const std::string& host : hosts) {
+    absl::StatusOr<std::string> name = NameOf(host, self);
+    if (!name.ok()) {
+      return absl::InvalidArgumentError(absl::StrCat("\"", host, "\": ", name.status().message()));
+    }
+    names.insert(*std::move(name));
+  }
+  return std::vector(names.begin(), names.end());
 }
 
 class GossipMembershipImpl final : public GossipMembership {
@@ -72,6 +87,14 @@ class GossipMembershipImpl final : public GossipMembership {
     for (Member& member : members) member.name = NormalName(member.name);
     member_->SetOthers(std::move(members));
   }
+  absl::Status SetSeeds(const std::vector<std::string>& seeds,
+                        const std::vector<std::string>& contacts) override {
+    auto seed_names = NamesOf(seeds, self_), contact_names = NamesOf(contacts, self_);
+    if (!seed_names.ok()) return seed_names.status();
+    if (!contact_names.ok()) return contact_names.status();
+    member_->SetSeeds(*std::move(seed_names), *std::move(contact_names));
+    return absl::OkStatus();
+  }
 
  private:
   const std::string self_;
@@ -117,16 +140,12 @@ absl::StatusOr<std::unique_ptr<GossipMembership>> MakeGossipMembership(
                                  .max_keys = options.max_keys,
                                  .max_value_bytes = options.max_value_bytes,
                                  .max_message_bytes = options.max_message_bytes};
-  for (const std::string& seed : options.seeds) {
-    absl::StatusOr<std::string> name = NameOf(seed, self);
-    if (!name.ok()) {
-      return absl::InvalidArgumentError(absl::StrCat("GossipMembershipOptions::seeds: \"", seed,
-                                                     "\": ", name.status().message()));
-    }
-    gossip.seeds.push_back(*std::move(name));
+  absl::StatusOr<std::vector<std::string>> seeds = NamesOf(options.seeds, self);
+  if (!seeds.ok()) {
+    return absl::InvalidArgumentError(
+        absl::StrCat("GossipMembershipOptions::seeds: ", seeds.status().message()));
   }
-  std::sort(gossip.seeds.begin(), gossip.seeds.end());
-  gossip.seeds.erase(std::unique(gossip.seeds.begin(), gossip.seeds.end()), gossip.seeds.end());
+  gossip.seeds = *std::move(seeds);
   auto member = std::make_shared<GossipMember>(manager, std::move(options), std::move(gossip));
   if (!manager.is_client()) {
     if (absl::Status served = member->Serve(manager); !served.ok()) return served;

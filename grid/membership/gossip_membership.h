@@ -106,6 +106,15 @@ class GossipMembership : public Membership {
   // one member at a time. A member that is up but not in the list is kJoining.
   virtual void SetOthers(std::vector<Member> members) = 0;
 
+  // Replaces GossipMembershipOptions::seeds. `contacts` are further nodes to connect to and gossip
+  // with, such as those found in DNS; they don't count for the majority. A former seed or contact
+  // stays a member while it runs, and is disconnected once it is down and forgotten.
+  // kInvalidArgument names a host that is invalid.
+  virtual absl::Status SetSeeds(const std::vector<std::string>& /*seeds*/,
+                                const std::vector<std::string>& /*contacts*/) {
+    return absl::UnimplementedError("the seeds of this membership are fixed");
+  }
+
   virtual void StartList(std::string name, bool listed, Completion<absl::Status> completion) = 0;
 };
 

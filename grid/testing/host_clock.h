@@ -24,6 +24,8 @@ class HostClock final : public Clock {
   WallTime WallNow() const override { return base_->WallNow() + wall_error_; }
   std::unique_ptr<Alarm> NewAlarm(absl::AnyInvocable<void()> fire) override;
 
+  // Sets the wall clock forward or back.
+  void StepWall(Duration step) { wall_error_ += step; }
   // Alarms that are due meanwhile fire once it is over, as after SIGSTOP and SIGCONT.
   void SetSuspended(bool suspended);
 
@@ -35,7 +37,7 @@ class HostClock final : public Clock {
   const std::shared_ptr<Clock> base_;
   const TimePoint origin_;
   const double rate_;
-  const Duration wall_error_;
+  Duration wall_error_;
   bool suspended_ = false;
   std::set<HostAlarm*> late_;
 };

@@ -83,6 +83,7 @@ class MemoryNetwork::Hub : public std::enable_shared_from_this<Hub> {
   LinkContext& context() { return *context_; }
   std::set<Pair>& partitions() { return partitions_; }
   std::set<std::string>& refusing() { return refusing_; }
+  std::map<std::string, std::vector<DnsRecord>>& dns() { return dns_; }
 
   void Dial(const std::string& from, DialRequest request,
             absl::AnyInvocable<void(DialResult)> done);
@@ -96,6 +97,8 @@ class MemoryNetwork::Hub : public std::enable_shared_from_this<Hub> {
   using DialPtr = std::shared_ptr<DialState>;
 
   std::shared_ptr<ListenerState> FindListener(const Address& address) const;
+  // The name of the node that a dial reaches.
+  std::string Destination(const DialRequest& request) const;
   void Arrive(const std::string& from, const DialPtr& dial);
   void Upgrade(const std::string& from, const DialPtr& dial,
                const std::shared_ptr<ListenerState>& listener, asio::io_context& io);
@@ -108,6 +111,7 @@ class MemoryNetwork::Hub : public std::enable_shared_from_this<Hub> {
   std::map<Pair, std::vector<std::weak_ptr<MemoryLink>>> links_;
   std::set<Pair> partitions_;
   std::set<std::string> refusing_;
+  std::map<std::string, std::vector<DnsRecord>> dns_;
   uint16_t next_port_ = kFirstFreePort;
   uint16_t next_dialer_port_ = kFirstDialerPort;
 };
@@ -116,6 +120,7 @@ void MemoryNetwork::Hub::Dial(const std::string& from, DialRequest request,
                               absl::AnyInvocable<void(DialResult)> done) {
   ++context_->stats.dials;
   const auto dial = std::make_shared<DialState>();
+  request.host = Destination(request);
   dial->request = std::move(request);
   dial->done = std::move(done);
   if (const auto& canceller = dial->request.canceller; canceller != nullptr) {
@@ -133,6 +138,19 @@ void MemoryNetwork::Hub::Dial(const std::string& from, DialRequest request,
   });
   context_->events.At(now + context_->Latency(), io,
                       [self = shared_from_this(), from, dial] { self->Arrive(from, dial); });
+}
+
+std::string MemoryNetwork::Hub::Destination(const DialRequest& request) const {
+  const absl::StatusOr<Address> url = ParseUrl(request.host);
+  if (!url.ok()) return request.host;
+  std::string host = request.address;
+  if (const auto records = dns_.find(url->host); host.empty() && records != dns_.end()) {
+    for (const DnsRecord& record : records->second) {
+      if (host.empty() && FindListener({record.host, url->port}) != nullptr) host = record.host;
+    }
+  }
+  if (host.empty()) return request.host;
+  return absl::StrCat(url->tls ? "https://" : "http://", host, ":", url->port);
 }
 
 void MemoryNetwork::Hub::Arrive(const std::string& from, const DialPtr& dial) {
@@ -276,6 +294,11 @@ class MemoryNetwork::HostNetwork final : public Network {
     return std::make_unique<MemoryListener>(*std::move(state));
   }
 
+  void LookUp(const std::string& name, DnsType, absl::AnyInvocable<void(DnsResult)> done) override {
+    const std::vector<DnsRecord>& records = hub_->dns()[name];
+    done(records.empty() ? DnsResult(absl::UnavailableError("unknown name")) : records);
+  }
+
  private:
   // The hub knows listeners weakly: this is what keeps one open.
   class MemoryListener final : public Listener {
@@ -334,6 +357,10 @@ void MemoryNetwork::RefuseDials(const std::string& host, bool refuse) {
   } else {
     hub_->refusing().erase(host);
   }
+}
+
+void MemoryNetwork::SetDns(const std::string& name, std::vector<DnsRecord> records) {
+  hub_->dns()[name] = std::move(records);
 }
 
 int MemoryNetwork::Connections(const std::string& a, const std::string& b) const {

@@ -23,6 +23,7 @@
 #include <cstdint>
 #include <memory>
 #include <string>
+#include <vector>
 
 #include "grid/base/clock.h"
 #include "grid/transport/network.h"
@@ -80,6 +81,10 @@ class MemoryNetwork {
   void HealAll();
   // Dials to `host` fail at once, as if it were not listening.
   void RefuseDials(const std::string& host, bool refuse);
+
+  // Sets the DNS records of `name`, for lookups and dials. The `host` of a record is the host in a
+  // node's name. Without records the name does not exist.
+  void SetDns(const std::string& name, std::vector<DnsRecord> records);
 
   // Connections between the two of which neither end has been told that it is over.
   int Connections(const std::string& a, const std::string& b) const;

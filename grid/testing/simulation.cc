@@ -5,8 +5,12 @@
 #include <utility>
 
 #include "absl/strings/str_cat.h"
+#include "absl/strings/str_join.h"
+#include "grid/base/host_url.h"
 #include "grid/base/log.h"
 #include "grid/internal/node/directory_choice.h"
+#include "grid/internal/node/discovery.h"
+#include "grid/internal/node/manager_options.h"
 
 namespace grid::testing {
 
@@ -30,8 +34,15 @@ Simulation::Simulation(SimulationOptions options)
     hosts_[Index(node)].clock = std::make_shared<HostClock>(
         cluster_->shared_clock(), 1 + part * options_.drift,
         random_.Between(-std::chrono::seconds(1), std::chrono::seconds(1)));
-    Start(node);
   }
+  std::vector<int> members = options_.members;
+  for (int node = 0; node < size() && options_.members.empty(); ++node) members.push_back(node);
+  for (Host& host : hosts_) {
+    // With a DNS seed the nodes find each other.
+    if (options_.node.members.empty()) host.members = members;
+    host.stopped = true;
+  }
+  for (const int node : members) Start(node);
 }
 
 Simulation::~Simulation() {
@@ -41,12 +52,24 @@ Simulation::~Simulation() {
   cluster_.reset();  // before the clocks
 }
 
+NodeOptions Simulation::OptionsOf(int node) const {
+  const Host& host = hosts_[Index(node)];
+  NodeOptions options = options_.node;
+  options.local = cluster_->name(node);
+  options.join = host.join;
+  for (const int member : host.members) options.members.push_back(cluster_->name(member));
+  if (!host.join.empty()) options.members = options.voters = {};
+  if (const absl::Status tidy = grid::internal::Tidy(&options); !tidy.ok()) {
+    throw std::runtime_error(tidy.ToString());
+  }
+  return options;
+}
+
 void Simulation::Setup(int node, Manager& manager) {
   Host& host = hosts_[Index(node)];
-  for (int peer = 0; peer < size(); ++peer) {
-    if (peer != node) (void)manager.AddPeer(cluster_->name(peer));
-  }
-  NodeOptions member = options_.node;
+  NodeOptions member = OptionsOf(node);
+  // A DNS seed is no valid peer.
+  for (const std::string& peer : member.members) (void)manager.AddPeer(peer);
   member.actor_threads = 0;
   member.manager.clock = host.clock;
   member.manager.log = NullLog();
@@ -60,9 +83,11 @@ void Simulation::Setup(int node, Manager& manager) {
 
 void Simulation::Start(int node) {
   ++hosts_[Index(node)].process;
+  hosts_[Index(node)].stopped = false;
   const absl::Status started = cluster_->Start(node);
   if (!started.ok()) throw std::runtime_error(started.ToString());
   UpdateLinks(node);
+  UpdateDns();
   Tell(absl::StrCat("start ", node));
 }
 
@@ -72,10 +97,60 @@ void Simulation::Crash(int node) {
   for (int other = 0; other < size(); ++other) {
     if (other != node) cluster_->Partition(node, other);
   }
-  host.parts.reset();
+  End(node);
+  Tell(absl::StrCat("crash ", node));
+}
+
+void Simulation::End(int node) {
+  hosts_[Index(node)].parts.reset();
   cluster_->Drain();
   cluster_->Kill(node);
-  Tell(absl::StrCat("crash ", node));
+  UpdateDns();
+}
+
+void Simulation::Stop(int node) {
+  if (hosts_[Index(node)].suspended) SetSuspended(node, false);
+  Tell(absl::StrCat("stop ", node));
+  (void)parts(node).Leave([this](std::future<absl::Status>& step, Duration limit) {
+    return RunUntil([&] { return step.wait_for(Duration(0)) == std::future_status::ready; }, limit);
+  });
+  hosts_[Index(node)].stopped = true;
+  End(node);
+}
+
+void Simulation::SetMembers(int node, const std::vector<int>& members) {
+  hosts_[Index(node)].members = members;
+  Tell(absl::StrCat("list ", absl::StrJoin(members, ","), " at ", node));
+  if (!cluster_->running(node)) return;
+  const absl::Status set = parts(node).discovery().Reconfigure(OptionsOf(node));
+  if (!set.ok()) throw std::runtime_error(set.ToString());
+}
+
+void Simulation::SetJoin(int node, int member) {
+  hosts_[Index(node)].join = cluster_->name(member);
+}
+
+void Simulation::StepClock(int node, Duration step) {
+  hosts_[Index(node)].clock->StepWall(step);
+  Tell(absl::StrCat("step the clock of ", node, " by ", step / std::chrono::seconds(1), " s"));
+}
+
+std::vector<int> Simulation::Leaders() {
+  std::vector<int> leaders;
+  for (int node = 0; node < size(); ++node) {
+    if (hosts_[Index(node)].parts == nullptr) continue;
+    if (parts(node).ReportDirectory().leader == cluster_->name(node)) leaders.push_back(node);
+  }
+  return leaders;
+}
+
+void Simulation::UpdateDns() {
+  std::vector<DnsRecord> records;
+  for (int node = 0; node < size(); ++node) {
+    if (cluster_->running(node))
+      records.push_back({ParseHostUrl(cluster_->name(node))->host, 9000});
+  }
+  cluster_->network().SetDns(ParseHostUrl(*HostName(kDnsSeed))->host, std::move(records));
 }
 
 void Simulation::SetSuspended(int node, bool suspended) {
@@ -103,6 +178,7 @@ void Simulation::UpdateLinks(int node) {
 
 void Simulation::ChangeFaults() {
   const int node = static_cast<int>(random_.Below(Index(size())));
+  if (hosts_[Index(node)].stopped) return;
   if (!cluster_->running(node)) return Start(node);
   if (hosts_[Index(node)].suspended) return SetSuspended(node, false);
   const int other = (node + 1 + static_cast<int>(random_.Below(Index(size() - 1)))) % size();
@@ -129,7 +205,7 @@ void Simulation::ChangeFaults() {
 void Simulation::Heal() {
   for (auto& row : cut_) std::fill(row.begin(), row.end(), false);
   for (int node = 0; node < size(); ++node) {
-    if (!cluster_->running(node)) Start(node);
+    if (!cluster_->running(node) && !hosts_[Index(node)].stopped) Start(node);
     if (hosts_[Index(node)].suspended) SetSuspended(node, false);
   }
   for (int node = 0; node < size(); ++node) UpdateLinks(node);

@@ -39,9 +39,11 @@ struct SimulationOptions {
   MemoryNetworkOptions network = {};
   // How much the rates of two clocks may differ: 0.1 is 10%.
   double drift = 0.05;
-  // The options of each member. The simulation sets the names, the member lists and the clocks.
+  // The options of each member. The simulation sets the names and the clocks, and adds the members.
   NodeOptions node = {};
   std::function<KindTable()> kinds = nullptr;  // that each member hosts; null: none
+  // The nodes that start at once and list each other. Empty: all. Start adds the others.
+  std::vector<int> members = {};
 };
 
 class Simulation {
@@ -70,11 +72,27 @@ class Simulation {
     return cluster_->RunUntil(predicate, limit);
   }
 
+  // --- Operations ---
+
+  // Stops the node in good order, and runs the cluster until that is done.
+  void Stop(int node);
+  // Sets the members that the node lists: at once if its process exists, and for its later starts.
+  // The node itself is implied.
+  void SetMembers(int node, const std::vector<int>& members);
+  // Lets the node's later starts join through `member` (NodeOptions::join).
+  void SetJoin(int node, int member);
+  // The DNS name that resolves to all nodes whose processes exist, for NodeOptions::members.
+  static constexpr char kDnsSeed[] = "all.nodes:9000";
+  // Sets the node's wall clock forward or back.
+  void StepClock(int node, Duration step);
+  // The nodes that lead the directory by their own account, including suspended ones.
+  std::vector<int> Leaders();
+
   // --- Faults ---
 
   // Adds or removes one fault, as the seed decides.
   void ChangeFaults();
-  // Ends all faults, and starts the members that have crashed.
+  // Ends all faults, and starts the members that have crashed, but not those that were stopped.
   void Heal();
   // Crashes the node's process, which sends nothing more.
   void Crash(int node);
@@ -91,11 +109,17 @@ class Simulation {
     std::shared_ptr<HostClock> clock = {};  // before what uses it
     std::unique_ptr<grid::internal::NodeParts> parts = {};
     bool suspended = false;
+    bool stopped = false;  // on purpose
     uint64_t process = 0;
+    std::vector<int> members = {};
+    std::string join = {};
   };
 
   static size_t Index(int node) { return static_cast<size_t>(node); }
   void Setup(int node, Manager& manager);
+  NodeOptions OptionsOf(int node) const;
+  void End(int node);
+  void UpdateDns();
   // What passes between two, by all faults there are.
   void UpdateLinks(int node);
   void Tell(const std::string& what);

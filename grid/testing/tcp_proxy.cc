@@ -38,6 +38,8 @@ class Line : public std::enable_shared_from_this<Line> {
     }
   }
 
+  void Stall() { stalled_ = true; }
+
   void Start(uint16_t port) {
     ways_[1].from.async_connect({asio::ip::address_v4::loopback(), port},
                                 [self = shared_from_this()](Error error) {
@@ -99,7 +101,7 @@ class Line : public std::enable_shared_from_this<Line> {
 
   void Write(int index) {
     Way& way = ways_[index];
-    if (way.writing || way.chunks.empty()) return;
+    if (stalled_ || way.writing || way.chunks.empty()) return;
     way.writing = true;
     way.timer.expires_at(way.chunks.front().due);
     way.timer.async_wait([self = shared_from_this(), index](Error error) {
@@ -124,6 +126,7 @@ class Line : public std::enable_shared_from_this<Line> {
 
   const TcpProxyOptions options_;
   Way ways_[2];
+  bool stalled_ = false;
 };
 
 }  // namespace
@@ -153,12 +156,22 @@ class TcpProxy::Impl {
     });
   }
 
+  void Stall() {
+    asio::post(io_, [this] {
+      stalled_ = true;
+      for (const auto& line : lines_) {
+        if (const auto open = line.lock()) open->Stall();
+      }
+    });
+  }
+
  private:
   void Accept() {
     acceptor_.async_accept([this](Error error, tcp::socket socket) {
       if (error) return;
       if (const uint16_t port = port_; port != 0) {
         auto line = std::make_shared<Line>(io_, options_, std::move(socket));
+        if (stalled_) line->Stall();
         line->Start(port);
         std::erase_if(lines_, [](const auto& known) { return known.expired(); });
         lines_.push_back(line);
@@ -173,6 +186,7 @@ class TcpProxy::Impl {
   const std::string address_;
   std::atomic<uint16_t> port_{0};
   std::vector<std::weak_ptr<Line>> lines_;  // its thread's
+  bool stalled_ = false;                    // the same
   std::thread thread_;
 };
 
@@ -182,5 +196,6 @@ TcpProxy::~TcpProxy() = default;
 const std::string& TcpProxy::address() const { return impl_->address(); }
 void TcpProxy::Forward(uint16_t port) { impl_->Forward(port); }
 void TcpProxy::CloseConnections() { impl_->CloseConnections(); }
+void TcpProxy::Stall() { impl_->Stall(); }
 
 }  // namespace grid::testing

@@ -44,6 +44,8 @@ class TcpProxy {
   void Forward(uint16_t port);
   // Ends all connections there are.
   void CloseConnections();
+  // From now on nothing is passed on, and the connections stay open, as with a server that hangs.
+  void Stall();
 
  private:
   class Impl;

@@ -5,6 +5,7 @@
 #include "grid/transport/beast_config.h"
 #include "grid/transport/certificates.h"
 #include "grid/transport/dialler.h"
+#include "grid/transport/dns_records.h"
 #include "grid/transport/listener.h"
 
 namespace grid {
@@ -24,6 +25,11 @@ class BeastNetwork final : public Network {
   }
 
   std::optional<WallTime> CertificateExpiry() override { return config_->certificates->Expiry(); }
+
+  void LookUp(const std::string& name, DnsType type,
+              absl::AnyInvocable<void(DnsResult)> done) override {
+    internal::LookUpRecords(name, type, std::move(done));
+  }
 
  private:
   const std::shared_ptr<const internal::BeastConfig> config_;

@@ -102,7 +102,8 @@ class DialAttempt final : public std::enable_shared_from_this<DialAttempt> {
     if (!url.ok()) co_return url.status();
     url_ = *std::move(url);
 
-    absl::StatusOr<Channel::Socket> socket = co_await connector_.Connect(url_.host, url_.port);
+    const std::string& host = request_.address.empty() ? url_.host : request_.address;
+    absl::StatusOr<Channel::Socket> socket = co_await connector_.Connect(host, url_.port);
     if (!socket.ok()) co_return socket.status();
     if (done_ == nullptr) co_return absl::CancelledError("cancelled");
     TlsContext tls;

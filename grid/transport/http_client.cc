@@ -7,6 +7,7 @@
 #include <boost/asio/as_tuple.hpp>
 #include <boost/asio/awaitable.hpp>
 #include <boost/asio/use_awaitable.hpp>
+#include <boost/asio/write.hpp>
 #include <boost/beast/core/flat_buffer.hpp>
 #include <boost/beast/http/buffer_body.hpp>
 #include <boost/beast/http/error.hpp>
@@ -74,8 +75,24 @@ class Exchange final : public std::enable_shared_from_this<Exchange> {
     done_ = nullptr;
     Close();
   }
+  void Write(std::string_view chunk) {
+    if (done_ == nullptr || !writable_) return;
+    writable_ = false;
+    Spawn(
+        io_, [self = shared_from_this(), bytes = Chunk(chunk)] { return self->WriteChunk(bytes); },
+        [](std::string_view) {});
+  }
 
  private:
+  static std::string Chunk(std::string_view data) {
+    return absl::StrCat(absl::Hex(data.size()), "\r\n", Piece(data), "\r\n");
+  }
+  // A failure is reported by the read that is in flight.
+  asio::awaitable<void> WriteChunk(std::string bytes) {
+    const auto [ec, size] = co_await asio::async_write(*channel_, asio::buffer(bytes), kTuple);
+    writable_ = !ec;
+  }
+
   asio::awaitable<void> Run() {
     absl::StatusOr<int> code = co_await Talk();
     if (!code.ok()) {
@@ -125,10 +142,19 @@ class Exchange final : public std::enable_shared_from_this<Exchange> {
       request.set(http::field::authorization, post_.authorization);
     }
     for (const auto& [name, value] : post_.fields) request.set(name, value);
-    request.body() = post_.body;
-    request.prepare_payload();
-    auto [wrong, written] = co_await http::async_write(*channel_, request, kTuple);
-    if (wrong) co_return Failed("writing", wrong);
+    if (post_.duplex) {
+      request.chunked(true);
+      http::request_serializer<http::string_body> serializer(request);
+      auto [wrong, written] = co_await http::async_write_header(*channel_, serializer, kTuple);
+      if (wrong) co_return Failed("writing", wrong);
+      co_await WriteChunk(Chunk(post_.body));
+      writable_ = false;
+    } else {
+      request.body() = post_.body;
+      request.prepare_payload();
+      auto [wrong, written] = co_await http::async_write(*channel_, request, kTuple);
+      if (wrong) co_return Failed("writing", wrong);
+    }
 
     beast::flat_buffer buffer;
     http::response_parser<http::buffer_body> parser;
@@ -137,6 +163,7 @@ class Exchange final : public std::enable_shared_from_this<Exchange> {
     answered_ = parser.got_some();
     if (unread) co_return Failed("reading", unread);
     if (post_.endless) timer_.Clear();
+    writable_ = post_.duplex;
     std::array<char, kPartBytes> part;
     while (!parser.is_done()) {
       parser.get().body().data = part.data();
@@ -189,12 +216,14 @@ class Exchange final : public std::enable_shared_from_this<Exchange> {
   std::unique_ptr<Channel> channel_;
   bool answered_ = false;  // something has come of the answer
   bool reusable_ = false;
+  bool writable_ = false;  // another chunk may be written
 };
 
 class ExchangeHandle final : public HttpExchange {
  public:
   explicit ExchangeHandle(std::shared_ptr<Exchange> exchange) : exchange_(std::move(exchange)) {}
   ~ExchangeHandle() override { exchange_->Abandon(); }
+  void Write(std::string_view chunk) override { exchange_->Write(chunk); }
 
  private:
   const std::shared_ptr<Exchange> exchange_;

@@ -42,6 +42,8 @@ struct HttpPost {
   // and no answer has begun, the request is sent once more. Without this flag that is kUnavailable,
   // and the caller can't know whether the request was executed.
   bool idempotent = false;
+  // With `endless`: `body` is only the first chunk of the request. HttpExchange::Write sends more.
+  bool duplex = false;
 };
 
 struct HttpLimits {
@@ -60,6 +62,9 @@ struct HttpStats {
 class HttpExchange {
  public:
   virtual ~HttpExchange() = default;
+  // Sends another chunk of a duplex request. The chunk is dropped before the response has begun,
+  // and while the previous chunk is still being written.
+  virtual void Write(std::string_view /*chunk*/) {}
 };
 
 class HttpClient {

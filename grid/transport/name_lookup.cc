@@ -34,29 +34,6 @@ constexpr size_t kMostNames = 64;
 // For how long an answer is kept that came too late.
 constexpr std::chrono::seconds kKept{10};
 
-Addresses AskSystem(const std::string& host) {
-  addrinfo hints{};
-  hints.ai_socktype = SOCK_STREAM;
-  addrinfo* found = nullptr;
-  if (const int error = getaddrinfo(host.c_str(), nullptr, &hints, &found); error != 0) {
-    return absl::UnavailableError(error == EAI_SYSTEM ? std::strerror(errno) : gai_strerror(error));
-  }
-  std::vector<asio::ip::address> addresses;
-  for (const addrinfo* one = found; one != nullptr; one = one->ai_next) {
-    asio::ip::tcp::endpoint endpoint;
-    if (one->ai_addrlen > endpoint.capacity()) continue;
-    std::memcpy(endpoint.data(), one->ai_addr, one->ai_addrlen);
-    endpoint.resize(one->ai_addrlen);
-    const asio::ip::address address = endpoint.address();
-    if (std::find(addresses.begin(), addresses.end(), address) == addresses.end()) {
-      addresses.push_back(address);
-    }
-  }
-  freeaddrinfo(found);
-  if (addresses.empty()) return absl::UnavailableError("the name has no address");
-  return addresses;
-}
-
 // All lookups of the process. Lives for ever: its threads may still run when the process ends.
 class Lookups {
  public:
@@ -127,7 +104,7 @@ class Lookups {
     if (static_cast<size_t>(running) >= kMostNames) return;
     try {
       std::thread([this, host] {
-        Addresses addresses = AskSystem(host);
+        Addresses addresses = NameLookup::AskSystem(host);
         const std::lock_guard lock(mutex_);
         Answer(host, std::move(addresses));
         StartNext();
@@ -171,6 +148,29 @@ class Lookups {
 };
 
 }  // namespace
+
+Addresses NameLookup::AskSystem(const std::string& host) {
+  addrinfo hints{};
+  hints.ai_socktype = SOCK_STREAM;
+  addrinfo* found = nullptr;
+  if (const int error = getaddrinfo(host.c_str(), nullptr, &hints, &found); error != 0) {
+    return absl::UnavailableError(error == EAI_SYSTEM ? std::strerror(errno) : gai_strerror(error));
+  }
+  std::vector<asio::ip::address> addresses;
+  for (const addrinfo* one = found; one != nullptr; one = one->ai_next) {
+    asio::ip::tcp::endpoint endpoint;
+    if (one->ai_addrlen > endpoint.capacity()) continue;
+    std::memcpy(endpoint.data(), one->ai_addr, one->ai_addrlen);
+    endpoint.resize(one->ai_addrlen);
+    const asio::ip::address address = endpoint.address();
+    if (std::find(addresses.begin(), addresses.end(), address) == addresses.end()) {
+      addresses.push_back(address);
+    }
+  }
+  freeaddrinfo(found);
+  if (addresses.empty()) return absl::UnavailableError("the name has no address");
+  return addresses;
+}
 
 asio::awaitable<Addresses> NameLookup::Find(std::string host) {
   co_return co_await AwaitCallback<Addresses>(

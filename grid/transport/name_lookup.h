@@ -38,6 +38,9 @@ class NameLookup {
   // Ends the call under way with kCancelled, soon after this call.
   void Cancel();
 
+  // The lookup itself, which blocks. Any thread.
+  static Addresses AskSystem(const std::string& host);
+
  private:
   boost::asio::io_context& io_;
   uint64_t asked_ = 0;

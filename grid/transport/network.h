@@ -6,6 +6,7 @@
 #include <atomic>
 #include <boost/asio/io_context.hpp>
 #include <chrono>
+#include <compare>
 #include <functional>
 #include <memory>
 #include <optional>
@@ -75,6 +76,8 @@ struct DialRequest {
   std::shared_ptr<DialCanceller> canceller = nullptr;  // null: can't be cancelled
   // Kept until the attempt no longer uses `io`.
   std::shared_ptr<void> keep = nullptr;
+  // Connects to this IP address instead of looking up the name in `host`. TLS still verifies `host`.
+  std::string address = {};
 };
 
 using DialResult = absl::StatusOr<std::unique_ptr<Transport>>;
@@ -178,6 +181,16 @@ class Listener {
   virtual uint16_t port() const = 0;  // the real one when the address said 0
 };
 
+// One result of a DNS lookup.
+struct DnsRecord {
+  std::string host;   // an IP address, or the target of an SRV record
+  uint16_t port = 0;  // SRV only
+
+  friend auto operator<=>(const DnsRecord&, const DnsRecord&) = default;  // NOLINT
+};
+enum class DnsType { kAddress, kSrv };  // A and AAAA, or SRV
+using DnsResult = absl::StatusOr<std::vector<DnsRecord>>;
+
 class Network {
  public:
   virtual ~Network() = default;
@@ -186,6 +199,12 @@ class Network {
   virtual absl::StatusOr<std::unique_ptr<Listener>> Listen(ListenRequest request) = 0;
   // When our own certificate expires; nothing without one. Any thread.
   virtual std::optional<WallTime> CertificateExpiry() { return std::nullopt; }
+  // Looks up `name`. Calls `done` once, on any thread, possibly inside this call or after the
+  // network was destroyed.
+  virtual void LookUp(const std::string& name, DnsType /*type*/,
+                      absl::AnyInvocable<void(DnsResult)> done) {
+    done(absl::UnimplementedError("this network can't look up " + name));
+  }
 };
 
 }  // namespace grid

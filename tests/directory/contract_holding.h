@@ -151,6 +151,32 @@ TEST_P(DirectoryContract, Selectors_MeanWholeSegments_AttributesAndExceptions) {
   EXPECT_EQ(Names(1, Selector::Under(Path::Root())), "r/p-q/1 r/p/1 r/p/2 r/pingers/1 rr/p/1");
 }
 
+TEST_P(DirectoryContract, LiftedEpochs_HoldForAllLaterRegistrations_AndChangeNoEarlierOne) {
+  Make();
+  Held before = Register(0, "r/k/a");
+  ASSERT_TRUE(before.ok());
+  const auto lift = [&](uint64_t floor) {
+    testing::Probe<absl::Status> lifted("LiftEpochs");
+    At(1).LiftEpochs(floor, milliseconds(0), lifted.Handler());
+    EXPECT_TRUE(world().RunUntil([&] { return lifted.done(); }, seconds(90)));
+    return lifted.value();
+  };
+  constexpr uint64_t kFloor = uint64_t{1} << 60;
+  ASSERT_TRUE(lift(kFloor).ok());
+  ASSERT_TRUE(lift(5).ok());
+  EXPECT_TRUE(absl::IsInvalidArgument(lift(UINT64_MAX)));
+  Held after = Register(2, "r/k/b");
+  ASSERT_TRUE(after.ok()) << after.status();
+  EXPECT_GT(after->epoch(), kFloor);
+  for (Held* held : {&before, &after}) {
+    ASSERT_TRUE(Update(**held, {{"k", "v"}}).ok());
+    const Entry entry = (*held)->entry();
+    EXPECT_EQ(Resolve(1, Only(entry.name.text()))->entries, std::vector{entry});
+    ASSERT_TRUE(Release(**held).ok());
+  }
+  EXPECT_EQ(Names(1, Under("r")), "");
+}
+
 }  // namespace grid
 
 #endif  // GRID_TESTS_DIRECTORY_CONTRACT_HOLDING_H_

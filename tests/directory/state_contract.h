@@ -36,7 +36,9 @@ inline void TestStateStore(StateStore& store) {
   EXPECT_EQ(refused.code(), absl::StatusCode::kFailedPrecondition);
   EXPECT_EQ(refused.message(),
             "r/k/a: the holder with epoch 5 has lost the name; a later one has epoch 9");
+  EXPECT_EQ(FenceOf(refused), std::nullopt);
   EXPECT_EQ(load("r/k/a", 8).status().code(), absl::StatusCode::kFailedPrecondition);
+  EXPECT_EQ(FenceOf(load("r/k/a", 8).status()), 9u);
   EXPECT_EQ(*load("r/k/a", 9), binary);
 }
 

@@ -192,6 +192,47 @@ TEST(EtcdSecurityTest, WrongPasswordIsAClearError_AndTheRightOneWorks) {
   EXPECT_FALSE(ReadyStatus({.endpoints = {etcd.url()}}).ok());
 }
 
+// The first endpoint stops passing bytes, and keeps its connections open.
+TEST(EtcdWatchTest, ASilentWatch_IsNoticedWithinTenSeconds_AndMovesToTheNextEndpoint) {
+  Etcd etcd;
+  testing::TcpProxy proxy({});
+  proxy.Forward(etcd.port());
+  asio::io_context io;
+  const auto watching =
+      *MakeEtcdDirectory({.endpoints = {"http://" + proxy.address(), etcd.url()}},
+                         {.io = &io, .member = "watcher", .client = true, .log = NullLog()});
+  const auto holding = *MakeEtcdDirectory({.endpoints = {etcd.url()}},
+                                          {.io = &io, .member = "http://a:1", .log = NullLog()});
+  const auto await = [&](auto& probe) {
+    return RunIo(
+        io, [&] { return probe.done(); }, seconds(60));
+  };
+  testing::Probe<absl::Status> ready("ready");
+  holding->WaitReady(seconds(50), ready.Handler());
+  ASSERT_TRUE(await(ready) && ready.value().ok());
+  Watcher watcher = *watching->Watch(Selector::Under(*Path::Parse("r")));
+  testing::Probe<absl::StatusOr<WatchEvent>> snapshot("snapshot"), next("next");
+  watcher.Next(snapshot.Handler());
+  ASSERT_TRUE(await(snapshot));
+  watcher.Next(next.Handler());
+  // etcd answers the requests for progress, so a watch without events is not silent.
+  EXPECT_FALSE(RunIo(
+      io, [&] { return next.done(); }, seconds(9)));
+
+  proxy.Stall();
+  testing::Probe<absl::StatusOr<Registration>> held("held");
+  holding->Register(N("r/k/a"), Holding::kExclusive, {}, seconds(50), held.Handler());
+  ASSERT_TRUE(await(held) && await(next));
+  EXPECT_EQ(next.value()->entries, std::vector{held.value()->entry()});
+  EXPECT_EQ(watching->Stats().watches_silent, 1u);
+  EXPECT_EQ(watching->Stats().watches_interrupted, 0u);
+  for (const auto* directory : {&watching, &holding}) {
+    testing::Probe<absl::Status> stopped("stopped");
+    (*directory)->Stop(stopped.Handler());
+    await(stopped);
+  }
+}
+
 TEST(EtcdLimitsTest, AnswersThatAreTooLarge_AreNamedAndCounted_AndConnectionsAreUsedAgain) {
   Etcd etcd;
   asio::io_context io;

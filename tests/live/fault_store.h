@@ -94,6 +94,8 @@ class FencedStore {
     down_.insert(holder);
     for (Record& record : records_) {
       if (record.epoch == 0) continue;
+      // Its token had expired before the fault, so it may have ended its session itself.
+      if (record.holder == holder && record.until <= at) record.resumed = at;
       const bool held = record.holder == holder && !record.free;
       const bool free = record.gap.has_value() && (record.free || record.until <= at);
       if (held || free) record.gap = Gap{.from = at, .fault = true};

@@ -166,11 +166,8 @@ class FaultTest : public ::testing::Test {
     const milliseconds slack(FromEnvironment("GRID_FAULT_SLACK_MS", kSlackMs));
     EXPECT_LE(InSeconds(Longest(store.after_faults())), InSeconds(Lease() + Margin() + slack));
     EXPECT_LE(InSeconds(Longest(store.after_ends())), InSeconds(Lease() + Margin() + slack));
-    // The lease is counted from when it was asked for, and the directory had that later. Of one
-    // that lost it by being slow, and was then killed, the store does not know which came first.
-    if (store.lost_without_fault() == 0) {
-      EXPECT_GE(InSeconds(store.least_margin()), InSeconds(Margin()));
-    }
+    // The lease is counted from when it was asked for, and the directory had that later.
+    EXPECT_GE(InSeconds(store.least_margin()), InSeconds(Margin()));
     EXPECT_FALSE(store.after_faults().empty());
     EXPECT_GT(store.terms(), kNames);
   }

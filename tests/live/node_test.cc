@@ -14,6 +14,7 @@
 #include <thread>
 #include <vector>
 
+#include "tests/live/free_port.h"
 #include "tests/live/own_address.h"
 
 namespace grid {
@@ -140,6 +141,48 @@ TEST_F(NodeTest, MembersMayStartOneAfterTheOther) {
   }
   EXPECT_EQ(Add(*nodes[1], "t/idlest/a")->value, 1);
   for (auto& node : nodes) EXPECT_TRUE(node->Stop().ok());
+}
+
+TEST_F(NodeTest, AClusterGrowsWithoutARestart_ByAListAndByOneAddress) {
+  NodeOptions first = Options(1), joining = Options(2);
+  first.members = joining.members = {};
+  Node one(first);
+  Furnish(one);
+  ASSERT_TRUE(one.Start().ok());
+  ASSERT_EQ(Add(one, "t/counter/1")->value, 1);
+
+  NodeOptions second = Options(0);
+  second.members = {members_[0], members_[1]};
+  second.allow_join = {"*"};
+  Node two(second);
+  auto started = std::async(std::launch::async, [&] { return two.Start(); });
+  EXPECT_TRUE(absl::IsInvalidArgument(one.SetMembers({"no host"})));
+  ASSERT_TRUE(one.SetMembers(second.members).ok());
+  ASSERT_TRUE(started.get().ok());
+  EXPECT_EQ(Add(two, "t/counter/1")->value, 2);
+
+  joining.join = members_[1];
+  EXPECT_THAT(Node(joining).Start().ToString(), HasSubstr("is not in that member's allow_join"));
+  joining.join = members_[0];
+  Node three(joining);
+  ASSERT_TRUE(three.Start().ok());
+  EXPECT_EQ(Add(three, "t/counter/1")->value, 3);
+  EXPECT_TRUE(absl::IsFailedPrecondition(three.SetMembers({})));
+}
+
+TEST_F(NodeTest, ASeedThatRespondsUnderAnotherName_NeedsNamedVoters) {
+  const uint16_t port = live::FreePort();
+  NodeOptions options = Options(0);
+  options.local = "127.0.0.1:" + std::to_string(port);
+  for (const char* prefix : {"", "dns://"}) {
+    options.members = {prefix + ("localhost:" + std::to_string(port))};
+    const absl::Status refused = Node(options).Start();
+    EXPECT_TRUE(absl::IsInvalidArgument(refused));
+    EXPECT_THAT(refused.ToString(), HasSubstr("name the voters in NodeOptions::voters"));
+  }
+  options.voters = {options.local};
+  options.lease = 1s;
+  EXPECT_TRUE(Node(options).Start().ok());
 }
 
 TEST_F(NodeTest, OneNodeIsAClusterToo) {

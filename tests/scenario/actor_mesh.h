@@ -1,5 +1,5 @@
-// ActorMesh: members on a mesh in memory, each with all that a Node has; node 0 serves the
-// directory, the others host the kinds r/demo, and r/virtual, whose actors calls start. And Demo,
+// ActorMesh: members on a mesh in memory, each with all that a Node has; the directory is the
+// default one, with an elected leader. All but node 0 host the kinds r/demo, and r/virtual, whose actors calls start. And Demo,
 // the actor that the tests start.
 #ifndef GRID_TESTS_SCENARIO_ACTOR_MESH_H_
 #define GRID_TESTS_SCENARIO_ACTOR_MESH_H_
@@ -92,7 +92,6 @@ class Demo final : public Actor {
 
 class ActorMesh : public ::testing::Test {
  protected:
-  // Node 0 serves the directory.
   void Make(testing::ClusterOptions options = {}) {
     if (options.nodes == 2) options.nodes = 4;
     options.setup = [this](int node, Manager& manager) { StartNode(node, manager); };
@@ -115,10 +114,7 @@ class ActorMesh : public ::testing::Test {
       if (host == node || clients_.contains(host)) continue;
       ASSERT_TRUE(manager.AddPeer(cluster_->name(host)).ok());
     }
-    NodeOptions options{.client = manager.is_client(),
-                        .directory = "hosted:" + cluster_->name(0),
-                        .actor_threads = 0,
-                        .actor_limits = limits_};
+    NodeOptions options{.client = manager.is_client(), .actor_threads = 0, .actor_limits = limits_};
     options.manager.clock = cluster_->shared_clock();
     options.manager.log = NullLog();
     options.manager.seed = 1000 + ++starts_;
@@ -142,7 +138,7 @@ class ActorMesh : public ::testing::Test {
   }
   KindTable Kinds(const Manager& manager) {
     KindTable table;
-    // Not node 0, without which there is no directory.
+    // Node 0 only calls.
     if (manager.is_client() || manager.local() == cluster_->name(0)) return table;
     const auto make = [this, member = manager.local()](
                           const StartArguments& start) -> absl::StatusOr<std::unique_ptr<Actor>> {

@@ -149,8 +149,8 @@ TEST_P(DirectorySuccessionTest, MemberOutsideOfTheList_KeepsItsNameWhenTheKeeper
   cluster.Drain();
 }
 
-// While the list is being changed, host by host: the hosts of one list go on among themselves.
-TEST_P(DirectorySuccessionTest, HostWithAnotherList_GetsNoPromise_IsToldWhy_AndLeadsClientsOn) {
+// While the list is being changed, host by host: all hosts elect one leader.
+TEST_P(DirectorySuccessionTest, HostWithAnotherList_TakesPart_SaysSo_AndLeadsClientsOn) {
   testing::Cluster cluster({.nodes = 4});
   ASSERT_TRUE(cluster.StartAll());
   std::vector<HostedDirectory> hosted;
@@ -171,12 +171,14 @@ TEST_P(DirectorySuccessionTest, HostWithAnotherList_GetsNoPromise_IsToldWhy_AndL
   hosted[0].directory->WaitReady(seconds(20), ready.Handler());
   ASSERT_TRUE(cluster.RunUntil([&] { return ready.done(); }, seconds(30)));
   EXPECT_TRUE(ready.value().ok()) << ready.value();
-  EXPECT_NE(
-      cluster.LogText().find("http://node1:9000 refused to vote: the member lists differ; restart "
-                             "the members one at a time with the same list. This voter has: "
-                             "http://node0:9000, http://node1:9000, http://node2:9000"),
-      std::string::npos)
+  // Until node9 has been silent for the length of a vote.
+  EXPECT_NE(cluster.LogText().find("a directory leader needs a majority of every list of voters: "
+                                   "http://node1:9000 has http://node0:9000, http://node1:9000, "
+                                   "http://node2:9000; http://node0:9000 has http://node0:9000, "
+                                   "http://node1:9000, http://node2:9000, http://node9:9000"),
+            std::string::npos)
       << cluster.LogText();
+  for (int node = 1; node < 3; ++node) EXPECT_EQ(hosted[node].server->Stats().sessions, 0u);
 
   auto client = ClientThatAsks(cluster, 0);
   ASSERT_TRUE(client.ok());

@@ -50,6 +50,10 @@ TEST_F(RowsTest, LeaderSingleton_OneAtATime_AndAnotherWhenItsNodeDies) {
     EXPECT_GT(next.epoch, leader.epoch);
     // Neither the name nor, if it was the same node, the patrol passes on before the lease has.
     EXPECT_GE(cluster().Now() - killed, seconds(10));
+    // The directory needs a majority of its voters.
+    ASSERT_TRUE(cluster().Start(node).ok());
+    PatrolFrom({node}, 1);
+    cluster().RunFor(seconds(5));
   }
 }
 

@@ -7,6 +7,7 @@
 #include <algorithm>
 #include <map>
 #include <memory>
+#include <numeric>
 #include <set>
 #include <string>
 #include <utility>
@@ -28,7 +29,8 @@ constexpr MessageType<int64_t, int64_t> kAdd{"simulation.add"};
 
 constexpr int kCounters = 8;
 constexpr int kLocks = 4;
-constexpr milliseconds kLease{5'000};
+// The drift that the manual allows: the rates 0.9 and 1.1 differ by just under a fifth.
+constexpr double kDrift = 0.2;
 constexpr milliseconds kDeadline{5'000};  // of an increment
 
 // What the test knows of a counter.
@@ -67,23 +69,25 @@ class Counter final : public Actor {
 class RandomRun {
  public:
   explicit RandomRun(uint64_t seed)
-      : simulation_({.nodes = 3 + static_cast<int>(seed % 7),
-                     .seed = seed,
-                     .node = {.lease = kLease},
-                     .kinds = [this] { return Kinds(); }}) {}
+      : dns_(seed % 4 == 0), sets_clocks_back_(seed % 3 == 0), simulation_(Options(seed)) {}
 
-  // Faults and calls for half a minute, and then what has to work again.
+  // Faults, operations and calls for a minute and a half, and then what has to work again.
   void Go() {
-    simulation_.RunFor(seconds(12));
-    for (int step = 0; step < 1'500 && !::testing::Test::HasFailure(); ++step) {
-      if (simulation_.random().OneIn(40)) simulation_.ChangeFaults();
-      for (int i = 0; i < 2; ++i) Increment();
-      if (simulation_.random().OneIn(4)) Contend();
-      simulation_.RunFor(milliseconds(20));
+    simulation_.RunFor(seconds(dns_ ? 20 : 2));
+    for (int step = 0; step < 900 && !::testing::Test::HasFailure(); ++step) {
+      if (simulation_.random().OneIn(25)) simulation_.ChangeFaults();
+      if (simulation_.random().OneIn(60)) Operate();
+      if (simulation_.random().OneIn(2)) Increment();
+      if (simulation_.random().OneIn(2)) Contend();
+      simulation_.RunFor(milliseconds(100));
+      ASSERT_LE(simulation_.Leaders().size(), 1u);
     }
     simulation_.Heal();
-    EXPECT_TRUE(simulation_.RunUntil([this] { return AllAnswer(); }, seconds(10)))
-        << "the directory does not answer";
+    EXPECT_TRUE(simulation_.RunUntil([this] { return AllAnswer(); }, seconds(15)))
+        << "the directory does not answer\n"
+        << LeadersByNode();
+    // A new leader may wait for a whole lease before the members can register again.
+    EXPECT_TRUE(simulation_.RunUntil([this] { return AllUp(); }, seconds(20)));
     held_.clear();
     simulation_.RunFor(kDeadline);  // no increment is under way any more
     for (int counter = 0; counter < kCounters; ++counter) CheckTotal(counter);
@@ -96,6 +100,36 @@ class RandomRun {
     uint64_t process;
     Registration registration;
   };
+
+  testing::SimulationOptions Options(uint64_t seed) {
+    testing::SimulationOptions options{
+        .nodes = 3 + static_cast<int>(seed % 5), .seed = seed, .drift = kDrift, .kinds = [this] {
+          return Kinds();
+        }};
+    if (dns_) {
+      options.node.members = {absl::StrCat("dns://", testing::Simulation::kDnsSeed)};
+      options.node.voters = {"node0:9000", "node1:9000", "node2:9000"};
+    }
+    return options;
+  }
+
+  // What an operator does, whatever the faults are. Lists differ by the last node at most, which is
+  // the limit for changes during partitions.
+  void Operate() {
+    testing::Random& random = simulation_.random();
+    const int last = simulation_.size() - 1;
+    const int node = AnyNode();
+    if (node < 0) return;
+    if (dns_ || last < 3 || random.OneIn(2)) {
+      simulation_.Stop(node);
+      if (sets_clocks_back_) simulation_.StepClock(node, -seconds(random.Between(1, 20)));
+      return simulation_.Start(node);
+    }
+    // The last node stays in one list, so that a restart of all others does not forget it.
+    std::vector<int> members(static_cast<size_t>(node == 0 ? last + 1 : last + random.OneIn(2)));
+    std::iota(members.begin(), members.end(), 0);
+    simulation_.SetMembers(node, members);
+  }
 
   KindTable Kinds() {
     KindTable kinds;
@@ -161,10 +195,29 @@ class RandomRun {
                 << lock.text() << " is held by " << other.node << " and " << node;
           }
           uint64_t& newest = newest_[lock];
-          EXPECT_GT(registered->epoch(), newest) << lock.text();
+          // Voters that restart with their clocks set back may issue smaller epochs. The counters
+          // must get past the fences of their state all the same.
+          EXPECT_TRUE(sets_clocks_back_ || registered->epoch() > newest) << lock.text();
           newest = std::max(newest, registered->epoch());
           held_.push_back({node, process, *std::move(registered)});
         });
+  }
+
+  std::string LeadersByNode() {
+    std::string text;
+    for (int node = 0; node < simulation_.size(); ++node) {
+      const internal::DirectoryReport report = simulation_.parts(node).ReportDirectory();
+      absl::StrAppend(&text, node, answered_.contains(node) ? "" : " (no answer)", " follows ",
+                      report.leader, " ", report.problem, "\n");
+    }
+    return text;
+  }
+
+  bool AllUp() {
+    const auto view = simulation_.members(0).View();
+    return std::count_if(view->members.begin(), view->members.end(), [](const Member& member) {
+             return member.state == MemberState::kUp;
+           }) == simulation_.size();
   }
 
   bool AllAnswer() {
@@ -198,6 +251,7 @@ class RandomRun {
     EXPECT_LE((*total)->value, account.asked) << name << " has counted some twice";
   }
 
+  const bool dns_, sets_clocks_back_;
   const std::shared_ptr<StateStore> store_ = MakeMemoryStateStore();
   std::map<std::string, Account> accounts_;
   std::map<Name, uint64_t> newest_;  // epoch
@@ -209,6 +263,151 @@ class RandomRun {
 TEST(SimulationTest, WhateverHappens_NothingIsHeldTwice_AndNothingIsLost) {
   for (const uint64_t seed : testing::Seeds(kSanitized ? 4 : 20)) {
     RandomRun run(seed);
+    EXPECT_NO_THROW(run.Go());
+    ASSERT_FALSE(::testing::Test::HasFailure())
+        << "again: GRID_SEEDS=" << seed << "-" << seed << "\n"
+        << run.story();
+  }
+}
+
+// One disturbance after the other, each of which leaves a healthy majority. Every member holds a name,
+// and must keep it unless it is disturbed itself.
+class HealthyRun {
+ public:
+  explicit HealthyRun(uint64_t seed)
+      : members_(FirstMembers(seed)),
+        simulation_({.nodes = kNodes, .seed = seed, .drift = kDrift, .members = members_}) {}
+
+  void Go() {
+    Settle();
+    for (int step = 0; step < 3 && !::testing::Test::HasFailure(); ++step) {
+      simulation_.RunFor(random().Between(Duration(0), Duration(seconds(3))));
+      switch (random().Below(5)) {
+        case 0:
+          Grow();
+          break;
+        case 1:
+          Shrink();
+          break;
+        case 2:
+          for (const int node : members_) Restart(node);
+          break;
+        default:
+          FailMinority();
+      }
+      Settle();
+    }
+  }
+  const std::string& story() const { return simulation_.story(); }
+
+ private:
+  static constexpr int kNodes = 6;
+
+  // One to five, so that a new member may sort first or last.
+  static std::vector<int> FirstMembers(uint64_t seed) {
+    std::vector<int> members(1 + seed % 5);
+    std::iota(members.begin(), members.end(), static_cast<int>(seed / 5 % 2));
+    return members;
+  }
+  testing::Random& random() { return simulation_.random(); }
+  void Pause() { simulation_.RunFor(random().Between(Duration(0), Duration(seconds(1)))); }
+
+  // Waits until every member has its name, and then checks the names that had to survive.
+  void Settle() {
+    for (const int node : members_) {
+      if (names_.contains(node)) continue;
+      const auto held = std::make_shared<std::optional<absl::StatusOr<Registration>>>();
+      simulation_.directory(node).Register(
+          *Name::Parse(absl::StrCat("sim/own/", node, "-", ++registered_)), Holding::kExclusive, {},
+          seconds(40), [held](absl::StatusOr<Registration> result) { *held = std::move(result); });
+      ASSERT_TRUE(simulation_.RunUntil([&] { return held->has_value(); }, seconds(60)));
+      ASSERT_TRUE((*held)->ok()) << node << ": " << (*held)->status();
+      names_[node] = std::move(***held);
+    }
+    simulation_.RunFor(seconds(12));
+    EXPECT_EQ(simulation_.Leaders().size(), 1u);
+    for (const auto& [node, name] : names_) {
+      EXPECT_TRUE(name.token().valid()) << node << ": " << name.token().why();
+    }
+  }
+
+  void Restart(int node) {
+    names_.erase(node);
+    simulation_.Stop(node);
+    if (random().OneIn(3)) simulation_.StepClock(node, -seconds(30));
+    Pause();
+    simulation_.Start(node);
+    const auto is_up = [&] {
+      return std::all_of(members_.begin(), members_.end(), [&](int observer) {
+        const auto view = simulation_.members(observer).View();
+        const Member* const member = view->Find(simulation_.cluster().name(node));
+        return member != nullptr && member->state == MemberState::kUp;
+      });
+    };
+    // The next one restarts as soon as this one is up.
+    for (int i = 0; i < 300 && !is_up(); ++i) simulation_.RunFor(milliseconds(100));
+    EXPECT_TRUE(is_up()) << node;
+  }
+
+  // Each as the manual says.
+  void Grow() {
+    std::vector<int> unused;
+    for (int node = 0; node < kNodes; ++node) {
+      if (std::count(members_.begin(), members_.end(), node) == 0) unused.push_back(node);
+    }
+    if (unused.empty()) return;
+    const int added = unused[random().Below(unused.size())];
+    members_.push_back(added);
+    simulation_.SetMembers(added, members_);
+    simulation_.Start(added);
+    Reload();
+  }
+  void Shrink() {
+    if (members_.size() == 1) return;
+    const int removed = members_[random().Below(members_.size())];
+    std::erase(members_, removed);
+    names_.erase(removed);
+    Reload();
+    simulation_.Stop(removed);
+  }
+  void Reload() {
+    for (const int node : members_) {
+      Pause();
+      simulation_.SetMembers(node, members_);
+    }
+    Pause();
+  }
+
+  // The leader and as many others as may fail crash, hang or are cut off at one moment.
+  void FailMinority() {
+    if (members_.size() < 3) return;
+    std::set<int> few = {simulation_.Leaders().at(0)};
+    while (few.size() < (members_.size() - 1) / 2)
+      few.insert(members_[random().Below(members_.size())]);
+    const uint64_t how = random().Below(3);
+    for (const int node : few) {
+      names_.erase(node);
+      if (how == 0) simulation_.Crash(node);
+      if (how == 1) simulation_.SetSuspended(node, true);
+      for (const int other : members_) {
+        if (how == 2 && !few.contains(other)) simulation_.SetCut(node, other, true);
+      }
+    }
+    simulation_.RunFor(random().Between(Duration(seconds(1)), Duration(seconds(30))));
+    simulation_.Heal();
+    // Those that were declared down learn of it, and lose what they would register before that.
+    simulation_.RunFor(seconds(15));
+  }
+
+  std::vector<int> members_;
+  testing::Simulation simulation_;
+  std::map<int, Registration> names_;
+  int registered_ = 0;
+};
+
+TEST(SimulationTest, HealthyHoldersKeepTheirNames) {
+  for (const uint64_t seed : testing::Seeds(kSanitized ? 4 : 20)) {
+    HealthyRun run(seed);
     EXPECT_NO_THROW(run.Go());
     ASSERT_FALSE(::testing::Test::HasFailure())
         << "again: GRID_SEEDS=" << seed << "-" << seed << "\n"

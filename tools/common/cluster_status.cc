@@ -89,6 +89,55 @@ Reach ReachOf(const MemberReports& told, const std::string& member) {
   return reach;
 }
 
+// The directory as the queried node sees it.
+internal::DirectoryReport DirectoryOf(const MemberReports& told) {
+  return told.members.empty() ? internal::DirectoryReport() : told.members.front().directory;
+}
+
+std::string QuotedList(const std::vector<std::string>& names) {
+  return absl::StrJoin(names, ", ", [](std::string* out, const std::string& name) {
+    out->append(internal::Quoted(name));
+  });
+}
+
+void AddDirectoryProblems(const MemberReports& told, std::vector<std::string>& problems) {
+  const internal::DirectoryReport queried = DirectoryOf(told);
+  if (!queried.voters.empty() && queried.leader.empty()) {
+    problems.emplace_back("the directory has no leader; it needs a majority of its voters");
+  }
+  for (const MemberReport& member : told.members) {
+    const internal::DirectoryReport& directory = member.directory;
+    const auto add = [&](const std::string& what) {
+      problems.push_back(absl::StrCat(internal::Quoted(member.member), " ", what));
+    };
+    if (!directory.problem.empty()) add("is blocked: " + internal::Quoted(directory.problem));
+    if (!directory.voters.empty() && directory.voters != queried.voters) {
+      add(absl::StrCat("has other voters: ", QuotedList(directory.voters),
+                       "; give all members the same lists"));
+    }
+    if (directory.watches_interrupted > 0) {
+      add(absl::StrCat("has ", directory.watches_interrupted,
+                       " watches that have lost the directory and see no changes"));
+    }
+  }
+}
+
+std::string DirectoryText(const MemberReports& told) {
+  const internal::DirectoryReport directory = DirectoryOf(told);
+  std::string text;
+  if (!directory.voters.empty()) {
+    text = absl::StrCat("directory leader: ",
+                        directory.leader.empty() ? "none" : internal::Quoted(directory.leader),
+                        "\nvoters: ", QuotedList(directory.voters), "\n");
+  }
+  for (const MemberReport& member : told.members) {
+    if (member.directory.watches_silent == 0) continue;
+    absl::StrAppend(&text, "silent etcd watches restarted by ", internal::Quoted(member.member),
+                    ": ", member.directory.watches_silent, "\n");
+  }
+  return text.empty() ? text : "\n" + text;
+}
+
 std::string Share(std::optional<double> part) {
   return part.has_value() ? absl::StrFormat("%.0f %%", *part * 100) : "-";
 }
@@ -129,6 +178,7 @@ std::vector<std::string> ProblemsOf(const ClusterReport& report, const MemberRep
     if (Metric(report, member, "memory").value_or(0) >= kMuch)
       add("is low on memory; see gridctl top");
   }
+  AddDirectoryProblems(told, problems);
   return problems;
 }
 
@@ -148,7 +198,7 @@ std::string ClusterStatusText(const ClusterReport& report, WallTime now,
                     Bytes(metric("bytes")), Number(metric("actors"))});
   }
   if (report.members.empty()) return "no members yet: the queried node is still joining\n";
-  std::string text = TextTable(rows);
+  std::string text = TextTable(rows) + DirectoryText(told);
   const std::vector<std::string> problems = ProblemsOf(report, told);
   if (!problems.empty()) text += "\n";
   for (const std::string& problem : problems) absl::StrAppend(&text, problem, "\n");
@@ -165,15 +215,23 @@ boost::json::object ClusterStatusJson(const ClusterReport& report, WallTime now,
     if (const MemberReport* const own = ToldBy(told, member.name)) {
       out["version"] = internal::Quoted(own->version);
       out["errors"] = FailedCalls(*own);
+      if (own->directory.watches_silent > 0) out["watches_silent"] = own->directory.watches_silent;
     }
     const Reach reach = ReachOf(told, member.name);
     if (reach.round_trip.count() > 0) out["round_trip_us"] = reach.round_trip.count();
   }
   boost::json::array problems;
   for (const std::string& problem : ProblemsOf(report, told)) problems.emplace_back(problem);
-  return {{"majority", report.majority},
-          {"members", std::move(members)},
-          {"problems", std::move(problems)}};
+  boost::json::object status{{"majority", report.majority},
+                             {"members", std::move(members)},
+                             {"problems", std::move(problems)}};
+  if (const internal::DirectoryReport directory = DirectoryOf(told); !directory.voters.empty()) {
+    boost::json::array voters;
+    for (const std::string& voter : directory.voters) voters.emplace_back(internal::Quoted(voter));
+    status["voters"] = std::move(voters);
+    if (!directory.leader.empty()) status["leader"] = internal::Quoted(directory.leader);
+  }
+  return status;
 }
 
 }  // namespace grid::tools

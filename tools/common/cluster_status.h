@@ -28,7 +28,7 @@ std::vector<std::string> ProblemsOf(const internal::ClusterReport& report,
 std::string ClusterStatusText(const internal::ClusterReport& report, WallTime now,
                               const internal::MemberReports& told = {});
 // {"members": as MembersToJson has them, with "up_seconds", "version", "round_trip_us" and
-// "errors" where they are known; "problems": [...]}
+// "errors" where they are known; "problems": [...]; "leader" and "voters" of a hosted directory}
 boost::json::object ClusterStatusJson(const internal::ClusterReport& report, WallTime now,
                                       const internal::MemberReports& told = {});
 

@@ -54,7 +54,7 @@ void AddStatus(CLI::App& app, Command* chosen) {
                     "repeat at this interval, such as 2s, until interrupted");
   AddJsonFlag(*command, &flags->json,
               "print a JSON object: majority, members (as `gridctl members` has them, with "
-              "up_seconds, version, round_trip_us, errors), problems");
+              "up_seconds, version, round_trip_us, errors), problems, leader, voters");
   command->callback([=] {
     *chosen = [flags] {
       return WithClient(flags->client, [&](Client& client) { return RunStatus(client, *flags); });

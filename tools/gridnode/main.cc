@@ -109,7 +109,7 @@ int Run(int argc, char** argv) {
   auto listening = ListenForAdmins(flags, *log);
   status = listening.ok() ? NameFlags(node.Start()) : listening.status();
   if (!status.ok()) return Fail(status);
-  Reloader reloader(argc, argv, flags, node.manager(), *log);
+  Reloader reloader(argc, argv, flags, node, *log);
   const Operations operations(node, *log, *admin_tokens);
   status = operations.Serve(reloader);
   if (!status.ok()) {

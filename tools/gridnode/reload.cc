@@ -9,28 +9,13 @@
 
 #include "absl/strings/str_cat.h"
 #include "grid/base/host_url.h"
-#include "grid/internal/node/directory_choice.h"
+#include "tools/common/node_flags.h"
 
 namespace grid::tools {
 namespace {
 
 // Applied at once. What else has changed waits for the next start.
-constexpr std::string_view kAtOnce[] = {"--peer", "--log-level", "--config"};
-
-// From so many members on any of them can keep the names, and those that run agree on it without
-// the ones that come later.
-constexpr size_t kMovingHosts = 3;
-
-// The hosts of the hosted directory, the first one first; empty: there is none.
-std::vector<std::string> HostsOfNames(const Manager& manager, const NodeOptions& options) {
-  const absl::StatusOr<internal::DirectoryChoice> choice = internal::ChooseDirectory(options);
-  if (!choice.ok() || choice->kind != internal::DirectoryChoice::Kind::kHosted) return {};
-  std::vector<std::string> members = manager.Peers();
-  members.push_back(manager.local());
-  absl::StatusOr<std::vector<std::string>> hosts =
-      internal::DirectoryHosts(std::move(members), choice->host);
-  return hosts.ok() ? *std::move(hosts) : std::vector<std::string>();
-}
+constexpr std::string_view kAtOnce[] = {"--peer", "--voter", "--log-level", "--config"};
 
 std::set<std::string> PeersOf(const Flags& flags) {
   std::set<std::string> peers;
@@ -40,14 +25,14 @@ std::set<std::string> PeersOf(const Flags& flags) {
 
 }  // namespace
 
-Reloader::Reloader(int argc, char** argv, Flags flags, Manager& manager, LeveledLog& log)
+Reloader::Reloader(int argc, char** argv, Flags flags, Node& node, LeveledLog& log)
     : argc_(argc),
       argv_(argv),
       flags_(std::move(flags)),
-      manager_(manager),
+      node_(node),
       log_(log),
-      hosts_(HostsOfNames(manager_, flags_.node)),
-      peers_(PeersOf(flags_)) {}
+      peers_(PeersOf(flags_)),
+      voters_(flags_.node.voters) {}
 
 absl::StatusOr<Operated> Reloader::Reload(const std::string& cause) {
   std::lock_guard lock(mutex_);
@@ -61,7 +46,7 @@ absl::StatusOr<Operated> Reloader::Reload(const std::string& cause) {
   }
   log_.SetLevel(fresh.log_level);
   std::vector<Remark> remarks;
-  ApplyPeers(PeersOf(fresh), &remarks);
+  ApplyPeers(fresh, &remarks);
   TellWhatWaits(fresh, &remarks);
   remarks.push_back({LogLevel::kInfo, "settings reloaded"});
   Operated done;
@@ -72,36 +57,25 @@ absl::StatusOr<Operated> Reloader::Reload(const std::string& cause) {
   return done;
 }
 
-void Reloader::ApplyPeers(const std::set<std::string>& peers, std::vector<Remark>* remarks) {
-  const bool by_order = flags_.node.directory == "hosted" && hosts_.size() < kMovingHosts;
-  const auto warn = [remarks](const std::string& peer, absl::string_view why) {
-    remarks->push_back({LogLevel::kWarning, absl::StrCat("--peer ", peer, ": ", why)});
-  };
-  constexpr char kWaits[] = "would change the directory leader; restart the node to apply it";
-  for (const std::string& peer : std::set(peers_)) {
-    if (peers.contains(peer)) continue;
-    if (!hosts_.empty() && peer == hosts_.front()) {
-      warn(peer, kWaits);
-      continue;
-    }
-    (void)manager_.RemovePeer(peer);
-    peers_.erase(peer);
-    remarks->push_back({LogLevel::kInfo, peer + " is no longer a peer"});
+void Reloader::ApplyPeers(const Flags& fresh, std::vector<Remark>* remarks) {
+  const std::set<std::string> peers = PeersOf(fresh);
+  if (peers == peers_ && fresh.node.voters == voters_) return;
+  const absl::Status set = NameFlags(node_.SetMembers(fresh.node.members, fresh.node.voters));
+  if (!set.ok()) {
+    remarks->push_back({LogLevel::kWarning,
+                        absl::StrCat("the peers and voters have not changed: ", set.message())});
+    return;
+  }
+  for (const std::string& peer : peers_) {
+    if (!peers.contains(peer)) remarks->push_back({LogLevel::kInfo, peer + " is no longer a peer"});
   }
   for (const std::string& peer : peers) {
-    if (!peers_.contains(peer) && by_order && peer < hosts_.front()) {
-      warn(peer, kWaits);
-      continue;
-    }
-    const absl::Status added = manager_.AddPeer(peer);
-    if (!added.ok() && !absl::IsAlreadyExists(added)) {
-      warn(peer, added.message());
-      continue;
-    }
-    if (peers_.insert(peer).second || added.ok()) {
-      remarks->push_back({LogLevel::kInfo, peer + " is a peer now"});
-    }
+    if (!peers_.contains(peer)) remarks->push_back({LogLevel::kInfo, peer + " is a peer now"});
   }
+  if (fresh.node.voters != voters_)
+    remarks->push_back({LogLevel::kInfo, "the voters have changed"});
+  peers_ = peers;
+  voters_ = fresh.node.voters;
 }
 
 void Reloader::TellWhatWaits(const Flags& fresh, std::vector<Remark>* remarks) const {

@@ -1,7 +1,7 @@
 // Reloader: what SIGHUP and `gridctl reload` do: reads the command line's files anew and applies what
-// can change while the node runs, its peers and the level of its log. Tokens and certificates need neither.
+// can change while the node runs, its peers, its voters and the level of its log. Tokens and certificates need neither.
 //
-//   Reloader reloader(argc, argv, flags, manager, log);
+//   Reloader reloader(argc, argv, flags, node, log);
 //   WaitForStop([&] { (void)reloader.Reload("SIGHUP"); });
 #ifndef GRID_TOOLS_GRIDNODE_RELOAD_H_
 #define GRID_TOOLS_GRIDNODE_RELOAD_H_
@@ -12,7 +12,7 @@
 #include <vector>
 
 #include "absl/status/statusor.h"
-#include "grid/manager.h"
+#include "grid/node.h"
 #include "tools/common/operation.h"
 #include "tools/gridnode/flags.h"
 #include "tools/gridnode/leveled_log.h"
@@ -22,7 +22,7 @@ namespace grid::tools {
 class Reloader {
  public:
   // All but `flags` must outlive it.
-  Reloader(int argc, char** argv, Flags flags, Manager& manager, LeveledLog& log);
+  Reloader(int argc, char** argv, Flags flags, Node& node, LeveledLog& log);
 
   // Returns what has changed and what waits for the next start, and logs it behind `cause`. Where the
   // new settings are wrong, nothing changes: kFailedPrecondition. Blocks; any thread.
@@ -34,19 +34,19 @@ class Reloader {
     std::string text;
   };
 
-  void ApplyPeers(const std::set<std::string>& peers, std::vector<Remark>* remarks);
+  void ApplyPeers(const Flags& fresh, std::vector<Remark>* remarks);
   void TellWhatWaits(const Flags& fresh, std::vector<Remark>* remarks) const;
 
   const int argc_;
   char** const argv_;
   const Flags flags_;  // of the start
-  Manager& manager_;
+  Node& node_;
   LeveledLog& log_;
-  const std::vector<std::string> hosts_;  // of the names; empty: they are kept elsewhere
 
   std::mutex mutex_;  // one reload at a time
   // Those of the settings. The manager also has the members that were taken in by gossip.
   std::set<std::string> peers_;
+  std::vector<std::string> voters_;
 };
 
 }  // namespace grid::tools

@@ -54,7 +54,11 @@ void DirectoryCore::Start() {
                                self->random_, guarded(&DirectoryCore::Renew));
     self->lapse_timer_.emplace(self->io_, *self->options_.clock,
                                guarded(&DirectoryCore::OnLapseTimer));
-    self->NewIncarnation();
+    self->incarnation_ = NewIncarnation(*self->options_.clock, self->random_);
+    self->backend_->OnFound([core = self.get()] {
+      core->Renew();
+      core->WakeAll();
+    });
     self->Renew();
   });
 }
@@ -80,10 +84,6 @@ void DirectoryCore::Log(LogLevel level, std::string_view what) const {
 
 // --- The session ---
 
-void DirectoryCore::NewIncarnation() {
-  incarnation_ = std::max(incarnation_ + 1, internal::NewIncarnation(*options_.clock, random_));
-}
-
 void DirectoryCore::SetUp(bool up) {
   up_ = up;
   stats_[&DirectoryStats::ready] = up ? 1 : 0;
@@ -101,19 +101,23 @@ void DirectoryCore::Renew() {
   renewing_ = true;
   renew_again_ = false;
   renew_timer_->Clear();
-  // The table only counts: a name that it has yet to remove must not pass for a missing claim.
-  const LeaseCall call{.member = options_.member,
-                       .incarnation = incarnation_,
-                       .seen_epoch = seen_epoch_,
-                       .holds = holds_.size() + (AllClaimed() ? 0 : deregistering_)};
-  backend_->Renew(call, std::min(options_.attempt, options_.renew),
-                  [self = shared_from_this(), incarnation = incarnation_,
-                   asked = LeaseNow()](absl::StatusOr<LeaseGrant> grant) {
-                    self->OnRenewed(incarnation, asked, std::move(grant));
+  backend_->Renew(NextLeaseCall(), std::min(options_.attempt, options_.renew),
+                  [self = shared_from_this(), incarnation = incarnation_, asked = LeaseNow(),
+                   all_claimed = AllClaimed()](absl::StatusOr<LeaseGrant> grant) {
+                    self->OnRenewed(incarnation, asked, all_claimed, std::move(grant));
                   });
 }
 
-void DirectoryCore::OnRenewed(uint64_t incarnation, TimePoint asked,
+LeaseCall DirectoryCore::NextLeaseCall() const {
+  // The table only counts: a name that it has yet to remove must not pass for a missing claim.
+  return {.member = options_.member,
+          .incarnation = incarnation_,
+          .seen_epoch = seen_epoch_,
+          .holds = holds_.size() + (AllClaimed() ? 0 : deregistering_),
+          .replaces = granted_ == incarnation_ ? 0 : granted_};
+}
+
+void DirectoryCore::OnRenewed(uint64_t incarnation, TimePoint asked, bool all_claimed,
                               absl::StatusOr<LeaseGrant> grant) {
   renewing_ = false;
   if (stopped_) return;
@@ -123,12 +127,18 @@ void DirectoryCore::OnRenewed(uint64_t incarnation, TimePoint asked,
     grant =
         absl::DeadlineExceededError("the directory's response arrived after the lease had expired");
   }
+  if (grant.ok()) granted_ = incarnation_;
+  if (grant.ok() && !up_ && grant->earlier > incarnation_) {
+    // The clock was set back. Other members would take this incarnation for an old one.
+    incarnation_ = IncarnationAfter(grant->earlier);
+    return Renew();
+  }
   if (grant.ok()) {
     ++stats_[&DirectoryStats::renewals];
     failure_told_ = false;
     renew_timer_->Succeeded();
     renew_timer_->Set(InLoopTime(asked + options_.renew));
-    OnGranted(until, grant->fresh);
+    OnGranted(until, *grant, all_claimed);
     if (renew_again_) Renew();
     return;
   }
@@ -142,7 +152,7 @@ void DirectoryCore::OnRenewed(uint64_t incarnation, TimePoint asked,
                                          why.ToString()));
   }
   if (!up_) why_down_ = why;
-  // While names can still be saved the pauses stay short: each attempt asks only one of the hosts.
+  // While names can still be saved the pauses stay short.
   renew_timer_->SetAfterFailure(up_ ? Now() + Duration(options_.renew) / 10 : TimePoint::max());
   if (absl::IsAborted(why)) {
     Lapse(why);
@@ -158,31 +168,35 @@ void DirectoryCore::OnRenewed(uint64_t incarnation, TimePoint asked,
   }
 }
 
-void DirectoryCore::OnGranted(TimePoint until, bool fresh) {
+void DirectoryCore::OnGranted(TimePoint until, const LeaseGrant& grant, bool all_claimed) {
   // What has run out meanwhile was not seen by the timer yet.
   if (up_ && LeaseNow() >= until_) {
     return Lapse(absl::DeadlineExceededError("the lease has expired"));
   }
-  if (fresh) {
+  // A table that is being filled says `fresh` until it has everything. Those claims go on.
+  const bool goes_on = !all_claimed && grant.table != 0 && grant.table == table_;
+  table_ = grant.table;
+  if (grant.fresh && !goes_on) {
     if (!holds_.empty())
       Log(LogLevel::kInfo, "the directory restarted or has a new leader; re-registering names");
     for (const auto& hold : holds_) hold->Detach();
   }
   SetUp(true);
   until_ = until;
+  Reregistration::Holds unclaimed;
   for (const auto& hold : holds_) {
     if (hold->attached() && !hold->Extend(until)) {
       return Lapse(absl::DeadlineExceededError("the lease has expired"));
     }
+    if (hold->attached()) continue;
+    if (grant.reserved) hold->Extend(until);  // if that is too late, the lapse timer ends it
+    unclaimed.push_back(hold);
   }
-  for (const auto& hold : holds_) hold->Claim();
+  claims_.Start(std::move(unclaimed));
+  // The last claim was answered during this renewal, so the table does not know yet that it was.
+  renew_again_ |= grant.fresh && goes_on && AllClaimed();
   SetLapseTimer();
   WakeAll();
-}
-
-bool DirectoryCore::AllClaimed() const {
-  return std::all_of(holds_.begin(), holds_.end(),
-                     [](const auto& hold) { return hold->attached(); });
 }
 
 void DirectoryCore::OnClaimed() {
@@ -221,7 +235,7 @@ void DirectoryCore::EndSession(const absl::Status& why) {
                                        why.message()));
   SetUp(false);
   why_down_ = absl::UnavailableError(why.message());
-  NewIncarnation();
+  ++incarnation_;
   LoseAll(why);
 }
 
@@ -237,13 +251,17 @@ void DirectoryCore::Renounce(uint64_t incarnation, const std::string& why) {
 }
 
 void DirectoryCore::LoseAll(const absl::Status& why) {
+  claims_.Start({});
   const auto holds = holds_;
   stats_[&DirectoryStats::lost] += holds.size();
   for (const auto& hold : holds) hold->Lose(why);
 }
 
 void DirectoryCore::Forget(HeldRegistration* hold) {
-  if (holds_.erase(hold->shared_from_this()) > 0) --stats_[&DirectoryStats::registrations];
+  if (holds_.erase(hold->shared_from_this()) == 0) return;
+  --stats_[&DirectoryStats::registrations];
+  system_names_ -= hold->system();
+  detached_ -= !hold->attached();
 }
 
 void DirectoryCore::Forget(DirectoryWatch* watch) {

@@ -12,7 +12,8 @@
 //      +-- new incarnation, tokens lost <-- until has passed, or the backend says it is gone
 //
 // If the backend does not know a session that it granted before (LeaseGrant::fresh), it was
-// restarted: every registration is claimed, and only then its token extended.
+// restarted, and every registration is claimed. Until then its token is extended only by grants
+// that say LeaseGrant::reserved.
 //
 // Belongs to the directory's thread, unless a function says otherwise.
 #ifndef GRID_GRID_DIRECTORY_INTERNAL_DIRECTORY_CORE_H_
@@ -37,6 +38,7 @@
 #include "grid/directory/directory_backend.h"
 #include "grid/directory/directory_options.h"
 #include "grid/directory/internal/io_gate.h"
+#include "grid/directory/internal/reregistration.h"
 #include "grid/directory/internal/retry_loop.h"
 #include "grid/directory/internal/retry_timer.h"
 
@@ -101,8 +103,12 @@ class DirectoryCore final : public std::enable_shared_from_this<DirectoryCore> {
   void Forget(HeldRegistration* hold);
   void Forget(DirectoryWatch* watch);
   void Forget(RetryLoop* loop);
-  // A registration was claimed, or lost.
+  // Counts registrations that the table lacks and that are not lost.
+  void CountDetached(int64_t change) { detached_ += change; }
+  // A batch of claims has ended.
   void OnClaimed();
+  // The call that renews the session.
+  LeaseCall NextLeaseCall() const;
   // Removes a registration of this session, however long it takes; `epoch` 0: what a Register that
   // was given up may have left in the directory.
   void Deregister(
@@ -127,8 +133,10 @@ class DirectoryCore final : public std::enable_shared_from_this<DirectoryCore> {
 
   // The clock for leases: for until_, and for the tokens of registrations.
   TimePoint LeaseNow() const { return options_.clock->LeaseNow(); }
-  void OnRenewed(uint64_t incarnation, TimePoint asked, absl::StatusOr<LeaseGrant> grant);
-  void OnGranted(TimePoint until, bool fresh);
+  // `all_claimed`: AllClaimed() at the time of the request.
+  void OnRenewed(uint64_t incarnation, TimePoint asked, bool all_claimed,
+                 absl::StatusOr<LeaseGrant> grant);
+  void OnGranted(TimePoint until, const LeaseGrant& grant, bool all_claimed);
   void SetUp(bool up);
   // Ends the session on our side, and begins another incarnation.
   void EndSession(const absl::Status& why);
@@ -137,10 +145,9 @@ class DirectoryCore final : public std::enable_shared_from_this<DirectoryCore> {
   void LoseAll(const absl::Status& why);
   // Converts a time of LeaseNow for timers, which stand still while the machine is suspended.
   TimePoint InLoopTime(TimePoint lease_time) const { return Now() + (lease_time - LeaseNow()); }
-  bool AllClaimed() const;
+  bool AllClaimed() const { return detached_ == 0; }
   void SetLapseTimer();
   void OnLapseTimer();
-  void NewIncarnation();
 
   const DirectoryOptions options_;
   asio::io_context& io_;
@@ -152,6 +159,11 @@ class DirectoryCore final : public std::enable_shared_from_this<DirectoryCore> {
   bool stopped_ = false;
   std::vector<Completion<absl::Status>> stopping_;  // of Stop
   uint64_t incarnation_ = 0;
+  uint64_t granted_ = 0;  // the last incarnation that had a session
+  uint64_t table_ = 0;    // LeaseGrant::table of the last grant
+  int64_t detached_ = 0;
+  size_t system_names_ = 0;  // among the registrations
+  Reregistration claims_{*this};
   size_t deregistering_ = 0;  // Deregisters that have not been answered
   uint64_t last_request_ = 0;
   uint64_t seen_epoch_ = 0;

@@ -59,9 +59,12 @@ struct DirectoryCore::RegisterOperation {
 void DirectoryCore::Register(RegisterCall call, TimePoint deadline, Cancellation& cancellation,
                              Completion<absl::StatusOr<Registration>> completion) {
   absl::Status refused = CheckAttributes(call.attributes);
+  const bool system = call.name.realm() == kSystemRealm;
+  const size_t counted = stats_[&DirectoryStats::registrations] + 1 -
+                         std::min(system_names_ + system, kFreeSystemNames);
   if (options_.client) {
     refused = absl::FailedPreconditionError("a client of the directory can't hold names");
-  } else if (stats_[&DirectoryStats::registrations] >= options_.limits.max_registrations) {
+  } else if (counted > options_.limits.max_registrations) {
     ++stats_[&DirectoryStats::registration_limit];
     refused = absl::ResourceExhaustedError(
         absl::StrCat("too many registrations: the limit max_registrations is ",
@@ -69,6 +72,7 @@ void DirectoryCore::Register(RegisterCall call, TimePoint deadline, Cancellation
   }
   if (!refused.ok()) return completion.Complete(&io_, std::move(refused));
   ++stats_[&DirectoryStats::registrations];
+  system_names_ += system;
   call.request = ++last_request_;
   const auto operation = std::make_shared<RegisterOperation>(
       RegisterOperation{.call = std::move(call), .completion = std::move(completion)});
@@ -132,6 +136,7 @@ void DirectoryCore::FinishRegister(RegisterOperation& operation, absl::Status st
   }
   if (!status.ok()) {
     --stats_[&DirectoryStats::registrations];
+    system_names_ -= call.name.realm() == kSystemRealm;
     if (operation.unanswered && call.incarnation == incarnation_)
       Deregister(call.name, 0, call.request);
     return operation.completion.Complete(&io_, std::move(status));

@@ -29,11 +29,13 @@ std::optional<WatchEvent> DirectoryWatch::Take() {
 void DirectoryWatch::OnEnded() {
   retry_.reset();
   subscription_.reset();
+  SetInterrupted(false);
   core_->Forget(this);
 }
 
 void DirectoryWatch::OnAll(std::vector<Entry> entries) {
   retry_->Succeeded();
+  SetInterrupted(false);
   if (view_.filled()) ++core_->stats()[&DirectoryStats::resubscribed];
   for (const Entry& entry : entries) core_->SawEpoch(entry.epoch);
   view_.Reset(std::move(entries));
@@ -56,7 +58,14 @@ void DirectoryWatch::OnEnd(absl::Status why) {
   if (!why.ok() && !MayPass(why)) return End(std::move(why));
   core_->Log(LogLevel::kDebug, absl::StrCat("restarting the watch of ", view_.selector().ToString(),
                                             ": ", why.message()));
+  SetInterrupted(true);
   retry_->SetAfterFailure();
+}
+
+void DirectoryWatch::SetInterrupted(bool interrupted) {
+  if (std::exchange(interrupted_, interrupted) == interrupted) return;
+  const auto count = core_->stats()[&DirectoryStats::watches_interrupted];
+  interrupted ? ++count : --count;
 }
 
 }  // namespace grid::internal

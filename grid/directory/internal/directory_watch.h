@@ -30,9 +30,11 @@ class DirectoryWatch final : public EventWatch<WatchEvent>, public SubscriptionS
   std::optional<WatchEvent> Take() override;
   void OnEnded() override;
   void Subscribe();
+  void SetInterrupted(bool interrupted);
 
   const std::shared_ptr<DirectoryCore> core_;
   WatchView view_;
+  bool interrupted_ = false;
   // From Start to the end.
   std::optional<RetryTimer> retry_;
   std::unique_ptr<Subscription> subscription_;

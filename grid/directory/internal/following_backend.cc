@@ -1,13 +1,21 @@
 #include "grid/directory/internal/following_backend.h"
 
 #include <algorithm>
-#include <optional>
+#include <chrono>
 #include <utility>
 
+#include "absl/strings/match.h"
+#include "grid/directory/internal/election.h"
 #include "grid/directory/internal/registry_host.h"
 
 namespace grid::internal {
 namespace {
+
+// The search is quick for as long as a failover takes, and slow during a longer outage.
+constexpr std::chrono::seconds kQuickSearch{10};
+constexpr std::chrono::milliseconds kQuickProbes{50};
+constexpr std::chrono::milliseconds kSlowProbes{500};
+constexpr std::chrono::seconds kProbeTimeout{2};
 
 absl::Status Moved() { return absl::UnavailableError("the directory leader has changed"); }
 
@@ -27,16 +35,14 @@ class FollowingBackend::Following final : public Subscription, public Subscripti
   }
   ~Following() override { owner_.subscriptions_.erase(this); }
 
-  void Start(const Selector& selector) { inner_ = owner_.asked().Subscribe(selector, *this); }
+  void Start(const Selector& selector) { inner_ = owner_.current_->Subscribe(selector, *this); }
 
   void OnAll(std::vector<Entry> entries) override { sink_.OnAll(std::move(entries)); }
   void OnPut(Entry entry) override { sink_.OnPut(std::move(entry)); }
   void OnRemove(const Name& name, uint64_t epoch) override { sink_.OnRemove(name, epoch); }
   void OnEnd(absl::Status why) override {
     owner_.subscriptions_.erase(this);
-    owner_.MoveOn(why);
-    if (owner_.IsNoHost(why)) why = Moved();
-    sink_.OnEnd(std::move(why));  // may destroy this
+    sink_.OnEnd(owner_.OnFailure(std::move(why), false));  // may destroy this
   }
 
  private:
@@ -45,65 +51,139 @@ class FollowingBackend::Following final : public Subscription, public Subscripti
   std::unique_ptr<Subscription> inner_;
 };
 
-size_t FollowingBackend::Find(const std::string& host) {
-  const auto known =
-      std::find_if(hosts_.begin(), hosts_.end(), [&](const Host& one) { return one.name == host; });
-  const size_t place = static_cast<size_t>(known - hosts_.begin());
-  if (known != hosts_.end() || connect_ == nullptr) return place;
-  auto backend = connect_(host);
-  if (backend != nullptr) hosts_.push_back({.name = host, .backend = std::move(backend)});
-  return place;
+FollowingBackend::FollowingBackend(boost::asio::io_context& io, std::shared_ptr<Clock> clock,
+                                   Voters voters, Connect connect)
+    : io_(io), clock_(std::move(clock)), voters_(std::move(voters)), connect_(std::move(connect)) {
+  // Without a voter the requests fail, which begins the search.
+  if (const std::vector<std::string> known = voters_(); !known.empty()) current_host_ = known[0];
+  current_ = &BackendOf(current_host_);
 }
 
-// One that is of an earlier release may serve no directory, though others know it as a host.
-bool FollowingBackend::IsNoHost(const absl::Status& why) const {
-  return absl::IsUnimplemented(why) && hosts_.size() > 1;
+DirectoryBackend& FollowingBackend::BackendOf(const std::string& host) {
+  if (const auto found = backends_.find(host); found != backends_.end()) return *found->second;
+  std::unique_ptr<DirectoryBackend> backend = connect_(host);
+  std::lock_guard lock(mutex_);
+  if (closed_) backend->Close();
+  return *backends_.emplace(host, std::move(backend)).first->second;
 }
 
-void FollowingBackend::MoveOn(const absl::Status& why, bool hangs) {
-  std::optional<std::string> keeper = KeeperOf(why);
-  if (IsNoHost(why) || (hangs && absl::IsDeadlineExceeded(why))) keeper.emplace();
-  if (!keeper.has_value()) return;
-  const size_t known = keeper->empty() ? hosts_.size() : Find(*keeper);
-  asked_ = known < hosts_.size() && known != asked_ ? known : (asked_ + 1) % hosts_.size();
-  ++moves_;
-  while (!subscriptions_.empty()) (*subscriptions_.begin())->OnEnd(Moved());
+void FollowingBackend::Close() {
+  std::lock_guard lock(mutex_);
+  closed_ = true;
+  for (const auto& [host, backend] : backends_) backend->Close();
 }
 
-template <typename Function>
-auto FollowingBackend::Follow(Function done, bool hangs) {
-  return [this, moves = moves_, hangs, done = std::move(done)](auto answer) mutable {
-    const absl::Status why = StatusIn(answer);
-    if (moves != moves_) {
-      answer = Moved();
-    } else {
-      MoveOn(why, hangs);
-      if (IsNoHost(why)) answer = Moved();
+// --- Finding the leader ---
+
+absl::Status FollowingBackend::OnFailure(absl::Status why, bool hangs) {
+  const std::optional<std::string> hint = LeaderHint(why);
+  // A voter of an earlier release may serve no directory.
+  const bool no_server = absl::IsUnimplemented(why) && voters_().size() + hints_.size() > 1;
+  if (!hint.has_value() && !no_server && !(hangs && absl::IsDeadlineExceeded(why))) return why;
+  AddHint(hint.value_or(""));
+  if (!lost_.has_value()) {
+    lost_ = clock_->Now();
+    if (!timer_.has_value()) timer_.emplace(io_, *clock_, [this] { Search(); });
+    timer_->Set(std::max(*lost_, next_search_));
+  }
+  if (current_host_.empty())
+    return absl::UnavailableError("the directory's voters are not known yet");
+  return no_server ? absl::UnavailableError(why.message()) : why;
+}
+
+void FollowingBackend::AddHint(const std::string& host) {
+  if (host.empty() || std::find(hints_.begin(), hints_.end(), host) != hints_.end()) return;
+  hints_.push_back(host);
+  if (hints_.size() > kMaxVoters) hints_.pop_front();
+}
+
+void FollowingBackend::Search() {
+  const TimePoint now = clock_->Now();
+  timer_->Set(now + (now - *lost_ < kQuickSearch ? kQuickProbes : kSlowProbes));
+  const std::vector<std::string> voters = voters_();
+  std::set<std::string> hosts(voters.begin(), voters.end());
+  hosts.insert(hints_.begin(), hints_.end());
+  {
+    std::lock_guard lock(mutex_);
+    std::erase_if(backends_, [&](const auto& entry) {
+      const std::string& host = entry.first;
+      return host != current_host_ && !hosts.contains(host) && !probing_.contains(host);
+    });
+  }
+  for (const std::string& host : hosts) Probe(host);
+}
+
+// Only the leader responds to a lookup, also to one of no names. Other hosts name the leader.
+void FollowingBackend::Probe(const std::string& host) {
+  if (!probing_.insert(host).second) return;
+  BackendOf(host).Resolve(
+      Selector(), kProbeTimeout, [this, host](const absl::StatusOr<std::vector<Entry>>& found) {
+        probing_.erase(host);
+        if (!lost_.has_value()) return;
+        // Only a table has this limit.
+        const bool full = absl::StrContains(found.status().message(), "max_watches");
+        if (found.ok() || full) return MoveTo(host);
+        AddHint(LeaderHint(found.status()).value_or(""));
+      });
+}
+
+void FollowingBackend::MoveTo(const std::string& host) {
+  lost_.reset();
+  timer_->Clear();
+  const bool moved = host != current_host_;
+  // A host that responds to probes but fails other requests is not asked in a tight loop.
+  next_search_ = clock_->Now() + (moved ? kQuickProbes : kSlowProbes);
+  if (moved) {
+    current_host_ = host;
+    current_ = &BackendOf(host);
+    // The callbacks may begin new requests and subscriptions, which go to the new host.
+    const std::set<Following*> former = subscriptions_;
+    for (auto& [number, fail] : std::exchange(in_flight_, {})) fail();
+    for (Following* const subscription : former) {
+      if (subscriptions_.contains(subscription)) subscription->OnEnd(Moved());
     }
-    done(std::move(answer));
+  }
+  if (found_ != nullptr) found_();
+}
+
+// --- Requests ---
+
+template <typename Result>
+absl::AnyInvocable<void(Result)> FollowingBackend::Follow(absl::AnyInvocable<void(Result)> done,
+                                                          bool hangs) {
+  const auto shared = std::make_shared<absl::AnyInvocable<void(Result)>>(std::move(done));
+  in_flight_.emplace(++last_request_, [shared] { (*shared)(Moved()); });
+  return [this, number = last_request_, hangs, shared](Result result) {
+    if (in_flight_.erase(number) == 0) return;
+    if (!StatusIn(result).ok()) result = OnFailure(StatusIn(result), hangs);
+    (*shared)(std::move(result));
   };
 }
 
 void FollowingBackend::Renew(LeaseCall call, Duration limit, Done<LeaseGrant> done) {
-  asked().Renew(std::move(call), limit, Follow(std::move(done), true));
+  current_->Renew(std::move(call), limit, Follow(std::move(done), true));
 }
 void FollowingBackend::Register(RegisterCall call, Duration limit, Done<Entry> done) {
-  asked().Register(std::move(call), limit, Follow(std::move(done)));
+  current_->Register(std::move(call), limit, Follow(std::move(done)));
+}
+void FollowingBackend::Reregister(std::vector<RegisterCall> calls, Duration limit,
+                                  Done<std::vector<absl::Status>> done) {
+  current_->Reregister(std::move(calls), limit, Follow(std::move(done)));
 }
 void FollowingBackend::Update(UpdateCall call, Duration limit, StatusDone done) {
-  asked().Update(std::move(call), limit, Follow(std::move(done)));
+  current_->Update(std::move(call), limit, Follow(std::move(done)));
 }
 void FollowingBackend::Deregister(DeregisterCall call, Duration limit, StatusDone done) {
-  asked().Deregister(std::move(call), limit, Follow(std::move(done)));
+  current_->Deregister(std::move(call), limit, Follow(std::move(done)));
 }
 void FollowingBackend::End(LeaseCall call, Duration limit, StatusDone done) {
-  asked().End(std::move(call), limit, Follow(std::move(done)));
+  current_->End(std::move(call), limit, Follow(std::move(done)));
 }
 void FollowingBackend::Flush(Duration limit, Done<uint64_t> done) {
-  asked().Flush(limit, Follow(std::move(done)));
+  current_->Flush(limit, Follow(std::move(done)));
 }
 void FollowingBackend::Resolve(Selector selector, Duration limit, Done<std::vector<Entry>> done) {
-  asked().Resolve(std::move(selector), limit, Follow(std::move(done), true));
+  current_->Resolve(std::move(selector), limit, Follow(std::move(done), true));
 }
 
 std::unique_ptr<Subscription> FollowingBackend::Subscribe(const Selector& selector,
@@ -111,10 +191,6 @@ std::unique_ptr<Subscription> FollowingBackend::Subscribe(const Selector& select
   auto following = std::make_unique<Following>(*this, sink);
   following->Start(selector);
   return following;
-}
-
-void FollowingBackend::Close() {
-  for (const Host& host : hosts_) host.backend->Close();
 }
 
 }  // namespace grid::internal

@@ -16,6 +16,7 @@ HeldRegistration::HeldRegistration(std::shared_ptr<DirectoryCore> core, Entry en
     : core_(std::move(core)),
       request_(request),
       token_(std::make_shared<LeaseToken::State>(core_->options().clock, until)),
+      system_(entry.name.realm() == kSystemRealm),
       entry_(std::move(entry)) {}
 
 Entry HeldRegistration::entry() const {
@@ -92,41 +93,42 @@ void HeldRegistration::Release(Completion<absl::Status> completion) {
                     });
 }
 
-void HeldRegistration::Claim() {
-  if (claiming_ || attached_ || over_) return;
-  claiming_ = true;
-  const Entry entry = this->entry();
-  core_->backend().Register(
-      {.member = entry.member,
-       .incarnation = entry.incarnation,
-       .request = request_,
-       .name = entry.name,
-       .holding = entry.holding,
-       .attributes = entry.attributes,
-       .claim = entry.epoch},
-      core_->options().attempt, [self = shared_from_this()](absl::StatusOr<Entry> claimed) {
-        self->claiming_ = false;
-        if (!self->over_) return self->OnClaimed(std::move(claimed));
-        if (!claimed.ok() && !MayPass(claimed.status())) return;
-        // It was lost meanwhile, and may now be the session's all the same.
-        self->core_->Deregister(self->entry().name, self->entry().epoch, self->request_);
-      });
+void HeldRegistration::Detach() {
+  if (std::exchange(attached_, false)) core_->CountDetached(1);
 }
 
-void HeldRegistration::OnClaimed(absl::StatusOr<Entry> claimed) {
-  if (claimed.ok()) {
+std::optional<RegisterCall> HeldRegistration::BeginClaim() {
+  if (claiming_ || attached_ || over_) return std::nullopt;
+  claiming_ = true;
+  Entry entry = this->entry();
+  return RegisterCall{.member = std::move(entry.member),
+                      .incarnation = entry.incarnation,
+                      .request = request_,
+                      .name = std::move(entry.name),
+                      .holding = entry.holding,
+                      .attributes = std::move(entry.attributes),
+                      .claim = entry.epoch};
+}
+
+void HeldRegistration::EndClaim(const absl::Status& status) {
+  claiming_ = false;
+  if (!over_ && status.ok()) {
     attached_ = true;
+    core_->CountDetached(-1);
     ++core_->stats()[&DirectoryStats::claimed];
-    // Asked before the claim, so the session's lease covers it.
-    if (!core_->up() || !Extend(core_->until())) {
-      Lose(absl::DeadlineExceededError("the lease was not renewed in time"));
-      core_->Deregister(claimed->name, claimed->epoch, request_);
-    }
-  } else if (!MayPass(claimed.status())) {
-    Lose(claimed.status());
+    // The renewal came before the claim, so the session's lease covers it.
+    if (core_->up() && Extend(core_->until())) return;
+    ++core_->stats()[&DirectoryStats::lost];
+    Lose(absl::DeadlineExceededError("the lease was not renewed in time"));
+  } else if (!over_ && !MayPass(status)) {
+    ++core_->stats()[&DirectoryStats::lost];
+    Lose(status);
   }
-  // Otherwise the next renewal brings another attempt.
-  core_->OnClaimed();
+  // It is lost here, and may now be the session's all the same.
+  if (over_ && (status.ok() || MayPass(status))) {
+    const Entry entry = this->entry();
+    core_->Deregister(entry.name, entry.epoch, request_);
+  }
 }
 
 void HeldRegistration::Lose(const absl::Status& why) {

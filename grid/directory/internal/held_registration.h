@@ -11,6 +11,7 @@
 
 #include <memory>
 #include <mutex>
+#include <optional>
 
 #include "absl/base/thread_annotations.h"
 #include "grid/directory/internal/directory_core.h"
@@ -29,25 +30,27 @@ class HeldRegistration final : public RegistrationBackend,
                    Completion<absl::Status> completion) override;
   void StartRelease(Completion<absl::Status> completion) override;
 
+  bool system() const { return system_; }
   bool over() const { return over_; }
   bool attached() const { return attached_; }
   TimePoint until() const { return token_->until(); }
   // Extends the token. False: too late, it has expired.
   bool Extend(TimePoint until) { return token_->Extend(until); }
-  void Detach() { attached_ = false; }
-  // Registers again at a directory that was restarted.
-  void Claim();
+  void Detach();
+  // Returns the call that registers the name again; nullopt if none is needed or one is in flight.
+  std::optional<RegisterCall> BeginClaim();
+  void EndClaim(const absl::Status& status);
   void Lose(const absl::Status& why);
 
  private:
   void Update(Attributes attributes, TimePoint deadline, Cancellation& cancellation,
               Completion<absl::Status> completion);
-  void OnClaimed(absl::StatusOr<Entry> claimed);
   void Release(Completion<absl::Status> completion);
 
   const std::shared_ptr<DirectoryCore> core_;
   const uint64_t request_;
   const std::shared_ptr<LeaseToken::State> token_;
+  const bool system_;  // its name is in kSystemRealm
   bool attached_ = true;
   bool claiming_ = false;
   bool updating_ = false;

@@ -31,7 +31,7 @@ absl::StatusOr<Entry> FromMessage(EntryMessage message) {
 Outcome ToOutcome(const absl::Status& status) {
   Outcome outcome{.code = static_cast<int32_t>(status.raw_code()),
                   .text = std::string(status.message())};
-  if (const auto keeper = KeeperOf(status)) outcome.keeper.push_back(*keeper);
+  if (const auto keeper = LeaderHint(status)) outcome.keeper.push_back(*keeper);
   return outcome;
 }
 
@@ -41,7 +41,7 @@ absl::Status StatusOf(const Outcome& outcome) {
     absl::StatusOr<Entry> holder = FromMessage(outcome.holder[0]);
     return holder.ok() ? AlreadyHeldError(*holder) : holder.status();
   }
-  if (!outcome.keeper.empty()) return NotKeptHere(outcome.text, outcome.keeper[0]);
+  if (!outcome.keeper.empty()) return NotLeaderError(outcome.text, outcome.keeper[0]);
   // Codes that we don't know are kUnknown.
   return absl::Status(static_cast<absl::StatusCode>(outcome.code), outcome.text);
 }

@@ -1,5 +1,5 @@
 // Protocol of the hosted directory: the handlers of the serving member, and their messages. Ids 224
-// to 230, and 240, are reserved for the handlers.
+// to 230, 237 and 240 are reserved for the handlers.
 //
 // An error of the table is sent in the reply (Outcome), so that its code and the holder of the name
 // arrive whatever extensions the connection has. An error of the call itself means that the table
@@ -15,6 +15,7 @@
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
 #include "grid/directory/entry.h"
+#include "grid/directory/internal/election_messages.h"
 #include "handlers/single_handler.h"
 #include "handlers/stream_handler.h"
 
@@ -33,6 +34,14 @@ EntryMessage ToMessage(const Entry& entry);
 // kInvalidArgument names what is wrong.
 absl::StatusOr<Entry> FromMessage(EntryMessage message);
 
+// One registration of a ReregisterMessage that was not accepted.
+struct RefusedClaim {
+  uint32_t index = 0;
+  int32_t code = 0;
+  std::string text = {};
+  MSGPACK_DEFINE_ARRAY(index, code, text);
+};
+
 struct Outcome {
   int32_t code = 0;  // of absl::Status; 0: done
   std::string text = {};
@@ -40,8 +49,14 @@ struct Outcome {
   uint64_t count = 0;                     // of a flush: registrations removed
   EntryMessage entry = {};                // of a registration: what was registered
   std::vector<EntryMessage> holder = {};  // of kAlreadyExists; at most one
-  std::vector<std::string> keeper = {};   // of NotKeptHere; at most one
-  MSGPACK_DEFINE_MAP(code, text, fresh, count, entry, holder, keeper);
+  std::vector<std::string> keeper = {};   // of NotLeaderError; at most one
+  // Of a renewal, as in LeaseGrant.
+  uint64_t table = 0;
+  bool reserved = false;
+  uint64_t earlier = 0;
+  std::vector<RefusedClaim> refused = {};
+  MSGPACK_DEFINE_MAP(code, text, fresh, count, entry, holder, keeper, table, reserved, earlier,
+                     refused);
 };
 Outcome ToOutcome(const absl::Status& status);
 absl::Status StatusOf(const Outcome& outcome);
@@ -50,7 +65,8 @@ struct LeaseMessage {
   uint64_t incarnation = 0;
   uint64_t seen_epoch = 0;
   uint64_t holds = 0;
-  MSGPACK_DEFINE_MAP(incarnation, seen_epoch, holds);
+  uint64_t replaces = 0;
+  MSGPACK_DEFINE_MAP(incarnation, seen_epoch, holds, replaces);
 };
 struct RegisterMessage {
   uint64_t incarnation = 0;
@@ -60,6 +76,10 @@ struct RegisterMessage {
   Attributes attributes = {};
   uint64_t claim = 0;
   MSGPACK_DEFINE_MAP(incarnation, request, name, shared, attributes, claim);
+};
+struct ReregisterMessage {
+  std::vector<RegisterMessage> claims = {};
+  MSGPACK_DEFINE_MAP(claims);
 };
 struct UpdateMessage {
   uint64_t incarnation = 0;
@@ -94,20 +114,6 @@ struct WatchEventMessage {
 // Most entries in one message: 256 of the largest are some 5 MiB.
 inline constexpr size_t kEntriesPerMessage = 256;
 
-// PromiseCall and PromiseAnswer (succession.h). Hosts are named by their place in the list.
-struct PromiseCallMessage {
-  bool wanted = false, open = false, leaving = false;
-  uint64_t epochs = 0;
-  std::vector<std::string> hosts = {};  // the list; no promise is given for another one
-  MSGPACK_DEFINE_MAP(wanted, open, leaving, epochs, hosts);
-};
-struct PromiseAnswerMessage {
-  bool promised = false, fresh = false, able = false, open = false;
-  int32_t follows = -1;  // -1: none
-  uint64_t epochs = 0;
-  MSGPACK_DEFINE_MAP(promised, fresh, able, open, follows, epochs);
-};
-
 inline constexpr SingleHandler<LeaseMessage, Outcome> kDirectoryRenew{HandlerId{224}};
 inline constexpr SingleHandler<RegisterMessage, Outcome> kDirectoryRegister{HandlerId{225}};
 inline constexpr SingleHandler<UpdateMessage, Outcome> kDirectoryUpdate{HandlerId{226}};
@@ -116,8 +122,8 @@ inline constexpr SingleHandler<LeaseMessage, Outcome> kDirectoryEnd{HandlerId{22
 inline constexpr StreamHandler<WatchMessage, NoPayload, WatchEventMessage> kDirectoryWatch{
     HandlerId{229}, {.out = 16}};
 inline constexpr SingleHandler<NoPayload, Outcome> kDirectoryFlush{HandlerId{230}};
-inline constexpr SingleHandler<PromiseCallMessage, PromiseAnswerMessage> kDirectoryPromise{
-    HandlerId{240}};
+inline constexpr SingleHandler<ReregisterMessage, Outcome> kDirectoryReregister{HandlerId{237}};
+inline constexpr SingleHandler<VoteRequest, VoteResponse> kDirectoryVote{HandlerId{240}};
 
 }  // namespace grid::internal
 

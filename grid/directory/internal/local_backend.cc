@@ -98,6 +98,15 @@ void LocalBackend::Renew(LeaseCall call, Duration /*limit*/, Done<LeaseGrant> do
 void LocalBackend::Register(RegisterCall call, Duration /*limit*/, Done<Entry> done) {
   Ask(std::move(done), &Registry::Register, call);
 }
+void LocalBackend::Reregister(std::vector<RegisterCall> calls, Duration /*limit*/,
+                              Done<std::vector<absl::Status>> done) {
+  Ask(std::move(done), [&](Registry& table, TimePoint now) {
+    std::vector<absl::Status> statuses;
+    statuses.reserve(calls.size());
+    for (const RegisterCall& call : calls) statuses.push_back(table.Register(call, now).status());
+    return statuses;
+  });
+}
 void LocalBackend::Update(UpdateCall call, Duration /*limit*/, StatusDone done) {
   Ask(std::move(done), &Registry::Update, call);
 }

@@ -25,6 +25,8 @@ class LocalBackend final : public DirectoryBackend {
 
   void Renew(LeaseCall call, Duration limit, Done<LeaseGrant> done) override;
   void Register(RegisterCall call, Duration limit, Done<Entry> done) override;
+  void Reregister(std::vector<RegisterCall> calls, Duration limit,
+                  Done<std::vector<absl::Status>> done) override;
   void Update(UpdateCall call, Duration limit, StatusDone done) override;
   void Deregister(DeregisterCall call, Duration limit, StatusDone done) override;
   void End(LeaseCall call, Duration limit, StatusDone done) override;

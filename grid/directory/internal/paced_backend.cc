@@ -15,7 +15,6 @@ class PacedBackend final : public DirectoryBackend {
       : clock_(std::move(clock)), turns_(*clock_, most), table_(std::move(table)) {}
 
   void Register(RegisterCall call, Duration limit, Done<Entry> done) override {
-    if (call.claim != 0) return table_->Register(std::move(call), limit, std::move(done));
     turns_.Run(*table_, &DirectoryBackend::Register, std::move(call), limit, std::move(done));
   }
   void Update(UpdateCall call, Duration limit, StatusDone done) override {
@@ -35,6 +34,11 @@ class PacedBackend final : public DirectoryBackend {
   void Renew(LeaseCall call, Duration limit, Done<LeaseGrant> done) override {
     table_->Renew(std::move(call), limit, std::move(done));
   }
+  void Reregister(std::vector<RegisterCall> calls, Duration limit,
+                  Done<std::vector<absl::Status>> done) override {
+    table_->Reregister(std::move(calls), limit, std::move(done));
+  }
+  void OnFound(absl::AnyInvocable<void()> found) override { table_->OnFound(std::move(found)); }
   void End(LeaseCall call, Duration limit, StatusDone done) override {
     table_->End(std::move(call), limit, std::move(done));
   }

@@ -13,13 +13,13 @@ constexpr char kKeeperUrl[] = "grid/directory/keeper";
 
 }  // namespace
 
-absl::Status NotKeptHere(absl::string_view why, const std::string& keeper) {
+absl::Status NotLeaderError(absl::string_view why, const std::string& keeper) {
   absl::Status status = absl::UnavailableError(why);
   status.SetPayload(kKeeperUrl, absl::Cord(keeper));
   return status;
 }
 
-std::optional<std::string> KeeperOf(const absl::Status& status) {
+std::optional<std::string> LeaderHint(const absl::Status& status) {
   const absl::optional<absl::Cord> keeper = status.GetPayload(kKeeperUrl);
   if (!keeper.has_value()) return std::nullopt;
   return std::string(*keeper);
@@ -36,6 +36,7 @@ void RegistryHost::Open(RegistryOptions options, TimePoint until) {
   std::lock_guard lock(mutex_);
   Drop();
   registry_ = std::make_unique<Registry>(std::move(options));
+  registry_->ReserveEpochs(0);
   until_ = until;
 }
 
@@ -53,6 +54,18 @@ void RegistryHost::Close(std::vector<std::string> keepers) {
   keepers_ = std::move(keepers);
 }
 
+std::optional<std::vector<std::string>> RegistryHost::CloseAndListHolders() {
+  std::lock_guard lock(mutex_);
+  auto holders = Keeps() ? registry_->Holders(clock_->Now()) : std::nullopt;
+  Drop();
+  return holders;
+}
+
+void RegistryHost::AwaitUnknownMembers() {
+  std::lock_guard lock(mutex_);
+  if (registry_ != nullptr) registry_->AwaitUnknownMembers();
+}
+
 void RegistryHost::Drop() {
   if (registry_ == nullptr) return;
   for (Watch* watch : watches_) {
@@ -67,10 +80,10 @@ bool RegistryHost::Keeps() const { return registry_ != nullptr && clock_->LeaseN
 absl::Status RegistryHost::Refusal() {
   // A table whose time has run out: we are the last to know who follows.
   if (registry_ != nullptr || keepers_.empty()) {
-    return NotKeptHere("the directory has no leader at the moment", "");
+    return NotLeaderError("the directory has no leader at the moment", "");
   }
   const std::string& keeper = keepers_[referred_++ % keepers_.size()];
-  return NotKeptHere(absl::StrCat("the directory leader is ", keeper), keeper);
+  return NotLeaderError(absl::StrCat("the directory leader is ", keeper), keeper);
 }
 
 std::optional<uint64_t> RegistryHost::last_epoch() const {

@@ -31,16 +31,16 @@
 namespace grid::internal {
 
 // kUnavailable, with `why`: this host does not answer for the table. `keeper` may; empty: unknown.
-absl::Status NotKeptHere(absl::string_view why, const std::string& keeper);
+absl::Status NotLeaderError(absl::string_view why, const std::string& keeper);
 // The `keeper` of such a status; nothing for any other.
-std::optional<std::string> KeeperOf(const absl::Status& status);
+std::optional<std::string> LeaderHint(const absl::Status& status);
 
 class RegistryHost final : public std::enable_shared_from_this<RegistryHost> {
  public:
   // Keeps a table from the start.
   RegistryHost(std::shared_ptr<Clock> clock, RegistryOptions options);
 
-  // Begins an empty table. From `until` on, by Clock::LeaseNow, every call fails with NotKeptHere.
+  // Begins an empty table, which issues no epochs before Extend. From `until` on, by Clock::LeaseNow, every call fails with NotLeaderError.
   void Open(RegistryOptions options, TimePoint until);
   // Sets another `until`, and Registry::ReserveEpochs. False, and without effect, if there is no
   // table, or `until` has passed: another host may have kept the directory since.
@@ -48,11 +48,15 @@ class RegistryHost final : public std::enable_shared_from_this<RegistryHost> {
   // Drops the table, if there is one, and ends its watches. Each caller is referred to one of
   // `keepers`, in turn.
   void Close(std::vector<std::string> keepers);
+  // Drops the table, and returns its Registry::Holders; nullopt without a table.
+  std::optional<std::vector<std::string>> CloseAndListHolders();
+  // Registry::AwaitUnknownMembers, if there is a table.
+  void AwaitUnknownMembers();
   // The last epoch; nothing without a table.
   std::optional<uint64_t> last_epoch() const;
 
   // Returns what `function(Registry&, TimePoint now)` does, which runs with the lock held; as a
-  // StatusOr, unless it is one, since without a table this is NotKeptHere.
+  // StatusOr, unless it is one, since without a table this is NotLeaderError.
   template <typename Function>
   auto With(Function&& function) {
     using Result = decltype(function(*registry_, TimePoint()));
@@ -79,7 +83,7 @@ class RegistryHost final : public std::enable_shared_from_this<RegistryHost> {
   class Watch {
    public:
     ~Watch();
-    // The next event, if there is one; NotKeptHere ends the watch.
+    // The next event, if there is one; NotLeaderError ends the watch.
     absl::StatusOr<std::optional<WatchEvent>> Take();
 
    private:

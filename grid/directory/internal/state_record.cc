@@ -35,11 +35,12 @@ absl::StatusOr<StateRecord> StateRecord::Parse(std::string_view text) {
   return record;
 }
 
-absl::Status StateRecord::Enter(const Name& name, uint64_t holder) {
+absl::Status StateRecord::Enter(const Name& name, uint64_t holder, Access access) {
   if (holder < epoch) {
-    return absl::FailedPreconditionError(
+    absl::Status fenced = absl::FailedPreconditionError(
         absl::StrCat(name.text(), ": the holder with epoch ", holder,
                      " has lost the name; a later one has epoch ", epoch));
+    return access == Access::kLoad ? WithFence(std::move(fenced), epoch) : fenced;
   }
   epoch = holder;
   return absl::OkStatus();

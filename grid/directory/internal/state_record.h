@@ -25,8 +25,10 @@ struct StateRecord {
   // kDataLoss: it is none, or damaged.
   static absl::StatusOr<StateRecord> Parse(std::string_view text);
 
-  // Lets the holder with `epoch` in; kFailedPrecondition if a later one was there.
-  absl::Status Enter(const Name& name, uint64_t holder);
+  // Lets the holder with `epoch` in; kFailedPrecondition if a later one was there. For a Load,
+  // the error carries the fence.
+  enum class Access { kLoad, kSave };
+  absl::Status Enter(const Name& name, uint64_t holder, Access access);
 };
 
 // kResourceExhausted if `state` is larger than StateStore::kMaxBytes.

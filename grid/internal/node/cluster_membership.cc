@@ -3,6 +3,7 @@
 #include <boost/asio/co_spawn.hpp>
 #include <boost/asio/detached.hpp>
 
+#include "grid/directory/internal/incarnation.h"
 #include "grid/internal/node/load_report.h"
 #include "grid/membership/directory_membership.h"
 
@@ -60,7 +61,8 @@ asio::awaitable<void> ClusterMembership::FollowOurselves(MembershipWatcher views
       co_return;
     }
     const uint64_t before = std::exchange(incarnation, self->incarnation);
-    if (before == 0 || before == incarnation) continue;
+    // A leap means that this process has gone above an earlier start. Nobody has declared it down.
+    if (before == 0 || before == incarnation || incarnation >= IncarnationAfter(before)) continue;
     const std::shared_ptr<const MembershipView> listed = parts->registered->View();
     const Member* const entry = listed->Find(name);
     if (entry != nullptr)

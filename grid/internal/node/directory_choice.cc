@@ -133,21 +133,9 @@ absl::StatusOr<DirectoryChoice> ChooseDirectory(const NodeOptions& options) {
   return choice;
 }
 
-absl::StatusOr<std::vector<std::string>> DirectoryHosts(std::vector<std::string> members,
-                                                        const std::string& host) {
-  std::sort(members.begin(), members.end());
-  members.erase(std::unique(members.begin(), members.end()), members.end());
-  if (host.empty()) return members;
-  const auto serves = std::find(members.begin(), members.end(), host);
-  if (serves == members.end()) {
-    return Wrong(absl::StrCat("NodeOptions::directory hosted:", host, ": not one of the members"));
-  }
-  std::rotate(members.begin(), serves, serves + 1);
-  return members;
-}
-
 absl::StatusOr<HostedDirectory> OpenDirectory(Manager& manager, DirectoryChoice choice,
-                                              DirectoryOptions options) {
+                                              ElectedDirectoryOptions elected) {
+  DirectoryOptions& options = elected.directory;
   HostedDirectory opened;
   absl::StatusOr<std::unique_ptr<Directory>> directory = absl::InternalError("no directory");
   switch (choice.kind) {
@@ -159,6 +147,7 @@ absl::StatusOr<HostedDirectory> OpenDirectory(Manager& manager, DirectoryChoice 
                                                      .lease = options.lease,
                                                      .members = {options.member},
                                                      .one_member = true,
+                                                     .limits = elected.limits,
                                                      .clock = options.clock});
       if (!server.ok()) return server.status();
       opened.server = *std::move(server);
@@ -169,14 +158,8 @@ absl::StatusOr<HostedDirectory> OpenDirectory(Manager& manager, DirectoryChoice 
     case DirectoryChoice::Kind::kEtcd:
       directory = MakeEtcdDirectory(std::move(choice.etcd), std::move(options));
       break;
-    case DirectoryChoice::Kind::kHosted: {
-      std::vector<std::string> members = manager.Peers();
-      if (!manager.is_client()) members.push_back(manager.local());
-      const auto hosts = DirectoryHosts(std::move(members), choice.host);
-      if (!hosts.ok()) return hosts.status();
-      return MakeHostedDirectory(manager, *hosts, std::move(options), {},
-                                 choice.host.empty() ? Hosting::kSuccession : Hosting::kFirst);
-    }
+    case DirectoryChoice::Kind::kHosted:
+      return MakeElectedDirectory(manager, std::move(elected));
   }
   if (!directory.ok()) return directory.status();
   opened.directory = *std::move(directory);

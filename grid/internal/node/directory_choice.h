@@ -11,6 +11,7 @@
 #include "absl/status/statusor.h"
 #include "grid/directory/etcd_directory.h"
 #include "grid/directory/hosted_directory.h"
+#include "grid/directory/internal/elected_directory.h"
 #include "grid/manager.h"
 #include "grid/node_options.h"
 
@@ -19,7 +20,7 @@ namespace grid::internal {
 struct DirectoryChoice {
   enum class Kind { kNone, kLocal, kHosted, kEtcd };
   Kind kind = Kind::kNone;
-  std::string host = {};  // of kHosted: the serving member; empty: the one whose name sorts first
+  std::string host = {};  // of kHosted: the only voter; empty: the usual voters
   EtcdOptions etcd = {};  // of kEtcd
 };
 
@@ -30,15 +31,11 @@ bool IsEtcd(const NodeOptions& options);
 // this directory has no use for.
 absl::StatusOr<DirectoryChoice> ChooseDirectory(const NodeOptions& options);
 
-// The members of a hosted directory in the order that all of them agree on: the one that serves,
-// then the others by name. kInvalidArgument when `host`, which may be empty, is none of `members`.
-absl::StatusOr<std::vector<std::string>> DirectoryHosts(std::vector<std::string> members,
-                                                        const std::string& host);
-
 // Opens the chosen directory, which must not be kNone. `manager` has its peers and is not started.
-// The result has a `server` only if this process keeps the names: kLocal, or kHosted by us.
+// Only kHosted uses more of `options` than `directory` and `limits`. The result has a `server` if
+// this process can lead: with kLocal, and with kHosted on a member.
 absl::StatusOr<HostedDirectory> OpenDirectory(Manager& manager, DirectoryChoice choice,
-                                              DirectoryOptions options);
+                                              ElectedDirectoryOptions options);
 
 }  // namespace grid::internal
 

@@ -1,6 +1,7 @@
 #include "grid/internal/node/manager_options.h"
 
 #include <algorithm>
+#include <map>
 #include <utility>
 
 #include "absl/strings/match.h"
@@ -9,6 +10,8 @@
 #include "grid/authenticator.h"
 #include "grid/base/host_url.h"
 #include "grid/base/read_file.h"
+#include "grid/directory/internal/election.h"
+#include "grid/internal/node/dns_seeds.h"
 #include "serialization/zstd_codec.h"
 
 namespace grid {
@@ -106,14 +109,54 @@ absl::StatusOr<std::string> TypedHost(const char* option, const std::string& tex
   return text.find("://") == std::string::npos ? *name : text;
 }
 
+namespace {
+
+absl::Status TidyClusterOptions(NodeOptions* options) {
+  std::map<std::string, std::string> voters;  // by normal name
+  for (const std::string& voter : options->voters) {
+    absl::StatusOr<std::string> host = TypedHost("NodeOptions::voters", voter, *options);
+    if (!host.ok()) return host.status();
+    voters.emplace(NormalName(*host), *host);
+  }
+  if (voters.size() > kMaxVoters) {
+    return absl::InvalidArgumentError(
+        absl::StrCat("NodeOptions::voters: there may be at most ", kMaxVoters));
+  }
+  options->voters.clear();
+  for (auto& [name, written] : voters) options->voters.push_back(std::move(written));
+  if (options->max_names < 1) {
+    return absl::InvalidArgumentError("NodeOptions::max_names: must be at least 1");
+  }
+  if (options->join.empty()) return absl::OkStatus();
+  if (options->client || !options->members.empty() || !options->voters.empty()) {
+    return absl::InvalidArgumentError(
+        "NodeOptions::join: is for a member without NodeOptions::members and NodeOptions::voters");
+  }
+  absl::StatusOr<std::string> join = TypedHost("NodeOptions::join", options->join, *options);
+  if (!join.ok()) return join.status();
+  options->join = NormalName(*join);
+  if (options->join != NormalName(options->local)) return absl::OkStatus();
+  return absl::InvalidArgumentError("NodeOptions::join: is this node's own name");
+}
+
+}  // namespace
+
 absl::Status Tidy(NodeOptions* options) {
   if (!options->client) {
     absl::StatusOr<std::string> local = TypedHost("NodeOptions::local", options->local, *options);
     if (!local.ok()) return local.status();
     options->local = *std::move(local);
   }
+  if (absl::Status status = TidyClusterOptions(options); !status.ok()) return status;
   std::vector<std::string> members;
+  options->members.insert(options->members.end(), options->voters.begin(), options->voters.end());
   for (const std::string& member : std::exchange(options->members, {})) {
+    if (IsDnsSeed(member)) {
+      const absl::Status seed = ParseDnsSeed(member, DefaultScheme(*options)).status();
+      if (!seed.ok()) return In("NodeOptions::members", seed);
+      members.push_back(member);
+      continue;
+    }
     absl::StatusOr<std::string> host = TypedHost("NodeOptions::members", member, *options);
     if (!host.ok()) return host.status();
     const auto is_same = [name = NormalName(*host)](const std::string& other) {

@@ -145,13 +145,15 @@ asio::awaitable<std::vector<MemberReport>> AskOthers(Manager& manager) {
   co_return std::move(answers->members);
 }
 
-absl::Status ServeMemberReports(Manager& manager, std::weak_ptr<const ActorSystem> actors) {
+absl::Status ServeMemberReports(Manager& manager, std::weak_ptr<const ActorSystem> actors,
+                                std::shared_ptr<const DirectoryReporter> directory) {
   return kMemberReports.Register(
       manager,
-      [&manager, actors = std::move(actors)](
+      [&manager, actors = std::move(actors), directory = std::move(directory)](
           const ReportsQuestion& question) -> asio::awaitable<MemberReports> {
         MemberReports reports;
         reports.members.push_back(ReportOf(manager, actors.lock().get()));
+        if (directory != nullptr) reports.members.back().directory = directory->Report();
         if (!question.of_all) co_return reports;
         std::vector<MemberReport> others = co_await AskOthers(manager);
         std::move(others.begin(), others.end(), std::back_inserter(reports.members));

@@ -7,9 +7,12 @@
 
 #include <boost/asio/awaitable.hpp>
 #include <cstdint>
+#include <functional>
 #include <map>
 #include <memory>
+#include <mutex>
 #include <string>
+#include <utility>
 #include <vector>
 
 #include "absl/status/status.h"
@@ -51,6 +54,14 @@ struct ReportedKind {
   uint64_t actors = 0, waiting = 0;  // letters that wait in their mailboxes
   MSGPACK_DEFINE_MAP(path, actors, waiting);
 };
+// The directory as one member sees it.
+struct DirectoryReport {
+  std::string leader = {};               // empty: none is known, or the directory is not hosted
+  std::vector<std::string> voters = {};  // empty unless the directory is hosted
+  std::string problem = {};              // NodeParts::Blocked
+  uint64_t watches_interrupted = 0, watches_silent = 0;  // as in DirectoryStats
+  MSGPACK_DEFINE_MAP(leader, voters, problem, watches_interrupted, watches_silent);
+};
 struct MemberReport {
   std::string member = {};
   std::string error = {};                                 // why it does not tell
@@ -59,7 +70,9 @@ struct MemberReport {
   std::vector<ReportedKind> kinds = {};
   std::string version = {};
   std::map<std::string, uint64_t> waiting_by_name = {};  // as in ActorStats
-  MSGPACK_DEFINE_MAP(member, error, served, called, links, kinds, version, waiting_by_name);
+  DirectoryReport directory = {};
+  MSGPACK_DEFINE_MAP(member, error, served, called, links, kinds, version, waiting_by_name,
+                     directory);
 };
 
 struct ReportsQuestion {
@@ -80,8 +93,29 @@ MemberReport ReportOf(const Manager& manager, const ActorSystem* actors);
 // Of all others, who are asked at once, within a second. On a strand.
 asio::awaitable<std::vector<MemberReport>> AskOthers(Manager& manager);
 
-// Once `actors` are gone, or if there never were any, the report has none.
-absl::Status ServeMemberReports(Manager& manager, std::weak_ptr<const ActorSystem> actors);
+// Lets a handler call `report` until the parts that it reads are destroyed. Any thread.
+class DirectoryReporter {
+ public:
+  explicit DirectoryReporter(std::function<DirectoryReport()> report)
+      : report_(std::move(report)) {}
+
+  DirectoryReport Report() const {
+    std::lock_guard lock(mutex_);
+    return report_ != nullptr ? report_() : DirectoryReport();
+  }
+  void Close() {
+    std::lock_guard lock(mutex_);
+    report_ = nullptr;
+  }
+
+ private:
+  mutable std::mutex mutex_;
+  std::function<DirectoryReport()> report_;
+};
+
+// Once `actors` are gone, or if there never were any, the report has none. `directory` may be null.
+absl::Status ServeMemberReports(Manager& manager, std::weak_ptr<const ActorSystem> actors,
+                                std::shared_ptr<const DirectoryReporter> directory = nullptr);
 
 }  // namespace grid::internal
 

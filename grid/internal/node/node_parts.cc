@@ -2,12 +2,33 @@
 
 #include <boost/asio/co_spawn.hpp>
 #include <boost/asio/detached.hpp>
+#include <optional>
 #include <utility>
 
+#include "grid/directory/internal/election_rounds.h"
 #include "grid/internal/node/cluster_service.h"
-#include "grid/internal/node/member_report.h"
+#include "grid/internal/node/discovery.h"
 
 namespace grid::internal {
+namespace {
+
+absl::Status StatusOfStep(const absl::Status& status) { return status; }
+template <typename T>
+absl::Status StatusOfStep(const absl::StatusOr<T>& result) {
+  return result.status();
+}
+
+std::vector<std::string> LiveMembers(const Membership* membership) {
+  std::vector<std::string> names;
+  if (membership == nullptr) return names;
+  const std::shared_ptr<const MembershipView> view = membership->View();
+  for (const Member& member : view->members) {
+    if (member.state != MemberState::kDown) names.push_back(member.name);
+  }
+  return names;
+}
+
+}  // namespace
 
 absl::StatusOr<std::unique_ptr<NodeParts>> NodeParts::Make(Manager& manager,
                                                            boost::asio::io_context& io,
@@ -23,9 +44,13 @@ absl::StatusOr<std::unique_ptr<NodeParts>> NodeParts::Make(Manager& manager,
 }
 
 NodeParts::NodeParts(boost::asio::io_context& io, const NodeOptions& options)
-    : io_(io), options_(options) {}
+    : io_(io),
+      options_(options),
+      report_(std::make_shared<DirectoryReporter>([this] { return ReportDirectory(); })) {}
 
 NodeParts::~NodeParts() {
+  report_->Close();
+  discovery_.reset();
   patrols_.clear();
   starter_.reset();
   drain_.reset();
@@ -37,7 +62,6 @@ NodeParts::~NodeParts() {
   held_from_.reset();
   names_.directory.reset();
   names_.server.reset();
-  referring_.reset();
 }
 
 absl::Status NodeParts::MakeNames(Manager& manager, DirectoryChoice choice) {
@@ -49,18 +73,28 @@ absl::Status NodeParts::MakeNames(Manager& manager, DirectoryChoice choice) {
   options.clock = options_.manager.clock;
   options.log = options_.manager.log;
   options.seed = options_.manager.seed;
-  auto names = OpenDirectory(manager, std::move(choice), std::move(options));
+  const auto max_names = static_cast<size_t>(options_.max_names);
+  options.limits.max_registrations = max_names;
+  auto discovery = Discovery::Make(manager, io_, options_, choice);
+  if (!discovery.ok()) return discovery.status();
+  discovery_ = *std::move(discovery);
+  const ClusterLists lists = discovery_->lists();
+  // The directory's backend is destroyed later than these parts.
+  const auto voters = [weak = std::weak_ptr(discovery_)] {
+    const auto known = weak.lock();
+    return known == nullptr ? std::vector<std::string>() : known->lists().voters;
+  };
+  auto names =
+      OpenDirectory(manager, std::move(choice),
+                    {.directory = std::move(options),
+                     .limits = {.max_entries = max_names},
+                     .lists = options_.client ? std::nullopt : std::optional(lists.election),
+                     .open = lists.open,
+                     .voters = voters});
   if (!names.ok()) return names.status();
   names_.server = std::move(names->server);
   names_.directory = std::move(names->directory);
-  names_.needs_majority = names->needs_majority;
-  if (names_.server == nullptr && !names->keepers.empty() && !options_.client) {
-    auto referring = DirectoryServer::Serve(
-        manager,
-        {.io = &io_, .clock = options_.manager.clock, .keepers = std::move(names->keepers)});
-    if (!referring.ok()) return referring.status();
-    referring_ = *std::move(referring);
-  }
+  if (names_.server != nullptr) election_ = DirectoryServerAccess::Rounds(*names_.server);
   held_from_ = std::make_shared<Directory*>(names_.directory.get());
   return absl::OkStatus();
 }
@@ -101,11 +135,9 @@ absl::Status NodeParts::MakeMembers(Manager& manager) {
   tell(Member::kKinds, kinds_->kinds().Paths());
   tell(Member::kStartedByCalls, kinds_->kinds().PathsStartedByCalls());
   tell(Member::kZone, options_.zone);
-  std::vector<std::string> seeds = manager.Peers();
-  if (!options_.client) seeds.push_back(manager.local());
   auto members = ClusterMembership::Make(manager, *names_.directory,
                                          {.io = &io_,
-                                          .seeds = std::move(seeds),
+                                          .seeds = discovery_->lists().seeds,
                                           .attributes = std::move(attributes),
                                           .clock = common.clock,
                                           .log = common.log,
@@ -113,6 +145,10 @@ absl::Status NodeParts::MakeMembers(Manager& manager) {
                                          options_.lease);
   if (!members.ok()) return members.status();
   members_ = *std::move(members);
+  if (election_ != nullptr) {
+    // Not all peers: the program may have added some that belong to another cluster.
+    election_->AlsoAsk([weak = std::weak_ptr(members_)] { return LiveMembers(weak.lock().get()); });
+  }
   if (!options_.client) {
     load_ = std::make_unique<LoadReport>(io_, manager, *actors_, members_->gossip(),
                                          common.clock != nullptr ? common.clock : RealClock());
@@ -123,11 +159,37 @@ absl::Status NodeParts::MakeMembers(Manager& manager) {
       KindStarterOptions{
           .io = &io_, .host = kinds_.get(), .clock = common.clock, .seed = common.seed});
   actors_->StartCalleesBy(*starter_);
-  if (options_.client) return absl::OkStatus();
-  absl::Status served = drain_->Serve(manager);
+  absl::Status served = discovery_->Start([this](const ClusterLists& lists) {
+    if (election_ != nullptr) election_->SetLists(lists.election, lists.open);
+    // Discovery has checked the names.
+    members_->gossip().SetSeeds(lists.seeds, lists.contacts).IgnoreError();
+  });
+  if (options_.client) return served;
+  served.Update(drain_->Serve(manager));
   served.Update(ServeCluster(manager, members_, actors_));
-  served.Update(ServeMemberReports(manager, actors_));
+  served.Update(ServeMemberReports(manager, actors_, report_));
   return served;
+}
+
+bool NodeParts::needs_majority() const {
+  return election_ != nullptr && discovery_->lists().voters.size() > 1;
+}
+
+absl::Status NodeParts::Blocked() const {
+  // A member with a session has a leader, whatever else is wrong with the lists.
+  if (directory().Stats().ready != 0 && election_ != nullptr) return absl::OkStatus();
+  if (absl::Status fault = discovery_->lists().fault; !fault.ok()) return fault;
+  const std::string problem = election_ != nullptr ? election_->status().problem : "";
+  return problem.empty() ? absl::OkStatus() : absl::UnavailableError(problem);
+}
+
+DirectoryReport NodeParts::ReportDirectory() const {
+  const DirectoryStats stats = directory().Stats();
+  return {.leader = election_ != nullptr ? election_->status().leader : "",
+          .voters = election_ != nullptr ? discovery_->lists().voters : std::vector<std::string>(),
+          .problem = std::string(Blocked().message()),
+          .watches_interrupted = stats.watches_interrupted,
+          .watches_silent = stats.watches_silent};
 }
 
 absl::Status NodeParts::KeepRunning() {
@@ -148,6 +210,31 @@ absl::Status NodeParts::KeepRunning() {
     patrols_.push_back(*std::move(patrol));
   }
   return absl::OkStatus();
+}
+
+absl::Status NodeParts::Leave(Wait wait) const {
+  // How long each step waits for the directory. If that can't be reached, the other members find
+  // out when the lease has expired.
+  constexpr std::chrono::seconds kNotify{1};
+  const auto step = [&](auto begin, Duration limit) -> std::optional<absl::Status> {
+    const auto ended = std::make_shared<std::promise<absl::Status>>();
+    std::future<absl::Status> result = ended->get_future();
+    begin([ended](const auto& outcome) { ended->set_value(StatusOfStep(outcome)); });
+    return wait(result, limit) ? std::optional(result.get()) : std::nullopt;
+  };
+  const bool member = !options_.client;
+  if (member) step([&](auto done) { drain().Drain(done); }, kNotify);
+  for (const auto& patrol : patrols_) step([&](auto done) { patrol->Stop(done); }, kNotify);
+  const std::optional<absl::Status> stopped =
+      step([&](auto done) { actors().Stop(done); }, options_.drain_timeout + kNotify);
+  if (member) step([&](auto done) { members().Leave(done); }, kNotify);
+  // It ends by itself, after DirectoryOptions::stop.
+  step([&](auto done) { directory().Stop(done); }, std::chrono::hours(1));
+  if (names_.server != nullptr) {
+    step([&](auto done) { names_.server->Leave([done] { done(absl::OkStatus()); }); }, kNotify);
+  }
+  return stopped.value_or(absl::DeadlineExceededError(
+      "actors did not stop in time: their names are released when the lease expires"));
 }
 
 void NodeParts::AddStats(NodeStats* stats) const {

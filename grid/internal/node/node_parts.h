@@ -9,9 +9,11 @@
 #define GRID_GRID_INTERNAL_NODE_NODE_PARTS_H_
 
 #include <boost/asio/io_context.hpp>
+#include <future>
 #include <memory>
 #include <vector>
 
+#include "absl/functional/function_ref.h"
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
 #include "grid/actor/actor_system.h"
@@ -26,11 +28,14 @@
 #include "grid/internal/node/directory_choice.h"
 #include "grid/internal/node/held_names.h"
 #include "grid/internal/node/load_report.h"
+#include "grid/internal/node/member_report.h"
 #include "grid/manager.h"
 #include "grid/node_options.h"
 #include "grid/node_stats.h"
 
 namespace grid::internal {
+
+class Discovery;
 
 class NodeParts {
  public:
@@ -50,17 +55,24 @@ class NodeParts {
   // manager has started.
   absl::Status KeepRunning();
 
-  // Null where another host keeps the names.
-  DirectoryServer* directory_server() const { return names_.server.get(); }
+  // Stops in good order: drains, stops the actors, releases the names and hands the directory over.
+  // `wait` returns whether a step has ended within the limit. See Node::Stop for the result.
+  using Wait = absl::FunctionRef<bool(std::future<absl::Status>& step, Duration limit)>;
+  absl::Status Leave(Wait wait) const;
+
   Directory& directory() const { return *names_.directory; }
   // Names are kept only while a majority of the members is there.
-  bool needs_majority() const { return names_.needs_majority; }
+  bool needs_majority() const;
+  Discovery& discovery() const { return *discovery_; }
+  // A fault of the configuration that keeps this node out of the cluster, or OK. kUnavailable may
+  // pass by itself.
+  absl::Status Blocked() const;
+  DirectoryReport ReportDirectory() const;
   ClusterMembership& members() const { return *members_; }
   ActorSystem& actors() const { return *actors_; }
   KindHost& kinds() const { return *kinds_; }
   KindStarter& starter() const { return *starter_; }
   MemberDrain& drain() const { return *drain_; }
-  const std::vector<std::unique_ptr<Patrol>>& patrols() const { return patrols_; }
 
   void AddStats(NodeStats* stats) const;
 
@@ -73,10 +85,11 @@ class NodeParts {
   boost::asio::io_context& io_;
   const NodeOptions options_;
   // Each uses those before it. Handlers know the shared ones only while they exist.
+  const std::shared_ptr<DirectoryReporter> report_;
+  std::shared_ptr<Discovery> discovery_;
   HostedDirectory names_;
-  // Tells callers who keeps the names; null on a member that can do so itself.
-  std::unique_ptr<DirectoryServer> referring_;
-  std::shared_ptr<Directory*> held_from_;  // for HoldName
+  std::shared_ptr<ElectionRounds> election_;  // null unless the directory is hosted
+  std::shared_ptr<Directory*> held_from_;     // for HoldName
   std::shared_ptr<ActorSystem> actors_;
   std::unique_ptr<IsolatedProcesses> processes_;  // null: none
   std::unique_ptr<KindHost> kinds_;

@@ -34,10 +34,13 @@ Gossip::Round Gossip::Tick(TimePoint now, std::mt19937_64& random) {
 
   Others others, overdue, helpers, doubtful;
   bool anybody = false, tried = true;
+  // What a minority has observed says nothing about the others. Its suspicions begin again when it
+  // is back in the majority, so that it does not declare healthy members down when a partition heals.
+  const bool minority = !MayDeclare();
   for (auto& entry : roster_.known()) {
     Known& known = entry.second;
     const Contact& contact = known.contact;
-    if (suspended && known.suspect()) known.since = running_;
+    if ((suspended || minority) && known.suspect()) known.since = running_;
     anybody |= known.alive();
     tried &= contact.last != Contact::End::kNone || !known.expected();
     if (contact.last == Contact::End::kNotSpoken) continue;

@@ -95,6 +95,22 @@ void GossipMember::SetOthers(std::vector<Member> members) {
   PostUpdate();
 }
 
+void GossipMember::SetSeeds(std::vector<std::string> seeds, std::vector<std::string> contacts) {
+  std::vector<std::string> former = host_->Use([&](Gossip& gossip) {
+    std::vector<std::string> before = gossip.roster().options().seeds;
+    gossip.roster().SetSeeds(std::move(seeds), contacts);
+    return before;
+  });
+  gate_->PostTo(weak_from_this(), [former = std::move(former)](GossipMember& self) {
+    // The program may have added these peers, but it has now left their removal to us.
+    self.added_.insert(former.begin(), former.end());
+    self.peers_view_ = 0;
+    self.peers_.clear();
+    self.UpdatePeers();
+    self.Update();
+  });
+}
+
 MembershipStats GossipMember::Stats() const {
   const auto view = board_->View();
   return host_->Use([&](const Gossip& gossip) {
@@ -223,7 +239,7 @@ void GossipMember::UpdatePeers() {
     peers = gossip.roster().Peers();
     return true;
   });
-  if (!changed || peers == peers_) return;
+  if (!changed) return;
   std::lock_guard lock(manager_mutex_);
   if (manager_ == nullptr) return;
   for (const std::string& peer : peers) {
@@ -234,7 +250,7 @@ void GossipMember::UpdatePeers() {
     options_.log->Log(LogLevel::kWarning,
                       absl::StrCat("membership: can't connect to ", peer, ": ", added.message()));
   }
-  for (const std::string& peer : peers_) {
+  for (const std::string& peer : std::set(added_)) {
     if (!peers.contains(peer) && added_.erase(peer) > 0) (void)manager_->RemovePeer(peer);
   }
   peers_ = std::move(peers);

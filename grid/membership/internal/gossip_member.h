@@ -54,6 +54,7 @@ class GossipMember final : public std::enable_shared_from_this<GossipMember> {
            });
   }
   void SetOthers(std::vector<Member> members);
+  void SetSeeds(std::vector<std::string> seeds, std::vector<std::string> contacts);
   void CountDeclared() { ++declared_; }
 
   asio::io_context& io() { return *options_.io; }
@@ -98,7 +99,7 @@ class GossipMember final : public std::enable_shared_from_this<GossipMember> {
   std::mt19937_64 random_;
   std::unique_ptr<LoopTimer> timer_;  // null once closed
   std::set<std::string> peers_;
-  std::set<std::string> added_;  // those of them that the manager has from us
+  std::set<std::string> added_;  // those of them that are ours to remove from the manager
   uint64_t peers_view_ = 0;      // the number of the view that they are from
   std::vector<Waiter> waiters_;
   bool may_be_displaced_ = false;  // we had to join again, or were displaced in the last round

@@ -29,7 +29,11 @@ bool MemberTable::Put(Member member) {
     return true;
   }
   Known& known = found->second;
-  if (member.incarnation < known.member.incarnation) return false;
+  // A smaller incarnation that registers after the greater one has gone is a restart whose clock
+  // was set back.
+  const bool gone =
+      known.member.state == MemberState::kDown || known.member.state == MemberState::kSuspect;
+  if (member.incarnation < known.member.incarnation && !gone) return false;
   if (member.incarnation == known.member.incarnation) {
     if (known.member.state == MemberState::kDown || member == known.member) return false;
   }

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "grid/directory/internal/incarnation.h"
 #include "serialization/messagepack.h"
 
 namespace grid::internal {
@@ -26,14 +27,26 @@ bool IsSound(const Fact& fact) {
 
 Roster::Roster(GossipOptions options, TimePoint now)
     : options_(std::move(options)), facts_(FactId::PlaceOf(options_.self), now) {
-  for (const std::string& seed : options_.seeds) {
-    if (seed != options_.self) known_[seed].seed = true;
-  }
-  for (auto& [name, known] : known_) known.member.name = name;
+  SetSeeds(options_.seeds, {});
   own_ = {.name = options_.self,
           .incarnation = options_.incarnation,
           .attributes = WithUrl(options_.attributes, options_.self)};
   if (!options_.client) TellAttributes();
+}
+
+void Roster::SetSeeds(std::vector<std::string> seeds, const std::vector<std::string>& contacts) {
+  options_.seeds = std::move(seeds);
+  for (auto& [name, known] : known_) known.seed = known.discovered = false;
+  for (const std::string& seed : options_.seeds) {
+    if (seed == options_.self) continue;
+    known_[seed].seed = true;
+    known_[seed].member.name = seed;
+  }
+  for (const std::string& contact : contacts) {
+    Known* const known = contact == options_.self ? nullptr : FindOrAdd(contact);
+    if (known != nullptr) known->discovered = true;
+  }
+  ++view_number_;
 }
 
 void Roster::SetTime(TimePoint now, Duration running) {
@@ -195,7 +208,8 @@ void Roster::HearOfOurselves(const Fact& fact) {
   if (later && displaced_) return;
   const bool ours = fact.incarnation == own_.incarnation && fact.kind == Fact::kStanding;
   const uint64_t refuted = fact.version + fact.version % 2;
-  if (later || (ours && refuted >= kDownStanding)) return JoinAgain(fact.incarnation + 1);
+  if (later) return JoinAgain(IncarnationAfter(fact.incarnation));
+  if (ours && refuted >= kDownStanding) return JoinAgain(fact.incarnation + 1);
   if (!ours || fact.version <= standing_) return;
   ++stats_.refuted;
   standing_ = refuted;

@@ -85,9 +85,10 @@ struct Known {
   uint64_t standing = 0;  // of that incarnation
   uint64_t listed = 0;    // the version of its kListed; 0: there is none
   bool seed = false;
-  bool elsewhere = false;  // it is in the last list of SetOthers, and not down
-  bool forgotten = false;  // it has been down for long
-  Duration since{0};       // of the time that has passed for us: when its standing last changed
+  bool discovered = false;  // it is among the contacts of SetSeeds
+  bool elsewhere = false;   // it is in the last list of SetOthers, and not down
+  bool forgotten = false;   // it has been down for long
+  Duration since{0};        // of the time that has passed for us: when its standing last changed
   Contact contact;
 
   bool alive() const { return member.incarnation != 0 && standing < kDownStanding; }
@@ -96,7 +97,9 @@ struct Known {
   // Never forgotten.
   bool lasting() const { return seed || listed % 2 == 1; }
   // There may be an answer from it.
-  bool expected() const { return alive() || lasting() || (elsewhere && !removed()); }
+  bool expected() const {
+    return alive() || lasting() || ((elsewhere || discovered) && !removed());
+  }
 };
 
 class Roster {
@@ -111,6 +114,8 @@ class Roster {
   std::map<std::string, Known>& known() { return known_; }
   Known* Find(const std::string& name);
 
+  // See GossipMembership::SetSeeds. The names are normalised and distinct.
+  void SetSeeds(std::vector<std::string> seeds, const std::vector<std::string>& contacts);
   // `running`: how much time has passed for this member, without that in which it was suspended.
   void SetTime(TimePoint now, Duration running);
   // Nobody answers us: for all that we know the others are suspect.
@@ -185,7 +190,7 @@ class Roster {
   uint64_t TellAttributes();
   void JoinAgain(uint64_t incarnation);
 
-  const GossipOptions options_;
+  GossipOptions options_;  // only the seeds change
   GossipStats stats_;
   Duration running_{0};
   bool alone_ = false;

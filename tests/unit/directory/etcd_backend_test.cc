@@ -25,6 +25,7 @@ class EtcdBackendTest : public ::testing::Test {
     auto http = std::make_unique<FakeHttp>();
     http_ = http.get();
     backend_ = std::make_unique<EtcdBackend>(
+        io_,
         std::make_shared<EtcdGateway>(clock_, EtcdOptions{.endpoints = {"http://a:1"}},
                                       std::move(http)),
         "p/", seconds(6), seconds(1));
@@ -78,6 +79,7 @@ class EtcdBackendTest : public ::testing::Test {
   const std::shared_ptr<testing::VirtualClock> clock_ = std::make_shared<testing::VirtualClock>();
   std::vector<absl::Status> resolved_;
   FakeHttp* http_ = nullptr;
+  boost::asio::io_context io_;
   std::unique_ptr<EtcdBackend> backend_;
 };
 

@@ -45,7 +45,7 @@ TEST_F(RegistryHostTest, OnceThePromisesHaveLapsed_NeverAnswersAgain) {
   EXPECT_TRUE(Register("a/b/1").ok());
   boost::asio::io_context io;
   testing::RunFor(io, *clock_, std::chrono::seconds(4));
-  EXPECT_TRUE(KeeperOf(Register("a/b/2").status()).has_value());
+  EXPECT_TRUE(LeaderHint(Register("a/b/2").status()).has_value());
   EXPECT_FALSE(host_->Extend(until_ + std::chrono::seconds(4), 1'000));
 }
 

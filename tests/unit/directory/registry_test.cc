@@ -117,6 +117,73 @@ TEST_F(RegistryTest, GraceTime_EndsEarlyWhenEveryMemberIsSettled) {
   EXPECT_FALSE(registry.InGrace(now_));
 }
 
+TEST_F(RegistryTest, AGracePeriodThatHasEnded_NeverBeginsAgain) {
+  Registry registry({.grace_end = now_ + seconds(15), .expected = {"a", "b"}});
+  ASSERT_TRUE(Renew(registry, "a", 1).ok() && Renew(registry, "b", 1).ok());
+  registry.End({.member = "b", .incarnation = 1}, now_);
+  ASSERT_TRUE(Renew(registry, "c", 1, /*holds=*/5).ok());
+  registry.AwaitUnknownMembers();
+  EXPECT_FALSE(registry.InGrace(now_));
+}
+
+TEST_F(RegistryTest, UnknownMembers_AreAwaitedForTheWholeGracePeriod) {
+  Registry registry({.grace_end = now_ + seconds(15), .expected = {"a"}});
+  registry.AwaitUnknownMembers();
+  ASSERT_TRUE(Renew(registry, "a", 1).ok());
+  EXPECT_TRUE(registry.InGrace(now_ + seconds(14)));
+  EXPECT_EQ(registry.Holders(now_), std::nullopt);
+  EXPECT_FALSE(registry.InGrace(now_ + seconds(15)));
+}
+
+TEST_F(RegistryTest, NamesThatARenewalHasReserved_AreNotGrantedForALease) {
+  Registry registry({.grace_end = now_ + seconds(15)});
+  const LeaseCall slow{.member = "a", .incarnation = 1, .holds = 1};
+  now_ += seconds(14);
+  EXPECT_TRUE(registry.Renew(slow, now_)->reserved);
+  now_ += seconds(14);
+  ASSERT_TRUE(Renew(registry, "b", 1).ok());
+  EXPECT_TRUE(absl::IsUnavailable(Register(registry, "b", 1, "r/k/a").status()));
+  // A member that never finishes can't keep the others waiting for ever.
+  EXPECT_FALSE(registry.Renew(slow, now_)->reserved);
+  now_ += seconds(1);
+  EXPECT_TRUE(Register(registry, "b", 1, "r/k/a").ok());
+}
+
+TEST_F(RegistryTest, Holders_AreTheMembersWithNames_AndThoseStillAwaited) {
+  Registry registry({.grace_end = now_ + seconds(15), .expected = {"http://a", "http://b"}});
+  for (const char* member : {"http://a", "http://idle", "client"}) {
+    ASSERT_TRUE(Renew(registry, member, 1).ok());
+  }
+  ASSERT_TRUE(Register(registry, "http://a", 1, "r/k/a", 7).ok());
+  ASSERT_TRUE(Register(registry, "client", 1, "sys/patrol/x", 8).ok());
+  EXPECT_EQ(registry.Holders(now_), (std::vector<std::string>{"http://a", "http://b"}));
+}
+
+TEST_F(RegistryTest, AnIncarnationAfterALapse_DoesNotDisplaceAnotherProcess) {
+  Registry registry({});
+  ASSERT_TRUE(Renew(registry, "a", 50).ok());
+  const LeaseCall lapsed{.member = "a", .incarnation = 101, .replaces = 100};
+  EXPECT_TRUE(absl::IsFailedPrecondition(registry.Renew(lapsed, now_).status()));
+  ASSERT_TRUE(Renew(registry, "a", 100).ok());
+  EXPECT_TRUE(registry.Renew(lapsed, now_).ok());
+  // A restart whose clock was set back learns what it has to exceed.
+  now_ += seconds(15);
+  EXPECT_EQ(registry.Renew({.member = "a", .incarnation = 7}, now_)->earlier, 101u);
+}
+
+TEST_F(RegistryTest, SystemNames_DoNotCountAgainstTheLimit_UpToALimitOfTheirOwn) {
+  Registry registry({.limits = {.max_entries = 1}});
+  ASSERT_TRUE(Renew(registry, "a", 1).ok() && Renew(registry, "b", 1).ok());
+  ASSERT_TRUE(Register(registry, "a", 1, "sys/member/a").ok());
+  ASSERT_TRUE(Register(registry, "a", 2, "r/k/a").ok());
+  for (uint64_t i = 1; i <= kFreeSystemNames; ++i) {
+    ASSERT_TRUE(Register(registry, "b", i, "sys/patrol/" + std::to_string(i)).ok());
+  }
+  EXPECT_TRUE(absl::IsResourceExhausted(Register(registry, "b", 99, "sys/patrol/more").status()));
+  registry.End({.member = "b", .incarnation = 1}, now_);
+  EXPECT_TRUE(absl::IsResourceExhausted(Register(registry, "a", 3, "r/k/b").status()));
+}
+
 TEST_F(RegistryTest, EpochsThatMembersHaveSeen_AreNotGivenAgain) {
   Registry registry({.last_epoch = 10});
   ASSERT_TRUE(registry.Renew({.member = "a", .incarnation = 1, .seen_epoch = 99}, now_).ok());

@@ -106,6 +106,26 @@ TEST_F(GossipTest, TheSideWithoutHalfOfTheSeedsDeclaresNobodyDown) {
   EXPECT_EQ(Renounced(), 2u) << "only they";
 }
 
+// The links come back one by one, so the minority has a majority again while it still can't reach
+// some members that it has suspected for long.
+TEST_F(GossipTest, AMinorityThatIsBack_DropsItsSuspicions) {
+  Make({.members = 5, .seeds = 5});
+  CutOff({3, 4}, Link::kLost);
+  world_->RunFor(seconds(30));
+  for (const int member : {3, 4}) {
+    Known& healthy = *world_->roster(member).Find(world_->roster(0).options().self);
+    EXPECT_TRUE(healthy.suspect());
+  }
+  world_->link = [](int from, int to) {
+    const bool late = std::min(from, to) < 2 && std::max(from, to) > 2;
+    return late ? Link::kLost : Link::kWorks;
+  };
+  world_->RunFor(seconds(2));
+  world_->link = nullptr;
+  EXPECT_TRUE(world_->RunUntil([&] { return world_->Agree(); }, seconds(5)));
+  for (const int member : {0, 1, 2}) EXPECT_EQ(world_->roster(member).stats().renounced, 0u);
+}
+
 TEST_F(GossipTest, AMemberThatNobodyAnswersSuspectsAll_AndTellsNobody) {
   Make({.members = 5});
   CutOff({4}, Link::kSilent);

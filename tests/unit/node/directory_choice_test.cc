@@ -133,14 +133,5 @@ TEST(DirectoryChoiceTest, NameWhatNothingWouldLookAt) {
   }
 }
 
-// Whatever order they were given in, and on whichever node.
-TEST(DirectoryChoiceTest, HostsAreTheSameEverywhere) {
-  EXPECT_THAT(*DirectoryHosts({"http://b:1", "http://a:1", "http://c:1"}, ""),
-              ElementsAre("http://a:1", "http://b:1", "http://c:1"));
-  EXPECT_THAT(*DirectoryHosts({"http://c:1", "http://b:1", "http://a:1"}, "http://c:1"),
-              ElementsAre("http://c:1", "http://a:1", "http://b:1"));
-  EXPECT_FALSE(DirectoryHosts({"http://a:1"}, "http://b:1").ok());
-}
-
 }  // namespace
 }  // namespace grid::internal

@@ -46,6 +46,24 @@ internal::MemberReports Told() {
   return {.members = {a, {.member = "http://b:1", .error = "disconnected"}, c}};
 }
 
+TEST(ClusterStatusTest, ShowsTheLeaderAndTheVoters_AndWhatBlocksOrBlindsAMember) {
+  internal::MemberReports told = Told();
+  told.members[0].directory = {.leader = "http://c:1", .voters = {"http://a:1", "http://c:1"}};
+  told.members[2].directory = {
+      .voters = {"http://c:1"}, .problem = "why", .watches_interrupted = 2, .watches_silent = 3};
+  EXPECT_THAT(ClusterStatusText(Report(), kNow, told),
+              HasSubstr("\ndirectory leader: http://c:1\nvoters: http://a:1, http://c:1\n"
+                        "silent etcd watches restarted by http://c:1: 3\n"));
+  EXPECT_THAT(ProblemsOf(Report(), told),
+              ::testing::IsSupersetOf(
+                  {"http://c:1 is blocked: why",
+                   "http://c:1 has other voters: http://c:1; give all members the same lists",
+                   "http://c:1 has 2 watches that have lost the directory and see no changes"}));
+  const boost::json::object status = ClusterStatusJson(Report(), kNow, told);
+  EXPECT_EQ(status.at("leader"), "http://c:1");
+  EXPECT_EQ(status.at("voters").as_array().size(), 2u);
+}
+
 TEST(ClusterStatusTest, ATableOfAll_AndWhatIsWrong) {
   EXPECT_EQ(
       ClusterStatusText(Report(), kNow, Told()),

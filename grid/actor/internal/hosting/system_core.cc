@@ -9,6 +9,7 @@
 #include "grid/actor/internal/hosting/actor_cell.h"
 #include "grid/actor/internal/hosting/mailbox_end.h"
 #include "grid/base/if_alive.h"
+#include "grid/directory/state_store.h"
 #include "grid/transport/io_strand.h"
 #include "handlers/delivery.h"
 
@@ -176,6 +177,22 @@ void SystemCore::OnReclaimed(const std::shared_ptr<Resident>& resident, const En
 }
 
 void SystemCore::OnEnded(const std::shared_ptr<Resident>& resident, const absl::Status& why) {
+  const std::optional<uint64_t> fence = FenceOf(why);
+  if (!fence.has_value()) return Release(resident, why);
+  // The state store has seen a greater epoch than this one. The epochs are lifted before the name
+  // is free, so that its next holder gets past the fence, whichever member that is.
+  LiftEpochs(*fence, Completion<absl::Status>([self = shared_from_this(), resident,
+                                               why](const absl::Status& lifted) {
+    if (!lifted.ok()) {
+      self->runtime_->log->Log(
+          LogLevel::kWarning, absl::StrCat("can't lift the directory's epochs for the state of ",
+                                           resident->target().name.text(), ": ", lifted.message()));
+    }
+    self->Release(resident, why);
+  }));
+}
+
+void SystemCore::Release(const std::shared_ptr<Resident>& resident, const absl::Status& why) {
   env_->Forget(resident->entry());
   {
     std::lock_guard lock(mutex_);
@@ -195,8 +212,32 @@ void SystemCore::OnEnded(const std::shared_ptr<Resident>& resident, const absl::
   residents_->Remove(target.name, target.epoch);
 }
 
+void SystemCore::LiftEpochs(uint64_t fence, Completion<absl::Status> completion) {
+  {
+    std::lock_guard lock(mutex_);
+    if (directory_ != nullptr && !stopping_) {
+      return directory_->StartLiftEpochs(fence, std::chrono::milliseconds(0),
+                                         std::move(completion));
+    }
+  }
+  completion(StoppedError());
+}
+
 void SystemCore::Start(const Name& name, ActorFactory factory, const ActorOptions& options,
                        Completion<absl::StatusOr<ActorHandle>> completion) {
+  auto retry = [self = shared_from_this(), name, factory, options,
+                completion = std::move(completion)](absl::StatusOr<ActorHandle> started) mutable {
+    if (!FenceOf(started.status()).has_value()) return completion(std::move(started));
+    // The name has been released, and the next epoch is above the fence. If this holder was only
+    // stale, the second start finds the name's new holder.
+    self->StartOnce(name, std::move(factory), options, std::move(completion));
+  };
+  StartOnce(name, std::move(factory), options,
+            Completion<absl::StatusOr<ActorHandle>>(std::move(retry)));
+}
+
+void SystemCore::StartOnce(const Name& name, ActorFactory factory, const ActorOptions& options,
+                           Completion<absl::StatusOr<ActorHandle>> completion) {
   Claim(name, options,
         [self = shared_from_this(), name, factory = std::move(factory), options,
          completion = std::move(completion)](Claimed claimed) mutable {
@@ -209,6 +250,12 @@ void SystemCore::Start(const Name& name, ActorFactory factory, const ActorOption
               [self, resident](const absl::Status& why) { self->OnEnded(resident, why); });
           auto started = [resident,
                           completion = std::move(completion)](const absl::Status& status) mutable {
+            if (FenceOf(status).has_value()) {
+              return resident->StartWait(Completion<absl::Status>(
+                  [status, completion = std::move(completion)](const absl::Status&) mutable {
+                    completion(status);
+                  }));
+            }
             // What could not be started has ended, too, and is told to OnStopped. The name was
             // free: a holder in the error is that of a name which the actor itself wanted.
             completion(status.ok() ? absl::StatusOr<ActorHandle>(ActorHandle(resident))

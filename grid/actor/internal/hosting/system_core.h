@@ -81,6 +81,10 @@ class SystemCore final : public ActorHost, public std::enable_shared_from_this<S
   void Reclaim(const std::shared_ptr<Resident>& resident);
   void OnReclaimed(const std::shared_ptr<Resident>& resident, const Entry& old,
                    absl::StatusOr<Registration> again);
+  void StartOnce(const Name& name, ActorFactory factory, const ActorOptions& options,
+                 Completion<absl::StatusOr<ActorHandle>> completion);
+  void LiftEpochs(uint64_t fence, Completion<absl::Status> completion);
+  void Release(const std::shared_ptr<Resident>& resident, const absl::Status& why);
   void OnEnded(const std::shared_ptr<Resident>& resident, const absl::Status& why);
   std::shared_ptr<Resident> Find(const Name& name, uint64_t epoch) const;
   void Forget(const Resident& gone) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);

@@ -5,8 +5,10 @@
 #include <boost/json/serialize.hpp>
 #include <utility>
 
+#include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
 #include "grid/directory/internal/etcd/etcd_keys.h"
+#include "grid/directory/internal/incarnation.h"
 
 namespace grid::internal {
 namespace {
@@ -33,18 +35,12 @@ bool IsOf(const Call& call, const Entry& entry, const json::object& pair) {
          EtcdNumber(ValueObject(pair), "request") == call.request;
 }
 
-// `session`: the value of the member's key.
-absl::Status CheckNotReplaced(const LeaseCall& call, const json::object& session) {
-  if (EtcdNumber(session, "incarnation") <= call.incarnation) return absl::OkStatus();
-  return absl::FailedPreconditionError(
-      absl::StrCat("a newer incarnation of ", call.member, " has a session"));
-}
-
 }  // namespace
 
-EtcdBackend::EtcdBackend(std::shared_ptr<EtcdGateway> gateway, std::string prefix, Duration lease,
-                         Duration attempt)
-    : gateway_(std::move(gateway)),
+EtcdBackend::EtcdBackend(boost::asio::io_context& io, std::shared_ptr<EtcdGateway> gateway,
+                         std::string prefix, Duration lease, Duration attempt)
+    : io_(io),
+      gateway_(std::move(gateway)),
       prefix_(std::move(prefix)),
       ttl_s_(std::chrono::ceil<std::chrono::seconds>(lease).count()),
       attempt_(attempt) {}
@@ -67,6 +63,12 @@ void EtcdBackend::Renew(LeaseCall call, Duration limit, Done<LeaseGrant> done) {
       .call = std::move(call), .deadline = gateway_->Now() + limit, .done = std::move(done)}));
 }
 
+absl::Status EtcdBackend::MayReplace(const LeaseCall& call, const json::object& value) {
+  const uint64_t other = EtcdNumber(value, "incarnation");
+  earlier_ = std::max(earlier_, other);
+  return CheckReplaces(call, other);
+}
+
 void EtcdBackend::Grant(const std::shared_ptr<Opening>& opening) {
   gateway_->Ask("/v3/lease/grant", {{"TTL", std::to_string(ttl_s_)}},
                 opening->deadline - gateway_->Now(),
@@ -78,29 +80,29 @@ void EtcdBackend::Grant(const std::shared_ptr<Opening>& opening) {
 }
 
 void EtcdBackend::ReplaceOlder(const std::shared_ptr<Opening>& opening) {
-  gateway_->Ask(
-      "/v3/kv/range", Range(MemberKey(prefix_, opening->call.member)),
-      opening->deadline - gateway_->Now(), [this, opening](absl::StatusOr<json::object> answer) {
-        if (!answer.ok()) return opening->done(answer.status());
-        const std::vector<json::object> pairs = Pairs(*answer);
-        if (pairs.empty()) return PutMember(opening);
-        const json::object value = ValueObject(pairs[0]);
-        if (absl::Status replaced = CheckNotReplaced(opening->call, value); !replaced.ok()) {
-          gateway_->Ask("/v3/lease/revoke", {{"ID", std::to_string(opening->lease)}},
-                        opening->deadline - gateway_->Now(),
-                        [](const absl::StatusOr<json::object>&) {});
-          return opening->done(std::move(replaced));
-        }
-        gateway_->Ask("/v3/lease/revoke", {{"ID", EtcdText(value, "lease")}},
-                      opening->deadline - gateway_->Now(),
-                      [this, opening](const absl::StatusOr<json::object>& revoked) {
-                        // Its key goes with it, also where it has gone by itself.
-                        if (!revoked.ok() && !absl::IsNotFound(revoked.status())) {
-                          return opening->done(revoked.status());
-                        }
-                        PutMember(opening);
-                      });
-      });
+  gateway_->Ask("/v3/kv/range", Range(MemberKey(prefix_, opening->call.member)),
+                opening->deadline - gateway_->Now(),
+                [this, opening](absl::StatusOr<json::object> answer) {
+                  if (!answer.ok()) return opening->done(answer.status());
+                  const std::vector<json::object> pairs = Pairs(*answer);
+                  if (pairs.empty()) return PutMember(opening);
+                  const json::object value = ValueObject(pairs[0]);
+                  if (absl::Status replaced = MayReplace(opening->call, value); !replaced.ok()) {
+                    gateway_->Ask("/v3/lease/revoke", {{"ID", std::to_string(opening->lease)}},
+                                  opening->deadline - gateway_->Now(),
+                                  [](const absl::StatusOr<json::object>&) {});
+                    return opening->done(std::move(replaced));
+                  }
+                  gateway_->Ask("/v3/lease/revoke", {{"ID", EtcdText(value, "lease")}},
+                                opening->deadline - gateway_->Now(),
+                                [this, opening](const absl::StatusOr<json::object>& revoked) {
+                                  // Its key goes with it, also where it has gone by itself.
+                                  if (!revoked.ok() && !absl::IsNotFound(revoked.status())) {
+                                    return opening->done(revoked.status());
+                                  }
+                                  PutMember(opening);
+                                });
+                });
 }
 
 void EtcdBackend::PutMember(const std::shared_ptr<Opening>& opening) {
@@ -118,7 +120,7 @@ void EtcdBackend::PutMember(const std::shared_ptr<Opening>& opening) {
                   lease_ = opening->lease;
                   member_ = {.value = value, .created = Revision(*answer)};
                   member_.changed = member_.created;
-                  opening->done(LeaseGrant{.fresh = true});
+                  opening->done(LeaseGrant{.fresh = true, .earlier = earlier_});
                 });
 }
 
@@ -143,7 +145,7 @@ void EtcdBackend::ExplainEnd(LeaseCall call, uint64_t lease, Duration limit,
                   if (!answer.ok() && replaced_) return done(answer.status());
                   absl::Status newer;
                   for (const json::object& pair : Pairs(answer.value_or(json::object()))) {
-                    newer = CheckNotReplaced(call, ValueObject(pair));
+                    newer = MayReplace(call, ValueObject(pair));
                   }
                   replaced_ = !newer.ok();
                   done(replaced_ ? newer : Lapsed(lease));
@@ -208,7 +210,8 @@ void EtcdBackend::RegisterNow(RegisterCall call, Duration limit, Done<Entry> don
   const std::string key = KeyOf(call);
   const std::string first = absl::StrCat(prefix_, call.name.text(), "!");
   const std::string behind = absl::StrCat(prefix_, call.name.text(), std::string(1, kBehindMark));
-  json::array compare{Created(etcd::FlushKey(prefix_), "", 0)};
+  json::array compare{Created(etcd::FlushKey(prefix_), "", 0),
+                      etcd::Changed(etcd::OffsetKey(prefix_), offset_.changed)};
   const std::string session = MemberKey(prefix_, call.member);
   // What is given up before it has arrived must not be carried out later (Outdate).
   if (mine) compare.push_back(etcd::Changed(session, member_.changed));
@@ -218,14 +221,15 @@ void EtcdBackend::RegisterNow(RegisterCall call, Duration limit, Done<Entry> don
     compare.push_back(Created(first, "", 0));
     compare.push_back(Created(key, "", 0));
   }
-  const std::string value =
-      ValueText(call.member, call.incarnation, call.request, call.holding, call.attributes);
+  const std::string value = ValueText(call.member, call.incarnation, call.request, call.holding,
+                                      call.attributes, offset_.value);
   registering_.insert(call.request);
   gateway_->Ask("/v3/kv/txn",
                 Transaction(std::move(compare), {Put(key, value, mine ? lease_ : 0)},
-                            {Find(first, behind), Find(session)}),
+                            {Find(first, behind), Find(session), Find(etcd::OffsetKey(prefix_))}),
                 limit,
                 [this, call = std::move(call), key, lease, mine, compared = member_.changed,
+                 offset = offset_.value,
                  done = std::move(done)](absl::StatusOr<json::object> answer) mutable {
                   registering_.erase(call.request);
                   if (absl::IsNotFound(answer.status())) return done(Lapsed(lease));
@@ -235,12 +239,15 @@ void EtcdBackend::RegisterNow(RegisterCall call, Duration limit, Done<Entry> don
                   }
                   absl::StatusOr<Entry> entry = Entry{.name = call.name,
                                                       .holding = call.holding,
-                                                      .epoch = Revision(*answer),
+                                                      .epoch = Revision(*answer) + offset,
                                                       .member = call.member,
                                                       .incarnation = call.incarnation,
                                                       .attributes = call.attributes};
-                  if (!Succeeded(*answer)) entry = Refused(call, mine, lease, *answer);
-                  if (entry.ok()) keys_[entry->epoch] = key;
+                  if (Succeeded(*answer)) {
+                    keys_[entry->epoch] = {key, Revision(*answer)};
+                  } else {
+                    entry = Refused(call, mine, lease, *answer);
+                  }
                   done(std::move(entry));
                 });
 }
@@ -249,14 +256,19 @@ absl::StatusOr<Entry> EtcdBackend::Refused(const RegisterCall& call, bool mine, 
                                            const json::object& answer) {
   std::optional<Entry> holder;
   bool member_there = false;
-  for (const json::object& pair : etcd::TransactionPairs(answer)) {
+  const std::vector<json::object> pairs = etcd::TransactionPairs(answer);
+  SawOffset(pairs);
+  for (const json::object& pair : pairs) {
     if (EtcdBytes(pair, "key") == MemberKey(prefix_, call.member)) {
       member_there = true;
       SawSession(pair);
     }
     std::optional<Entry> other = EntryOf(prefix_, pair);
     if (!other.has_value()) continue;
-    if (IsOf(call, *other, pair)) return *std::move(other);  // whose answer was lost
+    if (IsOf(call, *other, pair)) {  // whose answer was lost
+      keys_[other->epoch] = {EtcdBytes(pair, "key"), EtcdNumber(pair, "create_revision")};
+      return *std::move(other);
+    }
     const bool conflict =
         call.holding == Holding::kExclusive || other->holding == Holding::kExclusive;
     if (conflict && !holder.has_value()) holder = std::move(other);
@@ -266,18 +278,20 @@ absl::StatusOr<Entry> EtcdBackend::Refused(const RegisterCall& call, bool mine, 
   // Gone between the two, not to be had before the tokens of those who held names have ended, or
   // outdated with another call.
   return absl::UnavailableError(
-      "etcd: the name was held, names were flushed within the last lease, or another call was just "
-      "cancelled");
+      "etcd: the name was held, names were flushed within the last lease, epochs were lifted, or "
+      "another call was just cancelled");
 }
 
 void EtcdBackend::UpdateNow(UpdateCall call, Duration limit, StatusDone done) {
   const auto key = keys_.find(call.epoch);
   const std::string name = call.name.text();
-  const std::string at = key == keys_.end() ? prefix_ + "!none" : key->second;
+  const auto [at, created] =
+      key == keys_.end() ? OwnKey{prefix_ + "!none", call.epoch} : key->second;
   const Holding holding = at.ends_with(kMark) ? Holding::kExclusive : Holding::kShared;
   // The request stays, as a shared key shows it; an exclusive one's is not asked for any more.
-  const std::string value = ValueText(call.member, call.incarnation, 0, holding, call.attributes);
-  gateway_->Ask("/v3/kv/txn", Transaction({Created(at, "", call.epoch)}, {Put(at, value, lease_)}),
+  const std::string value =
+      ValueText(call.member, call.incarnation, 0, holding, call.attributes, call.epoch - created);
+  gateway_->Ask("/v3/kv/txn", Transaction({Created(at, "", created)}, {Put(at, value, lease_)}),
                 limit,
                 [this, lease = lease_, name, epoch = call.epoch,
                  done = std::move(done)](absl::StatusOr<json::object> answer) mutable {
@@ -331,9 +345,9 @@ void EtcdBackend::Remove(DeregisterCall call, Duration limit, StatusDone done) {
   const std::string first = absl::StrCat(prefix_, call.name.text(), "!");
   const auto known = keys_.find(call.epoch);
   if (call.epoch != 0 && known != keys_.end()) {
-    const std::string key = known->second;
+    const auto [key, created] = known->second;
     return gateway_->Ask(
-        "/v3/kv/txn", Transaction({Created(key, "", call.epoch)}, {etcd::Delete(key)}), limit,
+        "/v3/kv/txn", Transaction({Created(key, "", created)}, {etcd::Delete(key)}), limit,
         [this, epoch = call.epoch,
          done = std::move(done)](const absl::StatusOr<json::object>& answer) mutable {
           if (answer.ok()) keys_.erase(epoch);
@@ -342,19 +356,51 @@ void EtcdBackend::Remove(DeregisterCall call, Duration limit, StatusDone done) {
   }
   // What became of it is not known: looked for by the request.
   const std::string behind = absl::StrCat(prefix_, call.name.text(), std::string(1, kBehindMark));
-  gateway_->Ask("/v3/kv/range", Range(first, behind), limit,
-                [this, call = std::move(call), deadline = gateway_->Now() + limit,
-                 done = std::move(done)](absl::StatusOr<json::object> answer) mutable {
-                  if (!answer.ok()) return done(answer.status());
-                  for (const json::object& pair : Pairs(*answer)) {
-                    const std::optional<Entry> entry = EntryOf(prefix_, pair);
-                    if (!entry.has_value() || !IsOf(call, *entry, pair)) continue;
-                    keys_[entry->epoch] = EtcdBytes(pair, "key");
-                    call.epoch = entry->epoch;
-                    return Remove(std::move(call), deadline - gateway_->Now(), std::move(done));
-                  }
-                  done(absl::OkStatus());
-                });
+  gateway_->Ask(
+      "/v3/kv/range", Range(first, behind), limit,
+      [this, call = std::move(call), deadline = gateway_->Now() + limit,
+       done = std::move(done)](absl::StatusOr<json::object> answer) mutable {
+        if (!answer.ok()) return done(answer.status());
+        for (const json::object& pair : Pairs(*answer)) {
+          const std::optional<Entry> entry = EntryOf(prefix_, pair);
+          if (!entry.has_value() || !IsOf(call, *entry, pair)) continue;
+          keys_[entry->epoch] = {EtcdBytes(pair, "key"), EtcdNumber(pair, "create_revision")};
+          call.epoch = entry->epoch;
+          return Remove(std::move(call), deadline - gateway_->Now(), std::move(done));
+        }
+        done(absl::OkStatus());
+      });
+}
+
+// --- Epochs ---
+
+void EtcdBackend::SawOffset(const std::vector<json::object>& pairs) {
+  offset_ = {};
+  for (const json::object& pair : pairs) {
+    if (EtcdBytes(pair, "key") != etcd::OffsetKey(prefix_)) continue;
+    offset_.changed = EtcdNumber(pair, "mod_revision");
+    if (!absl::SimpleAtoi(EtcdBytes(pair, "value"), &offset_.value)) offset_.value = 0;
+  }
+}
+
+void EtcdBackend::LiftEpochs(LeaseCall call, Duration limit, StatusDone done) {
+  const std::string key = etcd::OffsetKey(prefix_);
+  auto lift = [this, key, floor = call.seen_epoch, deadline = gateway_->Now() + limit,
+               done = std::move(done)](const absl::StatusOr<json::object>& answer) mutable {
+    if (!answer.ok()) return done(answer.status());
+    SawOffset(Pairs(*answer));
+    // Then nothing is written, so members that know no offset are not disturbed.
+    if (Revision(*answer) + offset_.value >= floor) return done(absl::OkStatus());
+    gateway_->Ask("/v3/kv/txn",
+                  Transaction({etcd::Changed(key, offset_.changed)},
+                              {etcd::PutWithoutLease(key, std::to_string(floor))}),
+                  deadline - gateway_->Now(),
+                  [done = std::move(done)](const absl::StatusOr<json::object>& written) mutable {
+                    if (!written.ok() || Succeeded(*written)) return done(written.status());
+                    done(absl::UnavailableError("etcd: another member has just lifted the epochs"));
+                  });
+  };
+  gateway_->Ask("/v3/kv/range", Range(key), limit, std::move(lift));
 }
 
 // --- Reading ---
@@ -382,6 +428,7 @@ void EtcdBackend::AddStats(DirectoryStats& stats) const {
   stats.connections += http.connections;
   stats.reused += http.reused;
   stats.request_limit += gateway_->turns().missed();
+  stats.watches_silent += gateway_->silent_streams();
   stats.answer_limit += gateway_->answers_too_large();
 }
 

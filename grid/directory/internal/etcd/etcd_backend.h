@@ -1,7 +1,8 @@
 // EtcdBackend: the table of a directory in etcd. See etcd_directory.h for the keys.
 //
 // An exclusive registration is a transaction that puts the name's key only if the name has no key
-// yet. The revision of that transaction is the epoch, which updates and deletions compare. All keys
+// yet. Updates and deletions compare the revision of that transaction. The epoch is that revision plus an offset, which
+// is 0 until LiftEpochs raises it. All keys
 // are attached to the session's lease, so they disappear with it. The member has a key, too, which
 // names that lease: a new incarnation revokes the old one's.
 //
@@ -26,11 +27,12 @@ namespace grid::internal {
 
 class EtcdBackend final : public DirectoryBackend {
  public:
-  EtcdBackend(std::shared_ptr<EtcdGateway> gateway, std::string prefix, Duration lease,
-              Duration attempt);
+  EtcdBackend(boost::asio::io_context& io, std::shared_ptr<EtcdGateway> gateway, std::string prefix,
+              Duration lease, Duration attempt);
 
   void Renew(LeaseCall call, Duration limit, Done<LeaseGrant> done) override;
   void Register(RegisterCall call, Duration limit, Done<Entry> done) override;
+  void LiftEpochs(LeaseCall call, Duration limit, StatusDone done) override;
   void Update(UpdateCall call, Duration limit, StatusDone done) override;
   void Deregister(DeregisterCall call, Duration limit, StatusDone done) override;
   void End(LeaseCall call, Duration limit, StatusDone done) override;
@@ -42,6 +44,10 @@ class EtcdBackend final : public DirectoryBackend {
 
  private:
   struct Opening;
+  struct OwnKey {
+    std::string key;
+    uint64_t created = 0;  // revision
+  };
 
   // A new session, step by step: grants a lease, revokes an older session's, puts the member's key.
   void Grant(const std::shared_ptr<Opening>& opening);
@@ -64,7 +70,11 @@ class EtcdBackend final : public DirectoryBackend {
   void Remove(DeregisterCall call, Duration limit, StatusDone done);
   void Outdate(const std::string& member, Duration limit, StatusDone done);
   void SawSession(const json::object& pair);
+  void SawOffset(const std::vector<json::object>& pairs);
+  // Whether `call` may end the session that `value`, of the member's key, describes.
+  absl::Status MayReplace(const LeaseCall& call, const json::object& value);
 
+  boost::asio::io_context& io_;
   const std::shared_ptr<EtcdGateway> gateway_;
   const std::string prefix_;
   const int64_t ttl_s_;
@@ -81,7 +91,12 @@ class EtcdBackend final : public DirectoryBackend {
   // The revision that a registration without an answer has compared. As long as the member's key has
   // it, that registration may still be carried out.
   std::optional<uint64_t> unanswered_;
-  std::map<uint64_t, std::string> keys_;  // of our registrations, by epoch
+  uint64_t earlier_ = 0;  // LeaseGrant::earlier
+  // As last read. Registrations compare the revision of its key.
+  struct {
+    uint64_t value = 0, changed = 0;
+  } offset_;
+  std::map<uint64_t, OwnKey> keys_;  // of our registrations, by epoch
 };
 
 }  // namespace grid::internal

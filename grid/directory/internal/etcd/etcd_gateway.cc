@@ -31,6 +31,12 @@ absl::Status ErrorOf(const json::object& error, int http) {
   const std::string message =
       absl::StrCat("etcd: ", text.empty() ? absl::StrCat("HTTP ", http) : text);
   if (code <= 0 || code > 16) return absl::UnavailableError(message);
+  if (absl::StrContains(message, "database space exceeded")) {
+    return absl::ResourceExhaustedError(
+        absl::StrCat("etcd is full and refuses all writes (", text,
+                     "): compact and defragment it or raise --quota-backend-bytes, then run "
+                     "`etcdctl alarm disarm`"));
+  }
   const auto known = static_cast<absl::StatusCode>(code);
   const bool passes = known == absl::StatusCode::kUnknown || known == absl::StatusCode::kInternal ||
                       absl::StrContains(message, "too many requests") ||
@@ -127,6 +133,9 @@ absl::StatusOr<std::shared_ptr<EtcdGateway>> EtcdGateway::Make(EtcdOptions etcd,
   }
   if (etcd.max_requests == 0) {
     return absl::InvalidArgumentError("EtcdOptions::max_requests: must be at least 1");
+  }
+  if (etcd.watch_progress.count() < 0 || etcd.watch_progress > std::chrono::hours(24)) {
+    return absl::InvalidArgumentError("EtcdOptions::watch_progress: must be 0 to a day");
   }
   auto http = MakeHttpClient(io, clock,
                              {.certificate_file = etcd.certificate_file,
@@ -250,6 +259,7 @@ class LineStream final : public HttpExchange {
         on_line_(std::move(on_line)),
         done_(std::move(done)) {}
   ~LineStream() override { *alive_ = false; }
+  void Write(std::string_view chunk) override { exchange_->Write(chunk); }
 
   void Start(HttpClient& http, HttpPost post) {
     exchange_ = http.Post(
@@ -312,7 +322,8 @@ std::unique_ptr<HttpExchange> EtcdGateway::Open(
                          // Otherwise a member that is cut off from the others says nothing.
                          .fields = {{"Grpc-Metadata-hasleader", "true"}},
                          .limit = limit,
-                         .endless = true});
+                         .endless = true,
+                         .duplex = options_.watch_progress.count() > 0});
   return stream;
 }
 

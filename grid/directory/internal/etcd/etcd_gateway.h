@@ -58,10 +58,22 @@ class EtcdGateway {
   void Ask(std::string target, json::object body, Duration limit, Done done);
 
   // One request with any number of answers, each a line: calls `on_line` for each, then `done` with
-  // the reason of the end. `limit` is for the answer's header. The gateway must outlive it.
+  // the reason of the end. `limit` is for the answer's header. With
+  // EtcdOptions::watch_progress, more requests can be written to it. The gateway must outlive it.
   std::unique_ptr<HttpExchange> Open(std::string target, json::object body, Duration limit,
                                      absl::AnyInvocable<void(const json::object&)> on_line,
                                      absl::AnyInvocable<void(absl::Status)> done);
+
+  // The index of the endpoint that requests go to.
+  size_t endpoint() const { return endpoint_; }
+  // A stream that was opened at `endpoint` has stopped responding.
+  void OnSilentStream(size_t endpoint) {
+    ++silent_streams_;
+    LeaveEndpoint(endpoint);
+  }
+  uint64_t silent_streams() const { return silent_streams_; }  // any thread
+  const EtcdOptions& options() const { return options_; }
+  Clock& clock() const { return *clock_; }
 
   // For operations of which users can begin any number.
   RequestTurns& turns() { return turns_; }
@@ -91,6 +103,7 @@ class EtcdGateway {
   std::map<uint64_t, std::unique_ptr<HttpExchange>> exchanges_;
   uint64_t last_exchange_ = 0;
   std::atomic<uint64_t> answers_too_large_{0};
+  std::atomic<uint64_t> silent_streams_{0};
 };
 
 }  // namespace grid::internal

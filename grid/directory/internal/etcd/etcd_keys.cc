@@ -15,6 +15,7 @@ EtcdRange MemberRange(const std::string& prefix) {
   return {.begin = absl::StrCat(prefix, "!member/"), .end = absl::StrCat(prefix, "!member0")};
 }
 std::string FlushKey(const std::string& prefix) { return absl::StrCat(prefix, "!flush"); }
+std::string OffsetKey(const std::string& prefix) { return absl::StrCat(prefix, "!epochs"); }
 
 json::object Range(const std::string& begin, const std::string& end) {
   json::object range{{"key", EtcdBase64(begin)}};
@@ -111,15 +112,17 @@ json::object ValueObject(const json::object& pair) {
 }
 
 std::string ValueText(const std::string& member, uint64_t incarnation, uint64_t request,
-                      Holding holding, const Attributes& attributes) {
+                      Holding holding, const Attributes& attributes, uint64_t offset) {
   json::object values;
   for (const auto& [key, value] : attributes) values[key] = value;
   const std::string_view how = HoldingName(holding);
-  return json::serialize(json::object{{"member", member},
-                                      {"incarnation", incarnation},
-                                      {"request", request},
-                                      {"holding", json::string_view(how.data(), how.size())},
-                                      {"attributes", std::move(values)}});
+  json::object value{{"member", member},
+                     {"incarnation", incarnation},
+                     {"request", request},
+                     {"holding", json::string_view(how.data(), how.size())},
+                     {"attributes", std::move(values)}};
+  if (offset != 0) value["offset"] = offset;
+  return json::serialize(value);
 }
 
 uint64_t Revision(const json::object& answer) {
@@ -154,7 +157,7 @@ std::optional<Entry> EntryOf(const std::string& prefix, const json::object& pair
               .holding = EtcdText(value, "holding") == HoldingName(Holding::kShared)
                              ? Holding::kShared
                              : Holding::kExclusive,
-              .epoch = EtcdNumber(pair, "create_revision"),
+              .epoch = EtcdNumber(pair, "create_revision") + EtcdNumber(value, "offset"),
               .member = NormalName(EtcdText(value, "member")),
               .incarnation = EtcdNumber(value, "incarnation")};
   for (const auto& [attribute, text] : EtcdObject(value, "attributes")) {

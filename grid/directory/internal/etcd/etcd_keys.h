@@ -4,6 +4,7 @@
 //   grid/shop/cart/7!18c2-3     a shared one: incarnation and request tell it apart
 //   grid/!member/http://a:1     a member: the lease of its session
 //   grid/!flush                 while this key exists no name is given out
+//   grid/!epochs                the offset that new epochs add to their revision; none: 0
 //   grid/!state/shop/cart/7     a state of EtcdStateStore
 //
 // Pure functions. Internal to the etcd backend.
@@ -37,6 +38,7 @@ struct EtcdRange {
 std::string MemberKey(const std::string& prefix, const std::string& member);
 EtcdRange MemberRange(const std::string& prefix);
 std::string FlushKey(const std::string& prefix);
+std::string OffsetKey(const std::string& prefix);
 
 // A range with the keys of all registrations that match a selector, and perhaps of others.
 EtcdRange RangeOf(const std::string& prefix, const Selector& selector);
@@ -45,7 +47,7 @@ EtcdRange RangeOf(const std::string& prefix, const Selector& selector);
 std::optional<Entry> EntryOf(const std::string& prefix, const json::object& pair);
 // The value of a registration, written and read; empty if it is no JSON object.
 std::string ValueText(const std::string& member, uint64_t incarnation, uint64_t request,
-                      Holding holding, const Attributes& attributes);
+                      Holding holding, const Attributes& attributes, uint64_t offset);
 json::object ValueObject(const json::object& pair);
 
 // Requests. A range without an end is one key.

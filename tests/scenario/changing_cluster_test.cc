@@ -1,0 +1,247 @@
+// Whole members with the default options: how they find each other, and what a failover or a changed
+// clock costs them.
+#include <gmock/gmock.h>
+#include <gtest/gtest.h>
+
+#include <algorithm>
+#include <boost/asio/bind_executor.hpp>
+#include <memory>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "absl/strings/str_cat.h"
+#include "grid/actor/kind_factory.h"
+#include "grid/directory/state_store.h"
+#include "grid/testing/probe.h"
+#include "grid/testing/simulation.h"
+#include "tests/directory/parsed_name.h"
+
+namespace grid {
+namespace {
+
+using std::chrono::milliseconds;
+using std::chrono::seconds;
+using testing::Simulation;
+
+class ChangingClusterTest : public ::testing::Test {
+ protected:
+  void Make(testing::SimulationOptions options) { cluster_.emplace(std::move(options)); }
+  static NodeOptions WithSeed(const std::string& prefix, std::vector<std::string> voters) {
+    NodeOptions options{.members = {prefix + Simulation::kDnsSeed}};
+    options.voters = std::move(voters);
+    return options;
+  }
+  // How many members `node` sees as up.
+  int Up(int node) {
+    const auto view = cluster_->members(node).View();
+    return static_cast<int>(
+        std::count_if(view->members.begin(), view->members.end(),
+                      [](const Member& one) { return one.state == MemberState::kUp; }));
+  }
+  bool Forms(std::vector<int> nodes) {
+    const auto formed = [&] {
+      return std::all_of(nodes.begin(), nodes.end(),
+                         [&](int node) { return Up(node) == static_cast<int>(nodes.size()); });
+    };
+    return cluster_->RunUntil(formed, seconds(40));
+  }
+  absl::StatusOr<Registration> Hold(int node, const std::string& name) {
+    testing::Probe<absl::StatusOr<Registration>> held("Register");
+    cluster_->directory(node).Register(N(name), Holding::kExclusive, {}, seconds(40),
+                                       held.Handler());
+    EXPECT_TRUE(cluster_->RunUntil([&] { return held.done(); }, seconds(60)));
+    return std::move(held.value());
+  }
+  std::string Blocked(int node) { return std::string(cluster_->parts(node).Blocked().message()); }
+
+  std::optional<Simulation> cluster_;
+};
+
+TEST_F(ChangingClusterTest, ADnsSeedWithNamedVoters_FormsOneCluster_ThatGrowsAndShrinks) {
+  // The last form is a plain name, which turns out to be that of several members.
+  for (const char* prefix : {"dns://", "", "http://"}) {
+    Make({.nodes = 5,
+          .node = WithSeed(prefix, {"node0:9000", "node1:9000", "node2:9000"}),
+          .members = {0, 1, 2, 3}});
+    ASSERT_TRUE(Forms({0, 1, 2, 3})) << prefix;
+    cluster_->Start(4);
+    ASSERT_TRUE(Forms({0, 1, 2, 3, 4})) << prefix;
+    const auto held = Hold(4, "r/k/a");
+    ASSERT_TRUE(held.ok()) << held.status();
+    cluster_->Stop(3);
+    cluster_->Crash(cluster_->Leaders().at(0));
+    cluster_->RunFor(seconds(30));
+    EXPECT_TRUE(held->token().valid());
+    EXPECT_THAT(cluster_->parts(4).ReportDirectory().voters, ::testing::SizeIs(3));
+  }
+}
+
+TEST_F(ChangingClusterTest, AnSrvSeed_FindsTheMembers) {
+  NodeOptions options{.members = {"srv://all.nodes"}};
+  options.voters = {"node0:9000"};
+  Make({.nodes = 3, .node = options});
+  EXPECT_TRUE(Forms({0, 1, 2}));
+}
+
+TEST_F(ChangingClusterTest, ADnsSeedNeverMakesVoters) {
+  Make({.nodes = 3, .node = WithSeed("", {})});
+  cluster_->RunFor(seconds(30));
+  EXPECT_THAT(cluster_->Leaders(), ::testing::IsEmpty());
+  EXPECT_THAT(Blocked(1), ::testing::HasSubstr("name the voters in NodeOptions::voters"));
+}
+
+TEST_F(ChangingClusterTest, AMemberJoinsByOneAddress_NeverVotes_AndOutlivesThatAddress) {
+  NodeOptions options;
+  options.allow_join = {"node3:*"};
+  Make({.nodes = 5, .node = options, .members = {0, 1, 2}});
+  for (const int node : {3, 4}) {
+    cluster_->SetJoin(node, 0);
+    cluster_->Start(node);
+  }
+  ASSERT_TRUE(Forms({0, 1, 2, 3}));
+  EXPECT_THAT(Blocked(4), ::testing::HasSubstr("is not in that member's allow_join"));
+  const auto held = Hold(3, "r/k/a");
+  ASSERT_TRUE(held.ok()) << held.status();
+  cluster_->Crash(0);
+  cluster_->RunFor(seconds(30));
+  EXPECT_TRUE(held->token().valid());
+  // Long enough for the others to forget it.
+  for (const int other : {1, 2}) cluster_->SetCut(3, other, true);
+  cluster_->RunFor(seconds(120));
+  for (const int other : {1, 2}) cluster_->SetCut(3, other, false);
+  EXPECT_TRUE(Forms({1, 2, 3}));
+  cluster_->Crash(1);
+  cluster_->RunFor(seconds(30));
+  EXPECT_THAT(cluster_->Leaders(), ::testing::IsEmpty());
+}
+
+TEST_F(ChangingClusterTest, ANewMemberThatTheLeaderDoesNotKnow_SaysSo_AndDoesNotLead) {
+  Make({.nodes = 2, .members = {1}});
+  ASSERT_TRUE(Forms({1}));
+  cluster_->SetMembers(0, {0, 1});
+  cluster_->Start(0);
+  cluster_->RunFor(seconds(30));
+  EXPECT_EQ(cluster_->Leaders(), std::vector{1});
+  EXPECT_EQ(Blocked(0),
+            "the directory leader http://node1:9000 does not list this node as a member");
+  cluster_->SetMembers(1, {0, 1});
+  EXPECT_TRUE(Forms({0, 1}));
+  EXPECT_EQ(Blocked(0), "");
+}
+
+TEST_F(ChangingClusterTest, APeerFromAnotherCluster_IsNoPartOfTheElection) {
+  Make({.nodes = 2, .members = {0}});
+  cluster_->SetMembers(1, {1});
+  cluster_->Start(1);
+  for (const int node : {0, 1}) {
+    ASSERT_TRUE(cluster_->cluster().manager(node).AddPeer(cluster_->cluster().name(1 - node)).ok());
+  }
+  cluster_->RunFor(seconds(20));
+  EXPECT_EQ(cluster_->Leaders(), (std::vector{0, 1}));
+}
+
+TEST_F(ChangingClusterTest, AnOrderlyStopInTheFirstSeconds_DelaysNoName) {
+  for (const int stopped : {0, 1}) {
+    Make({.nodes = 3});
+    ASSERT_TRUE(Forms({0, 1, 2}));
+    const TimePoint began = cluster_->cluster().Now();
+    cluster_->Stop(stopped);
+    EXPECT_TRUE(Hold(2, "r/k/a").ok());
+    EXPECT_LT(cluster_->cluster().Now() - began, seconds(2)) << stopped;
+  }
+}
+
+TEST_F(ChangingClusterTest, ARestartWithTheClockSetBack_Rejoins_WithAGreaterIncarnation) {
+  for (const bool crash : {false, true}) {
+    Make({.nodes = 3});
+    ASSERT_TRUE(Forms({0, 1, 2}));
+    const uint64_t before = Hold(2, "r/k/a")->entry().incarnation;
+    crash ? cluster_->Crash(2) : cluster_->Stop(2);
+    cluster_->StepClock(2, -seconds(120));
+    cluster_->Start(2);
+    const auto held = Hold(2, "r/k/b");
+    ASSERT_TRUE(held.ok()) << held.status();
+    EXPECT_GT(held->entry().incarnation, before);
+    EXPECT_TRUE(Forms({0, 1, 2}));
+    cluster_->RunFor(seconds(20));
+    EXPECT_TRUE(held->token().valid());
+  }
+}
+
+// On this line the names take longer to send than their lease tokens had left.
+TEST_F(ChangingClusterTest, AFailoverCostsNoName_EvenIfReregistrationIsSlow) {
+  Make({.nodes = 3, .network = {.bytes_per_second = 50'000}});
+  ASSERT_TRUE(Forms({0, 1, 2}));
+  const int leader = cluster_->Leaders().at(0), holder = leader == 2 ? 1 : 2;
+  constexpr uint64_t kNames = 4'000;
+  std::vector<Registration> held;
+  for (uint64_t i = 0; i < kNames; ++i) held.push_back(*Hold(holder, absl::StrCat("r/k/", i)));
+  cluster_->Crash(leader);
+  cluster_->RunFor(seconds(40));
+  const DirectoryStats stats = cluster_->directory(holder).Stats();
+  EXPECT_EQ(stats.lost, 0u);
+  EXPECT_EQ(stats.claimed, kNames + 1) << "each once, and the member's own name";
+}
+
+TEST_F(ChangingClusterTest, AFullClusterCanStillBeJoined) {
+  NodeOptions options;
+  options.max_names = 1;
+  Make({.nodes = 3, .node = options});
+  const auto held = Hold(0, "r/k/a");
+  ASSERT_TRUE(held.ok());
+  EXPECT_THAT(std::string(Hold(1, "r/k/b").status().message()), ::testing::HasSubstr("max_names"));
+  cluster_->Stop(2);
+  cluster_->Start(2);
+  EXPECT_TRUE(Forms({0, 1, 2}));
+}
+
+constexpr MessageType<int64_t, std::string> kReadState{"state.read"};
+
+class Stateful final : public Actor {
+ public:
+  explicit Stateful(StateStore& store) : store_(store) {
+    On(kReadState, [this](int64_t, ActorContext&) { return state_; });
+  }
+  asio::awaitable<absl::Status> OnStart(ActorContext& context) override {
+    const StateStore::Loaded loaded = co_await store_.Load(context.name(), context.epoch());
+    if (loaded.ok()) state_ = loaded->value_or("");
+    co_return loaded.status();
+  }
+
+ private:
+  StateStore& store_;
+  std::string state_;
+};
+
+TEST_F(ChangingClusterTest, StateWithAGreaterEpochThanTheDirectorys_IsReachedByTheFirstCall) {
+  const std::shared_ptr<StateStore> store = MakeMemoryStateStore();
+  Make({.nodes = 3, .kinds = [&] {
+          KindTable kinds;
+          const auto make = [&store = *store] { return std::make_unique<Stateful>(store); };
+          EXPECT_TRUE(kinds
+                          .Add({.path = *Path::Parse("r/state"),
+                                .factory = KindFactory(make),
+                                .activation = Activation::OnCall()})
+                          .ok());
+          return kinds;
+        }});
+  constexpr uint64_t kFence = uint64_t{1} << 60;
+  testing::Probe<absl::Status> saved("Save");
+  store->Save(N("r/state/1"), kFence, "saved",
+              asio::bind_executor(cluster_->cluster().io(), saved.Handler()));
+  ASSERT_TRUE(Forms({0, 1, 2}));
+  const auto earlier = Hold(1, "r/k/a");
+  const uint64_t epoch = earlier->epoch();
+  testing::Probe<absl::StatusOr<Answer<std::string>>> read("Call");
+  cluster_->actors(2).To("r/state/1").Call(kReadState, 0, read.Handler());
+  ASSERT_TRUE(cluster_->RunUntil([&] { return read.done(); }, seconds(5)));
+  ASSERT_TRUE(read.value().ok()) << read.value().status();
+  EXPECT_EQ(read.value()->value, "saved");
+  EXPECT_GT(read.value()->from.epoch, kFence);
+  EXPECT_EQ(earlier->epoch(), epoch);
+  cluster_.reset();
+}
+
+}  // namespace
+}  // namespace grid

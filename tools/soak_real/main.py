@@ -1,0 +1,45 @@
+"""The runs of tools/soak with real processes. That script builds the programs and makes the namespace."""
+
+import argparse
+import pathlib
+import shutil
+import sys
+import tempfile
+
+import failover
+import faults
+import upgrade
+from cluster import Cluster, Failure
+
+
+def main() -> int:
+    parser = argparse.ArgumentParser(prog="tools/soak")
+    parser.add_argument("--programs", type=pathlib.Path, required=True, help=argparse.SUPPRESS)
+    runs = parser.add_mutually_exclusive_group(required=True)
+    runs.add_argument("--real", metavar="MINUTES", type=float, nargs="?", const=5, help="faults under constant calls")
+    runs.add_argument("--failover", metavar="ACTORS", type=int, help="loses the leader, with so many on each member")
+    runs.add_argument("--upgrade", metavar="FOLDER", type=pathlib.Path, help="from the release with this gridnode")
+    parser.add_argument("--directory", choices=["hosted", "etcd"], default="hosted", help="for --real")
+    parser.add_argument("--seed", type=int, default=1, help="for --real")
+    arguments = parser.parse_args()
+    member = arguments.programs / "soak_member"
+    work = pathlib.Path(tempfile.mkdtemp(prefix="grid-soak-"))
+    try:
+        if arguments.upgrade is not None:
+            upgrade.run(arguments.upgrade, arguments.programs, work)
+        elif arguments.failover is not None:
+            failover.run(Cluster(member, 3, work, SOAK_MAX_ACTORS=str(max(arguments.failover, 100_000))),
+                         arguments.failover)
+        else:
+            cluster = Cluster(member, faults.HOSTS, work, arguments.directory, SOAK_ALLOW_JOIN="1")
+            faults.Soak(cluster, arguments.seed).run(arguments.real)
+    except Failure as failure:
+        print(f"soak: {failure}\nsoak: the members' output is in {work}", file=sys.stderr)
+        return 1
+    shutil.rmtree(work, ignore_errors=True)
+    print("soak: no failure")
+    return 0
+
+
+if __name__ == "__main__":
+    sys.exit(main())
