@@ -14,6 +14,37 @@
 
 namespace grid::testing {
 
+namespace {
+
+// The network's deadlines are by the cluster's clock, from which a host's clock drifts away.
+class NetworkOnHostClock final : public Network {
+ public:
+  NetworkOnHostClock(std::shared_ptr<Network> network, std::shared_ptr<Clock> clock)
+      : network_(std::move(network)), clock_(std::move(clock)) {}
+
+  void Dial(DialRequest request, absl::AnyInvocable<void(DialResult)> done) override {
+    network_->Dial(std::move(request), std::move(done));
+  }
+  absl::StatusOr<std::unique_ptr<Listener>> Listen(ListenRequest request) override {
+    request.on_accept = [clock = clock_, timeout = request.handshake_timeout,
+                         accept = request.on_accept](AcceptedTransport accepted) {
+      accepted.handshake_deadline = clock->Now() + timeout;
+      accept(std::move(accepted));
+    };
+    return network_->Listen(std::move(request));
+  }
+  void LookUp(const std::string& name, DnsType type,
+              absl::AnyInvocable<void(DnsResult)> done) override {
+    network_->LookUp(name, type, std::move(done));
+  }
+
+ private:
+  const std::shared_ptr<Network> network_;
+  const std::shared_ptr<Clock> clock_;
+};
+
+}  // namespace
+
 Simulation::Simulation(SimulationOptions options)
     : options_(std::move(options)),
       random_(options_.seed),
@@ -25,6 +56,7 @@ Simulation::Simulation(SimulationOptions options)
                          .add_peers = false};
   cluster.adjust = [this](int node, ManagerOptions& manager) {
     manager.clock = hosts_[Index(node)].clock;
+    manager.network = std::make_shared<NetworkOnHostClock>(manager.network, manager.clock);
     manager.log = NullLog();
   };
   cluster.setup = [this](int node, Manager& manager) { Setup(node, manager); };

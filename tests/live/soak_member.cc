@@ -91,6 +91,8 @@ class SavedCounter final : public Actor {
   int64_t value_ = 0;
 };
 
+class IdleActor final : public Actor {};
+
 std::string CounterName(uint64_t number) { return absl::StrCat("soak/counter/", number); }
 
 // Does not wait for responses, so that a counter that is unavailable does not stop the others' load.
@@ -118,7 +120,7 @@ void Fill(const Node& node, int count) {
   std::deque<std::future<absl::StatusOr<ActorHandle>>> starting;
   for (int next = 0; next < count || !starting.empty();) {
     if (next < count && starting.size() < 256) {
-      const ActorFactory make = [] { return std::make_unique<Actor>(); };
+      const ActorFactory make = [] { return std::make_unique<IdleActor>(); };
       starting.push_back(node.actors().Start(*Name::Parse(absl::StrCat(path, next++)), make,
                                              ActorOptions(), asio::use_future));
       continue;
