@@ -72,29 +72,30 @@ absl::StatusOr<HostedDirectory> MakeFixedDirectory(Manager& manager,
 }  // namespace
 
 absl::StatusOr<HostedDirectory> internal::MakeElectedDirectory(Manager& manager,
-                                                               ElectedDirectoryOptions elected) {
-  DirectoryOptions& options = elected.directory;
-  if (absl::Status status = CompleteOptions(manager, options); !status.ok()) return status;
+                                                               ElectedDirectoryOptions options) {
+  DirectoryOptions& directory = options.directory;
+  if (absl::Status status = CompleteOptions(manager, directory); !status.ok()) return status;
   const PeerAccess peers(manager);
   HostedDirectory hosted;
   std::shared_ptr<RegistryHost> own;
-  if (elected.lists.has_value()) {
+  if (options.lists.has_value()) {
     auto server =
-        DirectoryServerAccess::Serve(manager, ServerOptions(options, elected.limits),
-                                     ElectionSetup{manager.local(), *std::move(elected.lists),
-                                                   MemberLinks(peers), elected.open});
+        DirectoryServerAccess::Serve(manager, ServerOptions(directory, options.limits),
+                                     ElectionSetup{manager.local(), *std::move(options.lists),
+                                                   MemberLinks(peers), options.open});
     if (!server.ok()) return server.status();
     hosted.server = *std::move(server);
     own = DirectoryServerAccess::Host(*hosted.server);
   }
-  auto connect = [peers, own, self = manager.local(), member = options.member,
-                  &io = *options.io](const std::string& host) -> std::unique_ptr<DirectoryBackend> {
+  auto connect = [peers, own, self = manager.local(), member = directory.member,
+                  &io =
+                      *directory.io](const std::string& host) -> std::unique_ptr<DirectoryBackend> {
     if (own != nullptr && host == self) return std::make_unique<LocalBackend>(own, io, member);
     return BackendOfPeer(peers, host, io);
   };
-  auto backend = std::make_unique<FollowingBackend>(*options.io, options.clock,
-                                                    std::move(elected.voters), std::move(connect));
-  return WithDirectory(std::move(hosted), std::move(options), std::move(backend));
+  auto backend = std::make_unique<FollowingBackend>(*directory.io, directory.clock,
+                                                    std::move(options.voters), std::move(connect));
+  return WithDirectory(std::move(hosted), std::move(directory), std::move(backend));
 }
 
 std::unique_ptr<DirectoryBackend> MakeHostedBackend(Connection server, asio::io_context& io) {

@@ -87,7 +87,8 @@ class RandomRun {
         << "the directory does not answer\n"
         << LeadersByNode();
     // A new leader may wait for a whole lease before the members can register again.
-    EXPECT_TRUE(simulation_.RunUntil([this] { return AllUp(); }, seconds(20)));
+    simulation_.RunFor(seconds(20));
+    EXPECT_TRUE(AllUp());
     held_.clear();
     simulation_.RunFor(kDeadline);  // no increment is under way any more
     for (int counter = 0; counter < kCounters; ++counter) CheckTotal(counter);

@@ -134,8 +134,8 @@ absl::StatusOr<DirectoryChoice> ChooseDirectory(const NodeOptions& options) {
 }
 
 absl::StatusOr<HostedDirectory> OpenDirectory(Manager& manager, DirectoryChoice choice,
-                                              ElectedDirectoryOptions elected) {
-  DirectoryOptions& options = elected.directory;
+                                              ElectedDirectoryOptions options) {
+  DirectoryOptions& common = options.directory;
   HostedDirectory opened;
   absl::StatusOr<std::unique_ptr<Directory>> directory = absl::InternalError("no directory");
   switch (choice.kind) {
@@ -143,23 +143,23 @@ absl::StatusOr<HostedDirectory> OpenDirectory(Manager& manager, DirectoryChoice 
       break;
     case DirectoryChoice::Kind::kLocal: {
       // Served all the same, so that gridctl finds what is here.
-      auto server = DirectoryServer::Serve(manager, {.io = options.io,
-                                                     .lease = options.lease,
-                                                     .members = {options.member},
+      auto server = DirectoryServer::Serve(manager, {.io = common.io,
+                                                     .lease = common.lease,
+                                                     .members = {common.member},
                                                      .one_member = true,
-                                                     .limits = elected.limits,
-                                                     .clock = options.clock});
+                                                     .limits = options.limits,
+                                                     .clock = common.clock});
       if (!server.ok()) return server.status();
       opened.server = *std::move(server);
-      auto backend = opened.server->Backend(*options.io, options.member);
-      directory = MakeDirectory(std::move(options), std::move(backend));
+      auto backend = opened.server->Backend(*common.io, common.member);
+      directory = MakeDirectory(std::move(common), std::move(backend));
       break;
     }
     case DirectoryChoice::Kind::kEtcd:
-      directory = MakeEtcdDirectory(std::move(choice.etcd), std::move(options));
+      directory = MakeEtcdDirectory(std::move(choice.etcd), std::move(common));
       break;
     case DirectoryChoice::Kind::kHosted:
-      return MakeElectedDirectory(manager, std::move(elected));
+      return MakeElectedDirectory(manager, std::move(options));
   }
   if (!directory.ok()) return directory.status();
   opened.directory = *std::move(directory);

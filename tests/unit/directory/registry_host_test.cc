@@ -42,6 +42,7 @@ TEST_F(RegistryHostTest, GivesOutNoEpochThatIsNotReserved) {
 
 // As in a process that was suspended, whose timers have not run yet.
 TEST_F(RegistryHostTest, OnceThePromisesHaveLapsed_NeverAnswersAgain) {
+  ASSERT_TRUE(host_->Extend(until_, 200));
   EXPECT_TRUE(Register("a/b/1").ok());
   boost::asio::io_context io;
   testing::RunFor(io, *clock_, std::chrono::seconds(4));

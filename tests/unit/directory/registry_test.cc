@@ -239,7 +239,7 @@ TEST_F(RegistryTest, LimitsAreNamedAndCounted) {
   EXPECT_EQ(session.message(), "too many sessions: the limit max_sessions is 2");
   ASSERT_TRUE(Register(registry, "a", 1, "r/k/a").ok());
   EXPECT_EQ(Register(registry, "a", 2, "r/k/b").status().message(),
-            "too many names: the limit max_entries is 1");
+            "too many names: the limit max_names (RegistryLimits::max_entries) is 1");
   const auto first = registry.StartWatch(
       Selector(), [] {}, now_);
   ASSERT_TRUE(first.ok());

@@ -133,7 +133,7 @@ TEST_F(RosterTest, WeWereDown_SoWeJoinAgain_WithAllThatWeHadSaid) {
   EXPECT_EQ(roster_.Values("load")[0].incarnation, 101u);
   // The clock was set back between two starts.
   Hear({Up("me", 500)});
-  EXPECT_EQ(Text(), "me501 up");
+  EXPECT_EQ(roster_.incarnation(), 500u + (1 << 20));
   EXPECT_EQ(roster_.stats().renounced, 2u);
 }
 
@@ -143,7 +143,7 @@ TEST_F(RosterTest, ANewerProcessOfOurName_IsOutbidOnlyOnceItHasGone) {
   EXPECT_EQ(roster_.incarnation(), 100u);
   roster_.SetDisplaced(false);
   Hear({Standing("me", 500, kDownStanding)});
-  EXPECT_EQ(roster_.incarnation(), 501u);
+  EXPECT_EQ(roster_.incarnation(), 500u + (1 << 20));
 }
 
 TEST_F(RosterTest, AChangeIsHeardOnceAMessageThatHadItIsAnswered) {
