@@ -46,7 +46,9 @@ class Upgrade:
         while not self.done.is_set():
             self.calls += 1
             member = self.members[self.calls % len(self.members)]
-            self.failed += self.gridctl(member, "ask", f"demo/echo/{self.calls % 50}", "1") is None
+            actor = f"demo/echo/{self.calls % 50}"
+            self.gridctl(member, "start", actor)
+            self.failed += self.gridctl(member, "ask", actor, "1") is None
 
     def run(self, order: list[int]) -> None:
         for member in self.members:
@@ -73,6 +75,9 @@ class Upgrade:
         for process in self.processes.values():
             process.kill()
             process.wait()
+        # Calls through a member that is restarting fail, and so do those to its actors.
+        if self.failed > self.calls / 2:
+            raise Failure(f"{self.failed} of {self.calls} calls have failed")
         print(f"upgraded in the order {order}: no name lost; {self.calls} calls, {self.failed} failed", flush=True)
 
 
