@@ -263,7 +263,7 @@ class HostedBackend final : public DirectoryBackend {
   void Close() override { gate_->Close(); }
 
  private:
-  // A call that is under way; the thread runs on until it has ended.
+  // A call in flight; the thread runs on until it has ended.
   struct Question {
     absl::AnyInvocable<void(absl::StatusOr<Outcome>)> done;
     asio::executor_work_guard<asio::io_context::executor_type> work;

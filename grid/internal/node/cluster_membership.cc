@@ -61,7 +61,7 @@ asio::awaitable<void> ClusterMembership::FollowOurselves(MembershipWatcher views
       co_return;
     }
     const uint64_t before = std::exchange(incarnation, self->incarnation);
-    // A leap means that this process has gone above an earlier start. Nobody has declared it down.
+    // A large step only passes the incarnation of an earlier start. The node was not declared down.
     if (before == 0 || before == incarnation || incarnation >= IncarnationAfter(before)) continue;
     const std::shared_ptr<const MembershipView> listed = parts->registered->View();
     const Member* const entry = listed->Find(name);
