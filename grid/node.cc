@@ -330,7 +330,13 @@ absl::Status Node::Ready() const {
         absl::StrCat("in a minority, without ",
                      Missing(*view, inside_->parts->discovery().lists().seeds, name())));
   }
-  if (self->state == MemberState::kUp) return absl::OkStatus();
+  if (self->state == MemberState::kUp) {
+    // Gossip has this node as up also before the directory's first list of members has arrived.
+    const auto registered = inside_->parts->members().registered().View();
+    const Member* const entry = registered->Find(name());
+    const bool joined = entry != nullptr && entry->state != MemberState::kJoining;
+    return joined ? absl::OkStatus() : absl::UnavailableError("joining");
+  }
   return absl::UnavailableError(
       absl::StrCat("it is ", std::string(MemberStateName(self->state)), " for the other members"));
 }

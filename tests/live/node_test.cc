@@ -143,6 +143,16 @@ TEST_F(NodeTest, MembersMayStartOneAfterTheOther) {
   for (auto& node : nodes) EXPECT_TRUE(node->Stop().ok());
 }
 
+TEST_F(NodeTest, AMemberIsNotReadyBeforeItHasRegistered) {
+  NodeOptions options = Options(1);
+  options.directory = "hosted:" + members_[0];  // which never starts
+  options.start_timeout = 0s;
+  Node node(options);
+  ASSERT_TRUE(node.Start().ok());
+  while (node.members().View()->Find(node.name()) == nullptr) std::this_thread::yield();
+  EXPECT_EQ(node.Ready(), absl::UnavailableError("joining"));
+}
+
 TEST_F(NodeTest, AClusterGrowsWithoutARestart_ByAListAndByOneAddress) {
   NodeOptions first = Options(1), joining = Options(2);
   first.members = joining.members = {};
