@@ -55,7 +55,9 @@ absl::StatusOr<LeaseGrant> Registry::Renew(const LeaseCall& call, TimePoint now)
   // It stays until the member comes back as another incarnation: this answer may be lost, and the
   // member go on with what it held.
   if (session.flushed) return absl::AbortedError("the directory was flushed");
-  last_epoch_ = std::max(last_epoch_, call.seen_epoch);
+  if (call.seen_epoch > last_epoch_) {
+    last_epoch_ = std::min(call.seen_epoch + options_.epoch_gap, kMaxEpoch);
+  }
   expiries_.erase({session.expires, call.member});
   session.expires = now + options_.lease;
   expiries_.emplace(session.expires, call.member);

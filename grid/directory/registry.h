@@ -61,6 +61,9 @@ struct RegistryOptions {
   TimePoint grace_end = TimePoint::min();
   // The grace period ends early once all of these have claimed their entries. Empty: never.
   std::vector<std::string> expected = {};
+  // How many epochs are skipped when a member has seen a greater one than the table has issued. A
+  // forgotten table has probably issued the next ones too, and no name may get an epoch twice.
+  uint32_t epoch_gap = 0;
 };
 
 struct RegistryStats {

@@ -83,6 +83,7 @@ class RandomRun {
       ASSERT_LE(simulation_.Leaders().size(), 1u);
     }
     simulation_.Heal();
+    FinishChangeOfLists();
     EXPECT_TRUE(simulation_.RunUntil([this] { return AllAnswer(); }, seconds(15)))
         << "the directory does not answer\n"
         << LeadersByNode();
@@ -130,6 +131,15 @@ class RandomRun {
     std::vector<int> members(static_cast<size_t>(node == 0 ? last + 1 : last + random.OneIn(2)));
     std::iota(members.begin(), members.end(), 0);
     simulation_.SetMembers(node, members);
+  }
+
+  // A leader does not admit a node that its list lacks.
+  void FinishChangeOfLists() {
+    std::vector<int> members(static_cast<size_t>(simulation_.size()));
+    std::iota(members.begin(), members.end(), 0);
+    for (int node = 0; !dns_ && node < simulation_.size(); ++node) {
+      simulation_.SetMembers(node, members);
+    }
   }
 
   KindTable Kinds() {

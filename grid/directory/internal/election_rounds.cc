@@ -6,6 +6,7 @@
 #include <utility>
 
 #include "absl/strings/str_cat.h"
+#include "grid/directory/internal/epoch_range.h"
 #include "grid/directory/internal/hosted_protocol.h"
 
 namespace grid::internal {
@@ -286,6 +287,7 @@ void ElectionRounds::OpenTable(const Election::Term& term) {
     std::lock_guard lock(mutex_);
     // A majority that was restarted remembers no epochs; then the clock helps.
     table.last_epoch = std::max(election_.epochs(), static_cast<uint64_t>(wall.count()));
+    table.epoch_gap = EpochGap(static_cast<uint64_t>(wall.count()));
     holders_known &= term.handed_over || !open_;
   }
   // A second table in one term, after the first has lapsed, must also wait for the first's holders.

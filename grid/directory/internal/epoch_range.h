@@ -11,6 +11,10 @@ namespace grid::internal {
 
 inline constexpr uint64_t kMaxEpoch = uint64_t{1} << 62;
 
+// RegistryOptions::epoch_gap for a table that begins at `wall_us`. It differs from table to table,
+// so that two tables that meet the same old epoch don't continue with the same ones.
+inline uint32_t EpochGap(uint64_t wall_us) { return static_cast<uint32_t>(wall_us % (1u << 20)); }
+
 inline absl::Status CheckEpoch(const char* field, uint64_t epoch) {
   if (epoch <= kMaxEpoch) return absl::OkStatus();
   return absl::InvalidArgumentError(absl::StrCat(field, ": ", epoch, " is more than 2^62"));

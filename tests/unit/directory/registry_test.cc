@@ -194,6 +194,14 @@ TEST_F(RegistryTest, EpochsThatMembersHaveSeen_AreNotGivenAgain) {
             absl::StatusCode::kInvalidArgument);
 }
 
+TEST_F(RegistryTest, EpochsBehindOneOfAForgottenTable_AreSkipped) {
+  Registry registry({.last_epoch = 10, .epoch_gap = 1000});
+  ASSERT_TRUE(registry.Renew({.member = "a", .incarnation = 1, .seen_epoch = 10}, now_).ok());
+  EXPECT_EQ(Register(registry, "a", 1, "r/k/a")->epoch, 11u);
+  ASSERT_TRUE(registry.Renew({.member = "a", .incarnation = 1, .seen_epoch = 99}, now_).ok());
+  EXPECT_EQ(Register(registry, "a", 1, "r/k/b")->epoch, 1100u);
+}
+
 TEST_F(RegistryTest, Flush_NamesWaitUntilTheirMembersAreBackOrTheirLeaseHasRunOut) {
   Registry registry({});
   for (const char* member : {"a", "b", "c"}) ASSERT_TRUE(Renew(registry, member, 1).ok());
