@@ -30,3 +30,9 @@ foreach(source IN LISTS sources)
     set_tests_properties(fuzz_replay_${target} PROPERTIES LABELS fuzz)
   endif()
 endforeach()
+
+# Parsers of gridnode, which is no library.
+set(gridnode "${PROJECT_SOURCE_DIR}/tools/gridnode")
+target_sources(fuzz_admin PRIVATE "${gridnode}/admin_request.cc")
+target_sources(fuzz_configuration PRIVATE "${gridnode}/yaml_config.cc")
+target_link_libraries(fuzz_configuration PRIVATE grid_tools)

@@ -26,11 +26,15 @@ class StaticAuthenticator final : public Authenticator {
     return tokens_.empty() ? std::string() : tokens_[0];
   }
   absl::Status CheckToken(std::string_view token, std::string_view) override {
-    if (tokens_.empty() || tokens_[0].empty()) return absl::OkStatus();
-    return CheckAgainst(tokens_, token);
+    return is_open() ? absl::OkStatus() : CheckAgainst(tokens_, token);
+  }
+  absl::StatusOr<CallerIdentity> Identify(std::string_view token, std::string_view host) override {
+    return is_open() ? CallerIdentity() : Authenticator::Identify(token, host);
   }
 
  private:
+  bool is_open() const { return tokens_.empty() || tokens_[0].empty(); }
+
   const std::vector<std::string> tokens_;
 };
 
@@ -39,10 +43,10 @@ class FileAuthenticator final : public Authenticator {
   explicit FileAuthenticator(std::unique_ptr<internal::SecretFile> file) : file_(std::move(file)) {}
 
   absl::StatusOr<std::string> MakeToken(std::string_view, std::string_view) override {
-    return file_->Lines()->front();
+    return file_->Content()->front();
   }
   absl::Status CheckToken(std::string_view token, std::string_view) override {
-    return CheckAgainst(*file_->Lines(), token);
+    return CheckAgainst(*file_->Content(), token);
   }
 
  private:
@@ -51,12 +55,18 @@ class FileAuthenticator final : public Authenticator {
 
 }  // namespace
 
+absl::StatusOr<CallerIdentity> Authenticator::Identify(std::string_view token,
+                                                       std::string_view host) {
+  if (absl::Status checked = CheckToken(token, host); !checked.ok()) return checked;
+  return CallerIdentity{token.empty() ? IdentitySource::kNone : IdentitySource::kSharedToken};
+}
+
 std::shared_ptr<Authenticator> MakeStaticAuthenticator(std::vector<std::string> tokens) {
   return std::make_shared<StaticAuthenticator>(std::move(tokens));
 }
 
 absl::StatusOr<std::shared_ptr<Authenticator>> MakeFileAuthenticator(TokenFileOptions options) {
-  auto file = internal::SecretFile::Open(std::move(options));
+  auto file = internal::OpenSecretFile(std::move(options));
   if (!file.ok()) return file.status();
   return std::make_shared<FileAuthenticator>(*std::move(file));
 }

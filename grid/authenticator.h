@@ -22,6 +22,7 @@
 #include "absl/status/statusor.h"
 #include "grid/base/clock.h"
 #include "grid/base/log.h"
+#include "handlers/identity.h"
 
 namespace grid {
 
@@ -47,6 +48,11 @@ class Authenticator {
   // The message of an error goes to this node's log and must not contain the token. The peer learns
   // only that its token was refused.
   virtual absl::Status CheckToken(std::string_view token, std::string_view host) = 0;
+
+  // CheckToken, which also says what the token proves. The manager calls this one. By default it
+  // calls CheckToken, and the token counts as a shared one. An override may name a subject, and may
+  // make a client an operator by returning that role. Only the manager makes a caller a member.
+  virtual absl::StatusOr<CallerIdentity> Identify(std::string_view token, std::string_view host);
 };
 
 // Sends the first of `tokens` and accepts any of them, so pass two tokens during a rotation. If
@@ -54,8 +60,8 @@ class Authenticator {
 std::shared_ptr<Authenticator> MakeStaticAuthenticator(std::vector<std::string> tokens);
 
 // A file with one token on each line. The tokens are used as by MakeStaticAuthenticator. White
-// space around a token, empty lines and lines that begin with "# " are skipped. The file may have
-// at most 64 KiB.
+// space around a token, empty lines and lines that begin with "# " are skipped. A line such as
+// "#abc" is a token, and `log` gets a warning about it. The file may have at most 64 KiB.
 //
 // When a token is needed, but at most once a second by `clock`, the file is checked for a change of
 // its inode, size or modification time. If the file is missing or contains no token, the old tokens
@@ -63,7 +69,7 @@ std::shared_ptr<Authenticator> MakeStaticAuthenticator(std::vector<std::string> 
 struct TokenFileOptions {
   std::string file = {};
   std::shared_ptr<Clock> clock = nullptr;  // null: the real one
-  std::shared_ptr<LogSink> log = nullptr;  // null: none
+  std::shared_ptr<LogSink> log = nullptr;  // null: DefaultLog
 };
 // Fails with an error that names the file if it can't be used now.
 absl::StatusOr<std::shared_ptr<Authenticator>> MakeFileAuthenticator(TokenFileOptions options);

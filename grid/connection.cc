@@ -2,6 +2,7 @@
 
 #include <utility>
 
+#include "grid/internal/intercepted_calls.h"
 #include "grid/internal/peer.h"
 #include "handlers/delivery.h"
 
@@ -32,6 +33,10 @@ void Subroute::StartRequest(HandlerId handler, PayloadRef payload, const Request
                             ReplyHandler completion) const {
   if (peer_ == nullptr) return completion.Fail(nullptr, EmptyHandle());
   const SubrouteId id = id_.ForHandler(handler.value());
+  if (peer_->interceptors() != nullptr) [[unlikely]] {
+    return internal::StartInterceptedRequest(*peer_, handler, &id, path_, payload, options,
+                                             std::move(completion));
+  }
   peer_->StartRequest(handler, &id, payload, options, std::move(completion));
 }
 
@@ -39,6 +44,9 @@ absl::StatusOr<Stream> Subroute::OpenStream(HandlerId handler, BytesView initial
                                             StreamOptions options) const {
   if (peer_ == nullptr) return EmptyHandle();
   const SubrouteId id = id_.ForHandler(handler.value());
+  if (peer_->interceptors() != nullptr) [[unlikely]] {
+    return internal::OpenInterceptedStream(*peer_, handler, &id, path_, initial, options);
+  }
   return peer_->OpenStream(handler, &id, initial, options);
 }
 
@@ -64,12 +72,19 @@ ConnectionStats Connection::Stats() const {
 void Connection::StartRequest(HandlerId handler, PayloadRef payload, const RequestOptions& options,
                               ReplyHandler completion) const {
   if (peer_ == nullptr) return completion.Fail(nullptr, EmptyHandle());
+  if (peer_->interceptors() != nullptr) [[unlikely]] {
+    return internal::StartInterceptedRequest(*peer_, handler, nullptr, {}, payload, options,
+                                             std::move(completion));
+  }
   peer_->StartRequest(handler, nullptr, payload, options, std::move(completion));
 }
 
 absl::StatusOr<Stream> Connection::OpenStream(HandlerId handler, BytesView initial,
                                               StreamOptions options) const {
   if (peer_ == nullptr) return EmptyHandle();
+  if (peer_->interceptors() != nullptr) [[unlikely]] {
+    return internal::OpenInterceptedStream(*peer_, handler, nullptr, {}, initial, options);
+  }
   return peer_->OpenStream(handler, nullptr, initial, options);
 }
 

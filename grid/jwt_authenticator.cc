@@ -70,6 +70,14 @@ bool Addresses(const nlohmann::json& claims, const std::string& audience) {
          });
 }
 
+std::string SubjectIn(const nlohmann::json& claims) {
+  for (const char* name : {"sub", "accessKey"}) {
+    const auto subject = claims.find(name);
+    if (subject != claims.end() && subject->is_string()) return subject->get<std::string>();
+  }
+  return "";
+}
+
 class JwtAuthenticator final : public Authenticator {
  public:
   JwtAuthenticator(JwtOptions options, std::unique_ptr<internal::SecretFile> file)
@@ -96,6 +104,10 @@ class JwtAuthenticator final : public Authenticator {
   }
 
   absl::Status CheckToken(std::string_view token, std::string_view host) override {
+    return Identify(token, host).status();
+  }
+
+  absl::StatusOr<CallerIdentity> Identify(std::string_view token, std::string_view host) override {
     if (token.empty()) return Refused("none was sent");
     if (!LooksLikeToken(token)) return Refused("not a JSON Web Token");
     // The signature comes first: nothing that a stranger made is taken apart.
@@ -111,7 +123,9 @@ class JwtAuthenticator final : public Authenticator {
       // What must be understood (RFC 7515, 4.1.11) is nothing that we know.
       if (object.header().create_json_obj().contains("crit"))
         return Refused("crit is not supported");
-      return CheckClaims(object.payload().create_json_obj(), host);
+      const nlohmann::json& claims = object.payload().create_json_obj();
+      if (absl::Status checked = CheckClaims(claims, host); !checked.ok()) return checked;
+      return CallerIdentity{.source = IdentitySource::kJwt, .subject = SubjectIn(claims)};
     } catch (const std::exception&) {
       // Its text may quote the token.
       return Refused("malformed JSON Web Token");
@@ -133,7 +147,7 @@ class JwtAuthenticator final : public Authenticator {
     return options_.algorithm == JwtAlgorithm::kHs256 ? jwt::algorithm::HS256
                                                       : jwt::algorithm::HS512;
   }
-  SecretLines Secrets() { return file_ == nullptr ? fixed_ : file_->Lines(); }
+  SecretLines Secrets() { return file_ == nullptr ? fixed_ : file_->Content(); }
 
   absl::StatusOr<std::string> Make(const std::string& subject, const std::string& secret,
                                    WallTime now) const {
@@ -243,7 +257,7 @@ absl::StatusOr<std::shared_ptr<Authenticator>> MakeJwtAuthenticator(JwtOptions o
   }
   std::unique_ptr<internal::SecretFile> file;
   if (!options.secret_file.empty()) {
-    auto opened = internal::SecretFile::Open({options.secret_file, options.clock, options.log});
+    auto opened = internal::OpenSecretFile({options.secret_file, options.clock, options.log});
     if (!opened.ok()) {
       return absl::Status(opened.status().code(),
                           absl::StrCat("JwtOptions::secret_file: ", opened.status().message()));

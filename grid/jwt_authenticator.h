@@ -57,7 +57,7 @@ struct JwtOptions {
   std::vector<std::string> subjects = {};
 
   std::shared_ptr<Clock> clock = nullptr;  // null: the real one
-  std::shared_ptr<LogSink> log = nullptr;  // for a secret file that can't be read; null: none
+  std::shared_ptr<LogSink> log = nullptr;  // for a secret file that can't be read; null: DefaultLog
 };
 
 // An error names the invalid option or file. Errors of CheckToken name the JWT claim that failed.

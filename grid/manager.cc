@@ -85,6 +85,8 @@ void Manager::Drain(std::chrono::milliseconds limit, absl::AnyInvocable<void()> 
 absl::Status Manager::AddPeer(const std::string& host) { return core_->AddPeer(host); }
 absl::Status Manager::RemovePeer(const std::string& host) { return core_->RemovePeer(host); }
 std::vector<std::string> Manager::Peers() const { return core_->Peers(); }
+std::vector<Caller> Manager::Connections() const { return core_->Connections(); }
+absl::Status Manager::Disconnect(uint64_t connection) { return core_->Disconnect(connection); }
 
 grid::Connection Manager::Connection(const std::string& host) const {
   return grid::Connection(core_->FindOrMissing(host));

@@ -62,6 +62,7 @@ class Manager final : public Registrar {
   // Accepts connections on `address` ("127.0.0.1:9001", "[::]:9001", port 0 for any) and returns
   // the port. Empty: the host and port of our own name. If our name is https, the connections use
   // TLS. With an `address` and no certificate they don't: then a proxy in front must terminate TLS.
+  // kInvalidArgument if ManagerOptions::tls asks for TLS but the connections would be plaintext.
   // May be called for several addresses. kFailedPrecondition before Start, and for a client.
   absl::StatusOr<uint16_t> Listen(const std::string& address = {});
 
@@ -102,6 +103,11 @@ class Manager final : public Registrar {
   absl::Status RemovePeer(const std::string& host);
   // The members, without the clients that are connected.
   std::vector<std::string> Peers() const;
+  // The other ends of all open connections, of members and clients, ordered by their number.
+  std::vector<Caller> Connections() const;
+  // Closes the connection whose Caller::connection is `connection`; kNotFound if there is none. The
+  // other side can connect again for as long as its credentials are valid.
+  absl::Status Disconnect(uint64_t connection);
 
   // The connection to `host`, a peer or a client that is connected; for any other host, a handle
   // whose calls fail with kNotFound.

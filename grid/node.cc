@@ -13,7 +13,9 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
 #include "grid/base/host_url.h"
+#include "grid/internal/audit_log.h"
 #include "grid/internal/node/call_trace.h"
+#include "grid/internal/node/connection_service.h"
 #include "grid/internal/node/directory_choice.h"
 #include "grid/internal/node/discovery.h"
 #include "grid/internal/node/held_names.h"
@@ -117,7 +119,7 @@ struct Node::Inside {
 };
 
 Node::Node(NodeOptions options) : inside_(std::make_unique<Inside>()) {
-  if (options.manager.log == nullptr) options.manager.log = DefaultLog();
+  internal::SetUpLogs(&options.manager);
   inside_->wrong = internal::Tidy(&options);
   manager_ = MakeManager(options, &inside_->wrong);
   inside_->members = options.members;
@@ -198,6 +200,7 @@ absl::Status Node::Open() {
   if (!options.client) {
     absl::Status served = internal::ServeCallTrace(*manager_);
     served.Update(internal::ServeOfferedHandlers(*manager_));
+    served.Update(internal::ServeConnections(*manager_));
     if (inside_->parts == nullptr) served.Update(internal::ServeMemberReports(*manager_, {}));
     if (!served.ok()) return served;
   }

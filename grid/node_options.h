@@ -94,6 +94,23 @@ struct NodeOptions {
   std::vector<std::string> allow_join = {};
   // The limit on names: of the cluster with a hosted directory, and of each member with etcd.
   int max_names = 1'000'000;
+
+  // --- Access (grid/docs/security.md) ---
+  // "on": every caller needs a certificate of tls_ca, and a member's must be valid for its host.
+  // "proxy": the same, but a member may present any such certificate. Empty or "off": callers need
+  // none, unless manager.tls says so.
+  std::string mutual_tls = {};
+  // In place of token_file: nodes send and check JWTs that are signed with the secret in this file
+  // (jwt_authenticator.h). A client that must not know the secret can send a token_file with a JWT.
+  std::string jwt_secret_file = {};
+  std::string jwt_audience = {};
+  // Tokens that a member accepts from clients and from operators, but not from members. Such a
+  // caller passes its token as its token_file.
+  std::string client_token_file = {};
+  std::string operator_token_file = {};
+  // A file of access rules (authorization.h). Empty: every accepted caller may call every handler.
+  std::string access_rules = {};
+  std::vector<std::string> allowed_origins = {};  // ManagerOptions::allowed_origins
 };
 
 // One of the fields that programs offer as flags and as keys of YAML files.

@@ -16,6 +16,7 @@
 #include "grid/base/clock.h"
 #include "grid/base/log.h"
 #include "grid/base/socket_options.h"
+#include "handlers/interceptor.h"
 
 namespace grid {
 
@@ -121,11 +122,17 @@ struct ExtensionOptions {
 // Certificates for https hosts, in PEM files. Start reads them. After a change of the files,
 // connections made more than a second later use the new ones; existing connections stay.
 struct TlsFiles {
-  std::string certificate_file = {};  // needed to listen under an https name
+  // Needed to listen under an https name. With it, or with require_client_certificate, a manager
+  // never listens in plaintext: Listen fails under an http name.
+  std::string certificate_file = {};
   std::string key_file = {};
   std::string ca_file = {};  // trusted authorities, and no others; empty: the system's
   bool require_client_certificate = false;  // as a server
   std::string key_passphrase = {};          // where key_file is encrypted
+  // A member that dials with a certificate is accepted only if that certificate is valid for the
+  // host in its name. This accepts any certificate of the CA, for proxies that present their own.
+  // A client can then pose as a member, unless members have a token of their own.
+  bool allow_any_member_certificate = false;
 };
 
 struct ManagerOptions {
@@ -134,8 +141,9 @@ struct ManagerOptions {
   std::string local = {};
   // We are no member of the mesh, but a client: we dial all our peers, whatever the rule says, and
   // never listen. The peers need not know us, but must speak the extension `client` and accept our
-  // token for our name. That is any 1 to 255 printable ASCII characters without spaces. A peer
-  // keeps one connection per name: a newer one replaces it.
+  // token for our name. That is any 1 to 255 printable ASCII characters without spaces; to a member's
+  // name a peer appends " (client)". A peer keeps one connection per name: a newer one replaces it,
+  // unless the two have proven different subjects.
   bool client = false;
   // Path of the WebSocket on every host.
   std::string route = "/minio/grid/v1";
@@ -155,8 +163,9 @@ struct ManagerOptions {
   // each I/O thread: on a shared core a polling thread delays the next one for a whole time slice.
   std::chrono::microseconds poll_budget{0};
   // Threads for handlers registered with RunOn::kWorkerPool, and for stream handlers that are plain
-  // functions; 1 to 4096. When a handler takes longer than 10 ms while others wait, the pool adds a
-  // thread to replace its own, up to limits.max_worker_threads. Ignored with `worker_executor`.
+  // functions; 1 to 4096. When a handler takes longer than 10 ms while others wait, or usually does,
+  // the pool adds a thread to replace its own, up to limits.max_worker_threads. Ignored with
+  // `worker_executor`.
   int worker_threads = 8;
 
   Limits limits = {};
@@ -193,6 +202,23 @@ struct ManagerOptions {
 
   // Seed of everything random (redial times, first mux ids); 0: from the system.
   uint64_t seed = 0;
+
+  // --- Access (grid/docs/security.md) ---
+  // Check further tokens that clients may present. They never admit a member, and a client with an
+  // operator's token has that role. Both need `token` or `authenticator`, whose tokens stay valid
+  // for clients, because members dial as clients to find their cluster. Null: no such tokens.
+  std::shared_ptr<Authenticator> client_authenticator = {};
+  std::shared_ptr<Authenticator> operator_authenticator = {};
+  // The sites whose web pages may connect, such as "https://console.example.com", or "*" for all.
+  // Any other upgrade request with a foreign Origin field is refused with 403.
+  std::vector<std::string> allowed_origins = {};
+  // See the calls that this manager serves, and those that it makes (handlers/interceptor.h).
+  // grid/authorization.h has one that applies access rules.
+  std::vector<Interceptor> server_interceptors = {};
+  std::vector<Interceptor> client_interceptors = {};
+  // Gets a line for each of the library's operations that changes something, with its caller, and
+  // for refused calls. Null: `log`; without that, standard error from the level kInfo on.
+  std::shared_ptr<LogSink> audit_log = {};
 };
 
 }  // namespace grid

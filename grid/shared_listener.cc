@@ -21,7 +21,7 @@ class SharedListener::Core final : public std::enable_shared_from_this<Core> {
  public:
   explicit Core(SharedListenerOptions options) : options_(std::move(options)), loops_(1) {
     if (options_.clock == nullptr) options_.clock = RealClock();
-    if (options_.log == nullptr) options_.log = DefaultLog();
+    options_.log = internal::GuardedLog(options_.log);
   }
 
   absl::Status AddRoute(const std::shared_ptr<ManagerCore>& manager) {
@@ -32,6 +32,7 @@ class SharedListener::Core final : public std::enable_shared_from_this<Core> {
           absl::StrCat(options.local, tls() ? ": the listener speaks TLS, the name says http"
                                             : ": the listener has no certificate for TLS"));
     }
+    if (absl::Status secure = CheckTlsOf(options); !secure.ok()) return secure;
     if (options.route.empty() || options.route[0] != '/') {
       return absl::InvalidArgumentError("ManagerOptions::route must be a path that begins with /");
     }
@@ -60,6 +61,10 @@ class SharedListener::Core final : public std::enable_shared_from_this<Core> {
 
   absl::StatusOr<uint16_t> Start(const std::string& address) {
     if (Inherited()) return InheritedError();
+    if (options_.tls.require_client_certificate && !tls()) {
+      return absl::InvalidArgumentError(
+          "SharedListenerOptions::tls: require_client_certificate needs a certificate_file");
+    }
     auto network = MakeBeastNetwork(internal::TlsOptionsOf(options_.tls), TransportLimits(),
                                     SocketOptions(), options_.clock, options_.log);
     if (!network.ok()) return network.status();
@@ -113,6 +118,15 @@ class SharedListener::Core final : public std::enable_shared_from_this<Core> {
   enum class Phase { kNew, kRunning, kStopped };
 
   bool tls() const { return !options_.tls.certificate_file.empty(); }
+
+  // The listener must give a manager all the protection that its own options ask for.
+  absl::Status CheckTlsOf(const ManagerOptions& manager) const {
+    if (manager.tls.require_client_certificate && !options_.tls.require_client_certificate) {
+      return absl::InvalidArgumentError(absl::StrCat(
+          manager.local, " requires client certificates, but the listener does not ask for them"));
+    }
+    return tls() ? absl::OkStatus() : internal::CheckListensWithTls(manager.tls, manager.local);
+  }
 
   absl::StatusOr<TakeConnection> Pick(std::string_view path) {
     std::shared_ptr<ManagerCore> manager;

@@ -15,6 +15,16 @@
 
 namespace grid {
 
+std::string Caller::Describe() const {
+  std::string text = host + " (" + std::string(CallerRoleName(identity.role));
+  if (identity.source != IdentitySource::kNone) {
+    text.append(", ").append(IdentitySourceName(identity.source));
+  }
+  if (!identity.subject.empty()) text.append(" ").append(identity.subject);
+  if (!address.empty()) text.append(", ").append(address);
+  return text + ")";
+}
+
 struct RequestContext::Watchers final : RecyclingNew<Watchers> {
   using Callback = absl::AnyInvocable<void()>;
   using Callbacks = absl::InlinedVector<Callback, 1>;

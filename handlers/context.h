@@ -17,6 +17,7 @@
 #include "absl/status/status.h"
 #include "handlers/call_meta.h"
 #include "handlers/handler_id.h"
+#include "handlers/identity.h"
 #include "serialization/buffer_pool.h"
 #include "serialization/control_payloads.h"
 #include "serialization/metadata.h"
@@ -33,17 +34,34 @@ struct Caller {
   std::string tls_subject = {};  // subject of its TLS certificate; empty without one
   // The number of the connection, unique within this process and counted from 1. 0: no connection.
   uint64_t connection = 0;
+  CallerIdentity identity = {};  // what its handshake has proven
+
+  // Whether it may do what the library refuses to clients, such as draining a member.
+  bool IsMemberOrOperator() const { return !is_client || identity.role == CallerRole::kOperator; }
+  // For logs: "alice-1 (client, certificate CN=alice, 10.0.0.9:4711)".
+  std::string Describe() const;
 };
+
+namespace internal {
+class InterceptorChain;
+}
 
 class RequestContext {
  public:
   using TimePoint = std::chrono::steady_clock::time_point;
   static constexpr TimePoint kNoDeadline = TimePoint::max();
 
-  // `caller` and `subroute` must outlive the context, and so must `pool`, which may be null.
+  // `caller` and `subroute` must outlive the context, and so must `pool` and `interceptors`, which
+  // may be null.
   RequestContext(const Caller& caller, HandlerId handler, std::string_view subroute,
-                 TimePoint deadline, BufferPool* pool = nullptr)
-      : caller_(caller), handler_(handler), subroute_(subroute), deadline_(deadline), pool_(pool) {}
+                 TimePoint deadline, BufferPool* pool = nullptr,
+                 const internal::InterceptorChain* interceptors = nullptr)
+      : caller_(caller),
+        handler_(handler),
+        subroute_(subroute),
+        deadline_(deadline),
+        pool_(pool),
+        interceptors_(interceptors) {}
   RequestContext(const RequestContext&) = delete;
   RequestContext& operator=(const RequestContext&) = delete;
   ~RequestContext();  // calls Finish(); allowed inside a callback that OnCancel runs at once
@@ -89,6 +107,8 @@ class RequestContext {
   // Runs `callback` once when the server begins to drain; otherwise like OnCancel.
   void OnDrain(absl::AnyInvocable<void()> callback);
 
+  // For the library's own handlers: the server's interceptors; may be null.
+  const internal::InterceptorChain* interceptors() const { return interceptors_; }
   // For the runtime, before the handler starts. The viewed bytes must outlive the context.
   void set_meta(const CallMeta& meta) { meta_ = meta; }
   void set_meta(const TraceContext& trace, MetadataView metadata) { meta_ = {trace, metadata}; }
@@ -122,6 +142,7 @@ class RequestContext {
   TimePoint deadline_;
   TimePoint received_;
   BufferPool* pool_;
+  const internal::InterceptorChain* interceptors_;
   CallMeta meta_;
   std::chrono::nanoseconds queue_time_{0};
   std::atomic<bool> cancelled_{false};

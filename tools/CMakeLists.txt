@@ -21,7 +21,7 @@ grid_program(gridnode SOURCES ${gridnode_sources} "${console_source}" LINK grid_
 grid_precompile(gridnode program)
 
 grid_glob(gridctl_sources gridctl/*.cc)
-grid_program(gridctl SOURCES ${gridctl_sources} LINK grid_tools)
+grid_program(gridctl SOURCES ${gridctl_sources} LINK grid_tools OpenSSL::Crypto)
 grid_precompile(gridctl program)
 
 if(GRID_BUILD_TESTS)

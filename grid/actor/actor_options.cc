@@ -1,6 +1,7 @@
 #include "grid/actor/actor_options.h"
 
 #include "absl/strings/str_cat.h"
+#include "handlers/internal/subject.h"
 
 namespace grid {
 namespace {
@@ -36,9 +37,10 @@ absl::Status ActorOptions::Check() const {
     return OutOfRange("ActorOptions::idle", "0 to 49 days");
   }
   for (const std::string& caller : trusted_callers) {
-    if (caller.empty() || caller.find(',') != std::string::npos) {
+    if (caller.empty() ||
+        (caller.find(',') != std::string::npos && !internal::IsSubjectForm(caller))) {
       return OutOfRange("ActorOptions::trusted_callers",
-                        "names without commas, none of them empty");
+                        "subjects, or names without commas, none of them empty");
     }
   }
   return CheckAttributes(attributes);

@@ -63,18 +63,21 @@ struct ActorOptions {
   // How the name is registered in the directory.
   Holding holding = Holding::kExclusive;
   Attributes attributes = {};
-  // The processes that may send to the actor: names of members and clients, as their connections
-  // state them, or subjects of TLS certificates. Other senders get kPermissionDenied, kRejected.
-  // The actor's own process is always allowed, and an empty list allows all senders. The directory
-  // stores the list as the attribute kTrustedCallers.
+  // The processes that may send to the actor. An entry such as "CN=alice,O=Example" matches only a
+  // TLS certificate with that subject. Other entries match the names of members and clients, as
+  // their connections state them. Other senders get kPermissionDenied, kRejected, and other clients
+  // can't stop the actor either. Members and operators can, because supervisors must. The actor's
+  // own process is always allowed, and an empty list allows all senders. The directory stores the
+  // list as the attribute kTrustedCallers.
   std::vector<std::string> trusted_callers = {};
 
   absl::Status Check() const;
 };
 
 // Attributes of a registration that the actor system itself uses.
-inline constexpr char kTrustedCallers[] = "trusted-callers";  // separated by commas
-inline constexpr char kDraining[] = "draining";               // "true": Recipients skip the actor
+// Separated by commas; an entry that contains a comma is in double quotes.
+inline constexpr char kTrustedCallers[] = "trusted-callers";
+inline constexpr char kDraining[] = "draining";  // "true": Recipients skip the actor
 
 // How an actor ends.
 enum class StopMode {

@@ -26,7 +26,7 @@ absl::StatusOr<std::unique_ptr<ActorSystem>> ActorSystem::Make(Manager& manager,
                                                                ActorSystemOptions options) {
   if (absl::Status status = options.Check(); !status.ok()) return status;
   if (options.clock == nullptr) options.clock = RealClock();
-  if (options.log == nullptr) options.log = DefaultLog();
+  options.log = internal::GuardedLog(options.log);
   std::unique_ptr<ActorSystem> system(new ActorSystem(nullptr));
   system->core_ =
       std::make_shared<internal::SystemCore>(manager, directory, std::move(options), system.get());

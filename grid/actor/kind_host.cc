@@ -11,6 +11,7 @@
 #include "grid/actor/actor_system.h"
 #include "grid/actor/internal/calls/alarms.h"
 #include "grid/base/totals.h"
+#include "handlers/internal/interceptor_chain.h"
 
 namespace grid {
 
@@ -39,6 +40,14 @@ absl::Status Admit(const Kind::AdmissionFilter& filter, const StartArguments& ar
   return absl::FailedPreconditionError(status.message());
 }
 
+// kActivate if a message to the actor would start it in the same way.
+CallAction ActionOf(const StartArguments& start, const KindTable& kinds) {
+  const Kind* const kind = kinds.Find(start.name);
+  const bool plain = start.parameters.empty() && start.resources.empty() && !start.isolated;
+  return plain && kind != nullptr && kind->activation.on_call() ? CallAction::kActivate
+                                                                : CallAction::kStart;
+}
+
 }  // namespace
 
 class KindHost::Core final : public std::enable_shared_from_this<Core> {
@@ -46,13 +55,14 @@ class KindHost::Core final : public std::enable_shared_from_this<Core> {
   Core(KindTable kinds, internal::ActorHost& actors, KindHostOptions options)
       : kinds_(std::move(kinds)), actors_(&actors), options_(std::move(options)) {
     if (options_.clock == nullptr) options_.clock = RealClock();
-    if (options_.log == nullptr) options_.log = DefaultLog();
+    options_.log = internal::GuardedLog(options_.log);
     alarms_ = std::make_shared<internal::Alarms>(*options_.io, options_.clock);
   }
   ~Core() { alarms_->Close(); }
 
   void Start(StartArguments arguments, Completion<StartAnswer> completion);
   void Stop(const StopMessage& message, Completion<StopAnswer> completion);
+  absl::Status CheckMayStop(const StopMessage& message, const Caller& caller) const;
   void Refuse(absl::Status why) {
     std::lock_guard lock(mutex_);
     refusing_ = std::move(why);
@@ -162,6 +172,16 @@ void KindHost::Core::OnStarted(const Name& name, absl::StatusOr<uint64_t> starte
   completion(internal::ToAnswer(StartAnswer::kFailed, started.status(), delivery));
 }
 
+absl::Status KindHost::Core::CheckMayStop(const StopMessage& message, const Caller& caller) const {
+  const absl::StatusOr<Name> name = Name::Parse(message.name);
+  if (!name.ok()) return name.status();
+  if (caller.IsMemberOrOperator() || actors_->Trusts(*name, message.epoch, caller)) {
+    return absl::OkStatus();
+  }
+  return absl::PermissionDeniedError(absl::StrCat(caller.host, " is not a trusted caller of ",
+                                                  name->text(), ", so it can't stop that actor"));
+}
+
 void KindHost::Core::Stop(const StopMessage& message, Completion<StopAnswer> completion) {
   absl::StatusOr<Name> name = Name::Parse(message.name);
   absl::Status status = name.status();
@@ -232,15 +252,21 @@ absl::Status KindHost::Serve(Registrar& registrar) {
     if (core == nullptr)
       refused = absl::UnavailableError("can't start actors: this member is shutting down");
     if (!refused.ok()) co_return Rejected(StartAnswer::kFailed, refused);
+    const auto report = internal::InterceptInHandler(context, ActionOf(*arguments, core->kinds()),
+                                                     arguments->name.text());
+    if (!report.ok()) co_return Rejected(StartAnswer::kRefused, report.status());
     arguments->caller = context.caller();
-    co_return co_await internal::Initiate<const asio::use_awaitable_t<>, StartAnswer>(
-        asio::use_awaitable, &Core::Start, core, *std::move(arguments));
+    const StartAnswer answer =
+        co_await internal::Initiate<const asio::use_awaitable_t<>, StartAnswer>(
+            asio::use_awaitable, &Core::Start, core, *std::move(arguments));
+    report->Send(StatusOf(answer, core->self()));
+    co_return answer;
   };
   absl::Status status = internal::kActorStart.Register(registrar, start);
   status.Update(internal::kActorStartIsolated.Register(registrar, start));
   status.Update(internal::kActorStop.Register(
       registrar,
-      [weak = std::weak_ptr<Core>(core_)](const StopMessage& message, RequestContext&)
+      [weak = std::weak_ptr<Core>(core_)](const StopMessage& message, RequestContext& context)
           -> asio::awaitable<absl::StatusOr<StopAnswer>> {
         const auto core = weak.lock();
         if (core == nullptr) {
@@ -248,8 +274,16 @@ absl::Status KindHost::Serve(Registrar& registrar) {
               absl::UnavailableError("can't stop actors: this member is shutting down"),
               Delivery::kRejected);
         }
-        co_return co_await internal::Initiate<const asio::use_awaitable_t<>, StopAnswer>(
-            asio::use_awaitable, &Core::Stop, core, message);
+        const auto report = internal::InterceptInHandler(context, CallAction::kStop, message.name);
+        const absl::Status allowed =
+            report.ok() ? core->CheckMayStop(message, context.caller()) : report.status();
+        StopAnswer answer = internal::CarryStatus<StopAnswer>(allowed, Delivery::kRejected);
+        if (allowed.ok()) {
+          answer = co_await internal::Initiate<const asio::use_awaitable_t<>, StopAnswer>(
+              asio::use_awaitable, &Core::Stop, core, message);
+        }
+        if (report.ok()) report->Send(StatusOf(answer, core->self()));
+        co_return answer;
       }));
   return status;
 }

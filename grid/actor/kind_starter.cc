@@ -62,7 +62,7 @@ class ManagerCaller final : public internal::MemberCaller {
       return completion(
           internal::ToAnswer(StartAnswer::kFailed, arguments.status(), Delivery::kRejected));
     }
-    arguments->caller.host = manager_.local();
+    arguments->caller = {.host = manager_.local(), .identity = {.role = CallerRole::kMember}};
     host_->Start(*std::move(arguments), Completion<StartAnswer>(std::move(completion)));
   }
 

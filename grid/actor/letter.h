@@ -45,8 +45,8 @@ namespace grid {
 
 // The sender of a message.
 struct Sender {
-  // The sending process, as its connection states it. For a sender in this process only `host` is
-  // set, to this member's name.
+  // The sending process, as its connection states it. For a sender in this process only `host`, this
+  // member's name, and the role kMember are set.
   Caller process = {};
   // The sending actor, if an actor sent the message. The sending process states this; it is not
   // verified.

@@ -6,6 +6,7 @@
 #include "absl/base/thread_annotations.h"
 #include "grid/actor/internal/kinds/start_protocol.h"
 #include "handlers/delivery.h"
+#include "handlers/internal/interceptor_chain.h"
 
 namespace grid {
 
@@ -58,18 +59,23 @@ absl::Status MemberDrain::Serve(Registrar& registrar) {
       registrar,
       [weak = std::weak_ptr<Core>(core_)](const NoPayload&, RequestContext& context)
           -> asio::awaitable<absl::StatusOr<DrainAnswer>> {
-        if (context.caller().is_client) {
-          co_return CarryStatus<DrainAnswer>(
-              absl::PermissionDeniedError("a client can't drain a member"), Delivery::kRejected);
-        }
+        const auto report = internal::InterceptInHandler(context, CallAction::kDrain);
+        if (!report.ok()) co_return CarryStatus<DrainAnswer>(report.status(), Delivery::kRejected);
         const auto core = weak.lock();
-        if (core == nullptr) {
-          co_return CarryStatus<DrainAnswer>(absl::UnavailableError("the member has stopped"),
-                                             Delivery::kRejected);
+        absl::Status refused;
+        if (!context.caller().IsMemberOrOperator()) {
+          refused = absl::PermissionDeniedError("a client can't drain a member");
+        } else if (core == nullptr) {
+          refused = absl::UnavailableError("the member has stopped");
+        }
+        if (!refused.ok()) {
+          report->Send(refused);
+          co_return CarryStatus<DrainAnswer>(refused, Delivery::kRejected);
         }
         const absl::StatusOr<uint64_t> marked =
             co_await internal::Initiate<const asio::use_awaitable_t<>, absl::StatusOr<uint64_t>>(
                 asio::use_awaitable, &Core::Drain, core);
+        report->Send(marked.status());
         // It drains by now, whatever others were told.
         if (!marked.ok()) co_return CarryStatus<DrainAnswer>(marked.status(), Delivery::kExecuted);
         co_return DrainAnswer{.actors = *marked};

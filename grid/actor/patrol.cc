@@ -463,7 +463,7 @@ absl::StatusOr<std::unique_ptr<Patrol>> Patrol::Make(Directory& directory, Membe
   status.Update(PatrolledName(options.path, options.max_count).status());
   if (!status.ok()) return status;
   if (options.clock == nullptr) options.clock = RealClock();
-  if (options.log == nullptr) options.log = DefaultLog();
+  options.log = internal::GuardedLog(options.log);
   auto core = std::make_shared<internal::PatrolCore>(directory, members, starter,
                                                      std::move(options), *std::move(name));
   PostTo(core->io(), [core] { core->Start(); });

@@ -63,7 +63,7 @@ absl::StatusOr<std::shared_ptr<ProducerCore>> MakeProducer(BatchSink sink, std::
                      ", the message type decodes arrays of ", limits.max_elements));
   }
   if (options.clock == nullptr) options.clock = RealClock();
-  if (options.log == nullptr) options.log = DefaultLog();
+  options.log = internal::GuardedLog(options.log);
   return std::make_shared<ProducerCore>(std::move(sink), type, std::move(options));
 }
 

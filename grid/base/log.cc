@@ -3,6 +3,10 @@
 #include <spdlog/logger.h>
 #include <spdlog/sinks/stdout_sinks.h>
 
+#include <utility>
+
+#include "grid/base/escape.h"
+
 namespace grid {
 namespace {
 
@@ -30,7 +34,8 @@ class SpdlogSink final : public LogSink {
   }
 
   void Log(LogLevel level, std::string_view message) override {
-    logger_.log(LevelOf(level), spdlog::string_view_t(message.data(), message.size()));
+    if (!logger_.should_log(LevelOf(level))) return;
+    logger_.log(LevelOf(level), internal::Escaped(message));
   }
 
  private:
@@ -42,6 +47,21 @@ class NullSink final : public LogSink {
   void Log(LogLevel, std::string_view) override {}
 };
 
+class GuardedSink final : public LogSink {
+ public:
+  explicit GuardedSink(std::shared_ptr<LogSink> log) : log_(std::move(log)) {}
+  void Log(LogLevel level, std::string_view message) override {
+    try {
+      log_->Log(level, internal::Escaped(message));
+    } catch (...) {
+      // There is no log to report it to.
+    }
+  }
+
+ private:
+  const std::shared_ptr<LogSink> log_;
+};
+
 }  // namespace
 
 std::shared_ptr<LogSink> SpdlogLog(const std::string& name, LogLevel least) {
@@ -49,5 +69,11 @@ std::shared_ptr<LogSink> SpdlogLog(const std::string& name, LogLevel least) {
 }
 std::shared_ptr<LogSink> DefaultLog() { return SpdlogLog("grid", LogLevel::kWarning); }
 std::shared_ptr<LogSink> NullLog() { return std::make_shared<NullSink>(); }
+
+std::shared_ptr<LogSink> internal::GuardedLog(std::shared_ptr<LogSink> log) {
+  if (log == nullptr) return DefaultLog();
+  if (dynamic_cast<GuardedSink*>(log.get()) != nullptr) return log;
+  return std::make_shared<GuardedSink>(std::move(log));
+}
 
 }  // namespace grid

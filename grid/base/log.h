@@ -20,8 +20,9 @@ enum class LogLevel { kDebug, kInfo, kWarning, kError };
 class LogSink {
  public:
   virtual ~LogSink() = default;
-  // `message` is one line without a newline, valid during the call. Must not block for long, and
-  // must not call back into the library.
+  // `message` is valid during the call. The library's messages are one line of UTF-8, in which
+  // control characters are escaped. Must not block for long, and must not call back into the
+  // library.
   virtual void Log(LogLevel level, std::string_view message) = 0;
 };
 
@@ -32,6 +33,12 @@ std::shared_ptr<LogSink> SpdlogLog(const std::string& name, LogLevel least);
 std::shared_ptr<LogSink> DefaultLog();
 // Drops everything.
 std::shared_ptr<LogSink> NullLog();
+
+namespace internal {
+// The sink through which the library logs to `log`; null means DefaultLog. It escapes each message,
+// and drops exceptions, which must not interrupt the library's work.
+std::shared_ptr<LogSink> GuardedLog(std::shared_ptr<LogSink> log);
+}  // namespace internal
 
 }  // namespace grid
 

@@ -5,18 +5,13 @@
 
 #include "grid/directory/internal/directory_core.h"
 #include "grid/directory/internal/epoch_range.h"
+#include "handlers/internal/status_in.h"
 
 namespace grid {
 namespace {
 
 using internal::Cancellation;
 using internal::DirectoryCore;
-
-const absl::Status& StatusIn(const absl::Status& status) { return status; }
-template <typename T>
-const absl::Status& StatusIn(const absl::StatusOr<T>& result) {
-  return result.status();
-}
 
 // Takes what users ask for to the directory's thread.
 class DirectoryClient final : public Directory {
@@ -121,7 +116,7 @@ class DirectoryClient final : public Directory {
                       Duration limit, internal::RetryLoop::Done done) {
         attempt(core, limit, [result, done = std::move(done)](Result answer) mutable {
           *result = std::move(answer);
-          done(StatusIn(*result));
+          done(internal::StatusIn(*result));
         });
       };
       auto finished = [&io = core->io(), completed = std::move(completed),

@@ -9,11 +9,13 @@
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "grid/directory/internal/election_rounds.h"
+#include "grid/directory/internal/epoch_range.h"
 #include "grid/directory/internal/hosted_protocol.h"
 #include "grid/directory/internal/io_gate.h"
 #include "grid/directory/internal/local_backend.h"
 #include "grid/directory/internal/registry_host.h"
 #include "grid/directory/internal/reregistration.h"
+#include "handlers/internal/interceptor_chain.h"
 
 namespace grid {
 namespace internal {
@@ -155,9 +157,11 @@ absl::Status CheckHolder(const Caller& caller, const Name& name) {
 
 absl::StatusOr<Outcome> ServeRenew(Registry& table, TimePoint now,
                                    const internal::LeaseMessage& message, const Caller& caller) {
+  // A client could otherwise use up all epochs with one request.
+  const uint64_t seen_epoch = caller.is_client ? 0 : message.seen_epoch;
   const absl::StatusOr<LeaseGrant> grant = table.Renew({.member = caller.host,
                                                         .incarnation = message.incarnation,
-                                                        .seen_epoch = message.seen_epoch,
+                                                        .seen_epoch = seen_epoch,
                                                         .holds = message.holds,
                                                         .replaces = message.replaces},
                                                        now);
@@ -248,7 +252,8 @@ absl::StatusOr<Outcome> ServeEnd(Registry& table, TimePoint now,
 
 absl::StatusOr<Outcome> ServeFlush(Registry& table, TimePoint now, const NoPayload&,
                                    const Caller& caller) {
-  if (caller.is_client) return absl::PermissionDeniedError("a client can't flush the directory");
+  if (!caller.IsMemberOrOperator())
+    return absl::PermissionDeniedError("a client can't flush the directory");
   return Outcome{.count = table.Flush(now)};
 }
 
@@ -282,9 +287,15 @@ struct TableServer {
             return ToOutcome(absl::UnavailableError(
                 "the directory leader is still announcing this member to the other voters"));
           }
-          absl::StatusOr<Outcome> outcome = table->With([&](Registry& registry, TimePoint now) {
-            return answer(registry, now, message, context.caller());
-          });
+          const auto serve = [&] {
+            return table->With([&](Registry& registry, TimePoint now) {
+              return answer(registry, now, message, context.caller());
+            });
+          };
+          absl::StatusOr<Outcome> outcome =
+              context.handler() == internal::kDirectoryFlush.id()
+                  ? internal::Intercepted(context, CallAction::kFlush, "", serve)
+                  : serve();
           if (!outcome.ok()) return ToOutcome(outcome.status());
           return outcome;
         },
@@ -351,7 +362,7 @@ absl::StatusOr<std::unique_ptr<DirectoryServer>> internal::DirectoryServerAccess
     return absl::InvalidArgumentError("DirectoryServerOptions::lease must be 1 s to a day");
   }
   if (options.clock == nullptr) options.clock = RealClock();
-  if (options.log == nullptr) options.log = DefaultLog();
+  options.log = internal::GuardedLog(options.log);
   const auto wall = std::chrono::duration_cast<std::chrono::microseconds>(
       options.clock->WallNow().time_since_epoch());
   const RegistryOptions first{
@@ -361,7 +372,8 @@ absl::StatusOr<std::unique_ptr<DirectoryServer>> internal::DirectoryServerAccess
       // smaller. Were the clock set back, the members know what they have seen.
       .last_epoch = static_cast<uint64_t>(wall.count()),
       .grace_end = options.clock->Now() + options.lease,
-      .expected = std::move(options.members)};
+      .expected = std::move(options.members),
+      .epoch_gap = internal::EpochGap(static_cast<uint64_t>(wall.count()))};
   std::unique_ptr<DirectoryServer> server(
       new DirectoryServer(*options.io, std::make_shared<RegistryHost>(options.clock, first)));
   if (!options.keepers.empty()) server->host_->Close(std::move(options.keepers));

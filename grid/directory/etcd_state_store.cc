@@ -140,7 +140,7 @@ absl::StatusOr<std::shared_ptr<StateStore>> MakeEtcdStateStore(EtcdOptions etcd,
                                                                std::shared_ptr<Clock> clock,
                                                                std::shared_ptr<LogSink> log) {
   if (clock == nullptr) clock = RealClock();
-  if (log == nullptr) log = DefaultLog();
+  log = internal::GuardedLog(log);
   const std::string prefix = etcd.prefix;
   auto gateway = EtcdGateway::Make(std::move(etcd), io, std::move(clock), std::move(log));
   if (!gateway.ok()) return gateway.status();

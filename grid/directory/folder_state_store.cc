@@ -81,6 +81,10 @@ absl::StatusOr<StateRecord> Read(const fs::path& path) {
     if (size < 0) return SystemError("read", path, errno);
     if (size == 0) break;
     text.append(part, static_cast<size_t>(size));
+    if (text.size() > StateStore::kMaxBytes + sizeof(part)) {  // more than a state and its head
+      return absl::DataLossError(absl::StrCat(path.string(), " is not a state: it has more than ",
+                                              StateStore::kMaxBytes, " bytes"));
+    }
   }
   absl::StatusOr<StateRecord> record = StateRecord::Parse(text);
   if (record.ok()) return record;

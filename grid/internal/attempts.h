@@ -15,7 +15,9 @@
 #include "grid/runtime/call_cancellation.h"
 #include "handlers/call_meta.h"
 #include "handlers/handler_id.h"
+#include "handlers/internal/interceptor_chain.h"
 #include "handlers/reply_handler.h"
+#include "handlers/requester.h"
 #include "serialization/buffer_pool.h"
 #include "serialization/payload_ref.h"
 
@@ -27,6 +29,14 @@ class Peer;
 bool HasEnded(const Peer& peer);
 // The manager's pool, for payloads.
 BufferPool& PoolOf(const Peer& peer);
+// The manager's client interceptors; null if it has none. The functions below don't run them.
+const InterceptorChain* ClientInterceptorsOf(const Peer& peer);
+// As InterceptedCall::peer.
+std::shared_ptr<const Caller> RemoteOf(const Peer& peer);
+
+// As Connection::OpenStream.
+absl::StatusOr<Stream> OpenAttemptStream(Peer& peer, HandlerId handler, BytesView initial,
+                                         const StreamOptions& options);
 // As Connection::StartRequest with the default options. `deadline`: on the manager's clock.
 void StartAttempt(Peer& peer, HandlerId handler, PayloadRef payload, const CallMeta& meta,
                   TimePoint deadline, ReplyHandler completion,

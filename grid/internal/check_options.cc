@@ -42,6 +42,23 @@ absl::Status CheckOptions(const ManagerOptions& options) {
     return absl::InvalidArgumentError(
         "ManagerOptions::token and authenticator: only one of them may be set");
   }
+  const bool has_token = options.authenticator != nullptr || !options.token.empty();
+  if (!has_token && !options.client &&
+      (options.client_authenticator != nullptr || options.operator_authenticator != nullptr)) {
+    return absl::InvalidArgumentError(
+        "ManagerOptions::client_authenticator and operator_authenticator: members need a token "
+        "too, or every caller is accepted without one");
+  }
+  for (const auto* const list : {&options.server_interceptors, &options.client_interceptors}) {
+    if (std::find(list->begin(), list->end(), nullptr) != list->end()) {
+      return absl::InvalidArgumentError("ManagerOptions: one of the interceptors is empty");
+    }
+  }
+  for (const std::string& origin : options.allowed_origins) {
+    if (origin != "*" && origin != "null" && origin.find("://") == std::string::npos) {
+      return OutOfRange("allowed_origins", "sites such as https://example.com, or *");
+    }
+  }
   if (options.io_threads < 1 || options.io_threads > 256) {
     return OutOfRange("io_threads", "1 to 256");
   }

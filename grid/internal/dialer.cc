@@ -61,6 +61,9 @@ class Dialer::Exchange final : public TransportHandler {
     Established established;
     established.activity = dialer_.core_.activity();
     established.serving = std::move(serving_);
+    // The accepting side sends no token. The node that a guest dials is no member of ours.
+    const CallerRole role = peer.guest() != nullptr ? CallerRole::kClient : CallerRole::kMember;
+    established.identity = WithCertificate({.role = role}, *transport_);
     established.transport = std::move(transport_);
     established.loop = &dialer_.loop_;
     established.instance = answer.id;
@@ -135,7 +138,7 @@ void Dialer::Attempt() {
   not_before_ = core_.clock()->Now() +
                 core_.RandomBetween(timeouts.redial_min, timeouts.redial_max) / shorter;
   peer_.OnAttempt();
-  absl::StatusOr<std::string> token = core_.MakeToken(OwnName(), peer_.host());
+  absl::StatusOr<std::string> token = core_.credentials().MakeToken(OwnName(), peer_.host());
   if (!token.ok()) return Failed(token.status());
   DialRequest request;
   if (peer_.guest() != nullptr) request.address = peer_.guest()->address;
@@ -158,7 +161,7 @@ void Dialer::OnDialled(uint64_t attempt, DialResult result) {
   dialling_.reset();
   if (!result.ok()) return Failed(result.status());
   // Another one: what was shown for the upgrade may be over by now.
-  const absl::StatusOr<std::string> token = core_.MakeToken(OwnName(), peer_.host());
+  const absl::StatusOr<std::string> token = core_.credentials().MakeToken(OwnName(), peer_.host());
   if (!token.ok()) return Failed(token.status());
   Activity serving = core_.serving();
   if (serving == nullptr) return;  // we have drained: the peer is shut down next

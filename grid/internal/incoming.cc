@@ -3,12 +3,22 @@
 #include <utility>
 
 #include "absl/strings/str_cat.h"
+#include "grid/base/host_url.h"
 #include "grid/base/text.h"
 #include "grid/internal/manager_core.h"
 #include "grid/internal/peer.h"
 #include "grid/runtime/handshake.h"
 
 namespace grid::internal {
+namespace {
+
+// A client's new connection replaces its old one, but no caller may evict another one.
+bool MayReplace(const CallerIdentity& later, const CallerIdentity& earlier) {
+  return later.role >= earlier.role &&
+         (earlier.subject.empty() || later.subject == earlier.subject);
+}
+
+}  // namespace
 
 Incoming::Incoming(std::shared_ptr<ManagerCore> core, AcceptedTransport accepted, IoLoop& loop,
                    Activity activity)
@@ -50,16 +60,28 @@ void Incoming::OnMessage(BytesView message) {
   const Extensions agreed = Agree(ours, request->extensions);
   const bool client = agreed.client != 0;
   std::shared_ptr<Peer> peer = core_->FindCaller(request->host);
-  const bool member = peer != nullptr && !peer->is_client();
+  const bool members_name = peer != nullptr && !peer->is_client();
+  const bool member = members_name && request->extensions.client == 0;
   if (!member && !(client && IsClientName(request->host))) {
-    return Refuse("unknown-host", absl::NotFoundError(absl::StrCat("unknown incoming host: ",
-                                                                   Printable(request->host))));
+    return Refuse("unknown-host", absl::NotFoundError(absl::StrCat(
+                                      "unknown incoming host: ", Printable(request->host),
+                                      members_name ? " as a client" : "")));
+  }
+  // A client under a member's name is kept apart, under a name that no caller can state.
+  std::string name = request->host;
+  if (!member && (members_name || NormalName(name) == options.local)) {
+    name += " (client)";
+    peer = core_->FindCaller(name);
   }
   const absl::Status clock =
       CheckClock(request->time, core_->clock()->WallNow(), options.timeouts.clock_skew);
   if (!clock.ok()) return Refuse("clock-skew", clock);
-  if (!core_->TokenAllowed(request->token, request->host)) {
-    return Refuse("bad-token", absl::PermissionDeniedError("invalid token"));
+  std::optional<CallerIdentity> identity = Authenticate(*request, member ? peer.get() : nullptr);
+  if (!identity.has_value()) return;
+  if (!member && peer != nullptr && !MayReplace(*identity, peer->Remote()->identity)) {
+    return Refuse("name-taken",
+                  absl::AlreadyExistsError(absl::StrCat(
+                      "a client with another identity is connected as ", request->host)));
   }
   if (member && !MayDial({peer->host(), request->host}, core_->spelled_local())) {
     return Refuse("wrong-side", absl::FailedPreconditionError(
@@ -74,7 +96,7 @@ void Incoming::OnMessage(BytesView message) {
   }
   Activity serving = core_->serving();
   if (serving == nullptr) return;  // we have drained: Cancel comes next
-  if (!member) peer = core_->AddClient(request->host);
+  if (!member) peer = core_->AddClient(name);
   if (peer == nullptr) {
     return Refuse("client-limit",
                   absl::ResourceExhaustedError(absl::StrCat(
@@ -89,6 +111,7 @@ void Incoming::OnMessage(BytesView message) {
   established.transport = std::move(transport_);
   established.loop = &loop_;
   established.instance = request->id;
+  established.identity = *std::move(identity);
   // One who announces nothing is of version 1, and is to hear nothing of it.
   const bool extended = request->extensions != Extensions();
   established.extensions = agreed;
@@ -97,6 +120,23 @@ void Incoming::OnMessage(BytesView message) {
   const std::shared_ptr<Incoming> keep = shared_from_this();
   peer->Establish(std::move(established));
   Done();
+}
+
+std::optional<CallerIdentity> Incoming::Authenticate(const ConnectRequest& request,
+                                                     const Peer* member) {
+  const auto refuse = [this](std::string_view label, const absl::Status& why) {
+    Refuse(label, why);
+    return std::nullopt;
+  };
+  const bool client = member == nullptr;
+  std::optional<CallerIdentity> identity = core_->CheckToken(request.token, request.host, client);
+  if (!identity.has_value()) {
+    return refuse("bad-token", absl::PermissionDeniedError("invalid token"));
+  }
+  const absl::Status certified =
+      core_->credentials().CheckCertificate(*transport_, client ? "" : member->host());
+  if (!certified.ok()) return refuse("bad-certificate", certified);
+  return WithCertificate(*std::move(identity), *transport_);
 }
 
 void Incoming::Refuse(std::string_view label, const absl::Status& why) {

@@ -6,6 +6,7 @@
 #define GRID_GRID_INTERNAL_INCOMING_H_
 
 #include <memory>
+#include <optional>
 #include <string>
 
 #include "absl/status/status.h"
@@ -13,12 +14,14 @@
 #include "grid/runtime/io_loop.h"
 #include "grid/transport/loop_timer.h"
 #include "grid/transport/network.h"
+#include "handlers/identity.h"
 #include "serialization/buffer.h"
 #include "serialization/control_payloads.h"
 
 namespace grid::internal {
 
 class ManagerCore;
+class Peer;
 
 class Incoming final : public TransportHandler, public std::enable_shared_from_this<Incoming> {
  public:
@@ -35,6 +38,9 @@ class Incoming final : public TransportHandler, public std::enable_shared_from_t
   void OnWritten() override {}
   void OnClosed(CloseCause cause, std::string_view detail) override;
 
+  // The identity of the sender of `request`; nothing if it was refused. `member`: the peer that it
+  // claims to be; null for a client.
+  std::optional<CallerIdentity> Authenticate(const ConnectRequest& request, const Peer* member);
   void Refuse(std::string_view label, const absl::Status& why);
   void Done();
 

@@ -4,38 +4,20 @@
 #include <chrono>
 #include <cstring>
 #include <mutex>
-#include <ratio>
 #include <utility>
 
 #include "absl/strings/str_cat.h"
-#include "grid/authenticator.h"
 #include "grid/base/host_url.h"
+#include "grid/internal/audit_log.h"
 #include "grid/internal/check_options.h"
 #include "grid/internal/peer.h"
 #include "grid/internal/stats_sum.h"
 #include "grid/internal/tls_options.h"
 #include "grid/transport/beast_network.h"
 #include "handlers/delivery.h"
-#include "handlers/internal/user_code.h"
 
 namespace grid::internal {
 namespace {
-
-// The library logs in the middle of its work, which an exception must not interrupt.
-class GuardedLog final : public LogSink {
- public:
-  explicit GuardedLog(std::shared_ptr<LogSink> log) : log_(std::move(log)) {}
-  void Log(LogLevel level, std::string_view message) override {
-    try {
-      log_->Log(level, message);
-    } catch (...) {
-      // There is no log to report it to.
-    }
-  }
-
- private:
-  const std::shared_ptr<LogSink> log_;
-};
 
 ManagerOptions WithDefaults(ManagerOptions options) {
   if (!options.client) {
@@ -43,7 +25,7 @@ ManagerOptions WithDefaults(ManagerOptions options) {
     if (auto name = HostName(options.local); name.ok()) options.local = *std::move(name);
   }
   if (options.clock == nullptr) options.clock = RealClock();
-  options.log = options.log == nullptr ? DefaultLog() : std::make_shared<GuardedLog>(options.log);
+  SetUpLogs(&options);
   return options;
 }
 
@@ -82,8 +64,10 @@ ManagerCore::ManagerCore(ManagerOptions options)
     // A name without a scheme is none to them.
     : written_local_(options.client ? options.local : WithScheme(options.local)),
       options_(WithDefaults(std::move(options))),
-      authenticator_(options_.authenticator != nullptr ? options_.authenticator
-                                                       : MakeStaticAuthenticator({options_.token})),
+      credentials_(options_),
+      server_interceptors_(std::make_shared<const InterceptorChain>(
+          options_.server_interceptors, MakeAuditLog(options_.audit_log, options_.clock))),
+      client_interceptors_(options_.client_interceptors, {}),
       pool_(BufferPool::Create({.budget_bytes = options_.limits.max_buffered_bytes})),
       codec_(ZstdCodec::Create(options_.dictionaries)),
       loops_(MakeLoops(options_)),
@@ -157,7 +141,16 @@ absl::StatusOr<ManagerCore::PeerList> ManagerCore::Open() {
     serving_shares_ = serving_;
     peers = AllPeers();
   }
-  if (options_.authenticator == nullptr && options_.token.empty()) {
+  if (CertificateDays().has_value()) {
+    loops_->PostTo(0, [&](IoLoop* loop) {
+      if (loop == nullptr) return;
+      loop->Post([self = shared_from_this(), activity = activity()] {
+        if (activity != nullptr) self->CheckCertificateExpiry();
+      });
+    });
+  }
+  if (options_.authenticator == nullptr && options_.token.empty() &&
+      !options_.tls.require_client_certificate) {
     Log(LogLevel::kInfo,
         options_.extensions.client && !options_.client
             ? "no auth token is set: any host that reaches the port can connect as a peer or client"
@@ -368,26 +361,19 @@ Extensions ManagerCore::extensions(Side side) const {
 }
 
 LinkServices ManagerCore::services() {
-  return {options_.clock, handlers_.get(), pool_, workers_.get(), codec_.ok() ? *codec_ : nullptr,
-          loops_,         orphans_};
+  return {options_.clock,
+          handlers_.get(),
+          pool_,
+          workers_.get(),
+          codec_.ok() ? *codec_ : nullptr,
+          loops_,
+          orphans_,
+          server_interceptors_};
 }
 
 Activity ManagerCore::activity() const {
   std::lock_guard lock(mutex_);
   return shares_.lock();
-}
-
-bool ManagerCore::TokenAllowed(std::string_view token, std::string_view host) const {
-  const absl::Status checked = RunHandler([&] { return authenticator_->CheckToken(token, host); });
-  if (!checked.ok()) {
-    Log(LogLevel::kDebug, absl::StrCat("refused a token: ", std::string(checked.message())));
-  }
-  return checked.ok();
-}
-
-absl::StatusOr<std::string> ManagerCore::MakeToken(const std::string& local,
-                                                   const std::string& host) const {
-  return RunHandler([&] { return authenticator_->MakeToken(local, host); });
 }
 
 uint64_t ManagerCore::Random() {
@@ -424,11 +410,9 @@ ManagerStats ManagerCore::Stats() const {
   ManagerStats stats;
   if (Inherited()) return stats;
   std::vector<std::shared_ptr<Peer>> peers;
-  std::shared_ptr<Network> network;
   {
     std::lock_guard lock(mutex_);
     peers = AllPeers();
-    network = network_;
     stats.total = stats.former_clients = clients_gone_;
     stats.clients = clients_;
     stats.draining = drain_deadline_.has_value() ? 1 : 0;
@@ -456,11 +440,7 @@ ManagerStats ManagerCore::Stats() const {
   stats.buffers_taken = pool.taken;
   stats.buffers_allocated = pool.allocated;
   stats.buffers_refused = pool.refused;
-  const auto expiry = network == nullptr ? std::nullopt : network->CertificateExpiry();
-  if (expiry.has_value()) {
-    using Days = std::chrono::duration<double, std::ratio<86'400>>;
-    stats.certificate_days = Days(*expiry - options_.clock->WallNow()).count();
-  }
+  stats.certificate_days = CertificateDays();
   return stats;
 }
 

@@ -21,6 +21,7 @@
 #include "absl/functional/any_invocable.h"
 #include "absl/status/statusor.h"
 #include "grid/base/log_limit.h"
+#include "grid/internal/credentials.h"
 #include "grid/internal/handler_calls.h"
 #include "grid/manager.h"
 #include "grid/options.h"
@@ -87,6 +88,8 @@ class ManagerCore final : public std::enable_shared_from_this<ManagerCore> {
   absl::Status AddPeer(const std::string& host);
   absl::Status RemovePeer(const std::string& host);
   std::vector<std::string> Peers() const;
+  std::vector<Caller> Connections() const;
+  absl::Status Disconnect(uint64_t connection);
   // Makes the Peer of a client whose Connect has been checked. It replaces an earlier one of that
   // name. Null when max_clients are connected, which the caller counts.
   std::shared_ptr<Peer> AddClient(const std::string& host);
@@ -126,9 +129,14 @@ class ManagerCore final : public std::enable_shared_from_this<ManagerCore> {
   // A share in what Stop waits for; null once everything has ended.
   Activity activity() const;
 
-  // `host` is empty before Connect has named one.
-  bool TokenAllowed(std::string_view token, std::string_view host) const;
-  absl::StatusOr<std::string> MakeToken(const std::string& local, const std::string& host) const;
+  // Null if there are none.
+  const InterceptorChain* client_interceptors() const {
+    return client_interceptors_.empty() ? nullptr : &client_interceptors_;
+  }
+  const Credentials& credentials() const { return credentials_; }
+  // Credentials::CheckToken, which logs why a token is refused.
+  std::optional<CallerIdentity> CheckToken(std::string_view token, std::string_view host,
+                                           bool client);
   void Log(LogLevel level, std::string_view message) const { options_.log->Log(level, message); }
   uint64_t Random();
   double RandomFraction();  // 0 to 1
@@ -151,6 +159,9 @@ class ManagerCore final : public std::enable_shared_from_this<ManagerCore> {
   void BeginStop(absl::AnyInvocable<void()> stopped);
   void StartDrainTimer(TimePoint deadline);
   void WatchStop();
+  // First loop. Logs a warning if our certificate expires soon, and plans the next check.
+  void CheckCertificateExpiry();
+  std::optional<double> CertificateDays() const;
   using PeerMap = std::map<std::string, std::shared_ptr<Peer>>;
   PeerMap::const_iterator Locate(const std::string& host) const
       ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
@@ -163,7 +174,9 @@ class ManagerCore final : public std::enable_shared_from_this<ManagerCore> {
 
   const std::string written_local_;
   ManagerOptions options_;
-  const std::shared_ptr<Authenticator> authenticator_;
+  const Credentials credentials_;
+  const std::shared_ptr<const InterceptorChain> server_interceptors_;
+  const InterceptorChain client_interceptors_;
   const std::unique_ptr<HandlerTable> handlers_ = std::make_unique<HandlerTable>();
   const std::shared_ptr<BufferPool> pool_;
   const absl::StatusOr<std::shared_ptr<ZstdCodec>> codec_;  // Start returns its error
@@ -177,6 +190,8 @@ class ManagerCore final : public std::enable_shared_from_this<ManagerCore> {
   // First loop only.
   std::unique_ptr<LoopTimer> drain_timer_;
   std::unique_ptr<LoopTimer> warning_timer_;  // during the stop
+  std::unique_ptr<LoopTimer> certificate_timer_;
+  LogLimit expiry_warnings_{std::chrono::hours(24), 4};
 
   std::mutex join_mutex_;  // held by Join while it waits
   mutable std::mutex mutex_;

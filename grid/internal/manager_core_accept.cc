@@ -8,6 +8,7 @@
 #include "grid/base/text.h"
 #include "grid/internal/incoming.h"
 #include "grid/internal/manager_core.h"
+#include "grid/internal/tls_options.h"
 #include "grid/transport/adopter.h"
 
 namespace grid::internal {
@@ -30,6 +31,8 @@ std::string_view RefusalName(HttpRefusal refusal) {
       return "handshake-timeout";
     case HttpRefusal::kTls:
       return "tls";
+    case HttpRefusal::kBadOrigin:
+      return "http-bad-origin";
     case HttpRefusal::kTooMany:
       break;
   }
@@ -41,13 +44,15 @@ ListenRequest ManagerCore::NewListenRequest() {
   request.gate = std::make_shared<HandshakeGate>(options_.limits.max_pre_handshake);
   request.route = options_.route;
   request.ios = loops_->contexts();
+  request.allowed_origins = options_.allowed_origins;
+  if (const auto url = ParseHostUrl(options_.local); url.ok()) request.own_name = url->authority;
   request.handshake_timeout = options_.timeouts.handshake;
   // The listener is destroyed by StopAsync, but its callbacks may come later: they hold what they
   // use.
   const std::weak_ptr<ManagerCore> weak = weak_from_this();
   request.check_token = [weak](std::string_view token) {
     const auto self = weak.lock();
-    return self != nullptr && self->TokenAllowed(token, {});
+    return self != nullptr && self->CheckToken(token, {}, /*client=*/true).has_value();
   };
   request.on_accept = [weak](AcceptedTransport accepted) {
     if (const auto self = weak.lock()) self->OnAccept(std::move(accepted));
@@ -57,8 +62,8 @@ ListenRequest ManagerCore::NewListenRequest() {
     if (self == nullptr) return;
     self->CountRefused(RefusalName(refusal));
     const std::string line = absl::StrCat("refused a connection: ", Piece(detail));
-    refusal == HttpRefusal::kBadToken ? self->LogRefusal(line, line)
-                                      : self->Log(LogLevel::kDebug, line);
+    const bool forbidden = refusal == HttpRefusal::kBadToken || refusal == HttpRefusal::kBadOrigin;
+    forbidden ? self->LogRefusal(line, line) : self->Log(LogLevel::kDebug, line);
   };
   return request;
 }
@@ -84,6 +89,16 @@ absl::StatusOr<uint16_t> ManagerCore::Listen(const std::string& address) {
     request.address = *std::move(own);
   }
   request.tls = options_.local.rfind("https://", 0) == 0;
+  // A network of the program's does not use ManagerOptions::tls.
+  if (options_.network == nullptr) {
+    if (absl::Status secure = CheckListensWithTls(options_.tls, options_.local); !secure.ok())
+      return secure;
+    if (options_.tls.require_client_certificate && options_.tls.ca_file.empty()) {
+      Log(LogLevel::kWarning,
+          "require_client_certificate is set without a ca_file, so a certificate from any CA that "
+          "the system trusts is accepted");
+    }
+  }
   if (request.tls && !address.empty() && options_.tls.certificate_file.empty() &&
       options_.network == nullptr) {
     request.tls = false;

@@ -17,6 +17,7 @@ namespace grid::internal {
 Peer::Peer(std::shared_ptr<ManagerCore> core, std::string host, size_t home, Kind kind,
            std::string_view written)
     : core_(std::move(core)),
+      interceptors_(core_->client_interceptors()),
       host_(std::move(host)),
       home_{core_->loops(), home},
       kind_(kind),
@@ -131,6 +132,7 @@ void Peer::Install(Established established) {
   caller.instance = established.instance;
   caller.address = established.transport->remote_address();
   caller.tls_subject = established.transport->tls_subject();
+  caller.identity = established.identity;
   static std::atomic<uint64_t> connections{0};
   caller.connection = ++connections;
 
@@ -279,7 +281,32 @@ void Peer::End(const absl::Status& why, Activity activity, std::string_view caus
       [link, why, activity, cause] { link->Close(why, CloseCode::kGoingAway, cause); });
 }
 
+bool Peer::Disconnect(uint64_t connection) {
+  std::shared_ptr<Link> link;
+  {
+    std::lock_guard lock(mutex_);
+    link = link_;
+  }
+  if (link == nullptr || link->caller().connection != connection) return false;
+  link->home().loops->PostTo(link->home().index, [&](IoLoop* loop) {
+    if (loop == nullptr) return;
+    loop->Post([link] {
+      link->Close(DisconnectedError("closed by an operator", Delivery::kMaybeExecuted),
+                  CloseCode::kPolicyViolation, "close-by-operator");
+    });
+  });
+  return true;
+}
+
 // --- Looking ---
+
+std::shared_ptr<const Caller> Peer::Remote() const {
+  if (!Inherited()) {
+    std::lock_guard lock(mutex_);
+    if (link_ != nullptr) return {link_, &link_->caller()};
+  }
+  return std::make_shared<const Caller>(Caller{.host = host_});
+}
 
 ConnectionState Peer::state() const {
   if (Inherited()) return ConnectionState::kShutdown;

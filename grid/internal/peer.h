@@ -69,8 +69,9 @@ struct Established {
   bool writing = false;  // or being written already: the dialler's ConnectRequest
   std::unique_ptr<Transport> transport;
   IoLoop* loop = nullptr;
-  InstanceId instance{};  // of the remote process
-  Extensions extensions;  // that both speak
+  InstanceId instance{};    // of the remote process
+  Extensions extensions;    // that both speak
+  CallerIdentity identity;  // of the remote process
 };
 
 class Peer final : public LinkOwner, public std::enable_shared_from_this<Peer> {
@@ -119,8 +120,16 @@ class Peer final : public LinkOwner, public std::enable_shared_from_this<Peer> {
   void StartRequest(HandlerId handler, const SubrouteId* subroute, PayloadRef payload,
                     const RequestOptions& options, ReplyHandler completion);
   absl::StatusOr<Stream> OpenStream(HandlerId handler, const SubrouteId* subroute,
-                                    BytesView initial, const StreamOptions& options);
+                                    BytesView initial, const StreamOptions& options,
+                                    const OutcomeReport& report = {});
   void StartWaitConnected(std::chrono::milliseconds timeout, WriteHandler handler);
+
+  // The manager's client interceptors; null if it has none.
+  const InterceptorChain* interceptors() const { return interceptors_; }
+  // The process at the other end. Without a connection only its `host` is set.
+  std::shared_ptr<const Caller> Remote() const;
+  // Closes the present connection if it has this number, and says whether it has.
+  bool Disconnect(uint64_t connection);
 
   ConnectionState state() const;
   ConnectionStats Stats() const;
@@ -191,6 +200,7 @@ class Peer final : public LinkOwner, public std::enable_shared_from_this<Peer> {
   void CancelRequest(const std::shared_ptr<CallCancellation>& cancellation);
 
   const std::shared_ptr<ManagerCore> core_;
+  const InterceptorChain* const interceptors_;
   const std::string host_;
   const LoopRef home_;  // where dialling and waiting are timed
   const Kind kind_;

@@ -230,7 +230,8 @@ void Peer::CancelRequest(const std::shared_ptr<CallCancellation>& cancellation) 
 }
 
 absl::StatusOr<Stream> Peer::OpenStream(HandlerId handler, const SubrouteId* subroute,
-                                        BytesView initial, const StreamOptions& options) {
+                                        BytesView initial, const StreamOptions& options,
+                                        const OutcomeReport& report) {
   if (Inherited()) return InheritedError();
   if (!handler.valid()) return InvalidHandler();
   if (options.timeout.count() < 0) {
@@ -251,8 +252,8 @@ absl::StatusOr<Stream> Peer::OpenStream(HandlerId handler, const SubrouteId* sub
   out.meta = KeptCallMeta(options.meta(), core_->pool().get());
   if (options.timeout.count() > 0) out.deadline = Deadline(options.timeout);
 
-  auto end =
-      std::make_shared<StreamEnd>(core_->pool(), home_, options.compression, out.read_pieces);
+  auto end = std::make_shared<StreamEnd>(core_->pool(), home_, options.compression, out.read_pieces,
+                                         report);
   if (Link* link = LinkHere(); link != nullptr) {
     out.initial = core_->pool()->Copy(initial);
     end->Open(link->shared_from_this(), out);

@@ -15,7 +15,6 @@ namespace grid::internal {
 namespace {
 
 constexpr size_t kMaxBytes = size_t{64} << 10;
-constexpr auto kLookEvery = std::chrono::seconds(1);
 
 // What is copied along unseen from web pages and word processors: no-break and zero-width spaces.
 constexpr absl::string_view kOddSpaces[] = {"\u00A0", "\u202F", "\u200B", "\uFEFF"};
@@ -31,59 +30,37 @@ absl::string_view SecretIn(absl::string_view line) {
   return line == "#" || absl::StartsWith(line, "# ") ? "" : line;
 }
 
+absl::StatusOr<std::vector<std::string>> SecretsIn(const std::string& path, const std::string& text,
+                                                   LogSink& log) {
+  std::vector<std::string> secrets;
+  size_t number = 0;
+  for (const absl::string_view line : absl::StrSplit(text, '\n')) {
+    ++number;
+    for (const absl::string_view part : absl::StrSplit(line, '\r')) {
+      const absl::string_view secret = SecretIn(part);
+      if (!secret.empty()) secrets.emplace_back(secret);
+      if (!absl::StartsWith(secret, "#")) continue;
+      // Files of earlier releases may have such a token, so it can't be a comment.
+      log.Log(LogLevel::kWarning,
+              absl::StrCat(path, ":", number,
+                           ": this line is a valid token although it begins with #; to retire it, "
+                           "delete it or put a space after the #"));
+    }
+  }
+  if (secrets.empty()) return absl::InvalidArgumentError(absl::StrCat(path, " is empty"));
+  return secrets;
+}
+
 }  // namespace
 
-SecretFile::SecretFile(TokenFileOptions options) : options_(std::move(options)) {}
-
-absl::StatusOr<std::unique_ptr<SecretFile>> SecretFile::Open(TokenFileOptions options) {
-  if (options.clock == nullptr) options.clock = RealClock();
-  if (options.log == nullptr) options.log = NullLog();
-  auto file = std::unique_ptr<SecretFile>(new SecretFile(std::move(options)));
-  absl::StatusOr<Content> content = file->Read();
-  if (!content.ok()) return content.status();
-  const std::lock_guard lock(file->mutex_);
-  file->content_ = *std::move(content);
-  file->next_look_ = file->options_.clock->Now() + kLookEvery;
-  return file;
-}
-
-SecretLines SecretFile::Lines() {
-  const std::lock_guard lock(mutex_);
-  if (options_.clock->Now() >= next_look_) Refresh();
-  return content_.lines;
-}
-
-void SecretFile::Refresh() {
-  next_look_ = options_.clock->Now() + kLookEvery;
-  absl::StatusOr<FileVersion> version = LookAtFile(options_.file);
-  if (version.ok() && *version == content_.version) {
-    warned_.clear();
-    return;
-  }
-  absl::StatusOr<Content> content = version.ok() ? Read() : version.status();
-  if (content.ok()) {
-    content_ = *std::move(content);
-    warned_.clear();
-    return;
-  }
-  const std::string warning =
-      absl::StrCat(content.status().message(), "; its previous content stays in use");
-  if (warning == warned_) return;
-  warned_ = warning;
-  options_.log->Log(LogLevel::kWarning, warning);
-}
-
-absl::StatusOr<SecretFile::Content> SecretFile::Read() const {
-  absl::StatusOr<TextFile> file = ReadTextFile(options_.file, kMaxBytes);
-  if (!file.ok()) return file.status();
-  auto lines = std::make_shared<std::vector<std::string>>();
-  for (const absl::string_view line : absl::StrSplit(file->text, absl::ByAnyChar("\r\n"))) {
-    const absl::string_view secret = SecretIn(line);
-    if (!secret.empty()) lines->emplace_back(secret.data(), secret.size());
-  }
-  OPENSSL_cleanse(file->text.data(), file->text.size());
-  if (lines->empty()) return absl::InvalidArgumentError(absl::StrCat(options_.file, " is empty"));
-  return Content{file->version, std::move(lines)};
+absl::StatusOr<std::unique_ptr<SecretFile>> OpenSecretFile(TokenFileOptions options) {
+  const std::shared_ptr<LogSink> log = GuardedLog(std::move(options.log));
+  return SecretFile::Open({options.file, kMaxBytes, std::move(options.clock), log},
+                          [path = options.file, log](std::string& text) {
+                            auto secrets = SecretsIn(path, text, *log);
+                            OPENSSL_cleanse(text.data(), text.size());
+                            return secrets;
+                          });
 }
 
 bool SameSecret(std::string_view a, std::string_view b) {

@@ -1,7 +1,11 @@
 // TlsOptionsOf: converts the program's TlsFiles to the network's TlsOptions.
+// CheckListensWithTls: keeps a server that has TLS settings from listening in plaintext.
 #ifndef GRID_GRID_INTERNAL_TLS_OPTIONS_H_
 #define GRID_GRID_INTERNAL_TLS_OPTIONS_H_
 
+#include <string>
+
+#include "absl/status/status.h"
 #include "grid/options.h"
 #include "grid/transport/network.h"
 
@@ -13,6 +17,19 @@ inline TlsOptions TlsOptionsOf(const TlsFiles& files) {
           .ca_file = files.ca_file,
           .require_client_certificate = files.require_client_certificate,
           .key_passphrase = files.key_passphrase};
+}
+
+// `name`: of the server, whose scheme decides whether it uses TLS.
+inline absl::Status CheckListensWithTls(const TlsFiles& files, const std::string& name) {
+  if (files.require_client_certificate && files.certificate_file.empty()) {
+    return absl::InvalidArgumentError(
+        "require_client_certificate needs TLS: set TlsOptions::certificate_file and "
+        "TlsOptions::key_file");
+  }
+  if (files.certificate_file.empty() || name.starts_with("https://")) return absl::OkStatus();
+  return absl::InvalidArgumentError(
+      name + " has a certificate but would listen in plaintext: write https:// in its name, or " +
+      "remove TlsOptions::certificate_file");
 }
 
 }  // namespace grid::internal

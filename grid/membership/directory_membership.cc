@@ -78,7 +78,7 @@ absl::StatusOr<std::unique_ptr<Membership>> MakeDirectoryMembership(
   absl::StatusOr<Name> name = Name::Parse(absl::StrCat(std::string(kMemberPath), "/", *segment));
   if (!name.ok()) return name.status();
   if (options.clock == nullptr) options.clock = RealClock();
-  if (options.log == nullptr) options.log = DefaultLog();
+  options.log = internal::GuardedLog(options.log);
   std::string self = options.member;
   auto member =
       std::make_shared<internal::DirectoryMember>(directory, std::move(options), *std::move(name));

@@ -126,7 +126,7 @@ absl::StatusOr<std::unique_ptr<GossipMembership>> MakeGossipMembership(
     Manager& manager, GossipMembershipOptions options) {
   if (absl::Status status = CheckOptions(options); !status.ok()) return status;
   if (options.clock == nullptr) options.clock = RealClock();
-  if (options.log == nullptr) options.log = DefaultLog();
+  options.log = internal::GuardedLog(options.log);
   const std::string self = NormalName(manager.local());
   std::mt19937_64 random(options.seed != 0 ? options.seed : std::random_device()());
   internal::GossipOptions gossip{.self = self,

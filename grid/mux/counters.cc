@@ -22,7 +22,7 @@ std::string_view DropName(Drop drop) {
       "reassembly-limit",    "bad-metadata",
       "metadata-not-sent",   "handler-not-sent",
       "bad-compression",     "unknown-dictionary",
-      "dead-output",
+      "dead-output",         "intercepted",
   };
   static_assert(std::size(kNames) == static_cast<size_t>(Drop::kCount));
   return kNames[static_cast<size_t>(drop)];

@@ -57,7 +57,8 @@ enum class Drop : uint8_t {
   kHandlerNotSent,  // refused: an id above 255, by us, because the peer does not speak handlers16
   kBadCompression,  // a compressed payload that can't be decompressed: ended its mux
   kUnknownDictionary,  // compressed with a dictionary that we do not have: ended its mux
-  kDeadOutput,  // a message whose call had ended, taken out of the output before it was written
+  kDeadOutput,   // a message whose call had ended, taken out of the output before it was written
+  kIntercepted,  // an incoming call that an interceptor has refused
   kCount,
 };
 // "late-response", …

@@ -181,6 +181,10 @@ class Session {
                         CompressionFault fault, TimePoint now);
   // Instead, when the handler has not run, and never will. A caller that still waits is told `why`.
   void Reject(const InboundRequest& request, RunningRequest* running, const absl::Status& why);
+  // Inside OnRequest, instead of Answer: an interceptor has refused the request.
+  void Deny(const InboundRequest& request, const absl::Status& why);
+  // What the caller is told after Admit::kRefused.
+  static absl::Status NoRoomError();
 
   // --- Streams ---
 
@@ -209,7 +213,7 @@ class Session {
   // `mux` must not be used afterwards, and the sink is not called any more.
   void Finish(StreamMux* mux, const absl::Status& status);
   // Instead of Finish, when the handler has not run, and never will.
-  void Reject(StreamMux* mux, const absl::Status& why);
+  void Reject(StreamMux* mux, const absl::Status& why, Drop counter = Drop::kHandlerRefused);
   // Either end: ends the stream with `status`, which must not be OK, and tells the peer. The sink
   // gets OnEnd, unless the stream is over already (handler's end).
   void Abort(StreamMux* mux, const absl::Status& status);
@@ -351,7 +355,6 @@ class Session {
   void SendMuxConnectError(const Message& request, const absl::Status& why,
                            Priority priority = Priority::kDefault);
   void RefuseUnknownHandler(const Message& request);
-  static absl::Status NoRoomError();
   const HandlerEntry* FindHandler(const Message& message);
   bool HasLeft(const ClientMux& mux);
   bool EndRunning(const InboundRequest& request, RunningRequest* running, absl::StatusCode code,

@@ -375,6 +375,13 @@ void Session::Reject(const InboundRequest& request, RunningRequest* running,
                       request.priority);
 }
 
+void Session::Deny(const InboundRequest& request, const absl::Status& why) {
+  counters_.Count(Drop::kIntercepted);
+  request.counted->Refuse(why.code());
+  SendMuxConnectError({.mux_id = request.mux_id, .seq = request.seq, .flags = kFlagEof}, why,
+                      request.priority);
+}
+
 // False when nobody waits for the answer any more.
 bool Session::EndRunning(const InboundRequest& request, RunningRequest* running,
                          absl::StatusCode code, size_t payload) {

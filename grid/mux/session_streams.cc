@@ -378,10 +378,10 @@ void Session::Finish(StreamMux* mux, const absl::Status& status) {
   if (!status.ok() && !mux->received_eof) Abort(mux, WithDelivery(status, Delivery::kExecuted));
 }
 
-void Session::Reject(StreamMux* mux, const absl::Status& why) {
+void Session::Reject(StreamMux* mux, const absl::Status& why, Drop counter) {
   mux->counted.Refuse(why.code());
   if (!ended_ && !mux->over) {
-    counters_.Count(Drop::kHandlerRefused);
+    counters_.Count(counter);
     SendMuxConnectError({.mux_id = mux->id}, why, mux->priority);
   }
   RemoveServer(serving_.Find(mux->id));

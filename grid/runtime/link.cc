@@ -93,6 +93,7 @@ Link::Link(const LinkConfig& config, const LinkServices& services, IoLoop& loop,
       services_(services),
       loop_(loop),
       caller_(std::move(caller)),
+      has_interceptors_(services.interceptors != nullptr && !services.interceptors->empty()),
       owner_(std::move(owner)),
       activity_(std::move(activity)),
       session_(ConfigFor(config_.session, loop, caller_), *services_.handlers, *services_.pool,
@@ -413,24 +414,50 @@ void Link::OnCallFailed(PendingCall* call, const absl::Status& status) {
 
 SessionHost::Admit Link::OnRequest(const HandlerEntry& entry, const InboundRequest& request,
                                    RunningRequest** running) {
+  if (Intercepts(entry)) [[unlikely]] {
+    return ServeIntercepted(entry, request, running);
+  }
+  return ServeTimed(entry, request, running, nullptr);
+}
+
+SessionHost::Admit Link::ServeIntercepted(const HandlerEntry& entry, InboundRequest request,
+                                          RunningRequest** running) {
+  InterceptedCall call(caller_,
+                       internal::RouteOf(CallRoute::Kind::kRequest, entry.id, entry.subroute),
+                       request.meta);
+  const absl::StatusOr<internal::OutcomeReport> report = services_.interceptors->Run(call);
+  if (!report.ok()) {
+    session_.Deny(request, report.status());
+    return Admit::kAnswered;
+  }
+  request.meta = call.meta();
+  const Admit admitted = ServeTimed(entry, request, running, &*report);
+  if (admitted == Admit::kRefused) report->Send(Session::NoRoomError());
+  return admitted;
+}
+
+SessionHost::Admit Link::ServeTimed(const HandlerEntry& entry, const InboundRequest& request,
+                                    RunningRequest** running,
+                                    const internal::OutcomeReport* report) {
   const bool here = !entry.is_scheduled();
   QuickCall call(here ? request.counted : nullptr, *services_.clock);
-  const Admit admitted = Serve(entry, request, running);
+  const Admit admitted = Serve(entry, request, running, report);
   admitted == Admit::kAnswered ? call.Answered() : call.NotAnswered();
   return admitted;
 }
 
 SessionHost::Admit Link::Serve(const HandlerEntry& entry, const InboundRequest& request,
-                               RunningRequest** running) {
+                               RunningRequest** running, const internal::OutcomeReport* report) {
   const auto* function = std::get_if<SingleFunction>(&entry.function);
   if (function != nullptr && !entry.is_scheduled()) {
     RequestContext context(caller_, entry.id, entry.subroute, request.deadline,
-                           services_.pool.get());
+                           services_.pool.get(), services_.interceptors.get());
     if (!request.meta.empty()) context.set_meta(request.meta);
     context.set_received(Now());
     absl::StatusOr<Buffer> result = internal::RunHandler(
         [&]() -> absl::StatusOr<Buffer> { return (*function)(request.payload, context); });
     context.FinishReturned();
+    if (report != nullptr) report->Send(result.status());
     if (result.ok()) {
       OutgoingPayload answer;
       if (entry.compression.enabled) answer = compressor_.Compress(entry.compression, *result);
@@ -451,6 +478,7 @@ SessionHost::Admit Link::Serve(const HandlerEntry& entry, const InboundRequest& 
   }
   auto call = std::make_unique<RunningCall>(*this, entry, request, std::move(payload));
   if (!request.meta.empty() && !call->KeepMeta(request.meta)) return Admit::kRefused;
+  if (report != nullptr) call->ReportTo(*report);
   *running = call.get();
   if (entry.is_scheduled()) {
     Schedule(std::move(call));
@@ -470,7 +498,24 @@ void Link::OnRequestDraining(RunningRequest* running) {
 }
 
 StreamSink* Link::OnStream(const HandlerEntry& entry, const InboundStream& stream) {
-  return StreamEnd::Serve(shared_from_this(), entry, stream);
+  if (Intercepts(entry)) [[unlikely]] {
+    return ServeIntercepted(entry, stream);
+  }
+  return StreamEnd::Serve(shared_from_this(), entry, stream, {});
+}
+
+StreamSink* Link::ServeIntercepted(const HandlerEntry& entry, InboundStream stream) {
+  InterceptedCall call(
+      caller_, internal::RouteOf(CallRoute::Kind::kStream, entry.id, entry.subroute), stream.meta);
+  const absl::StatusOr<internal::OutcomeReport> report = services_.interceptors->Run(call);
+  if (!report.ok()) {
+    session_.Reject(stream.mux, report.status(), Drop::kIntercepted);
+    return nullptr;
+  }
+  stream.meta = call.meta();
+  StreamSink* const sink = StreamEnd::Serve(shared_from_this(), entry, stream, *report);
+  if (sink == nullptr) report->Send(Session::NoRoomError());
+  return sink;
 }
 
 }  // namespace grid

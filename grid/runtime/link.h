@@ -34,6 +34,7 @@
 #include "grid/transport/loop_timer.h"
 #include "grid/transport/transport.h"
 #include "handlers/completion.h"
+#include "handlers/internal/interceptor_chain.h"
 #include "handlers/requester.h"
 
 namespace grid {
@@ -69,6 +70,7 @@ struct LinkServices {
   std::shared_ptr<ZstdCodec> codec;
   std::shared_ptr<IoLoops> loops;
   std::shared_ptr<Orphans> orphans;
+  std::shared_ptr<const internal::InterceptorChain> interceptors = nullptr;  // the server's
 };
 
 class Link final : public std::enable_shared_from_this<Link>,
@@ -145,7 +147,17 @@ class Link final : public std::enable_shared_from_this<Link>,
   StreamSink* OnStream(const HandlerEntry& entry, const InboundStream& stream) override;
   void OnSessionEnd(SessionEnd why, std::string_view detail) override;
 
-  Admit Serve(const HandlerEntry& entry, const InboundRequest& request, RunningRequest** running);
+  bool Intercepts(const HandlerEntry& entry) const {
+    return has_interceptors_ && !internal::IsInterceptedInHandler(entry.id, entry.subroute);
+  }
+  [[gnu::noinline]] Admit ServeIntercepted(const HandlerEntry& entry, InboundRequest request,
+                                           RunningRequest** running);
+  [[gnu::noinline]] StreamSink* ServeIntercepted(const HandlerEntry& entry, InboundStream stream);
+  // `report`: null if the request was not intercepted.
+  Admit ServeTimed(const HandlerEntry& entry, const InboundRequest& request,
+                   RunningRequest** running, const internal::OutcomeReport* report);
+  Admit Serve(const HandlerEntry& entry, const InboundRequest& request, RunningRequest** running,
+              const internal::OutcomeReport* report);
   void RunTasks();
   void RunReady();
   void Settle();
@@ -164,6 +176,7 @@ class Link final : public std::enable_shared_from_this<Link>,
   const LinkServices services_;
   IoLoop& loop_;
   const Caller caller_;
+  const bool has_interceptors_;
   const std::shared_ptr<LinkOwner> owner_;
   Activity activity_;
   std::shared_ptr<Link> self_;  // from Start until the transport is closed

@@ -40,7 +40,8 @@ RunningCall::RunningCall(Link& link, const HandlerEntry& entry, const InboundReq
       link_(link),
       request_(request),
       payload_(std::move(payload)),
-      context_(link_.caller(), entry.id, entry.subroute, request.deadline, &link_.pool()) {
+      context_(link_.caller(), entry.id, entry.subroute, request.deadline, &link_.pool(),
+               link_.services().interceptors.get()) {
   context_.set_received(demand().received);
 }
 
@@ -175,12 +176,17 @@ void RunningCall::CompressResult() {
 void RunningCall::Give(RunningRequest* running) {
   queued = context_.queue_time();
   if (shed_.has_value()) {
-    link_.session().Reject(request_, running, link_.CountShed(*shed_, entry()));
+    const absl::Status why = link_.CountShed(*shed_, entry());
+    report_.Send(why);
+    link_.session().Reject(request_, running, why);
   } else if (fault_ != CompressionFault::kNone) {
+    report_.Send(absl::InvalidArgumentError("the request can't be decompressed"));
     link_.session().RefuseCompressed(request_, running, fault_, link_.Now());
   } else if (result_.ok()) {
+    report_.Send(result_.status());
     link_.session().Answer(request_, running, *std::move(result_), link_.Now(), compressed_);
   } else {
+    report_.Send(result_.status());
     link_.session().AnswerError(request_, running, result_.status(), link_.Now());
   }
 }

@@ -34,6 +34,8 @@ class RunningCall final : public RunningRequest,
               Buffer&& payload);
   // Copies the request's trace and metadata into the context. False: the pool has no room.
   bool KeepMeta(const CallMeta& meta);
+  // Before the handler starts.
+  void ReportTo(internal::OutcomeReport report) { report_ = std::move(report); }
 
   // Loop thread, inside OnRequest: starts a handler that runs there. Returns the call if it has been
   // answered already; the answer is then to be given with Give.
@@ -86,6 +88,7 @@ class RunningCall final : public RunningRequest,
   Buffer payload_;
   KeptCallMeta meta_;
   RequestContext context_;
+  internal::OutcomeReport report_;
   std::shared_ptr<SingleReply::Watcher> watcher_;       // may be null
   std::weak_ptr<asio::cancellation_signal> coroutine_;  // loop thread only
   std::unique_ptr<RunningCall>* answered_at_once_ = nullptr;

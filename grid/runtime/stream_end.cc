@@ -21,11 +21,12 @@ class StreamEnd::Task final : public LinkTask {
 };
 
 StreamEnd::StreamEnd(std::shared_ptr<BufferPool> pool, LoopRef home, const Compression& compression,
-                     bool read_pieces)
+                     bool read_pieces, internal::OutcomeReport report)
     : pool_(std::move(pool)),
       home_(std::move(home)),
       compression_(compression),
-      read_pieces_(read_pieces) {}
+      read_pieces_(read_pieces),
+      report_(std::move(report)) {}
 
 StreamEnd::~StreamEnd() = default;
 
@@ -185,6 +186,7 @@ void StreamEnd::Finish(absl::Status status) {
 }
 
 void StreamEnd::FinishNow(Session* session, StreamMux* mux, const absl::Status& status) {
+  report_.Send(status);
   if (mux != nullptr) {
     mux_ = nullptr;
     const TimePoint now = CurrentLink()->Now();
@@ -249,6 +251,7 @@ void StreamEnd::SetEnd(const absl::Status& status) {
 }
 
 void StreamEnd::End(const absl::Status& status) {
+  report_.Send(status);
   StreamReader reader;
   std::optional<StreamInbox::Taken> taken;
   {

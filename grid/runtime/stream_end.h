@@ -46,9 +46,9 @@ class StreamEnd final : public StreamBackend,
                         public std::enable_shared_from_this<StreamEnd> {
  public:
   // Not yet connected. `home`: where completions without an executor run. `compression`: of what
-  // this end sends. `read_pieces`: Read is refused, ReadPiece is used.
+  // this end sends. `read_pieces`: Read is refused, ReadPiece is used. `report` gets the stream's end.
   StreamEnd(std::shared_ptr<BufferPool> pool, LoopRef home, const Compression& compression,
-            bool read_pieces);
+            bool read_pieces, internal::OutcomeReport report);
   ~StreamEnd() override;
 
   // Loop thread of `link`: opens the stream, then does what was asked of it before.
@@ -58,7 +58,7 @@ class StreamEnd final : public StreamBackend,
 
   // Loop thread: the handler's end. Starts the handler; null when there is no memory to run it.
   static StreamSink* Serve(std::shared_ptr<Link> link, const HandlerEntry& entry,
-                           const InboundStream& stream);
+                           const InboundStream& stream, const internal::OutcomeReport& report);
   // Loop thread, handler's end: the link has gone down, and the handler has not finished.
   void Orphan();
 
@@ -152,6 +152,7 @@ class StreamEnd final : public StreamBackend,
   const LoopRef home_;
   const Compression compression_;
   const bool read_pieces_;
+  const internal::OutcomeReport report_;
   // Handler's end; set before the object is shared.
   const HandlerEntry* entry_ = nullptr;
   Buffer initial_;

@@ -43,18 +43,19 @@ class StreamEnd::HandlerTask final : public WorkerTask {
 };
 
 StreamSink* StreamEnd::Serve(std::shared_ptr<Link> link, const HandlerEntry& entry,
-                             const InboundStream& stream) {
+                             const InboundStream& stream, const internal::OutcomeReport& report) {
   const Priority priority = stream.mux->priority;
   if (priority != Priority::kControl && !link->session().WithinShare(0, stream.initial.size()))
     return nullptr;
   auto end = std::make_shared<StreamEnd>(link->services().pool, link->home(), entry.compression,
-                                         entry.read_pieces);
+                                         entry.read_pieces, report);
   if (!link->pool().TryCopy(stream.initial, &end->initial_) ||
       !end->meta_.TryKeep(stream.meta, link->pool())) {
     return nullptr;
   }
   end->entry_ = &entry;
-  end->context_.emplace(link->caller(), entry.id, entry.subroute, stream.deadline, &link->pool());
+  end->context_.emplace(link->caller(), entry.id, entry.subroute, stream.deadline, &link->pool(),
+                        link->services().interceptors.get());
   end->context_->set_meta(end->meta_.view());
   end->context_->set_received(link->Now());
   end->mux_ = stream.mux;
@@ -125,7 +126,9 @@ void StreamEnd::Reject(Shed why) {
   Run([why](StreamEnd& self, Session* session, StreamMux* mux) {
     if (mux != nullptr) {
       self.mux_ = nullptr;
-      session->Reject(mux, self.CurrentLink()->CountShed(why, *self.entry_));
+      const absl::Status error = self.CurrentLink()->CountShed(why, *self.entry_);
+      self.report_.Send(error);
+      session->Reject(mux, error);
     }
     self.Release();
   });

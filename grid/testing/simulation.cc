@@ -58,6 +58,8 @@ Simulation::Simulation(SimulationOptions options)
     manager.clock = hosts_[Index(node)].clock;
     manager.network = std::make_shared<NetworkOnHostClock>(manager.network, manager.clock);
     manager.log = NullLog();
+    manager.server_interceptors = options_.node.manager.server_interceptors;
+    manager.client_interceptors = options_.node.manager.client_interceptors;
   };
   cluster.setup = [this](int node, Manager& manager) { Setup(node, manager); };
   cluster_ = std::make_unique<Cluster>(std::move(cluster));

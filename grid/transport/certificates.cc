@@ -1,9 +1,9 @@
 #include "grid/transport/certificates.h"
 
-#include <openssl/bio.h>
 #include <openssl/x509.h>
 #include <openssl/x509_vfy.h>
 
+#include <openssl/x509v3.h>
 #include <algorithm>
 #include <boost/asio/buffer.hpp>
 #include <boost/asio/ssl/verify_mode.hpp>
@@ -117,14 +117,35 @@ absl::Status Harden(ssl::context& context) {
   return absl::OkStatus();
 }
 
-std::optional<WallTime> ExpiryOf(const ssl::context& context) {
-  const X509* certificate =
-      SSL_CTX_get0_certificate(const_cast<ssl::context&>(context).native_handle());
+WallTime EndOf(const X509* certificate) {
+  constexpr time_t kLatest = time_t{7} << 30;  // in 2208: a WallTime ends before the year 9999
   std::tm end = {};
-  if (certificate == nullptr || ASN1_TIME_to_tm(X509_get0_notAfter(certificate), &end) != 1) {
-    return std::nullopt;
+  const bool known = ASN1_TIME_to_tm(X509_get0_notAfter(certificate), &end) == 1;
+  return std::chrono::system_clock::from_time_t(known ? std::min(timegm(&end), kLatest) : kLatest);
+}
+
+// `own_ca`: the context trusts a ca_file.
+std::optional<WallTime> ExpiryOf(SSL_CTX* context, bool own_ca) {
+  X509* last = SSL_CTX_get0_certificate(context);
+  if (last == nullptr) return std::nullopt;
+  WallTime expiry = EndOf(last);
+  STACK_OF(X509)* chain = nullptr;
+  SSL_CTX_get0_chain_certs(context, &chain);
+  for (int i = 0; i < sk_X509_num(chain); ++i) {
+    last = sk_X509_value(chain, i);
+    expiry = std::min(expiry, EndOf(last));
   }
-  return std::chrono::system_clock::from_time_t(timegm(&end));
+  if (!own_ca) return expiry;
+  // During a renewal the file has two certificates of one CA.
+  std::optional<WallTime> of_ca;
+  const auto* const trusted = X509_STORE_get0_objects(SSL_CTX_get_cert_store(context));
+  for (int i = 0; i < sk_X509_OBJECT_num(trusted); ++i) {
+    X509* const ca = X509_OBJECT_get0_X509(sk_X509_OBJECT_value(trusted, i));
+    if (ca != nullptr && X509_check_issued(ca, last) == X509_V_OK) {
+      of_ca = std::max(of_ca.value_or(WallTime::min()), EndOf(ca));
+    }
+  }
+  return std::min(expiry, of_ca.value_or(expiry));
 }
 
 }  // namespace
@@ -252,20 +273,8 @@ absl::StatusOr<Certificates::Loaded> Certificates::Load() const {
   // verification state kept somewhere.
   SSL_CTX_set_session_cache_mode(loaded.server->native_handle(), SSL_SESS_CACHE_OFF);
   SSL_CTX_set_options(loaded.server->native_handle(), SSL_OP_NO_TICKET);
-  loaded.expiry = ExpiryOf(*loaded.server);
+  loaded.expiry = ExpiryOf(loaded.server->native_handle(), authorities.has_value());
   return loaded;
-}
-
-std::string PeerSubject(SSL* ssl) {
-  const std::unique_ptr<X509, decltype(&X509_free)> certificate(SSL_get1_peer_certificate(ssl),
-                                                                &X509_free);
-  if (certificate == nullptr) return {};
-  const std::unique_ptr<BIO, decltype(&BIO_free)> text(BIO_new(BIO_s_mem()), &BIO_free);
-  if (text == nullptr) return {};
-  X509_NAME_print_ex(text.get(), X509_get_subject_name(certificate.get()), 0, XN_FLAG_RFC2253);
-  char* data = nullptr;
-  const long size = BIO_get_mem_data(text.get(), &data);
-  return size > 0 ? std::string(data, static_cast<size_t>(size)) : std::string();
 }
 
 }  // namespace grid::internal

@@ -42,7 +42,7 @@ class Certificates {
   TlsContext ForListening();
   bool has_own() const { return !options_.certificate_file.empty(); }
   bool verify_server() const { return options_.verify_server; }
-  // When our own certificate expires.
+  // When our own certificate expires, or one that it depends on: of its chain, or its CA.
   std::optional<WallTime> Expiry();
 
  private:
@@ -69,10 +69,6 @@ class Certificates {
   std::optional<Loaded> loaded_ ABSL_GUARDED_BY(mutex_);
   std::string warned_ ABSL_GUARDED_BY(mutex_);  // the last warning, which is not repeated
 };
-
-// The subject of the certificate that the other side showed ("CN=node1,O=Example", RFC 2253); empty
-// without.
-std::string PeerSubject(SSL* ssl);
 
 }  // namespace grid::internal
 

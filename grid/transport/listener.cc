@@ -18,6 +18,7 @@
 #include "absl/status/status.h"
 #include "absl/strings/str_cat.h"
 #include "grid/base/host_url.h"
+#include "grid/base/log_limit.h"
 #include "grid/transport/channel.h"
 #include "grid/transport/handshake_set.h"
 #include "grid/transport/io_strand.h"
@@ -97,9 +98,11 @@ class ListenerCore final : public std::enable_shared_from_this<ListenerCore> {
   void OnAccept(const error_code& ec, asio::io_context& io, Channel::Socket socket) {
     if (!acceptor_.is_open()) return;
     if (ec && ec != asio::error::connection_aborted) {
-      config_->log->Log(LogLevel::kWarning,
-                        absl::StrCat("can't accept connections on ", request_->address, ": ",
-                                     ec.message(), "; check the limit on open files"));
+      if (warnings_.Due(ec.message(), config_->clock->Now())) {
+        config_->log->Log(LogLevel::kWarning,
+                          absl::StrCat("can't accept connections on ", request_->address, ": ",
+                                       ec.message(), "; check the limit on open files"));
+      }
       return pause_.Set(config_->clock->Now() + kAcceptPause);
     }
     if (!ec) Admit(io, std::move(socket));
@@ -129,6 +132,7 @@ class ListenerCore final : public std::enable_shared_from_this<ListenerCore> {
   Acceptor acceptor_;
   std::optional<Uninherited> uninherited_;
   LoopTimer pause_;
+  LogLimit warnings_{std::chrono::minutes(1), 8};
   size_t next_ = 0;
   HandshakeSet handshakes_;
 };

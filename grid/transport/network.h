@@ -142,7 +142,8 @@ enum class HttpRefusal : uint8_t {
   kBadRequest,
   kTimeout,
   kTls,
-  kTooMany
+  kTooMany,
+  kBadOrigin,
 };
 
 namespace internal {
@@ -171,6 +172,9 @@ struct ListenRequest {
   std::function<absl::StatusOr<TakeConnection>(std::string_view path)> pick = nullptr;
   // Kept until this listener no longer uses `ios`.
   std::shared_ptr<void> keep = nullptr;
+  // Web pages may connect from these sites, and from the server itself under its address or this name.
+  std::vector<std::string> allowed_origins = {};
+  std::string own_name = {};
 };
 
 class Listener {

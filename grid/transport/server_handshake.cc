@@ -138,6 +138,7 @@ asio::awaitable<void> ServerHandshake::Run() {
   std::optional<Refusal> refusal =
       request_->pick != nullptr ? HandOver(*request)
                                 : CheckUpgrade(*request, request_->route, request_->check_token);
+  if (!refusal.has_value() && request_->pick == nullptr) refusal = CheckOrigin(*request, *request_);
   if (refusal.has_value()) {
     const bool upgraded = adopted_ != nullptr && adopted_->upgraded;
     if (upgraded) {

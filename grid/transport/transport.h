@@ -50,6 +50,19 @@ class TransportHandler {
   virtual void OnClosed(CloseCause cause, std::string_view detail) = 0;
 };
 
+// An alternative name that makes the holder of a client certificate an operator.
+inline constexpr std::string_view kOperatorUri = "urn:grid:operator";
+
+// The certificate of the other end.
+class PeerCertificate {
+ public:
+  virtual ~PeerCertificate() = default;
+  // `host`: a DNS name or an IP address.
+  virtual bool IsValidFor(std::string_view host) const = 0;
+  // Whether `uri` is among its alternative names.
+  virtual bool HasUri(std::string_view uri) const = 0;
+};
+
 class Transport {
  public:
   virtual ~Transport() = default;
@@ -81,6 +94,8 @@ class Transport {
 
   virtual const std::string& remote_address() const = 0;  // "127.0.0.1:4711"
   virtual const std::string& tls_subject() const = 0;  // of the peer's certificate; empty without
+  // Null without one, or if the transport checks the names in certificates by itself.
+  virtual const PeerCertificate* certificate() const { return nullptr; }
 };
 
 }  // namespace grid

@@ -11,6 +11,7 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_split.h"
 #include "grid/base/text.h"
+#include "grid/transport/origin.h"
 
 namespace grid::internal {
 namespace {
@@ -118,6 +119,17 @@ std::optional<Refusal> CheckUpgrade(const HttpRequest& request, std::string_view
                    "wrong token; check that all nodes are given the same one"};
   }
   return std::nullopt;
+}
+
+std::optional<Refusal> CheckOrigin(const HttpRequest& request, const ListenRequest& listener) {
+  if (request.count(http::field::origin) == 0) return std::nullopt;
+  const std::string_view origin = Field(request, http::field::origin);
+  const std::string_view host = Field(request, http::field::host);
+  // Some WebSocket libraries outside browsers send the server's own address as the origin.
+  const bool own = IsSameOrigin(origin, host) && IsAllowedHost(host, {listener.own_name});
+  if (own || IsListedOrigin(origin, listener.allowed_origins)) return std::nullopt;
+  return Refusal{HttpRefusal::kBadOrigin, http::status::forbidden,
+                 "web pages of other sites may not connect; see allowed_origins (--allow-origin)"};
 }
 
 HttpResponse RefusalResponse(const Refusal& refusal) {

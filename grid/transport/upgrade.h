@@ -34,6 +34,9 @@ void Simplify(HttpRequest& request);
 std::optional<Refusal> CheckUpgrade(const HttpRequest& request, std::string_view route,
                                     const std::function<bool(std::string_view token)>& check_token);
 
+// Refuses the request of a web page from a foreign site; see ListenRequest::allowed_origins.
+std::optional<Refusal> CheckOrigin(const HttpRequest& request, const ListenRequest& listener);
+
 // The token of "Authorization: Bearer <token>"; empty where there is none.
 std::string_view BearerToken(const HttpRequest& request);
 

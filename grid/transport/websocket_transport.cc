@@ -16,11 +16,11 @@
 #include "absl/strings/escaping.h"
 #include "absl/strings/str_cat.h"
 #include "grid/base/text.h"
-#include "grid/transport/certificates.h"
 #include "grid/transport/frame_reader.h"
 #include "grid/transport/frame_writer.h"
 #include "grid/transport/io_strand.h"
 #include "grid/transport/loop_timer.h"
+#include "grid/transport/peer_certificate.h"
 
 namespace grid::internal {
 namespace {
@@ -312,7 +312,10 @@ WebSocketTransport::WebSocketTransport(WebSocket ws, WebSocketRole role, asio::i
                           ? absl::StrCat("[", remote.address().to_string(), "]:", remote.port())
                           : absl::StrCat(remote.address().to_string(), ":", remote.port());
   }
-  if (channel.tls() != nullptr) tls_subject_ = PeerSubject(channel.tls()->native_handle());
+  if (channel.tls() != nullptr) {
+    tls_subject_ = PeerSubject(channel.tls()->native_handle());
+    certificate_ = PeerCertificateOf(channel.tls()->native_handle());
+  }
   core_ = std::make_shared<TransportCore>(std::move(ws), role, io, std::move(clock), limits);
   core_->Init();
 }

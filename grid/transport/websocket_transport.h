@@ -37,12 +37,14 @@ class WebSocketTransport final : public Transport {
   std::chrono::microseconds round_trip() const override;
   const std::string& remote_address() const override { return remote_address_; }
   const std::string& tls_subject() const override { return tls_subject_; }
+  const PeerCertificate* certificate() const override { return certificate_.get(); }
 
  private:
   // Outlives this object for as long as Asio holds operations of it.
   std::shared_ptr<TransportCore> core_;
   std::string remote_address_;
   std::string tls_subject_;
+  std::unique_ptr<PeerCertificate> certificate_;
 };
 
 }  // namespace grid::internal

@@ -19,7 +19,8 @@ using ::testing::Not;
 std::string PageOf(const std::string& name, const std::string& path) {
   boost::asio::ip::tcp::iostream server("127.0.0.1", PortOf(name));
   server.expires_after(seconds(20));
-  server << "GET " << path << " HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n" << std::flush;
+  server << "GET " << path << " HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n"
+         << std::flush;
   std::stringstream answer;
   answer << server.rdbuf();
   return answer.str().substr(answer.str().find("\r\n\r\n") + 4);

@@ -1,6 +1,9 @@
 // gridnode by itself: its flags, configuration, signals, tokens, TLS, and the operator's pages.
+#include <sys/stat.h>
+
 #include <boost/json.hpp>
 
+#include "grid/base/escape.h"
 #include "tests/live/tools_fixture.h"
 
 namespace grid::live {
@@ -57,6 +60,9 @@ TEST(Gridnode, BadArgumentsExitWithTwo) {
                               {"--local", names.node, "--token-file", "/no/such/file"},
                               {"--local", names.node, "--tls-key", "k"},
                               {"--config", "/no/such/file"},
+                              {"--config", "/dev/zero"},
+                              {"--local", names.node, "--mutual-tls", "on"},
+                              {"--local", names.node, "--access-rules", "/no/such/file"},
                               {"--config", dir.File("unknown.yaml")},
                               {"--config", dir.File("nested.yaml")},
                               {"--config", dir.File("broken.yaml")}}) {
@@ -79,14 +85,119 @@ TEST(Gridnode, SettingsThatAreWrongAreNamedWithTheirLine) {
   };
   EXPECT_EQ(why("local: " + names.node + "\nio-thread: 2\n"),
             "gridnode: --config: " + file + ":2: io-thread: unknown; did you mean io-threads?\n");
-  EXPECT_EQ(why("local: a\nlocal: b\n"),
-            "gridnode: --config: " + file + ":2: local is listed twice\n");
   EXPECT_THAT(why("local: “" + names.node + "”\n"), OneLineWith("typographic quotation mark"));
+  for (const char* later : {"\n---\nmutual-tsl: on\n", "\n---\nmutual-tls: [on\n"}) {
+    EXPECT_THAT(why("local: " + names.node + later), HasSubstr("gridnode: --config: " + file));
+  }
   // Nothing is passed over: not a second document, nor what follows a comment and a lone CR.
   for (const char* between : {"\n---\n", "\npeer: []\nwithout:\n# secret\r"}) {
     EXPECT_THAT(why("local: " + names.node + between + "token-file: /no/such/file\n"),
                 OneLineWith("gridnode: --token-file: "));
   }
+}
+
+TEST(Gridnode, ASettingsFileOfVersion1Starts_AndNoFileHarmsARunningNode) {
+  const Names names;
+  const TempDir dir;
+  const std::string file = dir.File("node.yaml");
+  WriteFile(file,
+            absl::StrCat("{local: '", names.node, "', peer: '", names.dialler, "',\n",
+                         " local: nonsense,\n peer: '", names.dialled, "'},\n---\nlater: key\n"));
+  const std::unique_ptr<Process> node =
+      StartNode({"--config", file, "--admin", AddressOf(names.other)});
+  ASSERT_NE(node, nullptr);
+  for (const char* warning : {":2: local is listed twice; the first value counts",
+                              ":3: peer is listed twice; all its values count", ":3: stray \",\"",
+                              ":5: later: unknown"}) {
+    EXPECT_TRUE(node->WaitForStderr("warning: " + file + warning, kLimit)) << node->err();
+  }
+  const json::value status = json::parse(Body(Http(names.other, "GET", "/status.json")));
+  EXPECT_TRUE(status.at("peers").as_object().contains(names.dialler));
+  EXPECT_TRUE(status.at("peers").as_object().contains(names.dialled));
+
+  WriteFile(file, std::string(100'000, '['));
+  EXPECT_THAT(RunProgram({kGridctl, "reload", "--remote", names.node}).err,
+              HasSubstr("too many values"));
+  ASSERT_TRUE(unlink(file.c_str()) == 0 && mkfifo(file.c_str(), 0600) == 0);
+  EXPECT_THAT(RunProgram({kGridctl, "reload", "--remote", names.node}).err,
+              HasSubstr("not a regular file"));
+  EXPECT_THAT(Http(names.other, "GET", "/healthz"), StartsWith("HTTP/1.1 200"));
+}
+
+TEST(Gridnode, JwtsFromFlags) {
+  const Names names;
+  const TempDir dir;
+  WriteFile(dir.File("secret"), "a secret\n");
+  const Arguments jwt = {"--jwt-secret-file", dir.File("secret"), "--jwt-audience"};
+  const auto node = StartNode(Arguments{"--local", names.node} + jwt + Arguments{"shop"});
+  ASSERT_NE(node, nullptr);
+  const Arguments list =
+      Arguments{kGridctl, "connections", "--local", "bob", "--remote", names.node} + jwt;
+  EXPECT_THAT(RunProgram(list + Arguments{"shop"}).out, ::testing::ContainsRegex("jwt +bob\n"));
+  EXPECT_EQ(RunProgram(list + Arguments{"bank"}).status, 1);
+  EXPECT_TRUE(node->WaitForStderr("refused a token: token: aud is not shop", kLimit));
+}
+
+TEST(Gridnode, ACallersTextStaysText) {
+  const Names names;
+  const auto node = StartNode({"--local", names.node, "--kinds", "demo", "--log-level", "debug",
+                               "--admin", AddressOf(names.other)});
+  ASSERT_NE(node, nullptr);
+  const auto gridctl = [&](const Arguments& arguments) {
+    const Result result =
+        RunProgram(Arguments{kGridctl} + arguments + Arguments{"--remote", names.node});
+    return result.out + result.err;
+  };
+  const std::string text = "a\x1b[2J\xc2\x9b\xed\xa0\x80\nFORGED";
+  ASSERT_TRUE(WaitUntil([&] {
+    return gridctl({"start", "demo/echo/1"}).starts_with("demo/echo/1");
+  }));
+  std::vector<std::string> outputs = {
+      gridctl({"start", "demo/counter/1", "--param", "from=" + text}),
+      gridctl({"gather", "demo/echo", "1", "--type", text}),
+      gridctl({"gather", "demo/echo", "1", "--type", text, "--json"}),
+      gridctl({"call", "1", "--payload", text, "--output", "yaml"}),
+      gridctl({"call", "1", "--payload", text}),
+      gridctl({"handlers"}),
+      Body(Http(names.other, "GET", "/metrics")),
+      Body(Http(names.other, "GET", "/status.json"))};
+  node->Signal(SIGTERM);
+  EXPECT_EQ(node->Wait(kLimit), 0);
+  outputs.push_back(node->err());
+  EXPECT_THAT(node->err(), HasSubstr("FORGED"));
+  for (const std::string& output : outputs) {
+    EXPECT_EQ(internal::Escaped(output, "\n"), output);
+    EXPECT_THAT(output, ::testing::Not(HasSubstr("\nFORGED")));
+  }
+}
+
+TEST(Gridctl, AContextTakesCommentsAndQuotes_AndKeepsThem) {
+  const Names names;
+  const TempDir dir;
+  const std::string file = dir.File("gridctl/shop.env"), token = dir.File("token #1");
+  WriteFile(token, "secret\n");
+  const auto node = StartNode({"--local", names.node, "--token-file", token});
+  ASSERT_NE(node, nullptr);
+  const Arguments gridctl = {"env", "-u", "GRIDCTL_CONTEXT", "XDG_CONFIG_HOME=" + dir.File(""),
+                             kGridctl};
+  const auto call = [&] { return RunProgram(gridctl + Arguments{"call", "78", "--payload", "x"}); };
+  ASSERT_EQ(RunProgram(gridctl +
+                       Arguments{"context", "shop", "--remote", names.node, "--token-file", token})
+                .status,
+            0);
+  EXPECT_EQ(call().out, "x\n");
+  // The token's path without quotes is what version 1 wrote.
+  for (const std::string& remote :
+       {"\"" + names.node + "\"", "'" + names.node + "' # why", names.node + " # why"}) {
+    WriteFile(file, absl::StrCat("# the shop\r\nexport GRIDCTL_REMOTE = ", remote,
+                                 "\r\n\r\nGRIDCTL_TOKEN_FILE=", token));
+    EXPECT_EQ(call().out, "x\n") << remote;
+  }
+  ASSERT_EQ(RunProgram(gridctl + Arguments{"context", "shop", "--timeout", "9s"}).status, 0);
+  EXPECT_THAT(ReadWholeFile(file), StartsWith("# the shop\n"));
+  EXPECT_EQ(call().out, "x\n");
+  WriteFile(file, "\nGRIDCTL_REMOTE=\"open\n");
+  EXPECT_THAT(call().err, HasSubstr("shop.env:2: "));
 }
 
 TEST(Gridnode, StartedTwiceItFails_AndThePeersHearNothing) {

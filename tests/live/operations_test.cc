@@ -44,7 +44,9 @@ TEST_F(OperationsTest, LogLevel_IsShown_Changed_AndTheChangeLogged) {
   EXPECT_THAT(Gridctl({"log-level", "--json"}).out, HasSubstr(R"("said":["log level error"])"));
   node_->Signal(SIGTERM);
   EXPECT_EQ(node_->Wait(kLimit), 0);
-  EXPECT_THAT(node_->err(), ::testing::ContainsRegex("asked by gridctl@[^ ]*: log level error"));
+  EXPECT_THAT(node_->err(),
+              ::testing::ContainsRegex(
+                  "log-level error, requested by gridctl@[^ ]* .client, 127.0.0.1:[0-9]+.: done"));
 }
 
 TEST_F(OperationsTest, Reload_SaysWhatChanged_WhatWaits_AndWhatIsWrong) {

@@ -115,11 +115,12 @@ inline std::unique_ptr<Process> StartNode(const Arguments& arguments) {
 }
 
 // The whole answer to one request, head and body.
-inline std::string Http(const std::string& name, const std::string& method,
-                        const std::string& path) {
+inline std::string Http(const std::string& name, const std::string& method, const std::string& path,
+                        const std::string& fields = "Host: localhost\r\n") {
   boost::asio::ip::tcp::iostream server("127.0.0.1", PortOf(name));
   server.expires_after(seconds(20));
-  server << method << " " << path << " HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n"
+  server << method << " " << path << " HTTP/1.1\r\n"
+         << fields << "Connection: close\r\n\r\n"
          << std::flush;
   std::stringstream answer;
   answer << server.rdbuf();

@@ -229,7 +229,7 @@ TEST_F(ClientTest, ATokenLimitsTheNames) {
   }
 }
 
-TEST_F(ClientTest, UnderTheNameOfAMember_ItIsThatMember) {
+TEST_F(ClientTest, UnderTheNameOfAMember_ItIsStillAClient) {
   for (const bool rule : {true, false}) {
     testing::ClusterOptions options = Options();
     options.names = testing::NamesForDialDirection(rule);
@@ -239,9 +239,10 @@ TEST_F(ClientTest, UnderTheNameOfAMember_ItIsThatMember) {
       }
     };
     StartBoth(options);
-    EXPECT_EQ(cluster().Connected(0, 1), rule);
-    EXPECT_EQ(Refused("wrong-side") > 0, !rule);
-    EXPECT_EQ(Clients(), 0u);
+    EXPECT_TRUE(
+        Text(cluster().Call(0, 1, kCaller, {})).starts_with(cluster().name(0) + " (client) "));
+    EXPECT_NE(cluster().Peer(1, 0).state(), ConnectionState::kConnected);
+    EXPECT_EQ(Clients(), 1u);
     EXPECT_EQ(cluster().manager(1).Peers().size(), 1u);
   }
 }
@@ -260,14 +261,16 @@ TEST_F(ClientTest, HandlersAreToldWhatTheCallerIs) {
   EXPECT_EQ(Text(cluster().Call(1, 0, kKind, {})), "member");
 }
 
-TEST_F(ClientTest, CanBeMadeAMemberOrThrownOut) {
+TEST_F(ClientTest, LosesItsNameToANewMember_AndCanBeThrownOut) {
   testing::ClusterOptions options = Options();
   options.names = testing::NamesForDialDirection(true);
   MakeAndStart(options);
   EXPECT_TRUE(cluster().manager(1).AddPeer(cluster().name(0)).ok());
   EXPECT_EQ(Clients(), 0u);
-  ASSERT_TRUE(cluster().RunUntilConnected(0, 1));
+  ASSERT_TRUE(cluster().RunUntil([&] { return Clients() == 1; }, seconds(5)));
+  EXPECT_NE(cluster().Peer(1, 0).state(), ConnectionState::kConnected);
   EXPECT_TRUE(cluster().manager(1).RemovePeer(cluster().name(0)).ok());
+  EXPECT_TRUE(cluster().manager(1).RemovePeer(cluster().name(0) + " (client)").ok());
   cluster().RunFor(milliseconds(10));
   ASSERT_TRUE(cluster().RunUntil([&] { return Clients() == 1; }, seconds(5)));
   EXPECT_TRUE(cluster().manager(1).RemovePeer(cluster().name(0)).ok());

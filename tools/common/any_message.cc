@@ -3,7 +3,7 @@
 #include <boost/json.hpp>
 #include <cmath>
 
-#include "tools/common/utf8.h"
+#include "tools/common/json_text.h"
 
 namespace grid::tools {
 namespace {
@@ -25,12 +25,12 @@ json::value FromObject(const msgpack::object& object) {
       if (std::isfinite(object.via.f64)) return object.via.f64;
       return std::isnan(object.via.f64) ? "nan" : object.via.f64 < 0 ? "-inf" : "inf";
     case msgpack::type::STR:
-      return json::string(Shown({object.via.str.ptr, object.via.str.size}));
+      return json::string(AsUtf8({object.via.str.ptr, object.via.str.size}));
     case msgpack::type::BIN:
-      return json::string(Shown({object.via.bin.ptr, object.via.bin.size}));
+      return json::string(AsUtf8({object.via.bin.ptr, object.via.bin.size}));
     case msgpack::type::EXT:
       return json::object{{"extension", object.via.ext.type()},
-                          {"bytes", Shown({object.via.ext.data(), object.via.ext.size})}};
+                          {"bytes", AsUtf8({object.via.ext.data(), object.via.ext.size})}};
     case msgpack::type::ARRAY: {
       json::array out;
       for (uint32_t i = 0; i < object.via.array.size; ++i) {

@@ -7,9 +7,9 @@
 
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
+#include "grid/base/escape.h"
 #include "tools/common/latency_picture.h"
 #include "tools/common/text_table.h"
-#include "tools/common/utf8.h"
 
 namespace grid::tools {
 namespace {
@@ -87,8 +87,8 @@ absl::StatusOr<LatencyCurve> CurveOf(const SavedResult& result) {
     }
   }
   if (curve.points.empty()) {
-    return absl::InvalidArgumentError(absl::StrCat(
-        Printable(result.name), ": has no latencies to draw; gridctl bench --save writes them"));
+    return absl::InvalidArgumentError(
+        absl::StrCat(result.name, ": has no latencies to draw; gridctl bench --save writes them"));
   }
   return curve;
 }
@@ -99,8 +99,7 @@ absl::StatusOr<SavedResult> ParseSavedResult(std::string name, std::string_view 
   boost::system::error_code error;
   json::value value = json::parse(json::string_view(text.data(), text.size()), error);
   if (error || !value.is_object() || !Number(value.get_object(), "rps").has_value()) {
-    return absl::InvalidArgumentError(
-        absl::StrCat(Printable(name), ": is not a result of gridctl bench"));
+    return absl::InvalidArgumentError(absl::StrCat(name, ": is not a result of gridctl bench"));
   }
   return SavedResult{.name = std::move(name), .figures = std::move(value.get_object())};
 }
@@ -109,11 +108,10 @@ std::string ComparisonText(const std::vector<SavedResult>& results) {
   std::string loads;
   std::vector<TextRow> table = {{""}};
   for (const SavedResult& result : results) {
-    table[0].push_back(Printable(result.name));
+    table[0].push_back(result.name);
     const json::value* load = result.figures.if_contains("load");
     if (load == nullptr || !load->is_string()) continue;
-    absl::StrAppend(&loads, table[0].back(), ": ", Printable(std::string_view(load->get_string())),
-                    "\n");
+    loads += internal::Escaped(result.name + ": " + std::string(load->get_string())) + "\n";
   }
   for (const Row& row : Rows()) {
     TextRow cells = {row.name};
@@ -138,9 +136,8 @@ json::object ComparisonJson(const std::vector<SavedResult>& results) {
       if (const auto number = row.figure(result.figures)) figures[row.key] = *number;
       if (const auto ratio = Ratio(row, result, results[0])) ratios[row.key] = *ratio;
     }
-    compared.push_back(json::object{{"file", Shown(result.name)},
-                                    {"figures", std::move(figures)},
-                                    {"ratios", std::move(ratios)}});
+    compared.push_back(json::object{
+        {"file", result.name}, {"figures", std::move(figures)}, {"ratios", std::move(ratios)}});
   }
   return {{"results", std::move(compared)}};
 }

@@ -5,7 +5,6 @@
 #include <utility>
 
 #include "grid/membership/member.h"
-#include "tools/common/utf8.h"
 
 namespace grid::tools {
 
@@ -18,15 +17,15 @@ bool IsHiddenAttribute(const std::string& key) {
 json::array MembersToJson(const internal::ClusterReport& report) {
   std::map<std::string, json::object> values;
   for (const internal::ReportedValue& value : report.values) {
-    values[value.member][Shown(value.key)] = Shown(value.value);
+    values[value.member][value.key] = value.value;
   }
   json::array members;
   for (const internal::ReportedMember& member : report.members) {
     json::object attributes;
     for (const auto& [key, value] : member.attributes) {
-      if (!IsHiddenAttribute(key)) attributes[Shown(key)] = Shown(value);
+      if (!IsHiddenAttribute(key)) attributes[key] = value;
     }
-    members.push_back(json::object{{"name", Shown(member.name)},
+    members.push_back(json::object{{"name", member.name},
                                    {"state", member.state},
                                    {"incarnation", std::to_string(member.incarnation)},
                                    {"attributes", std::move(attributes)},

@@ -6,7 +6,6 @@
 
 #include "tools/common/handler_table.h"
 #include "tools/common/stats_format.h"
-#include "tools/common/utf8.h"
 
 namespace grid::tools {
 
@@ -52,7 +51,7 @@ boost::json::object ClusterHistory::Json() const {
   }
   boost::json::object members;
   for (const std::string& name : names) {
-    boost::json::object& member = members[Shown(name)].emplace_object();
+    boost::json::object& member = members[name].emplace_object();
     const auto add = [&](const char* key, double Work::*value) {
       boost::json::array values;
       for (const Period& period : periods_) {

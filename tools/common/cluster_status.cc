@@ -12,6 +12,7 @@
 #include "absl/strings/str_join.h"
 #include "grid/directory/internal/incarnation.h"
 #include "grid/directory/internal/text_cursor.h"
+#include "grid/internal/certificate_expiry.h"
 #include "grid/internal/node/load_report.h"
 #include "tools/common/cluster_format.h"
 #include "tools/common/text_table.h"
@@ -150,6 +151,18 @@ std::string Bytes(std::optional<double> bytes) {
 
 }  // namespace
 
+std::vector<std::string> CertificateProblems(const MemberReports& told) {
+  std::vector<std::string> problems;
+  for (const MemberReport& member : told.members) {
+    const double days = member.certificate_days.value_or(internal::kCertificateWarningDays);
+    if (days < internal::kCertificateWarningDays) {
+      problems.push_back(internal::Quoted(member.member) + " " +
+                         internal::CertificateProblem(days));
+    }
+  }
+  return problems;
+}
+
 std::vector<std::string> ProblemsOf(const ClusterReport& report, const MemberReports& told) {
   std::vector<std::string> problems;
   if (!report.majority) {
@@ -179,6 +192,7 @@ std::vector<std::string> ProblemsOf(const ClusterReport& report, const MemberRep
       add("is low on memory; see gridctl top");
   }
   AddDirectoryProblems(told, problems);
+  for (std::string& problem : CertificateProblems(told)) problems.push_back(std::move(problem));
   return problems;
 }
 
@@ -215,6 +229,7 @@ boost::json::object ClusterStatusJson(const ClusterReport& report, WallTime now,
     if (const MemberReport* const own = ToldBy(told, member.name)) {
       out["version"] = internal::Quoted(own->version);
       out["errors"] = FailedCalls(*own);
+      if (own->certificate_days.has_value()) out["certificate_days"] = *own->certificate_days;
       if (own->directory.watches_silent > 0) out["watches_silent"] = own->directory.watches_silent;
     }
     const Reach reach = ReachOf(told, member.name);

@@ -24,11 +24,14 @@ namespace grid::tools {
 std::vector<std::string> ProblemsOf(const internal::ClusterReport& report,
                                     const internal::MemberReports& told = {});
 
+// Those of the problems that are about certificates.
+std::vector<std::string> CertificateProblems(const internal::MemberReports& told);
+
 // The table, and what is wrong.
 std::string ClusterStatusText(const internal::ClusterReport& report, WallTime now,
                               const internal::MemberReports& told = {});
-// {"members": as MembersToJson has them, with "up_seconds", "version", "round_trip_us" and
-// "errors" where they are known; "problems": [...]; "leader" and "voters" of a hosted directory}
+// {"members": as MembersToJson has them, with "up_seconds", "version", "round_trip_us", "errors" and
+// "certificate_days" where they are known; "problems": [...]; "leader" and "voters" of a hosted directory}
 boost::json::object ClusterStatusJson(const internal::ClusterReport& report, WallTime now,
                                       const internal::MemberReports& told = {});
 

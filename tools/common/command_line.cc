@@ -6,9 +6,9 @@
 #include <vector>
 
 #include "absl/strings/ascii.h"
+#include "grid/base/escape.h"
 #include "tools/common/manual_page.h"
 #include "tools/common/suggestion.h"
-#include "tools/common/utf8.h"
 
 namespace grid::tools {
 namespace {
@@ -72,9 +72,9 @@ ParseResult ParseArguments(CLI::App& app, int argc, char** argv) {
 }
 
 void PrintError(std::string_view program, std::string_view message) {
-  std::string line = Printable(std::string(program).append(": ").append(message));
+  std::string line = std::string(program).append(": ").append(message);
   absl::StripTrailingAsciiWhitespace(&line);
-  line += '\n';
+  line = internal::Escaped(line) + '\n';
   std::fflush(stdout);
   std::fwrite(line.data(), 1, line.size(), stderr);
 }

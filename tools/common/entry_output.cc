@@ -7,7 +7,6 @@
 
 #include "absl/strings/str_cat.h"
 #include "grid/directory/internal/text_cursor.h"
-#include "tools/common/utf8.h"
 
 namespace grid::tools {
 namespace {
@@ -44,12 +43,12 @@ json::array EntriesToJson(const std::vector<Entry>& entries) {
   for (const Entry& entry : entries) {
     json::object attributes;
     for (const auto& [key, value] : entry.attributes) {
-      if (!Hidden(key)) attributes[Shown(key)] = Shown(value);
+      if (!Hidden(key)) attributes[key] = value;
     }
     out.push_back(json::object{{"name", entry.name.text()},
                                {"holding", std::string(HoldingName(entry.holding))},
                                {"epoch", entry.epoch},
-                               {"member", Shown(entry.member)},
+                               {"member", entry.member},
                                {"incarnation", entry.incarnation},
                                {"attributes", std::move(attributes)}});
   }

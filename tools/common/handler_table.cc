@@ -10,10 +10,10 @@
 
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
+#include "grid/base/escape.h"
 #include "grid/directory/internal/text_cursor.h"
 #include "tools/common/stats_format.h"
 #include "tools/common/text_table.h"
-#include "tools/common/utf8.h"
 
 namespace grid::tools {
 namespace {
@@ -125,8 +125,8 @@ std::string Number(double number) {
 boost::json::array LinksJson(const std::vector<internal::ReportedLink>& links) {
   boost::json::array out;
   for (const internal::ReportedLink& link : links) {
-    out.push_back({{"peer", Shown(link.peer)},
-                   {"state", Shown(link.state)},
+    out.push_back({{"peer", link.peer},
+                   {"state", link.state},
                    {"round_trip_us", link.round_trip_us},
                    {"bytes_in", link.bytes_in},
                    {"bytes_out", link.bytes_out}});
@@ -137,7 +137,7 @@ boost::json::array LinksJson(const std::vector<internal::ReportedLink>& links) {
 boost::json::array KindsJson(const std::vector<internal::ReportedKind>& kinds) {
   boost::json::array out;
   for (const internal::ReportedKind& kind : kinds) {
-    out.push_back({{"path", Shown(kind.path)}, {"actors", kind.actors}, {"waiting", kind.waiting}});
+    out.push_back({{"path", kind.path}, {"actors", kind.actors}, {"waiting", kind.waiting}});
   }
   return out;
 }
@@ -145,7 +145,7 @@ boost::json::array KindsJson(const std::vector<internal::ReportedKind>& kinds) {
 }  // namespace
 
 std::string HandlerTitle(const HandlerStats& of) {
-  if (!of.kind.empty()) return Printable(absl::StrCat(of.kind, " ", of.message_type));
+  if (!of.kind.empty()) return absl::StrCat(of.kind, " ", of.message_type);
   std::string title = absl::StrCat(of.handler);
   const std::string purpose = PurposeOf(of.handler);
   if (!purpose.empty()) absl::StrAppend(&title, " ", purpose);
@@ -216,7 +216,8 @@ std::string CallsText(const MemberReports& report, const CallsView& view,
   std::string text = TextTable(table);
   for (const MemberReport& member : report.members) {
     if (member.error.empty()) continue;
-    absl::StrAppend(&text, internal::Quoted(member.member), ": ", Printable(member.error), "\n");
+    absl::StrAppend(&text, internal::Quoted(member.member), ": ", internal::Escaped(member.error),
+                    "\n");
   }
   return text;
 }
@@ -229,8 +230,8 @@ boost::json::object CallsJson(const MemberReports& report) {
   };
   boost::json::array members;
   for (const MemberReport& member : report.members) {
-    members.push_back({{"member", Shown(member.member)},
-                       {"error", Shown(member.error)},
+    members.push_back({{"member", member.member},
+                       {"error", member.error},
                        {"served", list(member.served)},
                        {"called", list(member.called)},
                        {"links", LinksJson(member.links)},

@@ -8,8 +8,8 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
 #include "absl/strings/str_replace.h"
+#include "grid/base/escape.h"
 #include "tools/common/text_table.h"
-#include "tools/common/utf8.h"
 
 namespace grid::tools {
 namespace {
@@ -56,7 +56,7 @@ class Scale {
 std::string Label(double x, double y, const char* anchor, const std::string& text) {
   return absl::StrFormat(
       "<text x=\"%.1f\" y=\"%.1f\" text-anchor=\"%s\">%s</text>\n", x, y, anchor,
-      absl::StrReplaceAll(Printable(Shown(text)), {{"&", "&amp;"}, {"<", "&lt;"}, {">", "&gt;"}}));
+      absl::StrReplaceAll(internal::Escaped(text), {{"&", "&amp;"}, {"<", "&lt;"}, {">", "&gt;"}}));
 }
 
 std::string Ruler(double x1, double y1, double x2, double y2) {

@@ -2,12 +2,15 @@
 //
 //   kOperate.CallBlocking(connection, {.what = "log-level", .argument = "debug"});
 //
-// | what        | argument                     | allowed for                       |
-// |-------------|------------------------------|-----------------------------------|
-// | log-level   | the level; empty: only asks  | everybody who may connect         |
-// | drain       |                              | members, and with the admin token |
-// | stop        | an actor of that node        | the same                          |
-// | add, remove | a member                     | the same                          |
+// | what        | argument                     | allowed for                                  |
+// |-------------|------------------------------|----------------------------------------------|
+// | log-level   | the level; empty: only asks  | every caller                                 |
+// | drain       |                              | members, operators, and with the admin token |
+// | stop        | an actor of that node        | the same                                     |
+// | add, remove | a member                     | the same                                     |
+// | disconnect  | the number of a connection   | the same                                     |
+//
+// Access rules can restrict each of them further.
 #ifndef GRID_TOOLS_COMMON_OPERATION_H_
 #define GRID_TOOLS_COMMON_OPERATION_H_
 

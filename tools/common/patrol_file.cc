@@ -17,16 +17,22 @@ namespace {
 // Reads one file; the first error ends it.
 class Reader {
  public:
-  explicit Reader(const YamlFile& file) : file_(file) {}
+  explicit Reader(YamlFile& file) : file_(file) {}
 
   absl::StatusOr<std::vector<PatrolEntry>> ReadAll() {
     absl::StatusOr<std::vector<YAML::Node>> documents = file_.Parse();
     if (!documents.ok()) return documents.status();
     if (documents->empty()) documents->emplace_back();
     for (const YAML::Node& root : *documents) {
-      if (!root.IsSequence()) return Wrong(root, "", "not a list of kinds");
+      if (!root.IsSequence()) {
+        absl::Status wrong =
+            file_.Tolerate(root, Wrong(root, "", "not a list of kinds"), "this document");
+        if (!wrong.ok()) return wrong;
+        continue;
+      }
       for (const YAML::Node& node : root) {
-        if (absl::Status added = Add(node); !added.ok()) return added;
+        if (absl::Status added = file_.Tolerate(root, Add(node), "this entry"); !added.ok())
+          return added;
       }
     }
     return std::move(entries_);
@@ -39,13 +45,12 @@ class Reader {
   }
 
   // yaml-cpp keeps both of two equal keys.
-  absl::Status CheckKeys(const YAML::Node& map) const {
+  void WarnOfRepeatedKeys(const YAML::Node& map) {
     std::set<std::string> keys;
     for (const auto& item : map) {
       if (!item.first.IsScalar() || keys.insert(item.first.Scalar()).second) continue;
-      return Wrong(item.first, "", item.first.Scalar() + " is listed twice");
+      file_.Warn(item.first, item.first.Scalar() + " is listed twice; the last value counts");
     }
-    return absl::OkStatus();
   }
 
   absl::Status Add(const YAML::Node& node) {
@@ -63,7 +68,7 @@ class Reader {
 
   absl::StatusOr<PatrolEntry> ReadEntry(const YAML::Node& node) {
     if (!node.IsMap()) return Wrong(node, "", "not a map with kind and count");
-    if (absl::Status keys = CheckKeys(node); !keys.ok()) return keys;
+    WarnOfRepeatedKeys(node);
     std::optional<Path> kind;
     std::optional<size_t> count;
     bool each_member = false;
@@ -77,6 +82,7 @@ class Reader {
         status = ReadKind(item.first, value, &kind);
       } else if (field == "count") {
         each_member = IsEachMember(value);
+        count.reset();
         status = each_member ? absl::OkStatus() : ReadCount(item.first, value, &count);
       } else if (field == "placement") {
         status = ReadPlacement(item.first, value, &placement);
@@ -145,7 +151,7 @@ class Reader {
   absl::Status ReadParameters(const YAML::Node& key, const YAML::Node& node,
                               StartParameters* parameters) {
     if (!node.IsMap()) return Wrong(key, "parameters", "not a map");
-    if (absl::Status keys = CheckKeys(node); !keys.ok()) return keys;
+    WarnOfRepeatedKeys(node);
     for (const auto& item : node) {
       if (!item.first.IsScalar() || !item.second.IsScalar()) {
         return Wrong(item.first, "parameters", "not a map of strings to strings");
@@ -156,7 +162,7 @@ class Reader {
     return status.ok() ? status : Wrong(key, "parameters", status.message());
   }
 
-  const YamlFile& file_;
+  YamlFile& file_;
   std::vector<PatrolEntry> entries_;
   std::set<Path> kinds_;
 };
@@ -164,9 +170,12 @@ class Reader {
 }  // namespace
 
 absl::StatusOr<std::vector<PatrolEntry>> ParsePatrolFile(const std::string& file,
-                                                         const std::string& text) {
-  const YamlFile yaml(file, text);
-  return Reader(yaml).ReadAll();
+                                                         const std::string& text,
+                                                         std::vector<std::string>* warnings) {
+  YamlFile yaml(file, text);
+  absl::StatusOr<std::vector<PatrolEntry>> entries = Reader(yaml).ReadAll();
+  if (warnings != nullptr) *warnings = yaml.warnings();
+  return entries;
 }
 
 }  // namespace grid::tools

@@ -25,7 +25,6 @@
 
 namespace grid::tools {
 
-inline constexpr size_t kMaxPatrolFileBytes = size_t{1} << 20;
 inline constexpr size_t kMaxPatrols = 100;          // kinds of one file
 inline constexpr size_t kMaxPatrolCount = 100'000;  // actors of one kind
 
@@ -37,9 +36,10 @@ struct PatrolEntry {
   StartParameters parameters = {};
 };
 
-// Reads `text`, the content of `file`. kInvalidArgument says file, line and field.
-absl::StatusOr<std::vector<PatrolEntry>> ParsePatrolFile(const std::string& file,
-                                                         const std::string& text);
+// Reads `text`, the content of `file`. kInvalidArgument says file, line and field. So do the
+// `warnings`, which may be null. Of a key that occurs twice, the last value counts.
+absl::StatusOr<std::vector<PatrolEntry>> ParsePatrolFile(
+    const std::string& file, const std::string& text, std::vector<std::string>* warnings = nullptr);
 
 }  // namespace grid::tools
 

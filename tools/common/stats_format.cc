@@ -18,11 +18,11 @@
 #include "absl/types/span.h"
 #include "grid/actor/actor_metrics.h"
 #include "grid/actor/isolated_metrics.h"
+#include "grid/base/escape.h"
 #include "grid/directory/directory_metrics.h"
 #include "grid/membership/membership_metrics.h"
 #include "grid/metrics.h"
 #include "handlers/handler_id.h"
-#include "tools/common/utf8.h"
 
 namespace grid::tools {
 namespace {
@@ -131,7 +131,8 @@ class Prometheus final : public MetricsSink {
                       "\"");
       before = ",";
     };
-    for (const MetricLabel& label : labels) add(Piece(label.name), Shown(label.value));
+    for (const MetricLabel& label : labels)
+      add(Piece(label.name), internal::Escaped(label.value, "\n"));
     if (!limit.empty()) add("le", limit);
     absl::StrAppend(&text_, *before == ',' ? "} " : " ", Exact(number), "\n");
   }
@@ -144,15 +145,15 @@ class Prometheus final : public MetricsSink {
 
 json::object CountsToJson(const std::map<std::string, uint64_t>& counts) {
   json::object out;
-  for (const auto& [what, count] : counts) out[Shown(what)] = count;
+  for (const auto& [what, count] : counts) out[what] = count;
   return out;
 }
 
 std::string PurposeOf(int handler) {
   if (handler < HandlerId::kFirstOwn || handler > HandlerId::kLastOwn) return "";
-  if (handler <= 230 || handler == 240) return "names";
+  if (handler <= 230 || handler == 237 || handler == 240) return "names";
   if (handler <= 236) return "actors";
-  if (handler >= 241 && handler <= 243) return "gossip";
+  if (handler <= 243) return "gossip";
   return "operators";
 }
 
@@ -160,7 +161,7 @@ json::array HandlersToJson(const std::vector<HandlerStats>& handlers) {
   json::array out;
   for (const HandlerStats& of : handlers) {
     out.push_back({{"handler", of.handler},
-                   {"subroute", Shown(of.subroute)},
+                   {"subroute", of.subroute},
                    {"purpose", PurposeOf(of.handler)},
                    {"calls", of.calls},
                    {"running", of.running},
@@ -174,8 +175,7 @@ json::array HandlersToJson(const std::vector<HandlerStats>& handlers) {
                    {"waiting", of.waiting},
                    {"concurrency_limit", of.concurrency_limit}});
     if (of.kind.empty()) continue;
-    out.back().get_object().insert(
-        {{"kind", Shown(of.kind)}, {"message_type", Shown(of.message_type)}});
+    out.back().get_object().insert({{"kind", of.kind}, {"message_type", of.message_type}});
   }
   return out;
 }

@@ -9,6 +9,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
+#include "grid/base/escape.h"
 
 namespace grid::tools {
 namespace {
@@ -31,9 +32,10 @@ std::string CutToWidth(std::string line, size_t width) {
 
 }  // namespace
 
-std::string TextTable(const std::vector<TextRow>& rows) {
+std::string TextTable(std::vector<TextRow> rows) {
   std::vector<size_t> widths(rows[0].size());
-  for (const TextRow& row : rows) {
+  for (TextRow& row : rows) {
+    for (std::string& cell : row) cell = internal::Escaped(cell);
     for (size_t i = 0; i < row.size(); ++i) widths[i] = std::max(widths[i], Width(row[i]));
   }
   std::string text;

@@ -11,7 +11,8 @@ namespace grid::tools {
 using TextRow = std::vector<std::string>;
 
 // Columns as wide as their widest text, two spaces apart. All rows have as many cells as the first.
-std::string TextTable(const std::vector<TextRow>& rows);
+// Control characters in cells are escaped.
+std::string TextTable(std::vector<TextRow> rows);
 
 // As much of `text` as has room on a screen. A table loses whole columns: half a figure would mislead.
 std::string CutToScreen(const std::string& text, size_t lines, size_t width);

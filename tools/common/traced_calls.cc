@@ -8,7 +8,6 @@
 #include "absl/time/time.h"
 #include "grid/directory/internal/text_cursor.h"
 #include "tools/common/text_table.h"
-#include "tools/common/utf8.h"
 
 namespace grid::tools {
 namespace {
@@ -30,25 +29,24 @@ std::string CallLine(const internal::TracedCall& call) {
     absl::StrAppend(&line, "  waited ", ShortTime(std::chrono::nanoseconds(call.queued_ns)));
   }
   absl::StrAppend(&line, "  ", BytesText(static_cast<double>(call.request_bytes)), ", ",
-                  BytesText(static_cast<double>(call.response_bytes)), "  ",
-                  Printable(call.status));
-  if (!call.trace.empty()) absl::StrAppend(&line, "  ", Printable(call.trace));
-  return line + "\n";
+                  BytesText(static_cast<double>(call.response_bytes)), "  ", call.status);
+  if (!call.trace.empty()) absl::StrAppend(&line, "  ", call.trace);
+  return line;
 }
 
 boost::json::object CallJson(const internal::TracedCall& call) {
-  return {{"member", Shown(call.member)},
+  return {{"member", call.member},
           {"served", call.served},
-          {"peer", Shown(call.peer)},
+          {"peer", call.peer},
           {"handler", call.handler},
-          {"subroute", Shown(call.subroute)},
-          {"status", Shown(call.status)},
+          {"subroute", call.subroute},
+          {"status", call.status},
           {"ended_ms", call.ended_ns / 1'000'000},
           {"took_us", static_cast<double>(call.took_ns) / 1e3},
           {"queued_us", static_cast<double>(call.queued_ns) / 1e3},
           {"request_bytes", call.request_bytes},
           {"response_bytes", call.response_bytes},
-          {"trace", Shown(call.trace)}};
+          {"trace", call.trace}};
 }
 
 }  // namespace grid::tools

@@ -164,8 +164,8 @@ absl::Status PackIfTyped(BenchPayload& payload, Client& client, const BenchFlags
 }
 
 bool PrintMeasured(const BenchResult& result, const BenchFlags& flags) {
-  if (flags.csv) return Print(AsBytes(ResultCsv(result)));
-  if (!flags.json) return Print(AsBytes(ResultText(result)));
+  if (flags.csv) return PrintText(ResultCsv(result));
+  if (!flags.json) return PrintText(ResultText(result));
   return PrintJsonText(ResultJson(result));
 }
 

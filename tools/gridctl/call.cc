@@ -1,7 +1,6 @@
 // gridctl call: one request.
 #include <CLI/CLI.hpp>
 #include <boost/asio/use_future.hpp>
-#include <boost/json/serialize.hpp>
 #include <memory>
 #include <optional>
 #include <string>
@@ -10,6 +9,7 @@
 #include "handlers/requester.h"
 #include "handlers/single_handler.h"
 #include "tools/common/any_message.h"
+#include "tools/common/json_text.h"
 #include "tools/gridctl/client.h"
 #include "tools/gridctl/command.h"
 #include "tools/gridctl/offered.h"
@@ -60,7 +60,7 @@ int CallTyped(const Requester& to, const CallFlags& flags, const RequestOptions&
   if (!reply.ok()) return FailedCall(reply.status(), flags);
   const boost::json::value value = ToJson(*reply);
   const bool printed = flags.json ? PrintJson(boost::json::object{{"reply", value}})
-                                  : Print(AsBytes(boost::json::serialize(value) + "\n"));
+                                  : PrintLine(SerializeJson(value));
   return printed ? 0 : CantWrite();
 }
 
@@ -69,8 +69,7 @@ int PrintReply(const Buffer& reply, const CallFlags& flags) {
   if (flags.json) {
     printed = PrintJson(PayloadToJson(reply));
   } else {
-    printed = Print(reply);
-    if (!flags.raw && reply.size() > 0) printed = Print(AsBytes("\n"));
+    printed = flags.raw ? PrintRaw(reply) : reply.size() == 0 || PrintPayload(reply);
   }
   return printed ? 0 : CantWrite();
 }

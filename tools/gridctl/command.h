@@ -42,6 +42,8 @@ void AddMembers(CLI::App& app, Command* chosen);
 void AddState(CLI::App& app, Command* chosen);
 void AddMember(CLI::App& app, Command* chosen);
 void AddLogLevel(CLI::App& app, Command* chosen);
+void AddConnections(CLI::App& app, Command* chosen);
+void AddCertificates(CLI::App& app, Command* chosen);
 void AddReload(CLI::App& app, Command* chosen);
 void AddDrain(CLI::App& app, Command* chosen);
 void AddPatrol(CLI::App& app, Command* chosen);

@@ -41,7 +41,7 @@ int RunCompare(const CompareFlags& flags) {
     }
   }
   const bool printed =
-      flags.json ? PrintJson(ComparisonJson(results)) : Print(AsBytes(ComparisonText(results)));
+      flags.json ? PrintJson(ComparisonJson(results)) : PrintText(ComparisonText(results));
   return printed ? 0 : CantWrite();
 }
 

@@ -48,9 +48,8 @@ complete -o default -F _gridctl gridctl
 void AddCompletion(CLI::App& app, Command* chosen) {
   CLI::App* command = app.add_subcommand("completion", "print the shell completion script");
   command->footer("For bash, and for zsh after its compinit: source <(gridctl completion)");
-  command->callback([&app, chosen] {
-    *chosen = [&app] { return Print(AsBytes(Script(app))) ? 0 : CantWrite(); };
-  });
+  command->callback(
+      [&app, chosen] { *chosen = [&app] { return PrintText(Script(app)) ? 0 : CantWrite(); }; });
 }
 
 }  // namespace grid::tools

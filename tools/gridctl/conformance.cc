@@ -3,13 +3,13 @@
 #include <boost/asio/io_context.hpp>
 #include <boost/json/array.hpp>
 #include <boost/json/object.hpp>
-#include <boost/json/serialize.hpp>
 #include <cstdio>
 #include <memory>
 #include <string>
 
 #include "absl/strings/str_cat.h"
 #include "tools/battery/battery.h"
+#include "tools/common/json_text.h"
 #include "tools/gridctl/client.h"
 #include "tools/gridctl/command.h"
 #include "tools/gridctl/output.h"
@@ -40,9 +40,7 @@ const char* OutcomeName(Outcome outcome) {
 
 void PrintResult(const CaseResult& result) {
   const char* colon = result.why.empty() ? "" : ": ";
-  std::printf("%s %s%s%s\n", OutcomeName(result.outcome), result.name.c_str(), colon,
-              result.why.c_str());
-  std::fflush(stdout);
+  PrintLine(absl::StrCat(OutcomeName(result.outcome), " ", result.name, colon, result.why));
 }
 
 absl::Status WriteJson(const std::string& path, const BatterySummary& summary) {
@@ -60,7 +58,7 @@ absl::Status WriteJson(const std::string& path, const BatterySummary& summary) {
   out["total"] = summary.total();
   out["skipped"] = summary.skipped;
   out["cases"] = std::move(cases);
-  return WriteFile(path, boost::json::serialize(out) + "\n");
+  return WriteFile(path, SerializeJson(out) + "\n");
 }
 
 int RunConformance(const ConformanceFlags& flags) {

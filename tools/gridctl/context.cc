@@ -9,23 +9,20 @@
 #include <boost/json/array.hpp>
 #include <cstdlib>
 #include <filesystem>
-#include <map>
 #include <memory>
 #include <set>
 #include <string>
 #include <vector>
 
 #include "absl/strings/ascii.h"
-#include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
-#include "absl/strings/str_split.h"
 #include "grid/base/text_file.h"
 #include "grid/internal/node/manager_options.h"
 #include "tools/common/command_line.h"
-#include "tools/common/utf8.h"
 #include "tools/gridctl/client.h"
 #include "tools/gridctl/command.h"
+#include "tools/gridctl/env_file.h"
 #include "tools/gridctl/output.h"
 
 namespace grid::tools {
@@ -72,8 +69,9 @@ std::string CheckContextName(const std::string& name) {
 // What an option was given, as its environment variable has it. Files are found from anywhere.
 std::string Setting(const CLI::Option& option) {
   static const std::set<std::string> kFiles = {
-      "--token-file", "--admin-token-file", "--tls-cert", "--tls-key", "--tls-key-passphrase-file",
-      "--tls-ca",     "--dictionary"};
+      "--token-file", "--admin-token-file",        "--tls-cert",
+      "--tls-key",    "--tls-key-passphrase-file", "--tls-ca",
+      "--dictionary", "--jwt-secret-file"};
   std::vector<std::string> values = option.results();
   if (kFiles.contains(option.get_name())) {
     std::error_code ignored;  // a working directory that is gone
@@ -82,28 +80,14 @@ std::string Setting(const CLI::Option& option) {
   return absl::StrJoin(values, ",");
 }
 
-// Environment variables.
-using Settings = std::map<std::string, std::string>;
-
 // kNotFound: there is no such context. Other errors name the file.
-absl::StatusOr<Settings> ReadContext(const std::string& name) {
+absl::StatusOr<EnvFile> ReadContext(const std::string& name) {
   const auto file = internal::ReadTextFile(FileOf(name), kMaxContext);
   if (absl::IsNotFound(file.status())) {
     return absl::NotFoundError(absl::StrCat("no context ", name));
   }
   if (!file.ok()) return file.status();
-  Settings settings;
-  for (absl::string_view line :
-       absl::StrSplit(file->text, absl::ByAnyChar("\r\n"), absl::SkipWhitespace())) {
-    const std::pair<std::string, std::string> setting =
-        absl::StrSplit(absl::StripAsciiWhitespace(line), absl::MaxSplits('=', 1));
-    if (!absl::StartsWith(setting.first, kEnvironmentPrefix)) {
-      return absl::InvalidArgumentError(absl::StrCat(
-          FileOf(name).string(), ": \"", line, "\" is not ", kEnvironmentPrefix, "NAME=VALUE"));
-    }
-    settings.insert(setting);
-  }
-  return settings;
+  return EnvFile::Parse(FileOf(name), file->text, kEnvironmentPrefix);
 }
 
 struct ContextFlags {
@@ -122,9 +106,9 @@ std::vector<CLI::Option*> TypedSettings(const ContextFlags& flags) {
 
 // Keeps what it has of other options.
 absl::Status SaveContext(const ContextFlags& flags) {
-  absl::StatusOr<Settings> settings = ReadContext(flags.name);
-  if (!settings.ok() && !absl::IsNotFound(settings.status())) return settings.status();
-  if (!settings.ok()) settings.emplace();
+  absl::StatusOr<EnvFile> file = ReadContext(flags.name);
+  if (!file.ok() && !absl::IsNotFound(file.status())) return file.status();
+  if (!file.ok()) file.emplace();
   if (!flags.client.remote.empty()) {
     const auto remote = internal::TypedHost("--remote", flags.client.remote, flags.client.node);
     if (!remote.ok()) return remote.status();
@@ -134,14 +118,14 @@ absl::Status SaveContext(const ContextFlags& flags) {
       return absl::InvalidArgumentError(
           absl::StrCat(option->get_name(), ": a context can store only one value"));
     }
-    (*settings)[EnvironmentName(*option)] = Setting(*option);
+    if (absl::Status set = file->Set(EnvironmentName(*option), Setting(*option)); !set.ok())
+      return set;
   }
-  if (settings->empty()) {
+  if (file->settings().empty()) {
     return absl::NotFoundError(
         absl::StrCat("no context ", flags.name, "; pass options to create it"));
   }
-  return WriteFile(FileOf(flags.name),
-                   absl::StrJoin(*settings, "\n", absl::PairFormatter("=")) + "\n");
+  return WriteFile(FileOf(flags.name), file->Text());
 }
 
 // Of each: whether it is in use, its name, and what it has.
@@ -151,25 +135,24 @@ bool PrintContexts(bool as_json) {
   for (const fs::directory_entry& entry : fs::directory_iterator(ContextFolder(), ignored)) {
     if (entry.path().extension() == kFileEnding) names.insert(entry.path().stem());
   }
-  std::string lines;
+  std::vector<std::string> lines;
   json::array contexts;
   const std::string in_use = ContextInUse();
   for (const std::string& name : names) {
-    const absl::StatusOr<Settings> settings = ReadContext(name);
-    const std::string error(settings.status().message());
-    absl::StrAppend(&lines, name == in_use ? "* " : "  ", name, "  ",
-                    settings.ok() ? absl::StrJoin(*settings, " ", absl::PairFormatter("=")) : error,
-                    "\n");
+    const absl::StatusOr<EnvFile> file = ReadContext(name);
+    const EnvFile::Settings settings = file.value_or(EnvFile()).settings();
+    const std::string error(file.status().message());
+    lines.push_back(
+        absl::StrCat(name == in_use ? "* " : "  ", name, "  ",
+                     file.ok() ? absl::StrJoin(settings, " ", absl::PairFormatter("=")) : error));
     json::object values;
-    for (const auto& [variable, value] : settings.value_or(Settings())) {
-      values[Shown(variable)] = Shown(value);
-    }
+    for (const auto& [variable, value] : settings) values[variable] = value;
     json::object context{
-        {"name", Shown(name)}, {"in_use", name == in_use}, {"settings", std::move(values)}};
-    if (!settings.ok()) context["error"] = Shown(error);
+        {"name", name}, {"in_use", name == in_use}, {"settings", std::move(values)}};
+    if (!file.ok()) context["error"] = error;
     contexts.push_back(std::move(context));
   }
-  return as_json ? PrintJson({{"contexts", std::move(contexts)}}) : Print(AsBytes(lines));
+  return as_json ? PrintJson({{"contexts", std::move(contexts)}}) : PrintLines(lines);
 }
 
 int RunContext(const ContextFlags& flags) {
@@ -204,9 +187,9 @@ absl::Status LoadContext() {
   if (const std::string why = CheckContextName(name); !why.empty()) {
     return absl::InvalidArgumentError(absl::StrCat("GRIDCTL_CONTEXT ", name, ": ", why));
   }
-  const absl::StatusOr<Settings> settings = ReadContext(name);
-  if (!settings.ok()) return settings.status();
-  for (const auto& [variable, value] : *settings) {
+  const absl::StatusOr<EnvFile> file = ReadContext(name);
+  if (!file.ok()) return file.status();
+  for (const auto& [variable, value] : file->settings()) {
     setenv(variable.c_str(), value.c_str(), /*overwrite=*/0);
   }
   return absl::OkStatus();

@@ -27,7 +27,7 @@ int RunDecode(const std::string& argument, bool as_json) {
   const absl::StatusOr<boost::json::object> explained = ExplainMessage(AsBytes(*bytes));
   if (!explained.ok()) return Fail(absl::DataLossError(explained.status().message()));
   const std::string text = FormatExplanation(*explained);
-  if (!(as_json ? PrintJson(*explained) : Print(AsBytes(text)))) {
+  if (!(as_json ? PrintJson(*explained) : PrintText(text))) {
     return CantWrite();
   }
   if (HasBadChecksum(*explained)) return Fail(absl::DataLossError("CRC: does not match"));

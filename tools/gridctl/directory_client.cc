@@ -121,7 +121,8 @@ absl::Status DirectoryClient::Explain(const absl::Status& status) const {
       break;
     case absl::StatusCode::kPermissionDenied:
       hint = etcd_ ? "; the etcd user needs read and write permission on the prefix"
-                   : "; connect as a member: --member, and --local with a name that"
+                   : "; use an operator's certificate or token, or connect as a member: --member, "
+                     "and --local with a name that"
                      " the node has as a --peer and that is not in use";
       break;
     case absl::StatusCode::kDeadlineExceeded:

@@ -29,9 +29,9 @@ int RunFlush(const FlushFlags& flags) {
   const absl::StatusOr<uint64_t> removed =
       (*client)->directory().Flush((*client)->timeout(), boost::asio::use_future).get();
   if (!removed.ok()) return Fail((*client)->Explain(removed.status()));
-  const std::string line = absl::StrCat(*removed, " names flushed\n");
+  const std::string line = absl::StrCat(*removed, " names flushed");
   const bool printed =
-      flags.json ? PrintJson(boost::json::object{{"flushed", *removed}}) : Print(AsBytes(line));
+      flags.json ? PrintJson(boost::json::object{{"flushed", *removed}}) : PrintLine(line);
   return printed ? 0 : CantWrite();
 }
 
@@ -41,8 +41,8 @@ void AddFlush(CLI::App& app, Command* chosen) {
   CLI::App* command = app.add_subcommand("flush", "revoke every registered name");
   command->footer(
       "Holders notice at their next lease renewal and stop the work that depends on their names.\n"
-      "Until then, for one lease at most, no names are granted. Only a member may flush: pass\n"
-      "--member, and a --local that the node has as a --peer.");
+      "Until then, for one lease at most, no names are granted. Flushing needs an operator's\n"
+      "credentials, or --member and a --local that the node has as a --peer.");
   auto flags = std::make_shared<FlushFlags>();
   AddDirectoryClientFlags(*command, &flags->client);
   command->add_flag("--confirm", flags->confirm, "required; without it nothing is flushed");

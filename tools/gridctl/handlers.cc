@@ -120,8 +120,8 @@ int Watch(Client& client, HandlersFlags& flags, bool keys) {
 int Once(Client& client, const HandlersFlags& flags) {
   const std::optional<MemberReports> report = Ask(client, flags);
   if (!report.has_value()) return 1;
-  const bool printed = flags.json ? PrintJson(CallsJson(*report))
-                                  : Print(AsBytes(CallsText(*report, flags.view, {})));
+  const bool printed =
+      flags.json ? PrintJson(CallsJson(*report)) : PrintText(CallsText(*report, flags.view, {}));
   return printed ? 0 : CantWrite();
 }
 

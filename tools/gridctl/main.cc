@@ -43,6 +43,7 @@ int Run(int argc, char** argv) {
   AddMembers(app, &chosen);
   AddState(app, &chosen);
   AddMember(app, &chosen);
+  AddConnections(app, &chosen);
   AddLogLevel(app, &chosen);
   AddReload(app, &chosen);
   AddNames(app, &chosen);
@@ -60,6 +61,7 @@ int Run(int argc, char** argv) {
   AddCompare(app, &chosen);
   AddDecode(app, &chosen);
   AddTrainDictionary(app, &chosen);
+  AddCertificates(app, &chosen);
   AddCompletion(app, &chosen);
   AddContext(app, &chosen);
   const absl::Status loaded = LoadContext();

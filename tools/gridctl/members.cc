@@ -11,7 +11,6 @@
 #include "grid/directory/internal/text_cursor.h"
 #include "grid/membership/gossip_membership.h"
 #include "tools/common/cluster_format.h"
-#include "tools/common/utf8.h"
 #include "tools/gridctl/cluster_report.h"
 #include "tools/gridctl/command.h"
 #include "tools/gridctl/operate.h"
@@ -41,7 +40,7 @@ std::string MemberLine(const ReportedMember& member, size_t width) {
   for (const auto& [key, value] : member.attributes) {
     if (!IsHiddenAttribute(key)) absl::StrAppend(&line, "  ", Quoted(key), "=", Quoted(value));
   }
-  return line + "\n";
+  return line;
 }
 
 bool PrintMembers(const ClusterReport& report, bool as_json) {
@@ -50,27 +49,27 @@ bool PrintMembers(const ClusterReport& report, bool as_json) {
     for (const ReportedMember& member : report.members) {
       width = std::max(width, Quoted(member.name).size());
     }
-    std::string lines;
-    for (const ReportedMember& member : report.members) lines += MemberLine(member, width);
-    if (!report.majority) lines += "in a minority: less than half of the members can be reached\n";
-    return Print(AsBytes(lines));
+    std::vector<std::string> lines;
+    for (const ReportedMember& member : report.members) lines.push_back(MemberLine(member, width));
+    if (!report.majority)
+      lines.emplace_back("in a minority: less than half of the members can be reached");
+    return PrintLines(lines);
   }
   return PrintJson({{"majority", report.majority}, {"members", MembersToJson(report)}});
 }
 
 bool PrintState(const ClusterReport& report, const std::string& key, bool as_json) {
-  std::string lines;
+  std::vector<std::string> lines;
   json::array values;
   for (const ReportedValue& value : report.values) {
     if (!key.empty() && value.key != key) continue;
-    absl::StrAppend(&lines, Quoted(value.key), "  ", Quoted(value.member), "  ", Shown(value.value),
-                    "\n");
-    values.push_back(json::object{{"key", Shown(value.key)},
-                                  {"member", Shown(value.member)},
-                                  {"value", Shown(value.value)},
+    lines.push_back(absl::StrCat(Quoted(value.key), "  ", Quoted(value.member), "  ", value.value));
+    values.push_back(json::object{{"key", value.key},
+                                  {"member", value.member},
+                                  {"value", value.value},
                                   {"age_ms", value.age_ms}});
   }
-  return as_json ? PrintJson({{"values", std::move(values)}}) : Print(AsBytes(lines));
+  return as_json ? PrintJson({{"values", std::move(values)}}) : PrintLines(lines);
 }
 
 absl::Status AskToChange(const Connection& node, const MembersFlags& flags) {
@@ -88,9 +87,8 @@ int ChangeMembers(const MembersFlags& flags) {
     const absl::Status changed = AskToChange(client.peer(), flags);
     if (!changed.ok()) return FailOperation(changed, flags.client);
     const char* const outcome = flags.action == "add" ? "added" : "removed";
-    const bool printed = flags.json
-                             ? PrintJson({{"member", Shown(flags.name)}, {"outcome", outcome}})
-                             : Print(AsBytes(absl::StrCat(flags.name, " ", outcome, "\n")));
+    const bool printed = flags.json ? PrintJson({{"member", flags.name}, {"outcome", outcome}})
+                                    : PrintLine(absl::StrCat(flags.name, " ", outcome));
     return printed ? 0 : CantWrite();
   });
 }

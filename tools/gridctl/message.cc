@@ -2,7 +2,6 @@
 #include <CLI/CLI.hpp>
 #include <boost/asio/use_future.hpp>
 #include <boost/json/object.hpp>
-#include <boost/json/serialize.hpp>
 #include <memory>
 #include <string>
 #include <utility>
@@ -13,6 +12,7 @@
 #include "grid/actor/recipients.h"
 #include "tools/common/command_line.h"
 #include "tools/common/demo_kinds.h"
+#include "tools/common/json_text.h"
 #include "tools/gridctl/command.h"
 #include "tools/gridctl/mesh_client.h"
 #include "tools/gridctl/output.h"
@@ -107,7 +107,7 @@ int RunSend(const MessageFlags& flags) {
                if (!sent.ok()) return FailVerb(sent, flags.json);
                const bool printed =
                    flags.json ? PrintJson(json::object{{"acknowledged", flags.acknowledge}})
-                              : Print(AsBytes(flags.acknowledge + "\n"));
+                              : PrintLine(flags.acknowledge);
                return printed ? 0 : CantWrite();
              });
 }
@@ -124,8 +124,7 @@ int RunAsk(const MessageFlags& flags) {
                  out["answer"] = value;
                  return PrintJson(out) ? 0 : CantWrite();
                }
-               const std::string line = json::serialize(value) + "\n";
-               return Print(AsBytes(line)) ? 0 : CantWrite();
+               return PrintLine(SerializeJson(value)) ? 0 : CantWrite();
              });
 }
 
@@ -141,13 +140,13 @@ bool PrintResult(const TargetResult<Answered>& result, bool as_json) {
   }
   std::string line = absl::StrCat(result.target.ToString(), "  ");
   if (result.value.ok()) {
-    line += json::serialize(ToJson(*result.value));
+    line += SerializeJson(ToJson(*result.value));
   } else {
     const absl::Status& status = result.value.status();
     absl::StrAppend(&line, "error: ", status.message(), " (",
                     std::string(DeliveryName(DeliveryOf(status))), ")");
   }
-  return Print(AsBytes(line + "\n"));
+  return PrintLine(line);
 }
 
 int RunGather(const MessageFlags& flags) {
@@ -179,7 +178,7 @@ int RunPub(const MessageFlags& flags) {
                const bool printed =
                    flags.json ? PrintJson({{"reached", report->reached.size()},
                                            {"failed", report->failed.size()}})
-                              : Print(AsBytes(absl::StrCat(report->reached.size(), " reached\n")));
+                              : PrintLine(absl::StrCat(report->reached.size(), " reached"));
                if (!printed) return CantWrite();
                return report->failed.empty() ? 0 : FailCall(report->status());
              });

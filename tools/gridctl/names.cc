@@ -21,11 +21,11 @@ struct NamesFlags {
   bool json = false;
 };
 
-bool PrintLines(const std::vector<Entry>& entries, bool attributes) {
-  std::string lines;
+bool PrintEntries(const std::vector<Entry>& entries, bool attributes) {
+  std::vector<std::string> lines;
   const size_t width = NameWidth(entries);
-  for (const Entry& entry : entries) lines += EntryLine(entry, width, attributes) + "\n";
-  return Print(AsBytes(lines));
+  for (const Entry& entry : entries) lines.push_back(EntryLine(entry, width, attributes));
+  return PrintLines(lines);
 }
 
 int RunNames(const NamesFlags& flags) {
@@ -42,7 +42,7 @@ int RunNames(const NamesFlags& flags) {
   const bool printed = flags.json
                            ? PrintJson(boost::json::object{{"names", EntriesToJson(found->entries)},
                                                            {"complete", found->complete}})
-                           : PrintLines(found->entries, flags.attributes);
+                           : PrintEntries(found->entries, flags.attributes);
   if (!printed) return CantWrite();
   if (!found->complete) {
     PrintError("gridctl",

@@ -11,7 +11,6 @@
 #include "tools/common/handler_table.h"
 #include "tools/common/stats_format.h"
 #include "tools/common/text_table.h"
-#include "tools/common/utf8.h"
 #include "tools/gridctl/command.h"
 #include "tools/gridctl/output.h"
 
@@ -29,11 +28,10 @@ absl::StatusOr<OfferedHandlers> AskOffered(Client& client, const ClientFlags& fl
 std::string OfferedText(const OfferedHandlers& offered) {
   std::vector<TextRow> table = {{"handler", "runs on", "request -> response"}};
   for (const OfferedHandler& of : offered.handlers) {
-    table.push_back(
-        {HandlerTitle({.handler = of.handler, .subroute = of.subroute}),
-         of.on_worker ? "worker" : "I/O thread",
-         Printable(absl::StrCat(of.request, of.input.empty() ? "" : ", stream of ", of.input,
-                                " -> ", of.stream ? "stream of " : "", of.response))});
+    table.push_back({HandlerTitle({.handler = of.handler, .subroute = of.subroute}),
+                     of.on_worker ? "worker" : "I/O thread",
+                     absl::StrCat(of.request, of.input.empty() ? "" : ", stream of ", of.input,
+                                  " -> ", of.stream ? "stream of " : "", of.response)});
   }
   return TextTable(table) + (offered.more > 0 ? absl::StrCat("and ", offered.more, " more\n") : "");
 }
@@ -42,12 +40,12 @@ boost::json::object OfferedJson(const OfferedHandlers& offered) {
   boost::json::array handlers;
   for (const OfferedHandler& of : offered.handlers) {
     handlers.push_back({{"handler", of.handler},
-                        {"subroute", Shown(of.subroute)},
+                        {"subroute", of.subroute},
                         {"stream", of.stream},
                         {"on_worker", of.on_worker},
-                        {"request", Shown(of.request)},
-                        {"input", Shown(of.input)},
-                        {"response", Shown(of.response)},
+                        {"request", of.request},
+                        {"input", of.input},
+                        {"response", of.response},
                         {"messagepack", of.messagepack}});
   }
   return {{"handlers", std::move(handlers)}, {"more", offered.more}};
@@ -64,7 +62,7 @@ int PrintOffered(Client& client, const ClientFlags& flags, bool as_json) {
   if (!offered.ok()) return FailCall(offered.status());
   std::erase_if(offered->handlers, [](const auto& of) { return !PurposeOf(of.handler).empty(); });
   const bool printed =
-      as_json ? PrintJson(OfferedJson(*offered)) : Print(AsBytes(OfferedText(*offered)));
+      as_json ? PrintJson(OfferedJson(*offered)) : PrintText(OfferedText(*offered));
   return printed ? 0 : CantWrite();
 }
 

@@ -12,7 +12,6 @@
 #include "absl/functional/function_ref.h"
 #include "absl/strings/str_cat.h"
 #include "grid/authenticator.h"
-#include "tools/common/utf8.h"
 #include "tools/gridctl/cluster_report.h"
 #include "tools/gridctl/command.h"
 #include "tools/gridctl/output.h"
@@ -44,14 +43,14 @@ absl::StatusOr<Operated> CallGridnode(const SingleHandler<Request, Operated>& ha
 int PrintOperated(const std::string& member, const absl::StatusOr<Operated>& done, bool as_json) {
   if (!done.ok())
     return Fail(absl::UnknownError(absl::StrCat(member, ": ", done.status().message())));
-  std::string lines;
+  std::vector<std::string> lines;
   boost::json::array said;
   for (const std::string& line : done->said) {
-    absl::StrAppend(&lines, member, "  ", Printable(line), "\n");
-    said.emplace_back(Shown(line));
+    lines.push_back(absl::StrCat(member, "  ", line));
+    said.emplace_back(line);
   }
   const bool printed =
-      as_json ? PrintJson({{"member", member}, {"said", std::move(said)}}) : Print(AsBytes(lines));
+      as_json ? PrintJson({{"member", member}, {"said", std::move(said)}}) : PrintLines(lines);
   return printed ? 0 : CantWrite();
 }
 
@@ -109,7 +108,8 @@ int FailOperation(const absl::Status& status, const ClientFlags& flags) {
   if (!flags.admin_token_file.empty()) return Fail(status);
   return Fail(
       {status.code(), absl::StrCat(status.message(),
-                                   "; give the node's --admin-token-file, or connect as a member: "
+                                   "; use an operator's certificate or token, give the node's "
+                                   "--admin-token-file, or connect as a member: "
                                    "--member, and --local with a name that it has as a --peer")});
 }
 

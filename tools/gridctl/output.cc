@@ -5,7 +5,6 @@
 
 #include <CLI/CLI.hpp>
 #include <boost/json/parse.hpp>
-#include <boost/json/serialize.hpp>
 #include <cerrno>
 #include <cstdint>
 #include <cstdio>
@@ -16,10 +15,11 @@
 #include "absl/strings/escaping.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/string_view.h"
+#include "grid/base/escape.h"
 #include "handlers/delivery.h"
+#include "tools/common/json_text.h"
 #include "tools/common/json_yaml.h"
 #include "tools/common/text_table.h"
-#include "tools/common/utf8.h"
 
 namespace grid::tools {
 namespace {
@@ -50,7 +50,7 @@ json::object PayloadToJson(BytesView payload) {
   out["nil"] = IsNil(payload);
   out["size"] = payload.size();
   out["payload_hex"] = absl::BytesToHexString(absl::string_view(text.data(), text.size()));
-  if (IsUtf8(text)) out["text"] = json::string_view(text.data(), text.size());
+  if (internal::IsUtf8(text)) out["text"] = json::string_view(text.data(), text.size());
   return out;
 }
 
@@ -72,20 +72,36 @@ absl::Status WriteFile(const std::string& path, std::string_view content) {
       absl::StrCat("can't write ", path, ": ", std::generic_category().message(errno)));
 }
 
-bool Print(BytesView bytes) {
+bool PrintRaw(BytesView bytes) {
   if (bytes.empty()) return true;  // of nil, which fwrite may not be given
   return std::fwrite(bytes.data(), 1, bytes.size(), stdout) == bytes.size() &&
          std::fflush(stdout) == 0;
 }
 
+bool PrintLine(std::string_view line) { return PrintRaw(AsBytes(internal::Escaped(line) + "\n")); }
+
+bool PrintLines(const std::vector<std::string>& lines) {
+  std::string text;
+  for (const std::string& line : lines) absl::StrAppend(&text, internal::Escaped(line), "\n");
+  return PrintRaw(AsBytes(text));
+}
+
+bool PrintText(std::string_view text) { return PrintRaw(AsBytes(internal::Escaped(text, "\n\t"))); }
+
+bool PrintPayload(BytesView payload) {
+  static const bool terminal = isatty(STDOUT_FILENO) == 1;
+  return (terminal ? PrintText(AsText(payload)) : PrintRaw(payload)) && PrintLine("");
+}
+
 bool PrintInPlace(const std::string& text) {
   winsize window{};
-  if (ioctl(STDOUT_FILENO, TIOCGWINSZ, &window) != 0) return Print(AsBytes(text));
+  if (ioctl(STDOUT_FILENO, TIOCGWINSZ, &window) != 0) return PrintText(text);
   // Some terminals do not tell their size.
-  const std::string shown = CutToScreen(text, window.ws_row > 0 ? window.ws_row - 1u : SIZE_MAX,
-                                        window.ws_col > 0 ? window.ws_col : SIZE_MAX);
+  const std::string shown =
+      CutToScreen(internal::Escaped(text, "\n"), window.ws_row > 0 ? window.ws_row - 1u : SIZE_MAX,
+                  window.ws_col > 0 ? window.ws_col : SIZE_MAX);
   // Cleared, and without breaking lines that are too long.
-  return Print(AsBytes(absl::StrCat("\x1b[H\x1b[2J\x1b[?7l", shown, "\x1b[?7h")));
+  return PrintRaw(AsBytes(absl::StrCat("\x1b[H\x1b[2J\x1b[?7l", shown, "\x1b[?7h")));
 }
 
 CLI::Option* AddJsonFlag(CLI::App& command, bool* json, const std::string& help) {
@@ -104,11 +120,13 @@ CLI::Option* AddJsonFlag(CLI::App& command, bool* json, const std::string& help)
 bool PrintJson(json::object object) {
   json::value exact(std::move(object));
   KeepDigits(exact);
-  return Print(AsBytes(as_yaml ? "---\n" + YamlOf(exact) : json::serialize(exact) + "\n"));
+  return as_yaml ? PrintText("---\n" + YamlOf(WithUtf8Strings(exact)))
+                 : PrintLine(SerializeJson(exact));
 }
 
 bool PrintJsonText(const std::string& text) {
-  return as_yaml ? PrintJson(json::parse(text).as_object()) : Print(AsBytes(text));
+  return as_yaml ? PrintJson(json::parse(text).as_object())
+                 : PrintText(internal::EscapedJson(text));
 }
 
 }  // namespace grid::tools

@@ -5,6 +5,7 @@
 #include <boost/json/object.hpp>
 #include <string>
 #include <string_view>
+#include <vector>
 
 #include "absl/status/status.h"
 #include "serialization/bytes.h"
@@ -25,10 +26,20 @@ boost::json::object ErrorToJson(const absl::Status& status);
 // Replaces the file's content. kUnavailable names it.
 absl::Status WriteFile(const std::string& path, std::string_view content);
 
-// Writes to standard output; false when that failed (nobody reads it any more).
-bool Print(BytesView bytes);
-// On a terminal in place of what it showed, as much as has room; elsewhere as Print does.
+// These write to standard output, and return false if that has failed. Text may have come from any
+// process, so all but PrintRaw escape control characters and bytes that are not UTF-8.
+
+// Ends the line. Line breaks inside it are escaped too.
+bool PrintLine(std::string_view line);
+bool PrintLines(const std::vector<std::string>& lines);
+// Keeps line breaks: for text whose parts are escaped already, such as a TextTable.
+bool PrintText(std::string_view text);
+// On a terminal in place of what it showed, as much as has room; elsewhere as PrintText.
 bool PrintInPlace(const std::string& text);
+// Ends the line. To a terminal as PrintText; files and pipes get the bytes unchanged.
+bool PrintPayload(BytesView payload);
+bool PrintRaw(BytesView bytes);
+
 // Adds --json, and --output, which says the same in the words of other tools, and has YAML.
 CLI::Option* AddJsonFlag(CLI::App& command, bool* json, const std::string& help);
 

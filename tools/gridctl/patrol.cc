@@ -20,7 +20,9 @@
 #include "grid/actor/patrol.h"
 #include "grid/actor/patrol_plan.h"
 #include "grid/base/read_file.h"
+#include "tools/common/command_line.h"
 #include "tools/common/patrol_file.h"
+#include "tools/common/yaml_scan.h"
 #include "tools/gridctl/command.h"
 #include "tools/gridctl/mesh_client.h"
 #include "tools/gridctl/output.h"
@@ -169,12 +171,12 @@ class Patrols {
   }
 
   void Tell(const std::string& what, const Entry& entry) {
-    const bool printed = flags_.json ? PrintJson(boost::json::object{{"event", what},
-                                                                     {"name", entry.name.text()},
-                                                                     {"member", entry.member},
-                                                                     {"epoch", entry.epoch}})
-                                     : Print(AsBytes(absl::StrCat(what, " ", entry.name.text(),
-                                                                  " at ", entry.member, "\n")));
+    const bool printed =
+        flags_.json ? PrintJson(boost::json::object{{"event", what},
+                                                    {"name", entry.name.text()},
+                                                    {"member", entry.member},
+                                                    {"epoch", entry.epoch}})
+                    : PrintLine(absl::StrCat(what, " ", entry.name.text(), " at ", entry.member));
     if (!printed) End(absl::UnavailableError("can't write to standard output"));
   }
 
@@ -202,9 +204,11 @@ absl::Status Wait(MeshClient& mesh, Patrols& patrols, const PatrolFlags& flags) 
 
 int RunPatrol(const PatrolFlags& flags) {
   const std::string path = flags.file == "-" ? "/dev/stdin" : flags.file;
-  const absl::StatusOr<std::string> text = internal::ReadFile(path, kMaxPatrolFileBytes);
+  const absl::StatusOr<std::string> text = internal::ReadFile(path, kMaxYamlBytes);
   if (!text.ok()) return Fail(absl::InvalidArgumentError(text.status().message()));
-  const auto entries = ParsePatrolFile(path, *text);
+  std::vector<std::string> warnings;
+  const auto entries = ParsePatrolFile(path, *text, &warnings);
+  for (const std::string& warning : warnings) PrintError("gridctl", "warning: " + warning);
   if (!entries.ok()) return Fail(entries.status());
   auto mesh = MeshClient::Connect(flags.client, DirectoryUse::kPatrol);
   if (!mesh.ok()) return Fail(mesh.status());

@@ -1,12 +1,12 @@
 #include "tools/gridctl/span_output.h"
 
-#include <boost/json/serialize.hpp>
 #include <chrono>
 #include <optional>
 #include <string_view>
 #include <utility>
 
 #include "absl/strings/str_cat.h"
+#include "tools/common/json_text.h"
 #include "tools/common/otlp.h"
 
 namespace grid::tools {
@@ -37,7 +37,7 @@ absl::StatusOr<std::unique_ptr<SpanOutput>> SpanOutput::Open(const std::string& 
 }
 
 absl::Status SpanOutput::Write(const std::vector<internal::TracedCall>& calls) {
-  std::string text = boost::json::serialize(OtlpSpans(calls, [this] { return random_(); }));
+  std::string text = SerializeJson(OtlpSpans(calls, [this] { return random_(); }));
   if (client_ != nullptr) return Post(std::move(text));
   file_ << text << std::endl;
   return file_ ? absl::OkStatus() : absl::UnavailableError(absl::StrCat("can't write to ", name_));

@@ -84,12 +84,12 @@ int RunStart(StartFlags flags) {
     return FailCall(started.status());
   }
   const std::string outcome = started->already_running ? "already running" : "started";
-  const bool printed =
-      flags.json ? PrintJson(boost::json::object{{"name", name},
-                                                 {"outcome", outcome},
-                                                 {"member", started->member},
-                                                 {"epoch", started->epoch}})
-                 : Print(AsBytes(absl::StrCat(name, " ", outcome, " at ", started->member, "\n")));
+  const bool printed = flags.json
+                           ? PrintJson(boost::json::object{{"name", name},
+                                                           {"outcome", outcome},
+                                                           {"member", started->member},
+                                                           {"epoch", started->epoch}})
+                           : PrintLine(absl::StrCat(name, " ", outcome, " at ", started->member));
   return printed ? 0 : CantWrite();
 }
 

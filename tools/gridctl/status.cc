@@ -30,7 +30,7 @@ int RunStatus(Client& client, const StatusFlags& flags) {
     const WallTime now = RealClock()->WallNow();
     if (flags.json) return PrintJson(ClusterStatusJson(report, now, told));
     const std::string text = ClusterStatusText(report, now, told);
-    return flags.every.count() > 0 ? PrintInPlace(text) : Print(AsBytes(text));
+    return flags.every.count() > 0 ? PrintInPlace(text) : PrintText(text);
   };
   for (;; std::this_thread::sleep_for(flags.every)) {
     const int status = WithClusterReport(client, flags.client, print);

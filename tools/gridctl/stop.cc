@@ -60,8 +60,8 @@ bool PrintStopped(const Entry& entry, const absl::StatusOr<StopResult>& stopped,
                             std::string(DeliveryName(DeliveryOf(stopped.status()))), ")"));
     return true;
   }
-  return Print(AsBytes(
-      absl::StrCat(name, stopped->killed ? " killed at " : " stopped at ", entry.member, "\n")));
+  return PrintLine(
+      absl::StrCat(name, stopped->killed ? " killed at " : " stopped at ", entry.member));
 }
 
 // Stops all of them, some at a time; prints what became of each, in their order.
@@ -132,10 +132,10 @@ int DrainOne(MeshClient& mesh, const StopFlags& flags) {
     if (flags.json) PrintJson(ErrorToJson(marked.status()));
     return FailOperation(marked.status(), flags.client.client);
   }
-  const bool printed = flags.json
-                           ? PrintJson(json::object{{"member", flags.path}, {"actors", *marked}})
-                           : Print(AsBytes(absl::StrCat(flags.path, " is draining, with its ",
-                                                        *marked, " actors\n")));
+  const bool printed =
+      flags.json
+          ? PrintJson(json::object{{"member", flags.path}, {"actors", *marked}})
+          : PrintLine(absl::StrCat(flags.path, " is draining, with its ", *marked, " actors"));
   return printed ? 0 : CantWrite();
 }
 
@@ -189,8 +189,8 @@ void AddDrain(CLI::App& app, Command* chosen) {
   command->footer(
       "A draining member and its actors keep running, but no new actors start there, and messages "
       "go\n"
-      "to other members where possible. This lasts until it restarts. Draining a member needs the\n"
-      "node's --admin-token-file; or --member, and a --local that the node has as a --peer.\n"
+      "to other members where possible. This lasts until it restarts. Draining a member needs an\n"
+      "operator's credentials, the node's --admin-token-file, or --member with a peer's name.\n"
       "The actors below a path handle their queued messages and then stop.");
   auto flags = std::make_shared<StopFlags>();
   AddDirectoryClientFlags(*command, &flags->client);

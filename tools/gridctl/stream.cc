@@ -59,8 +59,7 @@ absl::Status PrintMessages(Stream& stream, bool json) {
     if (!message.ok()) return message.status();
     if (!message->has_value()) return absl::OkStatus();
     const BytesView payload = (*message)->view();
-    const bool printed =
-        json ? PrintJson(PayloadToJson(payload)) : Print(payload) && Print(AsBytes("\n"));
+    const bool printed = json ? PrintJson(PayloadToJson(payload)) : PrintPayload(payload);
     if (!printed) {
       stream.Cancel();
       return absl::UnavailableError("can't write to standard output");

@@ -1,7 +1,6 @@
 // gridctl sub: what is published to a topic, until it is interrupted.
 #include <CLI/CLI.hpp>
 #include <boost/json/object.hpp>
-#include <boost/json/serialize.hpp>
 #include <memory>
 #include <string>
 
@@ -9,7 +8,7 @@
 #include "grid/internal/node/cluster_service.h"
 #include "tools/common/any_message.h"
 #include "tools/common/command_line.h"
-#include "tools/common/utf8.h"
+#include "tools/common/json_text.h"
 #include "tools/gridctl/client.h"
 #include "tools/gridctl/command.h"
 #include "tools/gridctl/output.h"
@@ -31,21 +30,20 @@ struct SubFlags {
 json::value BodyOf(const HeardMessage& heard) {
   std::optional<AnyMessage> message;
   const absl::Status decoded = Decode(AsBytes(heard.body), message, DecodeLimits());
-  return decoded.ok() ? ToJson(message) : json::value(Shown(heard.body));
+  return decoded.ok() ? ToJson(message) : json::value(json::string(heard.body));
 }
 
 bool PrintHeard(const HeardMessage& heard, bool as_json) {
   if (heard.missed > 0) PrintError("gridctl", absl::StrCat(heard.missed, " messages missed"));
   json::value body = BodyOf(heard);
   if (as_json) {
-    return PrintJson({{"type", Shown(heard.type)},
+    return PrintJson({{"type", heard.type},
                       {"message", std::move(body)},
-                      {"from", Shown(heard.from)},
+                      {"from", heard.from},
                       {"number", heard.number},
                       {"missed", heard.missed}});
   }
-  const std::string line = absl::StrCat(Shown(heard.type), "  ", json::serialize(body), "\n");
-  return Print(AsBytes(line));
+  return PrintLine(absl::StrCat(heard.type, "  ", SerializeJson(body)));
 }
 
 int RunSub(const SubFlags& flags) {

@@ -60,8 +60,7 @@ int RunTrace(Client& client, TraceFlags& flags) {
       continue;
     }
     for (const TracedCall& call : ended.calls) {
-      if (!(flags.json ? PrintJson(CallJson(call)) : Print(AsBytes(CallLine(call)))))
-        return CantWrite();
+      if (!(flags.json ? PrintJson(CallJson(call)) : PrintLine(CallLine(call)))) return CantWrite();
     }
   }
   return 0;

@@ -138,7 +138,7 @@ bool PrintReport(const Payloads& payloads, const std::string& dictionary, size_t
                    "payloads: ", payloads.all.size(), ", ", payloads.bytes, " bytes\n",
                    "compressed without it: ", without, " bytes, saves ", saved(without), "\n",
                    "compressed with it: ", with, " bytes, saves ", saved(with), "\n");
-  return Print(AsBytes(std::string_view(text)));
+  return PrintText(std::string_view(text));
 }
 
 int RunTrain(const TrainFlags& flags) {

@@ -46,13 +46,12 @@ bool PrintEvent(const WatchEvent& event, const WatchFlags& flags) {
   if (flags.json) {
     return PrintJson(boost::json::object{{"event", kind}, {"names", EntriesToJson(event.entries)}});
   }
-  std::string lines;
+  std::vector<std::string> lines;
   const size_t width = NameWidth(event.entries);
   for (const Entry& entry : event.entries) {
-    absl::StrAppend(&lines, kind, "  ", EntryLine(entry, width, flags.attributes), "\n");
+    lines.push_back(absl::StrCat(kind, "  ", EntryLine(entry, width, flags.attributes)));
   }
-  if (event.entries.empty()) lines = kind + "\n";
-  return Print(AsBytes(lines));
+  return event.entries.empty() ? PrintLine(kind) : PrintLines(lines);
 }
 
 int RunWatch(const WatchFlags& flags) {

@@ -1,57 +1,79 @@
 #include "tools/gridnode/admin_pages.h"
 
-#include <boost/json/serialize.hpp>
+#include <string>
 
 #include "absl/strings/str_cat.h"
 #include "grid/internal/node/cluster_service.h"
 #include "tools/common/cluster_format.h"
+#include "tools/common/json_text.h"
 #include "tools/common/stats_format.h"
 
 namespace grid::tools {
 namespace {
 
-// Of this node alone.
-Page OwnPage(std::string_view path, const Node& node) {
-  if (path == "/healthz") return {.body = "ok\n"};
-  if (path == "/readyz") {
-    const absl::Status ready = node.Ready();
-    if (ready.ok()) return {.body = "ready\n"};
-    return {.status = 503, .body = absl::StrCat("not ready: ", ready.message(), "\n")};
-  }
-  if (path == "/metrics") {
-    return {.content_type = "text/plain; version=0.0.4; charset=utf-8",
-            .body = StatsToPrometheus(node.Stats())};
-  }
-  if (path == "/status.json") {
-    const NodeStats now = node.Stats();
-    boost::json::object status = StatsToJson(now);
-    if (now.membership.has_value()) {
-      status["members"] = MembersToJson(internal::ReportOf(node.members(), node.state()));
-    }
-    return {.content_type = "application/json", .body = boost::json::serialize(status) + "\n"};
-  }
-  return {.status = 404, .body = "no such page\n"};
+using Response = boost::asio::awaitable<Page>;
+
+struct Asked {
+  const PageRequest& request;
+  const Node& node;
+  Console& console;
+};
+
+Response AtOnce(Page page) { co_return page; }
+
+Response Readiness(const Asked& asked) {
+  const absl::Status ready = asked.node.Ready();
+  if (ready.ok()) return AtOnce({.body = "ready\n"});
+  return AtOnce({.status = 503, .body = absl::StrCat("not ready: ", ready.message(), "\n")});
 }
 
-boost::asio::awaitable<Page> PageOf(const PageRequest& request, const Node& node,
-                                    Console& console) {
-  const auto at_once = [](Page page) -> boost::asio::awaitable<Page> { co_return page; };
-  const std::string_view path = request.path;
-  if (request.post != (path == "/operate")) {
-    return at_once({.status = 405, .body = request.post ? "only GET and HEAD\n" : "only POST\n"});
+Response Metrics(const Asked& asked) {
+  return AtOnce({.content_type = "text/plain; version=0.0.4; charset=utf-8",
+                 .body = StatsToPrometheus(asked.node.Stats())});
+}
+
+Response Status(const Asked& asked) {
+  const NodeStats now = asked.node.Stats();
+  boost::json::object status = StatsToJson(now);
+  if (now.membership.has_value()) {
+    status["members"] = MembersToJson(internal::ReportOf(asked.node.members(), asked.node.state()));
   }
-  if (path == "/operate") return console.Operate(request);
-  if (path == "/names.json") return console.Names();
-  if (path == "/calls") return console.Calls(request.query);
-  if (path == "/console" || path == "/") return at_once(Console::Frame());
-  if (path == "/cluster.json") return at_once(console.Cluster());
-  return at_once(OwnPage(path, node));
+  return AtOnce({.content_type = "application/json", .body = SerializeJson(status) + "\n"});
+}
+
+struct Route {
+  const char* path;
+  Response (*serve)(const Asked&);
+  bool post = false;
+};
+constexpr Route kRoutes[] = {
+    {"/healthz", [](const Asked&) { return AtOnce({.body = "ok\n"}); }},
+    {"/readyz", Readiness},
+    {"/metrics", Metrics},
+    {"/status.json", Status},
+    {"/", [](const Asked&) { return AtOnce(Console::Frame()); }},
+    {"/console", [](const Asked&) { return AtOnce(Console::Frame()); }},
+    {"/cluster.json", [](const Asked& asked) { return AtOnce(asked.console.Cluster()); }},
+    {"/names.json", [](const Asked& asked) { return asked.console.Names(); }},
+    {"/calls", [](const Asked& asked) { return asked.console.Calls(asked.request); }},
+    {"/operate", [](const Asked& asked) { return asked.console.Operate(asked.request); }, true},
+};
+
+Response PageOf(const Asked& asked) {
+  std::string known;
+  for (const Route& route : kRoutes) {
+    absl::StrAppend(&known, " ", route.path);
+    if (asked.request.path != route.path) continue;
+    if (asked.request.post == route.post) return route.serve(asked);
+    return AtOnce({.status = 405, .body = route.post ? "only POST\n" : "only GET and HEAD\n"});
+  }
+  return AtOnce({.status = 404, .body = absl::StrCat("no such page; there are", known, "\n")});
 }
 
 }  // namespace
 
 AdminServer::Handler AdminPages(const Node& node, Console& console) {
-  return [&node, &console](const PageRequest& request) { return PageOf(request, node, console); };
+  return [&node, &console](const PageRequest& request) { return PageOf({request, node, console}); };
 }
 
 }  // namespace grid::tools

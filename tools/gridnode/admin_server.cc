@@ -1,6 +1,5 @@
 #include "tools/gridnode/admin_server.h"
 
-#include <algorithm>
 #include <boost/asio/co_spawn.hpp>
 #include <boost/asio/detached.hpp>
 #include <boost/asio/io_context.hpp>
@@ -21,7 +20,6 @@
 #include "absl/cleanup/cleanup.h"
 #include "absl/strings/str_cat.h"
 #include "grid/base/host_url.h"
-#include "grid/transport/upgrade.h"
 
 namespace grid::tools {
 namespace {
@@ -32,42 +30,16 @@ namespace http = beast::http;
 using boost::system::error_code;
 using tcp = asio::ip::tcp;
 
-constexpr int kMaxConnections = 64;
+constexpr size_t kMaxConnections = 128;
+constexpr size_t kMaxEndlessPages = 32;
 constexpr std::chrono::seconds kIdle{10};
 constexpr uint64_t kMaxBody = 4096;
 
-using Request = http::request<http::string_body>;
+using Request = AdminHttpRequest;
 
 bool IsNotOfThisMachine(const error_code& error) {
   return error == asio::error::address_family_not_supported ||
          error == boost::system::errc::address_not_available;
-}
-
-std::string_view BearerOf(const Request& request) {
-  const beast::string_view scheme = "Bearer ";
-  beast::string_view value = request[http::field::authorization];
-  if (!beast::iequals(value.substr(0, scheme.size()), scheme)) return {};
-  value.remove_prefix(scheme.size());
-  return {value.data(), value.size()};
-}
-
-asio::awaitable<Page> PageFor(const Request& request, const AdminServer::Handler& handler) {
-  const bool post = request.method() == http::verb::post;
-  if (!post && request.method() != http::verb::head && request.method() != http::verb::get) {
-    Page page{.status = 405, .body = "only GET, HEAD and POST\n"};
-    co_return page;
-  }
-  const std::string plain =
-      internal::OriginForm({request.target().data(), request.target().size()});
-  const std::string_view target = plain;
-  const size_t end = std::min(target.find('?'), target.size());
-  const PageRequest asked{.post = post,
-                          .path = target.substr(0, end),
-                          .query = target.substr(std::min(end + 1, target.size())),
-                          .token = BearerOf(request),
-                          .body = request.body()};
-  Page page = co_await handler(asked);
-  co_return page;
 }
 
 template <typename Body>
@@ -75,6 +47,9 @@ http::response<Body> HeadOf(const Page& page, const Request& request) {
   http::response<Body> response(static_cast<http::status>(page.status), request.version());
   response.set(http::field::content_type, page.content_type);
   response.set(http::field::cache_control, "no-store");
+  response.set("X-Content-Type-Options", "nosniff");
+  // A foreign page could trick an operator into clicks on the console.
+  response.set(http::field::x_frame_options, "SAMEORIGIN");
   response.keep_alive(request.keep_alive());
   return response;
 }
@@ -117,6 +92,7 @@ asio::awaitable<void> WriteParts(beast::tcp_stream& stream, const Request& reque
 
 class AdminServer::Impl {
  public:
+  explicit Impl(AllowedSites allowed) : allowed_(std::move(allowed)) {}
   ~Impl() {
     asio::post(io_, [this] {
       closing_ = true;
@@ -130,6 +106,8 @@ class AdminServer::Impl {
     if (!address.ok()) return address.status();
     const error_code error =
         address->host.empty() ? ListenEverywhere(address->port) : ListenOnName(*address);
+    allowed_.checks_host = only_loopback_ || !allowed_.hosts.empty();
+    if (!address->host.empty()) allowed_.hosts.push_back(address->host);
     if (!error) return absl::OkStatus();
     return absl::UnavailableError(absl::StrCat("can't listen on ", text, ": ", error.message()));
   }
@@ -173,6 +151,7 @@ class AdminServer::Impl {
     if (error) return error;
     acceptors_.push_back(std::move(acceptor));
     open_to_all_ |= endpoint.address().is_unspecified();
+    only_loopback_ &= endpoint.address().is_loopback();
     return {};
   }
 
@@ -188,24 +167,39 @@ class AdminServer::Impl {
         co_await pause.async_wait(asio::redirect_error(asio::use_awaitable, error));
         continue;
       }
-      if (connections_ >= kMaxConnections) continue;  // closes it
-      ++connections_;
-      asio::co_spawn(io_, Serve(beast::tcp_stream(std::move(socket))),
-                     [this](std::exception_ptr) { --connections_; });
+      if (evictable_.size() + endless_ >= kMaxConnections) {
+        evictable_.front()->close();
+        evictable_.pop_front();
+      }
+      const auto stream = std::make_shared<beast::tcp_stream>(std::move(socket));
+      evictable_.push_back(stream);
+      asio::co_spawn(io_, Serve(stream),
+                     [this, stream](const std::exception_ptr&) { evictable_.remove(stream); });
     }
   }
 
   // What the handler waits for completes on io_, which must be there until then.
-  asio::awaitable<Page> Ask(const Request& request) {
+  asio::awaitable<Page> Ask(const Request& request, const tcp::socket& socket) {
+    std::variant<PageRequest, Page> read = ReadPageRequest(request, allowed_);
+    if (Page* const refusal = std::get_if<Page>(&read)) co_return std::move(*refusal);
+    PageRequest& asked = std::get<PageRequest>(read);
+    error_code ignored;
+    asked.from = socket.remote_endpoint(ignored).address().to_string();
     ++asked_;
     const absl::Cleanup answered = [this] {
       if (--asked_ == 0 && closing_) io_.stop();
     };
-    Page page = co_await PageFor(request, handler_);
+    Page page = co_await handler_(asked);
+    if (page.parts != nullptr && endless_ >= kMaxEndlessPages) {
+      page = {.status = 503,
+              .body = absl::StrCat("too many readers of this page: the limit is ", kMaxEndlessPages,
+                                   "\n")};
+    }
     co_return page;
   }
 
-  asio::awaitable<void> Serve(beast::tcp_stream stream) {
+  asio::awaitable<void> Serve(std::shared_ptr<beast::tcp_stream> connection) {
+    beast::tcp_stream& stream = *connection;
     beast::flat_buffer buffer;
     for (;;) {
       error_code error;
@@ -216,8 +210,12 @@ class AdminServer::Impl {
                                 asio::redirect_error(asio::use_awaitable, error));
       if (error || closing_) co_return;
       stream.expires_never();  // the handler takes the time that it takes
-      Page page = co_await Ask(parser.get());
+      if (evictable_.remove(connection) > 0) evictable_.push_back(connection);
+      Page page = co_await Ask(parser.get(), stream.socket());
       if (page.parts != nullptr) {
+        evictable_.remove(connection);
+        ++endless_;
+        const absl::Cleanup ended = [this] { --endless_; };
         co_await WriteParts(stream, parser.get(), page);
         break;
       }
@@ -228,18 +226,22 @@ class AdminServer::Impl {
     stream.socket().shutdown(tcp::socket::shutdown_send, ignored);
   }
 
+  AllowedSites allowed_;
   Handler handler_;
+  size_t endless_ = 0;  // connections that get a page without end
   asio::io_context io_{1};
   std::list<tcp::acceptor> acceptors_;
-  int connections_ = 0;
-  int asked_ = 0;  // handlers under way
+  std::list<std::shared_ptr<beast::tcp_stream>> evictable_;  // the others, by their last request
+  int asked_ = 0;                                            // handlers under way
   bool closing_ = false;
   bool open_to_all_ = false;
+  bool only_loopback_ = true;
   std::thread thread_;
 };
 
-absl::StatusOr<std::unique_ptr<AdminServer>> AdminServer::Listen(const std::string& address) {
-  auto impl = std::make_unique<Impl>();
+absl::StatusOr<std::unique_ptr<AdminServer>> AdminServer::Listen(const std::string& address,
+                                                                 AllowedSites allowed) {
+  auto impl = std::make_unique<Impl>(std::move(allowed));
   if (absl::Status status = impl->Listen(address); !status.ok()) return status;
   return std::unique_ptr<AdminServer>(new AdminServer(std::move(impl)));
 }

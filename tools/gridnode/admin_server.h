@@ -1,7 +1,7 @@
 // AdminServer: a small HTTP server for the operator's pages, on a thread of its own, so that it
 // answers whatever the node's own threads do.
 //
-//   auto admin = AdminServer::Listen("127.0.0.1:9100");
+//   auto admin = AdminServer::Listen("127.0.0.1:9100", {});
 //   (*admin)->Start([](const PageRequest& request) -> asio::awaitable<Page> { co_return Page{...}; });
 //
 // The handler runs on that thread, and should not block it. The destructor waits for handlers under way,
@@ -14,42 +14,28 @@
 #include <functional>
 #include <memory>
 #include <string>
-#include <string_view>
 
 #include "absl/status/statusor.h"
+#include "tools/gridnode/admin_request.h"
 
 namespace grid::tools {
-
-struct Page {
-  int status = 200;
-  std::string content_type = "text/plain; charset=utf-8";
-  std::string body = {};
-  // Instead of the body, for a page that has no end: the next part, until nobody reads or a part is empty. One
-  // must come within 10 s.
-  std::function<boost::asio::awaitable<std::string>()> parts = {};
-};
-
-// The views are valid until the handler has ended.
-struct PageRequest {
-  bool post = false;  // otherwise GET or HEAD
-  std::string_view path = {};
-  std::string_view query = {};  // what stands behind the question mark, as it came
-  std::string_view token = {};  // of "Authorization: Bearer"
-  std::string_view body = {};   // at most 4 KiB
-};
 
 class AdminServer {
  public:
   using Handler = std::function<boost::asio::awaitable<Page>(const PageRequest& request)>;
 
-  // Takes the port, on every address of a name. Connections wait until Start.
-  static absl::StatusOr<std::unique_ptr<AdminServer>> Listen(const std::string& address);
+  // Takes the port, on every address of a name. Connections wait until Start. The field Host is
+  // checked if all these addresses are loopback, or if `allowed` lists hosts.
+  static absl::StatusOr<std::unique_ptr<AdminServer>> Listen(const std::string& address,
+                                                             AllowedSites allowed);
   ~AdminServer();
   AdminServer(const AdminServer&) = delete;
   AdminServer& operator=(const AdminServer&) = delete;
 
-  // Once. Only GET, HEAD and POST reach the handler. At most 64 connections at a time, each closed
-  // after 10 s without a request.
+  // Once. Requests that pass ReadPageRequest reach the handler, with a body of at most 4 KiB. A
+  // connection is closed after 10 s without a request. Readers can't crowd out a health check: at
+  // most 32 of them get pages without end, and beyond 128 connections a new one replaces the other
+  // connection whose last request is the oldest.
   void Start(Handler handler);
 
   // For what is to run on the server's thread beside it.

@@ -6,7 +6,6 @@
 #include <boost/asio/use_awaitable.hpp>
 #include <boost/json/array.hpp>
 #include <boost/json/parse.hpp>
-#include <boost/json/serialize.hpp>
 #include <cstddef>
 #include <cstdint>
 #include <iterator>
@@ -14,15 +13,15 @@
 #include <utility>
 #include <vector>
 
-#include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
-#include "absl/strings/str_split.h"
+#include "grid/base/escape.h"
 #include "grid/internal/node/call_trace.h"
 #include "grid/internal/node/cluster_service.h"
 #include "tools/common/cluster_status.h"
 #include "tools/common/entry_output.h"
 #include "tools/common/handler_table.h"
+#include "tools/common/json_text.h"
 #include "tools/common/traced_calls.h"
 #include "tools/gridnode/console_page.h"
 
@@ -36,17 +35,18 @@ using std::chrono::seconds;
 constexpr seconds kWatched{2}, kUnwatched{10};
 constexpr size_t kMostNames = 2'000;
 constexpr seconds kPatience{3};  // for the names
+constexpr int kMaxResolving = 8;
 // In one event, of which there may be ten a second; and after how many without a call one is sent anyway, so
 // that a reader who has gone is noticed.
 constexpr size_t kMostCalls = 50;
 constexpr int kQuietRounds = 20;
 
 Page Json(const json::object& object) {
-  return {.content_type = "application/json", .body = json::serialize(object) + "\n"};
+  return {.content_type = "application/json", .body = SerializeJson(object) + "\n"};
 }
 
 Page Failure(int status, const absl::Status& why) {
-  return {.status = status, .body = absl::StrCat(why.message(), "\n")};
+  return {.status = status, .body = internal::Escaped(std::string(why.message())) + "\n"};
 }
 
 // Empty where `value` has no such text.
@@ -54,20 +54,6 @@ std::string TextIn(const json::value& value, const char* key) {
   const json::value* const found =
       value.is_object() ? value.get_object().if_contains(key) : nullptr;
   return found != nullptr && found->is_string() ? std::string(found->get_string()) : "";
-}
-
-uint64_t NumberIn(std::string_view query, std::string_view key) {
-  const absl::string_view text(query.data(), query.size());
-  for (const absl::string_view pair : absl::StrSplit(text, '&')) {
-    const std::pair<absl::string_view, absl::string_view> parts =
-        absl::StrSplit(pair, absl::MaxSplits('=', 1));
-    uint64_t number = 0;
-    if (parts.first == absl::string_view(key.data(), key.size()) &&
-        absl::SimpleAtoi(parts.second, &number)) {
-      return number;
-    }
-  }
-  return 0;
 }
 
 // Empty where there is nothing to tell.
@@ -78,7 +64,7 @@ std::string EventOf(const internal::TracedCalls& ended) {
   for (const std::string& problem : ended.problems) problems.emplace_back(problem);
   const json::object event = {
       {"calls", std::move(calls)}, {"missed", ended.missed}, {"problems", std::move(problems)}};
-  return absl::StrCat("data: ", json::serialize(event), "\n\n");
+  return absl::StrCat("data: ", SerializeJson(event), "\n\n");
 }
 
 asio::awaitable<std::string> NextEvent(std::shared_ptr<internal::CallTrace> trace) {
@@ -131,6 +117,10 @@ Page Console::Cluster() {
     cluster =
         ClusterStatusJson(internal::ReportOf(node_.members(), node_.state()), clock->WallNow());
   }
+  for (const std::string& problem : CertificateProblems(totals_)) {
+    if (!cluster["problems"].is_array()) cluster["problems"].emplace_array();
+    cluster["problems"].get_array().emplace_back(problem);
+  }
   cluster["local"] = node_.name();
   cluster["operable"] = operations_.has_token();
   cluster["seconds"] = seconds_;
@@ -148,8 +138,16 @@ asio::awaitable<Page> Console::Names() {
     Page later{.status = 503, .body = absl::StrCat("not ready: ", ready.message(), "\n")};
     co_return later;
   }
+  if (resolving_ == kMaxResolving) {
+    Page busy{
+        .status = 503,
+        .body = absl::StrCat("too many readers of the names: the limit is ", kMaxResolving, "\n")};
+    co_return busy;
+  }
+  ++resolving_;
   Selector all = Selector::Under(Path::Root());
   absl::StatusOr<Resolution> found = co_await node_.directory().Resolve(std::move(all), kPatience);
+  --resolving_;
   if (!found.ok()) co_return Failure(503, found.status());
   const bool complete = found->complete && found->entries.size() <= kMostNames;
   if (found->entries.size() > kMostNames) {
@@ -158,12 +156,12 @@ asio::awaitable<Page> Console::Names() {
   co_return Json({{"names", EntriesToJson(found->entries)}, {"complete", complete}});
 }
 
-asio::awaitable<Page> Console::Calls(std::string_view query) {
+asio::awaitable<Page> Console::Calls(const PageRequest& request) {
   const internal::TraceQuestion question{
       .of_all = true,
-      .handler = static_cast<uint16_t>(std::min<uint64_t>(NumberIn(query, "handler"), 0xffff)),
-      .only_errors = NumberIn(query, "errors") != 0,
-      .slower_than_us = NumberIn(query, "slower_us"),
+      .handler = static_cast<uint16_t>(std::min<uint64_t>(request.Number("handler"), 0xffff)),
+      .only_errors = request.Number("errors") != 0,
+      .slower_than_us = request.Number("slower_us"),
       .most = kMostCalls};
   auto begun =
       internal::CallTrace::Begin(node_.manager(), question, co_await asio::this_coro::executor);
@@ -184,7 +182,8 @@ asio::awaitable<Page> Console::Operate(const PageRequest& request) {
                       absl::InvalidArgumentError("expected JSON with member, what and argument"));
   }
   const Operation operation{.what = TextIn(asked, "what"), .argument = TextIn(asked, "argument")};
-  Operations::Outcome outcome = operations_.PerformAt(member, operation);
+  Operations::Outcome outcome =
+      operations_.PerformAt(member, operation, "the console at " + request.from);
   const absl::StatusOr<Operated> done = co_await std::move(outcome);
   if (!done.ok())
     co_return Failure(absl::IsInvalidArgument(done.status()) ? 400 : 503, done.status());

@@ -8,7 +8,6 @@
 #include <boost/asio/awaitable.hpp>
 #include <optional>
 #include <string>
-#include <string_view>
 
 #include "grid/base/clock.h"
 #include "grid/internal/node/member_report.h"
@@ -38,8 +37,8 @@ class Console {
   // {"names", "complete"}: as `gridctl names --json`, the first 2,000.
   boost::asio::awaitable<Page> Names();
   // Calls as they end, each as `gridctl trace --json`, in lists of up to 50 and with how many were left out:
-  // events {"calls", "missed", "problems"}. `query`: handler=N, errors=1, slower_us=N.
-  boost::asio::awaitable<Page> Calls(std::string_view query);
+  // events {"calls", "missed", "problems"}. The query: handler=N, errors=1, slower_us=N.
+  boost::asio::awaitable<Page> Calls(const PageRequest& request);
   // Takes {"member", "what", "argument"}, an Operation for that member, and answers in words. 403 without
   // the admin token.
   boost::asio::awaitable<Page> Operate(const PageRequest& request);
@@ -53,7 +52,8 @@ class Console {
   internal::MemberReports done_;  // since those before
   double seconds_ = 0;            // what `done_` covers; 0: nothing yet
   ClusterHistory history_;
-  TimePoint looked_;  // when somebody did
+  TimePoint looked_;   // when somebody did
+  int resolving_ = 0;  // requests for the names that wait for the directory
 };
 
 }  // namespace grid::tools

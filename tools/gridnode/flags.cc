@@ -31,10 +31,13 @@ void AddFlags(CLI::App& app, Flags* flags) {
   app.add_option(
       "--admin-token-file", flags->admin_token_file,
       "file with the token that lets the console and gridctl drain, add and remove members");
+  app.add_option(
+      "--admin-host", flags->admin_hosts,
+      "name under which --admin may be reached, besides addresses and localhost; repeatable");
   app.add_option("--log-level", flags->log_level, "debug, info, warning or error")
       ->transform(CLI::CheckedTransformer(LogLevels(), CLI::ignore_case));
   app.set_config("--config", "", "YAML file with any of these flags; the command line wins");
-  app.config_formatter(std::make_shared<YamlConfig>(app));
+  app.config_formatter(std::make_shared<YamlConfig>(app, &flags->warnings));
   app.allow_config_extras(false);
 }
 
@@ -43,7 +46,12 @@ void AddFlags(CLI::App& app, Flags* flags) {
 ParseResult ReadFlags(int argc, char** argv, Flags* flags) {
   CLI::App app("A node of the mesh that hosts the conformance service.", kProgram);
   AddFlags(app, flags);
-  if (ParseResult parsed = ParseArguments(app, argc, argv); !parsed.go()) return parsed;
+  ParseResult parsed = ParseArguments(app, argc, argv);
+  // They may explain the error; otherwise the caller logs them.
+  if (!parsed.go()) {
+    for (const std::string& warning : flags->warnings) PrintError(kProgram, "warning: " + warning);
+    return parsed;
+  }
   for (const CLI::Option* option : app.get_options()) {
     if (option->count() > 0) flags->given.emplace(option->get_name(), option->results());
   }

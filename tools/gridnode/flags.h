@@ -22,12 +22,14 @@ struct Flags {
   NodeOptions node;  // tidy: internal::Tidy
   std::string admin;
   std::string admin_token_file;
+  std::vector<std::string> admin_hosts;
   LogLevel log_level = LogLevel::kInfo;
   bool compress = false;
   std::string kinds;           // "demo" (demo_kinds.h); empty: none
   std::string realm = "demo";  // of the demonstration kinds
   // What was given of all these, as it was written, by the name of the flag.
   std::map<std::string, std::vector<std::string>> given;
+  std::vector<std::string> warnings;  // about the file of --config
 };
 
 // What is wrong has been said on standard error where the result tells to exit.

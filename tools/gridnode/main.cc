@@ -74,7 +74,8 @@ absl::StatusOr<std::shared_ptr<Authenticator>> AdminTokens(const Flags& flags) {
 // Null without --admin.
 absl::StatusOr<std::unique_ptr<AdminServer>> ListenForAdmins(const Flags& flags, LogSink& log) {
   if (flags.admin.empty()) return nullptr;
-  auto server = AdminServer::Listen(flags.admin);
+  auto server = AdminServer::Listen(
+      flags.admin, {.hosts = flags.admin_hosts, .origins = flags.node.allowed_origins});
   if (!server.ok()) {
     return absl::UnavailableError(absl::StrCat("--admin: ", server.status().message()));
   }
@@ -93,7 +94,9 @@ int Run(int argc, char** argv) {
     return parsed.status();
   }
   const auto log = std::make_shared<LeveledLog>(flags.log_level);
+  for (const std::string& warning : flags.warnings) log->Log(LogLevel::kWarning, warning);
   flags.node.manager.log = log;
+  flags.node.manager.audit_log = std::make_shared<LeveledLog::Audit>(log);
   flags.node.start_timeout = {};  // others may come later
   flags.node.actor_threads = 1;   // what is hosted here never blocks
   flags.node.isolated_actors = true;

@@ -3,8 +3,9 @@
 #include <chrono>
 #include <utility>
 
+#include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
-#include "tools/common/utf8.h"
+#include "handlers/internal/interceptor_chain.h"
 
 namespace grid::tools {
 namespace {
@@ -14,6 +15,17 @@ constexpr std::chrono::seconds kForwarded{60};
 
 Operated Said(std::string text) { return {.said = {std::move(text)}}; }
 Operations::Outcome Refusal(absl::Status why) { co_return why; }
+
+// An unknown operation is refused later.
+CallAction ActionOf(const Operation& operation) {
+  const std::string& what = operation.what;
+  if (what == "drain") return CallAction::kDrain;
+  if (what == "stop") return CallAction::kStop;
+  if (what == "add" || what == "remove") return CallAction::kMembers;
+  if (what == "disconnect") return CallAction::kDisconnect;
+  return what == "log-level" && !operation.argument.empty() ? CallAction::kLogLevel
+                                                            : CallAction::kStatus;
+}
 
 }  // namespace
 
@@ -26,11 +38,13 @@ Operations::Operations(const Node& node, LeveledLog& log, std::shared_ptr<Authen
 absl::Status Operations::Serve(Reloader& reloader) const {
   absl::Status status = kOperate.Register(
       node_.manager(), [this](const Operation& operation, RequestContext& context) {
-        return Answer(operation, context.caller());
+        return Answer(operation, context);
       });
   status.Update(
       kReload.Register(node_.manager(), [&reloader](const NoPayload&, RequestContext& context) {
-        return reloader.Reload("reload by " + Printable(context.caller().host));
+        return internal::Intercepted(context, CallAction::kReload, "", [&] {
+          return reloader.Reload("reload by " + context.caller().host);
+        });
       }));
   return status;
 }
@@ -43,34 +57,42 @@ absl::Status Operations::CheckToken(std::string_view token) const {
   return absl::PermissionDeniedError("wrong admin token for " + node_.name());
 }
 
-Operations::Outcome Operations::Answer(const Operation& operation, const Caller& caller) const {
-  if (caller.is_client && operation.what != "log-level") {
-    if (absl::Status allowed = CheckToken(operation.token); !allowed.ok()) return Refusal(allowed);
-  }
-  return Perform(operation, caller.host);
+Operations::Outcome Operations::Answer(const Operation& operation,
+                                       const RequestContext& context) const {
+  const auto report =
+      internal::InterceptInHandler(context, ActionOf(operation), operation.argument);
+  if (!report.ok()) co_return report.status();
+  const bool needs_token = !context.caller().IsMemberOrOperator() && operation.what != "log-level";
+  const absl::Status allowed = needs_token ? CheckToken(operation.token) : absl::OkStatus();
+  Outcome outcome = allowed.ok() ? Perform(operation) : Refusal(allowed);
+  absl::StatusOr<Operated> done = co_await std::move(outcome);
+  report->Send(done.status());
+  co_return done;
 }
 
-Operations::Outcome Operations::PerformAt(std::string member, Operation operation) const {
+// The audit log has only operations that arrive over a connection, and another member knows only this
+// node as their caller.
+Operations::Outcome Operations::PerformAt(std::string member, Operation operation,
+                                          std::string who) const {
   const Connection other = node_.manager().Connection(member);
   Outcome outcome = member == node_.name()
-                        ? Perform(operation, "the console")
+                        ? Perform(operation)
                         : kOperate.Call(other, operation, {.timeout = kForwarded});
-  co_return co_await std::move(outcome);
-}
-
-Operations::Outcome Operations::Perform(const Operation& operation, std::string who) const {
-  absl::StatusOr<Operated> done = co_await Choose(operation);
-  const bool only_asked = operation.what == "log-level" && operation.argument.empty();
-  if (done.ok() && !only_asked) {
-    log_.Record(LogLevel::kInfo,
-                Printable(absl::StrCat("asked by ", who, ": ", done->said.front())));
+  absl::StatusOr<Operated> done = co_await std::move(outcome);
+  if (ActionOf(operation) != CallAction::kStatus) {
+    const char* const space = operation.argument.empty() ? "" : " ";
+    log_.Record(
+        LogLevel::kInfo,
+        absl::StrCat(operation.what, space, operation.argument, " at ", member, ", requested by ",
+                     who, done.ok() ? ": done" : ": failed: ", done.status().message()));
   }
   co_return done;
 }
 
-Operations::Outcome Operations::Choose(const Operation& operation) const {
+Operations::Outcome Operations::Perform(const Operation& operation) const {
   const std::string& what = operation.what;
   if (what == "log-level") return SetLogLevel(operation.argument);
+  if (what == "disconnect") return Disconnect(operation.argument);
   if (!has_cluster_) {
     return Refusal(
         absl::FailedPreconditionError("--directory none: there are no members or actors"));
@@ -78,8 +100,8 @@ Operations::Outcome Operations::Choose(const Operation& operation) const {
   if (what == "drain") return Drain();
   if (what == "stop") return Stop(operation.argument);
   if (what == "add" || what == "remove") return List(operation.argument, what == "add");
-  return Refusal(
-      absl::InvalidArgumentError("operations are log-level, drain, stop, add and remove"));
+  return Refusal(absl::InvalidArgumentError(
+      "operations are log-level, disconnect, drain, stop, add and remove"));
 }
 
 Operations::Outcome Operations::SetLogLevel(const std::string& level) const {
@@ -89,6 +111,15 @@ Operations::Outcome Operations::SetLogLevel(const std::string& level) const {
       co_return Said("log level " + name);
   }
   co_return absl::InvalidArgumentError("levels are debug, info, warning and error");
+}
+
+Operations::Outcome Operations::Disconnect(const std::string& connection) const {
+  uint64_t number = 0;
+  if (!absl::SimpleAtoi(connection, &number)) {
+    co_return absl::InvalidArgumentError("expected the number of a connection");
+  }
+  if (absl::Status closed = node_.manager().Disconnect(number); !closed.ok()) co_return closed;
+  co_return Said(absl::StrCat("connection ", number, " closed"));
 }
 
 Operations::Outcome Operations::Drain() const {

@@ -1,5 +1,4 @@
-// Operations: carries out what operators ask of this node (tools/common/operation.h), and logs who has
-// changed what. Any thread.
+// Operations: carries out what operators ask of this node (tools/common/operation.h). Any thread.
 #ifndef GRID_TOOLS_GRIDNODE_OPERATIONS_H_
 #define GRID_TOOLS_GRIDNODE_OPERATIONS_H_
 
@@ -30,14 +29,14 @@ class Operations {
   bool has_token() const { return tokens_ != nullptr; }
   // kPermissionDenied unless it is an admin token.
   absl::Status CheckToken(std::string_view token) const;
-  // At this node or at another member. The caller has checked the token.
-  Outcome PerformAt(std::string member, Operation operation) const;
+  // At this node or at another member. The caller has checked the token. `who`: for the log.
+  Outcome PerformAt(std::string member, Operation operation, std::string who) const;
 
  private:
-  Outcome Answer(const Operation& operation, const Caller& caller) const;
-  Outcome Perform(const Operation& operation, std::string who) const;
-  Outcome Choose(const Operation& operation) const;
+  Outcome Answer(const Operation& operation, const RequestContext& context) const;
+  Outcome Perform(const Operation& operation) const;
   Outcome SetLogLevel(const std::string& level) const;
+  Outcome Disconnect(const std::string& connection) const;
   Outcome Drain() const;
   Outcome Stop(const std::string& actor) const;
   Outcome List(const std::string& member, bool listed) const;

@@ -1,6 +1,7 @@
 #include "tools/gridnode/reload.h"
 
 #include <algorithm>
+#include <filesystem>
 #include <iterator>
 #include <set>
 #include <string>
@@ -23,6 +24,16 @@ std::set<std::string> PeersOf(const Flags& flags) {
   return peers;
 }
 
+// Opening a pipe could block for ever, and with it the handling of signals.
+absl::Status CheckConfigIsFile(const Flags& flags) {
+  const auto config = flags.given.find("--config");
+  if (config == flags.given.end()) return absl::OkStatus();
+  const std::string& path = config->second.back();
+  std::error_code ignored;
+  if (!std::filesystem::is_other(path, ignored)) return absl::OkStatus();
+  return absl::InvalidArgumentError(absl::StrCat("--config: ", path, " is not a regular file"));
+}
+
 }  // namespace
 
 Reloader::Reloader(int argc, char** argv, Flags flags, Node& node, LeveledLog& log)
@@ -37,7 +48,11 @@ Reloader::Reloader(int argc, char** argv, Flags flags, Node& node, LeveledLog& l
 absl::StatusOr<Operated> Reloader::Reload(const std::string& cause) {
   std::lock_guard lock(mutex_);
   Flags fresh;
-  if (const ParseResult parsed = ReadFlags(argc_, argv_, &fresh); !parsed.go()) {
+  const absl::Status readable = CheckConfigIsFile(flags_);
+  const ParseResult parsed = readable.ok()
+                                 ? ReadFlags(argc_, argv_, &fresh)
+                                 : ParseResult::Refuse(kProgram, std::string(readable.message()));
+  if (!parsed.go()) {
     log_.Log(
         LogLevel::kWarning,
         cause +
@@ -46,6 +61,8 @@ absl::StatusOr<Operated> Reloader::Reload(const std::string& cause) {
   }
   log_.SetLevel(fresh.log_level);
   std::vector<Remark> remarks;
+  for (const std::string& warning : fresh.warnings)
+    remarks.push_back({LogLevel::kWarning, warning});
   ApplyPeers(fresh, &remarks);
   TellWhatWaits(fresh, &remarks);
   remarks.push_back({LogLevel::kInfo, "settings reloaded"});

@@ -2,14 +2,16 @@
 
 #include <yaml-cpp/yaml.h>
 
-#include <iterator>
+#include <algorithm>
 #include <map>
-#include <set>
+#include <utility>
 
 #include "absl/strings/ascii.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_replace.h"
+#include "absl/strings/str_split.h"
 #include "tools/common/suggestion.h"
+#include "tools/common/yaml_scan.h"
 #include "tools/common/yaml_text.h"
 
 namespace grid::tools {
@@ -33,83 +35,124 @@ std::vector<std::string> NamesOf(const Flags& flags) {
   return names;
 }
 
+// Faults after the first document are tolerated for the sake of files of version 1. These security
+// settings are newer, so a fault in one of them stops the node rather than leave it open.
+bool MentionsNewerSecurity(const std::string& text) {
+  const std::string lower = absl::AsciiStrToLower(absl::StrReplaceAll(text, {{"_", "-"}}));
+  for (const absl::string_view line : absl::StrSplit(lower, '\n')) {
+    for (const char* stem : {"mutual", "access-", "-rules", "jwt-", "client-tok", "operator-tok"}) {
+      if (line.find(stem) < line.find('#')) return true;
+    }
+  }
+  return false;
+}
+
 // Reads one file; the first error ends it.
 class Reader {
  public:
-  Reader(const YamlFile& file, Flags flags) : file_(file), flags_(std::move(flags)) {}
+  Reader(YamlFile& file, Flags flags) : file_(file), flags_(std::move(flags)) {}
 
-  std::vector<CLI::ConfigItem> Read() {
+  absl::StatusOr<std::vector<CLI::ConfigItem>> Read() {
     const absl::StatusOr<std::vector<YAML::Node>> documents = file_.Parse();
-    if (!documents.ok()) Fail(documents.status());
-    std::vector<CLI::ConfigItem> items;
-    for (const YAML::Node& root : *documents) {
-      if (!root.IsMap()) Fail(file_.Wrong(root, "not a map of flags to values"));
-      for (const auto& entry : root) {
-        CLI::ConfigItem item;
-        item.name = KeyOf(entry.first);
-        const YAML::Node& value = entry.second;
-        const bool empty = value.IsNull() || (value.IsSequence() && value.size() == 0);
-        if (empty && IsList(item.name)) continue;
-        AddValues(item.name, entry.first, value, &item.inputs);
-        items.push_back(std::move(item));
-      }
+    if (!documents.ok()) return documents.status();
+    if (MentionsNewerSecurity(file_.skipped())) {
+      return absl::InvalidArgumentError(
+          absl::StrCat(file_.warnings().back(), ", but it has a security setting"));
     }
-    return items;
+    for (const YAML::Node& root : *documents) {
+      if (absl::Status read = ReadDocument(root); !read.ok()) return read;
+    }
+    return std::move(items_);
   }
 
  private:
-  [[noreturn]] static void Fail(const absl::Status& why) {
-    throw CLI::ConversionError("--config: " + std::string(why.message()));
+  absl::Status ReadDocument(const YAML::Node& root) {
+    if (!root.IsMap()) {
+      return file_.Tolerate(root, file_.Wrong(root, "not a map of flags to values"),
+                            "this document");
+    }
+    for (const auto& entry : root) {
+      absl::Status added = Add(entry.first, entry.second);
+      if (!MentionsNewerSecurity(entry.first.Scalar()))
+        added = file_.Tolerate(root, added, "this key");
+      if (!added.ok()) return added;
+    }
+    return absl::OkStatus();
   }
 
-  bool IsList(const std::string& key) const { return flags_.at(key)->get_items_expected_max() > 1; }
+  absl::Status Add(const YAML::Node& at, const YAML::Node& value) {
+    const absl::StatusOr<std::string> key = KeyOf(at);
+    if (!key.ok()) return key.status();
+    const bool is_list = flags_.at(*key)->get_items_expected_max() > 1;
+    if (is_list && (value.IsNull() || (value.IsSequence() && value.size() == 0))) {
+      return absl::OkStatus();
+    }
+    const absl::StatusOr<std::vector<std::string>> values = ValuesOf(*key, at, value);
+    if (!values.ok()) return values.status();
+    auto item = std::find_if(items_.begin(), items_.end(),
+                             [&](const CLI::ConfigItem& one) { return one.name == *key; });
+    if (item == items_.end()) {
+      item = items_.insert(item, CLI::ConfigItem());
+      item->name = *key;
+    } else {
+      file_.Warn(at, absl::StrCat(*key, " is listed twice; ",
+                                  is_list ? "all its values count" : "the first value counts"));
+      if (!is_list) return absl::OkStatus();
+    }
+    item->inputs.insert(item->inputs.end(), values->begin(), values->end());
+    return absl::OkStatus();
+  }
 
-  std::string KeyOf(const YAML::Node& node) {
-    if (!node.IsScalar()) Fail(file_.Wrong(node, "not the name of a flag"));
+  absl::StatusOr<std::string> KeyOf(const YAML::Node& node) const {
+    if (!node.IsScalar()) return file_.Wrong(node, "not the name of a flag");
     std::string key =
         absl::AsciiStrToLower(absl::StrReplaceAll(node.Scalar(), {{"_", "-"}, {" ", "-"}}));
     key.erase(0, key.find_first_not_of('-'));
-    if (!flags_.contains(key)) {
-      Fail(file_.Wrong(node,
-                       node.Scalar() + ": unknown" + DidYouMean(NearestTo(key, NamesOf(flags_)))));
-    }
-    if (!read_.insert(key).second && !IsList(key))
-      Fail(file_.Wrong(node, key + " is listed twice"));
-    return key;
+    if (flags_.contains(key)) return key;
+    return file_.Wrong(node,
+                       node.Scalar() + ": unknown" + DidYouMean(NearestTo(key, NamesOf(flags_))));
   }
 
   // An error is at the key: a value that is missing has no place.
-  void AddValues(const std::string& key, const YAML::Node& at, const YAML::Node& value,
-                 std::vector<std::string>* values) const {
-    if (value.IsSequence()) {
-      for (const YAML::Node& entry : value) {
-        if (!entry.IsScalar()) Fail(file_.Wrong(at, key + ": not a list of values"));
-        AddValue(key, entry, values);
-      }
-    } else if (value.IsScalar()) {
-      AddValue(key, value, values);
-    } else {
-      Fail(file_.Wrong(at, key + ": neither a value nor a list of values"));
+  absl::StatusOr<std::vector<std::string>> ValuesOf(const std::string& key, const YAML::Node& at,
+                                                    const YAML::Node& value) {
+    if (!value.IsSequence() && !value.IsScalar()) {
+      return file_.Wrong(at, key + ": neither a value nor a list of values");
     }
+    std::vector<std::string> values;
+    for (size_t i = 0; i < (value.IsScalar() ? 1 : value.size()); ++i) {
+      const YAML::Node entry = value.IsScalar() ? value : value[i];
+      if (!entry.IsScalar()) return file_.Wrong(at, key + ": not a list of values");
+      values.push_back(entry.Scalar());
+      if (!BeginsWithOddQuote(entry.Scalar())) continue;
+      // Any text is valid for these, so a file of version 1 may have started with such a one.
+      if (key != "zone" && key != "etcd-prefix") return file_.Wrong(entry, key + ": not in quotes");
+      file_.Warn(entry, key + ": the quotes are part of the value");
+    }
+    return values;
   }
 
-  void AddValue(const std::string& key, const YAML::Node& value,
-                std::vector<std::string>* values) const {
-    if (BeginsWithOddQuote(value.Scalar())) Fail(file_.Wrong(value, key + ": not in quotes"));
-    values->push_back(value.Scalar());
-  }
-
-  const YamlFile& file_;
+  YamlFile& file_;
   const Flags flags_;
-  std::set<std::string> read_;
+  std::vector<CLI::ConfigItem> items_;
 };
 
 }  // namespace
 
 std::vector<CLI::ConfigItem> YamlConfig::from_config(std::istream& input) const {
-  const std::string text(std::istreambuf_iterator<char>(input), {});
-  const YamlFile file(app_.get_config_ptr()->as<std::string>(), text);
-  return Reader(file, FlagsOf(app_)).Read();
+  std::string text(kMaxYamlBytes + 1, '\0');
+  input.read(text.data(), static_cast<std::streamsize>(text.size()));
+  text.resize(static_cast<size_t>(input.gcount()));
+  const auto path = app_.get_config_ptr()->as<std::string>();
+  if (text.size() > kMaxYamlBytes) {
+    throw CLI::ConversionError(
+        absl::StrCat("--config: ", path, " has more than ", kMaxYamlBytes, " bytes"));
+  }
+  YamlFile file(path, text);
+  absl::StatusOr<std::vector<CLI::ConfigItem>> items = Reader(file, FlagsOf(app_)).Read();
+  *warnings_ = file.warnings();
+  if (!items.ok()) throw CLI::ConversionError("--config: " + std::string(items.status().message()));
+  return *std::move(items);
 }
 
 }  // namespace grid::tools

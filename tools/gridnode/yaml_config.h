@@ -17,18 +17,20 @@ namespace grid::tools {
 
 class YamlConfig final : public CLI::Config {
  public:
-  // `app` has the flags, and must outlive this.
-  explicit YamlConfig(const CLI::App& app) : app_(app) {}
+  // `app` has the flags. It and `warnings` must outlive this.
+  YamlConfig(const CLI::App& app, std::vector<std::string>* warnings)
+      : app_(app), warnings_(warnings) {}
 
   // Not offered: gives nothing.
   std::string to_config(const CLI::App*, bool, bool, std::string) const override { return {}; }
-  // Throws CLI::ConversionError, naming file, line and key, for what is no flag, twice there that
-  // may be given once, or neither a value nor a list of values. Keys may have _ for -, and
-  // capitals.
+  // Throws CLI::ConversionError, naming file, line and key, for what is no flag, or neither a value
+  // nor a list of values. Keys may have _ for -, and capitals. A repeated key gives a warning: a list
+  // keeps all its values, and any other flag its first one.
   std::vector<CLI::ConfigItem> from_config(std::istream& input) const override;
 
  private:
   const CLI::App& app_;
+  std::vector<std::string>* const warnings_;
 };
 
 }  // namespace grid::tools

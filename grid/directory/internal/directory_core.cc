@@ -16,7 +16,7 @@ constexpr uint32_t kQuietFailures = 4;
 // Zeroes mean shares of the lease.
 DirectoryOptions WithDefaults(DirectoryOptions options) {
   if (options.clock == nullptr) options.clock = RealClock();
-  if (options.log == nullptr) options.log = DefaultLog();
+  options.log = internal::GuardedLog(options.log);
   if (options.margin.count() == 0) options.margin = options.lease / 3;
   if (options.renew.count() == 0) options.renew = options.lease / 5;
   if (options.seed == 0) {

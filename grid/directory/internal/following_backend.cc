@@ -7,6 +7,7 @@
 #include "absl/strings/match.h"
 #include "grid/directory/internal/election.h"
 #include "grid/directory/internal/registry_host.h"
+#include "handlers/internal/status_in.h"
 
 namespace grid::internal {
 namespace {
@@ -18,12 +19,6 @@ constexpr std::chrono::milliseconds kSlowProbes{500};
 constexpr std::chrono::seconds kProbeTimeout{2};
 
 absl::Status Moved() { return absl::UnavailableError("the directory leader has changed"); }
-
-const absl::Status& StatusIn(const absl::Status& status) { return status; }
-template <typename T>
-const absl::Status& StatusIn(const absl::StatusOr<T>& result) {
-  return result.status();
-}
 
 }  // namespace
 

@@ -10,6 +10,7 @@
 
 #include "absl/base/thread_annotations.h"
 #include "absl/strings/str_cat.h"
+#include "handlers/internal/interceptor_chain.h"
 #include "serialization/bytes.h"
 
 namespace grid::internal {
@@ -27,7 +28,8 @@ class TopicListener final : public std::enable_shared_from_this<TopicListener> {
  public:
   using Out = TypedStream<HeardMessage, NoPayload>;
 
-  explicit TopicListener(Out stream) : stream_(std::move(stream)) {}
+  TopicListener(Out stream, OutcomeReport report)
+      : stream_(std::move(stream)), report_(std::move(report)) {}
 
   void Begin(ActorSystem& system, const Name& name, RequestContext& context) {
     context.OnCancel([self = shared_from_this()] { self->End(absl::CancelledError("cancelled")); });
@@ -50,6 +52,7 @@ class TopicListener final : public std::enable_shared_from_this<TopicListener> {
       subscriber = std::exchange(subscriber_, std::nullopt);
       waiting_.clear();
     }
+    report_.Send(why);
     stream_.Finish(why);
     if (subscriber.has_value()) subscriber->Stop(StopMode::kKill, asio::detached);
   }
@@ -132,6 +135,7 @@ class TopicListener final : public std::enable_shared_from_this<TopicListener> {
   }
 
   Out stream_;
+  const OutcomeReport report_;
   std::mutex mutex_;
   std::optional<ActorHandle> subscriber_ ABSL_GUARDED_BY(mutex_);
   std::deque<HeardMessage> waiting_ ABSL_GUARDED_BY(mutex_);
@@ -183,7 +187,9 @@ absl::Status ServeCluster(Registrar& registrar, std::weak_ptr<ClusterMembership>
         const absl::StatusOr<Name> name =
             Name::Parse(absl::StrCat(topic.path, "/heard-", ++*number));
         if (!name.ok()) return stream.Finish(name.status());
-        std::make_shared<TopicListener>(std::move(stream))->Begin(*system, *name, context);
+        const auto report = InterceptInHandler(context, CallAction::kSubscribe, topic.path);
+        if (!report.ok()) return stream.Finish(report.status());
+        std::make_shared<TopicListener>(std::move(stream), *report)->Begin(*system, *name, context);
       }));
   return status;
 }

@@ -8,6 +8,7 @@
 #include "absl/strings/str_cat.h"
 #include "grid/base/host_url.h"
 #include "grid/internal/node/manager_options.h"
+#include "handlers/internal/interceptor_chain.h"
 
 namespace grid::internal {
 namespace {
@@ -106,9 +107,16 @@ absl::Status Discovery::Start(std::function<void(const ClusterLists&)> changed) 
   return kDescribe.Register(
       manager_,
       [gate = gate_, weak = weak_from_this()](
-          const DescribeRequest& request) -> asio::awaitable<absl::StatusOr<Description>> {
-        co_return co_await Initiate<const asio::use_awaitable_t<>, absl::StatusOr<Description>>(
-            asio::use_awaitable, &Discovery::StartDescribe, gate, weak, request);
+          const DescribeRequest& request,
+          RequestContext& context) -> asio::awaitable<absl::StatusOr<Description>> {
+        const CallAction action = request.join.empty() ? CallAction::kDiscover : CallAction::kJoin;
+        const auto report = InterceptInHandler(context, action, request.join);
+        if (!report.ok()) co_return report.status();
+        absl::StatusOr<Description> description =
+            co_await Initiate<const asio::use_awaitable_t<>, absl::StatusOr<Description>>(
+                asio::use_awaitable, &Discovery::StartDescribe, gate, weak, request);
+        report->Send(description.status());
+        co_return description;
       },
       {.run_on = RunOn::kIoThread, .priority = Priority::kControl});
 }

@@ -7,10 +7,10 @@
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_replace.h"
-#include "grid/authenticator.h"
 #include "grid/base/host_url.h"
 #include "grid/base/read_file.h"
 #include "grid/directory/internal/election.h"
+#include "grid/internal/node/access_options.h"
 #include "grid/internal/node/dns_seeds.h"
 #include "serialization/zstd_codec.h"
 
@@ -96,7 +96,8 @@ namespace internal {
 
 const char* DefaultScheme(const NodeOptions& options) {
   const bool only_dials = options.client || options.local.empty();
-  const bool tls = !options.tls_cert.empty() || (only_dials && !options.tls_ca.empty()) ||
+  const bool tls = !options.tls_cert.empty() || !options.manager.tls.certificate_file.empty() ||
+                   (only_dials && !options.tls_ca.empty()) ||
                    absl::StartsWithIgnoreCase(options.local, "https://");
   return tls ? "https" : "http";
 }
@@ -194,13 +195,9 @@ absl::StatusOr<ManagerOptions> MakeManagerOptions(const NodeOptions& options) {
   if (options.route != defaults.route) made.route = options.route;
   if (options.io_threads != defaults.io_threads) made.io_threads = options.io_threads;
   if (options.workers != defaults.workers) made.worker_threads = options.workers;
-  if (!options.token_file.empty()) {
-    auto tokens = MakeFileAuthenticator({options.token_file, made.clock, made.log});
-    if (!tokens.ok()) return In("NodeOptions::token_file", tokens.status());
-    made.authenticator = *std::move(tokens);
-  }
   absl::Status status = ReadDictionaries(options, &made.dictionaries);
   status.Update(SetCertificates(options, &made.tls));
+  status.Update(SetAccessOptions(options, &made));
   status.Update(SwitchOff(options.without, &made.extensions));
   if (!status.ok()) return status;
   if (options.client && !made.extensions.client) {
@@ -221,6 +218,9 @@ absl::Status InNodeOptions(const absl::Status& status) {
                            {"EtcdOptions::key_file", "NodeOptions::etcd_key"},
                            {"EtcdOptions::ca_file", "NodeOptions::etcd_ca"},
                            {"EtcdOptions::key_passphrase", "NodeOptions::etcd_key_passphrase_file"},
+                           {"ManagerOptions::allowed_origins", "NodeOptions::allowed_origins"},
+                           {"ManagerOptions::client_authenticator and operator_authenticator",
+                            "NodeOptions::client_token_file and NodeOptions::operator_token_file"},
                            {"ManagerOptions::local", "NodeOptions::local"},
                            {"ManagerOptions::route", "NodeOptions::route"},
                            {"ManagerOptions::io_threads", "NodeOptions::io_threads"},

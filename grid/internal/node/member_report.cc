@@ -110,7 +110,8 @@ HandlerStats FromReport(ReportedHandler reported) {
 
 MemberReport ReportOf(const Manager& manager, const ActorSystem* actors) {
   const ManagerStats stats = manager.Stats();
-  MemberReport report{.member = manager.local(), .version = kRelease};
+  MemberReport report{
+      .member = manager.local(), .version = kRelease, .certificate_days = stats.certificate_days};
   for (const HandlerStats& of : stats.served) report.served.push_back(ToReport(of));
   for (const HandlerStats& of : stats.called) report.called.push_back(ToReport(of));
   for (const auto& [host, link] : stats.peers) {

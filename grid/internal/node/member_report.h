@@ -11,6 +11,7 @@
 #include <map>
 #include <memory>
 #include <mutex>
+#include <optional>
 #include <string>
 #include <utility>
 #include <vector>
@@ -71,8 +72,9 @@ struct MemberReport {
   std::string version = {};
   std::map<std::string, uint64_t> waiting_by_name = {};  // as in ActorStats
   DirectoryReport directory = {};
+  std::optional<double> certificate_days = {};  // as in ManagerStats
   MSGPACK_DEFINE_MAP(member, error, served, called, links, kinds, version, waiting_by_name,
-                     directory);
+                     directory, certificate_days);
 };
 
 struct ReportsQuestion {

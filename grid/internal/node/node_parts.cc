@@ -8,15 +8,10 @@
 #include "grid/directory/internal/election_rounds.h"
 #include "grid/internal/node/cluster_service.h"
 #include "grid/internal/node/discovery.h"
+#include "handlers/internal/status_in.h"
 
 namespace grid::internal {
 namespace {
-
-absl::Status StatusOfStep(const absl::Status& status) { return status; }
-template <typename T>
-absl::Status StatusOfStep(const absl::StatusOr<T>& result) {
-  return result.status();
-}
 
 std::vector<std::string> LiveMembers(const Membership* membership) {
   std::vector<std::string> names;
@@ -219,7 +214,7 @@ absl::Status NodeParts::Leave(Wait wait) const {
   const auto step = [&](auto begin, Duration limit) -> std::optional<absl::Status> {
     const auto ended = std::make_shared<std::promise<absl::Status>>();
     std::future<absl::Status> result = ended->get_future();
-    begin([ended](const auto& outcome) { ended->set_value(StatusOfStep(outcome)); });
+    begin([ended](const auto& outcome) { ended->set_value(StatusIn(outcome)); });
     return wait(result, limit) ? std::optional(result.get()) : std::nullopt;
   };
   const bool member = !options_.client;

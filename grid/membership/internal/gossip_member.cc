@@ -5,6 +5,7 @@
 #include "absl/strings/str_cat.h"
 #include "grid/base/host_url.h"
 #include "handlers/delivery.h"
+#include "handlers/internal/interceptor_chain.h"
 
 namespace grid::internal {
 namespace {
@@ -70,15 +71,17 @@ absl::Status GossipMember::Serve(Registrar& registrar) {
                                 RequestContext& context) -> absl::Status {
         const auto self = weak.lock();
         if (self == nullptr) return Ended();
-        if (context.caller().is_client) {
-          return absl::PermissionDeniedError("a client can't add or remove members");
-        }
-        const absl::StatusOr<std::string> host = HostName(message.member);
-        if (!host.ok()) return host.status();
-        const absl::Status listed = self->host_->Use(
-            [&](Gossip& gossip) { return gossip.roster().List(*host, message.listed).status(); });
-        self->PostUpdate();
-        return listed;
+        return Intercepted(context, CallAction::kMembers, message.member, [&] {
+          if (!context.caller().IsMemberOrOperator()) {
+            return absl::PermissionDeniedError("a client can't add or remove members");
+          }
+          const absl::StatusOr<std::string> host = HostName(message.member);
+          if (!host.ok()) return host.status();
+          absl::Status listed = self->host_->Use(
+              [&](Gossip& gossip) { return gossip.roster().List(*host, message.listed).status(); });
+          self->PostUpdate();
+          return listed;
+        });
       },
       quick));
   return status;

@@ -68,6 +68,15 @@ class FileAuthenticatorTest : public ::testing::Test {
   const std::shared_ptr<testing::CaptureLog> log_ = std::make_shared<testing::CaptureLog>(clock_);
 };
 
+TEST_F(FileAuthenticatorTest, ATokenThatLooksLikeACommentIsLogged) {
+  const testing::TempFile file("new\n# retired\n#old\n");
+  const auto tokens = MakeFileAuthenticator({file.path(), clock_, log_}).value();
+  EXPECT_TRUE(tokens->CheckToken("#old", kRemote).ok());
+  EXPECT_EQ(log_->Count(":3: this line is a valid token", LogLevel::kWarning), 1u);
+  EXPECT_EQ(log_->lines().size(), 1u);
+  EXPECT_EQ(log_->Count("#old"), 0u);
+}
+
 TEST_F(FileAuthenticatorTest, LinesAreTokens) {
   const auto tokens = Open();
   EXPECT_EQ(Shown(*tokens), "first");

@@ -65,7 +65,7 @@ TEST(BenchComparison, PictureKeepsTextAsText) {
   ASSERT_TRUE(result.ok());
   const auto picture = ComparisonPicture({*result});
   ASSERT_TRUE(picture.ok());
-  EXPECT_THAT(*picture, HasSubstr("&lt;b&gt;&amp; </text>"));
+  EXPECT_THAT(*picture, HasSubstr("&lt;b&gt;&amp;\\n</text>"));
   EXPECT_THAT(*picture, HasSubstr(">10 µs</text>"));
   EXPECT_THAT(*picture, HasSubstr(">100 µs</text>"));
   EXPECT_THAT(*picture, Not(HasSubstr("nan")));

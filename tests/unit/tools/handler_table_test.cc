@@ -89,7 +89,7 @@ TEST(HandlerTableTest, AMemberThatDidNotTellBefore_HasNoRatesYet) {
 
 TEST(HandlerTableTest, WhatOthersWriteIsText) {
   const MemberReports report{.members = {{.member = "b\n", .error = "no\x1b[2J"}}};
-  EXPECT_THAT(CallsText(report, {}, {}), EndsWith("\n\"b\\x0a\": no [2J\n"));
+  EXPECT_THAT(CallsText(report, {}, {}), EndsWith("\n\"b\\x0a\": no\\x1b[2J\n"));
 }
 
 TEST(HandlerTableTest, Json) {

@@ -73,10 +73,29 @@ TEST(PatrolFileTest, ErrorsNameFileLineAndField) {
   EXPECT_EQ(ErrorOf("- kind: a/b\n  count: 1\n  number: 2\n"),
             "f.yaml:3: number: unknown key; expected kind, count, placement or parameters");
   EXPECT_TRUE(ErrorOf("- kind: a/b\n  cuont: 1\n").ends_with("; did you mean count?"));
-  EXPECT_EQ(ErrorOf(good + "  kind: a/c\n  count: 2\n"), "f.yaml:3: kind is listed twice");
-  EXPECT_EQ(ErrorOf(good + "  parameters: {a: 1, a: 2}\n"), "f.yaml:3: a is listed twice");
   EXPECT_EQ(ErrorOf(good + good), "f.yaml:3: kind: a/b is listed twice");
   EXPECT_TRUE(ErrorOf("- kind: [\n").starts_with("f.yaml:2: ")) << ErrorOf("- kind: [\n");
+}
+
+TEST(PatrolFileTest, FilesOfVersion1KeepTheirMeaning_WithWarnings) {
+  std::vector<std::string> warnings;
+  const auto entries = ParsePatrolFile("f.yaml",
+                                       "[{kind: a/b, count: 1,\n"
+                                       "  count: 2, parameters: {x: 1, x: 2}}],\n"
+                                       "---\n"
+                                       "- {kind: a/b, count: 3}\n"
+                                       "- {kind: a/c, count: 4}\n",
+                                       &warnings);
+  ASSERT_TRUE(entries.ok()) << entries.status();
+  ASSERT_EQ(entries->size(), 2u);
+  EXPECT_EQ(entries->at(0).count, 2u);
+  EXPECT_EQ(entries->at(0).parameters.at("x"), "2");
+  EXPECT_EQ(entries->at(1).count, 4u);
+  EXPECT_EQ(warnings, (std::vector<std::string>{
+                          "f.yaml:2: stray \",\"; the text up to the next --- is ignored",
+                          "f.yaml:2: count is listed twice; the last value counts",
+                          "f.yaml:2: x is listed twice; the last value counts",
+                          "f.yaml:4: kind: a/b is listed twice (this entry is ignored)"}));
 }
 
 TEST(PatrolFileTest, KindsHaveALimit) {

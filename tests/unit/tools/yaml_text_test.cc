@@ -2,11 +2,14 @@
 
 #include <gtest/gtest.h>
 
+#include "absl/strings/str_cat.h"
+#include "tools/common/yaml_scan.h"
+
 namespace grid::tools {
 namespace {
 
 std::string Why(const std::string& text, const std::string& what = "wrong") {
-  const YamlFile file("f.yaml", text);
+  YamlFile file("f.yaml", text);
   const auto documents = file.Parse();
   return std::string(
       (documents.ok() ? file.Wrong(documents->at(0), what) : documents.status()).message());
@@ -29,6 +32,40 @@ TEST(YamlText, WhatEditorsSaveIsTheSame) {
     EXPECT_EQ(root["a"].as<int>(), 1);
     EXPECT_EQ(root["b"].as<int>(), 2);
   }
+}
+
+TEST(YamlText, WhatFollowsTheFirstDocumentAndIsNoYaml_IsSkippedWithAWarning) {
+  const std::string utf16(
+      "\xFF\xFE{\0a\0:\0 \0"
+      "1\0}\0\n\0,\0",
+      18);
+  for (const auto& [text, documents] : {std::pair<std::string, size_t>("{a: 1}\n,", 1),
+                                        {"\xEF\xBB\xBF{a: 1, \u00e4: 2}\n,\n{a: 2},\n", 1},
+                                        {utf16, 1},
+                                        {"{a: 1}\n, x\n---\nb: 2\n", 2},
+                                        {"{a: 1}\n--- [\n", 1},
+                                        {"a: 1\n--- b: c: d\n---\nb: 2\n", 2}}) {
+    YamlFile file("f.yaml", text);
+    const auto read = file.Parse();
+    ASSERT_TRUE(read.ok()) << text << read.status();
+    EXPECT_EQ(read->size(), documents) << text;
+    EXPECT_EQ(read->front()["a"].as<int>(), 1);
+    ASSERT_EQ(file.warnings().size(), 1u) << text;
+    EXPECT_TRUE(file.warnings()[0].starts_with(text.ends_with("[\n") ? "f.yaml:3: " : "f.yaml:2: "))
+        << file.warnings()[0];
+  }
+}
+
+TEST(YamlText, SizeDepthAndAliasesHaveLimits) {
+  EXPECT_EQ(Why(std::string(kMaxYamlBytes + 1, '#')),
+            "f.yaml:1: the file has more than 1048576 bytes");
+  EXPECT_EQ(Why(std::string(33, '[') + std::string(33, ']')),
+            "f.yaml:1: nested too deeply: the limit is 32");
+  EXPECT_EQ(Why(std::string(kMaxYamlBytes, '[')), "f.yaml:1: too many values: the limit is 50000");
+  std::string doubling = "- &0 [x, x]\n";
+  for (int i = 1; i < 30; ++i)
+    doubling += absl::StrCat("- &", i, " [*", i - 1, ", *", i - 1, "]\n");
+  EXPECT_EQ(Why(doubling), "f.yaml:14: too many values: the limit is 50000");
 }
 
 TEST(YamlText, WhatWordProcessorsPutInIsNamed) {

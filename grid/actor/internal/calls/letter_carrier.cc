@@ -7,7 +7,8 @@ namespace grid::internal {
 
 LocalLetters::LocalLetters(std::string self)
     : self_(std::move(self)),
-      sender_(std::make_shared<const Sender>(Sender{.process = {.host = self_}})) {}
+      sender_(std::make_shared<const Sender>(
+          Sender{.process = {.host = self_, .identity = {.role = CallerRole::kMember}}})) {}
 
 Letter LocalLetters::Make(const EncodedMessage& message) const {
   const BytesView body = message.bytes();

@@ -2,6 +2,7 @@
 
 #include <chrono>
 #include <limits>
+#include <map>
 #include <optional>
 #include <utility>
 
@@ -65,10 +66,28 @@ CallMeta MetaOf(const EncodedMessage& message) {
   return message.meta != nullptr ? message.meta->view() : CallMeta();
 }
 
-void Send(Peer& peer, PayloadRef payload, const EncodedMessage& message, Attempt::Request request) {
-  StartAttempt(peer, kActorDeliver, payload, MetaOf(message), message.deadline,
-               std::move(request.reply), request.cancellation);
+void Send(Peer& peer, PayloadRef payload, const EncodedMessage& message, const CallMeta& meta,
+          Attempt::Request request) {
+  StartAttempt(peer, kActorDeliver, payload, meta, message.deadline, std::move(request.reply),
+               request.cancellation);
 }
+
+// Reports the outcome of a message to its interceptors, and then passes it on.
+class ObservedSink final : public OutcomeSink {
+ public:
+  ObservedSink(std::unique_ptr<OutcomeSink> sink, OutcomeReport report)
+      : sink_(std::move(sink)), report_(std::move(report)) {}
+
+  void Complete(LetterOutcome outcome) override {
+    report_.Send(outcome.status());
+    sink_->Complete(std::move(outcome));
+  }
+  std::shared_ptr<Cancellation> cancellation() override { return sink_->cancellation(); }
+
+ private:
+  const std::unique_ptr<OutcomeSink> sink_;
+  const OutcomeReport report_;
+};
 
 }  // namespace
 
@@ -125,13 +144,18 @@ void PostOffice::Deliver(Addressee& to, EncodedMessage& message, Attempt& attemp
     if (!found.ok()) return attempt.AsSink()->Complete(found.status());
     peer = *std::move(found);
   }
+  if (ClientInterceptorsOf(*peer) != nullptr) [[unlikely]] {
+    Sinks sinks;
+    sinks.push_back(attempt.AsSink());
+    return SendIntercepted(*peer, {to.target}, message, std::move(sinks));
+  }
   if (const BytesView payload = EncodeDeliveryInPlace(to.target, message); !IsNil(payload))
       [[likely]] {
-    return Send(*peer, payload, message, attempt.AsRequest());
+    return Send(*peer, payload, message, MetaOf(message), attempt.AsRequest());
   }
   absl::StatusOr<Buffer> payload = EncodeDelivery({&to.target, 1}, message, PoolOf(*peer));
   if (!payload.ok()) return attempt.AsSink()->Complete(NotSent(payload.status()));
-  Send(*peer, *std::move(payload), message, attempt.AsRequest());
+  Send(*peer, *std::move(payload), message, MetaOf(message), attempt.AsRequest());
 }
 
 void PostOffice::DeliverMany(const std::string& member, const std::vector<Target>& targets,
@@ -143,6 +167,52 @@ void PostOffice::DeliverMany(const std::string& member, const std::vector<Target
     }
     return;
   }
+  const absl::StatusOr<Connection> to = To(member);
+  if (!to.ok()) {
+    for (const auto& sink : sinks) sink->Complete(to.status());
+  } else if (ClientInterceptorsOf(*to->peer()) != nullptr) {
+    SendIntercepted(*to->peer(), targets, message, std::move(sinks));
+  } else {
+    SendMany(*to->peer(), targets, message, MetaOf(message), std::move(sinks));
+  }
+}
+
+void PostOffice::SendIntercepted(Peer& peer, const std::vector<Target>& targets,
+                                 const EncodedMessage& message, Sinks sinks) {
+  struct Batch {
+    KeptCallMeta meta;
+    std::vector<Target> targets;
+    Sinks sinks;
+  };
+  // Targets that have the same metadata afterwards still share one message on the wire.
+  std::map<std::string, Batch> batches;
+  const std::shared_ptr<const Caller> remote = RemoteOf(peer);
+  for (size_t i = 0; i < targets.size(); ++i) {
+    InterceptedCall call(
+        *remote,
+        {.kind = CallRoute::Kind::kActorMessage,
+         .handler = targets.size() == 1 ? kActorDeliver : kActorDeliverMany,
+         .action = message.publication.has_value() ? CallAction::kPublish : CallAction::kSend,
+         .target = targets[i].name.text(),
+         .message_type = message.type},
+        MetaOf(message));
+    absl::StatusOr<OutcomeReport> report = ClientInterceptorsOf(peer)->Run(call);
+    if (!report.ok()) {
+      sinks[i]->Complete(NotSent(report.status()));
+      continue;
+    }
+    Batch& batch = batches[std::string(AsText(call.metadata().bytes()))];
+    if (batch.targets.empty()) batch.meta = KeptCallMeta(call.meta());
+    batch.targets.push_back(targets[i]);
+    batch.sinks.push_back(std::make_unique<ObservedSink>(std::move(sinks[i]), *std::move(report)));
+  }
+  for (auto& [metadata, batch] : batches) {
+    SendMany(peer, batch.targets, message, batch.meta.view(), std::move(batch.sinks));
+  }
+}
+
+void PostOffice::SendMany(Peer& peer, const std::vector<Target>& targets,
+                          const EncodedMessage& message, const CallMeta& meta, Sinks sinks) {
   const auto fail = [&](const absl::Status& why) {
     for (const auto& sink : sinks) sink->Complete(why);
   };
@@ -150,24 +220,21 @@ void PostOffice::DeliverMany(const std::string& member, const std::vector<Target
   if (left.count() <= 0) {
     return fail(NotSent(absl::DeadlineExceededError("the deadline has passed")));
   }
-  const absl::StatusOr<Connection> to = To(member);
-  if (!to.ok()) return fail(to.status());
-  absl::StatusOr<Buffer> payload = EncodeDelivery(targets, message, PoolOf(*to->peer()));
+  absl::StatusOr<Buffer> payload = EncodeDelivery(targets, message, PoolOf(peer));
   if (!payload.ok()) return fail(NotSent(payload.status()));
   // A request costs a third of a stream.
   if (targets.size() == 1) {
     const auto request = CallCancellation::Make();
     sinks.front()->cancellation()->OnCancel([request] { CallCancellation::Cancel(request); });
-    return Send(*to->peer(), *std::move(payload), message,
+    return Send(peer, *std::move(payload), message, meta,
                 {ReplyHandlerFor(std::move(sinks.front())), request});
   }
-  const CallMeta meta = MetaOf(message);
-  absl::StatusOr<Stream> stream = to->OpenStream(kActorDeliverMany, payload->view(),
-                                                 {.out_capacity = kDeliverManyCapacity,
-                                                  .timeout = left,
-                                                  .trace = meta.trace,
-                                                  .metadata = meta.metadata,
-                                                  .trace_state = meta.trace_state});
+  absl::StatusOr<Stream> stream = OpenAttemptStream(peer, kActorDeliverMany, payload->view(),
+                                                    {.out_capacity = kDeliverManyCapacity,
+                                                     .timeout = left,
+                                                     .trace = meta.trace,
+                                                     .metadata = meta.metadata,
+                                                     .trace_state = meta.trace_state});
   if (!stream.ok()) return fail(stream.status());
   std::make_shared<RemoteCalls>(*std::move(stream), std::move(sinks))->Start();
 }

@@ -36,6 +36,13 @@ class PostOffice final : public LetterCarrier {
                      absl::AnyInvocable<void(absl::Status)> done) override;
 
  private:
+  using Sinks = std::vector<std::unique_ptr<OutcomeSink>>;
+
+  // Runs the client interceptors for each target, and then SendMany.
+  [[gnu::noinline]] void SendIntercepted(Peer& peer, const std::vector<Target>& targets,
+                                         const EncodedMessage& message, Sinks sinks);
+  void SendMany(Peer& peer, const std::vector<Target>& targets, const EncodedMessage& message,
+                const CallMeta& meta, Sinks sinks);
   void DeliverHere(const Target& target, const EncodedMessage& message,
                    std::unique_ptr<OutcomeSink> sink);
   // As To; and the Addressee keeps the peer.

@@ -32,6 +32,9 @@ class ActorHost {
   // Does not wait for the directory.
   virtual void MarkDraining(const Name& name, uint64_t epoch) = 0;
 
+  // False if the actor is here, and `caller` is not among its ActorOptions::trusted_callers.
+  virtual bool Trusts(const Name&, uint64_t /*epoch*/, const Caller&) const { return true; }
+
   // Completes with OK once the actor has stopped and its name is given back. May be called several
   // times for one actor, and a later mode may be harder than the earlier one. `epoch`: of the
   // registration; 0: whichever there is. kNotFound when it is not here.

@@ -10,6 +10,7 @@
 #include "grid/actor/internal/calls/actor_protocol.h"
 #include "grid/actor/internal/hosting/reply_to.h"
 #include "handlers/delivery.h"
+#include "handlers/internal/interceptor_chain.h"
 #include "handlers/recycling_allocator.h"
 
 namespace grid::internal {
@@ -66,6 +67,39 @@ Buffer Encoded(LetterOutcome&& outcome, const RequestContext& context) {
   Buffer answer = context.NewBuffer(outcome.ok() ? outcome->size() + 1 : 256);
   EncodeOutcome(outcome, answer);
   return answer;
+}
+
+// False: an interceptor has refused the letter, which is answered.
+[[gnu::noinline]] bool Intercept(const InterceptorChain& chain, HandlerId handler,
+                                 const LocalDelivery& to, Letter& letter) {
+  const std::shared_ptr<const Sender> sender = letter.sender;
+  const CallMeta meta = sender->meta != nullptr ? sender->meta->view() : CallMeta();
+  InterceptedCall call(
+      sender->process,
+      {.kind = CallRoute::Kind::kActorMessage,
+       .handler = handler,
+       .action = sender->publication.has_value() ? CallAction::kPublish : CallAction::kSend,
+       .target = to.name,
+       .message_type = letter.type()},
+      meta);
+  absl::StatusOr<OutcomeReport> report = chain.Run(call);
+  if (!report.ok()) {
+    letter.reply.Refuse(report.status());
+    return false;
+  }
+  if (call.metadata().bytes().data() != meta.metadata.bytes().data()) {
+    Sender changed = *sender;
+    changed.meta = std::make_shared<const KeptCallMeta>(call.meta());
+    letter.sender = std::make_shared<const Sender>(std::move(changed));
+  }
+  if (*report) {
+    letter.reply = ReplyTo([report = *std::move(report),
+                            reply = std::move(letter.reply)](LetterOutcome outcome) mutable {
+      report.Send(outcome.status());
+      reply.Answer(std::move(outcome));
+    });
+  }
+  return true;
 }
 
 }  // namespace
@@ -238,7 +272,7 @@ void DeliveryServer::ServeOne(Buffer request, RequestContext& context, SingleRep
   Letter letter = LetterOf(*arrived, context, std::move(request), arrived->type_offset);
   letter.sender = SenderOf(*arrived, context);
   Single::Attach(*this, context, std::move(reply), letter);
-  residents_->Deliver(To(arrived->header, 0), std::move(letter));
+  Deliver(To(arrived->header, 0), std::move(letter), context);
 }
 
 void DeliveryServer::ServeMany(Stream stream, RequestContext& context) {
@@ -267,8 +301,17 @@ void DeliveryServer::ServeMany(Stream stream, RequestContext& context) {
     letter.sender = sender;
     letter.cancellation = cancellation;
     letter.reply = ReplyTo([many, i](const LetterOutcome& outcome) { many->Answer(i, outcome); });
-    residents_->Deliver(To(arrived->header, i), std::move(letter));
+    Deliver(To(arrived->header, i), std::move(letter), context);
   }
+}
+
+void DeliveryServer::Deliver(const LocalDelivery& to, Letter&& letter,
+                             const RequestContext& context) {
+  const InterceptorChain* const chain = context.interceptors();
+  if (chain != nullptr && !chain->empty()) [[unlikely]] {
+    if (!Intercept(*chain, context.handler(), to, letter)) return;
+  }
+  residents_->Deliver(to, std::move(letter));
 }
 
 }  // namespace grid::internal

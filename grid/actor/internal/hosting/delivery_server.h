@@ -33,6 +33,8 @@ class DeliveryServer : public std::enable_shared_from_this<DeliveryServer> {
 
   void ServeOne(Buffer request, RequestContext& context, SingleReply reply);
   void ServeMany(Stream stream, RequestContext& context);
+  // Passes the letter through the server's interceptors to its target.
+  void Deliver(const LocalDelivery& to, Letter&& letter, const RequestContext& context);
   // Takes `count` of max_deliveries.
   absl::Status Admit(size_t count);
   // Letters whose outcome is open.

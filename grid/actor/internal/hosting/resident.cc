@@ -8,7 +8,12 @@ namespace grid::internal {
 Attributes WithTrustedCallers(Attributes attributes,
                               const std::vector<std::string>& trusted_callers) {
   attributes.erase(kTrustedCallers);
-  if (!trusted_callers.empty()) attributes[kTrustedCallers] = absl::StrJoin(trusted_callers, ",");
+  const auto append = [](std::string* list, const std::string& caller) {
+    const char* const quote = caller.find(',') != std::string::npos ? "\"" : "";
+    absl::StrAppend(list, quote, caller, quote);
+  };
+  if (!trusted_callers.empty())
+    attributes[kTrustedCallers] = absl::StrJoin(trusted_callers, ",", append);
   return attributes;
 }
 

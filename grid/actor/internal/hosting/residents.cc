@@ -7,7 +7,6 @@
 #include "absl/strings/str_cat.h"
 #include "grid/actor/actor_options.h"
 #include "grid/actor/target.h"
-#include "grid/base/host_url.h"
 
 namespace grid::internal {
 
@@ -46,13 +45,11 @@ void Residents::DeliverEarly(const Name& name, std::vector<Early> letters) {
 }
 
 void Residents::Add(const Name& name, uint64_t epoch, std::shared_ptr<LetterBox> box,
-                    std::vector<std::string> trusted_callers) {
+                    const std::vector<std::string>& trusted_callers) {
   uint64_t seen = view_.load();
   while (seen < epoch && !view_.compare_exchange_weak(seen, epoch)) {
   }
-  // Callers come in one spelling.
-  for (std::string& caller : trusted_callers) caller = NormalName(caller);
-  Slot slot{.epoch = epoch, .box = std::move(box), .trusted = std::move(trusted_callers)};
+  Slot slot{.epoch = epoch, .box = std::move(box), .trusted = TrustedCallers(trusted_callers)};
   Shard& shard = ShardOf(HashOf(name.text()));
   std::vector<Early> letters;
   {
@@ -81,10 +78,7 @@ void Residents::Remove(const Name& name, uint64_t epoch) {
 
 bool Residents::Trusts(const Slot& slot, const Sender& sender) const {
   const Caller& process = sender.process;
-  if (process.host == self_ && !process.is_client) return true;
-  return std::any_of(slot.trusted.begin(), slot.trusted.end(), [&](const std::string& one) {
-    return one == process.host || (!one.empty() && one == process.tls_subject);
-  });
+  return slot.trusted.Has(process) || (process.host == self_ && !process.is_client);
 }
 
 const Residents::Slot* Residents::SlotIn(const Shard& shard, absl::string_view name, size_t hash,
@@ -116,7 +110,7 @@ void Residents::Deliver(const LocalDelivery& to, Letter&& letter) {
     std::lock_guard lock(shard.mutex);
     if (const Slot* const slot = SlotIn(shard, name, hash, to.epoch)) {
       box = slot->box;
-      trusted = slot->trusted.empty() || Trusts(*slot, *letter.sender);
+      trusted = Trusts(*slot, *letter.sender);
     } else if (KeepEarly(shard, to, letter)) {
       return;
     }

@@ -20,6 +20,7 @@
 #include "absl/strings/string_view.h"
 #include "grid/actor/internal/calls/letter_carrier.h"
 #include "grid/actor/internal/hosting/remembered_calls.h"
+#include "grid/actor/internal/hosting/trusted_callers.h"
 #include "grid/actor/letter.h"
 #include "grid/base/light_mutex.h"
 #include "grid/directory/name.h"
@@ -47,7 +48,7 @@ class Residents {
   void EndClaim(const Name& name);
 
   void Add(const Name& name, uint64_t epoch, std::shared_ptr<LetterBox> box,
-           std::vector<std::string> trusted_callers);
+           const std::vector<std::string>& trusted_callers);
   // Later letters get NoSuchTargetError. No effect when the target is not there.
   void Remove(const Name& name, uint64_t epoch);
 
@@ -70,7 +71,7 @@ class Residents {
   struct Slot {
     uint64_t epoch = 0;
     std::shared_ptr<LetterBox> box = {};
-    std::vector<std::string> trusted = {};  // empty: every caller
+    TrustedCallers trusted = {};
   };
   // A letter that waits for the registration. Its name is the claim's.
   struct Early {

@@ -323,6 +323,11 @@ void SystemCore::MarkDraining(const Name& name, uint64_t epoch) {
   if (const auto resident = Find(name, epoch); resident != nullptr) resident->MarkDraining();
 }
 
+bool SystemCore::Trusts(const Name& name, uint64_t epoch, const Caller& caller) const {
+  const std::shared_ptr<Resident> resident = Find(name, epoch);
+  return resident == nullptr || TrustedCallers(resident->trusted_callers()).Has(caller);
+}
+
 void SystemCore::StopActor(const Name& name, uint64_t epoch, StopMode mode,
                            Completion<absl::Status> completion) {
   const std::shared_ptr<Resident> resident = Find(name, epoch);

@@ -63,6 +63,7 @@ class SystemCore final : public ActorHost, public std::enable_shared_from_this<S
   void StartActor(const Name& name, ActorFactory factory, ActorOptions options,
                   Completion<absl::StatusOr<uint64_t>> completion) override;
   void MarkDraining(const Name& name, uint64_t epoch) override;
+  bool Trusts(const Name& name, uint64_t epoch, const Caller& caller) const override;
   void StopActor(const Name& name, uint64_t epoch, StopMode mode,
                  Completion<absl::Status> completion) override;
 

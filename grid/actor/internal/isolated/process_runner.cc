@@ -42,7 +42,7 @@ std::string EndText(int status) {
 }
 
 IsolatedProcessesOptions WithDefaults(IsolatedProcessesOptions options) {
-  if (options.log == nullptr) options.log = DefaultLog();
+  options.log = internal::GuardedLog(options.log);
   options.max_line_bytes = std::clamp<size_t>(options.max_line_bytes, 1, size_t{1} << 30);
   return options;
 }

@@ -1,0 +1,25 @@
+// Makes text from other processes safe for a log, a terminal or a format that requires UTF-8. The
+// sinks call these functions, so other code passes text on as it is. Escaping text twice changes
+// nothing. Pure functions.
+#ifndef GRID_GRID_BASE_ESCAPE_H_
+#define GRID_GRID_BASE_ESCAPE_H_
+
+#include <string>
+#include <string_view>
+
+namespace grid::internal {
+
+// By RFC 3629: without overlong forms, surrogates and code points above U+10FFFF.
+bool IsUtf8(std::string_view text);
+
+// Writes control characters as \n, \r, \t and \xNN, and bytes that are not UTF-8 as \xNN. Characters
+// that break a line or reverse the direction of text count as control characters. The ASCII
+// characters in `keep` stay as they are.
+std::string Escaped(std::string_view text, std::string_view keep = {});
+
+// For serialised JSON in UTF-8: writes the control characters that JSON allows in strings as \uNNNN.
+std::string EscapedJson(std::string_view json);
+
+}  // namespace grid::internal
+
+#endif  // GRID_GRID_BASE_ESCAPE_H_

@@ -1,0 +1,39 @@
+#include "handlers/internal/subject.h"
+
+#include <algorithm>
+
+#include "absl/strings/ascii.h"
+
+namespace grid::internal {
+
+bool IsSubjectForm(std::string_view text) {
+  const size_t equals = text.find('=');
+  if (equals == 0 || equals == std::string_view::npos) return false;
+  return std::all_of(text.begin(), text.begin() + equals, [](unsigned char c) {
+    return absl::ascii_isalnum(c) || c == '.' || c == ' ';
+  });
+}
+
+std::string NormalSubject(std::string_view subject) {
+  std::string normal;
+  size_t spaces = 0;      // that were read, but not yet written
+  bool in_value = false;  // behind the "=" of an attribute
+  bool separated = true;  // the last character written was a separator
+  for (size_t i = 0; i < subject.size(); ++i) {
+    const char c = subject[i];
+    if (c == ' ') {
+      ++spaces;
+      continue;
+    }
+    const bool separates = in_value ? c == ',' || c == '+' : c == '=';
+    if (!separates && !separated) normal.append(spaces, ' ');
+    normal += c;
+    if (c == '\\' && i + 1 < subject.size()) normal += subject[++i];
+    if (separates) in_value = !in_value;
+    separated = separates;
+    spaces = 0;
+  }
+  return normal;
+}
+
+}  // namespace grid::internal

@@ -1,0 +1,156 @@
+#include "grid/authorization.h"
+
+#include <gmock/gmock.h>
+#include <gtest/gtest.h>
+
+#include <fstream>
+#include <string>
+
+#include "grid/testing/capture_log.h"
+#include "grid/testing/virtual_clock.h"
+#include "handlers/internal/subject.h"
+#include "tests/temp_dir.h"
+
+namespace grid {
+namespace {
+
+using enum CallAction;
+using ::testing::HasSubstr;
+using ::testing::StartsWith;
+
+Caller Client(IdentitySource source = IdentitySource::kNone, const std::string& subject = "") {
+  return {.host = "someone", .is_client = true, .identity = {source, CallerRole::kClient, subject}};
+}
+Caller Certified(const std::string& subject) {
+  return Client(IdentitySource::kCertificate, subject);
+}
+Caller MemberNamed(const std::string& name) {
+  return {.host = name, .identity = {.role = CallerRole::kMember}};
+}
+
+bool Allows(const Interceptor& rules, const Caller& caller, const CallRoute& route) {
+  InterceptedCall call(caller, route);
+  const absl::Status verdict = rules(call);
+  EXPECT_TRUE(verdict.ok() || absl::IsPermissionDenied(verdict)) << verdict;
+  return verdict.ok();
+}
+bool Allows(const std::string& text, const Caller& caller, const CallRoute& route) {
+  return Allows(MakeAuthorizer(ParseAccessRules("rules", text).value()).value(), caller, route);
+}
+CallRoute To(CallAction action, std::string_view target = "") {
+  return {.action = action, .target = target};
+}
+std::string ErrorOf(const std::string& text) {
+  return std::string(ParseAccessRules("rules", text).status().message());
+}
+
+TEST(AuthorizationTest, WhatNoRuleAllowsIsDenied_AndADenialWinsInAnyOrder) {
+  EXPECT_TRUE(Allows("allow client send", Client(), To(kSend, "a/b/c")));
+  EXPECT_FALSE(Allows("allow client send", Client(), To(kStop, "a/b/c")));
+  EXPECT_FALSE(Allows("allow operator *", Client(), To(kSend, "a/b/c")));
+  EXPECT_FALSE(Allows("allow * *\ndeny client stop", Client(), To(kStop, "a/b/c")));
+  EXPECT_FALSE(Allows("deny client stop\nallow * *", Client(), To(kStop, "a/b/c")));
+  EXPECT_FALSE(Allows(MakeAuthorizer({}).value(), Client(), To(kSend, "a/b/c")));
+}
+
+TEST(AuthorizationTest, APublicationDoesNotGetPastADenialOfSend) {
+  const std::string rules = "allow * *\ndeny client send bank";
+  EXPECT_FALSE(Allows(rules, Client(), To(kPublish, "bank/vault/1")));
+  EXPECT_TRUE(Allows(rules, Client(), To(kPublish, "shop/news/1")));
+}
+
+TEST(AuthorizationTest, MembersKeepWhatTheClusterNeeds) {
+  const Caller member = MemberNamed("http://a:1");
+  EXPECT_TRUE(Allows("deny * *", member, To(kDiscover)));
+  EXPECT_TRUE(Allows("deny * *", member, To(kRegister)));
+  EXPECT_FALSE(Allows("deny * *", member, To(kFlush)));
+  EXPECT_FALSE(Allows("deny * *", Client(), To(kDiscover)));
+}
+
+TEST(AuthorizationTest, AClaimedNameNeverPassesForAProvenOne) {
+  const std::string rules =
+      "allow CN=admin *\nallow jwt:bob *\nallow HTTP://A:1 *\nallow member stop";
+  EXPECT_TRUE(Allows(rules, Certified("CN=admin"), To(kFlush)));
+  EXPECT_TRUE(Allows(rules, Client(IdentitySource::kJwt, "bob"), To(kFlush)));
+  EXPECT_TRUE(Allows(rules, MemberNamed("http://a:1"), To(kFlush)));
+  EXPECT_FALSE(Allows(rules, MemberNamed("http://b:1"), To(kFlush)));
+  for (const char* name : {"CN=admin", "bob", "jwt:bob", "http://a:1", "member"}) {
+    Caller impostor = Client();
+    impostor.host = name;
+    EXPECT_FALSE(Allows(rules, impostor, To(kStop, "a/b/c"))) << name;
+  }
+  EXPECT_FALSE(Allows(rules, Client(IdentitySource::kJwt, "CN=admin"), To(kFlush)));
+  EXPECT_FALSE(Allows(rules, Client(IdentitySource::kJwt, "member"), To(kStop, "a/b/c")));
+}
+
+TEST(AuthorizationTest, ATargetMatchesWholeSegments) {
+  const auto sends = [](const char* target, const char* name) {
+    return Allows(std::string("allow * send ") + target, Client(), To(kSend, name));
+  };
+  EXPECT_TRUE(sends("shop/cart", "shop/cart/1"));
+  EXPECT_TRUE(sends("shop/*/1", "shop/cart/1"));
+  EXPECT_TRUE(sends("shop/cart/1", "shop/cart/1"));
+  EXPECT_FALSE(sends("shop/car", "shop/cart/1"));
+  EXPECT_FALSE(sends("shop/cart/1/x", "shop/cart/1"));
+  EXPECT_FALSE(Allows("allow * * shop", Client(), To(kLogLevel, "shop")));
+
+  const CallRoute call{.handler = HandlerId{12}, .subroute = "disks/a"};
+  for (const char* target : {"12", "12/disks", "*/disks/a", "*"}) {
+    EXPECT_TRUE(Allows(std::string("allow * call ") + target, Client(), call)) << target;
+  }
+  for (const char* target : {"1", "120", "12/disks/b", "*/a"}) {
+    EXPECT_FALSE(Allows(std::string("allow * call ") + target, Client(), call)) << target;
+  }
+}
+
+TEST(AuthorizationTest, FilesAsPeopleSaveThem) {
+  const std::string rules =
+      "# who may\r\n\r\n\tAllow  \"CN = Ann Lee, O = Shop\"\tSend,stop # why\r";
+  EXPECT_TRUE(Allows(rules, Certified("CN=Ann Lee,O=Shop"), To(kSend, "a/b/c")));
+  EXPECT_EQ(internal::NormalSubject("CN = a\\, b = c , O=d"), "CN=a\\, b = c,O=d");
+}
+
+TEST(AuthorizationTest, ARuleThatCouldNeverMatchIsAnError) {
+  EXPECT_THAT(ErrorOf("allow * *\ndeny alice *"), StartsWith("rules:2: unknown caller \"alice\""));
+  EXPECT_THAT(ErrorOf("deny * stpo"), StartsWith("rules:1: unknown action \"stpo\""));
+  EXPECT_THAT(ErrorOf("deny * stop, start"), HasSubstr("a list without spaces"));
+  EXPECT_THAT(ErrorOf("deny * flush shop"), HasSubstr("flush takes no target"));
+  EXPECT_THAT(ErrorOf("deny * send shop/cart*"), HasSubstr("a whole segment"));
+  EXPECT_THAT(ErrorOf("deny * call disks"), HasSubstr("a handler's id"));
+  EXPECT_THAT(ErrorOf("deny * send \u201cshop\u201d"), HasSubstr("typographic quote"));
+  EXPECT_THAT(ErrorOf("deny \"CN=a *"), HasSubstr("not closed"));
+  EXPECT_THAT(ErrorOf("deny * send a b"), HasSubstr("at most one target"));
+  EXPECT_THAT(ErrorOf("permit * *"), HasSubstr("expected allow or deny"));
+  EXPECT_THAT(ErrorOf("# nothing\n"), HasSubstr("there is no rule"));
+  EXPECT_THAT(std::string(MakeAuthorizer({{.caller = "*"}, {}}).status().message()),
+              StartsWith("access rule 2: unknown caller"));
+}
+
+TEST(AuthorizationTest, AFileIsReloaded_AndABadOneChangesNothing) {
+  const test::TempDir folder;
+  const std::string file = folder.File("rules");
+  const auto clock = std::make_shared<testing::VirtualClock>();
+  const auto log = std::make_shared<testing::CaptureLog>(clock);
+  const auto save = [&](const char* text) {
+    std::ofstream(file) << text;
+    clock->Advance(std::chrono::seconds(1));
+  };
+  EXPECT_TRUE(absl::IsNotFound(MakeFileAuthorizer({file}).status()));
+  save(
+      "\xEF\xBB\xBF"
+      "allow client trace\n");
+  const Interceptor rules = MakeFileAuthorizer({file, clock, log}).value();
+  EXPECT_TRUE(Allows(rules, Client(), To(kTrace)));
+  save("allow client status\n");
+  EXPECT_FALSE(Allows(rules, Client(), To(kTrace)));
+  for (const char* bad : {"", "allow * *\ndeny client\n"}) {
+    save(bad);
+    EXPECT_TRUE(Allows(rules, Client(), To(kStatus)));
+    EXPECT_FALSE(Allows(rules, Client(), To(kTrace)));
+  }
+  EXPECT_EQ(log->Count("its previous content stays in use", LogLevel::kWarning), 2u);
+  EXPECT_EQ(log->Count(file + ":2: "), 1u);
+}
+
+}  // namespace
+}  // namespace grid

@@ -1,0 +1,183 @@
+#include "tools/gridctl/authority.h"
+
+#include <fcntl.h>
+#include <openssl/err.h>
+#include <openssl/pem.h>
+#include <openssl/x509v3.h>
+#include <unistd.h>
+
+#include <boost/asio/ip/address.hpp>
+#include <cerrno>
+#include <cstdint>
+#include <random>
+#include <system_error>
+
+#include "absl/functional/function_ref.h"
+#include "absl/strings/str_cat.h"
+#include "absl/strings/str_join.h"
+#include "grid/base/text_file.h"
+#include "grid/transport/transport.h"
+
+namespace grid::tools {
+namespace {
+
+namespace fs = std::filesystem;
+using Key = std::shared_ptr<EVP_PKEY>;
+using Certificate = std::shared_ptr<X509>;
+using Bio = std::unique_ptr<BIO, decltype(&BIO_free)>;
+using Extensions = std::vector<std::pair<int, std::string>>;  // by NID
+
+constexpr int kAuthorityDays = 3650;
+constexpr long kClockSkewSeconds = 3600;
+constexpr size_t kMaxPemBytes = size_t{1} << 20;
+constexpr size_t kMaxCommonName = 64;
+
+uint64_t Random() {
+  std::random_device device;
+  return (uint64_t{device()} << 32 | device()) >> 1;
+}
+
+bool Exists(const fs::path& path) {
+  std::error_code ignored;
+  return fs::exists(path, ignored);
+}
+
+// Replaces the file in one step.
+absl::Status WritePem(const fs::path& path, mode_t mode, absl::FunctionRef<int(BIO*)> write) {
+  const std::string draft = absl::StrCat(path.string(), ".", Random());
+  const int file = open(draft.c_str(), O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, mode);
+  const Bio out(file < 0 ? nullptr : BIO_new_fd(file, BIO_CLOSE), &BIO_free);
+  if (out != nullptr && write(out.get()) == 1 && fsync(file) == 0 &&
+      rename(draft.c_str(), path.c_str()) == 0) {
+    return absl::OkStatus();
+  }
+  const std::string why = std::generic_category().message(errno);
+  unlink(draft.c_str());
+  return absl::UnavailableError(absl::StrCat("can't write ", path.string(), ": ", why));
+}
+
+template <typename T>
+absl::StatusOr<std::shared_ptr<T>> ReadPem(const fs::path& path,
+                                           T* (*read)(BIO*, T**, pem_password_cb*, void*),
+                                           void (*free)(T*)) {
+  const absl::StatusOr<internal::TextFile> file = internal::ReadTextFile(path, kMaxPemBytes);
+  if (!file.ok()) return file.status();
+  const Bio in(BIO_new_mem_buf(file->text.data(), static_cast<int>(file->text.size())), &BIO_free);
+  const auto no_passphrase = [](char*, int, int, void*) { return -1; };
+  std::shared_ptr<T> object(read(in.get(), nullptr, no_passphrase, nullptr), free);
+  if (object != nullptr) return object;
+  return absl::FailedPreconditionError(path.string() + " is damaged, encrypted, or not PEM");
+}
+
+absl::StatusOr<Key> ReadOrMakeKey(const fs::path& path) {
+  if (Exists(path)) return ReadPem<EVP_PKEY>(path, &PEM_read_bio_PrivateKey, &EVP_PKEY_free);
+  Key key(EVP_PKEY_Q_keygen(nullptr, nullptr, "EC", "P-256"), &EVP_PKEY_free);
+  if (key == nullptr) return absl::InternalError("OpenSSL can't make a key");
+  const absl::Status written = WritePem(path, 0600, [&](BIO* out) {
+    return PEM_write_bio_PrivateKey(out, key.get(), nullptr, nullptr, 0, nullptr, nullptr);
+  });
+  if (!written.ok()) return written;
+  return key;
+}
+
+struct Signer {
+  X509* certificate;  // null: the new one signs itself
+  EVP_PKEY* key;
+};
+
+absl::StatusOr<Certificate> MakeCertificate(const fs::path& path, const CertificateOrder& order,
+                                            const Extensions& extensions, const Key& key,
+                                            const Signer& signer) {
+  Certificate made(X509_new(), &X509_free);
+  X509* const x509 = made.get();
+  X509* const issuer = signer.certificate != nullptr ? signer.certificate : x509;
+  const std::string name = order.common_name.substr(0, kMaxCommonName);
+  bool ok = x509 != nullptr && X509_set_version(x509, X509_VERSION_3) == 1 &&
+            ASN1_INTEGER_set_uint64(X509_get_serialNumber(x509), Random()) == 1 &&
+            X509_gmtime_adj(X509_getm_notBefore(x509), -kClockSkewSeconds) != nullptr &&
+            X509_time_adj_ex(X509_getm_notAfter(x509), order.days, 0, nullptr) != nullptr &&
+            X509_NAME_add_entry_by_txt(X509_get_subject_name(x509), "CN", MBSTRING_UTF8,
+                                       reinterpret_cast<const unsigned char*>(name.c_str()), -1, -1,
+                                       0) == 1 &&
+            X509_set_issuer_name(x509, X509_get_subject_name(issuer)) == 1 &&
+            X509_set_pubkey(x509, key.get()) == 1;
+  X509V3_CTX context = {};
+  X509V3_set_ctx(&context, issuer, x509, nullptr, nullptr, 0);
+  for (const auto& [nid, value] : extensions) {
+    const std::unique_ptr<X509_EXTENSION, decltype(&X509_EXTENSION_free)> extension(
+        ok ? X509V3_EXT_conf_nid(nullptr, &context, nid, value.c_str()) : nullptr,
+        &X509_EXTENSION_free);
+    ok = extension != nullptr && X509_add_ext(x509, extension.get(), -1) == 1;
+  }
+  if (!ok || X509_sign(x509, signer.key, EVP_sha256()) == 0) {
+    return absl::InternalError(absl::StrCat("can't make ", path.string(), ": ",
+                                            ERR_error_string(ERR_get_error(), nullptr)));
+  }
+  const absl::Status written =
+      WritePem(path, 0644, [&](BIO* out) { return PEM_write_bio_X509(out, x509); });
+  if (!written.ok()) return written;
+  return made;
+}
+
+Extensions ExtensionsFor(const CertificateOrder& order) {
+  const bool member = !order.hosts.empty();
+  Extensions extensions = {{NID_basic_constraints, "critical,CA:FALSE"},
+                           {NID_key_usage, "critical,digitalSignature"},
+                           {NID_ext_key_usage, member ? "serverAuth,clientAuth" : "clientAuth"},
+                           {NID_subject_key_identifier, "hash"},
+                           {NID_authority_key_identifier, "keyid"}};
+  std::vector<std::string> names;
+  for (const std::string& host : order.hosts) {
+    boost::system::error_code no_address;
+    boost::asio::ip::make_address(host, no_address);
+    names.push_back((no_address ? "DNS:" : "IP:") + host);
+  }
+  // A member dials as a client to find its cluster and to join it.
+  if (member || order.for_operator) names.push_back("URI:" + std::string(kOperatorUri));
+  if (!names.empty()) extensions.emplace_back(NID_subject_alt_name, absl::StrJoin(names, ","));
+  return extensions;
+}
+
+}  // namespace
+
+absl::StatusOr<Authority> Authority::Open(const fs::path& folder) {
+  std::error_code ignored;  // writing the first file reports the cause
+  fs::create_directories(folder, ignored);
+  const fs::path certificate_file = folder / "ca.pem", key_file = folder / "ca.key";
+  Authority authority(folder);
+  authority.is_new_ = !Exists(certificate_file);
+  if (!authority.is_new_ && !Exists(key_file)) {
+    return absl::FailedPreconditionError(
+        absl::StrCat(key_file.string(), " is missing; without it this authority can't sign"));
+  }
+  const absl::StatusOr<Key> key = ReadOrMakeKey(key_file);
+  if (!key.ok()) return key.status();
+  const absl::StatusOr<Certificate> certificate =
+      authority.is_new_
+          ? MakeCertificate(certificate_file,
+                            {.common_name = absl::StrCat("grid CA ", absl::Hex(Random())),
+                             .days = kAuthorityDays},
+                            {{NID_basic_constraints, "critical,CA:TRUE,pathlen:0"},
+                             {NID_key_usage, "critical,keyCertSign,cRLSign"},
+                             {NID_subject_key_identifier, "hash"}},
+                            *key, {nullptr, key->get()})
+          : ReadPem<X509>(certificate_file, &PEM_read_bio_X509, &X509_free);
+  if (!certificate.ok()) return certificate.status();
+  if (X509_check_private_key(certificate->get(), key->get()) != 1) {
+    return absl::FailedPreconditionError(
+        absl::StrCat(key_file.string(), " is not the key of ", certificate_file.string()));
+  }
+  authority.key_ = *key;
+  authority.certificate_ = *certificate;
+  return authority;
+}
+
+absl::Status Authority::Issue(const CertificateOrder& order) const {
+  const absl::StatusOr<Key> key = ReadOrMakeKey(folder_ / (order.file + ".key"));
+  if (!key.ok()) return key.status();
+  return MakeCertificate(folder_ / (order.file + ".pem"), order, ExtensionsFor(order), *key,
+                         {certificate_.get(), key_.get()})
+      .status();
+}
+
+}  // namespace grid::tools

@@ -1,0 +1,39 @@
+// EnvFile: the text of a context, a .env file: NAME=VALUE lines, perhaps with `export` in front,
+// quotes around the value, and comments. Changing a setting keeps all other lines.
+#ifndef GRID_TOOLS_GRIDCTL_ENV_FILE_H_
+#define GRID_TOOLS_GRIDCTL_ENV_FILE_H_
+
+#include <map>
+#include <string>
+#include <vector>
+
+#include "absl/status/statusor.h"
+
+namespace grid::tools {
+
+class EnvFile {
+ public:
+  using Settings = std::map<std::string, std::string>;
+
+  // Every name must begin with `prefix`. kInvalidArgument names `file` and the line.
+  static absl::StatusOr<EnvFile> Parse(const std::string& file, const std::string& text,
+                                       const std::string& prefix);
+
+  // Of a name that occurs twice, the first value counts.
+  Settings settings() const;
+  // kInvalidArgument if no line can hold `value`.
+  absl::Status Set(const std::string& name, const std::string& value);
+  std::string Text() const;
+
+ private:
+  struct Line {
+    std::string text;
+    std::string name = {}, value = {};  // no name: a comment or an empty line
+  };
+
+  std::vector<Line> lines_;
+};
+
+}  // namespace grid::tools
+
+#endif  // GRID_TOOLS_GRIDCTL_ENV_FILE_H_
