@@ -20,7 +20,11 @@ BufferPool::~BufferPool() { state_->Shutdown(); }
 Buffer BufferPool::Take(size_t size) { return Buffer(state_->Take(size), size); }
 
 Buffer BufferPool::TryTake(size_t size) {
-  if (state_->Fits(size)) return Take(size);
+  if (state_->Fits(size)) {
+    Buffer taken = Take(size);
+    // Another thread may have taken a large block meanwhile. No page of this one is touched yet.
+    if (size <= kMaxPooledBlock || !state_->IsOverBudget()) return taken;
+  }
   state_->CountRefused();
   return Buffer();
 }

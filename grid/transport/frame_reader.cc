@@ -1,6 +1,7 @@
 #include "grid/transport/frame_reader.h"
 
 #include <cstring>
+#include <utility>
 
 namespace grid::internal {
 
@@ -61,6 +62,13 @@ FrameReader::Frame FrameReader::Control(const FrameHeader& header, MutableBytes 
     if (!IsSendableCloseCode(code)) return Bad("a close frame with a reserved code");
   }
   return {.kind = Kind::kClose, .payload = payload};
+}
+
+MutableBytes FrameReader::Room() {
+  // No limit counts these bytes, so empty fragments or pings inside a message would grow the buffer
+  // without end.
+  if (dead_ > 0) buffer_.Erase(assembled_, std::exchange(dead_, 0));
+  return buffer_.Room();
 }
 
 FrameReader::Frame FrameReader::Next() {

@@ -48,7 +48,7 @@ class FrameReader {
   void set_max_message_bytes(size_t bytes) { max_message_bytes_ = bytes; }
 
   // Where the next bytes go; never empty. Throws std::bad_alloc.
-  MutableBytes Room() { return buffer_.Room(); }
+  MutableBytes Room();
   void Commit(size_t size) { buffer_.Commit(size); }
 
   Frame Next();

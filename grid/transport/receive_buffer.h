@@ -51,6 +51,12 @@ class ReceiveBuffer {
   // Valid until Room or Free.
   MutableBytes contents() { return {bytes_.get() + begin_, end_ - begin_}; }
   void Consume(size_t size) { begin_ += size; }
+  // Removes `size` bytes at `offset` of contents(), which it invalidates.
+  void Erase(size_t offset, size_t size) {
+    uint8_t* const at = bytes_.get() + begin_ + offset;
+    end_ -= size;
+    std::memmove(at, at + size, end_ - begin_ - offset);
+  }
   void Free() {
     bytes_.reset();
     begin_ = end_ = capacity_ = 0;

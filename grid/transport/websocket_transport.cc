@@ -5,9 +5,11 @@
 #include <sys/ioctl.h>
 #include <sys/socket.h>
 
+#include <algorithm>
 #include <boost/asio/error.hpp>
 #include <boost/asio/ssl/error.hpp>
 #include <cassert>
+#include <cstdint>
 #include <optional>
 #include <string>
 #include <string_view>
@@ -122,11 +124,13 @@ class TransportCore final : public std::enable_shared_from_this<TransportCore> {
 
  private:
   enum class Phase : uint8_t { kOpen, kClosing, kClosed };
+  static constexpr size_t kFramesPerRead = 256;
 
   // --- Reading ---
 
   void Read() {
-    const MutableBytes room = reader_.Room();
+    MutableBytes room = reader_.Room();
+    room = room.first(std::min(room.size(), read_limit_));
     strand_.Begin(
         [self = shared_from_this()](const error_code& ec, size_t size) { self->OnRead(ec, size); },
         [&](auto handler) { channel_.Read(room, std::move(handler)); });
@@ -136,12 +140,16 @@ class TransportCore final : public std::enable_shared_from_this<TransportCore> {
     if (phase_ == Phase::kClosed) return;
     if (ec) return OnReadFailed(ec);
     reader_.Commit(size);
-    for (;;) {
+    size_t frames = 0;
+    for (;; ++frames) {
       const FrameReader::Frame frame = reader_.Next();
       if (frame.kind == FrameReader::Kind::kNone) break;
       OnFrame(frame);
       if (phase_ == Phase::kClosed) return;  // by the callback, or as all has been said
     }
+    // The other connections of this thread wait while one read is processed. So a peer that sends
+    // many tiny messages is read in smaller portions.
+    read_limit_ = frames > kFramesPerRead / 2 ? size * kFramesPerRead / frames + 1 : SIZE_MAX;
     if (phase_ == Phase::kOpen && handler_ != nullptr) handler_->OnReadEnd();
     if (phase_ != Phase::kClosed) Read();
   }
@@ -299,6 +307,7 @@ class TransportCore final : public std::enable_shared_from_this<TransportCore> {
   bool ends_with_close_ = false;                // our close frame is the last word
   CloseCause cause_ = CloseCause::kLocalClose;  // from kClosing on
   std::string detail_;
+  size_t read_limit_ = SIZE_MAX;  // bytes of the next read
 };
 
 WebSocketTransport::WebSocketTransport(WebSocket ws, WebSocketRole role, asio::io_context& io,

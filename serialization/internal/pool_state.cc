@@ -232,12 +232,16 @@ BufferBlock* PoolState::Allocate(ThreadCache* cache, size_t capacity) {
 void PoolState::Return(BufferBlock* block) {
   const size_t capacity = block->capacity;
   ThreadCache* const cache = LocalCache(this);
+  // Unmapping a large block takes milliseconds, during which it must still count for the budget.
+  const bool large = capacity > BufferPool::kMaxPooledBlock;
+  if (large) [[unlikely]] {
+    ::operator delete(block);
+  }
   CountInUse(cache, -static_cast<int64_t>(capacity));
   const int64_t retained = allocated_bytes_.load(kRelaxed) - InUseSeenBy(cache);
-  if (capacity > BufferPool::kMaxPooledBlock || retained > retained_limit_.load(kRelaxed))
-      [[unlikely]] {
+  if (large || retained > retained_limit_.load(kRelaxed)) [[unlikely]] {
     if (IsGone()) DropCache(this);
-    Free(block);  // may have been the last reference
+    large ? CountFreed(capacity) : Free(block);  // may have been the last reference
     return;
   }
   const int size_class = SizeClassOf(capacity);
@@ -271,8 +275,13 @@ void PoolState::Share(int size_class, FreeList batch) {
 }
 
 void PoolState::Free(BufferBlock* block) {
-  allocated_bytes_.fetch_sub(static_cast<int64_t>(block->capacity), kRelaxed);
+  const size_t capacity = block->capacity;
   ::operator delete(block);
+  CountFreed(capacity);
+}
+
+void PoolState::CountFreed(size_t capacity) {
+  allocated_bytes_.fetch_sub(static_cast<int64_t>(capacity), kRelaxed);
   Unref();
 }
 
@@ -288,6 +297,8 @@ bool PoolState::Fits(size_t size) {
   const int64_t capacity = ToSigned(BufferPool::CapacityFor(size));
   return capacity <= budget_ && InUseSeenBy(LocalCache(this)) <= budget_ - capacity;
 }
+
+bool PoolState::IsOverBudget() { return InUseSeenBy(LocalCache(this)) > budget_; }
 
 size_t PoolState::Available() {
   const int64_t in_use = std::clamp<int64_t>(InUseSeenBy(LocalCache(this)), 0, budget_);

@@ -67,6 +67,7 @@ class PoolState {
   void Return(BufferBlock* block);
   // Whether a block for `size` bytes fits into the budget.
   bool Fits(size_t size);
+  bool IsOverBudget();
   size_t Available();
   void CountRefused();
   void Trim();
@@ -89,6 +90,7 @@ class PoolState {
   BufferBlock* TakeSlow(ThreadCache* cache, int size_class);
   BufferBlock* Allocate(ThreadCache* cache, size_t capacity);
   void Free(BufferBlock* block);
+  void CountFreed(size_t capacity);
   void FreeAll(FreeList* list);
   // Adds `batch` to the shared list, or frees it when the pool is gone.
   void Share(int size_class, FreeList batch);

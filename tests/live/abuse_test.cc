@@ -5,7 +5,7 @@
 // Each test prints its row with the healthy client's p99, which it does not assert. The manual's
 // figures come from a longer run on an idle machine:
 //
-//   GRID_ABUSE_CALLS=3000 build/release/tests/live_tests --gtest_filter='Abuses/*' | grep '^|'
+//   GRID_ABUSE_CALLS=2000 build/release/tests/live_tests --gtest_filter='Abuses/*' | grep '^|'
 #include <sys/resource.h>
 #include <zstd.h>
 
@@ -29,7 +29,8 @@ using SteadyClock = std::chrono::steady_clock;
 
 constexpr size_t kMiB = size_t{1} << 20;
 // Handlers of the conformance service.
-constexpr uint16_t kEchoCall = 78, kEchoStream = 4, kNumberStream = 9, kWorkerCall = 11;
+constexpr uint16_t kEchoCall = 78, kEchoStream = 4, kNumberStream = 9, kQuickCall = 15,
+                   kWorkerCall = 11;
 
 std::string Repeated(const std::string& part, size_t bytes) {
   std::string text;
@@ -133,7 +134,7 @@ void SendEndlessFragments(Abuser& abuser) {
 }
 
 // Requests of a few kilobytes that decompress to 256 MiB each.
-void SendCompressedZeros(Abuser& abuser) {
+void SendCompressedZeros(Abuser& abuser, uint16_t handler) {
   constexpr size_t kSize = 256 * kMiB;
   static const std::string* const frame = [] {
     auto* bytes = new std::string(kMiB, '\0');
@@ -146,12 +147,13 @@ void SendCompressedZeros(Abuser& abuser) {
     // The last ones announce less than they contain, and more than any limit.
     const uint64_t announced = id == 7 ? 1000 : id == 8 ? uint64_t{1} << 40 : kSize;
     socket.Send(Framed({.mux_id = id,
-                        .handler = kWorkerCall,
+                        .handler = handler,
                         .op = Op::kRequest,
                         .flags = kFlagEof | kFlagCompressed,
                         .payload = AsBytes(*frame)},
                        {.original_bytes = announced}));
   }
+  socket.Send(Framed({.mux_id = 9, .handler = kWorkerCall, .op = Op::kRequest, .flags = kFlagEof}));
   socket.ReadUntil("boom");
 }
 
@@ -159,6 +161,7 @@ struct Abuse {
   const char* name;
   size_t limit_mib;  // on the growth of the node's memory
   void (*round)(Abuser&);
+  bool holds = false;      // the round leaves connections open; otherwise it is repeated
   rlim_t descriptors = 0;  // that the node may still open; 0: as inherited
 };
 
@@ -181,36 +184,42 @@ constexpr Abuse kAbuses[] = {
                     16 * kMiB, OpenStream(1, kEchoStream, "", 1, 4096));
      }},
     {"resets", kOutput + kSlack, FloodResets},
-    {"tiny_frames", 2 * 32 + kSlack,  // max_message_bytes, while its buffer grows
+    {"tiny_frames", kSlack,
      [](Abuser& abuser) {
-       abuser.Flood(Frame(0x00, "x", true) + Frame(0x00, "", true), 16 * kMiB,
-                    Frame(0x02, "x", true));
+       const std::string empty = Repeated(Frame(0x00, "", true), 100);
+       abuser.Flood(Frame(0x00, "x", true) + empty, 128 * kMiB, Frame(0x02, "x", true));
      }},
     {"false_lengths", kSlack,
      [](Abuser& abuser) {
        for (int i = 0; i < 200; ++i) {
          abuser.Connect().Send(Frame(0x82, "x", true, i % 10 == 0 ? uint64_t{1} << 62 : 31 * kMiB));
        }
-     }},
+     },
+     true},
     {"false_windows", kOutput + kSlack,
      [](Abuser& abuser) {
        RawSocket& socket = abuser.Connect();
        for (uint64_t id = 1; id <= 100; ++id) {
          socket.Send(OpenStream(id, kNumberStream, "1000000", UINT32_MAX, uint64_t{1} << 62));
        }
-     }},
+     },
+     true},
     {"streams_never_read", 256 + kOutput + kSlack, WriteWithoutReading},  // max_window_bytes
     {"endless_fragments", kBuffered + kSlack, SendEndlessFragments},
-    {"compressed_zeros", kBuffered + kSlack, SendCompressedZeros},
+    {"compressed_zeros_to_a_worker", kBuffered + kSlack,
+     [](Abuser& abuser) { SendCompressedZeros(abuser, kWorkerCall); }},
+    {"compressed_zeros_to_the_io_thread", kBuffered + kSlack,
+     [](Abuser& abuser) { SendCompressedZeros(abuser, kQuickCall); }},
     {"slow_handshakes", kSlack,
      [](Abuser& abuser) {
        for (int i = 0; i < 1200; ++i) abuser.Dial().Send("GET /minio/grid/v1 HTTP/1.1\r\nHo");
-     }},
+     },
+     true},
     {"more_connections_than_descriptors", kSlack,
      [](Abuser& abuser) {
        for (int i = 0; i < 300; ++i) abuser.Dial();
      },
-     100},
+     true, 100},
     {"admin_readers", kSlack,
      [](Abuser& abuser) {
        for (int i = 0; i < 300; ++i) {
@@ -218,7 +227,8 @@ constexpr Abuse kAbuses[] = {
                                  : i % 3 == 1 ? "GET /met"
                                               : "");
        }
-     }},
+     },
+     true},
 };
 
 size_t MibIn(pid_t process, const std::string& field) {
@@ -244,10 +254,13 @@ class AbuseTest : public ::testing::TestWithParam<Abuse> {
                          {.timeout = kLimit, .wait_for_ready = true})
         .status();
   }
-  // Makes one call a millisecond, `calls` of them and then until `done`. Returns the p99 in µs.
+  // Makes one call a millisecond, `calls` of them unless they are slow, and then until `done`.
+  // Returns the p99 in µs.
   double Measure(size_t calls, const std::atomic<bool>& done) const {
     std::vector<double> times;
-    while (times.size() < calls || !done) {
+    const SteadyClock::time_point end =
+        SteadyClock::now() + 3 * calls * std::chrono::milliseconds(1);
+    while (times.empty() || (times.size() < calls && SteadyClock::now() < end) || !done) {
       const SteadyClock::time_point begin = SteadyClock::now();
       const absl::Status echoed = Echo(healthy_);
       times.push_back(
@@ -280,17 +293,22 @@ TEST_P(AbuseTest, HarmsNoHealthyPeer) {
 
   Abuser abuser(static_cast<uint16_t>(std::stoi(PortOf(names_.node))),
                 static_cast<uint16_t>(std::stoi(PortOf(names_.other))));
-  std::atomic<bool> round_done{false};
+  std::atomic<bool> round_done{false}, measured{false};
   const SteadyClock::time_point begin = SteadyClock::now();
   const auto cpu_before = tools::CpuSecondsOf(node_->pid());
   std::thread abusing([&] {
     abuse.round(abuser);
     round_done = true;
+    while (wanted != nullptr && !abuse.holds && !measured) {
+      abuser.CloseAll();
+      abuse.round(abuser);
+    }
   });
   const double abused = Measure(calls, round_done);
-  abusing.join();
+  measured = true;
   const std::chrono::duration<double> cpu(*tools::CpuSecondsOf(node_->pid()) - *cpu_before);
   const double load = cpu / (SteadyClock::now() - begin);
+  abusing.join();
 
   if (abuse.descriptors == 0) {
     EXPECT_THAT(Http(names_.other, "GET", "/healthz"), ::testing::StartsWith("HTTP/1.1 200"));

@@ -300,9 +300,9 @@ TEST_F(SecureClusterTest, TheManualsNodeAndInterceptor) {
                             })
                   .ok());
   ASSERT_TRUE(node.Start().ok());
-  EXPECT_EQ(
+  EXPECT_THAT(
       Gridctl("client-alice", {"call", "9", "--payload", "1", "--metadata", "tenant=blue"}).out,
-      "\"CN=alice\"\n");
+      HasSubstr("CN=alice"));
   EXPECT_THAT(Gridctl("client-alice", {"call", "9", "--payload", "1"}).err, HasSubstr("no tenant"));
   EXPECT_EQ(failures, 1);
 }

@@ -135,6 +135,22 @@ TEST(FrameReader, PiecesOfAnySize_GiveTheSame) {
   }
 }
 
+TEST(FrameReader, EmptyFragmentsAndPingsInsideAMessage_TakeNoMemory) {
+  FrameReader reader(/*from_client=*/true, 1000);
+  std::string filler;
+  while (filler.size() < 10'000) {
+    filler += Masked(Opcode::kContinuation, "", false) + Masked(Opcode::kPong, "");
+  }
+  ReadAll(reader, Masked(Opcode::kBinary, "a", false), 1);
+  size_t most_room = 0;
+  for (int i = 0; i < 200; ++i) {
+    ReadAll(reader, filler, 4099);
+    most_room = std::max(most_room, reader.Room().size());
+  }
+  EXPECT_LE(most_room, ReceiveBuffer::kBusyBytes);
+  EXPECT_EQ(ReadAll(reader, Masked(Opcode::kContinuation, "b"), 1).at(0).payload, "ab");
+}
+
 TEST(FrameReader, AfterABrokenRule_ReadsNothing) {
   FrameReader reader(/*from_client=*/true, 1000);
   const std::vector<Read> read = ReadAll(
