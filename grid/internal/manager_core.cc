@@ -141,12 +141,11 @@ absl::StatusOr<ManagerCore::PeerList> ManagerCore::Open() {
     serving_shares_ = serving_;
     peers = AllPeers();
   }
-  if (CertificateDays().has_value()) {
+  // PostTo holds the loops' lock, under which activity() must not take ours.
+  if (const Activity running = activity(); running != nullptr && CertificateDays().has_value()) {
     loops_->PostTo(0, [&](IoLoop* loop) {
       if (loop == nullptr) return;
-      loop->Post([self = shared_from_this(), activity = activity()] {
-        if (activity != nullptr) self->CheckCertificateExpiry();
-      });
+      loop->Post([self = shared_from_this(), running] { self->CheckCertificateExpiry(); });
     });
   }
   if (options_.authenticator == nullptr && options_.token.empty() &&
