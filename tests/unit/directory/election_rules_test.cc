@@ -105,6 +105,38 @@ TEST_F(ElectionRulesTest, SilenceDuringOurOwnSuspension_ProvesNothing) {
   EXPECT_FALSE(Leads());
 }
 
+TEST_F(ElectionRulesTest, AfterOurOwnSuspension_ARoundMustPassBeforeSilenceCounts) {
+  Make({"a"}, {"b"});
+  RunFor(seconds(1));
+  now_ += seconds(60);
+  EXPECT_FALSE(Request("b", {}).able);
+}
+
+TEST_F(ElectionRulesTest, AVoterThatHasJustStarted_CallsItsVoteFresh) {
+  voters_ = {"a", "b", "c"};
+  a_.emplace(ElectionOptions{.self = "a", .lists = {voters_, voters_}}, now_);
+  now_ += milliseconds(4'999);
+  EXPECT_TRUE(Request("b", {.wanted = true}).fresh);
+  now_ += milliseconds(1);
+  EXPECT_FALSE(Request("b", {.wanted = true}).fresh);
+}
+
+TEST_F(ElectionRulesTest, AVoterPassesTheReservedEpochsOnToTheNextCandidate) {
+  Make({"a", "b", "c"});
+  Request("b", {.wanted = true, .epochs = 700});
+  EXPECT_EQ(Request("c", {}).epochs, 700u);
+}
+
+TEST_F(ElectionRulesTest, AVoterRemembersAChangeOfItsOwnList_ForALease) {
+  Make({"a", "b", "c"});
+  voters_ = {"a", "b", "d"};
+  a_->SetLists({voters_, voters_}, now_);
+  now_ += seconds(19);
+  EXPECT_TRUE(Request("b", {}).open);
+  now_ += seconds(1);
+  EXPECT_FALSE(Request("b", {}).open);
+}
+
 TEST_F(ElectionRulesTest, AMemberThatWasDownBeforeOurSuspension_DelaysUsByTwoRounds) {
   Make({"a"}, {"b"});
   RunFor(seconds(10));
