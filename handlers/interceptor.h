@@ -51,7 +51,7 @@ enum class CallAction : uint8_t {
   kTrace,       // watch calls
   kFlush,       // revoke all names
   kDrain,       // drain the member
-  kMembers,     // add or remove the member `target`
+  kMembers,     // change the member list; `target` is "add MEMBER" or "remove MEMBER"
   kLogLevel,    // change the log level to `target`
   kReload,      // reload the settings
   kDisconnect,  // close the connection with the number `target`

@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "absl/container/inlined_vector.h"
+#include "absl/strings/ascii.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_split.h"
 #include "grid/base/host_url.h"
@@ -34,6 +35,12 @@ bool IsBelow(const Segments& path, const std::vector<std::string>& pattern) {
                     });
 }
 
+bool CanMatchAName(absl::string_view segment) {
+  return segment == "*" || std::all_of(segment.begin(), segment.end(), [](unsigned char c) {
+           return absl::ascii_isalnum(c) || c == '.' || c == '_' || c == '-';
+         });
+}
+
 // A rule that can never match is a mistake, and a dangerous one if it denies.
 absl::Status CheckTarget(const AccessRule& rule, const Segments& target) {
   if (target.empty()) return absl::OkStatus();
@@ -51,6 +58,10 @@ absl::Status CheckTarget(const AccessRule& rule, const Segments& target) {
     const bool is_number = id.find_first_not_of("0123456789") == id.npos && id[0] != '0';
     if (action == kCall && id != "*" && !is_number) {
       return absl::InvalidArgumentError("the target of call must begin with a handler's id or *");
+    }
+    if (action != kCall && !std::all_of(target.begin(), target.end(), CanMatchAName)) {
+      return absl::InvalidArgumentError(
+          "the target is no path: a segment is *, or has only A-Z a-z 0-9 . _ -");
     }
   }
   return absl::OkStatus();
@@ -105,7 +116,9 @@ absl::Status AccessPolicy::Check(const Caller& caller, const CallRoute& route) c
   apply(by_role_, "*");
   apply(by_role_, CallerRoleName(identity.role));
   if (member) apply(by_member_, caller.host);
-  if (identity.source == IdentitySource::kCertificate) apply(by_certificate_, identity.subject);
+  if (identity.source == IdentitySource::kCertificate && !by_certificate_.empty()) {
+    apply(by_certificate_, NormalSubject(identity.subject));
+  }
   if (identity.source == IdentitySource::kJwt) apply(by_jwt_, identity.subject);
   if (allowed && !denied) return absl::OkStatus();
   return absl::PermissionDeniedError(absl::StrCat(

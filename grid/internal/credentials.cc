@@ -58,8 +58,9 @@ absl::StatusOr<CallerIdentity> Credentials::CheckToken(std::string_view token,
     }
   }
   if (!of_member.ok()) return absl::PermissionDeniedError(reasons);
-  // Where clients have tokens of their own, the bearer of the members' token could be a member.
-  const bool privileged = clients_ != nullptr && of_member->source != IdentitySource::kNone;
+  // Where clients have tokens of their own, the bearer of the members' token could be a member. That
+  // is not so for a JWT, which is valid only for the name in its subject.
+  const bool privileged = clients_ != nullptr && of_member->source == IdentitySource::kSharedToken;
   if (of_member->role != CallerRole::kOperator) {
     of_member->role = privileged ? CallerRole::kOperator : CallerRole::kClient;
   }
@@ -79,15 +80,16 @@ absl::Status Credentials::CheckCertificate(const Transport& transport,
                                                   "\" is not valid for the member ", member));
 }
 
+bool Credentials::ProvesOperator(const Transport& transport) const {
+  // The certificate of a proxy says nothing about the callers behind it.
+  const PeerCertificate* const certificate = transport.certificate();
+  return checks_member_host_ && certificate != nullptr && certificate->HasUri(kOperatorUri);
+}
+
 CallerIdentity WithCertificate(CallerIdentity identity, const Transport& transport) {
   if (!HasCertificate(transport)) return identity;
   identity.source = IdentitySource::kCertificate;
   identity.subject = transport.tls_subject();
-  const PeerCertificate* const certificate = transport.certificate();
-  if (identity.role == CallerRole::kClient && certificate != nullptr &&
-      certificate->HasUri(kOperatorUri)) {
-    identity.role = CallerRole::kOperator;
-  }
   return identity;
 }
 

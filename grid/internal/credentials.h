@@ -27,6 +27,8 @@ class Credentials {
                                             bool client) const;
   // For an accepted connection. `member`: the name that it claims; empty for a client.
   absl::Status CheckCertificate(const Transport& transport, const std::string& member) const;
+  // Whether the certificate of an accepted client makes it an operator.
+  bool ProvesOperator(const Transport& transport) const;
 
  private:
   const std::shared_ptr<Authenticator> members_, clients_, operators_;  // the last two may be null

@@ -136,6 +136,9 @@ std::optional<CallerIdentity> Incoming::Authenticate(const ConnectRequest& reque
   const absl::Status certified =
       core_->credentials().CheckCertificate(*transport_, client ? "" : member->host());
   if (!certified.ok()) return refuse("bad-certificate", certified);
+  if (client && core_->credentials().ProvesOperator(*transport_)) {
+    identity->role = CallerRole::kOperator;
+  }
   return WithCertificate(*std::move(identity), *transport_);
 }
 

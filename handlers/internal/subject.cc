@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "absl/strings/ascii.h"
+#include "absl/strings/str_format.h"
 
 namespace grid::internal {
 
@@ -27,8 +28,18 @@ std::string NormalSubject(std::string_view subject) {
     }
     const bool separates = in_value ? c == ',' || c == '+' : c == '=';
     if (!separates && !separated) normal.append(spaces, ' ');
-    normal += c;
-    if (c == '\\' && i + 1 < subject.size()) normal += subject[++i];
+    if (!absl::ascii_isascii(static_cast<unsigned char>(c))) {
+      absl::StrAppendFormat(&normal, "\\%02X", static_cast<unsigned char>(c));
+    } else {
+      normal += in_value ? c : absl::ascii_toupper(static_cast<unsigned char>(c));
+    }
+    if (c == '\\' && i + 1 < subject.size()) {
+      // Either two hexadecimal digits or a character that would otherwise separate.
+      const size_t size = absl::ascii_isxdigit(static_cast<unsigned char>(subject[i + 1])) ? 2 : 1;
+      const std::string escaped(subject.substr(i + 1, size));
+      normal += absl::AsciiStrToUpper(escaped);
+      i += escaped.size();
+    }
     if (separates) in_value = !in_value;
     separated = separates;
     spaces = 0;

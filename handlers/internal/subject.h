@@ -10,7 +10,8 @@ namespace grid::internal {
 // Whether `text` begins with an attribute and "=", as "CN=alice,O=Example" does.
 bool IsSubjectForm(std::string_view text);
 
-// `subject` without the spaces that tools print around "=" and ",": the form of RFC 2253.
+// The form in which subjects are compared: no spaces around "=" and ",", attribute types in upper
+// case, and bytes beyond ASCII as "\C3", which is how OpenSSL prints them.
 std::string NormalSubject(std::string_view subject);
 
 }  // namespace grid::internal

@@ -86,11 +86,13 @@ TEST(Gridnode, SettingsThatAreWrongAreNamedWithTheirLine) {
   EXPECT_EQ(why("local: " + names.node + "\nio-thread: 2\n"),
             "gridnode: --config: " + file + ":2: io-thread: unknown; did you mean io-threads?\n");
   EXPECT_THAT(why("local: “" + names.node + "”\n"), OneLineWith("typographic quotation mark"));
-  for (const char* later : {"\n---\nmutual-tsl: on\n", "\n---\nmutual-tls: [on\n"}) {
+  for (const char* later :
+       {"\n---\nmutual-tsl: on\n", "\n---\nmutual-tls: [on\n", "\n---\ntoken-fle: t\n",
+        "\n---\ntls-cert: [c\n", "\nmutual-tls: off\nmutual-tls: on\n"}) {
     EXPECT_THAT(why("local: " + names.node + later), HasSubstr("gridnode: --config: " + file));
   }
   // Nothing is passed over: not a second document, nor what follows a comment and a lone CR.
-  for (const char* between : {"\n---\n", "\npeer: []\nwithout:\n# secret\r"}) {
+  for (const char* between : {"\n---\n", "\n\uFEFF", "\npeer: []\nwithout:\n# secret\r"}) {
     EXPECT_THAT(why("local: " + names.node + between + "token-file: /no/such/file\n"),
                 OneLineWith("gridnode: --token-file: "));
   }
@@ -100,15 +102,15 @@ TEST(Gridnode, ASettingsFileOfVersion1Starts_AndNoFileHarmsARunningNode) {
   const Names names;
   const TempDir dir;
   const std::string file = dir.File("node.yaml");
-  WriteFile(file,
-            absl::StrCat("{local: '", names.node, "', peer: '", names.dialler, "',\n",
-                         " local: nonsense,\n peer: '", names.dialled, "'},\n---\nlater: key\n"));
+  WriteFile(file, absl::StrCat("{local: '", names.node, "', peer: '", names.dialler, "',\n",
+                               " local: nonsense,\n peer: '", names.dialled,
+                               "'},\n---\nlater: key\n", "io-threads: abc\n"));
   const std::unique_ptr<Process> node =
       StartNode({"--config", file, "--admin", AddressOf(names.other)});
   ASSERT_NE(node, nullptr);
   for (const char* warning : {":2: local is listed twice; the first value counts",
                               ":3: peer is listed twice; all its values count", ":3: stray \",\"",
-                              ":5: later: unknown"}) {
+                              ":5: later: unknown", ":6: io-threads: "}) {
     EXPECT_TRUE(node->WaitForStderr("warning: " + file + warning, kLimit)) << node->err();
   }
   const json::value status = json::parse(Body(Http(names.other, "GET", "/status.json")));

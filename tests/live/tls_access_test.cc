@@ -93,6 +93,20 @@ TEST_F(TlsAccessTest, AMembersCertificateMustBeValidForItsHost) {
   }
 }
 
+TEST_F(TlsAccessTest, TheCertificateOfAProxyMakesNoOperator) {
+  for (const bool proxy : {false, true}) {
+    TlsFiles tls = ServerTls();
+    tls.allow_any_member_certificate = proxy;
+    Manager server({.local = names_.node, .tls = tls, .log = log_});
+    ASSERT_TRUE(server.StartListening().ok());
+    Manager client(
+        {.local = "ops", .client = true, .tls = Tls("ops", "URI:urn:grid:operator"), .log = log_});
+    ASSERT_TRUE(Accepts(server, client, "bad-certificate"));
+    EXPECT_EQ(server.Connections().at(0).identity.role,
+              proxy ? CallerRole::kClient : CallerRole::kOperator);
+  }
+}
+
 TEST_F(TlsAccessTest, AClientCannotEvictOneWithAnotherCertificate) {
   Manager server({.local = names_.node, .tls = ServerTls(), .log = log_});
   ASSERT_TRUE(server.StartListening().ok());

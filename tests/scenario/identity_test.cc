@@ -76,6 +76,11 @@ TEST_F(IdentityTest, AJwtProvesItsSubject_AndOneFromAnotherClockIsLogged) {
     options.authenticator = *MakeJwtAuthenticator({.secrets = {"s"}, .clock = options.clock});
   };
   EXPECT_EQ(Connect(true, jwt, jwt), (CallerIdentity{kJwt, kClient, "alice"}));
+  const auto with_client_tokens = [&](ManagerOptions& options) {
+    jwt(options);
+    options.client_authenticator = MakeStaticAuthenticator({"clients"});
+  };
+  EXPECT_EQ(Connect(true, jwt, with_client_tokens), (CallerIdentity{kJwt, kClient, "alice"}));
 
   const auto ahead = [](ManagerOptions& options) {
     const auto clock = std::make_shared<testing::VirtualClock>();

@@ -76,7 +76,9 @@ std::string PlainText(std::string text) {
     }
     if (in_left == 0) text = converted.substr(0, converted.size() - out_left);
   }
-  return absl::StrReplaceAll(absl::StripPrefix(text, "\uFEFF"), {{"\r\n", "\n"}, {"\r", "\n"}});
+  text = absl::StrReplaceAll(absl::StripPrefix(text, "\uFEFF"), {{"\r\n", "\n"}, {"\r", "\n"}});
+  // Files that were joined have a byte order mark at the beginning of each part.
+  return absl::StrReplaceAll(text, {{"\n\uFEFF", "\n"}});
 }
 
 // Overwrites `text` with spaces from `from` to the next "---", and keeps its line numbers.

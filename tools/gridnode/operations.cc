@@ -59,8 +59,11 @@ absl::Status Operations::CheckToken(std::string_view token) const {
 
 Operations::Outcome Operations::Answer(const Operation& operation,
                                        const RequestContext& context) const {
-  const auto report =
-      internal::InterceptInHandler(context, ActionOf(operation), operation.argument);
+  const CallAction action = ActionOf(operation);
+  const std::string target = action == CallAction::kMembers
+                                 ? absl::StrCat(operation.what, " ", operation.argument)
+                                 : operation.argument;
+  const auto report = internal::InterceptInHandler(context, action, target);
   if (!report.ok()) co_return report.status();
   const bool needs_token = !context.caller().IsMemberOrOperator() && operation.what != "log-level";
   const absl::Status allowed = needs_token ? CheckToken(operation.token) : absl::OkStatus();

@@ -3,6 +3,7 @@
 #include <yaml-cpp/yaml.h>
 
 #include <algorithm>
+#include <initializer_list>
 #include <map>
 #include <utility>
 
@@ -35,16 +36,42 @@ std::vector<std::string> NamesOf(const Flags& flags) {
   return names;
 }
 
-// Faults after the first document are tolerated for the sake of files of version 1. These security
-// settings are newer, so a fault in one of them stops the node rather than leave it open.
-bool MentionsNewerSecurity(const std::string& text) {
+// Whether `text` has one of the `stems` outside of its comments.
+bool Mentions(const std::string& text, std::initializer_list<const char*> stems) {
   const std::string lower = absl::AsciiStrToLower(absl::StrReplaceAll(text, {{"_", "-"}}));
   for (const absl::string_view line : absl::StrSplit(lower, '\n')) {
-    for (const char* stem : {"mutual", "access-", "-rules", "jwt-", "client-tok", "operator-tok"}) {
+    for (const char* stem : stems) {
       if (line.find(stem) < line.find('#')) return true;
     }
   }
   return false;
+}
+
+// Files of version 1 can't have these settings, so no fault in them needs to be tolerated.
+bool MentionsNewerSecurity(const std::string& text) {
+  return Mentions(text, {"mutual", "access-", "-rules", "jwt-", "client-tok", "operator-tok"});
+}
+
+// Faults after the first document are tolerated for the sake of files of version 1, unless the node
+// would then run without a security setting.
+bool MentionsSecurity(const std::string& text) {
+  return MentionsNewerSecurity(text) || Mentions(text, {"token", "tls"});
+}
+
+// Why `option` would refuse `value`; empty if it would not.
+std::string ProblemWith(const CLI::Option& option, std::string value) {
+  // CLI11 hands out validators only from a mutable option, and ends the list with an exception.
+  auto& checked = const_cast<CLI::Option&>(option);
+  try {
+    for (int i = 0;; ++i) {
+      if (std::string problem = (*checked.get_validator(i))(value); !problem.empty())
+        return problem;
+    }
+  } catch (const CLI::OptionNotFound&) {
+    return "";
+  } catch (const CLI::ValidationError& error) {
+    return error.what();
+  }
 }
 
 // Reads one file; the first error ends it.
@@ -55,12 +82,13 @@ class Reader {
   absl::StatusOr<std::vector<CLI::ConfigItem>> Read() {
     const absl::StatusOr<std::vector<YAML::Node>> documents = file_.Parse();
     if (!documents.ok()) return documents.status();
-    if (MentionsNewerSecurity(file_.skipped())) {
+    if (MentionsSecurity(file_.skipped())) {
       return absl::InvalidArgumentError(
           absl::StrCat(file_.warnings().back(), ", but it has a security setting"));
     }
     for (const YAML::Node& root : *documents) {
       if (absl::Status read = ReadDocument(root); !read.ok()) return read;
+      later_ = true;
     }
     return std::move(items_);
   }
@@ -73,8 +101,7 @@ class Reader {
     }
     for (const auto& entry : root) {
       absl::Status added = Add(entry.first, entry.second);
-      if (!MentionsNewerSecurity(entry.first.Scalar()))
-        added = file_.Tolerate(root, added, "this key");
+      if (!MentionsSecurity(entry.first.Scalar())) added = file_.Tolerate(root, added, "this key");
       if (!added.ok()) return added;
     }
     return absl::OkStatus();
@@ -91,9 +118,17 @@ class Reader {
     if (!values.ok()) return values.status();
     auto item = std::find_if(items_.begin(), items_.end(),
                              [&](const CLI::ConfigItem& one) { return one.name == *key; });
+    if (later_ && (is_list || item == items_.end())) {
+      for (const std::string& text : *values) {
+        const std::string problem = ProblemWith(*flags_.at(*key), text);
+        if (!problem.empty()) return file_.Wrong(at, absl::StrCat(*key, ": ", problem));
+      }
+    }
     if (item == items_.end()) {
       item = items_.insert(item, CLI::ConfigItem());
       item->name = *key;
+    } else if (!is_list && MentionsNewerSecurity(*key) && item->inputs != *values) {
+      return file_.Wrong(at, *key + " is listed twice, with different values");
     } else {
       file_.Warn(at, absl::StrCat(*key, " is listed twice; ",
                                   is_list ? "all its values count" : "the first value counts"));
@@ -135,6 +170,7 @@ class Reader {
   YamlFile& file_;
   const Flags flags_;
   std::vector<CLI::ConfigItem> items_;
+  bool later_ = false;  // behind the first document, whose values the command line parser checks
 };
 
 }  // namespace

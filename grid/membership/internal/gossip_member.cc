@@ -71,7 +71,8 @@ absl::Status GossipMember::Serve(Registrar& registrar) {
                                 RequestContext& context) -> absl::Status {
         const auto self = weak.lock();
         if (self == nullptr) return Ended();
-        return Intercepted(context, CallAction::kMembers, message.member, [&] {
+        const std::string change = (message.listed ? "add " : "remove ") + message.member;
+        return Intercepted(context, CallAction::kMembers, change, [&] {
           if (!context.caller().IsMemberOrOperator()) {
             return absl::PermissionDeniedError("a client can't add or remove members");
           }

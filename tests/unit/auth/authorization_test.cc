@@ -110,7 +110,19 @@ TEST(AuthorizationTest, FilesAsPeopleSaveThem) {
   EXPECT_EQ(internal::NormalSubject("CN = a\\, b = c , O=d"), "CN=a\\, b = c,O=d");
 }
 
+TEST(AuthorizationTest, ASubjectMatchesHoweverItIsSpelled) {
+  for (const std::string subject : {"CN=Jos\u00e9", "cn=Jos\u00e9", "CN=Jos\\c3\\a9"}) {
+    EXPECT_FALSE(
+        Allows("allow * *\ndeny " + subject + " *", Certified("CN=Jos\\C3\\A9"), To(kSend)))
+        << subject;
+  }
+  EXPECT_TRUE(Allows("allow EmailAddress=a@b *", Certified("emailAddress=a@b"), To(kSend)));
+  EXPECT_FALSE(Allows("allow CN=ALICE *", Certified("CN=alice"), To(kSend)));
+}
+
 TEST(AuthorizationTest, ARuleThatCouldNeverMatchIsAnError) {
+  EXPECT_THAT(ErrorOf("deny * send bank,shop"), HasSubstr("the target is no path"));
+  EXPECT_THAT(ErrorOf("deny * stop bank\\vault"), HasSubstr("the target is no path"));
   EXPECT_THAT(ErrorOf("allow * *\ndeny alice *"), StartsWith("rules:2: unknown caller \"alice\""));
   EXPECT_THAT(ErrorOf("deny * stpo"), StartsWith("rules:1: unknown action \"stpo\""));
   EXPECT_THAT(ErrorOf("deny * stop, start"), HasSubstr("a list without spaces"));

@@ -24,10 +24,11 @@ class TrustedCallers {
 
   // An empty list has all callers.
   bool Has(const Caller& caller) const {
-    return entries_.empty() ||
-           std::any_of(entries_.begin(), entries_.end(), [&](const Entry& entry) {
-             return entry.text == (entry.is_subject ? caller.tls_subject : caller.host);
-           });
+    if (entries_.empty()) return true;
+    const std::string subject = NormalSubject(caller.tls_subject);
+    return std::any_of(entries_.begin(), entries_.end(), [&](const Entry& entry) {
+      return entry.text == (entry.is_subject ? subject : caller.host);
+    });
   }
 
  private:
