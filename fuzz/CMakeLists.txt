@@ -31,8 +31,5 @@ foreach(source IN LISTS sources)
   endif()
 endforeach()
 
-# Parsers of gridnode, which is no library.
-set(gridnode "${PROJECT_SOURCE_DIR}/tools/gridnode")
-target_sources(fuzz_admin PRIVATE "${gridnode}/admin_request.cc")
-target_sources(fuzz_configuration PRIVATE "${gridnode}/yaml_config.cc")
-target_link_libraries(fuzz_configuration PRIVATE grid_tools)
+target_link_libraries(fuzz_admin PRIVATE gridnode_parts)
+target_link_libraries(fuzz_configuration PRIVATE gridctl_parts gridnode_parts)

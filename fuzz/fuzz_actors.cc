@@ -15,9 +15,9 @@
 
 #include "absl/status/statusor.h"
 #include "fuzz/require.h"
-#include "grid/actor/internal/calls/actor_protocol.h"
 #include "grid/actor/internal/isolated/isolated_pipe.h"
-#include "grid/actor/internal/kinds/start_protocol.h"
+#include "grid/actor/internal/send/actor_protocol.h"
+#include "grid/actor/internal/supervise/start_protocol.h"
 #include "grid/directory/internal/hosted_protocol.h"
 #include "handlers/delivery.h"
 #include "serialization/buffer.h"

@@ -8,7 +8,7 @@
 #include "fuzz/require.h"
 #include "grid/authorization.h"
 #include "tools/common/node_flags.h"
-#include "tools/common/patrol_file.h"
+#include "tools/gridctl/patrol_file.h"
 #include "tools/gridnode/yaml_config.h"
 
 namespace grid::tools {

@@ -5,7 +5,7 @@
 #include <vector>
 
 #include "fuzz/typed_input.h"
-#include "grid/directory/internal/election.h"
+#include "grid/directory/internal/election/election.h"
 
 namespace grid::internal {
 namespace {

@@ -1,7 +1,7 @@
 grid_glob(sources *.cc)
 list(FILTER sources EXCLUDE REGEX "/grid/testing/")
 # A program that uses only a Manager links nothing of what stands on it.
-grid_glob(cluster_sources actor/*.cc directory/*.cc membership/*.cc internal/node/*.cc node*.cc serve.cc service.cc)
+grid_glob(cluster_sources actor/*.cc directory/*.cc membership/*.cc node/*.cc node*.cc serve.cc service.cc)
 list(REMOVE_DUPLICATES cluster_sources)
 list(REMOVE_ITEM sources ${cluster_sources})
 grid_layer(grid_core SOURCES ${sources})
@@ -9,7 +9,7 @@ grid_add_path(grid_core message)
 grid_precompile(grid_core library)
 file(
   CONFIGURE OUTPUT release.cc
-  CONTENT [=[#include "grid/internal/node/release.h"
+  CONTENT [=[#include "grid/node/release.h"
 const char grid::internal::kRelease[] = "@PROJECT_VERSION@";
 ]=]
 )

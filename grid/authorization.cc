@@ -11,7 +11,7 @@
 #include "absl/strings/str_split.h"
 #include "grid/base/text.h"
 #include "grid/base/watched_file.h"
-#include "grid/internal/access_policy.h"
+#include "grid/runtime/access_policy.h"
 
 namespace grid {
 namespace {

@@ -2,8 +2,8 @@
 
 #include <utility>
 
-#include "grid/internal/intercepted_calls.h"
-#include "grid/internal/peer.h"
+#include "grid/runtime/intercepted_calls.h"
+#include "grid/runtime/peer.h"
 #include "handlers/delivery.h"
 
 namespace grid {

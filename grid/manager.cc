@@ -4,9 +4,9 @@
 #include <memory>
 #include <utility>
 
-#include "grid/internal/manager_core.h"
-#include "grid/internal/peer.h"
 #include "grid/runtime/handshake.h"
+#include "grid/runtime/manager_core.h"
+#include "grid/runtime/peer.h"
 #include "handlers/background.h"
 
 namespace grid {
@@ -113,6 +113,10 @@ absl::Status Manager::RegisterStream(StreamSpec spec, StreamCoroutine function) 
 }
 absl::Status Manager::RegisterStream(StreamSpec spec, StreamStarter function) {
   return RegisterStreamIn(*core_, std::move(spec), std::move(function));
+}
+
+std::shared_ptr<internal::ManagerCore> internal::CoreAccess::Of(const Manager& manager) {
+  return manager.core_;
 }
 
 }  // namespace grid

@@ -39,9 +39,15 @@
 
 namespace grid {
 
+class Manager;
+
 namespace internal {
-struct CoreAccess;
 class ManagerCore;
+
+// Gives the rest of the library the core of a Manager.
+struct CoreAccess {
+  static std::shared_ptr<ManagerCore> Of(const Manager& manager);
+};
 }  // namespace internal
 
 // True when, by the protocol's rule (grid/docs/protocol.md, "Who dials"), `local` dials `remote`.

@@ -35,7 +35,7 @@ add_custom_command(
   VERBATIM
 )
 target_sources(unit_tests PRIVATE "${interface_files}")
-target_link_libraries(unit_tests PRIVATE grid_protoc)
+target_link_libraries(unit_tests PRIVATE grid_protoc gridctl_parts gridnode_parts)
 
 # All code that protoc writes, for tools/tidy.
 add_custom_target(messages)

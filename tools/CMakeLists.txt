@@ -6,7 +6,18 @@ grid_library(
 target_compile_definitions(grid_tools PUBLIC GRID_VERSION="${PROJECT_VERSION}")
 grid_precompile(grid_tools program)
 
-grid_glob(gridnode_sources gridnode/*.cc)
+# tool_program(<name> SOURCES <file>... LINK <library>...): the program of the folder <name>. All of it but
+# main.cc is the library <name>_parts, which tests and fuzzers link.
+function(tool_program name)
+  cmake_parse_arguments(arg "" "" "SOURCES;LINK" ${ARGN})
+  grid_glob(sources ${name}/*.cc)
+  list(FILTER sources EXCLUDE REGEX "/main\\.cc$")
+  grid_library(${name}_parts SOURCES ${sources} ${arg_SOURCES} LINK grid_tools ${arg_LINK})
+  grid_precompile(${name}_parts program)
+  grid_program(${name} SOURCES "${CMAKE_CURRENT_SOURCE_DIR}/${name}/main.cc" LINK ${name}_parts)
+  grid_precompile(${name} program)
+endfunction()
+
 # The page stands in a file of its own, which editors and browsers can open, and in the program.
 set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS gridnode/console.html)
 file(READ gridnode/console.html console_page)
@@ -17,12 +28,8 @@ file(
 const char grid::tools::kConsolePage[] = R"console_page(@console_page@)console_page";
 ]=]
 )
-grid_program(gridnode SOURCES ${gridnode_sources} "${console_source}" LINK grid_tools)
-grid_precompile(gridnode program)
-
-grid_glob(gridctl_sources gridctl/*.cc)
-grid_program(gridctl SOURCES ${gridctl_sources} LINK grid_tools OpenSSL::Crypto)
-grid_precompile(gridctl program)
+tool_program(gridnode SOURCES "${console_source}")
+tool_program(gridctl LINK OpenSSL::Crypto)
 
 if(GRID_BUILD_TESTS)
   # Each example is a program that runs to its end by itself; running it is its test.

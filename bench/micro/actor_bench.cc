@@ -13,7 +13,7 @@
 #include <utility>
 
 #include "bench/micro/measure.h"
-#include "grid/actor/internal/hosting/actor_cell.h"
+#include "grid/actor/internal/host/actor_cell.h"
 #include "serialization/buffer_pool.h"
 
 namespace grid {

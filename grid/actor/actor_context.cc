@@ -3,7 +3,7 @@
 #include <stdexcept>
 #include <utility>
 
-#include "grid/actor/internal/hosting/actor_cell.h"
+#include "grid/actor/internal/host/actor_cell.h"
 
 namespace grid {
 

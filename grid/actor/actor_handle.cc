@@ -1,6 +1,6 @@
 #include "grid/actor/actor_handle.h"
 
-#include "grid/actor/internal/hosting/resident.h"
+#include "grid/actor/internal/host/resident.h"
 
 namespace grid {
 

@@ -13,11 +13,11 @@
 
 #include "grid/actor/actor_options.h"
 #include "grid/actor/actor_stats.h"
-#include "grid/actor/internal/calls/alarms.h"
-#include "grid/actor/internal/hosting/letter_ledger.h"
+#include "grid/actor/internal/host/letter_ledger.h"
 #include "grid/base/clock.h"
 #include "grid/base/log.h"
 #include "grid/base/totals.h"
+#include "grid/loop/alarms.h"
 
 namespace grid {
 

@@ -13,8 +13,8 @@
 #include <utility>
 #include <vector>
 
-#include "grid/actor/internal/hosting/actor_cell.h"
-#include "grid/actor/internal/hosting/mailbox_end.h"
+#include "grid/actor/internal/host/actor_cell.h"
+#include "grid/actor/internal/host/mailbox_end.h"
 
 namespace grid {
 namespace internal {

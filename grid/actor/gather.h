@@ -30,7 +30,7 @@
 
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
-#include "grid/actor/internal/calls/encoded_message.h"
+#include "grid/actor/internal/send/encoded_message.h"
 #include "grid/actor/target.h"
 #include "grid/directory/name.h"
 #include "handlers/completion.h"

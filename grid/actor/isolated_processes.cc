@@ -6,12 +6,12 @@
 #include <stdexcept>
 #include <utility>
 
-#include "grid/actor/internal/calls/actor_protocol.h"
-#include "grid/actor/internal/hosting/actor_cell.h"
+#include "grid/actor/internal/host/actor_cell.h"
 #include "grid/actor/internal/isolated/process_runner.h"
+#include "grid/actor/internal/send/actor_protocol.h"
 #include "grid/actor/isolated_metrics.h"
 #include "grid/base/totals.h"
-#include "grid/transport/io_strand.h"
+#include "grid/loop/io_strand.h"
 #include "handlers/delivery.h"
 
 namespace grid {

@@ -9,8 +9,8 @@
 #include "absl/strings/str_cat.h"
 #include "grid/actor/actor_metrics.h"
 #include "grid/actor/actor_system.h"
-#include "grid/actor/internal/calls/alarms.h"
 #include "grid/base/totals.h"
+#include "grid/loop/alarms.h"
 #include "handlers/internal/interceptor_chain.h"
 
 namespace grid {

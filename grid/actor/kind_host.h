@@ -21,8 +21,8 @@
 
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
-#include "grid/actor/internal/hosting/actor_host.h"
-#include "grid/actor/internal/kinds/start_protocol.h"
+#include "grid/actor/internal/host/actor_host.h"
+#include "grid/actor/internal/supervise/start_protocol.h"
 #include "grid/actor/kind.h"
 #include "grid/base/clock.h"
 #include "grid/base/log.h"

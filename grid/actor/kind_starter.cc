@@ -6,13 +6,13 @@
 
 #include "absl/strings/str_cat.h"
 #include "grid/actor/actor_metrics.h"
-#include "grid/actor/internal/kinds/member_caller.h"
+#include "grid/actor/internal/supervise/member_caller.h"
 #include "grid/actor/kind_host.h"
 #include "grid/base/if_alive.h"
 #include "grid/base/totals.h"
+#include "grid/loop/io_strand.h"
+#include "grid/loop/loop_timer.h"
 #include "grid/manager.h"
-#include "grid/transport/io_strand.h"
-#include "grid/transport/loop_timer.h"
 #include "handlers/delivery.h"
 
 namespace grid {

@@ -29,7 +29,7 @@
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
 #include "grid/actor/actor_options.h"
-#include "grid/actor/internal/calls/callee_starter.h"
+#include "grid/actor/internal/send/callee_starter.h"
 #include "grid/actor/kind.h"
 #include "grid/base/clock.h"
 #include "grid/directory/call_policy.h"

@@ -4,7 +4,7 @@
 
 #include "absl/strings/cord.h"
 #include "absl/strings/str_cat.h"
-#include "grid/actor/internal/hosting/letter_ledger.h"
+#include "grid/actor/internal/host/letter_ledger.h"
 #include "grid/base/text.h"
 #include "handlers/delivery.h"
 #include "handlers/internal/user_code.h"

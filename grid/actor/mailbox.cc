@@ -1,6 +1,6 @@
 #include "grid/actor/mailbox.h"
 
-#include "grid/actor/internal/hosting/mailbox_end.h"
+#include "grid/actor/internal/host/mailbox_end.h"
 
 namespace grid {
 

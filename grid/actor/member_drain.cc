@@ -4,7 +4,7 @@
 #include <string>
 
 #include "absl/base/thread_annotations.h"
-#include "grid/actor/internal/kinds/start_protocol.h"
+#include "grid/actor/internal/supervise/start_protocol.h"
 #include "handlers/delivery.h"
 #include "handlers/internal/interceptor_chain.h"
 

@@ -12,8 +12,8 @@
 #include "grid/actor/patrol_plan.h"
 #include "grid/base/if_alive.h"
 #include "grid/base/totals.h"
-#include "grid/transport/io_strand.h"
-#include "grid/transport/loop_timer.h"
+#include "grid/loop/io_strand.h"
+#include "grid/loop/loop_timer.h"
 
 namespace grid {
 namespace internal {

@@ -43,7 +43,7 @@
 #include "absl/functional/any_invocable.h"
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
-#include "grid/actor/internal/calls/encoded_message.h"
+#include "grid/actor/internal/send/encoded_message.h"
 #include "grid/actor/message_type.h"
 #include "grid/actor/publisher.h"
 #include "grid/actor/recipients.h"

@@ -49,7 +49,7 @@
 
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
-#include "grid/actor/internal/calls/encoded_message.h"
+#include "grid/actor/internal/send/encoded_message.h"
 #include "grid/actor/message_type.h"
 #include "grid/actor/publication.h"
 #include "grid/actor/recipients.h"

@@ -5,9 +5,9 @@
 #include <utility>
 
 #include "absl/strings/str_cat.h"
-#include "grid/actor/internal/calls/call_operation.h"
-#include "grid/actor/internal/calls/gather_operation.h"
-#include "grid/actor/internal/calls/recipients_core.h"
+#include "grid/actor/internal/send/call_operation.h"
+#include "grid/actor/internal/send/gather_operation.h"
+#include "grid/actor/internal/send/recipients_core.h"
 #include "handlers/internal/status_text.h"
 #include "handlers/recycling_allocator.h"
 

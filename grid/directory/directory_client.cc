@@ -3,7 +3,7 @@
 #include <string>
 #include <utility>
 
-#include "grid/directory/internal/directory_core.h"
+#include "grid/directory/internal/client/directory_core.h"
 #include "grid/directory/internal/epoch_range.h"
 #include "handlers/internal/status_in.h"
 

@@ -8,13 +8,13 @@
 
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
-#include "grid/directory/internal/election_rounds.h"
+#include "grid/directory/internal/client/reregistration.h"
+#include "grid/directory/internal/election/election_rounds.h"
 #include "grid/directory/internal/epoch_range.h"
 #include "grid/directory/internal/hosted_protocol.h"
-#include "grid/directory/internal/io_gate.h"
-#include "grid/directory/internal/local_backend.h"
-#include "grid/directory/internal/registry_host.h"
-#include "grid/directory/internal/reregistration.h"
+#include "grid/directory/internal/server/local_backend.h"
+#include "grid/directory/internal/server/registry_host.h"
+#include "grid/loop/io_gate.h"
 #include "handlers/internal/interceptor_chain.h"
 
 namespace grid {

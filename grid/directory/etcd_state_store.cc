@@ -9,7 +9,7 @@
 #include "grid/directory/internal/etcd/etcd_gateway.h"
 #include "grid/directory/internal/etcd/etcd_keys.h"
 #include "grid/directory/internal/state_record.h"
-#include "grid/transport/io_strand.h"
+#include "grid/loop/io_strand.h"
 
 namespace grid {
 namespace {

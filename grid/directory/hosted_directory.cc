@@ -5,13 +5,13 @@
 
 #include "grid/base/host_url.h"
 #include "grid/directory/directory_client.h"
-#include "grid/directory/internal/elected_directory.h"
-#include "grid/directory/internal/election_rounds.h"
-#include "grid/directory/internal/following_backend.h"
-#include "grid/directory/internal/hosted_backend.h"
-#include "grid/directory/internal/local_backend.h"
-#include "grid/directory/internal/paced_backend.h"
-#include "grid/internal/peer_access.h"
+#include "grid/directory/internal/client/hosted_backend.h"
+#include "grid/directory/internal/client/paced_backend.h"
+#include "grid/directory/internal/election/elected_directory.h"
+#include "grid/directory/internal/election/election_rounds.h"
+#include "grid/directory/internal/election/following_backend.h"
+#include "grid/directory/internal/peer_access.h"
+#include "grid/directory/internal/server/local_backend.h"
 
 namespace grid {
 namespace {

@@ -4,8 +4,8 @@
 
 #include "grid/base/host_url.h"
 #include "grid/directory/directory_client.h"
-#include "grid/directory/internal/local_backend.h"
-#include "grid/directory/internal/registry_host.h"
+#include "grid/directory/internal/server/local_backend.h"
+#include "grid/directory/internal/server/registry_host.h"
 
 namespace grid {
 namespace {

@@ -4,8 +4,8 @@
 
 #include "absl/strings/str_cat.h"
 #include "grid/base/host_url.h"
+#include "grid/loop/io_strand.h"
 #include "grid/membership/internal/directory_member.h"
-#include "grid/transport/io_strand.h"
 
 namespace grid {
 namespace {

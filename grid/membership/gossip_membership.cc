@@ -7,8 +7,8 @@
 #include "absl/strings/str_cat.h"
 #include "grid/base/host_url.h"
 #include "grid/directory/internal/incarnation.h"
+#include "grid/loop/io_strand.h"
 #include "grid/membership/internal/gossip_member.h"
-#include "grid/transport/io_strand.h"
 
 namespace grid {
 namespace {

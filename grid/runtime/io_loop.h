@@ -19,9 +19,9 @@
 #include "absl/functional/function_ref.h"
 #include "absl/status/status.h"
 #include "grid/base/log.h"
+#include "grid/loop/io_strand.h"
 #include "grid/mux/call_ledger.h"
 #include "grid/runtime/process_mark.h"
-#include "grid/transport/io_strand.h"
 
 namespace grid {
 

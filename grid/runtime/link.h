@@ -23,6 +23,7 @@
 
 #include "absl/status/status.h"
 #include "grid/base/clock.h"
+#include "grid/loop/loop_timer.h"
 #include "grid/mux/session.h"
 #include "grid/runtime/activity.h"
 #include "grid/runtime/call_cancellation.h"
@@ -31,7 +32,6 @@
 #include "grid/runtime/payload_compressor.h"
 #include "grid/runtime/task_queue.h"
 #include "grid/runtime/worker_pool.h"
-#include "grid/transport/loop_timer.h"
 #include "grid/transport/transport.h"
 #include "handlers/completion.h"
 #include "handlers/internal/interceptor_chain.h"

@@ -1,6 +1,6 @@
 #include "grid/testing/event_queue.h"
 
-#include "grid/transport/io_strand.h"
+#include "grid/loop/io_strand.h"
 
 namespace grid::testing::internal {
 

@@ -8,9 +8,9 @@
 #include "absl/strings/str_join.h"
 #include "grid/base/host_url.h"
 #include "grid/base/log.h"
-#include "grid/internal/node/directory_choice.h"
-#include "grid/internal/node/discovery.h"
-#include "grid/internal/node/manager_options.h"
+#include "grid/node/directory_choice.h"
+#include "grid/node/discovery.h"
+#include "grid/node/manager_options.h"
 
 namespace grid::testing {
 

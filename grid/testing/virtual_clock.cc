@@ -10,8 +10,8 @@
 #include <stdexcept>
 #include <utility>
 
-#include "grid/transport/io_strand.h"
-#include "grid/transport/loop_timer.h"
+#include "grid/loop/io_strand.h"
+#include "grid/loop/loop_timer.h"
 
 namespace grid::testing {
 namespace {

@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <utility>
 
-#include "grid/transport/io_strand.h"
+#include "grid/loop/io_strand.h"
 
 namespace grid::internal {
 

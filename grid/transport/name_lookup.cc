@@ -18,8 +18,8 @@
 
 #include "absl/status/status.h"
 #include "absl/strings/str_cat.h"
+#include "grid/loop/io_strand.h"
 #include "grid/transport/await_callback.h"
-#include "grid/transport/io_strand.h"
 
 namespace grid::internal {
 namespace {

@@ -14,10 +14,10 @@
 #include <optional>
 #include <string_view>
 
+#include "grid/loop/loop_timer.h"
 #include "grid/transport/adopted.h"
 #include "grid/transport/beast_config.h"
 #include "grid/transport/channel.h"
-#include "grid/transport/loop_timer.h"
 #include "grid/transport/network.h"
 #include "grid/transport/upgrade.h"
 

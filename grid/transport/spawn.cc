@@ -4,7 +4,7 @@
 #include <exception>
 #include <utility>
 
-#include "grid/transport/io_strand.h"
+#include "grid/loop/io_strand.h"
 
 namespace grid::internal {
 

@@ -10,9 +10,9 @@
 #include "absl/status/status.h"
 #include "absl/strings/str_cat.h"
 #include "grid/base/text.h"
+#include "grid/loop/io_strand.h"
+#include "grid/loop/loop_timer.h"
 #include "grid/transport/await_callback.h"
-#include "grid/transport/io_strand.h"
-#include "grid/transport/loop_timer.h"
 #include "grid/transport/socket_options.h"
 
 namespace grid::internal {

@@ -18,10 +18,10 @@
 #include "absl/strings/escaping.h"
 #include "absl/strings/str_cat.h"
 #include "grid/base/text.h"
+#include "grid/loop/io_strand.h"
+#include "grid/loop/loop_timer.h"
 #include "grid/transport/frame_reader.h"
 #include "grid/transport/frame_writer.h"
-#include "grid/transport/io_strand.h"
-#include "grid/transport/loop_timer.h"
 #include "grid/transport/peer_certificate.h"
 
 namespace grid::internal {

@@ -19,8 +19,8 @@
 #include <vector>
 
 #include "grid/actor/coroutine_actor.h"
-#include "grid/actor/internal/hosting/actor_cell.h"
-#include "grid/actor/internal/hosting/mailbox_end.h"
+#include "grid/actor/internal/host/actor_cell.h"
+#include "grid/actor/internal/host/mailbox_end.h"
 #include "grid/testing/random.h"
 
 namespace grid {

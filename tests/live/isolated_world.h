@@ -11,7 +11,7 @@
 #include <thread>
 #include <utility>
 
-#include "grid/actor/internal/hosting/actor_cell.h"
+#include "grid/actor/internal/host/actor_cell.h"
 #include "grid/actor/isolated_processes.h"
 #include "grid/testing/capture_log.h"
 #include "tests/live/isolated_kinds.h"

@@ -15,8 +15,8 @@
 #include <utility>
 #include <vector>
 
-#include "grid/actor/internal/calls/recipients_context.h"
-#include "grid/actor/internal/calls/recipients_core.h"
+#include "grid/actor/internal/send/recipients_context.h"
+#include "grid/actor/internal/send/recipients_core.h"
 #include "grid/actor/recipients.h"
 #include "grid/directory/local_directory.h"
 

@@ -14,7 +14,7 @@
 #include <vector>
 
 #include "grid/directory/etcd_state_store.h"
-#include "grid/internal/node/io_thread.h"
+#include "grid/node/io_thread.h"
 #include "tests/directory/state_contract.h"
 #include "tests/live/etcd_process.h"
 #include "tests/temp_dir.h"

@@ -1,4 +1,4 @@
-/* A model of the directory's leader election (grid/directory/internal/election.h) for Spin.
+/* A model of the directory's leader election (grid/directory/internal/election/election.h) for Spin.
  * It checks that there are never two leaders. tests/model/run runs it.
  *
  * Two leaders are two members, so members 0 and 1 are the candidates. All N members vote. The

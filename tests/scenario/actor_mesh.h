@@ -20,10 +20,10 @@
 #include "grid/actor/actor_system.h"
 #include "grid/actor/kind_factory.h"
 #include "grid/actor/patrol.h"
-#include "grid/internal/node/node_parts.h"
+#include "grid/loop/loop_timer.h"
+#include "grid/node/node_parts.h"
 #include "grid/testing/cluster.h"
 #include "grid/testing/probe.h"
-#include "grid/transport/loop_timer.h"
 #include "handlers/completion.h"
 #include "tests/directory/parsed_name.h"
 

@@ -17,7 +17,7 @@ if(GRID_UNITE)
     handlers/handler_table.cc
     handlers/stream.cc
     grid/connection.cc
-    grid/internal/peer_calls.cc
+    grid/runtime/peer_calls.cc
     grid/mux/*.cc
     grid/runtime/call_cancellation.cc
     grid/runtime/link.cc
@@ -33,21 +33,21 @@ if(GRID_UNITE)
     grid/actor/actor.cc
     grid/actor/letter.cc
     grid/actor/recipients.cc
-    grid/actor/internal/calls/actor_protocol.cc
-    grid/actor/internal/calls/call_operation.cc
-    grid/actor/internal/calls/deliver_header.cc
-    grid/actor/internal/calls/letter_carrier.cc
-    grid/actor/internal/calls/post_office.cc
-    grid/actor/internal/calls/recipients_core.cc
-    grid/actor/internal/calls/rotation.cc
-    grid/actor/internal/calls/target_cache.cc
-    grid/actor/internal/calls/verb.cc
-    grid/actor/internal/hosting/actor_turns.cc
-    grid/actor/internal/hosting/delivery_server.cc
-    grid/actor/internal/hosting/letter_ledger.cc
-    grid/actor/internal/hosting/mailbox_queue.cc
-    grid/actor/internal/hosting/resident_box.cc
-    grid/actor/internal/hosting/residents.cc
+    grid/actor/internal/send/actor_protocol.cc
+    grid/actor/internal/send/call_operation.cc
+    grid/actor/internal/send/deliver_header.cc
+    grid/actor/internal/send/letter_carrier.cc
+    grid/actor/internal/send/post_office.cc
+    grid/actor/internal/send/recipients_core.cc
+    grid/actor/internal/locate/rotation.cc
+    grid/actor/internal/locate/target_cache.cc
+    grid/actor/internal/send/verb.cc
+    grid/actor/internal/host/actor_turns.cc
+    grid/actor/internal/host/delivery_server.cc
+    grid/actor/internal/host/letter_ledger.cc
+    grid/actor/internal/host/mailbox_queue.cc
+    grid/actor/internal/host/resident_box.cc
+    grid/actor/internal/host/residents.cc
   )
 endif()
 

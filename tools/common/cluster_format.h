@@ -5,7 +5,7 @@
 #include <boost/json/array.hpp>
 #include <string>
 
-#include "grid/internal/node/cluster_service.h"
+#include "grid/node/cluster_service.h"
 
 namespace grid::tools {
 

@@ -12,8 +12,8 @@
 #include "absl/strings/str_join.h"
 #include "grid/directory/internal/incarnation.h"
 #include "grid/directory/internal/text_cursor.h"
-#include "grid/internal/certificate_expiry.h"
-#include "grid/internal/node/load_report.h"
+#include "grid/node/load_report.h"
+#include "grid/runtime/certificate_expiry.h"
 #include "tools/common/cluster_format.h"
 #include "tools/common/text_table.h"
 

@@ -11,7 +11,7 @@
 #include <string>
 #include <vector>
 
-#include "grid/internal/node/member_report.h"
+#include "grid/node/member_report.h"
 #include "grid/stats.h"
 
 namespace grid::tools {

@@ -8,7 +8,7 @@
 #include <memory>
 
 #include "absl/status/statusor.h"
-#include "grid/internal/node/io_thread.h"
+#include "grid/node/io_thread.h"
 #include "tools/gridctl/bench_loop.h"
 #include "tools/gridctl/client.h"
 

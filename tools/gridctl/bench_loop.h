@@ -14,8 +14,8 @@
 
 #include "absl/status/status.h"
 #include "grid/connection.h"
-#include "tools/common/bench_result.h"
 #include "tools/gridctl/bench_payload.h"
+#include "tools/gridctl/bench_result.h"
 
 namespace grid::tools {
 

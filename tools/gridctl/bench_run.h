@@ -9,8 +9,8 @@
 #include <vector>
 
 #include "absl/status/statusor.h"
-#include "tools/common/bench_result.h"
 #include "tools/gridctl/bench_link.h"
+#include "tools/gridctl/bench_result.h"
 
 namespace grid::tools {
 

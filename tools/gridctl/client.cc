@@ -13,7 +13,7 @@
 #include "absl/strings/str_replace.h"
 #include "grid/base/host_url.h"
 #include "grid/base/log.h"
-#include "grid/internal/node/manager_options.h"
+#include "grid/node/manager_options.h"
 
 namespace grid::tools {
 

@@ -3,7 +3,7 @@
 #define GRID_TOOLS_GRIDCTL_CLUSTER_REPORT_H_
 
 #include "absl/functional/function_ref.h"
-#include "grid/internal/node/cluster_service.h"
+#include "grid/node/cluster_service.h"
 #include "tools/gridctl/client.h"
 
 namespace grid::tools {

@@ -8,7 +8,7 @@
 #include <vector>
 
 #include "absl/strings/str_cat.h"
-#include "grid/internal/node/connection_service.h"
+#include "grid/node/connection_service.h"
 #include "tools/common/text_table.h"
 #include "tools/gridctl/cluster_report.h"
 #include "tools/gridctl/command.h"

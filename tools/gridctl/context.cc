@@ -18,7 +18,7 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
 #include "grid/base/text_file.h"
-#include "grid/internal/node/manager_options.h"
+#include "grid/node/manager_options.h"
 #include "tools/common/command_line.h"
 #include "tools/gridctl/client.h"
 #include "tools/gridctl/command.h"

@@ -4,9 +4,9 @@
 #include <string>
 
 #include "grid/base/read_file.h"
-#include "tools/common/explain_message.h"
 #include "tools/common/node_flags.h"
 #include "tools/gridctl/command.h"
+#include "tools/gridctl/explain_message.h"
 #include "tools/gridctl/output.h"
 
 namespace grid::tools {

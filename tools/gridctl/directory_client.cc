@@ -10,8 +10,8 @@
 #include "grid/directory/directory_client.h"
 #include "grid/directory/etcd_directory.h"
 #include "grid/directory/hosted_directory.h"
-#include "grid/internal/node/directory_choice.h"
-#include "grid/internal/node/manager_options.h"
+#include "grid/node/directory_choice.h"
+#include "grid/node/manager_options.h"
 
 namespace grid::tools {
 

@@ -16,7 +16,7 @@
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
 #include "grid/directory/directory.h"
-#include "grid/internal/node/io_thread.h"
+#include "grid/node/io_thread.h"
 #include "tools/gridctl/client.h"
 
 namespace CLI {

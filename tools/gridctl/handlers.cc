@@ -8,7 +8,7 @@
 #include <string>
 
 #include "absl/strings/str_cat.h"
-#include "grid/internal/node/member_report.h"
+#include "grid/node/member_report.h"
 #include "tools/common/handler_table.h"
 #include "tools/gridctl/cluster_report.h"
 #include "tools/gridctl/command.h"

@@ -7,7 +7,7 @@
 #include <vector>
 
 #include "absl/strings/str_cat.h"
-#include "grid/internal/node/offered_handlers.h"
+#include "grid/node/offered_handlers.h"
 #include "tools/common/handler_table.h"
 #include "tools/common/stats_format.h"
 #include "tools/common/text_table.h"

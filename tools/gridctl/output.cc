@@ -18,8 +18,8 @@
 #include "grid/base/escape.h"
 #include "handlers/delivery.h"
 #include "tools/common/json_text.h"
-#include "tools/common/json_yaml.h"
 #include "tools/common/text_table.h"
+#include "tools/gridctl/json_yaml.h"
 
 namespace grid::tools {
 namespace {

@@ -21,11 +21,11 @@
 #include "grid/actor/patrol_plan.h"
 #include "grid/base/read_file.h"
 #include "tools/common/command_line.h"
-#include "tools/common/patrol_file.h"
 #include "tools/common/yaml_scan.h"
 #include "tools/gridctl/command.h"
 #include "tools/gridctl/mesh_client.h"
 #include "tools/gridctl/output.h"
+#include "tools/gridctl/patrol_file.h"
 
 namespace grid::tools {
 namespace {

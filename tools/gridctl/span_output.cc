@@ -7,7 +7,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "tools/common/json_text.h"
-#include "tools/common/otlp.h"
+#include "tools/gridctl/otlp.h"
 
 namespace grid::tools {
 namespace {

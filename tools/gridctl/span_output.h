@@ -12,7 +12,7 @@
 
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
-#include "grid/internal/node/call_trace.h"
+#include "grid/node/call_trace.h"
 #include "grid/transport/http_client.h"
 
 namespace grid::tools {

@@ -12,7 +12,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "grid/actor/member_drain.h"
-#include "grid/internal/node/manager_options.h"
+#include "grid/node/manager_options.h"
 #include "tools/common/command_line.h"
 #include "tools/common/duration_option.h"
 #include "tools/gridctl/command.h"

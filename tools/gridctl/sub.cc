@@ -5,7 +5,7 @@
 #include <string>
 
 #include "absl/strings/str_cat.h"
-#include "grid/internal/node/cluster_service.h"
+#include "grid/node/cluster_service.h"
 #include "tools/common/any_message.h"
 #include "tools/common/command_line.h"
 #include "tools/common/json_text.h"

@@ -6,7 +6,7 @@
 #include <string>
 
 #include "absl/strings/str_cat.h"
-#include "grid/internal/node/call_trace.h"
+#include "grid/node/call_trace.h"
 #include "tools/common/command_line.h"
 #include "tools/common/traced_calls.h"
 #include "tools/gridctl/cluster_report.h"

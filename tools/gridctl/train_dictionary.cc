@@ -12,9 +12,9 @@
 #include "grid/base/read_file.h"
 #include "serialization/train_dictionary.h"
 #include "serialization/zstd_codec.h"
-#include "tools/common/explain_message.h"
 #include "tools/common/node_flags.h"
 #include "tools/gridctl/command.h"
+#include "tools/gridctl/explain_message.h"
 #include "tools/gridctl/output.h"
 
 namespace grid::tools {

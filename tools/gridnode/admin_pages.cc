@@ -3,7 +3,7 @@
 #include <string>
 
 #include "absl/strings/str_cat.h"
-#include "grid/internal/node/cluster_service.h"
+#include "grid/node/cluster_service.h"
 #include "tools/common/cluster_format.h"
 #include "tools/common/json_text.h"
 #include "tools/common/stats_format.h"

@@ -10,10 +10,10 @@
 #include <string>
 
 #include "grid/base/clock.h"
-#include "grid/internal/node/member_report.h"
 #include "grid/node.h"
-#include "tools/common/cluster_history.h"
+#include "grid/node/member_report.h"
 #include "tools/gridnode/admin_server.h"
+#include "tools/gridnode/cluster_history.h"
 #include "tools/gridnode/operations.h"
 
 namespace grid::tools {

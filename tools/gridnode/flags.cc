@@ -3,7 +3,7 @@
 #include <CLI/CLI.hpp>
 #include <memory>
 
-#include "grid/internal/node/manager_options.h"
+#include "grid/node/manager_options.h"
 #include "tools/common/node_flags.h"
 #include "tools/common/operation.h"
 #include "tools/gridnode/yaml_config.h"

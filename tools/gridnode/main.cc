@@ -11,8 +11,8 @@
 
 #include "absl/strings/str_cat.h"
 #include "grid/actor/isolated_processes.h"
-#include "grid/internal/node/manager_options.h"
 #include "grid/node.h"
+#include "grid/node/manager_options.h"
 #include "handlers/conformance/conformance.h"
 #include "tools/common/demo_kinds.h"
 #include "tools/common/node_flags.h"

@@ -12,7 +12,7 @@
 #include <utility>
 
 #include "grid/directory/event_watcher.h"
-#include "grid/directory/internal/io_gate.h"
+#include "grid/loop/io_gate.h"
 
 namespace grid::internal {
 

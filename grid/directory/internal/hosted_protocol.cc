@@ -4,7 +4,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "grid/base/host_url.h"
-#include "grid/directory/internal/registry_host.h"
+#include "grid/directory/internal/server/registry_host.h"
 
 namespace grid::internal {
 

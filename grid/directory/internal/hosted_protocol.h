@@ -15,7 +15,7 @@
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
 #include "grid/directory/entry.h"
-#include "grid/directory/internal/election_messages.h"
+#include "grid/directory/internal/election/election_messages.h"
 #include "handlers/single_handler.h"
 #include "handlers/stream_handler.h"
 

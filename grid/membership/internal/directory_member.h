@@ -23,12 +23,12 @@
 #include "absl/base/thread_annotations.h"
 #include "grid/base/log_limit.h"
 #include "grid/base/totals.h"
-#include "grid/directory/internal/retry_timer.h"
+#include "grid/loop/io_strand.h"
+#include "grid/loop/retry_timer.h"
 #include "grid/membership/directory_membership.h"
 #include "grid/membership/internal/member_table.h"
 #include "grid/membership/internal/published_view.h"
 #include "grid/membership/internal/tombstones.h"
-#include "grid/transport/io_strand.h"
 
 namespace grid::internal {
 

@@ -17,12 +17,12 @@
 
 #include "absl/base/thread_annotations.h"
 #include "absl/functional/any_invocable.h"
-#include "grid/directory/internal/io_gate.h"
+#include "grid/loop/io_gate.h"
+#include "grid/loop/loop_timer.h"
 #include "grid/membership/gossip_membership.h"
 #include "grid/membership/internal/gossip_host.h"
 #include "grid/membership/internal/published_view.h"
 #include "grid/membership/internal/shared_values.h"
-#include "grid/transport/loop_timer.h"
 
 namespace grid::internal {
 

@@ -17,7 +17,7 @@
 #include <vector>
 
 #include "grid/directory/internal/event_watch.h"
-#include "grid/directory/internal/io_gate.h"
+#include "grid/loop/io_gate.h"
 #include "grid/membership/internal/gossip_host.h"
 #include "grid/membership/shared_state.h"
 

@@ -1,5 +1,5 @@
 // What an actor does with its letters.
-#include "grid/actor/internal/hosting/actor_cell.h"
+#include "grid/actor/internal/host/actor_cell.h"
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>

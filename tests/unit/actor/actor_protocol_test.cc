@@ -1,5 +1,5 @@
 // What actor systems say over grid: round trips, and bytes that are no delivery or no outcome.
-#include "grid/actor/internal/calls/actor_protocol.h"
+#include "grid/actor/internal/send/actor_protocol.h"
 
 #include <gtest/gtest.h>
 

@@ -4,7 +4,7 @@
 
 #include <stdexcept>
 
-#include "grid/actor/internal/hosting/actor_cell.h"
+#include "grid/actor/internal/host/actor_cell.h"
 #include "tests/unit/actor/actor_kit.h"
 
 namespace grid {

@@ -1,4 +1,4 @@
-#include "grid/actor/internal/hosting/actor_timers.h"
+#include "grid/actor/internal/host/actor_timers.h"
 
 #include <gtest/gtest.h>
 

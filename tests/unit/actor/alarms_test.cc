@@ -1,5 +1,5 @@
 // Alarms: in the order of their times, cancelled, closed.
-#include "grid/actor/internal/calls/alarms.h"
+#include "grid/loop/alarms.h"
 
 #include <gtest/gtest.h>
 

@@ -1,7 +1,7 @@
 // Gather: deadlines, cancellation, what is refused, the system's stop.
 #include <boost/asio/bind_cancellation_slot.hpp>
 
-#include "grid/actor/internal/calls/gather_operation.h"
+#include "grid/actor/internal/send/gather_operation.h"
 #include "tests/unit/actor/recipients_fixture.h"
 
 namespace grid {

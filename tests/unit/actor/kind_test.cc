@@ -2,7 +2,7 @@
 
 #include <gtest/gtest.h>
 
-#include "grid/actor/internal/kinds/start_protocol.h"
+#include "grid/actor/internal/supervise/start_protocol.h"
 #include "handlers/delivery.h"
 #include "tests/directory/parsed_name.h"
 

@@ -13,15 +13,15 @@
 #include <utility>
 #include <vector>
 
-#include "grid/actor/internal/kinds/member_caller.h"
+#include "grid/actor/internal/supervise/member_caller.h"
 #include "grid/actor/kind_host.h"
 #include "grid/actor/kind_starter.h"
 #include "grid/actor/patrol.h"
 #include "grid/directory/local_directory.h"
+#include "grid/loop/loop_timer.h"
 #include "grid/membership/directory_membership.h"
 #include "grid/testing/probe.h"
 #include "grid/testing/virtual_clock.h"
-#include "grid/transport/loop_timer.h"
 #include "handlers/delivery.h"
 #include "tests/directory/parsed_name.h"
 

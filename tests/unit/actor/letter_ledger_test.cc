@@ -1,5 +1,5 @@
 // What is counted of letters, by kind and message type.
-#include "grid/actor/internal/hosting/letter_ledger.h"
+#include "grid/actor/internal/host/letter_ledger.h"
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>

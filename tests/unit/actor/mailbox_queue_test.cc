@@ -1,4 +1,4 @@
-#include "grid/actor/internal/hosting/mailbox_queue.h"
+#include "grid/actor/internal/host/mailbox_queue.h"
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>

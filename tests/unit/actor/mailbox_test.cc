@@ -6,7 +6,7 @@
 #include <boost/asio/bind_cancellation_slot.hpp>
 #include <boost/asio/cancellation_signal.hpp>
 
-#include "grid/actor/internal/hosting/mailbox_end.h"
+#include "grid/actor/internal/host/mailbox_end.h"
 #include "tests/unit/actor/actor_kit.h"
 
 namespace grid {

@@ -16,8 +16,8 @@
 #include <vector>
 
 #include "grid/actor/actor_metrics.h"
-#include "grid/actor/internal/calls/recipients_context.h"
-#include "grid/actor/internal/calls/recipients_core.h"
+#include "grid/actor/internal/send/recipients_context.h"
+#include "grid/actor/internal/send/recipients_core.h"
 #include "grid/actor/recipients.h"
 #include "grid/directory/local_directory.h"
 #include "grid/testing/probe.h"

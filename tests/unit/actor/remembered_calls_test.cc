@@ -1,5 +1,5 @@
 // RememberedCalls: each call runs once within its window, and everybody who asks gets the outcome.
-#include "grid/actor/internal/hosting/remembered_calls.h"
+#include "grid/actor/internal/host/remembered_calls.h"
 
 #include <gtest/gtest.h>
 

@@ -1,5 +1,5 @@
 // Residents: letters find whom they are for, by name and epoch, if their sender is trusted.
-#include "grid/actor/internal/hosting/residents.h"
+#include "grid/actor/internal/host/residents.h"
 
 #include <gtest/gtest.h>
 

@@ -1,5 +1,5 @@
 // Rotation: whose turn it is, by each Routing; who leaves, and who comes back.
-#include "grid/actor/internal/calls/rotation.h"
+#include "grid/actor/internal/locate/rotation.h"
 
 #include <gtest/gtest.h>
 

@@ -1,5 +1,5 @@
 // The time during an actor's turn.
-#include "grid/actor/internal/hosting/turn_clock.h"
+#include "grid/actor/internal/host/turn_clock.h"
 
 #include <gtest/gtest.h>
 

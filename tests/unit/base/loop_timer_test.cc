@@ -1,4 +1,4 @@
-#include "grid/transport/loop_timer.h"
+#include "grid/loop/loop_timer.h"
 
 #include <gtest/gtest.h>
 

@@ -1,4 +1,4 @@
-#include "grid/base/waiting_line.h"
+#include "grid/loop/waiting_line.h"
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>

@@ -7,7 +7,7 @@
 #include <string>
 #include <vector>
 
-#include "grid/directory/internal/election.h"
+#include "grid/directory/internal/election/election.h"
 
 namespace grid::internal {
 namespace {

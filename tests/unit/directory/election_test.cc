@@ -1,6 +1,6 @@
 // Whole elections: who leads and how soon, under faults and while the lists change.
 // election_rules_test.cc has the safety rules one by one.
-#include "grid/directory/internal/election.h"
+#include "grid/directory/internal/election/election.h"
 
 #include <gtest/gtest.h>
 

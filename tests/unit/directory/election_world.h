@@ -14,7 +14,7 @@
 #include <utility>
 #include <vector>
 
-#include "grid/directory/internal/election.h"
+#include "grid/directory/internal/election/election.h"
 #include "grid/testing/random.h"
 
 namespace grid::internal {

@@ -1,4 +1,4 @@
-#include "grid/directory/internal/io_gate.h"
+#include "grid/loop/io_gate.h"
 
 #include <gtest/gtest.h>
 

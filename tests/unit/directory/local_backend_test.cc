@@ -1,5 +1,5 @@
 // The answers of a backend that goes: the table has done what it was asked, and nobody hears of it.
-#include "grid/directory/internal/local_backend.h"
+#include "grid/directory/internal/server/local_backend.h"
 
 #include <gtest/gtest.h>
 

@@ -1,5 +1,5 @@
 // A table answers only within what the other hosts have promised, whether or not anybody closes it.
-#include "grid/directory/internal/registry_host.h"
+#include "grid/directory/internal/server/registry_host.h"
 
 #include <gtest/gtest.h>
 

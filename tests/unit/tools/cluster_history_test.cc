@@ -1,4 +1,4 @@
-#include "tools/common/cluster_history.h"
+#include "tools/gridnode/cluster_history.h"
 
 #include <gtest/gtest.h>
 

@@ -1,4 +1,4 @@
-#include "tools/common/explain_message.h"
+#include "tools/gridctl/explain_message.h"
 #include "tests/paths.h"
 
 #include <gtest/gtest.h>

@@ -1,4 +1,4 @@
-#include "tools/common/json_yaml.h"
+#include "tools/gridctl/json_yaml.h"
 
 #include <gtest/gtest.h>
 #include <yaml-cpp/yaml.h>

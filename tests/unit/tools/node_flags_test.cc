@@ -7,8 +7,8 @@
 #include <string>
 #include <vector>
 
-#include "grid/internal/manager_core.h"
-#include "grid/internal/node/manager_options.h"
+#include "grid/node/manager_options.h"
+#include "grid/runtime/manager_core.h"
 #include "serialization/extensions.h"
 
 namespace grid::tools {

@@ -1,4 +1,4 @@
-#include "tools/common/otlp.h"
+#include "tools/gridctl/otlp.h"
 
 #include <gtest/gtest.h>
 

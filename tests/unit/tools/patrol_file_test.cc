@@ -1,4 +1,4 @@
-#include "tools/common/patrol_file.h"
+#include "tools/gridctl/patrol_file.h"
 
 #include <gtest/gtest.h>
 

@@ -1,4 +1,4 @@
-#include "grid/transport/io_strand.h"
+#include "grid/loop/io_strand.h"
 
 #include <gtest/gtest.h>
 
@@ -9,7 +9,7 @@
 #include <memory>
 #include <vector>
 
-#include "grid/transport/loop_timer.h"
+#include "grid/loop/loop_timer.h"
 
 namespace grid {
 namespace {

@@ -17,13 +17,13 @@
 #include <variant>
 
 #include "absl/strings/str_cat.h"
-#include "grid/actor/internal/calls/actor_protocol.h"
-#include "grid/actor/internal/hosting/actor_cell.h"
-#include "grid/actor/internal/hosting/reply_to.h"
+#include "grid/actor/internal/host/actor_cell.h"
+#include "grid/actor/internal/host/reply_to.h"
 #include "grid/actor/internal/isolated/isolated_pipe.h"
 #include "grid/actor/internal/isolated/isolated_system.h"
+#include "grid/actor/internal/send/actor_protocol.h"
 #include "grid/actor/isolated_processes.h"
-#include "grid/transport/io_strand.h"
+#include "grid/loop/io_strand.h"
 
 namespace grid {
 namespace internal {

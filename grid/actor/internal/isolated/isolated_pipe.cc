@@ -8,8 +8,8 @@
 #include <utility>
 
 #include "absl/strings/str_cat.h"
-#include "grid/actor/internal/calls/actor_protocol.h"
-#include "grid/transport/io_strand.h"
+#include "grid/actor/internal/send/actor_protocol.h"
+#include "grid/loop/io_strand.h"
 #include "handlers/delivery.h"
 
 namespace grid::internal {

@@ -21,7 +21,7 @@
 
 #include "absl/functional/any_invocable.h"
 #include "absl/status/status.h"
-#include "grid/actor/internal/kinds/start_protocol.h"
+#include "grid/actor/internal/supervise/start_protocol.h"
 #include "grid/actor/letter.h"
 #include "grid/base/clock.h"
 #include "handlers/call_meta.h"

@@ -5,7 +5,7 @@
 #include <utility>
 
 #include "absl/strings/str_cat.h"
-#include "grid/transport/io_strand.h"
+#include "grid/loop/io_strand.h"
 
 namespace grid::internal {
 namespace {

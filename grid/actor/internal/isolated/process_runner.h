@@ -29,7 +29,7 @@
 #include "grid/actor/letter.h"
 #include "grid/base/totals.h"
 #include "grid/directory/lease_token.h"
-#include "grid/transport/loop_timer.h"
+#include "grid/loop/loop_timer.h"
 #include "handlers/completion.h"
 
 namespace grid::internal {

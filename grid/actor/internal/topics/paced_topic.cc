@@ -6,7 +6,7 @@
 
 #include "absl/cleanup/cleanup.h"
 #include "absl/strings/str_cat.h"
-#include "grid/actor/internal/calls/gather_operation.h"
+#include "grid/actor/internal/send/gather_operation.h"
 #include "handlers/delivery.h"
 
 namespace grid::internal {

@@ -19,7 +19,7 @@
 
 #include "absl/base/thread_annotations.h"
 #include "absl/status/status.h"
-#include "grid/actor/internal/calls/recipients_core.h"
+#include "grid/actor/internal/send/recipients_core.h"
 #include "grid/actor/publisher.h"
 
 namespace grid::internal {

@@ -6,7 +6,7 @@
 #include <utility>
 
 #include "absl/strings/str_cat.h"
-#include "grid/transport/io_strand.h"
+#include "grid/loop/io_strand.h"
 #include "handlers/delivery.h"
 #include "serialization/internal/messagepack_encoder.h"
 

@@ -20,7 +20,7 @@
 #include "absl/status/status.h"
 #include "grid/actor/internal/topics/producer_queue.h"
 #include "grid/actor/producer.h"
-#include "grid/transport/loop_timer.h"
+#include "grid/loop/loop_timer.h"
 
 namespace grid::internal {
 

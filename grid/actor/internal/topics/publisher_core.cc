@@ -6,7 +6,7 @@
 #include <vector>
 
 #include "absl/strings/str_cat.h"
-#include "grid/actor/internal/calls/gather_operation.h"
+#include "grid/actor/internal/send/gather_operation.h"
 #include "grid/base/if_alive.h"
 #include "handlers/delivery.h"
 

@@ -16,7 +16,7 @@
 
 #include "absl/base/thread_annotations.h"
 #include "absl/status/status.h"
-#include "grid/actor/internal/calls/recipients_core.h"
+#include "grid/actor/internal/send/recipients_core.h"
 #include "grid/actor/internal/topics/paced_topic.h"
 #include "grid/actor/publisher.h"
 

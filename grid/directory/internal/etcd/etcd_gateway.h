@@ -23,7 +23,7 @@
 #include "grid/base/clock.h"
 #include "grid/base/log.h"
 #include "grid/directory/etcd_directory.h"
-#include "grid/directory/internal/request_turns.h"
+#include "grid/directory/internal/client/request_turns.h"
 #include "grid/transport/http_client.h"
 
 namespace grid::internal {

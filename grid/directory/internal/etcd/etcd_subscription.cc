@@ -4,7 +4,7 @@
 
 #include "grid/directory/internal/etcd/etcd_backend.h"
 #include "grid/directory/internal/etcd/etcd_keys.h"
-#include "grid/transport/loop_timer.h"
+#include "grid/loop/loop_timer.h"
 
 namespace grid::internal {
 namespace {

@@ -1,0 +1,244 @@
+// How an actor starts, restarts and ends; actor_turns.cc has its turns.
+#include "grid/actor/internal/host/actor_cell.h"
+
+#include <boost/asio/bind_cancellation_slot.hpp>
+#include <boost/asio/co_spawn.hpp>
+#include <boost/asio/post.hpp>
+#include <string>
+#include <utility>
+
+#include "absl/strings/str_cat.h"
+#include "handlers/internal/user_code.h"
+
+namespace grid::internal {
+namespace {
+
+absl::Status StoppedBeforeError() {
+  return absl::CancelledError("the actor was stopped before it had started");
+}
+
+}  // namespace
+
+ActorCell::ActorCell(std::shared_ptr<ActorRuntime> runtime, Name name, ActorOptions options,
+                     ActorFactory factory)
+    : ResidentBox(std::move(runtime), std::move(name), options.mailbox, options.holding),
+      options_(std::move(options)),
+      strand_(runtime_->threads.get_executor()),
+      factory_(std::move(factory)) {}
+
+// ---- Any thread
+
+void ActorCell::Start(uint64_t epoch, LeaseToken lease, Completion<absl::Status> completion) {
+  epoch_ = epoch;
+  lease_ = std::move(lease);
+  start_ = std::move(completion);
+  asio::post(strand_, [self = Self()] { self->Begin(); });
+}
+
+void ActorCell::Wake() {
+  asio::post(strand_, [self = Self()] { self->Run(); });
+}
+
+bool ActorCell::StopBecause(StopMode mode, const absl::Status& why) {
+  const Stopping wanted = mode == StopMode::kAfterQueue     ? Stopping::kAfterQueue
+                          : mode == StopMode::kAfterCurrent ? Stopping::kAfterCurrent
+                                                            : Stopping::kKill;
+  std::vector<Letter> refused;
+  {
+    std::lock_guard lock(mutex_);
+    if (stopped_) return false;
+    if (why_.ok()) why_ = why;
+    if (wanted <= stopping()) return false;
+    stopping_.store(wanted, std::memory_order_release);
+    if (wanted == Stopping::kAfterQueue) {
+      queue_.Close();
+      if (std::exchange(looking_, true)) return true;
+    } else {
+      refused = queue_.CloseAndTakeAll();
+    }
+  }
+  if (wanted == Stopping::kKill) answers_->Kill();
+  // What waits for its turn is answered at once, also behind a coroutine that goes on.
+  asio::post(strand_, [self = Self(), wanted] {
+    wanted == Stopping::kAfterQueue ? self->Run() : self->Settle();
+  });
+  RefuseClosed(std::move(refused));
+  return true;
+}
+
+// ---- Starting
+
+void ActorCell::Begin() {
+  if (finished_) return start_.Complete(&runtime_->threads, StoppedBeforeError());
+  launching_ = true;
+  if (!Holds() || stopping() != Stopping::kNo) return OnLaunched(StoppedBeforeError());
+  Launch();
+}
+
+void ActorCell::Launch() {
+  launching_ = true;
+  launched_ = false;
+  if (absl::Status made = MakeActor(); !made.ok()) return OnLaunched(std::move(made));
+  absl::Status status;
+  std::unique_ptr<ActorContext> context(new ActorContext(*this, nullptr));
+  try {
+    asio::awaitable<absl::Status> start = actor_->OnStart(*context);
+    if (start.valid()) return RunStart(std::move(context), std::move(start));
+  } catch (...) {
+    status = StartError("OnStart", std::current_exception());
+  }
+  OnLaunched(std::move(status));
+}
+
+void ActorCell::RunStart(std::unique_ptr<ActorContext> context,
+                         asio::awaitable<absl::Status> start) {
+  const Lane lane = NewLane();
+  auto ended = [self = Self(), lane, context = std::move(context)](const std::exception_ptr& thrown,
+                                                                   absl::Status status) {
+    self->lanes_.erase(lane);
+    if (thrown != nullptr) {
+      status = self->stopping() == Stopping::kKill ? StoppedBeforeError()
+                                                   : self->StartError("OnStart", thrown);
+    }
+    self->OnLaunched(std::move(status));
+  };
+  asio::co_spawn(strand_, std::move(start),
+                 asio::bind_cancellation_slot(lane->slot(), std::move(ended)));
+}
+
+absl::Status ActorCell::MakeActor() {
+  try {
+    absl::StatusOr<std::unique_ptr<Actor>> made = factory_();
+    if (!made.ok()) return made.status();
+    if (*made == nullptr) return absl::InternalError("the actor's factory returned null");
+    actor_ = *std::move(made);
+    return absl::OkStatus();
+  } catch (...) {
+    return StartError("the factory", std::current_exception());
+  }
+}
+
+void ActorCell::OnLaunched(absl::Status status) {
+  launching_ = false;
+  launched_ = status.ok();
+  const bool first = static_cast<bool>(start_);
+  if (!status.ok() && first) {
+    StopBecause(StopMode::kAfterCurrent, status);
+  } else if (!status.ok()) {
+    answers_->Log(LogLevel::kError, absl::StrCat("could not be restarted: ", status.ToString()));
+    failure_ = status;
+  }
+  if (first) start_.Complete(&runtime_->threads, std::move(status));
+  used_ = runtime_->clock->Now();
+  AskTimers();
+  Wake();
+}
+
+void ActorCell::RunBody(asio::awaitable<absl::Status> body) {
+  body_ = std::make_shared<asio::cancellation_signal>();
+  auto ended = [self = Self(), lane = body_](const std::exception_ptr& thrown,
+                                             const absl::Status& status) {
+    self->OnBodyEnd(thrown, status);
+  };
+  asio::co_spawn(strand_, std::move(body),
+                 asio::bind_cancellation_slot(body_->slot(), std::move(ended)));
+}
+
+// ---- Failing
+
+void ActorCell::OnException(std::string_view where, const std::exception_ptr& thrown) {
+  Count(runtime_->counters[&ActorStats::exceptions]);
+  const std::string text = absl::StrCat(absl::string_view(where.data(), where.size()),
+                                        " threw an exception: ", ExceptionText(thrown));
+  answers_->Log(LogLevel::kError, text);
+  failure_ = absl::InternalError(absl::StrCat(name().text(), ": ", text));
+}
+
+absl::Status ActorCell::StartError(std::string_view where, const std::exception_ptr& thrown) {
+  OnException(where, thrown);
+  return std::exchange(failure_, absl::OkStatus());
+}
+
+void ActorCell::OnBodyEnd(const std::exception_ptr& thrown, const absl::Status& status) {
+  body_ = nullptr;
+  if (thrown != nullptr) {
+    // What a kill ends so is no failure.
+    if (stopping() != Stopping::kKill && failure_.ok()) OnException("its coroutine", thrown);
+  } else if (status.ok() || stopping() != Stopping::kNo) {
+    StopBecause(StopMode::kAfterCurrent, absl::OkStatus());
+  } else {
+    answers_->Log(LogLevel::kError, absl::StrCat("its coroutine has failed: ", status.ToString()));
+    failure_ = status;
+  }
+  // Where letters are under way their lanes come to the same.
+  if (!launching_ && lanes_.empty()) Run();
+}
+
+// ---- Ending
+
+// No further letter is begun: what is under way is waited for, then it restarts or ends.
+void ActorCell::Settle() {
+  if (finished_) return;
+  const Stopping stop = stopping();
+  if (stop >= Stopping::kAfterCurrent) {
+    while (!batch_.empty()) {
+      Letter letter = batch_.PopFront();
+      RefuseClosed(letter);
+    }
+    SetHeld(0, 0);
+  }
+  if (stop == Stopping::kKill) CancelLanes();
+  if (launching_ || !lanes_.empty()) return;
+  if (body_ != nullptr) {
+    // It hears of it where it waits for letters, and ends by itself; a broken one is not waited
+    // for.
+    actor_->OnMailboxEnd(failure_.ok() ? why() : failure_);
+    if (!failure_.ok() && body_ != nullptr) CancelLanes();
+    return;
+  }
+  if (stop < Stopping::kAfterCurrent && !failure_.ok()) return Restart();
+  Finish();
+}
+
+void ActorCell::Restart() {
+  const absl::Status failure = std::exchange(failure_, absl::OkStatus());
+  const TimePoint now = runtime_->clock->Now();
+  while (!restarts_.empty() && now - restarts_.front() >= options_.restart_window) {
+    restarts_.PopFront();
+  }
+  const bool often = restarts_.size() >= static_cast<size_t>(options_.max_restarts);
+  if (often || options_.on_exception == OnException::kStop) {
+    if (options_.on_exception == OnException::kRestart) {
+      Count(runtime_->counters[&ActorStats::restart_limit]);
+      answers_->Log(LogLevel::kError,
+                    absl::StrCat("stopped after too many restarts: ", options_.max_restarts,
+                                 " restarts within ", options_.restart_window.count(), " ms"));
+    }
+    StopBecause(StopMode::kAfterCurrent, failure);
+    return;
+  }
+  if (!Holds()) return;  // which ends it
+  Count(runtime_->counters[&ActorStats::restarts]);
+  restarts_.PushBack(now);
+  timers_.reset();
+  actor_.reset();
+  Launch();
+}
+
+void ActorCell::Finish() {
+  finished_ = true;
+  FlushCounts();
+  if (launched_) {
+    try {
+      actor_->OnStop(why());
+    } catch (...) {
+      OnException("OnStop", std::current_exception());
+    }
+  }
+  timers_.reset();
+  actor_.reset();
+  factory_ = nullptr;
+  SetStopped();
+}
+
+}  // namespace grid::internal

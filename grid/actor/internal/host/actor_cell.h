@@ -1,0 +1,160 @@
+// ActorCell: runs one actor: its turns, its timers, its restarts and its end.
+//
+//   Start ---> launching ---> running <---> restarting      (factory, OnStart)
+//                 | failed       |              | too often
+//                 v              v Stop         v
+//               stopped <--- stopping: what is under way ends, OnStop
+//
+// All code of the actor runs on its strand. Wake posts a run there. A run handles letters until it
+// finds none, some 64 in one go: plain handlers right there, coroutines in lanes, as many as
+// ActorOptions::concurrency. A lane goes on with the next letter, so that a burst of them costs one
+// coroutine.
+#ifndef GRID_GRID_ACTOR_INTERNAL_HOST_ACTOR_CELL_H_
+#define GRID_GRID_ACTOR_INTERNAL_HOST_ACTOR_CELL_H_
+
+#include <atomic>
+#include <boost/asio/awaitable.hpp>
+#include <boost/asio/cancellation_signal.hpp>
+#include <boost/asio/io_context.hpp>
+#include <boost/asio/strand.hpp>
+#include <chrono>
+#include <cstddef>
+#include <cstdint>
+#include <exception>
+#include <memory>
+#include <optional>
+#include <string_view>
+
+#include "absl/container/flat_hash_set.h"
+#include "absl/status/status.h"
+#include "absl/status/statusor.h"
+#include "grid/actor/actor.h"
+#include "grid/actor/actor_options.h"
+#include "grid/actor/internal/host/actor_timers.h"
+#include "grid/actor/internal/host/resident_box.h"
+#include "grid/actor/internal/host/turn_clock.h"
+#include "grid/base/ring.h"
+#include "handlers/completion.h"
+
+namespace grid::internal {
+
+class ActorCell final : public ResidentBox {
+ public:
+  // `options` were checked.
+  ActorCell(std::shared_ptr<ActorRuntime> runtime, Name name, ActorOptions options,
+            ActorFactory factory);
+
+  // Any thread.
+
+  // Must be called once. Makes the actor and runs OnStart; letters wait until then. Completes with
+  // the error of the factory or of OnStart (kInternal for an exception), and with kCancelled when
+  // the actor was stopped before; in both cases the cell stops.
+  void Start(uint64_t epoch, LeaseToken lease, Completion<absl::Status> completion);
+  // The strictest mode that was asked for holds. OnStopped is told once OnStop is over and the
+  // actor is destroyed: on the actor's threads, `why` as for Actor::OnStop, or the error of the
+  // start.
+  bool StopBecause(StopMode mode, const absl::Status& why) override;
+  bool RunsHere() const override { return strand_.running_in_this_thread(); }
+
+  const ActorOptions& options() const { return options_; }
+  const boost::asio::strand<boost::asio::io_context::executor_type>& executor() const {
+    return strand_;
+  }
+
+  // For ActorContext and CoroutineActor, on the strand.
+
+  absl::StatusOr<ActorTimer> AddTimer(std::chrono::milliseconds step, ActorTimers::Repeat repeat,
+                                      ActorTimers::Function function);
+  bool CancelTimer(ActorTimer timer);
+  void StopSelf(StopMode mode) {
+    runtime_->stop_self != nullptr ? runtime_->stop_self(mode) : Stop(mode);
+  }
+  // Runs `body` beside the handlers. The actor waits for it before it ends. When `body` ends, the
+  // actor stops; an error is treated like an exception of a handler. One at a time.
+  void RunBody(asio::awaitable<absl::Status> body);
+
+ private:
+  // How strictly it stops; grows only.
+  enum class Stopping : int { kNo, kAfterQueue, kAfterCurrent, kKill };
+  // What there is to do next.
+  enum class Next {
+    kCoroutine,  // this letter, in a lane
+    kTimer,      // the timer that is due, a coroutine, in a lane
+    kIdle,       // nothing: the next letter or alarm wakes us
+    kYield,      // the turn of other actors
+    kSettle,     // no further letter: the actor stops or restarts
+  };
+  struct NextLetter {
+    Next next;
+    std::optional<Letter> letter = {};
+    const Actor::CoroutineBehaviour* behaviour = nullptr;
+  };
+  // Cancels a coroutine that is under way.
+  using Lane = std::shared_ptr<asio::cancellation_signal>;
+
+  std::shared_ptr<ActorCell> Self() {
+    return std::static_pointer_cast<ActorCell>(shared_from_this());
+  }
+  Stopping stopping() const { return stopping_.load(std::memory_order_acquire); }
+  void Wake() override;
+
+  // The strand: how it starts, restarts and ends (actor_cell.cc).
+  void Begin();
+  void Launch();
+  absl::Status MakeActor();
+  void RunStart(std::unique_ptr<ActorContext> context, asio::awaitable<absl::Status> start);
+  void OnLaunched(absl::Status status);
+  void OnBodyEnd(const std::exception_ptr& thrown, const absl::Status& status);
+  void Settle();
+  void Restart();
+  void Finish();
+  // Logs what was thrown in `where`, and restarts or stops the actor for it.
+  void OnException(std::string_view where, const std::exception_ptr& thrown);
+  // The same as the outcome of a start, which has failed.
+  absl::Status StartError(std::string_view where, const std::exception_ptr& thrown);
+
+  // The strand: turns (actor_turns.cc).
+  void Run();
+  NextLetter Advance(size_t& budget);
+  // False: none is due.
+  bool RunDueTimer(TimePoint now);
+  asio::awaitable<void> RunTimerCoroutine(ActorTimers::Due due);
+  void AskTimers();
+  // Stops the actor, if nothing has used it for ActorOptions::idle.
+  void StopIfIdle();
+  Next Take(std::optional<Letter>& letter);
+  const Actor::Behaviour* Examine(Letter& letter, const TurnClock& time);
+  LetterCounters& CountersOf(const Letter& letter);
+  // Reads `time` when the handler has ended.
+  void RunPlain(Letter& letter, const Actor::PlainBehaviour& behaviour, TurnClock& time);
+  Lane NewLane();
+  void StartLane(asio::awaitable<void> coroutine);
+  asio::awaitable<void> RunLane(Letter letter, const Actor::CoroutineBehaviour* behaviour);
+  void CancelLanes();
+  void FlushCounts();
+
+  const ActorOptions options_;
+  const boost::asio::strand<boost::asio::io_context::executor_type> strand_;
+  std::atomic<Stopping> stopping_{Stopping::kNo};  // changed with the lock
+
+  // The strand.
+  ActorFactory factory_;
+  Completion<absl::Status> start_;  // until it has started
+  std::unique_ptr<Actor> actor_;
+  std::unique_ptr<ActorTimers> timers_;
+  Ring<Letter> batch_;  // taken out of queue_ with one lock
+  absl::flat_hash_set<Lane> lanes_;
+  Lane body_;             // null: none runs
+  absl::Status failure_;  // why the actor is to be restarted or stopped
+  Ring<TimePoint> restarts_;
+  LetterCounters* counters_ = nullptr;  // of the last letter
+  uint64_t handled_ = 0;                // not counted yet
+  TimePoint used_;  // when the last letter began, or a coroutine was seen to run
+  bool launching_ = false;
+  bool launched_ = false;
+  bool finished_ = false;
+};
+
+}  // namespace grid::internal
+
+#endif  // GRID_GRID_ACTOR_INTERNAL_HOST_ACTOR_CELL_H_

@@ -1,0 +1,294 @@
+// An actor's turns: letters, timers and coroutines, on its strand.
+#include <algorithm>
+#include <boost/asio/bind_cancellation_slot.hpp>
+#include <boost/asio/co_spawn.hpp>
+#include <boost/asio/post.hpp>
+#include <boost/asio/use_awaitable.hpp>
+#include <utility>
+#include <variant>
+
+#include "absl/strings/str_cat.h"
+#include "grid/actor/internal/host/actor_cell.h"
+
+namespace grid::internal {
+
+using std::chrono::milliseconds;
+
+namespace {
+
+// Letters and timers of one actor that are handled before it is others' turn.
+constexpr size_t kTurn = 64;
+
+}  // namespace
+
+// ---- Turns
+
+void ActorCell::Run() {
+  if (launching_ || finished_) return;
+  size_t budget = kTurn;
+  while (lanes_.size() < static_cast<size_t>(options_.concurrency)) {
+    NextLetter next = Advance(budget);
+    switch (next.next) {
+      case Next::kCoroutine:
+        StartLane(RunLane(*std::move(next.letter), next.behaviour));
+        break;
+      case Next::kTimer:
+        RunDueTimer(runtime_->clock->Now());
+        break;
+      case Next::kIdle:
+        return;
+      case Next::kYield:
+        return Wake();
+      case Next::kSettle:
+        return Settle();
+    }
+  }
+}
+
+// Handles plain letters and timers until something else is to be done.
+ActorCell::NextLetter ActorCell::Advance(size_t& budget) {
+  std::optional<TurnClock> time;
+  bool handled = false;  // the round before has ended with a plain handler, and a reading of `time`
+  for (;;) {
+    // The lease is checked against that reading only if nothing comes between that may wait or call
+    // out: no alarm, and no Take from the mailbox.
+    const bool alarm = alarm_due_.load(std::memory_order_acquire);
+    const bool just_read = std::exchange(handled, false) && !alarm && !batch_.empty();
+    if (stopping() >= Stopping::kAfterCurrent || !failure_.ok()) return {Next::kSettle};
+    if (budget == 0) return {Next::kYield};
+    --budget;
+    if (alarm) {
+      const TimePoint now = runtime_->clock->Now();
+      // Only Run starts a lane: this may be one, which has to end first.
+      if (timers_ != nullptr && timers_->CoroutineIsDue(now)) return {Next::kTimer};
+      if (RunDueTimer(now)) continue;
+      // In this order: an alarm that fires now is asked for again.
+      alarm_due_.store(false, std::memory_order_release);
+      StopIfIdle();
+      AskTimers();
+    }
+    // Not where it lies in the batch: its answer may resume another lane of ours, which looks for
+    // its next letter right there.
+    std::optional<Letter> letter;
+    const Next next = Take(letter);
+    if (next != Next::kCoroutine) return {next};
+    if (!letter.has_value()) continue;
+    if (!just_read) time.emplace(*runtime_->clock);
+    const Actor::Behaviour* const behaviour = Examine(*letter, *time);
+    if (behaviour == nullptr) continue;
+    if (const auto* coroutine = std::get_if<Actor::CoroutineBehaviour>(behaviour)) {
+      return {Next::kCoroutine, std::move(letter), coroutine};
+    }
+    RunPlain(*letter, std::get<Actor::PlainBehaviour>(*behaviour), *time);
+    handled = true;
+  }
+}
+
+// kCoroutine stands for a letter of any kind, or for another look if there is none.
+ActorCell::Next ActorCell::Take(std::optional<Letter>& letter) {
+  if (batch_.empty()) {
+    FlushCounts();
+    std::vector<ReplyToken> delivered;
+    {
+      std::lock_guard lock(mutex_);
+      if (options_.mailbox.overflow == Overflow::kReject) {
+        const HeldLetters held = queue_.TakeAll(batch_);
+        SetHeld(held.letters, held.bytes);
+      } else {
+        // One by one: what waits and what is the oldest depends on it.
+        letter = queue_.Take(delivered);
+      }
+      if (batch_.empty() && !letter.has_value()) {
+        if (queue_.closed()) return Next::kSettle;
+        if (alarm_due_.load(std::memory_order_relaxed)) return Next::kCoroutine;
+        queue_.Reuse(batch_);
+        looking_ = false;
+        return Next::kIdle;
+      }
+    }
+    for (ReplyToken& token : delivered) token.Answer(Buffer());
+  }
+  if (!batch_.empty()) {
+    letter.emplace(std::move(batch_.front()));
+    batch_.DropFront();
+    SetHeld(batch_.size(), held_bytes() - letter->content().size());
+  }
+  return Next::kCoroutine;
+}
+
+// How to handle it; null when it was answered, as it is not to be begun.
+const Actor::Behaviour* ActorCell::Examine(Letter& letter, const TurnClock& time) {
+  if (!Holds(time.lease_now())) {
+    RefuseClosed(letter);
+    return nullptr;
+  }
+  const TimePoint now = std::max(time.now(), letter.arrived);
+  if (RefuseLate(letter, now)) return nullptr;
+  used_ = now;
+  const Actor::Behaviour* const behaviour = actor_->Find(letter.type());
+  if (behaviour == nullptr) {
+    Count(runtime_->counters[&ActorStats::unknown_type]);
+    letter.reply.Refuse(UnknownTypeError(name().text(), letter.type()));
+    return nullptr;
+  }
+  LetterCounters& counters = CountersOf(letter);
+  counters.Begin(letter.body().size(), now - letter.arrived);
+  letter.reply.Observe(answers_, &counters);
+  return behaviour;
+}
+
+LetterCounters& ActorCell::CountersOf(const Letter& letter) {
+  if (counters_ == nullptr || counters_->type() != letter.type()) {
+    counters_ = &runtime_->letters.Of(KindOfName(name().text()), letter.type());
+  }
+  return *counters_;
+}
+
+void ActorCell::RunPlain(Letter& letter, const Actor::PlainBehaviour& behaviour, TurnClock& time) {
+  // The answer may resume another lane, which begins further letters.
+  LetterCounters& counters = *counters_;
+  const TimePoint begun = used_;
+  ActorContext context(*this, &letter);
+  try {
+    behaviour(letter, context);
+  } catch (...) {
+    OnException(letter.type(), std::current_exception());
+    if (letter.reply) letter.reply.Fail(failure_);
+  }
+  if (letter.reply) letter.reply = {};  // "no reply" may run the sender's callback
+  ++handled_;
+  time.Read();
+  counters.End(time.now() - begun);
+}
+
+bool ActorCell::RunDueTimer(TimePoint now) {
+  if (timers_ == nullptr) return false;
+  std::optional<ActorTimers::Due> due = timers_->Take(now);
+  if (!due.has_value()) return false;
+  if (!Holds()) return true;
+  Count(runtime_->counters[&ActorStats::timers_run]);
+  if (due->function.coroutine != nullptr) {
+    StartLane(RunTimerCoroutine(*std::move(due)));
+    return true;
+  }
+  ActorContext context(*this, nullptr);
+  try {
+    due->function.plain(context);
+  } catch (...) {
+    OnException("a timer", std::current_exception());
+  }
+  timers_->Done(*std::move(due), runtime_->clock->Now());
+  return true;
+}
+
+asio::awaitable<void> ActorCell::RunTimerCoroutine(ActorTimers::Due due) {
+  ActorContext context(*this, nullptr);
+  try {
+    co_await due.function.coroutine(context);
+  } catch (...) {
+    // An operation that a kill has cancelled is no failure.
+    if (stopping() != Stopping::kKill) OnException("a timer", std::current_exception());
+  }
+  timers_->Done(std::move(due), runtime_->clock->Now());
+  AskTimers();
+}
+
+void ActorCell::AskTimers() {
+  if (options_.idle.count() > 0) AskAlarm(used_ + options_.idle);
+  if (timers_ == nullptr) return;
+  if (const auto next = timers_->NextDue()) AskAlarm(*next);
+}
+
+void ActorCell::StopIfIdle() {
+  if (options_.idle.count() == 0) return;
+  const TimePoint now = runtime_->clock->Now();
+  if (!lanes_.empty()) used_ = now;
+  if (now < used_ + options_.idle || stopping() != Stopping::kNo) return;
+  Count(runtime_->counters[&ActorStats::idle_ended]);
+  StopSelf(StopMode::kAfterQueue);
+}
+
+absl::StatusOr<ActorTimer> ActorCell::AddTimer(milliseconds step, ActorTimers::Repeat repeat,
+                                               ActorTimers::Function function) {
+  if (step < milliseconds(1) || step > milliseconds(UINT32_MAX)) {
+    return absl::InvalidArgumentError("a timer's interval must be 1 ms to 49 days");
+  }
+  if (timers_ == nullptr) timers_ = std::make_unique<ActorTimers>();
+  if (timers_->size() >= options_.max_timers) {
+    Count(runtime_->counters[&ActorStats::timer_limit]);
+    return absl::ResourceExhaustedError(absl::StrCat(name().text(), ": ", options_.max_timers,
+                                                     " timers are set (ActorOptions::max_timers)"));
+  }
+  const ActorTimer timer = timers_->Add(runtime_->clock->Now(), step, repeat, std::move(function));
+  AskTimers();
+  return timer;
+}
+
+bool ActorCell::CancelTimer(ActorTimer timer) {
+  return timers_ != nullptr && timers_->Cancel(timer);
+}
+
+// ---- Coroutines
+
+asio::awaitable<void> ActorCell::RunLane(Letter letter,
+                                         const Actor::CoroutineBehaviour* behaviour) {
+  std::optional<Letter> current(std::move(letter));
+  for (size_t budget = kTurn;;) {
+    LetterCounters& counters = CountersOf(*current);
+    const TimePoint begun = used_;
+    std::exception_ptr exception;
+    {
+      ActorContext context(*this, &*current);
+      try {
+        co_await (*behaviour)(*current, context);
+      } catch (...) {
+        exception = std::current_exception();
+      }
+    }
+    ++handled_;
+    counters.End(runtime_->clock->Now() - begun);
+    // What a kill ends so is no failure.
+    if (exception != nullptr && stopping() != Stopping::kKill) {
+      OnException(current->type(), exception);
+      if (current->reply) current->reply.Fail(failure_);
+    }
+    current.reset();
+    NextLetter next = Advance(budget);
+    while (next.next == Next::kYield) {
+      co_await asio::post(strand_, asio::use_awaitable);
+      budget = kTurn;
+      next = Advance(budget);
+    }
+    if (next.next != Next::kCoroutine) break;
+    current = std::move(next.letter);
+    behaviour = next.behaviour;
+  }
+}
+
+ActorCell::Lane ActorCell::NewLane() {
+  return *lanes_.insert(std::make_shared<asio::cancellation_signal>()).first;
+}
+
+void ActorCell::StartLane(asio::awaitable<void> coroutine) {
+  const Lane lane = NewLane();
+  auto ended = [self = Self(), lane](const std::exception_ptr& thrown) {
+    if (thrown != nullptr) self->OnException("a coroutine", thrown);
+    self->lanes_.erase(lane);
+    self->Run();
+  };
+  asio::co_spawn(strand_, std::move(coroutine),
+                 asio::bind_cancellation_slot(lane->slot(), std::move(ended)));
+}
+
+void ActorCell::CancelLanes() {
+  // Whatever ends at once changes lanes_.
+  std::vector<Lane> lanes(lanes_.begin(), lanes_.end());
+  if (body_ != nullptr) lanes.push_back(body_);
+  for (const Lane& lane : lanes) lane->emit(asio::cancellation_type::terminal);
+}
+
+void ActorCell::FlushCounts() {
+  if (handled_ > 0) Count(runtime_->counters[&ActorStats::handled], std::exchange(handled_, 0));
+}
+
+}  // namespace grid::internal

@@ -1,0 +1,317 @@
+#include "grid/actor/internal/host/delivery_server.h"
+
+#include <array>
+#include <deque>
+#include <mutex>
+#include <new>
+
+#include "absl/base/thread_annotations.h"
+#include "absl/strings/str_cat.h"
+#include "grid/actor/internal/host/reply_to.h"
+#include "grid/actor/internal/send/actor_protocol.h"
+#include "handlers/delivery.h"
+#include "handlers/internal/interceptor_chain.h"
+#include "handlers/recycling_allocator.h"
+
+namespace grid::internal {
+namespace {
+
+absl::Status RejectedLetter(absl::Status status) {
+  return WithDelivery(std::move(status), Delivery::kRejected);
+}
+
+// The sender of a delivery. For a process that names no actor, one object serves many letters.
+std::shared_ptr<const Sender> SenderOf(const ArrivedDelivery& arrived,
+                                       const RequestContext& context) {
+  const Caller& process = context.caller();
+  const auto make = [&] {
+    Sender sender{.process = process, .actor = arrived.from, .publication = arrived.publication};
+    if (!context.meta().empty()) {
+      sender.meta = std::make_shared<const KeptCallMeta>(context.meta());
+    }
+    return std::make_shared<const Sender>(std::move(sender));
+  };
+  if (arrived.from.has_value() || arrived.publication.has_value() || !context.meta().empty() ||
+      process.connection == 0) {
+    return make();
+  }
+  thread_local std::array<std::shared_ptr<const Sender>, 64> senders;
+  std::shared_ptr<const Sender>& known = senders[process.connection % senders.size()];
+  if (known == nullptr || known->process.connection != process.connection) known = make();
+  return known;
+}
+
+// `message`: the type and the body begin at `offset`.
+Letter LetterOf(const ArrivedDelivery& arrived, const RequestContext& context, Buffer message,
+                size_t offset) {
+  return {.message = std::move(message),
+          .offset = static_cast<uint32_t>(offset),
+          .type_bytes = arrived.header.type_bytes,
+          .nil_body = arrived.header.nil_body,
+          .acknowledge = static_cast<Acknowledgement>(arrived.header.acknowledge),
+          .deadline = context.deadline(),
+          .arrived = context.received()};
+}
+
+LocalDelivery To(const DeliverHeader& header, size_t index) {
+  return {.name = header.targets[index].name,
+          .epoch = header.targets[index].epoch,
+          .deduplicate = std::chrono::milliseconds(header.deduplicate_ms),
+          .call = header.call};
+}
+
+Buffer Encoded(LetterOutcome&& outcome, const RequestContext& context) {
+  if (outcome.ok() && outcome->headroom() >= kOutcomeHeadroom) {
+    return EncodeInPlace(*std::move(outcome));
+  }
+  Buffer answer = context.NewBuffer(outcome.ok() ? outcome->size() + 1 : 256);
+  EncodeOutcome(outcome, answer);
+  return answer;
+}
+
+// False: an interceptor has refused the letter, which is answered.
+[[gnu::noinline]] bool Intercept(const InterceptorChain& chain, HandlerId handler,
+                                 const LocalDelivery& to, Letter& letter) {
+  const std::shared_ptr<const Sender> sender = letter.sender;
+  const CallMeta meta = sender->meta != nullptr ? sender->meta->view() : CallMeta();
+  InterceptedCall call(
+      sender->process,
+      {.kind = CallRoute::Kind::kActorMessage,
+       .handler = handler,
+       .action = sender->publication.has_value() ? CallAction::kPublish : CallAction::kSend,
+       .target = to.name,
+       .message_type = letter.type()},
+      meta);
+  absl::StatusOr<OutcomeReport> report = chain.Run(call);
+  if (!report.ok()) {
+    letter.reply.Refuse(report.status());
+    return false;
+  }
+  if (call.metadata().bytes().data() != meta.metadata.bytes().data()) {
+    Sender changed = *sender;
+    changed.meta = std::make_shared<const KeptCallMeta>(call.meta());
+    letter.sender = std::make_shared<const Sender>(std::move(changed));
+  }
+  if (*report) {
+    letter.reply = ReplyTo([report = *std::move(report),
+                            reply = std::move(letter.reply)](LetterOutcome outcome) mutable {
+      report.Send(outcome.status());
+      reply.Answer(std::move(outcome));
+    });
+  }
+  return true;
+}
+
+}  // namespace
+
+// One request: answered by the outcome, or when nobody wants it any more, whichever comes first.
+// Any thread.
+class DeliveryServer::Single final : public OutcomeSink, public SingleReply::Watcher {
+ public:
+  Single(DeliveryServer& server, RequestContext& context, SingleReply reply)
+      : server_(server), context_(context), reply_(std::move(reply)) {}
+
+  // Makes the Single of a request, which answers `letter` and passes a cancellation on to it.
+  static void Attach(DeliveryServer& server, RequestContext& context, SingleReply reply,
+                     Letter& letter) {
+    auto shared = std::allocate_shared<Single>(RecyclingAllocator<Single>(), server, context,
+                                               std::move(reply));
+    Single& single = *shared;
+    single.reply_.Watch(shared);
+    letter.cancellation = {shared, &single.cancellation_};
+    single.as_sink_ = std::move(shared);
+    letter.reply = ReplyToken(std::unique_ptr<OutcomeSink>(&single));
+  }
+  // The ReplyToken is one owner of three: its `delete` gives up its share, and destroys nothing.
+  static void operator delete(Single* single, std::destroying_delete_t) {
+    const std::shared_ptr<Single> share = std::move(single->as_sink_);
+  }
+
+  Buffer NewBuffer(size_t bytes) override {
+    if (!SinkAnswers()) return OutcomeSink::NewBuffer(bytes);
+    Buffer buffer = context_.NewBuffer(kOutcomeHeadroom + bytes);
+    buffer.Resize(kOutcomeHeadroom);
+    buffer.DropFront(kOutcomeHeadroom);
+    return buffer;
+  }
+  void Complete(LetterOutcome outcome) override {
+    if (SinkAnswers()) Answer(std::move(outcome));
+  }
+  void OnCancel(const absl::Status& why) override {
+    if (!Claim()) return;
+    cancellation_.Cancel(why);
+    Answer(why);
+  }
+
+ private:
+  // True for the first caller, which must Answer.
+  bool Claim() { return !claimed_.exchange(true); }
+  bool SinkAnswers() { return sink_answers_ = sink_answers_ || Claim(); }
+  void Answer(LetterOutcome&& outcome) {
+    --server_.open();
+    reply_(Encoded(std::move(outcome), context_));
+  }
+
+  // Valid until the answer is given: so long the request keeps its handler, which owns the server.
+  DeliveryServer& server_;
+  RequestContext& context_;
+  SingleReply reply_;
+  std::shared_ptr<Single> as_sink_;
+  std::atomic<bool> claimed_{false};
+  bool sink_answers_ = false;
+  Cancellation cancellation_;
+};
+
+// The stream of one message to several targets: writes their outcomes as they come. Any thread.
+class DeliveryServer::Many final : public std::enable_shared_from_this<Many> {
+ public:
+  // `admitted`: how many of max_deliveries the targets have taken: all or none.
+  Many(std::shared_ptr<DeliveryServer> server, Stream stream, size_t targets, size_t admitted)
+      : server_(std::move(server)),
+        stream_(std::move(stream)),
+        left_(targets),
+        admitted_(admitted) {}
+
+  void Answer(uint32_t index, const LetterOutcome& outcome) {
+    Buffer message;
+    EncodeIndex(index, message);
+    EncodeOutcome(outcome, message);
+    {
+      std::lock_guard lock(mutex_);
+      if (ended_) return;
+      unwritten_.push_back(std::move(message));
+    }
+    WriteNext();
+  }
+
+  // Nobody waits any more, or all has been said.
+  void End(const absl::Status& why) {
+    {
+      std::lock_guard lock(mutex_);
+      if (ended_) return;
+      ended_ = true;
+      unwritten_.clear();
+    }
+    server_->open() -= admitted_;
+    stream_.Finish(why);
+  }
+
+ private:
+  // One at a time: the caller's window may hold them up, and there are as many as targets.
+  void WriteNext() {
+    Buffer message;
+    {
+      std::lock_guard lock(mutex_);
+      if (writing_ || ended_ || unwritten_.empty()) return;
+      writing_ = true;
+      message = std::move(unwritten_.front());
+      unwritten_.pop_front();
+    }
+    stream_.Write(std::move(message), [self = shared_from_this()](const absl::Status& written) {
+      self->OnWritten(written);
+    });
+  }
+
+  void OnWritten(const absl::Status& written) {
+    bool last = false;
+    {
+      std::lock_guard lock(mutex_);
+      writing_ = false;
+      last = --left_ == 0;
+    }
+    if (!written.ok() || last) return End(written);
+    WriteNext();
+  }
+
+  const std::shared_ptr<DeliveryServer> server_;
+  Stream stream_;
+  std::mutex mutex_;
+  std::deque<Buffer> unwritten_ ABSL_GUARDED_BY(mutex_);
+  bool writing_ ABSL_GUARDED_BY(mutex_) = false;
+  bool ended_ ABSL_GUARDED_BY(mutex_) = false;
+  size_t left_ ABSL_GUARDED_BY(mutex_);
+  const size_t admitted_;
+};
+
+absl::Status DeliveryServer::Serve(Registrar& registrar, std::shared_ptr<DeliveryServer> server) {
+  absl::Status status = registrar.RegisterSingle(
+      {.id = kActorDeliver},
+      SingleStarter([server](Buffer request, RequestContext& context, SingleReply reply) {
+        server->ServeOne(std::move(request), context, std::move(reply));
+      }));
+  status.Update(
+      registrar.RegisterStream({.id = kActorDeliverMany, .out_capacity = kDeliverManyCapacity},
+                               StreamStarter([server](Stream stream, RequestContext& context) {
+                                 server->ServeMany(std::move(stream), context);
+                               })));
+  return status;
+}
+
+absl::Status DeliveryServer::Admit(size_t count) {
+  if (closed_.load()) {
+    return RejectedLetter(absl::UnavailableError("the actor system was stopped"));
+  }
+  if ((open() += count) > limits_.max_deliveries) {
+    open() -= count;
+    Count(runtime_->counters[&ActorStats::delivery_limit], count);
+    return RejectedLetter(absl::ResourceExhaustedError(absl::StrCat(
+        limits_.max_deliveries, " messages are already in flight (ActorLimits::max_deliveries)")));
+  }
+  return absl::OkStatus();
+}
+
+void DeliveryServer::ServeOne(Buffer request, RequestContext& context, SingleReply reply) {
+  absl::StatusOr<ArrivedDelivery> arrived = DecodeDelivery(request.view(), 1);
+  if (!arrived.ok()) {
+    Count(runtime_->counters[&ActorStats::malformed]);
+    return reply(Encoded(RejectedLetter(arrived.status()), context));
+  }
+  if (absl::Status admitted = Admit(1); !admitted.ok()) {
+    return reply(Encoded(std::move(admitted), context));
+  }
+  Letter letter = LetterOf(*arrived, context, std::move(request), arrived->type_offset);
+  letter.sender = SenderOf(*arrived, context);
+  Single::Attach(*this, context, std::move(reply), letter);
+  Deliver(To(arrived->header, 0), std::move(letter), context);
+}
+
+void DeliveryServer::ServeMany(Stream stream, RequestContext& context) {
+  absl::StatusOr<ArrivedDelivery> arrived = DecodeDelivery(stream.initial(), limits_.max_targets);
+  if (!arrived.ok()) {
+    Count(runtime_->counters[&ActorStats::malformed]);
+    return stream.Finish(RejectedLetter(arrived.status()));
+  }
+  const size_t targets = arrived->header.targets.size();
+  const absl::Status admitted = Admit(targets);
+  // Without the header, which has the names of all targets.
+  const Buffer message = Buffer::CopyOf(stream.initial().subspan(arrived->type_offset));
+  const std::shared_ptr<const Sender> sender = SenderOf(*arrived, context);
+  const auto cancellation = std::make_shared<Cancellation>();
+  auto many = std::make_shared<Many>(shared_from_this(), std::move(stream), targets,
+                                     admitted.ok() ? targets : 0);
+  context.OnCancel([&context, many, cancellation] {
+    cancellation->Cancel(context.cancellation());
+    many->End(context.cancellation());
+  });
+  // As outcomes, which carry their delivery class over any connection.
+  for (uint32_t i = 0; !admitted.ok() && i < targets; ++i) many->Answer(i, admitted);
+  if (!admitted.ok()) return;
+  for (uint32_t i = 0; i < targets; ++i) {
+    Letter letter = LetterOf(*arrived, context, Buffer::CopyOf(message.view()), 0);
+    letter.sender = sender;
+    letter.cancellation = cancellation;
+    letter.reply = ReplyTo([many, i](const LetterOutcome& outcome) { many->Answer(i, outcome); });
+    Deliver(To(arrived->header, i), std::move(letter), context);
+  }
+}
+
+void DeliveryServer::Deliver(const LocalDelivery& to, Letter&& letter,
+                             const RequestContext& context) {
+  const InterceptorChain* const chain = context.interceptors();
+  if (chain != nullptr && !chain->empty()) [[unlikely]] {
+    if (!Intercept(*chain, context.handler(), to, letter)) return;
+  }
+  residents_->Deliver(to, std::move(letter));
+}
+
+}  // namespace grid::internal

@@ -1,0 +1,112 @@
+#include "grid/actor/internal/host/mailbox_end.h"
+
+#include <boost/asio/post.hpp>
+#include <optional>
+#include <vector>
+
+#include "grid/base/if_alive.h"
+
+namespace grid::internal {
+
+MailboxEnd::MailboxEnd(std::shared_ptr<ActorRuntime> runtime, Name name,
+                       const MailboxOptions& options, Holding holding, uint64_t epoch,
+                       LeaseToken lease)
+    : ResidentBox(std::move(runtime), std::move(name), options, holding) {
+  epoch_ = epoch;
+  lease_ = std::move(lease);
+}
+
+void MailboxEnd::StartReceive(Completion<absl::StatusOr<Letter>> completion) {
+  Holds();
+  asio::cancellation_slot slot = completion.cancellation_slot();
+  {
+    std::unique_lock lock(mutex_);
+    const absl::Status refused =
+        receiver_ ? absl::FailedPreconditionError("another Receive on this mailbox is in progress")
+                  : why_;
+    if (!refused.ok()) {
+      lock.unlock();
+      return Finish(std::move(completion), refused);
+    }
+    receiver_ = std::move(completion);
+    ++receives_;
+    // By number, as it may come when another one waits.
+    if (slot.is_connected()) slot.assign(IfAlive(this, &MailboxEnd::CancelReceive, receives_));
+  }
+  if (Serve() && on_waiting_) on_waiting_();
+}
+
+bool MailboxEnd::receiving() {
+  std::lock_guard lock(mutex_);
+  return static_cast<bool>(receiver_);
+}
+
+bool MailboxEnd::Serve() {
+  // In a process that was suspended nobody may have told us.
+  Holds();
+  const TimePoint now = runtime_->clock->Now();
+  Receiver receiver;
+  std::optional<Letter> found;
+  std::vector<Letter> late;
+  std::vector<ReplyToken> delivered;
+  bool waits = false;
+  {
+    std::lock_guard lock(mutex_);
+    while (receiver_ && !waits) {
+      std::optional<Letter> letter = queue_.Take(delivered);
+      if (!letter.has_value()) {
+        looking_ = false;
+        waits = true;
+      } else if (IsLate(*letter, now)) {
+        late.push_back(*std::move(letter));
+      } else {
+        found = std::move(letter);
+        receiver = std::move(receiver_);
+      }
+    }
+  }
+  for (ReplyToken& token : delivered) token.Answer(Buffer());
+  for (Letter& one : late) RefuseLate(one, now);
+  if (receiver) {
+    found->reply.Observe(answers_);
+    Finish(std::move(receiver), *std::move(found));
+  }
+  return waits;
+}
+
+// Never inside what starts it.
+void MailboxEnd::Finish(Receiver receiver, absl::StatusOr<Letter> result) {
+  asio::post(runtime_->threads, [runtime = runtime_, receiver = std::move(receiver),
+                                 result = std::move(result)]() mutable {
+    receiver.Complete(&runtime->threads, std::move(result));
+  });
+}
+
+void MailboxEnd::CancelReceive(uint64_t receive, asio::cancellation_type) {
+  Receiver receiver;
+  {
+    std::lock_guard lock(mutex_);
+    if (receives_ != receive || !receiver_) return;
+    receiver = std::move(receiver_);
+  }
+  Finish(std::move(receiver), absl::CancelledError("the Receive was cancelled"));
+}
+
+bool MailboxEnd::StopBecause(StopMode /*mode*/, const absl::Status& why) {
+  const absl::Status error = why.ok() ? absl::CancelledError("the mailbox was closed") : why;
+  std::vector<Letter> refused;
+  Receiver receiver;
+  {
+    std::lock_guard lock(mutex_);
+    if (!why_.ok()) return false;
+    why_ = error;
+    refused = queue_.CloseAndTakeAll();
+    receiver = std::move(receiver_);
+  }
+  RefuseClosed(std::move(refused));
+  if (receiver) Finish(std::move(receiver), error);
+  SetStopped();
+  return true;
+}
+
+}  // namespace grid::internal

@@ -1,0 +1,31 @@
+// ReplyTo: a ReplyToken whose answer goes to a function.
+#ifndef GRID_GRID_ACTOR_INTERNAL_HOST_REPLY_TO_H_
+#define GRID_GRID_ACTOR_INTERNAL_HOST_REPLY_TO_H_
+
+#include <memory>
+#include <utility>
+
+#include "grid/actor/letter.h"
+#include "handlers/recycling_new.h"
+
+namespace grid::internal {
+
+template <typename Function>
+class FunctionSink final : public OutcomeSink, public RecyclingNew<FunctionSink<Function>> {
+ public:
+  explicit FunctionSink(Function function) : function_(std::move(function)) {}
+  void Complete(LetterOutcome outcome) override { function_(std::move(outcome)); }
+
+ private:
+  Function function_;
+};
+
+// Calls `function(LetterOutcome)` as OutcomeSink::Complete says.
+template <typename Function>
+ReplyToken ReplyTo(Function function) {
+  return ReplyToken(std::make_unique<FunctionSink<Function>>(std::move(function)));
+}
+
+}  // namespace grid::internal
+
+#endif  // GRID_GRID_ACTOR_INTERNAL_HOST_REPLY_TO_H_

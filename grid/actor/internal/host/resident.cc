@@ -1,0 +1,137 @@
+#include "grid/actor/internal/host/resident.h"
+
+#include "absl/strings/str_cat.h"
+#include "absl/strings/str_join.h"
+
+namespace grid::internal {
+
+Attributes WithTrustedCallers(Attributes attributes,
+                              const std::vector<std::string>& trusted_callers) {
+  attributes.erase(kTrustedCallers);
+  const auto append = [](std::string* list, const std::string& caller) {
+    const char* const quote = caller.find(',') != std::string::npos ? "\"" : "";
+    absl::StrAppend(list, quote, caller, quote);
+  };
+  if (!trusted_callers.empty())
+    attributes[kTrustedCallers] = absl::StrJoin(trusted_callers, ",", append);
+  return attributes;
+}
+
+Resident::Resident(boost::asio::io_context& io, Registration registration,
+                   std::vector<std::string> trusted_callers)
+    : io_(io),
+      trusted_callers_(std::move(trusted_callers)),
+      entry_(registration.entry()),
+      lease_(registration.token()),
+      registration_(std::move(registration)),
+      waiting_(std::make_shared<WaitingList>(io)) {}
+
+Target Resident::target() const {
+  std::lock_guard lock(mutex_);
+  return {.name = entry_.name, .member = entry_.member, .epoch = entry_.epoch};
+}
+
+Entry Resident::entry() const {
+  std::lock_guard lock(mutex_);
+  return registration_ ? registration_.entry() : entry_;
+}
+
+LeaseToken Resident::lease() const {
+  std::lock_guard lock(mutex_);
+  return lease_;
+}
+
+std::shared_ptr<ResidentBox> Resident::box() const {
+  std::lock_guard lock(mutex_);
+  return box_;
+}
+
+void Resident::SetBox(std::shared_ptr<ResidentBox> box) {
+  std::optional<StopMode> asked;
+  {
+    std::lock_guard lock(mutex_);
+    box_ = box;
+    asked = asked_;
+  }
+  if (asked.has_value()) box->Stop(*asked);
+}
+
+void Resident::Stop(StopMode mode) {
+  std::shared_ptr<ResidentBox> box;
+  {
+    std::lock_guard lock(mutex_);
+    asked_ = mode;
+    box = box_;
+  }
+  if (box != nullptr) box->Stop(mode);
+}
+
+bool Resident::stopping() const {
+  std::lock_guard lock(mutex_);
+  return asked_.has_value() || why_.has_value();
+}
+
+bool Resident::RunsHere() const {
+  const std::shared_ptr<ResidentBox> running = box();
+  return running != nullptr && running->RunsHere();
+}
+
+void Resident::StartWait(Completion<absl::Status> completion) {
+  if (!completion.cancellation_slot().is_connected() || !RunsHere()) {
+    return waiting_->Add(std::move(completion));
+  }
+  CompleteOn(io_, std::move(completion),
+             absl::FailedPreconditionError(absl::StrCat(
+                 entry().name.text(), " can't wait for its own stop: that would deadlock")));
+}
+
+void Resident::StartUpdate(Attributes attributes, std::chrono::milliseconds timeout,
+                           Completion<absl::Status> completion) {
+  attributes = WithTrustedCallers(std::move(attributes), trusted_callers_);
+  {
+    std::lock_guard lock(mutex_);
+    if (registration_) {
+      entry_.attributes = attributes;
+      registration_.Update(std::move(attributes), timeout, std::move(completion));
+      return;
+    }
+  }
+  CompleteOn(io_, std::move(completion), absl::FailedPreconditionError("it has ended"));
+}
+
+void Resident::MarkDraining() {
+  Attributes attributes = entry().attributes;
+  attributes[kDraining] = "true";
+  StartUpdate(std::move(attributes), std::chrono::milliseconds(0),
+              Completion<absl::Status>([](const absl::Status&) {}));
+}
+
+bool Resident::Replace(Registration registration) {
+  std::lock_guard lock(mutex_);
+  if (why_.has_value()) return false;
+  entry_ = registration.entry();
+  lease_ = registration.token();
+  registration_ = std::move(registration);
+  return true;
+}
+
+void Resident::End(const absl::Status& why, std::function<void()> done) {
+  Registration registration;
+  std::shared_ptr<ResidentBox> box;  // let go of at the end: not under the lock
+  {
+    std::lock_guard lock(mutex_);
+    if (why_.has_value()) return;
+    why_ = why;
+    std::swap(box, box_);
+    registration = std::move(registration_);
+  }
+  auto released = [self = shared_from_this(), why, done = std::move(done)](const absl::Status&) {
+    done();
+    self->over_.store(true);
+    self->waiting_->Tell(why);
+  };
+  if (!registration) return released(absl::OkStatus());
+  registration.Release(std::move(released));
+}
+
+}  // namespace grid::internal

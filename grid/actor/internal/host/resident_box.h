@@ -1,0 +1,151 @@
+// ResidentBox: what an actor (ActorCell) and a mailbox (MailboxEnd) have in common: the queue of
+// their letters, the lease of their name, and their end.
+//
+//   Put ---> queue_ ---> Wake, unless letters are looked for anyway (`looking_`)
+//     | refused, dropped or expired: answered and counted here
+//
+// Any thread.
+#ifndef GRID_GRID_ACTOR_INTERNAL_HOST_RESIDENT_BOX_H_
+#define GRID_GRID_ACTOR_INTERNAL_HOST_RESIDENT_BOX_H_
+
+#include <atomic>
+#include <cstddef>
+#include <cstdint>
+#include <memory>
+#include <mutex>
+#include <optional>
+#include <string_view>
+#include <utility>
+#include <vector>
+
+#include "absl/base/thread_annotations.h"
+#include "absl/functional/any_invocable.h"
+#include "absl/status/status.h"
+#include "grid/actor/actor_options.h"
+#include "grid/actor/actor_runtime.h"
+#include "grid/actor/internal/host/mailbox_queue.h"
+#include "grid/actor/internal/send/letter_carrier.h"
+#include "grid/actor/letter.h"
+#include "grid/base/light_mutex.h"
+#include "grid/directory/lease_token.h"
+#include "grid/directory/name.h"
+
+namespace grid::internal {
+
+// Watches the answers to the letters of one box. Errors are counted, and logged where no sender
+// waits for them; after a kill no answer is passed on. Shared by the box and every answer that is
+// still open.
+class BoxAnswers final : public AnswerObserver {
+ public:
+  BoxAnswers(std::shared_ptr<ActorRuntime> runtime, Name name)
+      : runtime_(std::move(runtime)), name_(std::move(name)) {}
+
+  // From now on every answer is kAborted, kMaybeExecuted.
+  void Kill() { killed_.store(true, std::memory_order_release); }
+
+  void OnAnswer(LetterOutcome& outcome, bool heard) override;
+  void OnNoReply() override;
+  void OnUnencodable(const absl::Status& error) override;
+
+  void Log(LogLevel level, std::string_view text) const;
+
+ private:
+  const std::shared_ptr<ActorRuntime> runtime_;
+  const Name name_;
+  std::atomic<bool> killed_{false};
+};
+
+class ResidentBox : public LetterBox, public std::enable_shared_from_this<ResidentBox> {
+ public:
+  using StoppedFunction = absl::AnyInvocable<void(const absl::Status& why)>;
+
+  const Name& name() const { return name_; }
+  const std::shared_ptr<ActorRuntime>& runtime() const { return runtime_; }
+  uint64_t epoch() const { return epoch_; }
+  const LeaseToken& lease() const { return lease_; }
+
+  void Put(Letter&& letter) final;
+  bool PutAtOnce(Letter& letter) final;
+  size_t waiting() final;
+
+  void Stop(StopMode mode) { StopBecause(mode, absl::OkStatus()); }
+  // The same, and the first `why` that is not OK is what OnStopped tells. False: it was stopped as
+  // strictly before.
+  virtual bool StopBecause(StopMode mode, const absl::Status& why) = 0;
+  // The lease is lost. An exclusive holder is killed, with kAborted.
+  void LoseLease(const absl::Status& why);
+  // Calls `callback` once when it has stopped, and nothing of it runs any more; inside this call
+  // when that is so already.
+  void OnStopped(StoppedFunction callback);
+  // Whether the caller is inside a function that runs in it.
+  virtual bool RunsHere() const { return false; }
+
+ protected:
+  // `mailbox` was checked.
+  ResidentBox(std::shared_ptr<ActorRuntime> runtime, Name name, const MailboxOptions& mailbox,
+              Holding holding);
+
+  // Looks for letters; called without the lock. `looking_` is true by now.
+  virtual void Wake() = 0;
+
+  // Checks the lease of an exclusive holder: in a process that was suspended it may have expired
+  // without a notice. False: the name is lost, and nothing more may be begun.
+  bool Holds() { return holding_ == Holding::kShared || Holds(runtime_->clock->LeaseNow()); }
+  // The same, if the caller has just read the runtime's Clock::LeaseNow.
+  bool Holds(TimePoint lease_now);
+  // Letters that were taken out and have not begun, and their bytes.
+  void SetHeld(size_t letters, size_t bytes);
+  size_t held_bytes() const { return held_bytes_.load(std::memory_order_relaxed); }
+  // Wakes the box at `at`, and sets `alarm_due_`.
+  void AskAlarm(TimePoint at);
+  absl::Status why();
+  // Calls what OnStopped was given.
+  void SetStopped();
+
+  // These answer letters that are never handled, and count them.
+  void RefuseClosed(Letter& letter) const;
+  void RefuseClosed(std::vector<Letter> letters) const;
+  // Whether its sender has given up, or its deadline has passed.
+  static bool IsLate(const Letter& letter, TimePoint now);
+  // Answers the letter, if it is late. True: it was.
+  bool RefuseLate(Letter& letter, TimePoint now) const;
+
+  const std::shared_ptr<ActorRuntime> runtime_;
+  const std::shared_ptr<BoxAnswers> answers_;
+  std::atomic<bool> alarm_due_{false};  // set with the lock
+
+  LightMutex mutex_;
+  MailboxQueue queue_ ABSL_GUARDED_BY(mutex_);
+  // Letters are looked for, or will be, without a Wake.
+  bool looking_ ABSL_GUARDED_BY(mutex_) = true;
+  bool stopped_ ABSL_GUARDED_BY(mutex_) = false;
+  absl::Status why_ ABSL_GUARDED_BY(mutex_);
+
+  // Set before the first letter is looked for.
+  uint64_t epoch_ = 0;
+  LeaseToken lease_;
+
+ private:
+  HeldLetters held() const { return {held_letters_.load(std::memory_order_relaxed), held_bytes()}; }
+  void OnAlarm();
+  // Queues a letter that needs no acknowledgement now. False: there is no room, and it is unchanged.
+  bool Queue(Letter& letter);
+  // Put, for every other letter.
+  void PutAndSettle(Letter& letter);
+  // After a Put: answers the letter if it was refused, and those that made room for it.
+  void Settle(Letter& letter, MailboxQueue::PutResult& put) const;
+  void RefuseFull(Letter& letter) const;
+  void RefuseExpired(Letter& letter) const;
+
+  const Name name_;
+  const MailboxOptions mailbox_;
+  const Holding holding_;
+  std::atomic<size_t> held_letters_{0};
+  std::atomic<size_t> held_bytes_{0};
+  std::vector<StoppedFunction> on_stopped_ ABSL_GUARDED_BY(mutex_);
+  std::optional<Alarms::Id> alarm_ ABSL_GUARDED_BY(mutex_);
+};
+
+}  // namespace grid::internal
+
+#endif  // GRID_GRID_ACTOR_INTERNAL_HOST_RESIDENT_BOX_H_

@@ -1,0 +1,505 @@
+#include "grid/actor/internal/host/system_core.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "absl/strings/str_cat.h"
+#include "absl/strings/str_join.h"
+#include "grid/actor/actor_metrics.h"
+#include "grid/actor/internal/host/actor_cell.h"
+#include "grid/actor/internal/host/mailbox_end.h"
+#include "grid/base/if_alive.h"
+#include "grid/directory/state_store.h"
+#include "grid/loop/io_strand.h"
+#include "handlers/delivery.h"
+
+namespace grid::internal {
+namespace {
+
+// How long Stop waits for a directory that is to take names back.
+constexpr std::chrono::seconds kGiveBack{1};
+// How often the threads are looked at.
+constexpr std::chrono::seconds kBeat{1};
+// In statistics.
+constexpr size_t kMostKinds = 100;
+
+absl::Status StoppedError() {
+  return NotSent(absl::FailedPreconditionError("the actor system was stopped"));
+}
+
+std::map<std::string, uint64_t> WithMost(const std::map<std::string, uint64_t>& kinds) {
+  std::vector<std::pair<uint64_t, std::string>> most;
+  for (const auto& [kind, count] : kinds) most.emplace_back(count, kind);
+  std::sort(most.rbegin(), most.rend());
+  most.resize(std::min(most.size(), kMostKinds));
+  std::map<std::string, uint64_t> result;
+  for (auto& [count, kind] : most) result.emplace(std::move(kind), count);
+  return result;
+}
+
+}  // namespace
+
+SystemCore::SystemCore(Manager& manager, Directory& directory, ActorSystemOptions options,
+                       ActorSystem* system)
+    : options_(std::move(options)),
+      client_(manager.is_client()),
+      stop_waiting_(std::make_shared<WaitingList>(*options_.io)),
+      threads_(*options_.io, options_.threads),
+      runtime_(std::make_shared<ActorRuntime>(*options_.io, threads_.io(), options_.clock,
+                                              options_.log, system)),
+      remembered_(std::make_shared<RememberedCalls>(options_.clock, options_.limits.max_remembered,
+                                                    options_.limits.max_remembered_bytes)),
+      residents_(std::make_shared<internal::Residents>(manager.local(), remembered_)),
+      post_(std::make_shared<PostOffice>(manager, residents_, options_.clock)),
+      server_(std::make_shared<DeliveryServer>(runtime_, residents_, options_.limits)),
+      env_(std::make_shared<RecipientsContext>(RecipientsContextOptions{.post = post_,
+                                                                        .directory = &directory,
+                                                                        .io = options_.io,
+                                                                        .clock = options_.clock,
+                                                                        .limits = options_.limits,
+                                                                        .seed = options_.seed})),
+      directory_(&directory) {}
+
+absl::Status SystemCore::Serve(Manager& manager) {
+  if (options_.threads != 0) WatchThreads();
+  return client_ ? absl::OkStatus() : DeliveryServer::Serve(manager, server_);
+}
+
+// --- Coming ---
+
+void SystemCore::Claim(const Name& name, const ActorOptions& options, ClaimedFunction done) {
+  absl::Status refused = options.Check();
+  if (client_) refused = NotSent(absl::FailedPreconditionError("a client can't host actors"));
+  {
+    std::lock_guard lock(mutex_);
+    if (stopping_ || directory_ == nullptr) refused = StoppedError();
+    if (refused.ok() && all_.size() + claims_ >= options_.limits.max_actors) {
+      Count(runtime_->counters[&ActorStats::actor_limit]);
+      refused = NotSent(absl::ResourceExhaustedError(
+          absl::StrCat(options_.limits.max_actors, " actors (ActorLimits::max_actors)")));
+    }
+    if (refused.ok()) {
+      ++claims_;
+      residents_->BeginClaim(name);
+      directory_->Register(
+          name, options.holding, WithTrustedCallers(options.attributes, options.trusted_callers),
+          std::chrono::milliseconds(0),
+          [self = shared_from_this(), name, options,
+           done = std::move(done)](absl::StatusOr<Registration> registered) mutable {
+            self->OnRegistered(options, std::move(registered), std::move(done));
+            self->residents_->EndClaim(name);
+          });
+      return;
+    }
+  }
+  Count(runtime_->counters[&ActorStats::start_failed]);
+  PostTo(*options_.io,
+         [done = std::move(done), refused = std::move(refused)]() mutable { done(refused); });
+}
+
+void SystemCore::OnRegistered(const ActorOptions& options, absl::StatusOr<Registration> registered,
+                              ClaimedFunction done) {
+  Claimed claimed = StoppedError();
+  if (!registered.ok()) claimed = registered.status();
+  {
+    std::lock_guard lock(mutex_);
+    --claims_;
+    // Stopped in between: the registration is given back as it goes.
+    if (registered.ok() && !stopping_) {
+      claimed =
+          std::make_shared<Resident>(*options_.io, *std::move(registered), options.trusted_callers);
+      all_.emplace((*claimed)->target().name, *claimed);
+    }
+  }
+  // The watches of our own senders may hear of it later than whoever has started it.
+  if (claimed.ok()) env_->Learn((*claimed)->entry());
+  Count(claimed.ok() ? runtime_->counters[&ActorStats::started]
+                     : runtime_->counters[&ActorStats::start_failed]);
+  done(std::move(claimed));
+  CheckStopped();
+}
+
+void SystemCore::Settle(const std::shared_ptr<Resident>& resident,
+                        const std::shared_ptr<ResidentBox>& box) {
+  residents_->Add(box->name(), resident->target().epoch, box, resident->trusted_callers());
+  resident->SetBox(box);
+  WatchLease(resident);
+}
+
+void SystemCore::WatchLease(const std::shared_ptr<Resident>& resident) {
+  const LeaseToken token = resident->lease();
+  token.OnLost(IfAlive(this, &SystemCore::OnLeaseLost, resident, token));
+}
+
+void SystemCore::OnLeaseLost(const std::shared_ptr<Resident>& resident, const LeaseToken& token) {
+  if (resident->stopping()) return;
+  if (resident->entry().holding == Holding::kExclusive) {
+    if (const auto box = resident->box()) box->LoseLease(token.why());  // which counts it
+    return;
+  }
+  Count(runtime_->counters[&ActorStats::leases_lost]);
+  // Nobody else can be in the way: it goes on, and is registered anew.
+  PostTo(*options_.io, IfAlive(this, &SystemCore::Reclaim, resident));
+}
+
+void SystemCore::Reclaim(const std::shared_ptr<Resident>& resident) {
+  const Entry old = resident->entry();
+  std::lock_guard lock(mutex_);
+  if (directory_ == nullptr || resident->stopping()) return;
+  residents_->BeginClaim(old.name);
+  directory_->Register(
+      old.name, Holding::kShared, old.attributes, std::chrono::milliseconds(0),
+      [self = shared_from_this(), resident, old](absl::StatusOr<Registration> again) {
+        self->OnReclaimed(resident, old, std::move(again));
+        self->residents_->EndClaim(old.name);
+      });
+}
+
+void SystemCore::OnReclaimed(const std::shared_ptr<Resident>& resident, const Entry& old,
+                             absl::StatusOr<Registration> again) {
+  // The directory can't be reached: as long as that lasts.
+  if (absl::IsDeadlineExceeded(again.status())) return Reclaim(resident);
+  if (!again.ok()) {
+    runtime_->log->Log(LogLevel::kError,
+                       absl::StrCat(old.name.text(), " is stopped: it can't be registered again: ",
+                                    again.status().ToString()));
+    return resident->Stop(StopMode::kAfterQueue);
+  }
+  const uint64_t epoch = again->epoch();
+  // Before the resident knows of it: when it ends it removes what it knows.
+  if (auto box = resident->box()) {
+    residents_->Add(old.name, epoch, std::move(box), resident->trusted_callers());
+  }
+  if (!resident->Replace(*std::move(again))) return residents_->Remove(old.name, epoch);
+  residents_->Remove(old.name, old.epoch);
+  Count(runtime_->counters[&ActorStats::reclaimed]);
+  WatchLease(resident);
+}
+
+void SystemCore::OnEnded(const std::shared_ptr<Resident>& resident, const absl::Status& why) {
+  const std::optional<uint64_t> fence = FenceOf(why);
+  if (!fence.has_value()) return Release(resident, why);
+  // The state store has seen a greater epoch than this one. The epochs are lifted before the name
+  // is free, so that its next holder gets past the fence, whichever member that is.
+  LiftEpochs(*fence, Completion<absl::Status>([self = shared_from_this(), resident,
+                                               why](const absl::Status& lifted) {
+    if (!lifted.ok()) {
+      self->runtime_->log->Log(
+          LogLevel::kWarning, absl::StrCat("can't lift the directory's epochs for the state of ",
+                                           resident->target().name.text(), ": ", lifted.message()));
+    }
+    self->Release(resident, why);
+  }));
+}
+
+void SystemCore::Release(const std::shared_ptr<Resident>& resident, const absl::Status& why) {
+  env_->Forget(resident->entry());
+  {
+    std::lock_guard lock(mutex_);
+    ++ended_;
+  }
+  resident->End(why, [self = shared_from_this(), resident] {
+    {
+      std::lock_guard lock(self->mutex_);
+      --self->ended_;
+      self->Forget(*resident);
+    }
+    self->CheckStopped();
+  });
+  CheckStopped();
+  // From now on it has no successor.
+  const Target target = resident->target();
+  residents_->Remove(target.name, target.epoch);
+}
+
+void SystemCore::LiftEpochs(uint64_t fence, Completion<absl::Status> completion) {
+  {
+    std::lock_guard lock(mutex_);
+    if (directory_ != nullptr && !stopping_) {
+      return directory_->StartLiftEpochs(fence, std::chrono::milliseconds(0),
+                                         std::move(completion));
+    }
+  }
+  completion(StoppedError());
+}
+
+void SystemCore::Start(const Name& name, ActorFactory factory, const ActorOptions& options,
+                       Completion<absl::StatusOr<ActorHandle>> completion) {
+  auto retry = [self = shared_from_this(), name, factory, options,
+                completion = std::move(completion)](absl::StatusOr<ActorHandle> started) mutable {
+    if (!FenceOf(started.status()).has_value()) return completion(std::move(started));
+    // The name has been released, and the next epoch is above the fence. If this holder was only
+    // stale, the second start finds the name's new holder.
+    self->StartOnce(name, std::move(factory), options, std::move(completion));
+  };
+  StartOnce(name, std::move(factory), options,
+            Completion<absl::StatusOr<ActorHandle>>(std::move(retry)));
+}
+
+void SystemCore::StartOnce(const Name& name, ActorFactory factory, const ActorOptions& options,
+                           Completion<absl::StatusOr<ActorHandle>> completion) {
+  Claim(name, options,
+        [self = shared_from_this(), name, factory = std::move(factory), options,
+         completion = std::move(completion)](Claimed claimed) mutable {
+          if (!claimed.ok()) return completion(claimed.status());
+          const std::shared_ptr<Resident> resident = *std::move(claimed);
+          auto cell =
+              std::make_shared<ActorCell>(self->runtime_, name, options, std::move(factory));
+          self->Settle(resident, cell);
+          cell->OnStopped(
+              [self, resident](const absl::Status& why) { self->OnEnded(resident, why); });
+          auto started = [resident,
+                          completion = std::move(completion)](const absl::Status& status) mutable {
+            if (FenceOf(status).has_value()) {
+              return resident->StartWait(Completion<absl::Status>(
+                  [status, completion = std::move(completion)](const absl::Status&) mutable {
+                    completion(status);
+                  }));
+            }
+            // What could not be started has ended, too, and is told to OnStopped. The name was
+            // free: a holder in the error is that of a name which the actor itself wanted.
+            completion(status.ok() ? absl::StatusOr<ActorHandle>(ActorHandle(resident))
+                                   : WithoutHolder(status));
+          };
+          cell->Start(resident->target().epoch, resident->lease(),
+                      Completion<absl::Status>(std::move(started)));
+        });
+}
+
+void SystemCore::OpenMailbox(const Name& name, const ActorOptions& options,
+                             Completion<absl::StatusOr<Mailbox>> completion) {
+  Claim(name, options,
+        [self = shared_from_this(), name, options,
+         completion = std::move(completion)](Claimed claimed) mutable {
+          if (!claimed.ok()) return completion(claimed.status());
+          const std::shared_ptr<Resident> resident = *std::move(claimed);
+          auto end =
+              std::make_shared<MailboxEnd>(self->runtime_, name, options.mailbox, options.holding,
+                                           resident->target().epoch, resident->lease());
+          self->Settle(resident, end);
+          end->OnStopped([self, resident](const absl::Status& why) {
+            self->OnEnded(resident, absl::IsCancelled(why) ? absl::OkStatus() : why);
+          });
+          completion(Mailbox(std::move(end)));
+        });
+}
+
+Recipients SystemCore::To(absl::StatusOr<Selector> selector, Routing routing, CallPolicy policy,
+                          std::optional<Name> from) const {
+  if (!from.has_value()) from = options_.from;
+  return Recipients(
+      RecipientsCore::Make(env_, std::move(selector), std::move(routing), policy, std::move(from)));
+}
+
+// --- ActorHost ---
+
+void SystemCore::StartActor(const Name& name, ActorFactory factory, ActorOptions options,
+                            Completion<absl::StatusOr<uint64_t>> completion) {
+  Start(name, std::move(factory), options,
+        Completion<absl::StatusOr<ActorHandle>>(
+            [completion = std::move(completion)](absl::StatusOr<ActorHandle> started) mutable {
+              completion(started.ok() ? absl::StatusOr<uint64_t>(started->target().epoch)
+                                      : started.status());
+            }));
+}
+
+std::shared_ptr<Resident> SystemCore::Find(const Name& name, uint64_t epoch) const {
+  std::lock_guard lock(mutex_);
+  for (auto [at, end] = all_.equal_range(name); at != end; ++at) {
+    if (epoch == 0 || at->second->target().epoch == epoch) return at->second;
+  }
+  return nullptr;
+}
+
+void SystemCore::Forget(const Resident& gone) {
+  for (auto [at, end] = all_.equal_range(gone.target().name); at != end; ++at) {
+    if (at->second.get() != &gone) continue;
+    all_.erase(at);
+    return;
+  }
+}
+
+void SystemCore::MarkDraining(const Name& name, uint64_t epoch) {
+  if (const auto resident = Find(name, epoch); resident != nullptr) resident->MarkDraining();
+}
+
+bool SystemCore::Trusts(const Name& name, uint64_t epoch, const Caller& caller) const {
+  const std::shared_ptr<Resident> resident = Find(name, epoch);
+  return resident == nullptr || TrustedCallers(resident->trusted_callers()).Has(caller);
+}
+
+void SystemCore::StopActor(const Name& name, uint64_t epoch, StopMode mode,
+                           Completion<absl::Status> completion) {
+  const std::shared_ptr<Resident> resident = Find(name, epoch);
+  if (resident == nullptr) {
+    return CompleteOn(*options_.io, std::move(completion),
+                      absl::NotFoundError(absl::StrCat(name.text(), " is not here")));
+  }
+  // Why it has ended is not an error of stopping it.
+  resident->StartWait(
+      Completion<absl::Status>([completion = std::move(completion)](const absl::Status&) mutable {
+        completion(absl::OkStatus());
+      }));
+  resident->Stop(mode);
+}
+
+std::vector<std::shared_ptr<Resident>> SystemCore::All() const {
+  std::vector<std::shared_ptr<Resident>> all;
+  std::lock_guard lock(mutex_);
+  all.reserve(all_.size());
+  for (const auto& [name, resident] : all_) all.push_back(resident);
+  return all;
+}
+
+std::vector<Entry> SystemCore::List() const {
+  std::vector<Entry> entries;
+  for (const std::shared_ptr<Resident>& resident : All()) entries.push_back(resident->entry());
+  std::sort(entries.begin(), entries.end(), [](const Entry& a, const Entry& b) {
+    return std::pair(a.name, a.epoch) < std::pair(b.name, b.epoch);
+  });
+  return entries;
+}
+
+// --- Going ---
+
+size_t SystemCore::MarkAllDraining() {
+  const std::vector<std::shared_ptr<Resident>> residents = All();
+  for (const std::shared_ptr<Resident>& resident : residents) resident->MarkDraining();
+  return residents.size();
+}
+
+void SystemCore::StopAll(StopMode mode) {
+  for (const std::shared_ptr<Resident>& resident : All()) resident->Stop(mode);
+}
+
+void SystemCore::Stop(Completion<absl::Status> completion) {
+  const std::vector<std::shared_ptr<Resident>> all = All();
+  const bool waits_for_itself =
+      completion.cancellation_slot().is_connected() &&
+      std::any_of(all.begin(), all.end(), [](const auto& one) { return one->RunsHere(); });
+  if (waits_for_itself) {
+    CompleteOn(*options_.io, std::move(completion),
+               absl::FailedPreconditionError(
+                   "an actor can't wait for its own actor system to stop: that would deadlock"));
+  } else {
+    stop_waiting_->Add(std::move(completion));
+  }
+  {
+    std::lock_guard lock(mutex_);
+    if (std::exchange(stop_asked_, true)) return;
+    stopping_ = true;
+    SetDrainLimit(options_.drain);
+  }
+  for (const std::shared_ptr<Resident>& resident : All()) {
+    resident->MarkDraining();
+    resident->Stop(StopMode::kAfterQueue);
+  }
+  CheckStopped();
+}
+
+void SystemCore::SetDrainLimit(Duration time) {
+  runtime_->alarms->Cancel(drain_limit_);
+  drain_limit_ =
+      runtime_->alarms->At(options_.clock->Now() + time, IfAlive(this, &SystemCore::OnDrainOver));
+}
+
+void SystemCore::OnDrainOver() {
+  {
+    std::lock_guard lock(mutex_);
+    names_left_ = ended_ == all_.size();
+    for (const auto& [name, resident] : all_) {
+      if (!names_left_) killed_.push_back(name.text());
+    }
+  }
+  StopAll(StopMode::kKill);
+  CheckStopped();
+}
+
+// Completes Stop once nothing runs any more and the directory has taken the names back, or has not
+// been reached for kGiveBack: then it frees them when the lease has run out.
+void SystemCore::CheckStopped() {
+  absl::Status result;
+  {
+    std::lock_guard lock(mutex_);
+    if (!stop_asked_ || stopped_ || claims_ > 0 || ended_ < all_.size()) return;
+    if (!all_.empty() && !names_left_) return SetDrainLimit(kGiveBack);
+    stopped_ = true;
+    runtime_->alarms->Cancel(drain_limit_);
+    if (!killed_.empty()) {
+      result = absl::DeadlineExceededError(absl::StrCat("killed actors that did not finish within ",
+                                                        options_.drain.count(),
+                                                        " ms: ", absl::StrJoin(killed_, ", ")));
+    }
+    directory_ = nullptr;
+  }
+  server_->Close();
+  post_->Close();
+  env_->Close();
+  stop_waiting_->Tell(result);
+}
+
+void SystemCore::Close() {
+  {
+    std::lock_guard lock(mutex_);
+    stopping_ = true;
+    directory_ = nullptr;
+  }
+  server_->Close();
+  env_->Close();
+  post_->Close();
+  StopAll(StopMode::kKill);
+  runtime_->alarms->Close();
+  threads_.Join();
+}
+
+void SystemCore::WatchThreads() {
+  const TimePoint now = options_.clock->Now();
+  if (!threads_.Respond()) {
+    Count(runtime_->counters[&ActorStats::starved]);
+    if (starved_told_.Due("", now)) {
+      options_.log->Log(
+          LogLevel::kWarning,
+          "actor handlers have blocked all actor threads for over a second, and other actors are "
+          "waiting; move blocking work to other threads, or raise ActorSystemOptions::threads");
+    }
+  }
+  runtime_->alarms->At(now + kBeat, IfAlive(this, &SystemCore::WatchThreads));
+}
+
+void SystemCore::AddKinds(ActorStats& stats) const {
+  std::map<std::string, uint64_t> running, waiting, by_name;
+  for (const std::shared_ptr<Resident>& resident : All()) {
+    const std::string name = resident->entry().name.text();
+    const std::string kind(KindOfName(name));
+    ++running[kind];
+    const std::shared_ptr<ResidentBox> box = resident->box();
+    const size_t letters = box == nullptr ? 0 : box->waiting();
+    stats.mailbox_letters += letters;
+    if (letters == 0) continue;
+    waiting[kind] += letters;
+    by_name[name] += letters;
+  }
+  stats.residents_by_kind = WithMost(running);
+  stats.waiting_by_kind = WithMost(waiting);
+  stats.waiting_by_name = WithMost(by_name);
+}
+
+ActorStats SystemCore::Stats() const {
+  ActorStats stats;
+  {
+    std::lock_guard lock(mutex_);
+    stats.residents = all_.size();
+  }
+  AddKinds(stats);
+  stats.handlers = runtime_->letters.Sums();
+  runtime_->counters.AddTo(ActorMetrics(), &stats);
+  env_->counters().AddTo(ActorMetrics(), &stats);
+  stats.missing = residents_->missing();
+  stats.untrusted = residents_->untrusted();
+  stats.remembered = remembered_->size();
+  stats.repeated = remembered_->repeated();
+  stats.remembered_limit = remembered_->refused();
+  return stats;
+}
+
+}  // namespace grid::internal

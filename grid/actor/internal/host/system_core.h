@@ -1,0 +1,132 @@
+// SystemCore: the implementation of ActorSystem: its residents, and how they start and end.
+//
+// A start: room and checks, the name in the directory, then the box, then the letters:
+//
+//   Claim --> Directory::Register --> Resident, Residents::Add --> ActorCell::Start --> handle
+//                                        ^                              | it ends, by whatever
+//                 a shared name's lease  |                              v
+//                 was lost: registered --+     Residents::Remove, the name is given back
+//
+// Any thread.
+#ifndef GRID_GRID_ACTOR_INTERNAL_HOST_SYSTEM_CORE_H_
+#define GRID_GRID_ACTOR_INTERNAL_HOST_SYSTEM_CORE_H_
+
+#include <map>
+#include <memory>
+#include <mutex>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "absl/base/thread_annotations.h"
+#include "grid/actor/actor_runtime.h"
+#include "grid/actor/actor_system.h"
+#include "grid/actor/internal/host/actor_host.h"
+#include "grid/actor/internal/host/actor_threads.h"
+#include "grid/actor/internal/host/delivery_server.h"
+#include "grid/actor/internal/host/remembered_calls.h"
+#include "grid/actor/internal/host/resident.h"
+#include "grid/actor/internal/host/residents.h"
+#include "grid/actor/internal/send/post_office.h"
+#include "grid/actor/internal/send/recipients_context.h"
+#include "grid/actor/internal/send/recipients_core.h"
+#include "grid/base/log_limit.h"
+#include "grid/loop/waiting_list.h"
+
+namespace grid::internal {
+
+class SystemCore final : public ActorHost, public std::enable_shared_from_this<SystemCore> {
+ public:
+  // `options` were checked.
+  SystemCore(Manager& manager, Directory& directory, ActorSystemOptions options,
+             ActorSystem* system);
+
+  // Registers the handlers, and begins to watch the threads; before anything else.
+  absl::Status Serve(Manager& manager);
+
+  void Start(const Name& name, ActorFactory factory, const ActorOptions& options,
+             Completion<absl::StatusOr<ActorHandle>> completion);
+  void OpenMailbox(const Name& name, const ActorOptions& options,
+                   Completion<absl::StatusOr<Mailbox>> completion);
+  Recipients To(absl::StatusOr<Selector> selector, Routing routing, CallPolicy policy,
+                std::optional<Name> from) const;
+  void SetCalleeStarter(CalleeStarter starter) { env_->SetCalleeStarter(std::move(starter)); }
+  std::vector<Entry> List() const;
+  size_t MarkAllDraining();
+  void Stop(Completion<absl::Status> completion);
+  // Ends everything without handling the letters that wait. Returns when nothing runs any more.
+  void Close();
+  ActorStats Stats() const;
+
+  // ActorHost.
+  const std::string& self() const override { return env_->self(); }
+  void StartActor(const Name& name, ActorFactory factory, ActorOptions options,
+                  Completion<absl::StatusOr<uint64_t>> completion) override;
+  void MarkDraining(const Name& name, uint64_t epoch) override;
+  bool Trusts(const Name& name, uint64_t epoch, const Caller& caller) const override;
+  void StopActor(const Name& name, uint64_t epoch, StopMode mode,
+                 Completion<absl::Status> completion) override;
+
+ private:
+  using Claimed = absl::StatusOr<std::shared_ptr<Resident>>;
+  using ClaimedFunction = absl::AnyInvocable<void(Claimed)>;
+
+  void Claim(const Name& name, const ActorOptions& options, ClaimedFunction done);
+  void OnRegistered(const ActorOptions& options, absl::StatusOr<Registration> registered,
+                    ClaimedFunction done);
+  // From now on `box` gets the letters. It is told when the lease is lost, unless the name can be
+  // registered again.
+  void Settle(const std::shared_ptr<Resident>& resident, const std::shared_ptr<ResidentBox>& box);
+  void WatchLease(const std::shared_ptr<Resident>& resident);
+  void OnLeaseLost(const std::shared_ptr<Resident>& resident, const LeaseToken& token);
+  void Reclaim(const std::shared_ptr<Resident>& resident);
+  void OnReclaimed(const std::shared_ptr<Resident>& resident, const Entry& old,
+                   absl::StatusOr<Registration> again);
+  void StartOnce(const Name& name, ActorFactory factory, const ActorOptions& options,
+                 Completion<absl::StatusOr<ActorHandle>> completion);
+  void LiftEpochs(uint64_t fence, Completion<absl::Status> completion);
+  void Release(const std::shared_ptr<Resident>& resident, const absl::Status& why);
+  void OnEnded(const std::shared_ptr<Resident>& resident, const absl::Status& why);
+  std::shared_ptr<Resident> Find(const Name& name, uint64_t epoch) const;
+  void Forget(const Resident& gone) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
+  std::vector<std::shared_ptr<Resident>> All() const;
+  void AddKinds(ActorStats& stats) const;
+  void StopAll(StopMode mode);
+  // OnDrainOver is called after `time`, and not before.
+  void SetDrainLimit(Duration time) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
+  void OnDrainOver();
+  void CheckStopped();
+  // Notices when handlers keep all threads busy, so that every other actor waits: logs a warning,
+  // and counts it. Goes on by itself.
+  void WatchThreads();
+
+  const ActorSystemOptions options_;
+  const bool client_;
+  const std::shared_ptr<WaitingList> stop_waiting_;
+  ActorThreads threads_;
+  const std::shared_ptr<ActorRuntime> runtime_;
+  const std::shared_ptr<RememberedCalls> remembered_;
+  const std::shared_ptr<internal::Residents> residents_;
+  const std::shared_ptr<PostOffice> post_;
+  const std::shared_ptr<DeliveryServer> server_;
+  const std::shared_ptr<RecipientsContext> env_;
+
+  LogLimit starved_told_{std::chrono::minutes(1), 1};  // the control thread
+
+  mutable std::mutex mutex_;
+  Directory* directory_ ABSL_GUARDED_BY(mutex_);  // null: closed
+  std::multimap<Name, std::shared_ptr<Resident>> all_ ABSL_GUARDED_BY(mutex_);
+  size_t claims_ ABSL_GUARDED_BY(mutex_) = 0;  // under way
+  // Of all_, those that have ended and whose names the directory has yet to take back.
+  size_t ended_ ABSL_GUARDED_BY(mutex_) = 0;
+  bool stopping_ ABSL_GUARDED_BY(mutex_) = false;
+  bool stop_asked_ ABSL_GUARDED_BY(mutex_) = false;
+  bool stopped_ ABSL_GUARDED_BY(mutex_) = false;     // stop_waiting_ is told next
+  bool names_left_ ABSL_GUARDED_BY(mutex_) = false;  // names that were not taken back in time
+  std::vector<std::string> killed_ ABSL_GUARDED_BY(mutex_);  // names, at the end of the drain
+  Alarms::Id drain_limit_ ABSL_GUARDED_BY(mutex_) = {};
+};
+
+}  // namespace grid::internal
+
+#endif  // GRID_GRID_ACTOR_INTERNAL_HOST_SYSTEM_CORE_H_

@@ -1,0 +1,93 @@
+// CallOperation: sends one message to one of a handle's targets, with all that it takes until there
+// is an outcome: questions to the directory, attempts, pauses.
+//
+//          +------- asked anew ("no such target") <------+
+//          v                                              |
+// start --> pick --> delivered --> outcome: over, or -----+--> pause --> pick
+//            |  ^
+//            v  |
+//        directory asked (nothing known yet, or nobody) --> started by this call, or waited for
+//
+// One of these steps at a time; each may be on another thread. The end may come from outside at any
+// time: the deadline, the caller's cancellation, the system's stop.
+#ifndef GRID_GRID_ACTOR_INTERNAL_SEND_CALL_OPERATION_H_
+#define GRID_GRID_ACTOR_INTERNAL_SEND_CALL_OPERATION_H_
+
+#include <cstdint>
+#include <memory>
+#include <optional>
+#include <vector>
+
+#include "absl/base/thread_annotations.h"
+#include "grid/actor/internal/send/verb.h"
+
+namespace grid::internal {
+
+class CallOperation final : public Verb, private Attempt {
+ public:
+  // `first`: the target of the first attempt, if it has been picked already; may be null.
+  CallOperation(std::shared_ptr<RecipientsCore> core, EncodedMessage&& message,
+                CallCompletion completion, CandidatePtr first)
+      : Verb(std::move(core), std::move(message), /*one=*/true),
+        completion_(std::move(completion)),
+        first_(std::move(first)) {}
+
+  bool End(absl::Status why) override;
+
+ private:
+  // The request of the attempt that is under way, if that goes over a connection.
+  struct Sent final : ReplyOperation {
+    Sent() : ReplyOperation({}) {}
+    void Reply(asio::io_context& io, BufferPool& pool, PayloadRef reply) override;
+    void Fail(asio::io_context* io, absl::Status why) override;
+    void Drop() override;
+
+    std::shared_ptr<CallOperation> call;  // until the outcome
+    CallCancellation cancellation;
+  };
+
+  // Picks a target, and delivers the message to it.
+  void Proceed() override;
+  void Fail(const absl::Status& why) override;
+  void OnOutcome(size_t index, LetterOutcome&& outcome) override;
+  std::unique_ptr<OutcomeSink> AsSink() override { return SinkFor(0); }
+  Request AsRequest() override;
+
+  CandidatePtr Pick();
+  // The holder of the last target's name on the last target's member.
+  [[gnu::cold]] CandidatePtr PickLast();
+  [[gnu::cold]] void ProceedWithoutTarget();
+  // Each of these two: true when the operation goes on by itself.
+  bool StartCallee();
+  bool Wait();
+  void OnCalleeStarted(const std::optional<absl::Status>& started);
+  void OnWaited(bool in_time);
+  void StopWaiting() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
+  // `io`: as for Completion::Complete.
+  void OnAnswer(RawResult&& result, asio::io_context* io);
+  void OnFailure(const absl::Status& failure);
+  void Complete(CallCompletion completion, RawResult&& result, asio::io_context* io = nullptr);
+
+  Sent sent_;
+  CallCompletion completion_ ABSL_GUARDED_BY(mutex_);
+  CandidatePtr delivered_ ABSL_GUARDED_BY(mutex_);  // a message is under way to it
+  RetryState attempts_ ABSL_GUARDED_BY(mutex_);
+
+  // Of the step that is under way.
+  CandidatePtr first_;
+  bool callee_started_ = false;  // or tried to
+  bool starts_callee_ = false;   // calls start the actors of its Kind
+  std::vector<CandidatePtr> tried_;
+  // The last target tried. Where its member remembers the call, only that member may be asked
+  // again: another one would execute the call once more.
+  CandidatePtr last_;
+  bool only_last_ = false;
+
+  // While it pauses, or waits for a holder.
+  std::optional<Alarms::Id> alarm_ ABSL_GUARDED_BY(mutex_);
+  std::optional<uint64_t> place_ ABSL_GUARDED_BY(mutex_);  // in the queue of the TargetCache
+};
+
+}  // namespace grid::internal
+
+#endif  // GRID_GRID_ACTOR_INTERNAL_SEND_CALL_OPERATION_H_

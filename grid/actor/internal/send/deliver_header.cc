@@ -1,0 +1,183 @@
+#include "grid/actor/internal/send/deliver_header.h"
+
+#include <algorithm>
+#include <array>
+#include <cstring>
+#include <limits>
+
+#include "absl/strings/str_cat.h"
+#include "serialization/internal/msgpack_cursor.h"
+
+namespace grid::internal {
+namespace {
+
+constexpr unsigned kHeaderFields = 8;
+constexpr size_t kMostNumberBytes = 9;  // at the most
+constexpr size_t kMostArrayBytes = 5;
+// More numbers are no publication, whichever they are.
+constexpr size_t kMostPublished = 4;
+// The header of most letters is that of a plain call. In front of the name it has: 8 fields, one
+// target, of 2 fields. Behind type_bytes: a body, kProcessed, no call, no deduplication, no sending
+// actor, no publication.
+constexpr std::array<uint8_t, 3> kPlainBegin = {0x98, 0x91, 0x92};
+constexpr std::array<uint8_t, 6> kPlainEnd = {0xc2, 2, 0, 0, 0xa0, 0x90};
+
+uint8_t* WriteArrayHeader(size_t count, uint8_t* out) {
+  if (count < 16) return WriteFixArray(static_cast<unsigned>(count), out);
+  *out = 0xdd;
+  return StoreBig32(static_cast<uint32_t>(count), out + 1);
+}
+
+std::string_view FromOf(const EncodedMessage& message) {
+  return message.from == nullptr ? std::string_view() : message.from->text();
+}
+
+bool IsPlainCall(const EncodedMessage& message) {
+  return !IsNil(message.bytes()) && message.acknowledge == Acknowledgement::kProcessed &&
+         message.call == 0 && message.deduplicate.count() == 0 && message.from == nullptr &&
+         !message.publication.has_value();
+}
+
+template <typename Number>
+MsgpackError ReadNumber(MsgpackReader& in, Number& number) {
+  uint64_t value = 0;
+  const MsgpackError error = in.ReadUint(std::numeric_limits<Number>::max(), &value);
+  number = static_cast<Number>(value);
+  return error;
+}
+
+MsgpackError ReadPublished(MsgpackReader& in, std::vector<uint64_t>& published) {
+  uint32_t count = 0;
+  MsgpackError error = in.ReadArrayHeader(&count);
+  if (count > kMostPublished) return MsgpackError::kTooMany;
+  for (; count > 0 && error == MsgpackError::kOk; --count) {
+    error = ReadNumber(in, published.emplace_back());
+  }
+  return error;
+}
+
+absl::Status FieldError(const char* field, MsgpackError error) {
+  const std::string_view what = DescribeMsgpackError(error);
+  return absl::InvalidArgumentError(
+      absl::StrCat("delivery: ", field, " ", absl::string_view(what.data(), what.size())));
+}
+
+MsgpackError ReadTarget(MsgpackReader& in, DeliverHeader::To& target) {
+  uint32_t fields = 0;
+  MsgpackError error = in.ReadArrayHeader(&fields);
+  if (error == MsgpackError::kOk && fields > 0) error = in.ReadStr(&target.name);
+  if (error == MsgpackError::kOk && fields > 1) error = ReadNumber(in, target.epoch);
+  for (; error == MsgpackError::kOk && fields > 2; --fields) error = in.Skip();
+  return error;
+}
+
+// False: it is another header, and `header` is unchanged.
+bool ReadPlainCall(BytesView bytes, DeliverHeader& header) {
+  constexpr size_t kFixed = kPlainBegin.size() + kPlainEnd.size();
+  if (bytes.size() < kFixed ||
+      std::memcmp(bytes.data(), kPlainBegin.data(), kPlainBegin.size()) != 0 ||
+      std::memcmp(bytes.last<kPlainEnd.size()>().data(), kPlainEnd.data(), kPlainEnd.size()) != 0) {
+    return false;
+  }
+  MsgpackReader in(bytes.subspan(kPlainBegin.size(), bytes.size() - kFixed));
+  DeliverHeader::To to;
+  uint32_t type_bytes = 0;
+  if (in.ReadStr(&to.name) != MsgpackError::kOk || ReadNumber(in, to.epoch) != MsgpackError::kOk ||
+      ReadNumber(in, type_bytes) != MsgpackError::kOk || in.remaining() != 0) {
+    return false;
+  }
+  header.targets.push_back(to);
+  header.type_bytes = type_bytes;
+  header.acknowledge = static_cast<uint8_t>(Acknowledgement::kProcessed);
+  return true;
+}
+
+[[gnu::noinline]] absl::Status ReadFields(BytesView bytes, size_t max_targets,
+                                          DeliverHeader& header) {
+  MsgpackReader in(bytes);
+  uint32_t fields = 0;
+  uint32_t targets = 0;
+  const char* field = "the header";
+  MsgpackError error = in.ReadArrayHeader(&fields);
+  // Whether there is a further field to read, which is then called `name`.
+  const auto next = [&](const char* name) {
+    if (error != MsgpackError::kOk || fields == 0) return false;
+    --fields;
+    field = name;
+    return true;
+  };
+  if (next("targets")) error = in.ReadArrayHeader(&targets);
+  if (targets > max_targets) {
+    return absl::InvalidArgumentError(
+        absl::StrCat("delivery: ", targets, " targets, more than ", max_targets));
+  }
+  for (; targets > 0 && error == MsgpackError::kOk; --targets) {
+    error = ReadTarget(in, header.targets.emplace_back());
+  }
+  if (next("type_bytes")) error = ReadNumber(in, header.type_bytes);
+  if (next("nil_body")) error = in.ReadBool(&header.nil_body);
+  if (next("acknowledge")) error = ReadNumber(in, header.acknowledge);
+  if (next("call")) error = ReadNumber(in, header.call);
+  if (next("deduplicate_ms")) error = ReadNumber(in, header.deduplicate_ms);
+  if (next("from")) error = in.ReadStr(&header.from);
+  if (next("published")) error = ReadPublished(in, header.published);
+  while (next("what follows")) error = in.Skip();
+  return error == MsgpackError::kOk ? absl::OkStatus() : FieldError(field, error);
+}
+
+}  // namespace
+
+std::vector<uint64_t> WirePublication(const std::optional<Publication>& publication) {
+  if (!publication.has_value()) return {};
+  return {publication->publisher, publication->incarnation, publication->sequence};
+}
+
+absl::StatusOr<std::optional<Publication>> PublicationFrom(const std::vector<uint64_t>& wire) {
+  if (wire.empty()) return std::nullopt;
+  if (wire.size() != 3) {
+    return absl::InvalidArgumentError(
+        absl::StrCat("published has ", wire.size(), " numbers, not 0 or 3"));
+  }
+  const Publication publication{.publisher = wire[0], .incarnation = wire[1], .sequence = wire[2]};
+  if (publication.publisher == 0 || publication.incarnation == 0 || publication.sequence == 0) {
+    return absl::InvalidArgumentError("published has a 0");
+  }
+  return publication;
+}
+
+size_t MostHeaderBytes(std::span<const Target> targets, const EncodedMessage& message) {
+  size_t bytes = 1 + 2 * kMostArrayBytes + (5 + kMostPublished) * kMostNumberBytes + kMaxStrHeader +
+                 FromOf(message).size();
+  for (const Target& target : targets) {
+    bytes += 1 + kMaxStrHeader + target.name.text().size() + kMostNumberBytes;
+  }
+  return bytes;
+}
+
+uint8_t* WriteHeader(std::span<const Target> targets, const EncodedMessage& message, uint8_t* out) {
+  out = WriteFixArray(kHeaderFields, out);
+  out = WriteArrayHeader(targets.size(), out);
+  for (const Target& target : targets) {
+    out = WriteFixArray(2, out);
+    out = WriteStr(target.name.text(), out);
+    out = WriteUint(target.epoch, out);
+  }
+  out = WriteUint(message.type.size(), out);
+  if (IsPlainCall(message)) return std::copy(kPlainEnd.begin(), kPlainEnd.end(), out);
+  out = WriteBool(IsNil(message.bytes()), out);
+  out = WriteUint(static_cast<uint8_t>(message.acknowledge), out);
+  out = WriteUint(message.call, out);
+  out = WriteUint(static_cast<uint64_t>(message.deduplicate.count()), out);
+  out = WriteStr(FromOf(message), out);
+  const std::vector<uint64_t> published = WirePublication(message.publication);
+  out = WriteArrayHeader(published.size(), out);
+  for (const uint64_t number : published) out = WriteUint(number, out);
+  return out;
+}
+
+absl::Status ReadHeader(BytesView bytes, size_t max_targets, DeliverHeader& header) {
+  if (max_targets > 0 && ReadPlainCall(bytes, header)) return absl::OkStatus();
+  return ReadFields(bytes, max_targets, header);
+}
+
+}  // namespace grid::internal

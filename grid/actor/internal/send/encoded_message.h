@@ -1,0 +1,103 @@
+// EncodedMessage: the message of a verb (Call, Send, Gather), from its caller to its targets.
+// RawResult: an answer before it is decoded. And how the typed verbs start those without types.
+#ifndef GRID_GRID_ACTOR_INTERNAL_SEND_ENCODED_MESSAGE_H_
+#define GRID_GRID_ACTOR_INTERNAL_SEND_ENCODED_MESSAGE_H_
+
+#include <chrono>
+#include <cstddef>
+#include <cstdint>
+#include <memory>
+#include <optional>
+#include <string_view>
+#include <utility>
+#include <vector>
+
+#include "absl/status/status.h"
+#include "absl/status/statusor.h"
+#include "grid/actor/publication.h"
+#include "grid/actor/target.h"
+#include "grid/base/clock.h"
+#include "grid/directory/call_policy.h"
+#include "grid/directory/name.h"
+#include "handlers/call_meta.h"
+#include "handlers/completion.h"
+#include "handlers/typed.h"
+#include "serialization/buffer.h"
+#include "serialization/buffer_pool.h"
+
+namespace grid::internal {
+
+class GatherOperation;
+class RecipientsCore;
+
+struct EncodedMessage {
+  std::string_view type = {};  // lives for ever
+  ScratchBuffer body = {};
+  std::shared_ptr<const EncodedMessage> same = {};  // not null: its body is sent, not ours
+  absl::Status encoded = {};                        // an error: `body` is not to be sent
+  bool answered = false;                            // the sender needs the answer's bytes
+  std::shared_ptr<const KeptCallMeta> meta = {};    // Recipients::With; null: none
+  std::optional<Publication> publication = {};      // if it is published
+
+  // The rest is set by the RecipientsCore, when the verb begins.
+
+  // As CallPolicy's. kAccepted: the outcome is OK once the target's member has it.
+  Acknowledgement acknowledge = Acknowledgement::kProcessed;
+  TimePoint deadline = {};     // on the system's clock
+  const Name* from = nullptr;  // the actor that sends, if one does
+  // For how long the callee's member remembers the outcome, under `call`. If the same process
+  // repeats the call to the same name, it gets that outcome. 0: nothing is remembered.
+  std::chrono::milliseconds deduplicate{0};
+  uint64_t call = 0;
+
+  BytesView bytes() const { return same != nullptr ? same->body.view() : body.view(); }
+};
+
+struct RawResult {
+  absl::StatusOr<Buffer> answer;
+  std::shared_ptr<const Target> target = {};  // of a Call, only with an answer
+  // With a `pool`, the bytes of an answer to a Call are still where they arrived (Completion).
+  BytesView borrowed = {};
+  BufferPool* pool = nullptr;
+
+  // Must not be called if `answer` is an error.
+  BytesView bytes() const { return pool != nullptr ? borrowed : answer->view(); }
+  void Unborrow() {
+    if (pool != nullptr) answer = std::exchange(pool, nullptr)->Copy(borrowed);
+  }
+};
+
+struct RawResults {
+  absl::Status status;  // why no target was asked, or why it ended early
+  std::vector<RawResult> results = {};
+  size_t cancelled = 0;
+  bool enough = false;  // as many have succeeded as Routing::First asks for
+};
+
+// For an answer of `from` that can't be decoded: "reply: ...", kInvalidArgument, executed.
+absl::Status UndecodableError(const absl::Status& decoded, const Target& from);
+
+using CallCompletion = Completion<RawResult>;
+using SendCompletion = Completion<absl::Status>;
+using NextCompletion = Completion<absl::StatusOr<std::optional<RawResult>>>;
+using ResultsCompletion = Completion<RawResults>;
+
+// Each of these: `core` may be null, which is kFailedPrecondition, not sent.
+
+// Sends to one target.
+void StartCall(const std::shared_ptr<RecipientsCore>& core, EncodedMessage&& message,
+               CallCompletion completion);
+// Sends to one or several targets, by the routing, without their answers.
+void StartSend(const std::shared_ptr<RecipientsCore>& core, EncodedMessage&& message,
+               SendCompletion completion);
+// Sends to several targets. StartNext reads each result; DropGather gives up the rest.
+std::shared_ptr<GatherOperation> StartGather(const std::shared_ptr<RecipientsCore>& core,
+                                             EncodedMessage&& message);
+void StartGatherAll(const std::shared_ptr<RecipientsCore>& core, EncodedMessage&& message,
+                    ResultsCompletion completion);
+void StartNext(const std::shared_ptr<GatherOperation>& gather, NextCompletion completion);
+void DropGather(const std::shared_ptr<GatherOperation>& gather);
+
+}  // namespace grid::internal
+
+#endif  // GRID_GRID_ACTOR_INTERNAL_SEND_ENCODED_MESSAGE_H_

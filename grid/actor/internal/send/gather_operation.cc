@@ -1,0 +1,318 @@
+#include "grid/actor/internal/send/gather_operation.h"
+
+#include <algorithm>
+#include <iterator>
+#include <optional>
+#include <utility>
+
+#include "absl/strings/str_cat.h"
+#include "grid/base/if_alive.h"
+#include "handlers/delivery.h"
+
+namespace grid::internal {
+
+// --- Whom it is for ---
+
+void GatherOperation::Proceed() {
+  TargetCache& cache = core_->cache();
+  std::vector<CandidatePtr> selected =
+      only_.has_value() ? cache.Holders(only_->first) : cache.Select();
+  if (only_.has_value()) {
+    std::erase_if(selected, [this](const CandidatePtr& candidate) {
+      return candidate->target.member != only_->second;
+    });
+  }
+  RecipientsContext& env = core_->env();
+  const size_t most = env.limits().max_targets;
+  if (selected.size() > most) {
+    ++env.counters()[&ActorStats::target_limit];
+    return Fail(NotSent(absl::ResourceExhaustedError(
+        absl::StrCat(core_->selector().ToString(), " matches ", selected.size(),
+                     " targets, but the limit max_targets is ", most))));
+  }
+  {
+    std::lock_guard lock(mutex_);
+    if (over_) return;
+    // Of the targets that share a name, which come one after the other.
+    std::vector<uint64_t> calls = {message_.call};
+    size_t twin = 0;
+    std::vector<size_t> all;
+    for (CandidatePtr& candidate : selected) {
+      const Target& target = candidate->target;
+      const bool same = !slots_.empty() && slots_.back().candidate->target.name == target.name;
+      twin = same && message_.call != 0 ? twin + 1 : 0;
+      if (twin == calls.size()) calls.push_back(env.NextNumber());
+      known_.emplace(target.name, target.epoch);
+      all.push_back(slots_.size());
+      slots_.push_back({.candidate = std::move(candidate), .call = calls[twin]});
+    }
+    open_ = slots_.size();
+    Enqueue(all);
+    const size_t most_members = env.limits().max_fan_out;
+    if (queue_.size() > most_members) {
+      env.counters()[&ActorStats::fan_out_limit] += queue_.size() - most_members;
+    }
+  }
+  GoOn();
+}
+
+void GatherOperation::Enqueue(const std::vector<size_t>& slots) {
+  std::map<Group, std::vector<size_t>> groups;
+  for (const size_t slot : slots) {
+    groups[Group(slots_[slot].candidate->target.member, slots_[slot].call)].push_back(slot);
+  }
+  for (auto& [group, members] : groups) queue_.emplace_back(group, std::move(members));
+}
+
+CandidatePtr GatherOperation::NextTarget(Slot& slot) {
+  // What may have been executed is remembered by that member alone.
+  const bool only_there = message_.deduplicate.count() > 0 && slot.attempts.MayHaveRun();
+  TargetCache& cache = core_->cache();
+  slot.tried.push_back(slot.candidate);
+  CandidatePtr next = only_there ? nullptr : cache.Another(slot.tried);
+  if (next == nullptr) {
+    const Target& before = slot.candidate->target;
+    for (CandidatePtr& holder : cache.Holders(before.name)) {
+      if (holder->target == before) return holder;
+      if (only_there && holder->target.member != before.member) continue;
+      if (!known_.contains({before.name, holder->target.epoch})) next = std::move(holder);
+    }
+  }
+  if (next != nullptr) known_.emplace(next->target.name, next->target.epoch);
+  return next;
+}
+
+// --- On its way ---
+
+void GatherOperation::Pump() {
+  std::unique_lock lock(mutex_);
+  // What completes inside DeliverMany comes back here: the loop below goes on for it.
+  if (std::exchange(pumping_, true)) return;
+  const size_t most = std::max<size_t>(core_->env().limits().max_fan_out, 1);
+  while (!over_ && !queue_.empty() && messages_ < most) {
+    const auto [group, slots] = std::move(queue_.front());
+    queue_.pop_front();
+    ++messages_;
+    message_.call = group.second;
+    const auto open = std::make_shared<size_t>(slots.size());
+    std::vector<Target> targets;
+    std::vector<std::unique_ptr<OutcomeSink>> sinks;
+    for (const size_t slot : slots) {
+      Slot& at = slots_[slot];
+      at.open = open;
+      ++at.attempts.made;
+      at.candidate->outstanding.fetch_add(1, std::memory_order_relaxed);
+      targets.push_back(at.candidate->target);
+      sinks.push_back(SinkFor(slot));
+    }
+    lock.unlock();
+    post_->DeliverMany(group.first, targets, message_, std::move(sinks));
+    lock.lock();
+  }
+  pumping_ = false;
+}
+
+void GatherOperation::OnOutcome(size_t slot, LetterOutcome&& outcome) {
+  const absl::Status failure = outcome.status();
+  CandidatePtr candidate;
+  AfterFailure next;
+  {
+    std::lock_guard lock(mutex_);
+    Slot& at = slots_[slot];
+    candidate = at.candidate;
+    if (--*at.open == 0) --messages_;
+    at.open = nullptr;
+    if (!at.over) {
+      if (!failure.ok()) next = Retry(at.attempts, failure);
+      if (next.pause.has_value()) {
+        Pause(slot, *next.pause);
+      } else if (!next.ask) {
+        AddResult(slot, std::move(outcome));
+      }
+    }
+  }
+  candidate->outstanding.fetch_sub(1, std::memory_order_relaxed);
+  TargetCache& cache = core_->cache();
+  failure.ok() ? cache.Answered(*candidate) : cache.Failed(*candidate, failure);
+  if (next.ask) {
+    cache.Refresh([again = IfAlive(this, &GatherOperation::TryAgain, std::vector{slot}, failure)](
+                      const absl::Status&) { again(); });
+  }
+  GoOn();
+}
+
+void GatherOperation::Pause(size_t slot, std::chrono::milliseconds pause) {
+  RecipientsContext& env = core_->env();
+  const Group group(slots_[slot].candidate->target.member, slots_[slot].call);
+  Pausing& pausing = pausing_[group];
+  pausing.slots.push_back(slot);
+  if (pausing.slots.size() > 1) return;
+  pausing.alarm =
+      env.alarms().At(env.clock().Now() + pause, IfAlive(this, &GatherOperation::OnPaused, group));
+}
+
+void GatherOperation::OnPaused(const Group& group) {
+  std::vector<size_t> slots;
+  {
+    std::lock_guard lock(mutex_);
+    const auto found = pausing_.find(group);
+    if (found == pausing_.end()) return;
+    slots = std::move(found->second.slots);
+    pausing_.erase(found);
+  }
+  TryAgain(slots, absl::OkStatus());
+}
+
+void GatherOperation::TryAgain(const std::vector<size_t>& slots, const absl::Status& gone) {
+  {
+    std::lock_guard lock(mutex_);
+    if (over_) return;
+    std::vector<size_t> again;
+    for (const size_t slot : slots) {
+      CandidatePtr next = NextTarget(slots_[slot]);
+      if (next == nullptr && !gone.ok()) {
+        AddResult(slot, gone);
+        continue;
+      }
+      if (next != nullptr) slots_[slot].candidate = std::move(next);
+      again.push_back(slot);
+    }
+    Enqueue(again);
+  }
+  GoOn();
+}
+
+void GatherOperation::GoOn() {
+  const bool finished = [this] {
+    std::lock_guard lock(mutex_);
+    return open_ == 0 || Enough();
+  }();
+  if (finished) {
+    Finish(absl::OkStatus(), /*show_open=*/false);
+    return;
+  }
+  Tell();
+  Pump();
+}
+
+// --- The results ---
+
+void GatherOperation::AddResult(size_t slot, absl::StatusOr<Buffer> answer) {
+  Slot& at = slots_[slot];
+  const Target* const target = &at.candidate->target;
+  at.over = true;
+  --open_;
+  if (answer.ok()) ++succeeded_;
+  if (!answer.ok()) answer = at.attempts.Error(answer.status(), target);
+  results_.push_back({.answer = std::move(answer), .target = {at.candidate, target}});
+}
+
+bool GatherOperation::Enough() const {
+  const Routing& routing = core_->routing();
+  return routing.mode() == Routing::Mode::kFirst && succeeded_ >= routing.count();
+}
+
+void GatherOperation::Next(NextCompletion completion) {
+  RecipientsContext& env = core_->env();
+  {
+    std::unique_lock lock(mutex_);
+    if (next_) {
+      lock.unlock();
+      return env.Complete(std::move(completion),
+                          absl::FailedPreconditionError("another Next is in progress"));
+    }
+    env.OnCancel(completion.cancellation_slot(), asio::cancellation_type::all,
+                 IfAlive(this, &GatherOperation::CancelNext, ++next_number_));
+    next_ = std::move(completion);
+  }
+  Tell();
+}
+
+void GatherOperation::CancelNext(uint64_t number) {
+  NextCompletion next;
+  {
+    std::lock_guard lock(mutex_);
+    if (!next_ || next_number_ != number) return;
+    next = std::move(next_);
+  }
+  next(absl::CancelledError("cancelled"));
+}
+
+void GatherOperation::Tell() {
+  NextCompletion next;
+  ResultsCompletion all;
+  absl::StatusOr<std::optional<RawResult>> result(std::nullopt);
+  RawResults results;
+  {
+    std::lock_guard lock(mutex_);
+    if (next_ && !results_.empty()) {
+      result = std::move(results_.front());
+      results_.pop_front();
+      next = std::move(next_);
+    } else if (next_ && over_) {
+      if (!status_.ok()) result = status_;
+      next = std::move(next_);
+    }
+    if (all_ && over_) {
+      results = {.status = status_, .cancelled = cancelled_, .enough = Enough()};
+      results.results.assign(std::make_move_iterator(results_.begin()),
+                             std::make_move_iterator(results_.end()));
+      results_.clear();
+      all = std::move(all_);
+    }
+  }
+  if (next) core_->env().Complete(std::move(next), std::move(result));
+  if (all) core_->env().Complete(std::move(all), std::move(results));
+}
+
+// --- The end ---
+
+bool GatherOperation::End(absl::Status why) {
+  const bool cancelled = absl::IsCancelled(why);
+  if (!Finish(std::move(why), /*show_open=*/true)) return false;
+  if (cancelled) ++core_->env().counters()[&ActorStats::verbs_cancelled];
+  return true;
+}
+
+void GatherOperation::Drop() {
+  if (Finish(absl::CancelledError("the results were dropped"), /*show_open=*/false)) {
+    ++core_->env().counters()[&ActorStats::verbs_cancelled];
+  }
+}
+
+bool GatherOperation::Finish(absl::Status status, bool show_open) {
+  std::map<Group, Pausing> pausing;
+  bool under_way = false;
+  {
+    std::lock_guard lock(mutex_);
+    if (std::exchange(over_, true)) return false;
+    pausing.swap(pausing_);
+    queue_.clear();
+    under_way = messages_ > 0;
+    // Where nobody was asked the status is that of all.
+    if (slots_.empty() && show_open) status = NotSent(std::move(status));
+    if (slots_.empty() || absl::IsCancelled(status)) status_ = status;
+    for (size_t slot = 0; slot < slots_.size(); ++slot) {
+      Slot& at = slots_[slot];
+      if (at.over) continue;
+      if (!show_open) {
+        at.over = true;
+        ++cancelled_;
+        continue;
+      }
+      if (at.open != nullptr) at.attempts.Failed(Delivery::kMaybeExecuted);
+      AddResult(slot, status);
+    }
+    open_ = 0;
+  }
+  for (const auto& [group, paused] : pausing) core_->env().alarms().Cancel(paused.alarm);
+  if (under_way) {
+    cancellation_.Cancel(status.ok() ? absl::CancelledError("enough other targets have responded")
+                                     : status);
+  }
+  core_->Finish(*this);
+  Tell();
+  return true;
+}
+
+}  // namespace grid::internal

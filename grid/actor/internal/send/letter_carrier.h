@@ -1,0 +1,106 @@
+// LetterCarrier: brings messages to targets, in this process or over grid, for Recipients.
+// Attempt: takes the outcome of one message to one target.
+// LetterBox: where the letters for one target arrive.
+// LocalLetters: makes the letters that stay in this process.
+//
+// Any thread.
+#ifndef GRID_GRID_ACTOR_INTERNAL_SEND_LETTER_CARRIER_H_
+#define GRID_GRID_ACTOR_INTERNAL_SEND_LETTER_CARRIER_H_
+
+#include <cstddef>
+#include <memory>
+#include <string>
+#include <vector>
+
+#include "absl/functional/any_invocable.h"
+#include "absl/status/status.h"
+#include "grid/actor/internal/locate/addressee.h"
+#include "grid/actor/internal/send/encoded_message.h"
+#include "grid/actor/letter.h"
+#include "grid/actor/target.h"
+#include "grid/runtime/call_cancellation.h"
+#include "handlers/reply_handler.h"
+#include "serialization/buffer_pool.h"
+
+namespace grid::internal {
+
+// Where the letters for one target arrive: an actor or a mailbox.
+class LetterBox {
+ public:
+  virtual ~LetterBox() = default;
+  // Takes the letter, whose sender and deadline are set, and answers its ReplyToken in any case.
+  // Where letter.acknowledge is kDelivered, the answer is nil once the letter is in the mailbox;
+  // where it is kAccepted, at once. An error of the handler is then only logged and counted.
+  virtual void Put(Letter&& letter) = 0;
+  // Takes a letter without a ReplyToken, if there is room. False: the letter is unchanged, and must
+  // go through Put.
+  virtual bool PutAtOnce(Letter& /*letter*/) { return false; }
+  // Letters that wait in it for their turn, and for room.
+  virtual size_t waiting() { return 0; }
+};
+
+class LocalLetters {
+ public:
+  // `self`: our own member.
+  explicit LocalLetters(std::string self);
+
+  const std::string& self() const { return self_; }
+  // A letter with a copy of the message's bytes, without a ReplyToken and a Cancellation.
+  Letter Make(const EncodedMessage& message) const;
+
+ private:
+  const std::string self_;
+  const std::shared_ptr<const Sender> sender_;  // our process, no actor
+  const std::shared_ptr<BufferPool> pool_ = BufferPool::Create();
+};
+
+// The LetterCarrier calls one of the two functions, once.
+class Attempt {
+ public:
+  struct Request {
+    ReplyHandler reply;  // gets the bytes of an outcome (actor_protocol.h)
+    std::shared_ptr<CallCancellation> cancellation;
+  };
+
+  virtual std::unique_ptr<OutcomeSink> AsSink() = 0;
+  // For a message that goes over a connection: it costs less than a sink and its Cancellation.
+  virtual Request AsRequest() = 0;
+
+ protected:
+  ~Attempt() = default;
+};
+
+// Copies the bytes of a message before the function that gets it returns. The sinks get the
+// outcomes on any thread, perhaps inside that function: the answer's bytes (nil where acknowledge
+// is less than kProcessed), or a status with its delivery class. A message without an outcome is
+// given up through its sinks' Cancellation, or that of its request: kCancelled, kMaybeExecuted unless
+// it was never sent.
+class LetterCarrier {
+ public:
+  virtual ~LetterCarrier() = default;
+
+  // For targets of our own member, which are reached without a connection.
+  virtual std::shared_ptr<const LocalLetters> letters() const = 0;
+
+  // `to` is valid until the attempt has its outcome, which may be before this function returns.
+  // The headroom of the message's body may be written to.
+  virtual void Deliver(Addressee& to, EncodedMessage& message, Attempt& attempt) = 0;
+  // The same to several targets of one member, as one message. Each target has a sink, and all
+  // sinks have the same Cancellation.
+  virtual void DeliverMany(const std::string& member, const std::vector<Target>& targets,
+                           const EncodedMessage& message,
+                           std::vector<std::unique_ptr<OutcomeSink>> sinks) = 0;
+
+  // The box of a target of our own member; null when it is not there. Only for letters of our own
+  // process, which every target trusts. Once the target is gone its box takes none.
+  virtual std::shared_ptr<LetterBox> BoxHere(const Target& /*target*/) { return nullptr; }
+
+  // Calls `done` with OK once there is a connection to `member`, or with the reason why there never
+  // will be; perhaps inside this call, but never under a lock of the LetterCarrier.
+  virtual void WhenConnected(const std::string& member,
+                             absl::AnyInvocable<void(absl::Status)> done) = 0;
+};
+
+}  // namespace grid::internal
+
+#endif  // GRID_GRID_ACTOR_INTERNAL_SEND_LETTER_CARRIER_H_

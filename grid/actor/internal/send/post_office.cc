@@ -1,0 +1,251 @@
+#include "grid/actor/internal/send/post_office.h"
+
+#include <chrono>
+#include <limits>
+#include <map>
+#include <optional>
+#include <utility>
+
+#include "grid/actor/internal/send/actor_protocol.h"
+#include "grid/base/if_alive.h"
+#include "grid/runtime/attempts.h"
+#include "handlers/delivery.h"
+
+namespace grid::internal {
+namespace {
+
+// A stream to several targets of one member, until each has answered.
+class RemoteCalls final : public std::enable_shared_from_this<RemoteCalls> {
+ public:
+  RemoteCalls(Stream stream, std::vector<std::unique_ptr<OutcomeSink>> sinks)
+      : stream_(std::move(stream)), sinks_(std::move(sinks)) {}
+
+  void Start() {
+    sinks_.front()->cancellation()->OnCancel(IfAlive(this, &RemoteCalls::Cancel));
+    Read();
+  }
+
+ private:
+  void Cancel() { stream_.Cancel(); }
+  void Read() {
+    stream_.Read([self = shared_from_this()](ReadResult read) { self->OnRead(std::move(read)); });
+  }
+
+  // One at a time.
+  void OnRead(ReadResult read) {
+    if (!read.ok()) return Fail(read.status());
+    if (!read->has_value()) {
+      return Fail(
+          WithDelivery(absl::InternalError("the member ended the stream without a response"),
+                       Delivery::kMaybeExecuted));
+    }
+    const BytesView bytes = (*read)->view();
+    const std::optional<uint32_t> index = DecodeIndex(bytes);
+    if (!index.has_value() || *index >= sinks_.size() || sinks_[*index] == nullptr) {
+      stream_.Cancel();
+      return Fail(
+          WithDelivery(absl::InvalidArgumentError("received a response for an unknown target"),
+                       Delivery::kMaybeExecuted));
+    }
+    std::exchange(sinks_[*index], nullptr)->Complete(DecodeOutcome(bytes.subspan(kIndexBytes)));
+    // To the end, also behind the last one: a stream that is let go before is one that is given up.
+    Read();
+  }
+
+  void Fail(const absl::Status& why) {
+    for (auto& sink : sinks_) {
+      if (sink != nullptr) std::exchange(sink, nullptr)->Complete(why);
+    }
+  }
+
+  Stream stream_;
+  std::vector<std::unique_ptr<OutcomeSink>> sinks_;  // null: answered
+};
+
+CallMeta MetaOf(const EncodedMessage& message) {
+  return message.meta != nullptr ? message.meta->view() : CallMeta();
+}
+
+void Send(Peer& peer, PayloadRef payload, const EncodedMessage& message, const CallMeta& meta,
+          Attempt::Request request) {
+  StartAttempt(peer, kActorDeliver, payload, meta, message.deadline, std::move(request.reply),
+               request.cancellation);
+}
+
+// Reports the outcome of a message to its interceptors, and then passes it on.
+class ObservedSink final : public OutcomeSink {
+ public:
+  ObservedSink(std::unique_ptr<OutcomeSink> sink, OutcomeReport report)
+      : sink_(std::move(sink)), report_(std::move(report)) {}
+
+  void Complete(LetterOutcome outcome) override {
+    report_.Send(outcome.status());
+    sink_->Complete(std::move(outcome));
+  }
+  std::shared_ptr<Cancellation> cancellation() override { return sink_->cancellation(); }
+
+ private:
+  const std::unique_ptr<OutcomeSink> sink_;
+  const OutcomeReport report_;
+};
+
+}  // namespace
+
+PostOffice::PostOffice(Manager& manager, std::shared_ptr<Residents> residents,
+                       std::shared_ptr<Clock> clock)
+    : letters_(std::make_shared<LocalLetters>(manager.local())),
+      residents_(std::move(residents)),
+      clock_(std::move(clock)),
+      manager_(manager) {}
+
+void PostOffice::Close() {
+  std::lock_guard lock(mutex_);
+  closed_ = true;
+}
+
+absl::StatusOr<Connection> PostOffice::To(const std::string& member) const {
+  std::shared_lock lock(mutex_);
+  if (closed_) {
+    return NotSent(absl::FailedPreconditionError("the actor system was stopped"));
+  }
+  return manager_.Connection(member);
+}
+
+std::shared_ptr<LetterBox> PostOffice::BoxHere(const Target& target) {
+  return residents_->Find(target.name.text(), target.epoch);
+}
+
+void PostOffice::DeliverHere(const Target& target, const EncodedMessage& message,
+                             std::unique_ptr<OutcomeSink> sink) {
+  Letter letter = letters_->Make(message);
+  letter.cancellation = sink->cancellation();
+  letter.reply = ReplyToken(std::move(sink));
+  residents_->Deliver({.name = target.name.text(),
+                       .epoch = target.epoch,
+                       .deduplicate = message.deduplicate,
+                       .call = message.call},
+                      std::move(letter));
+}
+
+absl::StatusOr<std::shared_ptr<Peer>> PostOffice::FindPeer(Addressee& to) const {
+  const absl::StatusOr<Connection> found = To(to.target.member);
+  if (!found.ok()) return found.status();
+  if (!HasEnded(*found->peer())) to.KeepPeer(found->peer());
+  return found->peer();
+}
+
+void PostOffice::Deliver(Addressee& to, EncodedMessage& message, Attempt& attempt) {
+  std::shared_ptr<Peer> peer = to.peer();
+  if (peer == nullptr || HasEnded(*peer) || closed_) [[unlikely]] {
+    if (to.target.member == letters_->self()) {
+      return DeliverHere(to.target, message, attempt.AsSink());
+    }
+    absl::StatusOr<std::shared_ptr<Peer>> found = FindPeer(to);
+    if (!found.ok()) return attempt.AsSink()->Complete(found.status());
+    peer = *std::move(found);
+  }
+  if (ClientInterceptorsOf(*peer) != nullptr) [[unlikely]] {
+    Sinks sinks;
+    sinks.push_back(attempt.AsSink());
+    return SendIntercepted(*peer, {to.target}, message, std::move(sinks));
+  }
+  if (const BytesView payload = EncodeDeliveryInPlace(to.target, message); !IsNil(payload))
+      [[likely]] {
+    return Send(*peer, payload, message, MetaOf(message), attempt.AsRequest());
+  }
+  absl::StatusOr<Buffer> payload = EncodeDelivery({&to.target, 1}, message, PoolOf(*peer));
+  if (!payload.ok()) return attempt.AsSink()->Complete(NotSent(payload.status()));
+  Send(*peer, *std::move(payload), message, MetaOf(message), attempt.AsRequest());
+}
+
+void PostOffice::DeliverMany(const std::string& member, const std::vector<Target>& targets,
+                             const EncodedMessage& message,
+                             std::vector<std::unique_ptr<OutcomeSink>> sinks) {
+  if (member == letters_->self()) {
+    for (size_t i = 0; i < targets.size(); ++i) {
+      DeliverHere(targets[i], message, std::move(sinks[i]));
+    }
+    return;
+  }
+  const absl::StatusOr<Connection> to = To(member);
+  if (!to.ok()) {
+    for (const auto& sink : sinks) sink->Complete(to.status());
+  } else if (ClientInterceptorsOf(*to->peer()) != nullptr) {
+    SendIntercepted(*to->peer(), targets, message, std::move(sinks));
+  } else {
+    SendMany(*to->peer(), targets, message, MetaOf(message), std::move(sinks));
+  }
+}
+
+void PostOffice::SendIntercepted(Peer& peer, const std::vector<Target>& targets,
+                                 const EncodedMessage& message, Sinks sinks) {
+  struct Batch {
+    KeptCallMeta meta;
+    std::vector<Target> targets;
+    Sinks sinks;
+  };
+  // Targets that have the same metadata afterwards still share one message on the wire.
+  std::map<std::string, Batch> batches;
+  const std::shared_ptr<const Caller> remote = RemoteOf(peer);
+  for (size_t i = 0; i < targets.size(); ++i) {
+    InterceptedCall call(
+        *remote,
+        {.kind = CallRoute::Kind::kActorMessage,
+         .handler = targets.size() == 1 ? kActorDeliver : kActorDeliverMany,
+         .action = message.publication.has_value() ? CallAction::kPublish : CallAction::kSend,
+         .target = targets[i].name.text(),
+         .message_type = message.type},
+        MetaOf(message));
+    absl::StatusOr<OutcomeReport> report = ClientInterceptorsOf(peer)->Run(call);
+    if (!report.ok()) {
+      sinks[i]->Complete(NotSent(report.status()));
+      continue;
+    }
+    Batch& batch = batches[std::string(AsText(call.metadata().bytes()))];
+    if (batch.targets.empty()) batch.meta = KeptCallMeta(call.meta());
+    batch.targets.push_back(targets[i]);
+    batch.sinks.push_back(std::make_unique<ObservedSink>(std::move(sinks[i]), *std::move(report)));
+  }
+  for (auto& [metadata, batch] : batches) {
+    SendMany(peer, batch.targets, message, batch.meta.view(), std::move(batch.sinks));
+  }
+}
+
+void PostOffice::SendMany(Peer& peer, const std::vector<Target>& targets,
+                          const EncodedMessage& message, const CallMeta& meta, Sinks sinks) {
+  const auto fail = [&](const absl::Status& why) {
+    for (const auto& sink : sinks) sink->Complete(why);
+  };
+  const auto left = std::chrono::ceil<std::chrono::milliseconds>(message.deadline - clock_->Now());
+  if (left.count() <= 0) {
+    return fail(NotSent(absl::DeadlineExceededError("the deadline has passed")));
+  }
+  absl::StatusOr<Buffer> payload = EncodeDelivery(targets, message, PoolOf(peer));
+  if (!payload.ok()) return fail(NotSent(payload.status()));
+  // A request costs a third of a stream.
+  if (targets.size() == 1) {
+    const auto request = CallCancellation::Make();
+    sinks.front()->cancellation()->OnCancel([request] { CallCancellation::Cancel(request); });
+    return Send(peer, *std::move(payload), message, meta,
+                {ReplyHandlerFor(std::move(sinks.front())), request});
+  }
+  absl::StatusOr<Stream> stream = OpenAttemptStream(peer, kActorDeliverMany, payload->view(),
+                                                    {.out_capacity = kDeliverManyCapacity,
+                                                     .timeout = left,
+                                                     .trace = meta.trace,
+                                                     .metadata = meta.metadata,
+                                                     .trace_state = meta.trace_state});
+  if (!stream.ok()) return fail(stream.status());
+  std::make_shared<RemoteCalls>(*std::move(stream), std::move(sinks))->Start();
+}
+
+void PostOffice::WhenConnected(const std::string& member,
+                               absl::AnyInvocable<void(absl::Status)> done) {
+  // As long as it takes: names of a member that is gone for good are soon gone as well.
+  constexpr std::chrono::milliseconds kForEver{std::numeric_limits<uint32_t>::max()};
+  const absl::StatusOr<Connection> peer = To(member);
+  if (!peer.ok()) return done(peer.status());
+  peer->WaitConnected(kForEver, std::move(done));
+}
+
+}  // namespace grid::internal

@@ -1,0 +1,63 @@
+// PostOffice: the LetterCarrier of an ActorSystem. Puts letters for this process into their boxes,
+// and sends all others over the manager's connections.
+//
+// Any thread.
+#ifndef GRID_GRID_ACTOR_INTERNAL_SEND_POST_OFFICE_H_
+#define GRID_GRID_ACTOR_INTERNAL_SEND_POST_OFFICE_H_
+
+#include <atomic>
+#include <memory>
+#include <shared_mutex>
+#include <string>
+#include <vector>
+
+#include "grid/actor/internal/host/residents.h"
+#include "grid/actor/internal/send/letter_carrier.h"
+#include "grid/base/clock.h"
+#include "grid/manager.h"
+
+namespace grid::internal {
+
+class PostOffice final : public LetterCarrier {
+ public:
+  // `manager` must live until Close.
+  PostOffice(Manager& manager, std::shared_ptr<Residents> residents, std::shared_ptr<Clock> clock);
+
+  // From now on everything fails with kFailedPrecondition, not sent.
+  void Close();
+
+  std::shared_ptr<const LocalLetters> letters() const override { return letters_; }
+  void Deliver(Addressee& to, EncodedMessage& message, Attempt& attempt) override;
+  void DeliverMany(const std::string& member, const std::vector<Target>& targets,
+                   const EncodedMessage& message,
+                   std::vector<std::unique_ptr<OutcomeSink>> sinks) override;
+  std::shared_ptr<LetterBox> BoxHere(const Target& target) override;
+  void WhenConnected(const std::string& member,
+                     absl::AnyInvocable<void(absl::Status)> done) override;
+
+ private:
+  using Sinks = std::vector<std::unique_ptr<OutcomeSink>>;
+
+  // Runs the client interceptors for each target, and then SendMany.
+  [[gnu::noinline]] void SendIntercepted(Peer& peer, const std::vector<Target>& targets,
+                                         const EncodedMessage& message, Sinks sinks);
+  void SendMany(Peer& peer, const std::vector<Target>& targets, const EncodedMessage& message,
+                const CallMeta& meta, Sinks sinks);
+  void DeliverHere(const Target& target, const EncodedMessage& message,
+                   std::unique_ptr<OutcomeSink> sink);
+  // As To; and the Addressee keeps the peer.
+  absl::StatusOr<std::shared_ptr<Peer>> FindPeer(Addressee& to) const;
+  // Errors: not sent.
+  absl::StatusOr<Connection> To(const std::string& member) const;
+
+  const std::shared_ptr<const LocalLetters> letters_;
+  const std::shared_ptr<Residents> residents_;
+  const std::shared_ptr<Clock> clock_;
+  mutable std::shared_mutex mutex_;
+  std::atomic<bool> closed_{false};  // set with the lock
+  Manager& manager_;                 // used with the lock, until then
+};
+
+}  // namespace grid::internal
+
+#endif  // GRID_GRID_ACTOR_INTERNAL_SEND_POST_OFFICE_H_

@@ -1,0 +1,315 @@
+#include "grid/directory/internal/client/directory_core.h"
+
+#include <algorithm>
+
+#include "absl/strings/str_cat.h"
+#include "grid/directory/internal/client/directory_watch.h"
+#include "grid/directory/internal/client/held_registration.h"
+#include "grid/directory/internal/incarnation.h"
+
+namespace grid::internal {
+namespace {
+
+// Hosts that start together wait for each other, about a second: that is no fault.
+constexpr uint32_t kQuietFailures = 4;
+
+// Zeroes mean shares of the lease.
+DirectoryOptions WithDefaults(DirectoryOptions options) {
+  if (options.clock == nullptr) options.clock = RealClock();
+  options.log = internal::GuardedLog(options.log);
+  if (options.margin.count() == 0) options.margin = options.lease / 3;
+  if (options.renew.count() == 0) options.renew = options.lease / 5;
+  if (options.seed == 0) {
+    std::random_device device;
+    options.seed = uint64_t{device()} << 32 | device();
+  }
+  return options;
+}
+
+absl::Status OverdueError() {
+  return absl::DeadlineExceededError(
+      "the lease has expired: the directory was not reached in time");
+}
+
+}  // namespace
+
+DirectoryCore::DirectoryCore(DirectoryOptions options, std::unique_ptr<DirectoryBackend> backend)
+    : options_(WithDefaults(std::move(options))),
+      io_(*options_.io),
+      gate_(std::make_shared<IoGate>(io_)),
+      random_(options_.seed),
+      why_down_(absl::UnavailableError("the directory was not reached yet")),
+      backend_(std::move(backend)) {}
+
+DirectoryCore::~DirectoryCore() = default;
+
+void DirectoryCore::Start() {
+  gate_->Post([self = shared_from_this()] {
+    const auto guarded = [weak = self->weak_from_this()](void (DirectoryCore::*function)()) {
+      return [weak, function] {
+        if (const auto core = weak.lock()) (core.get()->*function)();
+      };
+    };
+    self->renew_timer_.emplace(self->io_, *self->options_.clock, self->options_.back_off,
+                               self->random_, guarded(&DirectoryCore::Renew));
+    self->lapse_timer_.emplace(self->io_, *self->options_.clock,
+                               guarded(&DirectoryCore::OnLapseTimer));
+    self->incarnation_ = NewIncarnation(*self->options_.clock, self->random_);
+    self->backend_->OnFound([core = self.get()] {
+      core->Renew();
+      core->WakeAll();
+    });
+    self->Renew();
+  });
+}
+
+void DirectoryCore::Close() {
+  gate_->Post([self = shared_from_this()] {
+    self->EndAll(IoGate::StoppedError());
+    self->LetGo();
+  });
+  gate_->Close();
+  std::lock_guard lock(backend_mutex_);
+  if (backend_ != nullptr) backend_->Close();
+}
+
+TimePoint DirectoryCore::Deadline(std::chrono::milliseconds timeout) const {
+  constexpr std::chrono::milliseconds kLongest{UINT32_MAX};
+  return Now() + (timeout.count() == 0 ? options_.timeout : std::min(timeout, kLongest));
+}
+
+void DirectoryCore::Log(LogLevel level, std::string_view what) const {
+  options_.log->Log(level, absl::StrCat("directory, ", options_.member, ": ", std::string(what)));
+}
+
+// --- The session ---
+
+void DirectoryCore::SetUp(bool up) {
+  up_ = up;
+  stats_[&DirectoryStats::ready] = up ? 1 : 0;
+}
+
+void DirectoryCore::Renew() {
+  if (stopped_ || options_.client) return;
+  if (renewing_) {
+    renew_again_ = true;
+    return;
+  }
+  // In a process that was suspended this timer comes before that of the lease. The old session
+  // would only keep from others what we have lost already.
+  if (up_ && LeaseNow() >= until_) EndSession(OverdueError());
+  renewing_ = true;
+  renew_again_ = false;
+  renew_timer_->Clear();
+  backend_->Renew(NextLeaseCall(), std::min(options_.attempt, options_.renew),
+                  [self = shared_from_this(), incarnation = incarnation_, asked = LeaseNow(),
+                   all_claimed = AllClaimed()](absl::StatusOr<LeaseGrant> grant) {
+                    self->OnRenewed(incarnation, asked, all_claimed, std::move(grant));
+                  });
+}
+
+LeaseCall DirectoryCore::NextLeaseCall() const {
+  // The table only counts: a name that it has yet to remove must not pass for a missing claim.
+  return {.member = options_.member,
+          .incarnation = incarnation_,
+          .seen_epoch = seen_epoch_,
+          .holds = holds_.size() + (AllClaimed() ? 0 : deregistering_),
+          .replaces = granted_ == incarnation_ ? 0 : granted_};
+}
+
+void DirectoryCore::OnRenewed(uint64_t incarnation, TimePoint asked, bool all_claimed,
+                              absl::StatusOr<LeaseGrant> grant) {
+  renewing_ = false;
+  if (stopped_) return;
+  if (incarnation != incarnation_) return Renew();
+  const TimePoint until = asked + options_.lease - options_.margin;
+  if (grant.ok() && LeaseNow() >= until) {
+    grant =
+        absl::DeadlineExceededError("the directory's response arrived after the lease had expired");
+  }
+  if (grant.ok()) granted_ = incarnation_;
+  if (grant.ok() && !up_ && grant->earlier > incarnation_) {
+    // The clock was set back. Other members would take this incarnation for an old one.
+    incarnation_ = IncarnationAfter(grant->earlier);
+    return Renew();
+  }
+  if (grant.ok()) {
+    ++stats_[&DirectoryStats::renewals];
+    failure_told_ = false;
+    renew_timer_->Succeeded();
+    renew_timer_->Set(InLoopTime(asked + options_.renew));
+    OnGranted(until, *grant, all_claimed);
+    if (renew_again_) Renew();
+    return;
+  }
+  ++stats_[&DirectoryStats::renewals_failed];
+  const absl::Status& why = grant.status();
+  const bool starts = stats_[&DirectoryStats::renewals] == 0 && MayPass(why) &&
+                      renew_timer_->failures() < kQuietFailures;
+  if (!starts && !std::exchange(failure_told_, true)) {
+    Log(LogLevel::kWarning, absl::StrCat("can't renew the directory lease, will retry; if this "
+                                         "repeats, check the directory leader or etcd: ",
+                                         why.ToString()));
+  }
+  if (!up_) why_down_ = why;
+  // While names can still be saved the pauses stay short.
+  renew_timer_->SetAfterFailure(up_ ? Now() + Duration(options_.renew) / 10 : TimePoint::max());
+  if (absl::IsAborted(why)) {
+    Lapse(why);
+  } else if (absl::IsFailedPrecondition(why)) {
+    // Somebody of our name has come after us. A new incarnation of ours would end that one's, and
+    // so on without end: we wait until it has gone.
+    why_down_ = absl::UnavailableError(why.message());
+    SetUp(false);
+    LoseAll(why);
+  } else if (!MayPass(why)) {
+    // Who waits for us to be ready is told.
+    WakeAll();
+  }
+}
+
+void DirectoryCore::OnGranted(TimePoint until, const LeaseGrant& grant, bool all_claimed) {
+  // What has run out meanwhile was not seen by the timer yet.
+  if (up_ && LeaseNow() >= until_) {
+    return Lapse(absl::DeadlineExceededError("the lease has expired"));
+  }
+  // A table that is being filled says `fresh` until it has everything. Those claims go on.
+  const bool goes_on = !all_claimed && grant.table != 0 && grant.table == table_;
+  table_ = grant.table;
+  if (grant.fresh && !goes_on) {
+    if (!holds_.empty())
+      Log(LogLevel::kInfo, "the directory restarted or has a new leader; re-registering names");
+    for (const auto& hold : holds_) hold->Detach();
+  }
+  SetUp(true);
+  until_ = until;
+  Reregistration::Holds unclaimed;
+  for (const auto& hold : holds_) {
+    if (hold->attached() && !hold->Extend(until)) {
+      return Lapse(absl::DeadlineExceededError("the lease has expired"));
+    }
+    if (hold->attached()) continue;
+    if (grant.reserved) hold->Extend(until);  // if that is too late, the lapse timer ends it
+    unclaimed.push_back(hold);
+  }
+  claims_.Start(std::move(unclaimed));
+  // The last claim was answered during this renewal, so the table does not know yet that it was.
+  renew_again_ |= grant.fresh && goes_on && AllClaimed();
+  SetLapseTimer();
+  WakeAll();
+}
+
+void DirectoryCore::OnClaimed() {
+  // So that the others need not wait any longer for what we may have held. The answer to a renewal
+  // under way settles that, or has us claim again: one more behind it would be the next under way.
+  if (AllClaimed() && !renewing_) Renew();
+}
+
+void DirectoryCore::SetLapseTimer() {
+  TimePoint next = up_ ? until_ : TimePoint::max();
+  for (const auto& hold : holds_) {
+    if (!hold->attached()) next = std::min(next, hold->until());
+  }
+  if (next == TimePoint::max()) return lapse_timer_->Clear();
+  lapse_timer_->Set(InLoopTime(next));
+}
+
+void DirectoryCore::OnLapseTimer() {
+  const absl::Status why = OverdueError();
+  if (up_ && LeaseNow() >= until_) return Lapse(why);
+  const auto holds = holds_;
+  for (const auto& hold : holds) {
+    if (!hold->attached() && LeaseNow() >= hold->until()) {
+      ++stats_[&DirectoryStats::lost];
+      hold->Lose(why);
+    }
+  }
+  SetLapseTimer();
+}
+
+void DirectoryCore::EndSession(const absl::Status& why) {
+  ++stats_[&DirectoryStats::lapsed];
+  Log(LogLevel::kWarning, absl::StrCat("the directory session ended and its ", holds_.size(),
+                                       " registrations are lost; if this is unexpected, check for "
+                                       "a paused process or a network fault: ",
+                                       why.message()));
+  SetUp(false);
+  why_down_ = absl::UnavailableError(why.message());
+  ++incarnation_;
+  LoseAll(why);
+}
+
+void DirectoryCore::Lapse(const absl::Status& why) {
+  EndSession(why);
+  // At once, but for a directory that says so again and again, or is not there: then the timer.
+  if (renew_timer_->failures() <= 1) Renew();
+}
+
+void DirectoryCore::Renounce(uint64_t incarnation, const std::string& why) {
+  if (stopped_ || options_.client || incarnation_ != incarnation) return;
+  Lapse(absl::AbortedError(why));
+}
+
+void DirectoryCore::LoseAll(const absl::Status& why) {
+  claims_.Start({});
+  const auto holds = holds_;
+  stats_[&DirectoryStats::lost] += holds.size();
+  for (const auto& hold : holds) hold->Lose(why);
+}
+
+void DirectoryCore::Forget(HeldRegistration* hold) {
+  if (holds_.erase(hold->shared_from_this()) == 0) return;
+  --stats_[&DirectoryStats::registrations];
+  system_names_ -= hold->system();
+  detached_ -= !hold->attached();
+}
+
+void DirectoryCore::Forget(DirectoryWatch* watch) {
+  watches_.erase(watch);
+  --stats_[&DirectoryStats::watches];
+  stats_[&DirectoryStats::coalesced] += watch->view().coalesced();
+}
+
+void DirectoryCore::Forget(RetryLoop* loop) { loops_.erase(loop->shared_from_this()); }
+
+// --- The end ---
+
+void DirectoryCore::EndAll(const absl::Status& why) {
+  if (stopped_) return;
+  stopped_ = true;
+  SetUp(false);
+  renew_timer_.reset();
+  lapse_timer_.reset();
+  LoseAll(why);
+  const auto loops = loops_;
+  for (const auto& loop : loops) loop->End(why);
+  const auto watches = watches_;
+  for (const auto& [address, watch] : watches) watch->End(why);
+}
+
+void DirectoryCore::Stop(Completion<absl::Status> completion) {
+  stopping_.push_back(std::move(completion));
+  if (stopping_.size() > 1) return;
+  EndAll(IoGate::StoppedError());
+  if (options_.client || backend_ == nullptr) return LetGo();
+  // The backend is not to go from inside of what it calls.
+  backend_->End(
+      {.member = options_.member, .incarnation = incarnation_}, options_.stop,
+      [this](const absl::Status&) { gate_->Post([self = shared_from_this()] { self->LetGo(); }); });
+}
+
+void DirectoryCore::LetGo() {
+  std::unique_ptr<DirectoryBackend> backend;
+  if (backend_ != nullptr) {
+    std::lock_guard lock(backend_mutex_);
+    backend_->AddStats(backend_stats_);
+    backend = std::move(backend_);
+  }
+  // What is under way there refers to us.
+  backend.reset();
+  for (auto& completion : std::exchange(stopping_, {})) {
+    completion.Complete(&io_, absl::OkStatus());
+  }
+}
+
+}  // namespace grid::internal

@@ -1,0 +1,45 @@
+// DirectoryWatch: one watch of ours; the implementation of the user's Watcher. It has a
+// subscription at the backend, which is begun again when it ends, and the view that this fills.
+//
+// Belongs to the directory's thread, as EventWatch says.
+#ifndef GRID_GRID_DIRECTORY_INTERNAL_CLIENT_DIRECTORY_WATCH_H_
+#define GRID_GRID_DIRECTORY_INTERNAL_CLIENT_DIRECTORY_WATCH_H_
+
+#include <memory>
+#include <optional>
+
+#include "grid/directory/internal/client/directory_core.h"
+#include "grid/directory/internal/event_watch.h"
+#include "grid/directory/watch_view.h"
+
+namespace grid::internal {
+
+class DirectoryWatch final : public EventWatch<WatchEvent>, public SubscriptionSink {
+ public:
+  DirectoryWatch(std::shared_ptr<DirectoryCore> core, Selector selector);
+
+  void Start();
+  const WatchView& view() const { return view_; }
+
+  void OnAll(std::vector<Entry> entries) override;
+  void OnPut(Entry entry) override;
+  void OnRemove(const Name& name, uint64_t epoch) override;
+  void OnEnd(absl::Status why) override;
+
+ private:
+  std::optional<WatchEvent> Take() override;
+  void OnEnded() override;
+  void Subscribe();
+  void SetInterrupted(bool interrupted);
+
+  const std::shared_ptr<DirectoryCore> core_;
+  WatchView view_;
+  bool interrupted_ = false;
+  // From Start to the end.
+  std::optional<RetryTimer> retry_;
+  std::unique_ptr<Subscription> subscription_;
+};
+
+}  // namespace grid::internal
+
+#endif  // GRID_GRID_DIRECTORY_INTERNAL_CLIENT_DIRECTORY_WATCH_H_

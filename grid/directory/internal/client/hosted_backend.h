@@ -1,0 +1,20 @@
+// HostedBackend: the DirectoryBackend that sends its requests to the DirectoryServer of one host.
+#ifndef GRID_GRID_DIRECTORY_INTERNAL_CLIENT_HOSTED_BACKEND_H_
+#define GRID_GRID_DIRECTORY_INTERNAL_CLIENT_HOSTED_BACKEND_H_
+
+#include <boost/asio/io_context.hpp>
+#include <functional>
+#include <memory>
+
+#include "grid/connection.h"
+#include "grid/directory/directory_backend.h"
+
+namespace grid::internal {
+
+// `server` is called for each request, because a host may be removed as a peer and added again.
+std::unique_ptr<DirectoryBackend> MakeBackendOf(std::function<Connection()> server,
+                                                boost::asio::io_context& io);
+
+}  // namespace grid::internal
+
+#endif  // GRID_GRID_DIRECTORY_INTERNAL_CLIENT_HOSTED_BACKEND_H_

@@ -1,0 +1,60 @@
+// The request and the response of the directory's leader election (election.h), as they are sent.
+//
+// Release 0ec00e1 has only the fields with a wire name of their own, and those up to `epochs`.
+#ifndef GRID_GRID_DIRECTORY_INTERNAL_ELECTION_ELECTION_MESSAGES_H_
+#define GRID_GRID_DIRECTORY_INTERNAL_ELECTION_ELECTION_MESSAGES_H_
+
+#include <cstdint>
+#include <string>
+#include <vector>
+
+#include "serialization/messagepack.h"
+
+namespace grid::internal {
+
+// What a leader that stops in good order leaves to its successor.
+struct Handover {
+  uint64_t incarnation = 0;               // of that leader; 0: there is no handover
+  std::vector<std::string> holders = {};  // all members that may still hold names
+  MSGPACK_DEFINE_MAP(incarnation, holders);
+};
+
+struct VoteRequest {
+  std::vector<std::string> voters = {};  // the sender's list
+  bool wanted = false;                   // false: the sender needs no vote, or releases it
+  bool open = false;                     // members that the receiver does not list may hold names
+  bool leaving = false;                  // the sender is stopping
+  uint64_t epochs = 0;                   // no epoch above this has been issued
+  bool leads = false;
+  uint64_t members = 0;  // a hash of the sender's member list; 0: release 0ec00e1
+  // The receiver's incarnation, once no candidate can rely on a vote of its earlier incarnations.
+  uint64_t confirmed = 0;
+  Handover handover = {};
+  MSGPACK_DEFINE_MAP(MSGPACK_NVP("hosts", voters), wanted, open, leaving, epochs, leads, members,
+                     confirmed, handover);
+};
+
+struct VoteResponse {
+  bool granted = false;
+  int32_t vote_index = -1;  // `vote` as an index into the request's voters; -1: none
+  bool fresh = false;       // the responder has just started, and may have voted before
+  bool able = false;        // the responder could be elected itself
+  bool open = false;        // a new leader must wait for a whole lease
+  uint64_t epochs = 0;
+  std::string member = {};  // the responder's name; empty: release 0ec00e1
+  uint64_t incarnation = 0;
+  std::vector<std::string> voters = {};  // the responder's list; empty: it never votes or stands
+  uint64_t members = 0;                  // as in the request; 0: unknown
+  std::string vote = {};                 // the member that has the responder's vote
+  bool leads = false;
+  bool leaving = false;
+  bool stranger = false;  // the responder does not know the sender as a member
+  Handover handover = {};
+  MSGPACK_DEFINE_MAP(MSGPACK_NVP("promised", granted), MSGPACK_NVP("follows", vote_index), fresh,
+                     able, open, epochs, member, incarnation, voters, members, vote, leads, leaving,
+                     stranger, handover);
+};
+
+}  // namespace grid::internal
+
+#endif  // GRID_GRID_DIRECTORY_INTERNAL_ELECTION_ELECTION_MESSAGES_H_

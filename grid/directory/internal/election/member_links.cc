@@ -1,0 +1,34 @@
+#include "grid/directory/internal/election/member_links.h"
+
+#include <chrono>
+
+namespace grid::internal {
+
+absl::StatusOr<Connection> MemberLinks::To(const std::string& member, TimePoint now) {
+  // Members that start together usually connect within this time.
+  constexpr std::chrono::seconds kGuestAfter{1};
+  Connection connection;
+  if (peers_.has_value()) connection = peers_->To(member);
+  if (const auto found = fixed_.find(member); found != fixed_.end()) connection = found->second;
+  if (connection.state() == ConnectionState::kConnected) {
+    missing_.erase(member);
+    return connection;
+  }
+  Missing& missing = missing_.try_emplace(member, Missing{.since = now}).first->second;
+  missing.used = true;
+  if (missing.guest == nullptr && peers_.has_value() && now - missing.since >= kGuestAfter) {
+    missing.guest = peers_->DialAsGuest(member);
+  }
+  if (missing.guest != nullptr) {
+    if (missing.guest->connected()) return missing.guest->connection();
+    if (absl::Status why = missing.guest->dial_error(); absl::IsPermissionDenied(why)) return why;
+  }
+  return absl::UnavailableError("not connected");
+}
+
+void MemberLinks::Sweep() {
+  std::erase_if(missing_, [](const auto& entry) { return !entry.second.used; });
+  for (auto& [member, missing] : missing_) missing.used = false;
+}
+
+}  // namespace grid::internal

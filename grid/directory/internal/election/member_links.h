@@ -1,0 +1,48 @@
+// MemberLinks: a connection to each member that is being asked something. If a member has not been
+// connected for a second, it is also dialled as a client, because it may not know this node yet.
+//
+// Belongs to one thread.
+#ifndef GRID_GRID_DIRECTORY_INTERNAL_ELECTION_MEMBER_LINKS_H_
+#define GRID_GRID_DIRECTORY_INTERNAL_ELECTION_MEMBER_LINKS_H_
+
+#include <map>
+#include <memory>
+#include <optional>
+#include <string>
+#include <utility>
+
+#include "absl/status/statusor.h"
+#include "grid/base/clock.h"
+#include "grid/connection.h"
+#include "grid/directory/internal/peer_access.h"
+
+namespace grid::internal {
+
+class MemberLinks {
+ public:
+  explicit MemberLinks(PeerAccess peers) : peers_(std::move(peers)) {}
+  // Without a manager, only these connections are used.
+  explicit MemberLinks(std::map<std::string, Connection> fixed) : fixed_(std::move(fixed)) {}
+
+  bool fixed() const { return !peers_.has_value(); }
+  // Returns a connection that is established. kPermissionDenied: the member refuses to connect.
+  // kUnavailable: there is no connection yet.
+  absl::StatusOr<Connection> To(const std::string& member, TimePoint now);
+  // Closes the guest connections to members that To was not called for since the last Sweep.
+  void Sweep();
+
+ private:
+  struct Missing {
+    TimePoint since;
+    std::unique_ptr<GuestConnection> guest = nullptr;
+    bool used = true;
+  };
+
+  std::optional<PeerAccess> peers_;
+  std::map<std::string, Connection> fixed_;
+  std::map<std::string, Missing> missing_;
+};
+
+}  // namespace grid::internal
+
+#endif  // GRID_GRID_DIRECTORY_INTERNAL_ELECTION_MEMBER_LINKS_H_

@@ -1,0 +1,28 @@
+#include "grid/directory/internal/peer_access.h"
+
+#include "grid/runtime/manager_core.h"
+#include "grid/runtime/peer.h"
+
+namespace grid::internal {
+
+GuestConnection::~GuestConnection() { core_->RemoveGuest(peer_); }
+
+absl::Status GuestConnection::dial_error() const { return peer_->dial_error(); }
+
+PeerAccess::PeerAccess(const Manager& manager) : core_(CoreAccess::Of(manager)) {}
+
+Connection PeerAccess::To(const std::string& host) const {
+  return Connection(core_->FindOrMissing(host));
+}
+
+absl::Status PeerAccess::AddPeer(const std::string& host) const { return core_->AddPeer(host); }
+
+const std::shared_ptr<Clock>& PeerAccess::clock() const { return core_->clock(); }
+
+std::unique_ptr<GuestConnection> PeerAccess::DialAsGuest(const std::string& host,
+                                                         std::string address) const {
+  std::shared_ptr<Peer> peer = core_->AddGuest(host, std::move(address));
+  return peer == nullptr ? nullptr : std::make_unique<GuestConnection>(core_, std::move(peer));
+}
+
+}  // namespace grid::internal

@@ -1,0 +1,136 @@
+#include "grid/directory/internal/server/local_backend.h"
+
+#include <functional>
+
+namespace grid::internal {
+namespace {
+
+absl::Status Unreachable() { return absl::UnavailableError("the directory can't be reached"); }
+
+class LocalSubscription final : public Subscription,
+                                public std::enable_shared_from_this<LocalSubscription> {
+ public:
+  LocalSubscription(std::shared_ptr<IoGate> gate, SubscriptionSink* sink, std::string member,
+                    std::shared_ptr<RegistryHost> host)
+      : gate_(std::move(gate)), sink_(sink), member_(std::move(member)), host_(std::move(host)) {}
+
+  void Start(const Selector& selector) {
+    absl::StatusOr<std::unique_ptr<RegistryHost::Watch>> watch = Unreachable();
+    if (host_->Reachable(member_)) {
+      // On the thread of whoever changes the table.
+      watch = host_->StartWatch(selector, [gate = gate_, weak = weak_from_this()] {
+        gate->PostTo(weak, [](LocalSubscription& self) { self.Drain(); });
+      });
+    }
+    if (watch.ok()) {
+      watch_ = *std::move(watch);
+      gate_->PostTo(weak_from_this(), [](LocalSubscription& self) { self.Drain(); });
+      return;
+    }
+    gate_->PostTo(weak_from_this(),
+                  [why = watch.status()](LocalSubscription& self) { self.End(why); });
+  }
+  void Stop() {
+    sink_ = nullptr;
+    watch_.reset();
+  }
+
+ private:
+  void Drain() {
+    while (sink_ != nullptr && watch_ != nullptr) {
+      if (!host_->Reachable(member_)) return End(Unreachable());
+      absl::StatusOr<std::optional<WatchEvent>> next = watch_->Take();
+      if (!next.ok()) return End(next.status());
+      std::optional<WatchEvent> event = *std::move(next);
+      if (!event.has_value()) return;
+      if (event->whole()) {
+        sink_->OnAll(std::move(event->entries));
+      } else if (event->kind == WatchEvent::Kind::kRemoved) {
+        sink_->OnRemove(event->entries[0].name, event->entries[0].epoch);
+      } else {
+        sink_->OnPut(std::move(event->entries[0]));
+      }
+    }
+  }
+
+  void End(const absl::Status& why) {
+    watch_.reset();
+    if (sink_ != nullptr) std::exchange(sink_, nullptr)->OnEnd(why);
+  }
+
+  const std::shared_ptr<IoGate> gate_;
+  SubscriptionSink* sink_;  // null once stopped or ended
+  const std::string member_;
+  const std::shared_ptr<RegistryHost> host_;
+  std::unique_ptr<RegistryHost::Watch> watch_;
+};
+
+// What the client holds: the subscription itself lives as long as what it posted.
+class SubscriptionHandle final : public Subscription {
+ public:
+  explicit SubscriptionHandle(std::shared_ptr<LocalSubscription> subscription)
+      : subscription_(std::move(subscription)) {}
+  ~SubscriptionHandle() override { subscription_->Stop(); }
+
+ private:
+  const std::shared_ptr<LocalSubscription> subscription_;
+};
+
+}  // namespace
+
+template <typename DoneFor, typename Function, typename... Call>
+void LocalBackend::Ask(DoneFor done, Function function, const Call&... call) {
+  const auto answer = [&](auto result) {
+    gate_->Post([gate = gate_, done = std::move(done), result = std::move(result)]() mutable {
+      // Closed by our destructor at the latest, which is on this thread: while it is open, who
+      // asked is there.
+      if (!gate->closed()) done(std::move(result));
+    });
+  };
+  if (!host_->Reachable(member_)) return answer(Unreachable());
+  answer(host_->With(
+      [&](Registry& table, TimePoint now) { return std::invoke(function, table, call..., now); }));
+}
+
+void LocalBackend::Renew(LeaseCall call, Duration /*limit*/, Done<LeaseGrant> done) {
+  Ask(std::move(done), &Registry::Renew, call);
+}
+void LocalBackend::Register(RegisterCall call, Duration /*limit*/, Done<Entry> done) {
+  Ask(std::move(done), &Registry::Register, call);
+}
+void LocalBackend::Reregister(std::vector<RegisterCall> calls, Duration /*limit*/,
+                              Done<std::vector<absl::Status>> done) {
+  Ask(std::move(done), [&](Registry& table, TimePoint now) {
+    std::vector<absl::Status> statuses;
+    statuses.reserve(calls.size());
+    for (const RegisterCall& call : calls) statuses.push_back(table.Register(call, now).status());
+    return statuses;
+  });
+}
+void LocalBackend::Update(UpdateCall call, Duration /*limit*/, StatusDone done) {
+  Ask(std::move(done), &Registry::Update, call);
+}
+void LocalBackend::Deregister(DeregisterCall call, Duration /*limit*/, StatusDone done) {
+  Ask(std::move(done), &Registry::Deregister, call);
+}
+void LocalBackend::End(LeaseCall call, Duration /*limit*/, StatusDone done) {
+  Ask(std::move(done), [&](Registry& table, TimePoint now) {
+    table.End(call, now);
+    return absl::OkStatus();
+  });
+}
+void LocalBackend::Flush(Duration /*limit*/, Done<uint64_t> done) {
+  Ask(std::move(done), &Registry::Flush);
+}
+void LocalBackend::Resolve(Selector selector, Duration /*limit*/, Done<std::vector<Entry>> done) {
+  Ask(std::move(done), &Registry::Resolve, selector);
+}
+
+std::unique_ptr<Subscription> LocalBackend::Subscribe(const Selector& selector,
+                                                      SubscriptionSink& sink) {
+  auto subscription = std::make_shared<LocalSubscription>(gate_, &sink, member_, host_);
+  subscription->Start(selector);
+  return std::make_unique<SubscriptionHandle>(std::move(subscription));
+}
+
+}  // namespace grid::internal

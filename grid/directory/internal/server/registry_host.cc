@@ -1,0 +1,173 @@
+#include "grid/directory/internal/server/registry_host.h"
+
+#include <algorithm>
+
+#include "absl/strings/str_cat.h"
+#include "grid/loop/io_strand.h"
+
+namespace grid::internal {
+
+namespace {
+
+constexpr char kKeeperUrl[] = "grid/directory/keeper";
+
+}  // namespace
+
+absl::Status NotLeaderError(absl::string_view why, const std::string& keeper) {
+  absl::Status status = absl::UnavailableError(why);
+  status.SetPayload(kKeeperUrl, absl::Cord(keeper));
+  return status;
+}
+
+std::optional<std::string> LeaderHint(const absl::Status& status) {
+  const absl::optional<absl::Cord> keeper = status.GetPayload(kKeeperUrl);
+  if (!keeper.has_value()) return std::nullopt;
+  return std::string(*keeper);
+}
+
+RegistryHost::RegistryHost(std::shared_ptr<Clock> clock, RegistryOptions options)
+    : clock_(std::move(clock)),
+      lease_(options.lease),
+      registry_(std::make_unique<Registry>(std::move(options))) {}
+
+// --- The table ---
+
+void RegistryHost::Open(RegistryOptions options, TimePoint until) {
+  std::lock_guard lock(mutex_);
+  Drop();
+  registry_ = std::make_unique<Registry>(std::move(options));
+  registry_->ReserveEpochs(0);
+  until_ = until;
+}
+
+bool RegistryHost::Extend(TimePoint until, uint64_t epochs) {
+  std::lock_guard lock(mutex_);
+  if (!Keeps()) return false;
+  until_ = until;
+  registry_->ReserveEpochs(epochs);
+  return true;
+}
+
+void RegistryHost::Close(std::vector<std::string> keepers) {
+  std::lock_guard lock(mutex_);
+  Drop();
+  keepers_ = std::move(keepers);
+}
+
+std::optional<std::vector<std::string>> RegistryHost::CloseAndListHolders() {
+  std::lock_guard lock(mutex_);
+  auto holders = Keeps() ? registry_->Holders(clock_->Now()) : std::nullopt;
+  Drop();
+  return holders;
+}
+
+void RegistryHost::AwaitUnknownMembers() {
+  std::lock_guard lock(mutex_);
+  if (registry_ != nullptr) registry_->AwaitUnknownMembers();
+}
+
+void RegistryHost::Drop() {
+  if (registry_ == nullptr) return;
+  for (Watch* watch : watches_) {
+    watch->watch_.reset();
+    (*watch->ready_)();
+  }
+  registry_.reset();
+}
+
+bool RegistryHost::Keeps() const { return registry_ != nullptr && clock_->LeaseNow() < until_; }
+
+absl::Status RegistryHost::Refusal() {
+  // A table whose time has run out: we are the last to know who follows.
+  if (registry_ != nullptr || keepers_.empty()) {
+    return NotLeaderError("the directory has no leader at the moment", "");
+  }
+  const std::string& keeper = keepers_[referred_++ % keepers_.size()];
+  return NotLeaderError(absl::StrCat("the directory leader is ", keeper), keeper);
+}
+
+std::optional<uint64_t> RegistryHost::last_epoch() const {
+  std::lock_guard lock(mutex_);
+  if (registry_ == nullptr) return std::nullopt;
+  return registry_->last_epoch();
+}
+
+bool RegistryHost::Complete() const {
+  std::lock_guard lock(mutex_);
+  return registry_ != nullptr && !registry_->InGrace(clock_->Now());
+}
+
+RegistryStats RegistryHost::Stats() const {
+  std::lock_guard lock(mutex_);
+  return registry_ == nullptr ? RegistryStats() : registry_->Stats();
+}
+
+void RegistryHost::StartTimer(boost::asio::io_context& io) {
+  PostTo(io, [self = shared_from_this(), &io] {
+    self->timer_.emplace(io, *self->clock_, [host = self.get()] { host->Expire(); });
+    self->Expire();
+  });
+}
+
+void RegistryHost::StopTimer(boost::asio::io_context& io) {
+  PostTo(io, [self = shared_from_this()] { self->timer_.reset(); });
+}
+
+void RegistryHost::Expire() {
+  const TimePoint now = clock_->Now();
+  // What is opened or renewed from now on runs out a lease from now at the soonest, so nothing of
+  // it comes in between.
+  TimePoint next = now + lease_;
+  {
+    std::lock_guard lock(mutex_);
+    if (registry_ != nullptr) {
+      registry_->Expire(now);
+      next = std::min(next, registry_->NextExpiry().value_or(next));
+    }
+  }
+  timer_->Set(next);
+}
+
+void RegistryHost::SetReachable(const std::string& member, bool reachable) {
+  std::lock_guard lock(mutex_);
+  if (reachable) {
+    unreachable_.erase(member);
+  } else {
+    unreachable_.insert(member);
+  }
+}
+
+bool RegistryHost::Reachable(const std::string& member) const {
+  std::lock_guard lock(mutex_);
+  return !unreachable_.contains(member);
+}
+
+// --- Watches ---
+
+absl::StatusOr<std::unique_ptr<RegistryHost::Watch>> RegistryHost::StartWatch(
+    const Selector& selector, absl::AnyInvocable<void()> ready) {
+  const auto shared = std::make_shared<absl::AnyInvocable<void()>>(std::move(ready));
+  return With([&](Registry& table, TimePoint now) -> absl::StatusOr<std::unique_ptr<Watch>> {
+    auto watch = table.StartWatch(
+        selector, [shared] { (*shared)(); }, now);
+    if (!watch.ok()) return watch.status();
+    std::unique_ptr<Watch> started(new Watch(shared_from_this(), shared, *std::move(watch)));
+    watches_.insert(started.get());
+    return started;
+  });
+}
+
+RegistryHost::Watch::~Watch() {
+  std::lock_guard lock(host_->mutex_);
+  host_->watches_.erase(this);
+  watch_.reset();
+}
+
+absl::StatusOr<std::optional<WatchEvent>> RegistryHost::Watch::Take() {
+  std::lock_guard lock(host_->mutex_);
+  if (watch_ == nullptr || !host_->Keeps()) return host_->Refusal();
+  if (!watch_->ready()) return std::nullopt;
+  return watch_->Take();
+}
+
+}  // namespace grid::internal

@@ -1,0 +1,107 @@
+#include "grid/node/cluster_membership.h"
+
+#include <boost/asio/co_spawn.hpp>
+#include <boost/asio/detached.hpp>
+
+#include "grid/directory/internal/incarnation.h"
+#include "grid/membership/directory_membership.h"
+#include "grid/node/load_report.h"
+
+namespace grid::internal {
+
+absl::StatusOr<std::unique_ptr<ClusterMembership>> ClusterMembership::Make(
+    Manager& manager, Directory& directory, GossipMembershipOptions options,
+    std::chrono::milliseconds lease) {
+  asio::io_context& io = *options.io;
+  auto registered = MakeDirectoryMembership(directory, {.io = &io,
+                                                        .member = manager.local(),
+                                                        .client = manager.is_client(),
+                                                        .attributes = options.attributes,
+                                                        .suspect = lease,
+                                                        .clock = options.clock,
+                                                        .log = options.log,
+                                                        .seed = options.seed});
+  if (!registered.ok()) return registered.status();
+  auto gossip = MakeGossipMembership(manager, std::move(options));
+  if (!gossip.ok()) return gossip.status();
+  auto listed = (*registered)->Watch();
+  if (!listed.ok()) return listed.status();
+  auto views = (*gossip)->Watch();
+  if (!views.ok()) return views.status();
+  const auto parts =
+      std::make_shared<Parts>(Parts{directory, *std::move(gossip), *std::move(registered)});
+  asio::co_spawn(io, TellOthers(*std::move(listed), parts), asio::detached);
+  asio::co_spawn(io, FollowOurselves(*std::move(views), parts), asio::detached);
+  return std::unique_ptr<ClusterMembership>(new ClusterMembership(parts));
+}
+
+asio::awaitable<void> ClusterMembership::TellOthers(MembershipWatcher registered,
+                                                    std::weak_ptr<Parts> weak) {
+  for (;;) {
+    const absl::StatusOr<MembershipWatcher::ViewPtr> view = co_await registered.Next();
+    const std::shared_ptr<Parts> parts = weak.lock();
+    if (!view.ok() || parts == nullptr) co_return;
+    parts->gossip->SetOthers((*view)->members);
+  }
+}
+
+// A member that was declared down gives up its names. One that was removed ends its registration.
+asio::awaitable<void> ClusterMembership::FollowOurselves(MembershipWatcher views,
+                                                         std::weak_ptr<Parts> weak) {
+  uint64_t incarnation = 0;
+  for (;;) {
+    const absl::StatusOr<MembershipWatcher::ViewPtr> view = co_await views.Next();
+    const std::shared_ptr<Parts> parts = weak.lock();
+    if (!view.ok() || parts == nullptr) co_return;
+    const std::string& name = parts->gossip->self();
+    const Member* const self = (*view)->Find(name);
+    if (self == nullptr) continue;  // a client
+    if (self->state == MemberState::kDown) {
+      parts->registered->Leave(asio::detached);
+      co_return;
+    }
+    const uint64_t before = std::exchange(incarnation, self->incarnation);
+    // A large step only passes the incarnation of an earlier start. The node was not declared down.
+    if (before == 0 || before == incarnation || incarnation >= IncarnationAfter(before)) continue;
+    const std::shared_ptr<const MembershipView> listed = parts->registered->View();
+    const Member* const entry = listed->Find(name);
+    if (entry != nullptr)
+      parts->directory.Renounce(entry->incarnation, "this node was declared down");
+  }
+}
+
+std::map<std::string, double> ClusterMembership::Metric(std::string_view key) const {
+  std::map<std::string, double> metric;
+  for (const SharedValue& load : gossip().state().Get(kLoadKey)) {
+    const std::optional<double> number = LoadMetric(load.value, key);
+    if (number.has_value()) metric.emplace(load.member, *number);
+  }
+  return metric;
+}
+
+void ClusterMembership::StartChange(AttributeChanges changes, Completion<absl::Status> completion) {
+  parts_->registered->Change(changes, asio::detached);
+  gossip().StartChange(std::move(changes), std::move(completion));
+}
+
+void ClusterMembership::StartLeave(Completion<absl::Status> completion) {
+  parts_->registered->Leave(asio::detached);
+  gossip().StartLeave(std::move(completion));
+}
+
+void ClusterMembership::StartDeclareDown(std::string name, uint64_t incarnation,
+                                         Completion<absl::Status> completion) {
+  gossip().DeclareDown(name, incarnation,
+                       [weak = std::weak_ptr<Parts>(parts_), name, incarnation,
+                        completion = std::move(completion)](absl::Status declared) mutable {
+                         const std::shared_ptr<Parts> parts = weak.lock();
+                         if (!absl::IsNotFound(declared) || parts == nullptr) {
+                           return completion(std::move(declared));
+                         }
+                         // One that does not speak gossip.
+                         parts->registered->StartDeclareDown(std::move(name), incarnation,
+                                                             std::move(completion));
+                       });
+}
+
+}  // namespace grid::internal

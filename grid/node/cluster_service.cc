@@ -1,0 +1,197 @@
+#include "grid/node/cluster_service.h"
+
+#include <atomic>
+#include <boost/asio/detached.hpp>
+#include <deque>
+#include <mutex>
+#include <optional>
+#include <random>
+#include <utility>
+
+#include "absl/base/thread_annotations.h"
+#include "absl/strings/str_cat.h"
+#include "handlers/internal/interceptor_chain.h"
+#include "serialization/bytes.h"
+
+namespace grid::internal {
+namespace {
+
+// Messages that wait for who hears a topic; then the oldest go.
+constexpr size_t kMostBehind = 1'000;
+constexpr size_t kMostBytesBehind = size_t{16} << 20;
+
+absl::Status Stops() { return absl::UnavailableError("this node is stopping"); }
+
+// One who hears a topic: a subscriber that takes everything at once, so that no publisher waits, and
+// passes it on as fast as it is read. Any thread.
+class TopicListener final : public std::enable_shared_from_this<TopicListener> {
+ public:
+  using Out = TypedStream<HeardMessage, NoPayload>;
+
+  TopicListener(Out stream, OutcomeReport report)
+      : stream_(std::move(stream)), report_(std::move(report)) {}
+
+  void Begin(ActorSystem& system, const Name& name, RequestContext& context) {
+    context.OnCancel([self = shared_from_this()] { self->End(absl::CancelledError("cancelled")); });
+    system.Start(
+        name,
+        [self = shared_from_this()]() -> absl::StatusOr<std::unique_ptr<Actor>> {
+          return std::make_unique<Subscriber>(self);
+        },
+        {.holding = Holding::kShared},
+        [self = shared_from_this()](absl::StatusOr<ActorHandle> started) {
+          self->OnStarted(std::move(started));
+        });
+  }
+
+  void End(const absl::Status& why) {
+    std::optional<ActorHandle> subscriber;
+    {
+      std::lock_guard lock(mutex_);
+      if (std::exchange(ended_, true)) return;
+      subscriber = std::exchange(subscriber_, std::nullopt);
+      waiting_.clear();
+    }
+    report_.Send(why);
+    stream_.Finish(why);
+    if (subscriber.has_value()) subscriber->Stop(StopMode::kKill, asio::detached);
+  }
+
+ private:
+  class Subscriber final : public Actor {
+   public:
+    explicit Subscriber(std::shared_ptr<TopicListener> listener) : listener_(std::move(listener)) {
+      OnOther(PlainBehaviour([this](Letter& letter, ActorContext&) { listener_->Hear(letter); }));
+    }
+    void OnStop(const absl::Status& why) override { listener_->End(why.ok() ? Stops() : why); }
+
+   private:
+    const std::shared_ptr<TopicListener> listener_;
+  };
+
+  void OnStarted(absl::StatusOr<ActorHandle> started) {
+    if (!started.ok()) return End(started.status());
+    {
+      std::lock_guard lock(mutex_);
+      if (!ended_) {
+        subscriber_ = *std::move(started);
+        return;
+      }
+    }
+    started->Stop(StopMode::kKill, asio::detached);
+  }
+
+  void Hear(Letter& letter) {
+    const Sender& sender = *letter.sender;
+    // It was meant for somebody who does something about it.
+    if (!sender.publication.has_value()) {
+      return letter.reply.Refuse(
+          absl::UnimplementedError("this subscriber accepts only published messages"));
+    }
+    HeardMessage message{
+        .type = std::string(letter.type()),
+        .body = std::string(AsText(letter.body())),
+        .from = sender.actor.has_value() ? sender.actor->text() : sender.process.host,
+        .number = sender.publication->sequence};
+    if (letter.reply) letter.reply.Answer(Buffer());
+    {
+      std::lock_guard lock(mutex_);
+      if (ended_) return;
+      bytes_ += message.body.size();
+      waiting_.push_back(std::move(message));
+      while (waiting_.size() > kMostBehind || (bytes_ > kMostBytesBehind && waiting_.size() > 1)) {
+        bytes_ -= waiting_.front().body.size();
+        waiting_.pop_front();
+        ++missed_;
+      }
+    }
+    Write();
+  }
+
+  // One thread is in the loop: what completes inside Write comes back here, and is left to it.
+  void Write() {
+    std::unique_lock lock(mutex_);
+    if (std::exchange(in_loop_, true)) return;
+    while (!waiting_.empty() && !writes_ && !ended_) {
+      HeardMessage next = std::move(waiting_.front());
+      waiting_.pop_front();
+      bytes_ -= next.body.size();
+      next.missed = std::exchange(missed_, 0);
+      writes_ = true;
+      lock.unlock();
+      stream_.Write(next, [self = shared_from_this()](const absl::Status& written) {
+        self->OnWritten(written);
+      });
+      lock.lock();
+    }
+    in_loop_ = false;
+  }
+  void OnWritten(const absl::Status& written) {
+    {
+      std::lock_guard lock(mutex_);
+      writes_ = false;
+    }
+    written.ok() ? Write() : End(written);
+  }
+
+  Out stream_;
+  const OutcomeReport report_;
+  std::mutex mutex_;
+  std::optional<ActorHandle> subscriber_ ABSL_GUARDED_BY(mutex_);
+  std::deque<HeardMessage> waiting_ ABSL_GUARDED_BY(mutex_);
+  size_t bytes_ ABSL_GUARDED_BY(mutex_) = 0;  // of their bodies
+  uint64_t missed_ ABSL_GUARDED_BY(mutex_) = 0;
+  bool writes_ ABSL_GUARDED_BY(mutex_) = false;
+  bool in_loop_ ABSL_GUARDED_BY(mutex_) = false;
+  bool ended_ ABSL_GUARDED_BY(mutex_) = false;
+};
+
+}  // namespace
+
+ClusterReport ReportOf(const Membership& members, const SharedState& state) {
+  const std::shared_ptr<const MembershipView> view = members.View();
+  ClusterReport report{.majority = view->majority};
+  for (const Member& member : view->members) {
+    report.members.push_back({.name = member.name,
+                              .state = std::string(MemberStateName(member.state)),
+                              .incarnation = member.incarnation,
+                              .attributes = member.attributes});
+  }
+  for (const std::string& key : state.Keys()) {
+    for (SharedValue& value : state.Get(key)) {
+      report.values.push_back({.key = key,
+                               .member = std::move(value.member),
+                               .value = std::move(value.value),
+                               .age_ms = static_cast<uint64_t>(value.age.count())});
+    }
+  }
+  return report;
+}
+
+absl::Status ServeCluster(Registrar& registrar, std::weak_ptr<ClusterMembership> members,
+                          std::weak_ptr<ActorSystem> actors) {
+  absl::Status status = kClusterReport.Register(
+      registrar, [members = std::move(members)](const NoPayload&) -> absl::StatusOr<ClusterReport> {
+        const std::shared_ptr<ClusterMembership> known = members.lock();
+        if (known == nullptr) return Stops();
+        return ReportOf(*known, known->gossip().state());
+      });
+  status.Update(kHearTopic.Register(
+      registrar,
+      // Each has a name of its own, so that they share nothing.
+      [actors = std::move(actors),
+       number = std::make_shared<std::atomic<uint32_t>>(std::random_device()())](
+          const HearTopic& topic, TopicListener::Out stream, RequestContext& context) {
+        const std::shared_ptr<ActorSystem> system = actors.lock();
+        if (system == nullptr) return stream.Finish(Stops());
+        const absl::StatusOr<Name> name =
+            Name::Parse(absl::StrCat(topic.path, "/heard-", ++*number));
+        if (!name.ok()) return stream.Finish(name.status());
+        const auto report = InterceptInHandler(context, CallAction::kSubscribe, topic.path);
+        if (!report.ok()) return stream.Finish(report.status());
+        std::make_shared<TopicListener>(std::move(stream), *report)->Begin(*system, *name, context);
+      }));
+  return status;
+}
+
+}  // namespace grid::internal

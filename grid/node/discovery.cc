@@ -1,0 +1,292 @@
+#include "grid/node/discovery.h"
+
+#include <algorithm>
+#include <chrono>
+#include <string_view>
+#include <utility>
+
+#include "absl/strings/str_cat.h"
+#include "grid/base/host_url.h"
+#include "grid/node/manager_options.h"
+#include "handlers/internal/interceptor_chain.h"
+
+namespace grid::internal {
+namespace {
+
+constexpr std::chrono::milliseconds kPollInterval{200};
+// How long a node that was let in has to introduce itself by gossip, and how many may be about to.
+constexpr std::chrono::seconds kAdmittedFor{30};
+constexpr size_t kMaxAdmitted = 1'000;
+
+// In `pattern`, * stands for any text.
+bool MatchesPattern(std::string_view pattern, std::string_view text) {
+  const size_t star = pattern.find('*');
+  if (star == std::string_view::npos) return pattern == text;
+  if (!text.starts_with(pattern.substr(0, star))) return false;
+  for (size_t end = star; end <= text.size(); ++end) {
+    if (MatchesPattern(pattern.substr(star + 1), text.substr(end))) return true;
+  }
+  return false;
+}
+
+absl::Status VotersNeeded(const std::string& seed) {
+  return absl::InvalidArgumentError(absl::StrCat(
+      "NodeOptions::members ", seed,
+      " is a DNS name for several members, which can't make voters: correct the name, name the "
+      "voters in NodeOptions::voters, or use etcd"));
+}
+
+}  // namespace
+
+absl::StatusOr<std::shared_ptr<Discovery>> Discovery::Make(Manager& manager,
+                                                           boost::asio::io_context& io,
+                                                           const NodeOptions& options,
+                                                           const DirectoryChoice& choice) {
+  std::shared_ptr<Discovery> made(new Discovery(manager, io, options, choice));
+  absl::StatusOr<Configured> configured = made->Read(options, manager.Peers());
+  if (!configured.ok()) return configured.status();
+  made->configured_ = *std::move(configured);
+  made->Publish();
+  return made;
+}
+
+Discovery::Discovery(Manager& manager, boost::asio::io_context& io, const NodeOptions& options,
+                     const DirectoryChoice& choice)
+    : manager_(manager),
+      io_(io),
+      self_(manager.local()),
+      client_(manager.is_client()),
+      elects_(choice.kind == DirectoryChoice::Kind::kHosted),
+      fixed_leader_(choice.host),
+      allow_join_(options.allow_join),
+      scheme_(DefaultScheme(options)),
+      clock_(PeerAccess(manager).clock()),
+      log_(options.manager.log),
+      gate_(std::make_shared<IoGate>(io)),
+      links_(PeerAccess(manager)) {
+  if (!options.join.empty()) joiner_ = std::make_shared<Joiner>(options.join, manager, gate_);
+}
+
+Discovery::~Discovery() { gate_->Close(); }
+
+absl::StatusOr<Discovery::Configured> Discovery::Read(
+    const NodeOptions& options, const std::vector<std::string>& members) const {
+  Configured configured;
+  for (const std::string& member : members) {
+    if (!IsDnsSeed(member)) configured.members.insert(NormalName(member));
+  }
+  if (!client_) configured.members.insert(self_);
+  for (const std::string& member : options.members) {
+    if (IsDnsSeed(member)) configured.dns_seeds.insert(member);
+  }
+  if (!elects_ || joiner_ != nullptr) return configured;
+  for (const std::string& voter : options.voters) configured.voters.push_back(NormalName(voter));
+  if (!fixed_leader_.empty()) {
+    if (!configured.members.contains(fixed_leader_)) {
+      return absl::InvalidArgumentError(absl::StrCat(
+          "NodeOptions::directory hosted:", fixed_leader_, ": not one of the members"));
+    }
+    configured.voters = {fixed_leader_};
+  }
+  if (!client_ && configured.voters.empty() && !configured.dns_seeds.empty()) {
+    return VotersNeeded(*configured.dns_seeds.begin());
+  }
+  if (configured.members.empty() && configured.dns_seeds.empty()) {
+    return absl::InvalidArgumentError("NodeOptions::members: a client needs at least one");
+  }
+  return configured;
+}
+
+absl::Status Discovery::Start(std::function<void(const ClusterLists&)> changed) {
+  gate_->PostTo(weak_from_this(), [changed = std::move(changed)](Discovery& self) mutable {
+    self.changed_ = std::move(changed);
+    self.timer_.emplace(self.io_, *self.clock_, [&self] { self.Poll(); });
+    self.Poll();
+  });
+  if (client_) return absl::OkStatus();
+  return kDescribe.Register(
+      manager_,
+      [gate = gate_, weak = weak_from_this()](
+          const DescribeRequest& request,
+          RequestContext& context) -> asio::awaitable<absl::StatusOr<Description>> {
+        const CallAction action = request.join.empty() ? CallAction::kDiscover : CallAction::kJoin;
+        const auto report = InterceptInHandler(context, action, request.join);
+        if (!report.ok()) co_return report.status();
+        absl::StatusOr<Description> description =
+            co_await Initiate<const asio::use_awaitable_t<>, absl::StatusOr<Description>>(
+                asio::use_awaitable, &Discovery::StartDescribe, gate, weak, request);
+        report->Send(description.status());
+        co_return description;
+      },
+      {.run_on = RunOn::kIoThread, .priority = Priority::kControl});
+}
+
+void Discovery::StartDescribe(std::shared_ptr<IoGate> gate, std::weak_ptr<Discovery> weak,
+                              DescribeRequest request,
+                              Completion<absl::StatusOr<Description>> completion) {
+  gate->Begin(std::move(completion),
+              [weak = std::move(weak), request = std::move(request)](
+                  Completion<absl::StatusOr<Description>> done, Cancellation&) {
+                const auto self = weak.lock();
+                done.Post(self != nullptr ? self->Describe(request)
+                                          : absl::UnavailableError("this node is stopping"));
+              });
+}
+
+absl::Status Discovery::Reconfigure(const NodeOptions& options) {
+  absl::StatusOr<Configured> configured = Read(options, options.members);
+  if (!configured.ok()) return configured.status();
+  gate_->PostTo(weak_from_this(), [configured = *std::move(configured)](Discovery& self) mutable {
+    self.configured_ = std::move(configured);
+    const auto gone = [&](const std::string& name) {
+      return !self.configured_.members.contains(name);
+    };
+    std::erase_if(self.confirmed_, gone);
+    std::erase_if(self.aliases_, [&](const auto& alias) { return gone(alias.first); });
+    self.Publish();
+    self.Poll();
+  });
+  return absl::OkStatus();
+}
+
+ClusterLists Discovery::lists() const {
+  std::lock_guard lock(mutex_);
+  return lists_;
+}
+
+// --- The thread of io ---
+
+absl::StatusOr<Description> Discovery::Describe(const DescribeRequest& request) {
+  if (!request.join.empty()) {
+    const absl::StatusOr<std::string> name = HostName(request.join);
+    if (!name.ok()) return name.status();
+    // A pattern may leave the scheme out, as a name may.
+    const std::string_view address = std::string_view(*name).substr(name->find("://") + 3);
+    const bool allowed = std::any_of(allow_join_.begin(), allow_join_.end(), [&](const auto& rule) {
+      return MatchesPattern(rule, *name) || MatchesPattern(rule, address);
+    });
+    if (!allowed || *name == self_) {
+      return absl::PermissionDeniedError(
+          absl::StrCat(*name, " is not in that member's allow_join (--allow-join)"));
+    }
+    if (admitted_.size() >= kMaxAdmitted) {
+      return absl::ResourceExhaustedError(
+          absl::StrCat("too many nodes are joining: the limit is ", kMaxAdmitted));
+    }
+    if (admitted_.insert_or_assign(*name, clock_->Now() + kAdmittedFor).second) {
+      log_->Log(LogLevel::kInfo, absl::StrCat(*name, " joins the cluster through this node"));
+    }
+    Publish();
+  }
+  ClusterLists known = lists();
+  return Description{self_, std::move(known.seeds), std::move(known.voters)};
+}
+
+void Discovery::Poll() {
+  const TimePoint now = clock_->Now();
+  std::erase_if(admitted_, [now](const auto& node) { return node.second <= now; });
+  if (!client_) CheckNames(now);
+  if (joiner_ != nullptr) joiner_->Poll(now);
+
+  std::set<std::string> seeds = configured_.dns_seeds;
+  if (!elects_ || !configured_.voters.empty()) {
+    for (const auto& [seed, name] : aliases_) seeds.insert(seed);
+  }
+  std::erase_if(dns_, [&](const auto& entry) { return !seeds.contains(entry.first); });
+  for (const std::string& seed : seeds) {
+    std::shared_ptr<DnsMembers>& members = dns_[seed];
+    if (members == nullptr) {
+      members = std::make_shared<DnsMembers>(*ParseDnsSeed(seed, scheme_), manager_, gate_, log_);
+    }
+    members->Poll(now);
+  }
+  Publish();
+  // A list of names that are all confirmed needs no more work.
+  const bool settled = dns_.empty() && joiner_ == nullptr && allow_join_.empty() &&
+                       (client_ || confirmed_.size() + 1 == configured_.members.size());
+  if (!settled && timer_.has_value()) timer_->Set(now + kPollInterval);
+}
+
+void Discovery::CheckNames(TimePoint now) {
+  for (const std::string& seed : configured_.members) {
+    if (seed == self_ || confirmed_.contains(seed) || dns_.contains(seed)) continue;
+    const absl::StatusOr<Connection> connection = links_.To(seed, now);
+    if (!connection.ok() || !asking_.insert(seed).second) continue;
+    AskToDescribe(*connection, {}, gate_,
+                  [weak = weak_from_this(), seed](const absl::StatusOr<Description>& response) {
+                    if (const auto self = weak.lock()) self->OnName(seed, response);
+                  });
+  }
+  links_.Sweep();
+  // Without another poll, the guest connections of the members just confirmed would stay open.
+  if (confirmed_.size() + 1 == configured_.members.size()) links_.Sweep();
+}
+
+void Discovery::OnName(const std::string& seed, const absl::StatusOr<Description>& response) {
+  asking_.erase(seed);
+  if (!configured_.members.contains(seed)) return;
+  if (response.ok() && response->member != seed) {
+    aliases_[seed] = response->member;
+  } else if (response.ok() || absl::IsUnimplemented(response.status())) {
+    aliases_.erase(seed);
+    confirmed_.insert(seed);
+  }
+  Publish();
+}
+
+ClusterLists Discovery::Derive() const {
+  ClusterLists lists;
+  for (const auto& [name, until] : admitted_) lists.contacts.push_back(name);
+  if (joiner_ != nullptr) {
+    const Description& cluster = joiner_->cluster();
+    lists.voters = cluster.voters;
+    lists.seeds = cluster.seeds;
+    if (!cluster.member.empty()) lists.contacts.push_back(cluster.member);
+    lists.fault = joiner_->status();
+    return lists;
+  }
+  std::vector<std::string> named;
+  for (const std::string& member : configured_.members) {
+    const bool votes = std::count(configured_.voters.begin(), configured_.voters.end(), member) > 0;
+    if (votes || !dns_.contains(member)) named.push_back(member);
+  }
+  std::set<std::string> found;
+  for (const auto& [seed, members] : dns_) found.merge(members->names());
+  lists.contacts.insert(lists.contacts.end(), found.begin(), found.end());
+  // DNS may show each side of a partition only itself, so named members make better seeds.
+  lists.seeds = named;
+  if (configured_.voters.empty() && named.size() <= (client_ ? 0 : 1)) {
+    found.insert(named.begin(), named.end());
+    lists.seeds.assign(found.begin(), found.end());
+  }
+  if (!elects_) return lists;
+  lists.voters = configured_.voters.empty() ? DefaultVoters(lists.seeds) : configured_.voters;
+  // A client's list may be incomplete or old, but every member knows the leader.
+  if (client_ && configured_.voters.empty() && lists.seeds.size() == 2) lists.voters = lists.seeds;
+  lists.election = {.voters = lists.voters, .members = named};
+  lists.open = !dns_.empty() || !allow_join_.empty();
+  if (configured_.voters.empty() && !aliases_.empty()) {
+    const auto& [seed, name] = *aliases_.begin();
+    lists.fault = VotersNeeded(absl::StrCat(seed, " responds as ", name, ", so it"));
+    // Every node with such a list would be the only voter of a cluster of its own.
+    if (lists.voters.size() == 1) lists.election.voters.clear();
+  }
+  return lists;
+}
+
+void Discovery::Publish() {
+  const ClusterLists lists = Derive();
+  ClusterLists before;
+  {
+    std::lock_guard lock(mutex_);
+    if (lists == lists_) return;
+    before = std::exchange(lists_, lists);
+  }
+  if (changed_ == nullptr) return;
+  if (!lists.fault.ok() && lists.fault != before.fault) {
+    log_->Log(LogLevel::kWarning, std::string(lists.fault.message()));
+  }
+  changed_(lists);
+}
+
+}  // namespace grid::internal

@@ -1,0 +1,113 @@
+// Discovery: turns a node's configuration into the lists that the election and gossip work with,
+// and keeps them current: after Node::SetMembers, from DNS, and as nodes join by one address.
+//
+// Any thread. The destructor must run on the thread of `io`, or while no thread runs it.
+#ifndef GRID_GRID_NODE_DISCOVERY_H_
+#define GRID_GRID_NODE_DISCOVERY_H_
+
+#include <boost/asio/io_context.hpp>
+#include <functional>
+#include <map>
+#include <memory>
+#include <mutex>
+#include <optional>
+#include <set>
+#include <string>
+#include <vector>
+
+#include "absl/base/thread_annotations.h"
+#include "absl/status/statusor.h"
+#include "grid/directory/internal/election/election.h"
+#include "grid/directory/internal/election/member_links.h"
+#include "grid/loop/loop_timer.h"
+#include "grid/manager.h"
+#include "grid/node/directory_choice.h"
+#include "grid/node/discovery_protocol.h"
+#include "grid/node/dns_seeds.h"
+#include "grid/node/joiner.h"
+#include "grid/node_options.h"
+
+namespace grid::internal {
+
+struct ClusterLists {
+  MemberLists election = {};
+  bool open = false;                       // members may join that are in no list
+  std::vector<std::string> voters = {};    // whom to ask for the leader
+  std::vector<std::string> seeds = {};     // see GossipMembership::SetSeeds
+  std::vector<std::string> contacts = {};  // the same
+  // Why this node can't take part in a cluster. kUnavailable may pass by itself.
+  absl::Status fault = {};
+
+  friend bool operator==(const ClusterLists&, const ClusterLists&) = default;
+};
+
+class Discovery final : public std::enable_shared_from_this<Discovery> {
+ public:
+  // The named members are the manager's peers. `options` have passed Tidy, and have a log.
+  // kInvalidArgument names the option. The manager must outlive the result.
+  static absl::StatusOr<std::shared_ptr<Discovery>> Make(Manager& manager,
+                                                         boost::asio::io_context& io,
+                                                         const NodeOptions& options,
+                                                         const DirectoryChoice& choice);
+  ~Discovery();
+
+  // Serves handler 238, and begins to poll. `changed` is called on the thread of `io`.
+  absl::Status Start(std::function<void(const ClusterLists&)> changed);
+  // Replaces the members and voters by those of `options`, which have passed Tidy. Errors as Make.
+  absl::Status Reconfigure(const NodeOptions& options);
+  ClusterLists lists() const;
+
+ private:
+  // The part of the options that can change.
+  struct Configured {
+    std::set<std::string> members = {};  // including this node, unless it is a client
+    std::vector<std::string> voters = {};
+    std::set<std::string> dns_seeds = {};
+  };
+
+  Discovery(Manager& manager, boost::asio::io_context& io, const NodeOptions& options,
+            const DirectoryChoice& choice);
+  absl::StatusOr<Configured> Read(const NodeOptions& options,
+                                  const std::vector<std::string>& members) const;
+  static void StartDescribe(std::shared_ptr<IoGate> gate, std::weak_ptr<Discovery> weak,
+                            DescribeRequest request,
+                            Completion<absl::StatusOr<Description>> completion);
+
+  // The thread of `io`.
+  absl::StatusOr<Description> Describe(const DescribeRequest& request);
+  void Poll();
+  // Asks each named member for its name once. A seed that responds as another is a DNS name.
+  void CheckNames(TimePoint now);
+  void OnName(const std::string& seed, const absl::StatusOr<Description>& response);
+  ClusterLists Derive() const;
+  void Publish();
+
+  Manager& manager_;
+  boost::asio::io_context& io_;
+  const std::string self_;
+  const bool client_;
+  const bool elects_;               // the directory is hosted
+  const std::string fixed_leader_;  // of "hosted:URL"
+  const std::vector<std::string> allow_join_;
+  const std::string scheme_;
+  const std::shared_ptr<Clock> clock_;
+  const std::shared_ptr<LogSink> log_;
+  const std::shared_ptr<IoGate> gate_;
+  mutable std::mutex mutex_;
+  ClusterLists lists_ ABSL_GUARDED_BY(mutex_);
+
+  // The thread of `io`.
+  std::function<void(const ClusterLists&)> changed_;
+  std::optional<LoopTimer> timer_;
+  Configured configured_;
+  MemberLinks links_;
+  std::set<std::string> asking_, confirmed_;    // of the named members
+  std::map<std::string, std::string> aliases_;  // seeds, and the names they responded as
+  std::map<std::string, std::shared_ptr<DnsMembers>> dns_;  // by seed
+  std::shared_ptr<Joiner> joiner_;                          // null without NodeOptions::join
+  std::map<std::string, TimePoint> admitted_;               // nodes that joined here, until when
+};
+
+}  // namespace grid::internal
+
+#endif  // GRID_GRID_NODE_DISCOVERY_H_

@@ -1,0 +1,47 @@
+// The request by which a node asks another one for its name and its cluster, or to be let in:
+// handler 238. Clients may send it, because the sender is usually no peer of the receiver yet.
+#ifndef GRID_GRID_NODE_DISCOVERY_PROTOCOL_H_
+#define GRID_GRID_NODE_DISCOVERY_PROTOCOL_H_
+
+#include <chrono>
+#include <memory>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "grid/connection.h"
+#include "grid/loop/io_gate.h"
+#include "handlers/single_handler.h"
+
+namespace grid::internal {
+
+struct DescribeRequest {
+  std::string join = {};  // the name under which the sender wants to be a member; empty: none
+  MSGPACK_DEFINE_MAP(join);
+};
+struct Description {
+  std::string member = {};  // the responder's name
+  std::vector<std::string> seeds = {};
+  std::vector<std::string> voters = {};
+  MSGPACK_DEFINE_MAP(member, seeds, voters);
+};
+
+inline constexpr SingleHandler<DescribeRequest, Description> kDescribe{HandlerId{238}};
+
+// Sends the request, and calls `done(absl::StatusOr<Description>)` through `gate`.
+template <typename Done>
+void AskToDescribe(const Connection& node, const DescribeRequest& request,
+                   std::shared_ptr<IoGate> gate, Done done) {
+  kDescribe.Call(
+      node, request, {.timeout = std::chrono::seconds(2), .priority = Priority::kControl},
+      [gate = std::move(gate),
+       done = std::move(done)](absl::StatusOr<Description> description) mutable {
+        gate->Post([done = std::move(done), description = std::move(description)]() mutable {
+          done(std::move(description));
+        });
+      });
+}
+
+}  // namespace grid::internal
+
+#endif  // GRID_GRID_NODE_DISCOVERY_PROTOCOL_H_

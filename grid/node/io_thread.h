@@ -1,0 +1,49 @@
+// IoThread: an io_context, and the one thread that runs it.
+//
+//   IoThread thread;
+//   auto names = MakeEtcdDirectory(etcd, {.io = &thread.io(), .member = "http://a:1"});
+//
+// The destructor drops functions that still wait there. No other thread may use the io_context by
+// then.
+#ifndef GRID_GRID_NODE_IO_THREAD_H_
+#define GRID_GRID_NODE_IO_THREAD_H_
+
+#include <boost/asio/executor_work_guard.hpp>
+#include <boost/asio/io_context.hpp>
+#include <thread>
+
+#include "handlers/internal/user_code.h"
+
+namespace grid::internal {
+
+class IoThread {
+ public:
+  enum class Begin { kNow, kLater };
+
+  explicit IoThread(Begin begin = Begin::kNow) : work_(io_.get_executor()) {
+    if (begin == Begin::kNow) Start();
+  }
+  ~IoThread() { Stop(); }
+  IoThread(const IoThread&) = delete;
+  IoThread& operator=(const IoThread&) = delete;
+
+  boost::asio::io_context& io() { return io_; }
+  void Start() {
+    thread_ = std::thread([this] { KeepRunning([this] { io_.run(); }); });
+  }
+  bool started() const { return thread_.joinable(); }
+  // Nothing runs there afterwards. Idempotent; not from that thread.
+  void Stop() {
+    io_.stop();
+    if (thread_.joinable()) thread_.join();
+  }
+
+ private:
+  boost::asio::io_context io_{1};
+  const boost::asio::executor_work_guard<boost::asio::io_context::executor_type> work_;
+  std::thread thread_;
+};
+
+}  // namespace grid::internal
+
+#endif  // GRID_GRID_NODE_IO_THREAD_H_

@@ -1,0 +1,79 @@
+#include "grid/node/joiner.h"
+
+#include <chrono>
+#include <utility>
+#include <vector>
+
+#include "absl/strings/str_cat.h"
+#include "grid/base/host_url.h"
+#include "grid/directory/internal/election/election.h"
+
+namespace grid::internal {
+namespace {
+
+constexpr std::chrono::seconds kJoinInterval{2};
+
+absl::Status CheckDescription(Description& description) {
+  if (description.voters.size() > kMaxVoters) return absl::UnavailableError("too many voters");
+  for (std::vector<std::string>* names : {&description.seeds, &description.voters}) {
+    for (std::string& name : *names) {
+      absl::StatusOr<std::string> host = HostName(name);
+      if (!host.ok()) return absl::UnavailableError(host.status().message());
+      name = *std::move(host);
+    }
+  }
+  if (description.seeds.empty()) return absl::UnavailableError("it has not joined yet itself");
+  return HostName(description.member).status();
+}
+
+}  // namespace
+
+Joiner::Joiner(std::string address, const Manager& manager, std::shared_ptr<IoGate> gate)
+    : address_(std::move(address)),
+      self_(manager.local()),
+      peers_(manager),
+      gate_(std::move(gate)),
+      status_(absl::UnavailableError(absl::StrCat("can't join through ", address_, " yet"))) {}
+
+void Joiner::Poll(TimePoint now) {
+  if (asking_) return;
+  if (guest_ != nullptr && guest_->connected()) return Ask(guest_->connection(), true);
+  if (guest_ != nullptr && !guest_->dial_error().ok()) return OnResponse(guest_->dial_error());
+  if (now < next_ || guest_ != nullptr) return;
+  next_ = now + kJoinInterval;
+  ++turn_;
+  const std::vector<std::string>& seeds = cluster_.seeds;
+  for (size_t i = 0; i < seeds.size(); ++i) {
+    const Connection seed = peers_.To(seeds[(turn_ + i) % seeds.size()]);
+    if (seed.state() == ConnectionState::kConnected) return Ask(seed, false);
+  }
+  // The cluster may have forgotten this node, and the first address may be gone by now.
+  const size_t place = turn_ % (seeds.size() + 1);
+  guest_ = peers_.DialAsGuest(place < seeds.size() ? seeds[place] : address_);
+}
+
+void Joiner::Ask(const Connection& member, bool join) {
+  asking_ = true;
+  AskToDescribe(member, {.join = join ? self_ : ""}, gate_,
+                [weak = weak_from_this()](absl::StatusOr<Description> response) {
+                  if (const auto self = weak.lock()) self->OnResponse(std::move(response));
+                });
+}
+
+void Joiner::OnResponse(absl::StatusOr<Description> response) {
+  asking_ = false;
+  guest_ = nullptr;
+  const absl::Status why = response.ok() ? CheckDescription(*response) : response.status();
+  if (why.ok()) {
+    cluster_ = *std::move(response);
+    status_ = absl::OkStatus();
+  } else if (!status_.ok()) {
+    const bool unknown = absl::IsUnimplemented(why);
+    status_ = absl::Status(
+        unknown || absl::IsPermissionDenied(why) ? why.code() : absl::StatusCode::kUnavailable,
+        absl::StrCat("can't join through ", address_, ": ",
+                     unknown ? "it has no directory, or runs an older release" : why.message()));
+  }
+}
+
+}  // namespace grid::internal

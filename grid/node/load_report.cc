@@ -1,0 +1,146 @@
+#include "grid/node/load_report.h"
+
+#include <algorithm>
+#include <chrono>
+#include <cmath>
+#include <sstream>
+
+#include "absl/strings/numbers.h"
+#include "absl/strings/str_cat.h"
+#include "grid/base/read_file.h"
+#include "grid/directory/internal/text_cursor.h"
+
+namespace grid::internal {
+namespace {
+
+// How often it is looked at; less often where there are many members, so that all of them together
+// have no more than 20 changes a second.
+constexpr std::chrono::milliseconds kPeriod{2'000};
+constexpr std::chrono::milliseconds kPeriodPerMember{50};
+// GossipMembershipOptions::max_value_bytes, which may be less.
+constexpr size_t kMostBytes = 1'000;
+constexpr std::string_view kActorsOf = "actors.";
+
+// The system tells it in files of some kilobytes.
+std::istringstream ReadProc(const char* path) {
+  return std::istringstream(ReadFile(path, size_t{1} << 20).value_or(""));
+}
+
+// In steps of a twentieth.
+std::string Share(double part) {
+  return absl::StrCat(std::round(std::clamp(part, 0.0, 1.0) * 20) / 20);
+}
+
+// Two digits that count.
+std::string Count(uint64_t count) {
+  uint64_t unit = 1;
+  while (count / unit >= 100) unit *= 10;
+  return absl::StrCat(count / unit * unit);
+}
+
+// A second, with one digit that counts. Little is nothing: the members always talk to each other.
+std::string Rate(uint64_t count, Duration time, double little) {
+  const double seconds = std::max(1.0, std::chrono::duration<double>(time).count());
+  const double rate = static_cast<double>(count) / seconds;
+  if (rate < little) return "0";
+  const double unit = std::pow(10, std::floor(std::log10(rate)));
+  return absl::StrCat(static_cast<uint64_t>(std::round(rate / unit) * unit));
+}
+
+double MemoryInUse() {
+  std::istringstream in = ReadProc("/proc/meminfo");
+  double total = 0, available = 0;
+  std::string name, unit;
+  for (double kilobytes = 0; in >> name >> kilobytes; std::getline(in, unit)) {
+    if (name == "MemTotal:") total = kilobytes;
+    if (name == "MemAvailable:") available = kilobytes;
+  }
+  return total > 0 ? 1 - available / total : 0;
+}
+
+}  // namespace
+
+std::optional<double> LoadMetric(std::string_view load, std::string_view metric) {
+  const std::string text = absl::StrCat(std::string(load), ")");
+  TextCursor cursor("load", text);
+  const absl::StatusOr<Attributes> numbers = ReadAttributes(cursor);
+  if (!numbers.ok()) return std::nullopt;
+  const auto found = numbers->find(std::string(metric));
+  // Only kinds of which some run are told.
+  if (found == numbers->end() && metric.starts_with(kActorsOf)) return 0;
+  double number = 0;
+  if (found == numbers->end() || !absl::SimpleAtod(found->second, &number)) return std::nullopt;
+  return std::isfinite(number) ? std::optional(number) : std::nullopt;
+}
+
+LoadReport::LoadReport(boost::asio::io_context& io, const Manager& manager,
+                       const ActorSystem& actors, GossipMembership& members,
+                       std::shared_ptr<Clock> clock)
+    : manager_(manager),
+      actors_(actors),
+      members_(members),
+      clock_(std::move(clock)),
+      of_machine_(clock_ == RealClock()),
+      traffic_at_(clock_->Now()),
+      timer_(io, *clock_, [this] { Tell(); }) {
+  timer_.Set(clock_->Now());
+}
+
+LoadReport::Ticks LoadReport::ReadTicks() {
+  std::istringstream in = ReadProc("/proc/stat");
+  std::string name;
+  in >> name;  // "cpu": the sum of all
+  Ticks ticks;
+  // user nice system idle iowait irq softirq steal; those behind them are counted in these.
+  uint64_t part = 0;
+  for (int i = 0; i < 8 && in >> part; ++i) {
+    ticks.all += part;
+    if (i == 3 || i == 4) ticks.idle += part;
+  }
+  return ticks;
+}
+
+double LoadReport::ProcessorsInUse() {
+  const Ticks now = ReadTicks();
+  const Ticks before = std::exchange(last_, now);
+  const auto all = static_cast<double>(now.all - before.all);
+  return all > 0 ? 1 - static_cast<double>(now.idle - before.idle) / all : 0;
+}
+
+void LoadReport::AddTraffic(const ConnectionStats& total, Attributes& load) {
+  const TimePoint now = clock_->Now();
+  const Duration time = now - std::exchange(traffic_at_, now);
+  const uint64_t messages = total.messages_in + total.messages_out;
+  const uint64_t bytes = total.bytes_in + total.bytes_out;
+  load["messages"] = Rate(messages - std::exchange(messages_, messages), time, 100);
+  load["bytes"] = Rate(bytes - std::exchange(bytes_, bytes), time, 100'000);
+}
+
+std::string LoadReport::Load() {
+  const ConnectionStats calls = manager_.Stats().total;
+  const ActorStats actors = actors_.Stats();
+  Attributes load = {{"actors", Count(actors.residents)},
+                     {"memory", Share(of_machine_ ? MemoryInUse() : 0)},
+                     {"processor", Share(of_machine_ ? ProcessorsInUse() : 0)},
+                     {"requests", Count(calls.outgoing_requests + calls.incoming_requests)}};
+  AddTraffic(calls, load);
+  std::string text = AttributesText(load);
+  for (const auto& [kind, count] : actors.residents_by_kind) {
+    load.emplace(absl::StrCat(std::string(kActorsOf), kind), Count(count));
+    std::string more = AttributesText(load);
+    if (more.size() > kMostBytes) break;
+    text = std::move(more);
+  }
+  return text;
+}
+
+void LoadReport::Tell() {
+  const auto members = static_cast<int64_t>(members_.View()->members.size());
+  timer_.Set(clock_->Now() + std::max(kPeriod, members * kPeriodPerMember));
+  std::string load = Load();
+  if (load == told_) return;
+  // Refused where the value may not be as long, and once we have left.
+  if (members_.state().Set(kLoadKey, load).ok()) told_ = std::move(load);
+}
+
+}  // namespace grid::internal

@@ -1,0 +1,165 @@
+#include "grid/node/member_report.h"
+
+#include <algorithm>
+#include <boost/asio/as_tuple.hpp>
+#include <boost/asio/bind_executor.hpp>
+#include <boost/asio/steady_timer.hpp>
+#include <boost/asio/this_coro.hpp>
+#include <boost/asio/use_awaitable.hpp>
+#include <chrono>
+#include <iterator>
+#include <map>
+#include <memory>
+#include <utility>
+
+#include "grid/node/release.h"
+
+namespace grid::internal {
+namespace {
+
+// For the other members' answers.
+constexpr std::chrono::seconds kPatience{1};
+// Who looks at so many needs no healthy ones.
+constexpr size_t kMostLinks = 16;
+
+ReportedDurations Packed(const Durations& durations) {
+  ReportedDurations reported{.sum_ns = static_cast<uint64_t>(durations.sum.count())};
+  reported.counts.assign(durations.counts.begin(), durations.counts.end());
+  while (!reported.counts.empty() && reported.counts.back() == 0) reported.counts.pop_back();
+  return reported;
+}
+
+Durations Unpacked(const ReportedDurations& reported) {
+  Durations durations;
+  const size_t known = std::min(reported.counts.size(), durations.counts.size());
+  std::copy_n(reported.counts.begin(), known, durations.counts.begin());
+  durations.sum = std::chrono::nanoseconds(reported.sum_ns);
+  return durations;
+}
+
+ReportedHandler ToReport(const HandlerStats& stats) {
+  return {.handler = stats.handler,
+          .subroute = stats.subroute,
+          .calls = stats.calls,
+          .running = stats.running,
+          .request_bytes = stats.request_bytes,
+          .response_bytes = stats.response_bytes,
+          .errors = stats.errors,
+          .duration = Packed(stats.duration),
+          .queued = Packed(stats.queued),
+          .in_handler = Packed(stats.in_handler),
+          .kind = stats.kind,
+          .message_type = stats.message_type,
+          .shed = stats.shed,
+          .waiting = stats.waiting,
+          .concurrency_limit = stats.concurrency_limit};
+}
+
+MemberReport ReportIn(absl::StatusOr<MemberReports> answer, const std::string& member) {
+  if (answer.ok() && !answer->members.empty()) return std::move(answer->members.front());
+  return {.member = member,
+          .error = absl::IsUnimplemented(answer.status())
+                       ? "runs an older release that does not count calls"
+                       : std::string(answer.status().message())};
+}
+
+// What the other members tell, all asked at once. On one strand.
+struct Answers : std::enable_shared_from_this<Answers> {
+  explicit Answers(const asio::any_io_executor& strand)
+      : complete(strand, asio::steady_timer::time_point::max()) {}
+
+  void Ask(Manager& manager) {
+    const std::vector<std::string> peers = manager.Peers();
+    members.resize(peers.size());
+    missing = peers.size();
+    for (size_t i = 0; i < peers.size(); ++i) {
+      auto take = [self = shared_from_this(), i,
+                   member = peers[i]](absl::StatusOr<MemberReports> answer) {
+        self->members[i] = ReportIn(std::move(answer), member);
+        if (--self->missing == 0) self->complete.cancel();
+      };
+      kMemberReports.Call(manager.Connection(peers[i]), {}, {.timeout = kPatience},
+                          asio::bind_executor(complete.get_executor(), std::move(take)));
+    }
+  }
+
+  std::vector<MemberReport> members;
+  size_t missing = 0;
+  asio::steady_timer complete;  // cancelled once they have all answered
+};
+
+}  // namespace
+
+HandlerStats FromReport(ReportedHandler reported) {
+  return {.handler = reported.handler,
+          .subroute = std::move(reported.subroute),
+          .calls = reported.calls,
+          .running = reported.running,
+          .request_bytes = reported.request_bytes,
+          .response_bytes = reported.response_bytes,
+          .errors = std::move(reported.errors),
+          .duration = Unpacked(reported.duration),
+          .queued = Unpacked(reported.queued),
+          .kind = std::move(reported.kind),
+          .message_type = std::move(reported.message_type),
+          .in_handler = Unpacked(reported.in_handler),
+          .shed = std::move(reported.shed),
+          .waiting = reported.waiting,
+          .concurrency_limit = reported.concurrency_limit};
+}
+
+MemberReport ReportOf(const Manager& manager, const ActorSystem* actors) {
+  const ManagerStats stats = manager.Stats();
+  MemberReport report{
+      .member = manager.local(), .version = kRelease, .certificate_days = stats.certificate_days};
+  for (const HandlerStats& of : stats.served) report.served.push_back(ToReport(of));
+  for (const HandlerStats& of : stats.called) report.called.push_back(ToReport(of));
+  for (const auto& [host, link] : stats.peers) {
+    if (stats.peers.size() > kMostLinks && link.state == ConnectionState::kConnected) continue;
+    const auto round_trip = std::chrono::duration_cast<std::chrono::microseconds>(link.round_trip);
+    report.links.push_back({.peer = host,
+                            .state = std::string(ConnectionStateName(link.state)),
+                            .round_trip_us = static_cast<uint64_t>(round_trip.count()),
+                            .bytes_in = link.bytes_in,
+                            .bytes_out = link.bytes_out});
+  }
+  if (actors == nullptr) return report;
+  const ActorStats of_actors = actors->Stats();
+  for (const HandlerStats& of : of_actors.handlers) report.served.push_back(ToReport(of));
+  report.waiting_by_name = of_actors.waiting_by_name;
+  std::map<std::string, ReportedKind> kinds;
+  for (const auto& [path, count] : of_actors.residents_by_kind) kinds[path].actors = count;
+  for (const auto& [path, count] : of_actors.waiting_by_kind) kinds[path].waiting = count;
+  for (auto& [path, kind] : kinds) {
+    kind.path = path;
+    report.kinds.push_back(std::move(kind));
+  }
+  return report;
+}
+
+asio::awaitable<std::vector<MemberReport>> AskOthers(Manager& manager) {
+  const auto answers = std::make_shared<Answers>(co_await asio::this_coro::executor);
+  answers->Ask(manager);
+  while (answers->missing > 0) {
+    co_await answers->complete.async_wait(asio::as_tuple(asio::use_awaitable));
+  }
+  co_return std::move(answers->members);
+}
+
+absl::Status ServeMemberReports(Manager& manager, std::weak_ptr<const ActorSystem> actors,
+                                std::shared_ptr<const DirectoryReporter> directory) {
+  return kMemberReports.Register(
+      manager,
+      [&manager, actors = std::move(actors), directory = std::move(directory)](
+          const ReportsQuestion& question) -> asio::awaitable<MemberReports> {
+        MemberReports reports;
+        reports.members.push_back(ReportOf(manager, actors.lock().get()));
+        if (directory != nullptr) reports.members.back().directory = directory->Report();
+        if (!question.of_all) co_return reports;
+        std::vector<MemberReport> others = co_await AskOthers(manager);
+        std::move(others.begin(), others.end(), std::back_inserter(reports.members));
+        co_return reports;
+      });
+}
+
+}  // namespace grid::internal

@@ -1,0 +1,124 @@
+// MemberReport: what a member does: its calls by handler, its connections and its actors, for operators who
+// ask it, by handler 246.
+//
+//   absl::StatusOr<MemberReports> reports = kMemberReports.CallBlocking(connection, {.of_all = true});
+#ifndef GRID_GRID_NODE_MEMBER_REPORT_H_
+#define GRID_GRID_NODE_MEMBER_REPORT_H_
+
+#include <boost/asio/awaitable.hpp>
+#include <cstdint>
+#include <functional>
+#include <map>
+#include <memory>
+#include <mutex>
+#include <optional>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "absl/status/status.h"
+#include "grid/actor/actor_system.h"
+#include "grid/manager.h"
+#include "grid/stats.h"
+#include "handlers/single_handler.h"
+
+namespace grid::internal {
+
+struct ReportedDurations {
+  std::vector<uint64_t> counts = {};  // those of Durations, without the zeros at the end
+  uint64_t sum_ns = 0;
+  MSGPACK_DEFINE_MAP(counts, sum_ns);
+};
+// As HandlerStats.
+struct ReportedHandler {
+  uint16_t handler = 0;
+  std::string subroute = {};
+  uint64_t calls = 0, running = 0, request_bytes = 0, response_bytes = 0;
+  std::map<std::string, uint64_t> errors = {};
+  ReportedDurations duration = {}, queued = {}, in_handler = {};
+  std::string kind = {}, message_type = {};
+  std::map<std::string, uint64_t> shed = {};
+  uint64_t waiting = 0, concurrency_limit = 0;
+  MSGPACK_DEFINE_MAP(handler, subroute, calls, running, request_bytes, response_bytes, errors,
+                     duration, queued, in_handler, kind, message_type, shed, waiting,
+                     concurrency_limit);
+};
+// To another host.
+struct ReportedLink {
+  std::string peer = {};
+  std::string state = {};  // by ConnectionStateName
+  uint64_t round_trip_us = 0, bytes_in = 0, bytes_out = 0;
+  MSGPACK_DEFINE_MAP(peer, state, round_trip_us, bytes_in, bytes_out);
+};
+struct ReportedKind {
+  std::string path = {};
+  uint64_t actors = 0, waiting = 0;  // letters that wait in their mailboxes
+  MSGPACK_DEFINE_MAP(path, actors, waiting);
+};
+// The directory as one member sees it.
+struct DirectoryReport {
+  std::string leader = {};               // empty: none is known, or the directory is not hosted
+  std::vector<std::string> voters = {};  // empty unless the directory is hosted
+  std::string problem = {};              // NodeParts::Blocked
+  uint64_t watches_interrupted = 0, watches_silent = 0;  // as in DirectoryStats
+  MSGPACK_DEFINE_MAP(leader, voters, problem, watches_interrupted, watches_silent);
+};
+struct MemberReport {
+  std::string member = {};
+  std::string error = {};                                 // why it does not tell
+  std::vector<ReportedHandler> served = {}, called = {};  // those of actors among the served
+  std::vector<ReportedLink> links = {};  // all, or those without a connection where there are many
+  std::vector<ReportedKind> kinds = {};
+  std::string version = {};
+  std::map<std::string, uint64_t> waiting_by_name = {};  // as in ActorStats
+  DirectoryReport directory = {};
+  std::optional<double> certificate_days = {};  // as in ManagerStats
+  MSGPACK_DEFINE_MAP(member, error, served, called, links, kinds, version, waiting_by_name,
+                     directory, certificate_days);
+};
+
+struct ReportsQuestion {
+  bool of_all = false;  // the other members' too
+  MSGPACK_DEFINE_MAP(of_all);
+};
+struct MemberReports {
+  std::vector<MemberReport> members = {};  // first who was asked
+  MSGPACK_DEFINE_MAP(members);
+};
+
+inline constexpr SingleHandler<ReportsQuestion, MemberReports> kMemberReports{HandlerId{246}};
+
+HandlerStats FromReport(ReportedHandler reported);
+
+// Of this process. `actors`: null where there are none.
+MemberReport ReportOf(const Manager& manager, const ActorSystem* actors);
+// Of all others, who are asked at once, within a second. On a strand.
+asio::awaitable<std::vector<MemberReport>> AskOthers(Manager& manager);
+
+// Lets a handler call `report` until the parts that it reads are destroyed. Any thread.
+class DirectoryReporter {
+ public:
+  explicit DirectoryReporter(std::function<DirectoryReport()> report)
+      : report_(std::move(report)) {}
+
+  DirectoryReport Report() const {
+    std::lock_guard lock(mutex_);
+    return report_ != nullptr ? report_() : DirectoryReport();
+  }
+  void Close() {
+    std::lock_guard lock(mutex_);
+    report_ = nullptr;
+  }
+
+ private:
+  mutable std::mutex mutex_;
+  std::function<DirectoryReport()> report_;
+};
+
+// Once `actors` are gone, or if there never were any, the report has none. `directory` may be null.
+absl::Status ServeMemberReports(Manager& manager, std::weak_ptr<const ActorSystem> actors,
+                                std::shared_ptr<const DirectoryReporter> directory = nullptr);
+
+}  // namespace grid::internal
+
+#endif  // GRID_GRID_NODE_MEMBER_REPORT_H_

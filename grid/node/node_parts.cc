@@ -1,0 +1,244 @@
+#include "grid/node/node_parts.h"
+
+#include <boost/asio/co_spawn.hpp>
+#include <boost/asio/detached.hpp>
+#include <optional>
+#include <utility>
+
+#include "grid/directory/internal/election/election_rounds.h"
+#include "grid/node/cluster_service.h"
+#include "grid/node/discovery.h"
+#include "handlers/internal/status_in.h"
+
+namespace grid::internal {
+namespace {
+
+std::vector<std::string> LiveMembers(const Membership* membership) {
+  std::vector<std::string> names;
+  if (membership == nullptr) return names;
+  const std::shared_ptr<const MembershipView> view = membership->View();
+  for (const Member& member : view->members) {
+    if (member.state != MemberState::kDown) names.push_back(member.name);
+  }
+  return names;
+}
+
+}  // namespace
+
+absl::StatusOr<std::unique_ptr<NodeParts>> NodeParts::Make(Manager& manager,
+                                                           boost::asio::io_context& io,
+                                                           const NodeOptions& options,
+                                                           DirectoryChoice choice,
+                                                           KindTable kinds) {
+  std::unique_ptr<NodeParts> made(new NodeParts(io, options));
+  absl::Status status = made->MakeNames(manager, std::move(choice));
+  if (status.ok()) status = made->MakeActors(manager, std::move(kinds));
+  if (status.ok()) status = made->MakeMembers(manager);
+  if (!status.ok()) return status;
+  return made;
+}
+
+NodeParts::NodeParts(boost::asio::io_context& io, const NodeOptions& options)
+    : io_(io),
+      options_(options),
+      report_(std::make_shared<DirectoryReporter>([this] { return ReportDirectory(); })) {}
+
+NodeParts::~NodeParts() {
+  report_->Close();
+  discovery_.reset();
+  patrols_.clear();
+  starter_.reset();
+  drain_.reset();
+  load_.reset();
+  kinds_.reset();
+  actors_.reset();
+  processes_.reset();
+  members_.reset();
+  held_from_.reset();
+  names_.directory.reset();
+  names_.server.reset();
+}
+
+absl::Status NodeParts::MakeNames(Manager& manager, DirectoryChoice choice) {
+  DirectoryOptions options;
+  options.io = &io_;
+  options.member = manager.local();
+  options.client = options_.client;
+  options.lease = options_.lease;
+  options.clock = options_.manager.clock;
+  options.log = options_.manager.log;
+  options.seed = options_.manager.seed;
+  const auto max_names = static_cast<size_t>(options_.max_names);
+  options.limits.max_registrations = max_names;
+  auto discovery = Discovery::Make(manager, io_, options_, choice);
+  if (!discovery.ok()) return discovery.status();
+  discovery_ = *std::move(discovery);
+  const ClusterLists lists = discovery_->lists();
+  // The directory's backend is destroyed later than these parts.
+  const auto voters = [weak = std::weak_ptr(discovery_)] {
+    const auto known = weak.lock();
+    return known == nullptr ? std::vector<std::string>() : known->lists().voters;
+  };
+  auto names =
+      OpenDirectory(manager, std::move(choice),
+                    {.directory = std::move(options),
+                     .limits = {.max_entries = max_names},
+                     .lists = options_.client ? std::nullopt : std::optional(lists.election),
+                     .open = lists.open,
+                     .voters = voters});
+  if (!names.ok()) return names.status();
+  names_.server = std::move(names->server);
+  names_.directory = std::move(names->directory);
+  if (names_.server != nullptr) election_ = DirectoryServerAccess::Rounds(*names_.server);
+  held_from_ = std::make_shared<Directory*>(names_.directory.get());
+  return absl::OkStatus();
+}
+
+void NodeParts::Hold(WantedName name) {
+  boost::asio::co_spawn(io_, HoldName(held_from_, io_, std::move(name), options_.manager.log),
+                        boost::asio::detached);
+}
+
+absl::Status NodeParts::MakeActors(Manager& manager, KindTable kinds) {
+  const ManagerOptions& common = options_.manager;
+  auto actors = ActorSystem::Make(manager, *names_.directory,
+                                  {.io = &io_,
+                                   .threads = options_.actor_threads,
+                                   .limits = options_.actor_limits,
+                                   .drain = options_.drain_timeout,
+                                   .clock = common.clock,
+                                   .log = common.log,
+                                   .seed = common.seed});
+  if (!actors.ok()) return actors.status();
+  actors_ = *std::move(actors);
+  KindHostOptions hosting{.io = &io_, .clock = common.clock, .log = common.log};
+  if (options_.isolated_actors) {
+    processes_ = std::make_unique<IsolatedProcesses>(
+        IsolatedProcessesOptions{.io = &io_, .log = common.log});
+    hosting.isolate = processes_->isolate();
+  }
+  kinds_ = std::make_unique<KindHost>(std::move(kinds), *actors_, std::move(hosting));
+  return options_.client ? absl::OkStatus() : kinds_->Serve(manager);
+}
+
+absl::Status NodeParts::MakeMembers(Manager& manager) {
+  const ManagerOptions& common = options_.manager;
+  Attributes attributes;
+  const auto tell = [&attributes](const char* key, std::string value) {
+    if (!value.empty()) attributes[key] = std::move(value);
+  };
+  tell(Member::kKinds, kinds_->kinds().Paths());
+  tell(Member::kStartedByCalls, kinds_->kinds().PathsStartedByCalls());
+  tell(Member::kZone, options_.zone);
+  auto members = ClusterMembership::Make(manager, *names_.directory,
+                                         {.io = &io_,
+                                          .seeds = discovery_->lists().seeds,
+                                          .attributes = std::move(attributes),
+                                          .clock = common.clock,
+                                          .log = common.log,
+                                          .seed = common.seed},
+                                         options_.lease);
+  if (!members.ok()) return members.status();
+  members_ = *std::move(members);
+  if (election_ != nullptr) {
+    // Not all peers: the program may have added some that belong to another cluster.
+    election_->AlsoAsk([weak = std::weak_ptr(members_)] { return LiveMembers(weak.lock().get()); });
+  }
+  if (!options_.client) {
+    load_ = std::make_unique<LoadReport>(io_, manager, *actors_, members_->gossip(),
+                                         common.clock != nullptr ? common.clock : RealClock());
+  }
+  drain_ = std::make_unique<MemberDrain>(*kinds_, *actors_, *members_);
+  starter_ = std::make_unique<KindStarter>(
+      *names_.directory, *members_, manager,
+      KindStarterOptions{
+          .io = &io_, .host = kinds_.get(), .clock = common.clock, .seed = common.seed});
+  actors_->StartCalleesBy(*starter_);
+  absl::Status served = discovery_->Start([this](const ClusterLists& lists) {
+    if (election_ != nullptr) election_->SetLists(lists.election, lists.open);
+    // Discovery has checked the names.
+    members_->gossip().SetSeeds(lists.seeds, lists.contacts).IgnoreError();
+  });
+  if (options_.client) return served;
+  served.Update(drain_->Serve(manager));
+  served.Update(ServeCluster(manager, members_, actors_));
+  served.Update(ServeMemberReports(manager, actors_, report_));
+  return served;
+}
+
+bool NodeParts::needs_majority() const {
+  return election_ != nullptr && discovery_->lists().voters.size() > 1;
+}
+
+absl::Status NodeParts::Blocked() const {
+  // A member with a session has a leader, whatever else is wrong with the lists.
+  if (directory().Stats().ready != 0 && election_ != nullptr) return absl::OkStatus();
+  if (absl::Status fault = discovery_->lists().fault; !fault.ok()) return fault;
+  const std::string problem = election_ != nullptr ? election_->status().problem : "";
+  return problem.empty() ? absl::OkStatus() : absl::UnavailableError(problem);
+}
+
+DirectoryReport NodeParts::ReportDirectory() const {
+  const DirectoryStats stats = directory().Stats();
+  return {.leader = election_ != nullptr ? election_->status().leader : "",
+          .voters = election_ != nullptr ? discovery_->lists().voters : std::vector<std::string>(),
+          .problem = std::string(Blocked().message()),
+          .watches_interrupted = stats.watches_interrupted,
+          .watches_silent = stats.watches_silent};
+}
+
+absl::Status NodeParts::KeepRunning() {
+  for (const auto& [path, kind] : kinds_->kinds().kinds()) {
+    const Activation& activation = kind.activation;
+    if (activation.count() == nullptr && !activation.each_member()) continue;
+    auto patrol = Patrol::Make(
+        *names_.directory, *members_, *starter_,
+        {.io = &io_,
+         .path = kind.path,
+         .count = activation.count(),
+         .each_member = activation.each_member(),
+         .placement = activation.each_member() ? std::optional(kind.placement) : std::nullopt,
+         .clock = options_.manager.clock,
+         .log = options_.manager.log,
+         .seed = options_.manager.seed});
+    if (!patrol.ok()) return patrol.status();
+    patrols_.push_back(*std::move(patrol));
+  }
+  return absl::OkStatus();
+}
+
+absl::Status NodeParts::Leave(Wait wait) const {
+  // How long each step waits for the directory. If that can't be reached, the other members find
+  // out when the lease has expired.
+  constexpr std::chrono::seconds kNotify{1};
+  const auto step = [&](auto begin, Duration limit) -> std::optional<absl::Status> {
+    const auto ended = std::make_shared<std::promise<absl::Status>>();
+    std::future<absl::Status> result = ended->get_future();
+    begin([ended](const auto& outcome) { ended->set_value(StatusIn(outcome)); });
+    return wait(result, limit) ? std::optional(result.get()) : std::nullopt;
+  };
+  const bool member = !options_.client;
+  if (member) step([&](auto done) { drain().Drain(done); }, kNotify);
+  for (const auto& patrol : patrols_) step([&](auto done) { patrol->Stop(done); }, kNotify);
+  const std::optional<absl::Status> stopped =
+      step([&](auto done) { actors().Stop(done); }, options_.drain_timeout + kNotify);
+  if (member) step([&](auto done) { members().Leave(done); }, kNotify);
+  // It ends by itself, after DirectoryOptions::stop.
+  step([&](auto done) { directory().Stop(done); }, std::chrono::hours(1));
+  if (names_.server != nullptr) {
+    step([&](auto done) { names_.server->Leave([done] { done(absl::OkStatus()); }); }, kNotify);
+  }
+  return stopped.value_or(absl::DeadlineExceededError(
+      "actors did not stop in time: their names are released when the lease expires"));
+}
+
+void NodeParts::AddStats(NodeStats* stats) const {
+  stats->directory = names_.directory->Stats();
+  if (names_.server != nullptr) stats->registry = names_.server->Stats();
+  stats->membership = members_->Stats();
+  stats->actors = actors_->Stats();
+  stats->kinds = kinds_->Stats();
+  if (processes_ != nullptr) stats->isolated = processes_->Stats();
+}
+
+}  // namespace grid::internal

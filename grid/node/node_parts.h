@@ -1,0 +1,105 @@
+// NodeParts: the parts of a Node above its Manager: names, members, actors and kinds, made and
+// destroyed in the order of their dependencies.
+//
+//   auto parts = NodeParts::Make(manager, io, options, choice, kinds);   // before manager.Start()
+//   (*parts)->actors().To("shop/cart/1") ...
+//
+// Any thread. The destructor: once the Manager has stopped, on the thread of `io`, if one runs it.
+#ifndef GRID_GRID_NODE_NODE_PARTS_H_
+#define GRID_GRID_NODE_NODE_PARTS_H_
+
+#include <boost/asio/io_context.hpp>
+#include <future>
+#include <memory>
+#include <vector>
+
+#include "absl/functional/function_ref.h"
+#include "absl/status/status.h"
+#include "absl/status/statusor.h"
+#include "grid/actor/actor_system.h"
+#include "grid/actor/isolated_processes.h"
+#include "grid/actor/kind.h"
+#include "grid/actor/kind_host.h"
+#include "grid/actor/kind_starter.h"
+#include "grid/actor/member_drain.h"
+#include "grid/actor/patrol.h"
+#include "grid/directory/hosted_directory.h"
+#include "grid/manager.h"
+#include "grid/node/cluster_membership.h"
+#include "grid/node/directory_choice.h"
+#include "grid/node/held_names.h"
+#include "grid/node/load_report.h"
+#include "grid/node/member_report.h"
+#include "grid/node_options.h"
+#include "grid/node_stats.h"
+
+namespace grid::internal {
+
+class Discovery;
+
+class NodeParts {
+ public:
+  // `manager` has its peers and is not started; `choice` is not kNone. kInvalidArgument names the
+  // option.
+  static absl::StatusOr<std::unique_ptr<NodeParts>> Make(Manager& manager,
+                                                         boost::asio::io_context& io,
+                                                         const NodeOptions& options,
+                                                         DirectoryChoice choice, KindTable kinds);
+  ~NodeParts();
+  NodeParts(const NodeParts&) = delete;
+  NodeParts& operator=(const NodeParts&) = delete;
+
+  // Holds `name` until the directory stops.
+  void Hold(WantedName name);
+  // Begins to keep the actors running whose kinds have an Activation::Count. Call it once the
+  // manager has started.
+  absl::Status KeepRunning();
+
+  // Stops in good order: drains, stops the actors, releases the names and hands the directory over.
+  // `wait` returns whether a step has ended within the limit. See Node::Stop for the result.
+  using Wait = absl::FunctionRef<bool(std::future<absl::Status>& step, Duration limit)>;
+  absl::Status Leave(Wait wait) const;
+
+  Directory& directory() const { return *names_.directory; }
+  // Names are kept only while a majority of the members is there.
+  bool needs_majority() const;
+  Discovery& discovery() const { return *discovery_; }
+  // A fault of the configuration that keeps this node out of the cluster, or OK. kUnavailable may
+  // pass by itself.
+  absl::Status Blocked() const;
+  DirectoryReport ReportDirectory() const;
+  ClusterMembership& members() const { return *members_; }
+  ActorSystem& actors() const { return *actors_; }
+  KindHost& kinds() const { return *kinds_; }
+  KindStarter& starter() const { return *starter_; }
+  MemberDrain& drain() const { return *drain_; }
+
+  void AddStats(NodeStats* stats) const;
+
+ private:
+  NodeParts(boost::asio::io_context& io, const NodeOptions& options);
+  absl::Status MakeNames(Manager& manager, DirectoryChoice choice);
+  absl::Status MakeActors(Manager& manager, KindTable kinds);
+  absl::Status MakeMembers(Manager& manager);
+
+  boost::asio::io_context& io_;
+  const NodeOptions options_;
+  // Each uses those before it. Handlers know the shared ones only while they exist.
+  const std::shared_ptr<DirectoryReporter> report_;
+  std::shared_ptr<Discovery> discovery_;
+  HostedDirectory names_;
+  std::shared_ptr<ElectionRounds> election_;  // null unless the directory is hosted
+  std::shared_ptr<Directory*> held_from_;     // for HoldName
+  std::shared_ptr<ActorSystem> actors_;
+  std::unique_ptr<IsolatedProcesses> processes_;  // null: none
+  std::unique_ptr<KindHost> kinds_;
+  std::shared_ptr<ClusterMembership> members_;
+  std::unique_ptr<LoadReport> load_;  // null: a client's
+  std::unique_ptr<MemberDrain> drain_;
+  std::unique_ptr<KindStarter> starter_;
+  std::vector<std::unique_ptr<Patrol>> patrols_;
+};
+
+}  // namespace grid::internal
+
+#endif  // GRID_GRID_NODE_NODE_PARTS_H_

@@ -1,0 +1,56 @@
+// Dialer: connects to one host: dials, exchanges Connect and hands the connection to the Peer.
+// Retries after a failure; the Peer calls Redial when the connection is lost.
+//
+// Owned by its Peer. Every function must be called on the home loop of the Peer.
+#ifndef GRID_GRID_RUNTIME_DIALER_H_
+#define GRID_GRID_RUNTIME_DIALER_H_
+
+#include <memory>
+#include <optional>
+#include <string>
+
+#include "grid/loop/loop_timer.h"
+#include "grid/runtime/io_loop.h"
+#include "grid/transport/network.h"
+#include "serialization/buffer.h"
+#include "serialization/control_payloads.h"
+
+namespace grid::internal {
+
+class ManagerCore;
+class Peer;
+
+class Dialer {
+ public:
+  Dialer(ManagerCore& core, Peer& peer, IoLoop& loop);
+  ~Dialer();  // cancels the attempt under way, without a report
+
+  // Begins the next attempt: at once, or when the pause since the start of the last one is over.
+  void Redial();
+
+ private:
+  class Exchange;
+
+  // What we state in Connect.
+  const std::string& OwnName() const;
+  Extensions Offered() const;
+  void Attempt();
+  void OnDialled(uint64_t attempt, DialResult result);
+  void Failed(const absl::Status& why);
+
+  ManagerCore& core_;
+  Peer& peer_;
+  IoLoop& loop_;
+  LoopTimer timer_;
+  TimePoint not_before_;                     // when the next attempt may start
+  uint64_t attempt_ = 0;                     // a late result of an earlier one is dropped
+  int in_vain_ = 0;                          // attempts since a connection that has lasted
+  std::optional<TimePoint> connected_;       // when the last attempt succeeded
+  std::shared_ptr<DialCanceller> dialling_;  // while Network::Dial is under way
+  std::unique_ptr<Exchange> exchange_;
+  std::shared_ptr<Dialer*> alive_;  // pending callbacks hold it weakly
+};
+
+}  // namespace grid::internal
+
+#endif  // GRID_GRID_RUNTIME_DIALER_H_

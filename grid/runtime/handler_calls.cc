@@ -1,0 +1,83 @@
+#include "grid/runtime/handler_calls.h"
+
+#include <cstddef>
+#include <cstdint>
+#include <map>
+#include <string>
+#include <utility>
+#include <vector>
+
+namespace grid::internal {
+namespace {
+
+// By handler and subroute.
+using Sums = std::map<std::pair<uint16_t, std::string>, HandlerStats>;
+
+void Add(const CallCounters& counters, HandlerStats* sum) {
+  sum->calls += counters.begun();
+  sum->running += counters.running();
+  sum->request_bytes += counters.request_bytes();
+  sum->response_bytes += counters.response_bytes();
+  for (size_t code = 0; code < CallCounters::kCodes; ++code) {
+    if (const uint64_t failed = counters.errors(code); failed > 0) {
+      sum->errors[absl::StatusCodeToString(static_cast<absl::StatusCode>(code))] += failed;
+    }
+  }
+  for (size_t i = 0; i < static_cast<size_t>(Shed::kCount); ++i) {
+    const auto why = static_cast<Shed>(i);
+    if (const uint64_t shed = counters.shed(why); shed > 0) {
+      sum->shed[std::string(ShedName(why))] += shed;
+    }
+  }
+  counters.duration().AddTo(&sum->duration);
+  counters.queued().AddTo(&sum->queued);
+  counters.in_handler().AddTo(&sum->in_handler);
+}
+
+std::vector<HandlerStats> InOrder(Sums&& sums) {
+  std::vector<HandlerStats> handlers;
+  handlers.reserve(sums.size());
+  for (auto& [key, sum] : sums) {
+    sum.handler = key.first;
+    sum.subroute = key.second;
+    handlers.push_back(std::move(sum));
+  }
+  return handlers;
+}
+
+}  // namespace
+
+HandlerCalls::HandlerCalls(std::shared_ptr<IoLoops> loops)
+    : loops_(std::move(loops)), unsent_(names_, watch_) {
+  for (size_t i = 0; i < loops_->size(); ++i) loops_->at(i).CountCalls(names_, watch_);
+}
+
+void HandlerCalls::CountUnsent(const std::string& peer, HandlerId handler,
+                               const SubrouteId* subroute, const absl::Status& why) {
+  std::lock_guard lock(mutex_);
+  unsent_.AddUnsent(peer, handler.value(), subroute, why.code());
+}
+
+void HandlerCalls::CountRetryPrevented(HandlerId handler, const SubrouteId* subroute) {
+  std::lock_guard lock(mutex_);
+  unsent_.Called(handler.value(), subroute).AddShed(Shed::kRetryBudget);
+}
+
+void HandlerCalls::AddTo(const WorkerPool& workers, ManagerStats* stats) const {
+  Sums served, called;
+  const auto add = [&](const CallCounters& counters) {
+    Sums& sums = counters.side() == CallCounters::Side::kServed ? served : called;
+    Add(counters, &sums[{counters.handler(), counters.subroute()}]);
+  };
+  for (size_t i = 0; i < loops_->size(); ++i) loops_->at(i).calls()->ForEach(add);
+  unsent_.ForEach(add);
+  for (const Scheduler::RouteState& route : workers.Routes()) {
+    HandlerStats& sum = served[{route.entry->id.value(), route.entry->subroute}];
+    sum.waiting = route.waiting;
+    sum.concurrency_limit = route.limit == SIZE_MAX ? 0 : route.limit;
+  }
+  stats->served = InOrder(std::move(served));
+  stats->called = InOrder(std::move(called));
+}
+
+}  // namespace grid::internal

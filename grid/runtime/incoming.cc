@@ -1,0 +1,171 @@
+#include "grid/runtime/incoming.h"
+
+#include <utility>
+
+#include "absl/strings/str_cat.h"
+#include "grid/base/host_url.h"
+#include "grid/base/text.h"
+#include "grid/runtime/handshake.h"
+#include "grid/runtime/manager_core.h"
+#include "grid/runtime/peer.h"
+
+namespace grid::internal {
+namespace {
+
+// A client's new connection replaces its old one, but no caller may evict another one.
+bool MayReplace(const CallerIdentity& later, const CallerIdentity& earlier) {
+  return later.role >= earlier.role &&
+         (earlier.subject.empty() || later.subject == earlier.subject);
+}
+
+}  // namespace
+
+Incoming::Incoming(std::shared_ptr<ManagerCore> core, AcceptedTransport accepted, IoLoop& loop,
+                   Activity activity)
+    : core_(std::move(core)),
+      loop_(loop),
+      transport_(std::move(accepted.transport)),
+      admission_(std::move(accepted.admission)),
+      deadline_(accepted.handshake_deadline),
+      activity_(std::move(activity)),
+      timer_(loop.io(), *core_->clock(), [this] {
+        core_->CountRefused("handshake-timeout");
+        transport_->Close(CloseCode::kPolicyViolation, "no Connect in time");
+      }) {}
+
+void Incoming::Start() {
+  self_ = shared_from_this();
+  timer_.Set(deadline_);
+  // Until we know who it is, no more than a ConnectRequest needs.
+  transport_->SetMaxMessageBytes(kMaxHandshakeBytes);
+  transport_->Start(this);
+}
+
+void Incoming::Cancel() {
+  loop_.Post([self = shared_from_this()] {
+    if (self->transport_ != nullptr) {
+      self->transport_->Close(CloseCode::kGoingAway, "the manager is stopping");
+    }
+  });
+}
+
+void Incoming::OnMessage(BytesView message) {
+  if (answered_) return;
+  const ManagerOptions& options = core_->options();
+  const absl::StatusOr<ConnectRequest> request = DecodeConnect(message);
+  if (!request.ok()) return Refuse("not-connect", request.status());
+
+  // In the order of version 1: host, clock, token, side.
+  const Extensions ours = core_->extensions(ManagerCore::Side::kAcceptor);
+  const Extensions agreed = Agree(ours, request->extensions);
+  const bool client = agreed.client != 0;
+  std::shared_ptr<Peer> peer = core_->FindCaller(request->host);
+  const bool members_name = peer != nullptr && !peer->is_client();
+  const bool member = members_name && request->extensions.client == 0;
+  if (!member && !(client && IsClientName(request->host))) {
+    return Refuse("unknown-host", absl::NotFoundError(absl::StrCat(
+                                      "unknown incoming host: ", Printable(request->host),
+                                      members_name ? " as a client" : "")));
+  }
+  // A client under a member's name is kept apart, under a name that no caller can state.
+  std::string name = request->host;
+  if (!member && (members_name || NormalName(name) == options.local)) {
+    name += " (client)";
+    peer = core_->FindCaller(name);
+  }
+  const absl::Status clock =
+      CheckClock(request->time, core_->clock()->WallNow(), options.timeouts.clock_skew);
+  if (!clock.ok()) return Refuse("clock-skew", clock);
+  std::optional<CallerIdentity> identity = Authenticate(*request, member ? peer.get() : nullptr);
+  if (!identity.has_value()) return;
+  if (!member && peer != nullptr && !MayReplace(*identity, peer->Remote()->identity)) {
+    return Refuse("name-taken",
+                  absl::AlreadyExistsError(absl::StrCat(
+                      "a client with another identity is connected as ", request->host)));
+  }
+  if (member && !MayDial({peer->host(), request->host}, core_->spelled_local())) {
+    return Refuse("wrong-side", absl::FailedPreconditionError(
+                                    absl::StrCat(options.local, " dials ", Printable(request->host),
+                                                 ", not the other way round")));
+  }
+  if (const auto other = member ? peer->DisplacedBy(request->id) : std::nullopt) {
+    const std::string_view here = transport_->remote_address();
+    return Refuse("same-name", absl::AlreadyExistsError(absl::StrCat(
+                                   peer->host(), ": ", Piece(kSameName), ", at ", *other,
+                                   "; this one is at ", Piece(here.substr(0, here.rfind(':'))))));
+  }
+  Activity serving = core_->serving();
+  if (serving == nullptr) return;  // we have drained: Cancel comes next
+  if (!member) peer = core_->AddClient(name);
+  if (peer == nullptr) {
+    return Refuse("client-limit",
+                  absl::ResourceExhaustedError(absl::StrCat(
+                      "too many clients: the limit max_clients is ", options.limits.max_clients)));
+  }
+
+  answered_ = true;
+  timer_.Clear();
+  Established established;
+  established.activity = activity_;
+  established.serving = std::move(serving);
+  established.transport = std::move(transport_);
+  established.loop = &loop_;
+  established.instance = request->id;
+  established.identity = *std::move(identity);
+  // One who announces nothing is of version 1, and is to hear nothing of it.
+  const bool extended = request->extensions != Extensions();
+  established.extensions = agreed;
+  established.first =
+      EncodeConnectResponse({core_->instance(), true, "", extended ? ours : Extensions()});
+  const std::shared_ptr<Incoming> keep = shared_from_this();
+  peer->Establish(std::move(established));
+  Done();
+}
+
+std::optional<CallerIdentity> Incoming::Authenticate(const ConnectRequest& request,
+                                                     const Peer* member) {
+  const auto refuse = [this](std::string_view label, const absl::Status& why) {
+    Refuse(label, why);
+    return std::nullopt;
+  };
+  const bool client = member == nullptr;
+  std::optional<CallerIdentity> identity = core_->CheckToken(request.token, request.host, client);
+  if (!identity.has_value()) {
+    return refuse("bad-token", absl::PermissionDeniedError("invalid token"));
+  }
+  const absl::Status certified =
+      core_->credentials().CheckCertificate(*transport_, client ? "" : member->host());
+  if (!certified.ok()) return refuse("bad-certificate", certified);
+  if (client && core_->credentials().ProvesOperator(*transport_)) {
+    identity->role = CallerRole::kOperator;
+  }
+  return WithCertificate(*std::move(identity), *transport_);
+}
+
+void Incoming::Refuse(std::string_view label, const absl::Status& why) {
+  answered_ = true;
+  timer_.Clear();  // closing has a bound of its own
+  core_->CountRefused(label);
+  core_->LogRefusal(absl::StrCat("refused a connection from ", transport_->remote_address(), ": ",
+                                 std::string(why.message())),
+                    why.message());
+  response_ = EncodeConnectResponse({core_->instance(), false, std::string(why.message()), {}});
+  transport_->Write(response_.mutable_view());
+  // A refused dialer may leave its socket open: the refuser closes.
+  transport_->Close(CloseCode::kPolicyViolation, "refused");
+}
+
+void Incoming::OnClosed(CloseCause, std::string_view) { Done(); }
+
+void Incoming::Done() {
+  // Not from inside the transport's own callback.
+  loop_.Post([self = std::move(self_)] {
+    self->timer_.Clear();
+    self->transport_.reset();
+    self->admission_ = Admission();
+    self->core_->Forget(self.get());
+    self->activity_.reset();
+  });
+}
+
+}  // namespace grid::internal

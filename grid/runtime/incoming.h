@@ -1,0 +1,61 @@
+// Incoming: an accepted connection until its handshake has ended: waits for Connect, checks it, and
+// hands the connection to the Peer or refuses it.
+//
+// Keeps itself alive until it is done. Belongs to the loop of its transport.
+#ifndef GRID_GRID_RUNTIME_INCOMING_H_
+#define GRID_GRID_RUNTIME_INCOMING_H_
+
+#include <memory>
+#include <optional>
+#include <string>
+
+#include "absl/status/status.h"
+#include "grid/loop/loop_timer.h"
+#include "grid/runtime/activity.h"
+#include "grid/runtime/io_loop.h"
+#include "grid/transport/network.h"
+#include "handlers/identity.h"
+#include "serialization/buffer.h"
+#include "serialization/control_payloads.h"
+
+namespace grid::internal {
+
+class ManagerCore;
+class Peer;
+
+class Incoming final : public TransportHandler, public std::enable_shared_from_this<Incoming> {
+ public:
+  Incoming(std::shared_ptr<ManagerCore> core, AcceptedTransport accepted, IoLoop& loop,
+           Activity activity);
+
+  // On the loop.
+  void Start();
+  // Any thread. Closes the connection, unless the Peer has it already.
+  void Cancel();
+
+ private:
+  void OnMessage(BytesView message) override;
+  void OnWritten() override {}
+  void OnClosed(CloseCause cause, std::string_view detail) override;
+
+  // The identity of the sender of `request`; nothing if it was refused. `member`: the peer that it
+  // claims to be; null for a client.
+  std::optional<CallerIdentity> Authenticate(const ConnectRequest& request, const Peer* member);
+  void Refuse(std::string_view label, const absl::Status& why);
+  void Done();
+
+  const std::shared_ptr<ManagerCore> core_;
+  IoLoop& loop_;
+  std::unique_ptr<Transport> transport_;
+  Admission admission_;
+  const TimePoint deadline_;
+  Activity activity_;
+  LoopTimer timer_;
+  std::shared_ptr<Incoming> self_;  // from Start until it is done
+  Buffer response_;
+  bool answered_ = false;
+};
+
+}  // namespace grid::internal
+
+#endif  // GRID_GRID_RUNTIME_INCOMING_H_

@@ -1,0 +1,82 @@
+#include "grid/runtime/intercepted_calls.h"
+
+#include <memory>
+#include <utility>
+
+#include "grid/runtime/attempts.h"
+#include "grid/runtime/complete.h"
+#include "handlers/delivery.h"
+
+namespace grid::internal {
+namespace {
+
+// Reports the outcome of a request, and then completes it.
+class ObservedReply final : public ReplyOperation {
+ public:
+  ObservedReply(ReplyHandler completion, OutcomeReport report)
+      : ReplyOperation(completion.cancellation_slot()),
+        completion_(std::move(completion)),
+        report_(std::move(report)) {}
+
+  void Reply(asio::io_context& io, BufferPool& pool, PayloadRef reply) override {
+    End(absl::OkStatus()).Reply(io, pool, reply);
+  }
+  void Fail(asio::io_context* io, absl::Status why) override { End(why).Fail(io, why); }
+  void Drop() override { delete this; }
+
+ private:
+  ReplyHandler End(const absl::Status& outcome) {
+    const std::unique_ptr<ObservedReply> self(this);
+    report_.Send(outcome);
+    return std::move(completion_);
+  }
+
+  ReplyHandler completion_;
+  const OutcomeReport report_;
+};
+
+}  // namespace
+
+const InterceptorChain* ClientInterceptorsOf(const Peer& peer) { return peer.interceptors(); }
+
+std::shared_ptr<const Caller> RemoteOf(const Peer& peer) { return peer.Remote(); }
+
+absl::StatusOr<Stream> OpenAttemptStream(Peer& peer, HandlerId handler, BytesView initial,
+                                         const StreamOptions& options) {
+  return peer.OpenStream(handler, nullptr, initial, options);
+}
+
+void StartInterceptedRequest(Peer& peer, HandlerId handler, const SubrouteId* subroute,
+                             std::string_view path, PayloadRef payload, RequestOptions options,
+                             ReplyHandler completion) {
+  const std::shared_ptr<const Caller> remote = peer.Remote();
+  InterceptedCall call(*remote, RouteOf(CallRoute::Kind::kRequest, handler, path), options.meta());
+  absl::StatusOr<OutcomeReport> report = peer.interceptors()->Run(call);
+  if (!report.ok()) {
+    peer.CountUnsent(handler, subroute, report.status());
+    return FailLater(peer.home(), std::move(completion), NotSent(report.status()));
+  }
+  if (*report) {
+    completion = ReplyHandler::Of(new ObservedReply(std::move(completion), *std::move(report)));
+  }
+  options.metadata = call.metadata();
+  peer.StartRequest(handler, subroute, payload, options, std::move(completion));
+}
+
+absl::StatusOr<Stream> OpenInterceptedStream(Peer& peer, HandlerId handler,
+                                             const SubrouteId* subroute, std::string_view path,
+                                             BytesView initial, StreamOptions options) {
+  const std::shared_ptr<const Caller> remote = peer.Remote();
+  InterceptedCall call(*remote, RouteOf(CallRoute::Kind::kStream, handler, path), options.meta());
+  const absl::StatusOr<OutcomeReport> report = peer.interceptors()->Run(call);
+  if (!report.ok()) {
+    peer.CountUnsent(handler, subroute, report.status());
+    return NotSent(report.status());
+  }
+  options.metadata = call.metadata();
+  absl::StatusOr<Stream> stream = peer.OpenStream(handler, subroute, initial, options, *report);
+  if (!stream.ok()) report->Send(stream.status());
+  return stream;
+}
+
+}  // namespace grid::internal

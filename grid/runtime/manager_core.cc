@@ -1,0 +1,446 @@
+#include "grid/runtime/manager_core.h"
+
+#include <algorithm>
+#include <chrono>
+#include <cstring>
+#include <mutex>
+#include <utility>
+
+#include "absl/strings/str_cat.h"
+#include "grid/base/host_url.h"
+#include "grid/runtime/audit_log.h"
+#include "grid/runtime/check_options.h"
+#include "grid/runtime/peer.h"
+#include "grid/runtime/stats_sum.h"
+#include "grid/runtime/tls_options.h"
+#include "grid/transport/beast_network.h"
+#include "handlers/delivery.h"
+
+namespace grid::internal {
+namespace {
+
+ManagerOptions WithDefaults(ManagerOptions options) {
+  if (!options.client) {
+    // Start refuses what is no name.
+    if (auto name = HostName(options.local); name.ok()) options.local = *std::move(name);
+  }
+  if (options.clock == nullptr) options.clock = RealClock();
+  SetUpLogs(&options);
+  return options;
+}
+
+std::string WithScheme(const std::string& name) {
+  return name.find("://") == std::string::npos ? absl::StrCat("http://", name) : name;
+}
+
+std::shared_ptr<IoLoops> MakeLoops(const ManagerOptions& options) {
+  const std::vector<asio::io_context*>& hosts = options.io_contexts;
+  // Start refuses null.
+  const bool usable = std::find(hosts.begin(), hosts.end(), nullptr) == hosts.end();
+  if (!hosts.empty() && usable) return std::make_shared<IoLoops>(hosts);
+  return std::make_shared<IoLoops>(std::clamp(options.io_threads, 1, 256), options.poll_budget);
+}
+
+std::shared_ptr<WorkerPool> MakeWorkers(const ManagerOptions& options) {
+  return std::make_shared<WorkerPool>(WorkerPoolOptions{
+      .scheduler = {.threads = static_cast<size_t>(std::clamp(options.worker_threads, 1, 4096)),
+                    .max_threads = options.limits.max_worker_threads,
+                    .max_queue = options.limits.max_worker_queue},
+      .executor = options.worker_executor,
+      .clock = options.clock,
+      .log = options.log});
+}
+
+std::mt19937_64 MakeRandom(uint64_t seed) {
+  if (seed != 0) return std::mt19937_64(seed);
+  std::random_device device;
+  std::seed_seq words{device(), device(), device(), device()};
+  return std::mt19937_64(words);
+}
+
+}  // namespace
+
+ManagerCore::ManagerCore(ManagerOptions options)
+    // A name without a scheme is none to them.
+    : written_local_(options.client ? options.local : WithScheme(options.local)),
+      options_(WithDefaults(std::move(options))),
+      credentials_(options_),
+      server_interceptors_(std::make_shared<const InterceptorChain>(
+          options_.server_interceptors, MakeAuditLog(options_.audit_log, options_.clock))),
+      client_interceptors_(options_.client_interceptors, {}),
+      pool_(BufferPool::Create({.budget_bytes = options_.limits.max_buffered_bytes})),
+      codec_(ZstdCodec::Create(options_.dictionaries)),
+      loops_(MakeLoops(options_)),
+      calls_(options_.count_calls ? std::make_unique<HandlerCalls>(loops_) : nullptr),
+      workers_(MakeWorkers(options_)),
+      random_(MakeRandom(options_.seed)) {
+  for (size_t i = 0; i < instance_.size(); i += sizeof(uint64_t)) {
+    const uint64_t word = random_();
+    std::memcpy(instance_.data() + i, &word, sizeof(word));
+  }
+  instance_[6] = static_cast<uint8_t>((instance_[6] & 0x0f) | 0x40);  // a random UUID, RFC 4122
+  instance_[8] = static_cast<uint8_t>((instance_[8] & 0x3f) | 0x80);
+  if (codec_.ok()) handlers_->set_dictionaries((*codec_)->dictionaries());
+}
+
+ManagerCore::~ManagerCore() = default;
+
+// --- Life ---
+
+absl::Status ManagerCore::Start() {
+  const absl::StatusOr<PeerList> peers = Open();
+  if (!peers.ok()) return peers.status();
+  for (const auto& peer : *peers) peer->Start();
+  return absl::OkStatus();
+}
+
+absl::StatusOr<uint16_t> ManagerCore::StartListening(const std::string& address) {
+  const absl::StatusOr<PeerList> peers = Open();
+  if (!peers.ok()) return peers.status();
+  absl::StatusOr<uint16_t> port = Listen(address);
+  if (!port.ok()) {
+    StopAsync([] {});
+    return port;
+  }
+  for (const auto& peer : *peers) peer->Start();
+  return port;
+}
+
+// Everything but the peers, which are to be started next.
+absl::StatusOr<ManagerCore::PeerList> ManagerCore::Open() {
+  if (Inherited()) return InheritedError();
+  absl::Status checked = CheckOptions(options_);
+  if (!checked.ok()) return checked;
+  if (!codec_.ok()) {
+    return absl::InvalidArgumentError(
+        absl::StrCat("ManagerOptions::dictionaries: ", std::string(codec_.status().message())));
+  }
+  std::shared_ptr<Network> network = options_.network;
+  if (network == nullptr) {
+    auto made = MakeBeastNetwork(TlsOptionsOf(options_.tls), NetworkLimits(), options_.sockets,
+                                 options_.clock, options_.log);
+    if (!made.ok()) return made.status();
+    network = *std::move(made);
+  }
+  PeerList peers;
+  {
+    std::lock_guard lock(mutex_);
+    if (phase_ != Phase::kNew) {
+      return absl::FailedPreconditionError(
+          phase_ == Phase::kRunning ? "the manager has been started already"
+                                    : "the manager has been stopped and can't start again");
+    }
+    // With the lock held: a peer added, or a stop asked for, from now on finds the threads running.
+    workers_->Start();
+    loops_->Start(options_.log);
+    phase_ = Phase::kRunning;
+    network_ = std::move(network);
+    activity_ = MakeActivity([self = shared_from_this()] { self->OnIdle(); });
+    shares_ = activity_;
+    serving_ = MakeActivity([self = shared_from_this()] { self->BeginStop([] {}); });
+    serving_shares_ = serving_;
+    peers = AllPeers();
+  }
+  // PostTo holds the loops' lock, under which activity() must not take ours.
+  if (const Activity running = activity(); running != nullptr && CertificateDays().has_value()) {
+    loops_->PostTo(0, [&](IoLoop* loop) {
+      if (loop == nullptr) return;
+      loop->Post([self = shared_from_this(), running] { self->CheckCertificateExpiry(); });
+    });
+  }
+  if (options_.authenticator == nullptr && options_.token.empty() &&
+      !options_.tls.require_client_certificate) {
+    Log(LogLevel::kInfo,
+        options_.extensions.client && !options_.client
+            ? "no auth token is set: any host that reaches the port can connect as a peer or client"
+            : "no auth token is set: any host that uses a peer's name can connect");
+  }
+  return peers;
+}
+
+TransportLimits ManagerCore::NetworkLimits() const {
+  TransportLimits limits;
+  limits.max_message_bytes = options_.limits.max_message_bytes;
+  limits.close_timeout = options_.timeouts.close;
+  return limits;
+}
+
+ManagerCore::PeerList ManagerCore::AllPeers() const {
+  PeerList peers = guests_;
+  for (const auto& [host, peer] : peers_) peers.push_back(peer);
+  return peers;
+}
+
+bool ManagerCore::OnOwnThread() const { return loops_->OnTheirThread() || workers_->RunningHere(); }
+
+// --- Peers ---
+
+absl::Status ManagerCore::AddPeer(const std::string& host) {
+  if (Inherited()) return InheritedError();
+  // Without a scheme it is as our own name is.
+  const absl::StatusOr<std::string> name = HostName(host, OwnScheme());
+  if (!name.ok()) {
+    return absl::InvalidArgumentError(
+        absl::StrCat("peer ", host, ": ", std::string(name.status().message())));
+  }
+  if (*name == options_.local) {
+    return absl::InvalidArgumentError(absl::StrCat("peer ", host, " is this manager itself"));
+  }
+  std::shared_ptr<Peer> peer, client;
+  {
+    std::lock_guard lock(mutex_);
+    if (phase_ == Phase::kStopping || phase_ == Phase::kStopped) {
+      return absl::FailedPreconditionError("the manager has been stopped");
+    }
+    std::shared_ptr<Peer>& place = peers_[*name];
+    if (place != nullptr && !place->is_client()) {
+      return absl::AlreadyExistsError(absl::StrCat(host, " is a peer already"));
+    }
+    if (place != nullptr) --clients_;
+    client = std::move(place);
+    peer = std::make_shared<Peer>(shared_from_this(), *name, loops_->Next().index(),
+                                  Peer::Kind::kMember,
+                                  host.find("://") == std::string::npos ? *name : host);
+    place = peer;
+    if (phase_ != Phase::kRunning) return absl::OkStatus();
+  }
+  if (client != nullptr) client->Replace(activity());
+  peer->Start();
+  return absl::OkStatus();
+}
+
+std::shared_ptr<Peer> ManagerCore::AddClient(const std::string& host) {
+  auto client =
+      std::make_shared<Peer>(shared_from_this(), host, loops_->Next().index(), Peer::Kind::kClient);
+  std::shared_ptr<Peer> earlier;
+  {
+    std::lock_guard lock(mutex_);
+    const auto at = peers_.find(host);
+    const bool is_free = at == peers_.end();
+    if (is_free && clients_ >= options_.limits.max_clients) return nullptr;
+    if (phase_ != Phase::kRunning || (!is_free && !at->second->is_client())) {
+      // We stop, or it has just been made a member: its connection is dropped.
+      client->Shutdown(DisconnectedError("can't add another client", Delivery::kNotSent), nullptr);
+    } else if (is_free) {
+      peers_.emplace(host, client);
+      ++clients_;
+    } else {
+      earlier = std::exchange(at->second, client);
+    }
+  }
+  if (earlier != nullptr) earlier->Replace(activity());
+  return client;
+}
+
+void ManagerCore::OnClientGone(Peer& client) {
+  const ConnectionStats stats = client.Stats();
+  std::lock_guard lock(mutex_);
+  AddStats(stats, &clients_gone_);
+  const auto at = peers_.find(client.host());
+  // Another one may have its place.
+  if (at == peers_.end() || at->second.get() != &client) return;
+  peers_.erase(at);
+  --clients_;
+}
+
+absl::Status ManagerCore::RemovePeer(const std::string& host) {
+  if (Inherited()) return InheritedError();
+  std::shared_ptr<Peer> peer;
+  {
+    std::lock_guard lock(mutex_);
+    const auto it = Locate(host);
+    if (it == peers_.end()) return absl::NotFoundError(absl::StrCat(host, " is not a peer"));
+    peer = it->second;
+    if (peer->is_client()) --clients_;
+    peers_.erase(it);
+  }
+  peer->Shutdown(DisconnectedError(absl::StrCat(host, " was removed"), Delivery::kMaybeExecuted),
+                 activity());
+  return absl::OkStatus();
+}
+
+std::shared_ptr<Peer> ManagerCore::AddGuest(const std::string& host, std::string address) {
+  if (Inherited()) return nullptr;
+  // Only members have URLs as their names.
+  const size_t scheme = options_.local.find("://");
+  const std::string ours = options_.local.substr(scheme == std::string::npos ? 0 : scheme + 3, 200);
+  std::shared_ptr<Peer> guest;
+  {
+    std::lock_guard lock(mutex_);
+    if (phase_ != Phase::kRunning) return nullptr;
+    guest = std::make_shared<Peer>(
+        shared_from_this(), host, loops_->Next().index(),
+        Peer::Guest{absl::StrCat(ours, "/guest-", ++guests_made_), std::move(address)});
+    guests_.push_back(guest);
+  }
+  guest->Start();
+  return guest;
+}
+
+void ManagerCore::RemoveGuest(const std::shared_ptr<Peer>& guest) {
+  if (Inherited()) return;
+  {
+    std::lock_guard lock(mutex_);
+    // A stop has ended the connection already.
+    if (std::erase(guests_, guest) == 0 || phase_ != Phase::kRunning) return;
+  }
+  guest->Shutdown(DisconnectedError("the guest connection was closed", Delivery::kMaybeExecuted),
+                  activity());
+}
+
+void ManagerCore::LookUp(const std::string& name, DnsType type,
+                         absl::AnyInvocable<void(DnsResult)> done) {
+  std::shared_ptr<Network> network;
+  if (!Inherited()) {
+    std::lock_guard lock(mutex_);
+    if (phase_ == Phase::kRunning) network = network_;
+  }
+  if (network == nullptr) return done(absl::CancelledError("the manager is not running"));
+  network->LookUp(name, type, std::move(done));
+}
+
+std::vector<std::string> ManagerCore::Peers() const {
+  if (Inherited()) return {};
+  std::lock_guard lock(mutex_);
+  std::vector<std::string> hosts;
+  for (const auto& [host, peer] : peers_) {
+    if (!peer->is_client()) hosts.push_back(host);
+  }
+  return hosts;
+}
+
+std::shared_ptr<Peer> ManagerCore::FindCaller(const std::string& host) const {
+  std::lock_guard lock(mutex_);
+  auto it = peers_.find(host);
+  if (it == peers_.end()) it = peers_.find(NormalName(host));
+  return it == peers_.end() ? nullptr : it->second;
+}
+
+// However a program writes it.
+ManagerCore::PeerMap::const_iterator ManagerCore::Locate(const std::string& host) const {
+  const auto it = peers_.find(host);
+  if (it != peers_.end()) return it;
+  const absl::StatusOr<std::string> name = HostName(host, OwnScheme());
+  return name.ok() ? peers_.find(*name) : it;
+}
+
+std::shared_ptr<Peer> ManagerCore::FindOrMissing(const std::string& host) {
+  if (Inherited()) return std::make_shared<Peer>(shared_from_this(), host, 0);  // its calls fail
+  {
+    std::lock_guard lock(mutex_);
+    if (const auto it = Locate(host); it != peers_.end()) return it->second;
+  }
+  auto missing = std::make_shared<Peer>(shared_from_this(), host, 0);
+  missing->Shutdown(absl::NotFoundError(absl::StrCat(host, " is not a peer: call AddPeer first")),
+                    nullptr);
+  return missing;
+}
+
+// --- Services ---
+
+Extensions ManagerCore::extensions(Side side) const {
+  const ExtensionOptions& offered = options_.extensions;
+  // A batch of small fragments must fit into a message, and so must a large one with its header.
+  const size_t message = options_.limits.max_message_bytes;
+  const size_t fragment = message < 2 * OutputQueue::kBatchBytes
+                              ? 0
+                              : std::min<size_t>(offered.fragment_bytes, message - 1024);
+  // The dialer says that it is one, the acceptor that it takes them.
+  const bool client = side == Side::kDialer ? options_.client : offered.client;
+  const bool zstd = offered.zstd_level != 0 && codec_.ok();
+  return {.credits = offered.credits,
+          .fragments = static_cast<uint32_t>(fragment),
+          .zstd = zstd ? offered.zstd_level : 0,
+          .meta = offered.meta ? kMetaWithTraceState : 0,
+          .status = offered.status,
+          .handlers16 = offered.handlers16,
+          .goaway = offered.goaway,
+          .client = client,
+          .dictionaries = zstd ? (*codec_)->dictionaries() : DictionaryIds()};
+}
+
+LinkServices ManagerCore::services() {
+  return {options_.clock,
+          handlers_.get(),
+          pool_,
+          workers_.get(),
+          codec_.ok() ? *codec_ : nullptr,
+          loops_,
+          orphans_,
+          server_interceptors_};
+}
+
+Activity ManagerCore::activity() const {
+  std::lock_guard lock(mutex_);
+  return shares_.lock();
+}
+
+uint64_t ManagerCore::Random() {
+  std::lock_guard lock(mutex_);
+  return random_();
+}
+
+double ManagerCore::RandomFraction() {
+  std::lock_guard lock(mutex_);
+  return std::uniform_real_distribution<double>()(random_);
+}
+
+std::chrono::nanoseconds ManagerCore::RandomBetween(std::chrono::nanoseconds least,
+                                                    std::chrono::nanoseconds most) {
+  std::lock_guard lock(mutex_);
+  return std::chrono::nanoseconds(
+      std::uniform_int_distribution<int64_t>(least.count(), most.count())(random_));
+}
+
+void ManagerCore::LogRefusal(std::string_view line, absl::string_view reason) {
+  {
+    std::lock_guard lock(mutex_);
+    if (!refusals_.Due({reason.data(), reason.size()}, options_.clock->Now())) return;
+  }
+  Log(LogLevel::kWarning, line);
+}
+
+void ManagerCore::CountRefused(std::string_view reason) {
+  std::lock_guard lock(mutex_);
+  ++refused_[std::string(reason)];
+}
+
+ManagerStats ManagerCore::Stats() const {
+  ManagerStats stats;
+  if (Inherited()) return stats;
+  std::vector<std::shared_ptr<Peer>> peers;
+  {
+    std::lock_guard lock(mutex_);
+    peers = AllPeers();
+    stats.total = stats.former_clients = clients_gone_;
+    stats.clients = clients_;
+    stats.draining = drain_deadline_.has_value() ? 1 : 0;
+    stats.accepted = accepted_;
+    stats.refused = refused_;
+    for (const auto& gate : gates_) {
+      stats.handshakes_pending += static_cast<uint64_t>(std::max(0, gate->pending()));
+    }
+  }
+  stats.total.host = options_.local;
+  for (const auto& peer : peers) {
+    if (peer->guest() != nullptr) continue;
+    ConnectionStats one = peer->Stats();
+    AddStats(one, &stats.total);
+    stats.peers.emplace(peer->host(), std::move(one));
+  }
+  if (calls_ != nullptr) calls_->AddTo(*workers_, &stats);
+  stats.callback_exceptions = loops_->exceptions();
+  stats.worker_queue = workers_->waiting();
+  stats.worker_threads = workers_->threads();
+  stats.workers_exhausted = workers_->exhausted();
+  const BufferPoolStats pool = pool_->Stats();
+  stats.buffer_bytes_in_use = pool.bytes_in_use;
+  stats.buffer_bytes_retained = pool.bytes_retained;
+  stats.buffers_taken = pool.taken;
+  stats.buffers_allocated = pool.allocated;
+  stats.buffers_refused = pool.refused;
+  stats.certificate_days = CertificateDays();
+  return stats;
+}
+
+}  // namespace grid::internal

@@ -1,0 +1,91 @@
+// ManagerCore: tokens, the expiry of its certificate, and the list of its connections.
+#include <algorithm>
+#include <chrono>
+#include <mutex>
+#include <ratio>
+
+#include "absl/strings/ascii.h"
+#include "absl/strings/str_cat.h"
+#include "grid/runtime/certificate_expiry.h"
+#include "grid/runtime/manager_core.h"
+#include "grid/runtime/peer.h"
+
+namespace grid::internal {
+namespace {
+
+using Days = std::chrono::duration<double, std::ratio<86'400>>;
+
+// The files may be replaced at any time.
+constexpr std::chrono::minutes kCheckCertificateEvery{1};
+
+}  // namespace
+
+std::optional<CallerIdentity> ManagerCore::CheckToken(std::string_view token, std::string_view host,
+                                                      bool client) {
+  absl::StatusOr<CallerIdentity> identity = credentials_.CheckToken(token, host, client);
+  if (identity.ok()) return *std::move(identity);
+  const std::string line = absl::StrCat("refused a token: ", identity.status().message());
+  // The seconds by which a token has expired make no new reason.
+  std::string reason = line;
+  std::erase_if(reason, [](unsigned char c) { return absl::ascii_isdigit(c); });
+  LogRefusal(line, reason);
+  return std::nullopt;
+}
+
+std::optional<double> ManagerCore::CertificateDays() const {
+  std::shared_ptr<Network> network;
+  {
+    std::lock_guard lock(mutex_);
+    network = network_;
+  }
+  const auto expiry = network == nullptr ? std::nullopt : network->CertificateExpiry();
+  if (!expiry.has_value()) return std::nullopt;
+  return Days(*expiry - options_.clock->WallNow()).count();
+}
+
+void ManagerCore::CheckCertificateExpiry() {
+  const TimePoint now = clock()->Now();
+  const double days = CertificateDays().value_or(kCertificateWarningDays);
+  if (days >= kCertificateWarningDays) {
+    expiry_warnings_.Reset();
+  } else if (expiry_warnings_.Due(days > 0 ? "soon" : "expired", now)) {
+    Log(days > 0 ? LogLevel::kWarning : LogLevel::kError,
+        absl::StrCat("this node ", CertificateProblem(days), " (", options_.tls.certificate_file,
+                     ")"));
+  }
+  if (certificate_timer_ == nullptr) {
+    certificate_timer_ = std::make_unique<LoopTimer>(loops_->at(0).io(), *clock(),
+                                                     [this] { CheckCertificateExpiry(); });
+  }
+  Days pause = kCheckCertificateEvery;
+  if (days > 0) pause = std::min<Days>(pause, Days(days) + std::chrono::seconds(1));
+  certificate_timer_->Set(now + std::chrono::duration_cast<Duration>(pause));
+}
+
+std::vector<Caller> ManagerCore::Connections() const {
+  if (Inherited()) return {};
+  std::vector<Caller> connections;
+  std::unique_lock lock(mutex_);
+  const PeerList peers = AllPeers();
+  lock.unlock();
+  for (const auto& peer : peers) {
+    const std::shared_ptr<const Caller> remote = peer->Remote();
+    if (remote->connection != 0) connections.push_back(*remote);
+  }
+  std::sort(connections.begin(), connections.end(),
+            [](const Caller& a, const Caller& b) { return a.connection < b.connection; });
+  return connections;
+}
+
+absl::Status ManagerCore::Disconnect(uint64_t connection) {
+  if (Inherited()) return InheritedError();
+  std::unique_lock lock(mutex_);
+  const PeerList peers = AllPeers();
+  lock.unlock();
+  for (const auto& peer : peers) {
+    if (peer->Disconnect(connection)) return absl::OkStatus();
+  }
+  return absl::NotFoundError(absl::StrCat("there is no connection with the number ", connection));
+}
+
+}  // namespace grid::internal

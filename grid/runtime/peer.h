@@ -1,0 +1,244 @@
+// Peer: everything about one remote host that outlives a connection to it: its state, the calls
+// that wait for a connection, its totals; and, while connected, its Link.
+//
+// Owned by the ManagerCore; handles (Connection, Subroute) share it and may keep it longer.
+// Thread-safe unless a function says otherwise.
+//
+//                 +-------------- the pause is over --------------+
+//                 v                                               |
+//   kUnconnected -+-> kConnecting --- refused, unreachable --> kConnectionError
+//                        |    ^
+//          established   |    |  lost
+//                        v    |                any --- RemovePeer, Stop ---> kShutdown
+//                      kConnected
+//
+// The side that is dialled goes from kUnconnected to kConnected, and back to kConnecting.
+#ifndef GRID_GRID_RUNTIME_PEER_H_
+#define GRID_GRID_RUNTIME_PEER_H_
+
+#include <atomic>
+#include <cstdint>
+#include <map>
+#include <memory>
+#include <mutex>
+#include <optional>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "absl/base/thread_annotations.h"
+#include "absl/functional/any_invocable.h"
+#include "absl/status/statusor.h"
+#include "grid/base/log_limit.h"
+#include "grid/base/retry_budget.h"
+#include "grid/loop/waiting_line.h"
+#include "grid/options.h"
+#include "grid/runtime/link.h"
+#include "grid/runtime/stream_end.h"
+#include "grid/stats.h"
+#include "handlers/requester.h"
+#include "serialization/subroute_id.h"
+
+namespace grid::internal {
+
+class ManagerCore;
+class Dialer;
+
+// Handles a transport between its handshake and its Link, while the previous Link ends. Notes
+// whether the connection was closed meanwhile. Drops messages: an accepted connection can bring
+// none before our ConnectResponse.
+class ParkedTransport final : public TransportHandler {
+ public:
+  void OnMessage(BytesView) override {}
+  void OnWritten() override { written_ = true; }
+  void OnClosed(CloseCause, std::string_view) override { closed_ = true; }
+  bool written() const { return written_; }
+  bool closed() const { return closed_; }
+
+ private:
+  bool written_ = false;
+  bool closed_ = false;
+};
+
+// A connection whose handshake has succeeded, about to become a Link.
+struct Established {
+  Activity activity;                             // what Stop waits for, until the link has it
+  Activity serving;                              // what Drain waits for, until the link has drained
+  std::unique_ptr<ParkedTransport> parked = {};  // outlives the transport
+  Buffer first;  // to be written first: the acceptor's ConnectResponse; outlives the transport
+  bool writing = false;  // or being written already: the dialler's ConnectRequest
+  std::unique_ptr<Transport> transport;
+  IoLoop* loop = nullptr;
+  InstanceId instance{};    // of the remote process
+  Extensions extensions;    // that both speak
+  CallerIdentity identity;  // of the remote process
+};
+
+class Peer final : public LinkOwner, public std::enable_shared_from_this<Peer> {
+ public:
+  // A member of the mesh, or a client of ours, which lives as long as its one connection. Or a
+  // node that we dial as a client although we are a member (GuestConnection).
+  enum class Kind { kMember, kClient, kGuest };
+  struct Guest {
+    std::string name;     // that we connect under
+    std::string address;  // see DialRequest::address
+  };
+
+  // `written`: the member's name as the program wrote it.
+  Peer(std::shared_ptr<ManagerCore> core, std::string host, size_t home, Kind kind = Kind::kMember,
+       std::string_view written = {});
+  Peer(std::shared_ptr<ManagerCore> core, std::string host, size_t home, Guest guest);
+  ~Peer();
+
+  const std::string& host() const { return host_; }
+  bool is_client() const { return kind_ == Kind::kClient; }
+  // Of its coming and going. Programs that connect for one call would fill the log.
+  LogLevel level() const { return kind_ == Kind::kMember ? LogLevel::kInfo : LogLevel::kDebug; }
+  // Null unless the kind is kGuest.
+  const Guest* guest() const { return kind_ == Kind::kGuest ? &guest_ : nullptr; }
+
+  // Begins to dial, if this side dials.
+  void Start();
+  // Ends the connection and all waiting calls, for good. Holds `activity` until that is done.
+  void Shutdown(const absl::Status& why, Activity activity);
+  // The same for a client whose place another Peer has taken.
+  void Replace(Activity activity);
+  // Drains the connection, if there is one. Later connections ask the core. Any thread.
+  void Drain(TimePoint deadline);
+
+  // If another process of the same name has replaced the connection of the process `instance`: the
+  // address of that other one. Nothing: `instance` may connect.
+  std::optional<std::string> DisplacedBy(const InstanceId& instance) const;
+  // On the thread of `established.loop`. Ends the present link, if there is one, then starts the
+  // new one.
+  void Establish(Established established);
+
+  // That calls with `subroute`, an id for handler 0, are to be counted under `path`.
+  void Know(const SubrouteId& subroute, const std::string& path) const;
+  // Counts a call that has not left.
+  void CountUnsent(HandlerId handler, const SubrouteId* subroute, const absl::Status& why) const;
+  void StartRequest(HandlerId handler, const SubrouteId* subroute, PayloadRef payload,
+                    const RequestOptions& options, ReplyHandler completion);
+  absl::StatusOr<Stream> OpenStream(HandlerId handler, const SubrouteId* subroute,
+                                    BytesView initial, const StreamOptions& options,
+                                    const OutcomeReport& report = {});
+  void StartWaitConnected(std::chrono::milliseconds timeout, WriteHandler handler);
+
+  // The manager's client interceptors; null if it has none.
+  const InterceptorChain* interceptors() const { return interceptors_; }
+  // The process at the other end. Without a connection only its `host` is set.
+  std::shared_ptr<const Caller> Remote() const;
+  // Closes the present connection if it has this number, and says whether it has.
+  bool Disconnect(uint64_t connection);
+
+  ConnectionState state() const;
+  ConnectionStats Stats() const;
+  // Why the last dial has failed. OK before the first failure, and once a dial has succeeded.
+  absl::Status dial_error() const;
+
+  // For the pauses of RetriedRequest. Calls `over` once, never inside this call: with OK at
+  // `until`, or earlier when a connection is made; with an error when the peer is shut down, or by
+  // EndWaiter with the returned number. kResourceExhausted: max_waiting.
+  absl::StatusOr<uint64_t> Pause(TimePoint until, absl::AnyInvocable<void(absl::Status)> over);
+  void EndWaiter(uint64_t number, const absl::Status& why);
+  // Whether a call that the peer has rejected for overload may be retried; counts it otherwise.
+  bool TakeRetry(HandlerId handler, const SubrouteId* subroute);
+  const LoopRef& home() const { return home_; }
+
+  // For the Dialer: an attempt begins; it has failed.
+  void OnAttempt();
+  void OnAttemptFailed(const absl::Status& why);
+
+ private:
+  friend bool HasEnded(const Peer&);
+  friend BufferPool& PoolOf(const Peer&);
+  friend void StartAttempt(Peer&, HandlerId, PayloadRef, const CallMeta&, TimePoint, ReplyHandler,
+                           const std::shared_ptr<CallCancellation>&);
+
+  using Ready = absl::AnyInvocable<void(absl::StatusOr<std::shared_ptr<Link>>)>;
+
+  // A call that waits for a connection, or for its next attempt.
+  struct Waiter {
+    Ready ready;
+    bool pauses = false;  // for its next attempt: the deadline is no error, but ready(null)
+  };
+
+  void OnLinkDown(Link& link, const absl::Status& why, std::string_view cause) override;
+  void OnLinkDrained(Link& link) override;
+  void OnPeerDraining(Link& link) override;
+  void Install(Established established);
+  void End(const absl::Status& why, Activity activity, std::string_view cause);
+  // True in a forked child: no thread serves the connection there, and a lock may stay locked.
+  bool Inherited() const { return home_.loops->Inherited(); }
+  Link* LinkHere() const;
+  // Hands a request to the link, or has it wait for one. `here`: LinkHere(). `cancellation` may be
+  // null.
+  void Send(Link* here, CallArgs&& args, const RequestOptions& options, ReplyHandler completion,
+            const std::shared_ptr<CallCancellation>& cancellation);
+  void SendFromElsewhere(const CallArgs& args, const RequestOptions& options,
+                         ReplyHandler completion,
+                         const std::shared_ptr<CallCancellation>& cancellation);
+  static TimePoint Deadline(TimePoint now, std::chrono::milliseconds timeout);
+  TimePoint Deadline(std::chrono::milliseconds timeout) const;  // from now on
+  absl::StatusOr<uint64_t> Wait(TimePoint deadline, Ready ready);
+  absl::StatusOr<uint64_t> AddWaiter(TimePoint deadline, Waiter waiter)
+      ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
+  void WatchDeadlines();
+  void ExpireWaiters();
+  absl::Status CheckPayload(std::string_view what, size_t bytes);
+  absl::Status CheckDictionary(const Compression& compression) const;
+  void Count(Drop drop) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_) { Count(DropName(drop)); }
+  void Count(std::string_view drop) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_) {
+    ++totals_.drops[std::string(drop)];
+  }
+  // The connection that takes new calls.
+  std::shared_ptr<Link> Usable() const ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_) {
+    return peer_draining_ ? nullptr : link_;
+  }
+  // The error of a call that does not wait. Counts the call if the peer drains.
+  absl::Status NotConnected() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
+  void CancelRequest(const std::shared_ptr<CallCancellation>& cancellation);
+
+  const std::shared_ptr<ManagerCore> core_;
+  const InterceptorChain* const interceptors_;
+  const std::string host_;
+  const LoopRef home_;  // where dialling and waiting are timed
+  const Kind kind_;
+  const bool dials_;
+  Guest guest_;
+
+  // The link, for callers on its own thread: no lock, no reference count. link_loop_ names the
+  // loop; local_[i] is touched on loop i only.
+  std::atomic<IoLoop*> link_loop_{nullptr};
+  std::vector<Link*> local_;
+  std::atomic<bool> ended_{false};  // state_ is kShutdown
+
+  std::atomic<uint64_t> retriable_calls_{0};
+  RetryBudget retry_budget_;
+
+  // Home loop only.
+  std::unique_ptr<Dialer> dialer_;
+  std::unique_ptr<LoopTimer> wait_timer_;
+
+  mutable std::mutex mutex_;
+  ConnectionState state_ ABSL_GUARDED_BY(mutex_) = ConnectionState::kUnconnected;
+  std::shared_ptr<Link> link_ ABSL_GUARDED_BY(mutex_);
+  Activity serving_ ABSL_GUARDED_BY(mutex_);            // of link_, until our drain is over
+  bool peer_draining_ ABSL_GUARDED_BY(mutex_) = false;  // link_'s peer drains
+  WaitingLine<Waiter> waiters_ ABSL_GUARDED_BY(mutex_);
+  std::string last_error_ ABSL_GUARDED_BY(mutex_);
+  absl::Status dial_error_ ABSL_GUARDED_BY(mutex_);
+  absl::Status shutdown_why_ ABSL_GUARDED_BY(mutex_);
+  std::optional<InstanceId> last_instance_ ABSL_GUARDED_BY(mutex_);
+  // The process of the same name whose connection the present one has replaced.
+  std::optional<InstanceId> displaced_ ABSL_GUARDED_BY(mutex_);
+  bool same_name_ ABSL_GUARDED_BY(mutex_) = false;  // refused: another process has our name
+  // Logs a host that stays unreachable at once, then hourly. Each reason counts by itself, so that
+  // a refusal does not hide behind an earlier "not reachable".
+  LogLimit failures_ ABSL_GUARDED_BY(mutex_){std::chrono::hours(1), 16};
+  ConnectionStats totals_ ABSL_GUARDED_BY(mutex_);  // of the links that have ended
+};
+
+}  // namespace grid::internal
+
+#endif  // GRID_GRID_RUNTIME_PEER_H_

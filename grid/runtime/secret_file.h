@@ -1,0 +1,31 @@
+// SecretFile: a file with one secret on each line, which is read again when it changes.
+//
+//   absl::StatusOr<std::unique_ptr<SecretFile>> file = OpenSecretFile({.file = path});
+//   SecretLines lines = (*file)->Content();
+#ifndef GRID_GRID_RUNTIME_SECRET_FILE_H_
+#define GRID_GRID_RUNTIME_SECRET_FILE_H_
+
+#include <memory>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "absl/status/statusor.h"
+#include "grid/authenticator.h"
+#include "grid/base/watched_file.h"
+
+namespace grid::internal {
+
+// At least one line, without surrounding white space and without empty lines and comments.
+using SecretLines = std::shared_ptr<const std::vector<std::string>>;
+using SecretFile = WatchedFile<std::vector<std::string>>;
+
+// Errors and warnings name the file, never its contents.
+absl::StatusOr<std::unique_ptr<SecretFile>> OpenSecretFile(TokenFileOptions options);
+
+// Whether `a` equals `b`. The time that it takes reveals only whether their lengths differ.
+bool SameSecret(std::string_view a, std::string_view b);
+
+}  // namespace grid::internal
+
+#endif  // GRID_GRID_RUNTIME_SECRET_FILE_H_
