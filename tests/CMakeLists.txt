@@ -37,7 +37,7 @@ add_custom_command(
 target_sources(unit_tests PRIVATE "${interface_files}")
 target_link_libraries(unit_tests PRIVATE grid_protoc gridctl_parts gridnode_parts)
 
-# All code that protoc writes, for tools/tidy.
+# All code that protoc writes, for tools/dev/tidy.
 add_custom_target(messages)
 add_dependencies(messages example_messages)
 if(TARGET grid::protoc-gen-grid)
@@ -67,12 +67,12 @@ add_dependencies(live_tests gridnode gridctl isolated_host fault_host)
 
 # The rules of the tree, and the scripts that hold it to them.
 find_package(Python3 REQUIRED COMPONENTS Interpreter)
-add_test(NAME check_layers COMMAND Python3::Interpreter "${PROJECT_SOURCE_DIR}/tools/check_layers.py")
-add_test(NAME check_tests COMMAND Python3::Interpreter "${PROJECT_SOURCE_DIR}/tools/check_tests.py")
+add_test(NAME check_layers COMMAND Python3::Interpreter "${PROJECT_SOURCE_DIR}/tools/dev/check_layers.py")
+add_test(NAME check_tests COMMAND Python3::Interpreter "${PROJECT_SOURCE_DIR}/tools/dev/check_tests.py")
 add_test(
   NAME checks_test COMMAND Python3::Interpreter "${CMAKE_CURRENT_SOURCE_DIR}/unit/tools/checks_test.py"
 )
-add_test(NAME check_docs COMMAND Python3::Interpreter "${PROJECT_SOURCE_DIR}/tools/check_docs.py")
+add_test(NAME check_docs COMMAND Python3::Interpreter "${PROJECT_SOURCE_DIR}/tools/dev/check_docs.py")
 add_test(
   NAME check_docs_test
   COMMAND Python3::Interpreter "${CMAKE_CURRENT_SOURCE_DIR}/unit/tools/check_docs_test.py"

@@ -1,5 +1,5 @@
-# What the two programs and their tests share, the conformance battery included.
-grid_glob(common_sources common/*.cc battery/*.cc)
+# What the two programs and their tests share.
+grid_glob(common_sources common/*.cc)
 grid_library(
   grid_tools SOURCES ${common_sources} LINK grid Boost::json CLI11::CLI11 yaml-cpp
 )

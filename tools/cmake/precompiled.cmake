@@ -1,6 +1,6 @@
 # Precompiled headers: what nearly every file of a kind includes from outside the project. They save
 # more than half of a cold build. A file still includes what it uses: the public headers are compiled
-# without them, one by one, by tools/headers.
+# without them, one by one, by tools/dev/headers.
 
 set(grid_common_headers
     <algorithm>

@@ -8,8 +8,8 @@
 #include <string>
 
 #include "absl/strings/str_cat.h"
-#include "tools/battery/battery.h"
 #include "tools/common/json_text.h"
+#include "tools/gridctl/battery/battery.h"
 #include "tools/gridctl/client.h"
 #include "tools/gridctl/command.h"
 #include "tools/gridctl/output.h"

@@ -1,4 +1,4 @@
-// The CMake targets, options and presets that the manual names. tools/check_docs.py checks its
+// The CMake targets, options and presets that the manual names. tools/dev/check_docs.py checks its
 // links, paths and examples.
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>

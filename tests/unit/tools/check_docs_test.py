@@ -1,4 +1,4 @@
-"""tools/check_docs.py, run on small trees that are no git checkouts."""
+"""tools/dev/check_docs.py, run on small trees that are no git checkouts."""
 
 import pathlib
 import subprocess
@@ -6,7 +6,7 @@ import sys
 import tempfile
 import unittest
 
-SCRIPT = pathlib.Path(__file__).resolve().parents[3] / "tools" / "check_docs.py"
+SCRIPT = pathlib.Path(__file__).resolve().parents[3] / "tools" / "dev" / "check_docs.py"
 
 
 class TreeTest(unittest.TestCase):

@@ -26,7 +26,7 @@ class CheckTest(unittest.TestCase):
         scratch = tempfile.TemporaryDirectory()
         self.addCleanup(scratch.cleanup)
         self.root = pathlib.Path(scratch.name)
-        self.write("tools/layers.txt", LAYERS)
+        self.write("tools/dev/layers.txt", LAYERS)
 
     def write(self, name, text):
         path = self.root / name
@@ -34,7 +34,7 @@ class CheckTest(unittest.TestCase):
         path.write_text(text)
 
     def run_script(self, script):
-        command = [sys.executable, str(ROOT / "tools" / script), str(self.root)]
+        command = [sys.executable, str(ROOT / "tools" / "dev" / script), str(self.root)]
         return subprocess.run(command, capture_output=True, text=True, check=False)
 
     def assert_passes(self, script):
@@ -139,14 +139,14 @@ class Tests(CheckTest):
 
 
 class Changed(CheckTest):
-    """tools/changed, in a repository of its own."""
+    """tools/dev/changed, in a repository of its own."""
 
     def git(self, *arguments):
         identity = ["-c", "user.name=t", "-c", "user.email=t@localhost"]
         subprocess.run(["git", "-C", str(self.root), *identity, *arguments], check=True, capture_output=True)
 
     def test_newest_first(self):
-        self.write("tools/changed", (ROOT / "tools" / "changed").read_text())
+        self.write("tools/dev/changed", (ROOT / "tools" / "dev" / "changed").read_text())
         self.git("init")
         for name in ("z.cc", "a.cc", "m.cc"):
             self.write(name, "int x;\n")
@@ -154,14 +154,14 @@ class Changed(CheckTest):
             self.git("commit", "-m", name)
         self.write("a.cc", "int y;\n")
         self.write("new.cc", "int x;\n")
-        changed = subprocess.run(["sh", str(self.root / "tools" / "changed"), "*.cc"], capture_output=True,
+        changed = subprocess.run(["sh", str(self.root / "tools" / "dev" / "changed"), "*.cc"], capture_output=True,
                                  text=True, check=True, env={**os.environ, "GRID_BASE": ""})
         self.assertEqual(sorted(changed.stdout.split()[:2]), ["a.cc", "new.cc"])
         self.assertEqual(changed.stdout.split()[2:], ["m.cc", "z.cc"])
 
 
 class Build(CheckTest):
-    """grid_build of tools/jobs.sh, with a cmake and a df that say what they are told."""
+    """grid_build of tools/dev/jobs.sh, with a cmake and a df that say what they are told."""
 
     def build(self, status, free_mib):
         self.write("bin/cmake", f"#!/bin/sh\nexit {status}\n")
@@ -169,7 +169,7 @@ class Build(CheckTest):
         for program in (self.root / "bin").iterdir():
             program.chmod(0o755)
         script = 'set -eu; PATH=$PWD/bin:$PATH; . "$0"; grid_build release'
-        return subprocess.run(["sh", "-c", script, str(ROOT / "tools" / "jobs.sh")], cwd=self.root,
+        return subprocess.run(["sh", "-c", script, str(ROOT / "tools" / "dev" / "jobs.sh")], cwd=self.root,
                               capture_output=True, text=True, check=False)
 
     def test_failure_on_a_full_disk_names_it(self):

@@ -1,4 +1,4 @@
-"""tools/lint.py, run on small git checkouts without history."""
+"""tools/dev/lint.py, run on small git checkouts without history."""
 
 import os
 import pathlib
@@ -19,7 +19,7 @@ class CheckoutTest(unittest.TestCase):
         self.addCleanup(scratch.cleanup)
         self.root = pathlib.Path(scratch.name)
         self.git("init", "-q")
-        self.write("tools/lint_exempt.txt", "# A comment.\n\n")
+        self.write("tools/dev/lint_exempt.txt", "# A comment.\n\n")
 
     def git(self, *arguments):
         subprocess.run(["git", *arguments], cwd=self.root, env=ENVIRONMENT, check=True, capture_output=True)
@@ -30,7 +30,7 @@ class CheckoutTest(unittest.TestCase):
         path.write_text(text)
 
     def lint(self, *arguments):
-        command = [sys.executable, ROOT / "tools/lint.py", "--root", self.root, *arguments]
+        command = [sys.executable, ROOT / "tools/dev/lint.py", "--root", self.root, *arguments]
         return subprocess.run(command, env=ENVIRONMENT, capture_output=True, text=True, check=False)
 
 
@@ -71,13 +71,13 @@ class Selection(CheckoutTest):
         self.assert_selects("shellcheck tracked.sh")
 
     def test_exemption_is_for_one_path(self):
-        self.write("tools/lint_exempt.txt", "a.sh\n")
+        self.write("tools/dev/lint_exempt.txt", "a.sh\n")
         self.write("a.sh")
         self.write("tools/a.sh")
         self.assert_selects("shellcheck tools/a.sh")
 
     def test_exemption_without_a_file_fails(self):
-        self.write("tools/lint_exempt.txt", "gone.py\n")
+        self.write("tools/dev/lint_exempt.txt", "gone.py\n")
         result = self.lint("--list")
         self.assertEqual(result.returncode, 1)
         self.assertIn("gone.py", result.stderr)

@@ -7,7 +7,7 @@ import sys
 import unittest
 
 sys.dont_write_bytecode = True
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[3] / "tools/soak_real"))
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[3] / "tools/dev/soak_real"))
 history = importlib.import_module("history")
 
 

@@ -1,6 +1,6 @@
 // Many at a time.
 #include "absl/strings/str_cat.h"
-#include "tools/battery/battery_case.h"
+#include "tools/gridctl/battery/battery_case.h"
 
 namespace grid::tools::battery {
 namespace {

@@ -6,8 +6,8 @@
 //   asio::io_context io;                      // outlives the Manager: a stuck case may still refer
 //   to it BatteryOptions options{.peer = manager.Connection(remote)}; BatterySummary summary =
 //   RunBattery(io, options, [](const CaseResult& r) { ... });
-#ifndef GRID_TOOLS_BATTERY_BATTERY_H_
-#define GRID_TOOLS_BATTERY_BATTERY_H_
+#ifndef GRID_TOOLS_GRIDCTL_BATTERY_BATTERY_H_
+#define GRID_TOOLS_GRIDCTL_BATTERY_BATTERY_H_
 
 #include <boost/asio/io_context.hpp>
 #include <chrono>
@@ -59,4 +59,4 @@ std::vector<std::string> BatteryCaseNames();
 
 }  // namespace grid::tools
 
-#endif  // GRID_TOOLS_BATTERY_BATTERY_H_
+#endif  // GRID_TOOLS_GRIDCTL_BATTERY_BATTERY_H_

@@ -2,7 +2,7 @@
 """Doxygen's INPUT_FILTER: plain // comments as documentation, so that headers need no other kind;
 and headings of Markdown with the anchors that links to them use.
 
-    tools/doxygen/filter.py FILE        prints the file as Doxygen is to read it
+    tools/dev/doxygen/filter.py FILE        prints the file as Doxygen is to read it
 
 The comment at the head of a file becomes the file's, one directly before a declaration becomes the
 declaration's, and one behind a member becomes the member's. Lines indented by two or more spaces

@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
-"""Holds every #include of the tree against tools/layers.txt, which explains the rules.
+"""Holds every #include of the tree against tools/dev/layers.txt, which explains the rules.
 
-    tools/check_layers.py [ROOT]
+    tools/dev/check_layers.py [ROOT]
 
 Prints each breach as file:line: what is wrong, and exits 1 when there is any. Also refuses includes
 that are not rooted at the project's top, name no file, or go round in a circle.
@@ -152,8 +152,8 @@ def check_circles(files):
 
 def main():
     here = pathlib.Path(__file__).resolve().parent
-    root = pathlib.Path(sys.argv[1]).resolve() if len(sys.argv) > 1 else here.parent
-    rules = Rules((root / "tools" / "layers.txt").read_text(encoding="utf-8"))
+    root = pathlib.Path(sys.argv[1]).resolve() if len(sys.argv) > 1 else here.parents[1]
+    rules = Rules((root / "tools" / "dev" / "layers.txt").read_text(encoding="utf-8"))
     files = read_tree(root)
     if not files:
         raise SystemExit(f"no sources below {root}")

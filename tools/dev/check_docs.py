@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Checks the Markdown files of the tree against the tree.
 
-    tools/check_docs.py [--root ROOT] [--links-only] [FILE...]
+    tools/dev/check_docs.py [--root ROOT] [--links-only] [FILE...]
 
 - A relative link leads to a file, and its anchor to a heading of that file.
 - A path in backticks exists. It may leave out leading folders, as `mux/session.h` does.
@@ -266,7 +266,7 @@ def check_file(tree: Tree, path: str, links_only: bool) -> Iterator[Finding]:
 
 def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("--root", type=pathlib.Path, default=pathlib.Path(__file__).resolve().parent.parent,
+    parser.add_argument("--root", type=pathlib.Path, default=pathlib.Path(__file__).resolve().parents[2],
                         help="the top of the tree; by default the project of this script")
     parser.add_argument("--links-only", action="store_true", help="for installed pages, which have no sources")
     parser.add_argument("files", nargs="*", type=pathlib.Path, metavar="FILE")

@@ -2,7 +2,7 @@
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "handlers/conformance/echo_map.h"
-#include "tools/battery/battery_case.h"
+#include "tools/gridctl/battery/battery_case.h"
 
 namespace grid::tools::battery {
 namespace {

@@ -1,9 +1,9 @@
 #!/usr/bin/env python3
 """Runs flake8 on Python files, mypy on those that are no tests, and shellcheck on shell scripts.
 
-    tools/lint.py [--root ROOT] [--list]
+    tools/dev/lint.py [--root ROOT] [--list]
 
-Every file that git tracks or would add is checked, unless tools/lint_exempt.txt lists it. The language of a
+Every file that git tracks or would add is checked, unless tools/dev/lint_exempt.txt lists it. The language of a
 file follows from its suffix or its #! line. The settings are in .flake8, .mypy.ini and .shellcheckrc.
 """
 
@@ -14,7 +14,7 @@ import re
 import subprocess
 import sys
 
-EXEMPT_LIST = "tools/lint_exempt.txt"
+EXEMPT_LIST = "tools/dev/lint_exempt.txt"
 # Debian's programs, which tools/setup installs. PATH may lead to those of another Python.
 PROGRAMS = pathlib.Path("/usr/bin")
 PYTHON_SHEBANG = re.compile(rb"#!.*[/ ]python[\d.]*(\s|$)")
@@ -58,7 +58,7 @@ def passes(root: pathlib.Path, linter: str, name: str) -> bool:
 
 def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("--root", type=pathlib.Path, default=pathlib.Path(__file__).resolve().parent.parent,
+    parser.add_argument("--root", type=pathlib.Path, default=pathlib.Path(__file__).resolve().parents[2],
                         help="the top of a git checkout; by default the project of this script")
     parser.add_argument("--list", action="store_true", help="print each linter and file, and run nothing")
     arguments = parser.parse_args()

@@ -1,4 +1,4 @@
-#include "tools/battery/battery.h"
+#include "tools/gridctl/battery/battery.h"
 
 #include <boost/asio/bind_cancellation_slot.hpp>
 #include <boost/asio/cancellation_signal.hpp>
@@ -8,7 +8,7 @@
 #include <optional>
 
 #include "absl/strings/str_cat.h"
-#include "tools/battery/battery_case.h"
+#include "tools/gridctl/battery/battery_case.h"
 
 namespace grid::tools {
 namespace {

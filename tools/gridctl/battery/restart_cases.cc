@@ -6,7 +6,7 @@
 #include <thread>
 
 #include "absl/strings/str_cat.h"
-#include "tools/battery/battery_case.h"
+#include "tools/gridctl/battery/battery_case.h"
 
 namespace grid::tools::battery {
 namespace {

@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Refuses real time, threads and sockets in the tests that must do without.
 
-    tools/check_tests.py [ROOT]
+    tools/dev/check_tests.py [ROOT]
 
 tests/unit, tests/scenario and tests/regress run on a virtual clock and in memory, so that they are
 quick and every failure repeats. What needs the real thing belongs into tests/live.
@@ -43,7 +43,7 @@ def code_lines(text):
 
 def main():
     here = pathlib.Path(__file__).resolve().parent
-    root = pathlib.Path(sys.argv[1]).resolve() if len(sys.argv) > 1 else here.parent
+    root = pathlib.Path(sys.argv[1]).resolve() if len(sys.argv) > 1 else here.parents[1]
     count, breaches = 0, 0
     for folder in FOLDERS:
         for path in sorted((root / folder).rglob("*")):

@@ -1,6 +1,6 @@
-// What the cases of the battery are written with. Internal to tools/battery.
-#ifndef GRID_TOOLS_BATTERY_BATTERY_CASE_H_
-#define GRID_TOOLS_BATTERY_BATTERY_CASE_H_
+// What the cases of the battery are written with. Internal to this folder.
+#ifndef GRID_TOOLS_GRIDCTL_BATTERY_BATTERY_CASE_H_
+#define GRID_TOOLS_GRIDCTL_BATTERY_BATTERY_CASE_H_
 
 #include <boost/asio/awaitable.hpp>
 #include <chrono>
@@ -16,7 +16,7 @@
 #include "handlers/delivery.h"
 #include "handlers/stream.h"
 #include "serialization/buffer.h"
-#include "tools/battery/battery.h"
+#include "tools/gridctl/battery/battery.h"
 
 namespace grid::tools::battery {
 
@@ -87,4 +87,4 @@ asio::awaitable<Received> ReadAll(Stream& stream);
 
 }  // namespace grid::tools::battery
 
-#endif  // GRID_TOOLS_BATTERY_BATTERY_CASE_H_
+#endif  // GRID_TOOLS_GRIDCTL_BATTERY_BATTERY_CASE_H_

@@ -1,4 +1,4 @@
-"""The project's sources, each with the command by which clang++ compiles it: for tools/tidy and tools/alone."""
+"""The project's sources, each with the command by which clang++ compiles it: for tools/dev/tidy and tools/dev/alone."""
 
 import dataclasses
 import json
@@ -10,7 +10,7 @@ import subprocess
 import sys
 from concurrent.futures import ThreadPoolExecutor
 
-ROOT = pathlib.Path(__file__).resolve().parent.parent
+ROOT = pathlib.Path(__file__).resolve().parents[2]
 # bench/peers is built on its own; tests/consumer and tests/compile_fail are other projects.
 OTHERS = re.compile(r"(bench/peers|tests/consumer|tests/compile_fail)/")
 
@@ -63,6 +63,6 @@ def configured(tree, named, *options):
 
 
 def side_by_side(function, items):
-    jobs = int(output("sh", "-c", ". tools/jobs.sh; grid_jobs clang"))
+    jobs = int(output("sh", "-c", ". tools/dev/jobs.sh; grid_jobs clang"))
     with ThreadPoolExecutor(jobs) as pool:
         return list(pool.map(function, items))

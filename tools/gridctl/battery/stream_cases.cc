@@ -4,7 +4,7 @@
 #include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_split.h"
-#include "tools/battery/battery_case.h"
+#include "tools/gridctl/battery/battery_case.h"
 
 namespace grid::tools::battery {
 namespace {
