@@ -29,7 +29,7 @@ using std::chrono::seconds;
 constexpr MessageType<int64_t, int64_t> kAdd{"test.add"};
 
 // Answers on threads of its own, now and then with a failure, or not at all.
-class BusyPost final : public internal::LetterCarrier {
+class BusyPost final : public internal::MessageCarrier {
  public:
   ~BusyPost() override { Join(); }
   void Join() {
@@ -40,7 +40,7 @@ class BusyPost final : public internal::LetterCarrier {
   }
 
   std::shared_ptr<const internal::LocalLetters> letters() const override { return letters_; }
-  void Deliver(internal::Addressee& to, internal::EncodedMessage&,
+  void Deliver(internal::Destination& to, internal::EncodedMessage&,
                internal::Attempt& attempt) override {
     Answer(to.target, attempt.AsSink());
   }

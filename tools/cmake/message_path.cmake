@@ -36,12 +36,12 @@ if(GRID_UNITE)
     grid/actor/internal/send/actor_protocol.cc
     grid/actor/internal/send/call_operation.cc
     grid/actor/internal/send/deliver_header.cc
-    grid/actor/internal/send/letter_carrier.cc
-    grid/actor/internal/send/post_office.cc
+    grid/actor/internal/send/message_carrier.cc
+    grid/actor/internal/send/router.cc
     grid/actor/internal/send/recipients_core.cc
-    grid/actor/internal/locate/rotation.cc
+    grid/actor/internal/locate/load_balancer.cc
     grid/actor/internal/locate/target_cache.cc
-    grid/actor/internal/send/verb.cc
+    grid/actor/internal/send/message_operation.cc
     grid/actor/internal/host/actor_turns.cc
     grid/actor/internal/host/delivery_server.cc
     grid/actor/internal/host/letter_ledger.cc

@@ -1,5 +1,5 @@
 // What the tests of Recipients share: a directory on a virtual clock, members that register names
-// in it, and a LetterCarrier whose targets do what a script says.
+// in it, and a MessageCarrier whose targets do what a script says.
 #ifndef GRID_TESTS_UNIT_ACTOR_RECIPIENTS_FIXTURE_H_
 #define GRID_TESTS_UNIT_ACTOR_RECIPIENTS_FIXTURE_H_
 
@@ -33,8 +33,8 @@ inline constexpr MessageType<int64_t, int64_t> kAddNumber{"test.add"};
 inline constexpr MessageType<int64_t> kNote{"test.note"};
 inline constexpr MessageType<std::vector<int64_t>> kBatch{"test.batch"};
 
-// A LetterCarrier without targets: each message does at once what `script` says, or waits to be completed.
-class FakeCarrier final : public internal::LetterCarrier {
+// A MessageCarrier without targets: each message does at once what `script` says, or waits to be completed.
+class FakeCarrier final : public internal::MessageCarrier {
  public:
   struct Sent {
     Target target;
@@ -55,7 +55,7 @@ class FakeCarrier final : public internal::LetterCarrier {
 
   std::shared_ptr<const internal::LocalLetters> letters() const override { return letters_; }
 
-  void Deliver(internal::Addressee& to, internal::EncodedMessage& message,
+  void Deliver(internal::Destination& to, internal::EncodedMessage& message,
                internal::Attempt& attempt) override {
     Add(to.target, message, messages++, attempt.AsSink());
     Run(sent.size() - 1, sent.size());

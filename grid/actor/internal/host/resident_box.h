@@ -24,7 +24,7 @@
 #include "grid/actor/actor_options.h"
 #include "grid/actor/actor_runtime.h"
 #include "grid/actor/internal/host/mailbox_queue.h"
-#include "grid/actor/internal/send/letter_carrier.h"
+#include "grid/actor/internal/send/message_carrier.h"
 #include "grid/actor/letter.h"
 #include "grid/base/light_mutex.h"
 #include "grid/directory/lease_token.h"

@@ -20,7 +20,7 @@
 #include "absl/strings/string_view.h"
 #include "grid/actor/internal/host/remembered_calls.h"
 #include "grid/actor/internal/host/trusted_callers.h"
-#include "grid/actor/internal/send/letter_carrier.h"
+#include "grid/actor/internal/send/message_carrier.h"
 #include "grid/actor/letter.h"
 #include "grid/base/light_mutex.h"
 #include "grid/directory/name.h"

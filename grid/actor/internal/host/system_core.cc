@@ -50,9 +50,9 @@ SystemCore::SystemCore(Manager& manager, Directory& directory, ActorSystemOption
       remembered_(std::make_shared<RememberedCalls>(options_.clock, options_.limits.max_remembered,
                                                     options_.limits.max_remembered_bytes)),
       residents_(std::make_shared<internal::Residents>(manager.local(), remembered_)),
-      post_(std::make_shared<PostOffice>(manager, residents_, options_.clock)),
+      carrier_(std::make_shared<Router>(manager, residents_, options_.clock)),
       server_(std::make_shared<DeliveryServer>(runtime_, residents_, options_.limits)),
-      env_(std::make_shared<RecipientsContext>(RecipientsContextOptions{.post = post_,
+      env_(std::make_shared<RecipientsContext>(RecipientsContextOptions{.post = carrier_,
                                                                         .directory = &directory,
                                                                         .io = options_.io,
                                                                         .clock = options_.clock,
@@ -433,7 +433,7 @@ void SystemCore::CheckStopped() {
     directory_ = nullptr;
   }
   server_->Close();
-  post_->Close();
+  carrier_->Close();
   env_->Close();
   stop_waiting_->Tell(result);
 }
@@ -446,7 +446,7 @@ void SystemCore::Close() {
   }
   server_->Close();
   env_->Close();
-  post_->Close();
+  carrier_->Close();
   StopAll(StopMode::kKill);
   runtime_->alarms->Close();
   threads_.Join();

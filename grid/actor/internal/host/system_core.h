@@ -27,9 +27,9 @@
 #include "grid/actor/internal/host/remembered_calls.h"
 #include "grid/actor/internal/host/resident.h"
 #include "grid/actor/internal/host/residents.h"
-#include "grid/actor/internal/send/post_office.h"
 #include "grid/actor/internal/send/recipients_context.h"
 #include "grid/actor/internal/send/recipients_core.h"
+#include "grid/actor/internal/send/router.h"
 #include "grid/base/log_limit.h"
 #include "grid/loop/waiting_list.h"
 
@@ -107,7 +107,7 @@ class SystemCore final : public ActorHost, public std::enable_shared_from_this<S
   const std::shared_ptr<ActorRuntime> runtime_;
   const std::shared_ptr<RememberedCalls> remembered_;
   const std::shared_ptr<internal::Residents> residents_;
-  const std::shared_ptr<PostOffice> post_;
+  const std::shared_ptr<Router> carrier_;
   const std::shared_ptr<DeliveryServer> server_;
   const std::shared_ptr<RecipientsContext> env_;
 

@@ -1,4 +1,4 @@
-// TargetCache: the targets that a Selector matches, as far as one handle knows, in a Rotation. The
+// TargetCache: the targets that a Selector matches, as far as one handle knows, in a LoadBalancer. The
 // first use asks the directory; the second starts a watch, which keeps them up to date.
 //
 //   if (!cache->Current()) cache->Refresh([weak](absl::Status asked) { ... });
@@ -26,7 +26,7 @@
 #include "absl/base/thread_annotations.h"
 #include "absl/functional/any_invocable.h"
 #include "absl/status/status.h"
-#include "grid/actor/internal/locate/rotation.h"
+#include "grid/actor/internal/locate/load_balancer.h"
 #include "grid/actor/internal/send/recipients_context.h"
 #include "grid/base/light_mutex.h"
 #include "grid/directory/directory.h"
@@ -54,7 +54,7 @@ class TargetCache final : public std::enable_shared_from_this<TargetCache> {
   // closed.
   void Refresh(Asked asked);
 
-  // As of Rotation.
+  // As of LoadBalancer.
   CandidatePtr Pick(std::span<const CandidatePtr> tried);
   // The same for a first attempt. `box`: what KeepBox was given for the target, if it still exists.
   CandidatePtr Pick(std::shared_ptr<LetterBox>& box);
@@ -115,7 +115,7 @@ class TargetCache final : public std::enable_shared_from_this<TargetCache> {
   std::atomic<bool> incomplete_{false};
 
   LightMutex mutex_;
-  Rotation rotation_ ABSL_GUARDED_BY(mutex_);
+  LoadBalancer rotation_ ABSL_GUARDED_BY(mutex_);
   bool closed_ ABSL_GUARDED_BY(mutex_) = false;
   std::optional<Watcher> watcher_ ABSL_GUARDED_BY(mutex_);
   bool refused_ ABSL_GUARDED_BY(mutex_) = false;  // the last watch, by the directory

@@ -50,7 +50,7 @@ void CallOperation::Proceed() {
     ++attempts_.made;
   }
   candidate.outstanding.fetch_add(1, std::memory_order_relaxed);
-  post_->Deliver(candidate, message_, *this);
+  carrier_->Deliver(candidate, message_, *this);
 }
 
 Attempt::Request CallOperation::AsRequest() {
@@ -230,7 +230,7 @@ bool CallOperation::End(absl::Status why) {
     delivered = delivered_;
     StopWaiting();
   }
-  // The LetterCarrier may know that the message has never left; otherwise it may have been executed.
+  // The MessageCarrier may know that the message has never left; otherwise it may have been executed.
   if (delivered != nullptr) {
     cancellation_.Cancel(why);
     CallCancellation::Cancel({shared_from_this(), &sent_.cancellation});

@@ -19,16 +19,16 @@
 #include <vector>
 
 #include "absl/base/thread_annotations.h"
-#include "grid/actor/internal/send/verb.h"
+#include "grid/actor/internal/send/message_operation.h"
 
 namespace grid::internal {
 
-class CallOperation final : public Verb, private Attempt {
+class CallOperation final : public MessageOperation, private Attempt {
  public:
   // `first`: the target of the first attempt, if it has been picked already; may be null.
   CallOperation(std::shared_ptr<RecipientsCore> core, EncodedMessage&& message,
                 CallCompletion completion, CandidatePtr first)
-      : Verb(std::move(core), std::move(message), /*one=*/true),
+      : MessageOperation(std::move(core), std::move(message), /*one=*/true),
         completion_(std::move(completion)),
         first_(std::move(first)) {}
 

@@ -106,7 +106,7 @@ void GatherOperation::Pump() {
       sinks.push_back(SinkFor(slot));
     }
     lock.unlock();
-    post_->DeliverMany(group.first, targets, message_, std::move(sinks));
+    carrier_->DeliverMany(group.first, targets, message_, std::move(sinks));
     lock.lock();
   }
   pumping_ = false;

@@ -23,16 +23,17 @@
 #include <vector>
 
 #include "absl/base/thread_annotations.h"
-#include "grid/actor/internal/send/verb.h"
+#include "grid/actor/internal/send/message_operation.h"
 
 namespace grid::internal {
 
-class GatherOperation final : public Verb {
+class GatherOperation final : public MessageOperation {
  public:
   // `all` gets all results together. Without it they are read by Next.
   GatherOperation(std::shared_ptr<RecipientsCore> core, EncodedMessage&& message,
                   ResultsCompletion all = {})
-      : Verb(std::move(core), std::move(message), /*one=*/false), all_(std::move(all)) {}
+      : MessageOperation(std::move(core), std::move(message), /*one=*/false),
+        all_(std::move(all)) {}
 
   // Before Start.
   void SetPublication(const Publication& publication) { message_.publication = publication; }

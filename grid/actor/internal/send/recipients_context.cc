@@ -25,14 +25,14 @@ RecipientsContext::RecipientsContext(RecipientsContextOptions options)
       alarms_(std::make_shared<Alarms>(io_, clock_)),
       random_(SeedOrRandom(options.seed)),
       numbers_(Random()),
-      post_(std::move(options.post)),
+      carrier_(std::move(options.post)),
       directory_(options.directory) {}
 
 RecipientsContext::~RecipientsContext() { Close(); }
 
 void RecipientsContext::Close() {
   std::vector<std::shared_ptr<RecipientsCore>> cores;
-  std::shared_ptr<LetterCarrier> post;
+  std::shared_ptr<MessageCarrier> post;
   {
     std::lock_guard lock(mutex_);
     if (std::exchange(closed_, true)) return;
@@ -41,7 +41,7 @@ void RecipientsContext::Close() {
       if (auto held = core->weak_from_this().lock()) cores.push_back(std::move(held));
     }
     cores_.clear();
-    post = std::move(post_);
+    post = std::move(carrier_);
     directory_ = nullptr;
   }
   alarms_->Close();
@@ -75,11 +75,11 @@ void RecipientsContext::SetCalleeStarter(CalleeStarter starter) {
   callee_starter_ = std::move(starter);
 }
 
-std::shared_ptr<LetterCarrier> RecipientsContext::Add(RecipientsCore& core) {
+std::shared_ptr<MessageCarrier> RecipientsContext::Add(RecipientsCore& core) {
   std::lock_guard lock(mutex_);
   if (closed_) return nullptr;
   cores_.insert(&core);
-  return post_;
+  return carrier_;
 }
 
 void RecipientsContext::Remove(RecipientsCore& core) {
@@ -109,7 +109,7 @@ void RecipientsContext::Forget(const Entry& entry) {
 
 void RecipientsContext::TellWhenConnected(const std::string& member,
                                           std::weak_ptr<TargetCache> cache) {
-  std::shared_ptr<LetterCarrier> post;
+  std::shared_ptr<MessageCarrier> post;
   {
     std::lock_guard lock(mutex_);
     if (closed_) return;
@@ -118,7 +118,7 @@ void RecipientsContext::TellWhenConnected(const std::string& member,
     std::erase_if(caches, [](const auto& weak) { return weak.expired(); });
     caches.insert(std::move(cache));
     if (!first) return;
-    post = post_;
+    post = carrier_;
   }
   post->WhenConnected(member, [weak = weak_from_this(), member](const absl::Status& connected) {
     if (const auto self = weak.lock()) self->OnConnected(member, connected);

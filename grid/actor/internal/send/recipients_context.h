@@ -1,4 +1,4 @@
-// RecipientsContext: what all Recipients of one ActorSystem share: the LetterCarrier, the
+// RecipientsContext: what all Recipients of one ActorSystem share: the MessageCarrier, the
 // Directory, the control thread, limits and counters.
 //
 //   auto env = std::make_shared<RecipientsContext>(RecipientsContextOptions{...});
@@ -30,7 +30,7 @@
 #include "grid/actor/actor_limits.h"
 #include "grid/actor/actor_stats.h"
 #include "grid/actor/internal/send/callee_starter.h"
-#include "grid/actor/internal/send/letter_carrier.h"
+#include "grid/actor/internal/send/message_carrier.h"
 #include "grid/base/clock.h"
 #include "grid/base/retry_budget.h"
 #include "grid/base/totals.h"
@@ -45,7 +45,7 @@ class RecipientsCore;
 class TargetCache;
 
 struct RecipientsContextOptions {
-  std::shared_ptr<LetterCarrier> post;     // released by Close
+  std::shared_ptr<MessageCarrier> post;    // released by Close
   Directory* directory;                    // not used after Close
   boost::asio::io_context* io;             // the control thread's; must outlive Close
   std::shared_ptr<Clock> clock = nullptr;  // null: the real one
@@ -58,7 +58,7 @@ class RecipientsContext final : public std::enable_shared_from_this<RecipientsCo
   explicit RecipientsContext(RecipientsContextOptions options);
   ~RecipientsContext();
 
-  // Ends all verbs under way with kCancelled, and releases the LetterCarrier and the Directory:
+  // Ends all verbs under way with kCancelled, and releases the MessageCarrier and the Directory:
   // afterwards neither they nor `io` are used any more. Idempotent.
   void Close();
 
@@ -124,8 +124,8 @@ class RecipientsContext final : public std::enable_shared_from_this<RecipientsCo
     if (!TakeToControl(later)) later();
   }
 
-  // Registers `core`. Returns the LetterCarrier, to be kept until its Close; null once closed.
-  std::shared_ptr<LetterCarrier> Add(RecipientsCore& core);
+  // Registers `core`. Returns the MessageCarrier, to be kept until its Close; null once closed.
+  std::shared_ptr<MessageCarrier> Add(RecipientsCore& core);
   void Remove(RecipientsCore& core);
 
   // This process holds `entry` from now on: the next message of a handle that matches it finds it.
@@ -157,7 +157,7 @@ class RecipientsContext final : public std::enable_shared_from_this<RecipientsCo
 
   std::mutex mutex_;
   bool closed_ ABSL_GUARDED_BY(mutex_) = false;
-  std::shared_ptr<LetterCarrier> post_ ABSL_GUARDED_BY(mutex_);
+  std::shared_ptr<MessageCarrier> carrier_ ABSL_GUARDED_BY(mutex_);
   Directory* directory_ ABSL_GUARDED_BY(mutex_);
   CalleeStarter callee_starter_ ABSL_GUARDED_BY(mutex_);  // null: none
   std::set<RecipientsCore*> cores_ ABSL_GUARDED_BY(mutex_);

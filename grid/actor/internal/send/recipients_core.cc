@@ -4,7 +4,7 @@
 #include <vector>
 
 #include "absl/strings/str_cat.h"
-#include "grid/actor/internal/send/verb.h"
+#include "grid/actor/internal/send/message_operation.h"
 #include "grid/base/if_alive.h"
 #include "handlers/delivery.h"
 
@@ -28,9 +28,9 @@ std::shared_ptr<RecipientsCore> RecipientsCore::Make(std::shared_ptr<RecipientsC
                                                      std::optional<Name> from) {
   std::shared_ptr<RecipientsCore> core(new RecipientsCore(
       std::move(env), std::move(selector), std::move(routing), policy, std::move(from)));
-  // Close, which comes after Add, must find the LetterCarrier.
+  // Close, which comes after Add, must find the MessageCarrier.
   std::lock_guard lock(core->mutex_);
-  core->post_ = core->env_->Add(*core);
+  core->carrier_ = core->env_->Add(*core);
   return core;
 }
 
@@ -81,7 +81,7 @@ void RecipientsCore::Stamp(EncodedMessage& message) const {
   if (message.deduplicate.count() > 0) message.call = env_->NextNumber();
 }
 
-absl::Status RecipientsCore::Begin(std::shared_ptr<Verb> verb) {
+absl::Status RecipientsCore::Begin(std::shared_ptr<MessageOperation> verb) {
   Totals<ActorStats>& counters = env_->counters();
   const size_t most = env_->limits().max_calls;
   if (counters[&ActorStats::under_way].fetch_add(1, std::memory_order_relaxed) >= most) {
@@ -93,12 +93,12 @@ absl::Status RecipientsCore::Begin(std::shared_ptr<Verb> verb) {
   }
   Stamp(verb->message_);
   std::lock_guard lock(mutex_);
-  if (post_ == nullptr || verb->finished_) {
+  if (carrier_ == nullptr || verb->finished_) {
     --counters[&ActorStats::under_way];
     return NotSent(absl::FailedPreconditionError("the actor system was stopped"));
   }
-  Verb& linked = *verb;
-  linked.post_ = post_;
+  MessageOperation& linked = *verb;
+  linked.carrier_ = carrier_;
   linked.before_ = last_;
   (last_ != nullptr ? last_->after_ : first_) = &linked;
   last_ = &linked;
@@ -126,10 +126,10 @@ bool RecipientsCore::SendAtOnce(EncodedMessage& message, CandidatePtr& picked) {
 
 std::shared_ptr<LetterBox> RecipientsCore::BoxOf(Candidate& candidate) {
   if (!candidate.here) return nullptr;
-  std::shared_ptr<LetterCarrier> post;
+  std::shared_ptr<MessageCarrier> post;
   {
     std::lock_guard lock(mutex_);
-    post = post_;
+    post = carrier_;
   }
   if (post == nullptr) return nullptr;
   std::shared_ptr<LetterBox> box = post->BoxHere(candidate.target);
@@ -137,7 +137,7 @@ std::shared_ptr<LetterBox> RecipientsCore::BoxOf(Candidate& candidate) {
   return box;
 }
 
-std::shared_ptr<Verb> RecipientsCore::Unlink(Verb& verb) {
+std::shared_ptr<MessageOperation> RecipientsCore::Unlink(MessageOperation& verb) {
   if (verb.held_ == nullptr) return nullptr;
   (verb.before_ != nullptr ? verb.before_->after_ : first_) = verb.after_;
   (verb.after_ != nullptr ? verb.after_->before_ : last_) = verb.before_;
@@ -146,8 +146,8 @@ std::shared_ptr<Verb> RecipientsCore::Unlink(Verb& verb) {
   return std::move(verb.held_);
 }
 
-void RecipientsCore::Finish(Verb& verb) {
-  std::shared_ptr<Verb> held;  // let go behind the lock
+void RecipientsCore::Finish(MessageOperation& verb) {
+  std::shared_ptr<MessageOperation> held;  // let go behind the lock
   std::lock_guard lock(mutex_);
   verb.finished_ = true;
   held = Unlink(verb);
@@ -159,7 +159,7 @@ void RecipientsCore::SetAlarm(TimePoint at) {
 
 void RecipientsCore::OnAlarm() {
   const TimePoint now = env_->clock().Now();
-  std::vector<std::shared_ptr<Verb>> expired;
+  std::vector<std::shared_ptr<MessageOperation>> expired;
   {
     std::lock_guard lock(mutex_);
     while (first_ != nullptr && first_->message_.deadline <= now) {
@@ -175,11 +175,11 @@ void RecipientsCore::OnAlarm() {
 }
 
 void RecipientsCore::Close() {
-  std::vector<std::shared_ptr<Verb>> ended;
-  std::shared_ptr<LetterCarrier> post;
+  std::vector<std::shared_ptr<MessageOperation>> ended;
+  std::shared_ptr<MessageCarrier> post;
   {
     std::lock_guard lock(mutex_);
-    post = std::move(post_);
+    post = std::move(carrier_);
     while (first_ != nullptr) ended.push_back(Unlink(*first_));
   }
   cache_->Close();

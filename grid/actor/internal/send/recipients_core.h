@@ -21,7 +21,7 @@
 
 namespace grid::internal {
 
-class Verb;
+class MessageOperation;
 
 class RecipientsCore final : public std::enable_shared_from_this<RecipientsCore> {
  public:
@@ -44,13 +44,13 @@ class RecipientsCore final : public std::enable_shared_from_this<RecipientsCore>
   absl::Status Check(const EncodedMessage& message, bool one) const;
   // Registers the verb as under way, and holds it until Finish. kResourceExhausted, rejected,
   // beyond max_calls; kFailedPrecondition, not sent, once closed.
-  absl::Status Begin(std::shared_ptr<Verb> verb);
+  absl::Status Begin(std::shared_ptr<MessageOperation> verb);
   // Sends to one target at once, without making a verb. This takes an acknowledgement level below
   // kProcessed, no deduplication, and a target in this process that has room. False: a verb must
   // send the message, to `picked` first if that was set.
   bool SendAtOnce(EncodedMessage& message, CandidatePtr& picked);
   // The verb is over, perhaps before it has begun. This may drop the last reference to it.
-  void Finish(Verb& verb);
+  void Finish(MessageOperation& verb);
 
   // Ends all verbs.
   void Close();
@@ -65,7 +65,8 @@ class RecipientsCore final : public std::enable_shared_from_this<RecipientsCore>
   std::shared_ptr<LetterBox> BoxOf(Candidate& candidate);
   void SetAlarm(TimePoint at) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   void OnAlarm();
-  std::shared_ptr<Verb> Unlink(Verb& verb) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
+  std::shared_ptr<MessageOperation> Unlink(MessageOperation& verb)
+      ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
 
   const std::shared_ptr<RecipientsContext> env_;
   const Selector selector_;
@@ -76,10 +77,10 @@ class RecipientsCore final : public std::enable_shared_from_this<RecipientsCore>
   const std::shared_ptr<TargetCache> cache_;
 
   LightMutex mutex_;
-  std::shared_ptr<LetterCarrier> post_ ABSL_GUARDED_BY(mutex_);  // null: closed
+  std::shared_ptr<MessageCarrier> carrier_ ABSL_GUARDED_BY(mutex_);  // null: closed
   // All have the same time limit, so the first to begin is the first to expire.
-  Verb* first_ ABSL_GUARDED_BY(mutex_) = nullptr;
-  Verb* last_ ABSL_GUARDED_BY(mutex_) = nullptr;
+  MessageOperation* first_ ABSL_GUARDED_BY(mutex_) = nullptr;
+  MessageOperation* last_ ABSL_GUARDED_BY(mutex_) = nullptr;
   // Set for the first deadline, and left so when that verb ends; when it fires, set for the next.
   std::optional<Alarms::Id> alarm_ ABSL_GUARDED_BY(mutex_);
 };

@@ -1,9 +1,9 @@
-// PostOffice: the LetterCarrier of an ActorSystem. Puts letters for this process into their boxes,
+// Router: the MessageCarrier of an ActorSystem. Puts letters for this process into their boxes,
 // and sends all others over the manager's connections.
 //
 // Any thread.
-#ifndef GRID_GRID_ACTOR_INTERNAL_SEND_POST_OFFICE_H_
-#define GRID_GRID_ACTOR_INTERNAL_SEND_POST_OFFICE_H_
+#ifndef GRID_GRID_ACTOR_INTERNAL_SEND_ROUTER_H_
+#define GRID_GRID_ACTOR_INTERNAL_SEND_ROUTER_H_
 
 #include <atomic>
 #include <memory>
@@ -12,22 +12,22 @@
 #include <vector>
 
 #include "grid/actor/internal/host/residents.h"
-#include "grid/actor/internal/send/letter_carrier.h"
+#include "grid/actor/internal/send/message_carrier.h"
 #include "grid/base/clock.h"
 #include "grid/manager.h"
 
 namespace grid::internal {
 
-class PostOffice final : public LetterCarrier {
+class Router final : public MessageCarrier {
  public:
   // `manager` must live until Close.
-  PostOffice(Manager& manager, std::shared_ptr<Residents> residents, std::shared_ptr<Clock> clock);
+  Router(Manager& manager, std::shared_ptr<Residents> residents, std::shared_ptr<Clock> clock);
 
   // From now on everything fails with kFailedPrecondition, not sent.
   void Close();
 
   std::shared_ptr<const LocalLetters> letters() const override { return letters_; }
-  void Deliver(Addressee& to, EncodedMessage& message, Attempt& attempt) override;
+  void Deliver(Destination& to, EncodedMessage& message, Attempt& attempt) override;
   void DeliverMany(const std::string& member, const std::vector<Target>& targets,
                    const EncodedMessage& message,
                    std::vector<std::unique_ptr<OutcomeSink>> sinks) override;
@@ -45,8 +45,8 @@ class PostOffice final : public LetterCarrier {
                 const CallMeta& meta, Sinks sinks);
   void DeliverHere(const Target& target, const EncodedMessage& message,
                    std::unique_ptr<OutcomeSink> sink);
-  // As To; and the Addressee keeps the peer.
-  absl::StatusOr<std::shared_ptr<Peer>> FindPeer(Addressee& to) const;
+  // As To; and the Destination keeps the peer.
+  absl::StatusOr<std::shared_ptr<Peer>> FindPeer(Destination& to) const;
   // Errors: not sent.
   absl::StatusOr<Connection> To(const std::string& member) const;
 
@@ -60,4 +60,4 @@ class PostOffice final : public LetterCarrier {
 
 }  // namespace grid::internal
 
-#endif  // GRID_GRID_ACTOR_INTERNAL_SEND_POST_OFFICE_H_
+#endif  // GRID_GRID_ACTOR_INTERNAL_SEND_ROUTER_H_

@@ -1,11 +1,11 @@
-// LetterCarrier: brings messages to targets, in this process or over grid, for Recipients.
+// MessageCarrier: brings messages to targets, in this process or over grid, for Recipients.
 // Attempt: takes the outcome of one message to one target.
 // LetterBox: where the letters for one target arrive.
 // LocalLetters: makes the letters that stay in this process.
 //
 // Any thread.
-#ifndef GRID_GRID_ACTOR_INTERNAL_SEND_LETTER_CARRIER_H_
-#define GRID_GRID_ACTOR_INTERNAL_SEND_LETTER_CARRIER_H_
+#ifndef GRID_GRID_ACTOR_INTERNAL_SEND_MESSAGE_CARRIER_H_
+#define GRID_GRID_ACTOR_INTERNAL_SEND_MESSAGE_CARRIER_H_
 
 #include <cstddef>
 #include <memory>
@@ -14,7 +14,7 @@
 
 #include "absl/functional/any_invocable.h"
 #include "absl/status/status.h"
-#include "grid/actor/internal/locate/addressee.h"
+#include "grid/actor/internal/locate/destination.h"
 #include "grid/actor/internal/send/encoded_message.h"
 #include "grid/actor/letter.h"
 #include "grid/actor/target.h"
@@ -54,7 +54,7 @@ class LocalLetters {
   const std::shared_ptr<BufferPool> pool_ = BufferPool::Create();
 };
 
-// The LetterCarrier calls one of the two functions, once.
+// The MessageCarrier calls one of the two functions, once.
 class Attempt {
  public:
   struct Request {
@@ -75,16 +75,16 @@ class Attempt {
 // is less than kProcessed), or a status with its delivery class. A message without an outcome is
 // given up through its sinks' Cancellation, or that of its request: kCancelled, kMaybeExecuted unless
 // it was never sent.
-class LetterCarrier {
+class MessageCarrier {
  public:
-  virtual ~LetterCarrier() = default;
+  virtual ~MessageCarrier() = default;
 
   // For targets of our own member, which are reached without a connection.
   virtual std::shared_ptr<const LocalLetters> letters() const = 0;
 
   // `to` is valid until the attempt has its outcome, which may be before this function returns.
   // The headroom of the message's body may be written to.
-  virtual void Deliver(Addressee& to, EncodedMessage& message, Attempt& attempt) = 0;
+  virtual void Deliver(Destination& to, EncodedMessage& message, Attempt& attempt) = 0;
   // The same to several targets of one member, as one message. Each target has a sink, and all
   // sinks have the same Cancellation.
   virtual void DeliverMany(const std::string& member, const std::vector<Target>& targets,
@@ -96,11 +96,11 @@ class LetterCarrier {
   virtual std::shared_ptr<LetterBox> BoxHere(const Target& /*target*/) { return nullptr; }
 
   // Calls `done` with OK once there is a connection to `member`, or with the reason why there never
-  // will be; perhaps inside this call, but never under a lock of the LetterCarrier.
+  // will be; perhaps inside this call, but never under a lock of the MessageCarrier.
   virtual void WhenConnected(const std::string& member,
                              absl::AnyInvocable<void(absl::Status)> done) = 0;
 };
 
 }  // namespace grid::internal
 
-#endif  // GRID_GRID_ACTOR_INTERNAL_SEND_LETTER_CARRIER_H_
+#endif  // GRID_GRID_ACTOR_INTERNAL_SEND_MESSAGE_CARRIER_H_

@@ -1,4 +1,4 @@
-#include "grid/actor/internal/send/verb.h"
+#include "grid/actor/internal/send/message_operation.h"
 
 #include <string>
 #include <utility>
@@ -10,9 +10,9 @@
 
 namespace grid::internal {
 
-class Verb::Sink final : public OutcomeSink, public RecyclingNew<Sink> {
+class MessageOperation::Sink final : public OutcomeSink, public RecyclingNew<Sink> {
  public:
-  Sink(std::shared_ptr<Verb> verb, size_t index) : verb_(std::move(verb)), index_(index) {}
+  Sink(std::shared_ptr<MessageOperation> verb, size_t index) : verb_(std::move(verb)), index_(index) {}
 
   ~Sink() override {
     if (verb_ != nullptr) verb_->OnOutcome(index_, absl::InternalError("the message was lost"));
@@ -27,19 +27,19 @@ class Verb::Sink final : public OutcomeSink, public RecyclingNew<Sink> {
   }
 
  private:
-  std::shared_ptr<Verb> verb_;  // null: completed
+  std::shared_ptr<MessageOperation> verb_;  // null: completed
   const size_t index_;
 };
 
-std::unique_ptr<OutcomeSink> Verb::SinkFor(size_t index) {
+std::unique_ptr<OutcomeSink> MessageOperation::SinkFor(size_t index) {
   return std::make_unique<Sink>(shared_from_this(), index);
 }
 
-void Verb::Start(uint64_t ActorStats::*counter, asio::cancellation_slot slot) {
+void MessageOperation::Start(uint64_t ActorStats::*counter, asio::cancellation_slot slot) {
   RecipientsContext& env = core_->env();
   if (slot.is_connected()) {
     env.OnCancel(slot, asio::cancellation_type::terminal,
-                 IfAlive(this, &Verb::End, absl::CancelledError("cancelled")));
+                 IfAlive(this, &MessageOperation::End, absl::CancelledError("cancelled")));
   }
   if (const absl::Status valid = core_->Check(message_, one_); !valid.ok()) return Fail(valid);
   ++env.counters()[counter];
@@ -47,17 +47,17 @@ void Verb::Start(uint64_t ActorStats::*counter, asio::cancellation_slot slot) {
   core_->cache().Current() ? Proceed() : Ask();
 }
 
-void Verb::Ask() {
+void MessageOperation::Ask() {
   asked_ = true;
-  core_->cache().Refresh(IfAlive(this, &Verb::OnAsked));
+  core_->cache().Refresh(IfAlive(this, &MessageOperation::OnAsked));
 }
 
-void Verb::OnAsked(const absl::Status& asked) {
+void MessageOperation::OnAsked(const absl::Status& asked) {
   if (asked.ok()) return Proceed();
   Fail(NotSent(absl::Status(asked.code(), absl::StrCat("the directory: ", asked.message()))));
 }
 
-Verb::AfterFailure Verb::Retry(RetryState& attempts, const absl::Status& failure) {
+MessageOperation::AfterFailure MessageOperation::Retry(RetryState& attempts, const absl::Status& failure) {
   RecipientsContext& env = core_->env();
   const CallPolicy& policy = core_->policy();
   const Delivery delivery = DeliveryOf(failure);
@@ -83,7 +83,7 @@ Verb::AfterFailure Verb::Retry(RetryState& attempts, const absl::Status& failure
   return {.pause = pause};
 }
 
-bool Verb::TakeRetry(uint32_t attempt) {
+bool MessageOperation::TakeRetry(uint32_t attempt) {
   if (attempt <= budgeted_attempt_) return true;
   RecipientsContext& env = core_->env();
   Totals<ActorStats>& counters = env.counters();
@@ -97,7 +97,7 @@ bool Verb::TakeRetry(uint32_t attempt) {
   return true;
 }
 
-absl::Status Verb::RetryState::Error(const absl::Status& last, const Target* target) const {
+absl::Status MessageOperation::RetryState::Error(const absl::Status& last, const Target* target) const {
   std::string text(last.message());
   if (target != nullptr) {
     absl::StrAppend(&text, " (", target->ToString());

@@ -1,4 +1,4 @@
-#include "grid/actor/internal/locate/rotation.h"
+#include "grid/actor/internal/locate/load_balancer.h"
 
 #include <algorithm>
 #include <tuple>
@@ -42,11 +42,11 @@ std::string_view GroupOf(const Name& name, size_t segments) {
 }  // namespace
 
 Candidate::Candidate(const Entry& entry, std::string_view self)
-    : Addressee({.name = entry.name, .member = entry.member, .epoch = entry.epoch}),
+    : Destination({.name = entry.name, .member = entry.member, .epoch = entry.epoch}),
       here(entry.member == self),
       draining(Drains(entry)) {}
 
-Rotation::Rotation(const Selector& selector, Routing routing, std::string self, uint64_t seed)
+LoadBalancer::LoadBalancer(const Selector& selector, Routing routing, std::string self, uint64_t seed)
     : routing_(std::move(routing)),
       self_(std::move(self)),
       group_segments_(selector.under().has_value() ? selector.under()->size() + 1 : 0),
@@ -54,7 +54,7 @@ Rotation::Rotation(const Selector& selector, Routing routing, std::string self, 
       takes_draining_(selector.where().contains(kDraining)),
       random_(seed) {}
 
-CandidatePtr Rotation::Make(const Entry& entry) const {
+CandidatePtr LoadBalancer::Make(const Entry& entry) const {
   auto candidate = std::make_shared<Candidate>(entry, self_);
   if (routing_.mode() == Routing::Mode::kHash) {
     candidate->score = {RendezvousScore(entry.name.text(), routing_.key()),
@@ -63,7 +63,7 @@ CandidatePtr Rotation::Make(const Entry& entry) const {
   return candidate;
 }
 
-void Rotation::Reset(const std::vector<Entry>& entries, bool news) {
+void LoadBalancer::Reset(const std::vector<Entry>& entries, bool news) {
   std::map<Key, CandidatePtr> before;
   before.swap(all_);
   for (const Entry& entry : entries) {
@@ -81,7 +81,7 @@ void Rotation::Reset(const std::vector<Entry>& entries, bool news) {
   stale_ = true;
 }
 
-void Rotation::Put(const Entry& entry) {
+void LoadBalancer::Put(const Entry& entry) {
   CandidatePtr& candidate = all_[Key(entry.name, entry.epoch)];
   if (candidate == nullptr) {
     candidate = Make(entry);
@@ -92,38 +92,38 @@ void Rotation::Put(const Entry& entry) {
   stale_ = true;
 }
 
-void Rotation::Remove(const Name& name, uint64_t epoch) {
+void LoadBalancer::Remove(const Name& name, uint64_t epoch) {
   if (all_.erase(Key(name, epoch)) > 0) stale_ = true;
 }
 
-void Rotation::Leave(Candidate& candidate) {
+void LoadBalancer::Leave(Candidate& candidate) {
   candidate.left = true;
   stale_ = true;
 }
 
-void Rotation::Join(Candidate& candidate) {
+void LoadBalancer::Join(Candidate& candidate) {
   candidate.left = false;
   stale_ = true;
 }
 
-void Rotation::Shut(Candidate& candidate) {
+void LoadBalancer::Shut(Candidate& candidate) {
   candidate.closed = true;
   stale_ = true;
 }
 
-bool Rotation::anybody() const {
+bool LoadBalancer::anybody() const {
   return std::any_of(all_.begin(), all_.end(), [&](const auto& entry) {
     return by_name_ ? !entry.second->closed : Meant(*entry.second);
   });
 }
 
-void Rotation::Reached(std::string_view member) {
+void LoadBalancer::Reached(std::string_view member) {
   for (const auto& [key, candidate] : all_) {
     if (candidate->target.member == member) Join(*candidate);
   }
 }
 
-void Rotation::Rebuild() {
+void LoadBalancer::Rebuild() {
   if (!std::exchange(stale_, false)) return;
   meant_.clear();
   for (const auto& [key, candidate] : all_) {
@@ -165,7 +165,7 @@ void Rotation::Rebuild() {
   }
 }
 
-CandidatePtr Rotation::FromOn(size_t start, size_t begin, size_t end,
+CandidatePtr LoadBalancer::FromOn(size_t start, size_t begin, size_t end,
                               std::span<const CandidatePtr> tried) {
   const size_t count = end - begin;
   for (size_t i = 0; i < count; ++i) {
@@ -175,12 +175,12 @@ CandidatePtr Rotation::FromOn(size_t start, size_t begin, size_t end,
   return nullptr;
 }
 
-CandidatePtr Rotation::InTurn(size_t begin, size_t end, std::span<const CandidatePtr> tried) {
+CandidatePtr LoadBalancer::InTurn(size_t begin, size_t end, std::span<const CandidatePtr> tried) {
   if (begin == end) return nullptr;
   return FromOn(turn_++ % (end - begin), begin, end, tried);
 }
 
-CandidatePtr Rotation::Least(std::span<const CandidatePtr> tried) {
+CandidatePtr LoadBalancer::Least(std::span<const CandidatePtr> tried) {
   const size_t count = in_.size();
   const size_t start = turn_++ % count;
   const CandidatePtr* best = nullptr;
@@ -197,7 +197,7 @@ CandidatePtr Rotation::Least(std::span<const CandidatePtr> tried) {
   return best == nullptr ? nullptr : *best;
 }
 
-CandidatePtr Rotation::Pick(std::span<const CandidatePtr> tried) {
+CandidatePtr LoadBalancer::Pick(std::span<const CandidatePtr> tried) {
   Rebuild();
   if (in_.empty()) return nullptr;
   if (in_.size() == 1) return in_.front();
@@ -224,7 +224,7 @@ CandidatePtr Rotation::Pick(std::span<const CandidatePtr> tried) {
   return picked;
 }
 
-std::vector<CandidatePtr> Rotation::Select() {
+std::vector<CandidatePtr> LoadBalancer::Select() {
   Rebuild();
   if (routing_.mode() != Routing::Mode::kOnePerNextSegment) return meant_;
   std::vector<CandidatePtr> selected;
@@ -242,7 +242,7 @@ std::vector<CandidatePtr> Rotation::Select() {
   return selected;
 }
 
-CandidatePtr Rotation::Another(std::span<const CandidatePtr> tried) {
+CandidatePtr LoadBalancer::Another(std::span<const CandidatePtr> tried) {
   Rebuild();
   const auto found = groups_.find(GroupOf(tried.back()->target.name, group_segments_));
   if (found == groups_.end()) return nullptr;
@@ -255,12 +255,12 @@ CandidatePtr Rotation::Another(std::span<const CandidatePtr> tried) {
   return nullptr;
 }
 
-CandidatePtr Rotation::Find(const Name& name, uint64_t epoch) const {
+CandidatePtr LoadBalancer::Find(const Name& name, uint64_t epoch) const {
   const auto found = all_.find(Key(name, epoch));
   return found == all_.end() ? nullptr : found->second;
 }
 
-std::vector<CandidatePtr> Rotation::Holders(const Name& name) const {
+std::vector<CandidatePtr> LoadBalancer::Holders(const Name& name) const {
   std::vector<CandidatePtr> holders;
   for (auto at = all_.lower_bound(Key(name, 0)); at != all_.end() && at->first.first == name;
        ++at) {

@@ -1,6 +1,6 @@
-// Rotation: the targets that a Selector matches, and which of them is next by a Routing.
+// LoadBalancer: the targets that a Selector matches, and which of them is next by a Routing.
 //
-//   Rotation rotation(selector, Routing::RoundRobin(), self, seed);
+//   LoadBalancer rotation(selector, Routing::RoundRobin(), self, seed);
 //   rotation.Reset(entries, true);
 //   std::shared_ptr<Candidate> next = rotation.Pick({});
 //
@@ -11,8 +11,8 @@
 // letters any more, and is always left out.
 //
 // Pure: no I/O, no clock. Its owner locks; the atomic members of a Candidate need no lock.
-#ifndef GRID_GRID_ACTOR_INTERNAL_LOCATE_ROTATION_H_
-#define GRID_GRID_ACTOR_INTERNAL_LOCATE_ROTATION_H_
+#ifndef GRID_GRID_ACTOR_INTERNAL_LOCATE_LOAD_BALANCER_H_
+#define GRID_GRID_ACTOR_INTERNAL_LOCATE_LOAD_BALANCER_H_
 
 #include <atomic>
 #include <cstddef>
@@ -24,7 +24,7 @@
 #include <utility>
 #include <vector>
 
-#include "grid/actor/internal/locate/addressee.h"
+#include "grid/actor/internal/locate/destination.h"
 #include "grid/actor/target.h"
 #include "grid/directory/entry.h"
 #include "grid/directory/routing.h"
@@ -34,7 +34,7 @@ namespace grid::internal {
 
 class LetterBox;
 
-struct Candidate : Addressee {
+struct Candidate : Destination {
   // `self`: our own member.
   Candidate(const Entry& entry, std::string_view self);
 
@@ -46,7 +46,7 @@ struct Candidate : Addressee {
   std::atomic<uint32_t> outstanding{0};  // messages of ours without an outcome
   std::atomic<bool> left{false};         // not in the rotation
   // The box of a target in this process, once it was found. Guarded by the owner's lock, like the
-  // rest; the Rotation does not use it.
+  // rest; the LoadBalancer does not use it.
   std::weak_ptr<LetterBox> box = {};
 };
 
@@ -61,10 +61,10 @@ inline uint64_t RandomOf(uint64_t state) {
   return state ^ (state >> 31);
 }
 
-class Rotation {
+class LoadBalancer {
  public:
   // `self`: our own member.
-  Rotation(const Selector& selector, Routing routing, std::string self, uint64_t seed);
+  LoadBalancer(const Selector& selector, Routing routing, std::string self, uint64_t seed);
 
   // Replaces all targets. Known ones keep their count of outstanding messages; with `news`, those
   // that had left are in again.
@@ -136,4 +136,4 @@ class Rotation {
 
 }  // namespace grid::internal
 
-#endif  // GRID_GRID_ACTOR_INTERNAL_LOCATE_ROTATION_H_
+#endif  // GRID_GRID_ACTOR_INTERNAL_LOCATE_LOAD_BALANCER_H_

@@ -1,4 +1,4 @@
-#include "grid/actor/internal/send/post_office.h"
+#include "grid/actor/internal/send/router.h"
 
 #include <chrono>
 #include <limits>
@@ -91,19 +91,19 @@ class ObservedSink final : public OutcomeSink {
 
 }  // namespace
 
-PostOffice::PostOffice(Manager& manager, std::shared_ptr<Residents> residents,
+Router::Router(Manager& manager, std::shared_ptr<Residents> residents,
                        std::shared_ptr<Clock> clock)
     : letters_(std::make_shared<LocalLetters>(manager.local())),
       residents_(std::move(residents)),
       clock_(std::move(clock)),
       manager_(manager) {}
 
-void PostOffice::Close() {
+void Router::Close() {
   std::lock_guard lock(mutex_);
   closed_ = true;
 }
 
-absl::StatusOr<Connection> PostOffice::To(const std::string& member) const {
+absl::StatusOr<Connection> Router::To(const std::string& member) const {
   std::shared_lock lock(mutex_);
   if (closed_) {
     return NotSent(absl::FailedPreconditionError("the actor system was stopped"));
@@ -111,11 +111,11 @@ absl::StatusOr<Connection> PostOffice::To(const std::string& member) const {
   return manager_.Connection(member);
 }
 
-std::shared_ptr<LetterBox> PostOffice::BoxHere(const Target& target) {
+std::shared_ptr<LetterBox> Router::BoxHere(const Target& target) {
   return residents_->Find(target.name.text(), target.epoch);
 }
 
-void PostOffice::DeliverHere(const Target& target, const EncodedMessage& message,
+void Router::DeliverHere(const Target& target, const EncodedMessage& message,
                              std::unique_ptr<OutcomeSink> sink) {
   Letter letter = letters_->Make(message);
   letter.cancellation = sink->cancellation();
@@ -127,14 +127,14 @@ void PostOffice::DeliverHere(const Target& target, const EncodedMessage& message
                       std::move(letter));
 }
 
-absl::StatusOr<std::shared_ptr<Peer>> PostOffice::FindPeer(Addressee& to) const {
+absl::StatusOr<std::shared_ptr<Peer>> Router::FindPeer(Destination& to) const {
   const absl::StatusOr<Connection> found = To(to.target.member);
   if (!found.ok()) return found.status();
   if (!HasEnded(*found->peer())) to.KeepPeer(found->peer());
   return found->peer();
 }
 
-void PostOffice::Deliver(Addressee& to, EncodedMessage& message, Attempt& attempt) {
+void Router::Deliver(Destination& to, EncodedMessage& message, Attempt& attempt) {
   std::shared_ptr<Peer> peer = to.peer();
   if (peer == nullptr || HasEnded(*peer) || closed_) [[unlikely]] {
     if (to.target.member == letters_->self()) {
@@ -158,7 +158,7 @@ void PostOffice::Deliver(Addressee& to, EncodedMessage& message, Attempt& attemp
   Send(*peer, *std::move(payload), message, MetaOf(message), attempt.AsRequest());
 }
 
-void PostOffice::DeliverMany(const std::string& member, const std::vector<Target>& targets,
+void Router::DeliverMany(const std::string& member, const std::vector<Target>& targets,
                              const EncodedMessage& message,
                              std::vector<std::unique_ptr<OutcomeSink>> sinks) {
   if (member == letters_->self()) {
@@ -177,7 +177,7 @@ void PostOffice::DeliverMany(const std::string& member, const std::vector<Target
   }
 }
 
-void PostOffice::SendIntercepted(Peer& peer, const std::vector<Target>& targets,
+void Router::SendIntercepted(Peer& peer, const std::vector<Target>& targets,
                                  const EncodedMessage& message, Sinks sinks) {
   struct Batch {
     KeptCallMeta meta;
@@ -211,7 +211,7 @@ void PostOffice::SendIntercepted(Peer& peer, const std::vector<Target>& targets,
   }
 }
 
-void PostOffice::SendMany(Peer& peer, const std::vector<Target>& targets,
+void Router::SendMany(Peer& peer, const std::vector<Target>& targets,
                           const EncodedMessage& message, const CallMeta& meta, Sinks sinks) {
   const auto fail = [&](const absl::Status& why) {
     for (const auto& sink : sinks) sink->Complete(why);
@@ -239,7 +239,7 @@ void PostOffice::SendMany(Peer& peer, const std::vector<Target>& targets,
   std::make_shared<RemoteCalls>(*std::move(stream), std::move(sinks))->Start();
 }
 
-void PostOffice::WhenConnected(const std::string& member,
+void Router::WhenConnected(const std::string& member,
                                absl::AnyInvocable<void(absl::Status)> done) {
   // As long as it takes: names of a member that is gone for good are soon gone as well.
   constexpr std::chrono::milliseconds kForEver{std::numeric_limits<uint32_t>::max()};

@@ -1,4 +1,4 @@
-// Verb: a Call, Send or Gather under way. It has the message, and does what every verb needs until
+// MessageOperation: a Call, Send or Gather under way. It has the message, and does what every verb needs until
 // there is an outcome: it asks the directory for the targets, decides whether a failure is retried,
 // and ends by its deadline or cancelled at the latest.
 //
@@ -7,8 +7,8 @@
 //                                       +-- Retry <--+
 //
 // Each of these steps may be on another thread. A verb keeps itself alive while it is under way.
-#ifndef GRID_GRID_ACTOR_INTERNAL_SEND_VERB_H_
-#define GRID_GRID_ACTOR_INTERNAL_SEND_VERB_H_
+#ifndef GRID_GRID_ACTOR_INTERNAL_SEND_MESSAGE_OPERATION_H_
+#define GRID_GRID_ACTOR_INTERNAL_SEND_MESSAGE_OPERATION_H_
 
 #include <algorithm>
 #include <boost/asio/cancellation_signal.hpp>
@@ -23,7 +23,7 @@
 #include "absl/status/status.h"
 #include "grid/actor/actor_stats.h"
 #include "grid/actor/internal/send/encoded_message.h"
-#include "grid/actor/internal/send/letter_carrier.h"
+#include "grid/actor/internal/send/message_carrier.h"
 #include "grid/actor/internal/send/recipients_core.h"
 #include "grid/actor/letter.h"
 #include "grid/actor/target.h"
@@ -32,9 +32,9 @@
 
 namespace grid::internal {
 
-class Verb : public std::enable_shared_from_this<Verb> {
+class MessageOperation : public std::enable_shared_from_this<MessageOperation> {
  public:
-  virtual ~Verb() = default;
+  virtual ~MessageOperation() = default;
 
   // Begins, and counts as `counter`. Terminal cancellation by `slot` ends it with kCancelled.
   void Start(uint64_t ActorStats::*counter, asio::cancellation_slot slot = {});
@@ -68,7 +68,7 @@ class Verb : public std::enable_shared_from_this<Verb> {
   static constexpr std::chrono::milliseconds kAskAgain{100};
 
   // `one`: it takes one target.
-  Verb(std::shared_ptr<RecipientsCore> core, EncodedMessage&& message, bool one)
+  MessageOperation(std::shared_ptr<RecipientsCore> core, EncodedMessage&& message, bool one)
       : core_(std::move(core)), message_(std::move(message)), one_(one) {}
 
   // The directory was asked, or is watched.
@@ -88,7 +88,7 @@ class Verb : public std::enable_shared_from_this<Verb> {
   const std::shared_ptr<RecipientsCore> core_;
   EncodedMessage message_;
   const bool one_;
-  std::shared_ptr<LetterCarrier> post_;  // once it has begun
+  std::shared_ptr<MessageCarrier> carrier_;  // once it has begun
   bool asked_ = false;                   // it has asked the directory
   Cancellation cancellation_;            // of what was delivered
 
@@ -108,11 +108,11 @@ class Verb : public std::enable_shared_from_this<Verb> {
 
   // The RecipientsCore's, under its lock.
   bool finished_ = false;
-  std::shared_ptr<Verb> held_;  // itself, while it is under way
-  Verb* before_ = nullptr;
-  Verb* after_ = nullptr;
+  std::shared_ptr<MessageOperation> held_;  // itself, while it is under way
+  MessageOperation* before_ = nullptr;
+  MessageOperation* after_ = nullptr;
 };
 
 }  // namespace grid::internal
 
-#endif  // GRID_GRID_ACTOR_INTERNAL_SEND_VERB_H_
+#endif  // GRID_GRID_ACTOR_INTERNAL_SEND_MESSAGE_OPERATION_H_

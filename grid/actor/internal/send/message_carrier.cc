@@ -1,4 +1,4 @@
-#include "grid/actor/internal/send/letter_carrier.h"
+#include "grid/actor/internal/send/message_carrier.h"
 
 #include <cstring>
 #include <utility>

@@ -1,7 +1,7 @@
-// Addressee: a Target that is sent to again and again, together with the way to its member, so that
+// Destination: a Target that is sent to again and again, together with the way to its member, so that
 // a message needs no look-up. Any thread.
-#ifndef GRID_GRID_ACTOR_INTERNAL_LOCATE_ADDRESSEE_H_
-#define GRID_GRID_ACTOR_INTERNAL_LOCATE_ADDRESSEE_H_
+#ifndef GRID_GRID_ACTOR_INTERNAL_LOCATE_DESTINATION_H_
+#define GRID_GRID_ACTOR_INTERNAL_LOCATE_DESTINATION_H_
 
 #include <atomic>
 #include <memory>
@@ -13,9 +13,9 @@ namespace grid::internal {
 
 class Peer;
 
-class Addressee {
+class Destination {
  public:
-  explicit Addressee(Target to) : target(std::move(to)) {}
+  explicit Destination(Target to) : target(std::move(to)) {}
 
   // Null before KeepPeer, and once that peer is gone.
   std::shared_ptr<Peer> peer() const {
@@ -38,4 +38,4 @@ class Addressee {
 
 }  // namespace grid::internal
 
-#endif  // GRID_GRID_ACTOR_INTERNAL_LOCATE_ADDRESSEE_H_
+#endif  // GRID_GRID_ACTOR_INTERNAL_LOCATE_DESTINATION_H_
