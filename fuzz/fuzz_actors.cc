@@ -1,5 +1,5 @@
 // Arbitrary bytes as what members say to each other about names and actors: deliveries and their
-// outcomes, starts and stops, the hosted directory, the frames of isolated actors. What is read is
+// outcomes, starts and stops, topic streams, the hosted directory, the frames of isolated actors. What is read is
 // written again, and that must be read as the same.
 //
 // The first byte of an input says as what the others are tried.
@@ -18,6 +18,7 @@
 #include "grid/actor/internal/isolated/isolated_pipe.h"
 #include "grid/actor/internal/send/actor_protocol.h"
 #include "grid/actor/internal/supervise/start_protocol.h"
+#include "grid/actor/internal/topics/topic_protocol.h"
 #include "grid/directory/internal/hosted_protocol.h"
 #include "handlers/delivery.h"
 #include "serialization/buffer.h"
@@ -165,6 +166,19 @@ void TryPlain(BytesView bytes) {
   Read(bytes, value);
 }
 
+void TryTopicFrame(BytesView bytes) {
+  TopicHeader header;
+  std::vector<TopicMessage> messages;
+  if (!DecodeTopicFrame(bytes, header, messages).ok()) return;
+  Require(messages.size() <= kMaxMessagesPerFrame, "too many messages");
+  for (const TopicMessage& message : messages) {
+    const uint8_t* const begin = message.content.data();
+    Require(begin >= bytes.data() && begin + message.content.size() <= bytes.data() + bytes.size(),
+            "a message is outside its frame");
+    Require(message.type_bytes <= message.content.size(), "the type is outside its message");
+  }
+}
+
 using Try = void (*)(BytesView);
 // At the end when there is something new: the corpus counts on the order.
 constexpr Try kTries[] = {
@@ -182,6 +196,9 @@ constexpr Try kTries[] = {
     TryPlain<UpdateMessage>,
     TryPlain<DeregisterMessage>,
     TryPlain<WatchMessage>,
+    TryPlain<TopicOpen>,
+    TryPlain<TopicAck>,
+    TryTopicFrame,
 };
 
 }  // namespace

@@ -6,12 +6,14 @@
 #include <chrono>
 #include <future>
 #include <mutex>
+#include <random>
 #include <set>
 #include <string>
 #include <vector>
 
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
+#include "grid/actor/internal/host/actor_host.h"
 #include "grid/base/host_url.h"
 #include "grid/loop/io_strand.h"
 #include "grid/node/call_trace.h"
@@ -25,6 +27,7 @@
 #include "grid/node/node_parts.h"
 #include "grid/node/offered_handlers.h"
 #include "grid/runtime/audit_log.h"
+#include "grid/runtime/manager_core.h"
 #include "grid/runtime/process_mark.h"
 
 namespace grid {
@@ -312,6 +315,28 @@ Recipients Node::To(Selector selector, Routing routing, CallPolicy policy) const
   return actors().To(std::move(selector), std::move(routing), policy);
 }
 
+absl::StatusOr<ActorHandle> Node::Subscribe(std::string_view topic, ActorFactory factory) {
+  const absl::StatusOr<Path> path = Path::Parse(topic);
+  if (!path.ok()) return path.status();
+  if (!inside_->HasParts() || !inside_->started) {
+    return absl::FailedPreconditionError("Subscribe needs a node that runs, with a directory");
+  }
+  if (IoStrand::Of(inside_->thread.io()).RunningHere() || actors().host().RunsHere() ||
+      internal::CoreAccess::Of(*manager_)->OnOwnThread()) {
+    return absl::FailedPreconditionError(
+        "Subscribe blocks, so the node's own threads can't call it: use ActorSystem::Start");
+  }
+  // Each subscription has a name of its own, so that a report tells them apart.
+  std::random_device random;
+  absl::StatusOr<Name> name = Name::Parse(
+      absl::StrCat(path->text(), path->size() == 1 ? "/subscribers/" : "/",
+                   absl::Hex(random(), absl::kZeroPad8), absl::Hex(random(), absl::kZeroPad8)));
+  if (!name.ok()) return name.status();
+  return actors()
+      .Start(*std::move(name), std::move(factory), {.holding = Holding::kShared}, asio::use_future)
+      .get();
+}
+
 absl::Status Node::Ready() const {
   if (inside_->process.Inherited()) return InheritedError();
   if (inside_->stopped) return absl::UnavailableError("leaving");
@@ -338,7 +363,14 @@ absl::Status Node::Ready() const {
     const auto registered = inside_->parts->members().registered().View();
     const Member* const entry = registered->Find(name());
     const bool joined = entry != nullptr && entry->state != MemberState::kJoining;
-    return joined ? absl::OkStatus() : absl::UnavailableError("joining");
+    if (!joined) return absl::UnavailableError("joining");
+    if (directory().Stats().ready == 0) {
+      return absl::UnavailableError("it can't reach the directory, and its lease has expired");
+    }
+    const std::vector<std::string> unreachable = gossip().Unreachable();
+    if (unreachable.empty()) return absl::OkStatus();
+    return absl::UnavailableError(absl::StrCat(
+        "it can't reach ", absl::StrJoin(unreachable, " and "), ", although other members can"));
   }
   return absl::UnavailableError(
       absl::StrCat("it is ", std::string(MemberStateName(self->state)), " for the other members"));

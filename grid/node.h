@@ -24,12 +24,14 @@
 #include <vector>
 
 #include "absl/status/status.h"
+#include "absl/status/statusor.h"
 #include "grid/actor/actor_system.h"
 #include "grid/actor/kind.h"
 #include "grid/actor/kind_factory.h"
 #include "grid/actor/kind_starter.h"
 #include "grid/actor/member_drain.h"
 #include "grid/actor/recipients.h"
+#include "grid/actor/subscriber.h"
 #include "grid/directory/directory.h"
 #include "grid/manager.h"
 #include "grid/membership/gossip_membership.h"
@@ -106,12 +108,25 @@ class Node {
   // them.
   Recipients To(Selector selector, Routing routing = {}, CallPolicy policy = {}) const;
 
+  // Calls `function`, void(const Req&), for each message that is published to `topic` from now on
+  // (actor/publisher.h). It runs as an actor, so it must not block. Blocks until the subscription
+  // is registered, and returns the handle that stops it. Call it after Start, and not on one of the
+  // node's own threads.
+  //
+  //   node.Subscribe("shop/news", kNews, [](const std::string& text) { Show(text); });
+  template <typename Req, typename Function>
+  absl::StatusOr<ActorHandle> Subscribe(std::string_view topic, const MessageType<Req>& type,
+                                        Function function) {
+    return Subscribe(topic, Hears(type, std::move(function)));
+  }
+
   const std::string& name() const { return manager_->local(); }
 
   // A readiness check, for example for a load balancer. Returns OK while this node takes part in
   // the cluster. Otherwise kUnavailable gives the reason: the node has not started or joined, is
-  // leaving, is cut off from the majority of members, has a list of voters that blocks the election, or another process has its name. May be
-  // called from any thread once the constructor has returned.
+  // leaving, is cut off from the majority of members, can't reach the directory or a member that
+  // others reach, has a list of voters that blocks the election, or another process has its name.
+  // May be called from any thread once the constructor has returned.
   absl::Status Ready() const;
 
   // --- The node's components ---
@@ -136,6 +151,7 @@ class Node {
   friend absl::Status Serve(Node& node);
 
   void Host(std::string_view path, Activation activation, Kind::Factory factory);
+  absl::StatusOr<ActorHandle> Subscribe(std::string_view topic, ActorFactory factory);
   // Listens, and begins to join.
   absl::Status Open();
   absl::Status Join();

@@ -2,15 +2,14 @@
 // starts for that.
 #include <CLI/CLI.hpp>
 #include <atomic>
-#include <boost/asio/use_future.hpp>
-#include <future>
 #include <memory>
+#include <optional>
 #include <string>
 
 #include "absl/strings/str_cat.h"
 #include "bench/common/deliveries.h"
 #include "bench/common/sends.h"
-#include "grid/node.h"
+#include "bench/e2e/node_pair.h"
 
 namespace grid::bench {
 namespace {
@@ -35,18 +34,9 @@ class GridStarts final : public SendingSystem {
   }
 
   absl::Status Start() override {
-    const std::vector<std::string> members = {absl::StrCat("http://127.0.0.1:", port_),
-                                              absl::StrCat("http://127.0.0.1:", port_ + 1)};
-    for (const std::string& member : members) {
-      NodeOptions options{.local = member, .members = members};
-      options.manager.log = NullLog();
-      nodes_.push_back(std::make_unique<Node>(std::move(options)));
-    }
-    nodes_[1]->Host("bench/fresh", [] { return std::make_unique<Adder>(); });
-    auto first = std::async(std::launch::async, [this] { return nodes_[0]->Start(); });
-    absl::Status status = nodes_[1]->Start();
-    status.Update(first.get());
-    return status;
+    nodes_.emplace(port_);
+    nodes_->host.Host("bench/fresh", [] { return std::make_unique<Adder>(); });
+    return nodes_->Start();
   }
 
   Tally Run(const Workload& workload, const Window& window) override {
@@ -54,8 +44,7 @@ class GridStarts final : public SendingSystem {
     uint64_t started = 0;
     for (Clock::time_point now = Clock::now(); !load.Over(now); now = Clock::now()) {
       for (size_t i = 0; i < workload.inflight; ++i) {
-        nodes_[0]
-            ->To(absl::StrCat("bench/fresh/", ++started))
+        nodes_->caller.To(absl::StrCat("bench/fresh/", ++started))
             .Call(kAdd, 1, [this](const absl::StatusOr<Answer<uint64_t>>& answer) {
               if (!answer.ok()) ++failed_;
               answered_.Add(1);
@@ -74,7 +63,7 @@ class GridStarts final : public SendingSystem {
   int port_ = 0;
   Deliveries answered_;
   std::atomic<uint64_t> failed_{0};
-  std::vector<std::unique_ptr<Node>> nodes_;
+  std::optional<NodePair> nodes_;
 };
 
 }  // namespace

@@ -205,6 +205,9 @@ Actor::Behaviour BehaviourOf(const MessageType<Req, Resp>& type, Function functi
       WithRequest(letter, type, [&](const Req& request) {
         if constexpr (kReplies) {
           function(request, Reply<Resp>(std::move(letter.reply), type.name()), context);
+        } else if constexpr (std::is_same_v<Returned, absl::Status>) {
+          const absl::Status status = function(request, context);
+          if (!status.ok() || !letter.reply.Postpone()) AnswerReturned(letter, type, status);
         } else {
           AnswerReturned(letter, type, function(request, context));
         }

@@ -1,6 +1,6 @@
 // ActorLimits: the limits of an ActorSystem. An operation that exceeds one fails with
 // kResourceExhausted, rejected or not sent; the status names the limit, and ActorStats counts it.
-// Only max_fan_out and max_handles refuse nothing: beyond them, sending is slower. The limits of
+// Only max_fan_out, max_handles and max_locations refuse nothing: beyond them, sending is slower. The limits of
 // the Directory hold as well, and some are smaller by default.
 #ifndef GRID_GRID_ACTOR_ACTOR_LIMITS_H_
 #define GRID_GRID_ACTOR_ACTOR_LIMITS_H_
@@ -16,10 +16,13 @@ struct ActorLimits {
   size_t max_waiting_calls = 10'000;  // of these, the ones that wait for a target
   size_t max_targets = 100'000;       // of one message
   size_t max_fan_out = 64;            // members that one message is in flight to, at a time
-  size_t max_handles = 1'000;  // Recipients that watch the directory; others ask it each time
+  // Distinct selectors and shared names that are watched. Others are looked up for each use.
+  size_t max_handles = 1'000;
   // Outcomes kept to answer repeated calls (CallPolicy::deduplicate), and their bytes.
   size_t max_remembered = 100'000;
   size_t max_remembered_bytes = size_t{64} << 20;
+  // Names whose location is kept although they have no handle. Each takes about 400 bytes.
+  size_t max_locations = 250'000;
 };
 
 }  // namespace grid

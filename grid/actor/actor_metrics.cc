@@ -78,7 +78,8 @@ constexpr FieldMetric<ActorStats> kActors[] = {
     {{"actor_sends", kCounter, "Sends started"}, &ActorStats::sends},
     {{"actor_gathers", kCounter, "Gathers started"}, &ActorStats::gathers},
     {{"actor_under_way", kGauge, "Calls, sends and gathers in flight"}, &ActorStats::under_way},
-    {{"actor_watches", kGauge, "Handles that watch the directory"}, &ActorStats::watches},
+    {{"actor_watches", kGauge, "Selectors that are watched in the directory"},
+     &ActorStats::watches},
     {{"actor_retries", kCounter, "Retries"}, &ActorStats::retries},
     {{"actor_retry_budget", kCounter, "Retries after overload that the retry budget prevented"},
      &ActorStats::retry_budget},
@@ -104,6 +105,11 @@ constexpr FieldMetric<ActorStats> kActors[] = {
     {{"actor_handle_limit", kCounter,
       "Operations that used a directory lookup instead of a watch: max_handles"},
      &ActorStats::handle_limit},
+    {{"actor_locations", kGauge, "Names in the location table"}, &ActorStats::locations},
+    {{"actor_location_limit", kCounter, "Names evicted from the location table: max_locations"},
+     &ActorStats::location_limit},
+    {{"actor_rebalanced", kCounter, "Actors moved to other members by rebalancing"},
+     &ActorStats::rebalanced},
 };
 
 constexpr MetricFamily kResidentsByKind{"actor_residents_by_kind", kGauge,

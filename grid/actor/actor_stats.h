@@ -58,7 +58,7 @@ struct ActorStats {
   // Verbs: Call, Send and Gather.
   uint64_t calls = 0, sends = 0, gathers = 0;
   uint64_t under_way = 0;        // gauge
-  uint64_t watches = 0;          // gauge: handles that watch the directory
+  uint64_t watches = 0;          // gauge: selectors that are watched
   uint64_t retries = 0;          // attempts after the first
   uint64_t refreshed = 0;        // times "no such target" made a verb ask the directory again
   uint64_t resolved = 0;         // times the directory was asked
@@ -78,7 +78,10 @@ struct ActorStats {
   std::vector<HandlerStats> handlers = {};
   // mailbox_letters by name, of the 100 names with most. Not a metric: names come and go.
   std::map<std::string, uint64_t> waiting_by_name = {};
-  uint64_t retry_budget = 0;  // retries after overload that the retry budget has prevented
+  uint64_t retry_budget = 0;    // retries after overload that the retry budget has prevented
+  uint64_t locations = 0;       // gauge: names in the location table
+  uint64_t location_limit = 0;  // names evicted from it because of max_locations
+  uint64_t rebalanced = 0;      // actors that Kind::rebalance has moved to other members
 };
 
 }  // namespace grid

@@ -45,13 +45,14 @@ Recipients ActorSystem::To(Selector selector, Routing routing, CallPolicy policy
 }
 
 Recipients ActorSystem::To(std::string_view name, CallPolicy policy) const {
-  const absl::StatusOr<Name> parsed = Name::Parse(name);
-  if (!parsed.ok()) return core_->To(parsed.status(), {}, policy, std::nullopt);
-  return core_->To(Selector::Of({*parsed}), {}, policy, std::nullopt);
+  return core_->To(name, policy);
 }
 
 void ActorSystem::StartCalleesBy(const KindStarter& starter) {
   core_->SetCalleeStarter(starter.callee_starter());
+  starter.ObserveMembers([weak = std::weak_ptr(core_->env())](const MembershipView& view) {
+    if (const auto env = weak.lock()) env->locations().SetMembers(view);
+  });
 }
 
 std::vector<Entry> ActorSystem::Residents() const { return core_->List(); }

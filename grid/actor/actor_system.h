@@ -9,7 +9,7 @@
 //   absl::StatusOr<Answer<int64_t>> total = co_await to.Call(kAdd, add);
 //
 // Each actor and mailbox is registered in the directory while it lives. The system serves the
-// handlers through which other systems reach them (ids 231 and 234). The system of a client
+// handlers through which other systems reach them (ids 231, 234 and 239). The system of a client
 // (ManagerOptions::client) hosts nothing, and only sends. Any thread. Stop or destroy it before the
 // directory and the manager.
 #ifndef GRID_GRID_ACTOR_ACTOR_SYSTEM_H_
@@ -131,8 +131,8 @@ class ActorSystem {
   Recipients To(std::string_view name, CallPolicy policy = {}) const;
 
   // Enables activation on demand: a Call or Send to a single name that has no actor starts the
-  // actor through `starter`, if its Kind has Activation::OnCall. `starter` may be destroyed before
-  // the system.
+  // actor through `starter`, if its Kind has Activation::OnCall. It also lets the system see which members have failed, so that
+  // no message goes to one that hangs. `starter` may be destroyed before the system.
   void StartCalleesBy(const KindStarter& starter);
 
   // The actors and mailboxes of this process, sorted by name, then epoch.

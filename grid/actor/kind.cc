@@ -30,6 +30,15 @@ absl::Status Kind::Check() const {
         absl::StrCat("resources: ", resources.size(), ", more than ", kMaxResources)));
   }
   status.Update(placement.Check());
+  const Placement::Mode mode = placement.mode();
+  const bool evens = mode == Placement::Mode::kSpread || mode == Placement::Mode::kRandom ||
+                     mode == Placement::Mode::kRoundRobin;
+  if (rebalance > 10'000)
+    status.Update(absl::InvalidArgumentError("rebalance: must be 0 to 10000"));
+  if (rebalance > 0 && !(evens && activation.on_call())) {
+    status.Update(absl::InvalidArgumentError(
+        "rebalance: needs Activation::OnCall, and the placement spread, random or round-robin"));
+  }
   for (const auto& [name, selector] : resources) status.Update(selector.Check());
   if (status.ok()) return status;
   return absl::InvalidArgumentError(absl::StrCat("kind ", path.text(), ": ", status.message()));

@@ -125,6 +125,12 @@ struct Kind {
   ActorOptions options = {};
   Resources resources = {};
   AdmissionFilter admit = {};  // null: every start is admitted
+  // Rebalancing, for a Node: how many idle actors a member may move to other members each second,
+  // while it runs more than its share, as after a restart or a join. An actor is moved by stopping it
+  // and starting it elsewhere, without start parameters, so it keeps only the state that it has
+  // saved. This needs Activation::OnCall, and the placement Spread, Random or RoundRobin. Up to
+  // 10,000; 0: actors stay where they have started.
+  size_t rebalance = 0;
 
   // kInvalidArgument names the field.
   absl::Status Check() const;

@@ -4,6 +4,7 @@
 #include <random>
 #include <set>
 
+#include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
 #include "grid/actor/actor_metrics.h"
 #include "grid/actor/internal/supervise/member_caller.h"
@@ -28,6 +29,9 @@ std::chrono::milliseconds Millis(Duration duration) {
                   std::chrono::ceil<std::chrono::milliseconds>(duration));
 }
 
+// How long a kind is still known after its last host has left.
+constexpr std::chrono::minutes kHostsRemembered{10};
+
 absl::Status EndedError() { return absl::CancelledError("the starter has stopped"); }
 
 // The path of the kind that `name` belongs to, as the members say; its realm/kind where none does.
@@ -41,6 +45,12 @@ Path KindPathOf(const MembershipView& view, const Name& name) {
     if (absl::StatusOr<Path> path = Path::Parse(best); path.ok()) return *std::move(path);
   }
   return *Path::Parse(absl::StrCat(std::string(name.realm()), "/", std::string(name.kind())));
+}
+
+// Whether actors can be started on `member`, now or once it has joined or responds again.
+bool TakesStarts(const Member& member) {
+  return member.state != MemberState::kDown && member.state != MemberState::kLeaving &&
+         member.Attribute(Member::kDraining) != "true";
 }
 
 // Asks over grid; our own process without a connection.
@@ -99,8 +109,9 @@ struct KindStarter::Starting {
   absl::Status last = {};
   std::unique_ptr<LoopTimer> timer = {};  // of the pause, and of the deadline
   bool pausing = false;
-  std::string kind = {};  // its path
-  std::string at = {};    // the member that is asked; empty: none
+  std::string kind = {};                           // its path
+  std::set<std::string, std::less<>> beside = {};  // see PlacementQuery
+  std::string at = {};                             // the member that is asked; empty: none
 
   // Whether the request asks for a process of its own. What the Kind says its host knows.
   bool isolated() const { return request.placement.has_value() && placement.isolated(); }
@@ -131,12 +142,32 @@ class KindStarter::Core final : public std::enable_shared_from_this<Core> {
   }
 
   void Begin(StartRequest request, Completion<absl::StatusOr<StartResult>> completion);
-  // Whether a call starts it, as the members say.
-  bool IsStartedByCalls(const Name& name) const;
+  // See CalleeStarter.
+  void StartCallee(const Name& name, std::chrono::milliseconds limit,
+                   internal::CalleeStarted started);
+  void Observe(std::function<void(const MembershipView&)> observer);
   void Stop(const StopRequest& request, Completion<absl::StatusOr<StopResult>> completion);
   void Close();
 
  private:
+  // The members that run actors under one path.
+  struct Neighbours {
+    std::set<std::string, std::less<>> members;
+    TimePoint until;
+  };
+
+  void OnView(const absl::StatusOr<MembershipWatcher::ViewPtr>& view);
+  // Whether a call starts it, as the members say.
+  bool IsStartedByCalls(const Name& name) const;
+  // Whether a supervisor keeps it running, as far as this process knows.
+  bool IsKeptRunning(const Name& name) const;
+  // When the last member that hosted its kind has left; nothing if that has not happened.
+  std::optional<TimePoint> HostsLeft(const Name& name) const;
+  // CalleeStart::expected_from, after a start has failed with `why`.
+  std::optional<TimePoint> ExpectedAfter(const Name& name, const absl::Status& why) const;
+
+  void FindNeighbours(const Operation& operation);
+  void OnNeighbours(const Operation& operation, const absl::StatusOr<Resolution>& found);
   // These have no effect on an operation that is over.
   void OnCancelled(const Operation& operation);
   void OnResolved(const Operation& operation, const absl::StatusOr<Resolution>& found);
@@ -162,6 +193,11 @@ class KindStarter::Core final : public std::enable_shared_from_this<Core> {
   uint64_t turn_ = 0;
   std::set<Operation> operations_;
   std::map<std::string, std::map<std::string, size_t>> asked_;  // by kind and member
+  std::map<std::string, Neighbours> neighbours_;                // by path
+  MembershipWatcher views_;
+  std::function<void(const MembershipView&)> observer_;
+  // The kinds that calls start, each with the time at which its last host has left.
+  std::map<std::string, std::optional<TimePoint>, std::less<>> hosts_left_;
   bool closed_ = false;
   internal::Totals<KindStarterStats> totals_;
 };
@@ -204,12 +240,47 @@ void KindStarter::Core::Begin(StartRequest request,
       });
   operation->timer->Set(deadline);
   const Placement::Mode mode = operation->placement.mode();
-  if ((mode == Placement::Mode::kSpread || mode == Placement::Mode::kLeast) &&
+  if ((mode == Placement::Mode::kSpread || mode == Placement::Mode::kLeast ||
+       mode == Placement::Mode::kBeside) &&
       !operation->request.running.has_value()) {
     return directory_.Resolve(Selector::Under(kind_path),
                               Millis(operation->request.policy.deadline),
                               BindTo(io(), IfAlive(this, &Core::OnResolved, operation)));
   }
+  FindNeighbours(operation);
+}
+
+void KindStarter::Core::FindNeighbours(const Operation& operation) {
+  if (operation->placement.mode() != Placement::Mode::kBeside) return Attempt(operation);
+  const std::string& path = operation->placement.argument();
+  const TimePoint now = clock_->Now();
+  std::erase_if(neighbours_, [&](const auto& known) {
+    return known.first != path && known.second.until <= now;
+  });
+  if (const auto known = neighbours_.find(path);
+      known != neighbours_.end() && now < known->second.until) {
+    operation->beside = known->second.members;
+    return Attempt(operation);
+  }
+  operation->pausing = false;
+  operation->timer->Set(operation->deadline);
+  directory_.Resolve(Selector::Under(*Path::Parse(path)),
+                     Millis(operation->deadline - clock_->Now()),
+                     BindTo(io(), IfAlive(this, &Core::OnNeighbours, operation)));
+}
+
+void KindStarter::Core::OnNeighbours(const Operation& operation,
+                                     const absl::StatusOr<Resolution>& found) {
+  // A long list is kept for a moment, or a burst of starts would fetch it for each.
+  constexpr size_t kLongList = 100;
+  constexpr std::chrono::seconds kKept{1};
+  if (!operation->completion) return;
+  if (!found.ok()) return End(operation, WithDelivery(found.status(), Delivery::kNotSent));
+  operation->beside.clear();
+  for (const Entry& entry : found->entries) operation->beside.insert(entry.member);
+  const bool kept = found->complete && found->entries.size() >= kLongList;
+  neighbours_[operation->placement.argument()] = {operation->beside,
+                                                  kept ? clock_->Now() + kKept : TimePoint::min()};
   Attempt(operation);
 }
 
@@ -223,18 +294,110 @@ void KindStarter::Core::OnResolved(const Operation& operation,
   if (!found.ok()) return End(operation, WithDelivery(found.status(), Delivery::kNotSent));
   auto& running = operation->request.running.emplace();
   for (const Entry& entry : found->entries) ++running[entry.member];
-  Attempt(operation);
+  FindNeighbours(operation);
 }
 
 bool KindStarter::Core::IsStartedByCalls(const Name& name) const {
   const Kind* const ours = options_.host != nullptr ? options_.host->kinds().Find(name) : nullptr;
   if (ours != nullptr) return ours->activation.on_call();
+  // Its last host may have left so recently that it can be expected back.
+  if (HostsLeft(name).has_value()) return true;
   const std::shared_ptr<const MembershipView> view = members_.View();
   const std::string kind = KindPathOf(*view, name).text();
   return std::any_of(view->members.begin(), view->members.end(), [&kind](const Member& member) {
     const std::vector<std::string_view> kinds = member.KindsStartedByCalls();
     return std::find(kinds.begin(), kinds.end(), kind) != kinds.end();
   });
+}
+
+bool KindStarter::Core::IsKeptRunning(const Name& name) const {
+  const Kind* const kind = options_.host != nullptr ? options_.host->kinds().Find(name) : nullptr;
+  if (kind == nullptr || kind->activation.count() == nullptr) return false;
+  const std::string key = name.text().substr(kind->path.text().size() + 1);
+  size_t index = 0;
+  if (!absl::SimpleAtoi(key, &index) || absl::StrCat(index) != key) return false;
+  try {
+    return index < kind->activation.count()(*members_.View());
+  } catch (...) {
+    return false;  // the supervisor logs it
+  }
+}
+
+void KindStarter::Core::Observe(std::function<void(const MembershipView&)> observer) {
+  observer_ = std::move(observer);
+  absl::StatusOr<MembershipWatcher> views = closed_ ? EndedError() : members_.Watch();
+  if (!views.ok()) return;
+  views_ = *std::move(views);
+  views_.Next(BindTo(io(), IfAlive(this, &Core::OnView)));
+}
+
+void KindStarter::Core::OnView(const absl::StatusOr<MembershipWatcher::ViewPtr>& view) {
+  if (!view.ok() || closed_) return;
+  observer_(**view);
+  std::set<std::string_view> hosted;
+  for (const Member& member : (*view)->members) {
+    if (!TakesStarts(member)) continue;
+    for (const std::string_view kind : member.KindsStartedByCalls()) hosted.insert(kind);
+  }
+  for (auto& [kind, left] : hosts_left_) left = left.value_or(clock_->Now());
+  for (const std::string_view kind : hosted) hosts_left_[std::string(kind)].reset();
+  std::erase_if(hosts_left_, [&](const auto& kind) {
+    return kind.second.has_value() && *kind.second + kHostsRemembered < clock_->Now();
+  });
+  views_.Next(BindTo(io(), IfAlive(this, &Core::OnView)));
+}
+
+std::optional<TimePoint> KindStarter::Core::HostsLeft(const Name& name) const {
+  std::string_view path = name.text();
+  for (size_t slash = path.rfind('/'); slash != std::string_view::npos; slash = path.rfind('/')) {
+    path = path.substr(0, slash);
+    if (const auto found = hosts_left_.find(path); found != hosts_left_.end()) return found->second;
+  }
+  return std::nullopt;
+}
+
+std::optional<TimePoint> KindStarter::Core::ExpectedAfter(const Name& name,
+                                                          const absl::Status& why) const {
+  const bool may_pass = absl::IsUnavailable(why) || absl::IsCancelled(why);
+  if (!may_pass || DeliveryOf(why) == Delivery::kExecuted) return std::nullopt;
+  const std::shared_ptr<const MembershipView> view = members_.View();
+  const Kind* const kind = options_.host != nullptr ? options_.host->kinds().Find(name) : nullptr;
+  // Our own member may be missing from the first views.
+  bool hosted = kind != nullptr && view->Find(members_.self()) == nullptr;
+  for (const Member& member : view->members) {
+    if (!TakesStarts(member) || HostedKind(member, name).empty()) continue;
+    if (member.state != MemberState::kUp) return TimePoint::max();
+    hosted = true;
+  }
+  // The watch may not have reported this view yet.
+  if (!hosted) return HostsLeft(name).value_or(clock_->Now());
+  // Waiting does not help a placement that fits none of the hosts.
+  const bool constrained = kind != nullptr && kind->placement.mode() != Placement::Mode::kLeast &&
+                           view->Find(members_.self()) != nullptr;
+  PlacementQuery query{.name = name};
+  if (constrained) {
+    const auto known = neighbours_.find(kind->placement.argument());
+    if (known != neighbours_.end()) query.beside = known->second.members;
+  }
+  const bool fits = !constrained || Place(kind->placement, *view, query).ok();
+  return fits ? std::optional(TimePoint::max()) : std::nullopt;
+}
+
+void KindStarter::Core::StartCallee(const Name& name, std::chrono::milliseconds limit,
+                                    internal::CalleeStarted started) {
+  if (closed_) return started({});
+  if (IsKeptRunning(name)) return started({.expected_from = clock_->Now()});
+  if (!IsStartedByCalls(name)) return started({});
+  StartRequest request{.name = name};
+  request.policy.deadline = limit;
+  // Without asking the directory for all actors of the kind: their names' hashes spread them.
+  request.running.emplace();
+  auto ended = [this, self = shared_from_this(), name,
+                started = std::move(started)](const absl::StatusOr<StartResult>& result) mutable {
+    started({.outcome = result.status(),
+             .expected_from = closed_ ? std::nullopt : ExpectedAfter(name, result.status())});
+  };
+  Begin(std::move(request), Completion<absl::StatusOr<StartResult>>(std::move(ended)));
 }
 
 absl::StatusOr<std::string> KindStarter::Core::Pick(Starting& operation) {
@@ -244,7 +407,8 @@ absl::StatusOr<std::string> KindStarter::Core::Pick(Starting& operation) {
       .running = operation.request.running.value_or(std::map<std::string, size_t>()),
       .tried = operation.tried,
       .turn = turn_++,
-      .random = random_()};
+      .random = random_(),
+      .beside = operation.beside};
   // Those that are being started count as well, so that many starts at once spread out.
   if (const auto asked = asked_.find(operation.kind); asked != asked_.end()) {
     for (const auto& [member, count] : asked->second) query.running[member] += count;
@@ -342,7 +506,7 @@ void KindStarter::Core::OnTimer(const Operation& operation) {
   if (!operation->completion) return;
   if (operation->pausing) {
     ++totals_[&KindStarterStats::retries];
-    return Attempt(operation);
+    return FindNeighbours(operation);
   }
   ++totals_[&KindStarterStats::failed];
   End(operation, operation->GivenUp(absl::DeadlineExceededError(
@@ -398,6 +562,7 @@ void KindStarter::Core::Stop(const StopRequest& request,
 
 void KindStarter::Core::Close() {
   closed_ = true;
+  views_ = MembershipWatcher();
   for (const Operation& operation : std::set<Operation>(operations_)) {
     End(operation, operation->GivenUp(EndedError()));
   }
@@ -436,20 +601,14 @@ internal::CalleeStarter KindStarter::callee_starter() const {
     if (self == nullptr) return false;
     PostTo(self->io(), [weak, name, limit, started = std::move(started)]() mutable {
       const auto core = weak.lock();
-      if (core == nullptr || !core->IsStartedByCalls(name)) return started(std::nullopt);
-      StartRequest request{.name = name};
-      request.policy.deadline = limit;
-      // Without asking the directory for all actors of the kind: their names' hashes spread them.
-      request.running.emplace();
-      core->Begin(
-          std::move(request),
-          Completion<absl::StatusOr<StartResult>>(
-              [started = std::move(started)](const absl::StatusOr<StartResult>& result) mutable {
-                started(result.status());
-              }));
+      core != nullptr ? core->StartCallee(name, limit, std::move(started)) : started({});
     });
     return true;
   };
+}
+
+void KindStarter::ObserveMembers(std::function<void(const MembershipView&)> observer) const {
+  PostTo(core_->io(), IfAlive(core_.get(), &Core::Observe, std::move(observer)));
 }
 
 void KindStarter::StartStop(StopRequest request,

@@ -20,6 +20,7 @@
 #include <chrono>
 #include <cstddef>
 #include <cstdint>
+#include <functional>
 #include <map>
 #include <memory>
 #include <optional>
@@ -148,6 +149,8 @@ class KindStarter {
 
   // For ActorSystem::StartCalleesBy. May outlive the starter, and then starts nothing.
   internal::CalleeStarter callee_starter() const;
+  // For the same. Calls `observer` on the starter's thread with each new view of the members.
+  void ObserveMembers(std::function<void(const MembershipView&)> observer) const;
 
  private:
   class Core;

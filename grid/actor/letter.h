@@ -36,6 +36,7 @@
 #include "grid/base/light_mutex.h"
 #include "grid/directory/call_policy.h"
 #include "grid/directory/name.h"
+#include "grid/loop/cancellation.h"
 #include "handlers/call_meta.h"
 #include "handlers/context.h"
 #include "serialization/buffer.h"
@@ -60,33 +61,7 @@ struct Sender {
 // The result that the sender gets: a response, or an error with its delivery class.
 using LetterOutcome = absl::StatusOr<Buffer>;
 
-// Tells the receiver of a message whether the sender has stopped waiting for the response. Any
-// thread.
-class Cancellation {
- public:
-  bool cancelled() const { return cancelled_.load(std::memory_order_acquire); }
-  // Why; OK while cancelled() is false.
-  absl::Status why() const;
-  // Runs `callback` once, on the thread that cancels; at once if that has happened. The callback
-  // must not throw, and may still be running when Forget returns on another thread. `owner` is any
-  // address that identifies the callback for Forget.
-  void OnCancel(absl::AnyInvocable<void()> callback, const void* owner = nullptr);
-  // Drops the callbacks of `owner` that have not run.
-  void Forget(const void* owner = nullptr);
-  // For the sender's side. The first reason stays; `why` must not be OK.
-  void Cancel(const absl::Status& why);
-
- private:
-  struct Callback {
-    absl::AnyInvocable<void()> run;
-    const void* owner;
-  };
-
-  std::atomic<bool> cancelled_{false};
-  mutable internal::LightMutex mutex_;
-  absl::Status why_ ABSL_GUARDED_BY(mutex_);
-  std::vector<Callback> callbacks_ ABSL_GUARDED_BY(mutex_);
-};
+struct Letter;
 
 // Receives the outcome of a message. Complete is called once, on any thread, perhaps inside the
 // function that delivers the message.
@@ -98,6 +73,10 @@ class OutcomeSink {
   virtual std::shared_ptr<Cancellation> cancellation() { return nullptr; }
   // An empty Buffer for a response of about `bytes`. Complete must follow without delay.
   virtual Buffer NewBuffer(size_t bytes);
+  // The message in `letter` has succeeded, without a response. If its sender has another message of
+  // the same type ready, this replaces the message by that one and returns true. Complete is then
+  // about the new message.
+  virtual bool Continue(Letter& /*letter*/, TimePoint /*now*/) { return false; }
 };
 
 namespace internal {
@@ -129,6 +108,7 @@ class ReplyToken {
     sink_ = std::move(other.sink_);
     observer_ = std::move(other.observer_);
     counters_ = other.counters_;
+    success_ = other.success_;
     return *this;
   }
   // Sends the error "no reply", unless a response was sent.
@@ -164,12 +144,27 @@ class ReplyToken {
     counters_ = counters;
   }
 
+  // For an actor that handles a run of messages with one token. After AllowPostponing, a handler
+  // that has succeeded without a response may call Postpone instead of Answer; false: it must
+  // answer. The actor then calls Answer, or Continue (as OutcomeSink's).
+  void AllowPostponing() { success_ = Success::kMayBePostponed; }
+  bool Postpone() {
+    if (success_ != Success::kMayBePostponed) return false;
+    success_ = Success::kPostponed;
+    return true;
+  }
+  bool postponed() const { return success_ == Success::kPostponed; }
+  bool Continue(Letter& letter, TimePoint now) { return sink_->Continue(letter, now); }
+
  private:
+  enum class Success : uint8_t { kAnswered, kMayBePostponed, kPostponed };
+
   void Drop();
 
   std::unique_ptr<OutcomeSink> sink_;
   std::shared_ptr<internal::AnswerObserver> observer_;
   internal::LetterCounters* counters_ = nullptr;  // only with an observer
+  Success success_ = Success::kAnswered;
 };
 
 // "no reply": kInternal, kExecuted. The receiver has dropped the message.

@@ -12,6 +12,7 @@
 #include "grid/actor/patrol_plan.h"
 #include "grid/base/if_alive.h"
 #include "grid/base/totals.h"
+#include "grid/directory/internal/name_holder.h"
 #include "grid/loop/io_strand.h"
 #include "grid/loop/loop_timer.h"
 
@@ -61,8 +62,8 @@ class PatrolCore final : public std::enable_shared_from_this<PatrolCore> {
     void (PatrolCore::*changed)();
     std::optional<Watcher> watcher = std::nullopt;  // nothing: to be begun again
     uint64_t number = 0;                            // events for earlier watchers are ignored
-    std::map<std::pair<Name, uint64_t>, Entry> entries = {};
-    bool known = false;  // `entries` are current
+    WatchView view = WatchView(selector, 1);
+    bool known = false;  // `view` is current
   };
   // A start or stop for one name: under way, or failed.
   struct Work {
@@ -86,9 +87,9 @@ class PatrolCore final : public std::enable_shared_from_this<PatrolCore> {
 
   // Waiting.
   void OnPatrols();
-  void Contend();
-  void OnRegistered(uint64_t term, absl::StatusOr<Registration> registered);
-  void OnLost(uint64_t epoch);
+  bool Contend(NameHolder::Registered registered);
+  void OnRegistered(absl::StatusOr<Registration> registered);
+  void OnLost();
 
   // Acting.
   void BeginTerm();
@@ -130,8 +131,8 @@ class PatrolCore final : public std::enable_shared_from_this<PatrolCore> {
   Watch patrols_{.what = "the supervisor lock",
                  .selector = Selector::Of({name_}),
                  .changed = &PatrolCore::OnPatrols};
-  std::string patroller_;  // the member that was logged last
-  bool contending_ = false;
+  std::string patroller_;               // the member that was logged last
+  std::shared_ptr<NameHolder> holder_;  // from Start to Close
   Registration registration_;
   mutable std::mutex mutex_;
   LeaseToken token_ ABSL_GUARDED_BY(mutex_);  // of registration_
@@ -148,6 +149,14 @@ class PatrolCore final : public std::enable_shared_from_this<PatrolCore> {
 void PatrolCore::Start() {
   if (closed_) return;
   timer_.Set(options_.clock->Now() + options_.period);
+  // The period's timer and the watch wake it.
+  holder_ = std::make_shared<NameHolder>(
+      io(), *options_.clock, std::nullopt,
+      NameHolder::Owner{
+          .attempt =
+              [this](NameHolder::Registered registered) { return Contend(std::move(registered)); },
+          .attempted = IfAlive(this, &PatrolCore::OnRegistered),
+          .lost = [this](const absl::Status&) { OnLost(); }});
   Begin(patrols_);
 }
 
@@ -177,17 +186,7 @@ void PatrolCore::OnEvent(Watch* from, uint64_t number, const absl::StatusOr<Watc
     }
     return;
   }
-  const bool all = event->kind == WatchEvent::Kind::kSnapshot ||
-                   event->kind == WatchEvent::Kind::kResynchronised;
-  if (all) watch.entries.clear();
-  for (const Entry& entry : event->entries) {
-    const std::pair key(entry.name, entry.epoch);
-    if (event->kind == WatchEvent::Kind::kRemoved) {
-      watch.entries.erase(key);
-    } else {
-      watch.entries.insert_or_assign(key, entry);
-    }
-  }
+  watch.view.Apply(*event);
   watch.known = true;
   Next(watch);
   (this->*watch.changed)();
@@ -203,7 +202,8 @@ void PatrolCore::End(Watch& watch) {
 // --- Waiting ---
 
 void PatrolCore::OnPatrols() {
-  std::string patroller = patrols_.entries.empty() ? "" : patrols_.entries.begin()->second.member;
+  const std::vector<Entry> locks = patrols_.view.Entries();
+  std::string patroller = locks.empty() ? "" : locks.front().member;
   if (patroller != patroller_) {
     patroller_ = std::move(patroller);
     if (!patroller_.empty() && patroller_ != members_.self()) {
@@ -211,20 +211,18 @@ void PatrolCore::OnPatrols() {
           absl::StrCat(patroller_, " is the active supervisor; this node is on standby"));
     }
   }
-  Contend();
+  holder_->Wake();
 }
 
-void PatrolCore::Contend() {
-  if (closed_ || !patrols_.known) return;
-  if (contending_ || registration_ || !patrols_.entries.empty()) return;
-  contending_ = true;
-  directory_.Register(name_, Holding::kExclusive, {}, std::chrono::milliseconds(0),
-                      BindTo(io(), IfAlive(this, &PatrolCore::OnRegistered, term_)));
+bool PatrolCore::Contend(NameHolder::Registered registered) {
+  if (!patrols_.known || !patroller_.empty()) return false;
+  directory_.StartRegister(name_, Holding::kExclusive, {}, std::chrono::milliseconds(0),
+                           std::move(registered));
+  return true;
 }
 
-void PatrolCore::OnRegistered(uint64_t term, absl::StatusOr<Registration> registered) {
-  if (term != term_) return;
-  contending_ = false;
+void PatrolCore::OnRegistered(absl::StatusOr<Registration> registered) {
+  if (closed_) return;
   if (!registered.ok()) {
     // Somebody was faster; the watch says when they are gone. Anything else passes, or not: the
     // period's timer tries again.
@@ -239,16 +237,10 @@ void PatrolCore::OnRegistered(uint64_t term, absl::StatusOr<Registration> regist
     std::lock_guard lock(mutex_);
     token_ = registration_.token();
   }
-  // On the directory's thread, or at once.
-  registration_.token().OnLost(
-      [&io = io(), lost = IfAlive(this, &PatrolCore::OnLost, registration_.epoch())] {
-        PostTo(io, lost);
-      });
   BeginTerm();
 }
 
-void PatrolCore::OnLost(uint64_t epoch) {
-  if (!registration_ || registration_.epoch() != epoch) return;
+void PatrolCore::OnLost() {
   ++totals_[&PatrolStats::lost];
   Log(LogLevel::kWarning, "this node lost its lease and is no longer the active supervisor");
   registration_ = Registration();
@@ -268,7 +260,6 @@ void PatrolCore::BeginTerm() {
 void PatrolCore::EndTerm() {
   ++term_;
   in_term_ = false;
-  contending_ = false;
   End(held_);
   work_.clear();
   under_way_ = 0;
@@ -281,7 +272,7 @@ void PatrolCore::OnTimer() {
   // Watches that have ended begin again.
   if (!patrols_.watcher.has_value()) Begin(patrols_);
   if (in_term_ && !held_.watcher.has_value()) Begin(held_);
-  Contend();
+  holder_->Wake();
   Act();
 }
 
@@ -341,13 +332,9 @@ void PatrolCore::Act() {
   // By the clock: also where nobody has told us of the end of the lease.
   if (!in_term_ || !held_.known || !acting()) return;
   if (!UpdateDesired()) return;
-  std::vector<Entry> held;
+  const std::vector<Entry> held = held_.view.Entries();
   std::map<std::string, size_t> running;
-  held.reserve(held_.entries.size());
-  for (const auto& [key, entry] : held_.entries) {
-    held.push_back(entry);
-    ++running[entry.member];
-  }
+  for (const Entry& entry : held) ++running[entry.member];
   totals_[&PatrolStats::running] = held.size();
   const PatrolPlan plan = Plan(held);
   for (size_t i = 0; i < plan.start.size(); ++i) {
@@ -415,6 +402,7 @@ void PatrolCore::SetCount(Activation::CountFunction count) {
 
 void PatrolCore::Close() {
   closed_ = true;
+  holder_ = nullptr;
   timer_.Clear();
   End(patrols_);
   EndTerm();

@@ -32,7 +32,7 @@ constexpr ModeText kModes[] = {
     {Mode::kRandom, "random"}, {Mode::kRoundRobin, "round-robin"},
     {Mode::kLeast, "least("},  {Mode::kSpread, "spread"},
     {Mode::kOn, "on("},        {Mode::kNearCaller, "near-caller"},
-    {Mode::kHash, "hash"},
+    {Mode::kHash, "hash"},     {Mode::kBeside, "beside("},
 };
 
 std::optional<double> MetricOf(const Member& member, const Placement& placement,
@@ -56,6 +56,9 @@ std::string WhyNot(const Placement& placement, const Member& member, const Place
   }
   if (placement.mode() == Mode::kLeast && !MetricOf(member, placement, query).has_value()) {
     return absl::StrCat("has no metric ", placement.argument());
+  }
+  if (placement.mode() == Mode::kBeside && !query.beside.contains(member.name)) {
+    return absl::StrCat("runs no actor under ", placement.argument());
   }
   return {};
 }
@@ -107,6 +110,11 @@ absl::Status Placement::Check() const {
         absl::StrCat("placement: the argument of ", mode_ == Mode::kLeast ? "least" : "on", " has ",
                      argument_.size(), " bytes, must be 1 to ", kMaxArgumentBytes));
   }
+  if (const absl::Status path =
+          mode_ == Mode::kBeside ? Path::Parse(argument_).status() : absl::OkStatus();
+      !path.ok()) {
+    return absl::InvalidArgumentError(absl::StrCat("placement: beside: ", path.message()));
+  }
   if (absl::Status status = CheckAttributes(with_); !status.ok()) {
     return absl::InvalidArgumentError(absl::StrCat("placement: with: ", status.message()));
   }
@@ -137,8 +145,8 @@ absl::StatusOr<Placement> Placement::Parse(std::string_view text) {
                      [&cursor](const ModeText& one) { return cursor.Skip(one.text); });
     if (mode == std::end(kModes)) {
       return cursor.Refuse(
-          "expected random, round-robin, least(METRIC), spread, on(MEMBER), near-caller, hash or "
-          "with(KEY=VALUE), perhaps within isolated(...)");
+          "expected random, round-robin, least(METRIC), spread, on(MEMBER), near-caller, hash, "
+          "beside(PATH) or with(KEY=VALUE), perhaps within isolated(...)");
     }
     placement.mode_ = mode->mode;
     if (mode->text.ends_with('(')) {
@@ -208,6 +216,7 @@ absl::StatusOr<std::string> Place(const Placement& placement, const MembershipVi
       return fit[query.turn % fit.size()]->name;
     case Mode::kLeast:
     case Mode::kSpread:
+    case Mode::kBeside:
       return PickLeast(fit, placement, query).name;
     case Mode::kNearCaller:
       return PickNear(fit, view, query).name;

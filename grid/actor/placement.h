@@ -8,6 +8,7 @@
 //   Placement::On("http://a:1")  "on(http://a:1)"     this member and no other
 //   Placement::NearCaller()      "near-caller"        the caller's member, else one in its zone
 //   Placement::Hash()            "hash"               always the same for a name (rendezvous.h)
+//   Placement::Beside("shop/db") "beside(shop/db)"    a member that runs actors under this path
 //
 //   Placement::Spread().With("disk", "ssd")           "spread with(disk=ssd)": only members with it
 //   Placement::Random().With("disk", "ssd")           "with(disk=ssd)"
@@ -36,7 +37,7 @@ namespace grid {
 
 class Placement {
  public:
-  enum class Mode { kRandom, kRoundRobin, kLeast, kSpread, kOn, kNearCaller, kHash };
+  enum class Mode { kRandom, kRoundRobin, kLeast, kSpread, kOn, kNearCaller, kHash, kBeside };
   static constexpr size_t kMaxArgumentBytes = 4096;
 
   Placement() = default;  // Random
@@ -47,6 +48,7 @@ class Placement {
   static Placement On(std::string member) { return Placement(Mode::kOn, std::move(member)); }
   static Placement NearCaller() { return Placement(Mode::kNearCaller); }
   static Placement Hash() { return Placement(Mode::kHash); }
+  static Placement Beside(std::string path) { return Placement(Mode::kBeside, std::move(path)); }
 
   // Restricts the placement to members that also have this attribute. A second value for a key
   // replaces the first.
@@ -55,13 +57,13 @@ class Placement {
   Placement Isolated() &&;
 
   Mode mode() const { return mode_; }
-  // The metric of kLeast, the member of kOn; otherwise empty.
+  // The metric of kLeast, the member of kOn, the path of kBeside; otherwise empty.
   const std::string& argument() const { return argument_; }
   const Attributes& with() const { return with_; }
   bool isolated() const { return isolated_; }
 
-  // kInvalidArgument for an argument that is empty or has more than kMaxArgumentBytes, and for
-  // attributes that no member can have.
+  // kInvalidArgument for an argument that is empty or has more than kMaxArgumentBytes, for an
+  // invalid path, and for attributes that no member can have.
   absl::Status Check() const;
   std::string ToString() const;
   // kInvalidArgument gives the byte offset of a syntax error, counted from 0, or the error of
@@ -90,10 +92,11 @@ struct PlacementQuery {
   std::map<std::string, double> metric = {};
   uint64_t turn = 0;  // for round-robin: greater by one each time
   uint64_t random = 0;
+  std::set<std::string, std::less<>> beside = {};  // for kBeside: the members that run such actors
 };
 
 // Picks a member for query.name. The candidates are the members that are up, are not clients, are
-// not draining, and host a kind that the name belongs to (Member::kKinds). kSpread and kLeast break
+// not draining, and host a kind that the name belongs to (Member::kKinds). kSpread, kLeast and kBeside break
 // a tie by the fewest actors, then by the hash of the name. If there is no candidate, the error is
 // kUnavailable, not sent, and says for each member why it is unsuitable.
 absl::StatusOr<std::string> Place(const Placement& placement, const MembershipView& view,

@@ -33,13 +33,19 @@ absl::Status PublishReport::status() const {
 }
 
 Publisher::Publisher(const Recipients& to, const PublisherOptions& options)
-    : core_(std::make_shared<internal::PublisherCore>(to.core_, options)) {}
+    : core_(internal::PublisherCore::Make(to.core_, options)) {}
 
 PublisherStats Publisher::Stats() const { return core_->Stats(); }
 
 void internal::StartPublish(const std::shared_ptr<PublisherCore>& core, EncodedMessage&& message,
                             std::optional<PublishReport> again, PublishCompletion completion) {
-  core->Publish(std::move(message), std::move(again), std::move(completion));
+  again.has_value() ? core->Republish(std::move(message), *std::move(again), std::move(completion))
+                    : core->Publish(std::move(message), std::move(completion), {});
+}
+
+void internal::StartPublishWithoutReport(const std::shared_ptr<PublisherCore>& core,
+                                         EncodedMessage&& message, SendCompletion completion) {
+  core->Publish(std::move(message), {}, std::move(completion));
 }
 
 }  // namespace grid

@@ -8,7 +8,8 @@
 //   absl::StatusOr<PublishReport> report = co_await orders.Publish(kOrder, order);
 //   if (report.ok() && !report->failed.empty()) report = co_await orders.Republish(...);
 //
-//   co_await system.Start(*Name::Parse("shop/orders/audit"), MakeAudit,   // a subscriber
+//   node.Subscribe("shop/orders", kOrder, [](const Order& order) { ... });   // a function
+//   co_await system.Start(*Name::Parse("shop/orders/audit"), MakeAudit,   // an actor
 //                         {.holding = Holding::kShared});
 //
 // The Recipients define the subscribers (Selector), whether a message goes to all of them or to one
@@ -16,14 +17,14 @@
 // reached (CallPolicy::acknowledge). Subscribers see the numbers (Sender::publication,
 // SequenceCheck).
 //
-// Order: messages are numbered in the order in which one thread calls Publish. With the default
-// `max_under_way` of 1, a message is sent only after the previous one has reached each subscriber
-// or failed there. Each mailbox therefore gets the messages in the order of their numbers, even
-// with retries. The one exception is a message that failed but may have been executed (after a
-// deadline or a lost connection), which may still arrive later. With a greater `max_under_way`,
-// messages may overtake each other, and their numbers show it.
+// Order: messages are numbered in the order in which one thread calls Publish, and each subscriber
+// gets them in the order of their numbers, even with retries. Many are in flight at a time, but a
+// subscriber gets the next one only when it has reached the acknowledgement level for the previous
+// one. A message may arrive late in three cases: it failed but may have been executed (after a
+// deadline or a lost connection), it is republished, or it fails over to another subscriber of its
+// group while `max_under_way` is above 1.
 //
-// Slow subscribers: by default a slow subscriber delays all others, at most until the policy's
+// Slow subscribers: by default a slow subscriber delays all others once it is `max_under_way` messages behind, each at most until the policy's
 // deadline. If the acknowledgement level is below kProcessed, only a full mailbox causes a delay.
 // PublisherOptions::slow avoids the delay. Each subscriber then has a queue of its own, and still
 // gets the messages in order:
@@ -65,7 +66,7 @@ namespace asio = boost::asio;
 struct PublisherOptions {
   // What becomes of a subscriber that is slower than the topic.
   enum class Slow {
-    kWaitFor,     // the next message waits for it, as "Order" says
+    kWaitFor,     // publications wait for it
     kDropOldest,  // once `max_behind` messages wait for it, it misses the oldest of them
     kDropNewest,  // once `max_behind` messages wait for it, it misses new ones
     kGiveUp,      // it gets nothing more, until it subscribes again
@@ -75,7 +76,9 @@ struct PublisherOptions {
   // a publisher that is created again, and notice the restart. No two publishers may have the same
   // id at a time.
   uint64_t id = 0;
-  size_t max_under_way = 1;  // publications at a time; 1 to 1000; see "Order"
+  // Publications in flight at a time; 1 to 1000. With Routing::OnePerNextSegment, the default value
+  // means 1; see "Order".
+  size_t max_under_way = 512;
   // Limits for the publications that are queued for sending. Beyond them Publish is rejected.
   size_t max_queue = 10'000;  // 0 to 1,000,000
   // At least 1. An empty queue accepts a publication of any size.
@@ -132,6 +135,8 @@ using PublishCompletion = Completion<absl::StatusOr<PublishReport>>;
 // `again`: the report of a message that is republished.
 void StartPublish(const std::shared_ptr<PublisherCore>& core, EncodedMessage&& message,
                   std::optional<PublishReport> again, PublishCompletion completion);
+void StartPublishWithoutReport(const std::shared_ptr<PublisherCore>& core, EncodedMessage&& message,
+                               SendCompletion completion);
 
 }  // namespace internal
 
@@ -141,13 +146,13 @@ class Publisher {
   explicit Publisher(const Recipients& to, const PublisherOptions& options = {});
 
   // Completes with the report once each subscriber was reached or has failed after the policy's
-  // retries. Publish itself fails (not sent or rejected) only if no subscriber was contacted: with
+  // retries. A subscriber that unsubscribes before it gets the message is left out. Publish itself fails (not sent or rejected) only if no subscriber was contacted: with
   // kResourceExhausted if the queue is full, with kInvalidArgument if the message can't be
   // published, or with the directory's error.
   //
   // A message that is refused, or cancelled while it is queued, gets no number. A message that
   // fails after it has left the queue does use a number, so that subscribers notice the gap. The
-  // policy's deadline begins when the message leaves the queue. Terminal cancellation completes
+  // policy's deadline limits the wait for the list of subscribers, and begins again for each subscriber when the message is its next one. Terminal cancellation completes
   // with kCancelled, or with a report in which the subscribers not yet reached have failed with
   // kCancelled.
   template <typename Req, typename Resp, internal::GivenAs<Req> Given = internal::InBraces<Req>,
@@ -155,6 +160,17 @@ class Publisher {
   auto Publish(const MessageType<Req, Resp>& type, Given&& message, Token&& token = Token()) const {
     const internal::GivenValue<Req, Given, Token> given(message);
     return Start(type, *given, std::nullopt, std::forward<Token>(token));
+  }
+
+  // Publishes like Publish, but without a report, whose cost grows with the number of subscribers.
+  // Completes with the error of Publish, or with what PublishReport::status would say.
+  template <typename Req, typename Resp, internal::GivenAs<Req> Given = internal::InBraces<Req>,
+            typename Token = asio::use_awaitable_t<>>
+  auto Send(const MessageType<Req, Resp>& type, Given&& message, Token&& token = Token()) const {
+    const internal::GivenValue<Req, Given, Token> given(message);
+    return internal::Initiate<Token, absl::Status>(token, &internal::StartPublishWithoutReport,
+                                                   core_,
+                                                   Recipients::Encoded<NoPayload>(type, *given));
   }
 
   // Sends the same message again, with its original number, to the subscribers that `report` lists

@@ -6,19 +6,21 @@
 //   absl::Status sent = co_await workers.Send(kLog, line);                        // no reply
 //   GatherResults<int64_t> all = co_await everyone.GatherAll(kSum, numbers);      // all of them
 //
-// A handle caches its targets. On its first use it queries the directory, and from its second use
-// on it watches the directory for changes. While it watches, it queries again only if a member
-// responds "no such target" or if there is no target at all, and at most once per call.
+// A handle is cheap, so a program may make one for each call. All handles of a system share what it
+// knows about the targets. The exclusive holder of a name is looked up once, and again only when it
+// can't be reached or its member responds "no such target". Any other selector is looked up for its
+// first use, and watched from its second use on. A new handle for several targets asks the directory
+// once, so that it reaches all targets that were registered before it was made.
 //
 // An unreachable target is skipped until the directory reports a change to it, its member
 // reconnects, or it responds to another message. If that leaves no target, all are tried. Targets
 // marked kDraining are skipped as well, but a selector of names uses them if it has no others.
 //
-// If a message for a single target finds none, it waits for the next holder of the name in two
-// cases: the name had a holder recently (CallPolicy::hand_over), or CallPolicy::wait_for_holder is
-// set.
+// A message for a single target that was not sent waits, within its deadline, while a target can be
+// expected; CallPolicy::hand_over has the cases. A message for several targets waits while the
+// directory can't list them all, and is never sent to only a part of them for that reason.
 //
-// Copies are the same handle, with one cache. They may outlive the system: calls then fail with
+// Copies are the same handle. They may outlive the system: calls then fail with
 // kFailedPrecondition, not sent. Any thread. Completions run on their associated executor,
 // otherwise on the thread that produces the result (do not block there), possibly before the
 // initiating function returns. Terminal cancellation completes with kCancelled, and is passed on to
@@ -89,8 +91,8 @@ class Recipients {
   // (Routing::one(); otherwise kInvalidArgument). Retries follow the policy, and each goes to the
   // next target. With Routing::Hash they go to the same target as long as it is reachable.
   //
-  // Fails with kNotFound, not sent, if there is no target and there was none within
-  // CallPolicy::hand_over. Otherwise the error is that of the last attempt, and its text names the
+  // Fails with kNotFound, not sent, if there is no target and none can be expected
+  // (CallPolicy::hand_over). Otherwise the error is that of the last attempt, and its text names the
   // target. A response that can't be decoded gives kInvalidArgument, executed.
   template <typename Req, typename Resp, internal::GivenAs<Req> Given = internal::InBraces<Req>,
             typename Token = asio::use_awaitable_t<>>

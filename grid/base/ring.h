@@ -54,8 +54,8 @@ class Ring {
   }
   void DropFront() {
     std::destroy_at(&front());
-    head_ = Place(1);
-    --count_;
+    // A ring that is mostly empty then keeps to its first cache lines.
+    head_ = --count_ == 0 ? 0 : Place(1);
   }
   // The oldest first.
   template <typename Visit>

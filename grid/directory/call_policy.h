@@ -48,10 +48,15 @@ struct CallPolicy {
   // to 49 days; 0: off.
   std::chrono::milliseconds deduplicate{0};
   Acknowledgement acknowledge = Acknowledgement::kProcessed;
-  // If a message to a single target finds no holder, it waits for the next holder until this long
-  // after the sender saw the last holder disappear. The message therefore survives a handover, but
-  // fails at once if the name has been free for longer or never had a holder. It also waits while
-  // the directory is incomplete after a failover or restart. Up to 49 days; 0: it never waits.
+  // A message that was not sent waits, within its deadline, while its target can be expected:
+  //   - for this long after the sender saw the last holder of the name disappear, or the last member
+  //     that hosts its kind leave;
+  //   - while the directory is incomplete after a failover, or unreachable;
+  //   - while the members that host its kind are still joining;
+  //   - while its holder is stopping, or the holder's member is unreachable, unless `attempts` is 1
+  //     or the message is a Gather or a Send to several targets.
+  // Waiting is not an attempt. A message to a name that never had a holder fails at once. Up to 49
+  // days; 0: a message waits only with `wait_for_holder`.
   std::chrono::milliseconds hand_over{10'000};
   // Makes a message wait for a holder until its deadline, even if the name never had one.
   bool wait_for_holder = false;

@@ -88,6 +88,8 @@ class SubscriptionSink {
   virtual ~SubscriptionSink() = default;
   // All entries that match. Comes first, and again when events were dropped.
   virtual void OnAll(std::vector<Entry> entries) = 0;
+  // Instead of OnAll, while members have yet to re-register their names after a restart.
+  virtual void OnIncomplete(std::vector<Entry> entries) { OnAll(std::move(entries)); }
   virtual void OnPut(Entry entry) = 0;  // new, or changed
   virtual void OnRemove(const Name& name, uint64_t epoch) = 0;
   // The subscription has ended; nothing follows.

@@ -10,7 +10,6 @@
 namespace grid {
 namespace {
 
-using internal::Cancellation;
 using internal::DirectoryCore;
 
 // Takes what users ask for to the directory's thread.

@@ -93,7 +93,7 @@ class ServedWatch final : public std::enable_shared_from_this<ServedWatch> {
   WatchEventMessage NextMessage() {
     WatchEventMessage message;
     if (event_->whole()) {
-      message.incomplete = !open_->host->Complete();
+      message.incomplete = !event_->complete;
     } else {
       message.kind = event_->kind == WatchEvent::Kind::kRemoved ? WatchEventMessage::kRemove
                                                                 : WatchEventMessage::kPut;

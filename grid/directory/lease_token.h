@@ -81,6 +81,8 @@ class LeaseToken {
     return std::chrono::round<std::chrono::milliseconds>(clock.LeaseNow() - clock.Now());
   }
   explicit LeaseToken(std::shared_ptr<State> state) : state_(std::move(state)) {}
+  // Of what valid() reads, for prefetching.
+  const void* address() const { return state_.get(); }
 
  private:
   std::shared_ptr<State> state_;

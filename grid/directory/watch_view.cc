@@ -7,21 +7,46 @@ namespace grid {
 WatchView::WatchView(Selector selector, size_t max_events)
     : selector_(std::move(selector)), max_events_(std::max<size_t>(max_events, 1)) {}
 
-void WatchView::Reset(std::vector<Entry> entries) {
-  known_.clear();
+void WatchView::Reset(std::vector<Entry> entries, bool complete) {
+  complete_ = complete;
+  whole_ = true;
+  if (complete) known_.clear();
   for (Entry& entry : entries) {
     if (!selector_.Matches(entry)) continue;
+    RemoveReplaced(entry);
     Key key(entry.name, entry.epoch);
     known_.insert_or_assign(std::move(key), std::move(entry));
   }
   events_.clear();
   filled_ = true;
-  whole_ = true;
+}
+
+void WatchView::RemoveReplaced(const Entry& entry) {
+  if (complete_) return;
+  std::vector<uint64_t> replaced;
+  for (auto at = known_.lower_bound(Key(entry.name, 0));
+       at != known_.end() && at->first < Key(entry.name, entry.epoch); ++at) {
+    const Entry& older = at->second;
+    const bool shared = older.holding == Holding::kShared && entry.holding == Holding::kShared;
+    if (!shared || (older.member == entry.member && older.incarnation != entry.incarnation)) {
+      replaced.push_back(older.epoch);
+    }
+  }
+  for (const uint64_t epoch : replaced) Remove(entry.name, epoch);
+}
+
+void WatchView::Apply(const WatchEvent& event) {
+  // The other view has kept what an incomplete list lacks.
+  if (event.whole()) return Reset(event.entries);
+  for (const Entry& entry : event.entries) {
+    event.kind == WatchEvent::Kind::kRemoved ? Remove(entry.name, entry.epoch) : Put(entry);
+  }
 }
 
 void WatchView::Put(const Entry& entry) {
   // One whose attributes fit no longer has gone, as far as this watch is concerned.
   if (!selector_.Matches(entry)) return Remove(entry.name, entry.epoch);
+  RemoveReplaced(entry);
   const auto [at, added] = known_.try_emplace(Key(entry.name, entry.epoch), entry);
   if (added) return Push(WatchEvent::Kind::kAdded, entry);
   if (at->second == entry) return;
@@ -46,7 +71,8 @@ WatchEvent WatchView::Take() {
   whole_ = false;
   return {.kind = std::exchange(told_, true) ? WatchEvent::Kind::kResynchronised
                                              : WatchEvent::Kind::kSnapshot,
-          .entries = Entries()};
+          .entries = Entries(),
+          .complete = complete_};
 }
 
 std::vector<Entry> WatchView::Entries() const {

@@ -36,6 +36,10 @@ struct WatchEvent {
   Kind kind = Kind::kSnapshot;
   // By name, then epoch; one entry for kAdded, kChanged and kRemoved.
   std::vector<Entry> entries = {};
+  // Of kSnapshot and kResynchronised. False while members re-register their names after a failover:
+  // names may be missing, and those that the watch knew before are still listed. Another
+  // kResynchronised follows once the directory is complete.
+  bool complete = true;
 
   // Whether these are all entries, which replace those known.
   bool whole() const { return kind == Kind::kSnapshot || kind == Kind::kResynchronised; }
@@ -48,10 +52,13 @@ class WatchView {
   const Selector& selector() const { return selector_; }
 
   // Replaces all entries. Those that don't match the selector are left out, here and below.
-  void Reset(std::vector<Entry> entries);
+  // Unless the list is `complete` it only adds, and the next complete one removes what has gone.
+  void Reset(std::vector<Entry> entries, bool complete = true);
   // One that is new or has changed.
   void Put(const Entry& entry);
   void Remove(const Name& name, uint64_t epoch);
+  // Does what an event of another view says, so that this view mirrors that one.
+  void Apply(const WatchEvent& event);
 
   // Whether there is an event to take. Not before the first Reset.
   bool ready() const { return whole_ || !events_.empty(); }
@@ -60,6 +67,7 @@ class WatchView {
   // Whether there was a Reset. Before it there are no Entries.
   bool filled() const { return filled_; }
   std::vector<Entry> Entries() const;
+  bool complete() const { return complete_; }  // as the last Reset has said
   // How often events were dropped because too many waited.
   uint64_t coalesced() const { return coalesced_; }
 
@@ -68,11 +76,15 @@ class WatchView {
 
   void Push(WatchEvent::Kind kind, const Entry& entry);
 
+  // Removes the entries of before a failover that can't exist beside `entry`.
+  void RemoveReplaced(const Entry& entry);
+
   const Selector selector_;
   const size_t max_events_;
   std::map<Key, Entry> known_;
   std::deque<WatchEvent> events_;  // empty while whole_
   bool filled_ = false;
+  bool complete_ = true;
   bool whole_ = false;  // the next event has all entries
   bool told_ = false;   // the snapshot was taken
   uint64_t coalesced_ = 0;

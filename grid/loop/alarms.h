@@ -1,4 +1,4 @@
-// Alarms: runs functions at set times, all of them with one timer of the control thread.
+// Alarms: runs functions at set times, all of them with one LoopTimer.
 //
 //   Alarms::Id pause = alarms->At(now + 50ms, [weak] { ... });
 //   alarms->Cancel(pause);
@@ -17,7 +17,6 @@
 #include "absl/base/thread_annotations.h"
 #include "absl/functional/any_invocable.h"
 #include "grid/base/clock.h"
-#include "grid/loop/control_alarm.h"
 
 namespace grid::internal {
 
@@ -37,6 +36,8 @@ class Alarms final : public std::enable_shared_from_this<Alarms> {
   void Close();
 
  private:
+  class Timer;
+
   void Fire();
 
   boost::asio::io_context& io_;
@@ -46,8 +47,8 @@ class Alarms final : public std::enable_shared_from_this<Alarms> {
   bool closed_ ABSL_GUARDED_BY(mutex_) = false;
   uint64_t last_ ABSL_GUARDED_BY(mutex_) = 0;
   std::map<Id, absl::AnyInvocable<void()>> waiting_ ABSL_GUARDED_BY(mutex_);
-  std::shared_ptr<ControlAlarm> alarm_ ABSL_GUARDED_BY(mutex_);  // null: never needed, or closed
-  TimePoint asked_ ABSL_GUARDED_BY(mutex_) = TimePoint::max();   // when alarm_ fires
+  std::shared_ptr<Timer> timer_ ABSL_GUARDED_BY(mutex_);        // null: never needed, or closed
+  TimePoint asked_ ABSL_GUARDED_BY(mutex_) = TimePoint::max();  // when timer_ fires
 };
 
 }  // namespace grid::internal

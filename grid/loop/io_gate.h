@@ -18,31 +18,12 @@
 #include <utility>
 
 #include "absl/base/thread_annotations.h"
-#include "absl/functional/any_invocable.h"
 #include "absl/status/status.h"
+#include "grid/loop/cancellation.h"
 #include "grid/loop/io_strand.h"
 #include "handlers/completion.h"
 
 namespace grid::internal {
-
-// Tells an operation that its completion was cancelled, perhaps before it has begun. Belongs to the
-// thread of the operation.
-class Cancellation {
- public:
-  // Calls `end` when the completion is cancelled; at once if it was already.
-  void Then(absl::AnyInvocable<void()> end) {
-    end_ = std::move(end);
-    if (cancelled_) Cancel();
-  }
-  void Cancel() {
-    cancelled_ = true;
-    if (end_ != nullptr) std::exchange(end_, nullptr)();
-  }
-
- private:
-  absl::AnyInvocable<void()> end_;  // null: the operation has not begun
-  bool cancelled_ = false;
-};
 
 class IoGate : public std::enable_shared_from_this<IoGate> {
  public:
@@ -77,7 +58,7 @@ class IoGate : public std::enable_shared_from_this<IoGate> {
     if (completion && completion.cancellation_slot().is_connected()) {
       completion.cancellation_slot().assign(
           [gate = shared_from_this(), cancellation](asio::cancellation_type) {
-            gate->Post([cancellation] { cancellation->Cancel(); });
+            gate->Post([cancellation] { cancellation->Cancel(absl::CancelledError("cancelled")); });
           });
     }
     // Shared, so that the completion still exists if Post refuses the function.

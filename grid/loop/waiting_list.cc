@@ -1,6 +1,7 @@
 #include "grid/loop/waiting_list.h"
 
 #include <utility>
+#include <vector>
 
 #include "grid/base/if_alive.h"
 #include "grid/loop/io_strand.h"
@@ -22,33 +23,27 @@ void WaitingList::Add(Completion<absl::Status> completion) {
     lock.unlock();
     return CompleteOn(io_, std::move(completion), what);
   }
-  const uint64_t number = ++last_;
-  waiting_.emplace(number, std::move(completion));
+  const uint64_t number = waiting_.Add(TimePoint::max(), std::move(completion));
   if (slot.is_connected()) slot.assign(IfAlive(this, &WaitingList::GiveUp, number));
 }
 
 void WaitingList::GiveUp(uint64_t number, asio::cancellation_type type) {
   if ((type & asio::cancellation_type::terminal) == asio::cancellation_type::none) return;
-  Completion<absl::Status> completion;
-  {
-    std::lock_guard lock(mutex_);
-    const auto found = waiting_.find(number);
-    if (found == waiting_.end()) return;
-    completion = std::move(found->second);
-    waiting_.erase(found);
-  }
-  CompleteOn(io_, std::move(completion), absl::CancelledError("cancelled"));
+  std::unique_lock lock(mutex_);
+  std::optional<Completion<absl::Status>> completion = waiting_.Take(number);
+  lock.unlock();
+  if (completion) CompleteOn(io_, *std::move(completion), absl::CancelledError("cancelled"));
 }
 
 void WaitingList::Tell(const absl::Status& what) {
-  std::map<uint64_t, Completion<absl::Status>> waiting;
+  std::vector<Completion<absl::Status>> waiting;
   {
     std::lock_guard lock(mutex_);
     if (told_.has_value()) return;
     told_ = what;
-    waiting.swap(waiting_);
+    waiting = waiting_.TakeAll();
   }
-  for (auto& [number, completion] : waiting) CompleteOn(io_, std::move(completion), what);
+  for (auto& completion : waiting) CompleteOn(io_, std::move(completion), what);
 }
 
 }  // namespace grid::internal

@@ -11,13 +11,13 @@
 #include <boost/asio/cancellation_type.hpp>
 #include <boost/asio/io_context.hpp>
 #include <cstdint>
-#include <map>
 #include <memory>
 #include <mutex>
 #include <optional>
 
 #include "absl/base/thread_annotations.h"
 #include "absl/status/status.h"
+#include "grid/loop/waiting_line.h"
 #include "handlers/completion.h"
 
 namespace grid::internal {
@@ -41,8 +41,7 @@ class WaitingList final : public std::enable_shared_from_this<WaitingList> {
   boost::asio::io_context& io_;
   std::mutex mutex_;
   std::optional<absl::Status> told_ ABSL_GUARDED_BY(mutex_);
-  uint64_t last_ ABSL_GUARDED_BY(mutex_) = 0;
-  std::map<uint64_t, Completion<absl::Status>> waiting_ ABSL_GUARDED_BY(mutex_);
+  WaitingLine<Completion<absl::Status>> waiting_ ABSL_GUARDED_BY(mutex_);
 };
 
 }  // namespace grid::internal

@@ -54,6 +54,7 @@ class GossipMembershipImpl final : public GossipMembership {
   std::shared_ptr<const MembershipView> View() const override { return member_->board().View(); }
   absl::StatusOr<MembershipWatcher> Watch() override { return member_->board().Watch(); }
   MembershipStats Stats() const override { return member_->Stats(); }
+  std::vector<std::string> Unreachable() const override { return member_->Unreachable(); }
   SharedState& state() override { return member_->values(); }
 
   void StartChange(AttributeChanges changes, Completion<absl::Status> completion) override {

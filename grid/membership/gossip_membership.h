@@ -115,6 +115,10 @@ class GossipMembership : public Membership {
     return absl::UnimplementedError("the seeds of this membership are fixed");
   }
 
+  // The members that have not responded to this one for some seconds, although others reach them.
+  // The network between the two is broken. Sorted by name.
+  virtual std::vector<std::string> Unreachable() const { return {}; }
+
   virtual void StartList(std::string name, bool listed, Completion<absl::Status> completion) = 0;
 };
 

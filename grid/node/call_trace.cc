@@ -14,8 +14,8 @@
 
 #include "absl/base/thread_annotations.h"
 #include "absl/strings/str_cat.h"
-#include "grid/actor/internal/send/actor_protocol.h"
 #include "grid/runtime/manager_core.h"
+#include "handlers/internal/reserved_ids.h"
 
 namespace grid::internal {
 namespace {
@@ -77,10 +77,11 @@ class Feed {
 
  private:
   bool IsWanted(const EndedCall& call) const {
-    const bool letter =
-        call.handler == kActorDeliver.value() || call.handler == kActorDeliverMany.value();
+    const bool message = call.handler == reserved::kDeliver.value() ||
+                         call.handler == reserved::kDeliverMany.value() ||
+                         call.handler == reserved::kTopicStream.value();
     const bool own =
-        !letter && call.handler >= HandlerId::kFirstOwn && call.handler <= HandlerId::kLastOwn;
+        !message && call.handler >= HandlerId::kFirstOwn && call.handler <= HandlerId::kLastOwn;
     if (question_.handler == 0 ? own : call.handler != question_.handler) return false;
     if (call.peer.find(question_.peer) == std::string::npos) return false;
     if (question_.only_errors && call.code == absl::StatusCode::kOk) return false;

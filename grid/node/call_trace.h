@@ -17,6 +17,7 @@
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
 #include "grid/manager.h"
+#include "handlers/internal/reserved_ids.h"
 #include "handlers/stream_handler.h"
 
 namespace grid::internal {
@@ -56,8 +57,8 @@ struct TracedCalls {
   MSGPACK_DEFINE_MAP(calls, missed, problems);
 };
 
-inline constexpr StreamHandler<TraceQuestion, NoPayload, TracedCalls> kTraceCalls{HandlerId{247},
-                                                                                  {.out = 4}};
+inline constexpr StreamHandler<TraceQuestion, NoPayload, TracedCalls> kTraceCalls{
+    reserved::kTraceCalls, {.out = 4}};
 
 class CallTrace {
  public:

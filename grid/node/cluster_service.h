@@ -14,6 +14,7 @@
 #include "absl/status/status.h"
 #include "grid/actor/actor_system.h"
 #include "grid/node/cluster_membership.h"
+#include "handlers/internal/reserved_ids.h"
 #include "handlers/registrar.h"
 #include "handlers/single_handler.h"
 #include "handlers/stream_handler.h"
@@ -55,8 +56,8 @@ struct HeardMessage {
   MSGPACK_DEFINE_MAP(type, body, from, number, missed);
 };
 
-inline constexpr SingleHandler<NoPayload, ClusterReport> kClusterReport{HandlerId{244}};
-inline constexpr StreamHandler<HearTopic, NoPayload, HeardMessage> kHearTopic{HandlerId{245},
+inline constexpr SingleHandler<NoPayload, ClusterReport> kClusterReport{reserved::kClusterReport};
+inline constexpr StreamHandler<HearTopic, NoPayload, HeardMessage> kHearTopic{reserved::kSubscribe,
                                                                               {.out = 64}};
 
 ClusterReport ReportOf(const Membership& members, const SharedState& state);

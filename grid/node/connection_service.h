@@ -8,6 +8,7 @@
 
 #include "absl/status/status.h"
 #include "grid/manager.h"
+#include "handlers/internal/reserved_ids.h"
 #include "handlers/single_handler.h"
 
 namespace grid::internal {
@@ -27,7 +28,8 @@ struct ConnectionList {
   MSGPACK_DEFINE_MAP(connections);
 };
 
-inline constexpr SingleHandler<ConnectionsRequest, ConnectionList> kConnections{HandlerId{251}};
+inline constexpr SingleHandler<ConnectionsRequest, ConnectionList> kConnections{
+    reserved::kConnections};
 
 absl::Status ServeConnections(Manager& manager);
 

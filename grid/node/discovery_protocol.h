@@ -11,6 +11,7 @@
 
 #include "grid/connection.h"
 #include "grid/loop/io_gate.h"
+#include "handlers/internal/reserved_ids.h"
 #include "handlers/single_handler.h"
 
 namespace grid::internal {
@@ -26,7 +27,7 @@ struct Description {
   MSGPACK_DEFINE_MAP(member, seeds, voters);
 };
 
-inline constexpr SingleHandler<DescribeRequest, Description> kDescribe{HandlerId{238}};
+inline constexpr SingleHandler<DescribeRequest, Description> kDescribe{reserved::kDescribeCluster};
 
 // Sends the request, and calls `done(absl::StatusOr<Description>)` through `gate`.
 template <typename Done>

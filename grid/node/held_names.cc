@@ -1,8 +1,5 @@
 #include "grid/node/held_names.h"
 
-#include <boost/asio/as_tuple.hpp>
-#include <boost/asio/steady_timer.hpp>
-#include <boost/asio/use_awaitable.hpp>
 #include <chrono>
 #include <string>
 #include <utility>
@@ -10,6 +7,9 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_split.h"
 #include "absl/strings/strip.h"
+#include "grid/base/if_alive.h"
+#include "grid/directory/internal/name_holder.h"
+#include "grid/loop/io_strand.h"
 
 namespace grid::internal {
 namespace {
@@ -45,40 +45,40 @@ absl::StatusOr<WantedName> ParseWantedName(std::string_view text) {
   return wanted;
 }
 
-asio::awaitable<void> HoldName(std::weak_ptr<Directory*> directory, asio::io_context& io,
-                               WantedName wanted, std::shared_ptr<LogSink> log) {
-  const std::string& name = wanted.name.text();
-  // Shared with what the token keeps.
-  const auto timer = std::make_shared<asio::steady_timer>(io);
-  std::string told;
-  for (;;) {
-    Directory* const from = directory.expired() ? nullptr : *directory.lock();
-    if (from == nullptr) co_return;
-    absl::StatusOr<Registration> held =
-        co_await from->Register(wanted.name, wanted.holding, wanted.attributes);
-    if (absl::IsCancelled(held.status())) co_return;  // stopped
+std::shared_ptr<NameHolder> HoldName(Directory& directory, asio::io_context& io, Clock& clock,
+                                     WantedName wanted, std::shared_ptr<LogSink> log) {
+  struct State {
+    Registration held;
+    std::string logged;  // the last error
+  };
+  const auto state = std::make_shared<State>();
+  const std::string name = wanted.name.text();
+  const auto attempt = [&directory, wanted = std::move(wanted)](NameHolder::Registered registered) {
+    directory.StartRegister(wanted.name, wanted.holding, wanted.attributes,
+                            std::chrono::milliseconds(0), std::move(registered));
+    return true;
+  };
+  const auto attempted = [state, name, log](absl::StatusOr<Registration> held) {
+    const std::string why(held.status().message());
+    const bool repeated = std::exchange(state->logged, why) == why;
     if (held.ok()) {
       log->Log(LogLevel::kInfo,
                absl::StrCat("registered the name ", name, ", epoch ", held->epoch()));
-      told.clear();
-      timer->expires_at(asio::steady_timer::time_point::max());
-      // Its end may have come before the wait begins.
-      held->token().OnLost([timer] { timer->expires_at(asio::steady_timer::time_point::min()); });
-      co_await timer->async_wait(asio::as_tuple(asio::use_awaitable));
-      const absl::Status why = held->token().why();
-      if (absl::IsCancelled(why)) co_return;
-      log->Log(LogLevel::kWarning,
-               absl::StrCat("lost the name ", name, ", registering it again: ", why.message()));
-      continue;
-    }
-    const std::string why(held.status().message());
-    if (std::exchange(told, why) != why) {
+      state->held = *std::move(held);
+    } else if (!repeated && !absl::IsCancelled(held.status())) {
       log->Log(LogLevel::kWarning,
                absl::StrCat("can't register the name ", name, " yet, will retry: ", why));
     }
-    timer->expires_after(kPause);
-    co_await timer->async_wait(asio::as_tuple(asio::use_awaitable));
-  }
+  };
+  const auto lost = [name, log](const absl::Status& why) {
+    if (absl::IsCancelled(why)) return;
+    log->Log(LogLevel::kWarning,
+             absl::StrCat("lost the name ", name, ", registering it again: ", why.message()));
+  };
+  auto holder =
+      std::make_shared<NameHolder>(io, clock, kPause, NameHolder::Owner{attempt, attempted, lost});
+  PostTo(io, IfAlive(holder.get(), &NameHolder::Wake));
+  return holder;
 }
 
 }  // namespace grid::internal

@@ -2,21 +2,22 @@
 // again after a lost lease, and retries while another member holds it.
 //
 //   absl::StatusOr<WantedName> wanted = ParseWantedName("shared:shop/web/1=version:1.1");
-//   auto directory = std::make_shared<Directory*>(...);     // let go before the directory ends
-//   asio::co_spawn(io, HoldName(directory, io, *wanted, log), asio::detached);
+//   std::shared_ptr<NameHolder> holder = HoldName(directory, io, clock, *wanted, log);
 #ifndef GRID_GRID_NODE_HELD_NAMES_H_
 #define GRID_GRID_NODE_HELD_NAMES_H_
 
-#include <boost/asio/awaitable.hpp>
 #include <boost/asio/io_context.hpp>
 #include <memory>
 #include <string_view>
 
 #include "absl/status/statusor.h"
+#include "grid/base/clock.h"
 #include "grid/base/log.h"
 #include "grid/directory/directory.h"
 
 namespace grid::internal {
+
+class NameHolder;
 
 struct WantedName {
   Name name;
@@ -26,10 +27,9 @@ struct WantedName {
 // Reads "[shared:]NAME[=KEY:VALUE,...]". kInvalidArgument says what is wrong.
 absl::StatusOr<WantedName> ParseWantedName(std::string_view text);
 
-// On the thread of `io`. Ends when the directory was stopped, or `directory` let go.
-boost::asio::awaitable<void> HoldName(std::weak_ptr<Directory*> directory,
-                                      boost::asio::io_context& io, WantedName wanted,
-                                      std::shared_ptr<LogSink> log);
+// Any thread. Destroy the result on the thread of `io`, and before `directory` and `clock`.
+std::shared_ptr<NameHolder> HoldName(Directory& directory, boost::asio::io_context& io,
+                                     Clock& clock, WantedName wanted, std::shared_ptr<LogSink> log);
 
 }  // namespace grid::internal
 

@@ -20,6 +20,7 @@
 #include "grid/actor/actor_system.h"
 #include "grid/manager.h"
 #include "grid/stats.h"
+#include "handlers/internal/reserved_ids.h"
 #include "handlers/single_handler.h"
 
 namespace grid::internal {
@@ -86,7 +87,8 @@ struct MemberReports {
   MSGPACK_DEFINE_MAP(members);
 };
 
-inline constexpr SingleHandler<ReportsQuestion, MemberReports> kMemberReports{HandlerId{246}};
+inline constexpr SingleHandler<ReportsQuestion, MemberReports> kMemberReports{
+    reserved::kMemberReports};
 
 HandlerStats FromReport(ReportedHandler reported);
 

@@ -1,10 +1,10 @@
 #include "grid/node/node_parts.h"
 
-#include <boost/asio/co_spawn.hpp>
-#include <boost/asio/detached.hpp>
+#include <algorithm>
 #include <optional>
 #include <utility>
 
+#include "grid/actor/internal/supervise/rebalancer.h"
 #include "grid/directory/internal/election/election_rounds.h"
 #include "grid/node/cluster_service.h"
 #include "grid/node/discovery.h"
@@ -41,12 +41,14 @@ absl::StatusOr<std::unique_ptr<NodeParts>> NodeParts::Make(Manager& manager,
 NodeParts::NodeParts(boost::asio::io_context& io, const NodeOptions& options)
     : io_(io),
       options_(options),
+      clock_(options.manager.clock != nullptr ? options.manager.clock : RealClock()),
       report_(std::make_shared<DirectoryReporter>([this] { return ReportDirectory(); })) {}
 
 NodeParts::~NodeParts() {
   report_->Close();
   discovery_.reset();
   patrols_.clear();
+  rebalancer_.reset();
   starter_.reset();
   drain_.reset();
   load_.reset();
@@ -54,7 +56,7 @@ NodeParts::~NodeParts() {
   actors_.reset();
   processes_.reset();
   members_.reset();
-  held_from_.reset();
+  held_.clear();
   names_.directory.reset();
   names_.server.reset();
 }
@@ -90,13 +92,11 @@ absl::Status NodeParts::MakeNames(Manager& manager, DirectoryChoice choice) {
   names_.server = std::move(names->server);
   names_.directory = std::move(names->directory);
   if (names_.server != nullptr) election_ = DirectoryServerAccess::Rounds(*names_.server);
-  held_from_ = std::make_shared<Directory*>(names_.directory.get());
   return absl::OkStatus();
 }
 
 void NodeParts::Hold(WantedName name) {
-  boost::asio::co_spawn(io_, HoldName(held_from_, io_, std::move(name), options_.manager.log),
-                        boost::asio::detached);
+  held_.push_back(HoldName(*names_.directory, io_, *clock_, std::move(name), options_.manager.log));
 }
 
 absl::Status NodeParts::MakeActors(Manager& manager, KindTable kinds) {
@@ -145,8 +145,7 @@ absl::Status NodeParts::MakeMembers(Manager& manager) {
     election_->AlsoAsk([weak = std::weak_ptr(members_)] { return LiveMembers(weak.lock().get()); });
   }
   if (!options_.client) {
-    load_ = std::make_unique<LoadReport>(io_, manager, *actors_, members_->gossip(),
-                                         common.clock != nullptr ? common.clock : RealClock());
+    load_ = std::make_unique<LoadReport>(io_, manager, *actors_, members_->gossip(), clock_);
   }
   drain_ = std::make_unique<MemberDrain>(*kinds_, *actors_, *members_);
   starter_ = std::make_unique<KindStarter>(
@@ -154,6 +153,12 @@ absl::Status NodeParts::MakeMembers(Manager& manager) {
       KindStarterOptions{
           .io = &io_, .host = kinds_.get(), .clock = common.clock, .seed = common.seed});
   actors_->StartCalleesBy(*starter_);
+  const auto& kinds = kinds_->kinds().kinds();
+  if (std::any_of(kinds.begin(), kinds.end(),
+                  [](const auto& kind) { return kind.second.rebalance > 0; })) {
+    rebalancer_ = std::make_shared<Rebalancer>(io_, clock_, kinds_->kinds(), actors_->host(),
+                                               *starter_, members_->gossip());
+  }
   absl::Status served = discovery_->Start([this](const ClusterLists& lists) {
     if (election_ != nullptr) election_->SetLists(lists.election, lists.open);
     // Discovery has checked the names.
@@ -237,6 +242,7 @@ void NodeParts::AddStats(NodeStats* stats) const {
   if (names_.server != nullptr) stats->registry = names_.server->Stats();
   stats->membership = members_->Stats();
   stats->actors = actors_->Stats();
+  if (rebalancer_ != nullptr) stats->actors->rebalanced = rebalancer_->moved();
   stats->kinds = kinds_->Stats();
   if (processes_ != nullptr) stats->isolated = processes_->Stats();
 }

@@ -36,6 +36,7 @@
 namespace grid::internal {
 
 class Discovery;
+class Rebalancer;
 
 class NodeParts {
  public:
@@ -84,12 +85,13 @@ class NodeParts {
 
   boost::asio::io_context& io_;
   const NodeOptions options_;
+  const std::shared_ptr<Clock> clock_;
   // Each uses those before it. Handlers know the shared ones only while they exist.
   const std::shared_ptr<DirectoryReporter> report_;
   std::shared_ptr<Discovery> discovery_;
   HostedDirectory names_;
-  std::shared_ptr<ElectionRounds> election_;  // null unless the directory is hosted
-  std::shared_ptr<Directory*> held_from_;     // for HoldName
+  std::shared_ptr<ElectionRounds> election_;       // null unless the directory is hosted
+  std::vector<std::shared_ptr<NameHolder>> held_;  // NodeOptions::names
   std::shared_ptr<ActorSystem> actors_;
   std::unique_ptr<IsolatedProcesses> processes_;  // null: none
   std::unique_ptr<KindHost> kinds_;
@@ -97,6 +99,7 @@ class NodeParts {
   std::unique_ptr<LoadReport> load_;  // null: a client's
   std::unique_ptr<MemberDrain> drain_;
   std::unique_ptr<KindStarter> starter_;
+  std::shared_ptr<Rebalancer> rebalancer_;  // null: no kind asks for it
   std::vector<std::unique_ptr<Patrol>> patrols_;
 };
 

@@ -10,6 +10,7 @@
 
 #include "absl/status/status.h"
 #include "grid/manager.h"
+#include "handlers/internal/reserved_ids.h"
 #include "handlers/single_handler.h"
 
 namespace grid::internal {
@@ -30,7 +31,8 @@ struct OfferedHandlers {
   MSGPACK_DEFINE_MAP(handlers, more);
 };
 
-inline constexpr SingleHandler<NoPayload, OfferedHandlers> kOfferedHandlers{HandlerId{250}};
+inline constexpr SingleHandler<NoPayload, OfferedHandlers> kOfferedHandlers{
+    reserved::kListHandlers};
 
 absl::Status ServeOfferedHandlers(Manager& manager);
 

@@ -7,32 +7,13 @@
 #include <utility>
 #include <vector>
 
+#include "grid/runtime/call_stats.h"
+
 namespace grid::internal {
 namespace {
 
 // By handler and subroute.
 using Sums = std::map<std::pair<uint16_t, std::string>, HandlerStats>;
-
-void Add(const CallCounters& counters, HandlerStats* sum) {
-  sum->calls += counters.begun();
-  sum->running += counters.running();
-  sum->request_bytes += counters.request_bytes();
-  sum->response_bytes += counters.response_bytes();
-  for (size_t code = 0; code < CallCounters::kCodes; ++code) {
-    if (const uint64_t failed = counters.errors(code); failed > 0) {
-      sum->errors[absl::StatusCodeToString(static_cast<absl::StatusCode>(code))] += failed;
-    }
-  }
-  for (size_t i = 0; i < static_cast<size_t>(Shed::kCount); ++i) {
-    const auto why = static_cast<Shed>(i);
-    if (const uint64_t shed = counters.shed(why); shed > 0) {
-      sum->shed[std::string(ShedName(why))] += shed;
-    }
-  }
-  counters.duration().AddTo(&sum->duration);
-  counters.queued().AddTo(&sum->queued);
-  counters.in_handler().AddTo(&sum->in_handler);
-}
 
 std::vector<HandlerStats> InOrder(Sums&& sums) {
   std::vector<HandlerStats> handlers;
@@ -67,7 +48,7 @@ void HandlerCalls::AddTo(const WorkerPool& workers, ManagerStats* stats) const {
   Sums served, called;
   const auto add = [&](const CallCounters& counters) {
     Sums& sums = counters.side() == CallCounters::Side::kServed ? served : called;
-    Add(counters, &sums[{counters.handler(), counters.subroute()}]);
+    AddCallStats(counters, &sums[{counters.handler(), counters.subroute()}]);
   };
   for (size_t i = 0; i < loops_->size(); ++i) loops_->at(i).calls()->ForEach(add);
   unsent_.ForEach(add);

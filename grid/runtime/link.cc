@@ -4,6 +4,7 @@
 #include <variant>
 
 #include "absl/strings/str_cat.h"
+#include "grid/loop/wake_batch.h"
 #include "grid/runtime/complete.h"
 #include "grid/runtime/running_call.h"
 #include "grid/runtime/stream_end.h"
@@ -125,6 +126,7 @@ void Link::Start(Buffer first, bool writing) {
 
 void Link::BeginEvent() {
   in_event_ = true;
+  internal::WakeBatch::Begin();
   now_ = services_.clock->Now();
   session_.SetTime(now_);
 }
@@ -133,6 +135,7 @@ void Link::EndEvent() {
   RunReady();
   in_event_ = false;
   if (!for_workers_.empty()) services_.workers->Submit(for_workers_);
+  internal::WakeBatch::End();
   Settle();
 }
 
@@ -347,6 +350,7 @@ void Link::Down(const absl::Status& status, std::string_view cause) {
   session_.SetTime(Now());
   session_.Shutdown(status);
   services_.workers->Submit(for_workers_);  // the event may have no other end
+  internal::WakeBatch::End();
   services_.workers->Forget(caller_.connection);
   const auto run = [this](std::unique_ptr<LinkTask> task) { task->Run(*this); };
   tasks_.Drain(run);

@@ -148,6 +148,10 @@ void Simulation::Stop(int node) {
   (void)parts(node).Leave([this](std::future<absl::Status>& step, Duration limit) {
     return RunUntil([&] { return step.wait_for(Duration(0)) == std::future_status::ready; }, limit);
   });
+  // As Node::Stop does.
+  const auto drained = std::make_shared<bool>(false);
+  cluster_->manager(node).Drain(options_.node.drain_timeout, [drained] { *drained = true; });
+  RunUntil([&] { return *drained; }, options_.node.drain_timeout + std::chrono::seconds(1));
   hosts_[Index(node)].stopped = true;
   End(node);
 }

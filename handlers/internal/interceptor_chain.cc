@@ -2,6 +2,7 @@
 
 #include <atomic>
 
+#include "handlers/internal/reserved_ids.h"
 #include "handlers/internal/user_code.h"
 
 namespace grid::internal {
@@ -10,48 +11,48 @@ namespace {
 using enum CallAction;
 
 struct OwnHandler {
-  int id;
+  HandlerId id;
   CallAction action;
   bool in_handler = false;  // IsInterceptedInHandler
   CallRoute::Kind kind = CallRoute::Kind::kRequest;
 };
 
-// grid/docs/protocol.md describes these handlers.
 constexpr OwnHandler kOwnHandlers[] = {
-    {224, kDiscover},  // renew a lease
-    {225, kRegister},  // register a name
-    {226, kRegister},  // change its attributes
-    {227, kRegister},  // release it
-    {228, kDiscover},  // end a lease
-    {229, kDiscover},  // watch names
-    {230, kFlush, true},
-    {231, kSend, true},  // to one actor
-    {232, kStart, true},
-    {233, kStop, true},
-    {234, kSend, true},  // to several actors
-    {235, kDrain, true},
-    {236, kStart, true},     // in a process of its own
-    {237, kRegister},        // re-register names
-    {238, kDiscover, true},  // describe the cluster, or join it
-    {240, kDiscover},        // vote, or name the leader
-    {241, kDiscover},        // gossip
-    {242, kDiscover},        // probe a member
-    {243, kMembers, true},
-    {244, kStatus},  // members and shared values
-    {245, kSubscribe, true, CallRoute::Kind::kStream},
-    {246, kStatus},  // reports of members
-    {247, kTrace},
-    {248, kLogLevel, true},  // any operation of gridnode
-    {249, kReload, true},
-    {250, kStatus},        // list handlers
-    {251, kStatus, true},  // list connections, or close one
+    {reserved::kRenewLease, kDiscover},
+    {reserved::kRegisterName, kRegister},
+    {reserved::kUpdateName, kRegister},
+    {reserved::kReleaseName, kRegister},
+    {reserved::kEndLease, kDiscover},
+    {reserved::kWatchNames, kDiscover},
+    {reserved::kFlushNames, kFlush, true},
+    {reserved::kDeliver, kSend, true},
+    {reserved::kStartActor, kStart, true},
+    {reserved::kStopActor, kStop, true},
+    {reserved::kDeliverMany, kSend, true},
+    {reserved::kDrainMember, kDrain, true},
+    {reserved::kStartIsolated, kStart, true},
+    {reserved::kReregisterNames, kRegister},
+    {reserved::kDescribeCluster, kDiscover, true},
+    {reserved::kTopicStream, kPublish, true},
+    {reserved::kVote, kDiscover},
+    {reserved::kGossip, kDiscover},
+    {reserved::kProbeMember, kDiscover},
+    {reserved::kListMember, kMembers, true},
+    {reserved::kClusterReport, kStatus},
+    {reserved::kSubscribe, kSubscribe, true, CallRoute::Kind::kStream},
+    {reserved::kMemberReports, kStatus},
+    {reserved::kTraceCalls, kTrace},
+    {reserved::kOperate, kLogLevel, true},
+    {reserved::kReload, kReload, true},
+    {reserved::kListHandlers, kStatus},
+    {reserved::kConnections, kStatus, true},
 };
 
 const OwnHandler* FindOwn(HandlerId handler, std::string_view subroute) {
   const int id = handler.value();
   if (id < HandlerId::kFirstOwn || id > HandlerId::kLastOwn || !subroute.empty()) return nullptr;
   for (const OwnHandler& own : kOwnHandlers) {
-    if (own.id == id) return &own;
+    if (own.id == handler) return &own;
   }
   return nullptr;
 }

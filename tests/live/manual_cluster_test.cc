@@ -12,7 +12,6 @@
 #include <vector>
 
 #include "grid/actor/publisher.h"
-#include "grid/actor/subscriber.h"
 #include "grid/node.h"
 #include "tests/live/free_port.h"
 
@@ -96,12 +95,8 @@ TEST(ManualCluster, ACallStartsAnActor) {
 // [topic-orders]
 constexpr grid::MessageType<std::string> kOrder{"shop.order"};
 
-// A subscriber is an actor with a shared name below the topic's path.
 absl::Status Subscribe(grid::Node& node, std::atomic<int>& orders) {
-  auto started = node.actors().Start(*grid::Name::Parse("shop/orders/audit"),
-                                     grid::Hears(kOrder, [&](const std::string&) { ++orders; }),
-                                     {.holding = grid::Holding::kShared}, boost::asio::use_future);
-  return started.get().status();
+  return node.Subscribe("shop/orders", kOrder, [&](const std::string&) { ++orders; }).status();
 }
 
 absl::Status PublishOrders(grid::Node& node) {
@@ -109,8 +104,7 @@ absl::Status PublishOrders(grid::Node& node) {
   const grid::Publisher publisher(node.To(topic, grid::Routing::All()));
   absl::Status status;
   for (const char* order : {"apples", "pears"}) {
-    const auto report = publisher.Publish(kOrder, order, boost::asio::use_future).get();
-    status.Update(report.ok() ? report->status() : report.status());
+    status.Update(publisher.Send(kOrder, order, boost::asio::use_future).get());
   }
   return status;
 }

@@ -14,6 +14,7 @@
 #include <thread>
 #include <vector>
 
+#include "grid/actor/publisher.h"
 #include "tests/live/free_port.h"
 #include "tests/live/own_address.h"
 
@@ -207,6 +208,36 @@ TEST_F(NodeTest, OneNodeIsAClusterToo) {
   EXPECT_EQ(Add(node, "t/counter/a")->value, 1);
   EXPECT_EQ(node.Stats().actors->calls, 1u);
   EXPECT_TRUE(node.Stop().ok());
+}
+
+TEST_F(NodeTest, AFunctionSubscribesInOneLine) {
+  static constexpr MessageType<int64_t> kNews{"node.news"};
+  NodeOptions options = Options(0);
+  options.members = {members_[0]};
+  Node node(options);
+  std::vector<int64_t> heard;
+  const auto hear = [&](int64_t number) { heard.push_back(number); };
+  EXPECT_TRUE(absl::IsFailedPrecondition(node.Subscribe("t/news", kNews, hear).status()));
+  ASSERT_TRUE(node.Start().ok());
+  EXPECT_TRUE(absl::IsInvalidArgument(node.Subscribe("t//news", kNews, hear).status()));
+  const absl::StatusOr<ActorHandle> subscription = node.Subscribe("t/news", kNews, hear);
+  ASSERT_TRUE(subscription.ok()) << subscription.status();
+  // A callback runs on one of the node's threads, where waiting would block the node.
+  absl::Status nested;
+  const auto subscribe = [&](int64_t) { nested = node.Subscribe("t/news", kNews, hear).status(); };
+  ASSERT_TRUE(node.Subscribe("t/news", kNews, subscribe).ok());
+
+  const Publisher news(node.To(Selector::Under(*Path::Parse("t/news")), Routing::All()));
+  std::vector<std::future<absl::Status>> sent;
+  std::vector<int64_t> numbers;
+  for (int64_t i = 0; i < 2'000; ++i) {
+    sent.push_back(news.Send(kNews, numbers.emplace_back(i), asio::use_future));
+  }
+  for (auto& one : sent) ASSERT_EQ(one.get(), absl::OkStatus());
+  EXPECT_TRUE(absl::IsFailedPrecondition(nested)) << nested;
+  ASSERT_TRUE(subscription->Stop(StopMode::kAfterQueue, asio::use_future).get().ok());
+  EXPECT_EQ(news.Publish(kNews, -1, asio::use_future).get()->meant(), 1u);
+  EXPECT_EQ(heard, numbers);
 }
 
 TEST_F(NodeTest, WithoutTheMemberThatKeepsTheNames_StartSaysSo) {

@@ -10,6 +10,7 @@
 #include "absl/strings/str_split.h"
 #include "grid/actor/internal/send/actor_protocol.h"
 #include "grid/actor/internal/supervise/start_protocol.h"
+#include "grid/actor/internal/topics/topic_protocol.h"
 #include "grid/directory/internal/hosted_protocol.h"
 #include "grid/membership/internal/gossip_protocol.h"
 #include "grid/node.h"
@@ -112,6 +113,27 @@ Attempt Delivers(HandlerId handler, std::optional<Publication> publication) {
   };
 }
 
+// The stream opens for every caller, and each message is checked by itself.
+absl::Status PublishOverStream(const Connection& node) {
+  Buffer open;
+  EXPECT_TRUE(
+      Encode(in::TopicOpen{.publisher = 1, .incarnation = 1, .timeout_ms = 5'000}, open).ok());
+  absl::StatusOr<Stream> stream = node.OpenStream(
+      in::kTopicStream, open.view(),
+      {.has_input = true, .in_capacity = in::kTopicCapacity, .out_capacity = in::kTopicCapacity});
+  if (!stream.ok()) return stream.status();
+  Buffer frame = in::EncodeTopicHeader({.added = {{1, "demo/echo/absent", 1}}, .to = {1}}, 0);
+  in::AppendTopicMessage({.type = "t", .publication = Publication{1, 1, 1}}, frame);
+  if (absl::Status sent = stream->WriteBlocking(std::move(frame)); !sent.ok()) return sent;
+  in::TopicAck ack;
+  while (ack.failed.empty()) {
+    const ReadResult read = stream->ReadBlocking();
+    if (!read.ok()) return read.status();
+    EXPECT_TRUE(Decode(read->value().view(), ack).ok());
+  }
+  return in::DecodeOutcome(BytesView(ack.failed[0].outcome)).status();
+}
+
 struct Row {
   int handler;
   const char* what;
@@ -139,6 +161,7 @@ std::vector<Row> Rows() {
       {237, "re-register", "OM", Calls(in::kDirectoryReregister, {})},
       {238, "describe", "COM", Calls(in::kDescribe, {})},
       {238, "join", "OM", Calls(in::kDescribe, {.join = "https://127.0.0.1:1"})},
+      {239, "publish", "COM", PublishOverStream},
       {240, "find the leader", "COM", Calls(in::kDirectoryVote, {})},
       {241, "read gossip", "COM", Calls(in::kGossip, {})},
       {242, "probe", "M", Calls(in::kGossipReach, {})},

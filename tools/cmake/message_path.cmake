@@ -40,7 +40,9 @@ if(GRID_UNITE)
     grid/actor/internal/send/router.cc
     grid/actor/internal/send/recipients_core.cc
     grid/actor/internal/locate/load_balancer.cc
-    grid/actor/internal/locate/target_cache.cc
+    grid/actor/internal/locate/location*.cc
+    grid/actor/internal/send/operations_in_flight.cc
+    grid/actor/internal/topics/topic_server.cc
     grid/actor/internal/send/message_operation.cc
     grid/actor/internal/host/actor_turns.cc
     grid/actor/internal/host/delivery_server.cc

@@ -20,6 +20,7 @@
 #include <vector>
 
 #include "grid/base/log.h"
+#include "handlers/internal/reserved_ids.h"
 #include "handlers/single_handler.h"
 
 namespace grid::tools {
@@ -36,9 +37,9 @@ struct Operated {
   MSGPACK_DEFINE_MAP(said, actors);
 };
 
-inline constexpr SingleHandler<Operation, Operated> kOperate{HandlerId{248}};
+inline constexpr SingleHandler<Operation, Operated> kOperate{internal::reserved::kOperate};
 // Does what SIGHUP does, for everybody who may connect. Not an Operation, as it blocks.
-inline constexpr SingleHandler<NoPayload, Operated> kReload{HandlerId{249}};
+inline constexpr SingleHandler<NoPayload, Operated> kReload{internal::reserved::kReload};
 
 inline std::map<std::string, LogLevel> LogLevels() {
   return {{"debug", LogLevel::kDebug},

@@ -106,7 +106,8 @@ void AddStart(CLI::App& app, Command* chosen) {
   command
       ->add_option("--placement", flags->placement,
                    "how to choose the member: random, round-robin, least(METRIC), spread (the "
-                   "default), near-caller, hash or with(KEY=VALUE). isolated(...) around any of "
+                   "default), near-caller, hash, beside(PATH) or with(KEY=VALUE). isolated(...) "
+                   "around any of "
                    "them runs the actor in its own process")
       ->excludes(on);
   command

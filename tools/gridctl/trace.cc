@@ -81,9 +81,9 @@ void AddTrace(CLI::App& app, Command* chosen) {
   AddClientFlags(*command, &flags->client);
   command->add_flag("--all", flags->question.of_all, "trace the calls of all members");
   command
-      ->add_option(
-          "--handler", flags->question.handler,
-          "only this handler; default: the application's handlers and actor messages (231, 234)")
+      ->add_option("--handler", flags->question.handler,
+                   "only this handler; default: the application's handlers and actor messages "
+                   "(231, 234, 239)")
       ->check(CLI::Range(1, HandlerId::kMax));
   command->add_option("--peer", flags->question.peer, "only with a peer whose name contains this");
   command->add_flag("--errors", flags->question.only_errors, "only failed calls");

@@ -64,7 +64,7 @@ class EventWatch : public EventSource<Event>,
       return next.Complete(&io_, absl::FailedPreconditionError("another Next is in progress"));
     }
     next_ = std::move(next);
-    cancellation.Then([weak = this->weak_from_this(), number = ++number_] {
+    cancellation.OnCancel([weak = this->weak_from_this(), number = ++number_] {
       const auto self = weak.lock();
       if (self == nullptr || !self->next_ || self->number_ != number) return;
       self->Complete(absl::CancelledError("cancelled"));

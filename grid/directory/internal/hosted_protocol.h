@@ -16,6 +16,7 @@
 #include "absl/status/statusor.h"
 #include "grid/directory/entry.h"
 #include "grid/directory/internal/election/election_messages.h"
+#include "handlers/internal/reserved_ids.h"
 #include "handlers/single_handler.h"
 #include "handlers/stream_handler.h"
 
@@ -114,16 +115,19 @@ struct WatchEventMessage {
 // Most entries in one message: 256 of the largest are some 5 MiB.
 inline constexpr size_t kEntriesPerMessage = 256;
 
-inline constexpr SingleHandler<LeaseMessage, Outcome> kDirectoryRenew{HandlerId{224}};
-inline constexpr SingleHandler<RegisterMessage, Outcome> kDirectoryRegister{HandlerId{225}};
-inline constexpr SingleHandler<UpdateMessage, Outcome> kDirectoryUpdate{HandlerId{226}};
-inline constexpr SingleHandler<DeregisterMessage, Outcome> kDirectoryDeregister{HandlerId{227}};
-inline constexpr SingleHandler<LeaseMessage, Outcome> kDirectoryEnd{HandlerId{228}};
+inline constexpr SingleHandler<LeaseMessage, Outcome> kDirectoryRenew{reserved::kRenewLease};
+inline constexpr SingleHandler<RegisterMessage, Outcome> kDirectoryRegister{
+    reserved::kRegisterName};
+inline constexpr SingleHandler<UpdateMessage, Outcome> kDirectoryUpdate{reserved::kUpdateName};
+inline constexpr SingleHandler<DeregisterMessage, Outcome> kDirectoryDeregister{
+    reserved::kReleaseName};
+inline constexpr SingleHandler<LeaseMessage, Outcome> kDirectoryEnd{reserved::kEndLease};
 inline constexpr StreamHandler<WatchMessage, NoPayload, WatchEventMessage> kDirectoryWatch{
-    HandlerId{229}, {.out = 16}};
-inline constexpr SingleHandler<NoPayload, Outcome> kDirectoryFlush{HandlerId{230}};
-inline constexpr SingleHandler<ReregisterMessage, Outcome> kDirectoryReregister{HandlerId{237}};
-inline constexpr SingleHandler<VoteRequest, VoteResponse> kDirectoryVote{HandlerId{240}};
+    reserved::kWatchNames, {.out = 16}};
+inline constexpr SingleHandler<NoPayload, Outcome> kDirectoryFlush{reserved::kFlushNames};
+inline constexpr SingleHandler<ReregisterMessage, Outcome> kDirectoryReregister{
+    reserved::kReregisterNames};
+inline constexpr SingleHandler<VoteRequest, VoteResponse> kDirectoryVote{reserved::kVote};
 
 }  // namespace grid::internal
 

@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "absl/strings/str_cat.h"
+#include "grid/base/if_alive.h"
 #include "grid/membership/membership_metrics.h"
 
 namespace grid::internal {
@@ -44,6 +45,14 @@ void DirectoryMember::LetGoOfDirectory() {
 }
 
 void DirectoryMember::Start() {
+  // Sync wakes it, because registrations and updates take turns.
+  holder_ = std::make_shared<NameHolder>(
+      io(), *options_.clock, std::nullopt,
+      NameHolder::Owner{
+          .attempt =
+              [this](NameHolder::Registered registered) { return Register(std::move(registered)); },
+          .attempted = IfAlive(this, &DirectoryMember::OnRegistered),
+          .lost = [this](const absl::Status& why) { OnLost(why); }});
   if (!options_.client) {
     table_.Put(
         Member{.name = options_.member, .state = MemberState::kJoining, .attributes = attributes_});
@@ -103,41 +112,36 @@ void DirectoryMember::Sync() {
     return;
   }
   if (options_.client || (registration_ && told_ == version_)) return;
+  if (!registration_) return holder_->Wake();
   busy_ = true;
   const uint64_t version = version_;
-  if (registration_) {
-    registration_.Update(attributes_, std::chrono::milliseconds(0),
-                         Then([version](DirectoryMember& self, const absl::Status& told) {
-                           self.OnTold(version, told);
-                         }));
-    return;
-  }
-  WithDirectory([&](Directory& directory) {
-    directory.Register(
-        name_, Holding::kExclusive, attributes_, std::chrono::milliseconds(0),
-        Then([version](DirectoryMember& self, absl::StatusOr<Registration> registered) {
-          self.OnRegistered(version, std::move(registered));
-        }));
-  });
+  registration_.Update(attributes_, std::chrono::milliseconds(0),
+                       Then([version](DirectoryMember& self, const absl::Status& told) {
+                         self.OnTold(version, told);
+                       }));
 }
 
-void DirectoryMember::OnRegistered(uint64_t version, absl::StatusOr<Registration> registered) {
+bool DirectoryMember::Register(NameHolder::Registered registered) {
+  if (busy_ || left_) return false;
+  registering_ = version_;
+  WithDirectory([&](Directory& directory) {
+    busy_ = true;
+    directory.StartRegister(name_, Holding::kExclusive, attributes_, std::chrono::milliseconds(0),
+                            std::move(registered));
+  });
+  return busy_;
+}
+
+void DirectoryMember::OnRegistered(absl::StatusOr<Registration> registered) {
   const absl::Status told = registered.status();
   if (told.ok()) {
     registration_ = *std::move(registered);
     stats_[&MembershipStats::joined] = 1;
-    // On the directory's thread, or at once.
-    registration_.token().OnLost(
-        [weak = weak_from_this(), &io = io(), epoch = registration_.epoch()] {
-          PostTo(io, [weak, epoch] {
-            if (const auto self = weak.lock()) self->OnLost(epoch);
-          });
-        });
     CheckOurselves();
   } else if (!left_) {
     Warn(absl::StrCat("membership: can't join as ", name_.text(), ": ", told.message()));
   }
-  OnTold(version, told);
+  OnTold(registering_, told);
 }
 
 void DirectoryMember::Warn(const std::string& line) {
@@ -157,14 +161,14 @@ void DirectoryMember::OnTold(uint64_t version, const absl::Status& told) {
   retry_.SetAfterFailure();
 }
 
-void DirectoryMember::OnLost(uint64_t epoch) {
-  if (!registration_ || registration_.epoch() != epoch || left_) return;
+void DirectoryMember::OnLost(const absl::Status& why) {
+  if (!registration_ || left_) return;
   options_.log->Log(
       LogLevel::kWarning,
       absl::StrCat(
           "membership: lost the registration ", name_.text(),
           ", joining again; if this is unexpected, check for a paused process or a network fault: ",
-          registration_.token().why().message()));
+          why.message()));
   registration_ = Registration();
   stats_[&MembershipStats::joined] = 0;
   ++stats_[&MembershipStats::lost];

@@ -23,6 +23,7 @@
 #include "absl/base/thread_annotations.h"
 #include "grid/base/log_limit.h"
 #include "grid/base/totals.h"
+#include "grid/directory/internal/name_holder.h"
 #include "grid/loop/io_strand.h"
 #include "grid/loop/retry_timer.h"
 #include "grid/membership/directory_membership.h"
@@ -71,9 +72,10 @@ class DirectoryMember final : public std::enable_shared_from_this<DirectoryMembe
 
   // Begins the next attempt for our own registration, if one is needed.
   void Sync();
-  void OnRegistered(uint64_t version, absl::StatusOr<Registration> registered);
+  bool Register(NameHolder::Registered registered);
+  void OnRegistered(absl::StatusOr<Registration> registered);
   void OnTold(uint64_t version, const absl::Status& told);
-  void OnLost(uint64_t epoch);
+  void OnLost(const absl::Status& why);
   void Warn(const std::string& line);
   // Completes the changes up to `version`.
   void Finish(uint64_t version, const absl::Status& status);
@@ -103,8 +105,10 @@ class DirectoryMember final : public std::enable_shared_from_this<DirectoryMembe
 
   // Our own registration.
   Attributes attributes_;
-  uint64_t version_ = 1;  // of attributes_
-  uint64_t told_ = 0;     // the version that the directory has
+  uint64_t version_ = 1;                // of attributes_
+  uint64_t told_ = 0;                   // the version that the directory has
+  uint64_t registering_ = 0;            // the version that the last Register has
+  std::shared_ptr<NameHolder> holder_;  // from Start on
   Registration registration_;
   bool busy_ = false;  // an attempt is under way
   bool left_ = false;

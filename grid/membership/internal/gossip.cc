@@ -169,6 +169,8 @@ void Gossip::Conclude(Known& known) {
   contact.known = true;
   const bool reachable = contact.opinion == Opinion::kReachable;
   if (reachable) ++roster_.stats().bad_links;
+  if (!reachable) contact.link_broken.reset();
+  if (reachable && !contact.link_broken.has_value()) contact.link_broken = running_;
   if (reachable || !contact.failed() || !known.alive() || known.suspect()) return;
   // If nobody else answers us, either, it is more likely our fault, unless there are only two.
   if (contact.opinion != Opinion::kUnknown || (alone_ && MayDeclare())) {
@@ -194,6 +196,17 @@ bool Gossip::IsOverdue(const Known& known) const {
 bool Gossip::IsSettled(const Known& known) const {
   // The connection to a new member takes a few seconds.
   return known.contact.met || running_ - known.since >= roster_.options().lost;
+}
+
+std::vector<std::string> Gossip::Unreachable() {
+  std::vector<std::string> members;
+  for (const auto& [name, known] : roster_.known()) {
+    const std::optional<Duration>& since = known.contact.link_broken;
+    // A connection that is only being made again takes less time.
+    const bool lasting = since.has_value() && running_ - *since >= roster_.options().lost;
+    if (lasting && known.alive() && known.contact.failed()) members.push_back(name);
+  }
+  return members;
 }
 
 bool Gossip::majority() const {

@@ -81,6 +81,8 @@ class Gossip {
   bool alone() const { return alone_; }
   // More than half of the seeds are up, as far as we can tell.
   bool majority() const;
+  // See GossipMembership::Unreachable.
+  std::vector<std::string> Unreachable();
 
  private:
   // An entry of Roster::known.

@@ -115,6 +115,10 @@ void GossipMember::SetSeeds(std::vector<std::string> seeds, std::vector<std::str
   });
 }
 
+std::vector<std::string> GossipMember::Unreachable() const {
+  return host_->Use([](Gossip& gossip) { return gossip.Unreachable(); });
+}
+
 MembershipStats GossipMember::Stats() const {
   const auto view = board_->View();
   return host_->Use([&](const Gossip& gossip) {

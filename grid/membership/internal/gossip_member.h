@@ -61,6 +61,7 @@ class GossipMember final : public std::enable_shared_from_this<GossipMember> {
   PublishedView& board() { return *board_; }
   SharedValues& values() { return *values_; }
   MembershipStats Stats() const;
+  std::vector<std::string> Unreachable() const;
 
  private:
   struct Waiter {

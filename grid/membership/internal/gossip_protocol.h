@@ -14,6 +14,7 @@
 #include <string>
 #include <vector>
 
+#include "handlers/internal/reserved_ids.h"
 #include "handlers/single_handler.h"
 
 namespace grid::internal {
@@ -101,10 +102,12 @@ struct ListMessage {
 
 inline constexpr DecodeLimits kGossipLimits{
     .max_depth = 8, .max_length = 1 << 20, .max_elements = 1 << 16, .max_total = 16 << 20};
-inline constexpr SingleHandler<GossipMessage, GossipAnswer> kGossip{HandlerId{241}, kGossipLimits};
-inline constexpr SingleHandler<ReachQuestion, ReachAnswer> kGossipReach{HandlerId{242},
+inline constexpr SingleHandler<GossipMessage, GossipAnswer> kGossip{reserved::kGossip,
+                                                                    kGossipLimits};
+inline constexpr SingleHandler<ReachQuestion, ReachAnswer> kGossipReach{reserved::kProbeMember,
                                                                         kGossipLimits};
-inline constexpr SingleHandler<ListMessage, NoPayload> kGossipList{HandlerId{243}, kGossipLimits};
+inline constexpr SingleHandler<ListMessage, NoPayload> kGossipList{reserved::kListMember,
+                                                                   kGossipLimits};
 
 }  // namespace grid::internal
 

@@ -75,6 +75,8 @@ struct Contact {
   int asked = 0;       // answers that are missing
   bool known = false;  // all have answered, or had the time to
   Opinion opinion = Opinion::kUnknown;
+  // Since when only others reach it, in the time that has passed for us.
+  std::optional<Duration> link_broken = {};
 
   bool failed() const { return last == End::kSilent || last == End::kLost; }
 };

@@ -83,7 +83,7 @@ void SharedValues::StartAgreed(std::string key,
     if (!status.ok()) return agreed.Complete(&self->io_, std::move(status));
     const uint64_t number = ++self->last_agreement_;
     self->agreements_.emplace(number, Agreement{.key = key, .completion = std::move(agreed)});
-    cancellation.Then([weak = std::weak_ptr<SharedValues>(self), number] {
+    cancellation.OnCancel([weak = std::weak_ptr<SharedValues>(self), number] {
       const auto values = weak.lock();
       if (values != nullptr) {
         values->EndAgreement(number, absl::CancelledError("cancelled"));

@@ -26,8 +26,9 @@ TEST_F(CallEndTest, TheDeadlineIsForAllAttemptsTogether) {
   const Registration held = Register("a", "r/k/1");
   const TimePoint begun = clock_->Now();
   post_->script = [](const FakeCarrier::Sent&) { return Unreachable(); };
-  const Called called = Call(To(Selector::Of({N("r/k/1")}), {},
-                                P("deadline=1s attempts=100 backoff=300ms*1..300ms jitter=0%")));
+  const Called called =
+      Call(To(Selector::Of({N("r/k/1")}), {},
+              P("deadline=1s attempts=100 backoff=300ms*1..300ms jitter=0% handover=off")));
   // At 0, 300, 600, 900 ms; for a fifth there is no time, which is known at once.
   EXPECT_EQ(post_->sent.size(), 4u);
   EXPECT_EQ(clock_->Now(), begun + milliseconds(900));
@@ -52,7 +53,7 @@ TEST_F(CallEndTest, ManyDeadlinesPassInOrder) {
 TEST_F(CallEndTest, AnUnreachableDirectory_StaleOnesAreUsed) {
   const Registration held = Register("a", "r/k/1");
   post_->script = AnswerOne();
-  const Recipients to = To(Selector::Of({N("r/k/1")}));
+  const Recipients to = To(Under("r/k"));
   EXPECT_TRUE(Call(to).ok());
   table_.SetReachable("self", false);
   EXPECT_TRUE(Call(to).ok());

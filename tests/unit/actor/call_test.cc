@@ -257,8 +257,8 @@ TEST_F(CallTest, AFailureThatMayHaveRunIsNotForgotten) {
     }
     return Unreachable();
   };
-  const Called called =
-      Call(To(Selector::Of({N("r/k/1")}), {}, P("attempts=2 retry=not-sent,maybe-executed")));
+  const Called called = Call(To(Selector::Of({N("r/k/1")}), {},
+                                P("attempts=2 retry=not-sent,maybe-executed handover=off")));
   EXPECT_EQ(post_->sent.size(), 2u);
   EXPECT_TRUE(IsDisconnected(called.status())) << called.status();
   EXPECT_EQ(DeliveryOf(called.status()), Delivery::kMaybeExecuted);

@@ -240,6 +240,7 @@ TEST_F(GatherTest, OnePerNextSegment_WhoFailsIsReplacedByAnotherOfItsGroup) {
   const Registration x = Register("a", "r/k/1.0/x"), y = Register("b", "r/k/1.0/y");
   const Registration other = Register("c", "r/k/1.1/x");
   for (const absl::Status& failure : {Unreachable(), ClosedError("r/k/1.0/x")}) {
+    Open({});
     post_->sent.clear();
     post_->script = [&](const FakeCarrier::Sent& sent) -> LetterOutcome {
       if (sent.target.member == "a") return failure;

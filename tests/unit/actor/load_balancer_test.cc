@@ -6,6 +6,8 @@
 #include <algorithm>
 #include <map>
 #include <set>
+#include <span>
+#include <vector>
 
 #include "grid/actor/actor_options.h"
 #include "tests/directory/parsed_name.h"
@@ -24,54 +26,90 @@ Entry E(std::string_view name, std::string_view member, uint64_t epoch,
 
 const Entry kA = E("r/k/a", "m1", 1), kB = E("r/k/b", "m2", 2), kC = E("r/k/c", "m3", 3);
 
-LoadBalancer Make(Routing routing, std::vector<Entry> entries = {kA, kB, kC},
-              Selector selector = Selector::Under(*Path::Parse("r/k")), uint64_t seed = 1) {
-  LoadBalancer rotation(selector, std::move(routing), "m2", seed);
-  rotation.Reset(entries, true);
-  return rotation;
+// A LoadBalancer with the Routing and the cursor of one handle.
+class Balancer : public LoadBalancer {
+ public:
+  Balancer(const Selector& selector, Routing routing, uint64_t seed)
+      : LoadBalancer(selector, "m2", seed), routing_(std::move(routing)) {}
+
+  void Reset(const std::vector<Entry>& entries, bool news) {
+    RemoveIf([&](const Candidate& known) {
+      return std::none_of(entries.begin(), entries.end(),
+                          [&](const Entry& entry) { return entry.epoch == known.target.epoch; });
+    });
+    for (const Entry& entry : entries) Put(entry, news);
+  }
+  CandidatePtr Pick(std::span<const CandidatePtr> tried) {
+    return LoadBalancer::Pick(routing_, cursor_, tried);
+  }
+  std::vector<CandidatePtr> Select() { return LoadBalancer::Select(routing_, cursor_); }
+  CandidatePtr Another(std::span<const CandidatePtr> tried) {
+    return LoadBalancer::Another(routing_, cursor_, tried);
+  }
+
+ private:
+  const Routing routing_;
+  Cursor cursor_;
+};
+
+Balancer Make(Routing routing, const std::vector<Entry>& entries = {kA, kB, kC},
+              const Selector& selector = Selector::Under(*Path::Parse("r/k")), uint64_t seed = 1) {
+  Balancer balancer(selector, std::move(routing), seed);
+  balancer.Reset(entries, true);
+  return balancer;
 }
 
-std::string Picks(LoadBalancer& rotation, int count) {
+std::string Picks(Balancer& balancer, int count) {
   std::string keys;
   for (int i = 0; i < count; ++i) {
-    const CandidatePtr picked = rotation.Pick({});
+    const CandidatePtr picked = balancer.Pick({});
     keys += picked == nullptr ? "-" : std::string(picked->target.name.key());
   }
   return keys;
 }
 
-std::string Selected(LoadBalancer& rotation) {
+std::string Selected(Balancer& balancer) {
   std::string keys;
-  for (const CandidatePtr& one : rotation.Select()) keys += one->target.name.text() + " ";
+  for (const CandidatePtr& one : balancer.Select()) keys += one->target.name.text() + " ";
   return keys;
 }
 
 TEST(LoadBalancerTest, RoundRobin_InTurn) {
-  LoadBalancer rotation = Make(Routing::RoundRobin());
-  EXPECT_EQ(Picks(rotation, 7), "abcabca");
+  Balancer balancer = Make(Routing::RoundRobin());
+  EXPECT_EQ(Picks(balancer, 7), "abcabca");
+}
+
+TEST(LoadBalancerTest, HandlesThatAreUsedOnce_TakeTurnsToo) {
+  Balancer balancer = Make(Routing::RoundRobin());
+  std::string keys;
+  for (int i = 0; i < 4; ++i) {
+    LoadBalancer::Cursor cursor;
+    keys += balancer.LoadBalancer::Pick(Routing::RoundRobin(), cursor, {})->target.name.key();
+  }
+  EXPECT_EQ(keys, "abca");
 }
 
 TEST(LoadBalancerTest, LocalFirst_OursInTurn_OtherwiseTheOthers) {
-  LoadBalancer rotation = Make(Routing::LocalFirst(), {kA, kB, kC, E("r/k/d", "m2", 4)});
-  EXPECT_EQ(Picks(rotation, 4), "bdbd");
-  rotation.Remove(N("r/k/b"), 2);
-  rotation.Remove(N("r/k/d"), 4);
-  EXPECT_EQ(Picks(rotation, 4), "acac");
+  Balancer balancer = Make(Routing::LocalFirst(), {kA, kB, kC, E("r/k/d", "m2", 4)});
+  EXPECT_EQ(Picks(balancer, 4), "bdbd");
+  balancer.Remove(N("r/k/b"), 2);
+  balancer.Remove(N("r/k/d"), 4);
+  EXPECT_EQ(Picks(balancer, 4), "acac");
 }
 
 TEST(LoadBalancerTest, KnowsWhoIsHere) {
-  LoadBalancer rotation = Make(Routing::RoundRobin());
-  EXPECT_FALSE(rotation.Find(N("r/k/a"), 1)->here);
-  EXPECT_TRUE(rotation.Find(N("r/k/b"), 2)->here);
-  rotation.Put(E("r/k/d", "m2", 4));
-  EXPECT_TRUE(rotation.Find(N("r/k/d"), 4)->here);
+  Balancer balancer = Make(Routing::RoundRobin());
+  EXPECT_FALSE(balancer.Find(N("r/k/a"), 1)->here);
+  EXPECT_TRUE(balancer.Find(N("r/k/b"), 2)->here);
+  balancer.Put(E("r/k/d", "m2", 4));
+  EXPECT_TRUE(balancer.Find(N("r/k/d"), 4)->here);
 }
 
 TEST(LoadBalancerTest, Random_ByItsSeed_AllOfThem) {
-  LoadBalancer rotation = Make(Routing::Random());
-  LoadBalancer same = Make(Routing::Random());
-  LoadBalancer other = Make(Routing::Random(), {kA, kB, kC}, Selector::Under(*Path::Parse("r/k")), 2);
-  const std::string picks = Picks(rotation, 300);
+  Balancer balancer = Make(Routing::Random());
+  Balancer same = Make(Routing::Random());
+  Balancer other = Make(Routing::Random(), {kA, kB, kC}, Selector::Under(*Path::Parse("r/k")), 2);
+  const std::string picks = Picks(balancer, 300);
   EXPECT_EQ(picks, Picks(same, 300));
   EXPECT_NE(picks, Picks(other, 300));
   for (const char key : {'a', 'b', 'c'}) {
@@ -82,33 +120,33 @@ TEST(LoadBalancerTest, Random_ByItsSeed_AllOfThem) {
 }
 
 TEST(LoadBalancerTest, LeastOutstanding_EqualOnesInTurn) {
-  LoadBalancer rotation = Make(Routing::LeastOutstanding());
+  Balancer balancer = Make(Routing::LeastOutstanding());
   std::vector<CandidatePtr> busy;
   for (int i = 0; i < 6; ++i) {
-    busy.push_back(rotation.Pick({}));
+    busy.push_back(balancer.Pick({}));
     ++busy.back()->outstanding;
   }
   std::set<std::string> keys;
   for (int i = 0; i < 3; ++i) keys.insert(busy[i]->target.name.text());
   EXPECT_EQ(keys.size(), 3u);
   for (const CandidatePtr& one : busy) EXPECT_EQ(one->outstanding, 2u);
-  --rotation.Find(N("r/k/b"), 2)->outstanding;
-  EXPECT_EQ(Picks(rotation, 3), "bbb");
+  --balancer.Find(N("r/k/b"), 2)->outstanding;
+  EXPECT_EQ(Picks(balancer, 3), "bbb");
 }
 
 TEST(LoadBalancerTest, Hash_TheSameForEverybody_AndForAKeyAlwaysTheSame) {
   std::map<std::string, int> owned;
   for (int key = 0; key < 300; ++key) {
     const Routing routing = Routing::Hash("user-" + std::to_string(key));
-    LoadBalancer one = Make(routing), two = Make(routing, {kC, kA, kB});
+    Balancer one = Make(routing), two = Make(routing, {kC, kA, kB});
     const std::string owner = Picks(one, 2);
     EXPECT_EQ(owner[0], owner[1]);
     EXPECT_EQ(owner, Picks(two, 2));
     ++owned[owner.substr(0, 1)];
     // Its name in other hands, and a name more: it stays, or moves to the new one.
-    LoadBalancer moved = Make(routing, {E("r/k/a", "m9", 11), E("r/k/b", "m8", 12), kC});
+    Balancer moved = Make(routing, {E("r/k/a", "m9", 11), E("r/k/b", "m8", 12), kC});
     EXPECT_EQ(Picks(moved, 2), owner);
-    LoadBalancer more = Make(routing, {kA, kB, kC, E("r/k/d", "m4", 4)});
+    Balancer more = Make(routing, {kA, kB, kC, E("r/k/d", "m4", 4)});
     const std::string now = Picks(more, 1);
     EXPECT_TRUE(now == "d" || now == owner.substr(0, 1));
   }
@@ -122,7 +160,7 @@ TEST(LoadBalancerTest, Hash_AJoiningHolderMovesAboutOneNth) {
   int moved = 0;
   for (int key = 0; key < kKeys; ++key) {
     const Routing routing = Routing::Hash("user-" + std::to_string(key));
-    LoadBalancer three = Make(routing);
+    Balancer three = Make(routing);
     const std::string before = Picks(three, 1);
     three.Put(E("r/k/d", "m4", 4));
     const std::string now = Picks(three, 1);
@@ -134,36 +172,36 @@ TEST(LoadBalancerTest, Hash_AJoiningHolderMovesAboutOneNth) {
 }
 
 TEST(LoadBalancerTest, WhoIsShutIsLeftOut_WhateverTheDirectorySaysOfIt) {
-  LoadBalancer rotation = Make(Routing::RoundRobin());
-  rotation.Shut(*rotation.Find(N("r/k/b"), 2));
-  EXPECT_EQ(Picks(rotation, 4), "acac");
-  rotation.Put(E("r/k/b", "m2", 2, {{"load", "1"}}));
-  rotation.Reset({kA, kB, kC}, /*news=*/true);
-  rotation.Join(*rotation.Find(N("r/k/b"), 2));
-  EXPECT_EQ(Picks(rotation, 4), "acac");
-  EXPECT_TRUE(rotation.anybody());
-  rotation.Shut(*rotation.Find(N("r/k/a"), 1));
-  rotation.Shut(*rotation.Find(N("r/k/c"), 3));
-  EXPECT_FALSE(rotation.anybody());
-  EXPECT_EQ(rotation.Pick({}), nullptr);
-  rotation.Put(E("r/k/b", "m2", 9));
-  EXPECT_TRUE(rotation.anybody());
-  EXPECT_EQ(Picks(rotation, 2), "bb") << "the next holder is another one";
+  Balancer balancer = Make(Routing::RoundRobin());
+  balancer.Shut(*balancer.Find(N("r/k/b"), 2));
+  EXPECT_EQ(Picks(balancer, 4), "acac");
+  balancer.Put(E("r/k/b", "m2", 2, {{"load", "1"}}));
+  balancer.Reset({kA, kB, kC}, /*news=*/true);
+  balancer.Join(*balancer.Find(N("r/k/b"), 2));
+  EXPECT_EQ(Picks(balancer, 4), "acac");
+  EXPECT_TRUE(balancer.any_usable());
+  balancer.Shut(*balancer.Find(N("r/k/a"), 1));
+  balancer.Shut(*balancer.Find(N("r/k/c"), 3));
+  EXPECT_FALSE(balancer.any_usable());
+  EXPECT_EQ(balancer.Pick({}), nullptr);
+  balancer.Put(E("r/k/b", "m2", 9));
+  EXPECT_TRUE(balancer.any_usable());
+  EXPECT_EQ(Picks(balancer, 2), "bb") << "the next holder is another one";
 }
 
 TEST(LoadBalancerTest, AnybodyIsWhoeverPickFinds) {
   const Attributes draining = {{kDraining, "true"}};
   const std::vector<Entry> drains = {E("r/k/a", "m1", 1, draining)};
-  EXPECT_FALSE(Make(Routing::Random(), {}).anybody());
-  EXPECT_FALSE(Make(Routing::Random(), drains).anybody());
-  EXPECT_TRUE(Make(Routing::Random(), drains, Selector::Of({N("r/k/a")})).anybody());
+  EXPECT_FALSE(Make(Routing::Random(), {}).any_usable());
+  EXPECT_FALSE(Make(Routing::Random(), drains).any_usable());
+  EXPECT_TRUE(Make(Routing::Random(), drains, Selector::Of({N("r/k/a")})).any_usable());
 }
 
 TEST(LoadBalancerTest, Hash_GoldenValues) {
   // Mixed versions must agree: these never change.
   const auto owner = [](const char* key) {
-    LoadBalancer rotation = Make(Routing::Hash(key));
-    return Picks(rotation, 1);
+    Balancer balancer = Make(Routing::Hash(key));
+    return Picks(balancer, 1);
   };
   EXPECT_EQ(owner("user-1") + owner("user-2") + owner("user-3") + owner("user-4"), "acba");
 }
@@ -171,13 +209,13 @@ TEST(LoadBalancerTest, Hash_GoldenValues) {
 TEST(LoadBalancerTest, Hash_AmongTheHoldersOfOneNameByMember) {
   std::set<std::string> members;
   for (int key = 0; key < 50; ++key) {
-    LoadBalancer rotation = Make(Routing::Hash(std::to_string(key)),
+    Balancer balancer = Make(Routing::Hash(std::to_string(key)),
                              {E("r/k/a", "m1", 1), E("r/k/a", "m2", 2), E("r/k/a", "m3", 3)});
-    const std::string member = rotation.Pick({})->target.member;
+    const std::string member = balancer.Pick({})->target.member;
     members.insert(member);
-    EXPECT_EQ(rotation.Pick({})->target.member, member);
+    EXPECT_EQ(balancer.Pick({})->target.member, member);
     // Registered anew, it is the same one's.
-    LoadBalancer anew = Make(Routing::Hash(std::to_string(key)),
+    Balancer anew = Make(Routing::Hash(std::to_string(key)),
                          {E("r/k/a", "m3", 7), E("r/k/a", "m2", 8), E("r/k/a", "m1", 9)});
     EXPECT_EQ(anew.Pick({})->target.member, member);
   }
@@ -185,33 +223,33 @@ TEST(LoadBalancerTest, Hash_AmongTheHoldersOfOneNameByMember) {
 }
 
 TEST(LoadBalancerTest, WhoFailedLeaves_UntilTheDirectorySaysSomethingNew) {
-  LoadBalancer rotation = Make(Routing::RoundRobin());
-  rotation.Leave(*rotation.Find(N("r/k/b"), 2));
-  EXPECT_EQ(Picks(rotation, 4), "acac");
-  rotation.Reset({kA, kB, kC}, /*news=*/false);
-  EXPECT_EQ(Picks(rotation, 4), "acac");
-  rotation.Put(E("r/k/b", "m2", 2, {{"load", "1"}}));
-  EXPECT_NE(Picks(rotation, 3).find('b'), std::string::npos);
-  rotation.Leave(*rotation.Find(N("r/k/b"), 2));
-  rotation.Reset({kA, kB, kC}, /*news=*/true);
-  EXPECT_NE(Picks(rotation, 3).find('b'), std::string::npos);
+  Balancer balancer = Make(Routing::RoundRobin());
+  balancer.Leave(*balancer.Find(N("r/k/b"), 2));
+  EXPECT_EQ(Picks(balancer, 4), "acac");
+  balancer.Reset({kA, kB, kC}, /*news=*/false);
+  EXPECT_EQ(Picks(balancer, 4), "acac");
+  balancer.Put(E("r/k/b", "m2", 2, {{"load", "1"}}));
+  EXPECT_NE(Picks(balancer, 3).find('b'), std::string::npos);
+  balancer.Leave(*balancer.Find(N("r/k/b"), 2));
+  balancer.Reset({kA, kB, kC}, /*news=*/true);
+  EXPECT_NE(Picks(balancer, 3).find('b'), std::string::npos);
 }
 
 TEST(LoadBalancerTest, WhoHasAnsweredIsBack) {
-  LoadBalancer rotation = Make(Routing::RoundRobin());
-  const CandidatePtr b = rotation.Find(N("r/k/b"), 2);
-  rotation.Leave(*b);
-  EXPECT_EQ(Picks(rotation, 4), "acac");
-  rotation.Join(*b);
-  EXPECT_NE(Picks(rotation, 3).find('b'), std::string::npos);
+  Balancer balancer = Make(Routing::RoundRobin());
+  const CandidatePtr b = balancer.Find(N("r/k/b"), 2);
+  balancer.Leave(*b);
+  EXPECT_EQ(Picks(balancer, 4), "acac");
+  balancer.Join(*b);
+  EXPECT_NE(Picks(balancer, 3).find('b'), std::string::npos);
 }
 
 TEST(LoadBalancerTest, TheOnlyOneIsAlwaysTried) {
-  LoadBalancer rotation = Make(Routing::RoundRobin(), {kA});
-  rotation.Leave(*rotation.Find(N("r/k/a"), 1));
-  EXPECT_EQ(Picks(rotation, 2), "aa");
+  Balancer balancer = Make(Routing::RoundRobin(), {kA});
+  balancer.Leave(*balancer.Find(N("r/k/a"), 1));
+  EXPECT_EQ(Picks(balancer, 2), "aa");
   // When all have left, all are.
-  LoadBalancer all = Make(Routing::RoundRobin());
+  Balancer all = Make(Routing::RoundRobin());
   for (const CandidatePtr& one : all.Select()) all.Leave(*one);
   EXPECT_EQ(Picks(all, 3), "abc");
 }
@@ -219,47 +257,47 @@ TEST(LoadBalancerTest, TheOnlyOneIsAlwaysTried) {
 TEST(LoadBalancerTest, WhoWasTriedComesLast_ButAKeyStays) {
   for (const Routing& routing : {Routing::LocalFirst(), Routing::Random(), Routing::RoundRobin(),
                                  Routing::LeastOutstanding()}) {
-    LoadBalancer rotation = Make(routing);
+    Balancer balancer = Make(routing);
     std::vector<CandidatePtr> tried;
     std::set<std::string> keys;
     for (int i = 0; i < 3; ++i) {
-      tried.push_back(rotation.Pick(tried));
+      tried.push_back(balancer.Pick(tried));
       keys.insert(tried.back()->target.name.text());
     }
     EXPECT_EQ(keys.size(), 3u) << routing.ToString();
-    EXPECT_NE(rotation.Pick(tried), nullptr);
+    EXPECT_NE(balancer.Pick(tried), nullptr);
   }
-  LoadBalancer rotation = Make(Routing::Hash("user-7"));
-  const std::vector<CandidatePtr> owner = {rotation.Pick({})};
-  EXPECT_EQ(rotation.Pick(owner), owner[0]);
-  rotation.Leave(*owner[0]);
-  EXPECT_NE(rotation.Pick(owner), owner[0]);
+  Balancer balancer = Make(Routing::Hash("user-7"));
+  const std::vector<CandidatePtr> owner = {balancer.Pick({})};
+  EXPECT_EQ(balancer.Pick(owner), owner[0]);
+  balancer.Leave(*owner[0]);
+  EXPECT_NE(balancer.Pick(owner), owner[0]);
 }
 
 TEST(LoadBalancerTest, DrainingOnesAreSkipped) {
   const Attributes draining = {{kDraining, "true"}};
-  LoadBalancer rotation = Make(Routing::RoundRobin(), {kA, E("r/k/b", "m2", 2, draining), kC});
-  EXPECT_EQ(Picks(rotation, 4), "acac");
-  rotation.Put(kB);
-  EXPECT_NE(Picks(rotation, 3).find('b'), std::string::npos);
-  rotation.Reset({E("r/k/a", "m1", 1, draining)}, true);
-  EXPECT_EQ(Picks(rotation, 1), "-");
+  Balancer balancer = Make(Routing::RoundRobin(), {kA, E("r/k/b", "m2", 2, draining), kC});
+  EXPECT_EQ(Picks(balancer, 4), "acac");
+  balancer.Put(kB);
+  EXPECT_NE(Picks(balancer, 3).find('b'), std::string::npos);
+  balancer.Reset({E("r/k/a", "m1", 1, draining)}, true);
+  EXPECT_EQ(Picks(balancer, 1), "-");
   // Who is asked for by name is found as long as nobody else is there; who is asked for, always.
   const Selector names = Selector::Of({N("r/k/a"), N("r/k/b")});
-  LoadBalancer named = Make(Routing::RoundRobin(), {E("r/k/a", "m1", 1, draining)}, names);
+  Balancer named = Make(Routing::RoundRobin(), {E("r/k/a", "m1", 1, draining)}, names);
   EXPECT_EQ(Picks(named, 1), "a");
   named.Put(kB);
   EXPECT_EQ(Picks(named, 2), "bb");
   const Selector where = Selector::Under(*Path::Parse("r/k")).Where(kDraining, "true");
-  LoadBalancer asked = Make(Routing::RoundRobin(), {E("r/k/a", "m1", 1, draining)}, where);
+  Balancer asked = Make(Routing::RoundRobin(), {E("r/k/a", "m1", 1, draining)}, where);
   EXPECT_EQ(Picks(asked, 1), "a");
 }
 
 TEST(LoadBalancerTest, AllAndFirst_AreEverybody_AlsoWhoHasLeft) {
   for (const Routing& routing : {Routing::All(), Routing::First(1)}) {
-    LoadBalancer rotation = Make(routing);
-    rotation.Leave(*rotation.Find(N("r/k/b"), 2));
-    EXPECT_EQ(Selected(rotation), "r/k/a r/k/b r/k/c ");
+    Balancer balancer = Make(routing);
+    balancer.Leave(*balancer.Find(N("r/k/b"), 2));
+    EXPECT_EQ(Selected(balancer), "r/k/a r/k/b r/k/c ");
   }
 }
 
@@ -267,20 +305,20 @@ TEST(LoadBalancerTest, OnePerNextSegment_OneOfEachGroupInTurn) {
   const std::vector<Entry> entries = {E("r/k/1.0/x", "m1", 1), E("r/k/1.0/y", "m2", 2),
                                       E("r/k/1.1/x", "m1", 3), E("r/k/1.1/x", "m2", 4),
                                       E("r/k/2.0", "m3", 5)};
-  LoadBalancer rotation = Make(Routing::OnePerNextSegment(), entries);
-  EXPECT_EQ(Selected(rotation), "r/k/1.0/x r/k/1.1/x r/k/2.0 ");
-  EXPECT_EQ(Selected(rotation), "r/k/1.0/y r/k/1.1/x r/k/2.0 ");
-  rotation.Leave(*rotation.Find(N("r/k/1.0/x"), 1));
-  rotation.Leave(*rotation.Find(N("r/k/2.0"), 5));
-  for (int i = 0; i < 3; ++i) EXPECT_EQ(Selected(rotation), "r/k/1.0/y r/k/1.1/x r/k/2.0 ");
-  const CandidatePtr y = rotation.Find(N("r/k/1.0/y"), 2), z = rotation.Find(N("r/k/1.1/x"), 3);
-  EXPECT_EQ(rotation.Another(std::vector{y}), nullptr) << "the other one has left";
-  EXPECT_EQ(rotation.Another(std::vector{z}), rotation.Find(N("r/k/1.1/x"), 4));
-  rotation.Join(*rotation.Find(N("r/k/1.0/x"), 1));
-  EXPECT_EQ(rotation.Another(std::vector{y}), rotation.Find(N("r/k/1.0/x"), 1));
-  EXPECT_EQ(rotation.Another(std::vector{y, rotation.Find(N("r/k/1.0/x"), 1)}), nullptr);
+  Balancer balancer = Make(Routing::OnePerNextSegment(), entries);
+  EXPECT_EQ(Selected(balancer), "r/k/1.0/x r/k/1.1/x r/k/2.0 ");
+  EXPECT_EQ(Selected(balancer), "r/k/1.0/y r/k/1.1/x r/k/2.0 ");
+  balancer.Leave(*balancer.Find(N("r/k/1.0/x"), 1));
+  balancer.Leave(*balancer.Find(N("r/k/2.0"), 5));
+  for (int i = 0; i < 3; ++i) EXPECT_EQ(Selected(balancer), "r/k/1.0/y r/k/1.1/x r/k/2.0 ");
+  const CandidatePtr y = balancer.Find(N("r/k/1.0/y"), 2), z = balancer.Find(N("r/k/1.1/x"), 3);
+  EXPECT_EQ(balancer.Another(std::vector{y}), nullptr) << "the other one has left";
+  EXPECT_EQ(balancer.Another(std::vector{z}), balancer.Find(N("r/k/1.1/x"), 4));
+  balancer.Join(*balancer.Find(N("r/k/1.0/x"), 1));
+  EXPECT_EQ(balancer.Another(std::vector{y}), balancer.Find(N("r/k/1.0/x"), 1));
+  EXPECT_EQ(balancer.Another(std::vector{y, balancer.Find(N("r/k/1.0/x"), 1)}), nullptr);
   // Of names, one holder of each.
-  LoadBalancer names =
+  Balancer names =
       Make(Routing::OnePerNextSegment(), entries, Selector::Of({N("r/k/1.0/x"), N("r/k/1.1/x")}));
   EXPECT_EQ(names.Select().size(), 4u);
 }

@@ -20,6 +20,7 @@ TEST(PlacementTest, PrintsAndParsesExactly) {
       {Placement::On("http://a:9000"), "on(http://a:9000)"},
       {Placement::NearCaller(), "near-caller"},
       {Placement::Hash(), "hash"},
+      {Placement::Beside("shop/db"), "beside(shop/db)"},
       {Placement::Random().With("zone", "east"), "with(zone=east)"},
       {Placement::Spread().With("zone", "e,w").With("disk", "ssd"),
        "spread with(disk=ssd, zone=\"e,w\")"},
@@ -126,6 +127,16 @@ TEST_F(PlaceTest, Spread_EvensOut) {
     ++running[Pick(Placement::Spread(), {.name = name, .running = running})];
   }
   EXPECT_EQ(running, (std::map<std::string, size_t>{{"a", 6}, {"b", 6}, {"c", 6}}));
+}
+
+TEST_F(PlaceTest, Beside_OnlyMembersThatRunSuchActors_BySpread) {
+  for (const char* name : {"a", "b", "c"}) Add(name);
+  const Placement beside = Placement::Beside("shop/db");
+  EXPECT_EQ(Pick(beside, {.name = name_, .running = {{"b", 2}, {"c", 1}}, .beside = {"b", "c"}}),
+            "c");
+  EXPECT_NE(Pick(beside).find("no member for shop/cart/7 by beside(shop/db): a: "),
+            std::string::npos);
+  EXPECT_FALSE(Placement::Beside("not a//path").Check().ok());
 }
 
 TEST_F(PlaceTest, On_ThatOneAndNoOther) {

@@ -5,6 +5,7 @@
 #include <functional>
 #include <map>
 #include <memory>
+#include <optional>
 #include <random>
 #include <string>
 #include <vector>
@@ -19,7 +20,8 @@ using PublisherOrderTest = PublisherTest;
 // The second waits until each subscriber has the first, also one that it is tried again with.
 TEST_F(PublisherOrderTest, Order_TheNextOneWaitsForTheOneBefore) {
   const auto held = RegisterRing(2);
-  const Publisher publisher = ToTopic("attempts=5 backoff=50ms*1..50ms jitter=0%");
+  const Publisher publisher =
+      ToTopic("attempts=5 backoff=50ms*1..50ms jitter=0%", {.max_under_way = 1});
   int refusals = 2;
   post_->script = [&](const FakeCarrier::Sent& sent) -> std::optional<LetterOutcome> {
     if (sent.target.name.key() == "1" && refusals-- > 0) {
@@ -79,27 +81,31 @@ TEST_F(PublisherOrderTest, Order_HoldsWhateverFails) {
   }
 }
 
-TEST_F(PublisherOrderTest, WithMoreUnderWay_TheyMayOvertake_AndTheNumbersShowIt) {
-  const auto held = RegisterRing(1);
+TEST_F(PublisherOrderTest, AFastSubscriberRunsAhead_ByMaxUnderWay) {
+  const auto held = RegisterRing(2);
+  post_->script = [](const FakeCarrier::Sent& sent) -> std::optional<LetterOutcome> {
+    if (sent.target.name.key() == "1") return std::nullopt;
+    return Number(1);
+  };
   const Publisher publisher = ToTopic("attempts=1", {.max_under_way = 2});
   PublishedProbe reports[3];
   for (PublishedProbe& report : reports) publisher.Publish(kNote, 1, report.Handler());
-  ASSERT_TRUE(Run([&] { return post_->open() == 2; }, seconds(1)));
-  post_->sent[1].complete(Number(1));
-  ASSERT_TRUE(Run([&] { return post_->sent.size() == 3; }, seconds(1)));
-  EXPECT_TRUE(reports[1].done() && !reports[0].done());
-  post_->sent[2].complete(Number(1));
-  post_->sent[0].complete(Number(1));
-  ASSERT_TRUE(Run([&] { return reports[0].done() && reports[2].done(); }, seconds(1)));
-  for (uint64_t i = 0; i < 3; ++i) {
-    EXPECT_EQ(reports[i].value()->publication.sequence, i + 1);
-  }
+  RunFor(milliseconds(10));
+  EXPECT_EQ(Numbers(),
+            (std::map<std::string, std::vector<uint64_t>>{{"r/k/0", {1, 2}}, {"r/k/1", {1}}}));
+  EXPECT_FALSE(reports[0].done());
+  post_->script = AnswerOne();
+  for (size_t i = 0; i < post_->sent.size(); ++i) post_->sent[i].complete(Number(1));
+  ASSERT_TRUE(Run([&] { return reports[2].done(); }, seconds(1)));
+  EXPECT_EQ(Numbers(), (std::map<std::string, std::vector<uint64_t>>{{"r/k/0", {1, 2, 3}},
+                                                                     {"r/k/1", {1, 2, 3}}}));
 }
 
 TEST_F(PublisherOrderTest, AFullQueueRejects_AndTakesNoNumber) {
   const auto held = RegisterRing(1);
   for (const PublisherOptions& options :
-       {PublisherOptions{.max_queue = 1}, PublisherOptions{.max_queue_bytes = 1}}) {
+       {PublisherOptions{.max_under_way = 1, .max_queue = 1},
+        PublisherOptions{.max_under_way = 1, .max_queue_bytes = 1}}) {
     post_->sent.clear();
     const Publisher publisher = ToTopic("attempts=1", options);
     PublishedProbe first("first"), second("second"), third("third");
@@ -121,7 +127,7 @@ TEST_F(PublisherOrderTest, AFullQueueRejects_AndTakesNoNumber) {
 
 TEST_F(PublisherOrderTest, Cancelling_BeforeItsTurnTakesNoNumber_LaterItSaysWhoHasIt) {
   const auto held = RegisterRing(2);
-  const Publisher publisher = ToTopic();
+  const Publisher publisher = ToTopic("attempts=1", {.max_under_way = 1});
   asio::cancellation_signal first_signal, second_signal;
   PublishedProbe first("first"), second("second"), third("third");
   publisher.Publish(kNote, 1, asio::bind_cancellation_slot(first_signal.slot(), first.Handler()));
@@ -169,7 +175,7 @@ TEST_F(PublisherOrderTest, WhatFailsInItsTurnTakesANumber) {
 
 TEST_F(PublisherOrderTest, WhenTheSystemEnds_SoDoesWhatIsPublished) {
   const auto held = RegisterRing(1);
-  const Publisher publisher = ToTopic();
+  const Publisher publisher = ToTopic("attempts=1", {.max_under_way = 1});
   PublishedProbe first("first"), second("second");
   publisher.Publish(kNote, 1, first.Handler());
   publisher.Publish(kNote, 2, second.Handler());
@@ -180,6 +186,45 @@ TEST_F(PublisherOrderTest, WhenTheSystemEnds_SoDoesWhatIsPublished) {
   EXPECT_TRUE(absl::IsCancelled(first.value()->failed[0].status));
   EXPECT_EQ(second.value().status().code(), absl::StatusCode::kFailedPrecondition);
   EXPECT_EQ(Publish(publisher).status().code(), absl::StatusCode::kFailedPrecondition);
+}
+
+TEST_F(PublisherOrderTest, AChainOfPublications_LeavesItsThreadToOtherWork) {
+  const Publisher publisher = ToTopic();
+  for (int i = 0; i < 2; ++i) ASSERT_TRUE(Publish(publisher).ok());
+  RunFor(milliseconds(1));
+  int left = 20'000;
+  std::function<void(Published)> next = [&](const Published&) {
+    if (--left > 0) publisher.Publish(kNote, left, next);
+  };
+  publisher.Publish(kNote, left, next);
+  EXPECT_GT(left, 19'000);
+  ASSERT_TRUE(Run([&] { return left == 0; }, seconds(10)));
+}
+
+TEST_F(PublisherOrderTest, ASubscriberIsNotTakenForGone_WhileTheDirectoryIsUnreachable) {
+  std::optional<Registration> held = Register("a", "r/k/1", Holding::kShared);
+  post_->script = AnswerOne();
+  const Publisher publisher = ToTopic("attempts=3");
+  for (int i = 0; i < 2; ++i) ASSERT_TRUE(Publish(publisher).ok());
+  RunFor(milliseconds(1));
+  table_.SetReachable("self", false);
+  const uint64_t former = held->entry().epoch;
+  held.reset();
+  held = Register("a", "r/k/1", Holding::kShared);
+  post_->script = [&](const FakeCarrier::Sent& sent) -> LetterOutcome {
+    return sent.target.epoch == former ? LetterOutcome(NoSuchTargetError("r/k/1", former, 0))
+                                       : Number(1);
+  };
+  PublishedProbe reports[2];
+  for (PublishedProbe& report : reports) {
+    publisher.Publish(kNote, 1, report.Handler());
+    RunFor(seconds(2));
+    EXPECT_FALSE(report.done());
+  }
+  table_.SetReachable("self", true);
+  ASSERT_TRUE(Run([&] { return reports[0].done() && reports[1].done(); }, seconds(10)));
+  for (PublishedProbe& report : reports) EXPECT_EQ(report.value()->reached.size(), 1u);
+  EXPECT_EQ(Numbers()["r/k/1"], (std::vector<uint64_t>{1, 2, 3, 3, 4}));
 }
 
 // One publication after the other, each begun where the last one is done: no stack is deep enough

@@ -113,7 +113,7 @@ class FakeCarrier final : public internal::MessageCarrier {
     int64_t body = 0;
     std::vector<int64_t> items;
     const bool batch = message.type == kBatch.name();
-    const BytesView bytes = message.body.view();
+    const BytesView bytes = message.bytes();
     EXPECT_TRUE((batch ? Decode(bytes, items) : Decode(bytes, body)).ok());
     sent.push_back({.target = target,
                     .type = std::string(message.type),

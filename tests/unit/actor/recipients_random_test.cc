@@ -66,6 +66,7 @@ TEST_F(RecipientsRandomTest, EachVerbCompletesOnce_NoneIsDeliveredMoreOftenThanI
       policy.attempts = static_cast<uint32_t>(random.Between(1, 4));
       policy.retry_maybe_executed = random.OneIn(3);
       policy.retry_executed = random.OneIn(4);
+      if (random.OneIn(2)) policy.hand_over = seconds(0);
       if (random.OneIn(3)) policy.deduplicate = seconds(10);
       handles.push_back(To(Under("r/k"), routings[random.Below(routings.size())], policy));
     }
@@ -122,13 +123,15 @@ TEST_F(RecipientsRandomTest, EachVerbCompletesOnce_NoneIsDeliveredMoreOftenThanI
       EXPECT_EQ((*completed)[number], 1) << "verb " << number;
       const Expected& verb = verbs[number];
       uint32_t executed = 0, delivered = 0;
+      // Waiting for a target that is unreachable or has moved uses no attempt.
+      const bool waits = internal::WaitsForTargets(verb.policy);
       for (const auto& [target, count] : verb.executed) {
         // One more where the first one did not count: no such target.
-        EXPECT_LE(verb.delivered.at(target), verb.policy.attempts + 1) << number;
+        EXPECT_TRUE(waits || verb.delivered.at(target) <= verb.policy.attempts + 1) << number;
         executed = verb.several ? std::max(executed, count) : executed + count;
       }
       for (const auto& [target, count] : verb.delivered) delivered += count;
-      if (!verb.several) {
+      if (!verb.several && !waits) {
         EXPECT_LE(delivered, verb.policy.attempts + 1) << number;
       }
       const bool again = verb.policy.retry_maybe_executed || verb.policy.retry_executed;

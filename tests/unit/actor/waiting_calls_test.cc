@@ -16,6 +16,8 @@ namespace {
 class WaitingCallsTest : public RecipientsTest {
  protected:
   using CallProbe = testing::Probe<Called>;
+  // Messages that wait for a name ask the directory at least this often.
+  static constexpr milliseconds kPoll{500};
 
   // A handle that has known a holder of r/k/1, who has gone.
   Recipients Widowed(CallPolicy policy = {},
@@ -24,6 +26,12 @@ class WaitingCallsTest : public RecipientsTest {
     Recipients to = To(selector, Routing::RoundRobin(), policy);
     Warm(to);
     Release(std::move(held));
+    // No watch follows a name, so only its former member can tell.
+    post_->script = [](const FakeCarrier::Sent& sent) {
+      return NoSuchTargetError("r/k/1", sent.target.epoch, 0);
+    };
+    EXPECT_TRUE(absl::IsNotFound(Call(To(selector, {}, P("handover=off"))).status()));
+    post_->sent.clear();
     post_->script = AnswerOne();
     return to;
   }
@@ -53,7 +61,7 @@ TEST_F(WaitingCallsTest, BetweenTwoHolders_MessagesWait_AndGoToTheNextInTheirOrd
   for (const auto& call : calls) EXPECT_FALSE(call->done());
 
   const Registration next = Register("m1", "r/k/1");
-  RunFor(milliseconds(1));
+  RunFor(kPoll);
   ASSERT_EQ(post_->sent.size(), 10u);
   for (size_t i = 0; i < calls.size(); ++i) {
     ASSERT_TRUE(calls[i]->done());
@@ -81,7 +89,7 @@ TEST_F(WaitingCallsTest, WhatIsClosedIsWaitedFor_UntilSomebodyElseHasTheName) {
   RunFor(seconds(2));
   EXPECT_FALSE(calls[0]->done());
   const Registration next = Register("m1", "r/k/1");
-  RunFor(milliseconds(1));
+  RunFor(kPoll);
   ASSERT_TRUE(calls[0]->done());
   EXPECT_TRUE(calls[0]->value().ok()) << calls[0]->value().status();
   EXPECT_EQ(post_->sent.size(), 2u);
@@ -213,20 +221,21 @@ TEST_F(WaitingCallsTest, BeyondMaxWaitingCalls_RefusedByName) {
   EXPECT_EQ(counters().waiting_calls, 3u);
   EXPECT_EQ(counters().waiting_limit, 2u);
   const Registration next = Register("m1", "r/k/1");
-  RunFor(milliseconds(1));
+  RunFor(kPoll);
   for (size_t i = 0; i < 3; ++i) EXPECT_TRUE(calls[i]->done() && calls[i]->value().ok());
 }
 
-// A handle beyond max_handles has no watch: the directory is asked now and then.
+// A selector beyond max_handles has no watch: the directory is asked now and then.
 TEST_F(WaitingCallsTest, WithoutAWatch_TheDirectoryIsAskedNowAndThen) {
   Open({.max_handles = 0});
-  const Recipients to = Widowed();
+  const Recipients to = Widowed({}, Under("r/k"));
   const uint64_t resolved = counters().resolved;
   auto calls = CallMany(to, 1);
   RunFor(milliseconds(3500));
   EXPECT_FALSE(calls[0]->done());
-  EXPECT_GE(counters().resolved - resolved, 4u);
-  EXPECT_LE(counters().resolved - resolved, 5u);
+  // After pauses that double from 10 ms to kPoll.
+  EXPECT_GE(counters().resolved - resolved, 10u);
+  EXPECT_LE(counters().resolved - resolved, 26u);
   const Registration next = Register("m1", "r/k/1");
   RunFor(seconds(1));
   ASSERT_TRUE(calls[0]->done());
@@ -279,7 +288,7 @@ TEST_F(WaitingCallsTest, ASendWaitsAsACallDoes) {
   RunFor(seconds(1));
   EXPECT_FALSE(sent.done());
   const Registration next = Register("m1", "r/k/1");
-  RunFor(milliseconds(1));
+  RunFor(kPoll);
   EXPECT_TRUE(sent.done() && sent.value().ok());
 }
 
@@ -296,7 +305,7 @@ TEST_F(WaitingCallsTest, WhoDrainsDoesNotEndTheWaiting) {
 
 // Whatever comes and goes meanwhile: each message arrives once, or says that it was not sent.
 TEST_F(WaitingCallsTest, ManyHandOvers_NothingIsLostOrSentTwice) {
-  const Recipients to = Widowed(P("deadline=30s"));
+  const Recipients to = Widowed(P("deadline=30s"), Under("r/k"));
   std::vector<std::unique_ptr<CallProbe>> calls;
   uint64_t seed = 2026;
   std::optional<Registration> held;

@@ -111,7 +111,7 @@ TEST(AuthorizationTest, FilesAsPeopleSaveThem) {
 }
 
 TEST(AuthorizationTest, ASubjectMatchesHoweverItIsSpelled) {
-  for (const std::string subject : {"CN=Jos\u00e9", "cn=Jos\u00e9", "CN=Jos\\c3\\a9"}) {
+  for (const std::string subject : {"\"CN=Jos\u00e9\"", "\"cn=Jos\u00e9\"", "CN=Jos\\c3\\a9"}) {
     EXPECT_FALSE(
         Allows("allow * *\ndeny " + subject + " *", Certified("CN=Jos\\C3\\A9"), To(kSend)))
         << subject;

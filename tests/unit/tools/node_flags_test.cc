@@ -7,6 +7,7 @@
 #include <string>
 #include <vector>
 
+#include "grid/manager.h"
 #include "grid/node/manager_options.h"
 #include "grid/runtime/manager_core.h"
 #include "serialization/extensions.h"

@@ -45,9 +45,7 @@ GRPC_TLS = System("grpc TLS", "bench_grpc", tls=True, options=("TLS",))
 CAPNP = System("capnp", "bench_capnp", modes=("echo", "oneway"))
 ZMQ = System("zmq", "bench_zmq", modes=("echo", "oneway"), options=("high-water marks fit the load",))
 CAF = System("caf", "bench_caf", modes=("echo",), options=("one scheduler thread",))
-TOPIC = System("grid topic", "bench_grid_topics",
-               options=(*ON_IO_ACTORS, "local directory", "acknowledge=kDelivered",
-                        "max_under_way=1000", "large max_queue"))
+TOPIC = System("grid topic", "bench_grid_topics", options=("no log",))
 NATS = System("nats", "bench_nats_topics")
 SYSTEMS = [IO, WORKER, TYPED, TCP, PACKED, BEAST, ZMQ, CAPNP, GRPC]
 ACTORS = [ACTOR, IO, CAF]  # the second asks no actor, for comparison
@@ -65,6 +63,7 @@ class Case:
     ports: int = 1  # that follow each other: one for each server, or what the program listens on
     timed: bool = True  # takes --duration
     wide: bool = False  # two cores for each side
+    own_cores: int = 1  # of a program without a server
     patient: bool = False  # so much is in flight that an answer takes most of a second
     tls: bool = False  # both ends get the file of a certificate
     options: tuple = ()  # where it departs from the default options; empty: nowhere
@@ -124,6 +123,15 @@ def publish(system, subscribers):
     run = ("--inflight", str(WINDOW), "--subscribers", str(subscribers))
     return Case(f"publish 128 B to {subscribers}", system.name, f"{system.program}_sends", run,
                 ports=2, options=system.options)
+
+
+def node_calls(form, targets=1):
+    """Two nodes, each on a core of its own, with the default options. `form` is that of bench_grid_calls_sends."""
+    system = {"plain": "plain handler", "kept": "kept handle", "names": f"To(name), {targets:,} names",
+              "topic": f"Publish, {targets} subscribers"}[form]
+    return Case("node calls 128 B P=64", system, "bench_grid_calls_sends",
+                ("--inflight", "64", "--to", form, "--targets", str(targets)), ports=2, options=("no log",),
+                own_cores=2)
 
 
 def starts():
@@ -255,7 +263,7 @@ USUAL = [(1, 32), (1024, 32), *((p, 512) for p in INFLIGHT), (256, 4 * KIB), (16
 FULL = [(p, size) for size in SIZES for p in INFLIGHT if p * size <= MAX_IN_FLIGHT]
 
 
-def all_cases(echoes, most_in_mesh=MESH_INFLIGHT):
+def all_cases(echoes, most_in_mesh=MESH_INFLIGHT, names=(1_000, 10_000, 100_000)):
     cases = [echo(system, *pair) for pair in echoes for system in SYSTEMS]
     cases += [echo(system, *pair) for pair in ENCRYPTED for system in (TLS, PACKED_TLS, GRPC_TLS)]
     cases += [echo(UNCOUNTED, 256, 512)]
@@ -266,7 +274,8 @@ def all_cases(echoes, most_in_mesh=MESH_INFLIGHT):
     cases += [ask(system, p) for p in ASKED for system in ACTORS]
     cases += [*(sends(ACTOR, level) for level in ("delivered", "processed")), sends(CAF)]
     cases += [publish(system, count) for count in (1, 10, 100) for system in (TOPIC, NATS)]
-    cases += [starts()]
+    cases += [node_calls("plain"), node_calls("kept"), node_calls("topic", 100), starts()]
+    cases += [node_calls("names", count) for count in names]
     cases += [beside_nothing(), *(beside_bulk(fragments) for fragments in (False, True))]
     cases += [open_loop(rate) for rate in (1_000, 100_000, 500_000)]
     cases += [threads(1, 1), threads(2, 4)]
@@ -279,7 +288,7 @@ def all_cases(echoes, most_in_mesh=MESH_INFLIGHT):
 
 def smoke_cases():
     """Of the cases that have times of their own, one for each program, as short as the others."""
-    found = [case for case in all_cases(SMOKE, SMOKE_IN_MESH) if not case.timing]
+    found = [case for case in all_cases(SMOKE, SMOKE_IN_MESH, (1_000,)) if not case.timing]
     found += [overload(system, 2) for system in OVERLOADED]
     return [dataclasses.replace(case, timing=None, repeats=1) for case in found]
 
@@ -386,6 +395,13 @@ def targets():
         *(Target("rate vs a plain handler", ask(ACTOR, p), ask(IO, p), "rps", 0.5)
           for p in (1, 64, 256)),
         Target("rate vs CAF", sends(ACTOR, "delivered"), sends(CAF), "rps", 0.4),
+        *(Target("rate vs a plain handler", case, node_calls("plain"), "rps", 0.5)
+          for case in (node_calls("kept"), node_calls("names", 10_000))),
+        Target("rate vs 1,000 names", node_calls("names", 100_000), node_calls("names", 1_000), "rps", 0.8),
+        # Each publication is 100 deliveries.
+        Target("rate vs a plain handler", node_calls("topic", 100), node_calls("plain"), "rps", 0.04),
+        *(Target("rate vs NATS", publish(TOPIC, count), publish(NATS, count), "rps", bound)
+          for count, bound in ((1, 1.0), (10, 1.5), (100, 2.0))),
         Target("p99 vs no bulk calls", beside_bulk(True), beside_nothing(), "p99_us", 5, **at_most),
         Target("bulk rate vs no fragments", beside_bulk(True), beside_bulk(False),
                "bulk_bytes_per_s", 0.95),

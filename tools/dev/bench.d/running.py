@@ -163,7 +163,7 @@ def measure(case, settings):
     if case.serve is None:
         if case.ports:
             arguments += ["--port", str(port)]
-        return run_client([folder / case.program, *arguments], settings.cores[:1], limit)
+        return run_client([folder / case.program, *arguments], settings.cores[:case.own_cores], limit)
     server_cores, client_cores = settings.cores[0:1], settings.cores[1:2]
     if case.wide:
         server_cores, client_cores = settings.cores[0:4:2], settings.cores[1:4:2]

@@ -3,18 +3,22 @@
 
 #include <boost/asio/bind_cancellation_slot.hpp>
 #include <boost/asio/co_spawn.hpp>
+#include <boost/asio/defer.hpp>
 #include <boost/asio/post.hpp>
 #include <string>
 #include <utility>
 
 #include "absl/strings/str_cat.h"
+#include "grid/base/prefetch.h"
+#include "handlers/delivery.h"
 #include "handlers/internal/user_code.h"
 
 namespace grid::internal {
 namespace {
 
 absl::Status StoppedBeforeError() {
-  return absl::CancelledError("the actor was stopped before it had started");
+  return WithDelivery(absl::CancelledError("the actor was stopped before it had started"),
+                      Delivery::kRejected);
 }
 
 }  // namespace
@@ -35,8 +39,16 @@ void ActorCell::Start(uint64_t epoch, LeaseToken lease, Completion<absl::Status>
   asio::post(strand_, [self = Self()] { self->Begin(); });
 }
 
-void ActorCell::Wake() {
-  asio::post(strand_, [self = Self()] { self->Run(); });
+void ActorCell::Wake() { WakeBatch::Wake(runtime_->threads, Self()); }
+
+void ActorCell::Schedule(std::shared_ptr<Sleeper> self, bool inside) {
+  // With thousands of actors these are not in the cache. In a batch, they arrive while others run.
+  Prefetch(answers_.get(), 1);
+  Prefetch(lease_.address(), 1);
+  Prefetch(last_actor_.load(std::memory_order_relaxed), sizeof(Actor));
+  Prefetch(last_behaviour_.load(std::memory_order_relaxed), sizeof(Actor::Behaviour));
+  auto run = [this, self = std::move(self)] { Run(); };
+  inside ? asio::defer(strand_, std::move(run)) : asio::post(strand_, std::move(run));
 }
 
 bool ActorCell::StopBecause(StopMode mode, const absl::Status& why) {

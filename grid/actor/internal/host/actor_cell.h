@@ -34,11 +34,12 @@
 #include "grid/actor/internal/host/resident_box.h"
 #include "grid/actor/internal/host/turn_clock.h"
 #include "grid/base/ring.h"
+#include "grid/loop/wake_batch.h"
 #include "handlers/completion.h"
 
 namespace grid::internal {
 
-class ActorCell final : public ResidentBox {
+class ActorCell final : public ResidentBox, public WakeBatch::Sleeper {
  public:
   // `options` were checked.
   ActorCell(std::shared_ptr<ActorRuntime> runtime, Name name, ActorOptions options,
@@ -55,6 +56,8 @@ class ActorCell final : public ResidentBox {
   // start.
   bool StopBecause(StopMode mode, const absl::Status& why) override;
   bool RunsHere() const override { return strand_.running_in_this_thread(); }
+
+  std::optional<TimePoint> IdleSince() override;
 
   const ActorOptions& options() const { return options_; }
   const boost::asio::strand<boost::asio::io_context::executor_type>& executor() const {
@@ -97,6 +100,7 @@ class ActorCell final : public ResidentBox {
   }
   Stopping stopping() const { return stopping_.load(std::memory_order_acquire); }
   void Wake() override;
+  void Schedule(std::shared_ptr<Sleeper> self, bool inside) override;
 
   // The strand: how it starts, restarts and ends (actor_cell.cc).
   void Begin();
@@ -125,8 +129,12 @@ class ActorCell final : public ResidentBox {
   Next Take(std::optional<Letter>& letter);
   const Actor::Behaviour* Examine(Letter& letter, const TurnClock& time);
   LetterCounters& CountersOf(const Letter& letter);
-  // Reads `time` when the handler has ended.
-  void RunPlain(Letter& letter, const Actor::PlainBehaviour& behaviour, TurnClock& time);
+  // Also handles the letters that continue this one (OutcomeSink::Continue), which may use up
+  // `budget`. Reads `time` when the handler has ended.
+  void RunPlain(Letter& letter, const Actor::PlainBehaviour& behaviour, TurnClock& time,
+                size_t& budget);
+  // Whether the next letter of a run may begin.
+  bool MayContinue(const TurnClock& time);
   Lane NewLane();
   void StartLane(asio::awaitable<void> coroutine);
   asio::awaitable<void> RunLane(Letter letter, const Actor::CoroutineBehaviour* behaviour);
@@ -136,6 +144,9 @@ class ActorCell final : public ResidentBox {
   const ActorOptions options_;
   const boost::asio::strand<boost::asio::io_context::executor_type> strand_;
   std::atomic<Stopping> stopping_{Stopping::kNo};  // changed with the lock
+
+  // Only for prefetching, so they may be out of date.
+  std::atomic<const void*> last_actor_{nullptr}, last_behaviour_{nullptr};
 
   // The strand.
   ActorFactory factory_;
@@ -150,6 +161,7 @@ class ActorCell final : public ResidentBox {
   LetterCounters* counters_ = nullptr;  // of the last letter
   uint64_t handled_ = 0;                // not counted yet
   TimePoint used_;  // when the last letter began, or a coroutine was seen to run
+  TimePoint idle_since_ ABSL_GUARDED_BY(mutex_);
   bool launching_ = false;
   bool launched_ = false;
   bool finished_ = false;

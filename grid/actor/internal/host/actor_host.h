@@ -5,16 +5,25 @@
 #define GRID_GRID_ACTOR_INTERNAL_HOST_ACTOR_HOST_H_
 
 #include <cstdint>
+#include <optional>
 #include <string>
+#include <vector>
 
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
 #include "grid/actor/actor.h"
 #include "grid/actor/actor_options.h"
+#include "grid/actor/target.h"
+#include "grid/base/clock.h"
 #include "grid/directory/name.h"
 #include "handlers/completion.h"
 
 namespace grid::internal {
+
+struct LocalActor {
+  Target target;
+  std::optional<TimePoint> idle_since;  // nothing: it is busy, or stopping
+};
 
 class ActorHost {
  public:
@@ -34,6 +43,11 @@ class ActorHost {
 
   // False if the actor is here, and `caller` is not among its ActorOptions::trusted_callers.
   virtual bool Trusts(const Name&, uint64_t /*epoch*/, const Caller&) const { return true; }
+
+  // The actors of this process below `path`.
+  virtual std::vector<LocalActor> ActorsUnder(const Path& /*path*/) const { return {}; }
+  // Whether the caller is on one of the threads that run actors.
+  virtual bool RunsHere() const { return false; }
 
   // Completes with OK once the actor has stopped and its name is given back. May be called several
   // times for one actor, and a later mode may be harder than the earlier one. `epoch`: of the

@@ -18,6 +18,8 @@ namespace {
 
 // Letters and timers of one actor that are handled before it is others' turn.
 constexpr size_t kTurn = 64;
+// A run of letters counts as one. If it takes this long, it ends, and so does the time slice.
+constexpr std::chrono::microseconds kLongestRun{200};
 
 }  // namespace
 
@@ -79,7 +81,7 @@ ActorCell::NextLetter ActorCell::Advance(size_t& budget) {
     if (const auto* coroutine = std::get_if<Actor::CoroutineBehaviour>(behaviour)) {
       return {Next::kCoroutine, std::move(letter), coroutine};
     }
-    RunPlain(*letter, std::get<Actor::PlainBehaviour>(*behaviour), *time);
+    RunPlain(*letter, std::get<Actor::PlainBehaviour>(*behaviour), *time, budget);
     handled = true;
   }
 }
@@ -103,6 +105,7 @@ ActorCell::Next ActorCell::Take(std::optional<Letter>& letter) {
         if (alarm_due_.load(std::memory_order_relaxed)) return Next::kCoroutine;
         queue_.Reuse(batch_);
         looking_ = false;
+        idle_since_ = lanes_.empty() ? used_ : TimePoint::max();
         return Next::kIdle;
       }
     }
@@ -131,6 +134,8 @@ const Actor::Behaviour* ActorCell::Examine(Letter& letter, const TurnClock& time
     letter.reply.Refuse(UnknownTypeError(name().text(), letter.type()));
     return nullptr;
   }
+  last_actor_.store(actor_.get(), std::memory_order_relaxed);
+  last_behaviour_.store(behaviour, std::memory_order_relaxed);
   LetterCounters& counters = CountersOf(letter);
   counters.Begin(letter.body().size(), now - letter.arrived);
   letter.reply.Observe(answers_, &counters);
@@ -144,21 +149,46 @@ LetterCounters& ActorCell::CountersOf(const Letter& letter) {
   return *counters_;
 }
 
-void ActorCell::RunPlain(Letter& letter, const Actor::PlainBehaviour& behaviour, TurnClock& time) {
+void ActorCell::RunPlain(Letter& letter, const Actor::PlainBehaviour& behaviour, TurnClock& time,
+                         size_t& budget) {
   // The answer may resume another lane, which begins further letters.
   LetterCounters& counters = *counters_;
-  const TimePoint begun = used_;
-  ActorContext context(*this, &letter);
-  try {
-    behaviour(letter, context);
-  } catch (...) {
-    OnException(letter.type(), std::current_exception());
-    if (letter.reply) letter.reply.Fail(failure_);
+  for (const TimePoint run_ends = used_ + kLongestRun;;) {
+    const TimePoint begun = used_;
+    ActorContext context(*this, &letter);
+    letter.reply.AllowPostponing();
+    try {
+      behaviour(letter, context);
+    } catch (...) {
+      OnException(letter.type(), std::current_exception());
+      if (letter.reply) letter.reply.Fail(failure_);
+    }
+    if (letter.reply && !letter.reply.postponed()) {
+      letter.reply = {};  // "no reply" may run the sender's callback
+    }
+    ++handled_;
+    time.Read();
+    counters.End(time.now() - begun);
+    if (!letter.reply) return;
+    if (time.now() >= run_ends) budget = 0;
+    if (budget == 0 || !MayContinue(time) || !letter.reply.Continue(letter, time.now())) break;
+    used_ = time.now();
+    counters.Begin(letter.body().size(), Duration(0));
   }
-  if (letter.reply) letter.reply = {};  // "no reply" may run the sender's callback
-  ++handled_;
+  letter.reply.Answer(Buffer());
   time.Read();
-  counters.End(time.now() - begun);
+}
+
+bool ActorCell::MayContinue(const TurnClock& time) {
+  return stopping() == Stopping::kNo && !alarm_due_.load(std::memory_order_acquire) &&
+         Holds(time.lease_now());
+}
+
+std::optional<TimePoint> ActorCell::IdleSince() {
+  std::lock_guard lock(mutex_);
+  if (looking_ || stopping() != Stopping::kNo || idle_since_ == TimePoint::max())
+    return std::nullopt;
+  return idle_since_;
 }
 
 bool ActorCell::RunDueTimer(TimePoint now) {

@@ -249,7 +249,7 @@ absl::Status DeliveryServer::Serve(Registrar& registrar, std::shared_ptr<Deliver
 
 absl::Status DeliveryServer::Admit(size_t count) {
   if (closed_.load()) {
-    return RejectedLetter(absl::UnavailableError("the actor system was stopped"));
+    return ClosedError("the actor system was stopped");
   }
   if ((open() += count) > limits_.max_deliveries) {
     open() -= count;

@@ -24,7 +24,7 @@ class DeliveryServer : public std::enable_shared_from_this<DeliveryServer> {
 
   // Registers the handlers, which keep `server`. Errors: those of the registrar.
   static absl::Status Serve(Registrar& registrar, std::shared_ptr<DeliveryServer> server);
-  // From now on letters are answered with kUnavailable, rejected.
+  // From now on letters are answered with ClosedError.
   void Close() { closed_.store(true); }
 
  private:

@@ -1,59 +1,58 @@
 #include "grid/actor/internal/host/letter_ledger.h"
 
 #include <algorithm>
+#include <atomic>
 #include <mutex>
+
+#include "grid/base/light_mutex.h"
+#include "grid/runtime/call_stats.h"
 
 namespace grid::internal {
 
-void LetterCounters::Times::Add(Duration time) {
-  counts[Durations::BucketOf(time)].fetch_add(1, std::memory_order_relaxed);
-  sum_ns.fetch_add(static_cast<uint64_t>(time.count()), std::memory_order_relaxed);
-}
+struct LetterCounters::Stripe {
+  LightMutex mutex;
+  CallCounters calls{CallCounters::Side::kServed, 0, ""};
+};
 
-void LetterCounters::Times::AddTo(Durations* sum) const {
-  for (size_t i = 0; i < counts.size(); ++i) sum->counts[i] += counts[i];
-  sum->sum += std::chrono::nanoseconds(sum_ns.load());
-}
+LetterCounters::LetterCounters(std::string_view kind, std::string_view type)
+    : stripes_(std::make_unique<Stripe[]>(kStripes)), kind_(kind), type_(type) {}
+
+LetterCounters::~LetterCounters() = default;
 
 LetterCounters::Stripe& LetterCounters::OwnStripe() {
   static std::atomic<size_t> threads = 0;
   static constinit thread_local size_t number = 0;  // from 1: an initialiser would cost a guard
   if (number == 0) number = ++threads;
-  return stripes_[number % stripes_.size()];
+  return stripes_[number % kStripes];
 }
 
 void LetterCounters::Begin(size_t bytes, Duration waited) {
   Stripe& own = OwnStripe();
-  own.request_bytes.fetch_add(bytes, std::memory_order_relaxed);
-  own.waited.Add(waited);
+  std::lock_guard lock(own.mutex);
+  own.calls.Begin(bytes);
+  own.calls.AddQueued(waited);
 }
 
-void LetterCounters::End(Duration took) { OwnStripe().took.Add(std::max(took, Duration(0))); }
+void LetterCounters::End(Duration took) {
+  Stripe& own = OwnStripe();
+  std::lock_guard lock(own.mutex);
+  own.calls.AddDuration(std::max(took, Duration(0)));
+}
 
 void LetterCounters::Answered(const absl::StatusOr<Buffer>& outcome) {
-  if (outcome.ok()) {
-    OwnStripe().response_bytes.fetch_add(outcome->size(), std::memory_order_relaxed);
-  } else {
-    ++errors_[static_cast<size_t>(outcome.status().code()) % errors_.size()];
-  }
+  if (outcome.ok() && outcome->size() == 0) return;
+  Stripe& own = OwnStripe();
+  std::lock_guard lock(own.mutex);
+  outcome.ok() ? own.calls.AddResponseBytes(outcome->size())
+               : own.calls.End(outcome.status().code());
 }
 
 HandlerStats LetterCounters::Sum() const {
   HandlerStats sum{.kind = kind_, .message_type = type_};
-  for (const Stripe& stripe : stripes_) {
-    stripe.took.AddTo(&sum.duration);
-    stripe.waited.AddTo(&sum.queued);
-    sum.request_bytes += stripe.request_bytes;
-    sum.response_bytes += stripe.response_bytes;
-  }
+  for (size_t i = 0; i < kStripes; ++i) AddCallStats(stripes_[i].calls, &sum);
   sum.in_handler = sum.duration;
-  sum.calls = sum.queued.count();
-  sum.running = sum.calls - std::min(sum.calls, sum.duration.count());  // letters go on meanwhile
-  for (size_t code = 0; code < errors_.size(); ++code) {
-    if (const uint64_t failed = errors_[code]; failed > 0) {
-      sum.errors[absl::StatusCodeToString(static_cast<absl::StatusCode>(code))] = failed;
-    }
-  }
+  // A letter may begin on one thread and end on another, and letters go on meanwhile.
+  sum.running = sum.calls - std::min(sum.calls, sum.duration.count());
   return sum;
 }
 

@@ -4,12 +4,10 @@
 //   counters.Begin(bytes, waited);
 //   counters.End(took);
 //
-// Any thread. Counting takes no lock and allocates nothing.
+// Any thread. Counting allocates nothing.
 #ifndef GRID_GRID_ACTOR_INTERNAL_HOST_LETTER_LEDGER_H_
 #define GRID_GRID_ACTOR_INTERNAL_HOST_LETTER_LEDGER_H_
 
-#include <array>
-#include <atomic>
 #include <cstddef>
 #include <cstdint>
 #include <map>
@@ -34,7 +32,8 @@ inline std::string_view KindOfName(std::string_view name) {
 
 class LetterCounters {
  public:
-  LetterCounters(std::string_view kind, std::string_view type) : kind_(kind), type_(type) {}
+  LetterCounters(std::string_view kind, std::string_view type);
+  ~LetterCounters();
 
   const std::string& kind() const { return kind_; }
   const std::string& type() const { return type_; }
@@ -48,24 +47,14 @@ class LetterCounters {
   HandlerStats Sum() const;
 
  private:
-  using Total = std::atomic<uint64_t>;
-  struct Times {
-    void Add(Duration time);
-    void AddTo(Durations* sum) const;
-
-    Total sum_ns = 0;
-    std::array<Total, Durations::kBuckets> counts = {};
-  };
-  // Threads that run actors of one kind must not fight for one cache line.
-  struct alignas(64) Stripe {
-    Total request_bytes = 0, response_bytes = 0;
-    Times waited, took;
-  };
+  // Threads that run actors of one kind must not fight for one cache line, so each has a stripe. Its
+  // lock is for the threads beyond their number.
+  struct Stripe;
+  static constexpr size_t kStripes = 8;
 
   Stripe& OwnStripe();
 
-  std::array<Stripe, 8> stripes_;
-  std::array<Total, 17> errors_ = {};  // by absl::StatusCode
+  const std::unique_ptr<Stripe[]> stripes_;
   const std::string kind_, type_;
 };
 

@@ -106,6 +106,16 @@ void Resident::MarkDraining() {
               Completion<absl::Status>([](const absl::Status&) {}));
 }
 
+void Resident::SetHolder(std::shared_ptr<NameHolder> holder) {
+  std::lock_guard lock(mutex_);
+  if (!why_.has_value()) holder_ = std::move(holder);
+}
+
+std::shared_ptr<NameHolder> Resident::holder() const {
+  std::lock_guard lock(mutex_);
+  return holder_;
+}
+
 bool Resident::Replace(Registration registration) {
   std::lock_guard lock(mutex_);
   if (why_.has_value()) return false;
@@ -118,11 +128,13 @@ bool Resident::Replace(Registration registration) {
 void Resident::End(const absl::Status& why, std::function<void()> done) {
   Registration registration;
   std::shared_ptr<ResidentBox> box;  // let go of at the end: not under the lock
+  std::shared_ptr<NameHolder> holder;
   {
     std::lock_guard lock(mutex_);
     if (why_.has_value()) return;
     why_ = why;
     std::swap(box, box_);
+    std::swap(holder, holder_);
     registration = std::move(registration_);
   }
   auto released = [self = shared_from_this(), why, done = std::move(done)](const absl::Status&) {

@@ -23,6 +23,7 @@
 #include "grid/actor/internal/host/resident_box.h"
 #include "grid/actor/target.h"
 #include "grid/directory/directory.h"
+#include "grid/directory/internal/name_holder.h"
 #include "grid/loop/waiting_list.h"
 #include "handlers/completion.h"
 
@@ -59,6 +60,9 @@ class Resident final : public std::enable_shared_from_this<Resident> {
                    Completion<absl::Status> completion);
   // Marks the registration kDraining, so that resolvers skip it. Does not wait for the directory.
   void MarkDraining();
+  // Keeps what registers a shared name again, until the resident ends. Null afterwards.
+  void SetHolder(std::shared_ptr<NameHolder> holder);
+  std::shared_ptr<NameHolder> holder() const;
   // Replaces a lost registration. False: the resident is ending, and `registration` is given back.
   bool Replace(Registration registration);
   // The box has ended: gives the name back, calls `done`, then completes the calls that wait.
@@ -73,6 +77,7 @@ class Resident final : public std::enable_shared_from_this<Resident> {
   LeaseToken lease_ ABSL_GUARDED_BY(mutex_);
   Registration registration_ ABSL_GUARDED_BY(mutex_);
   std::shared_ptr<ResidentBox> box_ ABSL_GUARDED_BY(mutex_);
+  std::shared_ptr<NameHolder> holder_ ABSL_GUARDED_BY(mutex_);
   std::optional<StopMode> asked_ ABSL_GUARDED_BY(mutex_);
   std::optional<absl::Status> why_ ABSL_GUARDED_BY(mutex_);
   const std::shared_ptr<WaitingList> waiting_;  // the calls that wait for its end

@@ -67,6 +67,11 @@ class ResidentBox : public LetterBox, public std::enable_shared_from_this<Reside
   void Put(Letter&& letter) final;
   bool PutAtOnce(Letter& letter) final;
   size_t waiting() final;
+  double fill() final {
+    return static_cast<double>(waiting()) / static_cast<double>(mailbox_.capacity);
+  }
+  // Since when it has had nothing to do. Nothing: it is busy or stopping, or is no actor.
+  virtual std::optional<TimePoint> IdleSince() { return std::nullopt; }
 
   void Stop(StopMode mode) { StopBecause(mode, absl::OkStatus()); }
   // The same, and the first `why` that is not OK is what OnStopped tells. False: it was stopped as

@@ -7,10 +7,14 @@
 #include "absl/strings/str_cat.h"
 #include "grid/actor/actor_options.h"
 #include "grid/actor/target.h"
+#include "grid/base/prefetch.h"
 
 namespace grid::internal {
 
 namespace {
+
+// About the size of an actor's cell, most of which each message touches.
+constexpr size_t kBoxBytes = 768;
 
 // As the tables inside have it: they are not to do it once more.
 size_t HashOf(absl::string_view name) { return absl::Hash<absl::string_view>()(name); }
@@ -67,7 +71,7 @@ void Residents::Remove(const Name& name, uint64_t epoch) {
   std::lock_guard lock(shard.mutex);
   const auto found = shard.slots.find(name.text());
   if (found == shard.slots.end()) return;
-  std::vector<Slot>& slots = found->second;
+  Slots& slots = found->second;
   const auto slot =
       std::find_if(slots.begin(), slots.end(), [&](const Slot& one) { return one.epoch == epoch; });
   if (slot == slots.end()) return;
@@ -91,13 +95,14 @@ const Residents::Slot* Residents::SlotIn(const Shard& shard, absl::string_view n
   return nullptr;
 }
 
-std::shared_ptr<LetterBox> Residents::Find(std::string_view name, uint64_t epoch) {
+std::shared_ptr<LetterBox> Residents::Find(std::string_view name, uint64_t epoch,
+                                           const Sender* sender) {
   const absl::string_view key(name.data(), name.size());
   const size_t hash = HashOf(key);
   Shard& shard = ShardOf(hash);
   std::lock_guard lock(shard.mutex);
   const Slot* const slot = SlotIn(shard, key, hash, epoch);
-  return slot != nullptr ? slot->box : nullptr;
+  return slot != nullptr && (sender == nullptr || Trusts(*slot, *sender)) ? slot->box : nullptr;
 }
 
 void Residents::Deliver(const LocalDelivery& to, Letter&& letter) {
@@ -109,6 +114,7 @@ void Residents::Deliver(const LocalDelivery& to, Letter&& letter) {
   {
     std::lock_guard lock(shard.mutex);
     if (const Slot* const slot = SlotIn(shard, name, hash, to.epoch)) {
+      Prefetch(slot->box.get(), kBoxBytes);
       box = slot->box;
       trusted = Trusts(*slot, *letter.sender);
     } else if (KeepEarly(shard, to, letter)) {
@@ -130,7 +136,11 @@ bool Residents::KeepEarly(Shard& shard, const LocalDelivery& to, Letter& letter)
 
 void Residents::RefuseMissing(const LocalDelivery& to, Letter& letter) {
   missing_.fetch_add(1, std::memory_order_relaxed);
-  letter.reply.Answer(NoSuchTargetError(to.name, to.epoch, view()));
+  // After a restart or a lost lease, the directory lists our former names until we are back. The
+  // caller should then wait for the next holder, rather than ask the directory again.
+  const bool released = has_session_ == nullptr || has_session_();
+  letter.reply.Answer(released ? NoSuchTargetError(to.name, to.epoch, view())
+                               : ClosedError(to.name));
 }
 
 void Residents::RefuseUntrusted(const LocalDelivery& to, Letter& letter) {

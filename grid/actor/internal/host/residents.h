@@ -9,6 +9,7 @@
 #include <chrono>
 #include <cstddef>
 #include <cstdint>
+#include <functional>
 #include <memory>
 #include <mutex>
 #include <string>
@@ -17,6 +18,7 @@
 
 #include "absl/base/thread_annotations.h"
 #include "absl/container/flat_hash_map.h"
+#include "absl/container/inlined_vector.h"
 #include "absl/strings/string_view.h"
 #include "grid/actor/internal/host/remembered_calls.h"
 #include "grid/actor/internal/host/trusted_callers.h"
@@ -39,8 +41,12 @@ struct LocalDelivery {
 class Residents {
  public:
   // `self`: our own member, whose letters are always trusted.
-  Residents(std::string self, std::shared_ptr<RememberedCalls> remembered)
-      : self_(std::move(self)), remembered_(std::move(remembered)) {}
+  // `has_session` says whether the directory knows this incarnation of the member; null: it does.
+  Residents(std::string self, std::shared_ptr<RememberedCalls> remembered,
+            std::function<bool()> has_session = nullptr)
+      : self_(std::move(self)),
+        remembered_(std::move(remembered)),
+        has_session_(std::move(has_session)) {}
 
   // Precedes the registration of `name`. Others may hear from the directory that we hold it before
   // we do: their letters wait for Add, or for EndClaim. Each BeginClaim has one EndClaim.
@@ -56,8 +62,10 @@ class Residents {
   // kPermissionDenied for an untrusted sender (both kRejected), or from RememberedCalls.
   void Deliver(const LocalDelivery& to, Letter&& letter);
 
-  // The box, for letters of our own process; null when there is no such target.
-  std::shared_ptr<LetterBox> Find(std::string_view name, uint64_t epoch);
+  // The box; null when there is no such target, or it does not trust `sender`. Null stands for our
+  // own process.
+  std::shared_ptr<LetterBox> Find(std::string_view name, uint64_t epoch,
+                                  const Sender* sender = nullptr);
 
   // The greatest epoch of any registration here so far.
   uint64_t view() const { return view_.load(std::memory_order_relaxed); }
@@ -73,6 +81,7 @@ class Residents {
     std::shared_ptr<LetterBox> box = {};
     TrustedCallers trusted = {};
   };
+  using Slots = absl::InlinedVector<Slot, 1>;
   // A letter that waits for the registration. Its name is the claim's.
   struct Early {
     LocalDelivery to;
@@ -86,7 +95,7 @@ class Residents {
   struct Shard {
     LightMutex mutex;
     // A name has several slots where several hold it, shared.
-    absl::flat_hash_map<std::string, std::vector<Slot>> slots ABSL_GUARDED_BY(mutex);
+    absl::flat_hash_map<std::string, Slots> slots ABSL_GUARDED_BY(mutex);
     absl::flat_hash_map<std::string, Claim> claims ABSL_GUARDED_BY(mutex);
   };
 
@@ -109,6 +118,7 @@ class Residents {
 
   const std::string self_;
   const std::shared_ptr<RememberedCalls> remembered_;
+  const std::function<bool()> has_session_;
   std::array<Shard, kShards> shards_;
   std::atomic<uint64_t> view_{0};
   std::atomic<uint64_t> missing_{0};

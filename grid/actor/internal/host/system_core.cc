@@ -39,18 +39,41 @@ std::map<std::string, uint64_t> WithMost(const std::map<std::string, uint64_t>& 
 
 }  // namespace
 
+// Says whether the directory has a session for this member. Any thread.
+class SystemCore::SessionProbe {
+ public:
+  explicit SessionProbe(Directory& directory) : directory_(&directory) {}
+
+  bool HasSession() {
+    std::lock_guard lock(mutex_);
+    return directory_ != nullptr && directory_->Stats().ready != 0;
+  }
+  // The directory is not used afterwards.
+  void Close() {
+    std::lock_guard lock(mutex_);
+    directory_ = nullptr;
+  }
+
+ private:
+  std::mutex mutex_;
+  Directory* directory_ ABSL_GUARDED_BY(mutex_);
+};
+
 SystemCore::SystemCore(Manager& manager, Directory& directory, ActorSystemOptions options,
                        ActorSystem* system)
     : options_(std::move(options)),
       client_(manager.is_client()),
       stop_waiting_(std::make_shared<WaitingList>(*options_.io)),
       threads_(*options_.io, options_.threads),
+      session_(std::make_shared<SessionProbe>(directory)),
       runtime_(std::make_shared<ActorRuntime>(*options_.io, threads_.io(), options_.clock,
                                               options_.log, system)),
       remembered_(std::make_shared<RememberedCalls>(options_.clock, options_.limits.max_remembered,
                                                     options_.limits.max_remembered_bytes)),
-      residents_(std::make_shared<internal::Residents>(manager.local(), remembered_)),
-      carrier_(std::make_shared<Router>(manager, residents_, options_.clock)),
+      residents_(std::make_shared<internal::Residents>(
+          manager.local(), remembered_, [session = session_] { return session->HasSession(); })),
+      topics_(std::make_shared<TopicServer>(runtime_, residents_, options_.limits)),
+      carrier_(std::make_shared<Router>(manager, residents_, topics_, options_.clock)),
       server_(std::make_shared<DeliveryServer>(runtime_, residents_, options_.limits)),
       env_(std::make_shared<RecipientsContext>(RecipientsContextOptions{.post = carrier_,
                                                                         .directory = &directory,
@@ -62,7 +85,9 @@ SystemCore::SystemCore(Manager& manager, Directory& directory, ActorSystemOption
 
 absl::Status SystemCore::Serve(Manager& manager) {
   if (options_.threads != 0) WatchThreads();
-  return client_ ? absl::OkStatus() : DeliveryServer::Serve(manager, server_);
+  if (client_) return absl::OkStatus();
+  absl::Status status = DeliveryServer::Serve(manager, server_);
+  return status.ok() ? topics_->Register(manager) : status;
 }
 
 // --- Coming ---
@@ -112,7 +137,7 @@ void SystemCore::OnRegistered(const ActorOptions& options, absl::StatusOr<Regist
     }
   }
   // The watches of our own senders may hear of it later than whoever has started it.
-  if (claimed.ok()) env_->Learn((*claimed)->entry());
+  if (claimed.ok()) env_->locations().Learn((*claimed)->entry());
   Count(claimed.ok() ? runtime_->counters[&ActorStats::started]
                      : runtime_->counters[&ActorStats::start_failed]);
   done(std::move(claimed));
@@ -123,42 +148,59 @@ void SystemCore::Settle(const std::shared_ptr<Resident>& resident,
                         const std::shared_ptr<ResidentBox>& box) {
   residents_->Add(box->name(), resident->target().epoch, box, resident->trusted_callers());
   resident->SetBox(box);
-  WatchLease(resident);
-}
-
-void SystemCore::WatchLease(const std::shared_ptr<Resident>& resident) {
+  if (resident->entry().holding == Holding::kShared) return HoldShared(resident);
   const LeaseToken token = resident->lease();
   token.OnLost(IfAlive(this, &SystemCore::OnLeaseLost, resident, token));
 }
 
 void SystemCore::OnLeaseLost(const std::shared_ptr<Resident>& resident, const LeaseToken& token) {
   if (resident->stopping()) return;
-  if (resident->entry().holding == Holding::kExclusive) {
-    if (const auto box = resident->box()) box->LoseLease(token.why());  // which counts it
+  if (const auto box = resident->box()) box->LoseLease(token.why());  // which counts it
+}
+
+void SystemCore::HoldShared(const std::shared_ptr<Resident>& resident) {
+  const std::weak_ptr<SystemCore> system = weak_from_this();
+  const std::weak_ptr<Resident> weak = resident;
+  const auto attempt = [system, weak](NameHolder::Registered registered) {
+    const auto self = system.lock();
+    const auto held = weak.lock();
+    return self != nullptr && held != nullptr && self->Reclaim(*held, std::move(registered));
+  };
+  const auto attempted = [system, weak,
+                          name = resident->target().name](absl::StatusOr<Registration> again) {
+    const auto self = system.lock();
+    if (self == nullptr) return;
+    if (const auto held = weak.lock()) self->OnReclaimed(held, std::move(again));
+    self->residents_->EndClaim(name);
+  };
+  const auto lost = [runtime = runtime_, weak](const absl::Status&) {
+    const auto held = weak.lock();
+    if (held != nullptr && !held->stopping()) Count(runtime->counters[&ActorStats::leases_lost]);
+  };
+  const auto holder = std::make_shared<NameHolder>(*options_.io, *options_.clock, std::nullopt,
+                                                   NameHolder::Owner{attempt, attempted, lost});
+  resident->SetHolder(holder);
+  holder->Follow(resident->lease());
+}
+
+bool SystemCore::Reclaim(const Resident& resident, NameHolder::Registered registered) {
+  const Entry old = resident.entry();
+  std::lock_guard lock(mutex_);
+  if (directory_ == nullptr || resident.stopping()) return false;
+  residents_->BeginClaim(old.name);
+  directory_->StartRegister(old.name, Holding::kShared, old.attributes,
+                            std::chrono::milliseconds(0), std::move(registered));
+  return true;
+}
+
+void SystemCore::OnReclaimed(const std::shared_ptr<Resident>& resident,
+                             absl::StatusOr<Registration> again) {
+  const Entry old = resident->entry();
+  // It is tried again for as long as the directory is unreachable.
+  if (absl::IsDeadlineExceeded(again.status())) {
+    if (const auto holder = resident->holder()) holder->Wake();
     return;
   }
-  Count(runtime_->counters[&ActorStats::leases_lost]);
-  // Nobody else can be in the way: it goes on, and is registered anew.
-  PostTo(*options_.io, IfAlive(this, &SystemCore::Reclaim, resident));
-}
-
-void SystemCore::Reclaim(const std::shared_ptr<Resident>& resident) {
-  const Entry old = resident->entry();
-  std::lock_guard lock(mutex_);
-  if (directory_ == nullptr || resident->stopping()) return;
-  residents_->BeginClaim(old.name);
-  directory_->Register(
-      old.name, Holding::kShared, old.attributes, std::chrono::milliseconds(0),
-      [self = shared_from_this(), resident, old](absl::StatusOr<Registration> again) {
-        self->OnReclaimed(resident, old, std::move(again));
-        self->residents_->EndClaim(old.name);
-      });
-}
-
-void SystemCore::OnReclaimed(const std::shared_ptr<Resident>& resident, const Entry& old,
-                             absl::StatusOr<Registration> again) {
-  // The directory can't be reached: as long as that lasts.
-  if (absl::IsDeadlineExceeded(again.status())) return Reclaim(resident);
   if (!again.ok()) {
     runtime_->log->Log(LogLevel::kError,
                        absl::StrCat(old.name.text(), " is stopped: it can't be registered again: ",
@@ -173,7 +215,6 @@ void SystemCore::OnReclaimed(const std::shared_ptr<Resident>& resident, const En
   if (!resident->Replace(*std::move(again))) return residents_->Remove(old.name, epoch);
   residents_->Remove(old.name, old.epoch);
   Count(runtime_->counters[&ActorStats::reclaimed]);
-  WatchLease(resident);
 }
 
 void SystemCore::OnEnded(const std::shared_ptr<Resident>& resident, const absl::Status& why) {
@@ -193,7 +234,7 @@ void SystemCore::OnEnded(const std::shared_ptr<Resident>& resident, const absl::
 }
 
 void SystemCore::Release(const std::shared_ptr<Resident>& resident, const absl::Status& why) {
-  env_->Forget(resident->entry());
+  env_->locations().Forget(resident->entry());
   {
     std::lock_guard lock(mutex_);
     ++ended_;
@@ -284,7 +325,7 @@ void SystemCore::OpenMailbox(const Name& name, const ActorOptions& options,
         });
 }
 
-Recipients SystemCore::To(absl::StatusOr<Selector> selector, Routing routing, CallPolicy policy,
+Recipients SystemCore::To(Selector selector, Routing routing, const CallPolicy& policy,
                           std::optional<Name> from) const {
   if (!from.has_value()) from = options_.from;
   return Recipients(
@@ -349,6 +390,17 @@ std::vector<std::shared_ptr<Resident>> SystemCore::All() const {
   all.reserve(all_.size());
   for (const auto& [name, resident] : all_) all.push_back(resident);
   return all;
+}
+
+std::vector<LocalActor> SystemCore::ActorsUnder(const Path& path) const {
+  std::vector<LocalActor> actors;
+  for (const std::shared_ptr<Resident>& resident : All()) {
+    const std::shared_ptr<ResidentBox> box = resident->box();
+    if (box != nullptr && path.Contains(box->name())) {
+      actors.push_back({.target = resident->target(), .idle_since = box->IdleSince()});
+    }
+  }
+  return actors;
 }
 
 std::vector<Entry> SystemCore::List() const {
@@ -432,7 +484,9 @@ void SystemCore::CheckStopped() {
     }
     directory_ = nullptr;
   }
+  session_->Close();
   server_->Close();
+  topics_->Close();
   carrier_->Close();
   env_->Close();
   stop_waiting_->Tell(result);
@@ -444,8 +498,10 @@ void SystemCore::Close() {
     stopping_ = true;
     directory_ = nullptr;
   }
+  session_->Close();
   server_->Close();
   env_->Close();
+  topics_->Close();
   carrier_->Close();
   StopAll(StopMode::kKill);
   runtime_->alarms->Close();

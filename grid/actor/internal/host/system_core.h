@@ -30,6 +30,7 @@
 #include "grid/actor/internal/send/recipients_context.h"
 #include "grid/actor/internal/send/recipients_core.h"
 #include "grid/actor/internal/send/router.h"
+#include "grid/actor/internal/topics/topic_server.h"
 #include "grid/base/log_limit.h"
 #include "grid/loop/waiting_list.h"
 
@@ -48,8 +49,12 @@ class SystemCore final : public ActorHost, public std::enable_shared_from_this<S
              Completion<absl::StatusOr<ActorHandle>> completion);
   void OpenMailbox(const Name& name, const ActorOptions& options,
                    Completion<absl::StatusOr<Mailbox>> completion);
-  Recipients To(absl::StatusOr<Selector> selector, Routing routing, CallPolicy policy,
+  Recipients To(Selector selector, Routing routing, const CallPolicy& policy,
                 std::optional<Name> from) const;
+  Recipients To(std::string_view name, const CallPolicy& policy) const {
+    return Recipients(RecipientsCore::Make(env_, name, policy, options_.from));
+  }
+  const std::shared_ptr<RecipientsContext>& env() const { return env_; }
   void SetCalleeStarter(CalleeStarter starter) { env_->SetCalleeStarter(std::move(starter)); }
   std::vector<Entry> List() const;
   size_t MarkAllDraining();
@@ -64,10 +69,15 @@ class SystemCore final : public ActorHost, public std::enable_shared_from_this<S
                   Completion<absl::StatusOr<uint64_t>> completion) override;
   void MarkDraining(const Name& name, uint64_t epoch) override;
   bool Trusts(const Name& name, uint64_t epoch, const Caller& caller) const override;
+  std::vector<LocalActor> ActorsUnder(const Path& path) const override;
+  bool RunsHere() const override {
+    return runtime_->threads.get_executor().running_in_this_thread();
+  }
   void StopActor(const Name& name, uint64_t epoch, StopMode mode,
                  Completion<absl::Status> completion) override;
 
  private:
+  class SessionProbe;
   using Claimed = absl::StatusOr<std::shared_ptr<Resident>>;
   using ClaimedFunction = absl::AnyInvocable<void(Claimed)>;
 
@@ -77,11 +87,11 @@ class SystemCore final : public ActorHost, public std::enable_shared_from_this<S
   // From now on `box` gets the letters. It is told when the lease is lost, unless the name can be
   // registered again.
   void Settle(const std::shared_ptr<Resident>& resident, const std::shared_ptr<ResidentBox>& box);
-  void WatchLease(const std::shared_ptr<Resident>& resident);
   void OnLeaseLost(const std::shared_ptr<Resident>& resident, const LeaseToken& token);
-  void Reclaim(const std::shared_ptr<Resident>& resident);
-  void OnReclaimed(const std::shared_ptr<Resident>& resident, const Entry& old,
-                   absl::StatusOr<Registration> again);
+  // For a shared name, which is registered again after a lost lease.
+  void HoldShared(const std::shared_ptr<Resident>& resident);
+  bool Reclaim(const Resident& resident, NameHolder::Registered registered);
+  void OnReclaimed(const std::shared_ptr<Resident>& resident, absl::StatusOr<Registration> again);
   void StartOnce(const Name& name, ActorFactory factory, const ActorOptions& options,
                  Completion<absl::StatusOr<ActorHandle>> completion);
   void LiftEpochs(uint64_t fence, Completion<absl::Status> completion);
@@ -104,9 +114,11 @@ class SystemCore final : public ActorHost, public std::enable_shared_from_this<S
   const bool client_;
   const std::shared_ptr<WaitingList> stop_waiting_;
   ActorThreads threads_;
+  const std::shared_ptr<SessionProbe> session_;
   const std::shared_ptr<ActorRuntime> runtime_;
   const std::shared_ptr<RememberedCalls> remembered_;
   const std::shared_ptr<internal::Residents> residents_;
+  const std::shared_ptr<TopicServer> topics_;
   const std::shared_ptr<Router> carrier_;
   const std::shared_ptr<DeliveryServer> server_;
   const std::shared_ptr<RecipientsContext> env_;

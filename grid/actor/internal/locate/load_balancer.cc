@@ -18,17 +18,6 @@ bool Among(std::span<const CandidatePtr> tried, const CandidatePtr& candidate) {
   return std::find(tried.begin(), tried.end(), candidate) != tried.end();
 }
 
-// Whether the key of kHash belongs to `a` rather than to `b`.
-bool Before(const Candidate& a, const Candidate& b) {
-  if (a.target.name != b.target.name) {
-    return std::tie(a.score.first, b.target.name) > std::tie(b.score.first, a.target.name);
-  }
-  if (a.target.member != b.target.member) {
-    return std::tie(a.score.second, b.target.member) > std::tie(b.score.second, a.target.member);
-  }
-  return a.target.epoch < b.target.epoch;
-}
-
 // The part of the name that says its group.
 std::string_view GroupOf(const Name& name, size_t segments) {
   const std::string_view text = name.text();
@@ -39,82 +28,69 @@ std::string_view GroupOf(const Name& name, size_t segments) {
   return segments == 0 ? text : text.substr(0, end);
 }
 
+// The first target from `start` on that has not been tried.
+CandidatePtr UntriedFrom(const std::vector<CandidatePtr>& among, uint64_t start,
+                         std::span<const CandidatePtr> tried) {
+  for (size_t i = 0; i < among.size(); ++i) {
+    const CandidatePtr& candidate = among[(start + i) % among.size()];
+    if (tried.empty() || !Among(tried, candidate)) return candidate;
+  }
+  return nullptr;
+}
+
 }  // namespace
 
 Candidate::Candidate(const Entry& entry, std::string_view self)
     : Destination({.name = entry.name, .member = entry.member, .epoch = entry.epoch}),
       here(entry.member == self),
+      exclusive(entry.holding == Holding::kExclusive),
       draining(Drains(entry)) {}
 
-LoadBalancer::LoadBalancer(const Selector& selector, Routing routing, std::string self, uint64_t seed)
-    : routing_(std::move(routing)),
-      self_(std::move(self)),
+LoadBalancer::LoadBalancer(const Selector& selector, std::string self, uint64_t seed)
+    : self_(std::move(self)),
       group_segments_(selector.under().has_value() ? selector.under()->size() + 1 : 0),
       by_name_(!selector.under().has_value()),
       takes_draining_(selector.where().contains(kDraining)),
       random_(seed) {}
 
-CandidatePtr LoadBalancer::Make(const Entry& entry) const {
-  auto candidate = std::make_shared<Candidate>(entry, self_);
-  if (routing_.mode() == Routing::Mode::kHash) {
-    candidate->score = {RendezvousScore(entry.name.text(), routing_.key()),
-                        RendezvousScore(entry.member, routing_.key())};
-  }
-  return candidate;
-}
-
-void LoadBalancer::Reset(const std::vector<Entry>& entries, bool news) {
-  std::map<Key, CandidatePtr> before;
-  before.swap(all_);
-  for (const Entry& entry : entries) {
-    Key key(entry.name, entry.epoch);
-    const auto known = before.find(key);
-    CandidatePtr& candidate = all_[std::move(key)];
-    if (known == before.end()) {
-      candidate = Make(entry);
-      continue;
-    }
-    candidate = known->second;
-    candidate->draining = Drains(entry);
-    if (news) candidate->left = false;
-  }
-  stale_ = true;
-}
-
-void LoadBalancer::Put(const Entry& entry) {
+Candidate& LoadBalancer::Put(const Entry& entry, bool news) {
   CandidatePtr& candidate = all_[Key(entry.name, entry.epoch)];
   if (candidate == nullptr) {
-    candidate = Make(entry);
-  } else {
-    candidate->draining = Drains(entry);
-    candidate->left = false;
+    candidate = std::make_shared<Candidate>(entry, self_);
+    ++version_;
   }
-  stale_ = true;
+  if (std::exchange(candidate->draining, Drains(entry)) != Drains(entry)) ++version_;
+  if (news && candidate->left) Join(*candidate);
+  return *candidate;
+}
+
+void LoadBalancer::Adopt(CandidatePtr candidate) {
+  Key key(candidate->target.name, candidate->target.epoch);
+  all_.insert_or_assign(std::move(key), std::move(candidate));
+  ++version_;
 }
 
 void LoadBalancer::Remove(const Name& name, uint64_t epoch) {
-  if (all_.erase(Key(name, epoch)) > 0) stale_ = true;
+  version_ += all_.erase(Key(name, epoch));
+}
+
+void LoadBalancer::RemoveIf(absl::FunctionRef<bool(const Candidate&)> condition) {
+  version_ += std::erase_if(all_, [&](const auto& entry) { return condition(*entry.second); });
 }
 
 void LoadBalancer::Leave(Candidate& candidate) {
   candidate.left = true;
-  stale_ = true;
+  ++version_;
 }
 
 void LoadBalancer::Join(Candidate& candidate) {
   candidate.left = false;
-  stale_ = true;
+  ++version_;
 }
 
 void LoadBalancer::Shut(Candidate& candidate) {
   candidate.closed = true;
-  stale_ = true;
-}
-
-bool LoadBalancer::anybody() const {
-  return std::any_of(all_.begin(), all_.end(), [&](const auto& entry) {
-    return by_name_ ? !entry.second->closed : Meant(*entry.second);
-  });
+  ++version_;
 }
 
 void LoadBalancer::Reached(std::string_view member) {
@@ -123,66 +99,69 @@ void LoadBalancer::Reached(std::string_view member) {
   }
 }
 
+bool LoadBalancer::any_usable() const {
+  return std::any_of(all_.begin(), all_.end(), [&](const auto& entry) {
+    return by_name_ ? !entry.second->closed : Preferred(*entry.second);
+  });
+}
+
+bool LoadBalancer::any_reachable() const {
+  const bool takes_all = by_name_ && std::none_of(all_.begin(), all_.end(), [&](const auto& entry) {
+                           return Preferred(*entry.second);
+                         });
+  return std::any_of(all_.begin(), all_.end(), [&](const auto& entry) {
+    const Candidate& candidate = *entry.second;
+    return !candidate.left && (takes_all ? !candidate.closed : Preferred(candidate));
+  });
+}
+
+bool LoadBalancer::any_closed() const {
+  return std::any_of(all_.begin(), all_.end(),
+                     [](const auto& entry) { return entry.second->closed; });
+}
+
 void LoadBalancer::Rebuild() {
-  if (!std::exchange(stale_, false)) return;
-  meant_.clear();
+  if (std::exchange(built_, version_) == version_) return;
+  for (Candidates* list : {&usable_, &in_, &local_, &remote_}) list->clear();
+  groups_.clear();
   for (const auto& [key, candidate] : all_) {
-    if (Meant(*candidate)) meant_.push_back(candidate);
+    if (Preferred(*candidate)) usable_.push_back(candidate);
   }
-  if (meant_.empty() && by_name_) {
+  if (usable_.empty() && by_name_) {
     for (const auto& [key, candidate] : all_) {
-      if (!candidate->closed) meant_.push_back(candidate);
+      if (!candidate->closed) usable_.push_back(candidate);
     }
   }
-  in_.clear();
-  for (const CandidatePtr& candidate : meant_) {
+  for (const CandidatePtr& candidate : usable_) {
     if (!candidate->left) in_.push_back(candidate);
   }
-  if (in_.empty()) in_ = meant_;
+  if (in_.empty()) in_ = usable_;
+  for (const CandidatePtr& candidate : in_)
+    (candidate->here ? local_ : remote_).push_back(candidate);
+}
 
-  switch (routing_.mode()) {
-    case Routing::Mode::kLocalFirst: {
-      const auto others = std::stable_partition(
-          in_.begin(), in_.end(), [](const CandidatePtr& candidate) { return candidate->here; });
-      local_ = static_cast<size_t>(others - in_.begin());
-      break;
-    }
-    case Routing::Mode::kHash: {
-      const auto owner = std::min_element(
-          in_.begin(), in_.end(),
-          [](const CandidatePtr& a, const CandidatePtr& b) { return Before(*a, *b); });
-      if (owner != in_.end()) std::iter_swap(in_.begin(), owner);
-      break;
-    }
-    case Routing::Mode::kOnePerNextSegment:
-      groups_.clear();
-      for (const CandidatePtr& candidate : meant_) {
-        groups_[std::string(GroupOf(candidate->target.name, group_segments_))].push_back(candidate);
-      }
-      break;
-    default:
-      break;
+const std::map<std::string, LoadBalancer::Candidates, std::less<>>& LoadBalancer::Groups() {
+  Rebuild();
+  if (!groups_.empty()) return groups_;
+  for (const CandidatePtr& candidate : usable_) {
+    groups_[std::string(GroupOf(candidate->target.name, group_segments_))].push_back(candidate);
   }
+  return groups_;
 }
 
-CandidatePtr LoadBalancer::FromOn(size_t start, size_t begin, size_t end,
-                              std::span<const CandidatePtr> tried) {
-  const size_t count = end - begin;
-  for (size_t i = 0; i < count; ++i) {
-    const CandidatePtr& candidate = in_[begin + (start + i) % count];
-    if (tried.empty() || !Among(tried, candidate)) return candidate;
-  }
-  return nullptr;
+uint64_t LoadBalancer::NextTurn(Cursor& cursor) {
+  if (!cursor.turn.has_value()) cursor.turn = cursors_++;
+  return (*cursor.turn)++;
 }
 
-CandidatePtr LoadBalancer::InTurn(size_t begin, size_t end, std::span<const CandidatePtr> tried) {
-  if (begin == end) return nullptr;
-  return FromOn(turn_++ % (end - begin), begin, end, tried);
+CandidatePtr LoadBalancer::InTurn(const Candidates& among, Cursor& cursor,
+                                  std::span<const CandidatePtr> tried) {
+  return among.empty() ? nullptr : UntriedFrom(among, NextTurn(cursor), tried);
 }
 
-CandidatePtr LoadBalancer::Least(std::span<const CandidatePtr> tried) {
+CandidatePtr LoadBalancer::Least(Cursor& cursor, std::span<const CandidatePtr> tried) {
   const size_t count = in_.size();
-  const size_t start = turn_++ % count;
+  const size_t start = NextTurn(cursor) % count;
   const CandidatePtr* best = nullptr;
   uint32_t least = 0;
   for (size_t i = 0; i < count; ++i) {
@@ -197,40 +176,61 @@ CandidatePtr LoadBalancer::Least(std::span<const CandidatePtr> tried) {
   return best == nullptr ? nullptr : *best;
 }
 
-CandidatePtr LoadBalancer::Pick(std::span<const CandidatePtr> tried) {
+CandidatePtr LoadBalancer::OwnerOf(const std::string& key, Cursor& cursor) {
+  if (CandidatePtr known = cursor.owner.lock(); known && cursor.owner_version == version_) {
+    return known;
+  }
+  // Of equal scores the first counts, in the order of names and epochs.
+  const CandidatePtr* best = nullptr;
+  uint64_t best_score = 0;
+  for (const CandidatePtr& candidate : in_) {
+    const Target& target = candidate->target;
+    const uint64_t score = RendezvousScore(target.name.text(), key);
+    const bool better = best == nullptr || (target.name == (*best)->target.name
+                                                ? RendezvousScore(target.member, key) >
+                                                      RendezvousScore((*best)->target.member, key)
+                                                : score > best_score);
+    if (better) std::tie(best, best_score) = std::pair(&candidate, score);
+  }
+  cursor.owner = *best;
+  cursor.owner_version = version_;
+  return *best;
+}
+
+CandidatePtr LoadBalancer::Pick(const Routing& routing, Cursor& cursor,
+                                std::span<const CandidatePtr> tried) {
   Rebuild();
   if (in_.empty()) return nullptr;
   if (in_.size() == 1) return in_.front();
   CandidatePtr picked;
-  switch (routing_.mode()) {
+  switch (routing.mode()) {
     case Routing::Mode::kLocalFirst:
-      picked = InTurn(0, local_, tried);
-      if (picked == nullptr) picked = InTurn(local_, in_.size(), tried);
+      picked = InTurn(local_, cursor, tried);
+      if (picked == nullptr) picked = InTurn(remote_, cursor, tried);
       break;
     case Routing::Mode::kRandom:
-      picked = FromOn(RandomOf(random_ += kRandomStep) % in_.size(), 0, in_.size(), tried);
+      picked = UntriedFrom(in_, RandomOf(random_ += kRandomStep) % in_.size(), tried);
       break;
     case Routing::Mode::kLeastOutstanding:
-      picked = Least(tried);
+      picked = Least(cursor, tried);
       break;
     case Routing::Mode::kHash:
-      return in_.front();
+      return OwnerOf(routing.key(), cursor);
     default:
-      picked = InTurn(0, in_.size(), tried);
+      picked = InTurn(in_, cursor, tried);
       break;
   }
-  // Everybody was tried: from the beginning.
-  if (picked == nullptr && !tried.empty()) return Pick({});
+  // All targets were tried, so it begins again.
+  if (picked == nullptr && !tried.empty()) return Pick(routing, cursor, {});
   return picked;
 }
 
-std::vector<CandidatePtr> LoadBalancer::Select() {
+std::vector<CandidatePtr> LoadBalancer::Select(const Routing& routing, Cursor& cursor) {
   Rebuild();
-  if (routing_.mode() != Routing::Mode::kOnePerNextSegment) return meant_;
+  if (routing.mode() != Routing::Mode::kOnePerNextSegment) return usable_;
   std::vector<CandidatePtr> selected;
-  selected.reserve(groups_.size());
-  const uint64_t turn = turn_++;
-  for (const auto& [segment, group] : groups_) {
+  const uint64_t turn = NextTurn(cursor);
+  for (const auto& [segment, group] : Groups()) {
     const size_t size = group.size();
     const CandidatePtr* chosen = &group[turn % size];
     for (size_t i = 0; i < size && (*chosen)->left; ++i) {
@@ -242,12 +242,13 @@ std::vector<CandidatePtr> LoadBalancer::Select() {
   return selected;
 }
 
-CandidatePtr LoadBalancer::Another(std::span<const CandidatePtr> tried) {
-  Rebuild();
-  const auto found = groups_.find(GroupOf(tried.back()->target.name, group_segments_));
+CandidatePtr LoadBalancer::Another(const Routing& routing, Cursor& cursor,
+                                   std::span<const CandidatePtr> tried) {
+  if (routing.mode() != Routing::Mode::kOnePerNextSegment) return nullptr;
+  const auto found = Groups().find(GroupOf(tried.back()->target.name, group_segments_));
   if (found == groups_.end()) return nullptr;
-  const std::vector<CandidatePtr>& group = found->second;
-  const uint64_t turn = turn_++;
+  const Candidates& group = found->second;
+  const uint64_t turn = NextTurn(cursor);
   for (size_t i = 0; i < group.size(); ++i) {
     const CandidatePtr& candidate = group[(turn + i) % group.size()];
     if (!candidate->left && !Among(tried, candidate)) return candidate;

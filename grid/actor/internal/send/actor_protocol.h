@@ -30,6 +30,7 @@
 #include "grid/actor/publication.h"
 #include "grid/actor/target.h"
 #include "handlers/handler_id.h"
+#include "handlers/internal/reserved_ids.h"
 #include "handlers/reply_handler.h"
 #include "serialization/buffer.h"
 #include "serialization/buffer_pool.h"
@@ -37,8 +38,8 @@
 
 namespace grid::internal {
 
-inline constexpr HandlerId kActorDeliver{231};
-inline constexpr HandlerId kActorDeliverMany{234};
+inline constexpr HandlerId kActorDeliver = reserved::kDeliver;
+inline constexpr HandlerId kActorDeliverMany = reserved::kDeliverMany;
 // Answers that may be on their way unread; both ends must agree.
 inline constexpr uint32_t kDeliverManyCapacity = 64;
 

@@ -17,17 +17,17 @@ constexpr std::chrono::milliseconds kStartCallee{5'000};
 
 }  // namespace
 
-// --- Whom it is for ---
+// --- The target ---
 
 CandidatePtr CallOperation::Pick() {
   if (first_ != nullptr) return std::exchange(first_, nullptr);
-  return only_last_ ? PickLast() : core_->cache().Pick(tried_);
+  return only_last_ ? PickLast() : core_->Pick(tried_);
 }
 
 CandidatePtr CallOperation::PickLast() {
   CandidatePtr found;
   // Its member remembers the call by the name, whichever registration has it by now.
-  for (CandidatePtr& holder : core_->cache().Holders(last_->target.name)) {
+  for (CandidatePtr& holder : core_->location().Holders(last_->target.name)) {
     if (holder->target.member == last_->target.member) found = std::move(holder);
   }
   return found;
@@ -37,6 +37,7 @@ void CallOperation::Proceed() {
   CandidatePtr picked = Pick();
   if (picked == nullptr) return ProceedWithoutTarget();
   Candidate& candidate = *picked;
+  if (candidate.member_health() != MemberHealth::kUp && AvoidFailedMember(candidate)) return;
   // Time has passed only for a call that has waited. Here it is still known not to be sent.
   const bool waited = asked_ || last_ != nullptr;
   if (waited && !candidate.here && message_.deadline <= core_->env().clock().Now()) {
@@ -58,18 +59,44 @@ Attempt::Request CallOperation::AsRequest() {
   return {ReplyHandler::Of(&sent_), {sent_.call, &sent_.cancellation}};
 }
 
+bool CallOperation::AvoidFailedMember(Candidate& holder) {
+  // The directory may have given the name to another member.
+  if (!asked_) {
+    Ask();
+    return true;
+  }
+  // A message to a member that hangs would be lost, but one that waits here can still go elsewhere.
+  const CallPolicy& policy = core_->policy();
+  if (holder.member_health() != MemberHealth::kSuspect || only_last_ || !WaitsForTargets(policy) ||
+      !policy.retry_not_sent) {
+    return false;
+  }
+  absl::Status why = NotSent(absl::UnavailableError(holder.target.member + " does not respond"));
+  core_->location().Failed(holder, why);
+  Wait(TimePoint::max(), std::move(why));
+  return true;
+}
+
 void CallOperation::ProceedWithoutTarget() {
-  // What was registered just now may not have been heard of.
+  // A watch may not have reported a new registration yet.
   if (!asked_) return Ask();
-  if (!only_last_ && (StartCallee() || Wait())) return;
-  Fail(NotSent(absl::NotFoundError(
-      absl::StrCat(only_last_ ? "its member no longer holds the name: " : "no actor matches ",
-                   core_->selector().ToString()))));
+  if (!only_last_ && StartCallee()) return;
+  absl::Status why = start_error_;
+  if (why.ok()) {
+    why = absl::NotFoundError(
+        absl::StrCat(only_last_ ? "its member no longer holds the name: " : "no actor matches ",
+                     core_->selector().ToString()));
+  }
+  const TimePoint until =
+      std::max(expected_until_, core_->location().ExpectedUntil(core_->policy()));
+  if (only_last_ || until <= core_->env().clock().Now()) return Fail(NotSent(std::move(why)));
+  callee_started_ = false;
+  Wait(until, std::move(why));
 }
 
 bool CallOperation::StartCallee() {
   const std::set<Name>& names = core_->selector().names();
-  if (names.size() != 1 || std::exchange(callee_started_, true)) return false;
+  if (names.size() != 1 || !starts_callee_ || std::exchange(callee_started_, true)) return false;
   RecipientsContext& env = core_->env();
   const auto left =
       std::chrono::ceil<std::chrono::milliseconds>(message_.deadline - env.clock().Now());
@@ -77,69 +104,38 @@ bool CallOperation::StartCallee() {
                                              IfAlive(this, &CallOperation::OnCalleeStarted));
 }
 
-void CallOperation::OnCalleeStarted(const std::optional<absl::Status>& started) {
-  starts_callee_ = started.has_value();
-  // Otherwise it may still come by itself.
-  if (!started.has_value()) return Proceed();
-  // It may be there by now, still starting; otherwise it is started elsewhere.
-  const bool too_slow = absl::IsDeadlineExceeded(*started);
-  if (too_slow) callee_started_ = false;
-  if (too_slow || started->ok()) return Ask();
-  Fail(NotSent(absl::Status(started->code(), absl::StrCat("starting ", core_->selector().ToString(),
-                                                          ": ", started->message()))));
-}
-
-bool CallOperation::Wait() {
-  RecipientsContext& env = core_->env();
-  TargetCache& cache = core_->cache();
+void CallOperation::OnCalleeStarted(const CalleeStart& start) {
   const CallPolicy& policy = core_->policy();
-  TimePoint until = message_.deadline;
-  const bool unclaimed = cache.incomplete() && policy.hand_over.count() > 0;
-  if (!policy.wait_for_holder && !unclaimed) {
-    const std::optional<TimePoint> since = cache.nobody_since();
-    if (!since.has_value()) return false;
-    until = std::min(until, *since + policy.hand_over);
+  const auto hand_over_from = [&policy](TimePoint from) {
+    if (policy.hand_over.count() == 0) return TimePoint::min();
+    return from == TimePoint::max() ? from : from + policy.hand_over;
+  };
+  // The membership may not know the hosts of the Kind yet, so a call that waits asks again, unless
+  // a supervisor starts this actor.
+  starts_callee_ = start.outcome.has_value() || !start.expected_from.has_value();
+  start_error_ = absl::OkStatus();
+  if (start.expected_from.has_value()) expected_until_ = hand_over_from(*start.expected_from);
+  if (!start.outcome.has_value()) return Proceed();
+  const absl::Status& outcome = *start.outcome;
+  if (outcome.ok()) {
+    // Its member may stop it again before the lookup has found it.
+    expected_until_ = std::exchange(has_started_, true) && expected_until_ != TimePoint::max()
+                          ? expected_until_
+                          : hand_over_from(core_->env().clock().Now());
+    return Ask();
   }
-  const TimePoint now = env.clock().Now();
-  if (now >= until) return false;
-
-  std::unique_lock lock(mutex_);
-  if (over_) return true;
-  // Whoever resumes it finds its place set, however early that is.
-  const absl::StatusOr<uint64_t> place = cache.Wait(IfAlive(this, &CallOperation::OnWaited, true));
-  if (!place.ok()) {
-    lock.unlock();
-    Fail(place.status());
-    return true;
+  if (absl::IsDeadlineExceeded(outcome)) {
+    // It may exist by now, still starting; otherwise it is started elsewhere.
+    callee_started_ = false;
+    return Ask();
   }
-  place_ = *place;
-  // One that was there already may be about to end: then it has to be started again.
-  if (starts_callee_ || unclaimed || !cache.watching()) {
-    until = std::min(until, now + std::max(policy.back_off.most, kAskAgain));
-  }
-  alarm_ = env.alarms().At(until, IfAlive(this, &CallOperation::OnWaited, false));
-  return true;
+  start_error_ = absl::Status(
+      outcome.code(),
+      absl::StrCat("starting ", core_->selector().ToString(), ": ", outcome.message()));
+  start.expected_from.has_value() ? Proceed() : Fail(NotSent(start_error_));
 }
 
-void CallOperation::StopWaiting() {
-  if (alarm_.has_value()) core_->env().alarms().Cancel(*alarm_);
-  if (place_.has_value()) core_->cache().StopWaiting(*place_);
-  alarm_.reset();
-  place_.reset();
-}
-
-void CallOperation::OnWaited(bool in_time) {
-  {
-    std::lock_guard lock(mutex_);
-    if (over_ || !place_.has_value()) return;
-    StopWaiting();
-  }
-  if (!in_time && starts_callee_) callee_started_ = false;
-  // Without a watch nobody but the directory itself knows who has come.
-  in_time ? Proceed() : Ask();
-}
-
-// --- What became of it ---
+// --- The outcome ---
 
 void CallOperation::Sent::Reply(asio::io_context& io, BufferPool& pool, PayloadRef reply) {
   const auto self = std::move(call);
@@ -172,7 +168,7 @@ void CallOperation::OnAnswer(RawResult&& result, asio::io_context* io) {
     if (!std::exchange(over_, true)) completion = std::move(completion_);
   }
   candidate->outstanding.fetch_sub(1, std::memory_order_relaxed);
-  core_->cache().Answered(*candidate);
+  core_->location().Answered(*candidate);
   if (!completion) return;
   const Target* const from = &candidate->target;
   result.target = {std::move(candidate), from};
@@ -187,24 +183,34 @@ void CallOperation::OnFailure(const absl::Status& failure) {
     attempts_.Failed(DeliveryOf(failure));  // for End, as above
   }
   candidate->outstanding.fetch_sub(1, std::memory_order_relaxed);
-  core_->cache().Failed(*candidate, failure);
-  AfterFailure next;
+  core_->location().Failed(*candidate, failure);
+  NextStep next;
   {
     std::lock_guard lock(mutex_);
     if (over_) return;
-    next = Retry(attempts_, failure);
+    next = attempts_.After({.status = failure,
+                            .target = candidate->target,
+                            .deadline = message_.deadline,
+                            .may_wait = !only_last_,
+                            .cached = !asked_ && core_->location().name().has_value(),
+                            .budgeted_attempt = budgeted_attempt_},
+                           *core_);
   }
   last_ = candidate;
   cancellation_.Forget();
-  if (next.ask) return Ask();
-  if (!next.pause.has_value()) return Fail(failure);
+  if (next.look_up) return Ask();
+  if (!next.wait && !next.pause.has_value()) return Fail(failure);
   if (message_.call != 0 && !IsSafeToRetry(failure)) only_last_ = true;
-  tried_.push_back(candidate);
+  if (std::find(tried_.begin(), tried_.end(), candidate) == tried_.end()) {
+    tried_.push_back(candidate);
+  }
+  callee_started_ = false;
+  if (next.wait) return Wait(TimePoint::max(), failure);
   RecipientsContext& env = core_->env();
   std::lock_guard lock(mutex_);
   if (over_) return;
   // Without a pause, too, not from inside the outcome: attempts would pile up on the stack.
-  alarm_ = env.alarms().At(env.clock().Now() + *next.pause, IfAlive(this, &CallOperation::Proceed));
+  pause_ = env.alarms().At(env.clock().Now() + *next.pause, IfAlive(this, &CallOperation::Proceed));
 }
 
 // --- The end ---
@@ -228,8 +234,11 @@ bool CallOperation::End(absl::Status why) {
     std::lock_guard lock(mutex_);
     if (std::exchange(over_, true)) return false;
     delivered = delivered_;
-    StopWaiting();
+    why = StopWaiting(why);
+    if (pause_.has_value()) core_->env().alarms().Cancel(*pause_);
   }
+  if (delivered != nullptr && absl::IsDeadlineExceeded(why))
+    core_->location().Failed(*delivered, why);
   // The MessageCarrier may know that the message has never left; otherwise it may have been executed.
   if (delivered != nullptr) {
     cancellation_.Cancel(why);
@@ -249,7 +258,7 @@ bool CallOperation::End(absl::Status why) {
 }
 
 void CallOperation::Complete(CallCompletion completion, RawResult&& result, asio::io_context* io) {
-  core_->Finish(*this);
+  core_->env().in_flight().Remove(*this);
   core_->env().Complete(std::move(completion), std::move(result), io);
 }
 

@@ -57,12 +57,11 @@ class CallOperation final : public MessageOperation, private Attempt {
   // The holder of the last target's name on the last target's member.
   [[gnu::cold]] CandidatePtr PickLast();
   [[gnu::cold]] void ProceedWithoutTarget();
-  // Each of these two: true when the operation goes on by itself.
+  // For the holder of a name whose member is not up. True: the operation goes on by itself.
+  [[gnu::cold]] bool AvoidFailedMember(Candidate& holder);
+  // True: the operation goes on by itself.
   bool StartCallee();
-  bool Wait();
-  void OnCalleeStarted(const std::optional<absl::Status>& started);
-  void OnWaited(bool in_time);
-  void StopWaiting() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
+  void OnCalleeStarted(const CalleeStart& start);
   // `io`: as for Completion::Complete.
   void OnAnswer(RawResult&& result, asio::io_context* io);
   void OnFailure(const absl::Status& failure);
@@ -75,17 +74,18 @@ class CallOperation final : public MessageOperation, private Attempt {
 
   // Of the step that is under way.
   CandidatePtr first_;
-  bool callee_started_ = false;  // or tried to
-  bool starts_callee_ = false;   // calls start the actors of its Kind
+  bool callee_started_ = false;                  // or tried to, since the last wait
+  bool has_started_ = false;                     // a start has succeeded
+  bool starts_callee_ = true;                    // as far as is known, calls start the actor
+  TimePoint expected_until_ = TimePoint::min();  // as the CalleeStarter says
+  absl::Status start_error_;                     // of the last start
   std::vector<CandidatePtr> tried_;
   // The last target tried. Where its member remembers the call, only that member may be asked
   // again: another one would execute the call once more.
   CandidatePtr last_;
   bool only_last_ = false;
 
-  // While it pauses, or waits for a holder.
-  std::optional<Alarms::Id> alarm_ ABSL_GUARDED_BY(mutex_);
-  std::optional<uint64_t> place_ ABSL_GUARDED_BY(mutex_);  // in the queue of the TargetCache
+  std::optional<Alarms::Id> pause_ ABSL_GUARDED_BY(mutex_);
 };
 
 }  // namespace grid::internal

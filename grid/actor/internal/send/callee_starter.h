@@ -11,13 +11,21 @@
 
 #include "absl/functional/any_invocable.h"
 #include "absl/status/status.h"
+#include "grid/base/clock.h"
 #include "grid/directory/name.h"
 
 namespace grid::internal {
 
-// What it came to: OK once the actor runs, also if it did already, or the reason why it does not.
-// Nothing: calls do not start the actors of that Kind.
-using CalleeStarted = absl::AnyInvocable<void(const std::optional<absl::Status>&)>;
+struct CalleeStart {
+  // OK once the actor runs, also if it did already, or the reason why it does not. Nothing: calls
+  // do not start the actors of that Kind.
+  std::optional<absl::Status> outcome = {};
+  // If the actor does not run, it can be expected for CallPolicy::hand_over from this time on, such
+  // as the time at which the last host of its Kind has left. The maximum: it can be expected
+  // without a limit. Nothing: it can't be expected.
+  std::optional<TimePoint> expected_from = {};
+};
+using CalleeStarted = absl::AnyInvocable<void(const CalleeStart&)>;
 
 // Starts the actor `name`. Calls `started` after `limit` at the latest, and never inside this call.
 // False: nothing starts actors any more, and `started` is not called.

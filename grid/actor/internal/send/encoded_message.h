@@ -1,5 +1,5 @@
-// EncodedMessage: the message of a verb (Call, Send, Gather), from its caller to its targets.
-// RawResult: an answer before it is decoded. And how the typed verbs start those without types.
+// EncodedMessage: the message of a Call, Send or Gather, from its caller to its targets.
+// RawResult: an answer before it is decoded. And how the typed operations start those without types.
 #ifndef GRID_GRID_ACTOR_INTERNAL_SEND_ENCODED_MESSAGE_H_
 #define GRID_GRID_ACTOR_INTERNAL_SEND_ENCODED_MESSAGE_H_
 
@@ -39,7 +39,7 @@ struct EncodedMessage {
   std::shared_ptr<const KeptCallMeta> meta = {};    // Recipients::With; null: none
   std::optional<Publication> publication = {};      // if it is published
 
-  // The rest is set by the RecipientsCore, when the verb begins.
+  // The rest is set by the RecipientsCore, when the operation begins.
 
   // As CallPolicy's. kAccepted: the outcome is OK once the target's member has it.
   Acknowledgement acknowledge = Acknowledgement::kProcessed;

@@ -11,17 +11,15 @@
 
 namespace grid::internal {
 
-// --- Whom it is for ---
+// --- The targets ---
 
 void GatherOperation::Proceed() {
-  TargetCache& cache = core_->cache();
-  std::vector<CandidatePtr> selected =
-      only_.has_value() ? cache.Holders(only_->first) : cache.Select();
-  if (only_.has_value()) {
-    std::erase_if(selected, [this](const CandidatePtr& candidate) {
-      return candidate->target.member != only_->second;
-    });
+  if (!core_->location().HasAll()) {
+    if (!asked_) return Ask();
+    const bool waits = WaitsForDirectory(core_->policy());
+    return waits ? Wait(TimePoint::max(), IncompleteError()) : Fail(IncompleteError());
   }
+  std::vector<CandidatePtr> selected = core_->Select();
   RecipientsContext& env = core_->env();
   const size_t most = env.limits().max_targets;
   if (selected.size() > most) {
@@ -67,12 +65,11 @@ void GatherOperation::Enqueue(const std::vector<size_t>& slots) {
 CandidatePtr GatherOperation::NextTarget(Slot& slot) {
   // What may have been executed is remembered by that member alone.
   const bool only_there = message_.deduplicate.count() > 0 && slot.attempts.MayHaveRun();
-  TargetCache& cache = core_->cache();
   slot.tried.push_back(slot.candidate);
-  CandidatePtr next = only_there ? nullptr : cache.Another(slot.tried);
+  CandidatePtr next = only_there ? nullptr : core_->Another(slot.tried);
   if (next == nullptr) {
     const Target& before = slot.candidate->target;
-    for (CandidatePtr& holder : cache.Holders(before.name)) {
+    for (CandidatePtr& holder : core_->location().Holders(before.name)) {
       if (holder->target == before) return holder;
       if (only_there && holder->target.member != before.member) continue;
       if (!known_.contains({before.name, holder->target.epoch})) next = std::move(holder);
@@ -115,7 +112,7 @@ void GatherOperation::Pump() {
 void GatherOperation::OnOutcome(size_t slot, LetterOutcome&& outcome) {
   const absl::Status failure = outcome.status();
   CandidatePtr candidate;
-  AfterFailure next;
+  NextStep next;
   {
     std::lock_guard lock(mutex_);
     Slot& at = slots_[slot];
@@ -123,20 +120,26 @@ void GatherOperation::OnOutcome(size_t slot, LetterOutcome&& outcome) {
     if (--*at.open == 0) --messages_;
     at.open = nullptr;
     if (!at.over) {
-      if (!failure.ok()) next = Retry(at.attempts, failure);
+      if (!failure.ok()) {
+        next = at.attempts.After({.status = failure,
+                                  .target = candidate->target,
+                                  .deadline = message_.deadline,
+                                  .budgeted_attempt = budgeted_attempt_},
+                                 *core_);
+      }
       if (next.pause.has_value()) {
         Pause(slot, *next.pause);
-      } else if (!next.ask) {
+      } else if (!next.look_up) {
         AddResult(slot, std::move(outcome));
       }
     }
   }
   candidate->outstanding.fetch_sub(1, std::memory_order_relaxed);
-  TargetCache& cache = core_->cache();
-  failure.ok() ? cache.Answered(*candidate) : cache.Failed(*candidate, failure);
-  if (next.ask) {
-    cache.Refresh([again = IfAlive(this, &GatherOperation::TryAgain, std::vector{slot}, failure)](
-                      const absl::Status&) { again(); });
+  Location& location = core_->location();
+  failure.ok() ? location.Answered(*candidate) : location.Failed(*candidate, failure);
+  if (next.look_up) {
+    location.Refresh([again = IfAlive(this, &GatherOperation::TryAgain, std::vector{slot},
+                                      failure)](const absl::Status&) { again(); });
   }
   GoOn();
 }
@@ -286,6 +289,7 @@ bool GatherOperation::Finish(absl::Status status, bool show_open) {
   {
     std::lock_guard lock(mutex_);
     if (std::exchange(over_, true)) return false;
+    if (slots_.empty()) status = StopWaiting(status);
     pausing.swap(pausing_);
     queue_.clear();
     under_way = messages_ > 0;
@@ -310,7 +314,7 @@ bool GatherOperation::Finish(absl::Status status, bool show_open) {
     cancellation_.Cancel(status.ok() ? absl::CancelledError("enough other targets have responded")
                                      : status);
   }
-  core_->Finish(*this);
+  core_->env().in_flight().Remove(*this);
   Tell();
   return true;
 }

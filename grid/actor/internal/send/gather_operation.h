@@ -35,10 +35,6 @@ class GatherOperation final : public MessageOperation {
       : MessageOperation(std::move(core), std::move(message), /*one=*/false),
         all_(std::move(all)) {}
 
-  // Before Start.
-  void SetPublication(const Publication& publication) { message_.publication = publication; }
-  // Only to the holders of `name` at `member`, whoever else is selected.
-  void SetOnly(const Name& name, const std::string& member) { only_.emplace(name, member); }
   bool End(absl::Status why) override;
 
   // One call at a time.
@@ -87,8 +83,6 @@ class GatherOperation final : public MessageOperation {
   // Passes on the results that are waited for.
   void Tell();
   void CancelNext(uint64_t number);
-
-  std::optional<std::pair<Name, std::string>> only_;
 
   std::vector<Slot> slots_ ABSL_GUARDED_BY(mutex_);
   std::set<std::pair<Name, uint64_t>> known_ ABSL_GUARDED_BY(mutex_);  // all that were in slots_

@@ -10,16 +10,19 @@
 #include <cstddef>
 #include <memory>
 #include <string>
+#include <utility>
 #include <vector>
 
 #include "absl/functional/any_invocable.h"
 #include "absl/status/status.h"
+#include "absl/status/statusor.h"
 #include "grid/actor/internal/locate/destination.h"
 #include "grid/actor/internal/send/encoded_message.h"
 #include "grid/actor/letter.h"
 #include "grid/actor/target.h"
 #include "grid/runtime/call_cancellation.h"
 #include "handlers/reply_handler.h"
+#include "handlers/stream.h"
 #include "serialization/buffer_pool.h"
 
 namespace grid::internal {
@@ -35,6 +38,8 @@ class LetterBox {
   // Takes a letter without a ReplyToken, if there is room. False: the letter is unchanged, and must
   // go through Put.
   virtual bool PutAtOnce(Letter& /*letter*/) { return false; }
+  // How much of its capacity is used, from 0 to 1.
+  virtual double fill() { return 0; }
   // Letters that wait in it for their turn, and for room.
   virtual size_t waiting() { return 0; }
 };
@@ -45,6 +50,7 @@ class LocalLetters {
   explicit LocalLetters(std::string self);
 
   const std::string& self() const { return self_; }
+  const Caller& process() const { return sender_->process; }
   // A letter with a copy of the message's bytes, without a ReplyToken and a Cancellation.
   Letter Make(const EncodedMessage& message) const;
 
@@ -90,6 +96,11 @@ class MessageCarrier {
   virtual void DeliverMany(const std::string& member, const std::vector<Target>& targets,
                            const EncodedMessage& message,
                            std::vector<std::unique_ptr<OutcomeSink>> sinks) = 0;
+
+  // Opens a topic stream (topic_protocol.h). If that fails, the publisher uses DeliverMany.
+  virtual absl::StatusOr<Stream> OpenTopic(const std::string& /*member*/, BytesView /*open*/) {
+    return absl::UnimplementedError("this carrier has no streams");
+  }
 
   // The box of a target of our own member; null when it is not there. Only for letters of our own
   // process, which every target trusts. Once the target is gone its box takes none.

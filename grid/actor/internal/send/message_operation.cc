@@ -1,6 +1,6 @@
 #include "grid/actor/internal/send/message_operation.h"
 
-#include <string>
+#include <mutex>
 #include <utility>
 
 #include "absl/strings/str_cat.h"
@@ -12,22 +12,25 @@ namespace grid::internal {
 
 class MessageOperation::Sink final : public OutcomeSink, public RecyclingNew<Sink> {
  public:
-  Sink(std::shared_ptr<MessageOperation> verb, size_t index) : verb_(std::move(verb)), index_(index) {}
+  Sink(std::shared_ptr<MessageOperation> operation, size_t index)
+      : operation_(std::move(operation)), index_(index) {}
 
   ~Sink() override {
-    if (verb_ != nullptr) verb_->OnOutcome(index_, absl::InternalError("the message was lost"));
+    if (operation_ != nullptr)
+      operation_->OnOutcome(index_, absl::InternalError("the message was lost"));
   }
 
   void Complete(LetterOutcome outcome) override {
-    if (const auto verb = std::move(verb_)) verb->OnOutcome(index_, std::move(outcome));
+    if (const auto operation = std::move(operation_))
+      operation->OnOutcome(index_, std::move(outcome));
   }
   std::shared_ptr<Cancellation> cancellation() override {
-    if (verb_ == nullptr) return nullptr;
-    return {verb_, &verb_->cancellation_};
+    if (operation_ == nullptr) return nullptr;
+    return {operation_, &operation_->cancellation_};
   }
 
  private:
-  std::shared_ptr<MessageOperation> verb_;  // null: completed
+  std::shared_ptr<MessageOperation> operation_;  // null: completed
   const size_t index_;
 };
 
@@ -43,68 +46,61 @@ void MessageOperation::Start(uint64_t ActorStats::*counter, asio::cancellation_s
   }
   if (const absl::Status valid = core_->Check(message_, one_); !valid.ok()) return Fail(valid);
   ++env.counters()[counter];
-  if (const absl::Status begun = core_->Begin(shared_from_this()); !begun.ok()) return Fail(begun);
-  core_->cache().Current() ? Proceed() : Ask();
+  core_->Stamp(message_);
+  if (const absl::Status added = env.in_flight().Add(shared_from_this()); !added.ok()) {
+    return Fail(added);
+  }
+  core_->Current() ? Proceed() : Ask();
 }
 
 void MessageOperation::Ask() {
   asked_ = true;
-  core_->cache().Refresh(IfAlive(this, &MessageOperation::OnAsked));
+  core_->location().Refresh(IfAlive(this, &MessageOperation::OnAsked));
 }
 
 void MessageOperation::OnAsked(const absl::Status& asked) {
-  if (asked.ok()) return Proceed();
-  Fail(NotSent(absl::Status(asked.code(), absl::StrCat("the directory: ", asked.message()))));
+  if (asked.ok()) {
+    core_->SetLookedUp();
+    return Proceed();
+  }
+  absl::Status why(asked.code(), absl::StrCat("the directory: ", asked.message()));
+  if (!absl::IsDeadlineExceeded(asked)) return Fail(NotSent(std::move(why)));
+  {
+    std::lock_guard lock(mutex_);
+    if (over_) return;
+    waits_for_ = std::move(why);
+  }
+  // While the directory is unreachable, the last known holder is the best guess.
+  const std::optional<Name>& name = core_->location().name();
+  name.has_value() && !core_->location().Holders(*name).empty() ? Proceed() : Ask();
 }
 
-MessageOperation::AfterFailure MessageOperation::Retry(RetryState& attempts, const absl::Status& failure) {
-  RecipientsContext& env = core_->env();
-  const CallPolicy& policy = core_->policy();
-  const Delivery delivery = DeliveryOf(failure);
-  attempts.Failed(delivery);
-  if (IsNoSuchTarget(failure) && !std::exchange(attempts.refreshed, true)) {
-    --attempts.made;
-    ++env.counters()[&ActorStats::refreshed];
-    return {.ask = true};
-  }
-  const bool unreachable = IsUnreachable(failure);
-  // Who waits for a holder waits for the next one, too, as long as this one can't be reached.
-  const bool waits =
-      one_ && policy.wait_for_holder && unreachable && delivery == Delivery::kNotSent;
-  if (waits) --attempts.made;
-  if (!policy.Retries(delivery) || attempts.made >= policy.attempts) return {};
-  std::chrono::milliseconds pause = policy.back_off.Pause(attempts.made + 1, env.Fraction());
-  if (env.clock().Now() + pause >= message_.deadline) return {};
-  if (IsOverload(failure) && !TakeRetry(attempts.made)) return {};
-  if (waits) pause = std::max(pause, kAskAgain);
-  ++env.counters()[&ActorStats::retries];
-  // The next attempt is for whoever is known by then.
-  if (unreachable && !core_->cache().Current()) core_->cache().Refresh([](const absl::Status&) {});
-  return {.pause = pause};
+void MessageOperation::Wait(TimePoint until, absl::Status why) {
+  std::unique_lock lock(mutex_);
+  if (over_) return;
+  // The lock keeps OnWaited from running before the number is stored.
+  const absl::StatusOr<uint64_t> number =
+      core_->location().Wait(one_ ? Location::Need::kOne : Location::Need::kAll, until,
+                             IfAlive(this, &MessageOperation::OnWaited));
+  waiting_ = number.value_or(0);
+  waits_for_ = std::move(why);
+  lock.unlock();
+  if (!number.ok()) Fail(number.status());
 }
 
-bool MessageOperation::TakeRetry(uint32_t attempt) {
-  if (attempt <= budgeted_attempt_) return true;
-  RecipientsContext& env = core_->env();
-  Totals<ActorStats>& counters = env.counters();
-  const uint64_t operations =
-      counters[&ActorStats::calls] + counters[&ActorStats::sends] + counters[&ActorStats::gathers];
-  if (!env.retry_budget().Take(operations, env.clock().Now())) {
-    ++counters[&ActorStats::retry_budget];
-    return false;
+void MessageOperation::OnWaited() {
+  {
+    std::lock_guard lock(mutex_);
+    waiting_ = 0;
+    if (over_) return;
   }
-  budgeted_attempt_ = attempt;
-  return true;
+  Proceed();
 }
 
-absl::Status MessageOperation::RetryState::Error(const absl::Status& last, const Target* target) const {
-  std::string text(last.message());
-  if (target != nullptr) {
-    absl::StrAppend(&text, " (", target->ToString());
-    if (made > 1) absl::StrAppend(&text, ", attempt ", made);
-    text += ")";
-  }
-  return WithDelivery(WithText(last, text), worst, IsRemote(last));
+absl::Status MessageOperation::StopWaiting(const absl::Status& why) {
+  if (waiting_ != 0) core_->location().StopWaiting(std::exchange(waiting_, 0));
+  if (waits_for_.ok() || !absl::IsDeadlineExceeded(why)) return why;
+  return WithText(why, absl::StrCat(why.message(), "; it had to wait: ", waits_for_.message()));
 }
 
 }  // namespace grid::internal

@@ -1,10 +1,7 @@
 #include "grid/actor/internal/send/recipients_context.h"
 
+#include <functional>
 #include <random>
-#include <vector>
-
-#include "grid/actor/internal/locate/target_cache.h"
-#include "grid/actor/internal/send/recipients_core.h"
 
 namespace grid::internal {
 namespace {
@@ -25,27 +22,36 @@ RecipientsContext::RecipientsContext(RecipientsContextOptions options)
       alarms_(std::make_shared<Alarms>(io_, clock_)),
       random_(SeedOrRandom(options.seed)),
       numbers_(Random()),
-      carrier_(std::move(options.post)),
-      directory_(options.directory) {}
+      locations_(std::make_shared<LocationTable>(LocationTableOptions{
+          .directory = options.directory,
+          .self = letters_->self(),
+          .clock = clock_,
+          .alarms = alarms_,
+          .limits = limits_,
+          .seed = Random(),
+          .when_connected = std::bind_front(&MessageCarrier::WhenConnected, options.post)})),
+      in_flight_(std::make_shared<OperationsInFlight>(locations_, options.post)),
+      carrier_(std::move(options.post)) {}
 
 RecipientsContext::~RecipientsContext() { Close(); }
 
 void RecipientsContext::Close() {
-  std::vector<std::shared_ptr<RecipientsCore>> cores;
-  std::shared_ptr<MessageCarrier> post;
+  std::shared_ptr<MessageCarrier> carrier;
   {
     std::lock_guard lock(mutex_);
-    if (std::exchange(closed_, true)) return;
-    // Those whose last handle is going just now have nothing under way.
-    for (RecipientsCore* core : cores_) {
-      if (auto held = core->weak_from_this().lock()) cores.push_back(std::move(held));
-    }
-    cores_.clear();
-    post = std::move(carrier_);
-    directory_ = nullptr;
+    carrier = std::move(carrier_);
   }
+  if (carrier == nullptr) return;
   alarms_->Close();
-  for (const auto& core : cores) core->Close();
+  locations_->Close();
+  const absl::Status why = absl::CancelledError("the actor system was stopped");
+  in_flight_->Close(why);
+  closing_.Cancel(why);
+}
+
+std::shared_ptr<MessageCarrier> RecipientsContext::carrier() {
+  std::lock_guard lock(mutex_);
+  return carrier_;
 }
 
 uint64_t RecipientsContext::Random() {
@@ -57,87 +63,16 @@ uint64_t RecipientsContext::NextNumber() {
   return number != 0 ? number : numbers_.fetch_add(1);
 }
 
-bool RecipientsContext::WithDirectory(absl::FunctionRef<void(Directory&)> function) {
-  std::lock_guard lock(mutex_);
-  if (closed_) return false;
-  function(*directory_);
-  return true;
-}
-
 bool RecipientsContext::StartCallee(const Name& name, std::chrono::milliseconds limit,
                                     CalleeStarted started) {
   std::lock_guard lock(mutex_);
-  return !closed_ && callee_starter_ != nullptr && callee_starter_(name, limit, std::move(started));
+  return carrier_ != nullptr && callee_starter_ != nullptr &&
+         callee_starter_(name, limit, std::move(started));
 }
 
 void RecipientsContext::SetCalleeStarter(CalleeStarter starter) {
   std::lock_guard lock(mutex_);
   callee_starter_ = std::move(starter);
-}
-
-std::shared_ptr<MessageCarrier> RecipientsContext::Add(RecipientsCore& core) {
-  std::lock_guard lock(mutex_);
-  if (closed_) return nullptr;
-  cores_.insert(&core);
-  return carrier_;
-}
-
-void RecipientsContext::Remove(RecipientsCore& core) {
-  std::lock_guard lock(mutex_);
-  cores_.erase(&core);
-}
-
-std::vector<std::shared_ptr<RecipientsCore>> RecipientsContext::ThoseWhoMean(const Entry& entry) {
-  std::vector<std::shared_ptr<RecipientsCore>> cores;
-  {
-    std::lock_guard lock(mutex_);
-    for (RecipientsCore* core : cores_) {
-      if (!core->selector().Matches(entry)) continue;
-      if (auto held = core->weak_from_this().lock()) cores.push_back(std::move(held));
-    }
-  }
-  return cores;
-}
-
-void RecipientsContext::Learn(const Entry& entry) {
-  for (const auto& core : ThoseWhoMean(entry)) core->cache().Learn(entry);
-}
-
-void RecipientsContext::Forget(const Entry& entry) {
-  for (const auto& core : ThoseWhoMean(entry)) core->cache().Forget(entry);
-}
-
-void RecipientsContext::TellWhenConnected(const std::string& member,
-                                          std::weak_ptr<TargetCache> cache) {
-  std::shared_ptr<MessageCarrier> post;
-  {
-    std::lock_guard lock(mutex_);
-    if (closed_) return;
-    const auto [at, first] = disconnected_.try_emplace(member);
-    Caches& caches = at->second;
-    std::erase_if(caches, [](const auto& weak) { return weak.expired(); });
-    caches.insert(std::move(cache));
-    if (!first) return;
-    post = carrier_;
-  }
-  post->WhenConnected(member, [weak = weak_from_this(), member](const absl::Status& connected) {
-    if (const auto self = weak.lock()) self->OnConnected(member, connected);
-  });
-}
-
-void RecipientsContext::OnConnected(const std::string& member, const absl::Status& connected) {
-  Caches caches;
-  {
-    std::lock_guard lock(mutex_);
-    const auto found = disconnected_.find(member);
-    if (found == disconnected_.end()) return;
-    caches.swap(found->second);
-    disconnected_.erase(found);
-  }
-  if (!connected.ok()) return;
-  for (const auto& weak : caches) {
-    if (const auto cache = weak.lock()) cache->Reached(member);
-  }
 }
 
 }  // namespace grid::internal

@@ -1,9 +1,9 @@
 // RecipientsContext: what all Recipients of one ActorSystem share: the MessageCarrier, the
-// Directory, the control thread, limits and counters.
+// LocationTable, the operations in flight, the control thread, limits and counters.
 //
 //   auto env = std::make_shared<RecipientsContext>(RecipientsContextOptions{...});
 //   Recipients workers(RecipientsCore::Make(env, selector, routing, policy, std::nullopt));
-//   env->Close();      // the system stops: what is under way ends, later verbs are refused
+//   env->Close();      // the system stops: operations in flight end, and later ones are refused
 //
 // Handles share it and may outlive the system. Any thread.
 #ifndef GRID_GRID_ACTOR_INTERNAL_SEND_RECIPIENTS_CONTEXT_H_
@@ -14,35 +14,31 @@
 #include <boost/asio/cancellation_type.hpp>
 #include <boost/asio/io_context.hpp>
 #include <cstdint>
-#include <map>
 #include <memory>
 #include <mutex>
-#include <set>
 #include <string>
 #include <type_traits>
 #include <utility>
-#include <vector>
 
 #include "absl/base/thread_annotations.h"
 #include "absl/cleanup/cleanup.h"
-#include "absl/functional/function_ref.h"
 #include "absl/status/status.h"
 #include "grid/actor/actor_limits.h"
 #include "grid/actor/actor_stats.h"
+#include "grid/actor/internal/locate/location_table.h"
 #include "grid/actor/internal/send/callee_starter.h"
 #include "grid/actor/internal/send/message_carrier.h"
+#include "grid/actor/internal/send/operations_in_flight.h"
 #include "grid/base/clock.h"
 #include "grid/base/retry_budget.h"
 #include "grid/base/totals.h"
 #include "grid/directory/directory.h"
 #include "grid/loop/alarms.h"
+#include "grid/loop/cancellation.h"
 #include "grid/loop/io_strand.h"
 #include "handlers/completion.h"
 
 namespace grid::internal {
-
-class RecipientsCore;
-class TargetCache;
 
 struct RecipientsContextOptions {
   std::shared_ptr<MessageCarrier> post;    // released by Close
@@ -58,14 +54,20 @@ class RecipientsContext final : public std::enable_shared_from_this<RecipientsCo
   explicit RecipientsContext(RecipientsContextOptions options);
   ~RecipientsContext();
 
-  // Ends all verbs under way with kCancelled, and releases the MessageCarrier and the Directory:
+  // Ends all operations in flight with kCancelled, and releases the MessageCarrier and the Directory:
   // afterwards neither they nor `io` are used any more. Idempotent.
   void Close();
 
   Clock& clock() const { return *clock_; }
   const LocalLetters& letters() const { return *letters_; }
   const ActorLimits& limits() const { return limits_; }
-  Totals<ActorStats>& counters() { return counters_; }
+  Totals<ActorStats>& counters() { return locations_->counters(); }
+  LocationTable& locations() { return *locations_; }
+  OperationsInFlight& in_flight() { return *in_flight_; }
+  // Is cancelled by Close.
+  Cancellation& closing() { return closing_; }
+  // Null once closed.
+  std::shared_ptr<MessageCarrier> carrier();
   RetryBudget& retry_budget() { return retry_budget_; }
   Alarms& alarms() { return *alarms_; }
   const std::string& self() const { return letters_->self(); }
@@ -76,8 +78,6 @@ class RecipientsContext final : public std::enable_shared_from_this<RecipientsCo
   // For calls and publishers: not 0, and another one each time, also in another process.
   uint64_t NextNumber();
 
-  // Calls `function` under a lock: the Directory never calls back from inside. False once closed.
-  bool WithDirectory(absl::FunctionRef<void(Directory&)> function);
   // As a CalleeStarter; false also where there is none, and once closed.
   bool StartCallee(const Name& name, std::chrono::milliseconds limit, CalleeStarted started);
   void SetCalleeStarter(CalleeStarter starter);
@@ -87,7 +87,7 @@ class RecipientsContext final : public std::enable_shared_from_this<RecipientsCo
   template <typename Function>
   bool TakeToControl(Function& function) {
     std::lock_guard lock(mutex_);
-    if (closed_) return false;
+    if (carrier_ == nullptr) return false;
     PostTo(io_, std::move(function));
     return true;
   }
@@ -109,8 +109,8 @@ class RecipientsContext final : public std::enable_shared_from_this<RecipientsCo
     });
   }
 
-  // Calls the completion of a verb. A verb that is over at once completes inside its start. If that
-  // starts the next verb, and so on, the stack would have no end: beyond kMostNested completions
+  // Calls the completion of an operation, which may be inside its start. If that
+  // starts the next operation, and so on, the stack would have no end: beyond kMostNested completions
   // inside each other, they are posted to the control thread. `io`: as for Completion::Complete.
   template <typename Result>
   void Complete(Completion<Result> completion, std::type_identity_t<Result>&& result,
@@ -124,26 +124,9 @@ class RecipientsContext final : public std::enable_shared_from_this<RecipientsCo
     if (!TakeToControl(later)) later();
   }
 
-  // Registers `core`. Returns the MessageCarrier, to be kept until its Close; null once closed.
-  std::shared_ptr<MessageCarrier> Add(RecipientsCore& core);
-  void Remove(RecipientsCore& core);
-
-  // This process holds `entry` from now on: the next message of a handle that matches it finds it.
-  void Learn(const Entry& entry);
-  // `entry` has ended.
-  void Forget(const Entry& entry);
-
-  // Calls TargetCache::Reached once there is a connection to `member`, or at once if there is one.
-  void TellWhenConnected(const std::string& member, std::weak_ptr<TargetCache> cache);
-
  private:
   static constexpr int kMostNested = 32;
   static inline thread_local int nested_ = 0;
-
-  using Caches = std::set<std::weak_ptr<TargetCache>, std::owner_less<>>;
-
-  std::vector<std::shared_ptr<RecipientsCore>> ThoseWhoMean(const Entry& entry);
-  void OnConnected(const std::string& member, const absl::Status& connected);
 
   boost::asio::io_context& io_;
   const std::shared_ptr<Clock> clock_;
@@ -152,17 +135,14 @@ class RecipientsContext final : public std::enable_shared_from_this<RecipientsCo
   const std::shared_ptr<Alarms> alarms_;
   std::atomic<uint64_t> random_;
   std::atomic<uint64_t> numbers_;
-  Totals<ActorStats> counters_;
+  const std::shared_ptr<LocationTable> locations_;
+  const std::shared_ptr<OperationsInFlight> in_flight_;
   RetryBudget retry_budget_;
+  Cancellation closing_;
 
   std::mutex mutex_;
-  bool closed_ ABSL_GUARDED_BY(mutex_) = false;
-  std::shared_ptr<MessageCarrier> carrier_ ABSL_GUARDED_BY(mutex_);
-  Directory* directory_ ABSL_GUARDED_BY(mutex_);
-  CalleeStarter callee_starter_ ABSL_GUARDED_BY(mutex_);  // null: none
-  std::set<RecipientsCore*> cores_ ABSL_GUARDED_BY(mutex_);
-  std::map<std::string, Caches> disconnected_
-      ABSL_GUARDED_BY(mutex_);  // by member; each waits once
+  std::shared_ptr<MessageCarrier> carrier_ ABSL_GUARDED_BY(mutex_);  // null: closed
+  CalleeStarter callee_starter_ ABSL_GUARDED_BY(mutex_);             // null: none
 };
 
 }  // namespace grid::internal

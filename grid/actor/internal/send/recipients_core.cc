@@ -1,55 +1,51 @@
 #include "grid/actor/internal/send/recipients_core.h"
 
 #include <utility>
-#include <vector>
 
 #include "absl/strings/str_cat.h"
-#include "grid/actor/internal/send/message_operation.h"
-#include "grid/base/if_alive.h"
 #include "handlers/delivery.h"
+#include "handlers/recycling_allocator.h"
 
 namespace grid::internal {
-namespace {
-
-absl::Status CheckRecipients(const absl::Status& given, const Selector& selector,
-                             const Routing& routing, const CallPolicy& policy) {
-  absl::Status status = given;
-  status.Update(selector.Check());
-  status.Update(routing.Check());
-  status.Update(policy.Check());
-  return status;
-}
-
-}  // namespace
 
 std::shared_ptr<RecipientsCore> RecipientsCore::Make(std::shared_ptr<RecipientsContext> env,
-                                                     absl::StatusOr<Selector> selector,
-                                                     Routing routing, CallPolicy policy,
+                                                     Selector selector, Routing routing,
+                                                     const CallPolicy& policy,
                                                      std::optional<Name> from) {
-  std::shared_ptr<RecipientsCore> core(new RecipientsCore(
-      std::move(env), std::move(selector), std::move(routing), policy, std::move(from)));
-  // Close, which comes after Add, must find the MessageCarrier.
-  std::lock_guard lock(core->mutex_);
-  core->carrier_ = core->env_->Add(*core);
+  auto core = std::make_shared<RecipientsCore>(std::move(env), policy, from);
+  core->check_ = selector.Check();
+  core->check_.Update(routing.Check());
+  core->check_.Update(policy.Check());
+  if (core->check_.ok()) {
+    LocationTable& table = core->env_->locations();
+    const bool one_name = routing.one() && selector.names().size() == 1 &&
+                          selector.where().empty() && selector.except().empty();
+    core->location_ = one_name ? *table.Of(selector.names().begin()->text()) : table.Of(selector);
+  }
+  core->routing_ = std::move(routing);
+  core->selector_ = std::make_unique<const Selector>(std::move(selector));
   return core;
 }
 
-RecipientsCore::RecipientsCore(std::shared_ptr<RecipientsContext> env,
-                               absl::StatusOr<Selector> selector, Routing routing,
-                               CallPolicy policy, std::optional<Name> from)
-    : env_(std::move(env)),
-      selector_(selector.ok() ? *std::move(selector) : Selector()),
-      routing_(std::move(routing)),
-      policy_(policy),
-      from_(std::move(from)),
-      check_(CheckRecipients(selector.status(), selector_, routing_, policy_)),
-      cache_(std::make_shared<TargetCache>(env_, selector_, routing_, policy_.deadline)) {}
+std::shared_ptr<RecipientsCore> RecipientsCore::Make(std::shared_ptr<RecipientsContext> env,
+                                                     std::string_view name,
+                                                     const CallPolicy& policy,
+                                                     const std::optional<Name>& from) {
+  absl::StatusOr<std::shared_ptr<Location>> location = env->locations().Of(name);
+  auto core = std::allocate_shared<RecipientsCore>(RecyclingAllocator<RecipientsCore>(),
+                                                   std::move(env), policy, from);
+  core->check_ = location.ok() ? policy.Check() : location.status();
+  if (location.ok()) core->location_ = *std::move(location);
+  return core;
+}
 
-RecipientsCore::~RecipientsCore() {
-  env_->Remove(*this);
-  cache_->Close();
-  std::lock_guard lock(mutex_);
-  if (alarm_.has_value()) env_->alarms().Cancel(*alarm_);
+const Selector& RecipientsCore::selector() const {
+  std::call_once(selector_made_, [this] {
+    if (selector_ != nullptr) return;
+    selector_ = std::make_unique<const Selector>(
+        location_ != nullptr ? Selector::Of({*location_->name()}) : Selector());
+  });
+  return *selector_;
 }
 
 absl::Status RecipientsCore::Check(const EncodedMessage& message, bool one) const {
@@ -81,109 +77,30 @@ void RecipientsCore::Stamp(EncodedMessage& message) const {
   if (message.deduplicate.count() > 0) message.call = env_->NextNumber();
 }
 
-absl::Status RecipientsCore::Begin(std::shared_ptr<MessageOperation> verb) {
-  Totals<ActorStats>& counters = env_->counters();
-  const size_t most = env_->limits().max_calls;
-  if (counters[&ActorStats::under_way].fetch_add(1, std::memory_order_relaxed) >= most) {
-    --counters[&ActorStats::under_way];
-    ++counters[&ActorStats::call_limit];
-    return WithDelivery(absl::ResourceExhaustedError(absl::StrCat(
-                            "too many calls in flight: the limit max_calls is ", most)),
-                        Delivery::kRejected);
-  }
-  Stamp(verb->message_);
-  std::lock_guard lock(mutex_);
-  if (carrier_ == nullptr || verb->finished_) {
-    --counters[&ActorStats::under_way];
-    return NotSent(absl::FailedPreconditionError("the actor system was stopped"));
-  }
-  MessageOperation& linked = *verb;
-  linked.carrier_ = carrier_;
-  linked.before_ = last_;
-  (last_ != nullptr ? last_->after_ : first_) = &linked;
-  last_ = &linked;
-  linked.held_ = std::move(verb);
-  if (!alarm_.has_value()) SetAlarm(linked.message_.deadline);
-  return absl::OkStatus();
-}
-
 bool RecipientsCore::SendAtOnce(EncodedMessage& message, CandidatePtr& picked) {
   const bool waits = policy_.acknowledge == Acknowledgement::kProcessed;
-  if (waits || policy_.deduplicate.count() > 0 || !cache_->IsCurrent()) return false;
-  if (!Check(message, /*one=*/true).ok()) return false;
-  std::shared_ptr<LetterBox> box;
-  picked = cache_->Pick(box);
-  if (picked == nullptr) return false;
-  if (box == nullptr && (box = BoxOf(*picked)) == nullptr) return false;
+  if (waits || policy_.deduplicate.count() > 0) return false;
+  if (!Check(message, /*one=*/true).ok() || !location_->IsCurrent()) return false;
+  picked = Pick({});
+  const std::shared_ptr<LetterBox> box = picked != nullptr ? BoxOf(*picked) : nullptr;
+  if (box == nullptr) return false;
   Stamp(message);
-  // Without a look at trusted callers: our own process always is one.
+  // Our own process is always a trusted caller.
   Letter letter = env_->letters().Make(message);
   if (!box->PutAtOnce(letter)) return false;
   ++env_->counters()[&ActorStats::sends];
-  cache_->Answered(*picked);
+  location_->Answered(*picked);
   return true;
 }
 
 std::shared_ptr<LetterBox> RecipientsCore::BoxOf(Candidate& candidate) {
   if (!candidate.here) return nullptr;
-  std::shared_ptr<MessageCarrier> post;
-  {
-    std::lock_guard lock(mutex_);
-    post = carrier_;
-  }
-  if (post == nullptr) return nullptr;
-  std::shared_ptr<LetterBox> box = post->BoxHere(candidate.target);
-  if (box != nullptr) cache_->KeepBox(candidate, box);
+  if (std::shared_ptr<LetterBox> known = location_->BoxOf(candidate)) return known;
+  const std::shared_ptr<MessageCarrier> carrier = env_->carrier();
+  std::shared_ptr<LetterBox> box =
+      carrier != nullptr ? carrier->BoxHere(candidate.target) : nullptr;
+  if (box != nullptr) location_->KeepBox(candidate, box);
   return box;
-}
-
-std::shared_ptr<MessageOperation> RecipientsCore::Unlink(MessageOperation& verb) {
-  if (verb.held_ == nullptr) return nullptr;
-  (verb.before_ != nullptr ? verb.before_->after_ : first_) = verb.after_;
-  (verb.after_ != nullptr ? verb.after_->before_ : last_) = verb.before_;
-  verb.before_ = verb.after_ = nullptr;
-  env_->counters()[&ActorStats::under_way].fetch_sub(1, std::memory_order_relaxed);
-  return std::move(verb.held_);
-}
-
-void RecipientsCore::Finish(MessageOperation& verb) {
-  std::shared_ptr<MessageOperation> held;  // let go behind the lock
-  std::lock_guard lock(mutex_);
-  verb.finished_ = true;
-  held = Unlink(verb);
-}
-
-void RecipientsCore::SetAlarm(TimePoint at) {
-  alarm_ = env_->alarms().At(at, IfAlive(this, &RecipientsCore::OnAlarm));
-}
-
-void RecipientsCore::OnAlarm() {
-  const TimePoint now = env_->clock().Now();
-  std::vector<std::shared_ptr<MessageOperation>> expired;
-  {
-    std::lock_guard lock(mutex_);
-    while (first_ != nullptr && first_->message_.deadline <= now) {
-      expired.push_back(Unlink(*first_));
-    }
-    alarm_.reset();
-    if (first_ != nullptr) SetAlarm(first_->message_.deadline);
-  }
-  env_->counters()[&ActorStats::verbs_expired] += expired.size();
-  for (const auto& verb : expired) {
-    verb->End(absl::DeadlineExceededError("the deadline of the call has passed"));
-  }
-}
-
-void RecipientsCore::Close() {
-  std::vector<std::shared_ptr<MessageOperation>> ended;
-  std::shared_ptr<MessageCarrier> post;
-  {
-    std::lock_guard lock(mutex_);
-    post = std::move(carrier_);
-    while (first_ != nullptr) ended.push_back(Unlink(*first_));
-  }
-  cache_->Close();
-  for (const auto& verb : ended) verb->End(absl::CancelledError("the actor system was stopped"));
 }
 
 }  // namespace grid::internal

@@ -1,88 +1,92 @@
-// RecipientsCore: what the copies of one Recipients share: selector, routing and policy, the
-// TargetCache, and the verbs under way, each of which ends with its deadline at the latest.
+// RecipientsCore: what the copies of one Recipients share: the routing, the policy, and the
+// Location of the targets. It is cheap to make, because a program may make one for each call.
 //
 // Any thread.
 #ifndef GRID_GRID_ACTOR_INTERNAL_SEND_RECIPIENTS_CORE_H_
 #define GRID_GRID_ACTOR_INTERNAL_SEND_RECIPIENTS_CORE_H_
 
+#include <atomic>
 #include <memory>
 #include <mutex>
 #include <optional>
+#include <span>
+#include <string_view>
+#include <vector>
 
-#include "absl/base/thread_annotations.h"
 #include "absl/status/status.h"
-#include "grid/actor/internal/locate/target_cache.h"
+#include "grid/actor/internal/locate/location.h"
 #include "grid/actor/internal/send/encoded_message.h"
 #include "grid/actor/internal/send/recipients_context.h"
-#include "grid/base/light_mutex.h"
 #include "grid/directory/call_policy.h"
 #include "grid/directory/routing.h"
 #include "grid/directory/selector.h"
 
 namespace grid::internal {
 
-class MessageOperation;
-
-class RecipientsCore final : public std::enable_shared_from_this<RecipientsCore> {
+class RecipientsCore final {
  public:
-  // `from`: the actor that sends, if one does. If `selector` is an error, every verb fails with it.
+  // `from`: the actor that sends, if one does. If an argument is invalid, every operation fails.
   static std::shared_ptr<RecipientsCore> Make(std::shared_ptr<RecipientsContext> env,
-                                              absl::StatusOr<Selector> selector, Routing routing,
-                                              CallPolicy policy, std::optional<Name> from);
-  ~RecipientsCore();
+                                              Selector selector, Routing routing,
+                                              const CallPolicy& policy, std::optional<Name> from);
+  static std::shared_ptr<RecipientsCore> Make(std::shared_ptr<RecipientsContext> env,
+                                              std::string_view name, const CallPolicy& policy,
+                                              const std::optional<Name>& from);
+  // For Make.
+  RecipientsCore(std::shared_ptr<RecipientsContext> env, const CallPolicy& policy,
+                 const std::optional<Name>& from)
+      : env_(std::move(env)), policy_(policy), from_(from) {}
 
-  const Selector& selector() const { return selector_; }
+  const Selector& selector() const;
   const Routing& routing() const { return routing_; }
   const CallPolicy& policy() const { return policy_; }
   const std::optional<Name>& from() const { return from_; }
-  // OK, or kInvalidArgument for a selector, routing or policy that no verb can use.
+  // OK, or kInvalidArgument for a selector, routing or policy that no operation can use.
   const absl::Status& check() const { return check_; }
   RecipientsContext& env() const { return *env_; }
-  TargetCache& cache() const { return *cache_; }
 
-  // OK, or why no verb can send `message`: not sent. `one`: to one target, otherwise to several.
+  // --- These need check() to be OK ---
+
+  Location& location() const { return *location_; }
+  // As in Location, with this handle's routing.
+  CandidatePtr Pick(std::span<const CandidatePtr> tried) {
+    return location_->Pick(routing_, cursor_, tried);
+  }
+  std::vector<CandidatePtr> Select() { return location_->Select(routing_, cursor_); }
+  CandidatePtr Another(std::span<const CandidatePtr> tried) {
+    return location_->Another(routing_, cursor_, tried);
+  }
+  // As Location::Current. A new handle for several targets must reach all that were registered
+  // before it was made. A watch may lag, so this is false until the handle's first lookup has ended.
+  bool Current() { return location_->Current() && (routing_.one() || looked_up_); }
+  void SetLookedUp() { looked_up_ = true; }
+
+  // OK, or why no operation can send `message`: not sent. `one`: to one target, otherwise to several.
   absl::Status Check(const EncodedMessage& message, bool one) const;
-  // Registers the verb as under way, and holds it until Finish. kResourceExhausted, rejected,
-  // beyond max_calls; kFailedPrecondition, not sent, once closed.
-  absl::Status Begin(std::shared_ptr<MessageOperation> verb);
-  // Sends to one target at once, without making a verb. This takes an acknowledgement level below
-  // kProcessed, no deduplication, and a target in this process that has room. False: a verb must
-  // send the message, to `picked` first if that was set.
+  // Sets what the policy says, and the sender.
+  void Stamp(EncodedMessage& message) const;
+  // Sends to one target at once, without an operation. This takes an acknowledgement level below
+  // kProcessed, no deduplication, and a target in this process that has room. False: an operation
+  // must send the message, to `picked` first if that was set.
   bool SendAtOnce(EncodedMessage& message, CandidatePtr& picked);
-  // The verb is over, perhaps before it has begun. This may drop the last reference to it.
-  void Finish(MessageOperation& verb);
-
-  // Ends all verbs.
-  void Close();
 
  private:
-  RecipientsCore(std::shared_ptr<RecipientsContext> env, absl::StatusOr<Selector> selector,
-                 Routing routing, CallPolicy policy, std::optional<Name> from);
-
-  // Sets what the policy says, and who sends it.
-  void Stamp(EncodedMessage& message) const;
-  // The box of a candidate in this process, which is then remembered; otherwise null.
+  // The mailbox of a candidate in this process, which is then remembered; otherwise null.
   std::shared_ptr<LetterBox> BoxOf(Candidate& candidate);
-  void SetAlarm(TimePoint at) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
-  void OnAlarm();
-  std::shared_ptr<MessageOperation> Unlink(MessageOperation& verb)
-      ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
 
   const std::shared_ptr<RecipientsContext> env_;
-  const Selector selector_;
-  const Routing routing_;
   const CallPolicy policy_;
   const std::optional<Name> from_;
-  const absl::Status check_;
-  const std::shared_ptr<TargetCache> cache_;
+  // These three are set by Make.
+  Routing routing_;
+  absl::Status check_;
+  std::shared_ptr<Location> location_;
 
-  LightMutex mutex_;
-  std::shared_ptr<MessageCarrier> carrier_ ABSL_GUARDED_BY(mutex_);  // null: closed
-  // All have the same time limit, so the first to begin is the first to expire.
-  MessageOperation* first_ ABSL_GUARDED_BY(mutex_) = nullptr;
-  MessageOperation* last_ ABSL_GUARDED_BY(mutex_) = nullptr;
-  // Set for the first deadline, and left so when that verb ends; when it fires, set for the next.
-  std::optional<Alarms::Id> alarm_ ABSL_GUARDED_BY(mutex_);
+  LoadBalancer::Cursor cursor_;  // guarded by the Location
+  std::atomic<bool> looked_up_{false};
+  // A handle for a name makes its selector only when it is asked for it.
+  mutable std::once_flag selector_made_;
+  mutable std::unique_ptr<const Selector> selector_;
 };
 
 }  // namespace grid::internal

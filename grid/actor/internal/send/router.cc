@@ -7,6 +7,9 @@
 #include <utility>
 
 #include "grid/actor/internal/send/actor_protocol.h"
+#include "grid/actor/internal/topics/local_stream.h"
+#include "grid/actor/internal/topics/topic_protocol.h"
+#include "grid/actor/internal/topics/topic_server.h"
 #include "grid/base/if_alive.h"
 #include "grid/runtime/attempts.h"
 #include "handlers/delivery.h"
@@ -92,9 +95,10 @@ class ObservedSink final : public OutcomeSink {
 }  // namespace
 
 Router::Router(Manager& manager, std::shared_ptr<Residents> residents,
-                       std::shared_ptr<Clock> clock)
+               std::shared_ptr<TopicServer> topics, std::shared_ptr<Clock> clock)
     : letters_(std::make_shared<LocalLetters>(manager.local())),
       residents_(std::move(residents)),
+      topics_(std::move(topics)),
       clock_(std::move(clock)),
       manager_(manager) {}
 
@@ -116,7 +120,7 @@ std::shared_ptr<LetterBox> Router::BoxHere(const Target& target) {
 }
 
 void Router::DeliverHere(const Target& target, const EncodedMessage& message,
-                             std::unique_ptr<OutcomeSink> sink) {
+                         std::unique_ptr<OutcomeSink> sink) {
   Letter letter = letters_->Make(message);
   letter.cancellation = sink->cancellation();
   letter.reply = ReplyToken(std::move(sink));
@@ -159,8 +163,8 @@ void Router::Deliver(Destination& to, EncodedMessage& message, Attempt& attempt)
 }
 
 void Router::DeliverMany(const std::string& member, const std::vector<Target>& targets,
-                             const EncodedMessage& message,
-                             std::vector<std::unique_ptr<OutcomeSink>> sinks) {
+                         const EncodedMessage& message,
+                         std::vector<std::unique_ptr<OutcomeSink>> sinks) {
   if (member == letters_->self()) {
     for (size_t i = 0; i < targets.size(); ++i) {
       DeliverHere(targets[i], message, std::move(sinks[i]));
@@ -178,7 +182,7 @@ void Router::DeliverMany(const std::string& member, const std::vector<Target>& t
 }
 
 void Router::SendIntercepted(Peer& peer, const std::vector<Target>& targets,
-                                 const EncodedMessage& message, Sinks sinks) {
+                             const EncodedMessage& message, Sinks sinks) {
   struct Batch {
     KeptCallMeta meta;
     std::vector<Target> targets;
@@ -211,8 +215,8 @@ void Router::SendIntercepted(Peer& peer, const std::vector<Target>& targets,
   }
 }
 
-void Router::SendMany(Peer& peer, const std::vector<Target>& targets,
-                          const EncodedMessage& message, const CallMeta& meta, Sinks sinks) {
+void Router::SendMany(Peer& peer, const std::vector<Target>& targets, const EncodedMessage& message,
+                      const CallMeta& meta, Sinks sinks) {
   const auto fail = [&](const absl::Status& why) {
     for (const auto& sink : sinks) sink->Complete(why);
   };
@@ -239,8 +243,23 @@ void Router::SendMany(Peer& peer, const std::vector<Target>& targets,
   std::make_shared<RemoteCalls>(*std::move(stream), std::move(sinks))->Start();
 }
 
-void Router::WhenConnected(const std::string& member,
-                               absl::AnyInvocable<void(absl::Status)> done) {
+absl::StatusOr<Stream> Router::OpenTopic(const std::string& member, BytesView open) {
+  if (member == letters_->self()) {
+    auto [ours, theirs] = MakeLocalStream(Buffer::CopyOf(open));
+    topics_->Serve(std::move(theirs), letters_->process(), nullptr);
+    return std::move(ours);
+  }
+  const absl::StatusOr<Connection> to = To(member);
+  if (!to.ok()) return to.status();
+  if (ClientInterceptorsOf(*to->peer()) != nullptr) {
+    return absl::UnimplementedError("a topic stream has no metadata for interceptors to add to");
+  }
+  return OpenAttemptStream(
+      *to->peer(), kTopicStream, open,
+      {.has_input = true, .in_capacity = kTopicCapacity, .out_capacity = kTopicCapacity});
+}
+
+void Router::WhenConnected(const std::string& member, absl::AnyInvocable<void(absl::Status)> done) {
   // As long as it takes: names of a member that is gone for good are soon gone as well.
   constexpr std::chrono::milliseconds kForEver{std::numeric_limits<uint32_t>::max()};
   const absl::StatusOr<Connection> peer = To(member);

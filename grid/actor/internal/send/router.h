@@ -18,10 +18,13 @@
 
 namespace grid::internal {
 
+class TopicServer;
+
 class Router final : public MessageCarrier {
  public:
   // `manager` must live until Close.
-  Router(Manager& manager, std::shared_ptr<Residents> residents, std::shared_ptr<Clock> clock);
+  Router(Manager& manager, std::shared_ptr<Residents> residents,
+         std::shared_ptr<TopicServer> topics, std::shared_ptr<Clock> clock);
 
   // From now on everything fails with kFailedPrecondition, not sent.
   void Close();
@@ -31,6 +34,7 @@ class Router final : public MessageCarrier {
   void DeliverMany(const std::string& member, const std::vector<Target>& targets,
                    const EncodedMessage& message,
                    std::vector<std::unique_ptr<OutcomeSink>> sinks) override;
+  absl::StatusOr<Stream> OpenTopic(const std::string& member, BytesView open) override;
   std::shared_ptr<LetterBox> BoxHere(const Target& target) override;
   void WhenConnected(const std::string& member,
                      absl::AnyInvocable<void(absl::Status)> done) override;
@@ -52,6 +56,7 @@ class Router final : public MessageCarrier {
 
   const std::shared_ptr<const LocalLetters> letters_;
   const std::shared_ptr<Residents> residents_;
+  const std::shared_ptr<TopicServer> topics_;
   const std::shared_ptr<Clock> clock_;
   mutable std::shared_mutex mutex_;
   std::atomic<bool> closed_{false};  // set with the lock

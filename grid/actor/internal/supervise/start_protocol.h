@@ -17,6 +17,7 @@
 #include "absl/status/statusor.h"
 #include "grid/actor/actor_options.h"
 #include "grid/actor/kind.h"
+#include "handlers/internal/reserved_ids.h"
 #include "handlers/single_handler.h"
 
 namespace grid::internal {
@@ -93,12 +94,13 @@ absl::Status StatusOf(const Answer& answer, const std::string& member) {
   return CarriedStatus(answer.code, answer.text, answer.delivery, member);
 }
 
-inline constexpr SingleHandler<StartMessage, StartAnswer> kActorStart{HandlerId{232}};
-inline constexpr SingleHandler<StopMessage, StopAnswer> kActorStop{HandlerId{233}};
-inline constexpr SingleHandler<NoPayload, DrainAnswer> kMemberDrain{HandlerId{235}};
+inline constexpr SingleHandler<StartMessage, StartAnswer> kActorStart{reserved::kStartActor};
+inline constexpr SingleHandler<StopMessage, StopAnswer> kActorStop{reserved::kStopActor};
+inline constexpr SingleHandler<NoPayload, DrainAnswer> kMemberDrain{reserved::kDrainMember};
 // As kActorStart, for isolated actors. A member that does not know StartMessage::isolated would
 // ignore it and start an ordinary actor; it refuses this handler.
-inline constexpr SingleHandler<StartMessage, StartAnswer> kActorStartIsolated{HandlerId{236}};
+inline constexpr SingleHandler<StartMessage, StartAnswer> kActorStartIsolated{
+    reserved::kStartIsolated};
 
 }  // namespace grid::internal
 

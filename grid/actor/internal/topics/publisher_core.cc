@@ -2,16 +2,24 @@
 
 #include <algorithm>
 #include <set>
-#include <utility>
-#include <vector>
 
 #include "absl/strings/str_cat.h"
 #include "grid/actor/internal/send/gather_operation.h"
 #include "grid/base/if_alive.h"
 #include "handlers/delivery.h"
+#include "handlers/recycling_allocator.h"
 
 namespace grid::internal {
 namespace {
+
+using Slow = PublisherOptions::Slow;
+
+// Beyond this, a publication waits although fewer than max_under_way are in flight.
+constexpr size_t kMaxBytesUnderWay = size_t{4} << 20;
+// Completions that publish again could keep one thread in Pump for ever, so an alarm continues.
+constexpr int kMaxRounds = 100;
+// For larger messages an allocation does not matter.
+constexpr size_t kMaxRetiredBytes = 1024;
 
 absl::Status CheckPublisher(const RecipientsCore* to, const PublisherOptions& options) {
   if (to == nullptr) return absl::FailedPreconditionError("there is no actor system");
@@ -23,157 +31,453 @@ absl::Status CheckPublisher(const RecipientsCore* to, const PublisherOptions& op
   return options.Check();
 }
 
-// Who was reached stays so; who is not a subscriber any more is left out.
-PublishReport ReportOf(const Publication& publication, std::optional<PublishReport> before,
-                       const RawResults& results) {
-  PublishReport report{.publication = publication, .reached = {}, .failed = {}};
-  if (before.has_value()) report.reached = std::move(before->reached);
-  const std::set<Target> had(report.reached.begin(), report.reached.end());
-  for (const RawResult& result : results.results) {
-    if (had.contains(*result.target)) continue;
-    if (result.answer.ok()) {
-      report.reached.push_back(*result.target);
-    } else {
-      report.failed.push_back({.target = *result.target, .status = result.answer.status()});
-    }
+// A message that fails over within a group would arrive behind later ones, so groups get one message
+// at a time unless the program asks for another number.
+PublisherOptions ForRouting(PublisherOptions options, const RecipientsCore* to) {
+  const bool groups = to != nullptr && to->routing().mode() == Routing::Mode::kOnePerNextSegment;
+  if (groups && options.max_under_way == PublisherOptions().max_under_way) {
+    options.max_under_way = 1;
   }
-  return report;
+  return options;
+}
+
+absl::Status TooSlow(const char* why) {
+  return WithDelivery(absl::ResourceExhaustedError(why), Delivery::kRejected);
+}
+
+absl::Status StoppedSystem() {
+  return NotSent(absl::FailedPreconditionError("the actor system was stopped"));
 }
 
 }  // namespace
 
+std::shared_ptr<PublisherCore> PublisherCore::Make(std::shared_ptr<RecipientsCore> to,
+                                                   const PublisherOptions& options) {
+  std::shared_ptr<PublisherCore> core(new PublisherCore(std::move(to), options));
+  if (core->to_ == nullptr) return core;
+  core->carrier_ = core->env().carrier();
+  core->env().closing().OnCancel(IfAlive(core.get(), &PublisherCore::Close), core.get());
+  return core;
+}
+
 PublisherCore::PublisherCore(std::shared_ptr<RecipientsCore> to, const PublisherOptions& options)
     : to_(std::move(to)),
-      options_(options),
-      check_(CheckPublisher(to_.get(), options_)),
-      id_(options_.id == 0 && to_ != nullptr ? to_->env().NextNumber() : options_.id),
-      incarnation_(to_ != nullptr ? to_->env().NextNumber() : 0),
-      paced_(options_.slow == PublisherOptions::Slow::kWaitFor
-                 ? nullptr
-                 : std::make_shared<PacedTopic>(
-                       to_, options_,
-                       Publication{.publisher = id_, .incarnation = incarnation_, .sequence = 1})) {
+      options_(ForRouting(options, to_.get())),
+      check_(CheckPublisher(to_.get(), options)),
+      id_(options_.id == 0 && to_ != nullptr ? env().NextNumber() : options_.id),
+      incarnation_(to_ != nullptr ? env().NextNumber() : 0) {}
+
+PublisherCore::~PublisherCore() {
+  if (to_ == nullptr) return;
+  env().closing().Forget(this);
+  if (alarm_.has_value()) env().alarms().Cancel(*alarm_);
+  for (const auto& [name, member] : members_) CloseStream(*member);
+  for (auto& action : unlocked_) action();
 }
 
-absl::Status PublisherCore::Check(const EncodedMessage& message,
-                                  const std::optional<PublishReport>& again) const {
-  if (!check_.ok()) return NotSent(check_);
-  if (again.has_value() &&
-      (again->publication.publisher != id_ || again->publication.incarnation != incarnation_)) {
-    return NotSent(absl::InvalidArgumentError("report: it belongs to another publisher"));
-  }
-  return to_->Check(message, /*one=*/false);
+TimePoint PublisherCore::Now() {
+  if (!now_.has_value()) now_ = env().clock().Now();
+  return *now_;
 }
 
-void PublisherCore::Publish(EncodedMessage&& message, std::optional<PublishReport> again,
-                            PublishCompletion completion) {
-  absl::Status refused = Check(message, again);
-  if (to_ == nullptr) return completion(std::move(refused));
-  RecipientsContext& env = to_->env();
-  if (!refused.ok()) return env.Complete(std::move(completion), std::move(refused));
-  if (paced_ != nullptr && !again.has_value()) {
-    return paced_->Publish(std::move(message), std::move(completion));
+// --- Into the queue ---
+
+absl::Status PublisherCore::Check(const EncodedMessage& message) const {
+  return check_.ok() ? to_->Check(message, /*one=*/false) : NotSent(check_);
+}
+
+void PublisherCore::Publish(EncodedMessage&& message, PublishCompletion with_report,
+                            SendCompletion with_status) {
+  const auto item = std::allocate_shared<Item>(RecyclingAllocator<Item>(), std::move(message));
+  const asio::cancellation_slot slot =
+      with_report ? with_report.cancellation_slot() : with_status.cancellation_slot();
+  item->with_report = std::move(with_report);
+  item->with_status = std::move(with_status);
+  item->refused = Check(item->message);
+  if (!item->refused.ok()) return Complete(*item);
+  Lock lock(mutex_);
+  item->refused = carrier_ != nullptr ? CheckRoom(item->bytes) : StoppedSystem();
+  if (!item->refused.ok()) {
+    lock.unlock();
+    return Complete(*item);
   }
-  auto to = again.has_value() ? ToThose(*again) : to_;
-  const auto item = std::make_shared<Item>(Item{.again = std::move(again),
-                                                .completion = std::move(completion),
-                                                .bytes = message.body.view().size()});
-  auto gather = std::make_shared<GatherOperation>(
-      std::move(to), std::move(message),
-      ResultsCompletion([self = shared_from_this(), item](const RawResults& results) {
-        self->OnResults(item, results);
-      }));
-  {
-    std::lock_guard lock(mutex_);
-    refused = CheckRoom(item->bytes);
-    if (refused.ok()) {
-      // Under the lock: no other thread can complete it yet, with whom the slot may go.
-      env.OnCancel(item->completion.cancellation_slot(), asio::cancellation_type::terminal,
-                   IfAlive(this, &PublisherCore::Cancel, std::weak_ptr<GatherOperation>(gather)));
-      waiting_.push_back({.item = item, .gather = std::move(gather)});
-      waiting_bytes_ += item->bytes;
-    }
+  if (slot.is_connected() && waits_for_slow()) {
+    // Under the lock no other thread can complete it, after which the slot may be gone.
+    env().OnCancel(slot, asio::cancellation_type::terminal,
+                   IfAlive(this, &PublisherCore::Cancel, std::weak_ptr(item)));
   }
-  if (!refused.ok()) return env.Complete(std::move(item->completion), std::move(refused));
-  Pump();
+  if (!retired_.empty()) retired_.pop_back();
+  waiting_.push_back(item);
+  waiting_bytes_ += item->bytes;
+  // Another thread may be in Pump, and the queue is only for those beyond the window.
+  Admit();
+  Pump(lock);
+}
+
+bool PublisherCore::HasWindow() const {
+  if (under_way_ == 0) return true;
+  if (!waits_for_slow()) return under_way_ < options_.max_queue;
+  return under_way_ < options_.max_under_way && under_way_bytes_ < kMaxBytesUnderWay &&
+         (under_way_ + 1) * addressed_.size() <= kMaxDeliveriesInFlight;
 }
 
 absl::Status PublisherCore::CheckRoom(size_t bytes) {
-  const bool its_turn = waiting_.empty() && under_way_ < options_.max_under_way;
-  const bool full = waiting_.size() >= options_.max_queue && !its_turn;
-  if (!full && (waiting_.empty() || waiting_bytes_ + bytes <= options_.max_queue_bytes)) {
-    return absl::OkStatus();
-  }
+  if (waiting_.empty() && HasWindow()) return absl::OkStatus();
+  const bool fits = waiting_.size() < options_.max_queue &&
+                    (waiting_.empty() || waiting_bytes_ + bytes <= options_.max_queue_bytes);
+  if (fits && waits_for_slow()) return absl::OkStatus();
   ++stats_.queue_limit;
-  return WithDelivery(absl::ResourceExhaustedError(absl::StrCat(
-                          waiting_.size(), " publications of ", waiting_bytes_,
-                          " bytes wait (PublisherOptions::max_queue ", options_.max_queue,
-                          ", max_queue_bytes ", options_.max_queue_bytes, ")")),
-                      Delivery::kRejected);
+  return WithDelivery(
+      absl::ResourceExhaustedError(absl::StrCat(
+          "too many publications are waiting: the limit PublisherOptions::max_queue is ",
+          options_.max_queue, ", and max_queue_bytes is ", options_.max_queue_bytes)),
+      Delivery::kRejected);
 }
 
-void PublisherCore::Pump() {
-  std::unique_lock lock(mutex_);
-  // What is over inside Start comes back here: the loop below goes on for it, and nothing of the
-  // order is lost to another thread.
-  if (std::exchange(pumping_, true)) return;
-  while (!waiting_.empty() && under_way_ < options_.max_under_way) {
-    const auto [item, gather] = std::move(waiting_.front());
-    waiting_.pop_front();
-    waiting_bytes_ -= item->bytes;
-    ++under_way_;
-    ++(item->again.has_value() ? stats_.republished : stats_.published);
-    item->publication =
-        item->again.has_value()
-            ? item->again->publication
-            : Publication{.publisher = id_, .incarnation = incarnation_, .sequence = ++sequence_};
-    gather->SetPublication(item->publication);
-    lock.unlock();
-    gather->Start(&ActorStats::gathers);
-    lock.lock();
+void PublisherCore::Pump(Lock& lock) {
+  if (std::exchange(pumping_, true)) {
+    now_.reset();
+    return lock.unlock();
   }
-  pumping_ = false;
-}
-
-std::shared_ptr<RecipientsCore> PublisherCore::ToThose(const PublishReport& report) const {
-  std::vector<Name> names;
-  for (const PublishReport::Failure& failure : report.failed) names.push_back(failure.target.name);
-  auto those = RecipientsCore::Make(to_->env().shared_from_this(), Selector::Of(names),
-                                    Routing::All(), to_->policy(), to_->from());
-  if (!those->check().ok()) return to_;  // too many names for a selector
-  return those;
-}
-
-void PublisherCore::OnResults(const ItemPtr& item, const RawResults& results) {
-  const bool asked = results.status.ok() || !results.results.empty();
-  absl::StatusOr<PublishReport> report =
-      asked ? ReportOf(item->publication, std::move(item->again), results)
-            : absl::StatusOr<PublishReport>(results.status);
-  {
-    std::lock_guard lock(mutex_);
-    if (item->publication.sequence == 0) {
-      // Cancelled before its turn.
-      waiting_bytes_ -= item->bytes;
-      std::erase_if(waiting_, [&](const Waiting& one) { return one.item == item; });
-    } else {
-      --under_way_;
-      if (report.ok()) {
-        stats_.reached += report->reached.size();
-        stats_.failed += report->failed.size();
-      } else {
-        ++stats_.not_published;
-      }
+  // The last handle may go inside a completion.
+  std::shared_ptr<PublisherCore> self = self_ != nullptr ? self_ : shared_from_this();
+  std::vector<ItemPtr> finished;
+  std::vector<absl::AnyInvocable<void()>> actions;
+  for (int round = 0;; ++round) {
+    // Completions come first, so that what they publish is sent together.
+    if (finished_.empty() || !finished.empty()) {
+      Admit();
+      Address();
+      for (const auto& [name, member] : members_) Send(member);
+    }
+    finished.clear();
+    now_.reset();
+    if (finished_.empty() && unlocked_.empty()) break;
+    if (round >= kMaxRounds && carrier_ != nullptr) {
+      WakeAt(Now());
+      break;
+    }
+    finished.swap(finished_);
+    actions.swap(unlocked_);
+    lock.unlock();
+    for (auto& action : actions) action();
+    actions.clear();
+    for (const ItemPtr& item : finished) Complete(*item);
+    lock.lock();
+    for (ItemPtr& item : finished) {
+      const bool small = item->bytes <= kMaxRetiredBytes && item->exceptions.empty();
+      if (small && retired_.size() < options_.max_under_way) retired_.push_back(std::move(item));
     }
   }
-  to_->env().Complete(std::move(item->completion), std::move(report));
-  Pump();
+  pumping_ = false;
+  now_.reset();
+  self_ = under_way_ + queued_ + finished_.size() + unlocked_.size() > 0 ? self : nullptr;
+  lock.unlock();
 }
 
-void PublisherCore::Cancel(const std::weak_ptr<GatherOperation>& which) {
-  const std::shared_ptr<GatherOperation> gather = which.lock();
-  if (gather == nullptr || !gather->End(absl::CancelledError("cancelled"))) return;
-  std::lock_guard lock(mutex_);
+void PublisherCore::Admit() {
+  for (; !waiting_.empty() && HasWindow(); waiting_.pop_front()) {
+    Item& item = *waiting_.front();
+    waiting_bytes_ -= item.bytes;
+    under_way_bytes_ += item.bytes;
+    ++under_way_;
+    ++stats_.published;
+    ++env().counters()[&ActorStats::gathers];
+    item.message.publication = {
+        .publisher = id_, .incarnation = incarnation_, .sequence = ++sequence_};
+    item.message.deadline = Now() + to_->policy().deadline;
+    unaddressed_.push_back(std::move(waiting_.front()));
+  }
+}
+
+// --- To the subscribers ---
+
+void PublisherCore::Address() {
+  if (unaddressed_.empty()) return;
+  Location& location = to_->location();
+  if (!looking_up_ && to_->Current() && location.HasAll()) looked_up_through_ = sequence_;
+  for (; !unaddressed_.empty(); unaddressed_.pop_front()) {
+    if (unaddressed_.front()->message.publication->sequence > looked_up_through_) break;
+    Spread(unaddressed_.front());
+  }
+  if (unaddressed_.empty()) return;
+  WakeAt(unaddressed_.front()->message.deadline);
+  if (!std::exchange(looking_up_, true)) {
+    location.Refresh(IfAlive(this, &PublisherCore::OnLookedUp, sequence_));
+  }
+}
+
+void PublisherCore::OnLookedUp(uint64_t through, const absl::Status& asked) {
+  Lock lock(mutex_);
+  looking_up_ = false;
+  absl::Status failure;
+  if (asked.ok()) to_->SetLookedUp();
+  if (asked.ok() && to_->location().HasAll()) {
+    looked_up_through_ = through;
+  } else if (!asked.ok()) {
+    // After a timeout the directory is asked again.
+    if (!absl::IsDeadlineExceeded(asked)) {
+      failure = NotSent({asked.code(), absl::StrCat("the directory: ", asked.message())});
+    }
+  } else if (!WaitsForDirectory(to_->policy())) {
+    failure = IncompleteError();
+  } else if (!unaddressed_.empty()) {
+    const auto resume = IfAlive(this, &PublisherCore::OnLookedUp, through, absl::OkStatus());
+    failure = to_->location().Wait(Location::Need::kAll, TimePoint::max(), resume).status();
+    looking_up_ = failure.ok();
+  }
+  while (!failure.ok() && !unaddressed_.empty() &&
+         unaddressed_.front()->message.publication->sequence <= through) {
+    Refuse(unaddressed_.front(), failure);
+    unaddressed_.pop_front();
+  }
+  Pump(lock);
+}
+
+void PublisherCore::UpdateAudience() {
+  const uint64_t version = to_->location().version();
+  const bool changed = std::exchange(audience_version_, version) != version || !audience_;
+  if (!changed && to_->routing().mode() == Routing::Mode::kAll) return;
+  audience_ = std::make_shared<const std::vector<CandidatePtr>>(to_->Select());
+  addressed_.clear();
+  if (changed) {
+    for (const CandidatePtr& target : *audience_) FollowReregistration(target);
+    RemoveIdleSubscribers();
+  }
+  if (audience_->size() > env().limits().max_targets) return;
+  for (const CandidatePtr& target : *audience_) addressed_.push_back(SubscriberOf(target));
+}
+
+void PublisherCore::Spread(const ItemPtr& item) {
+  UpdateAudience();
+  if (const size_t most = env().limits().max_targets; audience_->size() > most) {
+    ++env().counters()[&ActorStats::target_limit];
+    return Refuse(item, NotSent(absl::ResourceExhaustedError(
+                            absl::StrCat(to_->selector().ToString(), " matches ", audience_->size(),
+                                         " targets, but the limit max_targets is ", most))));
+  }
+  item->audience = audience_;
+  for (uint32_t i = 0; i < addressed_.size(); ++i) {
+    Subscriber& subscriber = *addressed_[i];
+    if (!waits_for_slow()) {
+      if (absl::Status missed = ApplySlowRule(subscriber, *item); !missed.ok()) {
+        item->exceptions.push_back({i, subscriber.target, std::move(missed)});
+        continue;
+      }
+    }
+    Enqueue(addressed_[i], {.item = item.get(), .index = i});
+    ++item->queues;
+  }
+  if (item->queues > 0) item->self = item;
+  if (item->queues == 0 || !waits_for_slow()) Finish(item);
+}
+
+absl::Status PublisherCore::ApplySlowRule(Subscriber& subscriber, const Item& item) {
+  if (subscriber.evicted) {
+    ++stats_.missed;
+    return TooSlow("the subscriber was evicted because it was too slow");
+  }
+  // The subscriber is busy with the first message of its queue, so that one does not count.
+  Ring<Pending>& queue = subscriber.queue;
+  const auto full = [&] {
+    if (queue.size() <= 1) return false;
+    const size_t first = queue.front().item != nullptr ? queue.front().item->bytes : 0;
+    return queue.size() > options_.max_behind ||
+           subscriber.bytes - first + item.bytes > options_.max_queue_bytes;
+  };
+  if (!full()) return absl::OkStatus();
+  const size_t kept = std::max<size_t>(subscriber.sent, 1);
+  while (options_.slow != Slow::kDropNewest && queue.size() > kept &&
+         (options_.slow == Slow::kGiveUp || full())) {
+    Release(*Take(subscriber, kept).item);
+    ++stats_.missed;
+  }
+  if (options_.slow == Slow::kDropOldest) return absl::OkStatus();
+  ++stats_.missed;
+  if (options_.slow == Slow::kDropNewest) {
+    return TooSlow("the subscriber is too slow and misses this message");
+  }
+  ++stats_.given_up;
+  subscriber.evicted = true;
+  return TooSlow("the subscriber is too slow and is evicted");
+}
+
+// --- Outcomes ---
+
+void PublisherCore::Settle(const Pending& pending, const CandidatePtr& target,
+                           const absl::Status& status) {
+  if (target != nullptr) ++(status.ok() ? stats_.reached : stats_.failed);
+  Item& item = *pending.item;
+  // With the other rules it has completed already.
+  if (waits_for_slow() && (!status.ok() || target != (*item.audience)[pending.index])) {
+    item.exceptions.push_back({pending.index, target, status});
+  }
+  Release(item);
+}
+
+void PublisherCore::Release(Item& item) {
+  if (--item.queues > 0) return;
+  const ItemPtr last = std::move(item.self);
+  if (waits_for_slow()) Finish(last);
+}
+
+void PublisherCore::Refuse(const ItemPtr& item, absl::Status why) {
+  item->refused = std::move(why);
+  ++stats_.not_published;
+  Finish(item);
+}
+
+void PublisherCore::Finish(const ItemPtr& item) {
+  --under_way_;
+  under_way_bytes_ -= item->bytes;
+  finished_.push_back(item);
+}
+
+void PublisherCore::Complete(Item& item) const {
+  const auto complete = [this](auto completion, auto result) {
+    to_ != nullptr ? env().Complete(std::move(completion), std::move(result))
+                   : completion(std::move(result));
+  };
+  if (item.with_status && item.exceptions.empty()) {
+    return complete(std::move(item.with_status), item.refused);
+  }
+  if (!item.refused.ok()) {
+    return complete(std::move(item.with_report), absl::StatusOr<PublishReport>(item.refused));
+  }
+  PublishReport report{.publication = *item.message.publication, .reached = {}};
+  report.reached.reserve(item.audience->size());
+  std::sort(item.exceptions.begin(), item.exceptions.end(),
+            [](const auto& a, const auto& b) { return a.index < b.index; });
+  auto exception = item.exceptions.begin();
+  for (size_t i = 0; i < item.audience->size(); ++i) {
+    if (exception == item.exceptions.end() || exception->index != i) {
+      report.reached.push_back((*item.audience)[i]->target);
+      continue;
+    }
+    const auto& [index, target, status] = *exception++;
+    if (target == nullptr) continue;
+    status.ok() ? report.reached.push_back(target->target)
+                : report.failed.push_back({.target = target->target, .status = status});
+  }
+  if (item.with_status) return complete(std::move(item.with_status), report.status());
+  complete(std::move(item.with_report), absl::StatusOr<PublishReport>(std::move(report)));
+}
+
+// --- Time, cancellation and the end ---
+
+void PublisherCore::Cancel(const std::weak_ptr<Item>& which) {
+  const ItemPtr item = which.lock();
+  const absl::Status why = absl::CancelledError("cancelled");
+  Lock lock(mutex_);
+  if (item == nullptr) return;
+  if (std::erase(waiting_, item) > 0) {
+    waiting_bytes_ -= item->bytes;
+    item->refused = NotSent(why);
+    finished_.push_back(item);
+  } else if (std::erase(unaddressed_, item) > 0) {
+    Refuse(item, NotSent(why));
+  } else if (item->queues > 0) {
+    for (const auto& [key, subscriber] : subscribers_) {
+      for (size_t i = subscriber->queue.size(); i-- > 0;) {
+        if (subscriber->queue[i].item == item.get()) Abandon(subscriber, i, why);
+      }
+    }
+  } else {
+    return;
+  }
   ++stats_.cancelled;
+  Pump(lock);
+}
+
+void PublisherCore::WakeAt(TimePoint at) {
+  if (alarm_.has_value() && alarm_->first <= at) return;
+  if (alarm_.has_value()) env().alarms().Cancel(*alarm_);
+  alarm_ = env().alarms().At(at, IfAlive(this, &PublisherCore::OnAlarm));
+}
+
+void PublisherCore::OnAlarm() {
+  Lock lock(mutex_);
+  alarm_.reset();
+  retired_.clear();
+  for (; !unaddressed_.empty() && unaddressed_.front()->message.deadline <= Now();
+       unaddressed_.pop_front()) {
+    Refuse(unaddressed_.front(),
+           NotSent(absl::DeadlineExceededError(
+               "the deadline has passed before the directory could list all subscribers")));
+  }
+  for (const auto& [key, subscriber] : subscribers_) CheckTimes(subscriber);
+  for (const auto& [name, member] : members_) CheckIdle(*member);
+  Pump(lock);
+}
+
+void PublisherCore::Close() {
+  Lock lock(mutex_);
+  const absl::Status why = absl::CancelledError("the actor system was stopped");
+  unlocked_.push_back([carrier = std::move(carrier_)] {});
+  for (const auto& [key, subscriber] : subscribers_) {
+    while (const std::optional<size_t> first = FirstAwaited(*subscriber)) {
+      Abandon(subscriber, *first, why);
+    }
+  }
+  for (const ItemPtr& item : std::exchange(unaddressed_, {})) Refuse(item, NotSent(why));
+  for (const ItemPtr& item : std::exchange(waiting_, {})) {
+    item->refused = StoppedSystem();
+    finished_.push_back(item);
+  }
+  waiting_bytes_ = 0;
+  for (const auto& [name, member] : members_) {
+    if (member->stream != nullptr)
+      unlocked_.push_back([stream = member->stream] { stream->Cancel(); });
+    OnStreamEnd(*member, absl::OkStatus());
+  }
+  Pump(lock);
+}
+
+// --- Republish and statistics ---
+
+void PublisherCore::Republish(EncodedMessage&& message, PublishReport report,
+                              PublishCompletion completion) {
+  absl::Status refused = Check(message);
+  if (refused.ok() &&
+      (report.publication.publisher != id_ || report.publication.incarnation != incarnation_)) {
+    refused = NotSent(absl::InvalidArgumentError("report: it belongs to another publisher"));
+  }
+  if (to_ == nullptr) return completion(std::move(refused));
+  if (!refused.ok()) return env().Complete(std::move(completion), std::move(refused));
+
+  std::vector<Name> names;
+  for (const PublishReport::Failure& failure : report.failed) names.push_back(failure.target.name);
+  auto those = RecipientsCore::Make(env().shared_from_this(), Selector::Of(names), Routing::All(),
+                                    to_->policy(), to_->from());
+  if (!those->check().ok()) those = to_;  // too many names for a selector
+  message.publication = report.publication;
+  report.failed.clear();
+  // Subscribers that were reached stay in the report, and those that have gone are left out.
+  auto update = [self = shared_from_this(), report = std::move(report)](
+                    const RawResults& results) mutable -> absl::StatusOr<PublishReport> {
+    std::lock_guard lock(self->mutex_);
+    PublisherStats& stats = self->stats_;
+    ++stats.republished;
+    if (!results.status.ok() && results.results.empty()) {
+      ++stats.not_published;
+      return results.status;
+    }
+    const std::set<Target> had(report.reached.begin(), report.reached.end());
+    for (const RawResult& result : results.results) {
+      if (had.contains(*result.target)) continue;
+      ++(result.answer.ok() ? stats.reached : stats.failed);
+      result.answer.ok()
+          ? report.reached.push_back(*result.target)
+          : report.failed.push_back({.target = *result.target, .status = result.answer.status()});
+    }
+    return std::move(report);
+  };
+  const asio::cancellation_slot slot = completion.cancellation_slot();
+  auto gathered = [update = std::move(update), completion = std::move(completion)](
+                      const RawResults& results) mutable { completion(update(results)); };
+  std::make_shared<GatherOperation>(std::move(those), std::move(message),
+                                    ResultsCompletion(std::move(gathered)))
+      ->Start(&ActorStats::gathers, slot);
 }
 
 PublisherStats PublisherCore::Stats() const {
@@ -181,7 +485,11 @@ PublisherStats PublisherCore::Stats() const {
   PublisherStats stats = stats_;
   stats.waiting = waiting_.size();
   stats.under_way = under_way_;
-  if (paced_ != nullptr) paced_->AddTo(stats);
+  if (waits_for_slow()) return stats;
+  for (const auto& [key, subscriber] : subscribers_) {
+    stats.under_way += subscriber->sent;
+    stats.waiting += subscriber->queue.size() - subscriber->sent;
+  }
   return stats;
 }
 

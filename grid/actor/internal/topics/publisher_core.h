@@ -1,71 +1,249 @@
-// PublisherCore: what the copies of one Publisher share: the next sequence number, and the
-// publications that wait for their turn or are under way.
+// PublisherCore: what the copies of one Publisher share. It numbers the publications, and keeps for
+// each subscriber a queue of those that the subscriber has yet to acknowledge.
 //
-//   Publish --> waiting_ --(max_under_way)--> numbered, a GatherOperation --> its report
+//   Publish --> waiting_ --> numbered: unaddressed_ --> the subscribers' queues --> finished_
+//                                (the Location)           (topic_feeds.cc)
 //
-// Any thread.
+// A subscriber's queue is sent over the topic stream to its member, with many messages in flight.
+// Where there is no such stream, it is sent one message at a time, as a Gather does: at first, while
+// the member is unreachable, to a member of an older release, with client interceptors, and with
+// deduplication. PublisherOptions::slow is the rule for a queue that gets too long.
+//
+// Any thread. All state has one lock. The thread that changes it then runs Pump, which does
+// everything that must not happen under that lock, unless another thread is doing so.
 #ifndef GRID_GRID_ACTOR_INTERNAL_TOPICS_PUBLISHER_CORE_H_
 #define GRID_GRID_ACTOR_INTERNAL_TOPICS_PUBLISHER_CORE_H_
 
 #include <cstddef>
 #include <cstdint>
 #include <deque>
+#include <map>
 #include <memory>
 #include <mutex>
 #include <optional>
+#include <string>
+#include <utility>
+#include <vector>
 
-#include "absl/base/thread_annotations.h"
+#include "absl/container/flat_hash_map.h"
+#include "absl/functional/any_invocable.h"
 #include "absl/status/status.h"
 #include "grid/actor/internal/send/recipients_core.h"
-#include "grid/actor/internal/topics/paced_topic.h"
+#include "grid/actor/internal/send/retry_state.h"
+#include "grid/actor/internal/topics/topic_protocol.h"
 #include "grid/actor/publisher.h"
+#include "grid/base/light_mutex.h"
+#include "grid/base/ring.h"
+#include "handlers/stream.h"
 
 namespace grid::internal {
 
 class PublisherCore final : public std::enable_shared_from_this<PublisherCore> {
  public:
   // `to` may be null.
-  PublisherCore(std::shared_ptr<RecipientsCore> to, const PublisherOptions& options);
+  static std::shared_ptr<PublisherCore> Make(std::shared_ptr<RecipientsCore> to,
+                                             const PublisherOptions& options);
+  ~PublisherCore();
 
-  void Publish(EncodedMessage&& message, std::optional<PublishReport> again,
-               PublishCompletion completion);
+  // One of the two completions is set.
+  void Publish(EncodedMessage&& message, PublishCompletion with_report, SendCompletion with_status);
+  void Republish(EncodedMessage&& message, PublishReport report, PublishCompletion completion);
   PublisherStats Stats() const;
 
  private:
+  using Lock = std::unique_lock<LightMutex>;
+  struct Member;
+  class SingleSink;
+
+  // One publication.
   struct Item {
-    std::optional<PublishReport> again;
-    PublishCompletion completion;
-    size_t bytes = 0;
-    Publication publication = {};  // once its turn has come
+    // A subscriber that was not simply reached.
+    struct Exception {
+      size_t index;         // in `audience`
+      CandidatePtr target;  // that has taken its place; null: it has unsubscribed
+      absl::Status status;
+    };
+
+    explicit Item(EncodedMessage&& encoded)
+        : message(std::move(encoded)), bytes(message.bytes().size()) {}
+
+    EncodedMessage message;
+    const size_t bytes;
+    PublishCompletion with_report;
+    SendCompletion with_status;
+    absl::Status refused;  // it was not sent to any subscriber
+    std::shared_ptr<const std::vector<CandidatePtr>> audience;
+    std::vector<Exception> exceptions;
+    // The queues that it is in. They share one reference, because each would cost an atomic count.
+    size_t queues = 0;
+    std::shared_ptr<Item> self;
+    uint32_t budgeted_attempt = 0;
   };
   using ItemPtr = std::shared_ptr<Item>;
-  struct Waiting {
-    ItemPtr item;
-    std::shared_ptr<GatherOperation> gather;
-  };
 
-  absl::Status Check(const EncodedMessage& message,
-                     const std::optional<PublishReport>& again) const;
-  absl::Status CheckRoom(size_t bytes) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
-  void Pump();
-  std::shared_ptr<RecipientsCore> ToThose(const PublishReport& report) const;
-  void OnResults(const ItemPtr& item, const RawResults& results);
-  void Cancel(const std::weak_ptr<GatherOperation>& which);
+  // One publication in the queue of one subscriber.
+  struct Pending {
+    Item* item = nullptr;    // null: it was sent over the stream, and is no longer waited for
+    uint32_t index = 0;      // of the subscriber in the item's audience
+    uint16_t failovers = 0;  // to another subscriber of its group
+    bool maybe_executed = false;
+    uint64_t call = 0;  // see EncodedMessage::call
+  };
+  // One message that is sent without the stream, to subscribers of one member.
+  struct Single {
+    Cancellation cancellation;
+    size_t waiting = 0;  // subscribers
+  };
+  struct Subscriber {
+    CandidatePtr target;
+    Member* member = nullptr;
+    Ring<Pending> queue = {};
+    size_t awaited = 0, bytes = 0;  // of the queue, without abandoned messages
+    // The first of the queue that are in flight, either over the stream or as `single`.
+    size_t sent = 0, sent_bytes = 0;
+    std::shared_ptr<Single> single = {};
+    size_t window = 1;          // the limit of `sent`; it grows with each acknowledgement
+    uint64_t slot = 0;          // 0: the member has none for it
+    uint64_t acknowledged = 0;  // messages of that slot
+
+    // These are about the first message of the queue.
+    RetryState retry = {};
+    TimePoint deadline = {};
+    std::optional<TimePoint> paused_until = {};
+    uint32_t waits = 0;
+    bool looking_up = false;
+
+    bool ready = false;  // it is in Member::ready
+    bool used = false;   // it has had a message
+    bool evicted = false;
+    bool reregistered = false;  // what is in flight may still name its former epoch
+  };
+  using SubscriberPtr = std::shared_ptr<Subscriber>;
+  struct Member {
+    std::string name;
+    size_t subscribers = 0;
+    std::vector<SubscriberPtr> ready = {};  // may have something to send
+    TimePoint used = {};
+    uint64_t singles = 0;  // sent since the last stream
+
+    std::shared_ptr<Stream> stream = {};  // null: none
+    bool opening = false, open = false, writing = false;
+    TimePoint next_open = TimePoint::min();
+    std::deque<Buffer> frames = {};  // not yet written
+    TopicHeader changes = {};        // for the next frame
+    absl::flat_hash_map<uint64_t, SubscriberPtr> slots = {};
+  };
+  using MemberPtr = std::shared_ptr<Member>;
+
+  PublisherCore(std::shared_ptr<RecipientsCore> to, const PublisherOptions& options);
+
+  RecipientsContext& env() const { return to_->env(); }
+  bool waits_for_slow() const { return options_.slow == PublisherOptions::Slow::kWaitFor; }
+  // The time, read once for each round of Pump.
+  TimePoint Now();
+
+  // --- Publications (publisher_core.cc). Functions that take no Lock need it held. ---
+
+  absl::Status Check(const EncodedMessage& message) const;
+  absl::Status CheckRoom(size_t bytes);
+  bool HasWindow() const;
+  void Pump(Lock& lock);
+  void Admit();
+  void Address();
+  void OnLookedUp(uint64_t through, const absl::Status& asked);
+  void UpdateAudience();
+  void Spread(const ItemPtr& item);
+  // OK, or why the subscriber misses `item` because it is too slow.
+  absl::Status ApplySlowRule(Subscriber& subscriber, const Item& item);
+  // The outcome for one subscriber. `target` is null if the subscriber has unsubscribed.
+  void Settle(const Pending& pending, const CandidatePtr& target, const absl::Status& status);
+  // It has left one queue for good, which may destroy it.
+  void Release(Item& item);
+  void Refuse(const ItemPtr& item, absl::Status why);
+  void Finish(const ItemPtr& item);
+  void Complete(Item& item) const;
+  // These take the lock.
+  void Cancel(const std::weak_ptr<Item>& which);
+  void OnAlarm();
+  void Close();
+  void WakeAt(TimePoint at);
+
+  // --- Subscribers and members (topic_feeds.cc) ---
+
+  const SubscriberPtr& SubscriberOf(const CandidatePtr& target);
+  // A subscriber that has registered again on its member keeps its queue, and so its order.
+  void FollowReregistration(const CandidatePtr& target);
+  void RemoveIdleSubscribers();
+  void Enqueue(const SubscriberPtr& subscriber, Pending pending);
+  void MarkReady(const SubscriberPtr& subscriber);
+  // Takes one message that is not in flight out of the queue.
+  Pending Take(Subscriber& subscriber, size_t index);
+  void BeginNext(Subscriber& subscriber);
+  // Ends the wait for one message of the queue, which fails with `why`.
+  void Abandon(const SubscriberPtr& subscriber, size_t index, const absl::Status& why);
+  // Nothing is in flight to the subscriber any more, and its slot is gone.
+  void Rewind(const SubscriberPtr& subscriber);
+  // The first message of the queue has failed.
+  void OnFailure(const SubscriberPtr& subscriber, const absl::Status& failure);
+  // Gives the queue of a subscriber that has gone to its successor, if there is one.
+  void Relocate(const SubscriberPtr& subscriber, const absl::Status& why);
+  // The position of the first message in the queue that is not abandoned.
+  static std::optional<size_t> FirstAwaited(Subscriber& subscriber);
+  void CheckTimes(const SubscriberPtr& subscriber);
+  void CheckIdle(Member& member);
+
+  void Send(const MemberPtr& member);
+  void SendSingly(Member& member, const std::vector<SubscriberPtr>& ready);
+  void SendFrames(Member& member, const std::vector<SubscriberPtr>& ready);
+  void Open(const MemberPtr& member);
+  void Write(const MemberPtr& member);
+  absl::Status TakeAck(Member& member, BytesView bytes);
+  void CloseStream(Member& member);
+  void OnStreamEnd(Member& member, const absl::Status& why);
+  // These take the lock. They ignore a `stream` that is no longer the member's.
+  void OnSingle(const SubscriberPtr& subscriber, const Single& single, const absl::Status& outcome);
+  void OnRead(const MemberPtr& member, const std::shared_ptr<Stream>& stream,
+              const ReadResult& read);
+  void OnWritten(const MemberPtr& member, const std::shared_ptr<Stream>& stream,
+                 const absl::Status& written);
+  static void Read(std::weak_ptr<PublisherCore> core, MemberPtr member,
+                   std::shared_ptr<Stream> stream);
+  void OnRelocated(const SubscriberPtr& subscriber, const absl::Status& why);
 
   const std::shared_ptr<RecipientsCore> to_;
   const PublisherOptions options_;
   const absl::Status check_;
   const uint64_t id_;
   const uint64_t incarnation_;
-  const std::shared_ptr<PacedTopic> paced_;  // null: subscribers wait for each other
 
-  mutable std::mutex mutex_;
-  uint64_t sequence_ ABSL_GUARDED_BY(mutex_) = 0;  // the last one that was given
-  std::deque<Waiting> waiting_ ABSL_GUARDED_BY(mutex_);
-  size_t waiting_bytes_ ABSL_GUARDED_BY(mutex_) = 0;
-  size_t under_way_ ABSL_GUARDED_BY(mutex_) = 0;
-  bool pumping_ ABSL_GUARDED_BY(mutex_) = false;
-  PublisherStats stats_ ABSL_GUARDED_BY(mutex_);
+  mutable LightMutex mutex_;                 // guards all below
+  std::shared_ptr<MessageCarrier> carrier_;  // null: closed
+  std::shared_ptr<PublisherCore> self_;      // while there is work, which outlives the last handle
+  bool pumping_ = false;
+  std::optional<TimePoint> now_;
+  std::vector<absl::AnyInvocable<void()>> unlocked_;  // for Pump
+  std::vector<ItemPtr> finished_;
+  // Completed ones. Each Publish destroys one, so that the memory goes to the caches of the thread
+  // that allocates it.
+  std::vector<ItemPtr> retired_;
+  std::optional<Alarms::Id> alarm_;
+  PublisherStats stats_;
+
+  std::deque<ItemPtr> waiting_;
+  size_t waiting_bytes_ = 0;
+  uint64_t sequence_ = 0;  // the last one that was given
+  size_t under_way_ = 0, under_way_bytes_ = 0;
+  std::deque<ItemPtr> unaddressed_;
+  bool looking_up_ = false;
+  uint64_t looked_up_through_ = 0;  // a sequence number
+
+  std::shared_ptr<const std::vector<CandidatePtr>> audience_;
+  std::vector<SubscriberPtr> addressed_;  // in the order of the audience
+  uint64_t audience_version_ = 0;
+  std::map<std::pair<Name, uint64_t>, SubscriberPtr> subscribers_;
+  size_t queued_ = 0;  // in all their queues, without abandoned ones
+  std::map<std::string, MemberPtr> members_;
+  uint64_t last_slot_ = 0;
 };
 
 }  // namespace grid::internal

@@ -26,7 +26,7 @@ void DirectoryCore::Run(TimePoint deadline, Cancellation& cancellation, RetryLoo
                   --stats_[&DirectoryStats::operations];
                   finished(std::move(status));
                 });
-  cancellation.Then([loop] {
+  cancellation.OnCancel([loop] {
     if (const auto running = loop.lock()) running->End(absl::CancelledError("cancelled"));
   });
 }
@@ -176,8 +176,10 @@ absl::StatusOr<Resolution> DirectoryCore::Resolved(const Selector& selector,
                                                    absl::StatusOr<std::vector<Entry>> found) {
   const std::string text = selector.ToString();
   if (found.ok()) {
-    Remember(text, *found);
-    return Resolution{.entries = *std::move(found), .complete = backend_->complete()};
+    const bool complete = backend_->complete();
+    for (const Entry& entry : *found) SawEpoch(entry.epoch);
+    if (complete) Remember(text, *found);
+    return Resolution{.entries = *std::move(found), .complete = complete};
   }
   // A table that renews our lease is only busy: it is asked again.
   const bool busy = MissedItsTurn(found.status()) && !failure_told_;
@@ -202,7 +204,6 @@ std::optional<std::vector<Entry>> DirectoryCore::LastSeen(const Selector& select
 }
 
 void DirectoryCore::Remember(const std::string& text, const std::vector<Entry>& entries) {
-  for (const Entry& entry : entries) SawEpoch(entry.epoch);
   if (options_.limits.max_cached == 0) return;
   const auto [at, added] = cache_.insert_or_assign(text, entries);
   if (!added) return;

@@ -3,8 +3,15 @@
 #include <utility>
 
 #include "absl/strings/str_cat.h"
+#include "grid/base/if_alive.h"
 
 namespace grid::internal {
+namespace {
+
+// The directory does not announce that it is complete, so a watch has to ask.
+constexpr std::chrono::milliseconds kProbePause{500};
+
+}  // namespace
 
 DirectoryWatch::DirectoryWatch(std::shared_ptr<DirectoryCore> core, Selector selector)
     : EventWatch(core->io(), core->gate()),
@@ -14,10 +21,12 @@ DirectoryWatch::DirectoryWatch(std::shared_ptr<DirectoryCore> core, Selector sel
 void DirectoryWatch::Start() {
   retry_.emplace(core_->io(), *core_->options().clock, core_->options().back_off, core_->random(),
                  [this] { Subscribe(); });
+  probe_.emplace(core_->io(), *core_->options().clock, [this] { Probe(); });
   Subscribe();
 }
 
 void DirectoryWatch::Subscribe() {
+  subscription_.reset();
   subscription_ = core_->backend().Subscribe(view_.selector(), *this);
 }
 
@@ -28,17 +37,35 @@ std::optional<WatchEvent> DirectoryWatch::Take() {
 
 void DirectoryWatch::OnEnded() {
   retry_.reset();
+  probe_.reset();
   subscription_.reset();
   SetInterrupted(false);
   core_->Forget(this);
 }
 
-void DirectoryWatch::OnAll(std::vector<Entry> entries) {
+void DirectoryWatch::OnAll(std::vector<Entry> entries) { Reset(std::move(entries), true); }
+void DirectoryWatch::OnIncomplete(std::vector<Entry> entries) { Reset(std::move(entries), false); }
+
+void DirectoryWatch::Probe() {
+  core_->backend().Resolve(Selector(), core_->options().attempt,
+                           IfAlive(this, &DirectoryWatch::OnProbed));
+}
+
+void DirectoryWatch::OnProbed(const absl::StatusOr<std::vector<Entry>>& found) {
+  if (ended() || interrupted_ || view_.complete()) return;
+  if (found.ok() && core_->backend().complete()) return Subscribe();
+  probe_->Set(core_->Now() + kProbePause);
+}
+
+void DirectoryWatch::Reset(std::vector<Entry> entries, bool complete) {
   retry_->Succeeded();
+  if (view_.filled() && (interrupted_ || view_.complete())) {
+    ++core_->stats()[&DirectoryStats::resubscribed];
+  }
   SetInterrupted(false);
-  if (view_.filled()) ++core_->stats()[&DirectoryStats::resubscribed];
+  complete ? probe_->Clear() : probe_->Set(core_->Now() + kProbePause);
   for (const Entry& entry : entries) core_->SawEpoch(entry.epoch);
-  view_.Reset(std::move(entries));
+  view_.Reset(std::move(entries), complete);
   Deliver();
 }
 

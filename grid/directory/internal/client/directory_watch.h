@@ -22,6 +22,7 @@ class DirectoryWatch final : public EventWatch<WatchEvent>, public SubscriptionS
   const WatchView& view() const { return view_; }
 
   void OnAll(std::vector<Entry> entries) override;
+  void OnIncomplete(std::vector<Entry> entries) override;
   void OnPut(Entry entry) override;
   void OnRemove(const Name& name, uint64_t epoch) override;
   void OnEnd(absl::Status why) override;
@@ -30,6 +31,10 @@ class DirectoryWatch final : public EventWatch<WatchEvent>, public SubscriptionS
   std::optional<WatchEvent> Take() override;
   void OnEnded() override;
   void Subscribe();
+  void Reset(std::vector<Entry> entries, bool complete);
+  // Asks whether the directory is complete by now, and then subscribes again.
+  void Probe();
+  void OnProbed(const absl::StatusOr<std::vector<Entry>>& found);
   void SetInterrupted(bool interrupted);
 
   const std::shared_ptr<DirectoryCore> core_;
@@ -37,6 +42,7 @@ class DirectoryWatch final : public EventWatch<WatchEvent>, public SubscriptionS
   bool interrupted_ = false;
   // From Start to the end.
   std::optional<RetryTimer> retry_;
+  std::optional<LoopTimer> probe_;
   std::unique_ptr<Subscription> subscription_;
 };
 

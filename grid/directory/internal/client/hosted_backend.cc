@@ -95,9 +95,12 @@ class WatchReader final : public std::enable_shared_from_this<WatchReader> {
       entries.push_back(*std::move(entry));
     }
     if (message.kind == WatchEventMessage::kAll) {
-      complete_ = !message.incomplete;
+      // A leader of release 0ec00e1 looks again for each part, although the entries are older.
+      complete_ = !message.incomplete && (all_.empty() || complete_);
       std::move(entries.begin(), entries.end(), std::back_inserter(all_));
-      if (!message.more) sink_.OnAll(std::exchange(all_, {}));
+      if (message.more) return absl::OkStatus();
+      complete_ ? sink_.OnAll(std::exchange(all_, {}))
+                : sink_.OnIncomplete(std::exchange(all_, {}));
       return absl::OkStatus();
     }
     for (Entry& entry : entries) {

@@ -33,6 +33,7 @@ class FollowingBackend::Following final : public Subscription, public Subscripti
   void Start(const Selector& selector) { inner_ = owner_.current_->Subscribe(selector, *this); }
 
   void OnAll(std::vector<Entry> entries) override { sink_.OnAll(std::move(entries)); }
+  void OnIncomplete(std::vector<Entry> entries) override { sink_.OnIncomplete(std::move(entries)); }
   void OnPut(Entry entry) override { sink_.OnPut(std::move(entry)); }
   void OnRemove(const Name& name, uint64_t epoch) override { sink_.OnRemove(name, epoch); }
   void OnEnd(absl::Status why) override {

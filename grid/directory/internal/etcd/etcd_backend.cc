@@ -406,13 +406,29 @@ void EtcdBackend::LiftEpochs(LeaseCall call, Duration limit, StatusDone done) {
 // --- Reading ---
 
 void EtcdBackend::ResolveNow(Selector selector, Duration limit, Done<std::vector<Entry>> done) {
-  const etcd::EtcdRange range = etcd::RangeOf(prefix_, selector);
-  gateway_->Ask("/v3/kv/range", Range(range.begin, range.end), limit,
-                [this, selector = std::move(selector),
+  // The one range around a few names could have all keys. etcd allows 128 parts by default.
+  constexpr size_t kMaxRanges = 100;
+  const size_t names = selector.names().size();
+  const bool by_name = names > 1 && names <= kMaxRanges;
+  json::object request;
+  if (by_name) {
+    json::array ranges;
+    for (const Name& name : selector.names()) {
+      const etcd::EtcdRange range = etcd::RangeOf(prefix_, Selector::Of({name}));
+      ranges.push_back(Find(range.begin, range.end));
+    }
+    request = Transaction({}, std::move(ranges));
+  } else {
+    const etcd::EtcdRange range = etcd::RangeOf(prefix_, selector);
+    request = Range(range.begin, range.end);
+  }
+  gateway_->Ask(by_name ? "/v3/kv/txn" : "/v3/kv/range", std::move(request), limit,
+                [this, by_name, selector = std::move(selector),
                  done = std::move(done)](absl::StatusOr<json::object> answer) mutable {
                   if (!answer.ok()) return done(answer.status());
                   std::map<std::pair<Name, uint64_t>, Entry> found;
-                  for (const json::object& pair : Pairs(*answer)) {
+                  for (const json::object& pair :
+                       by_name ? etcd::TransactionPairs(*answer) : Pairs(*answer)) {
                     std::optional<Entry> entry = EntryOf(prefix_, pair);
                     if (!entry.has_value() || !selector.Matches(*entry)) continue;
                     found.emplace(std::pair(entry->name, entry->epoch), *entry);

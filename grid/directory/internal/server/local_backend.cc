@@ -44,7 +44,8 @@ class LocalSubscription final : public Subscription,
       std::optional<WatchEvent> event = *std::move(next);
       if (!event.has_value()) return;
       if (event->whole()) {
-        sink_->OnAll(std::move(event->entries));
+        event->complete ? sink_->OnAll(std::move(event->entries))
+                        : sink_->OnIncomplete(std::move(event->entries));
       } else if (event->kind == WatchEvent::Kind::kRemoved) {
         sink_->OnRemove(event->entries[0].name, event->entries[0].epoch);
       } else {
@@ -123,7 +124,13 @@ void LocalBackend::Flush(Duration /*limit*/, Done<uint64_t> done) {
   Ask(std::move(done), &Registry::Flush);
 }
 void LocalBackend::Resolve(Selector selector, Duration /*limit*/, Done<std::vector<Entry>> done) {
-  Ask(std::move(done), &Registry::Resolve, selector);
+  // The table may become complete before the answer arrives, but the answer does not.
+  auto answered = [this, complete = host_->Complete(),
+                   done = std::move(done)](absl::StatusOr<std::vector<Entry>> found) mutable {
+    complete_ = complete;
+    done(std::move(found));
+  };
+  Ask(std::move(answered), &Registry::Resolve, selector);
 }
 
 std::unique_ptr<Subscription> LocalBackend::Subscribe(const Selector& selector,

@@ -32,7 +32,7 @@ class LocalBackend final : public DirectoryBackend {
   void End(LeaseCall call, Duration limit, StatusDone done) override;
   void Flush(Duration limit, Done<uint64_t> done) override;
   void Resolve(Selector selector, Duration limit, Done<std::vector<Entry>> done) override;
-  bool complete() const override { return host_->Complete(); }
+  bool complete() const override { return complete_; }
   std::unique_ptr<Subscription> Subscribe(const Selector& selector,
                                           SubscriptionSink& sink) override;
   void Close() override { gate_->Close(); }
@@ -45,6 +45,7 @@ class LocalBackend final : public DirectoryBackend {
   const std::shared_ptr<RegistryHost> host_;
   const std::shared_ptr<IoGate> gate_;  // closed: answers are dropped
   const std::string member_;
+  bool complete_ = true;  // at the last Resolve
 };
 
 }  // namespace grid::internal

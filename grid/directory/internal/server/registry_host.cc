@@ -167,7 +167,9 @@ absl::StatusOr<std::optional<WatchEvent>> RegistryHost::Watch::Take() {
   std::lock_guard lock(host_->mutex_);
   if (watch_ == nullptr || !host_->Keeps()) return host_->Refusal();
   if (!watch_->ready()) return std::nullopt;
-  return watch_->Take();
+  WatchEvent event = watch_->Take();
+  if (event.whole()) event.complete = !host_->registry_->InGrace(host_->clock_->Now());
+  return event;
 }
 
 }  // namespace grid::internal

@@ -1,13 +1,82 @@
-// TargetCache, by what handles do: when the directory is asked, what a watch changes, limits.
+// The location table, by what handles do: when the directory is asked, what a watch changes, limits.
+#include "absl/strings/str_cat.h"
 #include "grid/actor/actor_options.h"
 #include "tests/unit/actor/recipients_fixture.h"
 
 namespace grid {
 namespace {
 
-using TargetCacheTest = RecipientsTest;
+class LocationTest : public RecipientsTest {
+ protected:
+  // A new handle, as node.To(name) makes it.
+  Recipients Named(const std::string& name) { return To(Selector::Of({N(name)})); }
+  static std::string Numbered(int number) { return absl::StrCat("r/k/", number); }
+  std::vector<Registration> RegisterMany(int count) {
+    std::vector<Registration> held;
+    for (int i = 0; i < count; ++i) held.push_back(Register("a", Numbered(i).c_str()));
+    return held;
+  }
+};
 
-TEST_F(TargetCacheTest, OneUseDoesNotWatch_TwoDo_ThenTheDirectoryIsNotAskedAnyMore) {
+TEST_F(LocationTest, NamesAreLookedUpInBatches_Once_AndAreNotWatched) {
+  const auto held = RegisterMany(500);
+  post_->script = AnswerOne();
+  for (int round = 0; round < 3; ++round) {
+    int answered = 0;
+    for (int i = 0; i < 500; ++i) {
+      Named(Numbered(i)).Call(kAddNumber, i, [&](const Called& one) { answered += one.ok(); });
+    }
+    ASSERT_TRUE(Run([&] { return answered == 500; }, seconds(1)));
+    EXPECT_EQ(counters().resolved, 6u) << "the first name alone, then 100 at a time";
+  }
+  EXPECT_EQ(counters().locations, 500u);
+  EXPECT_EQ(At("self").Stats().watches, 0u);
+}
+
+TEST_F(LocationTest, ANameThatHasMoved_IsLookedUpAgain_WithoutUsingAnAttempt) {
+  std::optional<Registration> held = Register("a", "r/k/1");
+  post_->script = AnswerOne();
+  ASSERT_TRUE(Call(Named("r/k/1")).ok());
+  held.reset();
+  RunFor(milliseconds(1));
+  held = Register("b", "r/k/1");
+  post_->script = [](const FakeCarrier::Sent& sent) -> LetterOutcome {
+    if (sent.target.member == "a") return NoSuchTargetError("r/k/1", sent.target.epoch, 0);
+    return Number(1);
+  };
+  for (int i = 0; i < 2; ++i) {
+    const Called called = Call(To(Selector::Of({N("r/k/1")}), {}, P("attempts=1")));
+    ASSERT_TRUE(called.ok()) << called.status();
+    EXPECT_EQ(called->from.member, "b");
+  }
+  EXPECT_EQ(post_->sent.size(), 4u);
+  EXPECT_EQ(counters().resolved, 2u);
+}
+
+TEST_F(LocationTest, BeyondMaxLocations_NamesAreEvicted_ButNotThoseWithAHandle) {
+  Open({.max_locations = 64});
+  const auto held = RegisterMany(400);
+  post_->script = AnswerOne();
+  const Recipients kept = Named(Numbered(0));
+  for (int i = 0; i < 400; ++i) ASSERT_TRUE(Call(Named(Numbered(i))).ok());
+  EXPECT_LE(counters().locations, 64u);
+  EXPECT_EQ(counters().locations + counters().location_limit, 400u);
+  EXPECT_TRUE(Call(Named(Numbered(0))).ok());
+  EXPECT_EQ(counters().resolved, 400u);
+}
+
+TEST_F(LocationTest, KnownNamesAreCalled_WhileTheDirectoryIsUnreachable) {
+  const auto held = RegisterMany(1);
+  post_->script = AnswerOne();
+  ASSERT_TRUE(Call(Named("r/k/0")).ok());
+  table_.SetReachable("self", false);
+  RunFor(seconds(5));
+  const TimePoint before = clock_->Now();
+  EXPECT_TRUE(Call(Named("r/k/0")).ok());
+  EXPECT_EQ(clock_->Now(), before);
+}
+
+TEST_F(LocationTest, OneUseDoesNotWatch_TwoDo_ThenTheDirectoryIsNotAskedAnyMore) {
   const Registration held = Register("a", "r/k/1");
   post_->script = AnswerOne();
   const Recipients to = To(Under("r/k"));
@@ -22,23 +91,21 @@ TEST_F(TargetCacheTest, OneUseDoesNotWatch_TwoDo_ThenTheDirectoryIsNotAskedAnyMo
   EXPECT_EQ(At("self").Stats().watches, 1u);
 }
 
-TEST_F(TargetCacheTest, CopiesAreOneHandle_TheWatchEndsWithTheLast) {
+TEST_F(LocationTest, HandlesOfOneSelectorShareAWatch_WhichEndsAMinuteAfterTheLast) {
   const Registration held = Register("a", "r/k/1");
-  std::optional<Recipients> to = To(Under("r/k"));
-  const std::optional<Recipients> copy = to;
-  Warm(*to);
-  EXPECT_EQ(counters().watches, 1u);
-  to.reset();
+  std::optional<Recipients> kept = To(Under("r/k"));
   post_->script = AnswerOne();
-  EXPECT_TRUE(Call(*copy).ok());
+  for (int i = 0; i < 20; ++i) EXPECT_TRUE(Call(To(Under("r/k"), Routing::Random())).ok());
+  RunFor(seconds(120));
   EXPECT_EQ(counters().watches, 1u);
-  const_cast<std::optional<Recipients>&>(copy).reset();
-  RunFor(milliseconds(1));
+  EXPECT_LE(counters().resolved, 2u);
+  kept.reset();
+  RunFor(seconds(61));
   EXPECT_EQ(counters().watches, 0u);
   EXPECT_EQ(At("self").Stats().watches, 0u);
 }
 
-TEST_F(TargetCacheTest, FirstCallsShareAQuestion) {
+TEST_F(LocationTest, FirstCallsShareAQuestion) {
   const Registration held = Register("a", "r/k/1");
   post_->script = AnswerOne();
   const Recipients to = To(Under("r/k"));
@@ -52,7 +119,7 @@ TEST_F(TargetCacheTest, FirstCallsShareAQuestion) {
   EXPECT_EQ(counters().resolved, 2u);
 }
 
-TEST_F(TargetCacheTest, TheWatchTellsWhoComesAndGoes) {
+TEST_F(LocationTest, TheWatchTellsWhoComesAndGoes) {
   std::vector<Registration> held = RegisterRing(2);
   post_->script = AnswerOne();
   const Recipients to = To(Under("r/k"), Routing::All());
@@ -68,7 +135,7 @@ TEST_F(TargetCacheTest, TheWatchTellsWhoComesAndGoes) {
   EXPECT_EQ(GatherAll(to).size(), 1u);
 }
 
-TEST_F(TargetCacheTest, AFailedTargetLeavesTheRotation_AndComesBackByAWatchEvent) {
+TEST_F(LocationTest, AFailedTargetLeavesTheRotation_AndComesBackByAWatchEvent) {
   std::vector<Registration> held = RegisterRing(3);
   const Recipients to = To(Under("r/k"), Routing::RoundRobin());
   Warm(to);
@@ -94,7 +161,7 @@ TEST_F(TargetCacheTest, AFailedTargetLeavesTheRotation_AndComesBackByAWatchEvent
 }
 
 // Known again, by a connection to its member.
-TEST_F(TargetCacheTest, AFailedTargetIsBackOnceItsMemberIsConnected) {
+TEST_F(LocationTest, AFailedTargetIsBackOnceItsMemberIsConnected) {
   std::vector<Registration> held = RegisterRing(3);
   std::vector<Recipients> handles;
   bool down = true;
@@ -113,7 +180,7 @@ TEST_F(TargetCacheTest, AFailedTargetIsBackOnceItsMemberIsConnected) {
     const auto names = post_->Names();
     return std::count(names.begin(), names.end(), "r/k/1");
   };
-  EXPECT_EQ(asked(), 3);
+  EXPECT_EQ(asked(), 1) << "what one handle has found out holds for all";
   EXPECT_EQ(post_->when_connected["m1"].size(), 1u) << "all handles wait for it together";
   handles.pop_back();
   down = false;
@@ -121,18 +188,18 @@ TEST_F(TargetCacheTest, AFailedTargetIsBackOnceItsMemberIsConnected) {
   for (const Recipients& to : handles) {
     for (int call = 0; call < 3; ++call) EXPECT_TRUE(Call(to).ok());
   }
-  EXPECT_EQ(asked(), 5);
+  EXPECT_EQ(asked(), 3);
 
   // Another time it never comes back: the handle goes on without it, and waits for it again.
   down = true;
   for (int call = 0; call < 6; ++call) EXPECT_TRUE(Call(handles[0]).ok());
   post_->Connect("m1", absl::CancelledError("shut down"));
   for (int call = 0; call < 6; ++call) EXPECT_TRUE(Call(handles[0]).ok());
-  EXPECT_EQ(asked(), 6);
+  EXPECT_EQ(asked(), 4);
 }
 
 // A mailbox that is closed is not one that can't be reached: it never opens again.
-TEST_F(TargetCacheTest, AClosedTargetIsNotTriedAgain_NotEvenAsTheOnlyOne) {
+TEST_F(LocationTest, AClosedTargetIsNotTriedAgain_NotEvenAsTheOnlyOne) {
   const Registration held = Register("m0", "r/k/0");
   const Recipients to = To(Under("r/k"), {}, P("handover=off"));
   Warm(to);
@@ -146,7 +213,7 @@ TEST_F(TargetCacheTest, AClosedTargetIsNotTriedAgain_NotEvenAsTheOnlyOne) {
   EXPECT_TRUE(post_->when_connected.empty());
 }
 
-TEST_F(TargetCacheTest, AFailedTargetThatAnswersIsBack) {
+TEST_F(LocationTest, AFailedTargetThatAnswersIsBack) {
   std::vector<Registration> held = RegisterRing(2);
   const Recipients to = To(Under("r/k"), Routing::All(), P("attempts=2"));
   Warm(to);
@@ -160,7 +227,7 @@ TEST_F(TargetCacheTest, AFailedTargetThatAnswersIsBack) {
   EXPECT_EQ(post_->sent.size(), 3u);
 }
 
-TEST_F(TargetCacheTest, TheOnlyOneIsStillTried) {
+TEST_F(LocationTest, TheOnlyOneIsStillTried) {
   const Registration held = Register("a", "r/k/1");
   const Recipients to = To(Under("r/k"), {}, P("attempts=1"));
   Warm(to);
@@ -171,10 +238,10 @@ TEST_F(TargetCacheTest, TheOnlyOneIsStillTried) {
   EXPECT_TRUE(Call(to).ok());
 }
 
-TEST_F(TargetCacheTest, BeyondMaxHandlesEachUseAsks) {
+TEST_F(LocationTest, BeyondMaxHandlesEachUseAsks) {
   Open({.max_handles = 1});
   const Registration held = Register("a", "r/k/1");
-  const Recipients watching = To(Under("r/k")), asking = To(Selector::Of({N("r/k/1")}));
+  const Recipients watching = To(Under("r/k")), asking = To(Under("r"));
   Warm(watching);
   post_->script = AnswerOne();
   const uint64_t resolved = counters().resolved;
@@ -184,7 +251,7 @@ TEST_F(TargetCacheTest, BeyondMaxHandlesEachUseAsks) {
   EXPECT_EQ(counters().watches, 1u);
 }
 
-TEST_F(TargetCacheTest, WithoutAWatchWhoFailedLeavesAsWell) {
+TEST_F(LocationTest, WithoutAWatchWhoFailedLeavesAsWell) {
   Open({.max_handles = 0});
   const auto held = RegisterRing(3);
   const Recipients to = To(Under("r/k"));
@@ -196,7 +263,7 @@ TEST_F(TargetCacheTest, WithoutAWatchWhoFailedLeavesAsWell) {
   EXPECT_EQ(post_->sent.size(), 13u);
 }
 
-TEST_F(TargetCacheTest, ALostDirectory_TheWatchedOnesAreKept) {
+TEST_F(LocationTest, ALostDirectory_TheWatchedOnesAreKept) {
   const Registration held = Register("a", "r/k/1");
   const Recipients to = To(Under("r/k"));
   Warm(to);

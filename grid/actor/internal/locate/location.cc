@@ -1,0 +1,489 @@
+#include "grid/actor/internal/locate/location.h"
+
+#include <algorithm>
+#include <chrono>
+#include <map>
+#include <mutex>
+#include <set>
+#include <utility>
+
+#include "absl/strings/str_cat.h"
+#include "grid/actor/internal/locate/location_table.h"
+#include "grid/actor/letter.h"
+#include "grid/base/if_alive.h"
+#include "grid/loop/waiting_line.h"
+#include "handlers/delivery.h"
+
+namespace grid::internal {
+namespace {
+
+using TargetKey = std::pair<Name, uint64_t>;
+
+// Waiting messages try again at intervals that double from the first to the last of these.
+constexpr std::chrono::milliseconds kFirstPoll{10};
+constexpr std::chrono::milliseconds kLastPoll{500};
+
+std::set<TargetKey> KeysOf(const std::vector<Entry>& entries) {
+  std::set<TargetKey> keys;
+  for (const Entry& entry : entries) keys.emplace(entry.name, entry.epoch);
+  return keys;
+}
+
+}  // namespace
+
+bool IsUnreachable(const absl::Status& status) {
+  return absl::IsUnavailable(status) && DeliveryOf(status) != Delivery::kExecuted;
+}
+
+bool WaitsForTargets(const CallPolicy& policy) {
+  return policy.wait_for_holder || (policy.hand_over.count() > 0 && policy.attempts > 1);
+}
+
+bool WaitsForDirectory(const CallPolicy& policy) {
+  return policy.wait_for_holder || policy.hand_over.count() > 0;
+}
+
+absl::Status IncompleteError() {
+  return NotSent(absl::UnavailableError(
+      "the directory can't list all targets: it is unreachable, or members are re-registering"));
+}
+
+struct Location::Details {
+  Details(Selector of, LocationTable& table)
+      : selector(std::move(of)), targets(selector, table.self(), table.NextSeed()) {}
+
+  const Selector selector;
+  LoadBalancer targets;
+  bool watchable = false;  // it is a selector, or a name that several may hold
+  bool filled = false;     // the directory has answered
+  bool has_all = false;
+  bool incomplete = false;  // the latest answer may lack targets
+  bool present = false;     // there is a target, if only a closed one
+  bool reachable = false;
+  std::optional<TimePoint> gone_since;
+
+  // The watch.
+  uint64_t uses = 0;
+  uint64_t watch_number = 0;
+  std::optional<Watcher> watcher;
+  bool watched = false;                // it has reported all targets
+  bool refused = false;                // the last one, by the directory
+  std::map<TargetKey, Entry> learned;  // given to Learn, and not yet reported by it
+
+  // The lookup in flight.
+  bool asking = false, ask_again = false;
+  std::vector<Callback> asked, asked_next;
+  // What has changed since it began, so that its answer may be out of date.
+  std::set<TargetKey> changed;
+  bool all_changed = false;
+
+  WaitingLine<absl::AnyInvocable<void()>> waiting;
+  std::optional<Alarms::Id> timer;
+  Duration poll = kFirstPoll;
+  TimePoint next_poll = TimePoint::min();
+};
+
+Location::Location(std::shared_ptr<LocationTable> table, Name name)
+    : name_(std::move(name)), table_(std::move(table)) {}
+
+Location::Location(std::shared_ptr<LocationTable> table, Selector selector)
+    : details_(std::make_unique<Details>(std::move(selector), *table)), table_(std::move(table)) {
+  details_->watchable = true;
+}
+
+Location::~Location() {
+  if (details_ != nullptr) StopWatch(/*close=*/true);
+}
+
+Location::Details& Location::details() {
+  if (details_ != nullptr) return *details_;
+  details_ = std::make_unique<Details>(Selector::Of({*name_}), *table_);
+  if (holder_ != nullptr) {
+    details_->targets.Adopt(holder_);
+    details_->filled = details_->present = details_->reachable = true;
+  }
+  return *details_;
+}
+
+void Location::Update(Resumes* resumes) {
+  Details& d = *details_;
+  const bool present = d.targets.any_usable() || d.targets.any_closed();
+  if (present) d.gone_since.reset();
+  if (std::exchange(d.present, present) && !present) d.gone_since = table_->clock().Now();
+  const bool was_reachable = std::exchange(d.reachable, d.targets.any_reachable());
+  if (resumes != nullptr && d.reachable && !was_reachable) TakeWaiting(resumes);
+
+  holder_ = nullptr;
+  if (!d.watchable && d.reachable) holder_ = d.targets.Holders(*name_).back();
+  holder_address_.store(holder_.get(), std::memory_order_relaxed);
+  current_.store(!closed_ && (d.watched || holder_ != nullptr), std::memory_order_release);
+  version_.store(d.targets.version(), std::memory_order_release);
+  if (holder_ != nullptr && !d.asking && d.waiting.size() == 0) {
+    if (d.timer.has_value()) table_->alarms().Cancel(*d.timer);
+    details_ = nullptr;
+  }
+}
+
+void Location::Put(const Entry& entry, bool news) {
+  Details& d = *details_;
+  const bool known = d.targets.Find(entry.name, entry.epoch) != nullptr;
+  if (name_.has_value() && !known) {
+    const bool exclusive = entry.holding == Holding::kExclusive;
+    d.targets.RemoveIf([&](const Candidate& other) { return exclusive || other.exclusive; });
+    d.watchable |= !exclusive;
+  }
+  Candidate& candidate = d.targets.Put(entry, news);
+  if (!d.watchable && !known) candidate.health = table_->HealthOf(entry.member);
+}
+
+// --- Lookups ---
+
+bool Location::CountUse() {
+  std::lock_guard lock(mutex_);
+  if (details_ != nullptr && details_->uses++ > 0) StartWatch(/*again=*/true);
+  return false;
+}
+
+void Location::Refresh(Callback asked) {
+  std::lock_guard lock(mutex_);
+  if (!closed_) BeginRefresh(std::move(asked));
+}
+
+void Location::BeginRefresh(Callback asked) {
+  Details& d = details();
+  if (asked != nullptr) d.asked_next.push_back(std::move(asked));
+  d.ask_again = true;
+  if (!d.asking) Ask();
+}
+
+void Location::Ask() {
+  Details& d = *details_;
+  d.asking = true;
+  d.ask_again = d.all_changed = false;
+  d.asked.swap(d.asked_next);
+  d.changed.clear();
+  table_->LookUp(shared_from_this(), d.selector);
+}
+
+void Location::OnResolved(const absl::StatusOr<Resolution>& resolution) {
+  std::vector<Callback> asked;
+  Resumes resumes;
+  {
+    std::lock_guard lock(mutex_);
+    if (closed_) return;
+    Details& d = *details_;
+    asked.swap(d.asked);
+    const bool had_all = d.has_all;
+    if (resolution.ok()) Take(*resolution);
+    if (d.has_all && !had_all) TakeWaiting(&resumes);
+    d.asking = false;
+    if (d.ask_again) Ask();
+    Update(&resumes);
+  }
+  for (auto& resume : resumes) resume();
+  for (Callback& one : asked) one(resolution.status());
+}
+
+void Location::Take(const Resolution& resolution) {
+  Details& d = *details_;
+  const bool complete = resolution.complete && !resolution.stale;
+  const bool had_all = d.has_all;
+  d.incomplete = !complete;
+  // A watch keeps a complete list complete, even while it is interrupted.
+  d.has_all = complete || (d.watched && had_all);
+  // The directory's cache is no newer than this one.
+  if (resolution.stale && (d.filled || name_.has_value())) return;
+  d.filled = true;
+  if (d.all_changed && had_all) return;
+  for (const Entry& entry : resolution.entries) {
+    const bool outdated =
+        d.changed.contains({entry.name, entry.epoch}) || (name_.has_value() && !d.changed.empty());
+    if (!outdated) Put(entry, /*news=*/false);
+  }
+  if (!complete || d.all_changed) return;
+  const std::set<TargetKey> listed = KeysOf(resolution.entries);
+  d.targets.RemoveIf([&](const Candidate& candidate) {
+    const TargetKey key(candidate.target.name, candidate.target.epoch);
+    return !listed.contains(key) && !d.changed.contains(key);
+  });
+}
+
+bool Location::HasAll() {
+  std::lock_guard lock(mutex_);
+  return details_ == nullptr || details_->has_all;
+}
+
+// --- The watch ---
+
+void Location::StartWatch(bool again) {
+  Details& d = *details_;
+  if (closed_ || !d.watchable || d.watcher.has_value() || (d.refused && !again)) return;
+  d.watcher = table_->Watch(*this, d.selector);
+  if (d.watcher.has_value()) d.watcher->Next(IfAlive(this, &Location::OnEvent, ++d.watch_number));
+}
+
+void Location::OnEvent(uint64_t watch, const absl::StatusOr<WatchEvent>& event) {
+  Resumes resumes;
+  {
+    std::lock_guard lock(mutex_);
+    Details& d = *details_;
+    if (!d.watcher.has_value() || d.watch_number != watch) return;
+    d.refused = !event.ok();
+    const bool had_all = d.has_all;
+    if (event.ok()) {
+      Take(*event);
+      d.watcher->Next(IfAlive(this, &Location::OnEvent, watch));
+    } else {
+      d.watcher.reset();
+      d.watched = false;
+      --table_->counters()[&ActorStats::watches];
+    }
+    if (d.has_all && !had_all) TakeWaiting(&resumes);
+    Update(&resumes);
+  }
+  for (auto& resume : resumes) resume();
+}
+
+void Location::Take(const WatchEvent& event) {
+  Details& d = *details_;
+  if (event.whole()) {
+    // What was looked up before the watch began may be too old to complete its first list.
+    d.has_all = event.complete || (d.watched && d.has_all);
+    d.incomplete = !event.complete;
+    d.watched = d.filled = d.all_changed = true;
+    const std::set<TargetKey> listed = KeysOf(event.entries);
+    d.targets.RemoveIf([&](const Candidate& candidate) {
+      const TargetKey key(candidate.target.name, candidate.target.epoch);
+      return event.complete && !listed.contains(key) && !d.learned.contains(key);
+    });
+  }
+  for (const Entry& entry : event.entries) {
+    const TargetKey key(entry.name, entry.epoch);
+    d.learned.erase(key);
+    if (d.asking && !event.whole()) d.changed.insert(key);
+    if (event.kind == WatchEvent::Kind::kRemoved) {
+      d.targets.Remove(entry.name, entry.epoch);
+    } else {
+      Put(entry, /*news=*/true);
+    }
+  }
+}
+
+void Location::StopWatch(bool close) {
+  // These are destroyed without the lock.
+  std::vector<Callback> asked, asked_next;
+  Resumes waiting;
+  std::lock_guard lock(mutex_);
+  closed_ |= close;
+  current_ = false;
+  if (details_ == nullptr) return;
+  Details& d = *details_;
+  if (d.watcher.has_value()) --table_->counters()[&ActorStats::watches];
+  d.watcher.reset();
+  d.watched = false;
+  d.uses = 0;
+  d.learned.clear();
+  if (!close) return;
+  asked.swap(d.asked);
+  asked_next.swap(d.asked_next);
+  TakeWaiting(&waiting);
+  if (d.timer.has_value()) table_->alarms().Cancel(*d.timer);
+}
+
+void Location::Learn(const Entry& entry) {
+  Resumes resumes;
+  {
+    std::lock_guard lock(mutex_);
+    if (closed_) return;
+    Details& d = details();
+    // Without a watch, each use of a selector asks the directory anyway.
+    if (!d.selector.Matches(entry) || (d.watchable && !d.watcher.has_value())) return;
+    if (d.targets.Find(entry.name, entry.epoch) == nullptr) {
+      Put(entry, /*news=*/true);
+      if (d.watcher.has_value()) d.learned.emplace(TargetKey(entry.name, entry.epoch), entry);
+      if (d.asking) d.changed.emplace(entry.name, entry.epoch);
+    }
+    Update(&resumes);
+  }
+  for (auto& resume : resumes) resume();
+}
+
+void Location::Forget(const Entry& entry) {
+  std::lock_guard lock(mutex_);
+  if (details_ != nullptr) details_->learned.erase({entry.name, entry.epoch});
+}
+
+// --- The targets ---
+
+CandidatePtr Location::Pick(const Routing& routing, LoadBalancer::Cursor& cursor,
+                            std::span<const CandidatePtr> tried) {
+  std::lock_guard lock(mutex_);
+  return holder_ != nullptr ? holder_ : details().targets.Pick(routing, cursor, tried);
+}
+
+std::vector<CandidatePtr> Location::Select(const Routing& routing, LoadBalancer::Cursor& cursor) {
+  std::lock_guard lock(mutex_);
+  return details().targets.Select(routing, cursor);
+}
+
+CandidatePtr Location::Another(const Routing& routing, LoadBalancer::Cursor& cursor,
+                               std::span<const CandidatePtr> tried) {
+  std::lock_guard lock(mutex_);
+  return details().targets.Another(routing, cursor, tried);
+}
+
+std::vector<CandidatePtr> Location::Holders(const Name& name) {
+  std::lock_guard lock(mutex_);
+  return holder_ != nullptr ? std::vector{holder_} : details().targets.Holders(name);
+}
+
+CandidatePtr Location::Find(const Target& target) {
+  std::lock_guard lock(mutex_);
+  return details().targets.Find(target.name, target.epoch);
+}
+
+std::shared_ptr<LetterBox> Location::BoxOf(const Candidate& candidate) {
+  std::lock_guard lock(mutex_);
+  return candidate.box.lock();
+}
+
+void Location::KeepBox(Candidate& candidate, std::weak_ptr<LetterBox> box) {
+  std::lock_guard lock(mutex_);
+  candidate.box = std::move(box);
+}
+
+void Location::Failed(Candidate& candidate, const absl::Status& failure) {
+  const Delivery delivery = DeliveryOf(failure);
+  if (delivery == Delivery::kExecuted) return Answered(candidate);
+  // No watch reports that the silent holder of a name has been replaced.
+  const bool doubtful =
+      name_.has_value() && (delivery == Delivery::kMaybeExecuted
+                                ? absl::IsDeadlineExceeded(failure)
+                                : delivery == Delivery::kNotSent && absl::IsNotFound(failure));
+  const bool missing = IsNoSuchTarget(failure);
+  if (!missing && !doubtful && !IsUnreachable(failure)) return;
+  bool watchable = false;
+  {
+    std::lock_guard lock(mutex_);
+    if (closed_) return;
+    Details& d = details();
+    watchable = d.watchable;
+    const bool counted = !missing && (IsClosed(failure) ? candidate.closed : candidate.left.load());
+    if (missing) {
+      d.targets.Remove(candidate.target.name, candidate.target.epoch);
+      d.learned.erase({candidate.target.name, candidate.target.epoch});
+      // It may have registered again, under an epoch that the watch has not reported.
+      d.has_all = false;
+    } else if (!counted) {
+      IsClosed(failure) ? d.targets.Shut(candidate) : d.targets.Leave(candidate);
+    }
+    Update();
+    if (counted) return;
+    ++table_->counters()[&ActorStats::targets_failed];
+  }
+  if (watchable && IsDisconnected(failure)) table_->WhenConnected(candidate.target.member);
+}
+
+void Location::Reached(const std::string& member) {
+  std::lock_guard lock(mutex_);
+  if (details_ == nullptr) return;
+  details_->targets.Reached(member);
+  // Waiting messages go on with the next poll. A connection that refuses them all would otherwise
+  // make them go round without a pause.
+  Update();
+}
+
+void Location::Rejoin(Candidate& candidate) {
+  Resumes resumes;
+  {
+    std::lock_guard lock(mutex_);
+    details().targets.Join(candidate);
+    Update(&resumes);
+  }
+  // The caller may hold a lock that these need.
+  for (auto& resume : resumes) table_->alarms().At(table_->clock().Now(), std::move(resume));
+}
+
+// --- Waiting ---
+
+TimePoint Location::ExpectedUntil(const CallPolicy& policy) {
+  if (policy.wait_for_holder) return TimePoint::max();
+  if (!WaitsForDirectory(policy)) return TimePoint::min();
+  std::lock_guard lock(mutex_);
+  // A closed target still holds its name, and the handover begins when it has released it.
+  if (details_ == nullptr || details_->incomplete || details_->present) return TimePoint::max();
+  const std::optional<TimePoint>& gone = details_->gone_since;
+  return gone.has_value() ? *gone + policy.hand_over : TimePoint::min();
+}
+
+absl::StatusOr<uint64_t> Location::Wait(Need need, TimePoint until,
+                                        absl::AnyInvocable<void()> resume) {
+  std::lock_guard lock(mutex_);
+  if (closed_) return 0;
+  const TimePoint now = table_->clock().Now();
+  if (details_ == nullptr ? holder_ != nullptr
+                          : (need == Need::kOne ? details_->reachable : details_->has_all)) {
+    table_->alarms().At(now + std::chrono::milliseconds(1), std::move(resume));
+    return 0;
+  }
+  Details& d = details();
+  Totals<ActorStats>& counters = table_->counters();
+  const size_t most = table_->limits().max_waiting_calls;
+  if (counters[&ActorStats::waiting_calls].fetch_add(1) >= most) {
+    --counters[&ActorStats::waiting_calls];
+    ++counters[&ActorStats::waiting_limit];
+    return NotSent(absl::ResourceExhaustedError(
+        absl::StrCat("no actor is available for ", d.selector.ToString(),
+                     ", and too many calls are waiting: the limit max_waiting_calls is ", most)));
+  }
+  StartWatch(/*again=*/false);
+  if (d.next_poll <= now) {
+    if (d.next_poll + kLastPoll < now) d.poll = kFirstPoll;
+    d.next_poll = now + d.poll;
+    d.poll = std::min<Duration>(2 * d.poll, kLastPoll);
+  }
+  SetTimer(std::min(until, d.next_poll));
+  return d.waiting.Add(until, std::move(resume));
+}
+
+void Location::StopWaiting(uint64_t number) {
+  std::optional<absl::AnyInvocable<void()>> dropped;  // destroyed without the lock
+  std::lock_guard lock(mutex_);
+  if (details_ != nullptr) dropped = details_->waiting.Take(number);
+  if (dropped.has_value()) --table_->counters()[&ActorStats::waiting_calls];
+}
+
+void Location::TakeWaiting(Resumes* resumes) {
+  table_->counters()[&ActorStats::waiting_calls] -= details_->waiting.size();
+  for (auto& resume : details_->waiting.TakeAll()) resumes->push_back(std::move(resume));
+}
+
+void Location::SetTimer(TimePoint at) {
+  std::optional<Alarms::Id>& timer = details_->timer;
+  if (timer.has_value() && timer->first <= at) return;
+  if (timer.has_value()) table_->alarms().Cancel(*timer);
+  timer = table_->alarms().At(at, IfAlive(this, &Location::OnTimer));
+}
+
+void Location::OnTimer() {
+  Resumes resumes;
+  {
+    std::lock_guard lock(mutex_);
+    if (closed_ || details_ == nullptr) return;
+    Details& d = *details_;
+    d.timer.reset();
+    const TimePoint now = table_->clock().Now();
+    if (now < d.next_poll) {
+      resumes = d.waiting.TakeDue(now);
+      table_->counters()[&ActorStats::waiting_calls] -= resumes.size();
+      if (d.waiting.size() > 0) SetTimer(std::min(d.waiting.next_deadline(), d.next_poll));
+    } else {
+      if (d.waiting.size() > 0 && (!d.watched || d.incomplete || !d.has_all)) BeginRefresh(nullptr);
+      TakeWaiting(&resumes);
+    }
+    Update();
+  }
+  for (auto& resume : resumes) resume();
+}
+
+}  // namespace grid::internal

@@ -1,0 +1,300 @@
+#include "grid/actor/internal/locate/location_table.h"
+
+#include <algorithm>
+#include <chrono>
+#include <utility>
+
+#include "grid/base/if_alive.h"
+#include "grid/base/prefetch.h"
+#include "grid/base/text.h"
+
+namespace grid::internal {
+namespace {
+
+// One transaction of etcd takes as many names.
+constexpr size_t kNamesPerLookup = 100;
+constexpr size_t kMaxLookupsOfNames = 8;  // in flight
+// A lookup is shared by calls with different deadlines, and each asks again while it has time.
+constexpr std::chrono::seconds kNameLookupTimeout{3};
+constexpr std::chrono::seconds kSelectorLookupTimeout{60};
+// A selector without a handle is evicted after one or two of these without a use.
+constexpr std::chrono::seconds kSweepPeriod{30};
+
+}  // namespace
+
+LocationTable::LocationTable(LocationTableOptions options)
+    : options_(std::move(options)), seed_(options_.seed) {}
+
+void LocationTable::Close() {
+  std::vector<LocationPtr> all;
+  decltype(options_.when_connected) when_connected;  // destroyed without the lock
+  {
+    std::lock_guard lock(mutex_);
+    closed_ = true;
+    when_connected.swap(options_.when_connected);
+    for (auto& [key, location] : std::exchange(watchable_, {})) all.push_back(std::move(location));
+    for (LocationPtr& location : std::exchange(unasked_, {})) all.push_back(std::move(location));
+  }
+  for (Shard& shard : shards_) {
+    std::lock_guard lock(shard.mutex);
+    shard.closed = true;
+    all.insert(all.end(), shard.names.begin(), shard.names.end());
+    counters_[&ActorStats::locations] -= shard.names.size();
+    shard.names.clear();
+  }
+  for (const LocationPtr& location : all) location->StopWatch(/*close=*/true);
+}
+
+// --- Names ---
+
+absl::StatusOr<std::shared_ptr<Location>> LocationTable::Of(std::string_view name) {
+  const size_t hash = ByName()(Piece(name));
+  Shard& shard = ShardOf(hash);
+  {
+    std::lock_guard lock(shard.mutex);
+    if (const auto found = shard.names.find(Piece(name), hash); found != shard.names.end()) {
+      // It arrives while the caller encodes its message.
+      Prefetch((*found)->holder_address_.load(std::memory_order_relaxed), sizeof(Candidate));
+      (*found)->used_.store(true, std::memory_order_relaxed);
+      return *found;
+    }
+  }
+  return Add(name, hash);
+}
+
+absl::StatusOr<LocationTable::LocationPtr> LocationTable::Add(std::string_view name, size_t hash) {
+  absl::StatusOr<Name> parsed = Name::Parse(name);
+  if (!parsed.ok()) return parsed.status();
+  const auto location = std::make_shared<Location>(shared_from_this(), *std::move(parsed));
+  std::vector<LocationPtr> evicted;  // destroyed without the lock
+  Shard& shard = ShardOf(hash);
+  std::lock_guard lock(shard.mutex);
+  if (shard.closed) return location;
+  MakeRoom(shard, &evicted);
+  const auto [at, added] = shard.names.insert(location);
+  counters_[&ActorStats::locations] += added;
+  return *at;
+}
+
+// The clock algorithm, for a quarter of the shard at a time.
+void LocationTable::MakeRoom(Shard& shard, std::vector<LocationPtr>* evicted) {
+  const size_t limit = limits().max_locations / kShards;
+  if (shard.names.size() < std::max(limit, shard.evict_at)) return;
+  const size_t wanted = limit - (limit + 3) / 4;
+  for (int pass = 0; pass < 2; ++pass) {
+    for (auto at = shard.names.begin(); at != shard.names.end() && shard.names.size() > wanted;) {
+      const auto here = at++;
+      if (here->use_count() > 1 || (*here)->used_.exchange(false)) continue;
+      evicted->push_back(*here);
+      shard.names.erase(here);
+    }
+  }
+  shard.evict_at = shard.names.size() + shard.names.size() / 4;
+  counters_[&ActorStats::locations] -= evicted->size();
+  counters_[&ActorStats::location_limit] += evicted->size();
+}
+
+LocationTable::LocationPtr LocationTable::FindName(const Name& name) {
+  const absl::string_view text = name.text();
+  const size_t hash = ByName()(text);
+  Shard& shard = ShardOf(hash);
+  std::lock_guard lock(shard.mutex);
+  const auto found = shard.names.find(text, hash);
+  return found == shard.names.end() ? nullptr : *found;
+}
+
+// --- Selectors ---
+
+std::shared_ptr<Location> LocationTable::Of(const Selector& selector) {
+  std::string text = selector.ToString();
+  LocationPtr location;
+  bool crowded = false;
+  {
+    std::lock_guard lock(mutex_);
+    if (const auto found = watchable_.find(text); found != watchable_.end()) {
+      found->second->used_.store(true, std::memory_order_relaxed);
+      return found->second;
+    }
+    location = std::make_shared<Location>(shared_from_this(), selector);
+    AddWatchable(std::move(text), location);
+    crowded = watchable_.size() > evict_at_;
+  }
+  if (crowded) EvictSelectors(kMaxIdleSelectors / 2, /*unused=*/false);
+  return location;
+}
+
+void LocationTable::AddWatchable(std::string key, LocationPtr location) {
+  if (closed_) return;
+  watchable_.insert_or_assign(std::move(key), std::move(location));
+  if (std::exchange(sweeping_, true)) return;
+  alarms().At(clock().Now() + kSweepPeriod, IfAlive(this, &LocationTable::OnSweep));
+}
+
+std::vector<LocationTable::LocationPtr> LocationTable::Watchable() {
+  std::lock_guard lock(mutex_);
+  std::vector<LocationPtr> all;
+  all.reserve(watchable_.size());
+  for (const auto& [key, location] : watchable_) all.push_back(location);
+  return all;
+}
+
+void LocationTable::EvictSelectors(size_t keep, bool unused) {
+  std::vector<LocationPtr> evicted;
+  {
+    std::lock_guard lock(mutex_);
+    size_t kept = 0;
+    std::erase_if(watchable_, [&](const auto& entry) {
+      const LocationPtr& location = entry.second;
+      // A name is in its shard as well.
+      if (location.use_count() > (location->name().has_value() ? 2 : 1)) return false;
+      if ((!unused || location->used_.exchange(false)) && kept++ < keep) return false;
+      evicted.push_back(location);
+      return true;
+    });
+    evict_at_ = watchable_.size() - std::min(kept, keep) + kMaxIdleSelectors;
+  }
+  // A selector without a handle ends with its last reference, but a name may get a new handle.
+  for (const LocationPtr& location : evicted) location->StopWatch(/*close=*/false);
+}
+
+void LocationTable::OnSweep() {
+  EvictSelectors(kMaxIdleSelectors, /*unused=*/true);
+  std::lock_guard lock(mutex_);
+  sweeping_ = !watchable_.empty();
+  if (sweeping_) alarms().At(clock().Now() + kSweepPeriod, IfAlive(this, &LocationTable::OnSweep));
+}
+
+std::optional<Watcher> LocationTable::Watch(Location& location, const Selector& selector) {
+  std::lock_guard lock(mutex_);
+  if (closed_) return std::nullopt;
+  if (location.name().has_value()) {
+    AddWatchable(location.name()->text(), location.shared_from_this());
+    if (watchable_.size() > evict_at_) {
+      evict_at_ += kMaxIdleSelectors;
+      // Not here, because the caller holds the lock of a Location.
+      alarms().At(clock().Now(),
+                  IfAlive(this, &LocationTable::EvictSelectors, kMaxIdleSelectors / 2, false));
+    }
+  }
+  if (counters_[&ActorStats::watches] >= limits().max_handles) {
+    ++counters_[&ActorStats::handle_limit];
+    return std::nullopt;
+  }
+  absl::StatusOr<Watcher> watcher = options_.directory->Watch(selector);
+  if (!watcher.ok()) return std::nullopt;
+  ++counters_[&ActorStats::watches];
+  return *std::move(watcher);
+}
+
+// --- Lookups ---
+
+void LocationTable::LookUp(std::shared_ptr<Location> location, const Selector& selector) {
+  std::lock_guard lock(mutex_);
+  if (closed_) return;
+  if (location->name().has_value()) {
+    unasked_.push_back(std::move(location));
+    return AskNames();
+  }
+  ++counters_[&ActorStats::resolved];
+  options_.directory->Resolve(
+      selector, kSelectorLookupTimeout,
+      [self = shared_from_this(), resolved = IfAlive(location.get(), &Location::OnResolved)](
+          const absl::StatusOr<Resolution>& resolution) {
+        self->counters_[&ActorStats::stale] += resolution.ok() && resolution->stale;
+        resolved(resolution);
+      });
+}
+
+void LocationTable::AskNames() {
+  // While one lookup is in flight, further names collect for the next.
+  while (!unasked_.empty() &&
+         batches_ < (unasked_.size() < kNamesPerLookup ? 1 : kMaxLookupsOfNames)) {
+    std::vector<LocationPtr> batch;
+    std::vector<Name> names;
+    for (; !unasked_.empty() && batch.size() < kNamesPerLookup; unasked_.pop_front()) {
+      names.push_back(*unasked_.front()->name());
+      batch.push_back(std::move(unasked_.front()));
+    }
+    ++batches_;
+    ++counters_[&ActorStats::resolved];
+    options_.directory->Resolve(Selector::Of(names), kNameLookupTimeout,
+                                IfAlive(this, &LocationTable::OnNames, std::move(batch)));
+  }
+}
+
+void LocationTable::OnNames(const std::vector<LocationPtr>& batch,
+                            const absl::StatusOr<Resolution>& resolution) {
+  counters_[&ActorStats::stale] += resolution.ok() && resolution->stale;
+  for (const LocationPtr& location : batch) {
+    if (!resolution.ok()) {
+      location->OnResolved(resolution);
+      continue;
+    }
+    Resolution own{.stale = resolution->stale, .complete = resolution->complete};
+    for (const Entry& entry : resolution->entries) {
+      if (entry.name == *location->name()) own.entries.push_back(entry);
+    }
+    location->OnResolved(std::move(own));
+  }
+  std::lock_guard lock(mutex_);
+  --batches_;
+  if (!closed_) AskNames();
+}
+
+// --- What this node sees by itself ---
+
+void LocationTable::Learn(const Entry& entry) {
+  if (const LocationPtr location = FindName(entry.name)) location->Learn(entry);
+  for (const LocationPtr& location : Watchable()) location->Learn(entry);
+}
+
+void LocationTable::Forget(const Entry& entry) {
+  for (const LocationPtr& location : Watchable()) location->Forget(entry);
+}
+
+std::shared_ptr<const std::atomic<MemberHealth>> LocationTable::HealthOf(
+    const std::string& member) {
+  if (member == self()) return nullptr;
+  std::lock_guard lock(mutex_);
+  auto& health = health_[member];
+  if (health == nullptr) health = std::make_shared<std::atomic<MemberHealth>>(MemberHealth::kUp);
+  return health;
+}
+
+void LocationTable::SetMembers(const MembershipView& view) {
+  std::lock_guard lock(mutex_);
+  // The connection to a member that the view has forgotten is closed, which evicts its names.
+  std::erase_if(health_, [&](const auto& entry) {
+    if (view.Find(entry.first) != nullptr) return false;
+    entry.second->store(MemberHealth::kUp);
+    return entry.second.use_count() == 1;
+  });
+  for (const Member& member : view.members) {
+    auto& health = health_[member.name];
+    if (health == nullptr) health = std::make_shared<std::atomic<MemberHealth>>();
+    health->store(member.state == MemberState::kSuspect ? MemberHealth::kSuspect
+                  : member.state == MemberState::kDown  ? MemberHealth::kDown
+                                                        : MemberHealth::kUp);
+  }
+}
+
+void LocationTable::WhenConnected(const std::string& member) {
+  decltype(options_.when_connected) when_connected;
+  {
+    std::lock_guard lock(mutex_);
+    if (closed_ || !disconnected_.insert(member).second) return;
+    when_connected = options_.when_connected;
+  }
+  when_connected(member, IfAlive(this, &LocationTable::OnConnected, member));
+}
+
+void LocationTable::OnConnected(const std::string& member, const absl::Status& connected) {
+  {
+    std::lock_guard lock(mutex_);
+    disconnected_.erase(member);
+  }
+  if (!connected.ok()) return;
+  for (const LocationPtr& location : Watchable()) location->Reached(member);
+}
+
+}  // namespace grid::internal

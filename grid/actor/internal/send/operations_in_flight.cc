@@ -1,0 +1,123 @@
+#include "grid/actor/internal/send/operations_in_flight.h"
+
+#include <algorithm>
+#include <atomic>
+#include <mutex>
+#include <utility>
+#include <vector>
+
+#include "absl/strings/str_cat.h"
+#include "grid/actor/internal/send/message_operation.h"
+#include "grid/base/if_alive.h"
+#include "handlers/delivery.h"
+
+namespace grid::internal {
+
+OperationsInFlight::OperationsInFlight(std::shared_ptr<LocationTable> table,
+                                       const std::shared_ptr<MessageCarrier>& carrier)
+    : table_(std::move(table)) {
+  for (Shard& shard : shards_) shard.carrier = carrier;
+}
+
+uint8_t OperationsInFlight::OwnShard() {
+  static std::atomic<size_t> threads = 0;
+  static constinit thread_local size_t number = 0;  // from 1: an initialiser would cost a guard
+  if (number == 0) number = ++threads;
+  return number % kShards;
+}
+
+absl::Status OperationsInFlight::Add(std::shared_ptr<MessageOperation> operation) {
+  Totals<ActorStats>& counters = table_->counters();
+  const size_t most = table_->limits().max_calls;
+  if (counters[&ActorStats::under_way].fetch_add(1, std::memory_order_relaxed) >= most) {
+    --counters[&ActorStats::under_way];
+    ++counters[&ActorStats::call_limit];
+    return WithDelivery(absl::ResourceExhaustedError(absl::StrCat(
+                            "too many calls in flight: the limit max_calls is ", most)),
+                        Delivery::kRejected);
+  }
+  MessageOperation& added = *operation;
+  Shard& shard = shards_[added.shard_];
+  std::lock_guard lock(shard.mutex);
+  if (shard.carrier == nullptr || added.finished_) {
+    --counters[&ActorStats::under_way];
+    return NotSent(absl::FailedPreconditionError("the actor system was stopped"));
+  }
+  List& list = shard.lists[added.core_->policy().deadline.count()];
+  added.carrier_ = shard.carrier;
+  added.before_ = list.last;
+  (list.last != nullptr ? list.last->after_ : list.first) = &added;
+  list.last = &added;
+  added.held_ = std::move(operation);
+  SetAlarm(shard, added.message_.deadline);
+  return absl::OkStatus();
+}
+
+std::shared_ptr<MessageOperation> OperationsInFlight::Unlink(Shard& shard,
+                                                             MessageOperation& operation) {
+  if (operation.held_ == nullptr) return nullptr;
+  const auto found = shard.lists.find(operation.core_->policy().deadline.count());
+  List& list = found->second;
+  (operation.before_ != nullptr ? operation.before_->after_ : list.first) = operation.after_;
+  (operation.after_ != nullptr ? operation.after_->before_ : list.last) = operation.before_;
+  operation.before_ = operation.after_ = nullptr;
+  // The last list stays, because most calls have the same timeout.
+  if (list.first == nullptr && shard.lists.size() > 1) shard.lists.erase(found);
+  table_->counters()[&ActorStats::under_way].fetch_sub(1, std::memory_order_relaxed);
+  return std::move(operation.held_);
+}
+
+void OperationsInFlight::Remove(MessageOperation& operation) {
+  std::shared_ptr<MessageOperation> held;  // released without the lock
+  Shard& shard = shards_[operation.shard_];
+  std::lock_guard lock(shard.mutex);
+  operation.finished_ = true;
+  held = Unlink(shard, operation);
+}
+
+void OperationsInFlight::SetAlarm(Shard& shard, TimePoint at) {
+  if (shard.alarm.has_value() && shard.alarm->first <= at) return;
+  if (shard.alarm.has_value()) table_->alarms().Cancel(*shard.alarm);
+  shard.alarm = table_->alarms().At(at, IfAlive(this, &OperationsInFlight::OnAlarm, &shard));
+}
+
+void OperationsInFlight::OnAlarm(Shard* shard) {
+  const TimePoint now = table_->clock().Now();
+  std::vector<std::shared_ptr<MessageOperation>> expired;
+  {
+    std::lock_guard lock(shard->mutex);
+    TimePoint next = TimePoint::max();
+    for (const auto& [timeout, list] : shard->lists) {
+      MessageOperation* at = list.first;
+      for (; at != nullptr && at->message_.deadline <= now; at = at->after_) {
+        expired.push_back(at->held_);
+      }
+      if (at != nullptr) next = std::min(next, at->message_.deadline);
+    }
+    for (const auto& operation : expired) Unlink(*shard, *operation);
+    shard->alarm.reset();
+    if (next != TimePoint::max()) SetAlarm(*shard, next);
+  }
+  table_->counters()[&ActorStats::verbs_expired] += expired.size();
+  for (const auto& operation : expired) {
+    operation->End(absl::DeadlineExceededError("the deadline of the call has passed"));
+  }
+}
+
+void OperationsInFlight::Close(const absl::Status& why) {
+  std::vector<std::shared_ptr<MessageOperation>> ended;
+  for (Shard& shard : shards_) {
+    std::lock_guard lock(shard.mutex);
+    shard.carrier = nullptr;
+    const size_t first = ended.size();
+    for (const auto& [timeout, list] : shard.lists) {
+      for (MessageOperation* at = list.first; at != nullptr; at = at->after_) {
+        ended.push_back(at->held_);
+      }
+    }
+    for (size_t i = first; i < ended.size(); ++i) Unlink(shard, *ended[i]);
+  }
+  for (const auto& operation : ended) operation->End(why);
+}
+
+}  // namespace grid::internal

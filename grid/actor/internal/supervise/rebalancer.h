@@ -1,0 +1,64 @@
+// Rebalancer: moves idle actors of the kinds with Kind::rebalance away from this member, while it
+// runs more than its share of them.
+//
+// Each member publishes its numbers of actors in the SharedState, and decides only about its own
+// actors, so no member coordinates. The actors that have been idle for the longest time move first.
+//
+// Belongs to the thread of `io`. Everything that it is given must outlive it.
+#ifndef GRID_GRID_ACTOR_INTERNAL_SUPERVISE_REBALANCER_H_
+#define GRID_GRID_ACTOR_INTERNAL_SUPERVISE_REBALANCER_H_
+
+#include <atomic>
+#include <boost/asio/io_context.hpp>
+#include <cstddef>
+#include <cstdint>
+#include <map>
+#include <memory>
+#include <string>
+#include <vector>
+
+#include "grid/actor/internal/host/actor_host.h"
+#include "grid/actor/kind.h"
+#include "grid/actor/kind_starter.h"
+#include "grid/loop/loop_timer.h"
+#include "grid/membership/gossip_membership.h"
+
+namespace grid::internal {
+
+// How many actors `self` should move to each other member now, `most` in all. `counts` has the
+// number of actors on each member that can run them, including `self`.
+std::map<std::string, size_t> PlanRebalancing(const std::string& self,
+                                              const std::map<std::string, size_t>& counts,
+                                              size_t most);
+
+class Rebalancer final : public std::enable_shared_from_this<Rebalancer> {
+ public:
+  Rebalancer(boost::asio::io_context& io, std::shared_ptr<Clock> clock, const KindTable& kinds,
+             ActorHost& actors, KindStarter& starter, GossipMembership& members);
+
+  // Any thread.
+  uint64_t moved() const { return moved_; }
+
+ private:
+  void Round();
+  // The numbers of actors of `kind` on the members that can run them.
+  std::map<std::string, size_t> Counts(const Kind& kind, size_t own) const;
+  void Move(const Kind& kind, std::vector<LocalActor> actors);
+  void OnStopped(const StartRequest& start, const absl::Status& stopped);
+  void OnStarted(const absl::StatusOr<StartResult>& started);
+
+  boost::asio::io_context& io_;
+  const std::shared_ptr<Clock> clock_;
+  const KindTable& kinds_;
+  ActorHost& actors_;
+  KindStarter& starter_;
+  GossipMembership& members_;
+  LoopTimer timer_;
+  std::string published_;
+  size_t moving_ = 0;
+  std::atomic<uint64_t> moved_{0};
+};
+
+}  // namespace grid::internal
+
+#endif  // GRID_GRID_ACTOR_INTERNAL_SUPERVISE_REBALANCER_H_

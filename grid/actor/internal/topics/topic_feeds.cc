@@ -1,0 +1,614 @@
+// The queues of a publisher's subscribers, and how they are sent to the subscribers' members.
+#include "grid/actor/internal/topics/publisher_core.h"
+
+#include <algorithm>
+#include <chrono>
+#include <tuple>
+
+#include "grid/actor/internal/send/actor_protocol.h"
+#include "grid/base/if_alive.h"
+#include "handlers/delivery.h"
+#include "handlers/recycling_new.h"
+
+namespace grid::internal {
+namespace {
+
+// What may be in flight to one subscriber, and in one frame. A larger message goes alone.
+constexpr size_t kMaxBytesInFlight = size_t{1} << 20;
+constexpr size_t kMaxFrameBytes = size_t{64} << 10;
+// After a stream has failed, messages go one by one for so long. A member that has refused the
+// stream runs an older release, or has too many.
+constexpr std::chrono::seconds kReopenAfterLoss{1}, kReopenAfterRefusal{60};
+constexpr std::chrono::seconds kIdleStream{60};
+// The pauses while a subscriber's member is unreachable.
+constexpr BackOff kUnreachablePauses{.first = std::chrono::milliseconds(10),
+                                     .most = std::chrono::milliseconds(500)};
+
+}  // namespace
+
+class PublisherCore::SingleSink final : public OutcomeSink, public RecyclingNew<SingleSink> {
+ public:
+  SingleSink(std::weak_ptr<PublisherCore> core, SubscriberPtr subscriber,
+             std::shared_ptr<Single> single)
+      : core_(std::move(core)), subscriber_(std::move(subscriber)), single_(std::move(single)) {}
+  ~SingleSink() override {
+    if (subscriber_ != nullptr) Complete(absl::InternalError("the message was lost"));
+  }
+
+  void Complete(LetterOutcome outcome) override {
+    const SubscriberPtr subscriber = std::move(subscriber_);
+    if (const auto core = core_.lock()) core->OnSingle(subscriber, *single_, outcome.status());
+  }
+  std::shared_ptr<Cancellation> cancellation() override {
+    return {single_, &single_->cancellation};
+  }
+
+ private:
+  const std::weak_ptr<PublisherCore> core_;
+  SubscriberPtr subscriber_;  // null: completed
+  const std::shared_ptr<Single> single_;
+};
+
+// --- Queues ---
+
+const PublisherCore::SubscriberPtr& PublisherCore::SubscriberOf(const CandidatePtr& target) {
+  SubscriberPtr& subscriber = subscribers_[{target->target.name, target->target.epoch}];
+  if (subscriber == nullptr) {
+    MemberPtr& member = members_[target->target.member];
+    if (member == nullptr) member = std::make_shared<Member>(Member{.name = target->target.member});
+    ++member->subscribers;
+    subscriber = std::make_shared<Subscriber>(Subscriber{.target = target, .member = member.get()});
+    // A subscriber that may miss messages must first show that it keeps up.
+    if (waits_for_slow()) subscriber->window = kMaxMessagesPerFrame;
+  }
+  subscriber->target = target;
+  return subscriber;
+}
+
+void PublisherCore::FollowReregistration(const CandidatePtr& target) {
+  const std::pair key(target->target.name, target->target.epoch);
+  if (subscribers_.contains(key)) return;
+  const auto end = subscribers_.lower_bound(key);
+  for (auto at = subscribers_.lower_bound({key.first, 0}); at != end; ++at) {
+    Subscriber& former = *at->second;
+    if (former.awaited == 0 || former.evicted || former.member->name != target->target.member ||
+        to_->location().Find(former.target->target) != nullptr) {
+      continue;
+    }
+    former.target = target;
+    former.reregistered = true;
+    auto node = subscribers_.extract(at);
+    node.key() = key;
+    subscribers_.insert(std::move(node));
+    return;
+  }
+}
+
+void PublisherCore::RemoveIdleSubscribers() {
+  std::erase_if(subscribers_, [&](const auto& entry) {
+    Subscriber& subscriber = *entry.second;
+    if (FirstAwaited(subscriber) || to_->location().Find(subscriber.target->target) != nullptr) {
+      return false;
+    }
+    Member& member = *std::exchange(subscriber.member, nullptr);
+    if (member.slots.erase(subscriber.slot) > 0) member.changes.removed.push_back(subscriber.slot);
+    std::erase(member.ready, entry.second);
+    --member.subscribers;
+    return true;
+  });
+  std::erase_if(members_, [&](const auto& entry) {
+    if (entry.second->subscribers > 0) return false;
+    CloseStream(*entry.second);
+    return true;
+  });
+}
+
+void PublisherCore::Enqueue(const SubscriberPtr& subscriber, Pending pending) {
+  const bool first = subscriber->awaited++ == 0;
+  subscriber->used = true;
+  subscriber->bytes += pending.item->bytes;
+  subscriber->queue.PushBack(std::move(pending));
+  ++queued_;
+  if (first) BeginNext(*subscriber);
+  MarkReady(subscriber);
+}
+
+void PublisherCore::MarkReady(const SubscriberPtr& subscriber) {
+  if (subscriber->queue.size() == subscriber->sent || std::exchange(subscriber->ready, true))
+    return;
+  subscriber->member->ready.push_back(subscriber);
+}
+
+PublisherCore::Pending PublisherCore::Take(Subscriber& subscriber, size_t index) {
+  Ring<Pending>& queue = subscriber.queue;
+  Pending taken = std::move(queue[index]);
+  for (size_t i = index; i > 0; --i) queue[i] = std::move(queue[i - 1]);
+  queue.DropFront();
+  if (taken.item != nullptr) {
+    subscriber.bytes -= taken.item->bytes;
+    --subscriber.awaited;
+    --queued_;
+  }
+  return taken;
+}
+
+// A message's deadline begins when it is the subscriber's next one, so a long queue makes none late.
+void PublisherCore::BeginNext(Subscriber& subscriber) {
+  subscriber.retry = {};
+  subscriber.waits = 0;
+  subscriber.paused_until.reset();
+  if (subscriber.awaited == 0) return;
+  subscriber.deadline = Now() + to_->policy().deadline;
+  WakeAt(subscriber.deadline);
+}
+
+std::optional<size_t> PublisherCore::FirstAwaited(Subscriber& subscriber) {
+  for (size_t i = 0; subscriber.awaited > 0; ++i) {
+    if (subscriber.queue[i].item != nullptr) return i;
+  }
+  return std::nullopt;
+}
+
+void PublisherCore::Abandon(const SubscriberPtr& abandoned, size_t index, const absl::Status& why) {
+  Subscriber& subscriber = *abandoned;
+  const bool first = FirstAwaited(subscriber) == index;
+  const bool in_flight = index < subscriber.sent;
+  RetryState retry = first ? subscriber.retry : RetryState();
+  if (in_flight || subscriber.queue[index].maybe_executed) retry.Failed(Delivery::kMaybeExecuted);
+  Pending pending;
+  if (in_flight && subscriber.single == nullptr) {
+    // Its place stays, because the member acknowledges messages by their number.
+    pending = std::exchange(subscriber.queue[index], {});
+    subscriber.bytes -= pending.item->bytes;
+    subscriber.sent_bytes -= pending.item->bytes;
+    --subscriber.awaited;
+    --queued_;
+    subscriber.member->changes.skipped.push_back(
+        {subscriber.slot, subscriber.acknowledged + index});
+  } else {
+    pending = Take(subscriber, index);
+    if (in_flight) {
+      subscriber.sent = 0;
+      if (auto single = std::move(subscriber.single); --single->waiting == 0) {
+        unlocked_.push_back([single, why] { single->cancellation.Cancel(why); });
+      }
+    }
+  }
+  Settle(pending, subscriber.target, retry.Error(why, &subscriber.target->target));
+  if (first) BeginNext(subscriber);
+  MarkReady(abandoned);
+}
+
+void PublisherCore::Rewind(const SubscriberPtr& subscriber) {
+  Ring<Pending> kept;
+  for (Ring<Pending>& queue = subscriber->queue; !queue.empty(); queue.DropFront()) {
+    if (queue.front().item != nullptr) kept.PushBack(std::move(queue.front()));
+  }
+  subscriber->queue = std::move(kept);
+  subscriber->sent = subscriber->sent_bytes = subscriber->acknowledged = 0;
+  subscriber->member->slots.erase(std::exchange(subscriber->slot, 0));
+  MarkReady(subscriber);
+}
+
+// --- Failures ---
+
+void PublisherCore::OnFailure(const SubscriberPtr& failed, const absl::Status& failure) {
+  Subscriber& subscriber = *failed;
+  if ((IsNoSuchTarget(failure) || IsClosed(failure)) &&
+      std::exchange(subscriber.reregistered, false)) {
+    return MarkReady(failed);
+  }
+  Location& location = to_->location();
+  location.Failed(*subscriber.target, failure);
+  // Each failure makes the member discard all later messages, so few are sent until some succeed.
+  subscriber.window = 1;
+  Pending& first = subscriber.queue.front();
+  RetryState& retry = subscriber.retry;
+  if (first.maybe_executed) retry.Failed(Delivery::kMaybeExecuted);
+  ++retry.made;
+  const NextStep next = retry.After({.status = failure,
+                                     .target = subscriber.target->target,
+                                     .deadline = subscriber.deadline,
+                                     .may_wait = true,
+                                     .budgeted_attempt = first.item->budgeted_attempt},
+                                    *to_);
+  first.maybe_executed = retry.MayHaveRun();
+  if (next.look_up) {
+    subscriber.looking_up = true;
+    return location.Refresh([relocated = IfAlive(this, &PublisherCore::OnRelocated, failed,
+                                                 failure)](const absl::Status&) { relocated(); });
+  }
+  const bool unlisted = next.wait && location.Find(subscriber.target->target) == nullptr;
+  if (IsClosed(failure) || unlisted) return Relocate(failed, failure);
+  if (!next.wait && !next.pause.has_value()) {
+    Settle(Take(subscriber, 0), subscriber.target,
+           retry.Error(failure, &subscriber.target->target));
+    BeginNext(subscriber);
+    return MarkReady(failed);
+  }
+  // A member remembers a deduplicated message, so no other may get one that may have been executed.
+  const bool pinned = first.call != 0 && first.maybe_executed;
+  if (const CandidatePtr other = pinned ? nullptr : to_->Another({&subscriber.target, 1});
+      other != nullptr && first.failovers + 1u < to_->policy().attempts) {
+    ++first.failovers;
+    Enqueue(SubscriberOf(other), Take(subscriber, 0));
+    BeginNext(subscriber);
+    return MarkReady(failed);
+  }
+  if (next.wait && !location.IsCurrent()) location.Refresh(nullptr);
+  subscriber.paused_until = Now() + next.pause.value_or(kUnreachablePauses.Pause(
+                                        ++subscriber.waits + 1, env().Fraction()));
+  WakeAt(*subscriber.paused_until);
+}
+
+void PublisherCore::OnRelocated(const SubscriberPtr& subscriber, const absl::Status& why) {
+  Lock lock(mutex_);
+  subscriber->looking_up = false;
+  if (subscriber->member == nullptr) return;
+  Location& location = to_->location();
+  if (CandidatePtr listed = location.Find(subscriber->target->target)) {
+    subscriber->target = std::move(listed);
+    MarkReady(subscriber);
+  } else if (location.HasAll() || subscriber->awaited == 0) {
+    Relocate(subscriber, why);
+  } else {
+    // Only a complete directory can tell whether it has unsubscribed or is registering again.
+    const auto resume = IfAlive(this, &PublisherCore::OnRelocated, subscriber, why);
+    const absl::Status waits =
+        WaitsForDirectory(to_->policy())
+            ? location.Wait(Location::Need::kAll, TimePoint::max(), resume).status()
+            : IncompleteError();
+    subscriber->looking_up = waits.ok();
+    while (!waits.ok() && subscriber->awaited > 0) Abandon(subscriber, 0, waits);
+  }
+  Pump(lock);
+}
+
+void PublisherCore::Relocate(const SubscriberPtr& gone, const absl::Status& why) {
+  Subscriber& subscriber = *gone;
+  const Target& target = subscriber.target->target;
+  CandidatePtr successor;
+  for (CandidatePtr& holder : to_->location().Holders(target.name)) {
+    if (holder->target.epoch > target.epoch) successor = std::move(holder);
+  }
+  // If the successor has had later messages, these would arrive out of order.
+  const bool in_order = successor != nullptr && !SubscriberOf(successor)->used;
+  while (!subscriber.queue.empty()) {
+    Pending pending = Take(subscriber, 0);
+    const std::vector<CandidatePtr>& audience = *pending.item->audience;
+    const bool missed_by_successor =
+        successor != nullptr &&
+        std::find(audience.begin(), audience.end(), successor) == audience.end();
+    CandidatePtr next = missed_by_successor && in_order ? successor : nullptr;
+    if (next == nullptr) next = to_->Another({&subscriber.target, 1});
+    const bool pinned = pending.call != 0 && pending.maybe_executed;
+    if (next != nullptr && (!pinned || next->target.member == target.member)) {
+      Enqueue(SubscriberOf(next), std::move(pending));
+    } else if (pending.maybe_executed || missed_by_successor) {
+      const RetryState retry{.worst = pending.maybe_executed ? Delivery::kMaybeExecuted
+                                                             : DeliveryOf(why)};
+      Settle(pending, subscriber.target, retry.Error(why, &target));
+    } else {
+      Settle(pending, nullptr, absl::OkStatus());
+    }
+  }
+  BeginNext(subscriber);
+}
+
+void PublisherCore::CheckTimes(const SubscriberPtr& subscriber) {
+  if (subscriber->awaited > 0 && subscriber->deadline <= Now()) {
+    ++env().counters()[&ActorStats::verbs_expired];
+    Abandon(subscriber, *FirstAwaited(*subscriber),
+            absl::DeadlineExceededError("the deadline of the publication has passed"));
+  }
+  if (subscriber->paused_until.has_value() && *subscriber->paused_until <= Now()) {
+    subscriber->paused_until.reset();
+    MarkReady(subscriber);
+  }
+  if (subscriber->awaited == 0) return;
+  WakeAt(std::min(subscriber->paused_until.value_or(TimePoint::max()), subscriber->deadline));
+}
+
+// --- Sending ---
+
+void PublisherCore::Send(const MemberPtr& member) {
+  if (carrier_ == nullptr || member->writing) return;
+  if (!member->ready.empty() || !member->changes.empty()) {
+    std::vector<SubscriberPtr> ready = std::exchange(member->ready, {});
+    for (const SubscriberPtr& subscriber : ready) subscriber->ready = false;
+    std::erase_if(ready, [](const SubscriberPtr& one) {
+      return one->paused_until.has_value() || one->looking_up || one->single != nullptr ||
+             one->sent == one->queue.size();
+    });
+    member->used = Now();
+    member->open ? SendFrames(*member, ready) : SendSingly(*member, ready);
+  }
+  if (!member->frames.empty()) Write(member);
+  // A stream pays only for a publisher that has more than one message.
+  if (member->singles > 1 && member->stream == nullptr && !member->opening &&
+      to_->policy().deduplicate.count() == 0 && member->used >= member->next_open) {
+    Open(member);
+  }
+}
+
+void PublisherCore::SendSingly(Member& member, const std::vector<SubscriberPtr>& ready) {
+  struct Group {
+    EncodedMessage message;
+    std::shared_ptr<Single> single = std::make_shared<Single>();
+    std::vector<Target> targets = {};
+    std::vector<std::unique_ptr<OutcomeSink>> sinks = {};
+  };
+  std::map<std::pair<uint64_t, uint64_t>, Group> groups;  // by sequence and call
+  for (const SubscriberPtr& subscriber : ready) {
+    Pending& first = subscriber->queue.front();
+    if (first.call == 0 && to_->policy().deduplicate.count() > 0) first.call = env().NextNumber();
+    const EncodedMessage& message = first.item->message;
+    const auto [at, added] = groups.try_emplace({message.publication->sequence, first.call});
+    Group& group = at->second;
+    if (added) {
+      to_->Stamp(group.message);
+      group.message.type = message.type;
+      group.message.same = {first.item->self, &message};
+      group.message.publication = message.publication;
+      group.message.call = first.call;
+      group.message.deadline = subscriber->deadline;
+    }
+    group.message.deadline = std::max(group.message.deadline, subscriber->deadline);
+    group.targets.push_back(subscriber->target->target);
+    group.sinks.push_back(std::make_unique<SingleSink>(weak_from_this(), subscriber, group.single));
+    ++group.single->waiting;
+    subscriber->single = group.single;
+    subscriber->sent = 1;
+  }
+  for (auto& [key, group] : groups) {
+    ++member.singles;
+    unlocked_.push_back(
+        [carrier = carrier_, name = member.name, sent = std::move(group)]() mutable {
+          carrier->DeliverMany(name, sent.targets, sent.message, std::move(sent.sinks));
+        });
+  }
+}
+
+void PublisherCore::OnSingle(const SubscriberPtr& subscriber, const Single& single,
+                             const absl::Status& outcome) {
+  Lock lock(mutex_);
+  if (subscriber->single.get() != &single) return;
+  --subscriber->single->waiting;
+  subscriber->single = nullptr;
+  subscriber->sent = 0;
+  if (outcome.ok()) {
+    to_->location().Answered(*subscriber->target);
+    Settle(Take(*subscriber, 0), subscriber->target, outcome);
+    subscriber->window = std::min(subscriber->window + 1, kMaxMessagesPerFrame);
+    BeginNext(*subscriber);
+    MarkReady(subscriber);
+  } else {
+    OnFailure(subscriber, outcome);
+  }
+  Pump(lock);
+}
+
+void PublisherCore::SendFrames(Member& member, const std::vector<SubscriberPtr>& ready) {
+  // Subscribers that get the same messages next share a frame. Mostly all do.
+  struct Frame {
+    std::vector<const Item*> items;
+    std::vector<uint64_t> slots;
+  };
+  std::vector<Frame> frames;
+  absl::flat_hash_map<std::tuple<const Item*, const Item*, size_t>, size_t> by_ends;
+  std::vector<const Item*> items;
+  // What is in flight can't be dropped any more, so most of a slow subscriber's queue stays here.
+  const size_t most = waits_for_slow() ? kMaxMessagesPerFrame : (options_.max_behind + 3) / 4;
+  for (const SubscriberPtr& one : ready) {
+    Subscriber& subscriber = *one;
+    const size_t window = std::min({subscriber.queue.size(), subscriber.window, most});
+    items.clear();
+    size_t bytes = 0;
+    for (; subscriber.sent < window && subscriber.sent_bytes < kMaxBytesInFlight;
+         ++subscriber.sent) {
+      const Item& item = *subscriber.queue[subscriber.sent].item;
+      if (!items.empty() && bytes + item.bytes > kMaxFrameBytes) {
+        MarkReady(one);
+        break;
+      }
+      items.push_back(&item);
+      bytes += item.bytes;
+      subscriber.sent_bytes += item.bytes;
+    }
+    if (items.empty()) continue;
+    if (subscriber.slot == 0) {
+      const Target& target = subscriber.target->target;
+      subscriber.slot = ++last_slot_;
+      member.slots.emplace(subscriber.slot, one);
+      member.changes.added.push_back({subscriber.slot, target.name.text(), target.epoch});
+    }
+    size_t& index = by_ends.try_emplace({items.front(), items.back(), items.size()}, frames.size())
+                        .first->second;
+    if (index < frames.size() &&
+        (frames[index].items != items ||
+         (frames[index].slots.size() + 1) * items.size() > kMaxDeliveriesInFlight)) {
+      index = frames.size();
+    }
+    if (index == frames.size()) frames.push_back({.items = items, .slots = {}});
+    frames[index].slots.push_back(subscriber.slot);
+  }
+  if (frames.empty() && !member.changes.empty()) frames.emplace_back();
+  for (Frame& frame : frames) {
+    TopicHeader header = std::exchange(member.changes, {});
+    header.to = std::move(frame.slots);
+    size_t bytes = 0;
+    for (const Item* item : frame.items) bytes += TopicMessageBytes(item->message);
+    Buffer& encoded = member.frames.emplace_back(EncodeTopicHeader(header, bytes));
+    for (const Item* item : frame.items) AppendTopicMessage(item->message, encoded);
+  }
+}
+
+// --- The stream ---
+
+void PublisherCore::Open(const MemberPtr& member) {
+  member->opening = true;
+  member->singles = 0;
+  const CallPolicy& policy = to_->policy();
+  Buffer open;
+  Encode(TopicOpen{.publisher = id_,
+                   .incarnation = incarnation_,
+                   .acknowledge = static_cast<uint8_t>(policy.acknowledge),
+                   .timeout_ms = static_cast<uint32_t>(policy.deadline.count()),
+                   .from = to_->from().has_value() ? to_->from()->text() : ""},
+         open)
+      .IgnoreError();
+  // Pump keeps this object.
+  unlocked_.push_back([this, carrier = carrier_, member, open = std::move(open)] {
+    absl::StatusOr<Stream> opened = carrier->OpenTopic(member->name, open.view());
+    const auto stream = opened.ok() ? std::make_shared<Stream>(*std::move(opened)) : nullptr;
+    Lock lock(mutex_);
+    member->opening = false;
+    // It may have been closed or removed meanwhile.
+    if (carrier_ == nullptr || member->subscribers == 0) return;
+    if (stream == nullptr) return OnStreamEnd(*member, opened.status());
+    member->stream = stream;
+    WakeAt(Now() + kIdleStream);
+    lock.unlock();
+    Read(weak_from_this(), member, stream);
+  });
+}
+
+// It reads to the end even without the core, because a stream that is dropped counts as cancelled.
+void PublisherCore::Read(std::weak_ptr<PublisherCore> core, MemberPtr member,
+                         std::shared_ptr<Stream> stream) {
+  Stream& from = *stream;
+  from.Read([core = std::move(core), member = std::move(member),
+             stream = std::move(stream)](const ReadResult& read) mutable {
+    if (const auto self = core.lock()) self->OnRead(member, stream, read);
+    if (read.ok() && read->has_value()) Read(std::move(core), std::move(member), std::move(stream));
+  });
+}
+
+void PublisherCore::OnRead(const MemberPtr& member, const std::shared_ptr<Stream>& stream,
+                           const ReadResult& read) {
+  Lock lock(mutex_);
+  if (member->stream != stream) return;
+  if (!read.ok() || !read->has_value()) {
+    OnStreamEnd(*member, read.status());
+  } else if (const absl::Status taken = TakeAck(*member, (*read)->view()); !taken.ok()) {
+    unlocked_.push_back([stream] { stream->Cancel(); });
+    OnStreamEnd(*member, taken);
+  }
+  Pump(lock);
+}
+
+absl::Status PublisherCore::TakeAck(Member& member, BytesView bytes) {
+  TopicAck ack;
+  if (absl::Status read = Decode(bytes, ack); !read.ok()) return read;
+  member.open = true;
+  for (const auto& [slot, count] : ack.done) {
+    const auto found = member.slots.find(slot);
+    if (found == member.slots.end()) continue;
+    Subscriber& subscriber = *found->second;
+    if (count > subscriber.sent)
+      return absl::InvalidArgumentError("topic: invalid acknowledgement");
+    const size_t awaited = subscriber.awaited;
+    for (uint64_t i = 0; i < count; ++i) {
+      const Pending done = Take(subscriber, 0);
+      if (done.item == nullptr) continue;
+      subscriber.sent_bytes -= done.item->bytes;
+      Settle(done, subscriber.target, absl::OkStatus());
+    }
+    subscriber.sent -= count;
+    subscriber.acknowledged += count;
+    subscriber.window = std::min<size_t>(subscriber.window + count, kMaxMessagesPerFrame);
+    to_->location().Answered(*subscriber.target);
+    if (subscriber.awaited != awaited) BeginNext(subscriber);
+    MarkReady(found->second);
+  }
+  for (const auto& [slot, outcome] : ack.failed) {
+    const auto found = member.slots.find(slot);
+    if (found == member.slots.end()) continue;
+    const SubscriberPtr subscriber = found->second;
+    const absl::Status failure = DecodeOutcome(BytesView(outcome)).status();
+    if (subscriber->sent == 0 || failure.ok())
+      return absl::InvalidArgumentError("topic: invalid failure");
+    const bool awaited = subscriber->queue.front().item != nullptr;
+    Rewind(subscriber);
+    if (awaited) OnFailure(subscriber, failure);
+  }
+  return absl::OkStatus();
+}
+
+void PublisherCore::Write(const MemberPtr& member) {
+  member->writing = true;
+  unlocked_.push_back(
+      [stream = member->stream, frame = std::move(member->frames.front()),
+       written = IfAlive(this, &PublisherCore::OnWritten, member, member->stream)]() mutable {
+        stream->Write(std::move(frame), std::move(written));
+      });
+  member->frames.pop_front();
+}
+
+void PublisherCore::OnWritten(const MemberPtr& member, const std::shared_ptr<Stream>& stream,
+                              const absl::Status& written) {
+  Lock lock(mutex_);
+  if (member->stream != stream) return;
+  if (written.ok()) {
+    member->writing = false;
+    // New frames are made only when these are written, so that each has as many messages as possible.
+    if (!member->frames.empty()) Write(member);
+  } else {
+    // The stream may still be open, if the frame was too large. The member then finishes what it
+    // has got, and ends the stream. Until that end, `writing` keeps further frames back.
+    unlocked_.push_back([stream] { stream->CloseSend(); });
+  }
+  Pump(lock);
+}
+
+void PublisherCore::CheckIdle(Member& member) {
+  if (member.stream == nullptr) return;
+  const auto idle = [](const auto& slot) { return slot.second->awaited == 0; };
+  const bool due = member.used + kIdleStream <= Now();
+  if (!due || !std::all_of(member.slots.begin(), member.slots.end(), idle)) {
+    return WakeAt((due ? Now() : member.used) + kIdleStream);
+  }
+  CloseStream(member);
+}
+
+void PublisherCore::CloseStream(Member& member) {
+  if (member.stream == nullptr) return;
+  // A subscriber may never finish a message that was abandoned, so such a stream is cancelled.
+  const auto settled = [](const auto& slot) { return slot.second->sent == 0; };
+  const bool clean = !member.writing && member.changes.empty() &&
+                     std::all_of(member.slots.begin(), member.slots.end(), settled);
+  unlocked_.push_back(
+      [stream = member.stream, clean] { clean ? stream->CloseSend() : stream->Cancel(); });
+  OnStreamEnd(member, absl::OkStatus());
+}
+
+void PublisherCore::OnStreamEnd(Member& member, const absl::Status& why) {
+  const bool refused = !member.open && !why.ok() && !IsUnreachable(why);
+  member.next_open = Now() + (refused ? kReopenAfterRefusal : kReopenAfterLoss);
+  member.stream = nullptr;
+  member.open = member.writing = false;
+  member.frames.clear();
+  member.changes = {};
+  std::vector<SubscriberPtr> subscribers;
+  for (const auto& [slot, subscriber] : member.slots) subscribers.push_back(subscriber);
+  // The order of a hash map differs from run to run.
+  std::sort(subscribers.begin(), subscribers.end(),
+            [](const auto& a, const auto& b) { return a->slot < b->slot; });
+  for (const SubscriberPtr& subscriber : subscribers) {
+    size_t lost = 0;
+    for (size_t i = 0; !why.ok() && i < subscriber->sent; ++i) {
+      subscriber->queue[i].maybe_executed = true;
+      lost += subscriber->queue[i].item != nullptr;
+    }
+    Rewind(subscriber);
+    if (lost == 0) continue;
+    const absl::Status failure = WithDelivery(why, Delivery::kMaybeExecuted, IsRemote(why));
+    if (to_->policy().retry_maybe_executed) {
+      OnFailure(subscriber, failure);
+      continue;
+    }
+    for (; lost > 0; --lost) Abandon(subscriber, 0, failure);
+  }
+}
+
+}  // namespace grid::internal

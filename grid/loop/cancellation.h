@@ -1,0 +1,44 @@
+// Cancellation: tells an operation that its caller has stopped waiting, such as the receiver of a
+// message whose sender no longer needs the response. Any thread.
+#ifndef GRID_GRID_LOOP_CANCELLATION_H_
+#define GRID_GRID_LOOP_CANCELLATION_H_
+
+#include <atomic>
+#include <vector>
+
+#include "absl/base/thread_annotations.h"
+#include "absl/functional/any_invocable.h"
+#include "absl/status/status.h"
+#include "grid/base/light_mutex.h"
+
+namespace grid {
+
+class Cancellation {
+ public:
+  bool cancelled() const { return cancelled_.load(std::memory_order_acquire); }
+  // Why; OK while cancelled() is false.
+  absl::Status why() const;
+  // Runs `callback` once, on the thread that cancels; at once if that has happened. The callback
+  // must not throw, and may still be running when Forget returns on another thread. `owner` is any
+  // address that identifies the callback for Forget.
+  void OnCancel(absl::AnyInvocable<void()> callback, const void* owner = nullptr);
+  // Drops the callbacks of `owner` that have not run.
+  void Forget(const void* owner = nullptr);
+  // For the caller's side. The first reason stays; `why` must not be OK.
+  void Cancel(const absl::Status& why);
+
+ private:
+  struct Callback {
+    absl::AnyInvocable<void()> run;
+    const void* owner;
+  };
+
+  std::atomic<bool> cancelled_{false};
+  mutable internal::LightMutex mutex_;
+  absl::Status why_ ABSL_GUARDED_BY(mutex_);
+  std::vector<Callback> callbacks_ ABSL_GUARDED_BY(mutex_);
+};
+
+}  // namespace grid
+
+#endif  // GRID_GRID_LOOP_CANCELLATION_H_

@@ -1,0 +1,284 @@
+// Calls and publications with the default options, while members restart, crash or lose a link; and
+// where actors run afterwards.
+#include <gmock/gmock.h>
+#include <gtest/gtest.h>
+
+#include <algorithm>
+#include <map>
+#include <memory>
+#include <optional>
+#include <set>
+#include <string>
+#include <vector>
+
+#include "absl/strings/str_cat.h"
+#include "grid/actor/kind_factory.h"
+#include "grid/actor/publisher.h"
+#include "grid/actor/subscriber.h"
+#include "grid/loop/loop_timer.h"
+#include "grid/testing/probe.h"
+#include "grid/testing/simulation.h"
+#include "tests/directory/parsed_name.h"
+
+namespace grid {
+namespace {
+
+using std::chrono::milliseconds;
+using std::chrono::seconds;
+using ::testing::ElementsAre;
+using ::testing::IsEmpty;
+
+constexpr MessageType<int, int> kTwice{"routing.twice"};
+constexpr MessageType<int> kNews{"routing.news"};
+
+class Doubler final : public Actor {
+ public:
+  Doubler() {
+    On(kTwice, [](int number, ActorContext&) { return 2 * number; });
+  }
+};
+
+class RoutingTest : public ::testing::Test {
+ protected:
+  using Called = absl::StatusOr<Answer<int>>;
+
+  // Every member hosts r/cart and r/db, whose actors calls start.
+  void Make(int nodes, uint64_t seed = 1) {
+    const auto kinds = [this] {
+      const Kind::Factory factory = KindFactory([] { return std::make_unique<Doubler>(); });
+      KindTable table;
+      Kind cart{.path = *Path::Parse("r/cart"), .factory = factory};
+      cart.activation = Activation::OnCall();
+      cart.placement = placement_;
+      cart.rebalance = rebalance_;
+      if (hosts_carts_) table.Add(cart).IgnoreError();
+      table.Add({.path = *Path::Parse("r/db"), .factory = factory}).IgnoreError();
+      return table;
+    };
+    cluster_.emplace(testing::SimulationOptions{.nodes = nodes, .seed = seed, .kinds = kinds});
+    cluster_->RunFor(seconds(10));
+  }
+  template <typename Result>
+  Result Await(testing::Probe<Result>& probe) {
+    EXPECT_TRUE(cluster_->RunUntil([&] { return probe.done(); }, seconds(120)));
+    return std::move(probe.value());
+  }
+  static std::string Cart(int number) { return absl::StrCat("r/cart/", number); }
+  Called Call(int node, const std::string& name, const CallPolicy& policy = {}) {
+    testing::Probe<Called> called("Call");
+    cluster_->actors(node).To(name, policy).Call(kTwice, 1, called.Handler());
+    return Await(called);
+  }
+  void Subscribe(int node, const std::string& name, std::vector<int>* heard) {
+    testing::Probe<absl::StatusOr<ActorHandle>> started("Subscribe");
+    cluster_->actors(node).Start(N(name),
+                                 Hears(kNews, [heard](int number) { heard->push_back(number); }),
+                                 {.holding = Holding::kShared}, started.Handler());
+    ASSERT_TRUE(Await(started).ok());
+  }
+  int Other(int a, int b = -1) const {
+    int node = 0;
+    while (node == a || node == b) ++node;
+    return node;
+  }
+  uint64_t Actors(int node) { return cluster_->actors(node).Stats().residents; }
+
+  Placement placement_ = Placement::Spread();
+  size_t rebalance_ = 0;
+  bool hosts_carts_ = true;  // for members that start from now on
+  std::optional<testing::Simulation> cluster_;
+};
+
+TEST_F(RoutingTest, CallsToKnownNames_AskTheDirectoryNothing) {
+  Make(3);
+  for (int i = 0; i < 100; ++i) ASSERT_TRUE(Call(1, Cart(i)).ok());
+  const uint64_t resolved = cluster_->actors(1).Stats().resolved;
+  cluster_->RunFor(seconds(90));
+  for (int i = 0; i < 100; ++i) ASSERT_TRUE(Call(1, Cart(i)).ok());
+  EXPECT_EQ(cluster_->actors(1).Stats().resolved, resolved);
+  EXPECT_EQ(cluster_->actors(1).Stats().watches, 0u);
+}
+
+// Node 3 calls and publishes all the time. The others restart one after the other, so the directory
+// leader does too, and their subscribers subscribe again.
+TEST_F(RoutingTest, ARollingRestart_FailsNoCall_AndLosesNoMessage) {
+  for (const uint64_t seed : {1, 2, 3}) {
+    SCOPED_TRACE(seed);
+    Make(4, seed);
+    std::map<int, std::vector<int>> heard;  // by subscription
+    for (int node = 0; node < 4; ++node) {
+      Subscribe(node, absl::StrCat("r/news/", node), &heard[node]);
+    }
+    const Publisher news(
+        cluster_->actors(3).To(Selector::Under(*Path::Parse("r/news")), Routing::All()));
+    int begun = 0, ended = 0;
+    std::vector<absl::Status> failures;
+    const auto end = [&](const absl::Status& status) {
+      ++ended;
+      if (!status.ok()) failures.push_back(status);
+    };
+    std::optional<LoopTimer> timer;
+    timer.emplace(cluster_->cluster().io(), cluster_->cluster().clock(), [&] {
+      const Recipients cart = cluster_->actors(3).To(Cart(begun % 40));
+      cart.Call(kTwice, begun, [&](const Called& called) { end(called.status()); });
+      news.Send(kNews, begun++, end);
+      timer->Set(cluster_->cluster().Now() + milliseconds(5 + seed));
+    });
+    timer->Set(cluster_->cluster().Now());
+    std::map<int, int> stopped_at, subscribed_at;
+    for (int node = 0; node < 3; ++node) {
+      cluster_->RunFor(seconds(3));
+      stopped_at[node] = begun;
+      cluster_->Stop(node);
+      cluster_->Start(node);
+      Subscribe(node, absl::StrCat("r/news/", node), &heard[10 + node]);
+      subscribed_at[10 + node] = begun;
+    }
+    cluster_->RunFor(seconds(3));
+    timer.reset();
+    ASSERT_TRUE(cluster_->RunUntil([&] { return ended == 2 * begun; }, seconds(70)));
+    EXPECT_THAT(failures, IsEmpty());
+    for (const auto& [subscription, numbers] : heard) {
+      SCOPED_TRACE(subscription);
+      ASSERT_FALSE(numbers.empty());
+      const auto gap = [](int a, int b) { return b != a + 1; };
+      EXPECT_EQ(std::adjacent_find(numbers.begin(), numbers.end(), gap), numbers.end());
+      // The publisher's watch needs a moment to report a subscription, above all after a failover.
+      EXPECT_LE(numbers.front(), subscribed_at[subscription] + 10);
+      EXPECT_GE(numbers.back(), (subscription < 3 ? stopped_at[subscription] - 1 : begun) - 1);
+    }
+    cluster_.reset();
+  }
+}
+
+TEST_F(RoutingTest, DuringAFailover_NewHandlesReachAllTargets) {
+  for (const bool crash : {false, true}) {
+    Make(3);
+    const int leader = cluster_->Leaders().at(0), caller = Other(leader);
+    std::vector<int> heard;
+    Subscribe(caller, "r/news/near", &heard);
+    Subscribe(Other(leader, caller), "r/news/far", &heard);
+    std::vector<size_t> reached;
+    size_t begun = 0;
+    std::optional<LoopTimer> timer;
+    timer.emplace(cluster_->cluster().io(), cluster_->cluster().clock(), [&] {
+      // A selector of its own each time, so that no watch knows the subscribers.
+      const Selector both = Selector::Of(
+          {N("r/news/near"), N("r/news/far"), N(absl::StrCat("r/news/absent-", ++begun))});
+      const Recipients all = cluster_->actors(caller).To(both, Routing::All());
+      Publisher(all).Publish(kNews, 0, [&](const absl::StatusOr<PublishReport>& report) {
+        reached.push_back(report.ok() ? report->reached.size() : 0);
+      });
+      all.GatherAll(kNews, 0, [&](const auto& results) { reached.push_back(results.size()); });
+      if (begun < 100) timer->Set(cluster_->cluster().Now() + milliseconds(crash ? 100 : 2));
+    });
+    timer->Set(cluster_->cluster().Now());
+    crash ? cluster_->Crash(leader) : cluster_->Stop(leader);
+    ASSERT_TRUE(cluster_->RunUntil([&] { return reached.size() == 200; }, seconds(70)));
+    EXPECT_THAT(reached, ::testing::Each(2u)) << crash;
+    EXPECT_EQ(heard.size(), 400u);
+    timer.reset();
+    cluster_.reset();
+  }
+}
+
+TEST_F(RoutingTest, AfterACrash_CallsWaitForTheActorToStartElsewhere) {
+  Make(3);
+  std::map<std::string, std::string> cart_on;
+  for (int i = 0; i < 30; ++i) cart_on[Call(0, Cart(i))->from.member] = Cart(i);
+  const std::string crashed = cluster_->cluster().name(2);
+  cluster_->Crash(2);
+  cluster_->RunFor(milliseconds(100));
+  const TimePoint began = cluster_->cluster().Now();
+  EXPECT_FALSE(Call(0, cart_on.at(crashed), {.hand_over = seconds(0)}).ok());
+  EXPECT_LT(cluster_->cluster().Now() - began, seconds(1));
+  const Called called = Call(0, cart_on.at(crashed));
+  ASSERT_TRUE(called.ok()) << called.status();
+  EXPECT_NE(called->from.member, crashed);
+}
+
+TEST_F(RoutingTest, AfterTheLastHostOfAKindHasLeft_CallsWaitForTheHandOver) {
+  hosts_carts_ = false;
+  Make(3);
+  const auto fails_at_once = [&](const std::string& name) {
+    const TimePoint began = cluster_->cluster().Now();
+    return !Call(0, name).ok() && cluster_->cluster().Now() - began < seconds(1);
+  };
+  EXPECT_TRUE(fails_at_once(Cart(1)));
+  hosts_carts_ = true;
+  cluster_->Stop(2);
+  cluster_->Start(2);
+  cluster_->RunFor(seconds(10));
+  ASSERT_TRUE(Call(0, Cart(1)).ok());
+
+  cluster_->Stop(2);
+  testing::Probe<Called> known("known"), fresh("fresh");
+  cluster_->actors(0).To(Cart(1)).Call(kTwice, 1, known.Handler());
+  cluster_->actors(0).To(Cart(2)).Call(kTwice, 1, fresh.Handler());
+  cluster_->RunFor(seconds(5));
+  EXPECT_FALSE(known.done() || fresh.done());
+  cluster_->Start(2);
+  EXPECT_EQ(Await(known).status(), absl::OkStatus());
+  EXPECT_EQ(Await(fresh).status(), absl::OkStatus());
+
+  cluster_->Stop(2);
+  cluster_->RunFor(seconds(12));
+  EXPECT_TRUE(fails_at_once(Cart(3)));
+  EXPECT_TRUE(fails_at_once("r/never/1"));
+}
+
+TEST_F(RoutingTest, BothEndsOfABrokenLinkReportIt_ButNobodyReportsACrash) {
+  Make(4);
+  const auto unreachable = [&](int node) {
+    return cluster_->parts(node).members().gossip().Unreachable();
+  };
+  cluster_->SetCut(2, 3, true);
+  cluster_->RunFor(seconds(15));
+  EXPECT_THAT(unreachable(2), ElementsAre(cluster_->cluster().name(3)));
+  EXPECT_THAT(unreachable(3), ElementsAre(cluster_->cluster().name(2)));
+  EXPECT_THAT(unreachable(1), IsEmpty());
+  cluster_->SetCut(2, 3, false);
+  const auto healed = [&] { return unreachable(2).empty() && unreachable(3).empty(); };
+  ASSERT_TRUE(cluster_->RunUntil(healed, seconds(30)));
+  cluster_->Crash(3);
+  EXPECT_FALSE(cluster_->RunUntil([&] { return !unreachable(2).empty(); }, seconds(40)));
+}
+
+TEST_F(RoutingTest, Beside_StartsActorsWhereTheOtherKindRuns) {
+  placement_ = Placement::Beside("r/db");
+  Make(3);
+  EXPECT_THAT(std::string(Call(0, Cart(0)).status().message()), ::testing::HasSubstr("r/db"));
+  testing::Probe<absl::StatusOr<StartResult>> started("Start");
+  const std::string db = cluster_->cluster().name(2);
+  cluster_->parts(0).starter().Start({.name = N("r/db/1"), .placement = Placement::On(db)},
+                                     started.Handler());
+  ASSERT_TRUE(Await(started).ok());
+  for (int i = 0; i < 10; ++i) EXPECT_EQ(Call(0, Cart(i)).value().from.member, db);
+}
+
+TEST_F(RoutingTest, AfterARestart_IdleActorsMoveUntilTheMembersAreEven_AtTheirRate) {
+  rebalance_ = 5;
+  Make(3);
+  cluster_->Stop(2);
+  for (int i = 0; i < 150; ++i) ASSERT_TRUE(Call(0, Cart(i)).ok());
+  cluster_->Start(2);
+  // Calls go on meanwhile, and none notices.
+  uint64_t before = 0;
+  for (int second = 0; second < 40; ++second) {
+    cluster_->RunFor(seconds(1));
+    for (int i = 0; i < 150; i += 10)
+      ASSERT_EQ(Call(1, Cart(i + second % 10)).status(), absl::OkStatus());
+    EXPECT_LE(Actors(2), before + 2 * 2 * rebalance_);
+    before = Actors(2);
+  }
+  NodeStats stats[3];
+  for (const int node : {0, 1, 2}) {
+    EXPECT_NEAR(Actors(node), 50, 2) << node;
+    cluster_->parts(node).AddStats(&stats[node]);
+  }
+  EXPECT_NEAR(stats[0].actors->rebalanced + stats[1].actors->rebalanced, 50, 4);
+  EXPECT_EQ(stats[2].actors->rebalanced, 0u);
+}
+
+}  // namespace
+}  // namespace grid

@@ -1,0 +1,25 @@
+#include "tools/gridctl/command.h"
+
+#include <string>
+
+#include "absl/strings/str_cat.h"
+#include "handlers/delivery.h"
+#include "tools/common/command_line.h"
+
+namespace grid::tools {
+
+int Fail(const absl::Status& status) {
+  const absl::string_view message = status.message();
+  PrintError("gridctl", {message.data(), message.size()});
+  return absl::IsInvalidArgument(status) && !IsRemote(status) ? kExitBadArguments : kExitFailure;
+}
+
+int FailCall(const absl::Status& status) {
+  PrintError("gridctl", absl::StrCat(status.message(), " (",
+                                     std::string(DeliveryName(DeliveryOf(status))), ")"));
+  return kExitFailure;
+}
+
+int CantWrite() { return Fail(absl::UnavailableError("can't write to standard output")); }
+
+}  // namespace grid::tools
