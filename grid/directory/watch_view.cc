@@ -21,6 +21,17 @@ void WatchView::Reset(std::vector<Entry> entries, bool complete) {
   filled_ = true;
 }
 
+void WatchView::Complete(std::vector<Entry> entries) {
+  const auto known = [this](const Entry& entry) {
+    const auto found = known_.find(Key(entry.name, entry.epoch));
+    return found != known_.end() && found->second == entry;
+  };
+  if (entries.size() != known_.size() || !std::all_of(entries.begin(), entries.end(), known)) {
+    return Reset(std::move(entries));
+  }
+  complete_ = true;
+}
+
 void WatchView::RemoveReplaced(const Entry& entry) {
   if (complete_) return;
   std::vector<uint64_t> replaced;

@@ -37,8 +37,8 @@ struct WatchEvent {
   // By name, then epoch; one entry for kAdded, kChanged and kRemoved.
   std::vector<Entry> entries = {};
   // Of kSnapshot and kResynchronised. False while members re-register their names after a failover:
-  // names may be missing, and those that the watch knew before are still listed. Another
-  // kResynchronised follows once the directory is complete.
+  // names may be missing, and those that the watch knew before are still listed. If the
+  // complete directory differs from this list, another kResynchronised follows.
   bool complete = true;
 
   // Whether these are all entries, which replace those known.
@@ -54,6 +54,8 @@ class WatchView {
   // Replaces all entries. Those that don't match the selector are left out, here and below.
   // Unless the list is `complete` it only adds, and the next complete one removes what has gone.
   void Reset(std::vector<Entry> entries, bool complete = true);
+  // As Reset with a complete list, but without an event if that list is what the view has.
+  void Complete(std::vector<Entry> entries);
   // One that is new or has changed.
   void Put(const Entry& entry);
   void Remove(const Name& name, uint64_t epoch);

@@ -275,7 +275,7 @@ TEST(Gridnode, HangUpReadsItsSettingsAnew) {
   node->Signal(SIGHUP);
   const auto status = [&] { return Body(Http(names.other, "GET", "/status.json")); };
   EXPECT_TRUE(WaitUntil([&] { return status().find(names.dialled) != std::string::npos; }));
-  EXPECT_EQ(status().find(names.dialler), std::string::npos);
+  EXPECT_TRUE(WaitUntil([&] { return status().find(names.dialler) == std::string::npos; }));
   node->Signal(SIGTERM);
   EXPECT_EQ(node->Wait(kLimit), 0);
   EXPECT_THAT(node->err(), HasSubstr("--workers has changed; restart the node to apply it"));

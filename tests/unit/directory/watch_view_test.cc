@@ -39,6 +39,18 @@ TEST_F(WatchViewTest, AnIncompleteListOnlyAdds_AndTheCompleteOneRemoves) {
   EXPECT_TRUE(view_.complete());
 }
 
+TEST_F(WatchViewTest, CompletionIsAnEvent_OnlyIfItChangesTheList) {
+  view_.Reset({Held("r/k/a", 1)}, /*complete=*/false);
+  EXPECT_FALSE(view_.Take().complete);
+  view_.Complete({Held("r/k/a", 1)});
+  EXPECT_TRUE(view_.complete());
+  EXPECT_FALSE(view_.ready());
+  view_.Reset({}, /*complete=*/false);
+  EXPECT_EQ(Mirrored(), (std::vector<uint64_t>{1}));
+  view_.Complete({Held("r/k/b", 2)});
+  EXPECT_EQ(Mirrored(), (std::vector<uint64_t>{2}));
+}
+
 TEST_F(WatchViewTest, WhileIncomplete_AnExclusiveNameStillHasOneHolder) {
   view_.Reset({Held("r/k/a", 1), Held("r/k/b", 2)});
   view_.Reset({Held("r/k/a", 7)}, /*complete=*/false);

@@ -59,13 +59,13 @@ void DirectoryWatch::OnProbed(const absl::StatusOr<std::vector<Entry>>& found) {
 
 void DirectoryWatch::Reset(std::vector<Entry> entries, bool complete) {
   retry_->Succeeded();
-  if (view_.filled() && (interrupted_ || view_.complete())) {
-    ++core_->stats()[&DirectoryStats::resubscribed];
-  }
+  const bool probed = view_.filled() && !interrupted_ && !view_.complete();
+  if (view_.filled() && !probed) ++core_->stats()[&DirectoryStats::resubscribed];
   SetInterrupted(false);
   complete ? probe_->Clear() : probe_->Set(core_->Now() + kProbePause);
   for (const Entry& entry : entries) core_->SawEpoch(entry.epoch);
-  view_.Reset(std::move(entries), complete);
+  probed&& complete ? view_.Complete(std::move(entries))
+                    : view_.Reset(std::move(entries), complete);
   Deliver();
 }
 
