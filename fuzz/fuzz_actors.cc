@@ -1,6 +1,6 @@
 // Arbitrary bytes as what members say to each other about names and actors: deliveries and their
-// outcomes, starts and stops, topic streams, the hosted directory, the frames of isolated actors. What is read is
-// written again, and that must be read as the same.
+// outcomes, starts and stops, topic streams, the hosted directory, the frames of isolated actors.
+// What is read is written again, and that must be read as the same.
 //
 // The first byte of an input says as what the others are tried.
 

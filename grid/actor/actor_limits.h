@@ -1,7 +1,7 @@
 // ActorLimits: the limits of an ActorSystem. An operation that exceeds one fails with
 // kResourceExhausted, rejected or not sent; the status names the limit, and ActorStats counts it.
-// Only max_fan_out, max_handles and max_locations refuse nothing: beyond them, sending is slower. The limits of
-// the Directory hold as well, and some are smaller by default.
+// Only max_fan_out, max_handles and max_locations refuse nothing: beyond them, sending is slower.
+// The limits of the Directory hold as well, and some are smaller by default.
 #ifndef GRID_GRID_ACTOR_ACTOR_LIMITS_H_
 #define GRID_GRID_ACTOR_ACTOR_LIMITS_H_
 

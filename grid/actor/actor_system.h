@@ -130,9 +130,9 @@ class ActorSystem {
   // The same for the actor `name`. If the name is invalid, every operation fails with that error.
   Recipients To(std::string_view name, CallPolicy policy = {}) const;
 
-  // Enables activation on demand: a Call or Send to a single name that has no actor starts the
-  // actor through `starter`, if its Kind has Activation::OnCall. It also lets the system see which members have failed, so that
-  // no message goes to one that hangs. `starter` may be destroyed before the system.
+  // Enables activation on demand: a Call or Send to a single name that has no actor starts it
+  // through `starter`, if its Kind has Activation::OnCall. The system also learns which members
+  // have failed, and sends nothing to one that hangs. `starter` may be destroyed before the system.
   void StartCalleesBy(const KindStarter& starter);
 
   // The actors and mailboxes of this process, sorted by name, then epoch.

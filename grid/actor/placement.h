@@ -96,9 +96,9 @@ struct PlacementQuery {
 };
 
 // Picks a member for query.name. The candidates are the members that are up, are not clients, are
-// not draining, and host a kind that the name belongs to (Member::kKinds). kSpread, kLeast and kBeside break
-// a tie by the fewest actors, then by the hash of the name. If there is no candidate, the error is
-// kUnavailable, not sent, and says for each member why it is unsuitable.
+// not draining, and host a kind that the name belongs to (Member::kKinds). kSpread, kLeast and
+// kBeside break a tie by the fewest actors, then by the hash of the name. If there is no candidate,
+// the error is kUnavailable, not sent, and says for each member why it is unsuitable.
 absl::StatusOr<std::string> Place(const Placement& placement, const MembershipView& view,
                                   const PlacementQuery& query);
 

@@ -24,10 +24,10 @@
 // deadline or a lost connection), it is republished, or it fails over to another subscriber of its
 // group while `max_under_way` is above 1.
 //
-// Slow subscribers: by default a slow subscriber delays all others once it is `max_under_way` messages behind, each at most until the policy's
-// deadline. If the acknowledgement level is below kProcessed, only a full mailbox causes a delay.
-// PublisherOptions::slow avoids the delay. Each subscriber then has a queue of its own, and still
-// gets the messages in order:
+// Slow subscribers: by default a slow subscriber delays all others once it is `max_under_way`
+// messages behind, each at most until the policy's deadline. If the acknowledgement level is below
+// kProcessed, only a full mailbox causes a delay. PublisherOptions::slow avoids the delay. Each
+// subscriber then has a queue of its own, and still gets the messages in order:
 //
 //   Publisher prices(system.To(topic, Routing::All()),
 //                    {.slow = PublisherOptions::Slow::kDropOldest, .max_behind = 100});
@@ -146,15 +146,16 @@ class Publisher {
   explicit Publisher(const Recipients& to, const PublisherOptions& options = {});
 
   // Completes with the report once each subscriber was reached or has failed after the policy's
-  // retries. A subscriber that unsubscribes before it gets the message is left out. Publish itself fails (not sent or rejected) only if no subscriber was contacted: with
-  // kResourceExhausted if the queue is full, with kInvalidArgument if the message can't be
-  // published, or with the directory's error.
+  // retries. A subscriber that unsubscribes before it gets the message is left out. Publish itself
+  // fails (not sent or rejected) only if no subscriber was contacted: with kResourceExhausted if
+  // the queue is full, with kInvalidArgument if the message can't be published, or with the
+  // directory's error.
   //
   // A message that is refused, or cancelled while it is queued, gets no number. A message that
   // fails after it has left the queue does use a number, so that subscribers notice the gap. The
-  // policy's deadline limits the wait for the list of subscribers, and begins again for each subscriber when the message is its next one. Terminal cancellation completes
-  // with kCancelled, or with a report in which the subscribers not yet reached have failed with
-  // kCancelled.
+  // policy's deadline limits the wait for the list of subscribers, and begins again for each
+  // subscriber when the message is its next one. Terminal cancellation completes with kCancelled,
+  // or with a report in which the subscribers not yet reached have failed with kCancelled.
   template <typename Req, typename Resp, internal::GivenAs<Req> Given = internal::InBraces<Req>,
             typename Token = asio::use_awaitable_t<>>
   auto Publish(const MessageType<Req, Resp>& type, Given&& message, Token&& token = Token()) const {

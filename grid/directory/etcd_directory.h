@@ -6,9 +6,9 @@
 //       {.endpoints = {"http://10.0.0.5:2379"}}, {.io = &io, .member = "http://10.0.0.1:9000"});
 //   absl::Status ready = co_await (*names)->WaitReady(10s);    // says why when etcd is not there
 //
-// A session is an etcd lease, and an epoch is the revision at which a registration was made, plus the offset of Directory::LiftEpochs. A key
-// consists of `prefix`, the name and "!", with a unique suffix if the name is shared. The values
-// are JSON.
+// A session is an etcd lease, and an epoch is the revision at which a registration was made, plus
+// the offset of Directory::LiftEpochs. A key consists of `prefix`, the name and "!", with a unique
+// suffix if the name is shared. The values are JSON.
 #ifndef GRID_GRID_DIRECTORY_ETCD_DIRECTORY_H_
 #define GRID_GRID_DIRECTORY_ETCD_DIRECTORY_H_
 

@@ -1,6 +1,6 @@
 // ActorMesh: members on a mesh in memory, each with all that a Node has; the directory is the
-// default one, with an elected leader. All but node 0 host the kinds r/demo, and r/virtual, whose actors calls start. And Demo,
-// the actor that the tests start.
+// default one, with an elected leader. All but node 0 host the kinds r/demo, and r/virtual, whose
+// actors calls start. And Demo, the actor that the tests start.
 #ifndef GRID_TESTS_SCENARIO_ACTOR_MESH_H_
 #define GRID_TESTS_SCENARIO_ACTOR_MESH_H_
 

@@ -1,5 +1,6 @@
 // Reloader: what SIGHUP and `gridctl reload` do: reads the command line's files anew and applies what
-// can change while the node runs, its peers, its voters and the level of its log. Tokens and certificates need neither.
+// can change while the node runs, its peers, its voters and the level of its log. Tokens and
+// certificates need neither.
 //
 //   Reloader reloader(argc, argv, flags, node, log);
 //   WaitForStop([&] { (void)reloader.Reload("SIGHUP"); });

@@ -14,8 +14,9 @@
 //    ^------- it contradicts ------------------+
 //
 // A suspect is told in the next message that reaches it. A member declares it down only after reaching at
-// least half of the seeds for the whole time of the suspicion, and a member that nobody answers blames itself. So one that was cut off or
-// suspended expels nobody. Time in which it did not run does not count, either.
+// least half of the seeds for the whole time of the suspicion, and a member that nobody answers
+// blames itself. So one that was cut off or suspended expels nobody. Time in which it did not run
+// does not count, either.
 #ifndef GRID_GRID_MEMBERSHIP_INTERNAL_GOSSIP_H_
 #define GRID_GRID_MEMBERSHIP_INTERNAL_GOSSIP_H_
 

@@ -179,7 +179,8 @@ class TopicServer::Cursor final : public std::enable_shared_from_this<Cursor> {
   };
 
   void OnOutcome(uint64_t position, const absl::Status& outcome);
-  // The message at `position` has succeeded. If the next one of its frame has the same type, this copies it into `letter` and returns its sequence number.
+  // The message at `position` has succeeded. If the next one of its frame has the same type, this
+  // copies it into `letter` and returns its sequence number.
   std::optional<uint64_t> Continue(uint64_t position, Letter& letter, TimePoint now);
   // Releases the lock.
   void Announce(Lock& lock, TimePoint now);

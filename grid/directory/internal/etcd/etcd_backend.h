@@ -1,10 +1,10 @@
 // EtcdBackend: the table of a directory in etcd. See etcd_directory.h for the keys.
 //
 // An exclusive registration is a transaction that puts the name's key only if the name has no key
-// yet. Updates and deletions compare the revision of that transaction. The epoch is that revision plus an offset, which
-// is 0 until LiftEpochs raises it. All keys
-// are attached to the session's lease, so they disappear with it. The member has a key, too, which
-// names that lease: a new incarnation revokes the old one's.
+// yet. Updates and deletions compare the revision of that transaction. The epoch is that revision
+// plus an offset, which is 0 until LiftEpochs raises it. All keys are attached to the session's
+// lease, so they disappear with it. The member has a key, too, which names that lease: a new
+// incarnation revokes the old one's.
 //
 // An operation that waits for its turn (request_turns.h) behind others with longer limits ends after
 // its own, without having been sent.
