@@ -39,6 +39,7 @@ void SendBatch() {
     });
   }
   sleepers.clear();
+  threads.get_executor().on_work_finished();
 }
 
 }  // namespace
@@ -56,7 +57,10 @@ void WakeBatch::Wake(boost::asio::io_context& threads, std::shared_ptr<Sleeper> 
     return now.Schedule(std::move(sleeper), /*inside=*/false);
   }
   if (thread_batch.threads != nullptr && thread_batch.threads != &threads) SendBatch();
-  thread_batch.threads = &threads;
+  // As outstanding work, the batch keeps an owner that joins the threads from destroying them.
+  if (std::exchange(thread_batch.threads, &threads) == nullptr) {
+    threads.get_executor().on_work_started();
+  }
   ThreadSleepers().push_back(std::move(sleeper));
 }
 

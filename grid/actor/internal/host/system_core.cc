@@ -11,6 +11,7 @@
 #include "grid/base/if_alive.h"
 #include "grid/directory/state_store.h"
 #include "grid/loop/io_strand.h"
+#include "grid/loop/wake_batch.h"
 #include "handlers/delivery.h"
 
 namespace grid::internal {
@@ -505,6 +506,7 @@ void SystemCore::Close() {
   carrier_->Close();
   StopAll(StopMode::kKill);
   runtime_->alarms->Close();
+  WakeBatch::End();  // a completion may destroy the system, and the threads wait for its batch
   threads_.Join();
 }
 

@@ -180,13 +180,13 @@ class PublisherCore final : public std::enable_shared_from_this<PublisherCore> {
   Pending Take(Subscriber& subscriber, size_t index);
   void BeginNext(Subscriber& subscriber);
   // Ends the wait for one message of the queue, which fails with `why`.
-  void Abandon(const SubscriberPtr& subscriber, size_t index, const absl::Status& why);
+  void Abandon(const SubscriberPtr& abandoned, size_t index, const absl::Status& why);
   // Nothing is in flight to the subscriber any more, and its slot is gone.
   void Rewind(const SubscriberPtr& subscriber);
   // The first message of the queue has failed.
-  void OnFailure(const SubscriberPtr& subscriber, const absl::Status& failure);
+  void OnFailure(const SubscriberPtr& failed, const absl::Status& failure);
   // Gives the queue of a subscriber that has gone to its successor, if there is one.
-  void Relocate(const SubscriberPtr& subscriber, const absl::Status& why);
+  void Relocate(const SubscriberPtr& gone, const absl::Status& why);
   // The position of the first message in the queue that is not abandoned.
   static std::optional<size_t> FirstAwaited(Subscriber& subscriber);
   void CheckTimes(const SubscriberPtr& subscriber);

@@ -107,7 +107,7 @@ void PublisherCore::Enqueue(const SubscriberPtr& subscriber, Pending pending) {
   const bool first = subscriber->awaited++ == 0;
   subscriber->used = true;
   subscriber->bytes += pending.item->bytes;
-  subscriber->queue.PushBack(std::move(pending));
+  subscriber->queue.PushBack(pending);
   ++queued_;
   if (first) BeginNext(*subscriber);
   MarkReady(subscriber);
@@ -121,8 +121,8 @@ void PublisherCore::MarkReady(const SubscriberPtr& subscriber) {
 
 PublisherCore::Pending PublisherCore::Take(Subscriber& subscriber, size_t index) {
   Ring<Pending>& queue = subscriber.queue;
-  Pending taken = std::move(queue[index]);
-  for (size_t i = index; i > 0; --i) queue[i] = std::move(queue[i - 1]);
+  const Pending taken = queue[index];
+  for (size_t i = index; i > 0; --i) queue[i] = queue[i - 1];
   queue.DropFront();
   if (taken.item != nullptr) {
     subscriber.bytes -= taken.item->bytes;
@@ -182,7 +182,7 @@ void PublisherCore::Abandon(const SubscriberPtr& abandoned, size_t index, const 
 void PublisherCore::Rewind(const SubscriberPtr& subscriber) {
   Ring<Pending> kept;
   for (Ring<Pending>& queue = subscriber->queue; !queue.empty(); queue.DropFront()) {
-    if (queue.front().item != nullptr) kept.PushBack(std::move(queue.front()));
+    if (queue.front().item != nullptr) kept.PushBack(queue.front());
   }
   subscriber->queue = std::move(kept);
   subscriber->sent = subscriber->sent_bytes = subscriber->acknowledged = 0;
@@ -283,7 +283,7 @@ void PublisherCore::Relocate(const SubscriberPtr& gone, const absl::Status& why)
     if (next == nullptr) next = to_->Another({&subscriber.target, 1});
     const bool pinned = pending.call != 0 && pending.maybe_executed;
     if (next != nullptr && (!pinned || next->target.member == target.member)) {
-      Enqueue(SubscriberOf(next), std::move(pending));
+      Enqueue(SubscriberOf(next), pending);
     } else if (pending.maybe_executed || missed_by_successor) {
       const RetryState retry{.worst = pending.maybe_executed ? Delivery::kMaybeExecuted
                                                              : DeliveryOf(why)};
@@ -460,12 +460,13 @@ void PublisherCore::Open(const MemberPtr& member) {
   // Pump keeps this object.
   unlocked_.push_back([this, carrier = carrier_, member, open = std::move(open)] {
     absl::StatusOr<Stream> opened = carrier->OpenTopic(member->name, open.view());
+    const absl::Status status = opened.status();
     const auto stream = opened.ok() ? std::make_shared<Stream>(*std::move(opened)) : nullptr;
     Lock lock(mutex_);
     member->opening = false;
     // It may have been closed or removed meanwhile.
     if (carrier_ == nullptr || member->subscribers == 0) return;
-    if (stream == nullptr) return OnStreamEnd(*member, opened.status());
+    if (stream == nullptr) return OnStreamEnd(*member, status);
     member->stream = stream;
     WakeAt(Now() + kIdleStream);
     lock.unlock();

@@ -122,7 +122,7 @@ class TopicServer::Session final : public std::enable_shared_from_this<Session> 
   void StopCursors(bool now);
   void OnWritten(const absl::Status& written);
   // Finishes the stream, unless a frame is being taken: that needs the stream's context.
-  void Finish(std::unique_lock<std::mutex>& lock, const absl::Status& why);
+  void Finish(std::unique_lock<std::mutex>& lock, absl::Status why);
 
   Stream stream_;
   const Sender sender_;
@@ -662,10 +662,9 @@ void TopicServer::Session::Abort(const absl::Status& why) {
   if (!ended_.has_value()) Finish(lock, why);
 }
 
-void TopicServer::Session::Finish(std::unique_lock<std::mutex>& lock, const absl::Status& why) {
-  const absl::Status status = why;  // it may be ended_
+void TopicServer::Session::Finish(std::unique_lock<std::mutex>& lock, absl::Status why) {
   const bool taking = taking_;
-  ended_ = status;
+  ended_ = why;
   stopping_ = true;
   const std::map<uint64_t, CursorPtr> cursors = std::exchange(cursors_, {});
   const std::vector<CursorPtr> progressed = std::exchange(progressed_, {});
@@ -673,7 +672,7 @@ void TopicServer::Session::Finish(std::unique_lock<std::mutex>& lock, const absl
   for (const auto& [slot, cursor] : cursors) cursor->Stop(/*now=*/true);
   if (taking) return;
   const std::shared_ptr<Session> self = shared_from_this();
-  stream_.Finish(status);
+  stream_.Finish(std::move(why));
   std::lock_guard sessions(server->mutex_);
   server->sessions_.erase(self);
 }
