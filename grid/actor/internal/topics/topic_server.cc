@@ -279,8 +279,11 @@ void TopicServer::Cursor::Skip(uint64_t position) {
 }
 
 void TopicServer::Cursor::Stop(bool now) {
+  // A Reply may keep the cursor for longer than the actor's threads exist, but not the actor.
+  std::shared_ptr<LetterBox> released;  // without the lock
   Lock lock(mutex_);
   stopped_ = true;
+  if (!advancing_) released.swap(box_);
   if (!now || !std::exchange(busy_, false)) return;
   const absl::Status why = absl::UnavailableError("the topic's stream has ended");
   const std::shared_ptr<Cancellation> cancellation = cancellation_;
