@@ -143,8 +143,8 @@ TEST_F(RoutingTest, ARollingRestart_FailsNoCall_AndLosesNoMessage) {
       ASSERT_FALSE(numbers.empty());
       const auto gap = [](int a, int b) { return b != a + 1; };
       EXPECT_EQ(std::adjacent_find(numbers.begin(), numbers.end(), gap), numbers.end());
-      // The publisher's watch needs a moment to report a subscription, above all after a failover.
-      EXPECT_LE(numbers.front(), subscribed_at[subscription] + 10);
+      // The publisher learns of a subscription one network trip later, also after a failover.
+      EXPECT_LE(numbers.front(), subscribed_at[subscription] + 1);
       EXPECT_GE(numbers.back(), (subscription < 3 ? stopped_at[subscription] - 1 : begun) - 1);
     }
     cluster_.reset();

@@ -41,6 +41,9 @@ std::shared_ptr<RetryLoop> DirectoryCore::StartLoop(TimePoint deadline, RetryLoo
 }
 
 void DirectoryCore::WakeAll() {
+  // Watches first, so that they report the changes that the operations are about to make.
+  const auto watches = watches_;
+  for (const auto& [address, watch] : watches) watch->Wake();
   const auto loops = loops_;
   for (const auto& loop : loops) loop->Wake();
 }

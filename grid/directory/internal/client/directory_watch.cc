@@ -25,6 +25,12 @@ void DirectoryWatch::Start() {
   Subscribe();
 }
 
+void DirectoryWatch::Wake() {
+  if (ended() || !interrupted_ || subscription_ != nullptr) return;
+  retry_->Clear();
+  Subscribe();
+}
+
 void DirectoryWatch::Subscribe() {
   subscription_.reset();
   subscription_ = core_->backend().Subscribe(view_.selector(), *this);
@@ -64,8 +70,11 @@ void DirectoryWatch::Reset(std::vector<Entry> entries, bool complete) {
   SetInterrupted(false);
   complete ? probe_->Clear() : probe_->Set(core_->Now() + kProbePause);
   for (const Entry& entry : entries) core_->SawEpoch(entry.epoch);
-  probed&& complete ? view_.Complete(std::move(entries))
-                    : view_.Reset(std::move(entries), complete);
+  if (probed && complete) {
+    view_.Complete(std::move(entries));
+  } else {
+    view_.Reset(std::move(entries), complete);
+  }
   Deliver();
 }
 

@@ -19,6 +19,8 @@ class DirectoryWatch final : public EventWatch<WatchEvent>, public SubscriptionS
   DirectoryWatch(std::shared_ptr<DirectoryCore> core, Selector selector);
 
   void Start();
+  // Ends the pause of an interrupted watch early: the directory can be reached again.
+  void Wake();
   const WatchView& view() const { return view_; }
 
   void OnAll(std::vector<Entry> entries) override;
