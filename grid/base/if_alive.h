@@ -1,6 +1,6 @@
 // IfAlive: binds a member function of an object that may be gone by the time of the call.
 //
-//   directory.Resolve(selector, timeout, IfAlive(this, &TargetCache::OnResolved));
+//   directory.Resolve(selector, timeout, IfAlive(this, &Location::OnResolved));
 //   alarms.At(until, IfAlive(this, &CallOperation::OnWaited, /*in_time=*/false));
 //
 // The object is held during the call. Its class derives from std::enable_shared_from_this.

@@ -42,6 +42,7 @@ if(GRID_UNITE)
     grid/actor/internal/locate/load_balancer.cc
     grid/actor/internal/locate/location*.cc
     grid/actor/internal/send/operations_in_flight.cc
+    grid/actor/internal/topics/topic_cursor.cc
     grid/actor/internal/topics/topic_server.cc
     grid/actor/internal/send/message_operation.cc
     grid/actor/internal/host/actor_turns.cc

@@ -214,10 +214,10 @@ TEST(LoadBalancerTest, Hash_AmongTheHoldersOfOneNameByMember) {
     const std::string member = balancer.Pick({})->target.member;
     members.insert(member);
     EXPECT_EQ(balancer.Pick({})->target.member, member);
-    // Registered anew, it is the same one's.
-    Balancer anew = Make(Routing::Hash(std::to_string(key)),
-                         {E("r/k/a", "m3", 7), E("r/k/a", "m2", 8), E("r/k/a", "m1", 9)});
-    EXPECT_EQ(anew.Pick({})->target.member, member);
+    // The key stays with its member when the holders register again.
+    Balancer again = Make(Routing::Hash(std::to_string(key)),
+                          {E("r/k/a", "m3", 7), E("r/k/a", "m2", 8), E("r/k/a", "m1", 9)});
+    EXPECT_EQ(again.Pick({})->target.member, member);
   }
   EXPECT_EQ(members.size(), 3u);
 }
@@ -282,7 +282,7 @@ TEST(LoadBalancerTest, DrainingOnesAreSkipped) {
   EXPECT_NE(Picks(balancer, 3).find('b'), std::string::npos);
   balancer.Reset({E("r/k/a", "m1", 1, draining)}, true);
   EXPECT_EQ(Picks(balancer, 1), "-");
-  // Who is asked for by name is found as long as nobody else is there; who is asked for, always.
+  // A selector of names uses a draining target as a last resort; one that asks for it, always.
   const Selector names = Selector::Of({N("r/k/a"), N("r/k/b")});
   Balancer named = Make(Routing::RoundRobin(), {E("r/k/a", "m1", 1, draining)}, names);
   EXPECT_EQ(Picks(named, 1), "a");

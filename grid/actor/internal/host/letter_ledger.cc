@@ -1,10 +1,10 @@
 #include "grid/actor/internal/host/letter_ledger.h"
 
 #include <algorithm>
-#include <atomic>
 #include <mutex>
 
 #include "grid/base/light_mutex.h"
+#include "grid/base/thread_number.h"
 #include "grid/runtime/call_stats.h"
 
 namespace grid::internal {
@@ -19,12 +19,7 @@ LetterCounters::LetterCounters(std::string_view kind, std::string_view type)
 
 LetterCounters::~LetterCounters() = default;
 
-LetterCounters::Stripe& LetterCounters::OwnStripe() {
-  static std::atomic<size_t> threads = 0;
-  static constinit thread_local size_t number = 0;  // from 1: an initialiser would cost a guard
-  if (number == 0) number = ++threads;
-  return stripes_[number % kStripes];
-}
+LetterCounters::Stripe& LetterCounters::OwnStripe() { return stripes_[ThreadNumber() % kStripes]; }
 
 void LetterCounters::Begin(size_t bytes, Duration waited) {
   Stripe& own = OwnStripe();

@@ -2,7 +2,6 @@
 
 #include <algorithm>
 #include <chrono>
-#include <map>
 #include <mutex>
 #include <set>
 #include <utility>
@@ -66,9 +65,9 @@ struct Location::Details {
   uint64_t uses = 0;
   uint64_t watch_number = 0;
   std::optional<Watcher> watcher;
-  bool watched = false;                // it has reported all targets
-  bool refused = false;                // the last one, by the directory
-  std::map<TargetKey, Entry> learned;  // given to Learn, and not yet reported by it
+  bool watched = false;         // it has reported all targets
+  bool refused = false;         // the last one, by the directory
+  std::set<TargetKey> learned;  // given to Learn, and not yet reported by it
 
   // The lookup in flight.
   bool asking = false, ask_again = false;
@@ -300,7 +299,7 @@ void Location::Learn(const Entry& entry) {
     if (!d.selector.Matches(entry) || (d.watchable && !d.watcher.has_value())) return;
     if (d.targets.Find(entry.name, entry.epoch) == nullptr) {
       Put(entry, /*news=*/true);
-      if (d.watcher.has_value()) d.learned.emplace(TargetKey(entry.name, entry.epoch), entry);
+      if (d.watcher.has_value()) d.learned.emplace(entry.name, entry.epoch);
       if (d.asking) d.changed.emplace(entry.name, entry.epoch);
     }
     Update(&resumes);

@@ -5,7 +5,6 @@
 #include <optional>
 #include <utility>
 
-#include "absl/strings/str_cat.h"
 #include "grid/base/if_alive.h"
 #include "handlers/delivery.h"
 
@@ -21,13 +20,7 @@ void GatherOperation::Proceed() {
   }
   std::vector<CandidatePtr> selected = core_->Select();
   RecipientsContext& env = core_->env();
-  const size_t most = env.limits().max_targets;
-  if (selected.size() > most) {
-    ++env.counters()[&ActorStats::target_limit];
-    return Fail(NotSent(absl::ResourceExhaustedError(
-        absl::StrCat(core_->selector().ToString(), " matches ", selected.size(),
-                     " targets, but the limit max_targets is ", most))));
-  }
+  if (const absl::Status fits = core_->CheckTargets(selected.size()); !fits.ok()) return Fail(fits);
   {
     std::lock_guard lock(mutex_);
     if (over_) return;

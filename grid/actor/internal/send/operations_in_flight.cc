@@ -9,6 +9,7 @@
 #include "absl/strings/str_cat.h"
 #include "grid/actor/internal/send/message_operation.h"
 #include "grid/base/if_alive.h"
+#include "grid/base/thread_number.h"
 #include "handlers/delivery.h"
 
 namespace grid::internal {
@@ -19,12 +20,7 @@ OperationsInFlight::OperationsInFlight(std::shared_ptr<LocationTable> table,
   for (Shard& shard : shards_) shard.carrier = carrier;
 }
 
-uint8_t OperationsInFlight::OwnShard() {
-  static std::atomic<size_t> threads = 0;
-  static constinit thread_local size_t number = 0;  // from 1: an initialiser would cost a guard
-  if (number == 0) number = ++threads;
-  return number % kShards;
-}
+uint8_t OperationsInFlight::OwnShard() { return ThreadNumber() % kShards; }
 
 absl::Status OperationsInFlight::Add(std::shared_ptr<MessageOperation> operation) {
   Totals<ActorStats>& counters = table_->counters();

@@ -69,6 +69,14 @@ absl::Status RecipientsCore::Check(const EncodedMessage& message, bool one) cons
   return absl::OkStatus();
 }
 
+absl::Status RecipientsCore::CheckTargets(size_t count) const {
+  const size_t most = env_->limits().max_targets;
+  if (count <= most) return absl::OkStatus();
+  ++env_->counters()[&ActorStats::target_limit];
+  return NotSent(absl::ResourceExhaustedError(absl::StrCat(
+      selector().ToString(), " matches ", count, " targets, but the limit max_targets is ", most)));
+}
+
 void RecipientsCore::Stamp(EncodedMessage& message) const {
   message.acknowledge = policy_.acknowledge;
   message.deadline = env_->clock().Now() + policy_.deadline;

@@ -63,6 +63,8 @@ class RecipientsCore final {
 
   // OK, or why no operation can send `message`: not sent. `one`: to one target, otherwise to several.
   absl::Status Check(const EncodedMessage& message, bool one) const;
+  // The same for a message to `count` targets, by ActorLimits::max_targets. Counts a refusal.
+  absl::Status CheckTargets(size_t count) const;
   // Sets what the policy says, and the sender.
   void Stamp(EncodedMessage& message) const;
   // Sends to one target at once, without an operation. This takes an acknowledgement level below

@@ -250,11 +250,8 @@ void PublisherCore::UpdateAudience() {
 
 void PublisherCore::Spread(const ItemPtr& item) {
   UpdateAudience();
-  if (const size_t most = env().limits().max_targets; audience_->size() > most) {
-    ++env().counters()[&ActorStats::target_limit];
-    return Refuse(item, NotSent(absl::ResourceExhaustedError(
-                            absl::StrCat(to_->selector().ToString(), " matches ", audience_->size(),
-                                         " targets, but the limit max_targets is ", most))));
+  if (absl::Status fits = to_->CheckTargets(audience_->size()); !fits.ok()) {
+    return Refuse(item, std::move(fits));
   }
   item->audience = audience_;
   for (uint32_t i = 0; i < addressed_.size(); ++i) {
