@@ -72,7 +72,7 @@ grid_precompile(bench_grid_sends program)
 bench_smoke_test(
   bench_grid_sends -- --inflight 16 --duration 100ms --warm-up 50ms
 )
-foreach(program IN ITEMS grid_topics grid_starts grid_calls)
+foreach(program IN ITEMS grid_topics grid_starts grid_calls grid_hedges)
   grid_program(bench_${program}_sends SOURCES e2e/${program}.cc LINK bench_common)
   grid_precompile(bench_${program}_sends program)
   bench_smoke_test(

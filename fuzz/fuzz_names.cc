@@ -14,8 +14,8 @@
 #include "grid/actor/placement.h"
 #include "grid/directory/call_policy.h"
 #include "grid/directory/name.h"
-#include "grid/directory/routing.h"
 #include "grid/directory/selector.h"
+#include "grid/routing/routing.h"
 
 namespace grid {
 namespace {

@@ -2,8 +2,8 @@
 
 #include <utility>
 
-#include "grid/runtime/intercepted_calls.h"
 #include "grid/runtime/peer.h"
+#include "grid/runtime/start_call.h"
 #include "handlers/delivery.h"
 
 namespace grid {
@@ -33,21 +33,14 @@ void Subroute::StartRequest(HandlerId handler, PayloadRef payload, const Request
                             ReplyHandler completion) const {
   if (peer_ == nullptr) return completion.Fail(nullptr, EmptyHandle());
   const SubrouteId id = id_.ForHandler(handler.value());
-  if (peer_->interceptors() != nullptr) [[unlikely]] {
-    return internal::StartInterceptedRequest(*peer_, handler, &id, path_, payload, options,
-                                             std::move(completion));
-  }
-  peer_->StartRequest(handler, &id, payload, options, std::move(completion));
+  internal::StartRequestOn(*peer_, handler, &id, path_, payload, options, std::move(completion));
 }
 
 absl::StatusOr<Stream> Subroute::OpenStream(HandlerId handler, BytesView initial,
                                             StreamOptions options) const {
   if (peer_ == nullptr) return EmptyHandle();
   const SubrouteId id = id_.ForHandler(handler.value());
-  if (peer_->interceptors() != nullptr) [[unlikely]] {
-    return internal::OpenInterceptedStream(*peer_, handler, &id, path_, initial, options);
-  }
-  return peer_->OpenStream(handler, &id, initial, options);
+  return internal::OpenStreamOn(*peer_, handler, &id, path_, initial, options);
 }
 
 absl::Status Subroute::CheckMayBlock() const { return MayBlock(peer_.get()); }
@@ -72,20 +65,13 @@ ConnectionStats Connection::Stats() const {
 void Connection::StartRequest(HandlerId handler, PayloadRef payload, const RequestOptions& options,
                               ReplyHandler completion) const {
   if (peer_ == nullptr) return completion.Fail(nullptr, EmptyHandle());
-  if (peer_->interceptors() != nullptr) [[unlikely]] {
-    return internal::StartInterceptedRequest(*peer_, handler, nullptr, {}, payload, options,
-                                             std::move(completion));
-  }
-  peer_->StartRequest(handler, nullptr, payload, options, std::move(completion));
+  internal::StartRequestOn(*peer_, handler, nullptr, {}, payload, options, std::move(completion));
 }
 
 absl::StatusOr<Stream> Connection::OpenStream(HandlerId handler, BytesView initial,
                                               StreamOptions options) const {
   if (peer_ == nullptr) return EmptyHandle();
-  if (peer_->interceptors() != nullptr) [[unlikely]] {
-    return internal::OpenInterceptedStream(*peer_, handler, nullptr, {}, initial, options);
-  }
-  return peer_->OpenStream(handler, nullptr, initial, options);
+  return internal::OpenStreamOn(*peer_, handler, nullptr, {}, initial, options);
 }
 
 absl::Status Connection::CheckMayBlock() const { return MayBlock(peer_.get()); }

@@ -83,6 +83,9 @@ void Manager::Drain(std::chrono::milliseconds limit, absl::AnyInvocable<void()> 
 }
 
 absl::Status Manager::AddPeer(const std::string& host) { return core_->AddPeer(host); }
+absl::Status Manager::AddPeer(const std::string& host, const std::string& address) {
+  return core_->AddPeer(host, address);
+}
 absl::Status Manager::RemovePeer(const std::string& host) { return core_->RemovePeer(host); }
 std::vector<std::string> Manager::Peers() const { return core_->Peers(); }
 std::vector<Caller> Manager::Connections() const { return core_->Connections(); }

@@ -65,9 +65,10 @@ class Manager final : public Registrar {
   // connect. kFailedPrecondition when called again.
   absl::Status Start();
 
-  // Accepts connections on `address` ("127.0.0.1:9001", "[::]:9001", port 0 for any) and returns
-  // the port. Empty: the host and port of our own name. If our name is https, the connections use
-  // TLS. With an `address` and no certificate they don't: then a proxy in front must terminate TLS.
+  // Accepts connections on `address` ("127.0.0.1:9001", "[::]:9001", port 0 for any; or
+  // "unix:/run/store.sock") and returns the port, 0 for a Unix socket, whose file follows the
+  // umask. Empty: the host and port of our own name. If our name is https, the connections use TLS.
+  // With an `address` and no certificate they don't: then a proxy in front must terminate TLS.
   // kInvalidArgument if ManagerOptions::tls asks for TLS but the connections would be plaintext.
   // May be called for several addresses. kFailedPrecondition before Start, and for a client.
   absl::StatusOr<uint16_t> Listen(const std::string& address = {});
@@ -103,6 +104,9 @@ class Manager final : public Registrar {
   // Peers(), Stats() and Caller::host have its canonical spelling. kInvalidArgument: not a host, or
   // our own name; kAlreadyExists. Before or after Start.
   absl::Status AddPeer(const std::string& host);
+  // The same, but `host` is dialled at `address` instead of the one that its name has. That is an
+  // IP address, or a Unix socket as "unix:/run/store.sock". TLS still verifies the name.
+  absl::Status AddPeer(const std::string& host, const std::string& address);
   // Ends the connection to `host`, a peer or a client (its calls complete with "disconnected"), and
   // forgets it.
   // kNotFound.
@@ -115,8 +119,12 @@ class Manager final : public Registrar {
   // other side can connect again for as long as its credentials are valid.
   absl::Status Disconnect(uint64_t connection);
 
-  // The connection to `host`, a peer or a client that is connected; for any other host, a handle
-  // whose calls fail with kNotFound.
+  // The connection to `host`: a peer, a client that is connected, or our own name. For any other
+  // host, a handle whose calls fail with kNotFound.
+  //
+  // With our own name, calls go to our own handlers without a socket. They have the same deadlines,
+  // limits, flow control and interceptors as calls of a peer. The caller has our own role, and no
+  // credentials. This connection is not listed in Peers, Connections or Stats.
   grid::Connection Connection(const std::string& host) const;
 
   const std::string& local() const;

@@ -150,15 +150,16 @@ void ExportCounts(const MetricFamily& family, std::string_view label,
 
 void ExportHandlers(const HandlerFamilies& families, const std::vector<HandlerStats>& handlers,
                     MetricsSink& sink) {
-  std::vector<std::array<MetricLabel, 2>> labels;
+  std::vector<std::vector<MetricLabel>> labels;
   std::vector<std::string> ids;
   ids.reserve(handlers.size());
   for (const HandlerStats& of : handlers) {
     ids.push_back(std::to_string(of.handler));
     if (of.kind.empty()) {
-      labels.push_back({{{"rpc_method", ids.back()}, {"subroute", of.subroute}}});
+      labels.push_back({{"rpc_method", ids.back()}, {"subroute", of.subroute}});
+      if (!of.name.empty()) labels.back().push_back({"handler_name", of.name});
     } else {
-      labels.push_back({{{"kind", of.kind}, {"message_type", of.message_type}}});
+      labels.push_back({{"kind", of.kind}, {"message_type", of.message_type}});
     }
   }
   const auto field = [&](const MetricFamily& family, uint64_t HandlerStats::*value) {
@@ -175,7 +176,9 @@ void ExportHandlers(const HandlerFamilies& families, const std::vector<HandlerSt
     sink.Begin(family);
     for (size_t i = 0; i < handlers.size(); ++i) {
       for (const auto& [value, count] : handlers[i].*by_value) {
-        sink.Sample(family, {labels[i][0], labels[i][1], {label, value}}, count);
+        std::vector<MetricLabel> all = labels[i];
+        all.push_back({label, value});
+        sink.Sample(family, all, count);
       }
     }
   };

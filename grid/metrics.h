@@ -39,9 +39,9 @@ struct MetricFamily {
 };
 
 // `peer`: the name of the other host; `reason`: why something was dropped or refused. Of families
-// that begin with "rpc_" `rpc_method` is the handler's id, `subroute` its subroute, `error_type` the
-// status of a call that failed. A program with several managers tells them apart by a label of its
-// own, which its sink adds.
+// that begin with "rpc_" `rpc_method` is the handler's id, `subroute` its subroute, `handler_name`
+// its name if it has one, `error_type` the status of a call that failed. A program with several
+// managers tells them apart by a label of its own, which its sink adds.
 struct MetricLabel {
   std::string_view name = {};
   std::string_view value = {};

@@ -377,6 +377,13 @@ absl::Status Node::Ready() const {
 }
 
 Directory& Node::directory() const { return inside_->parts->directory(); }
+absl::StatusOr<PeerGroup> Node::Group(MemberFilter filter) const {
+  if (!inside_->HasParts() || !inside_->started) {
+    return absl::FailedPreconditionError("Group needs a node that runs, with a directory");
+  }
+  return MemberGroup(*manager_, members(), std::move(filter));
+}
+
 Membership& Node::members() const { return inside_->parts->members(); }
 SharedState& Node::state() const { return gossip().state(); }
 ActorSystem& Node::actors() const { return inside_->parts->actors(); }

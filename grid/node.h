@@ -35,10 +35,12 @@
 #include "grid/directory/directory.h"
 #include "grid/manager.h"
 #include "grid/membership/gossip_membership.h"
+#include "grid/membership/member_group.h"
 #include "grid/membership/membership.h"
 #include "grid/membership/shared_state.h"
 #include "grid/node_options.h"
 #include "grid/node_stats.h"
+#include "grid/peer_group.h"
 
 namespace grid {
 
@@ -119,6 +121,10 @@ class Node {
                                         Function function) {
     return Subscribe(topic, Hears(type, std::move(function)));
   }
+
+  // Returns a group for plain RPC (peer_group.h) that follows the members that pass `filter`, this
+  // node included; see MemberGroup. Call it after Start, and keep the result.
+  absl::StatusOr<PeerGroup> Group(MemberFilter filter = {}) const;
 
   const std::string& name() const { return manager_->local(); }
 

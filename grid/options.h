@@ -99,12 +99,12 @@ struct ExtensionOptions {
   // it receives (StreamWindow); the capacities of the two ends need not match. Credit is given in
   // batches.
   bool credits = true;
-  // Errors carry their code and delivery class, not only a text.
+  // Errors carry their code, delivery class and details, not only a text.
   bool status = true;
   // Payloads of more bytes are sent in fragments, so that they don't hold up other messages, and
   // priorities take effect (handlers/priority.h). 1 KiB to 16 MiB; 0: off. Capped at
-  // max_message_bytes less 1 KiB; off if max_message_bytes is below 128 KiB. Bytes that have gathered
-  // in the socket of a slow receiver can't be overtaken.
+  // max_message_bytes less 18 KiB; off if max_message_bytes is below 128 KiB. Bytes that have
+  // gathered in the socket of a slow receiver can't be overtaken.
   uint32_t fragment_bytes = 64 << 10;
   // Payloads are compressed with zstd where a call or handler asks for it (handlers/compression.h),
   // at the lower of this level and the peer's. 1 (fast) to 12; 0: off in both directions.
@@ -136,8 +136,9 @@ struct TlsFiles {
 };
 
 struct ManagerOptions {
-  // Our name in the mesh, "http://10.0.0.1:9000" or "https://…". Required. Capitals, a final slash
-  // or dot and the scheme's own port make no difference.
+  // Our name in the mesh, "http://10.0.0.1:9000" or "https://…", or "unix:/run/store.sock" for a
+  // Unix socket. Capitals, a final slash or dot and the scheme's own port make no difference.
+  // Required, except for a client, which otherwise gets a unique name.
   std::string local = {};
   // We are no member of the mesh, but a client: we dial all our peers, whatever the rule says, and
   // never listen. The peers need not know us, but must speak the extension `client` and accept our

@@ -36,7 +36,8 @@ class Method : public SingleHandler<Req, Resp>, public MessageType<Req, Resp> {
  public:
   // `name`: as that of a MessageType. The limits apply to what either end decodes.
   constexpr Method(HandlerId id, std::string_view name, DecodeLimits decode_limits = {})
-      : SingleHandler<Req, Resp>(id, decode_limits), MessageType<Req, Resp>(name, decode_limits) {}
+      : SingleHandler<Req, Resp>(id, name, decode_limits),
+        MessageType<Req, Resp>(name, decode_limits) {}
 
   using SingleHandler<Req, Resp>::limits;
 };

@@ -71,6 +71,14 @@ struct HandlerStats {
   // Gauges, of calls that we serve: those that wait in the scheduler, and how many may run at a time
   // by HandlerLimits or the adaptive limit (0: neither applies).
   uint64_t waiting = 0, concurrency_limit = 0;
+  std::string name = {};  // of the handler (HandlerId::Named); empty: none
+};
+
+// Totals of one PeerGroup.
+struct PeerGroupStats {
+  uint64_t hedges = 0;            // second attempts that began beside the first
+  uint64_t hedges_prevented = 0;  // by the budget
+  uint64_t skipped = 0;           // times that a peer left the rotation
 };
 
 struct ManagerStats {

@@ -9,8 +9,10 @@
 #include <vector>
 
 #include "absl/container/inlined_vector.h"
+#include "handlers/cancellation.h"
 #include "handlers/internal/status_text.h"
 #include "handlers/internal/user_code.h"
+#include "handlers/recycling_allocator.h"
 #include "handlers/recycling_new.h"
 
 namespace grid {
@@ -41,12 +43,15 @@ struct RequestContext::Watchers final : RecyclingNew<Watchers> {
   // The context is gone.
   void Orphan();
 
+  Metadata response_metadata;  // the handler's
+
   std::mutex mutex;
   std::condition_variable callback_done;
   // Guarded by the mutex.
   absl::Status why;
   Callbacks on_cancel;
   Callbacks on_drain;
+  std::shared_ptr<Cancellation> nested;  // of nested calls, which may outlive the context
   std::vector<std::thread::id> runners;  // threads inside a callback
   bool orphaned = false;
   // Set by Finish: no callback runs, and none will.
@@ -93,7 +98,7 @@ void RequestContext::Watchers::RunAll(Callbacks& callbacks, const std::atomic<bo
   }
 }
 
-RequestContext::Watchers& RequestContext::watchers() {
+RequestContext::Watchers& RequestContext::watchers() const {
   // In one order with finished_: Finish().
   Watchers* watchers = watchers_.load(std::memory_order_seq_cst);
   if (watchers != nullptr) return *watchers;
@@ -114,6 +119,20 @@ absl::Status RequestContext::cancellation() const {
   std::lock_guard lock(watchers->mutex);
   return watchers->why;
 }
+
+Inheritance RequestContext::ForNestedCall() const {
+  Watchers& all = watchers();
+  std::lock_guard lock(all.mutex);
+  if (all.nested == nullptr) {
+    all.nested = std::allocate_shared<Cancellation>(RecyclingAllocator<Cancellation>());
+    if (cancelled()) all.nested->Cancel(all.why);
+  }
+  return {.deadline = deadline_, .priority = priority_, .meta = meta_, .cancellation = all.nested};
+}
+
+Metadata& RequestContext::response_metadata() { return watchers().response_metadata; }
+
+MetadataView RequestContext::AddedMetadata() const { return watchers().response_metadata; }
 
 Buffer RequestContext::NewBuffer(size_t capacity) const {
   Buffer buffer = pool_ == nullptr ? Buffer::Unpooled(capacity) : pool_->Take(capacity);
@@ -140,7 +159,10 @@ void RequestContext::Cancel(const absl::Status& why) {
   // all count the users of one Status, from as many threads.
   all.why = internal::WithText(why, why.message());
   cancelled_.store(true, std::memory_order_release);
+  const std::shared_ptr<Cancellation> nested = all.nested;
   all.RunAll(all.on_cancel, finished_, lock);
+  lock.unlock();
+  if (nested != nullptr) nested->Cancel(why);
 }
 
 void RequestContext::Drain() {

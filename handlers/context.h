@@ -18,6 +18,8 @@
 #include "handlers/call_meta.h"
 #include "handlers/handler_id.h"
 #include "handlers/identity.h"
+#include "handlers/parent_call.h"
+#include "handlers/priority.h"
 #include "serialization/buffer_pool.h"
 #include "serialization/control_payloads.h"
 #include "serialization/metadata.h"
@@ -79,14 +81,22 @@ class RequestContext {
   std::chrono::nanoseconds queue_time() const { return queue_time_; }
 
   // The caller's trace and metadata. Empty if the caller sent none, or if one end does not offer
-  // the extension `meta`. A call that belongs to this one should pass them on:
-  // {.trace = context.trace(), .metadata = context.metadata(),
-  // .trace_state = context.trace_state()}, or Recipients::With(context.meta()).
+  // the extension `meta`. A nested call with {.parent = context} inherits them
+  // (handlers/parent_call.h).
   const TraceContext& trace() const { return meta_.trace; }
   // Valid as long as the context, like all its views.
   MetadataView metadata() const { return meta_.metadata; }
   std::string_view trace_state() const { return meta_.trace_state; }  // W3C's tracestate
   const CallMeta& meta() const { return meta_; }
+
+  // The caller's priority, or else the handler's.
+  Priority priority() const { return priority_; }
+  // For ParentCall. Thread-safe.
+  Inheritance ForNestedCall() const;
+
+  // The metadata that the response to a request carries, also if it is an error. The caller finds
+  // it in RequestOptions::response_metadata. Streams have none. Not thread-safe.
+  Metadata& response_metadata();
 
   // An empty Buffer of at least `capacity` bytes for the response, from the manager's pool.
   Buffer NewBuffer(size_t capacity) const;
@@ -114,6 +124,11 @@ class RequestContext {
   void set_meta(const TraceContext& trace, MetadataView metadata) { meta_ = {trace, metadata}; }
   // For the runtime, before the handler starts.
   void set_received(TimePoint at) { received_ = at; }
+  void set_priority(Priority priority) { priority_ = priority; }
+  // For the runtime, after the handler has finished: what it has put into response_metadata().
+  MetadataView added_metadata() const {
+    return watchers_.load(std::memory_order_acquire) == nullptr ? MetadataView() : AddedMetadata();
+  }
   // For the runtime, just before a worker starts the handler.
   void set_queue_time(std::chrono::nanoseconds waited) { queue_time_ = waited; }
   // For the runtime: marks the call as cancelled (`why` must not be OK) and runs the callbacks. Has
@@ -133,7 +148,8 @@ class RequestContext {
  private:
   struct Watchers;
 
-  Watchers& watchers();
+  Watchers& watchers() const;
+  MetadataView AddedMetadata() const;
   void FinishWatchers();
 
   const Caller& caller_;
@@ -145,12 +161,14 @@ class RequestContext {
   const internal::InterceptorChain* interceptors_;
   CallMeta meta_;
   std::chrono::nanoseconds queue_time_{0};
+  Priority priority_ = Priority::kDefault;
   std::atomic<bool> cancelled_{false};
   std::atomic<bool> draining_{false};
 
   std::atomic<bool> finished_{false};
-  // Made when first asked for: most calls are neither cancelled nor watched.
-  std::atomic<Watchers*> watchers_{nullptr};
+  // Made when first asked for: most calls are neither cancelled nor watched, and make no nested
+  // call.
+  mutable std::atomic<Watchers*> watchers_{nullptr};
 };
 
 }  // namespace grid

@@ -3,7 +3,10 @@
 #include <optional>
 
 #include "absl/strings/cord.h"
+#include "absl/strings/escaping.h"
+#include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
+#include "handlers/internal/status_text.h"
 
 namespace grid {
 namespace {
@@ -79,6 +82,16 @@ bool IsDisconnected(const absl::Status& status) {
   // A peer may send any text: only our own statuses count.
   return absl::IsUnavailable(status) && !IsRemote(status) &&
          status.message().substr(0, kDisconnected.size()) == kDisconnected;
+}
+
+absl::Status internal::WithHandlerName(absl::Status error, std::string_view name) {
+  if (name.empty() || error.ok()) return error;
+  if (IsRemote(error) && DeliveryOf(error) == Delivery::kExecuted) return error;
+  const std::string note =
+      absl::StrCat(" (", absl::Utf8SafeCHexEscape({name.data(), name.size()}), ")");
+  // The server may have named it already.
+  if (absl::StrContains(error.message(), note)) return error;
+  return WithText(error, absl::StrCat(error.message(), note));
 }
 
 }  // namespace grid

@@ -55,6 +55,12 @@ bool IsOverload(const absl::Status& status);
 [[gnu::cold]] absl::Status DisconnectedError(std::string_view detail, Delivery delivery);
 bool IsDisconnected(const absl::Status& status);
 
+namespace internal {
+// Appends the name of the handler that was called to the text of `error`. An error that the handler
+// returned keeps its text. Without a name, or for OK, nothing changes.
+absl::Status WithHandlerName(absl::Status error, std::string_view name);
+}  // namespace internal
+
 }  // namespace grid
 
 #endif  // GRID_HANDLERS_DELIVERY_H_

@@ -3,6 +3,7 @@
 #define GRID_HANDLERS_HANDLER_ID_H_
 
 #include <compare>
+#include <cstddef>
 #include <cstdint>
 #include <string_view>
 
@@ -16,6 +17,7 @@ class HandlerId {
   static constexpr int kFirstOwn = 224;
   static constexpr int kLastOwn = 255;
   static constexpr int kMax = 65535;
+  static constexpr size_t kMaxName = 255;
 
   // Values outside 1 to kMax make an id that is not valid(): registering or calling it fails with a
   // status.
@@ -30,8 +32,19 @@ class HandlerId {
     fingerprint_ = hash == 0 ? 1 : hash;
   }
 
+  // The same id with a name for errors, logs, metrics and tools. The name is not sent, and
+  // comparisons ignore it. Its bytes must outlive the id, as those of a literal do. Only the first
+  // kMaxName bytes are used.
+  constexpr HandlerId Named(std::string_view name) const {
+    HandlerId named = *this;
+    named.name_ = name.data();
+    named.name_size_ = static_cast<uint8_t>(name.size() < kMaxName ? name.size() : kMaxName);
+    return named;
+  }
+
   constexpr bool valid() const { return value_ != 0; }
   constexpr uint16_t value() const { return value_; }
+  constexpr std::string_view name() const { return {name_, name_size_}; }  // empty: none
   // A hash of the method's name; 0: none. Comparisons ignore it.
   constexpr uint32_t fingerprint() const { return fingerprint_; }
 
@@ -40,7 +53,9 @@ class HandlerId {
 
  private:
   uint16_t value_;
+  uint8_t name_size_ = 0;
   uint32_t fingerprint_ = 0;
+  const char* name_ = nullptr;
 };
 
 }  // namespace grid

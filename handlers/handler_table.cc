@@ -55,7 +55,8 @@ HandlerEntry MakeEntry(SingleSpec spec, RunOn run_on, decltype(HandlerEntry::fun
           .compression = spec.compression,
           .function = std::move(function),
           .types = std::move(spec.types),
-          .limits = spec.limits};
+          .limits = spec.limits,
+          .name = std::string(spec.id.name())};
 }
 
 HandlerEntry MakeEntry(StreamSpec spec, RunOn run_on, decltype(HandlerEntry::function) function) {
@@ -70,13 +71,15 @@ HandlerEntry MakeEntry(StreamSpec spec, RunOn run_on, decltype(HandlerEntry::fun
           .read_pieces = spec.read_pieces,
           .function = std::move(function),
           .types = std::move(spec.types),
-          .limits = spec.limits};
+          .limits = spec.limits,
+          .name = std::string(spec.id.name())};
 }
 
 }  // namespace
 
 std::string HandlerEntry::Describe() const {
   std::string text = absl::StrCat("handler ", id.value());
+  if (!name.empty()) absl::StrAppend(&text, " (", absl::Utf8SafeCHexEscape(name), ")");
   if (!subroute.empty()) {
     absl::StrAppend(&text, " on subroute \"", absl::CHexEscape(subroute.substr(0, 200)), "\"");
   }
@@ -121,6 +124,7 @@ absl::Status HandlerTable::Add(Spec spec, RunOn run_on, Function function) {
     entry.subroute = std::move(subroute);
     if (absl::Status valid = Validate(entry, dictionaries_); !valid.ok()) return valid;
     added.push_back(std::make_unique<HandlerEntry>(entry));
+    added.back()->id = entry.id.Named(added.back()->name);
   }
 
   std::unique_lock lock(mutex_);

@@ -36,13 +36,14 @@ struct HandlerEntry {
       function;
   HandlerTypes types = {};
   HandlerLimits limits = {};
+  std::string name = {};  // `id` refers to it
 
   bool is_stream() const { return function.index() >= 3; }
   // Whether its calls pass the scheduler. Others start as soon as they arrive.
   bool is_scheduled() const {
     return run_on == RunOn::kWorkerPool || limits.max_concurrent != HandlerLimits::kUnlimited;
   }
-  // "handler 9" or `handler 9 on subroute "a/b"`, for statuses and logs.
+  // "handler 9" or `handler 9 (disk.read) on subroute "a/b"`, for statuses and logs.
   std::string Describe() const;
 };
 

@@ -24,6 +24,7 @@
 #include "serialization/buffer.h"
 #include "serialization/buffer_pool.h"
 #include "serialization/bytes.h"
+#include "serialization/metadata.h"
 #include "serialization/payload_ref.h"
 
 namespace grid {
@@ -45,6 +46,9 @@ class ReplyOperation : public PendingCall {
   ReplyOperation& operator=(const ReplyOperation&) = delete;
 
   asio::cancellation_slot slot() const { return slot_; }
+
+  // The metadata of the response, if it has any; called before Reply or Fail.
+  virtual void OnMetadata(MetadataView /*metadata*/) {}
 
   // Each of these ends the operation.
   virtual void Reply(asio::io_context& io, BufferPool& pool, PayloadRef reply) = 0;
@@ -113,6 +117,7 @@ class ReplyOperationFor final : public ReplyOperation {
   }
 
   auto Failure(absl::Status why) {
+    if constexpr (requires { decode_.Explain(why); }) why = decode_.Explain(std::move(why));
     return [handler = Take().first, result = Result(std::move(why))]() mutable {
       std::move(handler)(std::move(result));
     };
@@ -136,6 +141,7 @@ class ReplyHandler {
   // where the handler runs, and must accept the reply in two forms:
   //   (BytesView, BufferPool&)  bytes that are valid during the call
   //   (Buffer)                  for handlers with another executor, and for large replies
+  // If `decode` has a member Explain, errors are passed through it.
   template <typename Handler, typename Decode>
   ReplyHandler(Handler&& handler, Decode decode)
       : operation_(internal::ReplyOperationFor<internal::CountedAsWork<Handler>, Decode>::New(

@@ -1,5 +1,5 @@
-// Requester and Streamer: where requests and streams start. Implemented by Connection and Subroute
-// (and by tests), so typed handlers are written and tested without any connection.
+// Requester and Streamer: where requests and streams start. Implemented by Connection, Subroute
+// and AnyPeer (and by tests), so typed handlers are written and tested without any connection.
 //
 //   absl::StatusOr<Buffer> reply = co_await peer.Request(HandlerId{78}, AsBytes("hello"));
 //   peer.Request(HandlerId{78}, AsBytes("hello"), {.timeout = 2s},
@@ -21,6 +21,7 @@
 #include "handlers/call_meta.h"
 #include "handlers/compression.h"
 #include "handlers/handler_id.h"
+#include "handlers/parent_call.h"
 #include "handlers/priority.h"
 #include "handlers/reply_handler.h"
 #include "handlers/retry.h"
@@ -34,22 +35,31 @@ namespace grid {
 
 struct RequestOptions {
   // The time from the call until the response, 1 ms to 49 days; a longer time is reduced to that.
-  // 0: the manager's default (1 minute). A negative timeout fails with kDeadlineExceeded, not sent.
+  // 0: the manager's default (1 minute), unless there is a deadline. A negative timeout fails with
+  // kDeadlineExceeded, not sent.
   std::chrono::milliseconds timeout{0};
   // If there is no connection, the call waits for one until the timeout instead of failing at once.
   bool wait_for_ready = false;
   Priority priority = Priority::kDefault;  // of the request and its response
   Compression compression = {};            // of the request; see the warning in compression.h
-  // The trace that the call belongs to. A handler passes on context.trace(), or a Child of it.
+  // The trace that the call belongs to.
   TraceContext trace = {};
   // Keys and values for the handler. The bytes must live as long as the payload's. If the peer does
   // not offer the extension `meta`, this and `trace` are left out, and counted.
   MetadataView metadata = {};
   // When a failed call is retried; by default never.
   Retry retry = {};
-  // The W3C tracestate, sent only together with `trace`. A handler passes on context.trace_state().
-  // The bytes must live as long as the payload's. See CarriedTraceState.
+  // The W3C tracestate, sent only together with `trace`. The bytes must live as long as the
+  // payload's. See CarriedTraceState.
   std::string_view trace_state = {};
+  // When the call ends at the latest, on the manager's clock. With a timeout, the earlier one
+  // counts.
+  Inheritance::TimePoint deadline = Inheritance::TimePoint::max();
+  // The context of the handler that makes this call; see handlers/parent_call.h.
+  ParentCall parent = {};
+  // If not null, it is set to the metadata of the response before the call completes, also for an
+  // error of the handler. It must live until then.
+  Metadata* response_metadata = nullptr;
 
   CallMeta meta() const { return {trace, metadata, trace_state}; }
 };
@@ -77,6 +87,8 @@ struct StreamOptions {
   TraceContext trace = {};
   MetadataView metadata = {};
   std::string_view trace_state = {};
+  Inheritance::TimePoint deadline = Inheritance::TimePoint::max();
+  ParentCall parent = {};
 
   CallMeta meta() const { return {trace, metadata, trace_state}; }
 };
@@ -87,8 +99,9 @@ class Requester {
 
   // Sends `payload` to `handler` and completes exactly once, with the reply (nil stays nil) or with
   // a status that carries its delivery class (handlers/delivery.h). An error that the handler
-  // returned is marked remote and kExecuted, and has the handler's text as its message. The bytes
-  // are copied before Request returns (with an awaitable: when it is awaited). Any thread.
+  // returned is marked remote and kExecuted, and has the handler's text as its message and its
+  // payloads (serialization/error_details.h). The bytes are copied before Request returns (with an
+  // awaitable: when it is awaited). Any thread.
   //
   // The completion runs on its associated executor, by default on an I/O thread (do not block
   // there), and never inside Request. Cancellation through its cancellation slot completes with

@@ -2,7 +2,8 @@
 //
 //   struct DiskInfoRequest { std::string drive;  MSGPACK_DEFINE_MAP(drive); };
 //   struct DiskInfo { uint64_t total = 0, free = 0;  MSGPACK_DEFINE_MAP(total, free); };
-//   inline constexpr grid::SingleHandler<DiskInfoRequest, DiskInfo> kDiskInfo{grid::HandlerId{9}};
+//   inline constexpr grid::SingleHandler<DiskInfoRequest, DiskInfo> kDiskInfo{grid::HandlerId{9},
+//                                                                             "disk.info"};
 //
 //   kDiskInfo.Register(manager, [](const DiskInfoRequest& request, grid::RequestContext&)
 //                                   -> absl::StatusOr<DiskInfo> { return Stat(request.drive); });
@@ -22,7 +23,10 @@
 #include <boost/asio/awaitable.hpp>
 #include <boost/asio/dispatch.hpp>
 #include <boost/asio/use_awaitable.hpp>
+#include <concepts>
 #include <memory>
+#include <string>
+#include <string_view>
 #include <type_traits>
 #include <utility>
 
@@ -42,6 +46,34 @@ namespace grid {
 template <typename T>
 using SharedResponse = std::shared_ptr<const T>;
 
+namespace internal {
+
+template <typename Resp>
+struct ReplyDecoder {
+  DecodeLimits limits;
+  std::string_view name;  // of the handler
+
+  absl::Status Explain(absl::Status error) const { return WithHandlerName(std::move(error), name); }
+
+  absl::StatusOr<Resp> operator()(BytesView reply, BufferPool&) const {
+    Resp value{};
+    const absl::Status decoded = Decode(reply, value, limits);
+    if (!decoded.ok()) return Undecodable(decoded);
+    return value;
+  }
+  absl::StatusOr<Resp> operator()(Buffer reply) const {
+    Resp value{};
+    const absl::Status decoded = DecodeOwned(std::move(reply), value, limits);
+    if (!decoded.ok()) return Undecodable(decoded);
+    return value;
+  }
+  absl::Status Undecodable(const absl::Status& why) const {
+    return Explain(WithDelivery(PayloadError("reply", why), Delivery::kExecuted));
+  }
+};
+
+}  // namespace internal
+
 template <typename Req, typename Resp>
 class SingleHandler {
  public:
@@ -50,6 +82,12 @@ class SingleHandler {
   // `limits` apply to what either end decodes.
   constexpr explicit SingleHandler(HandlerId id, DecodeLimits limits = {})
       : id_(id), limits_(limits) {}
+  // With a name for errors, logs, metrics and tools; see HandlerId::Named.
+  template <std::convertible_to<std::string_view> Name>
+  constexpr SingleHandler(HandlerId id, const Name& name, DecodeLimits limits = {})
+      : SingleHandler(id.Named(name), limits) {}
+  template <std::same_as<std::string> Temporary>
+  SingleHandler(HandlerId id, Temporary&& name, DecodeLimits limits = {}) = delete;
 
   constexpr HandlerId id() const { return id_; }
   constexpr const DecodeLimits& limits() const { return limits_; }
@@ -91,9 +129,9 @@ class SingleHandler {
             Recycled<Req> request;
             Recycled<Filled<Function>> response;
             request.Saw(payload.size());
-            const absl::Status decoded = Decode(payload.view(), *request, limits);
+            const absl::Status decoded =
+                internal::DecodeOwned(std::move(payload), *request, limits);
             if (!decoded.ok()) co_return internal::PayloadError("request", decoded);
-            payload = Buffer();
             Result running = Invoke(function, *request, *response, context);
             const internal::Awaited<Result> result = co_await std::move(running);
             co_return Answer(result, response, context);
@@ -106,7 +144,7 @@ class SingleHandler {
             Recycled<Req> request;
             Recycled<Filled<Function>> response;
             request.Saw(payload.size());
-            const absl::Status decoded = Decode(payload, *request, limits);
+            const absl::Status decoded = internal::DecodeInPlace(payload, *request, limits);
             if (!decoded.ok()) return internal::PayloadError("request", decoded);
             const Result result = Invoke(function, *request, *response, context);
             return Answer(result, response, context);
@@ -144,12 +182,15 @@ class SingleHandler {
                                     const RequestOptions& options = {}) const {
     internal::ScratchBuffer payload;
     if (const absl::Status encoded = payload.Encode(request); !encoded.ok()) {
-      return NotSent(internal::PayloadError("request", encoded));
+      return decoder().Explain(NotSent(internal::PayloadError("request", encoded)));
     }
-    const absl::StatusOr<Buffer> reply = to.RequestBlocking(id_, payload.view(), options);
-    if (!reply.ok()) return reply.status();
-    return ReplyDecoder{limits_}(*reply);
+    absl::StatusOr<Buffer> reply = to.RequestBlocking(id_, payload.view(), options);
+    if (!reply.ok()) return decoder().Explain(reply.status());
+    return decoder()(*std::move(reply));
   }
+
+  // For the library: turns the bytes of a response, or an error, into the caller's result.
+  internal::ReplyDecoder<Resp> decoder() const { return {limits_, id_.name()}; }
 
  private:
   template <typename Function>
@@ -220,30 +261,13 @@ class SingleHandler {
   void Start(const Requester& to, BytesView payload, const absl::Status& encoded,
              const RequestOptions& options, Handler&& handler) const {
     if (!encoded.ok()) {
-      asio::dispatch(
-          asio::append(std::forward<Handler>(handler),
-                       absl::StatusOr<Resp>(WithDelivery(internal::PayloadError("request", encoded),
-                                                         Delivery::kNotSent))));
+      asio::dispatch(asio::append(std::forward<Handler>(handler),
+                                  absl::StatusOr<Resp>(decoder().Explain(
+                                      NotSent(internal::PayloadError("request", encoded))))));
       return;
     }
-    to.StartRequest(id_, payload, options,
-                    ReplyHandler(std::forward<Handler>(handler), ReplyDecoder{limits_}));
+    to.StartRequest(id_, payload, options, ReplyHandler(std::forward<Handler>(handler), decoder()));
   }
-
-  struct ReplyDecoder {
-    DecodeLimits limits;
-
-    absl::StatusOr<Resp> operator()(BytesView reply) const {
-      Resp value{};
-      const absl::Status decoded = Decode(reply, value, limits);
-      if (!decoded.ok()) {
-        return WithDelivery(internal::PayloadError("reply", decoded), Delivery::kExecuted);
-      }
-      return value;
-    }
-    absl::StatusOr<Resp> operator()(BytesView reply, BufferPool&) const { return (*this)(reply); }
-    absl::StatusOr<Resp> operator()(const Buffer& reply) const { return (*this)(reply.view()); }
-  };
 
   HandlerId id_;
   DecodeLimits limits_;

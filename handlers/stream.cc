@@ -72,6 +72,38 @@ absl::Status Stream::WriteBlocking(PayloadRef payload) {
   return backend_->WriteBlocking(payload);
 }
 
+PieceResult StreamBackend::ReadBlockingFor(bool, std::chrono::milliseconds) {
+  return absl::UnimplementedError("this stream has no timeouts");
+}
+absl::Status StreamBackend::WriteBlockingFor(PayloadRef, std::optional<bool>,
+                                             std::chrono::milliseconds) {
+  return absl::UnimplementedError("this stream has no timeouts");
+}
+
+ReadResult Stream::ReadBlocking(std::chrono::milliseconds timeout) {
+  if (backend_ == nullptr) return NoStream();
+  PieceResult piece = backend_->ReadBlockingFor(/*piece=*/false, timeout);
+  if (!piece.ok()) return piece.status();
+  if (!piece->has_value()) return std::optional<Buffer>();
+  return std::optional<Buffer>(std::move((*piece)->bytes));
+}
+
+PieceResult Stream::ReadPieceBlocking(std::chrono::milliseconds timeout) {
+  if (backend_ == nullptr) return NoStream();
+  return backend_->ReadBlockingFor(/*piece=*/true, timeout);
+}
+
+absl::Status Stream::WriteBlocking(PayloadRef payload, std::chrono::milliseconds timeout) {
+  if (backend_ == nullptr) return NoStream();
+  return backend_->WriteBlockingFor(payload, std::nullopt, timeout);
+}
+
+absl::Status Stream::WritePieceBlocking(PayloadRef piece, bool last,
+                                        std::chrono::milliseconds timeout) {
+  if (backend_ == nullptr) return NoStream();
+  return backend_->WriteBlockingFor(piece, last, timeout);
+}
+
 void Stream::OnDrain(absl::AnyInvocable<void()> callback) {
   if (backend_ != nullptr) backend_->OnDrain(std::move(callback));
 }

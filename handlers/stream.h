@@ -23,6 +23,7 @@
 
 #include <boost/asio/async_result.hpp>
 #include <boost/asio/use_awaitable.hpp>
+#include <chrono>
 #include <concepts>
 #include <memory>
 #include <optional>
@@ -50,7 +51,7 @@ using PieceHandler = Completion<PieceResult>;
 using WriteHandler = Completion<absl::Status>;
 
 // The implementation behind a Stream: the connection's, or a test's. All functions are thread-safe,
-// and only the four named Blocking block. A completion may drop the Stream, and with it the last
+// and only those named Blocking block. A completion may drop the Stream, and with it the last
 // reference to the backend, which must not touch its own members after that.
 class StreamBackend {
  public:
@@ -63,6 +64,10 @@ class StreamBackend {
   virtual void StartWritePiece(PayloadRef piece, bool last, WriteHandler handler);
   virtual PieceResult ReadPieceBlocking();
   virtual absl::Status WritePieceBlocking(PayloadRef piece, bool last);
+  // With a timeout. `piece`, `last`: whether the call is for a piece, and whether that is the last.
+  virtual PieceResult ReadBlockingFor(bool piece, std::chrono::milliseconds timeout);
+  virtual absl::Status WriteBlockingFor(PayloadRef payload, std::optional<bool> last,
+                                        std::chrono::milliseconds timeout);
   virtual void CloseSend() = 0;
   virtual void Cancel() = 0;
   virtual void Finish(absl::Status status) = 0;
@@ -167,6 +172,14 @@ class Stream {
   absl::Status WriteBlocking(PayloadRef payload);
   PieceResult ReadPieceBlocking();
   absl::Status WritePieceBlocking(PayloadRef piece, bool last);
+  // The same, but they fail with kDeadlineExceeded after waiting for `timeout`, up to 49 days. With
+  // 0 they don't wait for the peer. The stream stays open: the read has lost no message, and the
+  // write has sent nothing. Only a write that has sent a part of its bytes, or that still waits for
+  // the connection, ends the stream.
+  ReadResult ReadBlocking(std::chrono::milliseconds timeout);
+  absl::Status WriteBlocking(PayloadRef payload, std::chrono::milliseconds timeout);
+  PieceResult ReadPieceBlocking(std::chrono::milliseconds timeout);
+  absl::Status WritePieceBlocking(PayloadRef piece, bool last, std::chrono::milliseconds timeout);
 
   // Caller's end: nothing more will be written; the peer's Read ends after what was sent.
   // Idempotent.

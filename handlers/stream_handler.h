@@ -3,7 +3,7 @@
 //
 //   // Opened with a Watch; the caller sends nothing more and receives Changes.
 //   inline constexpr grid::StreamHandler<Watch, grid::NoPayload, Change> kWatch{
-//       grid::HandlerId{12}, {.out = 64}};
+//       grid::HandlerId{12}, "files.watch", {.out = 64}};
 //
 //   kWatch.Register(manager, [](const Watch& watch, auto& stream, grid::RequestContext&)
 //                                -> asio::awaitable<absl::Status> {
@@ -23,6 +23,8 @@
 #include <chrono>
 #include <concepts>
 #include <memory>
+#include <string>
+#include <string_view>
 #include <type_traits>
 #include <utility>
 
@@ -55,6 +57,8 @@ struct OpenOptions {
   TraceContext trace = {};
   MetadataView metadata = {};
   std::string_view trace_state = {};
+  Inheritance::TimePoint deadline = Inheritance::TimePoint::max();
+  ParentCall parent = {};
 };
 
 template <typename Payload, typename Req, typename Resp>
@@ -71,6 +75,14 @@ class StreamHandler {
   constexpr explicit StreamHandler(HandlerId id, StreamCapacities capacities = {},
                                    DecodeLimits limits = {})
       : id_(id), capacities_(capacities), limits_(limits) {}
+  // With a name for errors, logs, metrics and tools; see HandlerId::Named.
+  template <std::convertible_to<std::string_view> Name>
+  constexpr StreamHandler(HandlerId id, const Name& name, StreamCapacities capacities = {},
+                          DecodeLimits limits = {})
+      : StreamHandler(id.Named(name), capacities, limits) {}
+  template <std::same_as<std::string> Temporary>
+  StreamHandler(HandlerId id, Temporary&& name, StreamCapacities capacities = {},
+                DecodeLimits limits = {}) = delete;
 
   constexpr HandlerId id() const { return id_; }
   constexpr const StreamCapacities& capacities() const { return capacities_; }
@@ -115,7 +127,7 @@ class StreamHandler {
           std::move(spec), StreamFunction([function = std::move(function), limits = limits_](
                                               Stream& raw, RequestContext& context) {
             Payload payload{};
-            const absl::Status decoded = Decode(raw.initial(), payload, limits);
+            const absl::Status decoded = internal::DecodeInPlace(raw.initial(), payload, limits);
             if (!decoded.ok()) return internal::PayloadError("payload", decoded);
             HandlerStream stream(&raw, limits);
             if constexpr (kHasPayload) {
@@ -127,21 +139,21 @@ class StreamHandler {
     } else if constexpr (std::is_same_v<Result, asio::awaitable<absl::Status>>) {
       return registrar.RegisterStream(
           std::move(spec),
-          StreamCoroutine(
-              [function = std::move(function), limits = limits_](
-                  Stream& raw, RequestContext& context) -> asio::awaitable<absl::Status> {
-                Payload payload{};
-                const absl::Status decoded = Decode(raw.initial(), payload, limits);
-                if (!decoded.ok()) co_return internal::PayloadError("payload", decoded);
-                HandlerStream stream(&raw, limits);
-                if constexpr (kHasPayload) {
-                  Result running = function(payload, stream, context);
-                  co_return co_await std::move(running);
-                } else {
-                  Result running = function(stream, context);
-                  co_return co_await std::move(running);
-                }
-              }));
+          StreamCoroutine([function = std::move(function), limits = limits_](
+                              Stream& raw,
+                              RequestContext& context) -> asio::awaitable<absl::Status> {
+            Payload payload{};
+            const absl::Status decoded = internal::DecodeInPlace(raw.initial(), payload, limits);
+            if (!decoded.ok()) co_return internal::PayloadError("payload", decoded);
+            HandlerStream stream(&raw, limits);
+            if constexpr (kHasPayload) {
+              Result running = function(payload, stream, context);
+              co_return co_await std::move(running);
+            } else {
+              Result running = function(stream, context);
+              co_return co_await std::move(running);
+            }
+          }));
     } else {
       static_assert(std::is_void_v<Result>,
                     "a stream handler returns absl::Status, asio::awaitable<absl::Status> or void");
@@ -182,8 +194,10 @@ class StreamHandler {
                                                    .compression = options.compression,
                                                    .trace = options.trace,
                                                    .metadata = options.metadata,
-                                                   .trace_state = options.trace_state});
-    if (!stream.ok()) return stream.status();
+                                                   .trace_state = options.trace_state,
+                                                   .deadline = options.deadline,
+                                                   .parent = options.parent});
+    if (!stream.ok()) return internal::WithHandlerName(stream.status(), id_.name());
     return CallerStream(*std::move(stream), limits_);
   }
   // The same without an opening payload.

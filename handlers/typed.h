@@ -19,6 +19,7 @@
 #include "handlers/operation.h"
 #include "handlers/recycled.h"
 #include "handlers/registrar.h"
+#include "serialization/borrowed_bytes.h"
 #include "serialization/codec.h"
 #include "serialization/messagepack.h"
 
@@ -51,6 +52,20 @@ HandlerTypes TypesOf() {
 // "request: field "drive" has the wrong type".
 inline absl::Status PayloadError(const char* which, const absl::Status& status) {
   return absl::Status(status.code(), absl::StrCat(which, ": ", status.message()));
+}
+
+// As Decode, for a payload that outlives the value. BorrowedBytes in the value refer to it.
+template <typename T>
+absl::Status DecodeInPlace(BytesView payload, T& value, const DecodeLimits& limits) {
+  PayloadLender lender(payload);
+  return Decode(payload, value, limits);
+}
+// As Decode. The payload is released, unless BorrowedBytes in the value keep it.
+template <typename T>
+absl::Status DecodeOwned(Buffer&& payload, T& value, const DecodeLimits& limits) {
+  Buffer owned = std::move(payload);
+  PayloadLender lender(&owned);
+  return Decode(owned.view(), value, limits);
 }
 
 // A Buffer to encode into. Each thread keeps up to kMaxIdle of them for reuse, of at most kMaxBytes

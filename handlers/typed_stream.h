@@ -16,6 +16,7 @@
 #include <boost/asio/awaitable.hpp>
 #include <boost/asio/dispatch.hpp>
 #include <boost/asio/use_awaitable.hpp>
+#include <chrono>
 #include <functional>
 #include <optional>
 #include <type_traits>
@@ -50,9 +51,10 @@ class TypedStream {
     static_assert(!std::is_same_v<In, NoPayload>, "this end of the stream reads nothing");
     return asio::async_initiate<Token, void(Result)>(
         [](auto handler, TypedStream* self) {
-          self->raw().Read(internal::Converting(
-              std::move(handler),
-              [limits = self->limits_](ReadResult message) { return Decoded(message, limits); }));
+          self->raw().Read(internal::Converting(std::move(handler),
+                                                [limits = self->limits_](ReadResult message) {
+                                                  return Decoded(std::move(message), limits);
+                                                }));
         },
         token, this);
   }
@@ -86,6 +88,16 @@ class TypedStream {
     const absl::Status encoded = payload.Encode(value);
     if (!encoded.ok()) return internal::PayloadError("message", encoded);
     return raw().WriteBlocking(payload.view());
+  }
+  // The same with a timeout, after which the stream stays open.
+  Result ReadBlocking(std::chrono::milliseconds timeout) {
+    return Decoded(raw().ReadBlocking(timeout), limits_);
+  }
+  absl::Status WriteBlocking(const Out& value, std::chrono::milliseconds timeout) {
+    internal::ScratchBuffer payload;
+    const absl::Status encoded = payload.Encode(value);
+    if (!encoded.ok()) return internal::PayloadError("message", encoded);
+    return raw().WriteBlocking(payload.view(), timeout);
   }
 
   // Reads to the end, and calls `callback`, absl::Status(In&), with each value. Returns the first
@@ -123,11 +135,11 @@ class TypedStream {
     }
   }
 
-  static Result Decoded(const ReadResult& message, const DecodeLimits& limits) {
+  static Result Decoded(ReadResult message, const DecodeLimits& limits) {
     if (!message.ok()) return message.status();
     if (!message->has_value()) return std::optional<In>();
     std::optional<In> value(std::in_place);
-    const absl::Status decoded = Decode((*message)->view(), *value, limits);
+    const absl::Status decoded = internal::DecodeOwned(std::move(**message), *value, limits);
     if (!decoded.ok()) return internal::PayloadError("message", decoded);
     return value;
   }

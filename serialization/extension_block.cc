@@ -28,6 +28,7 @@ enum Key : uint8_t {
   kPieces,
   kTracestate,
   kFingerprint,
+  kDetails,
 };
 
 template <typename T>
@@ -74,6 +75,8 @@ MsgpackError ReadValue(MsgpackReader& in, uint64_t key, ExtensionFields* fields)
       return in.ReadStr(&fields->tracestate);
     case kFingerprint:
       return ReadField(in, &fields->fingerprint);
+    case kDetails:
+      return in.ReadBin(&fields->details);
     default:
       return in.Skip();
   }
@@ -115,13 +118,15 @@ bool ExtensionBlock::Write(const ExtensionFields& fields) {
   // A header, 16 keys, 4 integers of 64 bits, 4 of 32, 2 bools, one of 16, 3 of 8, and two headers.
   static_assert(1 + 16 + 4 * 9 + 4 * 5 + 2 + 3 + 3 * 2 + 2 * internal::kMaxStrHeader <=
                 kMaxFixedPart);
-  // A Request or ConnectMux has room for the largest metadata, whatever else it says: a header, 12
+  // A Request or ConnectMux has room for any small metadata, whatever else it says: a header, 12
   // keys, 3 integers of 64 bits, 3 of 32, 2 bools, one of 16, one of 8, and two headers.
   static_assert(1 + 12 + 3 * 9 + 3 * 5 + 2 + 3 + 2 + 2 * 2 + std::tuple_size_v<TraceContext::Text> +
-                    Metadata::kMaxBytes <=
+                    Metadata::kSmallBytes <=
                 kMaxExtensionBytes);
-  if (fields.traceparent.size() + fields.metadata.size() > kMaxExtensionBytes ||
-      fields.tracestate.size() > kMaxTraceStateBytes) {
+  if (fields.traceparent.size() > kMaxExtensionBytes ||
+      fields.metadata.size() > Metadata::kMaxBytes ||
+      fields.tracestate.size() > kMaxTraceStateBytes ||
+      fields.details.size() > internal::kMaxErrorDetailBytes) {
     return false;
   }
   Entries out(bytes_.data() + 1);
@@ -134,7 +139,8 @@ bool ExtensionBlock::Write(const ExtensionFields& fields) {
   out.AddUint(kOriginalBytes, fields.original_bytes);
   out.AddUint(kDictionary, fields.dictionary);
   out.AddStr(kTraceparent, fields.traceparent);
-  out.AddBin(kMetadata, fields.metadata);
+  const bool small = fields.metadata.size() <= Metadata::kSmallBytes;
+  if (small) out.AddBin(kMetadata, fields.metadata);
   out.AddUint(kCode, fields.code);
   out.AddUint(kDelivery, fields.delivery);
   out.AddUint(kHandler, fields.handler);
@@ -143,6 +149,8 @@ bool ExtensionBlock::Write(const ExtensionFields& fields) {
   out.AddUint(kFingerprint, fields.fingerprint);
   const auto usual = static_cast<size_t>(out.end() - bytes_.data());
   out.AddStr(kTracestate, fields.tracestate);
+  if (!small) out.AddBin(kMetadata, fields.metadata);
+  out.AddBin(kDetails, fields.details);
   if (usual > kMaxExtensionBytes || out.count() > kMaxFields) return false;
   internal::WriteFixMap(out.count(), bytes_.data());
   size_ = static_cast<size_t>(out.end() - bytes_.data());

@@ -1,6 +1,6 @@
 // ExtensionBlock: the part of a message between its array and its trailers when the Extended flag
 // is set (grid/docs/protocol.md, "Extensions"). A MessagePack map with small integer keys, of at
-// most 255 bytes besides a tracestate.
+// most 255 bytes besides a tracestate, large metadata and error details.
 //
 // Pure functions and plain data, any thread; nothing is allocated.
 //
@@ -19,13 +19,18 @@
 #include <string_view>
 
 #include "serialization/bytes.h"
+#include "serialization/error_details.h"
+#include "serialization/metadata.h"
 #include "serialization/trace_context.h"
 
 namespace grid {
 
-// Most bytes of a block without a tracestate, and of the tracestate's entry.
+// Most bytes of a block without those three, and of the tracestate's entry.
 inline constexpr size_t kMaxExtensionBytes = 255;
 inline constexpr size_t kMaxTraceStateField = 1 + 3 + kMaxTraceStateBytes;
+// Most bytes that large metadata and error details add to a block.
+inline constexpr size_t kMaxLargeFieldBytes =
+    2 * 4 + Metadata::kMaxBytes + internal::kMaxErrorDetailBytes;
 
 // Fields with their default value are not written. After ReadExtension the views point into the
 // block. The comments begin with the extension that uses the field.
@@ -59,6 +64,8 @@ struct ExtensionFields {
   std::string_view tracestate = {};  // key 16
   // handlers16. On Request and ConnectMux: HandlerId::fingerprint.
   uint32_t fingerprint = 0;  // key 17
+  // status. The payloads of the error (error_details.h).
+  BytesView details = {};  // key 18, as a bin
 };
 
 class ExtensionBlock {
@@ -73,7 +80,9 @@ class ExtensionBlock {
 
   static constexpr unsigned kMaxFields = 15;  // the most that a map's shortest header can count
 
-  std::array<uint8_t, kMaxExtensionBytes + kMaxTraceStateField + kMaxFixedPart> bytes_;
+  std::array<uint8_t,
+             kMaxExtensionBytes + kMaxTraceStateField + kMaxLargeFieldBytes + kMaxFixedPart>
+      bytes_;
   size_t size_ = 0;
 };
 

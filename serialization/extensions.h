@@ -15,8 +15,8 @@ struct Extensions {
   uint32_t credits = 0;     // 1: several credits at once, windows in bytes too
   uint32_t fragments = 0;   // most bytes of a fragment's payload
   uint32_t zstd = 0;        // compression level
-  uint32_t meta = 0;        // 1: a trace and metadata on requests and streams; 2: a tracestate too
-  uint32_t status = 0;      // 1: errors carry code and delivery class
+  uint32_t meta = 0;        // 1: a trace and metadata on requests and streams; more: see below
+  uint32_t status = 0;      // 1: errors carry code and delivery class; 2: their details too
   uint32_t handlers16 = 0;  // 1: handler ids above 255
   uint32_t goaway = 0;      // 1: Disconnect begins a drain
   uint32_t client = 0;      // 1: the dialer may be no member of the mesh
@@ -43,6 +43,10 @@ inline constexpr std::string_view kDictionariesName = "dictionaries";
 
 // The value of `meta` from which on a call carries a tracestate.
 inline constexpr uint32_t kMetaWithTraceState = 2;
+// The value of `meta` from which on metadata may be large, and responses carry it.
+inline constexpr uint32_t kMetaLarge = 3;
+// The value of `status` from which on errors carry their details.
+inline constexpr uint32_t kStatusWithDetails = 2;
 
 // Smaller fragments would be mostly headers. If either end announces them, fragments are off.
 inline constexpr uint32_t kMinFragmentBytes = 1024;

@@ -71,7 +71,7 @@ inline constexpr size_t kCrcSize = 4;
 // header, subroute id, CRC.
 inline constexpr size_t kMaxMessageOverhead =
     1 + 9 + 5 + 5 + 2 + 2 + 2 + 5 + kSubrouteIdSize + kCrcSize;
-// Most bytes that an extension block without a tracestate adds.
+// Most bytes that an extension block adds without a tracestate and large fields.
 inline constexpr size_t kMaxExtensionOverhead = 2 + kMaxExtensionBytes;
 
 struct Message {

@@ -1,5 +1,5 @@
-// MessagePack, the default codec: for numbers, enumerations, strings, times and containers of the
-// standard library, and for classes that name their fields:
+// MessagePack, the default codec: for numbers, enumerations, strings, times, variants and
+// containers, and for classes that name their fields:
 //
 //   enum class State { kOnline, kHealing };
 //   struct DiskInfo {
@@ -34,6 +34,7 @@
 #include <vector>
 
 #include "absl/status/status.h"
+#include "serialization/borrowed_bytes.h"
 #include "serialization/buffer.h"
 #include "serialization/bytes.h"
 #include "serialization/codec.h"

@@ -1,5 +1,5 @@
-// Metadata: keys and values that a caller sends to a handler besides the payload; and MetadataView,
-// a view of their bytes on the wire (grid/docs/protocol.md, "Meta").
+// Metadata: keys and values that a request or a response carries besides its payload; and
+// MetadataView, a view of their bytes on the wire (grid/docs/protocol.md, "Meta").
 //
 //   Metadata tags;
 //   absl::Status added = tags.Add("tenant", "blue");    // kInvalidArgument: a limit
@@ -9,12 +9,12 @@
 #ifndef GRID_SERIALIZATION_METADATA_H_
 #define GRID_SERIALIZATION_METADATA_H_
 
-#include <array>
 #include <cstddef>
 #include <cstdint>
 #include <optional>
 #include <string_view>
 
+#include "absl/container/inlined_vector.h"
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
 #include "serialization/bytes.h"
@@ -25,9 +25,9 @@ namespace grid {
 // thread; nothing is allocated.
 class MetadataView {
  public:
-  static constexpr size_t kMaxEntries = 8;
+  static constexpr size_t kMaxEntries = 64;
   // Keys and values together.
-  static constexpr size_t kMaxTextBytes = 112;
+  static constexpr size_t kMaxTextBytes = 8 << 10;
 
   struct Entry {
     std::string_view key = {};
@@ -44,7 +44,7 @@ class MetadataView {
   static MetadataView Of(BytesView bytes) { return MetadataView(bytes); }
 
   bool empty() const { return bytes_.empty(); }
-  size_t size() const { return empty() ? 0 : bytes_[0] & 15u; }
+  size_t size() const;
   // The value of `key`; nullopt: there is no such entry.
   std::optional<std::string_view> Find(std::string_view key) const;
   Iterator begin() const;
@@ -75,21 +75,27 @@ class MetadataView::Iterator {
   BytesView left_;  // the entries from this one on
 };
 
-inline MetadataView::Iterator MetadataView::begin() const {
-  return Iterator(empty() ? BytesView() : bytes_.subspan(1));
-}
 inline MetadataView::Iterator MetadataView::end() const { return Iterator({}); }
 
-// The caller's entries, held in the object itself. A plain value; not thread-safe.
+// Owns its entries. Up to kSmallTextBytes of them need no allocation. A plain value; not
+// thread-safe.
 class Metadata {
  public:
-  Metadata() {}  // NOLINT(modernize-use-equals-default): bytes_ stays as it is
+  Metadata() {}  // NOLINT(modernize-use-equals-default): the inline bytes are not cleared
+  explicit Metadata(MetadataView entries)
+      : bytes_(entries.bytes().begin(), entries.bytes().end()) {}
 
-  // Most bytes of a view: the map's header, the texts, and a header for each of them, of one byte
-  // or, for texts above 31 bytes, two.
-  static constexpr size_t kMaxBytes = 1 + 2 * MetadataView::kMaxEntries +
-                                      MetadataView::kMaxTextBytes / 32 +
-                                      MetadataView::kMaxTextBytes;
+  // Most bytes of a view: the texts, and headers of three bytes for the map and for each text.
+  static constexpr size_t kMaxBytes =
+      3 + 2 * 3 * MetadataView::kMaxEntries + MetadataView::kMaxTextBytes;
+  // The limits of a peer that does not support large metadata.
+  static constexpr size_t kSmallEntries = 8;
+  static constexpr size_t kSmallTextBytes = 112;
+  static constexpr size_t kSmallBytes =
+      1 + 2 * kSmallEntries + kSmallTextBytes / 32 + kSmallTextBytes;
+
+  // The entries that such a peer gets: in their order, each one that still fits.
+  static Metadata SmallPartOf(MetadataView entries);
 
   // Adds an entry; `key` and `value` may hold any bytes. kInvalidArgument if the key is empty or
   // exists already, or beyond kMaxEntries or kMaxTextBytes: nothing is added then.
@@ -98,12 +104,11 @@ class Metadata {
   // Valid until the next Add, and as long as this object.
   operator MetadataView() const { return view(); }  // NOLINT(google-explicit-constructor)
   MetadataView view() const {
-    return size_ == 0 ? MetadataView() : MetadataView::Of({bytes_.data(), size_});
+    return bytes_.empty() ? MetadataView() : MetadataView::Of({bytes_.data(), bytes_.size()});
   }
 
  private:
-  std::array<uint8_t, kMaxBytes> bytes_;
-  size_t size_ = 0;
+  absl::InlinedVector<uint8_t, kSmallBytes> bytes_;
 };
 
 }  // namespace grid

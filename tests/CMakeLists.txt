@@ -63,7 +63,7 @@ grid_program(soak_member SOURCES live/soak_member.cc LINK grid_testing)
 grid_test_code(soak_member example)
 grid_test_code(isolated_host example)
 grid_test_code(fault_host example)
-add_dependencies(live_tests gridnode gridctl isolated_host fault_host)
+add_dependencies(live_tests gridnode gridctl isolated_host fault_host example_blob_store)
 
 # The rules of the tree, and the scripts that hold it to them.
 find_package(Python3 REQUIRED COMPONENTS Interpreter)

@@ -34,6 +34,7 @@ tool_program(gridctl LINK OpenSSL::Crypto)
 if(GRID_BUILD_TESTS)
   # Each example is a program that runs to its end by itself; running it is its test.
   grid_glob(example_sources examples/*.cc)
+  list(FILTER example_sources EXCLUDE REGEX "/blob_store/")
   if(NOT TARGET grid::protoc-gen-grid)
     list(FILTER example_sources EXCLUDE REGEX "/service\\.cc$")
   endif()
@@ -51,6 +52,10 @@ if(GRID_BUILD_TESTS)
       example_${name} PROPERTIES TIMEOUT 180 LABELS example RESOURCE_LOCK example_${name}
     )
   endforeach()
+
+  # A server and its client; tests/live runs them.
+  grid_program(example_blob_store SOURCES examples/blob_store/blob_store.cc LINK grid)
+  grid_test_code(example_blob_store example)
 
   # What protoc writes is not ours: no warnings in it, nor in whoever includes it.
   find_package(Protobuf REQUIRED)

@@ -48,6 +48,7 @@ int MainOfSends(SendingSystem& system, int argc, char** argv) {
   if (const auto parsed = tools::ParseArguments(app, argc, argv); !parsed.go()) {
     return parsed.status();
   }
+  system.Adjust(workload);
   try {
     return Run(system, workload);
   } catch (const std::exception& error) {

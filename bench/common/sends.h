@@ -28,11 +28,13 @@ class SendingSystem {
   virtual const char* name() const = 0;
   // Of one message.
   virtual size_t bytes() const { return sizeof(uint64_t); }
+  // Changes the workload after the flags were read, for a system that measures latencies.
+  virtual void Adjust(Workload&) const {}
   // Options of its own.
   virtual void AddFlags(CLI::App&) {}
   // Both actors are there, and have spoken with each other.
   virtual absl::Status Start() = 0;
-  // From window.start until window.end. The workload is one-way.
+  // From window.start until window.end. The workload is one-way, unless it was adjusted.
   virtual Tally Run(const Workload& workload, const Window& window) = 0;
 };
 

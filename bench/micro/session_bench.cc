@@ -139,7 +139,7 @@ class Pair {
   Sink sink_;
   Host caller_host_, handler_host_;
   SessionCounters caller_counters_, handler_counters_;
-  CallLedger calls_{std::make_shared<SubrouteNames>(), std::make_shared<CallWatch>()};
+  CallLedger calls_{std::make_shared<CalledNames>(), std::make_shared<CallWatch>()};
   const SessionConfig config_{.wall_start = {}, .calls = &calls_};
   Session caller_{config_, Handlers(), *pool_, caller_counters_, caller_host_, kNow};
   Session handler_{config_, Handlers(), *pool_, handler_counters_, handler_host_, kNow};

@@ -35,6 +35,20 @@ CallMeta ActorContext::meta() const {
   return from.meta == nullptr ? CallMeta() : from.meta->view();
 }
 
+Inheritance ActorContext::ForNestedCall() const {
+  if (letter_ == nullptr) return {};
+  if (nested_ == nullptr && letter_->cancellation != nullptr) {
+    nested_ = std::make_shared<Cancellation>();
+    watches_ = true;
+    Cancellation& parent = *letter_->cancellation;
+    parent.OnCancel([&parent, nested = nested_] { nested->Cancel(parent.why()); }, this);
+  }
+  return {.deadline = letter_->deadline,
+          .priority = sender().priority,
+          .meta = meta(),
+          .cancellation = nested_};
+}
+
 TimePoint ActorContext::deadline() const {
   return letter_ == nullptr ? Letter::kNoDeadline : letter_->deadline;
 }

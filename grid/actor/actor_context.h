@@ -23,6 +23,7 @@
 #include "grid/directory/lease_token.h"
 #include "grid/directory/name.h"
 #include "handlers/call_meta.h"
+#include "handlers/parent_call.h"
 #include "handlers/typed.h"
 
 namespace grid {
@@ -77,6 +78,8 @@ class ActorContext {
   const Sender& sender() const;
   // The trace and metadata of the message (Recipients::With). Valid as long as the sender.
   CallMeta meta() const;
+  // For nested calls (handlers/parent_call.h): {.parent = context}, or Recipients::With(context).
+  Inheritance ForNestedCall() const;
   TimePoint deadline() const;  // on the system's clock, or Letter::kNoDeadline
   bool cancelled() const;      // the sender no longer waits for the answer
   // `callback` runs on the thread that cancels; see Cancellation::OnCancel. Dropped when the
@@ -130,8 +133,11 @@ class ActorContext {
                                             TimerCoroutine coroutine);
 
   internal::ActorCell& cell_;
-  const Letter* letter_;  // null: no message
-  bool watches_ = false;  // has callbacks with the letter's Cancellation
+  const Letter* letter_;          // null: no message
+  mutable bool watches_ = false;  // has callbacks with the letter's Cancellation
+  // Of nested calls. The letter's own one may be shared with other messages, and keeps its sender
+  // alive.
+  mutable std::shared_ptr<Cancellation> nested_;
 };
 
 }  // namespace grid

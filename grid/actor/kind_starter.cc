@@ -13,6 +13,7 @@
 #include "grid/base/totals.h"
 #include "grid/loop/io_strand.h"
 #include "grid/loop/loop_timer.h"
+#include "grid/loop/retry_progress.h"
 #include "grid/manager.h"
 #include "handlers/delivery.h"
 
@@ -103,9 +104,9 @@ struct KindStarter::Starting {
   Placement placement;
   TimePoint deadline;
   Completion<absl::StatusOr<StartResult>> completion;  // null once it is over
-  uint32_t attempts = 0;                               // begun
-  bool asked = false;                                  // a member, in one of them
-  std::set<std::string, std::less<>> tried = {};       // members that did not take it
+  internal::RetryProgress attempts = {};
+  bool asked = false;                             // a member, in one of them
+  std::set<std::string, std::less<>> tried = {};  // members that did not take it
   absl::Status last = {};
   std::unique_ptr<LoopTimer> timer = {};  // of the pause, and of the deadline
   bool pausing = false;
@@ -426,7 +427,7 @@ absl::StatusOr<std::string> KindStarter::Core::Pick(Starting& operation) {
 }
 
 void KindStarter::Core::Attempt(const Operation& operation) {
-  ++operation->attempts;
+  ++operation->attempts.made;
   operation->pausing = false;
   operation->timer->Set(operation->deadline);
   absl::StatusOr<std::string> member = Pick(*operation);
@@ -488,18 +489,20 @@ void KindStarter::Core::OnAnswer(const Operation& operation, absl::StatusOr<Star
 
 void KindStarter::Core::OnFailed(const Operation& operation, absl::Status status) {
   const CallPolicy& policy = operation->request.policy;
-  const double random = std::uniform_real_distribution<double>(0, 1)(random_);
-  const TimePoint next = clock_->Now() + policy.back_off.Pause(operation->attempts + 1, random);
-  // An attempt is one that asks somebody.
-  const bool last = operation->attempts >= policy.attempts &&
-                    (operation->asked || !SomebodyJoinsFor(operation->request.name));
-  if (!policy.Retries(DeliveryOf(status)) || last || next >= operation->deadline) {
+  const TimePoint now = clock_->Now();
+  // While no member was asked and a host of the kind is joining, only the deadline limits the
+  // attempts.
+  const bool waits = !operation->asked && SomebodyJoinsFor(operation->request.name);
+  const std::optional<std::chrono::milliseconds> pause = operation->attempts.Pause(
+      waits ? UINT32_MAX : policy.attempts, policy.back_off, operation->deadline - now,
+      [this] { return std::uniform_real_distribution<double>(0, 1)(random_); });
+  if (!policy.Retries(DeliveryOf(status)) || !pause.has_value()) {
     ++totals_[&KindStarterStats::failed];
     return End(operation, std::move(status));
   }
   operation->last = std::move(status);
   operation->pausing = true;
-  operation->timer->Set(next);
+  operation->timer->Set(now + *pause);
 }
 
 void KindStarter::Core::OnTimer(const Operation& operation) {

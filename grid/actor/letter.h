@@ -36,8 +36,8 @@
 #include "grid/base/light_mutex.h"
 #include "grid/directory/call_policy.h"
 #include "grid/directory/name.h"
-#include "grid/loop/cancellation.h"
 #include "handlers/call_meta.h"
+#include "handlers/cancellation.h"
 #include "handlers/context.h"
 #include "serialization/buffer.h"
 #include "serialization/codec.h"
@@ -56,6 +56,7 @@ struct Sender {
   std::optional<Publication> publication = {};
   // Trace and metadata of the message (Recipients::With); null: none.
   std::shared_ptr<const KeptCallMeta> meta = {};
+  Priority priority = Priority::kDefault;  // inherited from a parent call
 };
 
 // The result that the sender gets: a response, or an error with its delivery class.

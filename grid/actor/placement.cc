@@ -7,8 +7,8 @@
 
 #include "absl/strings/str_cat.h"
 #include "grid/base/host_url.h"
-#include "grid/directory/internal/text_cursor.h"
-#include "grid/directory/rendezvous.h"
+#include "grid/base/text_cursor.h"
+#include "grid/routing/rendezvous.h"
 #include "handlers/delivery.h"
 
 namespace grid {

@@ -47,11 +47,12 @@
 #include "grid/actor/message_type.h"
 #include "grid/actor/target.h"
 #include "grid/directory/call_policy.h"
-#include "grid/directory/routing.h"
 #include "grid/directory/selector.h"
+#include "grid/routing/routing.h"
 #include "handlers/call_meta.h"
 #include "handlers/completion.h"
 #include "handlers/internal/given.h"
+#include "handlers/parent_call.h"
 #include "handlers/typed.h"
 
 namespace grid {
@@ -75,17 +76,20 @@ class Recipients {
   const Routing& routing() const;
   const CallPolicy& policy() const;
 
-  // Returns the same handle, except that its operations also send the trace and the metadata of
-  // `meta`, which is copied. The receiver finds them in ActorContext::meta.
+  // Returns the same handle, except that its operations are nested calls of the handler that has
+  // this RequestContext or ActorContext (handlers/parent_call.h). The handle may outlive the
+  // context.
   //
-  //   co_await carts.With(context.meta()).Call(kAdd, item);    // in the trace of our caller
+  //   co_await carts.With(context).Call(kAdd, item);
   //
   // Publishers and Producers ignore it: their messages belong to no single call.
-  Recipients With(const CallMeta& meta) const {
-    Recipients with(core_);
-    with.meta_ = std::make_shared<const KeptCallMeta>(meta);
-    return with;
+  template <CallContext Context>
+  Recipients With(const Context& context) const {
+    return Inheriting(context.ForNestedCall());
   }
+  // The same with only a trace and metadata, which are copied. The receiver finds them in
+  // ActorContext::meta.
+  Recipients With(const CallMeta& meta) const { return Inheriting({.meta = meta}); }
 
   // Sends to one target, and completes with its response. The Routing must choose a single target
   // (Routing::one(); otherwise kInvalidArgument). Retries follow the policy, and each goes to the
@@ -154,6 +158,11 @@ class Recipients {
   template <typename Item>
   friend class Producer;
 
+  Recipients Inheriting(Inheritance from) const {
+    Recipients with(core_);
+    with.meta_ = std::make_shared<const internal::MessageContext>(std::move(from));
+    return with;
+  }
   // Decodes into the result itself: each move of it would move three values.
   template <typename Resp>
   static absl::StatusOr<Answer<Resp>> Decoded(const internal::RawResult& raw,
@@ -183,7 +192,7 @@ class Recipients {
   }
 
   std::shared_ptr<internal::RecipientsCore> core_;
-  std::shared_ptr<const KeptCallMeta> meta_;  // null: none
+  std::shared_ptr<const internal::MessageContext> meta_;  // null: none
 };
 
 }  // namespace grid

@@ -1,6 +1,7 @@
 #include "grid/base/host_url.h"
 
 #include <arpa/inet.h>
+#include <sys/un.h>
 
 #include <algorithm>
 #include <cstddef>
@@ -61,9 +62,33 @@ std::optional<std::string> ReadIpv6(std::string_view text) {
   return absl::StrCat(written, zoned ? "%" : "", internal::Piece(zone));
 }
 
+absl::StatusOr<HostUrl> UnixUrl(std::string_view text, std::string_view path) {
+  constexpr size_t kMaxPath = sizeof(sockaddr_un::sun_path) - 1;
+  if (path.size() > kMaxPath) {
+    return Bad(text,
+               absl::StrCat("the path of a Unix socket may have at most ", kMaxPath, " bytes"));
+  }
+  if (path.back() == '/' || std::any_of(path.begin(), path.end(), absl::ascii_iscntrl)) {
+    return Bad(text, "not the path of a file");
+  }
+  return HostUrl{.host = "localhost",
+                 .authority = "localhost",
+                 .name = absl::StrCat("unix://", internal::Piece(path)),
+                 .unix_path = std::string(path)};
+}
+
 }  // namespace
 
+std::optional<std::string_view> UnixPathOf(std::string_view text) {
+  // "unix:9000" is a host with a port.
+  if (text.starts_with("unix:///")) return text.substr(7);
+  if (text.starts_with("unix:/") && !text.starts_with("unix://")) return text.substr(5);
+  return std::nullopt;
+}
+
 absl::StatusOr<HostUrl> ParseHostUrl(std::string_view text) {
+  if (const auto path = UnixPathOf(text)) return UnixUrl(text, *path);
+  if (text.starts_with("unix://")) return Bad(text, "the path of a Unix socket must be absolute");
   const size_t slashes = text.find("://");
   if (slashes == std::string_view::npos) {
     return Bad(text, "not a URL; expected http://host:port or https://host:port");
@@ -117,7 +142,7 @@ absl::StatusOr<HostUrl> ParseHostUrl(std::string_view text) {
 
 absl::StatusOr<std::string> HostName(std::string_view text, std::string_view scheme) {
   std::string whole(text);
-  if (text.find("://") == std::string_view::npos) {
+  if (text.find("://") == std::string_view::npos && !UnixPathOf(text).has_value()) {
     if (text.find(':') == std::string_view::npos) {
       return absl::InvalidArgumentError(absl::StrCat(
           "host \"", internal::Piece(text), "\": neither http(s)://HOST[:PORT] nor HOST:PORT"));
@@ -156,9 +181,22 @@ absl::StatusOr<ListenAddress> ParseListenAddress(std::string_view text) {
   return ListenAddress{std::string(host), *port};
 }
 
+bool IsIpAddress(const std::string& text) {
+  in_addr parsed;
+  return inet_pton(AF_INET, text.c_str(), &parsed) == 1 || ReadIpv6(text).has_value();
+}
+
+absl::Status CheckDialAddress(const std::string& address) {
+  if (UnixPathOf(address).has_value()) return ParseHostUrl(address).status();
+  if (address.empty() || IsIpAddress(address)) return absl::OkStatus();
+  return absl::InvalidArgumentError(
+      absl::StrCat("address \"", address, "\": neither an IP address nor unix:/PATH"));
+}
+
 absl::StatusOr<std::string> ListenAddressOf(std::string_view name) {
   const absl::StatusOr<HostUrl> url = ParseHostUrl(name);
   if (!url.ok()) return url.status();
+  if (!url->unix_path.empty()) return url->name;
   const bool v6 = url->host.find(':') != std::string::npos;
   return v6 ? absl::StrCat("[", url->host, "]:", url->port)
             : absl::StrCat(url->host, ":", url->port);

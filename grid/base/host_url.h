@@ -8,23 +8,33 @@
 #define GRID_GRID_BASE_HOST_URL_H_
 
 #include <cstdint>
+#include <optional>
 #include <string>
 #include <string_view>
 
+#include "absl/status/status.h"
 #include "absl/status/statusor.h"
 
 namespace grid {
 
 struct HostUrl {
-  bool tls = false;       // https
-  std::string host;       // a name in lower case, or an address; IPv6 without its brackets
-  uint16_t port = 0;      // 80 or 443 where the URL gave none
-  std::string authority;  // the value of the HTTP field Host: without zone and default port
-  std::string name;       // the canonical spelling of the URL
+  bool tls = false;            // https
+  std::string host;            // a name in lower case, or an address; IPv6 without its brackets
+  uint16_t port = 0;           // 80 or 443 where the URL gave none
+  std::string authority;       // the value of the HTTP field Host: without zone and default port
+  std::string name;            // the canonical spelling of the URL
+  std::string unix_path = {};  // not empty for a Unix socket, whose `host` is "localhost"
+
+  // What to connect to: the host, or the Unix socket.
+  const std::string& destination() const { return unix_path.empty() ? host : name; }
 };
 
-// Reads "http://host[:port]" or "https://host[:port]"; one "/" at the end is let through.
-// kInvalidArgument says which part is wrong or does not belong there.
+// The path in "unix:/run/a.sock" or "unix:///run/a.sock"; nothing for any other text. The canonical
+// spelling is the second.
+std::optional<std::string_view> UnixPathOf(std::string_view text);
+
+// Reads "http://host[:port]", "https://host[:port]" or a Unix socket; one "/" after the port is
+// allowed. kInvalidArgument says which part is wrong or does not belong there.
 absl::StatusOr<HostUrl> ParseHostUrl(std::string_view text);
 
 // The canonical spelling of a host's name. A `text` without a scheme gets `scheme`, and must have a
@@ -41,7 +51,11 @@ struct ListenAddress {
 // Reads "127.0.0.1:9000", "[::1]:0", ":9000". kInvalidArgument says which part is wrong.
 absl::StatusOr<ListenAddress> ParseListenAddress(std::string_view text);
 
-// "host:port" of a node's name: its default address to listen on.
+// OK for an empty text, an IP address or a Unix socket: where a host may be dialled.
+absl::Status CheckDialAddress(const std::string& address);
+bool IsIpAddress(const std::string& text);
+
+// "host:port" or the Unix socket of a node's name: its default address to listen on.
 absl::StatusOr<std::string> ListenAddressOf(std::string_view name);
 
 }  // namespace grid

@@ -23,6 +23,9 @@ struct SocketOptions {
   // TCP_CONGESTION, such as "cubic". The system's default applies if this is empty, or if the
   // kernel does not know or allow the name.
   std::string congestion_control = {};
+  // The IP address that our connections come from, such as that of the storage network. Only the
+  // addresses of its family are dialled. Empty: the system chooses by its routes.
+  std::string source_address = {};
 };
 
 }  // namespace grid

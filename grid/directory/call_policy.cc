@@ -3,7 +3,7 @@
 #include <utility>
 
 #include "absl/strings/str_cat.h"
-#include "grid/directory/internal/text_cursor.h"
+#include "grid/base/text_cursor.h"
 
 namespace grid {
 namespace {

@@ -19,8 +19,8 @@
 
 #include "absl/base/thread_annotations.h"
 #include "absl/status/status.h"
-#include "grid/loop/cancellation.h"
 #include "grid/loop/io_strand.h"
+#include "handlers/cancellation.h"
 #include "handlers/completion.h"
 
 namespace grid::internal {

@@ -42,13 +42,14 @@ class alignas(64) CallCounters {
 
   enum class Side : uint8_t { kServed, kCalled };
 
-  CallCounters(Side side, uint16_t handler, std::string subroute)
-      : side_(side), handler_(handler), subroute_(std::move(subroute)) {}
+  CallCounters(Side side, uint16_t handler, std::string subroute, std::string name = {})
+      : side_(side), handler_(handler), subroute_(std::move(subroute)), name_(std::move(name)) {}
 
   // Which calls these are.
   Side side() const { return side_; }
   uint16_t handler() const { return handler_; }
   const std::string& subroute() const { return subroute_; }
+  const std::string& name() const { return name_; }  // of the handler; empty: none
 
   void Begin(size_t bytes) {
     begun_.Add(1);
@@ -108,7 +109,7 @@ class alignas(64) CallCounters {
   DurationCounters duration_, queued_, in_handler_;
   std::array<Counter, kCodes> errors_;
   std::array<Counter, static_cast<size_t>(Shed::kCount)> shed_;
-  const std::string subroute_;
+  const std::string subroute_, name_;
 };
 
 }  // namespace grid

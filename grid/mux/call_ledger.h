@@ -4,6 +4,7 @@
 #ifndef GRID_GRID_MUX_CALL_LEDGER_H_
 #define GRID_GRID_MUX_CALL_LEDGER_H_
 
+#include <array>
 #include <atomic>
 #include <cstddef>
 #include <cstdint>
@@ -21,8 +22,9 @@
 
 namespace grid {
 
-// The subroutes that a program calls, which messages name by a hash only. Any thread.
-class SubrouteNames {
+// The subroutes and handlers that a program calls. Messages name them by a hash and an id only. Any
+// thread.
+class CalledNames {
  public:
   // More are counted with the handler's calls without a subroute.
   static constexpr size_t kMost = 1'000;
@@ -32,15 +34,26 @@ class SubrouteNames {
   // Empty: unknown, as it will always be once there has been a call.
   std::string Find(const SubrouteId& id) const;
 
+  // Cheap enough for each call. The first name of an id stays.
+  void AddHandler(HandlerId handler) {
+    const uint64_t bits = named_[handler.value() / 64].load(std::memory_order_acquire);
+    if ((bits >> handler.value() % 64 & 1) == 0) AddNewHandler(handler);
+  }
+  std::string FindHandler(uint16_t handler) const;  // empty: it has no name
+
  private:
+  void AddNewHandler(HandlerId handler);
+
   std::atomic<bool> full_{false};  // from then on nothing changes, and nobody needs the lock
   mutable std::mutex mutex_;
   absl::flat_hash_map<SubrouteId, std::string> names_;
+  absl::flat_hash_map<uint16_t, std::string> handlers_;
+  std::array<std::atomic<uint64_t>, (HandlerId::kMax + 1) / 64> named_{};  // a bit for each of them
 };
 
 class CallLedger {
  public:
-  CallLedger(std::shared_ptr<const SubrouteNames> names, std::shared_ptr<CallWatch> watch)
+  CallLedger(std::shared_ptr<const CalledNames> names, std::shared_ptr<CallWatch> watch)
       : names_(std::move(names)), watch_(std::move(watch)) {}
 
   CallWatch& watch() const { return *watch_; }
@@ -75,9 +88,9 @@ class CallLedger {
   CallCounters& FindCalled(const SubrouteId& id);
   template <typename Key>
   CallCounters& Add(Map<Key>& map, const Key& key, Side side, uint16_t handler,
-                    std::string subroute);
+                    std::string subroute, std::string name);
 
-  const std::shared_ptr<const SubrouteNames> names_;
+  const std::shared_ptr<const CalledNames> names_;
   const std::shared_ptr<CallWatch> watch_;
   struct {
     const HandlerEntry* entry = nullptr;

@@ -32,6 +32,7 @@ struct EndedCall {
   Duration queued{0};  // of that: it waited for a worker
   uint64_t request_bytes = 0, response_bytes = 0;
   TraceContext trace = {};
+  std::string name = {};  // of the handler; empty: none
 };
 
 class CallWatch {

@@ -52,13 +52,14 @@ enum class Drop : uint8_t {
   kLateFragment,       // of a payload that was refused or given up
   kPayloadTooBig,      // fragments or a compressed payload beyond the limit: ended its mux
   kReassemblyLimit,    // max_reassemblies, max_reassembly_bytes, max_buffered_bytes: ended its mux
-  kBadMetadata,        // metadata or traceparent of a call that can't be read: it was refused
-  kMetadataNotSent,    // a call of ours went without its metadata, or without its tracestate
+  kBadMetadata,        // can't be read: a call was refused, or a response lacks metadata or details
+  kMetadataNotSent,    // a call or response of ours went without some of its metadata or tracestate
   kHandlerNotSent,  // refused: an id above 255, by us, because the peer does not speak handlers16
   kBadCompression,  // a compressed payload that can't be decompressed: ended its mux
   kUnknownDictionary,  // compressed with a dictionary that we do not have: ended its mux
-  kDeadOutput,   // a message whose call had ended, taken out of the output before it was written
-  kIntercepted,  // an incoming call that an interceptor has refused
+  kDeadOutput,      // a message whose call had ended, taken out of the output before it was written
+  kIntercepted,     // an incoming call that an interceptor has refused
+  kDetailsNotSent,  // an error of ours went without some of its details
   kCount,
 };
 // "late-response", …

@@ -24,20 +24,6 @@ uint8_t KnownFlags(const Extensions& extensions) {
 // What a clock may be too coarse to tell from nothing.
 constexpr Duration kLeastRoundTrip = std::chrono::microseconds(1);
 
-// What a failure says where only text can travel.
-std::string ErrorText(const absl::Status& error) {
-  return error.message().empty() ? absl::StatusCodeToString(error.code())
-                                 : std::string(error.message());
-}
-
-// As a peer names it: none but those that there are.
-absl::StatusCode CodeFrom(uint8_t value, absl::StatusCode otherwise) {
-  if (value == 0) return otherwise;
-  return value <= static_cast<uint8_t>(absl::StatusCode::kUnauthenticated)
-             ? static_cast<absl::StatusCode>(value)
-             : absl::StatusCode::kUnknown;
-}
-
 }  // namespace
 
 Session::Session(const SessionConfig& config, const HandlerTable& handlers, BufferPool& pool,
@@ -212,35 +198,6 @@ Message Session::CopyOf(const Message& message) const {
   copy.subroute = nullptr;
   copy.extension = {};
   return copy;
-}
-
-// With `error` as its payload and, where the peer understands them, its code and delivery class.
-OutputQueue::Ticket Session::PushError(Message message, const absl::Status& error,
-                                       Priority priority) {
-  // An error must fit; what is cut off is only text.
-  const std::string text =
-      ErrorText(error).substr(0, config_.max_message_bytes - kMaxMessageOverhead);
-  message.payload = AsBytes(text);
-  return PushWithStatus(message, error, priority);
-}
-
-OutputQueue::Ticket Session::PushWithStatus(Message message, const absl::Status& error,
-                                            Priority priority) {
-  if (config_.extensions.status == 0) return Push(message, priority);
-  return PushExtended(message,
-                      {.code = static_cast<uint8_t>(error.code()),
-                       .delivery = static_cast<uint8_t>(1 + static_cast<int>(DeliveryOf(error)))},
-                      priority);
-}
-
-// An error that has come: as its block says, or else with `code` and `delivery`.
-absl::Status Session::RemoteError(std::string_view text, absl::StatusCode code,
-                                  Delivery delivery) const {
-  if (fields_.delivery > 0 && fields_.delivery <= 1 + static_cast<int>(Delivery::kExecuted)) {
-    delivery = static_cast<Delivery>(fields_.delivery - 1);
-  }
-  return WithDelivery(absl::Status(CodeFrom(fields_.code, code), {text.data(), text.size()}),
-                      delivery, /*remote=*/true);
 }
 
 // Requests and stream messages stop at OutputAllows. What is left, answers and control messages, is

@@ -173,9 +173,9 @@ class Session {
   // Answers a request. `running`: what OnRequest gave, or nullptr inside OnRequest. A late answer
   // is dropped.
   void Answer(const InboundRequest& request, RunningRequest* running, PayloadRef payload,
-              TimePoint now, const Compressed& compressed = {});
+              TimePoint now, const Compressed& compressed = {}, MetadataView metadata = {});
   void AnswerError(const InboundRequest& request, RunningRequest* running,
-                   const absl::Status& error, TimePoint now);
+                   const absl::Status& error, TimePoint now, MetadataView metadata = {});
   // Instead, when the request's payload could not be decompressed: the handler has not run.
   void RefuseCompressed(const InboundRequest& request, RunningRequest* running,
                         CompressionFault fault, TimePoint now);
@@ -327,9 +327,6 @@ class Session {
   }
   OutputQueue::Ticket PushExtended(Message message, const ExtensionFields& fields,
                                    Priority priority, PayloadRef payload = {});
-  OutputQueue::Ticket PushError(Message message, const absl::Status& error, Priority priority);
-  OutputQueue::Ticket PushWithStatus(Message message, const absl::Status& error, Priority priority);
-  absl::Status RemoteError(std::string_view text, absl::StatusCode code, Delivery delivery) const;
   bool TakeFields(Message* message);
   Message CopyOf(const Message& message) const;
   void CheckOutput();
@@ -382,13 +379,28 @@ class Session {
   }
   // The most that its block adds.
   size_t BlockBytes(const CallMeta& meta) const {
-    return kMaxExtensionOverhead + (meta.trace_state.empty() ? 0 : 1 + kMaxTraceStateField);
+    const size_t metadata = meta.metadata.bytes().size();
+    const bool large = metadata > Metadata::kSmallBytes && config_.extensions.meta >= kMetaLarge;
+    return kMaxExtensionOverhead + (meta.trace_state.empty() ? 0 : 1 + kMaxTraceStateField) +
+           (large ? metadata : 0);
   }
   void CountLeftOut(const CallMeta& meta);
   OutputQueue::Ticket PushOpening(Message& message, Priority priority, PayloadRef payload,
                                   const Compressed& compressed, const CallMeta& meta,
                                   ExtensionFields fields);
   bool TakeMeta(const Message& message, CallMeta* meta);
+  // The bytes that a block's large fields may take beside a payload of this size.
+  size_t RoomBeside(size_t payload) const;
+  // The bytes of `metadata` if a response with this payload can carry them; otherwise nil.
+  BytesView ResponseMetadata(MetadataView metadata, size_t payload);
+  void TakeResponseMetadata(PendingCall* call);
+
+  // session_errors.cc
+  OutputQueue::Ticket PushError(Message message, const absl::Status& error, Priority priority,
+                                MetadataView metadata = {});
+  OutputQueue::Ticket PushWithStatus(Message message, const absl::Status& error, Priority priority,
+                                     MetadataView metadata = {});
+  absl::Status RemoteError(std::string_view text, absl::StatusCode code, Delivery delivery);
 
   // session_drain.cc
   void OnDisconnect(const Message& message);

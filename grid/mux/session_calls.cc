@@ -23,7 +23,8 @@ namespace {
                    .handler = counters.handler(),
                    .subroute = counters.subroute(),
                    .request_bytes = payload,
-                   .trace = trace}});
+                   .trace = trace,
+                   .name = counters.name()}});
 }
 
 }  // namespace
@@ -195,6 +196,7 @@ void Session::OnCallDeadline(ClientMux* mux) {
 void Session::OnResponse(const Message& message) {
   ClientMux* mux = calls_.Find(message.mux_id);
   if (mux == nullptr || mux->call == nullptr) return counters_.Count(Drop::kLateResponse);
+  if (has_fields_ && !fields_.metadata.empty()) TakeResponseMetadata(mux->call);
   if ((message.flags & kFlagPayloadIsErr) != 0) {
     return EndCall(
         mux, RemoteError(AsText(message.payload), absl::StatusCode::kUnknown, Delivery::kExecuted));
@@ -335,7 +337,7 @@ void Session::OnRequest(const Message& message) {
 }
 
 void Session::Answer(const InboundRequest& request, RunningRequest* running, PayloadRef payload,
-                     TimePoint now, const Compressed& compressed) {
+                     TimePoint now, const Compressed& compressed, MetadataView metadata) {
   if (const size_t size = compressed.OriginalSize(payload.view()); size > payload_limit()) {
     counters_.Count(Drop::kMessageTooBig);
     return AnswerError(request, running, absl::OutOfRangeError(TooBig("a reply", size)), now);
@@ -345,12 +347,19 @@ void Session::Answer(const InboundRequest& request, RunningRequest* running, Pay
   Message message{
       .mux_id = request.mux_id, .seq = request.seq, .op = Op::kResponse, .flags = kFlagEof};
   if (payload.size() == 0 && !IsNil(payload.view())) message.flags |= kFlagPayloadIsZero;
-  const OutputQueue::Ticket ticket = PushPayload(message, request.priority, payload, compressed);
+  OutputQueue::Ticket ticket;
+  if (metadata.empty()) [[likely]] {
+    ticket = PushPayload(message, request.priority, payload, compressed);
+  } else {
+    ExtensionFields fields{.metadata = ResponseMetadata(metadata, payload.size())};
+    ticket = PushPayload(message, request.priority, payload, compressed,
+                         fields.metadata.empty() ? nullptr : &fields);
+  }
   output_.SetDeadline(ticket, {request.mux_id, false}, request.deadline, now);
 }
 
 void Session::AnswerError(const InboundRequest& request, RunningRequest* running,
-                          const absl::Status& error, TimePoint now) {
+                          const absl::Status& error, TimePoint now, MetadataView metadata) {
   now_ = now;
   if (!EndRunning(request, running, error.code())) return;
   // The handler has run, whatever a call of its own may have met with.
@@ -359,7 +368,7 @@ void Session::AnswerError(const InboundRequest& request, RunningRequest* running
                  .seq = request.seq,
                  .op = Op::kResponse,
                  .flags = kFlagEof | kFlagPayloadIsErr},
-                WithDelivery(error, Delivery::kExecuted), request.priority);
+                WithDelivery(error, Delivery::kExecuted), request.priority, metadata);
   output_.SetDeadline(ticket, {request.mux_id, false}, request.deadline, now);
 }
 

@@ -85,6 +85,8 @@ class SessionHost {
   // unless Session::CancelCall returns the call. The session has forgotten the call by then.
   virtual void OnReply(PendingCall* call, BytesView payload) = 0;  // nil and empty differ
   virtual void OnCallFailed(PendingCall* call, const absl::Status& status) = 0;
+  // Comes first if the response has metadata. It must not call the session.
+  virtual void OnResponseMetadata(PendingCall* /*call*/, MetadataView /*metadata*/) {}
 
   enum class Admit { kAnswered, kPending, kRefused };
 

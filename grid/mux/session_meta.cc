@@ -1,5 +1,7 @@
 // Session: what the extensions let a Request or ConnectMux say besides version 1: metadata, a
-// handler's id above 255, a priority.
+// handler's id above 255, a priority; and the metadata of a Response.
+#include <algorithm>
+
 #include "absl/strings/str_cat.h"
 #include "grid/mux/session.h"
 
@@ -17,7 +19,10 @@ void Session::CountLeftOut(const CallMeta& meta) {
   const uint32_t spoken = config_.extensions.meta;
   const bool whole_state = spoken >= kMetaWithTraceState ? TraceStateOf(meta) == meta.trace_state
                                                          : meta.trace_state.empty();
-  if (spoken == 0 || !whole_state) counters_.Count(Drop::kMetadataNotSent);
+  const bool whole_metadata =
+      spoken >= kMetaLarge ||
+      Metadata::SmallPartOf(meta.metadata).view().size() == meta.metadata.size();
+  if (spoken == 0 || !whole_state || !whole_metadata) counters_.Count(Drop::kMetadataNotSent);
 }
 
 // What it says goes into the block beside `fields`. It fits (extension_block.cc).
@@ -25,12 +30,15 @@ OutputQueue::Ticket Session::PushOpening(Message& message, Priority priority, Pa
                                          const Compressed& compressed, const CallMeta& meta,
                                          ExtensionFields fields) {
   TraceContext::Text traceparent;
+  Metadata small;
   if (config_.extensions.meta != 0) {
     if (meta.trace) {
       traceparent = meta.trace.ToText();
       fields.traceparent = {traceparent.data(), traceparent.size()};
     }
-    fields.metadata = meta.metadata.bytes();
+    const bool large = config_.extensions.meta >= kMetaLarge;
+    if (!large) small = Metadata::SmallPartOf(meta.metadata);
+    fields.metadata = (large ? meta.metadata : small.view()).bytes();
     if (config_.extensions.meta >= kMetaWithTraceState) fields.tracestate = TraceStateOf(meta);
   }
   if (message.handler > UINT8_MAX) fields.handler = message.handler;
@@ -59,6 +67,28 @@ bool Session::TakeMeta(const Message& message, CallMeta* meta) {
   counters_.Count(Drop::kBadMetadata);
   SendMuxConnectError(message, status);
   return false;
+}
+
+// The size of a fragment leaves room for the largest block (ManagerCore::extensions).
+size_t Session::RoomBeside(size_t payload) const {
+  if (config_.extensions.fragments != 0) return kMaxLargeFieldBytes;
+  const size_t taken = payload + kMaxExtensionOverhead;
+  return payload_limit() - std::min(payload_limit(), taken);
+}
+
+BytesView Session::ResponseMetadata(MetadataView metadata, size_t payload) {
+  const BytesView bytes = metadata.bytes();
+  if (bytes.empty()) return {};
+  if (config_.extensions.meta >= kMetaLarge && bytes.size() <= RoomBeside(payload)) return bytes;
+  counters_.Count(Drop::kMetadataNotSent);
+  return {};
+}
+
+// The handler has run, so its response is delivered even if the metadata can't be read.
+void Session::TakeResponseMetadata(PendingCall* call) {
+  const absl::StatusOr<MetadataView> metadata = MetadataView::Parse(fields_.metadata);
+  if (!metadata.ok()) return counters_.Count(Drop::kBadMetadata);
+  host_.OnResponseMetadata(call, *metadata);
 }
 
 }  // namespace grid

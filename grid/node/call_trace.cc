@@ -55,7 +55,8 @@ class Feed {
          .queued_ns = static_cast<uint64_t>(call.queued.count()),
          .request_bytes = call.request_bytes,
          .response_bytes = call.response_bytes,
-         .trace = call.trace.ToString()});
+         .trace = call.trace.ToString(),
+         .name = call.name});
   }
   // Of another member.
   void Add(TracedCalls more) {

@@ -46,8 +46,9 @@ struct TracedCall {
   uint64_t took_ns = 0, queued_ns = 0;
   uint64_t request_bytes = 0, response_bytes = 0;
   std::string trace = {};  // a W3C traceparent, if the call had one
+  std::string name = {};   // of the handler, if it has one
   MSGPACK_DEFINE_MAP(member, served, peer, handler, subroute, status, ended_ns, took_ns, queued_ns,
-                     request_bytes, response_bytes, trace);
+                     request_bytes, response_bytes, trace, name);
 };
 
 struct TracedCalls {

@@ -12,6 +12,7 @@
 #include "grid/directory/internal/election/election.h"
 #include "grid/node/access_options.h"
 #include "grid/node/dns_seeds.h"
+#include "grid/runtime/handshake.h"
 #include "serialization/zstd_codec.h"
 
 namespace grid {
@@ -147,6 +148,8 @@ absl::Status Tidy(NodeOptions* options) {
     absl::StatusOr<std::string> local = TypedHost("NodeOptions::local", options->local, *options);
     if (!local.ok()) return local.status();
     options->local = *std::move(local);
+  } else if (options->local.empty()) {
+    options->local = UniqueClientName();
   }
   if (absl::Status status = TidyClusterOptions(options); !status.ok()) return status;
   std::vector<std::string> members;
@@ -169,7 +172,9 @@ absl::Status Tidy(NodeOptions* options) {
   options->members = std::move(members);
   if (options->client) return absl::OkStatus();
   if (!options->listen.empty()) {
-    const absl::Status address = ParseListenAddress(options->listen).status();
+    const absl::Status address = UnixPathOf(options->listen).has_value()
+                                     ? ParseHostUrl(options->listen).status()
+                                     : ParseListenAddress(options->listen).status();
     return address.ok() ? address : In("NodeOptions::listen", address);
   }
   absl::StatusOr<std::string> own = ListenAddressOf(options->local);

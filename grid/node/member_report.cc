@@ -52,7 +52,8 @@ ReportedHandler ToReport(const HandlerStats& stats) {
           .message_type = stats.message_type,
           .shed = stats.shed,
           .waiting = stats.waiting,
-          .concurrency_limit = stats.concurrency_limit};
+          .concurrency_limit = stats.concurrency_limit,
+          .name = stats.name};
 }
 
 MemberReport ReportIn(absl::StatusOr<MemberReports> answer, const std::string& member) {
@@ -105,7 +106,8 @@ HandlerStats FromReport(ReportedHandler reported) {
           .in_handler = Unpacked(reported.in_handler),
           .shed = std::move(reported.shed),
           .waiting = reported.waiting,
-          .concurrency_limit = reported.concurrency_limit};
+          .concurrency_limit = reported.concurrency_limit,
+          .name = std::move(reported.name)};
 }
 
 MemberReport ReportOf(const Manager& manager, const ActorSystem* actors) {

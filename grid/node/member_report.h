@@ -40,9 +40,10 @@ struct ReportedHandler {
   std::string kind = {}, message_type = {};
   std::map<std::string, uint64_t> shed = {};
   uint64_t waiting = 0, concurrency_limit = 0;
+  std::string name = {};
   MSGPACK_DEFINE_MAP(handler, subroute, calls, running, request_bytes, response_bytes, errors,
                      duration, queued, in_handler, kind, message_type, shed, waiting,
-                     concurrency_limit);
+                     concurrency_limit, name);
 };
 // To another host.
 struct ReportedLink {

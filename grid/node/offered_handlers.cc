@@ -18,7 +18,8 @@ OfferedHandler OfferOf(const HandlerEntry& entry) {
           .request = named(entry.types.request),
           .input = entry.in_capacity > 0 ? named(entry.types.input) : "",
           .response = named(entry.types.response),
-          .messagepack = entry.types.messagepack};
+          .messagepack = entry.types.messagepack,
+          .name = entry.name};
 }
 
 }  // namespace

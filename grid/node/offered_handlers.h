@@ -23,7 +23,9 @@ struct OfferedHandler {
   // As HandlerTypes; `input` only of a stream that takes some.
   std::string request = {}, input = {}, response = {};
   bool messagepack = false;
-  MSGPACK_DEFINE_MAP(handler, subroute, stream, on_worker, request, input, response, messagepack);
+  std::string name = {};
+  MSGPACK_DEFINE_MAP(handler, subroute, stream, on_worker, request, input, response, messagepack,
+                     name);
 };
 struct OfferedHandlers {
   std::vector<OfferedHandler> handlers = {};  // by id, then subroute: the first 10,000

@@ -2,7 +2,8 @@
 // actors does. They need no time-out, no reading of the clock and no cancellation slot.
 //
 //   const auto request = CallCancellation::Make();
-//   StartAttempt(*connection.peer(), handler, payload, {}, deadline, std::move(completion), request);
+//   StartAttempt(*connection.peer(), handler, payload, {}, deadline, priority,
+//                std::move(completion), request);
 //   CallCancellation::Cancel(request);
 //
 // Any thread.
@@ -39,7 +40,7 @@ absl::StatusOr<Stream> OpenAttemptStream(Peer& peer, HandlerId handler, BytesVie
                                          const StreamOptions& options);
 // As Connection::StartRequest with the default options. `deadline`: on the manager's clock.
 void StartAttempt(Peer& peer, HandlerId handler, PayloadRef payload, const CallMeta& meta,
-                  TimePoint deadline, ReplyHandler completion,
+                  TimePoint deadline, Priority priority, ReplyHandler completion,
                   const std::shared_ptr<CallCancellation>& cancellation);
 
 }  // namespace grid::internal

@@ -59,6 +59,10 @@ absl::Status CheckOptions(const ManagerOptions& options) {
       return OutOfRange("allowed_origins", "sites such as https://example.com, or *");
     }
   }
+  if (const std::string& source = options.sockets.source_address;
+      !source.empty() && !IsIpAddress(source)) {
+    return OutOfRange("sockets.source_address", "an IP address");
+  }
   if (options.io_threads < 1 || options.io_threads > 256) {
     return OutOfRange("io_threads", "1 to 256");
   }

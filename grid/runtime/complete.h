@@ -1,7 +1,9 @@
 // CompleteLater, FailLater, ReplyLater: call completion handlers after the initiating function.
+// OnCancellation: connects the cancellation slot of such a handler.
 #ifndef GRID_GRID_RUNTIME_COMPLETE_H_
 #define GRID_GRID_RUNTIME_COMPLETE_H_
 
+#include <boost/asio/cancellation_signal.hpp>
 #include <boost/asio/io_context.hpp>
 #include <memory>
 #include <utility>
@@ -15,6 +17,15 @@
 #include "serialization/buffer_pool.h"
 
 namespace grid {
+
+// Calls `cancel` for any type of cancellation, if `slot` is connected.
+template <typename Cancel>
+void OnCancellation(asio::cancellation_slot slot, Cancel cancel) {
+  if (!slot.is_connected()) return;
+  slot.assign([cancel = std::move(cancel)](asio::cancellation_type type) {
+    if ((type & asio::cancellation_type::all) != asio::cancellation_type::none) cancel();
+  });
+}
 
 // For use inside an initiating function. The handler must not run there, because a coroutine is not
 // ready to be resumed before it has been suspended. A handler without an executor of its own runs

@@ -141,7 +141,7 @@ void Dialer::Attempt() {
   absl::StatusOr<std::string> token = core_.credentials().MakeToken(OwnName(), peer_.host());
   if (!token.ok()) return Failed(token.status());
   DialRequest request;
-  if (peer_.guest() != nullptr) request.address = peer_.guest()->address;
+  request.address = peer_.address();
   request.io = &loop_.io();
   request.host = peer_.host();
   request.route = core_.options().route;

@@ -48,12 +48,15 @@ void HandlerCalls::AddTo(const WorkerPool& workers, ManagerStats* stats) const {
   Sums served, called;
   const auto add = [&](const CallCounters& counters) {
     Sums& sums = counters.side() == CallCounters::Side::kServed ? served : called;
-    AddCallStats(counters, &sums[{counters.handler(), counters.subroute()}]);
+    HandlerStats& sum = sums[{counters.handler(), counters.subroute()}];
+    AddCallStats(counters, &sum);
+    if (sum.name.empty()) sum.name = counters.name();
   };
   for (size_t i = 0; i < loops_->size(); ++i) loops_->at(i).calls()->ForEach(add);
   unsent_.ForEach(add);
   for (const Scheduler::RouteState& route : workers.Routes()) {
     HandlerStats& sum = served[{route.entry->id.value(), route.entry->subroute}];
+    sum.name = route.entry->name;
     sum.waiting = route.waiting;
     sum.concurrency_limit = route.limit == SIZE_MAX ? 0 : route.limit;
   }

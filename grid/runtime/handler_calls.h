@@ -25,6 +25,8 @@ class HandlerCalls {
 
   // That `id`, for handler 0, stands for `path`.
   void Know(const SubrouteId& id, const std::string& path) { names_->Add(id, path); }
+  // That calls of this id are to be counted under its name.
+  void Know(HandlerId handler) { names_->AddHandler(handler); }
   // Of a call to `peer`.
   void CountUnsent(const std::string& peer, HandlerId handler, const SubrouteId* subroute,
                    const absl::Status& why);
@@ -33,7 +35,7 @@ class HandlerCalls {
   void AddTo(const WorkerPool& workers, ManagerStats* stats) const;
 
  private:
-  const std::shared_ptr<SubrouteNames> names_ = std::make_shared<SubrouteNames>();
+  const std::shared_ptr<CalledNames> names_ = std::make_shared<CalledNames>();
   const std::shared_ptr<CallWatch> watch_ = std::make_shared<CallWatch>();
   const std::shared_ptr<IoLoops> loops_;
   std::mutex mutex_;

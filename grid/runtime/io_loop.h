@@ -45,7 +45,7 @@ class IoLoop {
   asio::any_io_executor executor() const { return strand_.executor(); }
 
   // Counts calls by handler from now on. Before there are links.
-  void CountCalls(std::shared_ptr<const SubrouteNames> names, std::shared_ptr<CallWatch> watch) {
+  void CountCalls(std::shared_ptr<const CalledNames> names, std::shared_ptr<CallWatch> watch) {
     calls_ = std::make_unique<CallLedger>(std::move(names), std::move(watch));
   }
   // Null: nobody counts.

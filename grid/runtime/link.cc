@@ -414,6 +414,10 @@ void Link::OnCallFailed(PendingCall* call, const absl::Status& status) {
   ReplyHandler::Of(call).Fail(&loop_.io(), status);
 }
 
+void Link::OnResponseMetadata(PendingCall* call, MetadataView metadata) {
+  static_cast<internal::ReplyOperation*>(call)->OnMetadata(metadata);
+}
+
 // --- Handlers ---
 
 SessionHost::Admit Link::OnRequest(const HandlerEntry& entry, const InboundRequest& request,
@@ -458,6 +462,7 @@ SessionHost::Admit Link::Serve(const HandlerEntry& entry, const InboundRequest& 
                            services_.pool.get(), services_.interceptors.get());
     if (!request.meta.empty()) context.set_meta(request.meta);
     context.set_received(Now());
+    context.set_priority(request.priority);
     absl::StatusOr<Buffer> result = internal::RunHandler(
         [&]() -> absl::StatusOr<Buffer> { return (*function)(request.payload, context); });
     context.FinishReturned();
@@ -465,9 +470,10 @@ SessionHost::Admit Link::Serve(const HandlerEntry& entry, const InboundRequest& 
     if (result.ok()) {
       OutgoingPayload answer;
       if (entry.compression.enabled) answer = compressor_.Compress(entry.compression, *result);
-      session_.Answer(request, nullptr, answer.Wire(*std::move(result)), Now(), answer.compressed);
+      session_.Answer(request, nullptr, answer.Wire(*std::move(result)), Now(), answer.compressed,
+                      context.added_metadata());
     } else {
-      session_.AnswerError(request, nullptr, result.status(), Now());
+      session_.AnswerError(request, nullptr, result.status(), Now(), context.added_metadata());
     }
     Changed();
     return Admit::kAnswered;

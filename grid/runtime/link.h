@@ -23,6 +23,7 @@
 
 #include "absl/status/status.h"
 #include "grid/base/clock.h"
+#include "grid/loop/alarms.h"
 #include "grid/loop/loop_timer.h"
 #include "grid/mux/session.h"
 #include "grid/runtime/activity.h"
@@ -71,6 +72,7 @@ struct LinkServices {
   std::shared_ptr<IoLoops> loops;
   std::shared_ptr<Orphans> orphans;
   std::shared_ptr<const internal::InterceptorChain> interceptors = nullptr;  // the server's
+  std::shared_ptr<internal::Alarms> alarms = nullptr;
 };
 
 class Link final : public std::enable_shared_from_this<Link>,
@@ -139,6 +141,7 @@ class Link final : public std::enable_shared_from_this<Link>,
   // SessionHost
   void OnReply(PendingCall* call, BytesView payload) override;
   void OnCallFailed(PendingCall* call, const absl::Status& status) override;
+  void OnResponseMetadata(PendingCall* call, MetadataView metadata) override;
   Admit OnRequest(const HandlerEntry& entry, const InboundRequest& request,
                   RunningRequest** running) override;
   void OnRequestCancelled(RunningRequest* running, const absl::Status& why) override;

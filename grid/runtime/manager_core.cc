@@ -19,8 +19,13 @@
 namespace grid::internal {
 namespace {
 
-ManagerOptions WithDefaults(ManagerOptions options) {
-  if (!options.client) {
+constexpr size_t kFragmentHeadroom = 18 << 10;
+static_assert(kFragmentHeadroom >= 1024 + kMaxLargeFieldBytes);
+
+ManagerOptions WithDefaults(ManagerOptions options, const std::string& written_name) {
+  if (options.client) {
+    options.local = written_name;
+  } else {
     // Start refuses what is no name.
     if (auto name = HostName(options.local); name.ok()) options.local = *std::move(name);
   }
@@ -29,7 +34,11 @@ ManagerOptions WithDefaults(ManagerOptions options) {
   return options;
 }
 
-std::string WithScheme(const std::string& name) {
+// The name that peers are sent. They don't accept a member's name without a scheme.
+std::string WrittenName(const ManagerOptions& options) {
+  const std::string& name = options.local;
+  if (options.client) return name.empty() ? UniqueClientName() : name;
+  if (UnixPathOf(name).has_value()) return NormalName(name);
   return name.find("://") == std::string::npos ? absl::StrCat("http://", name) : name;
 }
 
@@ -61,9 +70,8 @@ std::mt19937_64 MakeRandom(uint64_t seed) {
 }  // namespace
 
 ManagerCore::ManagerCore(ManagerOptions options)
-    // A name without a scheme is none to them.
-    : written_local_(options.client ? options.local : WithScheme(options.local)),
-      options_(WithDefaults(std::move(options))),
+    : written_local_(WrittenName(options)),
+      options_(WithDefaults(std::move(options), written_local_)),
       credentials_(options_),
       server_interceptors_(std::make_shared<const InterceptorChain>(
           options_.server_interceptors, MakeAuditLog(options_.audit_log, options_.clock))),
@@ -71,6 +79,7 @@ ManagerCore::ManagerCore(ManagerOptions options)
       pool_(BufferPool::Create({.budget_bytes = options_.limits.max_buffered_bytes})),
       codec_(ZstdCodec::Create(options_.dictionaries)),
       loops_(MakeLoops(options_)),
+      alarms_(std::make_shared<Alarms>(loops_->at(0).io(), options_.clock)),
       calls_(options_.count_calls ? std::make_unique<HandlerCalls>(loops_) : nullptr),
       workers_(MakeWorkers(options_)),
       random_(MakeRandom(options_.seed)) {
@@ -167,6 +176,7 @@ TransportLimits ManagerCore::NetworkLimits() const {
 
 ManagerCore::PeerList ManagerCore::AllPeers() const {
   PeerList peers = guests_;
+  if (self_ != nullptr) peers.push_back(self_);
   for (const auto& [host, peer] : peers_) peers.push_back(peer);
   return peers;
 }
@@ -175,14 +185,18 @@ bool ManagerCore::OnOwnThread() const { return loops_->OnTheirThread() || worker
 
 // --- Peers ---
 
-absl::Status ManagerCore::AddPeer(const std::string& host) {
+absl::StatusOr<std::string> ManagerCore::NameOf(const std::string& host) const {
+  if (host == options_.local) return host;  // a client's name is no URL
+  absl::StatusOr<std::string> name = HostName(host, OwnScheme());
+  if (name.ok()) return name;
+  return absl::InvalidArgumentError(absl::StrCat("peer ", host, ": ", name.status().message()));
+}
+
+absl::Status ManagerCore::AddPeer(const std::string& host, const std::string& address) {
   if (Inherited()) return InheritedError();
-  // Without a scheme it is as our own name is.
-  const absl::StatusOr<std::string> name = HostName(host, OwnScheme());
-  if (!name.ok()) {
-    return absl::InvalidArgumentError(
-        absl::StrCat("peer ", host, ": ", std::string(name.status().message())));
-  }
+  const absl::StatusOr<std::string> name = NameOf(host);
+  if (!name.ok()) return name.status();
+  if (absl::Status checked = CheckDialAddress(address); !checked.ok()) return checked;
   if (*name == options_.local) {
     return absl::InvalidArgumentError(absl::StrCat("peer ", host, " is this manager itself"));
   }
@@ -201,6 +215,7 @@ absl::Status ManagerCore::AddPeer(const std::string& host) {
     peer = std::make_shared<Peer>(shared_from_this(), *name, loops_->Next().index(),
                                   Peer::Kind::kMember,
                                   host.find("://") == std::string::npos ? *name : host);
+    peer->set_address(address);
     place = peer;
     if (phase_ != Phase::kRunning) return absl::OkStatus();
   }
@@ -268,9 +283,9 @@ std::shared_ptr<Peer> ManagerCore::AddGuest(const std::string& host, std::string
   {
     std::lock_guard lock(mutex_);
     if (phase_ != Phase::kRunning) return nullptr;
-    guest = std::make_shared<Peer>(
-        shared_from_this(), host, loops_->Next().index(),
-        Peer::Guest{absl::StrCat(ours, "/guest-", ++guests_made_), std::move(address)});
+    guest = std::make_shared<Peer>(shared_from_this(), host, loops_->Next().index(),
+                                   Peer::Guest{absl::StrCat(ours, "/guest-", ++guests_made_)});
+    guest->set_address(std::move(address));
     guests_.push_back(guest);
   }
   guest->Start();
@@ -330,29 +345,50 @@ std::shared_ptr<Peer> ManagerCore::FindOrMissing(const std::string& host) {
     std::lock_guard lock(mutex_);
     if (const auto it = Locate(host); it != peers_.end()) return it->second;
   }
+  if (const absl::StatusOr<std::string> name = NameOf(host); name.ok() && *name == options_.local) {
+    return Self();
+  }
   auto missing = std::make_shared<Peer>(shared_from_this(), host, 0);
   missing->Shutdown(absl::NotFoundError(absl::StrCat(host, " is not a peer: call AddPeer first")),
                     nullptr);
   return missing;
 }
 
+std::shared_ptr<Peer> ManagerCore::Self() {
+  std::unique_lock lock(mutex_);
+  if (self_ != nullptr) return self_;
+  auto self = std::make_shared<Peer>(shared_from_this(), options_.local, loops_->Next().index(),
+                                     Peer::Kind::kSelf);
+  const Phase phase = phase_;
+  const bool stopped = phase == Phase::kStopping || phase == Phase::kStopped;
+  if (!stopped) self_ = self;
+  lock.unlock();
+  if (phase == Phase::kRunning) self->Start();
+  if (stopped) {
+    self->Shutdown(DisconnectedError("the manager has been stopped", Delivery::kNotSent), nullptr);
+  }
+  return self;
+}
+
 // --- Services ---
 
 Extensions ManagerCore::extensions(Side side) const {
   const ExtensionOptions& offered = options_.extensions;
-  // A batch of small fragments must fit into a message, and so must a large one with its header.
+  // A batch of small fragments must fit into a message, and so must a large one with the
+  // largest header.
   const size_t message = options_.limits.max_message_bytes;
-  const size_t fragment = message < 2 * OutputQueue::kBatchBytes
-                              ? 0
-                              : std::min<size_t>(offered.fragment_bytes, message - 1024);
+  const size_t fragment =
+      message < 2 * OutputQueue::kBatchBytes
+          ? 0
+          : std::min<size_t>(offered.fragment_bytes, message - kFragmentHeadroom);
   // The dialer says that it is one, the acceptor that it takes them.
   const bool client = side == Side::kDialer ? options_.client : offered.client;
   const bool zstd = offered.zstd_level != 0 && codec_.ok();
   return {.credits = offered.credits,
           .fragments = static_cast<uint32_t>(fragment),
           .zstd = zstd ? offered.zstd_level : 0,
-          .meta = offered.meta ? kMetaWithTraceState : 0,
-          .status = offered.status,
+          .meta = offered.meta ? kMetaLarge : 0,
+          .status = offered.status ? kStatusWithDetails : 0,
           .handlers16 = offered.handlers16,
           .goaway = offered.goaway,
           .client = client,
@@ -367,7 +403,8 @@ LinkServices ManagerCore::services() {
           codec_.ok() ? *codec_ : nullptr,
           loops_,
           orphans_,
-          server_interceptors_};
+          server_interceptors_,
+          alarms_};
 }
 
 Activity ManagerCore::activity() const {
@@ -423,7 +460,7 @@ ManagerStats ManagerCore::Stats() const {
   }
   stats.total.host = options_.local;
   for (const auto& peer : peers) {
-    if (peer->guest() != nullptr) continue;
+    if (peer->guest() != nullptr || peer->is_self()) continue;
     ConnectionStats one = peer->Stats();
     AddStats(one, &stats.total);
     stats.peers.emplace(peer->host(), std::move(one));

@@ -21,6 +21,7 @@
 #include "absl/functional/any_invocable.h"
 #include "absl/status/statusor.h"
 #include "grid/base/log_limit.h"
+#include "grid/loop/alarms.h"
 #include "grid/loop/loop_timer.h"
 #include "grid/options.h"
 #include "grid/runtime/activity.h"
@@ -84,7 +85,7 @@ class ManagerCore final : public std::enable_shared_from_this<ManagerCore> {
   // first, and fails: none of our threads runs in the child, and a lock may stay locked.
   bool Inherited() const { return loops_->Inherited(); }
 
-  absl::Status AddPeer(const std::string& host);
+  absl::Status AddPeer(const std::string& host, const std::string& address = {});
   absl::Status RemovePeer(const std::string& host);
   std::vector<std::string> Peers() const;
   std::vector<Caller> Connections() const;
@@ -101,7 +102,7 @@ class ManagerCore final : public std::enable_shared_from_this<ManagerCore> {
   void LookUp(const std::string& name, DnsType type, absl::AnyInvocable<void(DnsResult)> done);
   // The peer or connected client that uses this name in its Connect; null if there is none.
   std::shared_ptr<Peer> FindCaller(const std::string& host) const;
-  // The Peer of `host`; if there is none, one whose calls fail.
+  // The Peer of `host`, which may be our own name; if there is none, one whose calls fail.
   std::shared_ptr<Peer> FindOrMissing(const std::string& host);
   ManagerStats Stats() const;
 
@@ -115,6 +116,10 @@ class ManagerCore final : public std::enable_shared_from_this<ManagerCore> {
   const std::shared_ptr<Network>& network() const { return network_; }
   const std::shared_ptr<IoLoops>& loops() const { return loops_; }
   const std::shared_ptr<BufferPool>& pool() const { return pool_; }
+  // They fire on the first loop, until the manager stops.
+  const std::shared_ptr<Alarms>& alarms() const { return alarms_; }
+  // The canonical spelling of a host that the program has written.
+  absl::StatusOr<std::string> NameOf(const std::string& host) const;
   const InstanceId& instance() const { return instance_; }
   // Which extensions we announce: as the side that dials, or as the one that accepts.
   enum class Side { kDialer, kAcceptor };
@@ -169,6 +174,7 @@ class ManagerCore final : public std::enable_shared_from_this<ManagerCore> {
   std::string_view OwnScheme() const {
     return options_.local.starts_with("https://") ? "https" : "http";
   }
+  std::shared_ptr<Peer> Self();
   PeerList AllPeers() const ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
 
   const std::string written_local_;
@@ -180,6 +186,7 @@ class ManagerCore final : public std::enable_shared_from_this<ManagerCore> {
   const std::shared_ptr<BufferPool> pool_;
   const absl::StatusOr<std::shared_ptr<ZstdCodec>> codec_;  // Start returns its error
   std::shared_ptr<IoLoops> loops_;
+  const std::shared_ptr<Alarms> alarms_;
   const std::unique_ptr<HandlerCalls> calls_;
   const std::shared_ptr<WorkerPool> workers_;
   const std::shared_ptr<Orphans> orphans_ = std::make_shared<Orphans>();
@@ -202,6 +209,7 @@ class ManagerCore final : public std::enable_shared_from_this<ManagerCore> {
   std::optional<TimePoint> drain_deadline_ ABSL_GUARDED_BY(mutex_);
   std::vector<absl::AnyInvocable<void()>> on_stopped_ ABSL_GUARDED_BY(mutex_);
   PeerMap peers_ ABSL_GUARDED_BY(mutex_);
+  std::shared_ptr<Peer> self_ ABSL_GUARDED_BY(mutex_);  // made when first asked for
   PeerList guests_ ABSL_GUARDED_BY(mutex_);
   uint64_t guests_made_ ABSL_GUARDED_BY(mutex_) = 0;
   size_t clients_ ABSL_GUARDED_BY(mutex_) = 0;  // of peers_

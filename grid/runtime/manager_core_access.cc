@@ -70,7 +70,7 @@ std::vector<Caller> ManagerCore::Connections() const {
   lock.unlock();
   for (const auto& peer : peers) {
     const std::shared_ptr<const Caller> remote = peer->Remote();
-    if (remote->connection != 0) connections.push_back(*remote);
+    if (remote->connection != 0 && !peer->is_self()) connections.push_back(*remote);
   }
   std::sort(connections.begin(), connections.end(),
             [](const Caller& a, const Caller& b) { return a.connection < b.connection; });
@@ -83,7 +83,7 @@ absl::Status ManagerCore::Disconnect(uint64_t connection) {
   const PeerList peers = AllPeers();
   lock.unlock();
   for (const auto& peer : peers) {
-    if (peer->Disconnect(connection)) return absl::OkStatus();
+    if (!peer->is_self() && peer->Disconnect(connection)) return absl::OkStatus();
   }
   return absl::NotFoundError(absl::StrCat("there is no connection with the number ", connection));
 }

@@ -102,6 +102,7 @@ void ManagerCore::BeginStop(absl::AnyInvocable<void()> stopped) {
       for (Incoming* incoming : incoming_) incoming->Cancel();
     }
   }
+  alarms_->Close();
   listeners.clear();
   if (adopter != nullptr) adopter->Stop();
   adopter.reset();
@@ -169,9 +170,11 @@ void ManagerCore::Clear() {
   handlers_->DropFunctions();
   PeerMap peers;  // destroyed without the lock
   PeerList guests;
+  std::shared_ptr<Peer> self;
   std::lock_guard lock(mutex_);
   peers.swap(peers_);
   guests.swap(guests_);
+  self.swap(self_);
 }
 
 }  // namespace grid::internal

@@ -8,6 +8,7 @@
 #include "grid/base/text.h"
 #include "grid/runtime/dialer.h"
 #include "grid/runtime/handshake.h"
+#include "grid/runtime/loopback_transport.h"
 #include "grid/runtime/manager_core.h"
 #include "grid/runtime/stats_sum.h"
 #include "handlers/delivery.h"
@@ -21,7 +22,7 @@ Peer::Peer(std::shared_ptr<ManagerCore> core, std::string host, size_t home, Kin
       host_(std::move(host)),
       home_{core_->loops(), home},
       kind_(kind),
-      dials_(kind == Kind::kGuest ||
+      dials_(kind == Kind::kGuest || kind == Kind::kSelf ||
              (kind == Kind::kMember &&
               (core_->options().client || MayDial(core_->spelled_local(), {host_, written})))),
       local_(core_->loops()->size(), nullptr) {
@@ -41,14 +42,32 @@ void Peer::Start() {
     loop->Post([self = shared_from_this()] {
       if (self->state() == ConnectionState::kShutdown) return;
       self->ExpireWaiters();  // those who came before the loop ran
-      if (!self->dials_) return;
-      self->dialer_ = std::make_unique<Dialer>(*self->core_, *self, self->home_.loop());
-      self->dialer_->Redial();
+      if (self->dials_) self->Connect();
     });
   });
 }
 
 // --- Connecting ---
+
+// Home loop.
+void Peer::Connect() {
+  if (state() == ConnectionState::kShutdown) return;
+  if (!is_self()) {
+    if (dialer_ == nullptr) dialer_ = std::make_unique<Dialer>(*core_, *this, home_.loop());
+    return dialer_->Redial();
+  }
+  Established established;
+  established.serving = core_->serving();
+  if (established.serving == nullptr) return;  // we have drained: Shutdown comes next
+  established.activity = core_->activity();
+  established.transport = std::make_unique<LoopbackTransport>(home_.loop());
+  established.loop = &home_.loop();
+  established.instance = core_->instance();
+  established.extensions = core_->extensions(ManagerCore::Side::kDialer);
+  established.extensions.zstd = 0;
+  established.identity.role = core_->options().client ? CallerRole::kClient : CallerRole::kMember;
+  Establish(std::move(established));
+}
 
 void Peer::OnAttempt() {
   std::lock_guard lock(mutex_);
@@ -107,7 +126,8 @@ void Peer::Install(Established established) {
   const ManagerOptions& options = core_->options();
   const LinkServices services = core_->services();
   LinkConfig config;
-  config.session.checksums = UsesChecksums(guest() ? guest_.name : options.local, host_);
+  config.session.checksums =
+      !is_self() && UsesChecksums(guest() ? guest_.name : options.local, host_);
   config.session.extensions = established.extensions;
   config.session.codec = services.codec;
   config.session.max_message_bytes = options.limits.max_message_bytes;
@@ -128,7 +148,7 @@ void Peer::Install(Established established) {
 
   Caller caller;
   caller.host = host_;
-  caller.is_client = kind_ != Kind::kMember;
+  caller.is_client = is_self() ? options.client : kind_ != Kind::kMember;
   caller.instance = established.instance;
   caller.address = established.transport->remote_address();
   caller.tls_subject = established.transport->tls_subject();
@@ -215,9 +235,7 @@ void Peer::OnLinkDown(Link& link, const absl::Status& why, std::string_view caus
   }
   serving.reset();
   if (!redial) return;
-  home_.loop().Post([self = shared_from_this()] {
-    if (self->dialer_ != nullptr) self->dialer_->Redial();
-  });
+  home_.loop().Post([self = shared_from_this()] { self->Connect(); });
 }
 
 void Peer::Drain(TimePoint deadline) {
@@ -243,7 +261,7 @@ void Peer::OnPeerDraining(Link& link) {
     peer_draining_ = true;
     link_loop_.store(nullptr, std::memory_order_release);
   }
-  core_->Log(guest() ? LogLevel::kDebug : LogLevel::kInfo,
+  core_->Log(guest() || is_self() ? LogLevel::kDebug : LogLevel::kInfo,
              absl::StrCat(host_, " is draining and accepts no new calls"));
 }
 
@@ -312,6 +330,11 @@ ConnectionState Peer::state() const {
   if (Inherited()) return ConnectionState::kShutdown;
   std::lock_guard lock(mutex_);
   return state_;
+}
+
+bool Peer::TakesCalls() const {
+  std::lock_guard lock(mutex_);
+  return state_ != ConnectionState::kShutdown && (Usable() != nullptr || Waits(false));
 }
 
 absl::Status Peer::dial_error() const {

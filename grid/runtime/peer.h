@@ -16,7 +16,9 @@
 #ifndef GRID_GRID_RUNTIME_PEER_H_
 #define GRID_GRID_RUNTIME_PEER_H_
 
+#include <algorithm>
 #include <atomic>
+#include <chrono>
 #include <cstdint>
 #include <map>
 #include <memory>
@@ -24,6 +26,7 @@
 #include <optional>
 #include <string>
 #include <string_view>
+#include <utility>
 #include <vector>
 
 #include "absl/base/thread_annotations.h"
@@ -74,14 +77,24 @@ struct Established {
   CallerIdentity identity;  // of the remote process
 };
 
+// `timeout` after `now`, which is cut to the 49 days that the protocol can express.
+TimePoint DeadlineAfter(TimePoint now, std::chrono::milliseconds timeout);
+// The earlier of a call's timeout and its deadline. If it has neither, `fallback` is its timeout.
+template <typename Options>
+TimePoint DeadlineOf(const Options& options, TimePoint now, std::chrono::milliseconds fallback) {
+  if (options.deadline != TimePoint::max()) fallback = std::chrono::milliseconds::max();
+  return std::min(options.deadline,
+                  DeadlineAfter(now, options.timeout.count() != 0 ? options.timeout : fallback));
+}
+
 class Peer final : public LinkOwner, public std::enable_shared_from_this<Peer> {
  public:
   // A member of the mesh, or a client of ours, which lives as long as its one connection. Or a
-  // node that we dial as a client although we are a member (GuestConnection).
-  enum class Kind { kMember, kClient, kGuest };
+  // node that we dial as a client although we are a member (GuestConnection). Or our own manager,
+  // whose link has a LoopbackTransport.
+  enum class Kind { kMember, kClient, kGuest, kSelf };
   struct Guest {
-    std::string name;     // that we connect under
-    std::string address;  // see DialRequest::address
+    std::string name;  // that we connect under
   };
 
   // `written`: the member's name as the program wrote it.
@@ -91,6 +104,10 @@ class Peer final : public LinkOwner, public std::enable_shared_from_this<Peer> {
   ~Peer();
 
   const std::string& host() const { return host_; }
+  // As DialRequest::address. Must be set before Start.
+  const std::string& address() const { return address_; }
+  void set_address(std::string address) { address_ = std::move(address); }
+  bool is_self() const { return kind_ == Kind::kSelf; }
   bool is_client() const { return kind_ == Kind::kClient; }
   // Of its coming and going. Programs that connect for one call would fill the log.
   LogLevel level() const { return kind_ == Kind::kMember ? LogLevel::kInfo : LogLevel::kDebug; }
@@ -132,15 +149,19 @@ class Peer final : public LinkOwner, public std::enable_shared_from_this<Peer> {
   bool Disconnect(uint64_t connection);
 
   ConnectionState state() const;
+  // Whether a call would be sent now, or in a moment.
+  bool TakesCalls() const;
   ConnectionStats Stats() const;
   // Why the last dial has failed. OK before the first failure, and once a dial has succeeded.
   absl::Status dial_error() const;
 
-  // For the pauses of RetriedRequest. Calls `over` once, never inside this call: with OK at
+  // For the pauses of RoutedRequest. Calls `over` once, never inside this call: with OK at
   // `until`, or earlier when a connection is made; with an error when the peer is shut down, or by
   // EndWaiter with the returned number. kResourceExhausted: max_waiting.
   absl::StatusOr<uint64_t> Pause(TimePoint until, absl::AnyInvocable<void(absl::Status)> over);
   void EndWaiter(uint64_t number, const absl::Status& why);
+  // Adds to the retry budget.
+  void CountRetriable() { retriable_calls_.fetch_add(1, std::memory_order_relaxed); }
   // Whether a call that the peer has rejected for overload may be retried; counts it otherwise.
   bool TakeRetry(HandlerId handler, const SubrouteId* subroute);
   const LoopRef& home() const { return home_; }
@@ -152,8 +173,8 @@ class Peer final : public LinkOwner, public std::enable_shared_from_this<Peer> {
  private:
   friend bool HasEnded(const Peer&);
   friend BufferPool& PoolOf(const Peer&);
-  friend void StartAttempt(Peer&, HandlerId, PayloadRef, const CallMeta&, TimePoint, ReplyHandler,
-                           const std::shared_ptr<CallCancellation>&);
+  friend void StartAttempt(Peer&, HandlerId, PayloadRef, const CallMeta&, TimePoint, Priority,
+                           ReplyHandler, const std::shared_ptr<CallCancellation>&);
 
   using Ready = absl::AnyInvocable<void(absl::StatusOr<std::shared_ptr<Link>>)>;
 
@@ -166,6 +187,7 @@ class Peer final : public LinkOwner, public std::enable_shared_from_this<Peer> {
   void OnLinkDown(Link& link, const absl::Status& why, std::string_view cause) override;
   void OnLinkDrained(Link& link) override;
   void OnPeerDraining(Link& link) override;
+  void Connect();
   void Install(Established established);
   void End(const absl::Status& why, Activity activity, std::string_view cause);
   // True in a forked child: no thread serves the connection there, and a lock may stay locked.
@@ -178,8 +200,11 @@ class Peer final : public LinkOwner, public std::enable_shared_from_this<Peer> {
   void SendFromElsewhere(const CallArgs& args, const RequestOptions& options,
                          ReplyHandler completion,
                          const std::shared_ptr<CallCancellation>& cancellation);
-  static TimePoint Deadline(TimePoint now, std::chrono::milliseconds timeout);
-  TimePoint Deadline(std::chrono::milliseconds timeout) const;  // from now on
+  void Know(HandlerId handler) const;
+  // Whether a call waits while there is no connection. The link to ourselves is never far away.
+  bool Waits(bool wait_for_ready) const ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_) {
+    return wait_for_ready || (is_self() && !peer_draining_);
+  }
   absl::StatusOr<uint64_t> Wait(TimePoint deadline, Ready ready);
   absl::StatusOr<uint64_t> AddWaiter(TimePoint deadline, Waiter waiter)
       ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
@@ -206,6 +231,7 @@ class Peer final : public LinkOwner, public std::enable_shared_from_this<Peer> {
   const Kind kind_;
   const bool dials_;
   Guest guest_;
+  std::string address_;
 
   // The link, for callers on its own thread: no lock, no reference count. link_loop_ names the
   // loop; local_[i] is touched on loop i only.

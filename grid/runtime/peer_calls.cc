@@ -5,12 +5,15 @@
 #include <utility>
 
 #include "absl/strings/str_cat.h"
+#include "grid/base/if_alive.h"
 #include "grid/runtime/attempts.h"
 #include "grid/runtime/complete.h"
 #include "grid/runtime/manager_core.h"
 #include "grid/runtime/peer.h"
-#include "grid/runtime/retried_request.h"
+#include "grid/runtime/routed_request.h"
 #include "handlers/delivery.h"
+#include "handlers/internal/nested_call.h"
+#include "handlers/recycling_new.h"
 
 namespace grid::internal {
 namespace {
@@ -82,6 +85,53 @@ class OpenTask final : public LinkTask {
   const OutgoingStream out_;
 };
 
+// The completion of a request that has a parent, or wants the metadata of its response.
+class WatchedReply final : public ReplyOperation, public RecyclingNew<WatchedReply> {
+ public:
+  // `out` may be null.
+  WatchedReply(ReplyHandler completion, Metadata* out)
+      : ReplyOperation(completion.cancellation_slot()),
+        completion_(std::move(completion)),
+        out_(out) {}
+
+  ParentWatch& parent() { return parent_; }
+
+  void OnMetadata(MetadataView metadata) override { received_ = Metadata(metadata); }
+  void Reply(asio::io_context& io, BufferPool& pool, PayloadRef reply) override {
+    End().Reply(io, pool, reply);
+  }
+  void Fail(asio::io_context* io, absl::Status why) override { End().Fail(io, std::move(why)); }
+  void Drop() override { delete this; }
+
+ private:
+  ReplyHandler End() {
+    const std::unique_ptr<WatchedReply> self(this);
+    if (out_ != nullptr) *out_ = std::move(received_);
+    return std::move(completion_);
+  }
+
+  ReplyHandler completion_;
+  Metadata* const out_;
+  Metadata received_;
+  ParentWatch parent_;
+};
+
+// The route of a request that is retried at one peer.
+class SamePeer final : public RequestRoute {
+ public:
+  SamePeer(std::shared_ptr<Peer> peer, HandlerId to, const SubrouteId* on)
+      : RequestRoute(to, on), peer_(std::move(peer)) {}
+
+  std::shared_ptr<Peer> First() override { return peer_; }
+  void Send(Peer& peer, BytesView payload, const RequestOptions& options,
+            ReplyHandler completion) override {
+    peer.StartRequest(handler, subroute(), payload, options, std::move(completion));
+  }
+
+ private:
+  const std::shared_ptr<Peer> peer_;
+};
+
 absl::Status InvalidHandler() {
   return WithDelivery(
       absl::InvalidArgumentError(absl::StrCat("handler id must be 1 to ", HandlerId::kMax)),
@@ -94,8 +144,13 @@ void Peer::Know(const SubrouteId& subroute, const std::string& path) const {
   if (!Inherited() && core_->calls() != nullptr) core_->calls()->Know(subroute, path);
 }
 
+void Peer::Know(HandlerId handler) const {
+  if (!handler.name().empty() && core_->calls() != nullptr) core_->calls()->Know(handler);
+}
+
 void Peer::CountUnsent(HandlerId handler, const SubrouteId* subroute,
                        const absl::Status& why) const {
+  Know(handler);
   if (core_->calls() != nullptr) core_->calls()->CountUnsent(host_, handler, subroute, why);
 }
 
@@ -120,27 +175,28 @@ void Peer::StartRequest(HandlerId handler, const SubrouteId* subroute, PayloadRe
     const absl::Status known = CheckDictionary(options.compression);
     if (!known.ok()) return fail(known);
   }
+  Know(handler);
   Link* const here = LinkHere();
   const TimePoint deadline =
-      Deadline(here != nullptr ? here->Now() : core_->clock()->Now(),
-               options.timeout.count() == 0 ? core_->options().timeouts.request : options.timeout);
+      DeadlineOf(options, here != nullptr ? here->Now() : core_->clock()->Now(),
+                 core_->options().timeouts.request);
   if (options.retry.attempts > 1) {
-    retriable_calls_.fetch_add(1, std::memory_order_relaxed);
-    return std::make_shared<RetriedRequest>(core_, shared_from_this(), handler, subroute,
-                                            payload.Take(*core_->pool()),
-                                            KeptCallMeta(options.meta(), core_->pool().get()),
-                                            options, deadline, std::move(completion))
-        ->Start();
+    CountRetriable();
+    return RoutedRequest::Start(core_,
+                                std::make_unique<SamePeer>(shared_from_this(), handler, subroute),
+                                payload, options, deadline, std::move(completion));
   }
 
   std::shared_ptr<CallCancellation> cancellation;
-  auto slot = completion.cancellation_slot();
-  if (slot.is_connected()) {
+  if (auto slot = completion.cancellation_slot(); slot.is_connected() || options.parent) {
     cancellation = CallCancellation::Make();
-    slot.assign([weak = weak_from_this(), cancellation](asio::cancellation_type type) {
-      if ((type & asio::cancellation_type::all) == asio::cancellation_type::none) return;
-      if (auto self = weak.lock()) self->CancelRequest(cancellation);
-    });
+    OnCancellation(slot, IfAlive(this, &Peer::CancelRequest, cancellation));
+  }
+  if (options.parent || options.response_metadata != nullptr) [[unlikely]] {
+    auto* const watched = new WatchedReply(std::move(completion), options.response_metadata);
+    completion = ReplyHandler::Of(watched);
+    watched->parent().Start(options.parent.Get().cancellation,
+                            IfAlive(this, &Peer::CancelRequest, cancellation));
   }
   Send(here,
        {.handler = handler.value(),
@@ -158,12 +214,16 @@ bool HasEnded(const Peer& peer) { return peer.ended_.load(std::memory_order_acqu
 BufferPool& PoolOf(const Peer& peer) { return *peer.core_->pool(); }
 
 void StartAttempt(Peer& peer, HandlerId handler, PayloadRef payload, const CallMeta& meta,
-                  TimePoint deadline, ReplyHandler completion,
+                  TimePoint deadline, Priority priority, ReplyHandler completion,
                   const std::shared_ptr<CallCancellation>& cancellation) {
   static constexpr RequestOptions kDefaults;
   if (peer.Inherited()) return FailLater(peer.home_, std::move(completion), InheritedError());
   peer.Send(peer.LinkHere(),
-            {.handler = handler.value(), .payload = payload, .deadline = deadline, .meta = meta},
+            {.handler = handler.value(),
+             .payload = payload,
+             .deadline = deadline,
+             .priority = priority,
+             .meta = meta},
             kDefaults, std::move(completion), cancellation);
 }
 
@@ -185,7 +245,7 @@ void Peer::SendFromElsewhere(const CallArgs& args, const RequestOptions& options
   {
     std::lock_guard lock(mutex_);
     link = Usable();
-    if (link == nullptr && !options.wait_for_ready) none = NotConnected();
+    if (link == nullptr && !Waits(options.wait_for_ready)) none = NotConnected();
   }
   if (!none.ok()) {
     CountUnsent(HandlerId(args.handler), args.subroute, none);
@@ -250,10 +310,14 @@ absl::StatusOr<Stream> Peer::OpenStream(HandlerId handler, const SubrouteId* sub
   out.read_pieces = options.read_pieces;
   out.priority = options.priority;
   out.meta = KeptCallMeta(options.meta(), core_->pool().get());
-  if (options.timeout.count() > 0) out.deadline = Deadline(options.timeout);
+  const TimePoint until =
+      DeadlineOf(options, core_->clock()->Now(), core_->options().timeouts.request);
+  if (options.timeout.count() > 0 || options.deadline != TimePoint::max()) out.deadline = until;
+  Know(handler);
 
-  auto end = std::make_shared<StreamEnd>(core_->pool(), home_, options.compression, out.read_pieces,
-                                         report);
+  auto end = std::make_shared<StreamEnd>(core_->pool(), home_, core_->alarms(), options.compression,
+                                         out.read_pieces, report);
+  end->BeginCall(handler, options.parent);
   if (Link* link = LinkHere(); link != nullptr) {
     out.initial = core_->pool()->Copy(initial);
     end->Open(link->shared_from_this(), out);
@@ -264,7 +328,7 @@ absl::StatusOr<Stream> Peer::OpenStream(HandlerId handler, const SubrouteId* sub
   {
     std::lock_guard lock(mutex_);
     link = Usable();
-    if (link == nullptr && !options.wait_for_ready) none = NotConnected();
+    if (link == nullptr && !Waits(options.wait_for_ready)) none = NotConnected();
   }
   const auto unsent = [&](const absl::Status& why) {
     CountUnsent(handler, subroute, why);
@@ -283,8 +347,7 @@ absl::StatusOr<Stream> Peer::OpenStream(HandlerId handler, const SubrouteId* sub
     }
     return Stream(std::move(end));
   }
-  const TimePoint until =
-      Deadline(options.timeout.count() > 0 ? options.timeout : core_->options().timeouts.request);
+  if (!is_self()) end->set_waits_for_connection();
   auto shared = std::shared_ptr<OpenTask>(std::move(open));
   const auto number =
       Wait(until, [shared, self = shared_from_this()](absl::StatusOr<std::shared_ptr<Link>> ready) {

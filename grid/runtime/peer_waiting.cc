@@ -37,12 +37,8 @@ absl::Status Peer::NotConnected() {
                            Delivery::kNotSent);
 }
 
-// Without overflow.
-TimePoint Peer::Deadline(TimePoint now, std::chrono::milliseconds timeout) {
+TimePoint DeadlineAfter(TimePoint now, std::chrono::milliseconds timeout) {
   return now + std::clamp(timeout, std::chrono::milliseconds(-1), kLongestTimeout);
-}
-TimePoint Peer::Deadline(std::chrono::milliseconds timeout) const {
-  return Deadline(core_->clock()->Now(), timeout);
 }
 
 // Returns the waiter's number; 0 when `ready` is on its way already.
@@ -155,10 +151,10 @@ void Peer::StartWaitConnected(std::chrono::milliseconds timeout, WriteHandler ha
     });
   }
   auto shared = std::make_shared<WriteHandler>(std::move(handler));
-  const auto waiting =
-      Wait(Deadline(timeout), [shared, home = home_](absl::StatusOr<std::shared_ptr<Link>> link) {
-        CompleteLater(home, shared->With(link.status()));
-      });
+  const auto waiting = Wait(DeadlineAfter(core_->clock()->Now(), timeout),
+                            [shared, home = home_](absl::StatusOr<std::shared_ptr<Link>> link) {
+                              CompleteLater(home, shared->With(link.status()));
+                            });
   if (!waiting.ok()) return CompleteLater(home_, shared->With(waiting.status()));
   number->store(*waiting);
 }

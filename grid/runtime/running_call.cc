@@ -43,6 +43,7 @@ RunningCall::RunningCall(Link& link, const HandlerEntry& entry, const InboundReq
       context_(link_.caller(), entry.id, entry.subroute, request.deadline, &link_.pool(),
                link_.services().interceptors.get()) {
   context_.set_received(demand().received);
+  context_.set_priority(request.priority);
 }
 
 bool RunningCall::KeepMeta(const CallMeta& meta) {
@@ -184,10 +185,12 @@ void RunningCall::Give(RunningRequest* running) {
     link_.session().RefuseCompressed(request_, running, fault_, link_.Now());
   } else if (result_.ok()) {
     report_.Send(result_.status());
-    link_.session().Answer(request_, running, *std::move(result_), link_.Now(), compressed_);
+    link_.session().Answer(request_, running, *std::move(result_), link_.Now(), compressed_,
+                           context_.added_metadata());
   } else {
     report_.Send(result_.status());
-    link_.session().AnswerError(request_, running, result_.status(), link_.Now());
+    link_.session().AnswerError(request_, running, result_.status(), link_.Now(),
+                                context_.added_metadata());
   }
 }
 

@@ -1,7 +1,9 @@
 #include "grid/runtime/stream_end.h"
 
+#include <algorithm>
 #include <utility>
 
+#include "grid/base/if_alive.h"
 #include "grid/runtime/complete.h"
 #include "handlers/delivery.h"
 #include "handlers/internal/user_code.h"
@@ -20,10 +22,12 @@ class StreamEnd::Task final : public LinkTask {
   Action action_;
 };
 
-StreamEnd::StreamEnd(std::shared_ptr<BufferPool> pool, LoopRef home, const Compression& compression,
+StreamEnd::StreamEnd(std::shared_ptr<BufferPool> pool, LoopRef home,
+                     std::shared_ptr<internal::Alarms> alarms, const Compression& compression,
                      bool read_pieces, internal::OutcomeReport report)
     : pool_(std::move(pool)),
       home_(std::move(home)),
+      alarms_(std::move(alarms)),
       compression_(compression),
       read_pieces_(read_pieces),
       report_(std::move(report)) {}
@@ -42,6 +46,13 @@ void StreamEnd::Later(Link* here, ReadyCompletion completion) {
   } else {
     CompleteLater(home_, std::move(completion));
   }
+}
+
+internal::Alarms::Id StreamEnd::After(std::chrono::milliseconds timeout,
+                                      absl::AnyInvocable<void()> expire) {
+  using std::chrono::milliseconds;
+  return alarms_->After(std::clamp(timeout, milliseconds(0), milliseconds(UINT32_MAX)),
+                        std::move(expire));
 }
 
 void StreamEnd::Run(Action action) {
@@ -66,6 +77,11 @@ void StreamEnd::Run(Action action) {
 }
 
 // --- Opening ---
+
+void StreamEnd::BeginCall(HandlerId handler, const ParentCall& parent) {
+  name_ = handler.name();
+  if (parent) parent_.Start(parent.Get().cancellation, internal::IfAlive(this, &StreamEnd::Cancel));
+}
 
 void StreamEnd::Open(const std::shared_ptr<Link>& link, const OutgoingStream& out) {
   {
@@ -246,8 +262,8 @@ void StreamEnd::OnDraining() {
 
 void StreamEnd::SetEnd(const absl::Status& status) {
   if (end_.has_value()) return;
-  end_ = status;
-  inbox_.Close(status);
+  end_ = internal::WithHandlerName(status, name_);
+  inbox_.Close(*end_);
 }
 
 void StreamEnd::End(const absl::Status& status) {

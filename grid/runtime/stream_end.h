@@ -7,20 +7,24 @@
 #define GRID_GRID_RUNTIME_STREAM_END_H_
 
 #include <atomic>
+#include <chrono>
 #include <memory>
 #include <mutex>
 #include <optional>
+#include <string_view>
 #include <vector>
 
 #include "absl/base/thread_annotations.h"
 #include "absl/functional/any_invocable.h"
 #include "absl/status/status.h"
+#include "grid/loop/alarms.h"
 #include "grid/mux/session.h"
 #include "grid/runtime/activity.h"
 #include "grid/runtime/link.h"
 #include "grid/runtime/outgoing_message.h"
 #include "grid/runtime/stream_inbox.h"
 #include "handlers/context.h"
+#include "handlers/internal/nested_call.h"
 #include "handlers/stream.h"
 
 namespace grid {
@@ -47,10 +51,16 @@ class StreamEnd final : public StreamBackend,
  public:
   // Not yet connected. `home`: where completions without an executor run. `compression`: of what
   // this end sends. `read_pieces`: Read is refused, ReadPiece is used. `report` gets the stream's end.
-  StreamEnd(std::shared_ptr<BufferPool> pool, LoopRef home, const Compression& compression,
+  StreamEnd(std::shared_ptr<BufferPool> pool, LoopRef home,
+            std::shared_ptr<internal::Alarms> alarms, const Compression& compression,
             bool read_pieces, internal::OutcomeReport report);
   ~StreamEnd() override;
 
+  // Caller's end, before the object is shared: errors name `handler`, and cancelling `parent`
+  // cancels the stream.
+  void BeginCall(HandlerId handler, const ParentCall& parent);
+  // Caller's end, before the program has the stream: there is no connection to open it on yet.
+  void set_waits_for_connection() { waits_for_connection_ = true; }
   // Loop thread of `link`: opens the stream, then does what was asked of it before.
   void Open(const std::shared_ptr<Link>& link, const OutgoingStream& out);
   // There is no link and will be none. Any thread.
@@ -71,6 +81,9 @@ class StreamEnd final : public StreamBackend,
   void StartWritePiece(PayloadRef piece, bool last, WriteHandler handler) override;
   PieceResult ReadPieceBlocking() override;
   absl::Status WritePieceBlocking(PayloadRef piece, bool last) override;
+  PieceResult ReadBlockingFor(bool piece, std::chrono::milliseconds timeout) override;
+  absl::Status WriteBlockingFor(PayloadRef payload, std::optional<bool> last,
+                                std::chrono::milliseconds timeout) override;
   void CloseSend() override;
   void Cancel() override;
   void Finish(absl::Status status) override;
@@ -91,6 +104,7 @@ class StreamEnd final : public StreamBackend,
   // Something to do with the session. Runs on the loop's thread; with nulls, on any thread, when
   // the link is down or there never was one.
   using Action = absl::AnyInvocable<void(StreamEnd&, Session*, StreamMux*)>;
+  using Timeout = std::optional<std::chrono::milliseconds>;  // of a blocking call
   class Task;
   class HandlerTask;
   // A write that waits for credit, with its completion.
@@ -115,6 +129,7 @@ class StreamEnd final : public StreamBackend,
     return LinkHere();
   }
   void Later(Link* here, ReadyCompletion completion);
+  internal::Alarms::Id After(std::chrono::milliseconds timeout, absl::AnyInvocable<void()> expire);
 
   // stream_end_handler.cc
   void StartOnLoop(Link& link);
@@ -126,11 +141,12 @@ class StreamEnd final : public StreamBackend,
   void StartRead(StreamReader reader);
   void Arrive(BytesView payload, bool last);
   void GiveCredits();
-  void CancelRead(uint64_t number);
+  PieceResult ReadBlocking(Timeout timeout);
+  void EndRead(uint64_t number, const absl::Status& why);
 
   // stream_end_writes.cc
   void StartWrite(PayloadRef payload, OutgoingMessage message, WriteHandler handler);
-  absl::Status WriteBlocking(PayloadRef payload, OutgoingMessage message);
+  absl::Status WriteBlocking(PayloadRef payload, OutgoingMessage message, Timeout timeout = {});
   void SendOrBlock(Link* here, Session* session, StreamMux* mux, PayloadRef payload,
                    OutgoingMessage* message, WriteHandler handler);
   std::optional<absl::Status> Send(Session* session, StreamMux* mux, PayloadRef payload,
@@ -138,7 +154,9 @@ class StreamEnd final : public StreamBackend,
   void FinishWrite(Link* here, WriteHandler handler, absl::Status status);
   void FinishBlockedWrite(absl::Status status);
   void FailBlockedWrite();
+  bool IsBlocked(uint64_t number, StreamMux* mux);
   void CancelWrite(uint64_t number);
+  void ExpireWrite(uint64_t number);
   void AfterWrite(Session* session, StreamMux* mux);
   absl::Status WhyClosed();
   absl::Status SendError() const ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
@@ -150,9 +168,14 @@ class StreamEnd final : public StreamBackend,
 
   const std::shared_ptr<BufferPool> pool_;
   const LoopRef home_;
+  const std::shared_ptr<internal::Alarms> alarms_;
   const Compression compression_;
   const bool read_pieces_;
   const internal::OutcomeReport report_;
+  // Caller's end; set by BeginCall.
+  std::string_view name_;
+  internal::ParentWatch parent_;
+  bool waits_for_connection_ = false;
   // Handler's end; set before the object is shared.
   const HandlerEntry* entry_ = nullptr;
   Buffer initial_;

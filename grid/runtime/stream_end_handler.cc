@@ -47,8 +47,9 @@ StreamSink* StreamEnd::Serve(std::shared_ptr<Link> link, const HandlerEntry& ent
   const Priority priority = stream.mux->priority;
   if (priority != Priority::kControl && !link->session().WithinShare(0, stream.initial.size()))
     return nullptr;
-  auto end = std::make_shared<StreamEnd>(link->services().pool, link->home(), entry.compression,
-                                         entry.read_pieces, report);
+  auto end =
+      std::make_shared<StreamEnd>(link->services().pool, link->home(), link->services().alarms,
+                                  entry.compression, entry.read_pieces, report);
   if (!link->pool().TryCopy(stream.initial, &end->initial_) ||
       !end->meta_.TryKeep(stream.meta, link->pool())) {
     return nullptr;
@@ -58,6 +59,7 @@ StreamSink* StreamEnd::Serve(std::shared_ptr<Link> link, const HandlerEntry& ent
                         link->services().interceptors.get());
   end->context_->set_meta(end->meta_.view());
   end->context_->set_received(link->Now());
+  end->context_->set_priority(priority);
   end->mux_ = stream.mux;
   std::unique_ptr<WorkerTask> task;
   if (entry.is_scheduled()) {

@@ -2,6 +2,7 @@
 #include <mutex>
 #include <utility>
 
+#include "grid/base/if_alive.h"
 #include "grid/runtime/stream_end.h"
 #include "handlers/blocking_call.h"
 #include "handlers/delivery.h"
@@ -46,7 +47,8 @@ void StreamEnd::StartRead(StreamReader reader) {
       // Under the lock: until it is released nothing completes the reader, whose slot this is.
       if (slot.is_connected()) {
         slot.assign([weak = weak_from_this(), number](asio::cancellation_type) {
-          if (auto self = weak.lock()) self->CancelRead(number);
+          if (auto self = weak.lock())
+            self->EndRead(number, absl::CancelledError("Read was cancelled"));
         });
       }
       return;
@@ -56,13 +58,13 @@ void StreamEnd::StartRead(StreamReader reader) {
   Later(here, reader.With(std::move(taken->result)));
 }
 
-void StreamEnd::CancelRead(uint64_t number) {
+void StreamEnd::EndRead(uint64_t number, const absl::Status& why) {
   StreamReader reader;
   {
     std::lock_guard lock(mutex_);
     reader = inbox_.TakeReader(number);
   }
-  if (reader) Later(nullptr, reader.With(absl::CancelledError("Read was cancelled")));
+  if (reader) Later(nullptr, reader.With(why));
 }
 
 ReadResult StreamEnd::ReadBlocking() {
@@ -70,7 +72,14 @@ ReadResult StreamEnd::ReadBlocking() {
   return StreamReader::MessageOf(ReadPieceBlocking());
 }
 
-PieceResult StreamEnd::ReadPieceBlocking() {
+PieceResult StreamEnd::ReadPieceBlocking() { return ReadBlocking(std::nullopt); }
+
+PieceResult StreamEnd::ReadBlockingFor(bool piece, std::chrono::milliseconds timeout) {
+  if (!piece && read_pieces_) return ReadInPiecesError();
+  return ReadBlocking(timeout);
+}
+
+PieceResult StreamEnd::ReadBlocking(Timeout timeout) {
   if (absl::Status error = home_.loops->CheckMayBlock(); !error.ok()) return error;
   std::optional<StreamInbox::Taken> taken;
   {
@@ -78,12 +87,23 @@ PieceResult StreamEnd::ReadPieceBlocking() {
     if (inbox_.has_reader()) return OneReadError();
     taken = inbox_.Take();
   }
-  if (!taken.has_value()) {
-    return BlockingCall<PieceResult>(
-        [this](auto handler) { StartReadPiece(PieceHandler(std::move(handler))); });
+  if (taken.has_value()) {
+    if (taken->first_unsettled) GiveCredits();
+    return std::move(taken->result);
   }
-  if (taken->first_unsettled) GiveCredits();
-  return std::move(taken->result);
+  std::optional<internal::Alarms::Id> alarm;
+  PieceResult result = BlockingCall<PieceResult>([&](auto handler) {
+    StartReadPiece(PieceHandler(std::move(handler)));
+    if (!timeout.has_value()) return;
+    std::unique_lock lock(mutex_);
+    const uint64_t number = inbox_.last_reader();
+    lock.unlock();
+    alarm = After(*timeout, internal::IfAlive(
+                                this, &StreamEnd::EndRead, number,
+                                absl::DeadlineExceededError("no message came before the timeout")));
+  });
+  if (alarm.has_value()) alarms_->Cancel(*alarm);
+  return result;
 }
 
 // Whoever takes the first tells the session; until that happens, others only add to it.

@@ -2,6 +2,7 @@
 #include <mutex>
 #include <utility>
 
+#include "grid/base/if_alive.h"
 #include "grid/runtime/stream_end.h"
 #include "handlers/blocking_call.h"
 #include "handlers/delivery.h"
@@ -134,19 +135,41 @@ void StreamEnd::FailBlockedWrite() {
   if (blocked_write_.has_value()) FinishBlockedWrite(WhyClosed());
 }
 
+// Whether the write `number` waits for credit. Without a mux, the end of the stream completes it.
+bool StreamEnd::IsBlocked(uint64_t number, StreamMux* mux) {
+  if (mux == nullptr || !blocked_write_.has_value()) return false;
+  std::lock_guard lock(mutex_);
+  return write_number_ == number;
+}
+
 // It comes behind its write: that has been sent by then, or waits for credit.
 void StreamEnd::CancelWrite(uint64_t number) {
   Run([number](StreamEnd& self, Session* session, StreamMux* mux) {
-    // Without a mux the end of the stream completes it.
-    if (mux == nullptr || !self.blocked_write_.has_value()) return;
-    // The peer has a part of it: without the rest it would take the message for another.
-    if (self.blocked_write_->message.begun()) return;
-    {
-      std::lock_guard lock(self.mutex_);
-      if (self.write_number_ != number) return;
-    }
+    // If the peer has a part of it, it would take the message for another without the rest.
+    if (!self.IsBlocked(number, mux) || self.blocked_write_->message.begun()) return;
     self.FinishBlockedWrite(absl::CancelledError("Write was cancelled"));
     self.AfterWrite(session, mux);
+  });
+}
+
+// Unlike a cancelled write, this one must end in any case, if necessary together with the stream.
+void StreamEnd::ExpireWrite(uint64_t number) {
+  const absl::Status unsent =
+      NotSent(absl::DeadlineExceededError("there was no connection before the timeout of a write"));
+  bool unopened;
+  {
+    std::lock_guard lock(mutex_);
+    if (write_number_ != number || !write_pending_) return;
+    unopened = waits_for_connection_ && link_ == nullptr && !end_.has_value();
+    if (unopened) SetEnd(unsent);  // as in Cancel
+  }
+  if (unopened) return Fail(unsent);
+  Run([number](StreamEnd& self, Session* session, StreamMux* mux) {
+    if (!self.IsBlocked(number, mux)) return;
+    const bool begun = self.blocked_write_->message.begun();
+    self.FinishBlockedWrite(
+        absl::DeadlineExceededError("the peer gave no credit before the timeout"));
+    begun ? self.Cancel() : self.AfterWrite(session, mux);
   });
 }
 
@@ -180,10 +203,26 @@ absl::Status StreamEnd::WritePieceBlocking(PayloadRef piece, bool last) {
   return WriteBlocking(piece, OutgoingMessage::Piece(last));
 }
 
-absl::Status StreamEnd::WriteBlocking(PayloadRef payload, OutgoingMessage message) {
+absl::Status StreamEnd::WriteBlockingFor(PayloadRef payload, std::optional<bool> last,
+                                         std::chrono::milliseconds timeout) {
+  return WriteBlocking(
+      payload, last.has_value() ? OutgoingMessage::Piece(*last) : OutgoingMessage(), timeout);
+}
+
+absl::Status StreamEnd::WriteBlocking(PayloadRef payload, OutgoingMessage message,
+                                      Timeout timeout) {
   if (absl::Status error = home_.loops->CheckMayBlock(); !error.ok()) return error;
-  return BlockingCall<absl::Status>(
-      [&](auto handler) { StartWrite(payload, message, WriteHandler(std::move(handler))); });
+  std::optional<internal::Alarms::Id> alarm;
+  absl::Status status = BlockingCall<absl::Status>([&](auto handler) {
+    StartWrite(payload, message, WriteHandler(std::move(handler)));
+    if (!timeout.has_value()) return;
+    std::unique_lock lock(mutex_);
+    const uint64_t number = write_number_;
+    lock.unlock();
+    alarm = After(*timeout, internal::IfAlive(this, &StreamEnd::ExpireWrite, number));
+  });
+  if (alarm.has_value()) alarms_->Cancel(*alarm);
+  return status;
 }
 
 }  // namespace grid

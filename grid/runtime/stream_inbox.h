@@ -63,6 +63,7 @@ class StreamInbox {
   // `reader` waits from now on; no other may wait already. Returns its number for TakeReader.
   uint64_t Wait(StreamReader reader);
   bool has_reader() const { return static_cast<bool>(reader_); }
+  uint64_t last_reader() const { return reader_number_; }
   // Empty if none waits, or if its number is another.
   StreamReader TakeReader() { return std::exchange(reader_, StreamReader()); }
   StreamReader TakeReader(uint64_t number) {

@@ -102,7 +102,7 @@ class DialAttempt final : public std::enable_shared_from_this<DialAttempt> {
     if (!url.ok()) co_return url.status();
     url_ = *std::move(url);
 
-    const std::string& host = request_.address.empty() ? url_.host : request_.address;
+    const std::string& host = request_.address.empty() ? url_.destination() : request_.address;
     absl::StatusOr<Channel::Socket> socket = co_await connector_.Connect(host, url_.port);
     if (!socket.ok()) co_return socket.status();
     if (done_ == nullptr) co_return absl::CancelledError("cancelled");

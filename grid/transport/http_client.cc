@@ -113,7 +113,8 @@ class Exchange final : public std::enable_shared_from_this<Exchange> {
       if (!again) co_return code;
     }
     ++idle_->opened;
-    absl::StatusOr<Channel::Socket> socket = co_await connector_.Connect(url->host, url->port);
+    absl::StatusOr<Channel::Socket> socket =
+        co_await connector_.Connect(url->destination(), url->port);
     if (!socket.ok()) co_return socket.status();
     if (done_ == nullptr) co_return absl::CancelledError("cancelled");
     TlsContext tls;

@@ -1,6 +1,7 @@
 #include "grid/transport/listener.h"
 
 #include <sys/socket.h>
+#include <unistd.h>
 
 #include <algorithm>
 #include <boost/asio/error.hpp>
@@ -26,6 +27,7 @@
 #include "grid/transport/server_handshake.h"
 #include "grid/transport/socket_options.h"
 #include "grid/transport/uninherited.h"
+#include "grid/transport/unix_socket.h"
 
 namespace grid::internal {
 namespace {
@@ -64,7 +66,21 @@ class ListenerCore final : public std::enable_shared_from_this<ListenerCore> {
     return ec;
   }
 
+  absl::Status OpenUnix(const std::string& path) {
+    const absl::StatusOr<int> fd = file_.emplace().Listen(path);
+    if (!fd.ok()) return fd.status();
+    error_code ec;
+    acceptor_.assign(tcp::v4(), *fd, ec);
+    if (ec) {
+      close(*fd);
+      return absl::UnavailableError(ec.message());
+    }
+    uninherited_.emplace(*fd);
+    return absl::OkStatus();
+  }
+
   uint16_t port() const {
+    if (file_.has_value()) return 0;
     error_code ignored;
     return acceptor_.local_endpoint(ignored).port();
   }
@@ -84,6 +100,7 @@ class ListenerCore final : public std::enable_shared_from_this<ListenerCore> {
     PostTo(*request_->ios[0], [self = shared_from_this()] {
       error_code ignored;
       self->uninherited_.reset();
+      self->file_.reset();
       // A child that was forked a moment ago has the socket too, until it gets to cover it or to
       // run another program. Shut down, the socket listens for neither process, and the port is
       // free.
@@ -130,6 +147,7 @@ class ListenerCore final : public std::enable_shared_from_this<ListenerCore> {
   const std::shared_ptr<const BeastConfig> config_;
   const std::shared_ptr<const ListenRequest> request_;
   Acceptor acceptor_;
+  std::optional<UnixSocketFile> file_;
   std::optional<Uninherited> uninherited_;
   LoopTimer pause_;
   LogLimit warnings_{std::chrono::minutes(1), 8};
@@ -217,6 +235,20 @@ error_code OpenAll(const std::vector<tcp::endpoint>& endpoints,
   return cores->empty() ? absent : error_code();
 }
 
+absl::StatusOr<std::unique_ptr<Listener>> StartUnixListener(
+    std::shared_ptr<const BeastConfig> config, ListenRequest request) {
+  const absl::StatusOr<HostUrl> url = ParseHostUrl(request.address);
+  if (!url.ok()) return url.status();
+  const auto core = std::make_shared<ListenerCore>(
+      std::move(config), std::make_shared<const ListenRequest>(std::move(request)));
+  if (const absl::Status opened = core->OpenUnix(url->unix_path); !opened.ok()) {
+    return absl::UnavailableError(
+        absl::StrCat("can't listen on ", url->name, ": ", opened.message()));
+  }
+  core->Accept();
+  return std::make_unique<BeastListener>(Cores{core});
+}
+
 }  // namespace
 
 absl::StatusOr<std::unique_ptr<Listener>> StartListener(std::shared_ptr<const BeastConfig> config,
@@ -225,6 +257,8 @@ absl::StatusOr<std::unique_ptr<Listener>> StartListener(std::shared_ptr<const Be
     return absl::FailedPreconditionError(
         "listening with TLS needs TlsOptions::certificate_file and key_file");
   }
+  if (UnixPathOf(request.address).has_value())
+    return StartUnixListener(std::move(config), std::move(request));
   absl::StatusOr<ListenAddress> address = ParseListenAddress(request.address);
   if (!address.ok()) return address.status();
   const auto shared = std::make_shared<const ListenRequest>(std::move(request));

@@ -76,7 +76,8 @@ struct DialRequest {
   std::shared_ptr<DialCanceller> canceller = nullptr;  // null: can't be cancelled
   // Kept until the attempt no longer uses `io`.
   std::shared_ptr<void> keep = nullptr;
-  // Connects to this IP address instead of looking up the name in `host`. TLS still verifies `host`.
+  // Connects to this IP address or Unix socket instead of looking up the name in `host`. TLS still
+  // verifies `host`.
   std::string address = {};
 };
 
@@ -153,7 +154,7 @@ struct AdoptedConnection;
 using TakeConnection = std::function<void(std::shared_ptr<internal::AdoptedConnection>)>;
 
 struct ListenRequest {
-  std::string address;  // "127.0.0.1:9000", "[::1]:0", ":9000"
+  std::string address;  // "127.0.0.1:9000", "[::1]:0", ":9000", "unix:/run/a.sock"
   bool tls = false;
   std::string route;
   // The I/O threads that accepted connections are spread over, in turn. Not empty.

@@ -25,6 +25,7 @@
 #include "absl/strings/str_cat.h"
 #include "grid/base/text.h"
 #include "grid/transport/spawn.h"
+#include "grid/transport/unix_socket.h"
 #include "grid/transport/websocket_transport.h"
 
 namespace grid::internal {
@@ -120,7 +121,10 @@ void ServerHandshake::Report(HttpRefusal kind, std::string_view detail) {
   // Without its port, which is another one the next time.
   error_code ec;
   const auto remote = ws_.next_layer().socket().remote_endpoint(ec);
-  const std::string from = ec ? "unknown address" : remote.address().to_string();
+  const bool local = !UnixPeerOf(ws_.next_layer().socket().native_handle()).empty();
+  const std::string from = local ? "Unix socket"
+                           : ec  ? "unknown address"
+                                 : remote.address().to_string();
   request_->on_refuse(kind, absl::StrCat(from, ": ", Piece(detail)));
 }
 

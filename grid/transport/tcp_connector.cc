@@ -1,19 +1,24 @@
 #include "grid/transport/tcp_connector.h"
 
+#include <unistd.h>
+
 #include <algorithm>
 #include <boost/asio/error.hpp>
 #include <boost/asio/ip/tcp.hpp>
 #include <chrono>
+#include <optional>
 #include <utility>
 
 #include "absl/functional/any_invocable.h"
 #include "absl/status/status.h"
 #include "absl/strings/str_cat.h"
+#include "grid/base/host_url.h"
 #include "grid/base/text.h"
 #include "grid/loop/io_strand.h"
 #include "grid/loop/loop_timer.h"
 #include "grid/transport/await_callback.h"
 #include "grid/transport/socket_options.h"
+#include "grid/transport/unix_socket.h"
 
 namespace grid::internal {
 namespace {
@@ -25,6 +30,20 @@ constexpr auto kHeadStart = std::chrono::milliseconds(250);
 
 absl::Status Failed(std::string_view step, std::string_view why) {
   return absl::UnavailableError(absl::StrCat(Piece(step), ": ", Piece(why)));
+}
+
+Connected ConnectToPath(asio::io_context& io, std::string_view path, const SocketOptions& options) {
+  const absl::StatusOr<int> fd = ConnectUnix(std::string(path));
+  if (!fd.ok()) return Failed("connecting", std::string(fd.status().message()));
+  Channel::Socket socket(io);
+  error_code ec;
+  socket.assign(tcp::v4(), *fd, ec);
+  if (ec) {
+    close(*fd);
+    return Failed("connecting", ec.message());
+  }
+  ApplyBeforeConnect(socket, options);
+  return socket;
 }
 
 }  // namespace
@@ -50,8 +69,20 @@ class TcpConnector::Race : public std::enable_shared_from_this<Race> {
   void Start(std::vector<tcp::endpoint> endpoints, absl::AnyInvocable<void(Connected)> done) {
     endpoints_ = std::move(endpoints);
     done_ = std::move(done);
+    if (!options_.source_address.empty()) {
+      error_code ec;
+      source_ = asio::ip::make_address(options_.source_address, ec);
+      std::erase_if(endpoints_, [&](const tcp::endpoint& to) {
+        return to.address().is_v6() != source_->is_v6();
+      });
+      if (ec || endpoints_.empty()) {
+        return Finish(
+            Failed("connecting", "the host has no address of the family of source_address"));
+      }
+    }
     TryNext();
   }
+  const SocketOptions& options() const { return options_; }
   void Cancel() { Finish(absl::CancelledError("the attempt was cancelled")); }
 
  private:
@@ -63,6 +94,7 @@ class TcpConnector::Race : public std::enable_shared_from_this<Race> {
     trying_.push_back(socket);
     error_code ec;
     socket->open(endpoint.protocol(), ec);
+    if (!ec && source_.has_value()) socket->bind({*source_, 0}, ec);
     if (ec) {
       return PostTo(io_, [self = shared_from_this(), socket, endpoint, ec] {
         self->OnConnect(socket, endpoint, ec);
@@ -90,7 +122,10 @@ class TcpConnector::Race : public std::enable_shared_from_this<Race> {
       return Finish(std::move(*socket));
     }
     if (next_ < endpoints_.size()) return TryNext();
-    if (trying_.empty()) Finish(Failed("connecting", ec.message()));
+    if (trying_.empty())
+      Finish(
+          Failed(source_.has_value() ? "connecting from " + options_.source_address : "connecting",
+                 ec.message()));
   }
 
   void Finish(Connected result) {
@@ -110,6 +145,7 @@ class TcpConnector::Race : public std::enable_shared_from_this<Race> {
   Clock& clock_;
   const SocketOptions options_;
   LoopTimer head_start_;  // of the last attempt before the next one
+  std::optional<asio::ip::address> source_;
   std::vector<tcp::endpoint> endpoints_;
   size_t next_ = 0;
   std::vector<std::shared_ptr<Channel::Socket>> trying_;
@@ -128,6 +164,7 @@ void TcpConnector::Cancel() {
 }
 
 asio::awaitable<Connected> TcpConnector::Connect(std::string host, uint16_t port) {
+  if (const auto path = UnixPathOf(host)) co_return ConnectToPath(io_, *path, race_->options());
   step_ = "looking up the name";
   std::vector<asio::ip::address> addresses;
   error_code ec;

@@ -1,4 +1,4 @@
-// TcpConnector: a TCP connection to a host, by its name or address.
+// TcpConnector: a TCP connection to a host, by its name or address; or one to a Unix socket.
 //
 //   TcpConnector connector(io, clock, sockets);
 //   absl::StatusOr<Channel::Socket> socket = co_await connector.Connect("node1", 9000);
@@ -36,7 +36,8 @@ class TcpConnector {
   TcpConnector(const TcpConnector&) = delete;
   TcpConnector& operator=(const TcpConnector&) = delete;
 
-  // May be called once. `host`: as in HostUrl. kUnavailable names the step that failed, and why.
+  // May be called once. `host`: as in HostUrl, or a Unix socket. kUnavailable names the step that
+  // failed, and why.
   asio::awaitable<absl::StatusOr<Channel::Socket>> Connect(std::string host, uint16_t port);
   // Ends Connect with kCancelled, soon after this call.
   void Cancel();

@@ -23,6 +23,7 @@
 #include "grid/transport/frame_reader.h"
 #include "grid/transport/frame_writer.h"
 #include "grid/transport/peer_certificate.h"
+#include "grid/transport/unix_socket.h"
 
 namespace grid::internal {
 namespace {
@@ -316,7 +317,8 @@ WebSocketTransport::WebSocketTransport(WebSocket ws, WebSocketRole role, asio::i
   Channel& channel = ws.next_layer();
   error_code ec;
   const asio::ip::tcp::endpoint remote = channel.socket().remote_endpoint(ec);
-  if (!ec) {
+  remote_address_ = UnixPeerOf(channel.socket().native_handle());
+  if (!ec && remote_address_.empty()) {
     remote_address_ = remote.address().is_v6()
                           ? absl::StrCat("[", remote.address().to_string(), "]:", remote.port())
                           : absl::StrCat(remote.address().to_string(), ":", remote.port());

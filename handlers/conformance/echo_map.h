@@ -10,7 +10,8 @@
 
 namespace grid {
 
-inline constexpr SingleHandler<std::optional<StringMap>, StringMap> kEchoMap{HandlerId{79}};
+inline constexpr SingleHandler<std::optional<StringMap>, StringMap> kEchoMap{HandlerId{79},
+                                                                             "echo.map"};
 
 }  // namespace grid
 

@@ -15,8 +15,10 @@
 #include <stdexcept>
 #include <string>
 #include <type_traits>
+#include <variant>
 #include <vector>
 
+#include "serialization/borrowed_bytes.h"
 #include "serialization/buffer.h"
 #include "serialization/bytes.h"
 #include "serialization/internal/messagepack_fields.h"
@@ -186,6 +188,11 @@ struct ValueWriter {
       WriteValue(sink, value.count());
     } else if constexpr (kIsTime<T>) {
       WriteTime(sink, value);
+    } else if constexpr (kIsVariant<T>) {
+      Packer(sink).pack_array(2).pack_uint64(value.index());
+      std::visit([&sink](const auto& alternative) { WriteValue(sink, alternative); }, value);
+    } else if constexpr (Monostate<T>) {
+      sink.Advance(WriteNil(sink.Room(1)));
     } else if constexpr (Sendable<T>) {
       WriteConverted(sink, value);
     } else {
@@ -203,9 +210,10 @@ struct ValueWriter {
     value.msgpack_pack(writer);
   }
   static void WriteTime(BufferSink& sink, const T& value) {
+    // A time that was never set is written as Go's zero time, which is read as T() again.
     WireTime time;
     const auto ticks = static_cast<int64_t>(value.time_since_epoch().count());
-    if (!TicksToTime(ticks, TickOf<T>::num, TickOf<T>::den, &time)) {
+    if (ticks != 0 && !TicksToTime(ticks, TickOf<T>::num, TickOf<T>::den, &time)) {
       throw std::out_of_range("a time that MessagePack can't represent");
     }
     sink.Advance(WriteTimestamp(time, sink.Room(kMaxTimeSize)));
@@ -220,6 +228,13 @@ template <>
 struct ValueWriter<std::string> {
   static void Write(BufferSink& sink, const std::string& value) {
     sink.Advance(WriteStr(value, sink.Room(kMaxHeader + CheckLength(value.size()))));
+  }
+};
+
+template <>
+struct ValueWriter<BorrowedBytes> {
+  static void Write(BufferSink& sink, const BorrowedBytes& value) {
+    sink.Advance(WriteBin(value.view(), sink.Room(kMaxHeader + CheckLength(value.size()))));
   }
 };
 
@@ -271,6 +286,11 @@ template <typename T>
 requires(kContainer<T> != Container::kNone && std::bidirectional_iterator<typename T::iterator> &&
          !std::random_access_iterator<typename T::iterator> &&
          !kHasAdaptor<T>) struct ValueWriter<T> : LinkedWriter<T> {
+};
+
+template <typename T>
+requires(kContainer<T> != Container::kNone && AbseilHashContainer<T>) struct ValueWriter<T>
+    : LinkedWriter<T> {
 };
 
 template <typename T>

@@ -16,8 +16,10 @@
 #include <tuple>
 #include <type_traits>
 #include <utility>
+#include <variant>
 #include <vector>
 
+#include "serialization/borrowed_bytes.h"
 #include "serialization/bytes.h"
 #include "serialization/internal/messagepack_decoder.h"
 #include "serialization/internal/messagepack_field_readers.h"
@@ -69,6 +71,10 @@ struct ValueReader {
       return ReadTimePoint(decoder, value);
     } else if constexpr (kIsFixedArray<T>) {
       return ReadFixedArray(decoder, value);
+    } else if constexpr (kIsVariant<T>) {
+      return ReadVariant(decoder, value, std::make_index_sequence<std::variant_size_v<T>>());
+    } else if constexpr (Monostate<T>) {
+      return decoder.in().ReadNil() ? MsgpackError::kOk : MsgpackError::kWrongType;
     } else if constexpr (Sendable<T>) {
       return ReadConverted(decoder, value);
     } else {
@@ -126,6 +132,25 @@ struct ValueReader {
     decoder.Leave();
     return error;
   }
+  // An array of the alternative's index and its value.
+  template <size_t... kIndex>
+  static MsgpackError ReadVariant(MessagePackDecoder& decoder, T& value,
+                                  std::index_sequence<kIndex...>) {
+    uint32_t count = 0;
+    MsgpackError error = decoder.EnterArray(0, &count);
+    if (error != MsgpackError::kOk) return error;
+    uint64_t index = 0;
+    error = count == 2 ? decoder.in().ReadUint(sizeof...(kIndex) - 1, &index)
+                       : MsgpackError::kWrongLength;
+    if (error == MsgpackError::kOk) {
+      ((index == kIndex ? void(error = ReadValue(decoder, value.template emplace<kIndex>()))
+                        : void()),
+       ...);
+      if (error != MsgpackError::kOk) decoder.InElement(1);
+    }
+    decoder.Leave();
+    return error;
+  }
   static MsgpackError ReadTimePoint(MessagePackDecoder& decoder, T& value) {
     WireTime time;
     const MsgpackError error = ReadTime(decoder.in(), &time);
@@ -142,8 +167,8 @@ struct ValueReader {
   }
   static MsgpackError ReadConverted(MessagePackDecoder& decoder, T& value) {
     static_assert(!kBorrows<T>,
-                  "a decoded value keeps nothing of the payload: use std::string or std::vector "
-                  "instead of a view");
+                  "a decoded value keeps nothing of the payload: use std::string, std::vector or "
+                  "grid::BorrowedBytes instead of a view");
     return decoder.ReadTree([&](const msgpack::object& tree) { tree.convert(value); });
   }
 };
@@ -159,6 +184,16 @@ struct ValueReader<std::string> {
     } else {
       value = std::string(AsText(bytes));  // cheaper than to let assign grow it
     }
+    return error;
+  }
+};
+
+template <>
+struct ValueReader<BorrowedBytes> {
+  static MsgpackError Read(MessagePackDecoder& decoder, BorrowedBytes& value) {
+    BytesView bytes;
+    const MsgpackError error = ReadText(decoder, &bytes);
+    if (error == MsgpackError::kOk) value = PayloadLender::Borrow(bytes);
     return error;
   }
 };
@@ -206,7 +241,7 @@ struct ValueReader<std::vector<T, Allocator>> {
   }
 };
 
-// The other containers of the standard library: the memory of all elements is charged before the
+// The other containers: the memory of all elements is charged before the
 // first is made, which msgpack-c's own conversion can't do.
 inline constexpr size_t kNode = 4 * sizeof(void*);
 

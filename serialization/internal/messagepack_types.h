@@ -26,12 +26,42 @@
 #include <unordered_map>
 #include <unordered_set>
 #include <utility>
+#include <variant>
 #include <vector>
 
+#include "serialization/borrowed_bytes.h"
 #include "serialization/internal/messagepack_fields.h"
 #include "serialization/msgpack.h"
 
 namespace grid::internal {
+
+// True for types for which a program specialises msgpack::adaptor. Such a specialisation hides the
+// one that msgpack-c derives from its older interface.
+template <typename T>
+inline constexpr bool kHasAdaptor =
+    !std::is_base_of_v<msgpack::v2::adaptor::pack<T>, msgpack::adaptor::pack<T>> ||
+    !std::is_base_of_v<msgpack::v2::adaptor::convert<T>, msgpack::adaptor::convert<T>>;
+
+// Abseil's flat and node hash sets and maps. They are recognised by their members, so that programs
+// which don't use them need not compile their headers.
+template <typename T>
+concept AbseilHashContainer = requires {
+  typename T::hasher;
+  typename T::key_equal;
+  typename T::init_type;
+}
+&&!kHasAdaptor<T> && !kPacksItself<T>;
+template <typename T>
+concept HasMappedType = requires {
+  typename T::mapped_type;
+};
+
+template <typename T>
+inline constexpr bool kIsVariant = false;
+template <typename... T>
+inline constexpr bool kIsVariant<std::variant<T...>> = !kHasAdaptor<std::variant<T...>>;
+template <typename T>
+concept Monostate = std::is_same_v<T, std::monostate> && !kHasAdaptor<T>;
 
 // The containers that are an array or a map of any length in MessagePack.
 enum class Container { kNone, kArray, kMap };
@@ -61,6 +91,10 @@ template <typename... A>
 inline constexpr Container kContainer<std::unordered_map<A...>> = Container::kMap;
 template <typename... A>
 inline constexpr Container kContainer<std::unordered_multimap<A...>> = Container::kMap;
+template <template <typename...> class C, typename... A>
+requires AbseilHashContainer<C<A...>>
+inline constexpr Container kContainer<C<A...>> =
+    HasMappedType<C<A...>> ? Container::kMap : Container::kArray;
 
 // The types that a type of the standard library holds; void for one that holds none.
 template <typename T>
@@ -104,6 +138,12 @@ struct PartsOf<std::tuple<T...>> {
   using type = std::tuple<T...>;
 };
 
+template <typename... T>
+requires kIsVariant<std::variant<T...>>
+struct PartsOf<std::variant<T...>> {
+  using type = std::tuple<T...>;
+};
+
 // Types whose default value says "nothing was given", and so stands for a missing payload. For a
 // number or a string it would be a value that the sender never chose.
 template <typename T>
@@ -114,13 +154,6 @@ template <typename T>
 inline constexpr bool kMayBeAbsent<std::unique_ptr<T>> = true;
 template <typename T>
 inline constexpr bool kMayBeAbsent<std::shared_ptr<T>> = true;
-
-// True for types for which a program specialises msgpack::adaptor. Such a specialisation hides the
-// one that msgpack-c derives from its older interface.
-template <typename T>
-inline constexpr bool kHasAdaptor =
-    !std::is_base_of_v<msgpack::v2::adaptor::pack<T>, msgpack::adaptor::pack<T>> ||
-    !std::is_base_of_v<msgpack::v2::adaptor::convert<T>, msgpack::adaptor::convert<T>>;
 
 // Enumerations, arrays and times that have no such conversion.
 template <typename T>
@@ -182,7 +215,8 @@ template <typename T>
 concept Sendable =
     std::integral<T> || std::is_same_v<T, float> || std::is_same_v<T, double> ||
     std::is_enum_v<T> || kPacksItself<T> || !std::is_void_v<typename PartsOf<T>::type> ||
-    kIsDuration<T> || kIsTime<T> || kIsMsgpackCs<T> || kHasAdaptor<T>;
+    kIsDuration<T> || kIsTime<T> || kIsMsgpackCs<T> || kHasAdaptor<T> || Monostate<T> ||
+    std::is_same_v<T, BorrowedBytes>;
 
 template <typename T>
 inline constexpr bool kIsTimePoint = false;

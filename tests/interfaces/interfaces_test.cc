@@ -10,6 +10,7 @@
 
 #include "grid/actor/actor_system.h"
 #include "grid/directory/local_directory.h"
+#include "grid/peer_group.h"
 #include "grid/testing/cluster.h"
 #include "handlers/handler_table.h"
 #include "tests/directory/parsed_name.h"
@@ -100,6 +101,20 @@ TEST(GeneratedNames, OnlyADerivedIdNamesItsMethod) {
   EXPECT_NE(StreamsRpc::kEcho.id().fingerprint(), 0u);
   EXPECT_EQ(TypesRpc::kNumbered.id().fingerprint(), 0u) << "it may be renamed";
 }
+
+TEST(Interfaces, MethodsHaveTheirNames_AndTheirDecodeLimits) {
+  EXPECT_EQ(TypesRpc::kNumbered.id().name(), "awkward.grid.v1.Types.Numbered");
+  EXPECT_EQ(StreamsRpc::kEcho.id().name(), "awkward.grid.v1.Streams.Echo");
+  EXPECT_EQ(TypesRpc::kNothing.limits().max_length, DecodeLimits().max_length);
+  EXPECT_EQ(TypesRpc::kNumbered.limits().max_length, 1000u);
+  EXPECT_EQ(StreamsRpc::kOne.limits().max_length, 2'000'000u);
+  EXPECT_EQ(StreamsRpc::kEcho.limits().max_length, 3'000'000u);
+}
+
+// Generated clients also call a group.
+static_assert(requires(const StreamsRpc::ClientTo<AnyPeer>& client) {
+  client.OneBlocking(Text());
+});
 
 // Two nodes; node 0 has actors, too.
 class Interfaces : public ::testing::Test {

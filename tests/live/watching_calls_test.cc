@@ -140,6 +140,18 @@ TEST_F(WatchingCalls, OfferedHandlers_HaveTypes_ByWhichCallReadsJson) {
   EXPECT_EQ(Gridctl({"call", "78", "--payload", payload}).out, payload + "\n");
 }
 
+TEST_F(WatchingCalls, AHandlersName_IsAcceptedAndShown) {
+  Process trace(At({"trace"}));
+  ASSERT_TRUE(WaitUntil([&] {
+    EXPECT_THAT(Gridctl({"call", "echo.map", "--payload", R"({"a": "b"})"}).out,
+                HasSubstr(R"("a":"b")"));
+    return trace.WaitForOutput("  79 echo.map  ", std::chrono::milliseconds(200));
+  }));
+  EXPECT_THAT(Gridctl({"handlers"}).out, HasSubstr("\n79 echo.map "));
+  EXPECT_THAT(Gridctl({"handlers", "--offered"}).out, HasSubstr("\n79 echo.map "));
+  EXPECT_THAT(Gridctl({"call", "echo.mop"}).err, HasSubstr("has no handler named echo.mop"));
+}
+
 // tmux shows what the escape sequences make of the screen.
 TEST_F(WatchingCalls, Top_KeepsItsHead_InAWindowThatIsTooSmall) {
   const Arguments tmux = {"tmux", "-u", "-f", "/dev/null", "-S", dir_.File("tmux")};

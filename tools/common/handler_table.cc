@@ -11,7 +11,7 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
 #include "grid/base/escape.h"
-#include "grid/directory/internal/text_cursor.h"
+#include "grid/base/text_cursor.h"
 #include "tools/common/stats_format.h"
 #include "tools/common/text_table.h"
 
@@ -149,6 +149,7 @@ std::string HandlerTitle(const HandlerStats& of) {
   std::string title = absl::StrCat(of.handler);
   const std::string purpose = PurposeOf(of.handler);
   if (!purpose.empty()) absl::StrAppend(&title, " ", purpose);
+  if (!of.name.empty()) absl::StrAppend(&title, " ", internal::Quoted(of.name));
   if (!of.subroute.empty()) absl::StrAppend(&title, " ", internal::Quoted(of.subroute));
   return title;
 }

@@ -25,7 +25,7 @@ struct CallsView {
   HandlerOrder order = HandlerOrder::kHandler;
 };
 
-// "9", "9 disk/1", "224 names", "shop/cart cart.add".
+// "9", "9 disk.read", "9 disk.read disk/1", "224 names", "shop/cart cart.add".
 std::string HandlerTitle(const HandlerStats& of);
 
 // What has happened since `earlier`. Members that it has nothing of get an `error` instead.

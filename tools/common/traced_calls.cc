@@ -6,7 +6,7 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
 #include "absl/time/time.h"
-#include "grid/directory/internal/text_cursor.h"
+#include "grid/base/text_cursor.h"
 #include "tools/common/text_table.h"
 
 namespace grid::tools {
@@ -21,6 +21,7 @@ std::string TimeOfDay(uint64_t ns) {
 
 std::string CallLine(const internal::TracedCall& call) {
   std::string line = absl::StrFormat("%s  %d", TimeOfDay(call.ended_ns), call.handler);
+  if (!call.name.empty()) absl::StrAppend(&line, " ", internal::Quoted(call.name));
   if (!call.subroute.empty()) absl::StrAppend(&line, " ", internal::Quoted(call.subroute));
   absl::StrAppend(&line, "  ", internal::Quoted(call.member), call.served ? " < " : " > ",
                   internal::Quoted(call.peer), "  ",
@@ -46,7 +47,8 @@ boost::json::object CallJson(const internal::TracedCall& call) {
           {"queued_us", static_cast<double>(call.queued_ns) / 1e3},
           {"request_bytes", call.request_bytes},
           {"response_bytes", call.response_bytes},
-          {"trace", call.trace}};
+          {"trace", call.trace},
+          {"name", call.name}};
 }
 
 }  // namespace grid::tools

@@ -86,6 +86,8 @@ int RunCall(CallFlags flags) {
   auto client =
       Client::Connect(flags.client, DurationOr(flags.client.timeout_text, kDefaultTimeout));
   if (!client.ok()) return Fail(client.status());
+  if (absl::Status found = ResolveHandler(**client, flags.client, &flags.handler); !found.ok())
+    return Fail(found);
   Connection& peer = (*client)->peer();
   const Subroute subroute = peer.Subroute(flags.handler.subroute);
   const Requester& to =

@@ -25,7 +25,9 @@ void AddClientFlags(CLI::App& command, ClientFlags* flags) {
   command.add_flag(
       "--member", flags->member,
       "connect as the member --local, for nodes that do not accept clients (version 1)");
-  command.add_option("--remote", flags->remote, "name of the node to talk to: http(s)://HOST:PORT")
+  command
+      .add_option("--remote", flags->remote,
+                  "name of the node to talk to: http(s)://HOST:PORT or unix:/PATH")
       ->required();
   command.add_option("--admin-token-file", flags->admin_token_file,
                      "file with the nodes' admin token, to drain, add and remove members");
@@ -44,9 +46,19 @@ std::string EnvironmentName(const CLI::Option& option) {
 }
 
 void AddHandlerFlags(CLI::App& command, HandlerFlags* flags) {
-  command.add_option("HANDLER", flags->id, "id of the handler")
-      ->required()
-      ->check(CLI::Range(1, HandlerId::kMax));
+  const auto take = [flags](const std::string& text) {
+    int64_t id = 0;
+    if (!CLI::detail::lexical_cast(text, id)) {
+      if (text.empty()) throw CLI::ValidationError("HANDLER", "is empty");
+      flags->name = text;
+    } else if (id < 1 || id > HandlerId::kMax) {
+      throw CLI::ValidationError(
+          "HANDLER", absl::StrCat("Value ", text, " not in range 1 to ", HandlerId::kMax));
+    }
+    flags->id = static_cast<int>(id);
+  };
+  command.add_option_function<std::string>("HANDLER", take, "id or name of the handler")
+      ->required();
   command.add_option("--subroute", flags->subroute, "subroute of the handler, parts joined with /");
   command.add_flag("--compress", flags->compress,
                    "compress requests, with the first --dictionary if there is one");

@@ -51,6 +51,7 @@ std::string EnvironmentName(const CLI::Option& option);
 // What a command that calls one handler takes.
 struct HandlerFlags {
   int id = 0;
+  std::string name;      // given instead of the id; see ResolveHandler
   std::string subroute;  // empty: none
   bool compress = false;
   std::string traceparent;            // empty: none

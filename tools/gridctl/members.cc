@@ -8,7 +8,7 @@
 #include <string>
 
 #include "absl/strings/str_cat.h"
-#include "grid/directory/internal/text_cursor.h"
+#include "grid/base/text_cursor.h"
 #include "grid/membership/gossip_membership.h"
 #include "tools/common/cluster_format.h"
 #include "tools/gridctl/cluster_report.h"

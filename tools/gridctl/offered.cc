@@ -2,11 +2,14 @@
 
 #include <algorithm>
 #include <boost/json/array.hpp>
+#include <set>
 #include <string>
 #include <utility>
 #include <vector>
 
 #include "absl/strings/str_cat.h"
+#include "absl/strings/str_join.h"
+#include "grid/base/text_cursor.h"
 #include "grid/node/offered_handlers.h"
 #include "tools/common/handler_table.h"
 #include "tools/common/stats_format.h"
@@ -28,10 +31,11 @@ absl::StatusOr<OfferedHandlers> AskOffered(Client& client, const ClientFlags& fl
 std::string OfferedText(const OfferedHandlers& offered) {
   std::vector<TextRow> table = {{"handler", "runs on", "request -> response"}};
   for (const OfferedHandler& of : offered.handlers) {
-    table.push_back({HandlerTitle({.handler = of.handler, .subroute = of.subroute}),
-                     of.on_worker ? "worker" : "I/O thread",
-                     absl::StrCat(of.request, of.input.empty() ? "" : ", stream of ", of.input,
-                                  " -> ", of.stream ? "stream of " : "", of.response)});
+    table.push_back(
+        {HandlerTitle({.handler = of.handler, .subroute = of.subroute, .name = of.name}),
+         of.on_worker ? "worker" : "I/O thread",
+         absl::StrCat(of.request, of.input.empty() ? "" : ", stream of ", of.input, " -> ",
+                      of.stream ? "stream of " : "", of.response)});
   }
   return TextTable(table) + (offered.more > 0 ? absl::StrCat("and ", offered.more, " more\n") : "");
 }
@@ -46,7 +50,8 @@ boost::json::object OfferedJson(const OfferedHandlers& offered) {
                         {"request", of.request},
                         {"input", of.input},
                         {"response", of.response},
-                        {"messagepack", of.messagepack}});
+                        {"messagepack", of.messagepack},
+                        {"name", of.name}});
   }
   return {{"handlers", std::move(handlers)}, {"more", offered.more}};
 }
@@ -64,6 +69,31 @@ int PrintOffered(Client& client, const ClientFlags& flags, bool as_json) {
   const bool printed =
       as_json ? PrintJson(OfferedJson(*offered)) : PrintText(OfferedText(*offered));
   return printed ? 0 : CantWrite();
+}
+
+absl::Status ResolveHandler(Client& client, const ClientFlags& flags, HandlerFlags* handler) {
+  if (handler->name.empty()) return absl::OkStatus();
+  const absl::StatusOr<OfferedHandlers> offered = AskOffered(client, flags);
+  if (absl::IsUnimplemented(offered.status())) {
+    return absl::InvalidArgumentError(flags.remote +
+                                      " does not list its handlers: give the handler's id");
+  }
+  if (!offered.ok()) return offered.status();
+  std::set<int> ids;
+  for (const OfferedHandler& of : offered->handlers) {
+    if (of.name == handler->name) ids.insert(of.handler);
+  }
+  const std::string name = internal::Quoted(handler->name);
+  if (ids.empty()) {
+    return absl::NotFoundError(absl::StrCat(flags.remote, " has no handler named ", name,
+                                            "; `gridctl handlers --offered` lists its handlers"));
+  }
+  if (ids.size() > 1) {
+    return absl::InvalidArgumentError(absl::StrCat("the handlers ", absl::StrJoin(ids, ", "),
+                                                   " are all named ", name, ": give the id"));
+  }
+  handler->id = *ids.begin();
+  return absl::OkStatus();
 }
 
 bool TakesMessagePack(Client& client, const ClientFlags& flags, const HandlerFlags& handler) {

@@ -12,6 +12,9 @@ namespace grid::tools {
 // Lists them with their types, without the library's own; returns the exit status.
 int PrintOffered(Client& client, const ClientFlags& flags, bool as_json);
 
+// If HANDLER is a name, asks the node for its id.
+absl::Status ResolveHandler(Client& client, const ClientFlags& flags, HandlerFlags* handler);
+
 // Whether the node says that this handler has types, which travel as MessagePack.
 bool TakesMessagePack(Client& client, const ClientFlags& flags, const HandlerFlags& handler);
 // No MessagePack value of several bytes begins so.

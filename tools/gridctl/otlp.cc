@@ -39,8 +39,8 @@ json::object SpanOf(const TracedCall& call, const std::function<uint64_t()>& ran
     span["traceId"] = Id(random()) + Id(random());
   }
   span["spanId"] = Id(random());
-  span["name"] = call.subroute.empty() ? absl::StrCat(call.handler)
-                                       : absl::StrCat(call.handler, " ", call.subroute);
+  const std::string name = call.name.empty() ? absl::StrCat(call.handler) : call.name;
+  span["name"] = call.subroute.empty() ? name : absl::StrCat(name, " ", call.subroute);
   span["kind"] = call.served ? kServer : kClient;
   span["startTimeUnixNano"] = absl::StrCat(call.ended_ns - call.took_ns);
   span["endTimeUnixNano"] = absl::StrCat(call.ended_ns);

@@ -10,6 +10,7 @@
 #include "tools/gridctl/client.h"
 #include "tools/gridctl/command.h"
 #include "tools/gridctl/line_reader.h"
+#include "tools/gridctl/offered.h"
 #include "tools/gridctl/output.h"
 
 namespace grid::tools {
@@ -67,7 +68,7 @@ absl::Status PrintMessages(Stream& stream, bool json) {
   }
 }
 
-int RunStream(const StreamFlags& flags) {
+int RunStream(StreamFlags flags) {
   const absl::StatusOr<HandlerMeta> meta = MakeHandlerMeta(flags.handler);
   if (!meta.ok()) return Fail(meta.status());
   LineReader lines(STDIN_FILENO);
@@ -75,6 +76,8 @@ int RunStream(const StreamFlags& flags) {
   auto client =
       Client::Connect(flags.client, DurationOr(flags.client.timeout_text, kDefaultTimeout));
   if (!client.ok()) return Fail(client.status());
+  if (absl::Status found = ResolveHandler(**client, flags.client, &flags.handler); !found.ok())
+    return Fail(found);
   absl::StatusOr<Stream> stream = Open(**client, flags, *meta, has_input);
   if (!stream.ok()) return FailCall(stream.status());
   std::thread writer;

@@ -107,11 +107,16 @@ std::vector<Method> MethodsOf(const ServiceDescriptor& service, Values* own) {
   }
   for (Method& method : methods) {
     const MethodDescriptor& descriptor = *method.descriptor;
+    const std::optional<uint64_t> length = MaxLengthOf(descriptor);
+    const std::string limits =
+        length.has_value() ? absl::StrCat("{.max_length = ", *length, "}") : "";
     method.values = {{"function", method.function},
                      {"constant", names.Take("k" + UpperCamel(descriptor.name()))},
                      {"blocking", names.Take(descriptor.name() + "Blocking")},
                      {"name", descriptor.full_name()},
                      {"id", IdArguments(descriptor)},
+                     {"limits", limits.empty() ? "" : ", " + limits},
+                     {"stream_limits", limits.empty() ? "" : ", {}, " + limits},
                      {"Request", ClassName(*descriptor.input_type())},
                      {"Response", ClassName(*descriptor.output_type())}};
     method.values.insert(own->begin(), own->end());
@@ -134,19 +139,19 @@ struct Texts {
 
 constexpr Texts kDefinition = {
     .unary = R"(  static constexpr ::grid::Method<$Request$, $Response$> $constant${
-      ::grid::HandlerId{$id$}, "$name$"};
+      ::grid::HandlerId{$id$}, "$name$"$limits$};
 )",
     .server_streams =
         R"(  static constexpr ::grid::StreamHandler<$Request$, ::grid::NoPayload, $Response$> $constant${
-      ::grid::HandlerId{$id$}};
+      ::grid::HandlerId{$id$}, "$name$"$stream_limits$};
 )",
     .client_streams =
         R"(  static constexpr ::grid::StreamHandler<::grid::NoPayload, $Request$, $Response$> $constant${
-      ::grid::HandlerId{$id$}};
+      ::grid::HandlerId{$id$}, "$name$"$stream_limits$};
 )",
     .both_stream =
         R"(  static constexpr ::grid::StreamHandler<::grid::NoPayload, $Request$, $Response$> $constant${
-      ::grid::HandlerId{$id$}};
+      ::grid::HandlerId{$id$}, "$name$"$stream_limits$};
 )"};
 
 constexpr Texts kServiceFunction = {
@@ -307,7 +312,8 @@ absl::StatusOr<std::string> GenerateService(const ServiceDescriptor& service,
   text += Fill(R"(    return methods.status();
   }
 
-  // Calls the handlers over a Connection, or over a Subroute. Must live until a call is awaited.
+  // Calls the handlers over a Connection, a Subroute or an AnyPeer. Must live until a call
+  // is awaited.
   template <typename $To$>
   class ClientTo {
    public:
@@ -389,6 +395,8 @@ absl::StatusOr<std::string> GenerateHeader(const FileDescriptor& file,
 
 #include <memory>
 #include <utility>
+#include <optional>
+#include <cstdint>
 
 $include$ "$stem$.pb.h"
 $include$ "grid/service.h"

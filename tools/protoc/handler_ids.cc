@@ -17,22 +17,26 @@ namespace {
 using google::protobuf::FileDescriptor;
 using google::protobuf::MethodDescriptor;
 
-// Its number in grid/handler_id.proto.
+// Their numbers in grid/handler_id.proto.
 constexpr int kHandlerIdOption = 74207;
+constexpr int kMaxLengthOption = 74208;
 
-std::optional<uint64_t> GivenId(const MethodDescriptor& method) {
+std::optional<uint64_t> OptionOf(const google::protobuf::Message& options, int number) {
   // Read anew: a program that knows the extension has it among the known fields.
   google::protobuf::UnknownFieldSet fields;
-  if (!fields.ParseFromString(method.options().SerializeAsString())) return std::nullopt;
-  std::optional<uint64_t> id;
+  if (!fields.ParseFromString(options.SerializeAsString())) return std::nullopt;
+  std::optional<uint64_t> value;
   for (int i = 0; i < fields.field_count(); ++i) {
     const google::protobuf::UnknownField& field = fields.field(i);
-    if (field.number() == kHandlerIdOption &&
-        field.type() == google::protobuf::UnknownField::TYPE_VARINT) {
-      id = field.varint();
+    if (field.number() == number && field.type() == google::protobuf::UnknownField::TYPE_VARINT) {
+      value = field.varint();
     }
   }
-  return id;
+  return value;
+}
+
+std::optional<uint64_t> GivenId(const MethodDescriptor& method) {
+  return OptionOf(method.options(), kHandlerIdOption);
 }
 
 bool IsForUsers(uint64_t id) {
@@ -68,6 +72,11 @@ int DerivedId(std::string_view full_name) {
   }
   const uint32_t folded = static_cast<uint32_t>(hash >> 32) ^ static_cast<uint32_t>(hash);
   return kFirstDerived + static_cast<int>(folded % (HandlerId::kMax + 1 - kFirstDerived));
+}
+
+std::optional<uint64_t> MaxLengthOf(const MethodDescriptor& method) {
+  const std::optional<uint64_t> own = OptionOf(method.options(), kMaxLengthOption);
+  return own.has_value() ? own : OptionOf(method.service()->options(), kMaxLengthOption);
 }
 
 int HandlerIdOf(const MethodDescriptor& method) {

@@ -10,6 +10,8 @@
 
 #include <google/protobuf/descriptor.h>
 
+#include <cstdint>
+#include <optional>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -36,6 +38,9 @@ std::string ListHandlerIds(const std::vector<const google::protobuf::FileDescrip
 
 // "shop/cart.proto:12:3: ", the place of `method` in its file.
 std::string PlaceOf(const google::protobuf::MethodDescriptor& method);
+
+// The option (grid.max_length) of the method, or else the default of its service.
+std::optional<uint64_t> MaxLengthOf(const google::protobuf::MethodDescriptor& method);
 
 }  // namespace grid::protoc
 

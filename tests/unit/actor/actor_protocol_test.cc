@@ -250,9 +250,9 @@ TEST(ActorProtocolTest, AnErrorKeepsItsCodeItsClassAndItsDetails) {
     EXPECT_TRUE(IsRemote(error));
   }
   EXPECT_TRUE(IsNoSuchTarget(Through(NoSuchTargetError("r/k/a", 3, 9)).status()));
-  absl::Status foreign = absl::InternalError("x");
-  foreign.SetPayload("somebody's/secret", absl::Cord("s"));
-  EXPECT_FALSE(Through(foreign).status().GetPayload("somebody's/secret").has_value());
+  absl::Status detailed = absl::InternalError("x");
+  detailed.SetPayload("example.org/Detail", absl::Cord("d"));
+  EXPECT_EQ(Through(detailed).status().GetPayload("example.org/Detail"), absl::Cord("d"));
 }
 
 TEST(ActorProtocolTest, WhatIsNoOutcomeMayHaveRun) {

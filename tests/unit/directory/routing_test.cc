@@ -1,4 +1,4 @@
-#include "grid/directory/routing.h"
+#include "grid/routing/routing.h"
 
 #include <gtest/gtest.h>
 
@@ -7,7 +7,7 @@
 #include <string>
 #include <vector>
 
-#include "grid/directory/rendezvous.h"
+#include "grid/routing/rendezvous.h"
 
 namespace grid {
 namespace {

@@ -23,7 +23,7 @@ using Code = absl::StatusCode;
 
 // Before the sessions that count in it.
 struct WithLedger {
-  std::shared_ptr<SubrouteNames> names = std::make_shared<SubrouteNames>();
+  std::shared_ptr<CalledNames> names = std::make_shared<CalledNames>();
   std::shared_ptr<CallWatch> watch = std::make_shared<CallWatch>();
   CallLedger ledger{names, watch};
 
@@ -246,12 +246,12 @@ TEST_F(CountedCalls, TimeInTheHandler_IsWithoutTheWaitForAWorker) {
   EXPECT_EQ(Took(Served(test::kSingle)).sum, 50ms);
 }
 
-TEST(SubrouteNamesTest, AreBounded) {
-  SubrouteNames names;
+TEST(CalledNamesTest, AreBounded) {
+  CalledNames names;
   const auto id = [](size_t i) { return MakeSubrouteId(std::to_string(i), 0); };
-  for (size_t i = 0; i <= SubrouteNames::kMost; ++i) names.Add(id(i), std::to_string(i));
+  for (size_t i = 0; i <= CalledNames::kMost; ++i) names.Add(id(i), std::to_string(i));
   EXPECT_EQ(names.Find(id(7)), "7");
-  EXPECT_EQ(names.Find(id(SubrouteNames::kMost)), "");
+  EXPECT_EQ(names.Find(id(CalledNames::kMost)), "");
 }
 
 TEST_F(CountedCalls, WhoWatchesIsToldOfWhatBeginsFromThenOn) {

@@ -4,6 +4,7 @@
 
 #include <string>
 
+#include "absl/strings/cord.h"
 #include "tests/unit/mux/session_fixture.h"
 
 namespace grid::test {
@@ -201,6 +202,35 @@ TEST_F(SessionMeta, CountsTowardsTheLimitOfAMessage) {
   EXPECT_TRUE(Call(kSingle, {}, nullptr, most).ok());
   EXPECT_EQ(Call(kSingle, {trace_, metadata_}, nullptr, most).code(),
             absl::StatusCode::kInvalidArgument);
+}
+
+// --- Peers of the previous release ---
+
+TEST_F(SessionMeta, LargeMetadata_IsCutToWhatAnOlderPeerAccepts) {
+  ASSERT_TRUE(metadata_.Add("large", std::string(200, 'v')).ok());
+  ASSERT_TRUE(metadata_.Add("id", "7").ok());
+  for (const uint32_t spoken : {kMetaWithTraceState, kMetaLarge}) {
+    Restart(With({.meta = spoken}));
+    ASSERT_TRUE(Call(kSingle, {{}, metadata_}).ok());
+    const SentMessage sent = SentOne();
+    const MetadataView arrived = MetadataView::Parse(FieldsOf(sent).metadata).value();
+    EXPECT_EQ(arrived.Find("id"), "7");
+    EXPECT_EQ(arrived.size(), spoken == kMetaLarge ? 3u : 2u);
+    EXPECT_EQ(end_->Dropped(Drop::kMetadataNotSent), spoken == kMetaLarge ? 0u : 1u);
+  }
+}
+
+TEST_F(SessionMeta, AnOlderPeer_GetsNeitherDetailsNorResponseMetadata) {
+  Restart(With({.meta = kMetaWithTraceState, .status = 1}));
+  absl::Status error = absl::AbortedError("no");
+  error.SetPayload("t/why", absl::Cord("because"));
+  session().AnswerError({.mux_id = 1, .deadline = now_ + 1s, .payload = {}}, nullptr, error, now_,
+                        metadata_);
+  const SentMessage sent = SentOne();
+  EXPECT_EQ(FieldsOf(sent).code, static_cast<uint8_t>(absl::StatusCode::kAborted));
+  EXPECT_TRUE(FieldsOf(sent).details.empty() && FieldsOf(sent).metadata.empty());
+  EXPECT_EQ(end_->Dropped(Drop::kDetailsNotSent), 1u);
+  EXPECT_EQ(end_->Dropped(Drop::kMetadataNotSent), 1u);
 }
 
 // --- handlers16 ---

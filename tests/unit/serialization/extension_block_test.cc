@@ -64,22 +64,28 @@ TEST(ExtensionBlock, EveryField_ComesBack) {
 TEST(ExtensionBlock, MoreThanFits_IsRefusedAndLeavesNothing) {
   // A map's header, a key, a header of two bytes, and the bytes.
   const std::string most(kMaxExtensionBytes - 4, 'm');
-  EXPECT_EQ(Written({.metadata = AsBytes(most)}).size(), kMaxExtensionBytes);
+  EXPECT_EQ(Written({.traceparent = most}).size(), kMaxExtensionBytes);
   ExtensionBlock block;
   ASSERT_TRUE(block.Write({.code = 1}));
-  EXPECT_FALSE(block.Write({.metadata = AsBytes(most), .code = 1}));
+  EXPECT_FALSE(block.Write({.traceparent = most, .code = 1}));
   EXPECT_TRUE(block.view().empty());
   const std::string huge(1 << 20, 'm');
   EXPECT_FALSE(block.Write({.metadata = AsBytes(huge)}));
   EXPECT_FALSE(block.Write({.traceparent = huge}));
   EXPECT_FALSE(block.Write({.tracestate = huge}));
+  EXPECT_FALSE(block.Write({.details = AsBytes(huge)}));
 }
 
-TEST(ExtensionBlock, Tracestate_HasRoomBesideTheLargestBlock) {
+TEST(ExtensionBlock, LargeFields_HaveRoomBesideTheLargestBlock) {
   const std::string most(kMaxExtensionBytes - 4, 'm');
   const std::string state(kMaxTraceStateBytes, 's');
-  const std::string block = Written({.metadata = AsBytes(most), .tracestate = state});
-  EXPECT_EQ(block.size(), kMaxExtensionBytes + kMaxTraceStateField);
+  const std::string metadata(Metadata::kMaxBytes, 'm');
+  const std::string details(internal::kMaxErrorDetailBytes, 'd');
+  const std::string block = Written({.traceparent = most,
+                                     .metadata = AsBytes(metadata),
+                                     .tracestate = state,
+                                     .details = AsBytes(details)});
+  EXPECT_EQ(block.size(), kMaxExtensionBytes + kMaxTraceStateField + kMaxLargeFieldBytes);
 
   const std::string bytes = Encoded(
       {.mux_id = 1, .op = Op::kRequest, .flags = kFlagExtended, .extension = AsBytes(block)});
@@ -88,7 +94,8 @@ TEST(ExtensionBlock, Tracestate_HasRoomBesideTheLargestBlock) {
   ExtensionFields read;
   ASSERT_TRUE(ReadExtension(message.extension, &read));
   EXPECT_EQ(read.tracestate, state);
-  EXPECT_EQ(AsText(read.metadata), most);
+  EXPECT_EQ(AsText(read.metadata), metadata);
+  EXPECT_EQ(AsText(read.details), details);
 }
 
 TEST(ExtensionBlock, SixteenFields_AreRefused) {

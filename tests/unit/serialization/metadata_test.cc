@@ -62,28 +62,51 @@ TEST(Metadata, EntriesComeBackInTheirOrder) {
 TEST(Metadata, Limits_AreNamedAndNothingIsAdded) {
   Metadata metadata;
   ExpectInvalid(metadata.Add("", "x"), "a key is empty");
-  ExpectInvalid(metadata.Add("k", std::string(112, 'v')),
-                "113 bytes of keys and values, more than 112");
+  ExpectInvalid(metadata.Add("k", std::string(8192, 'v')),
+                "8193 bytes of keys and values, more than 8192");
   EXPECT_TRUE(metadata.view().empty());
-  ASSERT_TRUE(metadata.Add("k", std::string(111, 'v')).ok());
+  ASSERT_TRUE(metadata.Add("k", std::string(8191, 'v')).ok());
   ExpectInvalid(metadata.Add("k", ""), "a key occurs twice");
-  ExpectInvalid(metadata.Add("l", ""), "113 bytes");
+  ExpectInvalid(metadata.Add("l", ""), "8193 bytes");
   EXPECT_EQ(metadata.view().size(), 1u);
 
   Metadata many;
-  for (char key = 'a'; key < 'i'; ++key) ASSERT_TRUE(many.Add({&key, 1}, "").ok());
-  ExpectInvalid(many.Add("i", ""), "more than 8 entries");
-  EXPECT_EQ(many.view().size(), 8u);
+  for (size_t i = 0; i < 64; ++i) {
+    ASSERT_TRUE(many.Add("k" + std::to_string(i), std::to_string(i)).ok());
+    const absl::StatusOr<MetadataView> read = MetadataView::Parse(many.view().bytes());
+    ASSERT_TRUE(read.ok()) << read.status();
+    ASSERT_EQ(read->size(), i + 1);
+    ASSERT_EQ(read->Find("k0"), "0");
+    ASSERT_EQ(read->Find("k" + std::to_string(i)), std::to_string(i));
+  }
+  ExpectInvalid(many.Add("i", ""), "more than 64 entries");
+}
+
+TEST(Metadata, AValueOfItsOwn_CanBeAddedAgain) {
+  Metadata metadata;
+  ASSERT_TRUE(metadata.Add("a", std::string(100, 'v')).ok());
+  ASSERT_TRUE(metadata.Add("b", *metadata.view().Find("a")).ok());
+  EXPECT_EQ(metadata.view().Find("b"), std::string(100, 'v'));
+}
+
+TEST(Metadata, TheSmallPart_HasTheEntriesThatAnOlderPeerAccepts) {
+  Metadata metadata;
+  ASSERT_TRUE(metadata.Add("large", std::string(108, 'v')).ok());
+  for (char key = 'a'; key < 'k'; ++key) ASSERT_TRUE(metadata.Add({&key, 1}, "").ok());
+  const Metadata small = Metadata::SmallPartOf(metadata);
+  EXPECT_EQ(small.view().size(), 8u);
+  EXPECT_EQ(small.view().Find("large"), std::nullopt);
+  EXPECT_EQ(small.view().Find("h"), "");
 }
 
 // Three long texts need two bytes of header each, all others one.
-TEST(Metadata, TheLargest_FitsABlockWithEverythingElse) {
+TEST(Metadata, TheLargestSmallPart_FitsABlockWithEverythingElse) {
   Metadata metadata;
   const std::string text(32, 't');
   ASSERT_TRUE(metadata.Add(text, std::string(32, 'u')).ok());
   ASSERT_TRUE(metadata.Add(std::string(32, 'v'), "12345").ok());
   for (char key = 'a'; key < 'g'; ++key) ASSERT_TRUE(metadata.Add({&key, 1}, "").ok());
-  ASSERT_EQ(metadata.view().size(), MetadataView::kMaxEntries);
+  ASSERT_EQ(metadata.view().size(), Metadata::kSmallEntries);
   const std::string trace = "00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01";
   ExtensionBlock block;
   EXPECT_TRUE(block.Write({.window_messages = UINT32_MAX,
@@ -99,15 +122,14 @@ TEST(Metadata, TheLargest_FitsABlockWithEverythingElse) {
 }
 
 TEST(Metadata, WhatIsNone_IsRefused) {
-  const std::string many =
-      "\x89\xa1\x61\xa0\xa1\x62\xa0\xa1\x63\xa0\xa1\x64\xa0\xa1\x65\xa0"
-      "\xa1\x66\xa0\xa1\x67\xa0\xa1\x68\xa0\xa1\x69\xa0";
-  const std::string large = "\x81\xa1k\xd9\x70" + std::string(112, 'v');
+  std::string many("\xde\0\x41", 3);
+  for (char key = '0'; key < '0' + 65; ++key) many += std::string("\xa1") + key + "\xa0";
+  const std::string large = std::string("\x81\xa1k\xda\x20\0", 6) + std::string(8192, 'v');
   // Within the limits, but in headers that take more than these leave room for.
-  std::string wide = "\x88";
-  for (char key = 'a'; key < 'i'; ++key) {
-    wide += std::string("\xdb\0\0\0\1", 5) + key + std::string("\xdb\0\0\0\x0c", 5);
-    wide += std::string(12, 'v');
+  std::string wide("\xde\0\x40", 3);
+  for (char key = '0'; key < '0' + 64; ++key) {
+    wide += std::string("\xdb\0\0\0\1", 5) + key + std::string("\xdb\0\0\0\x7f", 5);
+    wide += std::string(127, 'v');
   }
   const struct {
     std::string bytes;
@@ -116,7 +138,7 @@ TEST(Metadata, WhatIsNone_IsRefused) {
       {"", "not a map"},
       {"\x90", "not a map"},
       {"\xa1k", "not a map"},
-      {std::string("\xde\0\1\xa1k\xa1v", 7), "not a map of at most 15"},
+      {std::string("\xdf\0\0\0\1\xa1k\xa1v", 9), "not a map with a header of one or three"},
       {"\x81", "not a string, or is truncated"},
       {"\x81\xa1k", "not a string, or is truncated"},
       {"\x81\xa1k\xa2v", "not a string, or is truncated"},
@@ -126,8 +148,8 @@ TEST(Metadata, WhatIsNone_IsRefused) {
       {"\x82\xa1k\xa1v\xa1k\xa1w", "a key occurs twice"},
       {"\x80\x80", "unexpected bytes after"},
       {"\x81\xa1k\xa1v\xc0", "unexpected bytes after"},
-      {many, "more than 8 entries"},
-      {large, "113 bytes"},
+      {many, "more than 64 entries"},
+      {large, "8193 bytes"},
       {wide, "larger than the limits"},
   };
   for (const auto& one : kCases) {

@@ -134,6 +134,14 @@ def node_calls(form, targets=1):
                 own_cores=2)
 
 
+def replica_reads(hedged, stalled):
+    """An open loop over a group of three replicas. A stall takes 200 ms of each second."""
+    flags = (*(["--hedge"] if hedged else []), *(["--stall"] if stalled else []))
+    system = f"{'hedged' if hedged else 'round robin'}, {'one stalls' if stalled else 'healthy'}"
+    return Case("3 replicas 4 KiB 2k/s", system, "bench_grid_hedges_sends", flags, ports=3,
+                options=("no log",), own_cores=2, timing=("300ms", "2s"))
+
+
 def starts():
     """Calls to actors that start for that."""
     return Case(f"actor starts W={WINDOW}", "grid", "bench_grid_starts_sends",
@@ -276,6 +284,7 @@ def all_cases(echoes, most_in_mesh=MESH_INFLIGHT, names=(1_000, 10_000, 100_000)
     cases += [publish(system, count) for count in (1, 10, 100) for system in (TOPIC, NATS)]
     cases += [node_calls("plain"), node_calls("kept"), node_calls("topic", 100), starts()]
     cases += [node_calls("names", count) for count in names]
+    cases += [replica_reads(hedged, stalled) for hedged in (False, True) for stalled in (False, True)]
     cases += [beside_nothing(), *(beside_bulk(fragments) for fragments in (False, True))]
     cases += [open_loop(rate) for rate in (1_000, 100_000, 500_000)]
     cases += [threads(1, 1), threads(2, 4)]
@@ -289,7 +298,7 @@ def all_cases(echoes, most_in_mesh=MESH_INFLIGHT, names=(1_000, 10_000, 100_000)
 def smoke_cases():
     """Of the cases that have times of their own, one for each program, as short as the others."""
     found = [case for case in all_cases(SMOKE, SMOKE_IN_MESH, (1_000,)) if not case.timing]
-    found += [overload(system, 2) for system in OVERLOADED]
+    found += [*(overload(system, 2) for system in OVERLOADED), replica_reads(True, False)]
     return [dataclasses.replace(case, timing=None, repeats=1) for case in found]
 
 
@@ -402,6 +411,8 @@ def targets():
         Target("rate vs a plain handler", node_calls("topic", 100), node_calls("plain"), "rps", 0.04),
         *(Target("rate vs NATS", publish(TOPIC, count), publish(NATS, count), "rps", bound)
           for count, bound in ((1, 1.0), (10, 1.5), (100, 2.0))),
+        Target("p99 vs healthy", replica_reads(True, True), replica_reads(True, False), "p99_us", 3,
+               **at_most),
         Target("p99 vs no bulk calls", beside_bulk(True), beside_nothing(), "p99_us", 5, **at_most),
         Target("bulk rate vs no fragments", beside_bulk(True), beside_bulk(False),
                "bulk_bytes_per_s", 0.95),

@@ -25,14 +25,17 @@ std::shared_ptr<const Sender> SenderOf(const ArrivedDelivery& arrived,
                                        const RequestContext& context) {
   const Caller& process = context.caller();
   const auto make = [&] {
-    Sender sender{.process = process, .actor = arrived.from, .publication = arrived.publication};
+    Sender sender{.process = process,
+                  .actor = arrived.from,
+                  .publication = arrived.publication,
+                  .priority = context.priority()};
     if (!context.meta().empty()) {
       sender.meta = std::make_shared<const KeptCallMeta>(context.meta());
     }
     return std::make_shared<const Sender>(std::move(sender));
   };
   if (arrived.from.has_value() || arrived.publication.has_value() || !context.meta().empty() ||
-      process.connection == 0) {
+      process.connection == 0 || context.priority() != Priority::kDefault) {
     return make();
   }
   thread_local std::array<std::shared_ptr<const Sender>, 64> senders;

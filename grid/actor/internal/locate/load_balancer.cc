@@ -1,10 +1,9 @@
 #include "grid/actor/internal/locate/load_balancer.h"
 
 #include <algorithm>
-#include <tuple>
 
 #include "grid/actor/actor_options.h"
-#include "grid/directory/rendezvous.h"
+#include "grid/routing/rendezvous.h"
 
 namespace grid::internal {
 namespace {
@@ -12,10 +11,6 @@ namespace {
 bool Drains(const Entry& entry) {
   const auto found = entry.attributes.find(kDraining);
   return found != entry.attributes.end() && found->second == "true";
-}
-
-bool Among(std::span<const CandidatePtr> tried, const CandidatePtr& candidate) {
-  return std::find(tried.begin(), tried.end(), candidate) != tried.end();
 }
 
 // The part of the name that says its group.
@@ -28,16 +23,6 @@ std::string_view GroupOf(const Name& name, size_t segments) {
   return segments == 0 ? text : text.substr(0, end);
 }
 
-// The first target from `start` on that has not been tried.
-CandidatePtr UntriedFrom(const std::vector<CandidatePtr>& among, uint64_t start,
-                         std::span<const CandidatePtr> tried) {
-  for (size_t i = 0; i < among.size(); ++i) {
-    const CandidatePtr& candidate = among[(start + i) % among.size()];
-    if (tried.empty() || !Among(tried, candidate)) return candidate;
-  }
-  return nullptr;
-}
-
 }  // namespace
 
 Candidate::Candidate(const Entry& entry, std::string_view self)
@@ -46,12 +31,16 @@ Candidate::Candidate(const Entry& entry, std::string_view self)
       exclusive(entry.holding == Holding::kExclusive),
       draining(Drains(entry)) {}
 
+std::pair<uint64_t, uint64_t> Candidate::Score(std::string_view key) const {
+  return {RendezvousScore(target.name.text(), key), RendezvousScore(target.member, key)};
+}
+
 LoadBalancer::LoadBalancer(const Selector& selector, std::string self, uint64_t seed)
     : self_(std::move(self)),
       group_segments_(selector.under().has_value() ? selector.under()->size() + 1 : 0),
       by_name_(!selector.under().has_value()),
       takes_draining_(selector.where().contains(kDraining)),
-      random_(seed) {}
+      rotation_(seed) {}
 
 Candidate& LoadBalancer::Put(const Entry& entry, bool news) {
   CandidatePtr& candidate = all_[Key(entry.name, entry.epoch)];
@@ -122,7 +111,7 @@ bool LoadBalancer::any_closed() const {
 
 void LoadBalancer::Rebuild() {
   if (std::exchange(built_, version_) == version_) return;
-  for (Candidates* list : {&usable_, &in_, &local_, &remote_}) list->clear();
+  usable_.clear();
   groups_.clear();
   for (const auto& [key, candidate] : all_) {
     if (Preferred(*candidate)) usable_.push_back(candidate);
@@ -132,12 +121,7 @@ void LoadBalancer::Rebuild() {
       if (!candidate->closed) usable_.push_back(candidate);
     }
   }
-  for (const CandidatePtr& candidate : usable_) {
-    if (!candidate->left) in_.push_back(candidate);
-  }
-  if (in_.empty()) in_ = usable_;
-  for (const CandidatePtr& candidate : in_)
-    (candidate->here ? local_ : remote_).push_back(candidate);
+  rotation_.Assign(usable_);
 }
 
 const std::map<std::string, LoadBalancer::Candidates, std::less<>>& LoadBalancer::Groups() {
@@ -149,87 +133,20 @@ const std::map<std::string, LoadBalancer::Candidates, std::less<>>& LoadBalancer
   return groups_;
 }
 
-uint64_t LoadBalancer::NextTurn(Cursor& cursor) {
-  if (!cursor.turn.has_value()) cursor.turn = cursors_++;
-  return (*cursor.turn)++;
-}
-
-CandidatePtr LoadBalancer::InTurn(const Candidates& among, Cursor& cursor,
-                                  std::span<const CandidatePtr> tried) {
-  return among.empty() ? nullptr : UntriedFrom(among, NextTurn(cursor), tried);
-}
-
-CandidatePtr LoadBalancer::Least(Cursor& cursor, std::span<const CandidatePtr> tried) {
-  const size_t count = in_.size();
-  const size_t start = NextTurn(cursor) % count;
-  const CandidatePtr* best = nullptr;
-  uint32_t least = 0;
-  for (size_t i = 0; i < count; ++i) {
-    const CandidatePtr& candidate = in_[(start + i) % count];
-    if (!tried.empty() && Among(tried, candidate)) continue;
-    const uint32_t outstanding = candidate->outstanding.load(std::memory_order_relaxed);
-    if (best != nullptr && outstanding >= least) continue;
-    best = &candidate;
-    least = outstanding;
-    if (least == 0) break;
-  }
-  return best == nullptr ? nullptr : *best;
-}
-
-CandidatePtr LoadBalancer::OwnerOf(const std::string& key, Cursor& cursor) {
-  if (CandidatePtr known = cursor.owner.lock(); known && cursor.owner_version == version_) {
-    return known;
-  }
-  // Of equal scores the first counts, in the order of names and epochs.
-  const CandidatePtr* best = nullptr;
-  uint64_t best_score = 0;
-  for (const CandidatePtr& candidate : in_) {
-    const Target& target = candidate->target;
-    const uint64_t score = RendezvousScore(target.name.text(), key);
-    const bool better = best == nullptr || (target.name == (*best)->target.name
-                                                ? RendezvousScore(target.member, key) >
-                                                      RendezvousScore((*best)->target.member, key)
-                                                : score > best_score);
-    if (better) std::tie(best, best_score) = std::pair(&candidate, score);
-  }
-  cursor.owner = *best;
-  cursor.owner_version = version_;
-  return *best;
-}
-
 CandidatePtr LoadBalancer::Pick(const Routing& routing, Cursor& cursor,
                                 std::span<const CandidatePtr> tried) {
   Rebuild();
-  if (in_.empty()) return nullptr;
-  if (in_.size() == 1) return in_.front();
-  CandidatePtr picked;
-  switch (routing.mode()) {
-    case Routing::Mode::kLocalFirst:
-      picked = InTurn(local_, cursor, tried);
-      if (picked == nullptr) picked = InTurn(remote_, cursor, tried);
-      break;
-    case Routing::Mode::kRandom:
-      picked = UntriedFrom(in_, RandomOf(random_ += kRandomStep) % in_.size(), tried);
-      break;
-    case Routing::Mode::kLeastOutstanding:
-      picked = Least(cursor, tried);
-      break;
-    case Routing::Mode::kHash:
-      return OwnerOf(routing.key(), cursor);
-    default:
-      picked = InTurn(in_, cursor, tried);
-      break;
+  if (!tried.empty() && routing.mode() != Routing::Mode::kHash) {
+    if (CandidatePtr untried = rotation_.Pick(routing, cursor, tried)) return untried;
   }
-  // All targets were tried, so it begins again.
-  if (picked == nullptr && !tried.empty()) return Pick(routing, cursor, {});
-  return picked;
+  return rotation_.Pick(routing, cursor, {});
 }
 
 std::vector<CandidatePtr> LoadBalancer::Select(const Routing& routing, Cursor& cursor) {
   Rebuild();
   if (routing.mode() != Routing::Mode::kOnePerNextSegment) return usable_;
   std::vector<CandidatePtr> selected;
-  const uint64_t turn = NextTurn(cursor);
+  const uint64_t turn = rotation_.NextTurn(cursor);
   for (const auto& [segment, group] : Groups()) {
     const size_t size = group.size();
     const CandidatePtr* chosen = &group[turn % size];
@@ -248,10 +165,10 @@ CandidatePtr LoadBalancer::Another(const Routing& routing, Cursor& cursor,
   const auto found = Groups().find(GroupOf(tried.back()->target.name, group_segments_));
   if (found == groups_.end()) return nullptr;
   const Candidates& group = found->second;
-  const uint64_t turn = NextTurn(cursor);
+  const uint64_t turn = rotation_.NextTurn(cursor);
   for (size_t i = 0; i < group.size(); ++i) {
     const CandidatePtr& candidate = group[(turn + i) % group.size()];
-    if (!candidate->left && !Among(tried, candidate)) return candidate;
+    if (!candidate->left && !Rotation<Candidate>::Among(tried, candidate)) return candidate;
   }
   return nullptr;
 }

@@ -20,7 +20,6 @@
 #include <cstdint>
 #include <map>
 #include <memory>
-#include <optional>
 #include <span>
 #include <string>
 #include <utility>
@@ -30,8 +29,9 @@
 #include "grid/actor/internal/locate/destination.h"
 #include "grid/actor/target.h"
 #include "grid/directory/entry.h"
-#include "grid/directory/routing.h"
 #include "grid/directory/selector.h"
+#include "grid/routing/rotation.h"
+#include "grid/routing/routing.h"
 
 namespace grid::internal {
 
@@ -48,6 +48,10 @@ struct Candidate : Destination {
     return health == nullptr ? MemberHealth::kUp : health->load(std::memory_order_relaxed);
   }
 
+  // The name decides, and of its holders the member. So keys stay with a name when it moves to
+  // another member.
+  std::pair<uint64_t, uint64_t> Score(std::string_view key) const;
+
   const bool here;  // in our own process
   const bool exclusive;
   bool draining = false;
@@ -62,24 +66,9 @@ struct Candidate : Destination {
 
 using CandidatePtr = std::shared_ptr<Candidate>;
 
-// splitmix64 (Steele, Lea and Flood, "Fast splittable pseudorandom number generators"): the number
-// that belongs to `state`, which grows by kRandomStep each time.
-inline constexpr uint64_t kRandomStep = 0x9e3779b97f4a7c15;
-inline uint64_t RandomOf(uint64_t state) {
-  state = (state ^ (state >> 30)) * 0xbf58476d1ce4e5b9;
-  state = (state ^ (state >> 27)) * 0x94d049bb133111eb;
-  return state ^ (state >> 31);
-}
-
 class LoadBalancer {
  public:
-  // The position of one handle, which always has the same Routing. Each new cursor begins one
-  // target further on, so that handles which are used only once also take turns.
-  struct Cursor {
-    std::optional<uint64_t> turn = {};
-    std::weak_ptr<Candidate> owner = {};  // of the key of Routing::Hash
-    uint64_t owner_version = 0;
-  };
+  using Cursor = Rotation<Candidate>::Cursor;
 
   // `self`: our own member.
   LoadBalancer(const Selector& selector, std::string self, uint64_t seed);
@@ -104,11 +93,6 @@ class LoadBalancer {
 
   // The next target, for a Routing that takes one; null when there is none. Those in `tried` come
   // last, except with kHash: a key belongs to the same target as long as that is in the rotation.
-  //
-  // kLocalFirst: in turn, those of our own member before the others. kRandom: each as likely.
-  // kRoundRobin: in turn, by name. kLeastOutstanding: the fewest messages; equal ones in turn.
-  // kHash: the name with the greatest rendezvous score for the key; of its holders, the member with
-  // the greatest. So keys stay with a name when it moves to another member.
   CandidatePtr Pick(const Routing& routing, Cursor& cursor, std::span<const CandidatePtr> tried);
 
   // The targets of a message to several, by name and epoch. kAll and kFirst: all, also those that
@@ -137,25 +121,18 @@ class LoadBalancer {
   }
   void Rebuild();
   const std::map<std::string, Candidates, std::less<>>& Groups();
-  uint64_t NextTurn(Cursor& cursor);
-  CandidatePtr InTurn(const Candidates& among, Cursor& cursor, std::span<const CandidatePtr> tried);
-  CandidatePtr Least(Cursor& cursor, std::span<const CandidatePtr> tried);
-  CandidatePtr OwnerOf(const std::string& key, Cursor& cursor);
 
   const std::string self_;
   const size_t group_segments_;  // segments of a name that make its group; 0: all of them
   const bool by_name_;
   const bool takes_draining_;
-  uint64_t random_;
-  uint64_t cursors_ = 0;
 
   std::map<Key, CandidatePtr> all_;
   uint64_t version_ = 1;
   // The rest is made from all_ when it is needed.
-  uint64_t built_ = 0;         // the version that it is of
-  Candidates usable_;          // all_ without those that drain or are closed
-  Candidates in_;              // usable_ without those that have left
-  Candidates local_, remote_;  // in_, divided
+  uint64_t built_ = 0;            // the version that it is of
+  Candidates usable_;             // all_ without those that drain or are closed
+  Rotation<Candidate> rotation_;  // of usable_
   std::map<std::string, Candidates, std::less<>> groups_;
 };
 

@@ -8,7 +8,6 @@
 #include <utility>
 
 #include "absl/strings/cord.h"
-#include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "grid/actor/message_type.h"
 #include "handlers/delivery.h"
@@ -22,9 +21,6 @@ constexpr size_t kLengthBytes = 4;
 
 // The first byte of an outcome.
 enum : uint8_t { kNil = 0, kBytes = 1, kError = 2 };
-
-// What a status carries besides its text, of ours only.
-constexpr absl::string_view kPayloadPrefix = "grid/";
 
 struct ErrorMessage {
   int32_t code = 0;  // of absl::Status
@@ -133,9 +129,7 @@ void EncodeOutcome(const LetterOutcome& outcome, Buffer& out) {
                        .text = std::string(status.message()),
                        .delivery = static_cast<uint8_t>(DeliveryOf(status))};
   status.ForEachPayload([&](absl::string_view url, const absl::Cord& payload) {
-    if (absl::StartsWith(url, kPayloadPrefix)) {
-      message.details.emplace(std::string(url), std::string(payload));
-    }
+    message.details.emplace(std::string(url), std::string(payload));
   });
   const uint8_t kind = kError;
   out.Append(BytesView(&kind, 1));

@@ -21,6 +21,7 @@
 #include "grid/directory/name.h"
 #include "handlers/call_meta.h"
 #include "handlers/completion.h"
+#include "handlers/parent_call.h"
 #include "handlers/typed.h"
 #include "serialization/buffer.h"
 #include "serialization/buffer_pool.h"
@@ -30,13 +31,26 @@ namespace grid::internal {
 class GatherOperation;
 class RecipientsCore;
 
+// What Recipients::With adds to its messages: the trace and metadata, and the rest of a ParentCall.
+struct MessageContext : KeptCallMeta {
+  explicit MessageContext(Inheritance from)
+      : KeptCallMeta(from.meta),
+        deadline(from.deadline),
+        priority(from.priority),
+        cancellation(std::move(from.cancellation)) {}
+
+  const TimePoint deadline;
+  const Priority priority;
+  const std::shared_ptr<Cancellation> cancellation;  // may be null
+};
+
 struct EncodedMessage {
   std::string_view type = {};  // lives for ever
   ScratchBuffer body = {};
   std::shared_ptr<const EncodedMessage> same = {};  // not null: its body is sent, not ours
   absl::Status encoded = {};                        // an error: `body` is not to be sent
   bool answered = false;                            // the sender needs the answer's bytes
-  std::shared_ptr<const KeptCallMeta> meta = {};    // Recipients::With; null: none
+  std::shared_ptr<const MessageContext> meta = {};  // null: none
   std::optional<Publication> publication = {};      // if it is published
 
   // The rest is set by the RecipientsCore, when the operation begins.
@@ -50,6 +64,7 @@ struct EncodedMessage {
   std::chrono::milliseconds deduplicate{0};
   uint64_t call = 0;
 
+  Priority priority() const { return meta != nullptr ? meta->priority : Priority::kDefault; }
   BytesView bytes() const { return same != nullptr ? same->body.view() : body.view(); }
 };
 

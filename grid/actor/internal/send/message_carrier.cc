@@ -24,8 +24,10 @@ Letter LocalLetters::Make(const EncodedMessage& message) const {
   letter.deadline = message.deadline;
   letter.sender = sender_;
   if (message.from != nullptr || message.publication.has_value() || message.meta != nullptr) {
-    Sender sender{
-        .process = sender_->process, .publication = message.publication, .meta = message.meta};
+    Sender sender{.process = sender_->process,
+                  .publication = message.publication,
+                  .meta = message.meta,
+                  .priority = message.priority()};
     if (message.from != nullptr) sender.actor = *message.from;
     letter.sender = std::make_shared<const Sender>(std::move(sender));
   }

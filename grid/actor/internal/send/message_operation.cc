@@ -50,7 +50,20 @@ void MessageOperation::Start(uint64_t ActorStats::*counter, asio::cancellation_s
   if (const absl::Status added = env.in_flight().Add(shared_from_this()); !added.ok()) {
     return Fail(added);
   }
+  if (message_.meta != nullptr && !FollowParent()) return;
   core_->Current() ? Proceed() : Ask();
+}
+
+bool MessageOperation::FollowParent() {
+  if (message_.deadline <= core_->env().clock().Now()) {
+    Fail(NotSent(absl::DeadlineExceededError("the deadline of the parent call has passed")));
+    return false;
+  }
+  parent_.Start(
+      message_.meta->cancellation,
+      IfAlive(this, &MessageOperation::End, absl::CancelledError("the parent call was cancelled")));
+  std::lock_guard lock(mutex_);
+  return !over_;
 }
 
 void MessageOperation::Ask() {

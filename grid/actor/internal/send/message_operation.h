@@ -24,6 +24,7 @@
 #include "grid/actor/internal/send/retry_state.h"
 #include "grid/actor/letter.h"
 #include "grid/base/light_mutex.h"
+#include "handlers/internal/nested_call.h"
 
 namespace grid::internal {
 
@@ -73,13 +74,18 @@ class MessageOperation : public std::enable_shared_from_this<MessageOperation> {
   class Sink;
   friend class OperationsInFlight;
 
+  // False if the operation has ended, because its parent had.
+  bool FollowParent();
   void OnAsked(const absl::Status& asked);
   void OnWaited();
 
   uint64_t waiting_ ABSL_GUARDED_BY(mutex_) = 0;  // its number with the Location; 0: none
   absl::Status waits_for_ ABSL_GUARDED_BY(mutex_);
 
+  ParentWatch parent_;
+
   // These belong to OperationsInFlight.
+  int64_t list_ = 0;  // the key of its list
   const uint8_t shard_ = OperationsInFlight::OwnShard();
   bool finished_ = false;
   std::shared_ptr<MessageOperation> held_;  // itself, while it is in flight

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <atomic>
+#include <cstdlib>
 #include <mutex>
 #include <utility>
 #include <vector>
@@ -39,7 +40,12 @@ absl::Status OperationsInFlight::Add(std::shared_ptr<MessageOperation> operation
     --counters[&ActorStats::under_way];
     return NotSent(absl::FailedPreconditionError("the actor system was stopped"));
   }
-  List& list = shard.lists[added.core_->policy().deadline.count()];
+  // A list is ordered by deadline. Inherited deadlines come in any order, so each has its own list.
+  const EncodedMessage& message = added.message_;
+  const bool inherited = message.meta != nullptr && message.meta->deadline == message.deadline;
+  added.list_ = inherited ? -std::abs(message.deadline.time_since_epoch().count())
+                          : added.core_->policy().deadline.count();
+  List& list = shard.lists[added.list_];
   added.carrier_ = shard.carrier;
   added.before_ = list.last;
   (list.last != nullptr ? list.last->after_ : list.first) = &added;
@@ -52,7 +58,7 @@ absl::Status OperationsInFlight::Add(std::shared_ptr<MessageOperation> operation
 std::shared_ptr<MessageOperation> OperationsInFlight::Unlink(Shard& shard,
                                                              MessageOperation& operation) {
   if (operation.held_ == nullptr) return nullptr;
-  const auto found = shard.lists.find(operation.core_->policy().deadline.count());
+  const auto found = shard.lists.find(operation.list_);
   List& list = found->second;
   (operation.before_ != nullptr ? operation.before_->after_ : list.first) = operation.after_;
   (operation.after_ != nullptr ? operation.after_->before_ : list.last) = operation.before_;

@@ -50,7 +50,8 @@ class OperationsInFlight final : public std::enable_shared_from_this<OperationsI
   struct alignas(64) Shard {
     LightMutex mutex;
     std::shared_ptr<MessageCarrier> carrier ABSL_GUARDED_BY(mutex);  // null: closed
-    absl::btree_map<int64_t, List> lists ABSL_GUARDED_BY(mutex);     // by timeout
+    absl::btree_map<int64_t, List> lists
+        ABSL_GUARDED_BY(mutex);  // by timeout, or minus the inherited deadline
     // Set for the first deadline, and left so when that operation ends.
     std::optional<Alarms::Id> alarm ABSL_GUARDED_BY(mutex);
   };

@@ -34,8 +34,8 @@
 #include "grid/base/totals.h"
 #include "grid/directory/directory.h"
 #include "grid/loop/alarms.h"
-#include "grid/loop/cancellation.h"
 #include "grid/loop/io_strand.h"
+#include "handlers/cancellation.h"
 #include "handlers/completion.h"
 
 namespace grid::internal {

@@ -1,5 +1,6 @@
 #include "grid/actor/internal/send/recipients_core.h"
 
+#include <algorithm>
 #include <utility>
 
 #include "absl/strings/str_cat.h"
@@ -80,6 +81,8 @@ absl::Status RecipientsCore::CheckTargets(size_t count) const {
 void RecipientsCore::Stamp(EncodedMessage& message) const {
   message.acknowledge = policy_.acknowledge;
   message.deadline = env_->clock().Now() + policy_.deadline;
+  if (message.meta != nullptr)
+    message.deadline = std::min(message.deadline, message.meta->deadline);
   message.from = from_.has_value() ? &*from_ : nullptr;
   message.deduplicate = policy_.deduplicate;
   if (message.deduplicate.count() > 0) message.call = env_->NextNumber();

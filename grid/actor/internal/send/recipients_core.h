@@ -18,8 +18,8 @@
 #include "grid/actor/internal/send/encoded_message.h"
 #include "grid/actor/internal/send/recipients_context.h"
 #include "grid/directory/call_policy.h"
-#include "grid/directory/routing.h"
 #include "grid/directory/selector.h"
+#include "grid/routing/routing.h"
 
 namespace grid::internal {
 

@@ -1,10 +1,6 @@
 #include "grid/actor/internal/send/retry_state.h"
 
-#include <string>
-
-#include "absl/strings/str_cat.h"
 #include "grid/actor/letter.h"
-#include "handlers/internal/status_text.h"
 
 namespace grid::internal {
 namespace {
@@ -47,9 +43,10 @@ NextStep RetryState::After(const FailedAttempt& attempt, RecipientsCore& core) {
     ++env.counters()[&ActorStats::retries];
     return {.wait = true};
   }
-  if (made >= policy.attempts) return {};
-  const std::chrono::milliseconds pause = policy.back_off.Pause(made + 1, env.Fraction());
-  if (env.clock().Now() + pause >= attempt.deadline) return {};
+  const std::optional<std::chrono::milliseconds> pause =
+      Pause(policy.attempts, policy.back_off, attempt.deadline - env.clock().Now(),
+            [&env] { return env.Fraction(); });
+  if (!pause.has_value()) return {};
   if (IsOverload(failure) && made > attempt.budgeted_attempt) {
     if (!TakeRetryToken(env)) return {};
     attempt.budgeted_attempt = made;
@@ -61,13 +58,8 @@ NextStep RetryState::After(const FailedAttempt& attempt, RecipientsCore& core) {
 }
 
 absl::Status RetryState::Error(const absl::Status& last, const Target* target) const {
-  std::string text(last.message());
-  if (target != nullptr) {
-    absl::StrAppend(&text, " (", target->ToString());
-    if (made > 1) absl::StrAppend(&text, ", attempt ", made);
-    text += ")";
-  }
-  return WithDelivery(WithText(last, text), worst, IsRemote(last));
+  if (target == nullptr) return WithDelivery(last, worst, IsRemote(last));
+  return RetryProgress::Error(last, target->ToString());
 }
 
 }  // namespace grid::internal

@@ -3,7 +3,6 @@
 #ifndef GRID_GRID_ACTOR_INTERNAL_SEND_RETRY_STATE_H_
 #define GRID_GRID_ACTOR_INTERNAL_SEND_RETRY_STATE_H_
 
-#include <algorithm>
 #include <chrono>
 #include <cstdint>
 #include <optional>
@@ -11,6 +10,7 @@
 #include "absl/status/status.h"
 #include "grid/actor/internal/send/recipients_core.h"
 #include "grid/actor/target.h"
+#include "grid/loop/retry_progress.h"
 #include "handlers/delivery.h"
 
 namespace grid::internal {
@@ -35,17 +35,12 @@ struct NextStep {
   std::optional<std::chrono::milliseconds> pause = {};  // try again after it
 };
 
-struct RetryState {
-  uint32_t made = 0;                             // attempts; lookups and waits give theirs back
+// Lookups and waits are not counted as attempts.
+struct RetryState : RetryProgress {
   std::optional<uint64_t> looked_up_epoch = {};  // of the last target that caused a lookup
-  // Of all attempts: a call that may have been executed once keeps that, whatever comes after it.
-  Delivery worst = Delivery::kNotSent;
 
-  void Failed(Delivery delivery) { worst = std::max(worst, delivery); }
-  bool MayHaveRun() const { return worst > Delivery::kRejected; }
   NextStep After(const FailedAttempt& attempt, RecipientsCore& core);
-  // The error for the caller: `last`, with the worst class, the number of attempts, and the last
-  // target (may be null).
+  // As in RetryProgress; `target` may be null.
   absl::Status Error(const absl::Status& last, const Target* target) const;
 };
 

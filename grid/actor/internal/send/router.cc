@@ -71,8 +71,8 @@ CallMeta MetaOf(const EncodedMessage& message) {
 
 void Send(Peer& peer, PayloadRef payload, const EncodedMessage& message, const CallMeta& meta,
           Attempt::Request request) {
-  StartAttempt(peer, kActorDeliver, payload, meta, message.deadline, std::move(request.reply),
-               request.cancellation);
+  StartAttempt(peer, kActorDeliver, payload, meta, message.deadline, message.priority(),
+               std::move(request.reply), request.cancellation);
 }
 
 // Reports the outcome of a message to its interceptors, and then passes it on.
@@ -236,6 +236,7 @@ void Router::SendMany(Peer& peer, const std::vector<Target>& targets, const Enco
   absl::StatusOr<Stream> stream = OpenAttemptStream(peer, kActorDeliverMany, payload->view(),
                                                     {.out_capacity = kDeliverManyCapacity,
                                                      .timeout = left,
+                                                     .priority = message.priority(),
                                                      .trace = meta.trace,
                                                      .metadata = meta.metadata,
                                                      .trace_state = meta.trace_state});

@@ -285,8 +285,8 @@ void PublisherCore::Relocate(const SubscriberPtr& gone, const absl::Status& why)
     if (next != nullptr && (!pinned || next->target.member == target.member)) {
       Enqueue(SubscriberOf(next), pending);
     } else if (pending.maybe_executed || missed_by_successor) {
-      const RetryState retry{.worst = pending.maybe_executed ? Delivery::kMaybeExecuted
-                                                             : DeliveryOf(why)};
+      RetryState retry;
+      retry.Failed(pending.maybe_executed ? Delivery::kMaybeExecuted : DeliveryOf(why));
       Settle(pending, subscriber.target, retry.Error(why, &target));
     } else {
       Settle(pending, nullptr, absl::OkStatus());

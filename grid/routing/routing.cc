@@ -1,7 +1,7 @@
-#include "grid/directory/routing.h"
+#include "grid/routing/routing.h"
 
 #include "absl/strings/str_cat.h"
-#include "grid/directory/internal/text_cursor.h"
+#include "grid/base/text_cursor.h"
 
 namespace grid {
 namespace {

@@ -6,18 +6,18 @@
 //   else return cursor.Refuse("expected under(");
 //
 // One thread; the text must outlive it.
-#ifndef GRID_GRID_DIRECTORY_INTERNAL_TEXT_CURSOR_H_
-#define GRID_GRID_DIRECTORY_INTERNAL_TEXT_CURSOR_H_
+#ifndef GRID_GRID_BASE_TEXT_CURSOR_H_
+#define GRID_GRID_BASE_TEXT_CURSOR_H_
 
 #include <chrono>
 #include <cstddef>
 #include <cstdint>
 #include <string>
 #include <string_view>
+#include <map>
 
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
-#include "grid/directory/entry.h"
 
 namespace grid::internal {
 
@@ -59,10 +59,10 @@ std::string Quoted(std::string_view value);
 // In seconds if that is exact, otherwise in milliseconds.
 std::string DurationText(std::chrono::milliseconds duration);
 // "tier=gold, version=1.1", sorted by key, each value as Quoted writes it.
-std::string AttributesText(const Attributes& attributes);
+std::string AttributesText(const std::map<std::string, std::string>& attributes);
 // Reads that, and the ")" behind it. There must be one at least.
-absl::StatusOr<Attributes> ReadAttributes(TextCursor& cursor);
+absl::StatusOr<std::map<std::string, std::string>> ReadAttributes(TextCursor& cursor);
 
 }  // namespace grid::internal
 
-#endif  // GRID_GRID_DIRECTORY_INTERNAL_TEXT_CURSOR_H_
+#endif  // GRID_GRID_BASE_TEXT_CURSOR_H_

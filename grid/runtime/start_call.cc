@@ -1,4 +1,4 @@
-#include "grid/runtime/intercepted_calls.h"
+#include "grid/runtime/start_call.h"
 
 #include <memory>
 #include <utility>
@@ -6,6 +6,7 @@
 #include "grid/runtime/attempts.h"
 #include "grid/runtime/complete.h"
 #include "handlers/delivery.h"
+#include "handlers/internal/nested_call.h"
 
 namespace grid::internal {
 namespace {
@@ -46,16 +47,21 @@ absl::StatusOr<Stream> OpenAttemptStream(Peer& peer, HandlerId handler, BytesVie
   return peer.OpenStream(handler, nullptr, initial, options);
 }
 
-void StartInterceptedRequest(Peer& peer, HandlerId handler, const SubrouteId* subroute,
-                             std::string_view path, PayloadRef payload, RequestOptions options,
-                             ReplyHandler completion) {
+void PrepareRequest(Peer& peer, HandlerId handler, const SubrouteId* subroute, std::string_view path,
+                    PayloadRef payload, RequestOptions options, ReplyHandler completion) {
+  const auto refuse = [&](const absl::Status& why) {
+    peer.CountUnsent(handler, subroute, why);
+    FailLater(peer.home(), std::move(completion), NotSent(why));
+  };
+  Metadata merged;
+  if (const absl::Status status = Inherit(options, merged); !status.ok()) return refuse(status);
+  if (peer.interceptors() == nullptr) {
+    return peer.StartRequest(handler, subroute, payload, options, std::move(completion));
+  }
   const std::shared_ptr<const Caller> remote = peer.Remote();
   InterceptedCall call(*remote, RouteOf(CallRoute::Kind::kRequest, handler, path), options.meta());
   absl::StatusOr<OutcomeReport> report = peer.interceptors()->Run(call);
-  if (!report.ok()) {
-    peer.CountUnsent(handler, subroute, report.status());
-    return FailLater(peer.home(), std::move(completion), NotSent(report.status()));
-  }
+  if (!report.ok()) return refuse(report.status());
   if (*report) {
     completion = ReplyHandler::Of(new ObservedReply(std::move(completion), *std::move(report)));
   }
@@ -63,16 +69,19 @@ void StartInterceptedRequest(Peer& peer, HandlerId handler, const SubrouteId* su
   peer.StartRequest(handler, subroute, payload, options, std::move(completion));
 }
 
-absl::StatusOr<Stream> OpenInterceptedStream(Peer& peer, HandlerId handler,
-                                             const SubrouteId* subroute, std::string_view path,
-                                             BytesView initial, StreamOptions options) {
+absl::StatusOr<Stream> OpenStreamOn(Peer& peer, HandlerId handler, const SubrouteId* subroute,
+                                    std::string_view path, BytesView initial, StreamOptions options) {
+  const auto refuse = [&](const absl::Status& why) {
+    peer.CountUnsent(handler, subroute, why);
+    return NotSent(why);
+  };
+  Metadata merged;
+  if (const absl::Status status = Inherit(options, merged); !status.ok()) return refuse(status);
+  if (peer.interceptors() == nullptr) return peer.OpenStream(handler, subroute, initial, options);
   const std::shared_ptr<const Caller> remote = peer.Remote();
   InterceptedCall call(*remote, RouteOf(CallRoute::Kind::kStream, handler, path), options.meta());
   const absl::StatusOr<OutcomeReport> report = peer.interceptors()->Run(call);
-  if (!report.ok()) {
-    peer.CountUnsent(handler, subroute, report.status());
-    return NotSent(report.status());
-  }
+  if (!report.ok()) return refuse(report.status());
   options.metadata = call.metadata();
   absl::StatusOr<Stream> stream = peer.OpenStream(handler, subroute, initial, options, *report);
   if (!stream.ok()) report->Send(stream.status());

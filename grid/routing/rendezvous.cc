@@ -1,4 +1,4 @@
-#include "grid/directory/rendezvous.h"
+#include "grid/routing/rendezvous.h"
 
 #include <algorithm>
 #include <array>

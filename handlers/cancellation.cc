@@ -1,4 +1,4 @@
-#include "grid/loop/cancellation.h"
+#include "handlers/cancellation.h"
 
 #include <algorithm>
 #include <iterator>

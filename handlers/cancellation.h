@@ -1,15 +1,15 @@
 // Cancellation: tells an operation that its caller has stopped waiting, such as the receiver of a
 // message whose sender no longer needs the response. Any thread.
-#ifndef GRID_GRID_LOOP_CANCELLATION_H_
-#define GRID_GRID_LOOP_CANCELLATION_H_
+#ifndef GRID_HANDLERS_CANCELLATION_H_
+#define GRID_HANDLERS_CANCELLATION_H_
 
 #include <atomic>
+#include <mutex>
 #include <vector>
 
 #include "absl/base/thread_annotations.h"
 #include "absl/functional/any_invocable.h"
 #include "absl/status/status.h"
-#include "grid/base/light_mutex.h"
 
 namespace grid {
 
@@ -34,11 +34,11 @@ class Cancellation {
   };
 
   std::atomic<bool> cancelled_{false};
-  mutable internal::LightMutex mutex_;
+  mutable std::mutex mutex_;
   absl::Status why_ ABSL_GUARDED_BY(mutex_);
   std::vector<Callback> callbacks_ ABSL_GUARDED_BY(mutex_);
 };
 
 }  // namespace grid
 
-#endif  // GRID_GRID_LOOP_CANCELLATION_H_
+#endif  // GRID_HANDLERS_CANCELLATION_H_

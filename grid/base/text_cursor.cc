@@ -1,4 +1,4 @@
-#include "grid/directory/internal/text_cursor.h"
+#include "grid/base/text_cursor.h"
 
 #include <algorithm>
 #include <charconv>
@@ -132,7 +132,7 @@ std::string DurationText(std::chrono::milliseconds duration) {
   return ms % 1000 == 0 && ms != 0 ? absl::StrCat(ms / 1000, "s") : absl::StrCat(ms, "ms");
 }
 
-std::string AttributesText(const Attributes& attributes) {
+std::string AttributesText(const std::map<std::string, std::string>& attributes) {
   std::string text;
   for (const auto& [key, value] : attributes) {
     absl::StrAppend(&text, text.empty() ? "" : ", ", Quoted(key), "=", Quoted(value));
@@ -140,8 +140,8 @@ std::string AttributesText(const Attributes& attributes) {
   return text;
 }
 
-absl::StatusOr<Attributes> ReadAttributes(TextCursor& cursor) {
-  Attributes attributes;
+absl::StatusOr<std::map<std::string, std::string>> ReadAttributes(TextCursor& cursor) {
+  std::map<std::string, std::string> attributes;
   for (;;) {
     const size_t begin = cursor.position();
     absl::StatusOr<std::string> key = cursor.Value();

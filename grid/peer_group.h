@@ -1,0 +1,299 @@
+// PeerGroup: calls typed handlers on one, all or a quorum of several peers. Our own node may be one
+// of them.
+//
+//   absl::StatusOr<grid::PeerGroup> replicas = grid::PeerGroup::Of(manager, {a, b, c});
+//
+//   auto info = co_await kInfo.Call(replicas->Any(), request);         // one of them
+//   auto block = co_await kRead.Call(replicas->Hedged(), request);     // a second one if that is slow
+//   auto acks = co_await replicas->Quorum(kWrite, request, {.count = 2});
+//   auto results = replicas->All(kList, request);
+//   while (auto result = co_await results.Next()) ...                   // as they arrive
+//
+// The request is encoded once. RequestOptions apply as for one peer, and the timeout covers the
+// whole call. For a group that follows the members of a cluster, see Node::Group.
+//
+// Copies share their peers and what is known about them. Handles may be used from any thread, and
+// may outlive the manager. Completions run as those of Requester::Request.
+#ifndef GRID_GRID_PEER_GROUP_H_
+#define GRID_GRID_PEER_GROUP_H_
+
+#include <boost/asio/async_result.hpp>
+#include <boost/asio/use_awaitable.hpp>
+#include <chrono>
+#include <cstddef>
+#include <memory>
+#include <optional>
+#include <string>
+#include <string_view>
+#include <type_traits>
+#include <utility>
+#include <vector>
+
+#include "absl/status/status.h"
+#include "absl/status/statusor.h"
+#include "grid/manager.h"
+#include "grid/routing/routing.h"
+#include "grid/stats.h"
+#include "handlers/blocking_call.h"
+#include "handlers/peer_result.h"
+#include "handlers/requester.h"
+#include "handlers/single_handler.h"
+
+namespace grid {
+
+class PeerGroup;
+
+namespace internal {
+
+class FanOut;
+class PeerSet;
+
+// The peers of a group, and the subroute that calls go to.
+struct GroupRoute {
+  std::shared_ptr<PeerSet> set;
+  std::shared_ptr<const std::string> subroute = {};  // null: none
+};
+
+void StartNext(const std::shared_ptr<FanOut>& calls, RawResultCompletion completion);
+std::optional<RawPeerResult> NextBlocking(const std::shared_ptr<FanOut>& calls);
+void CancelCalls(FanOut& calls);
+
+}  // namespace internal
+
+// When a hedged call asks a second peer.
+struct Hedge {
+  // After this percentile of the latencies of the latest 256 calls of the handler in this group, 0
+  // to 100. With 0, `delay` always applies.
+  double percentile = 95;
+  // Applies until 32 latencies are known. 0 to 49 days.
+  std::chrono::microseconds delay = std::chrono::milliseconds(10);
+};
+
+struct QuorumOptions {
+  // What becomes of the other calls once the quorum is reached, or can't be reached any more.
+  enum class Rest {
+    kFinish,  // they go on until their deadline, as writes should
+    kCancel,
+  };
+
+  size_t count = 0;  // peers that must succeed; 0: a majority
+  Rest rest = Rest::kFinish;
+};
+
+// Sends each request or stream to one peer of a group.
+//
+// A request that was not sent or was rejected goes to the next peer at once, and each peer is tried
+// once. With Retry::maybe_executed, so does a request whose connection was lost. Retry::attempts
+// counts such rounds. With wait_for_ready the request waits until any peer is connected. An error
+// names the peer that it came from.
+//
+// A stream skips peers that are not connected, and then stays with its peer. If none is connected,
+// a stream with wait_for_ready waits for its first choice only; PeerGroup::WaitConnected waits for
+// any.
+//
+// Later calls avoid a peer that is not connected for 250 ms. They avoid a peer that was too slow or
+// overloaded three times in a row for 250 ms to 8 s. With Routing::Hash its keys go to their
+// second choice meanwhile.
+class AnyPeer final : public Requester, public Streamer {
+ public:
+  // The same, but an error of the handler also leads to the next peer, as "not found" at one
+  // replica should. The call fails with such an error only if every peer has returned one.
+  AnyPeer SkippingErrors() const;
+
+  void StartRequest(HandlerId handler, PayloadRef payload, const RequestOptions& options,
+                    ReplyHandler completion) const override;
+  absl::StatusOr<Stream> OpenStream(HandlerId handler, BytesView initial,
+                                    StreamOptions options) const override;
+
+ protected:
+  absl::Status CheckMayBlock() const override;
+
+ private:
+  friend class PeerGroup;
+  class Route;
+
+  AnyPeer(internal::GroupRoute to, Routing routing, std::optional<Hedge> hedge)
+      : to_(std::move(to)), routing_(std::move(routing)), hedge_(hedge) {}
+  absl::Status Check() const;
+
+  internal::GroupRoute to_;
+  Routing routing_;
+  std::optional<Hedge> hedge_;
+  bool skips_errors_ = false;
+};
+
+// The results of PeerGroup::All. Destroying it cancels the calls that are still in flight.
+template <typename Resp>
+class PeerResults {
+ public:
+  PeerResults(PeerResults&&) noexcept = default;
+  PeerResults& operator=(PeerResults&&) = delete;
+  ~PeerResults() { Cancel(); }
+
+  // Completes with the next result, or with nullopt after the last. Only one Next may be pending.
+  // Cancelling it cancels all calls, whose results then follow.
+  template <typename Token = asio::use_awaitable_t<>>
+  auto Next(Token&& token = Token()) {
+    return asio::async_initiate<Token, void(std::optional<PeerResult<Resp>>)>(
+        [](auto handler, const std::shared_ptr<internal::FanOut>& calls, Decoder decoder) {
+          internal::StartNext(calls, internal::RawResultCompletion(
+                                         internal::Converting(std::move(handler), decoder)));
+        },
+        token, calls_, decoder_);
+  }
+  // The same for threads that may block. On any other thread there is one result, without a peer,
+  // that has the error of Requester::RequestBlocking.
+  std::optional<PeerResult<Resp>> NextBlocking() {
+    return decoder_(internal::NextBlocking(calls_));
+  }
+
+  // Peers that have not responded get the result kCancelled.
+  void Cancel() {
+    if (calls_ != nullptr) internal::CancelCalls(*calls_);
+  }
+
+ private:
+  friend class PeerGroup;
+
+  struct Decoder {
+    internal::ReplyDecoder<Resp> reply;
+
+    std::optional<PeerResult<Resp>> operator()(std::optional<internal::RawPeerResult> raw) const {
+      if (!raw.has_value()) return std::nullopt;
+      PeerResult<Resp> result{.peer = std::move(raw->peer), .metadata = std::move(raw->metadata)};
+      if (raw->response.ok()) {
+        result.response = reply(*std::move(raw->response));
+      } else {
+        result.response = reply.Explain(raw->response.status());
+      }
+      return result;
+    }
+  };
+
+  PeerResults(std::shared_ptr<internal::FanOut> calls, internal::ReplyDecoder<Resp> reply)
+      : calls_(std::move(calls)), decoder_{reply} {}
+
+  std::shared_ptr<internal::FanOut> calls_;
+  Decoder decoder_;
+};
+
+class PeerGroup {
+ public:
+  template <typename Resp>
+  using Responses = absl::StatusOr<std::vector<PeerResponse<Resp>>>;
+
+  // A group of `hosts`, which are written as for Manager::AddPeer. Those that are neither peers nor
+  // our own node are added as peers. kInvalidArgument: one of them is no host, or occurs twice.
+  static absl::StatusOr<PeerGroup> Of(Manager& manager, const std::vector<std::string>& hosts);
+  // For the library.
+  explicit PeerGroup(internal::GroupRoute to) : to_(std::move(to)) {}
+
+  // Replaces the hosts, as Of sets them; after an error the group is unchanged. Calls in flight go
+  // on. A host that leaves the group stays a peer of the manager.
+  absl::Status SetPeers(const std::vector<std::string>& hosts) const;
+  std::vector<std::string> Peers() const;
+  PeerGroupStats Stats() const;
+
+  // As Connection::WaitConnected, for any one of the peers.
+  template <typename Token = asio::use_awaitable_t<>>
+  auto WaitConnected(std::chrono::milliseconds timeout, Token&& token = Token()) const {
+    return internal::Initiate<Token, absl::Status>(token, &PeerGroup::StartWaitConnected, *this,
+                                                   timeout);
+  }
+
+  // The same group, whose calls go to a subroute. Parts are joined with "/".
+  PeerGroup Subroute(std::string_view path) const;
+
+  // `routing` must choose one target: RoundRobin, LeastOutstanding, Hash, Random or LocalFirst.
+  // Otherwise calls fail with kInvalidArgument. Without a peer they fail with kUnavailable, not
+  // sent.
+  AnyPeer Any(Routing routing = Routing::RoundRobin()) const;
+  // Like Any, but a request that takes too long is also sent to a second peer. The first result
+  // that does not lead to the next peer counts, and the other call is cancelled. A lost connection
+  // leads to the next peer, too. So use it only for requests that may be executed twice. Hedges
+  // have a budget, like retries: a tenth of the calls plus 10 a second, after a burst of 100.
+  AnyPeer Hedged(Hedge hedge = {}, Routing routing = Routing::RoundRobin()) const;
+
+  // Sends the request to every peer. Each peer has one result. Here and in Quorum the metadata of a
+  // response is in its result, and RequestOptions::response_metadata is not used.
+  template <typename Req, typename Resp, internal::GivenAs<Req> Given = internal::InBraces<Req>>
+  PeerResults<Resp> All(const SingleHandler<Req, Resp>& handler, Given&& request,
+                        const RequestOptions& options = {}) const {
+    const internal::GivenValue<Req, Given> given(request);
+    internal::ScratchBuffer payload;
+    const absl::Status encoded = payload.Encode(*given);
+    return PeerResults<Resp>(StartAll(handler.id(), payload.view(), encoded, options),
+                             handler.decoder());
+  }
+
+  // Sends the request to every peer, and completes with the first `quorum.count` successful
+  // responses. It fails as soon as too many peers have failed. The error names them, and has their
+  // code if all have the same, otherwise kUnavailable. Its delivery class is the worst of all
+  // calls: other peers may have executed the request. If one of the counted responses can't be
+  // decoded, that is the error.
+  template <typename Req, typename Resp, internal::GivenAs<Req> Given = internal::InBraces<Req>,
+            typename Token = asio::use_awaitable_t<>>
+  auto Quorum(const SingleHandler<Req, Resp>& handler, Given&& request, QuorumOptions quorum = {},
+              RequestOptions options = {}, Token&& token = Token()) const {
+    const internal::GivenValue<Req, Given, Token> given(request);
+    internal::ScratchBuffer payload;
+    absl::Status encoded = payload.Encode(*given);
+    return asio::async_initiate<Token, void(Responses<Resp>)>(
+        [](auto completion, const PeerGroup& self, SingleHandler<Req, Resp> called,
+           internal::ScratchBuffer bytes, const absl::Status& status, QuorumOptions needs,
+           const RequestOptions& opts) {
+          const auto decode = [decoder = called.decoder()](internal::RawQuorum raw) {
+            return Decoded(std::move(raw), decoder);
+          };
+          self.StartQuorum(
+              called.id(), bytes.view(), status, needs, opts,
+              internal::RawQuorumCompletion(internal::Converting(std::move(completion), decode)));
+        },
+        token, *this, handler, std::move(payload), std::move(encoded), quorum, options);
+  }
+  // The same for threads that may block. Fails where Requester::RequestBlocking does.
+  template <typename Req, typename Resp>
+  Responses<Resp> QuorumBlocking(const SingleHandler<Req, Resp>& handler,
+                                 const std::type_identity_t<Req>& request,
+                                 QuorumOptions quorum = {},
+                                 const RequestOptions& options = {}) const {
+    if (absl::Status may = CheckMayBlock(); !may.ok()) return NotSent(std::move(may));
+    internal::ScratchBuffer payload;
+    const absl::Status encoded = payload.Encode(request);
+    return Decoded(BlockingCall<internal::RawQuorum>([&](auto completion) {
+                     StartQuorum(handler.id(), payload.view(), encoded, quorum, options,
+                                 internal::RawQuorumCompletion(std::move(completion)));
+                   }),
+                   handler.decoder());
+  }
+
+ private:
+  template <typename Resp>
+  static Responses<Resp> Decoded(internal::RawQuorum raw,
+                                 const internal::ReplyDecoder<Resp>& decoder) {
+    if (!raw.ok()) return decoder.Explain(raw.status());
+    std::vector<PeerResponse<Resp>> responses;
+    responses.reserve(raw->size());
+    for (internal::RawPeerResult& result : *raw) {
+      absl::StatusOr<Resp> value = decoder(*std::move(result.response));
+      if (!value.ok()) return value.status();
+      responses.push_back({std::move(result.peer), *std::move(value), std::move(result.metadata)});
+    }
+    return responses;
+  }
+
+  absl::Status CheckMayBlock() const;
+  void StartWaitConnected(std::chrono::milliseconds timeout, WriteHandler completion) const;
+  std::shared_ptr<internal::FanOut> StartAll(HandlerId handler, BytesView payload,
+                                             const absl::Status& encoded,
+                                             const RequestOptions& options) const;
+  void StartQuorum(HandlerId handler, BytesView payload, const absl::Status& encoded,
+                   QuorumOptions quorum, const RequestOptions& options,
+                   internal::RawQuorumCompletion completion) const;
+
+  internal::GroupRoute to_;
+};
+
+}  // namespace grid
+
+#endif  // GRID_GRID_PEER_GROUP_H_

@@ -1,0 +1,175 @@
+#include "grid/runtime/fan_out.h"
+
+#include <algorithm>
+#include <boost/asio/bind_cancellation_slot.hpp>
+#include <utility>
+
+#include "absl/strings/str_cat.h"
+#include "grid/base/if_alive.h"
+#include "grid/runtime/complete.h"
+#include "grid/runtime/manager_core.h"
+#include "grid/runtime/start_call.h"
+#include "handlers/blocking_call.h"
+#include "handlers/delivery.h"
+#include "handlers/internal/status_text.h"
+
+namespace grid::internal {
+namespace {
+
+// The error of a quorum names this many of the failed peers.
+constexpr size_t kNamedFailures = 5;
+
+}  // namespace
+
+FanOut::FanOut(std::shared_ptr<PeerSet> set) : set_(std::move(set)) {
+  for (ChosenPeer& to : set_->All()) calls_.emplace_back().to = std::move(to);
+}
+
+LoopRef FanOut::home() const { return {set_->core()->loops(), 0}; }
+
+bool FanOut::AwaitQuorum(size_t needed, bool cancel_rest, RawQuorumCompletion completion) {
+  needed_ = needed != 0 ? needed : calls_.size() / 2 + 1;
+  cancel_rest_ = cancel_rest;
+  if (needed_ > calls_.size()) {
+    CompleteLater(home(), completion.With(NotSent(absl::UnavailableError(absl::StrCat(
+                              "no quorum: ", needed_, " responses are needed, but the group has ",
+                              calls_.size(), " peers")))));
+    return false;
+  }
+  OnCancellation(completion.cancellation_slot(), IfAlive(this, &FanOut::CancelQuorum));
+  std::lock_guard lock(mutex_);
+  quorum_ = std::move(completion);
+  return true;
+}
+
+void FanOut::Send(HandlerId handler, const std::string* path, BytesView payload,
+                  const absl::Status& encoded, RequestOptions options) {
+  SubrouteId id;
+  if (path != nullptr) id = MakeSubrouteId(*path, 0);
+  const SubrouteId subroute = id.ForHandler(handler.value());
+  for (Call& call : calls_) {
+    Peer& peer = *call.to.peer;
+    ++call.to.member->outstanding;
+    ReplyHandler completion(asio::bind_cancellation_slot(
+        call.signal.slot(), [self = shared_from_this(), &call](absl::StatusOr<Buffer> reply) {
+          self->OnReply(call, std::move(reply));
+        }));
+    options.response_metadata = &call.response_metadata;
+    if (!encoded.ok()) {
+      FailLater(peer.home(), std::move(completion), encoded);
+    } else if (path == nullptr) {
+      StartRequestOn(peer, handler, nullptr, {}, payload, options, std::move(completion));
+    } else {
+      peer.Know(id, *path);
+      StartRequestOn(peer, handler, &subroute, *path, payload, options, std::move(completion));
+    }
+    std::lock_guard lock(mutex_);
+    call.started = true;
+    if (cancelled_) call.signal.emit(asio::cancellation_type::terminal);
+  }
+}
+
+void FanOut::OnReply(Call& call, absl::StatusOr<Buffer> reply) {
+  --call.to.member->outstanding;
+  set_->Report(*call.to.member, reply.status());
+  std::lock_guard lock(mutex_);
+  ++ended_;
+  if (reply.ok()) ++succeeded_;
+  if (needed_ != 0 && !quorum_) return;  // it has been decided
+  unread_.push_back({call.to.member->host, std::move(reply), std::move(call.response_metadata)});
+  needed_ != 0 ? Decide() : Deliver();
+}
+
+void FanOut::Next(RawResultCompletion completion) {
+  std::lock_guard lock(mutex_);
+  if (reader_) {
+    return CompleteLater(
+        home(), completion.With(RawPeerResult{
+                    .response = absl::FailedPreconditionError("another Next is in progress")}));
+  }
+  OnCancellation(completion.cancellation_slot(), IfAlive(this, &FanOut::CancelNext, ++readers_));
+  reader_ = std::move(completion);
+  Deliver();
+}
+
+std::optional<RawPeerResult> FanOut::NextBlocking() {
+  if (absl::Status may = set_->core()->loops()->CheckMayBlock(); !may.ok()) {
+    // Reported once, so that a loop over the results ends.
+    std::lock_guard lock(mutex_);
+    if (std::exchange(refused_, true)) return std::nullopt;
+    return RawPeerResult{.response = std::move(may)};
+  }
+  return BlockingCall<std::optional<RawPeerResult>>(
+      [this](auto completion) { Next(RawResultCompletion(std::move(completion))); });
+}
+
+void FanOut::Deliver() {
+  if (!reader_ || (unread_.empty() && ended_ < calls_.size())) return;
+  std::optional<RawPeerResult> next;
+  if (!unread_.empty()) {
+    next = std::move(unread_.front());
+    unread_.pop_front();
+  }
+  CompleteLater(home(), reader_.With(std::move(next)));
+}
+
+void FanOut::Decide() {
+  const size_t in_flight = calls_.size() - ended_;
+  if (succeeded_ < needed_ && succeeded_ + in_flight >= needed_) return;
+  if (succeeded_ < needed_) {
+    CompleteLater(home(), quorum_.With(NoQuorumError()));
+  } else {
+    std::vector<RawPeerResult> responses;
+    for (RawPeerResult& result : unread_) {
+      if (result.response.ok()) responses.push_back(std::move(result));
+    }
+    CompleteLater(home(), quorum_.With(std::move(responses)));
+  }
+  unread_.clear();
+  if (cancel_rest_) CancelCalls();
+}
+
+absl::Status FanOut::NoQuorumError() const {
+  std::string text = absl::StrCat("no quorum: ", needed_, " of ", calls_.size(),
+                                  " peers are needed, but ", ended_ - succeeded_, " failed");
+  Delivery worst = succeeded_ > 0           ? Delivery::kExecuted
+                   : ended_ < calls_.size() ? Delivery::kMaybeExecuted
+                                            : Delivery::kNotSent;
+  std::optional<absl::Status> common;  // the first failure, if all have its code
+  size_t failed = 0;
+  for (const RawPeerResult& result : unread_) {
+    const absl::Status& status = result.response.status();
+    if (status.ok()) continue;
+    worst = std::max(worst, DeliveryOf(status));
+    if (!common.has_value()) common = status;
+    if (common->code() != status.code()) common = absl::UnavailableError("");
+    if (failed++ < kNamedFailures)
+      absl::StrAppend(&text, "; ", result.peer, ": ", status.message());
+  }
+  if (cancelled_) common = absl::CancelledError("");
+  return WithDelivery(WithText(common.value_or(absl::UnavailableError("")), text), worst);
+}
+
+void FanOut::Cancel() {
+  std::lock_guard lock(mutex_);
+  CancelCalls();
+}
+
+void FanOut::CancelQuorum() {
+  std::lock_guard lock(mutex_);
+  if (quorum_) CancelCalls();
+}
+
+void FanOut::CancelNext(uint64_t number) {
+  std::lock_guard lock(mutex_);
+  if (reader_ && readers_ == number) CancelCalls();
+}
+
+void FanOut::CancelCalls() {
+  if (std::exchange(cancelled_, true)) return;
+  for (Call& call : calls_) {
+    if (call.started) call.signal.emit(asio::cancellation_type::terminal);
+  }
+}
+
+}  // namespace grid::internal

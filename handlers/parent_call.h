@@ -1,0 +1,64 @@
+// ParentCall: the call that a handler serves, as the parent of the calls that the handler makes.
+//
+//   co_await kRead.Call(peer, request, {.parent = context});      // a request
+//   kList.Open(peer, prefix, {.parent = context});                // a stream
+//   co_await node.To("shop/cart/7").With(context).Call(kAdd, item);
+//
+// A nested call inherits:
+//   - the deadline. Its own timeout or deadline can only shorten it;
+//   - cancellation. It ends with kCancelled if the parent is cancelled while the handler runs. It is
+//     not cancelled when the handler finishes;
+//   - the priority and the trace, unless it has its own;
+//   - the metadata. Its own entries are added, and replace inherited ones with the same key.
+//
+// A ParentCall refers to a RequestContext or an ActorContext. The context must be valid when the
+// nested call starts (with an awaitable: when it is awaited), but need not outlive it.
+#ifndef GRID_HANDLERS_PARENT_CALL_H_
+#define GRID_HANDLERS_PARENT_CALL_H_
+
+#include <chrono>
+#include <concepts>
+#include <memory>
+
+#include "handlers/call_meta.h"
+#include "handlers/priority.h"
+
+namespace grid {
+
+class Cancellation;
+
+// What a nested call inherits. The views in `meta` are valid as long as the context.
+struct Inheritance {
+  using TimePoint = std::chrono::steady_clock::time_point;
+
+  TimePoint deadline = TimePoint::max();
+  Priority priority = Priority::kDefault;
+  CallMeta meta = {};
+  std::shared_ptr<Cancellation> cancellation = {};  // null: the parent can't be cancelled
+};
+
+template <typename Context>
+concept CallContext = requires(Context& context) {
+  { context.ForNestedCall() } -> std::same_as<Inheritance>;
+};
+
+class ParentCall {
+ public:
+  constexpr ParentCall() = default;  // none
+  template <CallContext Context>
+  ParentCall(Context& context)  // NOLINT(google-explicit-constructor)
+      : context_(&context),
+        get_([](const void* of) { return static_cast<const Context*>(of)->ForNestedCall(); }) {}
+
+  explicit operator bool() const { return context_ != nullptr; }
+  // Without a parent, the result changes nothing.
+  Inheritance Get() const { return context_ != nullptr ? get_(context_) : Inheritance(); }
+
+ private:
+  const void* context_ = nullptr;
+  Inheritance (*get_)(const void*) = nullptr;
+};
+
+}  // namespace grid
+
+#endif  // GRID_HANDLERS_PARENT_CALL_H_

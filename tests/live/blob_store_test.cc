@@ -1,0 +1,118 @@
+// tools/examples/blob_store as its users run it: three processes with mutual TLS.
+#include <gmock/gmock.h>
+
+#include <array>
+#include <fstream>
+#include <optional>
+#include <random>
+
+#include "absl/strings/str_cat.h"
+#include "absl/strings/str_join.h"
+#include "tests/live/own_address.h"
+#include "tests/live/process.h"
+#include "tests/paths.h"
+
+namespace grid::live {
+namespace {
+
+using std::chrono::seconds;
+using ::testing::HasSubstr;
+
+class BlobStoreTest : public ::testing::Test {
+ protected:
+  struct Output {
+    int status;
+    std::string out, err;
+  };
+
+  void SetUp() override {
+    std::vector<std::string> certify = {ProgramPath("gridctl"),
+                                        "certificates",
+                                        folder_.File("certs"),
+                                        "--client",
+                                        "writer",
+                                        "--client",
+                                        "reader"};
+    for (size_t i = 0; i < 3; ++i) {
+      hosts_.push_back(OwnHost(i).substr(7));
+      certify.insert(certify.end(), {"--member", hosts_[i]});
+    }
+    ASSERT_EQ(Process(certify).Wait(seconds(30)), 0);
+    for (size_t i = 0; i < 3; ++i) Start(i);
+  }
+  std::vector<std::string> Command(const std::string& certificate,
+                                   const std::vector<std::string>& rest) {
+    std::vector<std::string> all = {ProgramPath("example_blob_store"),
+                                    folder_.File("certs/" + certificate),
+                                    absl::StrJoin(hosts_, ",")};
+    all.insert(all.end(), rest.begin(), rest.end());
+    return all;
+  }
+  void Start(size_t i) {
+    replicas_[i].emplace(Command("member-" + hosts_[i].substr(0, hosts_[i].find(':')),
+                                 {"serve", hosts_[i], folder_.File(absl::StrCat("disk", i))}));
+  }
+  Output Run(const std::string& client, const std::vector<std::string>& command,
+             const std::string& input = "") {
+    std::ofstream(folder_.File("input"), std::ios::binary) << input;
+    std::vector<std::string> all = Command("client-" + client, command);
+    all.insert(all.begin(), {"sh", "-c", R"(exec "$@" < "$0")", folder_.File("input")});
+    Process process(all);
+    const int status = process.Wait(seconds(60));
+    return {status, process.out(), process.err()};
+  }
+  // A replica that has just started may not have reached the others yet.
+  Output RunUntilDone(const std::string& client, const std::vector<std::string>& command,
+                      const std::string& input = "") {
+    const auto end = Process::Clock::now() + seconds(30);
+    Output output = Run(client, command, input);
+    while (output.err.find("UNAVAILABLE") != std::string::npos && Process::Clock::now() < end)
+      output = Run(client, command, input);
+    return output;
+  }
+  static std::string Noise(size_t bytes, unsigned seed) {
+    std::mt19937 random(seed);
+    std::string noise(bytes, 0);
+    for (char& byte : noise) byte = static_cast<char>(random());
+    return noise;
+  }
+
+  TempDir folder_;
+  std::vector<std::string> hosts_;
+  std::array<std::optional<Process>, 3> replicas_;
+};
+
+TEST_F(BlobStoreTest, KeepsItsBlobsWhileAnyOneReplicaIsDown) {
+  const std::string first = Noise(3'500'000, 1), second = Noise(2'200'000, 2);
+  const Output put = RunUntilDone("writer", {"put", "../a"}, first);
+  ASSERT_EQ(put.out, "3500000 ../a\n") << put.err;
+  ASSERT_EQ(RunUntilDone("writer", {"put", "empty"}).out, "0 empty\n");
+
+  const Output refused = Run("reader", {"put", "b"}, "text");
+  EXPECT_EQ(refused.status, 1);
+  EXPECT_THAT(refused.err, HasSubstr("PERMISSION_DENIED"));
+  EXPECT_THAT(RunUntilDone("reader", {"get", "b"}).err, HasSubstr("NOT_FOUND: no such blob"));
+
+  replicas_[2].reset();
+  EXPECT_TRUE(RunUntilDone("reader", {"get", "../a"}).out == first);
+  const Output again = RunUntilDone("writer", {"put", "../a"}, second);
+  ASSERT_EQ(again.status, 0) << again.err;
+  // One of the two got this call from itself, the other from its peer.
+  const std::string line =
+      again.err.substr(0, again.err.find('\n')) + " replica.commit from https://";
+  for (size_t i = 0; i < 2; ++i)
+    EXPECT_TRUE(replicas_[i]->WaitForStderr(line, seconds(10))) << line;
+
+  // The third has missed that put.
+  Start(2);
+  replicas_[0].reset();
+  for (int i = 0; i < 4; ++i) EXPECT_TRUE(RunUntilDone("reader", {"get", "../a"}).out == second);
+  EXPECT_EQ(RunUntilDone("reader", {"list"}).out, "2200000 ../a\n0 empty\n");
+
+  replicas_[1]->Signal(SIGTERM);
+  EXPECT_EQ(replicas_[1]->Wait(seconds(30)), 0);
+  EXPECT_THAT(Run("writer", {"put", "c"}, "text").err, HasSubstr("no quorum"));
+}
+
+}  // namespace
+}  // namespace grid::live

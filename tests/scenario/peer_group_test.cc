@@ -1,0 +1,399 @@
+// Groups of peers: any one, hedged, all and a quorum. Node 0 calls nodes 0 to 2.
+#include "grid/peer_group.h"
+
+#include <gmock/gmock.h>
+
+#include <boost/asio/bind_cancellation_slot.hpp>
+#include <map>
+#include <set>
+
+#include "absl/strings/cord.h"
+#include "grid/membership/member_group.h"
+#include "grid/testing/simulation.h"
+#include "handlers/stream_handler.h"
+#include "tests/scenario/scenario.h"
+
+namespace grid {
+namespace {
+
+using ::testing::ElementsAre;
+using ::testing::HasSubstr;
+using ::testing::UnorderedElementsAre;
+
+constexpr SingleHandler<int, int> kWhich{HandlerId{120}, "group.which"};  // returns its node
+constexpr StreamHandler<NoPayload, NoPayload, int> kWhichStream{HandlerId{121}};
+
+class PeerGroupTest : public ScenarioTest {
+ protected:
+  struct Replica {
+    Duration takes{0};
+    absl::Status error = {};
+    int begun = 0, cancelled = 0, finished = 0;
+  };
+
+  void SetUp() override {
+    MakeAndStart(
+        {.nodes = 3, .setup = [this](int node, Manager& manager) {
+           const auto which = [this, node](const int&, RequestContext& context) {
+             return Serve(node, context);
+           };
+           ASSERT_TRUE(kWhich.Register(manager, which).ok());
+           ASSERT_TRUE(
+               kWhich.Register(manager, [node](int) { return 10 + node; }, {.subroute = "a/b"})
+                   .ok());
+           ASSERT_TRUE(kWhichStream
+                           .Register(manager,
+                                     [node](auto& stream, RequestContext&) {
+                                       return stream.WriteBlocking(node);
+                                     })
+                           .ok());
+         }});
+    group_ = PeerGroup::Of(cluster().manager(0), Names({0, 1, 2})).value();
+  }
+  void TearDown() override {
+    cluster().RunFor(minutes(2));
+    ScenarioTest::TearDown();
+  }
+
+  asio::awaitable<absl::StatusOr<int>> Serve(int node, RequestContext& context) {
+    Replica& replica = replicas_[node];
+    ++replica.begun;
+    context.OnCancel([&replica] { ++replica.cancelled; });
+    context.response_metadata().Add("node", std::to_string(node)).IgnoreError();
+    if (replica.takes > Duration(0)) {
+      asio::awaitable<void> pause = cluster().Sleep(replica.takes);
+      co_await std::move(pause);
+    }
+    ++replica.finished;
+    if (!replica.error.ok()) co_return replica.error;
+    co_return node;
+  }
+  std::vector<std::string> Names(const std::vector<int>& nodes) {
+    std::vector<std::string> names;
+    for (const int node : nodes) names.push_back(cluster().name(node));
+    return names;
+  }
+  template <typename T>
+  T Await(testing::Probe<T>& probe) {
+    EXPECT_TRUE(cluster().RunUntil([&] { return probe.done(); }, minutes(2)));
+    return std::move(probe.value());
+  }
+  absl::StatusOr<int> Call(const AnyPeer& to, const RequestOptions& options = {}) {
+    testing::Probe<absl::StatusOr<int>> probe;
+    kWhich.Call(to, 0, options, probe.Handler());
+    return Await(probe);
+  }
+  PeerGroup::Responses<int> Quorum(QuorumOptions quorum, const RequestOptions& options = {}) {
+    testing::Probe<PeerGroup::Responses<int>> probe;
+    group_->Quorum(kWhich, 0, quorum, options, probe.Handler());
+    return Await(probe);
+  }
+  std::optional<PeerResult<int>> Next(PeerResults<int>& results) {
+    testing::Probe<std::optional<PeerResult<int>>> probe;
+    results.Next(probe.Handler());
+    return Await(probe);
+  }
+  void Kill(int node) {
+    cluster().Kill(node);
+    cluster().RunFor(milliseconds(10));
+  }
+
+  std::map<int, Replica> replicas_;
+  std::optional<PeerGroup> group_;
+};
+
+TEST_F(PeerGroupTest, Of_RefusesAHostThatOccursTwice_AndWhatIsNoHost) {
+  EXPECT_THAT(std::string(group_->SetPeers({"node1:9000", "HTTP://node1:9000/"}).message()),
+              HasSubstr("occurs twice"));
+  EXPECT_TRUE(absl::IsInvalidArgument(group_->SetPeers({"node1"})));
+  EXPECT_EQ(group_->Peers(), Names({0, 1, 2}));
+}
+
+TEST_F(PeerGroupTest, Any_TakesTurns_AndSkipsAPeerThatIsDown_UntilItIsBack) {
+  const auto counts = [&] {
+    std::map<int, int> calls;
+    for (int i = 0; i < 30; ++i) ++calls[Call(group_->Any()).value_or(-1)];
+    return calls;
+  };
+  EXPECT_EQ(counts(), (std::map<int, int>{{0, 10}, {1, 10}, {2, 10}}));
+  Kill(1);
+  std::map<int, int> calls = counts();
+  EXPECT_EQ(calls[0] + calls[2], 30);
+  EXPECT_NEAR(calls[0], 15, 1);
+  ASSERT_TRUE(cluster().Start(1).ok());
+  ASSERT_TRUE(cluster().RunUntilConnected(0, 1));
+  cluster().RunFor(milliseconds(250));
+  EXPECT_EQ(counts()[1], 10);
+}
+
+TEST_F(PeerGroupTest, Any_ByKey_MovesOnlyTheKeysOfAFailedPeer) {
+  std::vector<int> owners;
+  const auto owner = [&](int key) {
+    return Call(group_->Any(Routing::Hash(std::to_string(key)))).value();
+  };
+  for (int key = 0; key < 30; ++key) owners.push_back(owner(key));
+  EXPECT_EQ(std::set<int>(owners.begin(), owners.end()).size(), 3u);
+  Kill(2);
+  for (int key = 0; key < 30; ++key) EXPECT_EQ(owner(key) == owners[key], owners[key] != 2);
+}
+
+TEST_F(PeerGroupTest, Any_LeastOutstanding_AvoidsTheSlowPeer) {
+  replicas_[1].takes = seconds(10);
+  for (int i = 0; i < 30; ++i) {
+    kWhich.Call(group_->Any(Routing::LeastOutstanding()), 0, {}, [](const absl::StatusOr<int>&) {});
+    cluster().RunFor(milliseconds(20));
+  }
+  EXPECT_EQ(replicas_[1].begun, 1);
+}
+
+TEST_F(PeerGroupTest, Any_ACallThatMayHaveRun_MovesOnOnlyIfThatIsAllowed) {
+  for (const bool allowed : {false, true}) {
+    ASSERT_TRUE(cluster().RunUntilConnected(0, 1));
+    const PeerGroup group = PeerGroup::Of(cluster().manager(0), Names({1, 2})).value();
+    replicas_[1].takes = seconds(10);
+    testing::Probe<absl::StatusOr<int>> probe;
+    kWhich.Call(group.Any(), 0, {.retry = {.maybe_executed = allowed}}, probe.Handler());
+    cluster().RunFor(seconds(1));
+    cluster().Sever(0, 1);
+    const absl::StatusOr<int> result = Await(probe);
+    EXPECT_EQ(result.value_or(-1), allowed ? 2 : -1);
+    if (allowed) continue;
+    EXPECT_EQ(DeliveryOf(result.status()), Delivery::kMaybeExecuted);
+    EXPECT_THAT(std::string(result.status().message()),
+                HasSubstr("(http://node1:9000) (group.which)"));
+  }
+}
+
+TEST_F(PeerGroupTest, Any_AnErrorOfTheHandlerIsTheResult_UnlessErrorsAreSkipped) {
+  replicas_[0].error = replicas_[1].error = absl::NotFoundError("not here");
+  const AnyPeer local = group_->Any(Routing::LocalFirst());
+  EXPECT_TRUE(absl::IsNotFound(Call(local).status()));
+  EXPECT_EQ(replicas_[1].begun + replicas_[2].begun, 0);
+  Metadata metadata;
+  EXPECT_EQ(Call(local.SkippingErrors(), {.response_metadata = &metadata}).value_or(-1), 2);
+  EXPECT_EQ(metadata.view().Find("node"), "2");
+  Kill(2);
+  EXPECT_TRUE(absl::IsUnavailable(Call(local.SkippingErrors()).status())) << "it may be on node 2";
+}
+
+TEST_F(PeerGroupTest, Any_WithoutAConnectedPeer_FailsAtOnce_OrWaitsForAny) {
+  ASSERT_TRUE(group_->SetPeers(Names({1, 2})).ok());
+  Kill(1);
+  Kill(2);
+  EXPECT_EQ(DeliveryOf(Call(group_->Any()).status()), Delivery::kNotSent);
+  EXPECT_TRUE(absl::IsDeadlineExceeded(
+      Call(group_->Any(), {.timeout = seconds(1), .wait_for_ready = true}).status()));
+  testing::Probe<absl::StatusOr<int>> first, second;
+  testing::Probe<absl::Status> connected;
+  kWhich.Call(group_->Any(), 0, {.wait_for_ready = true}, first.Handler());
+  kWhich.Call(group_->Any(), 0, {.wait_for_ready = true}, second.Handler());
+  group_->WaitConnected(minutes(1), connected.Handler());
+  cluster().RunFor(seconds(5));
+  ASSERT_TRUE(cluster().Start(2).ok());
+  EXPECT_EQ(Await(first).value_or(-1), 2);
+  EXPECT_EQ(Await(second).value_or(-1), 2);
+  EXPECT_TRUE(Await(connected).ok());
+
+  ASSERT_TRUE(group_->SetPeers({}).ok());
+  EXPECT_THAT(std::string(Call(group_->Any()).status().message()), HasSubstr("no peers"));
+  EXPECT_TRUE(absl::IsInvalidArgument(Call(group_->Any(Routing::All())).status()));
+}
+
+TEST_F(PeerGroupTest, Any_WaitsOnlyWhileNoPeerIsReached_AlsoIfOneWasRemoved) {
+  ASSERT_TRUE(group_->SetPeers(Names({1, 2})).ok());
+  Kill(1);
+  replicas_[2].error = absl::NotFoundError("not here");
+  EXPECT_TRUE(
+      absl::IsUnavailable(Call(group_->Any().SkippingErrors(), {.wait_for_ready = true}).status()));
+  EXPECT_EQ(replicas_[2].begun, 1);
+
+  Kill(2);
+  testing::Probe<absl::StatusOr<int>> first, second;
+  kWhich.Call(group_->Any(), 0, {.wait_for_ready = true}, first.Handler());
+  kWhich.Call(group_->Any(), 0, {.wait_for_ready = true}, second.Handler());
+  cluster().RunFor(milliseconds(10));
+  ASSERT_TRUE(cluster().manager(0).RemovePeer(cluster().name(2)).ok());
+  cluster().RunFor(seconds(1));
+  ASSERT_TRUE(cluster().Start(1).ok());
+  EXPECT_EQ(Await(first).value_or(-1), 1);
+  EXPECT_EQ(Await(second).value_or(-1), 1);
+}
+
+TEST_F(PeerGroupTest, Quorum_CancellingItAfterItHasCompleted_LeavesTheRestAlone) {
+  replicas_[2].takes = seconds(1);
+  asio::cancellation_signal late;
+  testing::Probe<PeerGroup::Responses<int>> quorum;
+  group_->Quorum(kWhich, 0, {}, {}, asio::bind_cancellation_slot(late.slot(), quorum.Handler()));
+  ASSERT_TRUE(Await(quorum).ok());
+  late.emit(asio::cancellation_type::terminal);
+  cluster().RunFor(seconds(2));
+  EXPECT_EQ(replicas_[2].cancelled, 0);
+}
+
+TEST_F(PeerGroupTest, Coroutines_AwaitEachForm) {
+  const auto run = [this]() -> asio::awaitable<void> {
+    const absl::StatusOr<int> one =
+        co_await kWhich.Call(group_->Any(Routing::Hash(std::string(40, 'k'))), 0);
+    const absl::StatusOr<int> hedged =
+        co_await kWhich.Call(group_->Hedged(), 0, {.timeout = seconds(1)});
+    const auto quorum = co_await group_->Quorum(kWhich, 0, {.count = 3});
+    EXPECT_TRUE(one.ok() && hedged.ok() && quorum.ok());
+    int sum = 0;
+    auto results = group_->All(kWhich, 0);
+    while (auto result = co_await results.Next()) sum += result->response.value();
+    EXPECT_EQ(sum, 3);
+  };
+  EXPECT_TRUE(cluster().Run(run()));
+}
+
+TEST_F(PeerGroupTest, SubroutesAndStreams) {
+  ASSERT_TRUE(group_->SetPeers(Names({1, 2})).ok());
+  Kill(1);
+  group_ = group_->Subroute("a").Subroute("b");
+  EXPECT_EQ(Call(group_->Any()).value_or(-1), 12);
+  EXPECT_EQ(Quorum({.count = 1}).value().at(0).value, 12);
+  const PeerGroup group = PeerGroup::Of(cluster().manager(0), Names({1, 2})).value();
+  auto stream = kWhichStream.Open(group.Any()).value();
+  testing::Probe<absl::StatusOr<std::optional<int>>> read;
+  stream.Read(read.Handler());
+  EXPECT_EQ(Await(read).value(), 2);
+}
+
+TEST_F(PeerGroupTest, Hedged_AsksASecondPeerAfterTheDelay_AndCancelsTheFirst) {
+  replicas_[0].takes = seconds(1);
+  const TimePoint start = cluster().Now();
+  EXPECT_NE(Call(group_->Hedged({.percentile = 0, .delay = milliseconds(30)})).value(), 0);
+  EXPECT_GE(cluster().Now() - start, milliseconds(30));
+  EXPECT_LT(cluster().Now() - start, milliseconds(40));
+  cluster().RunFor(milliseconds(10));
+  EXPECT_EQ(replicas_[0].cancelled, 1);
+  EXPECT_EQ(group_->Stats().hedges, 1u);
+}
+
+TEST_F(PeerGroupTest, Hedged_LearnsTheUsualLatency_AndAvoidsAStalledPeer) {
+  for (int node = 0; node < 3; ++node) replicas_[node].takes = milliseconds(100 + node);
+  for (int i = 0; i < 300; ++i) ASSERT_TRUE(Call(group_->Hedged({.delay = seconds(5)})).ok());
+  const uint64_t healthy = group_->Stats().hedges;
+  replicas_[1].takes = minutes(1);
+  for (int i = 0; i < 300; ++i) {
+    const TimePoint start = cluster().Now();
+    ASSERT_TRUE(Call(group_->Hedged({.delay = seconds(5)})).ok());
+    ASSERT_LT(cluster().Now() - start, milliseconds(400));
+  }
+  EXPECT_LT(group_->Stats().hedges - healthy, 75u);
+  EXPECT_LT(replicas_[1].cancelled, 30) << "of 100 that were its turn";
+}
+
+TEST_F(PeerGroupTest, Hedged_DoesNotDoubleTheLoadOfASlowCluster) {
+  for (int node = 0; node < 3; ++node) replicas_[node].takes = seconds(1);
+  int ended = 0;
+  for (int i = 0; i < 1000; ++i) {
+    kWhich.Call(group_->Hedged(), 0, {},
+                [&](const absl::StatusOr<int>& result) { ended += result.ok(); });
+  }
+  cluster().RunFor(seconds(5));
+  EXPECT_EQ(ended, 1000);
+  EXPECT_EQ(group_->Stats().hedges, 100u);
+  EXPECT_EQ(group_->Stats().hedges_prevented, 900u);
+}
+
+TEST_F(PeerGroupTest, All_DeliversEachResultAsItArrives) {
+  replicas_[0].takes = seconds(2);
+  replicas_[1] = {.takes = seconds(1), .error = absl::DataLossError("bad disk")};
+  PeerResults<int> results = group_->All(kWhich, 0);
+  const std::optional<PeerResult<int>> first = Next(results);
+  EXPECT_EQ(replicas_[1].finished, 0);
+  EXPECT_EQ(first.value().peer, cluster().name(2));
+  EXPECT_EQ(first.value().metadata.view().Find("node"), "2");
+  EXPECT_TRUE(absl::IsDataLoss(Next(results).value().response.status()));
+  EXPECT_EQ(Next(results).value().response.value_or(-1), 0);
+  EXPECT_FALSE(Next(results).has_value());
+}
+
+TEST_F(PeerGroupTest, All_DroppingTheResultsCancelsTheRest) {
+  replicas_[1].takes = seconds(1);
+  {
+    const PeerResults<int> results = group_->All(kWhich, 0);
+    cluster().RunFor(milliseconds(100));
+  }
+  cluster().RunFor(milliseconds(100));
+  EXPECT_EQ(replicas_[1].cancelled, 1);
+}
+
+TEST_F(PeerGroupTest, Quorum_TheRestFinishesOrIsCancelled) {
+  replicas_[2].takes = seconds(1);
+  for (const auto rest : {QuorumOptions::Rest::kFinish, QuorumOptions::Rest::kCancel}) {
+    const TimePoint start = cluster().Now();
+    const auto responses = Quorum({.rest = rest}).value();
+    EXPECT_LT(cluster().Now() - start, milliseconds(100));
+    ASSERT_EQ(responses.size(), 2u);
+    EXPECT_THAT((std::vector{responses[0].value, responses[1].value}), UnorderedElementsAre(0, 1));
+    cluster().RunFor(seconds(2));
+    EXPECT_EQ(replicas_[2].cancelled, rest == QuorumOptions::Rest::kCancel ? 1 : 0);
+  }
+}
+
+TEST_F(PeerGroupTest, Quorum_FailsAsSoonAsItIsOutOfReach) {
+  replicas_[0].takes = seconds(30);
+  replicas_[1].error = replicas_[2].error = absl::FailedPreconditionError("stale term");
+  replicas_[1].error.SetPayload("t/term", absl::Cord("7"));
+  replicas_[2].takes = seconds(1);
+  const absl::Status stale = Quorum({}).status();
+  EXPECT_EQ(replicas_[0].finished, 0);
+  EXPECT_TRUE(absl::IsFailedPrecondition(stale));
+  EXPECT_EQ(stale.GetPayload("t/term"), absl::Cord("7"));
+  EXPECT_EQ(stale.message(),
+            "no quorum: 2 of 3 peers are needed, but 2 failed; http://node1:9000: stale term; "
+            "http://node2:9000: stale term (group.which)");
+  Kill(2);
+  EXPECT_TRUE(absl::IsUnavailable(Quorum({}).status()));
+  Kill(1);
+  EXPECT_EQ(DeliveryOf(Quorum({}).status()), Delivery::kMaybeExecuted) << "node 0 still runs it";
+  EXPECT_EQ(DeliveryOf(Quorum({.count = 4}).status()), Delivery::kNotSent);
+}
+
+TEST_F(PeerGroupTest, CancellingACall_OrStoppingTheManager_EndsAllItsAttempts) {
+  for (int node = 0; node < 3; ++node) replicas_[node].takes = seconds(30);
+  asio::cancellation_signal of_quorum, of_hedged;
+  testing::Probe<PeerGroup::Responses<int>> quorum, stopped_quorum;
+  testing::Probe<absl::StatusOr<int>> hedged, stopped_hedged;
+  group_->Quorum(kWhich, 0, {}, {},
+                 asio::bind_cancellation_slot(of_quorum.slot(), quorum.Handler()));
+  kWhich.Call(group_->Hedged(), 0, {},
+              asio::bind_cancellation_slot(of_hedged.slot(), hedged.Handler()));
+  cluster().RunFor(seconds(1));
+  of_quorum.emit(asio::cancellation_type::terminal);
+  of_hedged.emit(asio::cancellation_type::terminal);
+  EXPECT_TRUE(absl::IsCancelled(Await(quorum).status()));
+  EXPECT_TRUE(absl::IsCancelled(Await(hedged).status()));
+  cluster().RunFor(seconds(1));
+  EXPECT_EQ(replicas_[0].cancelled + replicas_[1].cancelled + replicas_[2].cancelled, 5);
+
+  group_->Quorum(kWhich, 0, {}, {}, stopped_quorum.Handler());
+  kWhich.Call(group_->Hedged(), 0, {}, stopped_hedged.Handler());
+  cluster().RunFor(milliseconds(5));
+  cluster().Stop(0);
+  EXPECT_TRUE(absl::IsUnavailable(Await(stopped_quorum).status()));
+  EXPECT_TRUE(absl::IsUnavailable(Await(stopped_hedged).status()));
+}
+
+TEST(MemberGroupTest, FollowsTheMembersThatPassItsFilter) {
+  testing::Simulation simulation({.nodes = 4});
+  simulation.RunFor(seconds(10));
+  testing::Cluster& cluster = simulation.cluster();
+  const PeerGroup group =
+      MemberGroup(cluster.manager(0), simulation.members(0), [&](const Member& member) {
+        if (member.name == cluster.name(1)) throw std::runtime_error("not this one");
+        return true;
+      }).value();
+  EXPECT_THAT(group.Peers(), ElementsAre(cluster.name(0), cluster.name(2), cluster.name(3)));
+  simulation.Stop(3);
+  simulation.RunFor(seconds(30));
+  EXPECT_THAT(group.Peers(), ElementsAre(cluster.name(0), cluster.name(2)));
+  simulation.Start(3);
+  simulation.RunFor(seconds(10));
+  EXPECT_EQ(group.Peers().size(), 3u);
+}
+
+}  // namespace
+}  // namespace grid
