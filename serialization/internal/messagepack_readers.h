@@ -140,8 +140,8 @@ struct ValueReader {
     MsgpackError error = decoder.EnterArray(0, &count);
     if (error != MsgpackError::kOk) return error;
     uint64_t index = 0;
-    error = count == 2 ? decoder.in().ReadUint(sizeof...(kIndex) - 1, &index)
-                       : MsgpackError::kWrongLength;
+    error = count == 2 ? decoder.in().ReadUint(UINT64_MAX, &index) : MsgpackError::kWrongLength;
+    if (error == MsgpackError::kOk && index >= sizeof...(kIndex)) error = MsgpackError::kOutOfRange;
     if (error == MsgpackError::kOk) {
       ((index == kIndex ? void(error = ReadValue(decoder, value.template emplace<kIndex>()))
                         : void()),

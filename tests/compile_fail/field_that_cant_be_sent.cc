@@ -1,10 +1,10 @@
 // expect only: this structure can't be sent: name its fields with MSGPACK_DEFINE_MAP
-#include <variant>
+#include <any>
 
 #include "handlers/single_handler.h"
 
 struct Request {
-  std::vector<std::variant<int, std::string>> values;
+  std::vector<std::any> values;
   MSGPACK_DEFINE_MAP(values);
 };
 

@@ -102,7 +102,7 @@ TEST(GeneratedNames, OnlyADerivedIdNamesItsMethod) {
   EXPECT_EQ(TypesRpc::kNumbered.id().fingerprint(), 0u) << "it may be renamed";
 }
 
-TEST(Interfaces, MethodsHaveTheirNames_AndTheirDecodeLimits) {
+TEST(Definitions, MethodsHaveTheirNames_AndTheirDecodeLimits) {
   EXPECT_EQ(TypesRpc::kNumbered.id().name(), "awkward.grid.v1.Types.Numbered");
   EXPECT_EQ(StreamsRpc::kEcho.id().name(), "awkward.grid.v1.Streams.Echo");
   EXPECT_EQ(TypesRpc::kNothing.limits().max_length, DecodeLimits().max_length);

@@ -98,8 +98,8 @@ TEST_F(BlobStoreTest, KeepsItsBlobsWhileAnyOneReplicaIsDown) {
   const Output again = RunUntilDone("writer", {"put", "../a"}, second);
   ASSERT_EQ(again.status, 0) << again.err;
   // One of the two got this call from itself, the other from its peer.
-  const std::string line =
-      again.err.substr(0, again.err.find('\n')) + " replica.commit from https://";
+  const std::string id = again.err.substr(again.err.find("request-"));
+  const std::string line = id.substr(0, id.find('\n')) + " replica.commit from https://";
   for (size_t i = 0; i < 2; ++i)
     EXPECT_TRUE(replicas_[i]->WaitForStderr(line, seconds(10))) << line;
 

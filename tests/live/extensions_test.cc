@@ -139,7 +139,7 @@ TEST_F(GridctlMeta, BadOnesAreBadArguments) {
            {"--traceparent", "00-1-2-3"},
            {"--metadata", "tenant"},
            {"--metadata", "=blue"},
-           {"--metadata", "tenant=" + std::string(200, 'b')},
+           {"--metadata", "tenant=" + std::string(9000, 'b')},
            {"--without", "everything"},
            {"--without", "client"}}) {
     const Result result = Gridctl({"call", "1", flag, value});

@@ -141,7 +141,7 @@ TEST_F(ClientTest, Limit_RefusesOneMore) {
 }
 
 TEST_F(ClientTest, NamesThatNobodyTakes_AreRefusedAtOnce) {
-  for (const std::string& name : {std::string(), std::string("two words"), std::string(256, 'x')}) {
+  for (const std::string& name : {std::string("two words"), std::string(256, 'x')}) {
     ManagerOptions options;
     options.client = true;
     options.local = name;

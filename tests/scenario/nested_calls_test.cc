@@ -74,7 +74,7 @@ class NestedCallsTest : public ::testing::TestWithParam<Nesting> {
                     .ok());
     testing::Probe<absl::StatusOr<ActorHandle>> started;
     simulation_.actors(2).Start(
-        N("n/inner"), [this] { return std::make_unique<Innermost>(seen_, cluster()); }, {},
+        N("n/k/inner"), [this] { return std::make_unique<Innermost>(seen_, cluster()); }, {},
         started.Handler());
     ASSERT_TRUE(cluster().RunUntil([&] { return started.done(); }, seconds(10)));
     ASSERT_TRUE(cluster()
@@ -108,7 +108,7 @@ class NestedCallsTest : public ::testing::TestWithParam<Nesting> {
                                  .parent = *context_};
     const PeerGroup group = PeerGroup::Of(cluster().manager(1), {cluster().name(2)}).value();
     if (GetParam() == Nesting::kActor) {
-      simulation_.actors(1).To("n/inner").With(*context_).Call(kInnerMessage, 0, done);
+      simulation_.actors(1).To("n/k/inner").With(*context_).Call(kInnerMessage, 0, done);
     } else if (GetParam() == Nesting::kStream) {
       auto stream = kInnerStream.Open(cluster().Peer(1, 2), {.metadata = own, .parent = *context_});
       if (!stream.ok()) return done(stream);
@@ -129,7 +129,7 @@ class NestedCallsTest : public ::testing::TestWithParam<Nesting> {
   Seen seen_;
   std::optional<absl::Status> inner_;
   asio::cancellation_signal cancel_;
-  testing::Simulation simulation_{{.nodes = 3}};
+  testing::Simulation simulation_{{.nodes = 3, .drift = 0}};
   RequestContext* context_ = nullptr;
   SingleReply outer_reply_;
   std::vector<SingleReply> replies_;
@@ -207,7 +207,7 @@ class Countdown final : public Actor {
       std::erase_if(parents, [](const auto& parent) { return parent.expired(); });
       if (left > 0) {
         context.system()
-            .To("n/countdown")
+            .To("n/k/countdown")
             .With(context)
             .Send(kInnerMessage, left - 1, [](const absl::Status&) {});
       }
@@ -222,10 +222,10 @@ TEST(NestedActorCalls, AChainDoesNotKeepItsAncestors) {
   testing::Simulation simulation({.nodes = 1});
   simulation.RunFor(seconds(10));
   simulation.actors(0).Start(
-      N("n/countdown"), [&] { return std::make_unique<Countdown>(parents, last); }, {},
+      N("n/k/countdown"), [&] { return std::make_unique<Countdown>(parents, last); }, {},
       [](const auto&) {});
   simulation.RunFor(seconds(1));
-  simulation.actors(0).To("n/countdown").Send(kInnerMessage, 1000, [](const absl::Status&) {});
+  simulation.actors(0).To("n/k/countdown").Send(kInnerMessage, 1000, [](const absl::Status&) {});
   simulation.RunFor(seconds(1));
   EXPECT_EQ(last, 0);
   EXPECT_LE(parents.size(), 3u) << "alive while the last message was handled";

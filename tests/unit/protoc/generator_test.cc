@@ -58,7 +58,10 @@ TEST_F(Generator, DefinesEachMethodOnceForBothEnds) {
   EXPECT_THAT(header,
               HasSubstr("::grid::Method<::common::types::Page_Token, ::common::types::Page> "
                         "kNested{\n"));
-  EXPECT_THAT(header, HasSubstr("::grid::HandlerId{300}, \"awkward.grid.v1.Types.Numbered\"};\n"));
+  EXPECT_THAT(
+      header,
+      HasSubstr(
+          "::grid::HandlerId{300}, \"awkward.grid.v1.Types.Numbered\", {.max_length = 1000}};\n"));
   EXPECT_THAT(header, HasSubstr("::grid::StreamHandler<::awkward::grid::v1::Text, "
                                 "::grid::NoPayload, ::awkward::grid::v1::Text> kSplit{\n"));
 }
@@ -87,7 +90,7 @@ TEST_F(Generator, MakesActorsOfServicesWithoutStreams) {
 
   const absl::Status error = GenerateHeader(File("awkward.proto"), {.actors = true}).status();
   EXPECT_EQ(error.message(),
-            "awkward.proto:83:3: awkward.grid.v1.Streams.Split is a streaming method, which actors "
+            "awkward.proto:85:3: awkward.grid.v1.Streams.Split is a streaming method, which actors "
             "can't serve: move it to another service, or leave out the option actors and serve it "
             "by handlers");
 }
