@@ -39,6 +39,11 @@ class SendWindow {
     --messages_;
     UseMore(bytes);
   }
+  // For several, which had credit.
+  void Use(Credits sent) {
+    messages_ -= sent.messages;
+    UseMore(sent.bytes);
+  }
   // For a further piece of a message.
   void UseMore(size_t bytes) { bytes_ -= static_cast<int64_t>(bytes); }
   // Saturates: a peer that grants for ever must not wrap it.

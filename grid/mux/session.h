@@ -20,6 +20,7 @@
 #include <cstddef>
 #include <cstdint>
 #include <memory>
+#include <optional>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -198,6 +199,13 @@ class Session {
   // message that it began has not ended, or because the peer reads in pieces and this message is
   // larger than a fragment and not compressed.
   SendResult Send(StreamMux* mux, PayloadRef payload, const Compressed& compressed = {});
+  // The largest message that Send can refuse only for the moment (kNoCredit) or because the stream
+  // has ended. Nothing without the extension `credits`, or in the middle of a message in pieces.
+  std::optional<size_t> LargestSureMessage(const StreamMux& mux) const {
+    if (config_.extensions.credits == 0 || mux.sending.open) return std::nullopt;
+    return mux.peer_reads_pieces ? std::min<size_t>(payload_limit(), config_.extensions.fragments)
+                                 : payload_limit();
+  }
   // Sends the next piece of a message, which ends it if `last`. `*sent`: how many bytes of
   // `payload` have been sent; what is sent now is added. kNoCredit: call it again for the rest
   // after OnSendable. kNoPieces: the peer does not read this stream in pieces.

@@ -145,7 +145,7 @@ void StreamEnd::CloseSend() {
   }
   Run([](StreamEnd& self, Session* session, StreamMux* mux) {
     if (mux == nullptr) return;
-    if (self.blocked_write_.has_value()) {
+    if (!self.SendOutbox(session, mux) || self.blocked_write_.has_value()) {
       self.close_after_write_ = true;
     } else {
       session->CloseSend(mux);
@@ -189,13 +189,14 @@ void StreamEnd::Finish(absl::Status status) {
   }
   context_->Finish();
   Run([status = std::move(status)](StreamEnd& self, Session* session, StreamMux* mux) {
-    if (mux != nullptr && self.blocked_write_.has_value()) {
-      // A caller that still writes may never read, and so never give credit for this write.
-      if (status.ok() || mux->received_eof) {
-        self.finish_after_write_ = status;
-        return;
-      }
+    // A caller that still writes may never read, and so never give credit for a blocked write. What
+    // was written ahead has its credit.
+    if (mux != nullptr && self.blocked_write_.has_value() && !status.ok() && !mux->received_eof) {
       self.FinishBlockedWrite(absl::AbortedError("the handler has ended the stream with an error"));
+    }
+    if (mux != nullptr && (!self.SendOutbox(session, mux) || self.blocked_write_.has_value())) {
+      self.finish_after_write_ = status;
+      return;
     }
     self.FinishNow(session, mux, status);
   });
@@ -229,6 +230,7 @@ void StreamEnd::OnEnd(const absl::Status& status) {
   if (!is_handler()) mux_ = nullptr;
   End(status);
   FailBlockedWrite();
+  unsent_ = {};
   if (!is_handler()) return Release();
   if (WithdrawHandler(status)) return;
   context_->Cancel(status);

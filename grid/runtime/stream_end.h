@@ -23,6 +23,7 @@
 #include "grid/runtime/link.h"
 #include "grid/runtime/outgoing_message.h"
 #include "grid/runtime/stream_inbox.h"
+#include "grid/runtime/stream_outbox.h"
 #include "handlers/context.h"
 #include "handlers/internal/nested_call.h"
 #include "handlers/stream.h"
@@ -147,6 +148,11 @@ class StreamEnd final : public StreamBackend,
   // stream_end_writes.cc
   void StartWrite(PayloadRef payload, OutgoingMessage message, WriteHandler handler);
   absl::Status WriteBlocking(PayloadRef payload, OutgoingMessage message, Timeout timeout = {});
+  // False if the write has to wait for the I/O thread.
+  bool WriteAhead(BytesView payload);
+  // Sends what was written ahead. False if some of it has to wait for room in the output.
+  bool SendOutbox(Session* session, StreamMux* mux);
+  void LendCredit(Session& session, StreamMux* mux);
   void SendOrBlock(Link* here, Session* session, StreamMux* mux, PayloadRef payload,
                    OutgoingMessage* message, WriteHandler handler);
   std::optional<absl::Status> Send(Session* session, StreamMux* mux, PayloadRef payload,
@@ -185,6 +191,7 @@ class StreamEnd final : public StreamBackend,
   // Loop thread only.
   StreamMux* mux_ = nullptr;  // null before Open, and when the session is done with it
   std::optional<BlockedWrite> blocked_write_;
+  MessageRun unsent_;  // taken from the outbox; comes before blocked_write_
   bool close_after_write_ = false;
   std::optional<absl::Status> finish_after_write_;
   std::weak_ptr<asio::cancellation_signal> coroutine_;  // of the handler
@@ -192,6 +199,8 @@ class StreamEnd final : public StreamBackend,
   std::shared_ptr<Link> former_link_;  // of a kept stream, whose context refers to it
 
   std::atomic<bool> draining_{false};
+  // The program writes by blocking calls. Until then the outbox is not used.
+  std::atomic<bool> writes_ahead_{false};
   // Set with mutex_ held and cleared without, so that a write on the loop's thread locks once.
   std::atomic<bool> write_pending_{false};
 
@@ -205,6 +214,7 @@ class StreamEnd final : public StreamBackend,
   std::vector<Action> before_open_ ABSL_GUARDED_BY(mutex_);
   std::vector<absl::AnyInvocable<void()>> on_drain_ ABSL_GUARDED_BY(mutex_);
   StreamInbox inbox_ ABSL_GUARDED_BY(mutex_);
+  StreamOutbox outbox_ ABSL_GUARDED_BY(mutex_);
   uint64_t write_number_ ABSL_GUARDED_BY(mutex_) = 0;  // tells writes apart, for cancellation
   bool send_closed_ ABSL_GUARDED_BY(mutex_) = false;  // CloseSend or Finish was called, or no input
   bool released_ ABSL_GUARDED_BY(mutex_) = false;     // no session any more

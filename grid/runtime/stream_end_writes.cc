@@ -41,6 +41,7 @@ void StreamEnd::StartWrite(PayloadRef payload, OutgoingMessage message, WriteHan
     if (error.ok()) {
       write_pending_.store(true, std::memory_order_relaxed);
       number = ++write_number_;
+      outbox_.Recall();
     }
   }
   if (!error.ok()) return Later(here, handler.With(std::move(error)));
@@ -82,10 +83,54 @@ void StreamEnd::StartWrite(PayloadRef payload, OutgoingMessage message, WriteHan
 
 void StreamEnd::SendOrBlock(Link* here, Session* session, StreamMux* mux, PayloadRef payload,
                             OutgoingMessage* message, WriteHandler handler) {
-  if (std::optional<absl::Status> status = Send(session, mux, payload, message)) {
-    return FinishWrite(here, std::move(handler), *std::move(status));
+  std::optional<absl::Status> status;
+  if (SendOutbox(session, mux)) status = Send(session, mux, payload, message);
+  if (status.has_value()) {
+    write_pending_.store(false, std::memory_order_release);
+    if (mux != nullptr) LendCredit(*session, mux);
+    return Later(here, handler.With(*std::move(status)));
   }
   blocked_write_ = {payload.Take(*pool_), *message, std::move(handler)};
+}
+
+bool StreamEnd::WriteAhead(BytesView payload) {
+  if (compression_.enabled) return false;
+  if (!writes_ahead_.load(std::memory_order_relaxed)) writes_ahead_ = true;
+  {
+    std::lock_guard lock(mutex_);
+    const bool first = outbox_.empty();
+    if (end_.has_value() || send_closed_ || !outbox_.Put(payload, *pool_)) return false;
+    if (!first) return true;
+  }
+  Run([](StreamEnd& self, Session* session, StreamMux* mux) {
+    if (mux != nullptr && self.SendOutbox(session, mux)) self.LendCredit(*session, mux);
+  });
+  return true;
+}
+
+bool StreamEnd::SendOutbox(Session* session, StreamMux* mux) {
+  if (mux == nullptr || !writes_ahead_.load(std::memory_order_relaxed)) return true;
+  const auto send = [&] {
+    for (; !unsent_.empty(); unsent_.PopFront()) {
+      // Any other failure means that the stream has ended.
+      if (session->Send(mux, unsent_.Front()) == Session::SendResult::kNoCredit) return false;
+    }
+    return true;
+  };
+  if (!send()) return false;
+  {
+    std::lock_guard lock(mutex_);
+    unsent_ = outbox_.Take();
+  }
+  return send();
+}
+
+// Only while nothing else is about to use the credit: `unsent_` is empty, and no write is pending.
+void StreamEnd::LendCredit(Session& session, StreamMux* mux) {
+  if (!writes_ahead_.load(std::memory_order_relaxed)) return;
+  const std::optional<size_t> largest = session.LargestSureMessage(*mux);
+  std::lock_guard lock(mutex_);
+  if (largest.has_value() && !write_pending_) outbox_.Lend(mux->send, *largest);
 }
 
 // What became of the message; nothing yet while there is no credit for it.
@@ -174,22 +219,25 @@ void StreamEnd::ExpireWrite(uint64_t number) {
 }
 
 void StreamEnd::OnSendable() {
-  if (!blocked_write_.has_value()) return;
   Session* session;
   {
     std::lock_guard lock(mutex_);
     session = &link_->session();
   }
-  std::optional<absl::Status> status =
-      Send(session, mux_, std::move(blocked_write_->payload), &blocked_write_->message);
-  if (!status.has_value()) return;
-  FinishBlockedWrite(*std::move(status));
+  if (!SendOutbox(session, mux_)) return;
+  if (blocked_write_.has_value()) {
+    std::optional<absl::Status> status =
+        Send(session, mux_, std::move(blocked_write_->payload), &blocked_write_->message);
+    if (!status.has_value()) return;
+    FinishBlockedWrite(*std::move(status));
+  }
+  LendCredit(*session, mux_);
   AfterWrite(session, mux_);
 }
 
 // What was asked for while a write waited.
 void StreamEnd::AfterWrite(Session* session, StreamMux* mux) {
-  if (mux == nullptr) return;
+  if (mux == nullptr || !SendOutbox(session, mux)) return;
   if (std::exchange(close_after_write_, false)) session->CloseSend(mux);
   if (!finish_after_write_.has_value()) return;
   FinishNow(session, mux, *finish_after_write_);
@@ -212,6 +260,7 @@ absl::Status StreamEnd::WriteBlockingFor(PayloadRef payload, std::optional<bool>
 absl::Status StreamEnd::WriteBlocking(PayloadRef payload, OutgoingMessage message,
                                       Timeout timeout) {
   if (absl::Status error = home_.loops->CheckMayBlock(); !error.ok()) return error;
+  if (!message.in_pieces() && WriteAhead(NotNil(payload).view())) return absl::OkStatus();
   std::optional<internal::Alarms::Id> alarm;
   absl::Status status = BlockingCall<absl::Status>([&](auto handler) {
     StartWrite(payload, message, WriteHandler(std::move(handler)));

@@ -1,0 +1,71 @@
+// Blocking writes that don't wait for the I/O thread, mixed with those that do.
+#include <gtest/gtest.h>
+
+#include <boost/asio/use_future.hpp>
+#include <random>
+#include <thread>
+
+#include "grid/manager.h"
+#include "handlers/stream_handler.h"
+#include "tests/live/own_address.h"
+
+namespace grid::live {
+namespace {
+
+constexpr StreamHandler<int, std::string, std::string> kMixed{HandlerId{9}};
+constexpr int kMessages = 3000;
+
+// Mostly small, now and then too large for the outbox.
+std::string NumberedText(int number) {
+  return std::to_string(number) + std::string(number % 97 == 0 ? 20'000 : number % 300, 'x');
+}
+
+absl::Status WriteAll(TypedStream<std::string, std::string>& stream, int seed) {
+  std::mt19937 random(seed);
+  absl::Status status;
+  for (int i = 0; i < kMessages && status.ok(); ++i) {
+    status = random() % 50 == 0 ? stream.Write(NumberedText(i), asio::use_future).get()
+                                : stream.WriteBlocking(NumberedText(i));
+  }
+  return status;
+}
+
+// Returns how the stream has ended.
+absl::Status ReadAll(TypedStream<std::string, std::string>& stream) {
+  int count = 0;
+  absl::Status status = stream.ResultsBlocking([&](const std::string& message) {
+    return message == NumberedText(count++) ? absl::OkStatus()
+                                            : absl::DataLossError("out of order");
+  });
+  return count == kMessages
+             ? status
+             : absl::DataLossError(absl::StrCat(count, " messages: ", status.ToString()));
+}
+
+// With the small limit, the streams also wait for room in the output.
+TEST(BlockingWritesThreads, AllMessagesArriveInOrder_AndBeforeTheEnd) {
+  for (const size_t output : {size_t{64} << 20, size_t{48} << 10}) {
+    Manager server({.local = OwnHost(0), .limits = {.max_output_bytes = output}, .log = NullLog()});
+    Manager client({.client = true, .limits = {.max_output_bytes = output}, .log = NullLog()});
+    const auto serve = [](int seed, auto& stream, RequestContext&) {
+      absl::Status status = ReadAll(stream);
+      if (status.ok()) status = WriteAll(stream, seed);
+      return status.ok() && seed % 2 == 1 ? absl::AbortedError("at the end") : status;
+    };
+    ASSERT_TRUE(kMixed.Register(server, serve).ok() && server.StartListening().ok());
+    ASSERT_TRUE(client.AddPeer(server.local()).ok() && client.Start().ok());
+    std::vector<std::jthread> callers;
+    for (int seed = 0; seed < 4; ++seed) {
+      callers.emplace_back([&, seed] {
+        auto stream =
+            kMixed.Open(client.Connection(server.local()), seed, {.wait_for_ready = true}).value();
+        EXPECT_EQ(WriteAll(stream, seed), absl::OkStatus());
+        stream.CloseSend();
+        EXPECT_EQ(ReadAll(stream).message(), seed % 2 == 1 ? "at the end" : "");
+      });
+    }
+  }
+}
+
+}  // namespace
+}  // namespace grid::live
