@@ -20,8 +20,7 @@ ReadyCompletion StreamReader::With(PieceResult result) {
 
 std::optional<StreamInbox::Taken> StreamInbox::Take() {
   if (!pieces_.empty()) {
-    std::optional<Piece> piece(std::move(pieces_.front()));
-    pieces_.pop_front();
+    std::optional<Piece> piece(pieces_.PopFront());
     if (piece->last) ++unsettled_.messages;
     unsettled_.bytes += piece->bytes.size();
     return Taken{std::move(piece), !std::exchange(has_unsettled_, true)};

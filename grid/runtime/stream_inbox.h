@@ -10,11 +10,11 @@
 
 #include <cstddef>
 #include <cstdint>
-#include <deque>
 #include <optional>
 #include <utility>
 
 #include "absl/status/status.h"
+#include "grid/base/ring.h"
 #include "handlers/stream.h"
 #include "serialization/bytes.h"
 
@@ -71,7 +71,7 @@ class StreamInbox {
   }
 
   // Only while there is no reader.
-  void Put(Piece piece) { pieces_.push_back(std::move(piece)); }
+  void Put(Piece piece) { pieces_.PushBack(std::move(piece)); }
   // Appends to the last piece, if that has room and its message goes on; otherwise returns false.
   // Small pieces share a block, because the window counts their bytes only.
   bool Join(BytesView piece, bool last);
@@ -82,7 +82,7 @@ class StreamInbox {
   Unsettled Settle();
 
  private:
-  std::deque<Piece> pieces_;
+  Ring<Piece> pieces_;  // allocates nothing while the stream is idle
   std::optional<absl::Status> closed_;
   StreamReader reader_;
   uint64_t reader_number_ = 0;
