@@ -12,9 +12,9 @@
 #include <chrono>
 #include <cstddef>
 #include <cstdint>
+#include <map>
 #include <string>
 #include <string_view>
-#include <map>
 
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"

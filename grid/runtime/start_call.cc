@@ -47,8 +47,9 @@ absl::StatusOr<Stream> OpenAttemptStream(Peer& peer, HandlerId handler, BytesVie
   return peer.OpenStream(handler, nullptr, initial, options);
 }
 
-void PrepareRequest(Peer& peer, HandlerId handler, const SubrouteId* subroute, std::string_view path,
-                    PayloadRef payload, RequestOptions options, ReplyHandler completion) {
+void PrepareRequest(Peer& peer, HandlerId handler, const SubrouteId* subroute,
+                    std::string_view path, PayloadRef payload, RequestOptions options,
+                    ReplyHandler completion) {
   const auto refuse = [&](const absl::Status& why) {
     peer.CountUnsent(handler, subroute, why);
     FailLater(peer.home(), std::move(completion), NotSent(why));
@@ -70,7 +71,8 @@ void PrepareRequest(Peer& peer, HandlerId handler, const SubrouteId* subroute, s
 }
 
 absl::StatusOr<Stream> OpenStreamOn(Peer& peer, HandlerId handler, const SubrouteId* subroute,
-                                    std::string_view path, BytesView initial, StreamOptions options) {
+                                    std::string_view path, BytesView initial,
+                                    StreamOptions options) {
   const auto refuse = [&](const absl::Status& why) {
     peer.CountUnsent(handler, subroute, why);
     return NotSent(why);
