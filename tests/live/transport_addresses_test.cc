@@ -38,7 +38,7 @@ class TransportAddressesTest : public ::testing::Test {
     return reply.value_or(reply.status().ToString());
   }
 
-  TempDir folder_;
+  test::TempDir folder_;
   const std::string path_ = folder_.File("a.sock"), socket_ = "unix:" + path_;
 };
 
