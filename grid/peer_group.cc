@@ -10,10 +10,10 @@
 #include "grid/base/if_alive.h"
 #include "grid/runtime/complete.h"
 #include "grid/runtime/fan_out.h"
+#include "grid/runtime/group_call.h"
 #include "grid/runtime/manager_core.h"
 #include "grid/runtime/peer_set.h"
 #include "grid/runtime/routed_request.h"
-#include "grid/runtime/start_call.h"
 #include "handlers/delivery.h"
 #include "handlers/internal/nested_call.h"
 
@@ -21,24 +21,12 @@ namespace grid {
 namespace {
 
 using internal::ChosenPeer;
+using internal::GroupCall;
 using internal::GroupMember;
 using internal::Peer;
 
 absl::Status Unencodable(const absl::Status& encoded) {
   return encoded.ok() ? encoded : NotSent(internal::PayloadError("request", encoded));
-}
-
-// The id of the subroute as it is sent to `peer`, which learns its path for the statistics.
-std::optional<SubrouteId> SubrouteAt(const Peer& peer, const internal::GroupRoute& to,
-                                     HandlerId handler) {
-  if (to.subroute == nullptr) return std::nullopt;
-  const SubrouteId id = MakeSubrouteId(*to.subroute, 0);
-  peer.Know(id, *to.subroute);
-  return id.ForHandler(handler.value());
-}
-
-std::string_view PathOf(const internal::GroupRoute& to) {
-  return to.subroute != nullptr ? *to.subroute : std::string_view();
 }
 
 // Waits for all peers at once, until the first is connected or the last has failed.
@@ -92,7 +80,8 @@ class FirstConnection final : public std::enable_shared_from_this<FirstConnectio
 
 class AnyPeer::Route final : public internal::RequestRoute {
  public:
-  Route(AnyPeer any, HandlerId to) : RequestRoute(to, nullptr), any_(std::move(any)) {}
+  Route(AnyPeer any, const GroupCall& call)
+      : RequestRoute(call.handler(), call.subroute()), any_(std::move(any)), call_(call) {}
 
   std::shared_ptr<Peer> First() override {
     tried_.clear();
@@ -113,9 +102,7 @@ class AnyPeer::Route final : public internal::RequestRoute {
             ReplyHandler completion) override {
     ++tried_.back()->outstanding;
     peer.CountRetriable();
-    set_subroute(SubrouteAt(peer, any_.to_, handler));
-    internal::StartRequestOn(peer, handler, subroute(), PathOf(any_.to_), payload, options,
-                             std::move(completion));
+    call_.StartRequest(peer, payload, options, std::move(completion));
   }
 
   void Ended(const Peer& peer, const absl::Status& outcome, bool overtaken) override {
@@ -145,6 +132,7 @@ class AnyPeer::Route final : public internal::RequestRoute {
   TimePoint Now() const { return set().core()->clock()->Now(); }
 
   const AnyPeer any_;
+  const GroupCall call_;  // refers to the subroute in any_
   TimePoint begun_;
   // Of this round, in the same order.
   std::vector<std::shared_ptr<GroupMember>> tried_;
@@ -187,29 +175,26 @@ void AnyPeer::StartRequest(HandlerId handler, PayloadRef payload, const RequestO
   if (!status.ok()) return FailLater({core->loops(), 0}, std::move(completion), status);
   const TimePoint deadline =
       internal::DeadlineOf(nested, core->clock()->Now(), core->options().timeouts.request);
-  internal::RoutedRequest::Start(core, std::make_unique<Route>(*this, handler), payload, nested,
-                                 deadline, std::move(completion));
+  internal::RoutedRequest::Start(
+      core, std::make_unique<Route>(*this, GroupCall(handler, to_.subroute.get())), payload, nested,
+      deadline, std::move(completion));
 }
 
 absl::StatusOr<Stream> AnyPeer::OpenStream(HandlerId handler, BytesView initial,
                                            StreamOptions options) const {
   if (absl::Status status = Check(); !status.ok()) return status;
-  const auto open = [&](Peer& peer) {
-    const std::optional<SubrouteId> id = SubrouteAt(peer, to_, handler);
-    return internal::OpenStreamOn(peer, handler, id.has_value() ? &*id : nullptr, PathOf(to_),
-                                  initial, options);
-  };
+  const GroupCall call(handler, to_.subroute.get());
   // If no peer is connected, the first choice gives the error, or is waited for.
   std::shared_ptr<Peer> first;
   std::vector<std::shared_ptr<GroupMember>> tried;
   for (ChosenPeer to; (to = to_.set->Pick(routing_, tried)).member != nullptr;) {
-    if (to.peer->TakesCalls()) return open(*to.peer);
+    if (to.peer->TakesCalls()) return call.OpenStream(*to.peer, initial, options);
     to_.set->Report(*to.member, DisconnectedError("", Delivery::kNotSent));
     tried.push_back(std::move(to.member));
     if (first == nullptr) first = std::move(to.peer);
   }
   if (first == nullptr) return NotSent(absl::UnavailableError("the group has no peers"));
-  return open(*first);
+  return call.OpenStream(*first, initial, options);
 }
 
 // --- The group ---

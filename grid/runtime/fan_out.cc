@@ -7,8 +7,8 @@
 #include "absl/strings/str_cat.h"
 #include "grid/base/if_alive.h"
 #include "grid/runtime/complete.h"
+#include "grid/runtime/group_call.h"
 #include "grid/runtime/manager_core.h"
-#include "grid/runtime/start_call.h"
 #include "handlers/blocking_call.h"
 #include "handlers/delivery.h"
 #include "handlers/internal/status_text.h"
@@ -44,9 +44,7 @@ bool FanOut::AwaitQuorum(size_t needed, bool cancel_rest, RawQuorumCompletion co
 
 void FanOut::Send(HandlerId handler, const std::string* path, BytesView payload,
                   const absl::Status& encoded, RequestOptions options) {
-  SubrouteId id;
-  if (path != nullptr) id = MakeSubrouteId(*path, 0);
-  const SubrouteId subroute = id.ForHandler(handler.value());
+  const GroupCall request(handler, path);
   for (Call& call : calls_) {
     Peer& peer = *call.to.peer;
     ++call.to.member->outstanding;
@@ -55,13 +53,10 @@ void FanOut::Send(HandlerId handler, const std::string* path, BytesView payload,
           self->OnReply(call, std::move(reply));
         }));
     options.response_metadata = &call.response_metadata;
-    if (!encoded.ok()) {
-      FailLater(peer.home(), std::move(completion), encoded);
-    } else if (path == nullptr) {
-      StartRequestOn(peer, handler, nullptr, {}, payload, options, std::move(completion));
+    if (encoded.ok()) {
+      request.StartRequest(peer, payload, options, std::move(completion));
     } else {
-      peer.Know(id, *path);
-      StartRequestOn(peer, handler, &subroute, *path, payload, options, std::move(completion));
+      FailLater(peer.home(), std::move(completion), encoded);
     }
     std::lock_guard lock(mutex_);
     call.started = true;

@@ -35,8 +35,8 @@ class OutgoingMessage {
     }
     return session.SendPiece(mux, payload.view(), last_, &sent_);
   }
-  // Whether a part of it has been sent.
   bool in_pieces() const { return in_pieces_; }
+  // Whether a part of it has been sent.
   bool begun() const { return sent_ > 0; }
 
   // The status for `result`, an error of Send. Not for kClosed, whose reason the stream knows.

@@ -63,9 +63,6 @@ class RequestRoute {
   const SubrouteId* subroute() const { return subroute_.has_value() ? &*subroute_ : nullptr; }
   const HandlerId handler;
 
- protected:
-  void set_subroute(const std::optional<SubrouteId>& id) { subroute_ = id; }
-
  private:
   std::optional<SubrouteId> subroute_;
 };

@@ -1,0 +1,53 @@
+// GroupCall: the handler and subroute of one call to a peer group. It starts that call at any
+// number of peers, and hashes the subroute only once. Any thread.
+#ifndef GRID_GRID_RUNTIME_GROUP_CALL_H_
+#define GRID_GRID_RUNTIME_GROUP_CALL_H_
+
+#include <string>
+#include <string_view>
+#include <utility>
+
+#include "absl/status/statusor.h"
+#include "grid/runtime/peer.h"
+#include "grid/runtime/start_call.h"
+
+namespace grid::internal {
+
+class GroupCall {
+ public:
+  // `path` is the subroute, or null. It must outlive this object.
+  GroupCall(HandlerId handler, const std::string* path)
+      : handler_(handler),
+        path_(path),
+        path_id_(path != nullptr ? MakeSubrouteId(*path, 0) : SubrouteId()),
+        subroute_(path_id_.ForHandler(handler.value())) {}
+
+  HandlerId handler() const { return handler_; }
+  const SubrouteId* subroute() const { return path_ != nullptr ? &subroute_ : nullptr; }
+
+  void StartRequest(Peer& peer, BytesView payload, const RequestOptions& options,
+                    ReplyHandler completion) const {
+    StartRequestOn(peer, handler_, subroute(), RegisterPath(peer), payload, options,
+                   std::move(completion));
+  }
+  absl::StatusOr<Stream> OpenStream(Peer& peer, BytesView initial,
+                                    const StreamOptions& options) const {
+    return OpenStreamOn(peer, handler_, subroute(), RegisterPath(peer), initial, options);
+  }
+
+ private:
+  // Returns the path, which `peer` learns for its statistics.
+  std::string_view RegisterPath(const Peer& peer) const {
+    if (path_ == nullptr) return {};
+    peer.Know(path_id_, *path_);
+    return *path_;
+  }
+
+  HandlerId handler_;
+  const std::string* path_;
+  SubrouteId path_id_, subroute_;
+};
+
+}  // namespace grid::internal
+
+#endif  // GRID_GRID_RUNTIME_GROUP_CALL_H_
