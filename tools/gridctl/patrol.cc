@@ -8,9 +8,9 @@
 #include <boost/json/object.hpp>
 #include <csignal>
 #include <future>
-#include <map>
 #include <memory>
 #include <optional>
+#include <set>
 #include <string>
 #include <utility>
 #include <vector>
@@ -20,6 +20,7 @@
 #include "grid/actor/patrol.h"
 #include "grid/actor/patrol_plan.h"
 #include "grid/base/read_file.h"
+#include "grid/directory/watch_view.h"
 #include "tools/common/command_line.h"
 #include "tools/common/yaml_scan.h"
 #include "tools/gridctl/command.h"
@@ -77,8 +78,10 @@ class Patrols {
       if (!patrol.ok()) return patrol.status();
       absl::StatusOr<Watcher> watcher = mesh_.directory().Watch(Selector::Under(entry.kind));
       if (!watcher.ok()) return watcher.status();
-      kinds_.push_back(
-          {.wanted = entry, .patrol = *std::move(patrol), .watcher = *std::move(watcher)});
+      kinds_.push_back({.wanted = entry,
+                        .patrol = *std::move(patrol),
+                        .watcher = *std::move(watcher),
+                        .view = WatchView(Selector::Under(entry.kind), 1)});
     }
     for (Patrolled& kind : kinds_) {
       watching_.push_back(asio::co_spawn(mesh_.io(), Watch(kind), asio::use_future));
@@ -98,7 +101,7 @@ class Patrols {
     std::vector<std::string> open;
     for (const Patrolled& kind : kinds_) {
       const PatrolPlan plan = PlanOf(kind);
-      if (kind.known && plan.start.empty() && plan.stop.empty()) continue;
+      if (kind.view.filled() && plan.start.empty() && plan.stop.empty()) continue;
       open.push_back(absl::StrCat(
           kind.wanted.kind.text(), ": ", plan.start.size(), " to start, ", plan.stop.size(),
           " to stop",
@@ -112,13 +115,16 @@ class Patrols {
     PatrolEntry wanted;
     std::unique_ptr<Patrol> patrol;
     Watcher watcher;
-    std::map<std::pair<Name, uint64_t>, Entry> held = {};  // those that are counted
-    bool known = false;
+    WatchView view;  // only its entries are used, not its events
   };
 
+  static bool IsCounted(const Patrolled& kind, const Entry& entry) {
+    return PatrolledIndex(kind.wanted.kind, entry.name).has_value();
+  }
+
   PatrolPlan PlanOf(const Patrolled& kind) const {
-    std::vector<Entry> held;
-    for (const auto& [key, entry] : kind.held) held.push_back(entry);
+    std::vector<Entry> held = kind.view.Entries();
+    std::erase_if(held, [&](const Entry& entry) { return !IsCounted(kind, entry); });
     const PatrolEntry& wanted = kind.wanted;
     if (!wanted.each_member) return PlanPatrol(wanted.kind, wanted.count, held);
     const Attributes with = wanted.placement.has_value() ? wanted.placement->with() : Attributes();
@@ -132,42 +138,27 @@ class Patrols {
       if (absl::IsCancelled(event.status())) co_return;
       if (!event.ok()) co_return End(event.status());
       Apply(*event, kind);
-      kind.known = true;
       if (flags_.once && Open().empty()) End(absl::OkStatus());
     }
   }
 
   void Apply(const WatchEvent& event, Patrolled& kind) {
-    switch (event.kind) {
-      case WatchEvent::Kind::kSnapshot:
-      case WatchEvent::Kind::kResynchronised: {
-        auto before = std::exchange(kind.held, {});
-        for (const Entry& entry : event.entries) {
-          const bool seen = before.erase({entry.name, entry.epoch}) > 0;
-          Put(entry, kind, seen ? nullptr : kind.known ? "started" : "runs");
-        }
-        for (const auto& [key, entry] : before) Tell("ended", entry);
-        break;
-      }
-      case WatchEvent::Kind::kAdded:
-        for (const Entry& entry : event.entries) Put(entry, kind, "started");
-        break;
-      case WatchEvent::Kind::kChanged:
-        for (const Entry& entry : event.entries) Put(entry, kind, nullptr);
-        break;
-      case WatchEvent::Kind::kRemoved:
-        for (const Entry& entry : event.entries) {
-          if (kind.held.erase({entry.name, entry.epoch}) > 0) Tell("ended", entry);
-        }
-        break;
-    }
+    const char* const appeared = kind.view.filled() ? "started" : "runs";
+    const std::vector<Entry> before = event.whole() ? kind.view.Entries() : std::vector<Entry>();
+    kind.view.Apply(event);
+    if (event.kind == WatchEvent::Kind::kChanged) return;
+    if (event.kind == WatchEvent::Kind::kRemoved) return TellAll("ended", kind, event.entries, {});
+    TellAll(appeared, kind, event.entries, before);
+    if (event.whole()) TellAll("ended", kind, before, kind.view.Entries());
   }
 
-  // `what`: to be told of it; null: nothing.
-  void Put(const Entry& entry, Patrolled& kind, const char* what) {
-    if (!PatrolledIndex(kind.wanted.kind, entry.name).has_value()) return;
-    kind.held.insert_or_assign({entry.name, entry.epoch}, entry);
-    if (what != nullptr) Tell(what, entry);
+  void TellAll(const char* what, const Patrolled& kind, const std::vector<Entry>& entries,
+               const std::vector<Entry>& except) {
+    std::set<std::pair<Name, uint64_t>> skipped;
+    for (const Entry& entry : except) skipped.emplace(entry.name, entry.epoch);
+    for (const Entry& entry : entries) {
+      if (IsCounted(kind, entry) && !skipped.contains({entry.name, entry.epoch})) Tell(what, entry);
+    }
   }
 
   void Tell(const std::string& what, const Entry& entry) {
