@@ -12,6 +12,8 @@
 #include <memory>
 #include <utility>
 
+#include "handlers/recycling_allocator.h"
+
 namespace grid {
 
 // Schedules threads that run in turns, as the test kit's handler threads do. BlockingCall reports
@@ -38,7 +40,9 @@ class BlockingTurns {
 template <typename Result, typename Start>
 Result BlockingCall(Start&& start) {
   BlockingTurns* const turns = BlockingTurns::Here();
-  auto completed = std::make_shared<std::promise<Result>>();
+  const RecyclingAllocator<std::promise<Result>> allocator;
+  auto completed =
+      std::allocate_shared<std::promise<Result>>(allocator, std::allocator_arg, allocator);
   std::future<Result> result = completed->get_future();
   // On the system executor, so that a busy I/O thread does not delay the wake-up.
   start(boost::asio::bind_executor(boost::asio::system_executor(), [completed, turns](Result got) {

@@ -1,17 +1,21 @@
 // RecyclingAllocator<T>: an allocator for single objects that come and go often. Each thread
-// reuses the memory that it has freed.
+// reuses the memory that it has freed, and passes its surplus on to the other threads.
 //
 //   auto call = std::allocate_shared<Call>(RecyclingAllocator<Call>(), ...);
 //
-// A thread caches up to kMaxIdleBytes of each size, in steps of 64 bytes, until it ends. Arrays,
-// and objects larger than kMaxBytes, use operator new. Stateless and thread-safe: an object may be
-// freed on another thread than the one that allocated it. Under AddressSanitizer nothing is cached,
-// so that a use after free is reported.
+// A thread caches up to kMaxIdleBytes of each size, in steps of 64 bytes, until it ends. The process
+// keeps up to 1 MiB more of each size for any thread. So nothing is allocated once warm, even where
+// one thread makes the objects and another destroys them. Arrays, and objects larger than kMaxBytes,
+// use operator new. Stateless and thread-safe. Under AddressSanitizer nothing is cached, so that a
+// use after free is reported.
 #ifndef GRID_HANDLERS_RECYCLING_ALLOCATOR_H_
 #define GRID_HANDLERS_RECYCLING_ALLOCATOR_H_
 
+#include <array>
+#include <atomic>
 #include <cstddef>
 #include <new>
+#include <utility>
 
 namespace grid {
 
@@ -31,56 +35,90 @@ inline constexpr bool kRecycles = true;
 inline constexpr bool kRecycles = true;
 #endif
 
-// The blocks of one size that this thread keeps.
-template <size_t kBytes, size_t kMost>
+struct IdleBlock {
+  IdleBlock* next;
+};
+
+// Full lists of blocks of one size, on their way from one thread to another. It has no lock, so a
+// forked child can use it.
+class BlockExchange {
+ public:
+  // False if all places are taken.
+  bool Put(IdleBlock* list);
+  // Null if there is none.
+  IdleBlock* Take();
+
+ private:
+  std::array<std::atomic<IdleBlock*>, 16> lists_ = {};
+};
+
+// The blocks of one size that this thread keeps: a list of at most kPerList, and a full one in
+// reserve, so that a thread whose demand swings around a list's end does not trade all the time.
+template <size_t kBytes, size_t kPerList>
 class IdleBlocks {
  public:
   static void* Take() {
-    List& list = list_;
-    Block* const block = list.first;
-    if (block == nullptr) return ::operator new(kBytes);
-    list.first = block->next;
-    ++list.room;
-    return block;
+    Lists& lists = lists_;
+    if (lists.first == nullptr && !Refill()) return ::operator new(kBytes);
+    ++lists.room;
+    return std::exchange(lists.first, lists.first->next);
   }
 
   static void Give(void* memory) {
-    List& list = list_;
-    if (list.room == 0 && !Open()) return ::operator delete(memory);
-    list.first = new (memory) Block{list.first};
-    --list.room;
+    Lists& lists = lists_;
+    if (lists.room == 0 && !MakeRoom()) return ::operator delete(memory);
+    lists.first = new (memory) IdleBlock{lists.first};
+    --lists.room;
   }
 
  private:
-  struct Block {
-    Block* next;
-  };
   // One thread_local: in position-independent code each costs a call.
-  struct List {
-    Block* first = nullptr;
-    size_t room = 0;  // for further blocks
-    bool opened = false;
+  struct Lists {
+    IdleBlock* first = nullptr;
+    size_t room = 0;  // for further blocks in `first`
+    IdleBlock* reserve = nullptr;
+    bool closed = false;
   };
   struct Closer {
     // Memory that is freed after this goes back to the system at once.
     ~Closer() {
-      while (list_.first != nullptr) ::operator delete(Take());
-      list_.room = 0;
+      Free(lists_.first);
+      Free(lists_.reserve);
+      lists_ = {.closed = true};
     }
   };
 
-  // Opens the cache for the first block of this thread; false if it was opened before. So the usual
-  // path checks only `room`, and not `closer`, a thread_local with a destructor.
-  [[gnu::cold, gnu::noinline]] static bool Open() {
-    if (list_.opened) return false;
+  static void Free(IdleBlock* list) {
+    while (list != nullptr) ::operator delete(std::exchange(list, list->next));
+  }
+
+  // False once the thread is ending. The usual paths don't come here, so they need not check
+  // `closer`, a thread_local with a destructor.
+  static bool Open() {
+    if (lists_.closed) return false;
     static thread_local Closer closer;
     static_cast<void>(&closer);
-    list_.opened = true;
-    list_.room = kMost;
     return true;
   }
 
-  static inline constinit thread_local List list_ = {};
+  [[gnu::noinline]] static bool Refill() {
+    if (!Open()) return false;
+    IdleBlock* const reserve = std::exchange(lists_.reserve, nullptr);
+    lists_.first = reserve != nullptr ? reserve : exchange_.Take();
+    if (lists_.first != nullptr) lists_.room = 0;
+    return lists_.first != nullptr;
+  }
+
+  [[gnu::noinline]] static bool MakeRoom() {
+    if (!Open()) return false;
+    IdleBlock* const surplus = std::exchange(lists_.reserve, std::exchange(lists_.first, nullptr));
+    if (surplus != nullptr && !exchange_.Put(surplus)) Free(surplus);
+    lists_.room = kPerList;
+    return true;
+  }
+
+  static inline constinit thread_local Lists lists_ = {};
+  static inline constinit BlockExchange exchange_ = {};
 };
 
 }  // namespace internal
@@ -89,7 +127,7 @@ template <typename T>
 class RecyclingAllocator {
  public:
   static constexpr size_t kMaxBytes = 1024;
-  static constexpr size_t kMaxIdleBytes = size_t{256} << 10;
+  static constexpr size_t kMaxIdleBytes = size_t{128} << 10;
 
   using value_type = T;
 
@@ -114,7 +152,7 @@ class RecyclingAllocator {
 
  private:
   template <size_t kBytes>
-  using Idle = internal::IdleBlocks<kBytes, kMaxIdleBytes / kBytes>;
+  using Idle = internal::IdleBlocks<kBytes, kMaxIdleBytes / 2 / kBytes>;
 
   // Functions, as T need not be complete before it is allocated.
   static constexpr size_t Bytes() {

@@ -12,6 +12,7 @@
 
 #include <atomic>
 #include <boost/asio/any_io_executor.hpp>
+#include <boost/asio/bind_allocator.hpp>
 #include <boost/asio/bind_executor.hpp>
 #include <boost/asio/dispatch.hpp>
 #include <boost/asio/execution_context.hpp>
@@ -23,6 +24,8 @@
 #include <thread>
 #include <type_traits>
 #include <utility>
+
+#include "handlers/recycling_allocator.h"
 
 namespace grid {
 
@@ -58,9 +61,9 @@ class IoStrand final : public boost::asio::execution_context::service {
   template <typename Function>
   void Post(Function&& function) {
     if (strand_.has_value()) {
-      boost::asio::post(*strand_, Locked(std::forward<Function>(function)));
+      boost::asio::post(*strand_, Recycling(Locked(std::forward<Function>(function))));
     } else {
-      boost::asio::post(io_, std::forward<Function>(function));
+      boost::asio::post(io_, Recycling(std::forward<Function>(function)));
     }
   }
 
@@ -109,6 +112,13 @@ class IoStrand final : public boost::asio::execution_context::service {
 
  private:
   void shutdown() override {}
+
+  // Asio recycles the memory of a post only on threads that run an io_context.
+  template <typename Function>
+  static auto Recycling(Function&& function) {
+    return boost::asio::bind_allocator(RecyclingAllocator<void>(),
+                                       std::forward<Function>(function));
+  }
 
   // The strand runs one function at a time, so the lock is free but for RunNow.
   template <typename Function>

@@ -52,19 +52,25 @@ TEST(RecyclingAllocatorTest, TypesOfOneSizeShareIt_OthersDoNot) {
   Give(same);
 }
 
-TEST(RecyclingAllocatorTest, KeepsNoMoreThanItMay) {
+TEST(RecyclingAllocatorTest, ASurplusComesBackThroughTheExchange) {
   if (!internal::kRecycles) GTEST_SKIP() << "under the address sanitizer nothing is kept";
   using T = Block<1024>;
-  constexpr size_t kMost = RecyclingAllocator<T>::kMaxIdleBytes / 1024;
-  std::vector<T*> taken(kMost + 10);
+  std::vector<T*> taken(3 * RecyclingAllocator<T>::kMaxIdleBytes / 1024);
   for (T*& one : taken) one = Take<T>();
-  for (T* one : taken) Give(one);  // the last ten go to the system
-  const std::set<T*> kept(taken.begin(), taken.begin() + kMost);
-  for (size_t i = 0; i < kMost; ++i) {
-    taken[i] = Take<T>();
-    EXPECT_TRUE(kept.contains(taken[i]));
-  }
-  for (size_t i = 0; i < kMost; ++i) Give(taken[i]);
+  for (T* one : taken) Give(one);
+  const std::set<T*> given(taken.begin(), taken.end());
+  for (T*& one : taken) one = Take<T>();
+  EXPECT_EQ(std::set<T*>(taken.begin(), taken.end()), given);
+  for (T* one : taken) Give(one);
+}
+
+TEST(RecyclingAllocatorTest, TheExchangeIsBounded) {
+  internal::BlockExchange exchange;
+  std::array<internal::IdleBlock, 17> lists = {};
+  for (internal::IdleBlock& list : lists) EXPECT_EQ(exchange.Put(&list), &list != &lists.back());
+  std::set<internal::IdleBlock*> taken;
+  while (internal::IdleBlock* const list = exchange.Take()) taken.insert(list);
+  EXPECT_EQ(taken.size(), 16u);
 }
 
 TEST(RecyclingAllocatorTest, ServesContainersAndSharedPointers) {
