@@ -12,6 +12,7 @@
 #include <string>
 
 #include "fuzz/session_actor.h"
+#include "serialization/split.h"
 
 namespace grid::fuzz {
 namespace {
@@ -58,6 +59,7 @@ std::string SomeMessage(const SessionActor& actor, Input& in) {
       const uint8_t place = in.Byte();
       fields.offset = uint64_t{place} / 2;
       fields.more = (place & 1) != 0;
+      if (place < 2) fields.attachment_bytes = some();
     }
   }
   ExtensionBlock block;
@@ -66,8 +68,12 @@ std::string SomeMessage(const SessionActor& actor, Input& in) {
     message.extension = block.view();
     message.flags |= kFlagExtended;
   }
-  std::string bytes(EncodedSize(message), '\0');
-  EncodeMessage(message, reinterpret_cast<uint8_t*>(bytes.data()));
+  Buffer inner;
+  const bool split = (shape & 7) == 7 && (fields.more || fields.offset != 0);
+  const Message outer = split ? SplitHeadOf(message, &inner) : message;
+  std::string bytes(EncodedSize(outer), '\0');
+  EncodeMessage(outer, reinterpret_cast<uint8_t*>(bytes.data()));
+  if (split) bytes += AsText(message.payload);
   return bytes;
 }
 

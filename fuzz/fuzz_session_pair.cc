@@ -122,8 +122,8 @@ class Pair {
 
 extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
   grid::fuzz::Input in(data, size);
-  const grid::Extensions extensions =
-      grid::fuzz::SomeExtensions(in, 1000);  // small ones: many are cut
+  grid::Extensions extensions = grid::fuzz::SomeExtensions(in, 1000);  // small ones: many are cut
+  if (extensions.bulk != 0) extensions.bulk = extensions.fragments = grid::SplitSize::kLeast;
   grid::fuzz::Pair(extensions).Run(in);
   return 0;
 }

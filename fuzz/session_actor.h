@@ -115,7 +115,7 @@ class SessionActor final : public SessionHost, private CheckedOwner {
     if (writing_ || !session_->CanStartWrite()) return false;
     const MutableBytes bytes = session_->StartWrite();
     CheckOutput(bytes);
-    out->assign(AsText(bytes));
+    out->assign(AsText(bytes)).append(AsText(session_->writing_tail()));
     std::memset(bytes.data(), 0xee, bytes.size());  // it may be masked in place
     writing_ = true;
     return true;
@@ -123,10 +123,20 @@ class SessionActor final : public SessionHost, private CheckedOwner {
   void FinishWrite() {
     if (!writing_) return;
     session_->FinishWrite();
+    session_->ReleaseAttachments();
     writing_ = false;
   }
   void Receive(std::string_view message) {
-    session_->OnMessage(AsBytes(message), *now_);
+    // As a transport does with a message that arrives in several reads.
+    size_t head = 0;
+    const MutableBytes room = session_->RoomForTail(AsBytes(message), message.size(), &head);
+    if (room.empty()) {
+      session_->OnMessage(AsBytes(message), *now_);
+    } else {
+      Require(head + room.size() == message.size(), "the room does not fit the tail");
+      std::memcpy(room.data(), message.data() + head, room.size());
+      session_->OnSplitMessage(AsBytes(message).first(head), room, *now_);
+    }
     // Answers and control messages may exceed the limit, up to where the connection is ended.
     Require(
         session_->output_bytes() <= 2 * config_.max_output_bytes + 2 * config_.max_message_bytes,
@@ -354,9 +364,13 @@ class SessionActor final : public SessionHost, private CheckedOwner {
     Metadata metadata;
     if (contents % 3 == 2) Require(metadata.Add("contents", call->sent.substr(0, 50)).ok(), "Add");
     const Packed packed = Pack(AsBytes(call->sent));
+    Buffer message = Buffer::CopyOf(packed.bytes);
+    if (session_->takes_attachments() && packed.compressed.original_bytes == 0 && time % 2 == 1) {
+      message.Attach(Buffer::CopyOf(std::string(contents * size_t{100}, 'a')));
+    }
     const absl::StatusOr<uint64_t> id =
         session_->StartCall({.handler = handler,
-                             .payload = packed.bytes,
+                             .payload = std::move(message),
                              .deadline = *now_ + std::chrono::milliseconds(time) * time,
                              .compressed = packed.compressed,
                              .meta = {contents % 2 == 1 ? Trace() : TraceContext(), metadata}},
@@ -431,6 +445,7 @@ class SessionActor final : public SessionHost, private CheckedOwner {
       case Session::SendResult::kTooBig:
       case Session::SendResult::kInPieces:
       case Session::SendResult::kNoPieces:
+      case Session::SendResult::kNoAttachments:
         return Require(false, "a small message is too big, or for pieces that are not spoken");
       case Session::SendResult::kOutputFull:
       case Session::SendResult::kClosed:

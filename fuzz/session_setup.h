@@ -17,13 +17,17 @@ namespace grid::fuzz {
 // What both ends speak: a bit for each.
 inline Extensions SomeExtensions(Input& in, uint32_t fragment) {
   const uint8_t bits = in.Byte();
+  // The last bit stands for both bulk and batches.
+  const uint32_t bulk = (bits & 2u) != 0 ? bits >> 7 : 0;
   return {.credits = bits & 1u,
           .fragments = (bits & 2u) != 0 ? fragment : 0,
           .zstd = bits >> 6 & 1u,
           .meta = bits >> 3 & 1u,
           .status = bits >> 4 & 1u,
           .handlers16 = bits >> 5 & 1u,
-          .goaway = bits >> 2 & 1u};
+          .goaway = bits >> 2 & 1u,
+          .bulk = bulk * 8 * fragment,
+          .batches = bulk};
 }
 
 inline const std::shared_ptr<ZstdCodec>& Codec() {

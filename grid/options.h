@@ -17,6 +17,7 @@
 #include "grid/base/log.h"
 #include "grid/base/socket_options.h"
 #include "handlers/interceptor.h"
+#include "serialization/attachment.h"
 
 namespace grid {
 
@@ -117,6 +118,18 @@ struct ExtensionOptions {
   bool goaway = true;
   // Clients may connect: processes that are no peers, under any name that their token allows.
   bool client = true;
+  // The rest is offered only together with fragments.
+  // Attachments (serialization/attachment.h). Large payloads, too, are written from where they are
+  // and read into their final place. On a fast connection that carries nothing small, fragments grow
+  // to 8 times fragment_bytes, but not beyond 512 KiB.
+  bool bulk = true;
+  // Messages that are written together share one checksum.
+  bool batches = true;
+  // WebSocket frames are not masked, which saves a pass over every byte. Turn this off if plain
+  // connections pass a caching HTTP proxy that does not know WebSocket.
+  bool unmasked = true;
+  // No checksums where the sockets of both ends have TLS, whatever the two names are.
+  bool tls = true;
 };
 
 // Certificates for https hosts, in PEM files. Start reads them. After a change of the files,
@@ -220,6 +233,13 @@ struct ManagerOptions {
   // Gets a line for each of the library's operations that changes something, with its caller, and
   // for refused calls. Null: `log`; without that, standard error from the level kInfo on.
   std::shared_ptr<LogSink> audit_log = {};
+
+  // Provides the memory for an attachment that begins to arrive, of at least `size` bytes. If it
+  // returns too little, or is null, the memory comes from the pool. It runs on an I/O thread, and must
+  // not block or call the manager. The size is only the peer's word, and no interceptor has seen the
+  // call yet, so the function should bound what it hands out. The bytes that arrive count towards
+  // the peer's limits in any case.
+  std::function<AttachmentMemory(size_t size)> attachment_memory = {};
 };
 
 }  // namespace grid

@@ -98,7 +98,7 @@ class AnyPeer::Route final : public internal::RequestRoute {
     return std::move(chosen.peer);
   }
 
-  void Send(Peer& peer, BytesView payload, const RequestOptions& options,
+  void Send(Peer& peer, PayloadRef payload, const RequestOptions& options,
             ReplyHandler completion) override {
     ++tried_.back()->outstanding;
     peer.CountRetriable();
@@ -254,7 +254,7 @@ AnyPeer PeerGroup::Hedged(Hedge hedge, Routing routing) const {
 
 // --- All peers ---
 
-std::shared_ptr<internal::FanOut> PeerGroup::StartAll(HandlerId handler, BytesView payload,
+std::shared_ptr<internal::FanOut> PeerGroup::StartAll(HandlerId handler, PayloadRef payload,
                                                       const absl::Status& encoded,
                                                       const RequestOptions& options) const {
   auto calls = std::make_shared<internal::FanOut>(to_.set);
@@ -262,7 +262,7 @@ std::shared_ptr<internal::FanOut> PeerGroup::StartAll(HandlerId handler, BytesVi
   return calls;
 }
 
-void PeerGroup::StartQuorum(HandlerId handler, BytesView payload, const absl::Status& encoded,
+void PeerGroup::StartQuorum(HandlerId handler, PayloadRef payload, const absl::Status& encoded,
                             QuorumOptions quorum, const RequestOptions& options,
                             internal::RawQuorumCompletion completion) const {
   if (!encoded.ok()) {

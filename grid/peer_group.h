@@ -215,14 +215,15 @@ class PeerGroup {
   AnyPeer Hedged(Hedge hedge = {}, Routing routing = Routing::RoundRobin()) const;
 
   // Sends the request to every peer. Each peer has one result. Here and in Quorum the metadata of a
-  // response is in its result, and RequestOptions::response_metadata is not used.
+  // response is in its result, and RequestOptions::response_metadata and attachment_into are not
+  // used.
   template <typename Req, typename Resp, internal::GivenAs<Req> Given = internal::InBraces<Req>>
   PeerResults<Resp> All(const SingleHandler<Req, Resp>& handler, Given&& request,
                         const RequestOptions& options = {}) const {
     const internal::GivenValue<Req, Given> given(request);
     internal::ScratchBuffer payload;
     const absl::Status encoded = payload.Encode(*given);
-    return PeerResults<Resp>(StartAll(handler.id(), payload.view(), encoded, options),
+    return PeerResults<Resp>(StartAll(handler.id(), payload.shared_payload(), encoded, options),
                              handler.decoder());
   }
 
@@ -246,7 +247,7 @@ class PeerGroup {
             return Decoded(std::move(raw), decoder);
           };
           self.StartQuorum(
-              called.id(), bytes.view(), status, needs, opts,
+              called.id(), bytes.shared_payload(), status, needs, opts,
               internal::RawQuorumCompletion(internal::Converting(std::move(completion), decode)));
         },
         token, *this, handler, std::move(payload), std::move(encoded), quorum, options);
@@ -261,7 +262,7 @@ class PeerGroup {
     internal::ScratchBuffer payload;
     const absl::Status encoded = payload.Encode(request);
     return Decoded(BlockingCall<internal::RawQuorum>([&](auto completion) {
-                     StartQuorum(handler.id(), payload.view(), encoded, quorum, options,
+                     StartQuorum(handler.id(), payload.shared_payload(), encoded, quorum, options,
                                  internal::RawQuorumCompletion(std::move(completion)));
                    }),
                    handler.decoder());
@@ -284,10 +285,10 @@ class PeerGroup {
 
   absl::Status CheckMayBlock() const;
   void StartWaitConnected(std::chrono::milliseconds timeout, WriteHandler completion) const;
-  std::shared_ptr<internal::FanOut> StartAll(HandlerId handler, BytesView payload,
+  std::shared_ptr<internal::FanOut> StartAll(HandlerId handler, PayloadRef payload,
                                              const absl::Status& encoded,
                                              const RequestOptions& options) const;
-  void StartQuorum(HandlerId handler, BytesView payload, const absl::Status& encoded,
+  void StartQuorum(HandlerId handler, PayloadRef payload, const absl::Status& encoded,
                    QuorumOptions quorum, const RequestOptions& options,
                    internal::RawQuorumCompletion completion) const;
 

@@ -20,6 +20,7 @@
 #include "handlers/identity.h"
 #include "handlers/parent_call.h"
 #include "handlers/priority.h"
+#include "serialization/attachment.h"
 #include "serialization/buffer_pool.h"
 #include "serialization/control_payloads.h"
 #include "serialization/metadata.h"
@@ -89,6 +90,11 @@ class RequestContext {
   std::string_view trace_state() const { return meta_.trace_state; }  // W3C's tracestate
   const CallMeta& meta() const { return meta_; }
 
+  // The attachment of the request, for a SingleFunction until it returns; empty for none. Handlers
+  // that get the request as a Buffer find it there, and typed ones in WithAttachment.
+  Attachment attachment() const { return has_attachment() ? *attachment_ : Attachment(); }
+  bool has_attachment() const { return attachment_ != nullptr; }
+
   // The caller's priority, or else the handler's.
   Priority priority() const { return priority_; }
   // For ParentCall. Thread-safe.
@@ -125,6 +131,7 @@ class RequestContext {
   // For the runtime, before the handler starts.
   void set_received(TimePoint at) { received_ = at; }
   void set_priority(Priority priority) { priority_ = priority; }
+  void set_attachment(const Attachment* attachment) { attachment_ = attachment; }
   // For the runtime, after the handler has finished: what it has put into response_metadata().
   MetadataView added_metadata() const {
     return watchers_.load(std::memory_order_acquire) == nullptr ? MetadataView() : AddedMetadata();
@@ -159,6 +166,7 @@ class RequestContext {
   TimePoint received_;
   BufferPool* pool_;
   const internal::InterceptorChain* interceptors_;
+  const Attachment* attachment_ = nullptr;
   CallMeta meta_;
   std::chrono::nanoseconds queue_time_{0};
   Priority priority_ = Priority::kDefault;

@@ -49,6 +49,8 @@ class ReplyOperation : public PendingCall {
 
   // The metadata of the response, if it has any; called before Reply or Fail.
   virtual void OnMetadata(MetadataView /*metadata*/) {}
+  // RequestOptions::attachment_into.
+  virtual MutableBytes attachment_memory() const { return {}; }
 
   // Each of these ends the operation.
   virtual void Reply(asio::io_context& io, BufferPool& pool, PayloadRef reply) = 0;

@@ -60,6 +60,11 @@ struct RequestOptions {
   // If not null, it is set to the metadata of the response before the call completes, also for an
   // error of the handler. It must live until then.
   Metadata* response_metadata = nullptr;
+  // If not nil, the attachment of the response is received into the beginning of this memory, and
+  // the response refers to it. A larger attachment fails the call with kOutOfRange, executed. The
+  // memory must live until the call completes; after an error its contents are unspecified. With
+  // retries or a peer group, the attachment is received elsewhere and copied here.
+  MutableBytes attachment_into = {};
 
   CallMeta meta() const { return {trace, metadata, trace_state}; }
 };
@@ -116,7 +121,9 @@ class Requester {
         },
         token, this, handler, payload, options);
   }
-  // The same with a Buffer. A large payload may be taken from it instead of being copied.
+  // The same with a Buffer. A large payload may be taken from it instead of being copied. Its
+  // attachment is sent, too; that fails with kUnimplemented if the peer does not offer the extension
+  // `bulk`.
   template <std::same_as<Buffer> Bytes, typename Token = asio::use_awaitable_t<>>
   auto Request(HandlerId handler, Bytes&& payload, RequestOptions options = {},
                Token&& token = Token()) const {

@@ -11,7 +11,8 @@
 //   absl::StatusOr<DiskInfo> info = co_await kDiskInfo.Call(peer, {.drive = "/d1"});
 //
 // Any type that has a grid::Codec can be carried: MessagePack by default
-// (serialization/messagepack.h), NoPayload for nothing, std::optional<T> where nil is a value.
+// (serialization/messagepack.h), NoPayload for nothing, std::optional<T> where nil is a value,
+// WithAttachment<T> for bulk data (serialization/attachment.h).
 //
 // With g++ 12, give a request in braces or by name: DiskInfoRequest{...} inside a co_await
 // expression is destroyed twice by that compiler, with a warning (handlers/internal/given.h).
@@ -144,7 +145,10 @@ class SingleHandler {
             Recycled<Req> request;
             Recycled<Filled<Function>> response;
             request.Saw(payload.size());
-            const absl::Status decoded = internal::DecodeInPlace(payload, *request, limits);
+            absl::Status decoded = internal::DecodeInPlace(payload, *request, limits);
+            if (context.has_attachment()) [[unlikely]] {
+              decoded.Update(internal::SetAttachment(context.attachment(), *request));
+            }
             if (!decoded.ok()) return internal::PayloadError("request", decoded);
             const Result result = Invoke(function, *request, *response, context);
             return Answer(result, response, context);
@@ -170,7 +174,7 @@ class SingleHandler {
     return asio::async_initiate<Token, void(absl::StatusOr<Resp>)>(
         [](auto handler, SingleHandler self, auto target, internal::ScratchBuffer bytes,
            const absl::Status& status, const RequestOptions& opts) {
-          self.Start(target, bytes.view(), status, opts, std::move(handler));
+          self.Start(target, bytes.payload(), status, opts, std::move(handler));
         },
         token, *this, internal::HoldTarget(std::forward<To>(to)), std::move(payload),
         std::move(encoded), options);
@@ -184,7 +188,7 @@ class SingleHandler {
     if (const absl::Status encoded = payload.Encode(request); !encoded.ok()) {
       return decoder().Explain(NotSent(internal::PayloadError("request", encoded)));
     }
-    absl::StatusOr<Buffer> reply = to.RequestBlocking(id_, payload.view(), options);
+    absl::StatusOr<Buffer> reply = to.RequestBlocking(id_, payload.payload(), options);
     if (!reply.ok()) return decoder().Explain(reply.status());
     return decoder()(*std::move(reply));
   }
@@ -258,7 +262,7 @@ class SingleHandler {
   }
 
   template <typename Handler>
-  void Start(const Requester& to, BytesView payload, const absl::Status& encoded,
+  void Start(const Requester& to, PayloadRef payload, const absl::Status& encoded,
              const RequestOptions& options, Handler&& handler) const {
     if (!encoded.ok()) {
       asio::dispatch(asio::append(std::forward<Handler>(handler),

@@ -9,6 +9,12 @@ absl::Status NoStream() { return absl::FailedPreconditionError("the stream handl
 
 }  // namespace
 
+ReadResult internal::MessageOf(PieceResult piece) {
+  if (!piece.ok()) return piece.status();
+  if (!piece->has_value()) return std::optional<Buffer>();
+  return std::optional<Buffer>(std::move((*piece)->bytes));
+}
+
 Stream& Stream::operator=(Stream&& other) noexcept {
   if (this != &other) {
     std::shared_ptr<StreamBackend> old = std::exchange(backend_, std::move(other.backend_));
@@ -82,10 +88,7 @@ absl::Status StreamBackend::WriteBlockingFor(PayloadRef, std::optional<bool>,
 
 ReadResult Stream::ReadBlocking(std::chrono::milliseconds timeout) {
   if (backend_ == nullptr) return NoStream();
-  PieceResult piece = backend_->ReadBlockingFor(/*piece=*/false, timeout);
-  if (!piece.ok()) return piece.status();
-  if (!piece->has_value()) return std::optional<Buffer>();
-  return std::optional<Buffer>(std::move((*piece)->bytes));
+  return internal::MessageOf(backend_->ReadBlockingFor(/*piece=*/false, timeout));
 }
 
 PieceResult Stream::ReadPieceBlocking(std::chrono::milliseconds timeout) {

@@ -50,6 +50,11 @@ using ReadHandler = Completion<ReadResult>;
 using PieceHandler = Completion<PieceResult>;
 using WriteHandler = Completion<absl::Status>;
 
+namespace internal {
+// The result of a Read, on a stream where each piece is a whole message.
+ReadResult MessageOf(PieceResult piece);
+}  // namespace internal
+
 // The implementation behind a Stream: the connection's, or a test's. All functions are thread-safe,
 // and only those named Blocking block. A completion may drop the Stream, and with it the last
 // reference to the backend, which must not touch its own members after that.
@@ -120,7 +125,9 @@ class Stream {
         },
         token, backend_, payload);
   }
-  // The same with a Buffer. A large payload may be taken from it instead of being copied.
+  // The same with a Buffer. A large payload may be taken from it instead of being copied. Its
+  // attachment is sent, too; that fails with kUnimplemented if the peer does not offer the extension
+  // `bulk`, or reads the stream in pieces.
   template <std::same_as<Buffer> Bytes, typename Token = asio::use_awaitable_t<>>
   auto Write(Bytes&& payload, Token&& token = Token()) {
     return asio::async_initiate<Token, void(absl::Status)>(
@@ -129,6 +136,11 @@ class Stream {
                      WriteHandler(std::forward<decltype(handler)>(handler)));
         },
         token, backend_, std::forward<Bytes>(payload));
+  }
+
+  // Write without a completion token.
+  void StartWrite(PayloadRef payload, WriteHandler handler) {
+    StartWrite(backend_.get(), payload, std::move(handler));
   }
 
   // ReadPiece and WritePiece carry messages of any length, which are never whole in memory. The

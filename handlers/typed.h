@@ -19,9 +19,11 @@
 #include "handlers/operation.h"
 #include "handlers/recycled.h"
 #include "handlers/registrar.h"
+#include "serialization/attachment.h"
 #include "serialization/borrowed_bytes.h"
 #include "serialization/codec.h"
 #include "serialization/messagepack.h"
+#include "serialization/payload_ref.h"
 
 namespace grid {
 
@@ -40,6 +42,9 @@ template <typename T>
 inline constexpr bool kAsMessagePack =
     std::is_same_v<T, NoPayload> || std::is_base_of_v<MessagePackCodec<T>, Codec<T>>;
 
+template <typename T>
+inline constexpr bool kAsMessagePack<WithAttachment<T>> = kAsMessagePack<T>;
+
 template <typename Request, typename Input, typename Response>
 HandlerTypes TypesOf() {
   return {
@@ -54,16 +59,31 @@ inline absl::Status PayloadError(const char* which, const absl::Status& status) 
   return absl::Status(status.code(), absl::StrCat(which, ": ", status.message()));
 }
 
+// Gives a message the attachment that came with it. Dropping it would lose data without a word.
+template <typename T>
+absl::Status SetAttachment([[maybe_unused]] const Attachment& attachment,
+                           [[maybe_unused]] T& message) {
+  if constexpr (kHasAttachment<T>) {
+    message.attachment = attachment;
+    return absl::OkStatus();
+  } else {
+    return absl::InvalidArgumentError("it has an attachment, but its type is no WithAttachment");
+  }
+}
+
 // As Decode, for a payload that outlives the value. BorrowedBytes in the value refer to it.
 template <typename T>
 absl::Status DecodeInPlace(BytesView payload, T& value, const DecodeLimits& limits) {
   PayloadLender lender(payload);
   return Decode(payload, value, limits);
 }
-// As Decode. The payload is released, unless BorrowedBytes in the value keep it.
+// As Decode, with the attachment. The payload is released, unless BorrowedBytes in the value keep it.
 template <typename T>
 absl::Status DecodeOwned(Buffer&& payload, T& value, const DecodeLimits& limits) {
   Buffer owned = std::move(payload);
+  if (owned.has_attachment()) [[unlikely]] {
+    if (absl::Status set = SetAttachment(owned.TakeAttachment(), value); !set.ok()) return set;
+  }
   PayloadLender lender(&owned);
   return Decode(owned.view(), value, limits);
 }
@@ -80,7 +100,7 @@ class ScratchBuffer {
   ScratchBuffer(ScratchBuffer&&) = default;
   ScratchBuffer& operator=(ScratchBuffer&&) = delete;
   ~ScratchBuffer() {
-    if (buffer_.capacity() == 0 || buffer_.capacity() > kMaxBytes) return;
+    if (buffer_.capacity() == 0 || !IsReusable()) return;
     std::vector<Buffer>* idle = ThreadIdle<Buffer>();
     if (idle == nullptr || idle->size() == kMaxIdle) return;
     buffer_.Resize(0);
@@ -96,6 +116,12 @@ class ScratchBuffer {
     return grid::Encode(value, buffer_);
   }
   BytesView view() const { return encoded_ ? buffer_.view() : BytesView(); }
+  // What to send, with the attachment of the value. A large Buffer may be taken instead of copied.
+  PayloadRef payload() {
+    return IsReusable() ? PayloadRef(view()) : PayloadRef(std::move(buffer_));
+  }
+  // The same for several sends.
+  PayloadRef shared_payload() const { return encoded_ ? PayloadRef(buffer_) : PayloadRef(); }
   // Writes `header` in front of view(), which stays as it is, and returns both. Nil if the header
   // does not fit: a codec may have replaced the Buffer.
   BytesView Behind(BytesView header) {
@@ -106,6 +132,7 @@ class ScratchBuffer {
   }
 
  private:
+  bool IsReusable() const { return buffer_.capacity() <= kMaxBytes && !buffer_.has_attachment(); }
   void Allocate(size_t bytes) {
     buffer_ = Buffer::Unpooled(kHeadroom + std::max<size_t>(bytes, 64));
     buffer_.DropFront(kHeadroom);

@@ -76,7 +76,7 @@ class TypedStream {
                 asio::append(std::move(handler), internal::PayloadError("message", status)));
             return;
           }
-          self->raw().Write(bytes.view(), std::move(handler));
+          self->raw().StartWrite(bytes.payload(), WriteHandler(std::move(handler)));
         },
         token, this, std::move(payload), std::move(encoded));
   }
@@ -87,7 +87,7 @@ class TypedStream {
     internal::ScratchBuffer payload;
     const absl::Status encoded = payload.Encode(value);
     if (!encoded.ok()) return internal::PayloadError("message", encoded);
-    return raw().WriteBlocking(payload.view());
+    return raw().WriteBlocking(payload.payload());
   }
   // The same with a timeout, after which the stream stays open.
   Result ReadBlocking(std::chrono::milliseconds timeout) {
@@ -97,7 +97,7 @@ class TypedStream {
     internal::ScratchBuffer payload;
     const absl::Status encoded = payload.Encode(value);
     if (!encoded.ok()) return internal::PayloadError("message", encoded);
-    return raw().WriteBlocking(payload.view(), timeout);
+    return raw().WriteBlocking(payload.payload(), timeout);
   }
 
   // Reads to the end, and calls `callback`, absl::Status(In&), with each value. Returns the first

@@ -2,6 +2,9 @@
 
 #include <algorithm>
 #include <cstring>
+#include <memory>
+
+#include "serialization/attachment.h"
 
 namespace grid {
 
@@ -22,7 +25,10 @@ internal::BufferBlock* Buffer::MoveToLargerBlock(size_t capacity) {
   // If the sum wraps around, `capacity` alone is too much as well.
   internal::BufferBlock* const larger = internal::AllocateBlock(
       old == nullptr ? nullptr : old->owner, std::max(capacity, front + capacity));
-  if (old != nullptr) std::memcpy(larger->bytes() + front, data(), size_);
+  if (old != nullptr) {
+    std::memcpy(larger->bytes() + front, data(), size_);
+    larger->attachment = std::exchange(old->attachment, nullptr);
+  }
   block_ = larger;
   front_ = front;
   return old;
@@ -44,6 +50,25 @@ void Buffer::Append(BytesView bytes) {
   if (old != nullptr) internal::ReleaseBlock(old);
   size_ += bytes.size();
   if (block_ == nullptr) front_ = kEmpty;
+}
+
+const Attachment& Buffer::attachment() const {
+  static const Attachment& none = *new Attachment;
+  return has_attachment() ? *block_->attachment : none;
+}
+
+void Buffer::Attach(Attachment attachment) {
+  // Destroyed last: its release callback finds this Buffer in order.
+  const Attachment replaced = TakeAttachment();
+  if (attachment.empty()) return;
+  if (block_ == nullptr) Grow(1);
+  block_->attachment = new Attachment(std::move(attachment));
+}
+
+Attachment Buffer::TakeAttachment() {
+  if (!has_attachment()) return {};
+  const std::unique_ptr<Attachment> taken(std::exchange(block_->attachment, nullptr));
+  return std::move(*taken);
 }
 
 }  // namespace grid

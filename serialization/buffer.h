@@ -20,6 +20,7 @@
 
 namespace grid {
 
+class Attachment;
 class BufferPool;
 
 namespace internal {
@@ -28,7 +29,7 @@ class PoolState;
 
 // The header in front of the bytes of every block:
 //
-//   | owner or next (8) | capacity (8) | bytes ... capacity |
+//   | owner or next (8) | capacity (8) | attachment (8) | allocation (8) | bytes ... capacity |
 //
 // Allocated and freed only in pool_state.cc.
 struct alignas(16) BufferBlock {
@@ -37,6 +38,9 @@ struct alignas(16) BufferBlock {
     BufferBlock* next;  // while it is in a free list
   };
   size_t capacity;
+  // Owned; null: none. Here and not in Buffer, which every small message moves several times.
+  Attachment* attachment;
+  void* allocation;  // lies before the header where the bytes are aligned
 
   uint8_t* bytes() { return reinterpret_cast<uint8_t*>(this + 1); }
 };
@@ -133,6 +137,14 @@ class Buffer {
     front_ -= count;
     size_ += count;
   }
+
+  // The attachment that travels with this Buffer (serialization/attachment.h); empty for none. It is
+  // no part of size() and view(), so it is sent only where the Buffer itself is passed.
+  const Attachment& attachment() const;
+  bool has_attachment() const { return block_ != nullptr && block_->attachment != nullptr; }
+  // Replaces the attachment. A Buffer with an attachment is not nil.
+  void Attach(Attachment attachment);
+  Attachment TakeAttachment();
 
  private:
   friend class BufferPool;

@@ -29,6 +29,15 @@ Buffer BufferPool::TryTake(size_t size) {
   return Buffer();
 }
 
+Buffer BufferPool::TryTakeAligned(size_t size) {
+  if (CapacityFor(size) >= kMinAlignedBlock) return TryTake(size);
+  Buffer taken = TryTake(size + kAlignment);
+  if (taken.is_nil()) return taken;
+  taken.DropFront(-reinterpret_cast<uintptr_t>(taken.data()) % kAlignment);
+  taken.Resize(size);
+  return taken;
+}
+
 Buffer BufferPool::Copy(BytesView bytes) {
   if (IsNil(bytes)) return Buffer();
   if (bytes.empty()) return Buffer::Empty();

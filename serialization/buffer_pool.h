@@ -47,6 +47,9 @@ class BufferPool : public std::enable_shared_from_this<BufferPool> {
   // exactly, freed at once, and counted all the same.
   static constexpr size_t kMinBlock = 64;
   static constexpr size_t kMaxPooledBlock = size_t{8} << 20;
+  // Blocks of kMinAlignedBlock bytes and more begin at a multiple of kAlignment, as O_DIRECT demands.
+  static constexpr size_t kAlignment = 4096;
+  static constexpr size_t kMinAlignedBlock = size_t{64} << 10;
 
   static std::shared_ptr<BufferPool> Create(BufferPoolOptions options = {});
   ~BufferPool();
@@ -60,6 +63,8 @@ class BufferPool : public std::enable_shared_from_this<BufferPool> {
 
   // As Take, but a nil Buffer when the budget would be exceeded.
   Buffer TryTake(size_t size);
+  // The same, and data() is a multiple of kAlignment for any size.
+  Buffer TryTakeAligned(size_t size);
 
   // A pooled copy of `bytes`; nil for nil, empty for empty.
   Buffer Copy(BytesView bytes);

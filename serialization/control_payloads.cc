@@ -82,7 +82,12 @@ absl::Status DecodeMap(
 }
 
 // The key Ext of the Connect exchange: feature name -> value. What version 1 sends has no such key.
-constexpr size_t kMaxExtensionsPart = 160 + 16 + 5 * DictionaryIds::kMax;
+constexpr size_t kMaxExtensionsPart = [] {
+  size_t bytes = 5 + 16 + 5 * DictionaryIds::kMax;
+  for (const ExtensionName& feature : kExtensionNames) bytes += 1 + feature.name.size() + 5;
+  return bytes;
+}();
+static_assert(std::size(kExtensionNames) + 1 <= 15, "the most that WriteFixMap can count");
 
 unsigned FeaturesIn(const Extensions& extensions) {
   unsigned count = 0;

@@ -29,6 +29,8 @@ enum Key : uint8_t {
   kTracestate,
   kFingerprint,
   kDetails,
+  kAttachmentBytes,
+  kPayloadBytes,
 };
 
 template <typename T>
@@ -77,6 +79,10 @@ MsgpackError ReadValue(MsgpackReader& in, uint64_t key, ExtensionFields* fields)
       return ReadField(in, &fields->fingerprint);
     case kDetails:
       return in.ReadBin(&fields->details);
+    case kAttachmentBytes:
+      return ReadField(in, &fields->attachment_bytes);
+    case kPayloadBytes:
+      return ReadField(in, &fields->payload_bytes);
     default:
       return in.Skip();
   }
@@ -115,8 +121,8 @@ class Entries {
 
 bool ExtensionBlock::Write(const ExtensionFields& fields) {
   size_ = 0;
-  // A header, 16 keys, 4 integers of 64 bits, 4 of 32, 2 bools, one of 16, 3 of 8, and two headers.
-  static_assert(1 + 16 + 4 * 9 + 4 * 5 + 2 + 3 + 3 * 2 + 2 * internal::kMaxStrHeader <=
+  // A header, 20 keys, 6 integers of 64 bits, 4 of 32, 2 bools, one of 16, 3 of 8, and two headers.
+  static_assert(1 + 20 + 6 * 9 + 4 * 5 + 2 + 3 + 3 * 2 + 2 * internal::kMaxStrHeader <=
                 kMaxFixedPart);
   // A Request or ConnectMux has room for any small metadata, whatever else it says: a header, 12
   // keys, 3 integers of 64 bits, 3 of 32, 2 bools, one of 16, one of 8, and two headers.
@@ -147,6 +153,8 @@ bool ExtensionBlock::Write(const ExtensionFields& fields) {
   out.AddUint(kPriority, fields.priority);
   out.AddTrue(kPieces, fields.pieces);
   out.AddUint(kFingerprint, fields.fingerprint);
+  out.AddUint(kAttachmentBytes, fields.attachment_bytes);
+  out.AddUint(kPayloadBytes, fields.payload_bytes);
   const auto usual = static_cast<size_t>(out.end() - bytes_.data());
   out.AddStr(kTracestate, fields.tracestate);
   if (!small) out.AddBin(kMetadata, fields.metadata);

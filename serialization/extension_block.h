@@ -66,6 +66,9 @@ struct ExtensionFields {
   uint32_t fingerprint = 0;  // key 17
   // status. The payloads of the error (error_details.h).
   BytesView details = {};  // key 18, as a bin
+  // bulk. On the first fragment: the bytes of the attachment, which come first, and of the payload.
+  uint64_t attachment_bytes = 0;  // key 19
+  uint64_t payload_bytes = 0;     // key 20
 };
 
 class ExtensionBlock {
@@ -76,7 +79,7 @@ class ExtensionBlock {
   BytesView view() const { return {bytes_.data(), size_}; }
 
  private:
-  static constexpr size_t kMaxFixedPart = 104;  // every field but the views
+  static constexpr size_t kMaxFixedPart = 128;  // every field but the views
 
   static constexpr unsigned kMaxFields = 15;  // the most that a map's shortest header can count
 

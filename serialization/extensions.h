@@ -22,6 +22,11 @@ struct Extensions {
   uint32_t client = 0;      // 1: the dialer may be no member of the mesh
   // The dictionaries that zstd may use.
   DictionaryIds dictionaries = {};
+  // The rest needs `fragments`.
+  uint32_t bulk = 0;      // attachments, and Splits with a tail of at most so many bytes
+  uint32_t batches = 0;   // 1: one checksum for all messages of a Merged
+  uint32_t unmasked = 0;  // 1: the dialer's WebSocket frames have the masking key 0
+  uint32_t tls = 0;       // 1: this end's socket has TLS; no checksums where both have
 
   friend bool operator==(const Extensions&, const Extensions&) = default;
 };
@@ -33,10 +38,12 @@ struct ExtensionName {
   uint32_t Extensions::*value;
 };
 inline constexpr ExtensionName kExtensionNames[] = {
-    {"credits", &Extensions::credits}, {"fragments", &Extensions::fragments},
-    {"zstd", &Extensions::zstd},       {"meta", &Extensions::meta},
-    {"status", &Extensions::status},   {"handlers16", &Extensions::handlers16},
-    {"goaway", &Extensions::goaway},   {"client", &Extensions::client},
+    {"credits", &Extensions::credits},   {"fragments", &Extensions::fragments},
+    {"zstd", &Extensions::zstd},         {"meta", &Extensions::meta},
+    {"status", &Extensions::status},     {"handlers16", &Extensions::handlers16},
+    {"goaway", &Extensions::goaway},     {"client", &Extensions::client},
+    {"bulk", &Extensions::bulk},         {"batches", &Extensions::batches},
+    {"unmasked", &Extensions::unmasked}, {"tls", &Extensions::tls},
 };
 
 inline constexpr std::string_view kDictionariesName = "dictionaries";
@@ -52,7 +59,7 @@ inline constexpr uint32_t kStatusWithDetails = 2;
 inline constexpr uint32_t kMinFragmentBytes = 1024;
 
 // The features that two ends use: of each the smaller value, no fragments below kMinFragmentBytes,
-// and, with zstd, the dictionaries that both have.
+// nothing that needs fragments without them, and, with zstd, the dictionaries that both have.
 Extensions Agree(const Extensions& ours, const Extensions& theirs);
 
 }  // namespace grid

@@ -33,6 +33,7 @@ constexpr std::string_view kOpNames[] = {
     "Response",
     "Disconnect",
     "Merged",
+    "Split",
 };
 static_assert(sizeof(kOpNames) / sizeof(kOpNames[0]) == kMaxOp + 1);
 
@@ -226,6 +227,18 @@ uint8_t* EncodeMessage(const Message& message, uint8_t* out) {
     p += kCrcSize;
   }
   return p;
+}
+
+MutableBytes AddChecksum(MutableBytes encoded) {
+  // The flags are the sixth integer, and their last byte has the CRC bit in either form.
+  MsgpackReader in(encoded.subspan(1));
+  uint64_t field = 0;
+  for (int i = 0; i < 6; ++i) static_cast<void>(in.ReadUint(UINT64_MAX, &field));
+  if ((field & kFlagCrc) != 0) return encoded;
+  encoded[encoded.size() - in.remaining() - 1] |= kFlagCrc;
+  const uint32_t crc = MessageChecksum(encoded);
+  std::memcpy(encoded.data() + encoded.size(), &crc, kCrcSize);
+  return {encoded.data(), encoded.size() + kCrcSize};
 }
 
 DecodeError DecodeMessage(BytesView bytes, Message* message, BytesView* rest) {

@@ -40,8 +40,9 @@ enum class Op : uint8_t {
   kResponse = 15,
   kDisconnect = 16,
   kMerged = 17,
+  kSplit = 18,  // only with the extension `bulk`
 };
-inline constexpr uint8_t kMaxOp = 17;
+inline constexpr uint8_t kMaxOp = 18;
 
 // The op's name as the protocol document writes it ("ConnectMux"), "Unknown" for other values.
 std::string_view OpName(Op op);
@@ -99,6 +100,10 @@ size_t EncodedSize(const Message& message);
 // kFlagSubroute, checksum if kFlagCrc) at `out`, which must have EncodedSize(message) bytes.
 // Returns the end.
 uint8_t* EncodeMessage(const Message& message, uint8_t* out);
+
+// Gives an encoded message the CRC flag and its checksum, unless it has them. kCrcSize bytes behind
+// it must be writable. Returns the message as it is then.
+MutableBytes AddChecksum(MutableBytes encoded);
 
 enum class DecodeError : uint8_t {
   kOk = 0,

@@ -13,6 +13,7 @@
 #include <cstddef>
 #include <string_view>
 
+#include "serialization/attachment.h"
 #include "serialization/codec.h"
 #include "serialization/messagepack.h"
 
@@ -24,6 +25,8 @@ template <typename Req, typename Resp = NoPayload>
 class MessageType {
  public:
   static_assert(Encodable<Req> && Encodable<Resp>, "each needs a grid::Codec");
+  static_assert(!internal::kHasAttachment<Req> && !internal::kHasAttachment<Resp>,
+                "messages to actors can't have attachments; use BorrowedBytes");
 
   using Request = Req;
   using Response = Resp;

@@ -6,6 +6,7 @@
 #include <utility>
 
 #include "serialization/merged.h"
+#include "serialization/split.h"
 
 namespace grid {
 namespace {
@@ -20,13 +21,27 @@ uint32_t RemainingMs(TimePoint deadline, TimePoint now) {
   return static_cast<uint32_t>(std::clamp<int64_t>(left, 1, UINT32_MAX));
 }
 
-size_t Batch::bytes() const { return block.size() - kHeadroom; }
+Batch Batch::Split(const Message& fragment, BufferPool& pool) {
+  Buffer inner = pool.Take(kMaxMessageOverhead + kMaxExtensionOverhead);
+  const Message head = SplitHeadOf(fragment, &inner);
+  const size_t size = EncodedSize(head);
+  Batch batch;
+  batch.block = pool.Take(kHeadroom + kMaxBinHeader + size);
+  batch.block.Resize(kHeadroom);
+  batch.Append(head, size);
+  batch.tail = fragment.payload;
+  return batch;
+}
 
-MutableBytes Batch::Seal() {
+size_t Batch::bytes() const { return block.size() - kHeadroom + tail.size(); }
+
+MutableBytes Batch::Seal(bool checksum) {
+  if (checksum) block.Reserve(block.size() + kCrcSize);
   uint8_t* const body = block.data() + kHeadroom;
   uint8_t* const begin =
       messages > 1 ? WriteMergedHeaderBackward(messages, body) : body + first_header;
-  return {begin, block.data() + block.size()};
+  const MutableBytes bytes(begin, block.data() + block.size());
+  return checksum ? AddChecksum(bytes) : bytes;
 }
 
 void Batch::Append(const Message& message, size_t size) {
@@ -57,7 +72,7 @@ void Batch::Rewrite(TimePoint now, BufferPool& pool) {
 size_t BatchQueue::Push(const Message& message, BufferPool& pool) {
   const size_t size = EncodedSize(message);
   const size_t header = BinHeaderSize(size);
-  Batch& batch = BatchFor(header + size, pool);
+  Batch& batch = FitsAsItIs(header + size) ? back() : BatchFor(header + size, pool);
   batch.Append(message, size);
   batch.end = pushed_ += header + size;
   return header + size;
@@ -77,7 +92,14 @@ bool BatchQueue::HasRoomFor(size_t payload) const {
   return open_ && kHeadroom + size <= kBatchBytes / 2 && back().block.size() + size <= kBatchBytes;
 }
 
-Batch& BatchQueue::BatchFor(size_t size, BufferPool& pool) {
+// The usual case of BatchFor: the last batch has room, and need not grow.
+inline bool BatchQueue::FitsAsItIs(size_t size) const {
+  if (!open_ || kHeadroom + size > kBatchBytes / 2) return false;
+  const Buffer& block = back().block;
+  return block.size() + size <= std::min(block.capacity(), kBatchBytes);
+}
+
+[[gnu::noinline]] Batch& BatchQueue::BatchFor(size_t size, BufferPool& pool) {
   // A message that would fill most of a batch travels alone: nothing small waits behind its copy.
   const bool alone = kHeadroom + size > kBatchBytes / 2;
   if (open_ && !alone) {

@@ -44,16 +44,23 @@ struct Batch {
   std::vector<MessageNote> notes;
   TimePoint fresh_until = TimePoint::max();
   uint64_t fresh_for = 0;
+  // Of a Split, which is the only message of its batch: the bytes that follow it. They belong to a
+  // Fragmenter.
+  BytesView tail = {};
+
+  // A Split of `fragment`.
+  static Batch Split(const Message& fragment, BufferPool& pool);
 
   // Encodes `message`, whose EncodedSize is `size`, behind the others. The block must have room.
   void Append(const Message& message, size_t size);
   // Removes the messages whose note has Op::kInvalid, and lowers the deadline of requests and new
   // streams to what is left at `now`.
   void Rewrite(TimePoint now, BufferPool& pool);
-  // Encoded messages with their bin headers.
+  // Encoded messages with their bin headers, and the tail.
   size_t bytes() const;
-  // What to write: a Merged, or the lone message as it is.
-  MutableBytes Seal();
+  // What to write in front of the tail: a Merged, or the lone message as it is. With `checksum`, one
+  // is added over the whole.
+  MutableBytes Seal(bool checksum = false);
 };
 
 // The time until `deadline` as a message states it. Rounded up, so that the handler is not told an
@@ -95,6 +102,7 @@ class BatchQueue {
   uint64_t popped() const { return popped_; }
 
  private:
+  bool FitsAsItIs(size_t size) const;
   Batch& BatchFor(size_t size, BufferPool& pool);
   void Retire(Batch& batch);
 

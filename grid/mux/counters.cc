@@ -23,7 +23,7 @@ std::string_view DropName(Drop drop) {
       "metadata-not-sent",   "handler-not-sent",
       "bad-compression",     "unknown-dictionary",
       "dead-output",         "intercepted",
-      "details-not-sent",
+      "details-not-sent",    "attachment-not-sent",
   };
   static_assert(std::size(kNames) == static_cast<size_t>(Drop::kCount));
   return kNames[static_cast<size_t>(drop)];

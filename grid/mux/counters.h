@@ -60,6 +60,7 @@ enum class Drop : uint8_t {
   kDeadOutput,      // a message whose call had ended, taken out of the output before it was written
   kIntercepted,     // an incoming call that an interceptor has refused
   kDetailsNotSent,  // an error of ours went without some of its details
+  kAttachmentNotSent,  // refused by us: the peer does not speak bulk, or reads in pieces
   kCount,
 };
 // "late-response", …

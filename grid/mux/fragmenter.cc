@@ -5,8 +5,13 @@
 
 namespace grid {
 
-Fragmenter::Fragmenter(const Message& message, Buffer payload, size_t most, BufferPool& pool)
-    : whole_(message), payload_(std::move(payload)), most_(most) {
+Fragmenter::Fragmenter(const Message& message, Buffer payload, size_t most, BufferPool& pool,
+                       bool announce)
+    : whole_(message),
+      payload_(std::move(payload)),
+      attachment_(payload_.attachment().view()),
+      announce_(announce),
+      most_(most) {
   whole_.flags |= kFlagExtended;
   if (!message.extension.empty()) {
     extension_ = pool.Copy(message.extension);
@@ -18,9 +23,9 @@ Fragmenter::Fragmenter(const Message& message, Buffer payload, size_t most, Buff
   }
 }
 
-Message Fragmenter::Next(ExtensionBlock* block) {
+Message Fragmenter::Next(ExtensionBlock* block, size_t most) {
   Message part = whole_;
-  part.payload = payload_.view().subspan(offset_, std::min(most_, left()));
+  part.payload = contiguous().first(std::min(most, contiguous().size()));
   if (whole_.subroute != nullptr) part.subroute = subroute_.data();
   ExtensionFields fields{.handler = handler_};
   fields.more = part.payload.size() < left();
@@ -28,6 +33,10 @@ Message Fragmenter::Next(ExtensionBlock* block) {
   // to get it is looked at from the first one on.
   if (!fields.more && !extension_.is_nil()) ReadExtension(extension_, &fields);
   fields.offset = offset_;
+  if (announce_ && offset_ == 0) {
+    fields.attachment_bytes = attachment_.size();
+    fields.payload_bytes = payload_.size();
+  }
   block->Write(fields);
   part.extension = block->view();
   offset_ += part.payload.size();

@@ -12,7 +12,9 @@
 #include <array>
 #include <cstddef>
 #include <cstdint>
+#include <utility>
 
+#include "serialization/attachment.h"
 #include "serialization/buffer.h"
 #include "serialization/buffer_pool.h"
 #include "serialization/extension_block.h"
@@ -32,12 +34,20 @@ class Fragmenter {
 
   Fragmenter() = default;  // nothing is left
   // Cuts `payload`, which is all of the payload of `message`, into fragments of at most `most`
-  // bytes. Copies what else `message` refers to.
-  Fragmenter(const Message& message, Buffer payload, size_t most, BufferPool& pool);
+  // bytes. Its attachment goes first, in fragments of its own. With `announce` the first fragment
+  // states both sizes (extension `bulk`). Copies what else `message` refers to.
+  Fragmenter(const Message& message, Buffer payload, size_t most, BufferPool& pool,
+             bool announce = false);
 
+  bool begun() const { return offset_ > 0; }
   Op op() const { return whole_.op; }
-  // Payload bytes that are not in a fragment yet.
-  size_t left() const { return payload_.size() - offset_; }
+  // Bytes of the attachment and the payload that are not in a fragment yet.
+  size_t left() const { return attachment_.size() + payload_.size() - offset_; }
+  // Those of them that the next fragment could carry, if it had no limit.
+  BytesView contiguous() const {
+    return offset_ < attachment_.size() ? attachment_.subspan(offset_)
+                                        : payload_.view().subspan(offset_ - attachment_.size());
+  }
   // The largest fragment, without its header.
   size_t most() const { return most_; }
   // Replaces the message's deadline, unless a fragment has been taken.
@@ -46,11 +56,20 @@ class Fragmenter {
   }
   // The next fragment; `block` receives its extension block. Valid until the next call, while
   // `block` and this object stay where they are. Must not be called when nothing is left.
-  Message Next(ExtensionBlock* block);
+  Message Next(ExtensionBlock* block) { return Next(block, most_); }
+  // The same with another limit than most().
+  Message Next(ExtensionBlock* block, size_t most);
+
+  // Identifies the payload, also after this object was moved.
+  const void* id() const { return payload_.data(); }
+  // The bytes that the fragments refer to. This object must not be used afterwards.
+  Buffer TakePayload() { return std::move(payload_); }
 
  private:
   Message whole_;  // without its views
   Buffer payload_;
+  BytesView attachment_;  // of payload_
+  bool announce_ = false;
   Buffer extension_;      // the message's own; nil: none
   uint16_t handler_ = 0;  // in extension_
   std::array<uint8_t, kSubrouteIdSize> subroute_;

@@ -90,11 +90,12 @@ void OutputQueue::DropLane(MuxDirection from) {
 // Returns the bytes that waited there.
 size_t OutputQueue::ClearLane(Lane* lane) {
   size_t dropped = lane->batches.Clear();
-  lane->large.ForEach([&](const Large& large) {
-    dropped += large.cut.left();
-    SubtractLarge(large.cut);
-  });
-  lane->large.Clear();
+  for (; !lane->large.empty(); lane->large.PopFront()) {
+    Fragmenter& cut = lane->large.front().cut;
+    dropped += cut.left();
+    SubtractLarge(cut);
+    Retire(cut);
+  }
   return dropped;
 }
 
@@ -138,7 +139,34 @@ OutputQueue::Lane* OutputQueue::NextLane(Class of) {
   }
 }
 
+// The payload leaves its lane, but the writer may still read from it.
+void OutputQueue::Retire(Fragmenter& cut) {
+  if (cut.id() == tail_source_) {
+    tail_owner_ = cut.TakePayload();
+  } else {
+    ReleaseLater(cut.TakePayload());
+  }
+}
+
 // Encodes as many fragments as one write takes: one, unless they are small.
+Batch OutputQueue::Cut(Fragmenter& cut) {
+  ExtensionBlock block;
+  // The receiver has no memory yet for a first fragment, and so has to copy it.
+  const size_t most = cut.begun() ? format_.split_size.At(now_) : format_.split_size.usual();
+  if (std::min(most, cut.contiguous().size()) >= SplitSize::kLeast) {
+    Message fragment = cut.Next(&block, most);
+    if (format_.split_checksums) fragment.flags |= kFlagCrc;
+    counters_.messages_out.Add(1);
+    tail_source_ = cut.id();
+    return Batch::Split(fragment, pool_);
+  }
+  do {
+    cut_.Push(cut.Next(&block), pool_);
+    counters_.messages_out.Add(1);
+  } while (cut.left() > 0 && cut_.HasRoomFor(std::min(cut.contiguous().size(), cut.most())));
+  return cut_.Pop();
+}
+
 Batch OutputQueue::TakeFrom(Lane* lane) {
   if (!lane->IsCutting()) {
     Batch batch = lane->batches.Pop();
@@ -151,15 +179,11 @@ Batch OutputQueue::TakeFrom(Lane* lane) {
   }
   bytes_ -= cut.left();
   SubtractLarge(cut);
-  ExtensionBlock block;
-  do {
-    cut_.Push(cut.Next(&block), pool_);
-    counters_.messages_out.Add(1);
-  } while (cut.left() > 0 && cut_.HasRoomFor(std::min(cut.left(), cut.most())));
-  Batch batch = cut_.Pop();
+  Batch batch = Cut(cut);
   bytes_ += cut.left() + batch.bytes();
   AddLarge(cut);
   if (cut.left() == 0) {
+    Retire(cut);
     lane->large.PopFront();
     ++lane->left;
   }
@@ -188,6 +212,7 @@ MutableBytes OutputQueue::StartWrite() {
     }
   }
   writing_ = true;
+  const bool cutting = lane != nullptr && lane->IsCutting();
   if (lane != nullptr) {
     with_writer_ = TakeFrom(lane);
     if (lane->empty()) CloseLane(lane);
@@ -199,10 +224,12 @@ MutableBytes OutputQueue::StartWrite() {
   }
   Passed(level, with_writer_.bytes());
 
-  const MutableBytes bytes = with_writer_.Seal();
+  format_.split_size.OnWrite(cutting ? with_writer_.bytes() : 0, now_);
+
+  const MutableBytes bytes = with_writer_.Seal(format_.batch_checksums && writing_tail().empty());
   if (with_writer_.messages > 1) counters_.merged_out.Add(with_writer_.messages);
   counters_.writes.Add(1);
-  counters_.bytes_out.Add(bytes.size());
+  counters_.bytes_out.Add(bytes.size() + writing_tail().size());
   return bytes;
 }
 
@@ -210,6 +237,8 @@ void OutputQueue::FinishWrite() {
   bytes_ -= with_writer_.bytes();
   counters_.output_bytes.Set(bytes_);
   with_writer_.block = Buffer();
+  with_writer_.tail = {};
+  if (std::exchange(tail_source_, nullptr) != nullptr) ReleaseLater(std::move(tail_owner_));
   writing_ = false;
 }
 

@@ -36,7 +36,9 @@
 #include "grid/mux/batch_queue.h"
 #include "grid/mux/counters.h"
 #include "grid/mux/fragmenter.h"
+#include "grid/mux/split_size.h"
 #include "handlers/priority.h"
+#include "serialization/attachment.h"
 #include "serialization/buffer_pool.h"
 #include "serialization/message.h"
 
@@ -53,6 +55,14 @@ struct MuxDirection {
     return H::combine(std::move(hash), self.mux_id, self.from_opener);
   }
 };
+
+// That of the end that has sent `message`.
+inline MuxDirection DirectionOf(const Message& message) {
+  const bool from_opener = message.op == Op::kRequest || message.op == Op::kConnectMux ||
+                           message.op == Op::kMuxClientMsg || message.op == Op::kUnblockSrvMux ||
+                           message.op == Op::kDisconnectServerMux || message.op == Op::kPing;
+  return {message.mux_id, from_opener};
+}
 
 class OutputQueue {
  public:
@@ -77,10 +87,20 @@ class OutputQueue {
   // After so many bytes of others, a class that waits has its turn.
   static constexpr size_t kPatience = size_t{256} << 10;
 
+  // What the extensions change in the written bytes.
+  struct Format {
+    bool split_checksums = false;
+    bool batch_checksums = false;  // instead of one in each message
+    SplitSize split_size = {};
+  };
+
   // `pool` and `counters` must outlive the queue. A large payload counts as `most_counted` bytes at
   // most in counted_large().
   OutputQueue(BufferPool& pool, SessionCounters& counters, size_t most_counted = SIZE_MAX)
-      : pool_(pool), counters_(counters), most_counted_(most_counted) {}
+      : OutputQueue(pool, counters, most_counted, Format()) {}
+  OutputQueue(BufferPool& pool, SessionCounters& counters, size_t most_counted,
+              const Format& format)
+      : pool_(pool), counters_(counters), most_counted_(most_counted), format_(format) {}
 
   // Identifies a message, for HasLeft.
   struct Ticket {
@@ -157,6 +177,11 @@ class OutputQueue {
   // Takes the next WebSocket message to write; its bytes stay valid, and may be changed by the
   // writer, until FinishWrite.
   MutableBytes StartWrite();
+  // The rest of that message, if it is a Split. Valid as long, but must not be changed.
+  BytesView writing_tail() const { return with_writer_.tail; }
+  bool writing() const { return writing_; }
+  // Before FinishWrite, if the socket did not take the message at once.
+  void OnSlowWrite(TimePoint now) { format_.split_size.OnSlowWrite(now); }
   void FinishWrite();
   // Of the batch that is with the writer.
   size_t writing_bytes() const { return with_writer_.bytes(); }
@@ -177,6 +202,19 @@ class OutputQueue {
 
   // Drops everything but the batch that is with the writer.
   void Clear();
+
+  // Releasing an attachment runs the program's code, which may start calls. So those that are no
+  // longer needed are kept until ReleaseAttachments, which the owner calls when that is safe.
+  void ReleaseLater(Attachment attachment) { unneeded_.push_back(std::move(attachment)); }
+  void ReleaseLater(Buffer payload) {
+    if (payload.has_attachment()) ReleaseLater(payload.TakeAttachment());
+  }
+  void ReleaseAttachments() {
+    while (!unneeded_.empty()) {
+      const Attachment last = std::move(unneeded_.back());
+      unneeded_.pop_back();
+    }
+  }
 
  private:
   // The work behind a batch, in bytes: each message adds kMessageWork to its size. Measured with
@@ -256,12 +294,15 @@ class OutputQueue {
   void AddLarge(const Fragmenter& cut);
   void SubtractLarge(const Fragmenter& cut);
   Batch TakeFrom(Lane* lane);
+  Batch Cut(Fragmenter& cut);
+  void Retire(Fragmenter& cut);
   void CloseLane(Lane* lane);
   void Passed(int level, size_t bytes);
 
   BufferPool& pool_;
   SessionCounters& counters_;
   const size_t most_counted_;
+  Format format_;
   std::array<BatchQueue, kClasses> classes_;
   BatchQueue last_;
   BatchQueue cut_;  // the fragments of one write; otherwise empty
@@ -277,7 +318,11 @@ class OutputQueue {
   uint64_t ended_ = 0;                              // calls of OnCallEnded
   TimePoint lanes_fresh_until_ = TimePoint::max();  // no response in a lane expires earlier
 
+  std::vector<Attachment> unneeded_;
+
   Batch with_writer_;
+  const void* tail_source_ = nullptr;  // Fragmenter::id of its tail
+  Buffer tail_owner_;                  // that payload, if it has left its lane meanwhile
   bool writing_ = false;
   size_t bytes_ = 0;
   size_t control_bytes_ = 0;

@@ -35,37 +35,75 @@ Reassembly::Partial* Reassembly::Begin(MuxDirection from, const Message& message
   return partials_.emplace(from, std::move(partial)).first->second.get();
 }
 
-// Twice what is there, or straight to what the last payloads needed once a sixteenth of it is
-// there: each time what has come has to be moved.
-size_t Reassembly::NextCapacity(size_t size) const {
-  return size < usual_ ? std::min(usual_, 16 * size) : 2 * size;
+void Reassembly::Provide(Partial* partial, AttachmentMemory memory) {
+  Part& part = partial->attachment;
+  part.memory = memory.bytes.first(part.announced);
+  partial->provided = Attachment(part.memory, std::move(memory.release));
+  ahead_ += part.ahead = part.announced;
+}
+
+// Makes room for `size` bytes. Each time, what has come has to be moved. So the memory goes straight to
+// the announced size once a 128th of that is there, as long as this connection's announcements hold
+// at most a quarter of what the pool has free. Without an announcement it goes to what the last
+// payloads needed once a sixteenth is there. Otherwise it doubles.
+bool Reassembly::Grow(Part& part, size_t size, bool is_attachment) {
+  ahead_ -= std::exchange(part.ahead, 0);
+  size_t capacity = size < usual_ ? std::min(usual_, 16 * size) : 2 * size;
+  if (size <= part.announced) {
+    const size_t leap = std::min(part.announced, 128 * size);
+    if (ahead_ + leap <= pool_.Available() / 4) ahead_ += part.ahead = leap;
+    capacity = part.ahead != 0 ? leap : std::min(part.announced, 2 * size);
+  }
+  // O_DIRECT has no use for less than a page, and the alignment would take most of the block.
+  const bool aligned = is_attachment && part.announced >= BufferPool::kAlignment;
+  Buffer larger = aligned ? pool_.TryTakeAligned(capacity) : pool_.TryTake(capacity);
+  if (larger.is_nil()) return false;
+  std::copy_n(part.memory.data(), part.filled, larger.data());
+  part.memory = {larger.data(),
+                 is_attachment ? std::min(larger.capacity(), part.announced) : larger.capacity()};
+  part.pooled = std::move(larger);
+  return true;
+}
+
+MutableBytes Reassembly::RoomFor(Partial* partial, uint64_t offset, size_t size) {
+  const Part& part = partial->current();
+  const MutableBytes room = part.memory.subspan(part.filled);
+  return offset == partial->received() && size <= room.size() ? room.first(size) : MutableBytes();
 }
 
 Reassembly::Added Reassembly::Add(Partial* partial, const Message& fragment, uint64_t offset) {
-  if (fragment.op != partial->op || fragment.flags != partial->flags ||
-      fragment.seq != partial->seq || offset != partial->payload.size() ||
-      fragment.payload.empty()) {
+  const BytesView bytes = fragment.payload;
+  const bool of_attachment = partial->lacks_attachment();
+  Part& part = partial->current();
+  const size_t size = part.filled + bytes.size();
+  // A fragment that shares the checksum of its batch lacks the flag.
+  if (fragment.op != partial->op || ((fragment.flags ^ partial->flags) & ~kFlagCrc) != 0 ||
+      fragment.seq != partial->seq || offset != partial->received() || bytes.empty() ||
+      (of_attachment && size > part.announced)) {
     return Added::kMisfit;
   }
-  const size_t size = partial->payload.size() + fragment.payload.size();
-  if (size > limits_.max_payload_bytes) return Added::kPayloadLimit;
-  if (bytes_ + fragment.payload.size() > limits_.max_reassembly_bytes) return Added::kTotalLimit;
-  if (size > partial->payload.capacity()) {
-    Buffer larger = pool_.TryTake(NextCapacity(size));
-    if (larger.is_nil()) return Added::kBufferedLimit;
-    larger.Resize(0);
-    larger.Append(partial->payload);
-    partial->payload = std::move(larger);
-  }
-  partial->payload.Append(fragment.payload);
-  bytes_ += fragment.payload.size();
+  if (partial->received() + bytes.size() > limits_.max_payload_bytes) return Added::kPayloadLimit;
+  if (bytes_ + bytes.size() > limits_.max_reassembly_bytes) return Added::kTotalLimit;
+  if (size > part.memory.size() && !Grow(part, size, of_attachment)) return Added::kBufferedLimit;
+  uint8_t* const place = part.memory.data() + part.filled;
+  if (place != bytes.data()) std::memcpy(place, bytes.data(), bytes.size());
+  part.filled = size;
+  bytes_ += bytes.size();
   return Added::kYes;
 }
 
 Buffer Reassembly::Remove(Partial* partial) {
-  Buffer payload = std::move(partial->payload);
+  const auto take = [this](Part& from) {
+    Part part = std::exchange(from, {});
+    bytes_ -= part.filled;
+    ahead_ -= part.ahead;
+    if (!part.pooled.is_nil()) part.pooled.Resize(part.filled);
+    return std::move(part.pooled);
+  };
+  Buffer payload = take(partial->payload), attached = take(partial->attachment);
   usual_ = std::max(payload.size(), usual_ - usual_ / 8);
-  bytes_ -= payload.size();
+  payload.Attach(attached.is_nil() ? std::move(partial->provided)
+                                   : Attachment(std::move(attached)));
   const auto found = partials_.find(partial->from);
   if (idle_.size() < kIdle) idle_.push_back(std::move(found->second));
   partials_.erase(found);

@@ -1,8 +1,8 @@
 // Reassembly: collects payloads that come in fragments, one at a time for each direction of a mux,
 // until they are whole (grid/docs/protocol.md, "Fragments").
 //
-// Memory grows with the bytes that have come, never with what a peer announces, and is taken from a
-// pool within its budget. Belongs to one session; not thread-safe.
+// Memory is taken from a pool within its budget, and grows with the bytes that have come. An announced
+// size only makes it grow in larger steps. Belongs to one session; not thread-safe.
 #ifndef GRID_GRID_MUX_REASSEMBLY_H_
 #define GRID_GRID_MUX_REASSEMBLY_H_
 
@@ -16,6 +16,7 @@
 #include "grid/base/clock.h"
 #include "grid/mux/output_queue.h"
 #include "grid/mux/timer_wheel.h"
+#include "serialization/attachment.h"
 #include "serialization/buffer.h"
 #include "serialization/buffer_pool.h"
 #include "serialization/message.h"
@@ -30,7 +31,15 @@ struct ReassemblyLimits {
 
 class Reassembly {
  public:
-  // A payload whose last fragment has not come.
+  // The attachment of a message, or its payload.
+  struct Part {
+    size_t announced = 0;  // the size that it will have; 0: unknown, or for an attachment: none
+    size_t filled = 0;
+    MutableBytes memory = {};
+    Buffer pooled = {};  // has that memory, unless the program has provided it
+    size_t ahead = 0;    // of that memory, what was taken because of the announcement
+  };
+  // A message whose last fragment has not come.
   struct Partial {
     MuxDirection from;
     TimerNode timer;  // the session's
@@ -38,7 +47,12 @@ class Reassembly {
     Op op = Op::kInvalid;
     uint8_t flags = 0;
     uint32_t seq = 0;
-    Buffer payload;
+    Part attachment, payload;  // they arrive in this order
+    Attachment provided;       // owns the attachment's memory, if that is the program's
+
+    size_t received() const { return attachment.filled + payload.filled; }
+    bool lacks_attachment() const { return attachment.filled < attachment.announced; }
+    Part& current() { return lacks_attachment() ? attachment : payload; }
   };
   enum class Added {
     kYes,
@@ -53,16 +67,23 @@ class Reassembly {
 
   bool empty() const { return partials_.empty(); }
   size_t size() const { return partials_.size(); }
-  // Payload bytes held.
+  // Bytes that have come, of all payloads and attachments.
   size_t bytes() const { return bytes_; }
   // Null when that direction has none. The pointer is valid until Remove.
   Partial* Find(MuxDirection from);
 
   // Begins a payload. Its first fragment, `message`, has yet to be added. Null: max_reassemblies.
   Partial* Begin(MuxDirection from, const Message& message);
+  // Whether the program may be asked for memory for an attachment of `size` bytes.
+  bool MayProvide(size_t size) const { return ahead_ + size <= limits_.max_reassembly_bytes; }
+  // The attachment, which has been announced, goes into `memory`, which is large enough. Before Add.
+  void Provide(Partial* partial, AttachmentMemory memory);
+  // Where Add would copy a fragment; it need not if the bytes are there already. Empty if they would
+  // not fit into the memory that `partial` has now.
+  static MutableBytes RoomFor(Partial* partial, uint64_t offset, size_t size);
   // Anything but kYes: nothing was added, and the payload can't be completed.
   Added Add(Partial* partial, const Message& fragment, uint64_t offset);
-  // Removes `partial`, whose timer must be clear, and returns the bytes that have come.
+  // Removes `partial`, whose timer must be clear, and returns its payload with the attachment.
   Buffer Remove(Partial* partial);
   // Calls `visit` for each Partial; it may remove the one that it is given.
   template <typename Visit>
@@ -73,13 +94,14 @@ class Reassembly {
   }
 
  private:
-  size_t NextCapacity(size_t size) const;
+  bool Grow(Part& part, size_t size, bool is_attachment);
 
   const ReassemblyLimits limits_;
   BufferPool& pool_;
   absl::flat_hash_map<MuxDirection, std::unique_ptr<Partial>> partials_;
   std::vector<std::unique_ptr<Partial>> idle_;
   size_t bytes_ = 0;
+  size_t ahead_ = 0;  // the sum of Part::ahead
   size_t usual_ = 0;  // bytes of the last payloads
 };
 

@@ -21,6 +21,15 @@ uint8_t KnownFlags(const Extensions& extensions) {
   return flags;
 }
 
+OutputQueue::Format FormatOf(const SessionConfig& config) {
+  const Extensions& spoken = config.extensions;
+  // The fragment that is being written takes room from the small messages.
+  const size_t room = std::max<size_t>(spoken.fragments, config.max_output_bytes / 16);
+  return {.split_checksums = config.checksums,
+          .batch_checksums = config.checksums && spoken.batches != 0,
+          .split_size = SplitSize(spoken.fragments, std::min<size_t>(spoken.bulk, room))};
+}
+
 // What a clock may be too coarse to tell from nothing.
 constexpr Duration kLeastRoundTrip = std::chrono::microseconds(1);
 
@@ -33,13 +42,13 @@ Session::Session(const SessionConfig& config, const HandlerTable& handlers, Buff
       pool_(pool),
       counters_(counters),
       host_(host),
-      base_flags_(config.checksums ? kFlagCrc : 0),
+      base_flags_(config.checksums && config.extensions.batches == 0 ? kFlagCrc : 0),
       known_flags_(KnownFlags(config.extensions)),
       compressed_flag_(config.extensions == Extensions() ? 0 : kFlagCompressed),
       start_(now),
       now_(now),
       broken_streams_(config.max_resets, config.resets_per_second),
-      output_(pool, counters, config.max_output_bytes / kLargeAtOnce),
+      output_(pool, counters, config.max_output_bytes / kLargeAtOnce, FormatOf(config)),
       reassembly_(config.reassembly, pool),
       wheel_(now),
       calls_(config.first_generation),
@@ -64,11 +73,7 @@ void Session::Dispatch(BytesView bytes, bool inside_merged) {
   Message message;
   BytesView rest;
   const DecodeError error = DecodeMessage(bytes, &message, &rest);
-  if (error != DecodeError::kOk) {
-    const bool checksum = error == DecodeError::kCrcMismatch || error == DecodeError::kMissingCrc;
-    return Fail(checksum ? SessionEnd::kBadChecksum : SessionEnd::kMalformedMessage,
-                DescribeDecodeError(error));
-  }
+  if (error != DecodeError::kOk) return FailToDecode(error);
   if ((message.flags & ~known_flags_) != 0) counters_.Count(Drop::kUnknownFlags);
   if (!TakeFields(&message)) {
     return Fail(SessionEnd::kMalformedMessage, "the extension block can't be read");
@@ -92,9 +97,17 @@ void Session::Dispatch(BytesView bytes, bool inside_merged) {
     if (!reader.ok()) Fail(SessionEnd::kBadMerged, "a Merged is shorter than it announces");
     return;
   }
+  if (message.op == Op::kSplit && takes_attachments()) return OnSplit(bytes, std::nullopt);
   counters_.messages_in.Add(1);
-  if (config_.extensions.fragments != 0) return OnFragmentOrWhole(message);
-  Process(message);
+  const bool whole = !HasFragmentFields() && reassembly_.empty() && piece_readers_ == 0;
+  if (whole || config_.extensions.fragments == 0) return Process(message);
+  OnFragmentOrWhole(message, config_.extensions.fragments);
+}
+
+void Session::FailToDecode(DecodeError error) {
+  const bool checksum = error == DecodeError::kCrcMismatch || error == DecodeError::kMissingCrc;
+  Fail(checksum ? SessionEnd::kBadChecksum : SessionEnd::kMalformedMessage,
+       DescribeDecodeError(error));
 }
 
 void Session::Process(const Message& message) {
@@ -137,6 +150,7 @@ void Session::Handle(const Message& message) {
       return counters_.Count(Drop::kUnexpectedOp);
     case Op::kInvalid:
     case Op::kMerged:
+    case Op::kSplit:
       break;
   }
   counters_.Count(Drop::kUnknownOp);
@@ -151,6 +165,7 @@ bool Session::TakeFields(Message* message) {
   if (fields_.handler != 0 && config_.extensions.handlers16 != 0) {
     message->handler = fields_.handler;
   }
+  if (!takes_attachments()) fields_.attachment_bytes = fields_.payload_bytes = 0;
   return true;
 }
 

@@ -120,6 +120,11 @@ class Session {
 
   // One whole WebSocket message.
   void OnMessage(BytesView message, TimePoint now);
+  // For a message of `size` bytes that begins with `begun`: if it is a Split, the place of its tail
+  // in the payload that it continues. Otherwise empty. Valid until the session is called again.
+  MutableBytes RoomForTail(BytesView begun, size_t size, size_t* head_bytes);
+  // As OnMessage, for a Split whose tail was read into that place.
+  void OnSplitMessage(BytesView head, BytesView tail, TimePoint now);
   // Whether there is something to write. First drops what is no longer wanted.
   bool CanStartWrite() {
     if (!output_.CanStartWrite()) return false;
@@ -138,12 +143,21 @@ class Session {
     PruneSoon();
     return bytes;
   }
+  // The rest of the same WebSocket message; empty unless both ends speak `bulk`.
+  BytesView writing_tail() const { return output_.writing_tail(); }
+  bool writing() const { return output_.writing(); }
   void FinishWrite() {
     output_.FinishWrite();
     GoOn();
   }
   // Before FinishWrite, if the socket did not take the batch at once.
-  void OnSlowWrite(TimePoint now) { OnBytesMoved(output_.writing_bytes(), now); }
+  void OnSlowWrite(TimePoint now) {
+    output_.OnSlowWrite(now);
+    OnBytesMoved(output_.writing_bytes(), now);
+  }
+  // Drops the attachments that the session no longer needs. That runs the program's code, so it must
+  // not be called from a callback.
+  void ReleaseAttachments() { output_.ReleaseAttachments(); }
   // Resumes what waits for the output to become shorter. Must also be called after each event:
   // calls that end remove their messages from the output.
   void GoOn() {
@@ -186,18 +200,30 @@ class Session {
   void Deny(const InboundRequest& request, const absl::Status& why);
   // What the caller is told after Admit::kRefused.
   static absl::Status NoRoomError();
+  // The error for an attachment, unless takes_attachments().
+  static absl::Status NoAttachmentsError();
+  bool takes_attachments() const { return config_.extensions.bulk != 0; }
 
   // --- Streams ---
 
   absl::StatusOr<StreamMux*> OpenStream(const StreamArgs& args, StreamSink* sink, TimePoint now);
 
-  enum class SendResult { kSent, kNoCredit, kTooBig, kOutputFull, kClosed, kInPieces, kNoPieces };
+  enum class SendResult {
+    kSent,
+    kNoCredit,
+    kTooBig,
+    kOutputFull,
+    kClosed,
+    kInPieces,
+    kNoPieces,
+    kNoAttachments
+  };
   // Sends one message, if there is credit. kNoCredit: OnSendable will follow. With the extension
   // `credits`, whose windows are large, it also stands for a message that would fill more than half
   // of max_output_bytes. kTooBig, kOutputFull: a limit (payload_limit(), max_output_bytes); nothing
   // was sent. kClosed: after CloseSend, Finish or the end. kInPieces: use SendPiece, because a
   // message that it began has not ended, or because the peer reads in pieces and this message is
-  // larger than a fragment and not compressed.
+  // larger than a fragment and not compressed. kNoAttachments: the peer takes none, or reads in pieces.
   SendResult Send(StreamMux* mux, PayloadRef payload, const Compressed& compressed = {});
   // The largest message that Send can refuse only for the moment (kNoCredit) or because the stream
   // has ended. Nothing without the extension `credits`, or in the middle of a message in pieces.
@@ -260,6 +286,10 @@ class Session {
   // that it need not be copied; otherwise nil. Once. The view that came with the callback stays
   // valid while the Buffer is.
   Buffer TakePayload() { return std::move(assembled_); }
+  // Before that: the payload's attachment; null if it has none.
+  const Attachment* attachment() const {
+    return assembled_.has_attachment() ? &assembled_.attachment() : nullptr;
+  }
 
   bool ended() const { return ended_; }
   // The largest payload that can be sent, and the option that says so.
@@ -308,6 +338,7 @@ class Session {
 
   // session.cc
   void Dispatch(BytesView bytes, bool inside_merged);
+  void FailToDecode(DecodeError error);
   void Process(const Message& message);
   void Handle(const Message& message);
   void Fail(SessionEnd why, std::string_view detail);
@@ -342,6 +373,14 @@ class Session {
     const size_t more = priority == Priority::kControl ? kControlCalls : 0;
     return std::min(config_.max_inflight + more, (size_t{1} << MuxTable::kIndexBits) - 1);
   }
+  // The size to ask for room with. Even a small attachment waits among the large payloads.
+  size_t OutputSizeOf(PayloadRef payload) const {
+    const size_t attached = payload.attached_bytes();
+    if (attached == 0) return payload.size();
+    return std::max<size_t>(payload.size() + attached, config_.extensions.fragments + 1);
+  }
+  // Of the message being processed: its payload and its attachment.
+  size_t BytesIn(const Message& message) const { return message.payload.size() + attached_bytes_; }
   Room RoomFor(size_t payload, Priority priority) const;
   bool OutputAllows(size_t payload, Priority priority, size_t reserved = 0) const;
   WireTime WallAt(TimePoint at) const;
@@ -471,7 +510,14 @@ class Session {
 
   // session_fragments.cc
   OutputQueue::Ticket Schedule(const Message& message, Priority priority, PayloadRef payload);
-  void OnFragmentOrWhole(const Message& message);
+  OutputQueue::Ticket ScheduleInFragments(const Message& message, OutputQueue::Class of,
+                                          PayloadRef payload);
+  // Of the message being processed. A small attachment may be the only fragment of its message.
+  bool HasFragmentFields() const {
+    return fields_.more || fields_.offset != 0 || fields_.attachment_bytes != 0;
+  }
+  void OnFragmentOrWhole(const Message& message, size_t largest_fragment);
+  bool Accepted(Reassembly::Added added, const Message& fragment, Op op);
   Reassembly::Partial* BeginPayload(const Message& message, MuxDirection from);
   bool AdmitPayload(const Message& message, Drop late = Drop::kLateFragment);
   void AwaitMore(Reassembly::Partial* partial);
@@ -480,6 +526,10 @@ class Session {
   void GiveUpPayload(Reassembly::Partial* partial);
   void DropPartsOfCaller(uint64_t id);
   void DropPartsOfHandler(uint64_t id);
+
+  // session_bulk.cc
+  void OnSplit(BytesView head, std::optional<BytesView> tail);
+  bool BeginAttachment(const Message& first, Reassembly::Partial* partial);
 
   // session_compression.cc
   OutputQueue::Ticket PushCompressed(Message& message, Priority priority, PayloadRef payload,
@@ -527,6 +577,7 @@ class Session {
   OutputQueue output_;
   Reassembly reassembly_;
   Buffer assembled_;  // of the message being processed, if it came in fragments or compressed
+  size_t attached_bytes_ = 0;  // of its attachment
   TimerWheel wheel_;
   MuxTable calls_;
   ServerTable serving_;

@@ -112,11 +112,17 @@ absl::StatusOr<uint64_t> Session::StartCall(const CallArgs& args, PendingCall* c
   now_ = now;
   const bool extended =
       args.compressed.original_bytes != 0 || IsExtended(args.handler, args.priority, args.meta);
-  absl::Status allowed = CheckOutgoing(
-      args.handler, args.compressed.OriginalSize(args.payload.view()), args.payload.size(),
-      extended ? BlockBytes(args.meta) : 0, args.priority, args.deadline);
+  const size_t attached = args.payload.attached_bytes();
+  absl::Status allowed =
+      CheckOutgoing(args.handler, args.compressed.OriginalSize(args.payload.view()) + attached,
+                    OutputSizeOf(args.payload), extended ? BlockBytes(args.meta) : 0, args.priority,
+                    args.deadline);
+  if (attached != 0 && !takes_attachments() && !ended_ && !failed_) {
+    counters_.Count(Drop::kAttachmentNotSent);
+    allowed = NotSent(NoAttachmentsError());
+  }
   CountedCall counted =
-      BeginCalled(args.handler, args.subroute, args.payload.size(), args.meta.trace);
+      BeginCalled(args.handler, args.subroute, args.payload.size() + attached, args.meta.trace);
   if (!allowed.ok()) {
     counted.Refuse(allowed.code());
     return allowed;
@@ -201,7 +207,7 @@ void Session::OnResponse(const Message& message) {
     return EndCall(
         mux, RemoteError(AsText(message.payload), absl::StatusCode::kUnknown, Delivery::kExecuted));
   }
-  mux->counted.AddBytes(CountedCall::Bytes::kOfResponse, message.payload.size());
+  mux->counted.AddBytes(CountedCall::Bytes::kOfResponse, BytesIn(message));
   mux->counted.End(absl::StatusCode::kOk, now_);
   host_.OnReply(ForgetCall(mux), message.payload);
 }
@@ -313,7 +319,7 @@ void Session::OnRequest(const Message& message) {
                          .priority = AnswerPriority(*entry),
                          .compressed = CompressedIn(message)};
   if (has_fields_ && !TakeMeta(message, &request.meta)) return;
-  CountedCall counted = BeginServed(*entry, message.payload.size(), request.meta.trace);
+  CountedCall counted = BeginServed(*entry, BytesIn(message), request.meta.trace);
   request.counted = &counted;
   RunningRequest* running = nullptr;
   switch (host_.OnRequest(*entry, request, &running)) {
@@ -338,12 +344,18 @@ void Session::OnRequest(const Message& message) {
 
 void Session::Answer(const InboundRequest& request, RunningRequest* running, PayloadRef payload,
                      TimePoint now, const Compressed& compressed, MetadataView metadata) {
-  if (const size_t size = compressed.OriginalSize(payload.view()); size > payload_limit()) {
+  const size_t attached = payload.attached_bytes();
+  if (attached != 0 && !takes_attachments()) {
+    counters_.Count(Drop::kAttachmentNotSent);
+    return AnswerError(request, running, NoAttachmentsError(), now);
+  }
+  const size_t size = compressed.OriginalSize(payload.view()) + attached;
+  if (size > payload_limit()) {
     counters_.Count(Drop::kMessageTooBig);
     return AnswerError(request, running, absl::OutOfRangeError(TooBig("a reply", size)), now);
   }
   now_ = now;
-  if (!EndRunning(request, running, absl::StatusCode::kOk, payload.size())) return;
+  if (!EndRunning(request, running, absl::StatusCode::kOk, payload.size() + attached)) return;
   Message message{
       .mux_id = request.mux_id, .seq = request.seq, .op = Op::kResponse, .flags = kFlagEof};
   if (payload.size() == 0 && !IsNil(payload.view())) message.flags |= kFlagPayloadIsZero;
@@ -446,7 +458,7 @@ ServerMux* Session::AddServer(const Message& message, const HandlerEntry& entry)
   ServerMux* const mux = serving_.Add(message.mux_id);
   mux->timer.owner = mux;
   mux->entry = &entry;
-  mux->held_bytes = message.payload.size();
+  mux->held_bytes = BytesIn(message);
   held_bytes_ += mux->held_bytes;
   mux->cancelled = false;
   return mux;

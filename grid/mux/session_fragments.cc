@@ -17,13 +17,6 @@ bool IsInOrder(Op op) {
          op == Op::kUnblockSrvMux || op == Op::kPing;
 }
 
-MuxDirection DirectionOf(const Message& message) {
-  const bool from_opener = message.op == Op::kRequest || message.op == Op::kConnectMux ||
-                           message.op == Op::kMuxClientMsg || message.op == Op::kUnblockSrvMux ||
-                           message.op == Op::kDisconnectServerMux || message.op == Op::kPing;
-  return {message.mux_id, from_opener};
-}
-
 absl::StatusCode CodeOf(Drop why) {
   if (why == Drop::kUnknownDictionary) return absl::StatusCode::kFailedPrecondition;
   const bool broken = why == Drop::kBadFragment || why == Drop::kBadCompression;
@@ -47,21 +40,28 @@ OutputQueue::Ticket Session::Schedule(const Message& message, Priority priority,
   }
   const OutputQueue::Class of = OutputQueue::ClassOf(priority);
   const MuxDirection from = DirectionOf(message);
-  if (message.payload.size() > config_.extensions.fragments && CarriesPayload(message.op)) {
-    if (payload.view().data() != message.payload.data()) payload = message.payload;
-    const size_t most = Fragmenter::BytesOf(config_.extensions.fragments);
-    return output_.PushToLane(Fragmenter(message, payload.Take(pool_), most, pool_), of, from);
-  }
+  const bool large =
+      message.payload.size() > config_.extensions.fragments || payload.attached_bytes() != 0;
+  if (large && CarriesPayload(message.op)) return ScheduleInFragments(message, of, payload);
   if (output_.HasLane(from)) return output_.PushToLane(message, of, from);
   return output_.Push(message, of);
 }
 
+// Out of line, like the receiving side, so that small messages don't pay for its stack frame.
+[[gnu::noinline]] OutputQueue::Ticket Session::ScheduleInFragments(const Message& message,
+                                                                   OutputQueue::Class of,
+                                                                   PayloadRef payload) {
+  if (payload.view().data() != message.payload.data()) payload = message.payload;
+  const size_t most = Fragmenter::BytesOf(config_.extensions.fragments);
+  Fragmenter cut(message, payload.Take(pool_), most, pool_, takes_attachments());
+  return output_.PushToLane(std::move(cut), of, DirectionOf(message));
+}
+
 // --- Receiving ---
 
-void Session::OnFragmentOrWhole(const Message& message) {
+[[gnu::noinline]] void Session::OnFragmentOrWhole(const Message& message, size_t largest_fragment) {
   if (piece_readers_ > 0 && OnPiece(message)) return;
-  const bool fragment = (fields_.more || fields_.offset != 0) && CarriesPayload(message.op);
-  if (!fragment && reassembly_.empty()) return Process(message);
+  const bool fragment = HasFragmentFields() && CarriesPayload(message.op);
   const MuxDirection from = DirectionOf(message);
   Reassembly::Partial* partial = reassembly_.Find(from);
   if (partial == nullptr) {
@@ -71,30 +71,42 @@ void Session::OnFragmentOrWhole(const Message& message) {
   } else if (!IsInOrder(message.op)) {
     return Process(message);
   }
-  if (!fragment || message.payload.size() > config_.extensions.fragments) {
+  if (!fragment || message.payload.size() > largest_fragment) {
     return RefusePayload(message, partial->op, Drop::kBadFragment,
                          fragment ? "a fragment is larger than agreed"
                                   : "a message came between the fragments of another");
   }
-  if (from.from_opener && !WithinShare(message.payload.size(), partial->payload.size())) {
+  if (from.from_opener && !WithinShare(message.payload.size(), partial->received())) {
     return RefusePayload(message, partial->op, Drop::kReassemblyLimit,
                          "this caller's share of max_buffered_bytes is in use");
   }
-  switch (reassembly_.Add(partial, message, fields_.offset)) {
+  if (!Accepted(reassembly_.Add(partial, message, fields_.offset), message, partial->op)) return;
+  if (fields_.more) return AwaitMore(partial);
+  if (!partial->lacks_attachment()) return FinishPayload(message, partial);
+  RefusePayload(message, partial->op, Drop::kBadFragment,
+                "the attachment is shorter than announced");
+}
+
+// Refuses the payload, of a message `op`, unless `added` is kYes.
+bool Session::Accepted(Reassembly::Added added, const Message& fragment, Op op) {
+  const auto refuse = [&](Drop why, std::string_view what) {
+    RefusePayload(fragment, op, why, what);
+    return false;
+  };
+  switch (added) {
     case Reassembly::Added::kYes:
-      return fields_.more ? AwaitMore(partial) : FinishPayload(message, partial);
+      break;
     case Reassembly::Added::kMisfit:
-      return RefusePayload(message, partial->op, Drop::kBadFragment, "a fragment is out of order");
+      return refuse(Drop::kBadFragment, "a fragment is out of order");
     case Reassembly::Added::kPayloadLimit:
-      return RefusePayload(message, partial->op, Drop::kPayloadTooBig,
-                           "the payload exceeds max_payload_bytes");
+      return refuse(Drop::kPayloadTooBig, "the payload exceeds max_payload_bytes");
     case Reassembly::Added::kTotalLimit:
-      return RefusePayload(message, partial->op, Drop::kReassemblyLimit,
-                           "incomplete payloads have reached the limit max_reassembly_bytes");
+      return refuse(Drop::kReassemblyLimit,
+                    "incomplete payloads have reached the limit max_reassembly_bytes");
     case Reassembly::Added::kBufferedLimit:
-      return RefusePayload(message, partial->op, Drop::kReassemblyLimit,
-                           "the limit max_buffered_bytes is reached");
+      return refuse(Drop::kReassemblyLimit, "the limit max_buffered_bytes is reached");
   }
+  return true;
 }
 
 // Null: it was refused, or nobody waits for it.
@@ -117,6 +129,8 @@ Reassembly::Partial* Session::BeginPayload(const Message& message, MuxDirection 
                   "incomplete payloads have reached the limit max_reassemblies");
     return nullptr;
   }
+  partial->payload.announced = static_cast<size_t>(fields_.payload_bytes);
+  if (fields_.attachment_bytes != 0 && !BeginAttachment(message, partial)) return nullptr;
   // Requests and new streams have no mux yet whose deadline would end them.
   if (opens) {
     partial->timer.kind = kReassembly;
@@ -191,8 +205,10 @@ void Session::FinishPayload(const Message& last, Reassembly::Partial* partial) {
   wheel_.Clear(&partial->timer);
   assembled_ = reassembly_.Remove(partial);
   whole.payload = assembled_;
+  attached_bytes_ = assembled_.attachment().size();
   Process(whole);
-  assembled_ = Buffer();
+  attached_bytes_ = 0;
+  output_.ReleaseLater(std::move(assembled_));
 }
 
 // Ends the mux of a payload, of a message `op`, that can't be completed or decompressed: the
@@ -231,7 +247,7 @@ void Session::RefusePayload(const Message& fragment, Op op, Drop why, std::strin
 void Session::GiveUpPayload(Reassembly::Partial* partial) {
   if (partial == nullptr) return;
   wheel_.Clear(&partial->timer);
-  reassembly_.Remove(partial);
+  output_.ReleaseLater(reassembly_.Remove(partial));
 }
 
 // --- Ends ---

@@ -17,6 +17,7 @@
 #include "handlers/handler_table.h"
 #include "handlers/pending_call.h"
 #include "handlers/priority.h"
+#include "serialization/attachment.h"
 #include "serialization/bytes.h"
 #include "serialization/zstd_codec.h"
 
@@ -87,6 +88,10 @@ class SessionHost {
   virtual void OnCallFailed(PendingCall* call, const absl::Status& status) = 0;
   // Comes first if the response has metadata. It must not call the session.
   virtual void OnResponseMetadata(PendingCall* /*call*/, MetadataView /*metadata*/) {}
+
+  // Memory for an attachment of `size` bytes; too little: it comes from the pool. `call` is null unless
+  // the message is a response. It must not call the session.
+  virtual AttachmentMemory MemoryFor(PendingCall* /*call*/, size_t /*size*/) { return {}; }
 
   enum class Admit { kAnswered, kPending, kRefused };
 

@@ -92,6 +92,9 @@ void Session::OnPiece(const Message& message, StreamMux* mux) {
   OpenMessage& open = mux->receiving;
   const size_t size = message.payload.size();
   const bool compressed = (message.flags & compressed_flag_) != 0;
+  if (fields_.attachment_bytes != 0) {
+    return RefusePiece(mux, "a stream in pieces can't carry attachments");
+  }
   if (compressed || (!fields_.more && fields_.offset == 0)) {
     if (!open.open || (message.flags & kFlagPayloadIsErr) != 0) return Process(message);
     return RefusePiece(mux, (message.flags & kFlagEof) != 0

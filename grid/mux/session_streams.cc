@@ -246,9 +246,9 @@ void Session::OnStreamData(const Message& message, StreamMux* mux) {
   }
   if (has_payload) {
     if (!CheckCredit(mux)) return;
-    mux->receive.Receive(message.payload.size());
-    mux->CountReceived(message.payload.size());
-    HoldUnread(mux, message.payload.size());
+    mux->receive.Receive(BytesIn(message));
+    mux->CountReceived(BytesIn(message));
+    HoldUnread(mux, BytesIn(message));
     const uint64_t id = mux->id;
     mux->sink->OnData(message.payload);
     if (!eof) return;
@@ -266,7 +266,12 @@ Session::SendResult Session::Send(StreamMux* mux, PayloadRef payload,
                                   const Compressed& compressed) {
   if (ended_ || mux->over || mux->sent_eof || mux->finishing) return SendResult::kClosed;
   // Windows are of what the receiver has to keep: payloads as they are before compression.
-  const size_t size = compressed.OriginalSize(payload.view());
+  const size_t attached = payload.attached_bytes();
+  const size_t size = compressed.OriginalSize(payload.view()) + attached;
+  if (attached != 0 && (!takes_attachments() || mux->peer_reads_pieces)) {
+    counters_.Count(Drop::kAttachmentNotSent);
+    return SendResult::kNoAttachments;
+  }
   if (size > payload_limit()) {
     counters_.Count(Drop::kMessageTooBig);
     return SendResult::kTooBig;
@@ -281,13 +286,13 @@ Session::SendResult Session::Send(StreamMux* mux, PayloadRef payload,
     return SendResult::kInPieces;
   }
   const bool credits = config_.extensions.credits != 0;
-  if (credits && WaitForOutput(mux, payload.size())) return SendResult::kNoCredit;
-  if (!credits && !OutputAllows(payload.size(), mux->priority)) {
+  if (credits && WaitForOutput(mux, OutputSizeOf(payload))) return SendResult::kNoCredit;
+  if (!credits && !OutputAllows(OutputSizeOf(payload), mux->priority)) {
     counters_.Count(Drop::kOutputLimit);
     return SendResult::kOutputFull;
   }
   mux->send.Use(size);
-  mux->CountSent(payload.size());
+  mux->CountSent(payload.size() + attached);
   const bool caller = mux->side == StreamMux::Side::kCaller;
   const Op op = caller ? Op::kMuxClientMsg : Op::kMuxServerMsg;
   const uint8_t flags = payload.size() == 0 ? kFlagPayloadIsZero : 0;

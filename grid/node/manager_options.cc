@@ -31,6 +31,10 @@ constexpr ExtensionSwitch kSwitches[] = {
     {"handlers16", [](ExtensionOptions& offered) { offered.handlers16 = false; }},
     {"goaway", [](ExtensionOptions& offered) { offered.goaway = false; }},
     {"client", [](ExtensionOptions& offered) { offered.client = false; }},
+    {"bulk", [](ExtensionOptions& offered) { offered.bulk = false; }},
+    {"batches", [](ExtensionOptions& offered) { offered.batches = false; }},
+    {"unmasked", [](ExtensionOptions& offered) { offered.unmasked = false; }},
+    {"tls", [](ExtensionOptions& offered) { offered.tls = false; }},
 };
 constexpr char kAll[] = "all";
 

@@ -24,8 +24,9 @@ class Dialer::Exchange final : public TransportHandler {
 
   void Start(const std::string& token) {
     ManagerCore& core = dialer_.core_;
-    request_ = EncodeConnect({core.instance(), dialer_.OwnName(),
-                              ToWireTime(core.clock()->WallNow()), token, dialer_.Offered()});
+    request_ =
+        EncodeConnect({core.instance(), dialer_.OwnName(), ToWireTime(core.clock()->WallNow()),
+                       token, dialer_.Offered(*transport_)});
     timer_.Set(core.clock()->Now() + core.options().timeouts.dial);
     transport_->SetMaxMessageBytes(kMaxHandshakeBytes);
     transport_->Start(this);
@@ -67,7 +68,7 @@ class Dialer::Exchange final : public TransportHandler {
     established.transport = std::move(transport_);
     established.loop = &dialer_.loop_;
     established.instance = answer.id;
-    established.extensions = Agree(dialer_.Offered(), answer.extensions);
+    established.extensions = Agree(dialer_.Offered(*established.transport), answer.extensions);
     if (!written_) established.first = std::move(request_);
     established.writing = !written_;
     std::unique_ptr<Exchange> self = std::move(dialer_.exchange_);
@@ -110,8 +111,8 @@ const std::string& Dialer::OwnName() const {
   return peer_.guest() != nullptr ? peer_.guest()->name : core_.written_local();
 }
 
-Extensions Dialer::Offered() const {
-  Extensions offered = core_.extensions(ManagerCore::Side::kDialer);
+Extensions Dialer::Offered(const Transport& transport) const {
+  Extensions offered = core_.extensions(ManagerCore::Side::kDialer, transport.encrypted());
   if (peer_.guest() != nullptr) offered.client = 1;
   return offered;
 }

@@ -33,7 +33,7 @@ class Dialer {
 
   // What we state in Connect.
   const std::string& OwnName() const;
-  Extensions Offered() const;
+  Extensions Offered(const Transport& transport) const;
   void Attempt();
   void OnDialled(uint64_t attempt, DialResult result);
   void Failed(const absl::Status& why);

@@ -42,9 +42,10 @@ bool FanOut::AwaitQuorum(size_t needed, bool cancel_rest, RawQuorumCompletion co
   return true;
 }
 
-void FanOut::Send(HandlerId handler, const std::string* path, BytesView payload,
+void FanOut::Send(HandlerId handler, const std::string* path, PayloadRef payload,
                   const absl::Status& encoded, RequestOptions options) {
   const GroupCall request(handler, path);
+  options.attachment_into = {};
   for (Call& call : calls_) {
     Peer& peer = *call.to.peer;
     ++call.to.member->outstanding;
@@ -67,12 +68,15 @@ void FanOut::Send(HandlerId handler, const std::string* path, BytesView payload,
 void FanOut::OnReply(Call& call, absl::StatusOr<Buffer> reply) {
   --call.to.member->outstanding;
   set_->Report(*call.to.member, reply.status());
+  decltype(unread_) unused;  // destroyed without the lock: attachments have release callbacks
   std::lock_guard lock(mutex_);
   ++ended_;
   if (reply.ok()) ++succeeded_;
   if (needed_ != 0 && !quorum_) return;  // it has been decided
   unread_.push_back({call.to.member->host, std::move(reply), std::move(call.response_metadata)});
-  needed_ != 0 ? Decide() : Deliver();
+  if (needed_ == 0) return Deliver();
+  Decide();
+  if (!quorum_) unused.swap(unread_);
 }
 
 void FanOut::Next(RawResultCompletion completion) {
@@ -120,7 +124,6 @@ void FanOut::Decide() {
     }
     CompleteLater(home(), quorum_.With(std::move(responses)));
   }
-  unread_.clear();
   if (cancel_rest_) CancelCalls();
 }
 

@@ -31,7 +31,7 @@ class FanOut final : public std::enable_shared_from_this<FanOut> {
   // `needed` 0: a majority.
   bool AwaitQuorum(size_t needed, bool cancel_rest, RawQuorumCompletion completion);
   // If `encoded` is an error, every peer has that as its result. `path`: the subroute, or null.
-  void Send(HandlerId handler, const std::string* path, BytesView payload,
+  void Send(HandlerId handler, const std::string* path, PayloadRef payload,
             const absl::Status& encoded, RequestOptions options);
 
   // As PeerResults::Next.

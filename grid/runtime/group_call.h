@@ -25,7 +25,7 @@ class GroupCall {
   HandlerId handler() const { return handler_; }
   const SubrouteId* subroute() const { return path_ != nullptr ? &subroute_ : nullptr; }
 
-  void StartRequest(Peer& peer, BytesView payload, const RequestOptions& options,
+  void StartRequest(Peer& peer, PayloadRef payload, const RequestOptions& options,
                     ReplyHandler completion) const {
     StartRequestOn(peer, handler_, subroute(), RegisterPath(peer), payload, options,
                    std::move(completion));

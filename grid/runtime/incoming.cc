@@ -56,7 +56,7 @@ void Incoming::OnMessage(BytesView message) {
   if (!request.ok()) return Refuse("not-connect", request.status());
 
   // In the order of version 1: host, clock, token, side.
-  const Extensions ours = core_->extensions(ManagerCore::Side::kAcceptor);
+  const Extensions ours = core_->extensions(ManagerCore::Side::kAcceptor, transport_->encrypted());
   const Extensions agreed = Agree(ours, request->extensions);
   const bool client = agreed.client != 0;
   std::shared_ptr<Peer> peer = core_->FindCaller(request->host);

@@ -1,5 +1,6 @@
 #include "grid/runtime/link.h"
 
+#include <algorithm>
 #include <utility>
 #include <variant>
 
@@ -110,6 +111,7 @@ void Link::Start(Buffer first, bool writing) {
   stall_timer_.emplace(loop_.io(), *services_.clock, [this] { OnStallTimer(); });
   self_ = shared_from_this();
   transport_->SetMaxMessageBytes(config_.session.max_message_bytes);
+  if (config_.session.extensions.unmasked != 0) transport_->StopMasking();
   transport_->SetHandler(this);
   Event event(*this);
   if (!first.is_nil()) {
@@ -161,6 +163,19 @@ void Link::OnMessage(BytesView message) {
   if (in_event_ && alone_ && session_.ShouldAnswer()) Flush();
 }
 
+MessagePlace Link::Place(BytesView begun, size_t size) {
+  MessagePlace place;
+  place.tail = session_.RoomForTail(begun, size, &place.head_bytes);
+  return place;
+}
+
+void Link::OnPlacedMessage(BytesView head, BytesView tail) {
+  if (down_) return;
+  if (!in_event_) alone_ = loop_.TakeTurn(this);
+  BeginEvent();
+  session_.OnSplitMessage(head, tail, now_);
+}
+
 void Link::OnReadEnd() {
   if (in_event_) EndEvent();
 }
@@ -171,7 +186,7 @@ void Link::OnWritten() {
     first_ = Buffer();
   } else {
     session_.OnSlowWrite(Now());
-    session_.FinishWrite();
+    FinishWrite();
   }
   if (down_) return;
   Event event(*this);
@@ -186,6 +201,9 @@ void Link::OnClosed(CloseCause cause, std::string_view detail) {
     self->timer_.reset();
     self->stall_timer_.reset();
     self->transport_.reset();
+    // A handler may keep the link for long, but must not keep the memory of other calls.
+    if (self->session_.writing()) self->FinishWrite();
+    self->session_.ReleaseAttachments();
     self->activity_.reset();
   });
 }
@@ -205,6 +223,7 @@ void Link::Settle() {
     drained_ = true;
     owner_->OnLinkDrained(*this);
   }
+  session_.ReleaseAttachments();
 }
 
 void Link::Flush() {
@@ -212,16 +231,30 @@ void Link::Flush() {
     const bool is_bulk = session_.OnlyBulkWaits();
     if (is_bulk && bulk >= kBulkPerEvent) return PostEvent();
     const MutableBytes message = session_.StartWrite();
-    if (is_bulk) bulk += message.size();
-    if (Write(message)) session_.FinishWrite();
+    const BytesView tail = session_.writing_tail();
+    if (is_bulk) bulk += message.size() + tail.size();
+    if (Write(message, tail)) FinishWrite();
   }
 }
 
 // True: written already.
-bool Link::Write(MutableBytes message) {
-  if (transport_->Write(message)) return true;
+bool Link::Write(MutableBytes message, BytesView tail) {
+  if (!tail.empty() && !transport_->CanWriteInParts()) {
+    joined_ = pool().Take(message.size() + tail.size());
+    std::copy(tail.begin(), tail.end(), std::copy(message.begin(), message.end(), joined_.data()));
+    message = joined_.mutable_view();
+    tail = {};
+  }
+  if (tail.empty() ? transport_->Write(message) : transport_->WriteInParts(message, tail)) {
+    return true;
+  }
   AwaitWritten();
   return false;
+}
+
+void Link::FinishWrite() {
+  joined_ = Buffer();
+  session_.FinishWrite();
 }
 
 void Link::AwaitWritten() {
@@ -382,7 +415,7 @@ void Link::StartCall(CallArgs&& args, const Compression& compression, ReplyHandl
   OutgoingPayload packed;
   // A thread of the caller's may have done it already.
   if (compression.enabled && !args.compressed.tried()) {
-    packed = compressor_.Compress(compression, args.payload.view());
+    packed = compressor_.Compress(compression, args.payload);
     args.payload = packed.Wire(args.payload);
     args.compressed = packed.compressed;
   }
@@ -416,6 +449,17 @@ void Link::OnCallFailed(PendingCall* call, const absl::Status& status) {
 
 void Link::OnResponseMetadata(PendingCall* call, MetadataView metadata) {
   static_cast<internal::ReplyOperation*>(call)->OnMetadata(metadata);
+}
+
+AttachmentMemory Link::MemoryFor(PendingCall* call, size_t size) {
+  AttachmentMemory memory;
+  if (call != nullptr) {
+    memory.bytes = static_cast<internal::ReplyOperation*>(call)->attachment_memory();
+  }
+  if (IsNil(memory.bytes) && services_.attachment_memory != nullptr) {
+    internal::RunCallback(nullptr, [&] { memory = (*services_.attachment_memory)(size); });
+  }
+  return memory;
 }
 
 // --- Handlers ---
@@ -463,6 +507,7 @@ SessionHost::Admit Link::Serve(const HandlerEntry& entry, const InboundRequest& 
     if (!request.meta.empty()) context.set_meta(request.meta);
     context.set_received(Now());
     context.set_priority(request.priority);
+    context.set_attachment(session_.attachment());
     absl::StatusOr<Buffer> result = internal::RunHandler(
         [&]() -> absl::StatusOr<Buffer> { return (*function)(request.payload, context); });
     context.FinishReturned();

@@ -15,6 +15,7 @@
 
 #include <chrono>
 #include <cstdint>
+#include <functional>
 #include <memory>
 #include <optional>
 #include <string>
@@ -73,6 +74,7 @@ struct LinkServices {
   std::shared_ptr<Orphans> orphans;
   std::shared_ptr<const internal::InterceptorChain> interceptors = nullptr;  // the server's
   std::shared_ptr<internal::Alarms> alarms = nullptr;
+  const std::function<AttachmentMemory(size_t)>* attachment_memory = nullptr;  // null: none
 };
 
 class Link final : public std::enable_shared_from_this<Link>,
@@ -135,6 +137,8 @@ class Link final : public std::enable_shared_from_this<Link>,
 
   // TransportHandler
   void OnMessage(BytesView message) override;
+  MessagePlace Place(BytesView begun, size_t size) override;
+  void OnPlacedMessage(BytesView head, BytesView tail) override;
   void OnReadEnd() override;
   void OnWritten() override;
   void OnClosed(CloseCause cause, std::string_view detail) override;
@@ -142,6 +146,7 @@ class Link final : public std::enable_shared_from_this<Link>,
   void OnReply(PendingCall* call, BytesView payload) override;
   void OnCallFailed(PendingCall* call, const absl::Status& status) override;
   void OnResponseMetadata(PendingCall* call, MetadataView metadata) override;
+  AttachmentMemory MemoryFor(PendingCall* call, size_t size) override;
   Admit OnRequest(const HandlerEntry& entry, const InboundRequest& request,
                   RunningRequest** running) override;
   void OnRequestCancelled(RunningRequest* running, const absl::Status& why) override;
@@ -168,7 +173,8 @@ class Link final : public std::enable_shared_from_this<Link>,
   void BeginEvent();
   void EndEvent();
   void Flush();
-  bool Write(MutableBytes message);
+  bool Write(MutableBytes message, BytesView tail = {});
+  void FinishWrite();
   void AwaitWritten();
   void Down(const absl::Status& status, std::string_view cause);
   void ArmTimer();
@@ -192,6 +198,7 @@ class Link final : public std::enable_shared_from_this<Link>,
   WorkerTasks for_workers_;  // until the event ends
 
   Buffer first_;
+  Buffer joined_;  // the message being written, if the transport can't write it in two parts
   bool in_event_ = false;      // Settle follows by itself
   bool alone_ = true;          // no other link of this loop has read since the last event
   TimePoint now_;              // of the event

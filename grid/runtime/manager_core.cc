@@ -19,6 +19,8 @@
 namespace grid::internal {
 namespace {
 
+// Larger ones gain little, and hold up the other connections of the thread that reads them.
+constexpr size_t kLargestGrownFragment = 512 << 10;
 constexpr size_t kFragmentHeadroom = 18 << 10;
 static_assert(kFragmentHeadroom >= 1024 + kMaxLargeFieldBytes);
 
@@ -372,7 +374,7 @@ std::shared_ptr<Peer> ManagerCore::Self() {
 
 // --- Services ---
 
-Extensions ManagerCore::extensions(Side side) const {
+Extensions ManagerCore::extensions(Side side, bool encrypted) const {
   const ExtensionOptions& offered = options_.extensions;
   // A batch of small fragments must fit into a message, and so must a large one with the
   // largest header.
@@ -381,6 +383,8 @@ Extensions ManagerCore::extensions(Side side) const {
       message < 2 * OutputQueue::kBatchBytes
           ? 0
           : std::min<size_t>(offered.fragment_bytes, message - kFragmentHeadroom);
+  const size_t tail = std::clamp(std::min(8 * fragment, kLargestGrownFragment), fragment,
+                                 std::max(fragment, message - kFragmentHeadroom));
   // The dialer says that it is one, the acceptor that it takes them.
   const bool client = side == Side::kDialer ? options_.client : offered.client;
   const bool zstd = offered.zstd_level != 0 && codec_.ok();
@@ -392,7 +396,11 @@ Extensions ManagerCore::extensions(Side side) const {
           .handlers16 = offered.handlers16,
           .goaway = offered.goaway,
           .client = client,
-          .dictionaries = zstd ? (*codec_)->dictionaries() : DictionaryIds()};
+          .dictionaries = zstd ? (*codec_)->dictionaries() : DictionaryIds(),
+          .bulk = offered.bulk ? static_cast<uint32_t>(tail) : 0,
+          .batches = fragment != 0 && offered.batches,
+          .unmasked = fragment != 0 && offered.unmasked,
+          .tls = fragment != 0 && offered.tls && encrypted};
 }
 
 LinkServices ManagerCore::services() {
@@ -404,7 +412,8 @@ LinkServices ManagerCore::services() {
           loops_,
           orphans_,
           server_interceptors_,
-          alarms_};
+          alarms_,
+          options_.attachment_memory ? &options_.attachment_memory : nullptr};
 }
 
 Activity ManagerCore::activity() const {

@@ -121,9 +121,10 @@ class ManagerCore final : public std::enable_shared_from_this<ManagerCore> {
   // The canonical spelling of a host that the program has written.
   absl::StatusOr<std::string> NameOf(const std::string& host) const;
   const InstanceId& instance() const { return instance_; }
-  // Which extensions we announce: as the side that dials, or as the one that accepts.
+  // Which extensions we announce: as the side that dials, or as the one that accepts; and
+  // whether our socket has TLS.
   enum class Side { kDialer, kAcceptor };
-  Extensions extensions(Side side) const;
+  Extensions extensions(Side side, bool encrypted = false) const;
   LinkServices services();
   // Null: nobody counts calls by handler.
   HandlerCalls* calls() const { return calls_.get(); }

@@ -15,7 +15,7 @@ OutgoingMessage OutgoingMessage::Piece(bool last) {
 }
 
 OutgoingPayload OutgoingMessage::Compress(const PayloadCompressor& compressor,
-                                          const Compression& how, BytesView payload) {
+                                          const Compression& how, PayloadRef payload) {
   if (in_pieces_ || compressed_.tried()) return {};
   OutgoingPayload packed = compressor.Compress(how, payload);
   compressed_ = packed.compressed;
@@ -23,13 +23,14 @@ OutgoingPayload OutgoingMessage::Compress(const PayloadCompressor& compressor,
 }
 
 absl::Status OutgoingMessage::ErrorOf(Session::SendResult result, const Session& session,
-                                      BytesView payload) const {
+                                      PayloadRef payload) const {
   switch (result) {
     case Session::SendResult::kTooBig:
-      return WithDelivery(absl::InvalidArgumentError(absl::StrCat(
-                              "a message of ", compressed_.OriginalSize(payload), " bytes exceeds ",
-                              std::string(session.payload_limit_name()))),
-                          Delivery::kNotSent);
+      return WithDelivery(
+          absl::InvalidArgumentError(absl::StrCat(
+              "a message of ", compressed_.OriginalSize(payload.view()) + payload.attached_bytes(),
+              " bytes exceeds ", std::string(session.payload_limit_name()))),
+          Delivery::kNotSent);
     case Session::SendResult::kOutputFull:
       return WithDelivery(
           absl::ResourceExhaustedError(
@@ -42,6 +43,10 @@ absl::Status OutgoingMessage::ErrorOf(Session::SendResult result, const Session&
       return absl::FailedPreconditionError(
           "the peer does not read this stream in pieces: this needs the extensions fragments and "
           "credits, and its read_pieces");
+    case Session::SendResult::kNoAttachments:
+      return NotSent(session.takes_attachments()
+                         ? absl::UnimplementedError("a stream in pieces can't carry attachments")
+                         : Session::NoAttachmentsError());
     case Session::SendResult::kSent:
     case Session::SendResult::kNoCredit:
     case Session::SendResult::kClosed:

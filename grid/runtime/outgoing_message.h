@@ -2,7 +2,7 @@
 // session. Its bytes stay with the writer.
 //
 //   OutgoingMessage message;  // whole; or OutgoingMessage::Piece(last)
-//   OutgoingPayload packed = message.Compress(link.compressor(), how, payload.view());
+//   OutgoingPayload packed = message.Compress(link.compressor(), how, payload);
 //   message.Send(session, mux, packed.Wire(payload));  // after kNoCredit once more, the same
 #ifndef GRID_GRID_RUNTIME_OUTGOING_MESSAGE_H_
 #define GRID_GRID_RUNTIME_OUTGOING_MESSAGE_H_
@@ -22,7 +22,7 @@ class OutgoingMessage {
 
   // Compresses the payload, unless it is a piece or this was tried before. Any thread.
   OutgoingPayload Compress(const PayloadCompressor& compressor, const Compression& how,
-                           BytesView payload);
+                           PayloadRef payload);
 
   // Calls Session::Send; or SendPiece, for a piece or for a whole message that is too large for a
   // peer that reads in pieces. Loop thread.
@@ -33,6 +33,7 @@ class OutgoingMessage {
       in_pieces_ = result == Session::SendResult::kInPieces && !mux->sending.open;
       if (!in_pieces_) return result;
     }
+    if (payload.attached_bytes() != 0) return Session::SendResult::kNoAttachments;
     return session.SendPiece(mux, payload.view(), last_, &sent_);
   }
   bool in_pieces() const { return in_pieces_; }
@@ -40,7 +41,8 @@ class OutgoingMessage {
   bool begun() const { return sent_ > 0; }
 
   // The status for `result`, an error of Send. Not for kClosed, whose reason the stream knows.
-  absl::Status ErrorOf(Session::SendResult result, const Session& session, BytesView payload) const;
+  absl::Status ErrorOf(Session::SendResult result, const Session& session,
+                       PayloadRef payload) const;
 
  private:
   bool in_pieces_ = false;

@@ -41,14 +41,15 @@ class PayloadCompressor {
         pool_(pool),
         max_bytes_(max_bytes) {}
 
-  OutgoingPayload Compress(const Compression& how, BytesView payload) const {
+  // A payload with an attachment is not compressed.
+  OutgoingPayload Compress(const Compression& how, PayloadRef payload) const {
     OutgoingPayload out;
-    if (!how.enabled || level_ == 0 || payload.size() < how.min_bytes || payload.empty() ||
-        payload.size() > max_bytes_) {
+    if (!how.enabled || level_ == 0 || payload.size() < how.min_bytes || payload.size() == 0 ||
+        payload.size() > max_bytes_ || payload.attached_bytes() != 0) {
       return out;
     }
     const uint32_t dictionary = dictionaries_.contains(how.dictionary) ? how.dictionary : 0;
-    out.compressed = codec_->Compress(payload, level_, dictionary, pool_, &out.frame);
+    out.compressed = codec_->Compress(payload.view(), level_, dictionary, pool_, &out.frame);
     return out;
   }
 

@@ -126,8 +126,8 @@ void Peer::Install(Established established) {
   const ManagerOptions& options = core_->options();
   const LinkServices services = core_->services();
   LinkConfig config;
-  config.session.checksums =
-      !is_self() && UsesChecksums(guest() ? guest_.name : options.local, host_);
+  config.session.checksums = !is_self() && established.extensions.tls == 0 &&
+                             UsesChecksums(guest() ? guest_.name : options.local, host_);
   config.session.extensions = established.extensions;
   config.session.codec = services.codec;
   config.session.max_message_bytes = options.limits.max_message_bytes;

@@ -19,7 +19,7 @@ namespace grid::internal {
 namespace {
 
 // A request on its way to the link's thread.
-class CallTask final : public LinkTask {
+class CallTask final : public LinkTask, public RecyclingNew<CallTask> {
  public:
   // `payload`, `compressed` and `meta` take the place of those in `args`.
   CallTask(const CallArgs& args, Buffer payload, const Compression& compression,
@@ -85,20 +85,25 @@ class OpenTask final : public LinkTask {
   const OutgoingStream out_;
 };
 
-// The completion of a request that has a parent, or wants the metadata of its response.
+// The completion of a request that has a parent, or says where parts of its response go.
 class WatchedReply final : public ReplyOperation, public RecyclingNew<WatchedReply> {
  public:
-  // `out` may be null.
-  WatchedReply(ReplyHandler completion, Metadata* out)
+  WatchedReply(ReplyHandler completion, const RequestOptions& options)
       : ReplyOperation(completion.cancellation_slot()),
         completion_(std::move(completion)),
-        out_(out) {}
+        out_(options.response_metadata),
+        attachment_into_(options.attachment_into) {}
 
   ParentWatch& parent() { return parent_; }
 
   void OnMetadata(MetadataView metadata) override { received_ = Metadata(metadata); }
+  MutableBytes attachment_memory() const override { return attachment_into_; }
   void Reply(asio::io_context& io, BufferPool& pool, PayloadRef reply) override {
-    End().Reply(io, pool, reply);
+    if (reply.attached_bytes() == 0) return End().Reply(io, pool, reply);
+    Buffer whole = reply.Take(pool);
+    const absl::Status moved = MoveAttachmentInto(attachment_into_, whole);
+    if (!moved.ok()) return Fail(&io, WithDelivery(moved, Delivery::kExecuted));
+    End().Reply(io, pool, std::move(whole));
   }
   void Fail(asio::io_context* io, absl::Status why) override { End().Fail(io, std::move(why)); }
   void Drop() override { delete this; }
@@ -111,7 +116,8 @@ class WatchedReply final : public ReplyOperation, public RecyclingNew<WatchedRep
   }
 
   ReplyHandler completion_;
-  Metadata* const out_;
+  Metadata* const out_;  // may be null
+  const MutableBytes attachment_into_;
   Metadata received_;
   ParentWatch parent_;
 };
@@ -123,7 +129,7 @@ class SamePeer final : public RequestRoute {
       : RequestRoute(to, on), peer_(std::move(peer)) {}
 
   std::shared_ptr<Peer> First() override { return peer_; }
-  void Send(Peer& peer, BytesView payload, const RequestOptions& options,
+  void Send(Peer& peer, PayloadRef payload, const RequestOptions& options,
             ReplyHandler completion) override {
     peer.StartRequest(handler, subroute(), payload, options, std::move(completion));
   }
@@ -192,8 +198,9 @@ void Peer::StartRequest(HandlerId handler, const SubrouteId* subroute, PayloadRe
     cancellation = CallCancellation::Make();
     OnCancellation(slot, IfAlive(this, &Peer::CancelRequest, cancellation));
   }
-  if (options.parent || options.response_metadata != nullptr) [[unlikely]] {
-    auto* const watched = new WatchedReply(std::move(completion), options.response_metadata);
+  if (options.parent || options.response_metadata != nullptr || !IsNil(options.attachment_into))
+      [[unlikely]] {
+    auto* const watched = new WatchedReply(std::move(completion), options);
     completion = ReplyHandler::Of(watched);
     watched->parent().Start(options.parent.Get().cancellation,
                             IfAlive(this, &Peer::CancelRequest, cancellation));
@@ -251,10 +258,10 @@ void Peer::SendFromElsewhere(const CallArgs& args, const RequestOptions& options
     CountUnsent(HandlerId(args.handler), args.subroute, none);
     return fail(none);
   }
-  const absl::Status fits = CheckPayload("a payload", payload.size());
+  const absl::Status fits = CheckPayload("a payload", payload.size() + payload.attached_bytes());
   if (!fits.ok()) return fail(fits);
   OutgoingPayload out;
-  if (link != nullptr) out = link->compressor().Compress(options.compression, payload.view());
+  if (link != nullptr) out = link->compressor().Compress(options.compression, payload);
   const Compressed compressed = out.compressed;
   auto call = std::make_unique<CallTask>(
       args, out.Wire(payload).Take(*core_->pool()), options.compression, compressed,

@@ -30,6 +30,7 @@ RoutedRequest::RoutedRequest(std::shared_ptr<ManagerCore> core, std::unique_ptr<
       retry_(options.retry),
       waits_for_any_(options.wait_for_ready && route->is_group()),
       response_metadata_(options.response_metadata),
+      attachment_into_(options.attachment_into),
       options_({.wait_for_ready = options.wait_for_ready && !waits_for_any_,
                 .priority = options.priority,
                 .compression = options.compression,
@@ -96,7 +97,7 @@ void RoutedRequest::Hedge() {
 
 void RoutedRequest::OnReply(Attempts::iterator ended, absl::StatusOr<Buffer> reply) {
   Attempts removed;  // destroyed without the lock
-  std::lock_guard lock(mutex_);
+  std::unique_lock lock(mutex_);
   for (auto earlier = in_flight_.begin(); reply.ok() && earlier != ended; ++earlier) {
     earlier->overtaken = true;
   }
@@ -105,7 +106,13 @@ void RoutedRequest::OnReply(Attempts::iterator ended, absl::StatusOr<Buffer> rep
   if (finished_) return;
   if (!reply.ok()) return OnFailure(*ended, reply.status());
   if (response_metadata_ != nullptr) *response_metadata_ = std::move(ended->response_metadata);
-  ReplyLater(ended->peer->home(), core_->pool(), Finish(), *std::move(reply));
+  ReplyHandler completion = Finish();
+  lock.unlock();  // the copy may take long, and may run a release callback
+  if (const absl::Status moved = MoveAttachmentInto(attachment_into_, *reply); !moved.ok()) {
+    return FailLater(ended->peer->home(), std::move(completion),
+                     WithDelivery(moved, Delivery::kExecuted));
+  }
+  ReplyLater(ended->peer->home(), core_->pool(), std::move(completion), *std::move(reply));
 }
 
 void RoutedRequest::OnFailure(Attempt& attempt, const absl::Status& failure) {

@@ -47,7 +47,7 @@ class RequestRoute {
   // A peer that was not tried in this round; null if there is none.
   virtual std::shared_ptr<Peer> Next() { return nullptr; }
   // Makes one attempt at the peer that was returned last.
-  virtual void Send(Peer& peer, BytesView payload, const RequestOptions& options,
+  virtual void Send(Peer& peer, PayloadRef payload, const RequestOptions& options,
                     ReplyHandler completion) = 0;
   // An attempt has ended. `overtaken`: it was cancelled because a later one had succeeded.
   virtual void Ended(const Peer& /*peer*/, const absl::Status& /*outcome*/, bool /*overtaken*/) {}
@@ -108,6 +108,8 @@ class RoutedRequest final : public std::enable_shared_from_this<RoutedRequest> {
   const Retry retry_;
   const bool waits_for_any_;  // a group with wait_for_ready
   Metadata* const response_metadata_;
+  // Gets a copy at the end, because two attempts may receive at the same time.
+  const MutableBytes attachment_into_;
   RequestOptions options_;  // of one attempt
   ParentWatch parent_;
 

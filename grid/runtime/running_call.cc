@@ -109,8 +109,11 @@ absl::StatusOr<Buffer> RunningCall::RunFunction() {
     fault_ = link_.services().codec->Decompress(frame, request_.compressed, link_.pool(), &payload);
     if (fault_ != CompressionFault::kNone) return Buffer();
   }
-  return internal::RunHandler(
+  if (payload.has_attachment()) context_.set_attachment(&payload.attachment());
+  absl::StatusOr<Buffer> result = internal::RunHandler(
       [&] { return std::get<SingleFunction>(entry().function)(payload, context_); });
+  context_.set_attachment(nullptr);
+  return result;
 }
 
 void RunningCall::RunOnWorker(std::unique_ptr<WorkerTask> self, const Permit& permit) {

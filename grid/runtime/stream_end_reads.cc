@@ -69,7 +69,7 @@ void StreamEnd::EndRead(uint64_t number, const absl::Status& why) {
 
 ReadResult StreamEnd::ReadBlocking() {
   if (read_pieces_) return ReadInPiecesError();
-  return StreamReader::MessageOf(ReadPieceBlocking());
+  return internal::MessageOf(ReadPieceBlocking());
 }
 
 PieceResult StreamEnd::ReadPieceBlocking() { return ReadBlocking(std::nullopt); }
@@ -150,7 +150,8 @@ void StreamEnd::Arrive(BytesView payload, bool last) {
                 "max_buffered_bytes, or this caller's share of it, is held by unread messages"),
             Delivery::kMaybeExecuted));
   }
-  link->session().Consumed(mux_, last ? 1 : 0, payload.size(), link->Now());
+  const size_t size = payload.size() + PayloadRef(bytes).attached_bytes();
+  link->session().Consumed(mux_, last ? 1 : 0, size, link->Now());
   reader.Complete(&link->loop().io(), std::optional<Piece>({std::move(bytes), last}));
 }
 

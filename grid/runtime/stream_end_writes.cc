@@ -56,7 +56,7 @@ void StreamEnd::StartWrite(PayloadRef payload, OutgoingMessage message, WriteHan
   payload = NotNil(payload);
   OutgoingPayload packed;
   if (link != nullptr) {
-    packed = message.Compress(link->compressor(), compression_, payload.view());
+    packed = message.Compress(link->compressor(), compression_, payload);
     payload = packed.Wire(payload);
   }
   if (here != nullptr) {
@@ -142,7 +142,7 @@ std::optional<absl::Status> StreamEnd::Send(Session* session, StreamMux* mux, Pa
   if (result == Session::SendResult::kSent) return absl::OkStatus();
   if (result == Session::SendResult::kNoCredit) return std::nullopt;
   if (result == Session::SendResult::kClosed) return WhyClosed();
-  return message->ErrorOf(result, *session, payload.view());
+  return message->ErrorOf(result, *session, payload);
 }
 
 // Why nothing can be written; OK if it still can.
@@ -260,7 +260,8 @@ absl::Status StreamEnd::WriteBlockingFor(PayloadRef payload, std::optional<bool>
 absl::Status StreamEnd::WriteBlocking(PayloadRef payload, OutgoingMessage message,
                                       Timeout timeout) {
   if (absl::Status error = home_.loops->CheckMayBlock(); !error.ok()) return error;
-  if (!message.in_pieces() && WriteAhead(NotNil(payload).view())) return absl::OkStatus();
+  const bool plain = !message.in_pieces() && payload.attached_bytes() == 0;
+  if (plain && WriteAhead(NotNil(payload).view())) return absl::OkStatus();
   std::optional<internal::Alarms::Id> alarm;
   absl::Status status = BlockingCall<absl::Status>([&](auto handler) {
     StartWrite(payload, message, WriteHandler(std::move(handler)));

@@ -2,27 +2,21 @@
 
 namespace grid {
 
-ReadResult StreamReader::MessageOf(PieceResult piece) {
-  if (!piece.ok()) return piece.status();
-  if (!piece->has_value()) return ReadResult(std::nullopt);
-  return ReadResult(std::optional<Buffer>(std::move((*piece)->bytes)));
-}
-
 void StreamReader::Complete(asio::io_context* io, PieceResult result) {
   if (piece_) return piece_.Complete(io, std::move(result));
-  message_.Complete(io, MessageOf(std::move(result)));
+  message_.Complete(io, internal::MessageOf(std::move(result)));
 }
 
 ReadyCompletion StreamReader::With(PieceResult result) {
   if (piece_) return piece_.With(std::move(result));
-  return message_.With(MessageOf(std::move(result)));
+  return message_.With(internal::MessageOf(std::move(result)));
 }
 
 std::optional<StreamInbox::Taken> StreamInbox::Take() {
   if (!pieces_.empty()) {
     std::optional<Piece> piece(pieces_.PopFront());
     if (piece->last) ++unsettled_.messages;
-    unsettled_.bytes += piece->bytes.size();
+    unsettled_.bytes += piece->bytes.size() + PayloadRef(piece->bytes).attached_bytes();
     return Taken{std::move(piece), !std::exchange(has_unsettled_, true)};
   }
   if (!closed_.has_value()) return std::nullopt;

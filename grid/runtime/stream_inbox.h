@@ -27,9 +27,6 @@ class StreamReader {
   explicit StreamReader(ReadHandler message) : message_(std::move(message)) {}
   explicit StreamReader(PieceHandler piece) : piece_(std::move(piece)) {}
 
-  // The result of a Read.
-  static ReadResult MessageOf(PieceResult piece);
-
   explicit operator bool() const {
     return static_cast<bool>(message_) || static_cast<bool>(piece_);
   }

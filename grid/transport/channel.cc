@@ -22,6 +22,16 @@ void Channel::Settle() {
   tls_.reset();
 }
 
+size_t Channel::TryRead(MutableBytes first, MutableBytes second, error_code& ec) {
+  ec = {};
+  const std::array<asio::mutable_buffer, 2> both = {asio::buffer(first.data(), first.size()),
+                                                    asio::buffer(second.data(), second.size())};
+  if (!leftover_.empty()) return TakeLeftover(both);
+  if (!records_.has_value()) return socket_.read_some(both, ec);
+  // TLS decrypts in a buffer of its own, so nothing is gained by asking for more.
+  return records_->Read(first, ec);
+}
+
 void Channel::Close() {
   if (!socket_.is_open()) return;
   if (records_.has_value()) records_->End();

@@ -109,7 +109,7 @@ class Channel {
   void Close();
 
   // Makes the socket non-blocking. Asio's TLS stream, which takes a round through the event loop for
-  // each record, ends, so from here on only the next three functions read and write.
+  // each record, ends, so from here on only the following functions read and write.
   void Settle();
 
   // `handler` is called with the error_code and the size, never inside these calls. `into` must
@@ -119,12 +119,19 @@ class Channel {
     const asio::mutable_buffer buffer(into.data(), into.size());
     if (!leftover_.empty()) return ReadLeftover(buffer, std::move(handler));
     if (!records_.has_value()) return socket_.async_read_some(buffer, std::move(handler));
-    const auto read = [this, into](error_code& ec) { return records_->Read(into, ec); };
+    ReadBy([this, into](error_code& ec) { return records_->Read(into, ec); }, std::move(handler));
+  }
+  // The same, but `read` does it, by TryRead. It is called at once, and again while it would block.
+  template <typename Attempt, typename Handler>
+  void ReadBy(Attempt read, Handler handler) {
     error_code ec;
     const size_t size = read(ec);
     if (ec == asio::error::would_block) return When(Socket::wait_read, read, std::move(handler));
     asio::post(get_executor(), asio::append(std::move(handler), ec, size));
   }
+  // Reads what has arrived into `first`, and perhaps beyond that into `second`. `ec` is would_block when
+  // that is nothing.
+  size_t TryRead(MutableBytes first, MutableBytes second, error_code& ec);
   // Writes what the kernel takes at once; `ec` is would_block when that is nothing.
   size_t TryWrite(const FrameWriter::Buffers& from, error_code& ec) {
     return records_.has_value() ? records_->Write(from, ec) : socket_.write_some(from, ec);
@@ -171,10 +178,14 @@ class Channel {
 
   template <typename Buffers, typename Handler>
   void ReadLeftover(const Buffers& into, Handler handler) {
+    asio::post(get_executor(), asio::append(std::move(handler), error_code(), TakeLeftover(into)));
+  }
+  template <typename Buffers>
+  size_t TakeLeftover(const Buffers& into) {
     const size_t size = asio::buffer_copy(into, asio::buffer(leftover_) + leftover_at_);
     leftover_at_ += size;
     if (leftover_at_ == leftover_.size()) Prepend("");
-    asio::post(get_executor(), asio::append(std::move(handler), error_code(), size));
+    return size;
   }
 
   template <typename Buffers, typename Handler>

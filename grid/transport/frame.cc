@@ -65,6 +65,7 @@ void ApplyMask(MaskingKey key, MutableBytes payload) {
   using Block = uint32_t __attribute__((vector_size(64)));
   uint32_t word;
   std::memcpy(&word, key.data(), sizeof(word));
+  if (word == 0) return;
   const Block mask = word - Block{};
 
   uint8_t* p = payload.data();

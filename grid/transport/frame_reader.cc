@@ -71,6 +71,17 @@ MutableBytes FrameReader::Room() {
   return buffer_.Room();
 }
 
+FrameReader::Incomplete FrameReader::incomplete() {
+  const BytesView bytes = buffer_.contents();
+  FrameHeader header;
+  // Next has checked this header.
+  if (bad_ || in_message_ || !ReadFrameHeader(bytes, &header) || !header.fin ||
+      header.opcode != Opcode::kBinary || header.key != MaskingKey()) {
+    return {};
+  }
+  return {bytes.subspan(header.header_size), static_cast<size_t>(header.length)};
+}
+
 FrameReader::Frame FrameReader::Next() {
   if (bad_) return {};
   buffer_.Consume(given_);

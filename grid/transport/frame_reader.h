@@ -53,6 +53,19 @@ class FrameReader {
 
   Frame Next();
 
+  struct Incomplete {
+    BytesView begun = {};  // valid until the next call
+    size_t size = 0;       // of the whole message; 0: there is none
+  };
+  // After Next has returned kNone: the message that has begun to arrive, if it is in a single frame
+  // and needs no unmasking.
+  Incomplete incomplete();
+  // Forgets that message. The caller reads the rest of it, and commits only what follows it.
+  void SkipIncomplete() {
+    buffer_.Consume(buffer_.contents().size());
+    buffer_.StayLarge();
+  }
+
   // Gives the memory back; nothing can be read any more.
   void Free() { buffer_.Free(); }
 

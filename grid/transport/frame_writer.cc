@@ -27,7 +27,16 @@ void FrameWriter::SetMessage(MutableBytes message) {
   message_ = message;
 }
 
+void FrameWriter::SetMessage(BytesView head, BytesView tail) {
+  assert(!masks_ && !tail.empty());
+  front_.resize(kMaxFrameHeader);
+  front_.insert(front_.end(), head.begin(), head.end());
+  SetMessage(MutableBytes(front_).subspan(kMaxFrameHeader));
+  tail_ = tail;
+}
+
 void FrameWriter::Abandon() {
+  tail_ = {};
   writing_ = Writing::kClosed;
   pending_ = {};
   message_.reset();
@@ -65,6 +74,8 @@ const FrameWriter::Buffers& FrameWriter::pending() {
     control_ = *pong_;
     pong_.reset();
     Begin(Writing::kPong, Opcode::kPong, control_.view());
+  } else if (!tail_.empty()) {
+    BeginParts();
   } else if (message_.has_value()) {
     const MutableBytes message = *message_;
     message_.reset();
@@ -79,12 +90,25 @@ const FrameWriter::Buffers& FrameWriter::pending() {
 void FrameWriter::Begin(Writing what, Opcode opcode, MutableBytes payload) {
   writing_ = what;
   FrameHeader header{.opcode = opcode, .masked = to_server_, .length = payload.size()};
-  if (to_server_) {
+  if (masks_) {
     header.key = NextKey();
     ApplyMask(header.key, payload);
   }
   pending_[0] = boost::asio::const_buffer(header_.data(), WriteFrameHeader(header, header_.data()));
   pending_[1] = boost::asio::const_buffer(payload.data(), payload.size());
+}
+
+void FrameWriter::BeginParts() {
+  const size_t head = front_.size() - kMaxFrameHeader;
+  const size_t header =
+      WriteFrameHeader({.masked = to_server_, .length = head + tail_.size()}, header_.data());
+  uint8_t* const begin = front_.data() + kMaxFrameHeader - header;
+  std::memcpy(begin, header_.data(), header);
+  writing_ = Writing::kMessage;
+  pending_ = {boost::asio::const_buffer(begin, header + head),
+              boost::asio::const_buffer(tail_.data(), tail_.size())};
+  message_.reset();
+  tail_ = {};
 }
 
 void FrameWriter::Advance(size_t size) {

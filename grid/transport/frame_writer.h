@@ -14,6 +14,7 @@
 #include <cstdint>
 #include <optional>
 #include <string_view>
+#include <vector>
 
 #include "grid/transport/frame.h"
 #include "grid/transport/transport.h"
@@ -34,11 +35,17 @@ class FrameWriter {
   using Buffers = std::array<boost::asio::const_buffer, 2>;
 
   // `to_server`: payloads are masked, in place, with keys of OpenSSL's generator.
-  explicit FrameWriter(bool to_server) : to_server_(to_server) {}
+  explicit FrameWriter(bool to_server) : to_server_(to_server), masks_(to_server) {}
+
+  // From now on the key is 0.
+  void StopMasking() { masks_ = false; }
+  bool masks() const { return masks_; }
 
   // One binary message, whose bytes stay where they are until has_message() is false. One at a
   // time.
   void SetMessage(MutableBytes message);
+  // The same for a message in two parts; `head` is copied. Must not be called while masks() is true.
+  void SetMessage(BytesView head, BytesView tail);
   bool has_message() const { return message_.has_value() || writing_ == Writing::kMessage; }
   // Drops all that waits, and does not use the bytes of the message any more. Nothing can be
   // written afterwards, as the frame that was begun stays incomplete.
@@ -63,13 +70,18 @@ class FrameWriter {
   enum class Writing : uint8_t { kNothing, kMessage, kPong, kClose, kClosed };
 
   void Begin(Writing what, Opcode opcode, MutableBytes payload);
+  void BeginParts();
   MaskingKey NextKey();
 
   const bool to_server_;
+  bool masks_;
   Writing writing_ = Writing::kNothing;
   Buffers pending_;
   std::array<uint8_t, kMaxFrameHeader> header_;
   std::optional<MutableBytes> message_;
+  // Of a message in two parts: room for the header, with the head behind it; and the tail.
+  std::vector<uint8_t> front_;
+  BytesView tail_;
   std::optional<ControlPayload> pong_;
   std::optional<ControlPayload> close_;
   ControlPayload control_;  // that is being written

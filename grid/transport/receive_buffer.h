@@ -48,6 +48,8 @@ class ReceiveBuffer {
     quiet_reads_ = size < kSmallBytes && !filled_ ? quiet_reads_ + 1 : 0;
     end_ += size;
   }
+  // Much has been read into other memory, so the small reads beside it are no sign of quiet.
+  void StayLarge() { quiet_reads_ = 0; }
   // Valid until Room or Free.
   MutableBytes contents() { return {bytes_.get() + begin_, end_ - begin_}; }
   void Consume(size_t size) { begin_ += size; }

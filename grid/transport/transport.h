@@ -7,6 +7,7 @@
 #define GRID_GRID_TRANSPORT_TRANSPORT_H_
 
 #include <chrono>
+#include <cstddef>
 #include <cstdint>
 #include <string>
 #include <string_view>
@@ -37,11 +38,24 @@ enum class CloseCause : uint8_t {
   kIoError,        // any other error of the socket or of TLS
 };
 
+// Where a message goes that has begun to arrive: its first `head_bytes` stay with the transport, and
+// all the rest is read into `tail`. Without a tail it is an ordinary message.
+struct MessagePlace {
+  size_t head_bytes = 0;
+  MutableBytes tail = {};
+};
+
 class TransportHandler {
  public:
   virtual ~TransportHandler() = default;
   // One whole binary message, fragments put together. The bytes are valid during the call.
   virtual void OnMessage(BytesView message) = 0;
+  // A transport may ask this for a message of `size` bytes, of which `begun` have arrived. It asks
+  // again, with the head, each time before it touches the tail. If the handler has no tail then, the
+  // message is dropped. So the handler may free the memory at any time between two callbacks.
+  virtual MessagePlace Place(BytesView /*begun*/, size_t /*size*/) { return {}; }
+  // Instead of OnMessage, for a message that was placed.
+  virtual void OnPlacedMessage(BytesView /*head*/, BytesView /*tail*/) {}
   // All messages of one read have been given to OnMessage: a good moment to write the answers.
   virtual void OnReadEnd() {}
   // The message given to Write has been handed to the kernel; its bytes may be reused.
@@ -80,6 +94,12 @@ class Transport {
   // destruction, and the next message has to wait for it. The transport may change the bytes
   // (masking).
   virtual bool Write(MutableBytes message) = 0;
+  // As Write, for a message that consists of `head` and `tail`, which is neither changed nor copied.
+  // May be called only if CanWriteInParts.
+  virtual bool WriteInParts(BytesView /*head*/, BytesView /*tail*/) { return false; }
+  virtual bool CanWriteInParts() const { return false; }
+  // From now on frames have the masking key 0, which changes no byte.
+  virtual void StopMasking() {}
 
   // Sends a close frame after what is being written, waits for the peer's within a bound (1 s),
   // closes the socket and calls OnClosed(kLocalClose) unless the end had another cause. Messages
@@ -94,6 +114,7 @@ class Transport {
 
   virtual const std::string& remote_address() const = 0;  // "127.0.0.1:4711"
   virtual const std::string& tls_subject() const = 0;  // of the peer's certificate; empty without
+  virtual bool encrypted() const { return false; }     // whether our own socket has TLS
   // Null without one, or if the transport checks the names in certificates by itself.
   virtual const PeerCertificate* certificate() const { return nullptr; }
 };

@@ -23,6 +23,7 @@
 #include "grid/transport/frame_reader.h"
 #include "grid/transport/frame_writer.h"
 #include "grid/transport/peer_certificate.h"
+#include "grid/transport/placed_message.h"
 #include "grid/transport/unix_socket.h"
 
 namespace grid::internal {
@@ -88,9 +89,10 @@ class TransportCore final : public std::enable_shared_from_this<TransportCore> {
   void SetHandler(TransportHandler* handler) { handler_ = handler; }
   void SetMaxMessageBytes(size_t bytes) { reader_.set_max_message_bytes(bytes); }
 
-  bool Write(MutableBytes message) {
+  template <typename... Parts>
+  bool Write(Parts... message) {
     if (phase_ != Phase::kOpen) return false;
-    writer_.SetMessage(message);
+    writer_.SetMessage(message...);
     Pump();
     return !writer_.has_message();
   }
@@ -110,6 +112,7 @@ class TransportCore final : public std::enable_shared_from_this<TransportCore> {
   }
 
   Channel& channel() { return channel_; }
+  FrameWriter& writer() { return writer_; }
   uint64_t progress() const {
     int unacknowledged = 0;
     ioctl(channel_.socket().native_handle(), SIOCOUTQ, &unacknowledged);
@@ -126,10 +129,24 @@ class TransportCore final : public std::enable_shared_from_this<TransportCore> {
  private:
   enum class Phase : uint8_t { kOpen, kClosing, kClosed };
   static constexpr size_t kFramesPerRead = 256;
+  // Behind a message that is large enough to be placed, only this much is read: the head of the next
+  // one. That is likely to be placed too, and its bytes would have to be copied out of our buffer.
+  static constexpr size_t kLookAhead = 512;
 
   // --- Reading ---
 
+  // What still arrives while we close is dropped.
+  TransportHandler* Receiver() const { return phase_ == Phase::kOpen ? handler_ : nullptr; }
+
   void Read() {
+    const FrameReader::Incomplete next = reader_.incomplete();
+    if (placed_.Begin(Receiver(), next)) {
+      reader_.SkipIncomplete();
+      return ReadPlaced();
+    }
+    if (next.size >= PlacedMessage::kLeastBytes || (next.size == 0 && last_was_large_)) {
+      read_limit_ = next.size - next.begun.size() + kLookAhead;
+    }
     MutableBytes room = reader_.Room();
     room = room.first(std::min(room.size(), read_limit_));
     strand_.Begin(
@@ -141,6 +158,34 @@ class TransportCore final : public std::enable_shared_from_this<TransportCore> {
     if (phase_ == Phase::kClosed) return;
     if (ec) return OnReadFailed(ec);
     reader_.Commit(size);
+    HandleFrames(size);
+  }
+
+  void ReadPlaced() {
+    const auto read = [this](error_code& ec) {
+      const MutableBytes room = placed_.Room(Receiver()), own = reader_.Room();
+      if (!room.empty())
+        return channel_.TryRead(room, own.first(std::min(own.size(), kLookAhead)), ec);
+      return channel_.TryRead(own.first(std::min(own.size(), placed_.missing())), {}, ec);
+    };
+    strand_.Begin([self = shared_from_this()](const error_code& ec,
+                                              size_t size) { self->OnPlacedRead(ec, size); },
+                  [&](auto handler) { channel_.ReadBy(read, std::move(handler)); });
+  }
+
+  void OnPlacedRead(const error_code& ec, size_t size) {
+    if (phase_ == Phase::kClosed) return;
+    if (ec) return OnReadFailed(ec);
+    const size_t own = placed_.Commit(size);
+    if (placed_.missing() > 0) return ReadPlaced();
+    reader_.Commit(size - own);
+    placed_.Deliver(Receiver());
+    last_was_large_ = true;
+    if (phase_ != Phase::kClosed) HandleFrames(size - own);
+  }
+
+  // `size` bytes have been committed to the reader.
+  void HandleFrames(size_t size) {
     size_t frames = 0;
     for (;; ++frames) {
       const FrameReader::Frame frame = reader_.Next();
@@ -151,15 +196,15 @@ class TransportCore final : public std::enable_shared_from_this<TransportCore> {
     // The other connections of this thread wait while one read is processed. So a peer that sends
     // many tiny messages is read in smaller portions.
     read_limit_ = frames > kFramesPerRead / 2 ? size * kFramesPerRead / frames + 1 : SIZE_MAX;
-    if (phase_ == Phase::kOpen && handler_ != nullptr) handler_->OnReadEnd();
+    if (Receiver() != nullptr) handler_->OnReadEnd();
     if (phase_ != Phase::kClosed) Read();
   }
 
   void OnFrame(const FrameReader::Frame& frame) {
     switch (frame.kind) {
       case FrameReader::Kind::kMessage:
-        // What still arrives while we close is dropped.
-        if (phase_ == Phase::kOpen && handler_ != nullptr) handler_->OnMessage(frame.payload);
+        last_was_large_ = frame.payload.size() >= PlacedMessage::kLeastBytes;
+        if (Receiver() != nullptr) handler_->OnMessage(frame.payload);
         return;
       case FrameReader::Kind::kPing:
         if (phase_ != Phase::kOpen) return;
@@ -298,6 +343,7 @@ class TransportCore final : public std::enable_shared_from_this<TransportCore> {
   TransportHandler* handler_ = nullptr;
 
   FrameReader reader_;
+  PlacedMessage placed_;
   FrameWriter writer_;
   bool write_pending_ = false;
   uint64_t written_ = 0;  // bytes that the kernel has taken
@@ -309,6 +355,7 @@ class TransportCore final : public std::enable_shared_from_this<TransportCore> {
   CloseCause cause_ = CloseCause::kLocalClose;  // from kClosing on
   std::string detail_;
   size_t read_limit_ = SIZE_MAX;  // bytes of the next read
+  bool last_was_large_ = false;
 };
 
 WebSocketTransport::WebSocketTransport(WebSocket ws, WebSocketRole role, asio::io_context& io,
@@ -323,7 +370,8 @@ WebSocketTransport::WebSocketTransport(WebSocket ws, WebSocketRole role, asio::i
                           ? absl::StrCat("[", remote.address().to_string(), "]:", remote.port())
                           : absl::StrCat(remote.address().to_string(), ":", remote.port());
   }
-  if (channel.tls() != nullptr) {
+  encrypted_ = channel.tls() != nullptr;
+  if (encrypted_) {
     tls_subject_ = PeerSubject(channel.tls()->native_handle());
     certificate_ = PeerCertificateOf(channel.tls()->native_handle());
   }
@@ -337,6 +385,11 @@ void WebSocketTransport::Start(TransportHandler* handler) { core_->Start(handler
 void WebSocketTransport::SetHandler(TransportHandler* handler) { core_->SetHandler(handler); }
 void WebSocketTransport::SetMaxMessageBytes(size_t bytes) { core_->SetMaxMessageBytes(bytes); }
 bool WebSocketTransport::Write(MutableBytes message) { return core_->Write(message); }
+bool WebSocketTransport::WriteInParts(BytesView head, BytesView tail) {
+  return core_->Write(head, tail);
+}
+bool WebSocketTransport::CanWriteInParts() const { return !core_->writer().masks(); }
+void WebSocketTransport::StopMasking() { core_->writer().StopMasking(); }
 void WebSocketTransport::Close(CloseCode code, std::string_view reason) {
   core_->Close(code, reason);
 }

@@ -32,11 +32,15 @@ class WebSocketTransport final : public Transport {
   void SetHandler(TransportHandler* handler) override;
   void SetMaxMessageBytes(size_t bytes) override;
   bool Write(MutableBytes message) override;
+  bool WriteInParts(BytesView head, BytesView tail) override;
+  bool CanWriteInParts() const override;
+  void StopMasking() override;
   void Close(CloseCode code, std::string_view reason) override;
   uint64_t write_progress() const override;
   std::chrono::microseconds round_trip() const override;
   const std::string& remote_address() const override { return remote_address_; }
   const std::string& tls_subject() const override { return tls_subject_; }
+  bool encrypted() const override { return encrypted_; }
   const PeerCertificate* certificate() const override { return certificate_.get(); }
 
  private:
@@ -44,6 +48,7 @@ class WebSocketTransport final : public Transport {
   std::shared_ptr<TransportCore> core_;
   std::string remote_address_;
   std::string tls_subject_;
+  bool encrypted_ = false;
   std::unique_ptr<PeerCertificate> certificate_;
 };
 

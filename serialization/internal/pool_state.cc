@@ -5,6 +5,9 @@
 #include <limits>
 #include <memory>
 #include <new>
+#include <utility>
+
+#include "serialization/attachment.h"
 
 #if defined(__SANITIZE_ADDRESS__)
 #define GRID_POOL_ASAN 1
@@ -55,12 +58,25 @@ void Unpoison([[maybe_unused]] BufferBlock* block) {
 }
 
 BufferBlock* NewBlock(size_t capacity) {
-  if (capacity > static_cast<size_t>(std::numeric_limits<ptrdiff_t>::max()) - sizeof(BufferBlock)) {
+  const size_t alignment =
+      capacity >= BufferPool::kMinAlignedBlock ? BufferPool::kAlignment : alignof(BufferBlock);
+  const size_t front = sizeof(BufferBlock) + alignment - alignof(BufferBlock);
+  if (capacity > static_cast<size_t>(std::numeric_limits<ptrdiff_t>::max()) - front) {
     throw std::bad_alloc();
   }
-  auto* block = static_cast<BufferBlock*>(::operator new(sizeof(BufferBlock) + capacity));
+  auto* const allocation = static_cast<uint8_t*>(::operator new(front + capacity));
+  const size_t gap = -(reinterpret_cast<uintptr_t>(allocation) + sizeof(BufferBlock)) % alignment;
+  auto* const block = new (allocation + gap) BufferBlock;
   block->capacity = capacity;
+  block->attachment = nullptr;
+  block->allocation = allocation;
   return block;
+}
+
+void DeleteBlock(BufferBlock* block) { ::operator delete(block->allocation); }
+
+[[gnu::cold, gnu::noinline]] void DropAttachment(BufferBlock* block) {
+  delete std::exchange(block->attachment, nullptr);
 }
 
 }  // namespace
@@ -107,7 +123,7 @@ ThreadCaches::~ThreadCaches() {
   for (ThreadCache* cache : caches) cache->state->Detach(cache);
 }
 
-ThreadCache* FindCache(PoolState* state) {
+[[gnu::noinline]] ThreadCache* FindCache(PoolState* state) {
   if (thread_is_ending) return nullptr;
   std::vector<ThreadCache*>& caches = thread_caches.caches;
   for (ThreadCache* cache : caches) {
@@ -126,7 +142,7 @@ ThreadCache* FindCache(PoolState* state) {
   return last_cache = caches.back();
 }
 
-ThreadCache* LocalCache(PoolState* state) {
+inline ThreadCache* LocalCache(PoolState* state) {
   ThreadCache* const cache = last_cache;
   if (cache != nullptr && cache->state == state) [[likely]] {
     return cache;
@@ -235,7 +251,7 @@ void PoolState::Return(BufferBlock* block) {
   // Unmapping a large block takes milliseconds, during which it must still count for the budget.
   const bool large = capacity > BufferPool::kMaxPooledBlock;
   if (large) [[unlikely]] {
-    ::operator delete(block);
+    DeleteBlock(block);
   }
   CountInUse(cache, -static_cast<int64_t>(capacity));
   const int64_t retained = allocated_bytes_.load(kRelaxed) - InUseSeenBy(cache);
@@ -276,7 +292,7 @@ void PoolState::Share(int size_class, FreeList batch) {
 
 void PoolState::Free(BufferBlock* block) {
   const size_t capacity = block->capacity;
-  ::operator delete(block);
+  DeleteBlock(block);
   CountFreed(capacity);
 }
 
@@ -374,10 +390,11 @@ BufferBlock* AllocateBlock(PoolState* owner, size_t capacity) {
 }
 
 void ReleaseBlock(BufferBlock* block) {
+  if (block->attachment != nullptr) DropAttachment(block);
   if (block->owner != nullptr) {
     block->owner->Return(block);
   } else {
-    ::operator delete(block);
+    DeleteBlock(block);
   }
 }
 

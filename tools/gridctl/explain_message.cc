@@ -17,6 +17,7 @@
 #include "serialization/merged.h"
 #include "serialization/message.h"
 #include "serialization/metadata.h"
+#include "serialization/split.h"
 
 namespace grid::tools {
 namespace {
@@ -207,6 +208,8 @@ json::object ExplainExtension(BytesView block) {
   add("Handler", fields.handler);
   add("Priority", fields.priority);
   if (fields.pieces) out["Pieces"] = true;
+  add("AttachmentBytes", fields.attachment_bytes);
+  add("PayloadBytes", fields.payload_bytes);
   return out;
 }
 
@@ -259,6 +262,11 @@ absl::StatusOr<json::object> Explain(BytesView bytes, int depth) {
   out["payload"] = *std::move(payload);
   if (!IsNil(message.extension)) {
     out["extension"] = ExplainExtension(message.extension);
+  } else if (SplitHead head; depth == 0 && ReadSplitHead(bytes, &head) == DecodeError::kOk) {
+    absl::StatusOr<json::object> fragment = Explain(message.payload, depth + 1);
+    if (!fragment.ok()) return fragment.status();
+    out["fragment"] = *std::move(fragment);
+    out["tail"] = json::object{{"size", rest.size()}, {"ok", JoinSplit(rest, &head)}};
   } else if (message.op != Op::kMerged && !rest.empty()) {
     out["ignored"] = Hex(rest);
   }

@@ -362,6 +362,7 @@ struct SessionEndpoint {
     std::vector<std::string> out;
     while (session.CanStartWrite()) {
       out.emplace_back(AsText(session.StartWrite()));
+      out.back() += AsText(session.writing_tail());
       session.FinishWrite();
     }
     return out;

@@ -1,0 +1,116 @@
+// Attachment: bytes that travel beside a request, a response or a stream message. They are written
+// to the socket from where they are, and read from it into aligned memory. WithAttachment<T>: a
+// typed message that carries one.
+//
+//   inline constexpr grid::SingleHandler<WithAttachment<BlockId>, NoPayload> kWrite{HandlerId{20}};
+//
+//   co_await kWrite.Call(peer, {id, Attachment(block, [&] { Unpin(block); })});
+//   pwrite(fd, request.attachment.data(), request.attachment.size(), at);   // in the handler
+//
+// Both ends must offer the extension `bulk`; see grid/docs/attachments.md. An Attachment is a plain
+// value for any thread. Its copies share the bytes, which must not change while one of them exists.
+#ifndef GRID_SERIALIZATION_ATTACHMENT_H_
+#define GRID_SERIALIZATION_ATTACHMENT_H_
+
+#include <cstddef>
+#include <cstdint>
+#include <memory>
+#include <string_view>
+#include <utility>
+
+#include "absl/functional/any_invocable.h"
+#include "absl/status/status.h"
+#include "absl/status/statusor.h"
+#include "serialization/buffer.h"
+#include "serialization/bytes.h"
+#include "serialization/codec.h"
+
+namespace grid {
+
+class Attachment {
+ public:
+  Attachment() = default;  // empty, which is the same as no attachment
+  Attachment(const Attachment&) = default;
+  Attachment& operator=(const Attachment&) = default;
+  // The moved-from Attachment is empty.
+  Attachment(Attachment&& other) noexcept
+      : bytes_(std::exchange(other.bytes_, {})), owner_(std::move(other.owner_)) {}
+  Attachment& operator=(Attachment&& other) noexcept {
+    bytes_ = std::exchange(other.bytes_, {});
+    owner_ = std::move(other.owner_);
+    return *this;
+  }
+  // Takes the Buffer over.
+  Attachment(Buffer&& bytes);  // NOLINT(google-explicit-constructor)
+  // Refers to memory of the program. `release` is called once, when neither the library nor a copy
+  // uses the bytes any more. That may be before the call completes, or after it was cancelled. It
+  // runs on the thread that drops the last copy, often an I/O thread (do not block there). It may
+  // start calls, and must not throw. It may be null for memory that outlives the manager.
+  Attachment(BytesView bytes, absl::AnyInvocable<void()> release);
+
+  // A range of a file, which is read into aligned memory before this returns, so that a slow disk
+  // holds up the calling thread and no connection. `fd` may have O_DIRECT if `offset` is aligned.
+  // The result is shorter than `size` where the file ends. Errors are those of pread, and
+  // kResourceExhausted if there is no memory for `size` bytes.
+  static absl::StatusOr<Attachment> OfFile(int fd, uint64_t offset, size_t size);
+
+  // In a received attachment of at least BufferPool::kAlignment bytes this is a multiple of that,
+  // unless the program has provided the memory.
+  const uint8_t* data() const { return bytes_.data(); }
+  size_t size() const { return bytes_.size(); }
+  bool empty() const { return bytes_.empty(); }
+  BytesView view() const { return bytes_; }
+  std::string_view text() const { return AsText(bytes_); }
+
+  // At most `size` bytes from `offset` on, without a copy. The result keeps all the bytes alive.
+  Attachment Slice(size_t offset, size_t size = SIZE_MAX) const;
+
+ private:
+  BytesView bytes_;
+  std::shared_ptr<const void> owner_;
+};
+
+// Memory of the program that an attachment is received into (ManagerOptions::attachment_memory).
+// `release` is as for an Attachment. It is also called if the message never arrives whole.
+struct AttachmentMemory {
+  MutableBytes bytes = {};
+  absl::AnyInvocable<void()> release = nullptr;
+};
+
+// With an empty attachment this is the same on the wire as T, so a handler can change from T to
+// WithAttachment<T> before its callers do. Not for the opening payload of a stream, nor for actors.
+template <typename T = NoPayload>
+struct WithAttachment {
+  T value{};
+  Attachment attachment{};
+};
+
+// The attachment is no part of the encoded bytes. It goes with the Buffer (Buffer::Attach), and
+// typed handlers set it after they have decoded the value.
+template <typename T>
+struct Codec<WithAttachment<T>> {
+  static absl::Status Encode(const WithAttachment<T>& message, Buffer& out) {
+    absl::Status status = grid::Encode(message.value, out);
+    if (status.ok()) out.Attach(message.attachment);
+    return status;
+  }
+  static absl::Status Decode(BytesView bytes, WithAttachment<T>& message,
+                             const DecodeLimits& limits) {
+    return Codec<T>::Decode(bytes, message.value, limits);
+  }
+};
+
+namespace internal {
+template <typename T>
+inline constexpr bool kHasAttachment = false;
+template <typename T>
+inline constexpr bool kHasAttachment<WithAttachment<T>> = true;
+
+// Makes `memory` hold the attachment of `message`, by a copy unless it is there already. Fails with
+// kOutOfRange if it does not fit. Nil memory changes nothing.
+absl::Status MoveAttachmentInto(MutableBytes memory, Buffer& message);
+}  // namespace internal
+
+}  // namespace grid
+
+#endif  // GRID_SERIALIZATION_ATTACHMENT_H_
