@@ -51,6 +51,9 @@ bench_smoke_test(bench_grid echo twoway oneway)
 # The programs of the overload benchmark are tried by tools_bench_smoke.
 grid_program(bench_grid_overload SOURCES e2e/grid_overload.cc LINK bench_common)
 grid_precompile(bench_grid_overload program)
+# Tried by tools_bench_smoke, too.
+grid_program(bench_file SOURCES e2e/grid_file.cc LINK bench_common)
+grid_precompile(bench_file program)
 
 # The library in one process.
 grid_program(bench_mesh SOURCES e2e/grid_mesh.cc e2e/grid_server.cc LINK bench_common)
@@ -85,6 +88,8 @@ bench_smoke_test(bench_idle -- --streams 1000 --connections 20 --port {port})
 if(GRID_BENCH_PEERS)
   grid_program(bench_tcp SOURCES peers/tcp.cc peers/tcp_channel.cc LINK bench_common)
   bench_smoke_test(bench_tcp echo twoway oneway)
+  grid_program(bench_raw_tcp SOURCES peers/raw_tcp.cc LINK bench_common)
+  bench_smoke_test(bench_raw_tcp echo)
 
   grid_library(bench_beast_system SOURCES peers/beast.cc peers/beast_session.cc LINK bench_common)
   grid_program(bench_beast SOURCES peers/beast_single.cc LINK bench_beast_system)

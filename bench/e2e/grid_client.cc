@@ -30,7 +30,7 @@ absl::StatusOr<std::unique_ptr<Client>> GridClient::Connect(const GridClientOpti
   const bool for_streams =
       options.handler == HandlerKind::kIo || options.handler == HandlerKind::kWorker;
   if (!for_streams && workload.mode != Mode::kEcho) {
-    return absl::InvalidArgumentError("--handler typed, actor: for requests only");
+    return absl::InvalidArgumentError("--handler typed, attached, actor: for requests only");
   }
   std::unique_ptr<GridClient> client(new GridClient(options));
   const size_t connections = std::min(options.addresses.size(), workload.inflight);

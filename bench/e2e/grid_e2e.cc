@@ -35,11 +35,12 @@ class GridSystem final : public System {
     const std::map<std::string, HandlerKind> kinds = {{"io", HandlerKind::kIo},
                                                       {"worker", HandlerKind::kWorker},
                                                       {"typed", HandlerKind::kTyped},
-                                                      {"actor", HandlerKind::kActor}};
+                                                      {"actor", HandlerKind::kActor},
+                                                      {"attached", HandlerKind::kAttached}};
     run.add_option(
            "--handler", handler_,
            "what serves: bytes on the I/O thread (io) or on a worker (worker); for requests "
-           "also a typed handler (typed), or an actor (actor)")
+           "also a typed handler (typed), one with attachments (attached), or an actor (actor)")
         ->transform(CLI::CheckedTransformer(kinds));
     run.add_option("--peers", peers_,
                    "servers to spread the load over, at ADDRESS and the ports that follow")

@@ -15,6 +15,7 @@ constexpr std::chrono::seconds kTimeout{10};
 
 size_t SizeOf(const Buffer& reply) { return reply.size(); }
 size_t SizeOf(const Blob& reply) { return reply.size(); }
+size_t SizeOf(const Block& reply) { return reply.attachment.size(); }
 size_t SizeOf(const Answer<std::string>& reply) { return reply.value.size(); }
 
 class EchoLane final : public Lane {
@@ -24,6 +25,7 @@ class EchoLane final : public Lane {
         workload_(workload),
         payload_(workload.size, 'x'),
         blob_(workload.size, 'x'),
+        block_{1, Buffer::CopyOf(payload_)},
         slots_(workload.inflight),
         clock_(*place_.io),
         timer_(*place_.io) {
@@ -78,6 +80,8 @@ class EchoLane final : public Lane {
   void Issue(Slot& slot) {
     if (place_.handler == HandlerKind::kTyped) {
       kTypedEcho.Call(place_.peer, blob_, options_, Completion{&slot});
+    } else if (place_.handler == HandlerKind::kAttached) {
+      kAttachedEcho.Call(place_.peer, block_, options_, Completion{&slot});
     } else if (place_.actor.has_value()) {
       place_.actor->Call(kActorEcho, payload_, Completion{&slot});
     } else {
@@ -117,6 +121,7 @@ class EchoLane final : public Lane {
   const RequestOptions options_{.timeout = kTimeout};
   const std::string payload_;
   const Blob blob_;
+  const Block block_;
   std::vector<Slot> slots_;
   std::vector<Slot*> free_;
   size_t in_flight_ = 0;

@@ -16,10 +16,11 @@ namespace grid::bench {
 
 // Which kind of handler serves the run.
 enum class HandlerKind : uint8_t {
-  kIo,      // raw bytes, on the I/O thread
-  kWorker,  // raw bytes, on the worker pool
-  kTyped,   // a SingleHandler, on the I/O thread
-  kActor,   // an actor, found by its name, on the I/O thread
+  kIo,        // raw bytes, on the I/O thread
+  kWorker,    // raw bytes, on the worker pool
+  kTyped,     // a SingleHandler, on the I/O thread
+  kActor,     // an actor, found by its name, on the I/O thread
+  kAttached,  // a SingleHandler that returns the attachment of its request, on the worker pool
 };
 
 constexpr HandlerId EchoId(HandlerKind kind) { return HandlerId{100 + static_cast<int>(kind)}; }
@@ -27,6 +28,8 @@ constexpr HandlerId EchoId(HandlerKind kind) { return HandlerId{100 + static_cas
 // A value in MessagePack, rather than bytes.
 using Blob = std::vector<uint8_t>;
 constexpr SingleHandler<Blob, Blob> kTypedEcho{EchoId(HandlerKind::kTyped)};
+using Block = WithAttachment<uint64_t>;
+constexpr SingleHandler<Block, Block> kAttachedEcho{EchoId(HandlerKind::kAttached)};
 
 // Both ends of a stream must name the same capacity, so there are handlers for each power of two.
 constexpr int kCapacities = 18;

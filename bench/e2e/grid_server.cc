@@ -152,6 +152,7 @@ absl::Status RegisterBenchHandlers(Registrar& registrar) {
                                       return absl::OkStatus();
                                     },
                                     {.run_on = RunOn::kIoThread}));
+  status.Update(kAttachedEcho.Register(registrar, [](const Block& block) { return block; }));
   for (int index = 0; index < kCapacities; ++index) {
     status.Update(RegisterStreams(registrar, index));
   }

@@ -8,6 +8,8 @@ namespace grid::bench {
 
 // Calls of operator new by this thread so far.
 uint64_t Allocations();
+// The same for all threads.
+uint64_t AllocationsOfProcess();
 
 }  // namespace grid::bench
 

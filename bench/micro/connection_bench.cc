@@ -1,5 +1,5 @@
 // Two managers on one thread, over loopback, with and without TLS: what an echo allocates at both ends
-// together. And the cipher alone, which bounds what TLS can reach.
+// together. The same with the default threads. And the cipher alone, which bounds what TLS can reach.
 #include <benchmark/benchmark.h>
 #include <openssl/crypto.h>
 #include <openssl/evp.h>
@@ -12,12 +12,15 @@
 #include <cstdlib>
 #include <filesystem>
 #include <memory>
+#include <semaphore>
 #include <string>
 
 #include "absl/strings/str_cat.h"
 #include "bench/common/certificate.h"
+#include "bench/micro/allocations.h"
 #include "bench/micro/measure.h"
 #include "grid/manager.h"
+#include "handlers/single_handler.h"
 
 namespace grid::bench {
 namespace {
@@ -120,6 +123,48 @@ void Loopback(benchmark::State& state) {
   if (!status.ok()) state.SkipWithError(status.ToString().c_str());
 }
 BENCHMARK(Loopback)->ArgName("tls")->Arg(0)->Arg(1)->Iterations(200'000);
+
+// Typed calls of the program's own thread to a handler on a worker, with the default options. With one
+// in flight they are blocking calls.
+void FromAnotherThread(benchmark::State& state) {
+  static constexpr SingleHandler<uint64_t, uint64_t> kNext{HandlerId{9}};
+  const int64_t in_flight = state.range(0);
+  std::counting_semaphore<> permits(in_flight);
+  std::atomic<bool> failed = false;
+  Manager server({.local = "http://127.0.0.1:1", .log = NullLog()});
+  Manager client({.client = true, .log = NullLog()});
+  absl::Status status = kNext.Register(server, [](const uint64_t& number) { return number + 1; });
+  const absl::StatusOr<uint16_t> port = server.StartListening("127.0.0.1:0");
+  const std::string host = absl::StrCat("http://127.0.0.1:", port.value_or(1));
+  status.Update(port.status());
+  status.Update(client.AddPeer(host));
+  status.Update(client.Start());
+  if (!status.ok()) return state.SkipWithError(status.ToString().c_str());
+
+  const Connection peer = client.Connection(host);
+  const auto note = [&](const absl::StatusOr<uint64_t>& next) {
+    if (next.value_or(0) != 8) failed = true;
+  };
+  const auto call = [&] {
+    if (in_flight == 1) return note(kNext.CallBlocking(peer, 7, {.wait_for_ready = true}));
+    permits.acquire();
+    kNext.Call(peer, uint64_t{7}, {.wait_for_ready = true},
+               [&](const absl::StatusOr<uint64_t>& next) {
+                 note(next);
+                 permits.release();
+               });
+  };
+  // Until every thread's cache of free memory is full.
+  for (int64_t i = 0; i < (in_flight == 1 ? 10'000 : 500'000); ++i) call();
+  const uint64_t before = AllocationsOfProcess();
+  for ([[maybe_unused]] auto iteration : state) call();
+  state.counters["allocations"] = benchmark::Counter(
+      static_cast<double>(AllocationsOfProcess() - before), benchmark::Counter::kAvgIterations);
+  for (int64_t i = 0; i < in_flight; ++i) permits.acquire();
+  if (failed) state.SkipWithError("a call has failed");
+}
+BENCHMARK(FromAnotherThread)->ArgName("in_flight")->Arg(1)->Iterations(5'000);
+BENCHMARK(FromAnotherThread)->ArgName("in_flight")->Arg(64)->Iterations(200'000);
 
 // Whole records by AES-256-GCM, which OpenSSL prefers.
 void Cipher(benchmark::State& state) {

@@ -7,6 +7,7 @@ compared within a load only.
 import dataclasses
 
 KIB, MIB = 1024, 1024 * 1024
+BULK_IN_FLIGHT = 4  # large echoes
 MAX_IN_FLIGHT = 64 * MIB  # bytes
 POLL = "50us"
 WINDOW = 256  # of streams
@@ -36,6 +37,9 @@ TLS = System("grid io TLS", "bench_grid", ("--handler", "io"), tls=True, options
 WORKER = System("grid worker", "bench_grid", ("--handler", "worker"), options=(EMBEDDED,))
 TYPED = System("grid typed", "bench_grid", ("--handler", "typed"), ("echo",), options=ON_IO)
 ACTOR = System("grid actor", "bench_grid", ("--handler", "actor"), ("echo",), options=ON_IO_ACTORS)
+ATTACHED = System("grid attachments", "bench_grid", ("--handler", "attached"), ("echo",), options=(EMBEDDED,))
+ATTACHED_TLS = dataclasses.replace(ATTACHED, name="grid attachments TLS", tls=True, options=(EMBEDDED, "TLS"))
+RAW_TCP = System("raw tcp", "bench_raw_tcp", modes=("echo",), options=("TCP_NODELAY",))
 TCP = System("tcp", "bench_tcp", options=("TCP_NODELAY",))
 BEAST = System("beast", "bench_beast", options=WEBSOCKET)
 PACKED = System("packed beast", "bench_beast_packed", options=WEBSOCKET)
@@ -49,7 +53,7 @@ TOPIC = System("grid topic", "bench_grid_topics", options=("no log",))
 NATS = System("nats", "bench_nats_topics")
 SYSTEMS = [IO, WORKER, TYPED, TCP, PACKED, BEAST, ZMQ, CAPNP, GRPC]
 ACTORS = [ACTOR, IO, CAF]  # the second asks no actor, for comparison
-BASELINES = [TCP, PACKED, BEAST, ZMQ, GRPC, CAF, NATS]
+BASELINES = [RAW_TCP, TCP, PACKED, BEAST, ZMQ, GRPC, CAF, NATS]
 DEFAULT = System("default", "bench_grid")  # as its options are, among those of --tuning
 
 
@@ -236,6 +240,21 @@ def node_echo(released):
                 (), repeats=5, client="gridctl", released=released)
 
 
+def node_large_echo(released):
+    """The same with large payloads: a program that knows no attachments."""
+    run = ("--inflight", str(BULK_IN_FLIGHT), "--size", str(4 * MIB))
+    return dataclasses.replace(node_echo(released), load=f"gridnode echo 4 MiB P={BULK_IN_FLIGHT}", run=run,
+                               repeats=3)
+
+
+def file_copy(by, direction, size=1024 * MIB):
+    """One side reads a file and the other writes it. Each MiB counts as a request."""
+    serve = ("--by", by, "--file-size", str(size))
+    run = (*serve, "--direction", direction, "--mode", "oneway", "--size", str(MIB))
+    return Case(f"{direction} a file, for each MiB", by, "bench_file", run, serve,
+                options=("no log",) if by == "grid" else ())
+
+
 def idle_streams():
     return Case("idle stream", "grid", "bench_idle", ("--streams", "100000"), timed=False,
                 options=(EMBEDDED, "no workers", "large max_inflight"))
@@ -256,6 +275,8 @@ def micro(load, program, name, options=()):
 SESSION = micro("two sessions, no I/O, 512 B", "session_bench", "Requests/512/batch:256")
 LOOPBACK = micro("two managers, 512 B", "connection_bench", "Loopback/tls:0", ON_IO)
 LOOPBACK_TLS = micro("two managers, TLS, 512 B", "connection_bench", "Loopback/tls:1", (*ON_IO, "TLS"))
+THREADS = micro("typed call from another thread to a worker, P=64", "connection_bench",
+                "FromAnotherThread/in_flight:64", ("no log",))
 CIPHER = dataclasses.replace(micro("AES-256-GCM", "connection_bench", "Cipher"), system="openssl")
 
 
@@ -271,10 +292,13 @@ USUAL = [(1, 32), (1024, 32), *((p, 512) for p in INFLIGHT), (256, 4 * KIB), (16
 FULL = [(p, size) for size in SIZES for p in INFLIGHT if p * size <= MAX_IN_FLIGHT]
 
 
-def all_cases(echoes, most_in_mesh=MESH_INFLIGHT, names=(1_000, 10_000, 100_000)):
+def all_cases(echoes, most_in_mesh=MESH_INFLIGHT, names=(1_000, 10_000, 100_000), file_size=1024 * MIB):
     cases = [echo(system, *pair) for pair in echoes for system in SYSTEMS]
     cases += [echo(system, *pair) for pair in ENCRYPTED for system in (TLS, PACKED_TLS, GRPC_TLS)]
     cases += [echo(UNCOUNTED, 256, 512)]
+    cases += [echo(system, BULK_IN_FLIGHT, size) for size in (MIB, 4 * MIB)
+              for system in (ATTACHED, ATTACHED_TLS, IO, TYPED, RAW_TCP, TCP, ZMQ)]
+    cases += [file_copy(by, direction, file_size) for direction in ("get", "put") for by in ("grid", "tcp")]
     cases += [echo(system, p, 512, poll=True) for p in (1, 16, 64) for system in (IO, TCP)]
     cases += [stream(system, mode, size) for mode in ("oneway", "twoway") for size in (32, 512)
               for system in SYSTEMS if mode in system.modes]
@@ -290,14 +314,14 @@ def all_cases(echoes, most_in_mesh=MESH_INFLIGHT, names=(1_000, 10_000, 100_000)
     cases += [threads(1, 1), threads(2, 4)]
     cases += [mesh(managers, most_in_mesh) for managers in (2, 4, 16, 64)]
     cases += [mesh(managers, most_in_mesh // 16) for managers in (4, 64)]
-    cases += [SESSION, LOOPBACK, LOOPBACK_TLS, CIPHER, idle_streams(), idle_connections()]
-    cases += [*overload_cases(), node_echo(False), node_echo(True)]
+    cases += [SESSION, LOOPBACK, LOOPBACK_TLS, THREADS, CIPHER, idle_streams(), idle_connections()]
+    cases += [*overload_cases(), node_echo(False), node_echo(True), node_large_echo(False), node_large_echo(True)]
     return cases
 
 
 def smoke_cases():
     """Of the cases that have times of their own, one for each program, as short as the others."""
-    found = [case for case in all_cases(SMOKE, SMOKE_IN_MESH, (1_000,)) if not case.timing]
+    found = [case for case in all_cases(SMOKE, SMOKE_IN_MESH, (1_000,), 4 * MIB) if not case.timing]
     found += [*(overload(system, 2) for system in OVERLOADED), replica_reads(True, False)]
     return [dataclasses.replace(case, timing=None, repeats=1) for case in found]
 
@@ -376,12 +400,13 @@ def of_packed(system, bound, load):
 def targets():
     small, usual, quick, one, large = (1024, 32), (256, 512), (64, 512), (1, 512), (16, 64 * KIB)
     at_most = {"at_least": False}
+    bulk = (BULK_IN_FLIGHT, 4 * MIB)
     grid = OVERLOADED[0]
     return [
-        of_packed(IO, 0.7, lambda system: echo(system, *usual)),
+        of_packed(IO, 0.85, lambda system: echo(system, *usual)),
         Target("rate vs ZeroMQ", echo(IO, *usual), echo(ZMQ, *usual), "rps", 2.5),
         Target("rate vs gRPC", echo(IO, *usual), echo(GRPC, *usual), "rps", 40),
-        of_packed(IO, 0.35, lambda system: echo(system, *small)),
+        of_packed(IO, 0.6, lambda system: echo(system, *small)),
         of_packed(WORKER, 0.4, lambda system: echo(system, *usual)),
         Target("rate vs grid io", echo(WORKER, *usual), echo(IO, *usual), "rps", 0.6),
         Target("p50 vs Beast", echo(IO, *one), echo(BEAST, *one), "p50_us", 1.15, **at_most),
@@ -400,6 +425,13 @@ def targets():
         Target("rate vs gRPC with TLS", echo(TLS, *usual), echo(GRPC_TLS, *usual), "rps", 25),
         Target("rate vs count_calls=false", echo(IO, *usual), echo(UNCOUNTED, *usual), "rps", 0.97),
         Target("rate vs Beast", echo(IO, *large), echo(BEAST, *large), "bytes_per_s", 0.9),
+        Target("rate vs raw TCP", echo(ATTACHED, *bulk), echo(RAW_TCP, *bulk), "rps", 0.9),
+        Target("rate vs ZeroMQ", echo(ATTACHED, *bulk), echo(ZMQ, *bulk), "rps", 1),
+        Target("rate vs no TLS plus cipher time", echo(ATTACHED_TLS, *bulk), echo(ATTACHED, *bulk),
+               "bytes_per_s", 0.8, cipher=CIPHER),
+        Target("rate vs release", node_large_echo(False), node_large_echo(True), "rps", 1.5),
+        *(Target("CPU of both sides vs TCP", file_copy("grid", direction), file_copy("tcp", direction),
+                 "cpu_us", 1.2, **at_most) for direction in ("get", "put")),
         Target("rate vs CAF", ask(ACTOR, 256), ask(CAF, 256), "rps", 5),
         *(Target("rate vs a plain handler", ask(ACTOR, p), ask(IO, p), "rps", 0.5)
           for p in (1, 64, 256)),
@@ -425,7 +457,7 @@ def targets():
                "p99_all_us", 2, **at_most),
         Target("rate vs release", node_echo(False), node_echo(True), "rps", 0.95),
         *(Target("allocations per request", case, None, "allocations", 0, **at_most)
-          for case in (SESSION, LOOPBACK, LOOPBACK_TLS)),
+          for case in (SESSION, LOOPBACK, LOOPBACK_TLS, THREADS)),
         Target("bytes, both ends", idle_streams(), None, "bytes_per_stream", 4 * KIB, **at_most),
         # The dialling ends have a manager each, which is no part of a connection.
         Target("bytes, accepting end", idle_connections(), None, "bytes_per_accepting_end",

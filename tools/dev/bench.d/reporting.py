@@ -28,11 +28,13 @@ def medians(repetitions):
 
 
 def add_cpu(report):
-    """Processor seconds for a million requests, by side."""
+    """Processor seconds for a million requests, by side and together."""
     for side in ("client", "server"):
         used, requests = report.get(f"{side}_cpu_s"), report.get("requests")
         if used is not None and requests:
             report[f"{side}_cpu_us"] = used / requests * 1e6
+    if "client_cpu_us" in report and "server_cpu_us" in report:
+        report["cpu_us"] = report["client_cpu_us"] + report["server_cpu_us"]
     return report
 
 
