@@ -283,7 +283,8 @@ TEST(Message, OpNames) {
   EXPECT_EQ(OpName(Op::kUnblockClMux), "UnblockClMux");
   EXPECT_EQ(OpName(Op::kMerged), "Merged");
   EXPECT_EQ(OpName(Op::kInvalid), "Unknown");
-  EXPECT_EQ(OpName(static_cast<Op>(18)), "Unknown");
+  EXPECT_EQ(OpName(Op::kSplit), "Split");
+  EXPECT_EQ(OpName(static_cast<Op>(19)), "Unknown");
   EXPECT_EQ(OpName(static_cast<Op>(255)), "Unknown");
 }
 

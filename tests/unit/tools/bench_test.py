@@ -128,7 +128,7 @@ class BenchTest(unittest.TestCase):
         result = self.bench("--quick", "--only", "echo 512 B P=256, (grid io|packed beast|beast|zmq)$",
                             "--repetitions", "1", status=1)
         self.assertEqual(self.cells(result.stdout, "rate vs packed"),
-                         ["echo 512 B P=256", "grid io", "rate vs packed Beast", "0.690", ">= × 0.7",
+                         ["echo 512 B P=256", "grid io", "rate vs packed Beast", "0.690", ">= × 0.85",
                           "FAIL"])
         self.assertEqual(self.cells(result.stdout, "rate vs ZeroMQ")[3:],
                          ["2.50", ">= × 2.5", "pass"])
@@ -240,9 +240,10 @@ class BenchTest(unittest.TestCase):
             self.program(name, {"rps": rps})
         self.assertNotIn("gridnode", self.bench("--list").stdout)
         page = self.page()
-        out = self.bench("--only", "gridnode", "--repetitions", "1", "--release", str(release),
+        out = self.bench("--only", "gridnode worker", "--repetitions", "1", "--release", str(release),
                          "--markdown", str(page), status=1).stdout
-        self.assertEqual(self.cells(out, "vs release")[3:], ["0.940", ">= × 0.95", "FAIL"])
+        self.assertEqual(self.cells(out, "0.940 ")[2:],
+                         ["rate vs release", "0.940", ">= × 0.95", "FAIL"])
         self.assertEqual([line.split()[0] for line in self.lines("runs")], ["gridctl", "old_gridctl"] * 5)
         self.assertIn("--handler 2 --subroute sub/route", self.lines("runs")[0])
         self.assertIn("0.0.1 (v1)", page.read_text())

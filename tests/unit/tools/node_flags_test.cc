@@ -47,6 +47,7 @@ TEST(NodeFlags, Without_SwitchesOffThatExtensionAlone) {
     if (all.*feature.value == 0) continue;  // not offered at all
     Extensions expected = all;
     expected.*feature.value = 0;
+    if (expected.fragments == 0) expected.bulk = 0;  // which is made of fragments
     EXPECT_EQ(Offered({"--without", std::string(feature.name)}), expected) << feature.name;
   }
   EXPECT_EQ(Offered({"--without", "all"}), Extensions());
