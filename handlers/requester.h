@@ -63,7 +63,8 @@ struct RequestOptions {
   // If not nil, the attachment of the response is received into the beginning of this memory, and
   // the response refers to it. A larger attachment fails the call with kOutOfRange, executed. The
   // memory must live until the call completes; after an error its contents are unspecified. With
-  // retries or a peer group, the attachment is received elsewhere and copied here.
+  // retries, and with a peer group's Any or Hedged, the attachment is received elsewhere and copied
+  // here. All and Quorum ignore this option.
   MutableBytes attachment_into = {};
 
   CallMeta meta() const { return {trace, metadata, trace_state}; }
@@ -114,12 +115,7 @@ class Requester {
   template <typename Token = asio::use_awaitable_t<>>
   auto Request(HandlerId handler, BytesView payload, RequestOptions options = {},
                Token&& token = Token()) const {
-    return asio::async_initiate<Token, void(absl::StatusOr<Buffer>)>(
-        [](auto completion, const Requester* self, HandlerId id, BytesView bytes,
-           const RequestOptions& opts) {
-          self->StartRequest(id, bytes, opts, ReplyHandler(std::move(completion)));
-        },
-        token, this, handler, payload, options);
+    return RequestRef(handler, payload, options, std::forward<Token>(token));
   }
   // The same with a Buffer. A large payload may be taken from it instead of being copied. Its
   // attachment is sent, too; that fails with kUnimplemented if the peer does not offer the extension
@@ -134,6 +130,12 @@ class Requester {
         },
         token, this, handler, std::forward<Bytes>(payload), options);
   }
+  // The same with a Buffer that stays the caller's. Its bytes are copied, and its attachment is shared.
+  template <std::same_as<Buffer> Bytes, typename Token = asio::use_awaitable_t<>>
+  auto Request(HandlerId handler, const Bytes& payload, RequestOptions options = {},
+               Token&& token = Token()) const {
+    return RequestRef(handler, payload, options, std::forward<Token>(token));
+  }
 
   // The same for threads that may block: waits for the reply and returns it. Fails with
   // kFailedPrecondition, not sent, if the connection's manager has not been started, or on one of
@@ -147,6 +149,18 @@ class Requester {
  protected:
   // An error if the current thread must not wait for a reply.
   virtual absl::Status CheckMayBlock() const { return absl::OkStatus(); }
+
+ private:
+  template <typename Token>
+  auto RequestRef(HandlerId handler, PayloadRef payload, const RequestOptions& options,
+                  Token&& token) const {
+    return asio::async_initiate<Token, void(absl::StatusOr<Buffer>)>(
+        [](auto completion, const Requester* self, HandlerId id, PayloadRef bytes,
+           const RequestOptions& opts) {
+          self->StartRequest(id, bytes, opts, ReplyHandler(std::move(completion)));
+        },
+        token, this, handler, payload, options);
+  }
 };
 
 class Streamer {

@@ -137,6 +137,15 @@ class Stream {
         },
         token, backend_, std::forward<Bytes>(payload));
   }
+  // The same with a Buffer that stays the caller's. Its bytes are copied, and its attachment is shared.
+  template <std::same_as<Buffer> Bytes, typename Token = asio::use_awaitable_t<>>
+  auto Write(const Bytes& payload, Token&& token = Token()) {
+    return asio::async_initiate<Token, void(absl::Status)>(
+        [](auto&& handler, const std::shared_ptr<StreamBackend>& backend, PayloadRef bytes) {
+          StartWrite(backend.get(), bytes, WriteHandler(std::forward<decltype(handler)>(handler)));
+        },
+        token, backend_, PayloadRef(payload));
+  }
 
   // Write without a completion token.
   void StartWrite(PayloadRef payload, WriteHandler handler) {

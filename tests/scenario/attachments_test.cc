@@ -99,6 +99,30 @@ TEST_F(AttachmentsTest, TravelBothWays_WithEveryKindOfHandlerAndCall) {
   EXPECT_TRUE(cluster().RunUntil([&] { return lent_ == 0; }, seconds(1)));
 }
 
+TEST_F(AttachmentsTest, ABufferThatIsNotMoved_SendsItsAttachmentAndKeepsIt) {
+  Start();
+  Buffer request;
+  ASSERT_EQ(Encode(7, request), absl::OkStatus());
+  request.Attach(Own(70'000));
+  testing::Probe<absl::StatusOr<Buffer>> echoed;
+  cluster().Peer(0, 1).Request(kOnWorker.id(), request, {}, echoed.Handler());
+  const absl::StatusOr<Buffer> echo = Await(echoed);
+  ASSERT_EQ(echo.status(), absl::OkStatus());
+  EXPECT_TRUE(IsWhole(echo->attachment(), 70'000));
+
+  absl::StatusOr<Stream> stream =
+      cluster().Peer(0, 1).OpenStream(kUpload.id(), {}, {.in_capacity = 1});
+  ASSERT_EQ(stream.status(), absl::OkStatus());
+  testing::Probe<absl::Status> written;
+  stream->Write(request, written.Handler());
+  ASSERT_EQ(Await(written), absl::OkStatus());
+  ASSERT_TRUE(cluster().RunUntil([&] { return uploaded_.has_value(); }, seconds(1)));
+  testing::Probe<absl::StatusOr<std::optional<Chunk>>> read;
+  uploaded_->Read(read.Handler());
+  EXPECT_TRUE(IsWhole(Await(read).value().value().attachment, 70'000));
+  EXPECT_TRUE(IsWhole(request.attachment(), 70'000));
+}
+
 TEST_F(AttachmentsTest, AGroupSendsOneAttachmentToAllItsPeers) {
   Start();
   const PeerGroup group =
