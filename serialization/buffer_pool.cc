@@ -62,6 +62,8 @@ size_t BufferPool::CapacityFor(size_t size) {
 
 size_t BufferPool::Available() const { return state_->Available(); }
 
+size_t BufferPool::budget() const { return state_->budget(); }
+
 void BufferPool::Trim() { state_->Trim(); }
 
 BufferPoolStats BufferPool::Stats() const { return state_->Stats(); }

@@ -73,6 +73,7 @@ class BufferPool : public std::enable_shared_from_this<BufferPool> {
 
   // Bytes of the budget that are not in use, as this thread sees it.
   size_t Available() const;
+  size_t budget() const;  // BufferPoolOptions::budget_bytes
 
   // Capacity that a Take(size) gets.
   static size_t CapacityFor(size_t size);

@@ -44,14 +44,17 @@ void Reassembly::Provide(Partial* partial, AttachmentMemory memory) {
 
 // Makes room for `size` bytes. Each time, what has come has to be moved. So the memory goes straight to
 // the announced size once a 128th of that is there, as long as this connection's announcements hold
-// at most a quarter of what the pool has free. Without an announcement it goes to what the last
-// payloads needed once a sixteenth is there. Otherwise it doubles.
+// at most a quarter of what the pool has free, and half of the pool stays free. Without an announcement
+// it goes to what the last payloads needed once a sixteenth is there. Otherwise it doubles.
 bool Reassembly::Grow(Part& part, size_t size, bool is_attachment) {
   ahead_ -= std::exchange(part.ahead, 0);
   size_t capacity = size < usual_ ? std::min(usual_, 16 * size) : 2 * size;
   if (size <= part.announced) {
     const size_t leap = std::min(part.announced, 128 * size);
-    if (ahead_ + leap <= pool_.Available() / 4) ahead_ += part.ahead = leap;
+    const size_t available = pool_.Available();
+    if (ahead_ + leap <= available / 4 && available - leap >= pool_.budget() / 2) {
+      ahead_ += part.ahead = leap;
+    }
     capacity = part.ahead != 0 ? leap : std::min(part.announced, 2 * size);
   }
   // O_DIRECT has no use for less than a page, and the alignment would take most of the block.

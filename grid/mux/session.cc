@@ -297,8 +297,7 @@ void Session::OnPingTimer() {
 void Session::SendPing() {
   scratch_.Resize(0);
   Encode(PingMessage{WallAt(now_)}, &scratch_);
-  // The one message besides Connect and Merged that never has a checksum; its deadline field holds
-  // the interval.
+  // In version 1 a ping has no checksum of its own. Its deadline field holds the interval.
   const Message ping{.deadline_ms = static_cast<uint32_t>(config_.ping_interval.count()),
                      .op = Op::kPing,
                      .payload = scratch_};

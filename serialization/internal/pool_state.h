@@ -69,6 +69,7 @@ class PoolState {
   bool Fits(size_t size);
   bool IsOverBudget();
   size_t Available();
+  size_t budget() const { return static_cast<size_t>(budget_); }
   void CountRefused();
   void Trim();
   // For the BufferPool's destructor; gives up its reference.

@@ -253,6 +253,16 @@ TEST_F(SessionBulkWire, AnnouncementsAlone_CannotFillThePool) {
   EXPECT_EQ(end_->DroppedInAll(), 0u);
 }
 
+TEST_F(SessionBulkWire, Announcements_LeaveHalfOfThePoolFree) {
+  Restart(With(kWithBulk));
+  // As if the announcements of other connections held it. Its pages are never touched.
+  const Buffer held = end_->pool->Take(end_->pool->budget() / 2);
+  const size_t before = end_->pool->Stats().bytes_in_use;
+  Fragment(std::string(8 << 10, 'a'), {.more = true, .payload_bytes = 1 << 20});
+  EXPECT_LE(end_->pool->Stats().bytes_in_use - before, 32u << 10);
+  EXPECT_EQ(end_->DroppedInAll(), 0u);
+}
+
 TEST_F(SessionBulkWire, ASplitOfAnythingButAFragment_EndsTheConnection) {
   Buffer inner;
   ReceiveBytes(Encoded(SplitHeadOf({.op = Op::kPing, .payload = AsBytes("x")}, &inner)) + "x");
