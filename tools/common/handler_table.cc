@@ -122,6 +122,37 @@ std::string Number(double number) {
   return absl::StrFormat("%.*f", digits, number);
 }
 
+// `names` columns hold names. The figures follow in the order of HandlerOrder, bytes in two columns.
+void FitToWidth(std::vector<TextRow>& table, size_t names, const CallsView& view) {
+  const auto fits = [&] { return TableWidth(table) <= view.width; };
+  const auto shorten = [&](size_t width) {
+    for (TextRow& row : table) {
+      for (size_t i = 0; i < names; ++i) row[i] = Shortened(row[i], width);
+    }
+  };
+  const TextRow head = table.front();
+  const auto drop = [&](HandlerOrder figure, size_t second = 0) {
+    if (figure == view.order || fits()) return;
+    const std::string& title = head[names + static_cast<size_t>(figure) - 1 + second];
+    const auto column = std::find(table[0].begin(), table[0].end(), title) - table[0].begin();
+    for (TextRow& row : table) row.erase(row.begin() + column);
+  };
+  drop(HandlerOrder::kBytes, 1);
+  drop(HandlerOrder::kBytes);
+  if (view.of_all && !fits()) {
+    for (TextRow& row : table) {
+      if (const size_t scheme = row[0].find("://"); scheme != std::string::npos) {
+        row[0].erase(0, scheme + 3);
+      }
+    }
+  }
+  drop(HandlerOrder::kRunning);
+  drop(HandlerOrder::kWaited);
+  if (!fits()) shorten(24);
+  drop(HandlerOrder::kMedian);
+  for (size_t width = 22; width >= 8 && !fits(); width -= 2) shorten(width);
+}
+
 boost::json::array LinksJson(const std::vector<internal::ReportedLink>& links) {
   boost::json::array out;
   for (const internal::ReportedLink& link : links) {
@@ -197,6 +228,9 @@ std::string CallsText(const MemberReports& report, const CallsView& view,
   if (view.of_all) head.insert(head.begin(), "member");
   std::vector<TextRow> table = {std::move(head)};
   std::vector<HandlerRow> rows = RowsOf(report, view.called);
+  std::erase_if(rows, [&](const HandlerRow& row) {
+    return !view.library && row.stats.kind.empty() && !PurposeOf(row.stats.handler).empty();
+  });
   Sort(rows, view.order);
   for (const auto& [member, stats] : rows) {
     // `in` is what comes to the member.
@@ -214,6 +248,7 @@ std::string CallsText(const MemberReports& report, const CallsView& view,
     if (view.of_all) row.insert(row.begin(), internal::Quoted(member));
     table.push_back(std::move(row));
   }
+  FitToWidth(table, view.of_all ? 2 : 1, view);
   std::string text = TextTable(table);
   for (const MemberReport& member : report.members) {
     if (member.error.empty()) continue;

@@ -8,6 +8,8 @@
 
 #include <boost/json/object.hpp>
 #include <chrono>
+#include <cstddef>
+#include <cstdint>
 #include <string>
 #include <vector>
 
@@ -23,6 +25,9 @@ struct CallsView {
   bool called = false;  // what the members call, instead of what they serve
   bool of_all = false;  // with a column for the member
   HandlerOrder order = HandlerOrder::kHandler;
+  bool library = true;  // with the library's own handlers; those of actors are always shown
+  // Characters of a line. A wider table loses its least important columns, and names get shorter.
+  size_t width = SIZE_MAX;
 };
 
 // "9", "9 disk.read", "9 disk.read disk/1", "224 names", "shop/cart cart.add".

@@ -50,6 +50,25 @@ std::string TextTable(std::vector<TextRow> rows) {
   return text;
 }
 
+size_t TableWidth(const std::vector<TextRow>& rows) {
+  size_t width = 0;
+  std::istringstream table(TextTable(rows));
+  for (std::string line; std::getline(table, line);) width = std::max(width, Width(line));
+  return width;
+}
+
+std::string Shortened(const std::string& text, size_t width) {
+  std::vector<size_t> starts;  // of the characters
+  for (size_t i = 0; i < text.size(); ++i) {
+    if ((text[i] & 0xc0) != 0x80) starts.push_back(i);
+  }
+  if (starts.size() <= width) return text;
+  // Host names differ at their beginning, and ports at the end.
+  const size_t back = std::max<size_t>((width - 1) / 3, 1), front = width - 1 - back;
+  return absl::StrCat(text.substr(0, starts[front]), "…",
+                      text.substr(starts[starts.size() - back]));
+}
+
 std::string CutToScreen(const std::string& text, size_t lines, size_t width) {
   std::string shown;
   std::istringstream all(text);

@@ -3,6 +3,7 @@
 #define GRID_TOOLS_COMMON_TEXT_TABLE_H_
 
 #include <chrono>
+#include <cstddef>
 #include <string>
 #include <vector>
 
@@ -13,6 +14,11 @@ using TextRow = std::vector<std::string>;
 // Columns as wide as their widest text, two spaces apart. All rows have as many cells as the first.
 // Control characters in cells are escaped.
 std::string TextTable(std::vector<TextRow> rows);
+
+// The characters of the widest line that TextTable would make.
+size_t TableWidth(const std::vector<TextRow>& rows);
+// At most `width` characters, which must be 2 or more: the middle of a longer text becomes "…".
+std::string Shortened(const std::string& text, size_t width);
 
 // As much of `text` as has room on a screen. A table loses whole columns: half a figure would mislead.
 std::string CutToScreen(const std::string& text, size_t lines, size_t width);

@@ -1,11 +1,13 @@
 // gridctl handlers and top: what handlers do, and which of them hurts.
 #include <CLI/CLI.hpp>
-#include <boost/asio/use_future.hpp>
+#include <algorithm>
 #include <chrono>
 #include <map>
 #include <memory>
 #include <optional>
 #include <string>
+#include <thread>
+#include <utility>
 
 #include "absl/strings/str_cat.h"
 #include "grid/node/member_report.h"
@@ -40,21 +42,20 @@ struct HandlersFlags {
   bool json = false;
 };
 
-// Nothing: it failed, and why was said.
-std::optional<MemberReports> Ask(Client& client, const HandlersFlags& flags) {
+absl::StatusOr<MemberReports> Ask(Client& client, const HandlersFlags& flags) {
   const milliseconds timeout = DurationOr(flags.client.timeout_text, kDefaultTimeout);
-  absl::StatusOr<MemberReports> report = internal::kMemberReports
-                                             .Call(client.peer(), {.of_all = flags.view.of_all},
-                                                   {.timeout = timeout}, boost::asio::use_future)
-                                             .get();
-  if (report.ok()) return *std::move(report);
-  if (absl::IsUnimplemented(report.status())) {
+  return internal::kMemberReports.CallBlocking(client.peer(), {.of_all = flags.view.of_all},
+                                               {.timeout = timeout});
+}
+
+int FailToAsk(const absl::Status& why, const HandlersFlags& flags) {
+  if (absl::IsUnimplemented(why)) {
     Fail(absl::UnimplementedError(absl::StrCat(
         flags.client.remote, " does not support this command: it runs an older release")));
   } else {
-    FailCall(report.status());
+    FailCall(why);
   }
-  return std::nullopt;
+  return 1;
 }
 
 std::string Head(const HandlersFlags& flags) {
@@ -62,30 +63,41 @@ std::string Head(const HandlersFlags& flags) {
   for (const auto& [name, order] : Orders()) {
     if (order == flags.view.order) sorted = name;
   }
-  return absl::StrCat(flags.view.called ? "calls made" : "calls served", ", sorted by ", sorted,
-                      "   keys: h c e r m 9 w b sort, s served or made, q quits\n\n");
+  return absl::StrCat(
+      flags.view.called ? "calls made" : "calls served", ", sorted by ", sorted,
+      flags.view.library ? ", with the library's" : "",
+      "\nq quits, h c e r m 9 w b sort, s served or made, l the library's handlers\n");
 }
 
 // False: to end.
 bool Obey(char key, CallsView* view) {
   if (key == 's') view->called = !view->called;
+  if (key == 'l') view->library = !view->library;
   for (const auto& [name, order] : Orders()) {
     if (name.front() == key) view->order = order;
   }
   return key != 'q';
 }
 
-// What happens between two answers, again and again.
+MemberReports Unreachable(const std::string& node, const absl::Status& why) {
+  MemberReports report;
+  report.members.push_back(
+      {.member = node, .error = absl::StrCat("still trying: ", why.message())});
+  return report;
+}
+
+// What happens between two answers, again and again. With `keys` it outlasts a restart of the node.
 int Watch(Client& client, HandlersFlags& flags, bool keys) {
   std::optional<KeyReader> reader;
   if (keys) reader.emplace();
-  std::optional<MemberReports> before = Ask(client, flags);
+  absl::StatusOr<MemberReports> before = Ask(client, flags);
+  if (!before.ok()) return FailToAsk(before.status(), flags);
   auto at = steady_clock::now();
   // The first numbers come soon.
   auto next = at + std::min<milliseconds>(flags.every, std::chrono::seconds(1));
   MemberReports shown;
   std::chrono::duration<double> time{0};
-  while (before.has_value()) {
+  for (;;) {
     const auto left = std::chrono::ceil<milliseconds>(next - steady_clock::now());
     std::optional<char> key;
     if (left.count() > 0) {
@@ -99,27 +111,28 @@ int Watch(Client& client, HandlersFlags& flags, bool keys) {
       if (!Obey(*key, &flags.view)) return 0;
       if (time.count() == 0) continue;
     } else {
-      std::optional<MemberReports> now = Ask(client, flags);
-      if (!now.has_value()) break;
+      absl::StatusOr<MemberReports> now = Ask(client, flags);
+      if (!now.ok() && !keys) return FailToAsk(now.status(), flags);
       const auto asked = steady_clock::now();
       time = asked - at;
-      shown = Since(*before, *now);
+      shown = now.ok() ? Since(before.ok() ? *before : MemberReports(), *now)
+                       : Unreachable(flags.client.remote, now.status());
       before = std::move(now);
       at = asked;
       next = at + flags.every;
     }
+    flags.view.width = ScreenWidth();
     const bool printed = flags.json
                              ? PrintJson(CallsJson(shown))
                              : PrintInPlace(absl::StrCat(keys ? Head(flags) : "",
                                                          CallsText(shown, flags.view, time)));
     if (!printed) return CantWrite();
   }
-  return 1;
 }
 
 int Once(Client& client, const HandlersFlags& flags) {
-  const std::optional<MemberReports> report = Ask(client, flags);
-  if (!report.has_value()) return 1;
+  const absl::StatusOr<MemberReports> report = Ask(client, flags);
+  if (!report.ok()) return FailToAsk(report.status(), flags);
   const bool printed =
       flags.json ? PrintJson(CallsJson(*report)) : PrintText(CallsText(*report, flags.view, {}));
   return printed ? 0 : CantWrite();
@@ -173,11 +186,13 @@ void AddTop(CLI::App& app, Command* chosen) {
   CLI::App* command = app.add_subcommand(
       "top", "show a live, sortable table of the handlers of all members; q quits");
   command->footer(
-      "Like `gridctl handlers --all --every 1s`, with keys that change the sort order.");
+      "Like `gridctl handlers --all --every 1s`, with keys that change the sort order.\n"
+      "It leaves out the columns that have no room, and keeps trying while the node is away.");
   auto flags = std::make_shared<HandlersFlags>();
-  flags->view = {.of_all = true, .order = HandlerOrder::kCalls};
+  flags->view = {.of_all = true, .order = HandlerOrder::kCalls, .library = false};
   flags->every = std::chrono::seconds(1);
   AddViewFlags(*command, flags.get());
+  command->add_flag("--library", flags->view.library, "also show the library's own handlers");
   AddDurationOption(*command, "--every", &flags->every, "refresh interval; default: 1s");
   command->callback([=] {
     *chosen = [flags] {

@@ -93,13 +93,19 @@ bool PrintPayload(BytesView payload) {
   return (terminal ? PrintText(AsText(payload)) : PrintRaw(payload)) && PrintLine("");
 }
 
+size_t ScreenWidth() {
+  winsize window{};
+  const bool known = ioctl(STDOUT_FILENO, TIOCGWINSZ, &window) == 0 && window.ws_col > 0;
+  return known ? window.ws_col : SIZE_MAX;
+}
+
 bool PrintInPlace(const std::string& text) {
   winsize window{};
   if (ioctl(STDOUT_FILENO, TIOCGWINSZ, &window) != 0) return PrintText(text);
   // Some terminals do not tell their size.
   const std::string shown =
       CutToScreen(internal::Escaped(text, "\n"), window.ws_row > 0 ? window.ws_row - 1u : SIZE_MAX,
-                  window.ws_col > 0 ? window.ws_col : SIZE_MAX);
+                  ScreenWidth());
   // Cleared, and without breaking lines that are too long.
   return PrintRaw(AsBytes(absl::StrCat("\x1b[H\x1b[2J\x1b[?7l", shown, "\x1b[?7h")));
 }

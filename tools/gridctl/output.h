@@ -36,6 +36,8 @@ bool PrintLines(const std::vector<std::string>& lines);
 bool PrintText(std::string_view text);
 // On a terminal in place of what it showed, as much as has room; elsewhere as PrintText.
 bool PrintInPlace(const std::string& text);
+// The characters of a line of standard output; SIZE_MAX if that is no terminal, or does not tell.
+size_t ScreenWidth();
 // Ends the line. To a terminal as PrintText; files and pipes get the bytes unchanged.
 bool PrintPayload(BytesView payload);
 bool PrintRaw(BytesView bytes);

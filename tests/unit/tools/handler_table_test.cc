@@ -52,6 +52,19 @@ TEST(HandlerTableTest, ASecondOfAll_AndWhoDoesNotTell) {
   EXPECT_THAT(text, EndsWith("\nhttp://b:1: not connected\n"));
 }
 
+TEST(HandlerTableTest, OnANarrowScreen_TheSortedColumnAndTheMainFiguresStay) {
+  MemberReports report = MixedCalls();
+  report.members.pop_back();
+  report.members[0].member = "http://storage-01.rack-7.example.test:9000";
+  CallsView view{.of_all = true, .order = HandlerOrder::kWaited, .library = false, .width = 70};
+  EXPECT_EQ(CallsText(report, view, {}),
+            "member                    handler  calls  errors  p99    waited\n"
+            "storage-01.rack-…st:9000  9 disk1  100    3       33 µs  -\n");
+  view.width = 50;
+  EXPECT_THAT(CallsText(report, view, {}),
+              EndsWith("\nstorag…000  9 disk1  100    3       33 µs  -\n"));
+}
+
 TEST(HandlerTableTest, WhatHappensBetweenTwoReports) {
   MemberReports later = MixedCalls();
   ReportedHandler& disk = later.members[0].served[0];
