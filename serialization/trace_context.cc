@@ -75,7 +75,8 @@ absl::StatusOr<TraceContext> TraceContext::Parse(std::string_view text) {
   if (!ReadHex(text.substr(kFlags, 2), &trace.flags_)) {
     return WrongTrace("the flags are not 2 digits of lower-case hex");
   }
-  trace.flags_ &= 1;  // the others are not known, and so must not be passed on
+  // Sampled, and random trace id. The others are not known, and so must not be passed on.
+  trace.flags_ &= 3;
   return trace;
 }
 

@@ -32,7 +32,8 @@ struct EndedCall {
   Duration queued{0};  // of that: it waited for a worker
   uint64_t request_bytes = 0, response_bytes = 0;
   TraceContext trace = {};
-  std::string name = {};  // of the handler; empty: none
+  std::string name = {};     // of the handler; empty: none
+  std::string address = {};  // of the peer's socket; empty if the call was not sent
 };
 
 class CallWatch {

@@ -77,7 +77,7 @@ struct SessionConfig {
   WallTime wall_start;
   // Of the session's thread; outlives the session. Null: nobody counts calls by handler.
   CallLedger* calls = nullptr;
-  std::string peer = {};  // for who watches calls
+  std::string peer = {}, peer_address = {};  // for those who watch calls
 };
 
 struct CallArgs {

@@ -13,18 +13,19 @@ namespace {
 
 [[gnu::cold, gnu::noinline]] std::unique_ptr<WatchedCall> Watched(CallWatch& watch,
                                                                   const CallCounters& counters,
-                                                                  const std::string& peer,
+                                                                  const SessionConfig& config,
                                                                   size_t payload,
                                                                   const TraceContext& trace) {
   return std::make_unique<WatchedCall>(
       WatchedCall{watch,
                   {.served = counters.side() == CallCounters::Side::kServed,
-                   .peer = peer,
+                   .peer = config.peer,
                    .handler = counters.handler(),
                    .subroute = counters.subroute(),
                    .request_bytes = payload,
                    .trace = trace,
-                   .name = counters.name()}});
+                   .name = counters.name(),
+                   .address = config.peer_address}});
 }
 
 }  // namespace
@@ -102,7 +103,7 @@ CountedCall Session::Begin(CallCounters& counters, size_t payload, const TraceCo
   counters.Begin(payload);
   CountedCall counted{.counters = &counters, .begun = now_};
   if (CallWatch& watch = config_.calls->watch(); watch.active()) {
-    counted.watched = Watched(watch, counters, config_.peer, payload, trace);
+    counted.watched = Watched(watch, counters, config_, payload, trace);
   }
   return counted;
 }
@@ -248,6 +249,15 @@ void Session::OnDisconnectClientMux(const Message& message) {
 
 void Session::RefuseUnknownHandler(const Message& request) {
   counters_.Count(Drop::kUnknownHandler);
+  // It gets no counters, because a peer could name 65,535 ids.
+  if (config_.calls != nullptr && config_.calls->watch().active()) {
+    config_.calls->watch().Report({.served = true,
+                                   .peer = config_.peer,
+                                   .handler = request.handler,
+                                   .code = absl::StatusCode::kUnimplemented,
+                                   .request_bytes = request.payload.size(),
+                                   .address = config_.peer_address});
+  }
   // The beginning is what version 1 knows it by.
   std::string text = "Invalid Handler";
   if (request.handler != 0) {

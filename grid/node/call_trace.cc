@@ -56,7 +56,8 @@ class Feed {
          .request_bytes = call.request_bytes,
          .response_bytes = call.response_bytes,
          .trace = call.trace.ToString(),
-         .name = call.name});
+         .name = call.name,
+         .address = call.address});
   }
   // Of another member.
   void Add(TracedCalls more) {

@@ -45,10 +45,11 @@ struct TracedCall {
   uint64_t ended_ns = 0;    // since 1970, by the member's clock
   uint64_t took_ns = 0, queued_ns = 0;
   uint64_t request_bytes = 0, response_bytes = 0;
-  std::string trace = {};  // a W3C traceparent, if the call had one
-  std::string name = {};   // of the handler, if it has one
+  std::string trace = {};    // a W3C traceparent, if the call had one
+  std::string name = {};     // of the handler, if it has one
+  std::string address = {};  // of the peer's socket, "10.0.0.1:4711"; empty: unknown
   MSGPACK_DEFINE_MAP(member, served, peer, handler, subroute, status, ended_ns, took_ns, queued_ns,
-                     request_bytes, response_bytes, trace, name);
+                     request_bytes, response_bytes, trace, name, address);
 };
 
 struct TracedCalls {

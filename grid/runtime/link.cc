@@ -66,6 +66,7 @@ std::string_view CauseName(CloseCause cause) {
 SessionConfig ConfigFor(SessionConfig config, const IoLoop& loop, const Caller& peer) {
   config.calls = loop.calls();
   config.peer = peer.host;
+  config.peer_address = peer.address;
   return config;
 }
 

@@ -163,6 +163,9 @@ class Exchange final : public std::enable_shared_from_this<Exchange> {
     auto [unread, header] = co_await http::async_read_header(*channel_, buffer, parser, kTuple);
     answered_ = parser.got_some();
     if (unread) co_return Failed("reading", unread);
+    if (post_.on_field != nullptr && done_ != nullptr) {
+      for (const auto& field : parser.get()) post_.on_field(field.name_string(), field.value());
+    }
     if (post_.endless) timer_.Clear();
     writable_ = post_.duplex;
     std::array<char, kPartBytes> part;

@@ -15,6 +15,7 @@
 #include <chrono>
 #include <cstddef>
 #include <cstdint>
+#include <functional>
 #include <memory>
 #include <string>
 #include <string_view>
@@ -44,6 +45,8 @@ struct HttpPost {
   bool idempotent = false;
   // With `endless`: `body` is only the first chunk of the request. HttpExchange::Write sends more.
   bool duplex = false;
+  // Gets each header field of the response, before its body. Must not destroy the exchange.
+  std::function<void(std::string_view name, std::string_view value)> on_field = {};
 };
 
 struct HttpLimits {

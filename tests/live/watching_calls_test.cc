@@ -64,11 +64,23 @@ TEST_F(WatchingCalls, Top_SortsByKeys_AndLeavesTheTerminalAsItWas) {
     EXPECT_FALSE(top.Echoes());
     top.Press("9");
     EXPECT_TRUE(top.Shows("sorted by 99", kLimit)) << top.shown();
-    EXPECT_TRUE(top.Shows(names_.dialler, kLimit)) << top.shown();
+    top.Press("l");
+    EXPECT_TRUE(top.Shows(names_.dialler.substr(names_.dialler.find("127.")), kLimit))
+        << top.shown();
     top.Press(interrupted ? "\x03" : "q");
     EXPECT_EQ(top.Wait(kLimit), interrupted ? 128 + SIGINT : 0);
     EXPECT_TRUE(top.Echoes());
   }
+}
+
+TEST_F(WatchingCalls, Top_OutlastsARestartOfItsNode) {
+  Terminal top({kGridctl, "top", "--remote", names_.dialler});
+  ASSERT_TRUE(top.Shows("sorted by calls", kLimit)) << top.shown();
+  other_->Signal(SIGKILL);
+  other_->Wait(kLimit);
+  ASSERT_TRUE(top.Shows("still trying", kLimit)) << top.shown();
+  other_ = StartNode({"--local", names_.dialler});
+  EXPECT_TRUE(top.Shows("counted from now on", kLimit)) << top.shown();
 }
 
 TEST_F(WatchingCalls, Trace_ShowsCallsAsTheyEnd) {
@@ -92,21 +104,43 @@ TEST_F(WatchingCalls, Trace_ShowsCallsAsTheyEnd) {
             "78");
 }
 
-TEST_F(WatchingCalls, Trace_PostsSpans_AndSaysWhenTheCollectorRefuses) {
+TEST_F(WatchingCalls, Trace_RetriesSpansWhileTheCollectorIsBusy_AndEndsWhenItRefuses) {
   RawServer collector;
   const Process load(At({"bench", "--rate", "20", "--duration", "2m"}));
   Process trace(At({"trace", "--otlp", collector.url()}));
-  for (const std::string answer : {"200 OK", "429 Too Many Requests"}) {
+  // Without a status the collector hangs up.
+  const auto answer = [&](const std::string& status, const std::string& reply) {
     RawSocket post = collector.Accept();
     const std::string head = post.ReadUntil("\r\n\r\n"), length = "Content-Length: ";
-    ASSERT_THAT(head, ::testing::StartsWith("POST /v1/traces "));
+    EXPECT_THAT(head, ::testing::StartsWith("POST /v1/traces "));
     EXPECT_THAT(head, HasSubstr("Content-Type: application/json"));
-    const std::string body = post.Read(std::stoul(head.substr(head.find(length) + length.size())));
-    EXPECT_EQ(json::parse(body).at_pointer("/resourceSpans/0/scopeSpans/0/spans/0/name"), "78");
-    post.Send("HTTP/1.1 " + answer + "\r\nConnection: close\r\nContent-Length: 0\r\n\r\n");
-  }
+    std::string body = post.Read(std::stoul(head.substr(head.find(length) + length.size())));
+    if (status.empty()) return body;
+    post.Send(absl::StrCat("HTTP/1.1 ", status, "\r\nConnection: close\r\n", length, reply.size(),
+                           "\r\n\r\n", reply));
+    return body;
+  };
+  const std::string spans = answer("429 Too Many Requests\r\nretry-after: 1", "");
+  EXPECT_EQ(json::parse(spans).at_pointer("/resourceSpans/0/scopeSpans/0/spans/0/name"), "78");
+  EXPECT_THAT(spans, HasSubstr(R"("network.peer.address","value":{"stringValue":"127.)"));
+  EXPECT_EQ(answer("", ""), spans);
+  EXPECT_EQ(
+      answer("200 OK", R"({"partialSuccess": {"rejectedSpans": "1", "errorMessage": "old"}})"),
+      spans);
+  EXPECT_NE(answer("400 Bad Request", R"({"code": 3, "message": "no such tenant"})"), spans);
   EXPECT_EQ(trace.Wait(kLimit), 1);
-  EXPECT_THAT(trace.err(), HasSubstr("answered with 429"));
+  EXPECT_THAT(trace.err(), HasSubstr("answered with 429; retrying in 1000 ms"));
+  EXPECT_THAT(trace.err(), HasSubstr("rejected 1 spans: old"));
+  EXPECT_THAT(trace.err(), HasSubstr("answered with 400: no such tenant"));
+}
+
+TEST_F(WatchingCalls, Trace_ShowsTheIdOfAHandlerThatDoesNotExist) {
+  Process trace(At({"trace", "--errors"}));
+  ASSERT_TRUE(WaitUntil([&] {
+    Gridctl({"call", "173", "--payload", "x"});
+    return trace.WaitForOutput("UNIMPLEMENTED", std::chrono::milliseconds(200));
+  }));
+  EXPECT_THAT(trace.out(), HasSubstr("  173  " + names_.node + " < "));
 }
 
 TEST_F(WatchingCalls, Trace_WhoseReaderStandsStill_HoldsUpNoCall_AndSaysWhatItMissed) {
@@ -155,21 +189,22 @@ TEST_F(WatchingCalls, AHandlersName_IsAcceptedAndShown) {
 // tmux shows what the escape sequences make of the screen.
 TEST_F(WatchingCalls, Top_KeepsItsHead_InAWindowThatIsTooSmall) {
   const Arguments tmux = {"tmux", "-u", "-f", "/dev/null", "-S", dir_.File("tmux")};
-  const Result begun =
-      RunProgram(tmux + Arguments{"new-session", "-d", "-x", "60", "-y", "6"} + At({"top"}));
+  const Result begun = RunProgram(tmux + Arguments{"new-session", "-d", "-x", "60", "-y", "6"} +
+                                  At({"top", "--library"}));
   ASSERT_EQ(begun.status, 0) << begun.err;
   const absl::Cleanup end = [&] { RunProgram(tmux + Arguments{"kill-server"}); };
   std::vector<std::string> screen;
   const auto shows = [&](const std::string& head) {
     return WaitUntil([&] {
       screen = Lines(RunProgram(tmux + Arguments{"capture-pane", "-p"}).out);
-      return screen.size() == 6 && screen[0].starts_with(head) && screen[4].starts_with("http://");
+      return screen.size() == 6 && screen[0].starts_with(head) && screen[4].starts_with("127.");
     });
   };
   ASSERT_TRUE(shows("calls served, sorted by calls")) << ::testing::PrintToString(screen);
   RunProgram(tmux + Arguments{"send-keys", "se"});
   ASSERT_TRUE(shows("calls made, sorted by errors")) << ::testing::PrintToString(screen);
-  EXPECT_THAT(screen[2], ::testing::ContainsRegex("^member +handler +calls/s"));
+  EXPECT_THAT(screen[1], ::testing::StartsWith("q quits"));
+  EXPECT_THAT(screen[2], ::testing::ContainsRegex("^member +handler +calls/s +errors/s +p99$"));
 }
 
 TEST_F(WatchingCalls, Trace_ShowsSlowLetters_AtAnotherMember) {

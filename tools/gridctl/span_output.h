@@ -3,17 +3,13 @@
 #ifndef GRID_TOOLS_GRIDCTL_SPAN_OUTPUT_H_
 #define GRID_TOOLS_GRIDCTL_SPAN_OUTPUT_H_
 
-#include <boost/asio/io_context.hpp>
-#include <fstream>
 #include <memory>
-#include <random>
 #include <string>
 #include <vector>
 
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
 #include "grid/node/call_trace.h"
-#include "grid/transport/http_client.h"
 
 namespace grid::tools {
 
@@ -22,21 +18,13 @@ class SpanOutput {
   // `to`: FILE, or http://HOST:PORT[/PATH], as a rule of port 4318. kInvalidArgument, or the file can't be
   // written.
   static absl::StatusOr<std::unique_ptr<SpanOutput>> Open(const std::string& to);
+  virtual ~SpanOutput() = default;
 
-  // Waits until they are there.
-  absl::Status Write(const std::vector<internal::TracedCall>& calls);
-
- private:
-  SpanOutput() = default;
-  absl::Status Post(std::string body);
-
-  std::mt19937_64 random_{std::random_device()()};
-  std::string name_;
-  std::ofstream file_;
-  // Of a collector.
-  std::string origin_, target_;
-  boost::asio::io_context io_;
-  std::unique_ptr<HttpClient> client_;
+  // Does not wait for a collector. An error, perhaps that of earlier spans, is final. What goes wrong
+  // only for a time, or for some spans, is printed to standard error.
+  virtual absl::Status Write(const std::vector<internal::TracedCall>& calls) = 0;
+  // Waits until all spans are there. Must be the last call.
+  virtual absl::Status Finish() { return absl::OkStatus(); }
 };
 
 }  // namespace grid::tools

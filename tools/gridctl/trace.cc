@@ -46,7 +46,7 @@ int RunTrace(Client& client, TraceFlags& flags) {
           flags.client.remote, " does not support this command: it runs an older release")));
     }
     if (!next.ok()) return FailCall(next.status());
-    if (!next->has_value()) return 0;
+    if (!next->has_value()) break;
     TracedCalls& ended = **next;
     for (const std::string& problem : ended.problems) PrintError("gridctl", problem);
     if (ended.missed > 0) PrintError("gridctl", absl::StrCat(ended.missed, " calls missed"));
@@ -63,7 +63,8 @@ int RunTrace(Client& client, TraceFlags& flags) {
       if (!(flags.json ? PrintJson(CallJson(call)) : PrintLine(CallLine(call)))) return CantWrite();
     }
   }
-  return 0;
+  const absl::Status finished = spans != nullptr ? spans->Finish() : absl::OkStatus();
+  return finished.ok() ? 0 : Fail(finished);
 }
 
 }  // namespace

@@ -30,6 +30,12 @@ TEST(TraceContext, FieldsComeBack) {
   EXPECT_EQ(trace->ToString(), kText);
 }
 
+TEST(TraceContext, TheRandomFlagIsKept_AndUnknownOnesAreNot) {
+  const std::string ids = std::string(kText).substr(0, 53);
+  EXPECT_EQ(TraceContext::Parse(ids + "02")->Child(7).flags(), 2);
+  EXPECT_EQ(TraceContext::Parse(ids + "ff")->ToString(), ids + "03");
+}
+
 TEST(TraceContext, Child_IsTheSameTraceBelowAnotherSpan) {
   const TraceContext trace = *TraceContext::Parse(kText);
   EXPECT_EQ(trace.Child(0x42).ToString(),
