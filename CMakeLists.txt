@@ -1,5 +1,8 @@
 cmake_minimum_required(VERSION 3.25)
-project(grid VERSION 0.1.0 LANGUAGES CXX)
+file(STRINGS grid/version.h grid_version REGEX "^#define GRID_VERSION ")
+string(REGEX MATCH "[0-9.]+" grid_version "${grid_version}")
+project(grid VERSION ${grid_version} LANGUAGES CXX)
+set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS grid/version.h)
 
 # As a part of another project only the library is built, unless that project sets more.
 option(GRID_SHARED "Build libgrid.so beside libgrid.a, of the same objects" ON)

@@ -1,27 +1,42 @@
 grid_glob(sources *.cc)
-list(FILTER sources EXCLUDE REGEX "/grid/testing/")
+list(FILTER sources EXCLUDE REGEX "/grid/(testing/|admin[./]|settings[./]|plugin[./])")
+# An optional package has one source that uses it, and one that takes its place.
+if(spdlog_FOUND)
+  list(FILTER sources EXCLUDE REGEX "/log_without_spdlog\\.cc$")
+else()
+  list(FILTER sources EXCLUDE REGEX "/log_spdlog\\.cc$")
+endif()
+if(CppJwt_FOUND)
+  list(FILTER sources EXCLUDE REGEX "/jwt_without_cpp_jwt\\.cc$")
+else()
+  list(FILTER sources EXCLUDE REGEX "/jwt_authenticator\\.cc$")
+endif()
+
 # A program that uses only a Manager links nothing of what stands on it.
-grid_glob(cluster_sources actor/*.cc directory/*.cc membership/*.cc node/*.cc node*.cc serve.cc service.cc)
+grid_glob(cluster_sources actor/*.cc directory/*.cc membership/*.cc node/*.cc node*.cc service.cc)
 list(REMOVE_DUPLICATES cluster_sources)
+list(FILTER cluster_sources EXCLUDE REGEX "/grid/(admin|settings)/")
 list(REMOVE_ITEM sources ${cluster_sources})
 grid_layer(grid_core SOURCES ${sources})
 grid_add_path(grid_core message)
 grid_precompile(grid_core library)
-file(
-  CONFIGURE OUTPUT release.cc
-  CONTENT [=[#include "grid/node/release.h"
-const char grid::internal::kRelease[] = "@PROJECT_VERSION@";
-]=]
-)
-grid_layer(grid_cluster SOURCES ${cluster_sources} "${CMAKE_CURRENT_BINARY_DIR}/release.cc")
+if(CppJwt_FOUND)
+  target_include_directories(grid_core SYSTEM PRIVATE ${CppJwt_INCLUDE_DIRS})
+endif()
+grid_layer(grid_cluster SOURCES ${cluster_sources})
 grid_add_path(grid_cluster letter)
 grid_precompile(grid_cluster library)
 
-# The library, from the objects of every layer: grid::grid is libgrid.a, which the programs and tests
-# link, grid::grid_shared is libgrid.so. A program links one of them, never both.
-foreach(layer grid_serialization grid_handlers grid_core grid_cluster)
+# A program links one of these: grid::rpc is libgrid_rpc.a, which has the Manager and what is below it.
+# grid::grid is libgrid.a, which adds names, membership and actors. grid::grid_shared is libgrid.so.
+foreach(layer grid_serialization grid_handlers grid_core)
   list(APPEND objects "$<TARGET_OBJECTS:${layer}>")
 endforeach()
+add_library(grid_rpc STATIC ${objects})
+add_library(grid::rpc ALIAS grid_rpc)
+target_link_libraries(grid_rpc PUBLIC grid_usage PRIVATE ${grid_private})
+
+list(APPEND objects "$<TARGET_OBJECTS:grid_cluster>")
 add_library(grid STATIC ${objects})
 add_library(grid::grid ALIAS grid)
 target_link_libraries(grid PUBLIC grid_usage PRIVATE ${grid_private})

@@ -29,6 +29,8 @@
 #include "grid/runtime/audit_log.h"
 #include "grid/runtime/manager_core.h"
 #include "grid/runtime/process_mark.h"
+#include "grid/runtime/service_manager.h"
+#include "grid/serve.h"
 
 namespace grid {
 
@@ -393,8 +395,16 @@ MemberDrain& Node::drain() const { return inside_->parts->drain(); }
 
 NodeStats Node::Stats() const {
   NodeStats stats{.manager = manager_->Stats()};
-  if (inside_->HasParts()) inside_->parts->AddStats(&stats);
+  if (inside_->started && inside_->HasParts()) inside_->parts->AddStats(&stats);
   return stats;
+}
+
+absl::Status Serve(Node& node) {
+  const auto start = [&] {
+    const absl::Status status = node.Open();
+    return status.ok() ? node.KeepRunning() : status;
+  };
+  return internal::RunUntilSignal({.start = start, .stop = [&] { return node.Stop(); }});
 }
 
 }  // namespace grid

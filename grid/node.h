@@ -150,6 +150,7 @@ class Node {
   // Takes this member out of service without stopping it.
   MemberDrain& drain() const;
 
+  // May be called from any thread once the constructor has returned.
   NodeStats Stats() const;
 
  private:

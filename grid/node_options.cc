@@ -15,6 +15,9 @@ constexpr NodeOption kTable[] = {
      "file with the secret that signs JWTs, in place of --token-file; reloaded when it changes"},
     {kConnections, "--jwt-audience", "jwt_audience", &NodeOptions::jwt_audience,
      "audience that JWTs must name"},
+    {kConnections, "--minio-credentials", "minio_credentials", &NodeOptions::minio_credentials,
+     "file with MINIO_ROOT_USER and MINIO_ROOT_PASSWORD, in place of --token-file, for MinIO "
+     "servers as peers"},
     {kConnections, "--dictionary", "dictionaries", &NodeOptions::dictionaries,
      "file with a compression dictionary; repeatable"},
     {kConnections, "--tls-cert", "tls_cert", &NodeOptions::tls_cert,

@@ -112,6 +112,9 @@ struct NodeOptions {
   // A file of access rules (authorization.h). Empty: every accepted caller may call every handler.
   std::string access_rules = {};
   std::vector<std::string> allowed_origins = {};  // ManagerOptions::allowed_origins
+  // In place of token_file, for peers that are MinIO servers (grid/docs/minio.md): a file with the
+  // lines MINIO_ROOT_USER=... and MINIO_ROOT_PASSWORD=... It is read once.
+  std::string minio_credentials = {};
 };
 
 // One of the fields that programs offer as flags and as keys of YAML files.

@@ -28,7 +28,8 @@ struct ServeOptions {
 // Starts `manager`, listens (unless it is a client), waits for SIGTERM or SIGINT, drains and stops.
 // Returns the error of Start or Listen, or OK once the manager has stopped. A further signal has
 // its default effect and ends the process. Do not call Serve on an I/O thread, or in a program that
-// handles these signals itself.
+// handles these signals itself. Under systemd with Type=notify, it reports when the server listens and
+// when it begins to stop.
 absl::Status Serve(Manager& manager, const ServeOptions& options = {});
 
 // The same for a Node, whose options say where it listens and how long it drains. It does not wait

@@ -189,8 +189,8 @@ void RequestContext::FinishWatchers() {
   Watchers* const watchers = watchers_.load(std::memory_order_seq_cst);
   if (watchers == nullptr) return;
   std::unique_lock lock(watchers->mutex);
-  const Watchers::Callbacks dropped = std::move(watchers->on_cancel);
-  const Watchers::Callbacks dropped_too = std::move(watchers->on_drain);
+  [[maybe_unused]] const Watchers::Callbacks dropped = std::move(watchers->on_cancel);
+  [[maybe_unused]] const Watchers::Callbacks dropped_too = std::move(watchers->on_drain);
   const std::thread::id self = std::this_thread::get_id();
   watchers->callback_done.wait(lock, [&] {
     return std::all_of(watchers->runners.begin(), watchers->runners.end(),

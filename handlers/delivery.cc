@@ -21,7 +21,7 @@ struct Mark {
 };
 
 std::optional<Mark> MarkOf(const absl::Status& status) {
-  const absl::optional<absl::Cord> payload = status.GetPayload(kDeliveryUrl);
+  const auto payload = status.GetPayload(kDeliveryUrl);
   if (!payload.has_value() || payload->empty()) return std::nullopt;
   const int digit = (*payload)[0] - '0';
   if (digit < 0 || digit > static_cast<int>(Delivery::kExecuted)) return std::nullopt;

@@ -1,2 +1,5 @@
 grid_glob(sources *.cc)
 grid_layer(grid_serialization SOURCES ${sources})
+if(GRID_XXH3_DISPATCH)
+  target_compile_definitions(grid_serialization PRIVATE GRID_XXH3_DISPATCH)
+endif()

@@ -4,9 +4,10 @@
 #define XXH_INLINE_ALL
 #include <xxhash.h>
 
-#if defined(__x86_64__)
+#ifdef GRID_XXH3_DISPATCH
 // libxxhash's variant for the widest vectors that the processor has: two to three times as fast on
-// long inputs. Its header can't be included beside XXH_INLINE_ALL, which would make it static.
+// long inputs. Its header can't be included beside XXH_INLINE_ALL, which would make it static. Not
+// every build of libxxhash has it, so the build checks.
 extern "C" uint64_t XXH3_64bits_dispatch(const void* input, size_t size);
 #endif
 
@@ -16,7 +17,7 @@ namespace {
 // Longest input that xxh3 hashes without its vector loop.
 [[maybe_unused]] constexpr size_t kShort = 240;
 
-#if defined(__x86_64__)
+#ifdef GRID_XXH3_DISPATCH
 
 // libxxhash returns with the upper halves of the vector registers in use, after which every SSE
 // instruction is slow: clearing them makes a message of 512 bytes decode four times as fast.
@@ -38,7 +39,7 @@ const bool kWide = [] {
 }  // namespace
 
 uint64_t Xxh3(BytesView bytes) {
-#if defined(__x86_64__)
+#ifdef GRID_XXH3_DISPATCH
   if (bytes.size() > kShort && kWide) return HashWide(bytes);
 #endif
   return XXH3_64bits(bytes.data(), bytes.size());

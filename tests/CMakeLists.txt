@@ -24,7 +24,6 @@ add_test(NAME fault_tests COMMAND live_tests --gtest_filter=FaultTest.*)
 set_tests_properties(fault_tests PROPERTIES RUN_SERIAL ON TIMEOUT 600 LABELS live)
 
 # The .proto files of interfaces/ as their generator sees them.
-find_package(Protobuf REQUIRED)
 grid_glob(protos interfaces/*.proto)
 add_custom_command(
   OUTPUT "${interface_files}"

@@ -1,9 +1,8 @@
 # What the two programs and their tests share.
 grid_glob(common_sources common/*.cc)
 grid_library(
-  grid_tools SOURCES ${common_sources} LINK grid Boost::json CLI11::CLI11 yaml-cpp
+  grid_tools SOURCES ${common_sources} LINK grid Boost::json CLI11::CLI11 ${grid_yaml}
 )
-target_compile_definitions(grid_tools PUBLIC GRID_VERSION="${PROJECT_VERSION}")
 grid_precompile(grid_tools program)
 
 # tool_program(<name> SOURCES <file>... LINK <library>...): the program of the folder <name>. All of it but
@@ -42,7 +41,7 @@ if(GRID_BUILD_TESTS)
     get_filename_component(name "${source}" NAME_WE)
     if(name STREQUAL "hello")
       # tools/demo runs it before the rest of the library is compiled.
-      grid_program(example_hello SOURCES "${source}" LINK grid_serialization grid_handlers grid_core grid_usage)
+      grid_program(example_hello SOURCES "${source}" LINK grid_rpc)
     else()
       grid_program(example_${name} SOURCES "${source}" LINK grid)
       grid_test_code(example_${name} example)
@@ -58,9 +57,8 @@ if(GRID_BUILD_TESTS)
   grid_test_code(example_blob_store example)
 
   # What protoc writes is not ours: no warnings in it, nor in whoever includes it.
-  find_package(Protobuf REQUIRED)
-  protobuf_generate_cpp(message_sources message_headers examples/disk.proto)
-  add_library(example_messages STATIC ${message_sources})
+  add_library(example_messages STATIC)
+  protobuf_generate(TARGET example_messages APPEND_PATH PROTOS examples/disk.proto)
   target_compile_options(example_messages PRIVATE -w)
   target_include_directories(example_messages SYSTEM PUBLIC "${CMAKE_CURRENT_BINARY_DIR}")
   target_link_libraries(example_messages PUBLIC protobuf::libprotobuf)

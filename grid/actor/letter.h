@@ -32,6 +32,7 @@
 #include "absl/status/statusor.h"
 #include "grid/actor/message_type.h"
 #include "grid/actor/publication.h"
+#include "grid/base/abseil_compat.h"
 #include "grid/base/clock.h"
 #include "grid/base/light_mutex.h"
 #include "grid/directory/call_policy.h"
@@ -243,7 +244,7 @@ void AnswerWith(ReplyToken& token, std::string_view type, const absl::StatusOr<R
 template <typename Req, typename Resp>
 absl::StatusOr<Req> Letter::Read(const MessageType<Req, Resp>& type) const {
   if (!Is(type)) return internal::WrongTypeError(this->type(), type.name());
-  absl::StatusOr<Req> request(absl::in_place);
+  absl::StatusOr<Req> request(internal::kInPlace);
   const absl::Status read = Decode(body(), *request, type.limits());
   if (!read.ok()) request = internal::UnreadableError(type.name(), read);
   return request;

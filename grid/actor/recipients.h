@@ -46,6 +46,7 @@
 #include "grid/actor/gather.h"
 #include "grid/actor/message_type.h"
 #include "grid/actor/target.h"
+#include "grid/base/abseil_compat.h"
 #include "grid/directory/call_policy.h"
 #include "grid/directory/selector.h"
 #include "grid/routing/routing.h"
@@ -171,7 +172,7 @@ class Recipients {
       explicit operator Answer<Resp>() const { return {.value = Resp{}, .from = from}; }
       const Target& from;
     };
-    absl::StatusOr<Answer<Resp>> answer(absl::in_place, Blank{*raw.target});
+    absl::StatusOr<Answer<Resp>> answer(internal::kInPlace, Blank{*raw.target});
     const absl::Status decoded = Decode(raw.bytes(), answer->value, limits);
     if (!decoded.ok()) answer = internal::UndecodableError(decoded, *raw.target);
     return answer;

@@ -61,7 +61,7 @@ absl::Status AlreadyHeldError(const Entry& holder) {
 }
 
 std::optional<HolderInfo> HolderOf(const absl::Status& status) {
-  const absl::optional<absl::Cord> payload = status.GetPayload(kHolderUrl);
+  const auto payload = status.GetPayload(kHolderUrl);
   if (!payload.has_value()) return std::nullopt;
   const std::string text(*payload);
   const std::vector<std::string> parts = absl::StrSplit(text, absl::MaxSplits(' ', 3));

@@ -17,7 +17,7 @@ absl::Status WithFence(absl::Status status, uint64_t epoch) {
 }
 
 std::optional<uint64_t> FenceOf(const absl::Status& status) {
-  const absl::optional<absl::Cord> text = status.GetPayload(kFenceUrl);
+  const auto text = status.GetPayload(kFenceUrl);
   uint64_t epoch = 0;
   if (!text.has_value() || !absl::SimpleAtoi(std::string(*text), &epoch)) return std::nullopt;
   return epoch;

@@ -6,9 +6,12 @@
 
 #include "absl/strings/ascii.h"
 #include "absl/strings/str_cat.h"
+#include "absl/strings/str_split.h"
 #include "absl/strings/strip.h"
 #include "grid/authenticator.h"
 #include "grid/authorization.h"
+#include "grid/base/env_file.h"
+#include "grid/base/text_file.h"
 #include "grid/jwt_authenticator.h"
 
 namespace grid::internal {
@@ -43,6 +46,41 @@ absl::Status SetJwt(const NodeOptions& options, ManagerOptions* manager) {
     return Invalid("jwt_secret_file",
                    absl::StripPrefix(made.status().message(), "JwtOptions::secret_file: "));
   }
+  manager->authenticator = *std::move(made);
+  return absl::OkStatus();
+}
+
+absl::Status SetMinioTokens(const NodeOptions& options, ManagerOptions* manager) {
+  const std::string& path = options.minio_credentials;
+  if (path.empty()) return absl::OkStatus();
+  if (!options.token_file.empty() || !options.jwt_secret_file.empty()) {
+    return Invalid(
+        "minio_credentials",
+        "can't be set together with NodeOptions::token_file or NodeOptions::jwt_secret_file");
+  }
+  const absl::StatusOr<TextFile> file = ReadTextFile(path, 64 << 10);
+  if (!file.ok()) return Invalid("minio_credentials", file.status().message());
+  // MinIO's own environment file has other settings too, in any syntax that a shell takes.
+  EnvFile::Settings found;
+  for (const absl::string_view line : absl::StrSplit(file->text, absl::ByAnyChar("\r\n"))) {
+    // The parser's errors are not shown, because they quote the line.
+    const absl::StatusOr<EnvFile> parsed = EnvFile::Parse(path, std::string(line), "MINIO_ROOT_");
+    if (!parsed.ok()) continue;
+    for (const auto& [name, value] : parsed->settings())
+      found[name] = value;  // the last one counts
+  }
+  for (const char* name : {"MINIO_ROOT_USER", "MINIO_ROOT_PASSWORD"}) {
+    if (!found[name].empty()) continue;
+    return Invalid("minio_credentials",
+                   absl::StrCat(path, " has no line ", name, "=VALUE, or its quotes don't match"));
+  }
+  const std::string& user = found["MINIO_ROOT_USER"];
+  auto made = MakeJwtAuthenticator({.secrets = {found["MINIO_ROOT_PASSWORD"]},
+                                    .subject = user,
+                                    .subjects = {user},
+                                    .clock = manager->clock,
+                                    .log = manager->log});
+  if (!made.ok()) return Invalid("minio_credentials", made.status().message());
   manager->authenticator = *std::move(made);
   return absl::OkStatus();
 }
@@ -87,6 +125,7 @@ absl::Status SetAccessOptions(const NodeOptions& options, ManagerOptions* manage
   absl::Status status =
       ReadTokens("token_file", options.token_file, *manager, &manager->authenticator);
   status.Update(SetJwt(options, manager));
+  status.Update(SetMinioTokens(options, manager));
   status.Update(ReadTokens("client_token_file", options.client_token_file, *manager,
                            &manager->client_authenticator));
   status.Update(ReadTokens("operator_token_file", options.operator_token_file, *manager,

@@ -12,7 +12,7 @@
 #include <memory>
 #include <utility>
 
-#include "grid/node/release.h"
+#include "grid/version.h"
 
 namespace grid::internal {
 namespace {
@@ -112,8 +112,9 @@ HandlerStats FromReport(ReportedHandler reported) {
 
 MemberReport ReportOf(const Manager& manager, const ActorSystem* actors) {
   const ManagerStats stats = manager.Stats();
-  MemberReport report{
-      .member = manager.local(), .version = kRelease, .certificate_days = stats.certificate_days};
+  MemberReport report{.member = manager.local(),
+                      .version = GRID_VERSION,
+                      .certificate_days = stats.certificate_days};
   for (const HandlerStats& of : stats.served) report.served.push_back(ToReport(of));
   for (const HandlerStats& of : stats.called) report.called.push_back(ToReport(of));
   for (const auto& [host, link] : stats.peers) {

@@ -2,6 +2,7 @@
 #include <boost/json.hpp>
 
 #include "absl/cleanup/cleanup.h"
+#include "grid/version.h"
 #include "tests/live/raw_socket.h"
 #include "tests/live/terminal.h"
 #include "tests/live/tools_fixture.h"

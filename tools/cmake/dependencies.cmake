@@ -1,4 +1,4 @@
-# Everything from outside the project, all of it from Debian's packages (tools/setup installs them).
+# Everything from outside the project. On Debian, tools/setup installs it.
 
 find_package(Threads REQUIRED)
 
@@ -17,16 +17,6 @@ grid_need("Boost 1.81 with Boost.JSON" Boost 1.81 CONFIG COMPONENTS json)
 grid_need(libabsl-dev absl)
 grid_need(libzstd-dev zstd)
 grid_need("the headers of msgpack-c" MsgpackCxx)
-grid_need(libspdlog-dev spdlog)
-
-# Headers only, in the system's own folder; only grid/jwt_authenticator.cc includes them, so nothing
-# is linked, and users of the library need them as little.
-find_path(GRID_CPP_JWT_INCLUDE_DIR jwt/jwt.hpp)
-mark_as_advanced(GRID_CPP_JWT_INCLUDE_DIR)
-if(NOT GRID_CPP_JWT_INCLUDE_DIR)
-  list(APPEND grid_missing libcpp-jwt-dev)
-endif()
-
 # Debian's xxhash brings a pkg-config file only.
 grid_need(pkg-config PkgConfig)
 if(PkgConfig_FOUND)
@@ -36,16 +26,43 @@ if(NOT xxhash_FOUND)
   list(APPEND grid_missing libxxhash-dev)
 endif()
 
-if(grid_library_only)
-  # Where these are there, the programs can be built by name.
-  find_package(CLI11 QUIET)
-  find_package(yaml-cpp QUIET)
-else()
-  grid_need(libcli11-dev CLI11)
-  grid_need(libyaml-cpp-dev yaml-cpp)
+if(xxhash_FOUND AND CMAKE_SYSTEM_PROCESSOR STREQUAL "x86_64")
+  include(CheckLibraryExists)
+  set(CMAKE_REQUIRED_QUIET ON)
+  check_library_exists("${xxhash_LINK_LIBRARIES}" XXH3_64bits_dispatch "" GRID_XXH3_DISPATCH)
 endif()
+
+# Optional packages. -DCMAKE_DISABLE_FIND_PACKAGE_<name>=ON leaves one out, and
+# -DCMAKE_REQUIRE_FIND_PACKAGE_<name>=ON insists on it.
+macro(grid_optional package consequence)
+  find_package(${package} QUIET)
+  if(NOT ${package}_FOUND)
+    message(STATUS "grid: without ${package}: ${consequence}")
+  endif()
+endmacro()
+grid_optional(spdlog "the default log writes to standard error by itself")
+grid_optional(CppJwt "MakeJwtAuthenticator returns an error")
+grid_optional(CLI11 "no grid::settings, gridnode or gridctl")
+grid_optional(yaml-cpp "no grid::settings, gridnode or gridctl")
+grid_optional(Libedit "gridctl shell has no line editing, history or completion")
+# Protobuf 22 and later need their own package file, which knows their dependencies.
+find_package(Protobuf CONFIG QUIET)
+if(NOT Protobuf_FOUND)
+  grid_optional(Protobuf "no protoc-gen-grid")
+endif()
+
+set(grid_has_programs OFF)
+if(CLI11_FOUND AND yaml-cpp_FOUND)
+  set(grid_has_programs ON)
+  # The target has a namespace from yaml-cpp 0.8 on.
+  set(grid_yaml $<IF:$<TARGET_EXISTS:yaml-cpp::yaml-cpp>,yaml-cpp::yaml-cpp,yaml-cpp>)
+endif()
+
 if(GRID_BUILD_TESTS)
   grid_need(libgmock-dev GTest)
+  if(NOT grid_has_programs OR NOT Protobuf_FOUND)
+    list(APPEND grid_missing "CLI11, yaml-cpp and protobuf for its tests (or -DGRID_BUILD_TESTS=OFF)")
+  endif()
 endif()
 if(GRID_BUILD_BENCH)
   grid_need(libbenchmark-dev benchmark)
@@ -99,4 +116,12 @@ target_link_libraries(
 )
 
 # What only the bodies need.
-set(grid_private PkgConfig::xxhash spdlog::spdlog zstd::libzstd_shared)
+set(grid_private PkgConfig::xxhash)
+if(TARGET zstd::libzstd_shared)
+  list(APPEND grid_private zstd::libzstd_shared)
+else()
+  list(APPEND grid_private zstd::libzstd_static)
+endif()
+if(spdlog_FOUND)
+  list(APPEND grid_private spdlog::spdlog)
+endif()

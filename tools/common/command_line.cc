@@ -7,6 +7,7 @@
 
 #include "absl/strings/ascii.h"
 #include "grid/base/escape.h"
+#include "grid/version.h"
 #include "tools/common/manual_page.h"
 #include "tools/common/suggestion.h"
 

@@ -17,12 +17,12 @@
 #include "absl/strings/ascii.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
+#include "grid/base/env_file.h"
 #include "grid/base/text_file.h"
 #include "grid/node/manager_options.h"
 #include "tools/common/command_line.h"
 #include "tools/gridctl/client.h"
 #include "tools/gridctl/command.h"
-#include "tools/gridctl/env_file.h"
 #include "tools/gridctl/output.h"
 
 namespace grid::tools {
@@ -81,13 +81,13 @@ std::string Setting(const CLI::Option& option) {
 }
 
 // kNotFound: there is no such context. Other errors name the file.
-absl::StatusOr<EnvFile> ReadContext(const std::string& name) {
+absl::StatusOr<internal::EnvFile> ReadContext(const std::string& name) {
   const auto file = internal::ReadTextFile(FileOf(name), kMaxContext);
   if (absl::IsNotFound(file.status())) {
     return absl::NotFoundError(absl::StrCat("no context ", name));
   }
   if (!file.ok()) return file.status();
-  return EnvFile::Parse(FileOf(name), file->text, kEnvironmentPrefix);
+  return internal::EnvFile::Parse(FileOf(name), file->text, kEnvironmentPrefix);
 }
 
 struct ContextFlags {
@@ -106,7 +106,7 @@ std::vector<CLI::Option*> TypedSettings(const ContextFlags& flags) {
 
 // Keeps what it has of other options.
 absl::Status SaveContext(const ContextFlags& flags) {
-  absl::StatusOr<EnvFile> file = ReadContext(flags.name);
+  absl::StatusOr<internal::EnvFile> file = ReadContext(flags.name);
   if (!file.ok() && !absl::IsNotFound(file.status())) return file.status();
   if (!file.ok()) file.emplace();
   if (!flags.client.remote.empty()) {
@@ -139,8 +139,8 @@ bool PrintContexts(bool as_json) {
   json::array contexts;
   const std::string in_use = ContextInUse();
   for (const std::string& name : names) {
-    const absl::StatusOr<EnvFile> file = ReadContext(name);
-    const EnvFile::Settings settings = file.value_or(EnvFile()).settings();
+    const absl::StatusOr<internal::EnvFile> file = ReadContext(name);
+    const internal::EnvFile::Settings settings = file.value_or(internal::EnvFile()).settings();
     const std::string error(file.status().message());
     lines.push_back(
         absl::StrCat(name == in_use ? "* " : "  ", name, "  ",
@@ -187,7 +187,7 @@ absl::Status LoadContext() {
   if (const std::string why = CheckContextName(name); !why.empty()) {
     return absl::InvalidArgumentError(absl::StrCat("GRIDCTL_CONTEXT ", name, ": ", why));
   }
-  const absl::StatusOr<EnvFile> file = ReadContext(name);
+  const absl::StatusOr<internal::EnvFile> file = ReadContext(name);
   if (!file.ok()) return file.status();
   for (const auto& [variable, value] : file->settings()) {
     setenv(variable.c_str(), value.c_str(), /*overwrite=*/0);

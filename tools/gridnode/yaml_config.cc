@@ -49,7 +49,8 @@ bool Mentions(const std::string& text, std::initializer_list<const char*> stems)
 
 // Files of version 1 can't have these settings, so no fault in them needs to be tolerated.
 bool MentionsNewerSecurity(const std::string& text) {
-  return Mentions(text, {"mutual", "access-", "-rules", "jwt-", "client-tok", "operator-tok"});
+  return Mentions(text, {"mutual", "access-", "-rules", "jwt-", "client-tok", "operator-tok",
+                         "minio-cred", "plugins"});
 }
 
 // Faults after the first document are tolerated for the sake of files of version 1, unless the node

@@ -1,7 +1,8 @@
 # protoc-gen-grid, the plug-in of protoc; grid_generate runs it. Built where libprotoc is there.
-find_package(Protobuf QUIET)
-if(NOT Protobuf_FOUND OR NOT TARGET protobuf::protoc)
-  message(STATUS "grid: without protoc-gen-grid, which needs libprotoc-dev and protobuf-compiler")
+if(NOT Protobuf_FOUND)
+  return()
+elseif(NOT TARGET protobuf::protoc)
+  message(STATUS "grid: without protoc: no protoc-gen-grid")
   return()
 endif()
 

@@ -39,7 +39,8 @@ static_assert(std::is_sorted(std::begin(kKeywords), std::end(kKeywords)));
 
 std::string FlatName(const google::protobuf::Descriptor& message) {
   const google::protobuf::Descriptor* const outer = message.containing_type();
-  return outer == nullptr ? message.name() : FlatName(*outer) + "_" + message.name();
+  const std::string name(message.name());
+  return outer == nullptr ? name : FlatName(*outer) + "_" + name;
 }
 
 }  // namespace

@@ -80,8 +80,8 @@ struct Method {
 std::string ScopeName(const ServiceDescriptor& service) {
   const FileDescriptor& file = *service.file();
   const google::protobuf::DescriptorPool& pool = *file.pool();
-  const std::string prefix = file.package().empty() ? "" : file.package() + ".";
-  std::string name = service.name() + "Rpc";
+  const std::string prefix = file.package().empty() ? "" : absl::StrCat(file.package(), ".");
+  std::string name = absl::StrCat(service.name(), "Rpc");
   while (pool.FindFileContainingSymbol(prefix + name) != nullptr) name += "_";
   return name;
 }
@@ -112,8 +112,8 @@ std::vector<Method> MethodsOf(const ServiceDescriptor& service, Values* own) {
         length.has_value() ? absl::StrCat("{.max_length = ", *length, "}") : "";
     method.values = {{"function", method.function},
                      {"constant", names.Take("k" + UpperCamel(descriptor.name()))},
-                     {"blocking", names.Take(descriptor.name() + "Blocking")},
-                     {"name", descriptor.full_name()},
+                     {"blocking", names.Take(absl::StrCat(descriptor.name(), "Blocking"))},
+                     {"name", std::string(descriptor.full_name())},
                      {"id", IdArguments(descriptor)},
                      {"limits", limits.empty() ? "" : ", " + limits},
                      {"stream_limits", limits.empty() ? "" : ", {}, " + limits},
@@ -245,7 +245,7 @@ std::string ForEach(const std::vector<Method>& methods, const Text& text) {
 // Why the service can't be served by an actor; OK if it can.
 absl::Status CheckActor(const std::vector<Method>& methods) {
   for (const Method& method : methods) {
-    const std::string& name = method.descriptor->full_name();
+    const std::string name(method.descriptor->full_name());
     if (!method.unary()) {
       return absl::InvalidArgumentError(absl::StrCat(
           PlaceOf(*method.descriptor), name, " is a streaming method, which actors can't serve: ",
@@ -276,7 +276,7 @@ absl::StatusOr<std::string> GenerateService(const ServiceDescriptor& service,
   if (options.actors && !actor.ok()) return actor;
 
   std::string text = Comment(service, "");
-  if (text.empty()) text = "// The service " + service.full_name() + ".\n";
+  if (text.empty()) text = absl::StrCat("// The service ", service.full_name(), ".\n");
   text += "struct " + ScopeName(service) + " {\n  // Definitions that both ends share.\n\n";
   for (const Method& method : methods) {
     text += Comment(*method.descriptor, "  ") + kDefinition.For(method);
@@ -380,10 +380,24 @@ std::string MacroName(const FileDescriptor& file) {
   return name;
 }
 
+void RemoveFields(google::protobuf::DescriptorProto* message) {
+  message->clear_field();
+  message->clear_oneof_decl();
+  message->clear_options();  // a map entry without fields would be invalid
+  for (auto& nested : *message->mutable_nested_type()) RemoveFields(&nested);
+}
+
 }  // namespace
 
+void RewriteAsProto2(google::protobuf::FileDescriptorProto* file) {
+  file->clear_syntax();
+  for (auto& extension : *file->mutable_extension()) extension.clear_proto3_optional();
+  // What editions change is in the fields.
+  for (auto& message : *file->mutable_message_type()) RemoveFields(&message);
+}
+
 std::string FileStem(const FileDescriptor& file) {
-  const std::string& name = file.name();
+  const std::string name(file.name());
   return name.ends_with(".proto") ? name.substr(0, name.size() - 6) : name;
 }
 
@@ -402,7 +416,7 @@ $include$ "$stem$.pb.h"
 $include$ "grid/service.h"
 $include$ "serialization/protobuf.h"
 )",
-                          {{"file", file.name()},
+                          {{"file", std::string(file.name())},
                            {"macro", MacroName(file)},
                            {"include", "#include"},
                            {"stem", FileStem(file)}});

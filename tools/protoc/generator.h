@@ -3,6 +3,7 @@
 #define GRID_TOOLS_PROTOC_GENERATOR_H_
 
 #include <google/protobuf/descriptor.h>
+#include <google/protobuf/descriptor.pb.h>
 
 #include <string>
 
@@ -22,6 +23,10 @@ std::string FileStem(const google::protobuf::FileDescriptor& file);
 // or its name is too long for a MessageType.
 absl::StatusOr<std::string> GenerateHeader(const google::protobuf::FileDescriptor& file,
                                            const GeneratorOptions& options);
+
+// Makes a file of any edition readable for a libprotobuf that knows no editions. Names, services and
+// comments stay as they are. Apply it to all files of a request, since proto3 can't import all of proto2.
+void RewriteAsProto2(google::protobuf::FileDescriptorProto* file);
 
 }  // namespace grid::protoc
 

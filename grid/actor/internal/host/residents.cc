@@ -7,6 +7,7 @@
 #include "absl/strings/str_cat.h"
 #include "grid/actor/actor_options.h"
 #include "grid/actor/target.h"
+#include "grid/base/abseil_compat.h"
 #include "grid/base/prefetch.h"
 
 namespace grid::internal {
@@ -87,7 +88,7 @@ bool Residents::Trusts(const Slot& slot, const Sender& sender) const {
 
 const Residents::Slot* Residents::SlotIn(const Shard& shard, absl::string_view name, size_t hash,
                                          uint64_t epoch) {
-  const auto found = shard.slots.find(name, hash);
+  const auto found = FindWithHash(shard.slots, name, hash);
   if (found == shard.slots.end()) return nullptr;
   for (const Slot& slot : found->second) {
     if (slot.epoch == epoch) return &slot;

@@ -13,8 +13,10 @@
 #include <boost/asio/read_until.hpp>
 #include <cerrno>
 #include <cstring>
+#include <filesystem>
 #include <utility>
 
+#include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
 #include "grid/loop/io_strand.h"
 #include "handlers/delivery.h"
@@ -23,6 +25,23 @@ extern char** environ;
 
 namespace grid::internal {
 namespace {
+
+// Makes the child close every descriptor from `first` on.
+void AddCloseFrom(posix_spawn_file_actions_t* actions, int first) {
+#if defined(__GLIBC__) && (__GLIBC__ > 2 || __GLIBC_MINOR__ >= 34)
+  posix_spawn_file_actions_addclosefrom_np(actions, first);
+#else
+  // Other C libraries need a list. It lacks what another thread opens without O_CLOEXEC from now on.
+  std::error_code error;
+  for (std::filesystem::directory_iterator entry("/proc/self/fd", error), end;
+       !error && entry != end; entry.increment(error)) {
+    int fd = 0;
+    if (absl::SimpleAtoi(entry->path().filename().string(), &fd) && fd >= first) {
+      posix_spawn_file_actions_addclose(actions, fd);
+    }
+  }
+#endif
+}
 
 using std::chrono::milliseconds;
 
@@ -139,7 +158,7 @@ absl::Status IsolatedProcess::Spawn(int& fd) {
   posix_spawn_file_actions_adddup2(&actions, errors[1], 2);
   posix_spawn_file_actions_adddup2(&actions, pair[1], kIsolatedFd);
   // It gets nothing else that the host has open.
-  posix_spawn_file_actions_addclosefrom_np(&actions, kIsolatedFd + 1);
+  AddCloseFrom(&actions, kIsolatedFd + 1);
   posix_spawnattr_t attributes;
   posix_spawnattr_init(&attributes);
   sigset_t none, all;

@@ -4,6 +4,7 @@
 #include <chrono>
 #include <utility>
 
+#include "grid/base/abseil_compat.h"
 #include "grid/base/if_alive.h"
 #include "grid/base/prefetch.h"
 #include "grid/base/text.h"
@@ -52,7 +53,8 @@ absl::StatusOr<std::shared_ptr<Location>> LocationTable::Of(std::string_view nam
   Shard& shard = ShardOf(hash);
   {
     std::lock_guard lock(shard.mutex);
-    if (const auto found = shard.names.find(Piece(name), hash); found != shard.names.end()) {
+    if (const auto found = FindWithHash(shard.names, Piece(name), hash);
+        found != shard.names.end()) {
       // It arrives while the caller encodes its message.
       Prefetch((*found)->holder_address_.load(std::memory_order_relaxed), sizeof(Candidate));
       (*found)->used_.store(true, std::memory_order_relaxed);
@@ -99,7 +101,7 @@ LocationTable::LocationPtr LocationTable::FindName(const Name& name) {
   const size_t hash = ByName()(text);
   Shard& shard = ShardOf(hash);
   std::lock_guard lock(shard.mutex);
-  const auto found = shard.names.find(text, hash);
+  const auto found = FindWithHash(shard.names, text, hash);
   return found == shard.names.end() ? nullptr : *found;
 }
 

@@ -10,6 +10,7 @@
 #include "absl/strings/cord.h"
 #include "absl/strings/str_cat.h"
 #include "grid/actor/message_type.h"
+#include "grid/base/abseil_compat.h"
 #include "handlers/delivery.h"
 #include "serialization/internal/msgpack_cursor.h"
 #include "serialization/messagepack.h"
@@ -111,7 +112,7 @@ BytesView EncodeDeliveryInPlace(const Target& target, EncodedMessage& message) {
 }
 
 absl::StatusOr<ArrivedDelivery> DecodeDelivery(BytesView payload, size_t max_targets) {
-  absl::StatusOr<ArrivedDelivery> arrived(absl::in_place);
+  absl::StatusOr<ArrivedDelivery> arrived(kInPlace);
   if (absl::Status read = ReadDelivery(payload, max_targets, *arrived); !read.ok()) arrived = read;
   return arrived;
 }

@@ -20,7 +20,7 @@ absl::Status NotLeaderError(absl::string_view why, const std::string& keeper) {
 }
 
 std::optional<std::string> LeaderHint(const absl::Status& status) {
-  const absl::optional<absl::Cord> keeper = status.GetPayload(kKeeperUrl);
+  const auto keeper = status.GetPayload(kKeeperUrl);
   if (!keeper.has_value()) return std::nullopt;
   return std::string(*keeper);
 }

@@ -1,7 +1,7 @@
-// EnvFile: the text of a context, a .env file: NAME=VALUE lines, perhaps with `export` in front,
+// EnvFile: the text of a .env file: NAME=VALUE lines, perhaps with `export` in front,
 // quotes around the value, and comments. Changing a setting keeps all other lines.
-#ifndef GRID_TOOLS_GRIDCTL_ENV_FILE_H_
-#define GRID_TOOLS_GRIDCTL_ENV_FILE_H_
+#ifndef GRID_GRID_BASE_ENV_FILE_H_
+#define GRID_GRID_BASE_ENV_FILE_H_
 
 #include <map>
 #include <string>
@@ -9,7 +9,7 @@
 
 #include "absl/status/statusor.h"
 
-namespace grid::tools {
+namespace grid::internal {
 
 class EnvFile {
  public:
@@ -34,6 +34,6 @@ class EnvFile {
   std::vector<Line> lines_;
 };
 
-}  // namespace grid::tools
+}  // namespace grid::internal
 
-#endif  // GRID_TOOLS_GRIDCTL_ENV_FILE_H_
+#endif  // GRID_GRID_BASE_ENV_FILE_H_

@@ -1,4 +1,4 @@
-#include "tools/gridctl/env_file.h"
+#include "grid/base/env_file.h"
 
 #include <algorithm>
 #include <filesystem>
@@ -12,7 +12,7 @@
 #include "absl/strings/str_split.h"
 #include "absl/strings/strip.h"
 
-namespace grid::tools {
+namespace grid::internal {
 namespace {
 
 // `text` follows the equals sign. Nothing: it begins with a quote, but is not one quoted value.
@@ -87,4 +87,4 @@ std::string EnvFile::Text() const {
   return text;
 }
 
-}  // namespace grid::tools
+}  // namespace grid::internal

@@ -1,0 +1,47 @@
+// SpdlogLog, in a build without spdlog. It writes the same lines.
+#include <time.h>
+
+#include <chrono>
+#include <cstdio>
+#include <memory>
+#include <string>
+#include <utility>
+
+#include "absl/strings/str_format.h"
+#include "grid/base/escape.h"
+#include "grid/base/log.h"
+
+namespace grid {
+namespace {
+
+class StandardErrorSink final : public LogSink {
+ public:
+  StandardErrorSink(std::string name, LogLevel least) : name_(std::move(name)), least_(least) {}
+
+  void Log(LogLevel level, std::string_view message) override {
+    if (level < least_) return;
+    constexpr const char* kLevels[] = {"debug", "info", "warning", "error"};
+    const auto now = std::chrono::system_clock::now();
+    const time_t seconds = std::chrono::system_clock::to_time_t(now);
+    tm local = {};
+    char time[32] = {};
+    strftime(time, sizeof(time), "%Y-%m-%d %H:%M:%S", localtime_r(&seconds, &local));
+    const std::string line = absl::StrFormat(
+        "%s.%03d %s %s: %s\n", time, now.time_since_epoch() / std::chrono::milliseconds(1) % 1000,
+        name_, kLevels[static_cast<int>(level)], internal::Escaped(message));
+    // One call, so that the lines of several threads don't mix.
+    std::fwrite(line.data(), 1, line.size(), stderr);
+  }
+
+ private:
+  const std::string name_;
+  const LogLevel least_;
+};
+
+}  // namespace
+
+std::shared_ptr<LogSink> SpdlogLog(const std::string& name, LogLevel least) {
+  return std::make_shared<StandardErrorSink>(name, least);
+}
+
+}  // namespace grid
