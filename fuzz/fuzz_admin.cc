@@ -7,8 +7,8 @@
 #include <variant>
 
 #include "fuzz/require.h"
+#include "grid/admin/admin_request.h"
 #include "grid/base/escape.h"
-#include "tools/gridnode/admin_request.h"
 
 namespace grid::tools {
 namespace {

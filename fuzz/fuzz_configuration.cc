@@ -6,10 +6,10 @@
 #include <vector>
 
 #include "fuzz/require.h"
+#include "grid/admin/settings/node_flags.h"
+#include "grid/admin/settings/yaml_config.h"
 #include "grid/authorization.h"
-#include "tools/common/node_flags.h"
 #include "tools/gridctl/patrol_file.h"
-#include "tools/gridnode/yaml_config.h"
 
 namespace grid::tools {
 namespace {

@@ -1,5 +1,5 @@
 # What the two programs and their tests share.
-grid_glob(common_sources common/*.cc)
+grid_glob(common_sources common/*.cc ../grid/admin/*.cc)
 grid_library(
   grid_tools SOURCES ${common_sources} LINK grid Boost::json CLI11::CLI11 ${grid_yaml}
 )
@@ -18,12 +18,12 @@ function(tool_program name)
 endfunction()
 
 # The page stands in a file of its own, which editors and browsers can open, and in the program.
-set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS gridnode/console.html)
-file(READ gridnode/console.html console_page)
+set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS ../grid/admin/console.html)
+file(READ ../grid/admin/console.html console_page)
 set(console_source "${CMAKE_CURRENT_BINARY_DIR}/console_page.cc")
 file(
   CONFIGURE OUTPUT "${console_source}" @ONLY
-  CONTENT [=[#include "tools/gridnode/console_page.h"
+  CONTENT [=[#include "grid/admin/console_page.h"
 const char grid::tools::kConsolePage[] = R"console_page(@console_page@)console_page";
 ]=]
 )

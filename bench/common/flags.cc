@@ -3,7 +3,7 @@
 #include <CLI/CLI.hpp>
 #include <string>
 
-#include "tools/common/duration.h"
+#include "grid/admin/settings/duration.h"
 
 namespace grid::bench {
 

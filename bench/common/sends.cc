@@ -11,7 +11,7 @@
 #include "bench/common/cpu_meter.h"
 #include "bench/common/flags.h"
 #include "bench/common/report.h"
-#include "tools/common/command_line.h"
+#include "grid/admin/settings/command_line.h"
 
 namespace grid::bench {
 namespace {

@@ -18,10 +18,10 @@
 #include "absl/strings/str_format.h"
 #include "bench/common/flags.h"
 #include "bench/e2e/grid_place.h"
+#include "grid/admin/settings/command_line.h"
 #include "grid/base/log.h"
 #include "grid/manager.h"
 #include "grid/testing/tcp_proxy.h"
-#include "tools/common/command_line.h"
 
 namespace grid::bench {
 namespace {

@@ -10,7 +10,7 @@
 #include <cstdio>
 
 #include "bench/e2e/idle.h"
-#include "tools/common/command_line.h"
+#include "grid/admin/settings/command_line.h"
 
 namespace grid::bench {
 namespace {

@@ -20,9 +20,9 @@
 #include "bench/e2e/batch_clock.h"
 #include "bench/e2e/grid_place.h"
 #include "bench/e2e/grid_server.h"
+#include "grid/admin/settings/command_line.h"
 #include "grid/base/log.h"
 #include "grid/manager.h"
-#include "tools/common/command_line.h"
 #include "tools/common/handler_memory.h"
 
 namespace grid::bench {

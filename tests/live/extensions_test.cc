@@ -2,8 +2,8 @@
 // gridctl says besides the payload.
 #include <algorithm>
 
+#include "grid/admin/settings/node_flags.h"
 #include "tests/live/tools_fixture.h"
-#include "tools/common/node_flags.h"
 
 namespace grid::live {
 namespace {

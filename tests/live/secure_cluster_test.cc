@@ -11,6 +11,7 @@
 #include "grid/actor/internal/send/actor_protocol.h"
 #include "grid/actor/internal/supervise/start_protocol.h"
 #include "grid/actor/internal/topics/topic_protocol.h"
+#include "grid/admin/operation.h"
 #include "grid/directory/internal/hosted_protocol.h"
 #include "grid/membership/internal/gossip_protocol.h"
 #include "grid/node.h"
@@ -21,7 +22,6 @@
 #include "grid/node/member_report.h"
 #include "grid/node/offered_handlers.h"
 #include "tests/live/tools_fixture.h"
-#include "tools/common/operation.h"
 
 namespace grid::live {
 namespace {

@@ -3,7 +3,7 @@
 #include <boost/json.hpp>
 #include <cmath>
 
-#include "tools/common/json_text.h"
+#include "grid/admin/report/json_text.h"
 
 namespace grid::tools {
 namespace {

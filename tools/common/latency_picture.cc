@@ -8,8 +8,8 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
 #include "absl/strings/str_replace.h"
+#include "grid/admin/report/text_table.h"
 #include "grid/base/escape.h"
-#include "tools/common/text_table.h"
 
 namespace grid::tools {
 namespace {

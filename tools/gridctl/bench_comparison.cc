@@ -7,9 +7,9 @@
 
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
+#include "grid/admin/report/text_table.h"
 #include "grid/base/escape.h"
 #include "tools/common/latency_picture.h"
-#include "tools/common/text_table.h"
 
 namespace grid::tools {
 namespace {

@@ -9,7 +9,7 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
 #include "absl/strings/str_join.h"
-#include "tools/common/text_table.h"
+#include "grid/admin/report/text_table.h"
 
 namespace grid::tools {
 namespace {

@@ -12,9 +12,9 @@
 #include <set>
 
 #include "absl/strings/str_format.h"
+#include "grid/admin/report/text_table.h"
 #include "grid/base/host_url.h"
 #include "tools/common/process_cpu.h"
-#include "tools/common/text_table.h"
 
 namespace grid::tools {
 namespace {

@@ -5,11 +5,11 @@
 #include <optional>
 #include <string>
 
+#include "grid/admin/report/json_text.h"
 #include "grid/base/read_file.h"
 #include "handlers/requester.h"
 #include "handlers/single_handler.h"
 #include "tools/common/any_message.h"
-#include "tools/common/json_text.h"
 #include "tools/gridctl/client.h"
 #include "tools/gridctl/command.h"
 #include "tools/gridctl/offered.h"

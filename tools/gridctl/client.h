@@ -16,9 +16,9 @@
 
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
+#include "grid/admin/settings/duration_option.h"
+#include "grid/admin/settings/node_flags.h"
 #include "grid/manager.h"
-#include "tools/common/duration_option.h"
-#include "tools/common/node_flags.h"
 
 namespace CLI {
 class App;

@@ -3,8 +3,8 @@
 #include <string>
 
 #include "absl/strings/str_cat.h"
+#include "grid/admin/settings/command_line.h"
 #include "handlers/delivery.h"
-#include "tools/common/command_line.h"
 
 namespace grid::tools {
 

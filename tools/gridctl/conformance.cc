@@ -8,7 +8,7 @@
 #include <string>
 
 #include "absl/strings/str_cat.h"
-#include "tools/common/json_text.h"
+#include "grid/admin/report/json_text.h"
 #include "tools/gridctl/battery/battery.h"
 #include "tools/gridctl/client.h"
 #include "tools/gridctl/command.h"

@@ -8,8 +8,8 @@
 #include <vector>
 
 #include "absl/strings/str_cat.h"
+#include "grid/admin/report/text_table.h"
 #include "grid/node/connection_service.h"
-#include "tools/common/text_table.h"
 #include "tools/gridctl/cluster_report.h"
 #include "tools/gridctl/command.h"
 #include "tools/gridctl/operate.h"

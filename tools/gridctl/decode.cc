@@ -3,8 +3,8 @@
 #include <memory>
 #include <string>
 
+#include "grid/admin/settings/node_flags.h"
 #include "grid/base/read_file.h"
-#include "tools/common/node_flags.h"
 #include "tools/gridctl/command.h"
 #include "tools/gridctl/explain_message.h"
 #include "tools/gridctl/output.h"

@@ -10,8 +10,8 @@
 #include <utility>
 
 #include "absl/strings/str_cat.h"
+#include "grid/admin/report/handler_table.h"
 #include "grid/node/member_report.h"
-#include "tools/common/handler_table.h"
 #include "tools/gridctl/cluster_report.h"
 #include "tools/gridctl/command.h"
 #include "tools/gridctl/key_reader.h"

@@ -4,7 +4,7 @@
 #include <CLI/CLI.hpp>
 #include <string_view>
 
-#include "tools/common/command_line.h"
+#include "grid/admin/settings/command_line.h"
 #include "tools/gridctl/command.h"
 #include "tools/gridctl/context.h"
 

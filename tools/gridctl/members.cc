@@ -8,9 +8,9 @@
 #include <string>
 
 #include "absl/strings/str_cat.h"
+#include "grid/admin/report/cluster_format.h"
 #include "grid/base/text_cursor.h"
 #include "grid/membership/gossip_membership.h"
-#include "tools/common/cluster_format.h"
 #include "tools/gridctl/cluster_report.h"
 #include "tools/gridctl/command.h"
 #include "tools/gridctl/operate.h"

@@ -5,8 +5,8 @@
 #include <memory>
 #include <string>
 
-#include "tools/common/command_line.h"
-#include "tools/common/entry_output.h"
+#include "grid/admin/report/entry_output.h"
+#include "grid/admin/settings/command_line.h"
 #include "tools/gridctl/command.h"
 #include "tools/gridctl/directory_client.h"
 #include "tools/gridctl/output.h"

@@ -9,11 +9,11 @@
 
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
+#include "grid/admin/report/handler_table.h"
+#include "grid/admin/report/stats_format.h"
+#include "grid/admin/report/text_table.h"
 #include "grid/base/text_cursor.h"
 #include "grid/node/offered_handlers.h"
-#include "tools/common/handler_table.h"
-#include "tools/common/stats_format.h"
-#include "tools/common/text_table.h"
 #include "tools/gridctl/command.h"
 #include "tools/gridctl/output.h"
 

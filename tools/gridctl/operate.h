@@ -3,7 +3,7 @@
 #define GRID_TOOLS_GRIDCTL_OPERATE_H_
 
 #include "absl/status/statusor.h"
-#include "tools/common/operation.h"
+#include "grid/admin/operation.h"
 #include "tools/gridctl/client.h"
 
 namespace grid::tools {

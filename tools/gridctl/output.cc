@@ -15,10 +15,10 @@
 #include "absl/strings/escaping.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/string_view.h"
+#include "grid/admin/report/json_text.h"
+#include "grid/admin/report/text_table.h"
 #include "grid/base/escape.h"
 #include "handlers/delivery.h"
-#include "tools/common/json_text.h"
-#include "tools/common/text_table.h"
 #include "tools/gridctl/json_yaml.h"
 
 namespace grid::tools {

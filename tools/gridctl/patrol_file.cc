@@ -8,8 +8,8 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_split.h"
 #include "grid/actor/patrol_plan.h"
-#include "tools/common/suggestion.h"
-#include "tools/common/yaml_text.h"
+#include "grid/admin/settings/suggestion.h"
+#include "grid/admin/settings/yaml_text.h"
 
 namespace grid::tools {
 namespace {

@@ -5,8 +5,8 @@
 #include <string>
 #include <thread>
 
+#include "grid/admin/report/cluster_status.h"
 #include "grid/base/clock.h"
-#include "tools/common/cluster_status.h"
 #include "tools/gridctl/cluster_report.h"
 #include "tools/gridctl/command.h"
 #include "tools/gridctl/output.h"

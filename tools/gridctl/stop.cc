@@ -12,9 +12,9 @@
 
 #include "absl/strings/str_cat.h"
 #include "grid/actor/member_drain.h"
+#include "grid/admin/settings/command_line.h"
+#include "grid/admin/settings/duration_option.h"
 #include "grid/node/manager_options.h"
-#include "tools/common/command_line.h"
-#include "tools/common/duration_option.h"
 #include "tools/gridctl/command.h"
 #include "tools/gridctl/mesh_client.h"
 #include "tools/gridctl/operate.h"

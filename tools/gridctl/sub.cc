@@ -5,10 +5,10 @@
 #include <string>
 
 #include "absl/strings/str_cat.h"
+#include "grid/admin/report/json_text.h"
+#include "grid/admin/settings/command_line.h"
 #include "grid/node/cluster_service.h"
 #include "tools/common/any_message.h"
-#include "tools/common/command_line.h"
-#include "tools/common/json_text.h"
 #include "tools/gridctl/client.h"
 #include "tools/gridctl/command.h"
 #include "tools/gridctl/output.h"

@@ -6,13 +6,13 @@
 #include <string>
 
 #include "absl/strings/str_cat.h"
+#include "grid/admin/report/span_output.h"
+#include "grid/admin/report/traced_calls.h"
+#include "grid/admin/settings/command_line.h"
 #include "grid/node/call_trace.h"
-#include "tools/common/command_line.h"
-#include "tools/common/traced_calls.h"
 #include "tools/gridctl/cluster_report.h"
 #include "tools/gridctl/command.h"
 #include "tools/gridctl/output.h"
-#include "tools/gridctl/span_output.h"
 
 namespace grid::tools {
 namespace {

@@ -9,10 +9,10 @@
 
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
+#include "grid/admin/settings/node_flags.h"
 #include "grid/base/read_file.h"
 #include "serialization/train_dictionary.h"
 #include "serialization/zstd_codec.h"
-#include "tools/common/node_flags.h"
 #include "tools/gridctl/command.h"
 #include "tools/gridctl/explain_message.h"
 #include "tools/gridctl/output.h"

@@ -8,7 +8,7 @@
 #include <string>
 
 #include "absl/strings/str_cat.h"
-#include "tools/common/entry_output.h"
+#include "grid/admin/report/entry_output.h"
 #include "tools/gridctl/command.h"
 #include "tools/gridctl/directory_client.h"
 #include "tools/gridctl/output.h"

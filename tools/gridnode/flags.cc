@@ -3,10 +3,10 @@
 #include <CLI/CLI.hpp>
 #include <memory>
 
+#include "grid/admin/operation.h"
+#include "grid/admin/settings/node_flags.h"
+#include "grid/admin/settings/yaml_config.h"
 #include "grid/node/manager_options.h"
-#include "tools/common/node_flags.h"
-#include "tools/common/operation.h"
-#include "tools/gridnode/yaml_config.h"
 
 namespace grid::tools {
 namespace {

@@ -10,9 +10,9 @@
 #include <string>
 #include <vector>
 
+#include "grid/admin/settings/command_line.h"
 #include "grid/base/log.h"
 #include "grid/node_options.h"
-#include "tools/common/command_line.h"
 
 namespace grid::tools {
 

@@ -4,7 +4,7 @@
 #include <signal.h>
 #include <unistd.h>
 
-#include "tools/common/command_line.h"
+#include "grid/admin/settings/command_line.h"
 
 namespace grid::tools {
 namespace {

@@ -1,4 +1,4 @@
-#include "tools/gridnode/cluster_history.h"
+#include "grid/admin/cluster_history.h"
 
 #include <gtest/gtest.h>
 

@@ -1,4 +1,4 @@
-#include "tools/common/cluster_status.h"
+#include "grid/admin/report/cluster_status.h"
 
 #include <gmock/gmock.h>
 

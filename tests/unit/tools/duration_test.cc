@@ -1,4 +1,4 @@
-#include "tools/common/duration.h"
+#include "grid/admin/settings/duration.h"
 
 #include <gtest/gtest.h>
 

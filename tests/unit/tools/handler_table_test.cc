@@ -1,4 +1,4 @@
-#include "tools/common/handler_table.h"
+#include "grid/admin/report/handler_table.h"
 
 #include <gmock/gmock.h>
 

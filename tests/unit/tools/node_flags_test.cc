@@ -1,4 +1,4 @@
-#include "tools/common/node_flags.h"
+#include "grid/admin/settings/node_flags.h"
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>

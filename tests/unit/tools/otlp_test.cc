@@ -1,4 +1,4 @@
-#include "tools/gridctl/otlp.h"
+#include "grid/admin/report/otlp.h"
 
 #include <gtest/gtest.h>
 

@@ -1,4 +1,4 @@
-#include "tools/common/stats_format.h"
+#include "grid/admin/report/stats_format.h"
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>

@@ -1,4 +1,4 @@
-#include "tools/common/suggestion.h"
+#include "grid/admin/settings/suggestion.h"
 
 #include <gtest/gtest.h>
 

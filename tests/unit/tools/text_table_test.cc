@@ -1,4 +1,4 @@
-#include "tools/common/text_table.h"
+#include "grid/admin/report/text_table.h"
 
 #include <gtest/gtest.h>
 

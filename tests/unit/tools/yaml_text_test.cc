@@ -1,9 +1,9 @@
-#include "tools/common/yaml_text.h"
+#include "grid/admin/settings/yaml_text.h"
 
 #include <gtest/gtest.h>
 
 #include "absl/strings/str_cat.h"
-#include "tools/common/yaml_scan.h"
+#include "grid/admin/settings/yaml_scan.h"
 
 namespace grid::tools {
 namespace {

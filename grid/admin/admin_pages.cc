@@ -1,0 +1,79 @@
+#include "grid/admin/admin_pages.h"
+
+#include <string>
+
+#include "absl/strings/str_cat.h"
+#include "grid/admin/report/cluster_format.h"
+#include "grid/admin/report/json_text.h"
+#include "grid/admin/report/stats_format.h"
+#include "grid/node/cluster_service.h"
+
+namespace grid::tools {
+namespace {
+
+using Response = boost::asio::awaitable<Page>;
+
+struct Asked {
+  const PageRequest& request;
+  const Node& node;
+  Console& console;
+};
+
+Response AtOnce(Page page) { co_return page; }
+
+Response Readiness(const Asked& asked) {
+  const absl::Status ready = asked.node.Ready();
+  if (ready.ok()) return AtOnce({.body = "ready\n"});
+  return AtOnce({.status = 503, .body = absl::StrCat("not ready: ", ready.message(), "\n")});
+}
+
+Response Metrics(const Asked& asked) {
+  return AtOnce({.content_type = "text/plain; version=0.0.4; charset=utf-8",
+                 .body = StatsToPrometheus(asked.node.Stats())});
+}
+
+Response Status(const Asked& asked) {
+  const NodeStats now = asked.node.Stats();
+  boost::json::object status = StatsToJson(now);
+  if (now.membership.has_value()) {
+    status["members"] = MembersToJson(internal::ReportOf(asked.node.members(), asked.node.state()));
+  }
+  return AtOnce({.content_type = "application/json", .body = SerializeJson(status) + "\n"});
+}
+
+struct Route {
+  const char* path;
+  Response (*serve)(const Asked&);
+  bool post = false;
+};
+constexpr Route kRoutes[] = {
+    {"/healthz", [](const Asked&) { return AtOnce({.body = "ok\n"}); }},
+    {"/readyz", Readiness},
+    {"/metrics", Metrics},
+    {"/status.json", Status},
+    {"/", [](const Asked&) { return AtOnce(Console::Frame()); }},
+    {"/console", [](const Asked&) { return AtOnce(Console::Frame()); }},
+    {"/cluster.json", [](const Asked& asked) { return AtOnce(asked.console.Cluster()); }},
+    {"/names.json", [](const Asked& asked) { return asked.console.Names(); }},
+    {"/calls", [](const Asked& asked) { return asked.console.Calls(asked.request); }},
+    {"/operate", [](const Asked& asked) { return asked.console.Operate(asked.request); }, true},
+};
+
+Response PageOf(const Asked& asked) {
+  std::string known;
+  for (const Route& route : kRoutes) {
+    absl::StrAppend(&known, " ", route.path);
+    if (asked.request.path != route.path) continue;
+    if (asked.request.post == route.post) return route.serve(asked);
+    return AtOnce({.status = 405, .body = route.post ? "only POST\n" : "only GET and HEAD\n"});
+  }
+  return AtOnce({.status = 404, .body = absl::StrCat("no such page; there are", known, "\n")});
+}
+
+}  // namespace
+
+AdminServer::Handler AdminPages(const Node& node, Console& console) {
+  return [&node, &console](const PageRequest& request) { return PageOf({request, node, console}); };
+}
+
+}  // namespace grid::tools

@@ -1,0 +1,66 @@
+#include "grid/admin/admin_request.h"
+
+#include <algorithm>
+#include <boost/beast/core/string.hpp>
+#include <utility>
+
+#include "absl/strings/numbers.h"
+#include "absl/strings/str_split.h"
+#include "grid/base/text.h"
+#include "grid/transport/origin.h"
+#include "grid/transport/upgrade.h"
+
+namespace grid::tools {
+namespace {
+
+namespace beast = boost::beast;
+namespace http = beast::http;
+
+std::string BearerOf(const AdminHttpRequest& request) {
+  const beast::string_view scheme = "Bearer ";
+  const beast::string_view value = request[http::field::authorization];
+  if (!beast::iequals(value.substr(0, scheme.size()), scheme)) return {};
+  return std::string(value.substr(scheme.size()));
+}
+
+}  // namespace
+
+uint64_t PageRequest::Number(std::string_view key) const {
+  for (const absl::string_view pair : absl::StrSplit(query, '&')) {
+    const std::pair<absl::string_view, absl::string_view> parts =
+        absl::StrSplit(pair, absl::MaxSplits('=', 1));
+    uint64_t number = 0;
+    if (parts.first == internal::Piece(key) && absl::SimpleAtoi(parts.second, &number))
+      return number;
+  }
+  return 0;
+}
+
+std::variant<PageRequest, Page> ReadPageRequest(const AdminHttpRequest& request,
+                                                const AllowedSites& allowed) {
+  // Browsers always send a Host; some health checks don't.
+  const std::string host(request[http::field::host]);
+  if (allowed.checks_host && !host.empty() && !internal::IsAllowedHost(host, allowed.hosts)) {
+    return Page{.status = 403,
+                .body = "unknown Host; use an IP address, or list it in --admin-host\n"};
+  }
+  const std::string origin(request[http::field::origin]);
+  if (request.count(http::field::origin) > 0 && !internal::IsSameOrigin(origin, host) &&
+      !internal::IsListedOrigin(origin, allowed.origins)) {
+    return Page{.status = 403,
+                .body = "web pages of other sites are refused; see --allow-origin\n"};
+  }
+  const bool post = request.method() == http::verb::post;
+  if (!post && request.method() != http::verb::head && request.method() != http::verb::get) {
+    return Page{.status = 405, .body = "only GET, HEAD and POST\n"};
+  }
+  const std::string target = internal::OriginForm(std::string(request.target()));
+  const size_t end = std::min(target.find('?'), target.size());
+  return PageRequest{.post = post,
+                     .path = target.substr(0, end),
+                     .query = target.substr(std::min(end + 1, target.size())),
+                     .token = BearerOf(request),
+                     .body = request.body()};
+}
+
+}  // namespace grid::tools

@@ -1,0 +1,54 @@
+// AdminServer: a small HTTP server for the operator's pages, on a thread of its own, so that it
+// answers whatever the node's own threads do.
+//
+//   auto admin = AdminServer::Listen("127.0.0.1:9100", {});
+//   (*admin)->Start([](const PageRequest& request) -> asio::awaitable<Page> { co_return Page{...}; });
+//
+// The handler runs on that thread, and should not block it. The destructor waits for handlers under way,
+// closes everything and joins the thread.
+#ifndef GRID_GRID_ADMIN_ADMIN_SERVER_H_
+#define GRID_GRID_ADMIN_ADMIN_SERVER_H_
+
+#include <boost/asio/any_io_executor.hpp>
+#include <boost/asio/awaitable.hpp>
+#include <functional>
+#include <memory>
+#include <string>
+
+#include "absl/status/statusor.h"
+#include "grid/admin/admin_request.h"
+
+namespace grid::tools {
+
+class AdminServer {
+ public:
+  using Handler = std::function<boost::asio::awaitable<Page>(const PageRequest& request)>;
+
+  // Takes the port, on every address of a name. Connections wait until Start. The field Host is
+  // checked if all these addresses are loopback, or if `allowed` lists hosts.
+  static absl::StatusOr<std::unique_ptr<AdminServer>> Listen(const std::string& address,
+                                                             AllowedSites allowed);
+  ~AdminServer();
+  AdminServer(const AdminServer&) = delete;
+  AdminServer& operator=(const AdminServer&) = delete;
+
+  // Once. Requests that pass ReadPageRequest reach the handler, with a body of at most 4 KiB. A
+  // connection is closed after 10 s without a request. Readers can't crowd out a health check: at
+  // most 32 of them get pages without end, and beyond 128 connections a new one replaces the other
+  // connection whose last request is the oldest.
+  void Start(Handler handler);
+
+  // For what is to run on the server's thread beside it.
+  boost::asio::any_io_executor executor() const;
+  bool open_to_all() const;  // on every address of this machine
+
+ private:
+  class Impl;
+  explicit AdminServer(std::unique_ptr<Impl> impl);
+
+  std::unique_ptr<Impl> impl_;
+};
+
+}  // namespace grid::tools
+
+#endif  // GRID_GRID_ADMIN_ADMIN_SERVER_H_

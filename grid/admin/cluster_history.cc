@@ -1,0 +1,71 @@
+#include "grid/admin/cluster_history.h"
+
+#include <boost/json/array.hpp>
+#include <set>
+#include <utility>
+
+#include "grid/admin/report/handler_table.h"
+#include "grid/admin/report/stats_format.h"
+
+namespace grid::tools {
+
+ClusterHistory::Work ClusterHistory::WorkOf(const internal::MemberReport& done, double seconds) {
+  Work work;
+  Durations durations;
+  for (const internal::ReportedHandler& of : done.served) {
+    // Letters count where their actors handle them, not where they arrive.
+    if (!PurposeOf(of.handler).empty()) continue;
+    work.calls += static_cast<double>(of.calls) / seconds;
+    for (const auto& [status, count] : of.errors) {
+      work.errors += static_cast<double>(count) / seconds;
+    }
+    durations.Add(internal::FromReport(of).duration);
+  }
+  const auto us = [&durations](double part) {
+    return std::chrono::duration<double, std::micro>(durations.Percentile(part)).count();
+  };
+  work.median_us = us(0.5);
+  work.p99_us = us(0.99);
+  return work;
+}
+
+void ClusterHistory::Add(const internal::MemberReports& now, TimePoint at) {
+  if (before_.has_value() && at - at_ < kPeriod) return;
+  if (before_.has_value()) {
+    const double seconds = std::chrono::duration<double>(at - at_).count();
+    Period period;
+    for (const internal::MemberReport& done : Since(*before_, now).members) {
+      if (done.error.empty()) period[done.member] = WorkOf(done, seconds);
+    }
+    periods_.push_back(std::move(period));
+    if (periods_.size() > kPeriods) periods_.pop_front();
+  }
+  before_ = now;
+  at_ = at;
+}
+
+boost::json::object ClusterHistory::Json() const {
+  std::set<std::string> names;
+  for (const Period& period : periods_) {
+    for (const auto& [name, work] : period) names.insert(name);
+  }
+  boost::json::object members;
+  for (const std::string& name : names) {
+    boost::json::object& member = members[name].emplace_object();
+    const auto add = [&](const char* key, double Work::*value) {
+      boost::json::array values;
+      for (const Period& period : periods_) {
+        const auto found = period.find(name);
+        values.push_back(found == period.end() ? boost::json::value() : found->second.*value);
+      }
+      member[key] = std::move(values);
+    };
+    add("calls", &Work::calls);
+    add("errors", &Work::errors);
+    add("median_us", &Work::median_us);
+    add("p99_us", &Work::p99_us);
+  }
+  return {{"seconds", kPeriod.count()}, {"members", std::move(members)}};
+}
+
+}  // namespace grid::tools

@@ -1,0 +1,51 @@
+// ClusterHistory: what the members of a cluster have done in the last ten minutes, ten seconds at a time.
+//
+//   history.Add(reports, clock->Now());      // as often as there are some
+//   boost::json::object drawn = history.Json();
+#ifndef GRID_GRID_ADMIN_CLUSTER_HISTORY_H_
+#define GRID_GRID_ADMIN_CLUSTER_HISTORY_H_
+
+#include <boost/json/object.hpp>
+#include <chrono>
+#include <cstddef>
+#include <cstdint>
+#include <deque>
+#include <map>
+#include <optional>
+#include <string>
+
+#include "grid/base/clock.h"
+#include "grid/node/member_report.h"
+
+namespace grid::tools {
+
+class ClusterHistory {
+ public:
+  static constexpr std::chrono::seconds kPeriod{10};
+  static constexpr size_t kPeriods = 60;
+
+  // `now`: totals, as members tell them. Most are left out: one closes each period.
+  void Add(const internal::MemberReports& now, TimePoint at);
+
+  // {"seconds": 10, "members": {NAME: {"calls": [...], "errors": [...], "median_us": [...], "p99_us": [...]}}}:
+  // of what members serve, without the library's upkeep; the oldest period first. Calls and errors are those
+  // of a second, and null stands for a period of which nothing is known.
+  boost::json::object Json() const;
+
+ private:
+  struct Work {
+    double calls = 0, errors = 0;  // a second
+    double median_us = 0, p99_us = 0;
+  };
+  using Period = std::map<std::string, Work>;  // by member
+
+  static Work WorkOf(const internal::MemberReport& done, double seconds);
+
+  std::optional<internal::MemberReports> before_;  // at the end of the last period
+  TimePoint at_;
+  std::deque<Period> periods_;
+};
+
+}  // namespace grid::tools
+
+#endif  // GRID_GRID_ADMIN_CLUSTER_HISTORY_H_

@@ -1,0 +1,194 @@
+#include "grid/admin/console.h"
+
+#include <algorithm>
+#include <boost/asio/steady_timer.hpp>
+#include <boost/asio/this_coro.hpp>
+#include <boost/asio/use_awaitable.hpp>
+#include <boost/json/array.hpp>
+#include <boost/json/parse.hpp>
+#include <cstddef>
+#include <cstdint>
+#include <iterator>
+#include <memory>
+#include <utility>
+#include <vector>
+
+#include "absl/strings/str_cat.h"
+#include "absl/strings/str_join.h"
+#include "grid/admin/console_page.h"
+#include "grid/admin/report/cluster_status.h"
+#include "grid/admin/report/entry_output.h"
+#include "grid/admin/report/handler_table.h"
+#include "grid/admin/report/json_text.h"
+#include "grid/admin/report/traced_calls.h"
+#include "grid/base/escape.h"
+#include "grid/node/call_trace.h"
+#include "grid/node/cluster_service.h"
+
+namespace grid::tools {
+namespace {
+
+namespace asio = boost::asio;
+namespace json = boost::json;
+using std::chrono::seconds;
+
+constexpr seconds kWatched{2}, kUnwatched{10};
+constexpr size_t kMostNames = 2'000;
+constexpr seconds kPatience{3};  // for the names
+constexpr int kMaxResolving = 8;
+// In one event, of which there may be ten a second; and after how many without a call one is sent anyway, so
+// that a reader who has gone is noticed.
+constexpr size_t kMostCalls = 50;
+constexpr int kQuietRounds = 20;
+
+Page Json(const json::object& object) {
+  return {.content_type = "application/json", .body = SerializeJson(object) + "\n"};
+}
+
+Page Failure(int status, const absl::Status& why) {
+  return {.status = status, .body = internal::Escaped(std::string(why.message())) + "\n"};
+}
+
+// Empty where `value` has no such text.
+std::string TextIn(const json::value& value, const char* key) {
+  const json::value* const found =
+      value.is_object() ? value.get_object().if_contains(key) : nullptr;
+  return found != nullptr && found->is_string() ? std::string(found->get_string()) : "";
+}
+
+// Empty where there is nothing to tell.
+std::string EventOf(const internal::TracedCalls& ended) {
+  if (ended.calls.empty() && ended.problems.empty() && ended.missed == 0) return "";
+  json::array calls, problems;
+  for (const internal::TracedCall& call : ended.calls) calls.push_back(CallJson(call));
+  for (const std::string& problem : ended.problems) problems.emplace_back(problem);
+  const json::object event = {
+      {"calls", std::move(calls)}, {"missed", ended.missed}, {"problems", std::move(problems)}};
+  return absl::StrCat("data: ", SerializeJson(event), "\n\n");
+}
+
+asio::awaitable<std::string> NextEvent(std::shared_ptr<internal::CallTrace> trace) {
+  for (int round = 0; round < kQuietRounds; ++round) {
+    const internal::TracedCalls ended = co_await trace->Next();
+    std::string event = EventOf(ended);
+    if (!event.empty()) co_return event;
+  }
+  std::string nothing = ":\n\n";
+  co_return nothing;
+}
+
+}  // namespace
+
+Console::Console(const Node& node, const Operations& operations)
+    : node_(node), operations_(operations), has_cluster_(node.Stats().membership.has_value()) {}
+
+asio::awaitable<void> Console::Watch() {
+  const std::shared_ptr<Clock> clock = RealClock();
+  asio::steady_timer pause(co_await asio::this_coro::executor);
+  for (;;) {
+    const TimePoint at = clock->Now();
+    internal::MemberReports now;
+    now.members.push_back(
+        internal::ReportOf(node_.manager(), has_cluster_ ? &node_.actors() : nullptr));
+    std::vector<internal::MemberReport> others = co_await internal::AskOthers(node_.manager());
+    std::move(others.begin(), others.end(), std::back_inserter(now.members));
+    if (!totals_.members.empty()) {
+      done_ = Since(totals_, now);
+      seconds_ = std::chrono::duration<double>(at - at_).count();
+    }
+    history_.Add(now, at);
+    totals_ = std::move(now);
+    at_ = at;
+    // Who begins to look is not to wait for long.
+    do {
+      pause.expires_after(kWatched);
+      co_await pause.async_wait(asio::use_awaitable);
+    } while (clock->Now() - looked_ > kUnwatched && clock->Now() - at_ < kUnwatched);
+  }
+}
+
+Page Console::Frame() { return {.content_type = "text/html; charset=utf-8", .body = kConsolePage}; }
+
+Page Console::Cluster() {
+  const std::shared_ptr<Clock> clock = RealClock();
+  looked_ = clock->Now();
+  json::object cluster;
+  if (has_cluster_) {
+    cluster =
+        ClusterStatusJson(internal::ReportOf(node_.members(), node_.state()), clock->WallNow());
+  }
+  for (const std::string& problem : CertificateProblems(totals_)) {
+    if (!cluster["problems"].is_array()) cluster["problems"].emplace_array();
+    cluster["problems"].get_array().emplace_back(problem);
+  }
+  cluster["local"] = node_.name();
+  cluster["operable"] = operations_.has_token();
+  cluster["seconds"] = seconds_;
+  cluster["reports"] = CallsJson(done_).at("members");
+  cluster["history"] = history_.Json();
+  return Json(cluster);
+}
+
+asio::awaitable<Page> Console::Names() {
+  if (!has_cluster_) {
+    Page none{.status = 404, .body = "--directory none: there are no names\n"};
+    co_return none;
+  }
+  if (const absl::Status ready = node_.Ready(); !ready.ok()) {
+    Page later{.status = 503, .body = absl::StrCat("not ready: ", ready.message(), "\n")};
+    co_return later;
+  }
+  if (resolving_ == kMaxResolving) {
+    Page busy{
+        .status = 503,
+        .body = absl::StrCat("too many readers of the names: the limit is ", kMaxResolving, "\n")};
+    co_return busy;
+  }
+  ++resolving_;
+  Selector all = Selector::Under(Path::Root());
+  absl::StatusOr<Resolution> found = co_await node_.directory().Resolve(std::move(all), kPatience);
+  --resolving_;
+  if (!found.ok()) co_return Failure(503, found.status());
+  const bool complete = found->complete && found->entries.size() <= kMostNames;
+  if (found->entries.size() > kMostNames) {
+    found->entries.erase(found->entries.begin() + kMostNames, found->entries.end());
+  }
+  co_return Json({{"names", EntriesToJson(found->entries)}, {"complete", complete}});
+}
+
+asio::awaitable<Page> Console::Calls(const PageRequest& request) {
+  const internal::TraceQuestion question{
+      .of_all = true,
+      .handler = static_cast<uint16_t>(std::min<uint64_t>(request.Number("handler"), 0xffff)),
+      .only_errors = request.Number("errors") != 0,
+      .slower_than_us = request.Number("slower_us"),
+      .most = kMostCalls};
+  auto begun =
+      internal::CallTrace::Begin(node_.manager(), question, co_await asio::this_coro::executor);
+  if (!begun.ok()) co_return Failure(503, begun.status());
+  const auto trace = std::make_shared<internal::CallTrace>(*std::move(begun));
+  Page page{.content_type = "text/event-stream", .parts = [trace] { return NextEvent(trace); }};
+  co_return page;
+}
+
+asio::awaitable<Page> Console::Operate(const PageRequest& request) {
+  const absl::Status allowed = operations_.CheckToken(request.token);
+  if (!allowed.ok()) co_return Failure(403, allowed);
+  boost::system::error_code unreadable;
+  const json::value asked = json::parse(request.body, unreadable);
+  const std::string member = TextIn(asked, "member");
+  if (member.empty()) {
+    co_return Failure(400,
+                      absl::InvalidArgumentError("expected JSON with member, what and argument"));
+  }
+  const Operation operation{.what = TextIn(asked, "what"), .argument = TextIn(asked, "argument")};
+  Operations::Outcome outcome =
+      operations_.PerformAt(member, operation, "the console at " + request.from);
+  const absl::StatusOr<Operated> done = co_await std::move(outcome);
+  if (!done.ok())
+    co_return Failure(absl::IsInvalidArgument(done.status()) ? 400 : 503, done.status());
+  Page page{.body = absl::StrJoin(done->said, "\n") + "\n"};
+  co_return page;
+}
+
+}  // namespace grid::tools

@@ -1,0 +1,61 @@
+// Console: what the page at --admin shows: the whole cluster, what its handlers do, calls as they end, names.
+//
+// Asks the other members every two seconds while somebody looks, otherwise every ten, and remembers ten
+// minutes. On the thread of the AdminServer.
+#ifndef GRID_GRID_ADMIN_CONSOLE_H_
+#define GRID_GRID_ADMIN_CONSOLE_H_
+
+#include <boost/asio/awaitable.hpp>
+#include <optional>
+#include <string>
+
+#include "grid/admin/admin_server.h"
+#include "grid/admin/cluster_history.h"
+#include "grid/admin/operations.h"
+#include "grid/base/clock.h"
+#include "grid/node.h"
+#include "grid/node/member_report.h"
+
+namespace grid::tools {
+
+class Console {
+ public:
+  // `node` has started. Both outlive this.
+  Console(const Node& node, const Operations& operations);
+  Console(const Console&) = delete;
+  Console& operator=(const Console&) = delete;
+
+  // Keeps the figures fresh; has no end.
+  boost::asio::awaitable<void> Watch();
+
+  // The page itself, which reads those that follow.
+  static Page Frame();
+  // {"local", "seconds", "majority", "members", "problems", "reports", "history"}: as `gridctl status --json`
+  // has it; "reports" as `gridctl handlers --all --json`, for the last `seconds`; and ClusterHistory::Json.
+  // "operable": there is an admin token.
+  Page Cluster();
+  // {"names", "complete"}: as `gridctl names --json`, the first 2,000.
+  boost::asio::awaitable<Page> Names();
+  // Calls as they end, each as `gridctl trace --json`, in lists of up to 50 and with how many were left out:
+  // events {"calls", "missed", "problems"}. The query: handler=N, errors=1, slower_us=N.
+  boost::asio::awaitable<Page> Calls(const PageRequest& request);
+  // Takes {"member", "what", "argument"}, an Operation for that member, and answers in words. 403 without
+  // the admin token.
+  boost::asio::awaitable<Page> Operate(const PageRequest& request);
+
+ private:
+  const Node& node_;
+  const Operations& operations_;
+  const bool has_cluster_;
+  internal::MemberReports totals_;  // the newest
+  TimePoint at_;
+  internal::MemberReports done_;  // since those before
+  double seconds_ = 0;            // what `done_` covers; 0: nothing yet
+  ClusterHistory history_;
+  TimePoint looked_;   // when somebody did
+  int resolving_ = 0;  // requests for the names that wait for the directory
+};
+
+}  // namespace grid::tools
+
+#endif  // GRID_GRID_ADMIN_CONSOLE_H_

@@ -1,0 +1,252 @@
+#include "grid/admin/report/cluster_status.h"
+
+#include <algorithm>
+#include <boost/json/array.hpp>
+#include <chrono>
+#include <cmath>
+#include <optional>
+#include <string_view>
+
+#include "absl/strings/str_cat.h"
+#include "absl/strings/str_format.h"
+#include "absl/strings/str_join.h"
+#include "grid/admin/report/cluster_format.h"
+#include "grid/admin/report/text_table.h"
+#include "grid/base/text_cursor.h"
+#include "grid/directory/internal/incarnation.h"
+#include "grid/node/load_report.h"
+#include "grid/runtime/certificate_expiry.h"
+
+namespace grid::tools {
+namespace {
+
+using internal::ClusterReport;
+using internal::MemberReport;
+using internal::MemberReports;
+using internal::ReportedMember;
+using internal::ReportedValue;
+using std::chrono::seconds;
+
+// From here on a machine is called busy, and its memory short.
+constexpr double kMuch = 0.95;
+
+const ReportedValue* LoadOf(const ClusterReport& report, const ReportedMember& member) {
+  const auto found =
+      std::find_if(report.values.begin(), report.values.end(), [&](const ReportedValue& value) {
+        return value.key == internal::kLoadKey && value.member == member.name;
+      });
+  return found == report.values.end() ? nullptr : &*found;
+}
+
+std::optional<double> Metric(const ClusterReport& report, const ReportedMember& member,
+                             std::string_view metric) {
+  const ReportedValue* const load = LoadOf(report, member);
+  return load == nullptr ? std::nullopt : internal::LoadMetric(load->value, metric);
+}
+
+// A member that is down has stopped some time ago.
+std::optional<seconds> TimeUp(const ReportedMember& member, WallTime now) {
+  if (member.incarnation == 0 || member.state == "down") return std::nullopt;
+  const auto up = now - internal::StartOf(member.incarnation);
+  return std::max(seconds(0), std::chrono::duration_cast<seconds>(up));
+}
+
+const MemberReport* ToldBy(const MemberReports& told, const std::string& member) {
+  for (const MemberReport& one : told.members) {
+    if (one.member == member && one.error.empty()) return &one;
+  }
+  return nullptr;
+}
+
+// Of the program's handlers and actors, since the start.
+uint64_t FailedCalls(const MemberReport& told) {
+  uint64_t failed = 0;
+  for (const internal::ReportedHandler& of : told.served) {
+    if (of.handler >= HandlerId::kFirstOwn && of.handler <= HandlerId::kLastOwn) continue;
+    for (const auto& [status, count] : of.errors) failed += count;
+  }
+  return failed;
+}
+
+// A member as the others see it.
+struct Reach {
+  std::chrono::microseconds round_trip{0};  // the longest; 0: not known
+  std::vector<std::string> not_from;        // quoted
+};
+
+Reach ReachOf(const MemberReports& told, const std::string& member) {
+  Reach reach;
+  for (const MemberReport& other : told.members) {
+    for (const internal::ReportedLink& link : other.links) {
+      if (link.peer != member) continue;
+      if (link.state == ConnectionStateName(ConnectionState::kConnected)) {
+        reach.round_trip =
+            std::max(reach.round_trip, std::chrono::microseconds(link.round_trip_us));
+      } else {
+        reach.not_from.push_back(internal::Quoted(other.member));
+      }
+    }
+  }
+  return reach;
+}
+
+// The directory as the queried node sees it.
+internal::DirectoryReport DirectoryOf(const MemberReports& told) {
+  return told.members.empty() ? internal::DirectoryReport() : told.members.front().directory;
+}
+
+std::string QuotedList(const std::vector<std::string>& names) {
+  return absl::StrJoin(names, ", ", [](std::string* out, const std::string& name) {
+    out->append(internal::Quoted(name));
+  });
+}
+
+void AddDirectoryProblems(const MemberReports& told, std::vector<std::string>& problems) {
+  const internal::DirectoryReport queried = DirectoryOf(told);
+  if (!queried.voters.empty() && queried.leader.empty()) {
+    problems.emplace_back("the directory has no leader; it needs a majority of its voters");
+  }
+  for (const MemberReport& member : told.members) {
+    const internal::DirectoryReport& directory = member.directory;
+    const auto add = [&](const std::string& what) {
+      problems.push_back(absl::StrCat(internal::Quoted(member.member), " ", what));
+    };
+    if (!directory.problem.empty()) add("is blocked: " + internal::Quoted(directory.problem));
+    if (!directory.voters.empty() && directory.voters != queried.voters) {
+      add(absl::StrCat("has other voters: ", QuotedList(directory.voters),
+                       "; give all members the same lists"));
+    }
+    if (directory.watches_interrupted > 0) {
+      add(absl::StrCat("has ", directory.watches_interrupted,
+                       " watches that have lost the directory and see no changes"));
+    }
+  }
+}
+
+std::string DirectoryText(const MemberReports& told) {
+  const internal::DirectoryReport directory = DirectoryOf(told);
+  std::string text;
+  if (!directory.voters.empty()) {
+    text = absl::StrCat("directory leader: ",
+                        directory.leader.empty() ? "none" : internal::Quoted(directory.leader),
+                        "\nvoters: ", QuotedList(directory.voters), "\n");
+  }
+  for (const MemberReport& member : told.members) {
+    if (member.directory.watches_silent == 0) continue;
+    absl::StrAppend(&text, "silent etcd watches restarted by ", internal::Quoted(member.member),
+                    ": ", member.directory.watches_silent, "\n");
+  }
+  return text.empty() ? text : "\n" + text;
+}
+
+std::string Share(std::optional<double> part) {
+  return part.has_value() ? absl::StrFormat("%.0f %%", *part * 100) : "-";
+}
+std::string Number(std::optional<double> number) {
+  return number.has_value() ? absl::StrFormat("%.0f", *number) : "-";
+}
+std::string Bytes(std::optional<double> bytes) {
+  return bytes.has_value() ? BytesText(*bytes) : "-";
+}
+
+}  // namespace
+
+std::vector<std::string> CertificateProblems(const MemberReports& told) {
+  std::vector<std::string> problems;
+  for (const MemberReport& member : told.members) {
+    const double days = member.certificate_days.value_or(internal::kCertificateWarningDays);
+    if (days < internal::kCertificateWarningDays) {
+      problems.push_back(internal::Quoted(member.member) + " " +
+                         internal::CertificateProblem(days));
+    }
+  }
+  return problems;
+}
+
+std::vector<std::string> ProblemsOf(const ClusterReport& report, const MemberReports& told) {
+  std::vector<std::string> problems;
+  if (!report.majority) {
+    problems.emplace_back(
+        "the queried node is in a minority, so it can't register names or start actors; check the "
+        "network and the other members");
+  }
+  for (const ReportedMember& member : report.members) {
+    const auto add = [&](const std::string& what) {
+      problems.push_back(absl::StrCat(internal::Quoted(member.name), " ", what));
+    };
+    if (member.state == "joining")
+      add("is still joining; if this lasts, check that the directory has a leader that lists it as "
+          "a --peer");
+    if (member.state == "suspect") add("does not respond; check its process and the network");
+    if (member.state == "leaving") add("is draining");
+    if (member.state == "down") add("is down; restart it, or remove it from the member lists");
+    if (member.state == "down" || member.state == "suspect") continue;
+    const Reach reach = ReachOf(told, member.name);
+    if (!reach.not_from.empty()) {
+      add("is unreachable from " + absl::StrJoin(reach.not_from, ", ") +
+          "; the log of the dialling node has the reason");
+    }
+    if (Metric(report, member, "processor").value_or(0) >= kMuch)
+      add("has high CPU usage on its machine; see gridctl top");
+    if (Metric(report, member, "memory").value_or(0) >= kMuch)
+      add("is low on memory; see gridctl top");
+  }
+  AddDirectoryProblems(told, problems);
+  for (std::string& problem : CertificateProblems(told)) problems.push_back(std::move(problem));
+  return problems;
+}
+
+std::string ClusterStatusText(const ClusterReport& report, WallTime now,
+                              const MemberReports& told) {
+  std::vector<TextRow> rows = {{"member", "state", "version", "up", "round trip", "CPU", "memory",
+                                "requests", "errors", "messages/s", "bytes/s", "actors"}};
+  for (const ReportedMember& member : report.members) {
+    const std::optional<seconds> up = TimeUp(member, now);
+    const auto metric = [&](const char* name) { return Metric(report, member, name); };
+    const MemberReport* const own = ToldBy(told, member.name);
+    rows.push_back({internal::Quoted(member.name), member.state,
+                    own ? internal::Quoted(own->version) : "-", up ? TimeText(*up) : "-",
+                    ShortTime(ReachOf(told, member.name).round_trip), Share(metric("processor")),
+                    Share(metric("memory")), Number(metric("requests")),
+                    own ? absl::StrCat(FailedCalls(*own)) : "-", Number(metric("messages")),
+                    Bytes(metric("bytes")), Number(metric("actors"))});
+  }
+  if (report.members.empty()) return "no members yet: the queried node is still joining\n";
+  std::string text = TextTable(rows) + DirectoryText(told);
+  const std::vector<std::string> problems = ProblemsOf(report, told);
+  if (!problems.empty()) text += "\n";
+  for (const std::string& problem : problems) absl::StrAppend(&text, problem, "\n");
+  return text;
+}
+
+boost::json::object ClusterStatusJson(const ClusterReport& report, WallTime now,
+                                      const MemberReports& told) {
+  boost::json::array members = MembersToJson(report);
+  for (size_t i = 0; i < members.size(); ++i) {
+    const ReportedMember& member = report.members[i];
+    boost::json::object& out = members[i].as_object();
+    if (const std::optional<seconds> up = TimeUp(member, now)) out["up_seconds"] = up->count();
+    if (const MemberReport* const own = ToldBy(told, member.name)) {
+      out["version"] = internal::Quoted(own->version);
+      out["errors"] = FailedCalls(*own);
+      if (own->certificate_days.has_value()) out["certificate_days"] = *own->certificate_days;
+      if (own->directory.watches_silent > 0) out["watches_silent"] = own->directory.watches_silent;
+    }
+    const Reach reach = ReachOf(told, member.name);
+    if (reach.round_trip.count() > 0) out["round_trip_us"] = reach.round_trip.count();
+  }
+  boost::json::array problems;
+  for (const std::string& problem : ProblemsOf(report, told)) problems.emplace_back(problem);
+  boost::json::object status{{"majority", report.majority},
+                             {"members", std::move(members)},
+                             {"problems", std::move(problems)}};
+  if (const internal::DirectoryReport directory = DirectoryOf(told); !directory.voters.empty()) {
+    boost::json::array voters;
+    for (const std::string& voter : directory.voters) voters.emplace_back(internal::Quoted(voter));
+    status["voters"] = std::move(voters);
+    if (!directory.leader.empty()) status["leader"] = internal::Quoted(directory.leader);
+  }
+  return status;
+}
+
+}  // namespace grid::tools

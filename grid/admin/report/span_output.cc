@@ -1,0 +1,209 @@
+#include "grid/admin/report/span_output.h"
+
+#include <algorithm>
+#include <boost/asio/io_context.hpp>
+#include <chrono>
+#include <condition_variable>
+#include <deque>
+#include <fstream>
+#include <iterator>
+#include <mutex>
+#include <optional>
+#include <random>
+#include <string_view>
+#include <thread>
+#include <utility>
+
+#include "absl/strings/match.h"
+#include "absl/strings/str_cat.h"
+#include "grid/admin/report/json_text.h"
+#include "grid/admin/report/otlp.h"
+#include "grid/admin/settings/command_line.h"
+#include "grid/base/text.h"
+#include "grid/transport/http_client.h"
+#include "handlers/retry.h"
+
+namespace grid::tools {
+namespace {
+
+using internal::TracedCall;
+
+class SpanFile final : public SpanOutput {
+ public:
+  explicit SpanFile(const std::string& path) : path_(path), file_(path, std::ios::app) {}
+
+  absl::Status status() const {
+    if (file_) return absl::OkStatus();
+    return absl::UnavailableError(absl::StrCat("--otlp: can't write to ", path_));
+  }
+  absl::Status Write(const std::vector<TracedCall>& calls) override {
+    file_ << SerializeJson(OtlpSpans(calls, [this] { return random_(); })) << std::endl;
+    return status();
+  }
+
+ private:
+  const std::string path_;
+  std::ofstream file_;
+  std::mt19937_64 random_{std::random_device()()};
+};
+
+// Sends from a thread of its own, so that the trace is read on while the collector is busy.
+class SpanCollector final : public SpanOutput {
+ public:
+  explicit SpanCollector(const std::string& url) : url_(url) {
+    const size_t path = url.find('/', url.find("://") + 3);
+    origin_ = url.substr(0, path);
+    if (path != std::string::npos && url.size() - path > 1) target_ = url.substr(path);
+  }
+  ~SpanCollector() override { End(Phase::kAbandoned); }
+
+  absl::Status Start() {
+    auto client = MakeHttpClient(io_, RealClock(), TlsOptions());
+    if (!client.ok()) return client.status();
+    client_ = *std::move(client);
+    sender_ = std::thread([this] { SendAll(); });
+    return absl::OkStatus();
+  }
+
+  absl::Status Write(const std::vector<TracedCall>& calls) override {
+    std::lock_guard lock(mutex_);
+    const size_t taken = std::min(calls.size(), kMaxQueued - queue_.size());
+    std::copy_n(calls.begin(), taken, std::back_inserter(queue_));
+    dropped_ += calls.size() - taken;
+    changed_.notify_one();
+    return failure_;
+  }
+
+  absl::Status Finish() override {
+    End(Phase::kFinishing);
+    return failure_;
+  }
+
+ private:
+  enum class Phase { kRunning, kFinishing, kAbandoned };
+
+  static constexpr size_t kMaxQueued = 20'000;
+  static constexpr size_t kMaxBatch = 2'000;
+  static constexpr size_t kMaxResponseBytes = 64 << 10;
+  static constexpr std::chrono::seconds kRequestTimeout{10};
+  // Of one batch. It is the default of OpenTelemetry's collector for its own exports.
+  static constexpr std::chrono::seconds kMaxRetryTime{300};
+  static constexpr BackOff kBackOff{.first = std::chrono::milliseconds(500),
+                                    .most = std::chrono::seconds(30)};
+
+  void End(Phase phase) {
+    if (!sender_.joinable()) return;
+    {
+      std::lock_guard lock(mutex_);
+      phase_ = phase;
+    }
+    changed_.notify_one();
+    sender_.join();
+  }
+
+  void SendAll() {
+    std::unique_lock lock(mutex_);
+    while (failure_.ok()) {
+      changed_.wait(lock, [this] { return !queue_.empty() || phase_ != Phase::kRunning; });
+      if (queue_.empty() || phase_ == Phase::kAbandoned) return;
+      const auto end =
+          queue_.begin() + static_cast<std::ptrdiff_t>(std::min(queue_.size(), kMaxBatch));
+      const std::vector<TracedCall> batch(queue_.begin(), end);
+      queue_.erase(queue_.begin(), end);
+      const size_t dropped = std::exchange(dropped_, 0);
+      lock.unlock();
+      if (dropped > 0) {
+        Warn(absl::StrCat("is too slow: ", dropped, " spans were dropped, because ", kMaxQueued,
+                          " were waiting"));
+      }
+      // Encoded once, so that a repeated batch has the same span ids.
+      absl::Status sent = Send(SerializeJson(OtlpSpans(batch, [this] { return random_(); })));
+      lock.lock();
+      failure_ = std::move(sent);
+    }
+  }
+
+  absl::Status Send(const std::string& body) {
+    const TimePoint give_up = RealClock()->Now() + kMaxRetryTime;
+    for (uint32_t attempt = 2;; ++attempt) {
+      const CollectorVerdict verdict = Post(body);
+      if (verdict.kind == CollectorVerdict::Kind::kAccepted) {
+        if (!verdict.text.empty()) Warn(verdict.text);
+        return absl::OkStatus();
+      }
+      const std::chrono::milliseconds pause = std::max<std::chrono::milliseconds>(
+          verdict.retry_after, kBackOff.Pause(attempt, std::uniform_real_distribution()(random_)));
+      if (verdict.kind == CollectorVerdict::Kind::kRefused ||
+          RealClock()->Now() + pause > give_up) {
+        return absl::UnavailableError(absl::StrCat(url_, " ", verdict.text));
+      }
+      Warn(absl::StrCat(verdict.text, "; retrying in ", pause.count(), " ms"));
+      std::unique_lock lock(mutex_);
+      if (changed_.wait_for(lock, pause, [this] { return phase_ == Phase::kAbandoned; })) {
+        return absl::CancelledError("abandoned");
+      }
+    }
+  }
+
+  CollectorVerdict Post(const std::string& body) {
+    std::string retry_after, response;
+    std::optional<absl::StatusOr<int>> code;
+    const auto on_field = [&](std::string_view name, std::string_view value) {
+      if (absl::EqualsIgnoreCase(internal::Piece(name), "Retry-After")) retry_after = value;
+    };
+    const auto exchange = client_->Post(
+        {.origin = origin_,
+         .target = target_,
+         .body = body,
+         .limit = kRequestTimeout,
+         .on_field = on_field},
+        [&](std::string_view part) {
+          response += part.substr(0, kMaxResponseBytes - response.size());
+        },
+        [&](absl::StatusOr<int> answer) { code = std::move(answer); });
+    io_.restart();
+    while (!code.has_value() && io_.run_one() > 0) {
+    }
+    const absl::StatusOr<int> result =
+        code.value_or(absl::InternalError("the request did not end"));
+    if (result.ok())
+      return ReadCollectorResponse(*result, retry_after, response, RealClock()->WallNow());
+    const bool passing =
+        absl::IsUnavailable(result.status()) || absl::IsDeadlineExceeded(result.status());
+    return {passing ? CollectorVerdict::Kind::kRetry : CollectorVerdict::Kind::kRefused,
+            absl::StrCat("did not answer: ", result.status().message())};
+  }
+
+  void Warn(const std::string& what) const { PrintError("gridctl", absl::StrCat(url_, " ", what)); }
+
+  const std::string url_;
+  std::string origin_, target_ = "/v1/traces";
+
+  std::mutex mutex_;
+  std::condition_variable changed_;
+  std::deque<TracedCall> queue_;
+  size_t dropped_ = 0;  // since the last warning
+  Phase phase_ = Phase::kRunning;
+  absl::Status failure_;
+
+  // The sender's own.
+  boost::asio::io_context io_;
+  std::unique_ptr<HttpClient> client_;
+  std::mt19937_64 random_{std::random_device()()};
+  std::thread sender_;
+};
+
+}  // namespace
+
+absl::StatusOr<std::unique_ptr<SpanOutput>> SpanOutput::Open(const std::string& to) {
+  if (to.find("://") == std::string::npos) {
+    auto file = std::make_unique<SpanFile>(to);
+    if (!file->status().ok()) return file->status();
+    return file;
+  }
+  auto collector = std::make_unique<SpanCollector>(to);
+  if (absl::Status started = collector->Start(); !started.ok()) return started;
+  return collector;
+}
+
+}  // namespace grid::tools

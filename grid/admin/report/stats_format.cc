@@ -1,0 +1,231 @@
+#include "grid/admin/report/stats_format.h"
+
+#include <algorithm>
+#include <array>
+#include <boost/json/array.hpp>
+#include <boost/json/value.hpp>
+#include <charconv>
+#include <chrono>
+#include <cstdint>
+#include <map>
+#include <string_view>
+#include <utility>
+#include <variant>
+
+#include "absl/strings/str_cat.h"
+#include "absl/strings/str_replace.h"
+#include "absl/strings/string_view.h"
+#include "absl/types/span.h"
+#include "grid/actor/actor_metrics.h"
+#include "grid/actor/isolated_metrics.h"
+#include "grid/base/escape.h"
+#include "grid/directory/directory_metrics.h"
+#include "grid/membership/membership_metrics.h"
+#include "grid/metrics.h"
+#include "handlers/handler_id.h"
+
+namespace grid::tools {
+namespace {
+
+namespace json = boost::json;
+
+template <typename Stats>
+void AddFields(absl::Span<const FieldMetric<Stats>> fields, const Stats& stats, json::object& out) {
+  for (const auto& [family, value] : fields) {
+    out[json::string_view(family.name.data(), family.name.size())] = stats.*value;
+  }
+}
+
+json::object ToJson(const ConnectionStats& stats) {
+  json::object out;
+  AddFields(ConnectionMetrics(), stats, out);
+  out["round_trip_us"] =
+      std::chrono::duration_cast<std::chrono::microseconds>(stats.round_trip).count();
+  if (stats.since_last_pong.count() < 0) {
+    out["since_last_pong_ms"] = nullptr;
+  } else {
+    out["since_last_pong_ms"] = stats.since_last_pong.count();
+  }
+  out["drops"] = CountsToJson(stats.drops);
+  return out;
+}
+
+json::object ToJson(const Durations& durations) {
+  const auto us = [](std::chrono::nanoseconds time) {
+    return std::chrono::duration<double, std::micro>(time).count();
+  };
+  const auto count = static_cast<double>(std::max<uint64_t>(durations.count(), 1));
+  return {{"count", durations.count()},
+          {"mean", us(durations.sum) / count},
+          {"p50", us(durations.Percentile(0.5))},
+          {"p90", us(durations.Percentile(0.9))},
+          {"p99", us(durations.Percentile(0.99))}};
+}
+
+// As short as it reads back the same: six digits would hide by how much a large sum grows.
+std::string Exact(double number) {
+  std::array<char, 32> text;
+  return {text.data(), std::to_chars(text.begin(), text.end(), number).ptr};
+}
+uint64_t Exact(uint64_t number) { return number; }
+
+// The fields of a part that this node has.
+template <typename Stats>
+void Add(const std::optional<Stats>& stats, absl::Span<const FieldMetric<Stats>> fields,
+         json::object& out) {
+  if (stats.has_value()) AddFields(fields, *stats, out);
+}
+
+template <typename Stats>
+void Add(const std::optional<Stats>& stats, MetricsSink& out) {
+  if (stats.has_value()) ExportMetrics(*stats, out);
+}
+
+absl::string_view Piece(std::string_view text) { return {text.data(), text.size()}; }
+
+class Prometheus final : public MetricsSink {
+ public:
+  void Begin(const MetricFamily& family) override {
+    const bool counter = family.kind == MetricKind::kCounter;
+    // By convention counters end in _total.
+    Begin(family, counter ? "_total" : "", counter ? "counter" : "gauge");
+  }
+  void Sample(const MetricFamily&, absl::Span<const MetricLabel> labels,
+              MetricValue value) override {
+    std::visit([&](auto number) { Add("", labels, "", number); }, value);
+  }
+  void BeginHistogram(const MetricFamily& family) override { Begin(family, "", "histogram"); }
+  void Histogram(const MetricFamily&, absl::Span<const MetricLabel> labels,
+                 const Durations& durations) override {
+    uint64_t below = 0;
+    for (size_t i = 0; i + 1 < Durations::kBuckets; ++i) {
+      below += durations.counts[i];
+      Add("_bucket", labels, Exact(Seconds(Durations::LimitOf(i))), below);
+    }
+    Add("_bucket", labels, "+Inf", durations.count());
+    Add("_sum", labels, "", Seconds(durations.sum));
+    Add("_count", labels, "", durations.count());
+  }
+  std::string Take() { return std::move(text_); }
+
+ private:
+  static double Seconds(std::chrono::nanoseconds time) {
+    return std::chrono::duration<double>(time).count();
+  }
+  void Begin(const MetricFamily& family, absl::string_view end, absl::string_view type) {
+    // Those have the names that OpenTelemetry gives them.
+    const bool common = family.name.starts_with("rpc_");
+    name_ = absl::StrCat(common ? "" : "grid_", Piece(family.name), end);
+    absl::StrAppend(&text_, "# HELP ", name_, " ", Piece(family.help), ".\n# TYPE ", name_, " ",
+                    type, "\n");
+  }
+  // `limit`: the label of a bucket; empty for none.
+  template <typename Number>
+  void Add(absl::string_view end, absl::Span<const MetricLabel> labels, absl::string_view limit,
+           Number number) {
+    absl::StrAppend(&text_, name_, end);
+    const char* before = "{";
+    const auto add = [&](absl::string_view name, absl::string_view value) {
+      absl::StrAppend(&text_, before, name, "=\"",
+                      absl::StrReplaceAll(value, {{"\\", "\\\\"}, {"\"", "\\\""}, {"\n", "\\n"}}),
+                      "\"");
+      before = ",";
+    };
+    for (const MetricLabel& label : labels)
+      add(Piece(label.name), internal::Escaped(label.value, "\n"));
+    if (!limit.empty()) add("le", limit);
+    absl::StrAppend(&text_, *before == ',' ? "} " : " ", Exact(number), "\n");
+  }
+
+  std::string name_;
+  std::string text_;
+};
+
+}  // namespace
+
+json::object CountsToJson(const std::map<std::string, uint64_t>& counts) {
+  json::object out;
+  for (const auto& [what, count] : counts) out[what] = count;
+  return out;
+}
+
+std::string PurposeOf(int handler) {
+  if (handler < HandlerId::kFirstOwn || handler > HandlerId::kLastOwn) return "";
+  if (handler <= 230 || handler == 237 || handler == 240) return "names";
+  if (handler <= 236) return "actors";
+  if (handler <= 243) return "gossip";
+  return "operators";
+}
+
+json::array HandlersToJson(const std::vector<HandlerStats>& handlers) {
+  json::array out;
+  for (const HandlerStats& of : handlers) {
+    out.push_back({{"handler", of.handler},
+                   {"subroute", of.subroute},
+                   {"purpose", PurposeOf(of.handler)},
+                   {"calls", of.calls},
+                   {"running", of.running},
+                   {"request_bytes", of.request_bytes},
+                   {"response_bytes", of.response_bytes},
+                   {"errors", CountsToJson(of.errors)},
+                   {"duration_us", ToJson(of.duration)},
+                   {"queued_us", ToJson(of.queued)},
+                   {"in_handler_us", ToJson(of.in_handler)},
+                   {"shed", CountsToJson(of.shed)},
+                   {"waiting", of.waiting},
+                   {"concurrency_limit", of.concurrency_limit}});
+    if (!of.name.empty()) out.back().get_object().emplace("name", of.name);
+    if (of.kind.empty()) continue;
+    out.back().get_object().insert({{"kind", of.kind}, {"message_type", of.message_type}});
+  }
+  return out;
+}
+
+json::object StatsToJson(const NodeStats& node) {
+  const ManagerStats& stats = node.manager;
+  json::object out;
+  out["local"] = stats.total.host;
+  out["total"] = ToJson(stats.total);
+  json::object peers;
+  for (const auto& [host, peer] : stats.peers) {
+    json::object entry;
+    const std::string_view state = ConnectionStateName(peer.state);
+    entry["state"] = json::string_view(state.data(), state.size());
+    for (auto& item : ToJson(peer)) entry[item.key()] = item.value();
+    peers[host] = std::move(entry);
+  }
+  out["peers"] = std::move(peers);
+  out["former_clients"] = ToJson(stats.former_clients);
+  out["refused"] = CountsToJson(stats.refused);
+  AddFields(ManagerMetrics(), stats, out);
+  if (stats.certificate_days.has_value()) out["certificate_days"] = *stats.certificate_days;
+  out["served"] = HandlersToJson(stats.served);
+  out["called"] = HandlersToJson(stats.called);
+  Add(node.directory, DirectoryMetrics(), out);
+  Add(node.registry, RegistryMetrics(), out);
+  Add(node.membership, MembershipMetrics(), out);
+  Add(node.actors, ActorMetrics(), out);
+  if (node.actors.has_value()) {
+    out["residents_by_kind"] = CountsToJson(node.actors->residents_by_kind);
+    out["waiting_by_kind"] = CountsToJson(node.actors->waiting_by_kind);
+    out["waiting_by_name"] = CountsToJson(node.actors->waiting_by_name);
+    out["actor_handlers"] = HandlersToJson(node.actors->handlers);
+  }
+  Add(node.kinds, KindHostMetrics(), out);
+  Add(node.isolated, IsolatedProcessesMetrics(), out);
+  return out;
+}
+
+std::string StatsToPrometheus(const NodeStats& stats) {
+  Prometheus out;
+  ExportMetrics(stats.manager, out);
+  Add(stats.directory, out);
+  Add(stats.registry, out);
+  Add(stats.membership, out);
+  Add(stats.actors, out);
+  Add(stats.kinds, out);
+  Add(stats.isolated, out);
+  return out.Take();
+}
+
+}  // namespace grid::tools

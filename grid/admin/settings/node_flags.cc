@@ -1,0 +1,71 @@
+#include "grid/admin/settings/node_flags.h"
+
+#include <CLI/CLI.hpp>
+#include <string>
+#include <type_traits>
+#include <utility>
+#include <vector>
+
+#include "absl/strings/str_cat.h"
+#include "absl/strings/str_replace.h"
+#include "grid/admin/settings/duration_option.h"
+#include "serialization/zstd_codec.h"
+
+namespace grid::tools {
+namespace {
+
+using std::chrono::milliseconds;
+
+void AddFlag(CLI::App& app, const NodeOption& option, std::string* value) {
+  CLI::Option* const flag = app.add_option(option.flag, *value, option.help);
+  if (!value->empty()) flag->capture_default_str();
+}
+void AddFlag(CLI::App& app, const NodeOption& option, int* value) {
+  app.add_option(option.flag, *value, option.help)->capture_default_str();
+}
+void AddFlag(CLI::App& app, const NodeOption& option, milliseconds* value) {
+  AddDurationOption(app, option.flag, value, option.help);
+}
+void AddFlag(CLI::App& app, const NodeOption& option, std::vector<std::string>* values) {
+  app.add_option(option.flag, *values, option.help);
+}
+
+}  // namespace
+
+void AddNodeFlags(CLI::App& app, NodeOption::Subject subject, NodeOptions* options) {
+  for (const NodeOption& option : NodeOptionTable()) {
+    if (option.subject != subject) continue;
+    std::visit([&](auto field) { AddFlag(app, option, &(options->*field)); }, option.field);
+  }
+  if (subject == NodeOption::Subject::kConnections) {
+    std::vector<std::string> names = ExtensionNames();
+    names.emplace_back("all");
+    app.get_option("--without")
+        ->allow_extra_args(false)
+        ->delimiter(',')
+        ->check(CLI::IsMember(std::move(names)));
+  }
+  if (subject == NodeOption::Subject::kMember) {
+    app.get_option("--io-threads")->check(CLI::Range(1, 256));
+    app.get_option("--workers")->check(CLI::Range(1, 4096));
+    app.get_option("--register")->allow_extra_args(false);
+  }
+}
+
+absl::Status NameFlags(const absl::Status& status) {
+  std::vector<std::pair<std::string, std::string>> names;
+  for (const NodeOption& option : NodeOptionTable()) {
+    names.emplace_back(absl::StrCat("NodeOptions::", option.name), option.flag);
+  }
+  return {status.code(), absl::StrReplaceAll(status.message(), names)};
+}
+
+Compression CompressionFor(const ManagerOptions& options) {
+  Compression compression{.enabled = true};
+  if (options.dictionaries.empty()) return compression;
+  compression.dictionary = ZstdCodec::IdOf(options.dictionaries.front());
+  compression.min_bytes = 1;
+  return compression;
+}
+
+}  // namespace grid::tools

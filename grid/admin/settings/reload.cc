@@ -1,0 +1,111 @@
+#include "grid/admin/settings/reload.h"
+
+#include <algorithm>
+#include <filesystem>
+#include <iterator>
+#include <set>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "absl/strings/str_cat.h"
+#include "grid/admin/settings/node_flags.h"
+#include "grid/base/host_url.h"
+
+namespace grid::tools {
+namespace {
+
+// Applied at once. What else has changed waits for the next start.
+constexpr std::string_view kAtOnce[] = {"--peer", "--voter", "--log-level", "--config"};
+
+std::set<std::string> PeersOf(const Flags& flags) {
+  std::set<std::string> peers;
+  for (const std::string& peer : flags.node.members) peers.insert(NormalName(peer));
+  return peers;
+}
+
+// Opening a pipe could block for ever, and with it the handling of signals.
+absl::Status CheckConfigIsFile(const Flags& flags) {
+  const auto config = flags.given.find("--config");
+  if (config == flags.given.end()) return absl::OkStatus();
+  const std::string& path = config->second.back();
+  std::error_code ignored;
+  if (!std::filesystem::is_other(path, ignored)) return absl::OkStatus();
+  return absl::InvalidArgumentError(absl::StrCat("--config: ", path, " is not a regular file"));
+}
+
+}  // namespace
+
+Reloader::Reloader(int argc, char** argv, Flags flags, Node& node, LeveledLog& log)
+    : argc_(argc),
+      argv_(argv),
+      flags_(std::move(flags)),
+      node_(node),
+      log_(log),
+      peers_(PeersOf(flags_)),
+      voters_(flags_.node.voters) {}
+
+absl::StatusOr<Operated> Reloader::Reload(const std::string& cause) {
+  std::lock_guard lock(mutex_);
+  Flags fresh;
+  const absl::Status readable = CheckConfigIsFile(flags_);
+  const ParseResult parsed = readable.ok()
+                                 ? ReadFlags(argc_, argv_, &fresh)
+                                 : ParseResult::Refuse(kProgram, std::string(readable.message()));
+  if (!parsed.go()) {
+    log_.Log(
+        LogLevel::kWarning,
+        cause +
+            ": the new settings are invalid, so nothing has changed; fix them and reload again");
+    return absl::FailedPreconditionError("nothing has changed: " + parsed.why());
+  }
+  log_.SetLevel(fresh.log_level);
+  std::vector<Remark> remarks;
+  for (const std::string& warning : fresh.warnings)
+    remarks.push_back({LogLevel::kWarning, warning});
+  ApplyPeers(fresh, &remarks);
+  TellWhatWaits(fresh, &remarks);
+  remarks.push_back({LogLevel::kInfo, "settings reloaded"});
+  Operated done;
+  for (Remark& remark : remarks) {
+    log_.Record(remark.level, absl::StrCat(cause, ": ", remark.text));
+    done.said.push_back(std::move(remark.text));
+  }
+  return done;
+}
+
+void Reloader::ApplyPeers(const Flags& fresh, std::vector<Remark>* remarks) {
+  const std::set<std::string> peers = PeersOf(fresh);
+  if (peers == peers_ && fresh.node.voters == voters_) return;
+  const absl::Status set = NameFlags(node_.SetMembers(fresh.node.members, fresh.node.voters));
+  if (!set.ok()) {
+    remarks->push_back({LogLevel::kWarning,
+                        absl::StrCat("the peers and voters have not changed: ", set.message())});
+    return;
+  }
+  for (const std::string& peer : peers_) {
+    if (!peers.contains(peer)) remarks->push_back({LogLevel::kInfo, peer + " is no longer a peer"});
+  }
+  for (const std::string& peer : peers) {
+    if (!peers_.contains(peer)) remarks->push_back({LogLevel::kInfo, peer + " is a peer now"});
+  }
+  if (fresh.node.voters != voters_)
+    remarks->push_back({LogLevel::kInfo, "the voters have changed"});
+  peers_ = peers;
+  voters_ = fresh.node.voters;
+}
+
+void Reloader::TellWhatWaits(const Flags& fresh, std::vector<Remark>* remarks) const {
+  // Pairs of name and values that only one of them has.
+  std::vector<std::pair<std::string, std::vector<std::string>>> differing;
+  std::set_symmetric_difference(flags_.given.begin(), flags_.given.end(), fresh.given.begin(),
+                                fresh.given.end(), std::back_inserter(differing));
+  std::set<std::string> changed;
+  for (const auto& [name, values] : differing) changed.insert(name);
+  for (const std::string_view name : kAtOnce) changed.erase(std::string(name));
+  for (const std::string& name : changed) {
+    remarks->push_back({LogLevel::kWarning, name + " has changed; restart the node to apply it"});
+  }
+}
+
+}  // namespace grid::tools

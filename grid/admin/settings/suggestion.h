@@ -1,0 +1,22 @@
+// NearestTo: what somebody meant who has mistyped a name.
+//
+//   "unknown command nams" + DidYouMean(NearestTo("nams", commands))
+#ifndef GRID_GRID_ADMIN_SETTINGS_SUGGESTION_H_
+#define GRID_GRID_ADMIN_SETTINGS_SUGGESTION_H_
+
+#include <string>
+#include <string_view>
+#include <vector>
+
+namespace grid::tools {
+
+// The one of `known` that takes the fewest letters changed, added, left out or exchanged with their
+// neighbour; empty where that is more than a third of them. Pure.
+std::string NearestTo(std::string_view typed, const std::vector<std::string>& known);
+
+// "; did you mean NAME?", or nothing for an empty name.
+std::string DidYouMean(std::string_view name);
+
+}  // namespace grid::tools
+
+#endif  // GRID_GRID_ADMIN_SETTINGS_SUGGESTION_H_

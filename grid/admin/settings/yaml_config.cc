@@ -1,0 +1,195 @@
+#include "grid/admin/settings/yaml_config.h"
+
+#include <yaml-cpp/yaml.h>
+
+#include <algorithm>
+#include <initializer_list>
+#include <map>
+#include <utility>
+
+#include "absl/strings/ascii.h"
+#include "absl/strings/str_cat.h"
+#include "absl/strings/str_replace.h"
+#include "absl/strings/str_split.h"
+#include "grid/admin/settings/suggestion.h"
+#include "grid/admin/settings/yaml_scan.h"
+#include "grid/admin/settings/yaml_text.h"
+
+namespace grid::tools {
+namespace {
+
+// Those that may be set here, by their names without dashes.
+using Flags = std::map<std::string, const CLI::Option*>;
+
+Flags FlagsOf(const CLI::App& app) {
+  Flags flags;
+  for (const CLI::Option* option : app.get_options()) {
+    if (!option->get_configurable()) continue;
+    for (const std::string& name : option->get_lnames()) flags.emplace(name, option);
+  }
+  return flags;
+}
+
+std::vector<std::string> NamesOf(const Flags& flags) {
+  std::vector<std::string> names;
+  for (const auto& [name, option] : flags) names.push_back(name);
+  return names;
+}
+
+// Whether `text` has one of the `stems` outside of its comments.
+bool Mentions(const std::string& text, std::initializer_list<const char*> stems) {
+  const std::string lower = absl::AsciiStrToLower(absl::StrReplaceAll(text, {{"_", "-"}}));
+  for (const absl::string_view line : absl::StrSplit(lower, '\n')) {
+    for (const char* stem : stems) {
+      if (line.find(stem) < line.find('#')) return true;
+    }
+  }
+  return false;
+}
+
+// Files of version 1 can't have these settings, so no fault in them needs to be tolerated.
+bool MentionsNewerSecurity(const std::string& text) {
+  return Mentions(text, {"mutual", "access-", "-rules", "jwt-", "client-tok", "operator-tok",
+                         "minio-cred", "plugins"});
+}
+
+// Faults after the first document are tolerated for the sake of files of version 1, unless the node
+// would then run without a security setting.
+bool MentionsSecurity(const std::string& text) {
+  return MentionsNewerSecurity(text) || Mentions(text, {"token", "tls"});
+}
+
+// Why `option` would refuse `value`; empty if it would not.
+std::string ProblemWith(const CLI::Option& option, std::string value) {
+  // CLI11 hands out validators only from a mutable option, and ends the list with an exception.
+  auto& checked = const_cast<CLI::Option&>(option);
+  try {
+    for (int i = 0;; ++i) {
+      if (std::string problem = (*checked.get_validator(i))(value); !problem.empty())
+        return problem;
+    }
+  } catch (const CLI::OptionNotFound&) {
+    return "";
+  } catch (const CLI::ValidationError& error) {
+    return error.what();
+  }
+}
+
+// Reads one file; the first error ends it.
+class Reader {
+ public:
+  Reader(YamlFile& file, Flags flags) : file_(file), flags_(std::move(flags)) {}
+
+  absl::StatusOr<std::vector<CLI::ConfigItem>> Read() {
+    const absl::StatusOr<std::vector<YAML::Node>> documents = file_.Parse();
+    if (!documents.ok()) return documents.status();
+    if (MentionsSecurity(file_.skipped())) {
+      return absl::InvalidArgumentError(
+          absl::StrCat(file_.warnings().back(), ", but it has a security setting"));
+    }
+    for (const YAML::Node& root : *documents) {
+      if (absl::Status read = ReadDocument(root); !read.ok()) return read;
+      later_ = true;
+    }
+    return std::move(items_);
+  }
+
+ private:
+  absl::Status ReadDocument(const YAML::Node& root) {
+    if (!root.IsMap()) {
+      return file_.Tolerate(root, file_.Wrong(root, "not a map of flags to values"),
+                            "this document");
+    }
+    for (const auto& entry : root) {
+      absl::Status added = Add(entry.first, entry.second);
+      if (!MentionsSecurity(entry.first.Scalar())) added = file_.Tolerate(root, added, "this key");
+      if (!added.ok()) return added;
+    }
+    return absl::OkStatus();
+  }
+
+  absl::Status Add(const YAML::Node& at, const YAML::Node& value) {
+    const absl::StatusOr<std::string> key = KeyOf(at);
+    if (!key.ok()) return key.status();
+    const bool is_list = flags_.at(*key)->get_items_expected_max() > 1;
+    if (is_list && (value.IsNull() || (value.IsSequence() && value.size() == 0))) {
+      return absl::OkStatus();
+    }
+    const absl::StatusOr<std::vector<std::string>> values = ValuesOf(*key, at, value);
+    if (!values.ok()) return values.status();
+    auto item = std::find_if(items_.begin(), items_.end(),
+                             [&](const CLI::ConfigItem& one) { return one.name == *key; });
+    if (later_ && (is_list || item == items_.end())) {
+      for (const std::string& text : *values) {
+        const std::string problem = ProblemWith(*flags_.at(*key), text);
+        if (!problem.empty()) return file_.Wrong(at, absl::StrCat(*key, ": ", problem));
+      }
+    }
+    if (item == items_.end()) {
+      item = items_.insert(item, CLI::ConfigItem());
+      item->name = *key;
+    } else if (!is_list && MentionsNewerSecurity(*key) && item->inputs != *values) {
+      return file_.Wrong(at, *key + " is listed twice, with different values");
+    } else {
+      file_.Warn(at, absl::StrCat(*key, " is listed twice; ",
+                                  is_list ? "all its values count" : "the first value counts"));
+      if (!is_list) return absl::OkStatus();
+    }
+    item->inputs.insert(item->inputs.end(), values->begin(), values->end());
+    return absl::OkStatus();
+  }
+
+  absl::StatusOr<std::string> KeyOf(const YAML::Node& node) const {
+    if (!node.IsScalar()) return file_.Wrong(node, "not the name of a flag");
+    std::string key =
+        absl::AsciiStrToLower(absl::StrReplaceAll(node.Scalar(), {{"_", "-"}, {" ", "-"}}));
+    key.erase(0, key.find_first_not_of('-'));
+    if (flags_.contains(key)) return key;
+    return file_.Wrong(node,
+                       node.Scalar() + ": unknown" + DidYouMean(NearestTo(key, NamesOf(flags_))));
+  }
+
+  // An error is at the key: a value that is missing has no place.
+  absl::StatusOr<std::vector<std::string>> ValuesOf(const std::string& key, const YAML::Node& at,
+                                                    const YAML::Node& value) {
+    if (!value.IsSequence() && !value.IsScalar()) {
+      return file_.Wrong(at, key + ": neither a value nor a list of values");
+    }
+    std::vector<std::string> values;
+    for (size_t i = 0; i < (value.IsScalar() ? 1 : value.size()); ++i) {
+      const YAML::Node entry = value.IsScalar() ? value : value[i];
+      if (!entry.IsScalar()) return file_.Wrong(at, key + ": not a list of values");
+      values.push_back(entry.Scalar());
+      if (!BeginsWithOddQuote(entry.Scalar())) continue;
+      // Any text is valid for these, so a file of version 1 may have started with such a one.
+      if (key != "zone" && key != "etcd-prefix") return file_.Wrong(entry, key + ": not in quotes");
+      file_.Warn(entry, key + ": the quotes are part of the value");
+    }
+    return values;
+  }
+
+  YamlFile& file_;
+  const Flags flags_;
+  std::vector<CLI::ConfigItem> items_;
+  bool later_ = false;  // behind the first document, whose values the command line parser checks
+};
+
+}  // namespace
+
+std::vector<CLI::ConfigItem> YamlConfig::from_config(std::istream& input) const {
+  std::string text(kMaxYamlBytes + 1, '\0');
+  input.read(text.data(), static_cast<std::streamsize>(text.size()));
+  text.resize(static_cast<size_t>(input.gcount()));
+  const auto path = app_.get_config_ptr()->as<std::string>();
+  if (text.size() > kMaxYamlBytes) {
+    throw CLI::ConversionError(
+        absl::StrCat("--config: ", path, " has more than ", kMaxYamlBytes, " bytes"));
+  }
+  YamlFile file(path, text);
+  absl::StatusOr<std::vector<CLI::ConfigItem>> items = Reader(file, FlagsOf(app_)).Read();
+  *warnings_ = file.warnings();
+  if (!items.ok()) throw CLI::ConversionError("--config: " + std::string(items.status().message()));
+  return *std::move(items);
+}
+
+}  // namespace grid::tools

@@ -1,0 +1,152 @@
+#include "grid/admin/settings/yaml_text.h"
+
+#include <iconv.h>
+
+#include <algorithm>
+#include <cstdint>
+#include <optional>
+#include <utility>
+
+#include "absl/strings/str_cat.h"
+#include "absl/strings/str_replace.h"
+#include "absl/strings/str_split.h"
+#include "absl/strings/strip.h"
+#include "grid/admin/settings/yaml_scan.h"
+
+namespace grid::tools {
+namespace {
+
+constexpr std::string_view kOddQuotes[] = {"\u201C", "\u201D", "\u201E", "\u2018",
+                                           "\u2019", "\u201A", "\u00AB", "\u00BB"};
+constexpr std::string_view kOddDashes[] = {"\u2013", "\u2014", "\u2212"};
+constexpr std::string_view kOddSpaces[] = {"\u00A0", "\u202F"};
+
+template <size_t N>
+bool HasOneOf(const std::string& text, const std::string_view (&characters)[N]) {
+  return std::any_of(std::begin(characters), std::end(characters), [&](std::string_view character) {
+    return text.find(character) != std::string::npos;
+  });
+}
+
+// Null: outside of its comment the line has no such character.
+const char* OddityOf(const std::string& line) {
+  const std::string text = line.substr(0, (" " + line).find(" #"));
+  if (HasOneOf(text, kOddQuotes)) return "a typographic quotation mark: write \" or '";
+  if (HasOneOf(text, kOddDashes)) return "a typographic dash: write -";
+  if (HasOneOf(text, kOddSpaces)) return "a no-break space: write a plain one";
+  return nullptr;
+}
+
+// Such a character changes the structure, so the error may be found in another line.
+std::string AdviceFor(const std::string& text, size_t wrong_line) {
+  const std::vector<std::string> lines = absl::StrSplit(text, '\n');
+  if (const char* odd = wrong_line < lines.size() ? OddityOf(lines[wrong_line]) : nullptr) {
+    return absl::StrCat("; it has ", odd);
+  }
+  for (size_t line = 0; line < lines.size(); ++line) {
+    if (const char* odd = OddityOf(lines[line]))
+      return absl::StrCat("; line ", line + 1, " has ", odd);
+  }
+  return "";
+}
+
+// YAML allows UTF-16 and UTF-32, and knows them by a byte order mark or by the zeros around the first
+// character. Null: UTF-8.
+const char* EncodingOf(std::string_view text) {
+  using namespace std::string_view_literals;
+  if (text.size() < 4) return nullptr;
+  if (text.starts_with("\0\0"sv)) return "UTF-32BE";
+  if (text.substr(2, 2) == "\0\0"sv) return "UTF-32LE";
+  if (text.starts_with("\xFE\xFF") || text[0] == '\0') return "UTF-16BE";
+  return text.starts_with("\xFF\xFE") || text[1] == '\0' ? "UTF-16LE" : nullptr;
+}
+
+// UTF-8 without a byte order mark, so that the parser's offsets are those of this text. And with line
+// feeds: yaml-cpp does not take a lone CR for the end of a line.
+std::string PlainText(std::string text) {
+  if (const char* const encoding = EncodingOf(text)) {
+    iconv_t const converter = iconv_open("UTF-8", encoding);
+    std::string converted(2 * text.size(), '\0');
+    char *in = text.data(), *out = converted.data();
+    size_t in_left = text.size(), out_left = converted.size();
+    // A damaged text stays as it is, for the parser to report.
+    if (reinterpret_cast<intptr_t>(converter) != -1) {
+      iconv(converter, &in, &in_left, &out, &out_left);
+      iconv_close(converter);
+    }
+    if (in_left == 0) text = converted.substr(0, converted.size() - out_left);
+  }
+  text = absl::StrReplaceAll(absl::StripPrefix(text, "\uFEFF"), {{"\r\n", "\n"}, {"\r", "\n"}});
+  // Files that were joined have a byte order mark at the beginning of each part.
+  return absl::StrReplaceAll(text, {{"\n\uFEFF", "\n"}});
+}
+
+// Overwrites `text` with spaces from `from` to the next "---", and keeps its line numbers.
+// Returns what was there.
+std::string SkipToNextDocument(size_t from, std::string* text) {
+  const size_t end = std::min(text->find("\n---", from), text->size());
+  std::string skipped = from < end ? text->substr(from, end - from) : "";
+  for (size_t i = from; i < end; ++i) {
+    if ((*text)[i] != '\n') (*text)[i] = ' ';
+  }
+  return skipped;
+}
+
+}  // namespace
+
+YamlFile::YamlFile(std::string name, const std::string& text)
+    : name_(std::move(name)), text_(PlainText(text)) {}
+
+absl::StatusOr<std::vector<YAML::Node>> YamlFile::Parse() {
+  constexpr int kMaxSkips = 8;  // each costs a scan of the whole text
+  std::string text = text_;
+  for (int skips = 0; const std::optional<YamlFault> fault = ScanYaml(text); ++skips) {
+    absl::Status error = WrongAt(fault->at, fault->what);
+    if (!fault->unreadable_from.has_value() || skips == kMaxSkips) return error;
+    Warn(absl::StrCat(error.message(), "; the text up to the next --- is ignored"));
+    skipped_ += SkipToNextDocument(*fault->unreadable_from, &text);
+  }
+  // The scan has found nothing that makes this throw.
+  const std::vector<YAML::Node> all = YAML::LoadAll(text);
+  if (!all.empty()) first_document_ = all.front().Mark().pos;
+  // Not erase_if: assigning to a YAML::Node changes what it refers to.
+  std::vector<YAML::Node> documents;
+  for (const YAML::Node& document : all) {
+    if (!document.IsNull()) documents.push_back(document);
+  }
+  return documents;
+}
+
+absl::Status YamlFile::Tolerate(const YAML::Node& document, const absl::Status& error,
+                                const char* what) {
+  if (error.ok() || document.Mark().pos <= first_document_) return error;
+  Warn(absl::StrCat(error.message(), " (", what, " is ignored)"));
+  return absl::OkStatus();
+}
+
+void YamlFile::Warn(const YAML::Node& node, const std::string& why) {
+  Warn(Wrong(node, why).message());
+}
+
+void YamlFile::Warn(absl::string_view warning) {
+  constexpr size_t kMaxWarnings = 100;
+  if (warnings_.size() < kMaxWarnings) warnings_.emplace_back(warning);
+}
+
+absl::Status YamlFile::Wrong(const YAML::Node& node, const std::string& why) const {
+  return WrongAt(node.Mark(), why);
+}
+
+absl::Status YamlFile::WrongAt(const YAML::Mark& mark, const std::string& why) const {
+  const size_t line = std::max(mark.line, 0);
+  // Advice costs a pass over the text.
+  const std::string advice = warnings_.empty() ? AdviceFor(text_, line) : "";
+  return absl::InvalidArgumentError(absl::StrCat(name_, ":", line + 1, ": ", why, advice));
+}
+
+bool BeginsWithOddQuote(std::string_view text) {
+  return std::any_of(std::begin(kOddQuotes), std::end(kOddQuotes),
+                     [&](std::string_view quote) { return text.starts_with(quote); });
+}
+
+}  // namespace grid::tools
