@@ -31,5 +31,5 @@ foreach(source IN LISTS sources)
   endif()
 endforeach()
 
-target_link_libraries(fuzz_admin PRIVATE gridnode_parts)
-target_link_libraries(fuzz_configuration PRIVATE gridctl_parts gridnode_parts)
+target_link_libraries(fuzz_admin PRIVATE grid_admin)
+target_link_libraries(fuzz_configuration PRIVATE gridctl_parts)

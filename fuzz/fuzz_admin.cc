@@ -10,7 +10,7 @@
 #include "grid/admin/admin_request.h"
 #include "grid/base/escape.h"
 
-namespace grid::tools {
+namespace grid::admin {
 namespace {
 
 namespace http = boost::beast::http;
@@ -41,9 +41,9 @@ void Run(boost::asio::const_buffer bytes) {
 }
 
 }  // namespace
-}  // namespace grid::tools
+}  // namespace grid::admin
 
 extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
-  grid::tools::Run({data, size});
+  grid::admin::Run({data, size});
   return 0;
 }

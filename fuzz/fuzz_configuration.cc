@@ -18,8 +18,8 @@ using fuzz::Require;
 
 struct Program {
   Program() {
-    AddNodeFlags(app, NodeOption::Subject::kConnections, &options);
-    AddNodeFlags(app, NodeOption::Subject::kMember, &options);
+    admin::AddNodeFlags(app, NodeOption::Subject::kConnections, &options);
+    admin::AddNodeFlags(app, NodeOption::Subject::kMember, &options);
     app.set_config("--config", "file");
   }
 
@@ -32,7 +32,7 @@ void TryConfiguration(const std::string& text) {
   std::istringstream input(text);
   std::vector<std::string> warnings;
   try {
-    YamlConfig(program->app, &warnings).from_config(input);
+    admin::YamlConfig(program->app, &warnings).from_config(input);
   } catch (const CLI::ConversionError& error) {
     Require(std::string(error.what()).starts_with("--config: file"), "an error names no file");
   }

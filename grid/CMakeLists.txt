@@ -59,6 +59,36 @@ if(GRID_SHARED AND NOT GRID_SANITIZE)
   )
 endif()
 
+# grid::admin: grid/admin.h, grid/plugin.h, and grid/settings.h where its packages are there.
+grid_glob(admin_sources admin/*.cc)
+list(APPEND admin_sources admin.cc plugin.cc settings.cc)
+if(NOT grid_has_programs)
+  list(FILTER admin_sources EXCLUDE REGEX "/admin/settings/|^settings\\.cc$")
+endif()
+# The page stands in a file of its own, which editors and browsers can open.
+set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS admin/console.html)
+file(READ admin/console.html console_page)
+file(
+  CONFIGURE OUTPUT console_page.cc @ONLY
+  CONTENT [=[#include "grid/admin/console_page.h"
+const char grid::admin::kConsolePage[] = R"console_page(@console_page@)console_page";
+]=]
+)
+grid_library(grid_admin SOURCES ${admin_sources} "${CMAKE_CURRENT_BINARY_DIR}/console_page.cc" LINK grid)
+add_library(grid::admin ALIAS grid_admin)
+grid_position_independent(grid_admin)
+target_link_libraries(grid_admin PRIVATE ${grid_private} ${CMAKE_DL_LIBS})
+if(grid_has_programs)
+  # CLI11 is headers only, so an installed copy does not need it.
+  target_link_libraries(grid_admin PRIVATE $<BUILD_INTERFACE:CLI11::CLI11> ${grid_yaml})
+endif()
+grid_precompile(grid_admin library)
+
+# grid::plugin: the headers alone. A plugin finds the library in the program that loads it.
+add_library(grid_plugin INTERFACE)
+add_library(grid::plugin ALIAS grid_plugin)
+target_link_libraries(grid_plugin INTERFACE grid_usage)
+
 grid_glob(testing_sources testing/*.cc)
 grid_library(grid_testing SOURCES ${testing_sources} LINK grid)
 add_library(grid::testing ALIAS grid_testing)

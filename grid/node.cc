@@ -320,7 +320,7 @@ Recipients Node::To(Selector selector, Routing routing, CallPolicy policy) const
 absl::StatusOr<ActorHandle> Node::Subscribe(std::string_view topic, ActorFactory factory) {
   const absl::StatusOr<Path> path = Path::Parse(topic);
   if (!path.ok()) return path.status();
-  if (!inside_->HasParts() || !inside_->started) {
+  if (!HasDirectory()) {
     return absl::FailedPreconditionError("Subscribe needs a node that runs, with a directory");
   }
   if (IoStrand::Of(inside_->thread.io()).RunningHere() || actors().host().RunsHere() ||
@@ -378,9 +378,11 @@ absl::Status Node::Ready() const {
       absl::StrCat("it is ", std::string(MemberStateName(self->state)), " for the other members"));
 }
 
+bool Node::HasDirectory() const { return inside_->started && inside_->HasParts(); }
+
 Directory& Node::directory() const { return inside_->parts->directory(); }
 absl::StatusOr<PeerGroup> Node::Group(MemberFilter filter) const {
-  if (!inside_->HasParts() || !inside_->started) {
+  if (!HasDirectory()) {
     return absl::FailedPreconditionError("Group needs a node that runs, with a directory");
   }
   return MemberGroup(*manager_, members(), std::move(filter));
@@ -395,7 +397,7 @@ MemberDrain& Node::drain() const { return inside_->parts->drain(); }
 
 NodeStats Node::Stats() const {
   NodeStats stats{.manager = manager_->Stats()};
-  if (inside_->started && inside_->HasParts()) inside_->parts->AddStats(&stats);
+  if (HasDirectory()) inside_->parts->AddStats(&stats);
   return stats;
 }
 

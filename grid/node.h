@@ -138,7 +138,9 @@ class Node {
   // --- The node's components ---
 
   Manager& manager() const { return *manager_; }
-  // These need a successful Start, and a NodeOptions::directory other than "none".
+  // Whether the node has started, with a NodeOptions::directory other than "none". Any thread.
+  bool HasDirectory() const;
+  // These need HasDirectory.
   Directory& directory() const;
   Membership& members() const;
   // The values that members publish to each other. Each node publishes `load` automatically.

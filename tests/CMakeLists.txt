@@ -34,7 +34,7 @@ add_custom_command(
   VERBATIM
 )
 target_sources(unit_tests PRIVATE "${interface_files}")
-target_link_libraries(unit_tests PRIVATE grid_protoc gridctl_parts gridnode_parts)
+target_link_libraries(unit_tests PRIVATE grid_protoc gridctl_parts)
 
 # All code that protoc writes, for tools/dev/tidy.
 add_custom_target(messages)
@@ -62,7 +62,7 @@ grid_program(soak_member SOURCES live/soak_member.cc LINK grid_testing)
 grid_test_code(soak_member example)
 grid_test_code(isolated_host example)
 grid_test_code(fault_host example)
-add_dependencies(live_tests gridnode gridctl isolated_host fault_host example_blob_store)
+add_dependencies(live_tests gridnode gridctl isolated_host fault_host example_blob_store example_plugin)
 
 # The rules of the tree, and the scripts that hold it to them.
 find_package(Python3 REQUIRED COMPONENTS Interpreter)

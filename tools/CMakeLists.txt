@@ -1,39 +1,31 @@
 # What the two programs and their tests share.
-grid_glob(common_sources common/*.cc ../grid/admin/*.cc)
-grid_library(
-  grid_tools SOURCES ${common_sources} LINK grid Boost::json CLI11::CLI11 ${grid_yaml}
-)
+grid_glob(common_sources common/*.cc)
+grid_library(grid_tools SOURCES ${common_sources} LINK grid_admin Boost::json CLI11::CLI11 ${grid_yaml})
 grid_precompile(grid_tools program)
 
-# tool_program(<name> SOURCES <file>... LINK <library>...): the program of the folder <name>. All of it but
-# main.cc is the library <name>_parts, which tests and fuzzers link.
-function(tool_program name)
-  cmake_parse_arguments(arg "" "" "SOURCES;LINK" ${ARGN})
-  grid_glob(sources ${name}/*.cc)
-  list(FILTER sources EXCLUDE REGEX "/main\\.cc$")
-  grid_library(${name}_parts SOURCES ${sources} ${arg_SOURCES} LINK grid_tools ${arg_LINK})
-  grid_precompile(${name}_parts program)
-  grid_program(${name} SOURCES "${CMAKE_CURRENT_SOURCE_DIR}/${name}/main.cc" LINK ${name}_parts)
-  grid_precompile(${name} program)
-endfunction()
+grid_program(gridnode SOURCES gridnode/main.cc LINK grid_tools)
+grid_precompile(gridnode program)
+grid_plugin_host(gridnode)
 
-# The page stands in a file of its own, which editors and browsers can open, and in the program.
-set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS ../grid/admin/console.html)
-file(READ ../grid/admin/console.html console_page)
-set(console_source "${CMAKE_CURRENT_BINARY_DIR}/console_page.cc")
-file(
-  CONFIGURE OUTPUT "${console_source}" @ONLY
-  CONTENT [=[#include "grid/admin/console_page.h"
-const char grid::tools::kConsolePage[] = R"console_page(@console_page@)console_page";
-]=]
-)
-tool_program(gridnode SOURCES "${console_source}")
-tool_program(gridctl LINK OpenSSL::Crypto)
+# All of gridctl but main.cc is a library, which tests and fuzzers link.
+grid_glob(gridctl_sources gridctl/*.cc)
+list(FILTER gridctl_sources EXCLUDE REGEX "/(main|line_editor)\\.cc$")
+grid_library(gridctl_parts SOURCES ${gridctl_sources} LINK grid_tools OpenSSL::Crypto)
+grid_precompile(gridctl_parts program)
+# By itself, so that no other source sees the names of libedit.
+grid_library(gridctl_line_editor SOURCES gridctl/line_editor.cc LINK grid_usage)
+target_link_libraries(gridctl_parts PRIVATE gridctl_line_editor)
+if(Libedit_FOUND)
+  target_compile_definitions(gridctl_line_editor PRIVATE GRID_HAS_LIBEDIT)
+  target_link_libraries(gridctl_line_editor PRIVATE PkgConfig::Libedit)
+endif()
+grid_program(gridctl SOURCES gridctl/main.cc LINK gridctl_parts)
+grid_precompile(gridctl program)
 
 if(GRID_BUILD_TESTS)
   # Each example is a program that runs to its end by itself; running it is its test.
   grid_glob(example_sources examples/*.cc)
-  list(FILTER example_sources EXCLUDE REGEX "/blob_store/")
+  list(FILTER example_sources EXCLUDE REGEX "/(blob_store|minio_locks|plugin)/")
   if(NOT TARGET grid::protoc-gen-grid)
     list(FILTER example_sources EXCLUDE REGEX "/service\\.cc$")
   endif()
@@ -53,8 +45,15 @@ if(GRID_BUILD_TESTS)
   endforeach()
 
   # A server and its client; tests/live runs them.
-  grid_program(example_blob_store SOURCES examples/blob_store/blob_store.cc LINK grid)
+  grid_program(example_blob_store SOURCES examples/blob_store/blob_store.cc LINK grid_admin)
   grid_test_code(example_blob_store example)
+  # tools/check minio runs it beside real servers.
+  grid_program(example_minio_locks SOURCES examples/minio_locks/minio_locks.cc LINK grid_rpc)
+  grid_test_code(example_minio_locks example)
+  # tests/live loads it into gridnode.
+  add_library(example_plugin MODULE examples/plugin/greeter.cc)
+  target_link_libraries(example_plugin PRIVATE grid::plugin)
+  set_target_properties(example_plugin PROPERTIES PREFIX "" LIBRARY_OUTPUT_DIRECTORY "${GRID_BIN_DIR}")
 
   # What protoc writes is not ours: no warnings in it, nor in whoever includes it.
   add_library(example_messages STATIC)

@@ -12,7 +12,7 @@ void AddDurationFlag(CLI::App& command, const char* name, std::chrono::nanosecon
   command.add_option_function<std::string>(
       name,
       [name, value](const std::string& text) {
-        const auto duration = tools::ParseDuration(text);
+        const auto duration = admin::ParseDuration(text);
         if (!duration.ok()) {
           throw CLI::ValidationError(name, std::string(duration.status().message()));
         }

@@ -28,8 +28,8 @@ struct RunFlags {
 };
 
 int Fail(const System& system, const absl::Status& status) {
-  tools::PrintError("bench_" + system.name(), status.ToString());
-  return tools::kExitFailure;
+  admin::PrintError("bench_" + system.name(), status.ToString());
+  return admin::kExitFailure;
 }
 
 void AddPlaceFlags(const System& system, CLI::App& command, Place* place) {
@@ -63,8 +63,8 @@ void AddWorkloadFlags(const System& system, CLI::App& command, RunFlags* flags) 
 int Run(System& system, const Place& place, const RunFlags& flags) {
   const Workload& workload = flags.workload;
   if (workload.mode == Mode::kOneWay && workload.rate > 0) {
-    tools::PrintError("bench_" + system.name(), "--rate: the server decides in a one-way run");
-    return tools::kExitBadArguments;
+    admin::PrintError("bench_" + system.name(), "--rate: the server decides in a one-way run");
+    return admin::kExitBadArguments;
   }
   auto client = system.Connect(place, workload);
   if (!client.ok()) return Fail(system, client.status());
@@ -105,7 +105,7 @@ int Main(System& system, int argc, char** argv) {
   AddPlaceFlags(system, *run, &place);
   AddWorkloadFlags(system, *run, &flags);
   system.AddRunFlags(*run);
-  if (const auto parsed = tools::ParseArguments(app, argc, argv); !parsed.go()) {
+  if (const auto parsed = admin::ParseArguments(app, argc, argv); !parsed.go()) {
     return parsed.status();
   }
   try {

@@ -26,8 +26,8 @@ int Run(SendingSystem& system, const Workload& workload) {
     status = tally.first_error;
   }
   if (status.ok()) return 0;
-  tools::PrintError("bench_" + std::string(system.name()), status.ToString());
-  return tools::kExitFailure;
+  admin::PrintError("bench_" + std::string(system.name()), status.ToString());
+  return admin::kExitFailure;
 }
 
 }  // namespace
@@ -45,15 +45,15 @@ int MainOfSends(SendingSystem& system, int argc, char** argv) {
   AddDurationFlag(app, "--duration", &workload.duration, "measured time, as 2s (the default)");
   AddDurationFlag(app, "--warm-up", &workload.warm_up, "before it, as 500ms (the default)");
   system.AddFlags(app);
-  if (const auto parsed = tools::ParseArguments(app, argc, argv); !parsed.go()) {
+  if (const auto parsed = admin::ParseArguments(app, argc, argv); !parsed.go()) {
     return parsed.status();
   }
   system.Adjust(workload);
   try {
     return Run(system, workload);
   } catch (const std::exception& error) {
-    tools::PrintError(program, error.what());
-    return tools::kExitFailure;
+    admin::PrintError(program, error.what());
+    return admin::kExitFailure;
   }
 }
 

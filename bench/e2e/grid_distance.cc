@@ -136,13 +136,13 @@ int Run(int argc, char** argv) {
   app.add_option("--size", flags.size, "bytes of payload of a message");
   AddDurationFlag(app, "--duration", &flags.duration, "measured time, as 2s (the default)");
   AddDurationFlag(app, "--warm-up", &flags.warm_up, "before it, as 2s (the default)");
-  if (const auto parsed = tools::ParseArguments(app, argc, argv); !parsed.go()) {
+  if (const auto parsed = admin::ParseArguments(app, argc, argv); !parsed.go()) {
     return parsed.status();
   }
   const double tcp_rate = MeasureTcp(flags);
   const absl::StatusOr<double> rate = MeasureStream(flags);
   if (!rate.ok()) {
-    tools::PrintError(kProgram, rate.status().ToString());
+    admin::PrintError(kProgram, rate.status().ToString());
     return 1;
   }
   std::fputs(absl::StrFormat("{\"system\":\"grid\",\"mode\":\"distance\",\"round_trip_ms\":%.3f,"

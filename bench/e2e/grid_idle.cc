@@ -27,7 +27,7 @@ int Run(int argc, char** argv) {
   app.add_option("--connections", connections, "idle connections; 1000 when nothing is given")
       ->check(CLI::Range(1, 20'000));
   app.add_option("--port", port, "where to listen");
-  if (const auto parsed = tools::ParseArguments(app, argc, argv); !parsed.go()) {
+  if (const auto parsed = admin::ParseArguments(app, argc, argv); !parsed.go()) {
     return parsed.status();
   }
   if (streams == 0 && connections == 0) {
@@ -36,7 +36,7 @@ int Run(int argc, char** argv) {
   }
   const auto print = [](const absl::StatusOr<std::string>& line) {
     if (line.ok()) std::fputs(line->c_str(), stdout);
-    if (!line.ok()) tools::PrintError(kProgram, line.status().ToString());
+    if (!line.ok()) admin::PrintError(kProgram, line.status().ToString());
     return line.ok();
   };
   // Connections first: their processes begin with as little as there is.

@@ -162,14 +162,14 @@ int Run(int argc, char** argv) {
       ->check(CLI::Range(size_t{0}, size_t{16} << 20));
   AddDurationFlag(app, "--duration", &workload.duration, "measured time, as 2s (the default)");
   AddDurationFlag(app, "--warm-up", &workload.warm_up, "before it, as 500ms (the default)");
-  if (const auto parsed = tools::ParseArguments(app, argc, argv); !parsed.go()) {
+  if (const auto parsed = admin::ParseArguments(app, argc, argv); !parsed.go()) {
     return parsed.status();
   }
 
   Mesh mesh(flags);
   if (absl::Status status = mesh.Connect(); !status.ok()) {
-    tools::PrintError(kProgram, status.ToString());
-    return tools::kExitFailure;
+    admin::PrintError(kProgram, status.ToString());
+    return admin::kExitFailure;
   }
   const Window window = WindowFrom(Clock::now(), workload);
   CpuMeter cpu(window, std::nullopt);
@@ -179,8 +179,8 @@ int Run(int argc, char** argv) {
                  .c_str(),
              stdout);
   if (tally.errors == 0) return 0;
-  tools::PrintError(kProgram, tally.first_error.ToString());
-  return tools::kExitFailure;
+  admin::PrintError(kProgram, tally.first_error.ToString());
+  return admin::kExitFailure;
 }
 
 }  // namespace

@@ -8,35 +8,34 @@
 #include "grid/admin/report/stats_format.h"
 #include "grid/node/cluster_service.h"
 
-namespace grid::tools {
+namespace grid::admin {
 namespace {
 
 using Response = boost::asio::awaitable<Page>;
 
 struct Asked {
   const PageRequest& request;
-  const Node& node;
+  const Subject& subject;
   Console& console;
 };
 
 Response AtOnce(Page page) { co_return page; }
 
 Response Readiness(const Asked& asked) {
-  const absl::Status ready = asked.node.Ready();
+  const absl::Status ready = asked.subject.Ready();
   if (ready.ok()) return AtOnce({.body = "ready\n"});
   return AtOnce({.status = 503, .body = absl::StrCat("not ready: ", ready.message(), "\n")});
 }
 
 Response Metrics(const Asked& asked) {
   return AtOnce({.content_type = "text/plain; version=0.0.4; charset=utf-8",
-                 .body = StatsToPrometheus(asked.node.Stats())});
+                 .body = StatsToPrometheus(asked.subject.Stats())});
 }
 
 Response Status(const Asked& asked) {
-  const NodeStats now = asked.node.Stats();
-  boost::json::object status = StatsToJson(now);
-  if (now.membership.has_value()) {
-    status["members"] = MembersToJson(internal::ReportOf(asked.node.members(), asked.node.state()));
+  boost::json::object status = StatsToJson(asked.subject.Stats());
+  if (const Node* const node = asked.subject.member()) {
+    status["members"] = MembersToJson(internal::ReportOf(node->members(), node->state()));
   }
   return AtOnce({.content_type = "application/json", .body = SerializeJson(status) + "\n"});
 }
@@ -72,8 +71,8 @@ Response PageOf(const Asked& asked) {
 
 }  // namespace
 
-AdminServer::Handler AdminPages(const Node& node, Console& console) {
-  return [&node, &console](const PageRequest& request) { return PageOf({request, node, console}); };
+AdminServer::Handler AdminPages(const Subject& subject, Console& console) {
+  return [&](const PageRequest& request) { return PageOf({request, subject, console}); };
 }
 
-}  // namespace grid::tools
+}  // namespace grid::admin

@@ -10,7 +10,7 @@
 #include "grid/transport/origin.h"
 #include "grid/transport/upgrade.h"
 
-namespace grid::tools {
+namespace grid::admin {
 namespace {
 
 namespace beast = boost::beast;
@@ -63,4 +63,4 @@ std::variant<PageRequest, Page> ReadPageRequest(const AdminHttpRequest& request,
                      .body = request.body()};
 }
 
-}  // namespace grid::tools
+}  // namespace grid::admin

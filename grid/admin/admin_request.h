@@ -12,7 +12,7 @@
 #include <variant>
 #include <vector>
 
-namespace grid::tools {
+namespace grid::admin {
 
 struct Page {
   int status = 200;
@@ -48,6 +48,6 @@ using AdminHttpRequest = boost::beast::http::request<boost::beast::http::string_
 std::variant<PageRequest, Page> ReadPageRequest(const AdminHttpRequest& request,
                                                 const AllowedSites& allowed);
 
-}  // namespace grid::tools
+}  // namespace grid::admin
 
 #endif  // GRID_GRID_ADMIN_ADMIN_REQUEST_H_

@@ -2,6 +2,7 @@
 
 #include <boost/asio/co_spawn.hpp>
 #include <boost/asio/detached.hpp>
+#include <boost/asio/executor_work_guard.hpp>
 #include <boost/asio/io_context.hpp>
 #include <boost/asio/ip/tcp.hpp>
 #include <boost/asio/post.hpp>
@@ -13,15 +14,17 @@
 #include <chrono>
 #include <exception>
 #include <list>
+#include <optional>
 #include <set>
 #include <thread>
 #include <utility>
+#include <vector>
 
 #include "absl/cleanup/cleanup.h"
 #include "absl/strings/str_cat.h"
 #include "grid/base/host_url.h"
 
-namespace grid::tools {
+namespace grid::admin {
 namespace {
 
 namespace asio = boost::asio;
@@ -34,6 +37,7 @@ constexpr size_t kMaxConnections = 128;
 constexpr size_t kMaxEndlessPages = 32;
 constexpr std::chrono::seconds kIdle{10};
 constexpr uint64_t kMaxBody = 4096;
+constexpr size_t kMaxField = 8192;
 
 using Request = AdminHttpRequest;
 
@@ -42,14 +46,34 @@ bool IsNotOfThisMachine(const error_code& error) {
          error == boost::system::errc::address_not_available;
 }
 
+std::vector<std::pair<std::string, std::string>> HeadersOf(const Page& page) {
+  return {{"Content-Type", page.content_type},
+          {"Cache-Control", "no-store"},
+          {"X-Content-Type-Options", "nosniff"},
+          // A foreign page could trick an operator into clicks on the console.
+          {"X-Frame-Options", "SAMEORIGIN"}};
+}
+
+// Nothing: it is too large.
+std::optional<Request> HttpRequestOf(const AdminRequest& mounted) {
+  if (mounted.body.size() > kMaxBody || mounted.target.size() > kMaxField) return std::nullopt;
+  Request request;
+  request.method(http::string_to_verb(mounted.method) == http::verb::unknown
+                     ? http::verb::options  // which is refused as well
+                     : http::string_to_verb(mounted.method));
+  request.target(mounted.target.empty() ? "/" : mounted.target);
+  for (const auto& [name, value] : mounted.headers) {
+    if (name.size() > kMaxField || value.size() > kMaxField) return std::nullopt;
+    request.insert(name, value);
+  }
+  request.body() = mounted.body;
+  return request;
+}
+
 template <typename Body>
 http::response<Body> HeadOf(const Page& page, const Request& request) {
   http::response<Body> response(static_cast<http::status>(page.status), request.version());
-  response.set(http::field::content_type, page.content_type);
-  response.set(http::field::cache_control, "no-store");
-  response.set("X-Content-Type-Options", "nosniff");
-  // A foreign page could trick an operator into clicks on the console.
-  response.set(http::field::x_frame_options, "SAMEORIGIN");
+  for (const auto& [name, value] : HeadersOf(page)) response.set(name, value);
   response.keep_alive(request.keep_alive());
   return response;
 }
@@ -92,16 +116,29 @@ asio::awaitable<void> WriteParts(beast::tcp_stream& stream, const Request& reque
 
 class AdminServer::Impl {
  public:
-  explicit Impl(AllowedSites allowed) : allowed_(std::move(allowed)) {}
-  ~Impl() {
+  explicit Impl(AllowedSites allowed) : allowed_(allowed), allowed_mounted_(std::move(allowed)) {
+    allowed_mounted_.checks_host = !allowed_mounted_.hosts.empty();
+  }
+
+  void Stop() {
+    if (!thread_.joinable()) return;
     asio::post(io_, [this] {
       closing_ = true;
-      if (asked_ == 0) io_.stop();
+      error_code ignored;
+      for (tcp::acceptor& acceptor : acceptors_) acceptor.close(ignored);
+      for (const auto& stream : evictable_) stream->close();
+      for (const auto& stream : endless_) stream->close();
+      work_.reset();
     });
-    if (thread_.joinable()) thread_.join();
+    thread_.join();
+  }
+
+  void Respond(AdminRequest request, std::function<bool(AdminResponse)> respond) {
+    asio::co_spawn(io_, ServeMounted(std::move(request), std::move(respond)), asio::detached);
   }
 
   absl::Status Listen(const std::string& text) {
+    if (text.empty()) return absl::OkStatus();
     const absl::StatusOr<ListenAddress> address = ParseListenAddress(text);
     if (!address.ok()) return address.status();
     const error_code error =
@@ -160,14 +197,14 @@ class AdminServer::Impl {
       error_code error;
       tcp::socket socket =
           co_await acceptor.async_accept(asio::redirect_error(asio::use_awaitable, error));
-      if (error == asio::error::operation_aborted) co_return;
+      if (closing_) co_return;
       if (error) {
         // Out of descriptors, say: wait a little rather than spin.
         asio::steady_timer pause(io_, std::chrono::milliseconds(100));
         co_await pause.async_wait(asio::redirect_error(asio::use_awaitable, error));
         continue;
       }
-      if (evictable_.size() + endless_ >= kMaxConnections) {
+      if (evictable_.size() + endless_.size() >= kMaxConnections) {
         evictable_.front()->close();
         evictable_.pop_front();
       }
@@ -178,19 +215,14 @@ class AdminServer::Impl {
     }
   }
 
-  // What the handler waits for completes on io_, which must be there until then.
-  asio::awaitable<Page> Ask(const Request& request, const tcp::socket& socket) {
-    std::variant<PageRequest, Page> read = ReadPageRequest(request, allowed_);
+  asio::awaitable<Page> Ask(const Request& request, const AllowedSites& allowed,
+                            const std::string& from) {
+    std::variant<PageRequest, Page> read = ReadPageRequest(request, allowed);
     if (Page* const refusal = std::get_if<Page>(&read)) co_return std::move(*refusal);
     PageRequest& asked = std::get<PageRequest>(read);
-    error_code ignored;
-    asked.from = socket.remote_endpoint(ignored).address().to_string();
-    ++asked_;
-    const absl::Cleanup answered = [this] {
-      if (--asked_ == 0 && closing_) io_.stop();
-    };
+    asked.from = from;
     Page page = co_await handler_(asked);
-    if (page.parts != nullptr && endless_ >= kMaxEndlessPages) {
+    if (page.parts != nullptr && endless_.size() + endless_mounted_ >= kMaxEndlessPages) {
       page = {.status = 503,
               .body = absl::StrCat("too many readers of this page: the limit is ", kMaxEndlessPages,
                                    "\n")};
@@ -211,11 +243,13 @@ class AdminServer::Impl {
       if (error || closing_) co_return;
       stream.expires_never();  // the handler takes the time that it takes
       if (evictable_.remove(connection) > 0) evictable_.push_back(connection);
-      Page page = co_await Ask(parser.get(), stream.socket());
+      const std::string from = stream.socket().remote_endpoint(error).address().to_string();
+      Page page = co_await Ask(parser.get(), allowed_, from);
+      if (closing_) co_return;
       if (page.parts != nullptr) {
         evictable_.remove(connection);
-        ++endless_;
-        const absl::Cleanup ended = [this] { --endless_; };
+        endless_.push_back(connection);
+        const absl::Cleanup ended = [&] { endless_.remove(connection); };
         co_await WriteParts(stream, parser.get(), page);
         break;
       }
@@ -226,13 +260,35 @@ class AdminServer::Impl {
     stream.socket().shutdown(tcp::socket::shutdown_send, ignored);
   }
 
-  AllowedSites allowed_;
+  asio::awaitable<void> ServeMounted(AdminRequest mounted,
+                                     std::function<bool(AdminResponse)> respond) {
+    const std::optional<Request> request = HttpRequestOf(mounted);
+    Page page{.status = 413,
+              .body = absl::StrCat("the request is too large: the limits are ", kMaxBody,
+                                   " bytes for the body, and ", kMaxField, " for a field\n")};
+    if (request.has_value()) page = co_await Ask(*request, allowed_mounted_, mounted.from);
+    const bool is_head = mounted.method == "HEAD";
+    bool more = page.parts != nullptr && !is_head;
+    ++endless_mounted_;
+    const absl::Cleanup ended = [this] { --endless_mounted_; };
+    bool wanted =
+        respond({page.status, HeadersOf(page), is_head ? "" : std::move(page.body), more});
+    while (wanted && more) {
+      std::string part = co_await page.parts();
+      more = !part.empty();
+      wanted = respond({.status = page.status, .body = std::move(part), .more = more});
+    }
+  }
+
+  AllowedSites allowed_, allowed_mounted_;
   Handler handler_;
-  size_t endless_ = 0;  // connections that get a page without end
   asio::io_context io_{1};
+  asio::executor_work_guard<asio::io_context::executor_type> work_{io_.get_executor()};
   std::list<tcp::acceptor> acceptors_;
+  std::list<std::shared_ptr<beast::tcp_stream>>
+      endless_;  // connections that get a page without end
   std::list<std::shared_ptr<beast::tcp_stream>> evictable_;  // the others, by their last request
-  int asked_ = 0;                                            // handlers under way
+  size_t endless_mounted_ = 0;                               // such pages of Respond
   bool closing_ = false;
   bool open_to_all_ = false;
   bool only_loopback_ = true;
@@ -247,10 +303,14 @@ absl::StatusOr<std::unique_ptr<AdminServer>> AdminServer::Listen(const std::stri
 }
 
 AdminServer::AdminServer(std::unique_ptr<Impl> impl) : impl_(std::move(impl)) {}
-AdminServer::~AdminServer() = default;
+AdminServer::~AdminServer() { Stop(); }
 
 void AdminServer::Start(Handler handler) { impl_->Start(std::move(handler)); }
+void AdminServer::Stop() { impl_->Stop(); }
+void AdminServer::Respond(AdminRequest request, std::function<bool(AdminResponse)> respond) {
+  impl_->Respond(std::move(request), std::move(respond));
+}
 asio::any_io_executor AdminServer::executor() const { return impl_->executor(); }
 bool AdminServer::open_to_all() const { return impl_->open_to_all(); }
 
-}  // namespace grid::tools
+}  // namespace grid::admin

@@ -4,8 +4,8 @@
 //   auto admin = AdminServer::Listen("127.0.0.1:9100", {});
 //   (*admin)->Start([](const PageRequest& request) -> asio::awaitable<Page> { co_return Page{...}; });
 //
-// The handler runs on that thread, and should not block it. The destructor waits for handlers under way,
-// closes everything and joins the thread.
+// The handler runs on that thread, and should not block it. Stop closes the port and all connections, and waits
+// until the thread has nothing more to do.
 #ifndef GRID_GRID_ADMIN_ADMIN_SERVER_H_
 #define GRID_GRID_ADMIN_ADMIN_SERVER_H_
 
@@ -16,16 +16,18 @@
 #include <string>
 
 #include "absl/status/statusor.h"
+#include "grid/admin.h"
 #include "grid/admin/admin_request.h"
 
-namespace grid::tools {
+namespace grid::admin {
 
 class AdminServer {
  public:
   using Handler = std::function<boost::asio::awaitable<Page>(const PageRequest& request)>;
 
   // Takes the port, on every address of a name. Connections wait until Start. The field Host is
-  // checked if all these addresses are loopback, or if `allowed` lists hosts.
+  // checked if all these addresses are loopback, or if `allowed` lists hosts. With an empty address
+  // there is no port, and only Respond serves pages.
   static absl::StatusOr<std::unique_ptr<AdminServer>> Listen(const std::string& address,
                                                              AllowedSites allowed);
   ~AdminServer();
@@ -38,6 +40,12 @@ class AdminServer {
   // connection whose last request is the oldest.
   void Start(Handler handler);
 
+  // The destructor calls it, too. Whatever else runs on `executor` must be made to end first.
+  void Stop();
+
+  // As Admin::Respond.
+  void Respond(AdminRequest request, std::function<bool(AdminResponse)> respond);
+
   // For what is to run on the server's thread beside it.
   boost::asio::any_io_executor executor() const;
   bool open_to_all() const;  // on every address of this machine
@@ -49,6 +57,6 @@ class AdminServer {
   std::unique_ptr<Impl> impl_;
 };
 
-}  // namespace grid::tools
+}  // namespace grid::admin
 
 #endif  // GRID_GRID_ADMIN_ADMIN_SERVER_H_

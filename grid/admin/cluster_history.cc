@@ -7,7 +7,7 @@
 #include "grid/admin/report/handler_table.h"
 #include "grid/admin/report/stats_format.h"
 
-namespace grid::tools {
+namespace grid::admin {
 
 ClusterHistory::Work ClusterHistory::WorkOf(const internal::MemberReport& done, double seconds) {
   Work work;
@@ -68,4 +68,4 @@ boost::json::object ClusterHistory::Json() const {
   return {{"seconds", kPeriod.count()}, {"members", std::move(members)}};
 }
 
-}  // namespace grid::tools
+}  // namespace grid::admin

@@ -17,7 +17,7 @@
 #include "grid/base/clock.h"
 #include "grid/node/member_report.h"
 
-namespace grid::tools {
+namespace grid::admin {
 
 class ClusterHistory {
  public:
@@ -46,6 +46,6 @@ class ClusterHistory {
   std::deque<Period> periods_;
 };
 
-}  // namespace grid::tools
+}  // namespace grid::admin
 
 #endif  // GRID_GRID_ADMIN_CLUSTER_HISTORY_H_

@@ -1,7 +1,7 @@
 #include "grid/admin/console.h"
 
 #include <algorithm>
-#include <boost/asio/steady_timer.hpp>
+#include <boost/asio/as_tuple.hpp>
 #include <boost/asio/this_coro.hpp>
 #include <boost/asio/use_awaitable.hpp>
 #include <boost/json/array.hpp>
@@ -25,14 +25,15 @@
 #include "grid/node/call_trace.h"
 #include "grid/node/cluster_service.h"
 
-namespace grid::tools {
+namespace grid::admin {
 namespace {
 
 namespace asio = boost::asio;
 namespace json = boost::json;
 using std::chrono::seconds;
 
-constexpr seconds kWatched{2}, kUnwatched{10};
+constexpr std::chrono::milliseconds kWatched{2'000}, kUnwatched{10'000}, kUntilStart{100};
+constexpr size_t kMostClients = 200;
 constexpr size_t kMostNames = 2'000;
 constexpr seconds kPatience{3};  // for the names
 constexpr int kMaxResolving = 8;
@@ -67,44 +68,76 @@ std::string EventOf(const internal::TracedCalls& ended) {
   return absl::StrCat("data: ", SerializeJson(event), "\n\n");
 }
 
-asio::awaitable<std::string> NextEvent(std::shared_ptr<internal::CallTrace> trace) {
-  for (int round = 0; round < kQuietRounds; ++round) {
-    const internal::TracedCalls ended = co_await trace->Next();
-    std::string event = EventOf(ended);
-    if (!event.empty()) co_return event;
+void AddClients(const Manager& manager, json::object* cluster) {
+  json::array clients;
+  size_t more = 0;
+  for (const Caller& caller : manager.Connections()) {
+    if (!caller.is_client) continue;
+    if (clients.size() == kMostClients) {
+      ++more;
+      continue;
+    }
+    clients.push_back({{"name", caller.host},
+                       {"address", caller.address},
+                       {"role", std::string(CallerRoleName(caller.identity.role))},
+                       {"subject", caller.identity.subject}});
   }
-  std::string nothing = ":\n\n";
-  co_return nothing;
+  (*cluster)["clients"] = std::move(clients);
+  (*cluster)["more_clients"] = more;
 }
 
 }  // namespace
 
-Console::Console(const Node& node, const Operations& operations)
-    : node_(node), operations_(operations), has_cluster_(node.Stats().membership.has_value()) {}
+Console::Console(const Subject& subject, const Operations& operations,
+                 const asio::any_io_executor& executor)
+    : subject_(subject), operations_(operations), pause_(executor) {}
 
 asio::awaitable<void> Console::Watch() {
   const std::shared_ptr<Clock> clock = RealClock();
-  asio::steady_timer pause(co_await asio::this_coro::executor);
-  for (;;) {
-    const TimePoint at = clock->Now();
-    internal::MemberReports now;
-    now.members.push_back(
-        internal::ReportOf(node_.manager(), has_cluster_ ? &node_.actors() : nullptr));
-    std::vector<internal::MemberReport> others = co_await internal::AskOthers(node_.manager());
-    std::move(others.begin(), others.end(), std::back_inserter(now.members));
-    if (!totals_.members.empty()) {
-      done_ = Since(totals_, now);
-      seconds_ = std::chrono::duration<double>(at - at_).count();
-    }
-    history_.Add(now, at);
-    totals_ = std::move(now);
-    at_ = at;
-    // Who begins to look is not to wait for long.
-    do {
-      pause.expires_after(kWatched);
-      co_await pause.async_wait(asio::use_awaitable);
-    } while (clock->Now() - looked_ > kUnwatched && clock->Now() - at_ < kUnwatched);
+  while (!stopped_) {
+    const bool running = subject_.IsRunning();
+    // Without a reader the figures are needed only for the history. A new reader waits for one pause at most.
+    const TimePoint now = clock->Now();
+    const bool due =
+        totals_.members.empty() || now - looked_ <= kUnwatched || now - at_ >= kUnwatched;
+    if (running && due) co_await Collect();
+    if (stopped_) break;
+    pause_.expires_after(running || !totals_.members.empty() ? kWatched : kUntilStart);
+    co_await pause_.async_wait(asio::as_tuple(asio::use_awaitable));
   }
+}
+
+void Console::Stop() {
+  stopped_ = true;
+  pause_.cancel();
+}
+
+asio::awaitable<void> Console::Collect() {
+  const TimePoint at = RealClock()->Now();
+  const Node* const node = subject_.member();
+  internal::MemberReports now;
+  now.members.push_back(
+      internal::ReportOf(subject_.manager(), node != nullptr ? &node->actors() : nullptr));
+  std::vector<internal::MemberReport> others = co_await internal::AskOthers(subject_.manager());
+  std::move(others.begin(), others.end(), std::back_inserter(now.members));
+  if (!totals_.members.empty()) {
+    done_ = Since(totals_, now);
+    seconds_ = std::chrono::duration<double>(at - at_).count();
+  }
+  history_.Add(now, at);
+  totals_ = std::move(now);
+  at_ = at;
+}
+
+asio::awaitable<std::string> Console::NextEvent(std::shared_ptr<internal::CallTrace> trace) const {
+  std::string event;
+  for (int round = 0; round < kQuietRounds && event.empty(); ++round) {
+    if (stopped_) co_return event;
+    const internal::TracedCalls ended = co_await trace->Next();
+    event = EventOf(ended);
+  }
+  if (event.empty()) event = ":\n\n";
+  co_return event;
 }
 
 Page Console::Frame() { return {.content_type = "text/html; charset=utf-8", .body = kConsolePage}; }
@@ -112,16 +145,17 @@ Page Console::Frame() { return {.content_type = "text/html; charset=utf-8", .bod
 Page Console::Cluster() {
   const std::shared_ptr<Clock> clock = RealClock();
   looked_ = clock->Now();
-  json::object cluster;
-  if (has_cluster_) {
-    cluster =
-        ClusterStatusJson(internal::ReportOf(node_.members(), node_.state()), clock->WallNow());
-  }
+  const Node* const node = subject_.member();
+  const internal::ClusterReport members = node != nullptr
+                                              ? internal::ReportOf(node->members(), node->state())
+                                              : MembersThatReport(totals_);
+  json::object cluster = ClusterStatusJson(members, clock->WallNow());
   for (const std::string& problem : CertificateProblems(totals_)) {
-    if (!cluster["problems"].is_array()) cluster["problems"].emplace_array();
-    cluster["problems"].get_array().emplace_back(problem);
+    cluster["problems"].as_array().emplace_back(problem);
   }
-  cluster["local"] = node_.name();
+  AddClients(subject_.manager(), &cluster);
+  cluster["local"] = subject_.name();
+  cluster["directory"] = node != nullptr;
   cluster["operable"] = operations_.has_token();
   cluster["seconds"] = seconds_;
   cluster["reports"] = CallsJson(done_).at("members");
@@ -130,11 +164,13 @@ Page Console::Cluster() {
 }
 
 asio::awaitable<Page> Console::Names() {
-  if (!has_cluster_) {
-    Page none{.status = 404, .body = "--directory none: there are no names\n"};
+  const Node* const node = subject_.member();
+  if (node == nullptr) {
+    Page none{.status = 404,
+              .body = "there are no names: this node has no directory (--directory none)\n"};
     co_return none;
   }
-  if (const absl::Status ready = node_.Ready(); !ready.ok()) {
+  if (const absl::Status ready = node->Ready(); !ready.ok()) {
     Page later{.status = 503, .body = absl::StrCat("not ready: ", ready.message(), "\n")};
     co_return later;
   }
@@ -146,7 +182,7 @@ asio::awaitable<Page> Console::Names() {
   }
   ++resolving_;
   Selector all = Selector::Under(Path::Root());
-  absl::StatusOr<Resolution> found = co_await node_.directory().Resolve(std::move(all), kPatience);
+  absl::StatusOr<Resolution> found = co_await node->directory().Resolve(std::move(all), kPatience);
   --resolving_;
   if (!found.ok()) co_return Failure(503, found.status());
   const bool complete = found->complete && found->entries.size() <= kMostNames;
@@ -157,6 +193,8 @@ asio::awaitable<Page> Console::Names() {
 }
 
 asio::awaitable<Page> Console::Calls(const PageRequest& request) {
+  if (!subject_.IsRunning())
+    co_return Failure(503, absl::UnavailableError("the node is not running"));
   const internal::TraceQuestion question{
       .of_all = true,
       .handler = static_cast<uint16_t>(std::min<uint64_t>(request.Number("handler"), 0xffff)),
@@ -164,10 +202,11 @@ asio::awaitable<Page> Console::Calls(const PageRequest& request) {
       .slower_than_us = request.Number("slower_us"),
       .most = kMostCalls};
   auto begun =
-      internal::CallTrace::Begin(node_.manager(), question, co_await asio::this_coro::executor);
+      internal::CallTrace::Begin(subject_.manager(), question, co_await asio::this_coro::executor);
   if (!begun.ok()) co_return Failure(503, begun.status());
   const auto trace = std::make_shared<internal::CallTrace>(*std::move(begun));
-  Page page{.content_type = "text/event-stream", .parts = [trace] { return NextEvent(trace); }};
+  Page page{.content_type = "text/event-stream",
+            .parts = [this, trace] { return NextEvent(trace); }};
   co_return page;
 }
 
@@ -191,4 +230,4 @@ asio::awaitable<Page> Console::Operate(const PageRequest& request) {
   co_return page;
 }
 
-}  // namespace grid::tools
+}  // namespace grid::admin

@@ -6,33 +6,39 @@
 #define GRID_GRID_ADMIN_CONSOLE_H_
 
 #include <boost/asio/awaitable.hpp>
-#include <optional>
+#include <boost/asio/steady_timer.hpp>
+#include <memory>
 #include <string>
 
 #include "grid/admin/admin_server.h"
 #include "grid/admin/cluster_history.h"
 #include "grid/admin/operations.h"
+#include "grid/admin/subject.h"
 #include "grid/base/clock.h"
-#include "grid/node.h"
+#include "grid/node/call_trace.h"
 #include "grid/node/member_report.h"
 
-namespace grid::tools {
+namespace grid::admin {
 
 class Console {
  public:
-  // `node` has started. Both outlive this.
-  Console(const Node& node, const Operations& operations);
+  // Both outlive this. `executor` is that of the AdminServer.
+  Console(const Subject& subject, const Operations& operations,
+          const boost::asio::any_io_executor& executor);
   Console(const Console&) = delete;
   Console& operator=(const Console&) = delete;
 
-  // Keeps the figures fresh; has no end.
+  // Keeps the figures fresh, until Stop.
   boost::asio::awaitable<void> Watch();
+  // Ends Watch, and the pages of Calls.
+  void Stop();
 
   // The page itself, which reads those that follow.
   static Page Frame();
   // {"local", "seconds", "majority", "members", "problems", "reports", "history"}: as `gridctl status --json`
   // has it; "reports" as `gridctl handlers --all --json`, for the last `seconds`; and ClusterHistory::Json.
-  // "operable": there is an admin token.
+  // "directory": the node has one. "operable": there is an admin token. "clients": the first 200 callers of this node that are no members,
+  // as {"name", "address", "role", "subject"}; "more_clients" counts the others.
   Page Cluster();
   // {"names", "complete"}: as `gridctl names --json`, the first 2,000.
   boost::asio::awaitable<Page> Names();
@@ -44,9 +50,13 @@ class Console {
   boost::asio::awaitable<Page> Operate(const PageRequest& request);
 
  private:
-  const Node& node_;
+  boost::asio::awaitable<void> Collect();
+  boost::asio::awaitable<std::string> NextEvent(std::shared_ptr<internal::CallTrace> trace) const;
+
+  const Subject& subject_;
   const Operations& operations_;
-  const bool has_cluster_;
+  boost::asio::steady_timer pause_;
+  bool stopped_ = false;
   internal::MemberReports totals_;  // the newest
   TimePoint at_;
   internal::MemberReports done_;  // since those before
@@ -56,6 +66,6 @@ class Console {
   int resolving_ = 0;  // requests for the names that wait for the directory
 };
 
-}  // namespace grid::tools
+}  // namespace grid::admin
 
 #endif  // GRID_GRID_ADMIN_CONSOLE_H_

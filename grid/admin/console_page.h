@@ -1,11 +1,11 @@
-// console.html, as the build puts it into the program.
+// console.html, as the build puts it into the library.
 #ifndef GRID_GRID_ADMIN_CONSOLE_PAGE_H_
 #define GRID_GRID_ADMIN_CONSOLE_PAGE_H_
 
-namespace grid::tools {
+namespace grid::admin {
 
 extern const char kConsolePage[];
 
-}  // namespace grid::tools
+}  // namespace grid::admin
 
 #endif  // GRID_GRID_ADMIN_CONSOLE_PAGE_H_

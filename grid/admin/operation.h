@@ -1,4 +1,4 @@
-// Operation: a change that an operator asks of a running gridnode, by gridctl or by the console.
+// Operation: a change that an operator asks of a running node, by gridctl or by the console.
 //
 //   kOperate.CallBlocking(connection, {.what = "log-level", .argument = "debug"});
 //
@@ -23,7 +23,7 @@
 #include "handlers/internal/reserved_ids.h"
 #include "handlers/single_handler.h"
 
-namespace grid::tools {
+namespace grid::admin {
 
 struct Operation {
   std::string what = {};
@@ -48,6 +48,6 @@ inline std::map<std::string, LogLevel> LogLevels() {
           {"error", LogLevel::kError}};
 }
 
-}  // namespace grid::tools
+}  // namespace grid::admin
 
 #endif  // GRID_GRID_ADMIN_OPERATION_H_

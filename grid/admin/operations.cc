@@ -7,7 +7,7 @@
 #include "absl/strings/str_cat.h"
 #include "handlers/internal/interceptor_chain.h"
 
-namespace grid::tools {
+namespace grid::admin {
 namespace {
 
 // For another member's answer: longer than an actor may take to stop.
@@ -27,34 +27,76 @@ CallAction ActionOf(const Operation& operation) {
                                                             : CallAction::kStatus;
 }
 
+Operations::Outcome Drain(const Node& node) {
+  const absl::StatusOr<uint64_t> marked = co_await node.drain().Drain();
+  if (!marked.ok()) co_return marked.status();
+  Operated done = Said(absl::StrCat("is draining, with its ", *marked, " actors"));
+  done.actors = *marked;
+  co_return done;
+}
+
+Operations::Outcome Stop(const Node& node, const std::string& actor) {
+  const absl::StatusOr<Name> name = Name::Parse(actor);
+  if (!name.ok()) co_return name.status();
+  const StopRequest request{.name = *name, .member = node.name()};
+  const absl::StatusOr<StopResult> stopped = co_await node.starter().Stop(request);
+  if (!stopped.ok()) co_return stopped.status();
+  co_return Said(actor + (stopped->killed ? " killed" : " stopped"));
+}
+
+Operations::Outcome List(const Node& node, const std::string& member, bool listed) {
+  auto listing = listed ? node.gossip().Add(member) : node.gossip().Remove(member);
+  const absl::Status status = co_await std::move(listing);
+  if (!status.ok()) co_return status;
+  co_return Said(member + (listed ? " added" : " removed"));
+}
+
 }  // namespace
 
-Operations::Operations(const Node& node, LeveledLog& log, std::shared_ptr<Authenticator> tokens)
-    : node_(node),
-      has_cluster_(node.Stats().membership.has_value()),
-      log_(log),
-      tokens_(std::move(tokens)) {}
+Operations::Operations(const Subject& subject, std::shared_ptr<LeveledLog> log,
+                       std::shared_ptr<Authenticator> tokens, decltype(AdminOptions::reload) reload)
+    : subject_(subject),
+      log_(std::move(log)),
+      tokens_(std::move(tokens)),
+      reload_(std::move(reload)) {}
 
-absl::Status Operations::Serve(Reloader& reloader) const {
+absl::Status Operations::Serve() {
+  const auto self = shared_from_this();
   absl::Status status = kOperate.Register(
-      node_.manager(), [this](const Operation& operation, RequestContext& context) {
-        return Answer(operation, context);
+      subject_.manager(), [self](const Operation& operation, RequestContext& context) {
+        return self->Answer(operation, context);
       });
   status.Update(
-      kReload.Register(node_.manager(), [&reloader](const NoPayload&, RequestContext& context) {
+      kReload.Register(subject_.manager(), [self](const NoPayload&, RequestContext& context) {
         return internal::Intercepted(context, CallAction::kReload, "", [&] {
-          return reloader.Reload("reload by " + context.caller().host);
+          return self->Reload("reload by " + context.caller().host);
         });
       }));
   return status;
 }
 
+void Operations::Close() {
+  std::lock_guard lock(reload_mutex_);
+  reload_ = nullptr;
+}
+
+absl::StatusOr<Operated> Operations::Reload(const std::string& cause) {
+  std::lock_guard lock(reload_mutex_);
+  if (reload_ == nullptr) {
+    return absl::FailedPreconditionError(
+        "this server has nothing to reload: AdminOptions::reload is not set");
+  }
+  absl::StatusOr<std::vector<std::string>> said = reload_(cause);
+  if (!said.ok()) return said.status();
+  return Operated{.said = *std::move(said)};
+}
+
 absl::Status Operations::CheckToken(std::string_view token) const {
   if (tokens_ == nullptr) {
-    return absl::PermissionDeniedError(node_.name() + " has no --admin-token-file");
+    return absl::PermissionDeniedError(subject_.name() + " has no --admin-token-file");
   }
   if (tokens_->CheckToken(token, "").ok()) return absl::OkStatus();
-  return absl::PermissionDeniedError("wrong admin token for " + node_.name());
+  return absl::PermissionDeniedError("wrong admin token for " + subject_.name());
 }
 
 Operations::Outcome Operations::Answer(const Operation& operation,
@@ -77,14 +119,14 @@ Operations::Outcome Operations::Answer(const Operation& operation,
 // node as their caller.
 Operations::Outcome Operations::PerformAt(std::string member, Operation operation,
                                           std::string who) const {
-  const Connection other = node_.manager().Connection(member);
-  Outcome outcome = member == node_.name()
+  const Connection other = subject_.manager().Connection(member);
+  Outcome outcome = member == subject_.name()
                         ? Perform(operation)
                         : kOperate.Call(other, operation, {.timeout = kForwarded});
   absl::StatusOr<Operated> done = co_await std::move(outcome);
-  if (ActionOf(operation) != CallAction::kStatus) {
+  if (log_ != nullptr && ActionOf(operation) != CallAction::kStatus) {
     const char* const space = operation.argument.empty() ? "" : " ";
-    log_.Record(
+    log_->Record(
         LogLevel::kInfo,
         absl::StrCat(operation.what, space, operation.argument, " at ", member, ", requested by ",
                      who, done.ok() ? ": done" : ": failed: ", done.status().message()));
@@ -96,21 +138,26 @@ Operations::Outcome Operations::Perform(const Operation& operation) const {
   const std::string& what = operation.what;
   if (what == "log-level") return SetLogLevel(operation.argument);
   if (what == "disconnect") return Disconnect(operation.argument);
-  if (!has_cluster_) {
-    return Refusal(
-        absl::FailedPreconditionError("--directory none: there are no members or actors"));
+  const Node* const node = subject_.member();
+  if (node == nullptr) {
+    return Refusal(absl::FailedPreconditionError(
+        "there are no members or actors: this node has no directory (--directory none)"));
   }
-  if (what == "drain") return Drain();
-  if (what == "stop") return Stop(operation.argument);
-  if (what == "add" || what == "remove") return List(operation.argument, what == "add");
+  if (what == "drain") return Drain(*node);
+  if (what == "stop") return Stop(*node, operation.argument);
+  if (what == "add" || what == "remove") return List(*node, operation.argument, what == "add");
   return Refusal(absl::InvalidArgumentError(
       "operations are log-level, disconnect, drain, stop, add and remove"));
 }
 
 Operations::Outcome Operations::SetLogLevel(const std::string& level) const {
+  if (log_ == nullptr) {
+    co_return absl::FailedPreconditionError(
+        "this server's log level is fixed: AdminOptions::log is not set");
+  }
   for (const auto& [name, value] : LogLevels()) {
-    if (name == level) log_.SetLevel(value);
-    if (name == level || (level.empty() && value == log_.level()))
+    if (name == level) log_->SetLevel(value);
+    if (name == level || (level.empty() && value == log_->level()))
       co_return Said("log level " + name);
   }
   co_return absl::InvalidArgumentError("levels are debug, info, warning and error");
@@ -121,32 +168,8 @@ Operations::Outcome Operations::Disconnect(const std::string& connection) const 
   if (!absl::SimpleAtoi(connection, &number)) {
     co_return absl::InvalidArgumentError("expected the number of a connection");
   }
-  if (absl::Status closed = node_.manager().Disconnect(number); !closed.ok()) co_return closed;
+  if (absl::Status closed = subject_.manager().Disconnect(number); !closed.ok()) co_return closed;
   co_return Said(absl::StrCat("connection ", number, " closed"));
 }
 
-Operations::Outcome Operations::Drain() const {
-  const absl::StatusOr<uint64_t> marked = co_await node_.drain().Drain();
-  if (!marked.ok()) co_return marked.status();
-  Operated done = Said(absl::StrCat("is draining, with its ", *marked, " actors"));
-  done.actors = *marked;
-  co_return done;
-}
-
-Operations::Outcome Operations::Stop(const std::string& actor) const {
-  const absl::StatusOr<Name> name = Name::Parse(actor);
-  if (!name.ok()) co_return name.status();
-  const StopRequest request{.name = *name, .member = node_.name()};
-  const absl::StatusOr<StopResult> stopped = co_await node_.starter().Stop(request);
-  if (!stopped.ok()) co_return stopped.status();
-  co_return Said(actor + (stopped->killed ? " killed" : " stopped"));
-}
-
-Operations::Outcome Operations::List(const std::string& member, bool listed) const {
-  auto listing = listed ? node_.gossip().Add(member) : node_.gossip().Remove(member);
-  const absl::Status status = co_await std::move(listing);
-  if (!status.ok()) co_return status;
-  co_return Said(member + (listed ? " added" : " removed"));
-}
-
-}  // namespace grid::tools
+}  // namespace grid::admin

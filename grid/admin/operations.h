@@ -4,27 +4,30 @@
 
 #include <boost/asio/awaitable.hpp>
 #include <memory>
+#include <mutex>
 #include <string>
 #include <string_view>
 
 #include "absl/status/statusor.h"
-#include "grid/admin/leveled_log.h"
+#include "grid/admin.h"
 #include "grid/admin/operation.h"
-#include "grid/admin/settings/reload.h"
+#include "grid/admin/subject.h"
 #include "grid/authenticator.h"
-#include "grid/node.h"
 
-namespace grid::tools {
+namespace grid::admin {
 
-class Operations {
+class Operations : public std::enable_shared_from_this<Operations> {
  public:
   using Outcome = asio::awaitable<absl::StatusOr<Operated>>;
 
-  // `node` has started. `tokens`: of --admin-token-file; null without one.
-  Operations(const Node& node, LeveledLog& log, std::shared_ptr<Authenticator> tokens);
+  // `log`, `tokens` and `reload` may be null.
+  Operations(const Subject& subject, std::shared_ptr<LeveledLog> log,
+             std::shared_ptr<Authenticator> tokens, decltype(AdminOptions::reload) reload);
 
-  // Registers kOperate and kReload. This and `reloader` must live until the node has stopped.
-  absl::Status Serve(Reloader& reloader) const;
+  // Registers kOperate and kReload. The handlers keep this alive.
+  absl::Status Serve();
+  // Waits for a reload in progress, and refuses later ones.
+  void Close();
 
   bool has_token() const { return tokens_ != nullptr; }
   // kPermissionDenied unless it is an admin token.
@@ -33,20 +36,19 @@ class Operations {
   Outcome PerformAt(std::string member, Operation operation, std::string who) const;
 
  private:
+  absl::StatusOr<Operated> Reload(const std::string& cause);
   Outcome Answer(const Operation& operation, const RequestContext& context) const;
   Outcome Perform(const Operation& operation) const;
   Outcome SetLogLevel(const std::string& level) const;
   Outcome Disconnect(const std::string& connection) const;
-  Outcome Drain() const;
-  Outcome Stop(const std::string& actor) const;
-  Outcome List(const std::string& member, bool listed) const;
 
-  const Node& node_;
-  const bool has_cluster_;
-  LeveledLog& log_;
+  const Subject subject_;
+  const std::shared_ptr<LeveledLog> log_;
   const std::shared_ptr<Authenticator> tokens_;
+  std::mutex reload_mutex_;
+  decltype(AdminOptions::reload) reload_;
 };
 
-}  // namespace grid::tools
+}  // namespace grid::admin
 
 #endif  // GRID_GRID_ADMIN_OPERATIONS_H_

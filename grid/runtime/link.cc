@@ -399,7 +399,9 @@ void Link::Close(const absl::Status& status, CloseCode code, std::string_view ca
   if (down_) return;
   Down(status, cause);
   const std::string reason(status.message().substr(0, 120));  // a close frame holds 123 bytes
-  transport_->Close(code, reason);
+  // MinIO logs every close frame as an error. It stops by ending the socket, and so do we for its like.
+  const bool quietly = code == CloseCode::kGoingAway && config_.session.extensions == Extensions();
+  transport_->Close(quietly ? CloseCode::kNoFrame : code, reason);
 }
 
 // --- Calls ---

@@ -451,6 +451,12 @@ void ManagerCore::CountRefused(std::string_view reason) {
   ++refused_[std::string(reason)];
 }
 
+bool ManagerCore::IsRunning() const {
+  if (Inherited()) return false;
+  std::lock_guard lock(mutex_);
+  return phase_ == Phase::kRunning;
+}
+
 ManagerStats ManagerCore::Stats() const {
   ManagerStats stats;
   if (Inherited()) return stats;

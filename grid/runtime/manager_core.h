@@ -81,6 +81,8 @@ class ManagerCore final : public std::enable_shared_from_this<ManagerCore> {
   // to this.
   void Clear();
   bool OnOwnThread() const;
+  // Whether it has started, and has not begun to stop.
+  bool IsRunning() const;
   // True in a forked child of the process that started this. Every public operation checks it
   // first, and fails: none of our threads runs in the child, and a lock may stay locked.
   bool Inherited() const { return loops_->Inherited(); }

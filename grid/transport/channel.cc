@@ -32,6 +32,11 @@ size_t Channel::TryRead(MutableBytes first, MutableBytes second, error_code& ec)
   return records_->Read(first, ec);
 }
 
+void Channel::EndSending() {
+  error_code ignored;
+  socket_.shutdown(Socket::shutdown_send, ignored);
+}
+
 void Channel::Close() {
   if (!socket_.is_open()) return;
   if (records_.has_value()) records_->End();

@@ -104,6 +104,8 @@ class Channel {
   };
   absl::StatusOr<Released> Release(std::string* leftover);
 
+  // The peer reads the end of the socket behind what has been written. Reading goes on.
+  void EndSending();
   // Closes the socket without a closing handshake. Pending operations complete with an error, and
   // none uses the caller's buffers afterwards.
   void Close();

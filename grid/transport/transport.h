@@ -23,6 +23,7 @@ enum class CloseCode : uint16_t {
   kGoingAway = 1001,
   kProtocolError = 1002,
   kUnsupportedData = 1003,  // a text frame
+  kNoFrame = 1006,          // never on the wire: the socket ends without a close frame
   kPolicyViolation = 1008,
   kMessageTooBig = 1009,
   kInternalError = 1011,

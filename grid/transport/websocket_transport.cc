@@ -100,7 +100,8 @@ class TransportCore final : public std::enable_shared_from_this<TransportCore> {
   void Close(CloseCode code, std::string_view reason) {
     if (phase_ != Phase::kOpen) return;
     StartClosing(CloseCause::kLocalClose, reason);
-    writer_.SetClose(code, reason);
+    ends_without_frame_ = code == CloseCode::kNoFrame;
+    if (!ends_without_frame_) writer_.SetClose(code, reason);
     Pump();
   }
 
@@ -251,6 +252,7 @@ class TransportCore final : public std::enable_shared_from_this<TransportCore> {
       Advance(size);
     }
     if (writer_.closed() && ends_with_close_) FinishLater();
+    if (ends_without_frame_) channel_.EndSending();  // the peer then closes its side
   }
 
   void WriteLater() {
@@ -352,6 +354,7 @@ class TransportCore final : public std::enable_shared_from_this<TransportCore> {
   Phase phase_ = Phase::kOpen;
   bool bounded_ = false;
   bool ends_with_close_ = false;                // our close frame is the last word
+  bool ends_without_frame_ = false;             // CloseCode::kNoFrame
   CloseCause cause_ = CloseCause::kLocalClose;  // from kClosing on
   std::string detail_;
   size_t read_limit_ = SIZE_MAX;  // bytes of the next read

@@ -27,6 +27,16 @@ add_executable(with_shared main.cc)
 target_link_libraries(with_shared PRIVATE grid::grid_shared)
 program(with_kit kit.cc "${KIT_HEADERS}" grid::testing GTest::gtest)
 
+add_executable(with_rpc ../../tools/examples/hello.cc)
+target_link_libraries(with_rpc PRIVATE grid::rpc)
+
+add_executable(with_admin server.cc)
+target_link_libraries(with_admin PRIVATE grid::admin)
+grid_plugin_host(with_admin)
+add_library(greeter MODULE ../../tools/examples/plugin/greeter.cc)
+target_link_libraries(greeter PRIVATE grid::plugin)
+set_target_properties(greeter PROPERTIES LIBRARY_OUTPUT_DIRECTORY plugins/shop)
+
 # An interface from a .proto file, if grid was built with its plug-in.
 if(TARGET grid::protoc-gen-grid)
   add_executable(with_interface interface.cc)

@@ -10,6 +10,7 @@
 #include "absl/strings/str_join.h"
 #include "tests/live/own_address.h"
 #include "tests/live/process.h"
+#include "tests/live/tools_fixture.h"
 #include "tests/paths.h"
 
 namespace grid::live {
@@ -32,7 +33,9 @@ class BlobStoreTest : public ::testing::Test {
                                         "--client",
                                         "writer",
                                         "--client",
-                                        "reader"};
+                                        "reader",
+                                        "--operator",
+                                        "admin"};
     for (size_t i = 0; i < 3; ++i) {
       hosts_.push_back(OwnHost(i).substr(7));
       certify.insert(certify.end(), {"--member", hosts_[i]});
@@ -48,9 +51,10 @@ class BlobStoreTest : public ::testing::Test {
     all.insert(all.end(), rest.begin(), rest.end());
     return all;
   }
-  void Start(size_t i) {
-    replicas_[i].emplace(Command("member-" + hosts_[i].substr(0, hosts_[i].find(':')),
-                                 {"serve", hosts_[i], folder_.File(absl::StrCat("disk", i))}));
+  void Start(size_t i, const Arguments& flags = {}) {
+    replicas_[i].emplace(
+        Command("member-" + hosts_[i].substr(0, hosts_[i].find(':')),
+                Arguments{"serve", hosts_[i], folder_.File(absl::StrCat("disk", i))} + flags));
   }
   Output Run(const std::string& client, const std::vector<std::string>& command,
              const std::string& input = "") {
@@ -112,6 +116,33 @@ TEST_F(BlobStoreTest, KeepsItsBlobsWhileAnyOneReplicaIsDown) {
   replicas_[1]->Signal(SIGTERM);
   EXPECT_EQ(replicas_[1]->Wait(seconds(30)), 0);
   EXPECT_THAT(Run("writer", {"put", "c"}, "text").err, HasSubstr("no quorum"));
+}
+
+TEST_F(BlobStoreTest, HasItsPagesAndReloads_AndGridctlNamesItsHandlers) {
+  const Names names;
+  const std::string config = folder_.File("config.yaml");
+  WriteFile(config, "admin: " + AddressOf(names.other));
+  replicas_[0].reset();
+  Start(0, {"--config", config});
+  ASSERT_TRUE(
+      WaitUntil([&] { return Http(names.other, "GET", "/readyz").ends_with("\r\nready\n"); }));
+  ASSERT_EQ(RunUntilDone("writer", {"put", "a"}, "text").status, 0);
+  EXPECT_THAT(Http(names.other, "GET", "/metrics"), HasSubstr("grid_"));
+  EXPECT_THAT(Http(names.other, "GET", "/console"), HasSubstr("text/html"));
+
+  const std::string certs = folder_.File("certs/");
+  const Arguments as_operator = {
+      "--remote",   "https://" + hosts_[0],       "--tls-ca",  certs + "ca.pem",
+      "--tls-cert", certs + "operator-admin.pem", "--tls-key", certs + "operator-admin.key"};
+  Process top(Arguments{kGridctl, "top"} + as_operator);
+  EXPECT_TRUE(WaitUntil([&] {
+    RunUntilDone("writer", {"put", "a"}, "text");
+    return top.WaitForOutput("replica.commit", std::chrono::milliseconds(200));
+  })) << top.err();
+  WriteFile(config, "log-level: error\nadmin: " + AddressOf(names.other));
+  EXPECT_THAT(RunProgram(Arguments{kGridctl, "reload"} + as_operator).out,
+              HasSubstr("settings reloaded"));
+  EXPECT_THAT(RunProgram(Arguments{kGridctl, "log-level"} + as_operator).out, HasSubstr("error"));
 }
 
 }  // namespace

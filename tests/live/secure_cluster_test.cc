@@ -143,7 +143,7 @@ struct Row {
 
 std::vector<Row> Rows() {
   const auto operate = [](const char* what, const char* argument) {
-    return Calls(tools::kOperate, {.what = what, .argument = argument});
+    return Calls(admin::kOperate, {.what = what, .argument = argument});
   };
   const std::string lock = "sys/patrol/x";
   return {
@@ -175,7 +175,7 @@ std::vector<Row> Rows() {
       {248, "stop", "OM", operate("stop", "demo/echo/absent")},
       {248, "remove a member", "OM", operate("remove", "https://127.0.0.1:1")},
       {248, "disconnect", "OM", operate("disconnect", "999")},
-      {249, "reload", "OM", Calls(tools::kReload, {})},
+      {249, "reload", "OM", Calls(admin::kReload, {})},
       {250, "list handlers", "OM", Calls(in::kOfferedHandlers, {})},
       {251, "list connections", "OM", Calls(in::kConnections, {})},
       {251, "disconnect", "OM", Calls(in::kConnections, {.close = 999})},

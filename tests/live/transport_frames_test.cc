@@ -189,6 +189,15 @@ TEST(Closing, PeerThatNeverAnswers_IsCutOffAfterTheBound) {
   EXPECT_EQ(frame.size(), 2 + 2 + 123u);  // the reason is cut to what fits
 }
 
+TEST(Closing, WithoutAFrame_ThePeerReadsOnlyTheEndOfTheSocket) {
+  Node node(Limit(1000));
+  node.Listen();
+  RawSocket socket = Connect(node);
+  node.Accepted().Close(CloseCode::kNoFrame, "we stop");
+  EXPECT_EQ(socket.ReadAll(), "");
+  EXPECT_EQ(node.Accepted().WaitClosed().first, CloseCause::kLocalClose);
+}
+
 TEST(Closing, PeerThatKeepsSending_IsCutOffAndNothingDelivered) {
   Node node(Limit(1000));
   node.Listen();

@@ -1,8 +1,8 @@
 # What cmake --install puts where; all paths below the prefix, which may be moved afterwards.
 #   include/grid-rpc/   the headers, included as "grid/manager.h", "handlers/...", "serialization/..."
 #   include/grid-rpc/third_party/   msgpack-c's, if the system has none of its own
-#   lib/                libgrid.a libgrid.so libgrid_testing.a
-#   lib/cmake/grid/     find_package(grid): grid::grid, grid::grid_shared, grid::testing; grid_generate
+#   lib/                libgrid.a libgrid.so libgrid_rpc.a libgrid_admin.a libgrid_testing.a
+#   lib/cmake/grid/     find_package(grid); gridConfig.cmake.in lists the targets
 #   lib/pkgconfig/      grid.pc (libgrid.so) and grid-static.pc (libgrid.a)
 #   bin/                gridnode gridctl protoc-gen-grid
 #   lib/systemd/system/ gridnode.service, and its user in lib/sysusers.d/
@@ -16,7 +16,9 @@ set(config_dir "${CMAKE_INSTALL_LIBDIR}/cmake/grid")
 set_target_properties(grid_usage PROPERTIES EXPORT_NAME usage)
 set_target_properties(grid_testing PROPERTIES EXPORT_NAME testing)
 set_target_properties(grid_rpc PROPERTIES EXPORT_NAME rpc)
-set(libraries grid grid_rpc grid_testing grid_usage)
+set_target_properties(grid_admin PROPERTIES EXPORT_NAME admin)
+set_target_properties(grid_plugin PROPERTIES EXPORT_NAME plugin)
+set(libraries grid grid_rpc grid_admin grid_plugin grid_testing grid_usage)
 if(TARGET grid_shared)
   list(APPEND libraries grid_shared)
 endif()
@@ -26,31 +28,33 @@ install(
   LIBRARY COMPONENT libgrid NAMELINK_COMPONENT libgrid-dev
   ARCHIVE COMPONENT libgrid-dev
 )
-install(TARGETS gridnode gridctl COMPONENT grid-tools)
-install(
-  FILES tools/gridnode/gridnode.service DESTINATION lib/systemd/system COMPONENT grid-tools
-)
-install(
-  FILES tools/gridnode/grid.sysusers
-  DESTINATION lib/sysusers.d
-  RENAME grid.conf
-  COMPONENT grid-tools
-)
-# The programs know their options best.
-install(
-  CODE "foreach(program gridnode gridctl)
-  execute_process(
-    COMMAND \"$<TARGET_FILE_DIR:gridctl>/\${program}\" --manual
-    OUTPUT_VARIABLE page COMMAND_ERROR_IS_FATAL ANY
+if(grid_has_programs)
+  install(TARGETS gridnode gridctl COMPONENT grid-tools)
+  install(
+    FILES tools/gridnode/gridnode.service DESTINATION lib/systemd/system COMPONENT grid-tools
   )
-  file(WRITE \"${PROJECT_BINARY_DIR}/\${program}.1\" \"\${page}\")
-  file(
-    INSTALL \"${PROJECT_BINARY_DIR}/\${program}.1\"
-    DESTINATION \"\${CMAKE_INSTALL_PREFIX}/${CMAKE_INSTALL_MANDIR}/man1\"
+  install(
+    FILES tools/gridnode/grid.sysusers
+    DESTINATION lib/sysusers.d
+    RENAME grid.conf
+    COMPONENT grid-tools
   )
-endforeach()"
-  COMPONENT grid-tools
-)
+  # The programs know their options best.
+  install(
+    CODE "foreach(program gridnode gridctl)
+    execute_process(
+      COMMAND \"$<TARGET_FILE_DIR:gridctl>/\${program}\" --manual
+      OUTPUT_VARIABLE page COMMAND_ERROR_IS_FATAL ANY
+    )
+    file(WRITE \"${PROJECT_BINARY_DIR}/\${program}.1\" \"\${page}\")
+    file(
+      INSTALL \"${PROJECT_BINARY_DIR}/\${program}.1\"
+      DESTINATION \"\${CMAKE_INSTALL_PREFIX}/${CMAKE_INSTALL_MANDIR}/man1\"
+    )
+  endforeach()"
+    COMPONENT grid-tools
+  )
+endif()
 if(TARGET protoc-gen-grid)
   install(TARGETS protoc-gen-grid COMPONENT protoc-gen-grid)
 endif()
@@ -106,6 +110,7 @@ install(
         "${PROJECT_BINARY_DIR}/gridConfigVersion.cmake"
         "${CMAKE_CURRENT_LIST_DIR}/FindMsgpackCxx.cmake"
         "${CMAKE_CURRENT_LIST_DIR}/grid_generate.cmake"
+        "${CMAKE_CURRENT_LIST_DIR}/grid_plugin_host.cmake"
   DESTINATION "${config_dir}"
   COMPONENT libgrid-dev
 )
@@ -130,7 +135,10 @@ foreach(name grid grid-static)
     set(pc_what "static library")
     set(pc_libs "-l:libgrid.a")
     set(pc_more_requires "libxxhash libzstd")
-    set(pc_more_libs "-lboost_json -lspdlog -lfmt")
+    set(pc_more_libs "-lboost_json")
+    if(spdlog_FOUND)
+      string(APPEND pc_more_libs " -lspdlog -lfmt")
+    endif()
   elseif(TARGET grid_shared)
     set(pc_what "shared library")
     set(pc_libs "-lgrid")

@@ -7,7 +7,7 @@
 //
 // Nil is std::nullopt at the top, and null below it. What JSON does not have is shown as text: of
 // bytes, UTF-8 or C's escapes; of a key that is no string, its JSON; an extension as {"extension",
-// "bytes"}; numbers that are not finite as "nan", "inf" and "-inf". Values; any thread.
+// "bytes"}; numbers that are not finite as "nan", "inf" and "-inf". An extension that is a time also has "time", and bytes that are a JSON object or array are that value. Values; any thread.
 #ifndef GRID_TOOLS_COMMON_ANY_MESSAGE_H_
 #define GRID_TOOLS_COMMON_ANY_MESSAGE_H_
 

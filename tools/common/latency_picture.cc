@@ -70,7 +70,7 @@ std::string Axes(const Scale& scale) {
     const double y = scale.Down(micros);
     out += Ruler(kLeft, y, kWidth - kRight, y);
     out += Label(kLeft - 8, y + 4, "end",
-                 ShortTime(std::chrono::nanoseconds(std::llround(micros * 1000))));
+                 admin::ShortTime(std::chrono::nanoseconds(std::llround(micros * 1000))));
   }
   for (size_t step = 0; step < kStepNames.size(); ++step) {
     const double x = Across(100 * (1 - std::pow(10, -static_cast<double>(step))));

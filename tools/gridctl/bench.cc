@@ -180,8 +180,8 @@ int RunBench(const BenchFlags& flags) {
   const BenchOptions options = LoopOptions(flags, *std::move(payload), links->size());
   absl::StatusOr<BenchResult> result =
       MeasureLinks(*links, [&](BenchLink& link) { return MakeLoop(link, flags, options); },
-                   {.warm_up = DurationOr(flags.warm_up, milliseconds(500)),
-                    .duration = DurationOr(flags.duration, milliseconds(5000))});
+                   {.warm_up = admin::DurationOr(flags.warm_up, milliseconds(500)),
+                    .duration = admin::DurationOr(flags.duration, milliseconds(5000))});
   if (!result.ok()) return Fail(result.status());
   result->load = LoadText(flags, options, links->size());
 
@@ -248,10 +248,10 @@ void AddLoadOptions(CLI::App& command, BenchFlags* flags) {
   command.add_option("--capacity", flags->capacity, "capacity of a stream's handler, both ways")
       ->check(CLI::Range(1, 4096))
       ->capture_default_str();
-  AddDurationOption(command, "--duration", &flags->duration,
-                    "duration of the measurement; default: 5s");
-  AddDurationOption(command, "--warm-up", &flags->warm_up,
-                    "warm-up time, during which only errors are counted; default: 500ms");
+  admin::AddDurationOption(command, "--duration", &flags->duration,
+                           "duration of the measurement; default: 5s");
+  admin::AddDurationOption(command, "--warm-up", &flags->warm_up,
+                           "warm-up time, during which only errors are counted; default: 500ms");
 }
 
 }  // namespace

@@ -31,7 +31,7 @@ std::optional<double> Cost(const json::object& figures, const char* seconds) {
 }
 
 std::string MicrosText(double us) {
-  return ShortTime(std::chrono::nanoseconds(static_cast<int64_t>(us * 1000)));
+  return admin::ShortTime(std::chrono::nanoseconds(static_cast<int64_t>(us * 1000)));
 }
 
 struct Row {
@@ -52,7 +52,7 @@ Row PerAnswer(const char* name, const char* key, const char* seconds) {
 
 std::vector<Row> Rows() {
   const auto whole = [](double number) { return absl::StrFormat("%.0f", number); };
-  const auto bytes = [](double number) { return BytesText(number); };
+  const auto bytes = [](double number) { return admin::BytesText(number); };
   return {
       Plain("calls/s", "rps", whole),
       Plain("bytes/s", "bytes_per_s", bytes),
@@ -106,7 +106,7 @@ absl::StatusOr<SavedResult> ParseSavedResult(std::string name, std::string_view 
 
 std::string ComparisonText(const std::vector<SavedResult>& results) {
   std::string loads;
-  std::vector<TextRow> table = {{""}};
+  std::vector<admin::TextRow> table = {{""}};
   for (const SavedResult& result : results) {
     table[0].push_back(result.name);
     const json::value* load = result.figures.if_contains("load");
@@ -114,7 +114,7 @@ std::string ComparisonText(const std::vector<SavedResult>& results) {
     loads += internal::Escaped(result.name + ": " + std::string(load->get_string())) + "\n";
   }
   for (const Row& row : Rows()) {
-    TextRow cells = {row.name};
+    admin::TextRow cells = {row.name};
     for (const SavedResult& result : results) {
       const std::optional<double> number = row.figure(result.figures);
       std::string cell = number.has_value() ? row.text(*number) : "-";
@@ -125,7 +125,7 @@ std::string ComparisonText(const std::vector<SavedResult>& results) {
     }
     table.push_back(std::move(cells));
   }
-  return loads + TextTable(table);
+  return loads + admin::TextTable(table);
 }
 
 json::object ComparisonJson(const std::vector<SavedResult>& results) {

@@ -9,7 +9,7 @@ namespace grid::tools {
 absl::StatusOr<std::unique_ptr<BenchLink>> BenchLink::Connect(const ClientFlags& flags) {
   auto link = std::unique_ptr<BenchLink>(new BenchLink);
   auto client =
-      Client::Connect(flags, DurationOr(flags.timeout_text, kDefaultTimeout), {&link->io()});
+      Client::Connect(flags, admin::DurationOr(flags.timeout_text, kDefaultTimeout), {&link->io()});
   if (!client.ok()) return client.status();
   link->client_ = *std::move(client);
   return link;

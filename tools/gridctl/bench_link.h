@@ -35,7 +35,7 @@ class BenchLink {
   BenchLink() = default;
 
   internal::IoThread thread_;
-  std::unique_ptr<Client> client_;
+  std::shared_ptr<Client> client_;
   std::unique_ptr<BenchLoop> loop_;
   std::promise<void> done_;
   std::future<void> finished_ = done_.get_future();

@@ -69,14 +69,14 @@ std::string HistogramText(const LatencyHistogram& latency) {
       if (before = up_to; before == latency.count()) break;
     }
   }
-  std::vector<TextRow> table;
+  std::vector<admin::TextRow> table;
   for (const auto& [bound, share] : rows) {
     std::string bar;
     for (int i = 0; i < std::lround(share / most * kBars); ++i) bar += "█";
-    table.push_back(
-        {"  up to " + ShortTime(bound), absl::StrFormat("%.2f %%", 100 * share), std::move(bar)});
+    table.push_back({"  up to " + admin::ShortTime(bound), absl::StrFormat("%.2f %%", 100 * share),
+                     std::move(bar)});
   }
-  return table.empty() ? "" : "\n" + TextTable(table);
+  return table.empty() ? "" : "\n" + admin::TextTable(table);
 }
 
 }  // namespace
@@ -124,21 +124,22 @@ std::string ResultCsv(const BenchResult& result) {
 std::string ResultText(const BenchResult& result) {
   const BenchCounts& counts = result.counts;
   const LatencyHistogram& latency = counts.latency;
-  const auto percentile = [&](double of) { return ShortTime(latency.Percentile(of)); };
+  const auto percentile = [&](double of) { return admin::ShortTime(latency.Percentile(of)); };
   return absl::StrCat(
-      TextTable({{"load", result.load},
-                 {"responses", absl::StrFormat("%d in %.1f s, %d errors", counts.requests,
-                                               result.seconds, counts.errors)},
-                 {"calls/s",
-                  absl::StrFormat("%.0f, %s", static_cast<double>(counts.requests) / result.seconds,
-                                  BytesText(static_cast<double>(counts.bytes) / result.seconds))},
-                 {"latency", absl::StrCat("p50 ", percentile(50), ", p90 ", percentile(90),
-                                          ", p99 ", percentile(99), ", p99.9 ", percentile(99.9),
-                                          ", max ", ShortTime(latency.max()))},
-                 {"CPU", absl::StrFormat("%.1f s client", result.client_cpu_s) +
-                             (result.server_cpu_s
-                                  ? absl::StrFormat(", %.1f s server", *result.server_cpu_s)
-                                  : "")}}),
+      admin::TextTable(
+          {{"load", result.load},
+           {"responses", absl::StrFormat("%d in %.1f s, %d errors", counts.requests, result.seconds,
+                                         counts.errors)},
+           {"calls/s",
+            absl::StrFormat("%.0f, %s", static_cast<double>(counts.requests) / result.seconds,
+                            admin::BytesText(static_cast<double>(counts.bytes) / result.seconds))},
+           {"latency",
+            absl::StrCat("p50 ", percentile(50), ", p90 ", percentile(90), ", p99 ", percentile(99),
+                         ", p99.9 ", percentile(99.9), ", max ", admin::ShortTime(latency.max()))},
+           {"CPU",
+            absl::StrFormat("%.1f s client", result.client_cpu_s) +
+                (result.server_cpu_s ? absl::StrFormat(", %.1f s server", *result.server_cpu_s)
+                                     : "")}}),
       HistogramText(latency));
 }
 

@@ -77,7 +77,7 @@ void ShowProgress(const BenchLinks& links, Clock::duration time) {
   const double seconds = std::chrono::duration<double>(time).count();
   absl::FPrintF(stderr, "\r\x1b[K%.0f s: %.0f calls/s, %d errors, p99 %s", seconds,
                 static_cast<double>(counts.requests) / seconds, counts.errors,
-                ShortTime(counts.latency.Percentile(99)));
+                admin::ShortTime(counts.latency.Percentile(99)));
 }
 
 // Waits until the measured time is over. Returns when that was: a signal ends it sooner.

@@ -35,7 +35,7 @@ struct CallFlags {
 using Typed = std::optional<AnyMessage>;
 
 RequestOptions OptionsOf(Client& client, const CallFlags& flags, const HandlerMeta& meta) {
-  return {.timeout = DurationOr(flags.client.timeout_text, kDefaultTimeout),
+  return {.timeout = admin::DurationOr(flags.client.timeout_text, kDefaultTimeout),
           .compression = client.compression(flags.handler),
           .trace = meta.trace,
           .metadata = meta.metadata,
@@ -60,7 +60,7 @@ int CallTyped(const Requester& to, const CallFlags& flags, const RequestOptions&
   if (!reply.ok()) return FailedCall(reply.status(), flags);
   const boost::json::value value = ToJson(*reply);
   const bool printed = flags.json ? PrintJson(boost::json::object{{"reply", value}})
-                                  : PrintLine(SerializeJson(value));
+                                  : PrintLine(admin::SerializeJson(value));
   return printed ? 0 : CantWrite();
 }
 
@@ -84,7 +84,7 @@ int RunCall(CallFlags flags) {
     flags.payload = *std::move(content);
   }
   auto client =
-      Client::Connect(flags.client, DurationOr(flags.client.timeout_text, kDefaultTimeout));
+      Client::Connect(flags.client, admin::DurationOr(flags.client.timeout_text, kDefaultTimeout));
   if (!client.ok()) return Fail(client.status());
   if (absl::Status found = ResolveHandler(**client, flags.client, &flags.handler); !found.ok())
     return Fail(found);

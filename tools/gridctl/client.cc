@@ -7,6 +7,7 @@
 #include <atomic>
 #include <boost/asio/use_future.hpp>
 #include <string>
+#include <variant>
 
 #include "absl/strings/ascii.h"
 #include "absl/strings/str_cat.h"
@@ -14,6 +15,7 @@
 #include "grid/base/host_url.h"
 #include "grid/base/log.h"
 #include "grid/node/manager_options.h"
+#include "tools/common/compression_flag.h"
 
 namespace grid::tools {
 
@@ -21,7 +23,7 @@ using std::chrono::milliseconds;
 
 void AddClientFlags(CLI::App& command, ClientFlags* flags) {
   const size_t others = command.get_options().size();
-  AddNodeFlags(command, NodeOption::Subject::kConnections, &flags->node);
+  admin::AddNodeFlags(command, NodeOption::Subject::kConnections, &flags->node);
   command.add_flag(
       "--member", flags->member,
       "connect as the member --local, for nodes that do not accept clients (version 1)");
@@ -31,9 +33,10 @@ void AddClientFlags(CLI::App& command, ClientFlags* flags) {
       ->required();
   command.add_option("--admin-token-file", flags->admin_token_file,
                      "file with the nodes' admin token, to drain, add and remove members");
-  AddDurationOption(command, "--timeout", &flags->timeout_text,
-                    "timeout for connecting, and again for the call, such as 500ms or 2s; default: "
-                    "10s, or 1s if nothing listens there");
+  admin::AddDurationOption(
+      command, "--timeout", &flags->timeout_text,
+      "timeout for connecting, and again for the call, such as 500ms or 2s; default: "
+      "10s, or 1s if nothing listens there");
   command.add_flag("--verbose", flags->verbose, "show the node's log on standard error");
   const std::vector<CLI::Option*> options = command.get_options();
   for (size_t i = others; i < options.size(); ++i)
@@ -110,22 +113,52 @@ std::string DefaultName() {
                       before == 0 ? "" : absl::StrCat(".", before));
 }
 
+// Whether a node that was made for `a` serves `b`.
+bool SameNode(const ClientFlags& a, const ClientFlags& b) {
+  const auto is_equal = [&](const NodeOption& option) {
+    return option.subject != NodeOption::Subject::kConnections ||
+           std::visit([&](auto field) { return a.node.*field == b.node.*field; }, option.field);
+  };
+  return a.remote == b.remote && a.member == b.member && a.verbose == b.verbose &&
+         std::all_of(NodeOptionTable().begin(), NodeOptionTable().end(), is_equal);
+}
+
+struct KeptClient {
+  bool enabled = false;
+  ClientFlags flags;
+  std::shared_ptr<Client> client;
+};
+
+KeptClient& Kept() {
+  static KeptClient kept;
+  return kept;
+}
+
 }  // namespace
 
-absl::StatusOr<std::unique_ptr<Client>> Client::Make(
+void Client::KeepLast() { Kept().enabled = true; }
+void Client::EndKept() { Kept().client = nullptr; }
+
+absl::StatusOr<std::shared_ptr<Client>> Client::Make(
     const ClientFlags& flags, bool mesh, std::vector<boost::asio::io_context*> io_contexts) {
+  KeptClient& kept = Kept();
+  const bool keeps = kept.enabled && !mesh && io_contexts.empty();
+  if (keeps && kept.client != nullptr && kept.client->started_ && SameNode(kept.flags, flags))
+    return kept.client;
+  if (kept.enabled) EndKept();
+
   NodeOptions node = flags.node;
   node.client = !flags.member;
   if (node.client && node.local.empty()) node.local = DefaultName();
   node.manager.log = flags.verbose ? SpdlogLog("gridctl", LogLevel::kDebug) : NullLog();
   absl::StatusOr<ManagerOptions> options = internal::MakeManagerOptions(node);
-  if (!options.ok()) return NameFlags(options.status());
+  if (!options.ok()) return admin::NameFlags(options.status());
   options->io_contexts = std::move(io_contexts);
   options->timeouts.redial_min = milliseconds(100);
   options->timeouts.redial_max = milliseconds(200);
 
-  auto client = std::unique_ptr<Client>(new Client);
-  client->compression_ = CompressionFor(*options);
+  auto client = std::shared_ptr<Client>(new Client);
+  client->compression_ = CompressionFor(options->dictionaries);
   client->patient_ = flags.patient || !flags.timeout_text.empty();
   client->manager_ = std::make_unique<Manager>(*std::move(options));
   if (!flags.remote.empty() || !mesh) {
@@ -141,14 +174,18 @@ absl::StatusOr<std::unique_ptr<Client>> Client::Make(
     if (!address.ok()) return absl::InvalidArgumentError(address.status().message());
     client->listen_ = *std::move(address);
   }
+  if (keeps) kept = {.enabled = true, .flags = flags, .client = client};
   return client;
 }
 
 absl::Status Client::Start(milliseconds wait) {
-  absl::Status status = manager_->Start();
-  if (status.ok() && !listen_.empty()) status = manager_->Listen(listen_).status();
-  if (!status.ok()) return NameFlags(internal::InNodeOptions(status));
-  if (!peer_.has_value()) return status;
+  if (!started_) {
+    absl::Status status = manager_->Start();
+    if (status.ok() && !listen_.empty()) status = manager_->Listen(listen_).status();
+    if (!status.ok()) return admin::NameFlags(internal::InNodeOptions(status));
+    started_ = true;
+  }
+  if (!peer_.has_value()) return absl::OkStatus();
   // Somebody who has started the node just now need not wait for it; somebody who has mistyped its
   // name need not wait for long.
   constexpr milliseconds kSoon{1000};
@@ -163,7 +200,7 @@ absl::Status Client::Start(milliseconds wait) {
   }
 }
 
-absl::StatusOr<std::unique_ptr<Client>> Client::Connect(
+absl::StatusOr<std::shared_ptr<Client>> Client::Connect(
     const ClientFlags& flags, milliseconds wait,
     std::vector<boost::asio::io_context*> io_contexts) {
   auto client = Make(flags, /*mesh=*/false, std::move(io_contexts));

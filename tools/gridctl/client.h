@@ -1,6 +1,6 @@
 // Client: gridctl's own node and its connection to the remote.
 //
-//   absl::StatusOr<std::unique_ptr<Client>> client = Client::Connect(flags);
+//   absl::StatusOr<std::shared_ptr<Client>> client = Client::Connect(flags);
 //   absl::StatusOr<Buffer> reply = client->peer().Request(...);
 //
 // Used by the main thread; the node has threads of its own, which the destructor ends.
@@ -79,16 +79,21 @@ class Client {
   // only until the first attempt has failed, or a second. kInvalidArgument: the flags are wrong;
   // otherwise the reason why there is no connection. `io_contexts` replaces the node's own I/O
   // threads (ManagerOptions); they must outlive the Client.
-  static absl::StatusOr<std::unique_ptr<Client>> Connect(
+  static absl::StatusOr<std::shared_ptr<Client>> Connect(
       const ClientFlags& flags, std::chrono::milliseconds wait,
       std::vector<boost::asio::io_context*> io_contexts = {});
 
   // The same in two steps, for what has to be there before the node starts. With `mesh` it gets
   // further peers later: a member always listens, as any of them may dial, and --remote, which
   // alone is waited for, may be missing. Make fails with kInvalidArgument only.
-  static absl::StatusOr<std::unique_ptr<Client>> Make(
+  static absl::StatusOr<std::shared_ptr<Client>> Make(
       const ClientFlags& flags, bool mesh, std::vector<boost::asio::io_context*> io_contexts = {});
   absl::Status Start(std::chrono::milliseconds wait);
+
+  // For gridctl shell: from now on the last node without `mesh` and `io_contexts` is kept, and Make
+  // returns it again for the same flags. Otherwise Make ends it first, since the names may be equal.
+  static void KeepLast();
+  static void EndKept();
 
   Manager& manager() { return *manager_; }
   // Not where there is no --remote.
@@ -106,6 +111,7 @@ class Client {
   std::optional<grid::Connection> peer_;  // the remote
   // A --timeout was given: until then somebody may begin to listen there.
   bool patient_ = false;
+  bool started_ = false;
   Compression compression_;
 };
 

@@ -8,7 +8,7 @@
 namespace grid::tools {
 
 int WithClient(const ClientFlags& flags, absl::FunctionRef<int(Client&)> run) {
-  auto client = Client::Connect(flags, DurationOr(flags.timeout_text, kDefaultTimeout));
+  auto client = Client::Connect(flags, admin::DurationOr(flags.timeout_text, kDefaultTimeout));
   return client.ok() ? run(**client) : Fail(client.status());
 }
 
@@ -16,7 +16,8 @@ int WithClusterReport(Client& client, const ClientFlags& flags,
                       absl::FunctionRef<bool(const internal::ClusterReport&)> print) {
   const absl::StatusOr<internal::ClusterReport> report =
       internal::kClusterReport
-          .Call(client.peer(), {}, {.timeout = DurationOr(flags.timeout_text, kDefaultTimeout)},
+          .Call(client.peer(), {},
+                {.timeout = admin::DurationOr(flags.timeout_text, kDefaultTimeout)},
                 boost::asio::use_future)
           .get();
   if (absl::IsUnimplemented(report.status())) {

@@ -10,14 +10,15 @@ namespace grid::tools {
 
 int Fail(const absl::Status& status) {
   const absl::string_view message = status.message();
-  PrintError("gridctl", {message.data(), message.size()});
-  return absl::IsInvalidArgument(status) && !IsRemote(status) ? kExitBadArguments : kExitFailure;
+  admin::PrintError("gridctl", {message.data(), message.size()});
+  return absl::IsInvalidArgument(status) && !IsRemote(status) ? admin::kExitBadArguments
+                                                              : admin::kExitFailure;
 }
 
 int FailCall(const absl::Status& status) {
-  PrintError("gridctl", absl::StrCat(status.message(), " (",
-                                     std::string(DeliveryName(DeliveryOf(status))), ")"));
-  return kExitFailure;
+  admin::PrintError("gridctl", absl::StrCat(status.message(), " (",
+                                            std::string(DeliveryName(DeliveryOf(status))), ")"));
+  return admin::kExitFailure;
 }
 
 int CantWrite() { return Fail(absl::UnavailableError("can't write to standard output")); }

@@ -34,6 +34,7 @@ void AddPub(CLI::App& app, Command* chosen);
 void AddSub(CLI::App& app, Command* chosen);
 void AddCompletion(CLI::App& app, Command* chosen);
 void AddContext(CLI::App& app, Command* chosen);
+void AddShell(CLI::App& app, Command* chosen);
 void AddStatus(CLI::App& app, Command* chosen);
 void AddHandlers(CLI::App& app, Command* chosen);
 void AddTop(CLI::App& app, Command* chosen);

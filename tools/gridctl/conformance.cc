@@ -58,19 +58,20 @@ absl::Status WriteJson(const std::string& path, const BatterySummary& summary) {
   out["total"] = summary.total();
   out["skipped"] = summary.skipped;
   out["cases"] = std::move(cases);
-  return WriteFile(path, SerializeJson(out) + "\n");
+  return WriteFile(path, admin::SerializeJson(out) + "\n");
 }
 
 int RunConformance(const ConformanceFlags& flags) {
   // Outlives the client: a case that was given up may complete when its connection goes.
   boost::asio::io_context io(1);
   auto client =
-      Client::Connect(flags.client, DurationOr(flags.client.timeout_text, kDefaultTimeout));
+      Client::Connect(flags.client, admin::DurationOr(flags.client.timeout_text, kDefaultTimeout));
   if (!client.ok()) return Fail(client.status());
-  const BatteryOptions options{.peer = (*client)->peer(),
-                               .only = flags.only,
-                               .case_timeout = DurationOr(flags.client.timeout_text, kCaseTimeout),
-                               .restart_command = flags.restart};
+  const BatteryOptions options{
+      .peer = (*client)->peer(),
+      .only = flags.only,
+      .case_timeout = admin::DurationOr(flags.client.timeout_text, kCaseTimeout),
+      .restart_command = flags.restart};
   const BatterySummary summary = RunBattery(io, options, PrintResult);
   std::printf("%d of %d\n", summary.passed, summary.total());
   std::fflush(stdout);

@@ -29,7 +29,7 @@ struct ConnectionsFlags {
 absl::StatusOr<ConnectionList> AskForConnections(Client& client, const ConnectionsFlags& flags) {
   absl::StatusOr<ConnectionList> list = internal::kConnections.CallBlocking(
       client.peer(), {.close = flags.close},
-      {.timeout = DurationOr(flags.client.timeout_text, kDefaultTimeout)});
+      {.timeout = admin::DurationOr(flags.client.timeout_text, kDefaultTimeout)});
   if (!absl::IsUnimplemented(list.status())) return list;
   return WithDelivery(absl::UnimplementedError("the server is no Node, or runs an older release"),
                       Delivery::kRejected);
@@ -38,7 +38,8 @@ absl::StatusOr<ConnectionList> AskForConnections(Client& client, const Connectio
 int ListConnections(Client& client, const ConnectionsFlags& flags) {
   const absl::StatusOr<ConnectionList> list = AskForConnections(client, flags);
   if (!list.ok()) return FailCall(list.status());
-  std::vector<TextRow> rows = {{"number", "name", "role", "address", "credential", "subject"}};
+  std::vector<admin::TextRow> rows = {
+      {"number", "name", "role", "address", "credential", "subject"}};
   boost::json::array objects;
   for (const internal::ReportedConnection& one : list->connections) {
     rows.push_back(
@@ -50,13 +51,13 @@ int ListConnections(Client& client, const ConnectionsFlags& flags) {
                        {"source", one.source},
                        {"subject", one.subject}});
   }
-  const bool printed =
-      flags.json ? PrintJson({{"connections", std::move(objects)}}) : PrintText(TextTable(rows));
+  const bool printed = flags.json ? PrintJson({{"connections", std::move(objects)}})
+                                  : PrintText(admin::TextTable(rows));
   return printed ? 0 : CantWrite();
 }
 
 int CloseConnection(Client& client, const ConnectionsFlags& flags) {
-  const Operation disconnect{.what = "disconnect", .argument = absl::StrCat(flags.close)};
+  const admin::Operation disconnect{.what = "disconnect", .argument = absl::StrCat(flags.close)};
   const absl::Status closed = flags.client.admin_token_file.empty()
                                   ? AskForConnections(client, flags).status()
                                   : Operate(client.peer(), flags.client, disconnect).status();

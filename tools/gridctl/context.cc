@@ -35,15 +35,6 @@ constexpr size_t kMaxContext = size_t{64} << 10;
 constexpr const char* kFileEnding = ".env";
 constexpr const char* kInUseFile = "current";
 
-// Empty: this user has none.
-fs::path ContextFolder() {
-  for (const auto& [variable, below] : {std::pair("XDG_CONFIG_HOME", ""), {"HOME", ".config"}}) {
-    const char* folder = std::getenv(variable);
-    if (folder != nullptr && *folder != '\0') return fs::path(folder) / below / "gridctl";
-  }
-  return {};
-}
-
 fs::path FileOf(const std::string& name) { return ContextFolder() / (name + kFileEnding); }
 
 // What was chosen last; empty: none.
@@ -179,6 +170,14 @@ int RunContext(const ContextFlags& flags) {
 }
 
 }  // namespace
+
+fs::path ContextFolder() {
+  for (const auto& [variable, below] : {std::pair("XDG_CONFIG_HOME", ""), {"HOME", ".config"}}) {
+    const char* folder = std::getenv(variable);
+    if (folder != nullptr && *folder != '\0') return fs::path(folder) / below / "gridctl";
+  }
+  return {};
+}
 
 absl::Status LoadContext() {
   if (ContextFolder().empty()) return absl::OkStatus();

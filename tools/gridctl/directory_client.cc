@@ -19,7 +19,7 @@ void AddDirectoryClientFlags(CLI::App& command, DirectoryClientFlags* flags) {
   AddClientFlags(command, &flags->client);
   command.get_option("--remote")->required(false);
   flags->client.node.directory.clear();
-  AddNodeFlags(command, NodeOption::Subject::kNames, &flags->client.node);
+  admin::AddNodeFlags(command, NodeOption::Subject::kNames, &flags->client.node);
   command.get_option("--directory")
       ->description(
           "etcd://HOST:PORT[,HOST:PORT]..., or etcds:// for TLS: query etcd instead of a node");
@@ -43,7 +43,7 @@ absl::StatusOr<std::unique_ptr<DirectoryClient>> DirectoryClient::Connect(
 absl::StatusOr<std::unique_ptr<DirectoryClient>> DirectoryClient::Make(
     const DirectoryClientFlags& flags, DirectoryUse use) {
   std::unique_ptr<DirectoryClient> made(new DirectoryClient);
-  made->timeout_ = DurationOr(flags.client.timeout_text, kDefaultTimeout);
+  made->timeout_ = admin::DurationOr(flags.client.timeout_text, kDefaultTimeout);
   if (absl::Status status = made->Open(flags, use); !status.ok()) return status;
   return made;
 }
@@ -70,7 +70,7 @@ absl::Status DirectoryClient::Open(const DirectoryClientFlags& flags, DirectoryU
     return absl::InvalidArgumentError("--local: a URL names a member and requires --member");
   }
   absl::StatusOr<internal::DirectoryChoice> choice = internal::ChooseDirectory(flags.client.node);
-  if (!choice.ok()) return NameFlags(choice.status());
+  if (!choice.ok()) return admin::NameFlags(choice.status());
   where_ = etcd_ ? "etcd" : flags.client.remote;
   DirectoryOptions options;
   options.io = &thread_.io();
@@ -87,7 +87,7 @@ absl::Status DirectoryClient::Open(const DirectoryClientFlags& flags, DirectoryU
                          : MakeDirectory(std::move(options),
                                          MakeHostedBackend(client_->manager(),
                                                            client_->peer().host(), thread_.io()));
-  if (!directory.ok()) return NameFlags(internal::InNodeOptions(directory.status()));
+  if (!directory.ok()) return admin::NameFlags(internal::InNodeOptions(directory.status()));
   directory_ = *std::move(directory);
   return absl::OkStatus();
 }

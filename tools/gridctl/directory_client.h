@@ -74,7 +74,7 @@ class DirectoryClient {
   internal::IoThread thread_;  // what the node's calls complete on
   bool stopped_ = false;
   bool etcd_ = false;
-  std::unique_ptr<Client> client_;  // null: etcd, and no node
+  std::shared_ptr<Client> client_;  // null: etcd, and no node
   std::unique_ptr<Directory> directory_;
 };
 

@@ -25,25 +25,25 @@ using internal::MemberReports;
 using std::chrono::milliseconds;
 using std::chrono::steady_clock;
 
-const std::map<std::string, HandlerOrder>& Orders() {
-  static const std::map<std::string, HandlerOrder> orders = {
-      {"handler", HandlerOrder::kHandler}, {"calls", HandlerOrder::kCalls},
-      {"errors", HandlerOrder::kErrors},   {"running", HandlerOrder::kRunning},
-      {"median", HandlerOrder::kMedian},   {"99", HandlerOrder::kSlowest},
-      {"waited", HandlerOrder::kWaited},   {"bytes", HandlerOrder::kBytes}};
+const std::map<std::string, admin::HandlerOrder>& Orders() {
+  static const std::map<std::string, admin::HandlerOrder> orders = {
+      {"handler", admin::HandlerOrder::kHandler}, {"calls", admin::HandlerOrder::kCalls},
+      {"errors", admin::HandlerOrder::kErrors},   {"running", admin::HandlerOrder::kRunning},
+      {"median", admin::HandlerOrder::kMedian},   {"99", admin::HandlerOrder::kSlowest},
+      {"waited", admin::HandlerOrder::kWaited},   {"bytes", admin::HandlerOrder::kBytes}};
   return orders;
 }
 
 struct HandlersFlags {
   ClientFlags client;
-  CallsView view;
+  admin::CallsView view;
   milliseconds every{0};
   bool offered = false;
   bool json = false;
 };
 
 absl::StatusOr<MemberReports> Ask(Client& client, const HandlersFlags& flags) {
-  const milliseconds timeout = DurationOr(flags.client.timeout_text, kDefaultTimeout);
+  const milliseconds timeout = admin::DurationOr(flags.client.timeout_text, kDefaultTimeout);
   return internal::kMemberReports.CallBlocking(client.peer(), {.of_all = flags.view.of_all},
                                                {.timeout = timeout});
 }
@@ -70,7 +70,7 @@ std::string Head(const HandlersFlags& flags) {
 }
 
 // False: to end.
-bool Obey(char key, CallsView* view) {
+bool Obey(char key, admin::CallsView* view) {
   if (key == 's') view->called = !view->called;
   if (key == 'l') view->library = !view->library;
   for (const auto& [name, order] : Orders()) {
@@ -115,17 +115,17 @@ int Watch(Client& client, HandlersFlags& flags, bool keys) {
       if (!now.ok() && !keys) return FailToAsk(now.status(), flags);
       const auto asked = steady_clock::now();
       time = asked - at;
-      shown = now.ok() ? Since(before.ok() ? *before : MemberReports(), *now)
+      shown = now.ok() ? admin::Since(before.ok() ? *before : MemberReports(), *now)
                        : Unreachable(flags.client.remote, now.status());
       before = std::move(now);
       at = asked;
       next = at + flags.every;
     }
     flags.view.width = ScreenWidth();
-    const bool printed = flags.json
-                             ? PrintJson(CallsJson(shown))
-                             : PrintInPlace(absl::StrCat(keys ? Head(flags) : "",
-                                                         CallsText(shown, flags.view, time)));
+    const bool printed =
+        flags.json ? PrintJson(admin::CallsJson(shown))
+                   : PrintInPlace(absl::StrCat(keys ? Head(flags) : "",
+                                               admin::CallsText(shown, flags.view, time)));
     if (!printed) return CantWrite();
   }
 }
@@ -133,8 +133,8 @@ int Watch(Client& client, HandlersFlags& flags, bool keys) {
 int Once(Client& client, const HandlersFlags& flags) {
   const absl::StatusOr<MemberReports> report = Ask(client, flags);
   if (!report.ok()) return FailToAsk(report.status(), flags);
-  const bool printed =
-      flags.json ? PrintJson(CallsJson(*report)) : PrintText(CallsText(*report, flags.view, {}));
+  const bool printed = flags.json ? PrintJson(admin::CallsJson(*report))
+                                  : PrintText(admin::CallsText(*report, flags.view, {}));
   return printed ? 0 : CantWrite();
 }
 
@@ -163,8 +163,8 @@ void AddHandlers(CLI::App& app, Command* chosen) {
   AddViewFlags(*command, flags.get());
   command->add_flag("--all", flags->view.of_all,
                     "include all members that the node is connected to");
-  AddDurationOption(*command, "--every", &flags->every,
-                    "repeat at this interval, such as 2s, until interrupted");
+  admin::AddDurationOption(*command, "--every", &flags->every,
+                           "repeat at this interval, such as 2s, until interrupted");
   command
       ->add_flag("--offered", flags->offered,
                  "list the node's registered handlers and their types instead")
@@ -189,11 +189,11 @@ void AddTop(CLI::App& app, Command* chosen) {
       "Like `gridctl handlers --all --every 1s`, with keys that change the sort order.\n"
       "It leaves out the columns that have no room, and keeps trying while the node is away.");
   auto flags = std::make_shared<HandlersFlags>();
-  flags->view = {.of_all = true, .order = HandlerOrder::kCalls, .library = false};
+  flags->view = {.of_all = true, .order = admin::HandlerOrder::kCalls, .library = false};
   flags->every = std::chrono::seconds(1);
   AddViewFlags(*command, flags.get());
   command->add_flag("--library", flags->view.library, "also show the library's own handlers");
-  AddDurationOption(*command, "--every", &flags->every, "refresh interval; default: 1s");
+  admin::AddDurationOption(*command, "--every", &flags->every, "refresh interval; default: 1s");
   command->callback([=] {
     *chosen = [flags] {
       return WithClient(flags->client, [&](Client& client) { return Watch(client, *flags, true); });

@@ -38,7 +38,8 @@ std::string MemberLine(const ReportedMember& member, size_t width) {
   line.resize(std::max(width, line.size()), ' ');
   absl::StrAppend(&line, "  ", member.state);
   for (const auto& [key, value] : member.attributes) {
-    if (!IsHiddenAttribute(key)) absl::StrAppend(&line, "  ", Quoted(key), "=", Quoted(value));
+    if (!admin::IsHiddenAttribute(key))
+      absl::StrAppend(&line, "  ", Quoted(key), "=", Quoted(value));
   }
   return line;
 }
@@ -55,7 +56,7 @@ bool PrintMembers(const ClusterReport& report, bool as_json) {
       lines.emplace_back("in a minority: less than half of the members can be reached");
     return PrintLines(lines);
   }
-  return PrintJson({{"majority", report.majority}, {"members", MembersToJson(report)}});
+  return PrintJson({{"majority", report.majority}, {"members", admin::MembersToJson(report)}});
 }
 
 bool PrintState(const ClusterReport& report, const std::string& key, bool as_json) {
@@ -76,7 +77,7 @@ absl::Status AskToChange(const Connection& node, const MembersFlags& flags) {
   if (!flags.client.admin_token_file.empty()) {
     return Operate(node, flags.client, {.what = flags.action, .argument = flags.name}).status();
   }
-  const auto timeout = DurationOr(flags.client.timeout_text, kDefaultTimeout);
+  const auto timeout = admin::DurationOr(flags.client.timeout_text, kDefaultTimeout);
   return flags.action == "add"
              ? AskToAdd(node, flags.name, timeout, boost::asio::use_future).get()
              : AskToRemove(node, flags.name, timeout, boost::asio::use_future).get();

@@ -124,7 +124,7 @@ int RunAsk(const MessageFlags& flags) {
                  out["answer"] = value;
                  return PrintJson(out) ? 0 : CantWrite();
                }
-               return PrintLine(SerializeJson(value)) ? 0 : CantWrite();
+               return PrintLine(admin::SerializeJson(value)) ? 0 : CantWrite();
              });
 }
 
@@ -140,7 +140,7 @@ bool PrintResult(const TargetResult<Answered>& result, bool as_json) {
   }
   std::string line = absl::StrCat(result.target.ToString(), "  ");
   if (result.value.ok()) {
-    line += SerializeJson(ToJson(*result.value));
+    line += admin::SerializeJson(ToJson(*result.value));
   } else {
     const absl::Status& status = result.value.status();
     absl::StrAppend(&line, "error: ", status.message(), " (",
@@ -162,10 +162,10 @@ int RunGather(const MessageFlags& flags) {
                  if ((*next)->value.ok()) ++answered;
                  if (!PrintResult(**next, flags.json)) return CantWrite();
                }
-               PrintError("gridctl", asked == 0
-                                         ? absl::StrCat("no actor at ", flags.path)
-                                         : absl::StrCat(answered, " of ", asked, " answered"));
-               return answered > 0 ? 0 : kExitFailure;
+               admin::PrintError("gridctl",
+                                 asked == 0 ? absl::StrCat("no actor at ", flags.path)
+                                            : absl::StrCat(answered, " of ", asked, " answered"));
+               return answered > 0 ? 0 : admin::kExitFailure;
              });
 }
 

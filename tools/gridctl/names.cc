@@ -23,8 +23,8 @@ struct NamesFlags {
 
 bool PrintEntries(const std::vector<Entry>& entries, bool attributes) {
   std::vector<std::string> lines;
-  const size_t width = NameWidth(entries);
-  for (const Entry& entry : entries) lines.push_back(EntryLine(entry, width, attributes));
+  const size_t width = admin::NameWidth(entries);
+  for (const Entry& entry : entries) lines.push_back(admin::EntryLine(entry, width, attributes));
   return PrintLines(lines);
 }
 
@@ -39,15 +39,16 @@ int RunNames(const NamesFlags& flags) {
           .Resolve(*std::move(selector), (*client)->timeout(), boost::asio::use_future)
           .get();
   if (!found.ok()) return Fail((*client)->Explain(found.status()));
-  const bool printed = flags.json
-                           ? PrintJson(boost::json::object{{"names", EntriesToJson(found->entries)},
-                                                           {"complete", found->complete}})
-                           : PrintEntries(found->entries, flags.attributes);
+  const bool printed =
+      flags.json ? PrintJson(boost::json::object{{"names", admin::EntriesToJson(found->entries)},
+                                                 {"complete", found->complete}})
+                 : PrintEntries(found->entries, flags.attributes);
   if (!printed) return CantWrite();
   if (!found->complete) {
-    PrintError("gridctl",
-               "the directory has restarted, and some members have not re-registered yet: names "
-               "may be missing");
+    admin::PrintError(
+        "gridctl",
+        "the directory has restarted, and some members have not re-registered yet: names "
+        "may be missing");
   }
   return 0;
 }

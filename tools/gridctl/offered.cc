@@ -25,19 +25,20 @@ using internal::OfferedHandlers;
 
 absl::StatusOr<OfferedHandlers> AskOffered(Client& client, const ClientFlags& flags) {
   return internal::kOfferedHandlers.CallBlocking(
-      client.peer(), {}, {.timeout = DurationOr(flags.timeout_text, kDefaultTimeout)});
+      client.peer(), {}, {.timeout = admin::DurationOr(flags.timeout_text, kDefaultTimeout)});
 }
 
 std::string OfferedText(const OfferedHandlers& offered) {
-  std::vector<TextRow> table = {{"handler", "runs on", "request -> response"}};
+  std::vector<admin::TextRow> table = {{"handler", "runs on", "request -> response"}};
   for (const OfferedHandler& of : offered.handlers) {
     table.push_back(
-        {HandlerTitle({.handler = of.handler, .subroute = of.subroute, .name = of.name}),
+        {admin::HandlerTitle({.handler = of.handler, .subroute = of.subroute, .name = of.name}),
          of.on_worker ? "worker" : "I/O thread",
          absl::StrCat(of.request, of.input.empty() ? "" : ", stream of ", of.input, " -> ",
                       of.stream ? "stream of " : "", of.response)});
   }
-  return TextTable(table) + (offered.more > 0 ? absl::StrCat("and ", offered.more, " more\n") : "");
+  return admin::TextTable(table) +
+         (offered.more > 0 ? absl::StrCat("and ", offered.more, " more\n") : "");
 }
 
 boost::json::object OfferedJson(const OfferedHandlers& offered) {
@@ -65,7 +66,8 @@ int PrintOffered(Client& client, const ClientFlags& flags, bool as_json) {
         flags.remote + " does not support this command: it runs an older release"));
   }
   if (!offered.ok()) return FailCall(offered.status());
-  std::erase_if(offered->handlers, [](const auto& of) { return !PurposeOf(of.handler).empty(); });
+  std::erase_if(offered->handlers,
+                [](const auto& of) { return !admin::PurposeOf(of.handler).empty(); });
   const bool printed =
       as_json ? PrintJson(OfferedJson(*offered)) : PrintText(OfferedText(*offered));
   return printed ? 0 : CantWrite();

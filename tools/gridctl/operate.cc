@@ -26,21 +26,22 @@ struct SettingFlags {
   bool json = false;
 };
 
-using AskNode = absl::FunctionRef<absl::StatusOr<Operated>(const Connection&)>;
+using AskNode = absl::FunctionRef<absl::StatusOr<admin::Operated>(const Connection&)>;
 
 template <typename Request>
-absl::StatusOr<Operated> CallGridnode(const SingleHandler<Request, Operated>& handler,
-                                      const Connection& node, const Request& request,
-                                      const ClientFlags& flags) {
-  absl::StatusOr<Operated> done = handler.CallBlocking(
-      node, request, {.timeout = DurationOr(flags.timeout_text, kDefaultTimeout)});
+absl::StatusOr<admin::Operated> CallGridnode(const SingleHandler<Request, admin::Operated>& handler,
+                                             const Connection& node, const Request& request,
+                                             const ClientFlags& flags) {
+  absl::StatusOr<admin::Operated> done = handler.CallBlocking(
+      node, request, {.timeout = admin::DurationOr(flags.timeout_text, kDefaultTimeout)});
   if (!absl::IsUnimplemented(done.status())) return done;
   return WithDelivery(
       absl::UnimplementedError("the node is not a gridnode, or runs an older release"),
       Delivery::kRejected);
 }
 
-int PrintOperated(const std::string& member, const absl::StatusOr<Operated>& done, bool as_json) {
+int PrintOperated(const std::string& member, const absl::StatusOr<admin::Operated>& done,
+                  bool as_json) {
   if (!done.ok())
     return Fail(absl::UnknownError(absl::StrCat(member, ": ", done.status().message())));
   std::vector<std::string> lines;
@@ -90,8 +91,8 @@ std::shared_ptr<SettingFlags> AddSettingFlags(CLI::App& command) {
 
 }  // namespace
 
-absl::StatusOr<Operated> Operate(const Connection& node, const ClientFlags& flags,
-                                 Operation operation) {
+absl::StatusOr<admin::Operated> Operate(const Connection& node, const ClientFlags& flags,
+                                        admin::Operation operation) {
   if (!flags.admin_token_file.empty()) {
     const auto tokens = MakeFileAuthenticator({.file = flags.admin_token_file});
     if (!tokens.ok()) {
@@ -100,7 +101,7 @@ absl::StatusOr<Operated> Operate(const Connection& node, const ClientFlags& flag
     }
     operation.token = (*tokens)->MakeToken("", "").value_or("");
   }
-  return CallGridnode(kOperate, node, operation, flags);
+  return CallGridnode(admin::kOperate, node, operation, flags);
 }
 
 int FailOperation(const absl::Status& status, const ClientFlags& flags) {
@@ -118,11 +119,11 @@ void AddLogLevel(CLI::App& app, Command* chosen) {
   command->footer("The level stays in effect until the node reloads its settings.");
   const auto flags = AddSettingFlags(*command);
   command->add_option("LEVEL", flags->level, "the new level; without one nothing changes")
-      ->transform(CLI::IsMember(LogLevels(), CLI::ignore_case));
+      ->transform(CLI::IsMember(admin::LogLevels(), CLI::ignore_case));
   command->callback([=] {
     *chosen = [flags] {
       return AskEach(*flags, [&](const Connection& node) {
-        return CallGridnode(kOperate, node, {.what = "log-level", .argument = flags->level},
+        return CallGridnode(admin::kOperate, node, {.what = "log-level", .argument = flags->level},
                             flags->client);
       });
     };
@@ -137,7 +138,7 @@ void AddReload(CLI::App& app, Command* chosen) {
   command->callback([=] {
     *chosen = [flags] {
       return AskEach(*flags, [&](const Connection& node) {
-        return CallGridnode(kReload, node, {}, flags->client);
+        return CallGridnode(admin::kReload, node, {}, flags->client);
       });
     };
   });

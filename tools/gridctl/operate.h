@@ -9,8 +9,8 @@
 namespace grid::tools {
 
 // Shows the token of --admin-token-file, where `flags` have one. Blocks.
-absl::StatusOr<Operated> Operate(const Connection& node, const ClientFlags& flags,
-                                 Operation operation);
+absl::StatusOr<admin::Operated> Operate(const Connection& node, const ClientFlags& flags,
+                                        admin::Operation operation);
 
 // As FailCall; where a client may not do it, says what is needed.
 int FailOperation(const absl::Status& status, const ClientFlags& flags);

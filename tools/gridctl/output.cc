@@ -104,8 +104,8 @@ bool PrintInPlace(const std::string& text) {
   if (ioctl(STDOUT_FILENO, TIOCGWINSZ, &window) != 0) return PrintText(text);
   // Some terminals do not tell their size.
   const std::string shown =
-      CutToScreen(internal::Escaped(text, "\n"), window.ws_row > 0 ? window.ws_row - 1u : SIZE_MAX,
-                  ScreenWidth());
+      admin::CutToScreen(internal::Escaped(text, "\n"),
+                         window.ws_row > 0 ? window.ws_row - 1u : SIZE_MAX, ScreenWidth());
   // Cleared, and without breaking lines that are too long.
   return PrintRaw(AsBytes(absl::StrCat("\x1b[H\x1b[2J\x1b[?7l", shown, "\x1b[?7h")));
 }
@@ -126,8 +126,8 @@ CLI::Option* AddJsonFlag(CLI::App& command, bool* json, const std::string& help)
 bool PrintJson(json::object object) {
   json::value exact(std::move(object));
   KeepDigits(exact);
-  return as_yaml ? PrintText("---\n" + YamlOf(WithUtf8Strings(exact)))
-                 : PrintLine(SerializeJson(exact));
+  return as_yaml ? PrintText("---\n" + YamlOf(admin::WithUtf8Strings(exact)))
+                 : PrintLine(admin::SerializeJson(exact));
 }
 
 bool PrintJsonText(const std::string& text) {

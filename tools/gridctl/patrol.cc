@@ -183,7 +183,7 @@ class Patrols {
 absl::Status Wait(MeshClient& mesh, Patrols& patrols, const PatrolFlags& flags) {
   std::future<absl::Status> ended = patrols.Ended();
   if (!flags.once) return ended.get();
-  const auto limit = DurationOr(flags.client.client.timeout_text, kDefaultOnce);
+  const auto limit = admin::DurationOr(flags.client.client.timeout_text, kDefaultOnce);
   if (ended.wait_for(limit) != std::future_status::ready) {
     asio::post(mesh.io(), [&patrols, limit] {
       patrols.End(absl::DeadlineExceededError(absl::StrCat(
@@ -195,11 +195,11 @@ absl::Status Wait(MeshClient& mesh, Patrols& patrols, const PatrolFlags& flags) 
 
 int RunPatrol(const PatrolFlags& flags) {
   const std::string path = flags.file == "-" ? "/dev/stdin" : flags.file;
-  const absl::StatusOr<std::string> text = internal::ReadFile(path, kMaxYamlBytes);
+  const absl::StatusOr<std::string> text = internal::ReadFile(path, admin::kMaxYamlBytes);
   if (!text.ok()) return Fail(absl::InvalidArgumentError(text.status().message()));
   std::vector<std::string> warnings;
   const auto entries = ParsePatrolFile(path, *text, &warnings);
-  for (const std::string& warning : warnings) PrintError("gridctl", "warning: " + warning);
+  for (const std::string& warning : warnings) admin::PrintError("gridctl", "warning: " + warning);
   if (!entries.ok()) return Fail(entries.status());
   auto mesh = MeshClient::Connect(flags.client, DirectoryUse::kPatrol);
   if (!mesh.ok()) return Fail(mesh.status());

@@ -17,7 +17,7 @@ namespace {
 // Reads one file; the first error ends it.
 class Reader {
  public:
-  explicit Reader(YamlFile& file) : file_(file) {}
+  explicit Reader(admin::YamlFile& file) : file_(file) {}
 
   absl::StatusOr<std::vector<PatrolEntry>> ReadAll() {
     absl::StatusOr<std::vector<YAML::Node>> documents = file_.Parse();
@@ -89,10 +89,11 @@ class Reader {
       } else if (field == "parameters") {
         status = ReadParameters(item.first, value, &parameters);
       } else {
-        const std::string meant = NearestTo(field, {"kind", "count", "placement", "parameters"});
-        status =
-            Wrong(item.first, field,
-                  "unknown key; expected kind, count, placement or parameters" + DidYouMean(meant));
+        const std::string meant =
+            admin::NearestTo(field, {"kind", "count", "placement", "parameters"});
+        status = Wrong(item.first, field,
+                       "unknown key; expected kind, count, placement or parameters" +
+                           admin::DidYouMean(meant));
       }
       if (!status.ok()) return status;
     }
@@ -162,7 +163,7 @@ class Reader {
     return status.ok() ? status : Wrong(key, "parameters", status.message());
   }
 
-  YamlFile& file_;
+  admin::YamlFile& file_;
   std::vector<PatrolEntry> entries_;
   std::set<Path> kinds_;
 };
@@ -172,7 +173,7 @@ class Reader {
 absl::StatusOr<std::vector<PatrolEntry>> ParsePatrolFile(const std::string& file,
                                                          const std::string& text,
                                                          std::vector<std::string>* warnings) {
-  YamlFile yaml(file, text);
+  admin::YamlFile yaml(file, text);
   absl::StatusOr<std::vector<PatrolEntry>> entries = Reader(yaml).ReadAll();
   if (warnings != nullptr) *warnings = yaml.warnings();
   return entries;

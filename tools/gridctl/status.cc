@@ -21,20 +21,30 @@ struct StatusFlags {
 };
 
 int RunStatus(Client& client, const StatusFlags& flags) {
-  const RequestOptions options{.timeout = DurationOr(flags.client.timeout_text, kDefaultTimeout)};
-  const auto print = [&](const internal::ClusterReport& report) {
+  const RequestOptions options{.timeout =
+                                   admin::DurationOr(flags.client.timeout_text, kDefaultTimeout)};
+  for (;; std::this_thread::sleep_for(flags.every)) {
+    absl::StatusOr<internal::ClusterReport> report =
+        internal::kClusterReport.CallBlocking(client.peer(), {}, options);
+    if (!report.ok() && !absl::IsUnimplemented(report.status())) return FailCall(report.status());
     // Without it the table has gaps.
     const internal::MemberReports told =
         internal::kMemberReports.CallBlocking(client.peer(), {.of_all = true}, options)
             .value_or(internal::MemberReports());
+    if (!report.ok() && told.members.empty()) {
+      return Fail(absl::UnimplementedError(
+          flags.client.remote +
+          " reports no status: it is a Manager without grid::Admin, or runs an older release"));
+    }
+    if (!report.ok()) report = admin::MembersThatReport(told);
     const WallTime now = RealClock()->WallNow();
-    if (flags.json) return PrintJson(ClusterStatusJson(report, now, told));
-    const std::string text = ClusterStatusText(report, now, told);
-    return flags.every.count() > 0 ? PrintInPlace(text) : PrintText(text);
-  };
-  for (;; std::this_thread::sleep_for(flags.every)) {
-    const int status = WithClusterReport(client, flags.client, print);
-    if (status != 0 || flags.every.count() == 0) return status;
+    if (flags.json) {
+      if (!PrintJson(admin::ClusterStatusJson(*report, now, told))) return CantWrite();
+    } else {
+      const std::string text = admin::ClusterStatusText(*report, now, told);
+      if (!(flags.every.count() > 0 ? PrintInPlace(text) : PrintText(text))) return CantWrite();
+    }
+    if (flags.every.count() == 0) return 0;
   }
 }
 
@@ -50,8 +60,8 @@ void AddStatus(CLI::App& app, Command* chosen) {
       "messages/s and bytes/s: both directions, rounded. Problems are listed below the table.");
   auto flags = std::make_shared<StatusFlags>();
   AddClientFlags(*command, &flags->client);
-  AddDurationOption(*command, "--every", &flags->every,
-                    "repeat at this interval, such as 2s, until interrupted");
+  admin::AddDurationOption(*command, "--every", &flags->every,
+                           "repeat at this interval, such as 2s, until interrupted");
   AddJsonFlag(*command, &flags->json,
               "print a JSON object: majority, members (as `gridctl members` has them, with "
               "up_seconds, version, round_trip_us, errors), problems, leader, voters");

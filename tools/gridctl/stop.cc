@@ -55,9 +55,9 @@ bool PrintStopped(const Entry& entry, const absl::StatusOr<StopResult>& stopped,
     return PrintJson(out);
   }
   if (!stopped.ok()) {
-    PrintError("gridctl",
-               absl::StrCat(name, ": ", stopped.status().message(), " (",
-                            std::string(DeliveryName(DeliveryOf(stopped.status()))), ")"));
+    admin::PrintError("gridctl",
+                      absl::StrCat(name, ": ", stopped.status().message(), " (",
+                                   std::string(DeliveryName(DeliveryOf(stopped.status()))), ")"));
     return true;
   }
   return PrintLine(
@@ -67,7 +67,7 @@ bool PrintStopped(const Entry& entry, const absl::StatusOr<StopResult>& stopped,
 // Stops all of them, some at a time; prints what became of each, in their order.
 int StopAll(MeshClient& mesh, const std::vector<Entry>& entries, const StopFlags& flags) {
   mesh.ReachHolders(entries);
-  const milliseconds limit = DurationOr(flags.limit, kDefaultLimit);
+  const milliseconds limit = admin::DurationOr(flags.limit, kDefaultLimit);
   std::deque<std::pair<Entry, std::future<absl::StatusOr<StopResult>>>> under_way;
   bool failed = false, printed = true;
   const auto finish = [&] {
@@ -88,7 +88,7 @@ int StopAll(MeshClient& mesh, const std::vector<Entry>& entries, const StopFlags
   }
   while (!under_way.empty()) finish();
   if (!printed) return CantWrite();
-  return failed ? kExitFailure : 0;
+  return failed ? admin::kExitFailure : 0;
 }
 
 // Resolves and stops; nobody there is a failure.
@@ -117,7 +117,8 @@ absl::StatusOr<uint64_t> AskToDrain(MeshClient& mesh, const StopFlags& flags) {
   if (flags.client.client.admin_token_file.empty()) {
     return DrainMember(member, mesh.timeout(), asio::use_future).get();
   }
-  const absl::StatusOr<Operated> done = Operate(member, flags.client.client, {.what = "drain"});
+  const absl::StatusOr<admin::Operated> done =
+      Operate(member, flags.client.client, {.what = "drain"});
   if (!done.ok()) return done.status();
   return done->actors;
 }
@@ -157,8 +158,8 @@ int RunDrain(StopFlags flags) {
 }
 
 void AddLimit(CLI::App& command, StopFlags* flags) {
-  AddDurationOption(command, "--limit", &flags->limit,
-                    "kill actors that have not stopped after this time; default: 30s");
+  admin::AddDurationOption(command, "--limit", &flags->limit,
+                           "kill actors that have not stopped after this time; default: 30s");
 }
 
 }  // namespace

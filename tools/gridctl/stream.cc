@@ -2,11 +2,17 @@
 #include <unistd.h>
 
 #include <CLI/CLI.hpp>
+#include <algorithm>
 #include <memory>
+#include <optional>
 #include <string>
 #include <thread>
 
+#include "absl/strings/str_cat.h"
+#include "grid/admin/report/json_text.h"
 #include "handlers/requester.h"
+#include "serialization/messagepack.h"
+#include "tools/common/any_message.h"
 #include "tools/gridctl/client.h"
 #include "tools/gridctl/command.h"
 #include "tools/gridctl/line_reader.h"
@@ -19,22 +25,36 @@ namespace {
 // How long to look whether standard input is empty before the stream is opened as one with input.
 constexpr std::chrono::milliseconds kPeek{500};
 
+// A handler of protocol version 1 does not announce its capacities. It never sends more than its own
+// ahead, and it takes at least one message. So the largest for output and 1 for input always work.
+constexpr uint32_t kMaxCapacity = 1 << 20;
+
 struct StreamFlags {
   ClientFlags client;
   HandlerFlags handler;
   std::string payload;
   bool has_payload = false;
-  uint32_t capacity = 1;
+  uint32_t capacity = 0;  // 0: not given
+  bool typed = false;
   bool no_input = false;
   bool json = false;
 };
 
+// With --typed: JSON as MessagePack.
+absl::StatusOr<std::string> PackJson(std::string_view text) {
+  const absl::StatusOr<std::optional<AnyMessage>> message = TypedPayload(text);
+  if (!message.ok()) return message.status();
+  Buffer packed;
+  if (absl::Status encoded = Encode(*message, packed); !encoded.ok()) return encoded;
+  return std::string(AsText(packed.view()));
+}
+
 absl::StatusOr<Stream> Open(Client& client, const StreamFlags& flags, const HandlerMeta& meta,
                             bool has_input) {
   const StreamOptions options{.has_input = has_input,
-                              .in_capacity = flags.capacity,
-                              .out_capacity = flags.capacity,
-                              .timeout = DurationOr(flags.client.timeout_text, {}),
+                              .in_capacity = std::max(flags.capacity, 1u),
+                              .out_capacity = flags.capacity > 0 ? flags.capacity : kMaxCapacity,
+                              .timeout = admin::DurationOr(flags.client.timeout_text, {}),
                               .compression = client.compression(flags.handler),
                               .trace = meta.trace,
                               .metadata = meta.metadata,
@@ -46,24 +66,49 @@ absl::StatusOr<Stream> Open(Client& client, const StreamFlags& flags, const Hand
 }
 
 // A failed write needs no word of its own: the stream's end says why.
-void WriteLines(LineReader& lines, Stream& stream) {
+absl::Status WriteLines(LineReader& lines, Stream& stream, bool typed) {
   std::string line;
-  while (lines.Next(&line)) {
-    if (!stream.WriteBlocking(AsBytes(std::string_view(line))).ok()) return;
+  for (uint64_t number = 1; lines.Next(&line); ++number) {
+    if (typed) {
+      absl::StatusOr<std::string> packed = PackJson(line);
+      if (!packed.ok()) {
+        stream.Cancel();
+        return absl::InvalidArgumentError(
+            absl::StrCat("line ", number, " of the input is not valid JSON"));
+      }
+      line = *std::move(packed);
+    }
+    if (!stream.WriteBlocking(AsBytes(std::string_view(line))).ok()) return absl::OkStatus();
   }
   stream.CloseSend();
+  return absl::OkStatus();
 }
 
-absl::Status PrintMessages(Stream& stream, bool json) {
+absl::Status PrintStreamMessage(BytesView payload, const StreamFlags& flags) {
+  bool printed = false;
+  if (flags.typed) {
+    std::optional<AnyMessage> message;
+    if (const absl::Status decoded = Decode(payload, message); !decoded.ok()) {
+      return absl::DataLossError(
+          absl::StrCat("a message is not MessagePack; try without --typed: ", decoded.message()));
+    }
+    const boost::json::value value = ToJson(message);
+    printed = flags.json ? PrintJson(boost::json::object{{"message", value}})
+                         : PrintLine(admin::SerializeJson(value));
+  } else {
+    printed = flags.json ? PrintJson(PayloadToJson(payload)) : PrintPayload(payload);
+  }
+  return printed ? absl::OkStatus() : absl::UnavailableError("can't write to standard output");
+}
+
+absl::Status PrintMessages(Stream& stream, const StreamFlags& flags) {
   for (;;) {
     const ReadResult message = stream.ReadBlocking();
     if (!message.ok()) return message.status();
     if (!message->has_value()) return absl::OkStatus();
-    const BytesView payload = (*message)->view();
-    const bool printed = json ? PrintJson(PayloadToJson(payload)) : PrintPayload(payload);
-    if (!printed) {
+    if (absl::Status printed = PrintStreamMessage((*message)->view(), flags); !printed.ok()) {
       stream.Cancel();
-      return absl::UnavailableError("can't write to standard output");
+      return printed;
     }
   }
 }
@@ -71,20 +116,27 @@ absl::Status PrintMessages(Stream& stream, bool json) {
 int RunStream(StreamFlags flags) {
   const absl::StatusOr<HandlerMeta> meta = MakeHandlerMeta(flags.handler);
   if (!meta.ok()) return Fail(meta.status());
+  if (flags.typed && flags.has_payload) {
+    absl::StatusOr<std::string> packed = PackJson(flags.payload);
+    if (!packed.ok()) return Fail(packed.status());
+    flags.payload = *std::move(packed);
+  }
   LineReader lines(STDIN_FILENO);
   const bool has_input = !flags.no_input && (isatty(STDIN_FILENO) != 0 || lines.HasInput(kPeek));
   auto client =
-      Client::Connect(flags.client, DurationOr(flags.client.timeout_text, kDefaultTimeout));
+      Client::Connect(flags.client, admin::DurationOr(flags.client.timeout_text, kDefaultTimeout));
   if (!client.ok()) return Fail(client.status());
   if (absl::Status found = ResolveHandler(**client, flags.client, &flags.handler); !found.ok())
     return Fail(found);
   absl::StatusOr<Stream> stream = Open(**client, flags, *meta, has_input);
   if (!stream.ok()) return FailCall(stream.status());
   std::thread writer;
-  if (has_input) writer = std::thread([&] { WriteLines(lines, *stream); });
-  const absl::Status ended = PrintMessages(*stream, flags.json);
+  absl::Status input;
+  if (has_input) writer = std::thread([&] { input = WriteLines(lines, *stream, flags.typed); });
+  const absl::Status ended = PrintMessages(*stream, flags);
   lines.Stop();
   if (writer.joinable()) writer.join();
+  if (!input.ok()) return Fail(input);
   if (ended.ok()) return 0;
   if (flags.json) PrintJson(ErrorToJson(ended));
   return FailCall(ended);
@@ -105,12 +157,15 @@ void AddStream(CLI::App& app, Command* chosen) {
                                              "payload that opens the stream; default: nil");
   command
       ->add_option("--capacity", flags->capacity,
-                   "capacity of the handler's registration, both ways")
-      ->check(CLI::Range(1, 1 << 20))
-      ->capture_default_str();
+                   "for a peer of protocol version 1: the handler's capacity, both ways; default: "
+                   "values that always work")
+      ->check(CLI::Range(1u, kMaxCapacity));
+  command->add_flag("--typed", flags->typed,
+                    "for a typed handler: convert the payload and each line from JSON to "
+                    "MessagePack, and each message back");
   command->add_flag("--no-input", flags->no_input, "do not read standard input");
   AddJsonFlag(*command, &flags->json,
-              "each message as a JSON object: nil, size, payload_hex, text");
+              "each message as a JSON object: nil, size, payload_hex, text; with --typed: message");
   command->callback([=] {
     flags->has_payload = payload->count() > 0;
     *chosen = [flags] { return RunStream(*flags); };

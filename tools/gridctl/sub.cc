@@ -34,7 +34,8 @@ json::value BodyOf(const HeardMessage& heard) {
 }
 
 bool PrintHeard(const HeardMessage& heard, bool as_json) {
-  if (heard.missed > 0) PrintError("gridctl", absl::StrCat(heard.missed, " messages missed"));
+  if (heard.missed > 0)
+    admin::PrintError("gridctl", absl::StrCat(heard.missed, " messages missed"));
   json::value body = BodyOf(heard);
   if (as_json) {
     return PrintJson({{"type", heard.type},
@@ -43,14 +44,14 @@ bool PrintHeard(const HeardMessage& heard, bool as_json) {
                       {"number", heard.number},
                       {"missed", heard.missed}});
   }
-  return PrintLine(absl::StrCat(heard.type, "  ", SerializeJson(body)));
+  return PrintLine(absl::StrCat(heard.type, "  ", admin::SerializeJson(body)));
 }
 
 int RunSub(const SubFlags& flags) {
   const absl::StatusOr<Path> path = Path::Parse(flags.path);
   if (!path.ok()) return Fail(path.status());
   auto client =
-      Client::Connect(flags.client, DurationOr(flags.client.timeout_text, kDefaultTimeout));
+      Client::Connect(flags.client, admin::DurationOr(flags.client.timeout_text, kDefaultTimeout));
   if (!client.ok()) return Fail(client.status());
   auto heard = internal::kHearTopic.Open((*client)->peer(), {.path = path->text()});
   if (!heard.ok()) return FailCall(heard.status());

@@ -30,10 +30,13 @@ struct TraceFlags {
 };
 
 int RunTrace(Client& client, TraceFlags& flags) {
-  std::unique_ptr<SpanOutput> spans;
+  std::unique_ptr<admin::SpanOutput> spans;
   if (!flags.otlp.empty()) {
-    auto opened = SpanOutput::Open(flags.otlp);
-    if (!opened.ok()) return Fail(opened.status());
+    auto opened = admin::SpanOutput::Open(
+        flags.otlp, {.warn = [](const std::string& what) { admin::PrintError("gridctl", what); }});
+    if (!opened.ok()) {
+      return Fail({opened.status().code(), absl::StrCat("--otlp: ", opened.status().message())});
+    }
     spans = *std::move(opened);
   }
   flags.question.slower_than_us = static_cast<uint64_t>(flags.slower.count()) * 1000;
@@ -48,8 +51,8 @@ int RunTrace(Client& client, TraceFlags& flags) {
     if (!next.ok()) return FailCall(next.status());
     if (!next->has_value()) break;
     TracedCalls& ended = **next;
-    for (const std::string& problem : ended.problems) PrintError("gridctl", problem);
-    if (ended.missed > 0) PrintError("gridctl", absl::StrCat(ended.missed, " calls missed"));
+    for (const std::string& problem : ended.problems) admin::PrintError("gridctl", problem);
+    if (ended.missed > 0) admin::PrintError("gridctl", absl::StrCat(ended.missed, " calls missed"));
     if (flags.count > 0) {
       ended.calls.resize(std::min<uint64_t>(ended.calls.size(), flags.count - shown));
     }
@@ -60,7 +63,8 @@ int RunTrace(Client& client, TraceFlags& flags) {
       continue;
     }
     for (const TracedCall& call : ended.calls) {
-      if (!(flags.json ? PrintJson(CallJson(call)) : PrintLine(CallLine(call)))) return CantWrite();
+      if (!(flags.json ? PrintJson(admin::CallJson(call)) : PrintLine(admin::CallLine(call))))
+        return CantWrite();
     }
   }
   const absl::Status finished = spans != nullptr ? spans->Finish() : absl::OkStatus();
@@ -88,8 +92,8 @@ void AddTrace(CLI::App& app, Command* chosen) {
       ->check(CLI::Range(1, HandlerId::kMax));
   command->add_option("--peer", flags->question.peer, "only with a peer whose name contains this");
   command->add_flag("--errors", flags->question.only_errors, "only failed calls");
-  AddDurationOption(*command, "--slower", &flags->slower,
-                    "only calls that took at least this long, such as 10ms");
+  admin::AddDurationOption(*command, "--slower", &flags->slower,
+                           "only calls that took at least this long, such as 10ms");
   command->add_option("--larger", flags->question.larger_than,
                       "only calls with at least this many bytes, request plus response");
   command->add_option("--one-of", flags->question.one_of, "sample one in this many matching calls")

@@ -44,12 +44,13 @@ const char* KindName(WatchEvent::Kind kind) {
 bool PrintEvent(const WatchEvent& event, const WatchFlags& flags) {
   const std::string kind = KindName(event.kind);
   if (flags.json) {
-    return PrintJson(boost::json::object{{"event", kind}, {"names", EntriesToJson(event.entries)}});
+    return PrintJson(
+        boost::json::object{{"event", kind}, {"names", admin::EntriesToJson(event.entries)}});
   }
   std::vector<std::string> lines;
-  const size_t width = NameWidth(event.entries);
+  const size_t width = admin::NameWidth(event.entries);
   for (const Entry& entry : event.entries) {
-    lines.push_back(absl::StrCat(kind, "  ", EntryLine(entry, width, flags.attributes)));
+    lines.push_back(absl::StrCat(kind, "  ", admin::EntryLine(entry, width, flags.attributes)));
   }
   return event.entries.empty() ? PrintLine(kind) : PrintLines(lines);
 }

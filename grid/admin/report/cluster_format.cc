@@ -6,7 +6,7 @@
 
 #include "grid/membership/member.h"
 
-namespace grid::tools {
+namespace grid::admin {
 
 namespace json = boost::json;
 
@@ -34,4 +34,4 @@ json::array MembersToJson(const internal::ClusterReport& report) {
   return members;
 }
 
-}  // namespace grid::tools
+}  // namespace grid::admin

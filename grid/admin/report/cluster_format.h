@@ -7,7 +7,7 @@
 
 #include "grid/node/cluster_service.h"
 
-namespace grid::tools {
+namespace grid::admin {
 
 // [{"name", "state", "incarnation", "attributes": {...}, "values": {...}}]: `values` are the member's
 // own of the SharedState, such as its load. The incarnation is text, as most readers of JSON change
@@ -17,6 +17,6 @@ boost::json::array MembersToJson(const internal::ClusterReport& report);
 // Attributes that are not shown: the name once more, and those whose key begins with "_".
 bool IsHiddenAttribute(const std::string& key);
 
-}  // namespace grid::tools
+}  // namespace grid::admin
 
 #endif  // GRID_GRID_ADMIN_REPORT_CLUSTER_FORMAT_H_

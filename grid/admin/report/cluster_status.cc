@@ -17,7 +17,7 @@
 #include "grid/node/load_report.h"
 #include "grid/runtime/certificate_expiry.h"
 
-namespace grid::tools {
+namespace grid::admin {
 namespace {
 
 using internal::ClusterReport;
@@ -151,6 +151,17 @@ std::string Bytes(std::optional<double> bytes) {
 
 }  // namespace
 
+ClusterReport MembersThatReport(const MemberReports& told) {
+  ClusterReport report;
+  for (const MemberReport& member : told.members) {
+    const bool up = member.error.empty() || ReachOf(told, member.member).not_from.empty();
+    report.members.push_back({.name = member.member, .state = up ? "up" : "suspect"});
+  }
+  std::sort(report.members.begin(), report.members.end(),
+            [](const ReportedMember& a, const ReportedMember& b) { return a.name < b.name; });
+  return report;
+}
+
 std::vector<std::string> CertificateProblems(const MemberReports& told) {
   std::vector<std::string> problems;
   for (const MemberReport& member : told.members) {
@@ -249,4 +260,4 @@ boost::json::object ClusterStatusJson(const ClusterReport& report, WallTime now,
   return status;
 }
 
-}  // namespace grid::tools
+}  // namespace grid::admin

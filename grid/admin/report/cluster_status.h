@@ -16,7 +16,10 @@
 #include "grid/node/cluster_service.h"
 #include "grid/node/member_report.h"
 
-namespace grid::tools {
+namespace grid::admin {
+
+// The member list of a node without a directory: itself and its peers. A peer is up while it is connected.
+internal::ClusterReport MembersThatReport(const internal::MemberReports& told);
 
 // `told` is what the members say themselves, as far as they were asked.
 
@@ -35,6 +38,6 @@ std::string ClusterStatusText(const internal::ClusterReport& report, WallTime no
 boost::json::object ClusterStatusJson(const internal::ClusterReport& report, WallTime now,
                                       const internal::MemberReports& told = {});
 
-}  // namespace grid::tools
+}  // namespace grid::admin
 
 #endif  // GRID_GRID_ADMIN_REPORT_CLUSTER_STATUS_H_

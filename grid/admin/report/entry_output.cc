@@ -8,7 +8,7 @@
 #include "absl/strings/str_cat.h"
 #include "grid/base/text_cursor.h"
 
-namespace grid::tools {
+namespace grid::admin {
 namespace {
 
 namespace json = boost::json;
@@ -55,4 +55,4 @@ json::array EntriesToJson(const std::vector<Entry>& entries) {
   return out;
 }
 
-}  // namespace grid::tools
+}  // namespace grid::admin

@@ -9,7 +9,7 @@
 
 #include "grid/directory/entry.h"
 
-namespace grid::tools {
+namespace grid::admin {
 
 // "shop/cart/7  exclusive  epoch 12  http://a:1", and where they are asked for "  version=1.1" and
 // so on; the name takes at least `width` places.
@@ -21,6 +21,6 @@ size_t NameWidth(const std::vector<Entry>& entries);
 // UTF-8 is shown with C's escapes.
 boost::json::array EntriesToJson(const std::vector<Entry>& entries);
 
-}  // namespace grid::tools
+}  // namespace grid::admin
 
 #endif  // GRID_GRID_ADMIN_REPORT_ENTRY_OUTPUT_H_

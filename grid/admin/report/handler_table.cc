@@ -15,7 +15,7 @@
 #include "grid/base/escape.h"
 #include "grid/base/text_cursor.h"
 
-namespace grid::tools {
+namespace grid::admin {
 namespace {
 
 using internal::MemberReport;
@@ -277,4 +277,4 @@ boost::json::object CallsJson(const MemberReports& report) {
   return {{"members", std::move(members)}};
 }
 
-}  // namespace grid::tools
+}  // namespace grid::admin

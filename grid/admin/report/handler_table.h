@@ -16,7 +16,7 @@
 #include "grid/node/member_report.h"
 #include "grid/stats.h"
 
-namespace grid::tools {
+namespace grid::admin {
 
 // What a table is sorted by: the highest first, but for the handler itself.
 enum class HandlerOrder { kHandler, kCalls, kErrors, kRunning, kMedian, kSlowest, kWaited, kBytes };
@@ -44,6 +44,6 @@ std::string CallsText(const internal::MemberReports& report, const CallsView& vi
 // /status.json.
 boost::json::object CallsJson(const internal::MemberReports& report);
 
-}  // namespace grid::tools
+}  // namespace grid::admin
 
 #endif  // GRID_GRID_ADMIN_REPORT_HANDLER_TABLE_H_

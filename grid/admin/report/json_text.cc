@@ -6,7 +6,7 @@
 #include "grid/base/escape.h"
 #include "grid/base/text.h"
 
-namespace grid::tools {
+namespace grid::admin {
 
 namespace json = boost::json;
 
@@ -33,4 +33,4 @@ std::string SerializeJson(const json::value& value) {
   return internal::EscapedJson(json::serialize(WithUtf8Strings(value)));
 }
 
-}  // namespace grid::tools
+}  // namespace grid::admin

@@ -6,7 +6,7 @@
 #include <string>
 #include <string_view>
 
-namespace grid::tools {
+namespace grid::admin {
 
 // `text` if it is UTF-8, otherwise with C's escapes.
 std::string AsUtf8(std::string_view text);
@@ -15,6 +15,6 @@ boost::json::value WithUtf8Strings(const boost::json::value& value);
 // One line of valid JSON without control characters.
 std::string SerializeJson(const boost::json::value& value);
 
-}  // namespace grid::tools
+}  // namespace grid::admin
 
 #endif  // GRID_GRID_ADMIN_REPORT_JSON_TEXT_H_

@@ -18,7 +18,7 @@
 #include "grid/base/text.h"
 #include "serialization/trace_context.h"
 
-namespace grid::tools {
+namespace grid::admin {
 namespace {
 
 namespace json = boost::json;
@@ -142,4 +142,4 @@ json::object OtlpSpans(const std::vector<TracedCall>& calls,
   return {{"resourceSpans", std::move(resources)}};
 }
 
-}  // namespace grid::tools
+}  // namespace grid::admin

@@ -13,7 +13,7 @@
 #include "grid/base/clock.h"
 #include "grid/node/call_trace.h"
 
-namespace grid::tools {
+namespace grid::admin {
 
 // `random`: for the ids of the spans, and of traces where a call has none.
 boost::json::object OtlpSpans(const std::vector<internal::TracedCall>& calls,
@@ -31,6 +31,6 @@ struct CollectorVerdict {
 CollectorVerdict ReadCollectorResponse(int code, std::string_view retry_after,
                                        std::string_view body, WallTime now);
 
-}  // namespace grid::tools
+}  // namespace grid::admin
 
 #endif  // GRID_GRID_ADMIN_REPORT_OTLP_H_

@@ -18,12 +18,11 @@
 #include "absl/strings/str_cat.h"
 #include "grid/admin/report/json_text.h"
 #include "grid/admin/report/otlp.h"
-#include "grid/admin/settings/command_line.h"
 #include "grid/base/text.h"
 #include "grid/transport/http_client.h"
 #include "handlers/retry.h"
 
-namespace grid::tools {
+namespace grid::admin {
 namespace {
 
 using internal::TracedCall;
@@ -34,7 +33,7 @@ class SpanFile final : public SpanOutput {
 
   absl::Status status() const {
     if (file_) return absl::OkStatus();
-    return absl::UnavailableError(absl::StrCat("--otlp: can't write to ", path_));
+    return absl::UnavailableError(absl::StrCat("can't write to ", path_));
   }
   absl::Status Write(const std::vector<TracedCall>& calls) override {
     file_ << SerializeJson(OtlpSpans(calls, [this] { return random_(); })) << std::endl;
@@ -50,7 +49,7 @@ class SpanFile final : public SpanOutput {
 // Sends from a thread of its own, so that the trace is read on while the collector is busy.
 class SpanCollector final : public SpanOutput {
  public:
-  explicit SpanCollector(const std::string& url) : url_(url) {
+  SpanCollector(const std::string& url, Options options) : url_(url), options_(std::move(options)) {
     const size_t path = url.find('/', url.find("://") + 3);
     origin_ = url.substr(0, path);
     if (path != std::string::npos && url.size() - path > 1) target_ = url.substr(path);
@@ -118,8 +117,11 @@ class SpanCollector final : public SpanOutput {
       }
       // Encoded once, so that a repeated batch has the same span ids.
       absl::Status sent = Send(SerializeJson(OtlpSpans(batch, [this] { return random_(); })));
+      if (!sent.ok() && options_.best_effort) {
+        options_.warn(absl::StrCat(sent.message(), "; ", batch.size(), " spans were dropped"));
+      }
       lock.lock();
-      failure_ = std::move(sent);
+      if (!options_.best_effort || phase_ != Phase::kRunning) failure_ = std::move(sent);
     }
   }
 
@@ -139,8 +141,11 @@ class SpanCollector final : public SpanOutput {
       }
       Warn(absl::StrCat(verdict.text, "; retrying in ", pause.count(), " ms"));
       std::unique_lock lock(mutex_);
-      if (changed_.wait_for(lock, pause, [this] { return phase_ == Phase::kAbandoned; })) {
-        return absl::CancelledError("abandoned");
+      const auto gives_up = [this] {
+        return phase_ == Phase::kAbandoned || (options_.best_effort && phase_ == Phase::kFinishing);
+      };
+      if (changed_.wait_for(lock, pause, gives_up)) {
+        return absl::CancelledError(absl::StrCat(url_, " ", verdict.text));
       }
     }
   }
@@ -174,9 +179,10 @@ class SpanCollector final : public SpanOutput {
             absl::StrCat("did not answer: ", result.status().message())};
   }
 
-  void Warn(const std::string& what) const { PrintError("gridctl", absl::StrCat(url_, " ", what)); }
+  void Warn(const std::string& what) const { options_.warn(absl::StrCat(url_, " ", what)); }
 
   const std::string url_;
+  const Options options_;
   std::string origin_, target_ = "/v1/traces";
 
   std::mutex mutex_;
@@ -195,15 +201,16 @@ class SpanCollector final : public SpanOutput {
 
 }  // namespace
 
-absl::StatusOr<std::unique_ptr<SpanOutput>> SpanOutput::Open(const std::string& to) {
+absl::StatusOr<std::unique_ptr<SpanOutput>> SpanOutput::Open(const std::string& to,
+                                                             Options options) {
   if (to.find("://") == std::string::npos) {
     auto file = std::make_unique<SpanFile>(to);
     if (!file->status().ok()) return file->status();
     return file;
   }
-  auto collector = std::make_unique<SpanCollector>(to);
+  auto collector = std::make_unique<SpanCollector>(to, std::move(options));
   if (absl::Status started = collector->Start(); !started.ok()) return started;
   return collector;
 }
 
-}  // namespace grid::tools
+}  // namespace grid::admin

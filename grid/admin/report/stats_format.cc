@@ -24,7 +24,7 @@
 #include "grid/metrics.h"
 #include "handlers/handler_id.h"
 
-namespace grid::tools {
+namespace grid::admin {
 namespace {
 
 namespace json = boost::json;
@@ -228,4 +228,4 @@ std::string StatsToPrometheus(const NodeStats& stats) {
   return out.Take();
 }
 
-}  // namespace grid::tools
+}  // namespace grid::admin

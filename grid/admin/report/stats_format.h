@@ -13,7 +13,7 @@
 
 #include "grid/node_stats.h"
 
-namespace grid::tools {
+namespace grid::admin {
 
 // Every field under its own name, those of the directory and so on with their prefix; durations in
 // microseconds ("round_trip_us") and milliseconds ("since_last_pong_ms", null before the first).
@@ -33,6 +33,6 @@ boost::json::array HandlersToJson(const std::vector<HandlerStats>& handlers);
 // rpc_<name>, with the labels `rpc_method` and `subroute`.
 std::string StatsToPrometheus(const NodeStats& stats);
 
-}  // namespace grid::tools
+}  // namespace grid::admin
 
 #endif  // GRID_GRID_ADMIN_REPORT_STATS_FORMAT_H_

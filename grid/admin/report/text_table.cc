@@ -11,7 +11,7 @@
 #include "absl/strings/str_format.h"
 #include "grid/base/escape.h"
 
-namespace grid::tools {
+namespace grid::admin {
 namespace {
 
 // In characters; each that UTF-8 writes in several bytes has one that begins it.
@@ -108,4 +108,4 @@ std::string ShortTime(std::chrono::nanoseconds time) {
   return absl::StrFormat("%.*f %s", amount < 9.95 ? 1 : 0, amount, kUnits[unit]);
 }
 
-}  // namespace grid::tools
+}  // namespace grid::admin

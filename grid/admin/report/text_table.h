@@ -7,7 +7,7 @@
 #include <string>
 #include <vector>
 
-namespace grid::tools {
+namespace grid::admin {
 
 using TextRow = std::vector<std::string>;
 
@@ -27,6 +27,6 @@ std::string BytesText(double bytes);                   // "3 MB"
 std::string TimeText(std::chrono::seconds time);       // "3d 4h", "5m 6s": the two greatest units
 std::string ShortTime(std::chrono::nanoseconds time);  // "0.9 µs", "12 ms", "3.4 s"; "-" for none
 
-}  // namespace grid::tools
+}  // namespace grid::admin
 
 #endif  // GRID_GRID_ADMIN_REPORT_TEXT_TABLE_H_

@@ -9,7 +9,7 @@
 #include "grid/admin/report/text_table.h"
 #include "grid/base/text_cursor.h"
 
-namespace grid::tools {
+namespace grid::admin {
 namespace {
 
 std::string TimeOfDay(uint64_t ns) {
@@ -51,4 +51,4 @@ boost::json::object CallJson(const internal::TracedCall& call) {
           {"name", call.name}};
 }
 
-}  // namespace grid::tools
+}  // namespace grid::admin

@@ -7,7 +7,7 @@
 
 #include "grid/node/call_trace.h"
 
-namespace grid::tools {
+namespace grid::admin {
 
 // 14:03:07.123  9 disk1  http://a:1 < http://b:1  1.2 ms  waited 0.4 ms  300 B, 10 kB  OK
 std::string CallLine(const internal::TracedCall& call);
@@ -16,6 +16,6 @@ std::string CallLine(const internal::TracedCall& call);
 // "request_bytes", "response_bytes", "trace"}
 boost::json::object CallJson(const internal::TracedCall& call);
 
-}  // namespace grid::tools
+}  // namespace grid::admin
 
 #endif  // GRID_GRID_ADMIN_REPORT_TRACED_CALLS_H_

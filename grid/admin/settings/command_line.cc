@@ -11,7 +11,7 @@
 #include "grid/base/escape.h"
 #include "grid/version.h"
 
-namespace grid::tools {
+namespace grid::admin {
 namespace {
 
 // The command that was chosen, or the program itself.
@@ -49,7 +49,7 @@ ParseResult ParseResult::Refuse(std::string_view program, std::string why) {
   return {kExitBadArguments, std::move(why)};
 }
 
-ParseResult ParseArguments(CLI::App& app, int argc, char** argv) {
+ParseResult ParseArguments(CLI::App& app, int argc, const char* const* argv) {
   app.set_version_flag("--version", app.get_name() + " " + GRID_VERSION);
   app.add_flag_callback(
          "--manual", [&app] { throw CLI::CallForVersion(ManualPage(app), 0); },
@@ -80,4 +80,4 @@ void PrintError(std::string_view program, std::string_view message) {
   std::fwrite(line.data(), 1, line.size(), stderr);
 }
 
-}  // namespace grid::tools
+}  // namespace grid::admin

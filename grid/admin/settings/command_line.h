@@ -10,7 +10,7 @@ namespace CLI {
 class App;
 }
 
-namespace grid::tools {
+namespace grid::admin {
 
 inline constexpr int kExitFailure = 1;
 inline constexpr int kExitBadArguments = 2;
@@ -34,11 +34,11 @@ class ParseResult {
 
 // Runs the parser: exit status 0 after --help and the like, kExitBadArguments after bad arguments,
 // which are explained in one line on standard error.
-ParseResult ParseArguments(CLI::App& app, int argc, char** argv);
+ParseResult ParseArguments(CLI::App& app, int argc, const char* const* argv);
 
 // Prints "PROGRAM: MESSAGE" as one line on standard error, whatever the message holds.
 void PrintError(std::string_view program, std::string_view message);
 
-}  // namespace grid::tools
+}  // namespace grid::admin
 
 #endif  // GRID_GRID_ADMIN_SETTINGS_COMMAND_LINE_H_

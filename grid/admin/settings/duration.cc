@@ -8,7 +8,7 @@
 #include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
 
-namespace grid::tools {
+namespace grid::admin {
 namespace {
 
 struct Unit {
@@ -96,4 +96,4 @@ std::string FormatDuration(std::chrono::nanoseconds duration) {
   return absl::StrCat(duration.count(), "ns");
 }
 
-}  // namespace grid::tools
+}  // namespace grid::admin

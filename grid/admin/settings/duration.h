@@ -8,7 +8,7 @@
 
 #include "absl/status/statusor.h"
 
-namespace grid::tools {
+namespace grid::admin {
 
 // Decimal numbers with an optional fraction and a unit, ns, us, ms, s, m or h, one after another:
 // "1m30s", "5 s". kInvalidArgument names what is wrong; negative and larger than 1000 hours are
@@ -18,6 +18,6 @@ absl::StatusOr<std::chrono::nanoseconds> ParseDuration(std::string_view whole);
 // The shortest of these forms that is exact: "1500ms", "2s", "1m".
 std::string FormatDuration(std::chrono::nanoseconds duration);
 
-}  // namespace grid::tools
+}  // namespace grid::admin
 
 #endif  // GRID_GRID_ADMIN_SETTINGS_DURATION_H_

@@ -4,7 +4,7 @@
 
 #include "grid/admin/settings/duration.h"
 
-namespace grid::tools {
+namespace grid::admin {
 
 using std::chrono::milliseconds;
 
@@ -34,4 +34,4 @@ milliseconds DurationOr(const std::string& text, milliseconds otherwise) {
   return duration.ok() ? std::chrono::duration_cast<milliseconds>(*duration) : otherwise;
 }
 
-}  // namespace grid::tools
+}  // namespace grid::admin

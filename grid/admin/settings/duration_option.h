@@ -10,7 +10,7 @@ class App;
 class Option;
 }  // namespace CLI
 
-namespace grid::tools {
+namespace grid::admin {
 
 // Adds one to a command; a bad duration is a bad argument. `text` must outlive the parsing.
 CLI::Option* AddDurationOption(CLI::App& command, const char* name, std::string* text,
@@ -23,6 +23,6 @@ CLI::Option* AddDurationOption(CLI::App& command, const char* name,
 // The duration that such an option holds, at least a millisecond; `otherwise` when it wasn't given.
 std::chrono::milliseconds DurationOr(const std::string& text, std::chrono::milliseconds otherwise);
 
-}  // namespace grid::tools
+}  // namespace grid::admin
 
 #endif  // GRID_GRID_ADMIN_SETTINGS_DURATION_OPTION_H_

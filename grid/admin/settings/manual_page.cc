@@ -10,7 +10,7 @@
 #include "absl/strings/str_replace.h"
 #include "grid/version.h"
 
-namespace grid::tools {
+namespace grid::admin {
 namespace {
 
 // As text: a line that begins with a dot would be a request.
@@ -90,4 +90,4 @@ std::string ManualPage(const CLI::App& program) {
   return page;
 }
 
-}  // namespace grid::tools
+}  // namespace grid::admin

@@ -8,11 +8,11 @@ namespace CLI {
 class App;
 }
 
-namespace grid::tools {
+namespace grid::admin {
 
 // In the language of man(7). Pure.
 std::string ManualPage(const CLI::App& program);
 
-}  // namespace grid::tools
+}  // namespace grid::admin
 
 #endif  // GRID_GRID_ADMIN_SETTINGS_MANUAL_PAGE_H_

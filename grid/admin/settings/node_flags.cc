@@ -9,9 +9,8 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_replace.h"
 #include "grid/admin/settings/duration_option.h"
-#include "serialization/zstd_codec.h"
 
-namespace grid::tools {
+namespace grid::admin {
 namespace {
 
 using std::chrono::milliseconds;
@@ -60,12 +59,4 @@ absl::Status NameFlags(const absl::Status& status) {
   return {status.code(), absl::StrReplaceAll(status.message(), names)};
 }
 
-Compression CompressionFor(const ManagerOptions& options) {
-  Compression compression{.enabled = true};
-  if (options.dictionaries.empty()) return compression;
-  compression.dictionary = ZstdCodec::IdOf(options.dictionaries.front());
-  compression.min_bytes = 1;
-  return compression;
-}
-
-}  // namespace grid::tools
+}  // namespace grid::admin

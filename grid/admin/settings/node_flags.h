@@ -10,13 +10,12 @@
 
 #include "absl/status/status.h"
 #include "grid/node_options.h"
-#include "handlers/compression.h"
 
 namespace CLI {
 class App;
 }
 
-namespace grid::tools {
+namespace grid::admin {
 
 // Adds a flag to `app` for each option of that subject. `options` must outlive the parsing.
 void AddNodeFlags(CLI::App& app, NodeOption::Subject subject, NodeOptions* options);
@@ -25,10 +24,6 @@ void AddNodeFlags(CLI::App& app, NodeOption::Subject subject, NodeOptions* optio
 // NodeOptions::tls_key.
 absl::Status NameFlags(const absl::Status& status);
 
-// What --compress means with these options: with their first dictionary, if there is one, payloads
-// of any size.
-Compression CompressionFor(const ManagerOptions& options);
-
-}  // namespace grid::tools
+}  // namespace grid::admin
 
 #endif  // GRID_GRID_ADMIN_SETTINGS_NODE_FLAGS_H_

@@ -1,6 +1,7 @@
 #include "grid/admin/settings/reload.h"
 
 #include <algorithm>
+#include <exception>
 #include <filesystem>
 #include <iterator>
 #include <set>
@@ -12,20 +13,20 @@
 #include "grid/admin/settings/node_flags.h"
 #include "grid/base/host_url.h"
 
-namespace grid::tools {
+namespace grid::admin {
 namespace {
 
 // Applied at once. What else has changed waits for the next start.
 constexpr std::string_view kAtOnce[] = {"--peer", "--voter", "--log-level", "--config"};
 
-std::set<std::string> PeersOf(const Flags& flags) {
+std::set<std::string> PeersOf(const ParsedFlags& flags) {
   std::set<std::string> peers;
   for (const std::string& peer : flags.node.members) peers.insert(NormalName(peer));
   return peers;
 }
 
 // Opening a pipe could block for ever, and with it the handling of signals.
-absl::Status CheckConfigIsFile(const Flags& flags) {
+absl::Status CheckConfigIsFile(const ParsedFlags& flags) {
   const auto config = flags.given.find("--config");
   if (config == flags.given.end()) return absl::OkStatus();
   const std::string& path = config->second.back();
@@ -36,22 +37,21 @@ absl::Status CheckConfigIsFile(const Flags& flags) {
 
 }  // namespace
 
-Reloader::Reloader(int argc, char** argv, Flags flags, Node& node, LeveledLog& log)
-    : argc_(argc),
-      argv_(argv),
-      flags_(std::move(flags)),
+Reloader::Reloader(const Settings& settings, Node& node)
+    : settings_(settings),
+      source_(*settings.source),
       node_(node),
-      log_(log),
-      peers_(PeersOf(flags_)),
-      voters_(flags_.node.voters) {}
+      log_(*settings.admin.log),
+      peers_(PeersOf(source_.first)),
+      voters_(source_.first.node.voters) {}
 
-absl::StatusOr<Operated> Reloader::Reload(const std::string& cause) {
+absl::StatusOr<std::vector<std::string>> Reloader::Reload(const std::string& cause) {
   std::lock_guard lock(mutex_);
-  Flags fresh;
-  const absl::Status readable = CheckConfigIsFile(flags_);
-  const ParseResult parsed = readable.ok()
-                                 ? ReadFlags(argc_, argv_, &fresh)
-                                 : ParseResult::Refuse(kProgram, std::string(readable.message()));
+  ParsedFlags fresh;
+  const absl::Status readable = CheckConfigIsFile(source_.first);
+  const ParseResult parsed =
+      readable.ok() ? ParseFlags(source_, OwnFlags::kCheckOnly, &fresh)
+                    : ParseResult::Refuse(source_.program.name, std::string(readable.message()));
   if (!parsed.go()) {
     log_.Log(
         LogLevel::kWarning,
@@ -65,16 +65,35 @@ absl::StatusOr<Operated> Reloader::Reload(const std::string& cause) {
     remarks.push_back({LogLevel::kWarning, warning});
   ApplyPeers(fresh, &remarks);
   TellWhatWaits(fresh, &remarks);
-  remarks.push_back({LogLevel::kInfo, "settings reloaded"});
-  Operated done;
+  const absl::Status own = ReloadProgram(cause, &remarks);
+  remarks.push_back(own.ok()
+                        ? Remark{LogLevel::kInfo, "settings reloaded"}
+                        : Remark{LogLevel::kWarning,
+                                 absl::StrCat("the program's own reload failed: ", own.message())});
+  std::vector<std::string> said;
   for (Remark& remark : remarks) {
     log_.Record(remark.level, absl::StrCat(cause, ": ", remark.text));
-    done.said.push_back(std::move(remark.text));
+    said.push_back(std::move(remark.text));
   }
-  return done;
+  if (!own.ok()) return absl::Status(own.code(), said.back());
+  return said;
 }
 
-void Reloader::ApplyPeers(const Flags& fresh, std::vector<Remark>* remarks) {
+absl::Status Reloader::ReloadProgram(const std::string& cause, std::vector<Remark>* remarks) const {
+  if (settings_.admin.reload == nullptr) return absl::OkStatus();
+  try {
+    absl::StatusOr<std::vector<std::string>> said = settings_.admin.reload(cause);
+    if (!said.ok()) return said.status();
+    for (std::string& line : *said) remarks->push_back({LogLevel::kInfo, std::move(line)});
+    return absl::OkStatus();
+  } catch (const std::exception& error) {
+    return absl::InternalError(error.what());
+  } catch (...) {
+    return absl::InternalError("an unknown exception");
+  }
+}
+
+void Reloader::ApplyPeers(const ParsedFlags& fresh, std::vector<Remark>* remarks) {
   const std::set<std::string> peers = PeersOf(fresh);
   if (peers == peers_ && fresh.node.voters == voters_) return;
   const absl::Status set = NameFlags(node_.SetMembers(fresh.node.members, fresh.node.voters));
@@ -95,11 +114,12 @@ void Reloader::ApplyPeers(const Flags& fresh, std::vector<Remark>* remarks) {
   voters_ = fresh.node.voters;
 }
 
-void Reloader::TellWhatWaits(const Flags& fresh, std::vector<Remark>* remarks) const {
+void Reloader::TellWhatWaits(const ParsedFlags& fresh, std::vector<Remark>* remarks) const {
   // Pairs of name and values that only one of them has.
   std::vector<std::pair<std::string, std::vector<std::string>>> differing;
-  std::set_symmetric_difference(flags_.given.begin(), flags_.given.end(), fresh.given.begin(),
-                                fresh.given.end(), std::back_inserter(differing));
+  std::set_symmetric_difference(source_.first.given.begin(), source_.first.given.end(),
+                                fresh.given.begin(), fresh.given.end(),
+                                std::back_inserter(differing));
   std::set<std::string> changed;
   for (const auto& [name, values] : differing) changed.insert(name);
   for (const std::string_view name : kAtOnce) changed.erase(std::string(name));
@@ -108,4 +128,4 @@ void Reloader::TellWhatWaits(const Flags& fresh, std::vector<Remark>* remarks) c
   }
 }
 
-}  // namespace grid::tools
+}  // namespace grid::admin

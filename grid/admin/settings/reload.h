@@ -1,9 +1,6 @@
-// Reloader: what SIGHUP and `gridctl reload` do: reads the command line's files anew and applies what
-// can change while the node runs, its peers, its voters and the level of its log. Tokens and
-// certificates need neither.
-//
-//   Reloader reloader(argc, argv, flags, node, log);
-//   WaitForStop([&] { (void)reloader.Reload("SIGHUP"); });
+// Reloader: what SIGHUP and `gridctl reload` do. It reads the settings again, and applies those that can
+// change while the node runs: its peers, its voters and its log level. Tokens and certificates need no
+// reload.
 #ifndef GRID_GRID_ADMIN_SETTINGS_RELOAD_H_
 #define GRID_GRID_ADMIN_SETTINGS_RELOAD_H_
 
@@ -13,21 +10,20 @@
 #include <vector>
 
 #include "absl/status/statusor.h"
-#include "grid/admin/leveled_log.h"
-#include "grid/admin/operation.h"
+#include "grid/admin/settings/program_flags.h"
 #include "grid/node.h"
-#include "tools/gridnode/flags.h"
+#include "grid/settings.h"
 
-namespace grid::tools {
+namespace grid::admin {
 
 class Reloader {
  public:
-  // All but `flags` must outlive it.
-  Reloader(int argc, char** argv, Flags flags, Node& node, LeveledLog& log);
+  // Both must outlive it.
+  Reloader(const Settings& settings, Node& node);
 
   // Returns what has changed and what waits for the next start, and logs it behind `cause`. Where the
   // new settings are wrong, nothing changes: kFailedPrecondition. Blocks; any thread.
-  absl::StatusOr<Operated> Reload(const std::string& cause);
+  absl::StatusOr<std::vector<std::string>> Reload(const std::string& cause);
 
  private:
   struct Remark {
@@ -35,12 +31,12 @@ class Reloader {
     std::string text;
   };
 
-  void ApplyPeers(const Flags& fresh, std::vector<Remark>* remarks);
-  void TellWhatWaits(const Flags& fresh, std::vector<Remark>* remarks) const;
+  void ApplyPeers(const ParsedFlags& fresh, std::vector<Remark>* remarks);
+  absl::Status ReloadProgram(const std::string& cause, std::vector<Remark>* remarks) const;
+  void TellWhatWaits(const ParsedFlags& fresh, std::vector<Remark>* remarks) const;
 
-  const int argc_;
-  char** const argv_;
-  const Flags flags_;  // of the start
+  const Settings& settings_;
+  const SettingsSource& source_;
   Node& node_;
   LeveledLog& log_;
 
@@ -50,6 +46,6 @@ class Reloader {
   std::vector<std::string> voters_;
 };
 
-}  // namespace grid::tools
+}  // namespace grid::admin
 
 #endif  // GRID_GRID_ADMIN_SETTINGS_RELOAD_H_

@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <cstddef>
 
-namespace grid::tools {
+namespace grid::admin {
 namespace {
 
 // Damerau and Levenshtein's distance, where no letter is exchanged twice.
@@ -46,4 +46,4 @@ std::string DidYouMean(std::string_view name) {
   return name.empty() ? std::string() : std::string("; did you mean ").append(name).append("?");
 }
 
-}  // namespace grid::tools
+}  // namespace grid::admin

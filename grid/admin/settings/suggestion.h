@@ -8,7 +8,7 @@
 #include <string_view>
 #include <vector>
 
-namespace grid::tools {
+namespace grid::admin {
 
 // The one of `known` that takes the fewest letters changed, added, left out or exchanged with their
 // neighbour; empty where that is more than a third of them. Pure.
@@ -17,6 +17,6 @@ std::string NearestTo(std::string_view typed, const std::vector<std::string>& kn
 // "; did you mean NAME?", or nothing for an empty name.
 std::string DidYouMean(std::string_view name);
 
-}  // namespace grid::tools
+}  // namespace grid::admin
 
 #endif  // GRID_GRID_ADMIN_SETTINGS_SUGGESTION_H_

@@ -15,7 +15,7 @@
 #include "grid/admin/settings/yaml_scan.h"
 #include "grid/admin/settings/yaml_text.h"
 
-namespace grid::tools {
+namespace grid::admin {
 namespace {
 
 // Those that may be set here, by their names without dashes.
@@ -192,4 +192,4 @@ std::vector<CLI::ConfigItem> YamlConfig::from_config(std::istream& input) const 
   return *std::move(items);
 }
 
-}  // namespace grid::tools
+}  // namespace grid::admin

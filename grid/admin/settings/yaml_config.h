@@ -13,7 +13,7 @@
 #include <string>
 #include <vector>
 
-namespace grid::tools {
+namespace grid::admin {
 
 class YamlConfig final : public CLI::Config {
  public:
@@ -33,6 +33,6 @@ class YamlConfig final : public CLI::Config {
   std::vector<std::string>* const warnings_;
 };
 
-}  // namespace grid::tools
+}  // namespace grid::admin
 
 #endif  // GRID_GRID_ADMIN_SETTINGS_YAML_CONFIG_H_

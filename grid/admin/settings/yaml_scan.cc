@@ -12,7 +12,7 @@
 
 #include "absl/strings/str_cat.h"
 
-namespace grid::tools {
+namespace grid::admin {
 namespace {
 
 using YAML::anchor_t;
@@ -108,4 +108,4 @@ std::optional<YamlFault> ScanYaml(const std::string& text) {
   }
 }
 
-}  // namespace grid::tools
+}  // namespace grid::admin

@@ -11,7 +11,7 @@
 #include <optional>
 #include <string>
 
-namespace grid::tools {
+namespace grid::admin {
 
 inline constexpr size_t kMaxYamlBytes = size_t{1} << 20;
 inline constexpr size_t kMaxYamlDepth = 32;
@@ -28,6 +28,6 @@ struct YamlFault {
 // The first fault of `text`, which is UTF-8 without a byte order mark.
 std::optional<YamlFault> ScanYaml(const std::string& text);
 
-}  // namespace grid::tools
+}  // namespace grid::admin
 
 #endif  // GRID_GRID_ADMIN_SETTINGS_YAML_SCAN_H_

@@ -13,7 +13,7 @@
 #include "absl/strings/strip.h"
 #include "grid/admin/settings/yaml_scan.h"
 
-namespace grid::tools {
+namespace grid::admin {
 namespace {
 
 constexpr std::string_view kOddQuotes[] = {"\u201C", "\u201D", "\u201E", "\u2018",
@@ -149,4 +149,4 @@ bool BeginsWithOddQuote(std::string_view text) {
                      [&](std::string_view quote) { return text.starts_with(quote); });
 }
 
-}  // namespace grid::tools
+}  // namespace grid::admin

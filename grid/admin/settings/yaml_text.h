@@ -15,7 +15,7 @@
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
 
-namespace grid::tools {
+namespace grid::admin {
 
 // Errors are kInvalidArgument: "FILE:LINE: what is wrong". They also name a character that a word
 // processor has put in the place of YAML's.
@@ -54,6 +54,6 @@ class YamlFile {
 // Whether a text begins with a quotation mark that is none of YAML's, and so is a part of it.
 bool BeginsWithOddQuote(std::string_view text);
 
-}  // namespace grid::tools
+}  // namespace grid::admin
 
 #endif  // GRID_GRID_ADMIN_SETTINGS_YAML_TEXT_H_

@@ -5,6 +5,8 @@ project(host VERSION 2.5 LANGUAGES CXX)
 
 # ON: FetchContent. OFF: the lines of grid/docs/embedding.md.
 option(FETCH "" OFF)
+# With FETCH: a git URL, in place of third_party/grid.
+set(REPOSITORY "" CACHE STRING "")
 # A file that includes all public headers.
 set(PUBLIC_HEADERS "" CACHE FILEPATH "")
 
@@ -47,7 +49,11 @@ set_target_properties(server PROPERTIES CXX_CPPCHECK "")
 settings(before)
 if(FETCH)
   include(FetchContent)
-  FetchContent_Declare(grid SOURCE_DIR "${CMAKE_CURRENT_SOURCE_DIR}/third_party/grid")
+  if(REPOSITORY)
+    FetchContent_Declare(grid GIT_REPOSITORY "${REPOSITORY}" GIT_TAG main)
+  else()
+    FetchContent_Declare(grid SOURCE_DIR "${CMAKE_CURRENT_SOURCE_DIR}/third_party/grid")
+  endif()
   FetchContent_MakeAvailable(grid)
   target_link_libraries(server PRIVATE grid::grid)
 else()

@@ -52,6 +52,20 @@ TEST_F(Generator, NamesTheHeaderAfterTheFile) {
   EXPECT_THAT(Header("common/types.proto"), HasSubstr("#include \"common/types.pb.h\"\n"));
 }
 
+TEST_F(Generator, WritesTheSameHeadersForFilesRewrittenAsProto2) {
+  std::ifstream in(std::string(kInterfaceFiles), std::ios::binary);
+  google::protobuf::FileDescriptorSet files;
+  ASSERT_TRUE(files.ParseFromIstream(&in));
+  google::protobuf::DescriptorPool rewritten;
+  for (google::protobuf::FileDescriptorProto& file : *files.mutable_file()) {
+    file.set_syntax("editions");
+    RewriteAsProto2(&file);
+    const google::protobuf::FileDescriptor* const built = rewritten.BuildFile(file);
+    ASSERT_NE(built, nullptr) << file.name();
+    EXPECT_EQ(GenerateHeader(*built, {}), GenerateHeader(File(file.name()), {})) << file.name();
+  }
+}
+
 TEST_F(Generator, DefinesEachMethodOnceForBothEnds) {
   const std::string header = Header("awkward.proto");
   EXPECT_THAT(header, HasSubstr("namespace awkward::grid::v1 {\n"));

@@ -104,5 +104,20 @@ TEST(AnyMessageTest, DepthIsALimit) {
   EXPECT_EQ(Decode(AsBytes(deep + "\x01"), any).code(), absl::StatusCode::kInvalidArgument);
 }
 
+TEST(AnyMessageTest, TimesAreReadable_AndDocumentsInBytesAreNested) {
+  using namespace std::string_view_literals;
+  const auto time_in = [](std::string_view bytes) {
+    return boost::json::parse(ShowsRaw(bytes)).as_object()["time"];
+  };
+  EXPECT_EQ(time_in("\xc7\x0c\x05\0\0\0\0\x65\x53\xf1\0\0\0\0\x07"sv),
+            "2023-11-14T22:13:20.000000007Z");
+  EXPECT_EQ(time_in("\xd6\xff\x65\x53\xf1\0"sv), "2023-11-14T22:13:20.000000000Z");
+  EXPECT_EQ(time_in("\xd7\xff\0\0\0\x1c\x65\x53\xf1\0"sv), "2023-11-14T22:13:20.000000007Z");
+  EXPECT_EQ(time_in("\xc7\x0c\x05\x7f\xff\xff\xff\xff\xff\xff\xff\0\0\0\0"sv), nullptr);
+  EXPECT_EQ(ShowsRaw("\xc4\x07{\"a\":1}"), R"({"a":1})");
+  EXPECT_EQ(ShowsRaw("\xa7{\"a\":1}"), R"("{\"a\":1}")") << "a string stays one";
+  EXPECT_EQ(ShowsRaw("\xc4\x02{x"), R"("{x")");
+}
+
 }  // namespace
 }  // namespace grid::tools

@@ -4,7 +4,7 @@
 
 #include <boost/json/serialize.hpp>
 
-namespace grid::tools {
+namespace grid::admin {
 namespace {
 
 using internal::MemberReport;
@@ -51,4 +51,4 @@ TEST(ClusterHistoryTest, ForgetsWhatIsOlderThanTenMinutes) {
 }
 
 }  // namespace
-}  // namespace grid::tools
+}  // namespace grid::admin

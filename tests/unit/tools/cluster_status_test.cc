@@ -4,7 +4,7 @@
 
 #include <boost/json/array.hpp>
 
-namespace grid::tools {
+namespace grid::admin {
 namespace {
 
 using internal::ClusterReport;
@@ -109,4 +109,4 @@ TEST(ClusterStatusTest, NamesStayText) {
 }
 
 }  // namespace
-}  // namespace grid::tools
+}  // namespace grid::admin

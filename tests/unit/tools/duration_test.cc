@@ -2,7 +2,7 @@
 
 #include <gtest/gtest.h>
 
-namespace grid::tools {
+namespace grid::admin {
 namespace {
 
 using namespace std::chrono_literals;
@@ -45,4 +45,4 @@ TEST(FormatDuration, IsTheShortestExactForm) {
 }
 
 }  // namespace
-}  // namespace grid::tools
+}  // namespace grid::admin

@@ -4,7 +4,7 @@
 
 #include <boost/json/array.hpp>
 
-namespace grid::tools {
+namespace grid::admin {
 namespace {
 
 using internal::MemberReports;
@@ -115,4 +115,4 @@ TEST(HandlerTableTest, Json) {
 }
 
 }  // namespace
-}  // namespace grid::tools
+}  // namespace grid::admin

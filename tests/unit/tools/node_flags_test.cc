@@ -12,7 +12,7 @@
 #include "grid/runtime/manager_core.h"
 #include "serialization/extensions.h"
 
-namespace grid::tools {
+namespace grid::admin {
 namespace {
 
 using ::testing::HasSubstr;
@@ -70,4 +70,4 @@ TEST(NodeFlags, Without_RefusesWhatThereIsNot) {
 }
 
 }  // namespace
-}  // namespace grid::tools
+}  // namespace grid::admin

@@ -4,7 +4,7 @@
 
 #include <boost/json/array.hpp>
 
-namespace grid::tools {
+namespace grid::admin {
 namespace {
 
 using boost::json::value;
@@ -96,4 +96,4 @@ TEST(OtlpResponseTest, TheCollectorsWordsAreShownAsText) {
 }
 
 }  // namespace
-}  // namespace grid::tools
+}  // namespace grid::admin

@@ -5,7 +5,7 @@
 
 #include <boost/json.hpp>
 
-namespace grid::tools {
+namespace grid::admin {
 namespace {
 
 using ::testing::HasSubstr;
@@ -121,4 +121,4 @@ TEST(StatsToJson, HasTotalsPeersAndNullBeforeTheFirstPong) {
 }
 
 }  // namespace
-}  // namespace grid::tools
+}  // namespace grid::admin

@@ -2,7 +2,7 @@
 
 #include <gtest/gtest.h>
 
-namespace grid::tools {
+namespace grid::admin {
 namespace {
 
 TEST(NearestTo, FindsWhatWasMeant) {
@@ -29,4 +29,4 @@ TEST(DidYouMean, SaysNothingWithoutAName) {
 }
 
 }  // namespace
-}  // namespace grid::tools
+}  // namespace grid::admin

@@ -2,7 +2,7 @@
 
 #include <gtest/gtest.h>
 
-namespace grid::tools {
+namespace grid::admin {
 namespace {
 
 TEST(TextTable, OnASmallScreen_LosesWholeLinesAndColumns) {
@@ -14,4 +14,4 @@ TEST(TextTable, OnASmallScreen_LosesWholeLinesAndColumns) {
 }
 
 }  // namespace
-}  // namespace grid::tools
+}  // namespace grid::admin

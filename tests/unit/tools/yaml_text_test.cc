@@ -5,7 +5,7 @@
 #include "absl/strings/str_cat.h"
 #include "grid/admin/settings/yaml_scan.h"
 
-namespace grid::tools {
+namespace grid::admin {
 namespace {
 
 std::string Why(const std::string& text, const std::string& what = "wrong") {
@@ -81,4 +81,4 @@ TEST(YamlText, WhatWordProcessorsPutInIsNamed) {
 }
 
 }  // namespace
-}  // namespace grid::tools
+}  // namespace grid::admin

@@ -3,7 +3,8 @@
 //   gridctl certificates certs --member 10.0.0.1 --member 10.0.0.2 --member 10.0.0.3 ...
 //                              --client writer --client reader
 //   R=10.0.0.1:7430,10.0.0.2:7430,10.0.0.3:7430
-//   example_blob_store certs/member-10.0.0.1 $R serve 10.0.0.1:7430 /var/lib/blobs
+//   example_blob_store certs/member-10.0.0.1 $R serve 10.0.0.1:7430 /var/lib/blobs ...
+//                              --admin 127.0.0.1:9100
 //   example_blob_store certs/client-writer $R put NAME < FILE
 //   example_blob_store certs/client-reader $R get NAME > FILE
 //   example_blob_store certs/client-reader $R list
@@ -16,7 +17,6 @@
 // Left out: repairing a replica that has missed writes, and removing chunks that are no longer
 // used. Of two puts of one name, the later one by the coordinators' clocks wins.
 #include <fcntl.h>
-#include <signal.h>
 #include <unistd.h>
 
 #include <boost/asio/use_future.hpp>
@@ -28,6 +28,7 @@
 #include <map>
 #include <mutex>
 #include <random>
+#include <span>
 #include <stdexcept>
 #include <string>
 #include <vector>
@@ -37,6 +38,7 @@
 #include "absl/strings/str_split.h"
 #include "grid/authorization.h"
 #include "grid/peer_group.h"
+#include "grid/settings.h"
 #include "handlers/stream_handler.h"
 
 namespace {
@@ -199,29 +201,33 @@ absl::Status List(const grid::PeerGroup& replicas, decltype(kList)::HandlerStrea
 }
 
 absl::Status LogCall(grid::InterceptedCall& call) {
+  if (call.route().handler.name().empty()) return absl::OkStatus();  // one of the library's
   const std::string id(call.metadata().Find("request-id").value_or("-"));
   std::cerr << absl::StrCat(absl::CHexEscape(id), " ", std::string(call.route().handler.name()),
                             " from ", call.peer().host, "\n");
   return absl::OkStatus();
 }
 
-void Serve(grid::ManagerOptions options, const std::vector<std::string>& hosts,
-           const fs::path& folder) {
-  sigset_t stop;
-  sigemptyset(&stop);
-  for (const int signal : {SIGINT, SIGTERM}) sigaddset(&stop, signal);
-  pthread_sigmask(SIG_BLOCK, &stop, nullptr);
-
-  // Every client may get and list. Only "writer" may put, and only replicas reach the disks.
+// `flags` are those of gridnode, such as --admin HOST:PORT and --config FILE.
+int Serve(grid::ManagerOptions options, const std::vector<std::string>& hosts,
+          const fs::path& folder, std::span<char*> flags) {
+  // Every client may get and list. Only "writer" may put, and only replicas and operators reach the disks.
   constexpr grid::CallAction kCall = grid::CallAction::kCall;
   options.server_interceptors = {
       LogCall, grid::MakeAuthorizer({{.caller = "member"},
+                                     {.caller = "operator"},
                                      {.caller = "CN=writer", .actions = {kCall}, .target = "1"},
                                      {.caller = "client", .actions = {kCall}, .target = "2"},
                                      {.caller = "client", .actions = {kCall}, .target = "3"}})
                    .value()};
+  const grid::NodeOptions defaults{
+      .local = options.local, .members = hosts, .directory = "none", .manager = options};
+  const grid::Settings settings = grid::ReadSettings(static_cast<int>(flags.size()), flags.data(),
+                                                     {.name = "blob_store", .defaults = defaults});
+  if (settings.exit_status) return *settings.exit_status;
   Disk disk(folder);
-  grid::Manager manager(std::move(options));
+  grid::Node node(settings.node);
+  grid::Manager& manager = node.manager();
   const grid::PeerGroup replicas = grid::PeerGroup::Of(manager, hosts).value();
   Check(kWrite.Register(manager, [&](const Chunk& chunk) { return disk.Write(chunk); }));
   Check(kRead.Register(manager, [&](const Chunk& chunk) { return disk.Read(chunk); }));
@@ -231,9 +237,7 @@ void Serve(grid::ManagerOptions options, const std::vector<std::string>& hosts,
   Check(kPut.Register(manager, std::bind_front(Put, replicas)));
   Check(kGet.Register(manager, std::bind_front(Get, replicas)));
   Check(kList.Register(manager, std::bind_front(List, replicas)));
-  Check(manager.StartListening().status());
-  int signal = 0;
-  sigwait(&stop, &signal);
+  return settings.Finish(grid::Serve(node, settings));
 }
 
 // --- The client ---
@@ -272,8 +276,10 @@ absl::Status RunClient(const grid::AnyPeer& any, const std::string& command,
 int main(int argc, char** argv) try {
   const std::vector<std::string> args(argv + 1, argv + argc);
   const std::map<std::string, size_t> lengths = {{"serve", 5}, {"put", 4}, {"get", 4}, {"list", 3}};
-  if (args.size() < 3 || !lengths.contains(args[2]) || lengths.at(args[2]) != args.size()) {
-    std::cerr << "usage: CERTIFICATE REPLICAS serve SELF FOLDER | put NAME | get NAME | list\n";
+  if (args.size() < 3 || !lengths.contains(args[2]) || args.size() < lengths.at(args[2]) ||
+      (args[2] != "serve" && args.size() > lengths.at(args[2]))) {
+    std::cerr
+        << "usage: CERTIFICATE REPLICAS serve SELF FOLDER [FLAG...] | put NAME | get NAME | list\n";
     return 2;
   }
   std::vector<std::string> hosts = absl::StrSplit(args[1], ',');
@@ -283,8 +289,8 @@ int main(int argc, char** argv) try {
   options.tls = {args[0] + ".pem", args[0] + ".key", authority, /*mutual TLS*/ true};
   if (!options.client) {
     options.local = "https://" + args[3];
-    Serve(std::move(options), hosts, args[4]);
-    return 0;
+    // FOLDER stands where ReadSettings expects the program's name.
+    return Serve(std::move(options), hosts, args[4], {argv + 5, argv + argc});
   }
   grid::Manager manager(std::move(options));
   const grid::PeerGroup replicas = grid::PeerGroup::Of(manager, hosts).value();

@@ -1,0 +1,183 @@
+#include "grid/admin.h"
+
+#include <boost/asio/co_spawn.hpp>
+#include <boost/asio/detached.hpp>
+#include <boost/asio/post.hpp>
+#include <chrono>
+#include <optional>
+
+#include "absl/strings/str_cat.h"
+#include "grid/admin/admin_pages.h"
+#include "grid/admin/admin_server.h"
+#include "grid/admin/console.h"
+#include "grid/admin/operations.h"
+#include "grid/admin/report/span_output.h"
+#include "grid/admin/subject.h"
+#include "grid/node/call_trace.h"
+#include "grid/node/connection_service.h"
+#include "grid/node/member_report.h"
+#include "grid/node/offered_handlers.h"
+
+namespace grid {
+namespace {
+
+absl::Status OptionError(absl::StatusCode code, const char* option, const absl::Status& why) {
+  return {code, absl::StrCat("AdminOptions::", option, ": ", why.message())};
+}
+
+// A Node registers the same handlers by itself.
+absl::Status ServeReports(Manager& manager) {
+  absl::Status status = internal::ServeCallTrace(manager);
+  status.Update(internal::ServeOfferedHandlers(manager));
+  status.Update(internal::ServeConnections(manager));
+  status.Update(internal::ServeMemberReports(manager, {}));
+  if (!absl::IsAlreadyExists(status)) return status;
+  return absl::InvalidArgumentError("this manager has an Admin already, or belongs to a Node");
+}
+
+}  // namespace
+
+class Admin::Parts {
+ public:
+  Parts(Manager& manager, const Node* node, AdminOptions options)
+      : subject_(manager, node),
+        options_(std::move(options)),
+        log_(internal::GuardedLog(options_.log)) {}
+
+  ~Parts() {
+    if (!console_.has_value()) return;  // nothing has started
+    operations_->Close();
+    asio::post(server_->executor(), [this] {
+      stopped_ = true;
+      console_->Stop();
+    });
+    server_->Stop();
+    if (spans_ != nullptr) spans_->Finish().IgnoreError();  // the log has the reason
+  }
+
+  // The steps that can fail come before any handler is registered, so that the program can try again.
+  absl::Status Start(bool is_node) {
+    std::shared_ptr<Authenticator> tokens;
+    if (!options_.token_file.empty()) {
+      auto read = MakeFileAuthenticator({.file = options_.token_file, .log = log_});
+      if (!read.ok())
+        return OptionError(absl::StatusCode::kInvalidArgument, "token_file", read.status());
+      tokens = *std::move(read);
+    }
+    if (absl::Status status = Listen(); !status.ok()) return status;
+    absl::StatusOr<std::optional<internal::CallTrace>> trace = OpenExport();
+    if (!trace.ok()) return OptionError(absl::StatusCode::kInvalidArgument, "otlp", trace.status());
+
+    operations_ = std::make_shared<admin::Operations>(subject_, options_.log, std::move(tokens),
+                                                      std::move(options_.reload));
+    absl::Status status = is_node ? absl::OkStatus() : ServeReports(subject_.manager());
+    if (status.ok()) status = operations_->Serve();
+    if (absl::IsAlreadyExists(status))
+      return absl::InvalidArgumentError("this node has an Admin already");
+    if (!status.ok()) return status;
+
+    console_.emplace(subject_, *operations_, server_->executor());
+    server_->Start(admin::AdminPages(subject_, *console_));
+    if (!options_.address.empty()) WatchMembers();
+    if (trace->has_value())
+      asio::co_spawn(server_->executor(), Export(**std::move(trace)), asio::detached);
+    return absl::OkStatus();
+  }
+
+  void Respond(AdminRequest request, std::function<bool(AdminResponse)> respond) {
+    WatchMembers();
+    server_->Respond(std::move(request), std::move(respond));
+  }
+
+ private:
+  absl::Status Listen() {
+    auto server = admin::AdminServer::Listen(
+        options_.address, {.hosts = options_.hosts, .origins = options_.origins});
+    if (!server.ok()) return OptionError(server.status().code(), "address", server.status());
+    server_ = *std::move(server);
+    if (server_->open_to_all()) {
+      log_->Log(
+          LogLevel::kWarning,
+          absl::StrCat("--admin ", options_.address,
+                       ": the admin pages are open to every host that can reach this machine; "
+                       "use 127.0.0.1:PORT to restrict them to this machine"));
+    }
+    return absl::OkStatus();
+  }
+
+  // The console asks all peers for their figures, so it starts only where somebody can read it.
+  void WatchMembers() {
+    if (!watching_.exchange(true))
+      asio::co_spawn(server_->executor(), console_->Watch(), asio::detached);
+  }
+
+  absl::StatusOr<std::optional<internal::CallTrace>> OpenExport() {
+    if (options_.otlp.empty()) return std::nullopt;
+    auto spans = admin::SpanOutput::Open(
+        options_.otlp,
+        {.warn = [this](const std::string& what) { WarnOfExport(what); }, .best_effort = true});
+    if (!spans.ok()) return spans.status();
+    spans_ = *std::move(spans);
+    return internal::CallTrace::Begin(subject_.manager(), {.one_of = options_.otlp_one_of},
+                                      server_->executor());
+  }
+
+  asio::awaitable<void> Export(internal::CallTrace trace) {
+    uint64_t missed = 0;
+    TimePoint warned;
+    for (bool last = false; !last;) {
+      last = stopped_;
+      const internal::TracedCalls ended = co_await trace.Next();
+      missed += ended.missed;
+      if (missed > 0 && (last || RealClock()->Now() - warned > std::chrono::minutes(1))) {
+        WarnOfExport(absl::StrCat(std::exchange(missed, 0),
+                                  " calls were not exported, because they came too fast; "
+                                  "sample them with --otlp-one-of"));
+        warned = RealClock()->Now();
+      }
+      const absl::Status written =
+          ended.calls.empty() ? absl::OkStatus() : spans_->Write(ended.calls);
+      if (written.ok()) continue;
+      WarnOfExport(absl::StrCat(written.message(), "; the export has stopped"));
+      break;
+    }
+  }
+
+  void WarnOfExport(const std::string& what) const {
+    log_->Log(LogLevel::kWarning, "OTLP: " + what);
+  }
+
+  const admin::Subject subject_;
+  AdminOptions options_;
+  const std::shared_ptr<LogSink> log_;
+  std::unique_ptr<admin::AdminServer> server_;
+  std::shared_ptr<admin::Operations> operations_;
+  std::optional<admin::Console> console_;
+  std::unique_ptr<admin::SpanOutput> spans_;
+  std::atomic<bool> watching_{false};
+  bool stopped_ = false;  // of the server's thread
+};
+
+absl::StatusOr<std::unique_ptr<Admin>> Admin::Start(Manager& manager, AdminOptions options) {
+  return Start(manager, nullptr, std::move(options));
+}
+
+absl::StatusOr<std::unique_ptr<Admin>> Admin::Start(Node& node, AdminOptions options) {
+  return Start(node.manager(), &node, std::move(options));
+}
+
+absl::StatusOr<std::unique_ptr<Admin>> Admin::Start(Manager& manager, const Node* node,
+                                                    AdminOptions options) {
+  auto parts = std::make_unique<Parts>(manager, node, std::move(options));
+  if (absl::Status status = parts->Start(node != nullptr); !status.ok()) return status;
+  return std::unique_ptr<Admin>(new Admin(std::move(parts)));
+}
+
+Admin::Admin(std::unique_ptr<Parts> parts) : parts_(std::move(parts)) {}
+Admin::~Admin() = default;
+
+void Admin::Respond(AdminRequest request, std::function<bool(AdminResponse)> respond) {
+  parts_->Respond(std::move(request), std::move(respond));
+}
+
+}  // namespace grid

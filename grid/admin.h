@@ -1,0 +1,123 @@
+// Admin: what operators need of a server, for a Manager or a Node: the admin port with its console,
+// metrics and health checks, the export of traces, and the handlers that gridctl calls.
+//
+//   auto admin = grid::Admin::Start(manager, {.address = "127.0.0.1:9100"});
+//   if (!admin.ok()) return admin.status();
+//
+// Link grid::admin. grid/docs/admin.md describes the pages, and grid/settings.h adds flags and YAML.
+#ifndef GRID_GRID_ADMIN_H_
+#define GRID_GRID_ADMIN_H_
+
+#include <atomic>
+#include <cstdint>
+#include <functional>
+#include <memory>
+#include <string>
+#include <string_view>
+#include <utility>
+#include <vector>
+
+#include "absl/status/statusor.h"
+#include "grid/base/log.h"
+
+namespace grid {
+
+class Manager;
+class Node;
+
+// A log whose level operators can change while the server runs. Thread-safe.
+class LeveledLog final : public LogSink {
+ public:
+  LeveledLog(std::shared_ptr<LogSink> sink, LogLevel least)
+      : sink_(std::move(sink)), least_(least) {}
+
+  void Log(LogLevel level, std::string_view message) override {
+    if (level >= least_) sink_->Log(level, message);
+  }
+  // Writes the message whatever the level is. Operators' changes are logged in this way, because
+  // an operator can also set the level.
+  void Record(LogLevel level, std::string_view message) { sink_->Log(level, message); }
+
+  LogLevel level() const { return least_; }
+  void SetLevel(LogLevel least) { least_ = least; }
+
+ private:
+  const std::shared_ptr<LogSink> sink_;
+  std::atomic<LogLevel> least_;
+};
+
+struct AdminOptions {
+  // HOST:PORT of the admin port, which speaks plain HTTP. Everyone who reaches it can read the pages.
+  // Empty: no port; gridctl and Admin::Respond work without one.
+  std::string address = {};
+  // A file with the token that lets the console and clients drain, add and remove members.
+  std::string token_file = {};
+  // The names under which the pages may be reached, besides IP addresses and localhost. The field
+  // Host is checked if this lists any, or if the port is on loopback.
+  std::vector<std::string> hosts = {};
+  // The web pages that may use the port, besides its own; as in ManagerOptions::allowed_origins.
+  std::vector<std::string> origins = {};
+
+  // Exports this server's calls as OpenTelemetry spans: to a collector at http://HOST:PORT[/PATH], or
+  // to a file. Calls never wait for it. Spans that are lost are counted in the log.
+  std::string otlp = {};
+  uint32_t otlp_one_of = 1;  // exports one call in so many
+
+  // The log that `gridctl log-level` controls; usually the same as ManagerOptions::log. Null: that
+  // command fails, and Admin's own warnings go to DefaultLog.
+  std::shared_ptr<LeveledLog> log = nullptr;
+  // Runs on a worker for `gridctl reload`, one call at a time, and returns the lines that gridctl
+  // prints. `cause` names the caller. Null: that command fails.
+  std::function<absl::StatusOr<std::vector<std::string>>(const std::string& cause)> reload =
+      nullptr;
+};
+
+// An HTTP request that the program's own server has received for the admin pages.
+struct AdminRequest {
+  std::string method = "GET";
+  // The path and query behind the prefix under which the pages are mounted: "/metrics".
+  std::string target = {};
+  std::vector<std::pair<std::string, std::string>> headers = {};
+  std::string body = {};  // at most 4 KiB
+  std::string from = {};  // the client's address, for the log
+};
+
+struct AdminResponse {
+  int status = 200;
+  std::vector<std::pair<std::string, std::string>> headers = {};  // without Content-Length
+  std::string body = {};
+  bool more = false;  // another part of the body follows
+};
+
+class Admin {
+ public:
+  // Takes the port and registers the handlers, before or after the manager or node has started.
+  // Each of them can get only one Admin, and must outlive it. For a Node, pass the node and not its
+  // manager. An error names the option: kUnavailable if the port is taken, otherwise kInvalidArgument.
+  static absl::StatusOr<std::unique_ptr<Admin>> Start(Manager& manager, AdminOptions options = {});
+  static absl::StatusOr<std::unique_ptr<Admin>> Start(Node& node, AdminOptions options = {});
+
+  // Closes the port, and waits for the requests in flight and for the last export of spans. Do not
+  // call it on an I/O thread, or inside `reload` or `respond`.
+  ~Admin();
+  Admin(const Admin&) = delete;
+  Admin& operator=(const Admin&) = delete;
+
+  // Serves a page for the program's own HTTP server. Any thread. `respond` runs on the Admin's
+  // thread and must not block. It is called again for as long as the response has `more` and it
+  // returns true; only the body of these further parts counts. Return false once the client has
+  // gone or can't keep up.
+  void Respond(AdminRequest request, std::function<bool(AdminResponse)> respond);
+
+ private:
+  class Parts;
+  explicit Admin(std::unique_ptr<Parts> parts);
+  static absl::StatusOr<std::unique_ptr<Admin>> Start(Manager& manager, const Node* node,
+                                                      AdminOptions options);
+
+  const std::unique_ptr<Parts> parts_;
+};
+
+}  // namespace grid
+
+#endif  // GRID_GRID_ADMIN_H_

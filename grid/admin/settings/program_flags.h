@@ -1,0 +1,38 @@
+// The flags of a server (grid/settings.h), which are parsed at its start and at each reload.
+#ifndef GRID_GRID_ADMIN_SETTINGS_PROGRAM_FLAGS_H_
+#define GRID_GRID_ADMIN_SETTINGS_PROGRAM_FLAGS_H_
+
+#include <map>
+#include <string>
+#include <vector>
+
+#include "grid/admin/settings/command_line.h"
+#include "grid/settings.h"
+
+namespace grid::admin {
+
+// The values of each flag that was given, as they were written.
+using GivenFlags = std::map<std::string, std::vector<std::string>>;
+
+struct ParsedFlags {
+  NodeOptions node;  // after internal::Tidy
+  AdminOptions admin;
+  LogLevel log_level = LogLevel::kInfo;
+  GivenFlags given;
+  std::vector<std::string> warnings;  // about the file of --config
+};
+
+struct SettingsSource {
+  ProgramOptions program;
+  std::vector<std::string> arguments;  // with the program's path
+  ParsedFlags first = {};              // of the start
+};
+
+enum class OwnFlags { kWrite, kCheckOnly };  // what becomes of ProgramOptions::flags
+
+// If the result says to exit, standard error has the reason.
+ParseResult ParseFlags(const SettingsSource& source, OwnFlags own, ParsedFlags* flags);
+
+}  // namespace grid::admin
+
+#endif  // GRID_GRID_ADMIN_SETTINGS_PROGRAM_FLAGS_H_

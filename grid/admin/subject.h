@@ -1,0 +1,35 @@
+// Subject: the server that the admin pages describe, which is a Node or a Manager alone. Any thread,
+// also before the server has started.
+#ifndef GRID_GRID_ADMIN_SUBJECT_H_
+#define GRID_GRID_ADMIN_SUBJECT_H_
+
+#include <string>
+
+#include "absl/status/status.h"
+#include "grid/manager.h"
+#include "grid/node.h"
+
+namespace grid::admin {
+
+class Subject {
+ public:
+  // `node` is null, or has that manager.
+  Subject(Manager& manager, const Node* node) : manager_(manager), node_(node) {}
+
+  Manager& manager() const { return manager_; }
+  const std::string& name() const { return manager_.local(); }
+  // The node, if it has started with a directory and so has members and actors. Otherwise null.
+  const Node* member() const;
+
+  bool IsRunning() const;
+  absl::Status Ready() const;
+  NodeStats Stats() const;
+
+ private:
+  Manager& manager_;
+  const Node* const node_;
+};
+
+}  // namespace grid::admin
+
+#endif  // GRID_GRID_ADMIN_SUBJECT_H_

@@ -1,0 +1,107 @@
+#include "grid/plugin.h"
+
+#include <dlfcn.h>
+
+#include <algorithm>
+#include <exception>
+#include <filesystem>
+#include <string_view>
+#include <system_error>
+
+#include "absl/strings/str_cat.h"
+#include "grid/base/read_file.h"
+
+namespace grid {
+namespace {
+
+namespace fs = std::filesystem;
+
+constexpr size_t kMaxPluginBytes = size_t{1} << 30;
+
+absl::Status NotLoadable(const fs::path& path, const std::string& why) {
+  return absl::InvalidArgumentError(absl::StrCat(path.string(), ": ", why));
+}
+
+// Sorted, and without hidden entries, such as the copies that editors and rsync make.
+absl::StatusOr<std::vector<fs::path>> EntriesOf(const fs::path& folder) {
+  std::vector<fs::path> entries;
+  std::error_code error;
+  for (fs::directory_iterator entry(folder, error), end; !error && entry != end;
+       entry.increment(error)) {
+    if (!entry->path().filename().string().starts_with('.')) entries.push_back(entry->path());
+  }
+  if (error) return NotLoadable(folder, error.message());
+  std::sort(entries.begin(), entries.end());
+  return entries;
+}
+
+// Releases are not compatible as binaries, and dlopen already runs constructors. So the release is read
+// from the bytes of the file.
+absl::Status CheckPlugin(const fs::path& path) {
+  std::error_code error;
+  const fs::file_status status = fs::status(path, error);
+  if (error) return NotLoadable(path, error.message());
+  if (!fs::is_regular_file(status)) return NotLoadable(path, "is not a regular file");
+  if ((status.permissions() & fs::perms::others_write) != fs::perms::none) {
+    return NotLoadable(path, "every user can write this file; run chmod o-w on it");
+  }
+  const absl::StatusOr<std::string> bytes = internal::ReadFile(path, kMaxPluginBytes);
+  if (!bytes.ok()) return absl::InvalidArgumentError(bytes.status().message());
+  constexpr std::string_view kMark = "grid plugin for release ";
+  const size_t mark = bytes->find(kMark);
+  if (mark == std::string::npos) {
+    return NotLoadable(
+        path, "is not a plugin: it has no GRID_PLUGIN; keep other libraries in another folder");
+  }
+  const std::string behind = bytes->substr(mark + kMark.size(), 32);
+  const std::string release = behind.substr(0, behind.find('\0'));
+  if (release == GRID_VERSION) return absl::OkStatus();
+  return NotLoadable(path, absl::StrCat("was built for release ", release,
+                                        ", but this is release " GRID_VERSION "; build it again"));
+}
+
+absl::Status LoadPlugin(Node& node, const std::string& realm, const fs::path& path) {
+  if (absl::Status usable = CheckPlugin(path); !usable.ok()) return usable;
+  void* const library = dlopen(path.c_str(), RTLD_NOW | RTLD_LOCAL);
+  void* const entry = library != nullptr ? dlsym(library, "grid_plugin_load") : nullptr;
+  if (entry == nullptr) return absl::InvalidArgumentError(dlerror());  // which names the file
+  absl::Status status;
+  try {
+    reinterpret_cast<void (*)(Node&, const std::string&, absl::Status&)>(entry)(node, realm,
+                                                                                status);
+  } catch (const std::exception& error) {
+    status = absl::InternalError(error.what());
+  } catch (...) {
+    status = absl::InternalError("an unknown exception");
+  }
+  return {status.code(), absl::StrCat(path.string(), ": ", status.message())};
+}
+
+}  // namespace
+
+absl::StatusOr<std::vector<std::string>> LoadPlugins(Node& node, const std::string& folder) {
+  const absl::StatusOr<std::vector<fs::path>> realms = EntriesOf(folder);
+  if (!realms.ok()) return realms.status();
+  std::vector<std::string> loaded;
+  for (const fs::path& subfolder : *realms) {
+    if (std::error_code ignored; !fs::is_directory(subfolder, ignored)) {
+      if (subfolder.extension() != ".so") continue;
+      return NotLoadable(subfolder, "move it into a subfolder that is named after its realm");
+    }
+    const absl::StatusOr<std::vector<fs::path>> files = EntriesOf(subfolder);
+    if (!files.ok()) return files.status();
+    const std::string realm = subfolder.filename();
+    for (const fs::path& path : *files) {
+      if (path.extension() != ".so") continue;
+      if (const absl::Status valid = Name::Parse(realm + "/kind/name").status(); !valid.ok()) {
+        return NotLoadable(subfolder,
+                           absl::StrCat("is not the name of a realm: ", valid.message()));
+      }
+      if (absl::Status status = LoadPlugin(node, realm, path); !status.ok()) return status;
+      loaded.push_back(path);
+    }
+  }
+  return loaded;
+}
+
+}  // namespace grid

@@ -1,0 +1,45 @@
+// Plugins: handlers and kinds of actors in shared objects, which gridnode loads from --plugins DIR.
+//
+//   absl::Status AddShop(grid::Node& node, const std::string& realm) {
+//     node.Host(realm + "/cart", MakeCart);
+//     return kPrice.Register(node.manager(), Price);
+//   }
+//   GRID_PLUGIN(AddShop);
+//
+// Build it as a MODULE library that links grid::plugin, and not the library itself: the host has that.
+// A plugin runs with all rights of its host, and is never unloaded. grid/docs/plugins.md has more.
+#ifndef GRID_GRID_PLUGIN_H_
+#define GRID_GRID_PLUGIN_H_
+
+#include <string>
+#include <vector>
+
+#include "absl/status/status.h"
+#include "absl/status/statusor.h"
+#include "grid/node.h"
+#include "grid/version.h"
+
+// Names the plugin's entry point, which is called before the node starts. Write it once in a plugin,
+// outside any namespace. The host finds the release in the file before it runs any of its code.
+#define GRID_PLUGIN(function)                                                          \
+  extern "C" __attribute__((visibility("default"))) void grid_plugin_load(             \
+      ::grid::Node& node, const std::string& realm, absl::Status& status) {            \
+    status = (function)(node, realm);                                                  \
+  }                                                                                    \
+  extern "C" __attribute__((visibility("default"))) const char grid_plugin_release[] = \
+      "grid plugin for release " GRID_VERSION
+
+namespace grid {
+
+// Loads `folder`/REALM/*.so into `node`, which has not started, in the order of their paths, and
+// returns these paths. The program must export the library's symbols: see grid_plugin_host in
+// grid/docs/plugins.md. Link grid::admin.
+//
+// The first error ends it and names the file. kInvalidArgument: the file was built for another
+// release, is no plugin, can be written by every user, or is not in the folder of a realm. Otherwise
+// the error is that of the plugin's entry point.
+absl::StatusOr<std::vector<std::string>> LoadPlugins(Node& node, const std::string& folder);
+
+}  // namespace grid
+
+#endif  // GRID_GRID_PLUGIN_H_

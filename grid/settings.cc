@@ -1,0 +1,90 @@
+#include "grid/settings.h"
+
+#include <filesystem>
+#include <utility>
+
+#include "absl/strings/str_replace.h"
+#include "grid/admin/settings/node_flags.h"
+#include "grid/admin/settings/program_flags.h"
+#include "grid/admin/settings/reload.h"
+#include "grid/runtime/service_manager.h"
+
+namespace grid {
+namespace {
+
+// For ManagerOptions::audit_log: no level hides an operation, since a caller can set the level.
+class UnfilteredLog final : public LogSink {
+ public:
+  explicit UnfilteredLog(std::shared_ptr<LeveledLog> log) : log_(std::move(log)) {}
+  void Log(LogLevel level, std::string_view message) override {
+    level == LogLevel::kDebug ? log_->Log(level, message) : log_->Record(level, message);
+  }
+
+ private:
+  const std::shared_ptr<LeveledLog> log_;
+};
+
+}  // namespace
+
+Settings ReadSettings(int argc, char** argv, ProgramOptions program) {
+  std::vector<std::string> arguments(argv, argv + argc);
+  if (arguments.empty()) arguments.emplace_back("server");
+  if (program.name.empty()) program.name = std::filesystem::path(arguments.front()).filename();
+  const auto source = std::make_shared<admin::SettingsSource>(
+      admin::SettingsSource{std::move(program), std::move(arguments)});
+  const admin::ParseResult parsed = ParseFlags(*source, admin::OwnFlags::kWrite, &source->first);
+  if (!parsed.go()) return {.exit_status = parsed.status(), .source = source};
+
+  Settings settings{.node = source->first.node, .admin = source->first.admin, .source = source};
+  ManagerOptions& manager = settings.node.manager;
+  const auto log = std::make_shared<LeveledLog>(
+      manager.log != nullptr ? internal::GuardedLog(manager.log)
+                             : SpdlogLog(source->program.name, LogLevel::kDebug),
+      source->first.log_level);
+  manager.log = settings.admin.log = log;
+  if (manager.audit_log == nullptr) manager.audit_log = std::make_shared<UnfilteredLog>(log);
+  settings.node.start_timeout = {};  // as in Serve(Node&): the other members may come later
+  for (const std::string& warning : source->first.warnings) log->Log(LogLevel::kWarning, warning);
+  return settings;
+}
+
+int Settings::Finish(const absl::Status& status) const {
+  if (status.ok()) return 0;
+  const std::string message = absl::StrReplaceAll(
+      admin::NameFlags(status).message(), {{"AdminOptions::address", "--admin"},
+                                           {"AdminOptions::token_file", "--admin-token-file"},
+                                           {"AdminOptions::otlp", "--otlp"}});
+  admin::PrintError(source != nullptr ? source->program.name : "grid", message);
+  return absl::IsInvalidArgument(status) ? admin::kExitBadArguments : admin::kExitFailure;
+}
+
+absl::Status Serve(Node& node, const Settings& settings) {
+  if (settings.source == nullptr || settings.admin.log == nullptr) {
+    return absl::InvalidArgumentError("Serve needs the settings of a successful ReadSettings");
+  }
+  admin::Reloader reloader(settings, node);
+  AdminOptions options = settings.admin;
+  options.reload = [&reloader](const std::string& cause) { return reloader.Reload(cause); };
+  std::unique_ptr<Admin> admin;
+  const auto start = [&] {
+    // The port first: a node that is started twice fails before its peers have heard of it.
+    auto started = Admin::Start(node, std::move(options));
+    if (!started.ok()) return started.status();
+    admin = *std::move(started);
+    absl::Status status = node.Start();
+    if (status.ok() && settings.on_ready != nullptr) settings.on_ready();
+    return status;
+  };
+  const auto stop = [&] {
+    const absl::Status stopped = node.Stop();
+    if (!stopped.ok()) settings.admin.log->Log(LogLevel::kWarning, std::string(stopped.message()));
+    admin.reset();
+    return absl::OkStatus();
+  };
+  return internal::RunUntilSignal({.start = start,
+                                   .stop = stop,
+                                   .reload = [&] { reloader.Reload("SIGHUP").IgnoreError(); },
+                                   .interrupted_status = admin::kExitFailure});
+}
+
+}  // namespace grid

@@ -1,0 +1,80 @@
+// Settings: a server's options from its command line and a YAML file, with the flags of gridnode.
+//
+//   int main(int argc, char** argv) {
+//     grid::Settings settings = grid::ReadSettings(argc, argv);
+//     if (settings.exit_status) return *settings.exit_status;
+//     grid::Node node(settings.node);
+//     node.Host("shop/cart", MakeCart);
+//     return settings.Finish(grid::Serve(node, settings));
+//   }
+//
+// Link grid::admin, built with CLI11 and yaml-cpp. grid/docs/admin.md has more.
+#ifndef GRID_GRID_SETTINGS_H_
+#define GRID_GRID_SETTINGS_H_
+
+#include <functional>
+#include <memory>
+#include <optional>
+#include <string>
+#include <variant>
+#include <vector>
+
+#include "absl/status/status.h"
+#include "grid/admin.h"
+#include "grid/node.h"
+#include "grid/node_options.h"
+
+namespace grid {
+
+namespace admin {
+struct SettingsSource;
+}
+
+// A flag of the program's own, which is also a key of its YAML file. Only ReadSettings writes the
+// value. If a reload finds another one, it says that a restart is needed.
+struct ProgramFlag {
+  std::string name;                                                          // "--data-dir"
+  std::variant<std::string*, bool*, int*, std::vector<std::string>*> value;  // holds the default
+  std::string help = {};
+  std::vector<std::string> choices = {};  // empty: any value
+  std::string needs = {};                 // the name of an earlier flag that must be given with it
+};
+
+struct ProgramOptions {
+  std::string name = {};  // in messages and in the log; empty: that of the executable
+  std::string description = {};
+  NodeOptions defaults = {};  // --local is required, unless this has it or is a client
+  std::vector<ProgramFlag> flags = {};
+};
+
+struct Settings {
+  // Set if the program should exit now: 0 after --help, --version or --manual, and 2 after bad
+  // arguments, which standard error has explained.
+  std::optional<int> exit_status = {};
+  // `node.manager.log` is `admin.log`. It writes to the log of the defaults, or to standard error.
+  NodeOptions node = {};
+  AdminOptions admin = {};
+  // Serve calls it once the node listens.
+  std::function<void()> on_ready = nullptr;
+
+  // Prints an error, with flags in the place of options, and returns the exit status for it: 0 for
+  // OK, 2 for kInvalidArgument, otherwise 1.
+  int Finish(const absl::Status& status) const;
+
+  std::shared_ptr<const admin::SettingsSource> source = nullptr;  // for Serve
+};
+
+// The command line takes precedence over the file of --config, and that over the defaults.
+Settings ReadSettings(int argc, char** argv, ProgramOptions program = {});
+
+// Serve(Node&) of grid/serve.h with an Admin, for a node that was made from `settings.node`.
+//
+// SIGHUP and `gridctl reload` read the settings again, apply the peers, the voters and the log level,
+// and then call `settings.admin.reload` if it is set. Invalid settings change nothing. Actors that
+// outlast the drain are a warning in the log, and no error. A second SIGTERM or SIGINT ends the
+// process at once with status 1.
+absl::Status Serve(Node& node, const Settings& settings);
+
+}  // namespace grid
+
+#endif  // GRID_GRID_SETTINGS_H_

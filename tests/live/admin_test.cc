@@ -1,0 +1,198 @@
+// grid::Admin in a program's own process, and what Serve reports to systemd.
+#include "grid/admin.h"
+
+#include <boost/asio/local/datagram_protocol.hpp>
+#include <boost/json.hpp>
+#include <future>
+
+#include "grid/manager.h"
+#include "grid/node.h"
+#include "handlers/single_handler.h"
+#include "tests/live/tools_fixture.h"
+
+namespace grid::live {
+namespace {
+
+using ::testing::HasSubstr;
+using ::testing::StartsWith;
+
+constexpr SingleHandler<int, int> kDouble{HandlerId{1001}, "math.double"};
+
+class AdminThreads : public ::testing::Test {
+ protected:
+  static ManagerOptions Quiet(const std::string& name) {
+    ManagerOptions options{.local = name};
+    options.log = NullLog();
+    return options;
+  }
+  void SetUp() override {
+    ASSERT_EQ(kDouble.Register(manager_, [](const int& number) { return 2 * number; }),
+              absl::OkStatus());
+  }
+  void Start(AdminOptions options) {
+    auto admin = Admin::Start(manager_, std::move(options));
+    ASSERT_EQ(admin.status(), absl::OkStatus());
+    admin_ = *std::move(admin);
+  }
+  void Listen() { ASSERT_EQ(manager_.StartListening().status(), absl::OkStatus()); }
+  Result Gridctl(const Arguments& arguments) {
+    return RunProgram(Arguments{kGridctl} + arguments + Arguments{"--remote", names_.node});
+  }
+  AdminResponse Mounted(AdminRequest request) {
+    const auto response = std::make_shared<std::promise<AdminResponse>>();
+    admin_->Respond(std::move(request), [response](AdminResponse part) {
+      response->set_value(std::move(part));
+      return false;
+    });
+    return response->get_future().get();
+  }
+
+  TempDir dir_;
+  Names names_;
+  Manager manager_{Quiet(names_.node)};
+  std::unique_ptr<Admin> admin_;
+};
+
+TEST_F(AdminThreads, AManagerGetsThePagesAndGridctl) {
+  Start({.address = AddressOf(names_.other)});
+  EXPECT_EQ(Body(Http(names_.other, "GET", "/healthz")), "ok\n");
+  EXPECT_THAT(Http(names_.other, "GET", "/readyz"), StartsWith("HTTP/1.1 503"));
+  Listen();
+  EXPECT_EQ(Body(Http(names_.other, "GET", "/readyz")), "ready\n");
+  EXPECT_EQ(Gridctl({"call", "math.double", "--typed", "--payload", "21"}).out, "42\n");
+  EXPECT_THAT(Http(names_.other, "GET", "/metrics"), HasSubstr("math.double"));
+  EXPECT_THAT(Http(names_.other, "GET", "/console"), HasSubstr("text/html"));
+  EXPECT_THAT(Gridctl({"handlers"}).out, HasSubstr("1001 math.double"));
+  EXPECT_THAT(Gridctl({"status"}).out, ::testing::ContainsRegex(names_.node + " +up "));
+  EXPECT_THAT(Gridctl({"reload"}).err, HasSubstr("AdminOptions::reload is not set"));
+  EXPECT_THAT(Gridctl({"log-level", "debug"}).err, HasSubstr("AdminOptions::log is not set"));
+
+  Process trace({kGridctl, "trace", "--count", "1", "--remote", names_.node});
+  EXPECT_TRUE(WaitUntil([&] {
+    EXPECT_EQ(*kDouble.CallBlocking(manager_.Connection(names_.node), 1), 2);
+    return trace.WaitForOutput("math.double", std::chrono::milliseconds(100));
+  }));
+}
+
+TEST_F(AdminThreads, ReloadAndLogLevelReachTheProgram_UntilTheAdminIsGone) {
+  const auto log = std::make_shared<LeveledLog>(NullLog(), LogLevel::kInfo);
+  std::atomic<int> reloads{0};
+  Start({.log = log, .reload = [&](const std::string&) -> absl::StatusOr<std::vector<std::string>> {
+           if (++reloads == 2) throw std::runtime_error("no such file");
+           return std::vector<std::string>{"all is new"};
+         }});
+  Listen();
+  EXPECT_THAT(Gridctl({"reload"}).out, HasSubstr("all is new"));
+  EXPECT_EQ(Gridctl({"reload"}).status, 1);
+  EXPECT_EQ(Gridctl({"log-level", "error"}).status, 0);
+  EXPECT_EQ(log->level(), LogLevel::kError);
+  admin_.reset();
+  EXPECT_EQ(Gridctl({"reload"}).status, 1);
+  EXPECT_EQ(reloads, 2);
+}
+
+TEST_F(AdminThreads, ThePagesCanBeMounted_WithTheSameChecks) {
+  Listen();
+  Start({.hosts = {"storage.example.test"}});
+  const AdminResponse health =
+      Mounted({.target = "/healthz", .headers = {{"host", "storage.example.test"}}});
+  EXPECT_EQ(health.body, "ok\n");
+  EXPECT_THAT(health.headers, ::testing::Contains(::testing::Pair("Cache-Control", "no-store")));
+  EXPECT_THAT(Mounted({}).body, HasSubstr("<html"));
+  EXPECT_EQ(Mounted({.target = "/healthz", .headers = {{"Host", "foreign.test"}}}).status, 403);
+  EXPECT_EQ(Mounted({.method = "POST", .target = "/operate", .body = "{}"}).status, 403);
+  EXPECT_EQ(
+      Mounted({.method = "POST", .target = "/operate", .body = std::string(5000, ' ')}).status,
+      413);
+  EXPECT_EQ(Mounted({.method = "BREW", .target = "/healthz"}).status, 405);
+}
+
+TEST_F(AdminThreads, PagesWithoutEnd_EndWithTheAdmin_WhileTheManagerRunsOn) {
+  Listen();
+  ASSERT_EQ(manager_.AddPeer(names_.dialled), absl::OkStatus());  // which never answers
+  Start({.address = AddressOf(names_.other)});
+  boost::asio::ip::tcp::iostream reader("127.0.0.1", PortOf(names_.other));
+  reader << "GET /calls HTTP/1.1\r\nHost: localhost\r\n\r\n" << std::flush;
+  std::string line;
+  ASSERT_TRUE(std::getline(reader, line));
+  std::atomic<bool> seen{false}, ended{false};
+  admin_->Respond({.target = "/calls"}, [&](const AdminResponse& part) {
+    if (part.body.find("math.double") != std::string::npos) seen = true;
+    ended = !part.more;
+    return true;
+  });
+  ASSERT_TRUE(WaitUntil(
+      [&] { return kDouble.CallBlocking(manager_.Connection(names_.node), 1).ok() && seen; }));
+  admin_.reset();
+  EXPECT_TRUE(ended);
+  EXPECT_EQ(*kDouble.CallBlocking(manager_.Connection(names_.node), 2), 4);
+}
+
+TEST_F(AdminThreads, ExportsSpans_AlsoThoseOfTheLastMoment) {
+  Start({.otlp = dir_.File("spans")});
+  Listen();
+  ASSERT_EQ(Gridctl({"call", "1001", "--typed", "--payload", "1"}).status, 0);
+  manager_.Stop();
+  admin_.reset();
+  EXPECT_THAT(ReadWholeFile(dir_.File("spans")), HasSubstr("math.double"));
+}
+
+TEST_F(AdminThreads, ACollectorThatIsDown_DoesNotHoldUpTheEnd) {
+  Start({.otlp = names_.other, .log = std::make_shared<LeveledLog>(NullLog(), LogLevel::kInfo)});
+  Listen();
+  ASSERT_EQ(*kDouble.CallBlocking(manager_.Connection(names_.node), 1), 2);
+  const auto begin = std::chrono::steady_clock::now();
+  admin_.reset();
+  EXPECT_LT(std::chrono::steady_clock::now() - begin, kLimit) << "retries last for five minutes";
+}
+
+TEST_F(AdminThreads, ErrorsNameTheOption_AndAllowAnotherAttempt) {
+  Listen();
+  const absl::Status taken = Admin::Start(manager_, {.address = AddressOf(names_.node)}).status();
+  EXPECT_EQ(taken.code(), absl::StatusCode::kUnavailable);
+  EXPECT_THAT(std::string(taken.message()), StartsWith("AdminOptions::address: "));
+  EXPECT_THAT(Admin::Start(manager_, {.token_file = dir_.File("none")}).status().ToString(),
+              HasSubstr("AdminOptions::token_file: "));
+  Start({});
+  EXPECT_THAT(Admin::Start(manager_).status().ToString(), HasSubstr("has an Admin already"));
+}
+
+TEST_F(AdminThreads, ANodeIsWatchedFromBeforeItsStart) {
+  Node node({.local = names_.dialler, .manager = Quiet("")});
+  const auto admin = Admin::Start(node, {.address = AddressOf(names_.other)});
+  ASSERT_EQ(admin.status(), absl::OkStatus());
+  EXPECT_EQ(Body(Http(names_.other, "GET", "/readyz")), "not ready: starting\n");
+  auto started = std::async(std::launch::async, [&] { return node.Start(); });
+  EXPECT_TRUE(WaitUntil([&] {
+    EXPECT_THAT(Http(names_.other, "GET", "/metrics"), StartsWith("HTTP/1.1 200"));
+    return boost::json::parse(Body(Http(names_.other, "GET", "/cluster.json"))).at("directory") ==
+           true;
+  }));
+  EXPECT_EQ(started.get(), absl::OkStatus());
+}
+
+TEST(ServeUnderSystemd, ReportsEachPhase) {
+  const TempDir dir;
+  const Names names;
+  boost::asio::io_context io;
+  boost::asio::local::datagram_protocol::socket systemd(io, dir.File("notify"));
+  const auto next = [&] {
+    std::string state(100, '\0');
+    EXPECT_TRUE(WaitUntil([&] { return systemd.available() > 0; }));
+    state.resize(systemd.available() > 0 ? systemd.receive(boost::asio::buffer(state)) : 0);
+    return state;
+  };
+  Process node({"env", "NOTIFY_SOCKET=" + dir.File("notify"), kGridnode, "--local", names.node});
+  ASSERT_EQ(next(), "READY=1");
+  EXPECT_EQ(RunProgram({kGridctl, "call", "78", "--payload", "x", "--remote", names.node}).out,
+            "x\n");
+  node.Signal(SIGHUP);
+  EXPECT_EQ(next(), "RELOADING=1");
+  EXPECT_EQ(next(), "READY=1");
+  node.Signal(SIGTERM);
+  EXPECT_EQ(next(), "STOPPING=1");
+  EXPECT_EQ(node.Wait(kLimit), 0);
+}
+
+}  // namespace
+}  // namespace grid::live
