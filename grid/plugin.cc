@@ -42,8 +42,11 @@ absl::Status CheckPlugin(const fs::path& path) {
   const fs::file_status status = fs::status(path, error);
   if (error) return NotLoadable(path, error.message());
   if (!fs::is_regular_file(status)) return NotLoadable(path, "is not a regular file");
-  if ((status.permissions() & fs::perms::others_write) != fs::perms::none) {
-    return NotLoadable(path, "every user can write this file; run chmod o-w on it");
+  const fs::path realm = path.parent_path();
+  for (const fs::path& part : {path, realm, realm.parent_path()}) {
+    if ((fs::status(part, error).permissions() & fs::perms::others_write) != fs::perms::none) {
+      return NotLoadable(part, "every user can write to it; run chmod o-w on it");
+    }
   }
   const absl::StatusOr<std::string> bytes = internal::ReadFile(path, kMaxPluginBytes);
   if (!bytes.ok()) return absl::InvalidArgumentError(bytes.status().message());

@@ -153,6 +153,11 @@ TEST_F(AdminThreads, ErrorsNameTheOption_AndAllowAnotherAttempt) {
   EXPECT_THAT(std::string(taken.message()), StartsWith("AdminOptions::address: "));
   EXPECT_THAT(Admin::Start(manager_, {.token_file = dir_.File("none")}).status().ToString(),
               HasSubstr("AdminOptions::token_file: "));
+  for (const char* url : {"http://bob:secret@127.0.0.1:4318", "grpc://127.0.0.1:4317"}) {
+    EXPECT_EQ(Admin::Start(manager_, {.otlp = url}).status().message(),
+              "AdminOptions::otlp: expected a file, or http(s)://HOST:PORT[/PATH] without a user "
+              "or password");
+  }
   Start({});
   EXPECT_THAT(Admin::Start(manager_).status().ToString(), HasSubstr("has an Admin already"));
 }

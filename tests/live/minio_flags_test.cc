@@ -32,6 +32,15 @@ TEST_F(MinioFlags, CredentialsAreReadFromAnEnvironmentFile_AndNeverShown) {
   EXPECT_THAT(broken.err, Not(HasSubstr("secret")));
 }
 
+TEST_F(ToolsTest, AMemberNeedsNoSchemes_WhicheverSideDials) {
+  for (const std::string& local : {names_.dialler, names_.dialled}) {
+    const Result result =
+        RunProgram({kGridctl, "call", "78", "--payload", "x", "--member", "--local",
+                    AddressOf(local), "--remote", AddressOf(names_.node), "--timeout", "30s"});
+    EXPECT_EQ(result.out, "x\n") << result.err;
+  }
+}
+
 TEST_F(MinioFlags, AStreamOpensWithJson_AndShowsItsMessagesAsJson) {
   const Arguments credentials = {"--minio-credentials", dir_.File("node")};
   // The stream of gridctl trace is a typed one.

@@ -15,7 +15,10 @@ class PluginsTest : public ::testing::Test {
     const std::filesystem::path file = dir_.File("plugins/" + path);
     std::filesystem::create_directories(file.parent_path());
     WriteFile(file, bytes);
-    std::filesystem::permissions(file, std::filesystem::perms::owner_all);
+    for (const auto& part :
+         {file, file.parent_path(), std::filesystem::path(dir_.File("plugins"))}) {
+      std::filesystem::permissions(part, std::filesystem::perms::owner_all);
+    }
   }
   Arguments Flags() { return {"--local", names_.node, "--plugins", dir_.File("plugins")}; }
   // Also removes the plugins.
@@ -67,9 +70,11 @@ TEST_F(PluginsTest, WhatCannotBeLoaded_StopsTheStartAndIsNamed) {
   EXPECT_THAT(Refusal(), OneLineWith("is not a plugin"));
   Put("greeter.so", greeter_);
   EXPECT_THAT(Refusal(), OneLineWith("move it into a subfolder"));
-  Put("shop/greeter.so", greeter_);
-  std::filesystem::permissions(dir_.File("plugins/shop/greeter.so"), std::filesystem::perms::all);
-  EXPECT_THAT(Refusal(), OneLineWith("every user can write this file"));
+  for (const std::string part : {"plugins/shop/greeter.so", "plugins/shop", "plugins"}) {
+    Put("shop/greeter.so", greeter_);
+    std::filesystem::permissions(dir_.File(part), std::filesystem::perms::all);
+    EXPECT_THAT(Refusal(), OneLineWith(part + ": every user can write to it"));
+  }
 
   // Both register the same handler.
   Put("a/greeter.so", greeter_);

@@ -36,6 +36,13 @@ TEST_F(ShellTest, AScriptEndsAtTheFirstFailure) {
   EXPECT_THAT(result.err, OneLineWith("unknown command nonsense"));
 }
 
+TEST_F(ShellTest, NoCommandChangesTheNextOne) {
+  const Result result =
+      Gridctl({"shell"}, "connections --output yaml\nconnections --json\ncontext other\n");
+  EXPECT_THAT(result.out, HasSubstr("\n{\"connections\":"));
+  EXPECT_THAT(result.err, OneLineWith("leave the shell to change contexts"));
+}
+
 TEST_F(ShellTest, OnATerminal_CompletesRemembersAndSurvivesCtrlC) {
   const Arguments shell = {"env",        "XDG_CONFIG_HOME=" + dir_.File("config"),
                            "TERM=xterm", kGridctl,

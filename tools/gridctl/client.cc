@@ -169,8 +169,9 @@ absl::StatusOr<std::shared_ptr<Client>> Client::Make(
     }
     client->peer_ = client->manager_->Connection(*remote);
   }
-  if (flags.member && (mesh || !ShouldDial(node.local, flags.remote))) {
-    absl::StatusOr<std::string> address = ListenAddressOf(node.local);
+  const std::string& local = client->manager_->local();
+  if (flags.member && (mesh || !ShouldDial(local, client->peer_->host()))) {
+    absl::StatusOr<std::string> address = ListenAddressOf(local);
     if (!address.ok()) return absl::InvalidArgumentError(address.status().message());
     client->listen_ = *std::move(address);
   }

@@ -62,7 +62,7 @@ std::string Setting(const CLI::Option& option) {
   static const std::set<std::string> kFiles = {
       "--token-file", "--admin-token-file",        "--tls-cert",
       "--tls-key",    "--tls-key-passphrase-file", "--tls-ca",
-      "--dictionary", "--jwt-secret-file"};
+      "--dictionary", "--jwt-secret-file",         "--minio-credentials"};
   std::vector<std::string> values = option.results();
   if (kFiles.contains(option.get_name())) {
     std::error_code ignored;  // a working directory that is gone

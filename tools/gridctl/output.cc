@@ -111,6 +111,7 @@ bool PrintInPlace(const std::string& text) {
 }
 
 CLI::Option* AddJsonFlag(CLI::App& command, bool* json, const std::string& help) {
+  as_yaml = false;  // gridctl shell makes a new parser for each command
   command
       .add_option_function<std::string>(
           "--output",

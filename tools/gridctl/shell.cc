@@ -94,6 +94,10 @@ class Shell {
     if (words->empty()) return 0;
     const std::string command = words->front();
     if (command == "shell") return Fail(absl::InvalidArgumentError("this is the shell already"));
+    // The prompt and the connection would still be those of the old context.
+    if (command == "context" && words->size() > 1) {
+      return Fail(absl::InvalidArgumentError("leave the shell to change contexts"));
+    }
     exited_ = command == "exit" || command == "quit";
     if (exited_) return 0;
     if (command == "help") {

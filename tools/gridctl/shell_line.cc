@@ -61,11 +61,15 @@ absl::StatusOr<std::vector<std::string>> SplitWords(std::string_view line) {
 std::vector<std::string> WithFlags(const CLI::App& parser, std::vector<std::string> words,
                                    const std::vector<std::string>& flags) {
   const auto [command, depth] = CommandOf(parser, words);
-  // `context set` would store the flags.
+  // `context` would store the flags.
   if (depth == 0 || words.front() == "context") return words;
   std::vector<std::string> added;
   for (const std::string& flag : flags) {
-    const auto is_same = [&](const std::string& word) { return FlagName(word) == FlagName(flag); };
+    const auto is_same = [&](const std::string& word) {
+      // A command that asks etcd must not have a remote.
+      return FlagName(word) == FlagName(flag) ||
+             (FlagName(word) == "--directory" && FlagName(flag) == "--remote");
+    };
     if (command->get_option_no_throw(FlagName(flag)) != nullptr &&
         std::none_of(words.begin(), words.end(), is_same)) {
       added.push_back(flag);

@@ -384,6 +384,7 @@ void RemoveFields(google::protobuf::DescriptorProto* message) {
   message->clear_field();
   message->clear_oneof_decl();
   message->clear_options();  // a map entry without fields would be invalid
+  for (auto& extension : *message->mutable_extension()) extension.clear_proto3_optional();
   for (auto& nested : *message->mutable_nested_type()) RemoveFields(&nested);
 }
 

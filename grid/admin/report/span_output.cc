@@ -18,6 +18,7 @@
 #include "absl/strings/str_cat.h"
 #include "grid/admin/report/json_text.h"
 #include "grid/admin/report/otlp.h"
+#include "grid/base/host_url.h"
 #include "grid/base/text.h"
 #include "grid/transport/http_client.h"
 #include "handlers/retry.h"
@@ -49,11 +50,8 @@ class SpanFile final : public SpanOutput {
 // Sends from a thread of its own, so that the trace is read on while the collector is busy.
 class SpanCollector final : public SpanOutput {
  public:
-  SpanCollector(const std::string& url, Options options) : url_(url), options_(std::move(options)) {
-    const size_t path = url.find('/', url.find("://") + 3);
-    origin_ = url.substr(0, path);
-    if (path != std::string::npos && url.size() - path > 1) target_ = url.substr(path);
-  }
+  SpanCollector(std::string origin, std::string target, Options options)
+      : options_(std::move(options)), origin_(std::move(origin)), target_(std::move(target)) {}
   ~SpanCollector() override { End(Phase::kAbandoned); }
 
   absl::Status Start() {
@@ -87,6 +85,8 @@ class SpanCollector final : public SpanOutput {
   static constexpr std::chrono::seconds kRequestTimeout{10};
   // Of one batch. It is the default of OpenTelemetry's collector for its own exports.
   static constexpr std::chrono::seconds kMaxRetryTime{300};
+  // With best_effort, no request begins later than this after Finish.
+  static constexpr std::chrono::seconds kMaxFinishTime{2};
   static constexpr BackOff kBackOff{.first = std::chrono::milliseconds(500),
                                     .most = std::chrono::seconds(30)};
 
@@ -95,6 +95,7 @@ class SpanCollector final : public SpanOutput {
     {
       std::lock_guard lock(mutex_);
       phase_ = phase;
+      ended_at_ = RealClock()->Now();
     }
     changed_.notify_one();
     sender_.join();
@@ -105,6 +106,10 @@ class SpanCollector final : public SpanOutput {
     while (failure_.ok()) {
       changed_.wait(lock, [this] { return !queue_.empty() || phase_ != Phase::kRunning; });
       if (queue_.empty() || phase_ == Phase::kAbandoned) return;
+      if (options_.best_effort && phase_ == Phase::kFinishing &&
+          RealClock()->Now() > ended_at_ + kMaxFinishTime) {
+        return Warn(absl::StrCat("is too slow: the last ", queue_.size(), " spans were dropped"));
+      }
       const auto end =
           queue_.begin() + static_cast<std::ptrdiff_t>(std::min(queue_.size(), kMaxBatch));
       const std::vector<TracedCall> batch(queue_.begin(), end);
@@ -117,7 +122,11 @@ class SpanCollector final : public SpanOutput {
       }
       // Encoded once, so that a repeated batch has the same span ids.
       absl::Status sent = Send(SerializeJson(OtlpSpans(batch, [this] { return random_(); })));
-      if (!sent.ok() && options_.best_effort) {
+      if (!sent.ok() && !absl::IsCancelled(sent) && !options_.best_effort) {
+        // At once: the next Write, which returns the error, may be far off.
+        options_.warn(std::string(sent.message()));
+        sent = absl::UnavailableError("the export has failed");
+      } else if (!sent.ok() && options_.best_effort) {
         options_.warn(absl::StrCat(sent.message(), "; ", batch.size(), " spans were dropped"));
       }
       lock.lock();
@@ -137,7 +146,7 @@ class SpanCollector final : public SpanOutput {
           verdict.retry_after, kBackOff.Pause(attempt, std::uniform_real_distribution()(random_)));
       if (verdict.kind == CollectorVerdict::Kind::kRefused ||
           RealClock()->Now() + pause > give_up) {
-        return absl::UnavailableError(absl::StrCat(url_, " ", verdict.text));
+        return absl::UnavailableError(absl::StrCat(origin_, " ", verdict.text));
       }
       Warn(absl::StrCat(verdict.text, "; retrying in ", pause.count(), " ms"));
       std::unique_lock lock(mutex_);
@@ -145,7 +154,7 @@ class SpanCollector final : public SpanOutput {
         return phase_ == Phase::kAbandoned || (options_.best_effort && phase_ == Phase::kFinishing);
       };
       if (changed_.wait_for(lock, pause, gives_up)) {
-        return absl::CancelledError(absl::StrCat(url_, " ", verdict.text));
+        return absl::CancelledError(absl::StrCat(origin_, " ", verdict.text));
       }
     }
   }
@@ -179,17 +188,18 @@ class SpanCollector final : public SpanOutput {
             absl::StrCat("did not answer: ", result.status().message())};
   }
 
-  void Warn(const std::string& what) const { options_.warn(absl::StrCat(url_, " ", what)); }
+  void Warn(const std::string& what) const { options_.warn(absl::StrCat(origin_, " ", what)); }
 
-  const std::string url_;
   const Options options_;
-  std::string origin_, target_ = "/v1/traces";
+  const std::string origin_;
+  const std::string target_;  // in no message, because its query may have a key
 
   std::mutex mutex_;
   std::condition_variable changed_;
   std::deque<TracedCall> queue_;
   size_t dropped_ = 0;  // since the last warning
   Phase phase_ = Phase::kRunning;
+  TimePoint ended_at_;
   absl::Status failure_;
 
   // The sender's own.
@@ -208,7 +218,15 @@ absl::StatusOr<std::unique_ptr<SpanOutput>> SpanOutput::Open(const std::string& 
     if (!file->status().ok()) return file->status();
     return file;
   }
-  auto collector = std::make_unique<SpanCollector>(to, std::move(options));
+  const size_t path = std::min(to.find('/', to.find("://") + 3), to.size());
+  const std::string origin = to.substr(0, path);
+  // The parser's error would quote a password.
+  if (!ParseHostUrl(origin).ok()) {
+    return absl::InvalidArgumentError(
+        "expected a file, or http(s)://HOST:PORT[/PATH] without a user or password");
+  }
+  auto collector = std::make_unique<SpanCollector>(
+      origin, to.size() - path > 1 ? to.substr(path) : "/v1/traces", std::move(options));
   if (absl::Status started = collector->Start(); !started.ok()) return started;
   return collector;
 }

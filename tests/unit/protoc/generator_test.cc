@@ -66,6 +66,13 @@ TEST_F(Generator, WritesTheSameHeadersForFilesRewrittenAsProto2) {
   }
 }
 
+TEST_F(Generator, RewritesOptionalExtensionsInsideOfMessages) {
+  google::protobuf::FileDescriptorProto file;
+  file.add_message_type()->add_nested_type()->add_extension()->set_proto3_optional(true);
+  RewriteAsProto2(&file);
+  EXPECT_FALSE(file.message_type(0).nested_type(0).extension(0).proto3_optional());
+}
+
 TEST_F(Generator, DefinesEachMethodOnceForBothEnds) {
   const std::string header = Header("awkward.proto");
   EXPECT_THAT(header, HasSubstr("namespace awkward::grid::v1 {\n"));

@@ -28,6 +28,8 @@ TEST(ShellLine, ACommandGetsTheFlagsThatItTakesAndLacks) {
   const std::vector<std::string> flags = {"--remote=a:1", "--dictionary=x", "--dictionary=y"};
   EXPECT_THAT(WithFlags(*parser, {"call", "9", "--remote", "b:2"}, flags),
               ElementsAre("call", "9", "--remote", "b:2", "--dictionary=x", "--dictionary=y"));
+  EXPECT_THAT(WithFlags(*parser, {"names", "--directory=etcd://e:1"}, {"--remote=a:1"}),
+              ElementsAre("names", "--directory=etcd://e:1"));
   EXPECT_THAT(WithFlags(*parser, {"completion"}, flags), ElementsAre("completion"));
   EXPECT_THAT(WithFlags(*parser, {"context", "set", "a"}, flags),
               ElementsAre("context", "set", "a"));
