@@ -110,8 +110,10 @@ TEST_P(AttachmentsThreads, MemoryOfACallThatEndsMidway_IsNotTouchedAfterwards) {
     const RequestOptions options{.timeout = std::chrono::milliseconds(milliseconds),
                                  .attachment_into = memory};
     const absl::StatusOr<Extent> read = kReadExtent.CallBlocking(peer(), memory.size(), options);
-    ASSERT_TRUE(read.ok() ? AsText(memory) == source_ : absl::IsDeadlineExceeded(read.status()))
-        << read.status();
+    // The server refuses a call that it expects to miss its deadline.
+    const bool late =
+        absl::IsDeadlineExceeded(read.status()) || absl::IsResourceExhausted(read.status());
+    ASSERT_TRUE(read.ok() ? AsText(memory) == source_ : late) << read.status();
     std::fill(memory.begin(), memory.end(), 0);
     static_cast<void>(kReturnExtent.CallBlocking(peer(), {"", Lend(source_.size())},
                                                  {.timeout = options.timeout}));

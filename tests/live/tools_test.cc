@@ -268,7 +268,7 @@ TEST(Gridctl, BadArgumentsExitWithTwo) {
            Arguments{"call", "78", "--payload", "a", "--payload-file", "b"} + both,
            Arguments{"call", "78", "--token-file", "/no/such/file"} + both,
            Arguments{"call", "78", "--tls-cert", "c"} + both,
-           {"call", "78", "--member", "--local", "127.0.0.1:1", "--remote", "http://127.0.0.1:2"},
+           {"call", "78", "--member", "--local", "ftp://a:1", "--remote", "http://127.0.0.1:2"},
            {"call", "78", "--member", "--remote", "http://127.0.0.1:2"},
            {"call", "78", "--local", "two words", "--remote", "http://127.0.0.1:2"},
            {"call", "78", "--local", "http://127.0.0.1:1", "--remote", "nowhere"},

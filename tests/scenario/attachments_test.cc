@@ -111,7 +111,7 @@ TEST_F(AttachmentsTest, ABufferThatIsNotMoved_SendsItsAttachmentAndKeepsIt) {
   EXPECT_TRUE(IsWhole(echo->attachment(), 70'000));
 
   absl::StatusOr<Stream> stream =
-      cluster().Peer(0, 1).OpenStream(kUpload.id(), {}, {.in_capacity = 1});
+      cluster().Peer(0, 1).OpenStream(kUpload.id(), {}, {.has_input = true, .in_capacity = 1});
   ASSERT_EQ(stream.status(), absl::OkStatus());
   testing::Probe<absl::Status> written;
   stream->Write(request, written.Handler());

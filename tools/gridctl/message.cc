@@ -44,6 +44,9 @@ struct Addressed {
   CallPolicy policy = {};
 };
 
+// How many targets a command has, unless its flags say otherwise.
+enum class Targets { kOne, kAll };
+
 absl::StatusOr<Addressed> AddressOf(const MessageFlags& flags, Routing otherwise) {
   absl::StatusOr<Path> path = Path::Parse(flags.path);
   if (!path.ok()) return path.status();
@@ -70,8 +73,9 @@ absl::StatusOr<Addressed> AddressOf(const MessageFlags& flags, Routing otherwise
 
 // Runs `verb`(mesh, recipients, type, message), once whoever is meant is connected.
 template <typename Verb>
-int Run(const MessageFlags& flags, Routing otherwise, Verb verb) {
-  absl::StatusOr<Addressed> to = AddressOf(flags, std::move(otherwise));
+int Run(const MessageFlags& flags, Targets targets, Verb verb) {
+  absl::StatusOr<Addressed> to =
+      AddressOf(flags, targets == Targets::kOne ? Routing::Random() : Routing::All());
   if (!to.ok()) return Fail(to.status());
   auto mesh = MeshClient::Connect(flags.client);
   if (!mesh.ok()) return Fail(mesh.status());
@@ -81,6 +85,13 @@ int Run(const MessageFlags& flags, Routing otherwise, Verb verb) {
   // Whoever is named is asked also while it drains.
   for (const Entry& holder : *holders) {
     if (holder.name.text() == flags.path) to->selector = Selector::Of({holder.name});
+  }
+  // A call to a single name activates a virtual actor.
+  if (const absl::StatusOr<Name> name = Name::Parse(flags.path);
+      name.ok() && holders->empty() && targets == Targets::kOne) {
+    (*mesh)->ReachAll();
+    (*mesh)->actors().StartCalleesBy((*mesh)->starter());
+    to->selector = Selector::Of({*name});
   }
   to->policy.deadline = (*mesh)->timeout();
   const Recipients recipients =
@@ -101,7 +112,7 @@ json::object FromTarget(const Target& target) {
 }
 
 int RunSend(const MessageFlags& flags) {
-  return Run(flags, Routing::Random(),
+  return Run(flags, Targets::kOne,
              [&](const Recipients& to, const AnyMessageType& type, const Answered& message) {
                const absl::Status sent = to.Send(type, message, asio::use_future).get();
                if (!sent.ok()) return FailVerb(sent, flags.json);
@@ -113,7 +124,7 @@ int RunSend(const MessageFlags& flags) {
 }
 
 int RunAsk(const MessageFlags& flags) {
-  return Run(flags, Routing::Random(),
+  return Run(flags, Targets::kOne,
              [&](const Recipients& to, const AnyMessageType& type, const Answered& message) {
                const absl::StatusOr<Answer<Answered>> answer =
                    to.Call(type, message, asio::use_future).get();
@@ -150,7 +161,7 @@ bool PrintResult(const TargetResult<Answered>& result, bool as_json) {
 }
 
 int RunGather(const MessageFlags& flags) {
-  return Run(flags, Routing::All(),
+  return Run(flags, Targets::kAll,
              [&](const Recipients& to, const AnyMessageType& type, const Answered& message) {
                Gathering<Answered> gathering = to.Gather(type, message);
                size_t asked = 0, answered = 0;
@@ -170,7 +181,7 @@ int RunGather(const MessageFlags& flags) {
 }
 
 int RunPub(const MessageFlags& flags) {
-  return Run(flags, Routing::All(),
+  return Run(flags, Targets::kAll,
              [&](const Recipients& to, const AnyMessageType& type, const Answered& message) {
                const absl::StatusOr<PublishReport> report =
                    Publisher(to).Publish(type, message, asio::use_future).get();

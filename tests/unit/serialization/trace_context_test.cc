@@ -48,7 +48,8 @@ TEST(TraceContext, LaterVersions_AreReadAsFarAsTheyAreKnown) {
   for (const char* more : {"", "-what-the-future-will-be-like"}) {
     const absl::StatusOr<TraceContext> trace = TraceContext::Parse(later + more);
     ASSERT_TRUE(trace.ok()) << trace.status();
-    EXPECT_EQ(trace->ToString(), kText);  // version 00, and the one flag that is known
+    // Version 00, and the two flags that are known: sampled and random.
+    EXPECT_EQ(trace->ToString(), std::string(kText, 53) + "03");
   }
 }
 

@@ -47,7 +47,11 @@ TEST(NodeFlags, Without_SwitchesOffThatExtensionAlone) {
     if (all.*feature.value == 0) continue;  // not offered at all
     Extensions expected = all;
     expected.*feature.value = 0;
-    if (expected.fragments == 0) expected.bulk = 0;  // which is made of fragments
+    if (expected.fragments == 0) {  // which these depend on
+      expected.bulk = 0;
+      expected.batches = 0;
+      expected.unmasked = 0;
+    }
     EXPECT_EQ(Offered({"--without", std::string(feature.name)}), expected) << feature.name;
   }
   EXPECT_EQ(Offered({"--without", "all"}), Extensions());
