@@ -34,9 +34,9 @@ class Releaser {
 // Fresh memory would cost a page fault for every 4 KiB, which is more than reading them. The pool
 // has no budget, because the program decides how many ranges it holds.
 BufferPool& FilePool() {
-  static BufferPool& pool = **new std::shared_ptr<BufferPool>(
+  static const auto& pool = *new std::shared_ptr<BufferPool>(
       BufferPool::Create({.budget_bytes = SIZE_MAX, .retained_bytes = size_t{32} << 20}));
-  return pool;
+  return *pool;
 }
 
 }  // namespace
