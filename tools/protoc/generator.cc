@@ -398,8 +398,8 @@ void RewriteAsProto2(google::protobuf::FileDescriptorProto* file) {
 }
 
 std::string FileStem(const FileDescriptor& file) {
-  const std::string name(file.name());
-  return name.ends_with(".proto") ? name.substr(0, name.size() - 6) : name;
+  const std::string_view name = file.name();
+  return std::string(name.ends_with(".proto") ? name.substr(0, name.size() - 6) : name);
 }
 
 absl::StatusOr<std::string> GenerateHeader(const FileDescriptor& file,
