@@ -7,6 +7,9 @@ add_library(test_paths OBJECT "${CMAKE_CURRENT_BINARY_DIR}/paths.cc")
 grid_gtest_code(test_paths)
 
 grid_glob(unit_sources unit/*_test.cc regress/*_test.cc)
+if(NOT CppJwt_FOUND)
+  list(FILTER unit_sources EXCLUDE REGEX jwt_authenticator_test)
+endif()
 grid_gtest(unit_tests SHARDS 2 TIMEOUT 600 SOURCES ${unit_sources} LABELS unit)
 
 grid_glob(scenario_sources scenario/*_test.cc)

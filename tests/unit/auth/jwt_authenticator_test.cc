@@ -29,17 +29,13 @@ constexpr char kSecret[] = "a secret of thirty-two bytes ...";
 // A token put together by hand.
 std::string Sign(const std::string& header, const std::string& claims,
                  const std::string& secret = kSecret, const EVP_MD* digest = EVP_sha512()) {
-  std::string encoded;
-  absl::WebSafeBase64Escape(header, &encoded);
-  std::string token = encoded;
-  absl::WebSafeBase64Escape(claims, &encoded);
-  token += "." + encoded;
+  const std::string token =
+      absl::WebSafeBase64Escape(header) + "." + absl::WebSafeBase64Escape(claims);
   unsigned char mac[EVP_MAX_MD_SIZE];
   unsigned size = 0;
   HMAC(digest, secret.data(), static_cast<int>(secret.size()),
        reinterpret_cast<const unsigned char*>(token.data()), token.size(), mac, &size);
-  absl::WebSafeBase64Escape(absl::string_view(reinterpret_cast<char*>(mac), size), &encoded);
-  return token + "." + encoded;
+  return token + "." + absl::WebSafeBase64Escape({reinterpret_cast<char*>(mac), size});
 }
 
 std::string Part(const std::string& token, int index) {
