@@ -10,6 +10,7 @@
 #include "absl/strings/ascii.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
+#include "absl/strings/strip.h"
 #include "tools/protoc/cpp_names.h"
 #include "tools/protoc/handler_ids.h"
 
@@ -398,8 +399,7 @@ void RewriteAsProto2(google::protobuf::FileDescriptorProto* file) {
 }
 
 std::string FileStem(const FileDescriptor& file) {
-  const std::string_view name = file.name();
-  return std::string(name.ends_with(".proto") ? name.substr(0, name.size() - 6) : name);
+  return std::string(absl::StripSuffix(file.name(), ".proto"));
 }
 
 absl::StatusOr<std::string> GenerateHeader(const FileDescriptor& file,
