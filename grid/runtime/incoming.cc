@@ -124,32 +124,35 @@ void Incoming::OnMessage(BytesView message) {
 
 std::optional<CallerIdentity> Incoming::Authenticate(const ConnectRequest& request,
                                                      const Peer* member) {
-  const auto refuse = [this](std::string_view label, const absl::Status& why) {
-    Refuse(label, why);
-    return std::nullopt;
-  };
   const bool client = member == nullptr;
-  std::optional<CallerIdentity> identity = core_->CheckToken(request.token, request.host, client);
-  if (!identity.has_value()) {
-    return refuse("bad-token", absl::PermissionDeniedError("invalid token"));
+  absl::StatusOr<CallerIdentity> identity =
+      core_->credentials().CheckToken(request.token, request.host, client);
+  if (!identity.ok()) {
+    Refuse("bad-token", absl::PermissionDeniedError("invalid token"),
+           std::string(identity.status().message()));
+    return std::nullopt;
   }
   const absl::Status certified =
       core_->credentials().CheckCertificate(*transport_, client ? "" : member->host());
-  if (!certified.ok()) return refuse("bad-certificate", certified);
+  if (!certified.ok()) {
+    Refuse("bad-certificate", certified);
+    return std::nullopt;
+  }
   if (client && core_->credentials().ProvesOperator(*transport_)) {
     identity->role = CallerRole::kOperator;
   }
   return WithCertificate(*std::move(identity), *transport_);
 }
 
-void Incoming::Refuse(std::string_view label, const absl::Status& why) {
+void Incoming::Refuse(std::string_view label, const absl::Status& why, const std::string& cause) {
   answered_ = true;
   timer_.Clear();  // closing has a bound of its own
   core_->CountRefused(label);
+  const std::string reason(why.message());
   core_->LogRefusal(absl::StrCat("refused a connection from ", transport_->remote_address(), ": ",
-                                 std::string(why.message())),
-                    why.message());
-  response_ = EncodeConnectResponse({core_->instance(), false, std::string(why.message()), {}});
+                                 reason, cause.empty() ? "" : ": ", cause),
+                    reason, cause);
+  response_ = EncodeConnectResponse({core_->instance(), false, reason, {}});
   transport_->Write(response_.mutable_view());
   // A refused dialer may leave its socket open: the refuser closes.
   transport_->Close(CloseCode::kPolicyViolation, "refused");

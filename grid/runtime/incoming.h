@@ -41,7 +41,8 @@ class Incoming final : public TransportHandler, public std::enable_shared_from_t
   // The identity of the sender of `request`; nothing if it was refused. `member`: the peer that it
   // claims to be; null for a client.
   std::optional<CallerIdentity> Authenticate(const ConnectRequest& request, const Peer* member);
-  void Refuse(std::string_view label, const absl::Status& why);
+  // The peer is told `why`. Only the log gets `cause`.
+  void Refuse(std::string_view label, const absl::Status& why, const std::string& cause = {});
   void Done();
 
   const std::shared_ptr<ManagerCore> core_;

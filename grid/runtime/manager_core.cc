@@ -438,14 +438,6 @@ std::chrono::nanoseconds ManagerCore::RandomBetween(std::chrono::nanoseconds lea
       std::uniform_int_distribution<int64_t>(least.count(), most.count())(random_));
 }
 
-void ManagerCore::LogRefusal(std::string_view line, absl::string_view reason) {
-  {
-    std::lock_guard lock(mutex_);
-    if (!refusals_.Due({reason.data(), reason.size()}, options_.clock->Now())) return;
-  }
-  Log(LogLevel::kWarning, line);
-}
-
 void ManagerCore::CountRefused(std::string_view reason) {
   std::lock_guard lock(mutex_);
   ++refused_[std::string(reason)];

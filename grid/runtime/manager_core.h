@@ -141,17 +141,15 @@ class ManagerCore final : public std::enable_shared_from_this<ManagerCore> {
     return client_interceptors_.empty() ? nullptr : &client_interceptors_;
   }
   const Credentials& credentials() const { return credentials_; }
-  // Credentials::CheckToken, which logs why a token is refused.
-  std::optional<CallerIdentity> CheckToken(std::string_view token, std::string_view host,
-                                           bool client);
   void Log(LogLevel level, std::string_view message) const { options_.log->Log(level, message); }
   uint64_t Random();
   double RandomFraction();  // 0 to 1
   std::chrono::nanoseconds RandomBetween(std::chrono::nanoseconds least,
                                          std::chrono::nanoseconds most);
   void CountRefused(std::string_view reason);
-  // Logs a warning, for each `reason` at most once a minute: refused hosts keep retrying.
-  void LogRefusal(std::string_view line, absl::string_view reason);
+  // Logs a warning, at most once a minute for each `subject` and `cause`: refused hosts keep
+  // retrying. Causes that differ only in their numbers count as one.
+  void LogRefusal(std::string_view line, std::string_view subject, std::string_view cause);
   void Forget(Incoming* incoming);
 
  private:

@@ -50,9 +50,12 @@ ListenRequest ManagerCore::NewListenRequest() {
   // The listener is destroyed by StopAsync, but its callbacks may come later: they hold what they
   // use.
   const std::weak_ptr<ManagerCore> weak = weak_from_this();
-  request.check_token = [weak](std::string_view token) {
+  request.check_token = [weak](std::string_view token) -> TokenVerdict {
     const auto self = weak.lock();
-    return self != nullptr && self->CheckToken(token, {}, /*client=*/true).has_value();
+    if (self == nullptr) return false;
+    const auto identity = self->credentials_.CheckToken(token, {}, /*client=*/true);
+    if (identity.ok()) return true;
+    return {false, absl::StrCat("wrong token: ", identity.status().message())};
   };
   request.on_accept = [weak](AcceptedTransport accepted) {
     if (const auto self = weak.lock()) self->OnAccept(std::move(accepted));
@@ -62,8 +65,11 @@ ListenRequest ManagerCore::NewListenRequest() {
     if (self == nullptr) return;
     self->CountRefused(RefusalName(refusal));
     const std::string line = absl::StrCat("refused a connection: ", Piece(detail));
-    const bool forbidden = refusal == HttpRefusal::kBadToken || refusal == HttpRefusal::kBadOrigin;
-    forbidden ? self->LogRefusal(line, line) : self->Log(LogLevel::kDebug, line);
+    if (refusal != HttpRefusal::kBadToken && refusal != HttpRefusal::kBadOrigin) {
+      return self->Log(LogLevel::kDebug, line);
+    }
+    const size_t end_of_address = std::min(detail.find(": "), detail.size());
+    self->LogRefusal(line, detail.substr(0, end_of_address), detail.substr(end_of_address));
   };
   return request;
 }

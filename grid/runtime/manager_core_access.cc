@@ -1,6 +1,7 @@
-// ManagerCore: tokens, the expiry of its certificate, and the list of its connections.
+// ManagerCore: the log of refusals, the expiry of its certificate, and the list of its connections.
 #include <algorithm>
 #include <chrono>
+#include <iterator>
 #include <mutex>
 #include <ratio>
 
@@ -20,16 +21,16 @@ constexpr std::chrono::minutes kCheckCertificateEvery{1};
 
 }  // namespace
 
-std::optional<CallerIdentity> ManagerCore::CheckToken(std::string_view token, std::string_view host,
-                                                      bool client) {
-  absl::StatusOr<CallerIdentity> identity = credentials_.CheckToken(token, host, client);
-  if (identity.ok()) return *std::move(identity);
-  const std::string line = absl::StrCat("refused a token: ", identity.status().message());
-  // The seconds by which a token has expired make no new reason.
-  std::string reason = line;
-  std::erase_if(reason, [](unsigned char c) { return absl::ascii_isdigit(c); });
-  LogRefusal(line, reason);
-  return std::nullopt;
+void ManagerCore::LogRefusal(std::string_view line, std::string_view subject,
+                             std::string_view cause) {
+  std::string key(subject);
+  // The seconds by which a token has expired make no new cause.
+  std::remove_copy_if(cause.begin(), cause.end(), std::back_inserter(key), absl::ascii_isdigit);
+  {
+    std::lock_guard lock(mutex_);
+    if (!refusals_.Due(key, options_.clock->Now())) return;
+  }
+  Log(LogLevel::kWarning, line);
 }
 
 std::optional<double> ManagerCore::CertificateDays() const {

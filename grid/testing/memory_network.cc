@@ -193,8 +193,11 @@ void MemoryNetwork::Hub::Upgrade(const std::string& from, const DialPtr& dial,
     return refuse(HttpRefusal::kBadPath, dial->request.route,
                   absl::NotFoundError("upgrade refused: 404 Not Found"));
   }
-  if (rules.check_token && !rules.check_token(dial->request.token)) {
-    return refuse(HttpRefusal::kBadToken, from,
+  const TokenVerdict verdict =
+      rules.check_token ? rules.check_token(dial->request.token) : TokenVerdict(true);
+  if (!verdict) {
+    return refuse(HttpRefusal::kBadToken,
+                  verdict.cause.empty() ? from : from + ": " + verdict.cause,
                   absl::PermissionDeniedError("upgrade refused: 403 Forbidden"));
   }
 

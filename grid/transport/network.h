@@ -153,6 +153,16 @@ struct AdoptedConnection;
 // Takes over a connection whose request header has been read.
 using TakeConnection = std::function<void(std::shared_ptr<internal::AdoptedConnection>)>;
 
+// Whether a token is accepted. It converts to and from bool.
+struct TokenVerdict {
+  TokenVerdict(bool is_accepted, std::string why_not = {})
+      : accepted(is_accepted), cause(std::move(why_not)) {}
+  operator bool() const { return accepted; }
+
+  bool accepted;
+  std::string cause;  // of a refusal, for the detail of on_refuse; the peer must not learn it
+};
+
 struct ListenRequest {
   std::string address;  // "127.0.0.1:9000", "[::1]:0", ":9000", "unix:/run/a.sock"
   bool tls = false;
@@ -162,7 +172,7 @@ struct ListenRequest {
   std::shared_ptr<HandshakeGate> gate;
   Duration handshake_timeout;
   // Called on an I/O thread, for every upgrade request: may the bearer of `token` connect?
-  std::function<bool(std::string_view token)> check_token;
+  std::function<TokenVerdict(std::string_view token)> check_token;
   // Called on the I/O thread that the transport belongs to.
   std::function<void(AcceptedTransport)> on_accept;
   // `detail`: the reason, mostly behind the peer's address.

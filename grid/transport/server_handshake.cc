@@ -225,7 +225,7 @@ std::optional<Refusal> ServerHandshake::HandOver(HttpRequest& request) {
 
 asio::awaitable<void> ServerHandshake::AnswerUpgraded(const Refusal& refusal) {
   Channel& channel = ws_.next_layer();
-  Report(refusal.kind, refusal.text);
+  Report(refusal.kind, refusal.ForLog());
   timer_.Set(std::min(deadline_, config_->clock->Now() + kLinger));
   // One frame, written by hand: the stream above was never told of the upgrade.
   const auto code = static_cast<uint16_t>(CloseCode::kPolicyViolation);
@@ -242,7 +242,7 @@ asio::awaitable<void> ServerHandshake::Answer(const Refusal& refusal) {
   const HttpResponse response = RefusalResponse(refusal);
   Channel& channel = ws_.next_layer();
   // Told now, so that the counters are right when the peer reads the answer.
-  Report(refusal.kind, refusal.text);
+  Report(refusal.kind, refusal.ForLog());
   timer_.Set(std::min(deadline_, config_->clock->Now() + kLinger));
   const auto [ec, size] = co_await http::async_write(channel, response, kTuple);
   if (!ec && channel.tls() == nullptr) co_await Linger();

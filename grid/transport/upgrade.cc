@@ -90,8 +90,9 @@ std::string_view BearerToken(const HttpRequest& request) {
   return rest.substr(blanks);
 }
 
-std::optional<Refusal> CheckUpgrade(const HttpRequest& request, std::string_view route,
-                                    const std::function<bool(std::string_view)>& check_token) {
+std::optional<Refusal> CheckUpgrade(
+    const HttpRequest& request, std::string_view route,
+    const std::function<TokenVerdict(std::string_view)>& check_token) {
   std::string_view path = View(request.target());
   path = path.substr(0, path.find('?'));
   if (path != route) {
@@ -114,9 +115,9 @@ std::optional<Refusal> CheckUpgrade(const HttpRequest& request, std::string_view
     return Refusal{HttpRefusal::kBadVersion, http::status::upgrade_required,
                    "use version 13 of the WebSocket protocol"};
   }
-  if (!check_token(BearerToken(request))) {
+  if (const TokenVerdict verdict = check_token(BearerToken(request)); !verdict) {
     return Refusal{HttpRefusal::kBadToken, http::status::forbidden,
-                   "wrong token; check that all nodes are given the same one"};
+                   "wrong token; check that all nodes are given the same one", verdict.cause};
   }
   return std::nullopt;
 }

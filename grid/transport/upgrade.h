@@ -21,7 +21,10 @@ using HttpResponse = boost::beast::http::response<boost::beast::http::string_bod
 struct Refusal {
   HttpRefusal kind;
   boost::beast::http::status status;
-  std::string text;  // one line for the client: what to do
+  std::string text;        // one line for the client: what to do
+  std::string cause = {};  // for the log in place of `text`, where the client must not learn it
+
+  const std::string& ForLog() const { return cause.empty() ? text : cause; }
 };
 
 // Path and query of a request's target. A proxy may name the whole URL (RFC 9112, 3.2.2).
@@ -31,8 +34,9 @@ std::string OriginForm(std::string_view target);
 void Simplify(HttpRequest& request);
 
 // Checks path, method, upgrade, body, version and token, in this order. Nothing: upgrade.
-std::optional<Refusal> CheckUpgrade(const HttpRequest& request, std::string_view route,
-                                    const std::function<bool(std::string_view token)>& check_token);
+std::optional<Refusal> CheckUpgrade(
+    const HttpRequest& request, std::string_view route,
+    const std::function<TokenVerdict(std::string_view)>& check_token);
 
 // Refuses the request of a web page from a foreign site; see ListenRequest::allowed_origins.
 std::optional<Refusal> CheckOrigin(const HttpRequest& request, const ListenRequest& listener);

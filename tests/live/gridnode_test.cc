@@ -137,7 +137,7 @@ TEST(Gridnode, JwtsFromFlags) {
       Arguments{kGridctl, "connections", "--local", "bob", "--remote", names.node} + jwt;
   EXPECT_THAT(RunProgram(list + Arguments{"shop"}).out, ::testing::ContainsRegex("jwt +bob\n"));
   EXPECT_EQ(RunProgram(list + Arguments{"bank"}).status, 1);
-  EXPECT_TRUE(node->WaitForStderr("refused a token: token: aud is not shop", kLimit));
+  EXPECT_TRUE(node->WaitForStderr("127.0.0.1: wrong token: token: aud is not shop", kLimit));
 }
 
 TEST(Gridnode, ACallersTextStaysText) {

@@ -61,7 +61,10 @@ TEST_F(AuthenticatorTest, OtherSecret_IsRefusedAtTheUpgrade_AndTheLogSaysWhy) {
   cluster().RunFor(seconds(5));
   EXPECT_FALSE(cluster().Connected(0, 1));
   EXPECT_GE(Refused(1, "http-bad-token"), 2u);
-  EXPECT_GE(cluster().log(1).Count("not signed with a known secret"), 1u);
+  EXPECT_EQ(cluster().log(1).Count("refused a", LogLevel::kWarning), 1u);
+  EXPECT_EQ(cluster().log(1).Count(cluster().name(0) +
+                                   ": wrong token: token: not signed with a known secret"),
+            1u);
   EXPECT_EQ(cluster().log(0).Count("not signed"), 0u);
 }
 
@@ -74,6 +77,9 @@ TEST_F(AuthenticatorTest, TokenOfAnotherHost_IsRefusedAtConnect) {
   EXPECT_EQ(Refused(1, "http-bad-token"), 0u);
   EXPECT_GE(Refused(1, "bad-token"), 2u);
   EXPECT_EQ(cluster().log(0).Count("refused: invalid token", LogLevel::kWarning), 1u);
+  EXPECT_EQ(cluster().log(1).Count("refused a", LogLevel::kWarning), 1u);
+  EXPECT_EQ(cluster().log(1).Count("invalid token: token: sub"), 1u);
+  EXPECT_EQ(cluster().log(0).Count("token: sub"), 0u);
 }
 
 class Scripted final : public Authenticator {
