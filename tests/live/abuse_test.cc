@@ -135,7 +135,8 @@ void SendEndlessFragments(Abuser& abuser) {
 
 // Requests of a few kilobytes that decompress to 256 MiB each.
 void SendCompressedZeros(Abuser& abuser, uint16_t handler) {
-  constexpr size_t kSize = 256 * kMiB;
+  // With a sanitizer, 256 MiB take so long that the healthy peer's pings time out.
+  constexpr size_t kSize = (kSanitized ? 32 : 256) * kMiB;
   static const std::string* const frame = [] {
     auto* bytes = new std::string(kMiB, '\0');
     const std::unique_ptr<void, decltype(&std::free)> zeros(std::calloc(kSize, 1), &std::free);

@@ -4,6 +4,7 @@
 
 #include "grid/admin/settings/node_flags.h"
 #include "tests/live/tools_fixture.h"
+#include "tests/sanitized.h"
 
 namespace grid::live {
 namespace {
@@ -62,8 +63,8 @@ TEST(ExtensionsBattery, PassesWithAll_WithNone_AndWithEachOffOnEitherSide) {
     cases.push_back({extension, ""});
     cases.push_back({"", extension});
   }
-  // They mostly wait: several at a time.
-  constexpr size_t kAtOnce = 6;
+  // Without a sanitizer they mostly wait, so several run at a time.
+  constexpr size_t kAtOnce = kSanitized ? 2 : 6;
   for (size_t at = 0; at < cases.size(); at += kAtOnce) {
     std::vector<std::unique_ptr<Battery>> running;
     for (size_t i = at; i < std::min(at + kAtOnce, cases.size()); ++i) {

@@ -79,6 +79,8 @@ TEST(NamesTest, WatchPrintsWhatHappens) {
   const auto server = StartNode(
       {"--local", names.node, "--peer", names.other, "--directory", "hosted:" + names.node});
   ASSERT_NE(server, nullptr);
+  // While its peer is absent, the directory needs most of gridctl's default timeout to start.
+  ASSERT_TRUE(NamesShow({"sys/member", "--remote", names.node}, names.node)) << server->err();
   Process watch(
       {kGridctl, "watch", "shop", "--attributes", "--count", "3", "--remote", names.node});
   Process interrupted({kGridctl, "watch", "shop", "--json", "--remote", names.node});
