@@ -69,7 +69,7 @@ TEST_F(ShellTest, OnATerminal_CompletesRemembersAndSurvivesCtrlC) {
     EXPECT_THAT(terminal.shown(), HasSubstr(R"("payload_hex":"c3a9")"));
     ASSERT_TRUE(WaitUntil([&] { return !terminal.Echoes(); }));
     terminal.Press("\x04");
-    EXPECT_EQ(terminal.Wait(kLimit), 0);
+    EXPECT_EQ(terminal.Wait(kLimit), 0) << terminal.shown();
   }
   Terminal again(shell);
   ASSERT_TRUE(again.Shows(prompt, kLimit));

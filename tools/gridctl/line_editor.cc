@@ -28,7 +28,8 @@ class Libedit final : public LineEditor {
     el_set(editor_, EL_EDITOR, "emacs");
     el_set(editor_, EL_SIGNAL, 1);  // restores the terminal before a signal takes effect
     el_set(editor_, EL_HIST, history, history_);
-    el_set(editor_, EL_ADDFN, "complete", "Complete a command or a flag", &Complete);
+    // el_set would make wide copies of the two strings, and never free them.
+    el_wset(editor_, EL_ADDFN, L"complete", L"Complete a command or a flag", &Complete);
     el_set(editor_, EL_BIND, "^I", "complete", nullptr);
     el_set(editor_, EL_BIND, "^R", "em-inc-search-prev", nullptr);
     el_source(editor_, nullptr);
