@@ -281,6 +281,9 @@ class AbuseTest : public ::testing::TestWithParam<Abuse> {
 
 TEST_P(AbuseTest, HarmsNoHealthyPeer) {
   const Abuse& abuse = GetParam();
+  if (kSanitized && abuse.descriptors != 0) {
+    GTEST_SKIP() << "without descriptors for a pipe, UBSan reports valid objects as invalid";
+  }
   const char* const wanted = std::getenv("GRID_ABUSE_CALLS");
   const size_t calls = wanted != nullptr ? std::stoul(wanted) : 100;
   const double usual = Measure(calls, true);
