@@ -72,11 +72,12 @@ MutableBytes FrameReader::Room() {
 }
 
 FrameReader::Incomplete FrameReader::incomplete() {
+  constexpr MaskingKey kZeroKey{};  // leaves the payload as it is
   const BytesView bytes = buffer_.contents();
   FrameHeader header;
   // Next has checked this header.
   if (bad_ || in_message_ || !ReadFrameHeader(bytes, &header) || !header.fin ||
-      header.opcode != Opcode::kBinary || header.key != MaskingKey()) {
+      header.opcode != Opcode::kBinary || header.key != kZeroKey) {
     return {};
   }
   return {bytes.subspan(header.header_size), static_cast<size_t>(header.length)};

@@ -153,11 +153,13 @@ struct AdoptedConnection;
 // Takes over a connection whose request header has been read.
 using TakeConnection = std::function<void(std::shared_ptr<internal::AdoptedConnection>)>;
 
-// Whether a token is accepted. It converts to and from bool.
+// Whether a token is accepted. It converts to and from bool, so that a check_token may return a
+// bool, and its caller may take one.
 struct TokenVerdict {
+  // NOLINTNEXTLINE(google-explicit-constructor)
   TokenVerdict(bool is_accepted, std::string why_not = {})
       : accepted(is_accepted), cause(std::move(why_not)) {}
-  operator bool() const { return accepted; }
+  operator bool() const { return accepted; }  // NOLINT(google-explicit-constructor)
 
   bool accepted;
   std::string cause;  // of a refusal, for the detail of on_refuse; the peer must not learn it

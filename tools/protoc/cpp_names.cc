@@ -39,8 +39,8 @@ static_assert(std::is_sorted(std::begin(kKeywords), std::end(kKeywords)));
 
 std::string FlatName(const google::protobuf::Descriptor& message) {
   const google::protobuf::Descriptor* const outer = message.containing_type();
-  const std::string name(message.name());
-  return outer == nullptr ? name : FlatName(*outer) + "_" + name;
+  std::string prefix = outer == nullptr ? "" : FlatName(*outer) + "_";
+  return prefix.append(message.name());
 }
 
 }  // namespace
