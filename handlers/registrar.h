@@ -102,11 +102,12 @@ struct SingleSpec {
 struct StreamSpec {
   HandlerId id;
   std::string subroute = {};
-  // Messages from the caller that may wait unread; 0: the handler takes no input. Both ends must
-  // agree (version 1 does not negotiate it); with the extension `credits` it only says whether
-  // there is input.
+  // Messages from the caller that may wait unread; 0: the handler takes no input. Version 1 does
+  // not negotiate it, so the caller's value must not be larger. With the extension `credits` it
+  // only says whether there is input.
   uint32_t in_capacity = 0;
-  // Messages to the caller that may be on their way unread, at least 1; must agree as well.
+  // Messages to the caller that may be on their way unread, at least 1. Without the extension
+  // `credits`, the caller's value must not be smaller.
   uint32_t out_capacity = 1;
   // With the extension `credits`, instead of in_capacity: how much from the caller may wait unread.
   StreamWindow window = {};

@@ -74,8 +74,8 @@ struct StreamOptions {
   // True if the caller will call Write and CloseSend. If false, the peer is notified at once that
   // no messages follow.
   bool has_input = false;
-  // The handler's registered capacities (StreamSpec); both ends must agree, unless both offer the
-  // extension `credits`.
+  // Used unless both ends offer the extension `credits`. in_capacity must be at most that of the
+  // handler's StreamSpec, and out_capacity at least the handler's.
   uint32_t in_capacity = 1;
   uint32_t out_capacity = 1;
   // How much data from the handler may wait unread. With the extension `credits`, this replaces
