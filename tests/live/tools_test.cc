@@ -177,7 +177,12 @@ TEST_F(ToolsTest, BenchAtARate_OverTwoConnections_SavedAndDrawn) {
 
 TEST_F(ToolsTest, BenchOnATerminal_InterruptedTellsWhatItHas) {
   Terminal terminal({kGridctl, "bench", "--duration", "1h", "--remote", names_.node});
-  ASSERT_TRUE(terminal.Shows(" s: ", kLimit)) << terminal.shown();
+  // A progress line comes every second. The first ones may come before any response.
+  int lines = 0;
+  do {
+    ASSERT_LT(lines++, kLimit.count()) << terminal.shown();
+    ASSERT_TRUE(terminal.Shows(" calls/s", kLimit)) << terminal.shown();
+  } while (terminal.shown().find(" s: 0 calls/s") != std::string::npos);
   terminal.Press("\x03");
   EXPECT_TRUE(terminal.Shows("  up to ", kLimit)) << terminal.shown();
   EXPECT_EQ(terminal.Wait(kLimit), 0);
