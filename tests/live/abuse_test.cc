@@ -281,7 +281,7 @@ class AbuseTest : public ::testing::TestWithParam<Abuse> {
 
 TEST_P(AbuseTest, HarmsNoHealthyPeer) {
   const Abuse& abuse = GetParam();
-  if (kSanitized && abuse.descriptors != 0) {
+  if (kAddressSanitized && abuse.descriptors != 0) {
     GTEST_SKIP() << "without descriptors for a pipe, UBSan reports valid objects as invalid";
   }
   const char* const wanted = std::getenv("GRID_ABUSE_CALLS");
