@@ -50,6 +50,25 @@ inline NextList(v) {
   fi
 }
 
+/* Symmetry reduction. The two candidates are interchangeable, and so are the other voters. A step that
+ * changes a voter ends by sorting both groups, so that states that differ only in the voters' numbers
+ * are stored once. KEY and Sort must cover every variable that refers to a voter. */
+#define OF(m, v) ((m) >> (v) & 1)
+#define KEY(v) ((leader != NONE && leader == (v)) << 7 | OF(lists, v) << 6 | OF(removed, v) << 5 | \
+  OF(added, v) << 4 | OF(unsure, v) << 3 | OF(restarted, v) << 2 | OF(votes, v) << 1 | OF(handover, v))
+#define SWAP(m, v) m = m ^ (OF(m, v) ^ OF(m, v + 1)) * (3 << v)
+/* Orders the voters v and v + 1. */
+inline Sort(v) {
+  if
+  :: v + 1 < N && KEY(v) < KEY(v + 1) ->
+     SWAP(lists, v); SWAP(removed, v); SWAP(added, v); SWAP(unsure, v);
+     SWAP(restarted, v); SWAP(votes, v); SWAP(handover, v);
+     leader = (v == 0 && leader == 1 -> 0 : leader)
+  :: else
+  fi
+}
+inline SortVoters() { d_step { Sort(0); Sort(2); Sort(3); Sort(2) } }
+
 init {
   byte c, set;
   bool handed;
@@ -76,7 +95,8 @@ init {
           fi
        :: else
        fi;
-       c = 0; set = 0; handed = false
+       c = 0; set = 0; handed = false;
+       SortVoters()
      }
   :: atomic {
        leader != NONE ->
@@ -85,7 +105,8 @@ init {
        :: MAJORITY(set) && (set & BIT(leader)) != 0 -> if :: Round(leader, set, false) :: Round(leader, set, true) fi
        :: else
        fi;
-       set = 0
+       set = 0;
+       SortVoters()
      }
   /* All listed members have re-registered. Each has reported its lists before. */
   :: atomic {
@@ -105,14 +126,15 @@ init {
      }
   /* Another member gets the name. */
   :: atomic { leader != NONE && wait == over && !known -> assert(!token) }
-  :: atomic { leader != NONE -> EndTerm() }
+  :: atomic { leader != NONE -> EndTerm(); SortVoters() }
   /* The leader stops in good order. Some of the voters that vote for it get the handover. */
   :: atomic {
        leader != NONE && wait == over && !known && votes != 0 ->
        select(set : 0 .. ALL);
        handover = handover | (set & votes);
        set = 0;
-       EndTerm()
+       EndTerm();
+       SortVoters()
      }
   :: atomic {
        select(c : 0 .. N - 1);
@@ -125,9 +147,13 @@ init {
           if :: leader == c -> EndTerm() :: else fi
        :: else
        fi;
-       c = 0
+       c = 0;
+       SortVoters()
      }
   /* A lease passes without a renewal. */
-  :: atomic { token = false; known = false; wait = over; unsure = 0; added = 0; restarted = 0; votes = 0; told = false }
+  :: atomic {
+       token = false; known = false; wait = over; unsure = 0; added = 0; restarted = 0; votes = 0; told = false;
+       SortVoters()
+     }
   od
 }
