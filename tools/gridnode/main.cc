@@ -2,18 +2,17 @@
 #include <signal.h>
 
 #include <cstdio>
+#include <fstream>
 #include <optional>
 #include <string>
 #include <vector>
 
 #include "absl/strings/str_cat.h"
 #include "grid/actor/isolated_processes.h"
-#include "grid/base/read_file.h"
 #include "grid/node.h"
 #include "grid/plugin.h"
 #include "grid/settings.h"
 #include "handlers/conformance/conformance.h"
-#include "serialization/zstd_codec.h"
 #include "tools/common/compression_flag.h"
 #include "tools/common/demo_kinds.h"
 #include "tools/common/real_sleep.h"
@@ -58,10 +57,11 @@ std::optional<int> RunIsolated(int argc, char** argv) {
 absl::Status AddConformanceService(Node& node, const Flags& flags, const NodeOptions& options) {
   std::vector<std::string> dictionaries;
   if (flags.compress && !options.dictionaries.empty()) {
-    // If it can't be read, the node does not start, and says why.
-    dictionaries.push_back(
-        internal::ReadFile(options.dictionaries.front(), ZstdCodec::kMaxDictionaryBytes)
-            .value_or(""));
+    // A zstd dictionary begins with a magic number and its id, and only the id is needed here. If
+    // the file can't be read, the node does not start, and says why.
+    std::string& header = dictionaries.emplace_back(8, '\0');
+    std::ifstream(options.dictionaries.front(), std::ios::binary)
+        .read(header.data(), std::ssize(header));
   }
   return RegisterConformanceHandlers(
       node.manager(),
