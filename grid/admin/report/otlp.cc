@@ -56,6 +56,7 @@ json::object SpanOf(const TracedCall& call, const std::function<uint64_t()>& ran
   if (trace.ok()) {
     span["traceId"] = call.trace.substr(3, 32);
     span["parentSpanId"] = Id(trace->parent_id());
+    span["flags"] = trace->flags();
   } else {
     span["traceId"] = Id(random()) + Id(random());
   }
@@ -116,7 +117,9 @@ CollectorVerdict ReadCollectorResponse(int code, std::string_view retry_after,
     const std::string rejected = TextAt(document, "/partialSuccess/rejectedSpans");
     const std::string words = CollectorsWords(TextAt(document, "/partialSuccess/errorMessage"));
     if (rejected.empty() || rejected == "0") return {.text = words.empty() ? "" : "warns" + words};
-    return {.text = absl::StrCat("rejected ", internal::Escaped(rejected), " spans", words)};
+    uint64_t count = 0;
+    return {.text = absl::StrCat("rejected ", internal::Escaped(rejected), " spans", words),
+            .rejected = absl::SimpleAtoi(rejected, &count) ? count : 0};
   }
   const std::string message = TextAt(document, "/message");
   std::string text = absl::StrCat("answered with ", code,
@@ -127,13 +130,13 @@ CollectorVerdict ReadCollectorResponse(int code, std::string_view retry_after,
   return {CollectorVerdict::Kind::kRetry, std::move(text), WaitOf(retry_after, now)};
 }
 
-json::object OtlpSpans(const std::vector<TracedCall>& calls,
+json::object OtlpSpans(const std::vector<TracedCall>& calls, const std::string& service,
                        const std::function<uint64_t()>& random) {
   std::map<std::string, json::array> by_member;
   for (const TracedCall& call : calls) by_member[call.member].push_back(SpanOf(call, random));
   json::array resources;
   for (auto& [member, spans] : by_member) {
-    json::array attributes = {Attribute("service.name", "grid"),
+    json::array attributes = {Attribute("service.name", service),
                               Attribute("service.instance.id", member)};
     json::object scope = {{"scope", {{"name", "grid"}}}, {"spans", std::move(spans)}};
     resources.push_back({{"resource", {{"attributes", std::move(attributes)}}},

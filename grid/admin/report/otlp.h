@@ -5,6 +5,7 @@
 
 #include <boost/json/object.hpp>
 #include <chrono>
+#include <cstdint>
 #include <functional>
 #include <string>
 #include <string_view>
@@ -15,9 +16,10 @@
 
 namespace grid::admin {
 
+// `service`: the service.name of all members.
 // `random`: for the ids of the spans, and of traces where a call has none.
 boost::json::object OtlpSpans(const std::vector<internal::TracedCall>& calls,
-                              const std::function<uint64_t()>& random);
+                              const std::string& service, const std::function<uint64_t()>& random);
 
 struct CollectorVerdict {
   enum class Kind { kAccepted, kRetry, kRefused };
@@ -25,6 +27,7 @@ struct CollectorVerdict {
   // What to show the user, with the collector's own words escaped. Empty for a full success.
   std::string text = {};
   std::chrono::seconds retry_after{0};  // the least time to wait
+  uint64_t rejected = 0;                // spans of an accepted batch
 };
 
 // `retry_after`: that header field, a number of seconds or a date; may be empty.

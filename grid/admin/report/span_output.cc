@@ -4,6 +4,7 @@
 #include <boost/asio/io_context.hpp>
 #include <chrono>
 #include <condition_variable>
+#include <cstdlib>
 #include <deque>
 #include <fstream>
 #include <iterator>
@@ -19,6 +20,7 @@
 #include "grid/admin/report/json_text.h"
 #include "grid/admin/report/otlp.h"
 #include "grid/base/host_url.h"
+#include "grid/base/log_limit.h"
 #include "grid/base/text.h"
 #include "grid/transport/http_client.h"
 #include "handlers/retry.h"
@@ -27,6 +29,21 @@ namespace grid::admin {
 namespace {
 
 using internal::TracedCall;
+
+class SpanEncoder {
+ public:
+  SpanEncoder() {
+    const char* const service = std::getenv("OTEL_SERVICE_NAME");
+    if (service != nullptr && *service != '\0') service_ = service;
+  }
+  std::string Encode(const std::vector<TracedCall>& calls) {
+    return SerializeJson(OtlpSpans(calls, service_, [this] { return random_(); }));
+  }
+
+ private:
+  std::string service_ = "grid";
+  std::mt19937_64 random_{std::random_device()()};
+};
 
 class SpanFile final : public SpanOutput {
  public:
@@ -37,14 +54,14 @@ class SpanFile final : public SpanOutput {
     return absl::UnavailableError(absl::StrCat("can't write to ", path_));
   }
   absl::Status Write(const std::vector<TracedCall>& calls) override {
-    file_ << SerializeJson(OtlpSpans(calls, [this] { return random_(); })) << std::endl;
+    file_ << encoder_.Encode(calls) << std::endl;
     return status();
   }
 
  private:
   const std::string path_;
   std::ofstream file_;
-  std::mt19937_64 random_{std::random_device()()};
+  SpanEncoder encoder_;
 };
 
 // Sends from a thread of its own, so that the trace is read on while the collector is busy.
@@ -73,6 +90,11 @@ class SpanCollector final : public SpanOutput {
 
   absl::Status Finish() override {
     End(Phase::kFinishing);
+    const uint64_t lost = lost_ + dropped_ + queue_.size();
+    if (options_.best_effort && lost > 0) {
+      options_.warn(
+          absl::StrCat("the export to ", origin_, " has ended; spans lost in all: ", lost));
+    }
     return failure_;
   }
 
@@ -108,7 +130,7 @@ class SpanCollector final : public SpanOutput {
       if (queue_.empty() || phase_ == Phase::kAbandoned) return;
       if (options_.best_effort && phase_ == Phase::kFinishing &&
           RealClock()->Now() > ended_at_ + kMaxFinishTime) {
-        return Warn(absl::StrCat("is too slow: the last ", queue_.size(), " spans were dropped"));
+        return Warn("stop", "is too slow to take the last spans");
       }
       const auto end =
           queue_.begin() + static_cast<std::ptrdiff_t>(std::min(queue_.size(), kMaxBatch));
@@ -117,17 +139,17 @@ class SpanCollector final : public SpanOutput {
       const size_t dropped = std::exchange(dropped_, 0);
       lock.unlock();
       if (dropped > 0) {
-        Warn(absl::StrCat("is too slow: ", dropped, " spans were dropped, because ", kMaxQueued,
-                          " were waiting"));
+        lost_ += dropped;
+        Warn("queue", absl::StrCat("is too slow: ", dropped, " spans were dropped, because ",
+                                   kMaxQueued, " were waiting"));
       }
       // Encoded once, so that a repeated batch has the same span ids.
-      absl::Status sent = Send(SerializeJson(OtlpSpans(batch, [this] { return random_(); })));
-      if (!sent.ok() && !absl::IsCancelled(sent) && !options_.best_effort) {
+      absl::Status sent = Send(encoder_.Encode(batch));
+      if (!sent.ok()) {
+        lost_ += batch.size();
         // At once: the next Write, which returns the error, may be far off.
-        options_.warn(std::string(sent.message()));
+        if (!absl::IsCancelled(sent)) Warn("refusal", std::string(sent.message()));
         sent = absl::UnavailableError("the export has failed");
-      } else if (!sent.ok() && options_.best_effort) {
-        options_.warn(absl::StrCat(sent.message(), "; ", batch.size(), " spans were dropped"));
       }
       lock.lock();
       if (!options_.best_effort || phase_ != Phase::kRunning) failure_ = std::move(sent);
@@ -139,23 +161,22 @@ class SpanCollector final : public SpanOutput {
     for (uint32_t attempt = 2;; ++attempt) {
       const CollectorVerdict verdict = Post(body);
       if (verdict.kind == CollectorVerdict::Kind::kAccepted) {
-        if (!verdict.text.empty()) Warn(verdict.text);
+        lost_ += verdict.rejected;
+        if (!verdict.text.empty()) Warn("partial success", verdict.text);
         return absl::OkStatus();
       }
       const std::chrono::milliseconds pause = std::max<std::chrono::milliseconds>(
           verdict.retry_after, kBackOff.Pause(attempt, std::uniform_real_distribution()(random_)));
       if (verdict.kind == CollectorVerdict::Kind::kRefused ||
           RealClock()->Now() + pause > give_up) {
-        return absl::UnavailableError(absl::StrCat(origin_, " ", verdict.text));
+        return absl::UnavailableError(verdict.text);
       }
-      Warn(absl::StrCat(verdict.text, "; retrying in ", pause.count(), " ms"));
+      Warn("retry", absl::StrCat(verdict.text, "; retrying in ", pause.count(), " ms"));
       std::unique_lock lock(mutex_);
       const auto gives_up = [this] {
         return phase_ == Phase::kAbandoned || (options_.best_effort && phase_ == Phase::kFinishing);
       };
-      if (changed_.wait_for(lock, pause, gives_up)) {
-        return absl::CancelledError(absl::StrCat(origin_, " ", verdict.text));
-      }
+      if (changed_.wait_for(lock, pause, gives_up)) return absl::CancelledError();
     }
   }
 
@@ -188,7 +209,13 @@ class SpanCollector final : public SpanOutput {
             absl::StrCat("did not answer: ", result.status().message())};
   }
 
-  void Warn(const std::string& what) const { options_.warn(absl::StrCat(origin_, " ", what)); }
+  void Warn(std::string_view kind, std::string what) {
+    if (options_.best_effort) {
+      if (!warnings_.Due(kind, RealClock()->Now())) return;
+      if (lost_ > 0) absl::StrAppend(&what, "; spans lost so far: ", lost_);
+    }
+    options_.warn(absl::StrCat(origin_, " ", what));
+  }
 
   const Options options_;
   const std::string origin_;
@@ -197,7 +224,7 @@ class SpanCollector final : public SpanOutput {
   std::mutex mutex_;
   std::condition_variable changed_;
   std::deque<TracedCall> queue_;
-  size_t dropped_ = 0;  // since the last warning
+  size_t dropped_ = 0;  // for lack of room, and not yet in lost_
   Phase phase_ = Phase::kRunning;
   TimePoint ended_at_;
   absl::Status failure_;
@@ -206,6 +233,9 @@ class SpanCollector final : public SpanOutput {
   boost::asio::io_context io_;
   std::unique_ptr<HttpClient> client_;
   std::mt19937_64 random_{std::random_device()()};
+  SpanEncoder encoder_;
+  LogLimit warnings_{std::chrono::minutes(1), /*most=*/8};
+  uint64_t lost_ = 0;
   std::thread sender_;
 };
 
@@ -216,6 +246,10 @@ absl::StatusOr<std::unique_ptr<SpanOutput>> SpanOutput::Open(const std::string& 
   if (to.find("://") == std::string::npos) {
     auto file = std::make_unique<SpanFile>(to);
     if (!file->status().ok()) return file->status();
+    if (absl::StrContains(to, ':') && ParseHostUrl("http://" + to).ok()) {
+      options.warn(
+          absl::StrCat("writing spans to a file named ", to, "; for a collector, use http://", to));
+    }
     return file;
   }
   const size_t path = std::min(to.find('/', to.find("://") + 3), to.size());

@@ -20,7 +20,7 @@ class SpanOutput {
     // For what goes wrong only for a time, or for some spans. Called on any thread.
     std::function<void(const std::string&)> warn;
     // For a server: a batch that a collector does not take is dropped with a warning, the export goes on, and
-    // Finish makes no second attempt.
+    // Finish makes no second attempt. Each kind of warning comes at most once a minute.
     bool best_effort = false;
   };
 

@@ -21,7 +21,7 @@ TEST(OtlpSpansTest, ACallIsASpanOfItsMember) {
                           .took_ns = 1'000'000'000,
                           .queued_ns = 7,
                           .request_bytes = 3,
-                          .trace = "00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01",
+                          .trace = "00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-03",
                           .address = "[::1]:4711"};
   const TracedCall called{.member = "http://b:1",
                           .peer = "http://a:1",
@@ -29,7 +29,7 @@ TEST(OtlpSpansTest, ACallIsASpanOfItsMember) {
                           .status = "OK",
                           .address = "unix:7"};
   uint64_t next = 0;
-  const boost::json::object out = OtlpSpans({served, called}, [&] { return ++next; });
+  const boost::json::object out = OtlpSpans({served, called}, "store", [&] { return ++next; });
   ASSERT_EQ(out.at("resourceSpans").as_array().size(), 2u);
   const auto resource = [&](size_t i) -> const value& { return out.at("resourceSpans").at(i); };
   const auto span = [&](size_t i) -> const value& {
@@ -39,6 +39,8 @@ TEST(OtlpSpansTest, ACallIsASpanOfItsMember) {
             "http://a:1");
   EXPECT_EQ(span(0).at("traceId"), "0af7651916cd43dd8448eb211c80319c");
   EXPECT_EQ(span(0).at("parentSpanId"), "b7ad6b7169203331");
+  EXPECT_EQ(span(0).at("flags"), 3) << "sampled and random";
+  EXPECT_EQ(resource(0).at_pointer("/resource/attributes/0/value/stringValue"), "store");
   EXPECT_EQ(span(0).at("spanId"), "0000000000000001");
   EXPECT_EQ(span(0).at("name"), "9 disk1");
   EXPECT_EQ(span(0).at("kind"), 2);
