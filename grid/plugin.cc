@@ -1,8 +1,10 @@
 #include "grid/plugin.h"
 
 #include <dlfcn.h>
+#include <link.h>
 
 #include <algorithm>
+#include <cstring>
 #include <exception>
 #include <filesystem>
 #include <string_view>
@@ -10,6 +12,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "grid/base/read_file.h"
+#include "handlers/internal/user_code.h"
 
 namespace grid {
 namespace {
@@ -35,6 +38,26 @@ absl::StatusOr<std::vector<fs::path>> EntriesOf(const fs::path& folder) {
   return entries;
 }
 
+// Whether a segment of this ELF file ends behind its bytes. dlopen would map it all the same, and
+// the process would die of SIGBUS. dlopen reports other damage to the headers by itself.
+bool IsTruncated(std::string_view bytes) {
+  const auto has = [&](size_t offset, size_t size) {
+    return offset <= bytes.size() && size <= bytes.size() - offset;
+  };
+  ElfW(Ehdr) header;
+  ElfW(Phdr) segment;
+  if (!bytes.starts_with(ELFMAG)) return false;
+  if (!has(0, sizeof(header))) return true;
+  std::memcpy(&header, bytes.data(), sizeof(header));
+  if (header.e_phentsize != sizeof(segment)) return false;
+  if (!has(header.e_phoff, header.e_phnum * sizeof(segment))) return true;
+  for (size_t i = 0; i < header.e_phnum; ++i) {
+    std::memcpy(&segment, &bytes[header.e_phoff + i * sizeof(segment)], sizeof(segment));
+    if (!has(segment.p_offset, segment.p_filesz)) return true;
+  }
+  return false;
+}
+
 // Releases are not compatible as binaries, and dlopen already runs constructors. So the release is read
 // from the bytes of the file.
 absl::Status CheckPlugin(const fs::path& path) {
@@ -50,6 +73,7 @@ absl::Status CheckPlugin(const fs::path& path) {
   }
   const absl::StatusOr<std::string> bytes = internal::ReadFile(path, kMaxPluginBytes);
   if (!bytes.ok()) return absl::InvalidArgumentError(bytes.status().message());
+  if (IsTruncated(*bytes)) return NotLoadable(path, "is truncated; copy it again");
   constexpr std::string_view kMark = "grid plugin for release ";
   const size_t mark = bytes->find(kMark);
   if (mark == std::string::npos) {
@@ -72,10 +96,8 @@ absl::Status LoadPlugin(Node& node, const std::string& realm, const fs::path& pa
   try {
     reinterpret_cast<void (*)(Node&, const std::string&, absl::Status&)>(entry)(node, realm,
                                                                                 status);
-  } catch (const std::exception& error) {
-    status = absl::InternalError(error.what());
   } catch (...) {
-    status = absl::InternalError("an unknown exception");
+    status = absl::InternalError(internal::ExceptionText(std::current_exception()));
   }
   return {status.code(), absl::StrCat(path.string(), ": ", status.message())};
 }

@@ -36,8 +36,8 @@ namespace grid {
 // grid/docs/plugins.md. Link grid::admin.
 //
 // The first error ends it and names the file. kInvalidArgument: the file was built for another
-// release, is no plugin, can be written by every user, or is not in the folder of a realm. Otherwise
-// the error is that of the plugin's entry point.
+// release, is truncated or no plugin, can be written by every user, or is not in the folder of a
+// realm. Otherwise the error is that of the plugin's entry point.
 absl::StatusOr<std::vector<std::string>> LoadPlugins(Node& node, const std::string& folder);
 
 }  // namespace grid

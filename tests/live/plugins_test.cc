@@ -66,6 +66,10 @@ TEST_F(PluginsTest, WhatCannotBeLoaded_StopsTheStartAndIsNamed) {
       OneLineWith(
           "shop/greeter.so: was built for release 0.0.9, but this is release " GRID_VERSION));
 
+  for (const size_t size : {size_t{10}, size_t{100}, greeter_.find(release) + release.size() + 1}) {
+    Put("shop/greeter.so", greeter_.substr(0, size));
+    EXPECT_THAT(Refusal(), OneLineWith("shop/greeter.so: is truncated")) << size;
+  }
   Put("shop/greeter.so", "text");
   EXPECT_THAT(Refusal(), OneLineWith("is not a plugin"));
   Put("greeter.so", greeter_);
