@@ -40,7 +40,7 @@ absl::Status ServeReports(Manager& manager) {
 class Admin::Parts {
  public:
   Parts(Manager& manager, const Node* node, AdminOptions options)
-      : subject_(manager, node),
+      : subject_(manager, node, options.ready),
         options_(std::move(options)),
         log_(internal::GuardedLog(options_.log)) {}
 

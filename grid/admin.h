@@ -70,6 +70,10 @@ struct AdminOptions {
   // prints. `cause` names the caller. Null: that command fails.
   std::function<absl::StatusOr<std::vector<std::string>>(const std::string& cause)> reload =
       nullptr;
+  // The program's own condition for /readyz, such as mounted disks or a quorum of peers. An error or
+  // an exception gives 503 with its message. It is called only while the manager or node is ready, on
+  // the Admin's thread, and must not block.
+  std::function<absl::Status()> ready = nullptr;
 };
 
 // An HTTP request that the program's own server has received for the admin pages.
@@ -98,7 +102,7 @@ class Admin {
   static absl::StatusOr<std::unique_ptr<Admin>> Start(Node& node, AdminOptions options = {});
 
   // Closes the port, and waits for the requests in flight and for the last export of spans. Do not
-  // call it on an I/O thread, or inside `reload` or `respond`.
+  // call it on an I/O thread, or inside `reload`, `ready` or `respond`.
   ~Admin();
   Admin(const Admin&) = delete;
   Admin& operator=(const Admin&) = delete;

@@ -1,6 +1,9 @@
 #include "grid/admin/subject.h"
 
+#include <exception>
+
 #include "grid/runtime/manager_core.h"
+#include "handlers/internal/user_code.h"
 
 namespace grid::admin {
 
@@ -11,7 +14,16 @@ const Node* Subject::member() const {
 bool Subject::IsRunning() const { return internal::CoreAccess::Of(manager_)->IsRunning(); }
 
 absl::Status Subject::Ready() const {
-  if (node_ != nullptr) return node_->Ready();
+  absl::Status ready = node_ != nullptr ? node_->Ready() : ManagerReady();
+  if (!ready.ok() || program_ready_ == nullptr) return ready;
+  try {
+    return program_ready_();
+  } catch (...) {
+    return absl::InternalError(internal::ExceptionText(std::current_exception()));
+  }
+}
+
+absl::Status Subject::ManagerReady() const {
   const ManagerStats stats = manager_.Stats();
   if (stats.draining > 0) return absl::UnavailableError("leaving");
   if (!IsRunning()) return absl::UnavailableError("not running");

@@ -3,7 +3,9 @@
 #ifndef GRID_GRID_ADMIN_SUBJECT_H_
 #define GRID_GRID_ADMIN_SUBJECT_H_
 
+#include <functional>
 #include <string>
+#include <utility>
 
 #include "absl/status/status.h"
 #include "grid/manager.h"
@@ -13,8 +15,9 @@ namespace grid::admin {
 
 class Subject {
  public:
-  // `node` is null, or has that manager.
-  Subject(Manager& manager, const Node* node) : manager_(manager), node_(node) {}
+  // `node` is null, or has that manager. `program_ready` is AdminOptions::ready.
+  Subject(Manager& manager, const Node* node, std::function<absl::Status()> program_ready)
+      : manager_(manager), node_(node), program_ready_(std::move(program_ready)) {}
 
   Manager& manager() const { return manager_; }
   const std::string& name() const { return manager_.local(); }
@@ -26,8 +29,11 @@ class Subject {
   NodeStats Stats() const;
 
  private:
+  absl::Status ManagerReady() const;
+
   Manager& manager_;
   const Node* const node_;
+  const std::function<absl::Status()> program_ready_;
 };
 
 }  // namespace grid::admin

@@ -91,6 +91,20 @@ TEST_F(AdminThreads, ReloadAndLogLevelReachTheProgram_UntilTheAdminIsGone) {
   EXPECT_EQ(reloads, 2);
 }
 
+TEST_F(AdminThreads, TheProgramAddsItsOwnConditionToReadiness) {
+  Start({.ready = [calls = 0]() mutable {
+    if (++calls == 2) throw std::runtime_error("no such disk");
+    return calls == 1 ? absl::UnavailableError("no quorum") : absl::OkStatus();
+  }});
+  EXPECT_EQ(Mounted({.target = "/readyz"}).body, "not ready: not running\n");
+  Listen();
+  const AdminResponse refused = Mounted({.target = "/readyz"});
+  EXPECT_EQ(refused.status, 503);
+  EXPECT_EQ(refused.body, "not ready: no quorum\n");
+  EXPECT_EQ(Mounted({.target = "/readyz"}).body, "not ready: no such disk\n");
+  EXPECT_EQ(Mounted({.target = "/readyz"}).body, "ready\n");
+}
+
 TEST_F(AdminThreads, ThePagesCanBeMounted_WithTheSameChecks) {
   Listen();
   Start({.hosts = {"storage.example.test"}});
