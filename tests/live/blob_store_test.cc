@@ -143,6 +143,22 @@ TEST_F(BlobStoreTest, HasItsPagesAndReloads_AndGridctlNamesItsHandlers) {
   EXPECT_THAT(RunProgram(Arguments{kGridctl, "reload"} + as_operator).out,
               HasSubstr("settings reloaded"));
   EXPECT_THAT(RunProgram(Arguments{kGridctl, "log-level"} + as_operator).out, HasSubstr("error"));
+
+  const Result all = RunProgram(Arguments{kGridctl, "reload", "--all"} + as_operator);
+  for (const std::string& host : hosts_)
+    EXPECT_THAT(all.out, HasSubstr(host + "  settings reloaded")) << all.err;
+  EXPECT_THAT(RunProgram({kGridctl, "status", "--remote", "https://" + hosts_[0], "--tls-ca",
+                          certs + "ca.pem", "--tls-cert", certs + "client-reader.pem", "--tls-key",
+                          certs + "client-reader.key"})
+                  .err,
+              HasSubstr("no access rule allows status"));
+
+  ASSERT_EQ(RunProgram(Arguments{kGridctl, "log-level", "info"} + as_operator).status, 0);
+  WriteFile(config, "log-level: loud");
+  replicas_[0]->Signal(SIGHUP);
+  EXPECT_TRUE(replicas_[0]->WaitForStderr(
+      "nothing has changed: --log-level: loud is not one of {debug,error,info,warning}", kLimit))
+      << replicas_[0]->err();
 }
 
 }  // namespace

@@ -2,6 +2,7 @@
 #include <boost/json.hpp>
 
 #include "absl/cleanup/cleanup.h"
+#include "grid/admin/report/span_output.h"
 #include "grid/version.h"
 #include "tests/live/raw_socket.h"
 #include "tests/live/terminal.h"
@@ -105,21 +106,78 @@ TEST_F(WatchingCalls, Trace_ShowsCallsAsTheyEnd) {
             "78");
 }
 
+// Returns the spans of the next request. Without a status the collector hangs up.
+std::string AnswerExport(RawServer& collector, const std::string& status,
+                         const std::string& reply) {
+  RawSocket post = collector.Accept();
+  const std::string head = post.ReadUntil("\r\n\r\n"), length = "Content-Length: ";
+  EXPECT_THAT(head, ::testing::StartsWith("POST /v1/traces "));
+  EXPECT_THAT(head, HasSubstr("Content-Type: application/json"));
+  std::string body = post.Read(std::stoul(head.substr(head.find(length) + length.size())));
+  if (status.empty()) return body;
+  post.Send(absl::StrCat("HTTP/1.1 ", status, "\r\nConnection: close\r\n", length, reply.size(),
+                         "\r\n\r\n", reply));
+  return body;
+}
+
+TEST(ServerSpanExport, WarnsOnceOfEachKind_AndCountsEveryLostSpan) {
+  RawServer collector;
+  std::vector<std::string> warnings;
+  const auto output =
+      admin::SpanOutput::Open(
+          collector.url(),
+          {.warn = [&](const std::string& what) { warnings.push_back(what); }, .best_effort = true})
+          .value();
+  const std::vector<internal::TracedCall> ten(10);
+  for (int round = 0; round < 3; ++round) {
+    ASSERT_EQ(output->Write(ten), absl::OkStatus());
+    AnswerExport(collector, "400 Bad Request", "no tenant");
+    ASSERT_EQ(output->Write(ten), absl::OkStatus());
+    AnswerExport(collector, "200 OK", R"({"partialSuccess": {"rejectedSpans": "1"}})");
+  }
+  ASSERT_EQ(output->Write(ten), absl::OkStatus());
+  AnswerExport(collector, "429 Too Many Requests\r\nretry-after: 200", "");
+  ASSERT_EQ(output->Write(std::vector<internal::TracedCall>(20'100)),
+            absl::OkStatus());  // overflows the queue
+  EXPECT_FALSE(output->Finish().ok());
+  using ::testing::EndsWith;
+  EXPECT_THAT(warnings,
+              ::testing::ElementsAre(EndsWith("400: no tenant; spans lost so far: 10"),
+                                     EndsWith("rejected 1 spans; spans lost so far: 11"),
+                                     EndsWith("retrying in 200000 ms; spans lost so far: 33"),
+                                     EndsWith("spans lost in all: 20143")));
+}
+
+TEST(ServerSpanExport, NamesItsService_AndWarnsOfAFileThatIsNamedLikeACollector) {
+  const TempDir dir;
+  const Names names;
+  Process node({"env", "-C", dir.File(""), "OTEL_SERVICE_NAME=store", kGridnode, "--local",
+                names.node, "--otlp", "localhost:4318"});
+  EXPECT_TRUE(node.WaitForStderr("for a collector, use http://localhost:4318", kLimit))
+      << node.err();
+  ASSERT_TRUE(node.WaitForOutput("ready", kLimit));
+  ASSERT_EQ(RunProgram({kGridctl, "call", "78", "--remote", names.node}).status, 0);
+  node.Signal(SIGTERM);
+  ASSERT_EQ(node.Wait(kLimit), 0);
+  EXPECT_THAT(ReadWholeFile(dir.File("localhost:4318")),
+              HasSubstr(R"("service.name","value":{"stringValue":"store"})"));
+}
+
+TEST_F(WatchingCalls, Top_ReportsANodeThatHangs) {
+  Terminal top({kGridctl, "top", "--remote", names_.dialler});
+  ASSERT_TRUE(top.Shows("sorted by calls", kLimit)) << top.shown();
+  other_->Signal(SIGSTOP);
+  EXPECT_TRUE(top.Shows("still trying", kLimit)) << top.shown();
+  other_->Signal(SIGCONT);
+  EXPECT_TRUE(top.Shows("counted from now on", kLimit)) << top.shown();
+}
+
 TEST_F(WatchingCalls, Trace_RetriesSpansWhileTheCollectorIsBusy_AndEndsWhenItRefuses) {
   RawServer collector;
   const Process load(At({"bench", "--rate", "20", "--duration", "2m"}));
   Process trace(At({"trace", "--otlp", collector.url()}));
-  // Without a status the collector hangs up.
   const auto answer = [&](const std::string& status, const std::string& reply) {
-    RawSocket post = collector.Accept();
-    const std::string head = post.ReadUntil("\r\n\r\n"), length = "Content-Length: ";
-    EXPECT_THAT(head, ::testing::StartsWith("POST /v1/traces "));
-    EXPECT_THAT(head, HasSubstr("Content-Type: application/json"));
-    std::string body = post.Read(std::stoul(head.substr(head.find(length) + length.size())));
-    if (status.empty()) return body;
-    post.Send(absl::StrCat("HTTP/1.1 ", status, "\r\nConnection: close\r\n", length, reply.size(),
-                           "\r\n\r\n", reply));
-    return body;
+    return AnswerExport(collector, status, reply);
   };
   const std::string spans = answer("429 Too Many Requests\r\nretry-after: 1", "");
   EXPECT_EQ(json::parse(spans).at_pointer("/resourceSpans/0/scopeSpans/0/spans/0/name"), "78");

@@ -3,6 +3,7 @@
 #include <boost/asio/use_future.hpp>
 
 #include "absl/strings/str_cat.h"
+#include "grid/admin/report/cluster_status.h"
 #include "tools/gridctl/command.h"
 
 namespace grid::tools {
@@ -33,6 +34,25 @@ int WithClusterReport(Client& client, const ClientFlags& flags,
 int WithClusterReport(const ClientFlags& flags,
                       absl::FunctionRef<bool(const internal::ClusterReport&)> print) {
   return WithClient(flags, [&](Client& client) { return WithClusterReport(client, flags, print); });
+}
+
+int WithClusterStatus(Client& client, const ClientFlags& flags, PrintStatus print) {
+  const RequestOptions options{.timeout = admin::DurationOr(flags.timeout_text, kDefaultTimeout)};
+  absl::StatusOr<internal::ClusterReport> report =
+      internal::kClusterReport.CallBlocking(client.peer(), {}, options);
+  if (!report.ok() && !absl::IsUnimplemented(report.status())) return FailCall(report.status());
+  const absl::StatusOr<internal::MemberReports> members =
+      internal::kMemberReports.CallBlocking(client.peer(), {.of_all = true}, options);
+  if (!report.ok()) {
+    if (absl::IsUnimplemented(members.status())) {
+      return Fail(absl::UnimplementedError(
+          flags.remote +
+          " reports no status: it is a Manager without grid::Admin, or runs an older release"));
+    }
+    if (!members.ok()) return FailCall(members.status());
+    report = admin::MembersThatReport(*members);
+  }
+  return print(*report, members.value_or(internal::MemberReports())) ? 0 : CantWrite();
 }
 
 }  // namespace grid::tools

@@ -4,6 +4,7 @@
 
 #include "absl/functional/function_ref.h"
 #include "grid/node/cluster_service.h"
+#include "grid/node/member_report.h"
 #include "tools/gridctl/client.h"
 
 namespace grid::tools {
@@ -15,6 +16,12 @@ int WithClusterReport(Client& client, const ClientFlags& flags,
                       absl::FunctionRef<bool(const internal::ClusterReport&)> print);
 int WithClusterReport(const ClientFlags& flags,
                       absl::FunctionRef<bool(const internal::ClusterReport&)> print);
+
+// Adds the members' own reports. A node without a directory has no member list, so that node and its
+// peers count as the members.
+using PrintStatus =
+    absl::FunctionRef<bool(const internal::ClusterReport&, const internal::MemberReports&)>;
+int WithClusterStatus(Client& client, const ClientFlags& flags, PrintStatus print);
 
 }  // namespace grid::tools
 

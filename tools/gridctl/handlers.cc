@@ -11,6 +11,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "grid/admin/report/handler_table.h"
+#include "grid/admin/settings/one_of.h"
 #include "grid/node/member_report.h"
 #include "tools/gridctl/cluster_report.h"
 #include "tools/gridctl/command.h"
@@ -42,8 +43,13 @@ struct HandlersFlags {
   bool json = false;
 };
 
-absl::StatusOr<MemberReports> Ask(Client& client, const HandlersFlags& flags) {
-  const milliseconds timeout = admin::DurationOr(flags.client.timeout_text, kDefaultTimeout);
+// While top waits for a node that hangs, it shows old figures and reads no keys. A healthy node
+// waits up to a second for the other members.
+constexpr milliseconds kTopTimeout{3000};
+
+absl::StatusOr<MemberReports> Ask(Client& client, const HandlersFlags& flags,
+                                  milliseconds default_timeout = kDefaultTimeout) {
+  const milliseconds timeout = admin::DurationOr(flags.client.timeout_text, default_timeout);
   return internal::kMemberReports.CallBlocking(client.peer(), {.of_all = flags.view.of_all},
                                                {.timeout = timeout});
 }
@@ -111,7 +117,7 @@ int Watch(Client& client, HandlersFlags& flags, bool keys) {
       if (!Obey(*key, &flags.view)) return 0;
       if (time.count() == 0) continue;
     } else {
-      absl::StatusOr<MemberReports> now = Ask(client, flags);
+      absl::StatusOr<MemberReports> now = Ask(client, flags, keys ? kTopTimeout : kDefaultTimeout);
       if (!now.ok() && !keys) return FailToAsk(now.status(), flags);
       const auto asked = steady_clock::now();
       time = asked - at;
@@ -121,11 +127,13 @@ int Watch(Client& client, HandlersFlags& flags, bool keys) {
       at = asked;
       next = at + flags.every;
     }
+    const std::string head = keys ? Head(flags) : "";
+    const auto head_lines = static_cast<size_t>(std::count(head.begin(), head.end(), '\n'));
     flags.view.width = ScreenWidth();
-    const bool printed =
-        flags.json ? PrintJson(admin::CallsJson(shown))
-                   : PrintInPlace(absl::StrCat(keys ? Head(flags) : "",
-                                               admin::CallsText(shown, flags.view, time)));
+    flags.view.height = std::max(ScreenHeight(), head_lines) - head_lines;
+    const bool printed = flags.json
+                             ? PrintJson(admin::CallsJson(shown))
+                             : PrintInPlace(head + admin::CallsText(shown, flags.view, time));
     if (!printed) return CantWrite();
   }
 }
@@ -144,7 +152,7 @@ void AddViewFlags(CLI::App& command, HandlersFlags* flags) {
   command
       .add_option("--sort", flags->view.order,
                   "by handler, calls, errors, running, median, 99, waited or bytes")
-      ->transform(CLI::CheckedTransformer(Orders(), CLI::ignore_case));
+      ->transform(admin::OneOf(Orders()));
 }
 
 }  // namespace

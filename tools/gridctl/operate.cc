@@ -36,7 +36,7 @@ absl::StatusOr<admin::Operated> CallGridnode(const SingleHandler<Request, admin:
       node, request, {.timeout = admin::DurationOr(flags.timeout_text, kDefaultTimeout)});
   if (!absl::IsUnimplemented(done.status())) return done;
   return WithDelivery(
-      absl::UnimplementedError("the node is not a gridnode, or runs an older release"),
+      absl::UnimplementedError("the node has no grid::Admin, or runs an older release"),
       Delivery::kRejected);
 }
 
@@ -60,11 +60,15 @@ int AskEach(const SettingFlags& flags, AskNode ask) {
   std::vector<std::string> members;
   int status = 0;
   if (flags.all) {
-    status = WithClusterReport(flags.client, [&](const internal::ClusterReport& report) {
+    const auto collect = [&](const internal::ClusterReport& report,
+                             const internal::MemberReports&) {
       for (const internal::ReportedMember& member : report.members) {
         if (member.state != MemberStateName(MemberState::kDown)) members.push_back(member.name);
       }
       return true;
+    };
+    status = WithClient(flags.client, [&](Client& client) {
+      return WithClusterStatus(client, flags.client, collect);
     });
   } else {
     members.push_back(flags.client.remote);
@@ -115,7 +119,7 @@ int FailOperation(const absl::Status& status, const ClientFlags& flags) {
 }
 
 void AddLogLevel(CLI::App& app, Command* chosen) {
-  CLI::App* command = app.add_subcommand("log-level", "show or change a gridnode's log level");
+  CLI::App* command = app.add_subcommand("log-level", "show or change a node's log level");
   command->footer("The level stays in effect until the node reloads its settings.");
   const auto flags = AddSettingFlags(*command);
   command->add_option("LEVEL", flags->level, "the new level; without one nothing changes")
@@ -132,7 +136,7 @@ void AddLogLevel(CLI::App& app, Command* chosen) {
 
 void AddReload(CLI::App& app, Command* chosen) {
   CLI::App* command =
-      app.add_subcommand("reload", "make a gridnode reload its settings, as SIGHUP does");
+      app.add_subcommand("reload", "make a node reload its settings, as SIGHUP does");
   command->footer("Prints the changes that were applied, and those that need a restart.");
   const auto flags = AddSettingFlags(*command);
   command->callback([=] {

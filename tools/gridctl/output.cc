@@ -99,13 +99,16 @@ size_t ScreenWidth() {
   return known ? window.ws_col : SIZE_MAX;
 }
 
-bool PrintInPlace(const std::string& text) {
+size_t ScreenHeight() {
   winsize window{};
-  if (ioctl(STDOUT_FILENO, TIOCGWINSZ, &window) != 0) return PrintText(text);
-  // Some terminals do not tell their size.
+  const bool known = ioctl(STDOUT_FILENO, TIOCGWINSZ, &window) == 0 && window.ws_row > 0;
+  return known ? window.ws_row - 1u : SIZE_MAX;  // the cursor takes the last line
+}
+
+bool PrintInPlace(const std::string& text) {
+  if (isatty(STDOUT_FILENO) == 0) return PrintText(text);
   const std::string shown =
-      admin::CutToScreen(internal::Escaped(text, "\n"),
-                         window.ws_row > 0 ? window.ws_row - 1u : SIZE_MAX, ScreenWidth());
+      admin::CutToScreen(internal::Escaped(text, "\n"), ScreenHeight(), ScreenWidth());
   // Cleared, and without breaking lines that are too long.
   return PrintRaw(AsBytes(absl::StrCat("\x1b[H\x1b[2J\x1b[?7l", shown, "\x1b[?7h")));
 }

@@ -38,6 +38,8 @@ bool PrintText(std::string_view text);
 bool PrintInPlace(const std::string& text);
 // The characters of a line of standard output; SIZE_MAX if that is no terminal, or does not tell.
 size_t ScreenWidth();
+// The same for the lines that PrintInPlace can show.
+size_t ScreenHeight();
 // Ends the line. To a terminal as PrintText; files and pipes get the bytes unchanged.
 bool PrintPayload(BytesView payload);
 bool PrintRaw(BytesView bytes);

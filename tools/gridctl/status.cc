@@ -21,30 +21,16 @@ struct StatusFlags {
 };
 
 int RunStatus(Client& client, const StatusFlags& flags) {
-  const RequestOptions options{.timeout =
-                                   admin::DurationOr(flags.client.timeout_text, kDefaultTimeout)};
-  for (;; std::this_thread::sleep_for(flags.every)) {
-    absl::StatusOr<internal::ClusterReport> report =
-        internal::kClusterReport.CallBlocking(client.peer(), {}, options);
-    if (!report.ok() && !absl::IsUnimplemented(report.status())) return FailCall(report.status());
-    // Without it the table has gaps.
-    const internal::MemberReports told =
-        internal::kMemberReports.CallBlocking(client.peer(), {.of_all = true}, options)
-            .value_or(internal::MemberReports());
-    if (!report.ok() && told.members.empty()) {
-      return Fail(absl::UnimplementedError(
-          flags.client.remote +
-          " reports no status: it is a Manager without grid::Admin, or runs an older release"));
-    }
-    if (!report.ok()) report = admin::MembersThatReport(told);
+  const auto print = [&](const internal::ClusterReport& report,
+                         const internal::MemberReports& members) {
     const WallTime now = RealClock()->WallNow();
-    if (flags.json) {
-      if (!PrintJson(admin::ClusterStatusJson(*report, now, told))) return CantWrite();
-    } else {
-      const std::string text = admin::ClusterStatusText(*report, now, told);
-      if (!(flags.every.count() > 0 ? PrintInPlace(text) : PrintText(text))) return CantWrite();
-    }
-    if (flags.every.count() == 0) return 0;
+    if (flags.json) return PrintJson(admin::ClusterStatusJson(report, now, members));
+    const std::string text = admin::ClusterStatusText(report, now, members);
+    return flags.every.count() > 0 ? PrintInPlace(text) : PrintText(text);
+  };
+  for (;; std::this_thread::sleep_for(flags.every)) {
+    const int status = WithClusterStatus(client, flags.client, print);
+    if (status != 0 || flags.every.count() == 0) return status;
   }
 }
 

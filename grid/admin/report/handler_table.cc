@@ -173,6 +173,22 @@ boost::json::array KindsJson(const std::vector<internal::ReportedKind>& kinds) {
   return out;
 }
 
+// One line for each member without a report, but at most `most` lines, which must be 1 or more.
+std::vector<std::string> NoticesOf(const MemberReports& report, size_t most) {
+  std::vector<std::string> notices;
+  for (const MemberReport& member : report.members) {
+    if (member.error.empty()) continue;
+    notices.push_back(
+        absl::StrCat(internal::Quoted(member.member), ": ", internal::Escaped(member.error)));
+  }
+  if (notices.size() > most) {
+    notices[most - 1] =
+        absl::StrCat("no figures from ", notices.size() - most + 1, " more members");
+    notices.resize(most);
+  }
+  return notices;
+}
+
 }  // namespace
 
 std::string HandlerTitle(const HandlerStats& of) {
@@ -248,13 +264,13 @@ std::string CallsText(const MemberReports& report, const CallsView& view,
     if (view.of_all) row.insert(row.begin(), internal::Quoted(member));
     table.push_back(std::move(row));
   }
+  const size_t height = std::max<size_t>(view.height, 2);
+  const std::vector<std::string> notices =
+      NoticesOf(report, height - std::min(table.size(), height / 2));
+  table.resize(std::min(table.size(), height - notices.size()));
   FitToWidth(table, view.of_all ? 2 : 1, view);
   std::string text = TextTable(table);
-  for (const MemberReport& member : report.members) {
-    if (member.error.empty()) continue;
-    absl::StrAppend(&text, internal::Quoted(member.member), ": ", internal::Escaped(member.error),
-                    "\n");
-  }
+  for (const std::string& notice : notices) absl::StrAppend(&text, notice, "\n");
   return text;
 }
 

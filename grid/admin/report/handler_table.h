@@ -28,6 +28,8 @@ struct CallsView {
   bool library = true;  // with the library's own handlers; those of actors are always shown
   // Characters of a line. A wider table loses its least important columns, and names get shorter.
   size_t width = SIZE_MAX;
+  // Lines. A longer table loses its last rows, so that the members without a report stay visible.
+  size_t height = SIZE_MAX;
 };
 
 // "9", "9 disk.read", "9 disk.read disk/1", "224 names", "shop/cart cart.add".

@@ -7,6 +7,7 @@
 
 #include "grid/admin/operation.h"
 #include "grid/admin/settings/node_flags.h"
+#include "grid/admin/settings/one_of.h"
 #include "grid/admin/settings/yaml_config.h"
 #include "grid/node/manager_options.h"
 
@@ -55,7 +56,7 @@ void AddAdminFlags(CLI::App& app, ParsedFlags* flags) {
       ->check(CLI::Range(1, 1'000'000'000))
       ->needs(otlp);
   app.add_option("--log-level", flags->log_level, "debug, info, warning or error")
-      ->transform(CLI::CheckedTransformer(LogLevels(), CLI::ignore_case));
+      ->transform(OneOf(LogLevels()));
 }
 
 }  // namespace

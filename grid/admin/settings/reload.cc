@@ -11,7 +11,9 @@
 
 #include "absl/strings/str_cat.h"
 #include "grid/admin/settings/node_flags.h"
+#include "grid/base/escape.h"
 #include "grid/base/host_url.h"
+#include "handlers/internal/user_code.h"
 
 namespace grid::admin {
 namespace {
@@ -53,10 +55,9 @@ absl::StatusOr<std::vector<std::string>> Reloader::Reload(const std::string& cau
       readable.ok() ? ParseFlags(source_, OwnFlags::kCheckOnly, &fresh)
                     : ParseResult::Refuse(source_.program.name, std::string(readable.message()));
   if (!parsed.go()) {
-    log_.Log(
-        LogLevel::kWarning,
-        cause +
-            ": the new settings are invalid, so nothing has changed; fix them and reload again");
+    log_.Log(LogLevel::kWarning,
+             absl::StrCat(cause, ": the new settings are invalid, so nothing has changed: ",
+                          internal::Escaped(parsed.why())));
     return absl::FailedPreconditionError("nothing has changed: " + parsed.why());
   }
   log_.SetLevel(fresh.log_level);
@@ -86,10 +87,8 @@ absl::Status Reloader::ReloadProgram(const std::string& cause, std::vector<Remar
     if (!said.ok()) return said.status();
     for (std::string& line : *said) remarks->push_back({LogLevel::kInfo, std::move(line)});
     return absl::OkStatus();
-  } catch (const std::exception& error) {
-    return absl::InternalError(error.what());
   } catch (...) {
-    return absl::InternalError("an unknown exception");
+    return absl::InternalError(internal::ExceptionText(std::current_exception()));
   }
 }
 

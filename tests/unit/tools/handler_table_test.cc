@@ -65,6 +65,20 @@ TEST(HandlerTableTest, OnANarrowScreen_TheSortedColumnAndTheMainFiguresStay) {
               EndsWith("\nstorag…000  9 disk1  100    3       33 µs  -\n"));
 }
 
+TEST(HandlerTableTest, OnAFullScreen_MembersWithoutAReportStayVisible) {
+  MemberReports report = MixedCalls();
+  const std::string table =
+      "handler  calls  errors  running  median  p99    waited  in     out\n"
+      "9 disk1  100    3       2        25 µs   33 µs  -       10 kB  0 B\n";
+  EXPECT_EQ(CallsText(report, {.height = 3}, {}), table + "http://b:1: not connected\n");
+  for (const char* member : {"c", "d", "e"})
+    report.members.push_back({.member = member, .error = "down"});
+  EXPECT_EQ(CallsText(report, {.height = 4}, {}),
+            table + "http://b:1: not connected\nno figures from 3 more members\n");
+  EXPECT_THAT(CallsText(report, {.height = 0}, {}),
+              EndsWith("out\nno figures from 4 more members\n"));
+}
+
 TEST(HandlerTableTest, WhatHappensBetweenTwoReports) {
   MemberReports later = MixedCalls();
   ReportedHandler& disk = later.members[0].served[0];
