@@ -17,13 +17,16 @@ TEST_F(ShellTest, CommandsShareOneConnection) {
   const Result result = Gridctl({"shell"},
                                 "\xEF\xBB\xBF"
                                 "connections\r\n# a comment\n\ncall 78 --payload 'two words'\n"
-                                "names sys/member\nnames sys/member\nconnections\n");
+                                "names sys/member\nnames sys/member\nstart demo/counter/1\n"
+                                "ask demo/counter/1 40\nsend demo/counter/1 1\npub demo/counter 1\n"
+                                "gather demo/counter 100\nstop demo/counter/1\nconnections\n");
   ASSERT_EQ(result.status, 0) << result.err;
   const size_t call = result.out.find("two words\n");
   ASSERT_NE(call, std::string::npos) << result.out;
   // The table has the number of the connection.
   const std::string table = result.out.substr(0, call);
   EXPECT_THAT(table, HasSubstr("gridctl@"));
+  EXPECT_THAT(result.out, HasSubstr("  142\n"));
   EXPECT_THAT(result.out.substr(call), ::testing::EndsWith(table));
 }
 

@@ -142,7 +142,7 @@ void Client::EndKept() { Kept().client = nullptr; }
 absl::StatusOr<std::shared_ptr<Client>> Client::Make(
     const ClientFlags& flags, bool mesh, std::vector<boost::asio::io_context*> io_contexts) {
   KeptClient& kept = Kept();
-  const bool keeps = kept.enabled && !mesh && io_contexts.empty();
+  const bool keeps = kept.enabled && !(mesh && flags.member) && io_contexts.empty();
   if (keeps && kept.client != nullptr && kept.client->started_ && SameNode(kept.flags, flags))
     return kept.client;
   if (kept.enabled) EndKept();

@@ -19,6 +19,7 @@
 #include "grid/admin/settings/duration_option.h"
 #include "grid/admin/settings/node_flags.h"
 #include "grid/manager.h"
+#include "grid/node/io_thread.h"
 
 namespace CLI {
 class App;
@@ -90,12 +91,18 @@ class Client {
       const ClientFlags& flags, bool mesh, std::vector<boost::asio::io_context*> io_contexts = {});
   absl::Status Start(std::chrono::milliseconds wait);
 
-  // For gridctl shell: from now on the last node without `mesh` and `io_contexts` is kept, and Make
-  // returns it again for the same flags. Otherwise Make ends it first, since the names may be equal.
+  // For gridctl shell: from now on the last node is kept, and Make returns it again for the same
+  // flags. Otherwise Make ends it first, since the names may be equal. A node with `io_contexts` is
+  // not kept, nor is a member of a mesh, whose handlers belong to one command.
   static void KeepLast();
   static void EndKept();
 
   Manager& manager() { return *manager_; }
+  // For a command's directory and actors; the command starts and stops it. The manager posts to it
+  // even after such a command, so it lives as long as the manager.
+  const std::shared_ptr<internal::IoThread>& command_thread() const { return command_thread_; }
+  // The name of --remote; empty if there is none.
+  std::string remote() const { return peer_.has_value() ? peer_->host() : ""; }
   // Not where there is no --remote.
   grid::Connection& peer() { return *peer_; }
   // Of what a command sends, with or without --compress.
@@ -106,6 +113,8 @@ class Client {
  private:
   Client() = default;
 
+  const std::shared_ptr<internal::IoThread> command_thread_ =
+      std::make_shared<internal::IoThread>(internal::IoThread::Begin::kLater);
   std::unique_ptr<Manager> manager_;
   std::string listen_;                    // empty: it does not
   std::optional<grid::Connection> peer_;  // the remote

@@ -73,7 +73,6 @@ absl::Status DirectoryClient::Open(const DirectoryClientFlags& flags, DirectoryU
   if (!choice.ok()) return admin::NameFlags(choice.status());
   where_ = etcd_ ? "etcd" : flags.client.remote;
   DirectoryOptions options;
-  options.io = &thread_.io();
   options.client = use != DirectoryUse::kPatrol;
   options.member = "gridctl";
   options.log = flags.client.verbose ? SpdlogLog("gridctl", LogLevel::kDebug) : NullLog();
@@ -82,11 +81,18 @@ absl::Status DirectoryClient::Open(const DirectoryClientFlags& flags, DirectoryU
     if (!client.ok()) return client.status();
     client_ = *std::move(client);
     options.member = client_->manager().local();
+    // A supervisor's names are tied to its node, so both end with the command.
+    if (use == DirectoryUse::kPatrol) Client::EndKept();
   }
+  thread_ = client_ != nullptr
+                ? client_->command_thread()
+                : std::make_shared<internal::IoThread>(internal::IoThread::Begin::kLater);
+  io().restart();  // an earlier command of the shell has stopped it
+  thread_->Start();
+  options.io = &io();
   auto directory = etcd_ ? MakeEtcdDirectory(std::move(choice->etcd), std::move(options))
                          : MakeDirectory(std::move(options),
-                                         MakeHostedBackend(client_->manager(),
-                                                           client_->peer().host(), thread_.io()));
+                                         MakeHostedBackend(client_->manager(), remote(), io()));
   if (!directory.ok()) return admin::NameFlags(internal::InNodeOptions(directory.status()));
   directory_ = *std::move(directory);
   return absl::OkStatus();
@@ -103,9 +109,9 @@ absl::Status DirectoryClient::Start() {
 DirectoryClient::~DirectoryClient() { StopThread(); }
 
 void DirectoryClient::StopThread() {
-  if (std::exchange(stopped_, true)) return;
+  if (thread_ == nullptr || std::exchange(stopped_, true)) return;
   if (directory_ != nullptr) (void)directory_->Stop(boost::asio::use_future).get();
-  thread_.Stop();
+  thread_->Stop();
 }
 
 absl::Status DirectoryClient::Explain(const absl::Status& status) const {

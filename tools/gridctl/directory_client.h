@@ -59,9 +59,10 @@ class DirectoryClient {
 
   Directory& directory() { return *directory_; }
   std::chrono::milliseconds timeout() const { return timeout_; }
-  boost::asio::io_context& io() { return thread_.io(); }
+  boost::asio::io_context& io() { return thread_->io(); }
   // Of our node; not where there is none.
   Manager& manager() { return client_->manager(); }
+  std::string remote() const { return client_->remote(); }
   // `status` of an operation, with what to do about it.
   absl::Status Explain(const absl::Status& status) const;
 
@@ -70,8 +71,8 @@ class DirectoryClient {
   absl::Status Open(const DirectoryClientFlags& flags, DirectoryUse use);
 
   std::chrono::milliseconds timeout_{0};
-  std::string where_;          // the node, or etcd
-  internal::IoThread thread_;  // what the node's calls complete on
+  std::string where_;                           // the node, or etcd
+  std::shared_ptr<internal::IoThread> thread_;  // what the node's calls complete on
   bool stopped_ = false;
   bool etcd_ = false;
   std::shared_ptr<Client> client_;  // null: etcd, and no node

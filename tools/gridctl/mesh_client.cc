@@ -49,6 +49,10 @@ absl::Status MeshClient::Open(const DirectoryClientFlags& flags, DirectoryUse us
   absl::StatusOr<MembershipWatcher> watcher = members_->Watch();
   if (!watcher.ok()) return watcher.status();
   watcher_ = *std::move(watcher);
+  // In the shell the node still has the members of an earlier command, which may have left since.
+  for (const std::string& peer : manager().Peers()) {
+    if (peer != names_->remote()) followed_.insert(peer);
+  }
   std::promise<void> promise;
   const std::future<void> first = promise.get_future();
   following_ = asio::co_spawn(io(), Follow(std::move(promise)), asio::use_future);
