@@ -5,6 +5,7 @@
 
 #include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
+#include "grid/runtime/manager_core.h"
 #include "handlers/internal/interceptor_chain.h"
 
 namespace grid::admin {
@@ -115,8 +116,8 @@ Operations::Outcome Operations::Answer(const Operation& operation,
   co_return done;
 }
 
-// The audit log has only operations that arrive over a connection, and another member knows only this
-// node as their caller.
+// The interceptors that write the audit log see only operations that arrive over a connection, and
+// another member knows only this node as their caller. So the line is written here.
 Operations::Outcome Operations::PerformAt(std::string member, Operation operation,
                                           std::string who) const {
   const Connection other = subject_.manager().Connection(member);
@@ -124,9 +125,10 @@ Operations::Outcome Operations::PerformAt(std::string member, Operation operatio
                         ? Perform(operation)
                         : kOperate.Call(other, operation, {.timeout = kForwarded});
   absl::StatusOr<Operated> done = co_await std::move(outcome);
-  if (log_ != nullptr && ActionOf(operation) != CallAction::kStatus) {
+  if (ActionOf(operation) != CallAction::kStatus) {
     const char* const space = operation.argument.empty() ? "" : " ";
-    log_->Record(
+    const auto core = internal::CoreAccess::Of(subject_.manager());
+    core->options().audit_log->Log(
         LogLevel::kInfo,
         absl::StrCat(operation.what, space, operation.argument, " at ", member, ", requested by ",
                      who, done.ok() ? ": done" : ": failed: ", done.status().message()));

@@ -7,6 +7,7 @@
 
 #include "grid/manager.h"
 #include "grid/node.h"
+#include "grid/testing/capture_log.h"
 #include "handlers/single_handler.h"
 #include "tests/live/tools_fixture.h"
 
@@ -119,6 +120,27 @@ TEST_F(AdminThreads, ThePagesCanBeMounted_WithTheSameChecks) {
       Mounted({.method = "POST", .target = "/operate", .body = std::string(5000, ' ')}).status,
       413);
   EXPECT_EQ(Mounted({.method = "BREW", .target = "/healthz"}).status, 405);
+}
+
+TEST_F(AdminThreads, AnActionOfTheConsole_IsInTheAuditLog_WithoutALogOfTheAdmin) {
+  const auto audit = std::make_shared<testing::CaptureLog>(RealClock());
+  ManagerOptions options = Quiet(names_.other);
+  options.audit_log = audit;
+  Manager manager(std::move(options));
+  const std::string token = "0123456789abcdef0123456789abcdef";
+  WriteFile(dir_.File("token"), token);
+  admin_ = Admin::Start(manager, {.token_file = dir_.File("token")}).value();
+  const boost::json::object action{
+      {"member", names_.other}, {"what", "disconnect"}, {"argument", "7"}};
+  Mounted({.method = "POST",
+           .target = "/operate",
+           .headers = {{"Authorization", "Bearer " + token}},
+           .body = boost::json::serialize(action),
+           .from = "10.0.0.9"});
+  admin_.reset();
+  EXPECT_EQ(audit->Count("disconnect 7 at " + names_.other +
+                         ", requested by the console at 10.0.0.9: failed"),
+            1u);
 }
 
 TEST_F(AdminThreads, PagesWithoutEnd_EndWithTheAdmin_WhileTheManagerRunsOn) {

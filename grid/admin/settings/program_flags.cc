@@ -45,7 +45,8 @@ void AddAdminFlags(CLI::App& app, ParsedFlags* flags) {
                  "HOST:PORT that serves /healthz /readyz /metrics /status.json /console");
   app.add_option(
       "--admin-token-file", admin.token_file,
-      "file with the token that lets the console and gridctl drain, add and remove members");
+      "file with the token that lets the console and gridctl drain, add and remove members, stop "
+      "actors and close connections");
   app.add_option(
       "--admin-host", admin.hosts,
       "name under which --admin may be reached, besides addresses and localhost; repeatable");
