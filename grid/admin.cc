@@ -123,16 +123,17 @@ class Admin::Parts {
   }
 
   asio::awaitable<void> Export(internal::CallTrace trace) {
-    uint64_t missed = 0;
+    uint64_t missed = 0, reported = 0;
     TimePoint warned;
     for (bool last = false; !last;) {
       last = stopped_;
       const internal::TracedCalls ended = co_await trace.Next();
       missed += ended.missed;
-      if (missed > 0 && (last || RealClock()->Now() - warned > std::chrono::minutes(1))) {
-        WarnOfExport(absl::StrCat(std::exchange(missed, 0),
-                                  " calls were not exported, because they came too fast; "
+      if (missed > reported && (last || RealClock()->Now() - warned > std::chrono::minutes(1))) {
+        WarnOfExport(absl::StrCat(missed,
+                                  " calls so far got no span, because they came too fast; "
                                   "sample them with --otlp-one-of"));
+        reported = missed;
         warned = RealClock()->Now();
       }
       const absl::Status written =
