@@ -245,10 +245,11 @@ TEST_F(WatchingCalls, AHandlersName_IsAcceptedAndShown) {
   EXPECT_THAT(Gridctl({"call", "echo.mop"}).err, HasSubstr("has no handler named echo.mop"));
 }
 
-// tmux shows what the escape sequences make of the screen.
+// tmux shows what the escape sequences make of the screen. At this width the median does not fit,
+// however short the handlers' names and figures are.
 TEST_F(WatchingCalls, Top_KeepsItsHead_InAWindowThatIsTooSmall) {
   const Arguments tmux = {"tmux", "-u", "-f", "/dev/null", "-S", dir_.File("tmux")};
-  const Result begun = RunProgram(tmux + Arguments{"new-session", "-d", "-x", "60", "-y", "6"} +
+  const Result begun = RunProgram(tmux + Arguments{"new-session", "-d", "-x", "55", "-y", "6"} +
                                   At({"top", "--library"}));
   ASSERT_EQ(begun.status, 0) << begun.err;
   const absl::Cleanup end = [&] { RunProgram(tmux + Arguments{"kill-server"}); };
