@@ -4,10 +4,12 @@
 #define GRID_HANDLERS_CANCELLATION_H_
 
 #include <atomic>
+#include <cstdint>
 #include <mutex>
-#include <vector>
 
 #include "absl/base/thread_annotations.h"
+#include "absl/container/flat_hash_map.h"
+#include "absl/container/inlined_vector.h"
 #include "absl/functional/any_invocable.h"
 #include "absl/status/status.h"
 
@@ -22,7 +24,7 @@ class Cancellation {
   // must not throw, and may still be running when Forget returns on another thread. `owner` is any
   // address that identifies the callback for Forget.
   void OnCancel(absl::AnyInvocable<void()> callback, const void* owner = nullptr);
-  // Drops the callbacks of `owner` that have not run.
+  // Drops the callbacks of `owner` that have not run. Other owners' callbacks cost no time.
   void Forget(const void* owner = nullptr);
   // For the caller's side. The first reason stays; `why` must not be OK.
   void Cancel(const absl::Status& why);
@@ -30,13 +32,15 @@ class Cancellation {
  private:
   struct Callback {
     absl::AnyInvocable<void()> run;
-    const void* owner;
+    uint64_t number;  // callbacks run in the order in which they were added
   };
+  using ByOwner = absl::flat_hash_map<const void*, absl::InlinedVector<Callback, 1>>;
 
   std::atomic<bool> cancelled_{false};
   mutable std::mutex mutex_;
   absl::Status why_ ABSL_GUARDED_BY(mutex_);
-  std::vector<Callback> callbacks_ ABSL_GUARDED_BY(mutex_);
+  ByOwner callbacks_ ABSL_GUARDED_BY(mutex_);
+  uint64_t added_ ABSL_GUARDED_BY(mutex_) = 0;
 };
 
 }  // namespace grid

@@ -91,9 +91,11 @@ void RequestContext::Watchers::Orphan() {
 // A callback may finish the handler, on this thread or another: those behind it must not run then.
 void RequestContext::Watchers::RunAll(Callbacks& callbacks, const std::atomic<bool>& finished,
                                       std::unique_lock<std::mutex>& lock) {
+  // None is added any more, since the event has happened.
+  std::reverse(callbacks.begin(), callbacks.end());
   while (!finished && !callbacks.empty()) {
-    Callback callback = std::move(callbacks.front());
-    callbacks.erase(callbacks.begin());
+    Callback callback = std::move(callbacks.back());
+    callbacks.pop_back();
     Run(std::move(callback), lock);
   }
 }
