@@ -12,6 +12,7 @@
 #include <utility>
 
 #include "absl/base/thread_annotations.h"
+#include "handlers/internal/resources.h"
 #include "handlers/internal/user_code.h"
 
 namespace grid::internal {
@@ -24,8 +25,7 @@ class Background {
     {
       std::lock_guard lock(mutex_);
       waiting_.push_back(std::move(function));
-      const unsigned most = std::max(std::thread::hardware_concurrency(), 2u);
-      if (idle_ < waiting_.size() && threads_ < most) {
+      if (idle_ < waiting_.size() && threads_ < max_threads_) {
         std::thread([this] { Work(); }).detach();
         ++threads_;
       }
@@ -49,6 +49,7 @@ class Background {
     }
   }
 
+  const size_t max_threads_ = std::max<size_t>(Resources().Cores(), 2);
   std::mutex mutex_;
   std::condition_variable changed_;
   std::deque<absl::AnyInvocable<void()>> waiting_ ABSL_GUARDED_BY(mutex_);

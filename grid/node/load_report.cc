@@ -3,11 +3,10 @@
 #include <algorithm>
 #include <chrono>
 #include <cmath>
-#include <sstream>
+#include <utility>
 
 #include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
-#include "grid/base/read_file.h"
 #include "grid/base/text_cursor.h"
 
 namespace grid::internal {
@@ -20,11 +19,6 @@ constexpr std::chrono::milliseconds kPeriodPerMember{50};
 // GossipMembershipOptions::max_value_bytes, which may be less.
 constexpr size_t kMostBytes = 1'000;
 constexpr std::string_view kActorsOf = "actors.";
-
-// The system tells it in files of some kilobytes.
-std::istringstream ReadProc(const char* path) {
-  return std::istringstream(ReadFile(path, size_t{1} << 20).value_or(""));
-}
 
 // In steps of a twentieth.
 std::string Share(double part) {
@@ -45,17 +39,6 @@ std::string Rate(uint64_t count, Duration time, double little) {
   if (rate < little) return "0";
   const double unit = std::pow(10, std::floor(std::log10(rate)));
   return absl::StrCat(static_cast<uint64_t>(std::round(rate / unit) * unit));
-}
-
-double MemoryInUse() {
-  std::istringstream in = ReadProc("/proc/meminfo");
-  double total = 0, available = 0;
-  std::string name, unit;
-  for (double kilobytes = 0; in >> name >> kilobytes; std::getline(in, unit)) {
-    if (name == "MemTotal:") total = kilobytes;
-    if (name == "MemAvailable:") available = kilobytes;
-  }
-  return total > 0 ? 1 - available / total : 0;
 }
 
 }  // namespace
@@ -86,25 +69,13 @@ LoadReport::LoadReport(boost::asio::io_context& io, const Manager& manager,
   timer_.Set(clock_->Now());
 }
 
-LoadReport::Ticks LoadReport::ReadTicks() {
-  std::istringstream in = ReadProc("/proc/stat");
-  std::string name;
-  in >> name;  // "cpu": the sum of all
-  Ticks ticks;
-  // user nice system idle iowait irq softirq steal; those behind them are counted in these.
-  uint64_t part = 0;
-  for (int i = 0; i < 8 && in >> part; ++i) {
-    ticks.all += part;
-    if (i == 3 || i == 4) ticks.idle += part;
-  }
-  return ticks;
-}
-
 double LoadReport::ProcessorsInUse() {
-  const Ticks now = ReadTicks();
-  const Ticks before = std::exchange(last_, now);
-  const auto all = static_cast<double>(now.all - before.all);
-  return all > 0 ? 1 - static_cast<double>(now.idle - before.idle) / all : 0;
+  const Resources::CpuTime before = std::exchange(cpu_, resources_.CpuUsed());
+  const TimePoint now = clock_->Now();
+  const double seconds = std::chrono::duration<double>(now - std::exchange(cpu_at_, now)).count();
+  const double busy = cpu_.busy - before.busy, all = busy + cpu_.idle - before.idle;
+  if (all <= 0 || seconds <= 0) return 0;
+  return std::max(busy / all, (cpu_.of_quota - before.of_quota) / seconds);
 }
 
 void LoadReport::AddTraffic(const ConnectionStats& total, Attributes& load) {
@@ -120,7 +91,7 @@ std::string LoadReport::Load() {
   const ConnectionStats calls = manager_.Stats().total;
   const ActorStats actors = actors_.Stats();
   Attributes load = {{"actors", Count(actors.residents)},
-                     {"memory", Share(of_machine_ ? MemoryInUse() : 0)},
+                     {"memory", Share(of_machine_ ? resources_.MemoryInUse() : 0)},
                      {"processor", Share(of_machine_ ? ProcessorsInUse() : 0)},
                      {"requests", Count(calls.outgoing_requests + calls.incoming_requests)}};
   AddTraffic(calls, load);

@@ -3,9 +3,9 @@
 //   actors=120, actors.shop/cart=110, bytes=3000000, memory=0.3, messages=2000, processor=0.25,
 //   requests=4
 //
-// Processor and memory are the machine's, 0 to 1; requests those under way, in either direction;
-// messages and bytes those of a second. The numbers are rounded, as every change is a message to all
-// members.
+// `processor` and `memory` are the parts in use, 0 to 1, of the CPUs and the memory that the process
+// may use. `requests` counts those in flight, in either direction. `messages` and `bytes` are rates
+// per second. The numbers are rounded, because every change is a message to all members.
 //
 // Belongs to the thread of `io`. Everything must outlive it.
 #ifndef GRID_GRID_NODE_LOAD_REPORT_H_
@@ -23,6 +23,7 @@
 #include "grid/loop/loop_timer.h"
 #include "grid/manager.h"
 #include "grid/membership/gossip_membership.h"
+#include "handlers/internal/resources.h"
 
 namespace grid::internal {
 
@@ -36,12 +37,6 @@ class LoadReport final {
              GossipMembership& members, std::shared_ptr<Clock> clock);
 
  private:
-  // What the processors have done since the machine has started, in ticks.
-  struct Ticks {
-    uint64_t all = 0, idle = 0;
-  };
-  static Ticks ReadTicks();
-
   void Tell();
   std::string Load();
   // Since the last call.
@@ -53,7 +48,9 @@ class LoadReport final {
   GossipMembership& members_;
   const std::shared_ptr<Clock> clock_;
   const bool of_machine_;  // false on a clock of a test's own, whose runs are to be the same
-  Ticks last_;
+  const Resources resources_;
+  Resources::CpuTime cpu_;
+  TimePoint cpu_at_ = {};
   TimePoint traffic_at_;
   uint64_t messages_ = 0, bytes_ = 0;  // until then
   std::string told_;

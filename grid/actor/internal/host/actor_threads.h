@@ -2,7 +2,6 @@
 #ifndef GRID_GRID_ACTOR_INTERNAL_HOST_ACTOR_THREADS_H_
 #define GRID_GRID_ACTOR_INTERNAL_HOST_ACTOR_THREADS_H_
 
-#include <algorithm>
 #include <atomic>
 #include <boost/asio/executor_work_guard.hpp>
 #include <boost/asio/io_context.hpp>
@@ -11,15 +10,16 @@
 #include <thread>
 #include <vector>
 
+#include "handlers/internal/resources.h"
 #include "handlers/internal/user_code.h"
 
 namespace grid::internal {
 
 class ActorThreads {
  public:
-  // `count` threads; 0: none, what is posted runs on `control`. -1: as many as there are cores.
+  // `count` threads; 0: none, what is posted runs on `control`. -1: one for each usable core.
   ActorThreads(boost::asio::io_context& control, int count) : control_(control) {
-    if (count < 0) count = static_cast<int>(std::max(1u, std::thread::hardware_concurrency()));
+    if (count < 0) count = static_cast<int>(Resources().Cores());
     if (count == 0) return;
     own_.emplace(count);
     work_.emplace(own_->get_executor());
