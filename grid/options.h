@@ -74,6 +74,8 @@ struct Limits {
   // resets_per_second in the long run, loses its connection.
   uint32_t max_resets = 10'000;
   uint32_t resets_per_second = 1'000;
+  // False: no handler has automatic limits, as if each had set HandlerLimits::automatic to false.
+  bool automatic = true;
 };
 
 // All durations that the protocol and the library use (grid/docs/protocol.md says which are the

@@ -8,6 +8,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "grid/base/if_alive.h"
+#include "grid/runtime/any_peer_route.h"
 #include "grid/runtime/complete.h"
 #include "grid/runtime/fan_out.h"
 #include "grid/runtime/group_call.h"
@@ -22,8 +23,6 @@ namespace {
 
 using internal::ChosenPeer;
 using internal::GroupCall;
-using internal::GroupMember;
-using internal::Peer;
 
 absl::Status Unencodable(const absl::Status& encoded) {
   return encoded.ok() ? encoded : NotSent(internal::PayloadError("request", encoded));
@@ -43,8 +42,8 @@ class FirstConnection final : public std::enable_shared_from_this<FirstConnectio
     waiting_ = peers.size();
     if (peers.empty()) return End(absl::UnavailableError("the group has no peers"));
     for (const ChosenPeer& to : peers) {
-      const auto done = [self = shared_from_this()](const absl::Status& status) {
-        self->OnWaited(status);
+      const auto done = [self = shared_from_this(), peer = to.peer](const absl::Status& status) {
+        self->OnWaited(internal::GroupError(status, *peer));
       };
       to.peer->StartWaitConnected(timeout, WriteHandler(asio::bind_cancellation_slot(
                                                signals_.emplace_back().slot(), done)));
@@ -78,67 +77,6 @@ class FirstConnection final : public std::enable_shared_from_this<FirstConnectio
 
 // --- One peer ---
 
-class AnyPeer::Route final : public internal::RequestRoute {
- public:
-  Route(AnyPeer any, const GroupCall& call)
-      : RequestRoute(call.handler(), call.subroute()), any_(std::move(any)), call_(call) {}
-
-  std::shared_ptr<Peer> First() override {
-    tried_.clear();
-    peers_.clear();
-    if (any_.hedge_.has_value()) begun_ = Now();
-    return Next();
-  }
-
-  std::shared_ptr<Peer> Next() override {
-    ChosenPeer chosen = set().Pick(any_.routing_, tried_);
-    if (chosen.member == nullptr) return nullptr;
-    tried_.push_back(std::move(chosen.member));
-    peers_.push_back(chosen.peer.get());
-    return std::move(chosen.peer);
-  }
-
-  void Send(Peer& peer, PayloadRef payload, const RequestOptions& options,
-            ReplyHandler completion) override {
-    ++tried_.back()->outstanding;
-    peer.CountRetriable();
-    call_.StartRequest(peer, payload, options, std::move(completion));
-  }
-
-  void Ended(const Peer& peer, const absl::Status& outcome, bool overtaken) override {
-    // From the end: a Peer that was removed meanwhile may have left its address to a later one.
-    const auto behind = std::find(peers_.rbegin(), peers_.rend(), &peer) - peers_.rbegin();
-    GroupMember& member = **(tried_.rbegin() + behind);
-    --member.outstanding;
-    set().Report(member, outcome, overtaken);
-    // The time of the whole call. That of the winning attempt would hide the slow calls.
-    if (outcome.ok() && !overtaken && any_.hedge_.has_value())
-      set().AddLatency(handler, Now() - begun_);
-  }
-
-  bool MovesOn(Delivery delivery) const override {
-    return delivery == Delivery::kExecuted ? any_.skips_errors_ : any_.hedge_.has_value();
-  }
-  bool is_group() const override { return true; }
-
-  std::optional<Duration> HedgeDelay() override {
-    if (!any_.hedge_.has_value()) return std::nullopt;
-    return set().HedgeDelay(handler, any_.hedge_->percentile, any_.hedge_->delay);
-  }
-  bool TakeHedge() override { return set().TakeHedge(tried_.size()); }
-
- private:
-  internal::PeerSet& set() const { return *any_.to_.set; }
-  TimePoint Now() const { return set().core()->clock()->Now(); }
-
-  const AnyPeer any_;
-  const GroupCall call_;  // refers to the subroute in any_
-  TimePoint begun_;
-  // Of this round, in the same order.
-  std::vector<std::shared_ptr<GroupMember>> tried_;
-  std::vector<const Peer*> peers_;
-};
-
 AnyPeer AnyPeer::SkippingErrors() const {
   AnyPeer skipping = *this;
   skipping.skips_errors_ = true;
@@ -168,6 +106,7 @@ absl::Status AnyPeer::CheckMayBlock() const { return to_.set->core()->loops()->C
 void AnyPeer::StartRequest(HandlerId handler, PayloadRef payload, const RequestOptions& options,
                            ReplyHandler completion) const {
   const std::shared_ptr<internal::ManagerCore>& core = to_.set->core();
+  if (options.answered_by != nullptr) options.answered_by->clear();
   RequestOptions nested = options;
   Metadata merged;
   absl::Status status = Check();
@@ -175,26 +114,41 @@ void AnyPeer::StartRequest(HandlerId handler, PayloadRef payload, const RequestO
   if (!status.ok()) return FailLater({core->loops(), 0}, std::move(completion), status);
   const TimePoint deadline =
       internal::DeadlineOf(nested, core->clock()->Now(), core->options().timeouts.request);
-  internal::RoutedRequest::Start(
-      core, std::make_unique<Route>(*this, GroupCall(handler, to_.subroute.get())), payload, nested,
-      deadline, std::move(completion));
+  const Hedge hedge = hedge_.value_or(Hedge());
+  auto route = std::make_unique<internal::AnyPeerRoute>(
+      to_.set, to_.subroute,
+      internal::AnyPeerRoute::Policy{routing_, hedge_.has_value(), hedge.percentile, hedge.delay,
+                                     skips_errors_},
+      GroupCall(handler, to_.subroute.get()), nested.meta());
+  internal::RoutedRequest::Start(core, std::move(route), payload, nested, deadline,
+                                 std::move(completion));
 }
 
 absl::StatusOr<Stream> AnyPeer::OpenStream(HandlerId handler, BytesView initial,
                                            StreamOptions options) const {
+  if (options.answered_by != nullptr) options.answered_by->clear();
   if (absl::Status status = Check(); !status.ok()) return status;
   const GroupCall call(handler, to_.subroute.get());
-  // If no peer is connected, the first choice gives the error, or is waited for.
-  std::shared_ptr<Peer> first;
-  std::vector<std::shared_ptr<GroupMember>> tried;
-  for (ChosenPeer to; (to = to_.set->Pick(routing_, tried)).member != nullptr;) {
-    if (to.peer->TakesCalls()) return call.OpenStream(*to.peer, initial, options);
-    to_.set->Report(*to.member, DisconnectedError("", Delivery::kNotSent));
-    tried.push_back(std::move(to.member));
-    if (first == nullptr) first = std::move(to.peer);
+  // If no peer takes the stream, the first that is not connected gives the error, or is waited for.
+  std::shared_ptr<internal::Peer> absent;
+  absl::Status refusal = NotSent(absl::UnavailableError("the group has no peers"));
+  std::vector<std::shared_ptr<internal::GroupEndpoint>> tried;
+  while (const ChosenPeer to = to_.set->Pick(to_.subroute.get(), routing_, tried)) {
+    tried.push_back(to.endpoint);
+    // How a stream ends says little about its peer, so it is no probe.
+    to_.set->Release(to);
+    if (!to.peer->TakesCalls()) {
+      if (absent == nullptr) absent = to.peer;
+      continue;
+    }
+    absl::StatusOr<Stream> stream = call.OpenStream(*to.peer, initial, options);
+    if (stream.ok()) return stream;
+    refusal = stream.status();
   }
-  if (first == nullptr) return NotSent(absl::UnavailableError("the group has no peers"));
-  return call.OpenStream(*first, initial, options);
+  if (absent == nullptr) return refusal;
+  absl::StatusOr<Stream> stream = call.OpenStream(*absent, initial, options);
+  if (stream.ok()) return stream;
+  return internal::GroupError(stream.status(), *absent);
 }
 
 // --- The group ---
@@ -237,7 +191,7 @@ absl::Status PeerGroup::CheckMayBlock() const { return to_.set->core()->loops()-
 void PeerGroup::StartWaitConnected(std::chrono::milliseconds timeout,
                                    WriteHandler completion) const {
   std::make_shared<FirstConnection>(LoopRef{to_.set->core()->loops(), 0})
-      ->Start(to_.set->All(), timeout, std::move(completion));
+      ->Start(to_.set->All(nullptr), timeout, std::move(completion));
 }
 
 PeerGroup PeerGroup::Subroute(std::string_view path) const {
@@ -257,7 +211,7 @@ AnyPeer PeerGroup::Hedged(Hedge hedge, Routing routing) const {
 std::shared_ptr<internal::FanOut> PeerGroup::StartAll(HandlerId handler, PayloadRef payload,
                                                       const absl::Status& encoded,
                                                       const RequestOptions& options) const {
-  auto calls = std::make_shared<internal::FanOut>(to_.set);
+  auto calls = std::make_shared<internal::FanOut>(to_.set, to_.subroute.get());
   calls->Send(handler, to_.subroute.get(), payload, Unencodable(encoded), options);
   return calls;
 }
@@ -268,7 +222,7 @@ void PeerGroup::StartQuorum(HandlerId handler, PayloadRef payload, const absl::S
   if (!encoded.ok()) {
     return CompleteLater({to_.set->core()->loops(), 0}, completion.With(Unencodable(encoded)));
   }
-  const auto calls = std::make_shared<internal::FanOut>(to_.set);
+  const auto calls = std::make_shared<internal::FanOut>(to_.set, to_.subroute.get());
   const bool cancel_rest = quorum.rest == QuorumOptions::Rest::kCancel;
   if (!calls->AwaitQuorum(quorum.count, cancel_rest, std::move(completion))) return;
   calls->Send(handler, to_.subroute.get(), payload, encoded, options);

@@ -63,7 +63,8 @@ void CancelCalls(FanOut& calls);
 // When a hedged call asks a second peer.
 struct Hedge {
   // After this percentile of the latencies of the latest 256 calls of the handler in this group, 0
-  // to 100. With 0, `delay` always applies.
+  // to 100. Earlier if a gap separates the slow calls from the usual ones, and such hedges succeed.
+  // With 0, `delay` always applies.
   double percentile = 95;
   // Applies until 32 latencies are known. 0 to 49 days.
   std::chrono::microseconds delay = std::chrono::milliseconds(10);
@@ -87,13 +88,13 @@ struct QuorumOptions {
 // counts such rounds. With wait_for_ready the request waits until any peer is connected. An error
 // names the peer that it came from.
 //
-// A stream skips peers that are not connected, and then stays with its peer. If none is connected,
+// A stream skips peers that can't take it, and then stays with its peer. If none is connected,
 // a stream with wait_for_ready waits for its first choice only; PeerGroup::WaitConnected waits for
-// any.
+// any. The option `answered_by` says which peer a request or stream went to.
 //
-// Later calls avoid a peer that is not connected for 250 ms. They avoid a peer that was too slow or
-// overloaded three times in a row for 250 ms to 8 s. With Routing::Hash its keys go to their
-// second choice meanwhile.
+// Calls try a peer last while it is not connected, and while it fails far more often than the
+// others on their subroute (grid/docs/groups.md). With Routing::Hash its keys go to their second
+// choice meanwhile.
 class AnyPeer final : public Requester, public Streamer {
  public:
   // The same, but an error of the handler also leads to the next peer, as "not found" at one
@@ -110,7 +111,6 @@ class AnyPeer final : public Requester, public Streamer {
 
  private:
   friend class PeerGroup;
-  class Route;
 
   AnyPeer(internal::GroupRoute to, Routing routing, std::optional<Hedge> hedge)
       : to_(std::move(to)), routing_(std::move(routing)), hedge_(hedge) {}
@@ -208,10 +208,11 @@ class PeerGroup {
   // Otherwise calls fail with kInvalidArgument. Without a peer they fail with kUnavailable, not
   // sent.
   AnyPeer Any(Routing routing = Routing::RoundRobin()) const;
-  // Like Any, but a request that takes too long is also sent to a second peer. The first result
-  // that does not lead to the next peer counts, and the other call is cancelled. A lost connection
-  // leads to the next peer, too. So use it only for requests that may be executed twice. Hedges
-  // have a budget, like retries: a tenth of the calls plus 10 a second, after a burst of 100.
+  // Like Any, but a request that takes too long is also sent to a second peer. The first
+  // successful response counts, and the other call is cancelled. An error of the second peer does
+  // not end the call while the first may still succeed. A lost connection leads to the next peer,
+  // too. So use it only for requests that may be executed twice. Hedges have a budget, like
+  // retries: a tenth of the calls plus 10 a second, after a burst of 100.
   AnyPeer Hedged(Hedge hedge = {}, Routing routing = Routing::RoundRobin()) const;
 
   // Sends the request to every peer. Each peer has one result. Here and in Quorum the metadata of a

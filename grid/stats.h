@@ -69,7 +69,7 @@ struct HandlerStats {
   // "cannot-meet-deadline", …); of calls that we make, retries that the budget has prevented.
   std::map<std::string, uint64_t> shed = {};
   // Gauges, of calls that we serve: those that wait in the scheduler, and how many may run at a time
-  // by HandlerLimits or the adaptive limit (0: neither applies).
+  // by HandlerLimits or an automatic limit (0: neither applies).
   uint64_t waiting = 0, concurrency_limit = 0;
   std::string name = {};  // of the handler (HandlerId::Named); empty: none
 };
@@ -78,7 +78,7 @@ struct HandlerStats {
 struct PeerGroupStats {
   uint64_t hedges = 0;            // second attempts that began beside the first
   uint64_t hedges_prevented = 0;  // by the budget
-  uint64_t skipped = 0;           // times that a peer left the rotation
+  uint64_t skipped = 0;           // times that calls began to avoid a peer
 };
 
 struct ManagerStats {

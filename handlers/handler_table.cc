@@ -160,7 +160,9 @@ bool HandlerTable::Has(const HandlerEntry& entry) const {
 bool HandlerTable::ConflictsWithSharedLimits(const HandlerEntry& entry) const {
   if (!entry.limits.whole_subroute) return false;
   const auto found = shared_limits_.find(entry.subroute);
-  return found != shared_limits_.end() && found->second != entry.limits;
+  return found != shared_limits_.end() &&
+         (found->second.max_concurrent != entry.limits.max_concurrent ||
+          found->second.max_queued != entry.limits.max_queued);
 }
 
 HandlerTable::Page& HandlerTable::PageOf(uint16_t id) {

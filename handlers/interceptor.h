@@ -15,8 +15,15 @@
 // Interceptors see the library's own calls too, such as gossip. Refusing those breaks the cluster,
 // so check CallRoute::action. They don't see messages between actors of one process.
 //
+// Client interceptors see a call once for each destination, before its first attempt; retries use
+// that result. A request to any peer of a group may go to each of them, so they see it once for
+// each peer. What they add or refuse applies to that peer only. For a peer that the request did not
+// need, the outcome is kCancelled, not sent.
+//
 // Threads: server interceptors run on I/O and worker threads, client interceptors on the thread
-// that starts the call. Several calls may be intercepted at once. An interceptor must not block.
+// that starts the call. The exception is a message to an actor whose member is not known yet, or
+// that is retried: it is intercepted on the thread that sends it to that member. Several calls may
+// be intercepted at once. An interceptor must not block.
 #ifndef GRID_HANDLERS_INTERCEPTOR_H_
 #define GRID_HANDLERS_INTERCEPTOR_H_
 

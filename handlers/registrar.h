@@ -84,6 +84,9 @@ struct HandlerLimits {
   // True: all handlers on this subroute that set it share one pair of limits, such as the reads and
   // writes of one disk. They must state the same numbers.
   bool whole_subroute = false;
+  // False: only the limits above apply to this handler. The server neither lowers its concurrency
+  // nor rejects its calls by an estimate (grid/docs/overload.md).
+  bool automatic = true;
 
   friend bool operator==(const HandlerLimits&, const HandlerLimits&) = default;
 };

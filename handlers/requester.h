@@ -14,6 +14,7 @@
 #include <chrono>
 #include <concepts>
 #include <cstdint>
+#include <string>
 #include <string_view>
 #include <utility>
 
@@ -66,6 +67,10 @@ struct RequestOptions {
   // retries, and with a peer group's Any or Hedged, the attachment is received elsewhere and copied
   // here. All and Quorum ignore this option.
   MutableBytes attachment_into = {};
+  // If not null, it is set before the call completes to the name of the peer that the response or
+  // the error came from. It is empty if a group has tried no peer. It must live until then. All and
+  // Quorum ignore this option, because their results name the peers.
+  std::string* answered_by = nullptr;
 
   CallMeta meta() const { return {trace, metadata, trace_state}; }
 };
@@ -95,6 +100,8 @@ struct StreamOptions {
   std::string_view trace_state = {};
   Inheritance::TimePoint deadline = Inheritance::TimePoint::max();
   ParentCall parent = {};
+  // If not null, it is set to the name of the stream's peer before OpenStream returns.
+  std::string* answered_by = nullptr;
 
   CallMeta meta() const { return {trace, metadata, trace_state}; }
 };

@@ -59,6 +59,7 @@ struct OpenOptions {
   std::string_view trace_state = {};
   Inheritance::TimePoint deadline = Inheritance::TimePoint::max();
   ParentCall parent = {};
+  std::string* answered_by = nullptr;
 };
 
 template <typename Payload, typename Req, typename Resp>
@@ -198,7 +199,8 @@ class StreamHandler {
                                                    .metadata = options.metadata,
                                                    .trace_state = options.trace_state,
                                                    .deadline = options.deadline,
-                                                   .parent = options.parent});
+                                                   .parent = options.parent,
+                                                   .answered_by = options.answered_by});
     if (!stream.ok()) return internal::WithHandlerName(stream.status(), id_.name());
     return CallerStream(*std::move(stream), limits_);
   }

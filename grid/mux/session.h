@@ -58,6 +58,8 @@ namespace grid {
 struct SessionConfig {
   // Set the CRC on messages: unless both hosts are https.
   bool checksums = true;
+  // The session is both ends of a node's connection to itself.
+  bool to_self = false;
   // What both ends speak.
   Extensions extensions = {};
   std::shared_ptr<ZstdCodec> codec = nullptr;  // where they speak zstd
@@ -163,6 +165,7 @@ class Session {
   void GoOn() {
     if (!output_waiters_.empty()) ResumeWaiters();
     if (answer_due_) AnswerDrain();
+    if (drain_notice_due_) NotifyOfDrain();
     if (!output_.CanStartWrite()) PruneSoon();
   }
 
@@ -261,7 +264,8 @@ class Session {
   // After Drain: no call of the peer's runs or is on its way, and all answers have been written. Of
   // a peer without `goaway` calls may be on their way.
   bool Drained() const {
-    return draining_ && drain_answered_ && serving_.empty() && output_.bytes() == 0;
+    return draining_ && drain_answered_ && serving_.empty() && output_.bytes() == 0 &&
+           (!config_.to_self || calls_.size() == 0);
   }
   // The peer drains: our new calls fail (rejected).
   bool peer_draining() const { return peer_draining_; }
@@ -453,7 +457,9 @@ class Session {
   void OnDisconnect(const Message& message);
   void AnswerDrain();
   absl::Status PeerDrainingError();
-  bool RefuseDraining(const Message& message);
+  bool AdmitWhileDraining(const Message& message);
+  void NotifyOfDrain();
+  void NotifyCallersOfDrain();
 
   // session_overload.cc
   void HoldUnread(StreamMux* mux, size_t bytes);
@@ -567,7 +573,8 @@ class Session {
   bool draining_ = false;        // Drain was called
   bool drain_answered_ = false;  // the peer sends no more calls
   bool peer_draining_ = false;
-  bool answer_due_ = false;  // our answer to its drain has to wait until our calls have left
+  bool drain_notice_due_ = false;  // calls to our own node have begun since Drain
+  bool answer_due_ = false;        // our answer to its drain has to wait until our calls have left
   RateLimit broken_streams_;
   size_t held_bytes_ = 0;  // payloads of the peer's calls, and its unread stream messages
   absl::flat_hash_map<const HandlerEntry*, uint32_t> lingering_;  // see ServerMux::lingers

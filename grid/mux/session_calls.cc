@@ -304,7 +304,7 @@ bool Session::AdmitInbound(const Message& message, const HandlerEntry& entry) {
     counters_.Count(Drop::kDuplicateMux);
     return false;
   }
-  if (draining_) return RefuseDraining(message);
+  if (draining_ && !AdmitWhileDraining(message)) return false;
   if (serving_.size() >= MaxInflight(static_cast<Priority>(fields_.priority))) {
     counters_.Count(Drop::kInflightLimitIn);
     SendMuxConnectError(message, absl::ResourceExhaustedError(

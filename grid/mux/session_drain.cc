@@ -18,13 +18,19 @@ void Session::Drain(TimePoint deadline, TimePoint now) {
   now_ = now;
   draining_ = true;
   // Without the extension it is not known what is on its way, and Disconnect would end it all.
-  drain_answered_ = config_.extensions.goaway == 0;
+  drain_answered_ = config_.extensions.goaway == 0 || config_.to_self;
   if (!drain_answered_) {
     Message begins{
         .seq = kDrainBegins, .deadline_ms = RemainingMs(deadline, now), .op = Op::kDisconnect};
     Push(begins);
   }
-  // By id: a handler that is told may end, and others with it.
+  NotifyOfDrain();
+}
+
+void Session::NotifyOfDrain() {
+  drain_notice_due_ = false;
+  if (config_.to_self) NotifyCallersOfDrain();
+  // By id, because a handler that is notified may end, and others with it.
   for (const uint64_t id : serving_.Ids()) {
     ServerMux* mux = serving_.Find(id);
     if (mux == nullptr || mux->cancelled) continue;
@@ -36,7 +42,12 @@ void Session::Drain(TimePoint deadline, TimePoint now) {
   }
 }
 
-bool Session::RefuseDraining(const Message& message) {
+bool Session::AdmitWhileDraining(const Message& message) {
+  // Running calls may need their own node. The Peer lets only their nested calls through.
+  if (config_.to_self) {
+    drain_notice_due_ = true;
+    return true;
+  }
   counters_.Count(Drop::kDraining);
   SendMuxConnectError(message, absl::UnavailableError("draining: this host takes no new calls"));
   return false;
@@ -58,6 +69,10 @@ void Session::OnDisconnect(const Message& message) {
   answer_due_ = true;
   AnswerDrain();
   host_.OnPeerDraining();
+  NotifyCallersOfDrain();
+}
+
+void Session::NotifyCallersOfDrain() {
   std::vector<uint64_t> ids;
   calls_.ForEach([&](const ClientMux& mux) {
     if (mux.stream != nullptr) ids.push_back(mux.id);

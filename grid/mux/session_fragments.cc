@@ -155,7 +155,6 @@ bool Session::AdmitPayload(const Message& message, Drop late) {
         RefuseUnknownHandler(message);
         return false;
       }
-      if (draining_) return RefuseDraining(message);
       return AdmitInbound(message, *entry);
     }
     case Op::kResponse: {

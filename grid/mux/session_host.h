@@ -38,7 +38,7 @@ class StreamSink {
   virtual void OnEof() = 0;
   // Send may succeed again after it returned kNoCredit.
   virtual void OnSendable() = 0;
-  // The serving host has begun to drain: the stream goes on, but should end soon. At most once.
+  // The serving host has begun to drain: the stream goes on, but should end soon. It may be repeated.
   virtual void OnDraining() {}
   // The stream is over; nothing else follows. Caller's end: OK when the peer ended it without
   // error; the StreamMux is gone. Handler's end: never OK; the StreamMux stays valid until
@@ -103,7 +103,7 @@ class SessionHost {
   // The caller no longer waits. Session::Answer must be called all the same; the answer is dropped.
   virtual void OnRequestCancelled(RunningRequest* running, const absl::Status& why) = 0;
 
-  // We have begun to drain: the request goes on. At most once.
+  // We have begun to drain: the request goes on. It may be repeated.
   virtual void OnRequestDraining(RunningRequest*) {}
   // The peer has begun to drain: it takes no new calls. At most once.
   virtual void OnPeerDraining() {}

@@ -21,8 +21,8 @@ constexpr size_t kNamedFailures = 5;
 
 }  // namespace
 
-FanOut::FanOut(std::shared_ptr<PeerSet> set) : set_(std::move(set)) {
-  for (ChosenPeer& to : set_->All()) calls_.emplace_back().to = std::move(to);
+FanOut::FanOut(std::shared_ptr<PeerSet> set, const std::string* path) : set_(std::move(set)) {
+  for (ChosenPeer& to : set_->All(path)) calls_.emplace_back().to = std::move(to);
 }
 
 LoopRef FanOut::home() const { return {set_->core()->loops(), 0}; }
@@ -46,9 +46,13 @@ void FanOut::Send(HandlerId handler, const std::string* path, PayloadRef payload
                   const absl::Status& encoded, RequestOptions options) {
   const GroupCall request(handler, path);
   options.attachment_into = {};
+  options.answered_by = nullptr;
+  const TimePoint now = set_->core()->clock()->Now();
+  begun_ = now;
+  timeout_ = DeadlineOf(options, now, set_->core()->options().timeouts.request) - now;
   for (Call& call : calls_) {
     Peer& peer = *call.to.peer;
-    ++call.to.member->outstanding;
+    ++call.to.member().outstanding;
     ReplyHandler completion(asio::bind_cancellation_slot(
         call.signal.slot(), [self = shared_from_this(), &call](absl::StatusOr<Buffer> reply) {
           self->OnReply(call, std::move(reply));
@@ -66,14 +70,15 @@ void FanOut::Send(HandlerId handler, const std::string* path, PayloadRef payload
 }
 
 void FanOut::OnReply(Call& call, absl::StatusOr<Buffer> reply) {
-  --call.to.member->outstanding;
-  set_->Report(*call.to.member, reply.status());
+  --call.to.member().outstanding;
+  set_->Report(call.to, reply.status(), begun_, timeout_);
+  if (!reply.ok()) reply = GroupError(reply.status(), *call.to.peer);
   decltype(unread_) unused;  // destroyed without the lock: attachments have release callbacks
   std::lock_guard lock(mutex_);
   ++ended_;
   if (reply.ok()) ++succeeded_;
   if (needed_ != 0 && !quorum_) return;  // it has been decided
-  unread_.push_back({call.to.member->host, std::move(reply), std::move(call.response_metadata)});
+  unread_.push_back({call.to.member().host, std::move(reply), std::move(call.response_metadata)});
   if (needed_ == 0) return Deliver();
   Decide();
   if (!quorum_) unused.swap(unread_);
@@ -135,16 +140,19 @@ absl::Status FanOut::NoQuorumError() const {
                                             : Delivery::kNotSent;
   std::optional<absl::Status> common;  // the first failure, if all have its code
   size_t failed = 0;
+  bool cancelled = false;  // through the parent call
   for (const RawPeerResult& result : unread_) {
     const absl::Status& status = result.response.status();
     if (status.ok()) continue;
     worst = std::max(worst, DeliveryOf(status));
+    cancelled =
+        cancelled || (absl::IsCancelled(status) && DeliveryOf(status) != Delivery::kExecuted);
     if (!common.has_value()) common = status;
     if (common->code() != status.code()) common = absl::UnavailableError("");
     if (failed++ < kNamedFailures)
       absl::StrAppend(&text, "; ", result.peer, ": ", status.message());
   }
-  if (cancelled_) common = absl::CancelledError("");
+  if (cancelled_ || cancelled) common = absl::CancelledError("");
   return WithDelivery(WithText(common.value_or(absl::UnavailableError("")), text), worst);
 }
 

@@ -25,12 +25,13 @@ namespace grid::internal {
 
 class FanOut final : public std::enable_shared_from_this<FanOut> {
  public:
-  explicit FanOut(std::shared_ptr<PeerSet> set);
+  // Here and in Send, `path` is the subroute, or null.
+  FanOut(std::shared_ptr<PeerSet> set, const std::string* path);
 
   // Makes it a quorum call. Must precede Send, which must follow only if this returns true.
   // `needed` 0: a majority.
   bool AwaitQuorum(size_t needed, bool cancel_rest, RawQuorumCompletion completion);
-  // If `encoded` is an error, every peer has that as its result. `path`: the subroute, or null.
+  // If `encoded` is an error, every peer has that as its result.
   void Send(HandlerId handler, const std::string* path, PayloadRef payload,
             const absl::Status& encoded, RequestOptions options);
 
@@ -59,6 +60,8 @@ class FanOut final : public std::enable_shared_from_this<FanOut> {
 
   const std::shared_ptr<PeerSet> set_;
   std::deque<Call> calls_;
+  TimePoint begun_;
+  Duration timeout_{0};
 
   std::mutex mutex_;
   bool cancelled_ ABSL_GUARDED_BY(mutex_) = false;

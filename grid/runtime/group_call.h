@@ -24,7 +24,14 @@ class GroupCall {
 
   HandlerId handler() const { return handler_; }
   const SubrouteId* subroute() const { return path_ != nullptr ? &subroute_ : nullptr; }
+  std::string_view path() const { return path_ != nullptr ? *path_ : std::string_view(); }
 
+  // Without the parent and the interceptors, which have been applied already.
+  void StartAttempt(Peer& peer, PayloadRef payload, const RequestOptions& options,
+                    ReplyHandler completion) const {
+    RegisterPath(peer);
+    peer.StartRequest(handler_, subroute(), payload, options, std::move(completion));
+  }
   void StartRequest(Peer& peer, PayloadRef payload, const RequestOptions& options,
                     ReplyHandler completion) const {
     StartRequestOn(peer, handler_, subroute(), RegisterPath(peer), payload, options,
@@ -38,9 +45,8 @@ class GroupCall {
  private:
   // Returns the path, which `peer` learns for its statistics.
   std::string_view RegisterPath(const Peer& peer) const {
-    if (path_ == nullptr) return {};
-    peer.Know(path_id_, *path_);
-    return *path_;
+    if (path_ != nullptr) peer.Know(path_id_, *path_);
+    return path();
   }
 
   HandlerId handler_;

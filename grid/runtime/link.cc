@@ -296,6 +296,11 @@ void Link::Drain(TimePoint deadline) {
   session_.Drain(deadline, Now());
 }
 
+void Link::AwaitDrained() {
+  drained_ = false;
+  Changed();
+}
+
 void Link::OnPeerDraining() { owner_->OnPeerDraining(*this); }
 
 void Link::OnSessionEnd(SessionEnd why, std::string_view detail) {

@@ -95,6 +95,8 @@ class Link final : public std::enable_shared_from_this<Link>,
 
   // Refuses new calls of the peer, and tells it and the handlers so. Idempotent.
   void Drain(TimePoint deadline);
+  // After Drain: calls OnLinkDrained once more, as soon as that holds.
+  void AwaitDrained();
 
   // Any thread. False when the link is down; `task` stays with the caller then. The link must be
   // alive at the call, but `task` may be all that keeps it so.

@@ -56,7 +56,8 @@ std::shared_ptr<WorkerPool> MakeWorkers(const ManagerOptions& options) {
   return std::make_shared<WorkerPool>(WorkerPoolOptions{
       .scheduler = {.threads = static_cast<size_t>(std::clamp(options.worker_threads, 1, 4096)),
                     .max_threads = options.limits.max_worker_threads,
-                    .max_queue = options.limits.max_worker_queue},
+                    .max_queue = options.limits.max_worker_queue,
+                    .automatic = options.limits.automatic},
       .executor = options.worker_executor,
       .clock = options.clock,
       .log = options.log});
@@ -148,7 +149,7 @@ absl::StatusOr<ManagerCore::PeerList> ManagerCore::Open() {
     network_ = std::move(network);
     activity_ = MakeActivity([self = shared_from_this()] { self->OnIdle(); });
     shares_ = activity_;
-    serving_ = MakeActivity([self = shared_from_this()] { self->BeginStop([] {}); });
+    serving_ = MakeActivity([self = shared_from_this()] { self->OnPeersDrained(); });
     serving_shares_ = serving_;
     peers = AllPeers();
   }

@@ -5,6 +5,7 @@
 #ifndef GRID_GRID_RUNTIME_MANAGER_CORE_H_
 #define GRID_GRID_RUNTIME_MANAGER_CORE_H_
 
+#include <atomic>
 #include <chrono>
 #include <map>
 #include <memory>
@@ -70,6 +71,7 @@ class ManagerCore final : public std::enable_shared_from_this<ManagerCore> {
   void Drain(std::chrono::milliseconds limit, absl::AnyInvocable<void()> stopped);
   // After Drain: when the drain ends at the latest.
   std::optional<TimePoint> drain_deadline() const;
+  bool draining() const { return draining_.load(std::memory_order_acquire); }
   // A share in what Drain waits for. Each connection that can bring calls holds one: from before
   // its peer can consider itself connected, until no call runs or can still come. Null once a drain
   // is over: no connection may be made then. Must not be dropped under a lock, as dropping the last
@@ -161,6 +163,7 @@ class ManagerCore final : public std::enable_shared_from_this<ManagerCore> {
   void OnAccept(AcceptedTransport accepted);
   void OnIdle();
   void OnPassed();
+  void OnPeersDrained();
   void BeginStop(absl::AnyInvocable<void()> stopped);
   void StartDrainTimer(TimePoint deadline);
   void WatchStop();
@@ -200,6 +203,7 @@ class ManagerCore final : public std::enable_shared_from_this<ManagerCore> {
   std::unique_ptr<LoopTimer> certificate_timer_;
   LogLimit expiry_warnings_{std::chrono::hours(24), 4};
 
+  std::atomic<bool> draining_{false};
   std::mutex join_mutex_;  // held by Join while it waits
   mutable std::mutex mutex_;
   Phase phase_ ABSL_GUARDED_BY(mutex_) = Phase::kNew;

@@ -34,6 +34,7 @@ void ManagerCore::Drain(std::chrono::milliseconds limit, absl::AnyInvocable<void
       stopped = nullptr;
       if (drain_deadline_.has_value()) return;
       drain_deadline_ = deadline;
+      draining_.store(true, std::memory_order_release);
       activity = activity_;
       serving = std::move(serving_);
       peers = AllPeers();
@@ -68,6 +69,18 @@ std::optional<TimePoint> ManagerCore::drain_deadline() const {
 Activity ManagerCore::serving() const {
   std::lock_guard lock(mutex_);
   return serving_shares_.lock();
+}
+
+// The connection to our own node drains last, because the calls of all others may make nested calls
+// over it.
+void ManagerCore::OnPeersDrained() {
+  const Activity serving = MakeActivity([self = shared_from_this()] { self->BeginStop([] {}); });
+  std::shared_ptr<Peer> own;
+  {
+    std::lock_guard lock(mutex_);
+    if (phase_ == Phase::kRunning) own = self_;
+  }
+  if (own != nullptr) own->HoldUntilIdle(serving);
 }
 
 void ManagerCore::StopAsync(absl::AnyInvocable<void()> stopped) {

@@ -57,8 +57,6 @@ void Peer::Connect() {
     return dialer_->Redial();
   }
   Established established;
-  established.serving = core_->serving();
-  if (established.serving == nullptr) return;  // we have drained: Shutdown comes next
   established.activity = core_->activity();
   established.transport = std::make_unique<LoopbackTransport>(home_.loop());
   established.loop = &home_.loop();
@@ -128,6 +126,7 @@ void Peer::Install(Established established) {
   LinkConfig config;
   config.session.checksums = !is_self() && established.extensions.tls == 0 &&
                              UsesChecksums(guest() ? guest_.name : options.local, host_);
+  config.session.to_self = is_self();
   config.session.extensions = established.extensions;
   config.session.codec = services.codec;
   config.session.max_message_bytes = options.limits.max_message_bytes;
@@ -248,6 +247,22 @@ void Peer::Drain(TimePoint deadline) {
   link->loop().Post([link, deadline, activity = core_->activity()] { link->Drain(deadline); });
 }
 
+void Peer::HoldUntilIdle(const Activity& serving) {
+  // The link to our own node belongs to the home loop, and is made there before this runs. `serving`
+  // is copied, because releasing the last share under the lock of PostTo would deadlock.
+  home_.loops->PostTo(home_.index, [&](IoLoop* loop) {
+    if (loop == nullptr) return;
+    loop->Post([self = shared_from_this(), serving] {
+      Link* const link = self->LinkHere();
+      if (link == nullptr) return;
+      std::unique_lock lock(self->mutex_);
+      self->serving_ = serving;
+      lock.unlock();
+      link->AwaitDrained();
+    });
+  });
+}
+
 void Peer::OnLinkDrained(Link& link) {
   Activity serving;  // not given up under the lock
   std::lock_guard lock(mutex_);
@@ -261,7 +276,7 @@ void Peer::OnPeerDraining(Link& link) {
     peer_draining_ = true;
     link_loop_.store(nullptr, std::memory_order_release);
   }
-  core_->Log(guest() || is_self() ? LogLevel::kDebug : LogLevel::kInfo,
+  core_->Log(guest() ? LogLevel::kDebug : LogLevel::kInfo,
              absl::StrCat(host_, " is draining and accepts no new calls"));
 }
 

@@ -122,6 +122,8 @@ class Peer final : public LinkOwner, public std::enable_shared_from_this<Peer> {
   void Replace(Activity activity);
   // Drains the connection, if there is one. Later connections ask the core. Any thread.
   void Drain(TimePoint deadline);
+  // For our own node, after Drain: holds `serving` until no call to it is left.
+  void HoldUntilIdle(const Activity& serving);
 
   // If another process of the same name has replaced the connection of the process `instance`: the
   // address of that other one. Nothing: `instance` may connect.
@@ -202,9 +204,10 @@ class Peer final : public LinkOwner, public std::enable_shared_from_this<Peer> {
                          const std::shared_ptr<CallCancellation>& cancellation);
   void Know(HandlerId handler) const;
   // Whether a call waits while there is no connection. The link to ourselves is never far away.
-  bool Waits(bool wait_for_ready) const ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_) {
-    return wait_for_ready || (is_self() && !peer_draining_);
-  }
+  bool Waits(bool wait_for_ready) const { return wait_for_ready || is_self(); }
+  // While our own node drains, it takes only the nested calls of running ones.
+  absl::Status CheckOwnDrain(HandlerId handler, const SubrouteId* subroute, ParentCall parent);
+  absl::Status DrainingError() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   absl::StatusOr<uint64_t> Wait(TimePoint deadline, Ready ready);
   absl::StatusOr<uint64_t> AddWaiter(TimePoint deadline, Waiter waiter)
       ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);

@@ -192,6 +192,10 @@ void Peer::StartRequest(HandlerId handler, const SubrouteId* subroute, PayloadRe
                                 std::make_unique<SamePeer>(shared_from_this(), handler, subroute),
                                 payload, options, deadline, std::move(completion));
   }
+  if (is_self()) [[unlikely]] {
+    const absl::Status admitted = CheckOwnDrain(handler, subroute, options.parent);
+    if (!admitted.ok()) return fail(admitted);
+  }
 
   std::shared_ptr<CallCancellation> cancellation;
   if (auto slot = completion.cancellation_slot(); slot.is_connected() || options.parent) {
@@ -306,6 +310,7 @@ absl::StatusOr<Stream> Peer::OpenStream(HandlerId handler, const SubrouteId* sub
   }
   absl::Status fits = CheckPayload("an initial payload", initial.size());
   if (fits.ok()) fits = CheckDictionary(options.compression);
+  if (fits.ok() && is_self()) fits = CheckOwnDrain(handler, subroute, options.parent);
   if (!fits.ok()) return fits;
   OutgoingStream out;
   out.handler = handler;

@@ -1,7 +1,7 @@
 #include "grid/runtime/peer_set.h"
 
 #include <algorithm>
-#include <chrono>
+#include <cmath>
 
 #include "grid/routing/rendezvous.h"
 #include "grid/runtime/attempts.h"
@@ -12,44 +12,79 @@
 namespace grid::internal {
 namespace {
 
-// How long a peer stays out of the rotation. For slow peers this doubles, up to 8 s.
-constexpr std::chrono::milliseconds kAbsence{250};
-constexpr uint32_t kMostDoublings = 5;
-// A healthy peer is slow now and then, but rarely this many times in a row.
-constexpr uint32_t kFailuresToLeave = 3;
+// Bounds the members times the subroutes whose health a group remembers.
+constexpr size_t kMostEndpoints = 65'536;
+
+// Attempts lose to their hedges whenever a peer has a short backlog. They count as failures only if it
+// has not responded for this many times the usual time of a call.
+constexpr int kSilentFor = 10;
+
+// How often the best of the other peers may fail; 1 if none takes calls. If some requests fail at
+// every peer, the lowest rate is low by chance. So each rate gets a margin for its uncertainty.
+double OthersFailureRate(const GroupSubroute& subroute, const GroupEndpoint& endpoint) {
+  constexpr double kStandardErrors = 1.5;
+  const auto for_others = [&](auto visit) {
+    for (const auto& other : subroute.endpoints) {
+      if (other.get() != &endpoint && !other->member->disconnected) visit(other->health);
+    }
+  };
+  double failures = 0, calls = 0, lowest = 1;
+  bool all_fail_now = true;
+  for_others([&](const PeerHealth& health) {
+    all_fail_now = all_fail_now && health.last_failed();
+    if (health.avoided()) return;
+    failures += health.failure_rate() * health.samples();
+    calls += health.samples();
+  });
+  // The rates lag behind a fault that has just reached all peers.
+  if (all_fail_now && !endpoint.health.avoided()) return 1;
+  const double pooled = failures / std::max(calls, 1.0);
+  for_others([&](const PeerHealth& health) {
+    const double error = std::sqrt(pooled * (1 - pooled) / std::max(health.samples(), 1u));
+    lowest = std::min(lowest, health.failure_rate() + kStandardErrors * error);
+  });
+  return lowest;
+}
 
 }  // namespace
 
-uint64_t GroupMember::Score(std::string_view key) const { return RendezvousScore(host, key); }
+uint64_t GroupEndpoint::Score(std::string_view key) const {
+  return RendezvousScore(member->host, key);
+}
 
-std::optional<Duration> LatencyWindow::At(double percentile) {
-  if (count_ < kStep) return std::nullopt;
-  if (percentile == percentile_ && count_ < computed_at_ + kStep) return value_;
-  auto sorted = samples_;
-  const auto size = static_cast<std::ptrdiff_t>(std::min<uint64_t>(count_, sorted.size()));
-  const auto rank = static_cast<std::ptrdiff_t>(percentile / 100 * static_cast<double>(size));
-  const auto at = sorted.begin() + std::min(rank, size - 1);
-  std::nth_element(sorted.begin(), at, sorted.begin() + size);
-  percentile_ = percentile;
-  computed_at_ = count_;
-  return value_ = *at;
+bool IsPeerFailure(const absl::Status& error) {
+  if (DeliveryOf(error) == Delivery::kNotSent) return false;
+  return absl::IsUnavailable(error) || absl::IsInternal(error) || absl::IsDataLoss(error) ||
+         absl::IsResourceExhausted(error) || absl::IsDeadlineExceeded(error) ||
+         (absl::IsUnimplemented(error) && IsSafeToRetry(error));
+}
+
+absl::Status GroupError(absl::Status error, const Peer& peer) {
+  if (!absl::IsNotFound(error) || DeliveryOf(error) != Delivery::kNotSent || !HasEnded(peer))
+    return error;
+  return NotSent(absl::UnavailableError(error.message()));
 }
 
 PeerSet::PeerSet(std::shared_ptr<ManagerCore> core)
-    : core_(std::move(core)), rotation_(core_->Random()) {}
+    : core_(std::move(core)), seed_(core_->Random()) {}
+
+// --- Members and subroutes ---
 
 void PeerSet::Assign(const std::vector<std::string>& hosts) {
   std::map<std::string_view, std::shared_ptr<GroupMember>> known;  // released without the lock
+  std::vector<std::shared_ptr<Peer>> dropped;
   std::lock_guard lock(mutex_);
   for (const auto& member : members_) known.emplace(member->host, member);
   members_.clear();
   for (const std::string& host : hosts) {
-    const auto found = known.find(host);
-    members_.push_back(found != known.end()
-                           ? found->second
-                           : std::make_shared<GroupMember>(host, host == core_->options().local));
+    const auto stays = known.extract(host);
+    members_.push_back(stays ? stays.mapped()
+                             : std::make_shared<GroupMember>(host, host == core_->options().local));
   }
-  Rebuild(core_->clock()->Now());
+  // A subroute keeps its former members until it is used again, but need not keep their peers.
+  dropped.reserve(known.size());
+  for (const auto& [host, member] : known) dropped.push_back(std::move(member->peer));
+  ++version_;
 }
 
 std::vector<std::string> PeerSet::Hosts() const {
@@ -61,73 +96,158 @@ std::vector<std::string> PeerSet::Hosts() const {
   return hosts;
 }
 
-void PeerSet::Rebuild(TimePoint now) {
-  next_return_ = TimePoint::max();
+const std::shared_ptr<GroupSubroute>& PeerSet::SubrouteOf(const std::string* path) {
+  static const std::string kNone;
+  const std::string& key = path != nullptr ? *path : kNone;
+  auto found = subroutes_.find(key);
+  if (found == subroutes_.end()) {
+    if (subroutes_.size() * std::max<size_t>(members_.size(), 1) >= kMostEndpoints) {
+      // Forgets the healthy subroutes, which are quick to learn again. If that is too few, all go.
+      const size_t before = subroutes_.size();
+      absl::erase_if(subroutes_, [](const auto& entry) { return !entry.second->any_left; });
+      if (2 * subroutes_.size() > before) subroutes_.clear();
+    }
+    // Each begins one peer further on, so that subroutes with a single call also take turns.
+    const uint64_t number = subroutes_made_++;
+    found =
+        subroutes_.emplace(key, std::make_shared<GroupSubroute>(RandomOf(seed_ + number), number))
+            .first;
+  }
+  GroupSubroute& subroute = *found->second;
+  if (std::exchange(subroute.version, version_) == version_) return found->second;
+  absl::flat_hash_map<const GroupMember*, std::shared_ptr<GroupEndpoint>> known;
+  for (auto& endpoint : subroute.endpoints) known.emplace(endpoint->member.get(), endpoint);
+  subroute.endpoints.clear();
   for (const auto& member : members_) {
-    member->left = member->left && member->returns > now;
-    if (member->left) next_return_ = std::min(next_return_, member->returns);
+    const auto& endpoint = known[member.get()];
+    subroute.endpoints.push_back(endpoint != nullptr ? endpoint
+                                                     : std::make_shared<GroupEndpoint>(member));
   }
-  rotation_.Assign(members_);
+  subroute.rotation.Assign(subroute.endpoints);
+  subroute.any_left = true;  // Pick finds out
+  return found->second;
 }
 
-ChosenPeer PeerSet::Choose(std::shared_ptr<GroupMember> member) {
-  if (member == nullptr) return {};
+// --- Choosing ---
+
+const std::shared_ptr<Peer>& PeerSet::PeerOf(GroupMember& member) {
   // A peer that was removed may have been added again.
-  if (member->peer == nullptr || HasEnded(*member->peer)) {
-    member->peer = core_->FindOrMissing(member->host);
-  }
-  std::shared_ptr<Peer> peer = member->peer;
-  return {std::move(member), std::move(peer)};
+  if (member.peer == nullptr || HasEnded(*member.peer))
+    member.peer = core_->FindOrMissing(member.host);
+  return member.peer;
 }
 
-std::vector<ChosenPeer> PeerSet::All() {
+ChosenPeer PeerSet::Choose(const std::shared_ptr<GroupSubroute>& subroute,
+                           std::shared_ptr<GroupEndpoint> endpoint) {
+  std::shared_ptr<Peer> peer = PeerOf(*endpoint->member);
+  const uint32_t period = endpoint->health.period();
+  return {subroute, std::move(endpoint), std::move(peer), period};
+}
+
+std::vector<ChosenPeer> PeerSet::All(const std::string* path) {
   // In a forked child the mutex may stay locked. Calls to this peer fail with the reason.
-  if (core_->Inherited())
-    return {{std::make_shared<GroupMember>("", false), core_->FindOrMissing("")}};
+  if (core_->Inherited()) {
+    return {{.endpoint = std::make_shared<GroupEndpoint>(std::make_shared<GroupMember>("", false)),
+             .peer = core_->FindOrMissing("")}};
+  }
   std::vector<ChosenPeer> all;
   std::lock_guard lock(mutex_);
+  const std::shared_ptr<GroupSubroute>& subroute = SubrouteOf(path);
   all.reserve(members_.size());
-  for (const auto& member : members_) all.push_back(Choose(member));
+  for (const auto& endpoint : subroute->endpoints) all.push_back(Choose(subroute, endpoint));
   return all;
 }
 
-ChosenPeer PeerSet::Pick(const Routing& routing,
-                         std::span<const std::shared_ptr<GroupMember>> tried) {
-  std::lock_guard lock(mutex_);
-  if (next_return_ != TimePoint::max()) {
-    if (const TimePoint now = core_->clock()->Now(); now >= next_return_) Rebuild(now);
+// A peer whose probe is due is in the rotation, so it never gets more than its usual share.
+void PeerSet::UpdateRotation(GroupSubroute& subroute, bool with_probes) {
+  const PeerHealth::Position at = {core_->clock()->Now(), subroute.turn};
+  bool changed = false;
+  subroute.any_left = false;
+  for (const auto& endpoint : subroute.endpoints) {
+    GroupMember& member = *endpoint->member;
+    member.disconnected = member.disconnected && !PeerOf(member)->TakesCalls();
+    const PeerHealth& health = endpoint->health;
+    const bool left =
+        member.disconnected || (health.avoided() && !(with_probes && health.ProbeIsDue(at)));
+    changed = std::exchange(endpoint->left, left) != left || changed;
+    subroute.any_left = subroute.any_left || member.disconnected || health.avoided();
   }
-  // Each new cursor takes the next turn. Further attempts of a call take none, or the peer behind a
-  // failing one would never be the first choice.
-  Rotation<GroupMember>::Cursor cursor;
-  if (!tried.empty()) cursor.turn = RandomOf(++later_attempts_);
-  std::shared_ptr<GroupMember> member = rotation_.Pick(routing, cursor, tried);
-  if (member == nullptr) member = Rotation<GroupMember>::UntriedFrom(members_, 0, tried);
-  return Choose(std::move(member));
+  if (changed) subroute.rotation.Assign(subroute.endpoints);
 }
 
-void PeerSet::Report(GroupMember& member, const absl::Status& outcome, bool overtaken) {
+ChosenPeer PeerSet::Pick(const std::string* path, const Routing& routing, Tried tried) {
+  std::lock_guard lock(mutex_);
+  const std::shared_ptr<GroupSubroute>& subroute = SubrouteOf(path);
+  if (subroute->any_left) UpdateRotation(*subroute, tried.empty());
+  // Further attempts of a call take no turn, or the peer behind a failing one would never be the
+  // first choice.
+  Rotation<GroupEndpoint>::Cursor cursor{.turn = tried.empty() ? subroute->turn++
+                                                               : RandomOf(++later_attempts_)};
+  std::shared_ptr<GroupEndpoint> endpoint = subroute->rotation.Pick(routing, cursor, tried);
+  if (endpoint == nullptr) {
+    endpoint = Rotation<GroupEndpoint>::UntriedFrom(subroute->endpoints,
+                                                    RandomOf(++later_attempts_) >> 1, tried);
+  }
+  if (endpoint == nullptr) return {};
+  ChosenPeer chosen = Choose(subroute, std::move(endpoint));
+  chosen.probe = chosen.endpoint->health.avoided() && !chosen.endpoint->left;
+  if (chosen.probe) chosen.endpoint->health.OnProbeStarted();
+  return chosen;
+}
+
+// --- Learning ---
+
+void PeerSet::Release(const ChosenPeer& to) {
+  if (!to.probe) return;
+  std::lock_guard lock(mutex_);
+  if (to.period == to.endpoint->health.period()) to.endpoint->health.OnProbeEnded();
+}
+
+void PeerSet::Report(const ChosenPeer& to, const absl::Status& outcome, TimePoint begun,
+                     Duration timeout, bool overtaken) {
   if (core_->Inherited()) return;
   const bool responded = outcome.ok() || DeliveryOf(outcome) == Delivery::kExecuted;
-  const bool absent = !responded && (absl::IsUnavailable(outcome) || absl::IsNotFound(outcome));
-  const bool slow = !responded && (overtaken || IsOverload(outcome) ||
-                                   (absl::IsDeadlineExceeded(outcome) && !IsSafeToRetry(outcome)));
-  std::lock_guard lock(mutex_);
-  if (responded) member.failures = member.absences = 0;
-  if (member.left || !(absent || (slow && ++member.failures >= kFailuresToLeave))) return;
+  const bool disconnected = !responded && !to.peer->TakesCalls();
   const TimePoint now = core_->clock()->Now();
-  member.left = true;
-  member.returns = now + kAbsence * (slow ? 1 << std::min(member.absences++, kMostDoublings) : 1);
+  std::lock_guard lock(mutex_);
+  Duration& usual = to.subroute->usual_time;
+  TimePoint& silent_since = to.endpoint->silent_since;
+  if (outcome.ok()) usual += (now - begun - usual) / (usual.count() == 0 ? 1 : 16);
+  if (responded) silent_since = TimePoint::max();
+  bool failed = !outcome.ok() && IsPeerFailure(outcome);
+  if (overtaken && !outcome.ok()) {
+    silent_since = std::min(silent_since, begun);
+    failed = now - silent_since >= kSilentFor * usual;
+  }
+  // No peer would have met such a timeout.
+  const bool hopeless = absl::IsDeadlineExceeded(outcome) && timeout < usual;
+  if (disconnected && !std::exchange(to.member().disconnected, true)) {
+    ++stats_.skipped;
+    ++version_;
+  }
+  PeerHealth& health = to.endpoint->health;
+  if (to.period != health.period()) return;
+  if (to.probe) health.OnProbeEnded();
+  // A call that was cancelled or never sent says nothing about the subroute.
+  if (disconnected || hopeless || (!responded && !failed)) return;
+  const bool was_avoided = health.avoided();
+  if (!failed && !was_avoided) return health.OnOutcome({false, timeout, 0}, {});
+  health.OnOutcome({failed, timeout, OthersFailureRate(*to.subroute, *to.endpoint)},
+                   {now, to.subroute->turn});
+  if (was_avoided || !health.avoided()) return;
   ++stats_.skipped;
-  Rebuild(now);
+  to.subroute->any_left = true;
 }
 
-std::optional<Duration> PeerSet::HedgeDelay(HandlerId handler, double percentile,
-                                            Duration fallback) {
+// --- Hedging ---
+
+std::optional<HedgeDelay::Choice> PeerSet::ChooseHedgeDelay(HandlerId handler, double percentile,
+                                                            Duration fallback) {
   std::lock_guard lock(mutex_);
   if (members_.size() < 2) return std::nullopt;
   ++hedgeable_;
-  return percentile > 0 ? latencies_[handler].At(percentile).value_or(fallback) : fallback;
+  const HedgeDelay::Choice fixed{fallback};
+  return percentile > 0 ? hedge_delays_[handler].Choose(percentile).value_or(fixed) : fixed;
 }
 
 bool PeerSet::TakeHedge(size_t tried) {
@@ -138,9 +258,11 @@ bool PeerSet::TakeHedge(size_t tried) {
   return taken;
 }
 
-void PeerSet::AddLatency(HandlerId handler, Duration took) {
+void PeerSet::AddLatency(HandlerId handler, Duration took, bool hedged_early) {
   std::lock_guard lock(mutex_);
-  latencies_[handler].Add(took);
+  HedgeDelay& delay = hedge_delays_[handler];
+  delay.Add(took);
+  if (hedged_early) delay.OnEarlyHedge(took == HedgeDelay::kOvertaken);
 }
 
 PeerGroupStats PeerSet::Stats() const {

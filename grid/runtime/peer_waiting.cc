@@ -1,4 +1,4 @@
-// Peer: who waits for a connection.
+// Peer: the calls that wait for a connection, and the errors of those that do not.
 #include <algorithm>
 #include <atomic>
 #include <boost/asio/associated_cancellation_slot.hpp>
@@ -8,6 +8,7 @@
 #include <vector>
 
 #include "absl/strings/str_cat.h"
+#include "grid/runtime/attempts.h"
 #include "grid/runtime/complete.h"
 #include "grid/runtime/manager_core.h"
 #include "grid/runtime/peer.h"
@@ -25,16 +26,27 @@ absl::Status Peer::NotConnected() {
   if (state_ == ConnectionState::kShutdown) {
     return WithDelivery(shutdown_why_, Delivery::kNotSent);
   }
-  if (peer_draining_) {
-    Count(Drop::kPeerDraining);
-    return WithDelivery(
-        absl::UnavailableError(absl::StrCat(host_, " is draining and accepts no new calls")),
-        Delivery::kRejected);
-  }
+  if (peer_draining_) return DrainingError();
   return DisconnectedError(last_error_.empty()
                                ? absl::StrCat("not connected to ", host_)
                                : absl::StrCat("not connected to ", host_, ": ", last_error_),
                            Delivery::kNotSent);
+}
+
+absl::Status Peer::DrainingError() {
+  Count(Drop::kPeerDraining);
+  return WithDelivery(
+      absl::UnavailableError(absl::StrCat(host_, " is draining and accepts no new calls")),
+      Delivery::kRejected);
+}
+
+absl::Status Peer::CheckOwnDrain(HandlerId handler, const SubrouteId* subroute, ParentCall parent) {
+  if (parent || !core_->draining() || HasEnded(*this)) return absl::OkStatus();
+  std::unique_lock lock(mutex_);
+  absl::Status error = DrainingError();
+  lock.unlock();
+  CountUnsent(handler, subroute, error);
+  return error;
 }
 
 TimePoint DeadlineAfter(TimePoint now, std::chrono::milliseconds timeout) {

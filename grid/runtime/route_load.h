@@ -1,66 +1,95 @@
-// RouteLoad: how long the calls of one handler take, and how many of them should run at a time.
+// RouteLoad: the adaptive limit on the concurrency of one handler.
 //
 // The pool adds threads while handlers block. That helps if they wait for something that serves any
-// number of them. If they compete for a disk, a lock or the CPU, it only moves the queue into the
-// handler, where every call becomes late and none can be rejected. The adaptive limit keeps that
-// queue short. It applies only while calls take a large part of their timeout, and much longer than
-// they do when few of them run. Otherwise there is no limit: handlers may wait for each other.
+// number of them. If they compete for a disk or a lock, it only moves the queue into the handler,
+// where every call becomes late and none can be rejected. Slow calls alone do not tell these two
+// apart. The evidence for a bottleneck is that calls get slower because more of them run.
 //
-// Calls that share the CPU all end late at once, so their times warn too late. A handler that is
-// known to compute therefore has a limit from the start, which follows from the number of cores.
+// So every change of the limit is an experiment, which compares the batches of calls before and
+// after it (batch_meter.h):
+//
+//   calls end late              lower the limit; keep that if the throughput has held
+//   calls wait for the limit    raise it; take that back if it only made calls slower
+//
+// After an experiment that has failed, the next one waits for a number of batches that doubles.
+// A sudden overload is an experiment by itself: calls pile up, and get slower in proportion. It
+// sets the limit at once, before the calls have taken all threads.
 //
 // A state machine without threads or a clock.
 #ifndef GRID_GRID_RUNTIME_ROUTE_LOAD_H_
 #define GRID_GRID_RUNTIME_ROUTE_LOAD_H_
 
-#include <algorithm>
 #include <cstddef>
 #include <cstdint>
 
 #include "grid/base/clock.h"
+#include "grid/runtime/batch_meter.h"
 
 namespace grid {
 
 class RouteLoad {
  public:
-  // One call that has ended.
-  struct Sample {
-    Duration took;
-    Duration timeout;  // from its arrival to its deadline; Duration::max(): do not adapt to it
-    size_t running_at_start;  // calls of this handler, including itself
-    size_t running_at_end;
-    Duration cpu = {};  // 0: not measured
-  };
+  static constexpr size_t kNoLimit = SIZE_MAX;
 
-  // `least`: the limit never falls below it.
-  RouteLoad(size_t least, size_t cores) : least_(least), cores_(cores) {}
+  // The limit never falls below `least`. With `most` calls the handler is out of threads.
+  RouteLoad(size_t least, size_t most) : least_(least), most_(most) {}
 
-  void Add(const Sample& sample, TimePoint now);
+  // A call starts. `running` includes it, and `waiting` does not. `hopeless`: it would miss
+  // its deadline even under a light load, so it is no reason for a limit. Returns CallSample::batch.
+  uint32_t OnStart(size_t running, size_t waiting, Duration timeout, bool hopeless, TimePoint now);
+  // `running` still includes the call.
+  void OnEnd(const CallSample& sample, size_t running, TimePoint now);
+  // A call has missed its deadline, or was rejected because it would.
+  void OnMiss() { ++period_.misses; }
 
-  // Both are 0 before the first sample.
-  Duration mean() const { return mean_; }
-  // Few calls take longer than this.
-  Duration high() const { return mean_ + 2 * deviation_; }
-  // SIZE_MAX: none.
-  size_t limit(TimePoint now) const {
-    return std::min(now < limited_until_ ? static_cast<size_t>(limit_) : SIZE_MAX, cpu_limit_);
-  }
+  size_t limit() const { return limit_; }
+  // The same, but without an experiment that lowers it. Calls that would succeed may exceed limit()
+  // up to this number, so that a failed experiment does not harm them.
+  size_t proven_limit() const { return experiment_ == Experiment::kLower ? previous_ : limit_; }
 
  private:
-  void AddCpu(Duration cpu);
-  void Adapt(const Sample& sample, TimePoint now);
+  enum class Experiment : uint8_t { kNone, kLower, kRaise };
+  // What has happened while a batch was measured.
+  struct Period {
+    bool held = false;  // calls waited for the limit
+    uint32_t ends = 0, misses = 0;
 
-  const size_t least_;
-  const size_t cores_;
-  int samples_ = 0;  // stops counting once the averages have their full weight
-  Duration mean_{0};
-  Duration deviation_{0};
-  Duration uncontended_{0};  // the mean while at most `least_` run; 0: unknown
-  double pressure_ = 0;      // the mean ratio of a call's time to the time that is aimed for
-  Duration cpu_{0};
-  size_t cpu_limit_ = SIZE_MAX;
-  double limit_ = 0;
-  TimePoint limited_until_ = TimePoint::min();
+    bool lost_calls() const;
+  };
+
+  bool IsComparable(size_t running, size_t waiting, Duration timeout, TimePoint now);
+  void OnBatch(const Measurement& batch, size_t running, TimePoint now);
+  void JudgeLowering(const Measurement& after, const Period& period);
+  void JudgeRaising(const Measurement& after, const Period& period);
+  void Plan(const Measurement& batch, const Period& period);
+  void WatchForPileUp(const CallSample& sample, size_t running, TimePoint now);
+
+  void Try(Experiment experiment, double limit);
+  void Pause();
+  // After a change of the limit. `recent`: the calls before it, of which `running` are left.
+  void AwaitEffect(const Measurement& recent, size_t running, TimePoint now);
+  void KeepLimitFor(Duration timeout, TimePoint now);
+  void RestartBatch();
+
+  const size_t least_, most_;
+  size_t limit_ = kNoLimit;
+  TimePoint drained_at_ = {};  // the running calls have come down to a lowered limit by then
+  TimePoint unused_at_ = {};   // the limit ends then, unless it is needed before
+
+  BatchMeter meter_;
+  Period period_;
+  Measurement last_;      // batch
+  Measurement light_;     // the latest batch that was not slower because more calls ran
+  uint32_t skipped_ = 0;  // consecutive hopeless calls
+
+  Experiment experiment_ = Experiment::kNone;
+  size_t previous_ = kNoLimit;       // the limit before the experiment
+  bool raise_next_ = false;          // if calls are slow and also wait, experiments alternate
+  uint32_t pause_ = 0, paused_ = 0;  // in batches: the last pause, and what is left of it
+
+  CallSums slower_;            // consecutive calls that took clearly longer than the last batch
+  TimePoint last_quick_ = {};  // the latest start of a call that did not
+  size_t last_running_ = 0;    // at the latest start
 };
 
 }  // namespace grid

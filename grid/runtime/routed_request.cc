@@ -11,6 +11,8 @@
 #include "grid/runtime/complete.h"
 #include "grid/runtime/manager_core.h"
 #include "grid/runtime/peer.h"
+#include "grid/runtime/peer_set.h"
+#include "grid/runtime/start_call.h"
 #include "handlers/internal/status_text.h"
 
 namespace grid::internal {
@@ -18,6 +20,12 @@ namespace {
 
 // How often a request that waits for any peer of a group looks for a connected one.
 constexpr std::chrono::milliseconds kConnectionPoll{50};
+
+// The parent of the attempts of a nested request. It marks them as nested for a drain, and passes
+// nothing on, because the request itself has inherited and watches for cancellation.
+constexpr struct {
+  static Inheritance ForNestedCall() { return {}; }
+} kParentOfAttempts;
 
 }  // namespace
 
@@ -30,6 +38,7 @@ RoutedRequest::RoutedRequest(std::shared_ptr<ManagerCore> core, std::unique_ptr<
       retry_(options.retry),
       waits_for_any_(options.wait_for_ready && route->is_group()),
       response_metadata_(options.response_metadata),
+      answered_by_(options.answered_by),
       attachment_into_(options.attachment_into),
       options_({.wait_for_ready = options.wait_for_ready && !waits_for_any_,
                 .priority = options.priority,
@@ -37,7 +46,8 @@ RoutedRequest::RoutedRequest(std::shared_ptr<ManagerCore> core, std::unique_ptr<
                 .trace = options.trace,
                 .metadata = meta_.view().metadata,
                 .trace_state = meta_.view().trace_state,
-                .deadline = deadline}),
+                .deadline = deadline,
+                .parent = options.parent ? ParentCall(kParentOfAttempts) : ParentCall()}),
       route_(std::move(route)),
       completion_(std::move(completion)) {}
 
@@ -65,10 +75,10 @@ void RoutedRequest::BeginRound() {
   if (peer == nullptr) return Fail(absl::UnavailableError("the group has no peers"));
   ++rounds_.made;
   error_ = absl::OkStatus();
-  reached_ = false;
+  answered_ = reached_ = false;
   pauses_at_ = nullptr;
-  Launch(std::move(peer));
-  const std::optional<Duration> delay = route_->HedgeDelay();
+  Launch(std::move(peer), false);
+  const std::optional<Duration> delay = route_->DelayOfHedge();
   if (!delay.has_value()) return;
   if (hedge_.has_value()) core_->alarms()->Cancel(*hedge_);
   core_->loops()->PostTo(0, [&](IoLoop* loop) {
@@ -77,9 +87,10 @@ void RoutedRequest::BeginRound() {
   });
 }
 
-void RoutedRequest::Launch(std::shared_ptr<Peer> peer) {
+void RoutedRequest::Launch(std::shared_ptr<Peer> peer, bool hedge) {
   const auto attempt = in_flight_.emplace(in_flight_.end());
   attempt->peer = std::move(peer);
+  attempt->hedge = hedge;
   if (response_metadata_ != nullptr) options_.response_metadata = &attempt->response_metadata;
   route_->Send(*attempt->peer, payload_, options_,
                ReplyHandler(asio::bind_cancellation_slot(
@@ -92,7 +103,7 @@ void RoutedRequest::Launch(std::shared_ptr<Peer> peer) {
 void RoutedRequest::Hedge() {
   std::lock_guard lock(mutex_);
   if (finished_ || cancelled_ || in_flight_.size() != 1 || !route_->TakeHedge()) return;
-  if (std::shared_ptr<Peer> peer = route_->Next()) Launch(std::move(peer));
+  if (std::shared_ptr<Peer> peer = route_->Next()) Launch(std::move(peer), true);
 }
 
 void RoutedRequest::OnReply(Attempts::iterator ended, absl::StatusOr<Buffer> reply) {
@@ -102,11 +113,11 @@ void RoutedRequest::OnReply(Attempts::iterator ended, absl::StatusOr<Buffer> rep
     earlier->overtaken = true;
   }
   removed.splice(removed.end(), in_flight_, ended);
-  route_->Ended(*ended->peer, reply.status(), ended->overtaken);
+  const absl::Status outcome = route_->Ended(*ended->peer, reply.status(), ended->overtaken);
   if (finished_) return;
-  if (!reply.ok()) return OnFailure(*ended, reply.status());
+  if (!reply.ok()) return OnFailure(*ended, outcome);
   if (response_metadata_ != nullptr) *response_metadata_ = std::move(ended->response_metadata);
-  ReplyHandler completion = Finish();
+  ReplyHandler completion = Finish(ended->peer.get());
   lock.unlock();  // the copy may take long, and may run a release callback
   if (const absl::Status moved = MoveAttachmentInto(attachment_into_, *reply); !moved.ok()) {
     return FailLater(ended->peer->home(), std::move(completion),
@@ -120,17 +131,25 @@ void RoutedRequest::OnFailure(Attempt& attempt, const absl::Status& failure) {
   const Delivery delivery = DeliveryOf(failure);
   const bool moves_on = retry_.Permits(delivery) || route_->MovesOn(delivery);
   rounds_.Failed(delivery);
-  reached_ |=
-      !IsSafeToRetry(failure) || !(absl::IsUnavailable(failure) || absl::IsNotFound(failure));
+  reached_ |= !IsSafeToRetry(failure) || !absl::IsUnavailable(failure);
   if (!HasEnded(*peer)) pauses_at_ = peer;
   // An error of a handler that is skipped, such as "not found", must not hide that another peer
-  // could not be asked.
-  if (error_.ok() || delivery != Delivery::kExecuted || !moves_on) {
+  // could not be asked. The error of a hedge must not hide that of the first peer's handler.
+  const bool ends = delivery == Delivery::kExecuted && !moves_on;
+  if (error_.ok() ||
+      (ends ? !answered_ || !attempt.hedge : !answered_ && delivery != Delivery::kExecuted)) {
     error_ = failure;
     failed_ = peer;
     if (response_metadata_ != nullptr) *response_metadata_ = std::move(attempt.response_metadata);
   }
-  if (delivery == Delivery::kExecuted && !moves_on) return Fail(error_);
+  if (ends) {
+    // A hedge only ever helps. Its error leaves the first attempt alone, and it may still succeed
+    // where the first peer has failed.
+    answered_ = answered_ || !attempt.hedge || in_flight_.empty();
+    if (in_flight_.empty() || (!attempt.hedge && !IsPeerFailure(failure))) Fail(error_);
+    return;
+  }
+  if (answered_) return Fail(error_);
 
   const TimePoint now = core_->clock()->Now();
   const bool goes_on = moves_on && !cancelled_ && now < options_.deadline;
@@ -144,7 +163,7 @@ void RoutedRequest::OnFailure(Attempt& attempt, const absl::Status& failure) {
     error_ = WithText(
         failure, absl::StrCat(failure.message(), "; not retried: the retry budget is used up"));
   } else if (next != nullptr) {
-    return Launch(std::move(next));
+    return Launch(std::move(next), attempt.hedge);
   } else if (pause.has_value()) {
     // A connection that is made meanwhile ends the pause: its absence may have been the reason.
     const absl::StatusOr<uint64_t> number = pauses_at_->Pause(
@@ -184,17 +203,22 @@ void RoutedRequest::Cancel() {
   peer->EndWaiter(pause, absl::CancelledError("cancelled"));
 }
 
-ReplyHandler RoutedRequest::Finish() {
+ReplyHandler RoutedRequest::Finish(const Peer* answered_by) {
   finished_ = true;
+  if (answered_by_ != nullptr) *answered_by_ = answered_by != nullptr ? answered_by->host() : "";
   if (hedge_.has_value()) core_->alarms()->Cancel(*hedge_);
   for (Attempt& attempt : in_flight_) attempt.signal.emit(asio::cancellation_type::terminal);
+  if (absl::AnyInvocable<void()> reports = route_->TakeReports()) {
+    return Observed(std::move(completion_),
+                    [reports = std::move(reports)](const absl::Status&) mutable { reports(); });
+  }
   return std::move(completion_);
 }
 
 void RoutedRequest::Fail(const absl::Status& why) {
   const bool names_peer = failed_ != nullptr && route_->is_group();
-  FailLater(failed_ != nullptr ? failed_->home() : LoopRef{core_->loops(), 0}, Finish(),
-            rounds_.Error(why, names_peer ? failed_->host() : ""));
+  FailLater(failed_ != nullptr ? failed_->home() : LoopRef{core_->loops(), 0},
+            Finish(failed_.get()), rounds_.Error(why, names_peer ? failed_->host() : ""));
 }
 
 }  // namespace grid::internal

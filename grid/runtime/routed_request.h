@@ -15,8 +15,10 @@
 #include <memory>
 #include <mutex>
 #include <optional>
+#include <string>
 
 #include "absl/base/thread_annotations.h"
+#include "absl/functional/any_invocable.h"
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
 #include "grid/base/clock.h"
@@ -50,14 +52,21 @@ class RequestRoute {
   virtual void Send(Peer& peer, PayloadRef payload, const RequestOptions& options,
                     ReplyHandler completion) = 0;
   // An attempt has ended. `overtaken`: it was cancelled because a later one had succeeded.
-  virtual void Ended(const Peer& /*peer*/, const absl::Status& /*outcome*/, bool /*overtaken*/) {}
+  // Returns the outcome as the caller should see it.
+  virtual absl::Status Ended(const Peer& /*peer*/, const absl::Status& outcome,
+                             bool /*overtaken*/) {
+    return outcome;
+  }
+  // The request has ended. The result, which may be null, notifies the observers of interceptors.
+  // It is called without the lock.
+  virtual absl::AnyInvocable<void()> TakeReports() { return nullptr; }
   // Whether errors of this class lead to the next peer, whatever RequestOptions::retry says.
   virtual bool MovesOn(Delivery /*delivery*/) const { return false; }
   // True if it chooses among peers. Errors then name the peer, and no attempt waits for a
   // connection.
   virtual bool is_group() const { return false; }
   // After how long a second attempt starts beside the first, if TakeHedge then allows it.
-  virtual std::optional<Duration> HedgeDelay() { return std::nullopt; }
+  virtual std::optional<Duration> DelayOfHedge() { return std::nullopt; }
   virtual bool TakeHedge() { return false; }
 
   const SubrouteId* subroute() const { return subroute_.has_value() ? &*subroute_ : nullptr; }
@@ -84,12 +93,13 @@ class RoutedRequest final : public std::enable_shared_from_this<RoutedRequest> {
     std::shared_ptr<Peer> peer;
     boost::asio::cancellation_signal signal;
     Metadata response_metadata;
+    bool hedge = false;  // or an attempt that follows a failed hedge
     bool overtaken = false;
   };
   using Attempts = std::list<Attempt>;
 
   void BeginRound();
-  void Launch(std::shared_ptr<Peer> peer) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
+  void Launch(std::shared_ptr<Peer> peer, bool hedge) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   void Hedge();
   void OnReply(Attempts::iterator ended, absl::StatusOr<Buffer> reply);
   void OnFailure(Attempt& attempt, const absl::Status& failure)
@@ -99,7 +109,7 @@ class RoutedRequest final : public std::enable_shared_from_this<RoutedRequest> {
   void OnPauseOver(const absl::Status& why);
   void Cancel();
   // Ends the other attempts, and returns the caller's completion.
-  ReplyHandler Finish() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
+  ReplyHandler Finish(const Peer* answered_by) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   void Fail(const absl::Status& why) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
 
   const std::shared_ptr<ManagerCore> core_;
@@ -108,6 +118,7 @@ class RoutedRequest final : public std::enable_shared_from_this<RoutedRequest> {
   const Retry retry_;
   const bool waits_for_any_;  // a group with wait_for_ready
   Metadata* const response_metadata_;
+  std::string* const answered_by_;
   // Gets a copy at the end, because two attempts may receive at the same time.
   const MutableBytes attachment_into_;
   RequestOptions options_;  // of one attempt
@@ -125,7 +136,8 @@ class RoutedRequest final : public std::enable_shared_from_this<RoutedRequest> {
   // The error to report, and the peer that it came from.
   absl::Status error_ ABSL_GUARDED_BY(mutex_);
   std::shared_ptr<Peer> failed_ ABSL_GUARDED_BY(mutex_);
-  bool reached_ ABSL_GUARDED_BY(mutex_) = false;  // a peer, in this round
+  bool answered_ ABSL_GUARDED_BY(mutex_) = false;  // error_ is a handler's, and ends the request
+  bool reached_ ABSL_GUARDED_BY(mutex_) = false;   // a peer, in this round
   // The pause after a round is a waiter at its last peer that was not removed.
   std::shared_ptr<Peer> pauses_at_ ABSL_GUARDED_BY(mutex_);
   uint64_t pause_ ABSL_GUARDED_BY(mutex_) = 0;  // its number there; 0: none

@@ -8,10 +8,6 @@
 namespace grid {
 namespace {
 
-// The reserve is this part of all threads. A route gets this part of the reserve that is free, and
-// this part of the reserve is left to control calls.
-constexpr size_t kReservePart = 8;
-constexpr std::chrono::seconds kStalled{1};
 // A peer with more flows loses those that are unused.
 constexpr size_t kKeptFlows = 64;
 
@@ -42,13 +38,16 @@ Scheduler::Route& Scheduler::RouteOf(const HandlerEntry& entry) {
     bulkhead = shared_bulkheads_.emplace(entry.subroute, bulkhead).first->second;
   }
   const bool needs_thread = entry.run_on == RunOn::kWorkerPool;
-  route = std::make_unique<Route>(Route{
-      .entry = &entry,
-      .needs_thread = needs_thread,
-      .is_stream = entry.is_stream(),
-      .bulkhead = std::move(bulkhead),
-      .load =
-          RouteLoad(needs_thread ? options_.threads : SchedulerOptions::kUnknown, options_.cores)});
+  const bool automatic = options_.automatic && entry.limits.automatic;
+  // How long a stream lasts says nothing about contention.
+  const bool adapts = automatic && options_.adapts && needs_thread && !entry.is_stream();
+  route =
+      std::make_unique<Route>(Route{.entry = &entry,
+                                    .needs_thread = needs_thread,
+                                    .automatic = automatic,
+                                    .adapts = adapts,
+                                    .bulkhead = std::move(bulkhead),
+                                    .load = RouteLoad(options_.threads, max_threads_ - reserve_)});
   return *route;
 }
 
@@ -100,9 +99,16 @@ void Scheduler::Enqueue(std::unique_ptr<WorkerTask> task, Flow& flow) {
   ++waiting_;
 }
 
-std::unique_ptr<WorkerTask> Scheduler::Withdraw(WorkerTask& task) {
+std::unique_ptr<WorkerTask> Scheduler::Withdraw(WorkerTask& task, TimePoint now) {
+  if (task.flow_ == nullptr) return nullptr;
+  // The caller's own timer may cancel the call a little before ours.
+  const Demand& demand = task.demand();
+  if (demand.deadline - now <= demand.timeout() / 10) task.flow_->OnMiss(demand.timeout(), now);
+  return Dequeue(task);
+}
+
+std::unique_ptr<WorkerTask> Scheduler::Dequeue(WorkerTask& task) {
   Flow* const flow = std::exchange(task.flow_, nullptr);
-  if (flow == nullptr) return nullptr;
   flow->tasks.erase(flow->tasks.iterator_to(task));
   --flow->peer.waiting;
   --flow->route.waiting;
@@ -131,47 +137,6 @@ void Scheduler::DropIfUnused(PeerLoad& peer) {
   last_flow_ = nullptr;
   const uint64_t id = peer.id;
   peers_.erase(id);
-}
-
-// --- Limits ---
-
-size_t Scheduler::LimitOf(const Route& route, TimePoint now) {
-  const uint32_t given = route.bulkhead->limits.max_concurrent;
-  return std::min(given == HandlerLimits::kUnlimited ? SIZE_MAX : given, route.load.limit(now));
-}
-
-bool Scheduler::BelowLimit(const Route& route, TimePoint now) {
-  if (route.bulkhead->running >= route.bulkhead->limits.max_concurrent) return false;
-  // The calls that run may wait for one that does not. So while none ends, another may start now and
-  // then, whatever the adaptive limit is.
-  return route.running < route.load.limit(now) ||
-         now - route.last_change >= kStalled + 2 * route.load.high();
-}
-
-bool Scheduler::HasThreadFor(const Flow& flow) const {
-  size_t free = max_threads_ - busy_threads_;
-  if (free > reserve_ || !flow.route.needs_thread) return true;
-  if (flow.of != OutputQueue::kControl) free -= std::min(free, reserve_ / kReservePart);
-  // A flow that holds many threads already leaves its route's part to other peers.
-  return std::max(flow.route.in_reserve, flow.running) * kReservePart < free;
-}
-
-const HandlerEntry* Scheduler::OutOfThreads(TimePoint now) const {
-  const Route* most = nullptr;
-  ForEachWaiting([&](const Flow& flow) {
-    if (HasThreadFor(flow) || !BelowLimit(flow.route, now)) return;
-    if (most == nullptr || flow.route.running > most->running) most = &flow.route;
-  });
-  return most == nullptr ? nullptr : most->entry;
-}
-
-std::vector<Scheduler::RouteState> Scheduler::Routes(TimePoint now) const {
-  std::vector<RouteState> routes;
-  routes.reserve(routes_.size());
-  for (const auto& [entry, route] : routes_) {
-    routes.push_back({entry, route->waiting, LimitOf(*route, now)});
-  }
-  return routes;
 }
 
 // --- Starting ---
@@ -218,12 +183,14 @@ Scheduler::Flow* Scheduler::ChooseIn(size_t priority, TimePoint now) {
 Scheduler::Started Scheduler::Next(TimePoint now, Rejections& rejected) {
   while (Flow* const flow = Choose(now)) {
     WorkerTask& task = flow->tasks.front();
-    if (!IsTooLate(flow->route, task.demand(), now)) {
+    if (!IsTooLate(*flow, task.demand(), now)) {
       const Permit permit = Start(*flow, task.demand(), now);
-      return {Withdraw(task), permit};
+      return {Dequeue(task), permit};
     }
     const Shed why = now >= task.demand().deadline ? Shed::kExpired : Shed::kCannotMeetDeadline;
-    rejected.push_back({Withdraw(task), why});
+    starved_ = starved_ ||
+               (busy_threads_ + 1 >= threads_ && flow->route.times.mean() >= options_.long_call);
+    rejected.push_back({Dequeue(task), why});
   }
   return {};
 }
@@ -249,27 +216,43 @@ Permit Scheduler::Start(Flow& flow, const Demand& demand, TimePoint now) {
   ++route.bulkhead->running;
   if (in_reserve) ++route.in_reserve;
   if (route.needs_thread) ++busy_threads_;
-  route.last_change = now;
-  // How long a stream lasts says nothing about contention.
-  const bool adapts = !route.is_stream && demand.deadline != TimePoint::max();
+  if (route.running <= route.load.limit()) route.last_progress = now;
   return {.flow = &flow,
           .started = now,
-          .timeout = adapts ? demand.deadline - demand.received : Duration::max(),
+          .deadline = demand.deadline,
+          .timeout = demand.timeout(),
           .running = route.running,
+          .batch = route.adapts
+                       ? route.load.OnStart(route.running, route.waiting - 1, demand.timeout(),
+                                            flow.IsHopeless(demand.timeout()), now)
+                       : 0,
           .in_reserve = in_reserve,
-          .expected = route.load.mean()};
+          .expected = route.times.mean()};
 }
 
 void Scheduler::Finish(const Permit& permit, TimePoint now, Duration cpu) {
   Flow& flow = *permit.flow;
   Route& route = flow.route;
-  route.load.Add({.took = now - permit.started,
-                  .timeout = permit.timeout,
-                  .running_at_start = permit.running,
-                  .running_at_end = route.running,
-                  .cpu = route.is_stream ? Duration() : cpu},
-                 now);
-  route.last_change = now;
+  const Duration took = now - permit.started;
+  route.times.Add(took, now);
+  flow.times.Add(took, now);
+  if (now < permit.deadline) {
+    flow.misses.OnSuccess();
+    route.misses.OnSuccess();
+  } else {
+    flow.OnMiss(permit.timeout, now);
+  }
+  if (route.adapts) {
+    flow.usual =
+        flow.times.has_enough() ? std::min(flow.usual, flow.times.mean()) : flow.times.mean();
+    route.load.OnEnd(
+        {permit.batch, permit.running, permit.started, permit.deadline, permit.timeout, flow.usual},
+        route.running, now);
+    // A handler that is known to compute has its limit before a burst can take all idle threads.
+    if (2 * cpu > took)
+      route.blocked = std::min(route.blocked.value_or(SIZE_MAX), route.running - 1);
+  }
+  route.last_progress = now;
   if (route.needs_thread) --busy_threads_;
   if (permit.in_reserve) --route.in_reserve;
   --route.bulkhead->running;

@@ -15,8 +15,8 @@
 //   3. that peer's flow with the fewest running calls, or else with the oldest call.
 //
 // A flow is passed over while its route is at a limit: its HandlerLimits, its adaptive limit
-// (route_load.h), or the reserve. The reserve is the last eighth of the threads. Each route gets
-// only a small part of it, so routes that are stuck always leave threads for the others.
+// (route_load.h), its CPU limit, or the reserve. The reserve is the last eighth of the threads. Each
+// route gets only a small part of it, so routes that are stuck always leave threads for the others.
 #ifndef GRID_GRID_RUNTIME_SCHEDULER_H_
 #define GRID_GRID_RUNTIME_SCHEDULER_H_
 
@@ -27,12 +27,14 @@
 #include <cstdint>
 #include <map>
 #include <memory>
+#include <optional>
 #include <string>
 #include <utility>
 #include <vector>
 
 #include "absl/container/flat_hash_map.h"
 #include "grid/mux/output_queue.h"
+#include "grid/runtime/call_times.h"
 #include "grid/runtime/route_load.h"
 #include "grid/runtime/worker_task.h"
 
@@ -47,6 +49,8 @@ struct SchedulerOptions {
   size_t max_queue = 100'000;               // calls that wait
   std::chrono::milliseconds long_call{10};  // the pool replaces the thread of a longer call
   size_t cores = 1;
+  bool automatic = true;  // Limits::automatic
+  bool adapts = true;     // false: without the adaptive limit and the CPU limit
 };
 
 namespace scheduling {
@@ -58,16 +62,41 @@ struct Bulkhead {
   size_t waiting = 0;
 };
 
+// The evidence that the calls of a flow miss their deadlines. Without it, the scheduler gives each
+// call the benefit of the doubt.
+class Misses {
+ public:
+  void OnSuccess() { level_ -= level_ > 0 ? 1 : 0; }
+  void OnMiss(Duration timeout, TimePoint now);
+  // Whether calls with about this timeout have often missed it lately.
+  bool Threaten(Duration timeout, TimePoint now) const {
+    return timeout / 2 <= timeout_ && Threaten(now);
+  }
+  bool Threaten(TimePoint now) const { return level_ >= kThreat && (now - last_) / 5 < timeout_; }
+
+ private:
+  // A leaky bucket, which fills while more than one call in 20 misses its deadline.
+  static constexpr uint32_t kPerMiss = 20, kThreat = 50, kFull = 100;
+
+  uint32_t level_ = 0;
+  Duration timeout_{0};  // of the last call that missed it
+  TimePoint last_ = {};
+};
+
 struct Route {
   const HandlerEntry* entry;
   bool needs_thread;
-  bool is_stream;
+  bool automatic;  // estimates may reject its calls
+  bool adapts;     // the adaptive limit and the CPU limit apply
   std::shared_ptr<Bulkhead> bulkhead;
   RouteLoad load;
+  CallTimes times = {};
+  std::optional<size_t> blocked = {};  // of the calls that run; set while the others compute
+  Misses misses = {};                  // of all flows
   size_t running = 0;
   size_t in_reserve = 0;  // of those that run
   size_t waiting = 0;
-  TimePoint last_change = {};  // a call has started or ended
+  TimePoint last_progress = {};  // a call has ended, or has started within the limits
 };
 
 struct PeerLoad;
@@ -76,12 +105,24 @@ struct Flow : ListHook {
   Flow(Route& to, PeerLoad& from, OutputQueue::Class priority)
       : route(to), peer(from), of(priority) {}
 
+  bool IsHopeless(Duration timeout) const { return timeout < usual; }
+  // A call with this timeout has missed its deadline, or was rejected because it would.
+  void OnMiss(Duration timeout, TimePoint now) {
+    misses.OnMiss(timeout, now);
+    if (IsHopeless(timeout)) return;
+    route.misses.OnMiss(timeout, now);
+    route.load.OnMiss();
+  }
+
   Route& route;
   PeerLoad& peer;
   const OutputQueue::Class of;
   boost::intrusive::list<WorkerTask> tasks;  // owned
   size_t running = 0;
   uint64_t starts = 0;
+  CallTimes times;    // peers differ in the size of their calls
+  Duration usual{0};  // the lowest mean of `times`, which is that under a light load
+  Misses misses;
 };
 
 // The flows of one peer and priority that have waiting calls.
@@ -110,6 +151,8 @@ class Scheduler {
   static constexpr size_t kPatience = 16;
   // Calls with Priority::kControl that may wait beside max_queue.
   static constexpr size_t kControlQueue = 1'000;
+  // Reading a call's CPU time takes system calls, which is worth it only for calls of this length.
+  static constexpr std::chrono::milliseconds kMeasureCpuFrom{1};
 
   struct Rejected {
     std::unique_ptr<WorkerTask> task;
@@ -134,20 +177,23 @@ class Scheduler {
   // Queues `task`, or adds it to `rejected`. If a queue is full, a call of a longer backlog may be
   // rejected in its place.
   void Submit(std::unique_ptr<WorkerTask> task, TimePoint now, Rejections& rejected);
-  // Takes `task` out of its queue. Null if it is in none.
-  std::unique_ptr<WorkerTask> Withdraw(WorkerTask& task);
+  // Takes `task` out of its queue, because it has expired or was cancelled. Null if it is in none.
+  std::unique_ptr<WorkerTask> Withdraw(WorkerTask& task, TimePoint now);
   // For a thread that is free. Adds the calls that it finds to be too late to `rejected`.
   Started Next(TimePoint now, Rejections& rejected);
   // `cpu`: the CPU time of the call; 0: it was not measured.
   void Finish(const Permit& permit, TimePoint now, Duration cpu = {});
+  // Of `seen` running calls of a handler, `computing` were using or waiting for a CPU just now.
+  void ObserveCpu(const HandlerEntry& entry, size_t seen, size_t computing);
   // The peer submits nothing more.
   void Forget(uint64_t peer);
   // How many threads there are at present, idle ones included.
   void set_threads(size_t threads) { threads_ = threads; }
 
   size_t waiting() const { return waiting_; }
-  // Whether a waiting call could start if a thread were free.
-  bool CanStart(TimePoint now) { return Choose(now) != nullptr; }
+  // How many threads there should be, if `long_calls` of them are taken by such calls. 0: more would
+  // not help. It also considers the calls that were dropped since it was last called.
+  size_t WantedThreads(size_t long_calls, TimePoint now);
   // A handler whose calls wait because it may take no more threads; null if there is none.
   const HandlerEntry* OutOfThreads(TimePoint now) const;
   std::vector<RouteState> Routes(TimePoint now) const;
@@ -159,20 +205,19 @@ class Scheduler {
   using PeerLoad = scheduling::PeerLoad;
   using Route = scheduling::Route;
 
+  // The reserve is this part of all threads. A route gets this part of the reserve that is free, and
+  // this part of the reserve is left to control calls.
+  static constexpr size_t kReservePart = 8;
+
   // scheduler.cc: the queues, and the order of starts.
   Flow& FlowOf(const Demand& demand);
   Route& RouteOf(const HandlerEntry& entry);
   void Enqueue(std::unique_ptr<WorkerTask> task, Flow& flow);
+  std::unique_ptr<WorkerTask> Dequeue(WorkerTask& task);
   void DropIfUnused(PeerLoad& peer);
   Flow* Choose(TimePoint now);
   Flow* ChooseIn(size_t priority, TimePoint now);
   Permit Start(Flow& flow, const Demand& demand, TimePoint now);
-  static bool BelowLimit(const Route& route, TimePoint now);
-  bool HasThreadFor(const Flow& flow) const;
-  bool MayStart(const Flow& flow, TimePoint now) const {
-    return BelowLimit(flow.route, now) && HasThreadFor(flow);
-  }
-  static size_t LimitOf(const Route& route, TimePoint now);
   // Calls `visit` for each flow that has waiting calls.
   template <typename Visit>
   void ForEachWaiting(Visit visit) const {
@@ -183,9 +228,20 @@ class Scheduler {
     }
   }
 
+  // scheduler_limits.cc: how many calls of a route may run.
+  bool MayStart(const Flow& flow, TimePoint now) const {
+    return BelowLimit(flow, now) && HasThreadFor(flow);
+  }
+  bool BelowLimit(const Flow& flow, TimePoint now) const;
+  bool BelowCpuLimit(const Flow& flow, TimePoint now) const;
+  static bool MayExceedAdaptiveLimit(const Flow& flow, TimePoint now);
+  bool HasThreadFor(const Flow& flow) const;
+  size_t CpuLimitOf(const Route& route, TimePoint now) const;
+  size_t LimitOf(const Route& route, TimePoint now) const;
+
   // scheduler_admission.cc: which calls are rejected.
-  bool CanMeetDeadline(const Flow& flow, const Demand& demand, TimePoint now) const;
-  static bool IsTooLate(const Route& route, const Demand& demand, TimePoint now);
+  bool CanMeetDeadline(Flow& flow, const Demand& demand, TimePoint now) const;
+  static bool IsTooLate(Flow& flow, const Demand& demand, TimePoint now);
   size_t CapacityOf(const Route& route, TimePoint now) const;
   size_t CallsAhead(const Flow& flow) const;
   Duration ObservedWait(const Flow& flow, TimePoint now) const;
@@ -205,6 +261,7 @@ class Scheduler {
   // By priority, the peer with the oldest last start first.
   std::array<boost::intrusive::list<Backlog>, scheduling::kPriorities> backlogs_;
   std::array<size_t, scheduling::kPriorities> passed_{};  // starts of others while it waited
+  bool starved_ = false;  // a long call was dropped while no thread was free
   size_t waiting_ = 0;
   size_t busy_threads_ = 0;
   uint64_t arrivals_ = 0;

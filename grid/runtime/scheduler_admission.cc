@@ -1,8 +1,11 @@
 // Scheduler: which calls are rejected.
 //
-// A call is checked against its deadline twice. On arrival the wait can only be estimated, so the
-// estimate errs on the low side: a call that could succeed is not rejected. Before the start the
-// wait is known, and that check catches the rest.
+// A call is checked against its deadline twice. On arrival the wait can only be estimated. Before
+// the start the wait is known, and that check catches the rest.
+//
+// Both checks reject only a call that would be late even if it were as quick as the quickest recent
+// one. That can't harm a healthy server. Under overload, however, it would start most calls just too
+// late. So once the calls of a flow miss their deadlines, they must have time for a slow call.
 #include <algorithm>
 #include <tuple>
 
@@ -30,10 +33,18 @@ Duration Scaled(Duration time, size_t numerator, size_t denominator) {
 
 }  // namespace
 
+void scheduling::Misses::OnMiss(Duration timeout, TimePoint now) {
+  level_ = std::min(((now - last_) / 5 < timeout_ ? level_ : 0) + kPerMiss, kFull);
+  timeout_ = timeout;
+  last_ = now;
+}
+
 void Scheduler::Submit(std::unique_ptr<WorkerTask> task, TimePoint now, Rejections& rejected) {
   const Demand& demand = task->demand();
   if (now >= demand.deadline) return rejected.push_back({std::move(task), Shed::kExpired});
   Flow& flow = FlowOf(demand);
+  if (flow.route.running == 0) flow.route.times.ExpireIfOld(now);
+  if (flow.running == 0) flow.times.ExpireIfOld(now);
   if (!CanMeetDeadline(flow, demand, now)) {
     return rejected.push_back({std::move(task), Shed::kCannotMeetDeadline});
   }
@@ -51,38 +62,55 @@ void Scheduler::Submit(std::unique_ptr<WorkerTask> task, TimePoint now, Rejectio
 
 // --- Deadlines ---
 
-bool Scheduler::CanMeetDeadline(const Flow& flow, const Demand& demand, TimePoint now) const {
-  if (demand.deadline == TimePoint::max()) return true;
+bool Scheduler::CanMeetDeadline(Flow& flow, const Demand& demand, TimePoint now) const {
   const Route& route = flow.route;
-  const Duration mean = route.load.mean();
-  const Duration timeout = demand.deadline - demand.received;
+  if (demand.deadline == TimePoint::max() || !route.automatic) return true;
+  const Duration timeout = demand.timeout();
   // The usual case: no estimate below can come near the timeout.
   const TimePoint since = flow.tasks.empty()
-                              ? route.last_change
-                              : std::min(route.last_change, flow.tasks.front().demand().received);
-  if (now - since < timeout / 16 && mean < timeout / (16 * Duration::rep{kShortQueue}) &&
+                              ? route.last_progress
+                              : std::min(route.last_progress, flow.tasks.front().demand().received);
+  if (now - since < timeout / 16 &&
+      route.times.mean() < timeout / (16 * Duration::rep{kShortQueue}) &&
       route.waiting < kShortQueue)
     return true;
-  // Not below 0: a call that need not wait always runs, as its handler may have become faster.
-  const Duration may_wait =
-      std::max(demand.deadline - now - mean - 2 * MarginOf(timeout), Duration(0));
-  if (ObservedWait(flow, now) > std::max(may_wait, timeout / 10)) return false;
+  const CallTimes::Estimate times = route.times.estimate().value_or(CallTimes::Estimate{});
+  const Duration each = flow.misses.Threaten(timeout, now) ? times.mean : times.low;
+  // A call that hardly waits always runs, as its handler may have become faster.
+  const Duration may_wait = std::max(demand.deadline - now - times.low, timeout / 10);
   const size_t capacity = CapacityOf(route, now);
   const size_t free = Minus(capacity, route.running);
-  const auto wait_behind = [&](size_t calls) {
-    return Scaled(mean, Minus(calls + 1, free), capacity);
+  const auto fits_behind = [&](size_t calls) {
+    return Scaled(each, Minus(calls + 1, free), capacity) <= may_wait;
   };
-  // Mostly the first is enough, which needs no search.
-  return wait_behind(route.waiting) <= may_wait || wait_behind(CallsAhead(flow)) <= may_wait;
+  const Duration observed = ObservedWait(flow, now);
+  // Mostly the first number is enough, which needs no search.
+  if (observed <= may_wait && (fits_behind(route.waiting) || fits_behind(CallsAhead(flow))))
+    return true;
+  // A rejection by the estimate alone is no evidence. It would confirm itself.
+  if (2 * observed > may_wait) {
+    flow.OnMiss(timeout, now);
+  } else if (!flow.IsHopeless(timeout)) {
+    flow.route.load.OnMiss();
+  }
+  return false;
 }
 
 // A call that has hardly waited runs, like one that has not waited at all.
-bool Scheduler::IsTooLate(const Route& route, const Demand& demand, TimePoint now) {
+bool Scheduler::IsTooLate(Flow& flow, const Demand& demand, TimePoint now) {
   if (demand.deadline == TimePoint::max()) return false;
-  if (now >= demand.deadline) return true;
-  const Duration timeout = demand.deadline - demand.received;
-  return now - demand.received >= timeout / 10 &&
-         route.load.high() + MarginOf(timeout) > demand.deadline - now;
+  const Duration timeout = demand.timeout(), left = demand.deadline - now;
+  if (left > Duration(0) && (timeout - left < timeout / 10 || !flow.route.automatic)) return false;
+  const CallTimes::Estimate times = flow.times.estimate().value_or(CallTimes::Estimate{});
+  // A doubtful call makes room only for a better one: a new arrival, or one with enough time left.
+  const Demand& newest = flow.tasks.back().demand();
+  const bool threatened = flow.misses.Threaten(timeout, now);
+  const bool arriving = threatened && now - newest.received < timeout / 3;
+  if (left <= (arriving ? times.high + MarginOf(timeout) : times.low)) {
+    flow.OnMiss(timeout, now);
+    return true;
+  }
+  return threatened && left < times.mean && newest.deadline - now >= times.mean;
 }
 
 // How many of its calls could run at a time, soon.
@@ -90,9 +118,12 @@ size_t Scheduler::CapacityOf(const Route& route, TimePoint now) const {
   if (!route.needs_thread) return LimitOf(route, now);
   // The pool adds threads for long calls only.
   const size_t threads =
-      route.load.mean() >= options_.long_call ? max_threads_ - reserve_ : threads_;
-  return std::min(LimitOf(route, now),
-                  std::max(options_.threads, route.running + Minus(threads, busy_threads_)));
+      route.times.mean() >= options_.long_call ? max_threads_ - reserve_ : threads_;
+  const size_t limit =
+      std::min(LimitOf(route, now),
+               std::max(options_.threads, route.running + Minus(threads, busy_threads_)));
+  // After a limit has fallen, the times are still those of the calls that run.
+  return std::max(limit, route.running);
 }
 
 // The calls of its route that would start before a new call of `flow`.
@@ -116,7 +147,7 @@ Duration Scheduler::ObservedWait(const Flow& flow, TimePoint now) const {
     wait = Scaled(now - oldest.demand().received, std::min(flow.tasks.size(), passed), passed);
   }
   if (!MayStart(flow, now) && flow.route.running > 0)
-    wait = std::max(wait, now - flow.route.last_change);
+    wait = std::max(wait, now - flow.route.last_progress);
   return wait;
 }
 
@@ -149,7 +180,7 @@ std::unique_ptr<WorkerTask> Scheduler::EvictFor(const Flow& arriving, const Bulk
     if (rank(flow) > rank(*worst)) worst = &flow;
   });
   if (worst == &arriving) return nullptr;
-  return Withdraw(const_cast<WorkerTask&>(worst->tasks.back()));
+  return Dequeue(const_cast<WorkerTask&>(worst->tasks.back()));
 }
 
 }  // namespace grid

@@ -14,10 +14,10 @@ namespace {
 // Reports the outcome of a request, and then completes it.
 class ObservedReply final : public ReplyOperation {
  public:
-  ObservedReply(ReplyHandler completion, OutcomeReport report)
+  ObservedReply(ReplyHandler completion, InterceptedCall::Observer observer)
       : ReplyOperation(completion.cancellation_slot()),
         completion_(std::move(completion)),
-        report_(std::move(report)) {}
+        observer_(std::move(observer)) {}
 
   void Reply(asio::io_context& io, BufferPool& pool, PayloadRef reply) override {
     End(absl::OkStatus()).Reply(io, pool, reply);
@@ -28,15 +28,19 @@ class ObservedReply final : public ReplyOperation {
  private:
   ReplyHandler End(const absl::Status& outcome) {
     const std::unique_ptr<ObservedReply> self(this);
-    report_.Send(outcome);
+    observer_(outcome);
     return std::move(completion_);
   }
 
   ReplyHandler completion_;
-  const OutcomeReport report_;
+  InterceptedCall::Observer observer_;
 };
 
 }  // namespace
+
+ReplyHandler Observed(ReplyHandler completion, InterceptedCall::Observer observer) {
+  return ReplyHandler::Of(new ObservedReply(std::move(completion), std::move(observer)));
+}
 
 const InterceptorChain* ClientInterceptorsOf(const Peer& peer) { return peer.interceptors(); }
 
@@ -54,6 +58,7 @@ void PrepareRequest(Peer& peer, HandlerId handler, const SubrouteId* subroute,
     peer.CountUnsent(handler, subroute, why);
     FailLater(peer.home(), std::move(completion), NotSent(why));
   };
+  if (options.answered_by != nullptr) *options.answered_by = peer.host();
   Metadata merged;
   if (const absl::Status status = Inherit(options, merged); !status.ok()) return refuse(status);
   if (peer.interceptors() == nullptr) {
@@ -64,7 +69,9 @@ void PrepareRequest(Peer& peer, HandlerId handler, const SubrouteId* subroute,
   absl::StatusOr<OutcomeReport> report = peer.interceptors()->Run(call);
   if (!report.ok()) return refuse(report.status());
   if (*report) {
-    completion = ReplyHandler::Of(new ObservedReply(std::move(completion), *std::move(report)));
+    completion = Observed(
+        std::move(completion),
+        [report = *std::move(report)](const absl::Status& outcome) { report.Send(outcome); });
   }
   options.metadata = call.metadata();
   peer.StartRequest(handler, subroute, payload, options, std::move(completion));
@@ -77,6 +84,7 @@ absl::StatusOr<Stream> OpenStreamOn(Peer& peer, HandlerId handler, const Subrout
     peer.CountUnsent(handler, subroute, why);
     return NotSent(why);
   };
+  if (options.answered_by != nullptr) *options.answered_by = peer.host();
   Metadata merged;
   if (const absl::Status status = Inherit(options, merged); !status.ok()) return refuse(status);
   if (peer.interceptors() == nullptr) return peer.OpenStream(handler, subroute, initial, options);

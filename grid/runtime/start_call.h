@@ -18,7 +18,10 @@ absl::StatusOr<Stream> OpenStreamOn(Peer& peer, HandlerId handler, const Subrout
                                     std::string_view path, BytesView initial,
                                     StreamOptions options);
 
-// For StartRequestOn: a request that has a parent, or meets interceptors.
+// A completion that first passes the outcome to `observer`.
+ReplyHandler Observed(ReplyHandler completion, InterceptedCall::Observer observer);
+
+// For StartRequestOn: a request that has a parent or `answered_by`, or meets interceptors.
 void PrepareRequest(Peer& peer, HandlerId handler, const SubrouteId* subroute,
                     std::string_view path, PayloadRef payload, RequestOptions options,
                     ReplyHandler completion);
@@ -26,7 +29,8 @@ void PrepareRequest(Peer& peer, HandlerId handler, const SubrouteId* subroute,
 inline void StartRequestOn(Peer& peer, HandlerId handler, const SubrouteId* subroute,
                            std::string_view path, PayloadRef payload, const RequestOptions& options,
                            ReplyHandler completion) {
-  if (peer.interceptors() != nullptr || options.parent) [[unlikely]] {
+  if (peer.interceptors() != nullptr || options.parent || options.answered_by != nullptr)
+      [[unlikely]] {
     return PrepareRequest(peer, handler, subroute, path, payload, options, std::move(completion));
   }
   peer.StartRequest(handler, subroute, payload, options, std::move(completion));

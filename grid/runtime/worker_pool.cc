@@ -1,13 +1,19 @@
 #include "grid/runtime/worker_pool.h"
 
+#include <fcntl.h>
 #include <time.h>
+#include <unistd.h>
 
 #include <algorithm>
+#include <array>
 #include <boost/asio/post.hpp>
+#include <map>
+#include <string_view>
 #include <system_error>
 #include <utility>
 
 #include "absl/strings/str_cat.h"
+#include "handlers/internal/resources.h"
 
 namespace grid {
 namespace {
@@ -15,14 +21,28 @@ namespace {
 // The pool whose task this thread runs.
 thread_local const WorkerPool* current_pool = nullptr;
 
-// Reading the CPU time takes a system call, which is worth it only for calls of this length.
-constexpr std::chrono::milliseconds kMeasureCpuFrom{1};
-
 Duration CpuTimeOfThread() {
   timespec time{};
   clock_gettime(CLOCK_THREAD_CPUTIME_ID, &time);
   return std::chrono::seconds(time.tv_sec) + std::chrono::nanoseconds(time.tv_nsec);
 }
+
+// Whether a thread of this process runs or waits for a CPU. Its CPU time would not show the latter.
+// False if the system does not say.
+bool IsRunnable(pid_t thread) {
+  const int file =
+      open(absl::StrCat("/proc/self/task/", thread, "/stat").c_str(), O_RDONLY | O_CLOEXEC);
+  if (file < 0) return false;
+  std::array<char, 64> start{};  // "id (name) state ...", with a name of at most 16 bytes
+  const ssize_t size = read(file, start.data(), start.size());
+  close(file);
+  const std::string_view text(start.data(), static_cast<size_t>(std::max<ssize_t>(size, 0)));
+  const size_t end_of_name = text.rfind(')');
+  return end_of_name != std::string_view::npos && text.substr(end_of_name).starts_with(") R");
+}
+
+// The monitor asks for the state of at most this many threads at a time. Each takes some microseconds.
+constexpr size_t kObservedThreads = 32;
 
 // Between two warnings of too few threads.
 constexpr std::chrono::minutes kWarnEvery{1};
@@ -44,8 +64,11 @@ void RejectIfCancelled(std::unique_ptr<WorkerTask>& task, Scheduler::Rejections&
 
 SchedulerOptions SchedulerOptionsOf(const WorkerPoolOptions& options) {
   SchedulerOptions scheduler = options.scheduler;
-  scheduler.cores = std::max(std::thread::hardware_concurrency(), 1u);
-  if (options.executor) scheduler.threads = scheduler.max_threads = SchedulerOptions::kUnknown;
+  scheduler.cores = internal::Resources().Cores();
+  if (options.executor) {
+    scheduler.threads = scheduler.max_threads = SchedulerOptions::kUnknown;
+    scheduler.adapts = false;
+  }
   return scheduler;
 }
 
@@ -80,8 +103,9 @@ void WorkerPool::Submit(WorkerTasks& tasks) {
 }
 
 std::unique_ptr<WorkerTask> WorkerPool::Withdraw(WorkerTask& task) {
+  const TimePoint now = options_.clock->Now();
   std::lock_guard lock(mutex_);
-  return scheduler_.Withdraw(task);
+  return scheduler_.Withdraw(task, now);
 }
 
 void WorkerPool::Finish(const Permit& permit) {
@@ -158,29 +182,34 @@ void WorkerPool::Do(Due& due) {
   }
 }
 
-// False: there was nothing to do, and the lock was not released. `now` is kept up to date, and so is
-// `began`, the Worker's, unless it is null.
-bool WorkerPool::RunNext(std::unique_lock<std::mutex>& lock, TimePoint& now, uint64_t* began) {
+// False: there was nothing to do, and the lock was not released. `now` is kept up to date. `worker`
+// is null on the executor.
+bool WorkerPool::RunNext(std::unique_lock<std::mutex>& lock, TimePoint& now, Worker* worker) {
   Due due;
   auto [task, permit] = scheduler_.Next(now, due.rejected);
   if (task == nullptr && due.rejected.empty()) return false;
-  if (began != nullptr) {
+  const bool measures = worker != nullptr && permit.expected >= Scheduler::kMeasureCpuFrom;
+  if (worker != nullptr && task != nullptr) {
     // A call that is going to be long counts as long at once. Otherwise the young calls alone would
     // fill the threads for short ones, and the pool would stop growing.
-    *began = permit.expected >= options_.scheduler.long_call ? 0 : looks_;
-    if (task != nullptr) FindWorkers(1, due);
+    worker->began = permit.expected >= options_.scheduler.long_call ? 0 : looks_;
+    worker->runs = task->demand().entry;
+    worker->timed = measures;
+    FindWorkers(1, due);
   }
   lock.unlock();
   if (task != nullptr) RejectIfCancelled(task, due.rejected);
   const bool keeps_permit = task != nullptr && task->demand().entry->run_on == RunOn::kIoThread;
   Do(due);
-  const bool measures = began != nullptr && permit.expected >= kMeasureCpuFrom;
   const Duration cpu_before = measures ? CpuTimeOfThread() : Duration();
   if (WorkerTask* const running = task.get()) running->RunOnWorker(std::move(task), permit);
   const Duration cpu = measures ? CpuTimeOfThread() - cpu_before : Duration();
   now = options_.clock->Now();
   lock.lock();
-  if (began != nullptr) *began = UINT64_MAX;
+  if (worker != nullptr) {
+    worker->began = UINT64_MAX;
+    worker->runs = nullptr;
+  }
   if (permit.flow != nullptr && !keeps_permit) scheduler_.Finish(permit, now, cpu);
   return true;
 }
@@ -201,9 +230,10 @@ void WorkerPool::WorkOnce() {
 void WorkerPool::Work(Workers::iterator self) {
   const Current current(this);
   std::unique_lock lock(mutex_);
+  self->id = gettid();
   do {
     TimePoint now = options_.clock->Now();
-    while (!stopping_ && RunNext(lock, now, &self->began)) continue;
+    while (!stopping_ && RunNext(lock, now, &*self)) continue;
   } while (AwaitWork(*self, lock));
   if (stopping_) return;
   ended_.splice(ended_.end(), workers_, self);
@@ -249,8 +279,9 @@ void WorkerPool::Monitor() {
     if (watching_) {
       ++looks_;
       watch_.wait_for(lock, options_.scheduler.long_call, stopping);
+      if (scheduler_.waiting() > 0) ObserveCpu(lock);
       watching_ = scheduler_.waiting() > 0;
-      if (watching_ && !stopping_) trouble = AddWorkers();
+      if (!stopping_) trouble = AddWorkers();
       if (!trouble.empty() && !was_exhausted) ++exhausted_;
       was_exhausted = !trouble.empty();
     }
@@ -262,6 +293,32 @@ void WorkerPool::Monitor() {
     }
     lock.lock();
   }
+}
+
+void WorkerPool::ObserveCpu(std::unique_lock<std::mutex>& lock) {
+  std::vector<std::pair<pid_t, const HandlerEntry*>> threads;
+  for (const Worker& worker : workers_) {
+    if (worker.runs != nullptr && (worker.timed || worker.began < looks_)) {
+      threads.emplace_back(worker.id, worker.runs);
+    }
+  }
+  if (threads.empty()) return;
+  // An even sample, which is another one each time.
+  const size_t step = (threads.size() + kObservedThreads - 1) / kObservedThreads;
+  const size_t first = looks_ % step;
+  struct Seen {
+    size_t all = 0, computing = 0;
+  };
+  std::map<const HandlerEntry*, Seen> handlers;
+  lock.unlock();
+  for (size_t i = first; i < threads.size(); i += step) {
+    Seen& seen = handlers[threads[i].second];
+    ++seen.all;
+    if (IsRunnable(threads[i].first)) ++seen.computing;
+  }
+  lock.lock();
+  for (const auto& [entry, seen] : handlers)
+    scheduler_.ObserveCpu(*entry, seen.all, seen.computing);
 }
 
 void WorkerPool::AddWorker() {
@@ -282,12 +339,12 @@ std::string WorkerPool::AddWorkers() {
       std::count_if(workers_.begin(), workers_.end(),
                     [this](const Worker& worker) { return worker.began < looks_; }));
   const TimePoint now = options_.clock->Now();
-  if (scheduler_.CanStart(now)) {
+  if (const size_t wanted = scheduler_.WantedThreads(busy, now); wanted > 0) {
     Due due;
     FindWorkers(1, due);
     Do(due);  // only a notification, which may be made with the lock
     try {
-      while (workers_.size() < std::min(busy + threads, most)) AddWorker();
+      while (workers_.size() < wanted) AddWorker();
     } catch (const std::system_error& error) {
       return absl::StrCat("calls wait for a worker thread: there are ", workers_.size(),
                           ", and the system refuses to create more: ", error.what());

@@ -9,9 +9,12 @@
 //
 // A long task keeps its worker. While others could start, a monitor thread adds a worker for each
 // long one, so that `threads` are left for short tasks, up to `max_threads` in all. Idle workers
-// beyond `threads` end after `keep_idle`.
+// beyond `threads` end after `keep_idle`. The monitor also reports to the scheduler which tasks
+// compute, because more threads do not help those.
 #ifndef GRID_GRID_RUNTIME_WORKER_POOL_H_
 #define GRID_GRID_RUNTIME_WORKER_POOL_H_
+
+#include <sys/types.h>
 
 #include <boost/asio/any_io_executor.hpp>
 #include <chrono>
@@ -81,6 +84,9 @@ class WorkerPool final : public std::enable_shared_from_this<WorkerPool> {
     std::shared_ptr<std::condition_variable> wake = std::make_shared<std::condition_variable>();
     bool wanted = false;          // it was taken from idle_
     uint64_t began = UINT64_MAX;  // looks_ when its task began; UINT64_MAX: idle
+    pid_t id = 0;
+    const HandlerEntry* runs = nullptr;  // null: idle
+    bool timed = false;                  // the CPU time of its task is measured
   };
   using Workers = std::list<Worker>;
   // What is to be done once the lock is released.
@@ -92,7 +98,7 @@ class WorkerPool final : public std::enable_shared_from_this<WorkerPool> {
 
   void Work(Workers::iterator self);
   void WorkOnce();
-  bool RunNext(std::unique_lock<std::mutex>& lock, TimePoint& now, uint64_t* began)
+  bool RunNext(std::unique_lock<std::mutex>& lock, TimePoint& now, Worker* worker)
       ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   bool AwaitWork(Worker& self, std::unique_lock<std::mutex>& lock)
       ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
@@ -101,6 +107,7 @@ class WorkerPool final : public std::enable_shared_from_this<WorkerPool> {
   void Do(Due& due);
 
   void Monitor();
+  void ObserveCpu(std::unique_lock<std::mutex>& lock) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   void AddWorker() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   // Returns the warning, if there are too few.
   std::string AddWorkers() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);

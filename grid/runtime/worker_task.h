@@ -29,14 +29,18 @@ struct Demand {
   Priority priority = Priority::kDefault;
   TimePoint received = {};
   TimePoint deadline = TimePoint::max();
+
+  Duration timeout() const { return deadline - received; }
 };
 
 // A call's place among those that run. It goes back to the scheduler when the call ends.
 struct Permit {
   scheduling::Flow* flow = nullptr;
   TimePoint started = {};
+  TimePoint deadline = {};
   Duration timeout = {};
   size_t running = 0;  // calls of its handler, including itself
+  uint32_t batch = 0;  // of its handler's RouteLoad
   bool in_reserve = false;
   Duration expected = {};  // the mean time of its handler's calls
 };

@@ -52,6 +52,25 @@ class WorkerPoolThreads : public ::testing::Test {
   WorkerPool pool_{{.scheduler = {.threads = kWorkers}}};
 };
 
+TEST(WorkerPoolCpu, TasksThatComputeGetALimit_WhichEndsOnceTheyWait) {
+  WorkerPool pool({.scheduler = {.threads = kWorkers, .max_threads = 4096}});
+  pool.Start();
+  constexpr int kTasks = 600;  // more than the limit on a machine with 128 cores
+  std::atomic<bool> computes{true};
+  std::latch all_run(kTasks);
+  for (int i = 0; i < kTasks; ++i) {
+    Submit(pool, [&] {
+      while (computes) std::this_thread::yield();
+      all_run.arrive_and_wait();
+    });
+  }
+  while (pool.Routes().at(0).limit == SIZE_MAX && pool.waiting() > 0) std::this_thread::yield();
+  EXPECT_GT(pool.waiting(), 0u);
+  computes = false;
+  all_run.wait();
+  pool.Stop();
+}
+
 TEST_F(WorkerPoolThreads, EveryTaskRunsOnce_SubmittedByManyInBatchesOfAnySize) {
   constexpr int kSubmitters = 3;
   constexpr int kTasks = 20000;

@@ -297,6 +297,95 @@ TEST_F(PeerGroupTest, Hedged_DoesNotDoubleTheLoadOfASlowCluster) {
   EXPECT_EQ(group_->Stats().hedges_prevented, 900u);
 }
 
+TEST_F(PeerGroupTest, Hedged_AnErrorAtOnePeer_DoesNotFailACallThatSucceedsAtTheOther) {
+  ASSERT_TRUE(group_->SetPeers(Names({0, 1})).ok());
+  const AnyPeer hedged = group_->Hedged({}, Routing::LocalFirst());
+  replicas_[0].takes = seconds(1);
+  for (const absl::Status& error : {absl::InternalError("disk"), absl::NotFoundError("not yet")}) {
+    replicas_[1].error = error;
+    EXPECT_EQ(Call(hedged).value_or(-1), 0);
+  }
+  replicas_[0].error = absl::DataLossError("bad block");
+  std::string peer;
+  EXPECT_TRUE(absl::IsDataLoss(Call(hedged, {.answered_by = &peer}).status()));
+  EXPECT_EQ(peer, cluster().name(0));
+  replicas_[1] = {.takes = seconds(2)};
+  EXPECT_EQ(Call(hedged).value_or(-1), 1);
+}
+
+TEST_F(PeerGroupTest, AFailingPeer_IsAvoidedOnThatSubrouteOnly_AndGetsOneProbeAtATime) {
+  const auto failures = [&](int calls) {
+    int failed = 0;
+    for (int i = 0; i < calls; ++i) {
+      kWhich.Call(group_->Any(), 0, {.timeout = seconds(5)},
+                  [&](const absl::StatusOr<int>& result) { failed += !result.ok(); });
+      cluster().RunFor(milliseconds(20));
+    }
+    cluster().RunFor(seconds(6));
+    return failed;
+  };
+  replicas_[1].takes = minutes(1);
+  failures(30);
+  EXPECT_EQ(group_->Stats().skipped, 1u);
+  EXPECT_EQ(failures(200), 1);
+
+  std::set<int> on_subroute;
+  for (int i = 0; i < 3; ++i) on_subroute.insert(Call(group_->Subroute("a/b").Any()).value());
+  EXPECT_THAT(on_subroute, ElementsAre(10, 11, 12));
+
+  replicas_[1] = {};
+  EXPECT_EQ(failures(300), 0);
+  EXPECT_GT(replicas_[1].begun, 90);
+}
+
+TEST_F(PeerGroupTest, ErrorsThatAllPeersReturn_AndAnswersSuchAsNotFound_MoveNoCalls) {
+  replicas_[1].error = absl::NotFoundError("not here");
+  for (int i = 0; i < 60; ++i) Call(group_->Any()).IgnoreError();
+  EXPECT_EQ(group_->Stats().skipped, 0u);
+  for (int node = 0; node < 3; ++node) replicas_[node] = {.error = absl::InternalError("a bug")};
+  for (int i = 0; i < 300; ++i) EXPECT_TRUE(absl::IsInternal(Call(group_->Any()).status()));
+  for (int node = 0; node < 3; ++node) EXPECT_NEAR(replicas_[node].begun, 100, 20);
+}
+
+TEST_F(PeerGroupTest, ARemovedPeerIsUnavailable_AndNeverLooksLikeNotFound) {
+  ASSERT_TRUE(group_->SetPeers(Names({1, 2})).ok());
+  replicas_[2].error = absl::NotFoundError("not here");
+  ASSERT_TRUE(cluster().manager(0).RemovePeer(cluster().name(1)).ok());
+  for (int i = 0; i < 4; ++i)
+    EXPECT_TRUE(absl::IsUnavailable(Call(group_->Any().SkippingErrors()).status()));
+  PeerResults<int> results = group_->All(kWhich, 0);
+  EXPECT_TRUE(absl::IsUnavailable(Next(results).value().response.status()));
+  EXPECT_TRUE(absl::IsUnavailable(Quorum({.count = 1}).status()));
+
+  const absl::Status direct = cluster().Call(0, 1, kWhich.id(), {}).status();
+  EXPECT_TRUE(absl::IsNotFound(direct));
+  EXPECT_EQ(DeliveryOf(direct), Delivery::kNotSent);
+}
+
+TEST_F(ScenarioTest, AnInterceptorThatRefusesOnePeerOfAGroup_LeavesTheOthers) {
+  MakeAndStart({.nodes = 3, .adjust = [](int, ManagerOptions& options) {
+                  options.client_interceptors.emplace_back([](InterceptedCall& call) {
+                    return call.peer().host == "http://node1:9000"
+                               ? absl::PermissionDeniedError("not there")
+                               : absl::OkStatus();
+                  });
+                }});
+  const PeerGroup group =
+      PeerGroup::Of(cluster().manager(0), {cluster().name(1), cluster().name(2)}).value();
+  for (int i = 0; i < 4; ++i) {
+    std::string peer;
+    ReplyProbe reply;
+    group.Any().Request(kEcho, AsBytes("x"), {.answered_by = &peer}, reply.Handler());
+    cluster().RunFor(seconds(1));
+    EXPECT_EQ(Text(reply.value()), "x");
+    EXPECT_EQ(peer, cluster().name(2));
+    EXPECT_TRUE(
+        group.Any().OpenStream(kStreamEcho, {}, {.has_input = true, .answered_by = &peer}).ok());
+    EXPECT_EQ(peer, cluster().name(2));
+  }
+  cluster().RunFor(seconds(1));
+}
+
 TEST_F(PeerGroupTest, All_DeliversEachResultAsItArrives) {
   replicas_[0].takes = seconds(2);
   replicas_[1] = {.takes = seconds(1), .error = absl::DataLossError("bad disk")};

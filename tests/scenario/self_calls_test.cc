@@ -3,6 +3,7 @@
 
 #include <boost/asio/bind_cancellation_slot.hpp>
 
+#include "grid/peer_group.h"
 #include "tests/scenario/scenario.h"
 
 namespace grid {
@@ -88,6 +89,39 @@ TEST_F(SelfCallsTest, ADrain_LetsThemFinish_AndRejectsNewOnes) {
   EXPECT_FALSE(stopped);
   EXPECT_TRUE(cluster().RunUntil([&] { return stopped; }, seconds(5)));
   EXPECT_TRUE(absl::IsDeadlineExceeded(running.value().status()));
+}
+
+TEST_F(SelfCallsTest, ADrain_WaitsForANestedCallThatOutlivesItsParent_AndNotifiesIt) {
+  MakeAndStart();
+  constexpr HandlerId kParent{120}, kNested{121};
+  RequestContext* contexts[2] = {};
+  SingleReply replies[2];
+  for (const int i : {0, 1}) {
+    const auto keep = [&, i](Buffer, RequestContext& context, SingleReply reply) {
+      contexts[i] = &context;
+      replies[i] = std::move(reply);
+    };
+    ASSERT_TRUE(cluster()
+                    .manager(0)
+                    .RegisterSingle({.id = i == 0 ? kParent : kNested}, SingleStarter(keep))
+                    .ok());
+  }
+  ReplyProbe parent, nested;
+  cluster().Peer(1, 0).Request(kParent, {}, {}, parent.Handler());
+  cluster().RunFor(seconds(1));
+  bool stopped = false;
+  cluster().manager(0).Drain(minutes(1), [&] { stopped = true; });
+  cluster().RunFor(seconds(1));
+  const PeerGroup own = PeerGroup::Of(cluster().manager(0), {cluster().name(0)}).value();
+  own.Any().Request(kNested, {}, {.parent = *contexts[0]}, nested.Handler());
+  replies[0](Buffer::Empty());
+  cluster().RunFor(seconds(5));
+  ASSERT_NE(contexts[1], nullptr);
+  EXPECT_TRUE(contexts[1]->draining());
+  EXPECT_FALSE(stopped);
+  replies[1](Buffer::CopyOf("done"));
+  EXPECT_TRUE(cluster().RunUntil([&] { return stopped; }, seconds(1)));
+  EXPECT_EQ(Text(nested.value()), "done");
 }
 
 TEST_F(SelfCallsTest, ClientsWithoutAName_GetDifferentOnes_AlsoWithOneSeed) {

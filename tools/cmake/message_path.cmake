@@ -19,7 +19,9 @@ if(GRID_UNITE)
     grid/connection.cc
     grid/runtime/peer_calls.cc
     grid/mux/*.cc
+    grid/runtime/batch_meter.cc
     grid/runtime/call_cancellation.cc
+    grid/runtime/call_times.cc
     grid/runtime/link.cc
     grid/runtime/outgoing_message.cc
     grid/runtime/route_load.cc

@@ -3,15 +3,15 @@
 
     tools/dev/check_tests.py [ROOT]
 
-tests/unit, tests/scenario and tests/regress run on a virtual clock and in memory, so that they are
-quick and every failure repeats. What needs the real thing belongs into tests/live.
+tests/unit, tests/scenario, tests/regress and tests/load run on a virtual clock and in memory, so that
+they are quick and every failure repeats. What needs the real thing belongs into tests/live.
 """
 
 import pathlib
 import re
 import sys
 
-FOLDERS = ["tests/unit", "tests/scenario", "tests/regress"]
+FOLDERS = ["tests/unit", "tests/scenario", "tests/regress", "tests/load"]
 REFUSED = [
     ("sleeps", r"\b(sleep_for|sleep_until|usleep|nanosleep|clock_nanosleep)\b|\b(?<![.>])sleep\s*\("),
     ("reads a real clock", r"\b(system_clock|steady_clock|high_resolution_clock|utc_clock)::now\b"),

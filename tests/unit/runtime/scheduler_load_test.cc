@@ -95,12 +95,13 @@ class Server {
   }
   // As the pool's monitor does.
   void AddThreads() {
-    if (!scheduler_.CanStart(now_)) return;
     const auto slow = std::count_if(running_.begin(), running_.end(), [this](const Running& call) {
       return std::max(now_ - call.permit.started, call.permit.expected) >= kDefaults.long_call;
     });
-    threads_ =
-        std::clamp(static_cast<size_t>(slow) + kDefaults.threads, threads_, kDefaults.max_threads);
+    for (const HandlerEntry* route : routes_) {
+      if (scheduler_.waiting() > 0) scheduler_.ObserveCpu(*route, 1, workload_.shares ? 1 : 0);
+    }
+    threads_ = std::max(threads_, scheduler_.WantedThreads(static_cast<size_t>(slow), now_));
     scheduler_.set_threads(threads_);
   }
 
@@ -168,20 +169,22 @@ TEST_P(SchedulerLoad, LatencyReturnsAfterABurst) {
 }
 
 TEST(RouteLoadTest, LongPollsThatEndAtTheirDeadline_AreNeverLimited) {
-  RouteLoad load(8, 2);
+  RouteLoad load(8, 448);
   TimePoint now{1h};
-  for (int i = 0; i < 100; ++i) load.Add({1ms, 30s, 1, 1}, now);
-  for (int i = 0; i < 1000; ++i) load.Add({30s, 30s, 400, 400}, now += 10ms);
-  EXPECT_EQ(load.limit(now), SIZE_MAX);
-}
-
-TEST(RouteLoadTest, TheLimitEndsWhenCallsAreNoLongerSlow) {
-  RouteLoad load(8, 2);
-  const TimePoint now{1h};
-  load.Add({5ms, 300ms, 1, 1}, now);
-  for (int i = 0; i < 10; ++i) load.Add({200ms, 300ms, 100, 100}, now);
-  EXPECT_EQ(load.limit(now), 45u);
-  EXPECT_EQ(load.limit(now + 10s), SIZE_MAX);
+  for (const auto& [took, count] : {std::pair<Duration, size_t>{1ms, 1}, {30s, 300}}) {
+    for (int round = 0; round < 100; ++round) {
+      std::vector<CallSample> calls;
+      for (size_t running = 1; running <= count; ++running) {
+        calls.push_back(
+            {load.OnStart(running, 0, 30s, false, now), running, now, now + 30s, 30s, 1ms});
+      }
+      now += took;
+      for (size_t ended = 0; ended < count; ++ended) {
+        load.OnEnd(calls[ended], count - ended, now);
+        ASSERT_EQ(load.proven_limit(), RouteLoad::kNoLimit) << round;
+      }
+    }
+  }
 }
 
 }  // namespace

@@ -160,9 +160,9 @@ TEST_F(SchedulerTest, AWithdrawnCallLeavesItsQueue) {
   Submit(read_, {"a"});
   WorkerTask& task = Submit(read_, {"b"});
   Submit(read_, {"c"});
-  const auto withdrawn = scheduler_->Withdraw(task);
+  const auto withdrawn = scheduler_->Withdraw(task, now_);
   EXPECT_EQ(withdrawn.get(), &task);
-  EXPECT_EQ(scheduler_->Withdraw(task), nullptr);
+  EXPECT_EQ(scheduler_->Withdraw(task, now_), nullptr);
   EXPECT_EQ(scheduler_->waiting(), 2u);
   EXPECT_EQ(RunInTurn(3), "ac-");
 }
@@ -230,6 +230,38 @@ TEST_F(SchedulerTest, OnePauseOfTheProcess_RejectsNoBacklog) {
   EXPECT_THAT(Rejected(), IsEmpty());
 }
 
+TEST_F(SchedulerTest, FewSamples_RejectNothing) {
+  const HandlerEntry& limited = handlers_.Add({.max_concurrent = 4});
+  Submit(limited);
+  Start();
+  now_ += 3s;
+  FinishOldest();
+  Submit(40, limited, {.timeout = 1s});
+  EXPECT_THAT(Rejected(), IsEmpty());
+}
+
+TEST_F(SchedulerTest, OldSamples_RejectNothing) {
+  Teach(read_, 3s);
+  now_ += 1min;
+  Submit(2000, read_, {.timeout = 1s});
+  EXPECT_THAT(Rejected(), IsEmpty());
+}
+
+TEST_F(SchedulerTest, WithoutAutomaticLimits_OnlyExpiredCallsAreDropped) {
+  const HandlerEntry& unprotected = handlers_.Add({.automatic = false});
+  for (const bool of_manager : {false, true}) {
+    Restart({.threads = 8, .max_threads = 512, .cores = 2, .automatic = !of_manager});
+    running_.clear();
+    const HandlerEntry& entry = of_manager ? read_ : unprotected;
+    Teach(entry, 50ms);
+    scheduler_->ObserveCpu(entry, 8, 8);
+    Submit(5000, entry, {.timeout = 200ms});
+    now_ += 199ms;
+    EXPECT_EQ(StartAll(), 448u);
+    EXPECT_THAT(Rejected(), IsEmpty());
+  }
+}
+
 // --- Stuck routes ---
 
 TEST_F(SchedulerTest, AStuckRoute_LeavesThreadsToOthersAndFailsFast) {
@@ -272,6 +304,16 @@ TEST_F(SchedulerTest, AHandlerThatComputes_GetsFewThreads_UnlessNoCallEnds) {
   EXPECT_EQ(StartAll(), 8u);
   now_ += 2s;
   EXPECT_EQ(StartAll(), 1u);
+}
+
+TEST_F(SchedulerTest, TheCpuLimit_DoesNotCountCallsThatWait) {
+  scheduler_->ObserveCpu(read_, 8, 8);
+  Submit(100, read_);
+  EXPECT_EQ(StartAll(), 8u);
+  scheduler_->ObserveCpu(read_, 8, 2);
+  EXPECT_EQ(StartAll(), 6u);
+  scheduler_->ObserveCpu(read_, 14, 0);
+  EXPECT_EQ(StartAll(), 86u);
 }
 
 TEST_F(SchedulerTest, AFixedNumberOfThreads_IsUsedInFullByOneRoute) {
