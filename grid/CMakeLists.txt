@@ -88,6 +88,8 @@ grid_precompile(grid_admin library)
 add_library(grid_plugin INTERFACE)
 add_library(grid::plugin ALIAS grid_plugin)
 target_link_libraries(grid_plugin INTERFACE grid_usage)
+# Otherwise the static variables of inline functions and templates are shared among all plugins.
+target_compile_options(grid_plugin INTERFACE $<$<CXX_COMPILER_ID:GNU>:-fno-gnu-unique>)
 
 grid_glob(testing_sources testing/*.cc)
 grid_library(grid_testing SOURCES ${testing_sources} LINK grid)

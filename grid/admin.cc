@@ -17,6 +17,7 @@
 #include "grid/node/connection_service.h"
 #include "grid/node/member_report.h"
 #include "grid/node/offered_handlers.h"
+#include "grid/runtime/manager_core.h"
 
 namespace grid {
 namespace {
@@ -59,7 +60,8 @@ class Admin::Parts {
   absl::Status Start(bool is_node) {
     std::shared_ptr<Authenticator> tokens;
     if (!options_.token_file.empty()) {
-      auto read = MakeFileAuthenticator({.file = options_.token_file, .log = log_});
+      auto read =
+          MakeFileAuthenticator({.file = options_.token_file, .log = log_, .may_be_empty = true});
       if (!read.ok())
         return OptionError(absl::StatusCode::kInvalidArgument, "token_file", read.status());
       tokens = *std::move(read);
@@ -68,6 +70,8 @@ class Admin::Parts {
     absl::StatusOr<std::optional<internal::CallTrace>> trace = OpenExport();
     if (!trace.ok()) return OptionError(absl::StatusCode::kInvalidArgument, "otlp", trace.status());
 
+    const auto* const revocable = dynamic_cast<internal::RevocableAuthenticator*>(tokens.get());
+    const auto token_file = revocable != nullptr ? revocable->file() : nullptr;
     operations_ = std::make_shared<admin::Operations>(subject_, options_.log, std::move(tokens),
                                                       std::move(options_.reload));
     absl::Status status = is_node ? absl::OkStatus() : ServeReports(subject_.manager());
@@ -76,6 +80,7 @@ class Admin::Parts {
       return absl::InvalidArgumentError("this node has an Admin already");
     if (!status.ok()) return status;
 
+    internal::CoreAccess::Of(subject_.manager())->settings().Add(token_file);
     console_.emplace(subject_, *operations_, server_->executor());
     server_->Start(admin::AdminPages(subject_, *console_));
     if (!options_.address.empty()) WatchMembers();

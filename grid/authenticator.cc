@@ -38,19 +38,23 @@ class StaticAuthenticator final : public Authenticator {
   const std::vector<std::string> tokens_;
 };
 
-class FileAuthenticator final : public Authenticator {
+class FileAuthenticator final : public internal::RevocableAuthenticator {
  public:
-  explicit FileAuthenticator(std::unique_ptr<internal::SecretFile> file) : file_(std::move(file)) {}
+  explicit FileAuthenticator(std::shared_ptr<internal::SecretFile> file) : file_(std::move(file)) {}
 
   absl::StatusOr<std::string> MakeToken(std::string_view, std::string_view) override {
-    return file_->Content()->front();
+    const internal::SecretLines tokens = file_->Content();
+    if (tokens->empty()) return absl::FailedPreconditionError("the token file has no token");
+    return tokens->front();
   }
   absl::Status CheckToken(std::string_view token, std::string_view) override {
     return CheckAgainst(*file_->Content(), token);
   }
+  std::shared_ptr<internal::SecretFile> file() const override { return file_; }
+  bool Knows(std::string_view token) override { return CheckToken(token, {}).ok(); }
 
  private:
-  const std::unique_ptr<internal::SecretFile> file_;
+  const std::shared_ptr<internal::SecretFile> file_;
 };
 
 }  // namespace

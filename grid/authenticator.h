@@ -63,13 +63,15 @@ std::shared_ptr<Authenticator> MakeStaticAuthenticator(std::vector<std::string> 
 // space around a token, empty lines and lines that begin with "# " are skipped. A line such as
 // "#abc" is a token, and `log` gets a warning about it. The file may have at most 64 KiB.
 //
-// When a token is needed, but at most once a second by `clock`, the file is checked for a change of
-// its inode, size or modification time. If the file is missing or contains no token, the old tokens
-// stay in force and `log` gets a warning.
+// The file is checked for changes once a second by `clock`. A manager ends the connections that a
+// removed token has admitted. If the file is missing or contains no token, the old tokens stay in
+// force and `log` gets a warning.
 struct TokenFileOptions {
   std::string file = {};
   std::shared_ptr<Clock> clock = nullptr;  // null: the real one
   std::shared_ptr<LogSink> log = nullptr;  // null: DefaultLog
+  // A file without tokens is valid, and admits no caller. For the tokens of clients and operators.
+  bool may_be_empty = false;
 };
 // Fails with an error that names the file if it can't be used now.
 absl::StatusOr<std::shared_ptr<Authenticator>> MakeFileAuthenticator(TokenFileOptions options);

@@ -78,9 +78,9 @@ std::string SubjectIn(const nlohmann::json& claims) {
   return "";
 }
 
-class JwtAuthenticator final : public Authenticator {
+class JwtAuthenticator final : public internal::RevocableAuthenticator {
  public:
-  JwtAuthenticator(JwtOptions options, std::unique_ptr<internal::SecretFile> file)
+  JwtAuthenticator(JwtOptions options, std::shared_ptr<internal::SecretFile> file)
       : options_(std::move(options)),
         file_(std::move(file)),
         fixed_(std::make_shared<const std::vector<std::string>>(options_.secrets)) {}
@@ -131,6 +131,9 @@ class JwtAuthenticator final : public Authenticator {
       return Refused("malformed JSON Web Token");
     }
   }
+
+  std::shared_ptr<internal::SecretFile> file() const override { return file_; }
+  bool Knows(std::string_view token) override { return LooksLikeToken(token) && SignedByUs(token); }
 
  private:
   struct Made {
@@ -227,7 +230,7 @@ class JwtAuthenticator final : public Authenticator {
   }
 
   const JwtOptions options_;
-  const std::unique_ptr<internal::SecretFile> file_;  // null: fixed_
+  const std::shared_ptr<internal::SecretFile> file_;  // null: fixed_
   const SecretLines fixed_;
   std::mutex mutex_;
   std::map<std::string, Made> made_ ABSL_GUARDED_BY(mutex_);  // by subject
@@ -255,7 +258,7 @@ absl::StatusOr<std::shared_ptr<Authenticator>> MakeJwtAuthenticator(JwtOptions o
   if (options.leeway < std::chrono::seconds(0) || options.leeway > kMost) {
     return Wrong("leeway must be zero to a hundred years");
   }
-  std::unique_ptr<internal::SecretFile> file;
+  std::shared_ptr<internal::SecretFile> file;
   if (!options.secret_file.empty()) {
     auto opened = internal::OpenSecretFile({options.secret_file, options.clock, options.log});
     if (!opened.ok()) {

@@ -24,6 +24,7 @@
 #include "grid/node/io_thread.h"
 #include "grid/node/manager_options.h"
 #include "grid/node/member_report.h"
+#include "grid/node/node_files.h"
 #include "grid/node/node_parts.h"
 #include "grid/node/offered_handlers.h"
 #include "grid/runtime/audit_log.h"
@@ -118,7 +119,8 @@ struct Node::Inside {
   // begins once the port is ours: a program that is started twice by mistake must not take the
   // names of the first.
   internal::IoThread thread{internal::IoThread::Begin::kLater};
-  std::mutex members_mutex = {};                    // one SetMembers at a time
+  std::vector<internal::WantedName> names = {};     // to hold once it has started
+  std::mutex changes_mutex = {};                    // one change of members or kinds at a time
   std::vector<std::string> members = {};            // of the last SetMembers, or of the options
   std::unique_ptr<internal::NodeParts> parts = {};  // null before Start, and without names
 };
@@ -166,11 +168,29 @@ absl::Status Node::Start() {
   return status.ok() ? KeepRunning() : status;
 }
 
+absl::Status Node::Check() {
+  const absl::Status prepared = Prepare();
+  if (!prepared.ok()) return prepared;
+  return internal::InNodeOptions(internal::CoreAccess::Of(*manager_)->Check());
+}
+
+absl::Status Node::HostAddedKinds() {
+  std::lock_guard lock(inside_->changes_mutex);
+  const KindTable added = std::exchange(inside_->kinds, {});
+  absl::Status wrong = std::exchange(inside_->wrong, {});
+  if (!wrong.ok() || added.kinds().empty()) return wrong;
+  if (!HasDirectory() || inside_->stopped || inside_->options.client) {
+    return absl::FailedPreconditionError("only a running member with a directory can host actors");
+  }
+  return inside_->parts->AddKinds(added);
+}
+
 absl::Status Node::KeepRunning() {
+  std::lock_guard lock(inside_->changes_mutex);
   return inside_->parts != nullptr ? inside_->parts->KeepRunning() : absl::OkStatus();
 }
 
-absl::Status Node::Open() {
+absl::Status Node::Prepare() {
   const NodeOptions& options = inside_->options;
   if (!inside_->wrong.ok()) return inside_->wrong;
   if (std::exchange(inside_->opened, true)) {
@@ -178,7 +198,8 @@ absl::Status Node::Open() {
   }
   absl::StatusOr<internal::DirectoryChoice> choice = internal::ChooseDirectory(options);
   if (!choice.ok()) return choice.status();
-  std::vector<internal::WantedName> names;
+  internal::WatchNodeFiles(options, *manager_, choice->etcd);
+  std::vector<internal::WantedName>& names = inside_->names;
   for (const std::string& text : options.names) {
     absl::StatusOr<internal::WantedName> wanted = internal::ParseWantedName(text);
     if (!wanted.ok()) return wanted.status();
@@ -192,7 +213,7 @@ absl::Status Node::Open() {
   }
   if (choice->kind != internal::DirectoryChoice::Kind::kNone) {
     auto parts = internal::NodeParts::Make(*manager_, inside_->thread.io(), options,
-                                           *std::move(choice), std::move(inside_->kinds));
+                                           *std::move(choice), std::exchange(inside_->kinds, {}));
     if (!parts.ok()) return internal::InNodeOptions(parts.status());
     inside_->parts = *std::move(parts);
   } else if (absl::Status unusable = CheckWithoutDirectory(options); !unusable.ok()) {
@@ -209,13 +230,19 @@ absl::Status Node::Open() {
     if (inside_->parts == nullptr) served.Update(internal::ServeMemberReports(*manager_, {}));
     if (!served.ok()) return served;
   }
+  return absl::OkStatus();
+}
+
+absl::Status Node::Open() {
+  if (absl::Status prepared = Prepare(); !prepared.ok()) return prepared;
+  const NodeOptions& options = inside_->options;
   const absl::Status started =
       options.client ? manager_->Start() : manager_->StartListening(options.listen).status();
   if (!started.ok()) return internal::InNodeOptions(started);
   inside_->process.Set();
   inside_->thread.Start();
   inside_->started = true;
-  for (internal::WantedName& name : names) inside_->parts->Hold(std::move(name));
+  for (internal::WantedName& name : inside_->names) inside_->parts->Hold(std::move(name));
   return absl::OkStatus();
 }
 
@@ -259,7 +286,9 @@ absl::Status Node::Join() {
 
 absl::Status Node::Stop() {
   if (inside_->process.Inherited()) return InheritedError();
-  if (inside_->stopped.exchange(true)) return absl::OkStatus();
+  if (std::lock_guard lock(inside_->changes_mutex); inside_->stopped.exchange(true)) {
+    return absl::OkStatus();
+  }
   const auto end = steady_clock::now() + inside_->options.drain_timeout;
   // The others find us no more; what has found us is served; then all is closed.
   absl::Status status = inside_->parts != nullptr ? Leave() : absl::OkStatus();
@@ -288,7 +317,7 @@ absl::Status Node::SetMembers(std::vector<std::string> members, std::vector<std:
   options.members = std::move(members);
   options.voters = std::move(voters);
   if (absl::Status invalid = internal::Tidy(&options); !invalid.ok()) return invalid;
-  std::lock_guard lock(inside_->members_mutex);
+  std::lock_guard lock(inside_->changes_mutex);
   absl::Status status = inside_->parts != nullptr ? inside_->parts->discovery().Reconfigure(options)
                                                   : CheckWithoutDirectory(options);
   if (!status.ok()) return status;

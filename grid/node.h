@@ -83,6 +83,10 @@ class Node {
   // Hosts actors like the functions above, with all options of a Kind.
   void Host(Kind kind);
 
+  // In place of Start: reads and checks what Start would, and logs its warnings, but neither listens
+  // nor dials. Afterwards the node can only be destroyed.
+  absl::Status Check();
+
   // Listens, joins the cluster, and returns once this node is a member and the directory is usable.
   // A hosted directory needs a majority of its voters. While members are missing, Start waits for
   // only three seconds, so that members can be started one after the other; calls to actors then
@@ -96,6 +100,11 @@ class Node {
   // the node's names and closes the connections. kDeadlineExceeded names the actors that were
   // killed. A stopped node can't be started again. Idempotent.
   absl::Status Stop();
+
+  // Begins to host the kinds that were added since Start, and returns the errors of those calls. They
+  // must not overlap with this one. kFailedPrecondition: the node is not running, is a client or has
+  // no directory.
+  absl::Status HostAddedKinds();
 
   // Replaces NodeOptions::members and NodeOptions::voters while the node runs. Change the voters by
   // one member at a time, on all nodes (grid/docs/changing-clusters.md). A member that is no longer
@@ -161,6 +170,8 @@ class Node {
 
   void Host(std::string_view path, Activation activation, Kind::Factory factory);
   absl::StatusOr<ActorHandle> Subscribe(std::string_view topic, ActorFactory factory);
+  // Checks the options, and makes the parts.
+  absl::Status Prepare();
   // Listens, and begins to join.
   absl::Status Open();
   absl::Status Join();

@@ -15,6 +15,9 @@
 namespace grid {
 
 struct NodeOptions {
+  // The value of a number that is not given: the same option in `manager` counts then.
+  static constexpr int kAsManager = -1;
+
   // The name at which other nodes reach this one: "http://10.0.0.1:7420" or "10.0.0.1:7420".
   // Required for a member. A client gets a unique name without it. A client's name need not be an
   // address, but no other node may use the same name. A Unix socket is "unix:/PATH".
@@ -38,8 +41,8 @@ struct NodeOptions {
   std::string tls_key_passphrase_file = {};
   std::string tls_ca = {};                // CAs that certify members; empty: the system's
   std::vector<std::string> without = {};  // extensions of the protocol not to offer, or "all"
-  int io_threads = 1;                     // ManagerOptions::io_threads
-  int workers = 8;                        // ManagerOptions::worker_threads
+  int io_threads = kAsManager;            // ManagerOptions::io_threads, by default 1
+  int workers = kAsManager;               // ManagerOptions::worker_threads, by default 8
 
   // --- Names ---
   // Where the directory of names is stored:
@@ -65,7 +68,7 @@ struct NodeOptions {
 
   // --- Actors ---
   std::string zone = {};   // members of one zone are near each other
-  int actor_threads = -1;  // -1: as many as there are cores
+  int actor_threads = -1;  // -1: as many as the process may use cores
   ActorLimits actor_limits = {};
   // Allows actors in processes of their own; `main` must begin with RunIsolatedActor
   // (actor/isolated_processes.h).
@@ -79,7 +82,8 @@ struct NodeOptions {
   std::chrono::milliseconds drain_timeout{30'000};
 
   // Options without a field above: limits, timeouts, clock, log, the program's own io_contexts.
-  // A field above that is set takes precedence over the same one here.
+  // A field above that is set takes precedence over the same one here. `route` counts as set if it
+  // differs from its default.
   ManagerOptions manager = {};
 
   // --- Clusters that change (grid/docs/changing-clusters.md) ---
@@ -91,7 +95,8 @@ struct NodeOptions {
   // cluster from it, never votes, and never forms a cluster by itself.
   std::string join = {};
   // The names that may join the cluster through this member, with the wildcard *, such as
-  // "http://10.0.0.*:7420". Empty: none.
+  // "http://10.0.0.*:7420". Empty: none. The node that asks needs the credentials of that member
+  // or of an operator, or an access rule.
   std::vector<std::string> allow_join = {};
   // The limit on names: of the cluster with a hosted directory, and of each member with etcd.
   int max_names = 1'000'000;
@@ -106,7 +111,7 @@ struct NodeOptions {
   std::string jwt_secret_file = {};
   std::string jwt_audience = {};
   // Tokens that a member accepts from clients and from operators, but not from members. Such a
-  // caller passes its token as its token_file.
+  // caller passes its token as its token_file. A file without tokens admits no caller.
   std::string client_token_file = {};
   std::string operator_token_file = {};
   // A file of access rules (authorization.h). Empty: every accepted caller may call every handler.

@@ -67,6 +67,7 @@ struct Limits {
   // Requests that wait for a connection (wait_for_ready), per peer.
   size_t max_waiting = 10'000;
   // Clients (ManagerOptions::client) that are connected, per manager; further ones are refused.
+  // Operators have 16 places beyond it.
   size_t max_clients = 1'000;
   // A peer may cancel any number of calls. But while a handler still runs max_resets calls that one
   // peer cancelled over a second ago, that peer's further calls to it are rejected.
@@ -116,7 +117,8 @@ struct ExtensionOptions {
   bool meta = true;
   // Handler ids above 255.
   bool handlers16 = true;
-  // Manager::Drain tells the peers, and peers that drain tell us.
+  // Manager::Drain tells the peers, and peers that drain tell us. With it, a connection's credentials
+  // can be renewed (grid/docs/security.md).
   bool goaway = true;
   // Clients may connect: processes that are no peers, under any name that their token allows.
   bool client = true;
@@ -135,7 +137,8 @@ struct ExtensionOptions {
 };
 
 // Certificates for https hosts, in PEM files. Start reads them. After a change of the files,
-// connections made more than a second later use the new ones; existing connections stay.
+// connections made more than a second later use the new ones. Existing connections stay, unless the
+// CA of the other end has been removed.
 struct TlsFiles {
   // Needed to listen under an https name. With it, or with require_client_certificate, a manager
   // never listens in plaintext: Listen fails under an http name.
@@ -159,7 +162,7 @@ struct ManagerOptions {
   // never listen. The peers need not know us, but must speak the extension `client` and accept our
   // token for our name. That is any 1 to 255 printable ASCII characters without spaces; to a member's
   // name a peer appends " (client)". A peer keeps one connection per name: a newer one replaces it,
-  // unless the two have proven different subjects.
+  // unless the older one has proven a subject or an alternative name that the newer one has not.
   bool client = false;
   // Path of the WebSocket on every host.
   std::string route = "/minio/grid/v1";

@@ -1,17 +1,22 @@
 #include "grid/plugin.h"
 
 #include <dlfcn.h>
+#include <fcntl.h>
 #include <link.h>
+#include <sys/mman.h>
+#include <sys/statvfs.h>
+#include <unistd.h>
 
 #include <algorithm>
+#include <cerrno>
 #include <cstring>
 #include <exception>
 #include <filesystem>
 #include <string_view>
 #include <system_error>
 
+#include "absl/cleanup/cleanup.h"
 #include "absl/strings/str_cat.h"
-#include "grid/base/read_file.h"
 #include "handlers/internal/user_code.h"
 
 namespace grid {
@@ -58,8 +63,32 @@ bool IsTruncated(std::string_view bytes) {
   return false;
 }
 
+bool EveryUserCanWrite(const fs::path& path) {
+  std::error_code ignored;
+  if ((fs::status(path, ignored).permissions() & fs::perms::others_write) == fs::perms::none) {
+    return false;
+  }
+  struct statvfs volume = {};
+  return statvfs(path.c_str(), &volume) != 0 || (volume.f_flag & ST_RDONLY) == 0;
+}
+
 // Releases are not compatible as binaries, and dlopen already runs constructors. So the release is read
 // from the bytes of the file.
+absl::Status CheckPluginBytes(const fs::path& path, std::string_view bytes) {
+  if (IsTruncated(bytes)) return NotLoadable(path, "is truncated; copy it again");
+  constexpr std::string_view kMark = "grid plugin for release ";
+  const size_t mark = bytes.find(kMark);
+  if (mark == std::string::npos) {
+    return NotLoadable(
+        path, "is not a plugin: it has no GRID_PLUGIN; keep other libraries in another folder");
+  }
+  const std::string_view behind = bytes.substr(mark + kMark.size(), 32);
+  const std::string release(behind.substr(0, behind.find('\0')));
+  if (release == GRID_VERSION) return absl::OkStatus();
+  return NotLoadable(path, absl::StrCat("was built for release ", release,
+                                        ", but this is release " GRID_VERSION "; build it again"));
+}
+
 absl::Status CheckPlugin(const fs::path& path) {
   std::error_code error;
   const fs::file_status status = fs::status(path, error);
@@ -67,27 +96,27 @@ absl::Status CheckPlugin(const fs::path& path) {
   if (!fs::is_regular_file(status)) return NotLoadable(path, "is not a regular file");
   const fs::path realm = path.parent_path();
   for (const fs::path& part : {path, realm, realm.parent_path()}) {
-    if ((fs::status(part, error).permissions() & fs::perms::others_write) != fs::perms::none) {
+    if (EveryUserCanWrite(part)) {
       return NotLoadable(part, "every user can write to it; run chmod o-w on it");
     }
   }
-  const absl::StatusOr<std::string> bytes = internal::ReadFile(path, kMaxPluginBytes);
-  if (!bytes.ok()) return absl::InvalidArgumentError(bytes.status().message());
-  if (IsTruncated(*bytes)) return NotLoadable(path, "is truncated; copy it again");
-  constexpr std::string_view kMark = "grid plugin for release ";
-  const size_t mark = bytes->find(kMark);
-  if (mark == std::string::npos) {
-    return NotLoadable(
-        path, "is not a plugin: it has no GRID_PLUGIN; keep other libraries in another folder");
+  const size_t size = fs::file_size(path, error);
+  if (error) return NotLoadable(path, error.message());
+  if (size > kMaxPluginBytes) {
+    return NotLoadable(path, absl::StrCat("has more than ", kMaxPluginBytes, " bytes"));
   }
-  const std::string behind = bytes->substr(mark + kMark.size(), 32);
-  const std::string release = behind.substr(0, behind.find('\0'));
-  if (release == GRID_VERSION) return absl::OkStatus();
-  return NotLoadable(path, absl::StrCat("was built for release ", release,
-                                        ", but this is release " GRID_VERSION "; build it again"));
+  if (size == 0) return CheckPluginBytes(path, "");
+  const int file = open(path.c_str(), O_RDONLY | O_CLOEXEC);
+  void* const bytes = file < 0 ? MAP_FAILED : mmap(nullptr, size, PROT_READ, MAP_PRIVATE, file, 0);
+  const int cause = errno;
+  if (file >= 0) close(file);
+  if (bytes == MAP_FAILED) return NotLoadable(path, std::generic_category().message(cause));
+  const absl::Cleanup unmap = [&] { munmap(bytes, size); };
+  return CheckPluginBytes(path, {static_cast<const char*>(bytes), size});
 }
 
-absl::Status LoadPlugin(Node& node, const std::string& realm, const fs::path& path) {
+absl::Status LoadPlugin(Node& node, const fs::path& path) {
+  const std::string realm = path.parent_path().filename();
   if (absl::Status usable = CheckPlugin(path); !usable.ok()) return usable;
   void* const library = dlopen(path.c_str(), RTLD_NOW | RTLD_LOCAL);
   void* const entry = library != nullptr ? dlsym(library, "grid_plugin_load") : nullptr;
@@ -102,12 +131,10 @@ absl::Status LoadPlugin(Node& node, const std::string& realm, const fs::path& pa
   return {status.code(), absl::StrCat(path.string(), ": ", status.message())};
 }
 
-}  // namespace
-
-absl::StatusOr<std::vector<std::string>> LoadPlugins(Node& node, const std::string& folder) {
+absl::StatusOr<std::vector<std::string>> FindPlugins(const std::string& folder) {
   const absl::StatusOr<std::vector<fs::path>> realms = EntriesOf(folder);
   if (!realms.ok()) return realms.status();
-  std::vector<std::string> loaded;
+  std::vector<std::string> found;
   for (const fs::path& subfolder : *realms) {
     if (std::error_code ignored; !fs::is_directory(subfolder, ignored)) {
       if (subfolder.extension() != ".so") continue;
@@ -122,11 +149,46 @@ absl::StatusOr<std::vector<std::string>> LoadPlugins(Node& node, const std::stri
         return NotLoadable(subfolder,
                            absl::StrCat("is not the name of a realm: ", valid.message()));
       }
-      if (absl::Status status = LoadPlugin(node, realm, path); !status.ok()) return status;
-      loaded.push_back(path);
+      found.push_back(path);
     }
   }
-  return loaded;
+  return found;
+}
+
+}  // namespace
+
+absl::StatusOr<std::vector<std::string>> LoadPlugins(Node& node, const std::string& folder) {
+  absl::StatusOr<std::vector<std::string>> found = FindPlugins(folder);
+  if (!found.ok()) return found;
+  for (const std::string& path : *found) {
+    if (absl::Status status = LoadPlugin(node, path); !status.ok()) return status;
+  }
+  return found;
+}
+
+absl::Status LoadNewPlugins(Node& node, const std::string& folder,
+                            std::vector<std::string>* loaded) {
+  const absl::StatusOr<std::vector<std::string>> found = FindPlugins(folder);
+  if (!found.ok()) return found.status();
+  for (const std::string& path : *found) {
+    if (std::find(loaded->begin(), loaded->end(), path) != loaded->end()) continue;
+    const absl::Status status = LoadPlugin(node, path);
+    // Also after an error, so that its kinds are not taken for those of the next plugin.
+    const absl::Status hosted = node.HostAddedKinds();
+    if (!status.ok()) return status;
+    if (!hosted.ok()) return {hosted.code(), absl::StrCat(path, ": ", hosted.message())};
+    loaded->push_back(path);
+  }
+  return absl::OkStatus();
+}
+
+absl::StatusOr<std::vector<std::string>> CheckPlugins(const std::string& folder) {
+  absl::StatusOr<std::vector<std::string>> found = FindPlugins(folder);
+  if (!found.ok()) return found;
+  for (const std::string& path : *found) {
+    if (absl::Status usable = CheckPlugin(path); !usable.ok()) return usable;
+  }
+  return found;
 }
 
 }  // namespace grid

@@ -19,8 +19,8 @@
 #include "grid/node.h"
 #include "grid/version.h"
 
-// Names the plugin's entry point, which is called before the node starts. Write it once in a plugin,
-// outside any namespace. The host finds the release in the file before it runs any of its code.
+// Names the plugin's entry point, which is called before the node starts, or at a reload. Write it once
+// in a plugin, outside any namespace. The host finds the release in the file before it runs any of its code.
 #define GRID_PLUGIN(function)                                                          \
   extern "C" __attribute__((visibility("default"))) void grid_plugin_load(             \
       ::grid::Node& node, const std::string& realm, absl::Status& status) {            \
@@ -39,6 +39,14 @@ namespace grid {
 // release, is truncated or no plugin, can be written by every user, or is not in the folder of a
 // realm. Otherwise the error is that of the plugin's entry point.
 absl::StatusOr<std::vector<std::string>> LoadPlugins(Node& node, const std::string& folder);
+
+// The same for a node that runs: loads the files that are not in `loaded`, and adds them to it. One call
+// at a time. A plugin whose entry point has failed needs a restart.
+absl::Status LoadNewPlugins(Node& node, const std::string& folder,
+                            std::vector<std::string>* loaded);
+
+// Returns the paths that LoadPlugins would load, after the checks that run none of their code.
+absl::StatusOr<std::vector<std::string>> CheckPlugins(const std::string& folder);
 
 }  // namespace grid
 

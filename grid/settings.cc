@@ -1,9 +1,11 @@
 #include "grid/settings.h"
 
+#include <cstdio>
 #include <filesystem>
 #include <utility>
 
 #include "absl/strings/str_replace.h"
+#include "grid/admin/settings/check.h"
 #include "grid/admin/settings/node_flags.h"
 #include "grid/admin/settings/program_flags.h"
 #include "grid/admin/settings/reload.h"
@@ -24,6 +26,20 @@ class UnfilteredLog final : public LogSink {
   const std::shared_ptr<LeveledLog> log_;
 };
 
+int RunCheck(const std::shared_ptr<const admin::SettingsSource>& source) {
+  std::fputs(admin::EffectiveSettingsText(source->first).c_str(), stdout);
+  const admin::CheckResult result = admin::CheckSettings(*source);
+  for (const std::string& warning : result.warnings) {
+    admin::PrintError(source->program.name, "warning: " + warning);
+  }
+  if (!result.error.ok()) {
+    return Settings{.source = source}.Finish(absl::InvalidArgumentError(result.error.message()));
+  }
+  if (!result.warnings.empty()) return admin::kExitFailure;
+  std::puts("the settings are valid");
+  return 0;
+}
+
 }  // namespace
 
 Settings ReadSettings(int argc, char** argv, ProgramOptions program) {
@@ -34,6 +50,7 @@ Settings ReadSettings(int argc, char** argv, ProgramOptions program) {
       admin::SettingsSource{std::move(program), std::move(arguments)});
   const admin::ParseResult parsed = ParseFlags(*source, admin::OwnFlags::kWrite, &source->first);
   if (!parsed.go()) return {.exit_status = parsed.status(), .source = source};
+  if (source->first.check) return {.exit_status = RunCheck(source), .source = source};
 
   Settings settings{.node = source->first.node, .admin = source->first.admin, .source = source};
   ManagerOptions& manager = settings.node.manager;

@@ -31,7 +31,8 @@ struct SettingsSource;
 }
 
 // A flag of the program's own, which is also a key of its YAML file. Only ReadSettings writes the
-// value. If a reload finds another one, it says that a restart is needed.
+// value. If a reload finds another one, it says that a restart is needed. It replaces a flag of the
+// library that has the same name.
 struct ProgramFlag {
   std::string name;                                                          // "--data-dir"
   std::variant<std::string*, bool*, int*, std::vector<std::string>*> value;  // holds the default
@@ -45,11 +46,14 @@ struct ProgramOptions {
   std::string description = {};
   NodeOptions defaults = {};  // --local is required, unless this has it or is a client
   std::vector<ProgramFlag> flags = {};
+  // For --check: checks what the program's own flags name, and logs warnings. It must change nothing.
+  std::function<absl::Status(LogSink& log)> check = nullptr;
 };
 
 struct Settings {
   // Set if the program should exit now: 0 after --help, --version or --manual, and 2 after bad
-  // arguments, which standard error has explained.
+  // arguments, which standard error has explained. After --check it is 0, or 1 after a warning, or 2
+  // after an error.
   std::optional<int> exit_status = {};
   // `node.manager.log` is `admin.log`. It writes to the log of the defaults, or to standard error.
   NodeOptions node = {};
@@ -69,10 +73,10 @@ Settings ReadSettings(int argc, char** argv, ProgramOptions program = {});
 
 // Serve(Node&) of grid/serve.h with an Admin, for a node that was made from `settings.node`.
 //
-// SIGHUP and `gridctl reload` read the settings again, apply the peers, the voters and the log level,
-// and then call `settings.admin.reload` if it is set. Invalid settings change nothing. Actors that
-// outlast the drain are a warning in the log, and no error. A second SIGTERM or SIGINT ends the
-// process at once with status 1.
+// SIGHUP and `gridctl reload` read the settings and all files again, apply the peers, the voters and
+// the log level, and then call `settings.admin.reload` if it is set. A reload fails if a file is not in
+// force afterwards. Actors that outlast the drain are a warning in the log, and no error. A second
+// SIGTERM or SIGINT ends the process at once with status 1.
 absl::Status Serve(Node& node, const Settings& settings);
 
 }  // namespace grid

@@ -110,6 +110,11 @@ struct ManagerStats {
   ConnectionStats former_clients = {};
   // Exceptions of completions and callbacks that were caught on the manager's own I/O threads.
   uint64_t callback_exceptions = 0;
+  // Gauges: files of settings whose content is not in force, and warnings about those that are.
+  uint64_t settings_not_applied = 0, setting_warnings = 0;
+  std::vector<std::string> setting_problems = {};  // a sentence for each of these
+  // The certificate's renewal is overdue once certificate_days is below this.
+  std::optional<double> certificate_warning_days = {};
 };
 
 }  // namespace grid

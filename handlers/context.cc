@@ -23,6 +23,10 @@ std::string Caller::Describe() const {
     text.append(", ").append(IdentitySourceName(identity.source));
   }
   if (!identity.subject.empty()) text.append(" ").append(identity.subject);
+  constexpr size_t kNamesShown = 3;
+  for (size_t i = 0; i < std::min(identity.alternative_names.size(), kNamesShown); ++i) {
+    text.append(" ").append(identity.alternative_names[i]);
+  }
   if (!address.empty()) text.append(", ").append(address);
   return text + ")";
 }
@@ -44,6 +48,7 @@ struct RequestContext::Watchers final : RecyclingNew<Watchers> {
   void Orphan();
 
   Metadata response_metadata;  // the handler's
+  std::string target;
 
   std::mutex mutex;
   std::condition_variable callback_done;
@@ -99,6 +104,9 @@ void RequestContext::Watchers::RunAll(Callbacks& callbacks, const std::atomic<bo
     Run(std::move(callback), lock);
   }
 }
+
+void RequestContext::set_target(std::string_view target) const { watchers().target = target; }
+std::string_view RequestContext::target() const { return watchers().target; }
 
 RequestContext::Watchers& RequestContext::watchers() const {
   // In one order with finished_: Finish().

@@ -125,6 +125,10 @@ class RequestContext {
 
   // For the library's own handlers: the server's interceptors; may be null.
   const internal::InterceptorChain* interceptors() const { return interceptors_; }
+  // For the library's own stream handlers, on the I/O thread: the target that the interceptors have
+  // admitted. Changed access rules are applied to it.
+  void set_target(std::string_view target) const;
+  std::string_view target() const;
   // For the runtime, before the handler starts. The viewed bytes must outlive the context.
   void set_meta(const CallMeta& meta) { meta_ = meta; }
   void set_meta(const TraceContext& trace, MetadataView metadata) { meta_ = {trace, metadata}; }

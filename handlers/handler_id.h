@@ -9,6 +9,10 @@
 
 namespace grid {
 
+namespace internal {
+struct OfLibrary {};
+}  // namespace internal
+
 // 1 to 65535; 0 is never valid. The library reserves kFirstOwn to kLastOwn. Ids above 255 can be
 // called where both ends offer the extension `handlers16` (grid/docs/protocol.md). Version 1 peers
 // written in Go know 1 to 79 only.
@@ -23,6 +27,10 @@ class HandlerId {
   // status.
   constexpr explicit HandlerId(int value)
       : value_(static_cast<uint16_t>(value > 0 && value <= kMax ? value : 0)) {}
+
+  // For the library's own handlers, which have actions of their own in access rules. A program's
+  // handler with the same number does not.
+  constexpr HandlerId(int value, internal::OfLibrary) : HandlerId(value) { of_library_ = true; }
 
   // For an id that was derived from the name of a method, and that another method may have as well.
   // A server refuses a call with kUnimplemented if both ends name a method, and the names differ.
@@ -47,6 +55,7 @@ class HandlerId {
   constexpr std::string_view name() const { return {name_, name_size_}; }  // empty: none
   // A hash of the method's name; 0: none. Comparisons ignore it.
   constexpr uint32_t fingerprint() const { return fingerprint_; }
+  constexpr bool of_library() const { return of_library_; }  // comparisons ignore it
 
   friend constexpr bool operator==(HandlerId a, HandlerId b) { return a.value_ == b.value_; }
   friend constexpr auto operator<=>(HandlerId a, HandlerId b) { return a.value_ <=> b.value_; }
@@ -54,6 +63,7 @@ class HandlerId {
  private:
   uint16_t value_;
   uint8_t name_size_ = 0;
+  bool of_library_ = false;
   uint32_t fingerprint_ = 0;
   const char* name_ = nullptr;
 };

@@ -11,6 +11,7 @@
 #include <cstdint>
 #include <string>
 #include <string_view>
+#include <vector>
 
 namespace grid {
 
@@ -29,6 +30,9 @@ struct CallerIdentity {
   // The subject of the certificate ("CN=alice,O=Example", RFC 2253) or of the JWT. Empty for the
   // other sources, which prove no name.
   std::string subject = {};
+  // Those of the certificate, sorted: "dns:billing.example.com", "email:ann@example.com",
+  // "uri:spiffe://example.com/billing". Host names are in lower case.
+  std::vector<std::string> alternative_names = {};
 
   bool operator==(const CallerIdentity&) const = default;
 };

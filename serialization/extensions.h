@@ -27,6 +27,8 @@ struct Extensions {
   uint32_t batches = 0;   // 1: one checksum for all messages of a Merged
   uint32_t unmasked = 0;  // 1: the dialer's WebSocket frames have the masking key 0
   uint32_t tls = 0;       // 1: this end's socket has TLS; no checksums where both have
+  // Needs `goaway` instead. 1: this end's credentials may change or be revoked; 2: see below.
+  uint32_t renew = 0;
 
   friend bool operator==(const Extensions&, const Extensions&) = default;
 };
@@ -44,6 +46,7 @@ inline constexpr ExtensionName kExtensionNames[] = {
     {"goaway", &Extensions::goaway},     {"client", &Extensions::client},
     {"bulk", &Extensions::bulk},         {"batches", &Extensions::batches},
     {"unmasked", &Extensions::unmasked}, {"tls", &Extensions::tls},
+    {"renew", &Extensions::renew},
 };
 
 inline constexpr std::string_view kDictionariesName = "dictionaries";
@@ -54,6 +57,10 @@ inline constexpr uint32_t kMetaWithTraceState = 2;
 inline constexpr uint32_t kMetaLarge = 3;
 // The value of `status` from which on errors carry their details.
 inline constexpr uint32_t kStatusWithDetails = 2;
+
+// The value of `renew` by which a dialer says that this connection only proves new credentials for
+// the one that it has.
+inline constexpr uint32_t kRenewal = 2;
 
 // Smaller fragments would be mostly headers. If either end announces them, fragments are off.
 inline constexpr uint32_t kMinFragmentBytes = 1024;

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <atomic>
+#include <list>
 #include <mutex>
 #include <utility>
 
@@ -53,7 +54,8 @@ CallAction ActionOf(const StartArguments& start, const KindTable& kinds) {
 class KindHost::Core final : public std::enable_shared_from_this<Core> {
  public:
   Core(KindTable kinds, internal::ActorHost& actors, KindHostOptions options)
-      : kinds_(std::move(kinds)), actors_(&actors), options_(std::move(options)) {
+      : actors_(&actors), options_(std::move(options)) {
+    kinds_ = &tables_.emplace_back(std::move(kinds));
     if (options_.clock == nullptr) options_.clock = RealClock();
     options_.log = internal::GuardedLog(options_.log);
     alarms_ = std::make_shared<internal::Alarms>(*options_.io, options_.clock);
@@ -68,7 +70,16 @@ class KindHost::Core final : public std::enable_shared_from_this<Core> {
     refusing_ = std::move(why);
   }
 
-  const KindTable& kinds() const { return kinds_; }
+  const KindTable& kinds() const { return *kinds_.load(); }
+  absl::Status Add(const KindTable& added) {
+    std::lock_guard lock(mutex_);
+    KindTable all = kinds();
+    for (const auto& [path, kind] : added.kinds()) {
+      if (absl::Status status = all.Add(kind); !status.ok()) return status;
+    }
+    kinds_ = &tables_.emplace_back(std::move(all));
+    return absl::OkStatus();
+  }
   const std::string& self() const { return actors_->self(); }
   KindHostStats Stats() const {
     KindHostStats stats;
@@ -86,7 +97,9 @@ class KindHost::Core final : public std::enable_shared_from_this<Core> {
   void OnStarted(const Name& name, absl::StatusOr<uint64_t> started,
                  Completion<StartAnswer> completion);
 
-  const KindTable kinds_;
+  // Earlier tables stay, because pointers to their kinds are in use.
+  std::list<KindTable> tables_ ABSL_GUARDED_BY(mutex_);
+  std::atomic<const KindTable*> kinds_{nullptr};  // the last one
   internal::ActorHost* const actors_;
   KindHostOptions options_;
   std::shared_ptr<internal::Alarms> alarms_;  // the limits of stops
@@ -107,7 +120,7 @@ absl::Status KindHost::Core::Enter() {
 
 void KindHost::Core::Start(StartArguments arguments, Completion<StartAnswer> completion) {
   const Name name = arguments.name;
-  const Kind* const kind = kinds_.Find(name);
+  const Kind* const kind = kinds().Find(name);
   if (kind == nullptr) {
     ++totals_[&KindHostStats::no_kind];
     return completion(Rejected(StartAnswer::kNoKind, absl::NotFoundError(absl::StrCat(
@@ -231,6 +244,7 @@ KindHost::KindHost(KindTable kinds, internal::ActorHost& actors, KindHostOptions
 KindHost::~KindHost() = default;
 
 const KindTable& KindHost::kinds() const { return core_->kinds(); }
+absl::Status KindHost::Add(const KindTable& kinds) { return core_->Add(kinds); }
 const std::string& KindHost::self() const { return core_->self(); }
 KindHostStats KindHost::Stats() const { return core_->Stats(); }
 void KindHost::Refuse(absl::Status why) { core_->Refuse(std::move(why)); }

@@ -67,7 +67,10 @@ class KindHost {
   KindHost(const KindHost&) = delete;
   KindHost& operator=(const KindHost&) = delete;
 
+  // The present kinds. The table stays valid, but Add does not change it.
   const KindTable& kinds() const;
+  // Hosts these kinds too, all or none. Errors: those of KindTable::Add.
+  absl::Status Add(const KindTable& kinds);
   const std::string& self() const;
   KindHostStats Stats() const;
 

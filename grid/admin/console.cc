@@ -150,7 +150,7 @@ Page Console::Cluster() {
                                               ? internal::ReportOf(node->members(), node->state())
                                               : MembersThatReport(totals_);
   json::object cluster = ClusterStatusJson(members, clock->WallNow());
-  for (const std::string& problem : CertificateProblems(totals_)) {
+  for (const std::string& problem : SettingProblems(totals_)) {
     cluster["problems"].as_array().emplace_back(problem);
   }
   AddClients(subject_.manager(), &cluster);
@@ -211,7 +211,7 @@ asio::awaitable<Page> Console::Calls(const PageRequest& request) {
 }
 
 asio::awaitable<Page> Console::Operate(const PageRequest& request) {
-  const absl::Status allowed = operations_.CheckToken(request.token);
+  const absl::Status allowed = operations_.CheckConsoleToken(request.token, request.from);
   if (!allowed.ok()) co_return Failure(403, allowed);
   boost::system::error_code unreadable;
   const json::value asked = json::parse(request.body, unreadable);

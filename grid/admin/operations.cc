@@ -100,6 +100,21 @@ absl::Status Operations::CheckToken(std::string_view token) const {
   return absl::PermissionDeniedError("wrong admin token for " + subject_.name());
 }
 
+absl::Status Operations::CheckConsoleToken(std::string_view token, const std::string& from) const {
+  absl::Status allowed = CheckToken(token);
+  if (allowed.ok()) return allowed;
+  const auto core = internal::CoreAccess::Of(subject_.manager());
+  core->CountRefused("bad-admin-token");
+  const std::lock_guard lock(refusals_mutex_);
+  // Each connection has another port.
+  if (refusals_.Due(from.substr(0, from.rfind(':')), core->clock()->Now())) {
+    core->options().audit_log->Log(LogLevel::kWarning,
+                                   absl::StrCat("an operation, requested by the console at ", from,
+                                                ": refused: ", allowed.message()));
+  }
+  return allowed;
+}
+
 Operations::Outcome Operations::Answer(const Operation& operation,
                                        const RequestContext& context) const {
   const CallAction action = ActionOf(operation);

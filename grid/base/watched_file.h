@@ -1,95 +1,103 @@
-// WatchedFile: the parsed content of a small file, which is read again when it changes.
+// WatchedFile: the content of one or a few small files, which is loaded again when they change.
 //
-//   auto file = WatchedFile<Rules>::Open({.path = path, .max_bytes = 1 << 20}, ParseRules);
+//   auto file = WatchedFile<Rules>::Open({.paths = {path}}, LoadRules);
 //   std::shared_ptr<const Rules> rules = (*file)->Content();
 //
-// Thread-safe. Checks the file for changes at most once a second, by the injected clock, so that
-// Content is cheap. While the file can't be used, the last usable content stays in force and the
-// log gets one warning.
+// While the files can't be used, the last usable content stays in force. See WatchedSetting.
 #ifndef GRID_GRID_BASE_WATCHED_FILE_H_
 #define GRID_GRID_BASE_WATCHED_FILE_H_
 
-#include <chrono>
 #include <cstddef>
 #include <functional>
 #include <memory>
 #include <mutex>
+#include <optional>
 #include <string>
 #include <utility>
+#include <vector>
 
 #include "absl/base/thread_annotations.h"
 #include "absl/status/statusor.h"
-#include "grid/base/clock.h"
-#include "grid/base/log.h"
+#include "absl/strings/str_cat.h"
+#include "absl/strings/str_join.h"
 #include "grid/base/text_file.h"
+#include "grid/base/watched_setting.h"
 
 namespace grid::internal {
 
 struct WatchedFileOptions {
-  std::string path = {};
-  size_t max_bytes = 0;
+  std::vector<std::string> paths = {};     // empty ones are skipped
   std::shared_ptr<Clock> clock = nullptr;  // null: the real one
   std::shared_ptr<LogSink> log = nullptr;  // null: DefaultLog
 };
 
 template <typename T>
-class WatchedFile {
+class WatchedFile final : public WatchedSetting {
  public:
-  // May change the text. Its errors must name the file.
-  using Parser = std::function<absl::StatusOr<T>(std::string& text)>;
+  // Reads the files. `current` is in force, and null at first. Errors and warnings name the file.
+  using Loader =
+      std::function<absl::StatusOr<T>(const T* current, std::vector<std::string>& warnings)>;
 
-  // Errors: those of ReadTextFile and of `parse`.
-  static absl::StatusOr<std::unique_ptr<WatchedFile>> Open(WatchedFileOptions options,
-                                                           Parser parse) {
-    if (options.clock == nullptr) options.clock = RealClock();
-    options.log = GuardedLog(std::move(options.log));
-    std::unique_ptr<WatchedFile> file(new WatchedFile(std::move(options), std::move(parse)));
+  // Errors: those of `load`.
+  static absl::StatusOr<std::shared_ptr<WatchedFile>> Open(WatchedFileOptions options,
+                                                           Loader load) {
+    std::shared_ptr<WatchedFile> file(new WatchedFile(std::move(options), std::move(load)));
     const std::lock_guard lock(file->mutex_);
-    if (absl::Status read = file->Read(); !read.ok()) return read;
+    file->Refresh(When::kNow);
+    if (file->content_ == nullptr) return file->first_error_;
     return file;
   }
 
   std::shared_ptr<const T> Content() {
-    const TimePoint now = options_.clock->Now();
     const std::lock_guard lock(mutex_);
-    if (now >= next_check_) Refresh(now);
+    Refresh(When::kIfDue);
     return content_;
   }
 
  private:
-  static constexpr std::chrono::seconds kCheckEvery{1};
+  static constexpr size_t kMaxWarnings = 100;
 
-  WatchedFile(WatchedFileOptions options, Parser parse)
-      : options_(std::move(options)),
-        parse_(std::move(parse)),
-        next_check_(options_.clock->Now() + kCheckEvery) {}
-
-  absl::Status Read() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_) {
-    absl::StatusOr<TextFile> file = ReadTextFile(options_.path, options_.max_bytes);
-    if (!file.ok()) return file.status();
-    absl::StatusOr<T> parsed = parse_(file->text);
-    if (!parsed.ok()) return parsed.status();
-    content_ = std::make_shared<const T>(*std::move(parsed));
-    version_ = file->version;
-    return absl::OkStatus();
+  WatchedFile(WatchedFileOptions options, Loader load)
+      : WatchedSetting(std::move(options.clock), std::move(options.log)),
+        paths_(std::move(options.paths)),
+        load_(std::move(load)) {
+    std::erase(paths_, "");
   }
 
-  void Refresh(TimePoint now) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_) {
-    next_check_ = now + kCheckEvery;
-    const absl::StatusOr<FileVersion> version = LookAtFile(options_.path);
-    const absl::Status read = !version.ok() || *version == version_ ? version.status() : Read();
-    if (std::exchange(failure_, read) == read || read.ok()) return;
-    options_.log->Log(LogLevel::kWarning,
-                      std::string(read.message()) + "; its previous content stays in use");
+  // The versions are taken before the files are read, so a write meanwhile is seen the next time.
+  void Update(When when, SettingState& state) override ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_) {
+    std::vector<std::optional<FileVersion>> versions;
+    versions.reserve(paths_.size());
+    for (const std::string& path : paths_) {
+      const absl::StatusOr<FileVersion> version = LookAtFile(path);
+      versions.push_back(version.ok() ? std::optional(*version) : std::nullopt);
+    }
+    if (when == When::kIfDue && state.fault.ok() && versions == versions_) return;
+    std::vector<std::string> warnings;
+    absl::StatusOr<T> loaded = load_(content_.get(), warnings);
+    if (!loaded.ok() && content_ == nullptr) {
+      first_error_ = loaded.status();
+    } else if (!loaded.ok()) {
+      state.fault = absl::FailedPreconditionError(absl::StrCat(
+          loaded.status().message(), paths_.size() == 1 ? "; its previous content stays in use"
+                                                        : "; the previous files stay in use"));
+    } else {
+      if (content_ != nullptr && versions != versions_) {
+        log().Log(LogLevel::kInfo,
+                  absl::StrCat("applied the new content of ", absl::StrJoin(paths_, ", ")));
+      }
+      if (warnings.size() > kMaxWarnings) warnings.resize(kMaxWarnings);
+      content_ = std::make_shared<const T>(*std::move(loaded));
+      versions_ = std::move(versions);
+      state = {.generation = state.generation + 1, .warnings = std::move(warnings)};
+    }
   }
 
-  const WatchedFileOptions options_;
-  const Parser parse_;
-  std::mutex mutex_;
-  TimePoint next_check_ ABSL_GUARDED_BY(mutex_);
-  FileVersion version_ ABSL_GUARDED_BY(mutex_);
+  std::vector<std::string> paths_;
+  const Loader load_;
+  std::vector<std::optional<FileVersion>> versions_ ABSL_GUARDED_BY(mutex_);
   std::shared_ptr<const T> content_ ABSL_GUARDED_BY(mutex_);
-  absl::Status failure_ ABSL_GUARDED_BY(mutex_);  // of the last check; it is not logged again
+  absl::Status first_error_ ABSL_GUARDED_BY(mutex_);
 };
 
 }  // namespace grid::internal

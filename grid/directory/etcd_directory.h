@@ -14,6 +14,7 @@
 
 #include <chrono>
 #include <cstddef>
+#include <functional>
 #include <memory>
 #include <string>
 #include <vector>
@@ -51,6 +52,8 @@ struct EtcdOptions {
   // response, the watch starts again at the next endpoint. 0 turns this off, for a proxy that can't
   // pass on a request while its response is running.
   std::chrono::milliseconds watch_progress{2'000};
+  // If set, it is asked at each login, in place of `password`. It must not block.
+  std::function<std::string()> current_password = nullptr;
 };
 
 // kInvalidArgument names the option or the file. The lease is rounded up to whole seconds.

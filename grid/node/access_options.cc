@@ -9,10 +9,10 @@
 #include "absl/strings/str_split.h"
 #include "absl/strings/strip.h"
 #include "grid/authenticator.h"
-#include "grid/authorization.h"
 #include "grid/base/env_file.h"
 #include "grid/base/text_file.h"
 #include "grid/jwt_authenticator.h"
+#include "grid/runtime/access_rules.h"
 
 namespace grid::internal {
 namespace {
@@ -24,7 +24,8 @@ absl::Status Invalid(const char* option, absl::string_view why) {
 absl::Status ReadTokens(const char* option, const std::string& file, const ManagerOptions& manager,
                         std::shared_ptr<Authenticator>* tokens) {
   if (file.empty()) return absl::OkStatus();
-  auto made = MakeFileAuthenticator({file, manager.clock, manager.log});
+  const bool of_members = tokens == &manager.authenticator;
+  auto made = MakeFileAuthenticator({file, manager.clock, manager.log, !of_members});
   if (!made.ok()) return Invalid(option, made.status().message());
   *tokens = *std::move(made);
   return absl::OkStatus();
@@ -103,18 +104,23 @@ absl::Status SetMutualTls(const NodeOptions& options, TlsFiles* tls) {
 
 absl::Status AddRules(const NodeOptions& options, ManagerOptions* manager) {
   if (options.access_rules.empty()) return absl::OkStatus();
-  auto rules = MakeFileAuthorizer({options.access_rules, manager->clock, manager->log});
+  // The program's own authenticators and networks may prove anything.
+  const ManagerOptions& own = options.manager;
+  const AccessPolicy::Provable provable{
+      .certificates = manager->tls.require_client_certificate || own.network != nullptr,
+      .jwts = !options.jwt_secret_file.empty() || !options.minio_credentials.empty() ||
+              own.authenticator != nullptr || own.client_authenticator != nullptr ||
+              own.operator_authenticator != nullptr};
+  auto rules = OpenRuleFile({options.access_rules, manager->clock, manager->log}, provable);
   if (!rules.ok()) return Invalid("access_rules", rules.status().message());
   if (!options.client && manager->authenticator == nullptr && manager->token.empty() &&
       !manager->tls.require_client_certificate) {
-    GuardedLog(manager->log)
-        ->Log(
-            LogLevel::kWarning,
-            "there are access rules but neither a token nor mutual TLS, so any caller can get the "
-            "rights of a member by using its name");
+    rules->warnings.emplace_back(
+        "there are access rules but neither a token nor mutual TLS, so any caller can get the "
+        "rights of a member by using its name");
   }
   // Last, so that the program's interceptors can observe a denial.
-  manager->server_interceptors.push_back(*std::move(rules));
+  manager->server_interceptors.emplace_back(*std::move(rules));
   return absl::OkStatus();
 }
 

@@ -13,7 +13,8 @@ absl::StatusOr<ConnectionList> List(const Manager& manager) {
                                 .address = peer.address,
                                 .role = std::string(CallerRoleName(peer.identity.role)),
                                 .source = std::string(IdentitySourceName(peer.identity.source)),
-                                .subject = peer.identity.subject});
+                                .subject = peer.identity.subject,
+                                .alternative_names = peer.identity.alternative_names});
   }
   return list;
 }

@@ -21,7 +21,8 @@ struct ConnectionsRequest {
 struct ReportedConnection {
   uint64_t number = 0;
   std::string name = {}, address = {}, role = {}, source = {}, subject = {};
-  MSGPACK_DEFINE_MAP(number, name, address, role, source, subject);
+  std::vector<std::string> alternative_names = {};
+  MSGPACK_DEFINE_MAP(number, name, address, role, source, subject, alternative_names);
 };
 struct ConnectionList {
   std::vector<ReportedConnection> connections = {};  // empty in the response to `close`

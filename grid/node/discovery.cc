@@ -7,7 +7,9 @@
 
 #include "absl/strings/str_cat.h"
 #include "grid/base/host_url.h"
+#include "grid/base/wildcard.h"
 #include "grid/node/manager_options.h"
+#include "grid/runtime/manager_core.h"
 #include "handlers/internal/interceptor_chain.h"
 
 namespace grid::internal {
@@ -18,15 +20,12 @@ constexpr std::chrono::milliseconds kPollInterval{200};
 constexpr std::chrono::seconds kAdmittedFor{30};
 constexpr size_t kMaxAdmitted = 1'000;
 
-// In `pattern`, * stands for any text.
-bool MatchesPattern(std::string_view pattern, std::string_view text) {
-  const size_t star = pattern.find('*');
-  if (star == std::string_view::npos) return pattern == text;
-  if (!text.starts_with(pattern.substr(0, star))) return false;
-  for (size_t end = star; end <= text.size(); ++end) {
-    if (MatchesPattern(pattern.substr(star + 1), text.substr(end))) return true;
-  }
-  return false;
+// A member dials the node that joins, and sends it the members' token.
+absl::Status CheckMayJoin(const ManagerCore& core, const Caller& caller, const std::string& join) {
+  if (join.empty() || core.MayLetJoin(caller, NormalName(join))) return absl::OkStatus();
+  return absl::PermissionDeniedError(
+      absl::StrCat("joining needs credentials that admit ", join,
+                   " as a member, those of an operator, or an access rule that allows join"));
 }
 
 absl::Status VotersNeeded(const std::string& seed) {
@@ -106,12 +105,17 @@ absl::Status Discovery::Start(std::function<void(const ClusterLists&)> changed) 
   if (client_) return absl::OkStatus();
   return kDescribe.Register(
       manager_,
-      [gate = gate_, weak = weak_from_this()](
+      [gate = gate_, weak = weak_from_this(), core = CoreAccess::Of(manager_).get()](
           const DescribeRequest& request,
           RequestContext& context) -> asio::awaitable<absl::StatusOr<Description>> {
         const CallAction action = request.join.empty() ? CallAction::kDiscover : CallAction::kJoin;
         const auto report = InterceptInHandler(context, action, request.join);
         if (!report.ok()) co_return report.status();
+        if (const absl::Status allowed = CheckMayJoin(*core, context.caller(), request.join);
+            !allowed.ok()) {
+          report->Send(allowed);
+          co_return allowed;
+        }
         absl::StatusOr<Description> description =
             co_await Initiate<const asio::use_awaitable_t<>, absl::StatusOr<Description>>(
                 asio::use_awaitable, &Discovery::StartDescribe, gate, weak, request);
@@ -163,7 +167,7 @@ absl::StatusOr<Description> Discovery::Describe(const DescribeRequest& request) 
     // A pattern may leave the scheme out, as a name may.
     const std::string_view address = std::string_view(*name).substr(name->find("://") + 3);
     const bool allowed = std::any_of(allow_join_.begin(), allow_join_.end(), [&](const auto& rule) {
-      return MatchesPattern(rule, *name) || MatchesPattern(rule, address);
+      return MatchesWildcard(rule, *name) || MatchesWildcard(rule, address);
     });
     if (!allowed || *name == self_) {
       return absl::PermissionDeniedError(

@@ -199,11 +199,9 @@ absl::StatusOr<ManagerOptions> MakeManagerOptions(const NodeOptions& options) {
   if (options.route.empty() || options.route[0] != '/') {
     return absl::InvalidArgumentError("NodeOptions::route: must begin with /");
   }
-  // Where these say nothing special, options.manager may.
-  const NodeOptions defaults;
-  if (options.route != defaults.route) made.route = options.route;
-  if (options.io_threads != defaults.io_threads) made.io_threads = options.io_threads;
-  if (options.workers != defaults.workers) made.worker_threads = options.workers;
+  if (options.route != NodeOptions().route) made.route = options.route;
+  if (options.io_threads != NodeOptions::kAsManager) made.io_threads = options.io_threads;
+  if (options.workers != NodeOptions::kAsManager) made.worker_threads = options.workers;
   absl::Status status = ReadDictionaries(options, &made.dictionaries);
   status.Update(SetCertificates(options, &made.tls));
   status.Update(SetAccessOptions(options, &made));

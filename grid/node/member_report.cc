@@ -114,7 +114,9 @@ MemberReport ReportOf(const Manager& manager, const ActorSystem* actors) {
   const ManagerStats stats = manager.Stats();
   MemberReport report{.member = manager.local(),
                       .version = GRID_VERSION,
-                      .certificate_days = stats.certificate_days};
+                      .certificate_days = stats.certificate_days,
+                      .certificate_warning_days = stats.certificate_warning_days,
+                      .setting_problems = stats.setting_problems};
   for (const HandlerStats& of : stats.served) report.served.push_back(ToReport(of));
   for (const HandlerStats& of : stats.called) report.called.push_back(ToReport(of));
   for (const auto& [host, link] : stats.peers) {

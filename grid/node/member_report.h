@@ -74,9 +74,11 @@ struct MemberReport {
   std::string version = {};
   std::map<std::string, uint64_t> waiting_by_name = {};  // as in ActorStats
   DirectoryReport directory = {};
-  std::optional<double> certificate_days = {};  // as in ManagerStats
+  std::optional<double> certificate_days = {};  // this and the rest: as in ManagerStats
+  std::optional<double> certificate_warning_days = {};
+  std::vector<std::string> setting_problems = {};
   MSGPACK_DEFINE_MAP(member, error, served, called, links, kinds, version, waiting_by_name,
-                     directory, certificate_days);
+                     directory, certificate_days, certificate_warning_days, setting_problems);
 };
 
 struct ReportsQuestion {

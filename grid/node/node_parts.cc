@@ -6,6 +6,7 @@
 
 #include "grid/actor/internal/supervise/rebalancer.h"
 #include "grid/directory/internal/election/election_rounds.h"
+#include "grid/loop/io_strand.h"
 #include "grid/node/cluster_service.h"
 #include "grid/node/discovery.h"
 #include "handlers/internal/status_in.h"
@@ -21,6 +22,11 @@ std::vector<std::string> LiveMembers(const Membership* membership) {
     if (member.state != MemberState::kDown) names.push_back(member.name);
   }
   return names;
+}
+
+bool Rebalances(const KindTable& table) {
+  return std::any_of(table.kinds().begin(), table.kinds().end(),
+                     [](const auto& kind) { return kind.second.rebalance > 0; });
 }
 
 }  // namespace
@@ -153,12 +159,7 @@ absl::Status NodeParts::MakeMembers(Manager& manager) {
       KindStarterOptions{
           .io = &io_, .host = kinds_.get(), .clock = common.clock, .seed = common.seed});
   actors_->StartCalleesBy(*starter_);
-  const auto& kinds = kinds_->kinds().kinds();
-  if (std::any_of(kinds.begin(), kinds.end(),
-                  [](const auto& kind) { return kind.second.rebalance > 0; })) {
-    rebalancer_ = std::make_shared<Rebalancer>(io_, clock_, kinds_->kinds(), actors_->host(),
-                                               *starter_, members_->gossip());
-  }
+  if (Rebalances(kinds_->kinds())) StartRebalancer();
   absl::Status served = discovery_->Start([this](const ClusterLists& lists) {
     if (election_ != nullptr) election_->SetLists(lists.election, lists.open);
     // Discovery has checked the names.
@@ -169,6 +170,24 @@ absl::Status NodeParts::MakeMembers(Manager& manager) {
   served.Update(ServeCluster(manager, members_, actors_));
   served.Update(ServeMemberReports(manager, actors_, report_));
   return served;
+}
+
+void NodeParts::StartRebalancer() {
+  rebalancer_ = std::make_shared<Rebalancer>(io_, clock_, kinds_->kinds(), actors_->host(),
+                                             *starter_, members_->gossip());
+}
+
+absl::Status NodeParts::AddKinds(const KindTable& added) {
+  if (absl::Status status = kinds_->Add(added); !status.ok()) return status;
+  AttributeChanges changes = {{Member::kKinds, kinds_->kinds().Paths()}};
+  if (const std::string paths = kinds_->kinds().PathsStartedByCalls(); !paths.empty()) {
+    changes[Member::kStartedByCalls] = paths;
+  }
+  // After an error the change is still published, as soon as that is possible.
+  members_->Change(std::move(changes), [](const absl::Status&) {});
+  // These parts are destroyed by a later event of `io_`.
+  if (Rebalances(added)) PostTo(io_, [this] { StartRebalancer(); });
+  return KeepRunning();
 }
 
 bool NodeParts::needs_majority() const {
@@ -196,6 +215,7 @@ absl::Status NodeParts::KeepRunning() {
   for (const auto& [path, kind] : kinds_->kinds().kinds()) {
     const Activation& activation = kind.activation;
     if (activation.count() == nullptr && !activation.each_member()) continue;
+    if (!patrolled_.insert(path).second) continue;
     auto patrol = Patrol::Make(
         *names_.directory, *members_, *starter_,
         {.io = &io_,

@@ -11,6 +11,8 @@
 #include <boost/asio/io_context.hpp>
 #include <future>
 #include <memory>
+#include <set>
+#include <string>
 #include <vector>
 
 #include "absl/functional/function_ref.h"
@@ -55,6 +57,8 @@ class NodeParts {
   // Begins to keep the actors running whose kinds have an Activation::Count. Call it once the
   // manager has started.
   absl::Status KeepRunning();
+  // While the node runs; not at the same time as KeepRunning or Leave.
+  absl::Status AddKinds(const KindTable& added);
 
   // Stops in good order: drains, stops the actors, releases the names and hands the directory over.
   // `wait` returns whether a step has ended within the limit. See Node::Stop for the result.
@@ -80,6 +84,7 @@ class NodeParts {
  private:
   NodeParts(boost::asio::io_context& io, const NodeOptions& options);
   absl::Status MakeNames(Manager& manager, DirectoryChoice choice);
+  void StartRebalancer();
   absl::Status MakeActors(Manager& manager, KindTable kinds);
   absl::Status MakeMembers(Manager& manager);
 
@@ -95,6 +100,7 @@ class NodeParts {
   std::shared_ptr<ActorSystem> actors_;
   std::unique_ptr<IsolatedProcesses> processes_;  // null: none
   std::unique_ptr<KindHost> kinds_;
+  std::set<std::string> patrolled_;  // the paths of `patrols_`
   std::shared_ptr<ClusterMembership> members_;
   std::unique_ptr<LoadReport> load_;  // null: a client's
   std::unique_ptr<MemberDrain> drain_;

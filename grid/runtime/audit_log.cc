@@ -10,6 +10,7 @@
 #include "absl/strings/str_cat.h"
 #include "grid/base/log_limit.h"
 #include "grid/base/text.h"
+#include "grid/runtime/access_policy.h"
 
 namespace grid::internal {
 namespace {
@@ -54,8 +55,7 @@ std::string Describe(const InterceptedCall& call) {
 // The same for all calls of one caller with one action.
 std::string KeyOf(const InterceptedCall& call) {
   const Caller& caller = call.peer();
-  const std::string& who = caller.identity.subject.empty() ? caller.host : caller.identity.subject;
-  return absl::StrCat(Piece(CallActionName(call.route().action)), " ", who);
+  return absl::StrCat(Piece(CallActionName(call.route().action)), " ", ProvenName(caller));
 }
 
 class AuditLog {

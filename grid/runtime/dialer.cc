@@ -39,6 +39,7 @@ class Dialer::Exchange final : public TransportHandler {
     if (over_) return;
     const absl::StatusOr<ConnectResponse> answer = DecodeConnectResponse(message);
     if (!answer.ok()) return Finish(answer.status());
+    if (dialer_.purpose_ == Purpose::kRenew) return FinishRenewal(*answer);
     if (!answer->accepted) {
       return Finish(absl::PermissionDeniedError(
           absl::StrCat("refused: ", Printable(answer->rejected_reason))));
@@ -52,6 +53,25 @@ class Dialer::Exchange final : public TransportHandler {
   }
 
  private:
+  // The accepting side sends no token. The node that a guest dials is no member of ours.
+  CallerIdentity Identity() const {
+    const bool guest = dialer_.peer_.guest() != nullptr;
+    return WithCertificate({.role = guest ? CallerRole::kClient : CallerRole::kMember},
+                           *transport_);
+  }
+
+  // A refusal is final: the same credentials would be refused again.
+  void FinishRenewal(const ConnectResponse& answer) {
+    over_ = true;
+    timer_.Clear();
+    dialer_.peer_.Renew(answer.id, Identity(),
+                        {.dialed = true, .certificate = SharedCertificateOf(*transport_)});
+    dialer_.loop_.Post([self = std::move(dialer_.exchange_)] {});
+    dialer_.peer_.OnRenewalEnded(
+        answer.accepted ? absl::OkStatus()
+                        : absl::PermissionDeniedError(Printable(answer.rejected_reason)));
+  }
+
   // At once: calls of the peer's may come right behind its answer, even before we hear that the
   // request has been written.
   void HandOver(const ConnectResponse& answer) {
@@ -62,9 +82,8 @@ class Dialer::Exchange final : public TransportHandler {
     Established established;
     established.activity = dialer_.core_.activity();
     established.serving = std::move(serving_);
-    // The accepting side sends no token. The node that a guest dials is no member of ours.
-    const CallerRole role = peer.guest() != nullptr ? CallerRole::kClient : CallerRole::kMember;
-    established.identity = WithCertificate({.role = role}, *transport_);
+    established.identity = Identity();
+    established.proof = {.dialed = true, .certificate = SharedCertificateOf(*transport_)};
     established.transport = std::move(transport_);
     established.loop = &dialer_.loop_;
     established.instance = answer.id;
@@ -93,10 +112,11 @@ class Dialer::Exchange final : public TransportHandler {
   bool over_ = false;  // Finish was called
 };
 
-Dialer::Dialer(ManagerCore& core, Peer& peer, IoLoop& loop)
+Dialer::Dialer(ManagerCore& core, Peer& peer, IoLoop& loop, Purpose purpose)
     : core_(core),
       peer_(peer),
       loop_(loop),
+      purpose_(purpose),
       timer_(loop.io(), *core.clock(), [this] { Attempt(); }),
       not_before_(core.clock()->Now()),
       alive_(std::make_shared<Dialer*>(this)) {}
@@ -114,6 +134,7 @@ const std::string& Dialer::OwnName() const {
 Extensions Dialer::Offered(const Transport& transport) const {
   Extensions offered = core_.extensions(ManagerCore::Side::kDialer, transport.encrypted());
   if (peer_.guest() != nullptr) offered.client = 1;
+  if (purpose_ == Purpose::kRenew) offered.renew = kRenewal;
   return offered;
 }
 
@@ -131,14 +152,18 @@ void Dialer::Attempt() {
   // A program may go on with its io_context in a forked child: the name is the parent's.
   if (core_.Inherited()) return;
   // Where both sides may dial, the other one has been quicker; its loss begins the next attempt.
-  if (peer_.state() == ConnectionState::kConnected) return;
+  const bool connected = peer_.state() == ConnectionState::kConnected;
+  if (purpose_ == Purpose::kConnect && connected) return;
+  if (purpose_ == Purpose::kRenew && !connected) {
+    return peer_.OnRenewalEnded(absl::CancelledError("the connection has ended"));
+  }
   const Timeouts& timeouts = core_.options().timeouts;
   // Measured from the start of the attempt, so that a slow failure does not add to the pause.
   // Hosts that start together find each other soon.
   const int shorter = 8 >> std::min(in_vain_++, 3);
   not_before_ = core_.clock()->Now() +
                 core_.RandomBetween(timeouts.redial_min, timeouts.redial_max) / shorter;
-  peer_.OnAttempt();
+  if (purpose_ == Purpose::kConnect) peer_.OnAttempt();
   absl::StatusOr<std::string> token = core_.credentials().MakeToken(OwnName(), peer_.host());
   if (!token.ok()) return Failed(token.status());
   DialRequest request;
@@ -171,7 +196,7 @@ void Dialer::OnDialled(uint64_t attempt, DialResult result) {
 }
 
 void Dialer::Failed(const absl::Status& why) {
-  peer_.OnAttemptFailed(why);
+  purpose_ == Purpose::kConnect ? peer_.OnAttemptFailed(why) : peer_.OnRenewalEnded(why);
   Redial();
 }
 

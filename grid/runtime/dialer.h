@@ -22,7 +22,11 @@ class Peer;
 
 class Dialer {
  public:
-  Dialer(ManagerCore& core, Peer& peer, IoLoop& loop);
+  // kRenew: the Peer has a connection, and a second, short one proves new credentials for it. No
+  // call moves, so none can fail or overtake another.
+  enum class Purpose { kConnect, kRenew };
+
+  Dialer(ManagerCore& core, Peer& peer, IoLoop& loop, Purpose purpose = Purpose::kConnect);
   ~Dialer();  // cancels the attempt under way, without a report
 
   // Begins the next attempt: at once, or when the pause since the start of the last one is over.
@@ -41,6 +45,7 @@ class Dialer {
   ManagerCore& core_;
   Peer& peer_;
   IoLoop& loop_;
+  const Purpose purpose_;
   LoopTimer timer_;
   TimePoint not_before_;                     // when the next attempt may start
   uint64_t attempt_ = 0;                     // a late result of an earlier one is dropped

@@ -10,15 +10,6 @@
 #include "grid/runtime/peer.h"
 
 namespace grid::internal {
-namespace {
-
-// A client's new connection replaces its old one, but no caller may evict another one.
-bool MayReplace(const CallerIdentity& later, const CallerIdentity& earlier) {
-  return later.role >= earlier.role &&
-         (earlier.subject.empty() || later.subject == earlier.subject);
-}
-
-}  // namespace
 
 Incoming::Incoming(std::shared_ptr<ManagerCore> core, AcceptedTransport accepted, IoLoop& loop,
                    Activity activity)
@@ -76,9 +67,15 @@ void Incoming::OnMessage(BytesView message) {
   const absl::Status clock =
       CheckClock(request->time, core_->clock()->WallNow(), options.timeouts.clock_skew);
   if (!clock.ok()) return Refuse("clock-skew", clock);
-  std::optional<CallerIdentity> identity = Authenticate(*request, member ? peer.get() : nullptr);
+  Proof proof;
+  std::optional<CallerIdentity> identity =
+      Authenticate(*request, member ? peer.get() : nullptr, &proof);
   if (!identity.has_value()) return;
-  if (!member && peer != nullptr && !MayReplace(*identity, peer->Remote()->identity)) {
+  if (request->extensions.renew == kRenewal) {
+    return Renew(peer.get(), *request, *identity, std::move(proof));
+  }
+  // A client's new connection replaces its old one, but no caller may evict another one.
+  if (!member && peer != nullptr && !ProvesAsMuch(*identity, peer->Remote()->identity)) {
     return Refuse("name-taken",
                   absl::AlreadyExistsError(absl::StrCat(
                       "a client with another identity is connected as ", request->host)));
@@ -96,7 +93,7 @@ void Incoming::OnMessage(BytesView message) {
   }
   Activity serving = core_->serving();
   if (serving == nullptr) return;  // we have drained: Cancel comes next
-  if (!member) peer = core_->AddClient(name);
+  if (!member) peer = core_->AddClient(name, identity->role);
   if (peer == nullptr) {
     return Refuse("client-limit",
                   absl::ResourceExhaustedError(absl::StrCat(
@@ -112,6 +109,7 @@ void Incoming::OnMessage(BytesView message) {
   established.loop = &loop_;
   established.instance = request->id;
   established.identity = *std::move(identity);
+  established.proof = std::move(proof);
   // One who announces nothing is of version 1, and is to hear nothing of it.
   const bool extended = request->extensions != Extensions();
   established.extensions = agreed;
@@ -123,17 +121,20 @@ void Incoming::OnMessage(BytesView message) {
 }
 
 std::optional<CallerIdentity> Incoming::Authenticate(const ConnectRequest& request,
-                                                     const Peer* member) {
+                                                     const Peer* member, Proof* proof) {
   const bool client = member == nullptr;
   absl::StatusOr<CallerIdentity> identity =
-      core_->credentials().CheckToken(request.token, request.host, client);
+      core_->credentials().CheckToken(request.token, request.host, client, proof);
   if (!identity.ok()) {
     Refuse("bad-token", absl::PermissionDeniedError("invalid token"),
            std::string(identity.status().message()));
     return std::nullopt;
   }
-  const absl::Status certified =
+  proof->certificate = SharedCertificateOf(*transport_);
+  absl::Status certified =
       core_->credentials().CheckCertificate(*transport_, client ? "" : member->host());
+  // The CAs may have changed since the TLS handshake.
+  if (certified.ok()) certified = proof->Check();
   if (!certified.ok()) {
     Refuse("bad-certificate", certified);
     return std::nullopt;
@@ -142,6 +143,21 @@ std::optional<CallerIdentity> Incoming::Authenticate(const ConnectRequest& reque
     identity->role = CallerRole::kOperator;
   }
   return WithCertificate(*std::move(identity), *transport_);
+}
+
+void Incoming::Renew(Peer* peer, const ConnectRequest& request, const CallerIdentity& identity,
+                     Proof proof) {
+  if (peer == nullptr || !peer->Renew(request.id, identity, std::move(proof))) {
+    return Refuse("bad-renewal",
+                  absl::FailedPreconditionError(absl::StrCat(
+                      Printable(request.host),
+                      " has no connection with this identity whose credentials could be renewed")));
+  }
+  answered_ = true;
+  timer_.Clear();
+  response_ = EncodeConnectResponse({core_->instance(), true, "", {}});
+  transport_->Write(response_.mutable_view());
+  transport_->Close(CloseCode::kNormal, "renewed");
 }
 
 void Incoming::Refuse(std::string_view label, const absl::Status& why, const std::string& cause) {

@@ -12,6 +12,7 @@
 #include "absl/status/status.h"
 #include "grid/loop/loop_timer.h"
 #include "grid/runtime/activity.h"
+#include "grid/runtime/credentials.h"
 #include "grid/runtime/io_loop.h"
 #include "grid/transport/network.h"
 #include "handlers/identity.h"
@@ -40,7 +41,11 @@ class Incoming final : public TransportHandler, public std::enable_shared_from_t
 
   // The identity of the sender of `request`; nothing if it was refused. `member`: the peer that it
   // claims to be; null for a client.
-  std::optional<CallerIdentity> Authenticate(const ConnectRequest& request, const Peer* member);
+  std::optional<CallerIdentity> Authenticate(const ConnectRequest& request, const Peer* member,
+                                             Proof* proof);
+  // Ends a connection that has only come to prove new credentials for that of `peer`.
+  void Renew(Peer* peer, const ConnectRequest& request, const CallerIdentity& identity,
+             Proof proof);
   // The peer is told `why`. Only the log gets `cause`.
   void Refuse(std::string_view label, const absl::Status& why, const std::string& cause = {});
   void Done();

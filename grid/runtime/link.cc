@@ -301,6 +301,14 @@ void Link::AwaitDrained() {
   Changed();
 }
 
+void Link::EndStreamsUnless(absl::FunctionRef<absl::Status(const CallRoute&)> check) {
+  if (down_) return;
+  Event event(*this);
+  session_.ForEachRunning(
+      [](RunningRequest*) {},
+      [&](StreamSink* sink) { static_cast<StreamEnd*>(sink)->EndUnless(session_, check); });
+}
+
 void Link::OnPeerDraining() { owner_->OnPeerDraining(*this); }
 
 void Link::OnSessionEnd(SessionEnd why, std::string_view detail) {

@@ -22,6 +22,7 @@
 #include <string_view>
 #include <vector>
 
+#include "absl/functional/function_ref.h"
 #include "absl/status/status.h"
 #include "grid/base/clock.h"
 #include "grid/loop/alarms.h"
@@ -97,6 +98,8 @@ class Link final : public std::enable_shared_from_this<Link>,
   void Drain(TimePoint deadline);
   // After Drain: calls OnLinkDrained once more, as soon as that holds.
   void AwaitDrained();
+  // Ends each served stream for whose route `check` returns an error, with that error.
+  void EndStreamsUnless(absl::FunctionRef<absl::Status(const CallRoute&)> check);
 
   // Any thread. False when the link is down; `task` stays with the caller then. The link must be
   // alive at the call, but `task` may be all that keeps it so.
@@ -123,6 +126,7 @@ class Link final : public std::enable_shared_from_this<Link>,
   IoLoop& loop() const { return loop_; }
   LoopRef home() const { return {services_.loops, loop_.index()}; }
   const Caller& caller() const { return caller_; }
+  const Extensions& extensions() const { return config_.session.extensions; }
   BufferPool& pool() const { return *services_.pool; }
   const LinkServices& services() const { return services_; }
   const Activity& activity() const { return activity_; }

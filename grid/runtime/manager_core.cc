@@ -8,6 +8,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "grid/base/host_url.h"
+#include "grid/runtime/access_rules.h"
 #include "grid/runtime/audit_log.h"
 #include "grid/runtime/check_options.h"
 #include "grid/runtime/peer.h"
@@ -23,6 +24,14 @@ namespace {
 constexpr size_t kLargestGrownFragment = 512 << 10;
 constexpr size_t kFragmentHeadroom = 18 << 10;
 static_assert(kFragmentHeadroom >= 1024 + kMaxLargeFieldBytes);
+
+// Connections beyond max_clients, so that an operator can find and close those of a caller.
+constexpr size_t kPlacesForOperators = 16;
+
+bool HasCertificateFiles(const ManagerOptions& options) {
+  return options.network == nullptr &&
+         (!options.tls.certificate_file.empty() || !options.tls.ca_file.empty());
+}
 
 ManagerOptions WithDefaults(ManagerOptions options, const std::string& written_name) {
   if (options.client) {
@@ -76,6 +85,10 @@ ManagerCore::ManagerCore(ManagerOptions options)
     : written_local_(WrittenName(options)),
       options_(WithDefaults(std::move(options), written_local_)),
       credentials_(options_),
+      watches_credentials_(!credentials_.files().empty() || HasCertificateFiles(options_)),
+      has_rules_(
+          std::any_of(options_.server_interceptors.begin(), options_.server_interceptors.end(),
+                      [](const Interceptor& one) { return one.target<Authorizer>() != nullptr; })),
       server_interceptors_(std::make_shared<const InterceptorChain>(
           options_.server_interceptors, MakeAuditLog(options_.audit_log, options_.clock))),
       client_interceptors_(options_.client_interceptors, {}),
@@ -118,22 +131,38 @@ absl::StatusOr<uint16_t> ManagerCore::StartListening(const std::string& address)
   return port;
 }
 
-// Everything but the peers, which are to be started next.
-absl::StatusOr<ManagerCore::PeerList> ManagerCore::Open() {
+absl::StatusOr<std::shared_ptr<Network>> ManagerCore::MakeNetwork() const {
   if (Inherited()) return InheritedError();
-  absl::Status checked = CheckOptions(options_);
-  if (!checked.ok()) return checked;
+  if (absl::Status checked = CheckOptions(options_); !checked.ok()) return checked;
   if (!codec_.ok()) {
     return absl::InvalidArgumentError(
         absl::StrCat("ManagerOptions::dictionaries: ", std::string(codec_.status().message())));
   }
-  std::shared_ptr<Network> network = options_.network;
-  if (network == nullptr) {
-    auto made = MakeBeastNetwork(TlsOptionsOf(options_.tls), NetworkLimits(), options_.sockets,
-                                 options_.clock, options_.log);
-    if (!made.ok()) return made.status();
-    network = *std::move(made);
+  if (options_.network != nullptr) return options_.network;
+  TlsOptions tls = TlsOptionsOf(options_.tls);
+  // Behind a proxy, callers see another certificate.
+  if (const auto url = ParseHostUrl(options_.local); url.ok() && !options_.client &&
+                                                     OwnScheme() == "https" &&
+                                                     !options_.tls.allow_any_member_certificate) {
+    tls.own_host = url->host;
   }
+  return MakeBeastNetwork(std::move(tls), NetworkLimits(), options_.sockets, options_.clock,
+                          options_.log);
+}
+
+absl::Status ManagerCore::Check() {
+  const absl::StatusOr<std::shared_ptr<Network>> network = MakeNetwork();
+  if (!network.ok()) return network.status();
+  WatchSettings(*network);
+  LogCertificateExpiry(**network);
+  if (options_.client || options_.network != nullptr) return absl::OkStatus();
+  return CheckListensWithTls(options_.tls, options_.local);
+}
+
+// Everything but the peers, which are to be started next.
+absl::StatusOr<ManagerCore::PeerList> ManagerCore::Open() {
+  const absl::StatusOr<std::shared_ptr<Network>> network = MakeNetwork();
+  if (!network.ok()) return network.status();
   PeerList peers;
   {
     std::lock_guard lock(mutex_);
@@ -146,18 +175,20 @@ absl::StatusOr<ManagerCore::PeerList> ManagerCore::Open() {
     workers_->Start();
     loops_->Start(options_.log);
     phase_ = Phase::kRunning;
-    network_ = std::move(network);
+    network_ = *network;
     activity_ = MakeActivity([self = shared_from_this()] { self->OnIdle(); });
     shares_ = activity_;
     serving_ = MakeActivity([self = shared_from_this()] { self->OnPeersDrained(); });
     serving_shares_ = serving_;
     peers = AllPeers();
   }
+  WatchSettings(*network);
+  const bool watches = !settings_.empty() || (*network)->CertificateExpiry().has_value();
   // PostTo holds the loops' lock, under which activity() must not take ours.
-  if (const Activity running = activity(); running != nullptr && CertificateDays().has_value()) {
+  if (const Activity running = activity(); running != nullptr && watches) {
     loops_->PostTo(0, [&](IoLoop* loop) {
       if (loop == nullptr) return;
-      loop->Post([self = shared_from_this(), running] { self->CheckCertificateExpiry(); });
+      loop->Post([self = shared_from_this(), running] { self->LookAtSettings(); });
     });
   }
   if (options_.authenticator == nullptr && options_.token.empty() &&
@@ -227,7 +258,7 @@ absl::Status ManagerCore::AddPeer(const std::string& host, const std::string& ad
   return absl::OkStatus();
 }
 
-std::shared_ptr<Peer> ManagerCore::AddClient(const std::string& host) {
+std::shared_ptr<Peer> ManagerCore::AddClient(const std::string& host, CallerRole role) {
   auto client =
       std::make_shared<Peer>(shared_from_this(), host, loops_->Next().index(), Peer::Kind::kClient);
   std::shared_ptr<Peer> earlier;
@@ -235,7 +266,10 @@ std::shared_ptr<Peer> ManagerCore::AddClient(const std::string& host) {
     std::lock_guard lock(mutex_);
     const auto at = peers_.find(host);
     const bool is_free = at == peers_.end();
-    if (is_free && clients_ >= options_.limits.max_clients) return nullptr;
+    const size_t beyond = role == CallerRole::kOperator ? kPlacesForOperators : 0;
+    if (is_free && clients_ >= beyond && clients_ - beyond >= options_.limits.max_clients) {
+      return nullptr;
+    }
     if (phase_ != Phase::kRunning || (!is_free && !at->second->is_client())) {
       // We stop, or it has just been made a member: its connection is dropped.
       client->Shutdown(DisconnectedError("can't add another client", Delivery::kNotSent), nullptr);
@@ -279,15 +313,13 @@ absl::Status ManagerCore::RemovePeer(const std::string& host) {
 
 std::shared_ptr<Peer> ManagerCore::AddGuest(const std::string& host, std::string address) {
   if (Inherited()) return nullptr;
-  // Only members have URLs as their names.
-  const size_t scheme = options_.local.find("://");
-  const std::string ours = options_.local.substr(scheme == std::string::npos ? 0 : scheme + 3, 200);
   std::shared_ptr<Peer> guest;
   {
     std::lock_guard lock(mutex_);
     if (phase_ != Phase::kRunning) return nullptr;
-    guest = std::make_shared<Peer>(shared_from_this(), host, loops_->Next().index(),
-                                   Peer::Guest{absl::StrCat(ours, "/guest-", ++guests_made_)});
+    guest = std::make_shared<Peer>(
+        shared_from_this(), host, loops_->Next().index(),
+        Peer::Guest{absl::StrCat(GuestPrefixOf(options_.local), ++guests_made_)});
     guest->set_address(std::move(address));
     guests_.push_back(guest);
   }
@@ -401,7 +433,8 @@ Extensions ManagerCore::extensions(Side side, bool encrypted) const {
           .bulk = offered.bulk ? static_cast<uint32_t>(tail) : 0,
           .batches = fragment != 0 && offered.batches,
           .unmasked = fragment != 0 && offered.unmasked,
-          .tls = fragment != 0 && offered.tls && encrypted};
+          .tls = fragment != 0 && offered.tls && encrypted,
+          .renew = offered.goaway && watches_credentials_};
 }
 
 LinkServices ManagerCore::services() {
@@ -484,7 +517,7 @@ ManagerStats ManagerCore::Stats() const {
   stats.buffers_taken = pool.taken;
   stats.buffers_allocated = pool.allocated;
   stats.buffers_refused = pool.refused;
-  stats.certificate_days = CertificateDays();
+  AddSettingStats(&stats);
   return stats;
 }
 

@@ -31,6 +31,7 @@
 #include "grid/runtime/handshake.h"
 #include "grid/runtime/io_loop.h"
 #include "grid/runtime/link.h"
+#include "grid/runtime/settings_watch.h"
 #include "grid/runtime/worker_pool.h"
 #include "grid/stats.h"
 #include "grid/transport/network.h"
@@ -60,6 +61,8 @@ class ManagerCore final : public std::enable_shared_from_this<ManagerCore> {
   explicit ManagerCore(ManagerOptions options);
   ~ManagerCore();
 
+  // Reads and checks what Start and then Listen would, and logs their warnings. Starts nothing.
+  absl::Status Check();
   absl::Status Start();
   absl::StatusOr<uint16_t> StartListening(const std::string& address);
   absl::StatusOr<uint16_t> Listen(const std::string& address);
@@ -95,8 +98,8 @@ class ManagerCore final : public std::enable_shared_from_this<ManagerCore> {
   std::vector<Caller> Connections() const;
   absl::Status Disconnect(uint64_t connection);
   // Makes the Peer of a client whose Connect has been checked. It replaces an earlier one of that
-  // name. Null when max_clients are connected, which the caller counts.
-  std::shared_ptr<Peer> AddClient(const std::string& host);
+  // name. Null when max_clients are connected, which the caller counts. A few more operators fit.
+  std::shared_ptr<Peer> AddClient(const std::string& host, CallerRole role);
   // Called by the Peer of a client when its connection has ended.
   void OnClientGone(Peer& client);
   // Begins to dial `host` as a client (GuestConnection). Null unless the manager is running.
@@ -143,6 +146,17 @@ class ManagerCore final : public std::enable_shared_from_this<ManagerCore> {
     return client_interceptors_.empty() ? nullptr : &client_interceptors_;
   }
   const Credentials& credentials() const { return credentials_; }
+  SettingsWatch& settings() { return settings_; }
+  // Whether tokens or certificates come from files.
+  bool watches_credentials() const { return watches_credentials_; }
+  // Whether access rules are among the server interceptors.
+  bool has_rules() const { return has_rules_; }
+  // Applies the rules in force to an open stream, and logs a denial.
+  absl::Status CheckOpenStream(const Caller& caller, const CallRoute& route) const;
+  // Checks all connections and streams at the next look at the settings.
+  void PlanRevocations() { revocations_due_ = true; }
+  // Whether `caller`, whom the interceptors have admitted, may let the node `name` join.
+  bool MayLetJoin(const Caller& caller, const std::string& name) const;
   void Log(LogLevel level, std::string_view message) const { options_.log->Log(level, message); }
   uint64_t Random();
   double RandomFraction();  // 0 to 1
@@ -167,9 +181,12 @@ class ManagerCore final : public std::enable_shared_from_this<ManagerCore> {
   void BeginStop(absl::AnyInvocable<void()> stopped);
   void StartDrainTimer(TimePoint deadline);
   void WatchStop();
-  // First loop. Logs a warning if our certificate expires soon, and plans the next check.
-  void CheckCertificateExpiry();
-  std::optional<double> CertificateDays() const;
+  absl::StatusOr<std::shared_ptr<Network>> MakeNetwork() const;
+  void WatchSettings(const std::shared_ptr<Network>& network);
+  // First loop. Acts on changed settings, and plans the next look.
+  void LookAtSettings();
+  void LogCertificateExpiry(Network& network);
+  void AddSettingStats(ManagerStats* stats) const;
   using PeerMap = std::map<std::string, std::shared_ptr<Peer>>;
   PeerMap::const_iterator Locate(const std::string& host) const
       ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
@@ -184,6 +201,9 @@ class ManagerCore final : public std::enable_shared_from_this<ManagerCore> {
   const std::string written_local_;
   ManagerOptions options_;
   const Credentials credentials_;
+  const bool watches_credentials_, has_rules_;
+  SettingsWatch settings_;
+  std::atomic<bool> revocations_due_{false};
   const std::shared_ptr<const InterceptorChain> server_interceptors_;
   const InterceptorChain client_interceptors_;
   const std::unique_ptr<HandlerTable> handlers_ = std::make_unique<HandlerTable>();
@@ -200,7 +220,8 @@ class ManagerCore final : public std::enable_shared_from_this<ManagerCore> {
   // First loop only.
   std::unique_ptr<LoopTimer> drain_timer_;
   std::unique_ptr<LoopTimer> warning_timer_;  // during the stop
-  std::unique_ptr<LoopTimer> certificate_timer_;
+  std::unique_ptr<LoopTimer> settings_timer_;
+  SettingsWatch::Summary settings_seen_;
   LogLimit expiry_warnings_{std::chrono::hours(24), 4};
 
   std::atomic<bool> draining_{false};

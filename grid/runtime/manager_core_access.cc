@@ -1,25 +1,14 @@
-// ManagerCore: the log of refusals, the expiry of its certificate, and the list of its connections.
+// ManagerCore: the log of refusals, the permission to join, and the list of its connections.
 #include <algorithm>
-#include <chrono>
 #include <iterator>
 #include <mutex>
-#include <ratio>
 
 #include "absl/strings/ascii.h"
 #include "absl/strings/str_cat.h"
-#include "grid/runtime/certificate_expiry.h"
 #include "grid/runtime/manager_core.h"
 #include "grid/runtime/peer.h"
 
 namespace grid::internal {
-namespace {
-
-using Days = std::chrono::duration<double, std::ratio<86'400>>;
-
-// The files may be replaced at any time.
-constexpr std::chrono::minutes kCheckCertificateEvery{1};
-
-}  // namespace
 
 void ManagerCore::LogRefusal(std::string_view line, std::string_view subject,
                              std::string_view cause) {
@@ -33,34 +22,10 @@ void ManagerCore::LogRefusal(std::string_view line, std::string_view subject,
   Log(LogLevel::kWarning, line);
 }
 
-std::optional<double> ManagerCore::CertificateDays() const {
-  std::shared_ptr<Network> network;
-  {
-    std::lock_guard lock(mutex_);
-    network = network_;
-  }
-  const auto expiry = network == nullptr ? std::nullopt : network->CertificateExpiry();
-  if (!expiry.has_value()) return std::nullopt;
-  return Days(*expiry - options_.clock->WallNow()).count();
-}
-
-void ManagerCore::CheckCertificateExpiry() {
-  const TimePoint now = clock()->Now();
-  const double days = CertificateDays().value_or(kCertificateWarningDays);
-  if (days >= kCertificateWarningDays) {
-    expiry_warnings_.Reset();
-  } else if (expiry_warnings_.Due(days > 0 ? "soon" : "expired", now)) {
-    Log(days > 0 ? LogLevel::kWarning : LogLevel::kError,
-        absl::StrCat("this node ", CertificateProblem(days), " (", options_.tls.certificate_file,
-                     ")"));
-  }
-  if (certificate_timer_ == nullptr) {
-    certificate_timer_ = std::make_unique<LoopTimer>(loops_->at(0).io(), *clock(),
-                                                     [this] { CheckCertificateExpiry(); });
-  }
-  Days pause = kCheckCertificateEvery;
-  if (days > 0) pause = std::min<Days>(pause, Days(days) + std::chrono::seconds(1));
-  certificate_timer_->Set(now + std::chrono::duration_cast<Duration>(pause));
+bool ManagerCore::MayLetJoin(const Caller& caller, const std::string& name) const {
+  if (caller.IsMemberOrOperator() || has_rules_) return true;
+  const std::shared_ptr<Peer> peer = FindCaller(caller.host);
+  return peer != nullptr && peer->WouldAdmitMember(caller.connection, name);
 }
 
 std::vector<Caller> ManagerCore::Connections() const {

@@ -154,7 +154,7 @@ void ManagerCore::OnIdle() {
         if (i != 0) return;
         drain_timer_.reset();
         warning_timer_.reset();
-        certificate_timer_.reset();
+        settings_timer_.reset();
       });
     });
   }

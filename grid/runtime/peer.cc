@@ -175,6 +175,7 @@ void Peer::Install(Established established) {
                                     std::move(established.activity));
       link_ = link;
       serving_ = std::move(established.serving);
+      proof_ = std::move(established.proof);
       peer_draining_ = false;
       state_ = ConnectionState::kConnected;
       last_error_.clear();
@@ -201,6 +202,8 @@ void Peer::Install(Established established) {
   for (Waiter& waiter : waiting) waiter.ready(link);
   if (const auto deadline = core_->drain_deadline()) link->Drain(*deadline);
   link->Changed();
+  // Files may have changed during the handshake.
+  if (core_->watches_credentials()) ApplyRevocations();
 }
 
 void Peer::OnLinkDown(Link& link, const absl::Status& why, std::string_view cause) {
@@ -306,6 +309,7 @@ void Peer::End(const absl::Status& why, Activity activity, std::string_view caus
     if (loop == nullptr) return;
     loop->Post([self = shared_from_this(), activity] {
       self->dialer_.reset();
+      self->renewer_.reset();
       self->wait_timer_.reset();
     });
   });

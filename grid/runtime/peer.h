@@ -36,6 +36,7 @@
 #include "grid/base/retry_budget.h"
 #include "grid/loop/waiting_line.h"
 #include "grid/options.h"
+#include "grid/runtime/credentials.h"
 #include "grid/runtime/link.h"
 #include "grid/runtime/stream_end.h"
 #include "grid/stats.h"
@@ -75,6 +76,7 @@ struct Established {
   InstanceId instance{};    // of the remote process
   Extensions extensions;    // that both speak
   CallerIdentity identity;  // of the remote process
+  Proof proof;              // of that identity
 };
 
 // `timeout` after `now`, which is cut to the 49 days that the protocol can express.
@@ -149,6 +151,17 @@ class Peer final : public LinkOwner, public std::enable_shared_from_this<Peer> {
   std::shared_ptr<const Caller> Remote() const;
   // Closes the present connection if it has this number, and says whether it has.
   bool Disconnect(uint64_t connection);
+
+  // Our credentials have changed: proves the new ones, if we have dialed and the peer revokes.
+  void BeginRenewal();
+  // Replaces the proof of the connection. False if that is with another process or identity.
+  bool Renew(const InstanceId& instance, const CallerIdentity& identity, Proof proof);
+  // For the Dialer: an attempt at a renewal is over.
+  void OnRenewalEnded(const absl::Status& outcome);
+  // Closes the connection if its proof has been revoked, and ends the streams that the rules deny.
+  void ApplyRevocations();
+  // Whether the credentials of the connection with this number would admit the member `name`.
+  bool WouldAdmitMember(uint64_t connection, const std::string& name) const;
 
   ConnectionState state() const;
   // Whether a call would be sent now, or in a moment.
@@ -246,13 +259,15 @@ class Peer final : public LinkOwner, public std::enable_shared_from_this<Peer> {
   RetryBudget retry_budget_;
 
   // Home loop only.
-  std::unique_ptr<Dialer> dialer_;
+  std::unique_ptr<Dialer> dialer_, renewer_;
   std::unique_ptr<LoopTimer> wait_timer_;
 
   mutable std::mutex mutex_;
   ConnectionState state_ ABSL_GUARDED_BY(mutex_) = ConnectionState::kUnconnected;
   std::shared_ptr<Link> link_ ABSL_GUARDED_BY(mutex_);
   Activity serving_ ABSL_GUARDED_BY(mutex_);            // of link_, until our drain is over
+  Proof proof_ ABSL_GUARDED_BY(mutex_);                 // of link_
+  bool renewing_ ABSL_GUARDED_BY(mutex_) = false;       // the first attempt has not ended
   bool peer_draining_ ABSL_GUARDED_BY(mutex_) = false;  // link_'s peer drains
   WaitingLine<Waiter> waiters_ ABSL_GUARDED_BY(mutex_);
   std::string last_error_ ABSL_GUARDED_BY(mutex_);

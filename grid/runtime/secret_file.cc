@@ -30,8 +30,8 @@ absl::string_view SecretIn(absl::string_view line) {
   return line == "#" || absl::StartsWith(line, "# ") ? "" : line;
 }
 
-absl::StatusOr<std::vector<std::string>> SecretsIn(const std::string& path, const std::string& text,
-                                                   LogSink& log) {
+std::vector<std::string> SecretsIn(const std::string& path, const std::string& text,
+                                   std::vector<std::string>& warnings) {
   std::vector<std::string> secrets;
   size_t number = 0;
   for (const absl::string_view line : absl::StrSplit(text, '\n')) {
@@ -41,26 +41,32 @@ absl::StatusOr<std::vector<std::string>> SecretsIn(const std::string& path, cons
       if (!secret.empty()) secrets.emplace_back(secret);
       if (!absl::StartsWith(secret, "#")) continue;
       // Files of earlier releases may have such a token, so it can't be a comment.
-      log.Log(LogLevel::kWarning,
-              absl::StrCat(path, ":", number,
-                           ": this line is a valid token although it begins with #; to retire it, "
-                           "delete it or put a space after the #"));
+      warnings.push_back(
+          absl::StrCat(path, ":", number,
+                       ": this line is a valid token although it begins with #; to retire it, "
+                       "delete it or put a space after the #"));
     }
   }
-  if (secrets.empty()) return absl::InvalidArgumentError(absl::StrCat(path, " is empty"));
   return secrets;
 }
 
 }  // namespace
 
-absl::StatusOr<std::unique_ptr<SecretFile>> OpenSecretFile(TokenFileOptions options) {
-  const std::shared_ptr<LogSink> log = GuardedLog(std::move(options.log));
-  return SecretFile::Open({options.file, kMaxBytes, std::move(options.clock), log},
-                          [path = options.file, log](std::string& text) {
-                            auto secrets = SecretsIn(path, text, *log);
-                            OPENSSL_cleanse(text.data(), text.size());
-                            return secrets;
-                          });
+absl::StatusOr<std::shared_ptr<SecretFile>> OpenSecretFile(TokenFileOptions options) {
+  using Secrets = std::vector<std::string>;
+  const auto load = [path = options.file, may_be_empty = options.may_be_empty](
+                        const Secrets*,
+                        std::vector<std::string>& warnings) -> absl::StatusOr<Secrets> {
+    absl::StatusOr<TextFile> file = ReadTextFile(path, kMaxBytes);
+    if (!file.ok()) return file.status();
+    Secrets secrets = SecretsIn(path, file->text, warnings);
+    OPENSSL_cleanse(file->text.data(), file->text.size());
+    if (!secrets.empty()) return secrets;
+    if (!may_be_empty) return absl::InvalidArgumentError(absl::StrCat(path, " is empty"));
+    warnings.push_back(absl::StrCat(path, " has no token, so it admits no caller"));
+    return secrets;
+  };
+  return SecretFile::Open({{options.file}, std::move(options.clock), std::move(options.log)}, load);
 }
 
 bool SameSecret(std::string_view a, std::string_view b) {

@@ -72,6 +72,8 @@ class StreamEnd final : public StreamBackend,
                            const InboundStream& stream, const internal::OutcomeReport& report);
   // Loop thread, handler's end: the link has gone down, and the handler has not finished.
   void Orphan();
+  // Loop thread, handler's end: see Link::EndStreamsUnless.
+  void EndUnless(Session& session, absl::FunctionRef<absl::Status(const CallRoute&)> check);
 
   // StreamBackend
   void StartRead(ReadHandler handler) override;

@@ -6,6 +6,7 @@
 #include <variant>
 
 #include "grid/runtime/stream_end.h"
+#include "handlers/delivery.h"
 #include "handlers/internal/user_code.h"
 
 namespace grid {
@@ -134,6 +135,14 @@ void StreamEnd::Reject(Shed why) {
     }
     self.Release();
   });
+}
+
+void StreamEnd::EndUnless(Session& session,
+                          absl::FunctionRef<absl::Status(const CallRoute&)> check) {
+  if (mux_ == nullptr || mux_->over || !context_.has_value()) return;
+  const std::optional<CallRoute> route = internal::RouteOfOpenStream(*context_);
+  const absl::Status allowed = route.has_value() ? check(*route) : absl::OkStatus();
+  if (!allowed.ok()) session.Abort(mux_, WithDelivery(allowed, Delivery::kExecuted));
 }
 
 void StreamEnd::Orphan() {

@@ -25,6 +25,7 @@ class BeastNetwork final : public Network {
   }
 
   std::optional<WallTime> CertificateExpiry() override { return config_->certificates->Expiry(); }
+  CertificateReport ReportCertificates() override { return config_->certificates->Report(); }
 
   void LookUp(const std::string& name, DnsType type,
               absl::AnyInvocable<void(DnsResult)> done) override {

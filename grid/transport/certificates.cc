@@ -4,12 +4,10 @@
 #include <openssl/x509_vfy.h>
 
 #include <openssl/x509v3.h>
-#include <algorithm>
 #include <boost/asio/buffer.hpp>
 #include <boost/asio/ssl/verify_mode.hpp>
 #include <chrono>
 #include <cstddef>
-#include <ctime>
 #include <string_view>
 #include <utility>
 
@@ -25,7 +23,6 @@ namespace ssl = asio::ssl;
 using boost::system::error_code;
 
 constexpr char kOptions[] = "TlsOptions::";
-constexpr auto kLookEvery = std::chrono::seconds(1);
 // The authorities of a whole system take 200 KiB.
 constexpr size_t kMaxFileBytes = size_t{16} << 20;
 
@@ -66,6 +63,8 @@ absl::Status Trust(ssl::context& context, const TextFile* authorities, const std
   error_code ec;
   context.add_certificate_authority(asio::buffer(authorities->text), ec);
   X509_STORE* const store = SSL_CTX_get_cert_store(context.native_handle());
+  // An issuing CA is trusted without its root, whose other CAs then stay outside.
+  X509_STORE_set_flags(store, X509_V_FLAG_PARTIAL_CHAIN);
   if (sk_X509_OBJECT_num(X509_STORE_get0_objects(store)) == 0) {
     return FileError("ca_file", path, "there is no certificate in it (PEM)");
   }
@@ -117,35 +116,28 @@ absl::Status Harden(ssl::context& context) {
   return absl::OkStatus();
 }
 
-WallTime EndOf(const X509* certificate) {
-  constexpr time_t kLatest = time_t{7} << 30;  // in 2208: a WallTime ends before the year 9999
-  std::tm end = {};
-  const bool known = ASN1_TIME_to_tm(X509_get0_notAfter(certificate), &end) == 1;
-  return std::chrono::system_clock::from_time_t(known ? std::min(timegm(&end), kLatest) : kLatest);
+// Under which a context owns its Certificates::Verifier.
+int VerifierIndex() {
+  static const int index = SSL_CTX_get_ex_new_index(
+      0, nullptr, nullptr, nullptr, [](void*, void* verifier, CRYPTO_EX_DATA*, int, long, void*) {
+        delete static_cast<Certificates::Verifier*>(verifier);
+      });
+  return index;
 }
 
-// `own_ca`: the context trusts a ca_file.
-std::optional<WallTime> ExpiryOf(SSL_CTX* context, bool own_ca) {
-  X509* last = SSL_CTX_get0_certificate(context);
-  if (last == nullptr) return std::nullopt;
-  WallTime expiry = EndOf(last);
-  STACK_OF(X509)* chain = nullptr;
-  SSL_CTX_get0_chain_certs(context, &chain);
-  for (int i = 0; i < sk_X509_num(chain); ++i) {
-    last = sk_X509_value(chain, i);
-    expiry = std::min(expiry, EndOf(last));
+// Peers judge a certificate by the real time.
+bool IsValidNow(const OwnCertificate& own) {
+  const WallTime now = RealClock()->WallNow();
+  return now >= own.valid_from && now < own.expiry;
+}
+
+// The first check that `renewed` fails and `current` passes; empty if there is none.
+std::string NewFault(const OwnCertificate& renewed, const OwnCertificate& current) {
+  for (size_t i = 0; i < renewed.faults.size(); ++i) {
+    if (current.faults[i].empty() && !renewed.faults[i].empty()) return renewed.faults[i];
   }
-  if (!own_ca) return expiry;
-  // During a renewal the file has two certificates of one CA.
-  std::optional<WallTime> of_ca;
-  const auto* const trusted = X509_STORE_get0_objects(SSL_CTX_get_cert_store(context));
-  for (int i = 0; i < sk_X509_OBJECT_num(trusted); ++i) {
-    X509* const ca = X509_OBJECT_get0_X509(sk_X509_OBJECT_value(trusted, i));
-    if (ca != nullptr && X509_check_issued(ca, last) == X509_V_OK) {
-      of_ca = std::max(of_ca.value_or(WallTime::min()), EndOf(ca));
-    }
-  }
-  return std::min(expiry, of_ca.value_or(expiry));
+  if (IsValidNow(renewed) || !IsValidNow(current)) return "";
+  return RealClock()->WallNow() < renewed.valid_from ? "is not valid yet" : "has expired";
 }
 
 }  // namespace
@@ -166,87 +158,123 @@ absl::StatusOr<std::shared_ptr<Certificates>> Certificates::Open(TlsOptions opti
   std::shared_ptr<Certificates> certificates(
       new Certificates(std::move(options), std::move(clock), std::move(log)));
   if (!certificates->has_own() && certificates->options_.ca_file.empty()) return certificates;
-  absl::StatusOr<Loaded> loaded = certificates->Load();
-  if (!loaded.ok()) return loaded.status();
-  const std::lock_guard lock(certificates->mutex_);
-  certificates->loaded_ = *std::move(loaded);
-  certificates->next_look_ = certificates->clock_->Now() + kLookEvery;
+  if (absl::Status opened = certificates->OpenFiles(); !opened.ok()) return opened;
   return certificates;
 }
 
-absl::StatusOr<TlsContext> Certificates::ForDialling() {
+absl::Status Certificates::OpenFiles() {
   const std::lock_guard lock(mutex_);
-  if (!loaded_.has_value()) {
-    absl::StatusOr<Loaded> loaded = Load();
-    if (!loaded.ok()) return loaded.status();
-    loaded_ = *std::move(loaded);
-  }
-  Refresh();
-  return loaded_->client;
+  if (files_ != nullptr) return absl::OkStatus();
+  // The files may be kept for longer than this object, by whoever watches them.
+  const auto load = [weak = weak_from_this()](
+                        const Loaded* current,
+                        std::vector<std::string>& warnings) -> absl::StatusOr<Loaded> {
+    const std::shared_ptr<Certificates> self = weak.lock();
+    if (self == nullptr) return *current;
+    return self->LoadChecked(current, warnings);
+  };
+  auto files = WatchedFile<Loaded>::Open(
+      {{options_.certificate_file, options_.key_file, options_.ca_file}, clock_, log_}, load);
+  if (!files.ok()) return files.status();
+  files_ = *std::move(files);
+  return absl::OkStatus();
 }
 
-TlsContext Certificates::ForListening() {
+std::shared_ptr<const Certificates::Loaded> Certificates::Current() {
   const std::lock_guard lock(mutex_);
-  Refresh();
-  return loaded_.has_value() ? loaded_->server : nullptr;
+  return files_ == nullptr ? nullptr : files_->Content();
 }
+
+absl::StatusOr<TlsContext> Certificates::ForDialling() {
+  if (absl::Status opened = OpenFiles(); !opened.ok()) return opened;
+  return Current()->client;
+}
+
+TlsContext Certificates::ForListening() { return has_own() ? Current()->server : nullptr; }
 
 std::optional<WallTime> Certificates::Expiry() {
-  const std::lock_guard lock(mutex_);
-  Refresh();
-  return loaded_.has_value() ? loaded_->expiry : std::nullopt;
+  const std::optional<OwnCertificate> own = has_own() ? Current()->own : std::nullopt;
+  return own.has_value() ? std::optional(own->expiry) : std::nullopt;
 }
 
-void Certificates::Refresh() {
-  if (!loaded_.has_value() || clock_->Now() < next_look_) return;
-  next_look_ = clock_->Now() + kLookEvery;
-  const absl::StatusOr<Versions> versions = Look();
-  if (versions.ok() && *versions == loaded_->versions) return warned_.clear();
-  // Those of a certificate that has come before its key are read again the next time.
-  absl::StatusOr<Loaded> loaded = versions.ok() ? Load() : versions.status();
-  if (loaded.ok()) {
-    loaded_ = *std::move(loaded);
-    warned_.clear();
-    return;
+CertificateReport Certificates::Report() {
+  CertificateReport report;
+  if (!has_own() && options_.ca_file.empty()) return report;
+  const std::shared_ptr<const Loaded> loaded = Current();
+  {
+    const std::lock_guard lock(mutex_);
+    report.files = files_;
   }
-  // For operators, who know the file and not the struct.
-  const std::string warning = absl::StrCat(absl::StripPrefix(loaded.status().message(), kOptions),
-                                           "; the previously loaded files stay in use");
-  if (std::exchange(warned_, warning) != warning) log_->Log(LogLevel::kWarning, warning);
-}
-
-absl::StatusOr<Certificates::Versions> Certificates::Look() const {
-  const std::string* const files[] = {&options_.certificate_file, &options_.key_file,
-                                      &options_.ca_file};
-  Versions versions;
-  for (size_t i = 0; i < versions.size(); ++i) {
-    if (files[i]->empty()) continue;
-    absl::StatusOr<FileVersion> version = LookAtFile(*files[i]);
-    if (!version.ok()) return version.status();
-    versions[i] = *version;
+  if (!loaded->own.has_value()) return report;
+  const OwnCertificate& own = *loaded->own;
+  const std::string file = absl::StrCat("the certificate ", options_.certificate_file, " ");
+  report.renew_by = own.renew_by;
+  if (RealClock()->WallNow() < own.valid_from) {
+    report.not_yet_valid = file + "or its CA is not valid yet; check this machine's clock";
   }
-  return versions;
+  if (const std::string& fault = own.faults[OwnCertificate::kAuthority]; !fault.empty()) {
+    report.of_another_ca = absl::StrCat(file, fault, ", so peers with the same CAs refuse it");
+  }
+  return report;
 }
 
-absl::StatusOr<Certificates::Loaded> Certificates::Load() const {
+Certificates::Verifier Certificates::Of(SSL* ssl) {
+  const void* const verifier = SSL_CTX_get_ex_data(SSL_get_SSL_CTX(ssl), VerifierIndex());
+  return verifier == nullptr ? Verifier() : *static_cast<const Verifier*>(verifier);
+}
+
+bool Certificates::StillTrusts(X509* certificate, STACK_OF(X509) * chain,
+                               const Verifier& verifier) {
+  const std::shared_ptr<const Loaded> loaded = Current();
+  return loaded->version == verifier.version ||
+         WhyUntrusted(loaded->client->native_handle(), certificate, chain).empty();
+}
+
+absl::StatusOr<Certificates::Loaded> Certificates::LoadChecked(const Loaded* current,
+                                                               std::vector<std::string>& warnings) {
+  absl::StatusOr<Loaded> loaded = Load(current == nullptr ? 1 : current->version + 1);
+  if (!loaded.ok() && current != nullptr) {
+    // For operators, who know the file and not the struct.
+    return absl::InvalidArgumentError(absl::StripPrefix(loaded.status().message(), kOptions));
+  }
+  if (!loaded.ok()) return loaded;
+  const std::optional<OwnCertificate>& own = loaded->own;
+  if (!own.has_value()) return loaded;
+  const std::string file = absl::StrCat("the certificate ", options_.certificate_file, " ");
+  // A CA can always be removed, even that of our own certificate.
+  if (current != nullptr && current->own.has_value() &&
+      X509_cmp(SSL_CTX_get0_certificate(loaded->server->native_handle()),
+               SSL_CTX_get0_certificate(current->server->native_handle())) != 0) {
+    const std::string fault = NewFault(*own, *current->own);
+    if (!fault.empty()) return absl::InvalidArgumentError(file + fault);
+  }
+  for (const auto check : {OwnCertificate::kHost, OwnCertificate::kPurpose}) {
+    if (!own->faults[check].empty()) warnings.push_back(file + own->faults[check]);
+  }
+  return loaded;
+}
+
+absl::StatusOr<Certificates::Loaded> Certificates::Load(uint64_t version) {
   Loaded loaded;
+  loaded.version = version;
   std::optional<TextFile> certificate, key, authorities;
-  const auto read = [&](std::string_view option, const std::string& path, size_t at,
+  const auto read = [&](std::string_view option, const std::string& path,
                         std::optional<TextFile>* into) -> absl::Status {
     if (path.empty()) return absl::OkStatus();
     absl::StatusOr<TextFile> file = ReadFileOf(option, path);
     if (!file.ok()) return file.status();
-    loaded.versions[at] = file->version;
     *into = *std::move(file);
     return absl::OkStatus();
   };
-  absl::Status status = read("certificate_file", options_.certificate_file, 0, &certificate);
-  if (status.ok()) status = read("key_file", options_.key_file, 1, &key);
-  if (status.ok()) status = read("ca_file", options_.ca_file, 2, &authorities);
+  absl::Status status = read("certificate_file", options_.certificate_file, &certificate);
+  if (status.ok()) status = read("key_file", options_.key_file, &key);
+  if (status.ok()) status = read("ca_file", options_.ca_file, &authorities);
   if (!status.ok()) return status;
 
   const auto make = [&](ssl::context::method method) -> absl::StatusOr<TlsContext> {
     auto context = std::make_shared<ssl::context>(method);
+    SSL_CTX_set_ex_data(context->native_handle(), VerifierIndex(),
+                        new Verifier{weak_from_this(), version});
     absl::Status made = Harden(*context);
     if (made.ok()) {
       made = Trust(*context, authorities.has_value() ? &*authorities : nullptr, options_.ca_file);
@@ -273,7 +301,7 @@ absl::StatusOr<Certificates::Loaded> Certificates::Load() const {
   // verification state kept somewhere.
   SSL_CTX_set_session_cache_mode(loaded.server->native_handle(), SSL_SESS_CACHE_OFF);
   SSL_CTX_set_options(loaded.server->native_handle(), SSL_OP_NO_TICKET);
-  loaded.expiry = ExpiryOf(loaded.server->native_handle(), authorities.has_value());
+  loaded.own = CheckOwnCertificate(loaded.server->native_handle(), options_);
   return loaded;
 }
 

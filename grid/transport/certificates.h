@@ -1,7 +1,7 @@
 // Certificates: the OpenSSL contexts for TlsOptions; reads the files again when they change.
 //
-// Thread-safe. Checks the files at most once a second, by the injected clock, when a connection is
-// made. Existing connections keep their certificates.
+// Thread-safe. New files are not used if our certificate in them fails a check that the present one
+// passes (certificate_checks.h).
 //
 //   auto certificates = Certificates::Open(options, clock, log);
 //   if (!certificates.ok()) return certificates.status();
@@ -11,26 +11,36 @@
 
 #include <openssl/ssl.h>
 
-#include <array>
 #include <boost/asio/ssl/context.hpp>
+#include <cstdint>
 #include <memory>
 #include <mutex>
 #include <optional>
 #include <string>
+#include <vector>
 
 #include "absl/base/thread_annotations.h"
 #include "absl/status/statusor.h"
 #include "grid/base/clock.h"
 #include "grid/base/log.h"
-#include "grid/base/text_file.h"
+#include "grid/base/watched_file.h"
+#include "grid/transport/certificate_checks.h"
 #include "grid/transport/network.h"
 
 namespace grid::internal {
 
 using TlsContext = std::shared_ptr<asio::ssl::context>;
 
-class Certificates {
+class Certificates : public std::enable_shared_from_this<Certificates> {
  public:
+  // The files with which a handshake has verified a peer.
+  struct Verifier {
+    std::weak_ptr<Certificates> certificates;
+    uint64_t version = 0;
+  };
+  // Empty if the context of `ssl` is the program's own.
+  static Verifier Of(SSL* ssl);
+
   // kInvalidArgument names the option and the file that is missing, unreadable or does not fit the
   // others. Without files nothing is read before ForDialling.
   static absl::StatusOr<std::shared_ptr<Certificates>> Open(TlsOptions options,
@@ -44,30 +54,31 @@ class Certificates {
   bool verify_server() const { return options_.verify_server; }
   // When our own certificate expires, or one that it depends on: of its chain, or its CA.
   std::optional<WallTime> Expiry();
+  CertificateReport Report();
+  // Whether the CAs in force certify a peer's certificate that `verifier` has accepted.
+  bool StillTrusts(X509* certificate, STACK_OF(X509) * chain, const Verifier& verifier);
 
  private:
-  // Of certificate_file, key_file and ca_file; those that are not set have none.
-  using Versions = std::array<std::optional<FileVersion>, 3>;
   struct Loaded {
-    Versions versions;
+    uint64_t version = 0;
     TlsContext client;
     TlsContext server;
-    std::optional<WallTime> expiry;
+    std::optional<OwnCertificate> own;
   };
 
   Certificates(TlsOptions options, std::shared_ptr<Clock> clock, std::shared_ptr<LogSink> log);
 
-  absl::StatusOr<Versions> Look() const;
-  absl::StatusOr<Loaded> Load() const;
-  void Refresh() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
+  absl::Status OpenFiles();
+  // Null before OpenFiles.
+  std::shared_ptr<const Loaded> Current();
+  absl::StatusOr<Loaded> Load(uint64_t version);
+  absl::StatusOr<Loaded> LoadChecked(const Loaded* current, std::vector<std::string>& warnings);
 
   const TlsOptions options_;
   const std::shared_ptr<Clock> clock_;
   const std::shared_ptr<LogSink> log_;
   std::mutex mutex_;
-  TimePoint next_look_ ABSL_GUARDED_BY(mutex_);
-  std::optional<Loaded> loaded_ ABSL_GUARDED_BY(mutex_);
-  std::string warned_ ABSL_GUARDED_BY(mutex_);  // the last warning, which is not repeated
+  std::shared_ptr<WatchedFile<Loaded>> files_ ABSL_GUARDED_BY(mutex_);
 };
 
 }  // namespace grid::internal

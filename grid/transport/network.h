@@ -20,6 +20,7 @@
 #include "grid/base/clock.h"
 #include "grid/base/log.h"
 #include "grid/base/socket_options.h"
+#include "grid/base/watched_setting.h"
 #include "grid/transport/transport.h"
 
 namespace grid {
@@ -39,6 +40,17 @@ struct TlsOptions {
   // off.
   bool verify_server = true;
   std::string key_passphrase = {};  // where key_file is encrypted
+  // The host that our certificate should be valid for; empty if we only dial, or it is not known.
+  std::string own_host = {};
+};
+
+// What a network knows about its own certificates.
+struct CertificateReport {
+  std::shared_ptr<internal::WatchedSetting> files = nullptr;
+  // Near the end of a certificate's lifetime: its renewal is overdue from then on.
+  std::optional<WallTime> renew_by = {};
+  std::string not_yet_valid = {};  // a warning; empty if it is valid
+  std::string of_another_ca = {};  // a warning for a node whose peers have the same ca_file
 };
 
 // Limits of all connections of a BeastNetwork.
@@ -216,6 +228,7 @@ class Network {
   virtual absl::StatusOr<std::unique_ptr<Listener>> Listen(ListenRequest request) = 0;
   // When our own certificate expires; nothing without one. Any thread.
   virtual std::optional<WallTime> CertificateExpiry() { return std::nullopt; }
+  virtual CertificateReport ReportCertificates() { return {}; }  // any thread
   // Looks up `name`. Calls `done` once, on any thread, possibly inside this call or after the
   // network was destroyed.
   virtual void LookUp(const std::string& name, DnsType /*type*/,

@@ -12,9 +12,13 @@
 namespace grid::internal {
 
 // Null without one.
-std::unique_ptr<PeerCertificate> PeerCertificateOf(SSL* ssl);
+std::shared_ptr<const PeerCertificate> PeerCertificateOf(SSL* ssl);
 // Its subject ("CN=node1,O=Example", RFC 2253); empty without one.
 std::string PeerSubject(SSL* ssl);
+
+// The same for a certificate that no connection has verified.
+std::shared_ptr<const PeerCertificate> ViewOf(X509* certificate);
+std::string SubjectOf(const X509* certificate);
 
 }  // namespace grid::internal
 

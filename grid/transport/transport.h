@@ -9,8 +9,10 @@
 #include <chrono>
 #include <cstddef>
 #include <cstdint>
+#include <memory>
 #include <string>
 #include <string_view>
+#include <vector>
 
 #include "absl/status/status.h"
 #include "serialization/bytes.h"
@@ -68,14 +70,18 @@ class TransportHandler {
 // An alternative name that makes the holder of a client certificate an operator.
 inline constexpr std::string_view kOperatorUri = "urn:grid:operator";
 
-// The certificate of the other end.
-class PeerCertificate {
+// The certificate of the other end. One that a shared_ptr owns can be checked again later.
+class PeerCertificate : public std::enable_shared_from_this<PeerCertificate> {
  public:
   virtual ~PeerCertificate() = default;
   // `host`: a DNS name or an IP address.
   virtual bool IsValidFor(std::string_view host) const = 0;
   // Whether `uri` is among its alternative names.
   virtual bool HasUri(std::string_view uri) const = 0;
+  // "dns:HOST", "uri:URI" and "email:ADDRESS".
+  virtual std::vector<std::string> AlternativeNames() const { return {}; }
+  // False once the CAs in force no longer certify it. Its expiry makes no difference.
+  virtual bool IsTrusted() const { return true; }
 };
 
 class Transport {

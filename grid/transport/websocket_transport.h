@@ -49,7 +49,7 @@ class WebSocketTransport final : public Transport {
   std::string remote_address_;
   std::string tls_subject_;
   bool encrypted_ = false;
-  std::unique_ptr<PeerCertificate> certificate_;
+  std::shared_ptr<const PeerCertificate> certificate_;
 };
 
 }  // namespace grid::internal

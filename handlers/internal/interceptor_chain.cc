@@ -49,8 +49,7 @@ constexpr OwnHandler kOwnHandlers[] = {
 };
 
 const OwnHandler* FindOwn(HandlerId handler, std::string_view subroute) {
-  const int id = handler.value();
-  if (id < HandlerId::kFirstOwn || id > HandlerId::kLastOwn || !subroute.empty()) return nullptr;
+  if (!handler.of_library() || !subroute.empty()) return nullptr;
   for (const OwnHandler& own : kOwnHandlers) {
     if (own.id == handler) return &own;
   }
@@ -84,7 +83,7 @@ absl::StatusOr<OutcomeReport> InterceptorChain::Run(InterceptedCall& call) const
   for (const Interceptor& interceptor : interceptors_) {
     const absl::Status verdict = RunHandler([&] { return interceptor(call); });
     if (verdict.ok()) continue;
-    if (audit_.refused != nullptr) audit_.refused(call, verdict);
+    AuditRefusal(call, verdict);
     OutcomeReport(std::move(call.observers_)).Send(verdict);
     return verdict;
   }
@@ -102,11 +101,21 @@ bool IsInterceptedInHandler(HandlerId handler, std::string_view subroute) {
   return own != nullptr && own->in_handler;
 }
 
+std::optional<CallRoute> RouteOfOpenStream(const RequestContext& context) {
+  CallRoute route = RouteOf(CallRoute::Kind::kStream, context.handler(), context.subroute());
+  const OwnHandler* const own = FindOwn(context.handler(), context.subroute());
+  if (own == nullptr || !own->in_handler) return route;
+  if (own->kind != CallRoute::Kind::kStream) return std::nullopt;
+  route.target = context.target();
+  return route;
+}
+
 absl::StatusOr<OutcomeReport> InterceptInHandler(const RequestContext& context, CallAction action,
                                                  std::string_view target) {
   if (context.interceptors() == nullptr) return OutcomeReport();
   const OwnHandler* const own = FindOwn(context.handler(), context.subroute());
   const CallRoute::Kind kind = own != nullptr ? own->kind : CallRoute::Kind::kRequest;
+  if (kind == CallRoute::Kind::kStream) context.set_target(target);
   InterceptedCall call(context.caller(),
                        {kind, context.handler(), context.subroute(), action, target},
                        context.meta());

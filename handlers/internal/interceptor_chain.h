@@ -12,6 +12,7 @@
 
 #include <functional>
 #include <memory>
+#include <optional>
 #include <string_view>
 #include <utility>
 #include <vector>
@@ -59,6 +60,9 @@ class InterceptorChain {
   bool empty() const { return interceptors_.empty(); }
   // An error is the refusal, which the observers have been sent.
   absl::StatusOr<OutcomeReport> Run(InterceptedCall& call) const;
+  void AuditRefusal(const InterceptedCall& call, const absl::Status& why) const {
+    if (audit_.refused != nullptr) audit_.refused(call, why);
+  }
 
  private:
   const std::vector<Interceptor> interceptors_;
@@ -67,6 +71,9 @@ class InterceptorChain {
 
 // The route of a request or a stream, with the usual action of its handler.
 CallRoute RouteOf(CallRoute::Kind kind, HandlerId handler, std::string_view subroute);
+
+// The route under which a served stream was admitted. Nothing if its messages are intercepted.
+std::optional<CallRoute> RouteOfOpenStream(const RequestContext& context);
 
 // True for the library's handlers whose action, target or outcome is in a payload. A server does
 // not intercept their calls, because these handlers do it themselves, with InterceptInHandler.

@@ -47,4 +47,19 @@ std::string NormalSubject(std::string_view subject) {
   return normal;
 }
 
+std::optional<std::string> NormalAlternativeName(std::string_view text) {
+  const size_t colon = text.find(':');
+  if (colon == std::string_view::npos || colon + 1 == text.size()) return std::nullopt;
+  const std::string type = absl::AsciiStrToLower(std::string(text.substr(0, colon)));
+  std::string name(text.substr(colon + 1));
+  if (type == "spiffe") return "uri:spiffe:" + name;
+  if (type == "uri") return "uri:" + name;
+  if (type != "dns" && type != "email") return std::nullopt;
+  // Only the host is not case-sensitive.
+  const size_t at = name.rfind('@');
+  const size_t host = at == std::string::npos ? 0 : at;
+  if (name.ends_with('.')) name.pop_back();
+  return type + ":" + name.substr(0, host) + absl::AsciiStrToLower(name.substr(host));
+}
+
 }  // namespace grid::internal

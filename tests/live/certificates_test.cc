@@ -28,7 +28,8 @@ class CertificatesTest : public ::testing::Test {
     return Certificates::Open({.certificate_file = files.certificate,
                                .key_file = files.key,
                                .ca_file = authority_.ca_file(),
-                               .key_passphrase = passphrase},
+                               .key_passphrase = passphrase,
+                               .own_host = "localhost"},
                               clock_, log_);
   }
   static std::string Read(const std::string& path) {
@@ -66,6 +67,49 @@ TEST_F(CertificatesTest, ThoseThatAreRenewedAreShownFromThenOn) {
   std::filesystem::rename(fresh.key, files.key);
   clock_->Advance(seconds(1));
   EXPECT_EQ(Serial(certificates), first + 1);
+}
+
+TEST_F(CertificatesTest, ARenewalThatFailsANewCheckIsRefused) {
+  const CertificateFiles files = authority_.Issue("node", "DNS:localhost");
+  const Opened opened = Open(files);
+  ASSERT_TRUE(opened.ok()) << opened.status();
+  const long first = Serial(**opened);
+  TestCertificates stranger("stranger");
+  for (const auto& [renewed, why] :
+       {std::pair(authority_.Issue("a", "DNS:elsewhere"), "is not valid for localhost"),
+        {stranger.Issue("b", "DNS:localhost"), "is not certified by"},
+        {authority_.Issue("c", "DNS:localhost", {-7200, -3600}), "has expired"},
+        {authority_.Issue("d", "DNS:localhost", {3600, 7200}), "is not valid yet"}}) {
+    std::ofstream(files.certificate) << Read(renewed.certificate);
+    std::ofstream(files.key) << Read(renewed.key);
+    clock_->Advance(seconds(1));
+    EXPECT_EQ(Serial(**opened), first);
+    EXPECT_THAT((*opened)->Report().files->Check().fault.ToString(), HasSubstr(why));
+  }
+}
+
+TEST_F(CertificatesTest, AFaultThatIsThereAtTheStartIsAWarning_AndBlocksNoRenewal) {
+  const CertificateFiles files = authority_.Issue("node", "DNS:elsewhere");
+  const Opened opened = Open(files);
+  ASSERT_TRUE(opened.ok()) << opened.status();
+  EXPECT_EQ(log_->Count("is not valid for localhost", LogLevel::kWarning), 1u);
+  const long first = Serial(**opened);
+  authority_.Issue("node", "DNS:elsewhere,DNS:more");
+  clock_->Advance(seconds(1));
+  EXPECT_EQ(Serial(**opened), first + 1);
+}
+
+TEST_F(CertificatesTest, TheExpiryWarningDependsOnTheLifetime) {
+  const auto overdue = [&](Validity validity) {
+    const Opened opened = Open(authority_.Issue("node", "DNS:localhost", validity));
+    return (*opened)->Report().renew_by.value() < RealClock()->WallNow();
+  };
+  constexpr long kHour = 3600, kDay = 24 * kHour;
+  EXPECT_FALSE(overdue({-300, kHour}));
+  EXPECT_FALSE(overdue({-16 * kHour, 8 * kHour}));
+  EXPECT_TRUE(overdue({-21 * kHour, 3 * kHour}));
+  EXPECT_FALSE(overdue({-350 * kDay, 15 * kDay}));
+  EXPECT_TRUE(overdue({-352 * kDay, 13 * kDay}));
 }
 
 TEST_F(CertificatesTest, AnEncryptedKeyNeedsItsPassPhrase_AndNobodyIsAsked) {

@@ -72,6 +72,9 @@ TEST_F(PluginsTest, WhatCannotBeLoaded_StopsTheStartAndIsNamed) {
   }
   Put("shop/greeter.so", "text");
   EXPECT_THAT(Refusal(), OneLineWith("is not a plugin"));
+  Put("shop/big.so", "");
+  std::filesystem::resize_file(dir_.File("plugins/shop/big.so"), (size_t{1} << 30) + 1);
+  EXPECT_THAT(Refusal(), OneLineWith("big.so: has more than 1073741824 bytes"));
   Put("greeter.so", greeter_);
   EXPECT_THAT(Refusal(), OneLineWith("move it into a subfolder"));
   for (const std::string part : {"plugins/shop/greeter.so", "plugins/shop", "plugins"}) {
@@ -84,6 +87,24 @@ TEST_F(PluginsTest, WhatCannotBeLoaded_StopsTheStartAndIsNamed) {
   Put("a/greeter.so", greeter_);
   Put("b/greeter.so", greeter_);
   EXPECT_THAT(Refusal(1), HasSubstr("b/greeter.so: "));
+}
+
+TEST_F(PluginsTest, AReloadLoadsNewPlugins_WithTheirActors) {
+  Put("shop/README", "text");
+  const std::unique_ptr<Process> node = StartNode(Flags());
+  ASSERT_NE(node, nullptr);
+  const auto run = [&](const Arguments& command) {
+    return RunProgram(Arguments{kGridctl} + command + Arguments{"--remote", names_.node});
+  };
+  Put("shop/greeter.so", greeter_.substr(0, 100));
+  EXPECT_THAT(run({"reload"}).err, HasSubstr("greeter.so: is truncated"));
+  Put("shop/greeter.so", greeter_);
+  EXPECT_THAT(run({"reload"}).out, HasSubstr("loaded the plugin"));
+  EXPECT_EQ(run({"reload"}).out, names_.node + "  settings reloaded\n");
+  EXPECT_EQ(run({"call", "greet", "--payload", "\"Ada\""}).out, "\"Welcome to shop, Ada\"\n");
+  EXPECT_TRUE(WaitUntil([&] {
+    return run({"ask", "shop/visits/ada", "1", "--type", "visit"}).out == "1\n";
+  }));
 }
 
 }  // namespace

@@ -21,6 +21,7 @@
 #include "grid/node/discovery_protocol.h"
 #include "grid/node/member_report.h"
 #include "grid/node/offered_handlers.h"
+#include "tests/live/test_certificates.h"
 #include "tests/live/tools_fixture.h"
 
 namespace grid::live {
@@ -331,27 +332,76 @@ TEST_F(SecureClusterTest, TheManualsNodeAndInterceptor) {
 }
 
 TEST_F(SecureClusterTest, ACertificateThatExpiresSoonIsReported_UntilItIsRenewed) {
-  const auto renew = [&](const char* days) {
-    return RunProgram({kGridctl, "certificates", dir_.File("certs"), "--member", "127.0.0.1:7420",
-                       "--days", days});
+  TestCertificates pki("authority");
+  constexpr long kDay = 86'400;
+  const auto install = [&](const std::string& holder, const std::string& names, Validity validity) {
+    const CertificateFiles files = pki.Issue(holder, names, validity);
+    WriteFile(File(holder + ".key"), ReadWholeFile(files.key));
+    WriteFile(File(holder + ".pem"), ReadWholeFile(files.certificate));
   };
+  WriteFile(File("ca.pem"), ReadWholeFile(pki.ca_file()));
+  install("operator-ops", "URI:urn:grid:operator", {});
+  install("member-127.0.0.1", "IP:127.0.0.1", {-30 * kDay, kDay / 2});
+  StartServer();
+  const std::string warning = "expires within 12 hours";
+  const auto status = [&] { return Gridctl("operator-ops", {"status"}).out; };
+  EXPECT_TRUE(node_->WaitForStderr(warning, kLimit));
+  EXPECT_TRUE(WaitUntil([&] { return status().find(warning) != std::string::npos; }));
+  EXPECT_THAT(Http(names_.other, "GET", "/cluster.json"), HasSubstr(warning));
+  install("member-127.0.0.1", "IP:127.0.0.1", {-300, kDay / 2});
+  EXPECT_TRUE(WaitUntil([&] { return status().find("expires") == std::string::npos; }));
+  EXPECT_THAT(status(), Not(HasSubstr("expired")));
+}
+
+TEST_F(SecureClusterTest, ARenewalKeepsTheKeysAndAllHosts) {
+  const Arguments command = {kGridctl, "certificates", dir_.File("certs")};
+  ASSERT_EQ(RunProgram(command + Arguments{"--member", "127.0.0.1,a.test"}).status, 0);
   const std::string key = ReadWholeFile(File("member-127.0.0.1.key"));
-  ASSERT_EQ(renew("13").status, 0);
-  EXPECT_EQ(ReadWholeFile(File("member-127.0.0.1.key")), key);
+  WriteFile(File("rules"), "allow dns:a.test status\n");
+  for (const Arguments& names : {Arguments(), Arguments{"--member", "127.0.0.1:7420"}}) {
+    const std::string before = ReadWholeFile(File("member-127.0.0.1.pem"));
+    const Result renewed = RunProgram(command + names);
+    EXPECT_EQ(Lines(renewed.out).size(), names.empty() ? 3u : 1u) << renewed.err;
+    EXPECT_NE(ReadWholeFile(File("member-127.0.0.1.pem")), before);
+    EXPECT_EQ(ReadWholeFile(File("member-127.0.0.1.key")), key);
+    EXPECT_EQ(
+        RunProgram({kGridctl, "access", File("rules"), File("member-127.0.0.1.pem"), "status"}).out,
+        "allowed by " + File("rules") + ":1: allow dns:a.test status\n");
+  }
   for (const char* secret : {"ca.key", "member-127.0.0.1.key"}) {
     struct stat status = {};
     ASSERT_EQ(stat(File(secret).c_str(), &status), 0);
     EXPECT_EQ(status.st_mode & 077, 0u) << secret;
   }
   StartServer();
-  const std::string warning = "expires within 13 days";
-  const auto status = [&] { return Gridctl("operator-ops", {"status"}).out; };
-  EXPECT_TRUE(node_->WaitForStderr(warning, kLimit));
-  EXPECT_TRUE(WaitUntil([&] { return status().find(warning) != std::string::npos; }));
-  EXPECT_THAT(Http(names_.other, "GET", "/cluster.json"), HasSubstr(warning));
-  ASSERT_EQ(renew("15").status, 0);
-  EXPECT_TRUE(WaitUntil([&] { return status().find("expires") == std::string::npos; }));
-  EXPECT_THAT(status(), Not(HasSubstr("expired")));
+  EXPECT_EQ(Gridctl("client-alice", {"call", "78"}).status, 0);
+}
+
+TEST_F(SecureClusterTest, AReloadFailsForAFileThatIsNotInForce_AndADenialEndsASubscription) {
+  const std::string rules = ReadWholeFile(File("access.rules")) + "allow client subscribe demo\n";
+  WriteFile(File("access.rules"), rules);
+  StartServer();
+  const auto alice = Dial("alice-1", true, "client-alice");
+  ASSERT_TRUE(WaitUntil([&] {
+    return Gridctl("operator-ops", {"start", "demo/echo/1"}).status == 0;
+  }));
+  auto news = in::kHearTopic.Open(alice->Connection(names_.node), {.path = "demo/news"},
+                                  {.timeout = kLimit, .wait_for_ready = true});
+  ASSERT_TRUE(WaitUntil([&] {
+    return !Gridctl("operator-ops", {"names", "demo/news"}).out.empty();
+  }));
+
+  WriteFile(File("access.rules"), rules + "deny CN=alice\n");
+  const Result reload = Gridctl("operator-ops", {"reload"});
+  EXPECT_EQ(reload.status, 1);
+  const std::string why = "expected allow or deny";
+  EXPECT_THAT(reload.err, HasSubstr(why));
+  EXPECT_THAT(Gridctl("operator-ops", {"status"}).out, HasSubstr(why));
+  EXPECT_THAT(Http(names_.other, "GET", "/metrics"), HasSubstr("settings_not_applied 1"));
+
+  WriteFile(File("access.rules"), rules + "deny CN=alice subscribe demo/news\n");
+  EXPECT_EQ(Gridctl("operator-ops", {"reload"}).status, 0);
+  EXPECT_TRUE(absl::IsPermissionDenied(news->ReadBlocking().status()));
 }
 
 }  // namespace

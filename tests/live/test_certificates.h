@@ -24,11 +24,22 @@ struct CertificateFiles {
   std::string key;
 };
 
+// In seconds from now.
+struct Validity {
+  long from = -3600, until = 86400;
+};
+
 class TestCertificates {
  public:
   explicit TestCertificates(const std::string& name) : name_(name) {
     key_ = EVP_EC_gen("P-256");
     certificate_ = Make(name, key_, "", nullptr, nullptr);
+    ca_file_ = WriteCertificate("ca", certificate_);
+  }
+  // An issuing CA below `root`.
+  TestCertificates(const std::string& name, const TestCertificates& root) : name_(name) {
+    key_ = EVP_EC_gen("P-256");
+    certificate_ = Make(name, key_, "", root.certificate_, root.key_, {}, /*authority=*/true);
     ca_file_ = WriteCertificate("ca", certificate_);
   }
   ~TestCertificates() {
@@ -40,9 +51,10 @@ class TestCertificates {
 
   const std::string& ca_file() const { return ca_file_; }
 
-  CertificateFiles Issue(const std::string& name, const std::string& alternative_names) {
+  CertificateFiles Issue(const std::string& name, const std::string& alternative_names,
+                         Validity validity = {}) {
     EVP_PKEY* key = EVP_EC_gen("P-256");
-    X509* certificate = Make(name, key, alternative_names, certificate_, key_);
+    X509* certificate = Make(name, key, alternative_names, certificate_, key_, validity);
     CertificateFiles files{WriteCertificate(name, certificate), folder_.File(name + ".key")};
     FILE* file = std::fopen(files.key.c_str(), "w");
     PEM_write_PrivateKey(file, key, nullptr, nullptr, 0, nullptr, nullptr);
@@ -67,20 +79,21 @@ class TestCertificates {
  private:
   // Signed by itself without an issuer.
   static X509* Make(const std::string& name, EVP_PKEY* key, const std::string& alternative_names,
-                    X509* issuer, EVP_PKEY* issuer_key) {
+                    X509* issuer, EVP_PKEY* issuer_key, Validity validity = {},
+                    bool authority = false) {
     X509* certificate = X509_new();
     X509_set_version(certificate, 2);
     static long serial = 1;
     ASN1_INTEGER_set(X509_get_serialNumber(certificate), serial++);
-    X509_gmtime_adj(X509_getm_notBefore(certificate), -3600);
-    X509_gmtime_adj(X509_getm_notAfter(certificate), 86400);
+    X509_gmtime_adj(X509_getm_notBefore(certificate), validity.from);
+    X509_gmtime_adj(X509_getm_notAfter(certificate), validity.until);
     X509_set_pubkey(certificate, key);
     X509_NAME* subject = X509_get_subject_name(certificate);
     Add(subject, "O", "Grid Test");
     Add(subject, "CN", name);
     X509_set_issuer_name(certificate, issuer == nullptr ? subject : X509_get_subject_name(issuer));
     Extend(certificate, issuer, NID_basic_constraints,
-           issuer == nullptr ? "critical,CA:TRUE" : "CA:FALSE");
+           issuer == nullptr || authority ? "critical,CA:TRUE" : "CA:FALSE");
     if (!alternative_names.empty())
       Extend(certificate, issuer, NID_subject_alt_name, alternative_names);
     X509_sign(certificate, issuer == nullptr ? key : issuer_key, EVP_sha256());

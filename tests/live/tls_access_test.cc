@@ -117,6 +117,73 @@ TEST_F(TlsAccessTest, AClientCannotEvictOneWithAnotherCertificate) {
   EXPECT_EQ(server.Connections().at(0).tls_subject, "CN=alice,O=Grid Test");
 }
 
+TEST_F(TlsAccessTest, AlternativeNamesArePartOfAnIdentity_AndProtectAClientsName) {
+  Manager server({.local = names_.node, .tls = ServerTls(), .log = log_});
+  ASSERT_TRUE(server.StartListening().ok());
+  Manager first({.local = "app",
+                 .client = true,
+                 .tls = Tls("workload", "URI:spiffe://shop/a,DNS:A.shop.test,email:a@shop.test")});
+  ASSERT_TRUE(Accepts(server, first, "name-taken"));
+  EXPECT_THAT(
+      server.Connections().at(0).identity.alternative_names,
+      ::testing::ElementsAre("dns:a.shop.test", "email:a@shop.test", "uri:spiffe://shop/a"));
+  TlsFiles tls = Tls("workload", "URI:spiffe://shop/b");  // the same subject
+  Manager second({.local = "app", .client = true, .tls = tls, .log = NullLog()});
+  EXPECT_FALSE(Accepts(server, second, "name-taken"));
+}
+
+TEST_F(TlsAccessTest, AnIssuingCaWorksWithoutItsRoot_WhoseOtherCertificatesStayOutside) {
+  TestCertificates issuing("issuing", pki_);
+  const auto of_issuing = [&](const char* name) {
+    const CertificateFiles files = issuing.Issue(name, "IP:127.0.0.1");
+    return TlsFiles{files.certificate, files.key, issuing.ca_file(), true};
+  };
+  Manager server({.local = names_.node, .tls = of_issuing("server"), .log = log_});
+  ASSERT_TRUE(server.StartListening().ok());
+  Manager inside({.client = true, .tls = of_issuing("alice")});
+  EXPECT_TRUE(Accepts(server, inside, "tls"));
+  TlsFiles of_root = Tls("mallory");
+  of_root.ca_file = issuing.ca_file();
+  Manager outside({.client = true, .tls = of_root, .log = NullLog()});
+  EXPECT_FALSE(Accepts(server, outside, "tls"));
+}
+
+TEST_F(TlsAccessTest, ReplacingTheCaKeepsRenewedConnections_AndEndsTheOthers) {
+  const TempDir folder;
+  const std::string cas = folder.File("ca.pem");
+  const auto install = [](const std::string& path, const std::string& text) {
+    WriteFile(path + ".new", text);
+    std::filesystem::rename(path + ".new", path);
+  };
+  install(cas, ReadWholeFile(pki_.ca_file()));
+  TlsFiles of_server = ServerTls(), of_alice = Tls("alice"), of_bob = Tls("bob");
+  of_server.ca_file = of_alice.ca_file = cas;
+  Manager server({.local = names_.node, .tls = of_server, .log = log_});
+  ASSERT_TRUE(server.StartListening().ok());
+  Manager alice({.local = "alice", .client = true, .tls = of_alice, .log = log_});
+  Manager bob({.local = "bob", .client = true, .tls = of_bob, .log = NullLog()});
+  ASSERT_TRUE(Accepts(server, alice, "tls") && Accepts(server, bob, "tls"));
+
+  TestCertificates next("next");
+  install(cas, ReadWholeFile(pki_.ca_file()) + ReadWholeFile(next.ca_file()));
+  ASSERT_TRUE(WaitUntil([&] { return log_->Count(" are renewed") == 1; }));
+  for (const auto& [tls, files] : {std::pair(of_server, next.Issue("server", "IP:127.0.0.1")),
+                                   {of_alice, next.Issue("alice", "DNS:nowhere.test")}}) {
+    install(tls.key_file, ReadWholeFile(files.key));
+    install(tls.certificate_file, ReadWholeFile(files.certificate));
+  }
+  ASSERT_TRUE(WaitUntil([&] {
+    return log_->Count("applied the new content of " + of_server.certificate_file) == 2 &&
+           log_->Count(" are renewed") == 2;
+  }));
+  install(cas, ReadWholeFile(next.ca_file()));
+  ASSERT_TRUE(WaitUntil(
+      [&] { return server.Connections().size() == 1 && log_->Count(" are renewed") == 3; }));
+  EXPECT_EQ(server.Connections().at(0).host, "alice");
+  EXPECT_EQ(alice.Connection(names_.node).Stats().connects, 1u);
+  EXPECT_EQ(log_->Count("closing the connection of"), 1u);
+}
+
 TEST_F(TlsAccessTest, TrustedCallers_SubjectsMatchOnlyCertificates_AndGuardStopping) {
   Node node({.local = names_.node, .manager = {.tls = ServerTls(), .log = log_}});
   node.Host(Kind{.path = *Path::Parse("bank/vault"),

@@ -131,11 +131,11 @@ TEST(ExportMetricsTest, ListsEveryNumber) {
   static_assert(sizeof(ConnectionStats) == sizeof(std::string) + sizeof(uint64_t) * (1 + 23 + 2) +
                                                sizeof(std::map<std::string, uint64_t>));
   EXPECT_EQ(ConnectionMetrics().size(), 23u);
-  static_assert(sizeof(ManagerStats) == 2 * sizeof(ConnectionStats) +
-                                            2 * sizeof(std::map<int, int>) + 13 * sizeof(uint64_t) +
-                                            sizeof(std::optional<double>) +
-                                            2 * sizeof(std::vector<HandlerStats>));
-  EXPECT_EQ(ManagerMetrics().size(), 13u);
+  static_assert(sizeof(ManagerStats) ==
+                2 * sizeof(ConnectionStats) + 2 * sizeof(std::map<int, int>) +
+                    15 * sizeof(uint64_t) + sizeof(std::vector<std::string>) +
+                    2 * sizeof(std::optional<double>) + 2 * sizeof(std::vector<HandlerStats>));
+  EXPECT_EQ(ManagerMetrics().size(), 15u);
 }
 
 }  // namespace

@@ -1,5 +1,6 @@
 #include "tools/gridctl/authority.h"
 
+#include <arpa/inet.h>
 #include <fcntl.h>
 #include <openssl/err.h>
 #include <openssl/pem.h>
@@ -16,6 +17,8 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
 #include "grid/base/text_file.h"
+#include "grid/runtime/credentials.h"
+#include "grid/transport/peer_certificate.h"
 #include "grid/transport/transport.h"
 
 namespace grid::tools {
@@ -80,6 +83,21 @@ absl::StatusOr<Key> ReadOrMakeKey(const fs::path& path) {
   return key;
 }
 
+bool SetSerialAndValidity(X509* certificate, int days) {
+  return ASN1_INTEGER_set_uint64(X509_get_serialNumber(certificate), Random()) == 1 &&
+         X509_gmtime_adj(X509_getm_notBefore(certificate), -kClockSkewSeconds) != nullptr &&
+         X509_time_adj_ex(X509_getm_notAfter(certificate), days, 0, nullptr) != nullptr;
+}
+
+absl::Status SigningError(const fs::path& path) {
+  return absl::InternalError(
+      absl::StrCat("can't make ", path.string(), ": ", ERR_error_string(ERR_get_error(), nullptr)));
+}
+
+absl::StatusOr<Certificate> ReadCertificate(const fs::path& path) {
+  return ReadPem<X509>(path, &PEM_read_bio_X509, &X509_free);
+}
+
 struct Signer {
   X509* certificate;  // null: the new one signs itself
   EVP_PKEY* key;
@@ -93,9 +111,7 @@ absl::StatusOr<Certificate> MakeCertificate(const fs::path& path, const Certific
   X509* const issuer = signer.certificate != nullptr ? signer.certificate : x509;
   const std::string name = order.common_name.substr(0, kMaxCommonName);
   bool ok = x509 != nullptr && X509_set_version(x509, X509_VERSION_3) == 1 &&
-            ASN1_INTEGER_set_uint64(X509_get_serialNumber(x509), Random()) == 1 &&
-            X509_gmtime_adj(X509_getm_notBefore(x509), -kClockSkewSeconds) != nullptr &&
-            X509_time_adj_ex(X509_getm_notAfter(x509), order.days, 0, nullptr) != nullptr &&
+            SetSerialAndValidity(x509, order.days) &&
             X509_NAME_add_entry_by_txt(X509_get_subject_name(x509), "CN", MBSTRING_UTF8,
                                        reinterpret_cast<const unsigned char*>(name.c_str()), -1, -1,
                                        0) == 1 &&
@@ -109,10 +125,7 @@ absl::StatusOr<Certificate> MakeCertificate(const fs::path& path, const Certific
         &X509_EXTENSION_free);
     ok = extension != nullptr && X509_add_ext(x509, extension.get(), -1) == 1;
   }
-  if (!ok || X509_sign(x509, signer.key, EVP_sha256()) == 0) {
-    return absl::InternalError(absl::StrCat("can't make ", path.string(), ": ",
-                                            ERR_error_string(ERR_get_error(), nullptr)));
-  }
+  if (!ok || X509_sign(x509, signer.key, EVP_sha256()) == 0) return SigningError(path);
   const absl::Status written =
       WritePem(path, 0644, [&](BIO* out) { return PEM_write_bio_X509(out, x509); });
   if (!written.ok()) return written;
@@ -140,6 +153,55 @@ Extensions ExtensionsFor(const CertificateOrder& order) {
 
 }  // namespace
 
+absl::StatusOr<CallerIdentity> ReadIdentity(const fs::path& path) {
+  const absl::StatusOr<Certificate> certificate = ReadCertificate(path);
+  if (!certificate.ok()) return certificate.status();
+  const auto view = internal::ViewOf(certificate->get());
+  return CallerIdentity{IdentitySource::kCertificate,
+                        view->HasUri(kOperatorUri) ? CallerRole::kOperator : CallerRole::kClient,
+                        internal::SubjectOf(certificate->get()), internal::ProvenNamesOf(*view)};
+}
+
+std::vector<std::string> HostsOf(const fs::path& path) {
+  const absl::StatusOr<Certificate> certificate = ReadCertificate(path);
+  if (!certificate.ok()) return {};
+  const std::unique_ptr<GENERAL_NAMES, decltype(&GENERAL_NAMES_free)> names(
+      static_cast<GENERAL_NAMES*>(
+          X509_get_ext_d2i(certificate->get(), NID_subject_alt_name, nullptr, nullptr)),
+      &GENERAL_NAMES_free);
+  std::vector<std::string> hosts;
+  for (int i = 0; i < sk_GENERAL_NAME_num(names.get()); ++i) {
+    int type = 0;
+    const auto* const value = static_cast<const ASN1_STRING*>(
+        GENERAL_NAME_get0_value(sk_GENERAL_NAME_value(names.get(), i), &type));
+    if (type != GEN_DNS && type != GEN_IPADD) continue;
+    const unsigned char* const bytes = ASN1_STRING_get0_data(value);
+    const int size = ASN1_STRING_length(value);
+    char address[INET6_ADDRSTRLEN] = {};
+    if (type == GEN_DNS) {
+      hosts.emplace_back(bytes, bytes + size);
+    } else if (size == 4 || size == 16) {
+      hosts.emplace_back(
+          inet_ntop(size == 4 ? AF_INET : AF_INET6, bytes, address, sizeof(address)));
+    }
+  }
+  return hosts;
+}
+
+absl::StatusOr<bool> Authority::Renew(const fs::path& path, int days) const {
+  const absl::StatusOr<Certificate> certificate = ReadCertificate(path);
+  if (!certificate.ok()) return certificate.status();
+  X509* const x509 = certificate->get();
+  if (X509_verify(x509, key_.get()) != 1) return false;
+  if (!SetSerialAndValidity(x509, days) || X509_sign(x509, key_.get(), EVP_sha256()) == 0) {
+    return SigningError(path);
+  }
+  const absl::Status written =
+      WritePem(path, 0644, [&](BIO* out) { return PEM_write_bio_X509(out, x509); });
+  if (!written.ok()) return written;
+  return true;
+}
+
 absl::StatusOr<Authority> Authority::Open(const fs::path& folder) {
   std::error_code ignored;  // writing the first file reports the cause
   fs::create_directories(folder, ignored);
@@ -161,7 +223,7 @@ absl::StatusOr<Authority> Authority::Open(const fs::path& folder) {
                              {NID_key_usage, "critical,keyCertSign,cRLSign"},
                              {NID_subject_key_identifier, "hash"}},
                             *key, {nullptr, key->get()})
-          : ReadPem<X509>(certificate_file, &PEM_read_bio_X509, &X509_free);
+          : ReadCertificate(certificate_file);
   if (!certificate.ok()) return certificate.status();
   if (X509_check_private_key(certificate->get(), key->get()) != 1) {
     return absl::FailedPreconditionError(

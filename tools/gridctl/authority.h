@@ -16,6 +16,7 @@
 #include <vector>
 
 #include "absl/status/statusor.h"
+#include "handlers/identity.h"
 
 namespace grid::tools {
 
@@ -27,6 +28,11 @@ struct CertificateOrder {
   int days = 365;
 };
 
+// What the certificate in this file proves for a client.
+absl::StatusOr<CallerIdentity> ReadIdentity(const std::filesystem::path& path);
+// The DNS names and IP addresses of the certificate in this file; none if it can't be read.
+std::vector<std::string> HostsOf(const std::filesystem::path& path);
+
 class Authority {
  public:
   // Makes the folder, and an authority that is valid for ten years, unless they exist.
@@ -36,6 +42,9 @@ class Authority {
   // Writes the certificate, and a key unless there is one. So a renewal replaces a single file, and
   // a running node never sees a certificate that does not fit its key.
   absl::Status Issue(const CertificateOrder& order) const;
+  // Changes only the serial number and the validity of a certificate, so it needs no key. False if
+  // another authority has issued it.
+  absl::StatusOr<bool> Renew(const std::filesystem::path& path, int days) const;
 
  private:
   explicit Authority(std::filesystem::path folder) : folder_(std::move(folder)) {}

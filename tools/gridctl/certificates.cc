@@ -9,6 +9,7 @@
 #include "absl/strings/ascii.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_split.h"
+#include "grid/base/escape.h"
 #include "grid/base/host_url.h"
 #include "tools/gridctl/authority.h"
 #include "tools/gridctl/command.h"
@@ -70,7 +71,13 @@ absl::StatusOr<std::vector<CertificateOrder>> OrdersOf(const CertificatesFlags& 
       if (!plain.ok()) return plain.status();
       host = *plain;
     }
-    orders.push_back({"member-" + hosts[0], hosts[0], hosts, false, flags.days});
+    const std::string file = "member-" + hosts[0];
+    if (hosts.size() == 1) {
+      for (const std::string& known : HostsOf(fs::path(flags.folder) / (file + ".pem"))) {
+        if (known != hosts[0]) hosts.push_back(known);
+      }
+    }
+    orders.push_back({file, hosts[0], hosts, false, flags.days});
   }
   for (const std::string& name : flags.clients) {
     orders.push_back({"client-" + name, name, {}, false, flags.days});
@@ -79,6 +86,35 @@ absl::StatusOr<std::vector<CertificateOrder>> OrdersOf(const CertificatesFlags& 
     orders.push_back({"operator-" + name, name, {}, true, flags.days});
   }
   return orders;
+}
+
+int RenewAll(const Authority& authority, const CertificatesFlags& flags) {
+  std::vector<fs::path> files;
+  std::error_code error;
+  for (fs::directory_iterator entry(flags.folder, error), end; !error && entry != end;
+       entry.increment(error)) {
+    const std::string name = entry->path().filename();
+    if (name.ends_with(".pem") && (name.starts_with("member-") || name.starts_with("client-") ||
+                                   name.starts_with("operator-"))) {
+      files.push_back(entry->path());
+    }
+  }
+  if (error) return Fail(absl::UnavailableError(flags.folder + ": " + error.message()));
+  if (files.empty())
+    PrintLine("there is no certificate to renew; name a --member, --client or --operator");
+  std::sort(files.begin(), files.end());
+  int status = 0;
+  for (const fs::path& file : files) {
+    const absl::StatusOr<bool> renewed = authority.Renew(file, flags.days);
+    if (renewed.value_or(false)) {
+      PrintLine("renewed " + internal::Escaped(file.string()));
+    } else {
+      status = Fail(renewed.ok() ? absl::FailedPreconditionError(
+                                       file.string() + " is not renewed: another CA has issued it")
+                                 : renewed.status());
+    }
+  }
+  return status;
 }
 
 int RunCertificates(const CertificatesFlags& flags) {
@@ -97,6 +133,7 @@ int RunCertificates(const CertificatesFlags& flags) {
     if (!written.ok()) return Fail(written);
     report("access.rules");
   }
+  if (orders->empty() && !authority->is_new()) return RenewAll(*authority, flags);
   for (const CertificateOrder& order : *orders) {
     const bool has_key = fs::exists(folder / (order.file + ".key"), ignored);
     if (const absl::Status issued = authority->Issue(order); !issued.ok()) return Fail(issued);
@@ -115,7 +152,10 @@ void AddCertificates(CLI::App& app, Command* chosen) {
   command->footer(
       "The first run makes ca.pem, ca.key and access.rules. Later runs use that CA to add or "
       "renew\n"
-      "certificates. A renewal keeps the key; delete the key first to replace it.");
+      "certificates; without names they renew all that are in the folder. A renewal keeps the "
+      "key;\n"
+      "delete the key and name its holder to replace it. A single HOST keeps the member's other "
+      "hosts.");
   auto flags = std::make_shared<CertificatesFlags>();
   command->add_option("FOLDER", flags->folder, "where the files are kept")->required();
   command

@@ -45,6 +45,7 @@ void AddMember(CLI::App& app, Command* chosen);
 void AddLogLevel(CLI::App& app, Command* chosen);
 void AddConnections(CLI::App& app, Command* chosen);
 void AddCertificates(CLI::App& app, Command* chosen);
+void AddAccess(CLI::App& app, Command* chosen);
 void AddReload(CLI::App& app, Command* chosen);
 void AddDrain(CLI::App& app, Command* chosen);
 void AddPatrol(CLI::App& app, Command* chosen);

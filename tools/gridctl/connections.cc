@@ -8,6 +8,7 @@
 #include <vector>
 
 #include "absl/strings/str_cat.h"
+#include "absl/strings/str_join.h"
 #include "grid/admin/report/text_table.h"
 #include "grid/node/connection_service.h"
 #include "tools/gridctl/cluster_report.h"
@@ -42,14 +43,18 @@ int ListConnections(Client& client, const ConnectionsFlags& flags) {
       {"number", "name", "role", "address", "credential", "subject"}};
   boost::json::array objects;
   for (const internal::ReportedConnection& one : list->connections) {
-    rows.push_back(
-        {absl::StrCat(one.number), one.name, one.role, one.address, one.source, one.subject});
+    std::vector<std::string> proven = one.alternative_names;
+    if (!one.subject.empty()) proven.insert(proven.begin(), one.subject);
+    rows.push_back({absl::StrCat(one.number), one.name, one.role, one.address, one.source,
+                    absl::StrJoin(proven, " ")});
     objects.push_back({{"number", one.number},
                        {"name", one.name},
                        {"role", one.role},
                        {"address", one.address},
                        {"source", one.source},
-                       {"subject", one.subject}});
+                       {"subject", one.subject},
+                       {"alternative_names", boost::json::array(one.alternative_names.begin(),
+                                                                one.alternative_names.end())}});
   }
   const bool printed = flags.json ? PrintJson({{"connections", std::move(objects)}})
                                   : PrintText(admin::TextTable(rows));
@@ -82,7 +87,7 @@ void AddConnections(CLI::App& app, Command* chosen) {
       ->check(CLI::PositiveNumber);
   AddJsonFlag(*command, &flags->json,
               "print a JSON object: connections, each with number, name, role, address, source, "
-              "subject; or closed");
+              "subject, alternative_names; or closed");
   command->callback([=] {
     *chosen = [flags] {
       return WithClient(flags->client, [&](Client& client) {

@@ -42,6 +42,7 @@ std::unique_ptr<CLI::App> MakeParser(Command* chosen) {
   AddDecode(app, chosen);
   AddTrainDictionary(app, chosen);
   AddCertificates(app, chosen);
+  AddAccess(app, chosen);
   AddCompletion(app, chosen);
   AddContext(app, chosen);
   AddShell(app, chosen);

@@ -3,12 +3,15 @@
 
 #include <cstdio>
 #include <fstream>
+#include <map>
 #include <optional>
 #include <string>
+#include <utility>
 #include <vector>
 
 #include "absl/strings/str_cat.h"
 #include "grid/actor/isolated_processes.h"
+#include "grid/base/text_file.h"
 #include "grid/node.h"
 #include "grid/plugin.h"
 #include "grid/settings.h"
@@ -27,6 +30,24 @@ struct Flags {
   std::string plugins;
 };
 
+absl::Status ReportPlugins(const absl::StatusOr<std::vector<std::string>>& found,
+                           const std::string& folder, LogSink& log) {
+  if (!found.ok()) {
+    return {found.status().code(), absl::StrCat("--plugins: ", found.status().message())};
+  }
+  if (found->empty())
+    log.Log(LogLevel::kWarning, "--plugins: there is no " + folder + "/REALM/*.so");
+  return absl::OkStatus();
+}
+
+absl::Status CheckOwnFlags(const Flags& flags, LogSink& log) {
+  if (const absl::Status kinds = DemoKinds(flags.realm).status(); !kinds.ok()) {
+    return {kinds.code(), absl::StrCat("--", kinds.message())};
+  }
+  if (flags.plugins.empty()) return absl::OkStatus();
+  return ReportPlugins(CheckPlugins(flags.plugins), flags.plugins, log);
+}
+
 ProgramOptions Program(Flags* flags) {
   return {.name = "gridnode",
           .description = "A node of the mesh that hosts the conformance service, and plugins.",
@@ -43,7 +64,8 @@ ProgramOptions Program(Flags* flags) {
                      "compress responses, with the first --dictionary if there is one"},
                     {"--plugins", &flags->plugins,
                      "folder with a subfolder for each realm, whose shared objects add handlers "
-                     "and actors"}}};
+                     "and actors"}},
+          .check = [flags](LogSink& log) { return CheckOwnFlags(*flags, log); }};
 }
 
 // Runs an actor in a process of its own, where this is one.
@@ -76,15 +98,41 @@ absl::Status AddDemoKinds(Node& node, const std::string& realm) {
   return absl::OkStatus();
 }
 
-absl::Status AddPlugins(Node& node, const std::string& folder, LogSink& log) {
-  const absl::StatusOr<std::vector<std::string>> loaded = LoadPlugins(node, folder);
-  if (!loaded.ok())
-    return {loaded.status().code(), absl::StrCat("--plugins: ", loaded.status().message())};
-  if (loaded->empty())
-    log.Log(LogLevel::kWarning, "--plugins: there is no " + folder + "/REALM/*.so");
-  for (const std::string& path : *loaded) log.Log(LogLevel::kInfo, "loaded the plugin " + path);
-  return absl::OkStatus();
-}
+// The plugins that are loaded.
+class Plugins {
+ public:
+  Plugins(Node& node, std::string folder) : node_(node), folder_(std::move(folder)) {}
+
+  absl::Status Load(LogSink& log) {
+    const absl::StatusOr<std::vector<std::string>> first = LoadPlugins(node_, folder_);
+    if (absl::Status status = ReportPlugins(first, folder_, log); !status.ok()) return status;
+    loaded_ = *first;
+    for (const std::string& line : Changes()) log.Log(LogLevel::kInfo, line);
+    return absl::OkStatus();
+  }
+  absl::StatusOr<std::vector<std::string>> Reload() {
+    if (absl::Status status = LoadNewPlugins(node_, folder_, &loaded_); !status.ok()) return status;
+    return Changes();
+  }
+
+ private:
+  std::vector<std::string> Changes() {
+    std::vector<std::string> lines;
+    for (const std::string& path : loaded_) {
+      const auto version = internal::LookAtFile(path).value_or(internal::FileVersion());
+      const auto [known, is_new] = versions_.emplace(path, version);
+      if (is_new) lines.push_back("loaded the plugin " + path);
+      if (known->second != version)
+        lines.push_back(path + " has changed; restart the node to apply it");
+    }
+    return lines;
+  }
+
+  Node& node_;
+  const std::string folder_;
+  std::vector<std::string> loaded_;
+  std::map<std::string, internal::FileVersion> versions_;  // when they were loaded
+};
 
 int Run(int argc, char** argv) {
   Flags flags;
@@ -102,8 +150,11 @@ int Run(int argc, char** argv) {
   Node node(settings.node);
   absl::Status status = AddConformanceService(node, flags, settings.node);
   if (status.ok() && !flags.kinds.empty()) status = AddDemoKinds(node, flags.realm);
-  if (status.ok() && !flags.plugins.empty())
-    status = AddPlugins(node, flags.plugins, *settings.admin.log);
+  Plugins plugins(node, flags.plugins);
+  if (status.ok() && !flags.plugins.empty()) {
+    status = plugins.Load(*settings.admin.log);
+    settings.admin.reload = [&plugins](const std::string&) { return plugins.Reload(); };
+  }
   return settings.Finish(status.ok() ? Serve(node, settings) : status);
 }
 

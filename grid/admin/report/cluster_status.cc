@@ -12,6 +12,7 @@
 #include "absl/strings/str_join.h"
 #include "grid/admin/report/cluster_format.h"
 #include "grid/admin/report/text_table.h"
+#include "grid/base/escape.h"
 #include "grid/base/text_cursor.h"
 #include "grid/directory/internal/incarnation.h"
 #include "grid/node/load_report.h"
@@ -162,13 +163,17 @@ ClusterReport MembersThatReport(const MemberReports& told) {
   return report;
 }
 
-std::vector<std::string> CertificateProblems(const MemberReports& told) {
+std::vector<std::string> SettingProblems(const MemberReports& told) {
   std::vector<std::string> problems;
   for (const MemberReport& member : told.members) {
-    const double days = member.certificate_days.value_or(internal::kCertificateWarningDays);
-    if (days < internal::kCertificateWarningDays) {
-      problems.push_back(internal::Quoted(member.member) + " " +
-                         internal::CertificateProblem(days));
+    const std::string name = internal::Quoted(member.member);
+    const double warned_of =
+        member.certificate_warning_days.value_or(internal::kCertificateWarningDays);
+    if (const double days = member.certificate_days.value_or(warned_of); days < warned_of) {
+      problems.push_back(name + " " + internal::CertificateProblem(days));
+    }
+    for (const std::string& problem : member.setting_problems) {
+      problems.push_back(name + ": " + internal::Escaped(problem));
     }
   }
   return problems;
@@ -203,7 +208,7 @@ std::vector<std::string> ProblemsOf(const ClusterReport& report, const MemberRep
       add("is low on memory; see gridctl top");
   }
   AddDirectoryProblems(told, problems);
-  for (std::string& problem : CertificateProblems(told)) problems.push_back(std::move(problem));
+  for (std::string& problem : SettingProblems(told)) problems.push_back(std::move(problem));
   return problems;
 }
 

@@ -27,8 +27,8 @@ internal::ClusterReport MembersThatReport(const internal::MemberReports& told);
 std::vector<std::string> ProblemsOf(const internal::ClusterReport& report,
                                     const internal::MemberReports& told = {});
 
-// Those of the problems that are about certificates.
-std::vector<std::string> CertificateProblems(const internal::MemberReports& told);
+// Those of the problems that are about settings and certificates.
+std::vector<std::string> SettingProblems(const internal::MemberReports& told);
 
 // The table, and what is wrong.
 std::string ClusterStatusText(const internal::ClusterReport& report, WallTime now,

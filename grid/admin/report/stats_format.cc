@@ -199,6 +199,9 @@ json::object StatsToJson(const NodeStats& node) {
   out["refused"] = CountsToJson(stats.refused);
   AddFields(ManagerMetrics(), stats, out);
   if (stats.certificate_days.has_value()) out["certificate_days"] = *stats.certificate_days;
+  json::array problems;
+  for (const std::string& problem : stats.setting_problems) problems.emplace_back(problem);
+  out["setting_problems"] = std::move(problems);
   out["served"] = HandlersToJson(stats.served);
   out["called"] = HandlersToJson(stats.called);
   Add(node.directory, DirectoryMetrics(), out);

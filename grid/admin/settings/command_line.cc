@@ -50,11 +50,16 @@ ParseResult ParseResult::Refuse(std::string_view program, std::string why) {
 }
 
 ParseResult ParseArguments(CLI::App& app, int argc, const char* const* argv) {
-  app.set_version_flag("--version", app.get_name() + " " + GRID_VERSION);
-  app.add_flag_callback(
-         "--manual", [&app] { throw CLI::CallForVersion(ManualPage(app), 0); },
-         "Print the man page")
-      ->configurable(false);
+  // A server's own flags take precedence.
+  if (app.get_option_no_throw("--version") == nullptr) {
+    app.set_version_flag("--version", app.get_name() + " " + GRID_VERSION);
+  }
+  if (app.get_option_no_throw("--manual") == nullptr) {
+    app.add_flag_callback(
+           "--manual", [&app] { throw CLI::CallForVersion(ManualPage(app), 0); },
+           "Print the man page")
+        ->configurable(false);
+  }
   try {
     app.parse(argc, argv);
   } catch (const CLI::ParseError& error) {

@@ -20,7 +20,8 @@ void AddFlag(CLI::App& app, const NodeOption& option, std::string* value) {
   if (!value->empty()) flag->capture_default_str();
 }
 void AddFlag(CLI::App& app, const NodeOption& option, int* value) {
-  app.add_option(option.flag, *value, option.help)->capture_default_str();
+  CLI::Option* const flag = app.add_option(option.flag, *value, option.help);
+  if (*value != NodeOptions::kAsManager) flag->capture_default_str();
 }
 void AddFlag(CLI::App& app, const NodeOption& option, milliseconds* value) {
   AddDurationOption(app, option.flag, value, option.help);

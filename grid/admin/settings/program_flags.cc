@@ -1,10 +1,16 @@
 #include "grid/admin/settings/program_flags.h"
 
 #include <CLI/CLI.hpp>
+#include <algorithm>
 #include <memory>
+#include <set>
 #include <type_traits>
+#include <utility>
 #include <variant>
 
+#include "absl/strings/ascii.h"
+#include "absl/strings/str_join.h"
+#include "absl/strings/str_split.h"
 #include "grid/admin/operation.h"
 #include "grid/admin/settings/node_flags.h"
 #include "grid/admin/settings/one_of.h"
@@ -21,6 +27,64 @@ CLI::Option* AddOwnFlag(CLI::App& app, const ProgramFlag& flag, Value* value) {
   } else {
     CLI::Option* const option = app.add_option(flag.name, *value, flag.help);
     return *value == Value() ? option : option->capture_default_str();
+  }
+}
+
+// Otherwise each new flag of the library could break a program.
+void RemoveOverriddenFlags(CLI::App& app, const ProgramOptions& program) {
+  for (const ProgramFlag& flag : program.flags) {
+    for (const absl::string_view name : absl::StrSplit(flag.name, ',')) {
+      CLI::Option* const option =
+          app.get_option_no_throw(std::string(absl::StripAsciiWhitespace(name)));
+      if (option == nullptr) continue;
+      if (option == app.get_config_ptr()) {
+        app.set_config();
+      } else {
+        app.remove_option(option);
+      }
+    }
+  }
+}
+
+// Each of these protects a node, and an empty value means that it is not set.
+constexpr std::string_view kProtections[] = {"--token-file",
+                                             "--jwt-secret-file",
+                                             "--jwt-audience",
+                                             "--minio-credentials",
+                                             "--tls-cert",
+                                             "--tls-key",
+                                             "--tls-ca",
+                                             "--mutual-tls",
+                                             "--access-rules",
+                                             "--etcd-ca",
+                                             "--client-token-file",
+                                             "--operator-token-file",
+                                             "--config"};
+
+// `of_library`: the options that the program has not added.
+void NoteWhatWasGiven(const CLI::App& app, const std::set<const CLI::Option*>& of_library,
+                      ParsedFlags* flags) {
+  const CLI::Option* const config = app.get_config_ptr();
+  if (config != nullptr && config->count() > 0) flags->config = config->results().back();
+  const std::vector<CLI::Option*>& typed = app.parse_order();
+  for (const CLI::Option* option : app.get_options()) {
+    const std::string name = option->get_name();
+    const bool given = option->count() > 0, own = !of_library.contains(option);
+    if (given) flags->given.emplace(name, option->results());
+    const std::string value =
+        given ? absl::StrJoin(option->results(), ", ") : option->get_default_str();
+    const bool is_typed = std::find(typed.begin(), typed.end(), option) != typed.end();
+    const std::string source = !given ? "default" : is_typed ? "command line" : flags->config;
+    if (option->get_configurable() && (given || !value.empty())) {
+      flags->effective.push_back({name, value, source, own});
+    }
+    if (!given || own) continue;
+    if (value.empty() && std::count(std::begin(kProtections), std::end(kProtections), name) > 0) {
+      flags->warnings.push_back(name + " is empty (" + source + "), so it is switched off" +
+                                "; give it a value, or leave it out");
+    }
+    // Also if it equals the default.
+    if (name == "--route") flags->node.manager.route = flags->node.route;
   }
 }
 
@@ -75,6 +139,13 @@ ParseResult ParseFlags(const SettingsSource& source, OwnFlags own, ParsedFlags* 
   app.set_config("--config", "", "YAML file with any of these flags; the command line wins");
   app.config_formatter(std::make_shared<YamlConfig>(app, &flags->warnings));
   app.allow_config_extras(false);
+  app.add_flag(
+         "--check", flags->check,
+         "read all settings, print them with their sources, and exit: with 0 only if there is "
+         "no error and no warning")
+      ->configurable(false);
+  RemoveOverriddenFlags(app, program);
+  const std::vector<const CLI::Option*> remaining = std::as_const(app).get_options();
   std::vector<std::shared_ptr<void>> scratch;
   try {
     AddOwnFlags(app, program, own, &scratch);
@@ -92,9 +163,7 @@ ParseResult ParseFlags(const SettingsSource& source, OwnFlags own, ParsedFlags* 
       PrintError(program.name, "warning: " + warning);
     return parsed;
   }
-  for (const CLI::Option* option : app.get_options()) {
-    if (option->count() > 0) flags->given.emplace(option->get_name(), option->results());
-  }
+  NoteWhatWasGiven(app, {remaining.begin(), remaining.end()}, flags);
   if (const absl::Status status = NameFlags(internal::Tidy(&flags->node)); !status.ok()) {
     return ParseResult::Refuse(program.name, std::string(status.message()));
   }

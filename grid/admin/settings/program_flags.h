@@ -14,12 +14,22 @@ namespace grid::admin {
 // The values of each flag that was given, as they were written.
 using GivenFlags = std::map<std::string, std::vector<std::string>>;
 
+// A flag that has a value, for --check.
+struct EffectiveFlag {
+  std::string name, value;
+  std::string source;  // "command line", "default", or the path of --config
+  bool of_program = false;
+};
+
 struct ParsedFlags {
   NodeOptions node;  // after internal::Tidy
   AdminOptions admin;
   LogLevel log_level = LogLevel::kInfo;
   GivenFlags given;
-  std::vector<std::string> warnings;  // about the file of --config
+  std::vector<EffectiveFlag> effective;
+  std::string config;  // its path
+  bool check = false;
+  std::vector<std::string> warnings;
 };
 
 struct SettingsSource {

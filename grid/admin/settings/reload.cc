@@ -10,9 +10,11 @@
 #include <vector>
 
 #include "absl/strings/str_cat.h"
+#include "absl/strings/str_join.h"
 #include "grid/admin/settings/node_flags.h"
 #include "grid/base/escape.h"
 #include "grid/base/host_url.h"
+#include "grid/runtime/manager_core.h"
 #include "handlers/internal/user_code.h"
 
 namespace grid::admin {
@@ -29,9 +31,7 @@ std::set<std::string> PeersOf(const ParsedFlags& flags) {
 
 // Opening a pipe could block for ever, and with it the handling of signals.
 absl::Status CheckConfigIsFile(const ParsedFlags& flags) {
-  const auto config = flags.given.find("--config");
-  if (config == flags.given.end()) return absl::OkStatus();
-  const std::string& path = config->second.back();
+  const std::string& path = flags.config;
   std::error_code ignored;
   if (!std::filesystem::is_other(path, ignored)) return absl::OkStatus();
   return absl::InvalidArgumentError(absl::StrCat("--config: ", path, " is not a regular file"));
@@ -44,40 +44,60 @@ Reloader::Reloader(const Settings& settings, Node& node)
       source_(*settings.source),
       node_(node),
       log_(*settings.admin.log),
+      configuration_(
+          std::make_shared<ConfigurationState>(source_.first.config, source_.first.warnings,
+                                               settings.node.manager.clock, settings.admin.log)),
       peers_(PeersOf(source_.first)),
-      voters_(source_.first.node.voters) {}
+      voters_(source_.first.node.voters) {
+  internal::CoreAccess::Of(node.manager())->settings().Add(configuration_);
+}
 
 absl::StatusOr<std::vector<std::string>> Reloader::Reload(const std::string& cause) {
   std::lock_guard lock(mutex_);
+  std::vector<Remark> remarks;
+  const absl::Status flags = ApplyFlags(&remarks);
+  const internal::SettingsWatch::Summary files = internal::CoreAccess::Of(node_.manager())
+                                                     ->settings()
+                                                     .Check(internal::WatchedSetting::When::kNow);
+  if (!flags.ok()) {
+    log_.Log(LogLevel::kWarning,
+             absl::StrCat(cause, ": the new settings are invalid, so nothing has changed: ",
+                          internal::Escaped(std::string(flags.message()))));
+    return absl::FailedPreconditionError(absl::StrJoin(files.faults, "; "));
+  }
+  for (const std::string& warning : files.warnings)
+    remarks.push_back({LogLevel::kWarning, warning});
+  const absl::Status own = ReloadProgram(cause, &remarks);
+  std::vector<std::string> faults = files.faults;
+  if (!own.ok()) faults.push_back(absl::StrCat("the program's own reload failed: ", own.message()));
+  remarks.push_back(faults.empty() ? Remark{LogLevel::kInfo, "settings reloaded"}
+                                   : Remark{LogLevel::kWarning, absl::StrJoin(faults, "; ")});
+  std::vector<std::string> said;
+  for (Remark& remark : remarks) {
+    log_.Record(remark.level, internal::Escaped(absl::StrCat(cause, ": ", remark.text)));
+    said.push_back(std::move(remark.text));
+  }
+  if (faults.empty()) return said;
+  return absl::Status(own.ok() ? absl::StatusCode::kFailedPrecondition : own.code(), said.back());
+}
+
+absl::Status Reloader::ApplyFlags(std::vector<Remark>* remarks) {
+  std::optional<std::string> text = configuration_->Read();
   ParsedFlags fresh;
   const absl::Status readable = CheckConfigIsFile(source_.first);
   const ParseResult parsed =
       readable.ok() ? ParseFlags(source_, OwnFlags::kCheckOnly, &fresh)
                     : ParseResult::Refuse(source_.program.name, std::string(readable.message()));
   if (!parsed.go()) {
-    log_.Log(LogLevel::kWarning,
-             absl::StrCat(cause, ": the new settings are invalid, so nothing has changed: ",
-                          internal::Escaped(parsed.why())));
-    return absl::FailedPreconditionError("nothing has changed: " + parsed.why());
+    configuration_->OnRefused(
+        std::move(text), absl::FailedPreconditionError("nothing has changed: " + parsed.why()));
+    return absl::InvalidArgumentError(parsed.why());
   }
   log_.SetLevel(fresh.log_level);
-  std::vector<Remark> remarks;
-  for (const std::string& warning : fresh.warnings)
-    remarks.push_back({LogLevel::kWarning, warning});
-  ApplyPeers(fresh, &remarks);
-  TellWhatWaits(fresh, &remarks);
-  const absl::Status own = ReloadProgram(cause, &remarks);
-  remarks.push_back(own.ok()
-                        ? Remark{LogLevel::kInfo, "settings reloaded"}
-                        : Remark{LogLevel::kWarning,
-                                 absl::StrCat("the program's own reload failed: ", own.message())});
-  std::vector<std::string> said;
-  for (Remark& remark : remarks) {
-    log_.Record(remark.level, absl::StrCat(cause, ": ", remark.text));
-    said.push_back(std::move(remark.text));
-  }
-  if (!own.ok()) return absl::Status(own.code(), said.back());
-  return said;
+  std::vector<std::string> warnings = fresh.warnings;
+  for (std::string& flag : WhatNeedsARestart(fresh)) warnings.push_back(std::move(flag));
+  configuration_->OnApplied(std::move(text), ApplyPeers(fresh, remarks), std::move(warnings));
+  return absl::OkStatus();
 }
 
 absl::Status Reloader::ReloadProgram(const std::string& cause, std::vector<Remark>* remarks) const {
@@ -92,14 +112,13 @@ absl::Status Reloader::ReloadProgram(const std::string& cause, std::vector<Remar
   }
 }
 
-void Reloader::ApplyPeers(const ParsedFlags& fresh, std::vector<Remark>* remarks) {
+absl::Status Reloader::ApplyPeers(const ParsedFlags& fresh, std::vector<Remark>* remarks) {
   const std::set<std::string> peers = PeersOf(fresh);
-  if (peers == peers_ && fresh.node.voters == voters_) return;
+  if (peers == peers_ && fresh.node.voters == voters_) return absl::OkStatus();
   const absl::Status set = NameFlags(node_.SetMembers(fresh.node.members, fresh.node.voters));
   if (!set.ok()) {
-    remarks->push_back({LogLevel::kWarning,
-                        absl::StrCat("the peers and voters have not changed: ", set.message())});
-    return;
+    return absl::FailedPreconditionError(
+        absl::StrCat("the peers and voters have not changed: ", set.message()));
   }
   for (const std::string& peer : peers_) {
     if (!peers.contains(peer)) remarks->push_back({LogLevel::kInfo, peer + " is no longer a peer"});
@@ -111,9 +130,10 @@ void Reloader::ApplyPeers(const ParsedFlags& fresh, std::vector<Remark>* remarks
     remarks->push_back({LogLevel::kInfo, "the voters have changed"});
   peers_ = peers;
   voters_ = fresh.node.voters;
+  return absl::OkStatus();
 }
 
-void Reloader::TellWhatWaits(const ParsedFlags& fresh, std::vector<Remark>* remarks) const {
+std::vector<std::string> Reloader::WhatNeedsARestart(const ParsedFlags& fresh) const {
   // Pairs of name and values that only one of them has.
   std::vector<std::pair<std::string, std::vector<std::string>>> differing;
   std::set_symmetric_difference(source_.first.given.begin(), source_.first.given.end(),
@@ -122,9 +142,12 @@ void Reloader::TellWhatWaits(const ParsedFlags& fresh, std::vector<Remark>* rema
   std::set<std::string> changed;
   for (const auto& [name, values] : differing) changed.insert(name);
   for (const std::string_view name : kAtOnce) changed.erase(std::string(name));
+  std::vector<std::string> warnings;
+  warnings.reserve(changed.size());
   for (const std::string& name : changed) {
-    remarks->push_back({LogLevel::kWarning, name + " has changed; restart the node to apply it"});
+    warnings.push_back(name + " has changed; restart the node to apply it");
   }
+  return warnings;
 }
 
 }  // namespace grid::admin

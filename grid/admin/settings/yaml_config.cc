@@ -59,6 +59,28 @@ bool MentionsSecurity(const std::string& text) {
   return MentionsNewerSecurity(text) || Mentions(text, {"token", "tls"});
 }
 
+// Whether a security setting is named anywhere in `root`, such as below a heading.
+bool HidesSecurity(const YAML::Node& root) {
+  constexpr size_t kMostNodes = 2 * kMaxYamlValues;  // an alias may refer to what contains it
+  std::vector<YAML::Node> open = {root};
+  for (size_t seen = 0; !open.empty() && seen < kMostNodes; ++seen) {
+    const YAML::Node node = open.back();
+    open.pop_back();
+    if (node.IsScalar() &&
+        Mentions(node.Scalar(), {"mutual-tls", "access-rules", "token-file", "jwt-secret-file",
+                                 "tls-ca", "tls-cert", "tls-key", "minio-credentials"})) {
+      return true;
+    }
+    for (const auto& entry : node) {
+      if (node.IsSequence()) open.push_back(entry);
+      if (!node.IsMap()) continue;
+      open.push_back(entry.first);
+      open.push_back(entry.second);
+    }
+  }
+  return false;
+}
+
 // Why `option` would refuse `value`; empty if it would not.
 std::string ProblemWith(const CLI::Option& option, std::string value) {
   // CLI11 hands out validators only from a mutable option, and ends the list with an exception.
@@ -97,12 +119,18 @@ class Reader {
  private:
   absl::Status ReadDocument(const YAML::Node& root) {
     if (!root.IsMap()) {
-      return file_.Tolerate(root, file_.Wrong(root, "not a map of flags to values"),
-                            "this document");
+      const absl::Status error = file_.Wrong(root, "not a map of flags to values");
+      return HidesSecurity(root) ? error : file_.Tolerate(root, error, "this document");
     }
     for (const auto& entry : root) {
       absl::Status added = Add(entry.first, entry.second);
-      if (!MentionsSecurity(entry.first.Scalar())) added = file_.Tolerate(root, added, "this key");
+      if (added.ok()) continue;
+      if (MentionsSecurity(entry.first.Scalar())) return added;
+      if (HidesSecurity(entry.second)) {
+        return absl::InvalidArgumentError(
+            absl::StrCat(added.message(), "; it has a security setting below it"));
+      }
+      added = file_.Tolerate(root, added, "this key");
       if (!added.ok()) return added;
     }
     return absl::OkStatus();

@@ -5,12 +5,14 @@
 #include <algorithm>
 #include <cstdint>
 #include <optional>
+#include <set>
 #include <utility>
 
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_replace.h"
 #include "absl/strings/str_split.h"
 #include "absl/strings/strip.h"
+#include "grid/admin/settings/yaml_quotes.h"
 #include "grid/admin/settings/yaml_scan.h"
 
 namespace grid::admin {
@@ -112,9 +114,33 @@ absl::StatusOr<std::vector<YAML::Node>> YamlFile::Parse() {
   // Not erase_if: assigning to a YAML::Node changes what it refers to.
   std::vector<YAML::Node> documents;
   for (const YAML::Node& document : all) {
+    if (absl::Status closed = CheckQuotes(document, text); !closed.ok()) return closed;
     if (!document.IsNull()) documents.push_back(document);
   }
   return documents;
+}
+
+absl::Status YamlFile::CheckQuotes(const YAML::Node& document, const std::string& text) {
+  std::vector<YAML::Node> open = {document};
+  std::set<std::pair<int, YAML::NodeType::value>> seen;  // an alias may refer to what contains it
+  while (!open.empty()) {
+    const YAML::Node node = open.back();
+    open.pop_back();
+    if (!seen.emplace(node.Mark().pos, node.Type()).second) continue;
+    for (const auto& entry : node) {
+      if (node.IsSequence()) open.push_back(entry);
+      if (!node.IsMap()) continue;
+      open.push_back(entry.first);
+      open.push_back(entry.second);
+    }
+    if (!node.IsScalar()) continue;
+    const QuoteFault fault = FaultOfQuote(text, static_cast<size_t>(node.Mark().pos));
+    if (fault == QuoteFault::kNotClosed) Warn(node, "a quote is not closed");
+    if (fault == QuoteFault::kSwallowsKeys) {
+      return Wrong(node, "a quote is not closed, so the lines behind it would be ignored");
+    }
+  }
+  return absl::OkStatus();
 }
 
 absl::Status YamlFile::Tolerate(const YAML::Node& document, const absl::Status& error,

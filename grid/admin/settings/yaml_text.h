@@ -41,6 +41,7 @@ class YamlFile {
   const std::vector<std::string>& warnings() const { return warnings_; }
 
  private:
+  absl::Status CheckQuotes(const YAML::Node& document, const std::string& text);
   void Warn(absl::string_view warning);
   absl::Status WrongAt(const YAML::Mark& mark, const std::string& why) const;
 

@@ -6,6 +6,7 @@
 #include <fstream>
 #include <string>
 
+#include "grid/runtime/access_rules.h"
 #include "grid/testing/capture_log.h"
 #include "grid/testing/virtual_clock.h"
 #include "handlers/internal/subject.h"
@@ -121,7 +122,7 @@ TEST(AuthorizationTest, ASubjectMatchesHoweverItIsSpelled) {
 }
 
 TEST(AuthorizationTest, ARuleThatCouldNeverMatchIsAnError) {
-  EXPECT_THAT(ErrorOf("deny * send bank,shop"), HasSubstr("the target is no path"));
+  EXPECT_THAT(ErrorOf("allow * send bank,shop"), HasSubstr("the target is no path"));
   EXPECT_THAT(ErrorOf("deny * stop bank\\vault"), HasSubstr("the target is no path"));
   EXPECT_THAT(ErrorOf("allow * *\ndeny alice *"), StartsWith("rules:2: unknown caller \"alice\""));
   EXPECT_THAT(ErrorOf("deny * stpo"), StartsWith("rules:1: unknown action \"stpo\""));
@@ -136,6 +137,79 @@ TEST(AuthorizationTest, ARuleThatCouldNeverMatchIsAnError) {
   EXPECT_THAT(ErrorOf("# nothing\n"), HasSubstr("there is no rule"));
   EXPECT_THAT(std::string(MakeAuthorizer({{.caller = "*"}, {}}).status().message()),
               StartsWith("access rule 2: unknown caller"));
+}
+
+std::string WarningOf(const std::string& rule, internal::AccessPolicy::Provable provable = {}) {
+  const auto warnings = internal::ParseRuleText("rules", rule, provable).value().warnings;
+  return warnings.empty() ? "" : warnings.front();
+}
+
+TEST(AuthorizationTest, ADenyRuleGetsItsEvidentMeaning_AndAnAllowRuleGrantsNoMore) {
+  Caller ann = Certified("CN=ann,O=Shop,C=DE");
+  ann.identity.alternative_names = {"dns:ann.shop.test", "uri:spiffe://shop.test/ann"};
+  for (const std::string caller :
+       {"\"C = DE, O = Shop, CN = ann\"", "subject=C=DE,O=Shop,CN=ann", "CN='ann',O=Shop,C=DE",
+        "CN=\"ann\",O=Shop,C=DE", "commonName=ann,O=Shop,C=DE", "CN=*", "CN=a*,O=Shop", "O=Shop,*",
+        "URI=spiffe://shop.test/ann", "DNS=ANN.shop.test", "uri:spiffe://shop.test/*"}) {
+    const std::string denial = "allow * *\ndeny " + caller + " *";
+    EXPECT_FALSE(Allows(denial, ann, To(kSend))) << caller;
+    EXPECT_TRUE(Allows(denial, Certified("O=Bank"), To(kSend))) << caller;
+    EXPECT_EQ(WarningOf(denial), "");
+    EXPECT_FALSE(Allows("allow " + caller + " *", ann, To(kSend))) << caller;
+    EXPECT_THAT(WarningOf("allow " + caller + " *"), StartsWith("rules:1: ")) << caller;
+  }
+  for (const std::string caller :
+       {"/C=DE/O=Shop/CN=ann", "'CN=ann,O=Shop,C=DE'", "O=Shop,CN=ann,C=DE"}) {
+    EXPECT_FALSE(Allows("allow * *\ndeny " + caller + " *", ann, To(kSend))) << caller;
+  }
+  EXPECT_TRUE(Allows("allow * *\ndeny CN=ann,O=Shop *", ann, To(kSend)));
+  EXPECT_THAT(WarningOf("allow \"C = DE, CN = ann\" *"), HasSubstr("write \"CN=ann,C=DE\""));
+  EXPECT_THAT(WarningOf("allow URI=spiffe://a/b *"), HasSubstr("write uri:spiffe://a/b"));
+}
+
+TEST(AuthorizationTest, ADenyRuleMayListTargets) {
+  for (const std::string rule : {"* bank,shop", "send bank,shop", "* 'shop'", "* \"bank, shop\""}) {
+    EXPECT_FALSE(Allows("allow * *\ndeny * " + rule, Client(), To(kSend, "shop/a/b"))) << rule;
+    EXPECT_TRUE(Allows("allow * *\ndeny * " + rule, Client(), To(kSend, "news/a/b"))) << rule;
+  }
+  const auto calls = [](const char* target, int id, const char* subroute) {
+    return Allows(std::string("allow * *\ndeny * call ") + target, Client(),
+                  {.handler = HandlerId{id}, .subroute = subroute});
+  };
+  EXPECT_FALSE(calls("12,13", 13, ""));
+  EXPECT_FALSE(calls("12/a,b", 12, "a,b"));
+  EXPECT_TRUE(calls("12/a,b", 12, "a"));
+  EXPECT_FALSE(Allows("allow * * bank,shop", Client(), To(kSend, "shop/a/b")));
+}
+
+TEST(AuthorizationTest, AnAlternativeNameMatchesOnlyOneOfItsType) {
+  Caller ann = Certified("");
+  ann.identity.alternative_names = {"dns:ann.test", "email:Ann@shop.test", "uri:spiffe://shop/Ann"};
+  for (const std::string name :
+       {"dns:ANN.test.", "email:Ann@SHOP.test", "URI:spiffe://shop/Ann", "spiffe://shop/Ann"}) {
+    EXPECT_TRUE(Allows("allow " + name + " *", ann, To(kSend))) << name;
+    EXPECT_EQ(WarningOf("allow " + name + " *"), "");
+  }
+  for (const std::string name : {"email:ann.test", "email:ann@shop.test", "uri:spiffe://shop/ann",
+                                 "dns:*.test", "CN=ann.test"}) {
+    EXPECT_FALSE(Allows("allow " + name + " *", ann, To(kSend))) << name;
+  }
+  EXPECT_FALSE(
+      Allows("allow dns:ann.test *", Client(IdentitySource::kJwt, "dns:ann.test"), To(kSend)));
+}
+
+TEST(AuthorizationTest, ARuleThatIsValidButCanNeverMatchIsAWarning) {
+  for (const char* rule :
+       {"deny CM=ann *", "deny CN= *", "deny CN=ann, *", "deny CN='ann *", "allow * * bank,shop",
+        "deny * * shop#", "deny * call 65536", "deny member discover", "allow jwt:* *"}) {
+    EXPECT_THAT(WarningOf(rule), StartsWith("rules:1: this rule can never match: ")) << rule;
+  }
+  EXPECT_THAT(WarningOf("deny CN=ann *", {.certificates = false}), HasSubstr("without mutual TLS"));
+  EXPECT_THAT(WarningOf("deny jwt:ann *", {.jwts = false}), HasSubstr("accepts no JWTs"));
+  for (const char* rule : {"allow O=Shop,CN=ann *", "allow \"CN = ann, O = Shop\" *",
+                           "allow CN=*.shop.test *", "allow CN=O'Neil *", "deny member *"}) {
+    EXPECT_EQ(WarningOf(rule), "");
+  }
 }
 
 TEST(AuthorizationTest, AFileIsReloaded_AndABadOneChangesNothing) {

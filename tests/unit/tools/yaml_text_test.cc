@@ -80,5 +80,23 @@ TEST(YamlText, WhatWordProcessorsPutInIsNamed) {
   EXPECT_FALSE(BeginsWithOddQuote("a “b”"));
 }
 
+TEST(YamlText, AnOpenQuoteThatSwallowsKeysIsAnError) {
+  for (const char* text : {"a: 1\nb: \"x\nc: 2\n", "a: 1\nb: 'x''\nc: 2\n", "a: 1\nb: \"x\nc: \"\n",
+                           "a:\n- \"x\n- y\n", "a: 1\nb: &name \"x\\\"\nc:\n"}) {
+    const auto parsed = YamlFile("f", text).Parse();
+    ASSERT_FALSE(parsed.ok()) << text;
+    EXPECT_EQ(parsed.status().message(),
+              "f:2: a quote is not closed, so the lines behind it would be ignored");
+  }
+  for (const char* text :
+       {"a: '{\n  b: 1\n  }'\nc: 2\n", "a: |\n  \"x\nb: 2\n", "a: it's\nb: 2\n"}) {
+    YamlFile file("f", text);
+    EXPECT_TRUE(file.Parse().ok() && file.warnings().empty()) << text;
+  }
+  YamlFile last("f", "a: 1\nb: \"x\n# c: 2\n");
+  EXPECT_TRUE(last.Parse().ok());
+  EXPECT_EQ(last.warnings(), std::vector<std::string>{"f:2: a quote is not closed"});
+}
+
 }  // namespace
 }  // namespace grid::admin

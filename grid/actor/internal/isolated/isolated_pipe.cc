@@ -47,16 +47,17 @@ void SetCaller(const Caller& caller, IsolatedFrame& frame) {
   frame.source = static_cast<uint8_t>(caller.identity.source);
   frame.role = static_cast<uint8_t>(caller.identity.role);
   frame.subject = caller.identity.subject;
+  frame.alternative_names = caller.identity.alternative_names;
 }
 Caller CallerOf(const IsolatedFrame& frame) {
-  Caller caller{
-      .host = frame.host,
-      .is_client = frame.client,
-      .address = frame.address,
-      .tls_subject = frame.tls_subject,
-      .identity = {
-          std::min(static_cast<IdentitySource>(frame.source), IdentitySource::kCertificate),
-          std::min(static_cast<CallerRole>(frame.role), CallerRole::kMember), frame.subject}};
+  Caller caller{.host = frame.host,
+                .is_client = frame.client,
+                .address = frame.address,
+                .tls_subject = frame.tls_subject,
+                .identity = {std::min(static_cast<IdentitySource>(frame.source),
+                                      IdentitySource::kCertificate),
+                             std::min(static_cast<CallerRole>(frame.role), CallerRole::kMember),
+                             frame.subject, frame.alternative_names}};
   std::copy_n(frame.instance.begin(), std::min(frame.instance.size(), caller.instance.size()),
               caller.instance.begin());
   return caller;

@@ -62,14 +62,15 @@ struct IsolatedFrame {
   bool nil = false;  // it has no body
   std::string host = {}, instance = {}, address = {}, tls_subject = {}, actor = {};
   bool client = false;
-  uint8_t source = 0, role = 0;  // with `subject`, a CallerIdentity
+  uint8_t source = 0, role = 0;  // with the next two, a CallerIdentity
   std::string subject = {};
+  std::vector<std::string> alternative_names = {};
   std::vector<uint64_t> published = {};                          // WirePublication
   std::string traceparent = {}, tracestate = {}, metadata = {};  // Sender::meta
   uint8_t mode = 0;                                              // a StopMode
   MSGPACK_DEFINE_MAP(what, id, start, settings, epoch, time, max_frame_bytes, type_bytes, nil, host,
                      instance, address, tls_subject, actor, client, published, mode, traceparent,
-                     tracestate, metadata, source, role, subject);
+                     tracestate, metadata, source, role, subject, alternative_names);
 };
 
 // An outcome as a payload, with all that its status carries, and back.

@@ -128,7 +128,7 @@ absl::StatusOr<std::shared_ptr<EtcdGateway>> EtcdGateway::Make(EtcdOptions etcd,
     return absl::InvalidArgumentError(
         absl::StrCat("EtcdOptions::endpoints: ", url.status().message()));
   }
-  if (etcd.user.empty() != etcd.password.empty()) {
+  if (etcd.user.empty() != (etcd.password.empty() && etcd.current_password == nullptr)) {
     return absl::InvalidArgumentError("EtcdOptions: user and password go together");
   }
   if (etcd.max_requests == 0) {
@@ -199,8 +199,10 @@ void EtcdGateway::Send(std::string target, const json::object& body, bool author
 }
 
 void EtcdGateway::Login(Duration limit, absl::AnyInvocable<void(absl::Status)> done) {
-  Send("/v3/auth/authenticate", {{"name", options_.user}, {"password", options_.password}}, false,
-       limit, [this, done = std::move(done)](absl::StatusOr<json::object> answer) mutable {
+  const std::string password =
+      options_.current_password != nullptr ? options_.current_password() : options_.password;
+  Send("/v3/auth/authenticate", {{"name", options_.user}, {"password", password}}, false, limit,
+       [this, done = std::move(done)](absl::StatusOr<json::object> answer) mutable {
          const absl::Status& why = answer.status();
          users_off_ = absl::StrContains(why.message(), "authentication is not enabled");
          if (users_off_) return done(absl::OkStatus());

@@ -1,0 +1,89 @@
+#include "grid/admin/settings/check.h"
+
+#include <algorithm>
+#include <memory>
+#include <mutex>
+#include <utility>
+
+#include "absl/strings/ascii.h"
+#include "absl/strings/match.h"
+#include "absl/strings/str_cat.h"
+#include "grid/admin/report/text_table.h"
+#include "grid/authenticator.h"
+#include "grid/base/host_url.h"
+#include "handlers/internal/user_code.h"
+
+namespace grid::admin {
+namespace {
+
+class WarningCollector final : public LogSink {
+ public:
+  void Log(LogLevel level, std::string_view message) override {
+    const std::lock_guard lock(mutex_);
+    if (level >= LogLevel::kWarning) warnings_.emplace_back(message);
+  }
+  std::vector<std::string> warnings() {
+    const std::lock_guard lock(mutex_);
+    return warnings_;
+  }
+
+ private:
+  std::mutex mutex_;
+  std::vector<std::string> warnings_;
+};
+
+absl::Status CheckAdmin(const AdminOptions& admin, std::shared_ptr<LogSink> log) {
+  const auto in = [](const char* option, const absl::Status& status) {
+    if (status.ok()) return status;
+    return absl::InvalidArgumentError(
+        absl::StrCat("AdminOptions::", option, ": ", status.message()));
+  };
+  absl::Status status;
+  if (!admin.address.empty()) status = in("address", ParseListenAddress(admin.address).status());
+  if (admin.token_file.empty()) return status;
+  const auto tokens = MakeFileAuthenticator(
+      {.file = admin.token_file, .log = std::move(log), .may_be_empty = true});
+  status.Update(in("token_file", tokens.status()));
+  return status;
+}
+
+// The library's flags name only the files of secrets, but a program's may hold them.
+std::string WithoutSecrets(const EffectiveFlag& flag) {
+  constexpr const char* kSecretWords[] = {"pass", "secret", "token", "key", "credential", "auth"};
+  const std::string name = absl::AsciiStrToLower(flag.name);
+  if (flag.of_program && !name.ends_with("-file") &&
+      std::any_of(std::begin(kSecretWords), std::end(kSecretWords),
+                  [&](const char* word) { return absl::StrContains(name, word); })) {
+    return "(hidden)";
+  }
+  const size_t scheme = flag.value.find("://"), user_end = flag.value.rfind('@');
+  if (scheme == std::string::npos || user_end == std::string::npos || user_end < scheme) {
+    return flag.value;
+  }
+  return flag.value.substr(0, scheme) + "://(hidden)" + flag.value.substr(user_end);
+}
+
+}  // namespace
+
+CheckResult CheckSettings(const SettingsSource& source) {
+  const auto log = std::make_shared<WarningCollector>();
+  for (const std::string& warning : source.first.warnings) log->Log(LogLevel::kWarning, warning);
+  NodeOptions options = source.first.node;
+  options.manager.log = options.manager.audit_log = log;
+  absl::Status error = Node(std::move(options)).Check();
+  error.Update(CheckAdmin(source.first.admin, log));
+  if (error.ok() && source.program.check != nullptr) {
+    error = internal::RunHandler([&] { return source.program.check(*log); });
+  }
+  return {std::move(error), log->warnings()};
+}
+
+std::string EffectiveSettingsText(const ParsedFlags& flags) {
+  std::vector<TextRow> rows = {{"setting", "value", "source"}};
+  for (const EffectiveFlag& flag : flags.effective) {
+    rows.push_back({flag.name, WithoutSecrets(flag), flag.source});
+  }
+  return TextTable(rows);
+}
+
+}  // namespace grid::admin

@@ -1,0 +1,17 @@
+// WatchNodeFiles: adds the files of NodeOptions that a Manager does not know to its settings.
+#ifndef GRID_GRID_NODE_NODE_FILES_H_
+#define GRID_GRID_NODE_NODE_FILES_H_
+
+#include "grid/directory/etcd_directory.h"
+#include "grid/manager.h"
+#include "grid/node_options.h"
+
+namespace grid::internal {
+
+// After the files have been read once. Makes `etcd` follow its password's file. The passphrases and
+// MinIO's credentials need a restart, which a change of their files then says.
+void WatchNodeFiles(const NodeOptions& options, Manager& manager, EtcdOptions& etcd);
+
+}  // namespace grid::internal
+
+#endif  // GRID_GRID_NODE_NODE_FILES_H_

@@ -1,0 +1,104 @@
+// --check, flags that a program defines itself, and who may let a node join.
+#include <filesystem>
+#include <tuple>
+
+#include "grid/node/discovery_protocol.h"
+#include "grid/settings.h"
+#include "tests/live/tools_fixture.h"
+
+namespace grid::live {
+namespace {
+
+using ::testing::ContainsRegex;
+using ::testing::HasSubstr;
+
+Settings ReadFrom(std::vector<std::string> arguments, ProgramOptions program) {
+  std::vector<char*> argv;
+  argv.reserve(arguments.size());
+  for (std::string& argument : arguments) argv.push_back(argument.data());
+  return ReadSettings(static_cast<int>(argv.size()), argv.data(), std::move(program));
+}
+
+TEST(SettingsCheck, PrintsTheSources_AndFailsForAnyErrorOrWarning_BesideARunningNode) {
+  const TempDir dir;
+  const Names names;
+  const std::string config = dir.File("node.yaml");
+  WriteFile(dir.File("token"), "hunter2\n");
+  WriteFile(config, "local: " + names.node + "\ntoken-file: " + dir.File("token") + "\nzone: a\n");
+  const std::unique_ptr<Process> node = StartNode({"--config", config});
+  const auto check = [&](const Arguments& more) {
+    return RunProgram(Arguments{kGridnode, "--check", "--config", config} + more);
+  };
+  const Result valid = check({"--zone", "b", "--otlp", dir.File("spans")});
+  EXPECT_EQ(valid.status, 0) << valid.err;
+  EXPECT_THAT(valid.out, ContainsRegex("--local +" + names.node + " +" + config));
+  EXPECT_THAT(valid.out, ContainsRegex("--zone +b +command line"));
+  EXPECT_THAT(valid.out, ContainsRegex("--directory +hosted +default"));
+  EXPECT_THAT(valid.out, ::testing::Not(HasSubstr("hunter2")));
+  EXPECT_FALSE(std::filesystem::exists(dir.File("spans")));
+
+  for (const auto& [flags, status, why] : std::vector<std::tuple<Arguments, int, std::string>>{
+           {{"--token-file", ""}, 1, "warning: --token-file is empty (command line)"},
+           {{"--client-token-file", dir.File("token")}, 1, "also a members' token"},
+           {{"--access-rules", dir.File("token")}, 2, "--access-rules: "},
+           {{"--admin-token-file", dir.File("none")}, 2, "--admin-token-file: "},
+           {{"--tls-ca", dir.File("token")}, 2, "--tls-ca"},
+           {{"--directory", "etcd://nowhere"}, 2, "--directory"},
+           {{"--plugins", dir.File("none")}, 2, "--plugins: "}}) {
+    const Result result = check(flags);
+    EXPECT_EQ(result.status, status) << why;
+    EXPECT_THAT(result.err, OneLineWith(why));
+  }
+}
+
+TEST(SettingsCheck, AProgramsOwnFlagWins_AndItsSecretsAreHidden) {
+  std::string zone, version, password;
+  bool check = false;
+  const Settings own =
+      ReadFrom({"server", "--local", "a:1", "--zone", "z", "--check", "--version", "2"},
+               {.flags = {{"--zone", &zone}, {"--check", &check}, {"--version", &version}}});
+  EXPECT_FALSE(own.exit_status.has_value());
+  EXPECT_EQ(zone + version + own.node.zone, "z2");
+  EXPECT_TRUE(check);
+
+  ::testing::internal::CaptureStdout();
+  const Settings checked =
+      ReadFrom({"server", "--local", "a:1", "--check", "--db-password", "hunter2"},
+               {.flags = {{"--db-password", &password}}});
+  EXPECT_THAT(::testing::internal::GetCapturedStdout(), ContainsRegex("--db-password +.hidden."));
+  EXPECT_EQ(checked.exit_status, 0);
+}
+
+TEST(SettingsCheck, AnOptionThatEqualsItsDefaultCountsAsGiven) {
+  const Names names;
+  for (const auto& [workers, threads] : {std::pair(8, 8u), {NodeOptions::kAsManager, 3u}}) {
+    Node node({.local = names.node,
+               .workers = workers,
+               .directory = "none",
+               .manager = {.worker_threads = 3}});
+    ASSERT_TRUE(node.Start().ok());
+    EXPECT_EQ(node.manager().Stats().worker_threads, threads);
+  }
+}
+
+TEST(Joining, NeedsTheCredentialsOfThatMemberOrOfAnOperator) {
+  const TempDir dir;
+  const Names names;
+  Arguments flags = {"--local", names.node, "--allow-join", "127.0.0.1:*"};
+  for (const std::string role : {"", "client-", "operator-"}) {
+    WriteFile(dir.File(role + "token"), role + "token\n");
+    flags = flags + Arguments{"--" + role + "token-file", dir.File(role + "token")};
+  }
+  const std::unique_ptr<Process> node = StartNode(flags);
+  for (const std::string token : {"token", "client-token", "operator-token"}) {
+    Manager guest({.client = true, .token = token});
+    ASSERT_TRUE(guest.AddPeer(names.node).ok() && guest.Start().ok());
+    const auto joined = internal::kDescribe.CallBlocking(
+        guest.Connection(names.node), {.join = names.other}, {.wait_for_ready = true});
+    EXPECT_EQ(joined.status().code(), token == "client-token" ? absl::StatusCode::kPermissionDenied
+                                                              : absl::StatusCode::kOk);
+  }
+}
+
+}  // namespace
+}  // namespace grid::live
