@@ -4,44 +4,31 @@
 #define XXH_INLINE_ALL
 #include <xxhash.h>
 
-#ifdef GRID_XXH3_DISPATCH
-// libxxhash's variant for the widest vectors that the processor has: two to three times as fast on
-// long inputs. Its header can't be included beside XXH_INLINE_ALL, which would make it static. Not
-// every build of libxxhash has it, so the build checks.
-extern "C" uint64_t XXH3_64bits_dispatch(const void* input, size_t size);
-#endif
+#include "serialization/internal/checksum_avx2.h"
 
 namespace grid {
 namespace {
 
-// Longest input that xxh3 hashes without its vector loop.
-[[maybe_unused]] constexpr size_t kShort = 240;
+// The longest input that xxh3 hashes without its vector loop.
+constexpr size_t kLongestWithoutVectors = 240;
 
-#ifdef GRID_XXH3_DISPATCH
-
-// libxxhash returns with the upper halves of the vector registers in use, after which every SSE
-// instruction is slow: clearing them makes a message of 512 bytes decode four times as fast.
-__attribute__((target("avx2"))) uint64_t HashWide(BytesView bytes) {
-  const uint64_t hash = XXH3_64bits_dispatch(bytes.data(), bytes.size());
-  __builtin_ia32_vzeroupper();
-  return hash;
-}
-
-// The first call fills libxxhash's dispatch table without any lock, so it is made here, before
-// there are threads. Until this is set the other way gives the same hashes.
-const bool kWide = [] {
-  const uint8_t zeros[kShort + 1] = {};
-  return __builtin_cpu_supports("avx2") && HashWide(zeros) == XXH3_64bits(zeros, sizeof(zeros));
-}();
-
+// Null until it is initialised; the other code gives the same hashes meanwhile.
+const internal::Xxh3Function kVectorHash = []() -> internal::Xxh3Function {
+#ifdef __x86_64__
+  __builtin_cpu_init();
+  if (__builtin_cpu_supports("avx2")) return internal::kXxh3WithAvx2;
 #endif
+  return nullptr;
+}();
 
 }  // namespace
 
+bool internal::ChecksumUsesAvx2() { return kVectorHash != nullptr; }
+
 uint64_t Xxh3(BytesView bytes) {
-#ifdef GRID_XXH3_DISPATCH
-  if (bytes.size() > kShort && kWide) return HashWide(bytes);
-#endif
+  if (bytes.size() > kLongestWithoutVectors && kVectorHash != nullptr) {
+    return kVectorHash(bytes.data(), bytes.size());
+  }
   return XXH3_64bits(bytes.data(), bytes.size());
 }
 

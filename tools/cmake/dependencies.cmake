@@ -26,12 +26,6 @@ if(NOT xxhash_FOUND)
   list(APPEND grid_missing libxxhash-dev)
 endif()
 
-if(xxhash_FOUND AND CMAKE_SYSTEM_PROCESSOR STREQUAL "x86_64")
-  include(CheckLibraryExists)
-  set(CMAKE_REQUIRED_QUIET ON)
-  check_library_exists("${xxhash_LINK_LIBRARIES}" XXH3_64bits_dispatch "" GRID_XXH3_DISPATCH)
-endif()
-
 # Optional packages. -DCMAKE_DISABLE_FIND_PACKAGE_<name>=ON leaves one out, and
 # -DCMAKE_REQUIRE_FIND_PACKAGE_<name>=ON insists on it.
 macro(grid_optional package consequence)

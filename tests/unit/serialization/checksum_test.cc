@@ -4,6 +4,7 @@
 
 #include <vector>
 
+#include "serialization/internal/checksum_avx2.h"
 #include "tests/unit/serialization/vector_file.h"
 
 namespace grid {
@@ -29,6 +30,12 @@ TEST(Checksum, AlignmentDoesNotMatter) {
     }
   }
 }
+
+#ifdef __x86_64__
+TEST(Checksum, UsesAvx2IfTheCpuHasIt) {
+  EXPECT_EQ(internal::ChecksumUsesAvx2(), __builtin_cpu_supports("avx2") != 0);
+}
+#endif
 
 TEST(Checksum, EveryBitCounts) {
   for (const size_t size : {1u, 8u, 17u, 200u, 300u}) {
