@@ -21,11 +21,13 @@ absl::Status Invalid(const char* option, absl::string_view why) {
   return absl::InvalidArgumentError(absl::StrCat("NodeOptions::", option, ": ", why));
 }
 
-absl::Status ReadTokens(const char* option, const std::string& file, const ManagerOptions& manager,
-                        std::shared_ptr<Authenticator>* tokens) {
+enum class IfEmpty { kFail, kAdmitNone };
+
+absl::Status ReadTokens(const char* option, const std::string& file, IfEmpty if_empty,
+                        const ManagerOptions& manager, std::shared_ptr<Authenticator>* tokens) {
   if (file.empty()) return absl::OkStatus();
-  const bool of_members = tokens == &manager.authenticator;
-  auto made = MakeFileAuthenticator({file, manager.clock, manager.log, !of_members});
+  auto made =
+      MakeFileAuthenticator({file, manager.clock, manager.log, if_empty == IfEmpty::kAdmitNone});
   if (!made.ok()) return Invalid(option, made.status().message());
   *tokens = *std::move(made);
   return absl::OkStatus();
@@ -128,14 +130,14 @@ absl::Status AddRules(const NodeOptions& options, ManagerOptions* manager) {
 
 absl::Status SetAccessOptions(const NodeOptions& options, ManagerOptions* manager) {
   if (!options.allowed_origins.empty()) manager->allowed_origins = options.allowed_origins;
-  absl::Status status =
-      ReadTokens("token_file", options.token_file, *manager, &manager->authenticator);
+  absl::Status status = ReadTokens("token_file", options.token_file, IfEmpty::kFail, *manager,
+                                   &manager->authenticator);
   status.Update(SetJwt(options, manager));
   status.Update(SetMinioTokens(options, manager));
-  status.Update(ReadTokens("client_token_file", options.client_token_file, *manager,
-                           &manager->client_authenticator));
-  status.Update(ReadTokens("operator_token_file", options.operator_token_file, *manager,
-                           &manager->operator_authenticator));
+  status.Update(ReadTokens("client_token_file", options.client_token_file, IfEmpty::kAdmitNone,
+                           *manager, &manager->client_authenticator));
+  status.Update(ReadTokens("operator_token_file", options.operator_token_file, IfEmpty::kAdmitNone,
+                           *manager, &manager->operator_authenticator));
   status.Update(SetMutualTls(options, &manager->tls));
   status.Update(AddRules(options, manager));
   return status;

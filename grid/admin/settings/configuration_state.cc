@@ -39,7 +39,10 @@ void ConfigurationState::OnRefused(std::optional<std::string> text, absl::Status
   Refresh(When::kNow);
 }
 
-void ConfigurationState::Update(When, internal::SettingState& state) {
+void ConfigurationState::Update(When when, internal::SettingState& state) {
+  const absl::StatusOr<internal::FileVersion> version = internal::LookAtFile(path_);
+  const bool same_file = std::exchange(version_, version) == version;
+  if (same_file && when == When::kIfDue && state.fault.ok()) return;
   state.warnings = warnings_;
   const std::optional<std::string> text = Read();
   if (!refusal_.ok() && text == refused_) {

@@ -13,6 +13,8 @@
 
 #include "absl/base/thread_annotations.h"
 #include "absl/status/status.h"
+#include "absl/status/statusor.h"
+#include "grid/base/text_file.h"
 #include "grid/base/watched_setting.h"
 
 namespace grid::admin {
@@ -36,6 +38,7 @@ class ConfigurationState final : public internal::WatchedSetting {
 
   const std::string path_;
   const std::shared_ptr<LogSink> changes_log_;
+  absl::StatusOr<internal::FileVersion> version_ ABSL_GUARDED_BY(mutex_);  // at the last check
   // Nothing if it is no readable file.
   std::optional<std::string> applied_ ABSL_GUARDED_BY(mutex_), refused_ ABSL_GUARDED_BY(mutex_);
   absl::Status partly_applied_ ABSL_GUARDED_BY(mutex_), refusal_ ABSL_GUARDED_BY(mutex_);

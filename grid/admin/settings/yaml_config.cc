@@ -61,24 +61,11 @@ bool MentionsSecurity(const std::string& text) {
 
 // Whether a security setting is named anywhere in `root`, such as below a heading.
 bool HidesSecurity(const YAML::Node& root) {
-  constexpr size_t kMostNodes = 2 * kMaxYamlValues;  // an alias may refer to what contains it
-  std::vector<YAML::Node> open = {root};
-  for (size_t seen = 0; !open.empty() && seen < kMostNodes; ++seen) {
-    const YAML::Node node = open.back();
-    open.pop_back();
-    if (node.IsScalar() &&
-        Mentions(node.Scalar(), {"mutual-tls", "access-rules", "token-file", "jwt-secret-file",
-                                 "tls-ca", "tls-cert", "tls-key", "minio-credentials"})) {
-      return true;
-    }
-    for (const auto& entry : node) {
-      if (node.IsSequence()) open.push_back(entry);
-      if (!node.IsMap()) continue;
-      open.push_back(entry.first);
-      open.push_back(entry.second);
-    }
-  }
-  return false;
+  const std::vector<YAML::Node> scalars = ScalarsOf(root);
+  return std::any_of(scalars.begin(), scalars.end(), [](const YAML::Node& node) {
+    return Mentions(node.Scalar(), {"mutual-tls", "access-rules", "token-file", "jwt-secret-file",
+                                    "tls-ca", "tls-cert", "tls-key", "minio-credentials"});
+  });
 }
 
 // Why `option` would refuse `value`; empty if it would not.

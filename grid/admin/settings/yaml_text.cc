@@ -4,8 +4,8 @@
 
 #include <algorithm>
 #include <cstdint>
+#include <map>
 #include <optional>
-#include <set>
 #include <utility>
 
 #include "absl/strings/str_cat.h"
@@ -121,19 +121,7 @@ absl::StatusOr<std::vector<YAML::Node>> YamlFile::Parse() {
 }
 
 absl::Status YamlFile::CheckQuotes(const YAML::Node& document, const std::string& text) {
-  std::vector<YAML::Node> open = {document};
-  std::set<std::pair<int, YAML::NodeType::value>> seen;  // an alias may refer to what contains it
-  while (!open.empty()) {
-    const YAML::Node node = open.back();
-    open.pop_back();
-    if (!seen.emplace(node.Mark().pos, node.Type()).second) continue;
-    for (const auto& entry : node) {
-      if (node.IsSequence()) open.push_back(entry);
-      if (!node.IsMap()) continue;
-      open.push_back(entry.first);
-      open.push_back(entry.second);
-    }
-    if (!node.IsScalar()) continue;
+  for (const YAML::Node& node : ScalarsOf(document)) {
     const QuoteFault fault = FaultOfQuote(text, static_cast<size_t>(node.Mark().pos));
     if (fault == QuoteFault::kNotClosed) Warn(node, "a quote is not closed");
     if (fault == QuoteFault::kSwallowsKeys) {
@@ -168,6 +156,27 @@ absl::Status YamlFile::WrongAt(const YAML::Mark& mark, const std::string& why) c
   // Advice costs a pass over the text.
   const std::string advice = warnings_.empty() ? AdviceFor(text_, line) : "";
   return absl::InvalidArgumentError(absl::StrCat(name_, ":", line + 1, ": ", why, advice));
+}
+
+std::vector<YAML::Node> ScalarsOf(const YAML::Node& root) {
+  std::vector<YAML::Node> scalars, open = {root};
+  std::multimap<int, YAML::Node> seen;  // by offset: an alias may refer to what contains it
+  while (!open.empty()) {
+    const YAML::Node node = open.back();
+    open.pop_back();
+    const auto [first, last] = seen.equal_range(node.Mark().pos);
+    if (std::any_of(first, last, [&](const auto& known) { return known.second.is(node); }))
+      continue;
+    seen.emplace(node.Mark().pos, node);
+    if (node.IsScalar()) scalars.push_back(node);
+    for (const auto& entry : node) {
+      if (node.IsSequence()) open.push_back(entry);
+      if (!node.IsMap()) continue;
+      open.push_back(entry.first);
+      open.push_back(entry.second);
+    }
+  }
+  return scalars;
 }
 
 bool BeginsWithOddQuote(std::string_view text) {

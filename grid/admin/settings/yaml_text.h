@@ -52,6 +52,9 @@ class YamlFile {
   std::string skipped_;
 };
 
+// All keys and values in `root`, at any depth, each once.
+std::vector<YAML::Node> ScalarsOf(const YAML::Node& root);
+
 // Whether a text begins with a quotation mark that is none of YAML's, and so is a part of it.
 bool BeginsWithOddQuote(std::string_view text);
 
