@@ -245,6 +245,12 @@ struct ManagerOptions {
   // call yet, so the function should bound what it hands out. The bytes that arrive count towards
   // the peer's limits in any case.
   std::function<AttachmentMemory(size_t size)> attachment_memory = {};
+
+  // Whether a worker handler that is known to be short may run on the thread that has read its request.
+  // It may still block: another thread then takes over the I/O. Turn this off if code on the I/O thread
+  // must stay on one thread, as with thread_local state. Ignored with `io_contexts` or
+  // `worker_executor`, whose threads are never exchanged.
+  bool inline_short_handlers = true;
 };
 
 }  // namespace grid

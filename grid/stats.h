@@ -113,6 +113,9 @@ struct ManagerStats {
   // Gauges: files of settings whose content is not in force, and warnings about those that are.
   uint64_t settings_not_applied = 0, setting_warnings = 0;
   std::vector<std::string> setting_problems = {};  // a sentence for each of these
+  // Calls of worker handlers that ran on the thread that had read them, and how often another thread
+  // had to take over the I/O meanwhile (ManagerOptions::inline_short_handlers).
+  uint64_t inline_calls = 0, io_thread_takeovers = 0;
   // The certificate's renewal is overdue once certificate_days is below this.
   std::optional<double> certificate_warning_days = {};
 };

@@ -6,22 +6,25 @@
 #ifndef GRID_HANDLERS_BLOCKING_CALL_H_
 #define GRID_HANDLERS_BLOCKING_CALL_H_
 
+#include <atomic>
 #include <boost/asio/bind_executor.hpp>
 #include <boost/asio/system_executor.hpp>
+#include <cstdint>
 #include <future>
 #include <memory>
+#include <optional>
 #include <utility>
 
 #include "handlers/recycling_allocator.h"
 
 namespace grid {
 
-// Schedules threads that run in turns, as the test kit's handler threads do. BlockingCall reports
-// when such a thread starts to wait, and when its result has arrived.
+// Schedules threads that run in turns, as the test kit's handler threads do, and the two threads of an
+// event loop. BlockingCall reports when such a thread starts to wait, and when its result has arrived.
 class BlockingTurns {
  public:
-  // Called on the waiting thread. Returns at the next turn of this thread after Wake, which may be
-  // called before Wait.
+  // Called on the thread that is about to wait. It may keep the thread until its next turn after
+  // Wake, which may be called before Wait.
   virtual void Wait() = 0;
   // Called once for each Wait, on any thread.
   virtual void Wake() = 0;
@@ -36,21 +39,42 @@ class BlockingTurns {
   ~BlockingTurns() = default;
 };
 
+namespace internal {
+
+// An event that is set once, and for which the thread that has created it waits.
+class BlockingEvent {
+ public:
+  void Set();
+  void Wait();
+
+ private:
+  enum : uint32_t { kUnset, kAwaited, kSet };
+
+  BlockingTurns* const turns_ = BlockingTurns::Here();
+  std::atomic<uint32_t> state_{kUnset};
+};
+
+template <typename Result>
+struct BlockingResult {
+  BlockingEvent arrived;
+  std::optional<Result> value;
+};
+
+}  // namespace internal
+
 // `start` is given a completion handler for void(Result), which must be called once.
 template <typename Result, typename Start>
 Result BlockingCall(Start&& start) {
-  BlockingTurns* const turns = BlockingTurns::Here();
-  const RecyclingAllocator<std::promise<Result>> allocator;
-  auto completed =
-      std::allocate_shared<std::promise<Result>>(allocator, std::allocator_arg, allocator);
-  std::future<Result> result = completed->get_future();
+  using Shared = internal::BlockingResult<Result>;
+  // Not on the stack, because `start` may throw after it has started the operation.
+  const auto result = std::allocate_shared<Shared>(RecyclingAllocator<Shared>());
   // On the system executor, so that a busy I/O thread does not delay the wake-up.
-  start(boost::asio::bind_executor(boost::asio::system_executor(), [completed, turns](Result got) {
-    completed->set_value(std::move(got));
-    if (turns != nullptr) turns->Wake();
+  start(boost::asio::bind_executor(boost::asio::system_executor(), [result](Result got) {
+    result->value.emplace(std::move(got));
+    result->arrived.Set();
   }));
-  if (turns != nullptr) turns->Wait();
-  return result.get();
+  result->arrived.Wait();
+  return *std::move(result->value);
 }
 
 }  // namespace grid

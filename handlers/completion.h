@@ -125,7 +125,7 @@ class CompletionOperationFor final : public CompletionOperation<Result> {
   template <typename Executor>
   void DispatchTo(const Executor& executor, Result&& result) {
     Unborrow(result);
-    asio::dispatch(executor, [handler = Take(), result = std::move(result)]() mutable {
+    DispatchOn(executor, [handler = Take(), result = std::move(result)]() mutable {
       std::move(handler)(std::move(result));
     });
   }

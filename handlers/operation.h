@@ -21,6 +21,7 @@
 
 #include "handlers/background.h"
 #include "handlers/internal/user_code.h"
+#include "handlers/internal/wake_batch.h"
 #include "handlers/recycling_allocator.h"
 
 namespace grid {
@@ -29,18 +30,35 @@ namespace asio = boost::asio;
 
 namespace internal {
 
+// The io_context whose own executor `executor` is or wraps; null for any other executor.
+template <typename Executor>
+asio::io_context* IoContextOf(const Executor& executor) {
+  using Io = asio::io_context::executor_type;
+  if constexpr (std::is_same_v<Executor, Io>) {
+    return &executor.context();
+  } else if constexpr (requires { executor.template target<Io>(); }) {
+    const Io* target = executor.template target<Io>();
+    return target != nullptr ? &target->context() : nullptr;
+  } else {
+    return nullptr;
+  }
+}
+
 // Whether a function that the thread of `io` dispatches to `executor` would run at once.
 template <typename Executor>
 bool RunsHere(const Executor& executor, const asio::io_context& io) {
-  using Io = asio::io_context::executor_type;
-  if constexpr (std::is_same_v<Executor, Io>) {
-    return &executor.context() == &io;
-  } else if constexpr (requires { executor.template target<Io>(); }) {
-    const Io* target = executor.template target<Io>();
-    return target != nullptr && &target->context() == &io;
-  } else {
-    return false;
+  return IoContextOf(executor) == &io;
+}
+
+// As asio::dispatch. During an I/O event, all functions for another io_context go there together at
+// the end of the event.
+template <typename Executor, typename Function>
+void DispatchOn(const Executor& executor, Function function) {
+  asio::io_context* const io = IoContextOf(executor);
+  if (io != nullptr && WakeBatch::IsOpen() && !io->get_executor().running_in_this_thread()) {
+    return WakeBatch::Post(*io, std::move(function));
   }
+  asio::dispatch(executor, std::move(function));
 }
 
 // Posts `function` to `executor`, and never runs it inside this call. Any thread. After the return

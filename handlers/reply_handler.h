@@ -79,9 +79,9 @@ class ReplyOperationFor final : public ReplyOperation {
     if (RunsHere(executor, io)) {
       std::move(handler)(reply.is_owned() ? decode(reply.Take(pool)) : decode(reply.view(), pool));
     } else {
-      asio::dispatch(executor,
-                     [to = std::move(handler), as = std::move(decode),
-                      copy = reply.Take(pool)]() mutable { std::move(to)(as(std::move(copy))); });
+      DispatchOn(executor,
+                 [to = std::move(handler), as = std::move(decode),
+                  copy = reply.Take(pool)]() mutable { std::move(to)(as(std::move(copy))); });
     }
   }
 
@@ -90,7 +90,7 @@ class ReplyOperationFor final : public ReplyOperation {
       const auto executor = asio::get_associated_executor(handler_, io->get_executor());
       // Not by dispatch: Asio would catch an exception there, and keep only the first of an event.
       if (RunsHere(executor, *io)) return Failure(std::move(why))();
-      asio::dispatch(executor, Failure(std::move(why)));
+      DispatchOn(executor, Failure(std::move(why)));
     } else {
       const auto executor = asio::get_associated_executor(handler_, asio::system_executor());
       PostOn(executor, Failure(std::move(why)));

@@ -17,8 +17,11 @@ namespace grid::internal {
 class LightMutex {
  public:
   void lock() {
+    if (!try_lock()) Wait();
+  }
+  bool try_lock() {
     uint32_t free = kFree;
-    if (!state_.compare_exchange_strong(free, kLocked, std::memory_order_acquire)) Wait();
+    return state_.compare_exchange_strong(free, kLocked, std::memory_order_acquire);
   }
   // As with std::mutex, the next owner may destroy the mutex before this has returned.
   void unlock() {

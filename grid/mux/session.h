@@ -6,7 +6,7 @@
 // outcomes through the callbacks of session_host.h, after its own state is final, so they may call
 // it again.
 //
-// Owned by a Link (grid/runtime), which moves the bytes; every call comes from one thread.
+// Owned by a Link (grid/runtime), which moves the bytes; one thread at a time calls it.
 //
 //   Session s(config, handlers, pool, host, now);
 //   s.StartCall({.handler = 78, .payload = AsBytes("hi"), .deadline = now + 1s}, call, now);
@@ -151,6 +151,12 @@ class Session {
   void FinishWrite() {
     output_.FinishWrite();
     GoOn();
+  }
+  // FinishWrite without GoOn, which runs callbacks. GoOn must follow unless the session IsQuiet.
+  void FinishDirectWrite() { output_.FinishWrite(); }
+  // Whether no message waits, and nothing waits for the output to become shorter.
+  bool IsQuiet() const {
+    return !output_.has_waiting() && output_waiters_.empty() && !draining_ && !answer_due_;
   }
   // Before FinishWrite, if the socket did not take the batch at once.
   void OnSlowWrite(TimePoint now) {

@@ -2,20 +2,22 @@
 
 #include <algorithm>
 #include <mutex>
+#include <thread>
 
-#include "grid/base/log_limit.h"
-#include "grid/runtime/poll_loop.h"
+#include "grid/runtime/loop_runner.h"
 #include "handlers/internal/user_code.h"
 
 namespace grid {
 
-IoLoops::IoLoops(int threads, std::chrono::microseconds poll_budget) : poll_budget_(poll_budget) {
+IoLoops::IoLoops(int threads, std::chrono::microseconds poll_budget) {
   made_.Set();
   for (int i = 0; i < threads; ++i) {
     // One thread runs each: the hint makes the io_context skip wake-ups it would need for more.
     owned_.push_back(std::make_unique<asio::io_context>(1));
     IoStrand::Of(*owned_.back()).AssumeOneThread();
     loops_.push_back(std::make_unique<IoLoop>(*owned_.back(), static_cast<size_t>(i)));
+    runners_.push_back(std::make_unique<LoopRunner>(
+        *owned_.back(), poll_budget, [this](std::string_view line) { OnException(line); }));
   }
 }
 
@@ -39,20 +41,21 @@ void IoLoops::Start(std::shared_ptr<LogSink> log) {
     std::lock_guard lock(mutex_);
     running_ = true;
   }
-  for (auto& io : owned_) {
-    guards_.push_back(asio::make_work_guard(*io));
-    threads_.emplace_back(
-        [this, io = io.get()] { KeepRunning([&] { RunPolling(*io, poll_budget_); }); });
-  }
+  for (auto& runner : runners_) runner->Start();
 }
 
-void IoLoops::KeepRunning(absl::FunctionRef<void()> run) {
-  // A callback that always throws must not flood the log.
-  LogLimit limit(std::chrono::seconds(10), 100);
-  internal::KeepRunning(run, [&](std::string_view line) {
-    exceptions_.fetch_add(1, std::memory_order_relaxed);
-    if (limit.Due(line, std::chrono::steady_clock::now())) log_->Log(LogLevel::kError, line);
-  });
+void IoLoops::OnException(std::string_view line) {
+  exceptions_.fetch_add(1, std::memory_order_relaxed);
+  std::unique_lock lock(log_mutex_);
+  if (!log_limit_.Due(line, std::chrono::steady_clock::now())) return;
+  lock.unlock();
+  log_->Log(LogLevel::kError, line);
+}
+
+uint64_t IoLoops::takeovers() const {
+  uint64_t sum = 0;
+  for (const auto& runner : runners_) sum += runner->takeovers();
+  return sum;
 }
 
 void IoLoops::Stop() {
@@ -61,17 +64,15 @@ void IoLoops::Stop() {
     if (!running_) return;
     running_ = false;
   }
-  guards_.clear();
-  for (auto& io : owned_) io->stop();
-  for (std::thread& thread : threads_) thread.join();
-  threads_.clear();
+  for (auto& runner : runners_) runner->Stop();
   // Completions that were posted in the last moment; they may post to each other's loops.
   size_t ran;
   do {
     ran = 0;
     for (auto& io : owned_) {
       io->restart();
-      KeepRunning([&] { ran += io->poll(); });
+      internal::KeepRunning([&] { ran += io->poll(); },
+                            [this](std::string_view line) { OnException(line); });
     }
   } while (ran > 0);
 }

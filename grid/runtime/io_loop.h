@@ -4,14 +4,14 @@
 #define GRID_GRID_RUNTIME_IO_LOOP_H_
 
 #include <atomic>
-#include <boost/asio/executor_work_guard.hpp>
 #include <boost/asio/io_context.hpp>
 #include <chrono>
 #include <cstddef>
 #include <cstdint>
 #include <memory>
+#include <mutex>
 #include <shared_mutex>
-#include <thread>
+#include <string_view>
 #include <utility>
 #include <vector>
 
@@ -19,13 +19,17 @@
 #include "absl/functional/function_ref.h"
 #include "absl/status/status.h"
 #include "grid/base/log.h"
+#include "grid/base/log_limit.h"
 #include "grid/loop/io_strand.h"
 #include "grid/mux/call_ledger.h"
+#include "grid/runtime/loop_lock.h"
 #include "grid/runtime/process_mark.h"
 
 namespace grid {
 
 namespace asio = boost::asio;
+
+class LoopRunner;
 
 class IoLoop {
  public:
@@ -48,6 +52,8 @@ class IoLoop {
   void CountCalls(std::shared_ptr<const CalledNames> names, std::shared_ptr<CallWatch> watch) {
     calls_ = std::make_unique<CallLedger>(std::move(names), std::move(watch));
   }
+  // Guards the sessions of this loop's links, and calls().
+  LoopLock& lock() { return lock_; }
   // Null: nobody counts.
   CallLedger* calls() const { return calls_.get(); }
 
@@ -59,6 +65,7 @@ class IoLoop {
   asio::io_context& io_;
   IoStrand& strand_;
   const size_t index_;
+  LoopLock lock_;
   const void* last_ = nullptr;
   std::unique_ptr<CallLedger> calls_;
 };
@@ -93,6 +100,8 @@ class IoLoops {
 
   size_t size() const { return loops_.size(); }
   IoLoop& at(size_t index) { return *loops_[index]; }
+  // Only for own io_contexts.
+  LoopRunner& runner(size_t index) { return *runners_[index]; }
   // The next one in turn.
   IoLoop& Next() { return at(next_.fetch_add(1, std::memory_order_relaxed) % size()); }
   // Whether the caller runs on one of these threads, where waiting for a loop may dead-lock. False
@@ -103,19 +112,21 @@ class IoLoops {
   absl::Status CheckMayBlock() const;
   std::vector<asio::io_context*> contexts() const;
   uint64_t exceptions() const { return exceptions_.load(std::memory_order_relaxed); }
+  uint64_t takeovers() const;
 
  private:
-  void KeepRunning(absl::FunctionRef<void()> run);
+  void OnException(std::string_view line);
 
-  const std::chrono::microseconds poll_budget_{0};
   std::vector<std::unique_ptr<asio::io_context>> owned_;
   std::vector<std::unique_ptr<IoLoop>> loops_;
-  std::vector<asio::executor_work_guard<asio::io_context::executor_type>> guards_;
-  std::vector<std::thread> threads_;
+  std::vector<std::unique_ptr<LoopRunner>> runners_;  // of owned_
   std::atomic<size_t> next_{0};
   ProcessMark made_, started_;
   std::shared_ptr<LogSink> log_;
   std::atomic<uint64_t> exceptions_{0};
+  std::mutex log_mutex_;
+  // A callback that always throws must not flood the log.
+  LogLimit log_limit_ ABSL_GUARDED_BY(log_mutex_){std::chrono::seconds(10), 100};
 
   mutable std::shared_mutex mutex_;
   bool running_ ABSL_GUARDED_BY(mutex_) = false;

@@ -5,12 +5,13 @@
 #include <variant>
 
 #include "absl/strings/str_cat.h"
-#include "grid/loop/wake_batch.h"
 #include "grid/runtime/complete.h"
+#include "grid/runtime/inline_calls.h"
 #include "grid/runtime/running_call.h"
 #include "grid/runtime/stream_end.h"
 #include "handlers/delivery.h"
 #include "handlers/internal/user_code.h"
+#include "handlers/internal/wake_batch.h"
 
 namespace grid {
 namespace {
@@ -81,7 +82,7 @@ class Link::Event {
     if (!outer_) link_.BeginEvent();
   }
   ~Event() {
-    if (!outer_) link_.EndEvent();
+    if (!outer_) link_.EndEvent(/*last=*/false);
   }
 
  private:
@@ -103,7 +104,8 @@ Link::Link(const LinkConfig& config, const LinkServices& services, IoLoop& loop,
                counters_, *this, services_.clock->Now()),
       compressor_(services_.codec, config_.session.extensions, *services_.pool,
                   session_.payload_limit()),
-      transport_(std::move(transport)) {}
+      transport_(std::move(transport)),
+      writes_directly_(config_.direct_writes && transport_->CanWriteDirectly()) {}
 
 Link::~Link() = default;
 
@@ -128,18 +130,26 @@ void Link::Start(Buffer first, bool writing) {
 // --- Bytes ---
 
 void Link::BeginEvent() {
+  Hold();
   in_event_ = true;
   internal::WakeBatch::Begin();
   now_ = services_.clock->Now();
   session_.SetTime(now_);
 }
 
-void Link::EndEvent() {
+void Link::EndEvent(bool last) {
   RunReady();
   in_event_ = false;
-  if (!for_workers_.empty()) services_.workers->Submit(for_workers_);
-  internal::WakeBatch::End();
+  if (!for_workers_.empty()) {
+    services_.inline_calls != nullptr ? services_.inline_calls->Submit(for_workers_, now_)
+                                      : services_.workers->Submit(for_workers_);
+  }
+  // Other threads can work while this one writes. Otherwise they are woken last: a caller that
+  // preempts this thread should find the lock free for its next call.
+  if (session_.output_bytes() != 0) internal::WakeBatch::End();
   Settle();
+  if (last && writes_directly_) loop_.lock().Release();
+  internal::WakeBatch::End();
 }
 
 // Still inside the event: what the handlers start and write joins the same batch.
@@ -166,7 +176,7 @@ void Link::OnMessage(BytesView message) {
 
 MessagePlace Link::Place(BytesView begun, size_t size) {
   MessagePlace place;
-  place.tail = session_.RoomForTail(begun, size, &place.head_bytes);
+  place.tail = session().RoomForTail(begun, size, &place.head_bytes);
   return place;
 }
 
@@ -178,10 +188,11 @@ void Link::OnPlacedMessage(BytesView head, BytesView tail) {
 }
 
 void Link::OnReadEnd() {
-  if (in_event_) EndEvent();
+  if (in_event_) EndEvent(/*last=*/true);
 }
 
 void Link::OnWritten() {
+  Hold();
   writing_ = false;
   if (!first_.is_nil()) {
     first_ = Buffer();
@@ -194,7 +205,7 @@ void Link::OnWritten() {
 }
 
 void Link::OnClosed(CloseCause cause, std::string_view detail) {
-  const bool drained = cause == CloseCause::kPeerClosed && session_.peer_draining();
+  const bool drained = cause == CloseCause::kPeerClosed && session().peer_draining();
   Down(DisconnectedError(drained ? "the peer has drained" : detail, Delivery::kMaybeExecuted),
        drained ? "close-peer-drained" : CauseName(cause));
   // Not from inside the transport's own callback.
@@ -281,7 +292,7 @@ void Link::PostEvent() {
   loop_.Post([self = shared_from_this()] {
     self->event_posted_ = false;
     self->BeginEvent();
-    self->EndEvent();
+    self->EndEvent(/*last=*/true);
   });
 }
 
@@ -315,7 +326,8 @@ void Link::OnSessionEnd(SessionEnd why, std::string_view detail) {
   session_end_ = why;
   session_end_detail_ = std::string(detail);
   // From inside the session: nothing of it may be called. The end of the event acts on it.
-  if (!in_event_ && !down_) PostEvent();
+  // After a direct write, NeedsEvent says so.
+  if (loop_.RunningHere() && !in_event_ && !down_) PostEvent();
 }
 
 // --- Time ---
@@ -328,6 +340,7 @@ void Link::ArmTimer() {
 }
 
 void Link::OnSessionTimer() {
+  Hold();
   timer_at_ = TimePoint::max();
   if (down_) return;
   Event event(*this);
@@ -335,6 +348,7 @@ void Link::OnSessionTimer() {
 }
 
 void Link::OnStallTimer() {
+  Hold();
   stall_armed_ = false;
   if (down_ || !writing_) return;
   const TimePoint now = Now();
@@ -373,11 +387,13 @@ bool Link::Post(std::unique_ptr<LinkTask>& task) {
 
 void Link::RunTasks() {
   if (down_) return;
-  Event event(*this);
+  BeginEvent();
   tasks_.Drain([this](std::unique_ptr<LinkTask> task) { task->Run(*this); });
+  EndEvent(/*last=*/true);
 }
 
 absl::Status Link::CountShed(Shed why, const HandlerEntry& entry) {
+  Hold();
   if (CallLedger* const calls = loop_.calls(); calls != nullptr) calls->Served(entry).AddShed(why);
   return services_.workers->ErrorFor(why, entry);
 }
@@ -386,6 +402,7 @@ absl::Status Link::CountShed(Shed why, const HandlerEntry& entry) {
 
 void Link::Down(const absl::Status& status, std::string_view cause) {
   if (down_) return;
+  Hold();
   // The state first, so that whatever the completions start finds a link that is down.
   down_ = true;
   timer_->Clear();
@@ -421,6 +438,7 @@ void Link::Close(const absl::Status& status, CloseCode code, std::string_view ca
 
 void Link::StartCall(CallArgs&& args, const Compression& compression, ReplyHandler handler,
                      const std::shared_ptr<CallCancellation>& cancellation) {
+  Hold();
   if (cancellation != nullptr && cancellation->cancelled()) {
     if (CallLedger* const calls = loop_.calls(); calls != nullptr) {
       calls->AddUnsent(caller_.host, args.handler, args.subroute, absl::StatusCode::kCancelled);
@@ -443,6 +461,7 @@ void Link::StartCall(CallArgs&& args, const Compression& compression, ReplyHandl
 }
 
 void Link::CancelCall(CallCancellation& cancellation) {
+  Hold();
   if (cancellation.mux_id == 0) return;
   session_.SetTime(Now());
   Delivery delivery = Delivery::kMaybeExecuted;

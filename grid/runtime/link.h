@@ -8,6 +8,7 @@
 //
 //   loop thread:   OnMessage -> session -> completions, handlers -> Flush -> transport.Write
 //   other threads: Post(task) -> woken once per batch -> session -> Flush
+//                  or, if no other call is in flight: session -> transport (link_direct.cc)
 //
 // Functions must be called on the loop's thread, unless they say otherwise.
 #ifndef GRID_GRID_RUNTIME_LINK_H_
@@ -17,6 +18,7 @@
 #include <cstdint>
 #include <functional>
 #include <memory>
+#include <mutex>
 #include <optional>
 #include <string>
 #include <string_view>
@@ -42,6 +44,7 @@
 
 namespace grid {
 
+class InlineCalls;
 class Link;
 class StreamEnd;
 
@@ -62,6 +65,7 @@ class LinkOwner {
 struct LinkConfig {
   SessionConfig session;
   std::chrono::milliseconds write_stall{3'500};
+  bool direct_writes = false;  // other threads may write, if the transport allows it
 };
 
 // What all links of a manager share; outlives them.
@@ -76,6 +80,7 @@ struct LinkServices {
   std::shared_ptr<const internal::InterceptorChain> interceptors = nullptr;  // the server's
   std::shared_ptr<internal::Alarms> alarms = nullptr;
   const std::function<AttachmentMemory(size_t)>* attachment_memory = nullptr;  // null: none
+  InlineCalls* inline_calls = nullptr;  // of the link's loop; null: only workers run their handlers
 };
 
 class Link final : public std::enable_shared_from_this<Link>,
@@ -105,6 +110,16 @@ class Link final : public std::enable_shared_from_this<Link>,
   // alive at the call, but `task` may be all that keeps it so.
   bool Post(std::unique_ptr<LinkTask>& task);
 
+  // Any thread but the loop's. Each writes a small message on this thread if no other call is in flight
+  // in its direction, and runs no code of the program. False: nothing was done.
+  //
+  // As StartCall, for a payload that is compressed already. Takes `handler` only if it returns true.
+  bool TryCallDirectly(const CallArgs& args, ReplyHandler& handler, CallCancellation* cancellation);
+  // As Session::Answer.
+  bool TryAnswerDirectly(const InboundRequest& request, RunningRequest& running,
+                         const Buffer& payload, const Compressed& compressed,
+                         MetadataView metadata);
+
   // Submits `task` to the scheduler at the end of the present event.
   void Schedule(std::unique_ptr<WorkerTask> task) { for_workers_.push_back(std::move(task)); }
   // Counts a call whose handler will not run, and returns its error.
@@ -116,7 +131,10 @@ class Link final : public std::enable_shared_from_this<Link>,
                  const std::shared_ptr<CallCancellation>& cancellation);
   void CancelCall(CallCancellation& cancellation);
   // For StreamEnd: the session to work on; changes are written after the present event.
-  Session& session() { return session_; }
+  Session& session() {
+    Hold();
+    return session_;
+  }
   void Changed();
   // Calls a completion handler after the caller has returned: at the end of the present event,
   // before the output of that event is written, or else in an event of its own. Also while the link
@@ -133,7 +151,10 @@ class Link final : public std::enable_shared_from_this<Link>,
   // Loop thread. During an event the time when it began: the clock is read once for many messages.
   TimePoint Now() const { return in_event_ ? now_ : services_.clock->Now(); }
   bool down() const { return down_; }
-  void CountBufferedLimit() { counters_.Count(Drop::kBufferedLimit); }
+  void CountBufferedLimit() {
+    Hold();
+    counters_.Count(Drop::kBufferedLimit);
+  }
   // Any thread.
   const SessionCounters& counters() const { return counters_; }
   const PayloadCompressor& compressor() const { return compressor_; }
@@ -172,12 +193,22 @@ class Link final : public std::enable_shared_from_this<Link>,
                    RunningRequest** running, const internal::OutcomeReport* report);
   Admit Serve(const HandlerEntry& entry, const InboundRequest& request, RunningRequest** running,
               const internal::OutcomeReport* report);
+  // Every way from the loop into the session, or to `writing_` and the timers, passes this.
+  void Hold() { loop_.lock().Hold(); }
+  // link_direct.cc
+  std::unique_lock<LoopLock> LockIfQuiet(const Counter& in_flight, uint64_t own,
+                                         PayloadRef payload);
+  void WriteDirectly(std::unique_lock<LoopLock> lock);
+  bool NeedsEvent() const;
+  void AfterDirectWrite(bool written);
+
   void RunTasks();
   void RunReady();
   void Settle();
   void PostEvent();
   void BeginEvent();
-  void EndEvent();
+  // `last`: the thread returns to its io_context next.
+  void EndEvent(bool last);
   void Flush();
   bool Write(MutableBytes message, BytesView tail = {});
   void FinishWrite();
@@ -200,6 +231,7 @@ class Link final : public std::enable_shared_from_this<Link>,
   Session session_;
   const PayloadCompressor compressor_;
   std::unique_ptr<Transport> transport_;
+  const bool writes_directly_;
   TaskQueue tasks_;
   WorkerTasks for_workers_;  // until the event ends
 

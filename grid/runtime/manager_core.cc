@@ -11,11 +11,13 @@
 #include "grid/runtime/access_rules.h"
 #include "grid/runtime/audit_log.h"
 #include "grid/runtime/check_options.h"
+#include "grid/runtime/inline_calls.h"
 #include "grid/runtime/peer.h"
 #include "grid/runtime/stats_sum.h"
 #include "grid/runtime/tls_options.h"
 #include "grid/transport/beast_network.h"
 #include "handlers/delivery.h"
+#include "handlers/internal/resources.h"
 
 namespace grid::internal {
 namespace {
@@ -106,6 +108,12 @@ ManagerCore::ManagerCore(ManagerOptions options)
   instance_[6] = static_cast<uint8_t>((instance_[6] & 0x0f) | 0x40);  // a random UUID, RFC 4122
   instance_[8] = static_cast<uint8_t>((instance_[8] & 0x3f) | 0x80);
   if (codec_.ok()) handlers_->set_dictionaries((*codec_)->dictionaries());
+  if (options_.inline_short_handlers && options_.io_contexts.empty() && !options_.worker_executor) {
+    const size_t cores = Resources().Cores();
+    for (size_t i = 0; i < loops_->size(); ++i) {
+      inline_calls_.push_back(std::make_unique<InlineCalls>(loops_->runner(i), *workers_, cores));
+    }
+  }
 }
 
 ManagerCore::~ManagerCore() = default;
@@ -437,7 +445,7 @@ Extensions ManagerCore::extensions(Side side, bool encrypted) const {
           .renew = offered.goaway && watches_credentials_};
 }
 
-LinkServices ManagerCore::services() {
+LinkServices ManagerCore::services(const IoLoop& loop) {
   return {options_.clock,
           handlers_.get(),
           pool_,
@@ -447,7 +455,8 @@ LinkServices ManagerCore::services() {
           orphans_,
           server_interceptors_,
           alarms_,
-          options_.attachment_memory ? &options_.attachment_memory : nullptr};
+          options_.attachment_memory ? &options_.attachment_memory : nullptr,
+          inline_calls_.empty() ? nullptr : inline_calls_[loop.index()].get()};
 }
 
 Activity ManagerCore::activity() const {
@@ -511,6 +520,8 @@ ManagerStats ManagerCore::Stats() const {
   stats.worker_queue = workers_->waiting();
   stats.worker_threads = workers_->threads();
   stats.workers_exhausted = workers_->exhausted();
+  stats.inline_calls = workers_->inline_calls();
+  stats.io_thread_takeovers = loops_->takeovers();
   const BufferPoolStats pool = pool_->Stats();
   stats.buffer_bytes_in_use = pool.bytes_in_use;
   stats.buffer_bytes_retained = pool.bytes_retained;

@@ -132,7 +132,7 @@ class ManagerCore final : public std::enable_shared_from_this<ManagerCore> {
   // whether our socket has TLS.
   enum class Side { kDialer, kAcceptor };
   Extensions extensions(Side side, bool encrypted = false) const;
-  LinkServices services();
+  LinkServices services(const IoLoop& loop);
   // Null: nobody counts calls by handler.
   HandlerCalls* calls() const { return calls_.get(); }
   bool HasDictionary(uint32_t id) const {
@@ -213,6 +213,7 @@ class ManagerCore final : public std::enable_shared_from_this<ManagerCore> {
   const std::shared_ptr<Alarms> alarms_;
   const std::unique_ptr<HandlerCalls> calls_;
   const std::shared_ptr<WorkerPool> workers_;
+  std::vector<std::unique_ptr<InlineCalls>> inline_calls_;  // one for each loop, or none
   const std::shared_ptr<Orphans> orphans_ = std::make_shared<Orphans>();
   InstanceId instance_{};
   std::shared_ptr<Network> network_;  // set by Start

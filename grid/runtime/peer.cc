@@ -122,7 +122,7 @@ void Peer::Establish(Established established) {
 
 void Peer::Install(Established established) {
   const ManagerOptions& options = core_->options();
-  const LinkServices services = core_->services();
+  const LinkServices services = core_->services(*established.loop);
   LinkConfig config;
   config.session.checksums = !is_self() && established.extensions.tls == 0 &&
                              UsesChecksums(guest() ? guest_.name : options.local, host_);
@@ -144,6 +144,7 @@ void Peer::Install(Established established) {
   config.session.first_generation = static_cast<uint32_t>(core_->Random());
   config.session.wall_start = core_->clock()->WallNow();
   config.write_stall = options.timeouts.write_stall;
+  config.direct_writes = options.io_contexts.empty() && options.network == nullptr;
 
   Caller caller;
   caller.host = host_;

@@ -267,11 +267,17 @@ void Peer::SendFromElsewhere(const CallArgs& args, const RequestOptions& options
   OutgoingPayload out;
   if (link != nullptr) out = link->compressor().Compress(options.compression, payload);
   const Compressed compressed = out.compressed;
+  if (link != nullptr) {
+    if (cancellation != nullptr) cancellation->GoesBy(*link);
+    CallArgs packed = args;
+    packed.payload = out.Wire(payload);
+    packed.compressed = compressed;
+    if (link->TryCallDirectly(packed, completion, cancellation.get())) return;
+  }
   auto call = std::make_unique<CallTask>(
       args, out.Wire(payload).Take(*core_->pool()), options.compression, compressed,
       KeptCallMeta(args.meta, core_->pool().get()), std::move(completion), cancellation);
   if (link != nullptr) {
-    if (cancellation != nullptr) cancellation->GoesBy(*link);
     CallTask* const raw = call.get();
     std::unique_ptr<LinkTask> task = std::move(call);
     if (!link->Post(task)) {

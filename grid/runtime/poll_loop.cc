@@ -2,13 +2,13 @@
 
 namespace grid {
 
-void RunPolling(boost::asio::io_context& io, std::chrono::microseconds budget) {
+void RunPolling(boost::asio::io_context& io, std::chrono::microseconds budget,
+                PollHistory& history) {
   using Clock = PollHistory::Clock;
   if (budget.count() == 0) {
     io.run();
     return;
   }
-  PollHistory history;
   while (!io.stopped()) {
     const Clock::time_point begin = Clock::now();
     if (history.ShouldPoll(begin)) {

@@ -56,7 +56,12 @@ class PollHistory {
 };
 
 // Until the io_context is stopped or out of work. `budget` 0: without polling.
-void RunPolling(boost::asio::io_context& io, std::chrono::microseconds budget);
+void RunPolling(boost::asio::io_context& io, std::chrono::microseconds budget,
+                PollHistory& history);
+inline void RunPolling(boost::asio::io_context& io, std::chrono::microseconds budget) {
+  PollHistory history;
+  RunPolling(io, budget, history);
+}
 
 }  // namespace grid
 

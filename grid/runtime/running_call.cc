@@ -116,17 +116,28 @@ absl::StatusOr<Buffer> RunningCall::RunFunction() {
   return result;
 }
 
-void RunningCall::RunOnWorker(std::unique_ptr<WorkerTask> self, const Permit& permit) {
+void RunningCall::RunOnWorker(const Permit& permit) {
   // The worker may have read the clock just before the call arrived.
   context_.set_queue_time(std::max(permit.started - demand().received, Duration(0)));
+  if (entry().run_on == RunOn::kIoThread) return permit_.Hold(*link_.services().workers, permit);
+  End(RunFunction());
+}
+
+void RunningCall::PassOn(std::unique_ptr<WorkerTask> self) {
+  std::unique_ptr<RunningCall> call = AsCall(std::move(self));
   if (entry().run_on == RunOn::kIoThread) {
-    permit_.Hold(*link_.services().workers, permit);
-    std::unique_ptr<LinkTask> start = std::make_unique<StartTask>(AsCall(std::move(self)));
+    std::unique_ptr<LinkTask> start = std::make_unique<StartTask>(std::move(call));
     link_.Post(start);  // down: the call is dropped with the task
-  } else {
-    absl::StatusOr<Buffer> result = RunFunction();
-    Answer(AsCall(std::move(self)), std::move(result));
+    return;
   }
+  if (!TryAnswerDirectly()) PostToLink(std::move(call));
+}
+
+// Errors are rare, and the observers of interceptors belong on the I/O thread.
+bool RunningCall::TryAnswerDirectly() {
+  if (report_ || !result_.ok() || fault_ != CompressionFault::kNone) return false;
+  queued = context_.queue_time();
+  return link_.TryAnswerDirectly(request_, *this, *result_, compressed_, context_.added_metadata());
 }
 
 // --- Ending ---
@@ -142,11 +153,15 @@ void RunningCall::Reply(absl::StatusOr<Buffer> result) {
   if (!reply_settled_.exchange(true)) Answer(std::move(call), std::move(result));
 }
 
+void RunningCall::End(absl::StatusOr<Buffer>&& result) {
+  context_.Finish();
+  permit_.Reset();
+  result_ = std::move(result);
+  CompressResult();
+}
+
 void RunningCall::Answer(std::unique_ptr<RunningCall> call, absl::StatusOr<Buffer>&& result) {
-  call->context_.Finish();
-  call->permit_.Reset();
-  call->result_ = std::move(result);
-  call->CompressResult();
+  call->End(std::move(result));
   Link& link = call->link_;
   if (!link.loop().RunningHere()) return PostToLink(std::move(call));
   // The session has not noted yet that the call is pending.

@@ -56,7 +56,8 @@ class RunningCall final : public RunningRequest,
     watcher_ = std::move(watcher);
   }
   // WorkerTask
-  void RunOnWorker(std::unique_ptr<WorkerTask> self, const Permit& permit) override;
+  void RunOnWorker(const Permit& permit) override;
+  void PassOn(std::unique_ptr<WorkerTask> self) override;
   void Reject(std::unique_ptr<WorkerTask> self, Shed why) override;
   absl::Status cancellation() const override {
     return context_.cancelled() ? context_.cancellation() : absl::OkStatus();
@@ -72,6 +73,8 @@ class RunningCall final : public RunningRequest,
   absl::StatusOr<Buffer> RunFunction();
   // Any thread: the handler has returned.
   static void Answer(std::unique_ptr<RunningCall> call, absl::StatusOr<Buffer>&& result);
+  void End(absl::StatusOr<Buffer>&& result);
+  bool TryAnswerDirectly();
   static void PostToLink(std::unique_ptr<RunningCall> call);
   void CompressResult();
 

@@ -180,11 +180,13 @@ Scheduler::Flow* Scheduler::ChooseIn(size_t priority, TimePoint now) {
   return chosen;
 }
 
-Scheduler::Started Scheduler::Next(TimePoint now, Rejections& rejected) {
+Scheduler::Started Scheduler::Next(TimePoint now, Rejections& rejected, bool runs_inline) {
   while (Flow* const flow = Choose(now)) {
+    if (runs_inline && !flow->route.length.Expected(now).has_value()) break;
     WorkerTask& task = flow->tasks.front();
     if (!IsTooLate(*flow, task.demand(), now)) {
-      const Permit permit = Start(*flow, task.demand(), now);
+      Permit permit = Start(*flow, task.demand(), now);
+      permit.runs_inline = runs_inline;
       return {Dequeue(task), permit};
     }
     const Shed why = now >= task.demand().deadline ? Shed::kExpired : Shed::kCannotMeetDeadline;
@@ -236,6 +238,9 @@ void Scheduler::Finish(const Permit& permit, TimePoint now, Duration cpu) {
   const Duration took = now - permit.started;
   route.times.Add(took, now);
   flow.times.Add(took, now);
+  // A stream may wait for its peer at any time, however short its last calls were.
+  if (route.needs_thread && !route.entry->is_stream())
+    route.length.Add(took, permit.runs_inline, now);
   if (now < permit.deadline) {
     flow.misses.OnSuccess();
     route.misses.OnSuccess();

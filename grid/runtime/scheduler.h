@@ -35,6 +35,7 @@
 #include "absl/container/flat_hash_map.h"
 #include "grid/mux/output_queue.h"
 #include "grid/runtime/call_times.h"
+#include "grid/runtime/inline_policy.h"
 #include "grid/runtime/route_load.h"
 #include "grid/runtime/worker_task.h"
 
@@ -91,6 +92,7 @@ struct Route {
   std::shared_ptr<Bulkhead> bulkhead;
   RouteLoad load;
   CallTimes times = {};
+  ShortHandler length = {};
   std::optional<size_t> blocked = {};  // of the calls that run; set while the others compute
   Misses misses = {};                  // of all flows
   size_t running = 0;
@@ -180,7 +182,12 @@ class Scheduler {
   // Takes `task` out of its queue, because it has expired or was cancelled. Null if it is in none.
   std::unique_ptr<WorkerTask> Withdraw(WorkerTask& task, TimePoint now);
   // For a thread that is free. Adds the calls that it finds to be too late to `rejected`.
-  Started Next(TimePoint now, Rejections& rejected);
+  // With `runs_inline`, it starts the next call only if that has a ShortTime.
+  Started Next(TimePoint now, Rejections& rejected, bool runs_inline = false);
+  // The expected time of a call that may run inline; nothing for any other call.
+  std::optional<Duration> ShortTime(const Demand& demand, TimePoint now) {
+    return FlowOf(demand).route.length.Expected(now);
+  }
   // `cpu`: the CPU time of the call; 0: it was not measured.
   void Finish(const Permit& permit, TimePoint now, Duration cpu = {});
   // Of `seen` running calls of a handler, `computing` were using or waiting for a CPU just now.

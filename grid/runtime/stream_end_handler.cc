@@ -16,7 +16,7 @@ class StreamEnd::HandlerTask final : public WorkerTask {
   HandlerTask(const Demand& demand, std::shared_ptr<StreamEnd> end)
       : WorkerTask(demand), end_(std::move(end)) {}
 
-  void RunOnWorker(std::unique_ptr<WorkerTask>, const Permit& permit) override {
+  void RunOnWorker(const Permit& permit) override {
     const bool on_loop = demand().entry->run_on == RunOn::kIoThread;
     {
       std::lock_guard lock(end_->mutex_);

@@ -50,6 +50,9 @@ class TaskQueue {
     return head == nullptr ? Pushed::kFirst : Pushed::kQueued;
   }
 
+  // Any thread. True: the consumer has taken all tasks that this thread has pushed.
+  bool empty() const { return head_.load(std::memory_order_acquire) == nullptr; }
+
   // Consumer: takes all that waits and calls `run(std::unique_ptr<LinkTask>)` for each, oldest
   // first.
   template <typename Run>

@@ -27,6 +27,11 @@ Duration CpuTimeOfThread() {
   return std::chrono::seconds(time.tv_sec) + std::chrono::nanoseconds(time.tv_nsec);
 }
 
+pid_t ThreadId() {
+  thread_local const pid_t id = gettid();
+  return id;
+}
+
 // Whether a thread of this process runs or waits for a CPU. Its CPU time would not show the latter.
 // False if the system does not say.
 bool IsRunnable(pid_t thread) {
@@ -87,18 +92,64 @@ void WorkerPool::Start() {
 }
 
 void WorkerPool::Submit(WorkerTasks& tasks) {
-  if (tasks.empty()) return;
+  static_cast<void>(SubmitInline(tasks, Duration::min()));
+}
+
+bool WorkerPool::SubmitInline(WorkerTasks& tasks, Duration budget) {
+  if (tasks.empty()) return false;
   const TimePoint now = tasks.back()->demand().received;
   Due due;
   for (auto& task : tasks) RejectIfCancelled(task, due.rejected);
+  std::unique_lock lock(mutex_);
+  // A worker that is on its way takes these tasks too.
+  bool fits = budget >= Duration(0) && !idle_.empty() && !waking_;
+  for (auto& task : tasks) {
+    if (task == nullptr) continue;
+    if (fits) {
+      const std::optional<Duration> expected = scheduler_.ShortTime(task->demand(), now);
+      fits = expected.has_value() && (budget -= *expected) >= Duration(0);
+    }
+    scheduler_.Submit(std::move(task), now, due.rejected);
+  }
+  if (!fits) FindWorkers(tasks.size(), due);
+  lock.unlock();
+  tasks.clear();
+  Do(due);
+  return fits;
+}
+
+Duration WorkerPool::RunInline(Duration limit) {
+  const Current current(this);
+  TimePoint now = options_.clock->Now();
+  const TimePoint end = now + limit;
+  Duration sum{0};
+  Due due;
+  std::unique_lock lock(mutex_);
+  if (!idle_.empty() && !stopping_) {
+    Worker& worker = *idle_.back();
+    idle_.pop_back();
+    worker.replaced = true;
+    while (now < end && !stopping_) {
+      const std::optional<Duration> took = RunNext(lock, now, &worker);
+      if (!took.has_value()) break;
+      sum += *took;
+    }
+    worker.replaced = false;
+    idle_.push_back(&worker);
+    if (stopping_) worker.wake->notify_one();
+  }
+  FindWorkers(1, due);
+  lock.unlock();
+  Do(due);
+  return sum;
+}
+
+void WorkerPool::WakeWorker() {
+  Due due;
   {
     std::lock_guard lock(mutex_);
-    for (auto& task : tasks) {
-      if (task != nullptr) scheduler_.Submit(std::move(task), now, due.rejected);
-    }
-    FindWorkers(tasks.size(), due);
+    FindWorkers(1, due);
   }
-  tasks.clear();
   Do(due);
 }
 
@@ -149,9 +200,9 @@ absl::Status WorkerPool::ErrorFor(Shed why, const HandlerEntry& entry) const {
 
 // --- Workers ---
 
-// Whenever tasks and idle workers both wait, a worker is on its way. If that one leaves tasks
-// behind it calls this before it runs its own, and so on until no task can start or no worker is
-// idle. Then the monitor watches.
+// Whenever tasks and idle workers both wait, a worker is on its way, or a thread runs them inline. If
+// that worker leaves tasks behind it calls this before it runs its own, and so on until no task can
+// start or no worker is idle. Then the monitor watches.
 void WorkerPool::FindWorkers(size_t tasks, Due& due) {
   if (scheduler_.waiting() == 0 || stopping_) return;
   if (options_.executor) {
@@ -182,36 +233,46 @@ void WorkerPool::Do(Due& due) {
   }
 }
 
-// False: there was nothing to do, and the lock was not released. `now` is kept up to date. `worker`
-// is null on the executor.
-bool WorkerPool::RunNext(std::unique_lock<std::mutex>& lock, TimePoint& now, Worker* worker) {
+// Returns the time of the task. Nothing: there was nothing to do, and the lock was not released. `now`
+// is kept up to date. `worker` is null on the executor.
+std::optional<Duration> WorkerPool::RunNext(std::unique_lock<std::mutex>& lock, TimePoint& now,
+                                            Worker* worker) {
   Due due;
-  auto [task, permit] = scheduler_.Next(now, due.rejected);
-  if (task == nullptr && due.rejected.empty()) return false;
+  const bool runs_inline = worker != nullptr && worker->replaced;
+  auto [task, permit] = scheduler_.Next(now, due.rejected, runs_inline);
+  if (task == nullptr && due.rejected.empty()) return std::nullopt;
   const bool measures = worker != nullptr && permit.expected >= Scheduler::kMeasureCpuFrom;
   if (worker != nullptr && task != nullptr) {
     // A call that is going to be long counts as long at once. Otherwise the young calls alone would
     // fill the threads for short ones, and the pool would stop growing.
     worker->began = permit.expected >= options_.scheduler.long_call ? 0 : looks_;
+    worker->id = ThreadId();
     worker->runs = task->demand().entry;
     worker->timed = measures;
-    FindWorkers(1, due);
+    if (runs_inline) {
+      ++inline_calls_;
+    } else {
+      FindWorkers(1, due);
+    }
   }
   lock.unlock();
   if (task != nullptr) RejectIfCancelled(task, due.rejected);
   const bool keeps_permit = task != nullptr && task->demand().entry->run_on == RunOn::kIoThread;
   Do(due);
   const Duration cpu_before = measures ? CpuTimeOfThread() : Duration();
-  if (WorkerTask* const running = task.get()) running->RunOnWorker(std::move(task), permit);
+  if (task != nullptr) task->RunOnWorker(permit);
   const Duration cpu = measures ? CpuTimeOfThread() - cpu_before : Duration();
+  const TimePoint ended = options_.clock->Now();
+  const Duration took = ended - now;
+  if (WorkerTask* const running = task.get()) running->PassOn(std::move(task));
   now = options_.clock->Now();
   lock.lock();
   if (worker != nullptr) {
     worker->began = UINT64_MAX;
     worker->runs = nullptr;
   }
-  if (permit.flow != nullptr && !keeps_permit) scheduler_.Finish(permit, now, cpu);
-  return true;
+  if (permit.flow != nullptr && !keeps_permit) scheduler_.Finish(permit, ended, cpu);
+  return took;
 }
 
 // On the executor. The task is chosen only now, so priorities and shares hold there, too.
@@ -230,7 +291,6 @@ void WorkerPool::WorkOnce() {
 void WorkerPool::Work(Workers::iterator self) {
   const Current current(this);
   std::unique_lock lock(mutex_);
-  self->id = gettid();
   do {
     TimePoint now = options_.clock->Now();
     while (!stopping_ && RunNext(lock, now, &*self)) continue;
@@ -246,12 +306,13 @@ bool WorkerPool::AwaitWork(Worker& self, std::unique_lock<std::mutex>& lock) {
   // The tasks that wait are at a limit. An adaptive one can end without any other event.
   if (scheduler_.waiting() > 0 && !std::exchange(watching_, true)) watch_.notify_one();
   const size_t threads = options_.scheduler.threads;
-  const auto woken = [&] { return self.wanted || stopping_; };
+  const auto woken = [&] { return self.wanted || (stopping_ && !self.replaced); };
   idle_.push_back(&self);
   while (!woken()) {
     if (workers_.size() <= threads) {
       self.wake->wait(lock, woken);
-    } else if (!self.wake->wait_for(lock, options_.keep_idle, woken) && idle_.size() > threads) {
+    } else if (!self.wake->wait_for(lock, options_.keep_idle, woken) && !self.replaced &&
+               idle_.size() > threads) {
       break;
     }
   }
@@ -392,6 +453,11 @@ size_t WorkerPool::threads() const {
 uint64_t WorkerPool::exhausted() const {
   std::lock_guard lock(mutex_);
   return exhausted_;
+}
+
+uint64_t WorkerPool::inline_calls() const {
+  std::lock_guard lock(mutex_);
+  return inline_calls_;
 }
 
 std::vector<Scheduler::RouteState> WorkerPool::Routes() const {

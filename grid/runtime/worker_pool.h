@@ -11,6 +11,9 @@
 // long one, so that `threads` are left for short tasks, up to `max_threads` in all. Idle workers
 // beyond `threads` end after `keep_idle`. The monitor also reports to the scheduler which tasks
 // compute, because more threads do not help those.
+//
+// An I/O thread may run short tasks inline. It then takes the place of an idle worker, whose own
+// thread stays asleep. So no more tasks run at once than there are workers.
 #ifndef GRID_GRID_RUNTIME_WORKER_POOL_H_
 #define GRID_GRID_RUNTIME_WORKER_POOL_H_
 
@@ -24,6 +27,7 @@
 #include <list>
 #include <memory>
 #include <mutex>
+#include <optional>
 #include <string>
 #include <thread>
 #include <vector>
@@ -55,6 +59,14 @@ class WorkerPool final : public std::enable_shared_from_this<WorkerPool> {
   void Start();
   // Runs or rejects each of `tasks`, and leaves that empty.
   void Submit(WorkerTasks& tasks);
+  // The same, but if the tasks are expected to take no more than `budget` together, it may wake no
+  // worker and return true. The caller must then call RunInline.
+  [[nodiscard]] bool SubmitInline(WorkerTasks& tasks, Duration budget);
+  // Runs short tasks on this thread, and leaves the others to the workers. Starts none after `limit`.
+  // Returns the time that their handlers took.
+  Duration RunInline(Duration limit);
+  // For the tasks that wait behind one that keeps RunInline for too long.
+  void WakeWorker();
   // Takes back a task that has not started. Null if it has, or if it was not submitted.
   std::unique_ptr<WorkerTask> Withdraw(WorkerTask& task);
   // Returns the permit of a handler that does not run on a worker.
@@ -73,6 +85,7 @@ class WorkerPool final : public std::enable_shared_from_this<WorkerPool> {
   // How often tasks began to wait because long ones had all the threads that they may use, or
   // because the system gave no more threads.
   uint64_t exhausted() const;
+  uint64_t inline_calls() const;
   std::vector<Scheduler::RouteState> Routes() const;
   // True inside a task, also on the host program's executor.
   bool RunningHere() const;
@@ -82,9 +95,10 @@ class WorkerPool final : public std::enable_shared_from_this<WorkerPool> {
     std::thread thread;
     // Shared, as it is notified without the lock, when the worker may have ended.
     std::shared_ptr<std::condition_variable> wake = std::make_shared<std::condition_variable>();
-    bool wanted = false;          // it was taken from idle_
-    uint64_t began = UINT64_MAX;  // looks_ when its task began; UINT64_MAX: idle
-    pid_t id = 0;
+    bool wanted = false;                 // it was taken from idle_
+    bool replaced = false;               // RunInline has taken its place
+    uint64_t began = UINT64_MAX;         // looks_ when its task began; UINT64_MAX: idle
+    pid_t id = 0;                        // of the thread that runs its task
     const HandlerEntry* runs = nullptr;  // null: idle
     bool timed = false;                  // the CPU time of its task is measured
   };
@@ -98,8 +112,8 @@ class WorkerPool final : public std::enable_shared_from_this<WorkerPool> {
 
   void Work(Workers::iterator self);
   void WorkOnce();
-  bool RunNext(std::unique_lock<std::mutex>& lock, TimePoint& now, Worker* worker)
-      ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
+  std::optional<Duration> RunNext(std::unique_lock<std::mutex>& lock, TimePoint& now,
+                                  Worker* worker) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   bool AwaitWork(Worker& self, std::unique_lock<std::mutex>& lock)
       ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   // Up to `tasks` more tasks may be able to start.
@@ -121,6 +135,8 @@ class WorkerPool final : public std::enable_shared_from_this<WorkerPool> {
   Workers workers_ ABSL_GUARDED_BY(mutex_);
   std::vector<Worker*> idle_ ABSL_GUARDED_BY(mutex_);  // the last to become idle is last
   bool waking_ ABSL_GUARDED_BY(mutex_) = false;        // a worker was woken, and has not looked yet
+
+  uint64_t inline_calls_ ABSL_GUARDED_BY(mutex_) = 0;
 
   std::thread monitor_;
   std::condition_variable watch_;

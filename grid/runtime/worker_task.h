@@ -42,7 +42,8 @@ struct Permit {
   size_t running = 0;  // calls of its handler, including itself
   uint32_t batch = 0;  // of its handler's RouteLoad
   bool in_reserve = false;
-  Duration expected = {};  // the mean time of its handler's calls
+  bool runs_inline = false;  // on an I/O thread, in the place of a worker
+  Duration expected = {};    // the mean time of its handler's calls
 };
 
 class WorkerTask : public scheduling::ListHook {
@@ -50,12 +51,14 @@ class WorkerTask : public scheduling::ListHook {
   explicit WorkerTask(const Demand& demand) : demand_(demand) {}
   virtual ~WorkerTask() = default;
 
-  // One of these two is called, unless the task is withdrawn or the pool ends first. `self` is this
-  // task, to be kept for as long as it is needed. Neither may throw.
+  // RunOnWorker and PassOn are called, or else Reject, unless the task is withdrawn or the pool ends
+  // first. `self` is this task, to be kept for as long as it is needed. None of them may throw.
 
   // On a worker. If the handler runs on workers, the permit ends when this returns. Otherwise the
   // task starts the handler on its I/O thread, and returns the permit when the call has ended.
-  virtual void RunOnWorker(std::unique_ptr<WorkerTask> self, const Permit& permit) = 0;
+  virtual void RunOnWorker(const Permit& permit) = 0;
+  // Next on that worker: what is left to do does not count as the handler's time.
+  virtual void PassOn(std::unique_ptr<WorkerTask> /*self*/) {}
   // On any thread: the handler will not run.
   virtual void Reject(std::unique_ptr<WorkerTask> self, Shed why) = 0;
 

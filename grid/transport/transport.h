@@ -14,6 +14,7 @@
 #include <string_view>
 #include <vector>
 
+#include "absl/functional/function_ref.h"
 #include "absl/status/status.h"
 #include "serialization/bytes.h"
 
@@ -105,6 +106,13 @@ class Transport {
   // May be called only if CanWriteInParts.
   virtual bool WriteInParts(BytesView /*head*/, BytesView /*tail*/) { return false; }
   virtual bool CanWriteInParts() const { return false; }
+  // As Write, but on any thread, while the caller keeps the I/O thread from calling Write and from
+  // destroying the transport. `unlock` ends that, and is called before the system call, unless the
+  // transport is closing. May be called only if CanWriteDirectly.
+  virtual bool WriteDirectly(MutableBytes /*message*/, absl::FunctionRef<void()> /*unlock*/) {
+    return false;
+  }
+  virtual bool CanWriteDirectly() const { return false; }
   // From now on frames have the masking key 0, which changes no byte.
   virtual void StopMasking() {}
 

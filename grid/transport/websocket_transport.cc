@@ -10,6 +10,7 @@
 #include <boost/asio/ssl/error.hpp>
 #include <cassert>
 #include <cstdint>
+#include <mutex>
 #include <optional>
 #include <string>
 #include <string_view>
@@ -17,6 +18,7 @@
 
 #include "absl/strings/escaping.h"
 #include "absl/strings/str_cat.h"
+#include "grid/base/light_mutex.h"
 #include "grid/base/text.h"
 #include "grid/loop/io_strand.h"
 #include "grid/loop/loop_timer.h"
@@ -91,13 +93,30 @@ class TransportCore final : public std::enable_shared_from_this<TransportCore> {
 
   template <typename... Parts>
   bool Write(Parts... message) {
+    const std::lock_guard lock(write_mutex_);
     if (phase_ != Phase::kOpen) return false;
     writer_.SetMessage(message...);
     Pump();
     return !writer_.has_message();
   }
 
+  bool WriteDirectly(MutableBytes message, absl::FunctionRef<void()> unlock) {
+    const std::lock_guard lock(write_mutex_);
+    if (phase_ != Phase::kOpen) return false;
+    unlock();
+    writer_.SetMessage(message);
+    if (write_pending_) return false;
+    error_code ec;
+    if (!writer_.empty()) Advance(channel_.TryWrite(writer_.pending(), ec));
+    if (!writer_.has_message()) return true;
+    // The I/O thread writes the rest, and meets any error again.
+    write_pending_ = true;
+    strand_.Post([self = shared_from_this()] { self->OnWritten({}, 0); });
+    return false;
+  }
+
   void Close(CloseCode code, std::string_view reason) {
+    const std::lock_guard lock(write_mutex_);
     if (phase_ != Phase::kOpen) return;
     StartClosing(CloseCause::kLocalClose, reason);
     ends_without_frame_ = code == CloseCode::kNoFrame;
@@ -115,6 +134,7 @@ class TransportCore final : public std::enable_shared_from_this<TransportCore> {
   Channel& channel() { return channel_; }
   FrameWriter& writer() { return writer_; }
   uint64_t progress() const {
+    const std::lock_guard lock(write_mutex_);
     int unacknowledged = 0;
     ioctl(channel_.socket().native_handle(), SIOCOUTQ, &unacknowledged);
     // Behind a lost segment only selective acknowledgements go on.
@@ -202,27 +222,34 @@ class TransportCore final : public std::enable_shared_from_this<TransportCore> {
   }
 
   void OnFrame(const FrameReader::Frame& frame) {
+    using Kind = FrameReader::Kind;
+    if (frame.kind == Kind::kMessage) {
+      last_was_large_ = frame.payload.size() >= PlacedMessage::kLeastBytes;
+      if (Receiver() != nullptr) handler_->OnMessage(frame.payload);
+    } else if (phase_ == Phase::kOpen) {
+      AnswerControl(frame);
+    } else if (frame.kind == Kind::kClose || frame.kind == Kind::kBad) {
+      Finish();
+    }
+  }
+
+  void AnswerControl(const FrameReader::Frame& frame) {
+    const std::lock_guard lock(write_mutex_);
     switch (frame.kind) {
-      case FrameReader::Kind::kMessage:
-        last_was_large_ = frame.payload.size() >= PlacedMessage::kLeastBytes;
-        if (Receiver() != nullptr) handler_->OnMessage(frame.payload);
-        return;
       case FrameReader::Kind::kPing:
-        if (phase_ != Phase::kOpen) return;
         writer_.SetPong(frame.payload);
         return Pump();
       case FrameReader::Kind::kClose:
-        if (phase_ == Phase::kClosing) return Finish();
         StartClosing(CloseCause::kPeerClosed, DescribeClose(frame.payload));
         ends_with_close_ = true;
         writer_.SetClose(frame.payload);
         return Pump();
       case FrameReader::Kind::kBad:
-        if (phase_ == Phase::kClosing) return Finish();
         StartClosing(frame.cause, frame.why);
         ends_with_close_ = true;
         writer_.SetClose(frame.code, frame.why);
         return Pump();
+      case FrameReader::Kind::kMessage:
       case FrameReader::Kind::kPong:
       case FrameReader::Kind::kNone:
         return;
@@ -263,16 +290,17 @@ class TransportCore final : public std::enable_shared_from_this<TransportCore> {
   }
 
   void OnWritten(const error_code& ec, size_t size) {
+    std::unique_lock lock(write_mutex_);
     write_pending_ = false;
     if (phase_ == Phase::kClosed) return;
     if (ec) return OnWriteFailed(ec);
     const bool had_message = writer_.has_message();
     Advance(size);
     Pump();
-    // Told last: the handler may destroy us, and may write the next.
-    if (had_message && !writer_.has_message() && !write_error_ && handler_ != nullptr) {
-      handler_->OnWritten();
-    }
+    const bool written = had_message && !writer_.has_message() && !write_error_;
+    lock.unlock();
+    // Called last: the handler may destroy the transport, or write the next message.
+    if (written && handler_ != nullptr) handler_->OnWritten();
   }
 
   void Advance(size_t size) {
@@ -320,6 +348,7 @@ class TransportCore final : public std::enable_shared_from_this<TransportCore> {
   }
 
   void Shut() {
+    const std::lock_guard lock(write_mutex_);
     phase_ = Phase::kClosed;
     writer_.Abandon();
     timer_->Clear();
@@ -346,6 +375,8 @@ class TransportCore final : public std::enable_shared_from_this<TransportCore> {
 
   FrameReader reader_;
   PlacedMessage placed_;
+  // For WriteDirectly. Guards the next three members, the closing of the socket, and changes of phase_.
+  mutable LightMutex write_mutex_;
   FrameWriter writer_;
   bool write_pending_ = false;
   uint64_t written_ = 0;  // bytes that the kernel has taken
@@ -390,6 +421,9 @@ void WebSocketTransport::SetMaxMessageBytes(size_t bytes) { core_->SetMaxMessage
 bool WebSocketTransport::Write(MutableBytes message) { return core_->Write(message); }
 bool WebSocketTransport::WriteInParts(BytesView head, BytesView tail) {
   return core_->Write(head, tail);
+}
+bool WebSocketTransport::WriteDirectly(MutableBytes message, absl::FunctionRef<void()> unlock) {
+  return core_->WriteDirectly(message, unlock);
 }
 bool WebSocketTransport::CanWriteInParts() const { return !core_->writer().masks(); }
 void WebSocketTransport::StopMasking() { core_->writer().StopMasking(); }

@@ -34,6 +34,9 @@ class WebSocketTransport final : public Transport {
   bool Write(MutableBytes message) override;
   bool WriteInParts(BytesView head, BytesView tail) override;
   bool CanWriteInParts() const override;
+  bool WriteDirectly(MutableBytes message, absl::FunctionRef<void()> unlock) override;
+  // A TLS session can't be read and written by two threads at once.
+  bool CanWriteDirectly() const override { return !encrypted_; }
   void StopMasking() override;
   void Close(CloseCode code, std::string_view reason) override;
   uint64_t write_progress() const override;

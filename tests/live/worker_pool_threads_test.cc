@@ -24,7 +24,7 @@ class FunctionTask final : public WorkerTask {
  public:
   FunctionTask(const HandlerEntry& route, std::function<void()> function)
       : WorkerTask({.entry = &route}), function_(std::move(function)) {}
-  void RunOnWorker(std::unique_ptr<WorkerTask>, const Permit&) override { function_(); }
+  void RunOnWorker(const Permit&) override { function_(); }
   void Reject(std::unique_ptr<WorkerTask>, Shed why) override { ADD_FAILURE() << ShedName(why); }
   absl::Status cancellation() const override { return absl::OkStatus(); }
 

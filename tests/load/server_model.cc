@@ -21,7 +21,7 @@ constexpr uint64_t kOwnNode = 100;
 class ModelTask final : public WorkerTask {
  public:
   ModelTask(const Demand& demand, size_t index) : WorkerTask(demand), call(index) {}
-  void RunOnWorker(std::unique_ptr<WorkerTask>, const Permit&) override {}
+  void RunOnWorker(const Permit&) override {}
   void Reject(std::unique_ptr<WorkerTask>, Shed) override {}
   absl::Status cancellation() const override { return absl::OkStatus(); }
 

@@ -133,7 +133,7 @@ TEST(ExportMetricsTest, ListsEveryNumber) {
   EXPECT_EQ(ConnectionMetrics().size(), 23u);
   static_assert(sizeof(ManagerStats) ==
                 2 * sizeof(ConnectionStats) + 2 * sizeof(std::map<int, int>) +
-                    15 * sizeof(uint64_t) + sizeof(std::vector<std::string>) +
+                    17 * sizeof(uint64_t) + sizeof(std::vector<std::string>) +
                     2 * sizeof(std::optional<double>) + 2 * sizeof(std::vector<HandlerStats>));
   EXPECT_EQ(ManagerMetrics().size(), 15u);
 }

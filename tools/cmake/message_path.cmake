@@ -22,7 +22,7 @@ if(GRID_UNITE)
     grid/runtime/batch_meter.cc
     grid/runtime/call_cancellation.cc
     grid/runtime/call_times.cc
-    grid/runtime/link.cc
+    grid/runtime/link*.cc
     grid/runtime/outgoing_message.cc
     grid/runtime/route_load.cc
     grid/runtime/running_call.cc

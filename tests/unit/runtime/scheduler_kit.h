@@ -20,7 +20,7 @@ inline constexpr SchedulerOptions kDefaults = {.threads = 8, .max_threads = 512,
 class IdleTask final : public WorkerTask {
  public:
   IdleTask(const Demand& demand, std::string name) : WorkerTask(demand), name(std::move(name)) {}
-  void RunOnWorker(std::unique_ptr<WorkerTask>, const Permit&) override {}
+  void RunOnWorker(const Permit&) override {}
   void Reject(std::unique_ptr<WorkerTask>, Shed) override {}
   absl::Status cancellation() const override { return absl::OkStatus(); }
 

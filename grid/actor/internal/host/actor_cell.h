@@ -34,8 +34,8 @@
 #include "grid/actor/internal/host/resident_box.h"
 #include "grid/actor/internal/host/turn_clock.h"
 #include "grid/base/ring.h"
-#include "grid/loop/wake_batch.h"
 #include "handlers/completion.h"
+#include "handlers/internal/wake_batch.h"
 
 namespace grid::internal {
 

@@ -11,8 +11,8 @@
 #include "grid/base/if_alive.h"
 #include "grid/directory/state_store.h"
 #include "grid/loop/io_strand.h"
-#include "grid/loop/wake_batch.h"
 #include "handlers/delivery.h"
+#include "handlers/internal/wake_batch.h"
 
 namespace grid::internal {
 namespace {

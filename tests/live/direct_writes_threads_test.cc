@@ -1,0 +1,125 @@
+// Messages that a caller or a worker writes itself, beside those of the I/O thread.
+#include <gtest/gtest.h>
+
+#include <atomic>
+#include <boost/asio/bind_cancellation_slot.hpp>
+#include <boost/asio/cancellation_signal.hpp>
+#include <boost/asio/use_future.hpp>
+#include <chrono>
+#include <future>
+#include <random>
+#include <string>
+#include <thread>
+#include <vector>
+
+#include "tests/live/default_pair.h"
+#include "tests/live/embedding_kit.h"
+
+namespace grid::live {
+namespace {
+
+class DirectWritesThreads : public ::testing::Test {
+ protected:
+  static constexpr SingleHandler<std::string, std::string> kText{HandlerId{9}};
+  static constexpr HandlerId kSilent{10};
+
+  void Start(const ManagerOptions& both = {}) {
+    pair_.emplace(both, both);
+    absl::Status status =
+        kText.Register(*pair_->server, [](const std::string& text) { return text; });
+    status.Update(pair_->server->RegisterSingle(
+        {.id = kSilent}, SingleStarter([this](Buffer, RequestContext&, SingleReply reply) {
+          unanswered_.push_back(std::move(reply));
+          ++silent_calls_;
+        })));
+    ASSERT_TRUE(status.ok()) << status;
+    pair_->Connect();
+    for (int i = 0; i < 10; ++i) ASSERT_TRUE(kText.CallBlocking(pair_->peer, "warm").ok());
+  }
+
+  std::vector<SingleReply> unanswered_;
+  std::atomic<int> silent_calls_{0};
+  std::optional<DefaultPair> pair_;
+};
+
+TEST_F(DirectWritesThreads, CallsOfOneThreadKeepTheirOrderAndTheirBytesInPartialWrites) {
+  Start({.sockets = {.send_buffer_bytes = 4096}});
+  constexpr SingleHandler<std::pair<int, std::string>, int> kNumbered{HandlerId{11}};
+  int expected = 0;
+  const auto check = [&](const std::pair<int, std::string>& request) {
+    EXPECT_EQ(request.first, expected++);
+    EXPECT_EQ(request.second.find_first_not_of(static_cast<char>(request.first)),
+              std::string::npos);
+    return 0;
+  };
+  ASSERT_TRUE(kNumbered.Register(*pair_->server, check, {.run_on = RunOn::kIoThread}).ok());
+  std::mt19937 random(1);
+  std::vector<std::future<absl::StatusOr<int>>> results;
+  for (int i = 0; i < 3'000; ++i) {
+    const std::pair request(i, std::string(random() % 8 == 0 ? random() % 40'000 : 9, char(i)));
+    results.push_back(kNumbered.Call(pair_->peer, request, {}, asio::use_future));
+    if (random() % 3 == 0) results.back().wait();
+  }
+  for (auto& result : results) ASSERT_TRUE(result.get().ok());
+}
+
+TEST_F(DirectWritesThreads, BlockingCallersGetTheirOwnResponses) {
+  Start({.sockets = {.send_buffer_bytes = 4096}});
+  std::vector<std::thread> callers;
+  for (unsigned seed = 0; seed < 3; ++seed) {
+    callers.emplace_back([this, seed] {
+      std::mt19937 random(seed);
+      for (int i = 0; i < 2'000; ++i) {
+        const std::string text(random() % 16 == 0 ? random() % 40'000 : 9, char(random()));
+        ASSERT_EQ(kText.CallBlocking(pair_->peer, text).value_or("failed"), text);
+      }
+    });
+  }
+  for (std::thread& caller : callers) caller.join();
+  const ManagerStats stats = pair_->client->Stats();
+  EXPECT_EQ(stats.total.outgoing_requests, 0u);
+  ASSERT_EQ(stats.called.size(), 1u);
+  EXPECT_EQ(stats.called[0].calls, 6'010u);
+}
+
+TEST_F(DirectWritesThreads, DeadlineFiresThoughTheIoThreadSleepsUntilTheNextPing) {
+  Start({.timeouts = {.ping = std::chrono::hours(1)}});
+  const auto result =
+      pair_->peer.RequestBlocking(kSilent, {}, {.timeout = std::chrono::milliseconds(20)});
+  EXPECT_EQ(result.status().code(), absl::StatusCode::kDeadlineExceeded);
+}
+
+TEST_F(DirectWritesThreads, CallCanBeCancelled) {
+  Start();
+  asio::cancellation_signal signal;
+  auto result = pair_->peer.Request(kSilent, BytesView(), {},
+                                    asio::bind_cancellation_slot(signal.slot(), asio::use_future));
+  ASSERT_TRUE(WaitFor([&] { return silent_calls_ == 1; }));
+  signal.emit(asio::cancellation_type::terminal);
+  EXPECT_EQ(result.get().status().code(), absl::StatusCode::kCancelled);
+}
+
+TEST_F(DirectWritesThreads, RefusedCallFailsAsNotSent) {
+  Start();
+  const auto result = kText.CallBlocking(pair_->peer, "late", {.deadline = TimePoint()});
+  EXPECT_EQ(result.status().code(), absl::StatusCode::kDeadlineExceeded);
+  EXPECT_EQ(DeliveryOf(result.status()), Delivery::kNotSent);
+}
+
+TEST_F(DirectWritesThreads, EitherManagerMayStopOrDrainDuringTheCalls) {
+  for (int round = 0; round < 60; ++round) {
+    Start();
+    std::atomic<int> calls{0};
+    std::thread caller([&] {
+      while (kText.CallBlocking(pair_->peer, "again").ok()) ++calls;
+    });
+    while (calls < round) std::this_thread::yield();
+    if (round % 3 == 0) pair_->client->Stop();
+    if (round % 3 == 1) pair_->server->Stop();
+    if (round % 3 == 2) pair_->server->Drain(std::chrono::hours(1), [] {});
+    caller.join();
+  }
+}
+
+}  // namespace
+}  // namespace grid::live
