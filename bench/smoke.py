@@ -15,7 +15,8 @@ import sys
 
 KEYS = set(
     "system mode size inflight rate requests seconds rps p50_us p90_us p99_us p999_us max_us errors "
-    "bytes_per_s client_cpu_s server_cpu_s".split()
+    "bytes_per_s client_cpu_s server_cpu_s client_switches server_switches client_allocations "
+    "server_allocations client_system_calls server_system_calls".split()
 )
 TIMEOUT = 30
 

@@ -11,6 +11,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "bench/common/certificate.h"
+#include "bench/common/count_meter.h"
 #include "bench/common/cpu_meter.h"
 #include "bench/common/flags.h"
 #include "bench/common/report.h"
@@ -25,6 +26,7 @@ using std::chrono::seconds;
 struct RunFlags {
   Workload workload{.warm_up = milliseconds(500), .duration = seconds(2)};
   std::optional<pid_t> server;
+  bool count_system_calls = false;
 };
 
 int Fail(const System& system, const absl::Status& status) {
@@ -58,6 +60,8 @@ void AddWorkloadFlags(const System& system, CLI::App& command, RunFlags* flags) 
   AddDurationFlag(command, "--duration", &workload.duration, "measured time, as 2s (the default)");
   AddDurationFlag(command, "--warm-up", &workload.warm_up, "before it, as 500ms (the default)");
   command.add_option("--server-pid", flags->server, "process whose processor time is the server's");
+  command.add_flag("--count-system-calls", flags->count_system_calls,
+                   "of both processes; this makes each system call a little slower");
 }
 
 int Run(System& system, const Place& place, const RunFlags& flags) {
@@ -69,11 +73,13 @@ int Run(System& system, const Place& place, const RunFlags& flags) {
   auto client = system.Connect(place, workload);
   if (!client.ok()) return Fail(system, client.status());
 
+  CountMeter counts(flags.server, flags.count_system_calls);
   const Window window = WindowFrom(Clock::now(), workload);
+  counts.Start(window);
   CpuMeter cpu(window, flags.server);
   const Tally tally = (*client)->Run(window);
-  const std::string report =
-      FormatReport(system.name(), workload, tally, cpu.Finish(), (*client)->MoreOfReport());
+  const std::string more = counts.Finish() + (*client)->MoreOfReport();
+  const std::string report = FormatReport(system.name(), workload, tally, cpu.Finish(), more);
   std::fputs(report.c_str(), stdout);
   std::fflush(stdout);
 
