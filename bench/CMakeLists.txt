@@ -38,7 +38,16 @@ if(GRID_BUILD_TESTS)
   target_link_libraries(bench_tests PRIVATE bench_common)
 endif()
 
-# The library itself: two processes.
+# The library in the README's form: two processes.
+grid_program(bench_default SOURCES e2e/grid_default.cc LINK bench_common)
+target_sources(bench_default PRIVATE e2e/allocation_counter.cc)
+if(GRID_SANITIZE)
+  target_compile_definitions(bench_default PRIVATE GRID_BENCH_SANITIZED)
+endif()
+grid_precompile(bench_default program)
+bench_smoke_test(bench_default echo put)
+
+# The library in other forms: two processes.
 grid_program(
   bench_grid
   SOURCES e2e/grid_e2e.cc e2e/grid_client.cc e2e/grid_bulk_lane.cc e2e/grid_stream_lane.cc
@@ -88,8 +97,8 @@ bench_smoke_test(bench_idle -- --streams 1000 --connections 20 --port {port})
 if(GRID_BENCH_PEERS)
   grid_program(bench_tcp SOURCES peers/tcp.cc peers/tcp_channel.cc LINK bench_common)
   bench_smoke_test(bench_tcp echo twoway oneway)
+  # Tried by tools_bench_smoke: it has no open loop, which smoke.py asks for.
   grid_program(bench_raw_tcp SOURCES peers/raw_tcp.cc LINK bench_common)
-  bench_smoke_test(bench_raw_tcp echo)
 
   grid_library(bench_beast_system SOURCES peers/beast.cc peers/beast_session.cc LINK bench_common)
   grid_program(bench_beast SOURCES peers/beast_single.cc LINK bench_beast_system)

@@ -23,6 +23,8 @@ std::string_view ModeName(Mode mode) {
       return "oneway";
     case Mode::kTwoWay:
       return "twoway";
+    case Mode::kPut:
+      return "put";
   }
   return "";
 }

@@ -14,6 +14,7 @@ enum class Mode : uint8_t {
   kEcho,    // requests, each answered with its own bytes
   kOneWay,  // the server sends on a stream, the client counts
   kTwoWay,  // a stream in each direction, the server returns what it gets
+  kPut,     // requests, each answered with a few bytes
 };
 
 struct Workload {
@@ -25,7 +26,9 @@ struct Workload {
   std::chrono::nanoseconds duration{0};
 
   // Payload that one message moves, both directions together.
-  size_t bytes_per_message() const { return mode == Mode::kOneWay ? size : 2 * size; }
+  size_t bytes_per_message() const {
+    return mode == Mode::kOneWay || mode == Mode::kPut ? size : 2 * size;
+  }
 };
 
 // The measured time.

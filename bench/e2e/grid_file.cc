@@ -27,6 +27,7 @@
 #include "bench/common/address.h"
 #include "bench/common/program.h"
 #include "bench/common/stop.h"
+#include "bench/e2e/unchecked.h"
 #include "grid/manager.h"
 #include "handlers/stream_handler.h"
 
@@ -102,10 +103,11 @@ constexpr StreamHandler<uint64_t, NoPayload, Range> kGet{HandlerId{1}};  // the 
 constexpr StreamHandler<NoPayload, Range, uint64_t> kPut{HandlerId{2}};
 
 template <typename Out>
-absl::Status SendByGrid(const MemoryFile& file, Out& stream, size_t size,
+absl::Status SendByGrid(const MemoryFile& file, Out& stream, size_t size, bool unchecked,
                         const Progress& progress) {
   for (uint64_t at = 0; progress(size); at = file.Behind(at, size)) {
     absl::StatusOr<Attachment> range = Attachment::OfFile(file.fd(), at, size);
+    if (range.ok()) range = UncheckedIf(unchecked, *std::move(range));
     if (!range.ok()) return range.status();
     if (absl::Status sent = stream.WriteBlocking({at, *std::move(range)}); !sent.ok()) return sent;
   }
@@ -126,6 +128,7 @@ struct FileFlags {
   std::string by = "grid";
   std::string direction = "get";
   size_t bytes = size_t{1} << 30;
+  bool unchecked = false;
 };
 
 class FileClient final : public Client {
@@ -163,7 +166,8 @@ class FileClient final : public Client {
       return stream.ok() ? ReceiveByGrid(file_, *stream, progress) : stream.status();
     }
     auto stream = kPut.Open(server, {}, {.wait_for_ready = true});
-    return stream.ok() ? SendByGrid(file_, *stream, workload_.size, progress) : stream.status();
+    if (!stream.ok()) return stream.status();
+    return SendByGrid(file_, *stream, workload_.size, flags_.unchecked, progress);
   }
 
   absl::Status ByTcp(const Progress& progress) {
@@ -191,6 +195,7 @@ class FileSystem final : public System {
   void AddServeFlags(CLI::App& command) override {
     command.add_option("--by", flags_.by, "what copies")->check(CLI::IsMember({"grid", "tcp"}));
     command.add_option("--file-size", flags_.bytes, "bytes of the file");
+    command.add_flag("--unchecked", flags_.unchecked, "this side sends without grid's checksum");
   }
   void AddRunFlags(CLI::App& run) override {
     AddServeFlags(run);
@@ -199,6 +204,7 @@ class FileSystem final : public System {
   }
 
   absl::Status Serve(const Place& place) override {
+    if (auto known = UncheckedIf(flags_.unchecked, {}); !known.ok()) return known.status();
     const MemoryFile file(flags_.bytes);
     return flags_.by == "grid" ? ServeGrid(place, file) : ServeTcp(place, file);
   }
@@ -210,12 +216,13 @@ class FileSystem final : public System {
   }
 
  private:
-  static absl::Status ServeGrid(const Place& place, const MemoryFile& file) {
+  absl::Status ServeGrid(const Place& place, const MemoryFile& file) const {
     BlockStop();
     Manager manager({.local = "http://" + place.address, .log = NullLog()});
     absl::Status status = kGet.Register(
-        manager, [&file](const uint64_t& size, TypedStream<Range, NoPayload>& out,
-                         RequestContext&) { return SendByGrid(file, out, size, Forever); });
+        manager, [&](const uint64_t& size, TypedStream<Range, NoPayload>& out, RequestContext&) {
+          return SendByGrid(file, out, size, flags_.unchecked, Forever);
+        });
     status.Update(
         kPut.Register(manager, [&file](TypedStream<uint64_t, Range>& in, RequestContext&) {
           return ReceiveByGrid(file, in, Forever);

@@ -1,5 +1,6 @@
-// Raw TCP for large echoes: no framing, no checksum, and no copy outside the kernel. Each message is
-// received whole into memory of its own, and the server returns it from there.
+// Raw TCP for large messages: no framing, no checksum, and no copy outside the kernel. Each message
+// is received whole into memory of its own. The server returns an echo from there, and answers a put
+// with one byte.
 #include <poll.h>
 #include <sys/socket.h>
 
@@ -15,9 +16,9 @@
 #include <set>
 #include <string>
 #include <utility>
-#include <vector>
 
 #include "bench/common/address.h"
+#include "bench/common/pages.h"
 #include "bench/common/poll_loop.h"
 #include "bench/common/program.h"
 #include "bench/common/stop.h"
@@ -27,41 +28,32 @@ namespace {
 
 using boost::asio::ip::tcp;
 
-// Aligned to pages: the kernel copies several times as fast then, on some CPUs.
-class Pages {
- public:
-  explicit Pages(size_t size) : pages_((size + sizeof(Page) - 1) / sizeof(Page)) {}
-  char* data() { return pages_.front().bytes.data(); }
-
- private:
-  struct alignas(4096) Page {
-    std::array<char, 4096> bytes;
-  };
-  std::vector<Page> pages_;
-};
-
-// One end of a connection with messages of one size.
+// One end of a connection whose messages have one size in each direction.
 class RawEnd {
  public:
-  RawEnd(tcp::socket socket, size_t size, size_t inflight)
-      : socket_(std::move(socket)), size_(size), ring_size_(size * inflight), ring_(ring_size_) {
+  RawEnd(tcp::socket socket, size_t out_size, size_t in_size, size_t inflight)
+      : socket_(std::move(socket)),
+        out_size_(out_size),
+        in_size_(in_size),
+        ring_size_(in_size * inflight),
+        ring_(ring_size_) {
     socket_.set_option(tcp::no_delay(true));
   }
 
-  uint64_t received() const { return received_ / size_; }  // messages
+  uint64_t received() const { return received_ / in_size_; }  // messages
 
   // Moves bytes in both directions, or waits until it can. `messages` are to be sent in all: each is
   // `payload`, or without one, the message that was received with the same number.
   absl::Status Step(uint64_t messages, const char* payload) {
     const int fd = socket_.native_handle();
     ssize_t written = 0;
-    if (sent_ < messages * size_) {
-      const char* const from = payload != nullptr ? payload + sent_ % size_ : At(sent_);
-      written = ::send(fd, from, Portion(sent_), MSG_DONTWAIT);
+    if (sent_ < messages * out_size_) {
+      const char* const from = payload != nullptr ? payload + sent_ % out_size_ : At(sent_);
+      written = ::send(fd, from, Portion(sent_, out_size_), MSG_DONTWAIT);
       if (written < 0 && errno != EAGAIN) return absl::ErrnoToStatus(errno, "send");
       if (written > 0) sent_ += static_cast<uint64_t>(written);
     }
-    const ssize_t got = ::recv(fd, At(received_), Portion(received_), MSG_DONTWAIT);
+    const ssize_t got = ::recv(fd, At(received_), Portion(received_, in_size_), MSG_DONTWAIT);
     if (got == 0) return absl::UnavailableError("the peer has closed the connection");
     if (got < 0 && errno != EAGAIN) return absl::ErrnoToStatus(errno, "recv");
     if (got > 0) received_ += static_cast<uint64_t>(got);
@@ -77,24 +69,30 @@ class RawEnd {
   static constexpr size_t kPortion = size_t{256} << 10;
 
   char* At(uint64_t position) { return ring_.data() + position % ring_size_; }
-  size_t Portion(uint64_t position) const { return std::min(kPortion, size_ - position % size_); }
+  static size_t Portion(uint64_t position, size_t size) {
+    return std::min(kPortion, size - position % size);
+  }
 
   tcp::socket socket_;
-  const size_t size_;
+  const size_t out_size_, in_size_;
   const size_t ring_size_;
   Pages ring_;
   uint64_t sent_ = 0, received_ = 0;  // bytes
 };
 
-// The size of the messages, and how many are in flight.
-using RawGreeting = std::array<uint64_t, 2>;
+// The sizes of a request and of a response, and how many requests are in flight.
+using RawGreeting = std::array<uint64_t, 3>;
+
+size_t ResponseSize(const Workload& workload) {
+  return workload.mode == Mode::kPut ? 1 : workload.size;
+}
 
 class RawClient final : public Client {
  public:
   RawClient(tcp::socket socket, const Workload& workload)
       : workload_(workload),
         payload_(workload.size),
-        end_(std::move(socket), workload.size, workload.inflight) {}
+        end_(std::move(socket), workload.size, ResponseSize(workload), workload.inflight) {}
 
   Tally Run(const Window& window) override { return RunPollLoop(*this, workload_, window); }
 
@@ -115,7 +113,7 @@ class RawClient final : public Client {
 class RawTcp final : public System {
  public:
   std::string name() const override { return "raw_tcp"; }
-  std::set<Mode> modes() const override { return {Mode::kEcho}; }
+  std::set<Mode> modes() const override { return {Mode::kEcho, Mode::kPut}; }
 
   absl::Status Serve(const Place& place) override {
     ExitOnStop();
@@ -127,8 +125,9 @@ class RawTcp final : public System {
       tcp::socket socket = acceptor.accept();
       RawGreeting greeting{};
       boost::asio::read(socket, boost::asio::buffer(greeting));
-      RawEnd end(std::move(socket), greeting[0], greeting[1]);
-      while (end.Step(end.received(), nullptr).ok()) {
+      const auto [request, response, inflight] = greeting;
+      RawEnd end(std::move(socket), response, request, inflight);
+      while (end.Step(end.received(), response == request ? nullptr : "k").ok()) {
       }
     }
   }
@@ -142,7 +141,7 @@ class RawTcp final : public System {
     if (!endpoint.ok()) return endpoint.status();
     tcp::socket socket(io_);
     socket.connect(*endpoint);
-    const RawGreeting greeting = {workload.size, workload.inflight};
+    const RawGreeting greeting = {workload.size, ResponseSize(workload), workload.inflight};
     boost::asio::write(socket, boost::asio::buffer(greeting));
     return std::make_unique<RawClient>(std::move(socket), workload);
   }

@@ -1,0 +1,238 @@
+// bench_default: calls in the form that the README teaches. The handlers are typed, the managers and
+// the handlers have their default options, and the program's own threads make the calls.
+//
+//   bench_default serve ADDRESS
+//   bench_default run ADDRESS --caller blocking --inflight 1 --size 512 --server-pid PID
+//   bench_default run ADDRESS --mode put --inflight 4 --size 1048576 --small-calls-every 2ms
+//
+// tools/bench also builds this program with the last release, so it may use no newer API.
+#include <CLI/CLI.hpp>
+#include <boost/asio/use_future.hpp>
+#include <chrono>
+#include <cstdint>
+#include <future>
+#include <memory>
+#include <set>
+#include <string>
+#include <utility>
+
+#include "absl/strings/str_format.h"
+#include "bench/common/flags.h"
+#include "bench/common/pages.h"
+#include "bench/common/program.h"
+#include "bench/common/stop.h"
+#include "bench/e2e/callers.h"
+#include "bench/e2e/unchecked.h"
+#include "grid/manager.h"
+#include "handlers/single_handler.h"
+
+namespace grid::bench {
+namespace {
+
+using namespace std::chrono_literals;  // NOLINT(google-build-using-namespace)
+
+using Block = WithAttachment<uint64_t>;
+constexpr SingleHandler<std::string, std::string> kEcho{HandlerId{9}};
+constexpr SingleHandler<std::string, std::string> kComputeAndEcho{HandlerId{10}};
+constexpr SingleHandler<Block, Block> kEchoBlock{HandlerId{11}};
+constexpr SingleHandler<Block, uint64_t> kPut{HandlerId{12}};  // responds with the size
+
+constexpr auto kComputeTime = 200us;
+constexpr size_t kSmallCallBytes = 512;
+constexpr auto kConnectLimit = 10s;
+
+// Uses kComputeTime of the CPU. The thread's CPU clock would cost system calls, so this reads the
+// wall clock, and leaves out the gaps in which another thread had the CPU.
+void Compute() {
+  constexpr auto kGap = 5us;
+  Clock::duration used{0};
+  for (Clock::time_point last = Clock::now(); used < kComputeTime;) {
+    const Clock::time_point now = Clock::now();
+    if (now - last < kGap) used += now - last;
+    last = now;
+  }
+}
+
+absl::Status RegisterHandlers(Manager& manager) {
+  absl::Status status = kEcho.Register(manager, [](const std::string& text) { return text; });
+  status.Update(kComputeAndEcho.Register(manager, [](const std::string& text) {
+    Compute();
+    return text;
+  }));
+  status.Update(kEchoBlock.Register(manager, [](const Block& block) { return block; }));
+  status.Update(
+      kPut.Register(manager, [](const Block& block) { return uint64_t{block.attachment.size()}; }));
+  return status;
+}
+
+// The bytes of the request, as the response reports them.
+size_t BytesOf(const std::string& text) { return text.size(); }
+size_t BytesOf(const Block& block) { return block.attachment.size(); }
+size_t BytesOf(uint64_t size) { return size; }
+
+// The call that callers.h repeats.
+template <typename Req, typename Resp>
+struct RepeatedCall {
+  auto Blocking() const { return handler.CallBlocking(server, request); }
+  auto Awaited() const { return handler.Call(server, request); }
+  absl::Status Check(const absl::StatusOr<Resp>& response) const {
+    if (!response.ok() || BytesOf(*response) == BytesOf(request)) return response.status();
+    return absl::DataLossError("the response does not have the size of the request");
+  }
+
+  SingleHandler<Req, Resp> handler;
+  Connection server;
+  Req request;
+};
+
+struct DefaultFlags {
+  std::string caller = "coroutine";
+  bool attachment = false;
+  bool unchecked = false;
+  bool compute = false;
+  std::chrono::nanoseconds small_calls_every{0};
+};
+
+std::string ServerName(const Place& place) {
+  return (place.certificate.empty() ? "http://" : "https://") + place.address;
+}
+
+ManagerOptions ClientOptions(const Place& place) {
+  ManagerOptions options{.client = true, .log = NullLog()};
+  options.tls.ca_file = place.certificate;
+  return options;
+}
+
+class DefaultClient final : public Client {
+ public:
+  DefaultClient(DefaultFlags flags, const Place& place, const Workload& workload)
+      : flags_(std::move(flags)),
+        workload_(workload),
+        server_(ServerName(place)),
+        pages_(workload.size),
+        manager_(ClientOptions(place)) {}
+
+  absl::Status Connect() {
+    absl::StatusOr<Attachment> attachment =
+        UncheckedIf(flags_.unchecked,
+                    Attachment(AsBytes(std::string_view(pages_.data(), workload_.size)), nullptr));
+    if (!attachment.ok()) return attachment.status();
+    block_.attachment = *std::move(attachment);
+    absl::Status status = manager_.AddPeer(server_);
+    status.Update(manager_.Start());
+    if (!status.ok()) return status;
+    return manager_.Connection(server_).WaitConnected(kConnectLimit, asio::use_future).get();
+  }
+
+  Tally Run(const Window& window) override {
+    if (flags_.small_calls_every == 0ns) return RunLoad(window);
+    auto beside = std::async(std::launch::async, [&] { return RunSmallCalls(window); });
+    Tally tally = RunLoad(window);
+    small_calls_ = beside.get();
+    tally.errors += small_calls_.errors;
+    tally.first_error.Update(small_calls_.first_error);
+    return tally;
+  }
+
+  std::string MoreOfReport() const override {
+    if (small_calls_.requests == 0) return "";
+    const auto micros = [this](double percentile) {
+      return static_cast<double>(small_calls_.latency.Percentile(percentile).count()) / 1e3;
+    };
+    return absl::StrFormat(R"(,"small_requests":%d,"small_p50_us":%.1f,"small_p99_us":%.1f)",
+                           small_calls_.requests, micros(50), micros(99));
+  }
+
+ private:
+  Tally RunLoad(const Window& window) {
+    if (workload_.mode == Mode::kPut) return Repeat(kPut, block_, window);
+    if (flags_.attachment) return Repeat(kEchoBlock, block_, window);
+    return Repeat(flags_.compute ? kComputeAndEcho : kEcho, std::string(workload_.size, 'x'),
+                  window);
+  }
+
+  template <typename Req, typename Resp>
+  Tally Repeat(SingleHandler<Req, Resp> handler, const Req& request, const Window& window) {
+    const RepeatedCall<Req, Resp> call{handler, manager_.Connection(server_), request};
+    if (flags_.caller == "blocking") return CallFromThreads(call, workload_, window);
+    return CoroutineCallers(call, workload_, window).Run();
+  }
+
+  // The latency counts from the start of each call. A call that takes longer than the interval
+  // delays the next one, because a thread that caught up would send calls without a pause.
+  Tally RunSmallCalls(const Window& window) {
+    const RepeatedCall<std::string, std::string> call{kEcho, manager_.Connection(server_),
+                                                      std::string(kSmallCallBytes, 'x')};
+    Load load({}, window);
+    for (Clock::time_point sent = Clock::now(); !load.Over(sent); sent = Clock::now()) {
+      if (const absl::Status status = call.Check(call.Blocking()); !status.ok())
+        load.Failed(status);
+      load.Answered(sent, Clock::now());
+      std::this_thread::sleep_until(sent + flags_.small_calls_every);
+    }
+    return load.tally();
+  }
+
+  const DefaultFlags flags_;
+  const Workload workload_;
+  const std::string server_;
+  Pages pages_;  // outlives the manager, so the attachment needs no release
+  Block block_;
+  Manager manager_;
+  Tally small_calls_;
+};
+
+class DefaultSystem final : public System {
+ public:
+  std::string name() const override { return "default"; }
+  std::set<Mode> modes() const override { return {Mode::kEcho, Mode::kPut}; }
+  bool encrypts() const override { return true; }
+
+  void AddRunFlags(CLI::App& run) override {
+    run.add_option("--caller", flags_.caller,
+                   "for each call in flight a coroutine (the default), or a blocking thread")
+        ->check(CLI::IsMember({"coroutine", "blocking"}));
+    run.add_flag("--attachment", flags_.attachment,
+                 "echo an attachment and not a string; a put is always an attachment");
+    run.add_flag("--unchecked", flags_.unchecked, "put without the library's checksum");
+    run.add_flag("--compute", flags_.compute, "the handler computes for 200 us before it echoes");
+    AddDurationFlag(run, "--small-calls-every", &flags_.small_calls_every,
+                    "beside the load, another thread makes blocking calls of 512 bytes, as 2ms");
+  }
+
+  absl::Status Serve(const Place& place) override {
+    BlockStop();
+    ManagerOptions options{.local = ServerName(place), .log = NullLog()};
+    options.tls = {.certificate_file = place.certificate, .key_file = place.certificate};
+    Manager manager(std::move(options));
+    absl::Status status = RegisterHandlers(manager);
+    status.Update(manager.StartListening(place.address).status());
+    if (!status.ok()) return status;
+    PrintReady(place.address);
+    WaitForStop();
+    return absl::OkStatus();
+  }
+
+  absl::StatusOr<std::unique_ptr<Client>> Connect(const Place& place,
+                                                  const Workload& workload) override {
+    const bool put = workload.mode == Mode::kPut;
+    if (flags_.unchecked && !put) return absl::InvalidArgumentError("--unchecked needs --mode put");
+    if (flags_.compute && (put || flags_.attachment)) {
+      return absl::InvalidArgumentError("--compute works only with an echo of a string");
+    }
+    auto client = std::make_unique<DefaultClient>(flags_, place, workload);
+    if (absl::Status status = client->Connect(); !status.ok()) return status;
+    return client;
+  }
+
+ private:
+  DefaultFlags flags_;
+};
+
+}  // namespace
+}  // namespace grid::bench
+
+int main(int argc, char** argv) {
+  grid::bench::DefaultSystem system;
+  return grid::bench::Main(system, argc, argv);
+}
