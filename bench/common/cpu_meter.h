@@ -5,6 +5,7 @@
 
 #include <sys/types.h>
 
+#include <ctime>
 #include <optional>
 #include <thread>
 
@@ -43,8 +44,14 @@ class CpuMeter {
 
  private:
   static Used Read(std::optional<pid_t> server) {
-    return {.client = tools::OwnCpuSeconds(),
-            .server = server ? tools::CpuSecondsOf(*server) : std::nullopt};
+    return {.client = tools::OwnCpuSeconds(), .server = server ? SecondsOf(*server) : std::nullopt};
+  }
+  // The times in /proc have steps of 10 ms, which is too coarse for a short window.
+  static std::optional<double> SecondsOf(pid_t pid) {
+    clockid_t clock = 0;
+    timespec used{};
+    if (clock_getcpuclockid(pid, &clock) != 0 || clock_gettime(clock, &used) != 0) return {};
+    return static_cast<double>(used.tv_sec) + static_cast<double>(used.tv_nsec) / 1e9;
   }
 
   Used used_;
