@@ -4,6 +4,9 @@ import dataclasses
 import math
 from collections.abc import Callable
 
+import svg
+from svg import BOTTOM, LEFT, RIGHT, TOP, text
+
 
 @dataclasses.dataclass(frozen=True)
 class Point:
@@ -58,21 +61,6 @@ def as_text(curves: Curves, capacity: float, deadline_ms: float) -> str:
     return "\n".join(blocks)
 
 
-WIDTH, HEIGHT = 420, 320  # of a panel
-LEFT, RIGHT, TOP, BOTTOM = 56, 396, 40, 240  # of its plot area
-STYLES = [("#0072b2", "none"), ("#d55e00", "7 4")]  # colour and dashes
-
-
-def text(x: float, y: float, words: str, anchor: str = "middle") -> str:
-    return f'<text x="{x:.1f}" y="{y:.1f}" text-anchor="{anchor}">{words}</text>'
-
-
-def line(points: list[tuple[float, float]], colour: str, dashes: str = "none", width: int = 1) -> str:
-    path = " ".join(f"{x:.1f},{y:.1f}" for x, y in points)
-    return (f'<polyline points="{path}" fill="none" stroke="{colour}" stroke-width="{width}" '
-            f'stroke-dasharray="{dashes}"/>')
-
-
 def svg_panel(panel: Panel, curves: Curves) -> list[str]:
     """The load has a logarithmic axis."""
     loads, top = loads_of(curves), panel.top(curves) * 1.1
@@ -89,24 +77,13 @@ def svg_panel(panel: Panel, curves: Curves) -> list[str]:
            text(middle, BOTTOM + 38, "offered load, as a multiple of the capacity"),
            text(RIGHT, y_of(panel.limit) - 6, panel.limit_name, "end")]
     for value in (panel.limit * quarter / 4 for quarter in range(5)):
-        out += [line([(LEFT, y_of(value)), (RIGHT, y_of(value))], "#ccc"),
-                text(LEFT - 8, y_of(value) + 4, f"{value:g}", "end")]
+        out += svg.level(y_of(value), f"{value:g}")
     out += [text(x_of(load), BOTTOM + 18, f"{load:g}") for load in loads]
     for i, (system, points) in enumerate(curves.items()):
-        colour, dashes = STYLES[i % len(STYLES)]
         values = ((point.load, panel.value(point)) for point in points)
-        dots = [(x_of(load), y_of(value)) for load, value in values if value is not None]
-        out.append(line(dots, colour, dashes, 2))
-        out += [f'<circle cx="{x:.1f}" cy="{y:.1f}" r="3" fill="{colour}"/>' for x, y in dots]
-        x, y = LEFT + 100 * i, BOTTOM + 60
-        out += [line([(x, y), (x + 28, y)], colour, dashes, 2), text(x + 34, y + 4, system, "start")]
+        out += svg.curve(i, system, [(x_of(load), y_of(value)) for load, value in values if value is not None])
     return out
 
 
 def as_svg(curves: Curves, capacity: float, deadline_ms: float) -> str:
-    out = [f'<svg xmlns="http://www.w3.org/2000/svg" width="{2 * WIDTH}" height="{HEIGHT}" '
-           f'viewBox="0 0 {2 * WIDTH} {HEIGHT}" font-family="sans-serif" font-size="13">',
-           '<rect width="100%" height="100%" fill="white"/>']
-    for i, panel in enumerate(panels(capacity, deadline_ms)):
-        out += [f'<g transform="translate({i * WIDTH})">', *svg_panel(panel, curves), "</g>"]
-    return "\n".join([*out, "</svg>", ""])
+    return svg.document([svg_panel(panel, curves) for panel in panels(capacity, deadline_ms)])

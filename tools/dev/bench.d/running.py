@@ -11,9 +11,17 @@ import socket
 import subprocess
 import tempfile
 import time
+from collections.abc import Callable, Iterator, Sequence
+from typing import IO
+
+from loads import Case, Words
+from results import Report
+
+Command = Sequence[str | pathlib.Path]
 
 LIMIT = 30  # seconds, for what takes no time of its own
 STOP_LIMIT = 3  # seconds from SIGTERM to SIGKILL
+LACKS = "which this version of the library lacks"  # bench/e2e/unchecked.h
 
 
 class Failed(Exception):
@@ -29,12 +37,18 @@ class Settings:
     folder: pathlib.Path  # of the programs
     duration: str
     warm_up: str
-    patience: str  # the warm-up of patient cases
-    cores: list  # for server, client and, where each has two, server and client again; or empty
-    release: pathlib.Path | None = None  # the folder of an earlier release's programs
+    cores: list[int]  # for server, client and, where each has two, server and client again; or empty
+    release: pathlib.Path | None = None  # of the gridnode and gridctl of --release
+    last_release: pathlib.Path | None = None  # of the programs that were built with the last release
+    wrapper: Words = ()  # a command that runs each program
+
+    def folder_of(self, case: Case) -> pathlib.Path:
+        folder = self.folder if not case.released else self.release if case.client else self.last_release
+        assert folder is not None
+        return folder
 
 
-def seconds(text):
+def seconds(text: str) -> float:
     """A duration as the programs take it: 500ms, 2s, 1m."""
     for unit, factor in (("ms", 1e-3), ("us", 1e-6), ("s", 1), ("m", 60)):
         if text.endswith(unit):
@@ -45,24 +59,25 @@ def seconds(text):
     raise ValueError(f"not a duration, as 500ms or 2s: {text}")
 
 
-def pin(cores):
+def pin(cores: list[int]) -> Callable[[], None] | None:
     """For the child, before it becomes the program."""
     return (lambda: os.sched_setaffinity(0, cores)) if cores else None
 
 
-def last_line(file):
+def last_line(file: IO[bytes]) -> str:
     file.seek(0)
     lines = file.read().decode(errors="replace").strip().splitlines()
     return lines[-1] if lines else "it said nothing"
 
 
-def free_ports(count):
+def free_ports(count: int) -> int:
     """The first of so many that follow each other."""
     for port in random.sample(range(20000, 32000), 100):
         with contextlib.ExitStack() as stack:
             try:
                 for i in range(count):
-                    stack.enter_context(socket.create_server(("127.0.0.1", port + i)))
+                    # Without SO_REUSEADDR, which some of the servers do not set either.
+                    stack.enter_context(socket.socket()).bind(("127.0.0.1", port + i))
                 return port
             except OSError:
                 continue
@@ -70,11 +85,12 @@ def free_ports(count):
 
 
 @contextlib.contextmanager
-def serving(command, cores):
+def serving(command: Command, cores: list[int]) -> Iterator[int]:
     """A server that is ready, ended afterwards: gives its pid."""
     with tempfile.TemporaryFile() as errors:
         server = subprocess.Popen(command, stdout=subprocess.PIPE, stderr=errors,
                                   stdin=subprocess.DEVNULL, preexec_fn=pin(cores))
+        assert server.stdout is not None
         try:
             begin = time.monotonic()
             if not read_line(server.stdout).startswith("ready "):
@@ -93,7 +109,7 @@ def serving(command, cores):
                 server.wait()
 
 
-def read_line(pipe):
+def read_line(pipe: IO[bytes]) -> str:
     """The first line; what came until then at the end of the file, or after LIMIT seconds."""
     end, text = time.monotonic() + LIMIT, b""
     with selectors.DefaultSelector() as selector:
@@ -106,7 +122,7 @@ def read_line(pipe):
     return text.decode(errors="replace")
 
 
-def run_client(command, cores, limit):
+def run_client(command: Command, cores: list[int], limit: float) -> Report:
     # The user's settings of gridctl must not change what is measured.
     env = {name: value for name, value in os.environ.items() if not name.startswith("GRIDCTL_")}
     env["GRIDCTL_CONTEXT"] = ""
@@ -127,7 +143,7 @@ def run_client(command, cores, limit):
         raise Failed("its output is not a report in JSON") from None
 
 
-def has_option(program, option):
+def has_option(program: pathlib.Path, option: str) -> bool:
     """Whether the client knows it."""
     try:
         shown = subprocess.run([program, "run", "--help"], capture_output=True, text=True, check=False,
@@ -137,50 +153,52 @@ def has_option(program, option):
     return option in shown.stdout
 
 
-def server_command(case, folder, port):
+def server_command(case: Case, folder: pathlib.Path, port: int) -> Command:
     if case.client:
         return [folder / case.program, "--local", f"http://127.0.0.1:{port}"]
     return [folder / case.program, "serve", f"127.0.0.1:{port}"]
 
 
-def client_command(case, folder, port, pids):
+def client_command(case: Case, folder: pathlib.Path, port: int, pids: list[int]) -> Command:
     if case.client:
         return [folder / case.client, "bench", "--remote", f"http://127.0.0.1:{port}", "--json"]
-    command = [folder / case.program, "run", f"127.0.0.1:{port}"]
-    return command + ["--server-pid", str(pids[0])] if len(pids) == 1 else command
+    server = ["--server-pid", str(pids[0])] if len(pids) == 1 else []
+    return [folder / case.program, "run", f"127.0.0.1:{port}", *server]
 
 
-def measure(case, settings):
+def measure(case: Case, settings: Settings) -> Report:
     """One repetition: the report of the case's program."""
-    folder = settings.release if case.released else settings.folder
-    arguments, limit = list(case.run), LIMIT
+    folder = settings.folder_of(case)
+    arguments, limit = list(case.run), float(LIMIT)
     if case.timed:
-        usual = (settings.patience if case.patient else settings.warm_up, settings.duration)
-        warm_up, duration = case.timing or usual
+        warm_up, duration = case.timing or (settings.warm_up, settings.duration)
         arguments += ["--duration", duration, "--warm-up", warm_up]
         limit += 3 * (seconds(duration) + seconds(warm_up))
     port = free_ports(case.ports)
     if case.serve is None:
         if case.ports:
             arguments += ["--port", str(port)]
-        return run_client([folder / case.program, *arguments], settings.cores[:case.own_cores], limit)
+        return run_client([*settings.wrapper, folder / case.program, *arguments],
+                          settings.cores[:case.own_cores], limit)
     server_cores, client_cores = settings.cores[0:1], settings.cores[1:2]
     if case.wide:
         server_cores, client_cores = settings.cores[0:4:2], settings.cores[1:4:2]
+    if case.shared_cores:
+        server_cores = client_cores = settings.cores[0:2]
     with contextlib.ExitStack() as stack:
         serve = case.serve
         if case.tls:
             scratch = stack.enter_context(tempfile.TemporaryDirectory())
             tls = ("--tls", os.path.join(scratch, "certificate.pem"))
             serve, arguments = (*serve, *tls), [*arguments, *tls]
-        pids = [stack.enter_context(serving([*server_command(case, folder, port + i), *serve],
+        pids = [stack.enter_context(serving([*settings.wrapper, *server_command(case, folder, port + i), *serve],
                                             server_cores))
                 for i in range(case.ports)]
-        command = [*client_command(case, folder, port, pids), *arguments]
+        command = [*settings.wrapper, *client_command(case, folder, port, pids), *arguments]
         report = run_client(command, client_cores, limit)
-        missing = {"rps", "p50_us", "requests", "errors", "client_cpu_s"} - report.keys()
-        if missing:
-            raise Failed(f"its report lacks {', '.join(sorted(missing))}")
-        if report["errors"]:
-            raise Failed(f"{report['errors']} errors")
-        return report
+    missing = {"rps", "p50_us", "requests", "errors", "client_cpu_s"} - report.keys()
+    if missing:
+        raise Failed(f"its report lacks {', '.join(sorted(missing))}")
+    if report["errors"]:
+        raise Failed(f"{report['errors']} errors")
+    return report

@@ -1,0 +1,228 @@
+"""The systems, and the loads that they can be given.
+
+A load is the work that is asked for ("echo 512 B P=256"), and a case is one system under one load.
+"""
+
+import dataclasses
+
+KIB, MIB = 1024, 1024 * 1024
+POLL = "50us"
+WINDOW = 256  # of streams
+
+Words = tuple[str, ...]
+
+
+@dataclasses.dataclass(frozen=True)
+class System:
+    name: str
+    program: str
+    flags: Words = ()  # of the client, which says what serves it
+    options: Words = ()  # where it departs from the default options, in words for the table
+    tls: bool = False
+
+    def with_tls(self) -> "System":
+        return dataclasses.replace(self, name=f"{self.name} TLS", options=(*self.options, "TLS"), tls=True)
+
+
+# The README's form.
+GRID = System("grid", "bench_default")
+BLOCKING = System("grid", "bench_default", ("--caller", "blocking"))
+ATTACHED = System("grid attachments", "bench_default", ("--attachment",))
+UNCHECKED = System("grid unchecked", "bench_default", ("--unchecked",))
+BESIDE_SMALL = System("grid beside small calls", "bench_default", ("--small-calls-every", "2ms"))
+
+# Other forms, which grid/docs/performance-further.md defines.
+EMBEDDED = "embedded"
+IO = System("grid io", "bench_grid", ("--handler", "io"), (EMBEDDED, "raw bytes", "run_on=kIoThread"))
+WORKER = System("grid worker", "bench_grid", ("--handler", "worker"), (EMBEDDED, "raw bytes"))
+ACTOR = System("grid actor", "bench_grid", ("--handler", "actor"),
+               (EMBEDDED, "actors on the I/O thread", "large mailbox"))
+TOPIC = System("grid topic", "bench_grid_topics_sends")
+GRID_OVERLOAD = System("grid", "bench_grid_overload")
+
+RAW_TCP = System("raw tcp", "bench_raw_tcp", options=("TCP_NODELAY",))
+TCP = System("tcp", "bench_tcp", options=("TCP_NODELAY",))
+GRPC = System("grpc", "bench_grpc")
+GRPC_OVERLOAD = System("grpc", "bench_grpc_overload")
+CAPNP = System("capnp", "bench_capnp")
+ZMQ = System("zmq", "bench_zmq", options=("high-water marks fit the load",))
+CAF = System("caf", "bench_caf", options=("one scheduler thread",))
+NATS = System("nats", "bench_nats_topics_sends")
+
+# The names that readers know, by the name of the system.
+PEER_TITLES = {"grpc": "gRPC", "grpc TLS": "gRPC", "capnp": "Cap'n Proto", "zmq": "ZeroMQ", "tcp": "plain TCP",
+               "raw tcp": "plain TCP", "caf": "CAF", "nats": "NATS"}
+
+
+@dataclasses.dataclass(frozen=True)
+class Case:
+    load: str
+    system: str
+    program: str
+    run: Words  # arguments of the client, or of a program that needs no server
+    serve: Words | None = None  # arguments of the servers
+    ports: int = 1  # that follow each other: one for each server, or what the program listens on
+    timed: bool = True  # takes --duration
+    wide: bool = False  # two cores for each side
+    shared_cores: bool = False  # both sides may use the server's core and the client's
+    own_cores: int = 1  # of a program without a server
+    tls: bool = False  # both ends get the file of a certificate
+    options: Words = ()  # where it departs from the default options; empty: nowhere
+    timing: tuple[str, str] | None = None  # its own warm-up and duration, in place of those of the run
+    client: str | None = None  # "gridctl" for a gridnode; otherwise the program is its own client
+    released: bool = False  # the programs are those of the last release; with a `client`, those of --release
+
+    @property
+    def name(self) -> str:
+        return f"{self.load}, {self.system}"
+
+
+def of_release(case: Case) -> Case:
+    return dataclasses.replace(case, system=case.system.replace("grid", "release"), released=True)
+
+
+def bytes_text(size: int) -> str:
+    for unit, name in ((MIB, "MiB"), (KIB, "KiB")):
+        if size >= unit and size % unit == 0:
+            return f"{size // unit} {name}"
+    return f"{size} B"
+
+
+def calls(system: System, mode: str, inflight: int, size: int) -> Case:
+    run = ("--mode", mode, "--inflight", str(inflight), "--size", str(size), *system.flags)
+    return Case(f"{mode} {bytes_text(size)} P={inflight}", system.name, system.program, run, (),
+                tls=system.tls, options=system.options)
+
+
+def echo(system: System, inflight: int, size: int = 512) -> Case:
+    # With one call in flight, a program in the README's form blocks.
+    return calls(BLOCKING if system == GRID and inflight == 1 else system, "echo", inflight, size)
+
+
+def put(system: System) -> Case:
+    # The p99 of the small calls needs several hundred of them.
+    return dataclasses.replace(calls(system, "put", 4, MIB), timing=("200ms", "1s") if system == BESIDE_SMALL else None)
+
+
+def blocking_threads() -> Case:
+    return dataclasses.replace(echo(BLOCKING, 16), load="echo 512 B from 16 threads")
+
+
+def computing() -> Case:
+    case = echo(GRID, 16)
+    return dataclasses.replace(case, load="compute 200 µs P=16", run=(*case.run, "--compute"), shared_cores=True)
+
+
+def polling(system: System, inflight: int) -> Case:
+    case, spin = echo(system, inflight), ("--poll", POLL)
+    return dataclasses.replace(case, load=f"{case.load} polling", run=(*case.run, *spin), serve=spin,
+                               options=(*case.options, f"polls for {POLL}"))
+
+
+def open_loop(system: System, rate: int) -> Case:
+    """A call that waits for one of the places in flight has that wait in its latency."""
+    case = echo(system, 256)
+    return dataclasses.replace(case, load=f"open loop 512 B {rate // 1000}k/s", run=(*case.run, "--rate", str(rate)))
+
+
+def stream(system: System, mode: str, size: int) -> Case:
+    options = (*system.options, "fixed window") if system.program == IO.program else system.options
+    return dataclasses.replace(calls(system, mode, WINDOW, size), load=f"{mode} {bytes_text(size)} W={WINDOW}",
+                               options=options)
+
+
+def file_copy(system: str, direction: str, size: int = 1024 * MIB) -> Case:
+    """One side reads a file and the other writes it. Each MiB counts as a call."""
+    by = {"grid": ("--by", "grid"), "grid unchecked": ("--by", "grid", "--unchecked"), "tcp": ("--by", "tcp")}
+    serve = (*by[system], "--file-size", str(size))
+    run = (*serve, "--direction", direction, "--mode", "oneway", "--size", str(MIB))
+    return Case(f"{direction} a file, for each MiB", system, "bench_file", run, serve)
+
+
+def threads(count: int, peers: int) -> Case:
+    """`count` I/O threads, and as much in flight for each peer; every peer has a thread."""
+    case = echo(IO, 256 * peers)
+    return dataclasses.replace(case, load=f"{count} threads, {peers} peers" if count > 1 else "1 thread, 1 peer",
+                               run=(*case.run, "--io-threads", str(count), "--peers", str(peers)), ports=peers,
+                               wide=count > 1)
+
+
+def ask(system: System, inflight: int) -> Case:
+    """Requests to a remote actor."""
+    return dataclasses.replace(echo(system, inflight), load=f"actor ask P={inflight} 512 B")
+
+
+def publish(system: System, subscribers: int) -> Case:
+    """The publisher, the subscribers and anything between them share one core."""
+    run = ("--inflight", str(WINDOW), "--subscribers", str(subscribers))
+    return Case(f"publish 128 B to {subscribers}", system.name, system.program, run, ports=2)
+
+
+def node_calls(form: str, targets: int = 1) -> Case:
+    """Two nodes, each on a core of its own, with the default options. `form` is that of bench_grid_calls_sends."""
+    what = {"plain": "a plain handler", "kept": "a kept handle", "names": f"To(name), {targets:,} names",
+            "topic": f"Publish, {targets} subscribers"}[form]
+    return Case(f"node calls 128 B P=64, {what}", "grid", "bench_grid_calls_sends",
+                ("--inflight", "64", "--to", form, "--targets", str(targets)), ports=2, own_cores=2)
+
+
+def replica_reads(hedged: bool, stalled: bool) -> Case:
+    """An open loop over a group of three replicas. A stall takes 200 ms of each second."""
+    flags = (*(["--hedge"] if hedged else []), *(["--stall"] if stalled else []))
+    system = f"{'hedged' if hedged else 'round robin'}, {'one stalls' if stalled else 'healthy'}"
+    return Case("3 replicas 4 KiB 2k/s", system, "bench_grid_hedges_sends", flags, ports=3, own_cores=2,
+                timing=("300ms", "2s"))
+
+
+# The bottleneck of the overload benchmark (bench/common/overload.h). The disk has as many slots as
+# grid has workers by default, so that neither the threads nor the CPU limit a server.
+DISK_SLOTS, DISK_MS = 8, 5
+CAPACITY = DISK_SLOTS * 1000 // DISK_MS  # calls/s
+DEADLINE_MS = 200
+OFFERED = [0.5, 1, 2, 5, 10]  # multiples of the capacity
+OVERLOADED = [GRID_OVERLOAD, GRPC_OVERLOAD]
+
+
+def overload(system: System, times: float) -> Case:
+    """An open loop at `times` the capacity. The warm-up lasts several deadlines, to fill the queues."""
+    run = ("--rate", f"{times * CAPACITY:g}", "--deadline", f"{DEADLINE_MS}ms", "--size", "32")
+    serve = ("--slots", str(DISK_SLOTS), "--service-time", f"{DISK_MS}ms")
+    return Case(f"overload {times:g} × capacity", system.name, system.program, run, serve,
+                timing=("750ms", "1s"))
+
+
+def after_burst(system: System) -> Case:
+    """The lowest load, with 2 s of the highest in it. The measurement begins 1 s after the burst."""
+    case = overload(system, OFFERED[0])
+    burst = ("--burst-rate", str(OFFERED[-1] * CAPACITY), "--burst-begin", "500ms",
+             "--burst-length", "2s")
+    return dataclasses.replace(case, load=f"overload {OFFERED[0]:g} ×, 1 s after a burst",
+                               run=(*case.run, *burst), timing=("3500ms", "500ms"))
+
+
+def node_echo() -> Case:
+    """gridctl against gridnode. Handler 2 runs on a worker, and echoes with a prefix."""
+    run = ("--handler", "2", "--subroute", "sub/route", "--inflight", "256", "--size", "512")
+    return Case("gridnode worker echo 512 B P=256", "grid", "gridnode", run, (), client="gridctl")
+
+
+def node_large_echo() -> Case:
+    """The same with large payloads and the echo on the I/O thread: a program that knows no attachments."""
+    return dataclasses.replace(node_echo(), load="gridnode echo 4 MiB P=4",
+                               run=("--inflight", "4", "--size", str(4 * MIB)))
+
+
+IDLE_STREAMS = Case("idle stream", "grid", "bench_idle", ("--streams", "100000"), timed=False,
+                    options=(EMBEDDED, "no workers", "large max_inflight"))
+IDLE_CONNECTIONS = Case("idle connection", "grid", "bench_idle", ("--connections", "200"), timed=False,
+                        options=(EMBEDDED, "no workers", "max_pre_handshake=200"))
+
+
+def micro(load: str, program: str, name: str, system: str = "grid") -> Case:
+    """One benchmark of a program of Google Benchmark's."""
+    run = (f"--benchmark_filter=^{name}(/iterations:.*)?$", "--benchmark_format=json",
+           "--benchmark_min_time=0.05")
+    return Case(load, system, program, run, ports=0, timed=False)
+
+
+CIPHER = micro("AES-256-GCM", "connection_bench", "Cipher", "openssl")

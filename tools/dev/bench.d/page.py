@@ -1,0 +1,93 @@
+"""Writes the results of a run between the marks of a Markdown page, and its plots beside the page."""
+
+import pathlib
+import textwrap
+
+import cases
+import headline_plots
+import loads
+import overload_plot
+import reporting
+import tables
+from results import Run
+from targets import Judged
+
+BEGIN, END = "<!-- bench: begin -->", "<!-- bench: end -->"
+PLOTS = {"latency": "Latency against offered load", "throughput": "Throughput against the size of the payload",
+         "overload": "Goodput and p99 against offered load"}
+
+
+def split_at_marks(path: pathlib.Path) -> tuple[str, str]:
+    """The text before and behind the results of an earlier run."""
+    old = path.read_text(encoding="utf-8")
+    if old.count(BEGIN) != 1 or old.count(END) != 1 or old.index(BEGIN) > old.index(END):
+        raise ValueError(f"{path} does not hold once each: {BEGIN} {END}")
+    return old.split(BEGIN)[0], old.split(END)[1]
+
+
+def paragraph(text: str, indent: str = "") -> str:
+    return textwrap.fill(text, 110, subsequent_indent=indent, break_long_words=False, break_on_hyphens=False) + "\n"
+
+
+def bullets(lines: list[str]) -> str:
+    return "".join(paragraph(f"- {line}", "  ") for line in lines)
+
+
+def plot_path(page: pathlib.Path, name: str) -> pathlib.Path:
+    return page.with_name(f"{page.stem}-{name}.svg")
+
+
+def plot(page: pathlib.Path, name: str, picture: str | None) -> list[str]:
+    """Writes the picture, if there is one, and returns the link to it."""
+    if picture is None:
+        return []
+    plot_path(page, name).write_text(picture, encoding="utf-8")
+    return [f"![{PLOTS[name]}]({plot_path(page, name).name})\n"]
+
+
+def section(title: str, rows: tables.Table) -> list[str]:
+    return [f"## {title}\n", tables.as_markdown(rows)] if len(rows) > 1 else []
+
+
+def peers_ahead(run: Run) -> list[str]:
+    """A peer is ahead in a row if it was better in the median round."""
+    ahead: dict[str, list[str]] = {}
+    for row in (*cases.HEADLINE, *cases.BY_RATE.values()):
+        for peer in row.peers:
+            times = run.ratio(peer, row.grid, row.figure.key)
+            if times is None:
+                continue
+            found = ahead.setdefault(loads.PEER_TITLES[peer.system], [])
+            if times.median < 1 if row.figure.less_is_better else times.median > 1:
+                found.append(f"{row.title}: {tables.with_range(times)} times grid's {row.figure.noun}")
+    return [paragraph(f"- {title} is ahead in no row.") if not found else
+            paragraph(f"- {title} is ahead in these rows:") + textwrap.indent(bullets(found), "  ")
+            for title, found in ahead.items()]
+
+
+def headline_parts(page: pathlib.Path, run: Run, judged: list[Judged]) -> list[str]:
+    ahead = peers_ahead(run)
+    return [tables.as_markdown(tables.headline(run)),
+            *plot(page, "latency", headline_plots.latency(run)),
+            *plot(page, "throughput", headline_plots.throughput(run)),
+            *(["## Where a peer is ahead\n", "".join(ahead)] if ahead else []),
+            *section("Targets", tables.targets(judged)), *section("Counts per call", tables.counts(run))]
+
+
+def further_parts(page: pathlib.Path, run: Run, judged: list[Judged]) -> list[str]:
+    curves = reporting.overload_curves(run)
+    picture = overload_plot.as_svg(curves, loads.CAPACITY, loads.DEADLINE_MS) if curves else None
+    return [*section("Targets", tables.targets(judged)), *plot(page, "overload", picture),
+            *section("Results", tables.all_cases(run))]
+
+
+def write(page: pathlib.Path, run: Run, judged: list[Judged], headline: bool) -> None:
+    """Nothing of an earlier run stays."""
+    for name in PLOTS:
+        plot_path(page, name).unlink(missing_ok=True)
+    parts = (headline_parts if headline else further_parts)(page, run, judged)
+    parts += ["## The run\n", paragraph(reporting.describe(run)), paragraph(f"Command: `{run.command}`")]
+    if run.notes:
+        parts += ["Notes:\n", bullets(run.notes)]
+    head, tail = split_at_marks(page)
+    page.write_text(f"{head}{BEGIN}\n" + "\n".join(parts) + f"{END}{tail}", encoding="utf-8")

@@ -1,0 +1,66 @@
+"""Builds the benchmark programs with the library of the last release, which then is one of the systems.
+
+The release's sources come from git. Its bench/ is replaced by the present one, so that the two versions differ
+only in the library. A program that runs with the release can therefore use no newer API.
+"""
+
+import pathlib
+import shutil
+import subprocess
+from collections.abc import Callable, Collection
+
+COMMIT = "9fc1985"
+VERSION = "0.2.0"
+
+
+def programs_folder(folder: pathlib.Path) -> pathlib.Path:
+    return folder / "tree" / "bin"
+
+
+def export(root: pathlib.Path, source: pathlib.Path) -> bool:
+    """Returns False if git or the commit is missing, as in a shallow clone."""
+    if not shutil.which("git"):
+        return False
+    archive = subprocess.run(["git", "archive", COMMIT], cwd=root, capture_output=True, check=False)
+    if archive.returncode != 0:
+        return False
+    # An interrupted export must not look complete.
+    partial = source.with_name("partial")
+    shutil.rmtree(partial, ignore_errors=True)
+    partial.mkdir(parents=True)
+    subprocess.run(["tar", "-x", "-C", str(partial)], input=archive.stdout, check=True)
+    partial.rename(source)
+    return True
+
+
+def overlay(present: pathlib.Path, copy: pathlib.Path) -> None:
+    """Makes `copy` equal to `present`. Equal files are not touched, so that they are not compiled again."""
+    def files(top: pathlib.Path) -> dict[pathlib.Path, bytes]:
+        return {path.relative_to(top): path.read_bytes() for path in top.rglob("*") if path.is_file()}
+
+    wanted, found = files(present), files(copy)
+    for name in found.keys() - wanted.keys():
+        (copy / name).unlink()
+    for name, content in wanted.items():
+        if found.get(name) != content:
+            (copy / name).parent.mkdir(parents=True, exist_ok=True)
+            (copy / name).write_bytes(content)
+
+
+def build(root: pathlib.Path, folder: pathlib.Path, programs: Collection[str], jobs: str,
+          run: Callable[..., bool], notes: list[str]) -> bool:
+    """Returns False if the build failed. A clone without the commit only gets a note."""
+    source, tree = folder / "source", folder / "tree"
+    if not source.exists() and not export(root, source):
+        notes.append(f"no comparison with the release: this clone lacks the commit {COMMIT}")
+        return True
+    overlay(root / "bench", source / "bench")
+    # Otherwise a program that no longer compiles would be measured in its old version.
+    for name in programs:
+        (programs_folder(folder) / name).unlink(missing_ok=True)
+    # The export lacks what tools/setup has unpacked.
+    if (root / ".deps").exists() and not (source / ".deps").is_symlink():
+        (source / ".deps").symlink_to(root / ".deps")
+    return (run("cmake", "-S", str(source), "--preset", "release", "-B", str(tree), "-DGRID_BUILD_TESTS=OFF",
+                "-DGRID_TEST_INSTALL=OFF", "-DGRID_INSTALL=OFF", "--log-level=WARNING")
+            and run("cmake", "--build", str(tree), "-j", jobs, "--target", *sorted(programs), "--", "-k", "0"))

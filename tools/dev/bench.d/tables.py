@@ -1,0 +1,124 @@
+"""The tables of a run, as lists of rows of which the first is the header, and their text and Markdown."""
+
+import cases
+import loads
+from loads import Case
+from results import Run, Spread
+from targets import Judged
+
+Table = list[list[str]]
+
+
+def number(value: float | None) -> str:
+    """Three significant figures, and at most three decimals."""
+    if value is None:
+        return ""
+    rounded = float(f"{value:.3g}")
+    digits = 0 if rounded >= 100 or rounded == 0 else 1 if rounded >= 10 else 2 if rounded >= 1 else 3
+    return f"{rounded:,.{digits}f}"
+
+
+def rate(value: float | None) -> str:
+    if value is None:
+        return ""
+    for unit, name in ((1e6, "M/s"), (1e3, "k/s")):
+        if value >= unit:
+            return f"{number(value / unit)} {name}"
+    return f"{number(value)} /s"
+
+
+def with_range(value: Spread | None) -> str:
+    if value is None:
+        return ""
+
+    def short(each: float) -> str:
+        return f"{each:.2f}" if 0.1 <= each < 1 else number(each)
+
+    # The median keeps its digits, because a verdict depends on them.
+    return number(value.median) + ("" if value.low == value.high else f" ({short(value.low)}–{short(value.high)})")
+
+
+def headline(run: Run) -> Table:
+    titles = ["gRPC", "Cap'n Proto", "ZeroMQ", "plain TCP"]
+    rows = [["load", "figure", "grid", "release", "grid ÷ release", *titles]]
+    for row in cases.HEADLINE:
+        key, release = row.figure.key, loads.of_release(row.grid)
+        peers = {loads.PEER_TITLES[peer.system]: run.median(peer).get(key) for peer in row.peers}
+        if run.median(row.grid):
+            rows.append([row.title, row.figure.title, number(run.median(row.grid).get(key)),
+                         number(run.median(release).get(key)), with_range(run.ratio(row.grid, release, key)),
+                         *(number(peers.get(title)) for title in titles)])
+    return rows
+
+
+def counts(run: Run) -> Table:
+    columns = {"p50 µs": "p50_us", "p99 µs": "p99_us", "CPU µs": "cpu_us", "instructions": "instructions_per_call",
+               "system calls": "system_calls_per_call", "thread switches": "switches_per_call",
+               "allocations": "allocations_per_call"}
+    rows = [["load", "system", "rate", *columns]]
+    load = None
+    for case in filter(run.counts.get, run.measured()):
+        report = run.median(case)
+        rows.append([case.load if case.load != load else "", case.system, rate(report["rps"]),
+                     *(number(report.get(key)) for key in columns.values())])
+        load = case.load
+    return rows
+
+
+def comparisons(run: Run, case: Case) -> str:
+    """The rate of one of grid's cases against the release and the peers, or of a tuned one against the default."""
+    if case.released or case.system in loads.PEER_TITLES or "open loop" in case.load:
+        return ""
+    names = [loads.of_release(case).system, "default", *loads.PEER_TITLES]
+    others = [other for other in run.measured()
+              if other.load == case.load and other.system in names and other.tls == case.tls and other != case]
+    return ", ".join(f"{with_range(times)} × {other.system}" for other in others
+                     if (times := run.ratio(case, other, "rps")))
+
+
+def all_cases(run: Run) -> Table:
+    columns = {"MB/s": "mb_per_s", "p50 µs": "p50_us", "p99 µs": "p99_us", "client CPU µs": "client_cpu_us",
+               "server CPU µs": "server_cpu_us", "thread switches": "switches_per_call"}
+    rows = [["load", "system", "rate", *columns, "options", "rate vs others"]]
+    load = None
+    for case in run.measured():
+        report = run.median(case)
+        if "rps" not in report:  # those stand among the targets only
+            continue
+        rows.append([case.load if case.load != load else "", case.system, rate(report["rps"]),
+                     *(number(report.get(key)) for key in columns.values()),
+                     ", ".join(case.options) or "defaults", comparisons(run, case)])
+        load = case.load
+    return rows
+
+
+def targets(judged: list[Judged]) -> Table:
+    rows = [["load", "system", "target", "measured", "wanted", "verdict"]]
+    for each in judged:
+        target = each.target
+        wanted = f"{'>=' if target.at_least else '<='} {'× ' if target.is_ratio else ''}{target.bound:g}"
+        rows.append([target.case.load, target.case.system, target.what, with_range(each.measured), wanted,
+                     each.verdict])
+    return rows
+
+
+def figures(rows: Table) -> list[bool]:
+    """Of each column: whether there are figures in it, which are set to the right."""
+    columns = [[cell for cell in column if cell] for column in zip(*rows)]
+    return [index > 0 and len(column) > 1 and all(cell[0].isdigit() and "×" not in cell for cell in column[1:])
+            for index, column in enumerate(columns)]
+
+
+def as_text(rows: Table) -> str:
+    widths = [max(map(len, column)) for column in zip(*rows)]
+    right = figures(rows)
+    lines = []
+    for row in rows:
+        cells = (cell.rjust(w) if r else cell.ljust(w) for cell, w, r in zip(row, widths, right))
+        lines.append("  ".join(cells).rstrip())
+    return "\n".join(lines) + "\n"
+
+
+def as_markdown(rows: Table) -> str:
+    rule = ["---:" if right else "---" for right in figures(rows)]
+    return "".join(f"| {' | '.join(row)} |\n" for row in [rows[0], rule, *rows[1:]])

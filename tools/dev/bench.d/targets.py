@@ -1,0 +1,111 @@
+"""The targets, and whether a run meets them."""
+
+import dataclasses
+
+import loads
+from loads import (ATTACHED, BESIDE_SMALL, GRID, GRID_OVERLOAD, GRPC, IO, KIB, MIB, RAW_TCP, UNCHECKED, Case, echo,
+                   file_copy, of_release, overload, put)
+from results import Run, Spread, ratio, spread
+
+
+@dataclasses.dataclass(frozen=True)
+class Target:
+    """The ratio of a case's `key` to another's must not be below (or above) the bound.
+
+    With `peak` in place of `against`, the ratio is to the highest of those cases. With neither, it
+    is a budget: a bound on a count that does not depend on the speed of the machine.
+
+    With a `cipher`, `against` counts as if each end had also put all its payload through that.
+    """
+
+    what: str
+    case: Case
+    against: Case | None
+    key: str
+    bound: float
+    at_least: bool = True
+    cipher: Case | None = None
+    peak: tuple[Case, ...] = ()
+
+    @property
+    def is_ratio(self) -> bool:
+        return bool(self.against or self.peak)
+
+
+def rate_of_release(case: Case, bound: float) -> Target:
+    return Target("rate vs release", case, of_release(case), "rps", bound)
+
+
+HEADLINE = [
+    Target("p50 vs release", echo(GRID, 1), of_release(echo(GRID, 1)), "p50_us", 0.7, at_least=False),
+    rate_of_release(echo(GRID, 16), 1.3),
+    rate_of_release(echo(GRID, 256), 1.2),
+    rate_of_release(loads.blocking_threads(), 1.2),
+    rate_of_release(loads.computing(), 0.95),
+    Target("rate vs a string", echo(ATTACHED, 64, 4 * KIB), echo(GRID, 64, 4 * KIB), "rps", 0.9),
+    rate_of_release(echo(GRID, 16, 64 * KIB), 1.4),
+    rate_of_release(echo(ATTACHED, 2, 4 * MIB), 1.3),
+    rate_of_release(echo(ATTACHED.with_tls(), 2, 4 * MIB), 1.12),
+    Target("rate vs raw TCP", put(GRID), put(RAW_TCP), "rps", 0.75),
+    Target("rate vs raw TCP", put(UNCHECKED), put(RAW_TCP), "rps", 0.9),
+    Target("rate vs the puts alone", put(BESIDE_SMALL), put(GRID), "rps", 0.9),
+    Target("p99 of the small calls vs release", put(BESIDE_SMALL), of_release(put(BESIDE_SMALL)), "small_p99_us",
+           1.5, at_least=False),
+    Target("bytes per CPU second of the sender vs TCP", file_copy("grid unchecked", "get"), file_copy("tcp", "get"),
+           "mb_per_server_cpu_s", 2),
+]
+
+TLS_BOUNDS = {(256, 512): 0.47, (1024, 32): 0.8, (16, 64 * KIB): 0.31}
+FURTHER = [
+    *(Target("rate vs no TLS", echo(IO.with_tls(), *load), echo(IO, *load), "rps", bound)
+      for load, bound in TLS_BOUNDS.items()),
+    *(Target("rate vs no TLS plus cipher time", echo(IO.with_tls(), *load), echo(IO, *load), "bytes_per_s", 0.7,
+             cipher=loads.CIPHER) for load in TLS_BOUNDS),
+    Target("rate vs no TLS plus cipher time", echo(ATTACHED.with_tls(), 2, 4 * MIB), echo(ATTACHED, 2, 4 * MIB),
+           "bytes_per_s", 0.8, cipher=loads.CIPHER),
+    Target("rate vs gRPC with TLS", echo(IO.with_tls(), 256), echo(GRPC.with_tls(), 256), "rps", 25),
+    *(Target("goodput vs peak", overload(GRID_OVERLOAD, times), None, "rps", 0.9,
+             peak=tuple(overload(GRID_OVERLOAD, each) for each in loads.OFFERED)) for times in (2, 10)),
+    # Failed calls count here. Otherwise a server that still rejects most calls would pass.
+    Target("p99 of all calls vs no burst", loads.after_burst(GRID_OVERLOAD), overload(GRID_OVERLOAD, loads.OFFERED[0]),
+           "p99_all_us", 2, at_least=False),
+    Target("bytes, both ends", loads.IDLE_STREAMS, None, "bytes_per_stream", 4 * KIB, at_least=False),
+    # The dialling ends have a manager each, which is no part of a connection.
+    Target("bytes, accepting end", loads.IDLE_CONNECTIONS, None, "bytes_per_accepting_end", 64 * KIB, at_least=False),
+]
+
+PASS, FAIL, UNKNOWN = "pass", "FAIL", "not measured"
+
+
+@dataclasses.dataclass(frozen=True)
+class Judged:
+    target: Target
+    measured: Spread | None
+
+    @property
+    def verdict(self) -> str:
+        if self.measured is None:
+            return UNKNOWN
+        value, bound = self.measured.median, self.target.bound
+        return PASS if (value >= bound if self.target.at_least else value <= bound) else FAIL
+
+
+def bases(target: Target, run: Run) -> list[float | None]:
+    """The denominator of each round."""
+    if target.against is None:
+        rounds = zip(*(run.values(case, target.key) for case in target.peak))
+        return [max(value or 0 for value in values) for values in rounds]
+    plain = run.values(target.against, target.key)
+    if target.cipher is None:
+        return plain
+    return [1 / (1 / rate + 1 / cipher) if rate and cipher else None
+            for rate, cipher in zip(plain, run.values(target.cipher, "bytes_per_second"))]
+
+
+def judge(target: Target, run: Run) -> Judged:
+    values = run.values(target.case, target.key)
+    if not target.is_ratio:
+        return Judged(target, spread(values))
+    # A server that completes nothing has no peak, and must still miss its target.
+    return Judged(target, spread([0 if value == 0 and target.peak else ratio(value, base)
+                                  for value, base in zip(values, bases(target, run))]))
