@@ -65,11 +65,6 @@ grid_program(bench_file SOURCES e2e/grid_file.cc LINK bench_common)
 grid_precompile(bench_file program)
 
 # The library in one process.
-grid_program(bench_mesh SOURCES e2e/grid_mesh.cc e2e/grid_server.cc LINK bench_common)
-grid_precompile(bench_mesh program)
-bench_smoke_test(
-  bench_mesh -- --managers 4 --port {port} --inflight 16 --duration 200ms --warm-up 50ms
-)
 grid_program(
   bench_idle SOURCES e2e/grid_idle.cc e2e/idle_streams.cc e2e/idle_connections.cc LINK bench_common
 )
@@ -79,12 +74,7 @@ grid_precompile(bench_distance program)
 bench_smoke_test(
   bench_distance -- --round-trip 2ms --duration 100ms --warm-up 100ms
 )
-grid_program(bench_grid_sends SOURCES e2e/grid_sends.cc LINK bench_common)
-grid_precompile(bench_grid_sends program)
-bench_smoke_test(
-  bench_grid_sends -- --inflight 16 --duration 100ms --warm-up 50ms
-)
-foreach(program IN ITEMS grid_topics grid_starts grid_calls grid_hedges)
+foreach(program IN ITEMS grid_topics grid_calls grid_hedges)
   grid_program(bench_${program}_sends SOURCES e2e/${program}.cc LINK bench_common)
   grid_precompile(bench_${program}_sends program)
   bench_smoke_test(
@@ -99,12 +89,6 @@ if(GRID_BENCH_PEERS)
   bench_smoke_test(bench_tcp echo twoway oneway)
   # Tried by tools_bench_smoke: it has no open loop, which smoke.py asks for.
   grid_program(bench_raw_tcp SOURCES peers/raw_tcp.cc LINK bench_common)
-
-  grid_library(bench_beast_system SOURCES peers/beast.cc peers/beast_session.cc LINK bench_common)
-  grid_program(bench_beast SOURCES peers/beast_single.cc LINK bench_beast_system)
-  grid_program(bench_beast_packed SOURCES peers/beast_packed.cc LINK bench_beast_system)
-  bench_smoke_test(bench_beast echo twoway oneway)
-  bench_smoke_test(bench_beast_packed echo twoway oneway)
 
   find_package(gRPC CONFIG QUIET)
   if(gRPC_FOUND)
@@ -149,12 +133,6 @@ if(GRID_BENCH_PEERS)
       bench_caf SOURCES peers/caf_actors.cc LINK bench_common "${GRID_CAF_IO}" "${GRID_CAF_CORE}"
     )
     bench_smoke_test(bench_caf echo)
-    grid_program(
-      bench_caf_sends SOURCES peers/caf_sends.cc LINK bench_common "${GRID_CAF_CORE}"
-    )
-    bench_smoke_test(
-      bench_caf_sends -- --inflight 16 --duration 100ms --warm-up 50ms
-    )
   else()
     message(STATUS "bench_caf: skipped, needs libcaf-dev")
   endif()

@@ -1,10 +1,11 @@
-// MainOfSends: the program around a system that sends from one actor to another of the same
-// process: the command line, the window, the report.
+// MainOfSends: the program around a system whose sender and receivers are in one process: the
+// command line, the window, the report.
 //
 //   bench_<system>_sends --inflight 256 --duration 1s
 //
-// The sender sends bursts of `inflight` messages, of 8 bytes unless the system says so, and asks for one answer behind each:
-// the next burst begins when it has come, so that no mailbox grows without bounds.
+// The sender sends bursts of `inflight` messages, of 8 bytes unless the system says so, and
+// asks for one answer behind each. The next burst begins when it has come, so that no mailbox grows
+// without bounds.
 #ifndef GRID_BENCH_COMMON_SENDS_H_
 #define GRID_BENCH_COMMON_SENDS_H_
 
