@@ -165,6 +165,24 @@ if(GRID_BENCH_PEERS)
   endif()
 endif()
 
+# The counts that do not depend on the speed of the machine have budgets. They hold for an optimised
+# build, and that of the instructions only for one compiler and one instruction set.
+set(budgets "")
+if(CMAKE_BUILD_TYPE STREQUAL "RelWithDebInfo" AND NOT GRID_SANITIZE)
+  list(APPEND budgets allocations)
+  if(CMAKE_CXX_COMPILER_ID STREQUAL "GNU" AND CMAKE_SYSTEM_PROCESSOR STREQUAL "x86_64" AND GRID_UNITE)
+    list(APPEND budgets instructions)
+  endif()
+endif()
+foreach(count IN LISTS budgets)
+  add_test(
+    NAME bench_${count}
+    COMMAND Python3::Interpreter "${PROJECT_SOURCE_DIR}/tools/dev/bench.d/budgets.py" ${count}
+            "${GRID_BIN_DIR}"
+  )
+  set_tests_properties(bench_${count} PROPERTIES TIMEOUT 120 LABELS bench SKIP_RETURN_CODE 77)
+endforeach()
+
 # All of the above, for tools/bench; and that it runs all that was built here.
 get_property(programs DIRECTORY PROPERTY BUILDSYSTEM_TARGETS)
 add_custom_target(benchmarks DEPENDS ${programs})

@@ -163,6 +163,9 @@ void Sizes(benchmark::internal::Benchmark* benchmark) {
 }
 BENCHMARK(Requests)->Apply(Sizes);
 BENCHMARK(StreamMessages)->Apply(Sizes);
+// For the budget of instructions, which counts the difference between these two runs.
+BENCHMARK(Requests)->Name("Counted")->Args({512, kWindow})->Iterations(100);
+BENCHMARK(Requests)->Name("Counted")->Args({512, kWindow})->Iterations(200);
 
 }  // namespace
 }  // namespace grid
