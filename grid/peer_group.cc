@@ -230,7 +230,7 @@ void PeerGroup::StartQuorum(HandlerId handler, PayloadRef payload, const absl::S
 
 namespace internal {
 
-void StartNext(const std::shared_ptr<FanOut>& calls, RawResultCompletion completion) {
+void StartNextResult(const std::shared_ptr<FanOut>& calls, RawResultCompletion completion) {
   if (calls == nullptr) return completion.Post(std::nullopt);
   calls->Next(std::move(completion));
 }

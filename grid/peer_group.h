@@ -54,7 +54,7 @@ struct GroupRoute {
   std::shared_ptr<const std::string> subroute = {};  // null: none
 };
 
-void StartNext(const std::shared_ptr<FanOut>& calls, RawResultCompletion completion);
+void StartNextResult(const std::shared_ptr<FanOut>& calls, RawResultCompletion completion);
 std::optional<RawPeerResult> NextBlocking(const std::shared_ptr<FanOut>& calls);
 void CancelCalls(FanOut& calls);
 
@@ -136,8 +136,8 @@ class PeerResults {
   auto Next(Token&& token = Token()) {
     return asio::async_initiate<Token, void(std::optional<PeerResult<Resp>>)>(
         [](auto handler, const std::shared_ptr<internal::FanOut>& calls, Decoder decoder) {
-          internal::StartNext(calls, internal::RawResultCompletion(
-                                         internal::Converting(std::move(handler), decoder)));
+          internal::StartNextResult(calls, internal::RawResultCompletion(
+                                               internal::Converting(std::move(handler), decoder)));
         },
         token, calls_, decoder_);
   }
