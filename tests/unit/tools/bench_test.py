@@ -14,7 +14,7 @@ import xml.etree.ElementTree
 ROOT = pathlib.Path(__file__).resolve().parents[3]
 BENCH = ROOT / "tools" / "bench"
 PAGE = "grid/docs/performance.md"
-REPORT = {"requests": 1000, "seconds": 1, "rps": 1000, "p50_us": 10, "p99_us": 20, "p999_us": 30,
+REPORT = {"requests": 1000, "seconds": 1, "size": 512, "rps": 1000, "p50_us": 10, "p99_us": 20, "p999_us": 30,
           "errors": 0, "bytes_per_s": 1e6, "client_cpu_s": 0.002, "server_cpu_s": None}
 # Keeps a note of each run, and prints the next of the reports prepared for it.
 PROGRAM = """#!/bin/sh
@@ -49,7 +49,7 @@ class BenchTest(unittest.TestCase):
 
     def bench(self, *arguments, status=0):
         command = [sys.executable, str(BENCH), "--no-build", "--build-dir", str(self.folder),
-                   "--cores", "none", *arguments]
+                   "--release-build-dir", str(self.folder / "release"), "--cores", "none", *arguments]
         result = subprocess.run(command, capture_output=True, text=True, check=False)
         self.assertEqual(result.returncode, status, result.stdout + result.stderr)
         return result
@@ -69,8 +69,8 @@ class BenchTest(unittest.TestCase):
         out = self.bench("--only", "512 B P=64, (grid io|tcp)", "--repetitions", "3").stdout
         row = self.cells(out, "grid io")
         self.assertEqual(row[:2], ["echo 512 B P=64", "grid io"])
-        self.assertEqual(row[2:6], ["2.00 M/s", "1.00", "12.3", "20.0"])
-        self.assertIn("0.500", row)
+        self.assertEqual(row[2:6], ["2.00 M/s", "1,020", "12.3", "20.0"])
+        self.assertIn("0.500 (0.25–0.75) × tcp", row)
         self.assertIn("2.00", row)  # microseconds of the client for each request
         self.assertNotIn("FAIL", out)  # nothing that a target looks at was measured
 
@@ -79,7 +79,7 @@ class BenchTest(unittest.TestCase):
             self.program(name)
         self.bench("--only", "echo 512 B P=64, (tcp|zmq)", "--repetitions", "2")
         runs = [line.split()[0] for line in self.lines("runs")]
-        self.assertEqual(runs, ["bench_tcp", "bench_zmq"] * 2)
+        self.assertEqual(runs, ["bench_zmq", "bench_tcp"] * 2)
 
     def test_servers_are_told_and_ended(self):
         self.program("bench_grid")
@@ -120,20 +120,49 @@ class BenchTest(unittest.TestCase):
             self.assertIn(said, result.stderr)
         self.assertEqual(self.cells(result.stdout, "grid io")[2], "1.00 k/s")
 
-    def test_targets(self):
-        self.program("bench_grid", {"rps": 690})
-        self.program("bench_beast_packed", {"rps": 1000})
-        self.program("bench_beast", {"rps": 50})
-        self.program("bench_zmq", {"rps": 276})
-        result = self.bench("--quick", "--only", "echo 512 B P=256, (grid io|packed beast|beast|zmq)$",
-                            "--repetitions", "1", status=1)
-        self.assertEqual(self.cells(result.stdout, "rate vs packed"),
-                         ["echo 512 B P=256", "grid io", "rate vs packed Beast", "0.690", ">= × 0.85",
-                          "FAIL"])
-        self.assertEqual(self.cells(result.stdout, "rate vs ZeroMQ")[3:],
-                         ["2.50", ">= × 2.5", "pass"])
-        self.assertEqual(self.cells(result.stdout, "rate vs gRPC")[-1], "not measured")
+    def released(self, *reports):
+        """bench_default of the last release."""
+        programs = self.folder / "release" / "tree" / "bin"
+        programs.mkdir(parents=True)
+        self.program("old_default", *reports)
+        (self.folder / "bin" / "old_default").rename(programs / "bench_default")
+
+    def test_ratio_is_the_median_of_the_rounds_ratios(self):
+        self.program("bench_default", {"rps": 100}, {"rps": 220}, {"rps": 900})
+        self.released({"rps": 100}, {"rps": 200}, {"rps": 150})
+        result = self.bench("--quick", "--only", "from 16 threads", "--repetitions", "3", status=1)
+        self.assertEqual(self.cells(result.stdout, "rate vs release")[3:],
+                         ["1.10 (1.00–6.00)", ">= × 1.2", "FAIL"])
+        self.assertEqual([line.split()[0] for line in self.lines("runs")][:6], ["bench_default", "old_default"] * 3)
         self.assertIn("1 targets are missed", result.stderr)
+
+    def test_missing_release_is_noted_and_fails_nothing(self):
+        self.program("bench_default")
+        out = self.bench("--quick", "--only", "from 16 threads").stdout
+        self.assertIn("medians of 7 repetitions", out)
+        self.assertIn("note: not built: bench_default of the release", out)
+        self.assertEqual(self.cells(out, "rate vs release")[-1], "not measured")
+
+    def test_system_calls_are_counted_outside_the_timed_rounds(self):
+        self.program("bench_default", {"client_switches": 1000, "server_switches": 2000},
+                     {"rps": 1, "client_system_calls": 4000, "server_system_calls": 5000})
+        out = self.bench("--quick", "--only", "1 MiB P=4, grid$", "--repetitions", "1").stdout
+        self.assertEqual(["--count-system-calls" in line for line in self.lines("runs")], [False, True])
+        row = self.cells(out[out.index("system calls"):], "put 1 MiB")
+        self.assertEqual((row[2], row[-2:]), ("1.00 k/s", ["9.00", "3.00"]))
+
+    def test_headline_page_says_where_a_peer_is_ahead(self):
+        self.program("bench_default")
+        self.program("bench_zmq", {"rps": 2000})
+        self.program("bench_grpc", {"rps": 500})
+        page = self.page()
+        self.bench("--quick", "--only", "64 KiB|open loop 512 B 1k", "--repetitions", "1", "--markdown", str(page))
+        text = page.read_text()
+        self.assertRegex(text, r"begin -->\n\| load \| figure \| grid \| release ")
+        self.assertIn("- gRPC is ahead in no row.", text)
+        self.assertIn("- ZeroMQ is ahead in these rows:\n  - 64 KiB string, 16 in flight: 2.00 times", text)
+        for name in ("latency", "throughput"):
+            self.assertTrue(xml.etree.ElementTree.parse(self.folder / f"page-{name}.svg").findall(".//{*}circle"))
 
     def test_tls_is_held_against_plain_and_cipher_together(self):
         self.program("bench_grid", {"bytes_per_s": 3e9}, {"bytes_per_s": 1.5e9})
@@ -141,45 +170,22 @@ class BenchTest(unittest.TestCase):
         out = self.bench("--only", "echo 512 B P=256, grid io( TLS)?$|AES", "--repetitions", "1").stdout
         self.assertEqual(self.cells(out, "plus cipher")[3], "0.750")
 
-    def test_baseline_that_is_no_ceiling_lets_nothing_pass(self):
-        self.program("bench_grid", {"rps": 1500})
-        self.program("bench_beast_packed", {"rps": 100})
-        self.program("bench_beast", {"rps": 90})
-        result = self.bench("--quick", "--only", "echo 512 B P=256,", "--repetitions", "1",
-                            status=1)
-        self.assertEqual(self.cells(result.stdout, "rate vs packed")[-1],
-                         "baseline UNSOUND")
-        self.assertIn("packed beast is not 2 times as fast as beast", result.stdout)
-
-    def test_baseline_that_nothing_proves_lets_nothing_pass(self):
-        self.program("bench_grid", {"rps": 1500})
-        self.program("bench_beast_packed", {"rps": 100})
-        out = self.bench("--quick", "--only", "echo 512 B P=256,", "--repetitions", "1").stdout
-        self.assertEqual(self.cells(out, "rate vs packed")[-1], "not measured")
-
     def test_target_of_latency_is_met_below_it(self):
-        self.program("bench_grid", {"p50_us": 80})
-        self.program("bench_beast", {"p50_us": 75})
-        out = self.bench("--only", "512 B P=1, (grid io|beast)", "--repetitions", "1").stdout
-        self.assertEqual(self.cells(out, "p50 vs Beast")[3:], ["1.07", "<= × 1.15", "pass"])
-
-    def test_allocations_come_from_a_micro_benchmark(self):
-        self.program("session_bench")
-        report = {"benchmarks": [{"name": "Requests", "allocations": 0.0}]}
-        (self.folder / "session_bench.1").write_text(json.dumps(report))
-        out = self.bench("--quick", "--only", "two sessions").stdout
-        self.assertEqual(self.cells(out, "allocations")[3:], ["0", "<= 0", "pass"])
+        self.program("bench_default", {"p50_us": 50})
+        self.released({"p50_us": 80})
+        out = self.bench("--quick", "--only", "512 B P=1,", "--repetitions", "1").stdout
+        self.assertEqual(self.cells(out, "p50 vs release")[3:], ["0.625", "<= × 0.7", "pass"])
 
     def test_files(self):
         self.program("bench_tcp", {"rps": 5}, {"rps": 7})
         page = self.folder / "page.md"
         page.write_text("before\n<!-- bench: begin -->\nold\n<!-- bench: end -->\nbehind\n")
-        self.bench("--only", "B P=64, tcp", "--repetitions", "2", "--markdown", str(page),
+        self.bench("--only", "512 B P=64, tcp", "--repetitions", "2", "--markdown", str(page),
                    "--json", str(self.folder / "out.json"))
         text = page.read_text()
         self.assertRegex(text, r"^before\n<!-- bench: begin -->\n")
         self.assertRegex(text, r"\n<!-- bench: end -->\nbehind\n$")
-        self.assertIn("| echo 512 B P=64 | tcp | TCP_NODELAY | 6.00 /s |", text)
+        self.assertIn("| echo 512 B P=64 | tcp | 6.00 /s |", text)
         self.assertNotIn("old", text)
         out = json.loads((self.folder / "out.json").read_text())
         self.assertLessEqual({"cpu", "cores", "kernel", "compiler", "congestion_control", "date",
@@ -205,7 +211,7 @@ class BenchTest(unittest.TestCase):
         page = self.page()
         out = self.bench("--only", "overload", "--repetitions", "1", "--markdown", str(page),
                          status=1).stdout
-        judged = [re.split(r"  +", line)[3:] for line in out.splitlines() if " vs " in line]
+        judged = [re.split(r"  +", line)[3:] for line in out.splitlines() if "= × " in line]
         self.assertEqual(judged, [["0.950", ">= × 0.9", "pass"], ["0.875", ">= × 0.9", "FAIL"],
                                   ["1.20", "<= × 2", "pass"]])
         self.assertRegex(out, r"0.5 ×  grid \|#{25} {25}\| 800\n +grpc \|#{25} ")
@@ -240,10 +246,9 @@ class BenchTest(unittest.TestCase):
             self.program(name, {"rps": rps})
         self.assertNotIn("gridnode", self.bench("--list").stdout)
         page = self.page()
-        out = self.bench("--only", "gridnode worker", "--repetitions", "1", "--release", str(release),
-                         "--markdown", str(page), status=1).stdout
-        self.assertEqual(self.cells(out, "0.940 ")[2:],
-                         ["rate vs release", "0.940", ">= × 0.95", "FAIL"])
+        out = self.bench("--only", "gridnode worker", "--repetitions", "5", "--release", str(release),
+                         "--markdown", str(page)).stdout
+        self.assertIn("0.940 × release", out)
         self.assertEqual([line.split()[0] for line in self.lines("runs")], ["gridctl", "old_gridctl"] * 5)
         self.assertIn("--handler 2 --subroute sub/route", self.lines("runs")[0])
         self.assertIn("0.0.1 (v1)", page.read_text())
@@ -255,16 +260,15 @@ class BenchTest(unittest.TestCase):
         self.program("bench_grpc", text="not a program")
         page = self.page()
         self.bench("--only", "overload 1 ", "--repetitions", "1", "--markdown", str(page))
-        self.assertIn("| grid | defaults |", page.read_text())
+        self.assertIn("| overload 1 × capacity | grid |", page.read_text())
         self.bench("--only", "echo 512 B P=256, (grid io|zmq|grpc)$", "--repetitions", "1", "--markdown",
                    str(page), status=1)
         text = page.read_text()
         self.assertNotIn("overload", text)
         self.assertFalse((self.folder / "page-overload.svg").exists())
         self.assertEqual(text.count("\n| ---"), 1)
-        for part in ("Command: `tools/bench --only 'echo", "| grid io | embedded, run_on=kIoThread |",
-                     "| 1.00 × zmq |", "rate vs ZeroMQ: 1.00 (target ≥ 2.5, FAIL)",
-                     "rate vs gRPC: not measured", "- failed: echo 512 B P=256, grpc"):
+        for part in ("Command: `tools/bench --only 'echo", "| embedded, raw bytes, run_on=kIoThread |",
+                     "| 1.00 × zmq |", "- failed: echo 512 B P=256, grpc"):
             self.assertIn(part, text)
 
     def test_time_limit_ends_the_run_after_a_whole_round(self):
@@ -282,7 +286,7 @@ class BenchTest(unittest.TestCase):
 
     def test_smoke_is_short_and_judges_nothing(self):
         self.program("bench_grid", {"rps": 1})
-        self.program("bench_beast_packed", {"rps": 1000})
+        self.program("bench_tcp", {"rps": 1000})
         out = self.bench("--smoke", "--only", "oneway").stdout
         self.assertNotIn("FAIL", out)
         self.assertIn("--duration 100ms", self.lines("runs")[0])
