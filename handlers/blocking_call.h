@@ -15,6 +15,7 @@
 #include <optional>
 #include <utility>
 
+#include "handlers/internal/futex.h"
 #include "handlers/recycling_allocator.h"
 
 namespace grid {
@@ -51,6 +52,7 @@ class BlockingEvent {
   enum : uint32_t { kUnset, kAwaited, kSet };
 
   BlockingTurns* const turns_ = BlockingTurns::Here();
+  const SleepingPlace place_ = SleepingPlace::Own();
   std::atomic<uint32_t> state_{kUnset};
 };
 

@@ -9,6 +9,6 @@ void LightMutex::Wait() noexcept {
   while (state_.exchange(kWanted, std::memory_order_acquire) != kFree) FutexWait(state_, kWanted);
 }
 
-void LightMutex::WakeOne(const void* state) noexcept { FutexWakeOne(state); }
+void LightMutex::WakeOne(const void* state) noexcept { FutexWake(state, 1); }
 
 }  // namespace grid::internal

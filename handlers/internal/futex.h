@@ -1,4 +1,4 @@
-// FutexWait, FutexWakeOne: sleeping on a word of memory, with one system call each.
+// FutexWait, FutexWake: sleeping on a word of memory, with one system call each.
 //
 // std::atomic::wait is not used, because it spins and yields first, and because its notify_one needs
 // a living object.
@@ -10,10 +10,27 @@
 
 namespace grid::internal {
 
-// Sleeps if `word` has the value `expected`. May return without a reason.
-void FutexWait(const std::atomic<uint32_t>& word, uint32_t expected) noexcept;
-// Wakes one thread that sleeps on `word`. Uses only the address, so the word may be gone.
-void FutexWakeOne(const void* word) noexcept;
+inline constexpr uint32_t kAllFutexBits = UINT32_MAX;
+
+// Sleeps if `word` has the value `expected`, until a FutexWake with one of `bits`. May return without
+// a reason.
+void FutexWait(const std::atomic<uint32_t>& word, uint32_t expected,
+               uint32_t bits = kAllFutexBits) noexcept;
+// Wakes up to `threads` of those that sleep on `word` with one of `bits`. Uses only the address, so the
+// word may be gone.
+void FutexWake(const void* word, int threads, uint32_t bits = kAllFutexBits) noexcept;
+
+// Where a thread sleeps during a blocking call. Many threads share a word, and each has a bit of its
+// own, so that one system call wakes all those whose results have arrived together.
+struct SleepingPlace {
+  // That of the calling thread. In a process with very many threads, several may have the same.
+  static SleepingPlace Own();
+
+  void Wake() const;
+
+  std::atomic<uint32_t>* word;  // changes before each wake-up
+  uint32_t bits;
+};
 
 }  // namespace grid::internal
 

@@ -8,8 +8,6 @@
 #include <utility>
 #include <vector>
 
-#include "handlers/internal/futex.h"
-
 namespace grid::internal {
 namespace {
 
@@ -71,7 +69,7 @@ struct WakeUps {
   boost::asio::io_context* threads = nullptr;  // of the sleepers; null: there are none
   Sleepers sleepers;
   std::vector<PostedList> posted;
-  std::vector<const void*> words;
+  std::vector<SleepingPlace> places;  // one for each word
 };
 
 WakeUps& ThreadWakeUps() {
@@ -116,8 +114,8 @@ void WakeBatch::End() {
     PostedQueue::Start(std::allocate_shared<PostedQueue>(RecyclingAllocator<PostedQueue>(), list));
   }
   wake_ups.posted.clear();
-  for (const void* word : wake_ups.words) FutexWakeOne(word);
-  wake_ups.words.clear();
+  for (const SleepingPlace& place : wake_ups.places) place.Wake();
+  wake_ups.places.clear();
 }
 
 void WakeBatch::Wake(boost::asio::io_context& threads, std::shared_ptr<Sleeper> sleeper) {
@@ -134,9 +132,13 @@ void WakeBatch::Wake(boost::asio::io_context& threads, std::shared_ptr<Sleeper> 
   wake_ups.sleepers.push_back(std::move(sleeper));
 }
 
-void WakeBatch::Wake(const void* word) {
-  if (!thread_batch.open) return FutexWakeOne(word);
-  ThreadWakeUps().words.push_back(word);
+void WakeBatch::Wake(SleepingPlace place) {
+  if (!thread_batch.open) return place.Wake();
+  std::vector<SleepingPlace>& places = ThreadWakeUps().places;
+  const auto same = std::find_if(places.begin(), places.end(),
+                                 [&](const SleepingPlace& one) { return one.word == place.word; });
+  if (same == places.end()) return places.push_back(place);
+  same->bits |= place.bits;
 }
 
 void WakeBatch::Add(boost::asio::io_context& io, std::unique_ptr<Posted> posted) {

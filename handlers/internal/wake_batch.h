@@ -17,6 +17,7 @@
 #include <memory>
 #include <utility>
 
+#include "handlers/internal/futex.h"
 #include "handlers/recycling_new.h"
 
 namespace grid::internal {
@@ -44,8 +45,8 @@ class WakeBatch {
 
   // Schedules `sleeper`, which runs on `threads`: at once, or when this thread's batch ends.
   static void Wake(boost::asio::io_context& threads, std::shared_ptr<Sleeper> sleeper);
-  // The same for a thread that sleeps in FutexWait on `word`.
-  static void Wake(const void* word);
+  // The same for a thread in a blocking call.
+  static void Wake(SleepingPlace place);
   // Only while IsOpen. Runs `function` on `io`, as asio::post does: functions start in their order,
   // several threads of `io` share them, and one that throws or stops `io` leaves the others queued.
   template <typename Function>

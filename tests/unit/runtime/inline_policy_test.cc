@@ -44,11 +44,11 @@ TEST(ShortHandlerTest, HandlerIsShortOnlyAfterSomeQuickCalls) {
 TEST(ShortHandlerTest, PauseGrowsWhileTheHandlerIsOftenSlowAndThenEnds) {
   HandlerHistory history;
   for (int i = 0; i < 100'000; ++i) history.Call(microseconds(1));
-  // 10 s, which has room for pauses of 0.25, 0.65, 1.45 and 3.05 s.
+  // 10 s, which has room for pauses of 0.25, 0.8, 1.6 and 3.2 s. The next lasts 6.4 s.
   for (int i = 0; i < 500'000; ++i) history.Call(i % 100 == 0 ? seconds(1) : microseconds(1));
   EXPECT_EQ(history.held_up, 5 * ShortHandler::kLongestHoldUp);
-  EXPECT_FALSE(history.handler.Expected(history.now + seconds(1)).has_value());
-  EXPECT_TRUE(history.handler.Expected(history.now + seconds(2)).has_value());
+  EXPECT_FALSE(history.handler.Expected(history.now + seconds(2)).has_value());
+  EXPECT_TRUE(history.handler.Expected(history.now + seconds(3)).has_value());
 }
 
 TEST(ShortHandlerTest, SlowCallsOnTheWorkersCauseNoPause) {
