@@ -34,13 +34,16 @@ struct Limits {
   // sent, and ends its request or stream when received.
   size_t max_payload_bytes = size_t{1} << 30;
   // Incomplete incoming payloads, per connection: their bytes and their number. Beyond either limit
-  // the request or stream that needs more ends. The bytes count for max_buffered_bytes, too.
+  // the request or stream that needs more ends. The bytes count for max_buffered_bytes, too. Peers are
+  // told the number, and keep to it.
   size_t max_reassembly_bytes = size_t{1} << 30;
   uint32_t max_reassemblies = 1'000;
-  // Bytes waiting to be written on one connection; a payload counts as a quarter of the limit at
-  // most. A request or stream message beyond it fails with kResourceExhausted, rejected. Where both
-  // ends offer the extension `credits`, stream messages wait instead, from half of it on. Control
-  // messages and replies always fit; at twice the limit plus a payload the connection is dropped.
+  // Bytes waiting to be written on one connection: of large requests, of large stream messages, and
+  // of small messages, each. A payload counts as a quarter of the limit at most. A request or stream
+  // message beyond it fails with kResourceExhausted, rejected. Where both ends offer the extension
+  // `credits`, stream messages wait instead. While large responses exceed it, further calls of that
+  // peer to handlers with large responses wait. At twice the limit plus max_payload_bytes a response
+  // becomes an error.
   size_t max_output_bytes = size_t{64} << 20;
   // Requests and streams in flight on one connection, in each direction.
   uint32_t max_inflight = 100'000;
@@ -58,7 +61,8 @@ struct Limits {
   // Bytes held in buffers, per manager: requests that wait for or run on a worker or a coroutine,
   // stream messages not yet read, and output. Beyond it incoming requests are rejected and streams
   // that receive more end with kResourceExhausted; what we send ourselves has its own limits.
-  // One peer may hold four times the bytes that are still free.
+  // One peer may hold four times the bytes that are still free. Bytes that the program keeps do not
+  // count: a request's after its handler has ended, and responses and messages that it has read.
   size_t max_buffered_bytes = size_t{1} << 30;
   // Sum of the byte windows (StreamWindow) of all streams on one connection. A window gets at most
   // half of what is left, at first and when it grows, but never less than 4 KiB. Applies where both
@@ -75,7 +79,8 @@ struct Limits {
   // resets_per_second in the long run, loses its connection.
   uint32_t max_resets = 10'000;
   uint32_t resets_per_second = 1'000;
-  // False: no handler has automatic limits, as if each had set HandlerLimits::automatic to false.
+  // False: no handler has automatic limits, as if each had set HandlerLimits::automatic to false. And
+  // a message is sent until its deadline, even if it can't arrive in time.
   bool automatic = true;
 };
 
@@ -124,8 +129,8 @@ struct ExtensionOptions {
   bool client = true;
   // The rest is offered only together with fragments.
   // Attachments (serialization/attachment.h). Large payloads, too, are written from where they are
-  // and read into their final place. On a fast connection that carries nothing small, fragments grow
-  // to 8 times fragment_bytes, but not beyond 512 KiB.
+  // and read into their final place. On a fast connection, fragments grow to 8 times fragment_bytes,
+  // but not beyond 512 KiB.
   bool bulk = true;
   // Messages that are written together share one checksum.
   bool batches = true;
@@ -134,6 +139,8 @@ struct ExtensionOptions {
   bool unmasked = true;
   // No checksums where the sockets of both ends have TLS, whatever the two names are.
   bool tls = true;
+  // Attachments that are marked as unchecked travel without a checksum. Turn this off to insist on one.
+  bool unchecked = true;
 };
 
 // Certificates for https hosts, in PEM files. Start reads them. After a change of the files,

@@ -31,10 +31,17 @@ namespace grid {
 
 namespace internal {
 
+// The bytes of a reply, which the program may keep for as long as it likes.
+inline Buffer HandedOver(PayloadRef reply, BufferPool& pool) {
+  Buffer bytes = reply.Take(pool);
+  HandOver(bytes);
+  return bytes;
+}
+
 // The decoder for requests that complete with the bytes of the reply; nil stays nil.
 struct KeepBytes {
   absl::StatusOr<Buffer> operator()(BytesView reply, BufferPool& pool) const {
-    return pool.Copy(reply);
+    return HandedOver(reply, pool);
   }
   absl::StatusOr<Buffer> operator()(Buffer reply) const { return reply; }
 };
@@ -77,11 +84,13 @@ class ReplyOperationFor final : public ReplyOperation {
     const auto executor = asio::get_associated_executor(handler_, io.get_executor());
     auto [handler, decode] = Take();
     if (RunsHere(executor, io)) {
-      std::move(handler)(reply.is_owned() ? decode(reply.Take(pool)) : decode(reply.view(), pool));
+      std::move(handler)(reply.is_owned() ? decode(HandedOver(reply, pool))
+                                          : decode(reply.view(), pool));
     } else {
-      DispatchOn(executor,
-                 [to = std::move(handler), as = std::move(decode),
-                  copy = reply.Take(pool)]() mutable { std::move(to)(as(std::move(copy))); });
+      DispatchOn(executor, [to = std::move(handler), as = std::move(decode),
+                            copy = HandedOver(reply, pool)]() mutable {
+        std::move(to)(as(std::move(copy)));
+      });
     }
   }
 

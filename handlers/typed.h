@@ -134,7 +134,7 @@ class ScratchBuffer {
  private:
   bool IsReusable() const { return buffer_.capacity() <= kMaxBytes && !buffer_.has_attachment(); }
   void Allocate(size_t bytes) {
-    buffer_ = Buffer::Unpooled(kHeadroom + std::max<size_t>(bytes, 64));
+    buffer_ = ProcessPool().Take(kHeadroom + std::max<size_t>(bytes, 64));
     buffer_.DropFront(kHeadroom);
     buffer_.Resize(0);
   }

@@ -11,16 +11,17 @@
 
 #include "absl/strings/str_cat.h"
 #include "serialization/buffer_pool.h"
+#include "serialization/internal/spliced_file.h"
 
 namespace grid {
 namespace {
 
-class Releaser {
+class Releaser final : public internal::AttachmentOwner {
  public:
   explicit Releaser(absl::AnyInvocable<void()> release) : release_(std::move(release)) {}
   Releaser(const Releaser&) = delete;
   Releaser& operator=(const Releaser&) = delete;
-  ~Releaser() {
+  ~Releaser() override {
     try {
       release_();
     } catch (...) {  // NOLINT(bugprone-empty-catch): a destructor has no caller to report to
@@ -31,28 +32,51 @@ class Releaser {
   absl::AnyInvocable<void()> release_;
 };
 
-// Fresh memory would cost a page fault for every 4 KiB, which is more than reading them. The pool
-// has no budget, because the program decides how many ranges it holds.
-BufferPool& FilePool() {
-  static const auto& pool = *new std::shared_ptr<BufferPool>(
-      BufferPool::Create({.budget_bytes = SIZE_MAX, .retained_bytes = size_t{32} << 20}));
-  return *pool;
-}
+struct BufferOwner final : internal::AttachmentOwner {
+  explicit BufferOwner(Buffer&& taken) : bytes(std::move(taken)) {}
+  size_t HandOver() const override { return internal::HandOver(bytes); }
+
+  const Buffer bytes;
+};
 
 }  // namespace
 
 Attachment::Attachment(Buffer&& bytes)
-    : bytes_(bytes.view()), owner_(std::make_shared<const Buffer>(std::move(bytes))) {}
+    : bytes_{bytes.data(), bytes.size(), nullptr, false},
+      owner_(std::make_shared<const BufferOwner>(std::move(bytes))) {}
 
-Attachment::Attachment(BytesView bytes, absl::AnyInvocable<void()> release) : bytes_(bytes) {
+Attachment::Attachment(BytesView bytes, absl::AnyInvocable<void()> release)
+    : bytes_{bytes.data(), bytes.size(), nullptr, false} {
   if (release != nullptr) owner_ = std::make_shared<const Releaser>(std::move(release));
 }
 
+Attachment Attachment::Unchecked() const {
+  Attachment same = *this;
+  same.bytes_.unchecked = true;
+  return same;
+}
+
 Attachment Attachment::Slice(size_t offset, size_t size) const {
+  if (offset == 0 && size >= bytes_.size) return *this;
+  const BytesView rest = view().subspan(std::min(offset, bytes_.size));
   Attachment part = *this;
-  part.bytes_ = bytes_.subspan(std::min(offset, bytes_.size()));
-  part.bytes_ = part.bytes_.first(std::min(size, part.bytes_.size()));
+  part.bytes_ = {rest.data(), std::min(size, rest.size()), nullptr, bytes_.unchecked};
   return part;
+}
+
+const uint8_t* Attachment::ReadFile() const { return bytes_.file->Read().data(); }
+
+absl::StatusOr<Attachment> Attachment::OfFileUnchecked(int fd, uint64_t offset, size_t size) {
+  auto file = internal::SplicedFile::Of(fd, offset, size);
+  if (file == nullptr) {
+    // This also finds the error, if that was the reason.
+    const absl::StatusOr<Attachment> read = OfFile(fd, offset, size);
+    return read.ok() ? read->Unchecked() : read;
+  }
+  Attachment range;
+  range.bytes_ = {nullptr, file->size(), file.get(), true};
+  range.owner_ = std::move(file);
+  return range;
 }
 
 absl::StatusOr<Attachment> Attachment::OfFile(int fd, uint64_t offset, size_t size) {
@@ -63,7 +87,8 @@ absl::StatusOr<Attachment> Attachment::OfFile(int fd, uint64_t offset, size_t si
   }
   Buffer bytes;
   try {
-    bytes = FilePool().TryTakeAligned((size + kPage - 1) / kPage * kPage);  // for O_DIRECT
+    bytes =
+        internal::ProcessPool().TryTakeAligned((size + kPage - 1) / kPage * kPage);  // for O_DIRECT
   } catch (const std::bad_alloc&) {
     bytes = Buffer();
   }

@@ -27,6 +27,20 @@
 
 namespace grid {
 
+namespace internal {
+
+// Keeps the bytes of an Attachment.
+class AttachmentOwner {
+ public:
+  virtual ~AttachmentOwner() = default;
+  // As internal::HandOver, if the bytes are in a Buffer.
+  virtual size_t HandOver() const { return 0; }
+};
+
+class SplicedFile;
+
+}  // namespace internal
+
 class Attachment {
  public:
   Attachment() = default;  // empty, which is the same as no attachment
@@ -54,20 +68,47 @@ class Attachment {
   // kResourceExhausted if there is no memory for `size` bytes.
   static absl::StatusOr<Attachment> OfFile(int fd, uint64_t offset, size_t size);
 
+  // The same, but Unchecked, and if possible without a copy: the result refers to the file's pages,
+  // which this function brings into the page cache, and a plain connection passes them on to its
+  // socket. They are copied after all for data(), under TLS, and in the other cases that
+  // grid/docs/attachments.md lists. `fd` may be closed afterwards, but the range must not change until
+  // the peer has received it.
+  static absl::StatusOr<Attachment> OfFileUnchecked(int fd, uint64_t offset, size_t size);
+
+  // The same bytes, which the library may send without its checksum: for a program that has an end-to-end
+  // checksum of its own. A peer that does not offer the extension `unchecked` gets them with one. A
+  // received attachment is never unchecked.
+  Attachment Unchecked() const;
+  bool is_unchecked() const { return bytes_.unchecked; }
+
   // In a received attachment of at least BufferPool::kAlignment bytes this is a multiple of that,
   // unless the program has provided the memory.
-  const uint8_t* data() const { return bytes_.data(); }
-  size_t size() const { return bytes_.size(); }
-  bool empty() const { return bytes_.empty(); }
-  BytesView view() const { return bytes_; }
-  std::string_view text() const { return AsText(bytes_); }
+  const uint8_t* data() const { return file() == nullptr ? bytes_.data : ReadFile(); }
+  size_t size() const { return bytes_.size; }
+  bool empty() const { return bytes_.size == 0; }
+  BytesView view() const { return {data(), size()}; }
+  std::string_view text() const { return AsText(view()); }
 
   // At most `size` bytes from `offset` on, without a copy. The result keeps all the bytes alive.
   Attachment Slice(size_t offset, size_t size = SIZE_MAX) const;
 
+  // For the library.
+  const internal::SplicedFile* file() const { return bytes_.file; }  // null: it is in memory
+  bool is_shared() const { return owner_.use_count() > 1; }
+  size_t HandOver() const { return owner_ == nullptr ? 0 : owner_->HandOver(); }
+
  private:
-  BytesView bytes_;
-  std::shared_ptr<const void> owner_;
+  struct Bytes {
+    const uint8_t* data;
+    size_t size;
+    const internal::SplicedFile* file;  // instead of `data`; it is owner_
+    bool unchecked;
+  };
+
+  const uint8_t* ReadFile() const;
+
+  Bytes bytes_ = {};
+  std::shared_ptr<const internal::AttachmentOwner> owner_;
 };
 
 // Memory of the program that an attachment is received into (ManagerOptions::attachment_memory).

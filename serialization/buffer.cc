@@ -28,6 +28,7 @@ internal::BufferBlock* Buffer::MoveToLargerBlock(size_t capacity) {
   if (old != nullptr) {
     std::memcpy(larger->bytes() + front, data(), size_);
     larger->attachment = std::exchange(old->attachment, nullptr);
+    if (old->handed_over) internal::HandOverBlock(larger);
   }
   block_ = larger;
   front_ = front;
@@ -50,6 +51,12 @@ void Buffer::Append(BytesView bytes) {
   if (old != nullptr) internal::ReleaseBlock(old);
   size_ += bytes.size();
   if (block_ == nullptr) front_ = kEmpty;
+}
+
+size_t internal::HandOver(const Buffer& buffer) {
+  BufferBlock* const block = buffer.block_;
+  if (block == nullptr) return 0;
+  return HandOverBlock(block) + (block->attachment == nullptr ? 0 : block->attachment->HandOver());
 }
 
 const Attachment& Buffer::attachment() const {

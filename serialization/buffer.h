@@ -21,6 +21,7 @@
 namespace grid {
 
 class Attachment;
+class Buffer;
 class BufferPool;
 
 namespace internal {
@@ -29,7 +30,7 @@ class PoolState;
 
 // The header in front of the bytes of every block:
 //
-//   | owner or next (8) | capacity (8) | attachment (8) | allocation (8) | bytes ... capacity |
+//   | owner or next (8) | capacity (8) | attachment (8) | gap and flag (8) | bytes ... capacity |
 //
 // Allocated and freed only in pool_state.cc.
 struct alignas(16) BufferBlock {
@@ -40,7 +41,8 @@ struct alignas(16) BufferBlock {
   size_t capacity;
   // Owned; null: none. Here and not in Buffer, which every small message moves several times.
   Attachment* attachment;
-  void* allocation;  // lies before the header where the bytes are aligned
+  uint32_t gap;  // between the allocation and the header, where the bytes are aligned
+  bool handed_over;
 
   uint8_t* bytes() { return reinterpret_cast<uint8_t*>(this + 1); }
 };
@@ -50,6 +52,13 @@ struct alignas(16) BufferBlock {
 BufferBlock* AllocateBlock(PoolState* owner, size_t capacity);
 // Gives a block back to its pool, or to the system.
 void ReleaseBlock(BufferBlock* block);
+
+// The Buffer and its attachment become the program's: they no longer count against their pool's
+// budget, but still return to the pool. Returns the bytes by which the budget was relieved. No other
+// thread may use the Buffer meanwhile.
+size_t HandOver(const Buffer& buffer);
+// The same for one block.
+size_t HandOverBlock(BufferBlock* block);
 
 }  // namespace internal
 
@@ -148,6 +157,7 @@ class Buffer {
 
  private:
   friend class BufferPool;
+  friend size_t internal::HandOver(const Buffer& buffer);
   static constexpr size_t kEmpty = 1;
 
   Buffer(internal::BufferBlock* block, size_t size) : block_(block), size_(size) {}

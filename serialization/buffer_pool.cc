@@ -66,6 +66,18 @@ size_t BufferPool::budget() const { return state_->budget(); }
 
 void BufferPool::Trim() { state_->Trim(); }
 
+void BufferPool::TrimUnused(size_t most_bytes) { state_->TrimUnused(most_bytes); }
+
+size_t BufferPool::Trimmable() const { return state_->Trimmable(); }
+
+void BufferPool::Charge(ptrdiff_t bytes) { state_->CountHandedOver(-bytes); }
+
 BufferPoolStats BufferPool::Stats() const { return state_->Stats(); }
+
+BufferPool& internal::ProcessPool() {
+  static const auto& pool = *new std::shared_ptr<BufferPool>(
+      BufferPool::Create({.budget_bytes = SIZE_MAX, .retained_bytes = size_t{32} << 20}));
+  return *pool;
+}
 
 }  // namespace grid

@@ -26,19 +26,20 @@ struct BufferPoolOptions {
   // thread sees its own blocks at once, and those of others with a lag of at most 64 KiB (and 1/256
   // of this budget) per thread.
   size_t budget_bytes = size_t{1} << 30;
-  // Most bytes of free blocks that are kept for reuse, over all classes and threads; the rest goes
-  // back to the system. Counted with the same lag. One thread caches at most 256 KiB of a class, or
-  // one block of a larger class.
+  // Most bytes of free blocks that are kept for reuse, over all classes and threads. Beyond it, blocks
+  // of the class that was used longest ago go back to the system. Counted with the same lag. One
+  // thread caches at most 256 KiB of a class, and no block that is larger.
   size_t retained_bytes = size_t{64} << 20;
 };
 
 // Exact while no other thread takes or returns blocks; otherwise close.
 struct BufferPoolStats {
-  uint64_t bytes_in_use = 0;    // capacities of all live blocks
-  uint64_t bytes_retained = 0;  // capacities of free blocks kept for reuse
-  uint64_t taken = 0;           // blocks handed out since the start
-  uint64_t allocated = 0;       // of these, how many came from the system's allocator
-  uint64_t refused = 0;         // TryTake calls turned down by the budget
+  uint64_t bytes_in_use = 0;       // capacities of the live blocks that count against the budget
+  uint64_t bytes_retained = 0;     // capacities of free blocks kept for reuse
+  uint64_t taken = 0;              // blocks handed out since the start
+  uint64_t allocated = 0;          // of these, how many came from the system's allocator
+  uint64_t refused = 0;            // TryTake calls turned down by the budget
+  uint64_t bytes_handed_over = 0;  // capacities of the other live blocks, which the program keeps
 };
 
 class BufferPool : public std::enable_shared_from_this<BufferPool> {
@@ -81,6 +82,15 @@ class BufferPool : public std::enable_shared_from_this<BufferPool> {
   // Gives retained free blocks back to the system, except those that other threads hold in their
   // caches.
   void Trim();
+  // Gives back those of them that have not been used since the last call, but stops after about
+  // `most_bytes`. For a caller that repeats it at intervals.
+  void TrimUnused(size_t most_bytes);
+  // The bytes that Trim would give back.
+  size_t Trimmable() const;
+
+  // For the library: counts `bytes` against the budget that no block counts, until it is called with
+  // their negative.
+  void Charge(ptrdiff_t bytes);
 
   BufferPoolStats Stats() const;
 
@@ -90,6 +100,14 @@ class BufferPool : public std::enable_shared_from_this<BufferPool> {
   internal::PoolState* const state_;  // counts its references itself; see pool_state.h
 };
 
+namespace internal {
+
+// For blocks that are filled before a manager is involved: ranges of files, and encoded
+// payloads. Fresh memory would cost a page fault for every 4 KiB, which is more than filling them. This
+// pool has no budget, because the program decides how many such blocks it holds.
+BufferPool& ProcessPool();
+
+}  // namespace internal
 }  // namespace grid
 
 #endif  // GRID_SERIALIZATION_BUFFER_POOL_H_

@@ -83,11 +83,20 @@ absl::Status DecodeMap(
 
 // The key Ext of the Connect exchange: feature name -> value. What version 1 sends has no such key.
 constexpr size_t kMaxExtensionsPart = [] {
-  size_t bytes = 5 + 16 + 5 * DictionaryIds::kMax;
+  size_t bytes = 7 + 16 + 5 * DictionaryIds::kMax;
   for (const ExtensionName& feature : kExtensionNames) bytes += 1 + feature.name.size() + 5;
   return bytes;
 }();
-static_assert(std::size(kExtensionNames) + 1 <= 15, "the most that WriteFixMap can count");
+
+// The header of a map that may have more than 15 entries.
+uint8_t* WriteMapHeader(unsigned count, uint8_t* p) {
+  if (count <= 15) return internal::WriteFixMap(count, p);
+  constexpr uint8_t kMap16 = 0xde;
+  *p++ = kMap16;
+  *p++ = static_cast<uint8_t>(count >> 8);
+  *p++ = static_cast<uint8_t>(count);
+  return p;
+}
 
 unsigned FeaturesIn(const Extensions& extensions) {
   unsigned count = 0;
@@ -98,7 +107,7 @@ unsigned FeaturesIn(const Extensions& extensions) {
 uint8_t* WriteExtensions(const Extensions& extensions, uint8_t* p) {
   const unsigned count = FeaturesIn(extensions);
   if (count == 0) return p;
-  p = internal::WriteFixMap(count, internal::WriteStr("Ext", p));
+  p = WriteMapHeader(count, internal::WriteStr("Ext", p));
   for (const ExtensionName& feature : kExtensionNames) {
     const uint32_t value = extensions.*feature.value;
     if (value != 0) p = internal::WriteUint(value, internal::WriteStr(feature.name, p));

@@ -31,6 +31,7 @@ enum Key : uint8_t {
   kDetails,
   kAttachmentBytes,
   kPayloadBytes,
+  kUnchecked,
 };
 
 template <typename T>
@@ -83,6 +84,8 @@ MsgpackError ReadValue(MsgpackReader& in, uint64_t key, ExtensionFields* fields)
       return ReadField(in, &fields->attachment_bytes);
     case kPayloadBytes:
       return ReadField(in, &fields->payload_bytes);
+    case kUnchecked:
+      return in.ReadBool(&fields->unchecked);
     default:
       return in.Skip();
   }
@@ -121,12 +124,12 @@ class Entries {
 
 bool ExtensionBlock::Write(const ExtensionFields& fields) {
   size_ = 0;
-  // A header, 20 keys, 6 integers of 64 bits, 4 of 32, 2 bools, one of 16, 3 of 8, and two headers.
-  static_assert(1 + 20 + 6 * 9 + 4 * 5 + 2 + 3 + 3 * 2 + 2 * internal::kMaxStrHeader <=
+  // A header, 21 keys, 6 integers of 64 bits, 4 of 32, 3 bools, one of 16, 3 of 8, and two headers.
+  static_assert(1 + 21 + 6 * 9 + 4 * 5 + 3 + 3 + 3 * 2 + 2 * internal::kMaxStrHeader <=
                 kMaxFixedPart);
-  // A Request or ConnectMux has room for any small metadata, whatever else it says: a header, 12
-  // keys, 3 integers of 64 bits, 3 of 32, 2 bools, one of 16, one of 8, and two headers.
-  static_assert(1 + 12 + 3 * 9 + 3 * 5 + 2 + 3 + 2 + 2 * 2 + std::tuple_size_v<TraceContext::Text> +
+  // A Request or ConnectMux has room for any small metadata, whatever else it says: a header, 13
+  // keys, 3 integers of 64 bits, 3 of 32, 3 bools, one of 16, one of 8, and two headers.
+  static_assert(1 + 13 + 3 * 9 + 3 * 5 + 3 + 3 + 2 + 2 * 2 + std::tuple_size_v<TraceContext::Text> +
                     Metadata::kSmallBytes <=
                 kMaxExtensionBytes);
   if (fields.traceparent.size() > kMaxExtensionBytes ||
@@ -155,6 +158,7 @@ bool ExtensionBlock::Write(const ExtensionFields& fields) {
   out.AddUint(kFingerprint, fields.fingerprint);
   out.AddUint(kAttachmentBytes, fields.attachment_bytes);
   out.AddUint(kPayloadBytes, fields.payload_bytes);
+  out.AddTrue(kUnchecked, fields.unchecked);
   const auto usual = static_cast<size_t>(out.end() - bytes_.data());
   out.AddStr(kTracestate, fields.tracestate);
   if (!small) out.AddBin(kMetadata, fields.metadata);

@@ -69,6 +69,8 @@ struct ExtensionFields {
   // bulk. On the first fragment: the bytes of the attachment, which come first, and of the payload.
   uint64_t attachment_bytes = 0;  // key 19
   uint64_t payload_bytes = 0;     // key 20
+  // unchecked. On a Split: its tail has no checksum.
+  bool unchecked = false;  // key 21
 };
 
 class ExtensionBlock {

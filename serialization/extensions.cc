@@ -11,6 +11,8 @@ Extensions Agree(const Extensions& ours, const Extensions& theirs) {
   }
   if (agreed.fragments < kMinFragmentBytes) agreed.fragments = 0;
   if (agreed.fragments == 0) agreed.bulk = agreed.batches = agreed.unmasked = agreed.tls = 0;
+  if (agreed.fragments == 0) agreed.reassemblies = 0;
+  if (agreed.bulk == 0) agreed.unchecked = 0;
   if (agreed.zstd != 0) agreed.dictionaries = ours.dictionaries.CommonWith(theirs.dictionaries);
   return agreed;
 }

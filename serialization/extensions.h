@@ -29,6 +29,9 @@ struct Extensions {
   uint32_t tls = 0;       // 1: this end's socket has TLS; no checksums where both have
   // Needs `goaway` instead. 1: this end's credentials may change or be revoked; 2: see below.
   uint32_t renew = 0;
+  // These need `fragments` again.
+  uint32_t unchecked = 0;     // 1: the tail of a Split may come without a checksum; needs `bulk`
+  uint32_t reassemblies = 0;  // the most payloads that may be incomplete at a time
 
   friend bool operator==(const Extensions&, const Extensions&) = default;
 };
@@ -40,13 +43,21 @@ struct ExtensionName {
   uint32_t Extensions::*value;
 };
 inline constexpr ExtensionName kExtensionNames[] = {
-    {"credits", &Extensions::credits},   {"fragments", &Extensions::fragments},
-    {"zstd", &Extensions::zstd},         {"meta", &Extensions::meta},
-    {"status", &Extensions::status},     {"handlers16", &Extensions::handlers16},
-    {"goaway", &Extensions::goaway},     {"client", &Extensions::client},
-    {"bulk", &Extensions::bulk},         {"batches", &Extensions::batches},
-    {"unmasked", &Extensions::unmasked}, {"tls", &Extensions::tls},
+    {"credits", &Extensions::credits},
+    {"fragments", &Extensions::fragments},
+    {"zstd", &Extensions::zstd},
+    {"meta", &Extensions::meta},
+    {"status", &Extensions::status},
+    {"handlers16", &Extensions::handlers16},
+    {"goaway", &Extensions::goaway},
+    {"client", &Extensions::client},
+    {"bulk", &Extensions::bulk},
+    {"batches", &Extensions::batches},
+    {"unmasked", &Extensions::unmasked},
+    {"tls", &Extensions::tls},
     {"renew", &Extensions::renew},
+    {"unchecked", &Extensions::unchecked},
+    {"reassemblies", &Extensions::reassemblies},
 };
 
 inline constexpr std::string_view kDictionariesName = "dictionaries";

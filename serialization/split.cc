@@ -5,14 +5,15 @@
 
 namespace grid {
 
-Message SplitHeadOf(const Message& fragment, Buffer* inner) {
+Message SplitHeadOf(const Message& fragment, Buffer* inner, bool unchecked) {
   Message bare = fragment;
   bare.payload = {};
   inner->Resize(EncodedSize(bare));
   EncodeMessage(bare, inner->data());
-  return {.seq = (fragment.flags & kFlagCrc) != 0 ? MessageChecksum(fragment.payload) : 0,
-          .op = Op::kSplit,
-          .payload = *inner};
+  return {
+      .seq = (fragment.flags & kFlagCrc) != 0 && !unchecked ? MessageChecksum(fragment.payload) : 0,
+      .op = Op::kSplit,
+      .payload = *inner};
 }
 
 // Not by DecodeMessage, which would verify a checksum over any other message that has begun.
@@ -36,9 +37,10 @@ DecodeError ReadSplitHead(BytesView bytes, SplitHead* head) {
   return DecodeMessage(inner, &head->fragment);
 }
 
-bool JoinSplit(BytesView tail, SplitHead* head) {
+bool JoinSplit(BytesView tail, SplitHead* head, bool unchecked) {
   head->fragment.payload = tail;
-  return (head->fragment.flags & kFlagCrc) == 0 || MessageChecksum(tail) == head->checksum;
+  return unchecked || (head->fragment.flags & kFlagCrc) == 0 ||
+         MessageChecksum(tail) == head->checksum;
 }
 
 }  // namespace grid

@@ -17,8 +17,8 @@
 namespace grid {
 
 // The array that goes in front of `fragment.payload`. Its own payload is encoded into `inner`. The
-// tail has a checksum if `fragment` has kFlagCrc.
-Message SplitHeadOf(const Message& fragment, Buffer* inner);
+// tail has a checksum if `fragment` has kFlagCrc, unless it is `unchecked`.
+Message SplitHeadOf(const Message& fragment, Buffer* inner, bool unchecked = false);
 
 struct SplitHead {
   size_t size = 0;        // of the array
@@ -31,7 +31,7 @@ struct SplitHead {
 DecodeError ReadSplitHead(BytesView bytes, SplitHead* head);
 
 // Makes `tail` the payload of the head's fragment. False if its checksum does not match.
-bool JoinSplit(BytesView tail, SplitHead* head);
+bool JoinSplit(BytesView tail, SplitHead* head, bool unchecked = false);
 
 }  // namespace grid
 

@@ -15,10 +15,10 @@ grid_gtest(unit_tests SHARDS 2 TIMEOUT 600 SOURCES ${unit_sources} LABELS unit)
 grid_glob(scenario_sources scenario/*_test.cc)
 grid_gtest(scenario_tests SHARDS 4 TIMEOUT 1200 SOURCES ${scenario_sources} LABELS scenario)
 
-# Generated workloads, for handlers and for peer groups. They compute, so they are optimised.
+# Generated workloads, for handlers, peer groups and links. They compute, so they are optimised.
 grid_glob(load_sources load/*.cc)
 grid_program(load_tests SOURCES ${load_sources} LINK grid_testing GTest::gmock_main)
-foreach(subject Handlers PeerGroups)
+foreach(subject Handlers PeerGroups Links)
   add_test(NAME load_${subject} COMMAND load_tests --gtest_filter=GeneratedLoad.${subject})
   set_tests_properties(load_${subject} PROPERTIES TIMEOUT 3600 LABELS load COST 500)
 endforeach()

@@ -106,8 +106,7 @@ template <typename Out>
 absl::Status SendByGrid(const MemoryFile& file, Out& stream, size_t size, bool unchecked,
                         const Progress& progress) {
   for (uint64_t at = 0; progress(size); at = file.Behind(at, size)) {
-    absl::StatusOr<Attachment> range = Attachment::OfFile(file.fd(), at, size);
-    if (range.ok()) range = UncheckedIf(unchecked, *std::move(range));
+    absl::StatusOr<Attachment> range = RangeOfFile(unchecked, file.fd(), at, size);
     if (!range.ok()) return range.status();
     if (absl::Status sent = stream.WriteBlocking({at, *std::move(range)}); !sent.ok()) return sent;
   }

@@ -1,6 +1,9 @@
-// Attachment::Unchecked for programs that are also built with a release that lacks it.
+// Unchecked attachments for programs that are also built with a release that lacks them.
 #ifndef GRID_BENCH_E2E_UNCHECKED_H_
 #define GRID_BENCH_E2E_UNCHECKED_H_
+
+#include <cstddef>
+#include <cstdint>
 
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
@@ -19,6 +22,15 @@ absl::StatusOr<Bytes> UncheckedIf(bool unchecked, Bytes attachment) {
     return absl::UnimplementedError(
         "--unchecked needs Attachment::Unchecked, which this version of the library lacks");
   }
+}
+
+// The same for a range of a file.
+template <typename Bytes = Attachment>
+absl::StatusOr<Bytes> RangeOfFile(bool unchecked, int fd, uint64_t offset, size_t size) {
+  if constexpr (requires { Bytes::OfFileUnchecked(fd, offset, size); }) {
+    if (unchecked) return Bytes::OfFileUnchecked(fd, offset, size);
+  }
+  return unchecked ? UncheckedIf(true, Bytes()) : Bytes::OfFile(fd, offset, size);
 }
 
 }  // namespace grid::bench

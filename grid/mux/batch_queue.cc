@@ -21,9 +21,9 @@ uint32_t RemainingMs(TimePoint deadline, TimePoint now) {
   return static_cast<uint32_t>(std::clamp<int64_t>(left, 1, UINT32_MAX));
 }
 
-Batch Batch::Split(const Message& fragment, BufferPool& pool) {
+Batch Batch::Split(const Message& fragment, bool unchecked, BufferPool& pool) {
   Buffer inner = pool.Take(kMaxMessageOverhead + kMaxExtensionOverhead);
-  const Message head = SplitHeadOf(fragment, &inner);
+  const Message head = SplitHeadOf(fragment, &inner, unchecked);
   const size_t size = EncodedSize(head);
   Batch batch;
   batch.block = pool.Take(kHeadroom + kMaxBinHeader + size);
@@ -33,7 +33,7 @@ Batch Batch::Split(const Message& fragment, BufferPool& pool) {
   return batch;
 }
 
-size_t Batch::bytes() const { return block.size() - kHeadroom + tail.size(); }
+size_t Batch::bytes() const { return block.size() - kHeadroom + tail.size() + piped.size; }
 
 MutableBytes Batch::Seal(bool checksum) {
   if (checksum) block.Reserve(block.size() + kCrcSize);

@@ -23,6 +23,7 @@
 #include "serialization/buffer_pool.h"
 #include "serialization/bytes.h"
 #include "serialization/message.h"
+#include "serialization/message_parts.h"
 
 namespace grid {
 
@@ -31,6 +32,7 @@ struct MessageNote {
   uint64_t mux_id = 0;
   TimePoint deadline = TimePoint::max();  // of a call that it opens or answers
   Op op = Op::kInvalid;
+  bool continued = false;  // it is a fragment, and the next message is the rest
 };
 
 // The messages of one future WebSocket message.
@@ -44,12 +46,15 @@ struct Batch {
   std::vector<MessageNote> notes;
   TimePoint fresh_until = TimePoint::max();
   uint64_t fresh_for = 0;
-  // Of a Split, which is the only message of its batch: the bytes that follow it. They belong to a
-  // Fragmenter.
+  TimePoint since = TimePoint::max();  // when its first request or response began to wait
+  // Of a Split, which is the only message of its batch: the bytes that follow it, in memory or in a
+  // pipe. They belong to a Fragmenter.
   BytesView tail = {};
+  PipedBytes piped = {};
+  bool can_wait = false;  // as in MessageParts
 
-  // A Split of `fragment`.
-  static Batch Split(const Message& fragment, BufferPool& pool);
+  // A Split of `fragment`. `unchecked`: as for SplitHeadOf.
+  static Batch Split(const Message& fragment, bool unchecked, BufferPool& pool);
 
   // Encodes `message`, whose EncodedSize is `size`, behind the others. The block must have room.
   void Append(const Message& message, size_t size);

@@ -24,6 +24,7 @@ std::string_view DropName(Drop drop) {
       "bad-compression",     "unknown-dictionary",
       "dead-output",         "intercepted",
       "details-not-sent",    "attachment-not-sent",
+      "late-output",         "response-limit",
   };
   static_assert(std::size(kNames) == static_cast<size_t>(Drop::kCount));
   return kNames[static_cast<size_t>(drop)];

@@ -61,6 +61,8 @@ enum class Drop : uint8_t {
   kIntercepted,     // an incoming call that an interceptor has refused
   kDetailsNotSent,  // an error of ours went without some of its details
   kAttachmentNotSent,  // refused by us: the peer does not speak bulk, or reads in pieces
+  kLateOutput,         // a request or response that was not begun, because it would arrive too late
+  kResponseLimit,      // a response that became an error: too much output waits
   kCount,
 };
 // "late-response", …

@@ -4,13 +4,18 @@
 #include <utility>
 
 namespace grid {
+namespace {
+
+constexpr size_t kLargestSegment = size_t{64} << 10;  // of TCP
+
+}  // namespace
 
 Fragmenter::Fragmenter(const Message& message, Buffer payload, size_t most, BufferPool& pool,
-                       bool announce)
+                       Format format)
     : whole_(message),
       payload_(std::move(payload)),
-      attachment_(payload_.attachment().view()),
-      announce_(announce),
+      attached_(payload_.attachment().size()),
+      format_(format),
       most_(most) {
   whole_.flags |= kFlagExtended;
   if (!message.extension.empty()) {
@@ -23,24 +28,65 @@ Fragmenter::Fragmenter(const Message& message, Buffer payload, size_t most, Buff
   }
 }
 
-Message Fragmenter::Next(ExtensionBlock* block, size_t most) {
-  Message part = whole_;
-  part.payload = contiguous().first(std::min(most, contiguous().size()));
-  if (whole_.subroute != nullptr) part.subroute = subroute_.data();
+BytesView Fragmenter::NextBytes(size_t most) const {
+  const BytesView rest = offset_ < attached_ ? payload_.attachment().view().subspan(offset_)
+                                             : payload_.view().subspan(offset_ - attached_);
+  return rest.first(std::min(most, rest.size()));
+}
+
+PipedBytes Fragmenter::NextPiped(size_t most) const {
+  size_t end = 0;
+  for (const internal::FilledPipe& pipe : pipes_) {
+    end += pipe.size();
+    if (end > offset_) return {pipe.fd(), std::min(most, end - offset_)};
+  }
+  return {};
+}
+
+Message Fragmenter::Next(ExtensionBlock* block) {
+  const BytesView bytes = NextBytes(most_);
+  Message fragment = Advance(bytes.size(), /*unchecked=*/false, block);
+  fragment.payload = bytes;
+  return fragment;
+}
+
+Batch Fragmenter::NextSplit(size_t most, bool checksums, BufferPool& pool) {
+  const Attachment& attachment = payload_.attachment();
+  const bool unchecked = format_.unchecked && offset_ < attached_ && attachment.is_unchecked();
+  // Only now, so that the messages that wait need no pipes of their own.
+  if (offset_ == 0 && unchecked && format_.splices && attachment.file() != nullptr) {
+    pipes_ = attachment.is_shared() ? attachment.file()->Copy() : attachment.file()->Take();
+  }
+  const PipedBytes piped = NextPiped(most);
+  const BytesView bytes = piped.size == 0 ? NextBytes(most) : BytesView();
+  ExtensionBlock block;
+  Message fragment = Advance(piped.size + bytes.size(), unchecked, &block);
+  fragment.payload = bytes;
+  if (checksums) fragment.flags |= kFlagCrc;
+  Batch batch = Batch::Split(fragment, unchecked, pool);
+  batch.piped = piped;
+  batch.can_wait = left() > 0 && piped.size + bytes.size() >= kLargestSegment;
+  return batch;
+}
+
+Message Fragmenter::Advance(size_t size, bool unchecked, ExtensionBlock* block) {
+  Message fragment = whole_;
+  if (whole_.subroute != nullptr) fragment.subroute = subroute_.data();
   ExtensionFields fields{.handler = handler_};
-  fields.more = part.payload.size() < left();
-  // The message's own fields are in the last fragment: they are needed when it is whole. But who is
-  // to get it is looked at from the first one on.
+  fields.more = size < left();
+  // The message's own fields are in the last fragment, because they are needed when it is whole. Only
+  // the handler is needed from the first fragment on.
   if (!fields.more && !extension_.is_nil()) ReadExtension(extension_, &fields);
   fields.offset = offset_;
-  if (announce_ && offset_ == 0) {
-    fields.attachment_bytes = attachment_.size();
+  fields.unchecked = unchecked;
+  if (format_.announces && offset_ == 0) {
+    fields.attachment_bytes = attached_;
     fields.payload_bytes = payload_.size();
   }
   block->Write(fields);
-  part.extension = block->view();
-  offset_ += part.payload.size();
-  return part;
+  fragment.extension = block->view();
+  offset_ += size;
+  return fragment;
 }
 
 }  // namespace grid

@@ -13,11 +13,14 @@
 #include <cstddef>
 #include <cstdint>
 #include <utility>
+#include <vector>
 
+#include "grid/mux/batch_queue.h"
 #include "serialization/attachment.h"
 #include "serialization/buffer.h"
 #include "serialization/buffer_pool.h"
 #include "serialization/extension_block.h"
+#include "serialization/internal/spliced_file.h"
 #include "serialization/message.h"
 
 namespace grid {
@@ -32,22 +35,27 @@ class Fragmenter {
     return agreed >= 8 * kRoom ? agreed - kRoom : agreed;
   }
 
+  // What the connection allows.
+  struct Format {
+    bool announces = false;  // the first fragment states both sizes (extension `bulk`)
+    bool unchecked = false;  // the extension `unchecked`
+    bool splices = false;    // the transport takes PipedBytes
+  };
+
   Fragmenter() = default;  // nothing is left
   // Cuts `payload`, which is all of the payload of `message`, into fragments of at most `most`
-  // bytes. Its attachment goes first, in fragments of its own. With `announce` the first fragment
-  // states both sizes (extension `bulk`). Copies what else `message` refers to.
-  Fragmenter(const Message& message, Buffer payload, size_t most, BufferPool& pool,
-             bool announce = false);
+  // bytes. Its attachment goes first, in fragments of its own. Copies what else `message` refers to.
+  Fragmenter(const Message& message, Buffer payload, size_t most, BufferPool& pool, Format format);
+  Fragmenter(const Message& message, Buffer payload, size_t most, BufferPool& pool)
+      : Fragmenter(message, std::move(payload), most, pool, Format()) {}
 
   bool begun() const { return offset_ > 0; }
   Op op() const { return whole_.op; }
+  uint32_t seq() const { return whole_.seq; }
   // Bytes of the attachment and the payload that are not in a fragment yet.
-  size_t left() const { return attachment_.size() + payload_.size() - offset_; }
-  // Those of them that the next fragment could carry, if it had no limit.
-  BytesView contiguous() const {
-    return offset_ < attachment_.size() ? attachment_.subspan(offset_)
-                                        : payload_.view().subspan(offset_ - attachment_.size());
-  }
+  size_t left() const { return attached_ + payload_.size() - offset_; }
+  // Those of them that belong to the same of the two.
+  size_t contiguous() const { return offset_ < attached_ ? attached_ - offset_ : left(); }
   // The largest fragment, without its header.
   size_t most() const { return most_; }
   // Replaces the message's deadline, unless a fragment has been taken.
@@ -56,22 +64,29 @@ class Fragmenter {
   }
   // The next fragment; `block` receives its extension block. Valid until the next call, while
   // `block` and this object stay where they are. Must not be called when nothing is left.
-  Message Next(ExtensionBlock* block) { return Next(block, most_); }
-  // The same with another limit than most().
-  Message Next(ExtensionBlock* block, size_t most);
+  Message Next(ExtensionBlock* block);
+  // The next fragment as a Split of at most `most` bytes, whose tail is valid while this object
+  // exists, also after a move. `checksums`: those of the connection.
+  Batch NextSplit(size_t most, bool checksums, BufferPool& pool);
+  // Whether the next fragment has to be a Split.
+  bool must_split() const { return offset_ < attached_ && !pipes_.empty(); }
 
-  // Identifies the payload, also after this object was moved.
-  const void* id() const { return payload_.data(); }
-  // The bytes that the fragments refer to. This object must not be used afterwards.
+  // This object must not be used afterwards.
   Buffer TakePayload() { return std::move(payload_); }
 
  private:
+  BytesView NextBytes(size_t most) const;
+  PipedBytes NextPiped(size_t most) const;
+  // The fragment of the next `size` bytes, without them.
+  Message Advance(size_t size, bool unchecked, ExtensionBlock* block);
+
   Message whole_;  // without its views
   Buffer payload_;
-  BytesView attachment_;  // of payload_
-  bool announce_ = false;
-  Buffer extension_;      // the message's own; nil: none
-  uint16_t handler_ = 0;  // in extension_
+  size_t attached_ = 0;  // bytes
+  Format format_;
+  std::vector<internal::FilledPipe> pipes_;  // have the attachment, unless it is read from memory
+  Buffer extension_;                         // the message's own; nil: none
+  uint16_t handler_ = 0;                     // in extension_
   std::array<uint8_t, kSubrouteIdSize> subroute_;
   size_t most_ = 0;
   size_t offset_ = 0;

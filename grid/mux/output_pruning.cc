@@ -1,49 +1,99 @@
-// OutputQueue: taking out the messages of calls that have ended.
+// OutputQueue: taking out the messages that are late, or whose calls have ended.
 #include <algorithm>
 #include <vector>
 
 #include "grid/mux/output_queue.h"
 
 namespace grid {
+namespace {
 
-void OutputQueue::SetLaneDeadline(MuxDirection from, TimePoint deadline) {
-  lanes_.at(from)->deadline = deadline;
-  if (!from.from_opener) lanes_fresh_until_ = std::min(lanes_fresh_until_, deadline);
+double PatienceOf(bool request) { return request ? Lateness::kOfRequest : Lateness::kOfResponse; }
+
+}  // namespace
+
+void OutputQueue::SetLaneDeadline(MuxDirection from, TimePoint deadline, TimePoint now) {
+  Lane& lane = *lanes_.at(from);
+  lane.since = now;
+  lane.deadline = deadline;
+}
+
+bool OutputQueue::IsLate(const Lateness::Candidate& message) {
+  return config_.drops_late ? lateness_.IsLate(message, now_) : message.deadline <= now_;
+}
+
+bool OutputQueue::WouldBeLate(size_t bytes, Class of, bool in_lane, size_t more_ahead,
+                              TimePoint since, TimePoint deadline, TimePoint now) {
+  now_ = now;
+  lateness_.OnArrival(since);
+  const size_t ahead = more_ahead + (in_lane ? schedules_[of].BytesAheadOf(bytes)
+                                             : classes_[of].pushed() - classes_[of].popped());
+  // A call that would not wait always runs: its response may be smaller than the last ones.
+  return ahead > 0 && IsLate({.bytes = bytes,
+                              .since = since,
+                              .deadline = deadline,
+                              .ahead = ahead,
+                              .has_successor = ahead > bytes,
+                              .patience = Lateness::kOfCall});
 }
 
 void OutputQueue::PruneAll(TimePoint now, HasEnded has_ended) {
   now_ = now;
-  if (now >= lanes_fresh_until_) PruneLanes();
+  // The session drops the lane of a request when its call ends.
+  std::vector<Lane*> expired;
+  for (const auto& [from, lane] : lanes_) {
+    if (lane->kind == Lane::kResponse && lane->deadline <= now) expired.push_back(lane.get());
+  }
+  for (Lane* lane : expired) DropLate(*lane);
   for (const Class of : {kControl, kUrgent, kNormal, kBulk}) Prune(of, Extent::kAll, has_ended);
 }
 
 void OutputQueue::Prune(Class of, Extent extent, HasEnded has_ended) {
   classes_[of].Change([&](Batch& batch) {
     const size_t before = batch.bytes();
-    Prune(batch, extent, has_ended);
+    Prune(batch, extent, bytes_ - writing_bytes_ > before, has_ended);
     bytes_ -= before - batch.bytes();
     if (of == kControl) control_bytes_ -= before - batch.bytes();
     return extent == Extent::kAll || batch.messages == 0;
   });
   if (classes_[of].empty()) waiting_ &= ~(1u << of);
   counters_.output_bytes.Set(bytes_);
+  EndBusyPeriodIfIdle();
 }
 
-void OutputQueue::Prune(Batch& batch, Extent extent, HasEnded has_ended) {
-  // Deadlines are brought up to date only when the batch is about to be written.
+void OutputQueue::Prune(Batch& batch, Extent extent, bool has_successor, HasEnded has_ended) {
+  // Only a batch that is about to be written is judged, and has its deadlines brought up to date.
   const bool stale = extent == Extent::kNext && now_ >= batch.fresh_until;
-  bool rewrite = false;
-  TimePoint fresh_until = TimePoint::max();
-  for (MessageNote& note : batch.notes) {
-    const bool of_stream = note.op != Op::kRequest && note.op != Op::kResponse;
-    const bool expired = !of_stream && note.deadline <= now_;
-    if (expired || ((extent == Extent::kAll || !of_stream) && has_ended(note))) {
-      note.op = Op::kInvalid;
+  const bool judges = extent == Extent::kNext && MayBeLate(batch);
+  const auto is_dead = [&](const MessageNote& note) {
+    const bool of_call =
+        note.op == Op::kRequest || note.op == Op::kResponse || note.op == Op::kMuxConnectError;
+    if ((extent == Extent::kAll || of_call) && has_ended(note)) {
       counters_.Count(Drop::kDeadOutput);
+      return true;
+    }
+    const bool expired = note.deadline <= now_;
+    const bool late = of_call && (judges ? IsLate({.bytes = batch.bytes(),
+                                                   .since = batch.since,
+                                                   .deadline = note.deadline,
+                                                   .has_successor = has_successor,
+                                                   .patience = PatienceOf(note.op == Op::kRequest)})
+                                         : expired);
+    if (!late) return false;
+    counters_.Count(expired ? Drop::kDeadOutput : Drop::kLateOutput);
+    if (note.op == Op::kRequest) late_.push_back({{note.mux_id, true}, 0, expired});
+    return true;
+  };
+  bool rewrite = false, dead = false;
+  TimePoint fresh_until = TimePoint::max();
+  // From the back, so that a fragment shares the fate of the rest of its message.
+  for (auto note = batch.notes.rbegin(); note != batch.notes.rend(); ++note) {
+    if (!note->continued) dead = is_dead(*note);
+    if (dead) {
+      note->op = Op::kInvalid;
       rewrite = true;
-    } else if (note.deadline != TimePoint::max()) {
-      rewrite = rewrite || (stale && Opens(note.op));
-      fresh_until = std::min(fresh_until, FreshUntil(note, now_));
+    } else if (note->deadline != TimePoint::max()) {
+      rewrite = rewrite || (stale && Opens(note->op));
+      fresh_until = std::min(fresh_until, FreshUntil(*note, now_));
     }
   }
   if (rewrite) batch.Rewrite(now_, pool_);
@@ -51,23 +101,34 @@ void OutputQueue::Prune(Batch& batch, Extent extent, HasEnded has_ended) {
   batch.fresh_for = ended_;
 }
 
-// The rest of an expired response is dropped even if its first fragments have left: the caller has
-// dropped those already.
-void OutputQueue::PruneLanes() {
-  std::vector<MuxDirection> expired;
-  lanes_fresh_until_ = TimePoint::max();
-  for (const auto& [from, lane] : lanes_) {
-    if (from.from_opener) continue;
-    if (lane->deadline <= now_) {
-      expired.push_back(from);
-    } else {
-      lanes_fresh_until_ = std::min(lanes_fresh_until_, lane->deadline);
+bool OutputQueue::IsLate(const Lane& lane) {
+  const LaneFlow& flow = *lane.flow;
+  return IsLate({.bytes = lane.size,
+                 .since = lane.since,
+                 .deadline = lane.deadline,
+                 .slowdown = flow.slowdown_period == busy_period_ ? flow.slowdown : 1,
+                 .has_successor = flow.lanes.size() > 1 || bytes_ - writing_bytes_ >= 2 * lane.size,
+                 .patience = PatienceOf(lane.kind == Lane::kRequest)});
+}
+
+// A lane is judged until it begins. The rest of an expired response is dropped even if its first
+// fragments have left, because the caller has dropped those already.
+void OutputQueue::PruneNextLanes() {
+  for (LaneSchedule& schedule : schedules_) {
+    while (!schedule.empty()) {
+      Lane& lane = schedule.Next();
+      if (lane.kind == Lane::kStream) break;
+      if (lane.begun ? lane.kind == Lane::kRequest || lane.deadline > now_ : !IsLate(lane)) break;
+      DropLate(lane);
     }
   }
-  for (const MuxDirection from : expired) {
-    counters_.Count(Drop::kDeadOutput);
-    DropLane(from);
-  }
+}
+
+void OutputQueue::DropLate(Lane& lane) {
+  const bool expired = lane.deadline <= now_;
+  counters_.Count(expired ? Drop::kDeadOutput : Drop::kLateOutput);
+  late_.push_back({lane.from, lane.seq, expired});
+  Discard(lane, now_);
 }
 
 }  // namespace grid

@@ -5,241 +5,110 @@
 #include <utility>
 
 namespace grid {
-namespace {
 
-// Lanes that are kept for their memory.
-constexpr size_t kIdleLanes = 64;
-
-}  // namespace
-
-// What TakeFrom will take, without the headers of fragments.
-size_t OutputQueue::Lane::NextBytes() const {
-  if (!IsCutting()) return batches.front().bytes();
-  const Fragmenter& cut = large.front().cut;
-  return std::min(cut.left(), std::max(cut.most(), kBatchBytes));
+OutputQueue::OutputQueue(BufferPool& pool, SessionCounters& counters, const Config& config)
+    : pool_(pool), counters_(counters), config_(config) {
+  // Each class has its own places, so that none waits for a lower one. One more payload is incomplete
+  // while the peer reads a small message with an attachment.
+  const size_t places = std::max<size_t>(config.most_incomplete, kClasses + 1) - 1;
+  for (LaneSchedule& schedule : schedules_) schedule.set_places(places / kClasses);
 }
 
-OutputQueue::Ticket OutputQueue::PushToLane(const Message& message, Class of, MuxDirection from) {
-  Lane* lane = LaneOf(from, of);
-  Pushed(lane->batches.Push(message, pool_), kFirstLane + lane->of);
-  largest_ = std::max(largest_, lane->batches.back().bytes());
-  return {.position = ++lane->pushed, .lane = lane->serial, .of = lane->of};
-}
-
-OutputQueue::Ticket OutputQueue::PushToLane(Fragmenter message, Class of, MuxDirection from) {
-  Lane* lane = LaneOf(from, of);
-  Waits(message.left(), kFirstLane + lane->of);
-  AddLarge(message);
-  largest_ = std::max(largest_, message.most());
-  lane->batches.Close();
-  lane->large.PushBack({std::move(message), lane->batches.pushed()});
-  return {.position = ++lane->pushed, .lane = lane->serial, .of = lane->of};
-}
-
-OutputQueue::Lane* OutputQueue::LaneOf(MuxDirection from, Class of) {
-  const auto found = lanes_.find(from);
-  return found == lanes_.end() ? OpenLane(from, of) : found->second.get();
-}
-
-OutputQueue::Lane* OutputQueue::OpenLane(MuxDirection from, Class of) {
-  std::unique_ptr<Lane> made;
-  if (idle_lanes_.empty()) {
-    made = std::make_unique<Lane>();
-  } else {
-    made = std::move(idle_lanes_.back());
-    idle_lanes_.pop_back();
+OutputQueue::Ticket OutputQueue::Push(Fragmenter message, Class of) {
+  // Half of a message could not be taken out again.
+  if (!classes_[of].HasRoomFor(message.left() + kMaxMessageOverhead + kMaxExtensionOverhead)) {
+    classes_[of].Close();
   }
-  Lane* lane = made.get();
-  lane->from = from;
-  lane->serial = ++lanes_opened_;
-  lane->of = of;
-  lane->deadline = TimePoint::max();
-  lane->after = classes_[of].pushed();
-  lane->pushed = lane->left = 0;
-  lane->deficit = 0;
-  lane->granted = false;
-  Lane*& last = last_lane_[of];
-  lane->next = last == nullptr ? lane : last->next;
-  if (last != nullptr) last->next = lane;
-  last = lane;
-  lanes_.emplace(from, std::move(made));
-  return lane;
-}
-
-void OutputQueue::CloseLane(Lane* lane) {
-  Lane*& last = last_lane_[lane->of];
-  Lane* before = lane;
-  while (before->next != lane) before = before->next;
-  before->next = lane->next;
-  if (last == lane) last = before == lane ? nullptr : before;
-  if (last == nullptr) waiting_ &= ~(1u << (kFirstLane + lane->of));
-  const auto found = lanes_.find(lane->from);
-  if (idle_lanes_.size() < kIdleLanes) idle_lanes_.push_back(std::move(found->second));
-  lanes_.erase(found);
-}
-
-void OutputQueue::DropLane(MuxDirection from) {
-  if (!has_lanes()) return;
-  const auto found = lanes_.find(from);
-  if (found == lanes_.end()) return;
-  bytes_ -= ClearLane(found->second.get());
-  counters_.output_bytes.Set(bytes_);
-  CloseLane(found->second.get());
-}
-
-// Returns the bytes that waited there.
-size_t OutputQueue::ClearLane(Lane* lane) {
-  size_t dropped = lane->batches.Clear();
-  for (; !lane->large.empty(); lane->large.PopFront()) {
-    Fragmenter& cut = lane->large.front().cut;
-    dropped += cut.left();
-    SubtractLarge(cut);
-    Retire(cut);
-  }
-  return dropped;
-}
-
-void OutputQueue::AddLarge(const Fragmenter& cut) {
-  large_bytes_ += cut.left();
-  if (cut.op() != Op::kResponse) admitted_large_bytes_ += cut.left();
-  counted_large_ += std::min(cut.left(), most_counted_);
-}
-
-void OutputQueue::SubtractLarge(const Fragmenter& cut) {
-  large_bytes_ -= cut.left();
-  if (cut.op() != Op::kResponse) admitted_large_bytes_ -= cut.left();
-  counted_large_ -= std::min(cut.left(), most_counted_);
-}
-
-int OutputQueue::NextLevel() {
-  const int first = std::countr_zero(waiting_);
-  if (std::has_single_bit(waiting_)) return first;
-  for (int level = kLast - 1; level > first; --level) {
-    if ((waiting_ >> level & 1) != 0 && passed_[level] >= kPatience) return level;
-  }
-  return first;
-}
-
-// Deficit round robin: in its turn a lane gets the size of the largest batch to spend, and keeps
-// what it does not.
-OutputQueue::Lane* OutputQueue::NextLane(Class of) {
-  for (;;) {
-    Lane* lane = last_lane_[of]->next;
-    if (!lane->granted) {
-      lane->granted = true;
-      lane->deficit += largest_;
-    }
-    const size_t size = lane->NextBytes();
-    if (size <= lane->deficit) {
-      lane->deficit -= size;
-      return lane;
-    }
-    lane->granted = false;
-    last_lane_[of] = lane;
-  }
-}
-
-// The payload leaves its lane, but the writer may still read from it.
-void OutputQueue::Retire(Fragmenter& cut) {
-  if (cut.id() == tail_source_) {
-    tail_owner_ = cut.TakePayload();
-  } else {
-    ReleaseLater(cut.TakePayload());
-  }
-}
-
-// Encodes as many fragments as one write takes: one, unless they are small.
-Batch OutputQueue::Cut(Fragmenter& cut) {
+  Ticket ticket;
   ExtensionBlock block;
-  // The receiver has no memory yet for a first fragment, and so has to copy it.
-  const size_t most = cut.begun() ? format_.split_size.At(now_) : format_.split_size.usual();
-  if (std::min(most, cut.contiguous().size()) >= SplitSize::kLeast) {
-    Message fragment = cut.Next(&block, most);
-    if (format_.split_checksums) fragment.flags |= kFlagCrc;
-    counters_.messages_out.Add(1);
-    tail_source_ = cut.id();
-    return Batch::Split(fragment, pool_);
+  while (message.left() > 0) {
+    const Message fragment = message.Next(&block);
+    ticket = Push(fragment, of, /*continued=*/message.left() > 0);
   }
-  do {
-    cut_.Push(cut.Next(&block), pool_);
-    counters_.messages_out.Add(1);
-  } while (cut.left() > 0 && cut_.HasRoomFor(std::min(cut.contiguous().size(), cut.most())));
-  return cut_.Pop();
+  ReleaseLater(message.TakePayload());
+  return ticket;
 }
 
-Batch OutputQueue::TakeFrom(Lane* lane) {
-  if (!lane->IsCutting()) {
-    Batch batch = lane->batches.Pop();
-    lane->left += batch.messages;
-    return batch;
+OutputQueue::Source OutputQueue::NextSource() {
+  int level = std::countr_zero(waiting_);
+  if (!std::has_single_bit(waiting_)) {
+    for (int higher = kLast - 1; higher > level; --higher) {
+      if ((waiting_ >> higher & 1) != 0 && passed_[higher] >= kPatience) level = higher;
+    }
   }
-  Fragmenter& cut = lane->large.front().cut;
-  if (Opens(cut.op()) && lane->deadline != TimePoint::max()) {
-    cut.set_deadline_ms(RemainingMs(lane->deadline, now_));
-  }
-  bytes_ -= cut.left();
-  SubtractLarge(cut);
-  Batch batch = Cut(cut);
-  bytes_ += cut.left() + batch.bytes();
-  AddLarge(cut);
-  if (cut.left() == 0) {
-    Retire(cut);
-    lane->large.PopFront();
-    ++lane->left;
-  }
-  return batch;
+  if (level < kFirstLane || level == kLast) return {level, nullptr, level};
+  const int of = level - kFirstLane;
+  Lane& lane = schedules_[of].Next();
+  // If the earlier messages of its mux have not left, they go first, in its place.
+  return lane.after > classes_[of].popped() ? Source{of, nullptr, level}
+                                            : Source{level, &lane, level};
 }
 
-void OutputQueue::Passed(int level, size_t bytes) {
-  passed_[level] = 0;
-  for (unsigned others = waiting_ & ~(1u << level); others != 0; others &= others - 1) {
+void OutputQueue::Take(const Source& source) {
+  Batch batch;
+  if (source.lane != nullptr) {
+    batch = TakeFrom(*source.lane);
+  } else {
+    BatchQueue& queue = BatchesOf(source.level);
+    batch = queue.Pop();
+    if (source.level == kControl) control_bytes_ -= batch.bytes();
+    if (queue.empty()) waiting_ &= ~(1u << source.level);
+    written_ += batch.bytes();
+  }
+  const size_t bytes = batch.bytes();
+  for (unsigned others = waiting_; others != 0; others &= others - 1) {
     passed_[std::countr_zero(others)] += bytes;
   }
+  passed_[source.level] = passed_[source.turn] = 0;
+  writing_bytes_ += bytes;
+  rate_.OnWrite(bytes);
+  config_.split_size.OnWrite(bytes, now_);
+
+  const bool is_split = !batch.tail.empty() || batch.piped.size != 0;
+  parts_.push_back(
+      {batch.Seal(config_.batch_checksums && !is_split), batch.tail, batch.piped, batch.can_wait});
+  heads_.push_back(std::move(batch.block));
+  if (batch.messages > 1) counters_.merged_out.Add(batch.messages);
+  counters_.bytes_out.Add(parts_.back().size());
 }
 
 MutableBytes OutputQueue::StartWrite() {
-  int level = NextLevel();
-  Lane* lane = nullptr;
-  if (level >= kFirstLane && level < kLast) {
-    const auto of = static_cast<Class>(level - kFirstLane);
-    lane = NextLane(of);
-    if (lane->after > classes_[of].popped()) {
-      // What its mux sent before has not left: that goes first, in its place.
-      lane->deficit += lane->NextBytes();
-      lane = nullptr;
-      passed_[level] = 0;
-      level = of;
-    }
-  }
-  writing_ = true;
-  const bool cutting = lane != nullptr && lane->IsCutting();
-  if (lane != nullptr) {
-    with_writer_ = TakeFrom(lane);
-    if (lane->empty()) CloseLane(lane);
-  } else {
-    BatchQueue& queue = level == kLast ? last_ : classes_[level];
-    with_writer_ = queue.Pop();
-    if (level == kControl) control_bytes_ -= with_writer_.bytes();
-    if (queue.empty()) waiting_ &= ~(1u << level);
-  }
-  Passed(level, with_writer_.bytes());
-
-  format_.split_size.OnWrite(cutting ? with_writer_.bytes() : 0, now_);
-
-  const MutableBytes bytes = with_writer_.Seal(format_.batch_checksums && writing_tail().empty());
-  if (with_writer_.messages > 1) counters_.merged_out.Add(with_writer_.messages);
   counters_.writes.Add(1);
-  counters_.bytes_out.Add(bytes.size() + writing_tail().size());
-  return bytes;
+  Take(NextSource());
+  return parts_.front().head;
+}
+
+// A message that is pushed now waits for the whole write. So that is hardly longer than a fragment may
+// be: it has room for the first fragment of a message beside a grown one, and for a small rest.
+bool OutputQueue::ExtendWrite() {
+  if (waiting_ == 0 || parts_.size() == kMostGathered || parts_.back().piped.size != 0)
+    return false;
+  const Source next = NextSource();
+  const size_t bytes =
+      next.lane != nullptr ? NextBytes(*next.lane) : BatchesOf(next.level).front().bytes();
+  const SplitSize& size = config_.split_size;
+  const size_t most = size.At(rate_, now_) + std::min(size.At(rate_, now_) / 8, size.usual());
+  if (bytes >= SplitSize::kLeast && writing_bytes_ + bytes > most + SplitSize::kLeast) return false;
+  Take(next);
+  return true;
 }
 
 void OutputQueue::FinishWrite() {
-  bytes_ -= with_writer_.bytes();
+  bytes_ -= std::exchange(writing_bytes_, 0);
   counters_.output_bytes.Set(bytes_);
-  with_writer_.block = Buffer();
-  with_writer_.tail = {};
-  if (std::exchange(tail_source_, nullptr) != nullptr) ReleaseLater(std::move(tail_owner_));
-  writing_ = false;
+  parts_.clear();
+  heads_.clear();
+  for (Fragmenter& cut : finished_) ReleaseLater(cut.TakePayload());
+  finished_.clear();
+  ++write_number_;
+  EndBusyPeriodIfIdle();
+}
+
+void OutputQueue::EndBusyPeriodIfIdle() {
+  if (waiting_ != 0 || writing()) return;
+  ++busy_period_;
+  rate_.OnIdle();
+  lateness_.OnIdle();
 }
 
 bool OutputQueue::HasLeft(Ticket ticket, MuxDirection from) const {
@@ -253,9 +122,11 @@ void OutputQueue::Clear() {
   for (BatchQueue& queue : classes_) bytes_ -= queue.Clear();
   control_bytes_ = 0;
   bytes_ -= last_.Clear();
-  for (auto& [from, lane] : lanes_) bytes_ -= ClearLane(lane.get());
+  for (auto& [from, lane] : lanes_) {
+    ClearLane(*lane);
+    schedules_[lane->of].Remove(*lane);
+  }
   lanes_.clear();
-  last_lane_ = {};
   waiting_ = 0;
   counters_.output_bytes.Set(bytes_);
 }

@@ -1,18 +1,20 @@
-// OutputQueue: the messages to write on one connection, merged by group commit, and their order.
+// OutputQueue: the messages to write on one connection, and their order. A state machine without I/O.
 //
-// While a batch is being written the next one fills; when the write ends the whole batch goes out
-// as one WebSocket message: a Merged if it holds several, the plain message if it holds one. So
-// merging never waits.
+// The order, from the first rule to the last:
 //
-// Messages of one class leave in their order, and higher classes first. A large payload waits in a
-// lane of its mux, behind all classes. In its turn, one batch of its fragments is encoded. Lanes of
-// one class share evenly, by bytes (deficit round robin). A class that waits has its turn after
-// kPatience bytes of others at the latest.
+//   1. Each mux keeps its own order. While it has a lane, all its messages go through that lane, and a
+//      new lane starts only when the earlier messages of its mux have left.
+//   2. A level that waits has its turn after kPatience bytes of others at the latest.
+//   3. Otherwise the lowest level goes first. The levels are the small messages of each priority class,
+//      and then the large messages of each class.
+//   4. The small messages of a class leave in their order, merged into batches. Large messages wait in
+//      lanes, in the order of lanes.h, and are cut into fragments only when their turn has come.
 //
-// Each mux keeps its order: while it has a lane, all its messages go through the lane, and a new
-// lane starts only when the earlier messages of its mux have left.
+//   Push --> waits --> PruneNext --> StartWrite, ExtendWrite --> FinishWrite
+//              |           |
+//              +-----------+--> dropped: its call has ended, or it would be late (lateness.h)
 //
-// Messages of calls that have ended are taken out again (Prune), and a request that has waited
+// Merging never waits: while one write is in progress, the next batch fills. A request that has waited
 // leaves with the time that its caller has left.
 //
 // Belongs to one session; not thread-safe.
@@ -26,43 +28,27 @@
 #include <cstddef>
 #include <cstdint>
 #include <memory>
+#include <span>
 #include <utility>
 #include <vector>
 
 #include "absl/container/flat_hash_map.h"
 #include "absl/functional/function_ref.h"
 #include "grid/base/clock.h"
-#include "grid/base/ring.h"
 #include "grid/mux/batch_queue.h"
 #include "grid/mux/counters.h"
 #include "grid/mux/fragmenter.h"
+#include "grid/mux/lanes.h"
+#include "grid/mux/lateness.h"
+#include "grid/mux/link_rate.h"
 #include "grid/mux/split_size.h"
 #include "handlers/priority.h"
 #include "serialization/attachment.h"
 #include "serialization/buffer_pool.h"
 #include "serialization/message.h"
+#include "serialization/message_parts.h"
 
 namespace grid {
-
-// One direction of a mux. The two ends choose mux ids on their own, so an id alone is not enough.
-struct MuxDirection {
-  uint64_t mux_id = 0;
-  bool from_opener = false;
-
-  friend bool operator==(const MuxDirection&, const MuxDirection&) = default;
-  template <typename H>
-  friend H AbslHashValue(H hash, const MuxDirection& self) {
-    return H::combine(std::move(hash), self.mux_id, self.from_opener);
-  }
-};
-
-// That of the end that has sent `message`.
-inline MuxDirection DirectionOf(const Message& message) {
-  const bool from_opener = message.op == Op::kRequest || message.op == Op::kConnectMux ||
-                           message.op == Op::kMuxClientMsg || message.op == Op::kUnblockSrvMux ||
-                           message.op == Op::kDisconnectServerMux || message.op == Op::kPing;
-  return {message.mux_id, from_opener};
-}
 
 class OutputQueue {
  public:
@@ -87,20 +73,21 @@ class OutputQueue {
   // After so many bytes of others, a class that waits has its turn.
   static constexpr size_t kPatience = size_t{256} << 10;
 
-  // What the extensions change in the written bytes.
-  struct Format {
+  struct Config {
+    size_t most_counted = SIZE_MAX;     // of one large payload, in counted_large()
+    size_t most_incomplete = SIZE_MAX;  // payloads at the peer
+    bool drops_late = true;             // false: a message is dropped only after its deadline
     bool split_checksums = false;
     bool batch_checksums = false;  // instead of one in each message
     SplitSize split_size = {};
   };
 
-  // `pool` and `counters` must outlive the queue. A large payload counts as `most_counted` bytes at
-  // most in counted_large().
-  OutputQueue(BufferPool& pool, SessionCounters& counters, size_t most_counted = SIZE_MAX)
-      : OutputQueue(pool, counters, most_counted, Format()) {}
-  OutputQueue(BufferPool& pool, SessionCounters& counters, size_t most_counted,
-              const Format& format)
-      : pool_(pool), counters_(counters), most_counted_(most_counted), format_(format) {}
+  // `pool` and `counters` must outlive the queue.
+  OutputQueue(BufferPool& pool, SessionCounters& counters)
+      : OutputQueue(pool, counters, Config()) {}
+  OutputQueue(BufferPool& pool, SessionCounters& counters, const Config& config);
+  OutputQueue(const OutputQueue&) = delete;
+  OutputQueue& operator=(const OutputQueue&) = delete;
 
   // Identifies a message, for HasLeft.
   struct Ticket {
@@ -109,15 +96,18 @@ class OutputQueue {
     Class of : 8 = kNormal;
   };
   static_assert(sizeof(Ticket) == 2 * sizeof(uint64_t), "it is returned in registers");
+  static constexpr Ticket NeverLeaves() { return {.position = UINT64_MAX}; }
 
   // Encodes `message` behind what waits in its class already.
-  Ticket Push(const Message& message, Class of = kNormal) {
+  Ticket Push(const Message& message, Class of = kNormal, bool continued = false) {
     BatchQueue& queue = classes_[of];
     Pushed(queue.Push(message, pool_), of);
-    queue.Note({.mux_id = message.mux_id, .op = message.op});
+    queue.Note({.mux_id = message.mux_id, .op = message.op, .continued = continued});
     if (queue.back().messages == 1) queue.back().fresh_for = ended_;
     return {.position = queue.pushed(), .of = of};
   }
+  // The same for all fragments of a message that is smaller than SplitSize::kLeast. They share a batch.
+  Ticket Push(Fragmenter message, Class of);
   // The same, in the lane of `from`, which is opened in class `of` if there is none.
   Ticket PushToLane(const Message& message, Class of, MuxDirection from);
   // A large message, in the lane of `from` likewise. It has left with its last fragment.
@@ -127,37 +117,58 @@ class OutputQueue {
   bool has_lanes() const { return !lanes_.empty(); }
   bool HasLane(MuxDirection from) const { return has_lanes() && lanes_.contains(from); }
   // Drops what waits in the lane, if there is one.
-  void DropLane(MuxDirection from);
+  void DropLane(MuxDirection from, TimePoint now = {});
 
   // Sets the deadline of the call that the message opens or answers. It must be the last one pushed.
   void SetDeadline(Ticket ticket, MuxDirection from, TimePoint deadline, TimePoint now) {
-    if (ticket.lane != 0) return SetLaneDeadline(from, deadline);
+    lateness_.OnArrival(now);
+    if (ticket.lane != 0) return SetLaneDeadline(from, deadline, now);
     if (ticket.position == 0) return;  // nothing was pushed
     Batch& batch = classes_[ticket.of].back();
-    batch.notes.back().deadline = deadline;
+    auto note = batch.notes.rbegin();
+    batch.since = std::min(batch.since, now);
+    do {
+      note->deadline = deadline;
+    } while (++note != batch.notes.rend() && note->continued);
     batch.fresh_until = std::min(batch.fresh_until, FreshUntil(batch.notes.back(), now));
   }
   // A call has ended whose request or response may still wait here.
   void OnCallEnded() { ++ended_; }
   // Whether the call of a message has ended, by what the session knows.
   using HasEnded = absl::FunctionRef<bool(const MessageNote&)>;
-  // Must be called before StartWrite. Removes the requests and responses of calls that have ended
-  // from the batches that may be written next.
+  // Must be called before StartWrite and ExtendWrite. Of the requests and responses that may be
+  // written next, removes those that are late or whose calls have ended.
   void PruneNext(TimePoint now, HasEnded has_ended) {
     now_ = now;
-    if (now >= lanes_fresh_until_) PruneLanes();
     for (unsigned of = waiting_ & ((1u << kClasses) - 1); of != 0; of &= of - 1) {
       const auto level = static_cast<Class>(std::countr_zero(of));
-      if (!IsFresh(classes_[level].front())) Prune(level, Extent::kNext, has_ended);
+      const Batch& next = classes_[level].front();
+      if (!IsFresh(next) || MayBeLate(next)) Prune(level, Extent::kNext, has_ended);
     }
+    if (has_lanes()) PruneNextLanes();
   }
   // Removes them everywhere, and the messages of streams that have ended, too. Those are removed
   // only here, all at once: a gap in a stream would be an error to the peer.
   void PruneAll(TimePoint now, HasEnded has_ended);
 
+  // A request, or a response in a lane, that was removed although its call had not ended.
+  struct Late {
+    MuxDirection from;
+    uint32_t seq = 0;
+    bool expired = false;  // its deadline has passed
+  };
+  // The owner must empty this after pruning.
+  std::vector<Late>& late() { return late_; }
+  // Whether a response of `bytes` would be late if `more_ahead` were pushed before it.
+  bool WouldBeLate(size_t bytes, Class of, bool in_lane, size_t more_ahead, TimePoint since,
+                   TimePoint deadline, TimePoint now);
+  // Whether writes have had to wait for the connection lately.
+  bool IsSaturated(TimePoint now) const { return rate_.TimeFor(0, now).has_value(); }
+  void OnRoundTrip(Duration time) { lateness_.OnRoundTrip(time); }
+
   bool has_waiting() const { return waiting_ != 0; }
   // Whether a message waits and none is being written.
-  bool CanStartWrite() const { return !writing_ && waiting_ != 0; }
+  bool CanStartWrite() const { return !writing() && waiting_ != 0; }
   // Whether to write now, even while more messages are being made: the peer would otherwise be idle
   // while we work. An earlier write would cost more system calls than it saves waiting.
   // `in_flight`: the number of our calls. A third of them is enough to keep both ends busy. If more
@@ -174,29 +185,39 @@ class OutputQueue {
   }
   // Whether only lanes have something to send.
   bool OnlyLanesWait() const { return (waiting_ & ((1u << kFirstLane) - 1)) == 0; }
-  // Takes the next WebSocket message to write; its bytes stay valid, and may be changed by the
-  // writer, until FinishWrite.
+  // Begins a write with the next WebSocket message, and returns its head. All its parts stay valid
+  // until FinishWrite. The writer may change the head.
   MutableBytes StartWrite();
-  // The rest of that message, if it is a Split. Valid as long, but must not be changed.
-  BytesView writing_tail() const { return with_writer_.tail; }
-  bool writing() const { return writing_; }
-  // Before FinishWrite, if the socket did not take the message at once.
-  void OnSlowWrite(TimePoint now) { format_.split_size.OnSlowWrite(now); }
+  // Adds the next message to that write, unless none waits or the write would become too long.
+  bool ExtendWrite();
+  // The messages of the write. Only the last may have piped bytes.
+  std::span<const MessageParts> writing_parts() const { return parts_; }
+  bool writing() const { return !parts_.empty(); }
+  size_t writing_bytes() const { return writing_bytes_; }
+  // Before FinishWrite, if the socket did not take the messages at once.
+  void OnSlowWrite(TimePoint now) {
+    rate_.OnSlowWrite(now);
+    config_.split_size.OnSlowWrite(now);
+  }
   void FinishWrite();
-  // Of the batch that is with the writer.
-  size_t writing_bytes() const { return with_writer_.bytes(); }
 
   // What is not yet written: encoded messages, the batch being written included, and payloads that
   // are to be cut.
   size_t bytes() const { return bytes_; }
-  // Parts of bytes(): control messages; large payloads; those of them that are not answers, which
-  // the session admits only while there is room; and everything else.
+  // Parts of bytes(): control messages; the large messages of a kind of lane; and everything else.
   size_t control_bytes() const { return control_bytes_; }
-  size_t large_bytes() const { return large_bytes_; }
-  size_t admitted_large_bytes() const { return admitted_large_bytes_; }
-  size_t other_bytes() const { return bytes_ - control_bytes_ - large_bytes_; }
-  // Large payloads, each counted as `most_counted` bytes at most.
-  size_t counted_large() const { return counted_large_; }
+  size_t large_bytes(Lane::Kind kind) const { return large_bytes_[kind]; }
+  size_t other_bytes() const {
+    return bytes_ - control_bytes_ - large_bytes_[Lane::kRequest] - large_bytes_[Lane::kResponse] -
+           large_bytes_[Lane::kStream];
+  }
+  // The large messages of a kind of lane, in `of` and higher classes. Each counts as `most_counted`
+  // bytes at most.
+  size_t counted_large(Lane::Kind kind, Class of = kBulk) const {
+    size_t sum = 0;
+    for (size_t higher = 0; higher <= of; ++higher) sum += counted_large_[kind][higher];
+    return sum;
+  }
   // Whether the writing of a message of `from` has begun.
   bool HasLeft(Ticket ticket, MuxDirection from) const;
 
@@ -233,29 +254,8 @@ class OutputQueue {
   static constexpr int kLast = 2 * kClasses;
   static constexpr int kLevels = kLast + 1;
 
-  struct Large {
-    Fragmenter cut;
-    uint64_t after = 0;  // leaves once `batches` has popped this position
-  };
-  struct Lane {
-    // Whether a fragment of the oldest large message leaves next.
-    bool IsCutting() const { return !large.empty() && large.front().after <= batches.popped(); }
-    bool empty() const { return large.empty() && batches.empty(); }
-    size_t NextBytes() const;
-
-    MuxDirection from;
-    uint64_t serial = 0;
-    TimePoint deadline = TimePoint::max();  // of the call that its first message opens or answers
-    Class of = kNormal;
-    uint64_t after = 0;    // starts once its class has popped this position
-    uint64_t pushed = 0;   // messages so far
-    uint64_t left = 0;     // of these, how many have left
-    size_t deficit = 0;    // bytes that it may send in its turn
-    bool granted = false;  // it is its turn, and its share was added
-    BatchQueue batches;    // small messages, between the large ones
-    Ring<Large> large;
-    Lane* next = nullptr;  // of the same class, in a ring
-  };
+  // Messages in one write. Each needs up to three of the 64 buffers that Asio passes to the kernel.
+  static constexpr size_t kMostGathered = 16;
 
   void Pushed(size_t size, int level) {
     counters_.messages_out.Add(1);
@@ -280,55 +280,79 @@ class OutputQueue {
   bool IsFresh(const Batch& batch) const {
     return now_ < batch.fresh_until && batch.fresh_for == ended_;
   }
-  void SetLaneDeadline(MuxDirection from, TimePoint deadline);
+  // A batch that has hardly waited is not worth a look at each of its messages.
+  bool MayBeLate(const Batch& batch) const {
+    return batch.since != TimePoint::max() && now_ - batch.since > std::chrono::milliseconds(1);
+  }
+  void SetLaneDeadline(MuxDirection from, TimePoint deadline, TimePoint now);
   void Prune(Class of, Extent extent, HasEnded has_ended);
-  void Prune(Batch& batch, Extent extent, HasEnded has_ended);
-  void PruneLanes();
+  void Prune(Batch& batch, Extent extent, bool has_successor, HasEnded has_ended);
+  bool IsLate(const Lateness::Candidate& message);
+  bool IsLate(const Lane& lane);
+  void PruneNextLanes();
+  void DropLate(Lane& lane);
 
-  int NextLevel();
-  Lane* NextLane(Class of);
-  Lane* LaneOf(MuxDirection from, Class of);
-  Lane* OpenLane(MuxDirection from, Class of);
-  size_t ClearLane(Lane* lane);
-  // What is left of a large payload changes between SubtractLarge and AddLarge.
-  void AddLarge(const Fragmenter& cut);
-  void SubtractLarge(const Fragmenter& cut);
-  Batch TakeFrom(Lane* lane);
-  Batch Cut(Fragmenter& cut);
-  void Retire(Fragmenter& cut);
-  void CloseLane(Lane* lane);
-  void Passed(int level, size_t bytes);
+  // output_lanes.cc
+  Lane& LaneOf(MuxDirection from, Class of, Op op, uint32_t seq, size_t size);
+  void CloseLane(Lane& lane);
+  void ClearLane(Lane& lane);
+  void Discard(Lane& lane, TimePoint now);
+  // Each large message counts with what is left of it, between these two.
+  void AddLarge(const Lane& lane, size_t bytes);
+  void SubtractLarge(const Lane& lane, size_t bytes);
+  size_t FragmentBytes(const Fragmenter& cut) const;
+  size_t NextBytes(const Lane& lane) const;
+  Batch TakeFrom(Lane& lane);
+  Batch Cut(Lane::Large& large);
+  void Retire(Lane::Large& large);
+
+  // output_queue.cc
+  // Where the next message comes from: a lane, or else the batches of the level.
+  struct Source {
+    int level;
+    Lane* lane;
+    int turn;  // the level whose turn it is
+  };
+  Source NextSource();
+  BatchQueue& BatchesOf(int level) { return level == kLast ? last_ : classes_[level]; }
+  void Take(const Source& source);
+  void EndBusyPeriodIfIdle();
 
   BufferPool& pool_;
   SessionCounters& counters_;
-  const size_t most_counted_;
-  Format format_;
+  Config config_;
+
+  // What waits.
   std::array<BatchQueue, kClasses> classes_;
   BatchQueue last_;
-  BatchQueue cut_;  // the fragments of one write; otherwise empty
   absl::flat_hash_map<MuxDirection, std::unique_ptr<Lane>> lanes_;
-  std::array<Lane*, kClasses> last_lane_{};  // of each class's ring; the next one is its first
+  std::array<LaneSchedule, kClasses> schedules_;
   std::vector<std::unique_ptr<Lane>> idle_lanes_;
   uint64_t lanes_opened_ = 0;
-  size_t largest_ = kBatchBytes;          // the largest batch of a lane: the share of each turn
   unsigned waiting_ = 0;                  // levels where something waits, as bits
   std::array<size_t, kLevels> passed_{};  // bytes of others that left while a level waits
-
-  TimePoint now_;                                   // of the last pruning
-  uint64_t ended_ = 0;                              // calls of OnCallEnded
-  TimePoint lanes_fresh_until_ = TimePoint::max();  // no response in a lane expires earlier
-
-  std::vector<Attachment> unneeded_;
-
-  Batch with_writer_;
-  const void* tail_source_ = nullptr;  // Fragmenter::id of its tail
-  Buffer tail_owner_;                  // that payload, if it has left its lane meanwhile
-  bool writing_ = false;
   size_t bytes_ = 0;
   size_t control_bytes_ = 0;
-  size_t large_bytes_ = 0;
-  size_t admitted_large_bytes_ = 0;
-  size_t counted_large_ = 0;
+  std::array<size_t, Lane::kKinds> large_bytes_{};
+  std::array<std::array<size_t, kClasses>, Lane::kKinds> counted_large_{};
+
+  // What is dropped.
+  TimePoint now_;             // of the last pruning
+  uint64_t ended_ = 0;        // calls of OnCallEnded
+  uint64_t written_ = 0;      // bytes
+  uint64_t busy_period_ = 1;  // ends when nothing waits
+  LinkRate rate_;
+  Lateness lateness_{rate_};
+  std::vector<Late> late_;
+  std::vector<Attachment> unneeded_;
+
+  // The write in progress.
+  uint64_t write_number_ = 1;  // or that of the next one
+  std::vector<MessageParts> parts_;
+  std::vector<Buffer> heads_;         // have the heads of parts_
+  std::vector<Fragmenter> finished_;  // have tails of parts_, and have left their lanes
+  size_t writing_bytes_ = 0;
+  BatchQueue cut_;  // the fragments of one message; otherwise empty
 };
 
 }  // namespace grid

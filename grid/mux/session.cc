@@ -21,11 +21,16 @@ uint8_t KnownFlags(const Extensions& extensions) {
   return flags;
 }
 
-OutputQueue::Format FormatOf(const SessionConfig& config) {
+OutputQueue::Config OutputConfigOf(const SessionConfig& config, size_t most_counted) {
   const Extensions& spoken = config.extensions;
   // The fragment that is being written takes room from the small messages.
   const size_t room = std::max<size_t>(spoken.fragments, config.max_output_bytes / 16);
-  return {.split_checksums = config.checksums,
+  // A peer that does not state its limit is taken to have ours.
+  return {.most_counted = most_counted,
+          .most_incomplete =
+              spoken.reassemblies != 0 ? spoken.reassemblies : config.reassembly.max_reassemblies,
+          .drops_late = config.automatic,
+          .split_checksums = config.checksums,
           .batch_checksums = config.checksums && spoken.batches != 0,
           .split_size = SplitSize(spoken.fragments, std::min<size_t>(spoken.bulk, room))};
 }
@@ -48,7 +53,7 @@ Session::Session(const SessionConfig& config, const HandlerTable& handlers, Buff
       start_(now),
       now_(now),
       broken_streams_(config.max_resets, config.resets_per_second),
-      output_(pool, counters, config.max_output_bytes / kLargeAtOnce, FormatOf(config)),
+      output_(pool, counters, OutputConfigOf(config, config.max_output_bytes / kLargeAtOnce)),
       reassembly_(config.reassembly, pool),
       wheel_(now),
       calls_(config.first_generation),
@@ -215,21 +220,26 @@ Message Session::CopyOf(const Message& message) const {
   return copy;
 }
 
-// Requests and stream messages stop at OutputAllows. What is left, answers and control messages, is
-// bounded by what the peer sends; a peer that goes on sending without reading is cut off here.
+// Everything but the large messages that OutputAllows has let in.
+size_t Session::AnswerBytes() const {
+  return output_.bytes() - output_.large_bytes(Lane::kRequest) - output_.large_bytes(Lane::kStream);
+}
+
+// Requests and stream messages stop at OutputAllows, and responses become errors at MostAnswerBytes.
+// What is left, errors and control messages, is small. Only a peer that goes on sending without reading
+// can pile up so many of them.
 void Session::CheckOutput() {
-  const size_t answers = output_.bytes() - output_.admitted_large_bytes();
-  if (answers > 2 * config_.max_output_bytes + payload_limit() + kMaxMessageOverhead) {
+  if (AnswerBytes() > MostAnswerBytes() + config_.max_output_bytes) {
     Fail(SessionEnd::kOutputOverflow,
-         absl::StrCat(answers, " bytes wait to be written: the peer does not read"));
+         absl::StrCat(AnswerBytes(), " bytes wait to be written: the peer does not read"));
   }
 }
 
-// What keeps something alive, what is large and the rest have room of their own, so that none is
-// refused because of another.
-Session::Room Session::RoomFor(size_t payload, Priority priority) const {
+// Control messages, large requests, large stream messages and the rest have room of their own, so that
+// none is refused because of another.
+Session::Room Session::RoomFor(Lane::Kind kind, size_t payload, Priority priority) const {
   if (config_.extensions.fragments != 0 && payload > config_.extensions.fragments) {
-    return Room::kLarge;
+    return kind == Lane::kStream ? Room::kLargeOfStreams : Room::kLargeRequests;
   }
   // Without fragments there are no classes.
   const bool control = priority == Priority::kControl && config_.extensions.fragments != 0;
@@ -237,15 +247,13 @@ Session::Room Session::RoomFor(size_t payload, Priority priority) const {
 }
 
 // Whether `payload` may wait there with what does. `reserved`: bytes to leave free among the rest.
-bool Session::OutputAllows(size_t payload, Priority priority, size_t reserved) const {
+bool Session::OutputAllows(Lane::Kind kind, size_t payload, Priority priority,
+                           size_t reserved) const {
   const size_t limit = config_.max_output_bytes;
-  switch (RoomFor(payload, priority)) {
-    case Room::kControl:
-      return output_.control_bytes() + payload <= kControlBytes;
-    case Room::kLarge:
-      return output_.counted_large() + std::min(payload, limit / kLargeAtOnce) <= limit;
-    case Room::kOthers:
-      break;
+  const Room room = RoomFor(kind, payload, priority);
+  if (room == Room::kControl) return output_.control_bytes() + payload <= kControlBytes;
+  if (room != Room::kOthers) {
+    return output_.counted_large(kind) + std::min(payload, limit / kLargeAtOnce) <= limit;
   }
   const size_t others = output_.other_bytes();
   return others == 0 || others + payload + kMaxMessageOverhead + reserved <= limit;
@@ -304,6 +312,7 @@ void Session::SendPing() {
   output_.Push(ping,
                config_.extensions.fragments == 0 ? OutputQueue::kNormal : OutputQueue::kControl);
   ping_sent_ = now_;
+  awaits_pong_ = true;
   next_ping_ = now_ + config_.ping_interval;
 }
 
@@ -335,6 +344,8 @@ void Session::OnPong(const Message& message) {
   counters_.last_pong_ns.Set(static_cast<uint64_t>(
       std::chrono::duration_cast<std::chrono::nanoseconds>(now_.time_since_epoch()).count()));
   if (pong.time == WallAt(ping_sent_)) {
+    awaits_pong_ = false;
+    output_.OnRoundTrip(now_ - ping_sent_);
     round_trip_ = std::clamp<Duration>(now_ - ping_sent_, kLeastRoundTrip, round_trip_);
     counters_.round_trip_ns.Set(static_cast<uint64_t>(
         std::chrono::duration_cast<std::chrono::nanoseconds>(now_ - ping_sent_).count()));
@@ -349,7 +360,8 @@ void Session::Shutdown(const absl::Status& status) {
   ended_ = true;
   wheel_.Clear(&ping_timer_);
   wheel_.Clear(&prune_timer_);
-  output_waiters_.clear();
+  output_waiters_ = {};
+  has_output_waiters_ = false;
   const absl::Status maybe = WithDelivery(status, Delivery::kMaybeExecuted);
   const absl::Status unsent = WithDelivery(status, Delivery::kNotSent);
 

@@ -16,11 +16,13 @@
 #define GRID_GRID_MUX_SESSION_H_
 
 #include <algorithm>
+#include <array>
 #include <chrono>
 #include <cstddef>
 #include <cstdint>
 #include <memory>
 #include <optional>
+#include <span>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -37,6 +39,7 @@
 #include "grid/mux/output_queue.h"
 #include "grid/mux/rate_limit.h"
 #include "grid/mux/reassembly.h"
+#include "grid/mux/response_sizes.h"
 #include "grid/mux/server_table.h"
 #include "grid/mux/session_host.h"
 #include "grid/mux/stream_mux.h"
@@ -66,6 +69,7 @@ struct SessionConfig {
   size_t max_message_bytes = size_t{32} << 20;
   ReassemblyLimits reassembly = {};  // where both ends speak fragments
   size_t max_output_bytes = size_t{64} << 20;
+  bool automatic = true;            // Limits::automatic
   uint32_t max_inflight = 100'000;  // per direction; below 1 << MuxTable::kIndexBits
   uint32_t max_resets = 10'000;     // as in Limits
   uint32_t resets_per_second = 1'000;
@@ -130,7 +134,7 @@ class Session {
   // Whether there is something to write. First drops what is no longer wanted.
   bool CanStartWrite() {
     if (!output_.CanStartWrite()) return false;
-    output_.PruneNext(now_, [this](const MessageNote& note) { return HasEnded(note); });
+    PruneNext();
     return output_.CanStartWrite();
   }
   bool ShouldWrite() const { return output_.IsRipe(calls_.size()); }
@@ -145,8 +149,18 @@ class Session {
     PruneSoon();
     return bytes;
   }
-  // The rest of the same WebSocket message; empty unless both ends speak `bulk`.
-  BytesView writing_tail() const { return output_.writing_tail(); }
+  // Adds further WebSocket messages to that write, as far as it is worth it.
+  void Gather() {
+    while (output_.has_waiting()) {
+      PruneNext();
+      if (!output_.ExtendWrite()) return;
+    }
+  }
+  // The messages of the write. Only where both ends speak `bulk` have they more than a head.
+  std::span<const MessageParts> writing_parts() const { return output_.writing_parts(); }
+  BytesView writing_tail() const { return writing_parts().front().tail; }
+  // From now on messages may have piped bytes.
+  void AllowSplices() { splices_ = true; }
   bool writing() const { return output_.writing(); }
   void FinishWrite() {
     output_.FinishWrite();
@@ -156,7 +170,7 @@ class Session {
   void FinishDirectWrite() { output_.FinishWrite(); }
   // Whether no message waits, and nothing waits for the output to become shorter.
   bool IsQuiet() const {
-    return !output_.has_waiting() && output_waiters_.empty() && !draining_ && !answer_due_;
+    return !output_.has_waiting() && !has_output_waiters_ && !draining_ && !answer_due_;
   }
   // Before FinishWrite, if the socket did not take the batch at once.
   void OnSlowWrite(TimePoint now) {
@@ -169,7 +183,7 @@ class Session {
   // Resumes what waits for the output to become shorter. Must also be called after each event:
   // calls that end remove their messages from the output.
   void GoOn() {
-    if (!output_waiters_.empty()) ResumeWaiters();
+    if (has_output_waiters_) ResumeWaiters();
     if (answer_due_) AnswerDrain();
     if (drain_notice_due_) NotifyOfDrain();
     if (!output_.CanStartWrite()) PruneSoon();
@@ -212,6 +226,21 @@ class Session {
   // The error for an attachment, unless takes_attachments().
   static absl::Status NoAttachmentsError();
   bool takes_attachments() const { return config_.extensions.bulk != 0; }
+
+  // --- Responses on a full link ---
+
+  // Whether so much waits that the next three functions matter.
+  bool has_backlog() const { return output_.bytes() > kBacklogBytes; }
+  // The mean size of the handler's responses to this peer if that is large, and otherwise 0.
+  size_t LargeResponseOf(const HandlerEntry& entry) const;
+  // The large responses that leave before one of this priority, each counted as in max_output_bytes.
+  size_t QueuedResponses(Priority priority) const {
+    return output_.counted_large(Lane::kResponse, OutputQueue::ClassOf(priority));
+  }
+  // Whether the response to a call would miss its deadline if the handler started now. `more_ahead`:
+  // bytes of large responses that are not queued yet, and would leave first.
+  bool ResponseWouldBeLate(const HandlerEntry& entry, Priority priority, size_t more_ahead,
+                           TimePoint received, TimePoint deadline, TimePoint now);
 
   // --- Streams ---
 
@@ -328,7 +357,9 @@ class Session {
   };
 
   // Where an outgoing message waits to be written.
-  enum class Room : uint8_t { kControl, kLarge, kOthers };
+  enum class Room : uint8_t { kControl, kLargeRequests, kLargeOfStreams, kOthers, kCount };
+  // Less output is no backlog: the socket takes about as much at once.
+  static constexpr size_t kBacklogBytes = size_t{256} << 10;
   // Bytes of messages with Priority::kControl, beside max_output_bytes.
   static constexpr size_t kControlBytes = size_t{1} << 20;
   // Calls of that priority, beside max_inflight.
@@ -343,7 +374,6 @@ class Session {
   struct Waiter {
     uint64_t id;
     StreamMux::Side side;
-    Room room;
   };
 
   // session.cc
@@ -383,16 +413,22 @@ class Session {
     const size_t more = priority == Priority::kControl ? kControlCalls : 0;
     return std::min(config_.max_inflight + more, (size_t{1} << MuxTable::kIndexBits) - 1);
   }
-  // The size to ask for room with. Even a small attachment waits among the large payloads.
+  // A message with an attachment below this size is copied into a batch, and needs no lane.
+  size_t SmallAttachmentLimit() const {
+    return std::min(SplitSize::kLeast, Fragmenter::BytesOf(config_.extensions.fragments));
+  }
+  // The size to ask for room with.
   size_t OutputSizeOf(PayloadRef payload) const {
-    const size_t attached = payload.attached_bytes();
-    if (attached == 0) return payload.size();
-    return std::max<size_t>(payload.size() + attached, config_.extensions.fragments + 1);
+    const size_t size = payload.size() + payload.attached_bytes();
+    if (size == payload.size() || size < SmallAttachmentLimit()) return size;
+    return std::max<size_t>(size, config_.extensions.fragments + 1);
   }
   // Of the message being processed: its payload and its attachment.
   size_t BytesIn(const Message& message) const { return message.payload.size() + attached_bytes_; }
-  Room RoomFor(size_t payload, Priority priority) const;
-  bool OutputAllows(size_t payload, Priority priority, size_t reserved = 0) const;
+  Room RoomFor(Lane::Kind kind, size_t payload, Priority priority) const;
+  bool OutputAllows(Lane::Kind kind, size_t payload, Priority priority, size_t reserved = 0) const;
+  size_t AnswerBytes() const;
+  size_t MostAnswerBytes() const { return 2 * config_.max_output_bytes + payload_limit(); }
   WireTime WallAt(TimePoint at) const;
   Priority AnswerPriority(const HandlerEntry& entry) const;
 
@@ -407,7 +443,8 @@ class Session {
   PendingCall* ForgetCall(ClientMux* mux);
   void EndCall(ClientMux* mux, const absl::Status& status);
   void SendMuxConnectError(const Message& request, const absl::Status& why,
-                           Priority priority = Priority::kDefault);
+                           Priority priority = Priority::kDefault,
+                           TimePoint deadline = TimePoint::max());
   void RefuseUnknownHandler(const Message& request);
   const HandlerEntry* FindHandler(const Message& message);
   bool HasLeft(const ClientMux& mux);
@@ -420,8 +457,8 @@ class Session {
   CountedCall Begin(CallCounters& counters, size_t payload, const TraceContext& trace);
   std::string TooBig(std::string_view what, size_t payload) const;
   // `payload`: its bytes before compression; `wire`: those after it; `extension`: those of a block.
-  absl::Status CheckOutgoing(uint16_t handler, size_t payload, size_t wire, size_t extension,
-                             Priority priority, TimePoint deadline);
+  absl::Status CheckOutgoing(Lane::Kind kind, uint16_t handler, size_t payload, size_t wire,
+                             size_t extension, Priority priority, TimePoint deadline);
   bool AdmitInbound(const Message& message, const HandlerEntry& entry);
   ServerMux* AddServer(const Message& message, const HandlerEntry& entry);
   void RemoveServer(ServerMux* mux);
@@ -472,6 +509,11 @@ class Session {
   void PruneSoon() {
     if (output_.has_waiting() && !prune_timer_.set()) wheel_.Set(&prune_timer_, now_ + kPruneEvery);
   }
+  void PruneNext() {
+    output_.PruneNext(now_, [this](const MessageNote& note) { return HasEnded(note); });
+    if (!output_.late().empty()) ReportLate();
+  }
+  void ReportLate();
   void OnPruneTimer();
   bool HasEnded(const MessageNote& note);
   void ForgetAnswers(uint64_t id);
@@ -600,7 +642,10 @@ class Session {
   uint32_t serving_streams_ = 0;  // of these, how many are streams
   uint64_t window_bytes_ = 0;     // sum of all receive windows
   uint32_t piece_readers_ = 0;    // streams that we read in pieces
-  std::vector<Waiter> output_waiters_;
+  std::array<std::vector<Waiter>, static_cast<size_t>(Room::kCount)> output_waiters_;
+  bool has_output_waiters_ = false;
+  ResponseSizes response_sizes_;
+  bool splices_ = false;
   std::vector<std::unique_ptr<StreamMux>> stream_free_;
   Buffer scratch_;  // control payloads are encoded here
 
@@ -608,6 +653,7 @@ class Session {
   TimerNode ping_timer_;
   TimePoint alive_at_;  // the last Pong, or what stands for one; at first the start
   TimePoint ping_sent_;
+  bool awaits_pong_ = false;
   Duration round_trip_ = Duration::max();  // the shortest that a ping took; max: none has yet
   TimePoint next_ping_;
 };

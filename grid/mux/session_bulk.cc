@@ -44,12 +44,13 @@ void Session::OnSplit(BytesView head, std::optional<BytesView> tail) {
     return FailToDecode(error);
   }
   Message& fragment = split.fragment;
-  const bool bare = fragment.payload.empty();
-  if (!JoinSplit(tail.value_or(head.subspan(split.size)), &split)) {
-    return FailToDecode(DecodeError::kCrcMismatch);
-  }
-  if (!bare || !CarriesPayload(fragment.op) || !TakeFields(&fragment) || !HasFragmentFields()) {
+  if (!fragment.payload.empty() || !CarriesPayload(fragment.op) || !TakeFields(&fragment) ||
+      !HasFragmentFields()) {
     return Fail(SessionEnd::kMalformedMessage, "a Split does not hold a fragment");
+  }
+  const bool unchecked = fields_.unchecked && config_.extensions.unchecked != 0;
+  if (!JoinSplit(tail.value_or(head.subspan(split.size)), &split, unchecked)) {
+    return FailToDecode(DecodeError::kCrcMismatch);
   }
   counters_.messages_in.Add(1);
   OnFragmentOrWhole(fragment, config_.extensions.bulk);

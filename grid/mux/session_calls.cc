@@ -28,6 +28,16 @@ namespace {
                    .address = config.peer_address}});
 }
 
+// A response up to this size takes no more room than the error that would replace it.
+constexpr size_t kErrorBytes = 256;
+
+[[gnu::cold]] absl::Status ResponseLimitError(size_t max_output_bytes) {
+  return absl::ResourceExhaustedError(absl::StrCat(
+      "overloaded: the response was dropped, because those that wait for the connection "
+      "exceed twice max_output_bytes (",
+      max_output_bytes, ") plus the largest payload"));
+}
+
 }  // namespace
 
 // --- The caller's end ---
@@ -41,8 +51,8 @@ std::string Session::TooBig(std::string_view what, size_t payload) const {
                       limit, ")");
 }
 
-absl::Status Session::CheckOutgoing(uint16_t handler, size_t payload, size_t wire, size_t extension,
-                                    Priority priority, TimePoint deadline) {
+absl::Status Session::CheckOutgoing(Lane::Kind kind, uint16_t handler, size_t payload, size_t wire,
+                                    size_t extension, Priority priority, TimePoint deadline) {
   if (ended_ || failed_) {
     return DisconnectedError("the connection has ended", Delivery::kNotSent);
   }
@@ -73,7 +83,7 @@ absl::Status Session::CheckOutgoing(uint16_t handler, size_t payload, size_t wir
                                                   ") requests and streams are in flight")),
         Delivery::kRejected);
   }
-  if (!OutputAllows(wire, priority)) {
+  if (!OutputAllows(kind, wire, priority)) {
     counters_.Count(Drop::kOutputLimit);
     return WithDelivery(absl::ResourceExhaustedError(absl::StrCat(
                             output_.bytes(), " bytes wait to be written, max_output_bytes is ",
@@ -114,10 +124,10 @@ absl::StatusOr<uint64_t> Session::StartCall(const CallArgs& args, PendingCall* c
   const bool extended =
       args.compressed.original_bytes != 0 || IsExtended(args.handler, args.priority, args.meta);
   const size_t attached = args.payload.attached_bytes();
-  absl::Status allowed =
-      CheckOutgoing(args.handler, args.compressed.OriginalSize(args.payload.view()) + attached,
-                    OutputSizeOf(args.payload), extended ? BlockBytes(args.meta) : 0, args.priority,
-                    args.deadline);
+  absl::Status allowed = CheckOutgoing(
+      Lane::kRequest, args.handler, args.compressed.OriginalSize(args.payload.view()) + attached,
+      OutputSizeOf(args.payload), extended ? BlockBytes(args.meta) : 0, args.priority,
+      args.deadline);
   if (attached != 0 && !takes_attachments() && !ended_ && !failed_) {
     counters_.Count(Drop::kAttachmentNotSent);
     allowed = NotSent(NoAttachmentsError());
@@ -130,6 +140,7 @@ absl::StatusOr<uint64_t> Session::StartCall(const CallArgs& args, PendingCall* c
   }
   ClientMux* mux = calls_.Add();
   mux->call = call;
+  mux->too_late = false;
   mux->counted = std::move(counted);
   mux->deadline_timer.kind = kCallDeadline;
   mux->deadline_timer.owner = mux;
@@ -192,6 +203,11 @@ PendingCall* Session::CancelCall(uint64_t mux_id, Delivery* delivery) {
 }
 
 void Session::OnCallDeadline(ClientMux* mux) {
+  if (mux->too_late) {
+    return EndCall(mux, NotSent(absl::ResourceExhaustedError(
+                            "overloaded: the connection is too slow or too full to carry the "
+                            "request before its deadline")));
+  }
   if (HasLeft(*mux)) {
     return EndCall(mux, WithDelivery(absl::DeadlineExceededError("no response before the deadline"),
                                      Delivery::kMaybeExecuted));
@@ -268,13 +284,17 @@ void Session::RefuseUnknownHandler(const Message& request) {
 }
 
 void Session::SendMuxConnectError(const Message& request, const absl::Status& why,
-                                  Priority priority) {
+                                  Priority priority, TimePoint deadline) {
   scratch_.Resize(0);
   Encode(MuxConnectError{std::string(why.message())}, &scratch_);
   Message reply = CopyOf(request);
   reply.op = Op::kMuxConnectError;
   reply.payload = scratch_;
-  PushWithStatus(reply, WithDelivery(why, Delivery::kRejected), priority);
+  const OutputQueue::Ticket ticket =
+      PushWithStatus(reply, WithDelivery(why, Delivery::kRejected), priority);
+  // Rejections can fill a link too.
+  if (deadline != TimePoint::max())
+    output_.SetDeadline(ticket, {request.mux_id, false}, deadline, now_);
 }
 
 absl::Status Session::NoRoomError() {
@@ -327,7 +347,8 @@ void Session::OnRequest(const Message& message) {
                          .deadline = now_ + timeout,
                          .payload = message.payload,
                          .priority = AnswerPriority(*entry),
-                         .compressed = CompressedIn(message)};
+                         .compressed = CompressedIn(message),
+                         .entry = entry};
   if (has_fields_ && !TakeMeta(message, &request.meta)) return;
   CountedCall counted = BeginServed(*entry, BytesIn(message), request.meta.trace);
   request.counted = &counted;
@@ -363,6 +384,14 @@ void Session::Answer(const InboundRequest& request, RunningRequest* running, Pay
   if (size > payload_limit()) {
     counters_.Count(Drop::kMessageTooBig);
     return AnswerError(request, running, absl::OutOfRangeError(TooBig("a reply", size)), now);
+  }
+  if (has_backlog() || size >= SplitSize::kLeast || !response_sizes_.empty()) [[unlikely]] {
+    if (request.entry != nullptr) response_sizes_.Add(*request.entry, payload.size() + attached);
+  }
+  if (size > kErrorBytes && AnswerBytes() + payload.size() + attached > MostAnswerBytes())
+      [[unlikely]] {
+    counters_.Count(Drop::kResponseLimit);
+    return AnswerError(request, running, ResponseLimitError(config_.max_output_bytes), now);
   }
   now_ = now;
   if (!EndRunning(request, running, absl::StatusCode::kOk, payload.size() + attached)) return;
@@ -403,7 +432,7 @@ void Session::Reject(const InboundRequest& request, RunningRequest* running,
   if (!waits) return;
   counters_.Count(Drop::kHandlerRefused);
   SendMuxConnectError({.mux_id = request.mux_id, .seq = request.seq, .flags = kFlagEof}, why,
-                      request.priority);
+                      request.priority, request.deadline);
 }
 
 void Session::Deny(const InboundRequest& request, const absl::Status& why) {

@@ -35,10 +35,13 @@ void Session::TakeCredits(StreamMux* mux, Credits credits) {
 
 // With `credits`: true when it has to wait, and will be told to go on.
 bool Session::WaitForOutput(StreamMux* mux, size_t payload) {
-  if (OutputAllows(payload, mux->priority, config_.max_output_bytes / 2)) return false;
+  if (OutputAllows(Lane::kStream, payload, mux->priority, config_.max_output_bytes / 2))
+    return false;
   mux->wants_credit = true;
   if (!std::exchange(mux->waits_for_output, true)) {
-    output_waiters_.push_back({mux->id, mux->side, RoomFor(payload, mux->priority)});
+    const auto room = static_cast<size_t>(RoomFor(Lane::kStream, payload, mux->priority));
+    output_waiters_[room].push_back({mux->id, mux->side});
+    has_output_waiters_ = true;
   }
   return true;
 }
@@ -46,20 +49,20 @@ bool Session::WaitForOutput(StreamMux* mux, size_t payload) {
 // Those that waited for room in the output, once half of what they may fill is free.
 void Session::ResumeWaiters() {
   const auto is_free = [&](Room room) {
-    switch (room) {
-      case Room::kControl:
-        return output_.control_bytes() <= kControlBytes / 2;
-      case Room::kLarge:
-        return output_.counted_large() <= config_.max_output_bytes / 2;
-      case Room::kOthers:
-        break;
-    }
-    return output_.other_bytes() <= config_.max_output_bytes / 4;
+    if (room == Room::kControl) return output_.control_bytes() <= kControlBytes / 2;
+    if (room == Room::kOthers) return output_.other_bytes() <= config_.max_output_bytes / 4;
+    return output_.counted_large(Lane::kStream) <= config_.max_output_bytes / 2;
   };
-  const auto first = std::partition(output_waiters_.begin(), output_waiters_.end(),
-                                    [&](const Waiter& waiter) { return !is_free(waiter.room); });
-  const std::vector<Waiter> waiters(first, output_waiters_.end());
-  output_waiters_.erase(first, output_waiters_.end());
+  std::vector<Waiter> waiters;
+  has_output_waiters_ = false;
+  for (size_t room = 0; room < output_waiters_.size(); ++room) {
+    std::vector<Waiter>& in_room = output_waiters_[room];
+    if (is_free(static_cast<Room>(room))) {
+      waiters.insert(waiters.end(), in_room.begin(), in_room.end());
+      in_room.clear();
+    }
+    has_output_waiters_ = has_output_waiters_ || !in_room.empty();
+  }
   for (const Waiter& waiter : waiters) {
     // It may have ended, and waits no longer if credit has come.
     StreamMux* mux = FindAlive(waiter.id, waiter.side);

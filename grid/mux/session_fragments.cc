@@ -43,7 +43,10 @@ OutputQueue::Ticket Session::Schedule(const Message& message, Priority priority,
   const bool large =
       message.payload.size() > config_.extensions.fragments || payload.attached_bytes() != 0;
   if (large && CarriesPayload(message.op)) return ScheduleInFragments(message, of, payload);
-  if (output_.HasLane(from)) return output_.PushToLane(message, of, from);
+  // Behind a backlog, a response of some size gets a lane too, so that small messages overtake it.
+  const bool yields =
+      message.op == Op::kResponse && message.payload.size() >= SplitSize::kLeast && has_backlog();
+  if (yields || output_.HasLane(from)) return output_.PushToLane(message, of, from);
   return output_.Push(message, of);
 }
 
@@ -53,8 +56,16 @@ OutputQueue::Ticket Session::Schedule(const Message& message, Priority priority,
                                                                    PayloadRef payload) {
   if (payload.view().data() != message.payload.data()) payload = message.payload;
   const size_t most = Fragmenter::BytesOf(config_.extensions.fragments);
-  Fragmenter cut(message, payload.Take(pool_), most, pool_, takes_attachments());
-  return output_.PushToLane(std::move(cut), of, DirectionOf(message));
+  Fragmenter cut(message, payload.Take(pool_), most, pool_,
+                 {.announces = takes_attachments(),
+                  .unchecked = config_.extensions.unchecked != 0,
+                  .splices = splices_});
+  const MuxDirection from = DirectionOf(message);
+  // Large metadata could push the second fragment into another batch.
+  const bool small =
+      cut.left() < SmallAttachmentLimit() && message.extension.size() <= kMaxExtensionBytes;
+  if (small && !output_.HasLane(from)) return output_.Push(std::move(cut), of);
+  return output_.PushToLane(std::move(cut), of, from);
 }
 
 // --- Receiving ---
@@ -207,6 +218,8 @@ void Session::FinishPayload(const Message& last, Reassembly::Partial* partial) {
   attached_bytes_ = assembled_.attachment().size();
   Process(whole);
   attached_bytes_ = 0;
+  // It is still here if its handler has run inside Process, and may have kept the attachment.
+  internal::HandOver(assembled_);
   output_.ReleaseLater(std::move(assembled_));
 }
 
@@ -254,14 +267,14 @@ void Session::GiveUpPayload(Reassembly::Partial* partial) {
 // Nobody waits for what is left of a call or stream of ours, here or at the peer.
 void Session::DropPartsOfCaller(uint64_t id) {
   if (config_.extensions.fragments == 0) return;
-  output_.DropLane({id, true});
+  output_.DropLane({id, true}, now_);
   GiveUpPayload(reassembly_.Find({id, false}));
 }
 
 // The caller has given up.
 void Session::DropPartsOfHandler(uint64_t id) {
   if (config_.extensions.fragments == 0) return;
-  output_.DropLane({id, false});
+  output_.DropLane({id, false}, now_);
   GiveUpPayload(reassembly_.Find({id, true}));
 }
 

@@ -64,6 +64,7 @@ struct InboundRequest {
   // Valid during the call; null: nobody counts. Of what is answered inside OnRequest the host counts the
   // time (QuickCall).
   CountedCall* counted = nullptr;
+  const HandlerEntry* entry = nullptr;
 };
 
 struct InboundStream {

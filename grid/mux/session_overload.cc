@@ -1,4 +1,6 @@
 // Session: the bounds on what one peer can make this end hold, send or do for nothing.
+#include <utility>
+
 #include "absl/strings/str_cat.h"
 #include "grid/mux/session.h"
 
@@ -9,6 +11,8 @@ namespace {
 constexpr size_t kShareOfFree = 4;
 // A handler that still runs this long after its call was cancelled lingers.
 constexpr std::chrono::seconds kLingerAfter{1};
+// For smaller responses, the rejections would take too large a part of a full link.
+constexpr size_t kLeastRejectedResponse = 4000;
 
 }  // namespace
 
@@ -29,8 +33,35 @@ void Session::HoldUnread(StreamMux* mux, size_t bytes) {
 
 void Session::OnPruneTimer() {
   output_.PruneAll(now_, [this](const MessageNote& note) { return HasEnded(note); });
+  ReportLate();
   cancelled_by_peer_.clear();
+  // The bytes that the kernel and the path hold delay every message, and only a ping can measure them.
+  if (output_.has_waiting() && output_.IsSaturated(now_) && !awaits_pong_) SendPing();
   PruneSoon();
+}
+
+// This may run inside a function that starts a call, where no completion may run. So a call whose
+// request was dropped ends by its timer.
+void Session::ReportLate() {
+  for (const OutputQueue::Late& late : std::exchange(output_.late(), {})) {
+    if (late.from.from_opener) {
+      ClientMux* const mux = calls_.Find(late.from.mux_id);
+      if (mux == nullptr) continue;
+      mux->opening = OutputQueue::NeverLeaves();
+      mux->too_late = !late.expired;
+      if (mux->too_late) wheel_.Set(&mux->deadline_timer, now_);
+    } else if (!late.expired) {
+      PushError({.mux_id = late.from.mux_id,
+                 .seq = late.seq,
+                 .op = Op::kResponse,
+                 .flags = kFlagEof | kFlagPayloadIsErr},
+                WithDelivery(absl::ResourceExhaustedError(
+                                 "overloaded: the connection is too slow or too full to carry the "
+                                 "response before its deadline"),
+                             Delivery::kExecuted),
+                Priority::kDefault);
+    }
+  }
 }
 
 bool Session::HasEnded(const MessageNote& note) {
@@ -55,6 +86,24 @@ void Session::ForgetAnswers(uint64_t id) {
   cancelled_by_peer_.insert(id);
   output_.OnCallEnded();
   PruneSoon();
+}
+
+// --- Responses on a full link ---
+
+size_t Session::LargeResponseOf(const HandlerEntry& entry) const {
+  const size_t mean = response_sizes_.Of(entry).mean;
+  return mean >= SplitSize::kLeast ? mean : 0;
+}
+
+bool Session::ResponseWouldBeLate(const HandlerEntry& entry, Priority priority, size_t more_ahead,
+                                  TimePoint received, TimePoint deadline, TimePoint now) {
+  const size_t bytes = response_sizes_.Of(entry).low;
+  if (!entry.limits.automatic || bytes < kLeastRejectedResponse) return false;
+  const bool has_classes = config_.extensions.fragments != 0;
+  const bool in_lane = has_classes && bytes >= SplitSize::kLeast;
+  return output_.WouldBeLate(bytes,
+                             OutputQueue::ClassOf(has_classes ? priority : Priority::kNormal),
+                             in_lane, in_lane ? more_ahead : 0, received, deadline, now);
 }
 
 // --- Cancelled calls ---

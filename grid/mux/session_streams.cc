@@ -37,9 +37,9 @@ absl::StatusOr<StreamMux*> Session::OpenStream(const StreamArgs& args, StreamSin
   const bool credits = config_.extensions.credits != 0;
   const bool extended = credits || args.compressed.original_bytes != 0 ||
                         IsExtended(args.handler, args.priority, args.meta);
-  absl::Status allowed =
-      CheckOutgoing(args.handler, args.compressed.OriginalSize(args.initial), args.initial.size(),
-                    extended ? BlockBytes(args.meta) : 0, args.priority, args.deadline);
+  absl::Status allowed = CheckOutgoing(
+      Lane::kStream, args.handler, args.compressed.OriginalSize(args.initial), args.initial.size(),
+      extended ? BlockBytes(args.meta) : 0, args.priority, args.deadline);
   CountedCall counted =
       BeginCalled(args.handler, args.subroute, args.initial.size(), args.meta.trace);
   if (!allowed.ok()) {
@@ -287,7 +287,7 @@ Session::SendResult Session::Send(StreamMux* mux, PayloadRef payload,
   }
   const bool credits = config_.extensions.credits != 0;
   if (credits && WaitForOutput(mux, OutputSizeOf(payload))) return SendResult::kNoCredit;
-  if (!credits && !OutputAllows(OutputSizeOf(payload), mux->priority)) {
+  if (!credits && !OutputAllows(Lane::kStream, OutputSizeOf(payload), mux->priority)) {
     counters_.Count(Drop::kOutputLimit);
     return SendResult::kOutputFull;
   }

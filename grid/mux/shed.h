@@ -22,6 +22,7 @@ enum class Shed : uint8_t {
   kWorkerQueueLimit,   // Limits::max_worker_queue
   kBufferLimit,        // Limits::max_buffered_bytes, or the peer's share of it
   kCancelledLimit,     // Limits::max_resets
+  kLinkBacklog,        // its response would wait too long for the connection
   // At the caller.
   kRetryBudget,
   kCount,
@@ -43,6 +44,7 @@ inline std::string_view ShedName(Shed why) {
                                          "worker-queue-limit",
                                          "buffer-limit",
                                          "cancelled-limit",
+                                         "link-backlog",
                                          "retry-budget"};
   static_assert(std::size(kNames) == static_cast<size_t>(Shed::kCount));
   return kNames[static_cast<size_t>(why)];

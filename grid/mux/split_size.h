@@ -1,8 +1,8 @@
 // SplitSize: how many bytes the next Split may carry (grid/docs/protocol.md, "Bulk").
 //
 // Larger fragments need fewer system calls, but a small message may have to wait for a whole one.
-// So they grow only while the connection takes them quickly and carries nothing else. A state
-// machine that belongs to one OutputQueue.
+// So a fragment is as large as the connection carries in kOnTheWire. A state machine that belongs to
+// one OutputQueue.
 #ifndef GRID_GRID_MUX_SPLIT_SIZE_H_
 #define GRID_GRID_MUX_SPLIT_SIZE_H_
 
@@ -12,6 +12,7 @@
 #include <cstdint>
 
 #include "grid/base/clock.h"
+#include "grid/mux/link_rate.h"
 
 namespace grid {
 
@@ -25,16 +26,19 @@ class SplitSize {
 
   size_t usual() const { return usual_; }
   // A multiple of the usual size, so that an attachment's fragments stay aligned.
-  size_t At(TimePoint now) const {
-    if (usual_ == 0 || now < quiet_from_) return usual_;
-    const uint64_t earned = std::min<uint64_t>(quick_bytes_ / 4, most_);
-    return std::max<size_t>(earned / usual_, 1) * usual_;
+  size_t At(const LinkRate& rate, TimePoint now) const {
+    if (usual_ == 0) return 0;
+    // A socket takes some megabytes at once, however slow its link is. So this holds until there is
+    // a measured rate.
+    uint64_t multiple = std::min<uint64_t>(quick_bytes_ / 4, most_) / usual_;
+    if (const auto time = rate.TimeFor(usual_, now); time > Duration(0)) {
+      multiple = std::min(multiple, static_cast<uint64_t>(kOnTheWire / *time));
+    }
+    return std::max<size_t>(multiple, 1) * usual_;
   }
 
-  // A write begins: of `fragment_bytes` of one large payload, or with 0 of other messages.
-  void OnWrite(size_t fragment_bytes, TimePoint now) {
-    if (fragment_bytes == 0) quiet_from_ = now + kQuiet;
-    quick_bytes_ += fragment_bytes;
+  void OnWrite(size_t bytes, TimePoint now) {
+    quick_bytes_ += bytes;
     write_began_ = now;
   }
   // The write has ended, but not at once.
@@ -43,15 +47,13 @@ class SplitSize {
   }
 
  private:
-  // Small messages that follow each other more closely never meet a grown fragment.
-  static constexpr std::chrono::milliseconds kQuiet{20};
-  // The longest that a grown fragment should keep the first small message waiting.
+  static constexpr std::chrono::microseconds kOnTheWire{500};
+  // After a write that takes longer, fragments have to grow again.
   static constexpr std::chrono::milliseconds kSlow{5};
 
   size_t usual_ = 0;
   size_t most_ = 0;
   uint64_t quick_bytes_ = 0;  // written since the last slow write
-  TimePoint quiet_from_;
   TimePoint write_began_;
 };
 

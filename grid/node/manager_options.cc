@@ -35,6 +35,7 @@ constexpr ExtensionSwitch kSwitches[] = {
     {"batches", [](ExtensionOptions& offered) { offered.batches = false; }},
     {"unmasked", [](ExtensionOptions& offered) { offered.unmasked = false; }},
     {"tls", [](ExtensionOptions& offered) { offered.tls = false; }},
+    {"unchecked", [](ExtensionOptions& offered) { offered.unchecked = false; }},
 };
 constexpr char kAll[] = "all";
 

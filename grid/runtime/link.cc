@@ -7,6 +7,7 @@
 #include "absl/strings/str_cat.h"
 #include "grid/runtime/complete.h"
 #include "grid/runtime/inline_calls.h"
+#include "grid/runtime/pool_trimmer.h"
 #include "grid/runtime/running_call.h"
 #include "grid/runtime/stream_end.h"
 #include "handlers/delivery.h"
@@ -102,10 +103,14 @@ Link::Link(const LinkConfig& config, const LinkServices& services, IoLoop& loop,
       activity_(std::move(activity)),
       session_(ConfigFor(config_.session, loop, caller_), *services_.handlers, *services_.pool,
                counters_, *this, services_.clock->Now()),
+      held_(session_, config_.session.max_output_bytes),
       compressor_(services_.codec, config_.session.extensions, *services_.pool,
                   session_.payload_limit()),
       transport_(std::move(transport)),
-      writes_directly_(config_.direct_writes && transport_->CanWriteDirectly()) {}
+      writes_directly_(config_.direct_writes && transport_->CanWriteDirectly()) {
+  // Other threads may find the link before Start, and must not write to it then.
+  Hold();
+}
 
 Link::~Link() = default;
 
@@ -115,13 +120,15 @@ void Link::Start(Buffer first, bool writing) {
   self_ = shared_from_this();
   transport_->SetMaxMessageBytes(config_.session.max_message_bytes);
   if (config_.session.extensions.unmasked != 0) transport_->StopMasking();
+  gathers_ = transport_->CanGather();
+  if (transport_->CanSplice()) session_.AllowSplices();
   transport_->SetHandler(this);
   Event event(*this);
   if (!first.is_nil()) {
     first_ = std::move(first);
     if (writing) {
       AwaitWritten();
-    } else if (Write(first_.mutable_view())) {
+    } else if (const MessageParts message{first_.mutable_view()}; Write({&message, 1})) {
       first_ = Buffer();
     }
   }
@@ -138,12 +145,14 @@ void Link::BeginEvent() {
 }
 
 void Link::EndEvent(bool last) {
+  if (!held_.empty()) StartHeldCalls();
   RunReady();
   in_event_ = false;
   if (!for_workers_.empty()) {
     services_.inline_calls != nullptr ? services_.inline_calls->Submit(for_workers_, now_)
                                       : services_.workers->Submit(for_workers_);
   }
+  if (held_.HasJustFilled()) HoldScheduledCalls();
   // Other threads can work while this one writes. Otherwise they are woken last: a caller that
   // preempts this thread should find the lock free for its next call.
   if (session_.output_bytes() != 0) internal::WakeBatch::End();
@@ -216,6 +225,7 @@ void Link::OnClosed(CloseCause cause, std::string_view detail) {
     // A handler may keep the link for long, but must not keep the memory of other calls.
     if (self->session_.writing()) self->FinishWrite();
     self->session_.ReleaseAttachments();
+    if (self->services_.trimmer != nullptr) self->services_.trimmer->Check();
     self->activity_.reset();
   });
 }
@@ -230,38 +240,42 @@ void Link::Settle() {
   }
   session_.GoOn();
   Flush();
+  if (!held_.empty() && !writing_) PostEvent();  // no write is left whose end would release them
   ArmTimer();
   if (!drained_ && session_.Drained()) {
     drained_ = true;
     owner_->OnLinkDrained(*this);
   }
   session_.ReleaseAttachments();
+  if (services_.trimmer != nullptr) services_.trimmer->Check();
 }
 
 void Link::Flush() {
   for (size_t bulk = 0; !writing_ && !down_ && session_.CanStartWrite();) {
     const bool is_bulk = session_.OnlyBulkWaits();
     if (is_bulk && bulk >= kBulkPerEvent) return PostEvent();
-    const MutableBytes message = session_.StartWrite();
-    const BytesView tail = session_.writing_tail();
-    if (is_bulk) bulk += message.size() + tail.size();
-    if (Write(message, tail)) FinishWrite();
+    session_.StartWrite();
+    if (gathers_) session_.Gather();
+    const std::span<const MessageParts> messages = session_.writing_parts();
+    for (const MessageParts& message : messages) bulk += is_bulk ? message.size() : 0;
+    if (Write(messages)) FinishWrite();
   }
 }
 
 // True: written already.
-bool Link::Write(MutableBytes message, BytesView tail) {
-  if (!tail.empty() && !transport_->CanWriteInParts()) {
-    joined_ = pool().Take(message.size() + tail.size());
-    std::copy(tail.begin(), tail.end(), std::copy(message.begin(), message.end(), joined_.data()));
-    message = joined_.mutable_view();
-    tail = {};
-  }
-  if (tail.empty() ? transport_->Write(message) : transport_->WriteInParts(message, tail)) {
-    return true;
-  }
+bool Link::Write(std::span<const MessageParts> messages) {
+  if (gathers_ ? transport_->WriteGathered(messages) : WriteOne(messages.front())) return true;
   AwaitWritten();
   return false;
+}
+
+bool Link::WriteOne(MessageParts message) {
+  if (message.tail.empty()) return transport_->Write(message.head);
+  if (transport_->CanWriteInParts()) return transport_->WriteInParts(message.head, message.tail);
+  joined_ = pool().Take(message.size());
+  std::copy(message.tail.begin(), message.tail.end(),
+            std::copy(message.head.begin(), message.head.end(), joined_.data()));
+  return transport_->Write(joined_.mutable_view());
 }
 
 void Link::FinishWrite() {
@@ -390,6 +404,11 @@ void Link::RunTasks() {
   BeginEvent();
   tasks_.Drain([this](std::unique_ptr<LinkTask> task) { task->Run(*this); });
   EndEvent(/*last=*/true);
+}
+
+std::unique_ptr<WorkerTask> Link::Withdraw(WorkerTask& task) {
+  if (std::unique_ptr<WorkerTask> held = held_.Withdraw(task)) return held;
+  return task.demand().entry->is_scheduled() ? services_.workers->Withdraw(task) : nullptr;
 }
 
 absl::Status Link::CountShed(Shed why, const HandlerEntry& entry) {
@@ -535,8 +554,16 @@ SessionHost::Admit Link::ServeTimed(const HandlerEntry& entry, const InboundRequ
 
 SessionHost::Admit Link::Serve(const HandlerEntry& entry, const InboundRequest& request,
                                RunningRequest** running, const internal::OutcomeReport* report) {
+  using Verdict = HeldCalls::Verdict;
+  Verdict verdict = Verdict::kStart;
+  if (session_.has_backlog() || !held_.empty()) [[unlikely]] {
+    verdict = held_.Judge({.entry = &entry,
+                           .priority = request.priority,
+                           .received = Now(),
+                           .deadline = request.deadline});
+  }
   const auto* function = std::get_if<SingleFunction>(&entry.function);
-  if (function != nullptr && !entry.is_scheduled()) {
+  if (function != nullptr && !entry.is_scheduled() && verdict == Verdict::kStart) {
     RequestContext context(caller_, entry.id, entry.subroute, request.deadline,
                            services_.pool.get(), services_.interceptors.get());
     if (!request.meta.empty()) context.set_meta(request.meta);
@@ -570,7 +597,12 @@ SessionHost::Admit Link::Serve(const HandlerEntry& entry, const InboundRequest& 
   if (!request.meta.empty() && !call->KeepMeta(request.meta)) return Admit::kRefused;
   if (report != nullptr) call->ReportTo(*report);
   *running = call.get();
-  if (entry.is_scheduled()) {
+  if (verdict == Verdict::kLate) {
+    RunningCall& late = *call;
+    late.Reject(std::move(call), Shed::kLinkBacklog);
+  } else if (verdict == Verdict::kHold) {
+    held_.Hold(std::move(call));
+  } else if (entry.is_scheduled()) {
     Schedule(std::move(call));
   } else if (const auto answered = RunningCall::StartAtOnce(std::move(call))) {
     answered->Give(nullptr);

@@ -20,6 +20,7 @@
 #include <memory>
 #include <mutex>
 #include <optional>
+#include <span>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -32,6 +33,7 @@
 #include "grid/mux/session.h"
 #include "grid/runtime/activity.h"
 #include "grid/runtime/call_cancellation.h"
+#include "grid/runtime/held_calls.h"
 #include "grid/runtime/io_loop.h"
 #include "grid/runtime/orphans.h"
 #include "grid/runtime/payload_compressor.h"
@@ -46,6 +48,7 @@ namespace grid {
 
 class InlineCalls;
 class Link;
+class PoolTrimmer;
 class StreamEnd;
 
 // Called on the loop's thread. Outlives the link.
@@ -81,6 +84,7 @@ struct LinkServices {
   std::shared_ptr<internal::Alarms> alarms = nullptr;
   const std::function<AttachmentMemory(size_t)>* attachment_memory = nullptr;  // null: none
   InlineCalls* inline_calls = nullptr;  // of the link's loop; null: only workers run their handlers
+  std::shared_ptr<PoolTrimmer> trimmer = nullptr;
 };
 
 class Link final : public std::enable_shared_from_this<Link>,
@@ -122,6 +126,8 @@ class Link final : public std::enable_shared_from_this<Link>,
 
   // Submits `task` to the scheduler at the end of the present event.
   void Schedule(std::unique_ptr<WorkerTask> task) { for_workers_.push_back(std::move(task)); }
+  // Takes back a call that waits for room on the connection, or in the scheduler. Null if it does not.
+  std::unique_ptr<WorkerTask> Withdraw(WorkerTask& task);
   // Counts a call whose handler will not run, and returns its error.
   absl::Status CountShed(Shed why, const HandlerEntry& entry);
 
@@ -202,6 +208,10 @@ class Link final : public std::enable_shared_from_this<Link>,
   bool NeedsEvent() const;
   void AfterDirectWrite(bool written);
 
+  // link_backlog.cc
+  void StartHeldCalls();
+  void HoldScheduledCalls();
+
   void RunTasks();
   void RunReady();
   void Settle();
@@ -210,7 +220,8 @@ class Link final : public std::enable_shared_from_this<Link>,
   // `last`: the thread returns to its io_context next.
   void EndEvent(bool last);
   void Flush();
-  bool Write(MutableBytes message, BytesView tail = {});
+  bool Write(std::span<const MessageParts> messages);
+  bool WriteOne(MessageParts message);
   void FinishWrite();
   void AwaitWritten();
   void Down(const absl::Status& status, std::string_view cause);
@@ -229,6 +240,7 @@ class Link final : public std::enable_shared_from_this<Link>,
 
   SessionCounters counters_;
   Session session_;
+  HeldCalls held_;
   const PayloadCompressor compressor_;
   std::unique_ptr<Transport> transport_;
   const bool writes_directly_;
@@ -244,6 +256,7 @@ class Link final : public std::enable_shared_from_this<Link>,
   // Completions for the end of the event, oldest first. While there are any, an event is under way
   // or posted.
   std::vector<ReadyCompletion> ready_;
+  bool gathers_ = false;  // Transport::CanGather
   bool writing_ = false;
   bool down_ = false;
   bool drained_ = false;  // the owner was told

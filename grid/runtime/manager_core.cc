@@ -13,6 +13,7 @@
 #include "grid/runtime/check_options.h"
 #include "grid/runtime/inline_calls.h"
 #include "grid/runtime/peer.h"
+#include "grid/runtime/pool_trimmer.h"
 #include "grid/runtime/stats_sum.h"
 #include "grid/runtime/tls_options.h"
 #include "grid/transport/beast_network.h"
@@ -98,6 +99,7 @@ ManagerCore::ManagerCore(ManagerOptions options)
       codec_(ZstdCodec::Create(options_.dictionaries)),
       loops_(MakeLoops(options_)),
       alarms_(std::make_shared<Alarms>(loops_->at(0).io(), options_.clock)),
+      trimmer_(std::make_shared<PoolTrimmer>(pool_, alarms_)),
       calls_(options_.count_calls ? std::make_unique<HandlerCalls>(loops_) : nullptr),
       workers_(MakeWorkers(options_)),
       random_(MakeRandom(options_.seed)) {
@@ -442,7 +444,9 @@ Extensions ManagerCore::extensions(Side side, bool encrypted) const {
           .batches = fragment != 0 && offered.batches,
           .unmasked = fragment != 0 && offered.unmasked,
           .tls = fragment != 0 && offered.tls && encrypted,
-          .renew = offered.goaway && watches_credentials_};
+          .renew = offered.goaway && watches_credentials_,
+          .unchecked = tail != 0 && offered.bulk && offered.unchecked,
+          .reassemblies = fragment != 0 ? options_.limits.max_reassemblies : 0};
 }
 
 LinkServices ManagerCore::services(const IoLoop& loop) {
@@ -456,7 +460,8 @@ LinkServices ManagerCore::services(const IoLoop& loop) {
           server_interceptors_,
           alarms_,
           options_.attachment_memory ? &options_.attachment_memory : nullptr,
-          inline_calls_.empty() ? nullptr : inline_calls_[loop.index()].get()};
+          inline_calls_.empty() ? nullptr : inline_calls_[loop.index()].get(),
+          trimmer_};
 }
 
 Activity ManagerCore::activity() const {

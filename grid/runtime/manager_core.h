@@ -211,6 +211,7 @@ class ManagerCore final : public std::enable_shared_from_this<ManagerCore> {
   const absl::StatusOr<std::shared_ptr<ZstdCodec>> codec_;  // Start returns its error
   std::shared_ptr<IoLoops> loops_;
   const std::shared_ptr<Alarms> alarms_;
+  const std::shared_ptr<PoolTrimmer> trimmer_;
   const std::unique_ptr<HandlerCalls> calls_;
   const std::shared_ptr<WorkerPool> workers_;
   std::vector<std::unique_ptr<InlineCalls>> inline_calls_;  // one for each loop, or none

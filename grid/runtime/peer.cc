@@ -134,6 +134,7 @@ void Peer::Install(Established established) {
                                .max_reassembly_bytes = options.limits.max_reassembly_bytes,
                                .max_reassemblies = options.limits.max_reassemblies};
   config.session.max_output_bytes = options.limits.max_output_bytes;
+  config.session.automatic = options.limits.automatic;
   config.session.max_inflight = options.limits.max_inflight;
   config.session.max_window_bytes = options.limits.max_window_bytes;
   config.session.max_resets = options.limits.max_resets;

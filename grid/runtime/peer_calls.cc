@@ -379,6 +379,7 @@ absl::StatusOr<Stream> Peer::OpenStream(HandlerId handler, const SubrouteId* sub
 // What no session would take is refused before it is copied; the session says and counts the same.
 absl::Status Peer::CheckPayload(std::string_view what, size_t bytes) {
   const Limits& limits = core_->options().limits;
+  if (bytes <= limits.max_message_bytes) return absl::OkStatus();
   const bool fragments = core_->extensions(ManagerCore::Side::kDialer).fragments != 0;
   const size_t limit = fragments ? std::max(limits.max_message_bytes, limits.max_payload_bytes)
                                  : limits.max_message_bytes;

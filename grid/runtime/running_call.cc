@@ -4,6 +4,7 @@
 #include <exception>
 #include <variant>
 
+#include "handlers/internal/reserved_ids.h"
 #include "handlers/internal/user_code.h"
 
 namespace grid {
@@ -64,11 +65,27 @@ std::unique_ptr<RunningCall> RunningCall::StartAtOnce(std::unique_ptr<RunningCal
   return answered;
 }
 
+void RunningCall::StartHeld(std::unique_ptr<WorkerTask> call) {
+  StartOnLoop(AsCall(std::move(call)));
+}
+
+Buffer RunningCall::HandOver(Buffer payload) {
+  // What the library's own handlers keep, such as the messages in a mailbox, is still buffered.
+  if (internal::reserved::Contains(entry().id)) return payload;
+  charged_ = internal::HandOver(payload);
+  link_.pool().Charge(static_cast<ptrdiff_t>(charged_));
+  return payload;
+}
+
+void RunningCall::EndCharge() {
+  if (charged_ != 0) link_.pool().Charge(-static_cast<ptrdiff_t>(std::exchange(charged_, 0)));
+}
+
 void RunningCall::StartOnLoop(std::unique_ptr<RunningCall> call) {
   const auto& function = call->entry().function;
   if (const auto* starter = std::get_if<SingleStarter>(&function)) {
     call->reply_given_out_ = true;
-    Buffer payload = std::move(call->payload_);
+    Buffer payload = call->HandOver(std::move(call->payload_));
     RequestContext& context = call->context_;
     SingleReply reply(call.release());
     // After an exception the reply answers for the call when it is destroyed.
@@ -89,7 +106,7 @@ asio::awaitable<void> RunningCall::RunCoroutine(std::unique_ptr<RunningCall> cal
   absl::StatusOr<Buffer> result;
   try {
     // In steps: g++ 12 destroys a temporary of a co_await expression twice.
-    Buffer payload = std::move(call->payload_);
+    Buffer payload = call->HandOver(std::move(call->payload_));
     asio::awaitable<absl::StatusOr<Buffer>> running =
         std::get<SingleCoroutine>(call->entry().function)(std::move(payload), call->context_);
     result = co_await std::move(running);
@@ -109,7 +126,10 @@ absl::StatusOr<Buffer> RunningCall::RunFunction() {
     fault_ = link_.services().codec->Decompress(frame, request_.compressed, link_.pool(), &payload);
     if (fault_ != CompressionFault::kNone) return Buffer();
   }
-  if (payload.has_attachment()) context_.set_attachment(&payload.attachment());
+  if (payload.has_attachment()) {
+    payload = HandOver(std::move(payload));
+    context_.set_attachment(&payload.attachment());
+  }
   absl::StatusOr<Buffer> result = internal::RunHandler(
       [&] { return std::get<SingleFunction>(entry().function)(payload, context_); });
   context_.set_attachment(nullptr);
@@ -118,7 +138,7 @@ absl::StatusOr<Buffer> RunningCall::RunFunction() {
 
 void RunningCall::RunOnWorker(const Permit& permit) {
   // The worker may have read the clock just before the call arrived.
-  context_.set_queue_time(std::max(permit.started - demand().received, Duration(0)));
+  context_.set_queue_time(std::max(permit.started - context_.received(), Duration(0)));
   if (entry().run_on == RunOn::kIoThread) return permit_.Hold(*link_.services().workers, permit);
   End(RunFunction());
 }
@@ -156,6 +176,7 @@ void RunningCall::Reply(absl::StatusOr<Buffer> result) {
 void RunningCall::End(absl::StatusOr<Buffer>&& result) {
   context_.Finish();
   permit_.Reset();
+  EndCharge();
   result_ = std::move(result);
   CompressResult();
 }
@@ -213,10 +234,8 @@ void RunningCall::Give(RunningRequest* running) {
 }
 
 void RunningCall::Cancel(const absl::Status& why) {
-  if (entry().is_scheduled()) {
-    if (std::unique_ptr<WorkerTask> self = link_.services().workers->Withdraw(*this)) {
-      return Reject(std::move(self), ShedFor(why));
-    }
+  if (std::unique_ptr<WorkerTask> self = link_.Withdraw(*this)) {
+    return Reject(std::move(self), ShedFor(why));
   }
   in_callback_ = true;
   context_.Cancel(why);

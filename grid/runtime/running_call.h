@@ -32,6 +32,7 @@ class RunningCall final : public RunningRequest,
   // `payload`: the request's, copied.
   RunningCall(Link& link, const HandlerEntry& entry, const InboundRequest& request,
               Buffer&& payload);
+  ~RunningCall() override { EndCharge(); }
   // Copies the request's trace and metadata into the context. False: the pool has no room.
   bool KeepMeta(const CallMeta& meta);
   // Before the handler starts.
@@ -40,6 +41,8 @@ class RunningCall final : public RunningRequest,
   // Loop thread, inside OnRequest: starts a handler that runs there. Returns the call if it has been
   // answered already; the answer is then to be given with Give.
   static std::unique_ptr<RunningCall> StartAtOnce(std::unique_ptr<RunningCall> call);
+  // Loop thread, later: the same for a call that was held.
+  static void StartHeld(std::unique_ptr<WorkerTask> call);
   // Gives the answer to the session; `running`: null for one that never became pending.
   void Give(RunningRequest* running);
 
@@ -73,6 +76,9 @@ class RunningCall final : public RunningRequest,
   absl::StatusOr<Buffer> RunFunction();
   // Any thread: the handler has returned.
   static void Answer(std::unique_ptr<RunningCall> call, absl::StatusOr<Buffer>&& result);
+  // The handler may keep the bytes of `payload`. They count against the budget until it has ended.
+  Buffer HandOver(Buffer payload);
+  void EndCharge();
   void End(absl::StatusOr<Buffer>&& result);
   bool TryAnswerDirectly();
   static void PostToLink(std::unique_ptr<RunningCall> call);
@@ -89,6 +95,7 @@ class RunningCall final : public RunningRequest,
   HeldPermit permit_;             // of a handler on the I/O thread that has a concurrency limit
   const InboundRequest request_;  // its views are not used
   Buffer payload_;
+  size_t charged_ = 0;  // to the pool, for the bytes that were handed over
   KeptCallMeta meta_;
   RequestContext context_;
   internal::OutcomeReport report_;

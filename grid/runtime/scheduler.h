@@ -33,6 +33,7 @@
 #include <vector>
 
 #include "absl/container/flat_hash_map.h"
+#include "grid/mux/misses.h"
 #include "grid/mux/output_queue.h"
 #include "grid/runtime/call_times.h"
 #include "grid/runtime/inline_policy.h"
@@ -61,27 +62,6 @@ struct Bulkhead {
   HandlerLimits limits;
   size_t running = 0;
   size_t waiting = 0;
-};
-
-// The evidence that the calls of a flow miss their deadlines. Without it, the scheduler gives each
-// call the benefit of the doubt.
-class Misses {
- public:
-  void OnSuccess() { level_ -= level_ > 0 ? 1 : 0; }
-  void OnMiss(Duration timeout, TimePoint now);
-  // Whether calls with about this timeout have often missed it lately.
-  bool Threaten(Duration timeout, TimePoint now) const {
-    return timeout / 2 <= timeout_ && Threaten(now);
-  }
-  bool Threaten(TimePoint now) const { return level_ >= kThreat && (now - last_) / 5 < timeout_; }
-
- private:
-  // A leaky bucket, which fills while more than one call in 20 misses its deadline.
-  static constexpr uint32_t kPerMiss = 20, kThreat = 50, kFull = 100;
-
-  uint32_t level_ = 0;
-  Duration timeout_{0};  // of the last call that missed it
-  TimePoint last_ = {};
 };
 
 struct Route {

@@ -33,12 +33,6 @@ Duration Scaled(Duration time, size_t numerator, size_t denominator) {
 
 }  // namespace
 
-void scheduling::Misses::OnMiss(Duration timeout, TimePoint now) {
-  level_ = std::min(((now - last_) / 5 < timeout_ ? level_ : 0) + kPerMiss, kFull);
-  timeout_ = timeout;
-  last_ = now;
-}
-
 void Scheduler::Submit(std::unique_ptr<WorkerTask> task, TimePoint now, Rejections& rejected) {
   const Demand& demand = task->demand();
   if (now >= demand.deadline) return rejected.push_back({std::move(task), Shed::kExpired});

@@ -6,6 +6,7 @@
 #include "grid/base/if_alive.h"
 #include "grid/runtime/complete.h"
 #include "handlers/delivery.h"
+#include "handlers/internal/reserved_ids.h"
 #include "handlers/internal/user_code.h"
 
 namespace grid {
@@ -80,6 +81,7 @@ void StreamEnd::Run(Action action) {
 
 void StreamEnd::BeginCall(HandlerId handler, const ParentCall& parent) {
   name_ = handler.name();
+  of_library_ = internal::reserved::Contains(handler);
   if (parent) parent_.Start(parent.Get().cancellation, internal::IfAlive(this, &StreamEnd::Cancel));
 }
 

@@ -144,6 +144,8 @@ class StreamEnd final : public StreamBackend,
   void StartRead(StreamReader reader);
   void Arrive(BytesView payload, bool last);
   void GiveCredits();
+  // The program may keep a message that it has read for as long as it likes.
+  PieceResult HandedOver(PieceResult read) const;
   PieceResult ReadBlocking(Timeout timeout);
   void EndRead(uint64_t number, const absl::Status& why);
 
@@ -186,6 +188,7 @@ class StreamEnd final : public StreamBackend,
   bool waits_for_connection_ = false;
   // Handler's end; set before the object is shared.
   const HandlerEntry* entry_ = nullptr;
+  bool of_library_ = false;  // the messages that it has read are still buffered
   Buffer initial_;
   KeptCallMeta meta_;
   std::optional<RequestContext> context_;

@@ -7,6 +7,7 @@
 
 #include "grid/runtime/stream_end.h"
 #include "handlers/delivery.h"
+#include "handlers/internal/reserved_ids.h"
 #include "handlers/internal/user_code.h"
 
 namespace grid {
@@ -56,6 +57,7 @@ StreamSink* StreamEnd::Serve(std::shared_ptr<Link> link, const HandlerEntry& ent
     return nullptr;
   }
   end->entry_ = &entry;
+  end->of_library_ = internal::reserved::Contains(entry.id);
   end->context_.emplace(link->caller(), entry.id, entry.subroute, stream.deadline, &link->pool(),
                         link->services().interceptors.get());
   end->context_->set_meta(end->meta_.view());

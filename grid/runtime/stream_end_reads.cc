@@ -55,7 +55,7 @@ void StreamEnd::StartRead(StreamReader reader) {
     }
   }
   if (taken->first_unsettled) GiveCredits();
-  Later(here, reader.With(std::move(taken->result)));
+  Later(here, reader.With(HandedOver(std::move(taken->result))));
 }
 
 void StreamEnd::EndRead(uint64_t number, const absl::Status& why) {
@@ -89,7 +89,7 @@ PieceResult StreamEnd::ReadBlocking(Timeout timeout) {
   }
   if (taken.has_value()) {
     if (taken->first_unsettled) GiveCredits();
-    return std::move(taken->result);
+    return HandedOver(std::move(taken->result));
   }
   std::optional<internal::Alarms::Id> alarm;
   PieceResult result = BlockingCall<PieceResult>([&](auto handler) {
@@ -106,7 +106,12 @@ PieceResult StreamEnd::ReadBlocking(Timeout timeout) {
   return result;
 }
 
-// Whoever takes the first tells the session; until that happens, others only add to it.
+PieceResult StreamEnd::HandedOver(PieceResult read) const {
+  if (!of_library_ && read.ok() && read->has_value()) internal::HandOver((*read)->bytes);
+  return read;
+}
+
+// The reader of the first message notifies the session. Until that happens, others only add to it.
 void StreamEnd::GiveCredits() {
   Run([](StreamEnd& self, Session* session, StreamMux* mux) {
     StreamInbox::Unsettled read;
@@ -152,6 +157,7 @@ void StreamEnd::Arrive(BytesView payload, bool last) {
   }
   const size_t size = payload.size() + PayloadRef(bytes).attached_bytes();
   link->session().Consumed(mux_, last ? 1 : 0, size, link->Now());
+  if (!of_library_) internal::HandOver(bytes);
   reader.Complete(&link->loop().io(), std::optional<Piece>({std::move(bytes), last}));
 }
 

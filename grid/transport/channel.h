@@ -8,7 +8,7 @@
 //   ws.next_layer()
 //
 // It is an AsyncReadStream and AsyncWriteStream. After the upgrade the transport goes on with Settle,
-// Read, TryWrite and Write. Close is always abrupt: the closing handshake is the WebSocket's, and
+// Read, TryWrite and WriteBy. Close is always abrupt: the closing handshake is the WebSocket's, and
 // code that waits for the peer uses a timer on our clock.
 #ifndef GRID_GRID_TRANSPORT_CHANNEL_H_
 #define GRID_GRID_TRANSPORT_CHANNEL_H_
@@ -134,16 +134,15 @@ class Channel {
   // Reads what has arrived into `first`, and perhaps beyond that into `second`. `ec` is would_block when
   // that is nothing.
   size_t TryRead(MutableBytes first, MutableBytes second, error_code& ec);
-  // Writes what the kernel takes at once; `ec` is would_block when that is nothing.
-  size_t TryWrite(const FrameWriter::Buffers& from, error_code& ec) {
-    return records_.has_value() ? records_->Write(from, ec) : socket_.write_some(from, ec);
-  }
-  // After a TryWrite of the same that would block.
-  template <typename Handler>
-  void Write(const FrameWriter::Buffers& from, Handler handler) {
-    When(
-        Socket::wait_write, [this, from](error_code& ec) { return TryWrite(from, ec); },
-        std::move(handler));
+  // Writes what the kernel takes at once; `ec` is would_block when that is nothing. With `more`, the
+  // kernel waits for the bytes that follow before it sends a segment that is not full.
+  size_t TryWrite(FrameWriter::Buffers from, bool more, error_code& ec);
+  // The same from a pipe. Not under TLS.
+  size_t TrySplice(PipedBytes from, bool more, error_code& ec);
+  // After one of these would block. `write` tries it again, until it does not.
+  template <typename Attempt, typename Handler>
+  void WriteBy(Attempt write, Handler handler) {
+    When(Socket::wait_write, write, std::move(handler));
   }
 
   template <typename Buffers, typename Token>

@@ -4,7 +4,6 @@
 
 #include <algorithm>
 #include <cassert>
-#include <cstring>
 #include <new>
 #include <utility>
 
@@ -24,22 +23,19 @@ std::string_view FitReason(std::string_view reason) {
 
 void FrameWriter::SetMessage(MutableBytes message) {
   assert(!has_message());
-  message_ = message;
+  messages_.push_back({message});
 }
 
-void FrameWriter::SetMessage(BytesView head, BytesView tail) {
-  assert(!masks_ && !tail.empty());
-  front_.resize(kMaxFrameHeader);
-  front_.insert(front_.end(), head.begin(), head.end());
-  SetMessage(MutableBytes(front_).subspan(kMaxFrameHeader));
-  tail_ = tail;
+void FrameWriter::SetMessage(std::span<const MessageParts> messages) {
+  assert(!has_message() && !masks_);
+  messages_.assign(messages.begin(), messages.end());
 }
 
 void FrameWriter::Abandon() {
-  tail_ = {};
   writing_ = Writing::kClosed;
-  pending_ = {};
-  message_.reset();
+  first_pending_ = pending_.size();
+  piped_ = {};
+  messages_.clear();
   pong_.reset();
   close_.reset();
 }
@@ -68,54 +64,56 @@ void FrameWriter::SetClose(BytesView payload) {
   std::copy_n(payload.data(), close_->size, close_->bytes.data());
 }
 
-const FrameWriter::Buffers& FrameWriter::pending() {
-  if (writing_ != Writing::kNothing) return pending_;
-  if (pong_.has_value()) {
-    control_ = *pong_;
-    pong_.reset();
-    Begin(Writing::kPong, Opcode::kPong, control_.view());
-  } else if (!tail_.empty()) {
-    BeginParts();
-  } else if (message_.has_value()) {
-    const MutableBytes message = *message_;
-    message_.reset();
-    Begin(Writing::kMessage, Opcode::kBinary, message);
-  } else if (close_.has_value()) {
-    control_ = *close_;
-    Begin(Writing::kClose, Opcode::kClose, control_.view());
+FrameWriter::Buffers FrameWriter::pending() {
+  const auto begin_control = [this](Writing what, Opcode opcode, const ControlPayload& payload) {
+    control_ = payload;
+    const MessageParts frame{control_.view()};
+    Begin(what, opcode, {&frame, 1});
+  };
+  if (writing_ == Writing::kNothing) {
+    if (pong_.has_value()) {
+      begin_control(Writing::kPong, Opcode::kPong, *pong_);
+      pong_.reset();
+    } else if (has_message()) {
+      Begin(Writing::kMessage, Opcode::kBinary, messages_);
+    } else if (close_.has_value()) {
+      begin_control(Writing::kClose, Opcode::kClose, *close_);
+    }
   }
-  return pending_;
+  return Buffers(pending_).subspan(first_pending_);
 }
 
-void FrameWriter::Begin(Writing what, Opcode opcode, MutableBytes payload) {
+void FrameWriter::Begin(Writing what, Opcode opcode, std::span<const MessageParts> frames) {
   writing_ = what;
-  FrameHeader header{.opcode = opcode, .masked = to_server_, .length = payload.size()};
-  if (masks_) {
-    header.key = NextKey();
-    ApplyMask(header.key, payload);
+  pending_.clear();
+  first_pending_ = 0;
+  if (headers_.size() < frames.size()) headers_.resize(frames.size());
+  for (size_t i = 0; i < frames.size(); ++i) {
+    const MessageParts& frame = frames[i];
+    FrameHeader header{.opcode = opcode, .masked = to_server_, .length = frame.size()};
+    if (masks_) {
+      header.key = NextKey();
+      ApplyMask(header.key, frame.head);
+    }
+    pending_.emplace_back(headers_[i].data(), WriteFrameHeader(header, headers_[i].data()));
+    if (!frame.head.empty()) pending_.emplace_back(frame.head.data(), frame.head.size());
+    if (!frame.tail.empty()) pending_.emplace_back(frame.tail.data(), frame.tail.size());
   }
-  pending_[0] = boost::asio::const_buffer(header_.data(), WriteFrameHeader(header, header_.data()));
-  pending_[1] = boost::asio::const_buffer(payload.data(), payload.size());
-}
-
-void FrameWriter::BeginParts() {
-  const size_t head = front_.size() - kMaxFrameHeader;
-  const size_t header =
-      WriteFrameHeader({.masked = to_server_, .length = head + tail_.size()}, header_.data());
-  uint8_t* const begin = front_.data() + kMaxFrameHeader - header;
-  std::memcpy(begin, header_.data(), header);
-  writing_ = Writing::kMessage;
-  pending_ = {boost::asio::const_buffer(begin, header + head),
-              boost::asio::const_buffer(tail_.data(), tail_.size())};
-  message_.reset();
-  tail_ = {};
+  piped_ = frames.back().piped;
 }
 
 void FrameWriter::Advance(size_t size) {
-  const size_t of_header = std::min(size, pending_[0].size());
-  pending_[0] += of_header;
-  pending_[1] += size - of_header;
-  if (pending_[0].size() + pending_[1].size() > 0) return;
+  for (; first_pending_ < pending_.size(); ++first_pending_) {
+    boost::asio::const_buffer& buffer = pending_[first_pending_];
+    if (size < buffer.size()) {
+      buffer += size;
+      return;
+    }
+    size -= buffer.size();
+  }
+  piped_.size -= size;
+  if (piped_.size > 0 || closed()) return;
+  if (writing_ == Writing::kMessage) messages_.clear();
   writing_ = writing_ == Writing::kClose ? Writing::kClosed : Writing::kNothing;
 }
 

@@ -4,7 +4,7 @@
 // Belongs to one transport.
 //
 //   writer.SetMessage(message);
-//   while (!writer.pending().empty()) writer.Advance(Send(writer.pending()));
+//   while (!writer.empty()) writer.Advance(Send(writer.pending()));
 #ifndef GRID_GRID_TRANSPORT_FRAME_WRITER_H_
 #define GRID_GRID_TRANSPORT_FRAME_WRITER_H_
 
@@ -13,6 +13,7 @@
 #include <cstddef>
 #include <cstdint>
 #include <optional>
+#include <span>
 #include <string_view>
 #include <vector>
 
@@ -31,8 +32,8 @@ struct ControlPayload {
 
 class FrameWriter {
  public:
-  // For sendmsg: what is left of a header, and of its payload.
-  using Buffers = std::array<boost::asio::const_buffer, 2>;
+  // For sendmsg: what is left of headers and payloads. None is empty.
+  using Buffers = std::span<const boost::asio::const_buffer>;
 
   // `to_server`: payloads are masked, in place, with keys of OpenSSL's generator.
   explicit FrameWriter(bool to_server) : to_server_(to_server), masks_(to_server) {}
@@ -44,9 +45,10 @@ class FrameWriter {
   // One binary message, whose bytes stay where they are until has_message() is false. One at a
   // time.
   void SetMessage(MutableBytes message);
-  // The same for a message in two parts; `head` is copied. Must not be called while masks() is true.
-  void SetMessage(BytesView head, BytesView tail);
-  bool has_message() const { return message_.has_value() || writing_ == Writing::kMessage; }
+  // The same for several messages in parts, which count as one here. Only the last may have piped
+  // bytes. Must not be called while masks() is true.
+  void SetMessage(std::span<const MessageParts> messages);
+  bool has_message() const { return !messages_.empty(); }
   // Drops all that waits, and does not use the bytes of the message any more. Nothing can be
   // written afterwards, as the frame that was begun stays incomplete.
   void Abandon();
@@ -60,28 +62,29 @@ class FrameWriter {
   // Whether nothing follows: the close frame has been written, or Abandon was called.
   bool closed() const { return writing_ == Writing::kClosed; }
 
-  // What is to be written now; both empty when there is nothing.
-  const Buffers& pending();
-  bool empty() { return pending()[0].size() + pending()[1].size() == 0; }
-  // `size` bytes of pending() have been written.
+  // What is to be written now: the buffers, and then the piped bytes. Valid until Advance.
+  Buffers pending();
+  PipedBytes piped() const { return piped_; }
+  // MessageParts::can_wait of the last of these bytes.
+  bool can_wait() const { return writing_ == Writing::kMessage && messages_.back().can_wait; }
+  bool empty() { return pending().empty() && piped_.size == 0; }
+  // `size` bytes of that have been written.
   void Advance(size_t size);
 
  private:
   enum class Writing : uint8_t { kNothing, kMessage, kPong, kClose, kClosed };
 
-  void Begin(Writing what, Opcode opcode, MutableBytes payload);
-  void BeginParts();
+  void Begin(Writing what, Opcode opcode, std::span<const MessageParts> frames);
   MaskingKey NextKey();
 
   const bool to_server_;
   bool masks_;
   Writing writing_ = Writing::kNothing;
-  Buffers pending_;
-  std::array<uint8_t, kMaxFrameHeader> header_;
-  std::optional<MutableBytes> message_;
-  // Of a message in two parts: room for the header, with the head behind it; and the tail.
-  std::vector<uint8_t> front_;
-  BytesView tail_;
+  std::vector<MessageParts> messages_;  // until they have been written
+  std::vector<std::array<uint8_t, kMaxFrameHeader>> headers_;
+  std::vector<boost::asio::const_buffer> pending_;
+  size_t first_pending_ = 0;
+  PipedBytes piped_;
   std::optional<ControlPayload> pong_;
   std::optional<ControlPayload> close_;
   ControlPayload control_;  // that is being written

@@ -19,42 +19,79 @@ namespace {
 using boost::system::error_code;
 namespace asio = boost::asio;
 
-// So much one system call reads, and writes, at the most: several records.
-constexpr size_t kReadAhead = size_t{48} << 10;
-constexpr size_t kWriteBehind = size_t{256} << 10;
+// The most that one system call reads or writes: several records. With more, the bytes leave the cache
+// between their copy and the cipher.
+constexpr size_t kReadAhead = size_t{64} << 10;
+constexpr size_t kWriteBehind = size_t{64} << 10;
 
-// What this thread has written last; most connections have nothing unsent, and need no memory.
-thread_local std::vector<char> spare;
+// The memory that this thread has used last. Most connections have no encrypted bytes that wait, and so
+// need none of their own.
+thread_local std::vector<char> spare, spare_received;
 
 long Control(BIO*, int command, long, void*) { return command == BIO_CTRL_FLUSH ? 1 : 0; }
 
-// What the next record has. The header has none of its own; so that little is copied to be behind it,
-// that record is the one that is not full.
-BytesView NextRecord(const FrameWriter::Buffers& from) {
-  static thread_local std::array<uint8_t, SSL3_RT_MAX_PLAIN_LENGTH> record;
-  const auto& [header, payload] = from;
-  const auto* const bytes = static_cast<const uint8_t*>(payload.data());
-  if (header.size() == 0) return {bytes, std::min(payload.size(), record.size())};
-  const size_t size = (header.size() + payload.size() - 1) % record.size() + 1;
-  const size_t of_header = std::min(size, header.size());
-  std::memcpy(record.data(), header.data(), of_header);
-  if (size > of_header) std::memcpy(record.data() + of_header, bytes, size - of_header);
-  return {record.data(), size};
-}
+// Cuts buffers into the plaintext of records. Small buffers are copied together. A large one is passed
+// on in full records, and the rest of its size is taken from its front, to join the small ones.
+class RecordCutter {
+ public:
+  explicit RecordCutter(FrameWriter::Buffers buffers) : buffers_(buffers) {}
+
+  // Empty at the end. Valid until the next call on this thread.
+  BytesView Next() {
+    static thread_local std::array<uint8_t, kRecord> joined;
+    size_t size = 0;
+    while (!current_.empty() || Advance()) {
+      const size_t rest = current_.size() % kRecord;
+      if (size == 0 && rest == 0) return Take(kRecord);
+      if (rest == 0 || size + rest > kRecord) break;
+      std::memcpy(joined.data() + size, Take(rest).data(), rest);
+      size += rest;
+    }
+    return {joined.data(), size};
+  }
+
+ private:
+  static constexpr size_t kRecord = SSL3_RT_MAX_PLAIN_LENGTH;
+
+  bool Advance() {
+    for (; current_.empty() && !buffers_.empty(); buffers_ = buffers_.subspan(1)) {
+      current_ = {static_cast<const uint8_t*>(buffers_.front().data()), buffers_.front().size()};
+    }
+    return !current_.empty();
+  }
+  BytesView Take(size_t size) {
+    return std::exchange(current_, current_.subspan(size)).first(size);
+  }
+
+  FrameWriter::Buffers buffers_;
+  BytesView current_;
+};
 
 }  // namespace
 
+ssize_t TlsRecords::Refill() {
+  if (received_.empty()) std::swap(received_, spare_received);
+  received_.resize(kReadAhead);
+  const ssize_t got = ::recv(fd_, received_.data(), received_.size(), 0);
+  read_ = 0;
+  filled_ = static_cast<size_t>(std::max<ssize_t>(got, 0));
+  socket_was_emptied_ = filled_ < received_.size();
+  return got;
+}
+
+// OpenSSL's own read-ahead moves all bytes behind each record to the front of its buffer.
 int TlsRecords::Receive(BIO* bio, char* out, int size) {
   auto& self = *static_cast<TlsRecords*>(BIO_get_data(bio));
-  if (!self.received_.empty()) {
-    const size_t taken = self.received_.copy(out, static_cast<size_t>(size));
-    self.received_.erase(0, taken);
-    return static_cast<int>(taken);
-  }
-  const ssize_t got = ::recv(self.fd_, out, static_cast<size_t>(size), 0);
   BIO_clear_retry_flags(bio);
-  if (got < 0 && (errno == EAGAIN || errno == EINTR)) BIO_set_retry_read(bio);
-  return static_cast<int>(got);
+  if (self.read_ == self.filled_) {
+    const ssize_t got = self.Refill();
+    if (got < 0 && (errno == EAGAIN || errno == EINTR)) BIO_set_retry_read(bio);
+    if (got <= 0) return static_cast<int>(got);
+  }
+  const size_t taken = std::min(static_cast<size_t>(size), self.filled_ - self.read_);
+  std::memcpy(out, self.received_.data() + self.read_, taken);
+  self.read_ += taken;
+  return static_cast<int>(taken);
 }
 
 int TlsRecords::Send(BIO* bio, const char* bytes, int size) {
@@ -79,69 +116,64 @@ const BIO_METHOD* TlsRecords::Method() {
 TlsRecords::TlsRecords(SSL* session, int fd) : fd_(fd), session_(session) {
   std::array<char, 4096> some;
   for (int size = 0; (size = BIO_read(SSL_get_rbio(session), some.data(), some.size())) > 0;) {
-    received_.append(some.data(), static_cast<size_t>(size));
+    received_.insert(received_.end(), some.data(), some.data() + size);
   }
+  filled_ = received_.size();
   BIO* const bio = BIO_new(Method());
   if (bio == nullptr) throw std::bad_alloc();
   BIO_set_data(bio, this);
   BIO_set_init(bio, 1);
   SSL_set_bio(session, bio, bio);
-  SSL_set_read_ahead(session, 1);
-  SSL_set_default_read_buffer_len(session, kReadAhead);
   SSL_set_mode(session, SSL_MODE_ENABLE_PARTIAL_WRITE);
 }
 
 size_t TlsRecords::Read(MutableBytes into, error_code& ec) {
   ec = ended_ ? asio::error::operation_aborted : read_error_;
   size_t total = 0;
+  ERR_clear_error();
   while (!ec && total < into.size()) {
     size_t size = 0;
-    ERR_clear_error();
     errno = 0;
     const int result = SSL_read_ex(session_.get(), into.data() + total, into.size() - total, &size);
     if (result <= 0) ec = ErrorOf(result);
     total += size;
     // Otherwise the socket would be asked once more, mostly in vain.
-    if (SSL_has_pending(session_.get()) == 0) break;
+    if (read_ == filled_ && socket_was_emptied_ && SSL_has_pending(session_.get()) == 0) break;
   }
+  if (read_ == filled_ && !received_.empty()) spare_received = std::exchange(received_, {});
   // The session answers a change of keys by itself. What is left goes with the next Write.
-  if (error_code ignored; !ended_) Flush(ignored);
+  if (error_code ignored; !ended_) Flush(/*more=*/false, ignored);
   if (total > 0 && ec != asio::error::would_block) read_error_ = ec;
   if (total > 0) ec = {};
   return total;
 }
 
-size_t TlsRecords::Write(const FrameWriter::Buffers& from, error_code& ec) {
+size_t TlsRecords::Write(FrameWriter::Buffers from, bool more, error_code& ec) {
   ec = ended_ ? asio::error::operation_aborted : error_code();
-  if (!ec) Flush(ec);
-  if (!ec && taken_ == 0) {
-    taken_ = Encrypt(from, ec);
-    if (!ec) Flush(ec);
-  }
+  if (!ec && taken_ == 0) taken_ = Encrypt(from, ec);
+  if (!ec) Flush(more || taken_ < asio::buffer_size(from), ec);
   return ec ? 0 : std::exchange(taken_, 0);
 }
 
-size_t TlsRecords::Encrypt(const FrameWriter::Buffers& from, error_code& ec) {
-  FrameWriter::Buffers left = from;
+size_t TlsRecords::Encrypt(FrameWriter::Buffers from, error_code& ec) {
+  RecordCutter records(from);
+  ERR_clear_error();
   size_t total = 0;
-  while (!ec && left[0].size() + left[1].size() > 0 && total < kWriteBehind) {
-    const BytesView record = NextRecord(left);
+  for (BytesView record; !ec && total < kWriteBehind && !(record = records.Next()).empty();) {
     size_t size = 0;
-    ERR_clear_error();
     const int result = SSL_write_ex(session_.get(), record.data(), record.size(), &size);
     if (result <= 0) ec = ErrorOf(result);
-    const size_t of_header = std::min(size, left[0].size());
-    left[0] += of_header;
-    left[1] += size - of_header;
     total += size;
+    if (size < record.size()) break;  // the peer has asked for smaller records
   }
   return total;
 }
 
-void TlsRecords::Flush(error_code& ec) {
+void TlsRecords::Flush(bool more, error_code& ec) {
   while (sent_ < unsent_.size()) {
     // Without the signal that OpenSSL's own would raise in the host program.
-    const ssize_t size = ::send(fd_, unsent_.data() + sent_, unsent_.size() - sent_, MSG_NOSIGNAL);
+    const ssize_t size = ::send(fd_, unsent_.data() + sent_, unsent_.size() - sent_,
+                                MSG_NOSIGNAL | (more ? MSG_MORE : 0));
     if (size < 0 && errno == EINTR) continue;
     if (size < 0) {
       ec = errno == EAGAIN ? error_code(asio::error::would_block)

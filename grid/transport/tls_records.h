@@ -2,7 +2,7 @@
 // and writes at once, with one system call for each, as a plain connection does.
 //
 //   size_t size = records.Read(room, ec);          // would_block: wait until the socket is readable
-//   size_t size = records.Write({header, payload}, ec);
+//   size_t size = records.Write(buffers, false, ec);
 //
 // Belongs to one connection, whose socket must be non-blocking.
 #ifndef GRID_GRID_TRANSPORT_TLS_RECORDS_H_
@@ -13,7 +13,6 @@
 #include <boost/system/error_code.hpp>
 #include <cstddef>
 #include <memory>
-#include <string>
 #include <vector>
 
 #include "grid/transport/adopted.h"
@@ -31,25 +30,29 @@ class TlsRecords {
   // Decrypts into `into` until it is full, or there is no more. An error behind bytes that did come
   // is reported the next time.
   size_t Read(MutableBytes into, boost::system::error_code& ec);
-  // Encrypts and sends the beginning of `from`: a header, and what follows it. Returns how much of it
-  // the kernel has. After would_block the next call must have the same bytes.
-  size_t Write(const FrameWriter::Buffers& from, boost::system::error_code& ec);
+  // Encrypts and sends the beginning of `from`. Returns how much of it
+  // the kernel has. After would_block the next call must have the same bytes. `more`: as for MSG_MORE.
+  size_t Write(FrameWriter::Buffers from, bool more, boost::system::error_code& ec);
   // From now on both fail, and touch no buffers. Before the socket is closed.
   void End() { ended_ = true; }
 
  private:
   static int Receive(BIO* bio, char* out, int size);
+  // Refills `received_`, which is empty. The result is that of recv.
+  ssize_t Refill();
   static int Send(BIO* bio, const char* bytes, int size);
   static const BIO_METHOD* Method();
 
   // Into `unsent_`; returns the size of what was encrypted.
-  size_t Encrypt(const FrameWriter::Buffers& from, boost::system::error_code& ec);
-  void Flush(boost::system::error_code& ec);
+  size_t Encrypt(FrameWriter::Buffers from, boost::system::error_code& ec);
+  void Flush(bool more, boost::system::error_code& ec);
   boost::system::error_code ErrorOf(int result) const;
 
   const int fd_;
   const std::unique_ptr<SSL, FreeSession> session_;
-  std::string received_;                  // comes before what the socket has
+  std::vector<char> received_;  // has encrypted bytes at [read_, filled_)
+  size_t read_ = 0, filled_ = 0;
+  bool socket_was_emptied_ = false;       // by the last recv
   boost::system::error_code read_error_;  // for the next Read
   std::vector<char> unsent_;              // encrypted
   size_t sent_ = 0;                       // of unsent_

@@ -10,6 +10,7 @@
 #include <cstddef>
 #include <cstdint>
 #include <memory>
+#include <span>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -17,6 +18,7 @@
 #include "absl/functional/function_ref.h"
 #include "absl/status/status.h"
 #include "serialization/bytes.h"
+#include "serialization/message_parts.h"
 
 namespace grid {
 
@@ -106,6 +108,11 @@ class Transport {
   // May be called only if CanWriteInParts.
   virtual bool WriteInParts(BytesView /*head*/, BytesView /*tail*/) { return false; }
   virtual bool CanWriteInParts() const { return false; }
+  // As Write, for several messages with one system call. Their bytes are neither changed nor copied.
+  // May be called only if CanGather. The last may have piped bytes if CanSplice.
+  virtual bool WriteGathered(std::span<const MessageParts> /*messages*/) { return false; }
+  virtual bool CanGather() const { return false; }
+  virtual bool CanSplice() const { return false; }
   // As Write, but on any thread, while the caller keeps the I/O thread from calling Write and from
   // destroying the transport. `unlock` ends that, and is called before the system call, unless the
   // transport is closing. May be called only if CanWriteDirectly.

@@ -91,11 +91,11 @@ class TransportCore final : public std::enable_shared_from_this<TransportCore> {
   void SetHandler(TransportHandler* handler) { handler_ = handler; }
   void SetMaxMessageBytes(size_t bytes) { reader_.set_max_message_bytes(bytes); }
 
-  template <typename... Parts>
-  bool Write(Parts... message) {
+  template <typename Message>
+  bool Write(Message message) {
     const std::lock_guard lock(write_mutex_);
     if (phase_ != Phase::kOpen) return false;
-    writer_.SetMessage(message...);
+    writer_.SetMessage(message);
     Pump();
     return !writer_.has_message();
   }
@@ -107,7 +107,7 @@ class TransportCore final : public std::enable_shared_from_this<TransportCore> {
     writer_.SetMessage(message);
     if (write_pending_) return false;
     error_code ec;
-    if (!writer_.empty()) Advance(channel_.TryWrite(writer_.pending(), ec));
+    if (!writer_.empty()) Advance(TryWrite(ec));
     if (!writer_.has_message()) return true;
     // The I/O thread writes the rest, and meets any error again.
     write_pending_ = true;
@@ -153,6 +153,10 @@ class TransportCore final : public std::enable_shared_from_this<TransportCore> {
   // Behind a message that is large enough to be placed, only this much is read: the head of the next
   // one. That is likely to be placed too, and its bytes would have to be copied out of our buffer.
   static constexpr size_t kLookAhead = 512;
+  // Between two large payloads come the small rest of one and the first fragment of the other, which
+  // can't be placed. For so many messages, reads stay this short.
+  static constexpr size_t kBetweenLarge = 3;
+  static constexpr size_t kFirstFragmentRead = (size_t{64} << 10) + 2 * kLookAhead;
 
   // --- Reading ---
 
@@ -165,8 +169,11 @@ class TransportCore final : public std::enable_shared_from_this<TransportCore> {
       reader_.SkipIncomplete();
       return ReadPlaced();
     }
-    if (next.size >= PlacedMessage::kLeastBytes || (next.size == 0 && last_was_large_)) {
+    if (next.size >= PlacedMessage::kLeastBytes || (next.size == 0 && since_large_ == 0)) {
       read_limit_ = next.size - next.begun.size() + kLookAhead;
+    } else if (since_large_ < kBetweenLarge) {
+      read_limit_ =
+          next.size == 0 ? kFirstFragmentRead : next.size - next.begun.size() + kLookAhead;
     }
     MutableBytes room = reader_.Room();
     room = room.first(std::min(room.size(), read_limit_));
@@ -201,7 +208,7 @@ class TransportCore final : public std::enable_shared_from_this<TransportCore> {
     if (placed_.missing() > 0) return ReadPlaced();
     reader_.Commit(size - own);
     placed_.Deliver(Receiver());
-    last_was_large_ = true;
+    since_large_ = 0;
     if (phase_ != Phase::kClosed) HandleFrames(size - own);
   }
 
@@ -224,13 +231,15 @@ class TransportCore final : public std::enable_shared_from_this<TransportCore> {
   void OnFrame(const FrameReader::Frame& frame) {
     using Kind = FrameReader::Kind;
     if (frame.kind == Kind::kMessage) {
-      last_was_large_ = frame.payload.size() >= PlacedMessage::kLeastBytes;
+      since_large_ = frame.payload.size() >= PlacedMessage::kLeastBytes ? 0 : since_large_ + 1;
       if (Receiver() != nullptr) handler_->OnMessage(frame.payload);
-    } else if (phase_ == Phase::kOpen) {
-      AnswerControl(frame);
-    } else if (frame.kind == Kind::kClose || frame.kind == Kind::kBad) {
-      Finish();
+      return;
     }
+    const bool ends = frame.kind == Kind::kClose || frame.kind == Kind::kBad;
+    // The messages before it were the last ones.
+    if (ends && Receiver() != nullptr) handler_->OnReadEnd();
+    if (phase_ == Phase::kOpen) return AnswerControl(frame);
+    if (ends && phase_ == Phase::kClosing) Finish();
   }
 
   void AnswerControl(const FrameReader::Frame& frame) {
@@ -268,12 +277,20 @@ class TransportCore final : public std::enable_shared_from_this<TransportCore> {
 
   // --- Writing ---
 
+  size_t TryWrite(error_code& ec) {
+    const FrameWriter::Buffers buffers = writer_.pending();
+    const PipedBytes piped = writer_.piped();
+    if (buffers.empty() && piped.size != 0)
+      return channel_.TrySplice(piped, writer_.can_wait(), ec);
+    return channel_.TryWrite(buffers, piped.size != 0 || writer_.can_wait(), ec);
+  }
+
   // Writes what there is until the kernel takes no more.
   void Pump() {
     if (write_pending_ || phase_ == Phase::kClosed) return;
     error_code ec;
     while (!writer_.empty()) {
-      const size_t size = channel_.TryWrite(writer_.pending(), ec);
+      const size_t size = TryWrite(ec);
       if (ec == asio::error::would_block || ec == asio::error::try_again) return WriteLater();
       if (ec) return OnWriteFailed(ec);
       Advance(size);
@@ -284,9 +301,13 @@ class TransportCore final : public std::enable_shared_from_this<TransportCore> {
 
   void WriteLater() {
     write_pending_ = true;
+    const auto write = [this](error_code& ec) {
+      const std::lock_guard lock(write_mutex_);
+      return TryWrite(ec);
+    };
     strand_.Begin([self = shared_from_this()](const error_code& ec,
                                               size_t size) { self->OnWritten(ec, size); },
-                  [&](auto handler) { channel_.Write(writer_.pending(), std::move(handler)); });
+                  [&](auto handler) { channel_.WriteBy(write, std::move(handler)); });
   }
 
   void OnWritten(const error_code& ec, size_t size) {
@@ -388,8 +409,8 @@ class TransportCore final : public std::enable_shared_from_this<TransportCore> {
   bool ends_without_frame_ = false;             // CloseCode::kNoFrame
   CloseCause cause_ = CloseCause::kLocalClose;  // from kClosing on
   std::string detail_;
-  size_t read_limit_ = SIZE_MAX;  // bytes of the next read
-  bool last_was_large_ = false;
+  size_t read_limit_ = SIZE_MAX;        // bytes of the next read
+  size_t since_large_ = kBetweenLarge;  // messages since one that was large enough to be placed
 };
 
 WebSocketTransport::WebSocketTransport(WebSocket ws, WebSocketRole role, asio::io_context& io,
@@ -420,12 +441,17 @@ void WebSocketTransport::SetHandler(TransportHandler* handler) { core_->SetHandl
 void WebSocketTransport::SetMaxMessageBytes(size_t bytes) { core_->SetMaxMessageBytes(bytes); }
 bool WebSocketTransport::Write(MutableBytes message) { return core_->Write(message); }
 bool WebSocketTransport::WriteInParts(BytesView head, BytesView tail) {
-  return core_->Write(head, tail);
+  // The head is only read.
+  const MessageParts message{{const_cast<uint8_t*>(head.data()), head.size()}, tail};
+  return WriteGathered({&message, 1});
+}
+bool WebSocketTransport::WriteGathered(std::span<const MessageParts> messages) {
+  return core_->Write(messages);
 }
 bool WebSocketTransport::WriteDirectly(MutableBytes message, absl::FunctionRef<void()> unlock) {
   return core_->WriteDirectly(message, unlock);
 }
-bool WebSocketTransport::CanWriteInParts() const { return !core_->writer().masks(); }
+bool WebSocketTransport::CanGather() const { return !core_->writer().masks(); }
 void WebSocketTransport::StopMasking() { core_->writer().StopMasking(); }
 void WebSocketTransport::Close(CloseCode code, std::string_view reason) {
   core_->Close(code, reason);

@@ -33,7 +33,10 @@ class WebSocketTransport final : public Transport {
   void SetMaxMessageBytes(size_t bytes) override;
   bool Write(MutableBytes message) override;
   bool WriteInParts(BytesView head, BytesView tail) override;
-  bool CanWriteInParts() const override;
+  bool CanWriteInParts() const override { return CanGather(); }
+  bool WriteGathered(std::span<const MessageParts> messages) override;
+  bool CanGather() const override;
+  bool CanSplice() const override { return !encrypted_ && CanGather(); }
   bool WriteDirectly(MutableBytes message, absl::FunctionRef<void()> unlock) override;
   // A TLS session can't be read and written by two threads at once.
   bool CanWriteDirectly() const override { return !encrypted_; }

@@ -38,6 +38,10 @@ inline constexpr HandlerId kReload = Own(249);   // gridnode's settings
 inline constexpr HandlerId kListHandlers = Own(250);
 inline constexpr HandlerId kConnections = Own(251);  // list connections, or close one
 
+constexpr bool Contains(HandlerId id) {
+  return id.value() >= kRenewLease.value() && id.value() <= kConnections.value();
+}
+
 }  // namespace grid::internal::reserved
 
 #endif  // GRID_HANDLERS_INTERNAL_RESERVED_IDS_H_

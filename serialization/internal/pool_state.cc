@@ -1,5 +1,7 @@
 #include "serialization/internal/pool_state.h"
 
+#include <sys/mman.h>
+
 #include <algorithm>
 #include <bit>
 #include <limits>
@@ -35,9 +37,10 @@ int SizeClassOf(size_t capacity) {
 
 constexpr size_t ClassCapacity(int size_class) { return BufferPool::kMinBlock << size_class; }
 
-// Blocks of the class that a thread keeps before it gives some to the others.
+// Blocks of the class that a thread keeps before it gives some to the others. It keeps no large ones:
+// they could be neither evicted nor trimmed there.
 constexpr size_t CacheLimit(int size_class) {
-  return std::clamp<size_t>((kCacheBytesPerClass / BufferPool::kMinBlock) >> size_class, 1, 256);
+  return std::min<size_t>((kCacheBytesPerClass / BufferPool::kMinBlock) >> size_class, 256);
 }
 
 int64_t ToSigned(size_t bytes) {
@@ -69,11 +72,21 @@ BufferBlock* NewBlock(size_t capacity) {
   auto* const block = new (allocation + gap) BufferBlock;
   block->capacity = capacity;
   block->attachment = nullptr;
-  block->allocation = allocation;
+  block->gap = static_cast<uint32_t>(gap);
+  block->handed_over = false;
   return block;
 }
 
-void DeleteBlock(BufferBlock* block) { ::operator delete(block->allocation); }
+void DeleteBlock(BufferBlock* block) {
+  ::operator delete(reinterpret_cast<uint8_t*>(block) - block->gap);
+}
+
+// malloc keeps the pages of a block that lies between others, however large it is.
+void ReturnPages(BufferBlock* block) {
+  if (block->capacity >= BufferPool::kMinAlignedBlock) {
+    madvise(block->bytes(), block->capacity, MADV_DONTNEED);
+  }
+}
 
 [[gnu::cold, gnu::noinline]] void DropAttachment(BufferBlock* block) {
   delete std::exchange(block->attachment, nullptr);
@@ -181,17 +194,31 @@ inline void PoolState::CountTaken(ThreadCache* cache, size_t capacity) {
   CountInUse(cache, static_cast<int64_t>(capacity));
 }
 
-inline void PoolState::CountInUse(ThreadCache* cache, int64_t bytes) {
-  if (cache != nullptr) [[likely]] {
-    const int64_t untold = cache->untold_in_use.load(kRelaxed) + bytes;
-    if (untold <= max_untold_ && untold >= -max_untold_) [[likely]] {
-      cache->untold_in_use.store(untold, kRelaxed);
-      return;
+inline void PoolState::Count(std::atomic<int64_t>* untold, std::atomic<int64_t>& total,
+                             int64_t bytes) const {
+  if (untold != nullptr) [[likely]] {
+    bytes += untold->load(kRelaxed);
+    if (bytes <= max_untold_ && bytes >= -max_untold_) [[likely]] {
+      return untold->store(bytes, kRelaxed);
     }
-    cache->untold_in_use.store(0, kRelaxed);
-    bytes = untold;
+    untold->store(0, kRelaxed);
   }
-  in_use_.fetch_add(bytes, kRelaxed);
+  total.fetch_add(bytes, kRelaxed);
+}
+
+inline void PoolState::CountInUse(ThreadCache* cache, int64_t bytes) {
+  Count(cache == nullptr ? nullptr : &cache->untold_in_use, in_use_, bytes);
+}
+
+void PoolState::CountHandedOver(int64_t bytes) {
+  ThreadCache* const cache = LocalCache(this);
+  Count(cache == nullptr ? nullptr : &cache->untold_handed_over, handed_over_, bytes);
+}
+
+inline int64_t PoolState::BudgetInUse() {
+  const ThreadCache* const cache = LocalCache(this);
+  const int64_t untold = cache == nullptr ? 0 : cache->untold_handed_over.load(kRelaxed);
+  return InUseSeenBy(cache) - handed_over_.load(kRelaxed) - untold;
 }
 
 inline int64_t PoolState::InUseSeenBy(const ThreadCache* cache) const {
@@ -217,10 +244,14 @@ BufferBlock* PoolState::TakeSlow(ThreadCache* cache, int size_class) {
   FreeList batch;
   {
     SharedList& shared = shared_[size_class];
+    shared.wanted_at.store(wants_.fetch_add(1, kRelaxed) + 1, kRelaxed);
     std::lock_guard lock(shared.mutex);
     if (!shared.batches.empty()) {
       batch = shared.batches.back();
       shared.batches.pop_back();
+      shared.size.store(shared.batches.size(), kRelaxed);
+      shared.unused = std::min(shared.unused, shared.batches.size());
+      shared_bytes_.fetch_sub(batch.count * ClassCapacity(size_class), kRelaxed);
     }
   }
   if (batch.head == nullptr) return Allocate(cache, ClassCapacity(size_class));
@@ -247,18 +278,23 @@ BufferBlock* PoolState::Allocate(ThreadCache* cache, size_t capacity) {
 
 void PoolState::Return(BufferBlock* block) {
   const size_t capacity = block->capacity;
-  ThreadCache* const cache = LocalCache(this);
+  const bool handed_over = std::exchange(block->handed_over, false);
   // Unmapping a large block takes milliseconds, during which it must still count for the budget.
   const bool large = capacity > BufferPool::kMaxPooledBlock;
   if (large) [[unlikely]] {
     DeleteBlock(block);
   }
+  if (handed_over) CountHandedOver(-static_cast<int64_t>(capacity));
+  ThreadCache* const cache = LocalCache(this);
   CountInUse(cache, -static_cast<int64_t>(capacity));
   const int64_t retained = allocated_bytes_.load(kRelaxed) - InUseSeenBy(cache);
-  if (large || retained > retained_limit_.load(kRelaxed)) [[unlikely]] {
-    if (IsGone()) DropCache(this);
-    large ? CountFreed(capacity) : Free(block);  // may have been the last reference
-    return;
+  const int64_t limit = retained_limit_.load(kRelaxed);
+  if (large || retained > limit) [[unlikely]] {
+    if (large || limit == kPoolIsGone || !EvictFor(SizeClassOf(capacity), retained - limit)) {
+      if (IsGone()) DropCache(this);
+      large ? CountFreed(capacity) : Free(block);  // may have been the last reference
+      return;
+    }
   }
   const int size_class = SizeClassOf(capacity);
   if (cache == nullptr) {
@@ -269,9 +305,9 @@ void PoolState::Return(BufferBlock* block) {
   }
   FreeList& list = cache->lists[size_class];
   list.Push(block);
-  const size_t limit = CacheLimit(size_class);
-  if (list.count > limit) [[unlikely]] {
-    Share(size_class, list.SplitOff(limit / 2));
+  const size_t cached = CacheLimit(size_class);
+  if (list.count > cached) [[unlikely]] {
+    Share(size_class, list.SplitOff(cached / 2));
   }
 }
 
@@ -284,14 +320,49 @@ void PoolState::Share(int size_class, FreeList batch) {
     // stay.
     if (!IsGone()) {
       shared.batches.push_back(batch);
+      shared.size.store(shared.batches.size(), kRelaxed);
+      shared_bytes_.fetch_add(batch.count * ClassCapacity(size_class), kRelaxed);
       return;  // nothing may be touched from here on: the blocks kept the state alive
     }
   }
   FreeAll(&batch);
 }
 
+size_t PoolState::FreeOldest(int size_class, bool only_unused) {
+  FreeList batch;
+  {
+    SharedList& shared = shared_[size_class];
+    std::lock_guard lock(shared.mutex);
+    if (only_unused ? shared.unused == 0 : shared.batches.empty()) return 0;
+    batch = shared.batches.front();
+    shared.batches.erase(shared.batches.begin());
+    shared.size.store(shared.batches.size(), kRelaxed);
+    shared.unused -= std::min<size_t>(shared.unused, 1);
+  }
+  const size_t bytes = batch.count * ClassCapacity(size_class);
+  shared_bytes_.fetch_sub(bytes, kRelaxed);
+  FreeAll(&batch);
+  return bytes;
+}
+
+[[gnu::noinline]] bool PoolState::EvictFor(int size_class, int64_t bytes) {
+  while (bytes > 0) {
+    int stalest = size_class;
+    for (int other = 0; other < kPoolClasses; ++other) {
+      if (shared_[other].size.load(kRelaxed) > 0 &&
+          shared_[other].wanted_at.load(kRelaxed) < shared_[stalest].wanted_at.load(kRelaxed)) {
+        stalest = other;
+      }
+    }
+    if (stalest == size_class) return false;
+    bytes -= static_cast<int64_t>(FreeOldest(stalest, /*only_unused=*/false));
+  }
+  return true;
+}
+
 void PoolState::Free(BufferBlock* block) {
   const size_t capacity = block->capacity;
+  ReturnPages(block);
   DeleteBlock(block);
   CountFreed(capacity);
 }
@@ -311,13 +382,13 @@ void PoolState::Unref() {
 
 bool PoolState::Fits(size_t size) {
   const int64_t capacity = ToSigned(BufferPool::CapacityFor(size));
-  return capacity <= budget_ && InUseSeenBy(LocalCache(this)) <= budget_ - capacity;
+  return capacity <= budget_ && BudgetInUse() <= budget_ - capacity;
 }
 
-bool PoolState::IsOverBudget() { return InUseSeenBy(LocalCache(this)) > budget_; }
+bool PoolState::IsOverBudget() { return BudgetInUse() > budget_; }
 
 size_t PoolState::Available() {
-  const int64_t in_use = std::clamp<int64_t>(InUseSeenBy(LocalCache(this)), 0, budget_);
+  const int64_t in_use = std::clamp<int64_t>(BudgetInUse(), 0, budget_);
   return static_cast<size_t>(budget_ - in_use);
 }
 
@@ -325,13 +396,20 @@ void PoolState::Trim() {
   if (ThreadCache* const cache = LocalCache(this); cache != nullptr) {
     for (FreeList& list : cache->lists) FreeAll(&list);
   }
-  for (SharedList& shared : shared_) {
-    std::vector<FreeList> batches;
-    {
-      std::lock_guard lock(shared.mutex);
-      batches.swap(shared.batches);
+  for (int size_class = 0; size_class < kPoolClasses; ++size_class) {
+    while (FreeOldest(size_class, /*only_unused=*/false) > 0) continue;
+  }
+}
+
+void PoolState::TrimUnused(size_t most_bytes) {
+  size_t freed = 0;
+  for (int size_class = kPoolClasses - 1; size_class >= 0; --size_class) {
+    for (size_t bytes = 1; bytes > 0 && freed < most_bytes; freed += bytes) {
+      bytes = FreeOldest(size_class, /*only_unused=*/true);
     }
-    for (FreeList& batch : batches) FreeAll(&batch);
+    SharedList& shared = shared_[size_class];
+    std::lock_guard lock(shared.mutex);
+    shared.unused = shared.batches.size();
   }
 }
 
@@ -347,13 +425,16 @@ BufferPoolStats PoolState::Stats() {
   BufferPoolStats stats;
   std::lock_guard lock(caches_mutex_);
   int64_t in_use = in_use_.load(kRelaxed);
+  int64_t handed_over = handed_over_.load(kRelaxed);
   stats.taken = taken_.load(kRelaxed);
   for (const ThreadCache* cache : caches_) {
     in_use += cache->untold_in_use.load(kRelaxed);
+    handed_over += cache->untold_handed_over.load(kRelaxed);
     stats.taken += cache->taken.load(kRelaxed);
   }
   const int64_t retained = allocated_bytes_.load(kRelaxed) - in_use;
-  stats.bytes_in_use = static_cast<uint64_t>(std::max<int64_t>(0, in_use));
+  stats.bytes_in_use = static_cast<uint64_t>(std::max<int64_t>(0, in_use - handed_over));
+  stats.bytes_handed_over = static_cast<uint64_t>(std::max<int64_t>(0, handed_over));
   stats.bytes_retained = static_cast<uint64_t>(std::max<int64_t>(0, retained));
   stats.allocated = allocated_.load(kRelaxed);
   stats.refused = refused_.load(kRelaxed);
@@ -372,6 +453,7 @@ void PoolState::Detach(ThreadCache* cache) {
   {
     std::lock_guard lock(caches_mutex_);
     in_use_.fetch_add(cache->untold_in_use.load(kRelaxed), kRelaxed);
+    handed_over_.fetch_add(cache->untold_handed_over.load(kRelaxed), kRelaxed);
     taken_.fetch_add(cache->taken.load(kRelaxed), kRelaxed);
     std::erase(caches_, cache);
   }
@@ -387,6 +469,13 @@ BufferBlock* AllocateBlock(PoolState* owner, size_t capacity) {
   BufferBlock* const block = NewBlock(capacity);
   block->owner = nullptr;
   return block;
+}
+
+size_t HandOverBlock(BufferBlock* block) {
+  if (block->owner == nullptr || block->handed_over) return 0;
+  block->handed_over = true;
+  block->owner->CountHandedOver(static_cast<int64_t>(block->capacity));
+  return block->capacity;
 }
 
 void ReleaseBlock(BufferBlock* block) {

@@ -13,8 +13,9 @@
 // below zero, so that returned blocks are freed instead of kept, and the last reference frees the
 // state.
 //
-//   bytes in use   = in_use_ + untold_in_use of every ThreadCache
-//   bytes retained = allocated_bytes_ - bytes in use
+//   live bytes         = in_use_ + untold_in_use of every ThreadCache
+//   bytes retained     = allocated_bytes_ - live bytes
+//   against the budget = live bytes - (handed_over_ + untold_handed_over of every ThreadCache)
 #ifndef GRID_SERIALIZATION_INTERNAL_POOL_STATE_H_
 #define GRID_SERIALIZATION_INTERNAL_POOL_STATE_H_
 
@@ -55,6 +56,7 @@ struct ThreadCache {
 
   PoolState* const state;
   std::atomic<int64_t> untold_in_use{0};  // may be negative: blocks taken by others, returned here
+  std::atomic<int64_t> untold_handed_over{0};
   std::atomic<uint64_t> taken{0};
   FreeList lists[kPoolClasses];
 };
@@ -71,7 +73,10 @@ class PoolState {
   size_t Available();
   size_t budget() const { return static_cast<size_t>(budget_); }
   void CountRefused();
+  void CountHandedOver(int64_t bytes);
   void Trim();
+  void TrimUnused(size_t most_bytes);
+  size_t Trimmable() const { return shared_bytes_.load(std::memory_order_relaxed); }
   // For the BufferPool's destructor; gives up its reference.
   void Shutdown();
   bool IsGone() const;
@@ -85,7 +90,10 @@ class PoolState {
  private:
   struct alignas(64) SharedList {
     std::mutex mutex;
-    std::vector<FreeList> batches;  // none is empty
+    std::vector<FreeList> batches;  // none is empty; the oldest is first
+    size_t unused = 0;              // so many of the oldest have stayed since the last TrimUnused
+    std::atomic<size_t> size{0};    // of `batches`
+    std::atomic<uint64_t> wanted_at{0};  // wants_, when a thread last needed blocks of this class
   };
 
   BufferBlock* TakeSlow(ThreadCache* cache, int size_class);
@@ -95,12 +103,18 @@ class PoolState {
   void FreeAll(FreeList* list);
   // Adds `batch` to the shared list, or frees it when the pool is gone.
   void Share(int size_class, FreeList batch);
+  // Frees the oldest batch of the shared list, and returns its bytes; 0: there is none.
+  size_t FreeOldest(int size_class, bool only_unused);
+  // Frees blocks of classes that were used longer ago than `size_class`. False: fewer than `bytes`.
+  bool EvictFor(int size_class, int64_t bytes);
   void Unref();
 
   // With no cache (the thread is ending) the counts go straight to the shared counters.
   void CountTaken(ThreadCache* cache, size_t capacity);
   void CountInUse(ThreadCache* cache, int64_t bytes);
+  void Count(std::atomic<int64_t>* untold, std::atomic<int64_t>& total, int64_t bytes) const;
   int64_t InUseSeenBy(const ThreadCache* cache) const;
+  int64_t BudgetInUse();
 
   // Read on every Take and return, hardly ever written.
   const int64_t budget_;
@@ -109,7 +123,10 @@ class PoolState {
 
   // Written now and then.
   alignas(64) std::atomic<int64_t> in_use_{0};
+  std::atomic<int64_t> handed_over_{0};
   std::atomic<int64_t> allocated_bytes_{0};
+  std::atomic<size_t> shared_bytes_{0};
+  std::atomic<uint64_t> wants_{0};
   std::atomic<int64_t> references_{1};
   std::atomic<uint64_t> taken_{0};
   std::atomic<uint64_t> allocated_{0};

@@ -1,6 +1,8 @@
 // Attachments over real sockets, where they are written from and read into the program's memory.
 #include <fcntl.h>
 #include <gtest/gtest.h>
+#include <signal.h>
+#include <sys/mman.h>
 #include <unistd.h>
 
 #include <atomic>
@@ -67,6 +69,13 @@ class AttachmentsThreads : public ::testing::TestWithParam<Wire> {
     const absl::Status status = written ? absl::OkStatus() : absl::ErrnoToStatus(errno, "write");
     close(fd);
     return status;
+  }
+
+  // A file with the bytes of source_.
+  int OpenFile() const {
+    const int fd = memfd_create("attachments", MFD_CLOEXEC);
+    EXPECT_EQ(write(fd, source_.data(), source_.size()), static_cast<ssize_t>(source_.size()));
+    return fd;
   }
 
   Connection peer() { return client_->Connection(host_); }
@@ -148,6 +157,51 @@ TEST_P(AttachmentsThreads, WhatArrives_CanBeWrittenAndReadWithODirect) {
     EXPECT_TRUE(Attachment::OfFile(fd, 0, size - 1).value().text() == First(size - 1));
     close(fd);
   }
+}
+
+TEST_P(AttachmentsThreads, UncheckedRangesOfAFileArriveWholeBesideCancelledOnes) {
+  const int fd = OpenFile();
+  std::vector<std::jthread> callers;
+  for (uint32_t seed = 0; seed < 3; ++seed) {
+    callers.emplace_back([this, fd, seed] {
+      std::mt19937 random(seed);
+      for (int i = 0; i < 20; ++i) {
+        const size_t offset = random() % source_.size(),
+                     size = random() % (3 << 20) >> random() % 6;
+        const Extent sent{"name", Attachment::OfFileUnchecked(fd, offset, size).value()};
+        kReturnExtent.Call(peer(), sent, {.timeout = std::chrono::milliseconds(1)}, [](auto) {});
+        const absl::StatusOr<Extent> echo = kReturnExtent.CallBlocking(peer(), sent);
+        ASSERT_EQ(echo.status(), absl::OkStatus());
+        EXPECT_TRUE(echo->attachment.text() == std::string_view(source_).substr(offset, size));
+      }
+    });
+  }
+  callers.clear();
+  close(fd);
+}
+
+TEST_P(AttachmentsThreads, FileThatShrinksWhileItIsSentDoesNotBreakTheConnection) {
+  const int fd = OpenFile();
+  const Extent sent{"", Attachment::OfFileUnchecked(fd, 0, source_.size()).value()};
+  auto echo = kReturnExtent.Call(peer(), sent, {}, asio::use_future);
+  ASSERT_EQ(ftruncate(fd, 12'345), 0);
+  close(fd);
+  EXPECT_EQ(echo.get().value().attachment.size(), source_.size());
+  EXPECT_EQ(client_->Stats().total.connects, 1u);
+}
+
+TEST_P(AttachmentsThreads, PeerThatGoesAwayDuringAFileRaisesNoSignal) {
+  const auto before = signal(SIGPIPE, SIG_DFL);
+  const int fd = OpenFile();
+  std::vector<std::future<absl::StatusOr<Extent>>> echoes;
+  for (int i = 0; i < 8; ++i) {
+    const Extent sent{"", Attachment::OfFileUnchecked(fd, 0, 2 << 20).value()};
+    echoes.push_back(kReturnExtent.Call(peer(), sent, {}, asio::use_future));
+  }
+  server_.reset();
+  for (auto& echo : echoes) echo.wait();
+  close(fd);
+  signal(SIGPIPE, before);
 }
 
 INSTANTIATE_TEST_SUITE_P(, AttachmentsThreads,

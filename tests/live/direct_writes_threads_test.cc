@@ -6,6 +6,7 @@
 #include <boost/asio/cancellation_signal.hpp>
 #include <boost/asio/use_future.hpp>
 #include <chrono>
+#include <functional>
 #include <future>
 #include <random>
 #include <string>
@@ -104,6 +105,33 @@ TEST_F(DirectWritesThreads, RefusedCallFailsAsNotSent) {
   const auto result = kText.CallBlocking(pair_->peer, "late", {.deadline = TimePoint()});
   EXPECT_EQ(result.status().code(), absl::StatusCode::kDeadlineExceeded);
   EXPECT_EQ(DeliveryOf(result.status()), Delivery::kNotSent);
+}
+
+// The log line comes when the link can be found, but has not written its ConnectResponse yet.
+TEST_F(DirectWritesThreads, CallThatFindsANewConnectionDoesNotOvertakeItsHandshake) {
+  class CallingLog final : public LogSink {
+   public:
+    void Log(LogLevel, std::string_view line) override {
+      if (line.starts_with("connected to second")) std::thread(call).join();
+    }
+    std::function<void()> call;
+  };
+  const auto log = std::make_shared<CallingLog>();
+  std::future<absl::StatusOr<std::string>> echo;
+  log->call = [&] {
+    echo = kText.Call(pair_->server->Connection("second"), "early", {}, asio::use_future);
+  };
+  Start({.log = log});
+  Manager second({.local = "second", .client = true, .log = NullLog()});
+  absl::Status status = kText.Register(second, [](const std::string& text) { return text; });
+  status.Update(second.AddPeer(pair_->server->local()));
+  status.Update(second.Start());
+  status.Update(
+      kText.CallBlocking(second.Connection(pair_->server->local()), "", {.wait_for_ready = true})
+          .status());
+  ASSERT_TRUE(status.ok()) << status;
+  EXPECT_EQ(echo.get().value_or("failed"), "early");
+  EXPECT_EQ(pair_->server->Stats().accepted, 2u);
 }
 
 TEST_F(DirectWritesThreads, EitherManagerMayStopOrDrainDuringTheCalls) {

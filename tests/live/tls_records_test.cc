@@ -63,7 +63,8 @@ class TlsRecordsTest : public ::testing::Test {
     std::array<uint8_t, 40'000> room;
     while (got.size() < header.size() + payload.size()) {
       error_code ec;
-      const size_t size = left[0].size() + left[1].size() > 0 ? ends_[from]->Write(left, ec) : 0;
+      const size_t size =
+          left[0].size() + left[1].size() > 0 ? ends_[from]->Write(left, /*more=*/false, ec) : 0;
       const size_t of_header = std::min(size, left[0].size());
       left[0] += of_header;
       left[1] += size - of_header;
@@ -121,14 +122,15 @@ TEST_F(TlsRecordsTest, HowItEnds) {
   EXPECT_EQ(SSL_shutdown(sessions_[0]), 0);
   error_code ec;
   const std::array<asio::const_buffer, 2> nothing = {};
-  ends_[0]->Write(nothing, ec);
+  ends_[0]->Write(nothing, /*more=*/false, ec);
   EXPECT_EQ(ReadError(1), asio::error::eof) << "it has said so";
   ::shutdown(sockets_[1], SHUT_WR);
   EXPECT_EQ(ReadError(0), asio::ssl::error::stream_truncated) << "it has not";
   ends_[0]->End();
   EXPECT_EQ(ReadError(0), asio::error::operation_aborted);
   const std::string text = "text";
-  EXPECT_EQ(ends_[0]->Write({asio::buffer(text), {}}, ec), 0u);
+  const std::array<asio::const_buffer, 1> some = {asio::buffer(text)};
+  EXPECT_EQ(ends_[0]->Write(some, /*more=*/false, ec), 0u);
   EXPECT_EQ(ec, asio::error::operation_aborted);
 }
 

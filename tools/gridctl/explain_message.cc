@@ -210,6 +210,7 @@ json::object ExplainExtension(BytesView block) {
   if (fields.pieces) out["Pieces"] = true;
   add("AttachmentBytes", fields.attachment_bytes);
   add("PayloadBytes", fields.payload_bytes);
+  if (fields.unchecked) out["Unchecked"] = true;
   return out;
 }
 
@@ -266,7 +267,9 @@ absl::StatusOr<json::object> Explain(BytesView bytes, int depth) {
     absl::StatusOr<json::object> fragment = Explain(message.payload, depth + 1);
     if (!fragment.ok()) return fragment.status();
     out["fragment"] = *std::move(fragment);
-    out["tail"] = json::object{{"size", rest.size()}, {"ok", JoinSplit(rest, &head)}};
+    ExtensionFields fields;
+    const bool unchecked = ReadExtension(head.fragment.extension, &fields) && fields.unchecked;
+    out["tail"] = json::object{{"size", rest.size()}, {"ok", JoinSplit(rest, &head, unchecked)}};
   } else if (message.op != Op::kMerged && !rest.empty()) {
     out["ignored"] = Hex(rest);
   }

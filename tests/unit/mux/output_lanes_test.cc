@@ -3,7 +3,9 @@
 
 #include <algorithm>
 #include <map>
+#include <set>
 #include <string>
+#include <tuple>
 #include <vector>
 
 #include "grid/mux/output_queue.h"
@@ -35,6 +37,11 @@ class OutputLanes : public ::testing::Test {
     std::fill_n(payload.data(), size, uint8_t{'l'});
     const Message message = Data(id, payload.text(), seq);
     queue_.PushToLane(Fragmenter(message, std::move(payload), most, *pool_), of, {id, true});
+  }
+  void PushRequest(uint64_t id, size_t size) {
+    queue_.PushToLane(
+        Fragmenter({.mux_id = id, .op = Op::kRequest}, pool_->Take(size), kLaneFragment, *pool_),
+        OutputQueue::kNormal, {id, true});
   }
   // The mux of each message that one write sends.
   std::vector<uint64_t> Write() {
@@ -163,6 +170,72 @@ TEST_F(OutputLanes, LargePayloads_TakeTurns) {
   PushLarge(1, 3 * kLaneFragment);
   PushLarge(2, 2 * kLaneFragment);
   EXPECT_EQ(WriteAll(), (std::vector<uint64_t>{1, 2, 1, 2, 1}));
+}
+
+TEST_F(OutputLanes, RequestsOfSimilarSizeLeaveOldestFirst) {
+  PushRequest(1, 4 * kLaneFragment);
+  PushRequest(2, 3 * kLaneFragment);
+  PushRequest(3, 3 * kLaneFragment);
+  EXPECT_EQ(WriteAll(), (std::vector<uint64_t>{1, 1, 1, 1, 2, 2, 2, 3, 3, 3}));
+}
+
+TEST_F(OutputLanes, MuchSmallerRequestOvertakes) {
+  for (uint64_t id = 1; id <= 3; ++id) PushRequest(id, 50 * kLaneFragment);
+  PushRequest(4, 2 * kLaneFragment);
+  const std::vector<uint64_t> order = WriteAll();
+  EXPECT_EQ(std::vector(order.begin(), order.begin() + 5), (std::vector<uint64_t>{1, 4, 1, 4, 1}));
+}
+
+TEST_F(OutputLanes, StreamsAndRequestsShareByTheirNumbersButStreamsGetAtLeastHalf) {
+  for (const auto& [requests, streams, share] :
+       {std::tuple(20, 1, 0.5), {2, 8, 0.2}, {1, 1, 0.5}}) {
+    for (int i = 1; i <= requests; ++i) PushRequest(static_cast<uint64_t>(i), 130 * kLaneFragment);
+    for (int i = 1; i <= streams; ++i)
+      PushLarge(100 + static_cast<uint64_t>(i), 130 * kLaneFragment);
+    int of_requests = 0;
+    for (int i = 0; i < 200; ++i) of_requests += Write().front() < 100 ? 1 : 0;
+    EXPECT_NEAR(of_requests / 200.0, share, 0.03) << requests << " " << streams;
+    queue_.Clear();
+  }
+}
+
+TEST_F(OutputLanes, PeerNeverHasMoreIncompletePayloadsThanItAllows) {
+  constexpr size_t kAllowed = 9;
+  OutputQueue queue(*pool_, counters_, {.most_incomplete = kAllowed});
+  testing::Random random(2);
+  std::set<uint64_t> incomplete;
+  size_t pushed = 0, completed = 0, most = 0;
+  for (uint64_t id = 1; id <= 300 || queue.CanStartWrite(); ++id) {
+    if (id <= 300) {
+      const Message message{.mux_id = id, .op = random.OneIn(2) ? Op::kRequest : Op::kMuxClientMsg};
+      for (int i = message.op == Op::kRequest ? 1 : 2; i > 0; --i, ++pushed) {
+        queue.PushToLane(
+            Fragmenter(message, pool_->Take(70'000 << random.Below(3)), kLaneFragment, *pool_),
+            static_cast<Class>(id % 4), {id, true});
+      }
+    }
+    for (const SentMessage& sent : Unmerge(queue.StartWrite())) {
+      HasMore(sent) ? void(incomplete.insert(sent.mux_id))
+                    : void(completed += incomplete.erase(sent.mux_id));
+      most = std::max(most, incomplete.size());
+    }
+    queue.FinishWrite();
+  }
+  EXPECT_EQ(completed, pushed);
+  EXPECT_LT(most, kAllowed);
+  EXPECT_GT(most, 4u);
+}
+
+TEST_F(OutputLanes, PauseAfterTheLastMessageWasDroppedIsNoSampleOfTheRate) {
+  TimePoint now(std::chrono::hours(1));
+  for (uint64_t id = 1; id <= 10; ++id) {
+    PushRequest(id, 2 * kLaneFragment);
+    queue_.StartWrite();
+    queue_.OnSlowWrite(now += std::chrono::seconds(1));
+    queue_.FinishWrite();
+    queue_.DropLane({id, true});
+  }
+  EXPECT_FALSE(queue_.IsSaturated(now));
 }
 
 TEST_F(OutputLanes, WhatFollowsALargePayload_StaysBehindIt) {

@@ -16,8 +16,12 @@ namespace grid::test {
 namespace {
 
 constexpr uint32_t kUsualTail = 64 << 10;
-constexpr Extensions kWithBulk{
-    .credits = 1, .fragments = kUsualTail, .status = 1, .bulk = 8 * kUsualTail, .batches = 1};
+constexpr Extensions kWithBulk{.credits = 1,
+                               .fragments = kUsualTail,
+                               .status = 1,
+                               .bulk = 8 * kUsualTail,
+                               .batches = 1,
+                               .unchecked = 1};
 
 std::string RandomText(size_t size) {
   std::mt19937 random(static_cast<uint32_t>(size));
@@ -36,9 +40,10 @@ class SessionBulk : public PairTest {
   }
 
   // `bytes` must outlive the sessions.
-  uint64_t Send(std::string_view payload, std::string_view bytes) {
+  uint64_t Send(std::string_view payload, std::string_view bytes, bool unchecked = false) {
     Buffer message = Buffer::CopyOf(payload);
-    message.Attach(Attachment(AsBytes(bytes), [count = released_] { ++*count; }));
+    const Attachment attachment(AsBytes(bytes), [count = released_] { ++*count; });
+    message.Attach(unchecked ? attachment.Unchecked() : attachment);
     return a_.session
         .StartCall({.handler = kSingle, .payload = std::move(message), .deadline = now_ + 10s},
                    &probes_.emplace_back(), now_)
@@ -156,7 +161,7 @@ TEST_F(SessionBulk, ABatchHasOneChecksum_WhichCoversAllItsMessages) {
   }
 }
 
-TEST_F(SessionBulk, ASmallCall_WaitsForOneFragment_AndMakesTheNextOnesSmallAgain) {
+TEST_F(SessionBulk, SmallCallWaitsForOneFragmentAndLeavesTheirSizeAlone) {
   for (int i = 0; i < 8; ++i) Send("", large_);
   const auto write = [&] {
     EXPECT_TRUE(a_.session.CanStartWrite());
@@ -169,18 +174,83 @@ TEST_F(SessionBulk, ASmallCall_WaitsForOneFragment_AndMakesTheNextOnesSmallAgain
   while (write() < kWithBulk.bulk) ASSERT_FALSE(HasFailure());
   ASSERT_TRUE(a_.Call(&probes_.emplace_back(), "small").ok());
   EXPECT_EQ(write(), 0u);
-  EXPECT_EQ(write(), kUsualTail);
+  EXPECT_GT(std::max(write(), write()), 4 * kUsualTail);
 }
 
-TEST(SplitSizeTest, StaysSmallOnASlowLine) {
-  SplitSize size(kUsualTail, 8 * kUsualTail);
-  TimePoint now = kStart;
-  for (int i = 0; i < 100; ++i) {
-    ASSERT_EQ(size.At(now), kUsualTail);
-    size.OnWrite(kUsualTail, now);
-    // The kernel takes the first few at once.
-    if (i >= 3) size.OnSlowWrite(now += 50ms);
+TEST_F(SessionBulk, SmallAttachmentsShareABatchAndLeaveItTogetherWithTheirPayloads) {
+  const std::string_view block = std::string_view(large_).substr(0, 4096);
+  std::vector<uint64_t> calls;
+  for (const char* name : {"a", "b", "c"}) calls.push_back(Send(name, block));
+  EXPECT_EQ(Released(), 3);
+  a_.session.CancelCall(calls[1]);
+  const std::vector<std::string> output = a_.TakeOutput();
+  ASSERT_EQ(output.size(), 1u);
+  b_.session.OnMessage(AsBytes(output[0]), now_);
+  ASSERT_EQ(b_.host.requests.size(), 2u);
+  EXPECT_EQ(b_.host.requests[1].payload, "c");
+  EXPECT_EQ(b_.counters.messages_in.Get(), 4u);
+}
+
+TEST_F(SessionBulk, AttachmentsOfSeveralCallsShareAWriteUpToTheSizeOfAFragment) {
+  for (int i = 0; i < 4; ++i) Send("", large_);
+  Pump();
+  for (int i = 0; i < 20; ++i) Send("name", std::string_view(large_).substr(0, 20'000));
+  for (int i = 0; i < 20; ++i) Send("name", std::string_view(large_).substr(0, 60'000));
+  for (int i = 0; i < 2; ++i) Send("name", large_);
+  size_t writes = 0;
+  for (; a_.session.CanStartWrite(); ++writes, a_.session.FinishWrite()) {
+    a_.session.StartWrite();
+    a_.session.Gather();
+    size_t bytes = 0;
+    for (const MessageParts& message : a_.session.writing_parts()) {
+      bytes += message.size();
+      b_.session.OnMessage(AsBytes(std::string(AsText(message.head)).append(AsText(message.tail))),
+                           now_);
+    }
+    EXPECT_LT(bytes, kWithBulk.bulk + 2 * kUsualTail);
   }
+  EXPECT_EQ(b_.host.requests.size(), 46u);
+  EXPECT_LT(writes, 15u);
+}
+
+TEST_F(SessionBulk, OnlyTheBytesOfAnUncheckedAttachmentGoWithoutAChecksum) {
+  const auto ends_with = [&](const Extensions& of_receiver, bool changes_head) {
+    Send("", std::string_view(large_).substr(0, 20'000), /*unchecked=*/true);
+    std::string split = a_.TakeOutput().at(0);
+    split[changes_head ? 14 : split.size() - 1] ^= 1;
+    SessionEndpoint receiver(With(of_receiver), &now_);
+    receiver.session.OnMessage(AsBytes(split), now_);
+    return !receiver.host.ends.empty() && receiver.host.ends[0].why == SessionEnd::kBadChecksum;
+  };
+  Extensions insists = kWithBulk;
+  insists.unchecked = 0;
+  EXPECT_FALSE(ends_with(kWithBulk, /*changes_head=*/false));
+  EXPECT_TRUE(ends_with(kWithBulk, /*changes_head=*/true));
+  EXPECT_TRUE(ends_with(insists, /*changes_head=*/false));
+}
+
+// The size that fragments end up with if each takes `per_usual` for every kUsualTail bytes.
+size_t SettledSplitSize(Duration per_usual) {
+  SplitSize size(kUsualTail, 8 * kUsualTail);
+  LinkRate rate;
+  TimePoint now = kStart;
+  for (int i = 0; i < 1'000; ++i) {
+    const size_t bytes = size.At(rate, now);
+    size.OnWrite(bytes, now);
+    rate.OnWrite(bytes);
+    if (i < 3) continue;  // the kernel takes the first few at once
+    now += per_usual * static_cast<int>(bytes / kUsualTail);
+    size.OnSlowWrite(now);
+    rate.OnSlowWrite(now);
+  }
+  return size.At(rate, now);
+}
+
+TEST(SplitSizeTest, FragmentTakesHalfAMillisecondOnTheWire) {
+  EXPECT_EQ(SettledSplitSize(50ms), kUsualTail);
+  EXPECT_EQ(SettledSplitSize(600us), kUsualTail);
+  EXPECT_EQ(SettledSplitSize(120us), 4 * kUsualTail);
+  EXPECT_EQ(SettledSplitSize(20us), 8 * kUsualTail);
 }
 
 // --- Against hand-made fragments ---

@@ -184,11 +184,23 @@ TEST_F(SessionLimits, AnswersAndControlMessages_PassTheOutputLimit) {
   EXPECT_EQ(end_->Dropped(Drop::kOutputLimit), 0u);
 }
 
+TEST_F(SessionLimits, ResponsesBeyondTheBoundBecomeErrors) {
+  const std::string payload(800, 'r');
+  for (uint64_t id = 1; id <= 14; ++id) {
+    Receive({.mux_id = id, .handler = kSingle, .op = Op::kRequest, .payload = AsBytes(payload)});
+  }
+  EXPECT_TRUE(host().ends.empty());
+  const std::vector<SentMessage> sent = Sent();
+  ASSERT_EQ(sent.size(), 14u);
+  for (size_t i = 0; i < sent.size(); ++i) EXPECT_EQ(sent[i].Has(kFlagPayloadIsErr), i >= 10) << i;
+  EXPECT_EQ(end_->Dropped(Drop::kResponseLimit), 4u);
+}
+
 TEST_F(SessionLimits, PeerThatDoesNotRead_IsCutOff) {
   for (int i = 0; i < 100'000 && host().ends.empty(); ++i) Receive({.op = Op::kPing});
   ASSERT_EQ(host().ends.size(), 1u);
   EXPECT_EQ(host().ends[0].why, SessionEnd::kOutputOverflow);
-  const size_t most = 2 * 4000 + 1000;
+  const size_t most = 3 * 4000 + session().payload_limit();
   EXPECT_GT(session().output_bytes(), most);
   EXPECT_LT(session().output_bytes(), most + 100);
   // Nothing is taken in any more.

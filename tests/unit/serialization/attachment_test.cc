@@ -6,8 +6,10 @@
 
 #include <stdexcept>
 #include <string>
+#include <vector>
 
 #include "serialization/buffer_pool.h"
+#include "serialization/internal/spliced_file.h"
 #include "serialization/messagepack.h"
 #include "serialization/payload_ref.h"
 
@@ -80,6 +82,57 @@ TEST(AttachmentTest, ARangeOfAFile_EndsWithTheFile) {
   EXPECT_TRUE(absl::IsInvalidArgument(Attachment::OfFile(fd, 1, SIZE_MAX).status()));
   close(fd);
   EXPECT_TRUE(absl::IsFailedPrecondition(Attachment::OfFile(-1, 0, 1).status()));
+}
+
+class UncheckedFileTest : public ::testing::Test {
+ protected:
+  UncheckedFileTest() {
+    for (size_t i = 0; i < bytes_.size(); ++i) bytes_[i] = static_cast<char>(i % 251);
+    EXPECT_EQ(write(fd_, bytes_.data(), bytes_.size()), static_cast<ssize_t>(bytes_.size()));
+  }
+  ~UncheckedFileTest() override { close(fd_); }
+
+  Attachment Range(uint64_t offset, size_t size) const {
+    return Attachment::OfFileUnchecked(fd_, offset, size).value();
+  }
+
+  const int fd_ = memfd_create("attachment", MFD_CLOEXEC);
+  std::string bytes_ = std::string(3'000'000, '\0');
+};
+
+TEST_F(UncheckedFileTest, RangeHasTheBytesOfTheFileWhetherItIsSplicedOrNot) {
+  for (const size_t offset : {0u, 1u, 4095u, 2'900'000u, 2'999'999u, 3'000'000u}) {
+    for (const size_t size : {0u, 10u, 1u << 16, 1u << 20, 2'500'000u, 9u << 20}) {
+      const Attachment range = Range(offset, size);
+      EXPECT_TRUE(range.is_unchecked());
+      EXPECT_TRUE(range.Slice(5, 7).text() ==
+                  bytes_.substr(offset, size).substr(std::min<size_t>(5, range.size()), 7));
+      EXPECT_TRUE(range.text() == bytes_.substr(offset, size)) << offset << " " << size;
+    }
+  }
+  EXPECT_TRUE(
+      absl::IsInvalidArgument(Attachment::OfFileUnchecked(fd_, UINT64_MAX, 1 << 20).status()));
+  EXPECT_TRUE(absl::IsFailedPrecondition(Attachment::OfFileUnchecked(-1, 0, 1 << 20).status()));
+}
+
+TEST_F(UncheckedFileTest, RangeKeepsItsSizeWhenTheFileShrinks) {
+  const Attachment range = Range(0, 2 << 20);
+  ASSERT_EQ(ftruncate(fd_, 1 << 16), 0);
+  ASSERT_EQ(range.text().size(), size_t{2} << 20);
+  EXPECT_TRUE(range.text().substr(0, 1 << 16) == bytes_.substr(0, 1 << 16));
+}
+
+TEST_F(UncheckedFileTest, RangesBeyondTheLimitOfPipesAreRead) {
+  for (int round = 0; round < 2; ++round) {
+    std::vector<Attachment> ranges;
+    int spliced = 0;
+    for (int i = 0; i < 2 * internal::FilledPipe::kMostPipes; ++i) {
+      spliced += ranges.emplace_back(Range(0, 1 << 16)).file() != nullptr ? 1 : 0;
+    }
+    EXPECT_GT(spliced, internal::FilledPipe::kMostPipes / 2);
+    EXPECT_LT(spliced, internal::FilledPipe::kMostPipes);
+    EXPECT_TRUE(ranges.back().text() == bytes_.substr(0, 1 << 16));
+  }
 }
 
 }  // namespace

@@ -125,6 +125,50 @@ TEST(BufferPool, TrimFreesWhatIsRetained) {
   EXPECT_EQ(pool->Stats().bytes_in_use, 1024u);
 }
 
+void TakeAndReturn(BufferPool& pool, int blocks, size_t size) {
+  std::vector<Buffer> taken;
+  for (int i = 0; i < blocks; ++i) taken.push_back(pool.Take(size));
+}
+
+TEST(BufferPool, BlocksOfAStaleSizeMakeRoomForThoseInUse) {
+  for (const auto& [stale, fresh] :
+       {std::pair(1 << 20, 1 << 19), {1 << 12, 1 << 20}, {1 << 20, 1 << 17}}) {
+    const auto pool = BufferPool::Create({.retained_bytes = 8 << 20});
+    TakeAndReturn(*pool, (10 << 20) / stale, static_cast<size_t>(stale));
+    TakeAndReturn(*pool, 4, static_cast<size_t>(fresh));
+    const uint64_t allocated = pool->Stats().allocated;
+    for (int i = 0; i < 10; ++i) TakeAndReturn(*pool, 4, static_cast<size_t>(fresh));
+    EXPECT_EQ(pool->Stats().allocated, allocated) << stale << " " << fresh;
+    EXPECT_LE(pool->Stats().bytes_retained, uint64_t{8} << 20);
+  }
+}
+
+TEST(BufferPool, TrimUnusedKeepsTheBlocksThatAreStillUsed) {
+  constexpr size_t kMiB = size_t{1} << 20;
+  const auto pool = BufferPool::Create();
+  TakeAndReturn(*pool, 10, kMiB);
+  for (const size_t left : {10u, 7u, 4u, 2u, 2u}) {
+    pool->TrimUnused(3 * kMiB);
+    EXPECT_EQ(pool->Trimmable(), left * kMiB);
+    TakeAndReturn(*pool, 2, kMiB);
+  }
+  EXPECT_EQ(pool->Stats().allocated, 10u);
+}
+
+TEST(BufferPool, BlockThatWasHandedOverLeavesTheBudgetButReturnsToThePool) {
+  const auto pool = BufferPool::Create({.budget_bytes = 4096});
+  Buffer kept = pool->TryTake(4096);
+  EXPECT_EQ(internal::HandOver(kept), 4096u);
+  EXPECT_EQ(internal::HandOver(kept), 0u);
+  kept.Resize(8192);
+  EXPECT_EQ(pool->Available(), 4096u);
+  EXPECT_EQ(pool->Stats().bytes_handed_over, 8192u);
+  kept = Buffer();
+  EXPECT_EQ(pool->Stats().bytes_retained, 4096u + 8192);
+  const Buffer again = pool->TryTake(4096);
+  EXPECT_EQ(pool->Available(), 0u);
+}
+
 TEST(BufferPool, BuffersOutliveTheirPool) {
   auto pool = BufferPool::Create();
   std::vector<Buffer> held;

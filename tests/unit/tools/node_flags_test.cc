@@ -44,14 +44,17 @@ Extensions Offered(const std::vector<std::string>& arguments) {
 TEST(NodeFlags, Without_SwitchesOffThatExtensionAlone) {
   const Extensions all = Offered({});
   for (const ExtensionName& feature : kExtensionNames) {
-    if (all.*feature.value == 0) continue;  // not offered at all
+    if (all.*feature.value == 0) continue;         // not offered at all
+    if (feature.name == "reassemblies") continue;  // a limit, which can't be switched off
     Extensions expected = all;
     expected.*feature.value = 0;
     if (expected.fragments == 0) {  // which these depend on
       expected.bulk = 0;
       expected.batches = 0;
       expected.unmasked = 0;
+      expected.reassemblies = 0;
     }
+    if (expected.bulk == 0) expected.unchecked = 0;
     EXPECT_EQ(Offered({"--without", std::string(feature.name)}), expected) << feature.name;
   }
   EXPECT_EQ(Offered({"--without", "all"}), Extensions());

@@ -62,10 +62,8 @@ std::vector<Read> ReadAll(FrameReader& reader, std::string_view bytes, size_t pi
 std::string WriteAll(FrameWriter& writer) {
   std::string out;
   while (!writer.empty()) {
-    const FrameWriter::Buffers& pending = writer.pending();
     // One byte only, to stop everywhere.
-    const auto& from = pending[0].size() > 0 ? pending[0] : pending[1];
-    out += *static_cast<const char*>(from.data());
+    out += *static_cast<const char*>(writer.pending().front().data());
     writer.Advance(1);
   }
   return out;
@@ -181,8 +179,7 @@ TEST(FrameWriter, ControlFramesGoBetweenMessages_AndCloseLast) {
     writer.SetClose(CloseCode::kNormal, "not this one");
     std::string out;
     while (writer.has_message()) {
-      const auto& from = writer.pending()[0].size() > 0 ? writer.pending()[0] : writer.pending()[1];
-      out += *static_cast<const char*>(from.data());
+      out += *static_cast<const char*>(writer.pending().front().data());
       writer.Advance(1);
     }
     writer.SetMessage(Mutable(second));
@@ -196,6 +193,40 @@ TEST(FrameWriter, ControlFramesGoBetweenMessages_AndCloseLast) {
                                  {Kind::kMessage, std::string(70'000, 's')},
                                  {Kind::kClose, "\x03\xe9" + std::string(123, 'r')}}));
   }
+}
+
+TEST(FrameWriter, GatheredMessagesAreSeparateFramesThatAPongDoesNotInterrupt) {
+  FrameWriter writer(/*to_server=*/true);
+  writer.StopMasking();
+  std::string first = "first", second = "head ", empty;
+  const std::string tail(70'000, 't');
+  const MessageParts messages[] = {
+      {Mutable(first)}, {Mutable(empty)}, {Mutable(second), AsBytes(tail)}};
+  writer.SetMessage(messages);
+  EXPECT_EQ(writer.pending().size(), 6u);
+  writer.SetPong(AsBytes("pong"));
+  FrameReader reader(/*from_client=*/true, 1 << 20);
+  EXPECT_EQ(ReadAll(reader, WriteAll(writer), 1000),
+            (std::vector<Read>{{Kind::kMessage, "first"},
+                               {Kind::kMessage, ""},
+                               {Kind::kMessage, "head " + tail},
+                               {Kind::kPong, "pong"}}));
+}
+
+TEST(FrameWriter, MessageEndsOnlyWithItsPipedBytes) {
+  FrameWriter writer(/*to_server=*/false);
+  std::string head = "head";
+  const MessageParts message{.head = Mutable(head), .piped = {.fd = 7, .size = 10}};
+  writer.SetMessage({&message, 1});
+  EXPECT_EQ(static_cast<const char*>(writer.pending().front().data())[1],
+            14);  // the frame's length
+  writer.Advance(2 + head.size());
+  writer.Advance(9);
+  EXPECT_TRUE(writer.pending().empty());
+  EXPECT_EQ(writer.piped().size, 1u);
+  EXPECT_TRUE(writer.has_message());
+  writer.Advance(1);
+  EXPECT_FALSE(writer.has_message());
 }
 
 TEST(FrameWriter, CloseReason_IsNotCutInsideACharacter) {

@@ -1,0 +1,31 @@
+// MessageParts: one WebSocket message on its way from a session to a transport.
+#ifndef GRID_SERIALIZATION_MESSAGE_PARTS_H_
+#define GRID_SERIALIZATION_MESSAGE_PARTS_H_
+
+#include <cstddef>
+
+#include "serialization/bytes.h"
+
+namespace grid {
+
+// The next `size` bytes of a pipe. They are there already, so taking them never blocks.
+struct PipedBytes {
+  int fd = -1;
+  size_t size = 0;
+};
+
+// The message is its three parts in this order. Only a Split has more than a head.
+struct MessageParts {
+  MutableBytes head = {};
+  BytesView tail = {};
+  PipedBytes piped = {};
+  // The peer has no use for its last 64 KiB until another write follows. So the kernel may keep a
+  // segment that is not full until then.
+  bool can_wait = false;
+
+  size_t size() const { return head.size() + tail.size() + piped.size; }
+};
+
+}  // namespace grid
+
+#endif  // GRID_SERIALIZATION_MESSAGE_PARTS_H_
