@@ -236,10 +236,16 @@ class TransportCore final : public std::enable_shared_from_this<TransportCore> {
       return;
     }
     const bool ends = frame.kind == Kind::kClose || frame.kind == Kind::kBad;
-    // The messages before it were the last ones.
-    if (ends && Receiver() != nullptr) handler_->OnReadEnd();
-    if (phase_ == Phase::kOpen) return AnswerControl(frame);
-    if (ends && phase_ == Phase::kClosing) Finish();
+    if (phase_ == Phase::kClosing) {
+      if (ends) Finish();
+      return;
+    }
+    AnswerControl(frame);
+    if (!ends) return;
+    // The handler must learn in this callback that the read has ended. If the connection can end at
+    // once, it starts no request whose response could not be sent.
+    if (!write_pending_ && writer_.closed()) return Finish();
+    if (handler_ != nullptr) handler_->OnReadEnd();
   }
 
   void AnswerControl(const FrameReader::Frame& frame) {
