@@ -314,7 +314,9 @@ class OutputQueue {
     int turn;  // the level whose turn it is
   };
   Source NextSource();
-  BatchQueue& BatchesOf(int level) { return level == kLast ? last_ : classes_[level]; }
+  BatchQueue& BatchesOf(int level) {
+    return level == kLast ? last_ : classes_[static_cast<size_t>(level)];
+  }
   void Take(const Source& source);
   void EndBusyPeriodIfIdle();
 

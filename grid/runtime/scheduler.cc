@@ -5,11 +5,20 @@
 #include <bit>
 #include <tuple>
 
+#include "absl/base/config.h"
+
 namespace grid {
 namespace {
 
 // A peer with more flows loses those that are unused.
 constexpr size_t kKeptFlows = 64;
+
+// With a sanitizer, even an empty handler would hardly be short, and inline calls would go unchecked.
+#if defined(ABSL_HAVE_THREAD_SANITIZER) || defined(ABSL_HAVE_ADDRESS_SANITIZER)
+constexpr int kSanitizerSlowdown = 5;
+#else
+constexpr int kSanitizerSlowdown = 1;
+#endif
 
 }  // namespace
 
@@ -240,7 +249,7 @@ void Scheduler::Finish(const Permit& permit, TimePoint now, Duration cpu) {
   flow.times.Add(took, now);
   // A stream may wait for its peer at any time, however short its last calls were.
   if (route.needs_thread && !route.entry->is_stream())
-    route.length.Add(took, permit.runs_inline, now);
+    route.length.Add(took / kSanitizerSlowdown, permit.runs_inline, now);
   if (now < permit.deadline) {
     flow.misses.OnSuccess();
     route.misses.OnSuccess();

@@ -19,6 +19,7 @@
 #include "handlers/blocking_call.h"
 #include "tests/live/default_pair.h"
 #include "tests/live/embedding_kit.h"
+#include "tests/sanitized.h"
 
 namespace grid::live {
 namespace {
@@ -45,7 +46,7 @@ class InlineCallsThreads : public ::testing::Test {
   }
   void StartAndWarmUp(ManagerOptions options = {}) {
     Start(std::move(options));
-    pair_->Load(kShort, 1, 8, 12'500);
+    pair_->Load(kShort, 1, 8, kSanitized ? 250 : 12'500);
   }
 
   // Calls kShort until one call has run `surprise` inline, and returns the result of that call.
@@ -53,7 +54,11 @@ class InlineCallsThreads : public ::testing::Test {
     surprise_ = std::move(surprise);
     armed_ = true;
     absl::StatusOr<int> result;
-    while (armed_) result = kShort.CallBlocking(pair_->peer, 7);
+    const auto limit = std::chrono::steady_clock::now() + std::chrono::minutes(1);
+    while (armed_ && std::chrono::steady_clock::now() < limit) {
+      result = kShort.CallBlocking(pair_->peer, 7);
+    }
+    EXPECT_FALSE(armed_) << "no call has run inline";
     return result;
   }
 
@@ -96,16 +101,20 @@ TEST_F(InlineCallsThreads, CallsThatWereReadTogetherWithABlockedOneGoToTheWorker
   constexpr int kCalls = 4;
   std::atomic<int> answered{0};
   surprise_ = [&] { EXPECT_TRUE(WaitFor([&] { return answered == kCalls - 1; })); };
-  for (armed_ = true; armed_;) {
+  EXPECT_TRUE(WaitFor([&] {
+    // With a sanitizer, the handler is short only while its caches are warm.
+    pair_->Load(kShort, 1, 1, 100);
     answered = 0;
+    armed_ = true;
     // From a completion, so that the calls share one write.
     kOnIoThread.Call(pair_->peer, 0, {}, [&](const absl::StatusOr<int>&) {
       for (int i = 0; i < kCalls; ++i) {
         kShort.Call(pair_->peer, i, {}, [&](const absl::StatusOr<int>&) { ++answered; });
       }
     });
-    ASSERT_TRUE(WaitFor([&] { return answered == kCalls; }));
-  }
+    EXPECT_TRUE(WaitFor([&] { return answered == kCalls; }));
+    return !armed_.exchange(false);
+  }));
 }
 
 TEST_F(InlineCallsThreads, InlineCallMayWaitForAFuture) {
