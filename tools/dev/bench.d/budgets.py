@@ -25,12 +25,13 @@ SKIPPED = 77  # the exit status, as bench/CMakeLists.txt expects it
 # filling up, and the budget leaves room for that. One more allocation in each call exceeds every budget.
 ALLOCATIONS = {
     loads.micro("two sessions without I/O", "session_bench", "Requests/512/batch:256"): 0,
-    loads.micro("two managers on one thread", "connection_bench", "Loopback/tls:0"): 0,
-    loads.micro("two managers on one thread, TLS", "connection_bench", "Loopback/tls:1"): 0,
+    # These have real timers. In a slow run, one that fires allocates a few times in 200,000 calls.
+    loads.micro("two managers on one thread", "connection_bench", "Loopback/tls:0"): 0.001,
+    loads.micro("two managers on one thread, TLS", "connection_bench", "Loopback/tls:1"): 0.001,
     loads.micro("typed calls to a worker", "connection_bench", "FromAnotherThread/in_flight:64"): 0.05,
     # The README's form, where the handler's string and the caller's are two of the allocations.
     loads.echo(loads.GRID, 1): 2.5,
-    loads.echo(loads.GRID, 16): 4.5,
+    loads.echo(loads.GRID, 16): 2.9,
 }
 
 # Of a call between two sessions without I/O. g++ 12 needs about 4,200, and the rest is room for other versions.
