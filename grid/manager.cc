@@ -91,6 +91,10 @@ std::vector<std::string> Manager::Peers() const { return core_->Peers(); }
 std::vector<Caller> Manager::Connections() const { return core_->Connections(); }
 absl::Status Manager::Disconnect(uint64_t connection) { return core_->Disconnect(connection); }
 
+PeerWatch Manager::WatchPeers(std::function<void(const PeerEvent&)> function) const {
+  return core_->WatchPeers(std::move(function), internal::PeerEvents::Guests::kWithout);
+}
+
 grid::Connection Manager::Connection(const std::string& host) const {
   return grid::Connection(core_->FindOrMissing(host));
 }

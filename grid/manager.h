@@ -24,6 +24,7 @@
 
 #include <chrono>
 #include <cstdint>
+#include <functional>
 #include <memory>
 #include <string>
 #include <string_view>
@@ -34,6 +35,7 @@
 #include "absl/status/statusor.h"
 #include "grid/connection.h"
 #include "grid/options.h"
+#include "grid/peer_watch.h"
 #include "grid/stats.h"
 #include "handlers/registrar.h"
 
@@ -118,6 +120,9 @@ class Manager final : public Registrar {
   // Closes the connection whose Caller::connection is `connection`; kNotFound if there is none. The
   // other side can connect again for as long as its credentials are valid.
   absl::Status Disconnect(uint64_t connection);
+  // Calls `function` whenever a peer or a client connects or disconnects (peer_watch.h). It first
+  // gets kConnected for each open connection. Before or after Start.
+  PeerWatch WatchPeers(std::function<void(const PeerEvent&)> function) const;
 
   // The connection to `host`: a peer, a client that is connected, or our own name. For any other
   // host, a handle whose calls fail with kNotFound.

@@ -141,6 +141,10 @@ struct ExtensionOptions {
   bool tls = true;
   // Attachments that are marked as unchecked travel without a checksum. Turn this off to insist on one.
   bool unchecked = true;
+  // The handshake names the node that was dialed, the node that answers and their cluster. A
+  // connection to the wrong node is refused, and either end may dial after a connection is lost.
+  // Offered only together with another extension.
+  bool identity = true;
 };
 
 // Certificates for https hosts, in PEM files. Start reads them. After a change of the files,
@@ -258,6 +262,11 @@ struct ManagerOptions {
   // must stay on one thread, as with thread_local state. Ignored with `io_contexts` or
   // `worker_executor`, whose threads are never exchanged.
   bool inline_short_handlers = true;
+
+  // The name of our cluster, up to 255 printable characters without spaces. Two nodes with different
+  // names refuse each other. A node without a name connects to all others, so that a running cluster
+  // can be given its name one node at a time.
+  std::string cluster = {};
 };
 
 }  // namespace grid

@@ -46,6 +46,7 @@ struct ConnectionStats {
   // connections ended ("close-bad-checksum", "close-ping-timeout", …). Reasons that never happened
   // are missing.
   std::map<std::string, uint64_t> drops = {};
+  std::string error = {};  // why there is no connection at the moment; empty if that is not known
 };
 
 // What the calls of one handler have come to, requests and streams, since the manager was made.

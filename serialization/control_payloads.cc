@@ -156,6 +156,26 @@ MsgpackError ReadExtensions(MsgpackReader& in, Extensions* extensions) {
   return error;
 }
 
+// The value of the key Node stays encoded: the runtime knows its fields.
+constexpr size_t kNodeKeyBytes = 5;
+
+uint8_t* WriteNode(const std::string& node, uint8_t* p) {
+  return node.empty() ? p : std::copy(node.begin(), node.end(), internal::WriteStr("Node", p));
+}
+
+MsgpackError ReadNode(MsgpackReader& in, std::string* node) {
+  const uint8_t* const begin = in.position();
+  const MsgpackError error = in.Skip();
+  if (error == MsgpackError::kOk) node->assign(begin, in.position());
+  return error;
+}
+
+// How many of the keys Ext and Node a message has.
+template <typename Payload>
+unsigned OptionalKeys(const Payload& payload) {
+  return (payload.extensions != Extensions() ? 1U : 0U) + (payload.node.empty() ? 0U : 1U);
+}
+
 // Appends what `write` writes, which is at most kMaxFixedPart + `strings` bytes.
 void AppendEncoded(Buffer* out, size_t strings, absl::FunctionRef<uint8_t*(uint8_t* p)> write) {
   const size_t start = out->size();
@@ -174,26 +194,25 @@ using internal::WriteStr;
 }  // namespace
 
 void Encode(const ConnectRequest& value, Buffer* out) {
-  const bool extended = value.extensions != Extensions();
-  const size_t strings = value.host.size() + value.token.size();
-  AppendEncoded(out, strings + kMaxExtensionsPart, [&](uint8_t* p) {
-    p = WriteFixMap(extended ? 5 : 4, p);
+  const size_t strings = value.host.size() + value.token.size() + value.node.size();
+  AppendEncoded(out, strings + kMaxExtensionsPart + kNodeKeyBytes, [&](uint8_t* p) {
+    p = WriteFixMap(4 + OptionalKeys(value), p);
     p = WriteBin(value.id, WriteStr("ID", p));
     p = WriteStr(value.host, WriteStr("Host", p));
     p = WriteGoTime(value.time, WriteStr("Time", p));
     p = WriteStr(value.token, WriteStr("Token", p));
-    return WriteExtensions(value.extensions, p);
+    return WriteNode(value.node, WriteExtensions(value.extensions, p));
   });
 }
 
 void Encode(const ConnectResponse& value, Buffer* out) {
-  const bool extended = value.extensions != Extensions();
-  AppendEncoded(out, value.rejected_reason.size() + kMaxExtensionsPart, [&](uint8_t* p) {
-    p = WriteFixMap(extended ? 4 : 3, p);
+  const size_t strings = value.rejected_reason.size() + value.node.size();
+  AppendEncoded(out, strings + kMaxExtensionsPart + kNodeKeyBytes, [&](uint8_t* p) {
+    p = WriteFixMap(3 + OptionalKeys(value), p);
     p = WriteBin(value.id, WriteStr("ID", p));
     p = WriteBool(value.accepted, WriteStr("Accepted", p));
     p = WriteStr(value.rejected_reason, WriteStr("RejectedReason", p));
-    return WriteExtensions(value.extensions, p);
+    return WriteNode(value.node, WriteExtensions(value.extensions, p));
   });
 }
 
@@ -229,6 +248,7 @@ absl::Status Decode(BytesView bytes, ConnectRequest* value) {
     if (key == "Time") return ReadTime(in, &value->time);
     if (key == "Token") return ReadString(in, &value->token);
     if (key == "Ext") return ReadExtensions(in, &value->extensions);
+    if (key == "Node") return ReadNode(in, &value->node);
     return in.Skip();
   });
 }
@@ -240,6 +260,7 @@ absl::Status Decode(BytesView bytes, ConnectResponse* value) {
     if (key == "Accepted") return in.ReadBool(&value->accepted);
     if (key == "RejectedReason") return ReadString(in, &value->rejected_reason);
     if (key == "Ext") return ReadExtensions(in, &value->extensions);
+    if (key == "Node") return ReadNode(in, &value->node);
     return in.Skip();
   });
 }

@@ -24,19 +24,21 @@ namespace grid {
 // The 16 bytes of an instance's UUID: new for every start of a process.
 using InstanceId = std::array<uint8_t, 16>;
 
-struct ConnectRequest {  // keys ID, Host, Time, Token; Ext where there is any
+struct ConnectRequest {  // keys ID, Host, Time, Token; Ext and Node where there are any
   InstanceId id = {};
   std::string host = {};
   WireTime time = {};
   std::string token = {};
   Extensions extensions = {};
+  std::string node = {};  // one encoded MessagePack value; empty: none
 };
 
-struct ConnectResponse {  // keys ID, Accepted, RejectedReason; Ext where there is any
+struct ConnectResponse {  // keys ID, Accepted, RejectedReason; Ext and Node where there are any
   InstanceId id = {};
   bool accepted = false;
   std::string rejected_reason = {};
   Extensions extensions = {};
+  std::string node = {};  // as in the request
 };
 
 struct PingMessage {  // key t

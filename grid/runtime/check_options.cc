@@ -35,6 +35,13 @@ absl::Status CheckOptions(const ManagerOptions& options) {
     return absl::InvalidArgumentError(
         absl::StrCat("ManagerOptions::local: ", std::string(url.status().message())));
   }
+  if (!options.cluster.empty() && !IsClientName(options.cluster)) {
+    return OutOfRange("cluster", "up to 255 printable characters without spaces");
+  }
+  if (!options.cluster.empty() && !options.extensions.identity) {
+    return absl::InvalidArgumentError(
+        "ManagerOptions::cluster: can't be checked without the extension identity");
+  }
   if (options.route.empty() || options.route[0] != '/') {
     return OutOfRange("route", "a path that begins with /");
   }

@@ -4,11 +4,18 @@
 #include <utility>
 
 #include "absl/strings/str_cat.h"
+#include "grid/base/host_url.h"
 #include "grid/runtime/handshake.h"
 #include "grid/runtime/manager_core.h"
 #include "grid/runtime/peer.h"
 
 namespace grid::internal {
+namespace {
+
+// A node that can only wait to be dialed logs a warning after this time.
+constexpr std::chrono::seconds kWarnNotDialed{10};
+
+}  // namespace
 
 // The Connect exchange on a connection that has been upgraded: our ConnectRequest out, their answer
 // in.
@@ -24,9 +31,14 @@ class Dialer::Exchange final : public TransportHandler {
 
   void Start(const std::string& token) {
     ManagerCore& core = dialer_.core_;
-    request_ =
-        EncodeConnect({core.instance(), dialer_.OwnName(), ToWireTime(core.clock()->WallNow()),
-                       token, dialer_.Offered(*transport_)});
+    ConnectRequest request{core.instance(), dialer_.OwnName(), ToWireTime(core.clock()->WallNow()),
+                           token, dialer_.Offered(*transport_)};
+    if (core.options().extensions.identity && request.extensions != Extensions()) {
+      ours_ = dialer_.Introduce();
+      request.node = EncodeIntroduction(ours_);
+    }
+    request_ = EncodeConnect(request);
+    SetAwaitsResponse(true);
     timer_.Set(core.clock()->Now() + core.options().timeouts.dial);
     transport_->SetMaxMessageBytes(kMaxHandshakeBytes);
     transport_->Start(this);
@@ -40,11 +52,10 @@ class Dialer::Exchange final : public TransportHandler {
     const absl::StatusOr<ConnectResponse> answer = DecodeConnectResponse(message);
     if (!answer.ok()) return Finish(answer.status());
     if (dialer_.purpose_ == Purpose::kRenew) return FinishRenewal(*answer);
-    if (!answer->accepted) {
-      return Finish(absl::PermissionDeniedError(
-          absl::StrCat("refused: ", Printable(answer->rejected_reason))));
-    }
-    HandOver(*answer);
+    const auto theirs = DecodeIntroduction<AcceptorIntroduction>(answer->node);
+    if (!answer->accepted) return OnRefused(*answer, theirs);
+    if (const absl::Status checked = Check(theirs); !checked.ok()) return Finish(checked);
+    HandOver(*answer, theirs);
   }
 
   void OnClosed(CloseCause, std::string_view detail) override {
@@ -58,6 +69,47 @@ class Dialer::Exchange final : public TransportHandler {
     const bool guest = dialer_.peer_.guest() != nullptr;
     return WithCertificate({.role = guest ? CallerRole::kClient : CallerRole::kMember},
                            *transport_);
+  }
+
+  void SetAwaitsResponse(bool awaits) {
+    if (dialer_.purpose_ == Purpose::kConnect) dialer_.peer_.SetAwaitsResponse(awaits);
+  }
+
+  // kPermissionDenied says that the node that we want has refused us. The election tells that from
+  // an address at which the node is missing.
+  void OnRefused(const ConnectResponse& answer, const std::optional<AcceptorIntroduction>& theirs) {
+    const std::string reason = absl::StrCat("refused: ", Printable(answer.rejected_reason));
+    const std::string label = theirs.has_value() ? theirs->refusal : "";
+    if (!theirs.has_value() && dialer_.reverse()) {
+      dialer_.peer_.OnReverseDialUnsupported();
+      return Finish(absl::OkStatus());
+    }
+    if (label == kCrossedDial) return Finish(absl::OkStatus());
+    if (label == kDuplicateConnection) {
+      if (dialer_.peer_.ShareConnection(answer.id)) return Finish(absl::OkStatus());
+      // The node still has a connection that we have lost.
+      dialer_.only_ = dialer_.core_.options().client;
+    }
+    const bool other_node =
+        label == kWrongNode || label == kWrongCluster || label == kDuplicateConnection;
+    Finish(other_node ? absl::UnavailableError(reason) : absl::PermissionDeniedError(reason));
+  }
+
+  // The checks of a node that has accepted us.
+  absl::Status Check(const std::optional<AcceptorIntroduction>& theirs) {
+    ManagerCore& core = dialer_.core_;
+    const std::string& host = dialer_.peer_.host();
+    if (!theirs.has_value()) return absl::OkStatus();
+    const std::string name = NormalName(theirs->name);
+    if (core.options().client || dialer_.peer_.guest() != nullptr) {
+      ClusterRules* const rules = core.cluster_rules();
+      return rules != nullptr ? rules->Admit(host, name, theirs->claim) : absl::OkStatus();
+    }
+    if (name != host && core.FindCaller(name) != nullptr) {
+      return absl::UnavailableError(
+          absl::StrCat("its address leads to another peer, ", Printable(name)));
+    }
+    return absl::OkStatus();
   }
 
   // A refusal is final: the same credentials would be refused again.
@@ -74,15 +126,18 @@ class Dialer::Exchange final : public TransportHandler {
 
   // At once: calls of the peer's may come right behind its answer, even before we hear that the
   // request has been written.
-  void HandOver(const ConnectResponse& answer) {
+  void HandOver(const ConnectResponse& answer, const std::optional<AcceptorIntroduction>& theirs) {
     timer_.Clear();
-    dialer_.connected_ = dialer_.core_.clock()->Now();
     // The owner may be destroyed from inside Establish, and this with it.
     Peer& peer = dialer_.peer_;
     Established established;
     established.activity = dialer_.core_.activity();
     established.serving = std::move(serving_);
     established.identity = Identity();
+    if (theirs.has_value()) {
+      established.origin = {
+          .number = ours_.number, .reverse = ours_.reverse, .remote = NormalName(theirs->name)};
+    }
     established.proof = {.dialed = true, .certificate = SharedCertificateOf(*transport_)};
     established.transport = std::move(transport_);
     established.loop = &dialer_.loop_;
@@ -91,21 +146,25 @@ class Dialer::Exchange final : public TransportHandler {
     if (!written_) established.first = std::move(request_);
     established.writing = !written_;
     std::unique_ptr<Exchange> self = std::move(dialer_.exchange_);
+    peer.SetAwaitsResponse(false);
     peer.Establish(std::move(established));
   }
 
+  // With OK, the attempt has ended without a connection of its own, but has not failed.
   void Finish(const absl::Status& why) {
     // The transport may still call until the post below has run; the dialer may be gone by then.
     if (std::exchange(over_, true)) return;
     timer_.Clear();
     // Not from inside the transport's or the timer's own callback.
     dialer_.loop_.Post([self = std::move(dialer_.exchange_)] {});
-    dialer_.Failed(why);
+    SetAwaitsResponse(false);
+    why.ok() ? dialer_.Plan() : dialer_.Failed(why);
   }
 
   Dialer& dialer_;
   Activity serving_;  // this and the next are given up after the transport
   Buffer request_;
+  DialerIntroduction ours_;
   std::unique_ptr<Transport> transport_;
   LoopTimer timer_;
   bool written_ = false;
@@ -138,14 +197,63 @@ Extensions Dialer::Offered(const Transport& transport) const {
   return offered;
 }
 
-void Dialer::Redial() {
+bool Dialer::reverse() const { return purpose_ == Purpose::kConnect && !peer_.dials(); }
+
+DialerIntroduction Dialer::Introduce() {
+  const std::string& host = peer_.host();
+  const ClusterRules* const rules = core_.cluster_rules();
+  const bool guest = peer_.guest() != nullptr;
+  // The members of a cluster know each other by their own names. A guest finds out what is behind
+  // an entry of the list, and a guest with an address dials one of a DNS seed's many nodes.
+  const bool listed = !guest && !core_.options().client && rules != nullptr &&
+                      rules->UseOf(host) != ClusterRules::NameUse::kUnknown;
+  const bool seed = guest && !peer_.address().empty();
+  return {.dialed = seed ? "" : host,
+          .exact = listed || reverse() || (!seed && core_.IsNodeName(host)),
+          .cluster = core_.options().cluster,
+          .number = core_.Random() | 1,
+          .reverse = reverse(),
+          .lost = reverse() ? peer_.last_number() : 0,
+          .only = std::exchange(only_, false)};
+}
+
+std::string Dialer::Address() const {
+  if (!peer_.address().empty()) return peer_.address();
+  // Discovery usually knows a new address before DNS does. DNS gets every third attempt, because
+  // the source of discovery may be the one that lags.
+  const ClusterRules* const rules = core_.cluster_rules();
+  std::string discovered =
+      rules != nullptr && in_vain_ % 3 != 0 ? rules->AddressOf(peer_.host()) : "";
+  return discovered.empty() ? peer_.absolute_name() : discovered;
+}
+
+void Dialer::Begin(bool worked) {
   const TimePoint now = core_.clock()->Now();
-  // Whoever lets us in and out again is not asked more often for that.
-  if (connected_.has_value() && now - *connected_ >= core_.options().timeouts.redial_max) {
+  if (worked) {
     in_vain_ = 0;
+    not_before_ = now;
   }
-  connected_.reset();
-  timer_.Set(std::max(not_before_, now));
+  if (reverse()) {
+    not_before_ = std::max(not_before_, now + Duration(core_.options().timeouts.redial_min) / 4);
+    expected_by_ = now + kWarnNotDialed;
+  }
+  Plan();
+}
+
+void Dialer::Restart() {
+  if (exchange_ != nullptr) return;
+  ++attempt_;
+  if (const auto dial = std::exchange(dialling_, nullptr)) dial->Cancel();
+  in_vain_ = 0;
+  not_before_ = core_.clock()->Now();
+  Plan();
+}
+
+void Dialer::Plan() {
+  // The end of an attempt in flight plans the next one.
+  if (dialling_ == nullptr && exchange_ == nullptr) {
+    timer_.Set(std::max(not_before_, core_.clock()->Now()));
+  }
 }
 
 void Dialer::Attempt() {
@@ -157,17 +265,29 @@ void Dialer::Attempt() {
   if (purpose_ == Purpose::kRenew && !connected) {
     return peer_.OnRenewalEnded(absl::CancelledError("the connection has ended"));
   }
+  if (reverse() && !peer_.MayDialInReverse()) {
+    const TimePoint now = core_.clock()->Now();
+    if (now >= expected_by_) {
+      peer_.OnNotDialed();
+      expected_by_ = now + kWarnNotDialed;
+    }
+    // A cluster may come to know the name meanwhile.
+    const bool asks_again = core_.cluster_rules() != nullptr;
+    return timer_.Set(asks_again ? now + core_.options().timeouts.redial_min : *expected_by_);
+  }
+  if (purpose_ == Purpose::kConnect && peer_.ShareConnection(std::nullopt)) return;
   const Timeouts& timeouts = core_.options().timeouts;
   // Measured from the start of the attempt, so that a slow failure does not add to the pause.
   // Hosts that start together find each other soon.
-  const int shorter = 8 >> std::min(in_vain_++, 3);
+  const int shorter = 8 >> std::min(in_vain_++, 3U);
   not_before_ = core_.clock()->Now() +
                 core_.RandomBetween(timeouts.redial_min, timeouts.redial_max) / shorter;
   if (purpose_ == Purpose::kConnect) peer_.OnAttempt();
   absl::StatusOr<std::string> token = core_.credentials().MakeToken(OwnName(), peer_.host());
   if (!token.ok()) return Failed(token.status());
   DialRequest request;
-  request.address = peer_.address();
+  request.address = Address();
+  if (peer_.guest() != nullptr) request.service_name = peer_.guest()->service_name;
   request.io = &loop_.io();
   request.host = peer_.host();
   request.route = core_.options().route;
@@ -186,6 +306,8 @@ void Dialer::OnDialled(uint64_t attempt, DialResult result) {
   if (attempt != attempt_) return;
   dialling_.reset();
   if (!result.ok()) return Failed(result.status());
+  // The peer's dial has been quicker. The loss of that connection begins the next attempt.
+  if (purpose_ == Purpose::kConnect && peer_.state() == ConnectionState::kConnected) return;
   // Another one: what was shown for the upgrade may be over by now.
   const absl::StatusOr<std::string> token = core_.credentials().MakeToken(OwnName(), peer_.host());
   if (!token.ok()) return Failed(token.status());
@@ -197,7 +319,7 @@ void Dialer::OnDialled(uint64_t attempt, DialResult result) {
 
 void Dialer::Failed(const absl::Status& why) {
   purpose_ == Purpose::kConnect ? peer_.OnAttemptFailed(why) : peer_.OnRenewalEnded(why);
-  Redial();
+  Plan();
 }
 
 }  // namespace grid::internal

@@ -1,5 +1,8 @@
 // Dialer: connects to one host: dials, exchanges Connect and hands the connection to the Peer.
-// Retries after a failure; the Peer calls Redial when the connection is lost.
+// Retries after a failure; the Peer calls Begin when the connection is lost.
+//
+// The end that the protocol's rule does not name makes reverse dials, where the peer knows them. It
+// begins a little later, so that the usual dial succeeds first if it can.
 //
 // Owned by its Peer. Every function must be called on the home loop of the Peer.
 #ifndef GRID_GRID_RUNTIME_DIALER_H_
@@ -10,6 +13,7 @@
 #include <string>
 
 #include "grid/loop/loop_timer.h"
+#include "grid/runtime/introduction.h"
 #include "grid/runtime/io_loop.h"
 #include "grid/transport/network.h"
 #include "serialization/buffer.h"
@@ -29,8 +33,11 @@ class Dialer {
   Dialer(ManagerCore& core, Peer& peer, IoLoop& loop, Purpose purpose = Purpose::kConnect);
   ~Dialer();  // cancels the attempt under way, without a report
 
-  // Begins the next attempt: at once, or when the pause since the start of the last one is over.
-  void Redial();
+  // Plans the first attempt for a new connection. `worked`: the last connection was a good one.
+  // Otherwise the pause since the start of the last attempt must pass first.
+  void Begin(bool worked);
+  // Drops the dial in flight and the pause, and dials at once if there is no connection.
+  void Restart();
 
  private:
   class Exchange;
@@ -38,6 +45,10 @@ class Dialer {
   // What we state in Connect.
   const std::string& OwnName() const;
   Extensions Offered(const Transport& transport) const;
+  bool reverse() const;
+  DialerIntroduction Introduce();
+  std::string Address() const;
+  void Plan();
   void Attempt();
   void OnDialled(uint64_t attempt, DialResult result);
   void Failed(const absl::Status& why);
@@ -49,8 +60,9 @@ class Dialer {
   LoopTimer timer_;
   TimePoint not_before_;                     // when the next attempt may start
   uint64_t attempt_ = 0;                     // a late result of an earlier one is dropped
-  int in_vain_ = 0;                          // attempts since a connection that has lasted
-  std::optional<TimePoint> connected_;       // when the last attempt succeeded
+  unsigned in_vain_ = 0;                     // attempts since a connection that has worked
+  bool only_ = false;                        // DialerIntroduction::only, for the next attempt
+  std::optional<TimePoint> expected_by_;     // when the peer should have dialed
   std::shared_ptr<DialCanceller> dialling_;  // while Network::Dial is under way
   std::unique_ptr<Exchange> exchange_;
   std::shared_ptr<Dialer*> alive_;  // pending callbacks hold it weakly

@@ -46,6 +46,8 @@ inline constexpr size_t kMaxHandshakeBytes = size_t{64} << 10;
 
 // The dialler knows this refusal by these words in its reason.
 inline constexpr std::string_view kSameName = "another process has the same name";
+// The reason in the close frame of a connection whose place another one has taken.
+inline constexpr std::string_view kReplaced = "replaced by a new connection";
 
 // Text from an unknown sender, made safe for a log line and for the wire's str: escaped, and cut to
 // 200 bytes.

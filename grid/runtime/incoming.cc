@@ -46,8 +46,13 @@ void Incoming::OnMessage(BytesView message) {
   const absl::StatusOr<ConnectRequest> request = DecodeConnect(message);
   if (!request.ok()) return Refuse("not-connect", request.status());
 
-  // In the order of version 1: host, clock, token, side.
   const Extensions ours = core_->extensions(ManagerCore::Side::kAcceptor, transport_->encrypted());
+  if (options.extensions.identity && ours != Extensions()) {
+    theirs_ = DecodeIntroduction<DialerIntroduction>(request->node);
+  }
+  if (theirs_.has_value() && !CheckDestination()) return;
+
+  // In the order of version 1: host, clock, token, side.
   const Extensions agreed = Agree(ours, request->extensions);
   const bool client = agreed.client != 0;
   std::shared_ptr<Peer> peer = core_->FindCaller(request->host);
@@ -80,7 +85,13 @@ void Incoming::OnMessage(BytesView message) {
                   absl::AlreadyExistsError(absl::StrCat(
                       "a client with another identity is connected as ", request->host)));
   }
-  if (member && !MayDial({peer->host(), request->host}, core_->spelled_local())) {
+  Origin origin;
+  if (theirs_.has_value()) {
+    origin = {theirs_->number, member && theirs_->reverse, theirs_->lost, theirs_->dialed,
+              member ? peer->host() : ""};
+  }
+  if (member && !origin.reverse &&
+      !MayDial({peer->host(), request->host}, core_->spelled_local())) {
     return Refuse("wrong-side", absl::FailedPreconditionError(
                                     absl::StrCat(options.local, " dials ", Printable(request->host),
                                                  ", not the other way round")));
@@ -90,6 +101,11 @@ void Incoming::OnMessage(BytesView message) {
     return Refuse("same-name", absl::AlreadyExistsError(absl::StrCat(
                                    peer->host(), ": ", Piece(kSameName), ", at ", *other,
                                    "; this one is at ", Piece(here.substr(0, here.rfind(':'))))));
+  }
+  if (peer != nullptr && theirs_.has_value() && !CheckReplacement(*request, *peer, origin)) return;
+  AcceptorIntroduction introduction;
+  if (const ClusterRules* const rules = core_->cluster_rules(); rules != nullptr && !member) {
+    introduction.claim = rules->OwnClaim();
   }
   Activity serving = core_->serving();
   if (serving == nullptr) return;  // we have drained: Cancel comes next
@@ -110,14 +126,56 @@ void Incoming::OnMessage(BytesView message) {
   established.instance = request->id;
   established.identity = *std::move(identity);
   established.proof = std::move(proof);
+  established.origin = std::move(origin);
   // One who announces nothing is of version 1, and is to hear nothing of it.
   const bool extended = request->extensions != Extensions();
   established.extensions = agreed;
   established.first =
-      EncodeConnectResponse({core_->instance(), true, "", extended ? ours : Extensions()});
+      EncodeConnectResponse({core_->instance(), true, "", extended ? ours : Extensions(),
+                             Introduce(std::move(introduction))});
   const std::shared_ptr<Incoming> keep = shared_from_this();
   peer->Establish(std::move(established));
   Done();
+}
+
+bool Incoming::CheckDestination() {
+  const ManagerOptions& options = core_->options();
+  const std::string& dialed = theirs_->dialed;
+  if (!theirs_->cluster.empty() && !options.cluster.empty() &&
+      theirs_->cluster != options.cluster) {
+    Refuse(kWrongCluster, absl::FailedPreconditionError(absl::StrCat(
+                              options.local, " belongs to the cluster ", options.cluster,
+                              ", not to ", Printable(theirs_->cluster))));
+  } else if (dialed != options.local && (theirs_->exact || core_->IsNodeName(dialed))) {
+    Refuse(kWrongNode, absl::FailedPreconditionError(
+                           absl::StrCat("the node at this address is ", options.local, ", not ",
+                                        Printable(dialed), "; the address may have moved")));
+  }
+  return !answered_;
+}
+
+bool Incoming::CheckReplacement(const ConnectRequest& request, const Peer& peer,
+                                const Origin& origin) {
+  const std::string& local = core_->options().local;
+  const std::string earlier = peer.DialedAs(request.id);
+  // A client shares its connection among our names. For a member, our own name replaces an alias.
+  const bool yields = peer.is_client()
+                          ? !theirs_->only && !earlier.empty()
+                          : origin.dialed != local && peer.Remote()->instance == request.id;
+  if (origin.reverse && peer.Crosses(request.id, origin)) {
+    Refuse(kCrossedDial, absl::AbortedError(absl::StrCat(local, " has dialed at the same time")));
+  } else if (yields && earlier != origin.dialed) {
+    Refuse(kDuplicateConnection,
+           absl::AlreadyExistsError(absl::StrCat("the node at this address is ", local,
+                                                 ", which is connected under another name")));
+  }
+  return !answered_;
+}
+
+std::string Incoming::Introduce(AcceptorIntroduction introduction) const {
+  if (!theirs_.has_value()) return "";
+  introduction.name = core_->written_local();
+  return EncodeIntroduction(introduction);
 }
 
 std::optional<CallerIdentity> Incoming::Authenticate(const ConnectRequest& request,
@@ -165,10 +223,14 @@ void Incoming::Refuse(std::string_view label, const absl::Status& why, const std
   timer_.Clear();  // closing has a bound of its own
   core_->CountRefused(label);
   const std::string reason(why.message());
-  core_->LogRefusal(absl::StrCat("refused a connection from ", transport_->remote_address(), ": ",
-                                 reason, cause.empty() ? "" : ": ", cause),
-                    reason, cause);
-  response_ = EncodeConnectResponse({core_->instance(), false, reason, {}});
+  // Those two are a part of connecting, and no fault.
+  if (label != kCrossedDial && label != kDuplicateConnection) {
+    core_->LogRefusal(absl::StrCat("refused a connection from ", transport_->remote_address(), ": ",
+                                   reason, cause.empty() ? "" : ": ", cause),
+                      reason, cause);
+  }
+  response_ = EncodeConnectResponse(
+      {core_->instance(), false, reason, {}, Introduce({.refusal = std::string(label)})});
   transport_->Write(response_.mutable_view());
   // A refused dialer may leave its socket open: the refuser closes.
   transport_->Close(CloseCode::kPolicyViolation, "refused");

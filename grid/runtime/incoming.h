@@ -13,6 +13,7 @@
 #include "grid/loop/loop_timer.h"
 #include "grid/runtime/activity.h"
 #include "grid/runtime/credentials.h"
+#include "grid/runtime/introduction.h"
 #include "grid/runtime/io_loop.h"
 #include "grid/transport/network.h"
 #include "handlers/identity.h"
@@ -23,6 +24,7 @@ namespace grid::internal {
 
 class ManagerCore;
 class Peer;
+struct Origin;
 
 class Incoming final : public TransportHandler, public std::enable_shared_from_this<Incoming> {
  public:
@@ -39,6 +41,12 @@ class Incoming final : public TransportHandler, public std::enable_shared_from_t
   void OnWritten() override {}
   void OnClosed(CloseCause cause, std::string_view detail) override;
 
+  // Each refuses the connection and returns false, unless the dialer has reached the node and the
+  // cluster that it wants; unless the connection may take the place of the one that `peer` has.
+  bool CheckDestination();
+  bool CheckReplacement(const ConnectRequest& request, const Peer& peer, const Origin& origin);
+  // The value of the key Node for a response; empty if the dialer has sent none.
+  std::string Introduce(AcceptorIntroduction introduction) const;
   // The identity of the sender of `request`; nothing if it was refused. `member`: the peer that it
   // claims to be; null for a client.
   std::optional<CallerIdentity> Authenticate(const ConnectRequest& request, const Peer* member,
@@ -58,6 +66,7 @@ class Incoming final : public TransportHandler, public std::enable_shared_from_t
   Activity activity_;
   LoopTimer timer_;
   std::shared_ptr<Incoming> self_;  // from Start until it is done
+  std::optional<DialerIntroduction> theirs_;
   Buffer response_;
   bool answered_ = false;
 };

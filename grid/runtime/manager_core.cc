@@ -12,6 +12,7 @@
 #include "grid/runtime/audit_log.h"
 #include "grid/runtime/check_options.h"
 #include "grid/runtime/inline_calls.h"
+#include "grid/runtime/introduction.h"
 #include "grid/runtime/peer.h"
 #include "grid/runtime/pool_trimmer.h"
 #include "grid/runtime/stats_sum.h"
@@ -257,8 +258,7 @@ absl::Status ManagerCore::AddPeer(const std::string& host, const std::string& ad
     if (place != nullptr) --clients_;
     client = std::move(place);
     peer = std::make_shared<Peer>(shared_from_this(), *name, loops_->Next().index(),
-                                  Peer::Kind::kMember,
-                                  host.find("://") == std::string::npos ? *name : host);
+                                  Peer::Kind::kMember, host);
     peer->set_address(address);
     place = peer;
     if (phase_ != Phase::kRunning) return absl::OkStatus();
@@ -321,7 +321,8 @@ absl::Status ManagerCore::RemovePeer(const std::string& host) {
   return absl::OkStatus();
 }
 
-std::shared_ptr<Peer> ManagerCore::AddGuest(const std::string& host, std::string address) {
+std::shared_ptr<Peer> ManagerCore::AddGuest(const std::string& host, std::string address,
+                                            std::string service_name) {
   if (Inherited()) return nullptr;
   std::shared_ptr<Peer> guest;
   {
@@ -329,7 +330,8 @@ std::shared_ptr<Peer> ManagerCore::AddGuest(const std::string& host, std::string
     if (phase_ != Phase::kRunning) return nullptr;
     guest = std::make_shared<Peer>(
         shared_from_this(), host, loops_->Next().index(),
-        Peer::Guest{absl::StrCat(GuestPrefixOf(options_.local), ++guests_made_)});
+        Peer::Guest{absl::StrCat(GuestPrefixOf(options_.local), ++guests_made_),
+                    std::move(service_name)});
     guest->set_address(std::move(address));
     guests_.push_back(guest);
   }
@@ -360,13 +362,31 @@ void ManagerCore::LookUp(const std::string& name, DnsType type,
 }
 
 std::vector<std::string> ManagerCore::Peers() const {
+  std::vector<std::string> hosts;
+  for (const auto& peer : NamedPeers()) hosts.push_back(peer->host());
+  return hosts;
+}
+
+ManagerCore::PeerList ManagerCore::NamedPeers() const {
   if (Inherited()) return {};
   std::lock_guard lock(mutex_);
-  std::vector<std::string> hosts;
+  PeerList named;
   for (const auto& [host, peer] : peers_) {
-    if (!peer->is_client()) hosts.push_back(host);
+    if (!peer->is_client()) named.push_back(peer);
   }
-  return hosts;
+  return named;
+}
+
+bool ManagerCore::IsNodeName(const std::string& host) const {
+  const std::shared_ptr<Peer> peer = FindCaller(host);
+  return (peer != nullptr && peer->name_confirmed()) ||
+         (cluster_rules_ != nullptr &&
+          cluster_rules_->UseOf(host) == ClusterRules::NameUse::kMember);
+}
+
+PeerWatch ManagerCore::WatchPeers(std::function<void(const PeerEvent&)> function,
+                                  PeerEvents::Guests guests) {
+  return Inherited() ? PeerWatch() : events_.Watch(std::move(function), guests, activity());
 }
 
 std::shared_ptr<Peer> ManagerCore::FindCaller(const std::string& host) const {

@@ -31,6 +31,7 @@
 #include "grid/runtime/handshake.h"
 #include "grid/runtime/io_loop.h"
 #include "grid/runtime/link.h"
+#include "grid/runtime/peer_events.h"
 #include "grid/runtime/settings_watch.h"
 #include "grid/runtime/worker_pool.h"
 #include "grid/stats.h"
@@ -42,6 +43,7 @@
 namespace grid::internal {
 
 class Adopter;
+class ClusterRules;
 class Incoming;
 class Peer;
 
@@ -103,7 +105,9 @@ class ManagerCore final : public std::enable_shared_from_this<ManagerCore> {
   // Called by the Peer of a client when its connection has ended.
   void OnClientGone(Peer& client);
   // Begins to dial `host` as a client (GuestConnection). Null unless the manager is running.
-  std::shared_ptr<Peer> AddGuest(const std::string& host, std::string address);
+  // `address` and `service_name` are those of DialRequest.
+  std::shared_ptr<Peer> AddGuest(const std::string& host, std::string address,
+                                 std::string service_name = {});
   void RemoveGuest(const std::shared_ptr<Peer>& guest);
   // Network::LookUp, which fails unless the manager is running.
   void LookUp(const std::string& name, DnsType type, absl::AnyInvocable<void(DnsResult)> done);
@@ -112,6 +116,17 @@ class ManagerCore final : public std::enable_shared_from_this<ManagerCore> {
   // The Peer of `host`, which may be our own name; if there is none, one whose calls fail.
   std::shared_ptr<Peer> FindOrMissing(const std::string& host);
   ManagerStats Stats() const;
+
+  // Manager::WatchPeers.
+  PeerWatch WatchPeers(std::function<void(const PeerEvent&)> function, PeerEvents::Guests guests);
+  PeerEvents& events() { return events_; }
+  // Makes this manager a part of a cluster. Must be called before Start.
+  void SetClusterRules(std::shared_ptr<ClusterRules> rules) { cluster_rules_ = std::move(rules); }
+  ClusterRules* cluster_rules() const { return cluster_rules_.get(); }  // null: there is no cluster
+  // Whether `host` is known to be the own name of a node, and so no alias of another one.
+  bool IsNodeName(const std::string& host) const;
+  // The peers that were added by name, without clients.
+  std::vector<std::shared_ptr<Peer>> NamedPeers() const;
 
   const ManagerOptions& options() const { return options_; }
   // Our name as the program wrote it. Peers are sent this spelling: version 1 and earlier releases
@@ -210,6 +225,8 @@ class ManagerCore final : public std::enable_shared_from_this<ManagerCore> {
   const std::shared_ptr<BufferPool> pool_;
   const absl::StatusOr<std::shared_ptr<ZstdCodec>> codec_;  // Start returns its error
   std::shared_ptr<IoLoops> loops_;
+  PeerEvents events_{loops_};
+  std::shared_ptr<ClusterRules> cluster_rules_;
   const std::shared_ptr<Alarms> alarms_;
   const std::shared_ptr<PoolTrimmer> trimmer_;
   const std::unique_ptr<HandlerCalls> calls_;

@@ -36,7 +36,9 @@ std::vector<Caller> ManagerCore::Connections() const {
   lock.unlock();
   for (const auto& peer : peers) {
     const std::shared_ptr<const Caller> remote = peer->Remote();
-    if (remote->connection != 0 && !peer->is_self()) connections.push_back(*remote);
+    // A connection that two names share is listed under the one that has made it.
+    const bool own = remote->connection != 0 && remote->host == peer->host();
+    if (own && !peer->is_self()) connections.push_back(*remote);
   }
   std::sort(connections.begin(), connections.end(),
             [](const Caller& a, const Caller& b) { return a.connection < b.connection; });

@@ -5,15 +5,31 @@
 
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
+#include "grid/base/host_url.h"
 #include "grid/base/text.h"
 #include "grid/runtime/dialer.h"
 #include "grid/runtime/handshake.h"
+#include "grid/runtime/introduction.h"
 #include "grid/runtime/loopback_transport.h"
 #include "grid/runtime/manager_core.h"
 #include "grid/runtime/stats_sum.h"
 #include "handlers/delivery.h"
 
 namespace grid::internal {
+namespace {
+
+// A name with a final dot is looked up without the resolver's search list. The canonical spelling
+// has no such dot.
+std::string AbsoluteNameOf(std::string_view written) {
+  if (written.find(".:") == std::string_view::npos && !written.ends_with('.') &&
+      !written.ends_with("./")) {
+    return "";
+  }
+  const absl::StatusOr<HostUrl> url = ParseHostUrl(HostName(written).value_or(""));
+  return url.ok() && url->unix_path.empty() && !IsIpAddress(url->host) ? url->host + "." : "";
+}
+
+}  // namespace
 
 Peer::Peer(std::shared_ptr<ManagerCore> core, std::string host, size_t home, Kind kind,
            std::string_view written)
@@ -24,7 +40,11 @@ Peer::Peer(std::shared_ptr<ManagerCore> core, std::string host, size_t home, Kin
       kind_(kind),
       dials_(kind == Kind::kGuest || kind == Kind::kSelf ||
              (kind == Kind::kMember &&
-              (core_->options().client || MayDial(core_->spelled_local(), {host_, written})))),
+              (core_->options().client ||
+               MayDial(core_->spelled_local(), {host_, written.find("://") == std::string_view::npos
+                                                           ? std::string_view(host_)
+                                                           : written})))),
+      absolute_name_(AbsoluteNameOf(written)),
       local_(core_->loops()->size(), nullptr) {
   totals_.host = host_;
 }
@@ -42,7 +62,16 @@ void Peer::Start() {
     loop->Post([self = shared_from_this()] {
       if (self->state() == ConnectionState::kShutdown) return;
       self->ExpireWaiters();  // those who came before the loop ran
-      if (self->dials_) self->Connect();
+      self->Connect(false);
+    });
+  });
+}
+
+void Peer::DialNow() {
+  home_.loops->PostTo(home_.index, [&](IoLoop* loop) {
+    if (loop == nullptr) return;
+    loop->Post([self = shared_from_this()] {
+      if (self->dialer_ != nullptr) self->dialer_->Restart();
     });
   });
 }
@@ -50,11 +79,11 @@ void Peer::Start() {
 // --- Connecting ---
 
 // Home loop.
-void Peer::Connect() {
+void Peer::Connect(bool worked) {
   if (state() == ConnectionState::kShutdown) return;
   if (!is_self()) {
     if (dialer_ == nullptr) dialer_ = std::make_unique<Dialer>(*core_, *this, home_.loop());
-    return dialer_->Redial();
+    return dialer_->Begin(worked);
   }
   Established established;
   established.activity = core_->activity();
@@ -88,6 +117,64 @@ void Peer::OnAttemptFailed(const absl::Status& why) {
                                               std::string(why.message()), "; trying again"));
 }
 
+bool Peer::MayDialInReverse() const {
+  if (!core_->options().extensions.identity) return false;
+  std::lock_guard lock(mutex_);
+  // MinIO logs a reverse dial as an error, and it is never a member of a cluster.
+  return has_identity_.value_or(core_->cluster_rules() != nullptr &&
+                                core_->cluster_rules()->UseOf(host_) !=
+                                    ClusterRules::NameUse::kUnknown);
+}
+
+void Peer::OnReverseDialUnsupported() {
+  std::lock_guard lock(mutex_);
+  has_identity_ = false;
+}
+
+uint64_t Peer::last_number() const {
+  std::lock_guard lock(mutex_);
+  return origin_.number;
+}
+
+void Peer::OnNotDialed() {
+  const TimePoint now = core_->clock()->Now();
+  const std::string cause =
+      absl::StrCat("it is the end that dials, and has not done so; check that it runs, lists ",
+                   core_->written_local(), " as a peer and can reach it");
+  {
+    std::lock_guard lock(mutex_);
+    if (state_ == ConnectionState::kShutdown || link_ != nullptr) return;
+    last_error_ = cause;
+    if (!failures_.Due(cause, now)) return;
+  }
+  core_->Log(LogLevel::kWarning, absl::StrCat("no connection to ", host_, ": ", cause));
+}
+
+// A reverse dial replaces only a connection that its dialer has lost: the one that it names, or an
+// earlier reverse dial, whose response may never have arrived.
+bool Peer::YieldsToLink(const InstanceId& instance, const Origin& origin) const {
+  return origin.reverse && link_ != nullptr && last_instance_ == instance && !origin_.reverse &&
+         origin_.number != origin.lost;
+}
+
+bool Peer::Crosses(const InstanceId& instance, const Origin& reverse) const {
+  std::lock_guard lock(mutex_);
+  return awaits_response_ || YieldsToLink(instance, reverse);
+}
+
+std::string Peer::DialedAs(const InstanceId& instance) const {
+  std::lock_guard lock(mutex_);
+  return link_ != nullptr && last_instance_ == instance ? origin_.dialed : "";
+}
+
+void Peer::Report(PeerEvent::Kind kind, const Link& link, const absl::Status& why,
+                  const Activity& activity) const {
+  if (is_self()) return;
+  PeerEvent event{kind, link.caller(), why};
+  event.peer.host = host_;  // a shared link has the name of another Peer
+  core_->events().Report(std::move(event), kind_ == Kind::kGuest, activity);
+}
+
 std::optional<std::string> Peer::DisplacedBy(const InstanceId& instance) const {
   std::lock_guard lock(mutex_);
   if (link_ == nullptr || displaced_ != instance) return std::nullopt;
@@ -104,6 +191,11 @@ void Peer::Establish(Established established) {
   // One that was lost meanwhile replaces nothing.
   if (!established.parked->closed()) {
     std::lock_guard lock(mutex_);
+    if (YieldsToLink(established.instance, established.origin)) {
+      // Not from inside the transport's own callback.
+      IoLoop& loop = *established.loop;
+      return loop.Post([dropped = std::move(established)] {});
+    }
     old = link_;
     if (old != nullptr && last_instance_ != established.instance) displaced_ = last_instance_;
   }
@@ -113,8 +205,8 @@ void Peer::Establish(Established established) {
   IoLoop* const here = established.loop;
   auto shared = std::make_shared<Established>(std::move(established));
   auto close = [self = shared_from_this(), old, here, shared] {
-    old->Close(DisconnectedError("replaced by a new connection", Delivery::kMaybeExecuted),
-               CloseCode::kNormal, "close-replaced");
+    old->Close(DisconnectedError(kReplaced, Delivery::kMaybeExecuted), CloseCode::kNormal,
+               "close-replaced");
     here->Post([self, shared] { self->Establish(std::move(*shared)); });
   };
   old->loop().Post(std::move(close));
@@ -161,6 +253,7 @@ void Peer::Install(Established established) {
   std::shared_ptr<Link> link;
   std::vector<Waiter> waiting;
   std::string restarted;
+  const TimePoint now = core_->clock()->Now();
   {
     std::lock_guard lock(mutex_);
     if (state_ == ConnectionState::kShutdown || established.activity == nullptr ||
@@ -178,6 +271,10 @@ void Peer::Install(Established established) {
       link_ = link;
       serving_ = std::move(established.serving);
       proof_ = std::move(established.proof);
+      origin_ = std::move(established.origin);
+      has_identity_ = origin_.number != 0;
+      if (kind_ == Kind::kMember && origin_.remote == host_) name_confirmed_ = true;
+      connected_at_ = now;
       peer_draining_ = false;
       state_ = ConnectionState::kConnected;
       last_error_.clear();
@@ -198,6 +295,7 @@ void Peer::Install(Established established) {
   local_[loop.index()] = link.get();
   link_loop_.store(&loop, std::memory_order_release);
   core_->Log(level(), absl::StrCat("connected to ", host_, restarted));
+  Report(PeerEvent::Kind::kConnected, *link, absl::OkStatus(), link->activity());
   const bool writing = established.writing && !established.parked->written();
   if (established.writing && !writing) established.first = Buffer();
   link->Start(std::move(established.first), writing);
@@ -214,9 +312,13 @@ void Peer::OnLinkDown(Link& link, const absl::Status& why, std::string_view caus
   local_[link.loop().index()] = nullptr;
   bool redial = false;
   bool drained = false;
+  Duration lasted = core_->clock()->Now().time_since_epoch();
+  std::vector<std::weak_ptr<Peer>> aliases;
   {
     std::lock_guard lock(mutex_);
     if (link_.get() != &link) return;
+    lasted -= connected_at_.time_since_epoch();
+    aliases.swap(aliases_);
     link_loop_.store(nullptr, std::memory_order_release);
     keep = std::move(link_);
     link_ = nullptr;
@@ -224,22 +326,33 @@ void Peer::OnLinkDown(Link& link, const absl::Status& why, std::string_view caus
     drained = std::exchange(peer_draining_, false);
     AddCounters(link.counters(), &totals_);
     Count(cause);
+    // The end that accepts presents no token, so a reverse dial would let a revoked peer in again.
+    if (cause == "close-revoked") has_identity_ = false;
     last_error_ = std::string(why.message());
     if (state_ != ConnectionState::kShutdown) {
       state_ = ConnectionState::kConnecting;
-      redial = dials_;
+      redial = !is_client();
     }
   }
   core_->Log(level(),
              absl::StrCat(drained ? "end of the connection to " : "lost the connection to ", host_,
                           ": ", std::string(why.message())));
+  Report(PeerEvent::Kind::kDisconnected, link, why, link.activity());
+  for (const auto& weak : aliases) {
+    if (const auto alias = weak.lock()) alias->OnSharedLinkDown(why, link.activity());
+  }
   if (is_client()) {
     core_->OnClientGone(*this);
     Shutdown(why, link.activity());
   }
   serving.reset();
   if (!redial) return;
-  home_.loop().Post([self = shared_from_this()] { self->Connect(); });
+  // A node that accepts and closes at once is not dialed in a tight loop, and neither do two clients
+  // with one name evict each other in one.
+  const Timeouts& timeouts = core_->options().timeouts;
+  const bool evicted = absl::StrContains(why.message(), Piece(kReplaced));
+  const bool worked = lasted >= (evicted ? timeouts.redial_max : timeouts.redial_min / 8);
+  home_.loop().Post([self = shared_from_this(), worked] { self->Connect(worked); });
 }
 
 void Peer::Drain(TimePoint deadline) {
@@ -290,21 +403,23 @@ void Peer::Shutdown(const absl::Status& why, Activity activity) {
 }
 
 void Peer::Replace(Activity activity) {
-  End(DisconnectedError("replaced by a new connection", Delivery::kMaybeExecuted),
-      std::move(activity), "close-replaced");
+  End(DisconnectedError(kReplaced, Delivery::kMaybeExecuted), std::move(activity),
+      "close-replaced");
 }
 
 void Peer::End(const absl::Status& why, Activity activity, std::string_view cause) {
   std::vector<Waiter> waiting;
-  std::shared_ptr<Link> link;
+  std::shared_ptr<Link> link, shared;
   {
     std::lock_guard lock(mutex_);
+    shared = std::move(shared_link_);
     state_ = ConnectionState::kShutdown;
     ended_.store(true, std::memory_order_release);
     shutdown_why_ = why;
     waiting = waiters_.TakeAll();
     link = link_;
   }
+  if (shared != nullptr) Report(PeerEvent::Kind::kDisconnected, *shared, why, activity);
   const absl::Status unsent = WithDelivery(why, Delivery::kNotSent);
   for (Waiter& waiter : waiting) waiter.ready(unsent);
   home_.loops->PostTo(home_.index, [&](IoLoop* loop) {
@@ -342,7 +457,8 @@ bool Peer::Disconnect(uint64_t connection) {
 std::shared_ptr<const Caller> Peer::Remote() const {
   if (!Inherited()) {
     std::lock_guard lock(mutex_);
-    if (link_ != nullptr) return {link_, &link_->caller()};
+    const std::shared_ptr<Link>& link = link_ != nullptr ? link_ : shared_link_;
+    if (link != nullptr) return {link, &link->caller()};
   }
   return std::make_shared<const Caller>(Caller{.host = host_});
 }
@@ -369,6 +485,7 @@ ConnectionStats Peer::Stats() const {
   std::lock_guard lock(mutex_);
   ConnectionStats stats = totals_;
   stats.state = state_;
+  stats.error = last_error_;
   stats.same_name = same_name_ ? 1 : 0;
   if (link_ != nullptr) {
     AddCounters(link_->counters(), &stats);

@@ -12,7 +12,7 @@
 //                        v    |                any --- RemovePeer, Stop ---> kShutdown
 //                      kConnected
 //
-// The side that is dialled goes from kUnconnected to kConnected, and back to kConnecting.
+// A side that only waits to be dialed goes from kUnconnected to kConnected, and back to kConnecting.
 #ifndef GRID_GRID_RUNTIME_PEER_H_
 #define GRID_GRID_RUNTIME_PEER_H_
 
@@ -36,6 +36,7 @@
 #include "grid/base/retry_budget.h"
 #include "grid/loop/waiting_line.h"
 #include "grid/options.h"
+#include "grid/peer_watch.h"
 #include "grid/runtime/credentials.h"
 #include "grid/runtime/link.h"
 #include "grid/runtime/stream_end.h"
@@ -64,6 +65,15 @@ class ParkedTransport final : public TransportHandler {
   bool closed_ = false;
 };
 
+// How a connection was made, as the extension `identity` has told it. Empty without that.
+struct Origin {
+  uint64_t number = 0;      // DialerIntroduction::number
+  bool reverse = false;     // the end has dialed that the protocol's rule does not name
+  uint64_t lost = 0;        // with `reverse`: the only connection of that process that it replaces
+  std::string dialed = {};  // the name that was dialed
+  std::string remote = {};  // the own name of the other end
+};
+
 // A connection whose handshake has succeeded, about to become a Link.
 struct Established {
   Activity activity;                             // what Stop waits for, until the link has it
@@ -77,6 +87,7 @@ struct Established {
   Extensions extensions;    // that both speak
   CallerIdentity identity;  // of the remote process
   Proof proof;              // of that identity
+  Origin origin;
 };
 
 // `timeout` after `now`, which is cut to the 49 days that the protocol can express.
@@ -96,7 +107,8 @@ class Peer final : public LinkOwner, public std::enable_shared_from_this<Peer> {
   // whose link has a LoopbackTransport.
   enum class Kind { kMember, kClient, kGuest, kSelf };
   struct Guest {
-    std::string name;  // that we connect under
+    std::string name;               // that we connect under
+    std::string service_name = {};  // as in DialRequest
   };
 
   // `written`: the member's name as the program wrote it.
@@ -116,8 +128,12 @@ class Peer final : public LinkOwner, public std::enable_shared_from_this<Peer> {
   // Null unless the kind is kGuest.
   const Guest* guest() const { return kind_ == Kind::kGuest ? &guest_ : nullptr; }
 
-  // Begins to dial, if this side dials.
+  // Begins to dial, or to wait for the peer's dial.
   void Start();
+  // Any thread. Ends the pause before the next attempt, because the host has a new address.
+  void DialNow();
+  // Whether a node has connected with us under this name as its own.
+  bool name_confirmed() const { return name_confirmed_.load(std::memory_order_relaxed); }
   // Ends the connection and all waiting calls, for good. Holds `activity` until that is done.
   void Shutdown(const absl::Status& why, Activity activity);
   // The same for a client whose place another Peer has taken.
@@ -130,6 +146,10 @@ class Peer final : public LinkOwner, public std::enable_shared_from_this<Peer> {
   // If another process of the same name has replaced the connection of the process `instance`: the
   // address of that other one. Nothing: `instance` may connect.
   std::optional<std::string> DisplacedBy(const InstanceId& instance) const;
+  // Whether a reverse dial of the process `instance` has crossed a dial of ours, which wins.
+  bool Crosses(const InstanceId& instance, const Origin& reverse) const;
+  // The name that `instance` has dialed for its present connection; empty if it has none.
+  std::string DialedAs(const InstanceId& instance) const;
   // On the thread of `established.loop`. Ends the present link, if there is one, then starts the
   // new one.
   void Establish(Established established);
@@ -181,9 +201,24 @@ class Peer final : public LinkOwner, public std::enable_shared_from_this<Peer> {
   bool TakeRetry(HandlerId handler, const SubrouteId* subroute);
   const LoopRef& home() const { return home_; }
 
-  // For the Dialer: an attempt begins; it has failed.
+  // --- For the Dialer, on the home loop ---
+
+  // Whether the protocol's rule lets this side dial. Otherwise its dials are reverse dials.
+  bool dials() const { return dials_; }
+  bool MayDialInReverse() const;
+  uint64_t last_number() const;  // Origin::number of the last connection
+  // The host's name with a final dot, if the program wrote one; otherwise empty.
+  const std::string& absolute_name() const { return absolute_name_; }
   void OnAttempt();
+  void SetAwaitsResponse(bool awaits) { awaits_response_ = awaits; }
   void OnAttemptFailed(const absl::Status& why);
+  void OnReverseDialUnsupported();
+  // Reports that the peer should have dialed by now.
+  void OnNotDialed();
+  // For a client: uses the connection that another Peer has to the same node, for as long as that
+  // lasts. That node is the process `instance`, or else the one whose own name is host(). False if
+  // there is no such connection.
+  bool ShareConnection(const std::optional<InstanceId>& instance);
 
  private:
   friend bool HasEnded(const Peer&);
@@ -202,7 +237,15 @@ class Peer final : public LinkOwner, public std::enable_shared_from_this<Peer> {
   void OnLinkDown(Link& link, const absl::Status& why, std::string_view cause) override;
   void OnLinkDrained(Link& link) override;
   void OnPeerDraining(Link& link) override;
-  void Connect();
+  // `worked`: the connection before was a good one, so there is no pause.
+  void Connect(bool worked);
+  bool YieldsToLink(const InstanceId& instance, const Origin& origin) const
+      ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
+  // Returns the link if it leads to the node that `alias` looks for, and reports its end to `alias`.
+  std::shared_ptr<Link> Lend(Peer& alias, const std::optional<InstanceId>& instance);
+  void OnSharedLinkDown(const absl::Status& why, const Activity& activity);
+  void Report(PeerEvent::Kind kind, const Link& link, const absl::Status& why,
+              const Activity& activity) const;
   void Install(Established established);
   void End(const absl::Status& why, Activity activity, std::string_view cause);
   // True in a forked child: no thread serves the connection there, and a lock may stay locked.
@@ -234,7 +277,7 @@ class Peer final : public LinkOwner, public std::enable_shared_from_this<Peer> {
   }
   // The connection that takes new calls.
   std::shared_ptr<Link> Usable() const ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_) {
-    return peer_draining_ ? nullptr : link_;
+    return peer_draining_ ? nullptr : link_ != nullptr ? link_ : shared_link_;
   }
   // The error of a call that does not wait. Counts the call if the peer drains.
   absl::Status NotConnected() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
@@ -248,6 +291,9 @@ class Peer final : public LinkOwner, public std::enable_shared_from_this<Peer> {
   const bool dials_;
   Guest guest_;
   std::string address_;
+  const std::string absolute_name_;
+  std::atomic<bool> name_confirmed_{false};
+  std::atomic<bool> awaits_response_{false};  // our Connect is in flight
 
   // The link, for callers on its own thread: no lock, no reference count. link_loop_ names the
   // loop; local_[i] is touched on loop i only.
@@ -265,6 +311,12 @@ class Peer final : public LinkOwner, public std::enable_shared_from_this<Peer> {
   mutable std::mutex mutex_;
   ConnectionState state_ ABSL_GUARDED_BY(mutex_) = ConnectionState::kUnconnected;
   std::shared_ptr<Link> link_ ABSL_GUARDED_BY(mutex_);
+  Origin origin_ ABSL_GUARDED_BY(mutex_);           // of link_, or of the last one
+  TimePoint connected_at_ ABSL_GUARDED_BY(mutex_);  // of link_
+  // Whether the peer speaks the extension `identity`; nothing before the first handshake.
+  std::optional<bool> has_identity_ ABSL_GUARDED_BY(mutex_);
+  std::shared_ptr<Link> shared_link_ ABSL_GUARDED_BY(mutex_);         // of another Peer
+  std::vector<std::weak_ptr<Peer>> aliases_ ABSL_GUARDED_BY(mutex_);  // they share link_
   Activity serving_ ABSL_GUARDED_BY(mutex_);            // of link_, until our drain is over
   Proof proof_ ABSL_GUARDED_BY(mutex_);                 // of link_
   bool renewing_ ABSL_GUARDED_BY(mutex_) = false;       // the first attempt has not ended

@@ -22,7 +22,7 @@ void Peer::BeginRenewal() {
       if (self->state() == ConnectionState::kShutdown) return;
       self->renewer_ =
           std::make_unique<Dialer>(*self->core_, *self, *loop, Dialer::Purpose::kRenew);
-      self->renewer_->Redial();
+      self->renewer_->Begin(true);
     });
   });
 }

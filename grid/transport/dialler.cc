@@ -122,7 +122,8 @@ class DialAttempt final : public std::enable_shared_from_this<DialAttempt> {
   asio::awaitable<absl::Status> HandshakeTls() {
     step_ = "the TLS handshake";
     Channel::TlsStream& tls = *ws_->next_layer().tls();
-    return HandshakeTlsClient(tls, url_.host, config_->certificates->verify_server());
+    return HandshakeTlsClient(tls, url_.host, config_->certificates->verify_server(),
+                              request_.service_name);
   }
 
   asio::awaitable<absl::Status> Upgrade() {

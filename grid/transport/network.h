@@ -91,6 +91,8 @@ struct DialRequest {
   // Connects to this IP address or Unix socket instead of looking up the name in `host`. TLS still
   // verifies `host`.
   std::string address = {};
+  // TLS also accepts a certificate for this name: the SRV name of which `host` is a target.
+  std::string service_name = {};
 };
 
 using DialResult = absl::StatusOr<std::unique_ptr<Transport>>;

@@ -1,8 +1,12 @@
 #include "grid/transport/server_handshake.h"
 
+#include <openssl/err.h>
+#include <openssl/ssl.h>
+
 #include <algorithm>
 #include <boost/asio/as_tuple.hpp>
 #include <boost/asio/buffer.hpp>
+#include <boost/asio/ssl/error.hpp>
 #include <boost/asio/ssl/stream_base.hpp>
 #include <boost/asio/use_awaitable.hpp>
 #include <boost/asio/write.hpp>
@@ -170,7 +174,18 @@ asio::awaitable<void> ServerHandshake::Run() {
 asio::awaitable<bool> ServerHandshake::HandshakeTls() {
   const auto [ec] =
       co_await ws_.next_layer().tls()->async_handshake(asio::ssl::stream_base::server, kTuple);
-  if (ec) Refuse(HttpRefusal::kTls, ec.message());
+  const int reason = ERR_GET_REASON(static_cast<unsigned long>(ec.value()));
+  if (ec.category() == asio::error::get_ssl_category() && reason == SSL_R_HTTP_REQUEST) {
+    // Without a response the caller would see only a closed connection.
+    constexpr std::string_view kUseTls =
+        "HTTP/1.1 400 Bad Request\r\nContent-Type: text/plain\r\nContent-Length: 35\r\n"
+        "Connection: close\r\n\r\nthis port speaks TLS; use https://\n";
+    error_code ignored;
+    ws_.next_layer().socket().write_some(asio::buffer(kUseTls), ignored);
+    Refuse(HttpRefusal::kTls, "plain HTTP on a port that speaks TLS");
+  } else if (ec) {
+    Refuse(HttpRefusal::kTls, ec.message());
+  }
   co_return !over_;
 }
 
@@ -182,7 +197,12 @@ asio::awaitable<std::optional<HttpRequest>> ServerHandshake::ReadRequest() {
   if (over_) co_return std::nullopt;
   if (!ec) co_return parser.release();
   // A named object: g++ 12 destroys a temporary in a co_await expression twice.
-  const std::optional<Refusal> refusal = AnswerTo(ec);
+  std::optional<Refusal> refusal = AnswerTo(ec);
+  constexpr char kTlsHandshakeRecord = 0x16;
+  if (refusal.has_value() && buffer_.size() > 0 &&
+      *static_cast<const char*>(buffer_.data().data()) == kTlsHandshakeRecord) {
+    refusal->text = "this port does not speak TLS; use http://";
+  }
   if (refusal.has_value()) {
     co_await Answer(*refusal);
   } else {

@@ -15,9 +15,10 @@ namespace grid::internal {
 // On the I/O thread of `tls`. `tls` and `host` must outlive the handshake; closing the socket ends
 // it early. With `verify` the certificate must be one for `host`, a name or a numeric address, and
 // of an authority that the context of `tls` trusts. kUnauthenticated for any other certificate,
-// kUnavailable when the handshake fails for another reason.
+// kUnavailable when the handshake fails for another reason. A certificate for `service_name` is
+// accepted too, unless that is empty.
 asio::awaitable<absl::Status> HandshakeTlsClient(Channel::TlsStream& tls, const std::string& host,
-                                                 bool verify);
+                                                 bool verify, std::string service_name = {});
 
 }  // namespace grid::internal
 
