@@ -9,10 +9,10 @@
 #include <random>
 #include <set>
 #include <string>
+#include <thread>
 #include <vector>
 
 #include "absl/strings/str_cat.h"
-#include "absl/strings/str_join.h"
 #include "grid/actor/internal/host/actor_host.h"
 #include "grid/base/host_url.h"
 #include "grid/loop/io_strand.h"
@@ -43,6 +43,7 @@ namespace {
 
 // How long Start waits for names that the members keep, while some of them are not there.
 constexpr std::chrono::seconds kWithoutAll{3};
+constexpr milliseconds kVoteCheckInterval{5};
 
 milliseconds LeftUntil(steady_clock::time_point end) {
   const auto left = std::chrono::duration_cast<milliseconds>(end - steady_clock::now());
@@ -90,16 +91,6 @@ absl::Status CheckWithoutDirectory(const NodeOptions& options) {
 bool IsUp(const MembershipView& view, const std::string& name) {
   const Member* const member = view.Find(name);
   return member != nullptr && member->state == MemberState::kUp;
-}
-
-// Those of `members` that are not up.
-std::string Missing(const MembershipView& view, const std::vector<std::string>& members,
-                    const std::string& self) {
-  std::vector<std::string> missing;
-  for (const std::string& member : members) {
-    if (member != self && !IsUp(view, member)) missing.push_back(member);
-  }
-  return absl::StrJoin(missing, " and ");
 }
 
 }  // namespace
@@ -256,7 +247,7 @@ absl::Status Node::Join() {
   };
   const auto missing = [&] {
     const bool matters = inside_->parts->needs_majority() && !options.client;
-    return matters ? Missing(*members().View(), parts.discovery().lists().seeds, name()) : "";
+    return matters ? parts.MissingSeeds() : "";
   };
   absl::Status status = AwaitView(members(), end, [&](const MembershipView& view) {
     return options.client || view.Find(name()) != nullptr;
@@ -274,6 +265,11 @@ absl::Status Node::Join() {
     if (status.ok() || last || !absl::IsDeadlineExceeded(status)) break;
     if (!missing().empty() && options.join.empty()) return absl::OkStatus();
     status = absl::OkStatus();
+  }
+  // A node is ready after Start. The vote counts after a few round trips if all members are there,
+  // and otherwise after kLongestVote.
+  while (status.ok() && !parts.VoteCounts() && steady_clock::now() < end) {
+    std::this_thread::sleep_for(kVoteCheckInterval);
   }
   if (!absl::IsDeadlineExceeded(status)) return status;
   std::string why = absl::StrCat(name(), " has not joined within NodeOptions::start_timeout, ",
@@ -375,36 +371,7 @@ absl::Status Node::Ready() const {
   if (manager_->Stats().total.same_name > 0) {
     return absl::UnavailableError("another process has this node's name");
   }
-  if (inside_->parts == nullptr || inside_->options.client) return absl::OkStatus();
-  if (const absl::Status blocked = inside_->parts->Blocked(); !blocked.ok()) {
-    return absl::UnavailableError(blocked.message());
-  }
-  const std::shared_ptr<const MembershipView> view = members().View();
-  const Member* const self = view->Find(manager_->local());
-  if (self == nullptr || self->state == MemberState::kJoining) {
-    return absl::UnavailableError("joining");
-  }
-  if (inside_->parts->needs_majority() && !view->majority) {
-    return absl::UnavailableError(
-        absl::StrCat("in a minority, without ",
-                     Missing(*view, inside_->parts->discovery().lists().seeds, name())));
-  }
-  if (self->state == MemberState::kUp) {
-    // Gossip has this node as up also before the directory's first list of members has arrived.
-    const auto registered = inside_->parts->members().registered().View();
-    const Member* const entry = registered->Find(name());
-    const bool joined = entry != nullptr && entry->state != MemberState::kJoining;
-    if (!joined) return absl::UnavailableError("joining");
-    if (directory().Stats().ready == 0) {
-      return absl::UnavailableError("it can't reach the directory, and its lease has expired");
-    }
-    const std::vector<std::string> unreachable = gossip().Unreachable();
-    if (unreachable.empty()) return absl::OkStatus();
-    return absl::UnavailableError(absl::StrCat(
-        "it can't reach ", absl::StrJoin(unreachable, " and "), ", although other members can"));
-  }
-  return absl::UnavailableError(
-      absl::StrCat("it is ", std::string(MemberStateName(self->state)), " for the other members"));
+  return inside_->parts != nullptr ? inside_->parts->Ready() : absl::OkStatus();
 }
 
 bool Node::HasDirectory() const { return inside_->started && inside_->HasParts(); }

@@ -90,7 +90,8 @@ class Node {
   // Listens, joins the cluster, and returns once this node is a member and the directory is usable.
   // A hosted directory needs a majority of its voters. While members are missing, Start waits for
   // only three seconds, so that members can be started one after the other; calls to actors then
-  // wait for the remaining members.
+  // wait for the remaining members. A voter also waits until its vote counts, which takes 5 s if a
+  // member is missing.
   //
   // If this node can't join within NodeOptions::start_timeout, Start returns the reason.
   // kInvalidArgument names the invalid option. After an error the node can only be destroyed.
@@ -137,10 +138,12 @@ class Node {
 
   const std::string& name() const { return manager_->local(); }
 
-  // A readiness check, for example for a load balancer. Returns OK while this node takes part in
-  // the cluster. Otherwise kUnavailable gives the reason: the node has not started or joined, is
-  // leaving, is cut off from the majority of members, can't reach the directory or a member that
-  // others reach, has a list of voters that blocks the election, or another process has its name.
+  // A readiness check, for a load balancer or an orchestrator. Returns OK while this node works, and
+  // the next member may be restarted. Otherwise kUnavailable gives the reason: the node has not
+  // started or joined, is leaving, is cut off from the majority of members, can't reach the
+  // directory, has a vote that does not count yet, has a list of voters that blocks the election, or
+  // another process has its name. A broken link between two members counts against the one that
+  // reaches fewer members, and against both if they reach as many.
   // May be called from any thread once the constructor has returned.
   absl::Status Ready() const;
 

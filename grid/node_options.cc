@@ -8,6 +8,8 @@ using enum NodeOption::Subject;
 constexpr NodeOption kTable[] = {
     {kConnections, "--local", "local", &NodeOptions::local,
      "this node's name; for a member, http(s)://HOST:PORT"},
+    {kConnections, "--cluster", "cluster", &NodeOptions::cluster,
+     "name of the cluster; nodes with different names refuse each other"},
     {kConnections, "--route", "route", &NodeOptions::route, "path of the WebSocket"},
     {kConnections, "--token-file", "token_file", &NodeOptions::token_file,
      "file with the auth token that peers share; reloaded when it changes"},

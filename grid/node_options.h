@@ -120,6 +120,10 @@ struct NodeOptions {
   // In place of token_file, for peers that are MinIO servers (grid/docs/minio.md): a file with the
   // lines MINIO_ROOT_USER=... and MINIO_ROOT_PASSWORD=... It is read once.
   std::string minio_credentials = {};
+
+  // The name of the cluster (ManagerOptions::cluster). Nodes with different names refuse each other,
+  // even if an address passes from one cluster to the other.
+  std::string cluster = {};
 };
 
 // One of the fields that programs offer as flags and as keys of YAML files.

@@ -25,6 +25,7 @@
 #include "grid/base/clock.h"
 #include "grid/directory/entry.h"
 #include "grid/directory/name.h"
+#include "grid/directory/process_id.h"
 #include "grid/directory/selector.h"
 
 namespace grid {
@@ -41,6 +42,8 @@ struct LeaseCall {
   // The least incarnation whose session this one may end. After a lapse it is the process's own
   // last incarnation, so that the live session of another process with this name is safe.
   uint64_t replaces = 0;
+  // Unless it succeeds the process that has the member's session, that session must first expire.
+  ProcessId process = {};
 };
 
 struct LeaseGrant {

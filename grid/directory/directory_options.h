@@ -13,6 +13,7 @@
 #include "grid/base/clock.h"
 #include "grid/base/log.h"
 #include "grid/directory/call_policy.h"
+#include "grid/directory/process_id.h"
 
 namespace grid {
 
@@ -66,6 +67,9 @@ struct DirectoryOptions {
   std::shared_ptr<LogSink> log = {};
   // The random seed for backoff and incarnations; 0: chosen by the system.
   uint64_t seed = 0;
+  // For simulations, and for programs with a lock of their own. Null: this process, with a lock that
+  // proves the end of a predecessor on the same machine and in the same network namespace.
+  std::shared_ptr<const ProcessId> process = {};
 
   // kInvalidArgument names the field and its range.
   absl::Status Check() const;

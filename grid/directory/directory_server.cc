@@ -153,6 +153,15 @@ absl::Status CheckHolder(const Caller& caller, const Name& name) {
       absl::StrCat("a client can register only supervisor locks, ", kPatrolsPath, "/..."));
 }
 
+// Only a request for a session names its process.
+ProcessId ProcessOf(const internal::LeaseMessage& message) {
+  return {message.process, message.lock};
+}
+template <typename Message>
+ProcessId ProcessOf(const Message&) {
+  return {};
+}
+
 // Answers to the requests about the table; an error is the outcome.
 
 absl::StatusOr<Outcome> ServeRenew(Registry& table, TimePoint now,
@@ -163,7 +172,8 @@ absl::StatusOr<Outcome> ServeRenew(Registry& table, TimePoint now,
                                                         .incarnation = message.incarnation,
                                                         .seen_epoch = seen_epoch,
                                                         .holds = message.holds,
-                                                        .replaces = message.replaces},
+                                                        .replaces = message.replaces,
+                                                        .process = ProcessOf(message)},
                                                        now);
   if (!grant.ok()) return grant.status();
   return Outcome{.fresh = grant->fresh,
@@ -283,7 +293,7 @@ struct TableServer {
           const auto hosts = others.lock();
           // Clients hold nothing that must not be held twice for a moment.
           const bool counts = hosts != nullptr && !context.caller().is_client;
-          if (counts && !hosts->Admits(context.caller().host)) {
+          if (counts && !hosts->Admits(context.caller().host, ProcessOf(message))) {
             return ToOutcome(absl::UnavailableError(
                 "the directory leader is still announcing this member to the other voters"));
           }

@@ -11,6 +11,7 @@
 #include "grid/directory/internal/election/election_rounds.h"
 #include "grid/directory/internal/election/following_backend.h"
 #include "grid/directory/internal/peer_access.h"
+#include "grid/directory/internal/process_lock.h"
 #include "grid/directory/internal/server/local_backend.h"
 
 namespace grid {
@@ -78,14 +79,19 @@ absl::StatusOr<HostedDirectory> internal::MakeElectedDirectory(Manager& manager,
   const PeerAccess peers(manager);
   HostedDirectory hosted;
   std::shared_ptr<RegistryHost> own;
+  std::weak_ptr<ElectionRounds> rounds;
   if (options.lists.has_value()) {
-    auto server =
-        DirectoryServerAccess::Serve(manager, ServerOptions(directory, options.limits),
-                                     ElectionSetup{manager.local(), *std::move(options.lists),
-                                                   MemberLinks(peers), options.open});
+    if (directory.process == nullptr) directory.process = IdentifyProcess(directory.member);
+    // A member that is reached only as a guest must not count as silent before it was asked.
+    MemberLinks links(peers, VoteFor(directory.lease) / 5);
+    auto server = DirectoryServerAccess::Serve(
+        manager, ServerOptions(directory, options.limits),
+        ElectionSetup{manager.local(), *std::move(options.lists), std::move(links), options.open,
+                      *directory.process, directory.seed});
     if (!server.ok()) return server.status();
     hosted.server = *std::move(server);
     own = DirectoryServerAccess::Host(*hosted.server);
+    rounds = DirectoryServerAccess::Rounds(*hosted.server);
   }
   auto connect = [peers, own, self = manager.local(), member = directory.member,
                   &io =
@@ -93,8 +99,10 @@ absl::StatusOr<HostedDirectory> internal::MakeElectedDirectory(Manager& manager,
     if (own != nullptr && host == self) return std::make_unique<LocalBackend>(own, io, member);
     return BackendOfPeer(peers, host, io);
   };
-  auto backend = std::make_unique<FollowingBackend>(*directory.io, directory.clock,
-                                                    std::move(options.voters), std::move(connect));
+  auto backend = std::make_unique<FollowingBackend>(
+      *directory.io, directory.clock, std::move(options.voters), std::move(connect), [rounds] {
+        if (const auto election = rounds.lock()) election->OnAdmitted();
+      });
   return WithDirectory(std::move(hosted), std::move(directory), std::move(backend));
 }
 

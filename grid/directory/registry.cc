@@ -45,9 +45,14 @@ absl::StatusOr<LeaseGrant> Registry::Renew(const LeaseCall& call, TimePoint now)
   // No two tables begin with the same epoch at the same time.
   const auto began = static_cast<uint64_t>(options_.grace_end.time_since_epoch().count());
   LeaseGrant grant{.table = options_.last_epoch ^ began};
+  std::erase_if(successors_, [now](const auto& entry) { return entry.second.until <= now; });
+  if (const auto next = successors_.find(call.member);
+      next != successors_.end() && next->second.incarnation > call.incarnation) {
+    return internal::CheckReplaces(call, next->second.incarnation);
+  }
   auto found = sessions_.find(call.member);
   if (found == sessions_.end() || found->second.incarnation != call.incarnation) {
-    if (absl::Status opened = OpenSession(call); !opened.ok()) return opened;
+    if (absl::Status opened = OpenSession(call, now); !opened.ok()) return opened;
     found = sessions_.find(call.member);
     grant.fresh = true;
   }
@@ -76,10 +81,14 @@ absl::StatusOr<LeaseGrant> Registry::Renew(const LeaseCall& call, TimePoint now)
   return grant;
 }
 
-absl::Status Registry::OpenSession(const LeaseCall& call) {
+absl::Status Registry::OpenSession(const LeaseCall& call, TimePoint now) {
   if (const auto found = sessions_.find(call.member); found != sessions_.end()) {
     const uint64_t other = found->second.incarnation;
     if (absl::Status allowed = internal::CheckReplaces(call, other); !allowed.ok()) return allowed;
+    if (!call.process.Succeeds(found->second.process)) {
+      successors_[call.member] = {call.incarnation, now + options_.lease};
+      return internal::AwaitsPredecessorError(call.member);
+    }
     ++stats_.superseded;
     EndSession(found);
   }
@@ -88,7 +97,8 @@ absl::Status Registry::OpenSession(const LeaseCall& call) {
     return absl::ResourceExhaustedError(absl::StrCat(
         "too many sessions: the limit max_sessions is ", options_.limits.max_sessions));
   }
-  sessions_.emplace(call.member, Session{.incarnation = call.incarnation});
+  successors_.erase(call.member);
+  sessions_.emplace(call.member, Session{.incarnation = call.incarnation, .process = call.process});
   return absl::OkStatus();
 }
 

@@ -3,7 +3,9 @@
 // no thread, and the time is an argument.
 //
 // A session belongs to one incarnation of one member. It expires one lease after its last renewal,
-// and its entries with it. A newer incarnation of the member ends the older one's session at once.
+// and its entries with it. A newer incarnation of the member ends the older one's session at once
+// if its process succeeds that one's (process_id.h). Otherwise that session is no longer renewed,
+// and the newer incarnation waits until it has expired.
 //
 // A registry that replaces an earlier one does not know its entries. So it has a grace period in
 // which holders claim what they had (RegisterCall::claim), and all other registrations wait. The
@@ -84,7 +86,8 @@ class Registry {
   Registry& operator=(const Registry&) = delete;
 
   // Opens the session or renews it. kFailedPrecondition: another process of the member has one.
-  // kResourceExhausted: max_sessions. kAborted: the session was flushed.
+  // kUnavailable: the session of an earlier process must expire first. kResourceExhausted:
+  // max_sessions. kAborted: the session was flushed.
   absl::StatusOr<LeaseGrant> Renew(const LeaseCall& call, TimePoint now);
 
   // A repeated call gets the same answer. kAlreadyExists with the holder (HolderOf); kAborted:
@@ -134,10 +137,16 @@ class Registry {
   };
   struct Session {
     uint64_t incarnation = 0;
+    ProcessId process = {};
     TimePoint expires = {};
     size_t system_names = 0;
     bool flushed = false;                 // over, but the member does not know it yet
     std::map<uint64_t, Name> holds = {};  // by epoch
+  };
+  // An incarnation that waits for the session of another process to expire.
+  struct Successor {
+    uint64_t incarnation = 0;
+    TimePoint until = {};  // it is forgotten then, unless it has asked again
   };
   using Records = std::map<uint64_t, Record>;  // of one name, by epoch
   using Sessions = std::map<std::string, Session>;
@@ -146,7 +155,7 @@ class Registry {
   Record* FindOwn(const Session& session, const Name& name, uint64_t epoch, uint64_t request);
   std::optional<Entry> Conflict(const RegisterCall& call) const;
   Entry Insert(Session& session, const RegisterCall& call);
-  absl::Status OpenSession(const LeaseCall& call);
+  absl::Status OpenSession(const LeaseCall& call, TimePoint now);
   bool AwaitsMembers(TimePoint now) const;
   // Tells the watches of an entry that is new or has changed.
   void Tell(const Entry& entry);
@@ -172,6 +181,7 @@ class Registry {
   bool awaits_unknown_;                              // there are more members than those
   std::map<std::string, TimePoint> claiming_until_;  // LeaseGrant::reserved, by member
   std::map<std::string, uint64_t> ended_;            // the greatest past incarnation, by member
+  std::map<std::string, Successor> successors_;      // by member
   size_t free_entries_ = 0;                          // that don't count against max_entries
   uint64_t last_epoch_ = 0;
   uint64_t reserved_epochs_ = UINT64_MAX;

@@ -1,10 +1,13 @@
 #include "grid/node/cluster_membership.h"
 
+#include <algorithm>
 #include <boost/asio/co_spawn.hpp>
 #include <boost/asio/detached.hpp>
 
+#include "absl/strings/numbers.h"
 #include "grid/directory/internal/incarnation.h"
 #include "grid/membership/directory_membership.h"
+#include "grid/membership/internal/gossip.h"
 #include "grid/node/load_report.h"
 
 namespace grid::internal {
@@ -68,6 +71,23 @@ asio::awaitable<void> ClusterMembership::FollowOurselves(MembershipWatcher views
     if (entry != nullptr)
       parts->directory.Renounce(entry->incarnation, "this node was declared down");
   }
+}
+
+std::vector<std::string> ClusterMembership::BrokenLinks() const {
+  std::vector<std::string> unreachable = gossip().Unreachable();
+  if (unreachable.empty()) return unreachable;
+  std::map<std::string, size_t> counts;
+  for (const SharedValue& shared : gossip().state().Get(Gossip::kUnreachableKey)) {
+    size_t count = 0;
+    if (absl::SimpleAtoi(shared.value, &count)) counts[shared.member] = count;
+  }
+  const size_t ours = std::max<size_t>(counts[self()], 1);
+  const std::shared_ptr<const MembershipView> view = View();
+  std::erase_if(unreachable, [&](const std::string& name) {
+    const Member* const member = view->Find(name);
+    return member == nullptr || member->state == MemberState::kJoining || counts[name] > ours;
+  });
+  return unreachable;
 }
 
 std::map<std::string, double> ClusterMembership::Metric(std::string_view key) const {

@@ -16,6 +16,7 @@
 #include <string>
 #include <string_view>
 #include <utility>
+#include <vector>
 
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
@@ -36,6 +37,10 @@ class ClusterMembership final : public Membership {
   GossipMembership& gossip() const { return *parts_->gossip; }
   // As the directory lists them.
   Membership& registered() const { return *parts_->registered; }
+  // The members that this one can't reach although others can, where that counts against this
+  // one. A broken link counts against the end that reaches fewer members, and against both if they
+  // reach as many. A member that is still joining counts against no other.
+  std::vector<std::string> BrokenLinks() const;
 
   const std::string& self() const override { return gossip().self(); }
   std::shared_ptr<const MembershipView> View() const override { return gossip().View(); }

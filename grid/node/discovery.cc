@@ -5,8 +5,10 @@
 #include <string_view>
 #include <utility>
 
+#include "absl/algorithm/container.h"
 #include "absl/strings/str_cat.h"
 #include "grid/base/host_url.h"
+#include "grid/base/if_alive.h"
 #include "grid/base/wildcard.h"
 #include "grid/node/manager_options.h"
 #include "grid/runtime/manager_core.h"
@@ -15,7 +17,10 @@
 namespace grid::internal {
 namespace {
 
-constexpr std::chrono::milliseconds kPollInterval{200};
+// New connections and responses cause a poll too, so this interval only serves timeouts.
+constexpr std::chrono::milliseconds kPollInterval{500};
+constexpr std::chrono::milliseconds kPollAfterEvent{10};
+constexpr std::chrono::seconds kFollowInterval{2};
 // How long a node that was let in has to introduce itself by gossip, and how many may be about to.
 constexpr std::chrono::seconds kAdmittedFor{30};
 constexpr size_t kMaxAdmitted = 1'000;
@@ -46,6 +51,7 @@ absl::StatusOr<std::shared_ptr<Discovery>> Discovery::Make(Manager& manager,
   if (!configured.ok()) return configured.status();
   made->configured_ = *std::move(configured);
   made->Publish();
+  CoreAccess::Of(manager)->SetClusterRules(made->knowledge_);
   return made;
 }
 
@@ -62,8 +68,11 @@ Discovery::Discovery(Manager& manager, boost::asio::io_context& io, const NodeOp
       clock_(PeerAccess(manager).clock()),
       log_(options.manager.log),
       gate_(std::make_shared<IoGate>(io)),
+      knowledge_(std::make_shared<ClusterKnowledge>(clock_, client_ || !options.join.empty())),
       links_(PeerAccess(manager)) {
-  if (!options.join.empty()) joiner_ = std::make_shared<Joiner>(options.join, manager, gate_);
+  if (options.join.empty()) return;
+  joiner_ =
+      std::make_shared<Joiner>(options.join, manager, gate_, knowledge_, [this] { PollSoon(); });
 }
 
 Discovery::~Discovery() { gate_->Close(); }
@@ -96,10 +105,18 @@ absl::StatusOr<Discovery::Configured> Discovery::Read(
   return configured;
 }
 
-absl::Status Discovery::Start(std::function<void(const ClusterLists&)> changed) {
-  gate_->PostTo(weak_from_this(), [changed = std::move(changed)](Discovery& self) mutable {
+absl::Status Discovery::Start(MembershipWatcher views,
+                              std::function<void(const ClusterLists&)> changed) {
+  gate_->PostTo(weak_from_this(), [views = std::move(views),
+                                   changed = std::move(changed)](Discovery& self) mutable {
     self.changed_ = std::move(changed);
     self.timer_.emplace(self.io_, *self.clock_, [&self] { self.Poll(); });
+    self.views_ = std::move(views);
+    self.views_.Next(IfAlive(&self, &Discovery::OnView));
+    self.peers_ = self.links_.Watch(
+        [gate = self.gate_, weak = self.weak_from_this()](const PeerEvent& event) {
+          gate->PostTo(weak, [event](Discovery& discovery) { discovery.OnPeerEvent(event); });
+        });
     self.Poll();
   });
   if (client_) return absl::OkStatus();
@@ -183,13 +200,42 @@ absl::StatusOr<Description> Discovery::Describe(const DescribeRequest& request) 
     Publish();
   }
   ClusterLists known = lists();
-  return Description{self_, std::move(known.seeds), std::move(known.voters)};
+  return Description{self_, std::move(known.seeds), std::move(known.voters),
+                     knowledge_->OwnClaim().id};
+}
+
+void Discovery::OnPeerEvent(const PeerEvent& event) {
+  if (event.kind == PeerEvent::Kind::kDisconnected) {
+    knowledge_->OnDisconnected(event.peer.host);
+  } else if (event.peer.host.find("://") != std::string::npos) {  // no client of ours
+    PollSoon();
+  }
+}
+
+void Discovery::OnView(const absl::StatusOr<MembershipWatcher::ViewPtr>& view) {
+  if (!view.ok()) return;
+  std::set<std::string> members;
+  live_.clear();
+  for (const Member& member : (*view)->members) {
+    members.insert(member.name);
+    if (member.state != MemberState::kDown) live_.push_back(member.name);
+  }
+  knowledge_->SetMembers(std::move(members));
+  if (!aliases_.empty()) PollSoon();
+  views_.Next(IfAlive(this, &Discovery::OnView));
+}
+
+void Discovery::PollSoon() {
+  next_poll_ = std::min(next_poll_, clock_->Now() + kPollAfterEvent);
+  if (timer_.has_value()) timer_->Set(next_poll_);
 }
 
 void Discovery::Poll() {
   const TimePoint now = clock_->Now();
+  next_poll_ = TimePoint::max();
   std::erase_if(admitted_, [now](const auto& node) { return node.second <= now; });
   if (!client_) CheckNames(now);
+  if (client_ && elects_) FollowVoters(now);
   if (joiner_ != nullptr) joiner_->Poll(now);
 
   std::set<std::string> seeds = configured_.dns_seeds;
@@ -207,12 +253,38 @@ void Discovery::Poll() {
   Publish();
   // A list of names that are all confirmed needs no more work.
   const bool settled = dns_.empty() && joiner_ == nullptr && allow_join_.empty() &&
-                       (client_ || confirmed_.size() + 1 == configured_.members.size());
-  if (!settled && timer_.has_value()) timer_->Set(now + kPollInterval);
+                       (client_ ? !elects_ : confirmed_.size() + 1 == configured_.members.size());
+  if (settled || !timer_.has_value()) return;
+  next_poll_ = std::min(next_poll_, now + kPollInterval);
+  timer_->Set(next_poll_);
+}
+
+void Discovery::FollowVoters(TimePoint now) {
+  if (now < follow_at_) return;
+  // Only the response of a voter keeps us to the cluster's id. Any member knows who the voters are.
+  for (const std::vector<std::string>& hosts : {knowledge_->LearnedVoters(), live_}) {
+    for (size_t i = 0; i < hosts.size(); ++i) {
+      const Connection member = PeerAccess(manager_).To(hosts[++follow_turn_ % hosts.size()]);
+      if (member.state() != ConnectionState::kConnected) continue;
+      follow_at_ = now + kFollowInterval;
+      return AskToDescribe(
+          member, {}, gate_,
+          [knowledge = knowledge_,
+           host = member.host()](const absl::StatusOr<Description>& response) {
+            if (!response.ok()) return;
+            knowledge->Admit(host, response->member, response->claim()).IgnoreError();
+          });
+    }
+  }
 }
 
 void Discovery::CheckNames(TimePoint now) {
   for (const std::string& seed : configured_.members) {
+    // Another node may have responded while the member's address was on the move.
+    if (seed != self_ && CoreAccess::Of(manager_)->IsNodeName(seed)) {
+      aliases_.erase(seed);
+      confirmed_.insert(seed);
+    }
     if (seed == self_ || confirmed_.contains(seed) || dns_.contains(seed)) continue;
     const absl::StatusOr<Connection> connection = links_.To(seed, now);
     if (!connection.ok() || !asking_.insert(seed).second) continue;
@@ -228,7 +300,7 @@ void Discovery::CheckNames(TimePoint now) {
 
 void Discovery::OnName(const std::string& seed, const absl::StatusOr<Description>& response) {
   asking_.erase(seed);
-  if (!configured_.members.contains(seed)) return;
+  if (!configured_.members.contains(seed) || confirmed_.contains(seed)) return;
   if (response.ok() && response->member != seed) {
     aliases_[seed] = response->member;
   } else if (response.ok() || absl::IsUnimplemented(response.status())) {
@@ -267,19 +339,36 @@ ClusterLists Discovery::Derive() const {
   lists.voters = configured_.voters.empty() ? DefaultVoters(lists.seeds) : configured_.voters;
   // A client's list may be incomplete or old, but every member knows the leader.
   if (client_ && configured_.voters.empty() && lists.seeds.size() == 2) lists.voters = lists.seeds;
+  if (client_) {
+    std::vector<std::string> learned = knowledge_->LearnedVoters();
+    std::erase_if(learned,
+                  [&](const auto& voter) { return absl::c_linear_search(lists.voters, voter); });
+    lists.voters.insert(lists.voters.end(), learned.begin(), learned.end());
+  }
   lists.election = {.voters = lists.voters, .members = named};
   lists.open = !dns_.empty() || !allow_join_.empty();
   if (configured_.voters.empty() && !aliases_.empty()) {
     const auto& [seed, name] = *aliases_.begin();
     lists.fault = VotersNeeded(absl::StrCat(seed, " responds as ", name, ", so it"));
-    // Every node with such a list would be the only voter of a cluster of its own.
-    if (lists.voters.size() == 1) lists.election.voters.clear();
+    if (knowledge_->OwnClaim().id != 0) {
+      // The cluster exists, so the entry is more likely a member whose address has moved.
+      lists.fault = absl::UnavailableError(
+          absl::StrCat(name, " responds at the address of the member ", seed));
+    } else if (lists.voters.size() == 1) {
+      // Every node with such a list would be the only voter of a cluster of its own.
+      lists.election.voters.clear();
+    }
   }
   return lists;
 }
 
 void Discovery::Publish() {
   const ClusterLists lists = Derive();
+  knowledge_->SetNames(
+      {.configured = joiner_ != nullptr ? std::set{joiner_->address()} : configured_.members,
+       .discovered = {lists.contacts.begin(), lists.contacts.end()},
+       .voters = lists.voters,
+       .seeds = lists.seeds});
   ClusterLists before;
   {
     std::lock_guard lock(mutex_);

@@ -21,6 +21,8 @@
 #include "grid/directory/internal/election/member_links.h"
 #include "grid/loop/loop_timer.h"
 #include "grid/manager.h"
+#include "grid/membership/membership.h"
+#include "grid/node/cluster_knowledge.h"
 #include "grid/node/directory_choice.h"
 #include "grid/node/discovery_protocol.h"
 #include "grid/node/dns_seeds.h"
@@ -52,10 +54,11 @@ class Discovery final : public std::enable_shared_from_this<Discovery> {
   ~Discovery();
 
   // Serves handler 238, and begins to poll. `changed` is called on the thread of `io`.
-  absl::Status Start(std::function<void(const ClusterLists&)> changed);
+  absl::Status Start(MembershipWatcher views, std::function<void(const ClusterLists&)> changed);
   // Replaces the members and voters by those of `options`, which have passed Tidy. Errors as Make.
   absl::Status Reconfigure(const NodeOptions& options);
   ClusterLists lists() const;
+  ClusterKnowledge& knowledge() const { return *knowledge_; }
 
  private:
   // The part of the options that can change.
@@ -75,7 +78,13 @@ class Discovery final : public std::enable_shared_from_this<Discovery> {
 
   // The thread of `io`.
   absl::StatusOr<Description> Describe(const DescribeRequest& request);
+  void OnPeerEvent(const PeerEvent& event);
+  void OnView(const absl::StatusOr<MembershipWatcher::ViewPtr>& view);
+  // Events that come together share one poll.
+  void PollSoon();
   void Poll();
+  // For a client: asks a member for the voters and the cluster's id, which may change.
+  void FollowVoters(TimePoint now);
   // Asks each named member for its name once. A seed that responds as another is a DNS name.
   void CheckNames(TimePoint now);
   void OnName(const std::string& seed, const absl::StatusOr<Description>& response);
@@ -93,12 +102,19 @@ class Discovery final : public std::enable_shared_from_this<Discovery> {
   const std::shared_ptr<Clock> clock_;
   const std::shared_ptr<LogSink> log_;
   const std::shared_ptr<IoGate> gate_;
+  const std::shared_ptr<ClusterKnowledge> knowledge_;
   mutable std::mutex mutex_;
   ClusterLists lists_ ABSL_GUARDED_BY(mutex_);
 
   // The thread of `io`.
   std::function<void(const ClusterLists&)> changed_;
   std::optional<LoopTimer> timer_;
+  TimePoint next_poll_ = TimePoint::max();
+  PeerWatch peers_;
+  MembershipWatcher views_;
+  std::vector<std::string> live_;  // the members of the last view that are not down
+  TimePoint follow_at_ = TimePoint::min();
+  size_t follow_turn_ = 0;
   Configured configured_;
   MemberLinks links_;
   std::set<std::string> asking_, confirmed_;    // of the named members

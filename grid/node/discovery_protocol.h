@@ -4,6 +4,7 @@
 #define GRID_GRID_NODE_DISCOVERY_PROTOCOL_H_
 
 #include <chrono>
+#include <cstdint>
 #include <memory>
 #include <string>
 #include <utility>
@@ -11,6 +12,7 @@
 
 #include "grid/connection.h"
 #include "grid/loop/io_gate.h"
+#include "grid/runtime/introduction.h"
 #include "handlers/internal/reserved_ids.h"
 #include "handlers/single_handler.h"
 
@@ -21,10 +23,13 @@ struct DescribeRequest {
   MSGPACK_DEFINE_MAP(join);
 };
 struct Description {
+  ClusterClaim claim() const { return {cluster, voters, seeds}; }
+
   std::string member = {};  // the responder's name
   std::vector<std::string> seeds = {};
   std::vector<std::string> voters = {};
-  MSGPACK_DEFINE_MAP(member, seeds, voters);
+  uint64_t cluster = 0;  // ClusterClaim::id
+  MSGPACK_DEFINE_MAP(member, seeds, voters, cluster);
 };
 
 inline constexpr SingleHandler<DescribeRequest, Description> kDescribe{reserved::kDescribeCluster};

@@ -41,7 +41,7 @@ class DnsMembers final : public std::enable_shared_from_this<DnsMembers> {
   DnsMembers(DnsSeed seed, const Manager& manager, std::shared_ptr<IoGate> gate,
              std::shared_ptr<LogSink> log);
 
-  // Must be called a few times a second.
+  // Must be called every second, and when a connection is made.
   void Poll(TimePoint now);
   // The members that have told their names. A lookup that fails changes nothing.
   std::set<std::string> names() const;

@@ -28,17 +28,20 @@ absl::Status CheckDescription(Description& description) {
 
 }  // namespace
 
-Joiner::Joiner(std::string address, const Manager& manager, std::shared_ptr<IoGate> gate)
+Joiner::Joiner(std::string address, const Manager& manager, std::shared_ptr<IoGate> gate,
+               std::shared_ptr<ClusterKnowledge> knowledge, std::function<void()> changed)
     : address_(std::move(address)),
       self_(manager.local()),
       peers_(manager),
       gate_(std::move(gate)),
+      knowledge_(std::move(knowledge)),
+      changed_(std::move(changed)),
       status_(absl::UnavailableError(absl::StrCat("can't join through ", address_, " yet"))) {}
 
 void Joiner::Poll(TimePoint now) {
   if (asking_) return;
   if (guest_ != nullptr && guest_->connected()) return Ask(guest_->connection(), true);
-  if (guest_ != nullptr && !guest_->dial_error().ok()) return OnResponse(guest_->dial_error());
+  if (guest_ != nullptr && !guest_->dial_error().ok()) return OnResponse("", guest_->dial_error());
   if (now < next_ || guest_ != nullptr) return;
   next_ = now + kJoinInterval;
   ++turn_;
@@ -54,16 +57,21 @@ void Joiner::Poll(TimePoint now) {
 
 void Joiner::Ask(const Connection& member, bool join) {
   asking_ = true;
-  AskToDescribe(member, {.join = join ? self_ : ""}, gate_,
-                [weak = weak_from_this()](absl::StatusOr<Description> response) {
-                  if (const auto self = weak.lock()) self->OnResponse(std::move(response));
-                });
+  AskToDescribe(
+      member, {.join = join ? self_ : ""}, gate_,
+      [weak = weak_from_this(), host = member.host()](absl::StatusOr<Description> response) {
+        const auto self = weak.lock();
+        if (self == nullptr) return;
+        self->OnResponse(host, std::move(response));
+        self->changed_();
+      });
 }
 
-void Joiner::OnResponse(absl::StatusOr<Description> response) {
+void Joiner::OnResponse(const std::string& host, absl::StatusOr<Description> response) {
   asking_ = false;
   guest_ = nullptr;
-  const absl::Status why = response.ok() ? CheckDescription(*response) : response.status();
+  absl::Status why = response.ok() ? CheckDescription(*response) : response.status();
+  if (why.ok()) why = knowledge_->Admit(host, response->member, response->claim());
   if (why.ok()) {
     cluster_ = *std::move(response);
     status_ = absl::OkStatus();

@@ -6,21 +6,26 @@
 #define GRID_GRID_NODE_JOINER_H_
 
 #include <cstddef>
+#include <functional>
 #include <memory>
 #include <string>
 
 #include "absl/status/status.h"
 #include "grid/directory/internal/peer_access.h"
 #include "grid/loop/io_gate.h"
+#include "grid/node/cluster_knowledge.h"
 #include "grid/node/discovery_protocol.h"
 
 namespace grid::internal {
 
 class Joiner final : public std::enable_shared_from_this<Joiner> {
  public:
-  Joiner(std::string address, const Manager& manager, std::shared_ptr<IoGate> gate);
+  // `changed` is called after each response.
+  Joiner(std::string address, const Manager& manager, std::shared_ptr<IoGate> gate,
+         std::shared_ptr<ClusterKnowledge> knowledge, std::function<void()> changed);
 
-  // Must be called a few times a second.
+  const std::string& address() const { return address_; }
+  // Must be called every second, and when a connection is made.
   void Poll(TimePoint now);
   // The last response of a member; empty before the first.
   const Description& cluster() const { return cluster_; }
@@ -29,12 +34,14 @@ class Joiner final : public std::enable_shared_from_this<Joiner> {
 
  private:
   void Ask(const Connection& member, bool join);
-  void OnResponse(absl::StatusOr<Description> response);
+  void OnResponse(const std::string& host, absl::StatusOr<Description> response);
 
   const std::string address_;
   const std::string self_;
   const PeerAccess peers_;
   const std::shared_ptr<IoGate> gate_;
+  const std::shared_ptr<ClusterKnowledge> knowledge_;
+  const std::function<void()> changed_;
   Description cluster_;
   absl::Status status_;
   TimePoint next_ = TimePoint::min();  // when to try the next member

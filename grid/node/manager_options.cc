@@ -36,6 +36,7 @@ constexpr ExtensionSwitch kSwitches[] = {
     {"unmasked", [](ExtensionOptions& offered) { offered.unmasked = false; }},
     {"tls", [](ExtensionOptions& offered) { offered.tls = false; }},
     {"unchecked", [](ExtensionOptions& offered) { offered.unchecked = false; }},
+    {"identity", [](ExtensionOptions& offered) { offered.identity = false; }},
 };
 constexpr char kAll[] = "all";
 
@@ -201,6 +202,7 @@ absl::StatusOr<ManagerOptions> MakeManagerOptions(const NodeOptions& options) {
     return absl::InvalidArgumentError("NodeOptions::route: must begin with /");
   }
   if (options.route != NodeOptions().route) made.route = options.route;
+  if (!options.cluster.empty()) made.cluster = options.cluster;
   if (options.io_threads != NodeOptions::kAsManager) made.io_threads = options.io_threads;
   if (options.workers != NodeOptions::kAsManager) made.worker_threads = options.workers;
   absl::Status status = ReadDictionaries(options, &made.dictionaries);
@@ -230,6 +232,7 @@ absl::Status InNodeOptions(const absl::Status& status) {
                            {"ManagerOptions::client_authenticator and operator_authenticator",
                             "NodeOptions::client_token_file and NodeOptions::operator_token_file"},
                            {"ManagerOptions::local", "NodeOptions::local"},
+                           {"ManagerOptions::cluster", "NodeOptions::cluster"},
                            {"ManagerOptions::route", "NodeOptions::route"},
                            {"ManagerOptions::io_threads", "NodeOptions::io_threads"},
                            {"ManagerOptions::worker_threads", "NodeOptions::workers"},

@@ -126,7 +126,8 @@ MemberReport ReportOf(const Manager& manager, const ActorSystem* actors) {
                             .state = std::string(ConnectionStateName(link.state)),
                             .round_trip_us = static_cast<uint64_t>(round_trip.count()),
                             .bytes_in = link.bytes_in,
-                            .bytes_out = link.bytes_out});
+                            .bytes_out = link.bytes_out,
+                            .error = link.error});
   }
   if (actors == nullptr) return report;
   const ActorStats of_actors = actors->Stats();

@@ -50,7 +50,8 @@ struct ReportedLink {
   std::string peer = {};
   std::string state = {};  // by ConnectionStateName
   uint64_t round_trip_us = 0, bytes_in = 0, bytes_out = 0;
-  MSGPACK_DEFINE_MAP(peer, state, round_trip_us, bytes_in, bytes_out);
+  std::string error = {};  // ConnectionStats::error
+  MSGPACK_DEFINE_MAP(peer, state, round_trip_us, bytes_in, bytes_out, error);
 };
 struct ReportedKind {
   std::string path = {};
@@ -63,7 +64,8 @@ struct DirectoryReport {
   std::vector<std::string> voters = {};  // empty unless the directory is hosted
   std::string problem = {};              // NodeParts::Blocked
   uint64_t watches_interrupted = 0, watches_silent = 0;  // as in DirectoryStats
-  MSGPACK_DEFINE_MAP(leader, voters, problem, watches_interrupted, watches_silent);
+  std::vector<std::string> strangers = {};  // members at whose addresses other clusters respond
+  MSGPACK_DEFINE_MAP(leader, voters, problem, watches_interrupted, watches_silent, strangers);
 };
 struct MemberReport {
   std::string member = {};

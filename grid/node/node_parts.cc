@@ -4,6 +4,8 @@
 #include <optional>
 #include <utility>
 
+#include "absl/strings/str_cat.h"
+#include "absl/strings/str_join.h"
 #include "grid/actor/internal/supervise/rebalancer.h"
 #include "grid/directory/internal/election/election_rounds.h"
 #include "grid/loop/io_strand.h"
@@ -31,13 +33,11 @@ bool Rebalances(const KindTable& table) {
 
 }  // namespace
 
-absl::StatusOr<std::unique_ptr<NodeParts>> NodeParts::Make(Manager& manager,
-                                                           boost::asio::io_context& io,
-                                                           const NodeOptions& options,
-                                                           DirectoryChoice choice,
-                                                           KindTable kinds) {
+absl::StatusOr<std::unique_ptr<NodeParts>> NodeParts::Make(
+    Manager& manager, boost::asio::io_context& io, const NodeOptions& options,
+    DirectoryChoice choice, KindTable kinds, std::shared_ptr<const ProcessId> process) {
   std::unique_ptr<NodeParts> made(new NodeParts(io, options));
-  absl::Status status = made->MakeNames(manager, std::move(choice));
+  absl::Status status = made->MakeNames(manager, std::move(choice), std::move(process));
   if (status.ok()) status = made->MakeActors(manager, std::move(kinds));
   if (status.ok()) status = made->MakeMembers(manager);
   if (!status.ok()) return status;
@@ -67,8 +67,10 @@ NodeParts::~NodeParts() {
   names_.server.reset();
 }
 
-absl::Status NodeParts::MakeNames(Manager& manager, DirectoryChoice choice) {
+absl::Status NodeParts::MakeNames(Manager& manager, DirectoryChoice choice,
+                                  std::shared_ptr<const ProcessId> process) {
   DirectoryOptions options;
+  options.process = std::move(process);
   options.io = &io_;
   options.member = manager.local();
   options.client = options_.client;
@@ -98,6 +100,7 @@ absl::Status NodeParts::MakeNames(Manager& manager, DirectoryChoice choice) {
   names_.server = std::move(names->server);
   names_.directory = std::move(names->directory);
   if (names_.server != nullptr) election_ = DirectoryServerAccess::Rounds(*names_.server);
+  discovery_->knowledge().SetElection(election_);
   return absl::OkStatus();
 }
 
@@ -160,7 +163,9 @@ absl::Status NodeParts::MakeMembers(Manager& manager) {
           .io = &io_, .host = kinds_.get(), .clock = common.clock, .seed = common.seed});
   actors_->StartCalleesBy(*starter_);
   if (Rebalances(kinds_->kinds())) StartRebalancer();
-  absl::Status served = discovery_->Start([this](const ClusterLists& lists) {
+  absl::StatusOr<MembershipWatcher> views = members_->Watch();
+  if (!views.ok()) return views.status();
+  absl::Status served = discovery_->Start(*std::move(views), [this](const ClusterLists& lists) {
     if (election_ != nullptr) election_->SetLists(lists.election, lists.open);
     // Discovery has checked the names.
     members_->gossip().SetSeeds(lists.seeds, lists.contacts).IgnoreError();
@@ -202,13 +207,70 @@ absl::Status NodeParts::Blocked() const {
   return problem.empty() ? absl::OkStatus() : absl::UnavailableError(problem);
 }
 
+bool NodeParts::VoteCounts() const {
+  return election_ == nullptr || election_->status().vote_counts;
+}
+
+std::string NodeParts::MissingSeeds() const {
+  const std::shared_ptr<const MembershipView> view = members_->View();
+  std::vector<std::string> missing = discovery_->lists().seeds;
+  std::erase_if(missing, [&](const std::string& seed) {
+    const Member* const member = view->Find(seed);
+    return seed == members_->self() || (member != nullptr && member->state == MemberState::kUp);
+  });
+  return absl::StrJoin(missing, " and ");
+}
+
+absl::Status NodeParts::Ready() const {
+  const std::shared_ptr<const MembershipView> registered = members_->registered().View();
+  const DirectoryStats stats = directory().Stats();
+  if (options_.client) {
+    // A client has no session, but always watches the list of members.
+    if (registered->number != 0 && stats.watches > stats.watches_interrupted)
+      return absl::OkStatus();
+    return absl::UnavailableError("it can't reach the directory");
+  }
+  if (const absl::Status blocked = Blocked(); !blocked.ok()) {
+    return absl::UnavailableError(blocked.message());
+  }
+  const std::shared_ptr<const MembershipView> view = members_->View();
+  const Member* const self = view->Find(members_->self());
+  if (self == nullptr || self->state == MemberState::kJoining) {
+    return absl::UnavailableError("joining");
+  }
+  if (needs_majority() && !view->majority) {
+    return absl::UnavailableError(absl::StrCat("in a minority, without ", MissingSeeds()));
+  }
+  if (self->state != MemberState::kUp) {
+    return absl::UnavailableError(absl::StrCat("it is ", std::string(MemberStateName(self->state)),
+                                               " for the other members"));
+  }
+  // Gossip has this node as up also before the directory's first list of members has arrived.
+  const Member* const entry = registered->Find(self->name);
+  if (entry == nullptr || entry->state == MemberState::kJoining) {
+    return absl::UnavailableError("joining");
+  }
+  if (stats.ready == 0) {
+    return absl::UnavailableError("it can't reach the directory, and its lease has expired");
+  }
+  if (!VoteCounts()) {
+    return absl::UnavailableError("it has just started, and its vote does not count yet");
+  }
+  const std::vector<std::string> unreachable = members_->BrokenLinks();
+  if (unreachable.empty()) return absl::OkStatus();
+  return absl::UnavailableError(absl::StrCat("it can't reach ", absl::StrJoin(unreachable, " and "),
+                                             ", although other members can"));
+}
+
 DirectoryReport NodeParts::ReportDirectory() const {
   const DirectoryStats stats = directory().Stats();
-  return {.leader = election_ != nullptr ? election_->status().leader : "",
+  ElectionStatus election = election_ != nullptr ? election_->status() : ElectionStatus();
+  return {.leader = std::move(election.leader),
           .voters = election_ != nullptr ? discovery_->lists().voters : std::vector<std::string>(),
           .problem = std::string(Blocked().message()),
           .watches_interrupted = stats.watches_interrupted,
-          .watches_silent = stats.watches_silent};
+          .watches_silent = stats.watches_silent,
+          .strangers = std::move(election.strangers)};
 }
 
 absl::Status NodeParts::KeepRunning() {

@@ -43,11 +43,10 @@ class Rebalancer;
 class NodeParts {
  public:
   // `manager` has its peers and is not started; `choice` is not kNone. kInvalidArgument names the
-  // option.
-  static absl::StatusOr<std::unique_ptr<NodeParts>> Make(Manager& manager,
-                                                         boost::asio::io_context& io,
-                                                         const NodeOptions& options,
-                                                         DirectoryChoice choice, KindTable kinds);
+  // option. `process`: as in DirectoryOptions.
+  static absl::StatusOr<std::unique_ptr<NodeParts>> Make(
+      Manager& manager, boost::asio::io_context& io, const NodeOptions& options,
+      DirectoryChoice choice, KindTable kinds, std::shared_ptr<const ProcessId> process = nullptr);
   ~NodeParts();
   NodeParts(const NodeParts&) = delete;
   NodeParts& operator=(const NodeParts&) = delete;
@@ -72,6 +71,12 @@ class NodeParts {
   // A fault of the configuration that keeps this node out of the cluster, or OK. kUnavailable may
   // pass by itself.
   absl::Status Blocked() const;
+  // Node::Ready, for a node that runs.
+  absl::Status Ready() const;
+  // False for a voter that has just started. Its vote would not count in a failover.
+  bool VoteCounts() const;
+  // The seeds besides this node that are not up, as text.
+  std::string MissingSeeds() const;
   DirectoryReport ReportDirectory() const;
   ClusterMembership& members() const { return *members_; }
   ActorSystem& actors() const { return *actors_; }
@@ -83,7 +88,8 @@ class NodeParts {
 
  private:
   NodeParts(boost::asio::io_context& io, const NodeOptions& options);
-  absl::Status MakeNames(Manager& manager, DirectoryChoice choice);
+  absl::Status MakeNames(Manager& manager, DirectoryChoice choice,
+                         std::shared_ptr<const ProcessId> process);
   void StartRebalancer();
   absl::Status MakeActors(Manager& manager, KindTable kinds);
   absl::Status MakeMembers(Manager& manager);

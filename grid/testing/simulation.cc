@@ -4,6 +4,7 @@
 #include <stdexcept>
 #include <utility>
 
+#include "absl/algorithm/container.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
 #include "grid/base/host_url.h"
@@ -26,6 +27,8 @@ class NetworkOnHostClock final : public Network {
     network_->Dial(std::move(request), std::move(done));
   }
   absl::StatusOr<std::unique_ptr<Listener>> Listen(ListenRequest request) override {
+    // At the machine's address, whatever the name of the process is.
+    request.address.erase(0, request.address.rfind(':'));
     request.on_accept = [clock = clock_, timeout = request.handshake_timeout,
                          accept = request.on_accept](AcceptedTransport accepted) {
       accepted.handshake_deadline = clock->Now() + timeout;
@@ -53,8 +56,12 @@ Simulation::Simulation(SimulationOptions options)
   ClusterOptions cluster{.nodes = options_.nodes,
                          .seed = options_.seed,
                          .network = options_.network,
-                         .add_peers = false};
+                         .add_peers = false,
+                         .clients = options_.clients};
   cluster.adjust = [this](int node, ManagerOptions& manager) {
+    manager.local = hosts_[Index(node)].name;
+    manager.token = hosts_[Index(node)].token;
+    manager.cluster = options_.node.cluster;
     manager.clock = hosts_[Index(node)].clock;
     manager.network = std::make_shared<NetworkOnHostClock>(manager.network, manager.clock);
     manager.log = NullLog();
@@ -64,6 +71,8 @@ Simulation::Simulation(SimulationOptions options)
   cluster.setup = [this](int node, Manager& manager) { Setup(node, manager); };
   cluster_ = std::make_unique<Cluster>(std::move(cluster));
   for (int node = 0; node < size(); ++node) {
+    hosts_[Index(node)].name = cluster_->name(node);
+    hosts_[Index(node)].token = options_.node.manager.token;
     const double part = static_cast<double>(random_.Below(1001)) / 1000 - 0.5;
     hosts_[Index(node)].clock = std::make_shared<HostClock>(
         cluster_->shared_clock(), 1 + part * options_.drift,
@@ -89,7 +98,8 @@ Simulation::~Simulation() {
 NodeOptions Simulation::OptionsOf(int node) const {
   const Host& host = hosts_[Index(node)];
   NodeOptions options = options_.node;
-  options.local = cluster_->name(node);
+  options.local = host.name;
+  options.client = absl::c_linear_search(options_.clients, node);
   options.join = host.join;
   for (const int member : host.members) options.members.push_back(cluster_->name(member));
   if (!host.join.empty()) options.members = options.voters = {};
@@ -108,9 +118,13 @@ void Simulation::Setup(int node, Manager& manager) {
   member.manager.clock = host.clock;
   member.manager.log = NullLog();
   member.manager.seed = options_.seed * 1'000'003 + random_.Below(1'000'000) + 1;
-  auto parts = grid::internal::NodeParts::Make(manager, cluster_->io(), member,
-                                               *grid::internal::ChooseDirectory(member),
-                                               options_.kinds ? options_.kinds() : KindTable());
+  if (options_.setup) options_.setup(node, manager);
+  // The processes of one machine share a lock.
+  const uint64_t machine = Index(node) + 1;
+  const ProcessId process{.id = machine << 32 | host.process, .lock = machine};
+  auto parts = grid::internal::NodeParts::Make(
+      manager, cluster_->io(), member, *grid::internal::ChooseDirectory(member),
+      options_.kinds ? options_.kinds() : KindTable(), std::make_shared<ProcessId>(process));
   if (!parts.ok()) throw std::runtime_error(parts.status().ToString());
   host.parts = *std::move(parts);
 }
@@ -168,6 +182,17 @@ void Simulation::SetJoin(int node, int member) {
   hosts_[Index(node)].join = cluster_->name(member);
 }
 
+void Simulation::SetName(int node, int name) {
+  hosts_[Index(node)].name = cluster_->name(name);
+  Tell(absl::StrCat("name ", node, " as ", name));
+}
+
+void Simulation::SetAddress(int name, int node) {
+  const auto host = [this](int of) { return ParseHostUrl(cluster_->name(of))->host; };
+  cluster_->network().SetDns(host(name), {{host(node)}});
+  Tell(absl::StrCat("resolve ", name, " to ", node));
+}
+
 void Simulation::StepClock(int node, Duration step) {
   hosts_[Index(node)].clock->StepWall(step);
   Tell(absl::StrCat("step the clock of ", node, " by ", step / std::chrono::seconds(1), " s"));
@@ -177,7 +202,7 @@ std::vector<int> Simulation::Leaders() {
   std::vector<int> leaders;
   for (int node = 0; node < size(); ++node) {
     if (hosts_[Index(node)].parts == nullptr) continue;
-    if (parts(node).ReportDirectory().leader == cluster_->name(node)) leaders.push_back(node);
+    if (parts(node).ReportDirectory().leader == hosts_[Index(node)].name) leaders.push_back(node);
   }
   return leaders;
 }

@@ -1,6 +1,6 @@
 // Simulation: a cluster of complete members (directory, gossip, actors) in memory and on a virtual
 // clock. A seed decides the faults: processes crash, freeze and restart, some or all links fail,
-// and clocks drift.
+// and clocks drift. A node is a machine, and its process may run under the name of another node.
 //
 //   testing::Simulation simulation({.nodes = 5, .seed = seed, .kinds = [] { return MyKinds(); }});
 //   for (int i = 0; i < 1000; ++i) {
@@ -18,6 +18,7 @@
 #include <functional>
 #include <memory>
 #include <string>
+#include <utility>
 #include <vector>
 
 #include "absl/functional/function_ref.h"
@@ -44,6 +45,9 @@ struct SimulationOptions {
   std::function<KindTable()> kinds = nullptr;  // that each member hosts; null: none
   // The nodes that start at once and list each other. Empty: all. Start adds the others.
   std::vector<int> members = {};
+  std::vector<int> clients = {};  // nodes that are clients when Start starts them
+  // Called before each start of a node's manager: where handlers are registered.
+  std::function<void(int node, Manager& manager)> setup = nullptr;
 };
 
 class Simulation {
@@ -81,6 +85,11 @@ class Simulation {
   void SetMembers(int node, const std::vector<int>& members);
   // Lets the node's later starts join through `member` (NodeOptions::join).
   void SetJoin(int node, int member);
+  // Lets the node's later starts run under the name of the node `name`, or send this auth token.
+  void SetName(int node, int name);
+  void SetToken(int node, std::string token) { hosts_[Index(node)].token = std::move(token); }
+  // Lets DNS resolve the name of the node `name` to the machine of `node`.
+  void SetAddress(int name, int node);
   // The DNS name that resolves to all nodes whose processes exist, for NodeOptions::members.
   static constexpr char kDnsSeed[] = "all.nodes:9000";
   // Sets the node's wall clock forward or back.
@@ -113,6 +122,7 @@ class Simulation {
     uint64_t process = 0;
     std::vector<int> members = {};
     std::string join = {};
+    std::string name = {}, token = {};
   };
 
   static size_t Index(int node) { return static_cast<size_t>(node); }

@@ -25,7 +25,7 @@ std::string FreeName() { return "http://127.0.0.1:" + std::to_string(live::FreeP
 // [cluster-member]
 // self: "10.0.0.1:7420". members: {"10.0.0.1:7420", "10.0.0.2:7420", "10.0.0.3:7420"}.
 absl::Status ListMembers(const std::string& self, const std::vector<std::string>& members) {
-  grid::Node node({.local = self, .members = members});
+  grid::Node node({.local = self, .members = members, .cluster = "shop"});
   const absl::Status started = node.Start();  // listens and joins
   if (!started.ok()) return started;
 

@@ -12,7 +12,8 @@
  *   - a report does not outlast a vote.
  *
  * The limit of the manual is in MAY_MISS: a candidate may miss the other one, unless their lists differ
- * by more than one voter.
+ * by more than one voter. A node of another cluster counts as missed. With REFUSALS, a member may also
+ * refuse to report while its list is far from the candidate's, if it is near that of the last leader.
  *
  * Each NO_ macro takes one rule out. */
 #ifndef N
@@ -23,6 +24,9 @@
 #endif
 #ifndef RELOADS
 #define RELOADS 1  /* 0: each candidate keeps one of the three lists */
+#endif
+#if defined(NO_FOLLOWED_LIST) || defined(NO_BLOCKING_REFUSAL)
+#define REFUSALS
 #endif
 #define ALL ((1 << N) - 1)
 #define BIT(v) (1 << (v))
@@ -44,10 +48,11 @@ byte since[2];    /* the candidates that have voted for it since its newest fres
 byte fresh;       /* the voters that are not settled */
 bool leads[2];
 byte basis[2];
-mtype = {unknown, silent, follower, leader};
+mtype = {unknown, silent, follower, leader, refused};
 mtype report[2] = unknown;  /* what the candidate knows of the other one */
 byte reported[2];           /* and that one's list */
 byte restarts;
+byte followed[2];           /* the list of the last leader that the candidate knew; 0: none */
 
 inline Forget(c) { report[c] = unknown; reported[c] = 0 }
 /* Without a fresh vote, `since` has no effect. */
@@ -68,8 +73,8 @@ inline Drop(c, votes) {
 }
 /* The limit also covers the round after a change. */
 inline AfterChange() {
-  if :: APART && report[0] == silent -> Forget(0) :: else fi;
-  if :: APART && report[1] == silent -> Forget(1) :: else fi
+  if :: APART && (report[0] == silent || report[0] == refused) -> Forget(0) :: else fi;
+  if :: APART && (report[1] == silent || report[1] == refused) -> Forget(1) :: else fi
 }
 
 inline Vote(c, v) {
@@ -122,6 +127,12 @@ inline Win(c) {
 #ifndef NO_EVERY_LIST
   && (reported[c] == 0 || MAJORITY(counted[c], reported[c]))
 #endif
+#ifndef NO_BLOCKING_REFUSAL
+  && (report[c] != refused || followed[c] != 0)
+#endif
+#ifndef NO_FOLLOWED_LIST
+  && (report[c] != refused || followed[c] == 0 || MAJORITY(counted[c], followed[c]))
+#endif
   ) -> leads[c] = true;
   basis[c] = OWN(c);
   Forget(c);
@@ -134,11 +145,17 @@ inline Win(c) {
 #define MAY_MISS (!APART)
 #endif
 
+#define NEAR_FOLLOWED(c) (!FAR(followed[c], OWN(1 - (c))) && !(leads[1 - (c)] && FAR(followed[c], basis[1 - (c)])))
+
 /* What candidate c does by itself. */
 inline Own(c) {
   if
   :: d_step { STANDS(c) && !leads[c] -> report[c] = (leads[1 - (c)] -> leader : follower); reported[c] = OWN(1 - c) }
   :: d_step { STANDS(c) && !leads[c] && MAY_MISS -> report[c] = silent; reported[c] = 0 }
+#ifdef REFUSALS
+  :: d_step { leads[1 - (c)] && report[c] != refused -> followed[c] = basis[1 - (c)] }
+  :: d_step { STANDS(c) && !leads[c] && (followed[c] == 0 || NEAR_FOLLOWED(c)) -> report[c] = refused; reported[c] = 0 }
+#endif
   :: d_step { Win(c) }
   :: d_step { relied[c] != 0 -> given[c] = 0; Drop(c, ALL) }  /* it withdraws */
   :: d_step {

@@ -14,6 +14,7 @@
 #include "grid/actor/kind_factory.h"
 #include "grid/directory/state_store.h"
 #include "grid/testing/probe.h"
+#include "grid/testing/seeds.h"
 #include "grid/testing/simulation.h"
 #include "tests/directory/parsed_name.h"
 
@@ -167,6 +168,87 @@ TEST_F(ChangingClusterTest, ARestartWithTheClockSetBack_Rejoins_WithAGreaterInca
     cluster_->RunFor(seconds(20));
     EXPECT_TRUE(held->token().valid());
   }
+}
+
+TEST_F(ChangingClusterTest, AShortLeaseShortensTheFailover_AndCostsNoName) {
+  for (const uint64_t seed : testing::Seeds(10)) {
+    NodeOptions options;
+    options.lease = seconds(3);
+    Make({.nodes = 3, .seed = seed, .node = options});
+    ASSERT_TRUE(Forms({0, 1, 2}));
+    const int leader = cluster_->Leaders().at(0), other = (leader + 1) % 3;
+    const auto held = Hold(other, "r/k/a");
+    cluster_->RunFor(cluster_->random().Between(Duration(seconds(1)), Duration(seconds(2))));
+    const TimePoint crashed = cluster_->cluster().Now();
+    cluster_->Crash(leader);
+    EXPECT_TRUE(Hold(other, "r/k/b").ok());
+    EXPECT_LT(cluster_->cluster().Now() - crashed, seconds(5)) << seed;
+    EXPECT_TRUE(held->token().valid()) << seed;
+  }
+}
+
+TEST_F(ChangingClusterTest, AMemberThatRestartsOnItsMachineIsReadyWithinASecond) {
+  for (const int node : {0, 1, 2}) {
+    Make({.nodes = 3});
+    ASSERT_TRUE(Forms({0, 1, 2}));
+    cluster_->RunFor(seconds(6));
+    cluster_->Crash(node);
+    cluster_->RunFor(seconds(1));
+    cluster_->Start(node);
+    // The last one to fail is the leader, whose vote the others keep for it.
+    EXPECT_TRUE(cluster_->RunUntil([&] { return cluster_->parts(node).Ready().ok(); }, seconds(1)))
+        << node << ": " << cluster_->parts(node).Ready();
+  }
+}
+
+TEST_F(ChangingClusterTest, RestartsInTheOrderOfReadinessLoseNoHandover) {
+  NodeOptions options;
+  options.allow_join = {"*"};
+  Make({.nodes = 3, .node = options});
+  ASSERT_TRUE(Forms({0, 1, 2}));
+  for (int update = 0; update < 9; ++update) {
+    const int node = 2 - update % 3;
+    cluster_->Stop(node);
+    cluster_->Start(node);
+    ASSERT_TRUE(cluster_->RunUntil([&] { return cluster_->parts(node).Ready().ok(); }, seconds(3)))
+        << update << ": " << cluster_->parts(node).Ready();
+  }
+}
+
+TEST_F(ChangingClusterTest, ABrokenLinkCountsAgainstTheEndThatReachesFewerMembers) {
+  Make({.nodes = 5});
+  ASSERT_TRUE(Forms({0, 1, 2, 3, 4}));
+  ASSERT_EQ(cluster_->Leaders(), std::vector{0});
+  const auto unready = [&] {
+    std::vector<int> nodes = {0, 1, 2, 3, 4};
+    std::erase_if(nodes, [&](int node) { return cluster_->parts(node).Ready().ok(); });
+    return nodes;
+  };
+  cluster_->SetCut(3, 4, true);
+  cluster_->RunFor(seconds(30));
+  EXPECT_EQ(unready(), (std::vector{3, 4}));
+  for (const int node : {1, 2}) cluster_->SetCut(node, 4, true);
+  cluster_->RunFor(seconds(30));
+  EXPECT_EQ(unready(), std::vector{4});
+}
+
+TEST_F(ChangingClusterTest, AClientOutlivesItsOnlyAddress_AndIsReadyOnlyWithALeader) {
+  Make({.nodes = 4, .members = {0, 1, 2}, .clients = {3}});
+  cluster_->SetMembers(3, {0});
+  cluster_->Start(3);
+  ASSERT_TRUE(Forms({0, 1, 2}));
+  const auto ready = [&] { return cluster_->parts(3).Ready().ok(); };
+  cluster_->RunFor(seconds(3));
+  cluster_->Stop(0);
+  cluster_->RunFor(seconds(3));
+  EXPECT_TRUE(ready());
+  cluster_->Stop(1);
+  cluster_->RunFor(seconds(10));
+  EXPECT_FALSE(ready());
+  // All voters restart, so the cluster gets a new id.
+  cluster_->Stop(2);
+  for (const int node : {1, 2}) cluster_->Start(node);
+  EXPECT_TRUE(cluster_->RunUntil(ready, seconds(30)));
 }
 
 // On this line the names take longer to send than their lease tokens had left.

@@ -22,7 +22,7 @@ int main() {
   std::deque<grid::Node> nodes;
   absl::Status status;
   for (const std::string& member : members) {
-    grid::NodeOptions options{.local = member, .members = members};
+    grid::NodeOptions options{.local = member, .members = members, .cluster = "shop"};
     if (member != members.back()) options.start_timeout = {};  // only the last waits for the others
     grid::Node& node = nodes.emplace_back(options);
     node.Host("shop/cart", [] { return std::make_unique<Cart>(); });  // a call starts a cart

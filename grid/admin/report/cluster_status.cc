@@ -7,6 +7,7 @@
 #include <optional>
 #include <string_view>
 
+#include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
 #include "absl/strings/str_join.h"
@@ -116,6 +117,15 @@ void AddDirectoryProblems(const MemberReports& told, std::vector<std::string>& p
     if (!directory.voters.empty() && directory.voters != queried.voters) {
       add(absl::StrCat("has other voters: ", QuotedList(directory.voters),
                        "; give all members the same lists"));
+    }
+    if (!directory.strangers.empty()) {
+      add("finds another cluster at the address of " + QuotedList(directory.strangers));
+    }
+    for (const internal::ReportedLink& link : member.links) {
+      // A member that is only down has its own line.
+      if (!absl::StartsWith(link.error, "refused: ")) continue;
+      add(absl::StrCat("can't connect to ", internal::Quoted(link.peer), ": ",
+                       internal::Quoted(link.error)));
     }
     if (directory.watches_interrupted > 0) {
       add(absl::StrCat("has ", directory.watches_interrupted,

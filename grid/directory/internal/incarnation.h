@@ -9,6 +9,7 @@
 #include <chrono>
 #include <cstdint>
 #include <random>
+#include <string>
 
 #include "absl/status/status.h"
 #include "absl/strings/str_cat.h"
@@ -35,6 +36,13 @@ inline absl::Status CheckReplaces(const LeaseCall& call, uint64_t other) {
       other > call.incarnation
           ? absl::StrCat("a newer incarnation of ", call.member, " has a session")
           : absl::StrCat("another process has the session of ", call.member));
+}
+
+// The response to a process that must wait for the lease of its predecessor.
+inline absl::Status AwaitsPredecessorError(const std::string& member) {
+  return absl::UnavailableError(
+      absl::StrCat("an earlier process of ", member,
+                   " may still run elsewhere; waiting for its lease to expire"));
 }
 
 // When the process started, by its own clock.

@@ -19,9 +19,14 @@ absl::Status PeerAccess::AddPeer(const std::string& host) const { return core_->
 
 const std::shared_ptr<Clock>& PeerAccess::clock() const { return core_->clock(); }
 
+PeerWatch PeerAccess::Watch(std::function<void(const PeerEvent&)> function) const {
+  return core_->WatchPeers(std::move(function), PeerEvents::Guests::kWith);
+}
+
 std::unique_ptr<GuestConnection> PeerAccess::DialAsGuest(const std::string& host,
-                                                         std::string address) const {
-  std::shared_ptr<Peer> peer = core_->AddGuest(host, std::move(address));
+                                                         std::string address,
+                                                         std::string service_name) const {
+  std::shared_ptr<Peer> peer = core_->AddGuest(host, std::move(address), std::move(service_name));
   return peer == nullptr ? nullptr : std::make_unique<GuestConnection>(core_, std::move(peer));
 }
 

@@ -3,6 +3,7 @@
 #ifndef GRID_GRID_DIRECTORY_INTERNAL_PEER_ACCESS_H_
 #define GRID_GRID_DIRECTORY_INTERNAL_PEER_ACCESS_H_
 
+#include <functional>
 #include <memory>
 #include <string>
 #include <utility>
@@ -43,10 +44,12 @@ class PeerAccess {
   Connection To(const std::string& host) const;
   absl::Status AddPeer(const std::string& host) const;
   const std::shared_ptr<Clock>& clock() const;
+  // Manager::WatchPeers, with the events of guest connections.
+  PeerWatch Watch(std::function<void(const PeerEvent&)> function) const;
 
-  // Dials `host`, at the IP address `address` if that is given. Null unless the manager is running.
-  std::unique_ptr<GuestConnection> DialAsGuest(const std::string& host,
-                                               std::string address = {}) const;
+  // Dials `host`; the other arguments are those of DialRequest. Null unless the manager is running.
+  std::unique_ptr<GuestConnection> DialAsGuest(const std::string& host, std::string address = {},
+                                               std::string service_name = {}) const;
 
  private:
   std::shared_ptr<ManagerCore> core_;

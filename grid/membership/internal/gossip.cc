@@ -53,6 +53,7 @@ Gossip::Round Gossip::Tick(TimePoint now, std::mt19937_64& random) {
   alone_ = anybody && running_ - last_answer_ > kAloneAfter;
   joined_ |= tried || running_ > kAloneAfter;
   roster_.SetAlone(alone_);
+  PublishUnreachable();
 
   Round round;
   for (Other* entry : doubtful) Ask(*entry, helpers, random, round);
@@ -207,6 +208,18 @@ std::vector<std::string> Gossip::Unreachable() {
     if (lasting && known.alive() && known.contact.failed()) members.push_back(name);
   }
   return members;
+}
+
+// Earlier than Unreachable names them, so that the other ends know the number by then.
+void Gossip::PublishUnreachable() {
+  size_t count = 0;
+  for (const auto& [name, known] : roster_.known()) {
+    const bool broken = known.contact.link_broken.has_value() && known.contact.failed();
+    count += broken && known.alive() && !roster_.IsJoining(known);
+  }
+  if (count != unreachable_ && roster_.Set(kUnreachableKey, std::to_string(count)).ok()) {
+    unreachable_ = count;
+  }
 }
 
 bool Gossip::majority() const {

@@ -39,6 +39,9 @@ class Gossip {
   static constexpr std::chrono::milliseconds kTalkTime{2'000};
   static constexpr std::chrono::milliseconds kQuestionTime{5'000};
 
+  // Under this key a member publishes how many members it can't reach although others can.
+  static constexpr char kUnreachableKey[] = "unreachable";
+
   struct Talk {
     std::string to;
     uint64_t number;  // for OnAnswer
@@ -92,6 +95,7 @@ class Gossip {
 
   void Ask(Other& about, Others helpers, std::mt19937_64& random, Round& round);
   void Conclude(Known& known);
+  void PublishUnreachable();
   bool IsOverdue(const Known& known) const;
   bool IsSettled(const Known& known) const;
   bool MayDeclare() const;
@@ -101,6 +105,7 @@ class Gossip {
   TimePoint last_tick_;
   Duration last_answer_{0};  // of running_
   uint64_t last_message_ = 0;
+  size_t unreachable_ = 0;  // as last published
   bool joined_ = false;
   bool alone_ = false;
 };

@@ -110,7 +110,6 @@ void GossipMember::SetSeeds(std::vector<std::string> seeds, std::vector<std::str
     self.added_.insert(former.begin(), former.end());
     self.peers_view_ = 0;
     self.peers_.clear();
-    self.UpdatePeers();
     self.Update();
   });
 }
@@ -267,6 +266,8 @@ void GossipMember::UpdatePeers() {
 void GossipMember::Update() {
   update_posted_ = false;
   if (timer_ == nullptr) return;
+  // A program may call a member as soon as it is in the view.
+  UpdatePeers();
   std::optional<std::vector<Member>> members;
   bool majority = true, values = false, alone = false, left = false;
   uint64_t heard = 0, renounced = 0;

@@ -164,6 +164,10 @@ class Roster {
 
   bool left() const { return left_; }
   uint64_t incarnation() const { return options_.client ? 0 : own_.incarnation; }
+  // Whether the list of SetOthers lacks the member.
+  bool IsJoining(const Known& known) const {
+    return own_elsewhere_.has_value() && !known.elsewhere;
+  }
   std::vector<Member> View() const;  // by name
   // To whom there should be connections.
   std::set<std::string> Peers() const;

@@ -316,5 +316,98 @@ TEST_F(ElectionRulesTest, AHandoverCountsOnlyFromAMajority_OfOneIncarnation) {
   EXPECT_EQ(a_->term().holders, voters_);
 }
 
+TEST_F(ElectionRulesTest, AVoteLastsAsLongAsTheCandidateStates) {
+  Make({"a", "b", "c"});
+  EXPECT_TRUE(Request("c", {.wanted = true, .vote_ms = 1'000}).granted);
+  now_ += milliseconds(999);
+  EXPECT_FALSE(Request("b", {.wanted = true}).granted);
+  now_ += milliseconds(1);
+  EXPECT_TRUE(Request("b", {.wanted = true}).granted);
+}
+
+TEST_F(ElectionRulesTest, AVoterWithAShortLeaseAssumesTheLongestVoteOfOthers) {
+  voters_ = {"a", "b", "c"};
+  a_.emplace(ElectionOptions{.self = "a", .lists = {voters_, voters_}, .vote = seconds(1)}, now_);
+  EXPECT_TRUE(Request("b", {.wanted = true}).granted);
+  now_ += milliseconds(4'999);
+  const VoteResponse response = Request("c", {.wanted = true});
+  EXPECT_FALSE(response.granted);
+  EXPECT_TRUE(response.fresh);
+  EXPECT_FALSE(a_->VoteCounts(now_));
+}
+
+TEST_F(ElectionRulesTest, AVoteBelongsToAProcess_UnlessItsSuccessorProvesItsEnd) {
+  Make({"a", "b", "c"});
+  EXPECT_TRUE(Request("b", {.wanted = true, .process = {.id = 1, .lock = 7}}).granted);
+  Request("b", {.wanted = false, .process = {.id = 2, .lock = 8}});
+  EXPECT_FALSE(Request("b", {.wanted = true, .process = {.id = 2, .lock = 8}}).granted);
+  EXPECT_TRUE(Request("b", {.wanted = true, .process = {.id = 3, .lock = 7}}).granted);
+}
+
+TEST_F(ElectionRulesTest, ANewLeaderWaitsForTheEarlierProcessOfAMember) {
+  struct Case {
+    KnownProcess earlier;
+    bool known_to_voter, waits;
+  };
+  for (const auto& [earlier, known_to_voter, waits] :
+       {Case{{"b", 1, 7}, false, true}, Case{{"b", 1, 7}, true, true},
+        Case{{"b", 1, 8}, false, false}, Case{{"b", 1, 8}, true, false},
+        Case{{.member = "b", .id = 1, .lock = 7, .left = true}, false, false},
+        Case{{"b", 0, 0}, false, false}}) {
+    Make({"a", "b", "c"});
+    others_ = {{"b", Voter()}, {"c", Voter()}};
+    others_["b"].process = {"b", 2, 8};
+    if (known_to_voter) others_["c"].processes = {earlier};
+    if (!known_to_voter) Request("b", {.process = earlier});
+    RunFor(seconds(1));
+    ASSERT_TRUE(Leads());
+    EXPECT_EQ(a_->term().holders.has_value(), !waits) << earlier.lock << known_to_voter;
+  }
+}
+
+TEST_F(ElectionRulesTest, AHandoverDoesNotEndTheWaitForAnEarlierProcess) {
+  Make({"a", "b", "c"});
+  others_ = {{"b", Voter()}, {"c", Voter()}};
+  for (auto& [name, voter] : others_) voter.handover = {.incarnation = 9, .holders = {"b"}};
+  others_["c"].replaced = true;
+  RunFor(seconds(1));
+  EXPECT_TRUE(a_->term().handed_over);
+  EXPECT_FALSE(a_->term().holders.has_value());
+}
+
+TEST_F(ElectionRulesTest, ARefusalCountsAsSilence_WithAMajorityOfTheLastLeadersVoters) {
+  for (const NameList& followed : {NameList{"a", "b", "c"}, NameList{"c"}, NameList{}}) {
+    Make({"a", "b", "c"});
+    others_ = {{"b", Voter()}};
+    others_["b"].followed = followed;
+    for (int round = 0; round < 70; ++round) {
+      a_->OnRefusal("c", "invalid token", now_, now_);
+      RunFor(milliseconds(100));
+    }
+    EXPECT_EQ(Leads(), followed.size() == 3) << followed.size();
+  }
+}
+
+TEST_F(ElectionRulesTest, OnlyANodeWithAnotherIdThatDoesNotListUsIsAStranger) {
+  struct Case {
+    uint64_t id_of_b, id_of_c;
+    bool c_lists_us, stranger;
+  };
+  for (const auto& [id_of_b, id_of_c, c_lists_us, stranger] :
+       {Case{1, 2, false, true}, Case{1, 2, true, false}, Case{1, 1, false, false},
+        Case{1, 0, false, false}, Case{2, 2, false, false}}) {
+    Make({"a", "b", "c"});
+    Request("b", {.cluster = 1});
+    others_ = {{"b", Voter()}, {"c", {.voters = {"c"}, .leads = true, .stranger = true}}};
+    others_["b"].cluster = id_of_b;
+    others_["c"].cluster = id_of_c;
+    others_["c"].unlisted = !c_lists_us;
+    RunFor(seconds(7));
+    EXPECT_EQ(Leads(), stranger) << id_of_b << id_of_c << c_lists_us;
+    EXPECT_EQ(a_->Strangers(now_), stranger ? NameList{"c"} : NameList{});
+    EXPECT_EQ(a_->cluster(), c_lists_us ? 2u : 1u) << "an id comes only from a node that lists us";
+  }
+}
+
 }  // namespace
 }  // namespace grid::internal

@@ -285,5 +285,30 @@ TEST_F(RegistryTest, WatchesAreTold_AndCoalesce) {
   EXPECT_EQ(registry.Stats().coalesced, 1u);
 }
 
+TEST_F(RegistryTest, ASuccessorWaitsForTheLease_UnlessItProvesTheEndOfItsPredecessor) {
+  for (const auto& [earlier, waits] :
+       {std::pair(ProcessId{1, 7}, true), std::pair(ProcessId{1, 0}, true),
+        std::pair(ProcessId{1, 8}, false), std::pair(ProcessId{2, 0}, false),
+        std::pair(ProcessId{0, 0}, false)}) {
+    Registry registry({.lease = seconds(15)});
+    const LeaseCall old{.member = "a", .incarnation = 1, .process = earlier};
+    const LeaseCall next{.member = "a", .incarnation = 2, .process = {2, 8}};
+    ASSERT_TRUE(registry.Renew(old, now_).ok());
+    EXPECT_EQ(absl::IsUnavailable(registry.Renew(next, now_ + seconds(14)).status()), waits);
+    // The earlier process can neither prolong the wait nor take the session back.
+    EXPECT_TRUE(absl::IsFailedPrecondition(registry.Renew(old, now_ + seconds(14)).status()));
+    EXPECT_TRUE(absl::IsFailedPrecondition(registry.Renew(old, now_ + seconds(15)).status()));
+    EXPECT_TRUE(registry.Renew(next, now_ + seconds(15)).ok());
+  }
+}
+
+TEST_F(RegistryTest, ASuccessorThatHasGoneIsForgottenAfterALease) {
+  Registry registry({.lease = seconds(15)});
+  const LeaseCall old{.member = "a", .incarnation = 1, .process = {1, 0}};
+  ASSERT_TRUE(registry.Renew(old, now_).ok());
+  EXPECT_FALSE(registry.Renew({.member = "a", .incarnation = 2, .process = {2, 0}}, now_).ok());
+  EXPECT_TRUE(registry.Renew(old, now_ + seconds(15)).ok());
+}
+
 }  // namespace
 }  // namespace grid

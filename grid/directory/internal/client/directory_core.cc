@@ -6,6 +6,7 @@
 #include "grid/directory/internal/client/directory_watch.h"
 #include "grid/directory/internal/client/held_registration.h"
 #include "grid/directory/internal/incarnation.h"
+#include "grid/directory/internal/process_lock.h"
 
 namespace grid::internal {
 namespace {
@@ -19,6 +20,9 @@ DirectoryOptions WithDefaults(DirectoryOptions options) {
   options.log = internal::GuardedLog(options.log);
   if (options.margin.count() == 0) options.margin = options.lease / 3;
   if (options.renew.count() == 0) options.renew = options.lease / 5;
+  if (options.process == nullptr && !options.client) {
+    options.process = IdentifyProcess(options.member);
+  }
   if (options.seed == 0) {
     std::random_device device;
     options.seed = uint64_t{device()} << 32 | device();
@@ -114,7 +118,8 @@ LeaseCall DirectoryCore::NextLeaseCall() const {
           .incarnation = incarnation_,
           .seen_epoch = seen_epoch_,
           .holds = holds_.size() + (AllClaimed() ? 0 : deregistering_),
-          .replaces = granted_ == incarnation_ ? 0 : granted_};
+          .replaces = granted_ == incarnation_ ? 0 : granted_,
+          .process = options_.process != nullptr ? *options_.process : ProcessId()};
 }
 
 void DirectoryCore::OnRenewed(uint64_t incarnation, TimePoint asked, bool all_claimed,

@@ -181,7 +181,9 @@ class HostedBackend final : public DirectoryBackend {
         {.incarnation = call.incarnation,
          .seen_epoch = call.seen_epoch,
          .holds = call.holds,
-         .replaces = call.replaces},
+         .replaces = call.replaces,
+         .process = call.process.id,
+         .lock = call.process.lock},
         limit, std::move(done), [](const Outcome& outcome) {
           return LeaseGrant{.fresh = outcome.fresh,
                             .table = outcome.table,

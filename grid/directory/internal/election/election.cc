@@ -31,7 +31,7 @@ Election::Election(ElectionOptions options, TimePoint now)
       next_(now),
       last_round_(now),
       leaderless_(now),
-      settled_(now + options_.vote) {}
+      settled_(now + kLongestVote) {}
 
 void Election::SetLists(MemberLists lists, TimePoint now) {
   if (lists == options_.lists) return;
@@ -42,7 +42,7 @@ void Election::SetLists(MemberLists lists, TimePoint now) {
   }
   options_.lists = std::move(lists);
   members_hash_ = HashOfMembers(options_.lists);
-  unsure_until_ = now + options_.lease + options_.vote;
+  unsure_until_ = AfterLease(now);
   lists_changed_ = next_ = now;
 }
 
@@ -57,23 +57,29 @@ void Election::Leave(std::optional<std::vector<std::string>> holders, TimePoint 
 VoteResponse Election::OnRequest(const std::string& from, const VoteRequest& request,
                                  TimePoint now) {
   epochs_ = std::max(epochs_, request.epochs);
-  if (request.open) unsure_until_ = now + options_.lease + options_.vote;
+  if (request.open) unsure_until_ = AfterLease(now);
   CompareLists(request.voters, request.members, now);
   NoteLeader(from, request.leads, now);
+  NoteCluster(request.cluster, request.leads, request.voters, now);
+  NoteProcess(from, request.process, now);
   if (const auto sender = members_.find(from); request.leaving && sender != members_.end()) {
     // Without this, its last report would keep us from standing for the length of a vote.
     sender->second.asked = now;
     sender->second.report = {.leaving = true};
   }
 
+  // Another process under the holder's name gets no vote, and can't release the holder's.
+  const ProcessId process{request.process.id, request.process.lock};
   const std::string holder = VoteHolder(now);
-  if (holder == from && request.confirmed == options_.incarnation) settled_ = TimePoint::min();
-  const bool granted =
-      request.wanted && !lists().voters.empty() && (holder.empty() || holder == from);
+  const bool holds = holder == from && process.Succeeds(vote_process_);
+  if (holds && request.confirmed == options_.incarnation) settled_ = TimePoint::min();
+  const bool granted = request.wanted && !lists().voters.empty() && (holder.empty() || holds);
   if (granted) {
+    const Duration stated = std::chrono::milliseconds(request.vote_ms);
     vote_ = from;
-    vote_until_ = now + options_.vote;
-  } else if (holder == from) {
+    vote_process_ = process;
+    vote_until_ = now + (request.vote_ms != 0 ? std::min(stated, kLongestVote) : kLongestVote);
+  } else if (holds) {
     vote_until_ = TimePoint::min();
     handover_ = request.handover;
     leaderless_ = std::min(leaderless_, now);
@@ -83,19 +89,23 @@ VoteResponse Election::OnRequest(const std::string& from, const VoteRequest& req
   response.granted = granted;
   // Only the very next vote carries the handover. After that another leader may have granted names.
   if (granted) response.handover = std::exchange(handover_, {});
+  if (granted && !request.leads) response.processes = processes_.All();
   return response;
 }
 
-VoteResponse Election::OnStranger(TimePoint now) const {
+VoteResponse Election::OnStranger(const VoteRequest& request, TimePoint now) const {
+  const std::string& sender = request.process.member;
   VoteResponse response = Report(now);
   response.stranger = true;
+  response.unlisted =
+      !members_.contains(sender) && Rank(sender, lists().members) == lists().members.size();
   return response;
 }
 
 VoteResponse Election::Report(TimePoint now) const {
   return {.fresh = now < settled_,
           .able = Able(now),
-          .open = now < unsure_until_,
+          .open = now < std::max(unsure_until_, replaced_until_),
           .epochs = epochs_,
           .member = options_.self,
           .incarnation = options_.incarnation,
@@ -103,13 +113,54 @@ VoteResponse Election::Report(TimePoint now) const {
           .members = members_hash_,
           .vote = VoteHolder(now),
           .leads = Leads(now),
-          .leaving = leaving_};
+          .leaving = leaving_,
+          .process = OwnProcess(),
+          .cluster = cluster_,
+          .followed = followed_,
+          .replaced = now < replaced_until_};
+}
+
+KnownProcess Election::OwnProcess() const {
+  return {options_.self, options_.process.id, options_.process.lock, admitted_, leaving_};
+}
+
+bool Election::VoteCounts(TimePoint now) const {
+  return !IsVoter() || lists().voters.size() == 1 || now >= settled_;
+}
+
+// --- Clusters and processes ---
+
+void Election::NoteProcess(const std::string& member, KnownProcess process, TimePoint now) {
+  process.member = member;
+  if (processes_.Note(process)) replaced_until_ = AfterLease(now);
+}
+
+void Election::NoteCluster(uint64_t cluster, bool leads, const Voters& voters, TimePoint now) {
+  if (leads && voters.size() <= kMaxVoters) followed_ = voters;
+  if (cluster != 0 && (cluster_ == 0 || leads) && !Leads(now)) cluster_ = cluster;
+}
+
+bool Election::IsForeign(const VoteResponse& response, TimePoint now) const {
+  if (!response.unlisted || cluster_ == 0 || response.cluster == 0) return false;
+  // A member that lists us may have followed that node, before the lists were the same everywhere.
+  return response.cluster != cluster_ &&
+         std::none_of(members_.begin(), members_.end(), [&](const auto& entry) {
+           const VoteResponse& report = entry.second.report;
+           return Live(entry.second, now) && !report.unlisted && report.cluster == response.cluster;
+         });
+}
+
+bool Election::AnyReplaced(TimePoint now) const {
+  return now < replaced_until_ ||
+         std::any_of(members_.begin(), members_.end(), [&](const auto& entry) {
+           return Live(entry.second, now) && entry.second.report.replaced;
+         });
 }
 
 void Election::CompareLists(const Voters& voters, uint64_t members, TimePoint now) {
   if (voters.empty()) return;
   if (voters != lists().voters || (members != 0 && members != members_hash_)) {
-    unsure_until_ = now + options_.lease + options_.vote;
+    unsure_until_ = AfterLease(now);
   }
 }
 
@@ -141,7 +192,11 @@ Election::Requests Election::Ask(const std::vector<std::string>& peers, uint64_t
                       .epochs = epochs_,
                       .leads = Leads(now),
                       .members = members_hash_,
-                      .handover = farewell_};
+                      .handover = farewell_,
+                      .process = OwnProcess(),
+                      .cluster = cluster_,
+                      .vote_ms = static_cast<uint32_t>(
+                          std::chrono::ceil<std::chrono::milliseconds>(options_.vote).count())};
   const auto request_for = [&](const Member& member) {
     request.confirmed = member.vote.confirmed ? member.vote.incarnation : 0;
     return request;
@@ -155,6 +210,11 @@ Election::Requests Election::Ask(const std::vector<std::string>& peers, uint64_t
   next_ = now + Interval(now);
   if (leaderless_ > now) next_ = std::min(next_, leaderless_);
   return requests;
+}
+
+void Election::OnConnected(const std::string& member, TimePoint now) {
+  // Members that connect together share a round.
+  if (members_.contains(member)) next_ = std::min(next_, std::max(now, last_round_ + round_ / 10));
 }
 
 // Rounds are quick while an election is due, but not for ever in a minority.
@@ -209,9 +269,21 @@ void Election::OnRefusal(const std::string& from, std::string why, TimePoint ask
 
 void Election::OnResponse(const std::string& from, const VoteRequest& request,
                           VoteResponse response, TimePoint asked, TimePoint now) {
+  if (IsForeign(response, now)) {
+    // It counts as silent.
+    if (const auto found = members_.find(from); found != members_.end()) {
+      found->second = {.since = found->second.since, .vote = found->second.vote, .foreign = now};
+    }
+    return NoteLeader(from, false, now);
+  }
   epochs_ = std::max(epochs_, response.epochs);
   Member* const member = Responder(from, asked, now);
   if (member == nullptr) return;
+  if (!response.unlisted) {
+    NoteCluster(response.cluster, response.leads, response.voters, now);
+    NoteProcess(from, response.process, now);
+  }
+  if (processes_.Merge(std::exchange(response.processes, {}))) replaced_until_ = AfterLease(now);
   if (response.leaving) response.voters.clear();
   CompareLists(response.voters, response.members, now);
   if (response.leads) NoteLeader(from, true, asked);
@@ -258,7 +330,8 @@ void Election::CountVote(Member& voter, const VoteRequest& request, TimePoint as
   if (!unanimous) return;
   for (auto& [name, member] : members_) {
     member.vote.fresh = false;
-    member.vote.confirmed = true;
+    // The voter is not ready until it knows.
+    if (!std::exchange(member.vote.confirmed, true) && member.report.fresh) next_ = now;
   }
 }
 
@@ -269,7 +342,7 @@ void Election::UpdateTerm(TimePoint now) {
     if (!HeardAll(now) || AnotherLeads(now) || !MajorityOfAll(now, counts)) return;
     BeginTerm(now);
   }
-  if (!term_.handed_over && Unsure(now)) term_.holders.reset();
+  if (AnyReplaced(now) || (!term_.handed_over && Unsure(now))) term_.holders.reset();
   // Neither goes back: after a change of the list, the votes of the old one last to their end.
   term_.until = std::max(term_.until, ReliedOnUntil(Quorum(lists().voters, &Vote::asked)));
   term_.reserved = std::max(term_.reserved, Quorum(lists().voters, &Vote::epochs));
@@ -278,6 +351,8 @@ void Election::UpdateTerm(TimePoint now) {
 void Election::BeginTerm(TimePoint now) {
   term_ = {.number = term_.number + 1};
   term_began_ = now;
+  followed_ = lists().voters;
+  if (cluster_ == 0) cluster_ = options_.incarnation;
   for (const auto& [name, member] : members_) {
     const Handover& handover = member.vote.handover;
     // A majority has gone straight from that leader to us, so no other has led in between.
@@ -307,7 +382,10 @@ void Election::Withdraw(TimePoint now) {
   for (auto& [name, member] : members_) member.vote = {};
 }
 
-bool Election::Admits(const std::string& member, TimePoint now) {
+bool Election::Admits(const std::string& member, TimePoint now, ProcessId process) {
+  // The request may arrive before the first response of that process.
+  if (process.id != 0) NoteProcess(member, {.id = process.id, .lock = process.lock}, now);
+  if (now < replaced_until_) term_.holders.reset();
   const auto added = added_.find(member);
   const bool listed = Rank(member, lists().members) < lists().members.size();
   if (listed && (added == added_.end() || now >= added->second)) {
@@ -333,11 +411,23 @@ size_t Election::Rank(const std::string& member, const Voters& voters) {
 
 std::set<Election::Voters> Election::Lists(TimePoint now) const {
   std::set<Voters> all = {lists().voters};
+  bool refused = false;
   for (const auto& [name, member] : members_) {
-    if (name == options_.self || !Live(member, now) || member.report.voters.empty()) continue;
-    all.insert(member.report.voters);
+    if (name == options_.self || !Live(member, now)) continue;
+    refused = refused || !member.refusal.empty();
+    if (!member.report.voters.empty()) all.insert(member.report.voters);
   }
+  if (refused) all.merge(Followed(now));
   return all;
+}
+
+std::set<Election::Voters> Election::Followed(TimePoint now) const {
+  std::set<Voters> followed = {followed_};
+  for (const auto& [name, member] : members_) {
+    if (Live(member, now) && !member.report.unlisted) followed.insert(member.report.followed);
+  }
+  followed.erase(Voters());
+  return followed;
 }
 
 bool Election::MajorityOf(const Voters& voters,
@@ -383,9 +473,12 @@ bool Election::HeardAll(TimePoint now) const {
   return std::all_of(members_.begin(), members_.end(), [&](const auto& entry) {
     const Member& member = entry.second;
     if (entry.first == options_.self) return true;
-    if (!Live(member, now)) return now >= member.since + options_.vote;
+    const bool waited = now >= member.since + options_.vote;
+    if (!Live(member, now)) return waited;
+    // It may be the only voter of an older list. If we know the last leader's list, Lists has it.
+    if (!member.refusal.empty()) return waited && !Followed(now).empty();
     // A member that has seen our former list may have been elected without regard to the new one.
-    return member.refusal.empty() && member.asked >= lists_changed_;
+    return member.asked >= lists_changed_;
   });
 }
 
@@ -397,7 +490,8 @@ bool Election::AnotherLeads(TimePoint now) const {
 
 bool Election::Reachable(const Member& member, TimePoint now) const {
   if (&member == &members_.at(options_.self)) return true;
-  return member.asked > now - 3 * round_ && !member.report.stranger && !member.report.leaving;
+  return member.asked > now - 3 * round_ && member.refusal.empty() && !member.report.stranger &&
+         !member.report.leaving;
 }
 
 bool Election::Able(TimePoint now) const {
@@ -435,6 +529,14 @@ std::string Election::Leader(TimePoint now) const {
   return leader_ != options_.self && leader_heard_ > now - options_.vote ? leader_ : "";
 }
 
+std::vector<std::string> Election::Strangers(TimePoint now) const {
+  std::vector<std::string> strangers;
+  for (const auto& [name, member] : members_) {
+    if (!Live(member, now) && member.foreign > now - options_.vote) strangers.push_back(name);
+  }
+  return strangers;
+}
+
 std::string Election::Problem(TimePoint now) const {
   const std::string leader = Leader(now);
   std::string reported;
@@ -443,7 +545,7 @@ std::string Election::Problem(TimePoint now) const {
     if (name == leader && member.report.stranger) {
       return absl::StrCat("the directory leader ", name, " does not list this node as a member");
     }
-    if (leader.empty() && !member.refusal.empty()) {
+    if (leader.empty() && !member.refusal.empty() && !Able(now)) {
       return absl::StrCat("no directory leader can be elected, because ", name,
                           " does not tell its voters: ", member.refusal);
     }

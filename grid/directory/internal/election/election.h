@@ -10,13 +10,15 @@
 // Two majorities of one list therefore never exist at the same time, as long as clock rates differ
 // by less than a fifth. The lists of the members may differ while the configuration changes, so a
 // candidate first asks every member that it knows, and needs a majority of each list that they
-// report. grid/docs/cluster-internals.md has all rules and their reasons, and tests/model has a
-// model of them.
+// report. A node of another cluster that has got a member's address counts as silent.
+// grid/docs/cluster-internals.md has all rules and their reasons, and tests/model has a model of
+// them.
 //
 // A state machine without I/O. The time is an argument, by Clock::LeaseNow. One thread.
 #ifndef GRID_GRID_DIRECTORY_INTERNAL_ELECTION_ELECTION_H_
 #define GRID_GRID_DIRECTORY_INTERNAL_ELECTION_ELECTION_H_
 
+#include <algorithm>
 #include <chrono>
 #include <cstddef>
 #include <cstdint>
@@ -30,10 +32,20 @@
 #include "absl/functional/function_ref.h"
 #include "grid/base/clock.h"
 #include "grid/directory/internal/election/election_messages.h"
+#include "grid/directory/internal/election/process_history.h"
+#include "grid/directory/process_id.h"
 
 namespace grid::internal {
 
 inline constexpr size_t kMaxVoters = 9;
+// No candidate relies on a longer vote, and those of release 0.2 and earlier always rely on this.
+inline constexpr Duration kLongestVote = std::chrono::seconds(5);
+// With a shorter lease, a pause of a few tenths of a second costs the leader or the members' names.
+inline constexpr Duration kShortestSafeLease = std::chrono::seconds(3);
+
+// Lease tokens have 7/15 of the lease left when the leader fails, and an election takes little more
+// than a vote.
+inline Duration VoteFor(Duration lease) { return std::min(lease / 3, kLongestVote); }
 
 // What one member is configured with.
 struct MemberLists {
@@ -53,8 +65,9 @@ struct ElectionOptions {
   uint64_t incarnation = 1;  // differs from that of every earlier start; not 0
   MemberLists lists = {};
   Duration lease = std::chrono::seconds(15);  // of the directory's sessions
-  Duration vote = std::chrono::seconds(5);
-  bool asks_members = true;  // false: there are connections only to the voters
+  Duration vote = kLongestVote;               // that this member relies on as a candidate
+  bool asks_members = true;                   // false: there are connections only to the voters
+  ProcessId process = {};
 };
 
 class Election {
@@ -85,7 +98,11 @@ class Election {
 
   VoteResponse OnRequest(const std::string& from, const VoteRequest& request, TimePoint now);
   // The response to a node that is not one of our peers. It gets no vote and changes nothing.
-  VoteResponse OnStranger(TimePoint now) const;
+  VoteResponse OnStranger(const VoteRequest& request, TimePoint now) const;
+  // There is a new connection to `member`, which should not wait a round to be asked.
+  void OnConnected(const std::string& member, TimePoint now);
+  // This process has got a session in the directory.
+  void OnAdmitted() { admitted_ = true; }
   // The response to `request`, which was sent at `asked`. It may come late, or never.
   void OnResponse(const std::string& from, const VoteRequest& request, VoteResponse response,
                   TimePoint asked, TimePoint now);
@@ -99,12 +116,19 @@ class Election {
   // Whether the leader may open or renew a session of `member`. If the next leader might not list
   // that member, a majority must first know that it has to wait for a whole lease. And while a new
   // leader waits for the listed members, each must first have reported its lists.
-  bool Admits(const std::string& member, TimePoint now);
+  // `process`: that of a request for a session.
+  bool Admits(const std::string& member, TimePoint now, ProcessId process = {});
 
   // This process is stopping. The next round releases all votes, so that another member can take
   // over at once. `holders`: the members that may hold names, if we lead and know them.
   void Leave(std::optional<std::vector<std::string>> holders, TimePoint now);
 
+  // The id of our cluster; 0 until we lead, or a member that lists us has one.
+  uint64_t cluster() const { return cluster_; }
+  // False for a voter that has just started. Its vote would not count in a failover.
+  bool VoteCounts(TimePoint now) const;
+  // The members at whose addresses nodes of other clusters respond.
+  std::vector<std::string> Strangers(TimePoint now) const;
   // The leader, as far as we know; empty if there is none.
   std::string Leader(TimePoint now) const;
   // A fault of the configuration that keeps this member from having a leader; otherwise empty.
@@ -130,6 +154,7 @@ class Election {
     VoteResponse report = {};
     std::string refusal = {};
     Vote vote = {};
+    TimePoint foreign = TimePoint::min();  // when a node of another cluster last responded for it
   };
   using Voters = std::vector<std::string>;
 
@@ -137,6 +162,13 @@ class Election {
   std::string VoteHolder(TimePoint now) const { return now < vote_until_ ? vote_ : ""; }
   void CompareLists(const Voters& voters, uint64_t members, TimePoint now);
   void NoteLeader(const std::string& member, bool leads, TimePoint at);
+  KnownProcess OwnProcess() const;
+  void NoteProcess(const std::string& member, KnownProcess process, TimePoint now);
+  // `cluster` is the id of a member that lists us; `voters` is its list.
+  void NoteCluster(uint64_t cluster, bool leads, const Voters& voters, TimePoint now);
+  bool IsForeign(const VoteResponse& response, TimePoint now) const;
+  // How long names of an earlier term may be in use that a new leader would not know of.
+  TimePoint AfterLease(TimePoint now) const { return now + options_.lease + kLongestVote; }
   void UpdateMembers(const std::vector<std::string>& peers, TimePoint now);
   // The record for a response to a request of `asked`; null if the response is outdated.
   Member* Responder(const std::string& name, TimePoint asked, TimePoint now);
@@ -145,6 +177,8 @@ class Election {
   void BeginTerm(TimePoint now);
   // Whether members that we don't list may hold names.
   bool Unsure(TimePoint now) const;
+  // Whether the earlier process of a member may hold names.
+  bool AnyReplaced(TimePoint now) const;
   void Withdraw(TimePoint now);
 
   bool Live(const Member& member, TimePoint now) const {
@@ -153,8 +187,10 @@ class Election {
   // The place of `member` in `voters`; their number if it is not there.
   static size_t Rank(const std::string& member, const Voters& voters);
   bool IsVoter() const { return Rank(options_.self, lists().voters) < lists().voters.size(); }
-  // Our list, and those that live members report.
+  // Our list, and those that live members report. While a member refuses to report, also Followed.
   std::set<Voters> Lists(TimePoint now) const;
+  // The lists of the last leaders that we and the live members have followed.
+  std::set<Voters> Followed(TimePoint now) const;
   bool MajorityOf(const Voters& voters, absl::FunctionRef<bool(const Member&)> counts) const;
   bool MajorityOfAll(TimePoint now, absl::FunctionRef<bool(const Member&)> counts) const;
   // The greatest value of `field` that a majority of `voters` has reached with votes that count.
@@ -182,10 +218,16 @@ class Election {
   std::string leader_;
   TimePoint leader_heard_ = TimePoint::min();
   TimePoint leaderless_;  // from then on the leader is overdue
+  Voters followed_;       // the list of the last leader
+  uint64_t cluster_ = 0;
+  bool admitted_ = false;
+  ProcessHistory processes_;
+  TimePoint replaced_until_ = TimePoint::min();  // until then AnyReplaced
 
   // As a voter.
   TimePoint settled_;  // from then on our votes count by themselves
   std::string vote_;
+  ProcessId vote_process_;  // of that candidate
   TimePoint vote_until_ = TimePoint::min();
   Handover handover_;                          // for the next candidate that gets our vote
   TimePoint unsure_until_ = TimePoint::min();  // until then a new leader must wait a whole lease

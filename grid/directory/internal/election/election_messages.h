@@ -19,6 +19,15 @@ struct Handover {
   MSGPACK_DEFINE_MAP(incarnation, holders);
 };
 
+// The process that runs under a member's name, as far as the sender knows.
+struct KnownProcess {
+  std::string member = {};
+  uint64_t id = 0, lock = 0;  // ProcessId
+  bool admitted = false;      // it has had a session
+  bool left = false;          // it has stopped in good order
+  MSGPACK_DEFINE_MAP(member, id, lock, admitted, left);
+};
+
 struct VoteRequest {
   std::vector<std::string> voters = {};  // the sender's list
   bool wanted = false;                   // false: the sender needs no vote, or releases it
@@ -30,8 +39,12 @@ struct VoteRequest {
   // The receiver's incarnation, once no candidate can rely on a vote of its earlier incarnations.
   uint64_t confirmed = 0;
   Handover handover = {};
+  // The rest is missing in release 0.2 and earlier.
+  KnownProcess process = {};  // the sender
+  uint64_t cluster = 0;       // the id of its cluster; 0: it has none
+  uint32_t vote_ms = 0;       // how long the vote must last; 0: kLongestVote
   MSGPACK_DEFINE_MAP(MSGPACK_NVP("hosts", voters), wanted, open, leaving, epochs, leads, members,
-                     confirmed, handover);
+                     confirmed, handover, process, cluster, vote_ms);
 };
 
 struct VoteResponse {
@@ -48,11 +61,18 @@ struct VoteResponse {
   std::string vote = {};                 // the member that has the responder's vote
   bool leads = false;
   bool leaving = false;
-  bool stranger = false;  // the responder does not know the sender as a member
+  bool stranger = false;  // the request has not come over the connection of a member
   Handover handover = {};
+  // The rest is missing in release 0.2 and earlier.
+  KnownProcess process = {};  // the responder
+  uint64_t cluster = 0;
+  bool unlisted = false;                     // the responder does not list the sender
+  std::vector<std::string> followed = {};    // the voters of the last leader that it has followed
+  bool replaced = false;                     // a member's earlier process may still hold names
+  std::vector<KnownProcess> processes = {};  // with a vote for a candidate: those of all members
   MSGPACK_DEFINE_MAP(MSGPACK_NVP("promised", granted), MSGPACK_NVP("follows", vote_index), fresh,
                      able, open, epochs, member, incarnation, voters, members, vote, leads, leaving,
-                     stranger, handover);
+                     stranger, handover, process, cluster, unlisted, followed, replaced, processes);
 };
 
 }  // namespace grid::internal

@@ -20,7 +20,8 @@ constexpr std::chrono::seconds kFarewellTimeout{1};
 // Lists differ for a moment at every change. That is not worth a warning.
 constexpr std::chrono::seconds kWarnAfter{2};
 
-uint64_t RandomIncarnation() {
+uint64_t RandomIncarnation(uint64_t seed) {
+  if (seed != 0) return std::mt19937_64(~seed)() | 1;
   std::random_device device;
   return uint64_t{device()} << 32 | device() | 1;
 }
@@ -60,15 +61,23 @@ ElectionRounds::ElectionRounds(const DirectoryServerOptions& options, ElectionSe
       host_(std::move(host)),
       gate_(std::make_shared<IoGate>(io_)),
       election_({.self = self_,
-                 .incarnation = RandomIncarnation(),
+                 .incarnation = RandomIncarnation(setup.seed),
                  .lists = std::move(setup.lists),
                  .lease = options.lease,
-                 .asks_members = !setup.links.fixed()},
+                 .vote = VoteFor(options.lease),
+                 .asks_members = !setup.links.fixed(),
+                 .process = setup.process},
                 clock_->LeaseNow()),
       open_(setup.open),
       links_(std::move(setup.links)),
       untroubled_(clock_->LeaseNow()) {
   host_->Close({});
+  if (options.lease < kShortestSafeLease && election_.lists().voters.size() > 1) {
+    log_->Log(LogLevel::kWarning,
+              absl::StrCat("directory: a lease of ", options.lease.count(),
+                           " ms is too short for a leader election, so a failover may cost all "
+                           "members their names; use 3 s or more"));
+  }
 }
 
 // --- Any thread ---
@@ -90,8 +99,8 @@ absl::StatusOr<VoteResponse> ElectionRounds::OnRequest(VoteRequest request, cons
   if (request.members == 0) request.leads = request.wanted;
   std::lock_guard lock(mutex_);
   const TimePoint now = clock_->LeaseNow();
-  VoteResponse response =
-      caller.is_client ? election_.OnStranger(now) : election_.OnRequest(caller.host, request, now);
+  VoteResponse response = caller.is_client ? election_.OnStranger(request, now)
+                                           : election_.OnRequest(caller.host, request, now);
   if (!response.vote.empty()) {
     const auto holder = std::find(request.voters.begin(), request.voters.end(), response.vote);
     response.vote_index = static_cast<int32_t>(holder - request.voters.begin());
@@ -118,27 +127,44 @@ void ElectionRounds::AlsoAsk(std::function<std::vector<std::string>()> members) 
                 [members = std::move(members)](ElectionRounds& self) { self.also_ask_ = members; });
 }
 
-bool ElectionRounds::Admits(const std::string& member) {
+bool ElectionRounds::Admits(const std::string& member, ProcessId process) {
   std::lock_guard lock(mutex_);
   const TimePoint now = clock_->LeaseNow();
   // Without a term there is no table, whose refusal names the leader.
   if (!election_.Leads(now)) return true;
-  const bool admitted = election_.Admits(member, now);
+  const bool admitted = election_.Admits(member, now, process);
   if (!admitted) PlanIfDue(now);
   // This member may be the last one that the table waits for.
   if (!election_.term().holders.has_value()) host_->AwaitUnknownMembers();
   return admitted;
 }
 
+void ElectionRounds::OnAdmitted() {
+  std::lock_guard lock(mutex_);
+  election_.OnAdmitted();
+}
+
+uint64_t ElectionRounds::cluster() const {
+  std::lock_guard lock(mutex_);
+  return election_.cluster();
+}
+
 ElectionStatus ElectionRounds::status() const {
   std::lock_guard lock(mutex_);
   const TimePoint now = clock_->LeaseNow();
-  return {.leader = election_.Leader(now), .problem = election_.Problem(now)};
+  return {.leader = election_.Leader(now),
+          .problem = election_.Problem(now),
+          .strangers = election_.Strangers(now),
+          .vote_counts = election_.VoteCounts(now)};
 }
 
 void ElectionRounds::Start() {
   gate_->PostTo(weak_from_this(), [](ElectionRounds& self) {
     self.timer_.emplace(self.io_, *self.clock_, [&self] { self.Round(); });
+    self.peers_ = self.links_->Watch(
+        [gate = self.gate_, weak = self.weak_from_this()](const PeerEvent& event) {
+          gate->PostTo(weak, [event](ElectionRounds& rounds) { rounds.OnPeerEvent(event); });
+        });
     self.Round();
   });
 }
@@ -146,6 +172,7 @@ void ElectionRounds::Start() {
 void ElectionRounds::Close() {
   gate_->Post([self = shared_from_this()] {
     self->timer_.reset();
+    self->peers_ = {};
     self->links_.reset();
   });
   gate_->Close();
@@ -207,6 +234,15 @@ void ElectionRounds::Round() {
   for (auto& done : std::exchange(leaving_, {})) done();
 }
 
+void ElectionRounds::OnPeerEvent(const PeerEvent& event) {
+  if (event.kind == PeerEvent::Kind::kDisconnected) return;
+  {
+    std::lock_guard lock(mutex_);
+    election_.OnConnected(event.peer.host, clock_->LeaseNow());
+  }
+  Plan();
+}
+
 void ElectionRounds::OnResponse(const Exchange& exchange, absl::StatusOr<VoteResponse> response) {
   if (exchange.request.leaving && --farewells_ == 0) {
     for (auto& done : std::exchange(leaving_, {})) done();
@@ -216,7 +252,8 @@ void ElectionRounds::OnResponse(const Exchange& exchange, absl::StatusOr<VoteRes
     CompleteOldResponse(exchange.request, *response);
   } else if (response.ok() && response->member != exchange.member) {
     response = absl::FailedPreconditionError(absl::StrCat("it responds as ", response->member));
-  } else if (response.ok() && response->voters.size() > kMaxVoters) {
+  } else if (response.ok() &&
+             std::max(response->voters.size(), response->followed.size()) > kMaxVoters) {
     response = absl::FailedPreconditionError(absl::StrCat("it has over ", kMaxVoters, " voters"));
   }
   Record(exchange, std::move(response));
@@ -272,6 +309,11 @@ void ElectionRounds::Apply() {
   if (known.problem.empty()) untroubled_ = now;
   if (now - untroubled_ >= kWarnAfter && warnings_.Due(known.problem, clock_->Now())) {
     log_->Log(LogLevel::kWarning, absl::StrCat("directory: ", known.problem));
+  }
+  for (const std::string& stranger : known.strangers) {
+    if (!warnings_.Due(stranger, clock_->Now())) continue;
+    log_->Log(LogLevel::kWarning, absl::StrCat("directory: a node of another cluster responds at ",
+                                               stranger, "; that member counts as down"));
   }
   Plan();
 }

@@ -37,11 +37,16 @@ struct ElectionSetup {
   MemberLinks links;
   // Members may join that are in no list, so the lists don't tell a new leader whom to wait for.
   bool open = false;
+  ProcessId process = {};
+  uint64_t seed = 0;  // of the random incarnation; 0: chosen by the system
 };
 
 struct ElectionStatus {
-  std::string leader = {};   // Election::Leader
-  std::string problem = {};  // Election::Problem
+  // As the functions of Election.
+  std::string leader = {};
+  std::string problem = {};
+  std::vector<std::string> strangers = {};
+  bool vote_counts = true;
 };
 
 class ElectionRounds final : public std::enable_shared_from_this<ElectionRounds> {
@@ -58,8 +63,10 @@ class ElectionRounds final : public std::enable_shared_from_this<ElectionRounds>
   // Sets the source of the members that are known besides the lists. It is called on the thread of
   // `io`.
   void AlsoAsk(std::function<std::vector<std::string>()> members);
-  // Election::Admits.
-  bool Admits(const std::string& member);
+  // These three are those of Election.
+  bool Admits(const std::string& member, ProcessId process);
+  void OnAdmitted();
+  uint64_t cluster() const;
   ElectionStatus status() const;
   // Hands the directory over, as this process ends. `done` is called on the thread of `io` once
   // every other member has responded, or after a second.
@@ -81,6 +88,7 @@ class ElectionRounds final : public std::enable_shared_from_this<ElectionRounds>
 
   // The thread of `io`.
   void Round();
+  void OnPeerEvent(const PeerEvent& event);
   void OnResponse(const Exchange& exchange, absl::StatusOr<VoteResponse> response);
   // For a member that serves no election: finds out whether it has a table.
   void ProbeTable(const Exchange& exchange);
@@ -103,6 +111,7 @@ class ElectionRounds final : public std::enable_shared_from_this<ElectionRounds>
 
   // The thread of `io`.
   std::optional<MemberLinks> links_;  // empty after Close
+  PeerWatch peers_;
   std::function<std::vector<std::string>()> also_ask_;
   std::optional<LoopTimer> timer_;  // empty before Start and after Close
   uint64_t term_ = 0;               // of the table; 0: there is none

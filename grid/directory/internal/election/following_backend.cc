@@ -48,8 +48,12 @@ class FollowingBackend::Following final : public Subscription, public Subscripti
 };
 
 FollowingBackend::FollowingBackend(boost::asio::io_context& io, std::shared_ptr<Clock> clock,
-                                   Voters voters, Connect connect)
-    : io_(io), clock_(std::move(clock)), voters_(std::move(voters)), connect_(std::move(connect)) {
+                                   Voters voters, Connect connect, std::function<void()> granted)
+    : io_(io),
+      clock_(std::move(clock)),
+      voters_(std::move(voters)),
+      connect_(std::move(connect)),
+      granted_(std::move(granted)) {
   // Without a voter the requests fail, which begins the search.
   if (const std::vector<std::string> known = voters_(); !known.empty()) current_host_ = known[0];
   current_ = &BackendOf(current_host_);
@@ -157,7 +161,12 @@ absl::AnyInvocable<void(Result)> FollowingBackend::Follow(absl::AnyInvocable<voi
 }
 
 void FollowingBackend::Renew(LeaseCall call, Duration limit, Done<LeaseGrant> done) {
-  current_->Renew(std::move(call), limit, Follow(std::move(done), true));
+  Done<LeaseGrant> noted = [this,
+                            done = std::move(done)](absl::StatusOr<LeaseGrant> grant) mutable {
+    if (grant.ok()) granted_();
+    done(std::move(grant));
+  };
+  current_->Renew(std::move(call), limit, Follow(std::move(noted), true));
 }
 void FollowingBackend::Register(RegisterCall call, Duration limit, Done<Entry> done) {
   current_->Register(std::move(call), limit, Follow(std::move(done)));

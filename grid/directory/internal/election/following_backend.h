@@ -35,8 +35,10 @@ class FollowingBackend final : public DirectoryBackend {
   // Makes the backend that asks one host. That may also be a host that a voter has named.
   using Connect = absl::AnyInvocable<std::unique_ptr<DirectoryBackend>(const std::string& host)>;
 
-  FollowingBackend(boost::asio::io_context& io, std::shared_ptr<Clock> clock, Voters voters,
-                   Connect connect);
+  // `granted` is called whenever a leader has opened or renewed our session.
+  FollowingBackend(
+      boost::asio::io_context& io, std::shared_ptr<Clock> clock, Voters voters, Connect connect,
+      std::function<void()> granted = [] {});
 
   void Renew(LeaseCall call, Duration limit, Done<LeaseGrant> done) override;
   void Register(RegisterCall call, Duration limit, Done<Entry> done) override;
@@ -74,6 +76,7 @@ class FollowingBackend final : public DirectoryBackend {
   const std::shared_ptr<Clock> clock_;
   const Voters voters_;
   Connect connect_;
+  const std::function<void()> granted_;
   absl::AnyInvocable<void()> found_;
 
   std::string current_host_;

@@ -1,12 +1,8 @@
 #include "grid/directory/internal/election/member_links.h"
 
-#include <chrono>
-
 namespace grid::internal {
 
 absl::StatusOr<Connection> MemberLinks::To(const std::string& member, TimePoint now) {
-  // Members that start together usually connect within this time.
-  constexpr std::chrono::seconds kGuestAfter{1};
   Connection connection;
   if (peers_.has_value()) connection = peers_->To(member);
   if (const auto found = fixed_.find(member); found != fixed_.end()) connection = found->second;
@@ -16,7 +12,7 @@ absl::StatusOr<Connection> MemberLinks::To(const std::string& member, TimePoint 
   }
   Missing& missing = missing_.try_emplace(member, Missing{.since = now}).first->second;
   missing.used = true;
-  if (missing.guest == nullptr && peers_.has_value() && now - missing.since >= kGuestAfter) {
+  if (missing.guest == nullptr && peers_.has_value() && now - missing.since >= guest_after_) {
     missing.guest = peers_->DialAsGuest(member);
   }
   if (missing.guest != nullptr) {

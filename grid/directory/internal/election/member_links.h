@@ -1,10 +1,12 @@
 // MemberLinks: a connection to each member that is being asked something. If a member has not been
-// connected for a second, it is also dialled as a client, because it may not know this node yet.
+// connected for a while, it is also dialled as a client, because it may not know this node yet.
 //
 // Belongs to one thread.
 #ifndef GRID_GRID_DIRECTORY_INTERNAL_ELECTION_MEMBER_LINKS_H_
 #define GRID_GRID_DIRECTORY_INTERNAL_ELECTION_MEMBER_LINKS_H_
 
+#include <chrono>
+#include <functional>
 #include <map>
 #include <memory>
 #include <optional>
@@ -20,11 +22,17 @@ namespace grid::internal {
 
 class MemberLinks {
  public:
-  explicit MemberLinks(PeerAccess peers) : peers_(std::move(peers)) {}
+  // Members that start together usually connect within the default of `guest_after`.
+  explicit MemberLinks(PeerAccess peers, Duration guest_after = std::chrono::seconds(1))
+      : peers_(std::move(peers)), guest_after_(guest_after) {}
   // Without a manager, only these connections are used.
   explicit MemberLinks(std::map<std::string, Connection> fixed) : fixed_(std::move(fixed)) {}
 
   bool fixed() const { return !peers_.has_value(); }
+  // As PeerAccess::Watch. There are no events without a manager.
+  PeerWatch Watch(std::function<void(const PeerEvent&)> function) const {
+    return fixed() ? PeerWatch() : peers_->Watch(std::move(function));
+  }
   // Returns a connection that is established. kPermissionDenied: the member refuses to connect.
   // kUnavailable: there is no connection yet.
   absl::StatusOr<Connection> To(const std::string& member, TimePoint now);
@@ -39,6 +47,7 @@ class MemberLinks {
   };
 
   std::optional<PeerAccess> peers_;
+  Duration guest_after_{0};
   std::map<std::string, Connection> fixed_;
   std::map<std::string, Missing> missing_;
 };

@@ -55,6 +55,7 @@ struct EtcdBackend::Opening {
 };
 
 void EtcdBackend::Renew(LeaseCall call, Duration limit, Done<LeaseGrant> done) {
+  if (successor_ > call.incarnation) return Yield(std::move(call), limit, std::move(done));
   if (lease_ != 0 && incarnation_ == call.incarnation)
     return KeepAlive(std::move(call), limit, std::move(done));
   lease_ = 0;
@@ -93,6 +94,8 @@ void EtcdBackend::ReplaceOlder(const std::shared_ptr<Opening>& opening) {
                                   [](const absl::StatusOr<json::object>&) {});
                     return opening->done(std::move(replaced));
                   }
+                  const ProcessId holder{EtcdNumber(value, "process"), EtcdNumber(value, "lock")};
+                  if (!opening->call.process.Succeeds(holder)) return AwaitPredecessor(opening);
                   gateway_->Ask("/v3/lease/revoke", {{"ID", EtcdText(value, "lease")}},
                                 opening->deadline - gateway_->Now(),
                                 [this, opening](const absl::StatusOr<json::object>& revoked) {
@@ -105,10 +108,53 @@ void EtcdBackend::ReplaceOlder(const std::shared_ptr<Opening>& opening) {
                 });
 }
 
+void EtcdBackend::AwaitPredecessor(const std::shared_ptr<Opening>& opening) {
+  const LeaseCall& call = opening->call;
+  const std::string value = json::serialize(json::object{{"incarnation", call.incarnation}});
+  // The key goes with the lease of this attempt, which is not renewed.
+  gateway_->Ask(
+      "/v3/kv/txn",
+      Transaction({}, {Put(etcd::SuccessorKey(prefix_, call.member), value, opening->lease)}),
+      opening->deadline - gateway_->Now(), [opening](const absl::StatusOr<json::object>&) {
+        opening->done(AwaitsPredecessorError(opening->call.member));
+      });
+}
+
+void EtcdBackend::LookForSuccessor(const std::string& member, Duration limit, StatusDone done) {
+  gateway_->Ask("/v3/kv/range", Range(etcd::SuccessorKey(prefix_, member)), limit,
+                [this, done = std::move(done)](const absl::StatusOr<json::object>& answer) mutable {
+                  if (!answer.ok()) return done(answer.status());
+                  const std::vector<json::object> pairs = Pairs(*answer);
+                  successor_ = pairs.empty() ? 0 : EtcdNumber(ValueObject(pairs[0]), "incarnation");
+                  done(absl::OkStatus());
+                });
+}
+
+void EtcdBackend::Yield(LeaseCall call, Duration limit, Done<LeaseGrant> done) {
+  const std::string member = call.member;
+  LookForSuccessor(member, limit,
+                   [this, call = std::move(call), deadline = gateway_->Now() + limit,
+                    done = std::move(done)](const absl::Status& read) mutable {
+                     const Duration left = deadline - gateway_->Now();
+                     if (!read.ok()) return done(read);
+                     if (successor_ <= call.incarnation) {
+                       return Renew(std::move(call), left, std::move(done));
+                     }
+                     // This ends the lease tokens, so the names are free afterwards.
+                     done(CheckReplaces(call, successor_));
+                     if (lease_ != 0) End(std::move(call), left, [](const absl::Status&) {});
+                   });
+}
+
 void EtcdBackend::PutMember(const std::shared_ptr<Opening>& opening) {
   const std::string key = MemberKey(prefix_, opening->call.member);
-  const std::string value = json::serialize(json::object{
-      {"incarnation", opening->call.incarnation}, {"lease", std::to_string(opening->lease)}});
+  json::object session{{"incarnation", opening->call.incarnation},
+                       {"lease", std::to_string(opening->lease)}};
+  if (const ProcessId& process = opening->call.process; process.id != 0) {
+    session["process"] = std::to_string(process.id);
+    session["lock"] = std::to_string(process.lock);
+  }
+  const std::string value = json::serialize(session);
   gateway_->Ask("/v3/kv/txn", Transaction({Created(key, "", 0)}, {Put(key, value, opening->lease)}),
                 opening->deadline - gateway_->Now(),
                 [this, opening, value](absl::StatusOr<json::object> answer) {
@@ -129,9 +175,16 @@ void EtcdBackend::KeepAlive(LeaseCall call, Duration limit, Done<LeaseGrant> don
                 [this, call = std::move(call), lease = lease_, deadline = gateway_->Now() + limit,
                  done = std::move(done)](absl::StatusOr<json::object> answer) mutable {
                   if (!answer.ok()) return done(answer.status());
-                  if (EtcdNumber(EtcdObject(*answer, "result"), "TTL") > 0)
-                    return done(LeaseGrant());
-                  ExplainEnd(std::move(call), lease, deadline - gateway_->Now(), std::move(done));
+                  const Duration left = deadline - gateway_->Now();
+                  if (EtcdNumber(EtcdObject(*answer, "result"), "TTL") == 0) {
+                    return ExplainEnd(std::move(call), lease, left, std::move(done));
+                  }
+                  // Once in a lease, and for the next renewal, so that none depends on a second request.
+                  if (call.process.id != 0 && gateway_->Now() >= look_at_) {
+                    look_at_ = gateway_->Now() + std::chrono::seconds(ttl_s_);
+                    LookForSuccessor(call.member, left, [](const absl::Status&) {});
+                  }
+                  done(LeaseGrant());
                 });
 }
 

@@ -53,6 +53,11 @@ class EtcdBackend final : public DirectoryBackend {
   void Grant(const std::shared_ptr<Opening>& opening);
   void ReplaceOlder(const std::shared_ptr<Opening>& opening);
   void PutMember(const std::shared_ptr<Opening>& opening);
+  // etcd can't refuse the renewals of a session. So a successor leaves a key, and the session's own
+  // process ends the session when it finds that key.
+  void AwaitPredecessor(const std::shared_ptr<Opening>& opening);
+  void LookForSuccessor(const std::string& member, Duration limit, StatusDone done);
+  void Yield(LeaseCall call, Duration limit, Done<LeaseGrant> done);
   void KeepAlive(LeaseCall call, Duration limit, Done<LeaseGrant> done);
   // `lease` is gone: completes with the reason.
   void ExplainEnd(LeaseCall call, uint64_t lease, Duration limit, Done<LeaseGrant> done);
@@ -91,7 +96,9 @@ class EtcdBackend final : public DirectoryBackend {
   // The revision that a registration without an answer has compared. As long as the member's key has
   // it, that registration may still be carried out.
   std::optional<uint64_t> unanswered_;
-  uint64_t earlier_ = 0;  // LeaseGrant::earlier
+  uint64_t successor_ = 0;                // the incarnation in SuccessorKey, as last read
+  TimePoint look_at_ = TimePoint::min();  // when to read that key again
+  uint64_t earlier_ = 0;                  // LeaseGrant::earlier
   // As last read. Registrations compare the revision of its key.
   struct {
     uint64_t value = 0, changed = 0;

@@ -11,6 +11,9 @@ namespace grid::internal::etcd {
 std::string MemberKey(const std::string& prefix, const std::string& member) {
   return absl::StrCat(prefix, "!member/", member);
 }
+std::string SuccessorKey(const std::string& prefix, const std::string& member) {
+  return absl::StrCat(prefix, "!successor/", member);
+}
 EtcdRange MemberRange(const std::string& prefix) {
   return {.begin = absl::StrCat(prefix, "!member/"), .end = absl::StrCat(prefix, "!member0")};
 }

@@ -36,6 +36,8 @@ struct EtcdRange {
 };
 
 std::string MemberKey(const std::string& prefix, const std::string& member);
+// Names the incarnation that waits for the member's session to expire.
+std::string SuccessorKey(const std::string& prefix, const std::string& member);
 EtcdRange MemberRange(const std::string& prefix);
 std::string FlushKey(const std::string& prefix);
 std::string OffsetKey(const std::string& prefix);
