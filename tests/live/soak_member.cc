@@ -3,11 +3,13 @@
 //
 //   soak_member LOCAL DIRECTORY STATE_FOLDER (MEMBER,MEMBER... | join=MEMBER)
 //
-//   load             increments random counters until the member stops
+//   load             increments random counters and calls random peers, until the member stops
 //   read             prints the value of every counter
 //   fill COUNT       starts idle actors on this member
 //   members A,B...   Node::SetMembers
 //   stats, stop
+//
+// SOAK_LEASE_MS and SOAK_TOKEN in the environment set the lease and the auth token.
 #include <unistd.h>
 
 #include <atomic>
@@ -22,6 +24,7 @@
 #include <string>
 #include <thread>
 #include <utility>
+#include <vector>
 
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
@@ -30,11 +33,14 @@
 #include "absl/strings/strip.h"
 #include "grid/directory/state_store.h"
 #include "grid/node.h"
+#include "handlers/single_handler.h"
 
 namespace grid::live {
 namespace {
 
 constexpr MessageType<int64_t, int64_t> kIncrement{"soak.increment"};
+// The request has the name that the caller has sent it to.
+constexpr SingleHandler<std::string, NoPayload> kCheckName{HandlerId{100}};
 constexpr int kCounters = 60;
 
 std::string Seconds() {
@@ -104,6 +110,11 @@ void Load(const Node& node, const std::atomic<bool>& stopping) {
         .Call(kIncrement, 1, [name, began = Seconds()](const absl::StatusOr<Answer<int64_t>>& sum) {
           sum.ok() ? Print("acknowledged", name, began, sum->value) : Print("failed", name);
         });
+    const std::vector<std::string> peers = node.manager().Peers();
+    if (peers.empty()) continue;
+    const std::string& peer = peers[random() % peers.size()];
+    kCheckName.Call(node.manager().Connection(peer), peer, {},
+                    [](const absl::StatusOr<NoPayload>&) {});
   }
 }
 
@@ -159,11 +170,22 @@ int Run(char** argv) {
   if (const char* const most = std::getenv("SOAK_MAX_ACTORS")) {
     options.actor_limits.max_actors = std::stoul(most);
   }
+  if (const char* const lease = std::getenv("SOAK_LEASE_MS")) {
+    options.lease = std::chrono::milliseconds(std::stol(lease));
+  }
+  if (const char* const token = std::getenv("SOAK_TOKEN")) options.manager.token = token;
+  // The runs wait for readiness, and start members that can't join.
+  options.start_timeout = {};
+  options.listen = ":7420";
   options.manager.log = std::make_shared<EventLog>();
   const std::shared_ptr<StateStore> store = *MakeFolderStateStore(argv[3]);
   Node node(std::move(options));
   node.Host("soak/counter", [&store] { return std::make_unique<SavedCounter>(*store); });
-  const absl::Status started = node.Start();
+  absl::Status started = kCheckName.Register(node.manager(), [&node](const std::string& name) {
+    if (name != node.name()) Print("misdirected", name);
+    return NoPayload();
+  });
+  started.Update(node.Start());
   Print("started", started.ToString());
   if (!started.ok()) return 1;
 

@@ -1,6 +1,7 @@
 """Real members (tests/live/soak_member.cc), each in a network namespace of its own.
 
 The calling process must itself be in a new network namespace, which gets the bridges. Nothing can leave it.
+It also needs a mount namespace of its own, in which a file of the run takes the place of /etc/hosts.
 """
 
 import collections
@@ -49,6 +50,10 @@ class Network:
     def __init__(self, hosts: int, work: pathlib.Path) -> None:
         ip("link set lo up", "link add main up type bridge", "link add apart up type bridge",
            f"address add {HUB}/24 dev main")
+        self._hosts_file = work / "hosts"
+        self._addresses = {host: host for host in range(hosts)}
+        self.resolve({})
+        subprocess.run(["mount", "--bind", str(self._hosts_file), "/etc/hosts"], check=True)
         ours = os.readlink("/proc/self/ns/net")
         self.holders = [spawn(["unshare", "--net", "cat"], work / "namespaces") for _ in range(hosts)]
         for host, holder in enumerate(self.holders):
@@ -60,9 +65,18 @@ class Network:
     def enter(self, host: int) -> list[str]:
         return ["nsenter", "--target", str(self.holders[host].pid), "--net"]
 
+    def resolve(self, addresses: dict[int, int]) -> None:
+        """Lets the names of these members resolve to the addresses of those hosts."""
+        self._addresses.update(addresses)
+        lines = [f"10.88.0.{host + 1:<3} member-{name}.test\n" for name, host in self._addresses.items()]
+        # In place and with the same length, so that a lookup never finds a short file.
+        self._hosts_file.touch()
+        with open(self._hosts_file, "r+", encoding="ascii") as file:
+            file.write("".join(lines))
+
     @staticmethod
-    def name(host: int) -> str:
-        return f"10.88.0.{host + 1}:7420"
+    def name(member: int) -> str:
+        return f"member-{member}.test:7420"
 
     @staticmethod
     def move(hosts: Iterable[int], bridge: str) -> None:
@@ -124,8 +138,10 @@ class Cluster:
         self.network = Network(hosts, work)
         self.directory = self._start_etcd() if directory == "etcd" else directory
         self.listed: list[int] = []
-        self.members: dict[int, Member] = {}  # the running ones, by host
+        self.members: dict[int, Member] = {}  # the running ones, by the number in their names
+        self.machines = {host: host for host in range(hosts)}  # the host on which each starts
         self.history: list[Member] = []
+        self.foreign: list[Member] = []
 
     def _start_etcd(self) -> str:
         url = f"http://{HUB}:2379"
@@ -136,15 +152,24 @@ class Cluster:
     def list_text(self) -> str:
         return ",".join(map(self.network.name, self.listed))
 
-    def start(self, host: int, through: int | None = None) -> Member:
+    def start(self, host: int, through: int | None = None, **environment: str) -> Member:
         """Starts a listed member, or one that joins through another."""
         members = self.list_text() if through is None else f"join={self.network.name(through)}"
-        command = [*self.network.enter(host), str(self.program), self.network.name(host), self.directory,
-                   str(self.work / "state"), members]
-        member = Member(host, command, self.work / f"{len(self.history):03}-host{host}", **self.environment)
-        self.members[host] = member
-        self.history.append(member)
-        return member
+        self.members[host] = self._run(host, self.machines[host], [self.directory, str(self.work / "state"), members],
+                                       f"{len(self.history):03}-host{host}", environment)
+        self.history.append(self.members[host])
+        return self.members[host]
+
+    def start_foreign(self, name: int, machine: int, members: list[int]) -> Member:
+        """Starts a member of another cluster."""
+        self.foreign.append(self._run(
+            name, machine, ["hosted", str(self.work / "foreign"), ",".join(map(self.network.name, members))],
+            f"foreign-{len(self.foreign):03}", {}))
+        return self.foreign[-1]
+
+    def _run(self, name: int, machine: int, arguments: list[str], output: str, environment: dict[str, str]) -> Member:
+        command = [*self.network.enter(machine), str(self.program), self.network.name(name), *arguments]
+        return Member(name, command, self.work / output, **{**self.environment, **environment})
 
     def wait_ready(self) -> None:
         for member in self.members.values():

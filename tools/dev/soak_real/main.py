@@ -21,6 +21,7 @@ def main() -> int:
     runs.add_argument("--upgrade", metavar="FOLDER", type=pathlib.Path, help="from the release with this gridnode")
     parser.add_argument("--directory", choices=["hosted", "etcd"], default="hosted", help="for --real")
     parser.add_argument("--seed", type=int, default=1, help="for --real")
+    parser.add_argument("--lease", metavar="SECONDS", type=int, help="for --real; default: 3 to 15, by the seed")
     arguments = parser.parse_args()
     member = arguments.programs / "soak_member"
     work = pathlib.Path(tempfile.mkdtemp(prefix="grid-soak-"))
@@ -31,7 +32,10 @@ def main() -> int:
             failover.run(Cluster(member, 3, work, SOAK_MAX_ACTORS=str(max(arguments.failover, 100_000))),
                          arguments.failover)
         else:
-            cluster = Cluster(member, faults.HOSTS, work, arguments.directory, SOAK_ALLOW_JOIN="1")
+            lease = arguments.lease or 15 - 4 * ((arguments.seed - 1) % 4)
+            print(f"the lease is {lease} s", flush=True)
+            cluster = Cluster(member, faults.HOSTS, work, arguments.directory, SOAK_ALLOW_JOIN="1",
+                              SOAK_TOKEN="current", SOAK_LEASE_MS=str(1000 * lease))
             faults.Soak(cluster, arguments.seed).run(arguments.real)
     except Failure as failure:
         print(f"soak: {failure}\nsoak: the members' output is in {work}", file=sys.stderr)
