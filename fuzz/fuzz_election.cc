@@ -36,7 +36,7 @@ void Run(fuzz::Input input) {
       }
     }
     Require(voted_for || !election.Leads(now), "it leads without a majority");
-    Require(!election.OnStranger(now).granted, "a stranger has got a vote");
+    Require(!election.OnStranger({}, now).granted, "a stranger has got a vote");
     election.Problem(now);
   }
 }

@@ -15,11 +15,12 @@
 #include "absl/strings/str_cat.h"
 #include "grid/actor/internal/host/actor_host.h"
 #include "grid/base/host_url.h"
+#include "grid/discovery/internal/seeds.h"
 #include "grid/loop/io_strand.h"
 #include "grid/node/call_trace.h"
+#include "grid/node/cluster_discovery.h"
 #include "grid/node/connection_service.h"
 #include "grid/node/directory_choice.h"
-#include "grid/node/discovery.h"
 #include "grid/node/held_names.h"
 #include "grid/node/io_thread.h"
 #include "grid/node/manager_options.h"
@@ -43,7 +44,7 @@ namespace {
 
 // How long Start waits for names that the members keep, while some of them are not there.
 constexpr std::chrono::seconds kWithoutAll{3};
-constexpr milliseconds kVoteCheckInterval{5};
+constexpr milliseconds kSettledCheckInterval{5};
 
 milliseconds LeftUntil(steady_clock::time_point end) {
   const auto left = std::chrono::duration_cast<milliseconds>(end - steady_clock::now());
@@ -70,7 +71,7 @@ std::unique_ptr<Manager> MakeManager(const NodeOptions& options, absl::Status* w
   auto manager = std::make_unique<Manager>(made.ok() ? *std::move(made) : ManagerOptions());
   if (!wrong->ok()) return manager;
   for (const std::string& member : options.members) {
-    if (internal::IsDnsSeed(member)) continue;
+    if (internal::IsDiscoverySeed(member)) continue;
     const absl::Status added = manager->AddPeer(member);
     if (added.ok()) continue;
     wrong->Update(
@@ -80,8 +81,8 @@ std::unique_ptr<Manager> MakeManager(const NodeOptions& options, absl::Status* w
 }
 
 absl::Status CheckWithoutDirectory(const NodeOptions& options) {
-  if (options.join.empty() &&
-      std::none_of(options.members.begin(), options.members.end(), internal::IsDnsSeed)) {
+  if (options.join.empty() && options.discovery.empty() &&
+      std::none_of(options.members.begin(), options.members.end(), internal::IsDiscoverySeed)) {
     return absl::OkStatus();
   }
   return absl::InvalidArgumentError(
@@ -266,10 +267,11 @@ absl::Status Node::Join() {
     if (!missing().empty() && options.join.empty()) return absl::OkStatus();
     status = absl::OkStatus();
   }
-  // A node is ready after Start. The vote counts after a few round trips if all members are there,
-  // and otherwise after kLongestVote.
-  while (status.ok() && !parts.VoteCounts() && steady_clock::now() < end) {
-    std::this_thread::sleep_for(kVoteCheckInterval);
+  // A node is ready after Start, unless a link is broken. It has settled after a few round trips if
+  // all members are there, and otherwise once the longest vote is over.
+  const auto settled_by = std::min(end, steady_clock::now() + internal::kLongestVote);
+  while (status.ok() && !parts.Settled() && steady_clock::now() < settled_by) {
+    std::this_thread::sleep_for(kSettledCheckInterval);
   }
   if (!absl::IsDeadlineExceeded(status)) return status;
   std::string why = absl::StrCat(name(), " has not joined within NodeOptions::start_timeout, ",
@@ -321,7 +323,7 @@ absl::Status Node::SetMembers(std::vector<std::string> members, std::vector<std:
   for (const std::string& member : inside_->members) removed.insert(NormalName(member));
   for (const std::string& member : options.members) {
     // Tidy has checked the name, and the member may be a peer already.
-    if (removed.erase(NormalName(member)) == 0 && !internal::IsDnsSeed(member)) {
+    if (removed.erase(NormalName(member)) == 0 && !internal::IsDiscoverySeed(member)) {
       manager_->AddPeer(member).IgnoreError();
     }
   }

@@ -4,6 +4,7 @@
 #define GRID_GRID_NODE_OPTIONS_H_
 
 #include <chrono>
+#include <memory>
 #include <span>
 #include <string>
 #include <variant>
@@ -13,6 +14,8 @@
 #include "grid/options.h"
 
 namespace grid {
+
+class Discovery;
 
 struct NodeOptions {
   // The value of a number that is not given: the same option in `manager` counts then.
@@ -24,7 +27,8 @@ struct NodeOptions {
   std::string local = {};
   // The names of all members, in any order. Every node needs the same list, which may include this
   // node's own name. Node::SetMembers changes it. An entry may also stand for many members:
-  // "dns://NAME:PORT" for the A and AAAA records of NAME, or "srv://NAME" for its SRV records.
+  // "dns://NAME:PORT" for the A and AAAA records of NAME, "srv://NAME" for its SRV records,
+  // "kubernetes://NAMESPACE/SERVICE", or "consul://HOST:PORT/SERVICE" (consuls:// for TLS).
   std::vector<std::string> members = {};
   // Makes this node a client instead of a member: it dials the members and calls their actors, but
   // hosts no actors.
@@ -89,7 +93,7 @@ struct NodeOptions {
   // --- Clusters that change (grid/docs/changing-clusters.md) ---
   // The members that elect the leader of a "hosted" directory; at most nine, and the same on all
   // members. They need not be repeated in `members`. Empty: the first nine members by name, or the
-  // first one of two. Required if members are found by DNS.
+  // first one of two. Required if members are found by discovery.
   std::vector<std::string> voters = {};
   // The name of one running member, in place of `members` and `voters`. This node learns the
   // cluster from it, never votes, and never forms a cluster by itself.
@@ -124,6 +128,19 @@ struct NodeOptions {
   // The name of the cluster (ManagerOptions::cluster). Nodes with different names refuse each other,
   // even if an address passes from one cluster to the other.
   std::string cluster = {};
+
+  // --- Discovery (grid/docs/deploying.md) ---
+  // Further sources of members, besides the entries of `members` (grid/discovery.h).
+  std::vector<std::shared_ptr<Discovery>> discovery = {};
+  // For kubernetes://. Empty: the API server and the service account of the pod. The folder has the
+  // files token and ca.crt.
+  std::string kubernetes_server = {};
+  std::string kubernetes_account = {};
+  // For consul://: a file with the ACL token, which is read for each request; and PEM files.
+  std::string consul_token_file = {};
+  std::string consul_ca = {};
+  std::string consul_cert = {};
+  std::string consul_key = {};
 };
 
 // One of the fields that programs offer as flags and as keys of YAML files.

@@ -49,8 +49,8 @@ struct EtcdOptions {
   // Watches and the requests for the lease are not counted, and never wait.
   size_t max_requests = 16;
   // How often each watch asks etcd for its progress. After three of these intervals without a
-  // response, the watch starts again at the next endpoint. 0 turns this off, for a proxy that can't
-  // pass on a request while its response is running.
+  // response, the watch starts again at the next endpoint. Behind an HTTP proxy that can't pass on
+  // such requests, or with 0, a watch is renewed every 30 s instead.
   std::chrono::milliseconds watch_progress{2'000};
   // If set, it is asked at each login, in place of `password`. It must not block.
   std::function<std::string()> current_password = nullptr;

@@ -48,7 +48,7 @@ class Change final : public std::enable_shared_from_this<Change> {
     uint64_t revision = 0;
     StateRecord record;
     for (const internal::json::object& pair : internal::etcd::Pairs(*answer)) {
-      revision = internal::EtcdNumber(pair, "mod_revision");
+      revision = internal::JsonNumber(pair, "mod_revision");
       absl::StatusOr<StateRecord> found = StateRecord::Parse(internal::EtcdBytes(pair, "value"));
       if (!found.ok()) {
         return done_(absl::Status(found.status().code(),

@@ -4,6 +4,7 @@
 #include <boost/asio/co_spawn.hpp>
 #include <boost/asio/detached.hpp>
 
+#include "absl/algorithm/container.h"
 #include "absl/strings/numbers.h"
 #include "grid/directory/internal/incarnation.h"
 #include "grid/membership/directory_membership.h"
@@ -31,8 +32,8 @@ absl::StatusOr<std::unique_ptr<ClusterMembership>> ClusterMembership::Make(
   if (!listed.ok()) return listed.status();
   auto views = (*gossip)->Watch();
   if (!views.ok()) return views.status();
-  const auto parts =
-      std::make_shared<Parts>(Parts{directory, *std::move(gossip), *std::move(registered)});
+  const auto parts = std::make_shared<Parts>(
+      Parts{manager, directory, *std::move(gossip), *std::move(registered)});
   asio::co_spawn(io, TellOthers(*std::move(listed), parts), asio::detached);
   asio::co_spawn(io, FollowOurselves(*std::move(views), parts), asio::detached);
   return std::unique_ptr<ClusterMembership>(new ClusterMembership(parts));
@@ -75,6 +76,19 @@ asio::awaitable<void> ClusterMembership::FollowOurselves(MembershipWatcher views
 
 std::vector<std::string> ClusterMembership::BrokenLinks() const {
   std::vector<std::string> unreachable = gossip().Unreachable();
+  const std::shared_ptr<const MembershipView> view = View();
+  const Member* const own = view->Find(self());
+  for (const Member& member : view->members) {
+    if (own == nullptr || member.incarnation >= own->incarnation ||
+        member.state != MemberState::kUp) {
+      continue;
+    }
+    const Connection link = parts_->manager.Connection(member.name);
+    if (link.state() != ConnectionState::kConnected && link.Stats().connects == 0 &&
+        !absl::c_linear_search(unreachable, member.name)) {
+      unreachable.push_back(member.name);
+    }
+  }
   if (unreachable.empty()) return unreachable;
   std::map<std::string, size_t> counts;
   for (const SharedValue& shared : gossip().state().Get(Gossip::kUnreachableKey)) {
@@ -82,7 +96,6 @@ std::vector<std::string> ClusterMembership::BrokenLinks() const {
     if (absl::SimpleAtoi(shared.value, &count)) counts[shared.member] = count;
   }
   const size_t ours = std::max<size_t>(counts[self()], 1);
-  const std::shared_ptr<const MembershipView> view = View();
   std::erase_if(unreachable, [&](const std::string& name) {
     const Member* const member = view->Find(name);
     return member == nullptr || member->state == MemberState::kJoining || counts[name] > ours;

@@ -39,7 +39,8 @@ class ClusterMembership final : public Membership {
   Membership& registered() const { return *parts_->registered; }
   // The members that this one can't reach although others can, where that counts against this
   // one. A broken link counts against the end that reaches fewer members, and against both if they
-  // reach as many. A member that is still joining counts against no other.
+  // reach as many. A member that is still joining counts against no other. A link to an
+  // older member counts as broken until it has worked once.
   std::vector<std::string> BrokenLinks() const;
 
   const std::string& self() const override { return gossip().self(); }
@@ -55,6 +56,7 @@ class ClusterMembership final : public Membership {
 
  private:
   struct Parts {
+    Manager& manager;
     Directory& directory;
     std::unique_ptr<GossipMembership> gossip;
     std::unique_ptr<Membership> registered;

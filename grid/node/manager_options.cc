@@ -10,8 +10,9 @@
 #include "grid/base/host_url.h"
 #include "grid/base/read_file.h"
 #include "grid/directory/internal/election/election.h"
+#include "grid/discovery/internal/seeds.h"
 #include "grid/node/access_options.h"
-#include "grid/node/dns_seeds.h"
+#include "grid/runtime/absolute_name.h"
 #include "grid/runtime/handshake.h"
 #include "serialization/zstd_codec.h"
 
@@ -114,7 +115,10 @@ absl::StatusOr<std::string> TypedHost(const char* option, const std::string& tex
   absl::StatusOr<std::string> name = HostName(text, DefaultScheme(options));
   if (!name.ok()) return In(option, name.status());
   // As it was written: members of earlier releases know it so.
-  return text.find("://") == std::string::npos ? *name : text;
+  if (text.find("://") != std::string::npos) return text;
+  // The dialer needs a final dot, to leave out the resolver's search list.
+  const bool keeps_dot = text != options.local && AbsoluteNameOf(text).has_value();
+  return keeps_dot ? absl::StrCat(DefaultScheme(options), "://", text) : *name;
 }
 
 namespace {
@@ -136,7 +140,8 @@ absl::Status TidyClusterOptions(NodeOptions* options) {
     return absl::InvalidArgumentError("NodeOptions::max_names: must be at least 1");
   }
   if (options->join.empty()) return absl::OkStatus();
-  if (options->client || !options->members.empty() || !options->voters.empty()) {
+  if (options->client || !options->members.empty() || !options->voters.empty() ||
+      !options->discovery.empty()) {
     return absl::InvalidArgumentError(
         "NodeOptions::join: is for a member without NodeOptions::members and NodeOptions::voters");
   }
@@ -161,8 +166,8 @@ absl::Status Tidy(NodeOptions* options) {
   std::vector<std::string> members;
   options->members.insert(options->members.end(), options->voters.begin(), options->voters.end());
   for (const std::string& member : std::exchange(options->members, {})) {
-    if (IsDnsSeed(member)) {
-      const absl::Status seed = ParseDnsSeed(member, DefaultScheme(*options)).status();
+    if (IsDiscoverySeed(member)) {
+      const absl::Status seed = ParseDiscoverySeed(member).status();
       if (!seed.ok()) return In("NodeOptions::members", seed);
       members.push_back(member);
       continue;

@@ -65,7 +65,9 @@ struct DirectoryReport {
   std::string problem = {};              // NodeParts::Blocked
   uint64_t watches_interrupted = 0, watches_silent = 0;  // as in DirectoryStats
   std::vector<std::string> strangers = {};  // members at whose addresses other clusters respond
-  MSGPACK_DEFINE_MAP(leader, voters, problem, watches_interrupted, watches_silent, strangers);
+  std::vector<std::string> discovery = {};  // the errors of its sources
+  MSGPACK_DEFINE_MAP(leader, voters, problem, watches_interrupted, watches_silent, strangers,
+                     discovery);
 };
 struct MemberReport {
   std::string member = {};

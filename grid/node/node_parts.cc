@@ -9,8 +9,8 @@
 #include "grid/actor/internal/supervise/rebalancer.h"
 #include "grid/directory/internal/election/election_rounds.h"
 #include "grid/loop/io_strand.h"
+#include "grid/node/cluster_discovery.h"
 #include "grid/node/cluster_service.h"
-#include "grid/node/discovery.h"
 #include "handlers/internal/status_in.h"
 
 namespace grid::internal {
@@ -80,7 +80,7 @@ absl::Status NodeParts::MakeNames(Manager& manager, DirectoryChoice choice,
   options.seed = options_.manager.seed;
   const auto max_names = static_cast<size_t>(options_.max_names);
   options.limits.max_registrations = max_names;
-  auto discovery = Discovery::Make(manager, io_, options_, choice);
+  auto discovery = ClusterDiscovery::Make(manager, io_, options_, choice);
   if (!discovery.ok()) return discovery.status();
   discovery_ = *std::move(discovery);
   const ClusterLists lists = discovery_->lists();
@@ -165,11 +165,18 @@ absl::Status NodeParts::MakeMembers(Manager& manager) {
   if (Rebalances(kinds_->kinds())) StartRebalancer();
   absl::StatusOr<MembershipWatcher> views = members_->Watch();
   if (!views.ok()) return views.status();
-  absl::Status served = discovery_->Start(*std::move(views), [this](const ClusterLists& lists) {
-    if (election_ != nullptr) election_->SetLists(lists.election, lists.open);
-    // Discovery has checked the names.
-    members_->gossip().SetSeeds(lists.seeds, lists.contacts).IgnoreError();
-  });
+  const auto joined = [this] { return directory().Stats().ready != 0; };
+  absl::Status served =
+      discovery_->Start(*std::move(views), joined, [this](const ClusterLists& lists) {
+        if (election_ != nullptr) election_->SetLists(lists.election, lists.open);
+        // ClusterDiscovery has checked the names.
+        members_->gossip().SetSeeds(lists.seeds, lists.contacts).IgnoreError();
+        if (!options_.zone.empty() || lists.zone.empty() ||
+            std::exchange(zone_, lists.zone) == lists.zone)
+          return;
+        // After an error the change is still published, as soon as that is possible.
+        members_->Change({{Member::kZone, zone_}}, [](const absl::Status&) {});
+      });
   if (options_.client) return served;
   served.Update(drain_->Serve(manager));
   served.Update(ServeCluster(manager, members_, actors_));
@@ -202,14 +209,19 @@ bool NodeParts::needs_majority() const {
 absl::Status NodeParts::Blocked() const {
   // A member with a session has a leader, whatever else is wrong with the lists.
   if (directory().Stats().ready != 0 && election_ != nullptr) return absl::OkStatus();
-  if (absl::Status fault = discovery_->lists().fault; !fault.ok()) return fault;
   const std::string problem = election_ != nullptr ? election_->status().problem : "";
+  if (const absl::Status fault = discovery_->lists().fault; !fault.ok()) {
+    if (problem.empty() || !absl::IsUnavailable(fault)) return fault;
+    return absl::UnavailableError(absl::StrCat(fault.message(), "; ", problem));
+  }
   return problem.empty() ? absl::OkStatus() : absl::UnavailableError(problem);
 }
 
 bool NodeParts::VoteCounts() const {
   return election_ == nullptr || election_->status().vote_counts;
 }
+
+bool NodeParts::Settled() const { return VoteCounts() && members_->BrokenLinks().empty(); }
 
 std::string NodeParts::MissingSeeds() const {
   const std::shared_ptr<const MembershipView> view = members_->View();
@@ -270,7 +282,8 @@ DirectoryReport NodeParts::ReportDirectory() const {
           .problem = std::string(Blocked().message()),
           .watches_interrupted = stats.watches_interrupted,
           .watches_silent = stats.watches_silent,
-          .strangers = std::move(election.strangers)};
+          .strangers = std::move(election.strangers),
+          .discovery = discovery_->lists().problems};
 }
 
 absl::Status NodeParts::KeepRunning() {
@@ -315,6 +328,7 @@ absl::Status NodeParts::Leave(Wait wait) const {
   if (names_.server != nullptr) {
     step([&](auto done) { names_.server->Leave([done] { done(absl::OkStatus()); }); }, kNotify);
   }
+  step([&](auto done) { discovery_->Leave([done] { done(absl::OkStatus()); }); }, kNotify);
   return stopped.value_or(absl::DeadlineExceededError(
       "actors did not stop in time: their names are released when the lease expires"));
 }

@@ -37,7 +37,7 @@
 
 namespace grid::internal {
 
-class Discovery;
+class ClusterDiscovery;
 class Rebalancer;
 
 class NodeParts {
@@ -67,14 +67,14 @@ class NodeParts {
   Directory& directory() const { return *names_.directory; }
   // Names are kept only while a majority of the members is there.
   bool needs_majority() const;
-  Discovery& discovery() const { return *discovery_; }
+  ClusterDiscovery& discovery() const { return *discovery_; }
   // A fault of the configuration that keeps this node out of the cluster, or OK. kUnavailable may
   // pass by itself.
   absl::Status Blocked() const;
   // Node::Ready, for a node that runs.
   absl::Status Ready() const;
-  // False for a voter that has just started. Its vote would not count in a failover.
-  bool VoteCounts() const;
+  // False for a member that has just joined, until its vote counts and it has its connections.
+  bool Settled() const;
   // The seeds besides this node that are not up, as text.
   std::string MissingSeeds() const;
   DirectoryReport ReportDirectory() const;
@@ -90,6 +90,7 @@ class NodeParts {
   NodeParts(boost::asio::io_context& io, const NodeOptions& options);
   absl::Status MakeNames(Manager& manager, DirectoryChoice choice,
                          std::shared_ptr<const ProcessId> process);
+  bool VoteCounts() const;
   void StartRebalancer();
   absl::Status MakeActors(Manager& manager, KindTable kinds);
   absl::Status MakeMembers(Manager& manager);
@@ -99,7 +100,8 @@ class NodeParts {
   const std::shared_ptr<Clock> clock_;
   // Each uses those before it. Handlers know the shared ones only while they exist.
   const std::shared_ptr<DirectoryReporter> report_;
-  std::shared_ptr<Discovery> discovery_;
+  std::shared_ptr<ClusterDiscovery> discovery_;
+  std::string zone_;  // as discovery has last reported it
   HostedDirectory names_;
   std::shared_ptr<ElectionRounds> election_;       // null unless the directory is hosted
   std::vector<std::shared_ptr<NameHolder>> held_;  // NodeOptions::names

@@ -5,8 +5,8 @@
 
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
-#include "grid/base/host_url.h"
 #include "grid/base/text.h"
+#include "grid/runtime/absolute_name.h"
 #include "grid/runtime/dialer.h"
 #include "grid/runtime/handshake.h"
 #include "grid/runtime/introduction.h"
@@ -16,20 +16,6 @@
 #include "handlers/delivery.h"
 
 namespace grid::internal {
-namespace {
-
-// A name with a final dot is looked up without the resolver's search list. The canonical spelling
-// has no such dot.
-std::string AbsoluteNameOf(std::string_view written) {
-  if (written.find(".:") == std::string_view::npos && !written.ends_with('.') &&
-      !written.ends_with("./")) {
-    return "";
-  }
-  const absl::StatusOr<HostUrl> url = ParseHostUrl(HostName(written).value_or(""));
-  return url.ok() && url->unix_path.empty() && !IsIpAddress(url->host) ? url->host + "." : "";
-}
-
-}  // namespace
 
 Peer::Peer(std::shared_ptr<ManagerCore> core, std::string host, size_t home, Kind kind,
            std::string_view written)
@@ -44,7 +30,7 @@ Peer::Peer(std::shared_ptr<ManagerCore> core, std::string host, size_t home, Kin
                MayDial(core_->spelled_local(), {host_, written.find("://") == std::string_view::npos
                                                            ? std::string_view(host_)
                                                            : written})))),
-      absolute_name_(AbsoluteNameOf(written)),
+      absolute_name_(AbsoluteNameOf(written).value_or("")),
       local_(core_->loops()->size(), nullptr) {
   totals_.host = host_;
 }

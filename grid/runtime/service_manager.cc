@@ -52,6 +52,8 @@ absl::Status RunUntilSignal(const ServiceSteps& steps) {
     if (steps.interrupted_status.has_value()) _exit(*steps.interrupted_status);
     signals.clear();
     raise(number);
+    // The kernel drops a signal without a handler if this is process 1, as in a container.
+    _exit(128 + number);
   });
   const absl::Cleanup join = [&] {
     boost::asio::post(io, [&] {

@@ -9,8 +9,8 @@
 #include "absl/strings/str_join.h"
 #include "grid/base/host_url.h"
 #include "grid/base/log.h"
+#include "grid/node/cluster_discovery.h"
 #include "grid/node/directory_choice.h"
-#include "grid/node/discovery.h"
 #include "grid/node/manager_options.h"
 
 namespace grid::testing {

@@ -135,6 +135,7 @@ class Exchange final : public std::enable_shared_from_this<Exchange> {
 
   asio::awaitable<absl::StatusOr<int>> Ask(const HostUrl& url) {
     http::request<http::string_body> request(http::verb::post, post_.target, 11);
+    request.method_string(post_.method);
     request.set(http::field::host, url.authority);
     request.set(http::field::content_type, "application/json");
     request.set(http::field::accept, "application/json");

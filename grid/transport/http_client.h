@@ -1,4 +1,4 @@
-// HttpClient: posts to a server over HTTP/1.1, plain or TLS, and hands on the body of the answer as
+// HttpClient: sends requests to a server over HTTP/1.1, plain or TLS, and hands on the body of the answer as
 // it comes, so that an endless one can be read, too.
 //
 // Belongs to one I/O thread. Each exchange has a connection to itself, which is kept for the next
@@ -47,6 +47,7 @@ struct HttpPost {
   bool duplex = false;
   // Gets each header field of the response, before its body. Must not destroy the exchange.
   std::function<void(std::string_view name, std::string_view value)> on_field = {};
+  std::string method = "POST";
 };
 
 struct HttpLimits {

@@ -280,5 +280,29 @@ TEST(EtcdSecurityTest, OptionsAreNamed) {
   EXPECT_FALSE(ReadyStatus({.endpoints = {"http://a:1"}, .user = "u"}).ok());
 }
 
+TEST(EtcdSessionTest, ASuccessorWithoutProofGetsTheSession_OnceItsPredecessorHasYielded) {
+  Etcd etcd;
+  asio::io_context io;
+  std::vector<std::unique_ptr<Directory>> processes;
+  std::vector<std::optional<absl::StatusOr<Registration>>> held(2);
+  for (const uint64_t process : {1U, 2U}) {
+    DirectoryOptions options{.io = &io, .member = "http://a:1", .lease = seconds(3)};
+    options.process = std::make_shared<ProcessId>(ProcessId{process, process});
+    processes.push_back(*MakeEtcdDirectory({.endpoints = {etcd.url()}}, options));
+    processes.back()->Register(N("r/k/a"), Holding::kExclusive, {}, seconds(60),
+                               [&, process](absl::StatusOr<Registration> registered) {
+                                 EXPECT_FALSE(process == 2 && (*held[0])->token().valid());
+                                 held[process - 1] = std::move(registered);
+                               });
+    ASSERT_TRUE(RunIo(
+        io, [&] { return held[process - 1].has_value(); }, seconds(70)));
+    ASSERT_TRUE(held[process - 1]->ok()) << held[process - 1]->status();
+  }
+  held.clear();
+  processes.clear();
+  io.restart();
+  io.run_for(milliseconds(100));
+}
+
 }  // namespace
 }  // namespace grid

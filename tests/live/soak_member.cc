@@ -1,7 +1,7 @@
 // One cluster member with the default options, for tools/soak --real and --failover. It takes
 // commands on standard input, and prints events: SECONDS KIND DETAILS, by the machine's monotonic clock.
 //
-//   soak_member LOCAL DIRECTORY STATE_FOLDER (MEMBER,MEMBER... | join=MEMBER)
+//   soak_member LOCAL DIRECTORY STATE_FOLDER (MEMBER,MEMBER... | join=MEMBER) [OPTION=VALUE]...
 //
 //   load             increments random counters and calls random peers, until the member stops
 //   read             prints the value of every counter
@@ -9,9 +9,11 @@
 //   members A,B...   Node::SetMembers
 //   stats, stop
 //
+// An OPTION is a text or a list of NodeOptions. A LOCAL of "client" makes a client.
 // SOAK_LEASE_MS and SOAK_TOKEN in the environment set the lease and the auth token.
 #include <unistd.h>
 
+#include <algorithm>
 #include <atomic>
 #include <boost/asio/use_future.hpp>
 #include <chrono>
@@ -24,6 +26,7 @@
 #include <string>
 #include <thread>
 #include <utility>
+#include <variant>
 #include <vector>
 
 #include "absl/strings/str_cat.h"
@@ -108,7 +111,8 @@ void Load(const Node& node, const std::atomic<bool>& stopping) {
     const std::string name = CounterName(random() % kCounters);
     node.To(name, {.deadline = std::chrono::seconds(5)})
         .Call(kIncrement, 1, [name, began = Seconds()](const absl::StatusOr<Answer<int64_t>>& sum) {
-          sum.ok() ? Print("acknowledged", name, began, sum->value) : Print("failed", name);
+          sum.ok() ? Print("acknowledged", name, began, sum->value)
+                   : Print("failed", name, sum.status().ToString());
         });
     const std::vector<std::string> peers = node.manager().Peers();
     if (peers.empty()) continue;
@@ -153,13 +157,31 @@ void WatchClaims(const Node& node) {
 
 void PrintStats(const Node& node) {
   const NodeStats stats = node.Stats();
-  Print("stats", "ready", node.Ready().ok() && stats.directory->ready != 0, "actors",
+  const auto view = node.members().View();
+  const auto count = [&](auto test) {
+    return std::count_if(view->members.begin(), view->members.end(), test);
+  };
+  Print("stats", "ready", node.Ready().ok(), "up",
+        count([](const Member& one) { return one.state == MemberState::kUp; }), "zoned",
+        count([](const Member& one) { return !one.Attribute(Member::kZone).empty(); }), "actors",
         stats.actors->residents, "lost", stats.directory->lost, "names",
         stats.registry.has_value() ? stats.registry->entries : 0);
 }
 
+void SetOption(const std::string& word, NodeOptions& options) {
+  const std::pair<std::string, std::string> parts = absl::StrSplit(word, absl::MaxSplits('=', 1));
+  for (const NodeOption& option : NodeOptionTable()) {
+    if (parts.first != option.name) continue;
+    if (const auto* const text = std::get_if<0>(&option.field)) options.** text = parts.second;
+    if (const auto* const list = std::get_if<1>(&option.field))
+      (options.**list).push_back(parts.second);
+  }
+}
+
 int Run(char** argv) {
-  NodeOptions options{.local = argv[1], .directory = argv[2]};
+  NodeOptions options{.local = argv[1], .listen = ":7420", .directory = argv[2]};
+  options.client = options.local == "client";
+  for (char** word = argv + 5; *word != nullptr; ++word) SetOption(*word, options);
   absl::string_view members = argv[4];
   if (absl::ConsumePrefix(&members, "join=")) {
     options.join = std::string(members);
@@ -176,11 +198,11 @@ int Run(char** argv) {
   if (const char* const token = std::getenv("SOAK_TOKEN")) options.manager.token = token;
   // The runs wait for readiness, and start members that can't join.
   options.start_timeout = {};
-  options.listen = ":7420";
   options.manager.log = std::make_shared<EventLog>();
   const std::shared_ptr<StateStore> store = *MakeFolderStateStore(argv[3]);
-  Node node(std::move(options));
-  node.Host("soak/counter", [&store] { return std::make_unique<SavedCounter>(*store); });
+  Node node(options);
+  if (!options.client)
+    node.Host("soak/counter", [&store] { return std::make_unique<SavedCounter>(*store); });
   absl::Status started = kCheckName.Register(node.manager(), [&node](const std::string& name) {
     if (name != node.name()) Print("misdirected", name);
     return NoPayload();
@@ -213,4 +235,4 @@ int Run(char** argv) {
 }  // namespace
 }  // namespace grid::live
 
-int main(int argc, char** argv) { return argc == 5 ? grid::live::Run(argv) : 2; }
+int main(int argc, char** argv) { return argc >= 5 ? grid::live::Run(argv) : 2; }

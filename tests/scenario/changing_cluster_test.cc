@@ -215,6 +215,19 @@ TEST_F(ChangingClusterTest, RestartsInTheOrderOfReadinessLoseNoHandover) {
   }
 }
 
+TEST_F(ChangingClusterTest, ANewProcessIsNotReadyUntilItHasReachedTheOlderMembers) {
+  Make({.nodes = 3});
+  ASSERT_TRUE(Forms({0, 1, 2}));
+  cluster_->Stop(2);
+  cluster_->SetCut(1, 2, true);
+  cluster_->RunFor(seconds(3));
+  cluster_->Start(2);
+  const auto ready = [&] { return cluster_->parts(2).Ready().ok(); };
+  EXPECT_FALSE(cluster_->RunUntil(ready, seconds(20)));
+  cluster_->SetCut(1, 2, false);
+  EXPECT_TRUE(cluster_->RunUntil(ready, seconds(5)));
+}
+
 TEST_F(ChangingClusterTest, ABrokenLinkCountsAgainstTheEndThatReachesFewerMembers) {
   Make({.nodes = 5});
   ASSERT_TRUE(Forms({0, 1, 2, 3, 4}));

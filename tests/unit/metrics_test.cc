@@ -127,8 +127,9 @@ TEST(ExportMetricsTest, FamiliesAreTheSameWithoutPeers) {
 
 // The list is by hand: no number of the two structs may be forgotten.
 TEST(ExportMetricsTest, ListsEveryNumber) {
-  // host, state, round_trip, since_last_pong and drops are no plain numbers.
-  static_assert(sizeof(ConnectionStats) == sizeof(std::string) + sizeof(uint64_t) * (1 + 23 + 2) +
+  // host, state, round_trip, since_last_pong, drops and error are no plain numbers.
+  static_assert(sizeof(ConnectionStats) == 2 * sizeof(std::string) +
+                                               sizeof(uint64_t) * (1 + 23 + 2) +
                                                sizeof(std::map<std::string, uint64_t>));
   EXPECT_EQ(ConnectionMetrics().size(), 23u);
   static_assert(sizeof(ManagerStats) ==

@@ -118,6 +118,9 @@ void AddDirectoryProblems(const MemberReports& told, std::vector<std::string>& p
       add(absl::StrCat("has other voters: ", QuotedList(directory.voters),
                        "; give all members the same lists"));
     }
+    for (const std::string& error : directory.discovery) {
+      add("can't discover members: " + internal::Quoted(error));
+    }
     if (!directory.strangers.empty()) {
       add("finds another cluster at the address of " + QuotedList(directory.strangers));
     }

@@ -115,7 +115,7 @@ TEST_F(EtcdGatewayTest, ACertificateWithACommonName_IsNamedAsTheCause) {
 TEST_F(EtcdGatewayTest, AWatchAsksForAMemberThatHasALeader) {
   std::string why;
   const auto stream = gateway_->Open(
-      "/v3/watch", {}, seconds(5), [](const json::object&) {},
+      "/v3/watch", {}, seconds(5), /*duplex=*/true, [](const json::object&) {},
       [&why](const absl::Status& status) { why = status.ToString(); });
   EXPECT_THAT(http_->asked.back().fields,
               ElementsAre(std::pair("Grpc-Metadata-hasleader", "true")));
@@ -130,6 +130,18 @@ TEST_F(EtcdGatewayTest, SeveralFailuresOfOneMember_LeadToTheNext_NotBackToIt) {
   EXPECT_FALSE(Ask({away, away}).ok());
   EXPECT_TRUE(Ask({kDone}).ok());
   EXPECT_EQ(http_->asked.back().origin, "http://b:1");
+}
+
+TEST_F(EtcdGatewayTest, WatchesFallBackToPlainRequests_OnlyAfterRepeatedFailures) {
+  gateway_->OnWatchStart(true, false);
+  gateway_->OnWatchStart(true, true);
+  gateway_->OnWatchStart(true, false);
+  EXPECT_TRUE(gateway_->duplex_watches());
+  gateway_->OnWatchStart(true, false);
+  EXPECT_FALSE(gateway_->duplex_watches());
+  // If that form fails too, the proxy was not the cause.
+  for (int i = 0; i < 2; ++i) gateway_->OnWatchStart(false, false);
+  EXPECT_TRUE(gateway_->duplex_watches());
 }
 
 }  // namespace

@@ -59,7 +59,7 @@ class Network:
         for host, holder in enumerate(self.holders):
             wait_for("a namespace", lambda: os.readlink(f"/proc/{holder.pid}/ns/net") != ours)
             ip(f"link add host{host} up master main type veth peer name eth0 netns {holder.pid}")
-            ip("link set lo up", "link set eth0 up", f"address add 10.88.0.{host + 1}/24 dev eth0",
+            ip("link set lo up", "link set eth0 up", f"address add {self.address(host)}/24 dev eth0",
                inside=self.enter(host))
 
     def enter(self, host: int) -> list[str]:
@@ -68,11 +68,15 @@ class Network:
     def resolve(self, addresses: dict[int, int]) -> None:
         """Lets the names of these members resolve to the addresses of those hosts."""
         self._addresses.update(addresses)
-        lines = [f"10.88.0.{host + 1:<3} member-{name}.test\n" for name, host in self._addresses.items()]
+        lines = [f"{self.address(host):<15} member-{name}.test\n" for name, host in self._addresses.items()]
         # In place and with the same length, so that a lookup never finds a short file.
         self._hosts_file.touch()
         with open(self._hosts_file, "r+", encoding="ascii") as file:
-            file.write("".join(lines))
+            file.write("".join(["127.0.0.1 localhost\n", *lines]))
+
+    @staticmethod
+    def address(host: int) -> str:
+        return f"10.88.0.{host + 1}"
 
     @staticmethod
     def name(member: int) -> str:

@@ -8,8 +8,10 @@ import tempfile
 
 import failover
 import faults
+import orchestrated
+import servers
 import upgrade
-from cluster import Cluster, Failure
+from cluster import Cluster, Failure, Network
 
 
 def main() -> int:
@@ -19,6 +21,8 @@ def main() -> int:
     runs.add_argument("--real", metavar="MINUTES", type=float, nargs="?", const=5, help="faults under constant calls")
     runs.add_argument("--failover", metavar="ACTORS", type=int, help="loses the leader, with so many on each member")
     runs.add_argument("--upgrade", metavar="FOLDER", type=pathlib.Path, help="from the release with this gridnode")
+    runs.add_argument("--kubernetes", metavar="FOLDER", type=pathlib.Path, help="with the servers in this folder")
+    runs.add_argument("--consul", metavar="FOLDER", type=pathlib.Path, help="with the server in this folder")
     parser.add_argument("--directory", choices=["hosted", "etcd"], default="hosted", help="for --real")
     parser.add_argument("--seed", type=int, default=1, help="for --real")
     parser.add_argument("--lease", metavar="SECONDS", type=int, help="for --real; default: 3 to 15, by the seed")
@@ -28,6 +32,11 @@ def main() -> int:
     try:
         if arguments.upgrade is not None:
             upgrade.run(arguments.upgrade, arguments.programs, work)
+        elif arguments.kubernetes is not None or arguments.consul is not None:
+            network = Network(orchestrated.HOSTS, work)
+            orchestrator = (servers.Consul(arguments.consul, network, work) if arguments.consul is not None
+                            else servers.Kubernetes(arguments.kubernetes, network, work))
+            orchestrated.Deployment(member, orchestrator, network).run()
         elif arguments.failover is not None:
             failover.run(Cluster(member, 3, work, SOAK_MAX_ACTORS=str(max(arguments.failover, 100_000))),
                          arguments.failover)

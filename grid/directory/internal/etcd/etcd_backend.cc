@@ -32,7 +32,7 @@ using etcd::ValueText;
 template <typename Call>
 bool IsOf(const Call& call, const Entry& entry, const json::object& pair) {
   return entry.member == call.member && entry.incarnation == call.incarnation &&
-         EtcdNumber(ValueObject(pair), "request") == call.request;
+         JsonNumber(ValueObject(pair), "request") == call.request;
 }
 
 }  // namespace
@@ -65,7 +65,7 @@ void EtcdBackend::Renew(LeaseCall call, Duration limit, Done<LeaseGrant> done) {
 }
 
 absl::Status EtcdBackend::MayReplace(const LeaseCall& call, const json::object& value) {
-  const uint64_t other = EtcdNumber(value, "incarnation");
+  const uint64_t other = JsonNumber(value, "incarnation");
   earlier_ = std::max(earlier_, other);
   return CheckReplaces(call, other);
 }
@@ -75,7 +75,7 @@ void EtcdBackend::Grant(const std::shared_ptr<Opening>& opening) {
                 opening->deadline - gateway_->Now(),
                 [this, opening](absl::StatusOr<json::object> answer) {
                   if (!answer.ok()) return opening->done(answer.status());
-                  opening->lease = EtcdNumber(*answer, "ID");
+                  opening->lease = JsonNumber(*answer, "ID");
                   ReplaceOlder(opening);
                 });
 }
@@ -94,9 +94,9 @@ void EtcdBackend::ReplaceOlder(const std::shared_ptr<Opening>& opening) {
                                   [](const absl::StatusOr<json::object>&) {});
                     return opening->done(std::move(replaced));
                   }
-                  const ProcessId holder{EtcdNumber(value, "process"), EtcdNumber(value, "lock")};
+                  const ProcessId holder{JsonNumber(value, "process"), JsonNumber(value, "lock")};
                   if (!opening->call.process.Succeeds(holder)) return AwaitPredecessor(opening);
-                  gateway_->Ask("/v3/lease/revoke", {{"ID", EtcdText(value, "lease")}},
+                  gateway_->Ask("/v3/lease/revoke", {{"ID", JsonText(value, "lease")}},
                                 opening->deadline - gateway_->Now(),
                                 [this, opening](const absl::StatusOr<json::object>& revoked) {
                                   // Its key goes with it, also where it has gone by itself.
@@ -125,7 +125,7 @@ void EtcdBackend::LookForSuccessor(const std::string& member, Duration limit, St
                 [this, done = std::move(done)](const absl::StatusOr<json::object>& answer) mutable {
                   if (!answer.ok()) return done(answer.status());
                   const std::vector<json::object> pairs = Pairs(*answer);
-                  successor_ = pairs.empty() ? 0 : EtcdNumber(ValueObject(pairs[0]), "incarnation");
+                  successor_ = pairs.empty() ? 0 : JsonNumber(ValueObject(pairs[0]), "incarnation");
                   done(absl::OkStatus());
                 });
 }
@@ -176,7 +176,7 @@ void EtcdBackend::KeepAlive(LeaseCall call, Duration limit, Done<LeaseGrant> don
                  done = std::move(done)](absl::StatusOr<json::object> answer) mutable {
                   if (!answer.ok()) return done(answer.status());
                   const Duration left = deadline - gateway_->Now();
-                  if (EtcdNumber(EtcdObject(*answer, "result"), "TTL") == 0) {
+                  if (JsonNumber(JsonObject(*answer, "result"), "TTL") == 0) {
                     return ExplainEnd(std::move(call), lease, left, std::move(done));
                   }
                   // Once in a lease, and for the next renewal, so that none depends on a second request.
@@ -319,7 +319,7 @@ absl::StatusOr<Entry> EtcdBackend::Refused(const RegisterCall& call, bool mine, 
     std::optional<Entry> other = EntryOf(prefix_, pair);
     if (!other.has_value()) continue;
     if (IsOf(call, *other, pair)) {  // whose answer was lost
-      keys_[other->epoch] = {EtcdBytes(pair, "key"), EtcdNumber(pair, "create_revision")};
+      keys_[other->epoch] = {EtcdBytes(pair, "key"), JsonNumber(pair, "create_revision")};
       return *std::move(other);
     }
     const bool conflict =
@@ -358,8 +358,8 @@ void EtcdBackend::UpdateNow(UpdateCall call, Duration limit, StatusDone done) {
 // The key of our session, as somebody has read it: what was written to it may not have been
 // answered.
 void EtcdBackend::SawSession(const json::object& pair) {
-  if (EtcdNumber(pair, "create_revision") != member_.created) return;
-  member_.changed = std::max(member_.changed, EtcdNumber(pair, "mod_revision"));
+  if (JsonNumber(pair, "create_revision") != member_.created) return;
+  member_.changed = std::max(member_.changed, JsonNumber(pair, "mod_revision"));
 }
 
 void EtcdBackend::DeregisterNow(DeregisterCall call, Duration limit, StatusDone done) {
@@ -417,7 +417,7 @@ void EtcdBackend::Remove(DeregisterCall call, Duration limit, StatusDone done) {
         for (const json::object& pair : Pairs(*answer)) {
           const std::optional<Entry> entry = EntryOf(prefix_, pair);
           if (!entry.has_value() || !IsOf(call, *entry, pair)) continue;
-          keys_[entry->epoch] = {EtcdBytes(pair, "key"), EtcdNumber(pair, "create_revision")};
+          keys_[entry->epoch] = {EtcdBytes(pair, "key"), JsonNumber(pair, "create_revision")};
           call.epoch = entry->epoch;
           return Remove(std::move(call), deadline - gateway_->Now(), std::move(done));
         }
@@ -431,7 +431,7 @@ void EtcdBackend::SawOffset(const std::vector<json::object>& pairs) {
   offset_ = {};
   for (const json::object& pair : pairs) {
     if (EtcdBytes(pair, "key") != etcd::OffsetKey(prefix_)) continue;
-    offset_.changed = EtcdNumber(pair, "mod_revision");
+    offset_.changed = JsonNumber(pair, "mod_revision");
     if (!absl::SimpleAtoi(EtcdBytes(pair, "value"), &offset_.value)) offset_.value = 0;
   }
 }

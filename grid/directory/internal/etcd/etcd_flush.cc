@@ -39,7 +39,7 @@ class EtcdFlush final : public std::enable_shared_from_this<EtcdFlush> {
   }
 
   void OnGranted(const json::object& answer) {
-    lease_ = EtcdNumber(answer, "ID");
+    lease_ = JsonNumber(answer, "ID");
     const etcd::EtcdRange members = etcd::MemberRange(prefix_);
     const etcd::EtcdRange names = etcd::RangeOf(prefix_, Selector::Under(Path::Root()));
     json::array steps{etcd::Put(etcd::FlushKey(prefix_), "flush", lease_),
@@ -50,7 +50,7 @@ class EtcdFlush final : public std::enable_shared_from_this<EtcdFlush> {
   void OnDeleted(const json::object& answer) {
     removed_ = etcd::Deleted(answer);
     for (const json::object& member : etcd::TransactionPairs(answer)) {
-      std::string lease = EtcdText(etcd::ValueObject(member), "lease");
+      std::string lease = JsonText(etcd::ValueObject(member), "lease");
       if (!lease.empty()) sessions_.push_back(std::move(lease));
     }
     RevokeNext();
@@ -74,7 +74,7 @@ class EtcdFlush final : public std::enable_shared_from_this<EtcdFlush> {
   }
 
   void OnHeld(const json::object& answer) {
-    if (EtcdNumber(EtcdObject(answer, "result"), "TTL") == 0) {
+    if (JsonNumber(JsonObject(answer, "result"), "TTL") == 0) {
       return done_(absl::UnavailableError("etcd: the flush took longer than a lease"));
     }
     done_(removed_);

@@ -1,6 +1,5 @@
 #include "grid/directory/internal/etcd/etcd_gateway.h"
 
-#include <boost/json/parse.hpp>
 #include <boost/json/serialize.hpp>
 
 #include "absl/strings/escaping.h"
@@ -13,8 +12,6 @@
 namespace grid::internal {
 namespace {
 
-json::string_view View(std::string_view text) { return {text.data(), text.size()}; }
-
 // What may be carried out twice. A transaction finds what it compares with changed by itself, and a
 // second lease would be nobody's.
 bool Idempotent(std::string_view target) {
@@ -24,10 +21,10 @@ bool Idempotent(std::string_view target) {
 
 // gRPC's codes are absl's. An error that says nothing may pass.
 absl::Status ErrorOf(const json::object& error, int http) {
-  auto code = static_cast<int>(EtcdNumber(error, "code"));
-  if (code == 0) code = static_cast<int>(EtcdNumber(error, "grpc_code"));  // of streams, to 3.5
-  std::string text = EtcdText(error, "message");
-  if (text.empty()) text = EtcdText(error, "error");
+  auto code = static_cast<int>(JsonNumber(error, "code"));
+  if (code == 0) code = static_cast<int>(JsonNumber(error, "grpc_code"));  // of streams, to 3.5
+  std::string text = JsonText(error, "message");
+  if (text.empty()) text = JsonText(error, "error");
   const std::string message =
       absl::StrCat("etcd: ", text.empty() ? absl::StrCat("HTTP ", http) : text);
   if (code <= 0 || code > 16) return absl::UnavailableError(message);
@@ -66,22 +63,9 @@ bool NeedsNewToken(const absl::Status& status) {
 
 }  // namespace
 
-uint64_t EtcdNumber(const json::object& object, std::string_view field) {
-  const json::value* value = object.if_contains(View(field));
-  uint64_t number = 0;
-  if (value == nullptr) return 0;
-  if (value->is_string()) {
-    const json::string& text = value->get_string();
-    return absl::SimpleAtoi(absl::string_view(text.data(), text.size()), &number) ? number : 0;
-  }
-  if (value->is_uint64()) return value->get_uint64();
-  return value->is_int64() && value->get_int64() > 0 ? static_cast<uint64_t>(value->get_int64())
-                                                     : 0;
-}
-
 std::string EtcdBytes(const json::object& object, std::string_view field) {
   std::string bytes;
-  absl::Base64Unescape(EtcdText(object, field), &bytes);
+  absl::Base64Unescape(JsonText(object, field), &bytes);
   return bytes;
 }
 
@@ -89,30 +73,11 @@ std::string EtcdBase64(std::string_view bytes) {
   return absl::Base64Escape(absl::string_view(bytes.data(), bytes.size()));
 }
 
-const json::object& EtcdObject(const json::object& object, std::string_view field) {
-  static const json::object kNone;
-  const json::value* value = object.if_contains(View(field));
-  return value != nullptr && value->is_object() ? value->get_object() : kNone;
-}
-
-std::string EtcdText(const json::object& object, std::string_view field) {
-  const json::value* value = object.if_contains(View(field));
-  return value != nullptr && value->is_string() ? std::string(value->get_string()) : std::string();
-}
-
-bool EtcdTrue(const json::object& object, std::string_view field) {
-  const json::value* value = object.if_contains(View(field));
-  return value != nullptr && value->is_bool() && value->get_bool();
-}
-
 absl::StatusOr<json::object> EtcdParse(std::string_view text) {
-  boost::system::error_code ec;
-  json::parse_options options;
-  options.allow_invalid_utf8 = true;
-  json::value value = json::parse(View(text), ec, {}, options);
-  if (ec || !value.is_object())
+  std::optional<json::value> value = ParseJson(text);
+  if (!value.has_value() || !value->is_object())
     return absl::UnavailableError("etcd's response is not a JSON object");
-  return std::move(value.get_object());
+  return std::move(value->get_object());
 }
 
 absl::StatusOr<std::shared_ptr<EtcdGateway>> EtcdGateway::Make(EtcdOptions etcd,
@@ -142,19 +107,45 @@ absl::StatusOr<std::shared_ptr<EtcdGateway>> EtcdGateway::Make(EtcdOptions etcd,
                               .key_file = etcd.key_file,
                               .ca_file = etcd.ca_file,
                               .key_passphrase = etcd.key_passphrase},
-                             {.max_idle = etcd.max_idle_connections}, std::move(log));
+                             {.max_idle = etcd.max_idle_connections}, log);
   if (!http.ok()) {
     return absl::Status(http.status().code(),
                         absl::StrReplaceAll(http.status().message(),
                                             {{"TlsOptions", "EtcdOptions"},
                                              {"key_passphrase", "EtcdOptions::key_passphrase"}}));
   }
-  return std::make_shared<EtcdGateway>(std::move(clock), std::move(etcd), *std::move(http));
+  return std::make_shared<EtcdGateway>(std::move(clock), std::move(etcd), *std::move(http),
+                                       GuardedLog(log));
 }
 
 EtcdGateway::EtcdGateway(std::shared_ptr<Clock> clock, EtcdOptions options,
-                         std::unique_ptr<HttpClient> http)
-    : clock_(std::move(clock)), options_(std::move(options)), http_(std::move(http)) {}
+                         std::unique_ptr<HttpClient> http, std::shared_ptr<LogSink> log)
+    : clock_(std::move(clock)),
+      options_(std::move(options)),
+      http_(std::move(http)),
+      log_(std::move(log)) {}
+
+void EtcdGateway::OnWatchStart(bool duplex, bool started) {
+  if (duplex != duplex_watches()) return;
+  const auto warn = [this](const char* line) {
+    if (warnings_.Due(line, Now())) log_->Log(LogLevel::kWarning, line);
+  };
+  if (started) {
+    failed_watches_ = 0;
+    if (!behind_proxy_) return;
+    return warn(
+        "etcd: watches can't ask for their progress, probably because of an HTTP proxy; they "
+        "are renewed every 30 s instead. A TCP proxy would show a hung member sooner");
+  }
+  // One failure may be that of a member that has just begun to hang.
+  if (++failed_watches_ < 2) return;
+  failed_watches_ = 0;
+  behind_proxy_ = duplex;
+  if (duplex) return;
+  warn(
+      "etcd: watches get no response, so the directory is read again and again; if an HTTP proxy "
+      "is in between, turn off its buffering of responses (nginx: proxy_buffering off)");
+}
 
 void EtcdGateway::Send(std::string target, const json::object& body, bool authorize, Duration limit,
                        Done done) {
@@ -188,10 +179,10 @@ void EtcdGateway::Send(std::string target, const json::object& body, bool author
         }
         absl::StatusOr<json::object> parsed = EtcdParse(*answer);
         // What etcd answers as a stream has its error inside.
-        const bool inside = parsed.ok() && !EtcdObject(*parsed, "error").empty();
+        const bool inside = parsed.ok() && !JsonObject(*parsed, "error").empty();
         if (*code == 200 && !inside) return done(std::move(parsed));
         const absl::Status error =
-            inside ? ErrorOf(EtcdObject(*parsed, "error"), *code) : ErrorOfBody(*answer, *code);
+            inside ? ErrorOf(JsonObject(*parsed, "error"), *code) : ErrorOfBody(*answer, *code);
         // Another member may have a leader, or be no learner.
         if (absl::IsUnavailable(error)) LeaveEndpoint(endpoint);
         done(error);
@@ -213,7 +204,7 @@ void EtcdGateway::Login(Duration limit, absl::AnyInvocable<void(absl::Status)> d
                                      absl::StrCat("user \"", options_.user, "\": ", why.message()))
                                : why);
          }
-         token_ = EtcdText(*answer, "token");
+         token_ = JsonText(*answer, "token");
          done(token_.empty() ? absl::UnavailableError("etcd gave no token") : absl::OkStatus());
        });
 }
@@ -288,10 +279,10 @@ class LineStream final : public HttpExchange {
       part.remove_prefix(end + 1);
       const absl::StatusOr<json::object> parsed = EtcdParse(std::exchange(line_, {}));
       if (!parsed.ok()) return End(parsed.status());
-      if (const json::object& error = EtcdObject(*parsed, "error"); !error.empty()) {
+      if (const json::object& error = JsonObject(*parsed, "error"); !error.empty()) {
         return End(ErrorOf(error, 200));
       }
-      on_line_(EtcdObject(*parsed, "result"));
+      on_line_(JsonObject(*parsed, "result"));
       if (!*alive) return;
     }
   }
@@ -312,7 +303,7 @@ class LineStream final : public HttpExchange {
 }  // namespace
 
 std::unique_ptr<HttpExchange> EtcdGateway::Open(
-    std::string target, json::object body, Duration limit,
+    std::string target, json::object body, Duration limit, bool duplex,
     absl::AnyInvocable<void(const json::object&)> on_line,
     absl::AnyInvocable<void(absl::Status)> done) {
   auto stream = std::make_unique<LineStream>(options_.max_answer_bytes, answers_too_large_,
@@ -325,7 +316,7 @@ std::unique_ptr<HttpExchange> EtcdGateway::Open(
                          .fields = {{"Grpc-Metadata-hasleader", "true"}},
                          .limit = limit,
                          .endless = true,
-                         .duplex = options_.watch_progress.count() > 0});
+                         .duplex = duplex});
   return stream;
 }
 

@@ -22,23 +22,17 @@
 #include "absl/status/statusor.h"
 #include "grid/base/clock.h"
 #include "grid/base/log.h"
+#include "grid/base/log_limit.h"
 #include "grid/directory/etcd_directory.h"
 #include "grid/directory/internal/client/request_turns.h"
+#include "grid/directory/internal/json_fields.h"
 #include "grid/transport/http_client.h"
 
 namespace grid::internal {
 
-namespace json = boost::json;
-
-// A number, which may be written as text; 0 if it is missing.
-uint64_t EtcdNumber(const json::object& object, std::string_view field);
 // Decodes a base64 text; empty if it is missing.
 std::string EtcdBytes(const json::object& object, std::string_view field);
 std::string EtcdBase64(std::string_view bytes);
-// Members that are an object, a text and true; an empty one and false where there is none.
-const json::object& EtcdObject(const json::object& object, std::string_view field);
-std::string EtcdText(const json::object& object, std::string_view field);
-bool EtcdTrue(const json::object& object, std::string_view field);
 // kUnavailable: it is no JSON object.
 absl::StatusOr<json::object> EtcdParse(std::string_view text);
 
@@ -51,18 +45,26 @@ class EtcdGateway {
                                                            boost::asio::io_context& io,
                                                            std::shared_ptr<Clock> clock,
                                                            std::shared_ptr<LogSink> log);
-  EtcdGateway(std::shared_ptr<Clock> clock, EtcdOptions options, std::unique_ptr<HttpClient> http);
+  EtcdGateway(std::shared_ptr<Clock> clock, EtcdOptions options, std::unique_ptr<HttpClient> http,
+              std::shared_ptr<LogSink> log = NullLog());
 
   // One request, one answer. `done` is called within `limit`, never inside this call, and not at
   // all if the gateway is destroyed before.
   void Ask(std::string target, json::object body, Duration limit, Done done);
 
   // One request with any number of answers, each a line: calls `on_line` for each, then `done` with
-  // the reason of the end. `limit` is for the answer's header. With
-  // EtcdOptions::watch_progress, more requests can be written to it. The gateway must outlive it.
+  // the reason of the end. `limit` is for the answer's header. With `duplex`, more requests can be
+  // written to it. The gateway must outlive it.
   std::unique_ptr<HttpExchange> Open(std::string target, json::object body, Duration limit,
+                                     bool duplex,
                                      absl::AnyInvocable<void(const json::object&)> on_line,
                                      absl::AnyInvocable<void(absl::Status)> done);
+
+  // Whether the next watch should be a duplex request, which can ask for its progress. Many HTTP
+  // proxies hold the response back until the request is complete, and then that form never starts.
+  bool duplex_watches() const { return options_.watch_progress.count() > 0 && !behind_proxy_; }
+  // A watch has, or has not, got its first response, just after etcd has served a range.
+  void OnWatchStart(bool duplex, bool started);
 
   // The index of the endpoint that requests go to.
   size_t endpoint() const { return endpoint_; }
@@ -96,6 +98,10 @@ class EtcdGateway {
   const std::shared_ptr<Clock> clock_;
   const EtcdOptions options_;
   const std::unique_ptr<HttpClient> http_;
+  const std::shared_ptr<LogSink> log_;
+  LogLimit warnings_{std::chrono::hours(1), 4};
+  bool behind_proxy_ = false;
+  int failed_watches_ = 0;  // in a row, of the present form
   RequestTurns turns_{*clock_, options_.max_requests};
   size_t endpoint_ = 0;
   std::string token_;

@@ -67,7 +67,7 @@ json::object Transaction(json::array compare, json::array success, json::array f
           {"failure", std::move(failure)}};
 }
 
-bool Succeeded(const json::object& answer) { return EtcdTrue(answer, "succeeded"); }
+bool Succeeded(const json::object& answer) { return JsonTrue(answer, "succeeded"); }
 
 std::vector<json::object> Pairs(const json::object& range) {
   std::vector<json::object> pairs;
@@ -95,7 +95,7 @@ void ForEachResponse(const json::object& answer, Visit visit) {
 std::vector<json::object> TransactionPairs(const json::object& answer) {
   std::vector<json::object> pairs;
   ForEachResponse(answer, [&](const json::object& response) {
-    for (json::object& pair : Pairs(EtcdObject(response, "response_range"))) {
+    for (json::object& pair : Pairs(JsonObject(response, "response_range"))) {
       pairs.push_back(std::move(pair));
     }
   });
@@ -105,7 +105,7 @@ std::vector<json::object> TransactionPairs(const json::object& answer) {
 uint64_t Deleted(const json::object& answer) {
   uint64_t count = 0;
   ForEachResponse(answer, [&](const json::object& response) {
-    count += EtcdNumber(EtcdObject(response, "response_delete_range"), "deleted");
+    count += JsonNumber(JsonObject(response, "response_delete_range"), "deleted");
   });
   return count;
 }
@@ -129,7 +129,7 @@ std::string ValueText(const std::string& member, uint64_t incarnation, uint64_t 
 }
 
 uint64_t Revision(const json::object& answer) {
-  return EtcdNumber(EtcdObject(answer, "header"), "revision");
+  return JsonNumber(JsonObject(answer, "header"), "revision");
 }
 
 EtcdRange RangeOf(const std::string& prefix, const Selector& selector) {
@@ -157,13 +157,13 @@ std::optional<Entry> EntryOf(const std::string& prefix, const json::object& pair
   if (!name.ok()) return std::nullopt;
   const json::object value = ValueObject(pair);
   Entry entry{.name = *std::move(name),
-              .holding = EtcdText(value, "holding") == HoldingName(Holding::kShared)
+              .holding = JsonText(value, "holding") == HoldingName(Holding::kShared)
                              ? Holding::kShared
                              : Holding::kExclusive,
-              .epoch = EtcdNumber(pair, "create_revision") + EtcdNumber(value, "offset"),
-              .member = NormalName(EtcdText(value, "member")),
-              .incarnation = EtcdNumber(value, "incarnation")};
-  for (const auto& [attribute, text] : EtcdObject(value, "attributes")) {
+              .epoch = JsonNumber(pair, "create_revision") + JsonNumber(value, "offset"),
+              .member = NormalName(JsonText(value, "member")),
+              .incarnation = JsonNumber(value, "incarnation")};
+  for (const auto& [attribute, text] : JsonObject(value, "attributes")) {
     if (text.is_string()) entry.attributes.emplace(attribute, text.get_string());
   }
   return entry;

@@ -1,4 +1,6 @@
 // Subscribe of an EtcdBackend: all entries at one revision, then the changes from the next one on.
+#include <algorithm>
+#include <chrono>
 #include <map>
 #include <utility>
 
@@ -10,6 +12,9 @@ namespace grid::internal {
 namespace {
 
 constexpr int kMostUnanswered = 3;
+// A watch that can't ask for its progress is opened again after this time. That ends its wait at a
+// hung etcd member, and comes before the idle timeout of most proxies.
+constexpr std::chrono::seconds kReopenAfter{30};
 
 class EtcdSubscription final : public Subscription {
  public:
@@ -39,24 +44,40 @@ class EtcdSubscription final : public Subscription {
       epochs_.insert_or_assign(EtcdBytes(pair, "key"), std::pair(entry->name, entry->epoch));
       entries.push_back(*std::move(entry));
     }
+    seen_ = etcd::Revision(*answer);
+    Open();
+    sink_.OnAll(std::move(entries));
+  }
+
+  void Open() {
     json::object create = etcd::Range(range_.begin, range_.end);
     // Newer releases of etcd report no progress to a watch that starts at a future revision.
-    snapshot_ = etcd::Revision(*answer);
-    create["start_revision"] = std::to_string(snapshot_);
+    create["start_revision"] = std::to_string(seen_);
+    known_ = seen_;
     endpoint_ = gateway_->endpoint();
+    duplex_ = gateway_->duplex_watches();
+    started_ = false;
     stream_ = gateway_->Open(
-        "/v3/watch", {{"create_request", std::move(create)}}, attempt_,
+        "/v3/watch", {{"create_request", std::move(create)}}, attempt_, duplex_,
         [this](const json::object& result) { OnResult(result); },
-        [this](absl::Status why) { sink_.OnEnd(std::move(why)); });
-    if (interval_.count() > 0) timer_.Set(gateway_->Now() + interval_);
-    sink_.OnAll(std::move(entries));
+        [this](absl::Status why) { End(std::move(why)); });
+    timer_.Set(gateway_->Now() + (duplex_ ? interval_ : attempt_));
+  }
+
+  void End(absl::Status why) {
+    // Other errors are etcd's own, such as a denied permission.
+    if (!started_ && (absl::IsDeadlineExceeded(why) || absl::IsUnavailable(why))) {
+      gateway_->OnWatchStart(duplex_, false);
+    }
+    sink_.OnEnd(std::move(why));
   }
 
   // An etcd member that hangs keeps its connections open, so only a missing response shows it.
   void CheckProgress() {
-    if (++unanswered_ > kMostUnanswered) {
+    if (!duplex_ && started_) return Open();
+    if (!duplex_ || ++unanswered_ > kMostUnanswered) {
       gateway_->OnSilentStream(endpoint_);
-      return sink_.OnEnd(absl::UnavailableError("etcd has stopped responding to the watch"));
+      return End(absl::UnavailableError("etcd has stopped responding to the watch"));
     }
     if (gateway_->endpoint() != endpoint_) {
       return sink_.OnEnd(absl::UnavailableError("requests go to another etcd endpoint now"));
@@ -68,7 +89,16 @@ class EtcdSubscription final : public Subscription {
   void OnResult(const json::object& result) {
     const std::shared_ptr<bool> alive = alive_;
     unanswered_ = 0;
-    if (EtcdTrue(result, "canceled")) {
+    if (!std::exchange(started_, true)) {
+      gateway_->OnWatchStart(duplex_, true);
+      if (!duplex_) timer_.Set(gateway_->Now() + kReopenAfter);
+      // etcd was restored from a backup, and would be silent until it has caught up.
+      const uint64_t revision = etcd::Revision(result);
+      if (revision != 0 && revision < known_) {
+        return sink_.OnEnd(absl::UnavailableError("etcd has gone back to an earlier revision"));
+      }
+    }
+    if (JsonTrue(result, "canceled")) {
       // What was asked for is forgotten there: begun again, with all there is.
       return sink_.OnEnd(absl::UnavailableError("etcd cancelled the watch"));
     }
@@ -81,11 +111,14 @@ class EtcdSubscription final : public Subscription {
   }
 
   void OnEvent(const json::object& event) {
-    const json::object& pair = EtcdObject(event, "kv");
-    if (EtcdNumber(pair, "mod_revision") <= snapshot_) return;
+    const json::object& pair = JsonObject(event, "kv");
+    const uint64_t revision = JsonNumber(pair, "mod_revision");
+    if (revision <= known_) return;
+    // The events of one revision come in one response.
+    seen_ = std::max(seen_, revision);
     const std::string key = EtcdBytes(pair, "key");
     const auto known = epochs_.find(key);
-    if (EtcdText(event, "type") == "DELETE") {
+    if (JsonText(event, "type") == "DELETE") {
       if (known == epochs_.end()) return;
       const auto [name, epoch] = known->second;
       epochs_.erase(known);
@@ -105,8 +138,11 @@ class EtcdSubscription final : public Subscription {
   std::map<std::string, std::pair<Name, uint64_t>> epochs_;  // what was told, by key
   const std::shared_ptr<bool> alive_ = std::make_shared<bool>(true);
   std::unique_ptr<HttpExchange> stream_;
-  uint64_t snapshot_ = 0;  // its revision
-  size_t endpoint_ = 0;    // of the stream
+  uint64_t seen_ = 0;  // the last revision that the sink has got
+  // Of the stream.
+  uint64_t known_ = 0;  // seen_ when it was opened
+  size_t endpoint_ = 0;
+  bool duplex_ = false, started_ = false;
   const Duration interval_ = gateway_->options().watch_progress;
   int unanswered_ = 0;  // intervals
   LoopTimer timer_;

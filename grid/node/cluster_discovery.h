@@ -1,9 +1,10 @@
-// Discovery: turns a node's configuration into the lists that the election and gossip work with,
-// and keeps them current: after Node::SetMembers, from DNS, and as nodes join by one address.
+// ClusterDiscovery: turns a node's configuration into the lists that the election and gossip work with,
+// and keeps them current: after Node::SetMembers, from the sources of discovery, and as nodes
+// join by one address.
 //
 // Any thread. The destructor must run on the thread of `io`, or while no thread runs it.
-#ifndef GRID_GRID_NODE_DISCOVERY_H_
-#define GRID_GRID_NODE_DISCOVERY_H_
+#ifndef GRID_GRID_NODE_CLUSTER_DISCOVERY_H_
+#define GRID_GRID_NODE_CLUSTER_DISCOVERY_H_
 
 #include <boost/asio/io_context.hpp>
 #include <functional>
@@ -24,8 +25,8 @@
 #include "grid/membership/membership.h"
 #include "grid/node/cluster_knowledge.h"
 #include "grid/node/directory_choice.h"
+#include "grid/node/discovered_members.h"
 #include "grid/node/discovery_protocol.h"
-#include "grid/node/dns_seeds.h"
 #include "grid/node/joiner.h"
 #include "grid/node_options.h"
 
@@ -39,24 +40,31 @@ struct ClusterLists {
   std::vector<std::string> contacts = {};  // the same
   // Why this node can't take part in a cluster. kUnavailable may pass by itself.
   absl::Status fault = {};
+  std::vector<std::string> problems = {};             // of the sources of discovery
+  std::string zone = {};                              // this node's, by a source of discovery
+  std::map<std::string, std::string> addresses = {};  // at which to dial the discovered members
 
   friend bool operator==(const ClusterLists&, const ClusterLists&) = default;
 };
 
-class Discovery final : public std::enable_shared_from_this<Discovery> {
+class ClusterDiscovery final : public std::enable_shared_from_this<ClusterDiscovery> {
  public:
   // The named members are the manager's peers. `options` have passed Tidy, and have a log.
   // kInvalidArgument names the option. The manager must outlive the result.
-  static absl::StatusOr<std::shared_ptr<Discovery>> Make(Manager& manager,
-                                                         boost::asio::io_context& io,
-                                                         const NodeOptions& options,
-                                                         const DirectoryChoice& choice);
-  ~Discovery();
+  static absl::StatusOr<std::shared_ptr<ClusterDiscovery>> Make(Manager& manager,
+                                                                boost::asio::io_context& io,
+                                                                const NodeOptions& options,
+                                                                const DirectoryChoice& choice);
+  ~ClusterDiscovery();
 
   // Serves handler 238, and begins to poll. `changed` is called on the thread of `io`.
-  absl::Status Start(MembershipWatcher views, std::function<void(const ClusterLists&)> changed);
+  // `joined` says whether this node has a session in the directory.
+  absl::Status Start(MembershipWatcher views, std::function<bool()> joined,
+                     std::function<void(const ClusterLists&)> changed);
   // Replaces the members and voters by those of `options`, which have passed Tidy. Errors as Make.
   absl::Status Reconfigure(const NodeOptions& options);
+  // Calls Discovery::Leave of all sources, and then `done` on the thread of `io`.
+  void Leave(std::function<void()> done);
   ClusterLists lists() const;
   ClusterKnowledge& knowledge() const { return *knowledge_; }
 
@@ -65,14 +73,14 @@ class Discovery final : public std::enable_shared_from_this<Discovery> {
   struct Configured {
     std::set<std::string> members = {};  // including this node, unless it is a client
     std::vector<std::string> voters = {};
-    std::set<std::string> dns_seeds = {};
+    std::map<std::string, std::shared_ptr<Discovery>> sources = {};  // by their entries
   };
 
-  Discovery(Manager& manager, boost::asio::io_context& io, const NodeOptions& options,
-            const DirectoryChoice& choice);
+  ClusterDiscovery(Manager& manager, boost::asio::io_context& io, const NodeOptions& options,
+                   const DirectoryChoice& choice);
   absl::StatusOr<Configured> Read(const NodeOptions& options,
                                   const std::vector<std::string>& members) const;
-  static void StartDescribe(std::shared_ptr<IoGate> gate, std::weak_ptr<Discovery> weak,
+  static void StartDescribe(std::shared_ptr<IoGate> gate, std::weak_ptr<ClusterDiscovery> weak,
                             DescribeRequest request,
                             Completion<absl::StatusOr<Description>> completion);
 
@@ -88,6 +96,9 @@ class Discovery final : public std::enable_shared_from_this<Discovery> {
   // Asks each named member for its name once. A seed that responds as another is a DNS name.
   void CheckNames(TimePoint now);
   void OnName(const std::string& seed, const absl::StatusOr<Description>& response);
+  void UpdateSources(TimePoint now);
+  // Adds the contacts, addresses, zone and problems of the sources. Returns the members' names.
+  std::set<std::string> AddDiscovered(ClusterLists& lists) const;
   ClusterLists Derive() const;
   void Publish();
 
@@ -99,6 +110,7 @@ class Discovery final : public std::enable_shared_from_this<Discovery> {
   const std::string fixed_leader_;  // of "hosted:URL"
   const std::vector<std::string> allow_join_;
   const std::string scheme_;
+  const Endpoint own_endpoint_;
   const std::shared_ptr<Clock> clock_;
   const std::shared_ptr<LogSink> log_;
   const std::shared_ptr<IoGate> gate_;
@@ -119,11 +131,14 @@ class Discovery final : public std::enable_shared_from_this<Discovery> {
   MemberLinks links_;
   std::set<std::string> asking_, confirmed_;    // of the named members
   std::map<std::string, std::string> aliases_;  // seeds, and the names they responded as
-  std::map<std::string, std::shared_ptr<DnsMembers>> dns_;  // by seed
-  std::shared_ptr<Joiner> joiner_;                          // null without NodeOptions::join
-  std::map<std::string, TimePoint> admitted_;               // nodes that joined here, until when
+  std::map<std::string, std::shared_ptr<DiscoveredMembers>> sources_;  // by their entries
+  std::function<bool()> joined_;
+  TimePoint outside_since_;  // when this node last had a session, or has started
+  bool leaving_ = false;
+  std::shared_ptr<Joiner> joiner_;             // null without NodeOptions::join
+  std::map<std::string, TimePoint> admitted_;  // nodes that joined here, until when
 };
 
 }  // namespace grid::internal
 
-#endif  // GRID_GRID_NODE_DISCOVERY_H_
+#endif  // GRID_GRID_NODE_CLUSTER_DISCOVERY_H_

@@ -1,4 +1,4 @@
-#include "grid/node/discovery.h"
+#include "grid/node/cluster_discovery.h"
 
 #include <algorithm>
 #include <chrono>
@@ -10,8 +10,11 @@
 #include "grid/base/host_url.h"
 #include "grid/base/if_alive.h"
 #include "grid/base/wildcard.h"
+#include "grid/discovery/internal/dns_discovery.h"
+#include "grid/node/discovery_sources.h"
 #include "grid/node/manager_options.h"
 #include "grid/runtime/manager_core.h"
+#include "grid/runtime/peer.h"
 #include "handlers/internal/interceptor_chain.h"
 
 namespace grid::internal {
@@ -21,6 +24,8 @@ namespace {
 constexpr std::chrono::milliseconds kPollInterval{500};
 constexpr std::chrono::milliseconds kPollAfterEvent{10};
 constexpr std::chrono::seconds kFollowInterval{2};
+// A source gets this much time to list a node that is not a member yet.
+constexpr std::chrono::seconds kListedWithin{10};
 // How long a node that was let in has to introduce itself by gossip, and how many may be about to.
 constexpr std::chrono::seconds kAdmittedFor{30};
 constexpr size_t kMaxAdmitted = 1'000;
@@ -36,17 +41,16 @@ absl::Status CheckMayJoin(const ManagerCore& core, const Caller& caller, const s
 absl::Status VotersNeeded(const std::string& seed) {
   return absl::InvalidArgumentError(absl::StrCat(
       "NodeOptions::members ", seed,
-      " is a DNS name for several members, which can't make voters: correct the name, name the "
+      " stands for several members, and discovery can't make voters: correct the name, name the "
       "voters in NodeOptions::voters, or use etcd"));
 }
 
 }  // namespace
 
-absl::StatusOr<std::shared_ptr<Discovery>> Discovery::Make(Manager& manager,
-                                                           boost::asio::io_context& io,
-                                                           const NodeOptions& options,
-                                                           const DirectoryChoice& choice) {
-  std::shared_ptr<Discovery> made(new Discovery(manager, io, options, choice));
+absl::StatusOr<std::shared_ptr<ClusterDiscovery>> ClusterDiscovery::Make(
+    Manager& manager, boost::asio::io_context& io, const NodeOptions& options,
+    const DirectoryChoice& choice) {
+  std::shared_ptr<ClusterDiscovery> made(new ClusterDiscovery(manager, io, options, choice));
   absl::StatusOr<Configured> configured = made->Read(options, manager.Peers());
   if (!configured.ok()) return configured.status();
   made->configured_ = *std::move(configured);
@@ -55,8 +59,8 @@ absl::StatusOr<std::shared_ptr<Discovery>> Discovery::Make(Manager& manager,
   return made;
 }
 
-Discovery::Discovery(Manager& manager, boost::asio::io_context& io, const NodeOptions& options,
-                     const DirectoryChoice& choice)
+ClusterDiscovery::ClusterDiscovery(Manager& manager, boost::asio::io_context& io,
+                                   const NodeOptions& options, const DirectoryChoice& choice)
     : manager_(manager),
       io_(io),
       self_(manager.local()),
@@ -65,27 +69,38 @@ Discovery::Discovery(Manager& manager, boost::asio::io_context& io, const NodeOp
       fixed_leader_(choice.host),
       allow_join_(options.allow_join),
       scheme_(DefaultScheme(options)),
+      own_endpoint_(OwnEndpoint(options)),
       clock_(PeerAccess(manager).clock()),
       log_(options.manager.log),
       gate_(std::make_shared<IoGate>(io)),
       knowledge_(std::make_shared<ClusterKnowledge>(clock_, client_ || !options.join.empty())),
-      links_(PeerAccess(manager)) {
+      links_(PeerAccess(manager)),
+      outside_since_(clock_->Now()) {
   if (options.join.empty()) return;
   joiner_ =
       std::make_shared<Joiner>(options.join, manager, gate_, knowledge_, [this] { PollSoon(); });
 }
 
-Discovery::~Discovery() { gate_->Close(); }
+ClusterDiscovery::~ClusterDiscovery() { gate_->Close(); }
 
-absl::StatusOr<Discovery::Configured> Discovery::Read(
+absl::StatusOr<ClusterDiscovery::Configured> ClusterDiscovery::Read(
     const NodeOptions& options, const std::vector<std::string>& members) const {
   Configured configured;
   for (const std::string& member : members) {
-    if (!IsDnsSeed(member)) configured.members.insert(NormalName(member));
+    if (!IsDiscoverySeed(member)) configured.members.insert(NormalName(member));
   }
   if (!client_) configured.members.insert(self_);
   for (const std::string& member : options.members) {
-    if (IsDnsSeed(member)) configured.dns_seeds.insert(member);
+    if (!IsDiscoverySeed(member)) continue;
+    auto source = MakeDiscovery(member, options, manager_, io_);
+    if (!source.ok()) return source.status();
+    configured.sources[member] = *std::move(source);
+  }
+  for (const std::shared_ptr<Discovery>& source : options.discovery) {
+    if (source == nullptr || !configured.sources.emplace(source->name(), source).second) {
+      return absl::InvalidArgumentError(
+          "NodeOptions::discovery: a source is null, or two have the same name");
+    }
   }
   if (!elects_ || joiner_ != nullptr) return configured;
   for (const std::string& voter : options.voters) configured.voters.push_back(NormalName(voter));
@@ -96,27 +111,29 @@ absl::StatusOr<Discovery::Configured> Discovery::Read(
     }
     configured.voters = {fixed_leader_};
   }
-  if (!client_ && configured.voters.empty() && !configured.dns_seeds.empty()) {
-    return VotersNeeded(*configured.dns_seeds.begin());
+  if (!client_ && configured.voters.empty() && !configured.sources.empty()) {
+    return VotersNeeded(configured.sources.begin()->first);
   }
-  if (configured.members.empty() && configured.dns_seeds.empty()) {
+  if (configured.members.empty() && configured.sources.empty()) {
     return absl::InvalidArgumentError("NodeOptions::members: a client needs at least one");
   }
   return configured;
 }
 
-absl::Status Discovery::Start(MembershipWatcher views,
-                              std::function<void(const ClusterLists&)> changed) {
-  gate_->PostTo(weak_from_this(), [views = std::move(views),
-                                   changed = std::move(changed)](Discovery& self) mutable {
+absl::Status ClusterDiscovery::Start(MembershipWatcher views, std::function<bool()> joined,
+                                     std::function<void(const ClusterLists&)> changed) {
+  gate_->PostTo(weak_from_this(), [views = std::move(views), joined = std::move(joined),
+                                   changed = std::move(changed)](ClusterDiscovery& self) mutable {
+    self.joined_ = std::move(joined);
+    self.outside_since_ = self.clock_->Now();
     self.changed_ = std::move(changed);
     self.timer_.emplace(self.io_, *self.clock_, [&self] { self.Poll(); });
     self.views_ = std::move(views);
-    self.views_.Next(IfAlive(&self, &Discovery::OnView));
-    self.peers_ = self.links_.Watch(
-        [gate = self.gate_, weak = self.weak_from_this()](const PeerEvent& event) {
-          gate->PostTo(weak, [event](Discovery& discovery) { discovery.OnPeerEvent(event); });
-        });
+    self.views_.Next(IfAlive(&self, &ClusterDiscovery::OnView));
+    self.peers_ = self.links_.Watch([gate = self.gate_,
+                                     weak = self.weak_from_this()](const PeerEvent& event) {
+      gate->PostTo(weak, [event](ClusterDiscovery& discovery) { discovery.OnPeerEvent(event); });
+    });
     self.Poll();
   });
   if (client_) return absl::OkStatus();
@@ -135,16 +152,16 @@ absl::Status Discovery::Start(MembershipWatcher views,
         }
         absl::StatusOr<Description> description =
             co_await Initiate<const asio::use_awaitable_t<>, absl::StatusOr<Description>>(
-                asio::use_awaitable, &Discovery::StartDescribe, gate, weak, request);
+                asio::use_awaitable, &ClusterDiscovery::StartDescribe, gate, weak, request);
         report->Send(description.status());
         co_return description;
       },
       {.run_on = RunOn::kIoThread, .priority = Priority::kControl});
 }
 
-void Discovery::StartDescribe(std::shared_ptr<IoGate> gate, std::weak_ptr<Discovery> weak,
-                              DescribeRequest request,
-                              Completion<absl::StatusOr<Description>> completion) {
+void ClusterDiscovery::StartDescribe(std::shared_ptr<IoGate> gate,
+                                     std::weak_ptr<ClusterDiscovery> weak, DescribeRequest request,
+                                     Completion<absl::StatusOr<Description>> completion) {
   gate->Begin(std::move(completion),
               [weak = std::move(weak), request = std::move(request)](
                   Completion<absl::StatusOr<Description>> done, Cancellation&) {
@@ -154,30 +171,45 @@ void Discovery::StartDescribe(std::shared_ptr<IoGate> gate, std::weak_ptr<Discov
               });
 }
 
-absl::Status Discovery::Reconfigure(const NodeOptions& options) {
+absl::Status ClusterDiscovery::Reconfigure(const NodeOptions& options) {
   absl::StatusOr<Configured> configured = Read(options, options.members);
   if (!configured.ok()) return configured.status();
-  gate_->PostTo(weak_from_this(), [configured = *std::move(configured)](Discovery& self) mutable {
-    self.configured_ = std::move(configured);
-    const auto gone = [&](const std::string& name) {
-      return !self.configured_.members.contains(name);
-    };
-    std::erase_if(self.confirmed_, gone);
-    std::erase_if(self.aliases_, [&](const auto& alias) { return gone(alias.first); });
-    self.Publish();
-    self.Poll();
-  });
+  gate_->PostTo(
+      weak_from_this(), [configured = *std::move(configured)](ClusterDiscovery& self) mutable {
+        self.configured_ = std::move(configured);
+        const auto gone = [&](const std::string& name) {
+          return !self.configured_.members.contains(name);
+        };
+        std::erase_if(self.confirmed_, gone);
+        std::erase_if(self.aliases_, [&](const auto& alias) { return gone(alias.first); });
+        self.Publish();
+        self.Poll();
+      });
   return absl::OkStatus();
 }
 
-ClusterLists Discovery::lists() const {
+void ClusterDiscovery::Leave(std::function<void()> done) {
+  gate_->PostTo(weak_from_this(), [done = std::move(done)](ClusterDiscovery& self) {
+    self.leaving_ = true;
+    const auto left = std::make_shared<size_t>(self.sources_.size() + 1);
+    const auto one_done = [gate = self.gate_, left, done] {
+      gate->Post([left, done] {
+        if (--*left == 0) done();
+      });
+    };
+    for (const auto& [entry, members] : self.sources_) members->source().Leave(one_done);
+    one_done();
+  });
+}
+
+ClusterLists ClusterDiscovery::lists() const {
   std::lock_guard lock(mutex_);
   return lists_;
 }
 
 // --- The thread of io ---
 
-absl::StatusOr<Description> Discovery::Describe(const DescribeRequest& request) {
+absl::StatusOr<Description> ClusterDiscovery::Describe(const DescribeRequest& request) {
   if (!request.join.empty()) {
     const absl::StatusOr<std::string> name = HostName(request.join);
     if (!name.ok()) return name.status();
@@ -204,7 +236,7 @@ absl::StatusOr<Description> Discovery::Describe(const DescribeRequest& request) 
                      knowledge_->OwnClaim().id};
 }
 
-void Discovery::OnPeerEvent(const PeerEvent& event) {
+void ClusterDiscovery::OnPeerEvent(const PeerEvent& event) {
   if (event.kind == PeerEvent::Kind::kDisconnected) {
     knowledge_->OnDisconnected(event.peer.host);
   } else if (event.peer.host.find("://") != std::string::npos) {  // no client of ours
@@ -212,7 +244,7 @@ void Discovery::OnPeerEvent(const PeerEvent& event) {
   }
 }
 
-void Discovery::OnView(const absl::StatusOr<MembershipWatcher::ViewPtr>& view) {
+void ClusterDiscovery::OnView(const absl::StatusOr<MembershipWatcher::ViewPtr>& view) {
   if (!view.ok()) return;
   std::set<std::string> members;
   live_.clear();
@@ -222,44 +254,51 @@ void Discovery::OnView(const absl::StatusOr<MembershipWatcher::ViewPtr>& view) {
   }
   knowledge_->SetMembers(std::move(members));
   if (!aliases_.empty()) PollSoon();
-  views_.Next(IfAlive(this, &Discovery::OnView));
+  views_.Next(IfAlive(this, &ClusterDiscovery::OnView));
 }
 
-void Discovery::PollSoon() {
+void ClusterDiscovery::PollSoon() {
   next_poll_ = std::min(next_poll_, clock_->Now() + kPollAfterEvent);
   if (timer_.has_value()) timer_->Set(next_poll_);
 }
 
-void Discovery::Poll() {
+void ClusterDiscovery::Poll() {
   const TimePoint now = clock_->Now();
   next_poll_ = TimePoint::max();
+  if (joined_ != nullptr && joined_()) outside_since_ = now;
   std::erase_if(admitted_, [now](const auto& node) { return node.second <= now; });
   if (!client_) CheckNames(now);
   if (client_ && elects_) FollowVoters(now);
   if (joiner_ != nullptr) joiner_->Poll(now);
-
-  std::set<std::string> seeds = configured_.dns_seeds;
-  if (!elects_ || !configured_.voters.empty()) {
-    for (const auto& [seed, name] : aliases_) seeds.insert(seed);
-  }
-  std::erase_if(dns_, [&](const auto& entry) { return !seeds.contains(entry.first); });
-  for (const std::string& seed : seeds) {
-    std::shared_ptr<DnsMembers>& members = dns_[seed];
-    if (members == nullptr) {
-      members = std::make_shared<DnsMembers>(*ParseDnsSeed(seed, scheme_), manager_, gate_, log_);
-    }
-    members->Poll(now);
-  }
+  if (!leaving_) UpdateSources(now);
   Publish();
   // A list of names that are all confirmed needs no more work.
-  const bool settled = dns_.empty() && joiner_ == nullptr && allow_join_.empty() &&
+  const bool settled = sources_.empty() && joiner_ == nullptr && allow_join_.empty() &&
                        (client_ ? !elects_ : confirmed_.size() + 1 == configured_.members.size());
   if (settled || !timer_.has_value()) return;
   next_poll_ = std::min(next_poll_, now + kPollInterval);
   timer_->Set(next_poll_);
 }
 
-void Discovery::FollowVoters(TimePoint now) {
+void ClusterDiscovery::UpdateSources(TimePoint now) {
+  std::map<std::string, std::shared_ptr<Discovery>> wanted = configured_.sources;
+  if (!elects_ || !configured_.voters.empty()) {
+    for (const auto& [seed, name] : aliases_) wanted.emplace(seed, nullptr);
+  }
+  std::erase_if(sources_, [&](const auto& entry) { return !wanted.contains(entry.first); });
+  for (auto& [entry, source] : wanted) {
+    std::shared_ptr<DiscoveredMembers>& members = sources_[entry];
+    if (members == nullptr) {
+      if (source == nullptr) source = MakeDnsDiscovery(*ParseDiscoverySeed(entry), manager_);
+      members = std::make_shared<DiscoveredMembers>(source, manager_, scheme_, gate_, log_,
+                                                    [this] { PollSoon(); });
+      members->Start({.io = &io_, .clock = clock_, .self = own_endpoint_});
+    }
+    members->Poll(now);
+  }
+}
+
+void ClusterDiscovery::FollowVoters(TimePoint now) {
   if (now < follow_at_) return;
   // Only the response of a voter keeps us to the cluster's id. Any member knows who the voters are.
   for (const std::vector<std::string>& hosts : {knowledge_->LearnedVoters(), live_}) {
@@ -278,14 +317,14 @@ void Discovery::FollowVoters(TimePoint now) {
   }
 }
 
-void Discovery::CheckNames(TimePoint now) {
+void ClusterDiscovery::CheckNames(TimePoint now) {
   for (const std::string& seed : configured_.members) {
     // Another node may have responded while the member's address was on the move.
     if (seed != self_ && CoreAccess::Of(manager_)->IsNodeName(seed)) {
       aliases_.erase(seed);
       confirmed_.insert(seed);
     }
-    if (seed == self_ || confirmed_.contains(seed) || dns_.contains(seed)) continue;
+    if (seed == self_ || confirmed_.contains(seed) || sources_.contains(seed)) continue;
     const absl::StatusOr<Connection> connection = links_.To(seed, now);
     if (!connection.ok() || !asking_.insert(seed).second) continue;
     AskToDescribe(*connection, {}, gate_,
@@ -298,7 +337,8 @@ void Discovery::CheckNames(TimePoint now) {
   if (confirmed_.size() + 1 == configured_.members.size()) links_.Sweep();
 }
 
-void Discovery::OnName(const std::string& seed, const absl::StatusOr<Description>& response) {
+void ClusterDiscovery::OnName(const std::string& seed,
+                              const absl::StatusOr<Description>& response) {
   asking_.erase(seed);
   if (!configured_.members.contains(seed) || confirmed_.contains(seed)) return;
   if (response.ok() && response->member != seed) {
@@ -310,7 +350,35 @@ void Discovery::OnName(const std::string& seed, const absl::StatusOr<Description
   Publish();
 }
 
-ClusterLists Discovery::Derive() const {
+std::set<std::string> ClusterDiscovery::AddDiscovered(ClusterLists& lists) const {
+  std::set<std::string> found;
+  for (const auto& [entry, source] : sources_) {
+    if (!source->problem().empty()) lists.problems.push_back(source->problem());
+    for (const auto& [name, endpoint] : source->members()) {
+      found.insert(name);
+      if (name == self_) lists.zone = endpoint.zone;
+      // A name that is an address needs no other, and may have chosen one of several networks.
+      const HostUrl url = *ParseHostUrl(name);
+      if (!endpoint.address.empty() && url.port == endpoint.port && !IsIpAddress(url.host)) {
+        lists.addresses[name] = endpoint.address;
+      }
+    }
+  }
+  lists.contacts.insert(lists.contacts.end(), found.begin(), found.end());
+  const bool outside = !client_ && clock_->Now() >= outside_since_ + kListedWithin;
+  if (outside && !sources_.empty() && !found.contains(self_)) {
+    const std::string source = sources_.begin()->second->source().name();
+    lists.fault = absl::UnavailableError(absl::StrCat(
+        source,
+        " does not list this node, so the other members can't find it. It must list members before "
+        "they are ready",
+        source.starts_with("DNS") ? "; in Kubernetes, set publishNotReadyAddresses" : "",
+        lists.problems.empty() ? "" : absl::StrCat(" (", lists.problems.front(), ")")));
+  }
+  return found;
+}
+
+ClusterLists ClusterDiscovery::Derive() const {
   ClusterLists lists;
   for (const auto& [name, until] : admitted_) lists.contacts.push_back(name);
   if (joiner_ != nullptr) {
@@ -324,11 +392,9 @@ ClusterLists Discovery::Derive() const {
   std::vector<std::string> named;
   for (const std::string& member : configured_.members) {
     const bool votes = std::count(configured_.voters.begin(), configured_.voters.end(), member) > 0;
-    if (votes || !dns_.contains(member)) named.push_back(member);
+    if (votes || !sources_.contains(member)) named.push_back(member);
   }
-  std::set<std::string> found;
-  for (const auto& [seed, members] : dns_) found.merge(members->names());
-  lists.contacts.insert(lists.contacts.end(), found.begin(), found.end());
+  std::set<std::string> found = AddDiscovered(lists);
   // DNS may show each side of a partition only itself, so named members make better seeds.
   lists.seeds = named;
   if (configured_.voters.empty() && named.size() <= (client_ ? 0 : 1)) {
@@ -346,7 +412,7 @@ ClusterLists Discovery::Derive() const {
     lists.voters.insert(lists.voters.end(), learned.begin(), learned.end());
   }
   lists.election = {.voters = lists.voters, .members = named};
-  lists.open = !dns_.empty() || !allow_join_.empty();
+  lists.open = !sources_.empty() || !configured_.sources.empty() || !allow_join_.empty();
   if (configured_.voters.empty() && !aliases_.empty()) {
     const auto& [seed, name] = *aliases_.begin();
     lists.fault = VotersNeeded(absl::StrCat(seed, " responds as ", name, ", so it"));
@@ -362,13 +428,14 @@ ClusterLists Discovery::Derive() const {
   return lists;
 }
 
-void Discovery::Publish() {
+void ClusterDiscovery::Publish() {
   const ClusterLists lists = Derive();
   knowledge_->SetNames(
       {.configured = joiner_ != nullptr ? std::set{joiner_->address()} : configured_.members,
        .discovered = {lists.contacts.begin(), lists.contacts.end()},
        .voters = lists.voters,
-       .seeds = lists.seeds});
+       .seeds = lists.seeds,
+       .addresses = lists.addresses});
   ClusterLists before;
   {
     std::lock_guard lock(mutex_);
@@ -380,6 +447,11 @@ void Discovery::Publish() {
     log_->Log(LogLevel::kWarning, std::string(lists.fault.message()));
   }
   changed_(lists);
+  for (const auto& [name, address] : lists.addresses) {
+    const auto known = before.addresses.find(name);
+    if (known != before.addresses.end() && known->second == address) continue;
+    if (const auto peer = CoreAccess::Of(manager_)->FindCaller(name)) peer->DialNow();
+  }
 }
 
 }  // namespace grid::internal
