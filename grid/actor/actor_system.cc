@@ -3,7 +3,7 @@
 #include <utility>
 
 #include "absl/strings/str_cat.h"
-#include "grid/actor/internal/host/system_core.h"
+#include "grid/actor/internal/system/system_core.h"
 #include "grid/actor/kind_starter.h"
 
 namespace grid {

@@ -1,6 +1,7 @@
 #include "grid/actor/kind.h"
 
 #include "absl/strings/str_cat.h"
+#include "absl/strings/str_join.h"
 
 namespace grid {
 
@@ -85,6 +86,31 @@ std::string KindTable::PathsStartedByCalls() const {
     if (kind.activation.on_call()) absl::StrAppend(&paths, paths.empty() ? "" : ",", path);
   }
   return paths;
+}
+
+Attributes KindTable::MemberAttributes() const {
+  std::string supervised, placements;
+  std::map<std::string, std::vector<size_t>> by_placement;
+  size_t position = 0;
+  for (const auto& [path, kind] : kinds_) {
+    if (kind.activation.count() != nullptr || kind.activation.each_member()) {
+      absl::StrAppend(&supervised, supervised.empty() ? "" : ",", path);
+    }
+    if (kind.placement != Placement::Spread())
+      by_placement[kind.placement.ToString()].push_back(position);
+    ++position;
+  }
+  for (const auto& [placement, kinds] : by_placement) {
+    const std::string line =
+        absl::StrCat(placements.empty() ? "" : "\n", absl::StrJoin(kinds, ","), " ", placement);
+    if (placements.size() + line.size() <= kMaxAttributeValueBytes) placements += line;
+  }
+  Attributes attributes = {{Member::kKinds, Paths()},
+                           {Member::kStartedByCalls, PathsStartedByCalls()},
+                           {Member::kSupervised, supervised},
+                           {Member::kPlacements, placements}};
+  std::erase_if(attributes, [](const auto& attribute) { return attribute.second.empty(); });
+  return attributes;
 }
 
 }  // namespace grid

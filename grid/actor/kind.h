@@ -152,6 +152,8 @@ class KindTable {
   std::string Paths() const;
   // For Member::kStartedByCalls.
   std::string PathsStartedByCalls() const;
+  // Those two, Member::kSupervised and Member::kPlacements, unless they are empty.
+  Attributes MemberAttributes() const;
 
  private:
   std::map<std::string, Kind> kinds_;

@@ -7,6 +7,7 @@
 #include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
 #include "grid/actor/actor_metrics.h"
+#include "grid/actor/internal/supervise/hosted_kinds.h"
 #include "grid/actor/internal/supervise/member_caller.h"
 #include "grid/actor/kind_host.h"
 #include "grid/base/if_alive.h"
@@ -20,6 +21,7 @@
 namespace grid {
 
 using internal::IfAlive;
+using internal::KindPathOf;
 using internal::StartAnswer;
 using internal::StopAnswer;
 
@@ -34,19 +36,6 @@ std::chrono::milliseconds Millis(Duration duration) {
 constexpr std::chrono::minutes kHostsRemembered{10};
 
 absl::Status EndedError() { return absl::CancelledError("the starter has stopped"); }
-
-// The path of the kind that `name` belongs to, as the members say; its realm/kind where none does.
-Path KindPathOf(const MembershipView& view, const Name& name) {
-  std::string_view best;
-  for (const Member& member : view.members) {
-    const std::string_view hosted = HostedKind(member, name);
-    if (hosted.size() > best.size()) best = hosted;
-  }
-  if (!best.empty()) {
-    if (absl::StatusOr<Path> path = Path::Parse(best); path.ok()) return *std::move(path);
-  }
-  return *Path::Parse(absl::StrCat(std::string(name.realm()), "/", std::string(name.kind())));
-}
 
 // Whether actors can be started on `member`, now or once it has joined or responds again.
 bool TakesStarts(const Member& member) {
@@ -158,6 +147,12 @@ class KindStarter::Core final : public std::enable_shared_from_this<Core> {
   };
 
   void OnView(const absl::StatusOr<MembershipWatcher::ViewPtr>& view);
+  // The Kind of `name`, if this process has it.
+  const Kind* OwnKind(const Name& name) const {
+    return options_.host != nullptr ? options_.host->kinds().Find(name) : nullptr;
+  }
+  // That of its Kind, here or on its hosts.
+  Placement PlacementFor(const Name& name) const;
   // Whether a call starts it, as the members say.
   bool IsStartedByCalls(const Name& name) const;
   // Whether a supervisor keeps it running, as far as this process knows.
@@ -217,10 +212,7 @@ void KindStarter::Core::Begin(StartRequest request,
   if (!refused.ok()) {
     return completion.Complete(&io(), WithDelivery(std::move(refused), Delivery::kNotSent));
   }
-  const Kind* const kind =
-      options_.host != nullptr ? options_.host->kinds().Find(request.name) : nullptr;
-  Placement placement =
-      request.placement.value_or(kind != nullptr ? kind->placement : Placement::Spread());
+  Placement placement = request.placement ? *request.placement : PlacementFor(request.name);
   const TimePoint deadline = clock_->Now() + request.policy.deadline;
   const Path kind_path = KindPathOf(*members_.View(), request.name);
   auto slot = completion.cancellation_slot();
@@ -298,27 +290,34 @@ void KindStarter::Core::OnResolved(const Operation& operation,
   FindNeighbours(operation);
 }
 
+Placement KindStarter::Core::PlacementFor(const Name& name) const {
+  if (const Kind* const kind = OwnKind(name)) return kind->placement;
+  const std::shared_ptr<const MembershipView> view = members_.View();
+  return internal::PlacementOf(*view, KindPathOf(*view, name));
+}
+
 bool KindStarter::Core::IsStartedByCalls(const Name& name) const {
-  const Kind* const ours = options_.host != nullptr ? options_.host->kinds().Find(name) : nullptr;
-  if (ours != nullptr) return ours->activation.on_call();
+  if (const Kind* const kind = OwnKind(name)) return kind->activation.on_call();
   // Its last host may have left so recently that it can be expected back.
   if (HostsLeft(name).has_value()) return true;
   const std::shared_ptr<const MembershipView> view = members_.View();
-  const std::string kind = KindPathOf(*view, name).text();
-  return std::any_of(view->members.begin(), view->members.end(), [&kind](const Member& member) {
-    const std::vector<std::string_view> kinds = member.KindsStartedByCalls();
-    return std::find(kinds.begin(), kinds.end(), kind) != kinds.end();
-  });
+  return internal::IsStartedByCalls(*view, KindPathOf(*view, name));
 }
 
 bool KindStarter::Core::IsKeptRunning(const Name& name) const {
-  const Kind* const kind = options_.host != nullptr ? options_.host->kinds().Find(name) : nullptr;
-  if (kind == nullptr || kind->activation.count() == nullptr) return false;
-  const std::string key = name.text().substr(kind->path.text().size() + 1);
+  const Kind* const kind = OwnKind(name);
+  const std::shared_ptr<const MembershipView> view = members_.View();
+  const Path path = kind != nullptr ? kind->path : KindPathOf(*view, name);
+  if (name.text().size() <= path.text().size()) return false;
+  const std::string key = name.text().substr(path.text().size() + 1);
   size_t index = 0;
   if (!absl::SimpleAtoi(key, &index) || absl::StrCat(index) != key) return false;
+  // Only a host can compute the count.
+  if (kind == nullptr) return internal::IsSupervised(*view, path);
+  if (kind->activation.each_member()) return index < view->members.size();
+  if (kind->activation.count() == nullptr) return false;
   try {
-    return index < kind->activation.count()(*members_.View());
+    return index < kind->activation.count()(*view);
   } catch (...) {
     return false;  // the supervisor logs it
   }
@@ -362,7 +361,7 @@ std::optional<TimePoint> KindStarter::Core::ExpectedAfter(const Name& name,
   const bool may_pass = absl::IsUnavailable(why) || absl::IsCancelled(why);
   if (!may_pass || DeliveryOf(why) == Delivery::kExecuted) return std::nullopt;
   const std::shared_ptr<const MembershipView> view = members_.View();
-  const Kind* const kind = options_.host != nullptr ? options_.host->kinds().Find(name) : nullptr;
+  const Kind* const kind = OwnKind(name);
   // Our own member may be missing from the first views.
   bool hosted = kind != nullptr && view->Find(members_.self()) == nullptr;
   for (const Member& member : view->members) {
@@ -373,14 +372,15 @@ std::optional<TimePoint> KindStarter::Core::ExpectedAfter(const Name& name,
   // The watch may not have reported this view yet.
   if (!hosted) return HostsLeft(name).value_or(clock_->Now());
   // Waiting does not help a placement that fits none of the hosts.
-  const bool constrained = kind != nullptr && kind->placement.mode() != Placement::Mode::kLeast &&
-                           view->Find(members_.self()) != nullptr;
+  const Placement placement = PlacementFor(name);
+  const bool constrained = placement.mode() != Placement::Mode::kLeast &&
+                           (kind == nullptr || view->Find(members_.self()) != nullptr);
   PlacementQuery query{.name = name};
   if (constrained) {
-    const auto known = neighbours_.find(kind->placement.argument());
+    const auto known = neighbours_.find(placement.argument());
     if (known != neighbours_.end()) query.beside = known->second.members;
   }
-  const bool fits = !constrained || Place(kind->placement, *view, query).ok();
+  const bool fits = !constrained || Place(placement, *view, query).ok();
   return fits ? std::optional(TimePoint::max()) : std::nullopt;
 }
 

@@ -1,7 +1,7 @@
 // IfAlive: binds a member function of an object that may be gone by the time of the call.
 //
 //   directory.Resolve(selector, timeout, IfAlive(this, &Location::OnResolved));
-//   alarms.At(until, IfAlive(this, &CallOperation::OnWaited, /*in_time=*/false));
+//   alarms.At(until, IfAlive(this, &LocationTable::EvictSelectors, keep, /*unused=*/false));
 //
 // The object is held during the call. Its class derives from std::enable_shared_from_this.
 #ifndef GRID_GRID_BASE_IF_ALIVE_H_

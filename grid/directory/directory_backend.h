@@ -44,6 +44,8 @@ struct LeaseCall {
   uint64_t replaces = 0;
   // Unless it succeeds the process that has the member's session, that session must first expire.
   ProcessId process = {};
+  // The member is about to register shared names, such as those that it lost in an outage.
+  bool returning = false;
 };
 
 struct LeaseGrant {

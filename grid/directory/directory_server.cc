@@ -173,7 +173,8 @@ absl::StatusOr<Outcome> ServeRenew(Registry& table, TimePoint now,
                                                         .seen_epoch = seen_epoch,
                                                         .holds = message.holds,
                                                         .replaces = message.replaces,
-                                                        .process = ProcessOf(message)},
+                                                        .process = ProcessOf(message),
+                                                        .returning = message.returning},
                                                        now);
   if (!grant.ok()) return grant.status();
   return Outcome{.fresh = grant->fresh,

@@ -69,6 +69,11 @@ absl::StatusOr<LeaseGrant> Registry::Renew(const LeaseCall& call, TimePoint now)
   if (const auto ended = ended_.find(call.member); ended != ended_.end()) {
     grant.earlier = ended->second;
   }
+  if (!call.returning) {
+    returning_until_.erase(call.member);
+  } else if (InGrace(now)) {
+    returning_until_[call.member] = session.expires;
+  }
   if (session.holds.size() >= call.holds) {
     awaited_.erase(call.member);
     claiming_until_.erase(call.member);
@@ -123,6 +128,7 @@ void Registry::EndSession(Sessions::iterator found) {
   if (session.flushed) --flushed_sessions_;
   expiries_.erase({session.expires, found->first});
   claiming_until_.erase(found->first);
+  returning_until_.erase(found->first);
   if (ended_.size() >= options_.limits.max_sessions) ended_.erase(ended_.begin());
   uint64_t& ended = ended_[found->first];
   ended = std::max(ended, session.incarnation);
@@ -148,6 +154,11 @@ bool Registry::AwaitsMembers(TimePoint now) const {
 bool Registry::InGrace(TimePoint now) const {
   return AwaitsMembers(now) || std::any_of(claiming_until_.begin(), claiming_until_.end(),
                                            [now](const auto& one) { return now < one.second; });
+}
+
+bool Registry::IsComplete(TimePoint now) const {
+  return !InGrace(now) && std::none_of(returning_until_.begin(), returning_until_.end(),
+                                       [now](const auto& one) { return now < one.second; });
 }
 
 std::optional<std::vector<std::string>> Registry::Holders(TimePoint now) const {

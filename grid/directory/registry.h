@@ -120,6 +120,9 @@ class Registry {
   std::optional<TimePoint> NextExpiry() const;
 
   bool InGrace(TimePoint now) const;
+  // Whether it lists all names of the live members. After the grace period, that waits for the
+  // members that were LeaseCall::returning in it, for a lease at the most.
+  bool IsComplete(TimePoint now) const;
   // Lets the grace period run to its end, unless all expected members are already done.
   void AwaitUnknownMembers() { awaits_unknown_ |= !awaited_.empty(); }
   // The members that may hold names, without clients; nullopt while some of them may be unknown.
@@ -177,12 +180,13 @@ class Registry {
   std::set<Watch*> watches_;
   // Each watch under its path, or under each of its names.
   std::map<std::string, std::set<Watch*>, std::less<>> watches_by_key_;
-  std::set<std::string> awaited_;                    // expected, and not done with their claims
-  bool awaits_unknown_;                              // there are more members than those
-  std::map<std::string, TimePoint> claiming_until_;  // LeaseGrant::reserved, by member
-  std::map<std::string, uint64_t> ended_;            // the greatest past incarnation, by member
-  std::map<std::string, Successor> successors_;      // by member
-  size_t free_entries_ = 0;                          // that don't count against max_entries
+  std::set<std::string> awaited_;                     // expected, and not done with their claims
+  bool awaits_unknown_;                               // there are more members than those
+  std::map<std::string, TimePoint> claiming_until_;   // LeaseGrant::reserved, by member
+  std::map<std::string, TimePoint> returning_until_;  // by member
+  std::map<std::string, uint64_t> ended_;             // the greatest past incarnation, by member
+  std::map<std::string, Successor> successors_;       // by member
+  size_t free_entries_ = 0;                           // that don't count against max_entries
   uint64_t last_epoch_ = 0;
   uint64_t reserved_epochs_ = UINT64_MAX;
   size_t flushed_sessions_ = 0;

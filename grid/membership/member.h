@@ -36,6 +36,11 @@ struct Member {
   static constexpr char kKinds[] = "kinds";  // paths of the kinds it hosts, separated by commas
   // The paths in kKinds whose actors are activated by their first message.
   static constexpr char kStartedByCalls[] = "started-by-calls";
+  // The paths in kKinds of which a supervisor keeps a number of actors running.
+  static constexpr char kSupervised[] = "supervised";
+  // A line for each placement other than "spread": the positions of its kinds in kKinds, from 0 and
+  // separated by commas, then a space and the placement.
+  static constexpr char kPlacements[] = "placements";
   static constexpr char kDraining[] = "draining";  // "true": leaving
   static constexpr char kZone[] = "zone";          // members of one zone are near each other
 

@@ -20,6 +20,11 @@ constexpr std::chrono::seconds kAskAgain{10};
 // How long an endpoint is kept that is neither listed nor connected. The next partial list may have it.
 constexpr std::chrono::seconds kKeepUnlisted{10};
 
+// A transport other than TCP may have names as its addresses.
+bool IsValidAddress(const std::string& address) {
+  return address.empty() || IsIpAddress(address) || HostName(address + ":1").ok();
+}
+
 const std::string& PlaceName(const Endpoint& endpoint) {
   return endpoint.address.empty() ? endpoint.host : endpoint.address;
 }
@@ -65,7 +70,7 @@ void DiscoveredMembers::OnReport(absl::StatusOr<std::vector<Endpoint>> endpoints
     const Key key{endpoint.host, endpoint.port, endpoint.address};
     const absl::StatusOr<std::string> name =
         endpoint.member.empty() ? std::string() : HostName(endpoint.member, scheme_);
-    if (!name.ok() || !(endpoint.address.empty() || IsIpAddress(endpoint.address))) {
+    if (!name.ok() || !IsValidAddress(endpoint.address)) {
       Warn(absl::StrCat("an endpoint has an invalid name or address: ", Printable(endpoint.member),
                         " ", Printable(endpoint.address)));
       continue;

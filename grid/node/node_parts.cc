@@ -132,13 +132,8 @@ absl::Status NodeParts::MakeActors(Manager& manager, KindTable kinds) {
 
 absl::Status NodeParts::MakeMembers(Manager& manager) {
   const ManagerOptions& common = options_.manager;
-  Attributes attributes;
-  const auto tell = [&attributes](const char* key, std::string value) {
-    if (!value.empty()) attributes[key] = std::move(value);
-  };
-  tell(Member::kKinds, kinds_->kinds().Paths());
-  tell(Member::kStartedByCalls, kinds_->kinds().PathsStartedByCalls());
-  tell(Member::kZone, options_.zone);
+  Attributes attributes = kinds_->kinds().MemberAttributes();
+  if (!options_.zone.empty()) attributes[Member::kZone] = options_.zone;
   auto members = ClusterMembership::Make(manager, *names_.directory,
                                          {.io = &io_,
                                           .seeds = discovery_->lists().seeds,
@@ -191,10 +186,8 @@ void NodeParts::StartRebalancer() {
 
 absl::Status NodeParts::AddKinds(const KindTable& added) {
   if (absl::Status status = kinds_->Add(added); !status.ok()) return status;
-  AttributeChanges changes = {{Member::kKinds, kinds_->kinds().Paths()}};
-  if (const std::string paths = kinds_->kinds().PathsStartedByCalls(); !paths.empty()) {
-    changes[Member::kStartedByCalls] = paths;
-  }
+  const Attributes attributes = kinds_->kinds().MemberAttributes();
+  AttributeChanges changes(attributes.begin(), attributes.end());
   // After an error the change is still published, as soon as that is possible.
   members_->Change(std::move(changes), [](const absl::Status&) {});
   // These parts are destroyed by a later event of `io_`.

@@ -73,8 +73,9 @@ TEST_F(ReconnectTest, DialsThatHang_TakeNoLongerThanTheirTimeOut) {
   const uint64_t before = cluster().network().stats().dials;
   cluster().RunFor(seconds(60));
   const uint64_t dials = cluster().network().stats().dials - before;
-  EXPECT_GE(dials, 25u);
-  EXPECT_LE(dials, 31u);
+  // Both ends dial.
+  EXPECT_GE(dials, 2 * 25u);
+  EXPECT_LE(dials, 2 * 31u);
   cluster().Heal(0, 1);
   EXPECT_TRUE(cluster().RunUntilConnected(0, 1, seconds(5)));
 }

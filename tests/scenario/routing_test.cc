@@ -48,6 +48,10 @@ class RoutingTest : public ::testing::Test {
       const Kind::Factory factory = KindFactory([] { return std::make_unique<Doubler>(); });
       KindTable table;
       Kind cart{.path = *Path::Parse("r/cart"), .factory = factory};
+      if (broken_)
+        cart.factory = [this, factory](const StartArguments& start) {
+          return broken_ ? absl::InternalError("no database") : factory(start);
+        };
       cart.activation = Activation::OnCall();
       cart.placement = placement_;
       cart.rebalance = rebalance_;
@@ -86,6 +90,7 @@ class RoutingTest : public ::testing::Test {
   Placement placement_ = Placement::Spread();
   size_t rebalance_ = 0;
   bool hosts_carts_ = true;  // for members that start from now on
+  bool broken_ = false;      // the same, and for as long as it stays set
   std::optional<testing::Simulation> cluster_;
 };
 
@@ -278,6 +283,66 @@ TEST_F(RoutingTest, AfterARestart_IdleActorsMoveUntilTheMembersAreEven_AtTheirRa
   }
   EXPECT_NEAR(stats[0].actors->rebalanced + stats[1].actors->rebalanced, 50, 4);
   EXPECT_EQ(stats[2].actors->rebalanced, 0u);
+}
+
+TEST_F(RoutingTest, AMemberAtWhichStartsFailCostsFewActors_AndGetsItsShareOnceItWorks) {
+  rebalance_ = 20;
+  Make(3);
+  cluster_->Stop(2);
+  for (int i = 0; i < 150; ++i) ASSERT_TRUE(Call(0, Cart(i)).ok());
+  broken_ = true;
+  cluster_->Start(2);
+  cluster_->RunFor(seconds(60));
+  EXPECT_GE(Actors(0) + Actors(1), 150u - 2 * 3) << "each has tried after 0, 10 and 30 s";
+  broken_ = false;
+  cluster_->RunFor(seconds(60));
+  EXPECT_NEAR(Actors(2), 48, 2);
+}
+
+TEST_F(RoutingTest, ANodeWithoutTheKindHeedsItsPlacement) {
+  placement_ = Placement::On("http://node1:9000");
+  Make(3);
+  cluster_->Stop(2);
+  hosts_carts_ = false;
+  cluster_->Start(2);
+  cluster_->RunFor(seconds(10));
+  for (int i = 0; i < 20; ++i) EXPECT_EQ(Call(2, Cart(i)).value().from.member, "http://node1:9000");
+}
+
+// The publisher waits for each publication, as in the manual.
+TEST_F(RoutingTest, ASubscriberThatDoesNotRespondHoldsUpNoOther_AndCatchesUpWithinItsBound) {
+  for (const size_t max_behind : {1'000, 20}) {
+    Make(5);
+    std::vector<int> healthy, absent;
+    Subscribe(3, "r/news/healthy", &healthy);
+    Subscribe(4, "r/news/absent", &absent);
+    const Publisher news(
+        cluster_->actors(0).To(Selector::Under(*Path::Parse("r/news")), Routing::All()),
+        {.max_behind = max_behind});
+    std::vector<int> missed;
+    const auto publish = [&](int number) {
+      testing::Probe<absl::StatusOr<PublishReport>> published("Publish");
+      news.Publish(kNews, number, published.Handler());
+      const PublishReport report = Await(published).value();
+      for (const PublishReport::Failure& failure : report.failed) {
+        EXPECT_EQ(failure.target.name, N("r/news/absent"));
+        if (DeliveryOf(failure.status) == Delivery::kNotSent) missed.push_back(number);
+      }
+    };
+    for (int i = 0; i < 10; ++i) publish(i);
+    cluster_->SetSuspended(4, true);
+    const TimePoint suspended = cluster_->cluster().Now();
+    for (int i = 10; i < 100; ++i) publish(i);
+    EXPECT_LT(cluster_->cluster().Now() - suspended, seconds(6));
+    cluster_->SetSuspended(4, false);
+    cluster_->RunFor(seconds(5));
+    publish(100);
+    EXPECT_EQ(healthy.size(), 101u);
+    EXPECT_EQ(missed.size(), max_behind == 20 ? 90u - 21 : 0u);
+    EXPECT_EQ(absent.size() + missed.size(), 101u);
+    EXPECT_TRUE(std::is_sorted(absent.begin(), absent.end()));
+    EXPECT_EQ(news.Stats().missed, missed.size());
+  }
 }
 
 }  // namespace

@@ -7,6 +7,7 @@
 #include <boost/asio/cancellation_signal.hpp>
 #include <deque>
 #include <functional>
+#include <map>
 #include <memory>
 #include <numeric>
 #include <string>
@@ -301,6 +302,51 @@ TEST_F(TopicStreamsTest, ServerInterceptorsSeeEachMessageOfAStream) {
   EXPECT_THAT(Failed(), ElementsAre(9));
   EXPECT_EQ(seen, 4);
   EXPECT_EQ(heard->numbers(), UpTo(8));
+  TearDown();
+  cluster_.reset();
+}
+
+TEST_F(TopicStreamsTest, ClientInterceptorsAddMetadataToAStream_RefuseMessages_AndSeeOutcomes) {
+  std::map<std::string, int> outcomes;
+  const auto client = [&](InterceptedCall& call) {
+    if (call.route().handler != internal::kTopicStream) return absl::OkStatus();
+    call.OnOutcome([&](const absl::Status& outcome) { ++outcomes[outcome.ok() ? "ok" : "error"]; });
+    const bool refused = call.route().message_type == kItems.name();
+    return refused && call.route().target == "r/topic/b"
+               ? absl::PermissionDeniedError("no")
+               : call.SetMetadata("to", call.route().target);
+  };
+  int marked = 0;
+  const auto server = [&](InterceptedCall& call) {
+    if (call.route().handler == internal::kTopicStream) {
+      marked += call.metadata().Find("to") == call.route().target;
+    }
+    return absl::OkStatus();
+  };
+  Make({.adjust = [&](int, ManagerOptions& options) {
+    options.client_interceptors = {client};
+    options.server_interceptors = {server};
+  }});
+  const auto a = std::make_shared<Heard>(), b = std::make_shared<Heard>();
+  ASSERT_TRUE(Subscribe(2, "r/topic/a", a).ok() && Subscribe(2, "r/topic/b", b).ok());
+  {
+    const Publisher publisher = Streaming(0, {.attempts = 1});
+    outcomes.clear();
+    marked = 0;
+    Begin(publisher, 3);
+    testing::Probe<Published> refused("refused");
+    publisher.Publish(kItems, {1}, refused.Handler());
+    Begin(publisher, 3);
+    const PublishReport report = Await(refused).value();
+    ASSERT_EQ(report.failed.size(), 1u);
+    EXPECT_TRUE(absl::IsPermissionDenied(report.failed[0].status)) << report.failed[0].status;
+    EXPECT_EQ(DeliveryOf(report.failed[0].status), Delivery::kNotSent);
+    EXPECT_THAT(Failed(), ::testing::IsEmpty());
+  }
+  EXPECT_EQ(a->numbers(), UpTo(12));
+  EXPECT_THAT(b->numbers(), ElementsAre(1, 2, 3, 4, 5, 6, 7, 8, 10, 11, 12));
+  EXPECT_EQ(marked, 13);
+  EXPECT_EQ(outcomes, (std::map<std::string, int>{{"error", 1}, {"ok", 13}}));
   TearDown();
   cluster_.reset();
 }

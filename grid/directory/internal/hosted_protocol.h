@@ -68,7 +68,8 @@ struct LeaseMessage {
   uint64_t holds = 0;
   uint64_t replaces = 0;
   uint64_t process = 0, lock = 0;  // ProcessId
-  MSGPACK_DEFINE_MAP(incarnation, seen_epoch, holds, replaces, process, lock);
+  bool returning = false;
+  MSGPACK_DEFINE_MAP(incarnation, seen_epoch, holds, replaces, process, lock, returning);
 };
 struct RegisterMessage {
   uint64_t incarnation = 0;

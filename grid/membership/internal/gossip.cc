@@ -214,7 +214,10 @@ std::vector<std::string> Gossip::Unreachable() {
 void Gossip::PublishUnreachable() {
   size_t count = 0;
   for (const auto& [name, known] : roster_.known()) {
-    const bool broken = known.contact.link_broken.has_value() && known.contact.failed();
+    // One lost message is not worth telling all members.
+    const std::optional<Duration>& since = known.contact.link_broken;
+    const bool broken = since.has_value() && running_ - *since >= roster_.options().lost / 2 &&
+                        known.contact.failed();
     count += broken && known.alive() && !roster_.IsJoining(known);
   }
   if (count != unreachable_ && roster_.Set(kUnreachableKey, std::to_string(count)).ok()) {

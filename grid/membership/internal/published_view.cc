@@ -60,6 +60,8 @@ void PublishedView::Publish(std::vector<Member> members, bool majority) {
 }
 
 void PublishedView::End(const absl::Status& why) {
+  // Watchers may outlive `io_`.
+  gate_->Close();
   for (const auto& watch : Watches()) watch->End(why);
 }
 

@@ -144,6 +144,8 @@ void SharedValues::Deliver() {
 
 void SharedValues::End(const absl::Status& why) {
   ended_ = why;
+  // Watchers may outlive `io_`.
+  gate_->Close();
   for (const auto& watch : Watches()) watch->End(why);
   while (!agreements_.empty()) EndAgreement(agreements_.begin()->first, why);
 }

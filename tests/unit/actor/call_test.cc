@@ -180,7 +180,10 @@ TEST_F(CallTest, EachAttemptGoesToWhoeverIsNext) {
 // Where letters arrive that nobody waits for.
 class CallBox final : public internal::LetterBox {
  public:
-  void Put(Letter&&) override { ADD_FAILURE() << "a MessageCarrier brings these"; }
+  bool Put(Letter&&) override {
+    ADD_FAILURE() << "a MessageCarrier brings these";
+    return false;
+  }
   bool PutAtOnce(Letter& letter) override {
     if (!has_room) return false;
     EXPECT_NE(letter.acknowledge, Acknowledgement::kProcessed);

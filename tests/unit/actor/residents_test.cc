@@ -16,9 +16,10 @@ namespace {
 
 class Box final : public LetterBox {
  public:
-  void Put(Letter&& letter) override {
+  bool Put(Letter&& letter) override {
     ++letters;
     letter.reply.Answer(Buffer::CopyOf("taken"));
+    return true;
   }
   int letters = 0;
 };
@@ -48,8 +49,10 @@ class ResidentsTest : public ::testing::Test {
   }
   static Name N(const char* name) { return *Name::Parse(name); }
 
-  Residents residents_{"http://a:1", std::make_shared<RememberedCalls>(
-                                         std::make_shared<testing::VirtualClock>(), 10, 1000)};
+  const std::shared_ptr<testing::VirtualClock> clock_ = std::make_shared<testing::VirtualClock>();
+  // No letter is held in these tests, so they need no alarms.
+  Residents residents_{"http://a:1", std::make_shared<RememberedCalls>(clock_, 10, 1000), clock_,
+                       nullptr};
 };
 
 TEST_F(ResidentsTest, ALetterIsForOneEpochOfAName) {

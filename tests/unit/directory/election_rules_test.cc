@@ -367,6 +367,8 @@ TEST_F(ElectionRulesTest, ANewLeaderWaitsForTheEarlierProcessOfAMember) {
 
 TEST_F(ElectionRulesTest, AHandoverDoesNotEndTheWaitForAnEarlierProcess) {
   Make({"a", "b", "c"});
+  Request("b", {.wanted = true, .leads = true});
+  Request("b", {.leaving = true, .handover = {9, {"b"}}});
   others_ = {{"b", Voter()}, {"c", Voter()}};
   for (auto& [name, voter] : others_) voter.handover = {.incarnation = 9, .holders = {"b"}};
   others_["c"].replaced = true;

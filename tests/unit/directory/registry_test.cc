@@ -117,6 +117,26 @@ TEST_F(RegistryTest, GraceTime_EndsEarlyWhenEveryMemberIsSettled) {
   EXPECT_FALSE(registry.InGrace(now_));
 }
 
+TEST_F(RegistryTest, ItIsCompleteOnceTheSharedNamesAreBack_OrALeaseHasPassed) {
+  for (const bool come_back : {true, false}) {
+    Registry registry({.grace_end = now_ + seconds(15), .expected = {"a"}});
+    const LeaseCall returning{.member = "a", .incarnation = 1, .returning = true};
+    ASSERT_TRUE(registry.Renew(returning, now_).ok());
+    EXPECT_FALSE(registry.InGrace(now_)) << "so that it can register them";
+    now_ += seconds(14);
+    ASSERT_TRUE(registry.Renew(returning, now_).ok());
+    EXPECT_FALSE(registry.IsComplete(now_));
+    if (come_back) {
+      ASSERT_TRUE(Renew(registry, "a", 1).ok());
+    } else {
+      now_ += seconds(1);
+    }
+    EXPECT_TRUE(registry.IsComplete(now_));
+    ASSERT_TRUE(registry.Renew(returning, now_).ok());
+    EXPECT_TRUE(registry.IsComplete(now_)) << "it never becomes incomplete again";
+  }
+}
+
 TEST_F(RegistryTest, AGracePeriodThatHasEnded_NeverBeginsAgain) {
   Registry registry({.grace_end = now_ + seconds(15), .expected = {"a", "b"}});
   ASSERT_TRUE(Renew(registry, "a", 1).ok() && Renew(registry, "b", 1).ok());

@@ -60,7 +60,8 @@ LocalDelivery To(const DeliverHeader& header, size_t index) {
   return {.name = header.targets[index].name,
           .epoch = header.targets[index].epoch,
           .deduplicate = std::chrono::milliseconds(header.deduplicate_ms),
-          .call = header.call};
+          .call = header.call,
+          .order = header.targets.size() == 1 ? header.order : DeliveryOrder()};
 }
 
 Buffer Encoded(LetterOutcome&& outcome, const RequestContext& context) {
@@ -270,7 +271,9 @@ void DeliveryServer::ServeOne(Buffer request, RequestContext& context, SingleRep
     return reply(Encoded(RejectedLetter(arrived.status()), context));
   }
   if (absl::Status admitted = Admit(1); !admitted.ok()) {
-    return reply(Encoded(std::move(admitted), context));
+    const uint64_t sender = Residents::SenderKey(context.caller());
+    reply(Encoded(std::move(admitted), context));
+    return residents_->Skip(To(arrived->header, 0), sender);
   }
   Letter letter = LetterOf(*arrived, context, std::move(request), arrived->type_offset);
   letter.sender = SenderOf(*arrived, context);
@@ -312,7 +315,9 @@ void DeliveryServer::Deliver(const LocalDelivery& to, Letter&& letter,
                              const RequestContext& context) {
   const InterceptorChain* const chain = context.interceptors();
   if (chain != nullptr && !chain->empty()) [[unlikely]] {
-    if (!Intercept(*chain, context.handler(), to, letter)) return;
+    if (!Intercept(*chain, context.handler(), to, letter)) {
+      return residents_->Skip(to, Residents::SenderKey(letter.sender->process));
+    }
   }
   residents_->Deliver(to, std::move(letter));
 }

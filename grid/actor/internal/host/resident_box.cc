@@ -49,12 +49,13 @@ ResidentBox::ResidentBox(std::shared_ptr<ActorRuntime> runtime, Name name,
 
 // --- Letters ---
 
-void ResidentBox::Put(Letter&& letter) {
+bool ResidentBox::Put(Letter&& letter) {
   if (letter.arrived == TimePoint()) letter.arrived = runtime_->clock->Now();
-  if (letter.acknowledge != Acknowledgement::kProcessed || !Queue(letter)) PutAndSettle(letter);
+  return (letter.acknowledge == Acknowledgement::kProcessed && Queue(letter)) ||
+         PutAndSettle(letter);
 }
 
-void ResidentBox::PutAndSettle(Letter& letter) {
+bool ResidentBox::PutAndSettle(Letter& letter) {
   ReplyToken accepted;
   if (letter.acknowledge == Acknowledgement::kAccepted) accepted = std::move(letter.reply);
   const TimePoint now = letter.arrived;
@@ -68,10 +69,12 @@ void ResidentBox::PutAndSettle(Letter& letter) {
   }();
   if (wake) Wake();
   // Only now: what its sender sends next comes behind it.
-  if (accepted) accepted.Answer(Buffer());
+  const bool acknowledged = static_cast<bool>(accepted);
+  if (acknowledged) accepted.Answer(Buffer());
   const bool waiting = put.outcome == MailboxQueue::Outcome::kWaiting;
   if (waiting && deadline != Letter::kNoDeadline) AskAlarm(deadline);
   Settle(letter, put);
+  return acknowledged || waiting || put.outcome == MailboxQueue::Outcome::kQueued;
 }
 
 bool ResidentBox::PutAtOnce(Letter& letter) {
@@ -135,13 +138,13 @@ void ResidentBox::Settle(Letter& letter, MailboxQueue::PutResult& put) const {
   if (put.delivered) put.delivered.Answer(Buffer());
   for (Letter& dropped : put.dropped) {
     Count(runtime_->counters[&ActorStats::dropped_oldest]);
-    RefuseFull(dropped);
+    dropped.reply.Refuse(AsDropped(FullError()));
   }
   if (put.outcome == Outcome::kWaiting) Count(runtime_->counters[&ActorStats::waited]);
   if (put.outcome == Outcome::kClosed) RefuseClosed(letter);
   if (put.outcome == Outcome::kFull) {
     Count(runtime_->counters[&ActorStats::rejected_full]);
-    RefuseFull(letter);
+    letter.reply.Refuse(FullError());
   }
   if (put.outcome == Outcome::kNoCredit && !RefuseLate(letter, runtime_->clock->Now())) {
     Count(runtime_->counters[&ActorStats::waiting_rejected]);
@@ -151,10 +154,10 @@ void ResidentBox::Settle(Letter& letter, MailboxQueue::PutResult& put) const {
   }
 }
 
-void ResidentBox::RefuseFull(Letter& letter) const {
-  letter.reply.Refuse(absl::ResourceExhaustedError(
-      absl::StrCat(name_.text(), ": the mailbox is full: ", mailbox_.capacity, " messages or ",
-                   mailbox_.max_bytes, " bytes")));
+absl::Status ResidentBox::FullError() const {
+  return absl::ResourceExhaustedError(absl::StrCat(name_.text(),
+                                                   ": the mailbox is full: ", mailbox_.capacity,
+                                                   " messages or ", mailbox_.max_bytes, " bytes"));
 }
 
 void ResidentBox::RefuseClosed(std::vector<Letter> letters) const {

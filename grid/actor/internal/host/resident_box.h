@@ -64,7 +64,7 @@ class ResidentBox : public LetterBox, public std::enable_shared_from_this<Reside
   uint64_t epoch() const { return epoch_; }
   const LeaseToken& lease() const { return lease_; }
 
-  void Put(Letter&& letter) final;
+  bool Put(Letter&& letter) final;
   bool PutAtOnce(Letter& letter) final;
   size_t waiting() final;
   double fill() final {
@@ -136,10 +136,10 @@ class ResidentBox : public LetterBox, public std::enable_shared_from_this<Reside
   // Queues a letter that needs no acknowledgement now. False: there is no room, and it is unchanged.
   bool Queue(Letter& letter);
   // Put, for every other letter.
-  void PutAndSettle(Letter& letter);
+  bool PutAndSettle(Letter& letter);
   // After a Put: answers the letter if it was refused, and those that made room for it.
   void Settle(Letter& letter, MailboxQueue::PutResult& put) const;
-  void RefuseFull(Letter& letter) const;
+  absl::Status FullError() const;
   void RefuseExpired(Letter& letter) const;
 
   const Name name_;

@@ -1,6 +1,10 @@
 #include "grid/actor/internal/host/residents.h"
 
 #include <algorithm>
+#include <bit>
+#include <functional>
+#include <iterator>
+#include <optional>
 #include <utility>
 
 #include "absl/hash/hash.h"
@@ -8,6 +12,7 @@
 #include "grid/actor/actor_options.h"
 #include "grid/actor/target.h"
 #include "grid/base/abseil_compat.h"
+#include "grid/base/if_alive.h"
 #include "grid/base/prefetch.h"
 
 namespace grid::internal {
@@ -22,6 +27,11 @@ size_t HashOf(absl::string_view name) { return absl::Hash<absl::string_view>()(n
 
 }  // namespace
 
+uint64_t Residents::SenderKey(const Caller& process) {
+  const auto halves = std::bit_cast<std::array<uint64_t, 2>>(process.instance);
+  return halves[0] ^ halves[1];
+}
+
 void Residents::BeginClaim(const Name& name) {
   Shard& shard = ShardOf(HashOf(name.text()));
   std::lock_guard lock(shard.mutex);
@@ -32,21 +42,39 @@ void Residents::BeginClaim(const Name& name) {
 
 void Residents::EndClaim(const Name& name) {
   Shard& shard = ShardOf(HashOf(name.text()));
-  std::vector<Early> letters;
   {
     std::lock_guard lock(shard.mutex);
-    const auto found = shard.claims.find(name.text());
-    letters.swap(found->second.letters);
-    if (--found->second.registrations == 0) shard.claims.erase(found);
+    --shard.claims.find(name.text())->second.registrations;
   }
-  DeliverEarly(name, std::move(letters));
+  DeliverEarly(name);
 }
 
-void Residents::DeliverEarly(const Name& name, std::vector<Early> letters) {
-  for (Early& early : letters) {
-    early.to.name = name.text();
-    Deliver(early.to, std::move(early.letter));
+void Residents::DeliverEarly(const Name& name) {
+  Shard& shard = ShardOf(HashOf(name.text()));
+  std::unique_lock lock(shard.mutex);
+  auto claim = shard.claims.find(name.text());
+  if (claim == shard.claims.end() || claim->second.delivering != std::thread::id()) return;
+  claim->second.delivering = std::this_thread::get_id();
+  const auto is_due = [&](const Early& early) ABSL_NO_THREAD_SAFETY_ANALYSIS {
+    return claim->second.registrations == 0 ||
+           SlotIn(shard, name.text(), HashOf(name.text()), early.to.epoch) != nullptr;
+  };
+  for (;;) {
+    std::vector<Early>& letters = claim->second.letters;
+    const auto due = std::stable_partition(letters.begin(), letters.end(), std::not_fn(is_due));
+    if (due == letters.end()) break;
+    std::vector<Early> taken(std::make_move_iterator(due), std::make_move_iterator(letters.end()));
+    letters.erase(due, letters.end());
+    lock.unlock();
+    for (Early& early : taken) {
+      early.to.name = name.text();
+      Deliver(early.to, std::move(early.letter));
+    }
+    lock.lock();
+    claim = shard.claims.find(name.text());
   }
+  claim->second.delivering = {};
+  if (claim->second.registrations == 0) shard.claims.erase(claim);
 }
 
 void Residents::Add(const Name& name, uint64_t epoch, std::shared_ptr<LetterBox> box,
@@ -56,29 +84,31 @@ void Residents::Add(const Name& name, uint64_t epoch, std::shared_ptr<LetterBox>
   }
   Slot slot{.epoch = epoch, .box = std::move(box), .trusted = TrustedCallers(trusted_callers)};
   Shard& shard = ShardOf(HashOf(name.text()));
-  std::vector<Early> letters;
   {
     std::lock_guard lock(shard.mutex);
     shard.slots[name.text()].push_back(std::move(slot));
-    const auto claim = shard.claims.find(name.text());
-    if (claim != shard.claims.end()) letters.swap(claim->second.letters);
   }
-  DeliverEarly(name, std::move(letters));
+  DeliverEarly(name);
 }
 
 void Residents::Remove(const Name& name, uint64_t epoch) {
   Shard& shard = ShardOf(HashOf(name.text()));
-  Slot removed;  // goes after the lock
-  std::lock_guard lock(shard.mutex);
-  const auto found = shard.slots.find(name.text());
-  if (found == shard.slots.end()) return;
-  Slots& slots = found->second;
-  const auto slot =
-      std::find_if(slots.begin(), slots.end(), [&](const Slot& one) { return one.epoch == epoch; });
-  if (slot == slots.end()) return;
-  removed = std::move(*slot);
-  slots.erase(slot);
-  if (slots.empty()) shard.slots.erase(found);
+  Slot removed;
+  {
+    std::lock_guard lock(shard.mutex);
+    const auto found = shard.slots.find(name.text());
+    if (found == shard.slots.end()) return;
+    Slots& slots = found->second;
+    const auto slot = std::find_if(slots.begin(), slots.end(),
+                                   [&](const Slot& one) { return one.epoch == epoch; });
+    if (slot == slots.end()) return;
+    removed = std::move(*slot);
+    slots.erase(slot);
+    if (slots.empty()) shard.slots.erase(found);
+  }
+  while (std::optional<Early> held = removed.order.TakeAny()) {
+    held->letter.reply.Refuse(OutOfOrderError());
+  }
 }
 
 bool Residents::Trusts(const Slot& slot, const Sender& sender) const {
@@ -86,11 +116,11 @@ bool Residents::Trusts(const Slot& slot, const Sender& sender) const {
   return slot.trusted.Has(process) || (process.host == self_ && !process.is_client);
 }
 
-const Residents::Slot* Residents::SlotIn(const Shard& shard, absl::string_view name, size_t hash,
-                                         uint64_t epoch) {
+Residents::Slot* Residents::SlotIn(Shard& shard, absl::string_view name, size_t hash,
+                                   uint64_t epoch) {
   const auto found = FindWithHash(shard.slots, name, hash);
   if (found == shard.slots.end()) return nullptr;
-  for (const Slot& slot : found->second) {
+  for (Slot& slot : found->second) {
     if (slot.epoch == epoch) return &slot;
   }
   return nullptr;
@@ -111,27 +141,117 @@ void Residents::Deliver(const LocalDelivery& to, Letter&& letter) {
   const size_t hash = HashOf(name);
   Shard& shard = ShardOf(hash);
   std::shared_ptr<LetterBox> box;
-  bool trusted = false;
+  const bool ordered = to.order.number != 0;
+  const uint64_t sender = SenderKey(letter.sender->process);
+  bool trusted = false, others_held = false;
+  Order::Verdict verdict = Order::Verdict::kTake;
   {
     std::lock_guard lock(shard.mutex);
-    if (const Slot* const slot = SlotIn(shard, name, hash, to.epoch)) {
+    Slot* const slot = SlotIn(shard, name, hash, to.epoch);
+    if (!shard.claims.empty() && KeepEarly(shard, to, letter, slot != nullptr)) return;
+    if (slot != nullptr) {
       Prefetch(slot->box.get(), kBoxBytes);
       box = slot->box;
       trusted = Trusts(*slot, *letter.sender);
-    } else if (KeepEarly(shard, to, letter)) {
-      return;
+    }
+    if (trusted && ordered) {
+      verdict = slot->order.Arrive(sender, to.order, letter.deadline, letter.arrived);
+      if (verdict == Order::Verdict::kHold && Hold(*slot, to, letter)) return;
+      others_held = slot->order.holds();
     }
   }
   if (box == nullptr) return RefuseMissing(to, letter);
   if (!trusted) return RefuseUntrusted(to, letter);
-  if (to.deduplicate.count() > 0 && !IsFirst(to, letter)) return;
-  box->Put(std::move(letter));
+  // A letter that the box takes may be gone at once, and its bytes have the name.
+  const std::string held_name = others_held ? std::string(to.name) : std::string();
+  if (verdict != Order::Verdict::kTake) {
+    letter.reply.Refuse(OutOfOrderError());
+  } else if (!PutIn(*box, to, letter) && ordered) {
+    return Release(to, sender, Fate::kRejectedByBox);
+  }
+  if (others_held) {
+    Release({.name = held_name, .epoch = to.epoch, .order = to.order}, sender, Fate::kSettled);
+  }
 }
 
-bool Residents::KeepEarly(Shard& shard, const LocalDelivery& to, Letter& letter) {
-  const auto claim = shard.claims.find(absl::string_view(to.name.data(), to.name.size()));
-  if (claim == shard.claims.end() || to.epoch <= claim->second.after) return false;
-  claim->second.letters.push_back({to, std::move(letter)});
+bool Residents::PutIn(LetterBox& box, const LocalDelivery& to, Letter& letter) {
+  return (to.deduplicate.count() > 0 && !IsFirst(to, letter)) || box.Put(std::move(letter));
+}
+
+bool Residents::Hold(Slot& slot, const LocalDelivery& to, Letter& letter) {
+  const TimePoint now = clock_->Now();
+  const uint64_t sender = SenderKey(letter.sender->process);
+  Early early{to, std::move(letter)};
+  if (!slot.order.Hold(sender, to.order, early, now)) {
+    letter = std::move(early.letter);
+    return false;
+  }
+  if (!std::exchange(slot.checking, true)) {
+    alarms_->At(now + Order::kHold,
+                IfAlive(this, &Residents::RefuseOverdue, std::string(to.name), to.epoch));
+  }
+  return true;
+}
+
+void Residents::Release(const LocalDelivery& to, uint64_t sender, Fate fate) {
+  if (to.order.number == 0) return;
+  const absl::string_view name(to.name.data(), to.name.size());
+  const size_t hash = HashOf(name);
+  Shard& shard = ShardOf(hash);
+  for (DeliveryOrder last = to.order;;) {
+    std::unique_lock lock(shard.mutex);
+    Slot* const slot = SlotIn(shard, name, hash, to.epoch);
+    if (slot == nullptr) return;
+    const TimePoint now = clock_->Now();
+    if (fate != Fate::kSettled) slot->order.Refuse(sender, last, fate == Fate::kRejectedByBox, now);
+    std::optional<Order::Turn> turn = slot->order.Next(sender, last, now);
+    if (!turn.has_value()) return;
+    const std::shared_ptr<LetterBox> box = slot->box;
+    lock.unlock();
+    auto& [next, letter] = turn->message;
+    next.name = to.name;
+    last = next.order;
+    if (!turn->take) letter.reply.Refuse(OutOfOrderError());
+    fate = turn->take && !PutIn(*box, next, letter) ? Fate::kRejectedByBox : Fate::kSettled;
+  }
+}
+
+void Residents::RefuseOverdue(const std::string& name, uint64_t epoch) {
+  const size_t hash = HashOf(name);
+  Shard& shard = ShardOf(hash);
+  for (;;) {
+    std::unique_lock lock(shard.mutex);
+    Slot* const slot = SlotIn(shard, name, hash, epoch);
+    if (slot == nullptr) return;
+    const TimePoint now = clock_->Now();
+    std::optional<Early> overdue = slot->order.TakeOverdue(now);
+    if (!overdue.has_value()) {
+      slot->checking = slot->order.holds();
+      if (slot->checking) {
+        alarms_->At(now + Order::kHold, IfAlive(this, &Residents::RefuseOverdue, name, epoch));
+      }
+      return;
+    }
+    lock.unlock();
+    overdue->letter.reply.Refuse(OutOfOrderError());
+    overdue->to.name = name;
+    Release(overdue->to, SenderKey(overdue->letter.sender->process), Fate::kSettled);
+  }
+}
+
+bool Residents::KeepEarly(Shard& shard, const LocalDelivery& to, Letter& letter, bool registered) {
+  const auto found = shard.claims.find(absl::string_view(to.name.data(), to.name.size()));
+  if (found == shard.claims.end() || to.epoch <= found->second.after) return false;
+  Claim& claim = found->second;
+  const bool delivering = claim.delivering != std::thread::id();
+  if (claim.delivering == std::this_thread::get_id() && (registered || claim.registrations == 0)) {
+    return false;
+  }
+  const auto same = [&to](const Early& early) { return early.to.epoch == to.epoch; };
+  if (registered && !delivering && std::none_of(claim.letters.begin(), claim.letters.end(), same)) {
+    return false;
+  }
+  claim.letters.push_back({to, std::move(letter)});
   return true;
 }
 

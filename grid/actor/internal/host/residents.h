@@ -14,18 +14,21 @@
 #include <mutex>
 #include <string>
 #include <string_view>
+#include <thread>
 #include <vector>
 
 #include "absl/base/thread_annotations.h"
 #include "absl/container/flat_hash_map.h"
 #include "absl/container/inlined_vector.h"
 #include "absl/strings/string_view.h"
+#include "grid/actor/internal/host/arrival_order.h"
 #include "grid/actor/internal/host/remembered_calls.h"
 #include "grid/actor/internal/host/trusted_callers.h"
 #include "grid/actor/internal/send/message_carrier.h"
 #include "grid/actor/letter.h"
 #include "grid/base/light_mutex.h"
 #include "grid/directory/name.h"
+#include "grid/loop/alarms.h"
 
 namespace grid::internal {
 
@@ -36,16 +39,20 @@ struct LocalDelivery {
   // As EncodedMessage::deduplicate and EncodedMessage::call.
   std::chrono::milliseconds deduplicate{0};
   uint64_t call = 0;
+  DeliveryOrder order = {};
 };
 
-class Residents {
+class Residents final : public std::enable_shared_from_this<Residents> {
  public:
   // `self`: our own member, whose letters are always trusted.
   // `has_session` says whether the directory knows this incarnation of the member; null: it does.
   Residents(std::string self, std::shared_ptr<RememberedCalls> remembered,
+            std::shared_ptr<Clock> clock, std::shared_ptr<Alarms> alarms,
             std::function<bool()> has_session = nullptr)
       : self_(std::move(self)),
         remembered_(std::move(remembered)),
+        clock_(std::move(clock)),
+        alarms_(std::move(alarms)),
         has_session_(std::move(has_session)) {}
 
   // Precedes the registration of `name`. Others may hear from the directory that we hold it before
@@ -59,8 +66,13 @@ class Residents {
   void Remove(const Name& name, uint64_t epoch);
 
   // Puts the letter, whose sender is set, into its box; or answers it: NoSuchTargetError,
-  // kPermissionDenied for an untrusted sender (both kRejected), or from RememberedCalls.
+  // kPermissionDenied for an untrusted sender, OutOfOrderError (all kRejected), or from
+  // RememberedCalls. A letter that is ahead of its turn waits here.
   void Deliver(const LocalDelivery& to, Letter&& letter);
+  // Identifies a sending process.
+  static uint64_t SenderKey(const Caller& process);
+  // A letter was refused before it came here, so those behind it need not wait for it.
+  void Skip(const LocalDelivery& to, uint64_t sender) { Release(to, sender, Fate::kSkipped); }
 
   // The box; null when there is no such target, or it does not trust `sender`. Null stands for our
   // own process.
@@ -76,21 +88,28 @@ class Residents {
  private:
   static constexpr size_t kShards = 16;  // threads that deliver at once rarely meet
 
-  struct Slot {
-    uint64_t epoch = 0;
-    std::shared_ptr<LetterBox> box = {};
-    TrustedCallers trusted = {};
-  };
-  using Slots = absl::InlinedVector<Slot, 1>;
-  // A letter that waits for the registration. Its name is the claim's.
+  // A letter that waits for the registration or for its turn. Its name is not set.
   struct Early {
     LocalDelivery to;
     Letter letter;
   };
+  using Order = ArrivalOrder<Early>;
+  struct Slot {
+    uint64_t epoch = 0;
+    std::shared_ptr<LetterBox> box = {};
+    TrustedCallers trusted = {};
+    Order order = {};
+    bool checking = false;  // an alarm will call RefuseOverdue
+  };
+  using Slots = absl::InlinedVector<Slot, 1>;
+  // What has become of a letter that others may be waiting for.
+  enum class Fate { kSettled, kRejectedByBox, kSkipped };
   struct Claim {
     size_t registrations = 0;  // under way
     uint64_t after = 0;        // they have greater epochs
     std::vector<Early> letters = {};
+    // The thread that delivers letters which have waited. Others' letters must not pass those.
+    std::thread::id delivering = {};
   };
   struct Shard {
     LightMutex mutex;
@@ -104,13 +123,22 @@ class Residents {
     return shards_[(hash >> 48) % kShards];
   }
   // Null if there is no such target.
-  static const Slot* SlotIn(const Shard& shard, absl::string_view name, size_t hash, uint64_t epoch)
+  static Slot* SlotIn(Shard& shard, absl::string_view name, size_t hash, uint64_t epoch)
       ABSL_EXCLUSIVE_LOCKS_REQUIRED(shard.mutex);
-  void DeliverEarly(const Name& name, std::vector<Early> letters);
+  // Delivers the letters that have waited for a registration of `name`.
+  void DeliverEarly(const Name& name);
+  // False: the box has rejected it.
+  bool PutIn(LetterBox& box, const LocalDelivery& to, Letter& letter);
+  // False: it can't be held.
+  [[gnu::cold]] bool Hold(Slot& slot, const LocalDelivery& to, Letter& letter);
+  // Delivers or refuses the letters that were held behind the one that `to` describes.
+  [[gnu::cold]] void Release(const LocalDelivery& to, uint64_t sender, Fate fate);
+  void RefuseOverdue(const std::string& name, uint64_t epoch);
   bool Trusts(const Slot& slot, const Sender& sender) const;
-  // Takes the letter, if the registration of its target may be under way.
-  [[gnu::cold]] static bool KeepEarly(Shard& shard, const LocalDelivery& to, Letter& letter)
-      ABSL_EXCLUSIVE_LOCKS_REQUIRED(shard.mutex);
+  // Takes the letter if the registration of its target may be in progress, or if it must follow
+  // letters that have waited for that. `registered`: the target is here.
+  [[gnu::cold]] static bool KeepEarly(Shard& shard, const LocalDelivery& to, Letter& letter,
+                                      bool registered) ABSL_EXCLUSIVE_LOCKS_REQUIRED(shard.mutex);
   [[gnu::cold]] void RefuseMissing(const LocalDelivery& to, Letter& letter);
   [[gnu::cold]] void RefuseUntrusted(const LocalDelivery& to, Letter& letter);
   // False: the call was here before, and RememberedCalls answers it.
@@ -118,6 +146,8 @@ class Residents {
 
   const std::string self_;
   const std::shared_ptr<RememberedCalls> remembered_;
+  const std::shared_ptr<Clock> clock_;
+  const std::shared_ptr<Alarms> alarms_;
   const std::function<bool()> has_session_;
   std::array<Shard, kShards> shards_;
   std::atomic<uint64_t> view_{0};

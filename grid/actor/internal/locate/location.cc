@@ -1,26 +1,18 @@
 #include "grid/actor/internal/locate/location.h"
 
-#include <algorithm>
-#include <chrono>
 #include <mutex>
 #include <set>
 #include <utility>
 
-#include "absl/strings/str_cat.h"
 #include "grid/actor/internal/locate/location_table.h"
 #include "grid/actor/letter.h"
 #include "grid/base/if_alive.h"
-#include "grid/loop/waiting_line.h"
 #include "handlers/delivery.h"
 
 namespace grid::internal {
 namespace {
 
 using TargetKey = std::pair<Name, uint64_t>;
-
-// Waiting messages try again at intervals that double from the first to the last of these.
-constexpr std::chrono::milliseconds kFirstPoll{10};
-constexpr std::chrono::milliseconds kLastPoll{500};
 
 std::set<TargetKey> KeysOf(const std::vector<Entry>& entries) {
   std::set<TargetKey> keys;
@@ -32,19 +24,6 @@ std::set<TargetKey> KeysOf(const std::vector<Entry>& entries) {
 
 bool IsUnreachable(const absl::Status& status) {
   return absl::IsUnavailable(status) && DeliveryOf(status) != Delivery::kExecuted;
-}
-
-bool WaitsForTargets(const CallPolicy& policy) {
-  return policy.wait_for_holder || (policy.hand_over.count() > 0 && policy.attempts > 1);
-}
-
-bool WaitsForDirectory(const CallPolicy& policy) {
-  return policy.wait_for_holder || policy.hand_over.count() > 0;
-}
-
-absl::Status IncompleteError() {
-  return NotSent(absl::UnavailableError(
-      "the directory can't list all targets: it is unreachable, or members are re-registering"));
 }
 
 struct Location::Details {
@@ -60,6 +39,8 @@ struct Location::Details {
   bool present = false;     // there is a target, if only a closed one
   bool reachable = false;
   std::optional<TimePoint> gone_since;
+  // Since the last Update: whether the list was complete, and whether a target was added.
+  bool had_all = false, added = false;
 
   // The watch.
   uint64_t uses = 0;
@@ -75,11 +56,6 @@ struct Location::Details {
   // What has changed since it began, so that its answer may be out of date.
   std::set<TargetKey> changed;
   bool all_changed = false;
-
-  WaitingLine<absl::AnyInvocable<void()>> waiting;
-  std::optional<Alarms::Id> timer;
-  Duration poll = kFirstPoll;
-  TimePoint next_poll = TimePoint::min();
 };
 
 Location::Location(std::shared_ptr<LocationTable> table, Name name)
@@ -104,23 +80,40 @@ Location::Details& Location::details() {
   return *details_;
 }
 
-void Location::Update(Resumes* resumes) {
+bool Location::Update() {
   Details& d = *details_;
   const bool present = d.targets.any_usable() || d.targets.any_closed();
+  const bool gone = std::exchange(d.present, present) && !present;
   if (present) d.gone_since.reset();
-  if (std::exchange(d.present, present) && !present) d.gone_since = table_->clock().Now();
+  if (gone) d.gone_since = table_->clock().Now();
   const bool was_reachable = std::exchange(d.reachable, d.targets.any_reachable());
-  if (resumes != nullptr && d.reachable && !was_reachable) TakeWaiting(resumes);
+  const bool had_all = std::exchange(d.had_all, d.has_all);
+  const bool changed = std::exchange(d.added, false) || gone || (d.reachable && !was_reachable) ||
+                       (d.has_all && !had_all);
 
   holder_ = nullptr;
   if (!d.watchable && d.reachable) holder_ = d.targets.Holders(*name_).back();
   holder_address_.store(holder_.get(), std::memory_order_relaxed);
   current_.store(!closed_ && (d.watched || holder_ != nullptr), std::memory_order_release);
   version_.store(d.targets.version(), std::memory_order_release);
-  if (holder_ != nullptr && !d.asking && d.waiting.size() == 0) {
-    if (d.timer.has_value()) table_->alarms().Cancel(*d.timer);
-    details_ = nullptr;
+  if (holder_ != nullptr && !d.asking) details_ = nullptr;
+  return changed;
+}
+
+TargetFacts Location::facts() {
+  std::lock_guard lock(mutex_);
+  if (holder_ != nullptr) {
+    return {.current = IsCurrent(), .has_all = true, .reachable = true, .known = true};
   }
+  if (details_ == nullptr) return {};
+  const Details& d = *details_;
+  return {.current = IsCurrent(),
+          .has_all = d.has_all,
+          .reachable = d.reachable,
+          .known = d.present,
+          .followed = d.watched && d.has_all && !d.incomplete,
+          .expected = d.incomplete || d.present,
+          .gone_since = d.gone_since};
 }
 
 void Location::Put(const Entry& entry, bool news) {
@@ -131,6 +124,7 @@ void Location::Put(const Entry& entry, bool news) {
     d.targets.RemoveIf([&](const Candidate& other) { return exclusive || other.exclusive; });
     d.watchable |= !exclusive;
   }
+  d.added |= !known;
   Candidate& candidate = d.targets.Put(entry, news);
   if (!d.watchable && !known) candidate.health = table_->HealthOf(entry.member);
 }
@@ -145,10 +139,7 @@ bool Location::CountUse() {
 
 void Location::Refresh(Callback asked) {
   std::lock_guard lock(mutex_);
-  if (!closed_) BeginRefresh(std::move(asked));
-}
-
-void Location::BeginRefresh(Callback asked) {
+  if (closed_) return;
   Details& d = details();
   if (asked != nullptr) d.asked_next.push_back(std::move(asked));
   d.ask_again = true;
@@ -166,20 +157,18 @@ void Location::Ask() {
 
 void Location::OnResolved(const absl::StatusOr<Resolution>& resolution) {
   std::vector<Callback> asked;
-  Resumes resumes;
+  bool changed = false;
   {
     std::lock_guard lock(mutex_);
     if (closed_) return;
     Details& d = *details_;
     asked.swap(d.asked);
-    const bool had_all = d.has_all;
     if (resolution.ok()) Take(*resolution);
-    if (d.has_all && !had_all) TakeWaiting(&resumes);
     d.asking = false;
     if (d.ask_again) Ask();
-    Update(&resumes);
+    changed = Update();
   }
-  for (auto& resume : resumes) resume();
+  if (changed) OnChanged();
   for (Callback& one : asked) one(resolution.status());
 }
 
@@ -221,14 +210,18 @@ void Location::StartWatch(bool again) {
   if (d.watcher.has_value()) d.watcher->Next(IfAlive(this, &Location::OnEvent, ++d.watch_number));
 }
 
+void Location::Follow() {
+  std::lock_guard lock(mutex_);
+  if (details_ != nullptr) StartWatch(/*again=*/false);
+}
+
 void Location::OnEvent(uint64_t watch, const absl::StatusOr<WatchEvent>& event) {
-  Resumes resumes;
+  bool changed = false;
   {
     std::lock_guard lock(mutex_);
     Details& d = *details_;
     if (!d.watcher.has_value() || d.watch_number != watch) return;
     d.refused = !event.ok();
-    const bool had_all = d.has_all;
     if (event.ok()) {
       Take(*event);
       d.watcher->Next(IfAlive(this, &Location::OnEvent, watch));
@@ -237,10 +230,9 @@ void Location::OnEvent(uint64_t watch, const absl::StatusOr<WatchEvent>& event) 
       d.watched = false;
       --table_->counters()[&ActorStats::watches];
     }
-    if (d.has_all && !had_all) TakeWaiting(&resumes);
-    Update(&resumes);
+    changed = Update();
   }
-  for (auto& resume : resumes) resume();
+  if (changed) OnChanged();
 }
 
 void Location::Take(const WatchEvent& event) {
@@ -271,7 +263,6 @@ void Location::Take(const WatchEvent& event) {
 void Location::StopWatch(bool close) {
   // These are destroyed without the lock.
   std::vector<Callback> asked, asked_next;
-  Resumes waiting;
   std::lock_guard lock(mutex_);
   closed_ |= close;
   current_ = false;
@@ -285,12 +276,10 @@ void Location::StopWatch(bool close) {
   if (!close) return;
   asked.swap(d.asked);
   asked_next.swap(d.asked_next);
-  TakeWaiting(&waiting);
-  if (d.timer.has_value()) table_->alarms().Cancel(*d.timer);
 }
 
 void Location::Learn(const Entry& entry) {
-  Resumes resumes;
+  bool changed = false;
   {
     std::lock_guard lock(mutex_);
     if (closed_) return;
@@ -302,9 +291,9 @@ void Location::Learn(const Entry& entry) {
       if (d.watcher.has_value()) d.learned.emplace(entry.name, entry.epoch);
       if (d.asking) d.changed.emplace(entry.name, entry.epoch);
     }
-    Update(&resumes);
+    changed = Update();
   }
-  for (auto& resume : resumes) resume();
+  if (changed) OnChanged();
 }
 
 void Location::Forget(const Entry& entry) {
@@ -393,96 +382,14 @@ void Location::Reached(const std::string& member) {
 }
 
 void Location::Rejoin(Candidate& candidate) {
-  Resumes resumes;
+  bool changed = false;
   {
     std::lock_guard lock(mutex_);
     details().targets.Join(candidate);
-    Update(&resumes);
+    changed = Update();
   }
-  // The caller may hold a lock that these need.
-  for (auto& resume : resumes) table_->alarms().At(table_->clock().Now(), std::move(resume));
-}
-
-// --- Waiting ---
-
-TimePoint Location::ExpectedUntil(const CallPolicy& policy) {
-  if (policy.wait_for_holder) return TimePoint::max();
-  if (!WaitsForDirectory(policy)) return TimePoint::min();
-  std::lock_guard lock(mutex_);
-  // A closed target still holds its name, and the handover begins when it has released it.
-  if (details_ == nullptr || details_->incomplete || details_->present) return TimePoint::max();
-  const std::optional<TimePoint>& gone = details_->gone_since;
-  return gone.has_value() ? *gone + policy.hand_over : TimePoint::min();
-}
-
-absl::StatusOr<uint64_t> Location::Wait(Need need, TimePoint until,
-                                        absl::AnyInvocable<void()> resume) {
-  std::lock_guard lock(mutex_);
-  if (closed_) return 0;
-  const TimePoint now = table_->clock().Now();
-  if (details_ == nullptr ? holder_ != nullptr
-                          : (need == Need::kOne ? details_->reachable : details_->has_all)) {
-    table_->alarms().At(now + std::chrono::milliseconds(1), std::move(resume));
-    return 0;
-  }
-  Details& d = details();
-  Totals<ActorStats>& counters = table_->counters();
-  const size_t most = table_->limits().max_waiting_calls;
-  if (counters[&ActorStats::waiting_calls].fetch_add(1) >= most) {
-    --counters[&ActorStats::waiting_calls];
-    ++counters[&ActorStats::waiting_limit];
-    return NotSent(absl::ResourceExhaustedError(
-        absl::StrCat("no actor is available for ", d.selector.ToString(),
-                     ", and too many calls are waiting: the limit max_waiting_calls is ", most)));
-  }
-  StartWatch(/*again=*/false);
-  if (d.next_poll <= now) {
-    if (d.next_poll + kLastPoll < now) d.poll = kFirstPoll;
-    d.next_poll = now + d.poll;
-    d.poll = std::min<Duration>(2 * d.poll, kLastPoll);
-  }
-  SetTimer(std::min(until, d.next_poll));
-  return d.waiting.Add(until, std::move(resume));
-}
-
-void Location::StopWaiting(uint64_t number) {
-  std::optional<absl::AnyInvocable<void()>> dropped;  // destroyed without the lock
-  std::lock_guard lock(mutex_);
-  if (details_ != nullptr) dropped = details_->waiting.Take(number);
-  if (dropped.has_value()) --table_->counters()[&ActorStats::waiting_calls];
-}
-
-void Location::TakeWaiting(Resumes* resumes) {
-  table_->counters()[&ActorStats::waiting_calls] -= details_->waiting.size();
-  for (auto& resume : details_->waiting.TakeAll()) resumes->push_back(std::move(resume));
-}
-
-void Location::SetTimer(TimePoint at) {
-  std::optional<Alarms::Id>& timer = details_->timer;
-  if (timer.has_value() && timer->first <= at) return;
-  if (timer.has_value()) table_->alarms().Cancel(*timer);
-  timer = table_->alarms().At(at, IfAlive(this, &Location::OnTimer));
-}
-
-void Location::OnTimer() {
-  Resumes resumes;
-  {
-    std::lock_guard lock(mutex_);
-    if (closed_ || details_ == nullptr) return;
-    Details& d = *details_;
-    d.timer.reset();
-    const TimePoint now = table_->clock().Now();
-    if (now < d.next_poll) {
-      resumes = d.waiting.TakeDue(now);
-      table_->counters()[&ActorStats::waiting_calls] -= resumes.size();
-      if (d.waiting.size() > 0) SetTimer(std::min(d.waiting.next_deadline(), d.next_poll));
-    } else {
-      if (d.waiting.size() > 0 && (!d.watched || d.incomplete || !d.has_all)) BeginRefresh(nullptr);
-      TakeWaiting(&resumes);
-    }
-    Update();
-  }
-  for (auto& resume : resumes) resume();
+  // The caller may hold a lock that the waiting messages need.
+  if (changed) table_->alarms().At(table_->clock().Now(), IfAlive(this, &Location::OnChanged));
 }
 
 }  // namespace grid::internal

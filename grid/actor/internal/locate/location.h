@@ -9,8 +9,6 @@
 // for its first use and watched from its second use on. Beyond ActorLimits::max_handles, or if the
 // directory refuses the watch, each use asks the directory.
 //
-// A Location also knows how long a target can be expected, and keeps the messages that wait for one.
-//
 // Any thread. Callbacks run on the control thread or the directory's, under no lock, and never
 // inside the function that they are given to.
 #ifndef GRID_GRID_ACTOR_INTERNAL_LOCATE_LOCATION_H_
@@ -29,9 +27,8 @@
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
 #include "grid/actor/internal/locate/load_balancer.h"
-#include "grid/base/clock.h"
+#include "grid/actor/internal/locate/target_facts.h"
 #include "grid/base/light_mutex.h"
-#include "grid/directory/call_policy.h"
 #include "grid/directory/directory.h"
 
 namespace grid::internal {
@@ -40,23 +37,14 @@ class LocationTable;
 
 // Whether a failure means that the target could not be reached.
 bool IsUnreachable(const absl::Status& status);
-// Whether a message that was not sent waits while its target's member is unreachable or its target
-// moves, rather than use up its attempts.
-bool WaitsForTargets(const CallPolicy& policy);
-// Whether a message to several targets waits while Location::HasAll is false; otherwise it fails
-// with IncompleteError.
-bool WaitsForDirectory(const CallPolicy& policy);
-absl::Status IncompleteError();
 
-class Location final : public std::enable_shared_from_this<Location> {
+class Location : public std::enable_shared_from_this<Location> {
  public:
   using Callback = absl::AnyInvocable<void(const absl::Status&)>;
-  // What a waiting message needs: a target that can be reached, or the list of all targets.
-  enum class Need { kOne, kAll };
 
   Location(std::shared_ptr<LocationTable> table, Name name);
   Location(std::shared_ptr<LocationTable> table, Selector selector);
-  ~Location();
+  virtual ~Location();
 
   // Set if it was made from a name.
   const std::optional<Name>& name() const { return name_; }
@@ -73,6 +61,9 @@ class Location final : public std::enable_shared_from_this<Location> {
   void Refresh(Callback asked);
   // Whether no live target is missing because the directory is incomplete or unreachable.
   bool HasAll();
+  TargetFacts facts();
+  // Starts the watch, unless there is one, or the directory has refused it.
+  void Follow();
   // Changes whenever Select may give other targets.
   uint64_t version() const { return version_.load(std::memory_order_acquire); }
 
@@ -98,21 +89,14 @@ class Location final : public std::enable_shared_from_this<Location> {
     if (candidate.left.load(std::memory_order_relaxed)) Rejoin(candidate);
   }
 
-  // --- Waiting ---
-
-  // Until when a message that has found no target should wait for one. The time may be past.
-  TimePoint ExpectedUntil(const CallPolicy& policy);
-  // Calls `resume` once `need` is met, and at `until` at the latest. It may be called earlier, so
-  // that the message can try again. Returns a number for StopWaiting. Fails with
-  // kResourceExhausted, not sent, beyond ActorLimits::max_waiting_calls.
-  absl::StatusOr<uint64_t> Wait(Need need, TimePoint until, absl::AnyInvocable<void()> resume);
-  // No effect if `resume` was called.
-  void StopWaiting(uint64_t number);
+ protected:
+  // There is a new target or a reachable one, the last one has gone, or the list has become complete.
+  virtual void OnChanged() = 0;
+  LocationTable& table() const { return *table_; }
 
  private:
   friend class LocationTable;
   struct Details;
-  using Resumes = std::vector<absl::AnyInvocable<void()>>;
 
   // For the table.
   void OnResolved(const absl::StatusOr<Resolution>& resolution);
@@ -128,19 +112,15 @@ class Location final : public std::enable_shared_from_this<Location> {
   void Rejoin(Candidate& candidate);
   void StartWatch(bool again) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   void OnEvent(uint64_t watch, const absl::StatusOr<WatchEvent>& event);
-  void OnTimer();
 
   // Makes the details if there are none.
   Details& details() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
-  void BeginRefresh(Callback asked) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   void Ask() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   void Take(const Resolution& resolution) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   void Take(const WatchEvent& event) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   void Put(const Entry& entry, bool news) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
-  // Follows each change of the targets. With `resumes`, it gets the messages that can go on.
-  void Update(Resumes* resumes = nullptr) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
-  void TakeWaiting(Resumes* resumes) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
-  void SetTimer(TimePoint at) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
+  // Must follow each change of the targets. True: OnChanged is due.
+  bool Update() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
 
   // A call by name reads only these, so they are small and close together.
   LightMutex mutex_;

@@ -67,7 +67,7 @@ absl::StatusOr<std::shared_ptr<Location>> LocationTable::Of(std::string_view nam
 absl::StatusOr<LocationTable::LocationPtr> LocationTable::Add(std::string_view name, size_t hash) {
   absl::StatusOr<Name> parsed = Name::Parse(name);
   if (!parsed.ok()) return parsed.status();
-  const auto location = std::make_shared<Location>(shared_from_this(), *std::move(parsed));
+  const LocationPtr location = options_.make_for_name(shared_from_this(), *std::move(parsed));
   std::vector<LocationPtr> evicted;  // destroyed without the lock
   Shard& shard = ShardOf(hash);
   std::lock_guard lock(shard.mutex);
@@ -117,7 +117,7 @@ std::shared_ptr<Location> LocationTable::Of(const Selector& selector) {
       found->second->used_.store(true, std::memory_order_relaxed);
       return found->second;
     }
-    location = std::make_shared<Location>(shared_from_this(), selector);
+    location = options_.make_for_selector(shared_from_this(), selector);
     AddWatchable(std::move(text), location);
     crowded = watchable_.size() > evict_at_;
   }

@@ -47,6 +47,10 @@ struct LocationTableOptions {
   // Calls its second argument with OK once there is a connection to a member, or with the reason
   // why there never will be.
   std::function<void(const std::string&, absl::AnyInvocable<void(absl::Status)>)> when_connected;
+  // These make the Locations, which are of a class of the layer that sends messages.
+  std::function<std::shared_ptr<Location>(std::shared_ptr<LocationTable>, Name)> make_for_name;
+  std::function<std::shared_ptr<Location>(std::shared_ptr<LocationTable>, Selector)>
+      make_for_selector;
 };
 
 class LocationTable final : public std::enable_shared_from_this<LocationTable> {

@@ -54,6 +54,9 @@ absl::Status ReadDelivery(BytesView payload, size_t max_targets, ArrivedDelivery
   if (header.acknowledge > static_cast<uint8_t>(Acknowledgement::kProcessed)) {
     return Wrong(absl::StrCat("acknowledge is ", header.acknowledge, ", not 0 to 2"));
   }
+  if (header.order.lane >= DeliveryOrder::kLanes || header.order.behind > header.order.number) {
+    return Wrong("order has an invalid lane or predecessor");
+  }
   if (header.deduplicate_ms > std::numeric_limits<uint32_t>::max()) {
     return Wrong("deduplicate_ms is more than 49 days");
   }

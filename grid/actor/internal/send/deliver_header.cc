@@ -11,15 +11,16 @@
 namespace grid::internal {
 namespace {
 
-constexpr unsigned kHeaderFields = 8;
+constexpr unsigned kHeaderFields = 8;  // and the order, if the message has one
+constexpr unsigned kOrderFields = 4;
 constexpr size_t kMostNumberBytes = 9;  // at the most
 constexpr size_t kMostArrayBytes = 5;
 // More numbers are no publication, whichever they are.
 constexpr size_t kMostPublished = 4;
-// The header of most letters is that of a plain call. In front of the name it has: 8 fields, one
-// target, of 2 fields. Behind type_bytes: a body, kProcessed, no call, no deduplication, no sending
-// actor, no publication.
-constexpr std::array<uint8_t, 3> kPlainBegin = {0x98, 0x91, 0x92};
+// The header of most letters is that of a plain call. Between the number of its fields and the name
+// it has: one target, of 2 fields. Behind type_bytes: a body, kProcessed, no call, no deduplication,
+// no sending actor, no publication.
+constexpr std::array<uint8_t, 2> kPlainBegin = {0x91, 0x92};
 constexpr std::array<uint8_t, 6> kPlainEnd = {0xc2, 2, 0, 0, 0xa0, 0x90};
 
 uint8_t* WriteArrayHeader(size_t count, uint8_t* out) {
@@ -36,6 +37,19 @@ bool IsPlainCall(const EncodedMessage& message) {
   return !IsNil(message.bytes()) && message.acknowledge == Acknowledgement::kProcessed &&
          message.call == 0 && message.deduplicate.count() == 0 && message.from == nullptr &&
          !message.publication.has_value();
+}
+
+// The fields from nil_body to published.
+uint8_t* WriteDetails(const EncodedMessage& message, uint8_t* out) {
+  out = WriteBool(IsNil(message.bytes()), out);
+  out = WriteUint(static_cast<uint8_t>(message.acknowledge), out);
+  out = WriteUint(message.call, out);
+  out = WriteUint(static_cast<uint64_t>(message.deduplicate.count()), out);
+  out = WriteStr(FromOf(message), out);
+  const std::vector<uint64_t> published = WirePublication(message.publication);
+  out = WriteArrayHeader(published.size(), out);
+  for (const uint64_t number : published) out = WriteUint(number, out);
+  return out;
 }
 
 template <typename Number>
@@ -71,21 +85,42 @@ MsgpackError ReadTarget(MsgpackReader& in, DeliverHeader::To& target) {
   return error;
 }
 
+MsgpackError ReadOrder(MsgpackReader& in, DeliveryOrder& order) {
+  uint32_t fields = 0;
+  MsgpackError error = in.ReadArrayHeader(&fields);
+  if (error == MsgpackError::kOk && fields > 0) error = ReadNumber(in, order.number);
+  if (error == MsgpackError::kOk && fields > 1) error = ReadNumber(in, order.behind);
+  if (error == MsgpackError::kOk && fields > 2) error = ReadNumber(in, order.lane);
+  if (error == MsgpackError::kOk && fields > 3) error = in.ReadBool(&order.behind_large);
+  for (; error == MsgpackError::kOk && fields > kOrderFields; --fields) error = in.Skip();
+  return error;
+}
+
+template <size_t kSize>
+bool BeginsWith(BytesView bytes, const std::array<uint8_t, kSize>& begin) {
+  return bytes.size() >= kSize && std::memcmp(bytes.data(), begin.data(), kSize) == 0;
+}
+
 // False: it is another header, and `header` is unchanged.
 bool ReadPlainCall(BytesView bytes, DeliverHeader& header) {
-  constexpr size_t kFixed = kPlainBegin.size() + kPlainEnd.size();
-  if (bytes.size() < kFixed ||
-      std::memcmp(bytes.data(), kPlainBegin.data(), kPlainBegin.size()) != 0 ||
-      std::memcmp(bytes.last<kPlainEnd.size()>().data(), kPlainEnd.data(), kPlainEnd.size()) != 0) {
-    return false;
-  }
-  MsgpackReader in(bytes.subspan(kPlainBegin.size(), bytes.size() - kFixed));
+  constexpr uint8_t kWithoutOrder = 0x90 + kHeaderFields;
+  if (bytes.empty() || !BeginsWith(bytes.subspan(1), kPlainBegin)) return false;
+  const bool ordered = bytes[0] == kWithoutOrder + 1;
+  if (!ordered && bytes[0] != kWithoutOrder) return false;
+  MsgpackReader in(bytes.subspan(1 + kPlainBegin.size()));
   DeliverHeader::To to;
   uint32_t type_bytes = 0;
   if (in.ReadStr(&to.name) != MsgpackError::kOk || ReadNumber(in, to.epoch) != MsgpackError::kOk ||
-      ReadNumber(in, type_bytes) != MsgpackError::kOk || in.remaining() != 0) {
+      ReadNumber(in, type_bytes) != MsgpackError::kOk ||
+      !BeginsWith(bytes.last(in.remaining()), kPlainEnd)) {
     return false;
   }
+  MsgpackReader rest(bytes.last(in.remaining() - kPlainEnd.size()));
+  DeliveryOrder order;
+  if ((ordered && ReadOrder(rest, order) != MsgpackError::kOk) || rest.remaining() != 0) {
+    return false;
+  }
+  header.order = order;
   header.targets.push_back(to);
   header.type_bytes = type_bytes;
   header.acknowledge = static_cast<uint8_t>(Acknowledgement::kProcessed);
@@ -121,6 +156,7 @@ bool ReadPlainCall(BytesView bytes, DeliverHeader& header) {
   if (next("deduplicate_ms")) error = ReadNumber(in, header.deduplicate_ms);
   if (next("from")) error = in.ReadStr(&header.from);
   if (next("published")) error = ReadPublished(in, header.published);
+  if (next("order")) error = ReadOrder(in, header.order);
   while (next("what follows")) error = in.Skip();
   return error == MsgpackError::kOk ? absl::OkStatus() : FieldError(field, error);
 }
@@ -146,8 +182,8 @@ absl::StatusOr<std::optional<Publication>> PublicationFrom(const std::vector<uin
 }
 
 size_t MostHeaderBytes(std::span<const Target> targets, const EncodedMessage& message) {
-  size_t bytes = 1 + 2 * kMostArrayBytes + (5 + kMostPublished) * kMostNumberBytes + kMaxStrHeader +
-                 FromOf(message).size();
+  size_t bytes = 2 + 2 * kMostArrayBytes + (5 + kMostPublished + kOrderFields) * kMostNumberBytes +
+                 kMaxStrHeader + FromOf(message).size();
   for (const Target& target : targets) {
     bytes += 1 + kMaxStrHeader + target.name.text().size() + kMostNumberBytes;
   }
@@ -155,7 +191,8 @@ size_t MostHeaderBytes(std::span<const Target> targets, const EncodedMessage& me
 }
 
 uint8_t* WriteHeader(std::span<const Target> targets, const EncodedMessage& message, uint8_t* out) {
-  out = WriteFixArray(kHeaderFields, out);
+  const DeliveryOrder& order = message.order;
+  out = WriteFixArray(kHeaderFields + (order.number != 0 ? 1 : 0), out);
   out = WriteArrayHeader(targets.size(), out);
   for (const Target& target : targets) {
     out = WriteFixArray(2, out);
@@ -163,16 +200,14 @@ uint8_t* WriteHeader(std::span<const Target> targets, const EncodedMessage& mess
     out = WriteUint(target.epoch, out);
   }
   out = WriteUint(message.type.size(), out);
-  if (IsPlainCall(message)) return std::copy(kPlainEnd.begin(), kPlainEnd.end(), out);
-  out = WriteBool(IsNil(message.bytes()), out);
-  out = WriteUint(static_cast<uint8_t>(message.acknowledge), out);
-  out = WriteUint(message.call, out);
-  out = WriteUint(static_cast<uint64_t>(message.deduplicate.count()), out);
-  out = WriteStr(FromOf(message), out);
-  const std::vector<uint64_t> published = WirePublication(message.publication);
-  out = WriteArrayHeader(published.size(), out);
-  for (const uint64_t number : published) out = WriteUint(number, out);
-  return out;
+  out = IsPlainCall(message) ? std::copy(kPlainEnd.begin(), kPlainEnd.end(), out)
+                             : WriteDetails(message, out);
+  if (order.number == 0) return out;
+  out = WriteFixArray(kOrderFields, out);
+  out = WriteUint(order.number, out);
+  out = WriteUint(order.behind, out);
+  out = WriteUint(order.lane, out);
+  return WriteBool(order.behind_large, out);
 }
 
 absl::Status ReadHeader(BytesView bytes, size_t max_targets, DeliverHeader& header) {

@@ -2,7 +2,7 @@
 // array. Every call has one, so it is written and read without intermediate values.
 //
 //   | targets [[name, epoch], ...] | type_bytes | nil_body | acknowledge | call | deduplicate_ms |
-//   | from | published |
+//   | from | published | order [number, behind, lane, behind_large] |
 //
 // Fields that a sender leaves out have their defaults; those that it adds are passed over. Pure
 // functions.
@@ -40,6 +40,7 @@ struct DeliverHeader {
   uint64_t deduplicate_ms = 0;
   std::string_view from = {};            // the actor that sends; empty: none
   std::vector<uint64_t> published = {};  // WirePublication
+  DeliveryOrder order = {};
 };
 
 // A publication as it travels: publisher, incarnation, sequence; none: empty.

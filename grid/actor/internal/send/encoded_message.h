@@ -14,6 +14,7 @@
 
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
+#include "grid/actor/internal/send/delivery_order.h"
 #include "grid/actor/publication.h"
 #include "grid/actor/target.h"
 #include "grid/base/clock.h"
@@ -63,6 +64,7 @@ struct EncodedMessage {
   // repeats the call to the same name, it gets that outcome. 0: nothing is remembered.
   std::chrono::milliseconds deduplicate{0};
   uint64_t call = 0;
+  DeliveryOrder order = {};  // of the attempt in flight
 
   Priority priority() const { return meta != nullptr ? meta->priority : Priority::kDefault; }
   BytesView bytes() const { return same != nullptr ? same->body.view() : body.view(); }

@@ -12,12 +12,15 @@ namespace grid::internal {
 
 // --- The targets ---
 
-void GatherOperation::Proceed() {
-  if (!core_->location().HasAll()) {
-    if (!asked_) return Ask();
-    const bool waits = WaitsForDirectory(core_->policy());
-    return waits ? Wait(TimePoint::max(), IncompleteError()) : Fail(IncompleteError());
-  }
+void GatherOperation::Begin() {
+  if (core_->IsListed()) return OnListed(absl::OkStatus());
+  std::lock_guard lock(mutex_);
+  if (!over_) listing_ = core_->WhenListed(IfAlive(this, &GatherOperation::OnListed));
+}
+
+void GatherOperation::OnListed(const absl::Status& listed) {
+  if (!listed.ok()) return Fail(listed);
+  core_->SetListed();
   std::vector<CandidatePtr> selected = core_->Select();
   RecipientsContext& env = core_->env();
   if (const absl::Status fits = core_->CheckTargets(selected.size()); !fits.ok()) return Fail(fits);
@@ -62,7 +65,7 @@ CandidatePtr GatherOperation::NextTarget(Slot& slot) {
   CandidatePtr next = only_there ? nullptr : core_->Another(slot.tried);
   if (next == nullptr) {
     const Target& before = slot.candidate->target;
-    for (CandidatePtr& holder : core_->location().Holders(before.name)) {
+    for (CandidatePtr& holder : core_->outbox().Holders(before.name)) {
       if (holder->target == before) return holder;
       if (only_there && holder->target.member != before.member) continue;
       if (!known_.contains({before.name, holder->target.epoch})) next = std::move(holder);
@@ -104,73 +107,59 @@ void GatherOperation::Pump() {
 
 void GatherOperation::OnOutcome(size_t slot, LetterOutcome&& outcome) {
   const absl::Status failure = outcome.status();
-  CandidatePtr candidate;
-  NextStep next;
+  Outbox& outbox = core_->outbox();
+  const CandidatePtr candidate = [&] {
+    std::lock_guard lock(mutex_);
+    return slots_[slot].candidate;
+  }();
+  candidate->outstanding.fetch_sub(1, std::memory_order_relaxed);
+  failure.ok() ? outbox.Answered(*candidate) : outbox.Failed(*candidate, failure);
   {
     std::lock_guard lock(mutex_);
     Slot& at = slots_[slot];
-    candidate = at.candidate;
     if (--*at.open == 0) --messages_;
     at.open = nullptr;
-    if (!at.over) {
-      if (!failure.ok()) {
-        next = at.attempts.After({.status = failure,
-                                  .target = candidate->target,
-                                  .deadline = message_.deadline,
-                                  .budgeted_attempt = budgeted_attempt_},
-                                 *core_);
-      }
-      if (next.pause.has_value()) {
-        Pause(slot, *next.pause);
-      } else if (!next.look_up) {
-        AddResult(slot, std::move(outcome));
-      }
+    NextStep next;
+    if (!at.over && !failure.ok()) {
+      next = outbox.Decide({.status = failure,
+                            .target = candidate->target,
+                            .policy = core_->policy(),
+                            .deadline = message_.deadline,
+                            .budgeted_attempt = budgeted_attempt_},
+                           at.attempts);
     }
-  }
-  candidate->outstanding.fetch_sub(1, std::memory_order_relaxed);
-  Location& location = core_->location();
-  failure.ok() ? location.Answered(*candidate) : location.Failed(*candidate, failure);
-  if (next.look_up) {
-    location.Refresh([again = IfAlive(this, &GatherOperation::TryAgain, std::vector{slot},
-                                      failure)](const absl::Status&) { again(); });
+    if (next.kind != NextStep::kFail) {
+      at.gone = next.kind == NextStep::kLookUp ? failure : absl::OkStatus();
+      Schedule(slot, next);
+    } else if (!at.over) {
+      AddResult(slot, std::move(outcome));
+    }
   }
   GoOn();
 }
 
-void GatherOperation::Pause(size_t slot, std::chrono::milliseconds pause) {
-  RecipientsContext& env = core_->env();
-  const Group group(slots_[slot].candidate->target.member, slots_[slot].call);
-  Pausing& pausing = pausing_[group];
-  pausing.slots.push_back(slot);
-  if (pausing.slots.size() > 1) return;
-  pausing.alarm =
-      env.alarms().At(env.clock().Now() + pause, IfAlive(this, &GatherOperation::OnPaused, group));
+void GatherOperation::Schedule(size_t slot, NextStep step) {
+  const RetryKey key({slots_[slot].candidate->target.member, slots_[slot].call}, step.kind);
+  Retry& retry = retries_[key];
+  retry.slots.push_back(slot);
+  if (retry.ticket != nullptr) return;
+  retry.ticket = core_->outbox().WhenDue(step, IfAlive(this, &GatherOperation::TryAgain, key));
 }
 
-void GatherOperation::OnPaused(const Group& group) {
-  std::vector<size_t> slots;
+void GatherOperation::TryAgain(const RetryKey& key, const absl::Status& /*due*/) {
   {
     std::lock_guard lock(mutex_);
-    const auto found = pausing_.find(group);
-    if (found == pausing_.end()) return;
-    slots = std::move(found->second.slots);
-    pausing_.erase(found);
-  }
-  TryAgain(slots, absl::OkStatus());
-}
-
-void GatherOperation::TryAgain(const std::vector<size_t>& slots, const absl::Status& gone) {
-  {
-    std::lock_guard lock(mutex_);
-    if (over_) return;
+    const auto retry = retries_.extract(key);
+    if (retry.empty()) return;
     std::vector<size_t> again;
-    for (const size_t slot : slots) {
-      CandidatePtr next = NextTarget(slots_[slot]);
-      if (next == nullptr && !gone.ok()) {
-        AddResult(slot, gone);
+    for (const size_t slot : retry.mapped().slots) {
+      Slot& at = slots_[slot];
+      CandidatePtr next = NextTarget(at);
+      if (next == nullptr && !at.gone.ok()) {
+        AddResult(slot, at.gone);
         continue;
       }
-      if (next != nullptr) slots_[slot].candidate = std::move(next);
+      if (next != nullptr) at.candidate = std::move(next);
       again.push_back(slot);
     }
     Enqueue(again);
@@ -277,13 +266,16 @@ void GatherOperation::Drop() {
 }
 
 bool GatherOperation::Finish(absl::Status status, bool show_open) {
-  std::map<Group, Pausing> pausing;
   bool under_way = false;
   {
     std::lock_guard lock(mutex_);
     if (std::exchange(over_, true)) return false;
-    if (slots_.empty()) status = StopWaiting(status);
-    pausing.swap(pausing_);
+    if (listing_ != nullptr && slots_.empty()) {
+      status = WithObstacle(status, core_->outbox().Withdraw(*listing_).obstacle);
+    }
+    for (const auto& [key, retry] : std::exchange(retries_, {})) {
+      core_->outbox().Withdraw(*retry.ticket);
+    }
     queue_.clear();
     under_way = messages_ > 0;
     // Where nobody was asked the status is that of all.
@@ -302,7 +294,6 @@ bool GatherOperation::Finish(absl::Status status, bool show_open) {
     }
     open_ = 0;
   }
-  for (const auto& [group, paused] : pausing) core_->env().alarms().Cancel(paused.alarm);
   if (under_way) {
     cancellation_.Cancel(status.ok() ? absl::CancelledError("enough other targets have responded")
                                      : status);

@@ -1,11 +1,11 @@
 // GatherOperation: one message to several targets, and their results as they come.
 //
 // Targets are grouped by member: each group is one message, and at most max_fan_out of them are
-// under way at a time. Retries go the same way after their pause, those of one group together.
+// in flight at a time. Retries go the same way, those of one group together.
 //
 //   queue_ --(fan-out)--> DeliverMany --> result
 //     ^                        |
-//     +--- pause, or asked the directory
+//     +--- the Outbox: a pause or a lookup
 //
 // Any thread. The reader of the results holds it, too.
 #ifndef GRID_GRID_ACTOR_INTERNAL_SEND_GATHER_OPERATION_H_
@@ -24,6 +24,7 @@
 
 #include "absl/base/thread_annotations.h"
 #include "grid/actor/internal/send/message_operation.h"
+#include "grid/base/light_mutex.h"
 
 namespace grid::internal {
 
@@ -51,25 +52,25 @@ class GatherOperation final : public MessageOperation {
     uint64_t call = 0;
     std::shared_ptr<size_t> open = {};  // outcomes that are left of the message under way
     std::vector<CandidatePtr> tried = {};
-    RetryState attempts = {};
+    Attempts attempts = {};
+    absl::Status gone = {};  // not OK: its result, unless a lookup finds a successor
     bool over = false;
   };
-  struct Pausing {
+  struct Retry {
     std::vector<size_t> slots = {};
-    Alarms::Id alarm = {};
+    Outbox::Ticket ticket = {};
   };
+  using RetryKey = std::pair<Group, NextStep::Kind>;
 
-  void Proceed() override;
+  void Begin() override;
+  void OnListed(const absl::Status& listed);
   void Fail(const absl::Status& why) override { Finish(why, /*show_open=*/false); }
   void OnOutcome(size_t slot, LetterOutcome&& outcome) override;
 
   void Enqueue(const std::vector<size_t>& slots) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   void Pump();
-  void Pause(size_t slot, std::chrono::milliseconds pause) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
-  void OnPaused(const Group& group);
-  // Enqueues the slots again. `gone`: not OK if the directory was asked because there was no such
-  // target; this is then the result of a slot that has no other.
-  void TryAgain(const std::vector<size_t>& slots, const absl::Status& gone);
+  void Schedule(size_t slot, NextStep step) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
+  void TryAgain(const RetryKey& key, const absl::Status& due);
   // The target of the slot's next attempt; null: its target is not there any more, and no other one
   // may be asked instead.
   CandidatePtr NextTarget(Slot& slot) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
@@ -84,10 +85,14 @@ class GatherOperation final : public MessageOperation {
   void Tell();
   void CancelNext(uint64_t number);
 
+  LightMutex mutex_;  // taken before that of the Outbox
+  bool over_ ABSL_GUARDED_BY(mutex_) = false;
+  uint32_t budgeted_attempt_ ABSL_GUARDED_BY(mutex_) = 0;  // see FailedAttempt
+  Outbox::Ticket listing_ ABSL_GUARDED_BY(mutex_);         // null: it has not waited for the list
   std::vector<Slot> slots_ ABSL_GUARDED_BY(mutex_);
   std::set<std::pair<Name, uint64_t>> known_ ABSL_GUARDED_BY(mutex_);  // all that were in slots_
   std::deque<std::pair<Group, std::vector<size_t>>> queue_ ABSL_GUARDED_BY(mutex_);
-  std::map<Group, Pausing> pausing_ ABSL_GUARDED_BY(mutex_);
+  std::map<RetryKey, Retry> retries_ ABSL_GUARDED_BY(mutex_);
   size_t messages_ ABSL_GUARDED_BY(mutex_) = 0;  // under way
   bool pumping_ ABSL_GUARDED_BY(mutex_) = false;
   size_t open_ ABSL_GUARDED_BY(mutex_) = 0;  // slots that are not over

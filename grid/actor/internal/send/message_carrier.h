@@ -21,6 +21,7 @@
 #include "grid/actor/letter.h"
 #include "grid/actor/target.h"
 #include "grid/runtime/call_cancellation.h"
+#include "handlers/internal/interceptor_chain.h"
 #include "handlers/reply_handler.h"
 #include "handlers/stream.h"
 #include "serialization/buffer_pool.h"
@@ -34,7 +35,8 @@ class LetterBox {
   // Takes the letter, whose sender and deadline are set, and answers its ReplyToken in any case.
   // Where letter.acknowledge is kDelivered, the answer is nil once the letter is in the mailbox;
   // where it is kAccepted, at once. An error of the handler is then only logged and counted.
-  virtual void Put(Letter&& letter) = 0;
+  // False: the sender was told that the letter is rejected, and `letter` still has its bytes.
+  virtual bool Put(Letter&& letter) = 0;
   // Takes a letter without a ReplyToken, if there is room. False: the letter is unchanged, and must
   // go through Put.
   virtual bool PutAtOnce(Letter& /*letter*/) { return false; }
@@ -76,6 +78,12 @@ class Attempt {
   ~Attempt() = default;
 };
 
+// The client interceptors for the messages to one member.
+struct ClientInterception {
+  std::shared_ptr<const InterceptorChain> chain = {};  // null: none
+  std::shared_ptr<const Caller> remote = {};
+};
+
 // Copies the bytes of a message before the function that gets it returns. The sinks get the
 // outcomes on any thread, perhaps inside that function: the answer's bytes (nil where acknowledge
 // is less than kProcessed), or a status with its delivery class. A message without an outcome is
@@ -101,6 +109,9 @@ class MessageCarrier {
   virtual absl::StatusOr<Stream> OpenTopic(const std::string& /*member*/, BytesView /*open*/) {
     return absl::UnimplementedError("this carrier has no streams");
   }
+
+  // For the frames of such a stream. Deliver and DeliverMany run the interceptors by themselves.
+  virtual ClientInterception InterceptionFor(const std::string& /*member*/) { return {}; }
 
   // The box of a target of our own member; null when it is not there. Only for letters of our own
   // process, which every target trusts. Once the target is gone its box takes none.

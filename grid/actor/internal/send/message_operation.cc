@@ -1,6 +1,5 @@
 #include "grid/actor/internal/send/message_operation.h"
 
-#include <mutex>
 #include <utility>
 
 #include "absl/strings/str_cat.h"
@@ -51,7 +50,7 @@ void MessageOperation::Start(uint64_t ActorStats::*counter, asio::cancellation_s
     return Fail(added);
   }
   if (message_.meta != nullptr && !FollowParent()) return;
-  core_->Current() ? Proceed() : Ask();
+  Begin();
 }
 
 bool MessageOperation::FollowParent() {
@@ -62,58 +61,12 @@ bool MessageOperation::FollowParent() {
   parent_.Start(
       message_.meta->cancellation,
       IfAlive(this, &MessageOperation::End, absl::CancelledError("the parent call was cancelled")));
-  std::lock_guard lock(mutex_);
-  return !over_;
+  return true;
 }
 
-void MessageOperation::Ask() {
-  asked_ = true;
-  core_->location().Refresh(IfAlive(this, &MessageOperation::OnAsked));
-}
-
-void MessageOperation::OnAsked(const absl::Status& asked) {
-  if (asked.ok()) {
-    core_->SetLookedUp();
-    return Proceed();
-  }
-  absl::Status why(asked.code(), absl::StrCat("the directory: ", asked.message()));
-  if (!absl::IsDeadlineExceeded(asked)) return Fail(NotSent(std::move(why)));
-  {
-    std::lock_guard lock(mutex_);
-    if (over_) return;
-    waits_for_ = std::move(why);
-  }
-  // While the directory is unreachable, the last known holder is the best guess.
-  const std::optional<Name>& name = core_->location().name();
-  name.has_value() && !core_->location().Holders(*name).empty() ? Proceed() : Ask();
-}
-
-void MessageOperation::Wait(TimePoint until, absl::Status why) {
-  std::unique_lock lock(mutex_);
-  if (over_) return;
-  // The lock keeps OnWaited from running before the number is stored.
-  const absl::StatusOr<uint64_t> number =
-      core_->location().Wait(one_ ? Location::Need::kOne : Location::Need::kAll, until,
-                             IfAlive(this, &MessageOperation::OnWaited));
-  waiting_ = number.value_or(0);
-  waits_for_ = std::move(why);
-  lock.unlock();
-  if (!number.ok()) Fail(number.status());
-}
-
-void MessageOperation::OnWaited() {
-  {
-    std::lock_guard lock(mutex_);
-    waiting_ = 0;
-    if (over_) return;
-  }
-  Proceed();
-}
-
-absl::Status MessageOperation::StopWaiting(const absl::Status& why) {
-  if (waiting_ != 0) core_->location().StopWaiting(std::exchange(waiting_, 0));
-  if (waits_for_.ok() || !absl::IsDeadlineExceeded(why)) return why;
-  return WithText(why, absl::StrCat(why.message(), "; it had to wait: ", waits_for_.message()));
+absl::Status MessageOperation::WithObstacle(const absl::Status& why, const absl::Status& obstacle) {
+  if (obstacle.ok() || !absl::IsDeadlineExceeded(why)) return why;
+  return WithText(why, absl::StrCat(why.message(), "; it had to wait: ", obstacle.message()));
 }
 
 }  // namespace grid::internal

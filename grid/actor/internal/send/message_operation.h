@@ -1,11 +1,7 @@
-// MessageOperation: a Call, Send or Gather in flight. It has the message, and does what all of them
-// need: it looks the targets up, waits for them, and ends by its deadline at the latest.
+// MessageOperation: a Call, Send or Gather in flight. It has the message, checks it, and ends by its
+// deadline at the latest. Its Outbox decides when the message is sent.
 //
-//   Start --> (Ask) --> Proceed --> delivered --> OnOutcome --> finished
-//                        ^   |                        |
-//                        +-- Wait <-------------------+
-//
-// Each of these steps may be on another thread.
+// Each step may be on another thread.
 #ifndef GRID_GRID_ACTOR_INTERNAL_SEND_MESSAGE_OPERATION_H_
 #define GRID_GRID_ACTOR_INTERNAL_SEND_MESSAGE_OPERATION_H_
 
@@ -13,17 +9,13 @@
 #include <cstddef>
 #include <cstdint>
 #include <memory>
-#include <optional>
 
-#include "absl/base/thread_annotations.h"
 #include "absl/status/status.h"
 #include "grid/actor/actor_stats.h"
 #include "grid/actor/internal/send/encoded_message.h"
 #include "grid/actor/internal/send/message_carrier.h"
 #include "grid/actor/internal/send/recipients_core.h"
-#include "grid/actor/internal/send/retry_state.h"
 #include "grid/actor/letter.h"
-#include "grid/base/light_mutex.h"
 #include "handlers/internal/nested_call.h"
 
 namespace grid::internal {
@@ -43,44 +35,30 @@ class MessageOperation : public std::enable_shared_from_this<MessageOperation> {
   MessageOperation(std::shared_ptr<RecipientsCore> core, EncodedMessage&& message, bool one)
       : core_(std::move(core)), message_(std::move(message)), one_(one) {}
 
-  // The targets were looked up, or need no lookup.
-  virtual void Proceed() = 0;
+  // Hands the message to its Outbox. End may have been called already.
+  virtual void Begin() = 0;
   // Ends it with `why`, which has its delivery class.
   virtual void Fail(const absl::Status& why) = 0;
   // The outcome for the target that has the number `index`.
   virtual void OnOutcome(size_t index, LetterOutcome&& outcome) = 0;
 
-  // Asks the directory; then Proceed, or Fail.
-  void Ask();
-  // Calls Proceed again at `until` at the latest, or Fail. `why` says what is missing.
-  void Wait(TimePoint until, absl::Status why);
-  // Ends a Wait, and adds its reason to `why`.
-  absl::Status StopWaiting(const absl::Status& why) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
+  // Adds to the error of an expired deadline why the message had to wait.
+  static absl::Status WithObstacle(const absl::Status& why, const absl::Status& obstacle);
   // Gets the outcome for the target `index`, and passes it to OnOutcome.
   std::unique_ptr<OutcomeSink> SinkFor(size_t index);
 
   const std::shared_ptr<RecipientsCore> core_;
   EncodedMessage message_;
   const bool one_;
-  bool asked_ = false;                       // it has asked the directory
   std::shared_ptr<MessageCarrier> carrier_;  // once it has begun
   Cancellation cancellation_;                // of what was delivered
-
-  LightMutex mutex_;
-  bool over_ ABSL_GUARDED_BY(mutex_) = false;
-  uint32_t budgeted_attempt_ ABSL_GUARDED_BY(mutex_) = 0;  // see FailedAttempt
 
  private:
   class Sink;
   friend class OperationsInFlight;
 
-  // False if the operation has ended, because its parent had.
+  // False if the operation has failed, because the deadline of its parent had passed.
   bool FollowParent();
-  void OnAsked(const absl::Status& asked);
-  void OnWaited();
-
-  uint64_t waiting_ ABSL_GUARDED_BY(mutex_) = 0;  // its number with the Location; 0: none
-  absl::Status waits_for_ ABSL_GUARDED_BY(mutex_);
 
   ParentWatch parent_;
 

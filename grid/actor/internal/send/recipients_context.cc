@@ -12,6 +12,16 @@ uint64_t SeedOrRandom(uint64_t seed) {
   return (uint64_t{device()} << 32) | device();
 }
 
+struct OutboxMaker {
+  template <typename Address>
+  std::shared_ptr<Location> operator()(std::shared_ptr<LocationTable> table,
+                                       Address address) const {
+    return std::make_shared<Outbox>(context, std::move(table), std::move(address));
+  }
+
+  std::shared_ptr<OutboxContext> context;
+};
+
 }  // namespace
 
 RecipientsContext::RecipientsContext(RecipientsContextOptions options)
@@ -20,18 +30,23 @@ RecipientsContext::RecipientsContext(RecipientsContextOptions options)
       limits_(options.limits),
       letters_(options.post->letters()),
       alarms_(std::make_shared<Alarms>(io_, clock_)),
-      random_(SeedOrRandom(options.seed)),
-      numbers_(Random()),
+      outboxes_(
+          std::make_shared<OutboxContext>(limits_.max_waiting_calls, SeedOrRandom(options.seed))),
+      numbers_(outboxes_->Random()),
       locations_(std::make_shared<LocationTable>(LocationTableOptions{
           .directory = options.directory,
           .self = letters_->self(),
           .clock = clock_,
           .alarms = alarms_,
           .limits = limits_,
-          .seed = Random(),
-          .when_connected = std::bind_front(&MessageCarrier::WhenConnected, options.post)})),
+          .seed = outboxes_->Random(),
+          .when_connected = std::bind_front(&MessageCarrier::WhenConnected, options.post),
+          .make_for_name = OutboxMaker{outboxes_},
+          .make_for_selector = OutboxMaker{outboxes_}})),
       in_flight_(std::make_shared<OperationsInFlight>(locations_, options.post)),
-      carrier_(std::move(options.post)) {}
+      carrier_(std::move(options.post)) {
+  outboxes_->SetCounters(locations_->counters());
+}
 
 RecipientsContext::~RecipientsContext() { Close(); }
 
@@ -42,6 +57,7 @@ void RecipientsContext::Close() {
     carrier = std::move(carrier_);
   }
   if (carrier == nullptr) return;
+  outboxes_->SetCalleeStarter(nullptr);
   alarms_->Close();
   locations_->Close();
   const absl::Status why = absl::CancelledError("the actor system was stopped");
@@ -54,25 +70,13 @@ std::shared_ptr<MessageCarrier> RecipientsContext::carrier() {
   return carrier_;
 }
 
-uint64_t RecipientsContext::Random() {
-  return RandomOf(random_.fetch_add(kRandomStep) + kRandomStep);
-}
-
 uint64_t RecipientsContext::NextNumber() {
   const uint64_t number = numbers_.fetch_add(1);
   return number != 0 ? number : numbers_.fetch_add(1);
 }
 
-bool RecipientsContext::StartCallee(const Name& name, std::chrono::milliseconds limit,
-                                    CalleeStarted started) {
-  std::lock_guard lock(mutex_);
-  return carrier_ != nullptr && callee_starter_ != nullptr &&
-         callee_starter_(name, limit, std::move(started));
-}
-
 void RecipientsContext::SetCalleeStarter(CalleeStarter starter) {
-  std::lock_guard lock(mutex_);
-  callee_starter_ = std::move(starter);
+  outboxes_->SetCalleeStarter(std::move(starter));
 }
 
 }  // namespace grid::internal

@@ -29,8 +29,8 @@
 #include "grid/actor/internal/send/callee_starter.h"
 #include "grid/actor/internal/send/message_carrier.h"
 #include "grid/actor/internal/send/operations_in_flight.h"
+#include "grid/actor/internal/send/outbox.h"
 #include "grid/base/clock.h"
-#include "grid/base/retry_budget.h"
 #include "grid/base/totals.h"
 #include "grid/directory/directory.h"
 #include "grid/loop/alarms.h"
@@ -68,18 +68,12 @@ class RecipientsContext final : public std::enable_shared_from_this<RecipientsCo
   Cancellation& closing() { return closing_; }
   // Null once closed.
   std::shared_ptr<MessageCarrier> carrier();
-  RetryBudget& retry_budget() { return retry_budget_; }
   Alarms& alarms() { return *alarms_; }
   const std::string& self() const { return letters_->self(); }
 
-  // Any 64 bits; the same sequence for the same seed.
-  uint64_t Random();
-  double Fraction() { return static_cast<double>(Random() >> 11) * 0x1.0p-53; }  // 0 to 1
   // For calls and publishers: not 0, and another one each time, also in another process.
   uint64_t NextNumber();
 
-  // As a CalleeStarter; false also where there is none, and once closed.
-  bool StartCallee(const Name& name, std::chrono::milliseconds limit, CalleeStarted started);
   void SetCalleeStarter(CalleeStarter starter);
 
   // Moves `function` to the control thread, which runs it. False once closed: `function` is
@@ -133,16 +127,14 @@ class RecipientsContext final : public std::enable_shared_from_this<RecipientsCo
   const ActorLimits limits_;
   const std::shared_ptr<const LocalLetters> letters_;
   const std::shared_ptr<Alarms> alarms_;
-  std::atomic<uint64_t> random_;
+  const std::shared_ptr<OutboxContext> outboxes_;
   std::atomic<uint64_t> numbers_;
   const std::shared_ptr<LocationTable> locations_;
   const std::shared_ptr<OperationsInFlight> in_flight_;
-  RetryBudget retry_budget_;
   Cancellation closing_;
 
   std::mutex mutex_;
   std::shared_ptr<MessageCarrier> carrier_ ABSL_GUARDED_BY(mutex_);  // null: closed
-  CalleeStarter callee_starter_ ABSL_GUARDED_BY(mutex_);             // null: none
 };
 
 }  // namespace grid::internal

@@ -94,7 +94,7 @@ bool RecipientsCore::SendAtOnce(EncodedMessage& message, CandidatePtr& picked) {
   if (!Check(message, /*one=*/true).ok() || !location_->IsCurrent()) return false;
   picked = Pick({});
   const std::shared_ptr<LetterBox> box = picked != nullptr ? BoxOf(*picked) : nullptr;
-  if (box == nullptr) return false;
+  if (box == nullptr || !outbox().IsClear(*picked, message.priority())) return false;
   Stamp(message);
   // Our own process is always a trusted caller.
   Letter letter = env_->letters().Make(message);

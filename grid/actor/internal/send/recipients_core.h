@@ -1,5 +1,5 @@
 // RecipientsCore: what the copies of one Recipients share: the routing, the policy, and the
-// Location of the targets. It is cheap to make, because a program may make one for each call.
+// Outbox of the targets. It is cheap to make, because a program may make one for each call.
 //
 // Any thread.
 #ifndef GRID_GRID_ACTOR_INTERNAL_SEND_RECIPIENTS_CORE_H_
@@ -14,8 +14,8 @@
 #include <vector>
 
 #include "absl/status/status.h"
-#include "grid/actor/internal/locate/location.h"
 #include "grid/actor/internal/send/encoded_message.h"
+#include "grid/actor/internal/send/outbox.h"
 #include "grid/actor/internal/send/recipients_context.h"
 #include "grid/directory/call_policy.h"
 #include "grid/directory/selector.h"
@@ -47,7 +47,7 @@ class RecipientsCore final {
 
   // --- These need check() to be OK ---
 
-  Location& location() const { return *location_; }
+  Outbox& outbox() const { return static_cast<Outbox&>(*location_); }
   // As in Location, with this handle's routing.
   CandidatePtr Pick(std::span<const CandidatePtr> tried) {
     return location_->Pick(routing_, cursor_, tried);
@@ -56,10 +56,15 @@ class RecipientsCore final {
   CandidatePtr Another(std::span<const CandidatePtr> tried) {
     return location_->Another(routing_, cursor_, tried);
   }
-  // As Location::Current. A new handle for several targets must reach all that were registered
-  // before it was made. A watch may lag, so this is false until the handle's first lookup has ended.
-  bool Current() { return location_->Current() && (routing_.one() || looked_up_); }
-  void SetLookedUp() { looked_up_ = true; }
+  // Whether Select has all targets without a lookup. Counts as a use, like Location::Current. A new
+  // handle must reach all targets that were registered before it was made. A watch may lag, so this
+  // is false until the handle's first WhenListed has succeeded.
+  bool IsListed() { return location_->Current() && listed_ && location_->HasAll(); }
+  // As in Outbox. After its success, call SetListed.
+  Outbox::Ticket WhenListed(Outbox::Resume resume) {
+    return outbox().WhenListed(policy_, !listed_, selector().ToString(), std::move(resume));
+  }
+  void SetListed() { listed_ = true; }
 
   // OK, or why no operation can send `message`: not sent. `one`: to one target, otherwise to several.
   absl::Status Check(const EncodedMessage& message, bool one) const;
@@ -82,10 +87,10 @@ class RecipientsCore final {
   // These three are set by Make.
   Routing routing_;
   absl::Status check_;
-  std::shared_ptr<Location> location_;
+  std::shared_ptr<Location> location_;  // an Outbox
 
   LoadBalancer::Cursor cursor_;  // guarded by the Location
-  std::atomic<bool> looked_up_{false};
+  std::atomic<bool> listed_{false};
   // A handle for a name makes its selector only when it is asked for it.
   mutable std::once_flag selector_made_;
   mutable std::unique_ptr<const Selector> selector_;

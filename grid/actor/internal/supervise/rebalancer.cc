@@ -16,6 +16,8 @@ namespace grid::internal {
 namespace {
 
 constexpr std::chrono::seconds kRebalancingPeriod{1};
+// A member at which a start has failed is avoided for a time that doubles between these.
+constexpr std::chrono::seconds kFirstAvoidance{10}, kLongestAvoidance{600};
 // The value is "shop/cart=120 shop/order=7".
 constexpr char kCountsKey[] = "rebalance";
 
@@ -103,8 +105,17 @@ std::map<std::string, size_t> Rebalancer::Counts(const Kind& kind, size_t own) c
 }
 
 void Rebalancer::Move(const Kind& kind, std::vector<LocalActor> actors) {
-  const std::map<std::string, size_t> counts = Counts(kind, actors.size());
+  std::map<std::string, size_t> counts = Counts(kind, actors.size());
   if (!counts.contains(members_.self())) return;
+  const std::shared_ptr<const MembershipView> view = members_.View();
+  std::erase_if(records_, [&](const auto& record) {
+    const Member* const member = view->Find(record.first.second);
+    return member == nullptr || member->incarnation != record.second.incarnation;
+  });
+  std::erase_if(counts, [&](const auto& count) {
+    const auto record = records_.find({kind.path.text(), count.first});
+    return record != records_.end() && clock_->Now() < record->second.avoided_until;
+  });
   const auto moves = PlanRebalancing(members_.self(), counts, kind.rebalance);
   if (moves.empty()) return;
   std::erase_if(actors, [](const LocalActor& actor) { return !actor.idle_since.has_value(); });
@@ -112,26 +123,45 @@ void Rebalancer::Move(const Kind& kind, std::vector<LocalActor> actors) {
                    [](const auto& a, const auto& b) { return *a.idle_since < *b.idle_since; });
   auto next = actors.begin();
   for (const auto& [member, count] : moves) {
-    for (size_t i = 0; i < count && next != actors.end(); ++i, ++next) {
+    const Member* const known = view->Find(member);
+    if (known == nullptr) continue;
+    const Place place(kind.path.text(), member);
+    const Record& record = records_.try_emplace(place, Record{known->incarnation}).first->second;
+    for (size_t i = 0; i < (record.proven ? count : 1) && next != actors.end(); ++i, ++next) {
       ++moving_;
       // The member isolates the actor if its Kind says so.
       const StartRequest start{.name = next->target.name, .placement = Placement::On(member)};
-      actors_.StopActor(
-          start.name, next->target.epoch, StopMode::kAfterQueue,
-          Completion<absl::Status>(BindTo(io_, IfAlive(this, &Rebalancer::OnStopped, start))));
+      actors_.StopActor(start.name, next->target.epoch, StopMode::kAfterQueue,
+                        Completion<absl::Status>(
+                            BindTo(io_, IfAlive(this, &Rebalancer::OnStopped, place, start))));
     }
   }
 }
 
-void Rebalancer::OnStopped(const StartRequest& start, const absl::Status& stopped) {
-  if (!stopped.ok()) return OnStarted(stopped);
-  starter_.Start(start, BindTo(io_, IfAlive(this, &Rebalancer::OnStarted)));
+void Rebalancer::OnStopped(const Place& place, const StartRequest& start,
+                           const absl::Status& stopped) {
+  if (!stopped.ok()) {
+    --moving_;
+    return;
+  }
+  starter_.Start(start, BindTo(io_, IfAlive(this, &Rebalancer::OnStarted, place)));
 }
 
 // If the start has failed, the actor's next message starts it.
-void Rebalancer::OnStarted(const absl::StatusOr<StartResult>& started) {
+void Rebalancer::OnStarted(const Place& place, const absl::StatusOr<StartResult>& started) {
   --moving_;
   if (started.ok() && started->member != members_.self()) ++moved_;
+  const auto found = records_.find(place);
+  // A message may have started the actor elsewhere, which says nothing about that member.
+  if (found == records_.end() || (started.ok() && started->member != place.second)) return;
+  Record& record = found->second;
+  const TimePoint now = clock_->Now();
+  if (now < record.avoided_until) return;
+  record.proven = started.ok();
+  record.failures = started.ok() ? 0 : std::min(record.failures + 1, 10);
+  if (started.ok()) return;
+  record.avoided_until =
+      now + std::min(kFirstAvoidance * (1 << (record.failures - 1)), kLongestAvoidance);
 }
 
 }  // namespace grid::internal

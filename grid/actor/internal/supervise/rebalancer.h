@@ -4,6 +4,9 @@
 // Each member publishes its numbers of actors in the SharedState, and decides only about its own
 // actors, so no member coordinates. The actors that have been idle for the longest time move first.
 //
+// A member gets one actor of a kind, and further ones only once that has started there. After a
+// failed start it gets none for a while, and then one again.
+//
 // Belongs to the thread of `io`. Everything that it is given must outlive it.
 #ifndef GRID_GRID_ACTOR_INTERNAL_SUPERVISE_REBALANCER_H_
 #define GRID_GRID_ACTOR_INTERNAL_SUPERVISE_REBALANCER_H_
@@ -15,6 +18,7 @@
 #include <map>
 #include <memory>
 #include <string>
+#include <utility>
 #include <vector>
 
 #include "grid/actor/internal/host/actor_host.h"
@@ -44,8 +48,17 @@ class Rebalancer final : public std::enable_shared_from_this<Rebalancer> {
   // The numbers of actors of `kind` on the members that can run them.
   std::map<std::string, size_t> Counts(const Kind& kind, size_t own) const;
   void Move(const Kind& kind, std::vector<LocalActor> actors);
-  void OnStopped(const StartRequest& start, const absl::Status& stopped);
-  void OnStarted(const absl::StatusOr<StartResult>& started);
+  // A kind on one member.
+  using Place = std::pair<std::string, std::string>;
+  struct Record {
+    uint64_t incarnation = 0;  // of the member
+    bool proven = false;       // the last start there has succeeded
+    int failures = 0;          // in a row
+    TimePoint avoided_until = TimePoint::min();
+  };
+
+  void OnStopped(const Place& place, const StartRequest& start, const absl::Status& stopped);
+  void OnStarted(const Place& place, const absl::StatusOr<StartResult>& started);
 
   boost::asio::io_context& io_;
   const std::shared_ptr<Clock> clock_;
@@ -55,6 +68,7 @@ class Rebalancer final : public std::enable_shared_from_this<Rebalancer> {
   GossipMembership& members_;
   LoopTimer timer_;
   std::string published_;
+  std::map<Place, Record> records_;
   size_t moving_ = 0;
   std::atomic<uint64_t> moved_{0};
 };

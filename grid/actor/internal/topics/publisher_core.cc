@@ -45,6 +45,15 @@ absl::Status TooSlow(const char* why) {
   return WithDelivery(absl::ResourceExhaustedError(why), Delivery::kRejected);
 }
 
+absl::Status AbsentError(const Target& target, bool queued) {
+  const char* const fate = queued ? "the message is queued for it, and arrives if it returns"
+                                  : "it misses the message, because its queue has reached "
+                                    "PublisherOptions::max_behind or max_queue_bytes";
+  return WithDelivery(absl::UnavailableError(absl::StrCat("the member of ", target.ToString(),
+                                                          " does not respond; ", fate)),
+                      queued ? Delivery::kMaybeExecuted : Delivery::kNotSent);
+}
+
 absl::Status StoppedSystem() {
   return NotSent(absl::FailedPreconditionError("the actor system was stopped"));
 }
@@ -71,6 +80,8 @@ PublisherCore::~PublisherCore() {
   if (to_ == nullptr) return;
   env().closing().Forget(this);
   if (alarm_.has_value()) env().alarms().Cancel(*alarm_);
+  if (listing_ != nullptr) to_->outbox().Withdraw(*listing_);
+  for (const auto& [key, subscriber] : subscribers_) StopWaiting(*subscriber);
   for (const auto& [name, member] : members_) CloseStream(*member);
   for (auto& action : unlocked_) action();
 }
@@ -194,48 +205,35 @@ void PublisherCore::Admit() {
 
 void PublisherCore::Address() {
   if (unaddressed_.empty()) return;
-  Location& location = to_->location();
-  if (!looking_up_ && to_->Current() && location.HasAll()) looked_up_through_ = sequence_;
+  if (listing_ == nullptr && to_->IsListed()) listed_through_ = sequence_;
   for (; !unaddressed_.empty(); unaddressed_.pop_front()) {
-    if (unaddressed_.front()->message.publication->sequence > looked_up_through_) break;
+    if (unaddressed_.front()->message.publication->sequence > listed_through_) break;
     Spread(unaddressed_.front());
   }
   if (unaddressed_.empty()) return;
   WakeAt(unaddressed_.front()->message.deadline);
-  if (!std::exchange(looking_up_, true)) {
-    location.Refresh(IfAlive(this, &PublisherCore::OnLookedUp, sequence_));
+  if (listing_ == nullptr) {
+    listing_ = to_->WhenListed(IfAlive(this, &PublisherCore::OnListed, sequence_));
   }
 }
 
-void PublisherCore::OnLookedUp(uint64_t through, const absl::Status& asked) {
+void PublisherCore::OnListed(uint64_t through, const absl::Status& listed) {
   Lock lock(mutex_);
-  looking_up_ = false;
-  absl::Status failure;
-  if (asked.ok()) to_->SetLookedUp();
-  if (asked.ok() && to_->location().HasAll()) {
-    looked_up_through_ = through;
-  } else if (!asked.ok()) {
-    // After a timeout the directory is asked again.
-    if (!absl::IsDeadlineExceeded(asked)) {
-      failure = NotSent({asked.code(), absl::StrCat("the directory: ", asked.message())});
-    }
-  } else if (!WaitsForDirectory(to_->policy())) {
-    failure = IncompleteError();
-  } else if (!unaddressed_.empty()) {
-    const auto resume = IfAlive(this, &PublisherCore::OnLookedUp, through, absl::OkStatus());
-    failure = to_->location().Wait(Location::Need::kAll, TimePoint::max(), resume).status();
-    looking_up_ = failure.ok();
+  if (listing_ != nullptr) to_->outbox().Withdraw(*std::exchange(listing_, nullptr));
+  if (listed.ok()) {
+    to_->SetListed();
+    listed_through_ = std::max(listed_through_, through);
   }
-  while (!failure.ok() && !unaddressed_.empty() &&
+  while (!listed.ok() && !unaddressed_.empty() &&
          unaddressed_.front()->message.publication->sequence <= through) {
-    Refuse(unaddressed_.front(), failure);
+    Refuse(unaddressed_.front(), listed);
     unaddressed_.pop_front();
   }
   Pump(lock);
 }
 
 void PublisherCore::UpdateAudience() {
-  const uint64_t version = to_->location().version();
+  const uint64_t version = to_->outbox().version();
   const bool changed = std::exchange(audience_version_, version) != version || !audience_;
   if (!changed && to_->routing().mode() == Routing::Mode::kAll) return;
   audience_ = std::make_shared<const std::vector<CandidatePtr>>(to_->Select());
@@ -262,11 +260,62 @@ void PublisherCore::Spread(const ItemPtr& item) {
         continue;
       }
     }
-    Enqueue(addressed_[i], {.item = item.get(), .index = i});
+    if (waits_for_slow() && IsAbsent(subscriber)) [[unlikely]] {
+      SpreadToAbsent(*item, i);
+      continue;
+    }
+    Enqueue(addressed_[i], {.item = item.get(), .index = i, .reported = !waits_for_slow()});
     ++item->queues;
+    item->awaited += waits_for_slow();
   }
   if (item->queues > 0) item->self = item;
-  if (item->queues == 0 || !waits_for_slow()) Finish(item);
+  if (item->awaited == 0) Finish(item);
+}
+
+bool PublisherCore::IsAbsent(const Subscriber& subscriber) {
+  const auto& health = subscriber.member->health;
+  return health != nullptr && health->load(std::memory_order_relaxed) != MemberHealth::kUp;
+}
+
+void PublisherCore::SpreadToAbsent(Item& item, uint32_t index) {
+  const SubscriberPtr& absent = addressed_[index];
+  if (const SubscriberPtr other = StandIn(*absent, /*present=*/true); other != nullptr) {
+    Enqueue(other, {.item = &item, .index = index});
+    ++item.queues;
+    ++item.awaited;
+    return;
+  }
+  const bool full = IsFull(*absent, item);
+  ++stats_.failed;
+  stats_.missed += full;
+  item.exceptions.push_back({index, absent->target, AbsentError(absent->target->target, !full)});
+  if (full) return;
+  Enqueue(absent, {.item = &item, .index = index, .reported = true});
+  ++item.queues;
+}
+
+void PublisherCore::StopWaitingFor(const SubscriberPtr& subscriber) {
+  Ring<Pending>& queue = subscriber->queue;
+  for (size_t i = 0; i < queue.size(); ++i) {
+    if (queue[i].item == nullptr || queue[i].reported) continue;
+    const bool unsent = i >= subscriber->sent && !queue[i].maybe_executed;
+    if (const SubscriberPtr other = unsent ? StandIn(*subscriber, /*present=*/true) : nullptr) {
+      Enqueue(other, Take(*subscriber, i));
+      if (i-- == 0) BeginNext(*subscriber);
+    } else {
+      Report(queue[i], subscriber->target,
+             AbsentError(subscriber->target->target, /*queued=*/true));
+    }
+  }
+}
+
+// The subscriber is busy with the first message of its queue, so that one does not count.
+bool PublisherCore::IsFull(Subscriber& subscriber, const Item& item) const {
+  Ring<Pending>& queue = subscriber.queue;
+  if (queue.size() <= 1) return false;
+  const size_t first = queue.front().item != nullptr ? queue.front().item->bytes : 0;
+  return queue.size() > options_.max_behind ||
+         subscriber.bytes - first + item.bytes > options_.max_queue_bytes;
 }
 
 absl::Status PublisherCore::ApplySlowRule(Subscriber& subscriber, const Item& item) {
@@ -274,18 +323,11 @@ absl::Status PublisherCore::ApplySlowRule(Subscriber& subscriber, const Item& it
     ++stats_.missed;
     return TooSlow("the subscriber was evicted because it was too slow");
   }
-  // The subscriber is busy with the first message of its queue, so that one does not count.
+  if (!IsFull(subscriber, item)) return absl::OkStatus();
   Ring<Pending>& queue = subscriber.queue;
-  const auto full = [&] {
-    if (queue.size() <= 1) return false;
-    const size_t first = queue.front().item != nullptr ? queue.front().item->bytes : 0;
-    return queue.size() > options_.max_behind ||
-           subscriber.bytes - first + item.bytes > options_.max_queue_bytes;
-  };
-  if (!full()) return absl::OkStatus();
   const size_t kept = std::max<size_t>(subscriber.sent, 1);
   while (options_.slow != Slow::kDropNewest && queue.size() > kept &&
-         (options_.slow == Slow::kGiveUp || full())) {
+         (options_.slow == Slow::kGiveUp || IsFull(subscriber, item))) {
     Release(*Take(subscriber, kept).item);
     ++stats_.missed;
   }
@@ -301,21 +343,31 @@ absl::Status PublisherCore::ApplySlowRule(Subscriber& subscriber, const Item& it
 
 // --- Outcomes ---
 
-void PublisherCore::Settle(const Pending& pending, const CandidatePtr& target,
+void PublisherCore::Settle(Pending pending, const CandidatePtr& target,
                            const absl::Status& status) {
+  if (!pending.reported) {
+    Report(pending, target, status);
+  } else if (waits_for_slow()) {
+    stats_.missed += target == nullptr || !status.ok();
+  } else if (target != nullptr) {
+    ++(status.ok() ? stats_.reached : stats_.failed);
+  }
+  Release(*pending.item);
+}
+
+void PublisherCore::Report(Pending& pending, const CandidatePtr& target,
+                           const absl::Status& status) {
+  pending.reported = true;
   if (target != nullptr) ++(status.ok() ? stats_.reached : stats_.failed);
   Item& item = *pending.item;
-  // With the other rules it has completed already.
-  if (waits_for_slow() && (!status.ok() || target != (*item.audience)[pending.index])) {
+  if (!status.ok() || target != (*item.audience)[pending.index]) {
     item.exceptions.push_back({pending.index, target, status});
   }
-  Release(item);
+  if (--item.awaited == 0) Finish(item.self);
 }
 
 void PublisherCore::Release(Item& item) {
-  if (--item.queues > 0) return;
-  const ItemPtr last = std::move(item.self);
-  if (waits_for_slow()) Finish(last);
+  if (--item.queues == 0) std::exchange(item.self, nullptr);
 }
 
 void PublisherCore::Refuse(const ItemPtr& item, absl::Status why) {
@@ -373,7 +425,7 @@ void PublisherCore::Cancel(const std::weak_ptr<Item>& which) {
     finished_.push_back(item);
   } else if (std::erase(unaddressed_, item) > 0) {
     Refuse(item, NotSent(why));
-  } else if (item->queues > 0) {
+  } else if (item->awaited > 0) {
     for (const auto& [key, subscriber] : subscribers_) {
       for (size_t i = subscriber->queue.size(); i-- > 0;) {
         if (subscriber->queue[i].item == item.get()) Abandon(subscriber, i, why);
@@ -402,6 +454,9 @@ void PublisherCore::OnAlarm() {
            NotSent(absl::DeadlineExceededError(
                "the deadline has passed before the directory could list all subscribers")));
   }
+  if (unaddressed_.empty() && listing_ != nullptr) {
+    to_->outbox().Withdraw(*std::exchange(listing_, nullptr));
+  }
   for (const auto& [key, subscriber] : subscribers_) CheckTimes(subscriber);
   for (const auto& [name, member] : members_) CheckIdle(*member);
   Pump(lock);
@@ -416,6 +471,8 @@ void PublisherCore::Close() {
       Abandon(subscriber, *first, why);
     }
   }
+  for (const auto& [key, subscriber] : subscribers_) StopWaiting(*subscriber);
+  if (listing_ != nullptr) to_->outbox().Withdraw(*std::exchange(listing_, nullptr));
   for (const ItemPtr& item : std::exchange(unaddressed_, {})) Refuse(item, NotSent(why));
   for (const ItemPtr& item : std::exchange(waiting_, {})) {
     item->refused = StoppedSystem();

@@ -2,18 +2,20 @@
 // each subscriber a queue of those that the subscriber has yet to acknowledge.
 //
 //   Publish --> waiting_ --> numbered: unaddressed_ --> the subscribers' queues --> finished_
-//                                (the Location)           (topic_feeds.cc)
+//                                (the Outbox)             (topic_feeds.cc)
 //
 // A subscriber's queue is sent over the topic stream to its member, with many messages in flight.
 // Where there is no such stream, it is sent one message at a time, as a Gather does: at first, while
-// the member is unreachable, to a member of an older release, with client interceptors, and with
-// deduplication. PublisherOptions::slow is the rule for a queue that gets too long.
+// the member is unreachable, to a member of an older release, and with deduplication. After a
+// failure, the Outbox says whether and when a subscriber is tried again. PublisherOptions::slow is
+// the rule for a queue that gets too long.
 //
 // Any thread. All state has one lock. The thread that changes it then runs Pump, which does
 // everything that must not happen under that lock, unless another thread is doing so.
 #ifndef GRID_GRID_ACTOR_INTERNAL_TOPICS_PUBLISHER_CORE_H_
 #define GRID_GRID_ACTOR_INTERNAL_TOPICS_PUBLISHER_CORE_H_
 
+#include <atomic>
 #include <cstddef>
 #include <cstdint>
 #include <deque>
@@ -29,7 +31,7 @@
 #include "absl/functional/any_invocable.h"
 #include "absl/status/status.h"
 #include "grid/actor/internal/send/recipients_core.h"
-#include "grid/actor/internal/send/retry_state.h"
+#include "grid/actor/internal/topics/frame_interceptor.h"
 #include "grid/actor/internal/topics/topic_protocol.h"
 #include "grid/actor/publisher.h"
 #include "grid/base/light_mutex.h"
@@ -76,6 +78,7 @@ class PublisherCore final : public std::enable_shared_from_this<PublisherCore> {
     std::vector<Exception> exceptions;
     // The queues that it is in. They share one reference, because each would cost an atomic count.
     size_t queues = 0;
+    size_t awaited = 0;  // of these, the ones that it waits for before it completes
     std::shared_ptr<Item> self;
     uint32_t budgeted_attempt = 0;
   };
@@ -87,7 +90,8 @@ class PublisherCore final : public std::enable_shared_from_this<PublisherCore> {
     uint32_t index = 0;      // of the subscriber in the item's audience
     uint16_t failovers = 0;  // to another subscriber of its group
     bool maybe_executed = false;
-    uint64_t call = 0;  // see EncodedMessage::call
+    bool reported = false;  // its publication no longer waits for it
+    uint64_t call = 0;      // see EncodedMessage::call
   };
   // One message that is sent without the stream, to subscribers of one member.
   struct Single {
@@ -107,11 +111,12 @@ class PublisherCore final : public std::enable_shared_from_this<PublisherCore> {
     uint64_t acknowledged = 0;  // messages of that slot
 
     // These are about the first message of the queue.
-    RetryState retry = {};
+    Attempts attempts = {};
     TimePoint deadline = {};
-    std::optional<TimePoint> paused_until = {};
-    uint32_t waits = 0;
-    bool looking_up = false;
+    // While it has a ticket, nothing is sent to it.
+    Outbox::Ticket ticket = {};
+    uint64_t waits = 0;       // the number of the ticket
+    bool looking_up = false;  // the ticket is for all its messages
 
     bool ready = false;  // it is in Member::ready
     bool used = false;   // it has had a message
@@ -121,12 +126,14 @@ class PublisherCore final : public std::enable_shared_from_this<PublisherCore> {
   using SubscriberPtr = std::shared_ptr<Subscriber>;
   struct Member {
     std::string name;
+    std::shared_ptr<const std::atomic<MemberHealth>> health = {};  // null: our own
     size_t subscribers = 0;
     std::vector<SubscriberPtr> ready = {};  // may have something to send
     TimePoint used = {};
     uint64_t singles = 0;  // sent since the last stream
 
-    std::shared_ptr<Stream> stream = {};  // null: none
+    std::shared_ptr<Stream> stream = {};                 // null: none
+    std::shared_ptr<FrameInterceptor> interceptor = {};  // of the stream; null: none
     bool opening = false, open = false, writing = false;
     TimePoint next_open = TimePoint::min();
     std::deque<Buffer> frames = {};  // not yet written
@@ -134,6 +141,7 @@ class PublisherCore final : public std::enable_shared_from_this<PublisherCore> {
     absl::flat_hash_map<uint64_t, SubscriberPtr> slots = {};
   };
   using MemberPtr = std::shared_ptr<Member>;
+  using InterceptorPtr = std::shared_ptr<FrameInterceptor>;
 
   PublisherCore(std::shared_ptr<RecipientsCore> to, const PublisherOptions& options);
 
@@ -150,15 +158,24 @@ class PublisherCore final : public std::enable_shared_from_this<PublisherCore> {
   void Pump(Lock& lock);
   void Admit();
   void Address();
-  void OnLookedUp(uint64_t through, const absl::Status& asked);
+  void OnListed(uint64_t through, const absl::Status& listed);
   void UpdateAudience();
   void Spread(const ItemPtr& item);
   // OK, or why the subscriber misses `item` because it is too slow.
   absl::Status ApplySlowRule(Subscriber& subscriber, const Item& item);
+  bool IsFull(Subscriber& subscriber, const Item& item) const;
+  // Whether its member is suspect or down.
+  static bool IsAbsent(const Subscriber& subscriber);
+  // Queues `item` for a subscriber that is absent, or for another one of its group.
+  void SpreadToAbsent(Item& item, uint32_t index);
+  // Publications stop waiting for a subscriber that has become absent.
+  void StopWaitingFor(const SubscriberPtr& subscriber);
   // The outcome for one subscriber. `target` is null if the subscriber has unsubscribed.
-  void Settle(const Pending& pending, const CandidatePtr& target, const absl::Status& status);
+  void Settle(Pending pending, const CandidatePtr& target, const absl::Status& status);
+  // Its publication stops waiting for it, and reports `status`.
+  void Report(Pending& pending, const CandidatePtr& target, const absl::Status& status);
   // It has left one queue for good, which may destroy it.
-  void Release(Item& item);
+  static void Release(Item& item);
   void Refuse(const ItemPtr& item, absl::Status why);
   void Finish(const ItemPtr& item);
   void Complete(Item& item) const;
@@ -185,6 +202,10 @@ class PublisherCore final : public std::enable_shared_from_this<PublisherCore> {
   void Rewind(const SubscriberPtr& subscriber);
   // The first message of the queue has failed.
   void OnFailure(const SubscriberPtr& failed, const absl::Status& failure);
+  // Another subscriber of its group; with `present`, one that is not absent. Null: there is none.
+  SubscriberPtr StandIn(const Subscriber& subscriber, bool present);
+  void Wait(const SubscriberPtr& subscriber, NextStep step, const absl::Status& why);
+  void StopWaiting(Subscriber& subscriber);
   // Gives the queue of a subscriber that has gone to its successor, if there is one.
   void Relocate(const SubscriberPtr& gone, const absl::Status& why);
   // The position of the first message in the queue that is not abandoned.
@@ -197,18 +218,20 @@ class PublisherCore final : public std::enable_shared_from_this<PublisherCore> {
   void SendFrames(Member& member, const std::vector<SubscriberPtr>& ready);
   void Open(const MemberPtr& member);
   void Write(const MemberPtr& member);
-  absl::Status TakeAck(Member& member, BytesView bytes);
+  absl::Status TakeAck(Member& member, const TopicAck& ack);
   void CloseStream(Member& member);
   void OnStreamEnd(Member& member, const absl::Status& why);
   // These take the lock. They ignore a `stream` that is no longer the member's.
   void OnSingle(const SubscriberPtr& subscriber, const Single& single, const absl::Status& outcome);
   void OnRead(const MemberPtr& member, const std::shared_ptr<Stream>& stream,
-              const ReadResult& read);
+              const absl::StatusOr<std::optional<TopicAck>>& read);
   void OnWritten(const MemberPtr& member, const std::shared_ptr<Stream>& stream,
                  const absl::Status& written);
   static void Read(std::weak_ptr<PublisherCore> core, MemberPtr member,
-                   std::shared_ptr<Stream> stream);
-  void OnRelocated(const SubscriberPtr& subscriber, const absl::Status& why);
+                   std::shared_ptr<Stream> stream, InterceptorPtr interceptor);
+  // `why`: the failure that has caused the wait.
+  void OnWaited(const SubscriberPtr& subscriber, uint64_t number, const absl::Status& why,
+                const absl::Status& waited);
 
   const std::shared_ptr<RecipientsCore> to_;
   const PublisherOptions options_;
@@ -234,8 +257,8 @@ class PublisherCore final : public std::enable_shared_from_this<PublisherCore> {
   uint64_t sequence_ = 0;  // the last one that was given
   size_t under_way_ = 0, under_way_bytes_ = 0;
   std::deque<ItemPtr> unaddressed_;
-  bool looking_up_ = false;
-  uint64_t looked_up_through_ = 0;  // a sequence number
+  Outbox::Ticket listing_;       // null: no publication waits for the list of subscribers
+  uint64_t listed_through_ = 0;  // a sequence number
 
   std::shared_ptr<const std::vector<CandidatePtr>> audience_;
   std::vector<SubscriberPtr> addressed_;  // in the order of the audience

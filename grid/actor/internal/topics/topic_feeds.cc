@@ -20,9 +20,20 @@ constexpr size_t kMaxFrameBytes = size_t{64} << 10;
 // stream runs an older release, or has too many.
 constexpr std::chrono::seconds kReopenAfterLoss{1}, kReopenAfterRefusal{60};
 constexpr std::chrono::seconds kIdleStream{60};
-// The pauses while a subscriber's member is unreachable.
-constexpr BackOff kUnreachablePauses{.first = std::chrono::milliseconds(10),
-                                     .most = std::chrono::milliseconds(500)};
+// How often a publisher that waits looks whether a member has become suspect.
+constexpr std::chrono::milliseconds kHealthCheck{250};
+
+// Nothing: the stream has ended. `needs_meta`: the member must take the metadata of interceptors.
+absl::StatusOr<std::optional<TopicAck>> AckIn(const ReadResult& read, bool needs_meta) {
+  if (!read.ok()) return read.status();
+  if (!read->has_value()) return std::nullopt;
+  TopicAck ack;
+  if (absl::Status decoded = Decode((*read)->view(), ack); !decoded.ok()) return decoded;
+  if (needs_meta && !ack.takes_meta) {
+    return absl::UnimplementedError("the member's release takes no metadata in a topic stream");
+  }
+  return ack;
+}
 
 }  // namespace
 
@@ -55,7 +66,10 @@ const PublisherCore::SubscriberPtr& PublisherCore::SubscriberOf(const CandidateP
   SubscriberPtr& subscriber = subscribers_[{target->target.name, target->target.epoch}];
   if (subscriber == nullptr) {
     MemberPtr& member = members_[target->target.member];
-    if (member == nullptr) member = std::make_shared<Member>(Member{.name = target->target.member});
+    if (member == nullptr) {
+      const std::string& name = target->target.member;
+      member = std::make_shared<Member>(Member{name, env().locations().HealthOf(name)});
+    }
     ++member->subscribers;
     subscriber = std::make_shared<Subscriber>(Subscriber{.target = target, .member = member.get()});
     // A subscriber that may miss messages must first show that it keeps up.
@@ -72,7 +86,7 @@ void PublisherCore::FollowReregistration(const CandidatePtr& target) {
   for (auto at = subscribers_.lower_bound({key.first, 0}); at != end; ++at) {
     Subscriber& former = *at->second;
     if (former.awaited == 0 || former.evicted || former.member->name != target->target.member ||
-        to_->location().Find(former.target->target) != nullptr) {
+        to_->outbox().Find(former.target->target) != nullptr) {
       continue;
     }
     former.target = target;
@@ -87,9 +101,10 @@ void PublisherCore::FollowReregistration(const CandidatePtr& target) {
 void PublisherCore::RemoveIdleSubscribers() {
   std::erase_if(subscribers_, [&](const auto& entry) {
     Subscriber& subscriber = *entry.second;
-    if (FirstAwaited(subscriber) || to_->location().Find(subscriber.target->target) != nullptr) {
+    if (FirstAwaited(subscriber) || to_->outbox().Find(subscriber.target->target) != nullptr) {
       return false;
     }
+    StopWaiting(subscriber);
     Member& member = *std::exchange(subscriber.member, nullptr);
     if (member.slots.erase(subscriber.slot) > 0) member.changes.removed.push_back(subscriber.slot);
     std::erase(member.ready, entry.second);
@@ -134,12 +149,11 @@ PublisherCore::Pending PublisherCore::Take(Subscriber& subscriber, size_t index)
 
 // A message's deadline begins when it is the subscriber's next one, so a long queue makes none late.
 void PublisherCore::BeginNext(Subscriber& subscriber) {
-  subscriber.retry = {};
-  subscriber.waits = 0;
-  subscriber.paused_until.reset();
+  subscriber.attempts = {};
+  if (!subscriber.looking_up) StopWaiting(subscriber);
   if (subscriber.awaited == 0) return;
   subscriber.deadline = Now() + to_->policy().deadline;
-  WakeAt(subscriber.deadline);
+  WakeAt(std::min(subscriber.deadline, Now() + kHealthCheck));
 }
 
 std::optional<size_t> PublisherCore::FirstAwaited(Subscriber& subscriber) {
@@ -153,7 +167,7 @@ void PublisherCore::Abandon(const SubscriberPtr& abandoned, size_t index, const 
   Subscriber& subscriber = *abandoned;
   const bool first = FirstAwaited(subscriber) == index;
   const bool in_flight = index < subscriber.sent;
-  RetryState retry = first ? subscriber.retry : RetryState();
+  Attempts retry = first ? subscriber.attempts : Attempts();
   if (in_flight || subscriber.queue[index].maybe_executed) retry.Failed(Delivery::kMaybeExecuted);
   Pending pending;
   if (in_flight && subscriber.single == nullptr) {
@@ -198,68 +212,90 @@ void PublisherCore::OnFailure(const SubscriberPtr& failed, const absl::Status& f
       std::exchange(subscriber.reregistered, false)) {
     return MarkReady(failed);
   }
-  Location& location = to_->location();
-  location.Failed(*subscriber.target, failure);
+  Outbox& outbox = to_->outbox();
+  outbox.Failed(*subscriber.target, failure);
   // Each failure makes the member discard all later messages, so few are sent until some succeed.
   subscriber.window = 1;
   Pending& first = subscriber.queue.front();
-  RetryState& retry = subscriber.retry;
-  if (first.maybe_executed) retry.Failed(Delivery::kMaybeExecuted);
-  ++retry.made;
-  const NextStep next = retry.After({.status = failure,
-                                     .target = subscriber.target->target,
-                                     .deadline = subscriber.deadline,
-                                     .may_wait = true,
-                                     .budgeted_attempt = first.item->budgeted_attempt},
-                                    *to_);
-  first.maybe_executed = retry.MayHaveRun();
-  if (next.look_up) {
-    subscriber.looking_up = true;
-    return location.Refresh([relocated = IfAlive(this, &PublisherCore::OnRelocated, failed,
-                                                 failure)](const absl::Status&) { relocated(); });
+  Attempts& attempts = subscriber.attempts;
+  if (first.maybe_executed) attempts.Failed(Delivery::kMaybeExecuted);
+  ++attempts.made;
+  // Its member has said so twice, so it has unsubscribed, although the directory still lists it.
+  if (IsNoSuchTarget(failure) && attempts.looked_up_epoch == subscriber.target->target.epoch) {
+    return Relocate(failed, failure);
   }
-  const bool unlisted = next.wait && location.Find(subscriber.target->target) == nullptr;
+  const NextStep next = outbox.Decide({.status = failure,
+                                       .target = subscriber.target->target,
+                                       .policy = to_->policy(),
+                                       .deadline = subscriber.deadline,
+                                       .may_wait = true,
+                                       .budgeted_attempt = first.item->budgeted_attempt},
+                                      attempts);
+  first.maybe_executed = attempts.MayHaveRun();
+  if (next.kind == NextStep::kLookUp) return Wait(failed, next, failure);
+  const bool unlisted =
+      next.kind != NextStep::kFail && outbox.Find(subscriber.target->target) == nullptr;
   if (IsClosed(failure) || unlisted) return Relocate(failed, failure);
-  if (!next.wait && !next.pause.has_value()) {
-    Settle(Take(subscriber, 0), subscriber.target,
-           retry.Error(failure, &subscriber.target->target));
-    BeginNext(subscriber);
-    return MarkReady(failed);
-  }
   // A member remembers a deduplicated message, so no other may get one that may have been executed.
-  const bool pinned = first.call != 0 && first.maybe_executed;
-  if (const CandidatePtr other = pinned ? nullptr : to_->Another({&subscriber.target, 1});
-      other != nullptr && first.failovers + 1u < to_->policy().attempts) {
+  const bool may_fail_over =
+      !(first.call != 0 && first.maybe_executed) && first.failovers + 1u < to_->policy().attempts;
+  if (next.kind == NextStep::kFail) {
+    Settle(Take(subscriber, 0), subscriber.target,
+           attempts.Error(failure, &subscriber.target->target));
+  } else if (const auto other = may_fail_over ? StandIn(subscriber, /*present=*/false) : nullptr) {
     ++first.failovers;
-    Enqueue(SubscriberOf(other), Take(subscriber, 0));
-    BeginNext(subscriber);
-    return MarkReady(failed);
+    Enqueue(other, Take(subscriber, 0));
+  } else {
+    return Wait(failed, next, failure);
   }
-  if (next.wait && !location.IsCurrent()) location.Refresh(nullptr);
-  subscriber.paused_until = Now() + next.pause.value_or(kUnreachablePauses.Pause(
-                                        ++subscriber.waits + 1, env().Fraction()));
-  WakeAt(*subscriber.paused_until);
+  BeginNext(subscriber);
+  MarkReady(failed);
 }
 
-void PublisherCore::OnRelocated(const SubscriberPtr& subscriber, const absl::Status& why) {
+PublisherCore::SubscriberPtr PublisherCore::StandIn(const Subscriber& subscriber, bool present) {
+  std::vector<CandidatePtr> tried = {subscriber.target};
+  while (CandidatePtr candidate = to_->Another(tried)) {
+    const SubscriberPtr& other = SubscriberOf(candidate);
+    if (!present || !IsAbsent(*other)) return other;
+    tried.push_back(std::move(candidate));
+  }
+  return nullptr;
+}
+
+void PublisherCore::Wait(const SubscriberPtr& subscriber, NextStep step, const absl::Status& why) {
+  StopWaiting(*subscriber);
+  subscriber->looking_up = step.kind == NextStep::kLookUp;
+  subscriber->ticket = to_->outbox().WhenDue(
+      step, IfAlive(this, &PublisherCore::OnWaited, subscriber, subscriber->waits, why));
+}
+
+void PublisherCore::StopWaiting(Subscriber& subscriber) {
+  if (subscriber.ticket == nullptr) return;
+  to_->outbox().Withdraw(*std::exchange(subscriber.ticket, nullptr));
+  subscriber.looking_up = false;
+  ++subscriber.waits;
+}
+
+void PublisherCore::OnWaited(const SubscriberPtr& subscriber, uint64_t number,
+                             const absl::Status& why, const absl::Status& waited) {
   Lock lock(mutex_);
-  subscriber->looking_up = false;
-  if (subscriber->member == nullptr) return;
-  Location& location = to_->location();
-  if (CandidatePtr listed = location.Find(subscriber->target->target)) {
-    subscriber->target = std::move(listed);
+  if (subscriber->waits != number) return;
+  const bool looked_up = subscriber->looking_up;
+  StopWaiting(*subscriber);
+  Outbox& outbox = to_->outbox();
+  CandidatePtr listed = outbox.Find(subscriber->target->target);
+  if (!waited.ok()) {
+    while (subscriber->awaited > 0) Abandon(subscriber, 0, waited);
+  } else if (listed != nullptr || !looked_up) {
+    if (listed != nullptr) subscriber->target = std::move(listed);
     MarkReady(subscriber);
-  } else if (location.HasAll() || subscriber->awaited == 0) {
+  } else if (outbox.HasAll() || subscriber->awaited == 0) {
     Relocate(subscriber, why);
   } else {
     // Only a complete directory can tell whether it has unsubscribed or is registering again.
-    const auto resume = IfAlive(this, &PublisherCore::OnRelocated, subscriber, why);
-    const absl::Status waits =
-        WaitsForDirectory(to_->policy())
-            ? location.Wait(Location::Need::kAll, TimePoint::max(), resume).status()
-            : IncompleteError();
-    subscriber->looking_up = waits.ok();
-    while (!waits.ok() && subscriber->awaited > 0) Abandon(subscriber, 0, waits);
+    subscriber->looking_up = true;
+    subscriber->ticket = to_->WhenListed(
+        IfAlive(this, &PublisherCore::OnWaited, subscriber, subscriber->waits, why));
   }
   Pump(lock);
 }
@@ -268,7 +304,7 @@ void PublisherCore::Relocate(const SubscriberPtr& gone, const absl::Status& why)
   Subscriber& subscriber = *gone;
   const Target& target = subscriber.target->target;
   CandidatePtr successor;
-  for (CandidatePtr& holder : to_->location().Holders(target.name)) {
+  for (CandidatePtr& holder : to_->outbox().Holders(target.name)) {
     if (holder->target.epoch > target.epoch) successor = std::move(holder);
   }
   // If the successor has had later messages, these would arrive out of order.
@@ -285,7 +321,7 @@ void PublisherCore::Relocate(const SubscriberPtr& gone, const absl::Status& why)
     if (next != nullptr && (!pinned || next->target.member == target.member)) {
       Enqueue(SubscriberOf(next), pending);
     } else if (pending.maybe_executed || missed_by_successor) {
-      RetryState retry;
+      Attempts retry;
       retry.Failed(pending.maybe_executed ? Delivery::kMaybeExecuted : DeliveryOf(why));
       Settle(pending, subscriber.target, retry.Error(why, &target));
     } else {
@@ -301,12 +337,9 @@ void PublisherCore::CheckTimes(const SubscriberPtr& subscriber) {
     Abandon(subscriber, *FirstAwaited(*subscriber),
             absl::DeadlineExceededError("the deadline of the publication has passed"));
   }
-  if (subscriber->paused_until.has_value() && *subscriber->paused_until <= Now()) {
-    subscriber->paused_until.reset();
-    MarkReady(subscriber);
-  }
   if (subscriber->awaited == 0) return;
-  WakeAt(std::min(subscriber->paused_until.value_or(TimePoint::max()), subscriber->deadline));
+  if (waits_for_slow() && IsAbsent(*subscriber)) StopWaitingFor(subscriber);
+  WakeAt(std::min(subscriber->deadline, Now() + kHealthCheck));
 }
 
 // --- Sending ---
@@ -317,8 +350,7 @@ void PublisherCore::Send(const MemberPtr& member) {
     std::vector<SubscriberPtr> ready = std::exchange(member->ready, {});
     for (const SubscriberPtr& subscriber : ready) subscriber->ready = false;
     std::erase_if(ready, [](const SubscriberPtr& one) {
-      return one->paused_until.has_value() || one->looking_up || one->single != nullptr ||
-             one->sent == one->queue.size();
+      return one->ticket != nullptr || one->single != nullptr || one->sent == one->queue.size();
     });
     member->used = Now();
     member->open ? SendFrames(*member, ready) : SendSingly(*member, ready);
@@ -377,7 +409,7 @@ void PublisherCore::OnSingle(const SubscriberPtr& subscriber, const Single& sing
   subscriber->single = nullptr;
   subscriber->sent = 0;
   if (outcome.ok()) {
-    to_->location().Answered(*subscriber->target);
+    to_->outbox().Answered(*subscriber->target);
     Settle(Take(*subscriber, 0), subscriber->target, outcome);
     subscriber->window = std::min(subscriber->window + 1, kMaxMessagesPerFrame);
     BeginNext(*subscriber);
@@ -462,45 +494,57 @@ void PublisherCore::Open(const MemberPtr& member) {
     absl::StatusOr<Stream> opened = carrier->OpenTopic(member->name, open.view());
     const absl::Status status = opened.status();
     const auto stream = opened.ok() ? std::make_shared<Stream>(*std::move(opened)) : nullptr;
+    ClientInterception interception = carrier->InterceptionFor(member->name);
+    const InterceptorPtr interceptor =
+        interception.chain != nullptr ? std::make_shared<FrameInterceptor>(std::move(interception))
+                                      : nullptr;
     Lock lock(mutex_);
     member->opening = false;
     // It may have been closed or removed meanwhile.
     if (carrier_ == nullptr || member->subscribers == 0) return;
     if (stream == nullptr) return OnStreamEnd(*member, status);
     member->stream = stream;
+    member->interceptor = interceptor;
     WakeAt(Now() + kIdleStream);
     lock.unlock();
-    Read(weak_from_this(), member, stream);
+    Read(weak_from_this(), member, stream, interceptor);
   });
 }
 
 // It reads to the end even without the core, because a stream that is dropped counts as cancelled.
 void PublisherCore::Read(std::weak_ptr<PublisherCore> core, MemberPtr member,
-                         std::shared_ptr<Stream> stream) {
+                         std::shared_ptr<Stream> stream, InterceptorPtr interceptor) {
   Stream& from = *stream;
-  from.Read([core = std::move(core), member = std::move(member),
-             stream = std::move(stream)](const ReadResult& read) mutable {
-    if (const auto self = core.lock()) self->OnRead(member, stream, read);
-    if (read.ok() && read->has_value()) Read(std::move(core), std::move(member), std::move(stream));
+  from.Read([core = std::move(core), member = std::move(member), stream = std::move(stream),
+             interceptor = std::move(interceptor)](const ReadResult& read) mutable {
+    absl::StatusOr<std::optional<TopicAck>> ack = AckIn(read, interceptor != nullptr);
+    const bool goes_on = ack.ok() && ack->has_value();
+    if (!ack.ok() && read.ok()) stream->Cancel();
+    if (interceptor != nullptr && goes_on) interceptor->OnAck(**ack);
+    if (interceptor != nullptr && !goes_on) {
+      interceptor->OnEnd(ack.ok() ? NotSent(absl::UnavailableError("the topic's stream has ended"))
+                                  : ack.status());
+    }
+    if (const auto self = core.lock()) self->OnRead(member, stream, ack);
+    if (goes_on)
+      Read(std::move(core), std::move(member), std::move(stream), std::move(interceptor));
   });
 }
 
 void PublisherCore::OnRead(const MemberPtr& member, const std::shared_ptr<Stream>& stream,
-                           const ReadResult& read) {
+                           const absl::StatusOr<std::optional<TopicAck>>& read) {
   Lock lock(mutex_);
   if (member->stream != stream) return;
   if (!read.ok() || !read->has_value()) {
     OnStreamEnd(*member, read.status());
-  } else if (const absl::Status taken = TakeAck(*member, (*read)->view()); !taken.ok()) {
+  } else if (const absl::Status taken = TakeAck(*member, **read); !taken.ok()) {
     unlocked_.push_back([stream] { stream->Cancel(); });
     OnStreamEnd(*member, taken);
   }
   Pump(lock);
 }
 
-absl::Status PublisherCore::TakeAck(Member& member, BytesView bytes) {
-  TopicAck ack;
-  if (absl::Status read = Decode(bytes, ack); !read.ok()) return read;
+absl::Status PublisherCore::TakeAck(Member& member, const TopicAck& ack) {
   member.open = true;
   for (const auto& [slot, count] : ack.done) {
     const auto found = member.slots.find(slot);
@@ -518,15 +562,16 @@ absl::Status PublisherCore::TakeAck(Member& member, BytesView bytes) {
     subscriber.sent -= count;
     subscriber.acknowledged += count;
     subscriber.window = std::min<size_t>(subscriber.window + count, kMaxMessagesPerFrame);
-    to_->location().Answered(*subscriber.target);
+    to_->outbox().Answered(*subscriber.target);
     if (subscriber.awaited != awaited) BeginNext(subscriber);
     MarkReady(found->second);
   }
-  for (const auto& [slot, outcome] : ack.failed) {
+  for (const auto& [slot, outcome, refusal] : ack.failed) {
     const auto found = member.slots.find(slot);
     if (found == member.slots.end()) continue;
     const SubscriberPtr subscriber = found->second;
-    const absl::Status failure = DecodeOutcome(BytesView(outcome)).status();
+    const absl::Status failure =
+        refusal.ok() ? DecodeOutcome(BytesView(outcome)).status() : refusal;
     if (subscriber->sent == 0 || failure.ok())
       return absl::InvalidArgumentError("topic: invalid failure");
     const bool awaited = subscriber->queue.front().item != nullptr;
@@ -539,8 +584,10 @@ absl::Status PublisherCore::TakeAck(Member& member, BytesView bytes) {
 void PublisherCore::Write(const MemberPtr& member) {
   member->writing = true;
   unlocked_.push_back(
-      [stream = member->stream, frame = std::move(member->frames.front()),
+      [stream = member->stream, interceptor = member->interceptor,
+       frame = std::move(member->frames.front()),
        written = IfAlive(this, &PublisherCore::OnWritten, member, member->stream)]() mutable {
+        if (interceptor != nullptr) frame = interceptor->OnFrame(std::move(frame));
         stream->Write(std::move(frame), std::move(written));
       });
   member->frames.pop_front();
@@ -587,6 +634,8 @@ void PublisherCore::OnStreamEnd(Member& member, const absl::Status& why) {
   const bool refused = !member.open && !why.ok() && !IsUnreachable(why);
   member.next_open = Now() + (refused ? kReopenAfterRefusal : kReopenAfterLoss);
   member.stream = nullptr;
+  if (member.interceptor != nullptr)
+    unlocked_.push_back([ended = std::move(member.interceptor)] {});
   member.open = member.writing = false;
   member.frames.clear();
   member.changes = {};

@@ -44,6 +44,16 @@ void AppendTopicMessage(const EncodedMessage& message, Buffer& frame) {
   std::copy_n(body.data(), body.size(), out);
 }
 
+void AppendTopicMessage(const TopicMessage& message, Buffer& frame) {
+  const auto body_bytes = static_cast<uint32_t>(message.content.size() - message.type_bytes);
+  const size_t at = frame.size();
+  frame.Resize(at + kMessageFrontBytes);
+  uint8_t* out = StoreBig64(message.sequence, frame.data() + at);
+  *out++ = message.type_bytes;
+  StoreBig32(message.nil_body ? kNilBody : body_bytes, out);
+  frame.Append(message.content);
+}
+
 absl::Status DecodeTopicFrame(BytesView frame, TopicHeader& header,
                               std::vector<TopicMessage>& messages) {
   if (frame.size() < kHeaderLengthBytes) return BadFrame("it is too short");

@@ -56,8 +56,18 @@ struct SlotNumber {
 };
 struct SlotFailure {
   uint64_t slot = 0;
-  Bytes outcome = {};  // as in actor_protocol.h
+  Bytes outcome = {};         // as in actor_protocol.h
+  absl::Status refusal = {};  // by a client interceptor, in place of `outcome`; it does not travel
   MSGPACK_DEFINE_ARRAY(slot, outcome);
+};
+
+// What the publisher's client interceptors have made of one message of a frame, for one slot.
+struct SlotMeta {
+  uint64_t slot = 0;
+  uint32_t message = 0;  // its position in the frame, from 0
+  Bytes metadata = {};   // see MetadataView::bytes
+  bool refused = false;  // it fails at the member, and its content may have been left out
+  MSGPACK_DEFINE_ARRAY(slot, message, metadata, refused);
 };
 
 // The member applies the fields in this order, and ignores slots that it does not have.
@@ -67,8 +77,9 @@ struct TopicHeader {
   // has got, from 0. They are cancelled, and count as done.
   std::vector<SlotNumber> skipped = {};
   std::vector<uint64_t> removed = {};
-  std::vector<uint64_t> to = {};  // the slots that get the messages of this frame
-  MSGPACK_DEFINE_ARRAY(added, skipped, removed, to);
+  std::vector<uint64_t> to = {};    // the slots that get the messages of this frame
+  std::vector<SlotMeta> meta = {};  // only if the member has said TopicAck::takes_meta
+  MSGPACK_DEFINE_ARRAY(added, skipped, removed, to, meta);
 
   bool empty() const { return added.empty() && skipped.empty() && removed.empty() && to.empty(); }
 };
@@ -78,7 +89,8 @@ struct TopicAck {
   // The next message of each of these has failed. The slot is gone, and its later messages were
   // not executed, so the publisher can retry without breaking the order.
   std::vector<SlotFailure> failed = {};
-  MSGPACK_DEFINE_ARRAY(done, failed);
+  bool takes_meta = false;  // the member reads TopicHeader::meta
+  MSGPACK_DEFINE_ARRAY(done, failed, takes_meta);
 };
 
 struct TopicMessage {
@@ -93,6 +105,7 @@ Buffer EncodeTopicHeader(const TopicHeader& header, size_t more);
 // `message` has a publication and a valid type.
 size_t TopicMessageBytes(const EncodedMessage& message);
 void AppendTopicMessage(const EncodedMessage& message, Buffer& frame);
+void AppendTopicMessage(const TopicMessage& message, Buffer& frame);
 // kInvalidArgument says what is wrong.
 absl::Status DecodeTopicFrame(BytesView frame, TopicHeader& header,
                               std::vector<TopicMessage>& messages);

@@ -56,6 +56,9 @@ absl::Status TopicServer::Session::Take(Buffer frame) {
     read = absl::InvalidArgumentError(
         absl::StrCat("topic frame: too many deliveries: the limit is ", kMaxDeliveriesInFlight));
   }
+  for (const SlotMeta& meta : header.meta) {
+    if (!meta.metadata.empty()) read.Update(MetadataView::Parse(meta.metadata).status());
+  }
   if (!read.ok()) {
     Count(server->runtime_->counters[&ActorStats::malformed]);
     return read;
@@ -99,25 +102,46 @@ absl::Status TopicServer::Session::Take(Buffer frame) {
   for (const auto& [cursor, position] : skipped) cursor->Skip(position);
   for (const CursorPtr& cursor : removed) cursor->Stop(/*now=*/true);
   if (batch->messages.empty()) return absl::OkStatus();
+  const auto by_slot = [](const SlotMeta& a, const SlotMeta& b) { return a.slot < b.slot; };
+  std::stable_sort(header.meta.begin(), header.meta.end(), by_slot);
   for (const CursorPtr& cursor : receivers) {
-    cursor->Append(batch, Intercept(*batch, cursor->target().name));
+    const auto [first, last] = std::equal_range(header.meta.cbegin(), header.meta.cend(),
+                                                SlotMeta{.slot = cursor->target().slot}, by_slot);
+    cursor->Append(batch, Intercept(*batch, cursor->target().name, {first, last}));
   }
   return absl::OkStatus();
 }
 
 std::vector<Interception> TopicServer::Session::Intercept(const Batch& batch,
-                                                          const std::string& name) const {
+                                                          const std::string& name,
+                                                          std::span<const SlotMeta> meta) const {
   std::vector<Interception> interceptions;
-  for (size_t i = 0; interceptors_ != nullptr && i < batch.messages.size(); ++i) {
+  if (interceptors_ == nullptr && meta.empty()) return interceptions;
+  interceptions.reserve(batch.messages.size());
+  for (size_t i = 0; i < batch.messages.size(); ++i) {
     const TopicMessage& message = batch.messages[i];
+    CallMeta sent;
+    if (!meta.empty() && meta.front().message == i) {
+      if (meta.front().refused) {
+        // The cursor ends at the first of these.
+        interceptions.resize(
+            batch.messages.size(),
+            {.report = absl::AbortedError("refused by the publisher"), .sender = {}});
+        break;
+      }
+      sent.metadata = MetadataView::Of(meta.front().metadata);
+      meta = meta.subspan(1);
+    }
     InterceptedCall call(sender_.process,
                          {.kind = CallRoute::Kind::kActorMessage,
                           .handler = kTopicStream,
                           .action = CallAction::kPublish,
                           .target = name,
-                          .message_type = AsText(message.content.first(message.type_bytes))});
-    Interception interception{.report = interceptors_->Run(call),
-                              .sender = batch.SenderOf(i, sender_)};
+                          .message_type = AsText(message.content.first(message.type_bytes))},
+                         sent);
+    Interception interception{
+        .report = interceptors_ != nullptr ? interceptors_->Run(call) : OutcomeReport(),
+        .sender = batch.SenderOf(i, sender_)};
     if (!call.meta().empty()) {
       auto sender = std::make_shared<Sender>(*interception.sender);
       sender->meta = std::make_shared<const KeptCallMeta>(call.meta());
@@ -153,7 +177,7 @@ void TopicServer::Session::Flush() {
   if (stopping_) {
     for (const auto& [slot, cursor] : cursors_) progressed_.push_back(cursor);
   }
-  TopicAck ack;
+  TopicAck ack{.takes_meta = true};
   const std::vector<CursorPtr> progressed = std::exchange(progressed_, {});
   for (const CursorPtr& cursor : progressed) {
     if (!cursor->Acknowledge(ack)) cursors_.erase(cursor->target().slot);

@@ -12,6 +12,7 @@
 #include <memory>
 #include <mutex>
 #include <optional>
+#include <span>
 #include <string>
 #include <utility>
 #include <vector>
@@ -26,7 +27,7 @@
 
 namespace grid::internal {
 
-// What the server's interceptors have made of one message to one subscriber.
+// What the interceptors at both ends have made of one message to one subscriber.
 struct Interception {
   absl::StatusOr<OutcomeReport> report;
   std::shared_ptr<const Sender> sender;
@@ -98,7 +99,9 @@ class TopicServer::Session final : public std::enable_shared_from_this<Session> 
   void Read() { stream_.Read(IfAlive(this, &Session::OnRead)); }
   void OnRead(ReadResult read);
   absl::Status Take(Buffer frame);
-  std::vector<Interception> Intercept(const Batch& batch, const std::string& name) const;
+  // `meta`: the entries of the frame's header for that subscriber.
+  std::vector<Interception> Intercept(const Batch& batch, const std::string& name,
+                                      std::span<const SlotMeta> meta) const;
   void PostFlush() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   void StopCursors(bool now);
   void OnWritten(const absl::Status& written);

@@ -105,7 +105,9 @@ void DirectoryCore::Renew() {
   renewing_ = true;
   renew_again_ = false;
   renew_timer_->Clear();
-  backend_->Renew(NextLeaseCall(), std::min(options_.attempt, options_.renew),
+  const LeaseCall call = NextLeaseCall();
+  said_returning_ = call.returning;
+  backend_->Renew(call, std::min(options_.attempt, options_.renew),
                   [self = shared_from_this(), incarnation = incarnation_, asked = LeaseNow(),
                    all_claimed = AllClaimed()](absl::StatusOr<LeaseGrant> grant) {
                     self->OnRenewed(incarnation, asked, all_claimed, std::move(grant));
@@ -119,7 +121,8 @@ LeaseCall DirectoryCore::NextLeaseCall() const {
           .seen_epoch = seen_epoch_,
           .holds = holds_.size() + (AllClaimed() ? 0 : deregistering_),
           .replaces = granted_ == incarnation_ ? 0 : granted_,
-          .process = options_.process != nullptr ? *options_.process : ProcessId()};
+          .process = options_.process != nullptr ? *options_.process : ProcessId(),
+          .returning = lost_shared_ || registering_shared_ > 0};
 }
 
 void DirectoryCore::OnRenewed(uint64_t incarnation, TimePoint asked, bool all_claimed,
@@ -143,7 +146,9 @@ void DirectoryCore::OnRenewed(uint64_t incarnation, TimePoint asked, bool all_cl
     failure_told_ = false;
     renew_timer_->Succeeded();
     renew_timer_->Set(InLoopTime(asked + options_.renew));
+    lost_shared_ &= !said_returning_;
     OnGranted(until, *grant, all_claimed);
+    renew_again_ |= said_returning_ && !lost_shared_ && registering_shared_ == 0;
     if (renew_again_) Renew();
     return;
   }
@@ -226,6 +231,7 @@ void DirectoryCore::OnLapseTimer() {
   for (const auto& hold : holds) {
     if (!hold->attached() && LeaseNow() >= hold->until()) {
       ++stats_[&DirectoryStats::lost];
+      lost_shared_ |= hold->entry().holding == Holding::kShared;
       hold->Lose(why);
     }
   }
@@ -259,7 +265,10 @@ void DirectoryCore::LoseAll(const absl::Status& why) {
   claims_.Start({});
   const auto holds = holds_;
   stats_[&DirectoryStats::lost] += holds.size();
-  for (const auto& hold : holds) hold->Lose(why);
+  for (const auto& hold : holds) {
+    lost_shared_ |= hold->entry().holding == Holding::kShared;
+    hold->Lose(why);
+  }
 }
 
 void DirectoryCore::Forget(HeldRegistration* hold) {

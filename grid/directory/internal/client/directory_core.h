@@ -169,9 +169,13 @@ class DirectoryCore final : public std::enable_shared_from_this<DirectoryCore> {
   uint64_t seen_epoch_ = 0;
   bool up_ = false;
   bool renewing_ = false;
-  bool renew_again_ = false;   // once the answer is there
-  bool failure_told_ = false;  // since the last renewal
-  TimePoint until_;            // while up_; by LeaseNow
+  // For LeaseCall::returning. A holder registers a lost name again only a moment later.
+  size_t registering_shared_ = 0;
+  bool lost_shared_ = false;     // since the last renewal that was granted
+  bool said_returning_ = false;  // in the last renewal
+  bool renew_again_ = false;     // once the answer is there
+  bool failure_told_ = false;    // since the last renewal
+  TimePoint until_;              // while up_; by LeaseNow
   absl::Status why_down_;
   std::set<std::shared_ptr<HeldRegistration>> holds_;
   std::set<std::shared_ptr<RetryLoop>> loops_;

@@ -77,6 +77,7 @@ void DirectoryCore::Register(RegisterCall call, TimePoint deadline, Cancellation
   ++stats_[&DirectoryStats::registrations];
   system_names_ += system;
   call.request = ++last_request_;
+  registering_shared_ += call.holding == Holding::kShared;
   const auto operation = std::make_shared<RegisterOperation>(
       RegisterOperation{.call = std::move(call), .completion = std::move(completion)});
   Run(
@@ -132,6 +133,11 @@ void DirectoryCore::TellRestored(const Entry& entry, uint64_t seen) {
 void DirectoryCore::FinishRegister(RegisterOperation& operation, absl::Status status) {
   operation.over = true;
   const RegisterCall& call = operation.call;
+  if (call.holding == Holding::kShared) {
+    lost_shared_ |= !up_;  // its holder is likely to try again
+    // The directory may be waiting for this to be complete.
+    if (--registering_shared_ == 0 && said_returning_ && up_ && !stopped_) Renew();
+  }
   // The timer may not have seen yet that the lease has run out.
   if (status.ok() && (!up_ || LeaseNow() >= until_)) {
     status = absl::UnavailableError("the lease expired during the operation");

@@ -183,7 +183,8 @@ class HostedBackend final : public DirectoryBackend {
          .holds = call.holds,
          .replaces = call.replaces,
          .process = call.process.id,
-         .lock = call.process.lock},
+         .lock = call.process.lock,
+         .returning = call.returning},
         limit, std::move(done), [](const Outcome& outcome) {
           return LeaseGrant{.fresh = outcome.fresh,
                             .table = outcome.table,

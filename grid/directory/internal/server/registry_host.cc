@@ -94,7 +94,7 @@ std::optional<uint64_t> RegistryHost::last_epoch() const {
 
 bool RegistryHost::Complete() const {
   std::lock_guard lock(mutex_);
-  return registry_ != nullptr && !registry_->InGrace(clock_->Now());
+  return registry_ != nullptr && registry_->IsComplete(clock_->Now());
 }
 
 RegistryStats RegistryHost::Stats() const {
@@ -168,7 +168,7 @@ absl::StatusOr<std::optional<WatchEvent>> RegistryHost::Watch::Take() {
   if (watch_ == nullptr || !host_->Keeps()) return host_->Refusal();
   if (!watch_->ready()) return std::nullopt;
   WatchEvent event = watch_->Take();
-  if (event.whole()) event.complete = !host_->registry_->InGrace(host_->clock_->Now());
+  if (event.whole()) event.complete = host_->registry_->IsComplete(host_->clock_->Now());
   return event;
 }
 

@@ -66,7 +66,7 @@ class RegistryHost final : public std::enable_shared_from_this<RegistryHost> {
     std::lock_guard lock(mutex_);
     return Keeps() ? Answer(function(*registry_, clock_->Now())) : Answer(Refusal());
   }
-  // Whether the grace period of the Registry is over.
+  // See Registry::IsComplete.
   bool Complete() const;
   // Of the table that is there; zeros without one.
   RegistryStats Stats() const;

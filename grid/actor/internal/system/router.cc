@@ -1,4 +1,4 @@
-#include "grid/actor/internal/send/router.h"
+#include "grid/actor/internal/system/router.h"
 
 #include <chrono>
 #include <limits>
@@ -252,12 +252,17 @@ absl::StatusOr<Stream> Router::OpenTopic(const std::string& member, BytesView op
   }
   const absl::StatusOr<Connection> to = To(member);
   if (!to.ok()) return to.status();
-  if (ClientInterceptorsOf(*to->peer()) != nullptr) {
-    return absl::UnimplementedError("a topic stream has no metadata for interceptors to add to");
-  }
   return OpenAttemptStream(
       *to->peer(), kTopicStream, open,
       {.has_input = true, .in_capacity = kTopicCapacity, .out_capacity = kTopicCapacity});
+}
+
+ClientInterception Router::InterceptionFor(const std::string& member) {
+  if (member == letters_->self()) return {};
+  const absl::StatusOr<Connection> to = To(member);
+  const InterceptorChain* const chain = to.ok() ? ClientInterceptorsOf(*to->peer()) : nullptr;
+  if (chain == nullptr) return {};
+  return {.chain = {to->peer(), chain}, .remote = RemoteOf(*to->peer())};
 }
 
 void Router::WhenConnected(const std::string& member, absl::AnyInvocable<void(absl::Status)> done) {

@@ -8,8 +8,8 @@
 //                 was lost: registered --+     Residents::Remove, the name is given back
 //
 // Any thread.
-#ifndef GRID_GRID_ACTOR_INTERNAL_HOST_SYSTEM_CORE_H_
-#define GRID_GRID_ACTOR_INTERNAL_HOST_SYSTEM_CORE_H_
+#ifndef GRID_GRID_ACTOR_INTERNAL_SYSTEM_SYSTEM_CORE_H_
+#define GRID_GRID_ACTOR_INTERNAL_SYSTEM_SYSTEM_CORE_H_
 
 #include <map>
 #include <memory>
@@ -29,7 +29,7 @@
 #include "grid/actor/internal/host/residents.h"
 #include "grid/actor/internal/send/recipients_context.h"
 #include "grid/actor/internal/send/recipients_core.h"
-#include "grid/actor/internal/send/router.h"
+#include "grid/actor/internal/system/router.h"
 #include "grid/actor/internal/topics/topic_server.h"
 #include "grid/base/log_limit.h"
 #include "grid/loop/waiting_list.h"
@@ -141,4 +141,4 @@ class SystemCore final : public ActorHost, public std::enable_shared_from_this<S
 
 }  // namespace grid::internal
 
-#endif  // GRID_GRID_ACTOR_INTERNAL_HOST_SYSTEM_CORE_H_
+#endif  // GRID_GRID_ACTOR_INTERNAL_SYSTEM_SYSTEM_CORE_H_

@@ -2,8 +2,8 @@
 // and sends all others over the manager's connections.
 //
 // Any thread.
-#ifndef GRID_GRID_ACTOR_INTERNAL_SEND_ROUTER_H_
-#define GRID_GRID_ACTOR_INTERNAL_SEND_ROUTER_H_
+#ifndef GRID_GRID_ACTOR_INTERNAL_SYSTEM_ROUTER_H_
+#define GRID_GRID_ACTOR_INTERNAL_SYSTEM_ROUTER_H_
 
 #include <atomic>
 #include <memory>
@@ -35,6 +35,7 @@ class Router final : public MessageCarrier {
                    const EncodedMessage& message,
                    std::vector<std::unique_ptr<OutcomeSink>> sinks) override;
   absl::StatusOr<Stream> OpenTopic(const std::string& member, BytesView open) override;
+  ClientInterception InterceptionFor(const std::string& member) override;
   std::shared_ptr<LetterBox> BoxHere(const Target& target) override;
   void WhenConnected(const std::string& member,
                      absl::AnyInvocable<void(absl::Status)> done) override;
@@ -65,4 +66,4 @@ class Router final : public MessageCarrier {
 
 }  // namespace grid::internal
 
-#endif  // GRID_GRID_ACTOR_INTERNAL_SEND_ROUTER_H_
+#endif  // GRID_GRID_ACTOR_INTERNAL_SYSTEM_ROUTER_H_

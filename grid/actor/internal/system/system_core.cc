@@ -1,4 +1,4 @@
-#include "grid/actor/internal/host/system_core.h"
+#include "grid/actor/internal/system/system_core.h"
 
 #include <algorithm>
 #include <utility>
@@ -72,7 +72,8 @@ SystemCore::SystemCore(Manager& manager, Directory& directory, ActorSystemOption
       remembered_(std::make_shared<RememberedCalls>(options_.clock, options_.limits.max_remembered,
                                                     options_.limits.max_remembered_bytes)),
       residents_(std::make_shared<internal::Residents>(
-          manager.local(), remembered_, [session = session_] { return session->HasSession(); })),
+          manager.local(), remembered_, options_.clock, runtime_->alarms,
+          [session = session_] { return session->HasSession(); })),
       topics_(std::make_shared<TopicServer>(runtime_, residents_, options_.limits)),
       carrier_(std::make_shared<Router>(manager, residents_, topics_, options_.clock)),
       server_(std::make_shared<DeliveryServer>(runtime_, residents_, options_.limits)),

@@ -1,0 +1,25 @@
+// TargetFacts: what a Location knows of its targets at one moment. A plain value.
+#ifndef GRID_GRID_ACTOR_INTERNAL_LOCATE_TARGET_FACTS_H_
+#define GRID_GRID_ACTOR_INTERNAL_LOCATE_TARGET_FACTS_H_
+
+#include <optional>
+
+#include "grid/base/clock.h"
+
+namespace grid::internal {
+
+struct TargetFacts {
+  bool current = false;    // the targets can be used without a lookup
+  bool has_all = false;    // no live target is missing
+  bool reachable = false;  // as far as is known, some target can be reached
+  bool known = false;      // there is a target, if only an unreachable one
+  bool followed = false;   // a watch reports each change, so the directory needs no polling
+  // A target may appear at any time: the directory is incomplete, or a target that is closed still
+  // holds its name.
+  bool expected = false;
+  std::optional<TimePoint> gone_since = {};  // when the last target disappeared
+};
+
+}  // namespace grid::internal
+
+#endif  // GRID_GRID_ACTOR_INTERNAL_LOCATE_TARGET_FACTS_H_

@@ -1,0 +1,33 @@
+#include "grid/actor/internal/send/delivery_order.h"
+
+#include <utility>
+
+#include "absl/strings/cord.h"
+#include "handlers/delivery.h"
+
+namespace grid::internal {
+namespace {
+
+constexpr absl::string_view kOutOfOrderUrl = "grid/out-of-order";
+constexpr absl::string_view kDroppedUrl = "grid/dropped";
+
+}  // namespace
+
+absl::Status OutOfOrderError() {
+  absl::Status status = absl::AbortedError("the message has not arrived in its order");
+  status.SetPayload(kOutOfOrderUrl, absl::Cord());
+  return WithDelivery(std::move(status), Delivery::kRejected);
+}
+
+bool IsOutOfOrder(const absl::Status& status) {
+  return status.GetPayload(kOutOfOrderUrl).has_value() && DeliveryOf(status) == Delivery::kRejected;
+}
+
+absl::Status AsDropped(absl::Status rejection) {
+  rejection.SetPayload(kDroppedUrl, absl::Cord());
+  return rejection;
+}
+
+bool IsDropped(const absl::Status& status) { return status.GetPayload(kDroppedUrl).has_value(); }
+
+}  // namespace grid::internal

@@ -1,0 +1,586 @@
+#include "grid/actor/internal/send/target_queue.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "absl/container/btree_map.h"
+#include "absl/strings/str_cat.h"
+#include "grid/actor/internal/locate/location.h"
+#include "grid/actor/letter.h"
+#include "handlers/delivery.h"
+
+namespace grid::internal {
+namespace {
+
+using Need = QueuedMessage::Need;
+
+// Whether a message that was not sent waits while its target's member is unreachable or its target
+// moves, rather than use up its attempts.
+bool WaitsForTargets(const CallPolicy& policy) {
+  return policy.wait_for_holder || (policy.hand_over.count() > 0 && policy.attempts > 1);
+}
+
+bool WaitsForDirectory(const CallPolicy& policy) {
+  return policy.wait_for_holder || policy.hand_over.count() > 0;
+}
+
+// A member that has left the cluster is no longer a peer.
+bool IsNotAPeer(const absl::Status& failure) {
+  return absl::IsNotFound(failure) && DeliveryOf(failure) == Delivery::kNotSent;
+}
+
+// Whether later messages wait for the retry after this failure. They do not for one that is caused
+// by the message itself, such as an unknown type, nor if the actor may have begun it.
+bool HoldsLine(const absl::Status& failure) {
+  if (!IsSafeToRetry(failure)) return false;
+  return absl::IsUnavailable(failure) || IsNoSuchTarget(failure) || IsNotAPeer(failure) ||
+         IsOutOfOrder(failure) || (absl::IsResourceExhausted(failure) && !IsDropped(failure));
+}
+
+uint8_t LaneOf(Priority priority) {
+  return static_cast<uint8_t>(priority == Priority::kDefault ? Priority::kNormal : priority) %
+         DeliveryOrder::kLanes;
+}
+
+bool TakeRetryToken(QueueResources& resources, TimePoint now) {
+  Totals<ActorStats>& counters = resources.counters();
+  const uint64_t operations =
+      counters[&ActorStats::calls] + counters[&ActorStats::sends] + counters[&ActorStats::gathers];
+  if (resources.retry_budget().Take(operations, now)) return true;
+  ++counters[&ActorStats::retry_budget];
+  return false;
+}
+
+}  // namespace
+
+struct TargetQueue::Waiting {
+  // By the end of the pause, which is the same for all except in kPaused, and by place.
+  using Line = absl::btree_map<std::pair<TimePoint, uint64_t>, std::shared_ptr<Message>>;
+
+  bool empty() const {
+    return !looking_up && !starting && unsettled == 0 &&
+           std::all_of(lines.begin(), lines.end(), [](const Line& line) { return line.empty(); });
+  }
+
+  std::array<Line, Stage::kOutside> lines;
+  TimePoint next_round = TimePoint::max();  // when the parked messages are judged again
+
+  // Lookups are numbered from 1.
+  uint64_t lookups_begun = 0, last_ended = 0, last_answered = 0;
+  absl::Status lookup_error;  // of the last that has ended
+  bool wants_lookup = false, looking_up = false, starting = false;
+
+  // While either of these applies, no message is sent.
+  TimePoint held_until = TimePoint::min();
+  size_t unsettled = 0;
+  TimePoint settle_until;
+  bool settling = false;  // an unsettled message has had its outcome since `settle_until` was set
+  absl::Status overload;  // of the first rejected message, if that has made the others unsettled
+};
+
+// The numbers begin at random, because the holder may remember those of an earlier queue.
+TargetQueue::TargetQueue(QueueResources& resources, bool by_name)
+    : resources_(resources), last_number_(resources.Random() >> 16), by_name_(by_name) {}
+
+TargetQueue::~TargetQueue() = default;
+
+TargetQueue::Waiting& TargetQueue::waiting() {
+  if (waiting_ == nullptr) waiting_ = std::make_unique<Waiting>();
+  return *waiting_;
+}
+
+bool TargetQueue::has_parked() const {
+  return waiting_ != nullptr && !waiting_->lines[Stage::kParked].empty();
+}
+
+// --- The lines ---
+
+std::shared_ptr<QueuedMessage> TargetQueue::Move(Message& message, Stage to) {
+  Waiting& w = waiting();
+  const auto key = [&message](Stage line) {
+    return std::pair(line == Stage::kPaused ? message.paused_until_ : TimePoint(), message.place_);
+  };
+  const Stage from = std::exchange(message.stage_, to);
+  std::shared_ptr<Message> held = from == Stage::kOutside
+                                      ? message.Share()
+                                      : std::move(w.lines[from].extract(key(from)).mapped());
+  if (to != Stage::kOutside) {
+    w.lines[to].emplace(key(to), std::move(held));
+    return nullptr;
+  }
+  if (std::exchange(message.counted_, false)) --resources_.counters()[&ActorStats::waiting_calls];
+  return held;
+}
+
+void TargetQueue::MakeReady(Stage line) {
+  Waiting& w = *waiting_;
+  for (const auto& [key, message] : w.lines[line]) message->stage_ = Stage::kReady;
+  w.lines[Stage::kReady].merge(w.lines[line]);
+  if (line == Stage::kParked) w.next_round = TimePoint::max();
+}
+
+bool TargetQueue::HasEarlier(Stage line, const Message& message) const {
+  const Waiting::Line& others = waiting_->lines[line];
+  return !others.empty() && others.begin()->first.second < message.place_;
+}
+
+void TargetQueue::RequireLookup(Message& message) {
+  message.listed_ = false;
+  message.lookup_ = waiting().lookups_begun + 1;
+}
+
+void TargetQueue::Add(Message& message) {
+  message.place_ = ++last_number_;
+  RequireLookup(message);
+  Move(message, Stage::kReady);
+}
+
+void TargetQueue::Add(Message& message, NextStep step, const TargetFacts& facts, TimePoint now) {
+  message.place_ = ++last_number_;
+  message.must_look_up = step.kind == NextStep::kLookUp;
+  Schedule(message, step, /*holds_line=*/false, now);
+  waiting_->wants_lookup |= step.kind == NextStep::kPause && !facts.current;
+  if (step.kind == NextStep::kWait) Park(message, TimePoint::max(), absl::OkStatus(), now);
+}
+
+void TargetQueue::Schedule(Message& message, NextStep step, bool holds_line, TimePoint now) {
+  Waiting& w = waiting();
+  message.listed_ = true;
+  if (step.kind == NextStep::kLookUp) RequireLookup(message);
+  if (step.kind == NextStep::kPause && !holds_line) {
+    message.paused_until_ = now + step.pause;
+    Move(message, Stage::kPaused);
+    return;
+  }
+  // The messages that are rejected behind the first one are sent again together with it.
+  if (step.kind == NextStep::kPause && w.held_until <= now) w.held_until = now + step.pause;
+  Move(message, Stage::kReady);
+}
+
+absl::Status TargetQueue::Withdraw(Message& message) {
+  message.withdrawn = true;
+  Unlink(message);
+  if (message.stage_ != Stage::kOutside) Move(message, Stage::kOutside);
+  return message.obstacle_;
+}
+
+// --- Messages in flight ---
+
+bool TargetQueue::IsClear(const Candidate& target, Priority priority) const {
+  if (waiting_ != nullptr) [[unlikely]] {
+    const auto& lines = waiting_->lines;
+    const bool about_to_go = !lines[Stage::kReady].empty() || !lines[Stage::kLookingUp].empty() ||
+                             !lines[Stage::kStarting].empty();
+    if (about_to_go || (IsOrdered(target) && (has_parked() || waiting_->unsettled > 0))) {
+      return false;
+    }
+  }
+  const Message* const last = last_in_flight_[LaneOf(priority)];
+  return last == nullptr || last->target.get() == &target || last->target->target == target.target;
+}
+
+void TargetQueue::Depart(Message& message, CandidatePtr target) {
+  ++message.attempts.made;
+  message.target = std::move(target);
+  message.order = {};
+  const uint64_t number = ++last_number_;
+  if (message.place_ == 0) message.place_ = number;
+  if (!IsOrdered(*message.target)) return;
+  message.order = {.number = number, .lane = LaneOf(message.priority)};
+  message.linked_ = true;
+  ++in_flight_;
+  message.before_ = std::exchange(last_in_flight_[message.order.lane], &message);
+  if (message.before_ == nullptr) return;
+  message.before_->after_ = &message;
+  message.order.behind = number - message.before_->order.number;
+  message.order.behind_large = message.before_->large;
+}
+
+void TargetQueue::Unlink(Message& message) {
+  if (!std::exchange(message.linked_, false)) return;
+  --in_flight_;
+  if (message.before_ != nullptr) message.before_->after_ = message.after_;
+  (message.after_ != nullptr ? message.after_->before_ : last_in_flight_[message.order.lane]) =
+      message.before_;
+  message.before_ = message.after_ = nullptr;
+  if (!std::exchange(message.unsettled_, false)) return;
+  --waiting_->unsettled;
+  waiting_->settling = true;
+}
+
+void TargetQueue::Unsettle(Message* first, TimePoint now) {
+  for (Message* at = first; at != nullptr && !at->unsettled_; at = at->after_) {
+    at->unsettled_ = true;
+    ++waiting().unsettled;
+    waiting_->settle_until = now + kSettle;
+    waiting_->settling = false;
+  }
+}
+
+void TargetQueue::PassUnsettled() {
+  for (Message*& last : last_in_flight_) {
+    while (last != nullptr && last->unsettled_) {
+      last->passed_ = true;
+      Unlink(*last);
+    }
+  }
+}
+
+bool TargetQueue::OnAnswer(Message& message) {
+  message.attempts.Failed(Delivery::kExecuted);
+  const bool was_unsettled = message.unsettled_;
+  Unlink(message);
+  if (waiting_ == nullptr) [[likely]] {
+    return false;
+  }
+  // The actor has finished all that it had from us, so a full mailbox is likely to have room again.
+  if (in_flight_ == 0 && waiting_->held_until != TimePoint::min()) {
+    waiting_->held_until = TimePoint::min();
+    return true;
+  }
+  return was_unsettled && waiting_->unsettled == 0;
+}
+
+absl::Status TargetQueue::OnFailure(Message& message, absl::Status failure,
+                                    const TargetFacts& facts, TimePoint now) {
+  const CandidatePtr target = message.target;
+  const bool holds_line = IsOrdered(*target) && HoldsLine(failure);
+  if (IsOutOfOrder(failure) && message.unsettled_ && !waiting_->overload.ok()) {
+    // Without the order it would have met the same limit, and a sender must feel that.
+    failure = waiting_->overload;
+  } else if (holds_line && message.linked_ && !message.unsettled_ &&
+             !(target->here && IsOverload(failure))) {
+    // A member rejects the later messages too. A mailbox in this process has taken them.
+    Unsettle(message.after_, now);
+    waiting().overload = IsOverload(failure) && IsRemote(failure) ? failure : absl::OkStatus();
+  }
+  Unlink(message);
+  message.target = nullptr;
+  message.attempts.Failed(DeliveryOf(failure));
+  std::erase(message.tried, target);
+  message.tried.push_back(target);
+  if (message.withdrawn || (message.passed_ && holds_line)) return failure;
+  if (IsOutOfOrder(failure)) {
+    --message.attempts.made;
+    Schedule(message, {.kind = NextStep::kPause}, /*holds_line=*/true, now);
+    return absl::OkStatus();
+  }
+
+  const CallPolicy& policy = *message.policy;
+  NextStep step = Decide({.status = failure,
+                          .target = target->target,
+                          .policy = policy,
+                          .deadline = message.deadline,
+                          .may_wait = !message.pinned,
+                          .cached = by_name_ && !message.asked_,
+                          .budgeted_attempt = message.budgeted_attempt_},
+                         message.attempts, resources_, now);
+  if (step.kind == NextStep::kFail) return failure;
+  message.passed_ = false;
+  message.pinned |= policy.deduplicate.count() > 0 && !IsSafeToRetry(failure);
+  if (message.start_ == Message::StartState::kTried) message.start_ = Message::StartState::kNeeded;
+  if (step.kind == NextStep::kWait && facts.reachable) {
+    step = {.kind = NextStep::kPause, .pause = std::chrono::milliseconds(1)};
+  }
+  // The next attempt goes to the targets that are known by then.
+  if (step.kind == NextStep::kPause && !facts.current &&
+      (IsUnreachable(failure) || IsNotAPeer(failure))) {
+    waiting().wants_lookup = true;
+  }
+  Schedule(message, step, holds_line, now);
+  if (step.kind != NextStep::kWait) return absl::OkStatus();
+  const std::optional<Action> refused = Park(message, TimePoint::max(), std::move(failure), now);
+  return refused.has_value() ? refused->why : absl::OkStatus();
+}
+
+NextStep TargetQueue::Decide(const FailedAttempt& failed, Attempts& attempts,
+                             QueueResources& resources, TimePoint now) {
+  const CallPolicy& policy = failed.policy;
+  const absl::Status& failure = failed.status;
+  const Delivery delivery = DeliveryOf(failure);
+  attempts.Failed(delivery);
+  const bool waits = failed.may_wait && WaitsForTargets(policy);
+  const bool unreachable = IsUnreachable(failure);
+  const bool moved =
+      IsNoSuchTarget(failure) ||
+      (failed.cached && (IsNotAPeer(failure) || (unreachable && IsSafeToRetry(failure))));
+  const std::optional<uint64_t> looked_up = attempts.looked_up_epoch;
+  if (moved && (!looked_up.has_value() || (waits && looked_up != failed.target.epoch))) {
+    attempts.looked_up_epoch = failed.target.epoch;
+    --attempts.made;
+    ++resources.counters()[&ActorStats::refreshed];
+    return {.kind = NextStep::kLookUp};
+  }
+  if (!policy.Retries(delivery)) return {};
+  // An actor may respond with kUnavailable by itself, and that is an attempt like any other.
+  const bool absent = unreachable && (delivery == Delivery::kNotSent || IsClosed(failure) ||
+                                      (IsDisconnected(failure) && IsSafeToRetry(failure)));
+  if (waits && absent) {
+    --attempts.made;
+    ++resources.counters()[&ActorStats::retries];
+    return {.kind = NextStep::kWait};
+  }
+  const std::optional<std::chrono::milliseconds> pause =
+      attempts.Pause(policy.attempts, policy.back_off, failed.deadline - now,
+                     [&] { return static_cast<double>(resources.Random() >> 11) * 0x1.0p-53; });
+  if (!pause.has_value()) return {};
+  if (IsOverload(failure) && attempts.made > failed.budgeted_attempt) {
+    if (!TakeRetryToken(resources, now)) return {};
+    failed.budgeted_attempt = attempts.made;
+  }
+  ++resources.counters()[&ActorStats::retries];
+  return {.kind = NextStep::kPause, .pause = *pause};
+}
+
+// --- Lookups, starts and changes ---
+
+void TargetQueue::OnLookedUp(const absl::Status& status) {
+  Waiting& w = *waiting_;
+  w.looking_up = false;
+  w.last_ended = w.lookups_begun;
+  if (status.ok()) w.last_answered = w.last_ended;
+  w.lookup_error = status;
+  MakeReady(Stage::kLookingUp);
+}
+
+void TargetQueue::OnStarted(const CalleeStart& start, TimePoint now) {
+  using StartState = Message::StartState;
+  waiting_->starting = false;
+  const absl::Status outcome = start.outcome.value_or(absl::OkStatus());
+  for (const auto& [key, message] : waiting_->lines[Stage::kStarting]) {
+    if (message->start_ != StartState::kNeeded) continue;
+    // The membership may not know the hosts of the Kind yet, so a message asks again after its next
+    // wait, unless a supervisor starts this actor.
+    const bool supervised = !start.outcome.has_value() && start.expected_from.has_value();
+    message->start_ = supervised ? StartState::kSupervised : StartState::kTried;
+    message->start_error_ = absl::OkStatus();
+    message->expected_from_ = start.expected_from.value_or(message->expected_from_);
+    if (!start.outcome.has_value()) continue;
+    if (outcome.ok()) {
+      // Its member may stop it again before the lookup has found it.
+      if (!std::exchange(message->has_started_, true) ||
+          message->expected_from_ == TimePoint::max()) {
+        message->expected_from_ = now;
+      }
+      RequireLookup(*message);
+    } else if (absl::IsDeadlineExceeded(outcome)) {
+      // It may exist by now, still starting; otherwise it is started elsewhere.
+      message->start_ = StartState::kNeeded;
+      RequireLookup(*message);
+    } else {
+      message->start_error_ = absl::Status(
+          outcome.code(), absl::StrCat("starting ", message->Address(), ": ", outcome.message()));
+      if (!start.expected_from.has_value()) message->start_ = StartState::kHopeless;
+    }
+  }
+  MakeReady(Stage::kStarting);
+}
+
+void TargetQueue::OnChanged() {
+  if (waiting_ == nullptr) return;
+  for (const Stage line : {Stage::kLookingUp, Stage::kStarting, Stage::kParked}) MakeReady(line);
+}
+
+// --- What to do next ---
+
+TargetQueue::Action TargetQueue::Next(const TargetFacts& facts, TimePoint now) {
+  if (waiting_ == nullptr) return {};
+  Waiting& w = *waiting_;
+  if (w.unsettled > 0 && w.settle_until <= now) {
+    w.settle_until = now + kSettle;
+    if (!std::exchange(w.settling, false)) PassUnsettled();
+  }
+  Waiting::Line& paused = w.lines[Stage::kPaused];
+  while (!paused.empty() && paused.begin()->first.first <= now) {
+    Move(*paused.begin()->second, Stage::kReady);
+  }
+  if (w.next_round <= now) {
+    w.wants_lookup |= has_parked() && next_poll_ <= now && !facts.followed;
+    MakeReady(Stage::kParked);
+  }
+
+  Waiting::Line& ready = w.lines[Stage::kReady];
+  if (w.held_until <= now || ready.empty()) w.held_until = TimePoint::min();
+  while (!ready.empty() && w.unsettled == 0 && w.held_until <= now) {
+    std::optional<Action> action = Judge(*ready.begin()->second, facts, now);
+    if (action.has_value()) return *std::move(action);
+  }
+  if (w.wants_lookup && !w.looking_up) {
+    w.wants_lookup = false;
+    w.looking_up = true;
+    ++w.lookups_begun;
+    return {.kind = Action::kLookUp};
+  }
+  if (!w.starting && !w.lines[Stage::kStarting].empty()) {
+    w.starting = true;
+    return {.kind = Action::kStart, .message = w.lines[Stage::kStarting].rbegin()->second};
+  }
+
+  if (w.empty()) {
+    waiting_ = nullptr;
+    return {};
+  }
+  TimePoint until = w.next_round;
+  if (!paused.empty()) until = std::min(until, paused.begin()->first.first);
+  if (w.held_until > now) until = std::min(until, w.held_until);
+  if (w.unsettled > 0) until = std::min(until, w.settle_until);
+  return {.until = until};
+}
+
+TargetQueue::Action TargetQueue::Refuse(Message& message, absl::Status why) {
+  return {.kind = Action::kFail,
+          .message = Move(message, Stage::kOutside),
+          .why = NotSent(std::move(why))};
+}
+
+std::optional<TargetQueue::Action> TargetQueue::Judge(Message& message, const TargetFacts& facts,
+                                                      TimePoint now) {
+  if (message.deadline <= now) {
+    const absl::Status& obstacle = message.obstacle_;
+    return Refuse(message, absl::DeadlineExceededError(absl::StrCat(
+                               "the deadline has passed",
+                               obstacle.ok() ? "" : "; it had to wait: ", obstacle.message())));
+  }
+  if (!message.listed_ && message.must_look_up) return LookUp(message, facts);
+  if (message.need == Need::kTurn) return Action{Action::kGo, Move(message, Stage::kOutside)};
+  if (message.need == Need::kList) return JudgeList(message, facts, now);
+
+  if (waiting_->starting && !facts.known && !message.pinned &&
+      message.start_ == Message::StartState::kNeeded) {
+    Move(message, Stage::kStarting);
+    return std::nullopt;
+  }
+  if (!message.listed_ && !facts.current) return LookUp(message, facts);
+  CandidatePtr target = message.Pick();
+  // A watch may not have reported a new registration yet, and the directory may have given the name
+  // of a failing member to another one.
+  const bool doubtful = target == nullptr || target->member_health() != MemberHealth::kUp;
+  if (!message.listed_ && doubtful) return LookUp(message, facts);
+  if (target == nullptr) return JudgeWithoutTarget(message, facts, now);
+  return JudgeWithTarget(message, std::move(target), now);
+}
+
+std::optional<TargetQueue::Action> TargetQueue::LookUp(Message& message, const TargetFacts& facts) {
+  Waiting& w = *waiting_;
+  if (w.last_ended < message.lookup_) {
+    w.wants_lookup |= w.lookups_begun < message.lookup_;
+    Move(message, Stage::kLookingUp);
+    return std::nullopt;
+  }
+  if (w.last_answered < message.lookup_ && message.need != Need::kTurn) {
+    const absl::Status& error = w.lookup_error;
+    message.obstacle_ = {error.code(), absl::StrCat("the directory: ", error.message())};
+    if (!absl::IsDeadlineExceeded(error)) return Refuse(message, message.obstacle_);
+    // While the directory is unreachable, the last known holder is the best guess.
+    if (!by_name_ || !facts.known) {
+      RequireLookup(message);
+      return std::nullopt;
+    }
+  }
+  message.listed_ = message.asked_ = true;
+  return std::nullopt;
+}
+
+std::optional<TargetQueue::Action> TargetQueue::JudgeList(Message& message,
+                                                          const TargetFacts& facts, TimePoint now) {
+  if (!message.listed_ && !(facts.current && facts.has_all)) return LookUp(message, facts);
+  if (facts.has_all) return Action{Action::kGo, Move(message, Stage::kOutside)};
+  absl::Status why = absl::UnavailableError(
+      "the directory can't list all targets: it is unreachable, or members are re-registering");
+  if (!WaitsForDirectory(*message.policy)) return Refuse(message, std::move(why));
+  return Park(message, TimePoint::max(), std::move(why), now);
+}
+
+std::optional<TargetQueue::Action> TargetQueue::JudgeWithTarget(Message& message,
+                                                                CandidatePtr target,
+                                                                TimePoint now) {
+  const CallPolicy& policy = *message.policy;
+  const bool waits = WaitsForTargets(policy) && policy.retry_not_sent;
+  // A message to a member that hangs would be lost, but one that waits here can still go elsewhere.
+  if (target->member_health() == MemberHealth::kSuspect && waits && !message.pinned) {
+    return Park(message, TimePoint::max(),
+                absl::UnavailableError(target->target.member + " does not respond"), now);
+  }
+  if (IsOrdered(*target)) {
+    for (const Stage line : {Stage::kLookingUp, Stage::kStarting}) {
+      if (!HasEarlier(line, message)) continue;
+      Move(message, line);
+      return std::nullopt;
+    }
+    if (HasEarlier(Stage::kParked, message)) {
+      absl::Status why = waiting_->lines[Stage::kParked].begin()->second->obstacle_;
+      if (!waits) return Refuse(message, std::move(why));
+      return Park(message, TimePoint::max(), std::move(why), now);
+    }
+    // The former holder may yet reject what it has got, unless its member is down.
+    Message* earlier = last_in_flight_[LaneOf(message.priority)];
+    if (earlier != nullptr && earlier->target->target != target->target) {
+      const bool down = earlier->target->member_health() == MemberHealth::kDown;
+      while (earlier->before_ != nullptr) earlier = earlier->before_;
+      Unsettle(earlier, now);
+      waiting_->overload = absl::OkStatus();
+      if (down) PassUnsettled();
+      return std::nullopt;
+    }
+  }
+  Action go{Action::kGo, Move(message, Stage::kOutside)};
+  Depart(message, std::move(target));
+  return go;
+}
+
+std::optional<TargetQueue::Action> TargetQueue::JudgeWithoutTarget(Message& message,
+                                                                   const TargetFacts& facts,
+                                                                   TimePoint now) {
+  using StartState = Message::StartState;
+  if (message.pinned) {
+    return Refuse(message,
+                  absl::NotFoundError("its member no longer holds the name: " + message.Address()));
+  }
+  if (message.start_ == StartState::kNeeded && message.Callee() != nullptr) {
+    Move(message, Stage::kStarting);
+    return std::nullopt;
+  }
+  absl::Status why = message.start_error_;
+  if (why.ok()) why = absl::NotFoundError("no actor matches " + message.Address());
+  if (message.start_ == StartState::kHopeless) return Refuse(message, std::move(why));
+
+  // Nobody can start the actor before the directory is complete and the name is free.
+  TimePoint& from = message.expected_from_;
+  if (facts.expected && from != TimePoint::min()) from = std::max(from, now);
+  const TimePoint since = std::max(from, facts.gone_since.value_or(TimePoint::min()));
+  const CallPolicy& policy = *message.policy;
+  const bool unlimited = policy.wait_for_holder || facts.expected || since == TimePoint::max();
+  const TimePoint until = unlimited ? TimePoint::max() : since + policy.hand_over;
+  if (!WaitsForDirectory(policy) || until <= now) return Refuse(message, std::move(why));
+  if (message.start_ == StartState::kTried) message.start_ = StartState::kNeeded;
+  return Park(message, until, std::move(why), now);
+}
+
+std::optional<TargetQueue::Action> TargetQueue::Park(Message& message, TimePoint until,
+                                                     absl::Status obstacle, TimePoint now) {
+  if (!message.counted_ && message.need != Need::kTurn) {
+    Totals<ActorStats>& counters = resources_.counters();
+    const size_t most = resources_.max_waiting();
+    message.counted_ = true;
+    if (counters[&ActorStats::waiting_calls].fetch_add(1) >= most) {
+      ++counters[&ActorStats::waiting_limit];
+      return Refuse(
+          message, absl::ResourceExhaustedError(absl::StrCat(
+                       "no actor is available for ", message.Address(),
+                       ", and too many calls are waiting: the limit max_waiting_calls is ", most)));
+    }
+  }
+  // No watch reports the next holder of an exclusive name, or that a member responds again.
+  if (next_poll_ <= now) {
+    if (next_poll_ + kLastPoll < now) polls_ = 0;
+    const std::chrono::milliseconds interval = kFirstPoll * (1 << polls_);
+    next_poll_ = now + std::min(interval, kLastPoll);
+    if (interval < kLastPoll) ++polls_;
+  }
+  waiting_->next_round = std::min({waiting_->next_round, until, next_poll_});
+  message.obstacle_ = std::move(obstacle);
+  Move(message, Stage::kParked);
+  return std::nullopt;
+}
+
+}  // namespace grid::internal

@@ -1,0 +1,21 @@
+// What a node without a Kind learns about it from the attributes of its hosts
+// (KindTable::MemberAttributes). Pure functions.
+#ifndef GRID_GRID_ACTOR_INTERNAL_SUPERVISE_HOSTED_KINDS_H_
+#define GRID_GRID_ACTOR_INTERNAL_SUPERVISE_HOSTED_KINDS_H_
+
+#include "grid/actor/placement.h"
+#include "grid/directory/name.h"
+#include "grid/membership/membership_view.h"
+
+namespace grid::internal {
+
+// The path of the kind that `name` belongs to. If no member hosts one, it is the name's realm/kind.
+Path KindPathOf(const MembershipView& view, const Name& name);
+// If the hosts differ, as during an upgrade, the one that has started last decides.
+Placement PlacementOf(const MembershipView& view, const Path& kind);
+bool IsStartedByCalls(const MembershipView& view, const Path& kind);
+bool IsSupervised(const MembershipView& view, const Path& kind);
+
+}  // namespace grid::internal
+
+#endif  // GRID_GRID_ACTOR_INTERNAL_SUPERVISE_HOSTED_KINDS_H_
