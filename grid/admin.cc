@@ -41,7 +41,7 @@ absl::Status ServeReports(Manager& manager) {
 class Admin::Parts {
  public:
   Parts(Manager& manager, const Node* node, AdminOptions options)
-      : subject_(manager, node, options.ready),
+      : subject_(manager, node, options.ready, options.metrics),
         options_(std::move(options)),
         log_(internal::GuardedLog(options_.log)) {}
 
@@ -123,8 +123,8 @@ class Admin::Parts {
         {.warn = [this](const std::string& what) { WarnOfExport(what); }, .best_effort = true});
     if (!spans.ok()) return spans.status();
     spans_ = *std::move(spans);
-    return internal::CallTrace::Begin(subject_.manager(), {.one_of = options_.otlp_one_of},
-                                      server_->executor());
+    return internal::CallTrace::Begin(
+        subject_.manager(), {.one_of = options_.otlp_one_of, .spans = true}, server_->executor());
   }
 
   asio::awaitable<void> Export(internal::CallTrace trace) {

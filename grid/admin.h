@@ -19,6 +19,7 @@
 
 #include "absl/status/statusor.h"
 #include "grid/base/log.h"
+#include "grid/metrics.h"
 
 namespace grid {
 
@@ -62,7 +63,9 @@ struct AdminOptions {
   // Exports this server's calls as OpenTelemetry spans: to a collector at http://HOST:PORT[/PATH], or
   // to a file. Calls never wait for it. Spans that are lost are counted in the log.
   std::string otlp = {};
-  uint32_t otlp_one_of = 1;  // exports one call in so many
+  // Exports one in so many of the calls without a trace, at random. A call that has a trace is
+  // exported if that is sampled.
+  uint32_t otlp_one_of = 1;
 
   // The log that `gridctl log-level` controls; usually the same as ManagerOptions::log. Null: that
   // command fails, and Admin's own warnings go to DefaultLog.
@@ -75,6 +78,10 @@ struct AdminOptions {
   // an exception gives 503 with its message. It is called only while the manager or node is ready, on
   // the Admin's thread, and must not block.
   std::function<absl::Status()> ready = nullptr;
+  // Adds the program's own metrics to /metrics, under the names that it gives them (grid/metrics.h).
+  // Counters get the suffix _total. It is called on the Admin's thread for each request, and must
+  // not block. An exception or an invalid name gives 500 with its message.
+  std::function<void(MetricsSink&)> metrics = nullptr;
 };
 
 // An HTTP request that the program's own server has received for the admin pages.

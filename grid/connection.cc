@@ -4,6 +4,7 @@
 
 #include "grid/runtime/peer.h"
 #include "grid/runtime/start_call.h"
+#include "handlers/blocking_call.h"
 #include "handlers/delivery.h"
 
 namespace grid {
@@ -75,6 +76,12 @@ absl::StatusOr<Stream> Connection::OpenStream(HandlerId handler, BytesView initi
 }
 
 absl::Status Connection::CheckMayBlock() const { return MayBlock(peer_.get()); }
+
+absl::Status Connection::WaitConnectedBlocking(std::chrono::milliseconds timeout) const {
+  if (absl::Status may = CheckMayBlock(); !may.ok()) return may;
+  return BlockingCall<absl::Status>(
+      [&](auto handler) { StartWaitConnected(timeout, WriteHandler(std::move(handler))); });
+}
 
 void Connection::StartWaitConnected(std::chrono::milliseconds timeout, WriteHandler handler) const {
   if (peer_ == nullptr) return handler.Post(EmptyHandle());

@@ -70,6 +70,8 @@ class Connection final : public Requester, public Streamer {
     return internal::Initiate<Token, absl::Status>(token, &Connection::StartWaitConnected, *this,
                                                    timeout);
   }
+  // The same for threads that may block. Fails where RequestBlocking does.
+  absl::Status WaitConnectedBlocking(std::chrono::milliseconds timeout) const;
 
   void StartRequest(HandlerId handler, PayloadRef payload, const RequestOptions& options,
                     ReplyHandler completion) const override;

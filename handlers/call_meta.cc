@@ -35,6 +35,7 @@ bool KeptCallMeta::TryKeepBytes(const CallMeta& meta, BufferPool& pool) {
 
 void KeptCallMeta::Fill(const CallMeta& meta) {
   trace_ = meta.trace;
+  span_ = meta.span;
   state_bytes_ = static_cast<uint32_t>(meta.trace_state.size());
   if (bytes_.is_nil()) return;
   const BytesView metadata = meta.metadata.bytes();
@@ -47,7 +48,8 @@ CallMeta KeptCallMeta::ViewBytes() const {
   const size_t metadata = bytes.size() - state_bytes_;
   return {.trace = trace_,
           .metadata = metadata == 0 ? MetadataView() : MetadataView::Of(bytes.first(metadata)),
-          .trace_state = AsText(bytes.subspan(metadata))};
+          .trace_state = AsText(bytes.subspan(metadata)),
+          .span = span_};
 }
 
 }  // namespace grid

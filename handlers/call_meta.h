@@ -21,7 +21,11 @@ struct CallMeta {
   MetadataView metadata = {};
   // A W3C tracestate. Sent only together with `trace`.
   std::string_view trace_state = {};
+  // The id of the span that this node exports for the call; 0: none. It is not sent.
+  uint64_t span = 0;
 
+  // For a nested call, whose parent is that span.
+  CallMeta Nested() const { return {span != 0 ? trace.Child(span) : trace, metadata, trace_state}; }
   bool empty() const { return !trace && metadata.empty(); }
 };
 
@@ -40,7 +44,9 @@ class KeptCallMeta {
   }
 
   // Valid until this object is changed or destroyed. Moving the object keeps the view valid.
-  CallMeta view() const { return bytes_.is_nil() ? CallMeta{.trace = trace_} : ViewBytes(); }
+  CallMeta view() const {
+    return bytes_.is_nil() ? CallMeta{.trace = trace_, .span = span_} : ViewBytes();
+  }
 
  private:
   // Out of line: most calls have none.
@@ -50,6 +56,7 @@ class KeptCallMeta {
   void Fill(const CallMeta& meta);
 
   TraceContext trace_;
+  uint64_t span_ = 0;
   Buffer bytes_;  // the metadata, and behind it the tracestate; nil without either
   uint32_t state_bytes_ = 0;
 };

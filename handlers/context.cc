@@ -137,7 +137,10 @@ Inheritance RequestContext::ForNestedCall() const {
     all.nested = std::allocate_shared<Cancellation>(RecyclingAllocator<Cancellation>());
     if (cancelled()) all.nested->Cancel(all.why);
   }
-  return {.deadline = deadline_, .priority = priority_, .meta = meta_, .cancellation = all.nested};
+  return {.deadline = deadline_,
+          .priority = priority_,
+          .meta = meta_.Nested(),
+          .cancellation = all.nested};
 }
 
 Metadata& RequestContext::response_metadata() { return watchers().response_metadata; }

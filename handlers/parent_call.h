@@ -8,7 +8,8 @@
 //   - the deadline. Its own timeout or deadline can only shorten it;
 //   - cancellation. It ends with kCancelled if the parent is cancelled while the handler runs. It is
 //     not cancelled when the handler finishes;
-//   - the priority and the trace, unless it has its own;
+//   - the priority and the trace, unless it has its own. If this node exports a span for the parent,
+//     that span is the parent of the nested call's spans;
 //   - the metadata. Its own entries are added, and replace inherited ones with the same key.
 //
 // A ParentCall refers to a RequestContext or an ActorContext. The context must be valid when the

@@ -45,7 +45,7 @@ Inheritance ActorContext::ForNestedCall() const {
   }
   return {.deadline = letter_->deadline,
           .priority = sender().priority,
-          .meta = meta(),
+          .meta = meta().Nested(),
           .cancellation = nested_};
 }
 

@@ -196,7 +196,7 @@ constexpr FieldMetric<PublisherStats> kPublishers[] = {
      &PublisherStats::queue_limit},
     {{"publisher_cancelled", kCounter, "Publications cancelled by their callers"},
      &PublisherStats::cancelled},
-    {{"publisher_missed", kCounter, "Messages that slow subscribers did not get"},
+    {{"publisher_missed", kCounter, "Messages that slow or failed subscribers did not get"},
      &PublisherStats::missed},
     {{"publisher_given_up", kCounter, "Slow subscribers that were evicted"},
      &PublisherStats::given_up},

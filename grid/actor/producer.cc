@@ -47,9 +47,9 @@ BatchSink SinkTo(std::shared_ptr<PublisherCore> to) {
     };
     if (!again) last->reset();
     const auto slot = completion.cancellation_slot();
-    StartPublish(to, std::move(batch), *last,
-                 PublishCompletion(asio::bind_cancellation_slot(
-                     slot, Converting(std::move(completion), std::move(status)))));
+    StartPublishBatch(to, std::move(batch), *last,
+                      PublishCompletion(asio::bind_cancellation_slot(
+                          slot, Converting(std::move(completion), std::move(status)))));
   };
 }
 

@@ -43,6 +43,14 @@ void internal::StartPublish(const std::shared_ptr<PublisherCore>& core, EncodedM
                     : core->Publish(std::move(message), std::move(completion), {});
 }
 
+void internal::StartPublishBatch(const std::shared_ptr<PublisherCore>& core,
+                                 EncodedMessage&& message, std::optional<PublishReport> again,
+                                 PublishCompletion completion) {
+  again.has_value()
+      ? core->Republish(std::move(message), *std::move(again), std::move(completion))
+      : core->Publish(std::move(message), std::move(completion), {}, /*patient=*/true);
+}
+
 void internal::StartPublishWithoutReport(const std::shared_ptr<PublisherCore>& core,
                                          EncodedMessage&& message, SendCompletion completion) {
   core->Publish(std::move(message), {}, std::move(completion));

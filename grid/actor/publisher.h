@@ -26,8 +26,10 @@
 //
 // Slow subscribers: by default a slow subscriber delays all others once it is `max_under_way`
 // messages behind, each at most until the policy's deadline. If the acknowledgement level is below
-// kProcessed, only a full mailbox causes a delay. PublisherOptions::slow avoids the delay. Each
-// subscriber then has a queue of its own, and still gets the messages in order:
+// kProcessed, only a full mailbox causes a delay. A subscriber whose member is suspect or down delays
+// none: publications report it as failed, and wait for it in a queue of up to `max_behind`.
+// PublisherOptions::slow avoids the delay for all slow subscribers. Each subscriber then has a queue
+// of its own, and still gets the messages in order:
 //
 //   Publisher prices(system.To(topic, Routing::All()),
 //                    {.slow = PublisherOptions::Slow::kDropOldest, .max_behind = 100});
@@ -123,7 +125,7 @@ struct PublisherStats {
   uint64_t waiting = 0, under_way = 0;      // gauges
   uint64_t queue_limit = 0;                 // rejected because of max_queue or max_queue_bytes
   uint64_t cancelled = 0;                   // by their callers
-  uint64_t missed = 0;                      // messages that slow subscribers did not get
+  uint64_t missed = 0;                      // messages that slow or failed subscribers did not get
   uint64_t given_up = 0;                    // slow subscribers that get nothing more
 };
 
@@ -135,6 +137,9 @@ using PublishCompletion = Completion<absl::StatusOr<PublishReport>>;
 // `again`: the report of a message that is republished.
 void StartPublish(const std::shared_ptr<PublisherCore>& core, EncodedMessage&& message,
                   std::optional<PublishReport> again, PublishCompletion completion);
+// The same for a Producer, which waits for each subscriber rather than stop at an absent one.
+void StartPublishBatch(const std::shared_ptr<PublisherCore>& core, EncodedMessage&& message,
+                       std::optional<PublishReport> again, PublishCompletion completion);
 void StartPublishWithoutReport(const std::shared_ptr<PublisherCore>& core, EncodedMessage&& message,
                                SendCompletion completion);
 

@@ -107,6 +107,13 @@ void DropGather(const std::shared_ptr<GatherOperation>& gather) { gather->Drop()
 
 }  // namespace internal
 
+absl::Status Recipients::CheckMayBlock() const {
+  // Without a carrier the operation fails at once.
+  const auto carrier = core_ != nullptr ? core_->env().carrier() : nullptr;
+  const absl::Status may = carrier != nullptr ? carrier->CheckMayBlock() : absl::OkStatus();
+  return may.ok() ? may : NotSent(may);
+}
+
 const Selector& Recipients::selector() const { return core_->selector(); }
 const Routing& Recipients::routing() const { return core_->routing(); }
 const CallPolicy& Recipients::policy() const { return core_->policy(); }

@@ -50,6 +50,7 @@
 #include "grid/directory/call_policy.h"
 #include "grid/directory/selector.h"
 #include "grid/routing/routing.h"
+#include "handlers/blocking_call.h"
 #include "handlers/call_meta.h"
 #include "handlers/completion.h"
 #include "handlers/internal/given.h"
@@ -124,6 +125,23 @@ class Recipients {
                                                    Message<NoPayload>(type, *given));
   }
 
+  // Call and Send for threads that may block. On an I/O thread or an actor's thread they fail with
+  // kFailedPrecondition, not sent, because the message may need that thread.
+  template <typename Req, typename Resp>
+  absl::StatusOr<Answer<Resp>> CallBlocking(const MessageType<Req, Resp>& type,
+                                            const std::type_identity_t<Req>& request) const {
+    if (absl::Status may = CheckMayBlock(); !may.ok()) return may;
+    return BlockingCall<absl::StatusOr<Answer<Resp>>>(
+        [&](auto handler) { Call(type, request, std::move(handler)); });
+  }
+  template <typename Req, typename Resp>
+  absl::Status SendBlocking(const MessageType<Req, Resp>& type,
+                            const std::type_identity_t<Req>& request) const {
+    if (absl::Status may = CheckMayBlock(); !may.ok()) return may;
+    return BlockingCall<absl::Status>(
+        [&](auto handler) { Send(type, request, std::move(handler)); });
+  }
+
   // Sends to all targets, and delivers each result as it arrives; see Gathering. The Routing must
   // choose several targets (otherwise kInvalidArgument). With Routing::First(k) the remaining calls
   // are cancelled once k have succeeded. It is not an error if there is no target.
@@ -159,6 +177,7 @@ class Recipients {
   template <typename Item>
   friend class Producer;
 
+  absl::Status CheckMayBlock() const;
   Recipients Inheriting(Inheritance from) const {
     Recipients with(core_);
     with.meta_ = std::make_shared<const internal::MessageContext>(std::move(from));

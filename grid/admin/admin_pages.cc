@@ -28,8 +28,14 @@ Response Readiness(const Asked& asked) {
 }
 
 Response Metrics(const Asked& asked) {
+  const absl::StatusOr<std::string> own =
+      ProgramMetricsToPrometheus(asked.subject.program_metrics());
+  if (!own.ok()) {
+    return AtOnce({.status = 500,
+                   .body = absl::StrCat("AdminOptions::metrics: ", own.status().message(), "\n")});
+  }
   return AtOnce({.content_type = "text/plain; version=0.0.4; charset=utf-8",
-                 .body = StatsToPrometheus(asked.subject.Stats())});
+                 .body = StatsToPrometheus(asked.subject.Stats()) + *own});
 }
 
 Response Status(const Asked& asked) {

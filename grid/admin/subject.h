@@ -9,15 +9,20 @@
 
 #include "absl/status/status.h"
 #include "grid/manager.h"
+#include "grid/metrics.h"
 #include "grid/node.h"
 
 namespace grid::admin {
 
 class Subject {
  public:
-  // `node` is null, or has that manager. `program_ready` is AdminOptions::ready.
-  Subject(Manager& manager, const Node* node, std::function<absl::Status()> program_ready)
-      : manager_(manager), node_(node), program_ready_(std::move(program_ready)) {}
+  // `node` is null, or has that manager. The functions are AdminOptions::ready and metrics.
+  Subject(Manager& manager, const Node* node, std::function<absl::Status()> program_ready,
+          std::function<void(MetricsSink&)> program_metrics)
+      : manager_(manager),
+        node_(node),
+        program_ready_(std::move(program_ready)),
+        program_metrics_(std::move(program_metrics)) {}
 
   Manager& manager() const { return manager_; }
   const std::string& name() const { return manager_.local(); }
@@ -27,6 +32,7 @@ class Subject {
   bool IsRunning() const;
   absl::Status Ready() const;
   NodeStats Stats() const;
+  const std::function<void(MetricsSink&)>& program_metrics() const { return program_metrics_; }
 
  private:
   absl::Status ManagerReady() const;
@@ -34,6 +40,7 @@ class Subject {
   Manager& manager_;
   const Node* const node_;
   const std::function<absl::Status()> program_ready_;
+  const std::function<void(MetricsSink&)> program_metrics_;
 };
 
 }  // namespace grid::admin

@@ -12,6 +12,7 @@
 #include <cstdint>
 #include <functional>
 #include <map>
+#include <set>
 #include <shared_mutex>
 #include <string>
 
@@ -34,6 +35,7 @@ struct EndedCall {
   TraceContext trace = {};
   std::string name = {};     // of the handler; empty: none
   std::string address = {};  // of the peer's socket; empty if the call was not sent
+  uint64_t span = 0;         // CallMeta::span
 };
 
 class CallWatch {
@@ -42,18 +44,23 @@ class CallWatch {
   // nor call anything of the library.
   using Watcher = std::function<void(const EndedCall&)>;
 
-  uint64_t Add(Watcher watcher);
+  // `exports_spans`: it exports a span for each served call whose trace is sampled.
+  uint64_t Add(Watcher watcher, bool exports_spans = false);
   // It is not called any more.
   void Remove(uint64_t number);
 
   bool active() const { return active_.load(std::memory_order_relaxed); }
+  // The id of the span for a served call with this trace; 0 if none is exported.
+  uint64_t NewSpan(const TraceContext& trace);
   void Report(const EndedCall& call);
 
  private:
   std::atomic<bool> active_{false};
+  std::atomic<uint64_t> random_{0};  // seeded by the first exporter
   std::shared_mutex mutex_;
   uint64_t next_ ABSL_GUARDED_BY(mutex_) = 1;
   std::map<uint64_t, Watcher> watchers_ ABSL_GUARDED_BY(mutex_);
+  std::set<uint64_t> exporters_ ABSL_GUARDED_BY(mutex_);  // of these
 };
 
 }  // namespace grid

@@ -453,7 +453,8 @@ class Session {
   // Where a call of ours, or of a handler of ours, is counted from now on.
   CountedCall BeginCalled(uint16_t handler, const SubrouteId* subroute, size_t payload,
                           const TraceContext& trace);
-  CountedCall BeginServed(const HandlerEntry& entry, size_t payload, const TraceContext& trace);
+  // Sets CallMeta::span.
+  CountedCall BeginServed(const HandlerEntry& entry, size_t payload, CallMeta& meta);
   CountedCall Begin(CallCounters& counters, size_t payload, const TraceContext& trace);
   std::string TooBig(std::string_view what, size_t payload) const;
   // `payload`: its bytes before compression; `wire`: those after it; `extension`: those of a block.

@@ -103,10 +103,13 @@ CountedCall Session::BeginCalled(uint16_t handler, const SubrouteId* subroute, s
   return Begin(config_.calls->Called(handler, subroute), payload, trace);
 }
 
-CountedCall Session::BeginServed(const HandlerEntry& entry, size_t payload,
-                                 const TraceContext& trace) {
+CountedCall Session::BeginServed(const HandlerEntry& entry, size_t payload, CallMeta& meta) {
   if (config_.calls == nullptr) return {};
-  return Begin(config_.calls->Served(entry), payload, trace);
+  CountedCall counted = Begin(config_.calls->Served(entry), payload, meta.trace);
+  if (counted.watched != nullptr) [[unlikely]] {
+    meta.span = counted.watched->call.span = counted.watched->watch.NewSpan(meta.trace);
+  }
+  return counted;
 }
 
 CountedCall Session::Begin(CallCounters& counters, size_t payload, const TraceContext& trace) {
@@ -350,7 +353,7 @@ void Session::OnRequest(const Message& message) {
                          .compressed = CompressedIn(message),
                          .entry = entry};
   if (has_fields_ && !TakeMeta(message, &request.meta)) return;
-  CountedCall counted = BeginServed(*entry, BytesIn(message), request.meta.trace);
+  CountedCall counted = BeginServed(*entry, BytesIn(message), request.meta);
   request.counted = &counted;
   RunningRequest* running = nullptr;
   switch (host_.OnRequest(*entry, request, &running)) {

@@ -134,7 +134,8 @@ bool Session::RefuseLingering(const Message& message, const HandlerEntry& entry)
   const absl::Status why = absl::ResourceExhaustedError(
       absl::StrCat("overloaded: ", entry.Describe(), " still runs max_resets (", config_.max_resets,
                    ") calls that this caller has cancelled"));
-  BeginServed(entry, message.payload.size(), {}).Refuse(why.code(), Shed::kCancelledLimit);
+  CallMeta none;
+  BeginServed(entry, message.payload.size(), none).Refuse(why.code(), Shed::kCancelledLimit);
   SendMuxConnectError(message, why);
   return true;
 }

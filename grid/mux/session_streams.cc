@@ -113,7 +113,7 @@ void Session::OnConnectMux(const Message& message) {
   ++serving_streams_;
   CountServed();
   StreamMux* mux = server->stream.get();
-  mux->counted = BeginServed(*entry, message.payload.size(), meta.trace);
+  mux->counted = BeginServed(*entry, message.payload.size(), meta);
   mux->next_send = 0;
   mux->next_receive = 1;
   mux->priority = AnswerPriority(*entry);

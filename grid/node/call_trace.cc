@@ -10,6 +10,7 @@
 #include <map>
 #include <memory>
 #include <mutex>
+#include <random>
 #include <utility>
 
 #include "absl/base/thread_annotations.h"
@@ -38,7 +39,7 @@ class Feed {
   void Add(const EndedCall& call) {
     if (!IsWanted(call)) return;
     std::lock_guard lock(mutex_);
-    if (question_.one_of > 1 && ++seen_ % question_.one_of != 0) return;
+    if (!IsSampled(call)) return;
     if (waiting_.calls.size() >= most_) {
       ++waiting_.missed;
       return;
@@ -57,7 +58,8 @@ class Feed {
          .response_bytes = call.response_bytes,
          .trace = call.trace.ToString(),
          .name = call.name,
-         .address = call.address});
+         .address = call.address,
+         .span = call.span});
   }
   // Of another member.
   void Add(TracedCalls more) {
@@ -78,6 +80,12 @@ class Feed {
   }
 
  private:
+  bool IsSampled(const EndedCall& call) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_) {
+    if (question_.spans && call.trace) return call.trace.sampled();
+    if (question_.one_of <= 1) return true;
+    // Every nth call may always be the same step of a loop.
+    return (question_.spans ? random_() : ++seen_) % question_.one_of == 0;
+  }
   bool IsWanted(const EndedCall& call) const {
     const bool message = call.handler == reserved::kDeliver.value() ||
                          call.handler == reserved::kDeliverMany.value() ||
@@ -97,8 +105,15 @@ class Feed {
   const std::shared_ptr<Clock> clock_;
   std::mutex mutex_;
   uint64_t seen_ ABSL_GUARDED_BY(mutex_) = 0;
+  std::mt19937_64 random_ ABSL_GUARDED_BY(mutex_){std::random_device()()};
   TracedCalls waiting_ ABSL_GUARDED_BY(mutex_);
 };
+
+// With a filter, a nested call could name a parent that is never exported.
+bool ExportsAllSpans(const TraceQuestion& question) {
+  return question.spans && question.handler == 0 && question.peer.empty() &&
+         !question.only_errors && question.slower_than_us == 0 && question.larger_than == 0;
+}
 
 // Fills `feed` with the calls of the other members. On one strand.
 class Others : public std::enable_shared_from_this<Others> {
@@ -183,7 +198,8 @@ class CallTrace::Watching {
            const asio::any_io_executor& strand)
       : feed_(std::make_shared<Feed>(question, manager.local(), CoreAccess::Of(manager)->clock())),
         watch_(watch),
-        number_(watch.Add([feed = feed_](const EndedCall& call) { feed->Add(call); })),
+        number_(watch.Add([feed = feed_](const EndedCall& call) { feed->Add(call); },
+                          ExportsAllSpans(question))),
         pause_(strand) {
     if (question.of_all) others_ = std::make_shared<Others>(manager, std::move(question), feed_);
   }

@@ -32,7 +32,10 @@ struct TraceQuestion {
   uint64_t larger_than = 0;  // bytes, of the request and the answer together
   uint64_t one_of = 1;       // of so many that are left
   uint64_t most = 2'000;     // calls that wait for the reader; more are missed
-  MSGPACK_DEFINE_MAP(of_all, handler, peer, only_errors, slower_than_us, larger_than, one_of, most);
+  // They become spans. A call that has a trace is then chosen by its sampled flag, not by `one_of`.
+  bool spans = false;
+  MSGPACK_DEFINE_MAP(of_all, handler, peer, only_errors, slower_than_us, larger_than, one_of, most,
+                     spans);
 };
 
 struct TracedCall {
@@ -48,8 +51,9 @@ struct TracedCall {
   std::string trace = {};    // a W3C traceparent, if the call had one
   std::string name = {};     // of the handler, if it has one
   std::string address = {};  // of the peer's socket, "10.0.0.1:4711"; empty: unknown
+  uint64_t span = 0;         // the id that nested calls have as their parent; 0: any may be chosen
   MSGPACK_DEFINE_MAP(member, served, peer, handler, subroute, status, ended_ns, took_ns, queued_ns,
-                     request_bytes, response_bytes, trace, name, address);
+                     request_bytes, response_bytes, trace, name, address, span);
 };
 
 struct TracedCalls {

@@ -55,6 +55,7 @@ void HandlerCalls::AddTo(const WorkerPool& workers, ManagerStats* stats) const {
   for (size_t i = 0; i < loops_->size(); ++i) loops_->at(i).calls()->ForEach(add);
   unsent_.ForEach(add);
   for (const Scheduler::RouteState& route : workers.Routes()) {
+    if (route.entry->id.value() == 0) continue;  // RunOnWorker
     HandlerStats& sum = served[{route.entry->id.value(), route.entry->subroute}];
     sum.name = route.entry->name;
     sum.waiting = route.waiting;

@@ -138,6 +138,7 @@ class ManagerCore final : public std::enable_shared_from_this<ManagerCore> {
   const std::shared_ptr<Network>& network() const { return network_; }
   const std::shared_ptr<IoLoops>& loops() const { return loops_; }
   const std::shared_ptr<BufferPool>& pool() const { return pool_; }
+  WorkerPool& workers() const { return *workers_; }
   // They fire on the first loop, until the manager stops.
   const std::shared_ptr<Alarms>& alarms() const { return alarms_; }
   // The canonical spelling of a host that the program has written.

@@ -10,8 +10,10 @@
 #include <stdexcept>
 #include <utility>
 
+#include "grid/loop/driven_clock.h"
 #include "grid/loop/io_strand.h"
 #include "grid/loop/loop_timer.h"
+#include "grid/testing/internal/asio_timers.h"
 
 namespace grid::testing {
 namespace {
@@ -125,6 +127,7 @@ size_t Drain(asio::io_context& io) {
 bool RunUntil(asio::io_context& io, VirtualClock& clock, absl::FunctionRef<bool()> predicate,
               Duration limit, Random* interleave) {
   IoStrand::Of(io).DriveByThisThread();
+  const grid::internal::DrivenClock driven(clock);
   const TimePoint end = clock.Now() + limit;
   // Fired from inside the io_context: to the code under test that is its I/O thread.
   const auto fire_next = [&] { asio::post(io, [&clock] { clock.AdvanceToNextAlarm(); }); };
@@ -143,6 +146,18 @@ bool RunUntil(asio::io_context& io, VirtualClock& clock, absl::FunctionRef<bool(
     }
     if (predicate()) return true;
     const std::optional<TimePoint> next = clock.NextAlarm();
+    const Duration step =
+        std::max(std::min(next.value_or(end), end) - clock.Now(), Duration::zero());
+    const Duration to_timer = UntilNextAsioTimer(io);
+    if (to_timer < step) {
+      clock.MoveTo(clock.Now() + to_timer);
+      AdvanceAsioTimers(io, to_timer);
+      continue;
+    }
+    if (to_timer != Duration::max() && step > Duration::zero()) {
+      // The timers that this brings close to their end expire in a later round.
+      AdvanceAsioTimers(io, step - Duration(1));
+    }
     if (!next || *next > end) {
       clock.MoveTo(end);
       return predicate();

@@ -88,6 +88,7 @@ class SkewedClock final : public Clock {
 
 // Runs handlers and alarms until `predicate` holds, or until `limit` of virtual time has gone by:
 // runs everything that is ready, then jumps to the next alarm and fires it on `io`, and so on.
+// Asio's steady timers on `io` follow the clock too, and also expire by the real time that passes.
 // Returns whether the predicate held, which is asked whenever nothing is ready. Never blocks.
 // Throws std::runtime_error when handlers post each other without end at one instant.
 //

@@ -7,13 +7,34 @@
 #include <sys/socket.h>
 
 #include <array>
-#include <boost/beast/websocket/stream.hpp>
-#include <boost/beast/websocket/stream_base.hpp>
+#include <boost/asio/as_tuple.hpp>
+#include <boost/asio/use_awaitable.hpp>
 #include <cerrno>
 
 #include "absl/status/status.h"
+#include "grid/transport/spawn.h"
 
 namespace grid::internal {
+
+asio::awaitable<std::tuple<error_code, size_t>> Channel::ReadSome(asio::mutable_buffer into) {
+  if (!leftover_.empty()) co_return std::tuple(error_code(), TakeLeftover(into));
+  if (tls_.has_value()) co_return co_await tls_->async_read_some(into, kTuple);
+  co_return co_await socket_.async_read_some(into, kTuple);
+}
+
+asio::awaitable<error_code> Channel::WriteAll(std::string_view bytes) {
+  for (asio::const_buffer left(bytes.data(), bytes.size()); left.size() > 0;) {
+    std::tuple<error_code, size_t> written;
+    if (tls_.has_value()) {
+      written = co_await tls_->async_write_some(left, kTuple);
+    } else {
+      written = co_await socket_.async_write_some(left, kTuple);
+    }
+    if (std::get<0>(written)) co_return std::get<0>(written);
+    left += std::get<1>(written);
+  }
+  co_return error_code();
+}
 
 void Channel::Settle() {
   error_code ignored;
@@ -104,11 +125,6 @@ absl::StatusOr<Channel::Released> Channel::Release(std::string* leftover) {
   if (!ec) return released;
   SSL_free(released.tls);
   return absl::UnavailableError(ec.message());
-}
-
-void ConfigureWebSocket(WebSocket& ws) {
-  ws.set_option(beast::websocket::stream_base::timeout{
-      beast::websocket::stream_base::none(), beast::websocket::stream_base::none(), false});
 }
 
 void DrainTls(SSL* session, std::string* leftover) {

@@ -1,15 +1,12 @@
-// Channel: one TCP connection, plain or under TLS, as the layer below the WebSocket. One class for
-// both, so that websocket::stream is compiled once.
+// Channel: one TCP connection, plain or under TLS, as the layer below the WebSocket. Belongs to one
+// I/O thread.
 //
-// Owned by the websocket::stream around it; belongs to one I/O thread.
+//   Channel plain(std::move(socket), nullptr);
+//   Channel secure(std::move(socket), &tls_context);    // then the handshake, on secure.tls()
 //
-//   WebSocket ws(std::move(socket), nullptr);         // plain
-//   WebSocket ws(std::move(socket), &tls_context);    // TLS; then co_await Handshake on
-//   ws.next_layer()
-//
-// It is an AsyncReadStream and AsyncWriteStream. After the upgrade the transport goes on with Settle,
-// Read, TryWrite and WriteBy. Close is always abrupt: the closing handshake is the WebSocket's, and
-// code that waits for the peer uses a timer on our clock.
+// HTTP uses ReadSome and WriteAll. After the upgrade the transport goes on with Settle, Read, TryWrite
+// and WriteBy. Close is always abrupt: the closing handshake is the WebSocket's, and code that waits
+// for the peer uses a timer on our clock.
 #ifndef GRID_GRID_TRANSPORT_CHANNEL_H_
 #define GRID_GRID_TRANSPORT_CHANNEL_H_
 
@@ -17,7 +14,7 @@
 
 #include <boost/asio/append.hpp>
 #include <boost/asio/associated_executor.hpp>
-#include <boost/asio/async_result.hpp>
+#include <boost/asio/awaitable.hpp>
 #include <boost/asio/bind_executor.hpp>
 #include <boost/asio/buffer.hpp>
 #include <boost/asio/error.hpp>
@@ -26,14 +23,13 @@
 #include <boost/asio/post.hpp>
 #include <boost/asio/ssl/context.hpp>
 #include <boost/asio/ssl/stream.hpp>
-#include <boost/beast/core/role.hpp>
-#include <boost/beast/websocket/stream_fwd.hpp>
 #include <boost/system/error_code.hpp>
 #include <cstddef>
 #include <cstdint>
 #include <optional>
 #include <string>
 #include <string_view>
+#include <tuple>
 #include <utility>
 
 #include "absl/status/statusor.h"
@@ -45,7 +41,6 @@
 namespace grid::internal {
 
 namespace asio = boost::asio;
-namespace beast = boost::beast;
 using boost::system::error_code;
 
 // Most bytes that may have come behind a request header.
@@ -88,9 +83,9 @@ class Channel {
     leftover_at_ = 0;
   }
 
-  // Reads give bytes up to the end of one HTTP header only. What came behind it is kept for later
-  // reads: Beast's handshake would keep it for itself.
-  void StopBehindHeader() { header_end_ = 0; }
+  // Before Settle. The bytes must live until the operation has completed.
+  asio::awaitable<std::tuple<error_code, size_t>> ReadSome(asio::mutable_buffer into);
+  asio::awaitable<error_code> WriteAll(std::string_view bytes);
 
   // Keeps the socket, which is connected, from children that this process forks.
   void Uninherit() { uninherited_.emplace(socket_.native_handle()); }
@@ -145,24 +140,6 @@ class Channel {
     When(Socket::wait_write, write, std::move(handler));
   }
 
-  template <typename Buffers, typename Token>
-  auto async_read_some(const Buffers& buffers, Token&& token) {
-    return asio::async_initiate<Token, void(error_code, size_t)>(
-        [](auto handler, Channel* self, const Buffers& into) {
-          self->StartRead(into, std::move(handler));
-        },
-        token, this, buffers);
-  }
-
-  template <typename Buffers, typename Token>
-  auto async_write_some(const Buffers& buffers, Token&& token) {
-    return asio::async_initiate<Token, void(error_code, size_t)>(
-        [](auto handler, Channel* self, const Buffers& from) {
-          self->StartWrite(from, std::move(handler));
-        },
-        token, this, buffers);
-  }
-
  private:
   // Once the socket is ready, calls `attempt`, until it does not block.
   template <typename Attempt, typename Handler>
@@ -189,71 +166,13 @@ class Channel {
     return size;
   }
 
-  template <typename Buffers, typename Handler>
-  void StartRead(const Buffers& into, Handler handler) {
-    if (!leftover_.empty()) return ReadLeftover(into, std::move(handler));
-    if (!header_end_.has_value()) return ReadMore(into, std::move(handler));
-    auto executor = asio::get_associated_executor(handler, get_executor());
-    ReadMore(into, asio::bind_executor(executor, [this, into, handler = std::move(handler)](
-                                                     error_code ec, size_t size) mutable {
-               if (!ec) size = KeepBehindHeader(into, size);
-               std::move(handler)(ec, size);
-             }));
-  }
-
-  template <typename Buffers, typename Handler>
-  void ReadMore(const Buffers& into, Handler handler) {
-    if (tls_.has_value()) return tls_->async_read_some(into, std::move(handler));
-    socket_.async_read_some(into, std::move(handler));
-  }
-
-  // Returns how many of the `size` bytes read belong to the header.
-  template <typename Buffers>
-  size_t KeepBehindHeader(const Buffers& buffers, size_t size) {
-    static constexpr std::string_view kEnd = "\r\n\r\n";
-    std::string bytes(size, '\0');
-    asio::buffer_copy(asio::buffer(bytes), buffers, size);
-    for (size_t i = 0; i < size; ++i) {
-      header_end_ = bytes[i] == kEnd[*header_end_] ? *header_end_ + 1 : bytes[i] == '\r' ? 1 : 0;
-      if (*header_end_ < kEnd.size()) continue;
-      header_end_.reset();
-      Prepend(bytes.substr(i + 1));
-      return i + 1;
-    }
-    return size;
-  }
-
-  template <typename Buffers, typename Handler>
-  void StartWrite(const Buffers& from, Handler handler) {
-    if (tls_.has_value()) return tls_->async_write_some(from, std::move(handler));
-    socket_.async_write_some(from, std::move(handler));
-  }
-
   Socket socket_;
   std::optional<Uninherited> uninherited_;
   std::optional<TlsStream> tls_;
   std::optional<TlsRecords> records_;  // after Settle, in its place
   std::string leftover_;
   size_t leftover_at_ = 0;
-  std::optional<size_t> header_end_;  // with StopBehindHeader: bytes of "\r\n\r\n" that have come
 };
-
-// Called by websocket::stream, which finds them by their names.
-//
-// Ends the stream once the closing handshake is over: at once, where Beast's own would read on
-// until the peer has closed too, for as long as the peer likes.
-template <typename Handler>
-void async_teardown(beast::role_type, Channel& channel, Handler&& handler) {
-  channel.Close();
-  asio::post(channel.get_executor(), asio::append(std::forward<Handler>(handler), error_code()));
-}
-inline void beast_close_socket(Channel& channel) { channel.Close(); }
-
-// No compression: it is never negotiated.
-using WebSocket = beast::websocket::stream<Channel, false>;
-
-// Must be called before the upgrade. Switches off Beast's own time-outs: ours are on our clock.
-void ConfigureWebSocket(WebSocket& ws);
 
 }  // namespace grid::internal
 

@@ -5,10 +5,11 @@
 #include <boost/asio/use_awaitable.hpp>
 #include <boost/beast/core/string.hpp>
 #include <boost/beast/http/field.hpp>
-#include <boost/beast/websocket/error.hpp>
-#include <boost/beast/websocket/stream.hpp>
+#include <boost/beast/http/parser.hpp>
+#include <boost/beast/http/rfc7230.hpp>
+#include <boost/beast/http/string_body.hpp>
 #include <chrono>
-#include <optional>
+#include <memory>
 #include <string>
 #include <string_view>
 #include <utility>
@@ -21,6 +22,7 @@
 #include "grid/loop/io_strand.h"
 #include "grid/loop/loop_timer.h"
 #include "grid/transport/channel.h"
+#include "grid/transport/http_io.h"
 #include "grid/transport/spawn.h"
 #include "grid/transport/tcp_connector.h"
 #include "grid/transport/tls_client.h"
@@ -30,7 +32,7 @@ namespace grid::internal {
 namespace {
 
 namespace http = beast::http;
-namespace websocket = beast::websocket;
+using UpgradeResponse = http::response<http::string_body>;
 
 // How much of a refusal's body goes into the status.
 constexpr size_t kShownBodyBytes = 200;
@@ -88,11 +90,11 @@ class DialAttempt final : public std::enable_shared_from_this<DialAttempt> {
     absl::Status status = co_await Connect();
     if (done_ == nullptr) co_return;  // timed out meanwhile
     if (!status.ok()) {
-      if (ws_.has_value()) ws_->next_layer().Close();
+      if (channel_ != nullptr) channel_->Close();
       Finish(absl::Status(status.code(), absl::StrCat(request_.host, ": ", status.message())));
       co_return;
     }
-    Finish(std::make_unique<WebSocketTransport>(std::move(*ws_), WebSocketRole::kClient,
+    Finish(std::make_unique<WebSocketTransport>(std::move(channel_), WebSocketRole::kClient,
                                                 *request_.io, config_->clock, config_->limits));
   }
 
@@ -112,7 +114,7 @@ class DialAttempt final : public std::enable_shared_from_this<DialAttempt> {
       if (!ours.ok()) co_return ours.status();
       tls = *std::move(ours);
     }
-    ws_.emplace(*std::move(socket), tls.get());
+    channel_ = std::make_unique<Channel>(*std::move(socket), tls.get());
     absl::Status status;
     if (url_.tls) status = co_await HandshakeTls();
     if (status.ok()) status = co_await Upgrade();
@@ -121,30 +123,51 @@ class DialAttempt final : public std::enable_shared_from_this<DialAttempt> {
 
   asio::awaitable<absl::Status> HandshakeTls() {
     step_ = "the TLS handshake";
-    Channel::TlsStream& tls = *ws_->next_layer().tls();
+    Channel::TlsStream& tls = *channel_->tls();
     return HandshakeTlsClient(tls, url_.host, config_->certificates->verify_server(),
                               request_.service_name);
   }
 
   asio::awaitable<absl::Status> Upgrade() {
     step_ = "the HTTP upgrade";
-    ConfigureWebSocket(*ws_);
-    ws_->next_layer().StopBehindHeader();
-    ws_->set_option(websocket::stream_base::decorator([this](websocket::request_type& upgrade) {
-      upgrade.set(http::field::authorization, absl::StrCat("Bearer ", request_.token));
-      upgrade.set("X-Minio-Time",
-                  std::to_string(config_->clock->WallNow().time_since_epoch().count()));
-      upgrade.erase(http::field::user_agent);
-    }));
-    websocket::response_type response;
-    const auto [ec] =
-        co_await ws_->async_handshake(response, url_.authority, request_.route, kTuple);
-    if (ec == websocket::error::upgrade_declined) co_return Declined(response);
+    const std::string key = NewWebSocketKey();
+    http::request_header<> upgrade;
+    upgrade.method(http::verb::get);
+    upgrade.target(request_.route);
+    upgrade.set(http::field::host, url_.authority);
+    upgrade.set(http::field::upgrade, "websocket");
+    upgrade.set(http::field::connection, "upgrade");
+    upgrade.set(http::field::sec_websocket_key, key);
+    upgrade.set(http::field::sec_websocket_version, "13");
+    upgrade.set(http::field::authorization, absl::StrCat("Bearer ", request_.token));
+    upgrade.set("X-Minio-Time",
+                std::to_string(config_->clock->WallNow().time_since_epoch().count()));
+    const std::string text = HeaderText(upgrade);
+    beast::flat_buffer buffer;
+    http::response_parser<http::string_body> parser;
+    error_code ec = co_await channel_->WriteAll(text);
+    if (!ec) ec = co_await ReadHttp(*channel_, buffer, parser, HttpPart::kAll);
     if (ec) co_return absl::UnavailableError(absl::StrCat("the HTTP upgrade: ", ec.message()));
-    co_return CheckAnswer(response);
+    if (parser.get().result() != http::status::switching_protocols)
+      co_return Declined(parser.get());
+    // The first frames may have come together with the response.
+    channel_->Prepend({static_cast<const char*>(buffer.data().data()), buffer.size()});
+    co_return CheckAnswer(parser.get(), key);
   }
 
-  static absl::Status CheckAnswer(const websocket::response_type& response) {
+  static absl::Status CheckAnswer(const UpgradeResponse& response, const std::string& key) {
+    const char* fault = nullptr;
+    if (response[http::field::sec_websocket_accept] != WebSocketAccept(key)) {
+      fault = "Sec-WebSocket-Accept";
+    }
+    if (!beast::iequals(response[http::field::upgrade], "websocket")) fault = "Upgrade";
+    if (!http::token_list{response[http::field::connection]}.exists("upgrade"))
+      fault = "Connection";
+    if (response.version() != 11) fault = "HTTP version";
+    if (fault != nullptr) {
+      return absl::UnavailableError(
+          absl::StrCat("the HTTP upgrade: the ", fault, " of the response is missing or invalid"));
+    }
     for (const auto& [field, name] :
          {std::pair(http::field::sec_websocket_protocol, "Sec-WebSocket-Protocol"),
           std::pair(http::field::sec_websocket_extensions, "Sec-WebSocket-Extensions")}) {
@@ -155,7 +178,7 @@ class DialAttempt final : public std::enable_shared_from_this<DialAttempt> {
     return absl::OkStatus();
   }
 
-  static absl::Status Declined(const websocket::response_type& response) {
+  static absl::Status Declined(const UpgradeResponse& response) {
     const unsigned code = response.result_int();
     std::string_view body = response.body();
     body = body.substr(0, kShownBodyBytes);
@@ -172,7 +195,7 @@ class DialAttempt final : public std::enable_shared_from_this<DialAttempt> {
     auto done = std::exchange(done_, nullptr);
     const std::string_view step = step_.empty() ? connector_.step() : step_;
     connector_.Cancel();
-    if (ws_.has_value()) ws_->next_layer().Close();
+    if (channel_ != nullptr) channel_->Close();
     done(absl::DeadlineExceededError(absl::StrCat(
         request_.host, ": no connection within ",
         std::chrono::duration_cast<std::chrono::milliseconds>(request_.timeout).count(),
@@ -185,7 +208,7 @@ class DialAttempt final : public std::enable_shared_from_this<DialAttempt> {
     auto done = std::exchange(done_, nullptr);
     timer_.Clear();
     connector_.Cancel();
-    if (ws_.has_value()) ws_->next_layer().Close();
+    if (channel_ != nullptr) channel_->Close();
     done(absl::CancelledError(absl::StrCat(request_.host, ": the attempt was cancelled")));
   }
 
@@ -202,7 +225,7 @@ class DialAttempt final : public std::enable_shared_from_this<DialAttempt> {
   TcpConnector connector_;
   LoopTimer timer_;
   HostUrl url_;
-  std::optional<WebSocket> ws_;
+  std::unique_ptr<Channel> channel_;
   std::string_view step_;  // behind the connector's
 };
 

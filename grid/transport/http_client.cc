@@ -7,13 +7,11 @@
 #include <boost/asio/as_tuple.hpp>
 #include <boost/asio/awaitable.hpp>
 #include <boost/asio/use_awaitable.hpp>
-#include <boost/asio/write.hpp>
 #include <boost/beast/core/flat_buffer.hpp>
 #include <boost/beast/http/buffer_body.hpp>
 #include <boost/beast/http/error.hpp>
-#include <boost/beast/http/read.hpp>
+#include <boost/beast/http/parser.hpp>
 #include <boost/beast/http/string_body.hpp>
-#include <boost/beast/http/write.hpp>
 #include <memory>
 #include <utility>
 
@@ -23,6 +21,7 @@
 #include "grid/loop/loop_timer.h"
 #include "grid/transport/certificates.h"
 #include "grid/transport/channel.h"
+#include "grid/transport/http_io.h"
 #include "grid/transport/idle_channels.h"
 #include "grid/transport/spawn.h"
 #include "grid/transport/tcp_connector.h"
@@ -89,7 +88,7 @@ class Exchange final : public std::enable_shared_from_this<Exchange> {
   }
   // A failure is reported by the read that is in flight.
   asio::awaitable<void> WriteChunk(std::string bytes) {
-    const auto [ec, size] = co_await asio::async_write(*channel_, asio::buffer(bytes), kTuple);
+    const error_code ec = co_await channel_->WriteAll(bytes);
     writable_ = !ec;
   }
 
@@ -146,22 +145,19 @@ class Exchange final : public std::enable_shared_from_this<Exchange> {
     for (const auto& [name, value] : post_.fields) request.set(name, value);
     if (post_.duplex) {
       request.chunked(true);
-      http::request_serializer<http::string_body> serializer(request);
-      auto [wrong, written] = co_await http::async_write_header(*channel_, serializer, kTuple);
-      if (wrong) co_return Failed("writing", wrong);
-      co_await WriteChunk(Chunk(post_.body));
-      writable_ = false;
     } else {
       request.body() = post_.body;
       request.prepare_payload();
-      auto [wrong, written] = co_await http::async_write(*channel_, request, kTuple);
-      if (wrong) co_return Failed("writing", wrong);
     }
+    const std::string text =
+        HeaderText(request.base()) + (post_.duplex ? Chunk(post_.body) : post_.body);
+    const error_code unwritten = co_await channel_->WriteAll(text);
+    if (unwritten) co_return Failed("writing", unwritten);
 
     beast::flat_buffer buffer;
     http::response_parser<http::buffer_body> parser;
     parser.body_limit(boost::none);
-    auto [unread, header] = co_await http::async_read_header(*channel_, buffer, parser, kTuple);
+    const error_code unread = co_await ReadHttp(*channel_, buffer, parser, HttpPart::kHeader);
     answered_ = parser.got_some();
     if (unread) co_return Failed("reading", unread);
     if (post_.on_field != nullptr && done_ != nullptr) {
@@ -174,7 +170,7 @@ class Exchange final : public std::enable_shared_from_this<Exchange> {
       parser.get().body().data = part.data();
       parser.get().body().size = part.size();
       // Some: what has come is handed on at once, not when the part is full.
-      auto [ec, size] = co_await http::async_read_some(*channel_, buffer, parser, kTuple);
+      error_code ec = co_await ReadHttp(*channel_, buffer, parser, HttpPart::kSome);
       if (ec == http::error::need_buffer) ec = {};
       if (ec) co_return Failed("reading", ec);
       const size_t got = part.size() - parser.get().body().size;

@@ -9,14 +9,10 @@
 #include <boost/asio/ssl/error.hpp>
 #include <boost/asio/ssl/stream_base.hpp>
 #include <boost/asio/use_awaitable.hpp>
-#include <boost/asio/write.hpp>
 #include <boost/beast/http/empty_body.hpp>
 #include <boost/beast/http/error.hpp>
 #include <boost/beast/http/field.hpp>
 #include <boost/beast/http/parser.hpp>
-#include <boost/beast/http/read.hpp>
-#include <boost/beast/http/write.hpp>
-#include <boost/beast/websocket/stream.hpp>
 #include <chrono>
 #include <cstddef>
 #include <cstdint>
@@ -28,6 +24,7 @@
 #include "absl/status/status.h"
 #include "absl/strings/str_cat.h"
 #include "grid/base/text.h"
+#include "grid/transport/http_io.h"
 #include "grid/transport/spawn.h"
 #include "grid/transport/unix_socket.h"
 #include "grid/transport/websocket_transport.h"
@@ -36,7 +33,6 @@ namespace grid::internal {
 namespace {
 
 namespace http = beast::http;
-namespace websocket = beast::websocket;
 
 constexpr uint32_t kMaxHeaderBytes = 8 << 10;
 // The header, and what may come behind it in the same read.
@@ -71,7 +67,9 @@ ServerHandshake::ServerHandshake(std::shared_ptr<const BeastConfig> config,
       io_(io),
       admission_(std::move(admission)),
       deadline_(config_->clock->Now() + request_->handshake_timeout),
-      ws_(std::move(socket), request_->tls ? config_->certificates->ForListening().get() : nullptr),
+      channel_(std::make_unique<Channel>(
+          std::move(socket),
+          request_->tls ? config_->certificates->ForListening().get() : nullptr)),
       timer_(io, *config_->clock, [this] { OnTimeout(); }),
       buffer_(kMaxBufferBytes) {}
 
@@ -86,10 +84,10 @@ ServerHandshake::ServerHandshake(std::shared_ptr<const BeastConfig> config,
       deadline_(std::min(adopted->deadline.value_or(TimePoint::max()),
                          config_->clock->Now() + request_->handshake_timeout)),
       adopted_(std::move(adopted)),
-      ws_(std::move(socket), AdoptedTls{adopted_->tls.release()}),
+      channel_(std::make_unique<Channel>(std::move(socket), AdoptedTls{adopted_->tls.release()})),
       timer_(io, *config_->clock, [this] { OnTimeout(); }),
       buffer_(kMaxBufferBytes) {
-  if (!adopted_->leftover.empty()) ws_.next_layer().Prepend(std::move(adopted_->leftover));
+  if (!adopted_->leftover.empty()) channel_->Prepend(std::move(adopted_->leftover));
 }
 
 void ServerHandshake::Start() {
@@ -105,7 +103,7 @@ void ServerHandshake::Abort() {
   // Once it is over the stream may have gone to its transport.
   if (std::exchange(over_, true)) return;
   timer_.Clear();
-  ws_.next_layer().Close();
+  channel_->Close();
 }
 
 void ServerHandshake::OnTimeout() {
@@ -124,8 +122,8 @@ void ServerHandshake::Report(HttpRefusal kind, std::string_view detail) {
   if (std::exchange(reported_, true) || !request_->on_refuse) return;
   // Without its port, which is another one the next time.
   error_code ec;
-  const auto remote = ws_.next_layer().socket().remote_endpoint(ec);
-  const bool local = !UnixPeerOf(ws_.next_layer().socket().native_handle()).empty();
+  const auto remote = channel_->socket().remote_endpoint(ec);
+  const bool local = !UnixPeerOf(channel_->socket().native_handle()).empty();
   const std::string from = local ? "Unix socket"
                            : ec  ? "unknown address"
                                  : remote.address().to_string();
@@ -157,14 +155,12 @@ asio::awaitable<void> ServerHandshake::Run() {
     co_return;
   }
   if (over_) co_return;
-  // Would make Beast send a "100 Continue" first.
-  request->erase(http::field::expect);
   if (!co_await Upgrade(*request)) co_return;
   timer_.Clear();
   over_ = true;
   AcceptedTransport accepted;
-  accepted.transport = std::make_unique<WebSocketTransport>(std::move(ws_), WebSocketRole::kServer,
-                                                            io_, config_->clock, config_->limits);
+  accepted.transport = std::make_unique<WebSocketTransport>(
+      std::move(channel_), WebSocketRole::kServer, io_, config_->clock, config_->limits);
   accepted.io = &io_;
   accepted.admission = std::move(admission_);
   accepted.handshake_deadline = deadline_;
@@ -173,7 +169,7 @@ asio::awaitable<void> ServerHandshake::Run() {
 
 asio::awaitable<bool> ServerHandshake::HandshakeTls() {
   const auto [ec] =
-      co_await ws_.next_layer().tls()->async_handshake(asio::ssl::stream_base::server, kTuple);
+      co_await channel_->tls()->async_handshake(asio::ssl::stream_base::server, kTuple);
   const int reason = ERR_GET_REASON(static_cast<unsigned long>(ec.value()));
   if (ec.category() == asio::error::get_ssl_category() && reason == SSL_R_HTTP_REQUEST) {
     // Without a response the caller would see only a closed connection.
@@ -181,7 +177,7 @@ asio::awaitable<bool> ServerHandshake::HandshakeTls() {
         "HTTP/1.1 400 Bad Request\r\nContent-Type: text/plain\r\nContent-Length: 35\r\n"
         "Connection: close\r\n\r\nthis port speaks TLS; use https://\n";
     error_code ignored;
-    ws_.next_layer().socket().write_some(asio::buffer(kUseTls), ignored);
+    channel_->socket().write_some(asio::buffer(kUseTls), ignored);
     Refuse(HttpRefusal::kTls, "plain HTTP on a port that speaks TLS");
   } else if (ec) {
     Refuse(HttpRefusal::kTls, ec.message());
@@ -192,8 +188,7 @@ asio::awaitable<bool> ServerHandshake::HandshakeTls() {
 asio::awaitable<std::optional<HttpRequest>> ServerHandshake::ReadRequest() {
   http::request_parser<http::empty_body> parser;
   parser.header_limit(kMaxHeaderBytes);
-  const auto [ec, size] =
-      co_await http::async_read_header(ws_.next_layer(), buffer_, parser, kTuple);
+  const error_code ec = co_await ReadHttp(*channel_, buffer_, parser, HttpPart::kHeader);
   if (over_) co_return std::nullopt;
   if (!ec) co_return parser.release();
   // A named object: g++ 12 destroys a temporary in a co_await expression twice.
@@ -225,7 +220,7 @@ std::optional<Refusal> ServerHandshake::HandOver(HttpRequest& request) {
   }
   auto connection = std::make_shared<AdoptedConnection>();
   connection->leftover.assign(static_cast<const char*>(buffer_.data().data()), buffer_.size());
-  absl::StatusOr<Channel::Released> released = ws_.next_layer().Release(&connection->leftover);
+  absl::StatusOr<Channel::Released> released = channel_->Release(&connection->leftover);
   if (!released.ok()) {
     const std::string_view why(released.status().message().data(),
                                released.status().message().size());
@@ -244,7 +239,7 @@ std::optional<Refusal> ServerHandshake::HandOver(HttpRequest& request) {
 }
 
 asio::awaitable<void> ServerHandshake::AnswerUpgraded(const Refusal& refusal) {
-  Channel& channel = ws_.next_layer();
+  Channel& channel = *channel_;
   Report(refusal.kind, refusal.ForLog());
   timer_.Set(std::min(deadline_, config_->clock->Now() + kLinger));
   // One frame, written by hand: the stream above was never told of the upgrade.
@@ -253,48 +248,52 @@ asio::awaitable<void> ServerHandshake::AnswerUpgraded(const Refusal& refusal) {
                        static_cast<char>(code & 0xFF)};
   frame.append(refusal.text, 0, kMaxCloseReasonBytes);
   frame[1] = static_cast<char>(frame.size() - 2);
-  const auto [ec, size] = co_await asio::async_write(channel, asio::buffer(frame), kTuple);
+  const error_code ec = co_await channel.WriteAll(frame);
   if (!ec && channel.tls() == nullptr) co_await Linger();
   Abort();
 }
 
 asio::awaitable<void> ServerHandshake::Answer(const Refusal& refusal) {
   const HttpResponse response = RefusalResponse(refusal);
-  Channel& channel = ws_.next_layer();
+  Channel& channel = *channel_;
   // Told now, so that the counters are right when the peer reads the answer.
   Report(refusal.kind, refusal.ForLog());
   timer_.Set(std::min(deadline_, config_->clock->Now() + kLinger));
-  const auto [ec, size] = co_await http::async_write(channel, response, kTuple);
+  const std::string text = HeaderText(response.base()) + response.body();
+  const error_code ec = co_await channel.WriteAll(text);
   if (!ec && channel.tls() == nullptr) co_await Linger();
   Abort();
 }
 
 asio::awaitable<void> ServerHandshake::Linger() {
-  Channel& channel = ws_.next_layer();
+  Channel& channel = *channel_;
   error_code ignored;
   channel.socket().shutdown(Channel::Socket::shutdown_send, ignored);
   buffer_.clear();
   for (size_t total = 0; total < kMaxLingerBytes;) {
-    const auto [ec, got] =
-        co_await channel.async_read_some(buffer_.prepare(buffer_.max_size()), kTuple);
+    const asio::mutable_buffer into = buffer_.prepare(buffer_.max_size());
+    const auto [ec, got] = co_await channel.ReadSome(into);
     if (ec) break;
     total += got;
   }
 }
 
 asio::awaitable<bool> ServerHandshake::Upgrade(const HttpRequest& request) {
-  ConfigureWebSocket(ws_);
-  // Beast adds this field with its own name and version where it is not set.
-  ws_.set_option(websocket::stream_base::decorator(
-      [](websocket::response_type& response) { response.set(http::field::server, "grid"); }));
   // A client that does not wait for the answer sends its first frames right behind the request.
   if (buffer_.size() > 0) {
-    ws_.next_layer().Prepend(
-        std::string(static_cast<const char*>(buffer_.data().data()), buffer_.size()));
+    channel_->Prepend(std::string(static_cast<const char*>(buffer_.data().data()), buffer_.size()));
     buffer_.consume(buffer_.size());
   }
   if (adopted_ != nullptr && adopted_->upgraded) co_return !over_;  // by the host program
-  const auto [ec] = co_await ws_.async_accept(request, kTuple);
+  const beast::string_view key = request[http::field::sec_websocket_key];
+  http::response_header<> response;
+  response.result(http::status::switching_protocols);
+  response.set(http::field::upgrade, "websocket");
+  response.set(http::field::connection, "upgrade");
+  response.set(http::field::sec_websocket_accept, WebSocketAccept({key.data(), key.size()}));
+  response.set(http::field::server, "grid");
+  const std::string text = HeaderText(response);
+  const error_code ec = co_await channel_->WriteAll(text);
   if (ec) Refuse(HttpRefusal::kBadRequest, ec.message());
   co_return !over_;
 }

@@ -9,7 +9,6 @@
 #include <boost/asio/awaitable.hpp>
 #include <boost/asio/io_context.hpp>
 #include <boost/beast/core/flat_buffer.hpp>
-#include <boost/beast/websocket/stream.hpp>
 #include <memory>
 #include <optional>
 #include <string_view>
@@ -66,9 +65,9 @@ class ServerHandshake final : public std::enable_shared_from_this<ServerHandshak
   Admission admission_;
   const TimePoint deadline_;
   std::shared_ptr<AdoptedConnection> adopted_;  // null: accepted by our own listener
-  WebSocket ws_;
+  std::unique_ptr<Channel> channel_;            // null once the transport has it
   LoopTimer timer_;
-  beast::flat_buffer buffer_;
+  boost::beast::flat_buffer buffer_;
   bool over_ =
       false;  // handed over, refused, timed out or aborted: what completes now is of no interest
   bool reported_ = false;

@@ -62,14 +62,14 @@ CloseCause CauseOf(const error_code& ec) {
 // kClosing remembers what began it; the timer bounds it.
 class TransportCore final : public std::enable_shared_from_this<TransportCore> {
  public:
-  TransportCore(WebSocket ws, WebSocketRole role, asio::io_context& io,
+  TransportCore(std::unique_ptr<Channel> channel, WebSocketRole role, asio::io_context& io,
                 std::shared_ptr<Clock> clock, const TransportLimits& limits)
       : io_(io),
         strand_(IoStrand::Of(io)),
         clock_(std::move(clock)),
         close_timeout_(limits.close_timeout),
-        ws_(std::move(ws)),
-        channel_(ws_.next_layer()),
+        owned_channel_(std::move(channel)),
+        channel_(*owned_channel_),
         reader_(role == WebSocketRole::kServer, limits.max_message_bytes),
         writer_(role == WebSocketRole::kClient) {}
 
@@ -395,7 +395,7 @@ class TransportCore final : public std::enable_shared_from_this<TransportCore> {
   IoStrand& strand_;
   const std::shared_ptr<Clock> clock_;
   const Duration close_timeout_;
-  WebSocket ws_;
+  const std::unique_ptr<Channel> owned_channel_;
   Channel& channel_;
   std::optional<LoopTimer> timer_;
   TransportHandler* handler_ = nullptr;
@@ -419,24 +419,23 @@ class TransportCore final : public std::enable_shared_from_this<TransportCore> {
   size_t since_large_ = kBetweenLarge;  // messages since one that was large enough to be placed
 };
 
-WebSocketTransport::WebSocketTransport(WebSocket ws, WebSocketRole role, asio::io_context& io,
-                                       std::shared_ptr<Clock> clock,
+WebSocketTransport::WebSocketTransport(std::unique_ptr<Channel> channel, WebSocketRole role,
+                                       asio::io_context& io, std::shared_ptr<Clock> clock,
                                        const TransportLimits& limits) {
-  Channel& channel = ws.next_layer();
   error_code ec;
-  const asio::ip::tcp::endpoint remote = channel.socket().remote_endpoint(ec);
-  remote_address_ = UnixPeerOf(channel.socket().native_handle());
+  const asio::ip::tcp::endpoint remote = channel->socket().remote_endpoint(ec);
+  remote_address_ = UnixPeerOf(channel->socket().native_handle());
   if (!ec && remote_address_.empty()) {
     remote_address_ = remote.address().is_v6()
                           ? absl::StrCat("[", remote.address().to_string(), "]:", remote.port())
                           : absl::StrCat(remote.address().to_string(), ":", remote.port());
   }
-  encrypted_ = channel.tls() != nullptr;
+  encrypted_ = channel->tls() != nullptr;
   if (encrypted_) {
-    tls_subject_ = PeerSubject(channel.tls()->native_handle());
-    certificate_ = PeerCertificateOf(channel.tls()->native_handle());
+    tls_subject_ = PeerSubject(channel->tls()->native_handle());
+    certificate_ = PeerCertificateOf(channel->tls()->native_handle());
   }
-  core_ = std::make_shared<TransportCore>(std::move(ws), role, io, std::move(clock), limits);
+  core_ = std::make_shared<TransportCore>(std::move(channel), role, io, std::move(clock), limits);
   core_->Init();
 }
 

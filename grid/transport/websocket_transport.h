@@ -5,7 +5,6 @@
 #define GRID_GRID_TRANSPORT_WEBSOCKET_TRANSPORT_H_
 
 #include <boost/asio/io_context.hpp>
-#include <boost/beast/websocket/stream.hpp>
 #include <memory>
 #include <string>
 
@@ -23,8 +22,8 @@ enum class WebSocketRole : uint8_t { kClient, kServer };
 
 class WebSocketTransport final : public Transport {
  public:
-  // `ws` has been upgraded and lives on `io`; from here on only its Channel is used.
-  WebSocketTransport(WebSocket ws, WebSocketRole role, asio::io_context& io,
+  // `channel` has been upgraded and lives on `io`.
+  WebSocketTransport(std::unique_ptr<Channel> channel, WebSocketRole role, asio::io_context& io,
                      std::shared_ptr<Clock> clock, const TransportLimits& limits);
   ~WebSocketTransport() override;
 

@@ -15,6 +15,7 @@
 #include <vector>
 
 #include "grid/actor/publisher.h"
+#include "grid/run_on_worker.h"
 #include "tests/live/free_port.h"
 #include "tests/live/own_address.h"
 
@@ -69,6 +70,35 @@ class NodeTest : public ::testing::Test {
 
   const std::vector<std::string> members_ = {live::OwnHost(0), live::OwnHost(1), live::OwnHost(2)};
 };
+
+TEST_F(NodeTest, BlockingFormsWork_ExceptOnTheThreadsThatTheyNeed) {
+  NodeOptions options = Options(0);
+  options.members = {members_[0]};
+  Node node(options);
+  Furnish(node);
+  std::promise<absl::Status> inside_actor;
+  ASSERT_TRUE(node.Start().ok());
+  EXPECT_TRUE(node.manager().Connection(node.name()).WaitConnectedBlocking(60s).ok());
+  const Recipients counter = node.To("t/counter/1");
+  EXPECT_TRUE(counter.SendBlocking(kAddOne, 2).ok());
+  EXPECT_EQ(counter.CallBlocking(kAddOne, 3).value().value, 5);
+
+  constexpr MessageType<int> kTry{"node.try"};
+  const auto actor = node.Subscribe(
+      "t/topic", kTry, [&](int) { inside_actor.set_value(counter.SendBlocking(kAddOne, 1)); });
+  EXPECT_TRUE(node.To(actor.value().target().name.text()).SendBlocking(kTry, 1).ok());
+  const absl::Status refused = inside_actor.get_future().get();
+  EXPECT_TRUE(absl::IsFailedPrecondition(refused) && IsSafeToRetry(refused)) << refused;
+
+  const auto elsewhere = [caller = std::this_thread::get_id()] {
+    return std::this_thread::get_id() != caller;
+  };
+  EXPECT_TRUE(RunOnWorker(node.manager(), elsewhere, asio::use_future).get().value());
+  ASSERT_TRUE(node.Stop().ok());
+  EXPECT_TRUE(absl::IsFailedPrecondition(RunOnWorker(
+                                             node.manager(), [] {}, asio::use_future)
+                                             .get()));
+}
 
 TEST_F(NodeTest, ActorsAreReachedFromEveryMember_AndStartWhenTheyAreCalled) {
   // The first one stays to the end. Of those that could take over most would have to be there.

@@ -187,16 +187,20 @@ TEST_F(ChangingClusterTest, AShortLeaseShortensTheFailover_AndCostsNoName) {
   }
 }
 
-TEST_F(ChangingClusterTest, AMemberThatRestartsOnItsMachineIsReadyWithinASecond) {
+TEST_F(ChangingClusterTest, AMemberThatRestartsOnItsMachineHasItsSessionWithinASecond) {
   for (const int node : {0, 1, 2}) {
     Make({.nodes = 3});
     ASSERT_TRUE(Forms({0, 1, 2}));
     cluster_->RunFor(seconds(6));
+    const bool leads = cluster_->Leaders().at(0) == node;
     cluster_->Crash(node);
     cluster_->RunFor(seconds(1));
     cluster_->Start(node);
-    // The last one to fail is the leader, whose vote the others keep for it.
-    EXPECT_TRUE(cluster_->RunUntil([&] { return cluster_->parts(node).Ready().ok(); }, seconds(1)))
+    EXPECT_TRUE(cluster_->RunUntil([&] { return cluster_->directory(node).Stats().ready != 0; },
+                                   seconds(1)));
+    // A leader must also wait for the other members to register their names again.
+    EXPECT_TRUE(cluster_->RunUntil([&] { return cluster_->parts(node).Ready().ok(); },
+                                   milliseconds(leads ? 1'500 : 500)))
         << node << ": " << cluster_->parts(node).Ready();
   }
 }

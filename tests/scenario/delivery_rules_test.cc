@@ -49,8 +49,8 @@ class DeliveryRun {
       Load(random().Between(Duration(seconds(1)), Duration(seconds(6))));
       Disturb();
     }
-    simulation_.Heal();
     Load(seconds(3));
+    simulation_.Heal();
     ASSERT_TRUE(simulation_.RunUntil([this] { return open_ == 0; }, seconds(200)));
     simulation_.RunFor(seconds(2));
     for (size_t number = 0; number < sent_.size(); ++number) Check(number);

@@ -5,6 +5,7 @@
 #include <deque>
 
 #include "grid/peer_group.h"
+#include "grid/runtime/manager_core.h"
 #include "grid/testing/simulation.h"
 #include "handlers/stream_handler.h"
 #include "tests/directory/parsed_name.h"
@@ -151,6 +152,26 @@ TEST_P(NestedCallsTest, InheritsDeadlinePriorityTraceAndMetadata) {
   EXPECT_EQ(seen_.priority, Priority::kBulk);
   EXPECT_EQ(seen_.meta, kOuterTrace + std::string(GetParam() == Nesting::kActor ? " id=7 hop=1"
                                                                                 : " hop=2 id=7"));
+}
+
+TEST_P(NestedCallsTest, WhereSpansAreExported_TheHandlersSpanIsTheParent) {
+  const TraceContext outer = *TraceContext::Parse(kOuterTrace);
+  uint64_t span = 0;
+  CallWatch& watch = internal::CoreAccess::Of(cluster().manager(1))->calls()->watch();
+  const uint64_t watcher = watch.Add(
+      [&](const EndedCall& call) {
+        if (call.served && call.trace == outer) span = call.span;
+      },
+      /*exports_spans=*/true);
+  CallOuter({.timeout = milliseconds(100), .trace = outer});
+  EXPECT_EQ(context_->trace(), outer);
+  CallInner();
+  cluster().RunFor(milliseconds(50));
+  outer_reply_ = {};
+  cluster().RunFor(seconds(1));
+  watch.Remove(watcher);
+  EXPECT_NE(span, 0u);
+  EXPECT_EQ(seen_.meta, outer.Child(span).ToString());
 }
 
 TEST_P(NestedCallsTest, LessThanAMillisecondLeft_IsNotTheDefaultTimeout) {

@@ -14,3 +14,9 @@ endforeach()
 unset(CMAKE_UNITY_BUILD)
 # libgrid.so exports all symbols.
 unset(CMAKE_CXX_VISIBILITY_PRESET)
+# Without a build type the compiler does not optimize.
+get_property(grid_multi_config GLOBAL PROPERTY GENERATOR_IS_MULTI_CONFIG)
+if(NOT CMAKE_BUILD_TYPE AND NOT grid_multi_config AND NOT CMAKE_CXX_FLAGS MATCHES "(^| )-O")
+  message(STATUS "grid: there is no CMAKE_BUILD_TYPE, so grid itself is compiled with -O2")
+  add_compile_options(-O2)
+endif()

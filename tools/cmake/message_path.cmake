@@ -39,7 +39,9 @@ if(GRID_UNITE)
     grid/actor/internal/send/call_operation.cc
     grid/actor/internal/send/deliver_header.cc
     grid/actor/internal/send/message_carrier.cc
-    grid/actor/internal/send/router.cc
+    grid/actor/internal/send/outbox.cc
+    grid/actor/internal/send/target_queue.cc
+    grid/actor/internal/system/router.cc
     grid/actor/internal/send/recipients_core.cc
     grid/actor/internal/locate/load_balancer.cc
     grid/actor/internal/locate/location*.cc

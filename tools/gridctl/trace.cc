@@ -38,6 +38,7 @@ int RunTrace(Client& client, TraceFlags& flags) {
       return Fail({opened.status().code(), absl::StrCat("--otlp: ", opened.status().message())});
     }
     spans = *std::move(opened);
+    flags.question.spans = true;
   }
   flags.question.slower_than_us = static_cast<uint64_t>(flags.slower.count()) * 1000;
   auto stream = internal::kTraceCalls.Open(client.peer(), flags.question);

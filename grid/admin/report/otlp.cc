@@ -60,7 +60,7 @@ json::object SpanOf(const TracedCall& call, const std::function<uint64_t()>& ran
   } else {
     span["traceId"] = Id(random()) + Id(random());
   }
-  span["spanId"] = Id(random());
+  span["spanId"] = Id(call.span != 0 ? call.span : random());
   const std::string name = call.name.empty() ? absl::StrCat(call.handler) : call.name;
   span["name"] = call.subroute.empty() ? name : absl::StrCat(name, " ", call.subroute);
   span["kind"] = call.served ? kServer : kClient;

@@ -7,11 +7,14 @@
 #include <charconv>
 #include <chrono>
 #include <cstdint>
+#include <exception>
 #include <map>
+#include <set>
 #include <string_view>
 #include <utility>
 #include <variant>
 
+#include "absl/strings/ascii.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_replace.h"
 #include "absl/strings/string_view.h"
@@ -23,6 +26,7 @@
 #include "grid/membership/membership_metrics.h"
 #include "grid/metrics.h"
 #include "handlers/handler_id.h"
+#include "handlers/internal/user_code.h"
 
 namespace grid::admin {
 namespace {
@@ -85,6 +89,8 @@ absl::string_view Piece(std::string_view text) { return {text.data(), text.size(
 
 class Prometheus final : public MetricsSink {
  public:
+  explicit Prometheus(absl::string_view prefix) : prefix_(prefix) {}
+
   void Begin(const MetricFamily& family) override {
     const bool counter = family.kind == MetricKind::kCounter;
     // By convention counters end in _total.
@@ -115,9 +121,10 @@ class Prometheus final : public MetricsSink {
   void Begin(const MetricFamily& family, absl::string_view end, absl::string_view type) {
     // Those have the names that OpenTelemetry gives them.
     const bool common = family.name.starts_with("rpc_");
-    name_ = absl::StrCat(common ? "" : "grid_", Piece(family.name), end);
-    absl::StrAppend(&text_, "# HELP ", name_, " ", Piece(family.help), ".\n# TYPE ", name_, " ",
-                    type, "\n");
+    name_ = absl::StrCat(common ? "" : prefix_, Piece(family.name), end);
+    absl::StrAppend(&text_, "# HELP ", name_, " ",
+                    absl::StrReplaceAll(Piece(family.help), {{"\\", "\\\\"}, {"\n", "\\n"}}),
+                    ".\n# TYPE ", name_, " ", type, "\n");
   }
   // `limit`: the label of a bucket; empty for none.
   template <typename Number>
@@ -139,6 +146,60 @@ class Prometheus final : public MetricsSink {
 
   std::string name_;
   std::string text_;
+  const absl::string_view prefix_;
+};
+
+// Passes a program's metrics on, and checks what the library's own never get wrong.
+class ProgramMetrics final : public MetricsSink {
+ public:
+  void Begin(const MetricFamily& family) override {
+    if (Begins(family, {})) out_.Begin(family);
+  }
+  void Sample(const MetricFamily& family, absl::Span<const MetricLabel> labels,
+              MetricValue value) override {
+    if (Begins(family, labels)) out_.Begin(family);
+    out_.Sample(family, labels, value);
+  }
+  void BeginHistogram(const MetricFamily& family) override {
+    if (Begins(family, {})) out_.BeginHistogram(family);
+  }
+  void Histogram(const MetricFamily& family, absl::Span<const MetricLabel> labels,
+                 const Durations& durations) override {
+    if (Begins(family, labels)) out_.BeginHistogram(family);
+    out_.Histogram(family, labels, durations);
+  }
+  absl::StatusOr<std::string> Take() {
+    if (!problem_.ok()) return problem_;
+    return out_.Take();
+  }
+
+ private:
+  bool Begins(const MetricFamily& family, absl::Span<const MetricLabel> labels) {
+    for (const MetricLabel& label : labels) CheckName(label.name);
+    if (!seen_.empty() && family.name == last_) return false;
+    CheckName(family.name);
+    last_ = family.name;
+    if (!seen_.insert(last_).second) Refuse(last_, "has samples before and after another metric");
+    return true;
+  }
+  void CheckName(std::string_view name) {
+    const auto valid = [](char c) {
+      return absl::ascii_isalnum(static_cast<unsigned char>(c)) || c == '_';
+    };
+    if (name.empty() || (name[0] >= '0' && name[0] <= '9') ||
+        !std::all_of(name.begin(), name.end(), valid)) {
+      Refuse(name, "is no valid name: use letters, digits and _");
+    }
+  }
+  void Refuse(std::string_view name, const char* why) {
+    problem_.Update(
+        absl::InvalidArgumentError(absl::StrCat("\"", internal::Escaped(name), "\" ", why)));
+  }
+
+  Prometheus out_{""};
+  std::string last_;
+  std::set<std::string> seen_;
+  absl::Status problem_;
 };
 
 }  // namespace
@@ -219,8 +280,17 @@ json::object StatsToJson(const NodeStats& node) {
   return out;
 }
 
+absl::StatusOr<std::string> ProgramMetricsToPrometheus(
+    const std::function<void(MetricsSink&)>& metrics) try {
+  ProgramMetrics out;
+  if (metrics != nullptr) metrics(out);
+  return out.Take();
+} catch (...) {
+  return absl::InternalError(internal::ExceptionText(std::current_exception()));
+}
+
 std::string StatsToPrometheus(const NodeStats& stats) {
-  Prometheus out;
+  Prometheus out("grid_");
   ExportMetrics(stats.manager, out);
   Add(stats.directory, out);
   Add(stats.registry, out);

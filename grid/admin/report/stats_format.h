@@ -7,10 +7,13 @@
 #include <boost/json/array.hpp>
 #include <boost/json/object.hpp>
 #include <cstdint>
+#include <functional>
 #include <map>
 #include <string>
 #include <vector>
 
+#include "absl/status/statusor.h"
+#include "grid/metrics.h"
 #include "grid/node_stats.h"
 
 namespace grid::admin {
@@ -32,6 +35,10 @@ boost::json::array HandlersToJson(const std::vector<HandlerStats>& handlers);
 // it belongs to one; dropped, ignored and refused things with the label `reason`. What handlers do is
 // rpc_<name>, with the labels `rpc_method` and `subroute`.
 std::string StatsToPrometheus(const NodeStats& stats);
+// What `metrics` exports, without a prefix; it may be null. Fails if it throws, or uses a name that
+// Prometheus would refuse.
+absl::StatusOr<std::string> ProgramMetricsToPrometheus(
+    const std::function<void(MetricsSink&)>& metrics);
 
 }  // namespace grid::admin
 

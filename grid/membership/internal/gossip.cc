@@ -220,6 +220,8 @@ void Gossip::PublishUnreachable() {
                         known.contact.failed();
     count += broken && known.alive() && !roster_.IsJoining(known);
   }
+  // One broken link does not say which of its ends is at fault.
+  if (count == 1) count = 0;
   if (count != unreachable_ && roster_.Set(kUnreachableKey, std::to_string(count)).ok()) {
     unreachable_ = count;
   }

@@ -39,7 +39,8 @@ class Gossip {
   static constexpr std::chrono::milliseconds kTalkTime{2'000};
   static constexpr std::chrono::milliseconds kQuestionTime{5'000};
 
-  // Under this key a member publishes how many members it can't reach although others can.
+  // Under this key a member publishes how many members it can't reach although others can, if
+  // these are several.
   static constexpr char kUnreachableKey[] = "unreachable";
 
   struct Talk {

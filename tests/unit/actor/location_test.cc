@@ -116,7 +116,8 @@ TEST_F(LocationTest, FirstCallsShareAQuestion) {
   }
   RunFor(milliseconds(1));
   for (auto& call : calls) EXPECT_TRUE(call.value().ok());
-  EXPECT_EQ(counters().resolved, 2u);
+  EXPECT_EQ(counters().resolved, 0u) << "the watch that the second call starts serves them all";
+  EXPECT_EQ(counters().watches, 1u);
 }
 
 TEST_F(LocationTest, TheWatchTellsWhoComesAndGoes) {

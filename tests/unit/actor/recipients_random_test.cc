@@ -124,7 +124,8 @@ TEST_F(RecipientsRandomTest, EachVerbCompletesOnce_NoneIsDeliveredMoreOftenThanI
       const Expected& verb = verbs[number];
       uint32_t executed = 0, delivered = 0;
       // Waiting for a target that is unreachable or has moved uses no attempt.
-      const bool waits = internal::WaitsForTargets(verb.policy);
+      const bool waits = verb.policy.wait_for_holder ||
+                         (verb.policy.hand_over.count() > 0 && verb.policy.attempts > 1);
       for (const auto& [target, count] : verb.executed) {
         // One more where the first one did not count: no such target.
         EXPECT_TRUE(waits || verb.delivered.at(target) <= verb.policy.attempts + 1) << number;

@@ -37,7 +37,7 @@ class TargetQueueTest : public ::testing::Test, private QueueResources {
   // The directory has reported this holder.
   void Locate(const char* member, uint64_t epoch) {
     holder_ =
-        std::make_shared<Candidate>(Entry{.name = name_, .member = member, .epoch = epoch}, "self");
+        std::make_shared<Candidate>(Entry{.name = name_, .epoch = epoch, .member = member}, "self");
     facts_ = {.current = true, .has_all = true, .reachable = true, .known = true};
     queue_.OnChanged();
   }
@@ -161,6 +161,20 @@ TEST_F(TargetQueueTest, ThePauseEndsWhenTheActorHasFinishedAllEarlierMessages) {
   EXPECT_EQ(Succeeds(2), "send 3;");
 }
 
+TEST_F(TargetQueueTest, ABacklogThatOverflowsTheMailboxIsSentAgain_WhileTheActorMakesProgress) {
+  starts_ = true;
+  Send({1, 2, 3}, "attempts=1");
+  EXPECT_EQ(LookedUp(), "start;");
+  Locate("a", 1);
+  EXPECT_EQ(Actions(), "send 1;send 2;send 3;");
+  EXPECT_EQ(Fails(3, Full()), "");
+  EXPECT_EQ(After(seconds(1)), "send 3;");
+  EXPECT_EQ(Succeeds(1), "");
+  EXPECT_EQ(Fails(3, Full()), "");
+  EXPECT_EQ(After(seconds(1)), "send 3;");
+  EXPECT_EQ(Fails(3, Full()), "fail 3;");
+}
+
 TEST_F(TargetQueueTest, AFailureOfTheMessageItselfDelaysNoOther) {
   int number = 0;
   Locate("a", 1);
@@ -190,7 +204,8 @@ TEST_F(TargetQueueTest, AMessageThatMayNotWaitFails_RatherThanPassOneThatDoes) {
   EXPECT_EQ(Fails(1, lost), "look up;");
   EXPECT_EQ(LookedUp(), "send 1;");
   EXPECT_EQ(Fails(1, lost), "");
-  EXPECT_EQ(Send({2}, "attempts=1") + Send({3}), "look up;");
+  EXPECT_EQ(Send({2}, "attempts=1"), "look up;");
+  EXPECT_EQ(Send({3}), "");
   EXPECT_EQ(LookedUp(), "fail 2;look up;");
   EXPECT_EQ(LookedUp(), "");
   EXPECT_EQ(counters_[&ActorStats::waiting_calls], 2u);

@@ -1,8 +1,6 @@
 // Many members for a long time, with all faults at once. Each test is the same in every run.
 //
-// The largest ones take minutes, and need an optimised program:
-//   cmake --build --preset release --target gossip_simulation
-//   build/release/bin/gossip_simulation --gtest_also_run_disabled_tests
+// The largest ones take minutes, so they are disabled here. `tools/check gossip` runs them, optimised.
 #include <gtest/gtest.h>
 
 #include <cstdio>

@@ -2,6 +2,8 @@
 
 #include <gtest/gtest.h>
 
+#include <boost/asio/use_future.hpp>
+
 #include <boost/asio/bind_cancellation_slot.hpp>
 #include <boost/asio/cancellation_signal.hpp>
 
@@ -103,16 +105,15 @@ TEST_F(StaticMembershipTest, CancellingNextLosesNothing) {
 TEST_F(StaticMembershipTest, TheEndOfTheMembershipEndsItsWatches) {
   Make();
   auto watcher = members_->Watch();
-  testing::Probe<View> first("first"), second("second"), third("third");
+  testing::Probe<View> first("first"), second("second");
   watcher->Next(first.Handler());
   testing::Drain(io_);
   watcher->Next(second.Handler());
   members_.reset();
   testing::Drain(io_);
   EXPECT_EQ(second.value().status().code(), absl::StatusCode::kCancelled);
-  watcher->Next(third.Handler());
-  testing::Drain(io_);
-  EXPECT_EQ(third.value().status().code(), absl::StatusCode::kCancelled);
+  // Without `io_`, which may be gone by now.
+  EXPECT_EQ(watcher->Next(asio::use_future).get().status().code(), absl::StatusCode::kCancelled);
 }
 
 TEST_F(StaticMembershipTest, WatchesAreBounded) {

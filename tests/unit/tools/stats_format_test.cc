@@ -120,5 +120,22 @@ TEST(StatsToJson, HasTotalsPeersAndNullBeforeTheFirstPong) {
   EXPECT_TRUE(peer.at("since_last_pong_ms").is_null());
 }
 
+TEST(ProgramMetricsTest, KeepTheirNames_AndMistakesAreNamed) {
+  const auto text_of = [](std::vector<std::string_view> names) {
+    return ProgramMetricsToPrometheus([&](MetricsSink& sink) {
+      for (const std::string_view name : names) {
+        if (name == "throws") throw std::runtime_error("no disk");
+        sink.Sample({name, MetricKind::kCounter, "Two\nlines"}, {{"disk", "a\"b"}}, uint64_t{7});
+      }
+    });
+  };
+  EXPECT_EQ(text_of({"shop_reads"}).value(),
+            "# HELP shop_reads_total Two\\nlines.\n# TYPE shop_reads_total counter\n"
+            "shop_reads_total{disk=\"a\\\"b\"} 7\n");
+  EXPECT_THAT(text_of({"shop reads"}).status().ToString(), HasSubstr("is no valid name"));
+  EXPECT_THAT(text_of({"a", "b", "a"}).status().ToString(), HasSubstr("before and after"));
+  EXPECT_THAT(text_of({"throws"}).status().ToString(), HasSubstr("no disk"));
+}
+
 }  // namespace
 }  // namespace grid::admin

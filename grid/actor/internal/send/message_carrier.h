@@ -117,6 +117,9 @@ class MessageCarrier {
   // process, which every target trusts. Once the target is gone its box takes none.
   virtual std::shared_ptr<LetterBox> BoxHere(const Target& /*target*/) { return nullptr; }
 
+  // OK if this thread may wait for the outcome of a message.
+  virtual absl::Status CheckMayBlock() const { return absl::OkStatus(); }
+
   // Calls `done` with OK once there is a connection to `member`, or with the reason why there never
   // will be; perhaps inside this call, but never under a lock of the MessageCarrier.
   virtual void WhenConnected(const std::string& member,

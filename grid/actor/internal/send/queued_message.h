@@ -87,10 +87,13 @@ class QueuedMessage {
 
   Stage stage_ = kOutside;
   StartState start_ = StartState::kNeeded;
-  bool has_started_ = false;  // a start has succeeded
-  bool listed_ = false;       // the lookup `lookup_` has answered
-  bool asked_ = false;        // any lookup has
-  bool counted_ = false;      // in ActorStats::waiting_calls
+  bool has_started_ = false;   // a start has succeeded
+  bool listed_ = false;        // the lookup `lookup_` has answered
+  bool asked_ = false;         // it has waited for any lookup
+  bool counted_ = false;       // in ActorStats::waiting_calls
+  bool backlog_ = false;       // it has waited for its target to start or to return
+  uint32_t overflows_ = 0;     // of that backlog, which were not counted as attempts
+  uint32_t answers_seen_ = 0;  // the queue's, at the last of these
   uint32_t budgeted_attempt_ = 0;
   uint64_t place_ = 0;  // in the order of sending
   uint64_t lookup_ = 0;

@@ -104,6 +104,7 @@ std::shared_ptr<QueuedMessage> TargetQueue::Move(Message& message, Stage to) {
   std::shared_ptr<Message> held = from == Stage::kOutside
                                       ? message.Share()
                                       : std::move(w.lines[from].extract(key(from)).mapped());
+  message.backlog_ |= to == Stage::kStarting || to == Stage::kParked;
   if (to != Stage::kOutside) {
     w.lines[to].emplace(key(to), std::move(held));
     return nullptr;
@@ -229,6 +230,7 @@ void TargetQueue::PassUnsettled() {
 bool TargetQueue::OnAnswer(Message& message) {
   message.attempts.Failed(Delivery::kExecuted);
   const bool was_unsettled = message.unsettled_;
+  ++answers_;
   Unlink(message);
   if (waiting_ == nullptr) [[likely]] {
     return false;
@@ -239,6 +241,20 @@ bool TargetQueue::OnAnswer(Message& message) {
     return true;
   }
   return was_unsettled && waiting_->unsettled == 0;
+}
+
+std::optional<std::chrono::milliseconds> TargetQueue::FreeRetry(Message& message,
+                                                                const absl::Status& failure) {
+  if (IsOutOfOrder(failure)) return std::chrono::milliseconds(0);
+  // A backlog leaves all at once, and may overflow a mailbox that keeps up with its senders.
+  if (!message.backlog_ || !IsOverload(failure) || IsDropped(failure) ||
+      !message.policy->retry_rejected) {
+    return std::nullopt;
+  }
+  const bool progress = std::exchange(message.answers_seen_, answers_) != answers_;
+  if (message.overflows_ > 0 && !progress) return std::nullopt;
+  // The first pause of a BackOff is the one before the second attempt.
+  return message.policy->back_off.Pause(++message.overflows_ + 1, /*random=*/0.5);
 }
 
 absl::Status TargetQueue::OnFailure(Message& message, absl::Status failure,
@@ -260,9 +276,10 @@ absl::Status TargetQueue::OnFailure(Message& message, absl::Status failure,
   std::erase(message.tried, target);
   message.tried.push_back(target);
   if (message.withdrawn || (message.passed_ && holds_line)) return failure;
-  if (IsOutOfOrder(failure)) {
+  if (const std::optional<std::chrono::milliseconds> pause = FreeRetry(message, failure)) {
     --message.attempts.made;
-    Schedule(message, {.kind = NextStep::kPause}, /*holds_line=*/true, now);
+    message.obstacle_ = std::move(failure);
+    Schedule(message, {.kind = NextStep::kPause, .pause = *pause}, holds_line, now);
     return absl::OkStatus();
   }
 
@@ -464,6 +481,7 @@ std::optional<TargetQueue::Action> TargetQueue::LookUp(Message& message, const T
   Waiting& w = *waiting_;
   if (w.last_ended < message.lookup_) {
     w.wants_lookup |= w.lookups_begun < message.lookup_;
+    message.asked_ = true;
     Move(message, Stage::kLookingUp);
     return std::nullopt;
   }

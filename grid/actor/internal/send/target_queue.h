@@ -159,6 +159,8 @@ class TargetQueue {
   void Unsettle(Message* first, TimePoint now);
   // They stop waiting.
   void PassUnsettled();
+  // The pause before a retry that is not counted as an attempt, if the failure deserves one.
+  std::optional<std::chrono::milliseconds> FreeRetry(Message& message, const absl::Status& failure);
 
   QueueResources& resources_;
   std::unique_ptr<Waiting> waiting_;  // null: nothing waits
@@ -166,7 +168,8 @@ class TargetQueue {
   uint64_t last_number_;  // of places and attempts
   TimePoint next_poll_ = TimePoint::min();
   uint32_t in_flight_ = 0;  // to exclusive holders
-  uint8_t polls_ = 0;       // in a row
+  uint32_t answers_ = 0;
+  uint8_t polls_ = 0;  // in a row
   const bool by_name_;
 };
 

@@ -11,7 +11,7 @@ namespace grid::internal {
 
 // The path of the kind that `name` belongs to. If no member hosts one, it is the name's realm/kind.
 Path KindPathOf(const MembershipView& view, const Name& name);
-// If the hosts differ, as during an upgrade, the one that has started last decides.
+// Spread, unless a host states another one. Of several, the host that has started last decides.
 Placement PlacementOf(const MembershipView& view, const Path& kind);
 bool IsStartedByCalls(const MembershipView& view, const Path& kind);
 bool IsSupervised(const MembershipView& view, const Path& kind);

@@ -12,6 +12,7 @@
 #include "grid/actor/internal/topics/topic_server.h"
 #include "grid/base/if_alive.h"
 #include "grid/runtime/attempts.h"
+#include "grid/runtime/manager_core.h"
 #include "handlers/delivery.h"
 
 namespace grid::internal {
@@ -95,11 +96,11 @@ class ObservedSink final : public OutcomeSink {
 }  // namespace
 
 Router::Router(Manager& manager, std::shared_ptr<Residents> residents,
-               std::shared_ptr<TopicServer> topics, std::shared_ptr<Clock> clock)
+               std::shared_ptr<TopicServer> topics, std::shared_ptr<ActorRuntime> runtime)
     : letters_(std::make_shared<LocalLetters>(manager.local())),
       residents_(std::move(residents)),
       topics_(std::move(topics)),
-      clock_(std::move(clock)),
+      runtime_(std::move(runtime)),
       manager_(manager) {}
 
 void Router::Close() {
@@ -220,7 +221,8 @@ void Router::SendMany(Peer& peer, const std::vector<Target>& targets, const Enco
   const auto fail = [&](const absl::Status& why) {
     for (const auto& sink : sinks) sink->Complete(why);
   };
-  const auto left = std::chrono::ceil<std::chrono::milliseconds>(message.deadline - clock_->Now());
+  const auto left =
+      std::chrono::ceil<std::chrono::milliseconds>(message.deadline - runtime_->clock->Now());
   if (left.count() <= 0) {
     return fail(NotSent(absl::DeadlineExceededError("the deadline has passed")));
   }
@@ -263,6 +265,17 @@ ClientInterception Router::InterceptionFor(const std::string& member) {
   const InterceptorChain* const chain = to.ok() ? ClientInterceptorsOf(*to->peer()) : nullptr;
   if (chain == nullptr) return {};
   return {.chain = {to->peer(), chain}, .remote = RemoteOf(*to->peer())};
+}
+
+absl::Status Router::CheckMayBlock() const {
+  std::shared_lock lock(mutex_);
+  if (closed_) return absl::OkStatus();
+  if (runtime_->threads.get_executor().running_in_this_thread() ||
+      runtime_->control.get_executor().running_in_this_thread()) {
+    return absl::FailedPreconditionError(
+        "a blocking call could deadlock: this thread runs actors; use a completion or a coroutine");
+  }
+  return CoreAccess::Of(manager_)->loops()->CheckMayBlock();
 }
 
 void Router::WhenConnected(const std::string& member, absl::AnyInvocable<void(absl::Status)> done) {

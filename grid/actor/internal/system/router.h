@@ -11,9 +11,9 @@
 #include <string>
 #include <vector>
 
+#include "grid/actor/actor_runtime.h"
 #include "grid/actor/internal/host/residents.h"
 #include "grid/actor/internal/send/message_carrier.h"
-#include "grid/base/clock.h"
 #include "grid/manager.h"
 
 namespace grid::internal {
@@ -24,7 +24,7 @@ class Router final : public MessageCarrier {
  public:
   // `manager` must live until Close.
   Router(Manager& manager, std::shared_ptr<Residents> residents,
-         std::shared_ptr<TopicServer> topics, std::shared_ptr<Clock> clock);
+         std::shared_ptr<TopicServer> topics, std::shared_ptr<ActorRuntime> runtime);
 
   // From now on everything fails with kFailedPrecondition, not sent.
   void Close();
@@ -37,6 +37,7 @@ class Router final : public MessageCarrier {
   absl::StatusOr<Stream> OpenTopic(const std::string& member, BytesView open) override;
   ClientInterception InterceptionFor(const std::string& member) override;
   std::shared_ptr<LetterBox> BoxHere(const Target& target) override;
+  absl::Status CheckMayBlock() const override;
   void WhenConnected(const std::string& member,
                      absl::AnyInvocable<void(absl::Status)> done) override;
 
@@ -58,7 +59,7 @@ class Router final : public MessageCarrier {
   const std::shared_ptr<const LocalLetters> letters_;
   const std::shared_ptr<Residents> residents_;
   const std::shared_ptr<TopicServer> topics_;
-  const std::shared_ptr<Clock> clock_;
+  const std::shared_ptr<ActorRuntime> runtime_;  // its threads are used with the lock, until Close
   mutable std::shared_mutex mutex_;
   std::atomic<bool> closed_{false};  // set with the lock
   Manager& manager_;                 // used with the lock, until then

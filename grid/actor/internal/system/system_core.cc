@@ -75,7 +75,7 @@ SystemCore::SystemCore(Manager& manager, Directory& directory, ActorSystemOption
           manager.local(), remembered_, options_.clock, runtime_->alarms,
           [session = session_] { return session->HasSession(); })),
       topics_(std::make_shared<TopicServer>(runtime_, residents_, options_.limits)),
-      carrier_(std::make_shared<Router>(manager, residents_, topics_, options_.clock)),
+      carrier_(std::make_shared<Router>(manager, residents_, topics_, runtime_)),
       server_(std::make_shared<DeliveryServer>(runtime_, residents_, options_.limits)),
       env_(std::make_shared<RecipientsContext>(RecipientsContextOptions{.post = carrier_,
                                                                         .directory = &directory,

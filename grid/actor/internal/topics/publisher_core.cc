@@ -98,12 +98,13 @@ absl::Status PublisherCore::Check(const EncodedMessage& message) const {
 }
 
 void PublisherCore::Publish(EncodedMessage&& message, PublishCompletion with_report,
-                            SendCompletion with_status) {
+                            SendCompletion with_status, bool patient) {
   const auto item = std::allocate_shared<Item>(RecyclingAllocator<Item>(), std::move(message));
   const asio::cancellation_slot slot =
       with_report ? with_report.cancellation_slot() : with_status.cancellation_slot();
   item->with_report = std::move(with_report);
   item->with_status = std::move(with_status);
+  item->patient = patient;
   item->refused = Check(item->message);
   if (!item->refused.ok()) return Complete(*item);
   Lock lock(mutex_);
@@ -260,7 +261,7 @@ void PublisherCore::Spread(const ItemPtr& item) {
         continue;
       }
     }
-    if (waits_for_slow() && IsAbsent(subscriber)) [[unlikely]] {
+    if (waits_for_slow() && !item->patient && IsAbsent(subscriber)) [[unlikely]] {
       SpreadToAbsent(*item, i);
       continue;
     }
@@ -274,7 +275,8 @@ void PublisherCore::Spread(const ItemPtr& item) {
 
 bool PublisherCore::IsAbsent(const Subscriber& subscriber) {
   const auto& health = subscriber.member->health;
-  return health != nullptr && health->load(std::memory_order_relaxed) != MemberHealth::kUp;
+  return subscriber.stalled && health != nullptr &&
+         health->load(std::memory_order_relaxed) != MemberHealth::kUp;
 }
 
 void PublisherCore::SpreadToAbsent(Item& item, uint32_t index) {
@@ -297,7 +299,7 @@ void PublisherCore::SpreadToAbsent(Item& item, uint32_t index) {
 void PublisherCore::StopWaitingFor(const SubscriberPtr& subscriber) {
   Ring<Pending>& queue = subscriber->queue;
   for (size_t i = 0; i < queue.size(); ++i) {
-    if (queue[i].item == nullptr || queue[i].reported) continue;
+    if (queue[i].item == nullptr || queue[i].reported || queue[i].item->patient) continue;
     const bool unsent = i >= subscriber->sent && !queue[i].maybe_executed;
     if (const SubscriberPtr other = unsent ? StandIn(*subscriber, /*present=*/true) : nullptr) {
       Enqueue(other, Take(*subscriber, i));

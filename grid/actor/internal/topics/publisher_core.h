@@ -47,8 +47,9 @@ class PublisherCore final : public std::enable_shared_from_this<PublisherCore> {
                                              const PublisherOptions& options);
   ~PublisherCore();
 
-  // One of the two completions is set.
-  void Publish(EncodedMessage&& message, PublishCompletion with_report, SendCompletion with_status);
+  // One of the two completions is set. A `patient` publication also waits for absent subscribers.
+  void Publish(EncodedMessage&& message, PublishCompletion with_report, SendCompletion with_status,
+               bool patient = false);
   void Republish(EncodedMessage&& message, PublishReport report, PublishCompletion completion);
   PublisherStats Stats() const;
 
@@ -73,6 +74,7 @@ class PublisherCore final : public std::enable_shared_from_this<PublisherCore> {
     const size_t bytes;
     PublishCompletion with_report;
     SendCompletion with_status;
+    bool patient = false;
     absl::Status refused;  // it was not sent to any subscriber
     std::shared_ptr<const std::vector<CandidatePtr>> audience;
     std::vector<Exception> exceptions;
@@ -118,8 +120,9 @@ class PublisherCore final : public std::enable_shared_from_this<PublisherCore> {
     uint64_t waits = 0;       // the number of the ticket
     bool looking_up = false;  // the ticket is for all its messages
 
-    bool ready = false;  // it is in Member::ready
-    bool used = false;   // it has had a message
+    bool ready = false;    // it is in Member::ready
+    bool used = false;     // it has had a message
+    bool stalled = false;  // a message has taken long, and none has succeeded since
     bool evicted = false;
     bool reregistered = false;  // what is in flight may still name its former epoch
   };
@@ -164,7 +167,8 @@ class PublisherCore final : public std::enable_shared_from_this<PublisherCore> {
   // OK, or why the subscriber misses `item` because it is too slow.
   absl::Status ApplySlowRule(Subscriber& subscriber, const Item& item);
   bool IsFull(Subscriber& subscriber, const Item& item) const;
-  // Whether its member is suspect or down.
+  // Whether it is stalled, and its member is suspect or down. The membership alone may still speak
+  // of the process before a restart.
   static bool IsAbsent(const Subscriber& subscriber);
   // Queues `item` for a subscriber that is absent, or for another one of its group.
   void SpreadToAbsent(Item& item, uint32_t index);

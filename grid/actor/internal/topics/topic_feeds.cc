@@ -22,6 +22,8 @@ constexpr std::chrono::seconds kReopenAfterLoss{1}, kReopenAfterRefusal{60};
 constexpr std::chrono::seconds kIdleStream{60};
 // How often a publisher that waits looks whether a member has become suspect.
 constexpr std::chrono::milliseconds kHealthCheck{250};
+// A subscriber whose next message takes so long is stalled.
+constexpr std::chrono::seconds kStalledAfter{1};
 
 // Nothing: the stream has ended. `needs_meta`: the member must take the metadata of interceptors.
 absl::StatusOr<std::optional<TopicAck>> AckIn(const ReadResult& read, bool needs_meta) {
@@ -338,6 +340,7 @@ void PublisherCore::CheckTimes(const SubscriberPtr& subscriber) {
             absl::DeadlineExceededError("the deadline of the publication has passed"));
   }
   if (subscriber->awaited == 0) return;
+  subscriber->stalled |= subscriber->deadline - to_->policy().deadline + kStalledAfter <= Now();
   if (waits_for_slow() && IsAbsent(*subscriber)) StopWaitingFor(subscriber);
   WakeAt(std::min(subscriber->deadline, Now() + kHealthCheck));
 }
@@ -409,6 +412,7 @@ void PublisherCore::OnSingle(const SubscriberPtr& subscriber, const Single& sing
   subscriber->single = nullptr;
   subscriber->sent = 0;
   if (outcome.ok()) {
+    subscriber->stalled = false;
     to_->outbox().Answered(*subscriber->target);
     Settle(Take(*subscriber, 0), subscriber->target, outcome);
     subscriber->window = std::min(subscriber->window + 1, kMaxMessagesPerFrame);
@@ -562,6 +566,7 @@ absl::Status PublisherCore::TakeAck(Member& member, const TopicAck& ack) {
     subscriber.sent -= count;
     subscriber.acknowledged += count;
     subscriber.window = std::min<size_t>(subscriber.window + count, kMaxMessagesPerFrame);
+    subscriber.stalled = false;
     to_->outbox().Answered(*subscriber.target);
     if (subscriber.awaited != awaited) BeginNext(subscriber);
     MarkReady(found->second);
