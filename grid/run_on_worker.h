@@ -14,6 +14,7 @@
 #include <boost/asio/async_result.hpp>
 #include <boost/asio/use_awaitable.hpp>
 #include <exception>
+#include <optional>
 #include <type_traits>
 #include <utility>
 
@@ -62,12 +63,14 @@ auto RunOnWorker(const Manager& manager, Function&& function, Token&& token = To
   using Work = std::decay_t<Function>;
   using Result = typename internal::WorkerResult<std::decay_t<std::invoke_result_t<Work&>>>::type;
   return asio::async_initiate<Token, void(Result)>(
-      [](auto handler, const Manager* at, Work work) {
-        internal::StartOnWorker(
-            *at, [done = Completion<Result>(std::move(handler)),
-                  work = std::move(work)](const absl::Status& admitted) mutable {
-              admitted.ok() ? done(internal::ResultOfWork<Result>(work)) : done.Post(admitted);
-            });
+      [](auto handler, const Manager* at, Work function_to_run) {
+        internal::StartOnWorker(*at, [done = Completion<Result>(std::move(handler)),
+                                      work = std::optional<Work>(std::move(function_to_run))](
+                                         const absl::Status& admitted) mutable {
+          Result result = admitted.ok() ? internal::ResultOfWork<Result>(*work) : Result(admitted);
+          work.reset();  // before the coroutine, whose variables it may refer to, goes on
+          admitted.ok() ? done(std::move(result)) : done.Post(std::move(result));
+        });
       },
       token, &manager, Work(std::forward<Function>(function)));
 }

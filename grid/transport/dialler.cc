@@ -143,7 +143,7 @@ class DialAttempt final : public std::enable_shared_from_this<DialAttempt> {
     upgrade.set("X-Minio-Time",
                 std::to_string(config_->clock->WallNow().time_since_epoch().count()));
     const std::string text = HeaderText(upgrade);
-    beast::flat_buffer buffer;
+    beast::flat_buffer buffer(kMaxLeftoverBytes);
     http::response_parser<http::string_body> parser;
     error_code ec = co_await channel_->WriteAll(text);
     if (!ec) ec = co_await ReadHttp(*channel_, buffer, parser, HttpPart::kAll);

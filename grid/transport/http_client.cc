@@ -154,7 +154,7 @@ class Exchange final : public std::enable_shared_from_this<Exchange> {
     const error_code unwritten = co_await channel_->WriteAll(text);
     if (unwritten) co_return Failed("writing", unwritten);
 
-    beast::flat_buffer buffer;
+    beast::flat_buffer buffer(4 * kPartBytes);
     http::response_parser<http::buffer_body> parser;
     parser.body_limit(boost::none);
     const error_code unread = co_await ReadHttp(*channel_, buffer, parser, HttpPart::kHeader);

@@ -71,8 +71,7 @@ class HandleLifetimesTest : public ::testing::Test {
             .ok());
     EXPECT_TRUE(kSilentStream
                     .Register(node->manager(),
-                              [](const NoPayload&, auto& stream,
-                                 RequestContext&) -> asio::awaitable<absl::Status> {
+                              [](auto& stream, RequestContext&) -> asio::awaitable<absl::Status> {
                                 const auto read = co_await stream.Read();
                                 co_return read.status();
                               })

@@ -75,6 +75,22 @@ TEST_F(TlsAccessTest, AServerWithTlsSettingsNeverListensInPlaintext) {
               HasSubstr("needs NodeOptions::tls_cert"));
 }
 
+TEST_F(TlsAccessTest, ACallerWithTheWrongSchemeIsToldSo) {
+  const std::string address = AddressOf(names_.node);
+  for (const bool secure : {true, false}) {
+    Manager server({.local = (secure ? "https://" : "http://") + address,
+                    .tls = secure ? ServerTls() : TlsFiles(),
+                    .log = log_});
+    ASSERT_TRUE(server.Start().ok() && server.Listen(address).ok());
+    const std::string dialed = (secure ? "http://" : "https://") + address;
+    Manager caller({.local = "teller", .client = true, .log = log_});
+    ASSERT_TRUE(caller.AddPeer(dialed).ok() && caller.Start().ok());
+    ASSERT_TRUE(WaitUntil([&] { return !caller.Connection(dialed).Stats().error.empty(); }));
+    EXPECT_THAT(caller.Connection(dialed).Stats().error,
+                HasSubstr(secure ? "use https://" : "use http://"));
+  }
+}
+
 TEST_F(TlsAccessTest, AMembersCertificateMustBeValidForItsHost) {
   for (const auto& [hosts, any, accepted] : {std::tuple("IP:127.0.0.1", false, true),
                                              {"IP:127.0.0.2", false, false},

@@ -132,6 +132,12 @@ std::shared_ptr<LetterBox> Residents::Find(std::string_view name, uint64_t epoch
   const size_t hash = HashOf(key);
   Shard& shard = ShardOf(hash);
   std::lock_guard lock(shard.mutex);
+  // Letters that have waited for the registration come first.
+  if (const auto claim = shard.claims.empty() ? shard.claims.end() : shard.claims.find(key);
+      claim != shard.claims.end() &&
+      (!claim->second.letters.empty() || claim->second.delivering != std::thread::id())) {
+    return nullptr;
+  }
   const Slot* const slot = SlotIn(shard, key, hash, epoch);
   return slot != nullptr && (sender == nullptr || Trusts(*slot, *sender)) ? slot->box : nullptr;
 }

@@ -23,6 +23,9 @@ std::shared_ptr<QueuedMessage> CallOperation::Share() {
 }
 
 CandidatePtr CallOperation::Pick() {
+  // The holder of a name may have changed since, and picking it moves no cursor.
+  if (first_ != nullptr && first_->exclusive && core_->outbox().name().has_value())
+    first_ = nullptr;
   if (tried.empty()) return first_ != nullptr ? std::exchange(first_, nullptr) : core_->Pick({});
   // The last attempt is over, and End can't be cancelling it, because that withdraws the message.
   sent_.cancellation.Reuse();

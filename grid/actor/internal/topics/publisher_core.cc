@@ -309,6 +309,7 @@ void PublisherCore::StopWaitingFor(const SubscriberPtr& subscriber) {
              AbsentError(subscriber->target->target, /*queued=*/true));
     }
   }
+  MarkReady(subscriber);
 }
 
 // The subscriber is busy with the first message of its queue, so that one does not count.
