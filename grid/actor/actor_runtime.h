@@ -9,6 +9,7 @@
 #include <cstdint>
 #include <functional>
 #include <memory>
+#include <mutex>
 #include <utility>
 
 #include "grid/actor/actor_options.h"
@@ -43,6 +44,18 @@ struct ActorRuntime {
   ActorRuntime(const ActorRuntime&) = delete;
   ActorRuntime& operator=(const ActorRuntime&) = delete;
 
+  // For handles, which may outlive both io_contexts. Calls `post`, unless End was called.
+  template <typename Post>
+  bool UnlessEnded(Post post) {
+    std::lock_guard lock(end_mutex_);
+    if (!ended_) post();
+    return !ended_;
+  }
+  void End() {
+    std::lock_guard lock(end_mutex_);
+    ended_ = true;
+  }
+
   boost::asio::io_context& control;  // timers
   boost::asio::io_context& threads;  // actors run there; may be the same
   const std::shared_ptr<Clock> clock;
@@ -54,6 +67,10 @@ struct ActorRuntime {
   std::function<void(StopMode)> stop_self = nullptr;
   Totals<ActorStats> counters;
   LetterLedger letters;
+
+ private:
+  std::mutex end_mutex_;
+  bool ended_ = false;
 };
 
 }  // namespace internal

@@ -120,7 +120,10 @@ class HandleLifetimesTest : public ::testing::Test {
                      asio::use_future)
                  .get()
                  .value(),
-             [](const ActorHandle& actor) { return actor.Update({}, 1s, asio::use_future).get(); });
+             [](const ActorHandle& actor) {
+               actor.Stop(StopMode::kKill, asio::use_future).wait();
+               return actor.Update({}, 1s, asio::use_future).get();
+             });
     const Recipients keeper = node.To(name("keeper").text());
     keeper.Call(kKeptQuestion, 1, [](const absl::StatusOr<Answer<int>>&) {});
     handles["reply"] = Keep(kept.get_future().get(), [=](Reply<int>& reply) {

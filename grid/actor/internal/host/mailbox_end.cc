@@ -26,7 +26,10 @@ void MailboxEnd::StartReceive(Completion<absl::StatusOr<Letter>> completion) {
                   : why_;
     if (!refused.ok()) {
       lock.unlock();
-      return Finish(std::move(completion), refused);
+      if (!runtime_->UnlessEnded([&] { Finish(std::move(completion), refused); })) {
+        completion.Post(refused);
+      }
+      return;
     }
     receiver_ = std::move(completion);
     ++receives_;

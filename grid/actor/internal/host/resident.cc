@@ -17,14 +17,14 @@ Attributes WithTrustedCallers(Attributes attributes,
   return attributes;
 }
 
-Resident::Resident(boost::asio::io_context& io, Registration registration,
+Resident::Resident(std::shared_ptr<ActorRuntime> runtime, Registration registration,
                    std::vector<std::string> trusted_callers)
-    : io_(io),
+    : runtime_(std::move(runtime)),
       trusted_callers_(std::move(trusted_callers)),
       entry_(registration.entry()),
       lease_(registration.token()),
       registration_(std::move(registration)),
-      waiting_(std::make_shared<WaitingList>(io)) {}
+      waiting_(std::make_shared<WaitingList>(runtime_->control)) {}
 
 Target Resident::target() const {
   std::lock_guard lock(mutex_);
@@ -78,11 +78,13 @@ bool Resident::RunsHere() const {
 
 void Resident::StartWait(Completion<absl::Status> completion) {
   if (!completion.cancellation_slot().is_connected() || !RunsHere()) {
-    return waiting_->Add(std::move(completion));
+    if (runtime_->UnlessEnded([&] { waiting_->Add(std::move(completion)); })) return;
+    std::lock_guard lock(mutex_);
+    return completion.Post(why_.value_or(absl::CancelledError("the actor system was stopped")));
   }
-  CompleteOn(io_, std::move(completion),
-             absl::FailedPreconditionError(absl::StrCat(
-                 entry().name.text(), " can't wait for its own stop: that would deadlock")));
+  Refuse(std::move(completion),
+         absl::FailedPreconditionError(absl::StrCat(
+             entry().name.text(), " can't wait for its own stop: that would deadlock")));
 }
 
 void Resident::StartUpdate(Attributes attributes, std::chrono::milliseconds timeout,
@@ -96,7 +98,13 @@ void Resident::StartUpdate(Attributes attributes, std::chrono::milliseconds time
       return;
     }
   }
-  CompleteOn(io_, std::move(completion), absl::FailedPreconditionError("it has ended"));
+  Refuse(std::move(completion), absl::FailedPreconditionError("it has ended"));
+}
+
+void Resident::Refuse(Completion<absl::Status> completion, absl::Status why) {
+  if (!runtime_->UnlessEnded([&] { CompleteOn(runtime_->control, std::move(completion), why); })) {
+    completion.Post(std::move(why));
+  }
 }
 
 void Resident::MarkDraining() {

@@ -36,7 +36,7 @@ Attributes WithTrustedCallers(Attributes attributes,
 class Resident final : public std::enable_shared_from_this<Resident> {
  public:
   // Completions without an executor of their own run on `io`. `trusted_callers` stay the same.
-  Resident(boost::asio::io_context& io, Registration registration,
+  Resident(std::shared_ptr<ActorRuntime> runtime, Registration registration,
            std::vector<std::string> trusted_callers);
 
   // As registered. A shared holder that was registered again after a lost lease is another target.
@@ -69,7 +69,10 @@ class Resident final : public std::enable_shared_from_this<Resident> {
   void End(const absl::Status& why, std::function<void()> done);
 
  private:
-  boost::asio::io_context& io_;
+  // Never inside this call.
+  void Refuse(Completion<absl::Status> completion, absl::Status why);
+
+  const std::shared_ptr<ActorRuntime> runtime_;
   const std::vector<std::string> trusted_callers_;
   std::atomic<bool> over_{false};
   mutable std::mutex mutex_;

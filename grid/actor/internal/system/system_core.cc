@@ -134,7 +134,7 @@ void SystemCore::OnRegistered(const ActorOptions& options, absl::StatusOr<Regist
     // Stopped in between: the registration is given back as it goes.
     if (registered.ok() && !stopping_) {
       claimed =
-          std::make_shared<Resident>(*options_.io, *std::move(registered), options.trusted_callers);
+          std::make_shared<Resident>(runtime_, *std::move(registered), options.trusted_callers);
       all_.emplace((*claimed)->target().name, *claimed);
     }
   }
@@ -508,6 +508,7 @@ void SystemCore::Close() {
   StopAll(StopMode::kKill);
   runtime_->alarms->Close();
   WakeBatch::End();  // a completion may destroy the system, and the threads wait for its batch
+  runtime_->End();
   threads_.Join();
 }
 

@@ -1,4 +1,5 @@
-// Coroutine handlers that wait for a time or for a worker, in the test kit.
+// Coroutine handlers that wait for a time or for a worker, in the test kit. It is a live test because
+// real time passes for an Asio timer too.
 #include <gtest/gtest.h>
 
 #include <boost/asio/steady_timer.hpp>
