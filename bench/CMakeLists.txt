@@ -182,6 +182,10 @@ foreach(count IN LISTS budgets)
   )
   set_tests_properties(bench_${count} PROPERTIES TIMEOUT 120 LABELS bench SKIP_RETURN_CODE 77)
 endforeach()
+# Its threads hand calls to each other, which is many times slower when compilers hold the cores.
+if("allocations" IN_LIST budgets)
+  set_tests_properties(bench_allocations PROPERTIES RUN_SERIAL ON)
+endif()
 
 # All of the above, for tools/bench; and that it runs all that was built here.
 get_property(programs DIRECTORY PROPERTY BUILDSYSTEM_TARGETS)
