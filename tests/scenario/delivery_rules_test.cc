@@ -20,9 +20,9 @@
 #include "absl/strings/str_cat.h"
 #include "grid/actor/publisher.h"
 #include "grid/actor/subscriber.h"
-#include "grid/testing/seeds.h"
 #include "grid/testing/simulation.h"
 #include "tests/sanitized.h"
+#include "tests/scenario/run_seeds.h"
 
 namespace grid {
 namespace {
@@ -222,13 +222,7 @@ class DeliveryRun {
 };
 
 TEST(SimulationTest, MessagesKeepTheirOrder_AndTheirOutcomesAreTrue) {
-  for (const uint64_t seed : testing::Seeds(kSanitized ? 6 : 18)) {
-    DeliveryRun run(seed);
-    EXPECT_NO_THROW(run.Go());
-    ASSERT_FALSE(::testing::Test::HasFailure())
-        << "again: GRID_SEEDS=" << seed << "-" << seed << "\n"
-        << run.story();
-  }
+  RunSeeds<DeliveryRun>(kSanitized ? 6 : 18);
 }
 
 }  // namespace

@@ -15,10 +15,10 @@
 #include <vector>
 
 #include "absl/strings/str_cat.h"
-#include "grid/testing/seeds.h"
 #include "grid/testing/simulation.h"
 #include "handlers/single_handler.h"
 #include "tests/sanitized.h"
+#include "tests/scenario/run_seeds.h"
 
 namespace grid {
 namespace {
@@ -34,22 +34,23 @@ class MovingAddressesRun {
   enum Fault { kSwap, kOtherCluster, kLoneNode, kReplacement, kWrongToken, kFaults };
 
   explicit MovingAddressesRun(uint64_t seed)
-      : size_(seed / kFaults % 2 == 0 ? 5 : 3),
+      : fault_(seed % kFaults),
+        size_(seed / kFaults % 2 == 0 ? 5 : 3),
         lease_(seconds(3 + seed % 13)),
         simulation_(Options(seed)) {
     for (int name = 0; name < size_; ++name) machine_.push_back(name);
   }
 
-  void Go(uint64_t fault) {
+  void Go() {
     simulation_.Start(kClient);
     Settle();
     if (::testing::Test::HasFailure()) return;
     // More often than not the leader is hit.
     const int victim = random().OneIn(2) ? Leader() : static_cast<int>(random().Below(Size()));
-    if (fault == kSwap) SwapAddresses(victim);
-    if (fault == kOtherCluster || fault == kLoneNode) ReuseAddress(victim, fault == kLoneNode);
-    if (fault == kReplacement) Replace(victim);
-    if (fault == kWrongToken) RestartWithWrongToken();
+    if (fault_ == kSwap) SwapAddresses(victim);
+    if (fault_ == kOtherCluster || fault_ == kLoneNode) ReuseAddress(victim, fault_ == kLoneNode);
+    if (fault_ == kReplacement) Replace(victim);
+    if (fault_ == kWrongToken) RestartWithWrongToken();
     Settle();
   }
   const std::string& story() const { return simulation_.story(); }
@@ -236,6 +237,7 @@ class MovingAddressesRun {
     Run(Some(seconds(2)));
   }
 
+  const uint64_t fault_;
   const int size_;
   const milliseconds lease_;
   std::vector<int> machine_;  // by name
@@ -246,13 +248,7 @@ class MovingAddressesRun {
 };
 
 TEST(SimulationTest, MovingAddressesDoNoHarm) {
-  for (const uint64_t seed : testing::Seeds(kSanitized ? 10 : 40)) {
-    MovingAddressesRun run(seed);
-    EXPECT_NO_THROW(run.Go(seed % MovingAddressesRun::kFaults));
-    ASSERT_FALSE(::testing::Test::HasFailure())
-        << "again: GRID_SEEDS=" << seed << "-" << seed << "\n"
-        << run.story();
-  }
+  RunSeeds<MovingAddressesRun>(kSanitized ? 10 : 40);
 }
 
 }  // namespace

@@ -16,8 +16,8 @@
 #include "absl/strings/str_cat.h"
 #include "grid/actor/kind_factory.h"
 #include "grid/directory/state_store.h"
-#include "grid/testing/seeds.h"
 #include "tests/sanitized.h"
+#include "tests/scenario/run_seeds.h"
 
 namespace grid {
 namespace {
@@ -272,13 +272,7 @@ class RandomRun {
 };
 
 TEST(SimulationTest, WhateverHappens_NothingIsHeldTwice_AndNothingIsLost) {
-  for (const uint64_t seed : testing::Seeds(kSanitized ? 4 : 20)) {
-    RandomRun run(seed);
-    EXPECT_NO_THROW(run.Go());
-    ASSERT_FALSE(::testing::Test::HasFailure())
-        << "again: GRID_SEEDS=" << seed << "-" << seed << "\n"
-        << run.story();
-  }
+  RunSeeds<RandomRun>(kSanitized ? 4 : 20);
 }
 
 // One disturbance after the other, each of which leaves a healthy majority. Every member holds a name,
@@ -416,15 +410,7 @@ class HealthyRun {
   int registered_ = 0;
 };
 
-TEST(SimulationTest, HealthyHoldersKeepTheirNames) {
-  for (const uint64_t seed : testing::Seeds(kSanitized ? 4 : 20)) {
-    HealthyRun run(seed);
-    EXPECT_NO_THROW(run.Go());
-    ASSERT_FALSE(::testing::Test::HasFailure())
-        << "again: GRID_SEEDS=" << seed << "-" << seed << "\n"
-        << run.story();
-  }
-}
+TEST(SimulationTest, HealthyHoldersKeepTheirNames) { RunSeeds<HealthyRun>(kSanitized ? 4 : 20); }
 
 }  // namespace
 }  // namespace grid
