@@ -49,9 +49,9 @@ UseHandle KeepWatcher(absl::StatusOr<Watcher> watcher) {
 class HandleLifetimesTest : public ::testing::Test {
  protected:
   // Passes on the Reply of its first message.
-  class Keeper final : public Actor {
+  class ReplyForwarder final : public Actor {
    public:
-    explicit Keeper(std::promise<Reply<int>>& kept) {
+    explicit ReplyForwarder(std::promise<Reply<int>>& kept) {
       On(kKeptQuestion,
          [&kept](int, Reply<int> reply, ActorContext&) { kept.set_value(std::move(reply)); });
     }
@@ -116,21 +116,21 @@ class HandleLifetimesTest : public ::testing::Test {
     handles["actor"] =
         Keep(node.actors()
                  .Start(
-                     name("keeper"), [&kept] { return std::make_unique<Keeper>(kept); }, {},
-                     asio::use_future)
+                     name("forwarder"), [&kept] { return std::make_unique<ReplyForwarder>(kept); },
+                     {}, asio::use_future)
                  .get()
                  .value(),
              [](const ActorHandle& actor) {
                actor.Stop(StopMode::kKill, asio::use_future).wait();
                return actor.Update({}, 1s, asio::use_future).get();
              });
-    const Recipients keeper = node.To(name("keeper").text());
-    keeper.Call(kKeptQuestion, 1, [](const absl::StatusOr<Answer<int>>&) {});
+    const Recipients forwarder = node.To(name("forwarder").text());
+    forwarder.Call(kKeptQuestion, 1, [](const absl::StatusOr<Answer<int>>&) {});
     handles["reply"] = Keep(kept.get_future().get(), [=](Reply<int>& reply) {
       reply(1);
       return no_outcome(reply);
     });
-    handles["recipients"] = Keep(keeper, [](const Recipients& to) {
+    handles["recipients"] = Keep(forwarder, [](const Recipients& to) {
       return to.Call(kKeptQuestion, 1, asio::use_future).get().status();
     });
     const Publisher publisher(node.To(all, Routing::All()));

@@ -562,7 +562,7 @@ std::optional<TargetQueue::Action> TargetQueue::JudgeWithoutTarget(Message& mess
   if (why.ok()) why = absl::NotFoundError("no actor matches " + message.Address());
   if (message.start_ == StartState::kHopeless) return Refuse(message, std::move(why));
 
-  // Nobody can start the actor before the directory is complete and the name is free.
+  // No member can start the actor before the directory is complete and the name is free.
   TimePoint& from = message.expected_from_;
   if (facts.expected && from != TimePoint::min()) from = std::max(from, now);
   const TimePoint since = std::max(from, facts.gone_since.value_or(TimePoint::min()));
