@@ -19,13 +19,14 @@
 #include <boost/asio/io_context.hpp>
 #include <boost/asio/post.hpp>
 #include <boost/asio/strand.hpp>
+#include <memory>
 #include <mutex>
 #include <optional>
 #include <thread>
 #include <type_traits>
 #include <utility>
 
-#include "handlers/recycling_allocator.h"
+#include "handlers/recycling_new.h"
 
 namespace grid {
 
@@ -60,21 +61,13 @@ class IoStrand final : public boost::asio::execution_context::service {
   // Runs `function` here, after this call has returned.
   template <typename Function>
   void Post(Function&& function) {
-    if (strand_.has_value()) {
-      boost::asio::post(*strand_, Recycling(Locked(std::forward<Function>(function))));
-    } else {
-      boost::asio::post(io_, Recycling(std::forward<Function>(function)));
-    }
+    PostTask(MakeTask(std::forward<Function>(function)));
   }
 
   // The same, but inside this call where that is possible.
   template <typename Function>
   void Dispatch(Function&& function) {
-    if (strand_.has_value()) {
-      boost::asio::dispatch(*strand_, Locked(std::forward<Function>(function)));
-    } else {
-      boost::asio::dispatch(io_, std::forward<Function>(function));
-    }
+    DispatchTask(MakeTask(std::forward<Function>(function)));
   }
 
   // Runs `function` inside this call, on this thread, while no other function runs here: for
@@ -113,12 +106,29 @@ class IoStrand final : public boost::asio::execution_context::service {
  private:
   void shutdown() override {}
 
-  // Asio recycles the memory of a post only on threads that run an io_context.
+  // Posted functions have this one type. Otherwise Asio's strand would be compiled once more for each,
+  // which costs about 10 KB of code every time.
+  class Task {
+   public:
+    virtual ~Task() = default;
+    virtual void Run() = 0;
+  };
   template <typename Function>
-  static auto Recycling(Function&& function) {
-    return boost::asio::bind_allocator(RecyclingAllocator<void>(),
-                                       std::forward<Function>(function));
+  class TaskFor final : public Task, public RecyclingNew<TaskFor<Function>> {
+   public:
+    explicit TaskFor(Function function) : function_(std::move(function)) {}
+    void Run() override { std::move(function_)(); }
+
+   private:
+    Function function_;
+  };
+  template <typename Function>
+  static std::unique_ptr<Task> MakeTask(Function&& function) {
+    return std::unique_ptr<Task>(
+        new TaskFor<std::decay_t<Function>>(std::forward<Function>(function)));
   }
+  void PostTask(std::unique_ptr<Task> task);
+  void DispatchTask(std::unique_ptr<Task> task);
 
   // The strand runs one function at a time, so the lock is free but for RunNow.
   template <typename Function>
