@@ -8,6 +8,7 @@
 #include <utility>
 #include <vector>
 
+#include "absl/base/thread_annotations.h"
 #include "absl/container/inlined_vector.h"
 #include "handlers/cancellation.h"
 #include "handlers/internal/status_text.h"
@@ -40,7 +41,7 @@ struct RequestContext::Watchers final : RecyclingNew<Watchers> {
            const std::atomic<bool>& finished, Callback callback);
   // Calls it without the lock. The callback may end the handler, and with it the context: what is
   // orphaned meanwhile is gone, and not locked, when the last of its callbacks has returned.
-  void Run(Callback callback, std::unique_lock<std::mutex>& lock);
+  void Run(Callback callback, std::unique_lock<std::mutex>& lock) ABSL_NO_THREAD_SAFETY_ANALYSIS;
   // Until there is none, or `finished`.
   void RunAll(Callbacks& callbacks, const std::atomic<bool>& finished,
               std::unique_lock<std::mutex>& lock);

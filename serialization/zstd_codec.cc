@@ -90,12 +90,12 @@ absl::Status ZstdCodec::Add(const std::string& bytes) {
 // --- Contexts and dictionaries ---
 
 template <typename Context, typename Make>
-ZstdCodec::Owned<Context> ZstdCodec::Take(std::vector<Owned<Context>>& idle, Make make) {
+ZstdCodec::Owned<Context> ZstdCodec::Take(std::vector<Owned<Context>>* idle, Make make) {
   {
     std::lock_guard lock(mutex_);
-    if (!idle.empty()) {
-      Owned<Context> context = std::move(idle.back());
-      idle.pop_back();
+    if (!idle->empty()) {
+      Owned<Context> context = std::move(idle->back());
+      idle->pop_back();
       return context;
     }
   }
@@ -104,10 +104,10 @@ ZstdCodec::Owned<Context> ZstdCodec::Take(std::vector<Owned<Context>>& idle, Mak
 
 // One that a large payload has made large is not kept.
 template <typename Context>
-void ZstdCodec::GiveBack(std::vector<Owned<Context>>& idle, Owned<Context> context) {
+void ZstdCodec::GiveBack(std::vector<Owned<Context>>* idle, Owned<Context> context) {
   if (SizeOf(context.get()) > kMaxIdleBytes) return;
   std::lock_guard lock(mutex_);
-  if (idle.size() < kMaxIdle) idle.push_back(std::move(context));
+  if (idle->size() < kMaxIdle) idle->push_back(std::move(context));
 }
 
 const ZstdCodec::Dictionary* ZstdCodec::Find(uint32_t id) const {
@@ -143,7 +143,7 @@ Compressed ZstdCodec::Compress(BytesView payload, uint32_t level, uint32_t dicti
   if (out.is_nil()) return skipped;
   const int at_level = static_cast<int>(std::clamp<uint32_t>(level, kMinLevel, kMaxLevel));
   const ZSTD_CDict_s* const prepared = DictionaryFor(dictionary, at_level);
-  Owned<ZSTD_CCtx_s> context = Take(writers_, ZSTD_createCCtx);
+  Owned<ZSTD_CCtx_s> context = Take(&writers_, ZSTD_createCCtx);
   if (context == nullptr) return skipped;
   ZSTD_CCtx_reset(context.get(), ZSTD_reset_session_and_parameters);
   ZSTD_CCtx_setParameter(context.get(), ZSTD_c_compressionLevel, at_level);
@@ -152,7 +152,7 @@ Compressed ZstdCodec::Compress(BytesView payload, uint32_t level, uint32_t dicti
   ZSTD_CCtx_setParameter(context.get(), ZSTD_c_checksumFlag, prepared != nullptr ? 1 : 0);
   const size_t size =
       ZSTD_compress2(context.get(), out.data(), most, payload.data(), payload.size());
-  GiveBack(writers_, std::move(context));
+  GiveBack(&writers_, std::move(context));
   if (ZSTD_isError(size) != 0) return skipped;
   out.Resize(size);
   // A frame may wait long to be sent, and holds all of its block.
@@ -184,14 +184,14 @@ CompressionFault ZstdCodec::Decompress(BytesView frame, const Compressed& how, B
   Buffer out = pool.TryTake(size);
   if (out.is_nil()) return CompressionFault::kNoRoom;
   const Dictionary* const dictionary = how.dictionary == 0 ? nullptr : Find(how.dictionary);
-  Owned<ZSTD_DCtx_s> context = Take(readers_, ZSTD_createDCtx);
+  Owned<ZSTD_DCtx_s> context = Take(&readers_, ZSTD_createDCtx);
   if (context == nullptr) return CompressionFault::kNoRoom;
   const size_t written =
       dictionary == nullptr
           ? ZSTD_decompressDCtx(context.get(), out.data(), size, frame.data(), frame.size())
           : ZSTD_decompress_usingDDict(context.get(), out.data(), size, frame.data(), frame.size(),
                                        dictionary->to_read.get());
-  GiveBack(readers_, std::move(context));
+  GiveBack(&readers_, std::move(context));
   if (written != size) return CompressionFault::kCorrupt;
   *payload = std::move(out);
   return CompressionFault::kNone;

@@ -121,9 +121,9 @@ class ZstdCodec {
   const Dictionary* Find(uint32_t id) const;
   const ZSTD_CDict_s* DictionaryFor(uint32_t id, int level);
   template <typename Context, typename Make>
-  Owned<Context> Take(std::vector<Owned<Context>>& idle, Make make);
+  Owned<Context> Take(std::vector<Owned<Context>>* idle, Make make);
   template <typename Context>
-  void GiveBack(std::vector<Owned<Context>>& idle, Owned<Context> context);
+  void GiveBack(std::vector<Owned<Context>>* idle, Owned<Context> context);
 
   DictionaryIds ids_;
   std::vector<std::unique_ptr<Dictionary>> dictionaries_;

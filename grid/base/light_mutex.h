@@ -12,9 +12,11 @@
 #include <atomic>
 #include <cstdint>
 
+#include "absl/base/thread_annotations.h"
+
 namespace grid::internal {
 
-class LightMutex {
+class ABSL_LOCKABLE LightMutex {
  public:
   void lock() {
     if (!try_lock()) Wait();

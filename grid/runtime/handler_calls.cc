@@ -53,7 +53,7 @@ void HandlerCalls::AddTo(const WorkerPool& workers, ManagerStats* stats) const {
     if (sum.name.empty()) sum.name = counters.name();
   };
   for (size_t i = 0; i < loops_->size(); ++i) loops_->at(i).calls()->ForEach(add);
-  unsent_.ForEach(add);
+  ABSL_TS_UNCHECKED_READ(unsent_).ForEach(add);  // as for the loops, any thread may call that
   for (const Scheduler::RouteState& route : workers.Routes()) {
     if (route.entry->id.value() == 0) continue;  // RunOnWorker
     HandlerStats& sum = served[{route.entry->id.value(), route.entry->subroute}];

@@ -25,6 +25,7 @@
 #include <string_view>
 #include <vector>
 
+#include "absl/base/thread_annotations.h"
 #include "absl/functional/function_ref.h"
 #include "absl/status/status.h"
 #include "grid/base/clock.h"
@@ -118,11 +119,12 @@ class Link final : public std::enable_shared_from_this<Link>,
   // in its direction, and runs no code of the program. False: nothing was done.
   //
   // As StartCall, for a payload that is compressed already. Takes `handler` only if it returns true.
-  bool TryCallDirectly(const CallArgs& args, ReplyHandler& handler, CallCancellation* cancellation);
+  bool TryCallDirectly(const CallArgs& args, ReplyHandler& handler,
+                       CallCancellation* cancellation) ABSL_NO_THREAD_SAFETY_ANALYSIS;
   // As Session::Answer.
   bool TryAnswerDirectly(const InboundRequest& request, RunningRequest& running,
                          const Buffer& payload, const Compressed& compressed,
-                         MetadataView metadata);
+                         MetadataView metadata) ABSL_NO_THREAD_SAFETY_ANALYSIS;
 
   // Submits `task` to the scheduler at the end of the present event.
   void Schedule(std::unique_ptr<WorkerTask> task) { for_workers_.push_back(std::move(task)); }
@@ -203,8 +205,8 @@ class Link final : public std::enable_shared_from_this<Link>,
   void Hold() { loop_.lock().Hold(); }
   // link_direct.cc
   std::unique_lock<LoopLock> LockIfQuiet(const Counter& in_flight, uint64_t own,
-                                         PayloadRef payload);
-  void WriteDirectly(std::unique_lock<LoopLock> lock);
+                                         PayloadRef payload) ABSL_NO_THREAD_SAFETY_ANALYSIS;
+  void WriteDirectly(std::unique_lock<LoopLock> lock) ABSL_NO_THREAD_SAFETY_ANALYSIS;
   bool NeedsEvent() const;
   void AfterDirectWrite(bool written);
 

@@ -64,7 +64,8 @@ void Link::WriteDirectly(std::unique_lock<LoopLock> lock) {
   bool finished = true, written = false;
   if (session_.CanStartWrite() && !session_.OnlyBulkWaits()) {
     writing_ = true;
-    written = transport_->WriteDirectly(session_.StartWrite(), [&] { lock.unlock(); });
+    written = transport_->WriteDirectly(session_.StartWrite(),
+                                        [&]() ABSL_NO_THREAD_SAFETY_ANALYSIS { lock.unlock(); });
     finished = written && lock.try_lock() && !down_;
     if (finished) {
       writing_ = false;

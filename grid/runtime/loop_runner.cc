@@ -111,8 +111,9 @@ bool LoopRunner::AwaitTakeOver() {
   has_standby_.store(true, std::memory_order_release);
   while (!stopping_) {
     const uint64_t seen = trips_;
-    wake_.wait_for(lock, kPatience,
-                   [&] { return stopping_ || (IsAway(blocked_trip_) && blocked_trip_ == trips_); });
+    wake_.wait_for(lock, kPatience, [&]() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_) {
+      return stopping_ || (IsAway(blocked_trip_) && blocked_trip_ == trips_);
+    });
     uint64_t trip = trips_;
     if (IsAway(trip) && (trip == seen || trip == blocked_trip_)) {
       if (!trips_.compare_exchange_strong(trip, trip + 1)) continue;

@@ -85,7 +85,7 @@ void ManagerCore::LookAtSettings() {
   settings_timer_->Set(clock()->Now() + kSettingsCheckInterval);
 }
 
-absl::Status ManagerCore::CheckOpenStream(const Caller& caller, const CallRoute& route) const {
+absl::Status ManagerCore::CheckRules(const Caller& caller, const CallRoute& route) const {
   absl::Status allowed;
   for (const Interceptor& interceptor : options_.server_interceptors) {
     if (const auto* rules = interceptor.target<Authorizer>())

@@ -76,7 +76,9 @@ void PeerEvents::Report(PeerEvent event, bool of_guest, const Activity& activity
   }
   connected_.insert_or_assign(host, event.peer);
   if (last_process_.size() >= kMostRememberedNames + connected_.size()) {
-    std::erase_if(last_process_, [&](const auto& one) { return !connected_.contains(one.first); });
+    std::erase_if(last_process_, [&](const auto& one) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_) {
+      return !connected_.contains(one.first);
+    });
   }
   InstanceId& last = last_process_.try_emplace(host, event.peer.instance).first->second;
   if (std::exchange(last, event.peer.instance) != event.peer.instance) {

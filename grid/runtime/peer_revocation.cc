@@ -80,7 +80,7 @@ void Peer::ApplyRevocations() {
       }
       if (!core->has_rules()) return;
       link->EndStreamsUnless(
-          [&](const CallRoute& route) { return core->CheckOpenStream(link->caller(), route); });
+          [&](const CallRoute& route) { return core->CheckRules(link->caller(), route); });
     });
   });
 }

@@ -309,7 +309,9 @@ bool WorkerPool::AwaitWork(Worker& self, std::unique_lock<std::mutex>& lock) {
   // The tasks that wait are at a limit. An adaptive one can end without any other event.
   if (scheduler_.waiting() > 0 && !std::exchange(watching_, true)) watch_.notify_one();
   const size_t threads = options_.scheduler.threads;
-  const auto woken = [&] { return self.wanted || (stopping_ && !self.replaced); };
+  const auto woken = [&]() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_) {
+    return self.wanted || (stopping_ && !self.replaced);
+  };
   idle_.push_back(&self);
   while (!woken()) {
     if (workers_.size() <= threads) {
@@ -331,12 +333,14 @@ bool WorkerPool::AwaitWork(Worker& self, std::unique_lock<std::mutex>& lock) {
 
 void WorkerPool::Monitor() {
   using Clock = std::chrono::steady_clock;
-  const auto stopping = [this] { return stopping_; };
+  const auto stopping = [this]() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_) { return stopping_; };
   Clock::time_point quiet_until = Clock::time_point::min();
   bool was_exhausted = false;
   std::unique_lock lock(mutex_);
   while (!stopping_) {
-    watch_.wait(lock, [&] { return watching_ || !ended_.empty() || stopping_; });
+    watch_.wait(lock, [&]() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_) {
+      return watching_ || !ended_.empty() || stopping_;
+    });
     Workers ended;
     ended.swap(ended_);
     std::string trouble;
@@ -401,7 +405,8 @@ std::string WorkerPool::AddWorkers() {
   const size_t most = std::max(threads, options_.scheduler.max_threads);
   const auto busy = static_cast<size_t>(
       std::count_if(workers_.begin(), workers_.end(),
-                    [this](const Worker& worker) { return worker.began < looks_; }));
+                    [this](const Worker& worker)
+                        ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_) { return worker.began < looks_; }));
   const TimePoint now = options_.clock->Now();
   if (const size_t wanted = scheduler_.WantedThreads(busy, now); wanted > 0) {
     Due due;

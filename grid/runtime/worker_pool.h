@@ -113,7 +113,8 @@ class WorkerPool final : public std::enable_shared_from_this<WorkerPool> {
   void Work(Workers::iterator self);
   void WorkOnce();
   std::optional<Duration> RunNext(std::unique_lock<std::mutex>& lock, TimePoint& now,
-                                  Worker* worker) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
+                                  Worker* worker)
+      ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_) ABSL_NO_THREAD_SAFETY_ANALYSIS;
   bool AwaitWork(Worker& self, std::unique_lock<std::mutex>& lock)
       ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   // Up to `tasks` more tasks may be able to start.
@@ -121,7 +122,8 @@ class WorkerPool final : public std::enable_shared_from_this<WorkerPool> {
   void Do(Due& due);
 
   void Monitor();
-  void ObserveCpu(std::unique_lock<std::mutex>& lock) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
+  void ObserveCpu(std::unique_lock<std::mutex>& lock)
+      ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_) ABSL_NO_THREAD_SAFETY_ANALYSIS;
   void AddWorker() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   // Returns the warning, if there are too few.
   std::string AddWorkers() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);

@@ -16,6 +16,7 @@
 #include <string_view>
 #include <vector>
 
+#include "absl/base/thread_annotations.h"
 #include "grid/directory/internal/event_watch.h"
 #include "grid/loop/io_gate.h"
 #include "grid/membership/internal/gossip_host.h"
@@ -54,7 +55,7 @@ class SharedValues final : public SharedState, public std::enable_shared_from_th
   };
 
   std::vector<std::shared_ptr<ValueWatch>> Watches();
-  absl::Status CheckLimit();
+  absl::Status CheckLimit() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   // What all members have; nothing while they differ.
   std::optional<std::string> AgreedValue(const std::string& key) const;
   void EndAgreement(uint64_t number, absl::StatusOr<std::string> result);

@@ -65,7 +65,7 @@ class RememberedCalls : public std::enable_shared_from_this<RememberedCalls> {
   };
 
   void Record(const CallKey& key, const LetterOutcome& outcome);
-  void Forget(TimePoint now);
+  void Forget(TimePoint now) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
 
   const std::shared_ptr<Clock> clock_;
   const size_t max_calls_;

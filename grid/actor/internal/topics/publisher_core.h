@@ -27,6 +27,7 @@
 #include <utility>
 #include <vector>
 
+#include "absl/base/thread_annotations.h"
 #include "absl/container/flat_hash_map.h"
 #include "absl/functional/any_invocable.h"
 #include "absl/status/status.h"
@@ -158,7 +159,7 @@ class PublisherCore final : public std::enable_shared_from_this<PublisherCore> {
   absl::Status Check(const EncodedMessage& message) const;
   absl::Status CheckRoom(size_t bytes);
   bool HasWindow() const;
-  void Pump(Lock& lock);
+  void Pump(Lock& lock) ABSL_NO_THREAD_SAFETY_ANALYSIS;
   void Admit();
   void Address();
   void OnListed(uint64_t through, const absl::Status& listed);

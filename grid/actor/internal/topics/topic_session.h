@@ -17,6 +17,7 @@
 #include <utility>
 #include <vector>
 
+#include "absl/base/thread_annotations.h"
 #include "absl/container/flat_hash_set.h"
 #include "grid/actor/internal/topics/topic_protocol.h"
 #include "grid/actor/internal/topics/topic_server.h"
@@ -106,7 +107,7 @@ class TopicServer::Session final : public std::enable_shared_from_this<Session> 
   void StopCursors(bool now);
   void OnWritten(const absl::Status& written);
   // Finishes the stream, unless a frame is being taken: that needs the stream's context.
-  void Finish(std::unique_lock<std::mutex>& lock, absl::Status why);
+  void Finish(std::unique_lock<std::mutex>& lock, absl::Status why) ABSL_NO_THREAD_SAFETY_ANALYSIS;
 
   Stream stream_;
   const Sender sender_;
@@ -169,7 +170,7 @@ class TopicServer::Cursor final : public std::enable_shared_from_this<Cursor> {
   // Releases the lock.
   void Announce(Lock& lock, TimePoint now);
   // Hands over messages until one is in the subscriber's hands. Releases the lock.
-  void Advance(Lock& lock);
+  void Advance(Lock& lock) ABSL_NO_THREAD_SAFETY_ANALYSIS;
   bool MustPause(LetterBox& box, TimePoint now);
   void OnPaused();
   Letter NextLetter(TimePoint now);

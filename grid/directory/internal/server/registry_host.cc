@@ -147,14 +147,16 @@ bool RegistryHost::Reachable(const std::string& member) const {
 absl::StatusOr<std::unique_ptr<RegistryHost::Watch>> RegistryHost::StartWatch(
     const Selector& selector, absl::AnyInvocable<void()> ready) {
   const auto shared = std::make_shared<absl::AnyInvocable<void()>>(std::move(ready));
-  return With([&](Registry& table, TimePoint now) -> absl::StatusOr<std::unique_ptr<Watch>> {
-    auto watch = table.StartWatch(
-        selector, [shared] { (*shared)(); }, now);
-    if (!watch.ok()) return watch.status();
-    std::unique_ptr<Watch> started(new Watch(shared_from_this(), shared, *std::move(watch)));
-    watches_.insert(started.get());
-    return started;
-  });
+  return With([&](Registry& table, TimePoint now)
+                  ABSL_NO_THREAD_SAFETY_ANALYSIS -> absl::StatusOr<std::unique_ptr<Watch>> {
+                    auto watch = table.StartWatch(
+                        selector, [shared] { (*shared)(); }, now);
+                    if (!watch.ok()) return watch.status();
+                    std::unique_ptr<Watch> started(
+                        new Watch(shared_from_this(), shared, *std::move(watch)));
+                    watches_.insert(started.get());
+                    return started;
+                  });
 }
 
 RegistryHost::Watch::~Watch() {
