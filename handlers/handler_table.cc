@@ -111,14 +111,16 @@ absl::Status HandlerTable::RegisterStream(StreamSpec spec, StreamStarter functio
   return Add(std::move(spec), RunOn::kIoThread, std::move(function));
 }
 
-template <typename Spec, typename Function>
-absl::Status HandlerTable::Add(Spec spec, RunOn run_on, Function function) {
+template <typename Spec>
+absl::Status HandlerTable::Add(Spec spec, RunOn run_on, decltype(HandlerEntry::function) function) {
   std::vector<std::string> subroutes = std::move(spec.subroutes);
   if (subroutes.empty() || !spec.subroute.empty()) subroutes.push_back(std::move(spec.subroute));
+  return AddEntries(MakeEntry(std::move(spec), run_on, std::move(function)), std::move(subroutes));
+}
+
+absl::Status HandlerTable::AddEntries(HandlerEntry entry, std::vector<std::string> subroutes) {
   std::sort(subroutes.begin(), subroutes.end());
   subroutes.erase(std::unique(subroutes.begin(), subroutes.end()), subroutes.end());
-
-  HandlerEntry entry = MakeEntry(std::move(spec), run_on, std::move(function));
   std::vector<std::unique_ptr<HandlerEntry>> added;
   for (std::string& subroute : subroutes) {
     entry.subroute = std::move(subroute);

@@ -77,8 +77,9 @@ class HandlerTable final : public Registrar {
   using Page = std::array<std::atomic<const HandlerEntry*>, 256>;
 
   // Adds an entry for each subroute, or, on an error, none at all.
-  template <typename Spec, typename Function>
-  absl::Status Add(Spec spec, RunOn run_on, Function function);
+  template <typename Spec>
+  absl::Status Add(Spec spec, RunOn run_on, decltype(HandlerEntry::function) function);
+  absl::Status AddEntries(HandlerEntry entry, std::vector<std::string> subroutes);
   // With mutex_ held.
   bool Has(const HandlerEntry& entry) const;
   bool ConflictsWithSharedLimits(const HandlerEntry& entry) const;

@@ -30,6 +30,10 @@
 
 namespace grid {
 
+namespace internal {
+struct SchemaSources;
+}
+
 // Which thread runs a plain (not coroutine) handler.
 enum class RunOn {
   kWorkerPool,  // may block
@@ -68,6 +72,8 @@ struct HandlerTypes {
   // Names; empty: plain bytes. Of a stream, `request` opens it and `input` follows.
   std::string request = {}, input = {}, response = {};
   bool messagepack = false;  // all of them travel so
+  // For the library: their fields. Null: opaque bytes.
+  const internal::SchemaSources* schemas = nullptr;
 };
 
 // Bounds the calls of a handler, from all peers together. Each subroute has limits of its own.

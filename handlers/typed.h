@@ -15,6 +15,7 @@
 #include "absl/status/statusor.h"
 #include "absl/strings/str_cat.h"
 #include "handlers/delivery.h"
+#include "handlers/internal/schema_of.h"
 #include "handlers/internal/type_name.h"
 #include "handlers/operation.h"
 #include "handlers/recycled.h"
@@ -51,7 +52,8 @@ HandlerTypes TypesOf() {
       .request = TypeName<Request>(),
       .input = TypeName<Input>(),
       .response = TypeName<Response>(),
-      .messagepack = kAsMessagePack<Request> && kAsMessagePack<Input> && kAsMessagePack<Response>};
+      .messagepack = kAsMessagePack<Request> && kAsMessagePack<Input> && kAsMessagePack<Response>,
+      .schemas = &kSchemasOf<Request, Input, Response>};
 }
 
 // "request: field "drive" has the wrong type".
@@ -114,6 +116,12 @@ class ScratchBuffer {
     encoded_ = true;
     if (buffer_.is_nil()) Allocate(SizeHint(value));
     return grid::Encode(value, buffer_);
+  }
+  // Instead of Encode, for a value that is encoded already; may be nil.
+  void Assign(BytesView bytes) {
+    encoded_ = !IsNil(bytes);
+    if (buffer_.is_nil()) Allocate(bytes.size());
+    buffer_.Append(bytes);
   }
   BytesView view() const { return encoded_ ? buffer_.view() : BytesView(); }
   // What to send, with the attachment of the value. A large Buffer may be taken instead of copied.

@@ -13,12 +13,17 @@
 #ifndef GRID_SERIALIZATION_PROTOBUF_H_
 #define GRID_SERIALIZATION_PROTOBUF_H_
 
+#include <google/protobuf/descriptor.h>
+#include <google/protobuf/descriptor.pb.h>
 #include <google/protobuf/message_lite.h>
 
 #include <algorithm>
 #include <climits>
 #include <concepts>
 #include <cstddef>
+#include <cstdint>
+#include <string>
+#include <vector>
 
 #include "absl/status/status.h"
 #include "absl/strings/str_cat.h"
@@ -31,6 +36,18 @@ namespace grid {
 namespace internal {
 template <std::derived_from<google::protobuf::MessageLite> T>
 inline constexpr bool kClearResets<T> = true;
+
+// Adds `file` to `files`, behind all that it imports.
+inline void AddProtoFile(const google::protobuf::FileDescriptor& file,
+                         google::protobuf::FileDescriptorSet& files) {
+  for (const google::protobuf::FileDescriptorProto& added : files.file()) {
+    if (added.name() == file.name()) return;
+  }
+  for (int i = 0; i < file.dependency_count(); ++i) {
+    if (file.dependency(i) != nullptr) AddProtoFile(*file.dependency(i), files);
+  }
+  file.CopyTo(files.add_file());
+}
 }  // namespace internal
 
 template <std::derived_from<google::protobuf::MessageLite> T>
@@ -58,6 +75,19 @@ struct Codec<T> {
       return absl::InvalidArgumentError(absl::StrCat("not a ", value.GetTypeName()));
     }
     return value.IsInitialized() ? absl::OkStatus() : Incomplete(value);
+  }
+
+  // For the library: the message's full name, and a FileDescriptorSet that defines it. Both stay
+  // empty for a message of the lite runtime, which has no descriptor.
+  static void DescribeProtobuf(std::string& name, std::vector<uint8_t>& descriptors) {
+    if constexpr (std::derived_from<T, google::protobuf::Message>) {
+      const google::protobuf::Descriptor* const type = T().GetDescriptor();
+      google::protobuf::FileDescriptorSet files;
+      internal::AddProtoFile(*type->file(), files);
+      const std::string bytes = files.SerializeAsString();
+      descriptors.assign(bytes.begin(), bytes.end());
+      name = type->full_name();
+    }
   }
 
  private:
