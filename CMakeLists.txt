@@ -57,8 +57,6 @@ include("${modules}/precompiled.cmake")
 include("${modules}/targets.cmake")
 include("${modules}/message_path.cmake")
 
-add_subdirectory(serialization)
-add_subdirectory(handlers)
 add_subdirectory(grid)
 # Where imports of grid/handler_id.proto find it.
 set_property(GLOBAL PROPERTY grid_proto_dir "${PROJECT_SOURCE_DIR}")
@@ -66,7 +64,7 @@ include("${modules}/grid_generate.cmake")
 include("${modules}/grid_plugin_host.cmake")
 if(grid_library_only)
   # The other targets are built when one is linked or named.
-  set_target_properties(grid_rpc grid grid_cluster grid_admin grid_testing PROPERTIES EXCLUDE_FROM_ALL ON)
+  set_target_properties(grid_rpc grid grid_cluster grid_admin grid_http grid_testing PROPERTIES EXCLUDE_FROM_ALL ON)
   if(TARGET grid_shared)
     set_target_properties(grid_shared PROPERTIES EXCLUDE_FROM_ALL ON)
   endif()

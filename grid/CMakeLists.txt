@@ -1,5 +1,5 @@
 grid_glob(sources *.cc)
-list(FILTER sources EXCLUDE REGEX "/grid/(testing/|admin[./]|settings[./]|plugin[./])")
+list(FILTER sources EXCLUDE REGEX "/grid/(testing/|http/|http_calls|json/|admin[./]|settings[./]|plugin[./])")
 # An optional package has one source that uses it, and one that takes its place.
 if(spdlog_FOUND)
   list(FILTER sources EXCLUDE REGEX "/log_without_spdlog\\.cc$")
@@ -17,7 +17,30 @@ grid_glob(cluster_sources actor/*.cc directory/*.cc discovery/*.cc membership/*.
 list(REMOVE_DUPLICATES cluster_sources)
 list(FILTER cluster_sources EXCLUDE REGEX "/grid/(admin|settings)/")
 list(REMOVE_ITEM sources ${cluster_sources})
-grid_layer(grid_core SOURCES ${sources})
+
+# The core is three large units. Each further one would instantiate and optimize much of Asio, abseil and
+# the standard library once more, and a new user waits for all of them before the first call.
+set(checksum_avx2 "${PROJECT_SOURCE_DIR}/serialization/internal/checksum_avx2.cc")
+file(GLOB_RECURSE lower_sources CONFIGURE_DEPENDS "${PROJECT_SOURCE_DIR}/serialization/*.cc"
+     "${PROJECT_SOURCE_DIR}/handlers/*.cc")
+list(REMOVE_ITEM lower_sources "${checksum_avx2}")
+grid_glob(transport_sources base/*.cc loop/*.cc routing/*.cc transport/*.cc)
+foreach(source IN LISTS transport_sources)
+  if(source IN_LIST sources)
+    list(APPEND lower_sources "${source}")
+  endif()
+endforeach()
+list(REMOVE_ITEM sources ${lower_sources})
+grid_layer(grid_core)
+# Compiled alone, because no other code may use these instructions.
+target_sources(grid_core PRIVATE "${checksum_avx2}")
+if(CMAKE_SYSTEM_PROCESSOR MATCHES "^(x86_64|amd64|AMD64)$")
+  set_source_files_properties(
+    "${checksum_avx2}" PROPERTIES COMPILE_OPTIONS -mavx2 SKIP_PRECOMPILE_HEADERS ON
+  )
+endif()
+grid_add_unit(grid_core runtime ${sources})
+grid_add_unit(grid_core lower_layers ${lower_sources})
 grid_add_path(grid_core message)
 grid_precompile(grid_core library)
 if(CppJwt_FOUND)
@@ -29,9 +52,7 @@ grid_precompile(grid_cluster library)
 
 # A program links one of these: grid::rpc is libgrid_rpc.a, which has the Manager and what is below it.
 # grid::grid is libgrid.a, which adds names, membership and actors. grid::grid_shared is libgrid.so.
-foreach(layer grid_serialization grid_handlers grid_core)
-  list(APPEND objects "$<TARGET_OBJECTS:${layer}>")
-endforeach()
+set(objects "$<TARGET_OBJECTS:grid_core>")
 add_library(grid_rpc STATIC ${objects})
 add_library(grid::rpc ALIAS grid_rpc)
 target_link_libraries(grid_rpc PUBLIC grid_usage PRIVATE ${grid_private})
@@ -83,6 +104,28 @@ if(grid_has_programs)
   target_link_libraries(grid_admin PRIVATE $<BUILD_INTERFACE:CLI11::CLI11> ${grid_yaml})
 endif()
 grid_precompile(grid_admin library)
+
+# grid::http: grid/http_calls.h, and the conversion of JSON, which gridctl uses too.
+grid_glob(http_sources http/*.cc json/*.cc)
+list(APPEND http_sources http_calls.cc)
+if(Protobuf_FOUND)
+  list(FILTER http_sources EXCLUDE REGEX "/protobuf_json_without_protobuf\\.cc$")
+else()
+  list(FILTER http_sources EXCLUDE REGEX "/protobuf_json\\.cc$")
+endif()
+grid_library(grid_http SOURCES ${http_sources} LINK grid)
+add_library(grid::http ALIAS grid_http)
+grid_position_independent(grid_http)
+target_link_libraries(grid_http PRIVATE ${grid_private} absl::time)
+if(Protobuf_FOUND)
+  # An installed copy knows that target only with the component http; see gridConfig.cmake.in.
+  target_link_libraries(
+    grid_http
+    PRIVATE "$<BUILD_INTERFACE:protobuf::libprotobuf>"
+            "$<INSTALL_INTERFACE:$<IF:$<TARGET_EXISTS:protobuf::libprotobuf>,protobuf::libprotobuf,-lprotobuf>>"
+  )
+endif()
+grid_precompile(grid_http library)
 
 # grid::plugin: the headers alone. A plugin finds the library in the program that loads it.
 add_library(grid_plugin INTERFACE)

@@ -28,6 +28,7 @@
 #include "grid/node/node_files.h"
 #include "grid/node/node_parts.h"
 #include "grid/node/offered_handlers.h"
+#include "grid/runtime/activity.h"
 #include "grid/runtime/audit_log.h"
 #include "grid/runtime/manager_core.h"
 #include "grid/runtime/process_mark.h"
@@ -111,9 +112,13 @@ struct Node::Inside {
   // begins once the port is ours: a program that is started twice by mistake must not take the
   // names of the first.
   internal::IoThread thread{internal::IoThread::Begin::kLater};
-  std::vector<internal::WantedName> names = {};     // to hold once it has started
-  std::mutex changes_mutex = {};                    // one change of members or kinds at a time
-  std::vector<std::string> members = {};            // of the last SetMembers, or of the options
+  std::vector<internal::WantedName> names = {};  // to hold once it has started
+  std::mutex changes_mutex = {};                 // one change of members or kinds at a time
+  std::vector<std::string> members = {};         // of the last SetMembers, or of the options
+  // The calls to actors that this node makes for HTTP clients hold shares of `forwarding`.
+  std::promise<void> forwarded = {};
+  Activity forwarding = MakeActivity([this] { forwarded.set_value(); });
+  const std::weak_ptr<void> forwarding_shares = forwarding;
   std::unique_ptr<internal::NodeParts> parts = {};  // null before Start, and without names
 };
 
@@ -144,12 +149,14 @@ Node::~Node() {
   thread.Stop();
 }
 
-void Node::Host(std::string_view path, Activation activation, Kind::Factory factory) {
+void Node::Host(std::string_view path, Activation activation, Kind::Factory factory,
+                std::vector<DeclaredMessage> messages) {
   absl::StatusOr<Path> parsed = Path::Parse(path);
   if (!parsed.ok()) return inside_->wrong.Update(parsed.status());
   Host(Kind{.path = *std::move(parsed),
             .factory = std::move(factory),
-            .activation = std::move(activation)});
+            .activation = std::move(activation),
+            .messages = std::move(messages)});
 }
 
 void Node::Host(Kind kind) { inside_->wrong.Update(inside_->kinds.Add(std::move(kind))); }
@@ -217,7 +224,8 @@ absl::Status Node::Prepare() {
   }
   if (!options.client) {
     absl::Status served = internal::ServeCallTrace(*manager_);
-    served.Update(internal::ServeOfferedHandlers(*manager_));
+    served.Update(internal::ServeOfferedHandlers(
+        *manager_, [this] { return internal::HostedKindsOf(*this); }));
     served.Update(internal::ServeConnections(*manager_));
     if (inside_->parts == nullptr) served.Update(internal::ServeMemberReports(*manager_, {}));
     if (!served.ok()) return served;
@@ -288,7 +296,10 @@ absl::Status Node::Stop() {
     return absl::OkStatus();
   }
   const auto end = steady_clock::now() + inside_->options.drain_timeout;
-  // The others find us no more; what has found us is served; then all is closed.
+  // Those calls end with the actor system, so they get the first half of the time.
+  inside_->forwarding.reset();
+  inside_->forwarded.get_future().wait_for(inside_->options.drain_timeout / 2);
+  // Other members stop finding this one, calls in flight are served, and then everything is closed.
   absl::Status status = inside_->parts != nullptr ? Leave() : absl::OkStatus();
   std::promise<void> drained;
   manager_->Drain(LeftUntil(end), [&drained] { drained.set_value(); });
@@ -377,6 +388,14 @@ absl::Status Node::Ready() const {
 }
 
 bool Node::HasDirectory() const { return inside_->started && inside_->HasParts(); }
+
+const KindTable* internal::HostedKindsOf(const Node& node) {
+  return node.HasDirectory() ? &node.inside_->parts->kinds().kinds() : nullptr;
+}
+
+std::shared_ptr<void> internal::BeginForwarding(const Node& node) {
+  return node.inside_->stopped ? nullptr : node.inside_->forwarding_shares.lock();
+}
 
 Directory& Node::directory() const { return inside_->parts->directory(); }
 absl::StatusOr<PeerGroup> Node::Group(MemberFilter filter) const {

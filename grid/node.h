@@ -44,6 +44,15 @@
 
 namespace grid {
 
+class Node;
+
+namespace internal {
+// The kinds that a running node hosts; null if it has no directory. Valid as long as the node.
+const KindTable* HostedKindsOf(const Node& node);
+// Stop keeps the actor system running for a while as long as the result lives. Null once Stop has begun.
+std::shared_ptr<void> BeginForwarding(const Node& node);
+}  // namespace internal
+
 class Node {
  public:
   explicit Node(NodeOptions options);
@@ -63,22 +72,24 @@ class Node {
   //   asio::awaitable<absl::Status>      (Mailbox&, ActorContext&)       a coroutine actor
   //
   // where A is an Actor; the first two may return absl::StatusOr of it. `make` runs at each start
-  // of an actor, possibly on several threads at once.
+  // of an actor, possibly on several threads at once. `messages` is Kind::messages.
   template <typename Make>
-  void Host(std::string_view path, Make make) {
-    Host(path, Activation::OnCall(), KindFactory(std::move(make)));
+  void Host(std::string_view path, Make make, std::vector<DeclaredMessage> messages = {}) {
+    Host(path, Activation::OnCall(), KindFactory(std::move(make)), std::move(messages));
   }
   // Keeps `count` actors running, <path>/0 to <path>/<count - 1>, as long as any member that called
   // this function is up. Each actor runs once in the cluster. An actor that is lost starts on
   // another member when its lease expires.
   template <typename Make>
-  void KeepRunning(std::string_view path, size_t count, Make make) {
-    Host(path, Activation::Count(count), KindFactory(std::move(make)));
+  void KeepRunning(std::string_view path, size_t count, Make make,
+                   std::vector<DeclaredMessage> messages = {}) {
+    Host(path, Activation::Count(count), KindFactory(std::move(make)), std::move(messages));
   }
   // Keeps one actor running on each member that called this function.
   template <typename Make>
-  void KeepRunningOnEach(std::string_view path, Make make) {
-    Host(path, Activation::EachMember(), KindFactory(std::move(make)));
+  void KeepRunningOnEach(std::string_view path, Make make,
+                         std::vector<DeclaredMessage> messages = {}) {
+    Host(path, Activation::EachMember(), KindFactory(std::move(make)), std::move(messages));
   }
   // Hosts actors like the functions above, with all options of a Kind.
   void Host(Kind kind);
@@ -170,8 +181,11 @@ class Node {
  private:
   struct Inside;
   friend absl::Status Serve(Node& node);
+  friend std::shared_ptr<void> internal::BeginForwarding(const Node& node);
+  friend const KindTable* internal::HostedKindsOf(const Node& node);
 
-  void Host(std::string_view path, Activation activation, Kind::Factory factory);
+  void Host(std::string_view path, Activation activation, Kind::Factory factory,
+            std::vector<DeclaredMessage> messages);
   absl::StatusOr<ActorHandle> Subscribe(std::string_view topic, ActorFactory factory);
   // Checks the options, and makes the parts.
   absl::Status Prepare();

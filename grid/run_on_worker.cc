@@ -37,15 +37,14 @@ class WorkTask final : public WorkerTask {
 
 }  // namespace
 
-void StartOnWorker(const Manager& manager, absl::AnyInvocable<void(const absl::Status&)> work) {
-  const std::shared_ptr<ManagerCore> core = CoreAccess::Of(manager);
-  Activity activity = core->Inherited() ? nullptr : core->activity();
+void StartOnWorker(ManagerCore& core, absl::AnyInvocable<void(const absl::Status&)> work) {
+  Activity activity = core.Inherited() ? nullptr : core.activity();
   if (activity == nullptr) {
     return work(NotSent(absl::FailedPreconditionError("the manager is not running")));
   }
   WorkerTasks tasks;
-  tasks.push_back(std::make_unique<WorkTask>(*core, std::move(activity), std::move(work)));
-  core->workers().Submit(tasks);
+  tasks.push_back(std::make_unique<WorkTask>(core, std::move(activity), std::move(work)));
+  core.workers().Submit(tasks);
 }
 
 }  // namespace grid::internal

@@ -42,7 +42,7 @@ template <>
 struct WorkerResult<void> : WorkerResult<absl::Status> {};
 
 // Calls `work` once: with OK on a worker, or with the reason why it gets none.
-void StartOnWorker(const Manager& manager, absl::AnyInvocable<void(const absl::Status&)> work);
+void StartOnWorker(ManagerCore& core, absl::AnyInvocable<void(const absl::Status&)> work);
 
 template <typename Result, typename Function>
 Result ResultOfWork(Function& function) try {
@@ -64,13 +64,16 @@ auto RunOnWorker(const Manager& manager, Function&& function, Token&& token = To
   using Result = typename internal::WorkerResult<std::decay_t<std::invoke_result_t<Work&>>>::type;
   return asio::async_initiate<Token, void(Result)>(
       [](auto handler, const Manager* at, Work function_to_run) {
-        internal::StartOnWorker(*at, [done = Completion<Result>(std::move(handler)),
-                                      work = std::optional<Work>(std::move(function_to_run))](
-                                         const absl::Status& admitted) mutable {
-          Result result = admitted.ok() ? internal::ResultOfWork<Result>(*work) : Result(admitted);
-          work.reset();  // before the coroutine, whose variables it may refer to, goes on
-          admitted.ok() ? done(std::move(result)) : done.Post(std::move(result));
-        });
+        internal::StartOnWorker(
+            *internal::CoreAccess::Of(*at),
+            [done = Completion<Result>(std::move(handler)),
+             work = std::optional<Work>(std::move(function_to_run))](
+                const absl::Status& admitted) mutable {
+              Result result =
+                  admitted.ok() ? internal::ResultOfWork<Result>(*work) : Result(admitted);
+              work.reset();  // before the coroutine, whose variables it may refer to, goes on
+              admitted.ok() ? done(std::move(result)) : done.Post(std::move(result));
+            });
       },
       token, &manager, Work(std::forward<Function>(function)));
 }

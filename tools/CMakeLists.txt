@@ -1,6 +1,6 @@
 # What the two programs and their tests share.
 grid_glob(common_sources common/*.cc)
-grid_library(grid_tools SOURCES ${common_sources} LINK grid_admin Boost::json CLI11::CLI11 ${grid_yaml})
+grid_library(grid_tools SOURCES ${common_sources} LINK grid_admin grid_http Boost::json CLI11::CLI11 ${grid_yaml})
 grid_precompile(grid_tools program)
 
 grid_program(gridnode SOURCES gridnode/main.cc LINK grid_tools)
@@ -25,7 +25,7 @@ grid_precompile(gridctl program)
 if(GRID_BUILD_TESTS)
   # Each example is a program that runs to its end by itself; running it is its test.
   grid_glob(example_sources examples/*.cc)
-  list(FILTER example_sources EXCLUDE REGEX "/(blob_store|minio_locks|plugin)/")
+  list(FILTER example_sources EXCLUDE REGEX "/(blob_store|http|minio_locks|plugin)/")
   if(NOT TARGET grid::protoc-gen-grid)
     list(FILTER example_sources EXCLUDE REGEX "/service\\.cc$")
   endif()
@@ -45,8 +45,11 @@ if(GRID_BUILD_TESTS)
   endforeach()
 
   # A server and its client; tests/live runs them.
-  grid_program(example_blob_store SOURCES examples/blob_store/blob_store.cc LINK grid_admin)
+  grid_program(example_blob_store SOURCES examples/blob_store/blob_store.cc LINK grid_admin grid_http)
   grid_test_code(example_blob_store example)
+  # tests/live runs the commands of the manual against it.
+  grid_program(example_http_inventory SOURCES examples/http/inventory.cc LINK grid_http)
+  grid_test_code(example_http_inventory example)
   # tools/check minio runs it beside real servers.
   grid_program(example_minio_locks SOURCES examples/minio_locks/minio_locks.cc LINK grid_rpc)
   grid_test_code(example_minio_locks example)

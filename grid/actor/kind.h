@@ -19,6 +19,7 @@
 #include <string>
 #include <string_view>
 #include <utility>
+#include <vector>
 
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
@@ -131,6 +132,10 @@ struct Kind {
   // saved. This needs Activation::OnCall, and the placement Spread, Random or RoundRobin. Up to
   // 10,000; 0: actors stay where they have started.
   size_t rebalance = 0;
+  // The types of message that its actors handle, such as {kAdd, kRemove}. With them, gridctl and
+  // calls over HTTP check and convert JSON by the fields (grid/docs/http.md). The list restricts
+  // nothing: an actor may handle further types.
+  std::vector<DeclaredMessage> messages = {};
 
   // kInvalidArgument names the field.
   absl::Status Check() const;

@@ -7,6 +7,8 @@
 #include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
 #include "grid/actor/actor_metrics.h"
+#include "grid/actor/internal/send/encoded_message.h"
+#include "grid/actor/internal/send/forwarding.h"
 #include "grid/actor/internal/supervise/hosted_kinds.h"
 #include "grid/actor/internal/supervise/member_caller.h"
 #include "grid/actor/kind_host.h"
@@ -16,10 +18,13 @@
 #include "grid/loop/loop_timer.h"
 #include "grid/loop/retry_progress.h"
 #include "grid/manager.h"
+#include "grid/runtime/attempts.h"
+#include "grid/runtime/manager_core.h"
 #include "handlers/delivery.h"
 
 namespace grid {
 
+using internal::ForwardedClient;
 using internal::IfAlive;
 using internal::KindPathOf;
 using internal::StartAnswer;
@@ -51,6 +56,7 @@ class ManagerCaller final : public internal::MemberCaller {
   void Start(const std::string& member, const internal::StartMessage& message,
              std::chrono::milliseconds timeout,
              Completion<absl::StatusOr<StartAnswer>> completion) override {
+    if (message.client != nullptr) return Forward(member, message, timeout, std::move(completion));
     if (!IsOwn(member)) {
       const auto& handler =
           message.isolated ? internal::kActorStartIsolated : internal::kActorStart;
@@ -77,6 +83,21 @@ class ManagerCaller final : public internal::MemberCaller {
   }
 
  private:
+  void Forward(const std::string& member, const internal::StartMessage& message,
+               std::chrono::milliseconds timeout,
+               Completion<absl::StatusOr<StartAnswer>> completion) {
+    Buffer start;
+    Encode(message, start).IgnoreError();  // it has only the name
+    Buffer request = internal::EncodeForwarded(*message.client->caller, internal::kActorStart.id(),
+                                               start.view());
+    // Without our client interceptors, which could add this member's credentials to the client's call.
+    const TimePoint deadline = internal::CoreAccess::Of(manager_)->clock()->Now() + timeout;
+    internal::StartAttempt(
+        *manager_.Connection(member).peer(), internal::reserved::kForward, std::move(request),
+        {.metadata = message.client->metadata}, deadline, Priority::kDefault,
+        ReplyHandler(std::move(completion), internal::kActorStart.decoder()), nullptr);
+  }
+
   bool IsOwn(const std::string& member) const {
     return host_ != nullptr && member == manager_.local();
   }
@@ -99,9 +120,10 @@ struct KindStarter::Starting {
   absl::Status last = {};
   std::unique_ptr<LoopTimer> timer = {};  // of the pause, and of the deadline
   bool pausing = false;
-  std::string kind = {};                           // its path
-  std::set<std::string, std::less<>> beside = {};  // see PlacementQuery
-  std::string at = {};                             // the member that is asked; empty: none
+  std::string kind = {};                                    // its path
+  std::set<std::string, std::less<>> beside = {};           // see PlacementQuery
+  std::shared_ptr<const ForwardedClient> client = nullptr;  // as in StartMessage
+  std::string at = {};                                      // the member that is asked; empty: none
 
   // Whether the request asks for a process of its own. What the Kind says its host knows.
   bool isolated() const { return request.placement.has_value() && placement.isolated(); }
@@ -131,10 +153,11 @@ class KindStarter::Core final : public std::enable_shared_from_this<Core> {
     return stats;
   }
 
-  void Begin(StartRequest request, Completion<absl::StatusOr<StartResult>> completion);
+  void Begin(StartRequest request, Completion<absl::StatusOr<StartResult>> completion,
+             std::shared_ptr<const ForwardedClient> client = nullptr);
   // See CalleeStarter.
-  void StartCallee(const Name& name, std::chrono::milliseconds limit,
-                   internal::CalleeStarted started);
+  void StartCallee(const Name& name, std::shared_ptr<const ForwardedClient> client,
+                   std::chrono::milliseconds limit, internal::CalleeStarted started);
   void Observe(std::function<void(const MembershipView&)> observer);
   void Stop(const StopRequest& request, Completion<absl::StatusOr<StopResult>> completion);
   void Close();
@@ -199,7 +222,8 @@ class KindStarter::Core final : public std::enable_shared_from_this<Core> {
 };
 
 void KindStarter::Core::Begin(StartRequest request,
-                              Completion<absl::StatusOr<StartResult>> completion) {
+                              Completion<absl::StatusOr<StartResult>> completion,
+                              std::shared_ptr<const ForwardedClient> client) {
   absl::Status refused = CheckStartParameters(request.parameters);
   refused.Update(request.policy.Check());
   if (request.placement.has_value()) refused.Update(request.placement->Check());
@@ -220,7 +244,8 @@ void KindStarter::Core::Begin(StartRequest request,
                                                              .placement = std::move(placement),
                                                              .deadline = deadline,
                                                              .completion = std::move(completion),
-                                                             .kind = kind_path.text()});
+                                                             .kind = kind_path.text(),
+                                                             .client = std::move(client)});
   if (slot.is_connected()) {
     slot.assign([&io = io(), cancelled = IfAlive(this, &Core::OnCancelled, operation)](
                     asio::cancellation_type) { PostTo(io, cancelled); });
@@ -384,7 +409,8 @@ std::optional<TimePoint> KindStarter::Core::ExpectedAfter(const Name& name,
   return fits ? std::optional(TimePoint::max()) : std::nullopt;
 }
 
-void KindStarter::Core::StartCallee(const Name& name, std::chrono::milliseconds limit,
+void KindStarter::Core::StartCallee(const Name& name, std::shared_ptr<const ForwardedClient> client,
+                                    std::chrono::milliseconds limit,
                                     internal::CalleeStarted started) {
   if (closed_) return started({});
   if (IsKeptRunning(name)) return started({.expected_from = clock_->Now()});
@@ -398,7 +424,8 @@ void KindStarter::Core::StartCallee(const Name& name, std::chrono::milliseconds 
     started({.outcome = result.status(),
              .expected_from = closed_ ? std::nullopt : ExpectedAfter(name, result.status())});
   };
-  Begin(std::move(request), Completion<absl::StatusOr<StartResult>>(std::move(ended)));
+  Begin(std::move(request), Completion<absl::StatusOr<StartResult>>(std::move(ended)),
+        std::move(client));
 }
 
 absl::StatusOr<std::string> KindStarter::Core::Pick(Starting& operation) {
@@ -438,6 +465,7 @@ void KindStarter::Core::Attempt(const Operation& operation) {
   internal::StartMessage message = internal::ToMessage(
       operation->request.name, operation->request.parameters, operation->request.resources);
   message.isolated = operation->isolated();
+  message.client = operation->client;
   caller_->Start(*member, message, Millis(operation->deadline - clock_->Now()),
                  Completion<absl::StatusOr<StartAnswer>>(
                      BindTo(io(), IfAlive(this, &Core::OnAnswer, operation))));
@@ -598,13 +626,15 @@ void KindStarter::StartStart(StartRequest request,
 }
 
 internal::CalleeStarter KindStarter::callee_starter() const {
-  return [weak = std::weak_ptr<Core>(core_)](const Name& name, std::chrono::milliseconds limit,
+  return [weak = std::weak_ptr<Core>(core_)](const Name& name, const ForwardedClient* client,
+                                             std::chrono::milliseconds limit,
                                              internal::CalleeStarted started) {
     const auto self = weak.lock();
     if (self == nullptr) return false;
-    PostTo(self->io(), [weak, name, limit, started = std::move(started)]() mutable {
+    auto kept = client != nullptr ? std::make_shared<const ForwardedClient>(*client) : nullptr;
+    PostTo(self->io(), [weak, name, kept, limit, started = std::move(started)]() mutable {
       const auto core = weak.lock();
-      core != nullptr ? core->StartCallee(name, limit, std::move(started)) : started({});
+      core != nullptr ? core->StartCallee(name, kept, limit, std::move(started)) : started({});
     });
     return true;
   };

@@ -13,6 +13,7 @@
 #include <cstddef>
 #include <string_view>
 
+#include "handlers/internal/schema_of.h"
 #include "serialization/attachment.h"
 #include "serialization/codec.h"
 #include "serialization/messagepack.h"
@@ -42,6 +43,22 @@ class MessageType {
  private:
   std::string_view name_;
   DecodeLimits limits_;
+};
+
+// A MessageType in the list of those that the actors of a Kind handle (Kind::messages).
+class DeclaredMessage {
+ public:
+  template <typename Req, typename Resp>
+  DeclaredMessage(const MessageType<Req, Resp>& type)  // NOLINT(google-explicit-constructor)
+      : name_(type.name()), schemas_(&internal::kSchemasOf<Req, NoPayload, Resp>) {}
+
+  std::string_view name() const { return name_; }
+  // For the library.
+  const internal::SchemaSources& schemas() const { return *schemas_; }
+
+ private:
+  std::string_view name_;
+  const internal::SchemaSources* schemas_;
 };
 
 }  // namespace grid

@@ -62,6 +62,15 @@ void StartCall(const std::shared_ptr<RecipientsCore>& core, EncodedMessage&& mes
   MakeCall(core, std::move(message), std::move(completion))->Start(&ActorStats::calls, slot);
 }
 
+void StartForwardedCall(const Recipients& to, ForwardedClient client, BytesView body,
+                        Inheritance parent, CallCompletion completion) {
+  auto context = std::make_shared<MessageContext>(std::move(parent));
+  context->client = std::make_unique<const ForwardedClient>(std::move(client));
+  EncodedMessage encoded{.type = context->client->message_type, .answered = true, .meta = context};
+  encoded.body.Assign(body);
+  StartCall(to.core_, std::move(encoded), std::move(completion));
+}
+
 void StartSend(const std::shared_ptr<RecipientsCore>& core, EncodedMessage&& message,
                SendCompletion completion) {
   if (core == nullptr) return completion(NoSystemError());

@@ -68,6 +68,14 @@ struct Answer {
   Target from;
 };
 
+class Recipients;
+
+namespace internal {
+// Recipients::Call for a client, with a body that is encoded already; see send/forwarding.h.
+void StartForwardedCall(const Recipients& to, ForwardedClient client, BytesView body,
+                        Inheritance parent, CallCompletion completion);
+}  // namespace internal
+
 class Recipients {
  public:
   // For ActorSystem. If `core` is null, every operation fails with kFailedPrecondition, not sent.
@@ -173,6 +181,8 @@ class Recipients {
   }
 
  private:
+  friend void internal::StartForwardedCall(const Recipients&, internal::ForwardedClient, BytesView,
+                                           Inheritance, internal::CallCompletion);
   friend class Publisher;
   template <typename Item>
   friend class Producer;

@@ -63,6 +63,8 @@ struct SessionConfig {
   bool checksums = true;
   // The session is both ends of a node's connection to itself.
   bool to_self = false;
+  // The session is both ends, and makes its calls for a client. They are counted only as served.
+  bool relays = false;
   // What both ends speak.
   Extensions extensions = {};
   std::shared_ptr<ZstdCodec> codec = nullptr;  // where they speak zstd

@@ -99,7 +99,7 @@ absl::Status Session::CheckOutgoing(Lane::Kind kind, uint16_t handler, size_t pa
 
 CountedCall Session::BeginCalled(uint16_t handler, const SubrouteId* subroute, size_t payload,
                                  const TraceContext& trace) {
-  if (config_.calls == nullptr) return {};
+  if (config_.calls == nullptr || config_.relays) return {};
   return Begin(config_.calls->Called(handler, subroute), payload, trace);
 }
 

@@ -22,19 +22,65 @@ OfferedHandler OfferOf(const HandlerEntry& entry) {
           .name = entry.name};
 }
 
+OfferedHandlers OfferAll(const HandlerTable& table) {
+  std::vector<const HandlerEntry*> all = table.All();
+  std::sort(all.begin(), all.end(), [](const HandlerEntry* a, const HandlerEntry* b) {
+    return a->id == b->id ? a->subroute < b->subroute : a->id.value() < b->id.value();
+  });
+  const size_t listed = std::min(all.size(), kMostOffered);
+  OfferedHandlers offered{.more = all.size() - listed};
+  for (size_t i = 0; i < listed; ++i) offered.handlers.push_back(OfferOf(*all[i]));
+  return offered;
+}
+
+OfferedHandlers OfferHandler(const HandlerTable& table, const SignatureQuery& query) {
+  for (const HandlerEntry* entry : table.All()) {
+    if (entry->id.value() == query.handler && entry->subroute == query.subroute) {
+      return {.handlers = {OfferOf(*entry)}, .signature = SignatureOf(*entry)};
+    }
+  }
+  return {};
+}
+
+OfferedHandlers OfferMessage(const KindTable* kinds, const SignatureQuery& query) {
+  const absl::StatusOr<Name> actor = Name::Parse(query.actor);
+  const Kind* const kind = kinds != nullptr && actor.ok() ? kinds->Find(*actor) : nullptr;
+  return {.signature = kind != nullptr ? SignatureOf(*kind, query.message) : std::nullopt};
+}
+
 }  // namespace
 
-absl::Status ServeOfferedHandlers(Manager& manager) {
-  return kOfferedHandlers.Register(manager, [&manager](const NoPayload&) {
-    std::vector<const HandlerEntry*> all = CoreAccess::Of(manager)->handlers().All();
-    std::sort(all.begin(), all.end(), [](const HandlerEntry* a, const HandlerEntry* b) {
-      return a->id == b->id ? a->subroute < b->subroute : a->id.value() < b->id.value();
-    });
-    const size_t told = std::min(all.size(), kMostOffered);
-    OfferedHandlers offered{.more = all.size() - told};
-    for (size_t i = 0; i < told; ++i) offered.handlers.push_back(OfferOf(*all[i]));
-    return offered;
-  });
+absl::Status ServeOfferedHandlers(Manager& manager, std::function<const KindTable*()> kinds) {
+  return kOfferedSignature.Register(
+      manager, [&manager, kinds = std::move(kinds)](const SignatureQuery& query) {
+        if (!query.actor.empty()) return OfferMessage(kinds ? kinds() : nullptr, query);
+        const HandlerTable& table = CoreAccess::Of(manager)->handlers();
+        return query.handler != 0 ? OfferHandler(table, query) : OfferAll(table);
+      });
+}
+
+Signature SignatureOf(const HandlerEntry& entry) {
+  Signature signature;
+  if (entry.types.schemas != nullptr) signature = Signature::Of(*entry.types.schemas);
+  if (entry.in_capacity == 0) signature.input = {.format = Schema::Format::kNoPayload};
+  return signature;
+}
+
+std::optional<Signature> SignatureOf(const Kind& kind, std::string_view message) {
+  for (const DeclaredMessage& declared : kind.messages) {
+    if (declared.name() == message) return Signature::Of(declared.schemas());
+  }
+  return std::nullopt;
+}
+
+std::vector<std::string> HostsOfKind(const MembershipView& view, const Name& actor) {
+  std::vector<std::string> hosts;
+  for (const Member& member : view.members) {
+    if (member.state == MemberState::kUp && !HostedKind(member, actor).empty()) {
+      hosts.push_back(member.name);
+    }
+  }
+  return hosts;
 }
 
 }  // namespace grid::internal

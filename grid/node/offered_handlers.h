@@ -5,11 +5,16 @@
 #define GRID_GRID_NODE_OFFERED_HANDLERS_H_
 
 #include <cstdint>
+#include <functional>
+#include <optional>
 #include <string>
+#include <string_view>
 #include <vector>
 
 #include "absl/status/status.h"
+#include "grid/actor/kind.h"
 #include "grid/manager.h"
+#include "handlers/handler_table.h"
 #include "handlers/internal/reserved_ids.h"
 #include "handlers/single_handler.h"
 
@@ -30,13 +35,34 @@ struct OfferedHandler {
 struct OfferedHandlers {
   std::vector<OfferedHandler> handlers = {};  // by id, then subroute: the first 10,000
   uint64_t more = 0;
-  MSGPACK_DEFINE_MAP(handlers, more);
+  std::optional<Signature> signature = {};  // of what a SignatureQuery names, if the node has that
+  MSGPACK_DEFINE_MAP(handlers, more, signature);
+};
+
+// Asks for one handler instead of the list, or for one type of message. A node of release 0.2.0 or
+// earlier ignores it, and responds with the list.
+struct SignatureQuery {
+  uint16_t handler = 0;
+  std::string subroute = {};
+  std::string actor = {};  // a name of the kind that has declared `message`
+  std::string message = {};
+  MSGPACK_DEFINE_MAP(handler, subroute, actor, message);
 };
 
 inline constexpr SingleHandler<NoPayload, OfferedHandlers> kOfferedHandlers{
     reserved::kListHandlers};
+inline constexpr SingleHandler<SignatureQuery, OfferedHandlers> kOfferedSignature{
+    reserved::kListHandlers};
 
-absl::Status ServeOfferedHandlers(Manager& manager);
+// `kinds` returns those of the node. It may be null, or return null.
+absl::Status ServeOfferedHandlers(Manager& manager,
+                                  std::function<const KindTable*()> kinds = nullptr);
+
+Signature SignatureOf(const HandlerEntry& entry);
+// Nothing if the kind has not declared that type.
+std::optional<Signature> SignatureOf(const Kind& kind, std::string_view message);
+// The members that are up and host the kind of `actor`, and so know its declared messages.
+std::vector<std::string> HostsOfKind(const MembershipView& view, const Name& actor);
 
 }  // namespace grid::internal
 

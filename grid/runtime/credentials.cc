@@ -102,14 +102,27 @@ absl::StatusOr<CallerIdentity> Credentials::CheckToken(std::string_view token,
   return of_member;
 }
 
-absl::Status Credentials::CheckCertificate(const Transport& transport,
-                                           const std::string& member) const {
+absl::StatusOr<CallerIdentity> Credentials::CheckCertificate(CallerIdentity identity,
+                                                             const Transport& transport,
+                                                             const std::string& member,
+                                                             Proof* proof) const {
   if (requires_certificate_ && !HasCertificate(transport)) {
     return absl::PermissionDeniedError("a client certificate is required");
   }
-  if (member.empty() || IsValidForMember(transport.certificate(), member)) return absl::OkStatus();
-  return absl::PermissionDeniedError(absl::StrCat("the certificate \"", transport.tls_subject(),
-                                                  "\" is not valid for the member ", member));
+  const PeerCertificate* const certificate = transport.certificate();
+  if (!member.empty() && !IsValidForMember(certificate, member)) {
+    return absl::PermissionDeniedError(absl::StrCat("the certificate \"", transport.tls_subject(),
+                                                    "\" is not valid for the member ", member));
+  }
+  proof->certificate = SharedCertificateOf(transport);
+  // The CAs may have changed since the TLS handshake.
+  if (absl::Status valid = proof->Check(); !valid.ok()) return valid;
+  // The certificate of a proxy says nothing about the callers behind it.
+  if (member.empty() && checks_member_host_ && certificate != nullptr &&
+      certificate->HasUri(kOperatorUri)) {
+    identity.role = CallerRole::kOperator;
+  }
+  return WithCertificate(std::move(identity), transport);
 }
 
 bool Credentials::IsValidForMember(const PeerCertificate* certificate,
@@ -148,12 +161,6 @@ std::vector<std::string> Credentials::Conflicts() const {
     conflicts.emplace_back("an operators' token is also a members' token, so they can be members");
   }
   return conflicts;
-}
-
-bool Credentials::ProvesOperator(const Transport& transport) const {
-  // The certificate of a proxy says nothing about the callers behind it.
-  const PeerCertificate* const certificate = transport.certificate();
-  return checks_member_host_ && certificate != nullptr && certificate->HasUri(kOperatorUri);
 }
 
 CallerIdentity WithCertificate(CallerIdentity identity, const Transport& transport) {

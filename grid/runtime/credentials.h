@@ -39,10 +39,11 @@ class Credentials {
   // which has no name yet, pass an empty `host` and `client`. The error is for the log only.
   absl::StatusOr<CallerIdentity> CheckToken(std::string_view token, std::string_view host,
                                             bool client, Proof* proof = nullptr) const;
-  // For an accepted connection. `member`: the name that it claims; empty for a client.
-  absl::Status CheckCertificate(const Transport& transport, const std::string& member) const;
-  // Whether the certificate of an accepted client makes it an operator.
-  bool ProvesOperator(const Transport& transport) const;
+  // Checks the certificate of an accepted connection, and adds what it proves to `identity`, which is
+  // that of CheckToken, and to `proof`. `member`: the name that the caller claims; empty for a client.
+  absl::StatusOr<CallerIdentity> CheckCertificate(CallerIdentity identity,
+                                                  const Transport& transport,
+                                                  const std::string& member, Proof* proof) const;
   // Whether the credentials of a client would admit it as the member `name`.
   bool WouldAdmitMember(const Caller& client, const Proof& proof, const std::string& name) const;
 

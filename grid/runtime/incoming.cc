@@ -110,11 +110,7 @@ void Incoming::OnMessage(BytesView message) {
   Activity serving = core_->serving();
   if (serving == nullptr) return;  // we have drained: Cancel comes next
   if (!member) peer = core_->AddClient(name, identity->role);
-  if (peer == nullptr) {
-    return Refuse("client-limit",
-                  absl::ResourceExhaustedError(absl::StrCat(
-                      "too many clients: the limit max_clients is ", options.limits.max_clients)));
-  }
+  if (peer == nullptr) return Refuse("client-limit", core_->TooManyClientsError());
 
   answered_ = true;
   timer_.Clear();
@@ -188,19 +184,13 @@ std::optional<CallerIdentity> Incoming::Authenticate(const ConnectRequest& reque
            std::string(identity.status().message()));
     return std::nullopt;
   }
-  proof->certificate = SharedCertificateOf(*transport_);
-  absl::Status certified =
-      core_->credentials().CheckCertificate(*transport_, client ? "" : member->host());
-  // The CAs may have changed since the TLS handshake.
-  if (certified.ok()) certified = proof->Check();
-  if (!certified.ok()) {
-    Refuse("bad-certificate", certified);
+  identity = core_->credentials().CheckCertificate(*std::move(identity), *transport_,
+                                                   client ? "" : member->host(), proof);
+  if (!identity.ok()) {
+    Refuse("bad-certificate", identity.status());
     return std::nullopt;
   }
-  if (client && core_->credentials().ProvesOperator(*transport_)) {
-    identity->role = CallerRole::kOperator;
-  }
-  return WithCertificate(*std::move(identity), *transport_);
+  return *std::move(identity);
 }
 
 void Incoming::Renew(Peer* peer, const ConnectRequest& request, const CallerIdentity& identity,

@@ -269,15 +269,22 @@ absl::Status ManagerCore::AddPeer(const std::string& host, const std::string& ad
 }
 
 std::shared_ptr<Peer> ManagerCore::AddClient(const std::string& host, CallerRole role) {
-  auto client =
-      std::make_shared<Peer>(shared_from_this(), host, loops_->Next().index(), Peer::Kind::kClient);
+  return AddClient(
+      std::make_shared<Peer>(shared_from_this(), host, loops_->Next().index(), Peer::Kind::kClient),
+      role);
+}
+
+std::shared_ptr<Peer> ManagerCore::AddClient(std::shared_ptr<Peer> client, CallerRole role) {
+  const std::string& host = client->host();
+  const size_t places = client->takes_client_place() ? 1 : 0;
   std::shared_ptr<Peer> earlier;
   {
     std::lock_guard lock(mutex_);
     const auto at = peers_.find(host);
     const bool is_free = at == peers_.end();
     const size_t beyond = role == CallerRole::kOperator ? kPlacesForOperators : 0;
-    if (is_free && clients_ >= beyond && clients_ - beyond >= options_.limits.max_clients) {
+    if (is_free && places > 0 && clients_ >= beyond &&
+        clients_ - beyond >= options_.limits.max_clients) {
       return nullptr;
     }
     if (phase_ != Phase::kRunning || (!is_free && !at->second->is_client())) {
@@ -285,13 +292,18 @@ std::shared_ptr<Peer> ManagerCore::AddClient(const std::string& host, CallerRole
       client->Shutdown(DisconnectedError("can't add another client", Delivery::kNotSent), nullptr);
     } else if (is_free) {
       peers_.emplace(host, client);
-      ++clients_;
+      clients_ += places;
     } else {
       earlier = std::exchange(at->second, client);
     }
   }
   if (earlier != nullptr) earlier->Replace(activity());
   return client;
+}
+
+absl::Status ManagerCore::TooManyClientsError() const {
+  return absl::ResourceExhaustedError(
+      absl::StrCat("too many clients: the limit max_clients is ", options_.limits.max_clients));
 }
 
 void ManagerCore::OnClientGone(Peer& client) {
@@ -301,8 +313,8 @@ void ManagerCore::OnClientGone(Peer& client) {
   const auto at = peers_.find(client.host());
   // Another one may have its place.
   if (at == peers_.end() || at->second.get() != &client) return;
+  if (client.takes_client_place()) --clients_;
   peers_.erase(at);
-  --clients_;
 }
 
 absl::Status ManagerCore::RemovePeer(const std::string& host) {
@@ -313,7 +325,7 @@ absl::Status ManagerCore::RemovePeer(const std::string& host) {
     const auto it = Locate(host);
     if (it == peers_.end()) return absl::NotFoundError(absl::StrCat(host, " is not a peer"));
     peer = it->second;
-    if (peer->is_client()) --clients_;
+    if (peer->takes_client_place()) --clients_;
     peers_.erase(it);
   }
   peer->Shutdown(DisconnectedError(absl::StrCat(host, " was removed"), Delivery::kMaybeExecuted),
@@ -408,7 +420,9 @@ std::shared_ptr<Peer> ManagerCore::FindOrMissing(const std::string& host) {
   if (Inherited()) return std::make_shared<Peer>(shared_from_this(), host, 0);  // its calls fail
   {
     std::lock_guard lock(mutex_);
-    if (const auto it = Locate(host); it != peers_.end()) return it->second;
+    const auto it = Locate(host);
+    // A call on the link of a relayed client would come back as a call of that client.
+    if (it != peers_.end() && !it->second->is_relayed()) return it->second;
   }
   if (const absl::StatusOr<std::string> name = NameOf(host); name.ok() && *name == options_.local) {
     return Self();

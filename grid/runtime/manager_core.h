@@ -71,6 +71,9 @@ class ManagerCore final : public std::enable_shared_from_this<ManagerCore> {
   // kFailedPrecondition when the manager does not run, kResourceExhausted (counted) when
   // max_pre_handshake connections are in their handshake.
   absl::StatusOr<AcceptPlace> ReserveAccept();
+  // Sets ListenRequest::find_plain for all listeners, also for those that exist. False if it was set
+  // before.
+  bool ServePlainRequests(std::function<TakePlainRequest(std::string_view path)> find);
   // Stops, then calls `stopped` on the thread that ends last; inside this call when nothing runs.
   void StopAsync(absl::AnyInvocable<void()> stopped);
   void Drain(std::chrono::milliseconds limit, absl::AnyInvocable<void()> stopped);
@@ -102,6 +105,9 @@ class ManagerCore final : public std::enable_shared_from_this<ManagerCore> {
   // Makes the Peer of a client whose Connect has been checked. It replaces an earlier one of that
   // name. Null when max_clients are connected, which the caller counts. A few more operators fit.
   std::shared_ptr<Peer> AddClient(const std::string& host, CallerRole role);
+  // The same for a Peer that has been made already.
+  std::shared_ptr<Peer> AddClient(std::shared_ptr<Peer> client, CallerRole role);
+  absl::Status TooManyClientsError() const;
   // Called by the Peer of a client when its connection has ended.
   void OnClientGone(Peer& client);
   // Begins to dial `host` as a client (GuestConnection). Null unless the manager is running.
@@ -157,6 +163,7 @@ class ManagerCore final : public std::enable_shared_from_this<ManagerCore> {
   // A share in what Stop waits for; null once everything has ended.
   Activity activity() const;
 
+  const InterceptorChain& server_interceptors() const { return *server_interceptors_; }
   // Null if there are none.
   const InterceptorChain* client_interceptors() const {
     return client_interceptors_.empty() ? nullptr : &client_interceptors_;
@@ -167,8 +174,8 @@ class ManagerCore final : public std::enable_shared_from_this<ManagerCore> {
   bool watches_credentials() const { return watches_credentials_; }
   // Whether access rules are among the server interceptors.
   bool has_rules() const { return has_rules_; }
-  // Applies the rules in force to an open stream, and logs a denial.
-  absl::Status CheckOpenStream(const Caller& caller, const CallRoute& route) const;
+  // Applies only the access rules in force, as for a stream that is open already. Logs a denial.
+  absl::Status CheckRules(const Caller& caller, const CallRoute& route) const;
   // Checks all connections and streams at the next look at the settings.
   void PlanRevocations() { revocations_due_ = true; }
   // Whether `caller`, whom the interceptors have admitted, may let the node `name` join.
@@ -261,6 +268,7 @@ class ManagerCore final : public std::enable_shared_from_this<ManagerCore> {
   size_t clients_ ABSL_GUARDED_BY(mutex_) = 0;  // of peers_
   ConnectionStats clients_gone_ ABSL_GUARDED_BY(mutex_);
   std::vector<std::unique_ptr<Listener>> listeners_ ABSL_GUARDED_BY(mutex_);
+  std::function<TakePlainRequest(std::string_view)> find_plain_ ABSL_GUARDED_BY(mutex_);
   std::shared_ptr<Adopter> adopter_ ABSL_GUARDED_BY(mutex_);  // made when first needed
   std::vector<std::shared_ptr<HandshakeGate>> gates_ ABSL_GUARDED_BY(mutex_);
   absl::flat_hash_set<Incoming*> incoming_ ABSL_GUARDED_BY(mutex_);

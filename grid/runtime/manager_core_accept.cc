@@ -60,6 +60,12 @@ ListenRequest ManagerCore::NewListenRequest() {
   request.on_accept = [weak](AcceptedTransport accepted) {
     if (const auto self = weak.lock()) self->OnAccept(std::move(accepted));
   };
+  request.find_plain = [weak](std::string_view path) -> TakePlainRequest {
+    const auto self = weak.lock();
+    if (self == nullptr) return nullptr;
+    std::lock_guard lock(self->mutex_);
+    return self->find_plain_ != nullptr ? self->find_plain_(path) : nullptr;
+  };
   request.on_refuse = [weak](HttpRefusal refusal, std::string_view detail) {
     const auto self = weak.lock();
     if (self == nullptr) return;
@@ -122,6 +128,13 @@ absl::StatusOr<uint16_t> ManagerCore::Listen(const std::string& address) {
   listeners_.push_back(*std::move(listener));
   gates_.push_back(gate);
   return port;
+}
+
+bool ManagerCore::ServePlainRequests(std::function<TakePlainRequest(std::string_view)> find) {
+  std::lock_guard lock(mutex_);
+  if (find_plain_ != nullptr) return false;
+  find_plain_ = std::move(find);
+  return true;
 }
 
 absl::StatusOr<AcceptPlace> ManagerCore::ReserveAccept() {

@@ -155,7 +155,8 @@ std::string Peer::DialedAs(const InstanceId& instance) const {
 
 void Peer::Report(PeerEvent::Kind kind, const Link& link, const absl::Status& why,
                   const Activity& activity) const {
-  if (is_self()) return;
+  // A watcher may call the peers that it learns of, and these two can't be called.
+  if (is_self() || is_relayed()) return;
   PeerEvent event{kind, link.caller(), why};
   event.peer.host = host_;  // a shared link has the name of another Peer
   core_->events().Report(std::move(event), kind_ == Kind::kGuest, activity);
@@ -202,9 +203,10 @@ void Peer::Install(Established established) {
   const ManagerOptions& options = core_->options();
   const LinkServices services = core_->services(*established.loop);
   LinkConfig config;
-  config.session.checksums = !is_self() && established.extensions.tls == 0 &&
+  config.session.checksums = !is_self() && !is_relayed() && established.extensions.tls == 0 &&
                              UsesChecksums(guest() ? guest_.name : options.local, host_);
   config.session.to_self = is_self();
+  config.session.relays = is_relayed();
   config.session.extensions = established.extensions;
   config.session.codec = services.codec;
   config.session.max_message_bytes = options.limits.max_message_bytes;
@@ -386,6 +388,11 @@ void Peer::OnPeerDraining(Link& link) {
 
 void Peer::Shutdown(const absl::Status& why, Activity activity) {
   End(why, std::move(activity), "close-shutdown");
+}
+
+void Peer::EndRelay(Activity activity) {
+  End(DisconnectedError("the client has gone", Delivery::kMaybeExecuted), std::move(activity),
+      "close-peer-closed");
 }
 
 void Peer::Replace(Activity activity) {

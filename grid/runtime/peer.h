@@ -104,8 +104,10 @@ class Peer final : public LinkOwner, public std::enable_shared_from_this<Peer> {
  public:
   // A member of the mesh, or a client of ours, which lives as long as its one connection. Or a
   // node that we dial as a client although we are a member (GuestConnection). Or our own manager,
-  // whose link has a LoopbackTransport.
-  enum class Kind { kMember, kClient, kGuest, kSelf };
+  // whose link has a LoopbackTransport. Or a client that does not speak the protocol, such as one
+  // over HTTP: its link has that transport too, and this process makes the calls for it. Or the same
+  // for one call that another member has forwarded.
+  enum class Kind { kMember, kClient, kGuest, kSelf, kRelayed, kForwarded };
   struct Guest {
     std::string name;               // that we connect under
     std::string service_name = {};  // as in DialRequest
@@ -122,7 +124,10 @@ class Peer final : public LinkOwner, public std::enable_shared_from_this<Peer> {
   const std::string& address() const { return address_; }
   void set_address(std::string address) { address_ = std::move(address); }
   bool is_self() const { return kind_ == Kind::kSelf; }
-  bool is_client() const { return kind_ == Kind::kClient; }
+  bool is_client() const { return kind_ == Kind::kClient || is_relayed(); }
+  bool is_relayed() const { return kind_ == Kind::kRelayed || kind_ == Kind::kForwarded; }
+  // Whether it counts for max_clients. A forwarded call counts where its client is connected.
+  bool takes_client_place() const { return is_client() && kind_ != Kind::kForwarded; }
   // Of its coming and going. Programs that connect for one call would fill the log.
   LogLevel level() const { return kind_ == Kind::kMember ? LogLevel::kInfo : LogLevel::kDebug; }
   // Null unless the kind is kGuest.
@@ -136,6 +141,8 @@ class Peer final : public LinkOwner, public std::enable_shared_from_this<Peer> {
   bool name_confirmed() const { return name_confirmed_.load(std::memory_order_relaxed); }
   // Ends the connection and all waiting calls, for good. Holds `activity` until that is done.
   void Shutdown(const absl::Status& why, Activity activity);
+  // The same for a relayed client that has gone.
+  void EndRelay(Activity activity);
   // The same for a client whose place another Peer has taken.
   void Replace(Activity activity);
   // Drains the connection, if there is one. Later connections ask the core. Any thread.

@@ -12,9 +12,28 @@
 #include <cerrno>
 
 #include "absl/status/status.h"
+#include "absl/strings/str_cat.h"
+#include "grid/transport/peer_certificate.h"
 #include "grid/transport/spawn.h"
+#include "grid/transport/unix_socket.h"
 
 namespace grid::internal {
+
+RemoteEnd Channel::DescribeRemoteEnd() {
+  RemoteEnd end{.address = UnixPeerOf(socket_.native_handle()), .encrypted = tls_.has_value()};
+  error_code ec;
+  const asio::ip::tcp::endpoint remote = socket_.remote_endpoint(ec);
+  if (!ec && end.address.empty()) {
+    const std::string host = remote.address().to_string();
+    end.address =
+        absl::StrCat(remote.address().is_v6() ? "[" + host + "]" : host, ":", remote.port());
+  }
+  if (end.encrypted) {
+    end.tls_subject = PeerSubject(tls_->native_handle());
+    end.certificate = PeerCertificateOf(tls_->native_handle());
+  }
+  return end;
+}
 
 asio::awaitable<std::tuple<error_code, size_t>> Channel::ReadSome(asio::mutable_buffer into) {
   if (!leftover_.empty()) co_return std::tuple(error_code(), TakeLeftover(into));

@@ -35,6 +35,7 @@
 #include "absl/status/statusor.h"
 #include "grid/transport/frame_writer.h"
 #include "grid/transport/tls_records.h"
+#include "grid/transport/transport.h"
 #include "grid/transport/uninherited.h"
 #include "serialization/bytes.h"
 
@@ -76,6 +77,9 @@ class Channel {
   executor_type get_executor() { return socket_.get_executor(); }
   Socket& socket() { return socket_; }
   TlsStream* tls() { return tls_.has_value() ? &*tls_ : nullptr; }
+
+  // Before Settle.
+  RemoteEnd DescribeRemoteEnd();
 
   // Puts bytes in front of what the next reads give: those that came behind an HTTP header.
   void Prepend(std::string bytes) {

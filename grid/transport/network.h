@@ -179,6 +179,12 @@ struct TokenVerdict {
   std::string cause;  // of a refusal, for the detail of on_refuse; the peer must not learn it
 };
 
+namespace internal {
+struct PlainRequest;
+}
+// Takes over a connection whose first request is no WebSocket upgrade (plain_request.h).
+using TakePlainRequest = std::function<void(internal::PlainRequest)>;
+
 struct ListenRequest {
   std::string address;  // "127.0.0.1:9000", "[::1]:0", ":9000", "unix:/run/a.sock"
   bool tls = false;
@@ -202,6 +208,9 @@ struct ListenRequest {
   // Web pages may connect from these sites, and from the server itself under its address or this name.
   std::vector<std::string> allowed_origins = {};
   std::string own_name = {};
+  // Called on an I/O thread for a path other than `route`. Returns the function that serves it, or
+  // null. Only for networks of sockets.
+  std::function<TakePlainRequest(std::string_view path)> find_plain = nullptr;
 };
 
 class Listener {

@@ -25,6 +25,7 @@
 #include "absl/strings/str_cat.h"
 #include "grid/base/text.h"
 #include "grid/transport/http_io.h"
+#include "grid/transport/plain_request.h"
 #include "grid/transport/spawn.h"
 #include "grid/transport/unix_socket.h"
 #include "grid/transport/websocket_transport.h"
@@ -141,6 +142,7 @@ asio::awaitable<void> ServerHandshake::Run() {
     if (!request.has_value()) co_return;
   }
   Simplify(*request);
+  if (HandOverPlain(*request)) co_return;
   std::optional<Refusal> refusal =
       request_->pick != nullptr ? HandOver(*request)
                                 : CheckUpgrade(*request, request_->route, request_->check_token);
@@ -188,6 +190,7 @@ asio::awaitable<bool> ServerHandshake::HandshakeTls() {
 asio::awaitable<std::optional<HttpRequest>> ServerHandshake::ReadRequest() {
   http::request_parser<http::empty_body> parser;
   parser.header_limit(kMaxHeaderBytes);
+  parser.body_limit(UINT64_MAX);  // the body is not read here
   const error_code ec = co_await ReadHttp(*channel_, buffer_, parser, HttpPart::kHeader);
   if (over_) co_return std::nullopt;
   if (!ec) co_return parser.release();
@@ -207,10 +210,26 @@ asio::awaitable<std::optional<HttpRequest>> ServerHandshake::ReadRequest() {
   co_return std::nullopt;
 }
 
+bool ServerHandshake::HandOverPlain(HttpRequest& request) {
+  const std::string_view path = PathOf(request);
+  // The server that has accepted an adopted connection may have read its body.
+  if (adopted_ != nullptr || request_->find_plain == nullptr || path == request_->route)
+    return false;
+  const TakePlainRequest take = request_->find_plain(path);
+  if (take == nullptr) return false;
+  over_ = true;
+  timer_.Clear();
+  take({.listener = request_,
+        .io = &io_,
+        .channel = std::move(channel_),
+        .header = std::move(request),
+        .leftover = std::string(static_cast<const char*>(buffer_.data().data()), buffer_.size()),
+        .admission = std::move(admission_)});
+  return true;
+}
+
 std::optional<Refusal> ServerHandshake::HandOver(HttpRequest& request) {
-  std::string_view path(request.target().data(), request.target().size());
-  path = path.substr(0, path.find('?'));
-  const absl::StatusOr<TakeConnection> take = request_->pick(path);
+  const absl::StatusOr<TakeConnection> take = request_->pick(PathOf(request));
   if (absl::IsResourceExhausted(take.status())) {
     return Refusal{HttpRefusal::kTooMany, http::status::service_unavailable,
                    "too many connections before their handshake; try again"};

@@ -34,7 +34,7 @@ class ServerHandshake final : public std::enable_shared_from_this<ServerHandshak
                   Channel::Socket socket, Admission admission,
                   std::shared_ptr<AdoptedConnection> adopted);
 
-  // Ends in on_accept, on_refuse or a function that `pick` has chosen; in none of them after Abort.
+  // Ends in on_accept, on_refuse or a function of `pick` or `find_plain`; in none after Abort.
   void Start();
   // Closes the connection; nothing is called any more.
   void Abort();
@@ -45,6 +45,8 @@ class ServerHandshake final : public std::enable_shared_from_this<ServerHandshak
   asio::awaitable<bool> HandshakeTls();
   // The request header, or nothing when the connection was refused.
   asio::awaitable<std::optional<HttpRequest>> ReadRequest();
+  // Gives the connection to the function that `find_plain` returns; false if there is none.
+  bool HandOverPlain(HttpRequest& request);
   // Gives the connection to the function that `pick` chooses; a refusal when it chooses none.
   std::optional<Refusal> HandOver(HttpRequest& request);
   asio::awaitable<void> Answer(const Refusal& refusal);

@@ -87,6 +87,14 @@ class PeerCertificate : public std::enable_shared_from_this<PeerCertificate> {
   virtual bool IsTrusted() const { return true; }
 };
 
+// What a socket and its TLS session show of the other end.
+struct RemoteEnd {
+  std::string address = {};      // "127.0.0.1:4711"
+  std::string tls_subject = {};  // empty without a certificate
+  std::shared_ptr<const PeerCertificate> certificate = nullptr;
+  bool encrypted = false;
+};
+
 class Transport {
  public:
   virtual ~Transport() = default;

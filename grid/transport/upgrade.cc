@@ -72,6 +72,11 @@ std::string OriginForm(std::string_view target) {
   return absl::StrCat(target.starts_with('/') ? "" : "/", Piece(target));
 }
 
+std::string_view PathOf(const HttpRequest& request) {
+  const std::string_view target = View(request.target());
+  return target.substr(0, target.find('?'));
+}
+
 void Simplify(HttpRequest& request) {
   Join(request, http::field::connection);
   Join(request, http::field::upgrade);
@@ -93,11 +98,14 @@ std::string_view BearerToken(const HttpRequest& request) {
 std::optional<Refusal> CheckUpgrade(
     const HttpRequest& request, std::string_view route,
     const std::function<TokenVerdict(std::string_view)>& check_token) {
-  std::string_view path = View(request.target());
-  path = path.substr(0, path.find('?'));
-  if (path != route) {
+  if (PathOf(request) != route) {
+    const bool may_be_a_call =
+        request.method() == http::verb::post || PathOf(request).starts_with("/openapi");
     return Refusal{HttpRefusal::kBadPath, http::status::not_found,
-                   absl::StrCat("nothing here; the grid is at ", Piece(route))};
+                   may_be_a_call
+                       ? "nothing here; calls over HTTP must be enabled (--http-calls), and have "
+                         "the paths /call/HANDLER, /actor/NAME/MESSAGE and /openapi.json"
+                       : absl::StrCat("nothing here; the grid is at ", Piece(route))};
   }
   if (request.method() != http::verb::get) {
     return Refusal{HttpRefusal::kBadMethod, http::status::method_not_allowed,

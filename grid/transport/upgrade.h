@@ -30,6 +30,9 @@ struct Refusal {
 // Path and query of a request's target. A proxy may name the whole URL (RFC 9112, 3.2.2).
 std::string OriginForm(std::string_view target);
 
+// The target without its query.
+std::string_view PathOf(const HttpRequest& request);
+
 // Where HTTP allows several spellings, sets the one that most clients use and Beast expects.
 void Simplify(HttpRequest& request);
 

@@ -24,9 +24,7 @@
 #include "grid/loop/loop_timer.h"
 #include "grid/transport/frame_reader.h"
 #include "grid/transport/frame_writer.h"
-#include "grid/transport/peer_certificate.h"
 #include "grid/transport/placed_message.h"
-#include "grid/transport/unix_socket.h"
 
 namespace grid::internal {
 namespace {
@@ -421,20 +419,8 @@ class TransportCore final : public std::enable_shared_from_this<TransportCore> {
 
 WebSocketTransport::WebSocketTransport(std::unique_ptr<Channel> channel, WebSocketRole role,
                                        asio::io_context& io, std::shared_ptr<Clock> clock,
-                                       const TransportLimits& limits) {
-  error_code ec;
-  const asio::ip::tcp::endpoint remote = channel->socket().remote_endpoint(ec);
-  remote_address_ = UnixPeerOf(channel->socket().native_handle());
-  if (!ec && remote_address_.empty()) {
-    remote_address_ = remote.address().is_v6()
-                          ? absl::StrCat("[", remote.address().to_string(), "]:", remote.port())
-                          : absl::StrCat(remote.address().to_string(), ":", remote.port());
-  }
-  encrypted_ = channel->tls() != nullptr;
-  if (encrypted_) {
-    tls_subject_ = PeerSubject(channel->tls()->native_handle());
-    certificate_ = PeerCertificateOf(channel->tls()->native_handle());
-  }
+                                       const TransportLimits& limits)
+    : remote_(channel->DescribeRemoteEnd()) {
   core_ = std::make_shared<TransportCore>(std::move(channel), role, io, std::move(clock), limits);
   core_->Init();
 }

@@ -35,26 +35,23 @@ class WebSocketTransport final : public Transport {
   bool CanWriteInParts() const override { return CanGather(); }
   bool WriteGathered(std::span<const MessageParts> messages) override;
   bool CanGather() const override;
-  bool CanSplice() const override { return !encrypted_ && CanGather(); }
+  bool CanSplice() const override { return !remote_.encrypted && CanGather(); }
   bool WriteDirectly(MutableBytes message, absl::FunctionRef<void()> unlock) override;
   // A TLS session can't be read and written by two threads at once.
-  bool CanWriteDirectly() const override { return !encrypted_; }
+  bool CanWriteDirectly() const override { return !remote_.encrypted; }
   void StopMasking() override;
   void Close(CloseCode code, std::string_view reason) override;
   uint64_t write_progress() const override;
   std::chrono::microseconds round_trip() const override;
-  const std::string& remote_address() const override { return remote_address_; }
-  const std::string& tls_subject() const override { return tls_subject_; }
-  bool encrypted() const override { return encrypted_; }
-  const PeerCertificate* certificate() const override { return certificate_.get(); }
+  const std::string& remote_address() const override { return remote_.address; }
+  const std::string& tls_subject() const override { return remote_.tls_subject; }
+  bool encrypted() const override { return remote_.encrypted; }
+  const PeerCertificate* certificate() const override { return remote_.certificate.get(); }
 
  private:
   // Outlives this object for as long as Asio holds operations of it.
   std::shared_ptr<TransportCore> core_;
-  std::string remote_address_;
-  std::string tls_subject_;
-  bool encrypted_ = false;
-  std::shared_ptr<const PeerCertificate> certificate_;
+  const RemoteEnd remote_;
 };
 
 }  // namespace grid::internal

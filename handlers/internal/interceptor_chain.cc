@@ -46,6 +46,7 @@ constexpr OwnHandler kOwnHandlers[] = {
     {reserved::kReload, kReload, true},
     {reserved::kListHandlers, kStatus},
     {reserved::kConnections, kStatus, true},
+    {reserved::kForward, kSend, true},
 };
 
 const OwnHandler* FindOwn(HandlerId handler, std::string_view subroute) {

@@ -37,9 +37,10 @@ inline constexpr HandlerId kOperate = Own(248);  // any operation of gridnode
 inline constexpr HandlerId kReload = Own(249);   // gridnode's settings
 inline constexpr HandlerId kListHandlers = Own(250);
 inline constexpr HandlerId kConnections = Own(251);  // list connections, or close one
+inline constexpr HandlerId kForward = Own(252);      // a request that a member makes for its client
 
 constexpr bool Contains(HandlerId id) {
-  return id.value() >= kRenewLease.value() && id.value() <= kConnections.value();
+  return id.value() >= kRenewLease.value() && id.value() <= kForward.value();
 }
 
 }  // namespace grid::internal::reserved

@@ -42,7 +42,7 @@ grid_optional(Libedit "gridctl shell has no line editing, history or completion"
 # Protobuf 22 and later need their own package file, which knows their dependencies.
 find_package(Protobuf CONFIG QUIET)
 if(NOT Protobuf_FOUND)
-  grid_optional(Protobuf "no protoc-gen-grid")
+  grid_optional(Protobuf "no protoc-gen-grid, and no JSON for messages of Protocol Buffers")
 endif()
 
 set(grid_has_programs OFF)

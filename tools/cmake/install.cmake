@@ -1,7 +1,7 @@
 # What cmake --install puts where; all paths below the prefix, which may be moved afterwards.
 #   include/grid-rpc/   the headers, included as "grid/manager.h", "handlers/...", "serialization/..."
 #   include/grid-rpc/third_party/   msgpack-c's, if the system has none of its own
-#   lib/                libgrid.a libgrid.so libgrid_rpc.a libgrid_admin.a libgrid_testing.a
+#   lib/                libgrid.a libgrid.so libgrid_rpc.a libgrid_admin.a libgrid_http.a libgrid_testing.a
 #   lib/cmake/grid/     find_package(grid); gridConfig.cmake.in lists the targets
 #   lib/pkgconfig/      grid.pc (libgrid.so) and grid-static.pc (libgrid.a)
 #   bin/                gridnode gridctl protoc-gen-grid
@@ -18,7 +18,8 @@ set_target_properties(grid_testing PROPERTIES EXPORT_NAME testing)
 set_target_properties(grid_rpc PROPERTIES EXPORT_NAME rpc)
 set_target_properties(grid_admin PROPERTIES EXPORT_NAME admin)
 set_target_properties(grid_plugin PROPERTIES EXPORT_NAME plugin)
-set(libraries grid grid_rpc grid_admin grid_plugin grid_testing grid_usage)
+set_target_properties(grid_http PROPERTIES EXPORT_NAME http)
+set(libraries grid grid_rpc grid_admin grid_http grid_plugin grid_testing grid_usage)
 if(TARGET grid_shared)
   list(APPEND libraries grid_shared)
 endif()

@@ -11,7 +11,7 @@ file(
   "${grid_source_dir}/grid/*.h"
 )
 # The inside of the library goes along only where a public header shows it.
-list(FILTER pending EXCLUDE REGEX "^grid/(admin|loop|mux|node|runtime|transport)/|/internal/")
+list(FILTER pending EXCLUDE REGEX "^grid/(admin|http|json|loop|mux|node|runtime|transport)/|/internal/")
 list(APPEND pending grid/transport/loop_timer.h)
 
 set(headers ${pending})

@@ -76,8 +76,8 @@ set(CPACK_DEBIAN_PROTOC-GEN-GRID_PACKAGE_DEPENDS
     "libgrid-dev (= ${PROJECT_VERSION}), libprotobuf-dev, protobuf-compiler"
 )
 if(grid_has_programs)
-  # For grid::admin.
-  set(CPACK_DEBIAN_LIBGRID-DEV_PACKAGE_RECOMMENDS libyaml-cpp-dev)
+  # For grid::admin and grid::http.
+  set(CPACK_DEBIAN_LIBGRID-DEV_PACKAGE_RECOMMENDS "libyaml-cpp-dev, libprotobuf-dev")
 endif()
 # For the test kit's probe.h.
 set(CPACK_DEBIAN_LIBGRID-DEV_PACKAGE_SUGGESTS libgtest-dev)

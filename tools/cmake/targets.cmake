@@ -70,11 +70,24 @@ endfunction()
 # libgrid.so.
 function(grid_layer name)
   cmake_parse_arguments(arg "" "" "SOURCES" ${ARGN})
-  list(REMOVE_ITEM arg_SOURCES ${grid_message_path} ${grid_letter_path})
+  list(REMOVE_ITEM arg_SOURCES ${grid_letter_path})
   grid_unite(sources ${name} ${arg_SOURCES})
   add_library(${name} OBJECT ${sources})
   target_link_libraries(${name} PRIVATE grid_usage ${grid_private})
   grid_position_independent(${name})
+endfunction()
+
+# grid_add_unit(<layer> <name> <file>...): with GRID_UNITE these files are compiled as one, across their
+# folders, except those of the message path. Names at file scope must differ among all of them.
+function(grid_add_unit layer name)
+  set(files ${ARGN})
+  if(GRID_UNITE)
+    list(REMOVE_ITEM files ${grid_message_path})
+    string(REPLACE "${PROJECT_SOURCE_DIR}/" "" included "${files}")
+    set(files "${CMAKE_CURRENT_BINARY_DIR}/united/${name}.cc")
+    grid_write_unit("${files}" ${included})
+  endif()
+  target_sources(${layer} PRIVATE ${files})
 endfunction()
 
 # grid_library(<name> SOURCES <file>... LINK <library>...): a static library.

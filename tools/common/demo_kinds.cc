@@ -114,7 +114,8 @@ absl::StatusOr<KindTable> DemoKinds(const std::string& realm) {
       return absl::InvalidArgumentError(
           absl::StrCat("realm ", realm, ": not one segment of a name"));
     }
-    const absl::Status added = table.Add({.path = *std::move(path), .factory = factory});
+    const absl::Status added =
+        table.Add({.path = *std::move(path), .factory = factory, .messages = {kDemoMessage}});
     if (!added.ok()) return added;
   }
   return table;

@@ -158,9 +158,9 @@ absl::Status PackIfTyped(BenchPayload& payload, Client& client, const BenchFlags
   HandlerFlags handler;
   handler.id = flags.handler;
   handler.subroute = flags.subroute;
-  const bool typed = !flags.client.member && payload.LooksLikeJson() &&
-                     TakesMessagePack(client, flags.client, handler);
-  return typed ? payload.PackJson() : absl::OkStatus();
+  if (!payload.LooksLikeJson()) return absl::OkStatus();
+  absl::StatusOr<TypedPayloads> payloads = AskPayloads(client, flags.client, handler, {});
+  return payloads.ok() ? payload.PackJson(*std::move(payloads)) : payloads.status();
 }
 
 bool PrintMeasured(const BenchResult& result, const BenchFlags& flags) {

@@ -8,8 +8,6 @@
 #include "absl/strings/str_replace.h"
 #include "serialization/codec.h"
 #include "serialization/messagepack.h"
-#include "tools/common/any_message.h"
-#include "tools/gridctl/offered.h"
 
 namespace grid::tools {
 namespace {
@@ -22,12 +20,10 @@ std::string WithNumber(const std::string& text, uint64_t number) {
   return absl::StrReplaceAll(text, {{kNumber, absl::StrCat(number)}});
 }
 
-absl::StatusOr<std::string> PackedJson(const std::string& text) {
-  const absl::StatusOr<std::optional<AnyMessage>> message = TypedPayload(text);
-  if (!message.ok()) return message.status();
-  Buffer packed;
-  if (absl::Status status = Encode(*message, packed); !status.ok()) return status;
-  return std::string(AsText(packed.view()));
+absl::StatusOr<std::string> PackedJson(const TypedPayloads& payloads, const std::string& text) {
+  const absl::StatusOr<Buffer> packed = payloads.EncodeRequest(text);
+  if (!packed.ok()) return internal::PayloadError("--payload", packed.status());
+  return std::string(AsText(packed->view()));
 }
 
 }  // namespace
@@ -40,13 +36,18 @@ bool BenchPayload::LooksLikeJson() const {
   return std::all_of(texts_.begin(), texts_.end(), BeginsLikeJson);
 }
 
-absl::Status BenchPayload::PackJson() {
+absl::Status BenchPayload::PackJson(TypedPayloads payloads) {
+  const auto is_json = [&](const std::string& text) {
+    return payloads.IsJson(numbered_ ? WithNumber(text, 0) : text);
+  };
+  if (!std::all_of(texts_.begin(), texts_.end(), is_json)) return absl::OkStatus();
   for (std::string& text : texts_) {
-    absl::StatusOr<std::string> packed = PackedJson(numbered_ ? WithNumber(text, 0) : text);
+    absl::StatusOr<std::string> packed =
+        PackedJson(payloads, numbered_ ? WithNumber(text, 0) : text);
     if (!packed.ok()) return packed.status();
     if (!numbered_) text = *std::move(packed);
   }
-  pack_each_ = numbered_;
+  if (numbered_) pack_each_ = std::move(payloads);
   return absl::OkStatus();
 }
 
@@ -56,7 +57,7 @@ std::string_view BenchPayload::Next(std::string* room) const {
   const std::string& text = texts_[number % texts_.size()];
   if (!numbered_) return text;
   *room = WithNumber(text, number);
-  if (pack_each_) *room = PackedJson(*room).value_or(*room);
+  if (pack_each_.has_value()) *room = PackedJson(*pack_each_, *room).value_or(*room);
   return *room;
 }
 

@@ -5,11 +5,13 @@
 #include <atomic>
 #include <cstddef>
 #include <cstdint>
+#include <optional>
 #include <string>
 #include <string_view>
 #include <vector>
 
 #include "absl/status/status.h"
+#include "tools/gridctl/typed_payloads.h"
 
 namespace grid::tools {
 
@@ -22,8 +24,8 @@ class BenchPayload {
 
   // Whether each text begins as JSON does.
   bool LooksLikeJson() const;
-  // From now on they are sent as MessagePack. kInvalidArgument: one is no JSON.
-  absl::Status PackJson();
+  // From now on they are converted, if `payloads` take them for JSON. kInvalidArgument: one does not fit.
+  absl::Status PackJson(TypedPayloads payloads);
 
   // Of the next request. `room` keeps a text that had to be put together. Thread-safe.
   std::string_view Next(std::string* room) const;
@@ -31,7 +33,7 @@ class BenchPayload {
  private:
   std::vector<std::string> texts_;
   const bool numbered_;
-  bool pack_each_ = false;  // once it has its number
+  std::optional<TypedPayloads> pack_each_;  // once it has its number
   mutable std::atomic<uint64_t> next_{0};
 };
 

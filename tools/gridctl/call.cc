@@ -2,14 +2,11 @@
 #include <CLI/CLI.hpp>
 #include <boost/asio/use_future.hpp>
 #include <memory>
-#include <optional>
 #include <string>
 
-#include "grid/admin/report/json_text.h"
 #include "grid/base/read_file.h"
 #include "handlers/requester.h"
 #include "handlers/single_handler.h"
-#include "tools/common/any_message.h"
 #include "tools/gridctl/client.h"
 #include "tools/gridctl/command.h"
 #include "tools/gridctl/offered.h"
@@ -27,12 +24,10 @@ struct CallFlags {
   std::string payload_file;
   bool has_payload = false;
   bool typed = false;
+  SchemaFlags schema;
   bool raw = false;
   bool json = false;
 };
-
-// What a typed handler takes and gives, whatever its types.
-using Typed = std::optional<AnyMessage>;
 
 RequestOptions OptionsOf(Client& client, const CallFlags& flags, const HandlerMeta& meta) {
   return {.timeout = admin::DurationOr(flags.client.timeout_text, kDefaultTimeout),
@@ -47,20 +42,18 @@ int FailedCall(const absl::Status& status, const CallFlags& flags) {
   return FailCall(status);
 }
 
-// Nodes of version 1, which need --member, are not asked for their types.
-bool MayBeJson(const CallFlags& flags) {
-  return !flags.raw && !flags.client.member && BeginsLikeJson(flags.payload);
-}
-
-int CallTyped(const Requester& to, const CallFlags& flags, const RequestOptions& options) {
-  const SingleHandler<Typed, Typed> handler{HandlerId{flags.handler.id}};
-  const absl::StatusOr<Typed> request = TypedPayload(flags.has_payload ? flags.payload : "null");
-  if (!request.ok()) return Fail(request.status());
-  const absl::StatusOr<Typed> reply = handler.CallBlocking(to, *request, options);
-  if (!reply.ok()) return FailedCall(reply.status(), flags);
-  const boost::json::value value = ToJson(*reply);
-  const bool printed = flags.json ? PrintJson(boost::json::object{{"reply", value}})
-                                  : PrintLine(admin::SerializeJson(value));
+int CallTyped(const Requester& to, const CallFlags& flags, const RequestOptions& options,
+              const TypedPayloads& payloads) {
+  absl::StatusOr<Buffer> request =
+      payloads.EncodeRequest(flags.has_payload ? flags.payload : "null");
+  if (!request.ok()) return Fail(internal::PayloadError("--payload", request.status()));
+  const absl::StatusOr<Buffer> reply =
+      to.RequestBlocking(HandlerId{flags.handler.id}, *std::move(request), options);
+  const absl::StatusOr<std::string> line =
+      reply.ok() ? payloads.DecodeResponse(*reply) : reply.status();
+  if (!line.ok()) return FailedCall(line.status(), flags);
+  const bool printed =
+      flags.json ? PrintJson(boost::json::object{{"reply", AsJsonValue(*line)}}) : PrintLine(*line);
   return printed ? 0 : CantWrite();
 }
 
@@ -93,9 +86,14 @@ int RunCall(CallFlags flags) {
   const Requester& to =
       flags.handler.subroute.empty() ? static_cast<const Requester&>(peer) : subroute;
   const RequestOptions options = OptionsOf(**client, flags, *meta);
-  const bool typed =
-      flags.typed || (MayBeJson(flags) && TakesMessagePack(**client, flags.client, flags.handler));
-  if (typed) return CallTyped(to, flags, options);
+  const bool typed = flags.typed || flags.schema.canonical || flags.schema.print;
+  if (typed || (!flags.raw && BeginsLikeJson(flags.payload))) {
+    const absl::StatusOr<TypedPayloads> payloads =
+        AskPayloads(**client, flags.client, flags.handler, flags.schema);
+    if (!payloads.ok()) return Fail(payloads.status());
+    if (flags.schema.print) return payloads->PrintSchemas();
+    if (typed || payloads->IsJson(flags.payload)) return CallTyped(to, flags, options, *payloads);
+  }
   const absl::StatusOr<Buffer> reply =
       to.Request(HandlerId{flags.handler.id},
                  flags.has_payload ? AsBytes(flags.payload) : BytesView(), options,
@@ -121,9 +119,11 @@ void AddCall(CLI::App& app, Command* chosen) {
                                        "print the response's bytes without a trailing newline");
   command
       ->add_flag("--typed", flags->typed,
-                 "for a typed handler: convert the payload from JSON to MessagePack, and the "
+                 "for a typed handler: convert the payload from JSON by its schema, and the "
                  "response back; implied by a JSON object, array or quoted string")
       ->excludes(raw);
+  AddSchemaFlags(*command, &flags->schema);
+  command->get_option("--canonical")->excludes(raw);
   AddJsonFlag(*command, &flags->json, "print a JSON object: nil, size, payload_hex, text")
       ->excludes(raw);
   command->get_option("--output")->excludes(raw);

@@ -10,12 +10,33 @@
 #include "grid/actor/gather.h"
 #include "grid/actor/publisher.h"
 #include "grid/actor/recipients.h"
-#include "grid/admin/report/json_text.h"
 #include "grid/admin/settings/command_line.h"
 #include "tools/common/demo_kinds.h"
 #include "tools/gridctl/command.h"
 #include "tools/gridctl/mesh_client.h"
 #include "tools/gridctl/output.h"
+#include "tools/gridctl/typed_payloads.h"
+
+namespace grid {
+namespace tools {
+// A message or a response as it travels, whatever its format is.
+struct EncodedValue {
+  std::string bytes = {};
+};
+}  // namespace tools
+
+template <>
+struct Codec<tools::EncodedValue> {
+  static absl::Status Encode(const tools::EncodedValue& value, Buffer& out) {
+    out.Append(AsBytes(value.bytes));
+    return absl::OkStatus();
+  }
+  static absl::Status Decode(BytesView bytes, tools::EncodedValue& value, const DecodeLimits&) {
+    value.bytes = AsText(bytes);
+    return absl::OkStatus();
+  }
+};
+}  // namespace grid
 
 namespace grid::tools {
 namespace {
@@ -33,9 +54,19 @@ struct MessageFlags {
   uint32_t first = 0;  // 0: not said
   std::string acknowledge = "processed";
   bool json = false;
+  SchemaFlags schema;
 };
 
-using Answered = std::optional<AnyMessage>;
+// What a command sends, and how it reads the responses.
+struct OutgoingMessage {
+  absl::StatusOr<std::string> JsonOf(const EncodedValue& response) const {
+    return payloads.DecodeResponse(Buffer::CopyOf(response.bytes));
+  }
+
+  MessageType<EncodedValue, EncodedValue> type;
+  EncodedValue value;
+  TypedPayloads payloads;
+};
 
 // Whom a command means, and how: what its flags say, checked.
 struct Addressed {
@@ -71,7 +102,26 @@ absl::StatusOr<Addressed> AddressOf(const MessageFlags& flags, Routing otherwise
   return to;
 }
 
-// Runs `verb`(mesh, recipients, type, message), once whoever is meant is connected.
+// Asks a connected member that hosts the kind of the first holder, or else of the path.
+absl::StatusOr<TypedPayloads> AskKind(MeshClient& mesh, const MessageFlags& flags,
+                                      const std::vector<Entry>& holders) {
+  constexpr std::chrono::milliseconds kQueryTimeout{2'000};
+  const absl::StatusOr<Name> actor =
+      holders.empty() ? Name::Parse(flags.path) : holders.front().name;
+  Connection host;
+  if (actor.ok()) {
+    for (const std::string& member : internal::HostsOfKind(*mesh.members().View(), *actor)) {
+      if (host.state() != ConnectionState::kConnected) host = mesh.manager().Connection(member);
+    }
+  }
+  if (host.peer() == nullptr && (flags.schema.print || flags.schema.canonical)) {
+    return absl::NotFoundError("there is no schema: no member hosts a kind for " + flags.path);
+  }
+  return TypedPayloads::Ask(host, {.actor = actor.ok() ? actor->text() : "", .message = flags.type},
+                            flags.schema, std::min(mesh.timeout(), kQueryTimeout));
+}
+
+// Runs `verb`(recipients, message), once the members of the targets are connected.
 template <typename Verb>
 int Run(const MessageFlags& flags, Targets targets, Verb verb) {
   absl::StatusOr<Addressed> to =
@@ -96,7 +146,14 @@ int Run(const MessageFlags& flags, Targets targets, Verb verb) {
   to->policy.deadline = (*mesh)->timeout();
   const Recipients recipients =
       (*mesh)->actors().To(std::move(to->selector), std::move(to->routing), to->policy);
-  return verb(recipients, AnyMessageType(flags.type), AnyMessage::FromText(flags.message));
+  absl::StatusOr<TypedPayloads> payloads = AskKind(**mesh, flags, *holders);
+  if (!payloads.ok()) return Fail(payloads.status());
+  if (flags.schema.print) return payloads->PrintSchemas();
+  const absl::StatusOr<Buffer> encoded = payloads->EncodeMessage(flags.message);
+  if (!encoded.ok()) return Fail(internal::PayloadError("MSG", encoded.status()));
+  return verb(recipients, OutgoingMessage{MessageType<EncodedValue, EncodedValue>(flags.type),
+                                          {std::string(AsText(encoded->view()))},
+                                          *std::move(payloads)});
 }
 
 // Flags that don't fit together are found by the library only.
@@ -112,87 +169,78 @@ json::object FromTarget(const Target& target) {
 }
 
 int RunSend(const MessageFlags& flags) {
-  return Run(flags, Targets::kOne,
-             [&](const Recipients& to, const AnyMessageType& type, const Answered& message) {
-               const absl::Status sent = to.Send(type, message, asio::use_future).get();
-               if (!sent.ok()) return FailVerb(sent, flags.json);
-               const bool printed =
-                   flags.json ? PrintJson(json::object{{"acknowledged", flags.acknowledge}})
-                              : PrintLine(flags.acknowledge);
-               return printed ? 0 : CantWrite();
-             });
+  return Run(flags, Targets::kOne, [&](const Recipients& to, const OutgoingMessage& message) {
+    const absl::Status sent = to.Send(message.type, message.value, asio::use_future).get();
+    if (!sent.ok()) return FailVerb(sent, flags.json);
+    const bool printed = flags.json ? PrintJson(json::object{{"acknowledged", flags.acknowledge}})
+                                    : PrintLine(flags.acknowledge);
+    return printed ? 0 : CantWrite();
+  });
 }
 
 int RunAsk(const MessageFlags& flags) {
-  return Run(flags, Targets::kOne,
-             [&](const Recipients& to, const AnyMessageType& type, const Answered& message) {
-               const absl::StatusOr<Answer<Answered>> answer =
-                   to.Call(type, message, asio::use_future).get();
-               if (!answer.ok()) return FailVerb(answer.status(), flags.json);
-               const json::value value = ToJson(answer->value);
-               if (flags.json) {
-                 json::object out = FromTarget(answer->from);
-                 out["answer"] = value;
-                 return PrintJson(out) ? 0 : CantWrite();
-               }
-               return PrintLine(admin::SerializeJson(value)) ? 0 : CantWrite();
-             });
+  return Run(flags, Targets::kOne, [&](const Recipients& to, const OutgoingMessage& message) {
+    const absl::StatusOr<Answer<EncodedValue>> answer =
+        to.Call(message.type, message.value, asio::use_future).get();
+    if (!answer.ok()) return FailVerb(answer.status(), flags.json);
+    const absl::StatusOr<std::string> line = message.JsonOf(answer->value);
+    if (!line.ok()) return FailVerb(line.status(), flags.json);
+    if (flags.json) {
+      json::object out = FromTarget(answer->from);
+      out["answer"] = AsJsonValue(*line);
+      return PrintJson(out) ? 0 : CantWrite();
+    }
+    return PrintLine(*line) ? 0 : CantWrite();
+  });
 }
 
-bool PrintResult(const TargetResult<Answered>& result, bool as_json) {
+bool PrintResult(const Target& target, const absl::StatusOr<std::string>& response, bool as_json) {
   if (as_json) {
-    json::object out = FromTarget(result.target);
-    if (result.value.ok()) {
-      out["answer"] = ToJson(*result.value);
+    json::object out = FromTarget(target);
+    if (response.ok()) {
+      out["answer"] = AsJsonValue(*response);
     } else {
-      for (auto& item : ErrorToJson(result.value.status())) out[item.key()] = item.value();
+      for (auto& item : ErrorToJson(response.status())) out[item.key()] = item.value();
     }
     return PrintJson(out);
   }
-  std::string line = absl::StrCat(result.target.ToString(), "  ");
-  if (result.value.ok()) {
-    line += admin::SerializeJson(ToJson(*result.value));
-  } else {
-    const absl::Status& status = result.value.status();
-    absl::StrAppend(&line, "error: ", status.message(), " (",
-                    std::string(DeliveryName(DeliveryOf(status))), ")");
-  }
-  return PrintLine(line);
+  if (response.ok()) return PrintLine(absl::StrCat(target.ToString(), "  ", *response));
+  return PrintLine(absl::StrCat(target.ToString(), "  error: ", response.status().message(), " (",
+                                std::string(DeliveryName(DeliveryOf(response.status()))), ")"));
 }
 
 int RunGather(const MessageFlags& flags) {
-  return Run(flags, Targets::kAll,
-             [&](const Recipients& to, const AnyMessageType& type, const Answered& message) {
-               Gathering<Answered> gathering = to.Gather(type, message);
-               size_t asked = 0, answered = 0;
-               for (;;) {
-                 const Gathering<Answered>::Result next = gathering.Next(asio::use_future).get();
-                 if (!next.ok()) return FailVerb(next.status(), flags.json);
-                 if (!next->has_value()) break;
-                 ++asked;
-                 if ((*next)->value.ok()) ++answered;
-                 if (!PrintResult(**next, flags.json)) return CantWrite();
-               }
-               admin::PrintError("gridctl",
-                                 asked == 0 ? absl::StrCat("no actor at ", flags.path)
+  return Run(flags, Targets::kAll, [&](const Recipients& to, const OutgoingMessage& message) {
+    Gathering<EncodedValue> gathering = to.Gather(message.type, message.value);
+    size_t asked = 0, answered = 0;
+    for (;;) {
+      const Gathering<EncodedValue>::Result next = gathering.Next(asio::use_future).get();
+      if (!next.ok()) return FailVerb(next.status(), flags.json);
+      if (!next->has_value()) break;
+      ++asked;
+      const absl::StatusOr<EncodedValue>& value = (*next)->value;
+      const auto response = value.ok() ? message.JsonOf(*value) : value.status();
+      if (response.ok()) ++answered;
+      if (!PrintResult((*next)->target, response, flags.json)) return CantWrite();
+    }
+    admin::PrintError("gridctl", asked == 0 ? absl::StrCat("no actor at ", flags.path)
                                             : absl::StrCat(answered, " of ", asked, " answered"));
-               return answered > 0 ? 0 : admin::kExitFailure;
-             });
+    return answered > 0 ? 0 : admin::kExitFailure;
+  });
 }
 
 int RunPub(const MessageFlags& flags) {
-  return Run(flags, Targets::kAll,
-             [&](const Recipients& to, const AnyMessageType& type, const Answered& message) {
-               const absl::StatusOr<PublishReport> report =
-                   Publisher(to).Publish(type, message, asio::use_future).get();
-               if (!report.ok()) return FailVerb(report.status(), flags.json);
-               const bool printed =
-                   flags.json ? PrintJson({{"reached", report->reached.size()},
-                                           {"failed", report->failed.size()}})
-                              : PrintLine(absl::StrCat(report->reached.size(), " reached"));
-               if (!printed) return CantWrite();
-               return report->failed.empty() ? 0 : FailCall(report->status());
-             });
+  return Run(flags, Targets::kAll, [&](const Recipients& to, const OutgoingMessage& message) {
+    const absl::StatusOr<PublishReport> report =
+        Publisher(to).Publish(message.type, message.value, asio::use_future).get();
+    if (!report.ok()) return FailVerb(report.status(), flags.json);
+    const bool printed =
+        flags.json
+            ? PrintJson({{"reached", report->reached.size()}, {"failed", report->failed.size()}})
+            : PrintLine(absl::StrCat(report->reached.size(), " reached"));
+    if (!printed) return CantWrite();
+    return report->failed.empty() ? 0 : FailCall(report->status());
+  });
 }
 
 // What all of them take.
@@ -205,9 +253,12 @@ CLI::App* AddMessage(CLI::App& app, const char* name, const char* help, MessageF
       ->required();
   command
       ->add_option("MSG", flags->message,
-                   "the message as JSON, or else taken as a string; sent as MessagePack")
+                   "the message as JSON, or else taken as a string; converted by the schema that "
+                   "the kind has "
+                   "declared, otherwise to MessagePack")
       ->required();
   command->add_option("--type", flags->type, "registered name of its type")->capture_default_str();
+  AddSchemaFlags(*command, &flags->schema);
   command->add_option(
       "--routing", flags->routing,
       "how to select targets: one(random), one(round-robin), one(least-outstanding), "

@@ -98,24 +98,13 @@ absl::Status ResolveHandler(Client& client, const ClientFlags& flags, HandlerFla
   return absl::OkStatus();
 }
 
-bool TakesMessagePack(Client& client, const ClientFlags& flags, const HandlerFlags& handler) {
-  const absl::StatusOr<OfferedHandlers> offered = AskOffered(client, flags);
-  return offered.ok() &&
-         std::any_of(offered->handlers.begin(), offered->handlers.end(), [&](const auto& of) {
-           return of.handler == handler.id && of.subroute == handler.subroute && of.messagepack;
-         });
-}
-
-bool BeginsLikeJson(std::string_view payload) {
-  return payload.size() > 1 && std::string_view("{[\"").find(payload[0]) != std::string_view::npos;
-}
-
-absl::StatusOr<std::optional<AnyMessage>> TypedPayload(std::string_view text) {
-  std::optional<AnyMessage> message = AnyMessage::FromText(text);
-  if ((text.starts_with('{') || text.starts_with('[')) && message->value.is_string()) {
-    return absl::InvalidArgumentError("--payload: begins like JSON, but is not valid JSON");
-  }
-  return message;
+absl::StatusOr<TypedPayloads> AskPayloads(Client& client, const ClientFlags& flags,
+                                          const HandlerFlags& handler, const SchemaFlags& schema) {
+  // Nodes of version 1, which need --member, log a call to an unknown handler as an error.
+  if (flags.member && !schema.canonical && !schema.print) return TypedPayloads();
+  return TypedPayloads::Ask(
+      client.peer(), {.handler = static_cast<uint16_t>(handler.id), .subroute = handler.subroute},
+      schema, admin::DurationOr(flags.timeout_text, kDefaultTimeout));
 }
 
 }  // namespace grid::tools

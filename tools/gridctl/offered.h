@@ -2,10 +2,8 @@
 #ifndef GRID_TOOLS_GRIDCTL_OFFERED_H_
 #define GRID_TOOLS_GRIDCTL_OFFERED_H_
 
-#include <optional>
-#include <string_view>
-#include "tools/common/any_message.h"
 #include "tools/gridctl/client.h"
+#include "tools/gridctl/typed_payloads.h"
 
 namespace grid::tools {
 
@@ -15,12 +13,9 @@ int PrintOffered(Client& client, const ClientFlags& flags, bool as_json);
 // If HANDLER is a name, asks the node for its id.
 absl::Status ResolveHandler(Client& client, const ClientFlags& flags, HandlerFlags* handler);
 
-// Whether the node says that this handler has types, which travel as MessagePack.
-bool TakesMessagePack(Client& client, const ClientFlags& flags, const HandlerFlags& handler);
-// No MessagePack value of several bytes begins so.
-bool BeginsLikeJson(std::string_view payload);
-// For such a handler. kInvalidArgument: it begins like an object or a list, and is none.
-absl::StatusOr<std::optional<AnyMessage>> TypedPayload(std::string_view text);
+// Asks the node for the schemas of a handler whose id is known.
+absl::StatusOr<TypedPayloads> AskPayloads(Client& client, const ClientFlags& flags,
+                                          const HandlerFlags& handler, const SchemaFlags& schema);
 
 }  // namespace grid::tools
 

@@ -9,10 +9,8 @@
 #include <thread>
 
 #include "absl/strings/str_cat.h"
-#include "grid/admin/report/json_text.h"
 #include "handlers/requester.h"
 #include "serialization/messagepack.h"
-#include "tools/common/any_message.h"
 #include "tools/gridctl/client.h"
 #include "tools/gridctl/command.h"
 #include "tools/gridctl/line_reader.h"
@@ -36,18 +34,10 @@ struct StreamFlags {
   bool has_payload = false;
   uint32_t capacity = 0;  // 0: not given
   bool typed = false;
+  SchemaFlags schema;
   bool no_input = false;
   bool json = false;
 };
-
-// With --typed: JSON as MessagePack.
-absl::StatusOr<std::string> PackJson(std::string_view text) {
-  const absl::StatusOr<std::optional<AnyMessage>> message = TypedPayload(text);
-  if (!message.ok()) return message.status();
-  Buffer packed;
-  if (absl::Status encoded = Encode(*message, packed); !encoded.ok()) return encoded;
-  return std::string(AsText(packed.view()));
-}
 
 absl::StatusOr<Stream> Open(Client& client, const StreamFlags& flags, const HandlerMeta& meta,
                             bool has_input) {
@@ -66,47 +56,46 @@ absl::StatusOr<Stream> Open(Client& client, const StreamFlags& flags, const Hand
 }
 
 // A failed write needs no word of its own: the stream's end says why.
-absl::Status WriteLines(LineReader& lines, Stream& stream, bool typed) {
+absl::Status WriteLines(LineReader& lines, Stream& stream,
+                        const std::optional<TypedPayloads>& typed) {
   std::string line;
   for (uint64_t number = 1; lines.Next(&line); ++number) {
-    if (typed) {
-      absl::StatusOr<std::string> packed = PackJson(line);
-      if (!packed.ok()) {
-        stream.Cancel();
-        return absl::InvalidArgumentError(
-            absl::StrCat("line ", number, " of the input is not valid JSON"));
-      }
-      line = *std::move(packed);
+    absl::StatusOr<Buffer> message = typed ? typed->EncodeInput(line) : Buffer::CopyOf(line);
+    if (!message.ok()) {
+      stream.Cancel();
+      return absl::InvalidArgumentError(
+          absl::StrCat("line ", number, " of the input: ", message.status().message()));
     }
-    if (!stream.WriteBlocking(AsBytes(std::string_view(line))).ok()) return absl::OkStatus();
+    if (!stream.WriteBlocking(*std::move(message)).ok()) return absl::OkStatus();
   }
   stream.CloseSend();
   return absl::OkStatus();
 }
 
-absl::Status PrintStreamMessage(BytesView payload, const StreamFlags& flags) {
+absl::Status PrintStreamMessage(const Buffer& payload, const StreamFlags& flags,
+                                const std::optional<TypedPayloads>& typed) {
   bool printed = false;
-  if (flags.typed) {
-    std::optional<AnyMessage> message;
-    if (const absl::Status decoded = Decode(payload, message); !decoded.ok()) {
-      return absl::DataLossError(
-          absl::StrCat("a message is not MessagePack; try without --typed: ", decoded.message()));
+  if (typed) {
+    const absl::StatusOr<std::string> line = typed->DecodeResponse(payload);
+    if (!line.ok()) {
+      return absl::DataLossError(absl::StrCat(
+          "a message can't be converted to JSON; try without --typed: ", line.status().message()));
     }
-    const boost::json::value value = ToJson(message);
-    printed = flags.json ? PrintJson(boost::json::object{{"message", value}})
-                         : PrintLine(admin::SerializeJson(value));
+    printed = flags.json ? PrintJson(boost::json::object{{"message", AsJsonValue(*line)}})
+                         : PrintLine(*line);
   } else {
     printed = flags.json ? PrintJson(PayloadToJson(payload)) : PrintPayload(payload);
   }
   return printed ? absl::OkStatus() : absl::UnavailableError("can't write to standard output");
 }
 
-absl::Status PrintMessages(Stream& stream, const StreamFlags& flags) {
+absl::Status PrintMessages(Stream& stream, const StreamFlags& flags,
+                           const std::optional<TypedPayloads>& typed) {
   for (;;) {
     const ReadResult message = stream.ReadBlocking();
     if (!message.ok()) return message.status();
     if (!message->has_value()) return absl::OkStatus();
-    if (absl::Status printed = PrintStreamMessage((*message)->view(), flags); !printed.ok()) {
+    if (absl::Status printed = PrintStreamMessage(**message, flags, typed); !printed.ok()) {
       stream.Cancel();
       return printed;
     }
@@ -116,11 +105,6 @@ absl::Status PrintMessages(Stream& stream, const StreamFlags& flags) {
 int RunStream(StreamFlags flags) {
   const absl::StatusOr<HandlerMeta> meta = MakeHandlerMeta(flags.handler);
   if (!meta.ok()) return Fail(meta.status());
-  if (flags.typed && flags.has_payload) {
-    absl::StatusOr<std::string> packed = PackJson(flags.payload);
-    if (!packed.ok()) return Fail(packed.status());
-    flags.payload = *std::move(packed);
-  }
   LineReader lines(STDIN_FILENO);
   const bool has_input = !flags.no_input && (isatty(STDIN_FILENO) != 0 || lines.HasInput(kPeek));
   auto client =
@@ -128,12 +112,25 @@ int RunStream(StreamFlags flags) {
   if (!client.ok()) return Fail(client.status());
   if (absl::Status found = ResolveHandler(**client, flags.client, &flags.handler); !found.ok())
     return Fail(found);
+  std::optional<TypedPayloads> typed;
+  if (flags.typed || flags.schema.canonical || flags.schema.print) {
+    absl::StatusOr<TypedPayloads> payloads =
+        AskPayloads(**client, flags.client, flags.handler, flags.schema);
+    if (!payloads.ok()) return Fail(payloads.status());
+    if (flags.schema.print) return payloads->PrintSchemas();
+    typed = *std::move(payloads);
+  }
+  if (typed && flags.has_payload) {
+    const absl::StatusOr<Buffer> packed = typed->EncodeRequest(flags.payload);
+    if (!packed.ok()) return Fail(internal::PayloadError("--payload", packed.status()));
+    flags.payload = AsText(packed->view());
+  }
   absl::StatusOr<Stream> stream = Open(**client, flags, *meta, has_input);
   if (!stream.ok()) return FailCall(stream.status());
   std::thread writer;
   absl::Status input;
-  if (has_input) writer = std::thread([&] { input = WriteLines(lines, *stream, flags.typed); });
-  const absl::Status ended = PrintMessages(*stream, flags);
+  if (has_input) writer = std::thread([&] { input = WriteLines(lines, *stream, typed); });
+  const absl::Status ended = PrintMessages(*stream, flags, typed);
   lines.Stop();
   if (writer.joinable()) writer.join();
   if (!input.ok()) return Fail(input);
@@ -161,8 +158,9 @@ void AddStream(CLI::App& app, Command* chosen) {
                    "values that always work")
       ->check(CLI::Range(1u, kMaxCapacity));
   command->add_flag("--typed", flags->typed,
-                    "for a typed handler: convert the payload and each line from JSON to "
-                    "MessagePack, and each message back");
+                    "for a typed handler: convert the payload and each line from JSON by "
+                    "its schema, and each message back");
+  AddSchemaFlags(*command, &flags->schema);
   command->add_flag("--no-input", flags->no_input, "do not read standard input");
   AddJsonFlag(*command, &flags->json,
               "each message as a JSON object: nil, size, payload_hex, text; with --typed: message");

@@ -12,6 +12,7 @@
 #include "absl/strings/str_cat.h"
 #include "grid/actor/isolated_processes.h"
 #include "grid/base/text_file.h"
+#include "grid/http_calls.h"
 #include "grid/node.h"
 #include "grid/plugin.h"
 #include "grid/settings.h"
@@ -27,6 +28,7 @@ struct Flags {
   std::string kinds;           // "demo" (demo_kinds.h); empty: none
   std::string realm = "demo";  // of the demonstration kinds
   bool compress = false;
+  bool http_calls = false;
   std::string plugins;
 };
 
@@ -62,6 +64,8 @@ ProgramOptions Program(Flags* flags) {
                      .needs = "--kinds"},
                     {"--compress", &flags->compress,
                      "compress responses, with the first --dictionary if there is one"},
+                    {"--http-calls", &flags->http_calls,
+                     "accept calls with HTTP and JSON on the node's own port"},
                     {"--plugins", &flags->plugins,
                      "folder with a subfolder for each realm, whose shared objects add handlers "
                      "and actors"}},
@@ -150,6 +154,7 @@ int Run(int argc, char** argv) {
   Node node(settings.node);
   absl::Status status = AddConformanceService(node, flags, settings.node);
   if (status.ok() && !flags.kinds.empty()) status = AddDemoKinds(node, flags.realm);
+  if (status.ok() && flags.http_calls) status = EnableHttpCalls(node);
   Plugins plugins(node, flags.plugins);
   if (status.ok() && !flags.plugins.empty()) {
     status = plugins.Load(*settings.admin.log);

@@ -351,6 +351,13 @@ absl::StatusOr<std::string> GenerateService(const ServiceDescriptor& service,
   using Actor = BasicActor<::absl::Status>;
   // Its functions are coroutines.
   using CoroutineActor = BasicActor<::boost::asio::awaitable<::absl::Status>>;
+  // For grid::Kind::messages, or the last argument of grid::Node::Host.
+  static ::std::vector<::grid::DeclaredMessage> Messages() {
+    return {
+)";
+    text += ForEach(methods, std::string_view("        $constant$,\n"));
+    text += R"(    };
+  }
 
   // Calls such actors. Each call completes with a grid::Answer.
   class ActorClient {

@@ -213,7 +213,7 @@ json::object CountsToJson(const std::map<std::string, uint64_t>& counts) {
 std::string PurposeOf(int handler) {
   if (handler < HandlerId::kFirstOwn || handler > HandlerId::kLastOwn) return "";
   if (handler <= 230 || handler == 237 || handler == 240) return "names";
-  if (handler <= 236) return "actors";
+  if (handler <= 236 || handler == 252) return "actors";
   if (handler <= 243) return "gossip";
   return "operators";
 }

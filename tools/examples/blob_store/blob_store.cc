@@ -8,6 +8,8 @@
 //   example_blob_store certs/client-writer $R put NAME < FILE
 //   example_blob_store certs/client-reader $R get NAME > FILE
 //   example_blob_store certs/client-reader $R list
+//   curl --cacert certs/ca.pem --cert certs/client-reader.pem --key certs/client-reader.key ...
+//        -X POST https://10.0.0.1:7430/call/blob.list
 //
 // A client streams a blob to or from any replica, which coordinates the call. The coordinator
 // writes each chunk to a majority, and then a manifest that makes the blob visible. It reads the
@@ -37,6 +39,7 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_split.h"
 #include "grid/authorization.h"
+#include "grid/http_calls.h"
 #include "grid/peer_group.h"
 #include "grid/settings.h"
 #include "handlers/stream_handler.h"
@@ -237,6 +240,7 @@ int Serve(grid::ManagerOptions options, const std::vector<std::string>& hosts,
   Check(kPut.Register(manager, std::bind_front(Put, replicas)));
   Check(kGet.Register(manager, std::bind_front(Get, replicas)));
   Check(kList.Register(manager, std::bind_front(List, replicas)));
+  Check(grid::EnableHttpCalls(node));
   return settings.Finish(grid::Serve(node, settings));
 }
 

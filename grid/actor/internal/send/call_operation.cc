@@ -14,6 +14,7 @@ void CallOperation::Begin() {
   policy = &core_->policy();
   deadline = message_.deadline;
   priority = message_.priority();
+  client = message_.client();
   large = message_.bytes().size() >= DeliveryOrder::kLargeBytes;
   core_->outbox().Send(*this);
 }

@@ -16,6 +16,8 @@
 
 namespace grid::internal {
 
+struct ForwardedClient;
+
 struct CalleeStart {
   // OK once the actor runs, also if it did already, or the reason why it does not. Nothing: calls
   // do not start the actors of that Kind.
@@ -28,9 +30,10 @@ struct CalleeStart {
 using CalleeStarted = absl::AnyInvocable<void(const CalleeStart&)>;
 
 // Starts the actor `name`. Calls `started` after `limit` at the latest, and never inside this call.
-// False: nothing starts actors any more, and `started` is not called.
-using CalleeStarter =
-    std::function<bool(const Name& name, std::chrono::milliseconds limit, CalleeStarted started)>;
+// False: nothing starts actors any more, and `started` is not called. `client`: the start is requested
+// in its name (forwarding.h); may be null.
+using CalleeStarter = std::function<bool(const Name& name, const ForwardedClient* client,
+                                         std::chrono::milliseconds limit, CalleeStarted started)>;
 
 }  // namespace grid::internal
 

@@ -22,6 +22,7 @@
 #include "grid/directory/name.h"
 #include "handlers/call_meta.h"
 #include "handlers/completion.h"
+#include "handlers/context.h"
 #include "handlers/parent_call.h"
 #include "handlers/typed.h"
 #include "serialization/buffer.h"
@@ -31,6 +32,13 @@ namespace grid::internal {
 
 class GatherOperation;
 class RecipientsCore;
+
+// The client for which this member makes a call (forwarding.h).
+struct ForwardedClient {
+  std::shared_ptr<const Caller> caller;
+  Metadata metadata;         // a start for the call carries it, too
+  std::string message_type;  // EncodedMessage::type refers to it
+};
 
 // What Recipients::With adds to its messages: the trace and metadata, and the rest of a ParentCall.
 struct MessageContext : KeptCallMeta {
@@ -42,7 +50,8 @@ struct MessageContext : KeptCallMeta {
 
   const TimePoint deadline;
   const Priority priority;
-  const std::shared_ptr<Cancellation> cancellation;  // may be null
+  const std::shared_ptr<Cancellation> cancellation;         // may be null
+  std::unique_ptr<const ForwardedClient> client = nullptr;  // null: it is our own message
 };
 
 struct EncodedMessage {
@@ -67,6 +76,8 @@ struct EncodedMessage {
   DeliveryOrder order = {};  // of the attempt in flight
 
   Priority priority() const { return meta != nullptr ? meta->priority : Priority::kDefault; }
+  // The client for which it is sent; null if it is our own.
+  const ForwardedClient* client() const { return meta != nullptr ? meta->client.get() : nullptr; }
   BytesView bytes() const { return same != nullptr ? same->body.view() : body.view(); }
 };
 

@@ -20,10 +20,10 @@ uint64_t OutboxContext::Random() {
   return RandomOf(random_.fetch_add(kRandomStep, std::memory_order_relaxed) + kRandomStep);
 }
 
-bool OutboxContext::StartCallee(const Name& name, std::chrono::milliseconds limit,
-                                CalleeStarted started) {
+bool OutboxContext::StartCallee(const Name& name, const ForwardedClient* client,
+                                std::chrono::milliseconds limit, CalleeStarted started) {
   std::lock_guard lock(mutex_);
-  return callee_starter_ != nullptr && callee_starter_(name, limit, std::move(started));
+  return callee_starter_ != nullptr && callee_starter_(name, client, limit, std::move(started));
 }
 
 void OutboxContext::SetCalleeStarter(CalleeStarter starter) {
@@ -212,8 +212,8 @@ void Outbox::Perform(TargetQueue::Action action) {
                                                                      table().clock().Now());
       const auto limit = std::clamp(left, std::chrono::milliseconds(1), kStartCallee);
       const Name* const callee = action.message->Callee();
-      if (callee == nullptr ||
-          !context_->StartCallee(*callee, limit, IfAlive(this, &Outbox::OnStarted))) {
+      if (callee == nullptr || !context_->StartCallee(*callee, action.message->client, limit,
+                                                      IfAlive(this, &Outbox::OnStarted))) {
         OnStarted({});
       }
       return;

@@ -36,7 +36,8 @@ class OutboxContext final : public QueueResources {
   uint64_t Random() override;
 
   // As a CalleeStarter; false also where there is none.
-  bool StartCallee(const Name& name, std::chrono::milliseconds limit, CalleeStarted started);
+  bool StartCallee(const Name& name, const ForwardedClient* client, std::chrono::milliseconds limit,
+                   CalleeStarted started);
   void SetCalleeStarter(CalleeStarter starter);
 
  private:

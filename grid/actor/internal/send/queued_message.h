@@ -18,6 +18,8 @@
 
 namespace grid::internal {
 
+struct ForwardedClient;
+
 // The attempts to bring one message to one target. Lookups and waits are not attempts.
 struct Attempts : RetryProgress {
   std::optional<uint64_t> looked_up_epoch = {};  // of the last target that caused a lookup
@@ -55,6 +57,9 @@ class QueuedMessage {
   // Set before it is added.
   const CallPolicy* policy = nullptr;
   TimePoint deadline = TimePoint::max();
+  // The client for which it is sent; null if it is our own. Such a message has no place in our order,
+  // and a start for it needs that client's permission.
+  const ForwardedClient* client = nullptr;
   Need need = Need::kTarget;
   Priority priority = Priority::kDefault;
   bool large = false;         // see DeliveryOrder::kLargeBytes

@@ -69,6 +69,7 @@ struct TargetQueue::Waiting {
   uint64_t lookups_begun = 0, last_ended = 0, last_answered = 0;
   absl::Status lookup_error;  // of the last that has ended
   bool wants_lookup = false, looking_up = false, starting = false;
+  uint64_t starting_for = 0;  // the place of the message, if the start is a client's
 
   // While either of these applies, no message is sent.
   TimePoint held_until = TimePoint::min();
@@ -186,7 +187,7 @@ void TargetQueue::Depart(Message& message, CandidatePtr target) {
   message.order = {};
   const uint64_t number = ++last_number_;
   if (message.place_ == 0) message.place_ = number;
-  if (!IsOrdered(*message.target)) return;
+  if (!IsOrdered(*message.target) || message.client != nullptr) return;
   message.order = {.number = number, .lane = LaneOf(message.priority)};
   message.linked_ = true;
   ++in_flight_;
@@ -260,7 +261,7 @@ std::optional<std::chrono::milliseconds> TargetQueue::FreeRetry(Message& message
 absl::Status TargetQueue::OnFailure(Message& message, absl::Status failure,
                                     const TargetFacts& facts, TimePoint now) {
   const CandidatePtr target = message.target;
-  const bool holds_line = IsOrdered(*target) && HoldsLine(failure);
+  const bool holds_line = IsOrdered(*target) && message.client == nullptr && HoldsLine(failure);
   if (IsOutOfOrder(failure) && message.unsettled_ && !waiting_->overload.ok()) {
     // Without the order it would have met the same limit, and a sender must feel that.
     failure = waiting_->overload;
@@ -366,6 +367,9 @@ void TargetQueue::OnStarted(const CalleeStart& start, TimePoint now) {
   const absl::Status outcome = start.outcome.value_or(absl::OkStatus());
   for (const auto& [key, message] : waiting_->lines[Stage::kStarting]) {
     if (message->start_ != StartState::kNeeded) continue;
+    // Another sender may have the permission that this one lacks.
+    const uint64_t sender = message->client != nullptr ? message->place_ : 0;
+    if (!outcome.ok() && sender != waiting_->starting_for) continue;
     // The membership may not know the hosts of the Kind yet, so a message asks again after its next
     // wait, unless a supervisor starts this actor.
     const bool supervised = !start.outcome.has_value() && start.expected_from.has_value();
@@ -429,8 +433,16 @@ TargetQueue::Action TargetQueue::Next(const TargetFacts& facts, TimePoint now) {
     return {.kind = Action::kLookUp};
   }
   if (!w.starting && !w.lines[Stage::kStarting].empty()) {
+    // One start serves all of our own messages, so they go before those of clients.
+    const Waiting::Line& line = w.lines[Stage::kStarting];
+    const auto own = std::find_if(line.rbegin(), line.rend(), [](const auto& entry) {
+      return entry.second->client == nullptr;
+    });
+    const std::shared_ptr<Message>& chosen =
+        own != line.rend() ? own->second : line.begin()->second;
     w.starting = true;
-    return {.kind = Action::kStart, .message = w.lines[Stage::kStarting].rbegin()->second};
+    w.starting_for = chosen->client != nullptr ? chosen->place_ : 0;
+    return {.kind = Action::kStart, .message = chosen};
   }
 
   if (w.empty()) {

@@ -11,6 +11,7 @@
 
 #include <cstdint>
 #include <map>
+#include <memory>
 #include <string>
 
 #include "absl/status/status.h"
@@ -22,11 +23,15 @@
 
 namespace grid::internal {
 
+struct ForwardedClient;
+
 struct StartMessage {
   std::string name = {};
   std::map<std::string, std::string> parameters = {};
   std::map<std::string, std::string> resources = {};
   bool isolated = false;  // in a process of its own: only to kActorStartIsolated
+  // No part of the message: the client for which it is forwarded (send/forwarding.h); may be null.
+  std::shared_ptr<const ForwardedClient> client = nullptr;
   MSGPACK_DEFINE_MAP(name, parameters, resources, isolated);
 };
 StartMessage ToMessage(const Name& name, const StartParameters& parameters,

@@ -7,6 +7,7 @@
 #include <utility>
 
 #include "grid/actor/internal/send/actor_protocol.h"
+#include "grid/actor/internal/send/forwarding.h"
 #include "grid/actor/internal/topics/local_stream.h"
 #include "grid/actor/internal/topics/topic_protocol.h"
 #include "grid/actor/internal/topics/topic_server.h"
@@ -140,6 +141,9 @@ absl::StatusOr<std::shared_ptr<Peer>> Router::FindPeer(Destination& to) const {
 }
 
 void Router::Deliver(Destination& to, EncodedMessage& message, Attempt& attempt) {
+  if (message.client() != nullptr) [[unlikely]] {
+    return Forward(to.target, message, attempt);
+  }
   std::shared_ptr<Peer> peer = to.peer();
   if (peer == nullptr || HasEnded(*peer) || closed_) [[unlikely]] {
     if (to.target.member == letters_->self()) {
@@ -161,6 +165,20 @@ void Router::Deliver(Destination& to, EncodedMessage& message, Attempt& attempt)
   absl::StatusOr<Buffer> payload = EncodeDelivery({&to.target, 1}, message, PoolOf(*peer));
   if (!payload.ok()) return attempt.AsSink()->Complete(NotSent(payload.status()));
   Send(*peer, *std::move(payload), message, MetaOf(message), attempt.AsRequest());
+}
+
+// Also our own member gets it over its connection, because that is where a client's calls are checked.
+void Router::Forward(const Target& target, const EncodedMessage& message, Attempt& attempt) {
+  const absl::StatusOr<Connection> to = To(target.member);
+  if (!to.ok()) return attempt.AsSink()->Complete(to.status());
+  Peer& peer = *to->peer();
+  const absl::StatusOr<Buffer> delivery = EncodeDelivery({&target, 1}, message, PoolOf(peer));
+  if (!delivery.ok()) return attempt.AsSink()->Complete(NotSent(delivery.status()));
+  Attempt::Request request = attempt.AsRequest();
+  StartAttempt(peer, reserved::kForward,
+               EncodeForwarded(*message.client()->caller, kActorDeliver, delivery->view()),
+               MetaOf(message), message.deadline, message.priority(), std::move(request.reply),
+               request.cancellation);
 }
 
 void Router::DeliverMany(const std::string& member, const std::vector<Target>& targets,

@@ -49,6 +49,8 @@ class Router final : public MessageCarrier {
                                          const EncodedMessage& message, Sinks sinks);
   void SendMany(Peer& peer, const std::vector<Target>& targets, const EncodedMessage& message,
                 const CallMeta& meta, Sinks sinks);
+  [[gnu::noinline]] void Forward(const Target& target, const EncodedMessage& message,
+                                 Attempt& attempt);
   void DeliverHere(const Target& target, const EncodedMessage& message,
                    std::unique_ptr<OutcomeSink> sink);
   // As To; and the Destination keeps the peer.

@@ -1,0 +1,40 @@
+#include "grid/actor/internal/send/forwarding.h"
+
+#include <algorithm>
+
+namespace grid::internal {
+
+CallerIdentity ForwardedCall::Identity() const {
+  const bool known = source <= static_cast<uint8_t>(IdentitySource::kCertificate);
+  return {.source = known ? static_cast<IdentitySource>(source) : IdentitySource::kNone,
+          .role = is_operator ? CallerRole::kOperator : CallerRole::kClient,
+          .subject = subject,
+          .alternative_names = alternative_names};
+}
+
+Buffer EncodeForwarded(const Caller& client, HandlerId handler, BytesView payload) {
+  const ForwardedCall call{.handler = handler.value(),
+                           .address = client.address,
+                           .tls_subject = client.tls_subject,
+                           .source = static_cast<uint8_t>(client.identity.source),
+                           .is_operator = client.identity.role == CallerRole::kOperator,
+                           .subject = client.identity.subject,
+                           .alternative_names = client.identity.alternative_names};
+  Buffer request;
+  Encode(call, request).IgnoreError();  // only a string of 4 GiB could fail
+  request.Append(payload);
+  return request;
+}
+
+absl::StatusOr<ForwardedCall> DecodeForwarded(Buffer& request) {
+  ForwardedCall call;
+  MsgpackReader in(request.view());
+  if (in.Skip() != MsgpackError::kOk) {
+    return absl::InvalidArgumentError("the header of a forwarded request is malformed");
+  }
+  if (absl::Status decoded = Decode(request.view(), call); !decoded.ok()) return decoded;
+  request.DropFront(request.size() - in.remaining());
+  return call;
+}
+
+}  // namespace grid::internal

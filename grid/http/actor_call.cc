@@ -1,0 +1,127 @@
+// POST /actor/NAME/MESSAGE: a call to an actor, on whichever member it runs.
+#include <algorithm>
+#include <utility>
+
+#include "absl/strings/match.h"
+#include "absl/strings/str_cat.h"
+#include "grid/http/gateway.h"
+#include "grid/http/http_error.h"
+#include "grid/node.h"
+#include "grid/node/offered_handlers.h"
+#include "grid/runtime/manager_core.h"
+#include "handlers/delivery.h"
+
+namespace grid::internal {
+namespace {
+
+// For asking one member. The next one is asked after that.
+constexpr std::chrono::milliseconds kSignatureTimeout{2'000};
+
+Converters ConvertersForAnyValue() {
+  return std::make_shared<const SignatureJson>(SignatureJson{
+      .request = JsonConverter::ForAnyValue(), .response = JsonConverter::ForAnyValue()});
+}
+
+// Asks the members that host the kind, so that a call has the same JSON at every member.
+asio::awaitable<absl::StatusOr<Converters>> AskForConverters(const HttpCall& call,
+                                                             const Name& actor,
+                                                             TimePoint deadline) {
+  const SignatureQuery query{.actor = actor.text(), .message = call.request.message_type};
+  const RequestOptions options{.timeout = kSignatureTimeout, .deadline = deadline};
+  const std::vector<std::string> hosts = HostsOfKind(*call.gateway.node()->members().View(), actor);
+  absl::Status failure;
+  for (const std::string& host : hosts) {
+    const Connection member(call.core.FindOrMissing(host));
+    absl::StatusOr<OfferedHandlers> offered =
+        co_await kOfferedSignature.Call(member, query, options);
+    if (offered.ok() && !offered->signature.has_value()) co_return ConvertersForAnyValue();
+    absl::StatusOr<SignatureJson> made =
+        offered.ok() ? SignatureJson::Make(*std::move(offered->signature)) : offered.status();
+    if (made.ok()) co_return std::make_shared<const SignatureJson>(*std::move(made));
+    failure = absl::UnavailableError(absl::StrCat("can't get the fields of the message from ", host,
+                                                  ": ", made.status().message()));
+    if (call.connection.closed()) break;
+  }
+  if (failure.ok()) co_return ConvertersForAnyValue();
+  co_return NotSent(failure);
+}
+
+asio::awaitable<absl::StatusOr<Converters>> FindConverters(const HttpCall& call, const Name& actor,
+                                                           TimePoint deadline) {
+  const Kind* const kind = HostedKindsOf(*call.gateway.node())->Find(actor);
+  if (kind == nullptr) co_return co_await AskForConverters(call, actor, deadline);
+  for (const DeclaredMessage& message : kind->messages) {
+    if (message.name() == call.request.message_type) {
+      co_return call.gateway.ConvertersFor(message.schemas());
+    }
+  }
+  co_return ConvertersForAnyValue();
+}
+
+absl::StatusOr<Name> CheckActorCall(const HttpCall& call) {
+  const Node* const node = call.gateway.node();
+  if (node == nullptr || !node->HasDirectory()) {
+    return Refused(absl::UnimplementedError("this node has no directory, and so no actors"),
+                   boost::beast::http::status::not_found);
+  }
+  // Any other client would have to find the actor by itself.
+  const absl::Status may_discover = call.core.CheckRules(
+      *call.client.caller(), RouteOf(CallRoute::Kind::kStream, reserved::kWatchNames, ""));
+  if (!may_discover.ok()) return NotSent(may_discover);
+  absl::StatusOr<Name> name = Name::Parse(call.request.name);
+  if (name.ok()) return name;
+  return NotSent(absl::InvalidArgumentError(
+      absl::StrCat("the path must be /actor/NAME/MESSAGE: ", name.status().message())));
+}
+
+// A member without handler 252 refuses it as unknown.
+absl::Status WithAdvice(const absl::Status& error) {
+  if (!absl::IsUnimplemented(error) || !IsSafeToRetry(error) ||
+      !absl::StrContains(error.message(),
+                         absl::StrCat("Invalid Handler for type: ", reserved::kForward.value()))) {
+    return error;
+  }
+  return NotSent(absl::UnimplementedError(
+      absl::StrCat(error.message(), "; the actor's member must enable calls over HTTP, too")));
+}
+
+}  // namespace
+
+asio::awaitable<absl::Status> CallActor(const HttpCall& call) {
+  const absl::StatusOr<Name> actor = CheckActorCall(call);
+  if (!actor.ok()) co_return actor.status();
+  const Activity forwarding =
+      call.core.draining() ? nullptr : BeginForwarding(*call.gateway.node());
+  if (forwarding == nullptr) {
+    co_return NotSent(absl::UnavailableError("draining: this host takes no new calls"));
+  }
+  CallPolicy policy;
+  if (call.request.timeout.count() != 0) policy.deadline = call.request.timeout;
+  Inheritance parent = call.ForNestedCall();
+  parent.deadline = call.core.clock()->Now() + policy.deadline;
+
+  const absl::StatusOr<Converters> converters =
+      co_await FindConverters(call, *actor, parent.deadline);
+  if (!converters.ok()) co_return converters.status();
+  absl::StatusOr<Buffer> payload = co_await call.DecodeBody((*converters)->request);
+  if (!payload.ok()) {
+    co_return call.RefuseBody(payload.status(), {.kind = CallRoute::Kind::kActorMessage,
+                                                 .handler = reserved::kDeliver,
+                                                 .action = CallAction::kSend,
+                                                 .target = actor->text(),
+                                                 .message_type = call.request.message_type});
+  }
+
+  const Recipients to = call.gateway.node()->To(actor->text(), policy);
+  const auto start = [&](CallCompletion done) {
+    StartForwardedCall(to, {call.client.caller(), call.request.metadata, call.request.message_type},
+                       payload->view(), parent, std::move(done));
+  };
+  auto running = Initiate<const asio::use_awaitable_t<>, RawResult>(asio::use_awaitable, start);
+  RawResult result = co_await std::move(running);
+  if (!result.answer.ok()) co_return WithAdvice(result.answer.status());
+  result.Unborrow();
+  co_return co_await call.Respond((*converters)->response, *result.answer);
+}
+
+}  // namespace grid::internal

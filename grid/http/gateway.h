@@ -1,0 +1,93 @@
+// Gateway: what the HTTP connections of one node share. Thread-safe.
+// HttpCall: one request that has been read, and the client that has sent it.
+#ifndef GRID_GRID_HTTP_GATEWAY_H_
+#define GRID_GRID_HTTP_GATEWAY_H_
+
+#include <atomic>
+#include <boost/asio/awaitable.hpp>
+#include <memory>
+#include <mutex>
+#include <string>
+#include <string_view>
+#include <utility>
+
+#include "absl/base/thread_annotations.h"
+#include "absl/container/flat_hash_map.h"
+#include "absl/functional/function_ref.h"
+#include "absl/status/statusor.h"
+#include "grid/http/call_request.h"
+#include "grid/http/http_connection.h"
+#include "grid/http/relayed_client.h"
+#include "grid/http_calls.h"
+#include "grid/json/json_converter.h"
+#include "handlers/interceptor.h"
+#include "handlers/parent_call.h"
+
+namespace grid::internal {
+
+using Converters = std::shared_ptr<const SignatureJson>;
+
+class Gateway {
+ public:
+  // `node` is null for a plain Manager. It is valid while the manager runs.
+  Gateway(const HttpCallOptions& options, const Node* node) : options_(options), node_(node) {}
+
+  const HttpCallOptions& options() const { return options_; }
+  const Node* node() const { return node_; }
+  std::atomic<size_t>& buffered_bytes() { return buffered_bytes_; }
+
+  absl::StatusOr<Converters> ConvertersFor(const HandlerEntry& entry);
+  absl::StatusOr<Converters> ConvertersFor(const SchemaSources& message);
+
+ private:
+  using Key = std::pair<const SchemaSources*, bool>;  // and whether there is input
+  absl::StatusOr<Converters> FindOrMake(Key key, absl::FunctionRef<Signature()> signature);
+
+  const HttpCallOptions options_;
+  const Node* const node_;
+  std::atomic<size_t> buffered_bytes_{0};
+  std::mutex mutex_;
+  // The program's types bound it.
+  absl::flat_hash_map<Key, Converters> converters_ ABSL_GUARDED_BY(mutex_);
+};
+
+// Its operations run on the connection's I/O thread. They convert large values on a worker, so that
+// they don't hold up the other connections.
+struct HttpCall {
+  // Makes it a ParentCall: the call ends when the connection is closed.
+  Inheritance ForNestedCall() const {
+    return {.meta = request.meta(), .cancellation = connection.cancellation()};
+  }
+
+  // The whole body as a request. Opaque bytes are taken as they are.
+  asio::awaitable<absl::StatusOr<Buffer>> DecodeBody(const JsonConverter& converter) const;
+  asio::awaitable<absl::StatusOr<Buffer>> FromJson(const JsonConverter& converter,
+                                                   std::string_view text) const;
+  // Errors are those of a call that was executed.
+  asio::awaitable<absl::StatusOr<std::string>> ToJson(const JsonConverter& converter,
+                                                      const Buffer& payload) const;
+  asio::awaitable<absl::Status> Respond(const JsonConverter& converter,
+                                        const Buffer& payload) const;
+
+  // The error for a request that can't be converted. A caller that the access rules deny gets their
+  // refusal instead, and learns nothing about the fields.
+  absl::Status RefuseBody(const absl::Status& why, const CallRoute& route) const;
+  // Runs `work`, which handles that many bytes.
+  asio::awaitable<absl::Status> Compute(size_t bytes, absl::FunctionRef<void()> work) const;
+
+  ManagerCore& core;
+  Gateway& gateway;
+  HttpConnection& connection;
+  const RelayedClient& client;
+  const CallRequest& request;
+  std::string_view body;
+};
+
+// Each of these responds and returns OK, or returns the error to respond with.
+asio::awaitable<absl::Status> CallHandler(const HttpCall& call);    // handler_call.cc
+asio::awaitable<absl::Status> CallActor(const HttpCall& call);      // actor_call.cc
+asio::awaitable<absl::Status> DescribeCalls(const HttpCall& call);  // openapi.cc
+
+}  // namespace grid::internal
+
+#endif  // GRID_GRID_HTTP_GATEWAY_H_

@@ -1,0 +1,220 @@
+#include <algorithm>
+#include <array>
+#include <boost/json/serialize.hpp>
+#include <charconv>
+#include <cmath>
+#include <optional>
+#include <string>
+
+#include "absl/strings/escaping.h"
+#include "absl/strings/str_cat.h"
+#include "absl/time/time.h"
+#include "grid/base/escape.h"
+#include "grid/base/text.h"
+#include "grid/json/json_parser.h"
+#include "grid/json/messagepack_json.h"
+
+namespace grid::internal {
+namespace {
+
+// Each function reads one value and appends its JSON. It returns false if the bytes are malformed.
+class JsonPrinter {
+ public:
+  JsonPrinter(BytesView payload, std::span<const ValueType> types) : in_(payload), types_(types) {}
+
+  absl::StatusOr<std::string> PrintRoot() {
+    if (Print(types_.front(), 0)) return std::move(out_);
+    return absl::InvalidArgumentError(
+        absl::StrCat("the value is not MessagePack, or is nested deeper than ", kMaxValueDepth));
+  }
+
+ private:
+  using Kind = ValueType::Kind;
+
+  // Applies a reading function, and moves on only if it succeeds.
+  template <typename Read>
+  bool Try(Read read) {
+    MsgpackReader attempt = in_;
+    if (read(attempt) != MsgpackError::kOk) return false;
+    in_ = attempt;
+    return true;
+  }
+  const ValueType& Part(const ValueType& type, size_t index) const {
+    return index < type.parts.size() ? types_[type.parts[index]] : any_;
+  }
+
+  bool Print(const ValueType& type, int depth) {
+    if (depth == kMaxValueDepth || in_.remaining() == 0) return false;
+    if (in_.ReadNil()) return out_ += "null", true;
+    if (type.kind == Kind::kOptional) return Print(Part(type, 0), depth + 1);
+    bool flag = false;
+    uint32_t count = 0;
+    std::string_view text;
+    BytesView bytes;
+    if (const std::optional<std::string> integer = ReadInteger()) {
+      // Many readers of JSON keep numbers as doubles, which have only 53 bits.
+      const bool wide = (type.kind == Kind::kInt || type.kind == Kind::kUint) && type.size > 4;
+      return absl::StrAppend(&out_, wide ? "\"" : "", *integer, wide ? "\"" : ""), true;
+    }
+    if (Try([&](auto& in) { return in.ReadStr(&text); })) return PrintBytes(text, type, true), true;
+    if (Try([&](auto& in) { return in.ReadBin(&bytes); })) {
+      return PrintBytes(AsText(bytes), type, false), true;
+    }
+    if (Try([&](auto& in) { return in.ReadBool(&flag); }))
+      return out_ += flag ? "true" : "false", true;
+    if (Try([&](auto& in) { return in.ReadArrayHeader(&count); })) {
+      return PrintArray(count, type, depth + 1);
+    }
+    if (Try([&](auto& in) { return in.ReadMapHeader(&count); })) {
+      return PrintMap(count, type, depth + 1);
+    }
+    return PrintFloat() || PrintExtension();
+  }
+
+  std::optional<std::string> ReadInteger() {
+    uint64_t positive = 0;
+    int64_t negative = 0;
+    if (Try([&](auto& in) { return in.ReadUint(UINT64_MAX, &positive); })) {
+      return absl::StrCat(positive);
+    }
+    if (Try([&](auto& in) { return in.ReadInt(INT64_MIN, INT64_MAX, &negative); })) {
+      return absl::StrCat(negative);
+    }
+    return std::nullopt;
+  }
+
+  bool PrintFloat() {
+    constexpr uint8_t kFloat32 = 0xca, kFloat64 = 0xcb;
+    const uint8_t* const at = in_.position();
+    if ((*at != kFloat32 && *at != kFloat64) || in_.Skip() != MsgpackError::kOk) return false;
+    const double number = *at == kFloat32 ? std::bit_cast<float>(LoadBig32(at + 1))
+                                          : std::bit_cast<double>(LoadBig64(at + 1));
+    if (std::isnan(number)) return out_ += "\"NaN\"", true;
+    if (std::isinf(number)) return out_ += number > 0 ? "\"Infinity\"" : "\"-Infinity\"", true;
+    // Parsers read -0 as an integer, which has no sign.
+    if (number == 0 && std::signbit(number)) return out_ += "-0.0", true;
+    std::array<char, 32> text{};
+    char* end = text.data();
+    double read_back = 0;
+    if (*at == kFloat32) {
+      // Readers take a float's digits as a double first, and so round twice.
+      end = std::to_chars(text.data(), text.data() + text.size(), static_cast<float>(number)).ptr;
+      std::from_chars(text.data(), end, read_back);
+    }
+    if (*at == kFloat64 || static_cast<float>(read_back) != number) {
+      end = std::to_chars(text.data(), text.data() + text.size(), number).ptr;
+    }
+    return out_.append(text.data(), end), true;
+  }
+
+  bool PrintExtension() {
+    WireTime time;
+    if (Try([&](auto& in) { return ReadTime(in, &time); })) {
+      const absl::Time at =
+          absl::FromUnixSeconds(time.seconds) + absl::Nanoseconds(time.nanoseconds);
+      const std::string text = absl::FormatTime("%E4Y-%m-%dT%H:%M:%E*SZ", at, absl::UTCTimeZone());
+      return absl::StrAppend(&out_, "\"", text, "\""), true;
+    }
+    int8_t number = 0;
+    BytesView bytes;
+    if (in_.ReadExt(&number, &bytes) != MsgpackError::kOk) return false;
+    absl::StrAppend(&out_, "{\"extension\":", int{number},
+                    ",\"base64\":", ToBase64Json(AsText(bytes)), "}");
+    return true;
+  }
+
+  void PrintString(std::string_view text) {
+    out_ += boost::json::serialize(boost::json::string_view(text.data(), text.size()));
+  }
+
+  void PrintBytes(std::string_view bytes, const ValueType& type, bool is_str) {
+    if (type.kind == Kind::kJson) {
+      const absl::StatusOr<boost::json::value> document = ParseJson(bytes, kMaxValueDepth);
+      if (document.ok()) return void(out_ += boost::json::serialize(*document));
+    }
+    if (type.kind == Kind::kBytes) return void(out_ += ToBase64Json(bytes));
+    if ((is_str || type.kind == Kind::kString) && IsUtf8(bytes)) return PrintString(bytes);
+    absl::StrAppend(&out_, "{\"base64\":", ToBase64Json(bytes), "}");
+  }
+
+  bool PrintArray(uint32_t count, const ValueType& type, int depth) {
+    uint64_t alternative = UINT64_MAX;
+    if (MsgpackReader peek = in_; peek.ReadUint(UINT32_MAX, &alternative) != MsgpackError::kOk) {
+      alternative = UINT64_MAX;
+    }
+    out_ += '[';
+    for (uint32_t i = 0; i < count; ++i) {
+      if (i > 0) out_ += ',';
+      const ValueType& element = type.kind == Kind::kList                ? Part(type, 0)
+                                 : type.kind == Kind::kTuple             ? Part(type, i)
+                                 : type.kind == Kind::kVariant && i == 1 ? Part(type, alternative)
+                                                                         : any_;
+      if (!Print(element, depth)) return false;
+    }
+    return out_ += ']', true;
+  }
+
+  // The next value as the key of an object; nothing if it can't be one.
+  std::optional<std::string> ReadKey() {
+    std::string_view text;
+    if (!Try([&](auto& in) { return in.ReadStr(&text); })) return ReadInteger();
+    return IsUtf8(text) ? std::optional<std::string>(text) : std::nullopt;
+  }
+
+  bool HasObjectKeys(uint32_t count) {
+    const MsgpackReader before = in_;
+    uint32_t passed = 0;
+    while (passed < count && ReadKey().has_value() && in_.Skip() == MsgpackError::kOk) ++passed;
+    in_ = before;
+    return passed == count;
+  }
+
+  bool PrintMap(uint32_t count, const ValueType& type, int depth) {
+    const bool typed = type.kind == Kind::kMap || type.kind == Kind::kMultimap;
+    const ValueType& key = typed ? Part(type, 0) : any_;
+    const ValueType& item = typed ? Part(type, 1) : any_;
+    if (type.kind == Kind::kMultimap || (typed && !IsObjectKey(key)) || !HasObjectKeys(count)) {
+      return PrintPairs(count, key, item, depth);
+    }
+    out_ += '{';
+    for (uint32_t i = 0; i < count; ++i) {
+      if (i > 0) out_ += ',';
+      const std::string name = ReadKey().value_or("");
+      PrintString(name);
+      out_ += ':';
+      const auto field = std::find(type.fields.begin(), type.fields.end(), name);
+      const auto index = static_cast<size_t>(field - type.fields.begin());
+      if (!Print(type.kind == Kind::kStruct ? Part(type, index) : item, depth)) return false;
+    }
+    return out_ += '}', true;
+  }
+
+  bool PrintPairs(uint32_t count, const ValueType& key, const ValueType& item, int depth) {
+    out_ += '[';
+    for (uint32_t i = 0; i < count; ++i) {
+      out_ += i > 0 ? ",[" : "[";
+      if (!Print(key, depth)) return false;
+      out_ += ',';
+      if (!Print(item, depth)) return false;
+      out_ += ']';
+    }
+    return out_ += ']', true;
+  }
+
+  MsgpackReader in_;
+  const std::span<const ValueType> types_;
+  const ValueType any_;
+  std::string out_;
+};
+
+}  // namespace
+
+std::string ToBase64Json(std::string_view bytes) {
+  return absl::StrCat("\"", absl::Base64Escape(Piece(bytes)), "\"");
+}
+
+absl::StatusOr<std::string> MessagePackToJson(BytesView payload, std::span<const ValueType> types) {
+  return JsonPrinter(payload, types).PrintRoot();
+}
+
+}  // namespace grid::internal

@@ -1,0 +1,162 @@
+#include "tools/gridctl/typed_payloads.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "grid/admin/report/json_text.h"
+#include "grid/json/json_parser.h"
+#include "handlers/delivery.h"
+#include "tools/common/any_message.h"
+#include "tools/gridctl/command.h"
+#include "tools/gridctl/output.h"
+
+namespace grid::tools {
+namespace {
+
+using Format = internal::Schema::Format;
+
+bool BeginsLikeContainer(std::string_view text) {
+  const std::string_view json = internal::TrimJson(text);
+  return json.starts_with('{') || json.starts_with('[');
+}
+
+// Text that is no JSON is a string.
+absl::StatusOr<Buffer> PackAnyValue(std::string_view text) {
+  Buffer packed;
+  const absl::Status encoded = grid::Encode(AnyMessage::FromText(text), packed);
+  if (!encoded.ok()) return encoded;
+  return packed;
+}
+
+}  // namespace
+
+void AddSchemaFlags(CLI::App& command, SchemaFlags* flags) {
+  command.add_flag(
+      "--canonical", flags->canonical,
+      "use the JSON of calls over HTTP, which loses nothing: bytes in base64, and 64-bit "
+      "integers as strings");
+  command
+      .add_flag("--schema", flags->print,
+                "print the JSON Schemas of the payloads instead of sending one")
+      ->each([&command](const std::string&) {
+        if (CLI::Option* const message = command.get_option_no_throw("MSG"))
+          message->required(false);
+      });
+}
+
+absl::StatusOr<TypedPayloads> TypedPayloads::Ask(const Connection& node,
+                                                 const internal::SignatureQuery& query,
+                                                 const SchemaFlags& flags,
+                                                 std::chrono::milliseconds timeout) {
+  TypedPayloads payloads;
+  payloads.canonical_ = flags.canonical;
+  absl::StatusOr<internal::OfferedHandlers> offered =
+      internal::kOfferedSignature.CallBlocking(node, query, {.timeout = timeout});
+  if (offered.ok()) {
+    payloads.messagepack_ =
+        std::any_of(offered->handlers.begin(), offered->handlers.end(), [&](const auto& of) {
+          return of.handler == query.handler && of.subroute == query.subroute && of.messagepack;
+        });
+  }
+  if (!offered.ok() || !offered->signature.has_value()) {
+    if (!flags.canonical && !flags.print) return payloads;
+    if (offered.ok() && !query.actor.empty() && !flags.print) {
+      payloads.converters_.request = payloads.converters_.response =
+          internal::JsonConverter::ForAnyValue();
+      return payloads;
+    }
+    const std::string why = !offered.ok() ? std::string(offered.status().message())
+                            : query.actor.empty()
+                                ? "the node has no such handler, or runs an older release"
+                                : "no kind has declared this type of message";
+    return absl::NotFoundError("there is no schema: " + why);
+  }
+  internal::Signature& signature = *offered->signature;
+  if (!flags.canonical && !flags.print) {
+    signature.request.attachment = signature.input.attachment = signature.response.attachment =
+        false;
+  }
+  absl::StatusOr<internal::SignatureJson> converters =
+      internal::SignatureJson::Make(std::move(signature));
+  if (converters.ok()) payloads.converters_ = *std::move(converters);
+  if (!converters.ok() && (flags.canonical || flags.print)) return converters.status();
+  return payloads;
+}
+
+bool TypedPayloads::IsJson(std::string_view payload) const {
+  // A message of Protocol Buffers may begin with white space or a quotation mark.
+  if (converters_.request.format() == Format::kProtobuf) {
+    return payload.starts_with('{') ||
+           (BeginsLikeContainer(payload) &&
+            internal::ParseJson(payload, internal::JsonOptions().max_depth).ok());
+  }
+  return (messagepack_ || converters_.request.format() == Format::kMessagePack) &&
+         BeginsLikeJson(payload);
+}
+
+absl::StatusOr<Buffer> TypedPayloads::Encode(const internal::JsonConverter& converter,
+                                             std::string_view text) const {
+  const bool exact = canonical_ || converter.format() == Format::kProtobuf;
+  internal::JsonOptions options;
+  if (!exact) options.bytes_as = internal::BytesAs::kText;
+  const absl::Status parsed = internal::ParseJson(text, options.max_depth).status();
+  if (!exact) {
+    if (!parsed.ok() && BeginsLikeContainer(text)) return parsed;
+    if (!parsed.ok() || converter.format() != Format::kMessagePack) return PackAnyValue(text);
+  }
+  absl::StatusOr<Buffer> encoded = converter.FromJson(text, options);
+  if (encoded.ok() || !parsed.ok()) return encoded;
+  // The exit status is the same whether gridctl or the node refuses a value.
+  return absl::FailedPreconditionError(encoded.status().message());
+}
+
+absl::StatusOr<Buffer> TypedPayloads::EncodeMessage(std::string_view text) const {
+  const bool untyped = converters_.request.is_opaque() || converters_.request.takes_any_value();
+  return untyped && !canonical_ ? PackAnyValue(text) : EncodeRequest(text);
+}
+
+absl::StatusOr<Buffer> TypedPayloads::EncodeRequest(std::string_view text) const {
+  return Encode(converters_.request, text);
+}
+
+absl::StatusOr<Buffer> TypedPayloads::EncodeInput(std::string_view text) const {
+  return Encode(converters_.input, text);
+}
+
+absl::StatusOr<std::string> TypedPayloads::DecodeResponse(const Buffer& payload) const {
+  absl::StatusOr<std::string> line;
+  std::optional<AnyMessage> message;
+  if (canonical_ || converters_.response.format() == Format::kProtobuf) {
+    line = converters_.response.ToJson(payload);
+  } else if (payload.has_attachment()) {
+    line = absl::InvalidArgumentError("it has an attachment, which only --canonical prints");
+  } else if (absl::Status decoded = Decode(payload.view(), message); !decoded.ok()) {
+    line = decoded;
+  } else {
+    line = admin::SerializeJson(ToJson(message));
+  }
+  if (line.ok()) return line;
+  return WithDelivery(internal::PayloadError("reply", line.status()), Delivery::kExecuted);
+}
+
+int TypedPayloads::PrintSchemas() const {
+  internal::JsonSchemas schemas("#/$defs/");
+  boost::json::object document;
+  document["request"] = converters_.request.Describe(schemas);
+  if (!converters_.input.is_empty()) document["input"] = converters_.input.Describe(schemas);
+  document["response"] = converters_.response.Describe(schemas);
+  document["$defs"] = schemas.TakeDefinitions();
+  return PrintJson(document) ? 0 : CantWrite();
+}
+
+bool BeginsLikeJson(std::string_view payload) {
+  // No MessagePack value of several bytes begins so.
+  return payload.size() > 1 && (BeginsLikeContainer(payload) || payload.starts_with('"'));
+}
+
+boost::json::value AsJsonValue(const std::string& line) {
+  return internal::ParseJson(line, 2 * internal::kMaxValueDepth)
+      .value_or(boost::json::string(line));
+}
+
+}  // namespace grid::tools
