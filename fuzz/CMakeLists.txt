@@ -33,3 +33,4 @@ endforeach()
 
 target_link_libraries(fuzz_admin PRIVATE grid_admin)
 target_link_libraries(fuzz_configuration PRIVATE gridctl_parts)
+target_link_libraries(fuzz_json PRIVATE grid_http protobuf::libprotobuf)

@@ -56,15 +56,21 @@ if(TARGET grid::protoc-gen-grid)
   add_dependencies(messages interface_messages)
   grid_generate(
     interface_messages interfaces/awkward.proto interfaces/no-package.proto interfaces/common/all.proto
-    interfaces/common/types.proto IMPORT_DIRS interfaces
+    interfaces/common/types.proto interfaces/record.proto IMPORT_DIRS interfaces
   )
-  grid_gtest(interface_tests SHARDS 1 TIMEOUT 60 SOURCES interfaces/interfaces_test.cc LABELS scenario)
+  grid_gtest(interface_tests SHARDS 1 TIMEOUT 60 SOURCES interfaces/interfaces_test.cc interfaces/json_test.cc
+             LABELS scenario)
   target_link_libraries(interface_tests PRIVATE interface_messages)
 endif()
 
 foreach(target unit_tests live_tests)
   target_link_libraries(${target} PRIVATE test_paths)
 endforeach()
+if(TARGET interface_messages)
+  grid_gtest(protobuf_http_tests SHARDS 1 TIMEOUT 300 SOURCES live/protobuf_http.cc LABELS live)
+  target_link_libraries(protobuf_http_tests PRIVATE interface_messages test_paths)
+  add_dependencies(protobuf_http_tests gridctl)
+endif()
 # A host of actors in processes of their own.
 grid_program(isolated_host SOURCES live/isolated_host.cc LINK grid_testing)
 # What is killed and suspended while it holds names.
@@ -74,7 +80,8 @@ grid_program(soak_member SOURCES live/soak_member.cc LINK grid_testing)
 grid_test_code(soak_member example)
 grid_test_code(isolated_host example)
 grid_test_code(fault_host example)
-add_dependencies(live_tests gridnode gridctl isolated_host fault_host example_blob_store example_plugin)
+add_dependencies(live_tests gridnode gridctl isolated_host fault_host example_blob_store example_http_inventory
+                 example_plugin)
 
 # The rules of the tree, and the scripts that hold it to them.
 find_package(Python3 REQUIRED COMPONENTS Interpreter)
@@ -89,6 +96,10 @@ add_test(
   COMMAND Python3::Interpreter "${CMAKE_CURRENT_SOURCE_DIR}/unit/tools/check_docs_test.py"
 )
 add_test(NAME lint_test COMMAND Python3::Interpreter "${CMAKE_CURRENT_SOURCE_DIR}/unit/tools/lint_test.py")
+add_test(
+  NAME lock_annotations_test
+  COMMAND Python3::Interpreter "${CMAKE_CURRENT_SOURCE_DIR}/unit/tools/lock_annotations_test.py"
+)
 add_test(
   NAME bench_tool_test
   COMMAND Python3::Interpreter "${CMAKE_CURRENT_SOURCE_DIR}/unit/tools/bench_test.py"
@@ -106,7 +117,7 @@ add_test(
 )
 set_tests_properties(
   check_layers check_tests checks_test check_docs check_docs_test lint_test bench_tool_test
-  soak_history_test compile_fail
+  lock_annotations_test soak_history_test compile_fail
   PROPERTIES LABELS static
 )
 

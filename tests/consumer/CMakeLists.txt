@@ -3,7 +3,7 @@
 cmake_minimum_required(VERSION 3.25)
 project(consumer LANGUAGES CXX)
 
-find_package(grid 0.1 CONFIG REQUIRED COMPONENTS shared testing)
+find_package(grid 0.1 CONFIG REQUIRED COMPONENTS http shared testing)
 # The kit's probe.h reports through it.
 find_package(GTest REQUIRED)
 
@@ -36,6 +36,9 @@ grid_plugin_host(with_admin)
 add_library(greeter MODULE ../../tools/examples/plugin/greeter.cc)
 target_link_libraries(greeter PRIVATE grid::plugin)
 set_target_properties(greeter PROPERTIES LIBRARY_OUTPUT_DIRECTORY plugins/shop)
+
+add_executable(with_http ../../tools/examples/http/inventory.cc)
+target_link_libraries(with_http PRIVATE grid::http)
 
 # An interface from a .proto file, if grid was built with its plug-in.
 if(TARGET grid::protoc-gen-grid)

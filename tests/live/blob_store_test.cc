@@ -118,6 +118,33 @@ TEST_F(BlobStoreTest, KeepsItsBlobsWhileAnyOneReplicaIsDown) {
   EXPECT_THAT(Run("writer", {"put", "c"}, "text").err, HasSubstr("no quorum"));
 }
 
+TEST_F(BlobStoreTest, CurlHasTheRightsOfItsCertificate) {
+  const auto curl = [&](const std::string& client, const std::string& handler,
+                        const std::string& body) {
+    const std::string certs = folder_.File("certs/"), own = certs + "client-" + client;
+    const Arguments certificate =
+        client.empty() ? Arguments() : Arguments{"--cert", own + ".pem", "--key", own + ".key"};
+    return RunProgram(Arguments{"curl", "--silent", "--noproxy", "*", "--fail-with-body",
+                                "--cacert", certs + "ca.pem", "--data-binary", body,
+                                "https://" + hosts_[1] + "/call/" + handler} +
+                      certificate);
+  };
+  ASSERT_EQ(RunUntilDone("writer", {"put", "a"}, "text").status, 0);
+  ASSERT_TRUE(WaitUntil(
+      [&] { return curl("writer", "blob.put", "\"b\"\n\"AP8=\"\n\"AA==\"").status == 0; }));
+  EXPECT_THAT(Lines(curl("reader", "blob.list", "").out),
+              ::testing::ElementsAre(HasSubstr(R"("name":"a")"), HasSubstr(R"("bytes":"3")")));
+  EXPECT_EQ(curl("reader", "blob.get", "\"b\"").out, "\"AP8=\"\n\"AA==\"\n");
+  for (const char* denied : {"blob.put", "replica.scan"}) {
+    const Result refused = curl("reader", denied, "\"c\"");
+    EXPECT_NE(refused.status, 0);
+    EXPECT_THAT(refused.out, HasSubstr(R"("code":"PERMISSION_DENIED")"));
+  }
+  const Result anonymous = curl("", "blob.list", "");
+  EXPECT_NE(anonymous.status, 0);
+  EXPECT_EQ(anonymous.out, "");
+}
+
 TEST_F(BlobStoreTest, HasItsPagesAndReloads_AndGridctlNamesItsHandlers) {
   const Names names;
   const std::string config = folder_.File("config.yaml");

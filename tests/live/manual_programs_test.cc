@@ -17,12 +17,13 @@ using ::testing::HasSubstr;
 
 std::vector<std::string> Commands() {
   std::vector<std::string> scripts;
-  std::set<std::string> pages;
+  std::set<std::string> pages = {"README.md"};
   for (const auto& file : std::filesystem::directory_iterator(SourcePath("grid/docs"))) {
-    if (file.path().extension() == ".md") pages.insert(file.path().filename().string());
+    if (file.path().extension() == ".md")
+      pages.insert("grid/docs/" + file.path().filename().string());
   }
   for (const std::string& page : pages) {
-    for (const docs::Block& block : docs::Blocks(docs::ReadSource("grid/docs/" + page))) {
+    for (const docs::Block& block : docs::Blocks(docs::ReadSource(page))) {
       if (block.info == "sh run") scripts.push_back(block.text);
     }
   }
@@ -69,6 +70,25 @@ TEST(ManualPrograms, CommandLinesPrintWhatItSays) {
     }
     EXPECT_GT(at, 0u) << "nothing is said about what is printed";
   }
+}
+
+TEST(ManualPrograms, ThePythonScriptPrintsWhatItSays) {
+  const std::string address = AddressOf(Names().node);
+  Process server({ProgramPath("example_http_inventory"), address});
+  ASSERT_TRUE(
+      WaitUntil([&] { return Http(address, "GET", "/openapi.json").starts_with("HTTP/1.1 200"); }));
+  std::string script, expected;
+  for (const docs::Block& block : docs::Blocks(docs::ReadSource("grid/docs/http.md"))) {
+    if (block.info == "python")
+      script += std::regex_replace(block.text, std::regex("127.0.0.1:7420"), address);
+  }
+  for (const std::string& line : docs::Lines(script)) {
+    if (const size_t at = line.find("# > "); at != std::string::npos)
+      expected += line.substr(at + 4) + "\n";
+  }
+  const Result result = RunProgram({"env", "no_proxy=*", "python3", "-c", script});
+  EXPECT_EQ(result.out, expected) << result.err;
+  EXPECT_NE(expected, "");
 }
 
 // Every option that programs.md names is one of the programs', and the other way round.

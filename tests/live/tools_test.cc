@@ -219,7 +219,7 @@ TEST_F(ToolsTest, TypedHandlersTakeJson) {
             "{\"a\":\"b\",\"added\":\"yes\"}\n");
   const Result wrong = Gridctl({"call", "79", "--typed", "--payload", "[1]"});
   EXPECT_EQ(wrong.status, 1);
-  EXPECT_THAT(wrong.err, OneLineWith("request"));
+  EXPECT_THAT(wrong.err, OneLineWith(R"(--payload: field "[0]" must be [key, value], not 1)"));
 }
 
 TEST_F(ToolsTest, OutputAsYaml) {

@@ -302,7 +302,7 @@ TEST_F(WatchingCalls, Bench_SendsJsonToAHandlerWithTypes_OnSeveralNodes) {
   EXPECT_THAT(RunProgram({kGridctl, "handlers", "--remote", names_.dialler}).out,
               HasSubstr("\n79 "));
   EXPECT_THAT(Gridctl(bench + Arguments{"{a}"}).err,
-              HasSubstr("begins like JSON, but is not valid JSON"));
+              HasSubstr("is not valid JSON in UTF-8 at line 1, column 2"));
 }
 
 }  // namespace

@@ -9,6 +9,7 @@
 #include <utility>
 
 #include "absl/strings/str_cat.h"
+#include "grid/actor/internal/send/encoded_message.h"
 #include "grid/actor/letter.h"
 #include "tests/directory/parsed_name.h"
 
@@ -120,6 +121,35 @@ TEST_F(TargetQueueTest, OneStartServesAllMessages_AndTheyLeaveInOrder) {
   EXPECT_EQ(LookedUp(), "send 1;send 2;send 3;send 4;look up;");
   EXPECT_EQ(messages_[1]->order.behind, 0u);
   EXPECT_EQ(messages_[2]->order.number - messages_[2]->order.behind, messages_[1]->order.number);
+}
+
+TEST_F(TargetQueueTest, AStartThatIsDeniedToAClient_FailsOnlyItsMessage) {
+  const ForwardedClient client{};
+  const CalleeStart denied{.outcome = absl::PermissionDeniedError("no")};
+  starts_ = true;
+  EXPECT_EQ(Send({1, 2}), "look up;");
+  messages_[1]->client = messages_[2]->client = &client;
+  EXPECT_EQ(LookedUp(), "start;");
+  EXPECT_EQ(Send({3}), "");
+  EXPECT_EQ(Started(denied), "fail 1;look up;start;");
+  EXPECT_EQ(LookedUp(), "");
+  EXPECT_EQ(Started(denied), "fail 2;start;");
+  EXPECT_EQ(Started({.outcome = absl::OkStatus()}), "look up;");
+  Locate("a", 1);
+  EXPECT_EQ(LookedUp(), "send 3;");
+}
+
+TEST_F(TargetQueueTest, OwnMessagesStartAnActorBeforeThoseOfClients_WhichCarryNoOrder) {
+  const ForwardedClient client{};
+  starts_ = true;
+  EXPECT_EQ(Send({1, 2}), "look up;");
+  messages_[2]->client = &client;
+  EXPECT_EQ(LookedUp(), "start;");
+  EXPECT_EQ(Started({.outcome = absl::PermissionDeniedError("no")}), "fail 1;start;");
+  EXPECT_EQ(Started({.outcome = absl::OkStatus()}), "look up;");
+  Locate("a", 1);
+  EXPECT_EQ(LookedUp(), "send 2;");
+  EXPECT_EQ(messages_[2]->order.number, 0u);
 }
 
 TEST_F(TargetQueueTest, AfterAMove_NoMessageLeavesBeforeAllEarlierOnesAreBack) {
