@@ -1,3 +1,5 @@
+include("${PROJECT_SOURCE_DIR}/tools/cmake/cold_code.cmake")
+
 grid_glob(sources *.cc)
 list(FILTER sources EXCLUDE REGEX "/grid/(testing/|http/|http_calls|json/|admin[./]|settings[./]|plugin[./])")
 # An optional package has one source that uses it, and one that takes its place.
@@ -23,14 +25,11 @@ list(REMOVE_ITEM sources ${cluster_sources})
 set(checksum_avx2 "${PROJECT_SOURCE_DIR}/serialization/internal/checksum_avx2.cc")
 file(GLOB_RECURSE lower_sources CONFIGURE_DEPENDS "${PROJECT_SOURCE_DIR}/serialization/*.cc"
      "${PROJECT_SOURCE_DIR}/handlers/*.cc")
-list(REMOVE_ITEM lower_sources "${checksum_avx2}")
-grid_glob(transport_sources base/*.cc loop/*.cc routing/*.cc transport/*.cc)
-foreach(source IN LISTS transport_sources)
-  if(source IN_LIST sources)
-    list(APPEND lower_sources "${source}")
-  endif()
-endforeach()
-list(REMOVE_ITEM sources ${lower_sources})
+list(PREPEND sources ${lower_sources})
+list(REMOVE_ITEM sources "${checksum_avx2}")
+set(cold_sources ${sources})
+list(FILTER cold_sources INCLUDE REGEX "${grid_cold_code}")
+list(REMOVE_ITEM sources ${cold_sources})
 grid_layer(grid_core)
 # Compiled alone, because no other code may use these instructions.
 target_sources(grid_core PRIVATE "${checksum_avx2}")
@@ -40,9 +39,19 @@ if(CMAKE_SYSTEM_PROCESSOR MATCHES "^(x86_64|amd64|AMD64)$")
   )
 endif()
 grid_add_unit(grid_core runtime ${sources})
-grid_add_unit(grid_core lower_layers ${lower_sources})
 grid_add_path(grid_core message)
-grid_precompile(grid_core library)
+# The last, because the linker keeps the first copy of an inline function.
+grid_add_unit(grid_core cold_code ${cold_sources})
+set_source_files_properties(
+  "${CMAKE_CURRENT_BINARY_DIR}/united/cold_code.cc"
+  PROPERTIES COMPILE_OPTIONS "$<$<CONFIG:Release,RelWithDebInfo>:-O1>"
+)
+if(GRID_UNITE)
+  # g++ takes the options of optimization from a precompiled header, and they differ among the units.
+  target_compile_options(grid_core PRIVATE "SHELL:-include tools/cmake/asio_config.h")
+else()
+  grid_precompile(grid_core library)
+endif()
 if(CppJwt_FOUND)
   target_include_directories(grid_core SYSTEM PRIVATE ${CppJwt_INCLUDE_DIRS})
 endif()

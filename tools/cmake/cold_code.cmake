@@ -1,0 +1,50 @@
+# The sources of the core that no call runs: they set up a manager or a connection, read settings, or report.
+# They are compiled with -O1, which takes a fifth less time. A source that is not named here is fully optimized.
+set(grid_cold_code
+    grid/authenticator
+    grid/base/env_file
+    grid/base/log_spdlog
+    grid/base/read_file
+    grid/base/text_cursor
+    grid/base/text_file
+    grid/beast_accept
+    grid/jwt_authenticator
+    grid/metrics
+    grid/runtime/check_options
+    grid/runtime/credentials
+    grid/runtime/dialer
+    grid/runtime/handshake
+    grid/runtime/incoming
+    grid/runtime/manager_core_accept
+    grid/runtime/peer_events
+    grid/runtime/peer_revocation
+    grid/runtime/secret_file
+    grid/runtime/service_manager
+    grid/runtime/settings_watch
+    grid/runtime/stats_sum
+    grid/serve
+    grid/shared_listener
+    grid/stats
+    grid/transport/adopter
+    grid/transport/beast_network
+    grid/transport/certificate_checks
+    grid/transport/certificates
+    grid/transport/dialler
+    grid/transport/dns_records
+    grid/transport/handshake_set
+    grid/transport/http_client
+    grid/transport/http_io
+    grid/transport/idle_channels
+    grid/transport/listener
+    grid/transport/name_lookup
+    grid/transport/origin
+    grid/transport/server_handshake
+    grid/transport/spawn
+    grid/transport/tcp_connector
+    grid/transport/tls_client
+    grid/transport/unix_socket
+    grid/transport/upgrade
+    serialization/train_dictionary
+)
+list(JOIN grid_cold_code "|" grid_cold_code)
+set(grid_cold_code "/(${grid_cold_code})\\.cc$")
