@@ -67,7 +67,7 @@ json::object DescribeElement(const pb::FieldDescriptor& field, JsonSchemas& sche
 // The well-known types have a JSON form of their own.
 std::optional<json::object> DescribeWellKnown(const pb::Descriptor& message, JsonSchemas& schemas) {
   if (message.file()->package() != "google.protobuf") return std::nullopt;
-  const std::string name(message.name());
+  const auto& name = message.name();
   if (name == "Timestamp") return JsonSchemas::Time();
   if (name == "Duration" || name == "FieldMask") return OfJsonType("string");
   if (name == "Struct" || name == "Any") return OfJsonType("object");

@@ -81,7 +81,7 @@ void RoutedRequest::BeginRound() {
   const std::optional<Duration> delay = route_->DelayOfHedge();
   if (!delay.has_value()) return;
   if (hedge_.has_value()) core_->alarms()->Cancel(*hedge_);
-  core_->loops()->PostTo(0, [&](IoLoop* loop) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_) {
+  core_->loops()->PostTo(0, [&](IoLoop* loop) ABSL_NO_THREAD_SAFETY_ANALYSIS {
     if (loop != nullptr)
       hedge_ = core_->alarms()->After(*delay, IfAlive(this, &RoutedRequest::Hedge));
   });

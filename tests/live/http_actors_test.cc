@@ -24,7 +24,7 @@ using live::RunProgram;
 using live::TempDir;
 using live::WaitUntil;
 using live::WriteFile;
-using live::operator+;
+using live::operator+;  // NOLINT(misc-unused-using-decls)
 using ::testing::HasSubstr;
 
 struct Deposit {

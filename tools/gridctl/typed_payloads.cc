@@ -78,8 +78,8 @@ absl::StatusOr<TypedPayloads> TypedPayloads::Ask(const Connection& node,
   }
   absl::StatusOr<internal::SignatureJson> converters =
       internal::SignatureJson::Make(std::move(signature));
-  if (converters.ok()) payloads.converters_ = *std::move(converters);
   if (!converters.ok() && (flags.canonical || flags.print)) return converters.status();
+  if (converters.ok()) payloads.converters_ = *std::move(converters);
   return payloads;
 }
 

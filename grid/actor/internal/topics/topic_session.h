@@ -168,7 +168,7 @@ class TopicServer::Cursor final : public std::enable_shared_from_this<Cursor> {
   // copies it into `letter` and returns its sequence number.
   std::optional<uint64_t> Continue(uint64_t position, Letter& letter, TimePoint now);
   // Releases the lock.
-  void Announce(Lock& lock, TimePoint now);
+  void Announce(Lock& lock, TimePoint now) ABSL_NO_THREAD_SAFETY_ANALYSIS;
   // Hands over messages until one is in the subscriber's hands. Releases the lock.
   void Advance(Lock& lock) ABSL_NO_THREAD_SAFETY_ANALYSIS;
   bool MustPause(LetterBox& box, TimePoint now);
