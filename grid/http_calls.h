@@ -27,6 +27,7 @@ struct HttpCallOptions {
   // The bodies of all requests and responses in flight. A request beyond it is refused with 429.
   size_t max_buffered_bytes = size_t{256} << 20;
   // One response or stream message, before it is converted to JSON. A larger one fails its call.
+  // A response of opaque bytes is not converted, and only the manager's limits apply to it.
   size_t max_response_bytes = size_t{32} << 20;
   // Objects and arrays inside each other, in a request; 1 to 64.
   int max_depth = 32;

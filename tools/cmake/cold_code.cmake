@@ -1,5 +1,6 @@
-# The sources of the core that no call runs: they set up a manager or a connection, read settings, or report.
-# They are compiled with -O1, which takes a fifth less time. A source that is not named here is fully optimized.
+# The sources of the core that no call over grid's protocol runs: they set up a manager or a connection, read
+# settings, or report. They are compiled with -O1, which takes a fifth less time. A source that is not named here
+# is fully optimized.
 set(grid_cold_code
     grid/authenticator
     grid/base/env_file

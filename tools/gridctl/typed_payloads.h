@@ -35,7 +35,8 @@ class TypedPayloads {
   // Whether `payload` is meant as JSON, because no request of the handler's format begins so.
   bool IsJson(std::string_view payload) const;
 
-  // Errors are kInvalidArgument, and name the field.
+  // Text that is not JSON is kInvalidArgument. A value that does not fit the schema is
+  // kFailedPrecondition, and the message names the field.
   absl::StatusOr<Buffer> EncodeRequest(std::string_view text) const;
   absl::StatusOr<Buffer> EncodeInput(std::string_view text) const;
   // For an actor. Without a schema, any text that is no JSON is a string.
