@@ -17,6 +17,7 @@
 #include "absl/strings/str_format.h"
 #include "grid/json/json_parser.h"
 #include "handlers/internal/schema_of.h"
+#include "handlers/internal/type_name.h"
 #include "serialization/json.h"
 
 namespace grid::internal {
@@ -281,7 +282,9 @@ TEST(Schema, AMalformedOneIsRefused_AndACycleEnds) {
 
 TEST(JsonSchemas, DefinesEachTypeOnce_AndTellsTypesOfOneNameApart) {
   JsonSchemas schemas("#/");
-  const std::string key = "json_test.Drive";
+  // g++ omits the namespaces of the library from a type's name, and clang does not.
+  const std::string key = ComponentKey(TypeName<Drive>());
+  EXPECT_THAT(key, ::testing::EndsWith("json_test.Drive"));
   EXPECT_EQ(ConverterOf<Drive>().Describe(schemas).at("$ref"), ("#/" + key).c_str());
   EXPECT_EQ(ConverterOf<std::vector<Drive>>().Describe(schemas).at("items"),
             ConverterOf<Drive>().Describe(schemas));
