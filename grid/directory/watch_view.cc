@@ -43,7 +43,8 @@ void WatchView::RemoveReplaced(const Entry& entry) {
       replaced.push_back(older.epoch);
     }
   }
-  for (const uint64_t epoch : replaced) Remove(entry.name, epoch);
+  const bool is_new = !known_.contains(Key(entry.name, entry.epoch));
+  for (const uint64_t epoch : replaced) Erase(Key(entry.name, epoch), /*replaced=*/is_new);
 }
 
 void WatchView::Apply(const WatchEvent& event) {
@@ -66,11 +67,15 @@ void WatchView::Put(const Entry& entry) {
 }
 
 void WatchView::Remove(const Name& name, uint64_t epoch) {
-  const auto found = known_.find(Key(name, epoch));
+  Erase(Key(name, epoch), /*replaced=*/false);
+}
+
+void WatchView::Erase(const Key& key, bool replaced) {
+  const auto found = known_.find(key);
   if (found == known_.end()) return;
   const Entry entry = std::move(found->second);
   known_.erase(found);
-  Push(WatchEvent::Kind::kRemoved, entry);
+  Push(WatchEvent::Kind::kRemoved, entry, replaced);
 }
 
 WatchEvent WatchView::Take() {
@@ -93,7 +98,7 @@ std::vector<Entry> WatchView::Entries() const {
   return entries;
 }
 
-void WatchView::Push(WatchEvent::Kind kind, const Entry& entry) {
+void WatchView::Push(WatchEvent::Kind kind, const Entry& entry, bool replaced) {
   if (whole_ || !filled_) return;  // told with the rest
   if (events_.size() == max_events_) {
     events_.clear();
@@ -101,7 +106,7 @@ void WatchView::Push(WatchEvent::Kind kind, const Entry& entry) {
     ++coalesced_;
     return;
   }
-  events_.push_back({.kind = kind, .entries = {entry}});
+  events_.push_back({.kind = kind, .entries = {entry}, .replaced = replaced});
 }
 
 }  // namespace grid

@@ -40,6 +40,9 @@ struct WatchEvent {
   // names may be missing, and those that the watch knew before are still listed. If the
   // complete directory differs from this list, another kResynchronised follows.
   bool complete = true;
+  // Of kRemoved, after a failover: the name is not gone. The event that adds its new entry follows
+  // at once, so a reader can apply both together.
+  bool replaced = false;
 
   // Whether these are all entries, which replace those known.
   bool whole() const { return kind == Kind::kSnapshot || kind == Kind::kResynchronised; }
@@ -76,7 +79,8 @@ class WatchView {
  private:
   using Key = std::pair<Name, uint64_t>;
 
-  void Push(WatchEvent::Kind kind, const Entry& entry);
+  void Push(WatchEvent::Kind kind, const Entry& entry, bool replaced = false);
+  void Erase(const Key& key, bool replaced);
 
   // Removes the entries of before a failover that can't exist beside `entry`.
   void RemoveReplaced(const Entry& entry);

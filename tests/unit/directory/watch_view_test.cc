@@ -59,5 +59,20 @@ TEST_F(WatchViewTest, WhileIncomplete_AnExclusiveNameStillHasOneHolder) {
   EXPECT_EQ(Mirrored(), (std::vector<uint64_t>{7, 8}));
 }
 
+TEST_F(WatchViewTest, ARemovalSaysWhetherItsReplacementFollows) {
+  view_.Reset({Held("r/k/a", 1), Held("r/k/b", 2)}, /*complete=*/false);
+  view_.Take();
+  view_.Put(Held("r/k/a", 7));
+  view_.Remove(N("r/k/b"), 2);
+  using enum WatchEvent::Kind;
+  for (const auto& [kind, replaced] :
+       {std::pair(kRemoved, true), std::pair(kAdded, false), std::pair(kRemoved, false)}) {
+    ASSERT_TRUE(view_.ready());
+    const WatchEvent event = view_.Take();
+    EXPECT_EQ(event.kind, kind);
+    EXPECT_EQ(event.replaced, replaced);
+  }
+}
+
 }  // namespace
 }  // namespace grid

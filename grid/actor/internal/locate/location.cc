@@ -49,6 +49,9 @@ struct Location::Details {
   bool watched = false;         // it has reported all targets
   bool refused = false;         // the last one, by the directory
   std::set<TargetKey> learned;  // given to Learn, and not yet reported by it
+  // Removals that wait for the event with the replacement. A message to all targets that came
+  // between the two events would miss that name.
+  std::vector<Entry> replaced;
 
   // The lookup in flight.
   bool asking = false, ask_again = false;
@@ -237,6 +240,13 @@ void Location::OnEvent(uint64_t watch, const absl::StatusOr<WatchEvent>& event) 
 
 void Location::Take(const WatchEvent& event) {
   Details& d = *details_;
+  if (event.replaced) {
+    d.replaced.insert(d.replaced.end(), event.entries.begin(), event.entries.end());
+    return;
+  }
+  if (!d.replaced.empty()) {
+    Take(WatchEvent{.kind = WatchEvent::Kind::kRemoved, .entries = std::exchange(d.replaced, {})});
+  }
   if (event.whole()) {
     // What was looked up before the watch began may be too old to complete its first list.
     d.has_all = event.complete || (d.watched && d.has_all);
@@ -273,6 +283,7 @@ void Location::StopWatch(bool close) {
   d.watched = false;
   d.uses = 0;
   d.learned.clear();
+  d.replaced.clear();
   if (!close) return;
   asked.swap(d.asked);
   asked_next.swap(d.asked_next);
@@ -309,8 +320,10 @@ CandidatePtr Location::Pick(const Routing& routing, LoadBalancer::Cursor& cursor
   return holder_ != nullptr ? holder_ : details().targets.Pick(routing, cursor, tried);
 }
 
-std::vector<CandidatePtr> Location::Select(const Routing& routing, LoadBalancer::Cursor& cursor) {
+std::optional<std::vector<CandidatePtr>> Location::Select(const Routing& routing,
+                                                          LoadBalancer::Cursor& cursor) {
   std::lock_guard lock(mutex_);
+  if (holder_ == nullptr && !details().has_all) return std::nullopt;
   return details().targets.Select(routing, cursor);
 }
 

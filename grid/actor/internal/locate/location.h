@@ -71,7 +71,9 @@ class Location : public std::enable_shared_from_this<Location> {
 
   CandidatePtr Pick(const Routing& routing, LoadBalancer::Cursor& cursor,
                     std::span<const CandidatePtr> tried);
-  std::vector<CandidatePtr> Select(const Routing& routing, LoadBalancer::Cursor& cursor);
+  // Nothing unless all targets are known. That can change at any time after HasAll.
+  std::optional<std::vector<CandidatePtr>> Select(const Routing& routing,
+                                                  LoadBalancer::Cursor& cursor);
   CandidatePtr Another(const Routing& routing, LoadBalancer::Cursor& cursor,
                        std::span<const CandidatePtr> tried);
   std::vector<CandidatePtr> Holders(const Name& name);

@@ -12,8 +12,9 @@ namespace grid::internal {
 
 // --- The targets ---
 
-void GatherOperation::Begin() {
-  if (core_->IsListed()) return OnListed(absl::OkStatus());
+void GatherOperation::Begin() { core_->IsListed() ? OnListed(absl::OkStatus()) : WaitForList(); }
+
+void GatherOperation::WaitForList() {
   std::lock_guard lock(mutex_);
   if (!over_) listing_ = core_->WhenListed(IfAlive(this, &GatherOperation::OnListed));
 }
@@ -21,9 +22,11 @@ void GatherOperation::Begin() {
 void GatherOperation::OnListed(const absl::Status& listed) {
   if (!listed.ok()) return Fail(listed);
   core_->SetListed();
-  std::vector<CandidatePtr> selected = core_->Select();
+  std::optional<std::vector<CandidatePtr>> selected = core_->Select();
+  if (!selected.has_value()) return WaitForList();
   RecipientsContext& env = core_->env();
-  if (const absl::Status fits = core_->CheckTargets(selected.size()); !fits.ok()) return Fail(fits);
+  if (const absl::Status fits = core_->CheckTargets(selected->size()); !fits.ok())
+    return Fail(fits);
   {
     std::lock_guard lock(mutex_);
     if (over_) return;
@@ -31,7 +34,7 @@ void GatherOperation::OnListed(const absl::Status& listed) {
     std::vector<uint64_t> calls = {message_.call};
     size_t twin = 0;
     std::vector<size_t> all;
-    for (CandidatePtr& candidate : selected) {
+    for (CandidatePtr& candidate : *selected) {
       const Target& target = candidate->target;
       const bool same = !slots_.empty() && slots_.back().candidate->target.name == target.name;
       twin = same && message_.call != 0 ? twin + 1 : 0;

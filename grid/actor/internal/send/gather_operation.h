@@ -63,6 +63,7 @@ class GatherOperation final : public MessageOperation {
   using RetryKey = std::pair<Group, NextStep::Kind>;
 
   void Begin() override;
+  void WaitForList();
   void OnListed(const absl::Status& listed);
   void Fail(const absl::Status& why) override { Finish(why, /*show_open=*/false); }
   void OnOutcome(size_t slot, LetterOutcome&& outcome) override;

@@ -52,7 +52,7 @@ class RecipientsCore final {
   CandidatePtr Pick(std::span<const CandidatePtr> tried) {
     return location_->Pick(routing_, cursor_, tried);
   }
-  std::vector<CandidatePtr> Select() { return location_->Select(routing_, cursor_); }
+  std::optional<std::vector<CandidatePtr>> Select() { return location_->Select(routing_, cursor_); }
   CandidatePtr Another(std::span<const CandidatePtr> tried) {
     return location_->Another(routing_, cursor_, tried);
   }

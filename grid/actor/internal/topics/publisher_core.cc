@@ -209,6 +209,10 @@ void PublisherCore::Address() {
   if (listing_ == nullptr && to_->IsListed()) listed_through_ = sequence_;
   for (; !unaddressed_.empty(); unaddressed_.pop_front()) {
     if (unaddressed_.front()->message.publication->sequence > listed_through_) break;
+    if (!UpdateAudience()) {
+      listed_through_ = 0;
+      break;
+    }
     Spread(unaddressed_.front());
   }
   if (unaddressed_.empty()) return;
@@ -233,22 +237,25 @@ void PublisherCore::OnListed(uint64_t through, const absl::Status& listed) {
   Pump(lock);
 }
 
-void PublisherCore::UpdateAudience() {
+bool PublisherCore::UpdateAudience() {
   const uint64_t version = to_->outbox().version();
-  const bool changed = std::exchange(audience_version_, version) != version || !audience_;
-  if (!changed && to_->routing().mode() == Routing::Mode::kAll) return;
-  audience_ = std::make_shared<const std::vector<CandidatePtr>>(to_->Select());
+  const bool changed = audience_version_ != version || !audience_;
+  if (!changed && to_->routing().mode() == Routing::Mode::kAll) return true;
+  std::optional<std::vector<CandidatePtr>> selected = to_->Select();
+  if (!selected.has_value()) return false;
+  audience_version_ = version;
+  audience_ = std::make_shared<const std::vector<CandidatePtr>>(*std::move(selected));
   addressed_.clear();
   if (changed) {
     for (const CandidatePtr& target : *audience_) FollowReregistration(target);
     RemoveIdleSubscribers();
   }
-  if (audience_->size() > env().limits().max_targets) return;
+  if (audience_->size() > env().limits().max_targets) return true;
   for (const CandidatePtr& target : *audience_) addressed_.push_back(SubscriberOf(target));
+  return true;
 }
 
 void PublisherCore::Spread(const ItemPtr& item) {
-  UpdateAudience();
   if (absl::Status fits = to_->CheckTargets(audience_->size()); !fits.ok()) {
     return Refuse(item, std::move(fits));
   }

@@ -163,7 +163,8 @@ class PublisherCore final : public std::enable_shared_from_this<PublisherCore> {
   void Admit();
   void Address();
   void OnListed(uint64_t through, const absl::Status& listed);
-  void UpdateAudience();
+  // False if the list of subscribers has become incomplete again.
+  bool UpdateAudience();
   void Spread(const ItemPtr& item);
   // OK, or why the subscriber misses `item` because it is too slow.
   absl::Status ApplySlowRule(Subscriber& subscriber, const Item& item);

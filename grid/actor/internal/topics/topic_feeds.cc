@@ -235,8 +235,8 @@ void PublisherCore::OnFailure(const SubscriberPtr& failed, const absl::Status& f
                                       attempts);
   first.maybe_executed = attempts.MayHaveRun();
   if (next.kind == NextStep::kLookUp) return Wait(failed, next, failure);
-  const bool unlisted =
-      next.kind != NextStep::kFail && outbox.Find(subscriber.target->target) == nullptr;
+  const bool unlisted = next.kind != NextStep::kFail &&
+                        outbox.Find(subscriber.target->target) == nullptr && outbox.HasAll();
   if (IsClosed(failure) || unlisted) return Relocate(failed, failure);
   // A member remembers a deduplicated message, so no other may get one that may have been executed.
   const bool may_fail_over =
