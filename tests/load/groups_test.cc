@@ -12,7 +12,6 @@
 #include "grid/peer_group.h"
 #include "grid/routing/rendezvous.h"
 #include "grid/testing/cluster.h"
-#include "grid/testing/seeds.h"
 #include "tests/load/group_workload.h"
 #include "tests/load/known_misses.h"
 #include "tests/load/outcomes.h"
@@ -194,7 +193,7 @@ std::string HarmToGroup(const GroupWorkload& workload, const Outcomes& outcomes,
 TEST(GeneratedLoad, PeerGroups) {
   KnownMisses harm("no harm", 0.01), hedged_harm("no harm, hedged", 0.2);
   KnownMisses goodput("overload", 0.1), recovery("recovery", 0.05);
-  for (const uint64_t seed : testing::Seeds(200)) {
+  for (const uint64_t seed : WorkloadSeeds(200)) {
     const GroupWorkload workload(seed);
     const std::string name = absl::StrCat("seed ", seed, ": ", workload.Describe());
     const Outcomes outcomes = GroupRun(workload, Chooser::kGroup).Run();

@@ -7,7 +7,6 @@
 #include <string>
 
 #include "absl/strings/str_cat.h"
-#include "grid/testing/seeds.h"
 #include "tests/load/known_misses.h"
 #include "tests/load/server_model.h"
 
@@ -52,7 +51,7 @@ std::string LastingHarm(const HandlerWorkload& workload, const Outcomes& outcome
 
 TEST(GeneratedLoad, Handlers) {
   KnownMisses harm("no harm", 0.002), goodput("overload", 0.11), recovery("recovery", 0.004);
-  for (const uint64_t seed : testing::Seeds(300)) {
+  for (const uint64_t seed : WorkloadSeeds(300)) {
     const HandlerWorkload workload(seed);
     const std::string name = absl::StrCat("seed ", seed, ": ", workload.Describe());
     const Outcomes with = Serve(workload, kAutomatic), without = Serve(workload, kUnprotected);

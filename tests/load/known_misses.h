@@ -5,11 +5,22 @@
 
 #include <gtest/gtest.h>
 
+#include <cstdint>
 #include <iostream>
 #include <string>
 #include <utility>
+#include <vector>
+
+#include "grid/testing/seeds.h"
+#include "tests/sanitized.h"
 
 namespace grid::load_test {
+
+// A sanitizer would need hours for all workloads, so it gets a sample. That is too small for a share,
+// which only the other builds check.
+inline std::vector<uint64_t> WorkloadSeeds(uint64_t count) {
+  return testing::Seeds(kSanitized ? count / 30 : count);
+}
 
 class KnownMisses {
  public:
@@ -17,6 +28,7 @@ class KnownMisses {
       : rule_(std::move(rule)), most_share_(most_share) {}
   ~KnownMisses() {
     std::cout << rule_ << ": " << misses_ << " of " << workloads_ << " workloads miss it\n";
+    if (kSanitized) return;
     EXPECT_LE(misses_, most_share_ * workloads_) << rule_;
   }
   KnownMisses(const KnownMisses&) = delete;

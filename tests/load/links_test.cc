@@ -11,7 +11,6 @@
 
 #include "absl/strings/str_cat.h"
 #include "grid/testing/cluster.h"
-#include "grid/testing/seeds.h"
 #include "tests/load/known_misses.h"
 #include "tests/load/link_workload.h"
 #include "tests/load/outcomes.h"
@@ -139,7 +138,7 @@ std::string LastingLinkHarm(const LinkWorkload& workload, const Outcomes& outcom
 
 TEST(GeneratedLoad, Links) {
   KnownMisses harm("no harm", 0), goodput("overload", 0.1), recovery("recovery", 0);
-  for (const uint64_t seed : testing::Seeds(200)) {
+  for (const uint64_t seed : WorkloadSeeds(200)) {
     const LinkWorkload workload(seed);
     const std::string name = absl::StrCat("seed ", seed, ": ", workload.Describe());
     const Outcomes with = LinkRun(workload, /*automatic=*/true).Run();
