@@ -36,6 +36,13 @@ absl::Status EnableGateway(Manager& manager, const Node* node, const HttpCallOpt
   if (absl::Status valid = CheckHttpOptions(options); !valid.ok()) return valid;
   if (manager.is_client()) return absl::FailedPreconditionError("a client accepts no HTTP calls");
   const std::shared_ptr<internal::ManagerCore> core = internal::CoreAccess::Of(manager);
+  if (core->serves_plain_requests()) {
+    return absl::AlreadyExistsError("calls over HTTP are enabled already");
+  }
+  // Nothing after this can fail, so an error leaves the calls off.
+  if (node != nullptr) {
+    if (absl::Status served = internal::ServeForwardedCalls(manager); !served.ok()) return served;
+  }
   const auto gateway = std::make_shared<internal::Gateway>(options, node);
   // The core keeps this function, so it must not keep the core.
   const TakePlainRequest take = [gateway,
@@ -43,10 +50,9 @@ absl::Status EnableGateway(Manager& manager, const Node* node, const HttpCallOpt
     if (auto running = weak.lock())
       internal::ServeHttpClient(std::move(running), gateway, std::move(first));
   };
-  const bool is_new = core->ServePlainRequests(
+  core->ServePlainRequests(
       [take](std::string_view path) { return internal::IsGatewayPath(path) ? take : nullptr; });
-  if (!is_new) return absl::AlreadyExistsError("calls over HTTP are enabled already");
-  return node != nullptr ? internal::ServeForwardedCalls(manager) : absl::OkStatus();
+  return absl::OkStatus();
 }
 
 }  // namespace

@@ -149,6 +149,10 @@ absl::Status HandlerTable::AddEntries(HandlerEntry entry, std::vector<std::strin
     if (one->limits.whole_subroute) shared_limits_.emplace(one->subroute, one->limits);
     entries_.push_back(std::move(one));
   }
+  if (!entry.name.empty()) {
+    std::vector<uint16_t>& ids = ids_by_name_[entry.name];
+    if (std::count(ids.begin(), ids.end(), entry.id.value()) == 0) ids.push_back(entry.id.value());
+  }
   return absl::OkStatus();
 }
 
@@ -184,6 +188,28 @@ const HandlerEntry* HandlerTable::Find(uint16_t handler, const uint8_t* subroute
   std::shared_lock lock(mutex_);
   const auto found = by_subroute_.find(SubrouteId::FromBytes(subroute));
   return found == by_subroute_.end() ? nullptr : found->second;
+}
+
+const HandlerEntry* HandlerTable::FindOn(uint16_t handler, std::string_view subroute) const {
+  if (subroute.empty()) return Find(handler, nullptr);
+  return Find(handler, MakeSubrouteId(subroute, handler).bytes.data());
+}
+
+std::vector<const HandlerEntry*> HandlerTable::FindByName(std::string_view name,
+                                                          std::string_view subroute) const {
+  std::vector<uint16_t> ids;
+  {
+    std::shared_lock lock(mutex_);
+    const auto found = ids_by_name_.find(absl::string_view(name.data(), name.size()));
+    if (found != ids_by_name_.end()) ids = found->second;
+  }
+  std::vector<const HandlerEntry*> named;
+  for (const uint16_t id : ids) {
+    // An id may have another name on each subroute.
+    const HandlerEntry* const entry = FindOn(id, subroute);
+    if (entry != nullptr && entry->name == name) named.push_back(entry);
+  }
+  return named;
 }
 
 std::vector<const HandlerEntry*> HandlerTable::All() const {

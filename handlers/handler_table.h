@@ -11,6 +11,7 @@
 #include <memory>
 #include <shared_mutex>
 #include <string>
+#include <string_view>
 #include <variant>
 #include <vector>
 
@@ -67,6 +68,11 @@ class HandlerTable final : public Registrar {
   // The handler of a message; nullptr when there is none. `subroute`: the 32 bytes of the message's
   // trailer, or nullptr. With a subroute the 32 bytes alone decide. Any thread.
   const HandlerEntry* Find(uint16_t handler, const uint8_t* subroute) const;
+  // The same by the subroute's text, which is empty for none. Any thread.
+  const HandlerEntry* FindOn(uint16_t handler, std::string_view subroute) const;
+  // The handlers of that name on the subroute. Any thread.
+  std::vector<const HandlerEntry*> FindByName(std::string_view name,
+                                              std::string_view subroute) const;
   // In the order of their registration. Any thread.
   std::vector<const HandlerEntry*> All() const;
   // Destroys the functions, and with them what they own. None may run, now or later.
@@ -94,6 +100,7 @@ class HandlerTable final : public Registrar {
   std::vector<std::unique_ptr<Page>> more_pages_;
   absl::flat_hash_map<SubrouteId, const HandlerEntry*> by_subroute_;
   absl::flat_hash_map<std::string, HandlerLimits> shared_limits_;  // by subroute
+  absl::flat_hash_map<std::string, std::vector<uint16_t>> ids_by_name_;
   std::vector<std::unique_ptr<HandlerEntry>> entries_;
 };
 

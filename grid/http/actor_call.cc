@@ -22,24 +22,38 @@ Converters ConvertersForAnyValue() {
       .request = JsonConverter::ForAnyValue(), .response = JsonConverter::ForAnyValue()});
 }
 
+absl::StatusOr<Converters> ConvertersOf(absl::StatusOr<OfferedHandlers> offered) {
+  if (!offered.ok()) return offered.status();
+  if (!offered->signature.has_value()) return ConvertersForAnyValue();
+  absl::StatusOr<SignatureJson> made = SignatureJson::Make(*std::move(offered->signature));
+  if (!made.ok()) return made.status();
+  return std::make_shared<const SignatureJson>(*std::move(made));
+}
+
 // Asks the members that host the kind, so that a call has the same JSON at every member.
 asio::awaitable<absl::StatusOr<Converters>> AskForConverters(const HttpCall& call,
                                                              const Name& actor,
                                                              TimePoint deadline) {
   const SignatureQuery query{.actor = actor.text(), .message = call.request.message_type};
   const RequestOptions options{.timeout = kSignatureTimeout, .deadline = deadline};
-  const std::vector<std::string> hosts = HostsOfKind(*call.gateway.node()->members().View(), actor);
+  const auto view = call.gateway.node()->members().View();
+  const std::vector<const Member*> hosts = HostsOfKind(*view, actor);
+  RemoteConverters& cache = call.gateway.remote_converters();
+  for (const Member* host : hosts) {
+    if (Converters cached = cache.Find(*host, actor, query.message)) co_return cached;
+  }
   absl::Status failure;
-  for (const std::string& host : hosts) {
-    const Connection member(call.core.FindOrMissing(host));
+  for (const Member* host : hosts) {
+    const Connection member(call.core.FindOrMissing(host->name));
     absl::StatusOr<OfferedHandlers> offered =
         co_await kOfferedSignature.Call(member, query, options);
-    if (offered.ok() && !offered->signature.has_value()) co_return ConvertersForAnyValue();
-    absl::StatusOr<SignatureJson> made =
-        offered.ok() ? SignatureJson::Make(*std::move(offered->signature)) : offered.status();
-    if (made.ok()) co_return std::make_shared<const SignatureJson>(*std::move(made));
-    failure = absl::UnavailableError(absl::StrCat("can't get the fields of the message from ", host,
-                                                  ": ", made.status().message()));
+    const absl::StatusOr<Converters> converters = ConvertersOf(std::move(offered));
+    if (converters.ok()) {
+      cache.Add(*host, actor, query.message, *converters);
+      co_return converters;
+    }
+    failure = absl::UnavailableError(absl::StrCat("can't get the fields of the message from ",
+                                                  host->name, ": ", converters.status().message()));
     if (call.connection.closed()) break;
   }
   if (failure.ok()) co_return ConvertersForAnyValue();
@@ -74,7 +88,8 @@ absl::StatusOr<Name> CheckActorCall(const HttpCall& call) {
       absl::StrCat("the path must be /actor/NAME/MESSAGE: ", name.status().message())));
 }
 
-// A member without handler 252 refuses it as unknown.
+// A member without handler 252 refuses it as unknown. Only the text tells that from an actor's own
+// refusal, and the protocol fixes that text (Session::RefuseUnknownHandler).
 absl::Status WithAdvice(const absl::Status& error) {
   if (!absl::IsUnimplemented(error) || !IsSafeToRetry(error) ||
       !absl::StrContains(error.message(),

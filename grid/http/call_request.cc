@@ -5,11 +5,11 @@
 #include <utility>
 
 #include "absl/strings/ascii.h"
-#include "absl/strings/escaping.h"
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
 #include "absl/time/time.h"
+#include "grid/base/percent_encoding.h"
 #include "grid/base/text.h"
 #include "grid/http/http_error.h"
 #include "grid/json/json_parser.h"
@@ -24,21 +24,6 @@ constexpr char kTimeoutField[] = "Grid-Timeout";
 
 absl::Status BadRequest(const std::string& why) {
   return Refused(absl::InvalidArgumentError(why), http::status::bad_request);
-}
-
-// Nothing if a percent sign is not followed by two hexadecimal digits.
-std::optional<std::string> PercentDecoded(std::string_view text) {
-  std::string decoded;
-  for (size_t at = text.find('%'); at != std::string_view::npos; at = text.find('%')) {
-    const std::string_view digits = text.substr(at + 1, 2);
-    if (digits.size() < 2 || !std::all_of(digits.begin(), digits.end(), absl::ascii_isxdigit)) {
-      return std::nullopt;
-    }
-    decoded.append(text.substr(0, at));
-    decoded += static_cast<char>(std::stoi(std::string(digits), nullptr, 16));
-    text.remove_prefix(at + 3);
-  }
-  return decoded.append(text);
 }
 
 // Decodes what stands before and behind the slash at `slash`, which may be npos.
@@ -115,8 +100,7 @@ bool IsGatewayPath(std::string_view path) {
 
 absl::StatusOr<CallRequest> ParseCallRequest(const HttpRequest& header) {
   CallRequest request;
-  const std::string target = OriginForm({header.target().data(), header.target().size()});
-  const std::string_view path = std::string_view(target).substr(0, target.find('?'));
+  const std::string_view path = PathOf(header);
   if (absl::Status parsed = ParsePath(path, request); !parsed.ok()) return parsed;
 
   const bool reads = request.kind == CallRequest::Kind::kOpenApi;
@@ -126,7 +110,7 @@ absl::StatusOr<CallRequest> ParseCallRequest(const HttpRequest& header) {
                    http::status::method_not_allowed);
   }
   // The caller may believe that it has passed arguments.
-  if (!reads && target.size() > path.size() + 1) {
+  if (!reads && header.target().size() > path.size() + 1) {
     return BadRequest("a call takes no query: send its request as the body");
   }
   for (const auto& field : header) {
@@ -152,21 +136,6 @@ void AddMetadataFields(MetadataView metadata, http::fields& fields) {
     constexpr std::string_view kPrintable = R"( !"#$&'()*+,/:;<=>?@[\]^`{|})";
     fields.insert(name, PercentEncoded(value, kPrintable.substr(padded ? 1 : 0)));
   }
-}
-
-std::string PercentEncoded(std::string_view text, std::string_view keep) {
-  constexpr std::string_view kUnreserved = "-._~";
-  std::string encoded;
-  for (const char c : text) {
-    const auto byte = static_cast<unsigned char>(c);
-    if (absl::ascii_isalnum(byte) || kUnreserved.find(c) != std::string_view::npos ||
-        keep.find(c) != std::string_view::npos) {
-      encoded += c;
-    } else {
-      absl::StrAppendFormat(&encoded, "%%%02X", byte);
-    }
-  }
-  return encoded;
 }
 
 }  // namespace grid::internal

@@ -41,9 +41,6 @@ absl::StatusOr<CallRequest> ParseCallRequest(const HttpRequest& header);
 // Adds a field Grid-Meta-KEY for each entry.
 void AddMetadataFields(MetadataView metadata, boost::beast::http::fields& fields);
 
-// Leaves only the unreserved characters of RFC 3986 and those in `keep` as they are.
-std::string PercentEncoded(std::string_view text, std::string_view keep = {});
-
 }  // namespace grid::internal
 
 #endif  // GRID_GRID_HTTP_CALL_REQUEST_H_

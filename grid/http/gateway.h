@@ -18,14 +18,13 @@
 #include "grid/http/call_request.h"
 #include "grid/http/http_connection.h"
 #include "grid/http/relayed_client.h"
+#include "grid/http/remote_converters.h"
 #include "grid/http_calls.h"
 #include "grid/json/json_converter.h"
 #include "handlers/interceptor.h"
 #include "handlers/parent_call.h"
 
 namespace grid::internal {
-
-using Converters = std::shared_ptr<const SignatureJson>;
 
 class Gateway {
  public:
@@ -35,6 +34,7 @@ class Gateway {
   const HttpCallOptions& options() const { return options_; }
   const Node* node() const { return node_; }
   std::atomic<size_t>& buffered_bytes() { return buffered_bytes_; }
+  RemoteConverters& remote_converters() { return remote_converters_; }
 
   absl::StatusOr<Converters> ConvertersFor(const HandlerEntry& entry);
   absl::StatusOr<Converters> ConvertersFor(const SchemaSources& message);
@@ -46,6 +46,7 @@ class Gateway {
   const HttpCallOptions options_;
   const Node* const node_;
   std::atomic<size_t> buffered_bytes_{0};
+  RemoteConverters remote_converters_;
   std::mutex mutex_;
   // The program's types bound it.
   absl::flat_hash_map<Key, Converters> converters_ ABSL_GUARDED_BY(mutex_);

@@ -3,7 +3,9 @@
 #include <boost/asio/steady_timer.hpp>
 #include <optional>
 #include <utility>
+#include <vector>
 
+#include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
 #include "grid/http/gateway.h"
 #include "grid/http/http_error.h"
@@ -15,23 +17,28 @@
 namespace grid::internal {
 namespace {
 
+// The program's handlers that the path names. An id comes before a name that consists of digits.
+std::vector<const HandlerEntry*> HandlersAt(const HandlerTable& table, const CallRequest& request) {
+  uint32_t id = 0;
+  if (absl::SimpleAtoi(request.name, &id) && id <= HandlerId::kMax &&
+      absl::StrCat(id) == request.name) {
+    const HandlerEntry* const entry = table.FindOn(static_cast<uint16_t>(id), request.subroute);
+    if (entry != nullptr && !entry->id.of_library()) return {entry};
+  }
+  std::vector<const HandlerEntry*> named = table.FindByName(request.name, request.subroute);
+  std::erase_if(named, [](const HandlerEntry* entry) { return entry->id.of_library(); });
+  return named;
+}
+
 absl::StatusOr<const HandlerEntry*> FindHandler(const HttpCall& call) {
   const CallRequest& request = call.request;
-  const HandlerEntry *by_id = nullptr, *by_name = nullptr;
-  bool is_ambiguous = false;
-  for (const HandlerEntry* entry : call.core.handlers().All()) {
-    if (entry->id.of_library() || entry->subroute != request.subroute) continue;
-    if (absl::AlphaNum(entry->id.value()).Piece() == request.name) by_id = entry;
-    if (entry->name.empty() || entry->name != request.name) continue;
-    is_ambiguous = std::exchange(by_name, entry) != nullptr;
-  }
-  if (by_id != nullptr) return by_id;
-  if (by_name != nullptr && !is_ambiguous) return by_name;
+  const std::vector<const HandlerEntry*> found = HandlersAt(call.core.handlers(), request);
+  if (found.size() == 1) return found.front();
   call.core.CountRefused("http-unknown-handler");
   const std::string what = absl::StrCat(
       InQuotes(request.name),
       request.subroute.empty() ? "" : " on the subroute " + InQuotes(request.subroute));
-  if (is_ambiguous) {
+  if (!found.empty()) {
     return NotSent(
         absl::InvalidArgumentError("several handlers are named " + what + ": use the id"));
   }

@@ -170,12 +170,12 @@ class HttpClientSession : public std::enable_shared_from_this<HttpClientSession>
   absl::Status Authenticate(const HttpRequest& header) {
     const Credentials& credentials = core_->credentials();
     const std::string_view token = BearerToken(header);
-    absl::StatusOr<CallerIdentity> identity = credentials.CheckToken(token, {}, /*client=*/true);
     // As in Connect, the token must also be valid for the name of the client.
-    const std::string name =
-        identity.ok() && IsClientName(identity->subject) ? identity->subject : kAnonymousName;
+    const absl::StatusOr<std::string> name =
+        client_ != nullptr && token == token_ ? name_ : NameFor(token);
     Proof proof;
-    if (identity.ok()) identity = credentials.CheckToken(token, name, /*client=*/true, &proof);
+    absl::StatusOr<CallerIdentity> identity =
+        name.ok() ? credentials.CheckToken(token, *name, /*client=*/true, &proof) : name.status();
     if (header.count(http::field::authorization) > 1) {
       identity = absl::PermissionDeniedError("the request has several Authorization fields");
     }
@@ -195,7 +195,16 @@ class HttpClientSession : public std::enable_shared_from_this<HttpClientSession>
       return absl::OkStatus();
     }
     token_ = token;
-    return Connect(name, *std::move(identity), std::move(proof));
+    name_ = *name;
+    return Connect(name_, *std::move(identity), std::move(proof));
+  }
+
+  // An HTTP client states no name, so it takes the subject of its token.
+  absl::StatusOr<std::string> NameFor(std::string_view token) const {
+    const absl::StatusOr<CallerIdentity> identity =
+        core_->credentials().CheckToken(token, {}, /*client=*/true);
+    if (!identity.ok()) return identity.status();
+    return IsClientName(identity->subject) ? identity->subject : kAnonymousName;
   }
 
   absl::Status Connect(const std::string& name, CallerIdentity identity, Proof proof) {
@@ -230,7 +239,7 @@ class HttpClientSession : public std::enable_shared_from_this<HttpClientSession>
   HttpConnection connection_;
   std::unique_ptr<RelayedClient> client_;  // null until a request has been authenticated
   uint64_t clients_ = 0;                   // the number of client_
-  std::string token_;                      // of client_
+  std::string token_, name_;               // of client_
 };
 
 }  // namespace

@@ -115,6 +115,7 @@ asio::awaitable<absl::StatusOr<HttpRequest>> HttpConnection::ReadHeader() {
   }
   // A copy, because the parser adds the fields of a trailer to its own.
   HttpRequest header(parser_->get().base());
+  header.target(OriginForm({header.target().data(), header.target().size()}));
   keep_alive_ = header.keep_alive();
   is_head_ = header.method() == http::verb::head;
   can_chunk_ = header.version() >= 11;

@@ -10,6 +10,7 @@
 #include "absl/strings/ascii.h"
 #include "absl/strings/str_cat.h"
 #include "grid/base/escape.h"
+#include "grid/base/percent_encoding.h"
 #include "grid/http/gateway.h"
 #include "grid/node.h"
 #include "grid/runtime/manager_core.h"

@@ -34,12 +34,9 @@ OfferedHandlers OfferAll(const HandlerTable& table) {
 }
 
 OfferedHandlers OfferHandler(const HandlerTable& table, const SignatureQuery& query) {
-  for (const HandlerEntry* entry : table.All()) {
-    if (entry->id.value() == query.handler && entry->subroute == query.subroute) {
-      return {.handlers = {OfferOf(*entry)}, .signature = SignatureOf(*entry)};
-    }
-  }
-  return {};
+  const HandlerEntry* const entry = table.FindOn(query.handler, query.subroute);
+  if (entry == nullptr) return {};
+  return {.handlers = {OfferOf(*entry)}, .signature = SignatureOf(*entry)};
 }
 
 OfferedHandlers OfferMessage(const KindTable* kinds, const SignatureQuery& query) {
@@ -73,11 +70,11 @@ std::optional<Signature> SignatureOf(const Kind& kind, std::string_view message)
   return std::nullopt;
 }
 
-std::vector<std::string> HostsOfKind(const MembershipView& view, const Name& actor) {
-  std::vector<std::string> hosts;
+std::vector<const Member*> HostsOfKind(const MembershipView& view, const Name& actor) {
+  std::vector<const Member*> hosts;
   for (const Member& member : view.members) {
     if (member.state == MemberState::kUp && !HostedKind(member, actor).empty()) {
-      hosts.push_back(member.name);
+      hosts.push_back(&member);
     }
   }
   return hosts;

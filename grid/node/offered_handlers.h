@@ -62,7 +62,7 @@ Signature SignatureOf(const HandlerEntry& entry);
 // Nothing if the kind has not declared that type.
 std::optional<Signature> SignatureOf(const Kind& kind, std::string_view message);
 // The members that are up and host the kind of `actor`, and so know its declared messages.
-std::vector<std::string> HostsOfKind(const MembershipView& view, const Name& actor);
+std::vector<const Member*> HostsOfKind(const MembershipView& view, const Name& actor);
 
 }  // namespace grid::internal
 

@@ -130,11 +130,14 @@ absl::StatusOr<uint16_t> ManagerCore::Listen(const std::string& address) {
   return port;
 }
 
-bool ManagerCore::ServePlainRequests(std::function<TakePlainRequest(std::string_view)> find) {
+void ManagerCore::ServePlainRequests(std::function<TakePlainRequest(std::string_view)> find) {
   std::lock_guard lock(mutex_);
-  if (find_plain_ != nullptr) return false;
   find_plain_ = std::move(find);
-  return true;
+}
+
+bool ManagerCore::serves_plain_requests() const {
+  std::lock_guard lock(mutex_);
+  return find_plain_ != nullptr;
 }
 
 absl::StatusOr<AcceptPlace> ManagerCore::ReserveAccept() {

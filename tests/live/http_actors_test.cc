@@ -4,6 +4,7 @@
 #include <deque>
 #include <thread>
 
+#include "absl/strings/match.h"
 #include "grid/actor/internal/send/forwarding.h"
 #include "grid/authenticator.h"
 #include "grid/authorization.h"
@@ -77,7 +78,8 @@ class HttpActorsTest : public ::testing::Test {
                   .actions = {CallAction::kActivate},
                   .target = "bank/account/own"}})
                 .value(),
-            [](InterceptedCall& call) {
+            [this](InterceptedCall& call) {
+              descriptions_ += call.route().handler == internal::reserved::kListHandlers;
               const bool has_tenant = call.metadata().Find("tenant").has_value();
               const bool needs_one =
                   call.route().target == "bank/account/own" && call.peer().is_client;
@@ -114,7 +116,7 @@ class HttpActorsTest : public ::testing::Test {
   const uint16_t gateway_ = FreePort(), host_ = FreePort();
   size_t max_clients_ = 100;
   std::atomic<bool> released_{false};
-  std::atomic<int> waiting_{0}, cancelled_{0};
+  std::atomic<int> waiting_{0}, cancelled_{0}, descriptions_{0};
   std::deque<Node> nodes_;
 };
 
@@ -151,6 +153,38 @@ TEST_F(HttpActorsTest, EveryMemberConvertsByTheDeclaredFields) {
   EXPECT_EQ(ask({R"({"cents": 3})"}).out, "3\n");
   EXPECT_EQ(ask({R"({"cents": "4"})", "--canonical"}).out, "\"7\"\n");
   EXPECT_THAT(ask({R"({"cents": "a lot"})"}).err, HasSubstr("field \"cents\" must be an integer"));
+}
+
+TEST_F(HttpActorsTest, TheFieldsOfAnotherMembersKindAreCachedUntilItRestarts) {
+  Start();
+  const auto complaint = [&](const std::string& key) {
+    return Post(gateway_, "members", "bank/account/" + key + "/deposit", R"({"cents": "a lot"})")
+        .Error("message");
+  };
+  for (const char* key : {"1", "2", "1"}) EXPECT_THAT(complaint(key), HasSubstr("an integer"));
+  EXPECT_EQ(descriptions_, 1);
+
+  const std::vector<std::string> members = {nodes_.front().name(), nodes_.back().name()};
+  nodes_.pop_back();
+  Node& next = nodes_.emplace_back(NodeOptions{.local = members.back(),
+                                               .members = members,
+                                               .manager = {.token = "members", .log = NullLog()}});
+  next.Host("bank/account", [this] { return std::make_unique<Account>(*this); },
+            {MessageType<bool, int64_t>("deposit")});
+  ASSERT_EQ(next.Start(), absl::OkStatus());
+  EXPECT_TRUE(WaitUntil([&] { return absl::StrContains(complaint("1"), "true or false"); }))
+      << complaint("1");
+}
+
+TEST_F(HttpActorsTest, StayOffIfHandler252IsTaken) {
+  const std::string local = absl::StrCat("127.0.0.1:", gateway_);
+  Node& node = nodes_.emplace_back(NodeOptions{.local = local, .manager = {.log = NullLog()}});
+  const SingleHandler<NoPayload, NoPayload> own(HandlerId{252});
+  ASSERT_EQ(own.Register(node.manager(), [](NoPayload) { return absl::OkStatus(); }),
+            absl::OkStatus());
+  EXPECT_THAT(EnableHttpCalls(node).message(), HasSubstr("handler 252"));
+  ASSERT_EQ(node.Start(), absl::OkStatus());
+  EXPECT_THAT(Post(gateway_, "", "bank/account/1/who").body, HasSubstr("must be enabled"));
 }
 
 TEST_F(HttpActorsTest, TheActorsMemberJudgesTheClient_AndNotTheMemberThatForwards) {

@@ -145,13 +145,16 @@ TEST_F(HttpCallsTest, FindAHandlerByNameOrIdAndSubroute) {
   EXPECT_THAT(caller.Post("/call/echo/disks%2Fa%20b%2523", "").body, HasSubstr("on a subroute"));
   const std::string bytes("\0\xff{", 3);
   EXPECT_EQ(caller.Post("/call/300", bytes).body, bytes);
-  for (const char* path :
-       {"/call/nope", "/call/", "/call/echo/other", "/call/250", "/other", "/actor/a/b/c/m"}) {
+  for (const char* path : {"/call/nope", "/call/", "/call/echo/other", "/call/250", "/call/01",
+                           "/call/65537", "/other", "/actor/a/b/c/m"}) {
     EXPECT_EQ(caller.Post(path, "").status, 404) << path;
   }
   EXPECT_EQ(caller.Post("/call/%zz", "").status, 400);
   EXPECT_EQ(caller.Post("/call/echo?item=a", "").status, 400);
   EXPECT_EQ(Get("/call/echo").Field("Allow"), "POST");
+  // A proxy names the whole URL.
+  EXPECT_EQ(caller.Post("http://node/call/300", "a").body, "a");
+  EXPECT_EQ(caller.Post("http://node/openapi.json", "").Field("Allow"), "GET, HEAD");
 
   const ManagerStats stats = manager_->Stats();
   EXPECT_EQ(stats.served.front().calls, 1u);

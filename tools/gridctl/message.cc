@@ -110,8 +110,10 @@ absl::StatusOr<TypedPayloads> AskKind(MeshClient& mesh, const MessageFlags& flag
       holders.empty() ? Name::Parse(flags.path) : holders.front().name;
   Connection host;
   if (actor.ok()) {
-    for (const std::string& member : internal::HostsOfKind(*mesh.members().View(), *actor)) {
-      if (host.state() != ConnectionState::kConnected) host = mesh.manager().Connection(member);
+    const auto view = mesh.members().View();
+    for (const Member* member : internal::HostsOfKind(*view, *actor)) {
+      if (host.state() != ConnectionState::kConnected)
+        host = mesh.manager().Connection(member->name);
     }
   }
   if (host.peer() == nullptr && (flags.schema.print || flags.schema.canonical)) {

@@ -6,11 +6,10 @@
 #include <optional>
 #include <utility>
 
-#include "absl/strings/ascii.h"
 #include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
-#include "absl/strings/str_format.h"
 #include "grid/base/host_url.h"
+#include "grid/base/percent_encoding.h"
 #include "grid/directory/internal/json_fields.h"
 
 namespace grid::internal {
@@ -25,15 +24,6 @@ constexpr std::chrono::seconds kWatchOverdue{10};
 // Between two requests, so that a server that ends each watch at once is not asked in a tight loop.
 constexpr std::chrono::milliseconds kBetweenWatches{250};
 constexpr int kGone = 410;
-
-std::string PercentEncoded(const std::string& text) {
-  std::string encoded;
-  for (const char c : text) {
-    const auto byte = static_cast<unsigned char>(c);
-    encoded += absl::ascii_isalnum(byte) ? std::string(1, c) : absl::StrFormat("%%%02X", byte);
-  }
-  return encoded;
-}
 
 class KubernetesDiscovery final : public Discovery {
  public:

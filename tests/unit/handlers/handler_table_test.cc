@@ -59,6 +59,28 @@ TEST(HandlerTable, SameIdOnAnotherSubrouteIsAnotherHandler) {
             table.Find(2, MakeSubrouteId("b", 2).bytes.data()));
 }
 
+TEST(HandlerTable, FindsHandlersByNameAndSubroute) {
+  HandlerTable table;
+  const auto add = [&](int id, const char* name, const char* subroute) {
+    const SingleSpec spec{.id = HandlerId(id).Named(name), .subroute = subroute};
+    ASSERT_TRUE(table.RegisterSingle(spec, Nothing()).ok());
+  };
+  add(2, "read", "");
+  add(2, "read", "a");
+  add(2, "write", "b");
+  add(300, "read", "a");
+  add(4, "", "");
+  using ::testing::ElementsAre;
+  ASSERT_NE(table.FindOn(300, "a"), nullptr);
+  EXPECT_EQ(table.FindOn(300, ""), nullptr);
+  EXPECT_EQ(table.FindOn(44, "a"), nullptr) << "the same low byte";
+  EXPECT_THAT(table.FindByName("read", ""), ElementsAre(table.Find(2, nullptr)));
+  EXPECT_THAT(table.FindByName("read", "a"),
+              ElementsAre(table.FindOn(2, "a"), table.FindOn(300, "a")));
+  EXPECT_THAT(table.FindByName("read", "b"), ElementsAre());
+  EXPECT_THAT(table.FindByName("", ""), ElementsAre());
+}
+
 TEST(HandlerTable, OneRegistrationForSeveralSubroutes_IsWholeOrNone) {
   HandlerTable table;
   ASSERT_TRUE(
