@@ -7,6 +7,7 @@
 #include "grid/directory/internal/client/held_registration.h"
 #include "grid/directory/internal/incarnation.h"
 #include "grid/directory/internal/process_lock.h"
+#include "handlers/delivery.h"
 
 namespace grid::internal {
 namespace {
@@ -157,9 +158,13 @@ void DirectoryCore::OnRenewed(uint64_t incarnation, TimePoint asked, bool all_cl
   const bool starts = stats_[&DirectoryStats::renewals] == 0 && MayPass(why) &&
                       renew_timer_->failures() < kQuietFailures;
   if (!starts && !std::exchange(failure_told_, true)) {
+    // A connection logs its own cause.
+    const std::string cause = IsDisconnected(why)
+                                  ? "there is no connection to it"
+                                  : why.ToString(absl::StatusToStringMode::kWithNoExtraData);
     Log(LogLevel::kWarning, absl::StrCat("can't renew the directory lease, will retry; if this "
                                          "repeats, check the directory leader or etcd: ",
-                                         why.ToString()));
+                                         cause));
   }
   if (!up_) why_down_ = why;
   // While names can still be saved the pauses stay short.
