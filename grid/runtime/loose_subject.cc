@@ -3,7 +3,6 @@
 #include <algorithm>
 
 #include "absl/strings/ascii.h"
-#include "absl/strings/escaping.h"
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
@@ -50,7 +49,7 @@ std::string WithoutEscapes(std::string_view value) {
     if (value[i] != '\\' || i + 1 == value.size()) {
       plain += value[i];
     } else if (is_hex(i + 1) && is_hex(i + 2)) {
-      plain += absl::HexStringToBytes(Piece(value.substr(i + 1, 2)));
+      plain += static_cast<char>(std::stoi(std::string(value.substr(i + 1, 2)), nullptr, 16));
       i += 2;
     } else {
       plain += value[++i];
