@@ -11,6 +11,7 @@
 #include "grid/actor/subscriber.h"
 #include "grid/testing/simulation.h"
 #include "tests/directory/parsed_name.h"
+#include "tests/sanitized.h"
 #include "tests/scenario/run_seeds.h"
 
 namespace grid {
@@ -90,7 +91,7 @@ class TopicOutageRun {
 };
 
 TEST(SimulationTest, ASubscriberThatRegistersAgainAfterAnOutage_IsNeverLeftOutSilently) {
-  RunSeeds<TopicOutageRun>(4);
+  RunSeeds<TopicOutageRun>(kSanitized ? 1 : 4);
 }
 
 }  // namespace
