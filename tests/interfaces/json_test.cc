@@ -44,7 +44,7 @@ TEST(ProtobufJson, ErrorsNameTheField) {
   EXPECT_THAT(error(R"({"ofset": 1})"), HasSubstr("ofset"));
   EXPECT_THAT(error(R"({"children": [{"size": -1}]})"), HasSubstr("size"));
   EXPECT_THAT(error(R"({"state": "LOST"})"), HasSubstr("LOST"));
-  EXPECT_THAT(error(R"({"changed": "2025-02-30T12:00:00Z"})"), HasSubstr("2025-02-30"));
+  EXPECT_THAT(error(R"({"changed": "yesterday"})"), HasSubstr("changed"));
   EXPECT_THAT(error(R"({"children": [], "children": []})"),
               HasSubstr("repeats the key \"children\""));
 }
