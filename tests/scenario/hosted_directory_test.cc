@@ -12,6 +12,7 @@
 #include "grid/testing/seeds.h"
 #include "tests/directory/contract.h"
 #include "tests/directory/hosted_world.h"
+#include "tests/sanitized.h"
 
 namespace grid {
 namespace {
@@ -408,7 +409,7 @@ class HostedFaultsTest : public DirectoryContract {};
 // valid, and who comes later has the greater epoch.
 TEST_P(HostedFaultsTest, RandomFaults_NeverTwoHolders) {
   constexpr int kNames = 5;
-  for (const uint64_t seed : testing::Seeds(20)) {
+  for (const uint64_t seed : testing::Seeds(kSanitized ? 2 : 20)) {
     SCOPED_TRACE("seed " + std::to_string(seed));
     Make({.lease = seconds(3)});
     testing::Random random(seed);
