@@ -1,9 +1,8 @@
 #include "grid/base/percent_encoding.h"
 
-#include <algorithm>
-
 #include "absl/strings/ascii.h"
 #include "absl/strings/str_format.h"
+#include "grid/base/hex_byte.h"
 
 namespace grid::internal {
 
@@ -25,12 +24,10 @@ std::string PercentEncoded(std::string_view text, std::string_view keep) {
 std::optional<std::string> PercentDecoded(std::string_view text) {
   std::string decoded;
   for (size_t at = text.find('%'); at != std::string_view::npos; at = text.find('%')) {
-    const std::string_view digits = text.substr(at + 1, 2);
-    if (digits.size() < 2 || !std::all_of(digits.begin(), digits.end(), absl::ascii_isxdigit)) {
-      return std::nullopt;
-    }
+    const std::optional<char> byte = HexByte(text.substr(at + 1));
+    if (!byte.has_value()) return std::nullopt;
     decoded.append(text.substr(0, at));
-    decoded += static_cast<char>(std::stoi(std::string(digits), nullptr, 16));
+    decoded += *byte;
     text.remove_prefix(at + 3);
   }
   return decoded.append(text);

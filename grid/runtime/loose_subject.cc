@@ -7,6 +7,7 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
 #include "absl/strings/str_replace.h"
+#include "grid/base/hex_byte.h"
 #include "grid/base/text.h"
 #include "grid/base/wildcard.h"
 
@@ -41,15 +42,12 @@ std::string_view WithoutSpaces(std::string_view text) {
 }
 
 std::string WithoutEscapes(std::string_view value) {
-  const auto is_hex = [&](size_t at) {
-    return at < value.size() && absl::ascii_isxdigit(static_cast<unsigned char>(value[at]));
-  };
   std::string plain;
   for (size_t i = 0; i < value.size(); ++i) {
     if (value[i] != '\\' || i + 1 == value.size()) {
       plain += value[i];
-    } else if (is_hex(i + 1) && is_hex(i + 2)) {
-      plain += static_cast<char>(std::stoi(std::string(value.substr(i + 1, 2)), nullptr, 16));
+    } else if (const std::optional<char> byte = HexByte(value.substr(i + 1))) {
+      plain += *byte;
       i += 2;
     } else {
       plain += value[++i];

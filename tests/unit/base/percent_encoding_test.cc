@@ -21,7 +21,7 @@ TEST(PercentEncodingTest, EveryByteSurvivesARoundTrip) {
 
 TEST(PercentEncodingTest, APercentSignNeedsTwoHexadecimalDigits) {
   EXPECT_EQ(PercentDecoded("%2f+%2523"), "/+%23");
-  for (const char* text : {"%", "a%2", "%zz", "%-1", "% 1", "%%20"}) {
+  for (const char* text : {"%", "a%2", "%zz", "%-1", "% 1", "%1z", "%0x", "%%20"}) {
     EXPECT_EQ(PercentDecoded(text), std::nullopt) << text;
   }
 }
