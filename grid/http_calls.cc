@@ -32,14 +32,16 @@ absl::Status CheckHttpOptions(const HttpCallOptions& options) {
   return absl::InvalidArgumentError(std::string("HttpCallOptions::") + wrong);
 }
 
+absl::Status EnabledAlreadyError() {
+  return absl::AlreadyExistsError("calls over HTTP are enabled already");
+}
+
 absl::Status EnableGateway(Manager& manager, const Node* node, const HttpCallOptions& options) {
   if (absl::Status valid = CheckHttpOptions(options); !valid.ok()) return valid;
   if (manager.is_client()) return absl::FailedPreconditionError("a client accepts no HTTP calls");
   const std::shared_ptr<internal::ManagerCore> core = internal::CoreAccess::Of(manager);
-  if (core->serves_plain_requests()) {
-    return absl::AlreadyExistsError("calls over HTTP are enabled already");
-  }
-  // Nothing after this can fail, so an error leaves the calls off.
+  if (core->serves_plain_requests()) return EnabledAlreadyError();
+  // This comes first, so that its error leaves the calls off.
   if (node != nullptr) {
     if (absl::Status served = internal::ServeForwardedCalls(manager); !served.ok()) return served;
   }
@@ -50,9 +52,9 @@ absl::Status EnableGateway(Manager& manager, const Node* node, const HttpCallOpt
     if (auto running = weak.lock())
       internal::ServeHttpClient(std::move(running), gateway, std::move(first));
   };
-  core->ServePlainRequests(
+  const bool first = core->ServePlainRequests(
       [take](std::string_view path) { return internal::IsGatewayPath(path) ? take : nullptr; });
-  return absl::OkStatus();
+  return first ? absl::OkStatus() : EnabledAlreadyError();
 }
 
 }  // namespace

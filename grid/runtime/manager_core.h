@@ -71,8 +71,9 @@ class ManagerCore final : public std::enable_shared_from_this<ManagerCore> {
   // kFailedPrecondition when the manager does not run, kResourceExhausted (counted) when
   // max_pre_handshake connections are in their handshake.
   absl::StatusOr<AcceptPlace> ReserveAccept();
-  // Sets ListenRequest::find_plain for all listeners, also for those that exist.
-  void ServePlainRequests(std::function<TakePlainRequest(std::string_view path)> find);
+  // Sets ListenRequest::find_plain for all listeners, also for those that exist. False: it was set
+  // before, and is unchanged.
+  bool ServePlainRequests(std::function<TakePlainRequest(std::string_view path)> find);
   bool serves_plain_requests() const;
   // Stops, then calls `stopped` on the thread that ends last; inside this call when nothing runs.
   void StopAsync(absl::AnyInvocable<void()> stopped);

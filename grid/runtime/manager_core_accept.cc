@@ -130,9 +130,11 @@ absl::StatusOr<uint16_t> ManagerCore::Listen(const std::string& address) {
   return port;
 }
 
-void ManagerCore::ServePlainRequests(std::function<TakePlainRequest(std::string_view)> find) {
+bool ManagerCore::ServePlainRequests(std::function<TakePlainRequest(std::string_view)> find) {
   std::lock_guard lock(mutex_);
+  if (find_plain_ != nullptr) return false;
   find_plain_ = std::move(find);
+  return true;
 }
 
 bool ManagerCore::serves_plain_requests() const {

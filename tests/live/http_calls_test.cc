@@ -3,6 +3,8 @@
 
 #include <gmock/gmock.h>
 
+#include <algorithm>
+#include <array>
 #include <atomic>
 #include <future>
 #include <random>
@@ -133,6 +135,17 @@ TEST_F(HttpCallsTest, AreOffByDefault) {
   ASSERT_EQ(EnableHttpCalls(*manager_), absl::OkStatus());
   EXPECT_EQ(Post("/call/echo", "{}").status, 200);
   EXPECT_TRUE(absl::IsAlreadyExists(EnableHttpCalls(*manager_)));
+}
+
+TEST_F(HttpCallsTest, AreEnabledByOnlyOneOfConcurrentCalls) {
+  enable_ = false;
+  Start();
+  std::array<std::future<absl::Status>, 8> calls;
+  for (auto& call : calls) {
+    call = std::async(std::launch::async, [&] { return EnableHttpCalls(*manager_); });
+  }
+  EXPECT_EQ(std::ranges::count_if(calls, [](auto& call) { return call.get().ok(); }), 1);
+  EXPECT_EQ(Post("/call/echo", "{}").status, 200);
 }
 
 TEST_F(HttpCallsTest, FindAHandlerByNameOrIdAndSubroute) {
