@@ -224,8 +224,10 @@ absl::Status Node::Prepare() {
   }
   if (!options.client) {
     absl::Status served = internal::ServeCallTrace(*manager_);
-    served.Update(internal::ServeOfferedHandlers(
-        *manager_, [this] { return internal::HostedKindsOf(*this); }));
+    // Also while the node starts, because other members cache the answers.
+    served.Update(internal::ServeOfferedHandlers(*manager_, [this] {
+      return inside_->parts != nullptr ? &inside_->parts->kinds().kinds() : nullptr;
+    }));
     served.Update(internal::ServeConnections(*manager_));
     if (inside_->parts == nullptr) served.Update(internal::ServeMemberReports(*manager_, {}));
     if (!served.ok()) return served;
