@@ -1,6 +1,7 @@
 // The location table, by what handles do: when the directory is asked, what a watch changes, limits.
 #include "absl/strings/str_cat.h"
 #include "grid/actor/actor_options.h"
+#include "grid/actor/internal/send/recipients_core.h"
 #include "tests/unit/actor/recipients_fixture.h"
 
 namespace grid {
@@ -103,6 +104,20 @@ TEST_F(LocationTest, HandlesOfOneSelectorShareAWatch_WhichEndsAMinuteAfterTheLas
   RunFor(seconds(61));
   EXPECT_EQ(counters().watches, 0u);
   EXPECT_EQ(At("self").Stats().watches, 0u);
+}
+
+TEST_F(LocationTest, AListThatBecomesIncompleteAfterItsCheckIsNotSelected) {
+  const auto held = RegisterMany(2);
+  const auto sender =
+      internal::RecipientsCore::Make(env_, Under("r/k"), Routing::All(), {}, std::nullopt);
+  internal::Location& location = sender->outbox();
+  location.Refresh(nullptr);
+  ASSERT_TRUE(Run([&] { return location.HasAll(); }, seconds(1)));
+  const auto targets = sender->Select().value();
+  ASSERT_EQ(targets.size(), 2u);
+  // Another sender of this process learns that a target has gone. It may have registered again.
+  location.Failed(*targets[0], NoSuchTargetError("r/k/0", targets[0]->target.epoch, 0));
+  EXPECT_FALSE(sender->Select().has_value());
 }
 
 TEST_F(LocationTest, FirstCallsShareAQuestion) {
