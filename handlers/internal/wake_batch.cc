@@ -3,7 +3,6 @@
 #include <algorithm>
 #include <boost/asio/bind_allocator.hpp>
 #include <boost/asio/post.hpp>
-#include <iterator>
 #include <mutex>
 #include <utility>
 #include <vector>
@@ -11,7 +10,6 @@
 namespace grid::internal {
 namespace {
 
-using Sleepers = std::vector<std::shared_ptr<WakeBatch::Sleeper>>;
 using Posted = WakeBatch::Posted;
 
 // The functions of one batch for one io_context.
@@ -66,9 +64,8 @@ struct ThreadBatch {
 constinit thread_local ThreadBatch thread_batch;
 
 struct WakeUps {
-  boost::asio::io_context* threads = nullptr;  // of the sleepers; null: there are none
-  Sleepers sleepers;
   std::vector<PostedList> posted;
+  std::vector<boost::asio::io_context*> kept_running;
   std::vector<SleepingPlace> places;  // one for each word
 };
 
@@ -76,26 +73,6 @@ WakeUps& ThreadWakeUps() {
   static thread_local WakeUps wake_ups;
   thread_batch.has_wake_ups = true;
   return wake_ups;
-}
-
-void SendSleepers(WakeUps& wake_ups) {
-  boost::asio::io_context& threads = *std::exchange(wake_ups.threads, nullptr);
-  Sleepers& sleepers = wake_ups.sleepers;
-  if (sleepers.size() == 1) {
-    WakeBatch::Sleeper& only = *sleepers.front();
-    only.Schedule(std::move(sleepers.front()), /*inside=*/false);
-  } else {
-    Sleepers all(std::make_move_iterator(sleepers.begin()),
-                 std::make_move_iterator(sleepers.end()));
-    boost::asio::post(threads, [all = std::move(all)]() mutable {
-      for (std::shared_ptr<WakeBatch::Sleeper>& one : all) {
-        WakeBatch::Sleeper& sleeper = *one;
-        sleeper.Schedule(std::move(one), /*inside=*/true);
-      }
-    });
-  }
-  sleepers.clear();
-  threads.get_executor().on_work_finished();
 }
 
 }  // namespace
@@ -109,27 +86,21 @@ void WakeBatch::End() {
   if (!thread_batch.has_wake_ups) return;
   WakeUps& wake_ups = ThreadWakeUps();
   thread_batch.has_wake_ups = false;
-  if (wake_ups.threads != nullptr) SendSleepers(wake_ups);
   for (const PostedList& list : wake_ups.posted) {
     PostedQueue::Start(std::allocate_shared<PostedQueue>(RecyclingAllocator<PostedQueue>(), list));
   }
   wake_ups.posted.clear();
+  for (boost::asio::io_context* io : wake_ups.kept_running) io->get_executor().on_work_finished();
+  wake_ups.kept_running.clear();
   for (const SleepingPlace& place : wake_ups.places) place.Wake();
   wake_ups.places.clear();
 }
 
-void WakeBatch::Wake(boost::asio::io_context& threads, std::shared_ptr<Sleeper> sleeper) {
-  if (!thread_batch.open) {
-    Sleeper& now = *sleeper;
-    return now.Schedule(std::move(sleeper), /*inside=*/false);
-  }
-  WakeUps& wake_ups = ThreadWakeUps();
-  if (wake_ups.threads != nullptr && wake_ups.threads != &threads) SendSleepers(wake_ups);
-  // As outstanding work, the batch keeps an owner that joins the threads from destroying them.
-  if (std::exchange(wake_ups.threads, &threads) == nullptr) {
-    threads.get_executor().on_work_started();
-  }
-  wake_ups.sleepers.push_back(std::move(sleeper));
+void WakeBatch::KeepRunning(boost::asio::io_context& io) {
+  std::vector<boost::asio::io_context*>& kept = ThreadWakeUps().kept_running;
+  if (std::find(kept.begin(), kept.end(), &io) != kept.end()) return;
+  kept.push_back(&io);
+  io.get_executor().on_work_started();
 }
 
 void WakeBatch::Wake(SleepingPlace place) {

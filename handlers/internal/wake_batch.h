@@ -5,9 +5,8 @@
 // sleeps again. If it is woken once, it finds all of them.
 //
 //   WakeBatch::Begin();
-//   WakeBatch::Wake(threads, actor);   // many times
 //   WakeBatch::Post(io, completion);   // many times
-//   WakeBatch::End();                  // one post to `threads`, and one to `io`
+//   WakeBatch::End();                  // one post to `io`
 //
 // Each thread has a batch of its own. Batches don't nest: the first End sends everything.
 #ifndef GRID_HANDLERS_INTERNAL_WAKE_BATCH_H_
@@ -24,14 +23,6 @@ namespace grid::internal {
 
 class WakeBatch {
  public:
-  class Sleeper {
-   public:
-    virtual ~Sleeper() = default;
-    // Queues its work at its io_context; `self` keeps it. With `inside`, the caller is a function of
-    // that io_context, so asio::defer can be used.
-    virtual void Schedule(std::shared_ptr<Sleeper> self, bool inside) = 0;
-  };
-
   // A function that was given to Post, in a list.
   struct Posted {
     virtual ~Posted() = default;
@@ -43,9 +34,7 @@ class WakeBatch {
   static void End();
   static bool IsOpen();
 
-  // Schedules `sleeper`, which runs on `threads`: at once, or when this thread's batch ends.
-  static void Wake(boost::asio::io_context& threads, std::shared_ptr<Sleeper> sleeper);
-  // The same for a thread in a blocking call.
+  // Wakes a thread in a blocking call: at once, or when this thread's batch ends.
   static void Wake(SleepingPlace place);
   // Only while IsOpen. Runs `function` on `io`, as asio::post does: functions start in their order,
   // several threads of `io` share them, and one that throws or stops `io` leaves the others queued.
@@ -53,6 +42,9 @@ class WakeBatch {
   static void Post(boost::asio::io_context& io, Function function) {
     Add(io, std::make_unique<PostedFunction<Function>>(std::move(function)));
   }
+  // Only while IsOpen. Counts as outstanding work of `io` until the batch has been sent. So an owner
+  // that joins the threads of `io` can't destroy it before that.
+  static void KeepRunning(boost::asio::io_context& io);
 
  private:
   template <typename Function>

@@ -7,6 +7,7 @@
 #include <string>
 #include <vector>
 
+#include "handlers/internal/wake_batch.h"
 #include "tests/unit/actor/actor_kit.h"
 
 namespace grid {
@@ -63,6 +64,37 @@ TEST_F(ActorCellTest, PutAtOnce_WhereThereIsRoom_AndOtherwiseNothing) {
   EXPECT_EQ(total_, 3);
   EXPECT_EQ(runtime_->counters[&ActorStats::rejected_full], 0u);
   EXPECT_EQ(runtime_->counters[&ActorStats::closed], 0u);
+}
+
+// A nested poll stands for another thread of the actors.
+TEST_F(ActorCellTest, AnActorThatBlocksDoesNotHoldUpOthersOfItsBatch) {
+  auto blocking = Start(Shared(), [&](TestActor& actor) {
+    actor.On(kAdd, [this](const Add&, ActorContext&) {
+      io_.poll();
+      return total_;
+    });
+  });
+  auto other = Start(Shared(), [&](TestActor& actor) { Sum(actor); });
+  internal::WakeBatch::Begin();
+  Outcome seen = AskAdd(*blocking, 0), added = AskAdd(*other, 5);
+  internal::WakeBatch::End();
+  Run();
+  EXPECT_EQ(seen.As<int64_t>(), 5);
+  EXPECT_EQ(added.As<int64_t>(), 5);
+}
+
+TEST_F(ActorCellTest, ABatchDoesNotEnterAnActorThatPollsItsIoContext) {
+  auto cell = Start(Shared(), [&](TestActor& actor) { Sum(actor); });
+  std::optional<Outcome> added;
+  asio::post(cell->executor(), [&] {
+    internal::WakeBatch::Begin();
+    added = AskAdd(*cell, 5);
+    internal::WakeBatch::End();
+    io_.poll();
+    EXPECT_EQ(total_, 0);
+  });
+  Run();
+  EXPECT_EQ(added.value().As<int64_t>(), 5);
 }
 
 TEST_F(ActorCellTest, ARequestHasNothingOfTheOneBefore_AlsoIfThatCouldNotBeRead) {

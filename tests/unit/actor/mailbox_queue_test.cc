@@ -3,6 +3,10 @@
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
+#include <algorithm>
+#include <deque>
+#include <random>
+
 #include "tests/unit/actor/actor_kit.h"
 
 namespace grid::internal {
@@ -115,26 +119,70 @@ TEST_F(MailboxQueueTest, WhatIsHeld_CountsAsWaiting) {
 TEST_F(MailboxQueueTest, TakeAll_LeavesNothing) {
   MailboxQueue queue({});
   for (int i = 1; i <= 3; ++i) Add(queue, i);
-  Ring<Letter> all;
-  const HeldLetters held = queue.TakeAll(all);
-  EXPECT_EQ(held.letters, 3u);
-  EXPECT_EQ(held.bytes, 30u);
+  std::optional<Letter> oldest;
+  Ring<Letter> others;
+  const HeldLetters held = queue.TakeAll(oldest, others);
+  EXPECT_EQ(held.letters, 2u);
+  EXPECT_EQ(held.bytes, 20u);
   EXPECT_TRUE(queue.empty());
   EXPECT_EQ(queue.bytes(), 0u);
-  EXPECT_EQ(all.PopFront().type(), "1");
+  EXPECT_EQ(oldest.value().type(), "1");
+  EXPECT_EQ(others.PopFront().type(), "2");
 }
 
 TEST_F(MailboxQueueTest, Reuse_KeepsLittleMemory) {
   MailboxQueue queue({.capacity = 10'000});
-  for (int i = 0; i < 1000; ++i) Add(queue, i);
-  Ring<Letter> all;
-  queue.TakeAll(all);
-  all.Clear();
-  EXPECT_GE(all.places(), 1000u);
-  queue.Reuse(all);
-  EXPECT_EQ(all.places(), 0u);
-  queue.TakeAll(all);
-  EXPECT_LE(all.places(), 64u);
+  Ring<Letter> others;
+  const auto places_for = [&](int letters) {
+    for (int i = 0; i < letters; ++i) Add(queue, i);
+    std::optional<Letter> oldest;
+    queue.TakeAll(oldest, others);
+    const size_t places = others.places();
+    others.Clear();
+    queue.Reuse(others);
+    EXPECT_EQ(others.places(), 0u);
+    return places;
+  };
+  EXPECT_EQ(places_for(1), 0u);
+  EXPECT_GE(places_for(1000), 999u);
+  EXPECT_LE(places_for(2), 64u);
+}
+
+TEST_F(MailboxQueueTest, RandomPutsAndTakesKeepTheOrderAndTheCounts) {
+  constexpr size_t kCapacity = 4;
+  for (const Overflow overflow :
+       {Overflow::kReject, Overflow::kDropOldest, Overflow::kWaitForCredit}) {
+    std::mt19937 random(static_cast<unsigned>(overflow));
+    MailboxQueue queue({.capacity = kCapacity, .overflow = overflow});
+    std::deque<std::string> expected;  // queued, and then waiting for room
+    const auto expect_next = [&](const Letter& letter) {
+      ASSERT_FALSE(expected.empty());
+      EXPECT_EQ(letter.type(), expected.front());
+      expected.pop_front();
+    };
+    for (int step = 0; step < 2000; ++step) {
+      const auto action = random() % 8;
+      std::optional<Letter> oldest;
+      Ring<Letter> others;
+      if (action < 4) {
+        const bool full = expected.size() >= kCapacity;
+        Add(queue, step);
+        if (full && overflow == Overflow::kDropOldest) expected.pop_front();
+        if (!full || overflow != Overflow::kReject) expected.push_back(std::to_string(step));
+      } else if (action < 7 || overflow == Overflow::kWaitForCredit) {
+        oldest = queue.Take(delivered_);
+      } else {
+        queue.TakeAll(oldest, others);
+      }
+      if (oldest.has_value()) expect_next(*oldest);
+      others.ForEach(expect_next);
+      ASSERT_EQ(queue.size(), std::min(expected.size(), kCapacity));
+      ASSERT_EQ(queue.bytes(), 10 * queue.size());
+      ASSERT_EQ(queue.waiting(), expected.size() - queue.size());
+    }
+    for (const Letter& letter : queue.CloseAndTakeAll()) expect_next(letter);
+    EXPECT_TRUE(expected.empty());
+  }
 }
 
 TEST_F(MailboxQueueTest, DropOldest_AsManyAsItTakes) {

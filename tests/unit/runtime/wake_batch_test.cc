@@ -1,4 +1,4 @@
-// WakeBatch: when sleepers are scheduled, and on which thread.
+// WakeBatch: when the functions of a batch run, and in which order.
 #include "handlers/internal/wake_batch.h"
 
 #include <gtest/gtest.h>
@@ -11,42 +11,21 @@
 namespace grid::internal {
 namespace {
 
-// Notes "i" if it is scheduled inside the io_context, and "o" otherwise.
-struct NotingSleeper final : WakeBatch::Sleeper {
-  void Schedule(std::shared_ptr<Sleeper> /*self*/, bool inside) override {
-    notes += inside ? "i" : "o";
-  }
-  std::string notes;
-};
-
-TEST(WakeBatchTest, OneWakeUpIsDirect_AndSeveralShareOnePost) {
+TEST(WakeBatchTest, KeepRunningHoldsTheThreadsUntilTheBatchIsSent) {
   boost::asio::io_context threads;
-  const auto sleeper = std::make_shared<NotingSleeper>();
-  WakeBatch::Wake(threads, sleeper);
-  EXPECT_EQ(sleeper->notes, "o");
-  for (const int count : {1, 3}) {
-    sleeper->notes.clear();
-    WakeBatch::Begin();
-    for (int i = 0; i < count; ++i) WakeBatch::Wake(threads, sleeper);
-    EXPECT_EQ(sleeper->notes, "");
-    WakeBatch::End();
-    threads.restart();
-    EXPECT_EQ(threads.poll(), count == 1 ? 0u : 1u);
-    EXPECT_EQ(sleeper->notes, count == 1 ? "o" : "iii");
-  }
-}
-
-TEST(WakeBatchTest, TheThreadsDoNotEnd_WhileABatchHasWorkForThem) {
-  boost::asio::io_context threads, others;
-  const auto sleeper = std::make_shared<NotingSleeper>();
+  int ran = 0;
   WakeBatch::Begin();
-  WakeBatch::Wake(threads, sleeper);
+  for (int i = 0; i < 2; ++i) {
+    WakeBatch::KeepRunning(threads);
+    WakeBatch::Post(threads, [&] { ++ran; });
+  }
   threads.poll();
   EXPECT_FALSE(threads.stopped());
-  WakeBatch::Wake(others, sleeper);
-  EXPECT_TRUE(threads.stopped());
+  EXPECT_EQ(ran, 0);
   WakeBatch::End();
-  EXPECT_EQ(sleeper->notes, "oo");
+  threads.poll();
+  EXPECT_EQ(ran, 2);
+  EXPECT_TRUE(threads.stopped());
 }
 
 TEST(WakeBatchTest, FunctionsForEachIoContextRunInOrderFromOnePost) {

@@ -3,7 +3,6 @@
 
 #include <boost/asio/bind_cancellation_slot.hpp>
 #include <boost/asio/co_spawn.hpp>
-#include <boost/asio/defer.hpp>
 #include <boost/asio/post.hpp>
 #include <string>
 #include <utility>
@@ -12,6 +11,8 @@
 #include "grid/base/prefetch.h"
 #include "handlers/delivery.h"
 #include "handlers/internal/user_code.h"
+#include "handlers/internal/wake_batch.h"
+#include "handlers/recycling_allocator.h"
 
 namespace grid::internal {
 namespace {
@@ -39,16 +40,27 @@ void ActorCell::Start(uint64_t epoch, LeaseToken lease, Completion<absl::Status>
   asio::post(strand_, [self = Self()] { self->Begin(); });
 }
 
-void ActorCell::Wake() { WakeBatch::Wake(runtime_->threads, Self()); }
+// These use the strand's own functions. Asio's free ones copy the strand several times.
+void ActorCell::Wake() {
+  if (!WakeBatch::IsOpen()) {
+    return strand_.post([self = Self()] { self->Run(); }, RecyclingAllocator<void>());
+  }
+  WakeBatch::KeepRunning(runtime_->threads);
+  WakeBatch::Post(runtime_->threads,
+                  [this, self = Self()]() mutable { BeginTurn(std::move(self)); });
+}
 
-void ActorCell::Schedule(std::shared_ptr<Sleeper> self, bool inside) {
-  // With thousands of actors these are not in the cache. In a batch, they arrive while others run.
+void ActorCell::BeginTurn(std::shared_ptr<ActorCell> self) {
+  // With thousands of actors these are not in the cache, and so their misses overlap.
   Prefetch(answers_.get(), 1);
   Prefetch(lease_.address(), 1);
   Prefetch(last_actor_.load(std::memory_order_relaxed), sizeof(Actor));
   Prefetch(last_behaviour_.load(std::memory_order_relaxed), sizeof(Actor::Behaviour));
-  auto run = [this, self = std::move(self)] { Run(); };
-  inside ? asio::defer(strand_, std::move(run)) : asio::post(strand_, std::move(run));
+  auto run = [self = std::move(self)] { self->Run(); };
+  const RecyclingAllocator<void> allocator;
+  // A handler of this actor may be polling the io_context, and must not be entered again.
+  RunsHere() ? strand_.post(std::move(run), allocator)
+             : strand_.dispatch(std::move(run), allocator);
 }
 
 bool ActorCell::StopBecause(StopMode mode, const absl::Status& why) {

@@ -5,7 +5,7 @@
 //                 v              v Stop         v
 //               stopped <--- stopping: what is under way ends, OnStop
 //
-// All code of the actor runs on its strand. Wake posts a run there. A run handles letters until it
+// All code of the actor runs on its strand. Wake begins a run there. A run handles letters until it
 // finds none, some 64 in one go: plain handlers right there, coroutines in lanes, as many as
 // ActorOptions::concurrency. A lane goes on with the next letter, so that a burst of them costs one
 // coroutine.
@@ -35,11 +35,10 @@
 #include "grid/actor/internal/host/turn_clock.h"
 #include "grid/base/ring.h"
 #include "handlers/completion.h"
-#include "handlers/internal/wake_batch.h"
 
 namespace grid::internal {
 
-class ActorCell final : public ResidentBox, public WakeBatch::Sleeper {
+class ActorCell final : public ResidentBox {
  public:
   // `options` were checked.
   ActorCell(std::shared_ptr<ActorRuntime> runtime, Name name, ActorOptions options,
@@ -100,7 +99,8 @@ class ActorCell final : public ResidentBox, public WakeBatch::Sleeper {
   }
   Stopping stopping() const { return stopping_.load(std::memory_order_acquire); }
   void Wake() override;
-  void Schedule(std::shared_ptr<Sleeper> self, bool inside) override;
+  // On a thread of the actors: runs the turn right here, if the strand is free.
+  void BeginTurn(std::shared_ptr<ActorCell> self);
 
   // The strand: how it starts, restarts and ends (actor_cell.cc).
   void Begin();

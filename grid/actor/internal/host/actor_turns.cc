@@ -94,13 +94,13 @@ ActorCell::Next ActorCell::Take(std::optional<Letter>& letter) {
     {
       std::lock_guard lock(mutex_);
       if (options_.mailbox.overflow == Overflow::kReject) {
-        const HeldLetters held = queue_.TakeAll(batch_);
+        const HeldLetters held = queue_.TakeAll(letter, batch_);
         SetHeld(held.letters, held.bytes);
       } else {
         // One by one: what waits and what is the oldest depends on it.
         letter = queue_.Take(delivered);
       }
-      if (batch_.empty() && !letter.has_value()) {
+      if (!letter.has_value()) {
         if (queue_.closed()) return Next::kSettle;
         if (alarm_due_.load(std::memory_order_relaxed)) return Next::kCoroutine;
         queue_.Reuse(batch_);
@@ -110,8 +110,7 @@ ActorCell::Next ActorCell::Take(std::optional<Letter>& letter) {
       }
     }
     for (ReplyToken& token : delivered) token.Answer(Buffer());
-  }
-  if (!batch_.empty()) {
+  } else {
     letter.emplace(std::move(batch_.front()));
     batch_.DropFront();
     SetHeld(batch_.size(), held_bytes() - letter->content().size());

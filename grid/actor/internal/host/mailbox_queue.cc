@@ -18,7 +18,7 @@ ReplyToken TakeDelivered(Letter& letter) {
 }  // namespace
 
 bool MailboxQueue::HasRoom(size_t bytes, HeldLetters held) const {
-  const size_t letters = letters_.size() + held.letters;
+  const size_t letters = size() + held.letters;
   if (letters == 0) return true;
   return letters < options_.capacity && bytes_ + held.bytes + bytes <= options_.max_bytes;
 }
@@ -46,10 +46,7 @@ MailboxQueue::PutResult MailboxQueue::Put(Letter& letter, TimePoint now, HeldLet
       waiting_.PushBack(std::move(letter));
       return result;
     }
-    while (!letters_.empty() && !HasRoom(bytes, held)) {
-      bytes_ -= letters_.front().content().size();
-      result.dropped.push_back(letters_.PopFront());
-    }
+    while (!empty() && !HasRoom(bytes, held)) result.dropped.push_back(PopOldest());
   }
   result.delivered = TakeDelivered(letter);
   Push(std::move(letter));
@@ -58,38 +55,48 @@ MailboxQueue::PutResult MailboxQueue::Put(Letter& letter, TimePoint now, HeldLet
 
 void MailboxQueue::Push(Letter&& letter) {
   bytes_ += letter.content().size();
+  if (empty()) {
+    first_.emplace(std::move(letter));
+    return;
+  }
   // A burst is likely to be as long as the last one: growing to that in steps would move letters.
   if (letters_.size() == letters_.places() && !letters_.empty()) letters_.Reserve(last_longest_);
   letters_.PushBack(std::move(letter));
   longest_ = std::max(longest_, letters_.size());
 }
 
+Letter MailboxQueue::PopOldest() {
+  Letter oldest = first_.has_value() ? *std::move(first_) : letters_.PopFront();
+  first_.reset();
+  bytes_ -= oldest.content().size();
+  return oldest;
+}
+
 std::optional<Letter> MailboxQueue::Take(std::vector<ReplyToken>& delivered) {
-  if (letters_.empty()) return std::nullopt;
-  std::optional<Letter> taken(letters_.PopFront());
-  bytes_ -= taken->content().size();
+  if (empty()) return std::nullopt;
+  std::optional<Letter> taken(PopOldest());
   Admit(delivered);
   return taken;
 }
 
 void MailboxQueue::Admit(std::vector<ReplyToken>& delivered) {
   while (!waiting_.empty() && HasRoom(waiting_.front().content().size(), {})) {
-    const size_t bytes = waiting_.front().content().size();
-    waiting_bytes_ -= bytes;
-    bytes_ += bytes;
-    Letter& letter = letters_.PushBack(waiting_.PopFront());
+    Letter letter = waiting_.PopFront();
+    waiting_bytes_ -= letter.content().size();
     if (ReplyToken token = TakeDelivered(letter)) delivered.push_back(std::move(token));
+    Push(std::move(letter));
   }
 }
 
-HeldLetters MailboxQueue::TakeAll(Ring<Letter>& letters) {
-  std::swap(letters, letters_);
-  return {letters.size(), std::exchange(bytes_, 0)};
+HeldLetters MailboxQueue::TakeAll(std::optional<Letter>& oldest, Ring<Letter>& others) {
+  if (!empty()) oldest.emplace(PopOldest());
+  if (!letters_.empty()) std::swap(others, letters_);
+  return {others.size(), std::exchange(bytes_, 0)};
 }
 
 void MailboxQueue::Reuse(Ring<Letter>& spare) {
   if (letters_.empty() && letters_.places() < spare.places()) std::swap(letters_, spare);
-  spare = {};
+  if (spare.places() > 0) spare = {};
   if (longest_ > 0) last_longest_ = std::exchange(longest_, 0);
   if (letters_.empty() && letters_.places() > kIdlePlaces) letters_ = {};
 }
@@ -118,7 +125,8 @@ TimePoint MailboxQueue::NextExpiry() const {
 std::vector<Letter> MailboxQueue::CloseAndTakeAll() {
   closed_ = true;
   std::vector<Letter> all;
-  all.reserve(letters_.size() + waiting_.size());
+  all.reserve(size() + waiting_.size());
+  if (first_.has_value()) all.push_back(PopOldest());
   for (Ring<Letter>* ring : {&letters_, &waiting_}) {
     while (!ring->empty()) all.push_back(ring->PopFront());
     *ring = {};

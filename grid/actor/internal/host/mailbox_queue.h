@@ -50,9 +50,9 @@ class MailboxQueue {
   // The oldest letter; nothing when there is none. Letters that wait for room take its place; their
   // acknowledgements are added to `delivered`.
   std::optional<Letter> Take(std::vector<ReplyToken>& delivered);
-  // Moves all queued letters into `letters`, which must be empty; not with kWaitForCredit. Returns
-  // their number and bytes.
-  HeldLetters TakeAll(Ring<Letter>& letters);
+  // Takes all queued letters; not with kWaitForCredit. Both arguments must be empty. Returns the
+  // number and the bytes of `others`.
+  HeldLetters TakeAll(std::optional<Letter>& oldest, Ring<Letter>& others);
   // Takes over the memory of `spare`, which is empty, if it has more room than that of the queue.
   void Reuse(Ring<Letter>& spare);
 
@@ -67,18 +67,23 @@ class MailboxQueue {
   // Closes the queue, and returns all letters, the oldest first.
   std::vector<Letter> CloseAndTakeAll();
 
-  bool empty() const { return letters_.empty(); }
-  size_t size() const { return letters_.size(); }
+  bool empty() const { return size() == 0; }
+  size_t size() const { return (first_.has_value() ? 1 : 0) + letters_.size(); }
   size_t bytes() const { return bytes_; }
   size_t waiting() const { return waiting_.size(); }
   size_t waiting_bytes() const { return waiting_bytes_; }
 
  private:
   bool HasRoom(size_t bytes, HeldLetters held) const;
+  // The queue must not be empty.
+  Letter PopOldest();
   void Admit(std::vector<ReplyToken>& delivered);
 
   const MailboxOptions options_;
   bool closed_ = false;
+  // A letter that finds the queue empty is kept in place, and is older than all of letters_. So an
+  // actor that gets one letter at a time needs no memory for them, and has no cache miss there.
+  std::optional<Letter> first_;
   Ring<Letter> letters_;
   size_t bytes_ = 0;
   // The greatest size of letters_ since the last Reuse, and before it.

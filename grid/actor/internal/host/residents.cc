@@ -20,7 +20,7 @@ namespace grid::internal {
 namespace {
 
 // About the size of an actor's cell, most of which each message touches.
-constexpr size_t kBoxBytes = 768;
+constexpr size_t kBoxBytes = 896;
 
 // As the tables inside have it: they are not to do it once more.
 size_t HashOf(absl::string_view name) { return absl::Hash<absl::string_view>()(name); }

@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "grid/actor/internal/send/actor_protocol.h"
+#include "grid/base/prefetch.h"
 #include "handlers/delivery.h"
 
 namespace grid::internal {
@@ -49,6 +50,8 @@ const Name* CallOperation::Callee() const {
 void CallOperation::Go() {
   message_.order = order;
   target->outstanding.fetch_add(1, std::memory_order_relaxed);
+  // The Answer gets a copy of this text.
+  Prefetch(target->target.member.data(), 1);
   carrier_->Deliver(*target, message_, *this);
 }
 
