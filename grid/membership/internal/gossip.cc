@@ -32,7 +32,7 @@ Gossip::Round Gossip::Tick(TimePoint now, std::mt19937_64& random) {
   last_tick_ = now;
   roster_.SetTime(now, running_);
 
-  Others others, overdue, helpers, doubtful;
+  Others others, urgent, helpers, doubtful;
   bool anybody = false, tried = true;
   // What a minority has observed says nothing about the others. Its suspicions begin again when it
   // is back in the majority, so that it does not declare healthy members down when a partition heals.
@@ -48,7 +48,11 @@ Gossip::Round Gossip::Tick(TimePoint now, std::mt19937_64& random) {
     if (known.alive() && !known.suspect() && !contact.failed()) helpers.push_back(&entry);
     if (contact.talks > 0) continue;
     if (known.expected()) others.push_back(&entry);
-    if (IsOverdue(known)) overdue.push_back(&entry);
+    // In a large cluster, chance takes minutes to pick a member again. For that long, one lost
+    // message would look like a broken link.
+    const bool unconfirmed =
+        contact.link_broken.has_value() && running_ - *contact.link_broken < roster_.options().lost;
+    if (IsOverdue(known) || (unconfirmed && known.alive())) urgent.push_back(&entry);
   }
   alone_ = anybody && running_ - last_answer_ > kAloneAfter;
   joined_ |= tried || running_ > kAloneAfter;
@@ -58,9 +62,9 @@ Gossip::Round Gossip::Tick(TimePoint now, std::mt19937_64& random) {
   Round round;
   for (Other* entry : doubtful) Ask(*entry, helpers, random, round);
   Choose(others, roster_.options().client ? 1 : kOthersPerRound, random);
-  // The last chance of a suspect, and the last check of our own connection.
-  Choose(overdue, kOthersPerRound, random);
-  for (Other* entry : overdue) {
+  // For a suspect, this is its last chance, and the last check of our own connection.
+  Choose(urgent, kOthersPerRound, random);
+  for (Other* entry : urgent) {
     if (std::find(others.begin(), others.end(), entry) == others.end()) others.push_back(entry);
   }
   for (const Other* entry : others) round.talks.push_back(TalkTo(entry->first));

@@ -60,6 +60,16 @@ TEST(GossipSimulation, DISABLED_Members1000_ExchangeLessThan20KibibytesPerSecond
   EXPECT_LT(KibibytesPerSecond(1000, seconds(20)), 20);
 }
 
+TEST(GossipSimulation, LostMessagesAreNotTakenForBrokenLinks) {
+  GossipWorld world({.members = kSanitized ? 40 : 100, .loss = 0.01});
+  for (int second = 0; second < 30; ++second) {
+    world.RunFor(seconds(1));
+    for (int i = 0; i < world.size(); ++i) {
+      ASSERT_EQ(world.node(i).gossip->Unreachable(), std::vector<std::string>()) << second << " s";
+    }
+  }
+}
+
 void ExpectNobodyDown(int members) {
   GossipWorld world({.members = members, .loss = 0.01});
   world.RunFor(hours(1));
