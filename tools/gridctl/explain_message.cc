@@ -4,7 +4,6 @@
 #include <boost/json/serialize.hpp>
 #include <boost/json/value.hpp>
 #include <cctype>
-#include <charconv>
 #include <cstring>
 
 #include "absl/strings/ascii.h"
@@ -12,6 +11,7 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
 #include "absl/time/time.h"
+#include "grid/base/hex_byte.h"
 #include "serialization/checksum.h"
 #include "serialization/control_payloads.h"
 #include "serialization/merged.h"
@@ -343,9 +343,7 @@ absl::StatusOr<std::string> ParseHex(std::string_view text) {
   }
   std::string bytes;
   for (size_t i = 0; i < digits.size(); i += 2) {
-    uint8_t byte = 0;
-    std::from_chars(&digits[i], &digits[i] + 2, byte, 16);
-    bytes.push_back(static_cast<char>(byte));
+    bytes.push_back(*internal::HexByte(std::string_view(digits).substr(i)));
   }
   return bytes;
 }
