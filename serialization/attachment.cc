@@ -11,7 +11,6 @@
 
 #include "absl/strings/str_cat.h"
 #include "serialization/buffer_pool.h"
-#include "serialization/internal/spliced_file.h"
 
 namespace grid {
 namespace {
@@ -42,11 +41,11 @@ struct BufferOwner final : internal::AttachmentOwner {
 }  // namespace
 
 Attachment::Attachment(Buffer&& bytes)
-    : bytes_{bytes.data(), bytes.size(), nullptr, false},
+    : bytes_{bytes.data(), bytes.size(), false},
       owner_(std::make_shared<const BufferOwner>(std::move(bytes))) {}
 
 Attachment::Attachment(BytesView bytes, absl::AnyInvocable<void()> release)
-    : bytes_{bytes.data(), bytes.size(), nullptr, false} {
+    : bytes_{bytes.data(), bytes.size(), false} {
   if (release != nullptr) owner_ = std::make_shared<const Releaser>(std::move(release));
 }
 
@@ -57,26 +56,15 @@ Attachment Attachment::Unchecked() const {
 }
 
 Attachment Attachment::Slice(size_t offset, size_t size) const {
-  if (offset == 0 && size >= bytes_.size) return *this;
   const BytesView rest = view().subspan(std::min(offset, bytes_.size));
   Attachment part = *this;
-  part.bytes_ = {rest.data(), std::min(size, rest.size()), nullptr, bytes_.unchecked};
+  part.bytes_ = {rest.data(), std::min(size, rest.size()), bytes_.unchecked};
   return part;
 }
 
-const uint8_t* Attachment::ReadFile() const { return bytes_.file->Read().data(); }
-
 absl::StatusOr<Attachment> Attachment::OfFileUnchecked(int fd, uint64_t offset, size_t size) {
-  auto file = internal::SplicedFile::Of(fd, offset, size);
-  if (file == nullptr) {
-    // This also finds the error, if that was the reason.
-    const absl::StatusOr<Attachment> read = OfFile(fd, offset, size);
-    return read.ok() ? read->Unchecked() : read;
-  }
-  Attachment range;
-  range.bytes_ = {nullptr, file->size(), file.get(), true};
-  range.owner_ = std::move(file);
-  return range;
+  const absl::StatusOr<Attachment> read = OfFile(fd, offset, size);
+  return read.ok() ? read->Unchecked() : read;
 }
 
 absl::StatusOr<Attachment> Attachment::OfFile(int fd, uint64_t offset, size_t size) {

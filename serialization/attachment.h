@@ -37,8 +37,6 @@ class AttachmentOwner {
   virtual size_t HandOver() const { return 0; }
 };
 
-class SplicedFile;
-
 }  // namespace internal
 
 class Attachment {
@@ -68,11 +66,7 @@ class Attachment {
   // kResourceExhausted if there is no memory for `size` bytes.
   static absl::StatusOr<Attachment> OfFile(int fd, uint64_t offset, size_t size);
 
-  // The same, but Unchecked, and if possible without a copy: the result refers to the file's pages,
-  // which this function brings into the page cache, and a plain connection passes them on to its
-  // socket. They are copied after all for data(), under TLS, and in the other cases that
-  // grid/docs/attachments.md lists. `fd` may be closed afterwards, but the range must not change until
-  // the peer has received it.
+  // OfFile, followed by Unchecked.
   static absl::StatusOr<Attachment> OfFileUnchecked(int fd, uint64_t offset, size_t size);
 
   // The same bytes, which the library may send without its checksum: for a program that has an end-to-end
@@ -83,7 +77,7 @@ class Attachment {
 
   // In a received attachment of at least BufferPool::kAlignment bytes this is a multiple of that,
   // unless the program has provided the memory.
-  const uint8_t* data() const { return file() == nullptr ? bytes_.data : ReadFile(); }
+  const uint8_t* data() const { return bytes_.data; }
   size_t size() const { return bytes_.size; }
   bool empty() const { return bytes_.size == 0; }
   BytesView view() const { return {data(), size()}; }
@@ -93,19 +87,14 @@ class Attachment {
   Attachment Slice(size_t offset, size_t size = SIZE_MAX) const;
 
   // For the library.
-  const internal::SplicedFile* file() const { return bytes_.file; }  // null: it is in memory
-  bool is_shared() const { return owner_.use_count() > 1; }
   size_t HandOver() const { return owner_ == nullptr ? 0 : owner_->HandOver(); }
 
  private:
   struct Bytes {
     const uint8_t* data;
     size_t size;
-    const internal::SplicedFile* file;  // instead of `data`; it is owner_
     bool unchecked;
   };
-
-  const uint8_t* ReadFile() const;
 
   Bytes bytes_ = {};
   std::shared_ptr<const internal::AttachmentOwner> owner_;

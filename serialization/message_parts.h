@@ -8,13 +8,13 @@
 
 namespace grid {
 
-// The next `size` bytes of a pipe. They are there already, so taking them never blocks.
+// Always empty. It exists so that a program's own Transport that names it still compiles.
 struct PipedBytes {
   int fd = -1;
   size_t size = 0;
 };
 
-// The message is its three parts in this order. Only a Split has more than a head.
+// The message is its head, followed by its tail. Only a Split has more than a head.
 struct MessageParts {
   MutableBytes head = {};
   BytesView tail = {};
@@ -23,7 +23,7 @@ struct MessageParts {
   // segment that is not full until then.
   bool can_wait = false;
 
-  size_t size() const { return head.size() + tail.size() + piped.size; }
+  size_t size() const { return head.size() + tail.size(); }
 };
 
 }  // namespace grid

@@ -33,7 +33,7 @@ Batch Batch::Split(const Message& fragment, bool unchecked, BufferPool& pool) {
   return batch;
 }
 
-size_t Batch::bytes() const { return block.size() - kHeadroom + tail.size() + piped.size; }
+size_t Batch::bytes() const { return block.size() - kHeadroom + tail.size(); }
 
 MutableBytes Batch::Seal(bool checksum) {
   if (checksum) block.Reserve(block.size() + kCrcSize);

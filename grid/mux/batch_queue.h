@@ -47,10 +47,9 @@ struct Batch {
   TimePoint fresh_until = TimePoint::max();
   uint64_t fresh_for = 0;
   TimePoint since = TimePoint::max();  // when its first request or response began to wait
-  // Of a Split, which is the only message of its batch: the bytes that follow it, in memory or in a
-  // pipe. They belong to a Fragmenter.
+  // Of a Split, which is the only message of its batch: the bytes that follow it. They belong
+  // to a Fragmenter.
   BytesView tail = {};
-  PipedBytes piped = {};
   bool can_wait = false;  // as in MessageParts
 
   // A Split of `fragment`. `unchecked`: as for SplitHeadOf.

@@ -28,49 +28,22 @@ Fragmenter::Fragmenter(const Message& message, Buffer payload, size_t most, Buff
   }
 }
 
-BytesView Fragmenter::NextBytes(size_t most) const {
-  const BytesView rest = offset_ < attached_ ? payload_.attachment().view().subspan(offset_)
-                                             : payload_.view().subspan(offset_ - attached_);
-  return rest.first(std::min(most, rest.size()));
-}
-
-PipedBytes Fragmenter::NextPiped(size_t most) const {
-  size_t end = 0;
-  for (const internal::FilledPipe& pipe : pipes_) {
-    end += pipe.size();
-    if (end > offset_) return {pipe.fd(), std::min(most, end - offset_)};
-  }
-  return {};
-}
-
-Message Fragmenter::Next(ExtensionBlock* block) {
-  const BytesView bytes = NextBytes(most_);
-  Message fragment = Advance(bytes.size(), /*unchecked=*/false, block);
-  fragment.payload = bytes;
-  return fragment;
-}
-
 Batch Fragmenter::NextSplit(size_t most, bool checksums, BufferPool& pool) {
   const Attachment& attachment = payload_.attachment();
   const bool unchecked = format_.unchecked && offset_ < attached_ && attachment.is_unchecked();
-  // Only now, so that the messages that wait need no pipes of their own.
-  if (offset_ == 0 && unchecked && format_.splices && attachment.file() != nullptr) {
-    pipes_ = attachment.is_shared() ? attachment.file()->Copy() : attachment.file()->Take();
-  }
-  const PipedBytes piped = NextPiped(most);
-  const BytesView bytes = piped.size == 0 ? NextBytes(most) : BytesView();
   ExtensionBlock block;
-  Message fragment = Advance(piped.size + bytes.size(), unchecked, &block);
-  fragment.payload = bytes;
+  Message fragment = Advance(most, unchecked, &block);
   if (checksums) fragment.flags |= kFlagCrc;
   Batch batch = Batch::Split(fragment, unchecked, pool);
-  batch.piped = piped;
-  batch.can_wait = left() > 0 && piped.size + bytes.size() >= kLargestSegment;
+  batch.can_wait = left() > 0 && fragment.payload.size() >= kLargestSegment;
   return batch;
 }
 
-Message Fragmenter::Advance(size_t size, bool unchecked, ExtensionBlock* block) {
+Message Fragmenter::Advance(size_t most, bool unchecked, ExtensionBlock* block) {
+  const size_t size = std::min(most, contiguous());
   Message fragment = whole_;
+  fragment.payload = offset_ < attached_ ? payload_.attachment().view().subspan(offset_, size)
+                                         : payload_.view().subspan(offset_ - attached_, size);
   if (whole_.subroute != nullptr) fragment.subroute = subroute_.data();
   ExtensionFields fields{.handler = handler_};
   fields.more = size < left();

@@ -13,14 +13,12 @@
 #include <cstddef>
 #include <cstdint>
 #include <utility>
-#include <vector>
 
 #include "grid/mux/batch_queue.h"
 #include "serialization/attachment.h"
 #include "serialization/buffer.h"
 #include "serialization/buffer_pool.h"
 #include "serialization/extension_block.h"
-#include "serialization/internal/spliced_file.h"
 #include "serialization/message.h"
 
 namespace grid {
@@ -39,7 +37,6 @@ class Fragmenter {
   struct Format {
     bool announces = false;  // the first fragment states both sizes (extension `bulk`)
     bool unchecked = false;  // the extension `unchecked`
-    bool splices = false;    // the transport takes PipedBytes
   };
 
   Fragmenter() = default;  // nothing is left
@@ -64,29 +61,24 @@ class Fragmenter {
   }
   // The next fragment; `block` receives its extension block. Valid until the next call, while
   // `block` and this object stay where they are. Must not be called when nothing is left.
-  Message Next(ExtensionBlock* block);
+  Message Next(ExtensionBlock* block) { return Advance(most_, /*unchecked=*/false, block); }
   // The next fragment as a Split of at most `most` bytes, whose tail is valid while this object
   // exists, also after a move. `checksums`: those of the connection.
   Batch NextSplit(size_t most, bool checksums, BufferPool& pool);
-  // Whether the next fragment has to be a Split.
-  bool must_split() const { return offset_ < attached_ && !pipes_.empty(); }
 
   // This object must not be used afterwards.
   Buffer TakePayload() { return std::move(payload_); }
 
  private:
-  BytesView NextBytes(size_t most) const;
-  PipedBytes NextPiped(size_t most) const;
-  // The fragment of the next `size` bytes, without them.
-  Message Advance(size_t size, bool unchecked, ExtensionBlock* block);
+  // The next fragment, of at most `most` bytes.
+  Message Advance(size_t most, bool unchecked, ExtensionBlock* block);
 
   Message whole_;  // without its views
   Buffer payload_;
   size_t attached_ = 0;  // bytes
   Format format_;
-  std::vector<internal::FilledPipe> pipes_;  // have the attachment, unless it is read from memory
-  Buffer extension_;                         // the message's own; nil: none
-  uint16_t handler_ = 0;                     // in extension_
+  Buffer extension_;      // the message's own; nil: none
+  uint16_t handler_ = 0;  // in extension_
   std::array<uint8_t, kSubrouteIdSize> subroute_;
   size_t most_ = 0;
   size_t offset_ = 0;

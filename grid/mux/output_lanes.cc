@@ -136,7 +136,7 @@ size_t OutputQueue::NextBytes(const Lane& lane) const {
 // Encodes one Split, or as many small fragments as fit into a batch.
 Batch OutputQueue::Cut(Lane::Large& large) {
   Fragmenter& cut = large.cut;
-  if (const size_t split = FragmentBytes(cut); split >= SplitSize::kLeast || cut.must_split()) {
+  if (const size_t split = FragmentBytes(cut); split >= SplitSize::kLeast) {
     counters_.messages_out.Add(1);
     large.last_write = write_number_;
     return cut.NextSplit(split, config_.split_checksums, pool_);

@@ -64,9 +64,9 @@ void OutputQueue::Take(const Source& source) {
   rate_.OnWrite(bytes);
   config_.split_size.OnWrite(bytes, now_);
 
-  const bool is_split = !batch.tail.empty() || batch.piped.size != 0;
-  parts_.push_back(
-      {batch.Seal(config_.batch_checksums && !is_split), batch.tail, batch.piped, batch.can_wait});
+  parts_.push_back({.head = batch.Seal(config_.batch_checksums && batch.tail.empty()),
+                    .tail = batch.tail,
+                    .can_wait = batch.can_wait});
   heads_.push_back(std::move(batch.block));
   if (batch.messages > 1) counters_.merged_out.Add(batch.messages);
   counters_.bytes_out.Add(parts_.back().size());
@@ -81,8 +81,7 @@ MutableBytes OutputQueue::StartWrite() {
 // A message that is pushed now waits for the whole write. So that is hardly longer than a fragment may
 // be: it has room for the first fragment of a message beside a grown one, and for a small rest.
 bool OutputQueue::ExtendWrite() {
-  if (waiting_ == 0 || parts_.size() == kMostGathered || parts_.back().piped.size != 0)
-    return false;
+  if (waiting_ == 0 || parts_.size() == kMostGathered) return false;
   const Source next = NextSource();
   const size_t bytes =
       next.lane != nullptr ? NextBytes(*next.lane) : BatchesOf(next.level).front().bytes();

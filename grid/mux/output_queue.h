@@ -190,7 +190,7 @@ class OutputQueue {
   MutableBytes StartWrite();
   // Adds the next message to that write, unless none waits or the write would become too long.
   bool ExtendWrite();
-  // The messages of the write. Only the last may have piped bytes.
+  // The messages of the write.
   std::span<const MessageParts> writing_parts() const { return parts_; }
   bool writing() const { return !parts_.empty(); }
   size_t writing_bytes() const { return writing_bytes_; }

@@ -161,8 +161,6 @@ class Session {
   // The messages of the write. Only where both ends speak `bulk` have they more than a head.
   std::span<const MessageParts> writing_parts() const { return output_.writing_parts(); }
   BytesView writing_tail() const { return writing_parts().front().tail; }
-  // From now on messages may have piped bytes.
-  void AllowSplices() { splices_ = true; }
   bool writing() const { return output_.writing(); }
   void FinishWrite() {
     output_.FinishWrite();
@@ -648,7 +646,6 @@ class Session {
   std::array<std::vector<Waiter>, static_cast<size_t>(Room::kCount)> output_waiters_;
   bool has_output_waiters_ = false;
   ResponseSizes response_sizes_;
-  bool splices_ = false;
   std::vector<std::unique_ptr<StreamMux>> stream_free_;
   Buffer scratch_;  // control payloads are encoded here
 

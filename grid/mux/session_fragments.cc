@@ -56,10 +56,9 @@ OutputQueue::Ticket Session::Schedule(const Message& message, Priority priority,
                                                                    PayloadRef payload) {
   if (payload.view().data() != message.payload.data()) payload = message.payload;
   const size_t most = Fragmenter::BytesOf(config_.extensions.fragments);
-  Fragmenter cut(message, payload.Take(pool_), most, pool_,
-                 {.announces = takes_attachments(),
-                  .unchecked = config_.extensions.unchecked != 0,
-                  .splices = splices_});
+  Fragmenter cut(
+      message, payload.Take(pool_), most, pool_,
+      {.announces = takes_attachments(), .unchecked = config_.extensions.unchecked != 0});
   const MuxDirection from = DirectionOf(message);
   // Large metadata could push the second fragment into another batch.
   const bool small =

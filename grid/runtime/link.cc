@@ -121,7 +121,6 @@ void Link::Start(Buffer first, bool writing) {
   transport_->SetMaxMessageBytes(config_.session.max_message_bytes);
   if (config_.session.extensions.unmasked != 0) transport_->StopMasking();
   gathers_ = transport_->CanGather();
-  if (transport_->CanSplice()) session_.AllowSplices();
   transport_->SetHandler(this);
   Event event(*this);
   if (!first.is_nil()) {

@@ -3,7 +3,6 @@
 #include <fcntl.h>
 #include <openssl/err.h>
 #include <openssl/ssl.h>
-#include <signal.h>
 #include <sys/socket.h>
 
 #include <array>
@@ -79,25 +78,6 @@ size_t Channel::TryRead(MutableBytes first, MutableBytes second, error_code& ec)
 size_t Channel::TryWrite(FrameWriter::Buffers from, bool more, error_code& ec) {
   if (records_.has_value()) return records_->Write(from, more, ec);
   return socket_.send(from, more ? MSG_MORE : 0, ec);
-}
-
-// splice has no MSG_NOSIGNAL. So SIGPIPE is blocked meanwhile, and one that it raises is taken back.
-size_t Channel::TrySplice(PipedBytes from, bool more, error_code& ec) {
-  sigset_t pipe_signal, before;
-  sigemptyset(&pipe_signal);
-  sigaddset(&pipe_signal, SIGPIPE);
-  pthread_sigmask(SIG_BLOCK, &pipe_signal, &before);
-  const ssize_t size = splice(from.fd, nullptr, socket_.native_handle(), nullptr, from.size,
-                              SPLICE_F_NONBLOCK | (more ? SPLICE_F_MORE : 0));
-  const int error = size > 0 ? 0 : size == 0 ? EIO : errno;
-  // The signal may also come with a write that has sent a part.
-  if (error != EAGAIN && size != static_cast<ssize_t>(from.size)) {
-    const timespec at_once{};
-    sigtimedwait(&pipe_signal, nullptr, &at_once);
-  }
-  pthread_sigmask(SIG_SETMASK, &before, nullptr);
-  ec = error_code(error, asio::error::get_system_category());
-  return error == 0 ? static_cast<size_t>(size) : 0;
 }
 
 void Channel::EndSending() {

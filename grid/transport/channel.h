@@ -136,9 +136,7 @@ class Channel {
   // Writes what the kernel takes at once; `ec` is would_block when that is nothing. With `more`, the
   // kernel waits for the bytes that follow before it sends a segment that is not full.
   size_t TryWrite(FrameWriter::Buffers from, bool more, error_code& ec);
-  // The same from a pipe. Not under TLS.
-  size_t TrySplice(PipedBytes from, bool more, error_code& ec);
-  // After one of these would block. `write` tries it again, until it does not.
+  // After that would block. `write` tries it again, until it does not.
   template <typename Attempt, typename Handler>
   void WriteBy(Attempt write, Handler handler) {
     When(Socket::wait_write, write, std::move(handler));

@@ -34,7 +34,6 @@ void FrameWriter::SetMessage(std::span<const MessageParts> messages) {
 void FrameWriter::Abandon() {
   writing_ = Writing::kClosed;
   first_pending_ = pending_.size();
-  piped_ = {};
   messages_.clear();
   pong_.reset();
   close_.reset();
@@ -99,7 +98,6 @@ void FrameWriter::Begin(Writing what, Opcode opcode, std::span<const MessagePart
     if (!frame.head.empty()) pending_.emplace_back(frame.head.data(), frame.head.size());
     if (!frame.tail.empty()) pending_.emplace_back(frame.tail.data(), frame.tail.size());
   }
-  piped_ = frames.back().piped;
 }
 
 void FrameWriter::Advance(size_t size) {
@@ -111,8 +109,7 @@ void FrameWriter::Advance(size_t size) {
     }
     size -= buffer.size();
   }
-  piped_.size -= size;
-  if (piped_.size > 0 || closed()) return;
+  if (closed()) return;
   if (writing_ == Writing::kMessage) messages_.clear();
   writing_ = writing_ == Writing::kClose ? Writing::kClosed : Writing::kNothing;
 }

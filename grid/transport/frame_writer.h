@@ -45,8 +45,8 @@ class FrameWriter {
   // One binary message, whose bytes stay where they are until has_message() is false. One at a
   // time.
   void SetMessage(MutableBytes message);
-  // The same for several messages in parts, which count as one here. Only the last may have piped
-  // bytes. Must not be called while masks() is true.
+  // The same for several messages in parts, which count as one here. Must not be called
+  // while masks() is true.
   void SetMessage(std::span<const MessageParts> messages);
   bool has_message() const { return !messages_.empty(); }
   // Drops all that waits, and does not use the bytes of the message any more. Nothing can be
@@ -62,12 +62,11 @@ class FrameWriter {
   // Whether nothing follows: the close frame has been written, or Abandon was called.
   bool closed() const { return writing_ == Writing::kClosed; }
 
-  // What is to be written now: the buffers, and then the piped bytes. Valid until Advance.
+  // What is to be written now. Valid until Advance.
   Buffers pending();
-  PipedBytes piped() const { return piped_; }
   // MessageParts::can_wait of the last of these bytes.
   bool can_wait() const { return writing_ == Writing::kMessage && messages_.back().can_wait; }
-  bool empty() { return pending().empty() && piped_.size == 0; }
+  bool empty() { return pending().empty(); }
   // `size` bytes of that have been written.
   void Advance(size_t size);
 
@@ -84,7 +83,6 @@ class FrameWriter {
   std::vector<std::array<uint8_t, kMaxFrameHeader>> headers_;
   std::vector<boost::asio::const_buffer> pending_;
   size_t first_pending_ = 0;
-  PipedBytes piped_;
   std::optional<ControlPayload> pong_;
   std::optional<ControlPayload> close_;
   ControlPayload control_;  // that is being written

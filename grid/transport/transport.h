@@ -117,10 +117,10 @@ class Transport {
   virtual bool WriteInParts(BytesView /*head*/, BytesView /*tail*/) { return false; }
   virtual bool CanWriteInParts() const { return false; }
   // As Write, for several messages with one system call. Their bytes are neither changed nor copied.
-  // May be called only if CanGather. The last may have piped bytes if CanSplice.
+  // May be called only if CanGather.
   virtual bool WriteGathered(std::span<const MessageParts> /*messages*/) { return false; }
   virtual bool CanGather() const { return false; }
-  virtual bool CanSplice() const { return false; }
+  virtual bool CanSplice() const { return false; }  // has no effect
   // As Write, but on any thread, while the caller keeps the I/O thread from calling Write and from
   // destroying the transport. `unlock` ends that, and is called before the system call, unless the
   // transport is closing. May be called only if CanWriteDirectly.

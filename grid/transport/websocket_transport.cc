@@ -283,10 +283,7 @@ class TransportCore final : public std::enable_shared_from_this<TransportCore> {
 
   size_t TryWrite(error_code& ec) {
     const FrameWriter::Buffers buffers = writer_.pending();
-    const PipedBytes piped = writer_.piped();
-    if (buffers.empty() && piped.size != 0)
-      return channel_.TrySplice(piped, writer_.can_wait(), ec);
-    return channel_.TryWrite(buffers, piped.size != 0 || writer_.can_wait(), ec);
+    return channel_.TryWrite(buffers, writer_.can_wait(), ec);
   }
 
   // Writes what there is until the kernel takes no more.

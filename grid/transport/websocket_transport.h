@@ -35,7 +35,6 @@ class WebSocketTransport final : public Transport {
   bool CanWriteInParts() const override { return CanGather(); }
   bool WriteGathered(std::span<const MessageParts> messages) override;
   bool CanGather() const override;
-  bool CanSplice() const override { return !remote_.encrypted && CanGather(); }
   bool WriteDirectly(MutableBytes message, absl::FunctionRef<void()> unlock) override;
   // A TLS session can't be read and written by two threads at once.
   bool CanWriteDirectly() const override { return !remote_.encrypted; }

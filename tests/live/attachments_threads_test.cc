@@ -180,13 +180,13 @@ TEST_P(AttachmentsThreads, UncheckedRangesOfAFileArriveWholeBesideCancelledOnes)
   close(fd);
 }
 
-TEST_P(AttachmentsThreads, FileThatShrinksWhileItIsSentDoesNotBreakTheConnection) {
+TEST_P(AttachmentsThreads, RangeArrivesWholeIfItsFileShrinksWhileItIsSent) {
   const int fd = OpenFile();
   const Extent sent{"", Attachment::OfFileUnchecked(fd, 0, source_.size()).value()};
   auto echo = kReturnExtent.Call(peer(), sent, {}, asio::use_future);
   ASSERT_EQ(ftruncate(fd, 12'345), 0);
   close(fd);
-  EXPECT_EQ(echo.get().value().attachment.size(), source_.size());
+  EXPECT_TRUE(echo.get().value().attachment.text() == source_);
   EXPECT_EQ(client_->Stats().total.connects, 1u);
 }
 

@@ -9,7 +9,6 @@
 #include <vector>
 
 #include "serialization/buffer_pool.h"
-#include "serialization/internal/spliced_file.h"
 #include "serialization/messagepack.h"
 #include "serialization/payload_ref.h"
 
@@ -100,7 +99,7 @@ class UncheckedFileTest : public ::testing::Test {
   std::string bytes_ = std::string(3'000'000, '\0');
 };
 
-TEST_F(UncheckedFileTest, RangeHasTheBytesOfTheFileWhetherItIsSplicedOrNot) {
+TEST_F(UncheckedFileTest, RangeHasTheBytesOfTheFile) {
   for (const size_t offset : {0u, 1u, 4095u, 2'900'000u, 2'999'999u, 3'000'000u}) {
     for (const size_t size : {0u, 10u, 1u << 16, 1u << 20, 2'500'000u, 9u << 20}) {
       const Attachment range = Range(offset, size);
@@ -115,24 +114,11 @@ TEST_F(UncheckedFileTest, RangeHasTheBytesOfTheFileWhetherItIsSplicedOrNot) {
   EXPECT_TRUE(absl::IsFailedPrecondition(Attachment::OfFileUnchecked(-1, 0, 1 << 20).status()));
 }
 
-TEST_F(UncheckedFileTest, RangeKeepsItsSizeWhenTheFileShrinks) {
+TEST_F(UncheckedFileTest, RangeKeepsItsBytesWhenTheFileIsOverwrittenAndTruncated) {
   const Attachment range = Range(0, 2 << 20);
-  ASSERT_EQ(ftruncate(fd_, 1 << 16), 0);
-  ASSERT_EQ(range.text().size(), size_t{2} << 20);
-  EXPECT_TRUE(range.text().substr(0, 1 << 16) == bytes_.substr(0, 1 << 16));
-}
-
-TEST_F(UncheckedFileTest, RangesBeyondTheLimitOfPipesAreRead) {
-  for (int round = 0; round < 2; ++round) {
-    std::vector<Attachment> ranges;
-    int spliced = 0;
-    for (int i = 0; i < 2 * internal::FilledPipe::kMostPipes; ++i) {
-      spliced += ranges.emplace_back(Range(0, 1 << 16)).file() != nullptr ? 1 : 0;
-    }
-    EXPECT_GT(spliced, internal::FilledPipe::kMostPipes / 2);
-    EXPECT_LT(spliced, internal::FilledPipe::kMostPipes);
-    EXPECT_TRUE(ranges.back().text() == bytes_.substr(0, 1 << 16));
-  }
+  ASSERT_EQ(pwrite(fd_, "other", 5, 1000), 5);
+  ASSERT_EQ(ftruncate(fd_, 70'000), 0);
+  EXPECT_TRUE(range.text() == bytes_.substr(0, 2 << 20));
 }
 
 }  // namespace

@@ -213,22 +213,6 @@ TEST(FrameWriter, GatheredMessagesAreSeparateFramesThatAPongDoesNotInterrupt) {
                                {Kind::kPong, "pong"}}));
 }
 
-TEST(FrameWriter, MessageEndsOnlyWithItsPipedBytes) {
-  FrameWriter writer(/*to_server=*/false);
-  std::string head = "head";
-  const MessageParts message{.head = Mutable(head), .piped = {.fd = 7, .size = 10}};
-  writer.SetMessage({&message, 1});
-  EXPECT_EQ(static_cast<const char*>(writer.pending().front().data())[1],
-            14);  // the frame's length
-  writer.Advance(2 + head.size());
-  writer.Advance(9);
-  EXPECT_TRUE(writer.pending().empty());
-  EXPECT_EQ(writer.piped().size, 1u);
-  EXPECT_TRUE(writer.has_message());
-  writer.Advance(1);
-  EXPECT_FALSE(writer.has_message());
-}
-
 TEST(FrameWriter, CloseReason_IsNotCutInsideACharacter) {
   FrameWriter writer(false);
   std::string reason(121, 'r');
