@@ -260,7 +260,7 @@ struct ManagerOptions {
   // Whether a worker handler that is known to be short may run on the thread that has read its request.
   // It may still block: another thread then takes over the I/O. Turn this off if code on the I/O thread
   // must stay on one thread, as with thread_local state. Ignored with `io_contexts` or
-  // `worker_executor`, whose threads are never exchanged.
+  // `worker_executor`, whose threads are never exchanged, and with a pool that is limited to one worker.
   bool inline_short_handlers = true;
 
   // The name of our cluster, up to 255 printable characters without spaces. Two nodes with different

@@ -111,7 +111,10 @@ ManagerCore::ManagerCore(ManagerOptions options)
   instance_[6] = static_cast<uint8_t>((instance_[6] & 0x0f) | 0x40);  // a random UUID, RFC 4122
   instance_[8] = static_cast<uint8_t>((instance_[8] & 0x3f) | 0x80);
   if (codec_.ok()) handlers_->set_dictionaries((*codec_)->dictionaries());
-  if (options_.inline_short_handlers && options_.io_contexts.empty() && !options_.worker_executor) {
+  // A program that allows one worker may rely on that thread's state.
+  const bool one_worker = options_.worker_threads == 1 && options_.limits.max_worker_threads == 1;
+  if (options_.inline_short_handlers && !one_worker && options_.io_contexts.empty() &&
+      !options_.worker_executor) {
     const size_t cores = Resources().Cores();
     for (size_t i = 0; i < loops_->size(); ++i) {
       inline_calls_.push_back(std::make_unique<InlineCalls>(loops_->runner(i), *workers_, cores));
