@@ -61,11 +61,11 @@ class FrameReader {
   // and needs no unmasking.
   Incomplete incomplete();
   // Forgets that message. The caller reads the rest of it, and commits only what follows it.
-  void SkipIncomplete() {
-    buffer_.Consume(buffer_.contents().size());
-    buffer_.StayLarge();
-  }
+  void SkipIncomplete() { buffer_.Consume(buffer_.contents().size()); }
 
+  // Whether the buffer has grown. Shrink undoes that if few bytes wait, and invalidates the last Room.
+  bool has_grown() const { return buffer_.capacity() > ReceiveBuffer::kSmallBytes; }
+  void Shrink() { buffer_.Shrink(); }
   // Gives the memory back; nothing can be read any more.
   void Free() { buffer_.Free(); }
 

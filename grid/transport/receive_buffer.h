@@ -1,5 +1,5 @@
 // ReceiveBuffer: received bytes that were not used yet, in one piece. Grows with the bytes that did
-// arrive, never with what a frame header announces, and gives memory back when little comes.
+// arrive, never with what a frame header announces.
 //
 // Belongs to one transport.
 //
@@ -28,15 +28,10 @@ class ReceiveBuffer {
   // While reads fill the buffer it grows up to this, so that one system call brings several
   // messages; only a message that is larger makes it larger.
   static constexpr size_t kBusyBytes = size_t{256} << 10;
-  // So many reads in a row of less than kSmallBytes make it small again.
-  static constexpr int kQuietReads = 16;
 
   // Where the next bytes go; never empty. Invalidates contents(). Throws std::bad_alloc.
   MutableBytes Room() {
-    if (begin_ == end_) {
-      begin_ = end_ = 0;
-      if (quiet_reads_ >= kQuietReads && capacity_ > kSmallBytes) Reallocate(kSmallBytes);
-    }
+    if (begin_ == end_) begin_ = end_ = 0;
     if (begin_ > 0 && capacity_ - end_ < std::max(kSmallBytes, capacity_ / 2)) Compact();
     if (end_ == capacity_ || (filled_ && capacity_ < kBusyBytes)) {
       Reallocate(std::max(kSmallBytes, capacity_ * 2));
@@ -45,11 +40,8 @@ class ReceiveBuffer {
   }
   void Commit(size_t size) {
     filled_ = size == capacity_ - end_;
-    quiet_reads_ = size < kSmallBytes && !filled_ ? quiet_reads_ + 1 : 0;
     end_ += size;
   }
-  // Much has been read into other memory, so the small reads beside it are no sign of quiet.
-  void StayLarge() { quiet_reads_ = 0; }
   // Valid until Room or Free.
   MutableBytes contents() { return {bytes_.get() + begin_, end_ - begin_}; }
   void Consume(size_t size) { begin_ += size; }
@@ -58,6 +50,13 @@ class ReceiveBuffer {
     uint8_t* const at = bytes_.get() + begin_ + offset;
     end_ -= size;
     std::memmove(at, at + size, end_ - begin_ - offset);
+  }
+  // Returns to the small size if the contents fit. Invalidates contents() and the last Room.
+  void Shrink() {
+    if (capacity_ <= kSmallBytes || end_ - begin_ >= kSmallBytes) return;
+    Compact();
+    Reallocate(kSmallBytes);
+    filled_ = false;
   }
   void Free() {
     bytes_.reset();
@@ -90,7 +89,6 @@ class ReceiveBuffer {
   size_t end_ = 0;
   size_t capacity_ = 0;
   bool filled_ = false;  // the last read took all the room there was
-  int quiet_reads_ = 0;
 };
 
 }  // namespace grid::internal

@@ -77,6 +77,7 @@ class TransportCore final : public std::enable_shared_from_this<TransportCore> {
     timer_.emplace(io_, *clock_, [weak = weak_from_this(), &strand = strand_] {
       if (auto self = weak.lock()) strand.Post([self = std::move(self)] { self->OnTimeout(); });
     });
+    shrink_timer_.emplace(io_, *clock_, [this] { OnShrinkTimer(); });
     channel_.Settle();
     if (channel_.socket().is_open()) channel_.Uninherit();
   }
@@ -155,6 +156,8 @@ class TransportCore final : public std::enable_shared_from_this<TransportCore> {
   // can't be placed. For so many messages, reads stay this short.
   static constexpr size_t kBetweenLarge = 3;
   static constexpr size_t kFirstFragmentRead = (size_t{64} << 10) + 2 * kLookAhead;
+  // A receive buffer that has grown shrinks after a period without a large read.
+  static constexpr std::chrono::seconds kShrinkPeriod{1};
 
   // --- Reading ---
 
@@ -174,6 +177,9 @@ class TransportCore final : public std::enable_shared_from_this<TransportCore> {
           next.size == 0 ? kFirstFragmentRead : next.size - next.begun.size() + kLookAhead;
     }
     MutableBytes room = reader_.Room();
+    if (reader_.has_grown() && !std::exchange(shrink_armed_, true)) {
+      shrink_timer_->Set(clock_->Now() + kShrinkPeriod);
+    }
     room = room.first(std::min(room.size(), read_limit_));
     strand_.Begin(
         [self = shared_from_this()](const error_code& ec, size_t size) { self->OnRead(ec, size); },
@@ -182,9 +188,26 @@ class TransportCore final : public std::enable_shared_from_this<TransportCore> {
 
   void OnRead(const error_code& ec, size_t size) {
     if (phase_ == Phase::kClosed) return;
+    if (std::exchange(read_cancelled_, false) && ec == asio::error::operation_aborted) {
+      reader_.Shrink();
+      return Read();
+    }
     if (ec) return OnReadFailed(ec);
+    busy_ = busy_ || size >= ReceiveBuffer::kSmallBytes;
     reader_.Commit(size);
     HandleFrames(size);
+  }
+
+  // The pending read uses the buffer, and so is cancelled first. That would cancel a write too.
+  void OnShrinkTimer() {
+    shrink_armed_ = reader_.has_grown();
+    if (!shrink_armed_) return;
+    shrink_timer_->Set(clock_->Now() + kShrinkPeriod);
+    const std::lock_guard lock(write_mutex_);
+    if (std::exchange(busy_, false) || write_pending_ || placed_.missing() > 0) return;
+    read_cancelled_ = true;
+    error_code ignored;
+    channel_.socket().cancel(ignored);
   }
 
   void ReadPlaced() {
@@ -374,6 +397,7 @@ class TransportCore final : public std::enable_shared_from_this<TransportCore> {
     phase_ = Phase::kClosed;
     writer_.Abandon();
     timer_->Clear();
+    shrink_timer_->Clear();
     channel_.Close();
   }
 
@@ -397,6 +421,10 @@ class TransportCore final : public std::enable_shared_from_this<TransportCore> {
 
   FrameReader reader_;
   PlacedMessage placed_;
+  std::optional<LoopTimer> shrink_timer_;
+  bool shrink_armed_ = false;
+  bool busy_ = false;  // a read of this period was large
+  bool read_cancelled_ = false;
   // For WriteDirectly. Guards the next three members, the closing of the socket, and changes of phase_.
   mutable LightMutex write_mutex_;
   FrameWriter writer_;

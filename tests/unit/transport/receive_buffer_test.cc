@@ -7,7 +7,7 @@
 namespace grid::internal {
 namespace {
 
-TEST(ReceiveBuffer, GrowsWithWhatArrives_AndShrinksWhenLittleComes) {
+TEST(ReceiveBuffer, GrowsWithTheBytesThatArriveAndShrinksOnceFewAreLeft) {
   ReceiveBuffer buffer;
   EXPECT_EQ(buffer.capacity(), 0u);
   size_t total = 0;
@@ -18,13 +18,12 @@ TEST(ReceiveBuffer, GrowsWithWhatArrives_AndShrinksWhenLittleComes) {
     total += size;
     ASSERT_LE(buffer.capacity(), std::max(3 * total, ReceiveBuffer::kSmallBytes));
   }
-  EXPECT_EQ(buffer.contents().size(), total);
-  buffer.Consume(total);
-  for (int i = 0; i <= ReceiveBuffer::kQuietReads; ++i) {
-    ASSERT_GT(buffer.Room().size(), 0u);
-    buffer.Commit(10);
-    buffer.Consume(10);
-  }
+  buffer.Shrink();
+  ASSERT_EQ(buffer.contents().size(), total);
+  buffer.contents().back() = 'x';
+  buffer.Consume(total - 1);
+  buffer.Shrink();
+  EXPECT_EQ(AsText(buffer.contents()), "x");
   buffer.Room();
   EXPECT_EQ(buffer.capacity(), ReceiveBuffer::kSmallBytes);
 }
