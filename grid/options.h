@@ -41,9 +41,8 @@ struct Limits {
   // Bytes waiting to be written on one connection: of large requests, of large stream messages, and
   // of small messages, each. A payload counts as a quarter of the limit at most. A request or stream
   // message beyond it fails with kResourceExhausted, rejected. Where both ends offer the extension
-  // `credits`, stream messages wait instead. While large responses exceed it, further calls of that
-  // peer to handlers with large responses wait. At twice the limit plus max_payload_bytes a response
-  // becomes an error.
+  // `credits`, stream messages wait instead. At twice the limit plus max_payload_bytes a response
+  // becomes an error. From half of that on, the peer's calls to handlers with large responses wait.
   size_t max_output_bytes = size_t{64} << 20;
   // Requests and streams in flight on one connection, in each direction.
   uint32_t max_inflight = 100'000;
@@ -59,8 +58,9 @@ struct Limits {
   // once.
   int max_pre_handshake = 1'000;
   // Bytes held in buffers, per manager: requests that wait for or run on a worker or a coroutine,
-  // stream messages not yet read, and output. Beyond it incoming requests are rejected and streams
-  // that receive more end with kResourceExhausted; what we send ourselves has its own limits.
+  // stream messages not yet read, and output. As it fills, windows shrink and large reads wait. Beyond it
+  // incoming calls are rejected. Small calls, and stream messages that had credit, are accepted up to
+  // twice the limit. What we send ourselves has its own limits.
   // One peer may hold four times the bytes that are still free. Bytes that the program keeps do not
   // count: a request's after its handler has ended, and responses and messages that it has read.
   size_t max_buffered_bytes = size_t{1} << 30;

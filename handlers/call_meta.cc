@@ -22,10 +22,10 @@ void KeptCallMeta::Keep(const CallMeta& meta, BufferPool* pool) {
   Fill(meta);
 }
 
-bool KeptCallMeta::TryKeepBytes(const CallMeta& meta, BufferPool& pool) {
+bool KeptCallMeta::TryKeepBytes(const CallMeta& meta, BufferPool& pool, Overdraft overdraft) {
   Buffer bytes;
   if (const size_t size = BytesOf(meta); size != 0) {
-    bytes = pool.TryTake(size);
+    bytes = pool.TryTake(size, overdraft);
     if (bytes.is_nil()) return false;
   }
   bytes_ = std::move(bytes);

@@ -39,8 +39,8 @@ class KeptCallMeta {
 
   // Copies `meta` like the constructor, but returns false if that would exceed the pool's budget.
   // This object must be empty.
-  bool TryKeep(const CallMeta& meta, BufferPool& pool) {
-    return meta.empty() || TryKeepBytes(meta, pool);
+  bool TryKeep(const CallMeta& meta, BufferPool& pool, Overdraft overdraft = Overdraft::kRefused) {
+    return meta.empty() || TryKeepBytes(meta, pool, overdraft);
   }
 
   // Valid until this object is changed or destroyed. Moving the object keeps the view valid.
@@ -51,7 +51,7 @@ class KeptCallMeta {
  private:
   // Out of line: most calls have none.
   void Keep(const CallMeta& meta, BufferPool* pool);
-  bool TryKeepBytes(const CallMeta& meta, BufferPool& pool);
+  bool TryKeepBytes(const CallMeta& meta, BufferPool& pool, Overdraft overdraft);
   CallMeta ViewBytes() const;
   void Fill(const CallMeta& meta);
 

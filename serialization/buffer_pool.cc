@@ -19,19 +19,19 @@ BufferPool::~BufferPool() { state_->Shutdown(); }
 
 Buffer BufferPool::Take(size_t size) { return Buffer(state_->Take(size), size); }
 
-Buffer BufferPool::TryTake(size_t size) {
-  if (state_->Fits(size)) {
+Buffer BufferPool::TryTake(size_t size, Overdraft overdraft) {
+  if (state_->Fits(CapacityFor(size), overdraft)) {
     Buffer taken = Take(size);
     // Another thread may have taken a large block meanwhile. No page of this one is touched yet.
-    if (size <= kMaxPooledBlock || !state_->IsOverBudget()) return taken;
+    if (size <= kMaxPooledBlock || state_->Fits(0, overdraft)) return taken;
   }
   state_->CountRefused();
   return Buffer();
 }
 
-Buffer BufferPool::TryTakeAligned(size_t size) {
-  if (CapacityFor(size) >= kMinAlignedBlock) return TryTake(size);
-  Buffer taken = TryTake(size + kAlignment);
+Buffer BufferPool::TryTakeAligned(size_t size, Overdraft overdraft) {
+  if (CapacityFor(size) >= kMinAlignedBlock) return TryTake(size, overdraft);
+  Buffer taken = TryTake(size + kAlignment, overdraft);
   if (taken.is_nil()) return taken;
   taken.DropFront(-reinterpret_cast<uintptr_t>(taken.data()) % kAlignment);
   taken.Resize(size);
@@ -46,8 +46,8 @@ Buffer BufferPool::Copy(BytesView bytes) {
   return copy;
 }
 
-bool BufferPool::TryCopy(BytesView bytes, Buffer* copy) {
-  if (!bytes.empty() && !state_->Fits(bytes.size())) {
+bool BufferPool::TryCopy(BytesView bytes, Buffer* copy, Overdraft overdraft) {
+  if (!bytes.empty() && !state_->Fits(CapacityFor(bytes.size()), overdraft)) {
     state_->CountRefused();
     return false;
   }

@@ -42,6 +42,9 @@ struct BufferPoolStats {
   uint64_t bytes_handed_over = 0;  // capacities of the other live blocks, which the program keeps
 };
 
+// With kAllowed, the bytes in use may reach twice the budget.
+enum class Overdraft : bool { kRefused, kAllowed };
+
 class BufferPool : public std::enable_shared_from_this<BufferPool> {
  public:
   // Size classes are powers of two from kMinBlock to kMaxPooledBlock; larger blocks are allocated
@@ -63,14 +66,14 @@ class BufferPool : public std::enable_shared_from_this<BufferPool> {
   Buffer Take(size_t size);
 
   // As Take, but a nil Buffer when the budget would be exceeded.
-  Buffer TryTake(size_t size);
+  Buffer TryTake(size_t size, Overdraft overdraft = Overdraft::kRefused);
   // The same, and data() is a multiple of kAlignment for any size.
-  Buffer TryTakeAligned(size_t size);
+  Buffer TryTakeAligned(size_t size, Overdraft overdraft = Overdraft::kRefused);
 
   // A pooled copy of `bytes`; nil for nil, empty for empty.
   Buffer Copy(BytesView bytes);
   // The same, unless the budget would be exceeded: then false, and nothing changes.
-  bool TryCopy(BytesView bytes, Buffer* copy);
+  bool TryCopy(BytesView bytes, Buffer* copy, Overdraft overdraft = Overdraft::kRefused);
 
   // Bytes of the budget that are not in use, as this thread sees it.
   size_t Available() const;

@@ -175,13 +175,13 @@ CompressionFault ZstdCodec::Check(BytesView frame, const Compressed& how, size_t
 }
 
 CompressionFault ZstdCodec::Decompress(BytesView frame, const Compressed& how, BufferPool& pool,
-                                       Buffer* payload) {
+                                       Buffer* payload, Overdraft overdraft) {
   // One frame and nothing behind it: zstd itself would go on with the next.
   if (ZSTD_findFrameCompressedSize(frame.data(), frame.size()) != frame.size()) {
     return CompressionFault::kCorrupt;
   }
   const auto size = static_cast<size_t>(how.original_bytes);
-  Buffer out = pool.TryTake(size);
+  Buffer out = pool.TryTake(size, overdraft);
   if (out.is_nil()) return CompressionFault::kNoRoom;
   const Dictionary* const dictionary = how.dictionary == 0 ? nullptr : Find(how.dictionary);
   Owned<ZSTD_DCtx_s> context = Take(&readers_, ZSTD_createDCtx);

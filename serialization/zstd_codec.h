@@ -97,7 +97,7 @@ class ZstdCodec {
   // Decompresses a frame that has passed Check into *payload. Writes at most how.original_bytes;
   // fewer are a fault.
   CompressionFault Decompress(BytesView frame, const Compressed& how, BufferPool& pool,
-                              Buffer* payload);
+                              Buffer* payload, Overdraft overdraft = Overdraft::kRefused);
 
  private:
   struct Freer {

@@ -64,9 +64,19 @@ class ReceiveWindow {
   void Open(Credits size, uint64_t max_bytes) {
     size_messages_ = left_messages_ = size.messages;
     size_bytes_ = left_bytes_ = static_cast<int64_t>(size.bytes);
+    base_ = size;
     max_bytes_ = max_bytes;
   }
   Credits size() const { return {size_messages_, static_cast<uint64_t>(size_bytes_)}; }
+  uint64_t growth() const { return size().bytes - base_.bytes; }
+  uint64_t max_bytes() const { return max_bytes_; }
+  // An eager window may grow from its first grant on. It also wants to hold two messages, so that one
+  // travels while the other is read.
+  void MakeEager(TimePoint now) {
+    eager_ = true;
+    round_start_ = now;
+  }
+  uint64_t BytesOfTwoMessages() const { return eager_ ? std::min(2 * last_bytes_, max_bytes_) : 0; }
 
   // Another message may come.
   bool open() const { return left_messages_ > 0 && left_bytes_ > 0; }
@@ -74,6 +84,7 @@ class ReceiveWindow {
   bool Receive(size_t bytes) {
     if (!open()) return false;
     --left_messages_;
+    last_bytes_ = bytes;
     ReceiveMore(bytes);
     return true;
   }
@@ -123,15 +134,17 @@ class ReceiveWindow {
     const auto size = static_cast<uint64_t>(size_bytes_);
     return limits && max_bytes_ > size ? std::min(size, max_bytes_ - size) : 0;
   }
-  // Grows the window in messages, too, in proportion. The next grant tells the sender.
-  void Grow(uint64_t bytes) {
-    const double share = static_cast<double>(bytes) / static_cast<double>(size_bytes_);
+  // Takes effect with the next grant, so the window shrinks by no more than is due. Its messages grow in
+  // proportion. `bytes` must be at least the size that it was opened with.
+  void Resize(uint64_t bytes) {
+    const int64_t change = std::max(static_cast<int64_t>(bytes) - size_bytes_, -due_bytes_);
+    size_bytes_ += change;
+    due_bytes_ += change;
+    const double factor = static_cast<double>(size_bytes_) / static_cast<double>(base_.bytes);
     const auto messages = static_cast<uint32_t>(
-        std::min(share * size_messages_, static_cast<double>(UINT32_MAX - size_messages_)));
-    size_bytes_ += static_cast<int64_t>(bytes);
-    due_bytes_ += static_cast<int64_t>(bytes);
-    size_messages_ += messages;
-    due_messages_ += messages;
+        std::clamp<double>(factor * base_.messages, size_messages_, UINT32_MAX));
+    due_messages_ += messages - size_messages_;
+    size_messages_ = messages;
   }
 
  private:
@@ -144,7 +157,10 @@ class ReceiveWindow {
   int64_t size_bytes_ = 0;
   int64_t left_bytes_ = 0;  // the sender may use; below 0 after a large message
   int64_t due_bytes_ = 0;   // read, not granted again yet
+  Credits base_;
   uint64_t max_bytes_ = 0;
+  uint64_t last_bytes_ = 0;  // of a message
+  bool eager_ = false;
   uint64_t round_bytes_ = 0;  // read since round_start_
   TimePoint round_start_{};
   uint32_t size_messages_ = 0;

@@ -24,6 +24,7 @@ void LaneSchedule::Add(Lane& lane) {
   if (is_stream) ++streams_;
   if (flow.lanes.size() > 1) return;
   flow.deficit = 0;
+  flow.standing = {};
   flow.has_place = turns_.size() < places_;
   if (flow.has_place) return turns_.push_back(flow);
   is_stream ? waiting_.push_back(flow) : waiting_.push_front(flow);

@@ -21,6 +21,7 @@
 #include "grid/base/ring.h"
 #include "grid/mux/batch_queue.h"
 #include "grid/mux/fragmenter.h"
+#include "grid/mux/lateness.h"
 #include "serialization/message.h"
 
 namespace grid {
@@ -52,9 +53,9 @@ struct LaneLink : LaneHook {};
 
 struct LaneFlow : LaneHook {
   boost::intrusive::list<LaneLink> lanes;  // oldest first
-  size_t bytes = 0;                        // of their large messages
   int64_t deficit = 0;                     // it sends while this is positive
   bool has_place = false;
+  StandingQueue standing;
   // All bytes that were written during its last message, for each byte of that message.
   double slowdown = 1;
   uint64_t slowdown_period = 0;  // the busy period of the link in which that was
@@ -109,9 +110,6 @@ class LaneSchedule {
   Lane& Next();
   // That lane has sent `bytes`.
   void OnSent(Lane& lane, size_t bytes);
-
-  // What would leave before a new request or response of this size, at least.
-  size_t BytesAheadOf(size_t size) const { return by_size_[SizeClassOf(size)].bytes; }
 
  private:
   static constexpr size_t kSizeClasses = 6;

@@ -3,13 +3,12 @@
 namespace grid {
 
 bool Lateness::IsLate(const Candidate& message, TimePoint now) {
-  if (message.deadline == TimePoint::max()) return false;
   const Duration timeout = message.deadline - message.since;
   // Refusing everything would end the measurements, so an old rate must not be trusted for long.
   const std::optional<Duration> own = rate_.TimeFor(message.bytes, now, timeout);
   if (!own.has_value()) return now >= message.deadline;
   if (*own >= timeout) return true;  // no queue is to blame
-  const Duration wait = now - message.since + *rate_.TimeFor(message.ahead, now, timeout);
+  const Duration wait = now - message.since;
   bool late = wait + *own >= timeout;
   if (!late && message.has_successor && misses_.Threaten(timeout, now)) {
     // At the end of a burst, no newer message needs the link.

@@ -1,11 +1,13 @@
 // Lateness: decides which requests and responses are not sent because they would arrive too late.
 //
+// A measured rate is only a forecast: TCP starts slowly, and a dip ends. So Lateness is asked only about
+// the messages of a StandingQueue that is overloaded.
+//
 // A message is hopeless if it would miss its deadline at the measured rate, even with the link to
-// itself and without any latency. Dropping only those can't harm a healthy link. On an overloaded one,
-// however, all others would then leave at the last moment, and still be late. So once messages miss
-// their deadlines, a message must also have time for the round trip, and for the bytes of others that
-// leave between its fragments. While more keep arriving, it must leave with a part of its spare time
-// left. That ends as soon as the queue has been empty. No threads, no clock.
+// itself and without any latency. If only those were dropped, all others would leave at the last moment,
+// and still be late. So while misses are frequent, a message must also have time for the round trip, and
+// for the bytes of others that leave between its fragments. While more keep arriving, it must leave with
+// a part of its spare time left. No threads, no clock.
 #ifndef GRID_GRID_MUX_LATENESS_H_
 #define GRID_GRID_MUX_LATENESS_H_
 
@@ -19,21 +21,35 @@
 
 namespace grid {
 
+// What has happened to one queue of requests and responses since it was last empty. Each queue has its
+// own, because a stream can keep the connection busy without delaying a call.
+class StandingQueue {
+ public:
+  void OnArrival(TimePoint now) { since_ = std::min(since_, now); }
+  void OnExpired(Duration timeout) { longest_missed_ = std::max(longest_missed_, timeout); }
+  // Whether the queue has stood for this timeout, and a message with a similar one has expired in it.
+  bool IsOverloaded(Duration timeout, TimePoint now) const {
+    return timeout / 2 < longest_missed_ && now - since_ >= timeout;
+  }
+
+ private:
+  TimePoint since_ = TimePoint::max();
+  Duration longest_missed_{0};
+};
+
 class Lateness {
  public:
   struct Candidate {
     size_t bytes = 0;
     TimePoint since = {};  // when it began to wait
     TimePoint deadline = TimePoint::max();
-    size_t ahead = 0;            // bytes that leave before it
     double slowdown = 1;         // by other messages that share the link with it
     bool has_successor = false;  // the link has other work if this message is dropped
     double patience = kOfRequest;
   };
   // The part of its spare time that a message may wait on an overloaded link. A request has yet to be
-  // handled. A call is rejected earlier than its response would be dropped, so that few handlers run in
-  // vain.
-  static constexpr double kOfRequest = 0.65, kOfResponse = 0.85, kOfCall = 0.7;
+  // handled.
+  static constexpr double kOfRequest = 0.65, kOfResponse = 0.85;
 
   explicit Lateness(const LinkRate& rate) : rate_(rate) {}
 
@@ -41,7 +57,7 @@ class Lateness {
   bool IsLate(const Candidate& message, TimePoint now);
   // That of a ping behind the bytes in the socket.
   void OnRoundTrip(Duration time) { round_trip_ = time; }
-  void OnArrival(TimePoint now) { last_arrival_ = std::max(last_arrival_, now); }
+  void OnArrival(TimePoint now) { last_arrival_ = now; }
   // A message has missed its deadline after it was begun.
   void OnExpired(Duration timeout, TimePoint now) { misses_.OnMiss(timeout, now); }
   void OnIdle() { misses_ = {}; }

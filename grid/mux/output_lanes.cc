@@ -14,19 +14,13 @@ constexpr size_t kIdleLanes = 64;
 
 OutputQueue::Ticket OutputQueue::PushToLane(const Message& message, Class of, MuxDirection from) {
   Lane& lane = LaneOf(from, of, message.op, message.seq, message.payload.size());
-  const size_t bytes = lane.batches.Push(message, pool_);
-  Pushed(bytes, kFirstLane + lane.of);
-  // Of whole messages, only a response has a lane because of its own size.
-  if (lane.kind == Lane::kResponse) {
-    lane.batches.Close();
-    AddLarge(lane, bytes);
-  }
+  Pushed(lane.batches.Push(message, pool_), LanesLevel(lane.of));
   return {.position = ++lane.pushed, .lane = lane.serial, .of = static_cast<Class>(lane.of)};
 }
 
 OutputQueue::Ticket OutputQueue::PushToLane(Fragmenter message, Class of, MuxDirection from) {
   Lane& lane = LaneOf(from, of, message.op(), message.seq(), message.left());
-  Waits(message.left(), kFirstLane + lane.of);
+  Waits(message.left(), LanesLevel(lane.of));
   AddLarge(lane, message.left());
   lane.batches.Close();
   lane.large.PushBack({std::move(message), lane.batches.pushed()});
@@ -65,7 +59,7 @@ void OutputQueue::CloseLane(Lane& lane) {
     lane.flow->slowdown_period = busy_period_;
   }
   schedules_[lane.of].Remove(lane);
-  if (schedules_[lane.of].empty()) waiting_ &= ~(1u << (kFirstLane + lane.of));
+  if (schedules_[lane.of].empty()) waiting_ &= ~(1u << LanesLevel(lane.of));
   const auto found = lanes_.find(lane.from);
   if (idle_lanes_.size() < kIdleLanes) idle_lanes_.push_back(std::move(found->second));
   lanes_.erase(found);
@@ -78,8 +72,9 @@ void OutputQueue::DropLane(MuxDirection from, TimePoint now) {
 }
 
 void OutputQueue::Discard(Lane& lane, TimePoint now) {
-  if (lane.kind != Lane::kStream && lane.deadline <= now && lane.begun) {
-    lateness_.OnExpired(lane.deadline - lane.since, now);
+  if (lane.kind != Lane::kStream && lane.deadline <= now) {
+    lane.flow->standing.OnExpired(lane.deadline - lane.since);
+    if (lane.begun) lateness_.OnExpired(lane.deadline - lane.since, now);
   }
   ClearLane(lane);
   CloseLane(lane);
@@ -87,11 +82,7 @@ void OutputQueue::Discard(Lane& lane, TimePoint now) {
 }
 
 void OutputQueue::ClearLane(Lane& lane) {
-  while (!lane.batches.empty()) {
-    const size_t bytes = lane.batches.Pop().bytes();
-    bytes_ -= bytes;
-    if (lane.kind == Lane::kResponse) SubtractLarge(lane, bytes);
-  }
+  bytes_ -= lane.batches.Clear();
   for (; !lane.large.empty(); lane.large.DropFront()) {
     const size_t bytes = lane.large.front().cut.left();
     bytes_ -= bytes;
@@ -102,15 +93,13 @@ void OutputQueue::ClearLane(Lane& lane) {
 }
 
 void OutputQueue::AddLarge(const Lane& lane, size_t bytes) {
-  lane.flow->bytes += bytes;
   large_bytes_[lane.kind] += bytes;
-  counted_large_[lane.kind][lane.of] += std::min(bytes, config_.most_counted);
+  counted_large_[lane.kind] += std::min(bytes, config_.most_counted);
 }
 
 void OutputQueue::SubtractLarge(const Lane& lane, size_t bytes) {
-  lane.flow->bytes -= bytes;
   large_bytes_[lane.kind] -= bytes;
-  counted_large_[lane.kind][lane.of] -= std::min(bytes, config_.most_counted);
+  counted_large_[lane.kind] -= std::min(bytes, config_.most_counted);
 }
 
 // The message leaves its lane, but the writer may still read from it.
@@ -171,7 +160,6 @@ Batch OutputQueue::TakeFrom(Lane& lane) {
   } else {
     batch = lane.batches.Pop();
     lane.left += batch.messages;
-    if (lane.kind == Lane::kResponse) SubtractLarge(lane, batch.bytes());
   }
   lane.sent += batch.bytes();
   written_ += batch.bytes();

@@ -15,25 +15,14 @@ void OutputQueue::SetLaneDeadline(MuxDirection from, TimePoint deadline, TimePoi
   Lane& lane = *lanes_.at(from);
   lane.since = now;
   lane.deadline = deadline;
+  lane.flow->standing.OnArrival(now);
 }
 
-bool OutputQueue::IsLate(const Lateness::Candidate& message) {
-  return config_.drops_late ? lateness_.IsLate(message, now_) : message.deadline <= now_;
-}
-
-bool OutputQueue::WouldBeLate(size_t bytes, Class of, bool in_lane, size_t more_ahead,
-                              TimePoint since, TimePoint deadline, TimePoint now) {
-  now_ = now;
-  lateness_.OnArrival(since);
-  const size_t ahead = more_ahead + (in_lane ? schedules_[of].BytesAheadOf(bytes)
-                                             : classes_[of].pushed() - classes_[of].popped());
-  // A call that would not wait always runs: its response may be smaller than the last ones.
-  return ahead > 0 && IsLate({.bytes = bytes,
-                              .since = since,
-                              .deadline = deadline,
-                              .ahead = ahead,
-                              .has_successor = ahead > bytes,
-                              .patience = Lateness::kOfCall});
+bool OutputQueue::IsLate(const StandingQueue& queue, const Lateness::Candidate& message) {
+  if (message.deadline == TimePoint::max()) return false;
+  const bool early =
+      config_.drops_late && queue.IsOverloaded(message.deadline - message.since, now_);
+  return early ? lateness_.IsLate(message, now_) : message.deadline <= now_;
 }
 
 void OutputQueue::PruneAll(TimePoint now, HasEnded has_ended) {
@@ -50,29 +39,32 @@ void OutputQueue::PruneAll(TimePoint now, HasEnded has_ended) {
 void OutputQueue::Prune(Class of, Extent extent, HasEnded has_ended) {
   classes_[of].Change([&](Batch& batch) {
     const size_t before = batch.bytes();
-    Prune(batch, extent, bytes_ - writing_bytes_ > before, has_ended);
+    Prune(batch, of, extent, has_ended);
     bytes_ -= before - batch.bytes();
     if (of == kControl) control_bytes_ -= before - batch.bytes();
     return extent == Extent::kAll || batch.messages == 0;
   });
-  if (classes_[of].empty()) waiting_ &= ~(1u << of);
+  if (classes_[of].empty()) OnBatchesEmpty(BatchesLevel(of));
   counters_.output_bytes.Set(bytes_);
   EndBusyPeriodIfIdle();
 }
 
-void OutputQueue::Prune(Batch& batch, Extent extent, bool has_successor, HasEnded has_ended) {
+void OutputQueue::Prune(Batch& batch, Class of, Extent extent, HasEnded has_ended) {
   // Only a batch that is about to be written is judged, and has its deadlines brought up to date.
   const bool stale = extent == Extent::kNext && now_ >= batch.fresh_until;
   const bool judges = extent == Extent::kNext && MayBeLate(batch);
+  const bool has_successor = bytes_ - writing_bytes_ > batch.bytes();
   const auto is_dead = [&](const MessageNote& note) {
     const bool of_call =
         note.op == Op::kRequest || note.op == Op::kResponse || note.op == Op::kMuxConnectError;
+    const bool expired = note.deadline <= now_;
+    if (expired) standing_[of].OnExpired(note.deadline - batch.since);
     if ((extent == Extent::kAll || of_call) && has_ended(note)) {
       counters_.Count(Drop::kDeadOutput);
       return true;
     }
-    const bool expired = note.deadline <= now_;
-    const bool late = of_call && (judges ? IsLate({.bytes = batch.bytes(),
+    const bool late = of_call && (judges ? IsLate(standing_[of],
+                                                  {.bytes = batch.bytes(),
                                                    .since = batch.since,
                                                    .deadline = note.deadline,
                                                    .has_successor = has_successor,
@@ -103,7 +95,8 @@ void OutputQueue::Prune(Batch& batch, Extent extent, bool has_successor, HasEnde
 
 bool OutputQueue::IsLate(const Lane& lane) {
   const LaneFlow& flow = *lane.flow;
-  return IsLate({.bytes = lane.size,
+  return IsLate(flow.standing,
+                {.bytes = lane.size,
                  .since = lane.since,
                  .deadline = lane.deadline,
                  .slowdown = flow.slowdown_period == busy_period_ ? flow.slowdown : 1,

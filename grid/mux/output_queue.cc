@@ -36,11 +36,11 @@ OutputQueue::Source OutputQueue::NextSource() {
       if ((waiting_ >> higher & 1) != 0 && passed_[higher] >= kPatience) level = higher;
     }
   }
-  if (level < kFirstLane || level == kLast) return {level, nullptr, level};
-  const int of = level - kFirstLane;
+  const Class of = ClassAt(level);
+  if (level != LanesLevel(of)) return {level, nullptr, level};
   Lane& lane = schedules_[of].Next();
   // If the earlier messages of its mux have not left, they go first, in its place.
-  return lane.after > classes_[of].popped() ? Source{of, nullptr, level}
+  return lane.after > classes_[of].popped() ? Source{BatchesLevel(of), nullptr, level}
                                             : Source{level, &lane, level};
 }
 
@@ -51,8 +51,8 @@ void OutputQueue::Take(const Source& source) {
   } else {
     BatchQueue& queue = BatchesOf(source.level);
     batch = queue.Pop();
-    if (source.level == kControl) control_bytes_ -= batch.bytes();
-    if (queue.empty()) waiting_ &= ~(1u << source.level);
+    if (source.level == BatchesLevel(kControl)) control_bytes_ -= batch.bytes();
+    if (queue.empty()) OnBatchesEmpty(source.level);
     written_ += batch.bytes();
   }
   const size_t bytes = batch.bytes();
@@ -70,6 +70,11 @@ void OutputQueue::Take(const Source& source) {
   heads_.push_back(std::move(batch.block));
   if (batch.messages > 1) counters_.merged_out.Add(batch.messages);
   counters_.bytes_out.Add(parts_.back().size());
+}
+
+void OutputQueue::OnBatchesEmpty(int level) {
+  waiting_ &= ~(1u << level);
+  if (level != kLast) standing_[ClassAt(level)] = {};
 }
 
 MutableBytes OutputQueue::StartWrite() {

@@ -5,8 +5,8 @@
 //   1. Each mux keeps its own order. While it has a lane, all its messages go through that lane, and a
 //      new lane starts only when the earlier messages of its mux have left.
 //   2. A level that waits has its turn after kPatience bytes of others at the latest.
-//   3. Otherwise the lowest level goes first. The levels are the small messages of each priority class,
-//      and then the large messages of each class.
+//   3. Otherwise the lowest level goes first. Each priority class has two levels: its small messages,
+//      and then its large ones.
 //   4. The small messages of a class leave in their order, merged into batches. Large messages wait in
 //      lanes, in the order of lanes.h, and are cut into fragments only when their turn has come.
 //
@@ -101,7 +101,7 @@ class OutputQueue {
   // Encodes `message` behind what waits in its class already.
   Ticket Push(const Message& message, Class of = kNormal, bool continued = false) {
     BatchQueue& queue = classes_[of];
-    Pushed(queue.Push(message, pool_), of);
+    Pushed(queue.Push(message, pool_), BatchesLevel(of));
     queue.Note({.mux_id = message.mux_id, .op = message.op, .continued = continued});
     if (queue.back().messages == 1) queue.back().fresh_for = ended_;
     return {.position = queue.pushed(), .of = of};
@@ -125,6 +125,7 @@ class OutputQueue {
     if (ticket.lane != 0) return SetLaneDeadline(from, deadline, now);
     if (ticket.position == 0) return;  // nothing was pushed
     Batch& batch = classes_[ticket.of].back();
+    standing_[ticket.of].OnArrival(now);
     auto note = batch.notes.rbegin();
     batch.since = std::min(batch.since, now);
     do {
@@ -140,10 +141,10 @@ class OutputQueue {
   // written next, removes those that are late or whose calls have ended.
   void PruneNext(TimePoint now, HasEnded has_ended) {
     now_ = now;
-    for (unsigned of = waiting_ & ((1u << kClasses) - 1); of != 0; of &= of - 1) {
-      const auto level = static_cast<Class>(std::countr_zero(of));
-      const Batch& next = classes_[level].front();
-      if (!IsFresh(next) || MayBeLate(next)) Prune(level, Extent::kNext, has_ended);
+    for (unsigned levels = waiting_ & kBatchesLevels; levels != 0; levels &= levels - 1) {
+      const Class of = ClassAt(std::countr_zero(levels));
+      const Batch& next = classes_[of].front();
+      if (!IsFresh(next) || MayBeLate(next)) Prune(of, Extent::kNext, has_ended);
     }
     if (has_lanes()) PruneNextLanes();
   }
@@ -159,9 +160,6 @@ class OutputQueue {
   };
   // The owner must empty this after pruning.
   std::vector<Late>& late() { return late_; }
-  // Whether a response of `bytes` would be late if `more_ahead` were pushed before it.
-  bool WouldBeLate(size_t bytes, Class of, bool in_lane, size_t more_ahead, TimePoint since,
-                   TimePoint deadline, TimePoint now);
   // Whether writes have had to wait for the connection lately.
   bool IsSaturated(TimePoint now) const { return rate_.TimeFor(0, now).has_value(); }
   void OnRoundTrip(Duration time) { lateness_.OnRoundTrip(time); }
@@ -184,7 +182,7 @@ class OutputQueue {
     return !classes_[kNormal].empty() && WorkOf(classes_[kNormal].back()) >= kLeastWork;
   }
   // Whether only lanes have something to send.
-  bool OnlyLanesWait() const { return (waiting_ & ((1u << kFirstLane) - 1)) == 0; }
+  bool OnlyLanesWait() const { return (waiting_ & kBatchesLevels) == 0; }
   // Begins a write with the next WebSocket message, and returns its head. All its parts stay valid
   // until FinishWrite. The writer may change the head.
   MutableBytes StartWrite();
@@ -211,13 +209,8 @@ class OutputQueue {
     return bytes_ - control_bytes_ - large_bytes_[Lane::kRequest] - large_bytes_[Lane::kResponse] -
            large_bytes_[Lane::kStream];
   }
-  // The large messages of a kind of lane, in `of` and higher classes. Each counts as `most_counted`
-  // bytes at most.
-  size_t counted_large(Lane::Kind kind, Class of = kBulk) const {
-    size_t sum = 0;
-    for (size_t higher = 0; higher <= of; ++higher) sum += counted_large_[kind][higher];
-    return sum;
-  }
+  // As large_bytes, but each message counts as `most_counted` bytes at most.
+  size_t counted_large(Lane::Kind kind) const { return counted_large_[kind]; }
   // Whether the writing of a message of `from` has begun.
   bool HasLeft(Ticket ticket, MuxDirection from) const;
 
@@ -248,18 +241,21 @@ class OutputQueue {
     return batch.block.size() + batch.messages * kMessageWork;
   }
 
-  // A level is a class, the lanes of a class, or last_. Lower levels are served first.
+  // A level is the batches of a class, its lanes, or last_. Lower levels are served first.
   static constexpr int kClasses = 4;
-  static constexpr int kFirstLane = kClasses;
   static constexpr int kLast = 2 * kClasses;
   static constexpr int kLevels = kLast + 1;
+  static constexpr unsigned kBatchesLevels = 0b01010101;
+  static constexpr int BatchesLevel(int of) { return 2 * of; }
+  static constexpr int LanesLevel(int of) { return 2 * of + 1; }
+  static constexpr Class ClassAt(int level) { return static_cast<Class>(level / 2); }
 
   // Messages in one write. Each needs up to three of the 64 buffers that Asio passes to the kernel.
   static constexpr size_t kMostGathered = 16;
 
   void Pushed(size_t size, int level) {
     counters_.messages_out.Add(1);
-    if (level == kControl) control_bytes_ += size;
+    if (level == BatchesLevel(kControl)) control_bytes_ += size;
     Waits(size, level);
   }
   void Waits(size_t size, int level) {
@@ -286,8 +282,8 @@ class OutputQueue {
   }
   void SetLaneDeadline(MuxDirection from, TimePoint deadline, TimePoint now);
   void Prune(Class of, Extent extent, HasEnded has_ended);
-  void Prune(Batch& batch, Extent extent, bool has_successor, HasEnded has_ended);
-  bool IsLate(const Lateness::Candidate& message);
+  void Prune(Batch& batch, Class of, Extent extent, HasEnded has_ended);
+  bool IsLate(const StandingQueue& queue, const Lateness::Candidate& message);
   bool IsLate(const Lane& lane);
   void PruneNextLanes();
   void DropLate(Lane& lane);
@@ -314,10 +310,9 @@ class OutputQueue {
     int turn;  // the level whose turn it is
   };
   Source NextSource();
-  BatchQueue& BatchesOf(int level) {
-    return level == kLast ? last_ : classes_[static_cast<size_t>(level)];
-  }
+  BatchQueue& BatchesOf(int level) { return level == kLast ? last_ : classes_[ClassAt(level)]; }
   void Take(const Source& source);
+  void OnBatchesEmpty(int level);
   void EndBusyPeriodIfIdle();
 
   BufferPool& pool_;
@@ -336,13 +331,14 @@ class OutputQueue {
   size_t bytes_ = 0;
   size_t control_bytes_ = 0;
   std::array<size_t, Lane::kKinds> large_bytes_{};
-  std::array<std::array<size_t, kClasses>, Lane::kKinds> counted_large_{};
+  std::array<size_t, Lane::kKinds> counted_large_{};
 
   // What is dropped.
-  TimePoint now_;             // of the last pruning
-  uint64_t ended_ = 0;        // calls of OnCallEnded
-  uint64_t written_ = 0;      // bytes
-  uint64_t busy_period_ = 1;  // ends when nothing waits
+  TimePoint now_;                                 // of the last pruning
+  uint64_t ended_ = 0;                            // calls of OnCallEnded
+  uint64_t written_ = 0;                          // bytes
+  uint64_t busy_period_ = 1;                      // ends when nothing waits
+  std::array<StandingQueue, kClasses> standing_;  // of classes_
   LinkRate rate_;
   Lateness lateness_{rate_};
   std::vector<Late> late_;

@@ -46,7 +46,7 @@ void Reassembly::Provide(Partial* partial, AttachmentMemory memory) {
 // the announced size once a 128th of that is there, as long as this connection's announcements hold
 // at most a quarter of what the pool has free, and half of the pool stays free. Without an announcement
 // it goes to what the last payloads needed once a sixteenth is there. Otherwise it doubles.
-bool Reassembly::Grow(Part& part, size_t size, bool is_attachment) {
+bool Reassembly::Grow(Part& part, size_t size, bool is_attachment, Overdraft overdraft) {
   ahead_ -= std::exchange(part.ahead, 0);
   size_t capacity = size < usual_ ? std::min(usual_, 16 * size) : 2 * size;
   if (size <= part.announced) {
@@ -59,7 +59,8 @@ bool Reassembly::Grow(Part& part, size_t size, bool is_attachment) {
   }
   // O_DIRECT has no use for less than a page, and the alignment would take most of the block.
   const bool aligned = is_attachment && part.announced >= BufferPool::kAlignment;
-  Buffer larger = aligned ? pool_.TryTakeAligned(capacity) : pool_.TryTake(capacity);
+  Buffer larger =
+      aligned ? pool_.TryTakeAligned(capacity, overdraft) : pool_.TryTake(capacity, overdraft);
   if (larger.is_nil()) return false;
   std::copy_n(part.memory.data(), part.filled, larger.data());
   part.memory = {larger.data(),
@@ -74,7 +75,8 @@ MutableBytes Reassembly::RoomFor(Partial* partial, uint64_t offset, size_t size)
   return offset == partial->received() && size <= room.size() ? room.first(size) : MutableBytes();
 }
 
-Reassembly::Added Reassembly::Add(Partial* partial, const Message& fragment, uint64_t offset) {
+Reassembly::Added Reassembly::Add(Partial* partial, const Message& fragment, uint64_t offset,
+                                  Overdraft overdraft) {
   const BytesView bytes = fragment.payload;
   const bool of_attachment = partial->lacks_attachment();
   Part& part = partial->current();
@@ -87,7 +89,8 @@ Reassembly::Added Reassembly::Add(Partial* partial, const Message& fragment, uin
   }
   if (partial->received() + bytes.size() > limits_.max_payload_bytes) return Added::kPayloadLimit;
   if (bytes_ + bytes.size() > limits_.max_reassembly_bytes) return Added::kTotalLimit;
-  if (size > part.memory.size() && !Grow(part, size, of_attachment)) return Added::kBufferedLimit;
+  if (size > part.memory.size() && !Grow(part, size, of_attachment, overdraft))
+    return Added::kBufferedLimit;
   uint8_t* const place = part.memory.data() + part.filled;
   if (place != bytes.data()) std::memcpy(place, bytes.data(), bytes.size());
   part.filled = size;

@@ -82,7 +82,7 @@ class Reassembly {
   // not fit into the memory that `partial` has now.
   static MutableBytes RoomFor(Partial* partial, uint64_t offset, size_t size);
   // Anything but kYes: nothing was added, and the payload can't be completed.
-  Added Add(Partial* partial, const Message& fragment, uint64_t offset);
+  Added Add(Partial* partial, const Message& fragment, uint64_t offset, Overdraft overdraft);
   // Removes `partial`, whose timer must be clear, and returns its payload with the attachment.
   Buffer Remove(Partial* partial);
   // Calls `visit` for each Partial; it may remove the one that it is given.
@@ -94,7 +94,7 @@ class Reassembly {
   }
 
  private:
-  bool Grow(Part& part, size_t size, bool is_attachment);
+  bool Grow(Part& part, size_t size, bool is_attachment, Overdraft overdraft);
 
   const ReassemblyLimits limits_;
   BufferPool& pool_;

@@ -53,6 +53,7 @@ Session::Session(const SessionConfig& config, const HandlerTable& handlers, Buff
       start_(now),
       now_(now),
       broken_streams_(config.max_resets, config.resets_per_second),
+      share_(pool, *config_.memory, counters, config.max_window_bytes),
       output_(pool, counters, OutputConfigOf(config, config.max_output_bytes / kLargeAtOnce)),
       reassembly_(config.reassembly, pool),
       wheel_(now),
@@ -372,6 +373,7 @@ void Session::Shutdown(const absl::Status& status) {
     calls.emplace_back(mux.id, output_.HasLeft(mux.opening, {mux.id, true}));
   });
   output_.Clear();
+  share_.SetBacklog(0);
   reassembly_.ForEach([this](Reassembly::Partial* partial) { GiveUpPayload(partial); });
   for (const auto& [id, left] : calls) {
     ClientMux* mux = calls_.Find(id);

@@ -35,11 +35,11 @@
 #include "grid/base/clock.h"
 #include "grid/mux/call_ledger.h"
 #include "grid/mux/counters.h"
+#include "grid/mux/memory_share.h"
 #include "grid/mux/mux_table.h"
 #include "grid/mux/output_queue.h"
 #include "grid/mux/rate_limit.h"
 #include "grid/mux/reassembly.h"
-#include "grid/mux/response_sizes.h"
 #include "grid/mux/server_table.h"
 #include "grid/mux/session_host.h"
 #include "grid/mux/stream_mux.h"
@@ -76,6 +76,7 @@ struct SessionConfig {
   uint32_t max_resets = 10'000;     // as in Limits
   uint32_t resets_per_second = 1'000;
   uint64_t max_window_bytes = uint64_t{256} << 20;
+  std::shared_ptr<MemoryTotals> memory = std::make_shared<MemoryTotals>();  // the manager's
   std::chrono::milliseconds default_timeout{60'000};
   std::chrono::milliseconds ping_interval{10'000};
   std::chrono::milliseconds stream_ping_interval{15'000};
@@ -174,7 +175,8 @@ class Session {
   }
   // Before FinishWrite, if the socket did not take the batch at once.
   void OnSlowWrite(TimePoint now) {
-    output_.OnSlowWrite(now);
+    // A write to the own session always ends in a later event, which says nothing about a rate.
+    if (!config_.to_self && !config_.relays) output_.OnSlowWrite(now);
     OnBytesMoved(output_.writing_bytes(), now);
   }
   // Drops the attachments that the session no longer needs. That runs the program's code, so it must
@@ -183,6 +185,7 @@ class Session {
   // Resumes what waits for the output to become shorter. Must also be called after each event:
   // calls that end remove their messages from the output.
   void GoOn() {
+    if (!ended_) share_.SetBacklog(output_.bytes() - output_.large_bytes(Lane::kRequest));
     if (has_output_waiters_) ResumeWaiters();
     if (answer_due_) AnswerDrain();
     if (drain_notice_due_) NotifyOfDrain();
@@ -227,20 +230,13 @@ class Session {
   static absl::Status NoAttachmentsError();
   bool takes_attachments() const { return config_.extensions.bulk != 0; }
 
-  // --- Responses on a full link ---
+  // --- The backlog of responses ---
 
-  // Whether so much waits that the next three functions matter.
-  bool has_backlog() const { return output_.bytes() > kBacklogBytes; }
-  // The mean size of the handler's responses to this peer if that is large, and otherwise 0.
-  size_t LargeResponseOf(const HandlerEntry& entry) const;
-  // The large responses that leave before one of this priority, each counted as in max_output_bytes.
-  size_t QueuedResponses(Priority priority) const {
-    return output_.counted_large(Lane::kResponse, OutputQueue::ClassOf(priority));
-  }
-  // Whether the response to a call would miss its deadline if the handler started now. `more_ahead`:
-  // bytes of large responses that are not queued yet, and would leave first.
-  bool ResponseWouldBeLate(const HandlerEntry& entry, Priority priority, size_t more_ahead,
-                           TimePoint received, TimePoint deadline, TimePoint now);
+  bool has_backlog() const { return output_.bytes() > MemoryShare::kLeastBacklog; }
+  // By how many bytes the backlog may grow before memory is short.
+  size_t RoomForResponses() const;
+  // The handler's largest response to this peer; 0 if all were small.
+  size_t LargestResponseOf(const HandlerEntry& entry) const;
 
   // --- Streams ---
 
@@ -315,11 +311,14 @@ class Session {
   void ForEachRunning(absl::FunctionRef<void(RunningRequest*)> request,
                       absl::FunctionRef<void(StreamSink*)> stream);
 
+  // Whether a message of the peer is accepted although other peers have used up the budget: a stream
+  // message that had credit, or a small call of a peer that has few.
+  Overdraft OverdraftFor(Op op, size_t bytes) const;
   // Whether the peer may make us hold `bytes` more. It may hold four times as much of the pool as
   // is left for others, so the peer with the backlog is refused before the pool is full.
   // `own`: held already for the payload in question. It does not count, so that a single payload
   // can be as large as the pool allows.
-  bool WithinShare(size_t bytes, size_t own = 0) const;
+  bool WithinShare(Overdraft overdraft, size_t bytes, size_t own = 0) const;
 
   // Inside OnRequest, OnReply and OnData: the payload, if it came in fragments or compressed, so
   // that it need not be copied; otherwise nil. Once. The view that came with the callback stays
@@ -358,8 +357,6 @@ class Session {
 
   // Where an outgoing message waits to be written.
   enum class Room : uint8_t { kControl, kLargeRequests, kLargeOfStreams, kOthers, kCount };
-  // Less output is no backlog: the socket takes about as much at once.
-  static constexpr size_t kBacklogBytes = size_t{256} << 10;
   // Bytes of messages with Priority::kControl, beside max_output_bytes.
   static constexpr size_t kControlBytes = size_t{1} << 20;
   // Calls of that priority, beside max_inflight.
@@ -546,14 +543,13 @@ class Session {
   // session_credits.cc
   void OnUnblock(const Message& message, StreamMux* mux);
   void TakeCredits(StreamMux* mux, Credits credits);
+  bool LacksMemory(Room room) const;
   bool WaitForOutput(StreamMux* mux, size_t payload);
   void ResumeWaiters();
   void SendGrant(StreamMux* mux, Op op, uint8_t flags, PayloadRef payload,
                  const Compressed& compressed = {});
   static void AddWindow(const ReceiveWindow& window, ExtensionFields* fields);
-  void OpenReceiveWindow(StreamMux* mux, const StreamWindow& window);
-  uint64_t TakeWindowBytes(uint64_t wanted);
-  void ReleaseWindow(const StreamMux& mux);
+  void ReleaseWindow(StreamMux& mux);
   void MeasureRoundTrip();
 
   // session_stream_timers.cc
@@ -630,6 +626,7 @@ class Session {
   // Calls that the peer has cancelled since the last pruning, while messages waited.
   absl::flat_hash_set<uint64_t> cancelled_by_peer_;
 
+  MemoryShare share_;
   OutputQueue output_;
   Reassembly reassembly_;
   Buffer assembled_;  // of the message being processed, if it came in fragments or compressed
@@ -641,11 +638,10 @@ class Session {
   SubrouteId last_subroute_;
   const HandlerEntry* last_subrouted_ = nullptr;
   uint32_t serving_streams_ = 0;  // of these, how many are streams
-  uint64_t window_bytes_ = 0;     // sum of all receive windows
   uint32_t piece_readers_ = 0;    // streams that we read in pieces
   std::array<std::vector<Waiter>, static_cast<size_t>(Room::kCount)> output_waiters_;
   bool has_output_waiters_ = false;
-  ResponseSizes response_sizes_;
+  absl::flat_hash_map<const HandlerEntry*, size_t> largest_responses_;
   std::vector<std::unique_ptr<StreamMux>> stream_free_;
   Buffer scratch_;  // control payloads are encoded here
 

@@ -388,8 +388,9 @@ void Session::Answer(const InboundRequest& request, RunningRequest* running, Pay
     counters_.Count(Drop::kMessageTooBig);
     return AnswerError(request, running, absl::OutOfRangeError(TooBig("a reply", size)), now);
   }
-  if (has_backlog() || size >= SplitSize::kLeast || !response_sizes_.empty()) [[unlikely]] {
-    if (request.entry != nullptr) response_sizes_.Add(*request.entry, payload.size() + attached);
+  if (size >= SplitSize::kLeast) [[unlikely]] {
+    size_t& largest = largest_responses_[request.entry];
+    largest = std::max(largest, size);
   }
   if (size > kErrorBytes && AnswerBytes() + payload.size() + attached > MostAnswerBytes())
       [[unlikely]] {

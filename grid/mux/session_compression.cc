@@ -94,7 +94,8 @@ void Session::HandleCompressed(const Message& message) {
       return Handle(message);
     }
     Buffer payload;
-    fault = codec.Decompress(message.payload, compressed, pool_, &payload);
+    fault = codec.Decompress(message.payload, compressed, pool_, &payload,
+                             OverdraftFor(message.op, compressed.original_bytes));
     if (fault == CompressionFault::kNone) {
       Message whole = message;
       whole.flags &= static_cast<uint8_t>(~kFlagCompressed);

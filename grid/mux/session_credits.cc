@@ -7,12 +7,6 @@
 #include "grid/mux/session.h"
 
 namespace grid {
-namespace {
-
-// Every stream is let have this much, whatever the others have.
-constexpr uint64_t kLeastWindow = 4096;
-
-}  // namespace
 
 // --- What we may send ---
 
@@ -33,14 +27,25 @@ void Session::TakeCredits(StreamMux* mux, Credits credits) {
   mux->sink->OnSendable();
 }
 
-// With `credits`: true when it has to wait, and will be told to go on.
+// Whether streams must not add to a room, because memory is short. They get only a part of the backlog's
+// limit, so that they alone never make calls wait.
+bool Session::LacksMemory(Room room) const {
+  const size_t bytes =
+      room == Room::kOthers ? output_.other_bytes() : output_.large_bytes(Lane::kStream);
+  return room != Room::kControl && 4 * bytes > MemoryShare::kLeastBacklog &&
+         4 * bytes > share_.BacklogLimit();
+}
+
+// With `credits`: true if the stream has to wait. OnSendable follows then.
 bool Session::WaitForOutput(StreamMux* mux, size_t payload) {
-  if (OutputAllows(Lane::kStream, payload, mux->priority, config_.max_output_bytes / 2))
+  const Room room = RoomFor(Lane::kStream, payload, mux->priority);
+  if (OutputAllows(Lane::kStream, payload, mux->priority, config_.max_output_bytes / 2) &&
+      !LacksMemory(room)) {
     return false;
+  }
   mux->wants_credit = true;
   if (!std::exchange(mux->waits_for_output, true)) {
-    const auto room = static_cast<size_t>(RoomFor(Lane::kStream, payload, mux->priority));
-    output_waiters_[room].push_back({mux->id, mux->side});
+    output_waiters_[static_cast<size_t>(room)].push_back({mux->id, mux->side});
     has_output_waiters_ = true;
   }
   return true;
@@ -49,6 +54,7 @@ bool Session::WaitForOutput(StreamMux* mux, size_t payload) {
 // Those that waited for room in the output, once half of what they may fill is free.
 void Session::ResumeWaiters() {
   const auto is_free = [&](Room room) {
+    if (LacksMemory(room)) return false;
     if (room == Room::kControl) return output_.control_bytes() <= kControlBytes / 2;
     if (room == Room::kOthers) return output_.other_bytes() <= config_.max_output_bytes / 4;
     return output_.counted_large(Lane::kStream) <= config_.max_output_bytes / 2;
@@ -97,42 +103,18 @@ void Session::AddWindow(const ReceiveWindow& window, ExtensionFields* fields) {
   fields->window_bytes = size.bytes;
 }
 
-// With all the credit that is due in its block. The window grows, if it should.
+// With all the credit that is due in its block. The window changes its size, if it should.
 void Session::SendGrant(StreamMux* mux, Op op, uint8_t flags, PayloadRef payload,
                         const Compressed& compressed) {
-  const uint64_t wanted = mux->receive.WantedGrowth(now_, round_trip_);
-  if (wanted > 0) mux->receive.Grow(TakeWindowBytes(wanted));
+  share_.ResizeWindow(mux->receive, now_, round_trip_);
   const Credits grant = mux->receive.TakeGrant();
   ExtensionFields fields{.grant_messages = grant.messages, .grant_bytes = grant.bytes};
   SendStreamOp(mux, op, flags, payload, compressed, &fields);
 }
 
-void Session::OpenReceiveWindow(StreamMux* mux, const StreamWindow& window) {
-  uint64_t bytes = std::clamp<uint64_t>(window.bytes, 1, kUnlimitedBytes);
-  const uint64_t least = std::min(bytes, kLeastWindow);
-  const uint64_t taken = TakeWindowBytes(bytes);
-  bytes = std::max(taken, least);
-  window_bytes_ += bytes - taken;
-  mux->receive.Open({std::max(1u, window.messages), bytes},
-                    std::min<uint64_t>(window.max_bytes, kUnlimitedBytes));
-}
-
-// Takes from max_window_bytes: at most half of what is left, so that something is left for whoever
-// comes next.
-uint64_t Session::TakeWindowBytes(uint64_t wanted) {
-  const uint64_t left =
-      config_.max_window_bytes - std::min(config_.max_window_bytes, window_bytes_);
-  if (wanted > left / 2) {
-    counters_.Count(Drop::kWindowLimit);
-    wanted = left / 2;
-  }
-  window_bytes_ += wanted;
-  return wanted;
-}
-
-void Session::ReleaseWindow(const StreamMux& mux) {
-  if (mux.reads_pieces) --piece_readers_;
-  if (config_.extensions.credits != 0) window_bytes_ -= mux.receive.size().bytes;
+void Session::ReleaseWindow(StreamMux& mux) {
+  if (std::exchange(mux.reads_pieces, false)) --piece_readers_;
+  if (config_.extensions.credits != 0) share_.CloseWindow(mux.receive);
 }
 
 // Windows grow by the round trip: the first stream asks for it, before there is data in the way.

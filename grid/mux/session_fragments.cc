@@ -43,10 +43,7 @@ OutputQueue::Ticket Session::Schedule(const Message& message, Priority priority,
   const bool large =
       message.payload.size() > config_.extensions.fragments || payload.attached_bytes() != 0;
   if (large && CarriesPayload(message.op)) return ScheduleInFragments(message, of, payload);
-  // Behind a backlog, a response of some size gets a lane too, so that small messages overtake it.
-  const bool yields =
-      message.op == Op::kResponse && message.payload.size() >= SplitSize::kLeast && has_backlog();
-  if (yields || output_.HasLane(from)) return output_.PushToLane(message, of, from);
+  if (output_.HasLane(from)) return output_.PushToLane(message, of, from);
   return output_.Push(message, of);
 }
 
@@ -86,11 +83,13 @@ OutputQueue::Ticket Session::Schedule(const Message& message, Priority priority,
                          fragment ? "a fragment is larger than agreed"
                                   : "a message came between the fragments of another");
   }
-  if (from.from_opener && !WithinShare(message.payload.size(), partial->received())) {
+  const Overdraft overdraft = OverdraftFor(partial->op, message.payload.size());
+  if (from.from_opener && !WithinShare(overdraft, message.payload.size(), partial->received())) {
     return RefusePayload(message, partial->op, Drop::kReassemblyLimit,
                          "this caller's share of max_buffered_bytes is in use");
   }
-  if (!Accepted(reassembly_.Add(partial, message, fields_.offset), message, partial->op)) return;
+  if (!Accepted(reassembly_.Add(partial, message, fields_.offset, overdraft), message, partial->op))
+    return;
   if (fields_.more) return AwaitMore(partial);
   if (!partial->lacks_attachment()) return FinishPayload(message, partial);
   RefusePayload(message, partial->op, Drop::kBadFragment,

@@ -1,4 +1,5 @@
 // Session: the bounds on what one peer can make this end hold, send or do for nothing.
+#include <algorithm>
 #include <utility>
 
 #include "absl/strings/str_cat.h"
@@ -11,16 +12,38 @@ namespace {
 constexpr size_t kShareOfFree = 4;
 // A handler that still runs this long after its call was cancelled lingers.
 constexpr std::chrono::seconds kLingerAfter{1};
-// For smaller responses, the rejections would take too large a part of a full link.
-constexpr size_t kLeastRejectedResponse = 4000;
+// The calls of a peer are small up to this part of the budget together: 256 KiB by default.
+constexpr size_t kSmallCallsPerBudget = 4096;
 
 }  // namespace
 
 // --- Memory ---
 
-bool Session::WithinShare(size_t bytes, size_t own) const {
+Overdraft Session::OverdraftFor(Op op, size_t bytes) const {
+  const bool of_stream = op == Op::kMuxClientMsg || op == Op::kMuxServerMsg;
+  const bool allowed = of_stream ? config_.extensions.credits != 0
+                                 : held_bytes_ + reassembly_.bytes() + bytes <=
+                                       pool_.budget() / kSmallCallsPerBudget;
+  return allowed ? Overdraft::kAllowed : Overdraft::kRefused;
+}
+
+// With an overdraft, the peer has the share that it would have without other peers.
+bool Session::WithinShare(Overdraft overdraft, size_t bytes, size_t own) const {
   const size_t held = held_bytes_ + reassembly_.bytes() + output_.bytes() - own;
-  return held == 0 || bytes + held / kShareOfFree <= pool_.Available();
+  if (held == 0) return true;
+  const size_t needed = bytes + held / kShareOfFree;
+  return (overdraft == Overdraft::kAllowed && held + needed <= pool_.budget()) ||
+         needed <= pool_.Available();
+}
+
+size_t Session::RoomForResponses() const {
+  const size_t limit = std::min(share_.BacklogLimit(), MostAnswerBytes() / 2);
+  return limit - std::min(limit, AnswerBytes());
+}
+
+size_t Session::LargestResponseOf(const HandlerEntry& entry) const {
+  const auto found = largest_responses_.find(&entry);
+  return found == largest_responses_.end() ? 0 : found->second;
 }
 
 void Session::HoldUnread(StreamMux* mux, size_t bytes) {
@@ -86,24 +109,6 @@ void Session::ForgetAnswers(uint64_t id) {
   cancelled_by_peer_.insert(id);
   output_.OnCallEnded();
   PruneSoon();
-}
-
-// --- Responses on a full link ---
-
-size_t Session::LargeResponseOf(const HandlerEntry& entry) const {
-  const size_t mean = response_sizes_.Of(entry).mean;
-  return mean >= SplitSize::kLeast ? mean : 0;
-}
-
-bool Session::ResponseWouldBeLate(const HandlerEntry& entry, Priority priority, size_t more_ahead,
-                                  TimePoint received, TimePoint deadline, TimePoint now) {
-  const size_t bytes = response_sizes_.Of(entry).low;
-  if (!entry.limits.automatic || bytes < kLeastRejectedResponse) return false;
-  const bool has_classes = config_.extensions.fragments != 0;
-  const bool in_lane = has_classes && bytes >= SplitSize::kLeast;
-  return output_.WouldBeLate(bytes,
-                             OutputQueue::ClassOf(has_classes ? priority : Priority::kNormal),
-                             in_lane, in_lane ? more_ahead : 0, received, deadline, now);
 }
 
 // --- Cancelled calls ---

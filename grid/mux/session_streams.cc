@@ -71,7 +71,7 @@ absl::StatusOr<StreamMux*> Session::OpenStream(const StreamArgs& args, StreamSin
   }
   ExtensionFields fields{.fingerprint = args.fingerprint};
   if (credits) {
-    OpenReceiveWindow(mux, args.window);
+    share_.OpenWindow(mux->receive, args.window, now_);
     AddWindow(mux->receive, &fields);
     if (args.read_pieces) ReadInPieces(mux, &fields);
   } else {
@@ -127,7 +127,7 @@ void Session::OnConnectMux(const Message& message) {
     mux->send.Grant({fields_.window_messages, fields_.window_bytes});
     mux->peer_reads_pieces = fields_.pieces && SpeaksPieces();
     if (states_window) {
-      OpenReceiveWindow(mux, entry->window);
+      share_.OpenWindow(mux->receive, entry->window, now_);
       AddWindow(mux->receive, &window);
       if (entry->read_pieces) ReadInPieces(mux, &window);
     }
@@ -368,6 +368,7 @@ void Session::EndHandlerStream(StreamMux* mux, const absl::Status& status) {
   wheel_.Clear(&mux->deadline_timer);
   wheel_.Clear(&mux->ping_timer);
   if (mux->finishing) return RemoveServer(serving_.Find(mux->id));
+  ReleaseWindow(*mux);  // the handler may outlive the connection
   mux->sink->OnEnd(status);
 }
 

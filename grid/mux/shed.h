@@ -22,7 +22,7 @@ enum class Shed : uint8_t {
   kWorkerQueueLimit,   // Limits::max_worker_queue
   kBufferLimit,        // Limits::max_buffered_bytes, or the peer's share of it
   kCancelledLimit,     // Limits::max_resets
-  kLinkBacklog,        // its response would wait too long for the connection
+  kLinkBacklog,        // never counted; its name is a released label of the metrics
   // At the caller.
   kRetryBudget,
   kCount,

@@ -1,72 +1,52 @@
 #include "grid/runtime/held_calls.h"
 
 #include <algorithm>
-#include <utility>
+#include <chrono>
+#include <iterator>
 
 namespace grid {
+namespace {
 
-bool HeldCalls::MustWait(const Demand& demand) const {
-  return demand.priority != Priority::kControl &&
-         session_.QueuedResponses(demand.priority) > limit_ &&
-         session_.LargeResponseOf(*demand.entry) != 0;
+// Deadlines that are closer count as equal, so that calls with one timeout keep their order.
+constexpr std::chrono::milliseconds kDeadlineTolerance{100};
+constexpr std::chrono::milliseconds kHeldCallsCheck{100};
+
+}  // namespace
+
+void HeldCalls::Hold(std::unique_ptr<WorkerTask> call) {
+  const WorkerTask* const task = call.get();
+  Calls::key_type key(OutputQueue::ClassOf(task->demand().priority), task->demand().deadline);
+  const auto later = calls_.upper_bound({key.first, key.second + kDeadlineTolerance});
+  if (later != calls_.begin()) key = std::max(key, std::prev(later)->first);
+  places_[task] = calls_.emplace_hint(later, key, std::move(call));
 }
 
-HeldCalls::Verdict HeldCalls::Judge(const Demand& demand) {
-  if (demand.priority == Priority::kControl) return Verdict::kStart;
-  const Line& line = LineOf(demand);
-  if (session_.ResponseWouldBeLate(*demand.entry, demand.priority, line.expected, demand.received,
-                                   demand.deadline, demand.received)) {
-    return Verdict::kLate;
+std::unique_ptr<WorkerTask> HeldCalls::Withdraw(const WorkerTask& call) {
+  const auto place = places_.extract(&call);
+  return place.empty() ? nullptr : std::move(calls_.extract(place.mapped()).mapped());
+}
+
+std::unique_ptr<WorkerTask> HeldCalls::Next(TimePoint now) {
+  if (empty()) return nullptr;
+  const size_t room = session_.RoomForResponses();
+  const size_t all_running = session_.counters().incoming_requests.Get() - calls_.size();
+  earlier_calls_ = room == 0 ? all_running : std::min(earlier_calls_, all_running);
+  const size_t running = all_running - earlier_calls_;
+  // Calls that don't respond, such as long polls, must not keep the others from an idle connection.
+  if (now >= next_check_) {
+    least_running_ = session_.has_backlog() ? running + 1 : 2 * running + 1;
+    next_check_ = now + kHeldCallsCheck;
   }
-  const bool follows = !line.calls.empty() && session_.LargeResponseOf(*demand.entry) != 0;
-  return follows || MustWait(demand) ? Verdict::kHold : Verdict::kStart;
-}
-
-bool HeldCalls::HasJustFilled() {
-  const size_t backlog = session_.QueuedResponses(Priority::kBulk);
-  const bool was_full = std::exchange(full_, backlog > (full_ ? limit_ / 2 : limit_));
-  return full_ && !was_full;
-}
-
-void HeldCalls::Hold(std::unique_ptr<WorkerTask> call, bool oldest) {
-  Line& line = LineOf(call->demand());
-  if (line.calls.empty()) {
-    line.backlog = session_.QueuedResponses(call->demand().priority);
-    line.credit = 0;
+  if (room == 0) {
+    least_running_ = 1;
+    return nullptr;
   }
-  line.expected += call->held_for_ = session_.LargeResponseOf(*call->demand().entry);
-  line.calls.insert(oldest ? line.calls.begin() : line.calls.end(), *call.release());
-  ++size_;
-}
-
-std::unique_ptr<WorkerTask> HeldCalls::Withdraw(WorkerTask& call) {
-  if (call.held_for_ == 0) return nullptr;
-  Line& line = LineOf(call.demand());
-  line.calls.erase(line.calls.iterator_to(call));
-  line.expected -= std::exchange(call.held_for_, 0);
-  --size_;
-  return std::unique_ptr<WorkerTask>(&call);
-}
-
-HeldCalls::Released HeldCalls::Next(TimePoint now) {
-  for (Line& line : lines_) {
-    if (line.calls.empty()) continue;
-    WorkerTask& call = line.calls.front();
-    const Demand& demand = call.demand();
-    const size_t backlog = session_.QueuedResponses(demand.priority);
-    const size_t gone = std::max(line.backlog, backlog) - backlog;
-    line.backlog = backlog;
-    if (backlog > limit_) continue;
-    line.credit += static_cast<int64_t>(backlog < limit_ / 2 ? 2 * gone : gone);
-    if (backlog > 0 && line.credit <= 0) continue;
-    const bool late = session_.ResponseWouldBeLate(*demand.entry, demand.priority, 0,
-                                                   demand.received, demand.deadline, now);
-    if (!late && backlog > 0) line.credit -= static_cast<int64_t>(call.held_for_);
-    // The scheduler must not take this wait for one of its own.
-    call.demand_.received = now;
-    return {Withdraw(call), late};
-  }
-  return {};
+  WorkerTask& call = *calls_.begin()->second;
+  if (running >= std::max(least_running_, room / session_.LargestResponseOf(*call.demand().entry)))
+    return nullptr;
+  // The scheduler must not take this wait for one of its own.
+  call.demand_.received = now;
+  return Withdraw(call);
 }
 
 }  // namespace grid

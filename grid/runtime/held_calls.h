@@ -1,18 +1,18 @@
-// HeldCalls: the calls of one peer that do not start yet, because their large responses would only add
-// to a backlog on its connection.
+// HeldCalls: the calls of one peer that do not start yet, because the responses that wait for its
+// connection have used up their memory (Session::RoomForResponses).
 //
-// Calls are held while the large responses ahead of theirs exceed the limit. They are released oldest
-// first, at the pace at which those leave: as many bytes again, or twice as many once half of the
-// backlog has gone. Belongs to one Link.
+// Control calls are never held, nor are those of a handler that has sent the peer no large response.
+// Calls leave by priority, and then by deadline. Only as many run at a time as the room has space for
+// if each has its handler's largest response. Belongs to one Link.
 #ifndef GRID_GRID_RUNTIME_HELD_CALLS_H_
 #define GRID_GRID_RUNTIME_HELD_CALLS_H_
 
-#include <array>
-#include <boost/intrusive/list.hpp>
 #include <cstddef>
-#include <cstdint>
+#include <map>
 #include <memory>
+#include <utility>
 
+#include "absl/container/flat_hash_map.h"
 #include "grid/mux/session.h"
 #include "grid/runtime/worker_task.h"
 
@@ -20,46 +20,37 @@ namespace grid {
 
 class HeldCalls {
  public:
-  enum class Verdict { kStart, kHold, kLate };
+  // `session` must outlive it.
+  explicit HeldCalls(const Session& session) : session_(session) {}
 
-  // `session` must outlive it. `limit`: max_output_bytes.
-  HeldCalls(Session& session, size_t limit) : session_(session), limit_(limit) {}
+  bool empty() const { return calls_.empty(); }
+  bool MustWait(const HandlerEntry& entry, Priority priority) const {
+    return (!empty() || IsFull()) && priority != Priority::kControl &&
+           session_.LargestResponseOf(entry) != 0;
+  }
+  // True once when the room is used up, and again only after all held calls have left.
+  bool HasJustFilled() { return !std::exchange(holding_, !empty() || IsFull()) && holding_; }
 
-  bool empty() const { return size_ == 0; }
-  // For a call that has just arrived.
-  Verdict Judge(const Demand& demand);
-  // Whether the responses ahead of this call's exceed the limit, and its own is likely to be large.
-  bool MustWait(const Demand& demand) const;
-  // True once, each time the backlog has risen above the limit.
-  bool HasJustFilled();
-
-  // `oldest`: it has arrived before all calls that are held.
-  void Hold(std::unique_ptr<WorkerTask> call, bool oldest = false);
+  void Hold(std::unique_ptr<WorkerTask> call);
   // Null if the call is not held.
-  std::unique_ptr<WorkerTask> Withdraw(WorkerTask& call);
-
-  struct Released {
-    std::unique_ptr<WorkerTask> call;  // null: none may go on now
-    bool late = false;                 // it is to be rejected
-  };
-  Released Next(TimePoint now);
+  std::unique_ptr<WorkerTask> Withdraw(const WorkerTask& call);
+  // Null if none may start now. To be called after each event, and at next_check().
+  std::unique_ptr<WorkerTask> Next(TimePoint now);
+  TimePoint next_check() const { return empty() ? TimePoint::max() : next_check_; }
 
  private:
-  // The calls of one priority.
-  struct Line {
-    boost::intrusive::list<WorkerTask> calls;  // owned
-    size_t expected = 0;                       // bytes of their responses
-    size_t backlog = 0;                        // at the last look
-    int64_t credit = 0;                        // bytes of responses that may be released
-  };
+  using Calls =
+      std::multimap<std::pair<OutputQueue::Class, TimePoint>, std::unique_ptr<WorkerTask>>;
 
-  Line& LineOf(const Demand& demand) { return lines_[OutputQueue::ClassOf(demand.priority)]; }
+  bool IsFull() const { return session_.has_backlog() && session_.RoomForResponses() == 0; }
 
-  Session& session_;
-  const size_t limit_;
-  std::array<Line, OutputQueue::kBulk + 1> lines_;
-  size_t size_ = 0;
-  bool full_ = false;
+  const Session& session_;
+  Calls calls_;
+  absl::flat_hash_map<const WorkerTask*, Calls::iterator> places_;
+  bool holding_ = false;
+  size_t earlier_calls_ = 0;  // those that still run since the room was last used up
+  size_t least_running_ = 1;  // beside those
+  TimePoint next_check_;
 };
 
 }  // namespace grid

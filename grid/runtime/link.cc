@@ -103,7 +103,7 @@ Link::Link(const LinkConfig& config, const LinkServices& services, IoLoop& loop,
       activity_(std::move(activity)),
       session_(ConfigFor(config_.session, loop, caller_), *services_.handlers, *services_.pool,
                counters_, *this, services_.clock->Now()),
-      held_(session_, config_.session.max_output_bytes),
+      held_(session_),
       compressor_(services_.codec, config_.session.extensions, *services_.pool,
                   session_.payload_limit()),
       transport_(std::move(transport)),
@@ -238,8 +238,10 @@ void Link::Settle() {
                  absl::StrCat("close-", Absl(SessionEndName(*session_end_))));
   }
   session_.GoOn();
+  const size_t unwritten = session_.output_bytes();
   Flush();
-  if (!held_.empty() && !writing_) PostEvent();  // no write is left whose end would release them
+  // No write is left whose end would release them.
+  if (!held_.empty() && unwritten != 0 && !writing_) PostEvent();
   ArmTimer();
   if (!drained_ && session_.Drained()) {
     drained_ = true;
@@ -346,7 +348,7 @@ void Link::OnSessionEnd(SessionEnd why, std::string_view detail) {
 // --- Time ---
 
 void Link::ArmTimer() {
-  const TimePoint next = session_.NextTimer();
+  const TimePoint next = std::min(session_.NextTimer(), held_.next_check());
   if (next >= timer_at_) return;
   timer_at_ = next;
   timer_->Set(next);
@@ -553,16 +555,9 @@ SessionHost::Admit Link::ServeTimed(const HandlerEntry& entry, const InboundRequ
 
 SessionHost::Admit Link::Serve(const HandlerEntry& entry, const InboundRequest& request,
                                RunningRequest** running, const internal::OutcomeReport* report) {
-  using Verdict = HeldCalls::Verdict;
-  Verdict verdict = Verdict::kStart;
-  if (session_.has_backlog() || !held_.empty()) [[unlikely]] {
-    verdict = held_.Judge({.entry = &entry,
-                           .priority = request.priority,
-                           .received = Now(),
-                           .deadline = request.deadline});
-  }
+  const bool waits = held_.MustWait(entry, request.priority);
   const auto* function = std::get_if<SingleFunction>(&entry.function);
-  if (function != nullptr && !entry.is_scheduled() && verdict == Verdict::kStart) {
+  if (function != nullptr && !entry.is_scheduled() && !waits) {
     RequestContext context(caller_, entry.id, entry.subroute, request.deadline,
                            services_.pool.get(), services_.interceptors.get());
     if (!request.meta.empty()) context.set_meta(request.meta);
@@ -585,21 +580,20 @@ SessionHost::Admit Link::Serve(const HandlerEntry& entry, const InboundRequest& 
     return Admit::kAnswered;
   }
 
+  const Overdraft overdraft = session_.OverdraftFor(Op::kRequest, request.payload.size());
   // A payload that came in fragments has been checked against the peer's share already.
   Buffer payload = session_.TakePayload();
   if (payload.is_nil()) {
-    const bool allowed =
-        request.priority == Priority::kControl || session_.WithinShare(request.payload.size());
-    if (!allowed || !services_.pool->TryCopy(request.payload, &payload)) return Admit::kRefused;
+    const bool allowed = request.priority == Priority::kControl ||
+                         session_.WithinShare(overdraft, request.payload.size());
+    if (!allowed || !services_.pool->TryCopy(request.payload, &payload, overdraft))
+      return Admit::kRefused;
   }
   auto call = std::make_unique<RunningCall>(*this, entry, request, std::move(payload));
-  if (!request.meta.empty() && !call->KeepMeta(request.meta)) return Admit::kRefused;
+  if (!request.meta.empty() && !call->KeepMeta(request.meta, overdraft)) return Admit::kRefused;
   if (report != nullptr) call->ReportTo(*report);
   *running = call.get();
-  if (verdict == Verdict::kLate) {
-    RunningCall& late = *call;
-    late.Reject(std::move(call), Shed::kLinkBacklog);
-  } else if (verdict == Verdict::kHold) {
+  if (waits) {
     held_.Hold(std::move(call));
   } else if (entry.is_scheduled()) {
     Schedule(std::move(call));

@@ -11,12 +11,9 @@ namespace grid {
 // Inside an event.
 void Link::StartHeldCalls() {
   while (!down_) {
-    auto [call, late] = held_.Next(now_);
+    std::unique_ptr<WorkerTask> call = held_.Next(now_);
     if (call == nullptr) return;
-    WorkerTask& task = *call;
-    if (late) {
-      task.Reject(std::move(call), Shed::kLinkBacklog);
-    } else if (task.demand().entry->is_scheduled()) {
+    if (call->demand().entry->is_scheduled()) {
       Schedule(std::move(call));
     } else {
       RunningCall::StartHeld(std::move(call));
@@ -30,14 +27,14 @@ void Link::HoldScheduledCalls() {
   session_.ForEachRunning(
       [&](RunningRequest* running) {
         RunningCall& call = *static_cast<RunningCall*>(running);
-        if (!held_.MustWait(call.demand())) return;
+        if (!held_.MustWait(*call.demand().entry, call.demand().priority)) return;
         if (auto task = services_.workers->Withdraw(call)) calls.push_back(std::move(task));
       },
       [](StreamSink*) {});
   std::stable_sort(calls.begin(), calls.end(), [](const auto& a, const auto& b) {
     return a->demand().received < b->demand().received;
   });
-  for (; !calls.empty(); calls.pop_back()) held_.Hold(std::move(calls.back()), /*oldest=*/true);
+  for (auto& call : calls) held_.Hold(std::move(call));
 }
 
 }  // namespace grid

@@ -145,6 +145,7 @@ class ManagerCore final : public std::enable_shared_from_this<ManagerCore> {
   const std::shared_ptr<Network>& network() const { return network_; }
   const std::shared_ptr<IoLoops>& loops() const { return loops_; }
   const std::shared_ptr<BufferPool>& pool() const { return pool_; }
+  const std::shared_ptr<MemoryTotals>& memory() const { return memory_; }
   WorkerPool& workers() const { return *workers_; }
   // They fire on the first loop, until the manager stops.
   const std::shared_ptr<Alarms>& alarms() const { return alarms_; }
@@ -232,6 +233,7 @@ class ManagerCore final : public std::enable_shared_from_this<ManagerCore> {
   const InterceptorChain client_interceptors_;
   const std::unique_ptr<HandlerTable> handlers_ = std::make_unique<HandlerTable>();
   const std::shared_ptr<BufferPool> pool_;
+  const std::shared_ptr<MemoryTotals> memory_ = std::make_shared<MemoryTotals>();
   const absl::StatusOr<std::shared_ptr<ZstdCodec>> codec_;  // Start returns its error
   std::shared_ptr<IoLoops> loops_;
   PeerEvents events_{loops_};

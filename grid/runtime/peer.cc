@@ -217,6 +217,7 @@ void Peer::Install(Established established) {
   config.session.automatic = options.limits.automatic;
   config.session.max_inflight = options.limits.max_inflight;
   config.session.max_window_bytes = options.limits.max_window_bytes;
+  config.session.memory = core_->memory();
   config.session.max_resets = options.limits.max_resets;
   config.session.resets_per_second = options.limits.resets_per_second;
   config.session.default_timeout = options.timeouts.request;

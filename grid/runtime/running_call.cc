@@ -47,8 +47,8 @@ RunningCall::RunningCall(Link& link, const HandlerEntry& entry, const InboundReq
   context_.set_priority(request.priority);
 }
 
-bool RunningCall::KeepMeta(const CallMeta& meta) {
-  if (!meta_.TryKeep(meta, link_.pool())) return false;
+bool RunningCall::KeepMeta(const CallMeta& meta, Overdraft overdraft) {
+  if (!meta_.TryKeep(meta, link_.pool(), overdraft)) return false;
   context_.set_meta(meta_.view());
   return true;
 }

@@ -34,7 +34,7 @@ class RunningCall final : public RunningRequest,
               Buffer&& payload);
   ~RunningCall() override { EndCharge(); }
   // Copies the request's trace and metadata into the context. False: the pool has no room.
-  bool KeepMeta(const CallMeta& meta);
+  bool KeepMeta(const CallMeta& meta, Overdraft overdraft);
   // Before the handler starts.
   void ReportTo(internal::OutcomeReport report) { report_ = std::move(report); }
 

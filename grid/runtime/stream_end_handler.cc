@@ -47,7 +47,8 @@ class StreamEnd::HandlerTask final : public WorkerTask {
 StreamSink* StreamEnd::Serve(std::shared_ptr<Link> link, const HandlerEntry& entry,
                              const InboundStream& stream, const internal::OutcomeReport& report) {
   const Priority priority = stream.mux->priority;
-  if (priority != Priority::kControl && !link->session().WithinShare(0, stream.initial.size()))
+  if (priority != Priority::kControl &&
+      !link->session().WithinShare(Overdraft::kRefused, 0, stream.initial.size()))
     return nullptr;
   auto end =
       std::make_shared<StreamEnd>(link->services().pool, link->home(), link->services().alarms,

@@ -183,9 +183,6 @@ absl::Status WorkerPool::ErrorFor(Shed why, const HandlerEntry& entry) const {
       return absl::CancelledError("the call was cancelled before the handler started");
     case Shed::kDisconnected:
       return absl::UnavailableError("the connection was lost before the handler started");
-    case Shed::kLinkBacklog:
-      // Short, because it goes over that connection.
-      return absl::ResourceExhaustedError("overloaded: the connection is full");
     case Shed::kHandlerQueueLimit:
       return absl::ResourceExhaustedError(absl::StrCat("overloaded: the queue of ",
                                                        entry.Describe(), " is full: max_queued is ",

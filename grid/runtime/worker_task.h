@@ -71,7 +71,6 @@ class WorkerTask : public scheduling::ListHook {
   friend class Scheduler;
 
   Demand demand_;
-  size_t held_for_ = 0;  // the expected size of its response, while it is among the HeldCalls
   scheduling::Flow* flow_ = nullptr;  // where it waits; null: it does not
   uint64_t number_ = 0;               // in the order of arrival
   uint64_t starts_before_ = 0;        // of its flow, when it arrived

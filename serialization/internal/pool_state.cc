@@ -380,12 +380,10 @@ void PoolState::Unref() {
   if (references_.fetch_sub(1, std::memory_order_acq_rel) == 1) delete this;
 }
 
-bool PoolState::Fits(size_t size) {
-  const int64_t capacity = ToSigned(BufferPool::CapacityFor(size));
-  return capacity <= budget_ && BudgetInUse() <= budget_ - capacity;
+bool PoolState::Fits(size_t capacity, Overdraft overdraft) {
+  const int64_t limit = overdraft == Overdraft::kAllowed ? 2 * budget_ : budget_;
+  return ToSigned(capacity) <= budget_ && BudgetInUse() <= limit - ToSigned(capacity);
 }
-
-bool PoolState::IsOverBudget() { return BudgetInUse() > budget_; }
 
 size_t PoolState::Available() {
   const int64_t in_use = std::clamp<int64_t>(BudgetInUse(), 0, budget_);

@@ -68,8 +68,7 @@ class PoolState {
   BufferBlock* Take(size_t size);
   void Return(BufferBlock* block);
   // Whether a block for `size` bytes fits into the budget.
-  bool Fits(size_t size);
-  bool IsOverBudget();
+  bool Fits(size_t capacity, Overdraft overdraft);
   size_t Available();
   size_t budget() const { return static_cast<size_t>(budget_); }
   void CountRefused();

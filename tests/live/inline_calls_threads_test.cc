@@ -309,5 +309,16 @@ TEST(LoopRunnerThreads, ExactlyOneThreadHasTheLoopAfterEachTrip) {
   EXPECT_EQ(trips.notified(), trips.takeovers());
 }
 
+TEST_F(InlineCallsThreads, PoolThatIsLimitedToOneWorkerRunsAllCallsOnOneThread) {
+  pair_.emplace(ManagerOptions{.worker_threads = 1, .limits = {.max_worker_threads = 1}});
+  const auto count = [](int) {
+    thread_local int calls = 0;
+    return ++calls;
+  };
+  ASSERT_EQ(kShort.Register(server(), count), absl::OkStatus());
+  pair_->Connect();
+  for (int i = 1; i <= 2000; ++i) ASSERT_EQ(kShort.CallBlocking(pair_->peer, 0).value(), i);
+}
+
 }  // namespace
 }  // namespace grid::live

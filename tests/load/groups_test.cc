@@ -191,17 +191,21 @@ std::string HarmToGroup(const GroupWorkload& workload, const Outcomes& outcomes,
 }
 
 TEST(GeneratedLoad, PeerGroups) {
-  KnownMisses harm("no harm", 0.01), hedged_harm("no harm, hedged", 0.2);
-  KnownMisses goodput("overload", 0.1), recovery("recovery", 0.05);
-  for (const uint64_t seed : WorkloadSeeds(200)) {
+  constexpr uint64_t kSeeds = 200;
+  KnownMisses harm("no harm", kSeeds, {});
+  KnownMisses hedged_harm("no harm, hedged", kSeeds, {});
+  KnownMisses goodput("overload", kSeeds, {});
+  KnownMisses recovery("recovery", kSeeds, {});
+  for (const uint64_t seed : WorkloadSeeds(kSeeds)) {
     const GroupWorkload workload(seed);
-    const std::string name = absl::StrCat("seed ", seed, ": ", workload.Describe());
+    const std::string name = workload.Describe();
     const Outcomes outcomes = GroupRun(workload, Chooser::kGroup).Run();
     if (workload.faults.empty()) {
-      (workload.hedged ? hedged_harm : harm).Add(name, HarmToGroup(workload, outcomes, {}, {}));
+      (workload.hedged ? hedged_harm : harm)
+          .Add(seed, name, HarmToGroup(workload, outcomes, {}, {}));
     } else {
-      goodput.Add(name, LostBesideFaults(workload, outcomes));
-      recovery.Add(name,
+      goodput.Add(seed, name, LostBesideFaults(workload, outcomes));
+      recovery.Add(seed, name,
                    HarmToGroup(workload, outcomes, workload.faults_end, 5 * workload.timeout));
     }
   }

@@ -50,16 +50,19 @@ std::string LastingHarm(const HandlerWorkload& workload, const Outcomes& outcome
 }
 
 TEST(GeneratedLoad, Handlers) {
-  KnownMisses harm("no harm", 0.002), goodput("overload", 0.11), recovery("recovery", 0.004);
-  for (const uint64_t seed : WorkloadSeeds(300)) {
+  constexpr uint64_t kSeeds = 300;
+  KnownMisses harm("no harm", kSeeds, {});
+  KnownMisses goodput("overload", kSeeds, {});
+  KnownMisses recovery("recovery", kSeeds, {});
+  for (const uint64_t seed : WorkloadSeeds(kSeeds)) {
     const HandlerWorkload workload(seed);
-    const std::string name = absl::StrCat("seed ", seed, ": ", workload.Describe());
+    const std::string name = workload.Describe();
     const Outcomes with = Serve(workload, kAutomatic), without = Serve(workload, kUnprotected);
     if (Tally(without, workload.start, workload.end).healthy()) {
-      harm.Add(name, HarmOf(with, without, workload.start, workload.callers.size()));
+      harm.Add(seed, name, HarmOf(with, without, workload.start, workload.callers.size()));
     } else {
-      goodput.Add(name, LostGoodput(workload, with));
-      recovery.Add(name, LastingHarm(workload, with));
+      goodput.Add(seed, name, LostGoodput(workload, with));
+      recovery.Add(seed, name, LastingHarm(workload, with));
     }
   }
 }

@@ -33,7 +33,7 @@ LinkWorkload::LinkWorkload(uint64_t from) : seed(from) {
   work = Times(timeout, draw.LogUniform(0.001, 0.15));
   load = draw.LogUniform(0.1, 10);
   burst = draw.OneIn(3) ? Times(timeout, draw.LogUniform(0.2, 3)) : Duration(0);
-  settled = 4 * timeout;
+  settled = timeout;  // no message is dropped early before the second timeout
   load_ends = 16 * timeout;
   end = 26 * timeout;
 

@@ -18,7 +18,7 @@
 namespace grid::load_test {
 namespace {
 
-// Node 1 calls node 0. Each caller has a handler of its own, and each request begins with the number of
+// Node 1 calls node 0. All callers share one handler, and each request begins with the number of
 // its call in the workload.
 class LinkRun {
  public:
@@ -53,7 +53,7 @@ class LinkRun {
             .window_bytes = workload.buffered +
                             static_cast<size_t>(workload.bytes_per_second * Seconds(latency))};
   }
-  static HandlerId HandlerOf(size_t caller) { return HandlerId{100 + static_cast<int>(caller)}; }
+  static constexpr HandlerId kHandler{100};
 
   void Register(Manager& manager) {
     const SingleCoroutine serve = [this](Buffer request, RequestContext&) {
@@ -61,9 +61,7 @@ class LinkRun {
       std::memcpy(&number, request.data(), sizeof(number));
       return Serve(number);
     };
-    for (size_t caller = 0; caller < workload_.callers.size(); ++caller) {
-      EXPECT_TRUE(manager.RegisterSingle({.id = HandlerOf(caller)}, serve).ok());
-    }
+    EXPECT_TRUE(manager.RegisterSingle({.id = kHandler}, serve).ok());
   }
 
   asio::awaitable<absl::StatusOr<Buffer>> Serve(uint32_t number) {
@@ -90,7 +88,7 @@ class LinkRun {
                          .caller = call.caller,
                          .counts = !caller.hopeless});
     cluster_.Peer(1, 0).Request(
-        HandlerOf(call.caller), MessageOf(number, !workload_.reads),
+        kHandler, MessageOf(number, !workload_.reads),
         {.timeout = std::chrono::duration_cast<std::chrono::milliseconds>(caller.timeout),
          .priority = caller.priority},
         [this, index = outcomes_.size() - 1, begun = cluster_.Now()](absl::StatusOr<Buffer> reply) {
@@ -137,19 +135,22 @@ std::string LastingLinkHarm(const LinkWorkload& workload, const Outcomes& outcom
 }
 
 TEST(GeneratedLoad, Links) {
-  KnownMisses harm("no harm", 0), goodput("overload", 0.1), recovery("recovery", 0);
-  for (const uint64_t seed : WorkloadSeeds(200)) {
+  constexpr uint64_t kSeeds = 200;
+  KnownMisses harm("no harm", kSeeds, {});
+  KnownMisses goodput("overload", kSeeds, {});
+  KnownMisses recovery("recovery", kSeeds, {});
+  for (const uint64_t seed : WorkloadSeeds(kSeeds)) {
     const LinkWorkload workload(seed);
-    const std::string name = absl::StrCat("seed ", seed, ": ", workload.Describe());
+    const std::string name = workload.Describe();
     const Outcomes with = LinkRun(workload, /*automatic=*/true).Run();
     // No link is healthy under a load far above its rate, and that run would take long.
     const Outcomes without =
         workload.load < 2 ? LinkRun(workload, /*automatic=*/false).Run() : Outcomes();
     if (!without.empty() && Tally(without, TimePoint(), TimePoint::max()).healthy()) {
-      harm.Add(name, HarmOf(with, without, TimePoint(), workload.callers.size()));
+      harm.Add(seed, name, HarmOf(with, without, TimePoint(), workload.callers.size()));
     } else {
-      goodput.Add(name, LostLinkGoodput(workload, with));
-      recovery.Add(name, LastingLinkHarm(workload, with));
+      goodput.Add(seed, name, LostLinkGoodput(workload, with));
+      recovery.Add(seed, name, LastingLinkHarm(workload, with));
     }
   }
 }

@@ -4,6 +4,7 @@
 
 #include <deque>
 #include <functional>
+#include <string>
 #include <vector>
 
 #include "tests/scenario/scenario.h"
@@ -13,7 +14,8 @@ namespace {
 
 class FullLinkTest : public ScenarioTest {
  protected:
-  static constexpr HandlerId kReadOnWorker{130}, kReadOnIoThread{131}, kPutBlock{132};
+  static constexpr HandlerId kReadOnWorker{130}, kReadOnIoThread{131}, kPutBlock{132},
+      kEndless{133};
   static constexpr size_t kBlock = size_t{1} << 20;
 
   // The link carries ten blocks in a second.
@@ -25,9 +27,10 @@ class FullLinkTest : public ScenarioTest {
                       },
                   .setup =
                       [this, more](int, Manager& manager) {
-                        const auto read = [this](BytesView, RequestContext&) -> RawReply {
+                        const auto read = [this](BytesView size, RequestContext&) -> RawReply {
                           ++reads_;
-                          return Block(kBlock);
+                          return Block(size.empty() ? kBlock
+                                                    : std::stoul(std::string(AsText(size))));
                         };
                         absl::Status status = manager.RegisterSingle({.id = kReadOnWorker}, read);
                         status.Update(manager.RegisterSingle(
@@ -35,9 +38,30 @@ class FullLinkTest : public ScenarioTest {
                         status.Update(manager.RegisterSingle(
                             {.id = kPutBlock},
                             [](BytesView, RequestContext&) -> RawReply { return Buffer(); }));
+                        status.Update(manager.RegisterStream({.id = kEndless},
+                                                             StreamCoroutine(WriteEndlessly)));
                         ASSERT_EQ(status, absl::OkStatus());
                         if (more) more(manager);
                       }});
+  }
+
+  static asio::awaitable<absl::Status> WriteEndlessly(Stream& stream, RequestContext&) {
+    const std::string message(32 << 10, 'x');
+    absl::Status status;
+    while (status.ok()) status = co_await stream.Write(AsBytes(message));
+    co_return status;
+  }
+  static asio::awaitable<void> ReadEndlessly(Stream stream) {
+    for (ReadResult read = std::nullopt; read.ok();) read = co_await stream.Read();
+  }
+  // Keeps the server's output queue from ever being empty.
+  void StartBulkStreams() {
+    const StreamOptions options{.window = {.bytes = 4 * kBlock}, .priority = Priority::kBulk};
+    for (int i = 0; i < 4; ++i) {
+      cluster().Spawn(
+          ReadEndlessly(cluster().Peer(0, 1).OpenStream(kEndless, {}, options).value()));
+    }
+    cluster().RunFor(seconds(3));
   }
 
   Buffer Block(size_t size) const {
@@ -66,27 +90,94 @@ class FullLinkTest : public ScenarioTest {
   int reads_ = 0;
 };
 
-TEST_F(FullLinkTest, RequestsThatWouldBeLateFailAsNotSentAndTheOthersSucceed) {
+TEST_F(FullLinkTest, NoRequestOfABurstFailsBeforeItsDeadline) {
   Start();
   for (int i = 0; i < 30; ++i) Send(kPutBlock, Block(kBlock), milliseconds(1'050));
   EXPECT_EQ(Successes(), 10);
-  EXPECT_EQ(replies_.back().value().status().code(), absl::StatusCode::kResourceExhausted);
+  EXPECT_EQ(replies_.back().value().status().code(), absl::StatusCode::kDeadlineExceeded);
   EXPECT_EQ(DeliveryOf(replies_.back().value().status()), Delivery::kNotSent);
-  EXPECT_EQ(Drops(0, 1, "late-output"), 20u);
-  EXPECT_LT(Stats(0, 1).bytes_out, 10 * kBlock + 100'000);
+  EXPECT_EQ(Drops(0, 1, "late-output"), 0u);
 }
 
-TEST_F(FullLinkTest, CallsWhoseResponsesWouldBeLateAreRejectedBeforeTheirHandlerRuns) {
+TEST_F(FullLinkTest, LastingOverloadFailsLateRequestsAsNotSentAndTheOthersSucceed) {
+  Start();
+  for (int i = 0; i < 200; ++i) {
+    Send(kPutBlock, Block(kBlock), seconds(1));
+    cluster().RunFor(milliseconds(50));
+  }
+  EXPECT_GE(Successes(), 100);
+  uint64_t dropped = 0;
+  for (ReplyProbe& reply : replies_) {
+    if (!absl::IsResourceExhausted(reply.value().status())) continue;
+    EXPECT_EQ(DeliveryOf(reply.value().status()), Delivery::kNotSent);
+    ++dropped;
+  }
+  EXPECT_GE(dropped, 85u);
+  EXPECT_EQ(Drops(0, 1, "late-output"), dropped);
+}
+
+TEST_F(FullLinkTest, LastingOverloadDropsLateResponsesButRejectsNoCall) {
   Start();
   for (int i = 0; i < 200; ++i) {
     Send(kReadOnWorker, Buffer(), seconds(1));
     cluster().RunFor(milliseconds(50));
   }
-  const int successes = Successes();
-  EXPECT_GE(successes, 95);
-  EXPECT_LE(reads_, successes + 10);
-  EXPECT_EQ(ServerStats().served.back().shed.at("link-backlog"),
-            static_cast<uint64_t>(200 - reads_));
+  EXPECT_GE(Successes(), 95);
+  EXPECT_EQ(reads_, 200);
+}
+
+TEST_F(FullLinkTest, SmallReadsSucceedBesideLargeOnesOfTheSameHandler) {
+  // With the second limit, the calls are held.
+  for (const Limits& limits : {Limits(), Limits{.max_buffered_bytes = 32 * kBlock}}) {
+    Start(limits);
+    replies_.clear();
+    for (int i = 0; i < 100; ++i) Send(kReadOnIoThread, Buffer());
+    for (int i = 0; i < 50; ++i) {
+      cluster().RunFor(milliseconds(100));
+      Send(kReadOnIoThread, Buffer::CopyOf("4096"), milliseconds(500));
+    }
+    EXPECT_EQ(Successes(), 150);
+  }
+}
+
+TEST_F(FullLinkTest, AttachmentsPassSmallerMessagesOfALowerPriority) {
+  Start();
+  StartBulkStreams();
+  for (int i = 0; i < 20; ++i) {
+    Send(kReadOnWorker, Buffer(), milliseconds(250));
+    cluster().RunFor(milliseconds(200));
+  }
+  EXPECT_EQ(Successes(), 20);
+}
+
+TEST_F(FullLinkTest, RateOfADipRefusesNothingBesideAStream) {
+  Start();
+  StartBulkStreams();
+  for (int i = 0; i < 8; ++i) {
+    cluster().Stall(0, 1);
+    cluster().RunFor(milliseconds(500));
+    cluster().Heal(0, 1);
+    cluster().RunFor(milliseconds(1));
+  }
+  Send(kReadOnWorker, Buffer(), milliseconds(400));
+  EXPECT_EQ(Successes(), 1);
+}
+
+TEST_F(FullLinkTest, HeldCallsThatNeverRespondDoNotBlockTheOthers) {
+  constexpr HandlerId kPoll{140};
+  std::vector<SingleReply> polls;
+  Start({.max_buffered_bytes = 8 * kBlock}, [&](Manager& manager) {
+    const SingleStarter poll = [&](const Buffer& request, RequestContext&, SingleReply reply) {
+      request.empty() ? reply(Block(kBlock)) : polls.push_back(std::move(reply));
+    };
+    ASSERT_EQ(manager.RegisterSingle({.id = kPoll}, poll), absl::OkStatus());
+  });
+  for (int i = 0; i < 20; ++i) Send(kPoll, Buffer());
+  for (int i = 0; i < 500; ++i) Send(kPoll, Buffer::CopyOf("wait"));
+  const ReplyProbe& last = Send(kPoll, Buffer());
+  EXPECT_TRUE(cluster().RunUntil([&] { return last.done(); }, seconds(3)));
+  for (SingleReply& reply : polls) reply(Buffer());
+  EXPECT_EQ(Successes(), 521);
 }
 
 TEST_F(FullLinkTest, LargeReadsWaitForTheBacklogWhileSmallCallsGoOn) {
@@ -111,7 +202,7 @@ TEST_F(FullLinkTest, LargeReadsWaitForTheBacklogWhileSmallCallsGoOn) {
 }
 
 TEST_F(FullLinkTest, HeldCallsEndWithTheirDeadlineOrTheirConnection) {
-  Start({.max_output_bytes = 8 * kBlock, .automatic = false});
+  Start({.max_payload_bytes = kBlock + 5, .max_output_bytes = 8 * kBlock});
   for (int i = 0; i < 40; ++i) {
     Send(kReadOnIoThread, Buffer(), i < 10 || i % 2 == 0 ? minutes(1) : milliseconds(50));
     cluster().RunFor(milliseconds(1));

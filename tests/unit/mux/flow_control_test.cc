@@ -115,7 +115,7 @@ uint64_t SizeAfter(uint64_t bytes, int rounds, uint64_t max_bytes) {
     const uint64_t step = std::min<uint64_t>(bytes, window.size().bytes / 2);
     if (!window.Receive(step)) break;
     window.Consume(1, step);
-    if (const uint64_t more = window.WantedGrowth(now, 20ms); more > 0) window.Grow(more);
+    window.Resize(window.size().bytes + window.WantedGrowth(now, 20ms));
     window.TakeGrant();
   }
   return window.size().bytes;
@@ -145,7 +145,7 @@ TEST(ReceiveWindow, UnknownRoundTrip_GrowsNothing) {
 TEST(ReceiveWindow, Growth_IsGrantedAndTakesTheMessagesAlong) {
   ReceiveWindow window;
   window.Open({.messages = 10, .bytes = 1000}, 3000);
-  window.Grow(500);
+  window.Resize(1500);
   EXPECT_EQ(window.size().messages, 15u);
   EXPECT_EQ(window.size().bytes, 1500u);
   const Credits grant = window.TakeGrant();

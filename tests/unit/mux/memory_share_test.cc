@@ -1,0 +1,97 @@
+#include "grid/mux/memory_share.h"
+
+#include <gtest/gtest.h>
+
+#include <chrono>
+#include <vector>
+
+namespace grid {
+namespace {
+
+class MemoryShareTest : public ::testing::Test {
+ protected:
+  static constexpr uint64_t kKi = 1 << 10, kMi = 1 << 20;
+  static constexpr std::chrono::milliseconds kRoundTrip{100};
+
+  ReceiveWindow Open(const StreamWindow& options = {}) {
+    ReceiveWindow window;
+    share_.OpenWindow(window, options, now_);
+    return window;
+  }
+  // The sender fills the window, and the program reads all of it.
+  void Transfer(ReceiveWindow& window, size_t message_bytes = 64 * kKi) {
+    while (window.Receive(message_bytes)) window.Consume(1, message_bytes);
+    share_.ResizeWindow(window, now_, kRoundTrip);
+    window.TakeGrant();
+    EXPECT_TRUE(window.open());
+  }
+  void KeepBusy(std::vector<ReceiveWindow>& windows, int round_trips) {
+    for (int i = 0; i < round_trips; ++i) {
+      now_ += kRoundTrip;
+      for (ReceiveWindow& window : windows) Transfer(window);
+    }
+  }
+
+  const std::shared_ptr<BufferPool> pool_ = BufferPool::Create({.budget_bytes = 128 * kMi});
+  MemoryTotals totals_;
+  SessionCounters counters_;
+  MemoryShare share_{*pool_, totals_, counters_, 256 * kMi};
+  TimePoint now_{std::chrono::hours(1)};
+};
+
+TEST_F(MemoryShareTest, NewWindowStartsFromWhatAnEarlierStreamNeededUnlessItIsLimited) {
+  std::vector<ReceiveWindow> first = {Open()};
+  KeepBusy(first, 4);
+  share_.CloseWindow(first[0]);
+  EXPECT_EQ(Open().size().bytes, 4 * kMi);
+  EXPECT_EQ(Open().size().bytes, 2 * kMi);
+  EXPECT_EQ(Open({.max_bytes = kMi}).size().bytes, kMi);
+  EXPECT_EQ(Open({.bytes = 1000}).size().bytes, 1000u);
+  EXPECT_EQ(Open({.messages = 1}).size().messages, 1u);
+}
+
+TEST_F(MemoryShareTest, WindowHoldsTwoMessagesWithinMaxBytes) {
+  ReceiveWindow window = Open();
+  Transfer(window, 3 * kMi);
+  EXPECT_EQ(window.size().bytes, 6 * kMi);
+  Transfer(window, 10 * kMi);
+  EXPECT_EQ(window.size().bytes, 16 * kMi);
+  EXPECT_EQ(Open().size().bytes, 256 * kKi);
+}
+
+TEST_F(MemoryShareTest, IdleWindowsFitIntoTheBudgetAndLetABusyOneGrow) {
+  uint64_t sum = 0;
+  for (int i = 0; i < 4000; ++i) sum += Open().size().bytes;
+  EXPECT_LT(sum, 84 * kMi);
+  std::vector<ReceiveWindow> busy = {Open()};
+  KeepBusy(busy, 12);
+  EXPECT_EQ(busy[0].size().bytes, 16 * kMi);
+}
+
+TEST_F(MemoryShareTest, BusyWindowsShareTheirGrowthAndReturnItWhenTheBudgetIsUsed) {
+  std::vector<ReceiveWindow> windows;
+  for (int i = 0; i < 7; ++i) {
+    windows.push_back(Open());
+    KeepBusy(windows, 30);
+  }
+  for (const ReceiveWindow& window : windows) {
+    EXPECT_NEAR(static_cast<double>(window.growth()), 8 * kMi, 64 * kKi);
+  }
+  const Buffer all = pool_->Take(128 * kMi);
+  KeepBusy(windows, 1);
+  EXPECT_EQ(totals_.growth_bytes, 0u);
+  EXPECT_EQ(Open().size().bytes, 4 * kKi);
+}
+
+TEST_F(MemoryShareTest, BacklogOfAnotherConnectionLowersTheLimit) {
+  MemoryShare other(*pool_, totals_, counters_, 0);
+  other.SetBacklog(90 * kMi);
+  EXPECT_EQ(share_.BacklogLimit(), 12 * kMi);
+  other.SetBacklog(200 * kMi);
+  EXPECT_EQ(share_.BacklogLimit(), MemoryShare::kLeastBacklog);
+  other.SetBacklog(0);
+  EXPECT_EQ(share_.BacklogLimit(), 192 * kMi);
+}
+
+}  // namespace
+}  // namespace grid
