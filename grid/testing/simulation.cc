@@ -1,7 +1,15 @@
 #include "grid/testing/simulation.h"
 
 #include <algorithm>
+#include <condition_variable>
+#include <cstdlib>
+#include <future>
+#include <iostream>
+#include <mutex>
+#include <optional>
 #include <stdexcept>
+#include <string_view>
+#include <thread>
 #include <utility>
 
 #include "absl/algorithm/container.h"
@@ -46,7 +54,106 @@ class NetworkOnHostClock final : public Network {
   const std::shared_ptr<Clock> clock_;
 };
 
+bool ShowsLogs() { return std::getenv("GRID_LOGS") != nullptr; }
+
+std::string StoryLine(TimePoint at, const std::string& text) {
+  const Duration since_start = at.time_since_epoch() - std::chrono::seconds(1000);
+  return absl::StrCat(since_start / std::chrono::milliseconds(1), " ms: ", text, "\n");
+}
+
+class SimulatedNodeLog final : public LogSink {
+ public:
+  SimulatedNodeLog(int node, std::shared_ptr<Clock> clock)
+      : node_(node), clock_(std::move(clock)) {}
+
+  void Log(LogLevel, std::string_view message) override {
+    std::cerr << StoryLine(clock_->Now(), absl::StrCat("  [", node_, "] ", std::string(message)));
+  }
+
+ private:
+  const int node_;
+  const std::shared_ptr<Clock> clock_;
+};
+
+bool StepHasEnded(const std::future<absl::Status>& step) {
+  return step.wait_for(Duration(0)) == std::future_status::ready;
+}
+
 }  // namespace
+
+// A stop blocks between its steps, so each of several stops needs a stack of its own. Its thread
+// runs only while the simulation's thread waits in Resume, which keeps the run repeatable.
+class Simulation::RunningStop {
+ public:
+  RunningStop(Simulation& simulation, int node, Stopped stopped)
+      : clock_(*simulation.hosts_[Index(node)].clock),
+        began_(clock_.Now()),
+        stopped_(std::move(stopped)),
+        alarm_(clock_.NewAlarm([this] { timed_out_ = true; })),
+        thread_([this, &simulation, node] { Run(simulation, node); }) {}
+  ~RunningStop() {
+    abandoned_ = true;
+    if (!ended()) Resume();
+    thread_.join();
+  }
+
+  bool due() const { return timed_out_ || StepHasEnded(*step_); }
+  bool ended() const { return result_.has_value(); }
+  void Report() const { stopped_(*result_, clock_.Now() - began_); }
+
+  // Runs the stop until it waits again or has ended.
+  void Resume() {
+    SetActive(true);
+    AwaitActive(false);
+    if (ended()) return;
+    timed_out_ = false;
+    alarm_->Set(clock_.Now() + limit_);
+  }
+
+ private:
+  // Unwinds the stop of a process that has crashed.
+  struct Abandoned {};
+
+  void Run(Simulation& simulation, int node) {
+    AwaitActive(true);
+    try {
+      result_ = simulation.RunStop(node, [this](std::future<absl::Status>& step, Duration limit) {
+        step_ = &step;
+        limit_ = limit;
+        SetActive(false);
+        AwaitActive(true);
+        if (abandoned_) throw Abandoned();
+        return StepHasEnded(step);
+      });
+    } catch (const Abandoned&) {
+      result_ = absl::AbortedError("the process has crashed");
+    }
+    SetActive(false);
+  }
+  void SetActive(bool active) {
+    const std::lock_guard lock(mutex_);
+    active_ = active;
+    changed_.notify_all();
+  }
+  void AwaitActive(bool active) {
+    std::unique_lock lock(mutex_);
+    changed_.wait(lock, [&] { return active_ == active; });
+  }
+
+  Clock& clock_;
+  const TimePoint began_;
+  const Stopped stopped_;
+  const std::unique_ptr<Alarm> alarm_;
+  const std::future<absl::Status>* step_ = nullptr;  // the stop waits for it, at most for `limit_`
+  Duration limit_{0};
+  bool timed_out_ = false, abandoned_ = false;
+  std::optional<absl::Status> result_;
+
+  std::mutex mutex_;
+  std::condition_variable changed_;
+  bool active_ = false;  // guarded by mutex_
+  std::thread thread_;   // last, because it uses the other members
+};
 
 Simulation::Simulation(SimulationOptions options)
     : options_(std::move(options)),
@@ -64,7 +171,7 @@ Simulation::Simulation(SimulationOptions options)
     manager.cluster = options_.node.cluster;
     manager.clock = hosts_[Index(node)].clock;
     manager.network = std::make_shared<NetworkOnHostClock>(manager.network, manager.clock);
-    manager.log = NullLog();
+    manager.log = LogOf(node);
     manager.server_interceptors = options_.node.manager.server_interceptors;
     manager.client_interceptors = options_.node.manager.client_interceptors;
   };
@@ -89,10 +196,31 @@ Simulation::Simulation(SimulationOptions options)
 }
 
 Simulation::~Simulation() {
+  stops_.clear();
   Heal();
   for (Host& host : hosts_) host.parts.reset();
   cluster_->Drain();
   cluster_.reset();  // before the clocks
+}
+
+void Simulation::RunFor(Duration duration) {
+  RunUntil([] { return false; }, duration);
+}
+
+bool Simulation::RunUntil(absl::FunctionRef<bool()> predicate, Duration limit) {
+  const TimePoint end = cluster_->Now() + limit;
+  for (;;) {
+    const bool held = cluster_->RunUntil([&] { return NextDueStop() >= 0 || predicate(); },
+                                         std::max<Duration>(end - cluster_->Now(), Duration(0)));
+    const int node = NextDueStop();
+    if (node < 0) return held;
+    ResumeStop(node);
+  }
+}
+
+std::shared_ptr<LogSink> Simulation::LogOf(int node) const {
+  if (!ShowsLogs()) return NullLog();
+  return std::make_shared<SimulatedNodeLog>(node, cluster_->shared_clock());
 }
 
 NodeOptions Simulation::OptionsOf(int node) const {
@@ -103,6 +231,7 @@ NodeOptions Simulation::OptionsOf(int node) const {
   options.join = host.join;
   for (const int member : host.members) options.members.push_back(cluster_->name(member));
   if (!host.join.empty()) options.members = options.voters = {};
+  if (options_.adjust) options_.adjust(node, options);
   if (const absl::Status tidy = grid::internal::Tidy(&options); !tidy.ok()) {
     throw std::runtime_error(tidy.ToString());
   }
@@ -116,7 +245,7 @@ void Simulation::Setup(int node, Manager& manager) {
   for (const std::string& peer : member.members) (void)manager.AddPeer(peer);
   member.actor_threads = 0;
   member.manager.clock = host.clock;
-  member.manager.log = NullLog();
+  member.manager.log = LogOf(node);
   member.manager.seed = options_.seed * 1'000'003 + random_.Below(1'000'000) + 1;
   if (options_.setup) options_.setup(node, manager);
   // The processes of one machine share a lock.
@@ -140,6 +269,7 @@ void Simulation::Start(int node) {
 }
 
 void Simulation::Crash(int node) {
+  stops_.erase(node);
   Host& host = hosts_[Index(node)];
   if (host.suspended) SetSuspended(node, false);
   for (int other = 0; other < size(); ++other) {
@@ -159,15 +289,52 @@ void Simulation::End(int node) {
 void Simulation::Stop(int node) {
   if (hosts_[Index(node)].suspended) SetSuspended(node, false);
   Tell(absl::StrCat("stop ", node));
-  (void)parts(node).Leave([this](std::future<absl::Status>& step, Duration limit) {
-    return RunUntil([&] { return step.wait_for(Duration(0)) == std::future_status::ready; }, limit);
+  (void)RunStop(node, [this](std::future<absl::Status>& step, Duration limit) {
+    return RunUntil([&] { return StepHasEnded(step); }, limit);
   });
-  // As Node::Stop does.
-  const auto drained = std::make_shared<bool>(false);
-  cluster_->manager(node).Drain(options_.node.drain_timeout, [drained] { *drained = true; });
-  RunUntil([&] { return *drained; }, options_.node.drain_timeout + std::chrono::seconds(1));
   hosts_[Index(node)].stopped = true;
   End(node);
+}
+
+// As Node::Stop does.
+absl::Status Simulation::RunStop(int node, grid::internal::NodeParts::Wait wait) {
+  const Clock& clock = *hosts_[Index(node)].clock;
+  const Duration limit = options_.node.drain_timeout;
+  const TimePoint end = clock.Now() + limit;
+  absl::Status status = parts(node).Leave(wait);
+  const auto drained = std::make_shared<std::promise<absl::Status>>();
+  std::future<absl::Status> step = drained->get_future();
+  cluster_->manager(node).Drain(std::chrono::ceil<std::chrono::milliseconds>(end - clock.Now()),
+                                [drained] { drained->set_value(absl::OkStatus()); });
+  wait(step, limit + std::chrono::seconds(1));
+  return status;
+}
+
+void Simulation::BeginStop(int node, Stopped stopped) {
+  if (hosts_[Index(node)].suspended) SetSuspended(node, false);
+  Tell(absl::StrCat("stop ", node));
+  stops_[node] = std::make_unique<RunningStop>(*this, node, std::move(stopped));
+  ResumeStop(node);
+}
+
+int Simulation::NextDueStop() const {
+  for (const auto& [node, stop] : stops_) {
+    if (runs(node) && stop->due()) return node;
+  }
+  return -1;
+}
+
+void Simulation::ResumeStop(int node) {
+  stops_.at(node)->Resume();
+  if (!stops_.at(node)->ended()) return;
+  const auto stop = stops_.extract(node);
+  hosts_[Index(node)].stopped = true;
+  hosts_[Index(node)].parts.reset();
+  cluster_->Drain();
+  // Not Kill, which would drop the last responses on their way.
+  cluster_->Stop(node);
+  UpdateDns();
+  stop.mapped()->Report();
 }
 
 void Simulation::SetMembers(int node, const std::vector<int>& members) {
@@ -240,24 +407,32 @@ void Simulation::UpdateLinks(int node) {
 }
 
 void Simulation::ChangeFaults() {
-  const int node = static_cast<int>(random_.Below(Index(size())));
+  ChangeFaultsOf(static_cast<int>(random_.Below(Index(size()))), {});
+}
+
+void Simulation::ChangeFaultsOf(int node, ProcessFaults allowed) {
   if (hosts_[Index(node)].stopped) return;
   if (!cluster_->running(node)) return Start(node);
   if (hosts_[Index(node)].suspended) return SetSuspended(node, false);
   const int other = (node + 1 + static_cast<int>(random_.Below(Index(size() - 1)))) % size();
-  switch (random_.Below(6)) {
-    case 0:
+  enum : uint64_t { kCrash, kSuspend, kCutOff, kSever };
+  uint64_t fault = random_.Below(6);
+  if ((fault == kCrash && !allowed.crashes) || (fault == kSuspend && !allowed.suspensions)) {
+    fault = kCutOff;
+  }
+  switch (fault) {
+    case kCrash:
       return Crash(node);
-    case 1:
+    case kSuspend:
       return SetSuspended(node, true);
-    case 2: {  // it is cut off, or no longer
+    case kCutOff: {  // it is cut off, or no longer
       const bool cut = !cut_[Index(std::min(node, other))][Index(std::max(node, other))];
       for (int each = 0; each < size(); ++each) {
         if (each != node) SetCut(node, each, cut);
       }
       return;
     }
-    case 3:
+    case kSever:
       cluster_->Sever(node, other);
       return Tell(absl::StrCat("sever ", node, "-", other));
     default:
@@ -276,9 +451,9 @@ void Simulation::Heal() {
 }
 
 void Simulation::Tell(const std::string& what) {
-  const auto now = std::chrono::duration_cast<std::chrono::milliseconds>(
-      cluster_->Now().time_since_epoch() - std::chrono::seconds(1000));
-  absl::StrAppend(&story_, now.count(), " ms: ", what, "\n");
+  const std::string line = StoryLine(cluster_->Now(), what);
+  if (ShowsLogs()) std::cerr << line;
+  story_ += line;
 }
 
 }  // namespace grid::testing

@@ -10,18 +10,21 @@
 //   }
 //   simulation.Heal();
 //
-// The same seed gives the same run. One thread, as a Cluster.
+// The same seed gives the same run. One thread, as a Cluster. With GRID_LOGS=1 in the environment,
+// the story and the logs of all nodes go to standard error.
 #ifndef GRID_GRID_TESTING_SIMULATION_H_
 #define GRID_GRID_TESTING_SIMULATION_H_
 
 #include <cstdint>
 #include <functional>
+#include <map>
 #include <memory>
 #include <string>
 #include <utility>
 #include <vector>
 
 #include "absl/functional/function_ref.h"
+#include "absl/status/status.h"
 #include "grid/actor/actor_system.h"
 #include "grid/actor/kind.h"
 #include "grid/directory/directory.h"
@@ -48,6 +51,15 @@ struct SimulationOptions {
   std::vector<int> clients = {};  // nodes that are clients when Start starts them
   // Called before each start of a node's manager: where handlers are registered.
   std::function<void(int node, Manager& manager)> setup = nullptr;
+  // Changes the copy of `node` that one node uses, such as its lease. Called for each start, and by
+  // SetMembers.
+  std::function<void(int node, NodeOptions& options)> adjust = nullptr;
+};
+
+// The faults that may be drawn besides those of the network.
+struct ProcessFaults {
+  bool crashes = true;
+  bool suspensions = true;
 };
 
 class Simulation {
@@ -59,6 +71,8 @@ class Simulation {
   Simulation& operator=(const Simulation&) = delete;
 
   int size() const { return cluster_->size(); }
+  // True from the start of the node's process until it crashes or its stop has ended.
+  bool exists(int node) const { return hosts_[Index(node)].parts != nullptr; }
   // True if the node's process runs and is not suspended. Only then may the functions below be
   // called for the node.
   bool runs(int node) const { return cluster_->running(node) && !hosts_[Index(node)].suspended; }
@@ -71,15 +85,18 @@ class Simulation {
 
   Cluster& cluster() { return *cluster_; }
   Random& random() { return random_; }
-  void RunFor(Duration duration) { cluster_->RunFor(duration); }
-  bool RunUntil(absl::FunctionRef<bool()> predicate, Duration limit) {
-    return cluster_->RunUntil(predicate, limit);
-  }
+  void RunFor(Duration duration);
+  bool RunUntil(absl::FunctionRef<bool()> predicate, Duration limit);
 
   // --- Operations ---
 
   // Stops the node in good order, and runs the cluster until that is done.
   void Stop(int node);
+  // Begins the same stop, which then proceeds inside RunFor and RunUntil of this class, beside faults
+  // and other stops. The node must not be stopping already. `stopped` gets the result of Node::Stop
+  // and its duration on the node's clock. It is not called if the node crashes first.
+  using Stopped = std::function<void(const absl::Status& status, Duration took)>;
+  void BeginStop(int node, Stopped stopped);
   // Sets the members that the node lists: at once if its process exists, and for its later starts.
   // The node itself is implied.
   void SetMembers(int node, const std::vector<int>& members);
@@ -101,6 +118,8 @@ class Simulation {
 
   // Adds or removes one fault, as the seed decides.
   void ChangeFaults();
+  // The same for one node. The node is cut off in place of a fault that is not allowed.
+  void ChangeFaultsOf(int node, ProcessFaults allowed);
   // Ends all faults, and starts the members that have crashed, but not those that were stopped.
   void Heal();
   // Crashes the node's process, which sends nothing more.
@@ -112,8 +131,11 @@ class Simulation {
 
   // What has happened, for a failing test's message.
   const std::string& story() const { return story_; }
+  // Adds a line to the story.
+  void Tell(const std::string& what);
 
  private:
+  class RunningStop;
   struct Host {
     std::shared_ptr<HostClock> clock = {};  // before what uses it
     std::unique_ptr<grid::internal::NodeParts> parts = {};
@@ -128,11 +150,15 @@ class Simulation {
   static size_t Index(int node) { return static_cast<size_t>(node); }
   void Setup(int node, Manager& manager);
   NodeOptions OptionsOf(int node) const;
+  std::shared_ptr<LogSink> LogOf(int node) const;
+  absl::Status RunStop(int node, grid::internal::NodeParts::Wait wait);
+  // A node whose stop can take its next step, or -1.
+  int NextDueStop() const;
+  void ResumeStop(int node);
   void End(int node);
   void UpdateDns();
   // What passes between two, by all faults there are.
   void UpdateLinks(int node);
-  void Tell(const std::string& what);
 
   const SimulationOptions options_;
   Random random_;
@@ -140,6 +166,7 @@ class Simulation {
   std::unique_ptr<Cluster> cluster_;
   std::vector<std::vector<bool>> cut_;  // [a][b], a < b
   std::string story_;
+  std::map<int, std::unique_ptr<RunningStop>> stops_;  // by node
 };
 
 }  // namespace grid::testing
