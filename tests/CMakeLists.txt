@@ -25,7 +25,7 @@ endforeach()
 
 # The simulations alone, and optimised: for tools/soak, and for a thousand members.
 grid_program(simulation SOURCES scenario/simulation_test.cc scenario/moving_addresses_test.cc
-  scenario/delivery_rules_test.cc LINK grid_testing GTest::gmock_main)
+  scenario/delivery_rules_test.cc scenario/orderly_stops_test.cc LINK grid_testing GTest::gmock_main)
 grid_program(gossip_simulation SOURCES unit/membership/gossip_simulation_test.cc LINK grid_testing GTest::gmock_main)
 set_target_properties(simulation gossip_simulation PROPERTIES EXCLUDE_FROM_ALL ON)
 

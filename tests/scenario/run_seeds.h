@@ -5,7 +5,12 @@
 #include <gtest/gtest.h>
 
 #include <cstdint>
+#include <exception>
+#include <iostream>
+#include <string>
+#include <vector>
 
+#include "absl/strings/str_join.h"
 #include "grid/testing/seeds.h"
 
 namespace grid {
@@ -21,6 +26,29 @@ void RunSeeds(uint64_t count) {
         << "again: GRID_SEEDS=" << seed << "-" << seed << "\n"
         << run.story();
   }
+}
+
+// The same for a `Go()` that returns its violations, but the loop continues after a failure. Each
+// failed seed has one line that begins with "seed", and the last line counts them.
+template <typename Run>
+void RunAllSeeds(uint64_t count) {
+  const std::vector<uint64_t> seeds = testing::Seeds(count);
+  int failed = 0;
+  for (const uint64_t seed : seeds) {
+    Run run(seed);
+    std::vector<std::string> violations;
+    try {
+      violations = run.Go();
+    } catch (const std::exception& error) {
+      violations.emplace_back(error.what());
+    }
+    if (violations.empty()) continue;
+    ++failed;
+    ADD_FAILURE() << "\nseed " << seed << " fails: " << absl::StrJoin(violations, " | ")
+                  << "\nagain: GRID_SEEDS=" << seed << "-" << seed << "\n"
+                  << run.story();
+  }
+  std::cout << "seeds that fail: " << failed << " of " << seeds.size() << "\n";
 }
 
 }  // namespace grid
