@@ -13,6 +13,7 @@
 #ifndef GRID_GRID_DIRECTORY_DIRECTORY_BACKEND_H_
 #define GRID_GRID_DIRECTORY_DIRECTORY_BACKEND_H_
 
+#include <chrono>
 #include <cstdint>
 #include <memory>
 #include <string>
@@ -58,6 +59,8 @@ struct LeaseGrant {
   bool reserved = false;
   // The greatest incarnation that the member has had before, if the directory knows one.
   uint64_t earlier = 0;
+  // How long the directory keeps the session from now; 0: at least for the member's own lease.
+  std::chrono::milliseconds lease{0};
 };
 
 struct RegisterCall {

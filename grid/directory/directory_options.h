@@ -46,6 +46,7 @@ struct DirectoryOptions {
   bool client = false;
 
   // How long the directory keeps this member's registrations without a renewal; 1 s to a day.
+  // If the directory grants less, that applies, and `margin` and `renew` shrink in proportion.
   std::chrono::milliseconds lease{15'000};
   // How long before the lease expires its tokens become invalid. 0: a third of the lease.
   std::chrono::milliseconds margin{0};

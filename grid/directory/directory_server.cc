@@ -180,7 +180,8 @@ absl::StatusOr<Outcome> ServeRenew(Registry& table, TimePoint now,
   return Outcome{.fresh = grant->fresh,
                  .table = grant->table,
                  .reserved = grant->reserved,
-                 .earlier = grant->earlier};
+                 .earlier = grant->earlier,
+                 .lease_ms = static_cast<uint32_t>(grant->lease.count())};
 }
 
 absl::StatusOr<Entry> RegisterFor(const Caller& caller, const internal::RegisterMessage& message,

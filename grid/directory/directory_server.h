@@ -45,7 +45,7 @@ struct DirectoryHost {
 struct DirectoryServerOptions {
   // Runs the timer and serves the watches; see DirectoryOptions::io. Required.
   boost::asio::io_context* io = nullptr;
-  std::chrono::milliseconds lease{15'000};  // must be that of the members
+  std::chrono::milliseconds lease{15'000};  // granted to every member
   // All members that may register, the serving one included. After each start, the first included,
   // new names are given out once all of them have connected and claimed their names, or after a
   // lease. Empty: always after a lease.

@@ -44,7 +44,8 @@ absl::StatusOr<LeaseGrant> Registry::Renew(const LeaseCall& call, TimePoint now)
   if (absl::Status status = CheckEpoch("seen_epoch", call.seen_epoch); !status.ok()) return status;
   // No two tables begin with the same epoch at the same time.
   const auto began = static_cast<uint64_t>(options_.grace_end.time_since_epoch().count());
-  LeaseGrant grant{.table = options_.last_epoch ^ began};
+  LeaseGrant grant{.table = options_.last_epoch ^ began,
+                   .lease = std::chrono::floor<std::chrono::milliseconds>(options_.lease)};
   std::erase_if(successors_, [now](const auto& entry) { return entry.second.until <= now; });
   if (const auto next = successors_.find(call.member);
       next != successors_.end() && next->second.incarnation > call.incarnation) {

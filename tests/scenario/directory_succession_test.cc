@@ -192,6 +192,22 @@ TEST_P(DirectorySuccessionTest, HostWithAnotherList_TakesPart_SaysSo_AndLeadsCli
   cluster.Drain();
 }
 
+TEST_P(DirectorySuccessionTest, AHolderWithALongerLeaseStopsBeforeItsNameIsFree) {
+  Make({.adjust = [](int member, DirectoryOptions& options) {
+    options.lease = seconds(member == 2 ? 15 : 3);
+  }});
+  const Held held = Register(2, "r/k/a");
+  ASSERT_TRUE(held.ok()) << held.status();
+  world().RunFor(seconds(30));
+  ASSERT_TRUE(held->token().valid());
+  for (const int other : {0, 1, 2}) hosted().cluster().Partition(3, other);
+  world().RunFor(seconds(2));
+  EXPECT_FALSE(held->token().valid());
+  EXPECT_TRUE(absl::IsAlreadyExists(Register(0, "r/k/a").status()));
+  world().RunFor(milliseconds(1'100));
+  EXPECT_TRUE(Register(0, "r/k/a").ok());
+}
+
 INSTANTIATE_TEST_SUITE_P(Hosted, DirectorySuccessionTest, ::testing::Values(&MakeWorld));
 
 }  // namespace

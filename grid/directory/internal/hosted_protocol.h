@@ -56,8 +56,9 @@ struct Outcome {
   bool reserved = false;
   uint64_t earlier = 0;
   std::vector<RefusedClaim> refused = {};
+  uint32_t lease_ms = 0;  // LeaseGrant::lease; missing in release 0.3 and earlier
   MSGPACK_DEFINE_MAP(code, text, fresh, count, entry, holder, keeper, table, reserved, earlier,
-                     refused);
+                     refused, lease_ms);
 };
 Outcome ToOutcome(const absl::Status& status);
 absl::Status StatusOf(const Outcome& outcome);

@@ -22,7 +22,7 @@ class ScriptedTable final : public AnsweringBackend {
   using AnsweringBackend::AnsweringBackend;
 
   void Renew(LeaseCall, Duration, Done<LeaseGrant> done) override {
-    if (refusals == 0) return Answer(std::move(done), LeaseGrant());
+    if (refusals == 0) return Answer(std::move(done), LeaseGrant{.lease = lease});
     --refusals;
     Answer(std::move(done), absl::UnavailableError("not kept here"));
   }
@@ -32,6 +32,7 @@ class ScriptedTable final : public AnsweringBackend {
 
   int refusals = 0;  // of the next renewals
   uint64_t next_epoch = 100;
+  milliseconds lease{0};
 };
 
 class DirectoryCoreTest : public ::testing::Test {
@@ -80,6 +81,27 @@ TEST_F(DirectoryCoreTest, EpochsThatGoBack_AreLoggedAsAnError) {
   table_->next_epoch = 50;
   const Registration third = Register("a/b/e");
   EXPECT_EQ(log_->Count("epochs have gone back: a/b/e has 50 after 101", LogLevel::kError), 1u);
+}
+
+TEST_F(DirectoryCoreTest, AShorterGrantShortensLeaseTokensAndTheRenewalInterval) {
+  const TimePoint start = clock_->Now();
+  const Registration held = Register("a/b/c");
+  EXPECT_EQ(held.token().until(), start + seconds(10)) << "the grant states no lease";
+  table_->lease = seconds(3);
+  testing::RunFor(io_, *clock_, milliseconds(3'100));
+  EXPECT_EQ(held.token().until(), start + seconds(5));
+  testing::RunFor(io_, *clock_, milliseconds(600));
+  EXPECT_EQ(held.token().until(), start + milliseconds(5'600));
+}
+
+TEST_F(DirectoryCoreTest, ALongerGrantCountsOnlyUpToTheConfiguredLease) {
+  const TimePoint start = clock_->Now();
+  const Registration held = Register("a/b/c");
+  table_->lease = seconds(3);
+  testing::RunFor(io_, *clock_, milliseconds(3'100));
+  table_->lease = seconds(60);
+  testing::RunFor(io_, *clock_, milliseconds(600));
+  EXPECT_EQ(held.token().until(), start + milliseconds(13'600));
 }
 
 }  // namespace

@@ -94,6 +94,10 @@ void DirectoryCore::SetUp(bool up) {
   stats_[&DirectoryStats::ready] = up ? 1 : 0;
 }
 
+std::chrono::milliseconds DirectoryCore::Scaled(std::chrono::milliseconds time) const {
+  return std::max(time * lease_.count() / options_.lease.count(), std::chrono::milliseconds(1));
+}
+
 void DirectoryCore::Renew() {
   if (stopped_ || options_.client) return;
   if (renewing_) {
@@ -108,7 +112,7 @@ void DirectoryCore::Renew() {
   renew_timer_->Clear();
   const LeaseCall call = NextLeaseCall();
   said_returning_ = call.returning;
-  backend_->Renew(call, std::min(options_.attempt, options_.renew),
+  backend_->Renew(call, std::min(options_.attempt, up_ ? Scaled(options_.renew) : options_.renew),
                   [self = shared_from_this(), incarnation = incarnation_, asked = LeaseNow(),
                    all_claimed = AllClaimed()](absl::StatusOr<LeaseGrant> grant) {
                     self->OnRenewed(incarnation, asked, all_claimed, std::move(grant));
@@ -131,7 +135,10 @@ void DirectoryCore::OnRenewed(uint64_t incarnation, TimePoint asked, bool all_cl
   renewing_ = false;
   if (stopped_) return;
   if (incarnation != incarnation_) return Renew();
-  const TimePoint until = asked + options_.lease - options_.margin;
+  if (grant.ok()) {
+    lease_ = grant->lease.count() > 0 ? std::min(grant->lease, options_.lease) : options_.lease;
+  }
+  const TimePoint until = asked + Scaled(options_.lease - options_.margin);
   if (grant.ok() && LeaseNow() >= until) {
     grant =
         absl::DeadlineExceededError("the directory's response arrived after the lease had expired");
@@ -146,7 +153,7 @@ void DirectoryCore::OnRenewed(uint64_t incarnation, TimePoint asked, bool all_cl
     ++stats_[&DirectoryStats::renewals];
     failure_told_ = false;
     renew_timer_->Succeeded();
-    renew_timer_->Set(InLoopTime(asked + options_.renew));
+    renew_timer_->Set(InLoopTime(asked + Scaled(options_.renew)));
     lost_shared_ &= !said_returning_;
     OnGranted(until, *grant, all_claimed);
     renew_again_ |= said_returning_ && !lost_shared_ && registering_shared_ == 0;
@@ -168,7 +175,8 @@ void DirectoryCore::OnRenewed(uint64_t incarnation, TimePoint asked, bool all_cl
   }
   if (!up_) why_down_ = why;
   // While names can still be saved the pauses stay short.
-  renew_timer_->SetAfterFailure(up_ ? Now() + Duration(options_.renew) / 10 : TimePoint::max());
+  renew_timer_->SetAfterFailure(up_ ? Now() + Duration(Scaled(options_.renew)) / 10
+                                    : TimePoint::max());
   if (absl::IsAborted(why)) {
     Lapse(why);
   } else if (absl::IsFailedPrecondition(why)) {

@@ -3,7 +3,8 @@
 // directory_watch.h.
 //
 // The session: every `renew` the core asks the backend to renew the lease, which then runs for
-// `lease` from the time of the request; the tokens expire `margin` earlier.
+// `lease` from the time of the request; the tokens expire `margin` earlier. If the grant states a
+// shorter lease, all three times shrink in proportion.
 //
 //              granted                     renewed
 //   starting ----------> up, until = asked + lease - margin <--+
@@ -133,6 +134,8 @@ class DirectoryCore final : public std::enable_shared_from_this<DirectoryCore> {
 
   // The clock for leases: for until_, and for the tokens of registrations.
   TimePoint LeaseNow() const { return options_.clock->LeaseNow(); }
+  // Shortens a time of the options in the proportion of lease_ to the configured lease.
+  std::chrono::milliseconds Scaled(std::chrono::milliseconds time) const;
   // `all_claimed`: AllClaimed() at the time of the request.
   void OnRenewed(uint64_t incarnation, TimePoint asked, bool all_claimed,
                  absl::StatusOr<LeaseGrant> grant);
@@ -161,6 +164,8 @@ class DirectoryCore final : public std::enable_shared_from_this<DirectoryCore> {
   uint64_t incarnation_ = 0;
   uint64_t granted_ = 0;  // the last incarnation that had a session
   uint64_t table_ = 0;    // LeaseGrant::table of the last grant
+  // The shorter of the configured lease and that of the last grant.
+  std::chrono::milliseconds lease_ = options_.lease;
   int64_t detached_ = 0;
   size_t system_names_ = 0;  // among the registrations
   Reregistration claims_{*this};

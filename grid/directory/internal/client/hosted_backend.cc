@@ -189,7 +189,8 @@ class HostedBackend final : public DirectoryBackend {
           return LeaseGrant{.fresh = outcome.fresh,
                             .table = outcome.table,
                             .reserved = outcome.reserved,
-                            .earlier = outcome.earlier};
+                            .earlier = outcome.earlier,
+                            .lease = std::chrono::milliseconds(outcome.lease_ms)};
         });
   }
 
