@@ -67,7 +67,7 @@ struct NodeOptions {
   // Names that the node registers while it runs: "[shared:]NAME[=KEY:VALUE,...]".
   std::vector<std::string> names = {};
   // How long the names of a failed member stay registered. Its actors can't start on another member
-  // until then. Must be the same on all members.
+  // until then. A rolling restart may change it (docs/changing-clusters.md).
   std::chrono::milliseconds lease{15'000};
 
   // --- Actors ---

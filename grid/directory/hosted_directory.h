@@ -42,9 +42,10 @@ struct HostedDirectory {
 };
 
 // `hosts` lists the members. Other processes may connect as clients. With more than 9 hosts, the
-// first 9 are the voters. `hosts`, its order, `hosting`, the lease and the clock must be the same
-// on all members. Use a Node for a cluster whose members change. The lease and the clock also apply
-// to the server. An empty `options.member` means the manager's name.
+// first 9 are the voters. `hosts`, its order, `hosting` and the clock must be the same on all
+// members. Use a Node for a cluster whose members change. The lease and the clock also apply to the
+// server, so with kFirst, shorten the first host's lease last. An empty `options.member` means the
+// manager's name.
 //
 // The manager may be destroyed before the directory, which then can't reach any host, or after both
 // the directory and `options.io`. kInvalidArgument names the invalid option.

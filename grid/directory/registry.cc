@@ -65,7 +65,7 @@ absl::StatusOr<LeaseGrant> Registry::Renew(const LeaseCall& call, TimePoint now)
     last_epoch_ = std::min(call.seen_epoch + options_.epoch_gap, kMaxEpoch);
   }
   expiries_.erase({session.expires, call.member});
-  session.expires = now + options_.lease;
+  session.expires = std::max(now + options_.lease, options_.earlier_leases_end);
   expiries_.emplace(session.expires, call.member);
   if (const auto ended = ended_.find(call.member); ended != ended_.end()) {
     grant.earlier = ended->second;

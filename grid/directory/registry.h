@@ -66,6 +66,9 @@ struct RegistryOptions {
   // How many epochs are skipped when a member has seen a greater one than the table has issued. A
   // forgotten table has probably issued the next ones too, and no name may get an epoch twice.
   uint32_t epoch_gap = 0;
+  // No session expires before this. A member whose grant is lost still counts with the lease of an
+  // earlier registry, which may be longer.
+  TimePoint earlier_leases_end = TimePoint::min();
 };
 
 struct RegistryStats {

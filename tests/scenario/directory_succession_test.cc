@@ -208,6 +208,24 @@ TEST_P(DirectorySuccessionTest, AHolderWithALongerLeaseStopsBeforeItsNameIsFree)
   EXPECT_TRUE(Register(0, "r/k/a").ok());
 }
 
+TEST_P(DirectorySuccessionTest, RestartedVotersWaitOutTheLongerLeaseOfAHolderThatIsCutOff) {
+  const auto configured = std::make_shared<seconds>(60);
+  Make({.adjust = [configured](int, DirectoryOptions& options) { options.lease = *configured; }});
+  const Held held = Register(2, "r/k/a");
+  ASSERT_TRUE(held.ok()) << held.status();
+  for (const int other : {0, 1, 2}) hosted().cluster().Partition(3, other);
+  // Afterwards no process of the majority has voted for the leader that granted the name.
+  *configured = seconds(3);
+  for (const int node : {0, 1, 2}) {
+    hosted().KillNode(node);
+    hosted().StartNode(node);
+    world().RunFor(seconds(3));
+  }
+  const Held next = Register(0, "r/k/a", Holding::kExclusive, {}, seconds(100));
+  ASSERT_TRUE(next.ok()) << next.status();
+  EXPECT_FALSE(held->token().valid());
+}
+
 INSTANTIATE_TEST_SUITE_P(Hosted, DirectorySuccessionTest, ::testing::Values(&MakeWorld));
 
 }  // namespace

@@ -411,5 +411,49 @@ TEST_F(ElectionRulesTest, OnlyANodeWithAnotherIdThatDoesNotListUsIsAStranger) {
   }
 }
 
+TEST_F(ElectionRulesTest, AVoterRemembersALongerLeaseUntilItHasExpired) {
+  Make({"a", "b", "c"});
+  Request("b", {.wanted = true, .lease_ms = 60'000});
+  EXPECT_EQ(a_->LongestLease(now_), seconds(60));
+  now_ += seconds(30);
+  const VoteResponse response = Request("c", {.wanted = true, .lease_ms = 3'000});
+  ASSERT_EQ(response.leases.size(), 2u);
+  EXPECT_EQ(response.leases[1].lease_ms, 60'000u);
+  EXPECT_EQ(response.leases[1].left_ms, 40'000u);
+  EXPECT_EQ(a_->LongestLease(now_), seconds(40));
+  now_ += seconds(40);
+  EXPECT_TRUE(Request("c", {}).leases.empty());
+  EXPECT_EQ(a_->LongestLease(now_), seconds(15));
+}
+
+TEST_F(ElectionRulesTest, AMemberCopiesRunningLeasesWithoutProlongingThem) {
+  Make({"a", "b", "c"});
+  others_ = {{"b", Voter()}};
+  others_["b"].leases.push_back({.lease_ms = 60'000, .left_ms = 50'000});
+  RunFor(milliseconds(100));
+  EXPECT_EQ(a_->LongestLease(now_), milliseconds(49'900));
+  EXPECT_EQ(Request("c", {}).leases.at(0).left_ms, 49'900u);
+}
+
+TEST_F(ElectionRulesTest, OnlyALongerLeaseOfACandidateProlongsTheWait) {
+  Make({"a", "b", "c"});
+  RunFor(milliseconds(100));
+  EXPECT_EQ(last_["b"].lease_ms, 15'000u);
+  for (const uint32_t lease_ms : {0u, 3'000u, 15'000u}) {
+    Request("b", {.wanted = true, .lease_ms = lease_ms});
+  }
+  Request("c", {.lease_ms = 60'000});
+  EXPECT_EQ(a_->LongestLease(now_), seconds(15));
+}
+
+TEST_F(ElectionRulesTest, AVoterRemembersUnlistedMembersForTheLeadersLease) {
+  Make({"a", "b", "c"});
+  Request("b", {.wanted = true, .open = true, .lease_ms = 60'000});
+  now_ += milliseconds(64'999);
+  EXPECT_TRUE(Request("c", {}).open);
+  now_ += milliseconds(1);
+  EXPECT_FALSE(Request("c", {}).open);
+}
+
 }  // namespace
 }  // namespace grid::internal

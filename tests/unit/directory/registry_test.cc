@@ -330,5 +330,16 @@ TEST_F(RegistryTest, ASuccessorThatHasGoneIsForgottenAfterALease) {
   EXPECT_TRUE(registry.Renew(old, now_ + seconds(15)).ok());
 }
 
+TEST_F(RegistryTest, NoSessionExpiresBeforeTheLeasesOfAnEarlierRegistry) {
+  Registry registry({.lease = seconds(3), .earlier_leases_end = kStart + seconds(15)});
+  const auto grant = registry.Renew({.member = "a", .incarnation = 1}, now_);
+  ASSERT_TRUE(grant.ok());
+  EXPECT_EQ(grant->lease, seconds(3));
+  EXPECT_EQ(registry.NextExpiry(), kStart + seconds(15));
+  now_ += seconds(13);
+  ASSERT_TRUE(Renew(registry, "a", 1).ok());
+  EXPECT_EQ(registry.NextExpiry(), kStart + seconds(16));
+}
+
 }  // namespace
 }  // namespace grid

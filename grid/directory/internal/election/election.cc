@@ -17,6 +17,10 @@ uint64_t HashOfMembers(const MemberLists& lists) {
   return Xxh3(AsBytes(absl::StrJoin(sorted, " "))) | 1;
 }
 
+uint32_t WholeMilliseconds(Duration time) {
+  return static_cast<uint32_t>(std::chrono::floor<std::chrono::milliseconds>(time).count());
+}
+
 }  // namespace
 
 std::vector<std::string> DefaultVoters(std::vector<std::string> members) {
@@ -57,6 +61,12 @@ void Election::Leave(std::optional<std::vector<std::string>> holders, TimePoint 
 VoteResponse Election::OnRequest(const std::string& from, const VoteRequest& request,
                                  TimePoint now) {
   epochs_ = std::max(epochs_, request.epochs);
+  if (request.wanted) {
+    // The sender may grant leases for the length of a vote. A second such length makes up for the
+    // time that OnResponse takes off when it copies this record.
+    const Duration lease = std::chrono::milliseconds(request.lease_ms);
+    NoteLease(request.lease_ms, now + lease + 2 * kLongestVote, now);
+  }
   if (request.open) unsure_until_ = AfterLease(now);
   CompareLists(request.voters, request.members, now);
   NoteLeader(from, request.leads, now);
@@ -117,7 +127,8 @@ VoteResponse Election::Report(TimePoint now) const {
           .process = OwnProcess(),
           .cluster = cluster_,
           .followed = followed_,
-          .replaced = now < replaced_until_};
+          .replaced = now < replaced_until_,
+          .leases = RunningLeases(now)};
 }
 
 KnownProcess Election::OwnProcess() const {
@@ -126,6 +137,32 @@ KnownProcess Election::OwnProcess() const {
 
 bool Election::VoteCounts(TimePoint now) const {
   return !IsVoter() || lists().voters.size() == 1 || now >= settled_;
+}
+
+// --- Leases ---
+
+void Election::NoteLease(uint32_t lease_ms, TimePoint until, TimePoint now) {
+  std::erase_if(leases_until_, [now](const auto& entry) { return entry.second <= now; });
+  if (lease_ms == 0) return;
+  TimePoint& known = leases_until_.try_emplace(lease_ms, until).first->second;
+  known = std::max(known, until);
+}
+
+std::vector<RunningLease> Election::RunningLeases(TimePoint now) const {
+  std::vector<RunningLease> leases;
+  for (const auto& [lease_ms, until] : leases_until_) {
+    if (now < until) leases.push_back({lease_ms, WholeMilliseconds(until - now)});
+  }
+  return leases;
+}
+
+Duration Election::LongestLease(TimePoint now) const {
+  Duration longest = options_.lease;
+  for (const auto& [lease_ms, until] : leases_until_) {
+    const Duration lease = std::chrono::milliseconds(lease_ms);
+    longest = std::max(longest, std::min<Duration>(lease, until - now));
+  }
+  return longest;
 }
 
 // --- Clusters and processes ---
@@ -196,7 +233,8 @@ Election::Requests Election::Ask(const std::vector<std::string>& peers, uint64_t
                       .process = OwnProcess(),
                       .cluster = cluster_,
                       .vote_ms = static_cast<uint32_t>(
-                          std::chrono::ceil<std::chrono::milliseconds>(options_.vote).count())};
+                          std::chrono::ceil<std::chrono::milliseconds>(options_.vote).count()),
+                      .lease_ms = WholeMilliseconds(options_.lease)};
   const auto request_for = [&](const Member& member) {
     request.confirmed = member.vote.confirmed ? member.vote.incarnation : 0;
     return request;
@@ -277,6 +315,10 @@ void Election::OnResponse(const std::string& from, const VoteRequest& request,
     return NoteLeader(from, false, now);
   }
   epochs_ = std::max(epochs_, response.epochs);
+  for (const RunningLease& lease : response.leases) {
+    // Counted from `now`, a record would grow each time that members pass it back and forth.
+    NoteLease(lease.lease_ms, asked + std::chrono::milliseconds(lease.left_ms), now);
+  }
   Member* const member = Responder(from, asked, now);
   if (member == nullptr) return;
   if (!response.unlisted) {
@@ -351,6 +393,7 @@ void Election::UpdateTerm(TimePoint now) {
 void Election::BeginTerm(TimePoint now) {
   term_ = {.number = term_.number + 1};
   term_began_ = now;
+  wait_until_ = now + LongestLease(now);
   followed_ = lists().voters;
   if (cluster_ == 0) cluster_ = options_.incarnation;
   for (const auto& [name, member] : members_) {
@@ -389,8 +432,7 @@ bool Election::Admits(const std::string& member, TimePoint now, ProcessId proces
   const auto added = added_.find(member);
   const bool listed = Rank(member, lists().members) < lists().members.size();
   if (listed && (added == added_.end() || now >= added->second)) {
-    const bool awaited =
-        term_.holders.has_value() && !term_.handed_over && now < term_began_ + options_.lease;
+    const bool awaited = term_.holders.has_value() && !term_.handed_over && now < wait_until_;
     const auto known = members_.find(member);
     if (!awaited || known == members_.end() || Live(known->second, now)) return true;
     next_ = now;

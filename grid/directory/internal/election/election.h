@@ -64,7 +64,7 @@ struct ElectionOptions {
   std::string self = {};
   uint64_t incarnation = 1;  // differs from that of every earlier start; not 0
   MemberLists lists = {};
-  Duration lease = std::chrono::seconds(15);  // of the directory's sessions
+  Duration lease = std::chrono::seconds(15);  // that this member grants as the leader
   Duration vote = kLongestVote;               // that this member relies on as a candidate
   bool asks_members = true;                   // false: there are connections only to the voters
   ProcessId process = {};
@@ -113,6 +113,8 @@ class Election {
   const Term& term() const { return term_; }
   // No earlier leader has issued a greater epoch, as far as the members know that have responded.
   uint64_t epochs() const { return epochs_; }
+  // How long a lease that was granted until `now` may still run; at least our own lease.
+  Duration LongestLease(TimePoint now) const;
   // Whether the leader may open or renew a session of `member`. If the next leader might not list
   // that member, a majority must first know that it has to wait for a whole lease. And while a new
   // leader waits for the listed members, each must first have reported its lists.
@@ -168,7 +170,9 @@ class Election {
   void NoteCluster(uint64_t cluster, bool leads, const Voters& voters, TimePoint now);
   bool IsForeign(const VoteResponse& response, TimePoint now) const;
   // How long names of an earlier term may be in use that a new leader would not know of.
-  TimePoint AfterLease(TimePoint now) const { return now + options_.lease + kLongestVote; }
+  TimePoint AfterLease(TimePoint now) const { return now + LongestLease(now) + kLongestVote; }
+  void NoteLease(uint32_t lease_ms, TimePoint until, TimePoint now);
+  std::vector<RunningLease> RunningLeases(TimePoint now) const;
   void UpdateMembers(const std::vector<std::string>& peers, TimePoint now);
   // The record for a response to a request of `asked`; null if the response is outdated.
   Member* Responder(const std::string& name, TimePoint asked, TimePoint now);
@@ -223,6 +227,7 @@ class Election {
   bool admitted_ = false;
   ProcessHistory processes_;
   TimePoint replaced_until_ = TimePoint::min();  // until then AnyReplaced
+  std::map<uint32_t, TimePoint> leases_until_;   // by RunningLease::lease_ms
 
   // As a voter.
   TimePoint settled_;  // from then on our votes count by themselves
@@ -238,6 +243,7 @@ class Election {
   TimePoint fresh_seen_ = TimePoint::min();  // when we last got the first vote of a fresh voter
   Term term_;
   TimePoint term_began_ = TimePoint::min();
+  TimePoint wait_until_ = TimePoint::min();  // until then leases of earlier terms may run
   TimePoint open_until_ = TimePoint::min();  // until then an unlisted member may have a session
   std::map<std::string, TimePoint> added_;   // until then a member counts as unlisted
   bool leaving_ = false;

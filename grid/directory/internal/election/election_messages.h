@@ -28,6 +28,13 @@ struct KnownProcess {
   MSGPACK_DEFINE_MAP(member, id, lock, admitted, left);
 };
 
+// A length of lease that a leader may have granted recently.
+struct RunningLease {
+  uint32_t lease_ms = 0;
+  uint32_t left_ms = 0;  // until the last such lease has expired
+  MSGPACK_DEFINE_MAP(lease_ms, left_ms);
+};
+
 struct VoteRequest {
   std::vector<std::string> voters = {};  // the sender's list
   bool wanted = false;                   // false: the sender needs no vote, or releases it
@@ -43,8 +50,9 @@ struct VoteRequest {
   KnownProcess process = {};  // the sender
   uint64_t cluster = 0;       // the id of its cluster; 0: it has none
   uint32_t vote_ms = 0;       // how long the vote must last; 0: kLongestVote
+  uint32_t lease_ms = 0;      // that the sender grants as the leader; 0: release 0.3 or earlier
   MSGPACK_DEFINE_MAP(MSGPACK_NVP("hosts", voters), wanted, open, leaving, epochs, leads, members,
-                     confirmed, handover, process, cluster, vote_ms);
+                     confirmed, handover, process, cluster, vote_ms, lease_ms);
 };
 
 struct VoteResponse {
@@ -70,9 +78,11 @@ struct VoteResponse {
   std::vector<std::string> followed = {};    // the voters of the last leader that it has followed
   bool replaced = false;                     // a member's earlier process may still hold names
   std::vector<KnownProcess> processes = {};  // with a vote for a candidate: those of all members
+  std::vector<RunningLease> leases = {};     // missing in release 0.3 and earlier
   MSGPACK_DEFINE_MAP(MSGPACK_NVP("promised", granted), MSGPACK_NVP("follows", vote_index), fresh,
                      able, open, epochs, member, incarnation, voters, members, vote, leads, leaving,
-                     stranger, handover, process, cluster, unlisted, followed, replaced, processes);
+                     stranger, handover, process, cluster, unlisted, followed, replaced, processes,
+                     leases);
 };
 
 }  // namespace grid::internal

@@ -323,10 +323,11 @@ void ElectionRounds::OpenTable(const Election::Term& term) {
   const auto wall =
       std::chrono::duration_cast<std::chrono::microseconds>(clock_->WallNow().time_since_epoch());
   RegistryOptions table = table_;
-  table.grace_end = clock_->Now() + table.lease;
   bool holders_known = term.holders.has_value();
   {
     std::lock_guard lock(mutex_);
+    const Duration wait = election_.LongestLease(clock_->LeaseNow());
+    table.grace_end = table.earlier_leases_end = clock_->Now() + wait;
     // A majority that was restarted remembers no epochs; then the clock helps.
     table.last_epoch = std::max(election_.epochs(), static_cast<uint64_t>(wall.count()));
     table.epoch_gap = EpochGap(static_cast<uint64_t>(wall.count()));
