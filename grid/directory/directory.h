@@ -191,8 +191,7 @@ class Directory {
   // registered before Flush completes may be lost as well.
   //
   // A client of the mesh gets kPermissionDenied. With etcd, any process with write access may
-  // flush, and its lease must not be shorter than the holders' leases. kDeadlineExceeded names the
-  // reason why the directory is unreachable.
+  // flush. kDeadlineExceeded names the reason why the directory is unreachable.
   template <typename Token = asio::use_awaitable_t<>>
   auto Flush(std::chrono::milliseconds timeout = std::chrono::milliseconds(0),
              Token&& token = Token()) {

@@ -179,5 +179,26 @@ TEST_F(EtcdBackendTest, ARegistrationThatHasWaitedBeyondItsSession_LeavesTheNext
   EXPECT_EQ(http_->asked.back().target, "/v3/lease/keepalive");
 }
 
+TEST_F(EtcdBackendTest, AFlushBlocksNamesForTheLongestLeaseOfAnySession) {
+  OpenSession(1);
+  EXPECT_THAT(http_->asked.back().body,
+              HasSubstr(EtcdBase64(R"({"incarnation":1,"lease":"7","ttl":6})")));
+  const std::string found = R"({"responses":[{"response_range":{"kvs":[{"value":")" +
+                            EtcdBase64(R"({"lease":"5","ttl":60})") + R"("}]}})";
+  uint64_t removed = 0;
+  backend_->Flush(seconds(5), [&](const auto& count) { removed = count.value(); });
+  Answer({200, R"({"ID":"8"})"});
+  Answer({200, found + R"(,{"response_delete_range":{"deleted":"4"}}]})"});
+  EXPECT_EQ(http_->asked.back().body, R"({"TTL":"60"})");
+  Answer({200, R"({"ID":"9"})"});
+  EXPECT_THAT(http_->asked.back().body, HasSubstr(EtcdBase64(R"({"ttl":60})")));
+  Answer({200, found + "]}"});
+  EXPECT_EQ(http_->asked.back().target, "/v3/lease/revoke");
+  Answer({200, "{}"});
+  EXPECT_EQ(http_->asked.back().body, R"({"ID":"9"})");
+  Answer({200, R"({"result":{"TTL":"60"}})"});
+  EXPECT_EQ(removed, 4u);
+}
+
 }  // namespace
 }  // namespace grid::internal

@@ -149,7 +149,8 @@ void EtcdBackend::Yield(LeaseCall call, Duration limit, Done<LeaseGrant> done) {
 void EtcdBackend::PutMember(const std::shared_ptr<Opening>& opening) {
   const std::string key = MemberKey(prefix_, opening->call.member);
   json::object session{{"incarnation", opening->call.incarnation},
-                       {"lease", std::to_string(opening->lease)}};
+                       {"lease", std::to_string(opening->lease)},
+                       {"ttl", ttl_s_}};
   if (const ProcessId& process = opening->call.process; process.id != 0) {
     session["process"] = std::to_string(process.id);
     session["lock"] = std::to_string(process.lock);

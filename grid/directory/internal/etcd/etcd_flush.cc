@@ -2,11 +2,13 @@
 //
 // One transaction deletes the registrations, reads the sessions, and puts a key that blocks new
 // registrations (etcd_keys.h). Then the sessions' leases are revoked one by one, so that each
-// member finds out at its next renewal. The blocking key lasts for one lease after the last session
-// was revoked: by then every token has expired.
+// member finds out at its next renewal. The blocking key lasts for the longest of their leases after
+// the last session was revoked: by then every token has expired.
+#include <algorithm>
 #include <boost/json/array.hpp>
 #include <utility>
 
+#include "absl/strings/str_cat.h"
 #include "grid/directory/internal/etcd/etcd_backend.h"
 #include "grid/directory/internal/etcd/etcd_keys.h"
 
@@ -24,6 +26,7 @@ class EtcdFlush final : public std::enable_shared_from_this<EtcdFlush> {
         done_(std::move(done)) {}
 
   void Start(int64_t ttl_s) {
+    ttl_s_ = ttl_s;
     Ask("/v3/lease/grant", {{"TTL", std::to_string(ttl_s)}}, &EtcdFlush::OnGranted);
   }
 
@@ -42,17 +45,25 @@ class EtcdFlush final : public std::enable_shared_from_this<EtcdFlush> {
     lease_ = JsonNumber(answer, "ID");
     const etcd::EtcdRange members = etcd::MemberRange(prefix_);
     const etcd::EtcdRange names = etcd::RangeOf(prefix_, Selector::Under(Path::Root()));
-    json::array steps{etcd::Put(etcd::FlushKey(prefix_), "flush", lease_),
+    // The key of an earlier flush stands for the sessions that it has revoked.
+    const std::string key = etcd::FlushKey(prefix_);
+    json::array steps{etcd::Find(key),
+                      etcd::Put(key, absl::StrCat(R"({"ttl":)", ttl_s_, "}"), lease_),
                       etcd::Find(members.begin, members.end), etcd::Delete(names.begin, names.end)};
     Ask("/v3/kv/txn", etcd::Transaction({}, std::move(steps)), &EtcdFlush::OnDeleted);
   }
 
   void OnDeleted(const json::object& answer) {
-    removed_ = etcd::Deleted(answer);
-    for (const json::object& member : etcd::TransactionPairs(answer)) {
-      std::string lease = JsonText(etcd::ValueObject(member), "lease");
+    removed_ += etcd::Deleted(answer);
+    sessions_.clear();
+    int64_t longest = 0;
+    for (const json::object& pair : etcd::TransactionPairs(answer)) {
+      const json::object value = etcd::ValueObject(pair);
+      longest = std::max(longest, static_cast<int64_t>(JsonNumber(value, "ttl")));
+      std::string lease = JsonText(value, "lease");
       if (!lease.empty()) sessions_.push_back(std::move(lease));
     }
+    if (longest > ttl_s_) return Start(longest);
     RevokeNext();
   }
 
@@ -85,6 +96,7 @@ class EtcdFlush final : public std::enable_shared_from_this<EtcdFlush> {
   const TimePoint deadline_;
   DirectoryBackend::Done<uint64_t> done_;
   uint64_t lease_ = 0;                 // of the key
+  int64_t ttl_s_ = 0;                  // of that lease
   std::vector<std::string> sessions_;  // leases that are still to be revoked
   uint64_t removed_ = 0;
 };
