@@ -170,6 +170,23 @@ TEST_F(ChangingClusterTest, ARestartWithTheClockSetBack_Rejoins_WithAGreaterInca
   }
 }
 
+TEST_F(ChangingClusterTest, ALeaderThatPausesForFiveSecondsCostsNoName) {
+  for (const uint64_t seed : testing::Seeds(10)) {
+    Make({.nodes = 3, .seed = seed});
+    ASSERT_TRUE(Forms({0, 1, 2}));
+    const int leader = cluster_->Leaders().at(0);
+    const auto own = Hold(leader, "r/k/a"), other = Hold((leader + 1) % 3, "r/k/b");
+    ASSERT_TRUE(own.ok() && other.ok());
+    cluster_->RunFor(cluster_->random().Between(Duration(seconds(5)), Duration(seconds(8))));
+    cluster_->SetSuspended(leader, true);
+    cluster_->RunFor(seconds(5));
+    cluster_->SetSuspended(leader, false);
+    cluster_->RunFor(seconds(15));
+    EXPECT_TRUE(own->token().valid()) << seed;
+    EXPECT_TRUE(other->token().valid()) << seed;
+  }
+}
+
 TEST_F(ChangingClusterTest, AShortLeaseShortensTheFailover_AndCostsNoName) {
   for (const uint64_t seed : testing::Seeds(10)) {
     NodeOptions options;
