@@ -267,5 +267,33 @@ TEST_F(TargetQueueTest, AWithdrawnMessageHoldsUpNoOther) {
   EXPECT_TRUE(queue_.empty());
 }
 
+TEST_F(TargetQueueTest, ThePollIntervalDoesNotGrowWhileMessagesSucceed) {
+  Locate("a", 1);
+  for (int number = 1; number <= 10; ++number) {
+    Send({number});
+    messages_[number]->attempts.looked_up_epoch = 1;
+    facts_.reachable = false;
+    facts_.followed = true;
+    EXPECT_EQ(Fails(number, ClosedError("r/k/1")), "");
+    EXPECT_EQ(After(milliseconds(9)), "");
+    ASSERT_EQ(After(milliseconds(1)), absl::StrCat("send ", number, ";"));
+    EXPECT_EQ(Succeeds(number), "");
+  }
+}
+
+TEST_F(TargetQueueTest, StaleEntriesUseUpNoAttemptsWhileMessagesSucceed) {
+  Locate("a", 1);
+  EXPECT_EQ(Send({1, 2, 3, 4, 5}), "send 1;send 2;send 3;send 4;send 5;");
+  EXPECT_EQ(Fails(5, Moved()), "send 5;");
+  for (int number = 1; number <= 3; ++number) {
+    EXPECT_EQ(Succeeds(number), "");
+    ASSERT_EQ(Fails(5, Moved()), "");
+    ASSERT_EQ(After(milliseconds(60)), "send 5;");
+  }
+  ASSERT_EQ(Fails(5, Moved()), "");
+  ASSERT_EQ(After(milliseconds(120)), "send 5;");
+  EXPECT_EQ(Fails(5, Moved()), "fail 5;");
+}
+
 }  // namespace
 }  // namespace grid::internal

@@ -232,6 +232,7 @@ bool TargetQueue::OnAnswer(Message& message) {
   message.attempts.Failed(Delivery::kExecuted);
   const bool was_unsettled = message.unsettled_;
   ++answers_;
+  polls_ = 0;
   Unlink(message);
   if (waiting_ == nullptr) [[likely]] {
     return false;
@@ -285,6 +286,13 @@ absl::Status TargetQueue::OnFailure(Message& message, absl::Status failure,
   }
 
   const CallPolicy& policy = *message.policy;
+  // The directory lists an actor for a moment after its end. A long queue meets that at many of the
+  // actor's stops, so these attempts add up only while the actor makes no progress.
+  if (holds_line && IsNoSuchTarget(failure) && !message.attempts.MayHaveRun() &&
+      message.attempts.looked_up_epoch == target->target.epoch &&
+      std::exchange(message.answers_seen_, answers_) != answers_) {
+    message.attempts.made = 1;
+  }
   NextStep step = Decide({.status = failure,
                           .target = target->target,
                           .policy = policy,

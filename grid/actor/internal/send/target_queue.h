@@ -169,7 +169,7 @@ class TargetQueue {
   TimePoint next_poll_ = TimePoint::min();
   uint32_t in_flight_ = 0;  // to exclusive holders
   uint32_t answers_ = 0;
-  uint8_t polls_ = 0;  // in a row
+  uint8_t polls_ = 0;  // in a row, without a response
   const bool by_name_;
 };
 
