@@ -18,10 +18,15 @@ class Box final : public LetterBox {
  public:
   bool Put(Letter&& letter) override {
     ++letters;
+    if (letters == full_at) {
+      letter.reply.Refuse(absl::ResourceExhaustedError("full"));
+      return false;
+    }
     letter.reply.Answer(Buffer::CopyOf("taken"));
     return true;
   }
   int letters = 0;
+  int full_at = 0;  // the one letter that it rejects, from 1
 };
 
 class ResidentsTest : public ::testing::Test {
@@ -126,6 +131,34 @@ TEST_F(ResidentsTest, TrustedCallers_ByHostOrBySubject_AndOurOwnProcess) {
     EXPECT_EQ(DeliveryOf(refused), Delivery::kRejected);
   }
   EXPECT_EQ(residents_.untrusted(), 3u);
+}
+
+TEST_F(ResidentsTest, EarlyLocalMessagesDoNotPassARejectedOne) {
+  std::vector<std::optional<LetterOutcome>> outcomes(6);
+  const auto send = [&](uint64_t number, uint64_t behind) {
+    Letter letter;
+    letter.sender = std::make_shared<const Sender>(Sender{.process = {.host = "http://a:1"}});
+    letter.reply = ReplyToken(std::make_unique<Sink>(&outcomes[number]));
+    residents_.Deliver(
+        {.name = "r/k/a", .epoch = 7, .local_order = {.number = number, .behind = behind}},
+        std::move(letter));
+  };
+  const auto box = std::make_shared<Box>();
+  box->full_at = 2;
+  residents_.BeginClaim(N("r/k/a"));
+  send(1, 0);
+  send(2, 1);
+  send(3, 1);
+  residents_.Add(N("r/k/a"), 7, box, {});
+  residents_.EndClaim(N("r/k/a"));
+  send(4, 1);  // it has left its queue before the rejection
+  send(5, 4);  // the retry of the second
+  EXPECT_TRUE(outcomes[1].value().ok());
+  EXPECT_TRUE(absl::IsResourceExhausted(outcomes[2].value().status()));
+  EXPECT_TRUE(IsOutOfOrder(outcomes[3].value().status()));
+  EXPECT_TRUE(IsOutOfOrder(outcomes[4].value().status()));
+  EXPECT_TRUE(outcomes[5].value().ok());
+  EXPECT_EQ(box->letters, 3);
 }
 
 }  // namespace

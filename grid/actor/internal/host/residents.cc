@@ -59,6 +59,8 @@ void Residents::DeliverEarly(const Name& name) {
     return claim->second.registrations == 0 ||
            SlotIn(shard, name.text(), HashOf(name.text()), early.to.epoch) != nullptr;
   };
+  // Local letters behind a rejected one go back to their queue too, or they would pass its retry.
+  LocalDelivery refused;
   for (;;) {
     std::vector<Early>& letters = claim->second.letters;
     const auto due = std::stable_partition(letters.begin(), letters.end(), std::not_fn(is_due));
@@ -68,10 +70,19 @@ void Residents::DeliverEarly(const Name& name) {
     lock.unlock();
     for (Early& early : taken) {
       early.to.name = name.text();
-      Deliver(early.to, std::move(early.letter));
+      const bool local = early.to.local_order.number != 0;
+      if (local && refused.local_order.number != 0) {
+        early.letter.reply.Refuse(OutOfOrderError());
+        refused = early.to;
+      } else if (!Deliver(early.to, std::move(early.letter)) && local) {
+        refused = early.to;
+      }
     }
     lock.lock();
     claim = shard.claims.find(name.text());
+  }
+  if (Slot* const slot = SlotIn(shard, name.text(), HashOf(name.text()), refused.epoch)) {
+    slot->refused_early = refused.local_order.number;
   }
   claim->second.delivering = {};
   if (claim->second.registrations == 0) shard.claims.erase(claim);
@@ -142,7 +153,7 @@ std::shared_ptr<LetterBox> Residents::Find(std::string_view name, uint64_t epoch
   return slot != nullptr && (sender == nullptr || Trusts(*slot, *sender)) ? slot->box : nullptr;
 }
 
-void Residents::Deliver(const LocalDelivery& to, Letter&& letter) {
+bool Residents::Deliver(const LocalDelivery& to, Letter&& letter) {
   const absl::string_view name(to.name.data(), to.name.size());
   const size_t hash = HashOf(name);
   Shard& shard = ShardOf(hash);
@@ -154,7 +165,7 @@ void Residents::Deliver(const LocalDelivery& to, Letter&& letter) {
   {
     std::lock_guard lock(shard.mutex);
     Slot* const slot = SlotIn(shard, name, hash, to.epoch);
-    if (!shard.claims.empty() && KeepEarly(shard, to, letter, slot != nullptr)) return;
+    if (!shard.claims.empty() && KeepEarly(shard, to, letter, slot != nullptr)) return true;
     if (slot != nullptr) {
       Prefetch(slot->box.get(), kBoxBytes);
       box = slot->box;
@@ -162,22 +173,29 @@ void Residents::Deliver(const LocalDelivery& to, Letter&& letter) {
     }
     if (trusted && ordered) {
       verdict = slot->order.Arrive(sender, to.order, letter.deadline, letter.arrived);
-      if (verdict == Order::Verdict::kHold && Hold(*slot, to, letter)) return;
+      if (verdict == Order::Verdict::kHold && Hold(*slot, to, letter)) return true;
       others_held = slot->order.holds();
+    } else if (trusted && slot->refused_early != 0 &&
+               slot->refused_early == to.local_order.number - to.local_order.behind) {
+      verdict = Order::Verdict::kRefuse;
     }
   }
-  if (box == nullptr) return RefuseMissing(to, letter);
-  if (!trusted) return RefuseUntrusted(to, letter);
+  if (!trusted) {
+    box == nullptr ? RefuseMissing(to, letter) : RefuseUntrusted(to, letter);
+    return true;
+  }
   // A letter that the box takes may be gone at once, and its bytes have the name.
   const std::string held_name = others_held ? std::string(to.name) : std::string();
   if (verdict != Order::Verdict::kTake) {
     letter.reply.Refuse(OutOfOrderError());
-  } else if (!PutIn(*box, to, letter) && ordered) {
-    return Release(to, sender, Fate::kRejectedByBox);
+  } else if (!PutIn(*box, to, letter)) {
+    if (ordered) Release(to, sender, Fate::kRejectedByBox);
+    return false;
   }
   if (others_held) {
     Release({.name = held_name, .epoch = to.epoch, .order = to.order}, sender, Fate::kSettled);
   }
+  return true;
 }
 
 bool Residents::PutIn(LetterBox& box, const LocalDelivery& to, Letter& letter) {

@@ -40,6 +40,9 @@ struct LocalDelivery {
   std::chrono::milliseconds deduplicate{0};
   uint64_t call = 0;
   DeliveryOrder order = {};
+  // Instead of `order`, for a sender in this process. Such a sender sees a rejection before it sends
+  // the next letter, so this matters only behind letters that have waited for the registration.
+  DeliveryOrder local_order = {};
 };
 
 class Residents final : public std::enable_shared_from_this<Residents> {
@@ -67,8 +70,8 @@ class Residents final : public std::enable_shared_from_this<Residents> {
 
   // Puts the letter, whose sender is set, into its box; or answers it: NoSuchTargetError,
   // kPermissionDenied for an untrusted sender, OutOfOrderError (all kRejected), or from
-  // RememberedCalls. A letter that is ahead of its turn waits here.
-  void Deliver(const LocalDelivery& to, Letter&& letter);
+  // RememberedCalls. A letter that is ahead of its turn waits here. False: the box has rejected it.
+  bool Deliver(const LocalDelivery& to, Letter&& letter);
   // Identifies a sending process.
   static uint64_t SenderKey(const Caller& process);
   // A letter was refused before it came here, so those behind it need not wait for it.
@@ -99,7 +102,8 @@ class Residents final : public std::enable_shared_from_this<Residents> {
     std::shared_ptr<LetterBox> box = {};
     TrustedCallers trusted = {};
     Order order = {};
-    bool checking = false;  // an alarm will call RefuseOverdue
+    uint64_t refused_early = 0;  // the last such LocalDelivery::local_order
+    bool checking = false;       // an alarm will call RefuseOverdue
   };
   using Slots = absl::InlinedVector<Slot, 1>;
   // What has become of a letter that others may be waiting for.

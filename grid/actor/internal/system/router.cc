@@ -129,7 +129,8 @@ void Router::DeliverHere(const Target& target, const EncodedMessage& message,
   residents_->Deliver({.name = target.name.text(),
                        .epoch = target.epoch,
                        .deduplicate = message.deduplicate,
-                       .call = message.call},
+                       .call = message.call,
+                       .local_order = message.order},
                       std::move(letter));
 }
 
