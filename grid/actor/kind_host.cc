@@ -269,6 +269,14 @@ absl::Status KindHost::Serve(Registrar& registrar) {
     const auto report = internal::InterceptInHandler(context, ActionOf(*arguments, core->kinds()),
                                                      arguments->name.text());
     if (!report.ok()) co_return Rejected(StartAnswer::kRefused, report.status());
+    const Kind* const kind = core->kinds().Find(arguments->name);
+    if (message.default_placement && kind != nullptr && kind->placement != Placement::Spread()) {
+      StartAnswer redirect =
+          Rejected(StartAnswer::kFailed, absl::UnavailableError("the kind has another placement"));
+      redirect.placement = kind->placement.ToString();
+      report->Send(StatusOf(redirect, core->self()));
+      co_return redirect;
+    }
     arguments->caller = context.caller();
     const StartAnswer answer =
         co_await internal::Initiate<const asio::use_awaitable_t<>, StartAnswer>(

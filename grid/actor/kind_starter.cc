@@ -466,6 +466,9 @@ void KindStarter::Core::Attempt(const Operation& operation) {
       operation->request.name, operation->request.parameters, operation->request.resources);
   message.isolated = operation->isolated();
   message.client = operation->client;
+  message.default_placement = !operation->request.placement.has_value() &&
+                              OwnKind(operation->request.name) == nullptr &&
+                              operation->placement == Placement::Spread();
   caller_->Start(*member, message, Millis(operation->deadline - clock_->Now()),
                  Completion<absl::StatusOr<StartAnswer>>(
                      BindTo(io(), IfAlive(this, &Core::OnAnswer, operation))));
@@ -490,6 +493,14 @@ void KindStarter::Core::OnAnswer(const Operation& operation, absl::StatusOr<Star
   if (!operation->completion) return;
   const std::string member = operation->at;
   Unask(*operation);
+  if (answer.ok() && !answer->placement.empty() && operation->placement == Placement::Spread()) {
+    // The kind's placement did not fit into the attributes of its hosts.
+    operation->placement = Placement::Parse(answer->placement).value_or(Placement::Spread());
+    if (operation->placement != Placement::Spread()) {
+      --operation->attempts.made;
+      return FindNeighbours(operation);
+    }
+  }
   absl::Status status = answer.ok() ? StatusOf(*answer, member) : answer.status();
   if (!answer.ok() && absl::IsUnimplemented(status) && operation->isolated()) {
     // It has no kActorStartIsolated.

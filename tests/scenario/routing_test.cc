@@ -345,5 +345,19 @@ TEST_F(RoutingTest, ASubscriberThatDoesNotRespondHoldsUpNoOther_AndCatchesUpWith
   }
 }
 
+TEST_F(RoutingTest, APlacementThatDoesNotFitIntoTheAttributeHoldsForCallersWithoutTheKind) {
+  const std::string zone(kMaxAttributeValueBytes, 'z');
+  placement_ = Placement::Spread().With("zone", zone);
+  Make(3);
+  hosts_carts_ = false;
+  cluster_->Stop(2);
+  cluster_->Start(2);
+  cluster_->members(1).Change({{"zone", zone}}, [](const absl::Status&) {});
+  cluster_->RunFor(seconds(10));
+  for (int i = 0; i < 20; ++i) EXPECT_EQ(Call(2, Cart(i)).status(), absl::OkStatus());
+  EXPECT_EQ(Actors(0), 0u);
+  EXPECT_EQ(Actors(1), 20u);
+}
+
 }  // namespace
 }  // namespace grid

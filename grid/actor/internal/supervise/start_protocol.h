@@ -32,7 +32,9 @@ struct StartMessage {
   bool isolated = false;  // in a process of its own: only to kActorStartIsolated
   // No part of the message: the client for which it is forwarded (send/forwarding.h); may be null.
   std::shared_ptr<const ForwardedClient> client = nullptr;
-  MSGPACK_DEFINE_MAP(name, parameters, resources, isolated);
+  // The caller knows no placement of the kind, and has used the default one.
+  bool default_placement = false;
+  MSGPACK_DEFINE_MAP(name, parameters, resources, isolated, default_placement);
 };
 StartMessage ToMessage(const Name& name, const StartParameters& parameters,
                        const Resources& resources);
@@ -53,7 +55,9 @@ struct StartAnswer {
   int32_t code = 0;  // of absl::Status, where there is no actor
   std::string text = {};
   uint8_t delivery = 0;  // of the same: a Delivery
-  MSGPACK_DEFINE_MAP(what, member, epoch, code, text, delivery);
+  // With kFailed, after StartMessage::default_placement: the placement that the caller must use.
+  std::string placement = {};
+  MSGPACK_DEFINE_MAP(what, member, epoch, code, text, delivery, placement);
 };
 StartAnswer ToAnswer(StartAnswer::What what, const absl::Status& status, Delivery delivery);
 // Why there is no actor; OK where there is one. Carries its delivery class, as from `member`.
