@@ -375,7 +375,9 @@ absl::StatusOr<ActorHandle> Node::Subscribe(std::string_view topic, ActorFactory
                    absl::Hex(random(), absl::kZeroPad8), absl::Hex(random(), absl::kZeroPad8)));
   if (!name.ok()) return name.status();
   return actors()
-      .Start(*std::move(name), std::move(factory), {.holding = Holding::kShared}, asio::use_future)
+      .Start(*std::move(name), std::move(factory),
+             {.holding = Holding::kShared, .attributes = {{kSingleUseName, "true"}}},
+             asio::use_future)
       .get();
 }
 

@@ -34,6 +34,10 @@
 //   Publisher prices(system.To(topic, Routing::All()),
 //                    {.slow = PublisherOptions::Slow::kDropOldest, .max_behind = 100});
 //
+// A subscriber that vanishes without unsubscribing, as when its member restarts, is left out of the
+// reports. Up to `max_behind` messages wait for the next holder of its name, until the policy's
+// deadline. PublisherStats::missed counts those that do not arrive.
+//
 // Copies are the same publisher. Publications in flight continue after the last copy is destroyed.
 // A Publisher may outlive the system: everything then fails with kFailedPrecondition or kCancelled.
 // Any thread. Completions run on their associated executor, otherwise on the thread that produces
@@ -125,7 +129,7 @@ struct PublisherStats {
   uint64_t waiting = 0, under_way = 0;      // gauges
   uint64_t queue_limit = 0;                 // rejected because of max_queue or max_queue_bytes
   uint64_t cancelled = 0;                   // by their callers
-  uint64_t missed = 0;                      // messages that slow or failed subscribers did not get
+  uint64_t missed = 0;                      // messages that slow or absent subscribers did not get
   uint64_t given_up = 0;                    // slow subscribers that get nothing more
 };
 

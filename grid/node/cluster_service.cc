@@ -38,7 +38,7 @@ class TopicListener final : public std::enable_shared_from_this<TopicListener> {
         [self = shared_from_this()]() -> absl::StatusOr<std::unique_ptr<Actor>> {
           return std::make_unique<Subscriber>(self);
         },
-        {.holding = Holding::kShared},
+        {.holding = Holding::kShared, .attributes = {{kSingleUseName, "true"}}},
         [self = shared_from_this()](absl::StatusOr<ActorHandle> started) {
           self->OnStarted(std::move(started));
         });

@@ -73,12 +73,13 @@ class RoutingTest : public ::testing::Test {
     cluster_->actors(node).To(name, policy).Call(kTwice, 1, called.Handler());
     return Await(called);
   }
-  void Subscribe(int node, const std::string& name, std::vector<int>* heard) {
+  ActorHandle Subscribe(int node, const std::string& name, std::vector<int>* heard,
+                        const ActorOptions& options = {.holding = Holding::kShared}) {
     testing::Probe<absl::StatusOr<ActorHandle>> started("Subscribe");
     cluster_->actors(node).Start(N(name),
                                  Hears(kNews, [heard](int number) { heard->push_back(number); }),
-                                 {.holding = Holding::kShared}, started.Handler());
-    ASSERT_TRUE(Await(started).ok());
+                                 options, started.Handler());
+    return Await(started).value();
   }
   int Other(int a, int b = -1) const {
     int node = 0;
@@ -357,6 +358,85 @@ TEST_F(RoutingTest, APlacementThatDoesNotFitIntoTheAttributeHoldsForCallersWitho
   for (int i = 0; i < 20; ++i) EXPECT_EQ(Call(2, Cart(i)).status(), absl::OkStatus());
   EXPECT_EQ(Actors(0), 0u);
   EXPECT_EQ(Actors(1), 20u);
+}
+
+// The member 0 publishes. A second subscriber, on the member 1, must never be delayed.
+class VanishingSubscriberTest : public RoutingTest {
+ protected:
+  ActorHandle Begin(const ActorOptions& options, const Routing& routing = Routing::All()) {
+    Make(5);
+    Subscribe(1, "r/news/steady", &steady_);
+    ActorHandle subscriber = Subscribe(4, "r/news/audit", &heard_, options);
+    news_.emplace(cluster_->actors(0).To(Selector::Under(*Path::Parse("r/news")), routing),
+                  PublisherOptions{.max_behind = 3});
+    Publish(3);
+    return subscriber;
+  }
+  void Publish(int count) {
+    for (int i = 0; i < count; ++i) {
+      testing::Probe<absl::Status> sent("Send");
+      news_->Send(kNews, ++number_, sent.Handler());
+      cluster_->RunFor(milliseconds(100));
+      EXPECT_TRUE(sent.done());
+      EXPECT_EQ(Await(sent), absl::OkStatus());
+      EXPECT_EQ(steady_.size(), static_cast<size_t>(number_));
+    }
+  }
+  void StopMember() {
+    cluster_->Stop(4);
+    cluster_->RunFor(seconds(1));
+  }
+  uint64_t MissedInTheEnd() {
+    cluster_->RunFor(seconds(70));
+    Publish(1);
+    return news_->Stats().missed;
+  }
+
+  std::vector<int> steady_, heard_;
+  std::optional<Publisher> news_;
+  int number_ = 0;
+};
+
+TEST_F(VanishingSubscriberTest, TheNextHolderGetsTheMessagesWithinMaxBehind) {
+  Begin({});
+  StopMember();
+  Publish(6);
+  Subscribe(3, "r/news/audit", &heard_, {});
+  EXPECT_EQ(MissedInTheEnd(), 2u);
+  EXPECT_THAT(heard_, ElementsAre(1, 2, 3, 4, 5, 6, 7, 10));
+}
+
+TEST_F(VanishingSubscriberTest, TheNextSubscriberOfAnEmptyGroupGetsItsMessages) {
+  Begin({.holding = Holding::kShared}, Routing::OnePerNextSegment());
+  StopMember();
+  Publish(2);
+  Subscribe(3, "r/news/audit/2", &heard_);
+  EXPECT_EQ(MissedInTheEnd(), 0u);
+  EXPECT_THAT(heard_, ElementsAre(1, 2, 3, 4, 5, 6));
+}
+
+TEST_F(VanishingSubscriberTest, MessagesCountAsMissedIfTheNameDoesNotReturn) {
+  Begin({.holding = Holding::kShared});
+  StopMember();
+  cluster_->Start(4);
+  cluster_->RunFor(seconds(10));
+  Publish(2);
+  EXPECT_EQ(news_->Stats().missed, 0u);
+  EXPECT_EQ(MissedInTheEnd(), 2u);
+}
+
+TEST_F(VanishingSubscriberTest, AnUnsubscribeIsSilent) {
+  Begin({.holding = Holding::kShared}).Stop(StopMode::kAfterQueue, [](const absl::Status&) {});
+  Publish(6);
+  EXPECT_EQ(MissedInTheEnd(), 0u);
+  EXPECT_THAT(heard_, ElementsAre(1, 2, 3));
+}
+
+TEST_F(VanishingSubscriberTest, AnOrderlyStopUnsubscribesASingleUseName) {
+  Begin({.holding = Holding::kShared, .attributes = {{kSingleUseName, "true"}}});
+  StopMember();
+  Publish(6);
+  EXPECT_EQ(MissedInTheEnd(), 0u);
 }
 
 }  // namespace

@@ -134,5 +134,38 @@ TEST_F(PublisherTest, OneOfEachGroup_SharesWhatIsPublished) {
   EXPECT_EQ(Numbers()["r/k/bill/0"], (std::vector<uint64_t>{1, 2, 3, 4}));
 }
 
+TEST_F(PublisherTest, ASubscriberThatRunsWithoutItsRegistrationMissesNothing) {
+  auto held = RegisterRing(1);
+  post_->script = AnswerOne();
+  const Publisher publisher = ToTopic();
+  ASSERT_TRUE(Publish(publisher).ok());
+  held.clear();
+  for (int i = 0; i < 2; ++i) {
+    RunFor(seconds(100));
+    EXPECT_EQ(Publish(publisher)->meant(), 0u);
+  }
+  RunFor(seconds(1));
+  EXPECT_EQ(Numbers()["r/k/0"], (std::vector<uint64_t>{1, 2, 3}));
+  EXPECT_EQ(publisher.Stats().missed, 0u);
+}
+
+TEST_F(PublisherTest, PublicationsInFlightWaitForTheOnlySubscriberToMove) {
+  auto held = RegisterRing(1);
+  post_->script = [](const FakeCarrier::Sent& sent) -> LetterOutcome {
+    return sent.target.member == "m0" ? LetterOutcome(ClosedError("r/k/0")) : Number(1);
+  };
+  const Publisher publisher = ToTopic("attempts=3");
+  PublishedProbe report("Publish");
+  publisher.Publish(kNote, 1, report.Handler());
+  RunFor(seconds(1));
+  held.clear();
+  RunFor(seconds(1));
+  EXPECT_FALSE(report.done());
+  const Registration next = Register("m1", "r/k/0");
+  ASSERT_TRUE(Run([&] { return report.done(); }, seconds(1)));
+  ASSERT_EQ(report.value()->reached.size(), 1u);
+  EXPECT_EQ(report.value()->reached[0].member, "m1");
+}
+
 }  // namespace
 }  // namespace grid

@@ -93,6 +93,9 @@ void Residents::Add(const Name& name, uint64_t epoch, std::shared_ptr<LetterBox>
   uint64_t seen = view_.load();
   while (seen < epoch && !view_.compare_exchange_weak(seen, epoch)) {
   }
+  seen = least_epoch_.load();
+  while (seen > epoch && !least_epoch_.compare_exchange_weak(seen, epoch)) {
+  }
   Slot slot{.epoch = epoch, .box = std::move(box), .trusted = TrustedCallers(trusted_callers)};
   Shard& shard = ShardOf(HashOf(name.text()));
   {
@@ -284,8 +287,10 @@ void Residents::RefuseMissing(const LocalDelivery& to, Letter& letter) {
   // After a restart or a lost lease, the directory lists our former names until we are back. The
   // caller should then wait for the next holder, rather than ask the directory again.
   const bool released = has_session_ == nullptr || has_session_();
-  letter.reply.Answer(released ? NoSuchTargetError(to.name, to.epoch, view())
-                               : ClosedError(to.name));
+  const absl::Status why =
+      released ? NoSuchTargetError(to.name, to.epoch, view()) : ClosedError(to.name);
+  const bool vanished = !released || stopping_ || to.epoch < least_epoch_;
+  letter.reply.Answer(vanished && letter.sender->publication.has_value() ? AsVanished(why) : why);
 }
 
 void Residents::RefuseUntrusted(const LocalDelivery& to, Letter& letter) {

@@ -67,6 +67,8 @@ class Residents final : public std::enable_shared_from_this<Residents> {
            const std::vector<std::string>& trusted_callers);
   // Later letters get NoSuchTargetError. No effect when the target is not there.
   void Remove(const Name& name, uint64_t epoch);
+  // The member stops, so publishers must not take a missing subscriber for unsubscribed.
+  void SetStopping() { stopping_ = true; }
 
   // Puts the letter, whose sender is set, into its box; or answers it: NoSuchTargetError,
   // kPermissionDenied for an untrusted sender, OutOfOrderError (all kRejected), or from
@@ -155,6 +157,8 @@ class Residents final : public std::enable_shared_from_this<Residents> {
   const std::function<bool()> has_session_;
   std::array<Shard, kShards> shards_;
   std::atomic<uint64_t> view_{0};
+  std::atomic<uint64_t> least_epoch_{UINT64_MAX};  // lower ones belong to an earlier process
+  std::atomic<bool> stopping_{false};
   std::atomic<uint64_t> missing_{0};
   std::atomic<uint64_t> untrusted_{0};
 };

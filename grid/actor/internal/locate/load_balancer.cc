@@ -13,7 +13,8 @@ bool Drains(const Entry& entry) {
   return found != entry.attributes.end() && found->second == "true";
 }
 
-// The part of the name that says its group.
+}  // namespace
+
 std::string_view GroupOf(const Name& name, size_t segments) {
   const std::string_view text = name.text();
   size_t end = 0;
@@ -23,12 +24,11 @@ std::string_view GroupOf(const Name& name, size_t segments) {
   return segments == 0 ? text : text.substr(0, end);
 }
 
-}  // namespace
-
 Candidate::Candidate(const Entry& entry, std::string_view self)
     : Destination({.name = entry.name, .member = entry.member, .epoch = entry.epoch}),
       here(entry.member == self),
       exclusive(entry.holding == Holding::kExclusive),
+      single_use(entry.attributes.contains(kSingleUseName)),
       draining(Drains(entry)) {}
 
 std::pair<uint64_t, uint64_t> Candidate::Score(std::string_view key) const {
@@ -48,7 +48,7 @@ Candidate& LoadBalancer::Put(const Entry& entry, bool news) {
     candidate = std::make_shared<Candidate>(entry, self_);
     ++version_;
   }
-  if (std::exchange(candidate->draining, Drains(entry)) != Drains(entry)) ++version_;
+  if (candidate->draining.exchange(Drains(entry)) != Drains(entry)) ++version_;
   if (news && candidate->left) Join(*candidate);
   return *candidate;
 }

@@ -22,6 +22,7 @@
 #include <memory>
 #include <span>
 #include <string>
+#include <string_view>
 #include <utility>
 #include <vector>
 
@@ -54,7 +55,8 @@ struct Candidate : Destination {
 
   const bool here;  // in our own process
   const bool exclusive;
-  bool draining = false;
+  const bool single_use;  // see kSingleUseName
+  std::atomic<bool> draining{false};
   bool closed = false;
   std::atomic<bool> left{false};         // not in the rotation
   std::atomic<uint32_t> outstanding{0};  // messages of ours without an outcome
@@ -65,6 +67,9 @@ struct Candidate : Destination {
 };
 
 using CandidatePtr = std::shared_ptr<Candidate>;
+
+// The first `segments` of the name, which say its group; 0: all of them.
+std::string_view GroupOf(const Name& name, size_t segments);
 
 class LoadBalancer {
  public:

@@ -10,6 +10,7 @@ namespace {
 
 constexpr absl::string_view kOutOfOrderUrl = "grid/out-of-order";
 constexpr absl::string_view kDroppedUrl = "grid/dropped";
+constexpr absl::string_view kVanishedUrl = "grid/vanished";
 
 }  // namespace
 
@@ -29,5 +30,12 @@ absl::Status AsDropped(absl::Status rejection) {
 }
 
 bool IsDropped(const absl::Status& status) { return status.GetPayload(kDroppedUrl).has_value(); }
+
+absl::Status AsVanished(absl::Status rejection) {
+  rejection.SetPayload(kVanishedUrl, absl::Cord());
+  return rejection;
+}
+
+bool IsVanished(const absl::Status& status) { return status.GetPayload(kVanishedUrl).has_value(); }
 
 }  // namespace grid::internal

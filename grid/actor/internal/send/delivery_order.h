@@ -34,6 +34,10 @@ bool IsOutOfOrder(const absl::Status& status);
 absl::Status AsDropped(absl::Status rejection);
 bool IsDropped(const absl::Status& status);
 
+// Marks the rejection of a publication whose subscriber has gone without unsubscribing.
+absl::Status AsVanished(absl::Status rejection);
+bool IsVanished(const absl::Status& status);
+
 }  // namespace grid::internal
 
 #endif  // GRID_GRID_ACTOR_INTERNAL_SEND_DELIVERY_ORDER_H_

@@ -444,6 +444,7 @@ void SystemCore::Stop(Completion<absl::Status> completion) {
     stopping_ = true;
     SetDrainLimit(options_.drain);
   }
+  residents_->SetStopping();
   for (const std::shared_ptr<Resident>& resident : All()) {
     resident->MarkDraining();
     resident->Stop(StopMode::kAfterQueue);

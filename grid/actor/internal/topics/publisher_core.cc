@@ -252,7 +252,37 @@ bool PublisherCore::UpdateAudience() {
   }
   if (audience_->size() > env().limits().max_targets) return true;
   for (const CandidatePtr& target : *audience_) addressed_.push_back(SubscriberOf(target));
+  if (changed) UpdateVanished();
   return true;
+}
+
+void PublisherCore::UpdateVanished() {
+  const Selector& selector = to_->selector();
+  const bool grouped = to_->routing().mode() == Routing::Mode::kOnePerNextSegment;
+  const size_t segments = selector.under().has_value() ? selector.under()->size() + 1 : 0;
+  std::set<std::string> served;  // groups that get a copy of each message
+  for (const SubscriberPtr& subscriber : addressed_) {
+    if (grouped) served.emplace(GroupOf(subscriber->target->target.name, segments));
+    subscriber->expected = true;
+    if (!HasKept(*subscriber)) continue;
+    for (size_t i = 0; i < subscriber->queue.size(); ++i) subscriber->queue[i].kept = false;
+    subscriber->stalled = subscriber->ended = false;
+    BeginNext(*subscriber);
+    MarkReady(subscriber);
+  }
+  const std::set<SubscriberPtr> addressed(addressed_.begin(), addressed_.end());
+  vanished_.clear();
+  for (const auto& [key, subscriber] : subscribers_) {
+    if (addressed.contains(subscriber)) continue;
+    // A subscriber may have left a selector with attributes by changing its own.
+    subscriber->expected = subscriber->expected && !subscriber->evicted &&
+                           selector.where().empty() &&
+                           !(subscriber->target->single_use && subscriber->target->draining) &&
+                           vanished_.size() < env().limits().max_targets &&
+                           (!grouped || served.emplace(GroupOf(key.first, segments)).second);
+    if (subscriber->expected || HasKept(*subscriber)) HandOver(subscriber);
+    if (subscriber->expected) vanished_.push_back(subscriber);
+  }
 }
 
 void PublisherCore::Spread(const ItemPtr& item) {
@@ -275,6 +305,15 @@ void PublisherCore::Spread(const ItemPtr& item) {
     Enqueue(addressed_[i], {.item = item.get(), .index = i, .reported = !waits_for_slow()});
     ++item->queues;
     item->awaited += waits_for_slow();
+  }
+  for (const SubscriberPtr& subscriber : vanished_) {
+    if (!subscriber->expected) continue;
+    if (waits_for_slow() && IsFull(*subscriber, *item)) {
+      ++stats_.missed;
+    } else if (waits_for_slow() || ApplySlowRule(*subscriber, *item).ok()) {
+      Enqueue(subscriber, {.item = item.get(), .reported = true}, /*kept=*/true);
+      ++item->queues;
+    }
   }
   if (item->queues > 0) item->self = item;
   if (item->awaited == 0) Finish(item);
@@ -355,7 +394,10 @@ absl::Status PublisherCore::ApplySlowRule(Subscriber& subscriber, const Item& it
 
 void PublisherCore::Settle(Pending pending, const CandidatePtr& target,
                            const absl::Status& status) {
-  if (!pending.reported) {
+  if (pending.kept && (target == nullptr || !status.ok())) {
+    stats_.missed += !status.ok();
+    if (!pending.reported) Report(pending, nullptr, absl::OkStatus());
+  } else if (!pending.reported) {
     Report(pending, target, status);
   } else if (waits_for_slow()) {
     stats_.missed += target == nullptr || !status.ok();

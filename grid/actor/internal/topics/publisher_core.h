@@ -93,7 +93,8 @@ class PublisherCore final : public std::enable_shared_from_this<PublisherCore> {
     uint32_t index = 0;      // of the subscriber in the item's audience
     uint16_t failovers = 0;  // to another subscriber of its group
     bool maybe_executed = false;
-    bool reported = false;  // its publication no longer waits for it
+    bool reported : 1 = false;  // its publication no longer waits for it
+    bool kept : 1 = false;  // for a subscriber that has vanished; a failure only counts as missed
     uint64_t call = 0;      // see EncodedMessage::call
   };
   // One message that is sent without the stream, to subscribers of one member.
@@ -126,6 +127,9 @@ class PublisherCore final : public std::enable_shared_from_this<PublisherCore> {
     bool stalled = false;  // a message has taken long, and none has succeeded since
     bool evicted = false;
     bool reregistered = false;  // what is in flight may still name its former epoch
+    bool expected = true;       // once it is not listed, new messages are kept for it
+    bool ended = false;         // its member has said that this registration takes no more messages
+    bool disrupted = false;     // its member has stopped or failed since its last message
   };
   using SubscriberPtr = std::shared_ptr<Subscriber>;
   struct Member {
@@ -165,6 +169,8 @@ class PublisherCore final : public std::enable_shared_from_this<PublisherCore> {
   void OnListed(uint64_t through, const absl::Status& listed);
   // False if the list of subscribers has become incomplete again.
   bool UpdateAudience();
+  // Finds the subscribers that have left the audience, and may return.
+  void UpdateVanished();
   void Spread(const ItemPtr& item);
   // OK, or why the subscriber misses `item` because it is too slow.
   absl::Status ApplySlowRule(Subscriber& subscriber, const Item& item);
@@ -197,7 +203,7 @@ class PublisherCore final : public std::enable_shared_from_this<PublisherCore> {
   // A subscriber that has registered again on its member keeps its queue, and so its order.
   void FollowReregistration(const CandidatePtr& target);
   void RemoveIdleSubscribers();
-  void Enqueue(const SubscriberPtr& subscriber, Pending pending);
+  void Enqueue(const SubscriberPtr& subscriber, Pending pending, bool kept = false);
   void MarkReady(const SubscriberPtr& subscriber);
   // Takes one message that is not in flight out of the queue.
   Pending Take(Subscriber& subscriber, size_t index);
@@ -212,8 +218,14 @@ class PublisherCore final : public std::enable_shared_from_this<PublisherCore> {
   SubscriberPtr StandIn(const Subscriber& subscriber, bool present);
   void Wait(const SubscriberPtr& subscriber, NextStep step, const absl::Status& why);
   void StopWaiting(Subscriber& subscriber);
-  // Gives the queue of a subscriber that has gone to its successor, if there is one.
+  // Gives the unsent messages to a new holder of its name, or to its group. False: there is neither.
+  bool HandOver(const SubscriberPtr& gone);
+  // Hands over, keeps or drops the queue of a subscriber that has gone. Nothing is in flight to it.
   void Relocate(const SubscriberPtr& gone, const absl::Status& why);
+  // Whether its next message is a kept one.
+  static bool HasKept(Subscriber& subscriber);
+  // Publications stop waiting for their kept messages, unless the wait delays no other subscriber.
+  void PassKept(Subscriber& subscriber);
   // The position of the first message in the queue that is not abandoned.
   static std::optional<size_t> FirstAwaited(Subscriber& subscriber);
   void CheckTimes(const SubscriberPtr& subscriber);
@@ -268,6 +280,7 @@ class PublisherCore final : public std::enable_shared_from_this<PublisherCore> {
 
   std::shared_ptr<const std::vector<CandidatePtr>> audience_;
   std::vector<SubscriberPtr> addressed_;  // in the order of the audience
+  std::vector<SubscriberPtr> vanished_;   // at most max_targets
   uint64_t audience_version_ = 0;
   std::map<std::pair<Name, uint64_t>, SubscriberPtr> subscribers_;
   size_t queued_ = 0;  // in all their queues, without abandoned ones

@@ -6,6 +6,7 @@
 #include <tuple>
 
 #include "grid/actor/internal/send/actor_protocol.h"
+#include "grid/actor/internal/send/delivery_order.h"
 #include "grid/base/if_alive.h"
 #include "handlers/delivery.h"
 #include "handlers/recycling_new.h"
@@ -93,6 +94,7 @@ void PublisherCore::FollowReregistration(const CandidatePtr& target) {
     }
     former.target = target;
     former.reregistered = true;
+    former.ended = false;
     auto node = subscribers_.extract(at);
     node.key() = key;
     subscribers_.insert(std::move(node));
@@ -103,7 +105,8 @@ void PublisherCore::FollowReregistration(const CandidatePtr& target) {
 void PublisherCore::RemoveIdleSubscribers() {
   std::erase_if(subscribers_, [&](const auto& entry) {
     Subscriber& subscriber = *entry.second;
-    if (FirstAwaited(subscriber) || to_->outbox().Find(subscriber.target->target) != nullptr) {
+    if (subscriber.expected || FirstAwaited(subscriber) ||
+        to_->outbox().Find(subscriber.target->target) != nullptr) {
       return false;
     }
     StopWaiting(subscriber);
@@ -120,7 +123,8 @@ void PublisherCore::RemoveIdleSubscribers() {
   });
 }
 
-void PublisherCore::Enqueue(const SubscriberPtr& subscriber, Pending pending) {
+void PublisherCore::Enqueue(const SubscriberPtr& subscriber, Pending pending, bool kept) {
+  pending.kept = kept;
   const bool first = subscriber->awaited++ == 0;
   subscriber->used = true;
   subscriber->bytes += pending.item->bytes;
@@ -210,19 +214,28 @@ void PublisherCore::Rewind(const SubscriberPtr& subscriber) {
 
 void PublisherCore::OnFailure(const SubscriberPtr& failed, const absl::Status& failure) {
   Subscriber& subscriber = *failed;
-  if ((IsNoSuchTarget(failure) || IsClosed(failure)) &&
-      std::exchange(subscriber.reregistered, false)) {
-    return MarkReady(failed);
-  }
-  Outbox& outbox = to_->outbox();
-  outbox.Failed(*subscriber.target, failure);
+  const bool refused = IsNoSuchTarget(failure) || IsClosed(failure);
+  if (refused && std::exchange(subscriber.reregistered, false)) return MarkReady(failed);
+  const bool away =
+      IsSafeToRetry(failure) && (absl::IsUnavailable(failure) || absl::IsNotFound(failure));
+  subscriber.disrupted |= away && (!refused || IsVanished(failure));
   // Each failure makes the member discard all later messages, so few are sent until some succeed.
   subscriber.window = 1;
   Pending& first = subscriber.queue.front();
   Attempts& attempts = subscriber.attempts;
+  if (first.kept && (away || subscriber.ended)) {
+    // It may have registered again, under an epoch that the watch has not reported.
+    const uint64_t epoch = subscriber.target->target.epoch;
+    if (IsNoSuchTarget(failure) && std::exchange(attempts.looked_up_epoch, epoch) != epoch) {
+      return Wait(failed, {.kind = NextStep::kLookUp}, failure);
+    }
+    return Relocate(failed, failure);
+  }
+  Outbox& outbox = to_->outbox();
+  outbox.Failed(*subscriber.target, failure);
   if (first.maybe_executed) attempts.Failed(Delivery::kMaybeExecuted);
   ++attempts.made;
-  // Its member has said so twice, so it has unsubscribed, although the directory still lists it.
+  // Its member has said so twice, so it has gone, although the directory still lists it.
   if (IsNoSuchTarget(failure) && attempts.looked_up_epoch == subscriber.target->target.epoch) {
     return Relocate(failed, failure);
   }
@@ -288,8 +301,11 @@ void PublisherCore::OnWaited(const SubscriberPtr& subscriber, uint64_t number,
   CandidatePtr listed = outbox.Find(subscriber->target->target);
   if (!waited.ok()) {
     while (subscriber->awaited > 0) Abandon(subscriber, 0, waited);
+  } else if (HasKept(*subscriber) && subscriber->ended && subscriber->disrupted) {
+    Relocate(subscriber, why);  // only a successor can take its messages
   } else if (listed != nullptr || !looked_up) {
     if (listed != nullptr) subscriber->target = std::move(listed);
+    if (HasKept(*subscriber)) HandOver(subscriber);
     MarkReady(subscriber);
   } else if (outbox.HasAll() || subscriber->awaited == 0) {
     Relocate(subscriber, why);
@@ -302,38 +318,105 @@ void PublisherCore::OnWaited(const SubscriberPtr& subscriber, uint64_t number,
   Pump(lock);
 }
 
+bool PublisherCore::HandOver(const SubscriberPtr& gone) {
+  Subscriber& subscriber = *gone;
+  const Target target = subscriber.target->target;
+  SubscriberPtr next;
+  for (const CandidatePtr& holder : to_->outbox().Holders(target.name)) {
+    // If the holder has had later messages, these would arrive out of order.
+    if (holder->target.epoch > target.epoch && !SubscriberOf(holder)->used)
+      next = SubscriberOf(holder);
+  }
+  const bool to_group = next == nullptr;
+  if (to_group) next = StandIn(subscriber, /*present=*/false);
+  if (next == nullptr || next == gone) return false;
+  subscriber.expected = false;
+  if (subscriber.ended) {
+    // Its member rejects whatever is in flight.
+    subscriber.single = nullptr;
+    Rewind(gone);
+  }
+  for (size_t left = subscriber.queue.size() - subscriber.sent; left > 0; --left) {
+    const Pending pending = Take(subscriber, subscriber.sent);
+    if (pending.call != 0 && pending.maybe_executed && next->member != subscriber.member) {
+      // Only its member remembers the deduplicated message.
+      Settle(pending, subscriber.target,
+             WithDelivery(absl::UnavailableError(target.ToString() + " has gone"),
+                          Delivery::kMaybeExecuted));
+    } else {
+      Enqueue(next, pending);
+    }
+    if (!to_group || left == 1) continue;
+    if (SubscriberPtr other = StandIn(subscriber, /*present=*/false)) next = std::move(other);
+  }
+  if (subscriber.sent == 0) BeginNext(subscriber);
+  return true;
+}
+
 void PublisherCore::Relocate(const SubscriberPtr& gone, const absl::Status& why) {
   Subscriber& subscriber = *gone;
+  subscriber.ended |= IsNoSuchTarget(why) || IsClosed(why);
+  if (HandOver(gone)) return;
   const Target& target = subscriber.target->target;
+  // A closed mailbox does not tell why it was closed, so its member is asked until it has gone.
+  const bool unsubscribed = subscriber.target->single_use
+                                ? subscriber.ended || subscriber.target->draining
+                                : IsNoSuchTarget(why) && !subscriber.disrupted;
+  if (unsubscribed) subscriber.expected = false;
+  const bool had_kept = HasKept(subscriber);
   CandidatePtr successor;
   for (CandidatePtr& holder : to_->outbox().Holders(target.name)) {
     if (holder->target.epoch > target.epoch) successor = std::move(holder);
   }
-  // If the successor has had later messages, these would arrive out of order.
-  const bool in_order = successor != nullptr && !SubscriberOf(successor)->used;
-  while (!subscriber.queue.empty()) {
-    Pending pending = Take(subscriber, 0);
+  for (size_t i = 0; i < subscriber.queue.size();) {
+    Pending& pending = subscriber.queue[i];
     const std::vector<CandidatePtr>& audience = *pending.item->audience;
     const bool missed_by_successor =
         successor != nullptr &&
         std::find(audience.begin(), audience.end(), successor) == audience.end();
-    CandidatePtr next = missed_by_successor && in_order ? successor : nullptr;
-    if (next == nullptr) next = to_->Another({&subscriber.target, 1});
-    const bool pinned = pending.call != 0 && pending.maybe_executed;
-    if (next != nullptr && (!pinned || next->target.member == target.member)) {
-      Enqueue(SubscriberOf(next), pending);
-    } else if (pending.maybe_executed || missed_by_successor) {
+    if (pending.maybe_executed || missed_by_successor) {
       Attempts retry;
       retry.Failed(pending.maybe_executed ? Delivery::kMaybeExecuted : DeliveryOf(why));
-      Settle(pending, subscriber.target, retry.Error(why, &target));
+      Settle(Take(subscriber, i), subscriber.target, retry.Error(why, &target));
+    } else if (unsubscribed) {
+      Settle(Take(subscriber, i), nullptr, absl::OkStatus());
     } else {
-      Settle(pending, nullptr, absl::OkStatus());
+      pending.kept = true;
+      if (i > options_.max_behind) {
+        Settle(Take(subscriber, i), subscriber.target, why);
+      } else {
+        ++i;
+      }
     }
   }
-  BeginNext(subscriber);
+  if (!had_kept || subscriber.queue.empty()) BeginNext(subscriber);
+  if (subscriber.queue.empty()) return;
+  PassKept(subscriber);
+  Wait(gone, {.kind = NextStep::kWait}, why);
+}
+
+bool PublisherCore::HasKept(Subscriber& subscriber) {
+  return subscriber.awaited > 0 && subscriber.queue[*FirstAwaited(subscriber)].kept;
+}
+
+void PublisherCore::PassKept(Subscriber& subscriber) {
+  const CallPolicy& policy = to_->policy();
+  // A local subscriber may be stopping with this node, which must not wait for its successor.
+  const bool moves = subscriber.target->exclusive && !subscriber.target->here &&
+                     Now() < subscriber.deadline - policy.deadline + policy.hand_over;
+  if (moves && HasWindow() && !to_->outbox().facts().reachable) return;
+  for (size_t i = 0; i < subscriber.queue.size(); ++i) {
+    Pending& pending = subscriber.queue[i];
+    if (pending.kept && !pending.reported) Report(pending, nullptr, absl::OkStatus());
+  }
 }
 
 void PublisherCore::CheckTimes(const SubscriberPtr& subscriber) {
+  if (HasKept(*subscriber) && subscriber->deadline <= Now()) {
+    subscriber->expected = false;
+    const absl::Status why = absl::DeadlineExceededError("the subscriber has not returned");
+    while (HasKept(*subscriber)) Abandon(subscriber, *FirstAwaited(*subscriber), why);
+  }
   if (subscriber->awaited > 0 && subscriber->deadline <= Now()) {
     ++env().counters()[&ActorStats::verbs_expired];
     Abandon(subscriber, *FirstAwaited(*subscriber),
@@ -341,7 +424,11 @@ void PublisherCore::CheckTimes(const SubscriberPtr& subscriber) {
   }
   if (subscriber->awaited == 0) return;
   subscriber->stalled |= subscriber->deadline - to_->policy().deadline + kStalledAfter <= Now();
-  if (waits_for_slow() && IsAbsent(*subscriber)) StopWaitingFor(subscriber);
+  if (HasKept(*subscriber)) {
+    PassKept(*subscriber);
+  } else if (waits_for_slow() && IsAbsent(*subscriber)) {
+    StopWaitingFor(subscriber);
+  }
   WakeAt(std::min(subscriber->deadline, Now() + kHealthCheck));
 }
 
@@ -412,7 +499,7 @@ void PublisherCore::OnSingle(const SubscriberPtr& subscriber, const Single& sing
   subscriber->single = nullptr;
   subscriber->sent = 0;
   if (outcome.ok()) {
-    subscriber->stalled = false;
+    subscriber->stalled = subscriber->disrupted = false;
     to_->outbox().Answered(*subscriber->target);
     Settle(Take(*subscriber, 0), subscriber->target, outcome);
     subscriber->window = std::min(subscriber->window + 1, kMaxMessagesPerFrame);
@@ -566,7 +653,7 @@ absl::Status PublisherCore::TakeAck(Member& member, const TopicAck& ack) {
     subscriber.sent -= count;
     subscriber.acknowledged += count;
     subscriber.window = std::min<size_t>(subscriber.window + count, kMaxMessagesPerFrame);
-    subscriber.stalled = false;
+    subscriber.stalled = subscriber.disrupted = false;
     to_->outbox().Answered(*subscriber.target);
     if (subscriber.awaited != awaited) BeginNext(subscriber);
     MarkReady(found->second);
@@ -636,7 +723,8 @@ void PublisherCore::CloseStream(Member& member) {
 }
 
 void PublisherCore::OnStreamEnd(Member& member, const absl::Status& why) {
-  const bool refused = !member.open && !why.ok() && !IsUnreachable(why);
+  const bool left = absl::IsNotFound(why) && DeliveryOf(why) == Delivery::kNotSent;
+  const bool refused = !member.open && !why.ok() && !IsUnreachable(why) && !left;
   member.next_open = Now() + (refused ? kReopenAfterRefusal : kReopenAfterLoss);
   member.stream = nullptr;
   if (member.interceptor != nullptr)
@@ -651,7 +739,7 @@ void PublisherCore::OnStreamEnd(Member& member, const absl::Status& why) {
             [](const auto& a, const auto& b) { return a->slot < b->slot; });
   for (const SubscriberPtr& subscriber : subscribers) {
     size_t lost = 0;
-    for (size_t i = 0; !why.ok() && i < subscriber->sent; ++i) {
+    for (size_t i = 0; !why.ok() && !subscriber->ended && i < subscriber->sent; ++i) {
       subscriber->queue[i].maybe_executed = true;
       lost += subscriber->queue[i].item != nullptr;
     }
