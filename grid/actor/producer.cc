@@ -29,7 +29,8 @@ absl::Status ProducerOptions::Check() const {
 namespace internal {
 
 BatchSink SinkTo(std::shared_ptr<RecipientsCore> to) {
-  return [to = std::move(to)](EncodedMessage batch, bool, Completion<absl::Status> completion) {
+  return [to = std::move(to)](EncodedMessage batch, bool, const AbsenceHandler&,
+                              Completion<absl::Status> completion) {
     StartSend(to, std::move(batch), std::move(completion));
   };
 }
@@ -38,7 +39,7 @@ BatchSink SinkTo(std::shared_ptr<PublisherCore> to) {
   // Of the last batch; nothing, where no subscriber was asked. The completion may come on another
   // thread, but always before the next batch.
   auto last = std::make_shared<std::optional<PublishReport>>();
-  return [to = std::move(to), last](EncodedMessage batch, bool again,
+  return [to = std::move(to), last](EncodedMessage batch, bool again, AbsenceHandler on_absent,
                                     Completion<absl::Status> completion) {
     auto status = [last](absl::StatusOr<PublishReport> report) {
       if (!report.ok()) return report.status();
@@ -47,7 +48,7 @@ BatchSink SinkTo(std::shared_ptr<PublisherCore> to) {
     };
     if (!again) last->reset();
     const auto slot = completion.cancellation_slot();
-    StartPublishBatch(to, std::move(batch), *last,
+    StartPublishBatch(to, std::move(batch), *last, std::move(on_absent),
                       PublishCompletion(asio::bind_cancellation_slot(
                           slot, Converting(std::move(completion), std::move(status)))));
   };

@@ -99,6 +99,8 @@ struct ProducerOptions {
   size_t max_queue_bytes = size_t{64} << 20;
   // Decides what happens to a failed batch. Called on the thread of `io`. An exception is logged,
   // and counts as FailAndStop. Null: FailAndStop, so that no later item overtakes a failed one.
+  // It is also asked when a batch waits only for subscribers on failed members. FailAndContinue then
+  // passes them, and after any other decision the batch keeps waiting.
   std::function<ProducerDecision(const BatchFailure& failure)> on_failure = nullptr;
   // How long Stop goes on sending the items that are left; 0 to a day.
   std::chrono::milliseconds drain{30'000};
@@ -142,7 +144,8 @@ class ProducerCore;
 // Sends a batch, one at a time. Errors carry their delivery class. `again`: the last batch is sent
 // once more, which has failed; to a topic, it goes only to the subscribers that were not reached.
 using BatchSink =
-    absl::AnyInvocable<void(EncodedMessage batch, bool again, Completion<absl::Status> completion)>;
+    absl::AnyInvocable<void(EncodedMessage batch, bool again, AbsenceHandler on_absent,
+                            Completion<absl::Status> completion)>;
 BatchSink SinkTo(std::shared_ptr<RecipientsCore> to);
 BatchSink SinkTo(std::shared_ptr<PublisherCore> to);
 

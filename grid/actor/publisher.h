@@ -48,6 +48,7 @@
 #include <boost/asio/use_awaitable.hpp>
 #include <cstddef>
 #include <cstdint>
+#include <functional>
 #include <memory>
 #include <optional>
 #include <type_traits>
@@ -137,13 +138,18 @@ namespace internal {
 
 class PublisherCore;
 using PublishCompletion = Completion<absl::StatusOr<PublishReport>>;
+// Called at most once, when a publication waits only for absent subscribers. `pass` ends that wait,
+// and the publication then fails with an error like `failure`.
+using AbsenceHandler =
+    std::function<void(const absl::Status& failure, const std::function<void()>& pass)>;
 
 // `again`: the report of a message that is republished.
 void StartPublish(const std::shared_ptr<PublisherCore>& core, EncodedMessage&& message,
                   std::optional<PublishReport> again, PublishCompletion completion);
-// The same for a Producer, which waits for each subscriber rather than stop at an absent one.
+// The same for a Producer, which waits for absent subscribers unless `on_absent` passes them.
 void StartPublishBatch(const std::shared_ptr<PublisherCore>& core, EncodedMessage&& message,
-                       std::optional<PublishReport> again, PublishCompletion completion);
+                       std::optional<PublishReport> again, AbsenceHandler on_absent,
+                       PublishCompletion completion);
 void StartPublishWithoutReport(const std::shared_ptr<PublisherCore>& core, EncodedMessage&& message,
                                SendCompletion completion);
 

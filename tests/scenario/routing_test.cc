@@ -13,6 +13,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "grid/actor/kind_factory.h"
+#include "grid/actor/producer.h"
 #include "grid/actor/publisher.h"
 #include "grid/actor/subscriber.h"
 #include "grid/loop/loop_timer.h"
@@ -437,6 +438,51 @@ TEST_F(VanishingSubscriberTest, AnOrderlyStopUnsubscribesASingleUseName) {
   StopMember();
   Publish(6);
   EXPECT_EQ(MissedInTheEnd(), 0u);
+}
+
+TEST_F(RoutingTest, OnlyAProducerThatContinuesAfterFailuresPassesAnAbsentSubscriber) {
+  static constexpr MessageType<std::vector<int>> kNewsBatch{"routing.batch"};
+  for (const bool continues : {true, false}) {
+    SCOPED_TRACE(continues);
+    Make(5);
+    std::map<int, std::vector<int>> heard;  // by member
+    for (const int node : {3, 4}) {
+      const auto hear = [&heard, node](const std::vector<int>& batch) {
+        heard[node].push_back(batch.at(0));
+      };
+      cluster_->actors(node).Start(N(absl::StrCat("r/news/", node)), Hears(kNewsBatch, hear),
+                                   {.holding = Holding::kShared},
+                                   [](const absl::StatusOr<ActorHandle>&) {});
+    }
+    cluster_->RunFor(seconds(1));
+    const Publisher news(
+        cluster_->actors(0).To(Selector::Under(*Path::Parse("r/news")), Routing::All()),
+        {.max_behind = 2});
+    int asked = 0;
+    const auto decide = [&](const BatchFailure&) {
+      ++asked;
+      return continues ? ProducerDecision::FailAndContinue() : ProducerDecision::FailAndStop();
+    };
+    const auto producer = Producer<int>::Make(news, kNewsBatch,
+                                              {.io = &cluster_->cluster().io(),
+                                               .max_batch = 1,
+                                               .on_failure = decide,
+                                               .clock = cluster_->cluster().shared_clock(),
+                                               .log = NullLog()})
+                              .value();
+    cluster_->SetSuspended(4, true);
+    for (int item = 1; item <= 5; ++item) producer->Produce(item, [](const absl::Status&) {});
+    ASSERT_TRUE(cluster_->RunUntil([&] { return asked > 0; }, seconds(6)));
+    cluster_->RunFor(milliseconds(100));
+    EXPECT_EQ(heard[3].size(), continues ? 5u : 1u);
+    cluster_->SetSuspended(4, false);
+    cluster_->RunFor(seconds(5));
+    EXPECT_THAT(heard[3], ElementsAre(1, 2, 3, 4, 5));
+    EXPECT_EQ(heard[4].size(), continues ? 3u : 5u);
+    EXPECT_EQ(news.Stats().missed, continues ? 2u : 0u);
+    EXPECT_EQ(asked, continues ? 5 : 1);
+    EXPECT_EQ(producer->status(), absl::OkStatus());
+  }
 }
 
 }  // namespace

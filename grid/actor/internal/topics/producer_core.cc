@@ -133,8 +133,28 @@ void ProducerCore::Send(EncodedMessage batch, bool again) {
       self->OnSent(send, status);
     });
   };
-  sink_(std::move(batch), again,
+  auto absent = [weak = weak_from_this(), send = send_](const absl::Status& why,
+                                                        const std::function<void()>& pass) {
+    auto self = weak.lock();
+    if (self == nullptr) return;
+    asio::io_context& io = self->io();
+    PostTo(io, [self = std::move(self), send, why, pass] { self->OnAbsent(send, why, pass); });
+  };
+  sink_(std::move(batch), again, std::move(absent),
         Completion<absl::Status>(asio::bind_cancellation_slot(cancel_->slot(), std::move(sent))));
+}
+
+void ProducerCore::OnAbsent(uint64_t send, const absl::Status& why,
+                            const std::function<void()>& pass) {
+  if (ended_ || send != send_ || cancel_ == nullptr) return;
+  BatchFailure failure;
+  {
+    std::lock_guard lock(mutex_);
+    failure = {.status = why, .attempt = queue_.attempt(), .items = queue_.batch()};
+  }
+  if (Decide(failure).what != ProducerDecision::What::kFailAndContinue) return;
+  passed_ = send;
+  pass();
 }
 
 void ProducerCore::OnSent(uint64_t send, const absl::Status& sent) {
@@ -160,7 +180,8 @@ void ProducerCore::OnSent(uint64_t send, const absl::Status& sent) {
     Tell(std::move(done), sent);
     return Run();
   }
-  const ProducerDecision decision = Decide(failure);
+  const ProducerDecision decision =
+      send == passed_ ? ProducerDecision::FailAndContinue() : Decide(failure);
   if (ended_) return;
   if (decision.what == ProducerDecision::What::kFailAndStop) {
     const absl::Status stopped = absl::FailedPreconditionError(

@@ -10,6 +10,7 @@
 #include <boost/asio/cancellation_signal.hpp>
 #include <cstddef>
 #include <cstdint>
+#include <functional>
 #include <memory>
 #include <mutex>
 #include <string>
@@ -44,6 +45,7 @@ class ProducerCore final : public std::enable_shared_from_this<ProducerCore> {
   void PostRun();
   void Run();
   void Send(EncodedMessage batch, bool again);
+  void OnAbsent(uint64_t send, const absl::Status& why, const std::function<void()>& pass);
   void OnSent(uint64_t send, const absl::Status& sent);
   ProducerDecision Decide(const BatchFailure& failure);
   void Tell(std::vector<BatchItem> items, const absl::Status& status);
@@ -60,7 +62,8 @@ class ProducerCore final : public std::enable_shared_from_this<ProducerCore> {
   LoopTimer timer_;        // lingering, pauses
   LoopTimer drain_timer_;  // of Stop
   bool ended_ = false;
-  uint64_t send_ = 0;  // number of the last Send; results of earlier ones are ignored
+  uint64_t send_ = 0;    // number of the last Send; results of earlier ones are ignored
+  uint64_t passed_ = 0;  // the last Send for which `on_failure` has passed absent subscribers
   std::shared_ptr<asio::cancellation_signal> cancel_;  // of the one under way
   std::vector<Completion<ProducerRest>> stop_waiting_;
   ProducerRest rest_;

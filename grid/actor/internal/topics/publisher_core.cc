@@ -98,13 +98,14 @@ absl::Status PublisherCore::Check(const EncodedMessage& message) const {
 }
 
 void PublisherCore::Publish(EncodedMessage&& message, PublishCompletion with_report,
-                            SendCompletion with_status, bool patient) {
+                            SendCompletion with_status, std::unique_ptr<AbsenceHandler> on_absent) {
   const auto item = std::allocate_shared<Item>(RecyclingAllocator<Item>(), std::move(message));
   const asio::cancellation_slot slot =
       with_report ? with_report.cancellation_slot() : with_status.cancellation_slot();
   item->with_report = std::move(with_report);
   item->with_status = std::move(with_status);
-  item->patient = patient;
+  item->patient = on_absent != nullptr;
+  item->on_absent = std::move(on_absent);
   item->refused = Check(item->message);
   if (!item->refused.ok()) return Complete(*item);
   Lock lock(mutex_);
@@ -298,7 +299,7 @@ void PublisherCore::Spread(const ItemPtr& item) {
         continue;
       }
     }
-    if (waits_for_slow() && !item->patient && IsAbsent(subscriber)) [[unlikely]] {
+    if (waits_for_slow() && IsAbsent(subscriber)) [[unlikely]] {
       SpreadToAbsent(*item, i);
       continue;
     }
@@ -317,6 +318,7 @@ void PublisherCore::Spread(const ItemPtr& item) {
   }
   if (item->queues > 0) item->self = item;
   if (item->awaited == 0) Finish(item);
+  if (item->absent > 0) OfferToPass(*item);
 }
 
 bool PublisherCore::IsAbsent(const Subscriber& subscriber) {
@@ -327,8 +329,11 @@ bool PublisherCore::IsAbsent(const Subscriber& subscriber) {
 
 void PublisherCore::SpreadToAbsent(Item& item, uint32_t index) {
   const SubscriberPtr& absent = addressed_[index];
-  if (const SubscriberPtr other = StandIn(*absent, /*present=*/true); other != nullptr) {
-    Enqueue(other, {.item = &item, .index = index});
+  const SubscriberPtr other = StandIn(*absent, /*present=*/true);
+  if (other != nullptr || item.patient) {
+    Enqueue(other != nullptr ? other : absent,
+            {.item = &item, .index = index, .absent = other == nullptr});
+    item.absent += other == nullptr;
     ++item.queues;
     ++item.awaited;
     return;
@@ -345,17 +350,61 @@ void PublisherCore::SpreadToAbsent(Item& item, uint32_t index) {
 void PublisherCore::StopWaitingFor(const SubscriberPtr& subscriber) {
   Ring<Pending>& queue = subscriber->queue;
   for (size_t i = 0; i < queue.size(); ++i) {
-    if (queue[i].item == nullptr || queue[i].reported || queue[i].item->patient) continue;
+    if (queue[i].item == nullptr || queue[i].reported) continue;
     const bool unsent = i >= subscriber->sent && !queue[i].maybe_executed;
     if (const SubscriberPtr other = unsent ? StandIn(*subscriber, /*present=*/true) : nullptr) {
       Enqueue(other, Take(*subscriber, i));
       if (i-- == 0) BeginNext(*subscriber);
+    } else if (queue[i].item->patient) {
+      queue[i].item->absent += !queue[i].absent;
+      queue[i].absent = true;
+      OfferToPass(*queue[i].item);
     } else {
       Report(queue[i], subscriber->target,
              AbsentError(subscriber->target->target, /*queued=*/true));
     }
   }
   MarkReady(subscriber);
+}
+
+void PublisherCore::OfferToPass(Item& item) {
+  if (item.on_absent == nullptr || item.absent != item.awaited) return;
+  absl::Status failure = absl::UnavailableError("the member of a subscriber does not respond");
+  Delivery worst = item.audience->size() > item.absent + item.exceptions.size()
+                       ? Delivery::kExecuted
+                       : Delivery::kMaybeExecuted;
+  // The decision is for the whole batch, so another subscriber's error takes precedence.
+  for (const Item::Exception& exception : item.exceptions) {
+    if (exception.status.ok()) continue;
+    failure = exception.status;
+    worst = std::max(worst, DeliveryOf(failure));
+  }
+  unlocked_.push_back(
+      [on_absent = std::move(item.on_absent), why = WithDelivery(failure, worst),
+       pass = IfAlive(this, &PublisherCore::PassAbsent, std::weak_ptr<Item>(item.self))] {
+        (*on_absent)(why, pass);
+      });
+}
+
+void PublisherCore::PassAbsent(const std::weak_ptr<Item>& which) {
+  const ItemPtr item = which.lock();
+  if (item == nullptr) return;
+  Lock lock(mutex_);
+  item->patient = false;
+  for (const auto& [key, subscriber] : subscribers_) {
+    if (!IsAbsent(*subscriber) || HasKept(*subscriber)) continue;
+    Ring<Pending>& queue = subscriber->queue;
+    for (size_t i = queue.size(); i-- > std::max<size_t>(subscriber->sent, 1);) {
+      const bool fits = i <= options_.max_behind && subscriber->bytes <= options_.max_queue_bytes;
+      if (fits || queue[i].item != item.get() || queue[i].reported || queue[i].maybe_executed)
+        continue;
+      ++stats_.missed;
+      Settle(Take(*subscriber, i), subscriber->target,
+             AbsentError(subscriber->target->target, /*queued=*/false));
+    }
+    StopWaitingFor(subscriber);
+  }
+  Pump(lock);
 }
 
 // The subscriber is busy with the first message of its queue, so that one does not count.
@@ -416,6 +465,8 @@ void PublisherCore::Report(Pending& pending, const CandidatePtr& target,
     item.exceptions.push_back({pending.index, target, status});
   }
   if (--item.awaited == 0) Finish(item.self);
+  if (pending.absent) --item.absent;
+  if (item.absent > 0) OfferToPass(item);
 }
 
 void PublisherCore::Release(Item& item) {

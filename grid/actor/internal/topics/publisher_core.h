@@ -48,9 +48,9 @@ class PublisherCore final : public std::enable_shared_from_this<PublisherCore> {
                                              const PublisherOptions& options);
   ~PublisherCore();
 
-  // One of the two completions is set. A `patient` publication also waits for absent subscribers.
+  // One of the two completions is set. With `on_absent`, it also waits for absent subscribers.
   void Publish(EncodedMessage&& message, PublishCompletion with_report, SendCompletion with_status,
-               bool patient = false);
+               std::unique_ptr<AbsenceHandler> on_absent = nullptr);
   void Republish(EncodedMessage&& message, PublishReport report, PublishCompletion completion);
   PublisherStats Stats() const;
 
@@ -75,8 +75,10 @@ class PublisherCore final : public std::enable_shared_from_this<PublisherCore> {
     const size_t bytes;
     PublishCompletion with_report;
     SendCompletion with_status;
-    bool patient = false;
-    absl::Status refused;  // it was not sent to any subscriber
+    bool patient = false;                       // it waits for absent subscribers
+    uint32_t absent = 0;                        // of `awaited`
+    std::unique_ptr<AbsenceHandler> on_absent;  // null once it was called
+    absl::Status refused;                       // it was not sent to any subscriber
     std::shared_ptr<const std::vector<CandidatePtr>> audience;
     std::vector<Exception> exceptions;
     // The queues that it is in. They share one reference, because each would cost an atomic count.
@@ -94,8 +96,9 @@ class PublisherCore final : public std::enable_shared_from_this<PublisherCore> {
     uint16_t failovers = 0;  // to another subscriber of its group
     bool maybe_executed = false;
     bool reported : 1 = false;  // its publication no longer waits for it
-    bool kept : 1 = false;  // for a subscriber that has vanished; a failure only counts as missed
-    uint64_t call = 0;      // see EncodedMessage::call
+    bool kept : 1 = false;    // for a subscriber that has vanished; a failure only counts as missed
+    bool absent : 1 = false;  // it counts in Item::absent
+    uint64_t call = 0;        // see EncodedMessage::call
   };
   // One message that is sent without the stream, to subscribers of one member.
   struct Single {
@@ -182,6 +185,8 @@ class PublisherCore final : public std::enable_shared_from_this<PublisherCore> {
   void SpreadToAbsent(Item& item, uint32_t index);
   // Publications stop waiting for a subscriber that has become absent.
   void StopWaitingFor(const SubscriberPtr& subscriber);
+  // Calls Item::on_absent if that is due.
+  void OfferToPass(Item& item);
   // The outcome for one subscriber. `target` is null if the subscriber has unsubscribed.
   void Settle(Pending pending, const CandidatePtr& target, const absl::Status& status);
   // Its publication stops waiting for it, and reports `status`.
@@ -193,6 +198,7 @@ class PublisherCore final : public std::enable_shared_from_this<PublisherCore> {
   void Complete(Item& item) const;
   // These take the lock.
   void Cancel(const std::weak_ptr<Item>& which);
+  void PassAbsent(const std::weak_ptr<Item>& which);
   void OnAlarm();
   void Close();
   void WakeAt(TimePoint at);
