@@ -114,6 +114,7 @@ struct StreamArgs {
   Compressed compressed = {};  // what `initial` was before compression
   CallMeta meta = {};
   uint32_t fingerprint = 0;  // HandlerId::fingerprint
+  bool of_library = false;   // HandlerId::of_library
 };
 
 class Session {
@@ -171,7 +172,8 @@ class Session {
   void FinishDirectWrite() { output_.FinishWrite(); }
   // Whether no message waits, and nothing waits for the output to become shorter.
   bool IsQuiet() const {
-    return !output_.has_waiting() && !has_output_waiters_ && !draining_ && !answer_due_;
+    return !output_.has_waiting() && !has_output_waiters_ && !draining_ && !program_draining_ &&
+           !answer_due_;
   }
   // Before FinishWrite, if the socket did not take the batch at once.
   void OnSlowWrite(TimePoint now) {
@@ -288,6 +290,11 @@ class Session {
 
   // --- Draining ---
 
+  // A drain of the program's handlers only, which may precede Drain. The library's own go on serving.
+  // Idempotent.
+  void DrainProgram();
+  // Whether the calls have ended that those handlers were serving then.
+  bool ProgramDrained() const { return program_calls_.empty(); }
   // Rejects new calls of the peer from now on, tells it so where both speak `goaway`, and tells the
   // running handlers, which go on. `deadline`: when the connection will be closed at the latest.
   // Idempotent.
@@ -299,7 +306,7 @@ class Session {
            (!config_.to_self || calls_.size() == 0);
   }
   // The peer drains: our new calls fail (rejected).
-  bool peer_draining() const { return peer_draining_; }
+  bool peer_draining() const { return peer_drain_ == DrainScope::kAll; }
 
   // --- The end ---
 
@@ -354,6 +361,9 @@ class Session {
     kLinger,
     kPrune,
   };
+
+  // The values of Seq in a Disconnect that does not end the connection.
+  static constexpr uint32_t kDrainBegins = 0, kDrainAnswered = 1, kProgramDrains = 2;
 
   // Where an outgoing message waits to be written.
   enum class Room : uint8_t { kControl, kLargeRequests, kLargeOfStreams, kOthers, kCount };
@@ -500,7 +510,7 @@ class Session {
   absl::Status PeerDrainingError();
   bool AdmitWhileDraining(const Message& message);
   void NotifyOfDrain();
-  void NotifyCallersOfDrain();
+  void NotifyCallersOfDrain(DrainScope scope);
 
   // session_overload.cc
   void HoldUnread(StreamMux* mux, size_t bytes);
@@ -615,9 +625,11 @@ class Session {
   bool failed_ = false;  // OnSessionEnd was called: input is ignored
   bool ended_ = false;   // Shutdown was called
 
-  bool draining_ = false;        // Drain was called
+  bool draining_ = false;          // Drain was called
+  bool program_draining_ = false;  // DrainProgram was called
+  absl::flat_hash_set<uint64_t> program_calls_;
   bool drain_answered_ = false;  // the peer sends no more calls
-  bool peer_draining_ = false;
+  DrainScope peer_drain_ = DrainScope::kNone;
   bool drain_notice_due_ = false;  // calls to our own node have begun since Drain
   bool answer_due_ = false;        // our answer to its drain has to wait until our calls have left
   RateLimit broken_streams_;

@@ -56,7 +56,7 @@ absl::Status Session::CheckOutgoing(Lane::Kind kind, uint16_t handler, size_t pa
   if (ended_ || failed_) {
     return DisconnectedError("the connection has ended", Delivery::kNotSent);
   }
-  if (peer_draining_) return PeerDrainingError();
+  if (peer_draining()) return PeerDrainingError();
   if (handler == 0) {
     return WithDelivery(
         absl::InvalidArgumentError(absl::StrCat("handler id must be 1 to ", HandlerId::kMax)),
@@ -327,7 +327,8 @@ bool Session::AdmitInbound(const Message& message, const HandlerEntry& entry) {
     counters_.Count(Drop::kDuplicateMux);
     return false;
   }
-  if (draining_ && !AdmitWhileDraining(message)) return false;
+  const bool drains = draining_ || (program_draining_ && !entry.id.of_library());
+  if (drains && !AdmitWhileDraining(message)) return false;
   if (serving_.size() >= MaxInflight(static_cast<Priority>(fields_.priority))) {
     counters_.Count(Drop::kInflightLimitIn);
     SendMuxConnectError(message, absl::ResourceExhaustedError(
@@ -509,7 +510,8 @@ ServerMux* Session::AddServer(const Message& message, const HandlerEntry& entry)
 
 void Session::RemoveServer(ServerMux* mux) {
   GiveUpPayload(reassembly_.Find({mux->id, true}));
-  if (draining_ && !ended_) counters_.drained.Add(1);
+  const bool awaited = !program_calls_.empty() && program_calls_.erase(mux->id) != 0;
+  if ((draining_ || awaited) && !ended_) counters_.drained.Add(1);
   wheel_.Clear(&mux->timer);
   if (mux->lingers) StopLingering(mux);
   held_bytes_ -= mux->held_bytes;

@@ -1,17 +1,24 @@
 // Session: draining, at both ends.
+#include <utility>
+
 #include "grid/mux/session.h"
 #include "handlers/delivery.h"
 
 namespace grid {
-namespace {
-
-// What Seq says in a Disconnect that ends nothing.
-constexpr uint32_t kDrainBegins = 0;
-constexpr uint32_t kDrainAnswered = 1;
-
-}  // namespace
 
 // --- We drain ---
+
+void Session::DrainProgram() {
+  if (draining_ || ended_ || std::exchange(program_draining_, true)) return;
+  for (const uint64_t id : serving_.Ids()) {
+    if (!serving_.Find(id)->entry->id.of_library()) program_calls_.insert(id);
+  }
+  if (config_.extensions.goaway != 0 && !config_.to_self) {
+    Message notice{.seq = kProgramDrains, .op = Op::kDisconnect};
+    Push(notice);
+  }
+  NotifyOfDrain();
+}
 
 void Session::Drain(TimePoint deadline, TimePoint now) {
   if (draining_ || ended_) return;
@@ -29,11 +36,11 @@ void Session::Drain(TimePoint deadline, TimePoint now) {
 
 void Session::NotifyOfDrain() {
   drain_notice_due_ = false;
-  if (config_.to_self) NotifyCallersOfDrain();
+  if (config_.to_self) NotifyCallersOfDrain(draining_ ? DrainScope::kAll : DrainScope::kProgram);
   // By id, because a handler that is notified may end, and others with it.
   for (const uint64_t id : serving_.Ids()) {
     ServerMux* mux = serving_.Find(id);
-    if (mux == nullptr || mux->cancelled) continue;
+    if (mux == nullptr || mux->cancelled || (!draining_ && mux->entry->id.of_library())) continue;
     if (mux->stream == nullptr) {
       host_.OnRequestDraining(mux->running);
     } else if (!mux->stream->over && !mux->stream->finishing) {
@@ -63,19 +70,23 @@ void Session::OnDisconnect(const Message& message) {
     drain_answered_ = true;
     return;
   }
-  if (message.seq != kDrainBegins || peer_draining_) return counters_.Count(Drop::kUnexpectedOp);
-  peer_draining_ = true;
+  const DrainScope scope = message.seq == kDrainBegins     ? DrainScope::kAll
+                           : message.seq == kProgramDrains ? DrainScope::kProgram
+                                                           : DrainScope::kNone;
+  if (scope <= peer_drain_) return counters_.Count(Drop::kUnexpectedOp);
+  peer_drain_ = scope;
   counters_.peer_draining.Set(1);
-  answer_due_ = true;
-  AnswerDrain();
-  host_.OnPeerDraining();
-  NotifyCallersOfDrain();
+  answer_due_ = scope == DrainScope::kAll;
+  if (answer_due_) AnswerDrain();
+  host_.OnPeerDraining(scope);
+  NotifyCallersOfDrain(scope);
 }
 
-void Session::NotifyCallersOfDrain() {
+void Session::NotifyCallersOfDrain(DrainScope scope) {
   std::vector<uint64_t> ids;
   calls_.ForEach([&](const ClientMux& mux) {
-    if (mux.stream != nullptr) ids.push_back(mux.id);
+    if (mux.stream != nullptr && (scope == DrainScope::kAll || !mux.stream->of_library))
+      ids.push_back(mux.id);
   });
   for (const uint64_t id : ids) {
     StreamMux* mux = FindStream(id, StreamMux::Side::kCaller);

@@ -29,7 +29,7 @@ absl::StatusCode CodeOf(Drop why) {
 
 OutputQueue::Ticket Session::Schedule(const Message& message, Priority priority,
                                       PayloadRef payload) {
-  if (message.op == Op::kDisconnect && message.seq != 0) {
+  if (message.op == Op::kDisconnect && message.seq == kDrainAnswered) {
     // The answer to a drain: behind every call that we have made.
     output_.PushLast(message);
     return {};

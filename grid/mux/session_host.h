@@ -81,6 +81,9 @@ struct RunningRequest {
   ServerMux* mux = nullptr;  // the session's
 };
 
+// The handlers that take no new calls.
+enum class DrainScope : uint8_t { kNone, kProgram, kAll };
+
 class SessionHost {
  public:
   // The outcome of a call that Session::StartCall has begun: one of these two is called, once,
@@ -106,8 +109,8 @@ class SessionHost {
 
   // We have begun to drain: the request goes on. It may be repeated.
   virtual void OnRequestDraining(RunningRequest*) {}
-  // The peer has begun to drain: it takes no new calls. At most once.
-  virtual void OnPeerDraining() {}
+  // The peer has begun to drain. At most once for each scope.
+  virtual void OnPeerDraining(DrainScope) {}
 
   // Runs the handler of a stream, which must end in Session::Finish. Null: no memory to run it.
   virtual StreamSink* OnStream(const HandlerEntry& entry, const InboundStream& stream) = 0;

@@ -55,6 +55,7 @@ absl::StatusOr<StreamMux*> Session::OpenStream(const StreamArgs& args, StreamSin
   mux->next_send = 1;
   mux->next_receive = 0;
   mux->priority = args.priority;
+  mux->of_library = args.of_library;
   mux->in_capacity = args.has_input ? std::max(1u, args.in_capacity) : 0;
   mux->sent_eof = !args.has_input;
   StartStreamTimers(mux);

@@ -66,6 +66,7 @@ struct StreamMux {
   Side side = Side::kCaller;
   Priority priority = Priority::kDefault;  // of what we send
   bool acked = false;                      // caller's end: AckMux has come
+  bool of_library = false;                 // caller's end: HandlerId::of_library
   bool sent_eof = false;                   // caller's end: nothing more to send
   bool received_eof = false;               // handler's end: the caller sends nothing more
   bool wants_credit = false;               // Send returned kNoCredit: OnSendable is due

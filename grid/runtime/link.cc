@@ -243,6 +243,7 @@ void Link::Settle() {
   // No write is left whose end would release them.
   if (!held_.empty() && unwritten != 0 && !writing_) PostEvent();
   ArmTimer();
+  if (program_calls_ != nullptr && session_.ProgramDrained()) program_calls_.reset();
   if (!drained_ && session_.Drained()) {
     drained_ = true;
     owner_->OnLinkDrained(*this);
@@ -322,6 +323,13 @@ void Link::Drain(TimePoint deadline) {
   session_.Drain(deadline, Now());
 }
 
+void Link::DrainProgram(Activity calls) {
+  if (down_) return;
+  Event event(*this);
+  if (calls != nullptr) program_calls_ = std::move(calls);
+  session_.DrainProgram();
+}
+
 void Link::AwaitDrained() {
   drained_ = false;
   Changed();
@@ -335,7 +343,7 @@ void Link::EndStreamsUnless(absl::FunctionRef<absl::Status(const CallRoute&)> ch
       [&](StreamSink* sink) { static_cast<StreamEnd*>(sink)->EndUnless(session_, check); });
 }
 
-void Link::OnPeerDraining() { owner_->OnPeerDraining(*this); }
+void Link::OnPeerDraining(DrainScope scope) { owner_->OnPeerDraining(*this, scope); }
 
 void Link::OnSessionEnd(SessionEnd why, std::string_view detail) {
   session_end_ = why;
@@ -425,6 +433,7 @@ void Link::Down(const absl::Status& status, std::string_view cause) {
   Hold();
   // The state first, so that whatever the completions start finds a link that is down.
   down_ = true;
+  program_calls_.reset();
   timer_->Clear();
   stall_timer_->Clear();
   // The transport tells no end of an event any more.

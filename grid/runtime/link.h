@@ -60,7 +60,7 @@ class LinkOwner {
   // After Drain: no call of the peer's runs any more, and every answer has been written.
   virtual void OnLinkDrained(Link& link) = 0;
   // The peer drains: it refuses new calls.
-  virtual void OnPeerDraining(Link& link) = 0;
+  virtual void OnPeerDraining(Link& link, DrainScope scope) = 0;
 
  protected:
   ~LinkOwner() = default;
@@ -106,6 +106,8 @@ class Link final : public std::enable_shared_from_this<Link>,
 
   // Refuses new calls of the peer, and tells it and the handlers so. Idempotent.
   void Drain(TimePoint deadline);
+  // As Session::DrainProgram. Holds `calls` until the calls of the program's handlers have ended.
+  void DrainProgram(Activity calls);
   // After Drain: calls OnLinkDrained once more, as soon as that holds.
   void AwaitDrained();
   // Ends each served stream for whose route `check` returns an error, with that error.
@@ -186,7 +188,7 @@ class Link final : public std::enable_shared_from_this<Link>,
                   RunningRequest** running) override;
   void OnRequestCancelled(RunningRequest* running, const absl::Status& why) override;
   void OnRequestDraining(RunningRequest* running) override;
-  void OnPeerDraining() override;
+  void OnPeerDraining(DrainScope scope) override;
   StreamSink* OnStream(const HandlerEntry& entry, const InboundStream& stream) override;
   void OnSessionEnd(SessionEnd why, std::string_view detail) override;
 
@@ -238,6 +240,7 @@ class Link final : public std::enable_shared_from_this<Link>,
   const bool has_interceptors_;
   const std::shared_ptr<LinkOwner> owner_;
   Activity activity_;
+  Activity program_calls_;
   std::shared_ptr<Link> self_;  // from Start until the transport is closed
 
   SessionCounters counters_;

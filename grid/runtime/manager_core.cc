@@ -543,7 +543,7 @@ ManagerStats ManagerCore::Stats() const {
     peers = AllPeers();
     stats.total = stats.former_clients = clients_gone_;
     stats.clients = clients_;
-    stats.draining = drain_deadline_.has_value() ? 1 : 0;
+    stats.draining = program_calls_ == nullptr ? 1 : 0;
     stats.accepted = accepted_;
     stats.refused = refused_;
     for (const auto& gate : gates_) {

@@ -78,6 +78,11 @@ class ManagerCore final : public std::enable_shared_from_this<ManagerCore> {
   // Stops, then calls `stopped` on the thread that ends last; inside this call when nothing runs.
   void StopAsync(absl::AnyInvocable<void()> stopped);
   void Drain(std::chrono::milliseconds limit, absl::AnyInvocable<void()> stopped);
+  // The first step of a node's stop: drains the program's handlers, while the library's own go on
+  // serving. The result expires when the calls that were running have ended.
+  std::weak_ptr<void> DrainProgram();
+  // A share in that result, for a call that no handler serves. Null once any drain has begun.
+  Activity program_calls() const;
   // After Drain: when the drain ends at the latest.
   std::optional<TimePoint> drain_deadline() const;
   bool draining() const { return draining_.load(std::memory_order_acquire); }
@@ -262,6 +267,7 @@ class ManagerCore final : public std::enable_shared_from_this<ManagerCore> {
   std::weak_ptr<void> shares_ ABSL_GUARDED_BY(mutex_);
   Activity serving_ ABSL_GUARDED_BY(mutex_);  // our own share: given up by Drain
   std::weak_ptr<void> serving_shares_ ABSL_GUARDED_BY(mutex_);
+  Activity program_calls_ ABSL_GUARDED_BY(mutex_) = MakeActivity([] {});
   std::optional<TimePoint> drain_deadline_ ABSL_GUARDED_BY(mutex_);
   std::vector<absl::AnyInvocable<void()>> on_stopped_ ABSL_GUARDED_BY(mutex_);
   PeerMap peers_ ABSL_GUARDED_BY(mutex_);

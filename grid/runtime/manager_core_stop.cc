@@ -34,6 +34,7 @@ void ManagerCore::Drain(std::chrono::milliseconds limit, absl::AnyInvocable<void
       stopped = nullptr;
       if (drain_deadline_.has_value()) return;
       drain_deadline_ = deadline;
+      program_calls_.reset();
       draining_.store(true, std::memory_order_release);
       activity = activity_;
       serving = std::move(serving_);
@@ -49,7 +50,25 @@ void ManagerCore::Drain(std::chrono::milliseconds limit, absl::AnyInvocable<void
     loop->Post(
         [self = shared_from_this(), activity, deadline] { self->StartDrainTimer(deadline); });
   });
-  for (const auto& peer : peers) peer->Drain(deadline);
+  for (const auto& peer : peers) peer->PostToLink([deadline](Link& link) { link.Drain(deadline); });
+}
+
+std::weak_ptr<void> ManagerCore::DrainProgram() {
+  PeerList peers;
+  Activity calls;
+  {
+    std::lock_guard lock(mutex_);
+    calls.swap(program_calls_);
+    if (phase_ == Phase::kRunning) peers = AllPeers();
+  }
+  for (const auto& peer : peers)
+    peer->PostToLink([calls](Link& link) { link.DrainProgram(calls); });
+  return calls;
+}
+
+Activity ManagerCore::program_calls() const {
+  std::lock_guard lock(mutex_);
+  return program_calls_;
 }
 
 void ManagerCore::StartDrainTimer(TimePoint deadline) {

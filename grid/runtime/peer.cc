@@ -264,7 +264,7 @@ void Peer::Install(Established established) {
       has_identity_ = origin_.number != 0;
       if (kind_ == Kind::kMember && origin_.remote == host_) name_confirmed_ = true;
       connected_at_ = now;
-      peer_draining_ = false;
+      peer_drain_ = DrainScope::kNone;
       state_ = ConnectionState::kConnected;
       last_error_.clear();
       dial_error_ = absl::OkStatus();
@@ -290,6 +290,7 @@ void Peer::Install(Established established) {
   link->Start(std::move(established.first), writing);
   for (Waiter& waiter : waiting) waiter.ready(link);
   if (const auto deadline = core_->drain_deadline()) link->Drain(*deadline);
+  if (core_->program_calls() == nullptr) link->DrainProgram(nullptr);
   link->Changed();
   // Files may have changed during the handshake.
   if (core_->watches_credentials()) ApplyRevocations();
@@ -312,7 +313,7 @@ void Peer::OnLinkDown(Link& link, const absl::Status& why, std::string_view caus
     keep = std::move(link_);
     link_ = nullptr;
     serving = std::move(serving_);
-    drained = std::exchange(peer_draining_, false);
+    drained = std::exchange(peer_drain_, DrainScope::kNone) == DrainScope::kAll;
     AddCounters(link.counters(), &totals_);
     Count(cause);
     // The end that accepts presents no token, so a reverse dial would let a revoked peer in again.
@@ -344,14 +345,15 @@ void Peer::OnLinkDown(Link& link, const absl::Status& why, std::string_view caus
   home_.loop().Post([self = shared_from_this(), worked] { self->Connect(worked); });
 }
 
-void Peer::Drain(TimePoint deadline) {
+void Peer::PostToLink(absl::AnyInvocable<void(Link&)> use) {
   std::shared_ptr<Link> link;
   {
     std::lock_guard lock(mutex_);
     link = link_;
   }
   if (link == nullptr) return;
-  link->loop().Post([link, deadline, activity = core_->activity()] { link->Drain(deadline); });
+  link->loop().Post(
+      [link, use = std::move(use), activity = core_->activity()]() mutable { use(*link); });
 }
 
 void Peer::HoldUntilIdle(const Activity& serving) {
@@ -376,11 +378,11 @@ void Peer::OnLinkDrained(Link& link) {
   if (link_.get() == &link) serving = std::move(serving_);
 }
 
-void Peer::OnPeerDraining(Link& link) {
+void Peer::OnPeerDraining(Link& link, DrainScope scope) {
   {
     std::lock_guard lock(mutex_);
     if (link_.get() != &link) return;
-    peer_draining_ = true;
+    if (std::exchange(peer_drain_, scope) != DrainScope::kNone) return;
     link_loop_.store(nullptr, std::memory_order_release);
   }
   core_->Log(guest() ? LogLevel::kDebug : LogLevel::kInfo,
@@ -465,7 +467,8 @@ ConnectionState Peer::state() const {
 
 bool Peer::TakesCalls() const {
   std::lock_guard lock(mutex_);
-  return state_ != ConnectionState::kShutdown && (Usable() != nullptr || Waits(false));
+  return state_ != ConnectionState::kShutdown &&
+         (Usable(/*of_library=*/false) != nullptr || Waits(false));
 }
 
 absl::Status Peer::dial_error() const {

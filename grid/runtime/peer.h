@@ -145,8 +145,8 @@ class Peer final : public LinkOwner, public std::enable_shared_from_this<Peer> {
   void EndRelay(Activity activity);
   // The same for a client whose place another Peer has taken.
   void Replace(Activity activity);
-  // Drains the connection, if there is one. Later connections ask the core. Any thread.
-  void Drain(TimePoint deadline);
+  // Calls `use` on the thread of the connection, if there is one. Any thread.
+  void PostToLink(absl::AnyInvocable<void(Link&)> use);
   // For our own node, after Drain: holds `serving` until no call to it is left.
   void HoldUntilIdle(const Activity& serving);
 
@@ -243,7 +243,7 @@ class Peer final : public LinkOwner, public std::enable_shared_from_this<Peer> {
 
   void OnLinkDown(Link& link, const absl::Status& why, std::string_view cause) override;
   void OnLinkDrained(Link& link) override;
-  void OnPeerDraining(Link& link) override;
+  void OnPeerDraining(Link& link, DrainScope scope) override;
   // `worked`: the connection before was a good one, so there is no pause.
   void Connect(bool worked);
   bool YieldsToLink(const InstanceId& instance, const Origin& origin) const
@@ -271,7 +271,7 @@ class Peer final : public LinkOwner, public std::enable_shared_from_this<Peer> {
   // While our own node drains, it takes only the nested calls of running ones.
   absl::Status CheckOwnDrain(HandlerId handler, const SubrouteId* subroute, ParentCall parent);
   absl::Status DrainingError() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
-  absl::StatusOr<uint64_t> Wait(TimePoint deadline, Ready ready);
+  absl::StatusOr<uint64_t> Wait(bool of_library, TimePoint deadline, Ready ready);
   absl::StatusOr<uint64_t> AddWaiter(TimePoint deadline, Waiter waiter)
       ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   void WatchDeadlines();
@@ -282,9 +282,11 @@ class Peer final : public LinkOwner, public std::enable_shared_from_this<Peer> {
   void Count(std::string_view drop) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_) {
     ++totals_.drops[std::string(drop)];
   }
-  // The connection that takes new calls.
-  std::shared_ptr<Link> Usable() const ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_) {
-    return peer_draining_ ? nullptr : link_ != nullptr ? link_ : shared_link_;
+  // The connection that takes new calls to the library's handlers, or to the program's.
+  std::shared_ptr<Link> Usable(bool of_library) const ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_) {
+    if (peer_drain_ == DrainScope::kAll) return nullptr;
+    if (peer_drain_ == DrainScope::kProgram && !of_library) return nullptr;
+    return link_ != nullptr ? link_ : shared_link_;
   }
   // The error of a call that does not wait. Counts the call if the peer drains.
   absl::Status NotConnected() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
@@ -324,10 +326,10 @@ class Peer final : public LinkOwner, public std::enable_shared_from_this<Peer> {
   std::optional<bool> has_identity_ ABSL_GUARDED_BY(mutex_);
   std::shared_ptr<Link> shared_link_ ABSL_GUARDED_BY(mutex_);         // of another Peer
   std::vector<std::weak_ptr<Peer>> aliases_ ABSL_GUARDED_BY(mutex_);  // they share link_
-  Activity serving_ ABSL_GUARDED_BY(mutex_);            // of link_, until our drain is over
-  Proof proof_ ABSL_GUARDED_BY(mutex_);                 // of link_
-  bool renewing_ ABSL_GUARDED_BY(mutex_) = false;       // the first attempt has not ended
-  bool peer_draining_ ABSL_GUARDED_BY(mutex_) = false;  // link_'s peer drains
+  Activity serving_ ABSL_GUARDED_BY(mutex_);       // of link_, until our drain is over
+  Proof proof_ ABSL_GUARDED_BY(mutex_);            // of link_
+  bool renewing_ ABSL_GUARDED_BY(mutex_) = false;  // the first attempt has not ended
+  DrainScope peer_drain_ ABSL_GUARDED_BY(mutex_) = DrainScope::kNone;  // of link_'s peer
   WaitingLine<Waiter> waiters_ ABSL_GUARDED_BY(mutex_);
   std::string last_error_ ABSL_GUARDED_BY(mutex_);
   absl::Status dial_error_ ABSL_GUARDED_BY(mutex_);

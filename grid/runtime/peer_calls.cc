@@ -13,6 +13,7 @@
 #include "grid/runtime/routed_request.h"
 #include "handlers/delivery.h"
 #include "handlers/internal/nested_call.h"
+#include "handlers/internal/reserved_ids.h"
 #include "handlers/recycling_new.h"
 
 namespace grid::internal {
@@ -251,11 +252,12 @@ void Peer::SendFromElsewhere(const CallArgs& args, const RequestOptions& options
                              const std::shared_ptr<CallCancellation>& cancellation) {
   const auto fail = [&](const absl::Status& why) { FailLater(home_, std::move(completion), why); };
   const PayloadRef payload = args.payload;
+  const bool of_library = reserved::Contains(HandlerId(args.handler));
   std::shared_ptr<Link> link;
   absl::Status none;
   {
     std::lock_guard lock(mutex_);
-    link = Usable();
+    link = Usable(of_library);
     if (link == nullptr && !Waits(options.wait_for_ready)) none = NotConnected();
   }
   if (!none.ok()) {
@@ -287,7 +289,7 @@ void Peer::SendFromElsewhere(const CallArgs& args, const RequestOptions& options
   }
   auto shared = std::shared_ptr<CallTask>(std::move(call));
   const auto number =
-      Wait(args.deadline,
+      Wait(of_library, args.deadline,
            [shared, self = shared_from_this()](absl::StatusOr<std::shared_ptr<Link>> ready) {
              if (!ready.ok()) return shared->Fail(*self, ready.status());
              if (shared->cancellation() != nullptr) shared->cancellation()->GoesBy(**ready);
@@ -345,7 +347,7 @@ absl::StatusOr<Stream> Peer::OpenStream(HandlerId handler, const SubrouteId* sub
   absl::Status none;
   {
     std::lock_guard lock(mutex_);
-    link = Usable();
+    link = Usable(reserved::Contains(handler));
     if (link == nullptr && !Waits(options.wait_for_ready)) none = NotConnected();
   }
   const auto unsent = [&](const absl::Status& why) {
@@ -368,10 +370,11 @@ absl::StatusOr<Stream> Peer::OpenStream(HandlerId handler, const SubrouteId* sub
   if (!is_self()) end->set_waits_for_connection();
   auto shared = std::shared_ptr<OpenTask>(std::move(open));
   const auto number =
-      Wait(until, [shared, self = shared_from_this()](absl::StatusOr<std::shared_ptr<Link>> ready) {
-        if (!ready.ok()) return shared->Fail(*self, ready.status());
-        shared->Run(**ready);
-      });
+      Wait(reserved::Contains(handler), until,
+           [shared, self = shared_from_this()](absl::StatusOr<std::shared_ptr<Link>> ready) {
+             if (!ready.ok()) return shared->Fail(*self, ready.status());
+             shared->Run(**ready);
+           });
   if (!number.ok()) return unsent(number.status());
   return Stream(std::move(end));
 }

@@ -26,7 +26,7 @@ absl::Status Peer::NotConnected() {
   if (state_ == ConnectionState::kShutdown) {
     return WithDelivery(shutdown_why_, Delivery::kNotSent);
   }
-  if (peer_draining_) return DrainingError();
+  if (peer_drain_ != DrainScope::kNone) return DrainingError();
   return DisconnectedError(last_error_.empty()
                                ? absl::StrCat("not connected to ", host_)
                                : absl::StrCat("not connected to ", host_, ": ", last_error_),
@@ -54,12 +54,12 @@ TimePoint DeadlineAfter(TimePoint now, std::chrono::milliseconds timeout) {
 }
 
 // Returns the waiter's number; 0 when `ready` is on its way already.
-absl::StatusOr<uint64_t> Peer::Wait(TimePoint deadline, Ready ready) {
+absl::StatusOr<uint64_t> Peer::Wait(bool of_library, TimePoint deadline, Ready ready) {
   absl::StatusOr<uint64_t> number;
   {
     std::lock_guard lock(mutex_);
     if (state_ == ConnectionState::kShutdown) return NotConnected();
-    if (const auto link = Usable(); link != nullptr) {
+    if (const auto link = Usable(of_library); link != nullptr) {
       // Connected since the caller looked. Posted with the lock held: as long as the link is ours,
       // its loop runs what it is given.
       link->loop().Post([link, ready = std::move(ready)]() mutable {
@@ -150,7 +150,7 @@ void Peer::StartWaitConnected(std::chrono::milliseconds timeout, WriteHandler ha
   if (Inherited()) return CompleteLater(home_, handler.With(InheritedError()));
   {
     std::lock_guard lock(mutex_);
-    if (Usable() != nullptr) {
+    if (Usable(/*of_library=*/true) != nullptr) {
       return CompleteLater(home_, handler.With(absl::OkStatus()));
     }
   }
@@ -163,7 +163,7 @@ void Peer::StartWaitConnected(std::chrono::milliseconds timeout, WriteHandler ha
     });
   }
   auto shared = std::make_shared<WriteHandler>(std::move(handler));
-  const auto waiting = Wait(DeadlineAfter(core_->clock()->Now(), timeout),
+  const auto waiting = Wait(/*of_library=*/true, DeadlineAfter(core_->clock()->Now(), timeout),
                             [shared, home = home_](absl::StatusOr<std::shared_ptr<Link>> link) {
                               CompleteLater(home, shared->With(link.status()));
                             });

@@ -107,7 +107,8 @@ void StreamEnd::Open(const std::shared_ptr<Link>& link, const OutgoingStream& ou
        .priority = out.priority,
        .compressed = out.compressed.tried() ? out.compressed : initial.compressed,
        .meta = out.meta.view(),
-       .fingerprint = out.handler.fingerprint()},
+       .fingerprint = out.handler.fingerprint(),
+       .of_library = out.handler.of_library()},
       this, link->Now());
   if (!mux.ok()) {
     const std::shared_ptr<StreamEnd> keep = shared_from_this();
