@@ -28,7 +28,7 @@
 #include "grid/node/node_files.h"
 #include "grid/node/node_parts.h"
 #include "grid/node/offered_handlers.h"
-#include "grid/runtime/activity.h"
+#include "grid/node/orderly_stop.h"
 #include "grid/runtime/audit_log.h"
 #include "grid/runtime/manager_core.h"
 #include "grid/runtime/process_mark.h"
@@ -112,13 +112,9 @@ struct Node::Inside {
   // begins once the port is ours: a program that is started twice by mistake must not take the
   // names of the first.
   internal::IoThread thread{internal::IoThread::Begin::kLater};
-  std::vector<internal::WantedName> names = {};  // to hold once it has started
-  std::mutex changes_mutex = {};                 // one change of members or kinds at a time
-  std::vector<std::string> members = {};         // of the last SetMembers, or of the options
-  // The calls to actors that this node makes for HTTP clients hold shares of `forwarding`.
-  std::promise<void> forwarded = {};
-  Activity forwarding = MakeActivity([this] { forwarded.set_value(); });
-  const std::weak_ptr<void> forwarding_shares = forwarding;
+  std::vector<internal::WantedName> names = {};     // to hold once it has started
+  std::mutex changes_mutex = {};                    // one change of members or kinds at a time
+  std::vector<std::string> members = {};            // of the last SetMembers, or of the options
   std::unique_ptr<internal::NodeParts> parts = {};  // null before Start, and without names
 };
 
@@ -297,23 +293,13 @@ absl::Status Node::Stop() {
   if (std::lock_guard lock(inside_->changes_mutex); inside_->stopped.exchange(true)) {
     return absl::OkStatus();
   }
-  const auto end = steady_clock::now() + inside_->options.drain_timeout;
-  // Those calls end with the actor system, so they get the first half of the time.
-  inside_->forwarding.reset();
-  inside_->forwarded.get_future().wait_for(inside_->options.drain_timeout / 2);
-  // Other members stop finding this one, calls in flight are served, and then everything is closed.
-  absl::Status status = inside_->parts != nullptr ? Leave() : absl::OkStatus();
-  std::promise<void> drained;
-  manager_->Drain(LeftUntil(end), [&drained] { drained.set_value(); });
-  drained.get_future().wait();
+  absl::Status status = internal::StopInOrder(
+      *manager_, inside_->started ? inside_->parts.get() : nullptr, inside_->options.drain_timeout,
+      *RealClock(), [](std::future<absl::Status>& step, Duration limit) {
+        return step.wait_for(limit) == std::future_status::ready;
+      });
   manager_->Stop();
   return status;
-}
-
-absl::Status Node::Leave() {
-  return inside_->parts->Leave([](std::future<absl::Status>& step, Duration limit) {
-    return step.wait_for(limit) == std::future_status::ready;
-  });
 }
 
 absl::Status Node::SetMembers(std::vector<std::string> members, std::vector<std::string> voters) {
@@ -395,10 +381,6 @@ bool Node::HasDirectory() const { return inside_->started && inside_->HasParts()
 
 const KindTable* internal::HostedKindsOf(const Node& node) {
   return node.HasDirectory() ? &node.inside_->parts->kinds().kinds() : nullptr;
-}
-
-std::shared_ptr<void> internal::BeginForwarding(const Node& node) {
-  return node.inside_->stopped ? nullptr : node.inside_->forwarding_shares.lock();
 }
 
 Directory& Node::directory() const { return inside_->parts->directory(); }

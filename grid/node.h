@@ -49,8 +49,6 @@ class Node;
 namespace internal {
 // The kinds that a running node hosts; null if it has no directory. Valid as long as the node.
 const KindTable* HostedKindsOf(const Node& node);
-// Stop keeps the actor system running for a while as long as the result lives. Null once Stop has begun.
-std::shared_ptr<void> BeginForwarding(const Node& node);
 }  // namespace internal
 
 class Node {
@@ -108,9 +106,10 @@ class Node {
   // kInvalidArgument names the invalid option. After an error the node can only be destroyed.
   absl::Status Start();
 
-  // Refuses new work, lets calls and actors finish for up to NodeOptions::drain_timeout, releases
-  // the node's names and closes the connections. kDeadlineExceeded names the actors that were
-  // killed. A stopped node can't be started again. Idempotent.
+  // Refuses new work. Lets calls, actors and the messages that they send finish for up to
+  // NodeOptions::drain_timeout. Then releases the node's names and closes the connections, which adds
+  // 2 s at most. kDeadlineExceeded names the actors that were killed, and kDataLoss says that
+  // acknowledged messages were lost. A stopped node can't be started again. Idempotent.
   absl::Status Stop();
 
   // Begins to host the kinds that were added since Start, and returns the errors of those calls. They
@@ -181,7 +180,6 @@ class Node {
  private:
   struct Inside;
   friend absl::Status Serve(Node& node);
-  friend std::shared_ptr<void> internal::BeginForwarding(const Node& node);
   friend const KindTable* internal::HostedKindsOf(const Node& node);
 
   void Host(std::string_view path, Activation activation, Kind::Factory factory,
@@ -193,7 +191,6 @@ class Node {
   absl::Status Open();
   absl::Status Join();
   absl::Status KeepRunning();
-  absl::Status Leave();
 
   std::unique_ptr<Inside> inside_;
   std::unique_ptr<Manager> manager_;  // never null

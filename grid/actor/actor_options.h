@@ -78,6 +78,8 @@ struct ActorOptions {
 // Separated by commas; an entry that contains a comma is in double quotes.
 inline constexpr char kTrustedCallers[] = "trusted-callers";
 inline constexpr char kDraining[] = "draining";  // "true": Recipients skip the actor
+// Beside kDraining: the actor's member stops, and its own Recipients still select the actor.
+inline constexpr char kMemberStops[] = "member-stops";
 // The name is never used again, so any orderly end of the actor unsubscribes it from its topic.
 inline constexpr char kSingleUseName[] = "single-use-name";
 

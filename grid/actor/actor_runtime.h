@@ -67,6 +67,7 @@ struct ActorRuntime {
   std::function<void(StopMode)> stop_self = nullptr;
   Totals<ActorStats> counters;
   LetterLedger letters;
+  std::atomic<uint64_t> lost{0};  // messages that were dropped when no sender waited for them
 
  private:
   std::mutex end_mutex_;

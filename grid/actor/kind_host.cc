@@ -81,6 +81,7 @@ class KindHost::Core final : public std::enable_shared_from_this<Core> {
     return absl::OkStatus();
   }
   const std::string& self() const { return actors_->self(); }
+  bool Admits(const Caller& caller) const { return actors_->Admits(caller); }
   KindHostStats Stats() const {
     KindHostStats stats;
     totals_.AddTo(KindHostMetrics(), &stats);
@@ -263,7 +264,7 @@ absl::Status KindHost::Serve(Registrar& registrar) {
     const auto core = weak.lock();
     absl::StatusOr<StartArguments> arguments = internal::FromMessage(message);
     absl::Status refused = arguments.status();
-    if (core == nullptr)
+    if (core == nullptr || !core->Admits(context.caller()))
       refused = absl::UnavailableError("can't start actors: this member is shutting down");
     if (!refused.ok()) co_return Rejected(StartAnswer::kFailed, refused);
     const auto report = internal::InterceptInHandler(context, ActionOf(*arguments, core->kinds()),

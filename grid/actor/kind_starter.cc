@@ -446,11 +446,19 @@ absl::StatusOr<std::string> KindStarter::Core::Pick(Starting& operation) {
   }
   const std::shared_ptr<const MembershipView> view = members_.View();
   absl::StatusOr<std::string> member = Place(operation.placement, *view, query);
-  if (member.ok() || operation.tried.empty()) return member;
-  // Everybody has been tried: once more from the beginning.
-  operation.tried.clear();
-  query.tried.clear();
-  return Place(operation.placement, *view, query);
+  if (!member.ok() && !operation.tried.empty()) {
+    // All members have been tried, so begin again.
+    operation.tried.clear();
+    query.tried.clear();
+    member = Place(operation.placement, *view, query);
+  }
+  const Member* const self = view->Find(members_.self());
+  if (member.ok() || self == nullptr || self->Attribute(Member::kStopping) != "true") return member;
+  // The running work of a member that stops may need an actor that no other member can host.
+  MembershipView alone;
+  alone.members.emplace_back(*self).state = MemberState::kUp;
+  alone.members[0].attributes.erase(Member::kDraining);
+  return Place(operation.placement, alone, query).ok() ? self->name : member;
 }
 
 void KindStarter::Core::Attempt(const Operation& operation) {

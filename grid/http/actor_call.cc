@@ -105,9 +105,8 @@ absl::Status WithAdvice(const absl::Status& error) {
 asio::awaitable<absl::Status> CallActor(const HttpCall& call) {
   const absl::StatusOr<Name> actor = CheckActorCall(call);
   if (!actor.ok()) co_return actor.status();
-  const Activity forwarding =
-      call.core.draining() ? nullptr : BeginForwarding(*call.gateway.node());
-  if (forwarding == nullptr) {
+  const Activity share = call.core.program_calls();
+  if (share == nullptr) {
     co_return NotSent(absl::UnavailableError("draining: this host takes no new calls"));
   }
   CallPolicy policy;

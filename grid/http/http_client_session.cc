@@ -66,7 +66,7 @@ class HttpClientSession : public std::enable_shared_from_this<HttpClientSession>
       const absl::StatusOr<HttpRequest> header = co_await connection_.ReadHeader();
       // A drain waits until the response has been written, and not only for the handler.
       const Activity serving = core_->serving();
-      if (core_->draining()) connection_.EndAfterResponse();
+      if (core_->program_calls() == nullptr) connection_.EndAfterResponse();
       absl::Status status = Counted(header.status());
       if (header.ok()) status = co_await Serve(*header);
       if (!status.ok()) co_await connection_.Fail(status);

@@ -42,7 +42,9 @@ struct Member {
   // separated by commas, then a space and the placement.
   static constexpr char kPlacements[] = "placements";
   static constexpr char kDraining[] = "draining";  // "true": leaving
-  static constexpr char kZone[] = "zone";          // members of one zone are near each other
+  // Inside Node::Stop: "true" while it finishes its work, and "done" while it waits for others.
+  static constexpr char kStopping[] = "stopping";
+  static constexpr char kZone[] = "zone";  // members of one zone are near each other
 
   std::string name = {};  // in the mesh: its URL
   // Made of the member's start time and random bits, so it is greater after a restart. 0 if the

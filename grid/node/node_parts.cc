@@ -11,7 +11,6 @@
 #include "grid/loop/io_strand.h"
 #include "grid/node/cluster_discovery.h"
 #include "grid/node/cluster_service.h"
-#include "handlers/internal/status_in.h"
 
 namespace grid::internal {
 namespace {
@@ -298,32 +297,6 @@ absl::Status NodeParts::KeepRunning() {
     patrols_.push_back(*std::move(patrol));
   }
   return absl::OkStatus();
-}
-
-absl::Status NodeParts::Leave(Wait wait) const {
-  // How long each step waits for the directory. If that can't be reached, the other members find
-  // out when the lease has expired.
-  constexpr std::chrono::seconds kNotify{1};
-  const auto step = [&](auto begin, Duration limit) -> std::optional<absl::Status> {
-    const auto ended = std::make_shared<std::promise<absl::Status>>();
-    std::future<absl::Status> result = ended->get_future();
-    begin([ended](const auto& outcome) { ended->set_value(StatusIn(outcome)); });
-    return wait(result, limit) ? std::optional(result.get()) : std::nullopt;
-  };
-  const bool member = !options_.client;
-  if (member) step([&](auto done) { drain().Drain(done); }, kNotify);
-  for (const auto& patrol : patrols_) step([&](auto done) { patrol->Stop(done); }, kNotify);
-  const std::optional<absl::Status> stopped =
-      step([&](auto done) { actors().Stop(done); }, options_.drain_timeout + kNotify);
-  if (member) step([&](auto done) { members().Leave(done); }, kNotify);
-  // It ends by itself, after DirectoryOptions::stop.
-  step([&](auto done) { directory().Stop(done); }, std::chrono::hours(1));
-  if (names_.server != nullptr) {
-    step([&](auto done) { names_.server->Leave([done] { done(absl::OkStatus()); }); }, kNotify);
-  }
-  step([&](auto done) { discovery_->Leave([done] { done(absl::OkStatus()); }); }, kNotify);
-  return stopped.value_or(absl::DeadlineExceededError(
-      "actors did not stop in time: their names are released when the lease expires"));
 }
 
 void NodeParts::AddStats(NodeStats* stats) const {

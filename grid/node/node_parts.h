@@ -9,13 +9,11 @@
 #define GRID_GRID_NODE_NODE_PARTS_H_
 
 #include <boost/asio/io_context.hpp>
-#include <future>
 #include <memory>
 #include <set>
 #include <string>
 #include <vector>
 
-#include "absl/functional/function_ref.h"
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
 #include "grid/actor/actor_system.h"
@@ -56,13 +54,8 @@ class NodeParts {
   // Begins to keep the actors running whose kinds have an Activation::Count. Call it once the
   // manager has started.
   absl::Status KeepRunning();
-  // While the node runs; not at the same time as KeepRunning or Leave.
+  // While the node runs; not at the same time as KeepRunning or a stop.
   absl::Status AddKinds(const KindTable& added);
-
-  // Stops in good order: drains, stops the actors, releases the names and hands the directory over.
-  // `wait` returns whether a step has ended within the limit. See Node::Stop for the result.
-  using Wait = absl::FunctionRef<bool(std::future<absl::Status>& step, Duration limit)>;
-  absl::Status Leave(Wait wait) const;
 
   Directory& directory() const { return *names_.directory; }
   // Names are kept only while a majority of the members is there.
@@ -79,10 +72,13 @@ class NodeParts {
   std::string MissingSeeds() const;
   DirectoryReport ReportDirectory() const;
   ClusterMembership& members() const { return *members_; }
+  std::weak_ptr<ClusterMembership> weak_members() const { return members_; }
   ActorSystem& actors() const { return *actors_; }
   KindHost& kinds() const { return *kinds_; }
   KindStarter& starter() const { return *starter_; }
   MemberDrain& drain() const { return *drain_; }
+  const std::vector<std::unique_ptr<Patrol>>& supervisors() const { return patrols_; }
+  DirectoryServer* directory_server() const { return names_.server.get(); }  // may be null
 
   void AddStats(NodeStats* stats) const;
 

@@ -296,18 +296,9 @@ void Simulation::Stop(int node) {
   End(node);
 }
 
-// As Node::Stop does.
-absl::Status Simulation::RunStop(int node, grid::internal::NodeParts::Wait wait) {
-  const Clock& clock = *hosts_[Index(node)].clock;
-  const Duration limit = options_.node.drain_timeout;
-  const TimePoint end = clock.Now() + limit;
-  absl::Status status = parts(node).Leave(wait);
-  const auto drained = std::make_shared<std::promise<absl::Status>>();
-  std::future<absl::Status> step = drained->get_future();
-  cluster_->manager(node).Drain(std::chrono::ceil<std::chrono::milliseconds>(end - clock.Now()),
-                                [drained] { drained->set_value(absl::OkStatus()); });
-  wait(step, limit + std::chrono::seconds(1));
-  return status;
+absl::Status Simulation::RunStop(int node, grid::internal::WaitForStep wait) {
+  return grid::internal::StopInOrder(cluster_->manager(node), &parts(node),
+                                     options_.node.drain_timeout, *hosts_[Index(node)].clock, wait);
 }
 
 void Simulation::BeginStop(int node, Stopped stopped) {

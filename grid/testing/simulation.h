@@ -30,6 +30,7 @@
 #include "grid/directory/directory.h"
 #include "grid/membership/membership.h"
 #include "grid/node/node_parts.h"
+#include "grid/node/orderly_stop.h"
 #include "grid/node_options.h"
 #include "grid/testing/cluster.h"
 #include "grid/testing/host_clock.h"
@@ -151,7 +152,7 @@ class Simulation {
   void Setup(int node, Manager& manager);
   NodeOptions OptionsOf(int node) const;
   std::shared_ptr<LogSink> LogOf(int node) const;
-  absl::Status RunStop(int node, grid::internal::NodeParts::Wait wait);
+  absl::Status RunStop(int node, grid::internal::WaitForStep wait);
   // A node whose stop can take its next step, or -1.
   int NextDueStop() const;
   void ResumeStop(int node);

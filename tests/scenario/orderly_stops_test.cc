@@ -185,10 +185,12 @@ class StopsRun {
     const ActorFactory factory = [this, process, name] {
       return NewWorker(process, name, /*subscription=*/true);
     };
-    simulation_.actors(node).Start(*Name::Parse(name), factory, {.holding = Holding::kShared},
-                                   [process](const absl::StatusOr<ActorHandle>& handle) {
-                                     process->subscribes = handle.ok();
-                                   });
+    simulation_.actors(node).Start(
+        *Name::Parse(name), factory,
+        {.holding = Holding::kShared, .attributes = {{kSingleUseName, "true"}}},
+        [process](const absl::StatusOr<ActorHandle>& handle) {
+          process->subscribes = handle.ok();
+        });
   }
 
   // --- Handlers ---

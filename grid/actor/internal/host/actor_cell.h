@@ -57,6 +57,7 @@ class ActorCell final : public ResidentBox {
   bool RunsHere() const override { return strand_.running_in_this_thread(); }
 
   std::optional<TimePoint> IdleSince() override;
+  bool IsBusyWith(TimePoint arrived) override;
 
   const ActorOptions& options() const { return options_; }
   const boost::asio::strand<boost::asio::io_context::executor_type>& executor() const {
@@ -144,6 +145,8 @@ class ActorCell final : public ResidentBox {
   const ActorOptions options_;
   const boost::asio::strand<boost::asio::io_context::executor_type> strand_;
   std::atomic<Stopping> stopping_{Stopping::kNo};  // changed with the lock
+
+  std::atomic<TimePoint> begun_through_{};  // the messages that arrived before this have begun
 
   // Only for prefetching, so they may be out of date.
   std::atomic<const void*> last_actor_{nullptr}, last_behaviour_{nullptr};

@@ -44,6 +44,9 @@ class ActorHost {
   // False if the actor is here, and `caller` is not among its ActorOptions::trusted_callers.
   virtual bool Trusts(const Name&, uint64_t /*epoch*/, const Caller&) const { return true; }
 
+  // False if this member stops, and takes no more work from that node.
+  virtual bool Admits(const Caller&) const { return true; }
+
   // The actors of this process below `path`.
   virtual std::vector<LocalActor> ActorsUnder(const Path& /*path*/) const { return {}; }
   // Whether the caller is on one of the threads that run actors.

@@ -127,6 +127,7 @@ const Actor::Behaviour* ActorCell::Examine(Letter& letter, const TurnClock& time
   const TimePoint now = std::max(time.now(), letter.arrived);
   if (RefuseLate(letter, now)) return nullptr;
   used_ = now;
+  begun_through_.store(letter.arrived, std::memory_order_relaxed);
   const Actor::Behaviour* const behaviour = actor_->Find(letter.type());
   if (behaviour == nullptr) {
     Count(runtime_->counters[&ActorStats::unknown_type]);
@@ -190,6 +191,12 @@ std::optional<TimePoint> ActorCell::IdleSince() {
   return idle_since_;
 }
 
+bool ActorCell::IsBusyWith(TimePoint arrived) {
+  std::lock_guard lock(mutex_);
+  if (stopping() != Stopping::kNo) return !stopped_;
+  return (looking_ || idle_since_ == TimePoint::max()) && begun_through_.load() <= arrived;
+}
+
 bool ActorCell::RunDueTimer(TimePoint now) {
   if (timers_ == nullptr) return false;
   std::optional<ActorTimers::Due> due = timers_->Take(now);
@@ -197,6 +204,7 @@ bool ActorCell::RunDueTimer(TimePoint now) {
   if (!Holds()) return true;
   Count(runtime_->counters[&ActorStats::timers_run]);
   if (due->function.coroutine != nullptr) {
+    if (lanes_.empty() && waiting() == 0) begun_through_ = now;
     StartLane(RunTimerCoroutine(*std::move(due)));
     return true;
   }
@@ -265,6 +273,7 @@ asio::awaitable<void> ActorCell::RunLane(Letter letter,
   for (size_t budget = kTurn;;) {
     LetterCounters& counters = CountersOf(*current);
     const TimePoint begun = used_;
+    const bool acknowledged = current->acknowledge != Acknowledgement::kProcessed;
     std::exception_ptr exception;
     {
       ActorContext context(*this, &*current);
@@ -276,7 +285,8 @@ asio::awaitable<void> ActorCell::RunLane(Letter letter,
     }
     ++handled_;
     counters.End(runtime_->clock->Now() - begun);
-    // What a kill ends so is no failure.
+    if (acknowledged && stopping() == Stopping::kKill) ++runtime_->lost;
+    // An operation that a kill has cancelled is no failure.
     if (exception != nullptr && stopping() != Stopping::kKill) {
       OnException(current->type(), exception);
       if (current->reply) current->reply.Fail(failure_);

@@ -107,9 +107,10 @@ void Resident::Refuse(Completion<absl::Status> completion, absl::Status why) {
   }
 }
 
-void Resident::MarkDraining() {
+void Resident::MarkDraining(bool member_stops) {
   Attributes attributes = entry().attributes;
   attributes[kDraining] = "true";
+  if (member_stops) attributes[kMemberStops] = "true";
   StartUpdate(std::move(attributes), std::chrono::milliseconds(0),
               Completion<absl::Status>([](const absl::Status&) {}));
 }

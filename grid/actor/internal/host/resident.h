@@ -59,7 +59,8 @@ class Resident final : public std::enable_shared_from_this<Resident> {
   void StartUpdate(Attributes attributes, std::chrono::milliseconds timeout,
                    Completion<absl::Status> completion);
   // Marks the registration kDraining, so that resolvers skip it. Does not wait for the directory.
-  void MarkDraining();
+  // `member_stops`: also with kMemberStops.
+  void MarkDraining(bool member_stops = false);
   // Keeps what registers a shared name again, until the resident ends. Null afterwards.
   void SetHolder(std::shared_ptr<NameHolder> holder);
   std::shared_ptr<NameHolder> holder() const;

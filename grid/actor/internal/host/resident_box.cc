@@ -166,6 +166,7 @@ void ResidentBox::RefuseClosed(std::vector<Letter> letters) const {
 
 void ResidentBox::RefuseClosed(Letter& letter) const {
   Count(runtime_->counters[&ActorStats::closed]);
+  if (!letter.reply) ++runtime_->lost;
   letter.reply.Refuse(ClosedError(name_.text()));
 }
 

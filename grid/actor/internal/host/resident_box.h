@@ -73,6 +73,9 @@ class ResidentBox : public LetterBox, public std::enable_shared_from_this<Reside
   // Since when it has had nothing to do. Nothing: it is busy or stopping, or is no actor.
   virtual std::optional<TimePoint> IdleSince() { return std::nullopt; }
 
+  // Whether an actor is stopping, or has work left that arrived by that time.
+  virtual bool IsBusyWith(TimePoint /*arrived*/) { return false; }
+
   void Stop(StopMode mode) { StopBecause(mode, absl::OkStatus()); }
   // The same, and the first `why` that is not OK is what OnStopped tells. False: it was stopped as
   // strictly before.

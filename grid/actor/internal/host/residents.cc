@@ -142,6 +142,7 @@ Residents::Slot* Residents::SlotIn(Shard& shard, absl::string_view name, size_t 
 
 std::shared_ptr<LetterBox> Residents::Find(std::string_view name, uint64_t epoch,
                                            const Sender* sender) {
+  if (sender != nullptr && !Admits(sender->process)) return nullptr;
   const absl::string_view key(name.data(), name.size());
   const size_t hash = HashOf(key);
   Shard& shard = ShardOf(hash);
@@ -202,7 +203,12 @@ bool Residents::Deliver(const LocalDelivery& to, Letter&& letter) {
 }
 
 bool Residents::PutIn(LetterBox& box, const LocalDelivery& to, Letter& letter) {
-  return (to.deduplicate.count() > 0 && !IsFirst(to, letter)) || box.Put(std::move(letter));
+  if (to.deduplicate.count() > 0 && !IsFirst(to, letter)) return true;
+  if (Admits(letter.sender->process)) [[likely]] {
+    return box.Put(std::move(letter));
+  }
+  letter.reply.Refuse(ClosedError(to.name));
+  return false;
 }
 
 bool Residents::Hold(Slot& slot, const LocalDelivery& to, Letter& letter) {

@@ -69,6 +69,15 @@ class Residents final : public std::enable_shared_from_this<Residents> {
   void Remove(const Name& name, uint64_t epoch);
   // The member stops, so publishers must not take a missing subscriber for unsubscribed.
   void SetStopping() { stopping_ = true; }
+  // From now on all mailboxes are closed to other nodes, unless `admits` their name. At most once.
+  using Admission = std::function<bool(const std::string& node)>;
+  void AdmitOnly(Admission admits) {
+    admits_ = std::move(admits);
+    restricted_ = true;
+  }
+  bool Admits(const Caller& sender) const {
+    return !restricted_ || sender.host == self_ || admits_(sender.host);
+  }
 
   // Puts the letter, whose sender is set, into its box; or answers it: NoSuchTargetError,
   // kPermissionDenied for an untrusted sender, OutOfOrderError (all kRejected), or from
@@ -158,7 +167,8 @@ class Residents final : public std::enable_shared_from_this<Residents> {
   std::array<Shard, kShards> shards_;
   std::atomic<uint64_t> view_{0};
   std::atomic<uint64_t> least_epoch_{UINT64_MAX};  // lower ones belong to an earlier process
-  std::atomic<bool> stopping_{false};
+  std::atomic<bool> stopping_{false}, restricted_{false};
+  Admission admits_;  // constant once `restricted_`
   std::atomic<uint64_t> missing_{0};
   std::atomic<uint64_t> untrusted_{0};
 };

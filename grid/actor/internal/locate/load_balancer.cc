@@ -8,7 +8,8 @@
 namespace grid::internal {
 namespace {
 
-bool Drains(const Entry& entry) {
+bool Drains(const Entry& entry, std::string_view self) {
+  if (entry.member == self && entry.attributes.contains(kMemberStops)) return false;
   const auto found = entry.attributes.find(kDraining);
   return found != entry.attributes.end() && found->second == "true";
 }
@@ -29,7 +30,7 @@ Candidate::Candidate(const Entry& entry, std::string_view self)
       here(entry.member == self),
       exclusive(entry.holding == Holding::kExclusive),
       single_use(entry.attributes.contains(kSingleUseName)),
-      draining(Drains(entry)) {}
+      draining(Drains(entry, self)) {}
 
 std::pair<uint64_t, uint64_t> Candidate::Score(std::string_view key) const {
   return {RendezvousScore(target.name.text(), key), RendezvousScore(target.member, key)};
@@ -48,7 +49,8 @@ Candidate& LoadBalancer::Put(const Entry& entry, bool news) {
     candidate = std::make_shared<Candidate>(entry, self_);
     ++version_;
   }
-  if (candidate->draining.exchange(Drains(entry)) != Drains(entry)) ++version_;
+  const bool drains = Drains(entry, self_);
+  if (candidate->draining.exchange(drains) != drains) ++version_;
   if (news && candidate->left) Join(*candidate);
   return *candidate;
 }

@@ -66,6 +66,7 @@ class MessageOperation : public std::enable_shared_from_this<MessageOperation> {
   int64_t list_ = 0;  // the key of its list
   const uint8_t shard_ = OperationsInFlight::OwnShard();
   bool finished_ = false;
+  bool of_actor_ = false;
   std::shared_ptr<MessageOperation> held_;  // itself, while it is in flight
   MessageOperation* before_ = nullptr;
   MessageOperation* after_ = nullptr;

@@ -40,6 +40,9 @@ absl::Status OperationsInFlight::Add(std::shared_ptr<MessageOperation> operation
     --counters[&ActorStats::under_way];
     return NotSent(absl::FailedPreconditionError("the actor system was stopped"));
   }
+  if (auto* const threads = actor_threads_.load(); threads != nullptr) [[unlikely]] {
+    added.of_actor_ = threads->get_executor().running_in_this_thread();
+  }
   // A list is ordered by deadline. Inherited deadlines come in any order, so each has its own list.
   const EncodedMessage& message = added.message_;
   const bool inherited = message.meta != nullptr && message.meta->deadline == message.deadline;
@@ -103,6 +106,21 @@ void OperationsInFlight::OnAlarm(Shard* shard) {
   table_->counters()[&ActorStats::verbs_expired] += expired.size();
   for (const auto& operation : expired) {
     operation->End(absl::DeadlineExceededError("the deadline of the call has passed"));
+  }
+}
+
+void OperationsInFlight::AddUnfinished(SentBy senders, UnfinishedWork& work) {
+  for (Shard& shard : shards_) {
+    std::lock_guard lock(shard.mutex);
+    for (const auto& [timeout, list] : shard.lists) {
+      for (MessageOperation* at = list.first; at != nullptr; at = at->after_) {
+        if (senders == SentBy::kActors && !at->of_actor_) continue;
+        work.emplace_back([&shard, operation = at->held_] {
+          std::lock_guard later(shard.mutex);
+          return operation->held_ == nullptr;
+        });
+      }
+    }
   }
 }
 

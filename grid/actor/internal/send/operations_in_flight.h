@@ -7,10 +7,14 @@
 #define GRID_GRID_ACTOR_INTERNAL_SEND_OPERATIONS_IN_FLIGHT_H_
 
 #include <array>
+#include <atomic>
+#include <boost/asio/io_context.hpp>
 #include <chrono>
 #include <cstddef>
+#include <functional>
 #include <memory>
 #include <optional>
+#include <vector>
 
 #include "absl/base/thread_annotations.h"
 #include "absl/container/btree_map.h"
@@ -24,6 +28,10 @@ namespace grid::internal {
 
 class MessageOperation;
 
+// The work that a stop waits for. Each function returns whether its part has finished.
+using UnfinishedWork = std::vector<std::function<bool()>>;
+enum class SentBy { kAny, kActors };
+
 class OperationsInFlight final : public std::enable_shared_from_this<OperationsInFlight> {
  public:
   // `table` has the clock, the alarms, the limits and the counters.
@@ -36,6 +44,9 @@ class OperationsInFlight final : public std::enable_shared_from_this<OperationsI
   absl::Status Add(std::shared_ptr<MessageOperation> operation);
   // The operation is over, perhaps before it was added. This may drop the last reference to it.
   void Remove(MessageOperation& operation);
+  // Operations that begin on these threads from now on are SentBy::kActors.
+  void SetActorThreads(boost::asio::io_context& threads) { actor_threads_ = &threads; }
+  void AddUnfinished(SentBy senders, UnfinishedWork& work);
   // Ends all operations.
   void Close(const absl::Status& why);
 
@@ -63,6 +74,7 @@ class OperationsInFlight final : public std::enable_shared_from_this<OperationsI
   void OnAlarm(Shard* shard);
 
   const std::shared_ptr<LocationTable> table_;
+  std::atomic<boost::asio::io_context*> actor_threads_{nullptr};
   std::array<Shard, kShards> shards_;
 };
 

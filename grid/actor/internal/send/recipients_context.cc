@@ -70,6 +70,23 @@ std::shared_ptr<MessageCarrier> RecipientsContext::carrier() {
   return carrier_;
 }
 
+void RecipientsContext::AddUnfinished(SentBy senders, UnfinishedWork& work) {
+  in_flight_->AddUnfinished(senders, work);
+  decltype(publishers_) publishers;
+  {
+    std::lock_guard lock(mutex_);
+    publishers = publishers_;
+  }
+  for (const auto& [publisher, add] : publishers) add(work);
+}
+
+void RecipientsContext::SetPublisher(const void* publisher,
+                                     std::function<void(UnfinishedWork&)> add) {
+  std::lock_guard lock(mutex_);
+  publishers_.erase(publisher);
+  if (add != nullptr) publishers_.emplace(publisher, std::move(add));
+}
+
 uint64_t RecipientsContext::NextNumber() {
   const uint64_t number = numbers_.fetch_add(1);
   return number != 0 ? number : numbers_.fetch_add(1);

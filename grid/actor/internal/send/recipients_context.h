@@ -14,6 +14,8 @@
 #include <boost/asio/cancellation_type.hpp>
 #include <boost/asio/io_context.hpp>
 #include <cstdint>
+#include <functional>
+#include <map>
 #include <memory>
 #include <mutex>
 #include <string>
@@ -76,6 +78,11 @@ class RecipientsContext final : public std::enable_shared_from_this<RecipientsCo
 
   void SetCalleeStarter(CalleeStarter starter);
 
+  // Adds the messages and publications that are in flight.
+  void AddUnfinished(SentBy senders, UnfinishedWork& work);
+  // `add` does that for one publisher; null removes the publisher.
+  void SetPublisher(const void* publisher, std::function<void(UnfinishedWork&)> add);
+
   // Moves `function` to the control thread, which runs it. False once closed: `function` is
   // unchanged.
   template <typename Function>
@@ -135,6 +142,7 @@ class RecipientsContext final : public std::enable_shared_from_this<RecipientsCo
 
   std::mutex mutex_;
   std::shared_ptr<MessageCarrier> carrier_ ABSL_GUARDED_BY(mutex_);  // null: closed
+  std::map<const void*, std::function<void(UnfinishedWork&)>> publishers_ ABSL_GUARDED_BY(mutex_);
 };
 
 }  // namespace grid::internal

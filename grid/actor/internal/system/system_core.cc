@@ -156,7 +156,6 @@ void SystemCore::Settle(const std::shared_ptr<Resident>& resident,
 }
 
 void SystemCore::OnLeaseLost(const std::shared_ptr<Resident>& resident, const LeaseToken& token) {
-  if (resident->stopping()) return;
   if (const auto box = resident->box()) box->LoseLease(token.why());  // which counts it
 }
 
@@ -426,7 +425,41 @@ void SystemCore::StopAll(StopMode mode) {
   for (const std::shared_ptr<Resident>& resident : All()) resident->Stop(mode);
 }
 
-void SystemCore::Stop(Completion<absl::Status> completion) {
+void SystemCore::BeginStop() {
+  {
+    std::lock_guard lock(mutex_);
+    lost_before_ = runtime_->lost;
+  }
+  residents_->SetStopping();
+  env_->in_flight().SetActorThreads(runtime_->threads);
+  for (const std::shared_ptr<Resident>& resident : All())
+    resident->MarkDraining(/*member_stops=*/true);
+}
+
+void SystemCore::StopWhere(absl::FunctionRef<bool(const Entry&)> chosen) {
+  for (const std::shared_ptr<Resident>& resident : All()) {
+    if (!resident->stopping() && chosen(resident->entry())) resident->Stop(StopMode::kAfterQueue);
+  }
+}
+
+void SystemCore::AddUnfinished(SentBy senders, UnfinishedWork& work) {
+  const TimePoint now = options_.clock->Now();
+  for (const std::shared_ptr<Resident>& resident : All()) {
+    const std::shared_ptr<ResidentBox> box = resident->box();
+    if (box != nullptr && box->IsBusyWith(now))
+      work.emplace_back([box, now] { return !box->IsBusyWith(now); });
+  }
+  UnfinishedWork sent;
+  env_->AddUnfinished(senders, sent);
+  // A member that has lost the directory would wait for these until its time is up.
+  for (auto& finished : sent) {
+    work.emplace_back([finished = std::move(finished), session = session_] {
+      return finished() || !session->HasSession();
+    });
+  }
+}
+
+void SystemCore::StopWithin(Duration limit, Completion<absl::Status> completion) {
   const std::vector<std::shared_ptr<Resident>> all = All();
   const bool waits_for_itself =
       completion.cancellation_slot().is_connected() &&
@@ -442,7 +475,8 @@ void SystemCore::Stop(Completion<absl::Status> completion) {
     std::lock_guard lock(mutex_);
     if (std::exchange(stop_asked_, true)) return;
     stopping_ = true;
-    SetDrainLimit(options_.drain);
+    stop_end_ = options_.clock->Now() + limit;
+    SetDrainLimit(limit);
   }
   residents_->SetStopping();
   for (const std::shared_ptr<Resident>& resident : All()) {
@@ -477,13 +511,20 @@ void SystemCore::CheckStopped() {
   {
     std::lock_guard lock(mutex_);
     if (!stop_asked_ || stopped_ || claims_ > 0 || ended_ < all_.size()) return;
-    if (!all_.empty() && !names_left_) return SetDrainLimit(kGiveBack);
+    if (!all_.empty() && !names_left_) {
+      return SetDrainLimit(std::clamp<Duration>(stop_end_ - options_.clock->Now(),
+                                                Duration(kGiveBack) / 4, kGiveBack));
+    }
     stopped_ = true;
     runtime_->alarms->Cancel(drain_limit_);
     if (!killed_.empty()) {
       result = absl::DeadlineExceededError(absl::StrCat("killed actors that did not finish within ",
                                                         options_.drain.count(),
                                                         " ms: ", absl::StrJoin(killed_, ", ")));
+    } else if (lost_before_.has_value() && runtime_->lost > *lost_before_) {
+      result = absl::DataLossError(absl::StrCat(runtime_->lost - *lost_before_,
+                                                " acknowledged messages were not handled: the "
+                                                "lease was lost, or their mailbox was closed"));
     }
     directory_ = nullptr;
   }

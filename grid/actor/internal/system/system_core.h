@@ -19,6 +19,7 @@
 #include <vector>
 
 #include "absl/base/thread_annotations.h"
+#include "absl/functional/function_ref.h"
 #include "grid/actor/actor_runtime.h"
 #include "grid/actor/actor_system.h"
 #include "grid/actor/internal/host/actor_host.h"
@@ -58,7 +59,19 @@ class SystemCore final : public ActorHost, public std::enable_shared_from_this<S
   void SetCalleeStarter(CalleeStarter starter) { env_->SetCalleeStarter(std::move(starter)); }
   std::vector<Entry> List() const;
   size_t MarkAllDraining();
-  void Stop(Completion<absl::Status> completion);
+  void Stop(Completion<absl::Status> completion) {
+    StopWithin(options_.drain, std::move(completion));
+  }
+  void StopWithin(Duration limit, Completion<absl::Status> completion);
+
+  // The steps of a node's stop that precede StopWithin (grid/node/orderly_stop.cc).
+  void BeginStop();
+  void AdmitOnly(Residents::Admission admits) { residents_->AdmitOnly(std::move(admits)); }
+  // These actors finish their mailboxes, and end.
+  void StopWhere(absl::FunctionRef<bool(const Entry&)> chosen);
+  // Adds the present contents of all mailboxes, and the messages in flight.
+  void AddUnfinished(SentBy senders, UnfinishedWork& work);
+
   // Ends everything without handling the letters that wait. Returns when nothing runs any more.
   void Close();
   ActorStats Stats() const;
@@ -69,6 +82,7 @@ class SystemCore final : public ActorHost, public std::enable_shared_from_this<S
                   Completion<absl::StatusOr<uint64_t>> completion) override;
   void MarkDraining(const Name& name, uint64_t epoch) override;
   bool Trusts(const Name& name, uint64_t epoch, const Caller& caller) const override;
+  bool Admits(const Caller& caller) const override { return residents_->Admits(caller); }
   std::vector<LocalActor> ActorsUnder(const Path& path) const override;
   bool RunsHere() const override {
     return runtime_->threads.get_executor().running_in_this_thread();
@@ -136,6 +150,8 @@ class SystemCore final : public ActorHost, public std::enable_shared_from_this<S
   bool stopped_ ABSL_GUARDED_BY(mutex_) = false;     // stop_waiting_ is told next
   bool names_left_ ABSL_GUARDED_BY(mutex_) = false;  // names that were not taken back in time
   std::vector<std::string> killed_ ABSL_GUARDED_BY(mutex_);  // names, at the end of the drain
+  TimePoint stop_end_ ABSL_GUARDED_BY(mutex_);
+  std::optional<uint64_t> lost_before_ ABSL_GUARDED_BY(mutex_);  // ActorRuntime::lost at BeginStop
   Alarms::Id drain_limit_ ABSL_GUARDED_BY(mutex_) = {};
 };
 

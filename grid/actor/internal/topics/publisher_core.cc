@@ -66,6 +66,7 @@ std::shared_ptr<PublisherCore> PublisherCore::Make(std::shared_ptr<RecipientsCor
   if (core->to_ == nullptr) return core;
   core->carrier_ = core->env().carrier();
   core->env().closing().OnCancel(IfAlive(core.get(), &PublisherCore::Close), core.get());
+  core->env().SetPublisher(core.get(), IfAlive(core.get(), &PublisherCore::AddUnfinished));
   return core;
 }
 
@@ -79,11 +80,21 @@ PublisherCore::PublisherCore(std::shared_ptr<RecipientsCore> to, const Publisher
 PublisherCore::~PublisherCore() {
   if (to_ == nullptr) return;
   env().closing().Forget(this);
+  env().SetPublisher(this, nullptr);
   if (alarm_.has_value()) env().alarms().Cancel(*alarm_);
   if (listing_ != nullptr) to_->outbox().Withdraw(*listing_);
   for (const auto& [key, subscriber] : subscribers_) StopWaiting(*subscriber);
   for (const auto& [name, member] : members_) CloseStream(*member);
   for (auto& action : unlocked_) action();
+}
+
+void PublisherCore::AddUnfinished(UnfinishedWork& work) {
+  const Lock lock(mutex_);
+  work.emplace_back([self = shared_from_this(), through = stats_.published + waiting_.size()] {
+    const Lock later(self->mutex_);
+    return self->waiting_.size() + self->under_way_ == 0 ||
+           self->stats_.published >= through + self->under_way_;
+  });
 }
 
 TimePoint PublisherCore::Now() {

@@ -199,6 +199,7 @@ class PublisherCore final : public std::enable_shared_from_this<PublisherCore> {
   // These take the lock.
   void Cancel(const std::weak_ptr<Item>& which);
   void PassAbsent(const std::weak_ptr<Item>& which);
+  void AddUnfinished(UnfinishedWork& work);
   void OnAlarm();
   void Close();
   void WakeAt(TimePoint at);

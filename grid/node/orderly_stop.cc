@@ -1,0 +1,170 @@
+#include "grid/node/orderly_stop.h"
+
+#include <algorithm>
+#include <chrono>
+#include <memory>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "absl/algorithm/container.h"
+#include "grid/actor/internal/system/system_core.h"
+#include "grid/node/cluster_discovery.h"
+#include "grid/runtime/manager_core.h"
+#include "handlers/internal/status_in.h"
+
+namespace grid::internal {
+namespace {
+
+// For each step that notifies others. Members that are not reached find out when the lease has expired.
+constexpr std::chrono::seconds kNotify{1};
+// For all steps together that are left when work has used up the time limit.
+constexpr std::chrono::milliseconds kTimeToLeave{750};
+// The longest chain of messages that is followed. Actors that keep each other busy are never idle.
+constexpr int kLongestChain = 8;
+
+// The waits of one stop.
+class StopSteps {
+ public:
+  StopSteps(const Clock& clock, WaitForStep wait) : clock_(clock), wait_(wait) {}
+
+  Duration Left(TimePoint end) const { return std::max<Duration>(end - clock_.Now(), Duration(0)); }
+
+  // Calls `begin` with a completion, and returns its status unless `end` comes first.
+  template <typename Begin>
+  std::optional<absl::Status> Await(TimePoint end, Begin begin) const {
+    const auto ended = std::make_shared<std::promise<absl::Status>>();
+    std::future<absl::Status> result = ended->get_future();
+    begin(
+        [ended](const auto&... outcome) { ended->set_value(absl::Status(StatusIn(outcome)...)); });
+    return wait_(result, Left(end)) ? std::optional(result.get()) : std::nullopt;
+  }
+  template <typename Begin>
+  void Notify(TimePoint end, Begin begin) const {
+    Await(std::min<TimePoint>(end, clock_.Now() + kNotify), begin);
+  }
+
+  // Removes the work that finishes before `end`. It polls, so that messages pay nothing for a stop.
+  void Finish(TimePoint end, UnfinishedWork& work) const {
+    std::promise<absl::Status> never;
+    std::future<absl::Status> pause = never.get_future();
+    for (Duration interval = std::chrono::milliseconds(1);;) {
+      while (!work.empty() && work.back()()) work.pop_back();
+      if (work.empty() || clock_.Now() >= end) return;
+      wait_(pause, std::min(interval, Left(end)));
+      interval = std::min<Duration>(2 * interval, std::chrono::milliseconds(50));
+    }
+  }
+
+ private:
+  const Clock& clock_;
+  const WaitForStep wait_;
+};
+
+bool HasWorkInStop(const Member* member) {
+  return member != nullptr && member->state == MemberState::kLeaving &&
+         member->Attribute(Member::kStopping) == "true";
+}
+
+// Whether messages reach the actor on another member once it has ended here, or need not reach it.
+bool CanEndEarly(const Entry& actor, const NodeParts& parts) {
+  if (actor.attributes.contains(kSingleUseName)) return true;
+  const Kind* const kind = parts.kinds().kinds().Find(actor.name);
+  if (kind == nullptr || !(kind->activation.on_call() || kind->activation.count())) return false;
+  return absl::c_any_of(parts.members().View()->members, [&](const Member& other) {
+    return other.name != actor.member && other.state == MemberState::kUp &&
+           absl::c_linear_search(other.Kinds(), kind->path.text());
+  });
+}
+
+// Whether a member that is finishing its work would lose the directory without this one.
+bool IsVoteNeeded(Manager& manager, const NodeParts& parts) {
+  const std::vector<std::string> voters = parts.discovery().lists().voters;
+  const std::string& self = parts.members().self();
+  if (parts.directory_server() == nullptr || !absl::c_linear_search(voters, self)) return false;
+  const std::shared_ptr<const MembershipView> view = parts.members().View();
+  bool any_has_work = false;
+  size_t staying_voters = 0;
+  for (const Member& other : view->members) {
+    if (other.name == self || manager.Connection(other.name).state() != ConnectionState::kConnected)
+      continue;
+    any_has_work |= HasWorkInStop(&other);
+    const bool stays = other.state == MemberState::kUp || HasWorkInStop(&other);
+    if (stays && absl::c_linear_search(voters, other.name)) ++staying_voters;
+  }
+  return any_has_work && 2 * staying_voters <= voters.size();
+}
+
+}  // namespace
+
+absl::Status StopInOrder(Manager& manager, const NodeParts* parts, Duration limit,
+                         const Clock& clock, WaitForStep wait) {
+  const StopSteps steps(clock, wait);
+  const TimePoint end = clock.Now() + limit, last = end + kTimeToLeave;
+  const auto close_connections = [&] {
+    const auto left = std::chrono::ceil<std::chrono::milliseconds>(steps.Left(end));
+    steps.Await(last + kNotify, [&](auto done) { manager.Drain(left, done); });
+  };
+  if (parts == nullptr) {
+    close_connections();
+    return absl::OkStatus();
+  }
+  auto& actors = static_cast<SystemCore&>(parts->actors().host());
+  ClusterMembership& members = parts->members();
+  const bool is_member = !manager.is_client();
+  const auto publish = [&](const AttributeChanges& changes) {
+    if (is_member) steps.Notify(end, [&](auto done) { members.Change(changes, done); });
+  };
+  const auto can_end_early = [&](const Entry& actor) { return CanEndEarly(actor, *parts); };
+
+  // 1. Refuse new work. Actors that another member can take over finish their mailboxes and move.
+  UnfinishedWork work = {
+      [calls = CoreAccess::Of(manager)->DrainProgram()] { return calls.expired(); }};
+  actors.BeginStop();
+  publish({{Member::kDraining, "true"}, {Member::kStopping, "true"}});
+  for (const auto& supervisor : parts->supervisors()) {
+    steps.Notify(end, [&](auto done) { supervisor->Stop(done); });
+  }
+  actors.StopWhere(can_end_early);
+
+  // 2. Finish the running calls and the mailboxes, while the other actors still serve that work. A call
+  // that does not end must leave time for the mailboxes, and those for OnStop.
+  steps.Finish(end - limit / 2, work);
+  actors.AdmitOnly([weak = parts->weak_members()](const std::string& sender) {
+    const auto alive = weak.lock();
+    return alive != nullptr && HasWorkInStop(alive->View()->Find(sender));
+  });
+  actors.StopWhere(can_end_early);
+  const auto finish_chains = [&](TimePoint until, SentBy first) {
+    for (int link = 0; link < kLongestChain; ++link) {
+      steps.Finish(until, work);
+      if (is_member) actors.AddUnfinished(link == 0 ? first : SentBy::kActors, work);
+    }
+    steps.Finish(until, work);
+  };
+  finish_chains(end - limit / 10, SentBy::kAny);
+
+  // 3. End all actors, and deliver their last messages. Each releases its name as it ends.
+  actors.StopWhere([](const Entry&) { return true; });
+  finish_chains(end, SentBy::kActors);
+  const std::optional<absl::Status> stopped = steps.Await(
+      last, [&](auto done) { actors.StopWithin(steps.Left(end), Completion<absl::Status>(done)); });
+
+  // 4. Keep the directory available for other members that stop.
+  work = {[&] { return !IsVoteNeeded(manager, *parts); }};
+  if (IsVoteNeeded(manager, *parts)) publish({{Member::kStopping, "done"}});
+  steps.Finish(end, work);
+
+  // 5. Release the remaining names, unless a killed actor is still in its handler, and leave.
+  if (is_member) steps.Notify(last, [&](auto done) { members.Leave(done); });
+  if (stopped.has_value()) steps.Await(last, [&](auto done) { parts->directory().Stop(done); });
+  if (DirectoryServer* const server = parts->directory_server(); server != nullptr) {
+    steps.Notify(last, [&](auto done) { server->Leave(done); });
+  }
+  steps.Notify(last, [&](auto done) { parts->discovery().Leave(done); });
+  close_connections();
+  return stopped.value_or(absl::DeadlineExceededError(
+      "actors did not stop in time: their names are released when the lease expires"));
+}
+
+}  // namespace grid::internal
