@@ -94,4 +94,7 @@ if(GRID_BUILD_TESTS)
 endif()
 if(GRID_BUILD_BENCH)
   add_subdirectory(bench)
+elseif(GRID_BUILD_TESTS)
+  # For tools/soak --network in a tree without the benchmarks.
+  add_subdirectory(bench/network EXCLUDE_FROM_ALL)
 endif()

@@ -83,6 +83,8 @@ foreach(program IN ITEMS grid_topics grid_calls grid_hedges)
 endforeach()
 bench_smoke_test(bench_idle -- --streams 1000 --connections 20 --port {port})
 
+add_subdirectory(network)
+
 # Other systems under the same load.
 if(GRID_BENCH_PEERS)
   grid_program(bench_tcp SOURCES peers/tcp.cc peers/tcp_channel.cc LINK bench_common)

@@ -108,6 +108,10 @@ add_test(
   NAME soak_history_test
   COMMAND Python3::Interpreter "${CMAKE_CURRENT_SOURCE_DIR}/unit/tools/soak_history_test.py"
 )
+add_test(
+  NAME soak_network_test
+  COMMAND Python3::Interpreter "${CMAKE_CURRENT_SOURCE_DIR}/unit/tools/soak_network_test.py"
+)
 # What users get wrong is an error that they can read, by either compiler.
 add_test(
   NAME compile_fail
@@ -117,7 +121,7 @@ add_test(
 )
 set_tests_properties(
   check_layers check_tests checks_test check_docs check_docs_test lint_test bench_tool_test
-  lock_annotations_test soak_history_test compile_fail
+  lock_annotations_test soak_history_test soak_network_test compile_fail
   PROPERTIES LABELS static
 )
 

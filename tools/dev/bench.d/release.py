@@ -17,11 +17,11 @@ def programs_folder(folder: pathlib.Path) -> pathlib.Path:
     return folder / "tree" / "bin"
 
 
-def export(root: pathlib.Path, source: pathlib.Path) -> bool:
+def export(root: pathlib.Path, source: pathlib.Path, commit: str) -> bool:
     """Returns False if git or the commit is missing, as in a shallow clone."""
     if not shutil.which("git"):
         return False
-    archive = subprocess.run(["git", "archive", COMMIT], cwd=root, capture_output=True, check=False)
+    archive = subprocess.run(["git", "archive", commit], cwd=root, capture_output=True, check=False)
     if archive.returncode != 0:
         return False
     # An interrupted export must not look complete.
@@ -48,11 +48,11 @@ def overlay(present: pathlib.Path, copy: pathlib.Path) -> None:
 
 
 def build(root: pathlib.Path, folder: pathlib.Path, programs: Collection[str], jobs: str,
-          run: Callable[..., bool], notes: list[str]) -> bool:
+          run: Callable[..., bool], notes: list[str], commit: str = COMMIT) -> bool:
     """Returns False if the build failed. A clone without the commit only gets a note."""
     source, tree = folder / "source", folder / "tree"
-    if not source.exists() and not export(root, source):
-        notes.append(f"no comparison with the release: this clone lacks the commit {COMMIT}")
+    if not source.exists() and not export(root, source, commit):
+        notes.append(f"no comparison with the release: this clone lacks the commit {commit}")
         return True
     overlay(root / "bench", source / "bench")
     # Otherwise a program that no longer compiles would be measured in its old version.
