@@ -61,7 +61,9 @@ class SendWindow {
 class ReceiveWindow {
  public:
   // Must be called once, before anything else. `size.bytes` at most kUnlimitedBytes.
-  void Open(Credits size, uint64_t max_bytes) {
+  // `stated_bytes`: the size that the program has asked for, if that is larger.
+  void Open(Credits size, uint64_t max_bytes, uint64_t stated_bytes = 0) {
+    stated_bytes_ = std::max(stated_bytes, size.bytes);
     size_messages_ = left_messages_ = size.messages;
     size_bytes_ = left_bytes_ = static_cast<int64_t>(size.bytes);
     base_ = size;
@@ -140,7 +142,7 @@ class ReceiveWindow {
     const int64_t change = std::max(static_cast<int64_t>(bytes) - size_bytes_, -due_bytes_);
     size_bytes_ += change;
     due_bytes_ += change;
-    const double factor = static_cast<double>(size_bytes_) / static_cast<double>(base_.bytes);
+    const double factor = static_cast<double>(size_bytes_) / static_cast<double>(stated_bytes_);
     const auto messages = static_cast<uint32_t>(
         std::clamp<double>(factor * base_.messages, size_messages_, UINT32_MAX));
     due_messages_ += messages - size_messages_;
@@ -158,6 +160,7 @@ class ReceiveWindow {
   int64_t left_bytes_ = 0;  // the sender may use; below 0 after a large message
   int64_t due_bytes_ = 0;   // read, not granted again yet
   Credits base_;
+  uint64_t stated_bytes_ = 0;
   uint64_t max_bytes_ = 0;
   uint64_t last_bytes_ = 0;  // of a message
   bool eager_ = false;

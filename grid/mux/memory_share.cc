@@ -40,17 +40,19 @@ void MemoryShare::OpenWindow(ReceiveWindow& window, const StreamWindow& options,
   const uint64_t base =
       std::max(WithinConnectionLimit(std::min(stated, part)), std::min(stated, kLeastWindow));
   window.Open({std::max(1u, options.messages), base},
-              std::clamp<uint64_t>(options.max_bytes, stated, kUnlimitedBytes));
+              std::clamp<uint64_t>(options.max_bytes, stated, kUnlimitedBytes), stated);
   window_bytes_ += base;
+  uint64_t wanted = stated > StreamWindow().bytes && part < stated ? stated : base;
   // A program that asks for a small window wants its writer to wait early.
-  if (stated < StreamWindow().bytes || options.messages < StreamWindow().messages) return;
-  window.MakeEager(now);
-  // The streams of a connection share its rate. This one may stay idle, so it leaves most of the growth
-  // to those that show a need.
-  const uint64_t learned = std::min(learned_bytes_ / (1 + grown_windows_), window.max_bytes());
-  if (learned <= base) return;
+  if (stated >= StreamWindow().bytes && options.messages >= StreamWindow().messages) {
+    window.MakeEager(now);
+    // The streams of a connection share its rate.
+    wanted = std::clamp(learned_bytes_ / (1 + grown_windows_), wanted, window.max_bytes());
+  }
+  if (wanted == base) return;
+  // This stream may stay idle, so it leaves most of the growth to those that show a need.
   SetSize(window,
-          base + WithinConnectionLimit(std::min(learned - base, GrowthLimit(window, Free() / 4))));
+          base + WithinConnectionLimit(std::min(wanted - base, GrowthLimit(window, Free() / 4))));
   window.TakeGrant();  // the peer is told the whole size
 }
 

@@ -234,7 +234,7 @@ class Session {
 
   // --- The backlog of responses ---
 
-  bool has_backlog() const { return output_.bytes() > MemoryShare::kLeastBacklog; }
+  bool has_backlog() const { return AnswerBytes() > MemoryShare::kLeastBacklog; }
   // By how many bytes the backlog may grow before memory is short.
   size_t RoomForResponses() const;
   // The handler's largest response to this peer; 0 if all were small.

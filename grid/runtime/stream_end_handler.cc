@@ -53,7 +53,11 @@ StreamSink* StreamEnd::Serve(std::shared_ptr<Link> link, const HandlerEntry& ent
   auto end =
       std::make_shared<StreamEnd>(link->services().pool, link->home(), link->services().alarms,
                                   entry.compression, entry.read_pieces, report);
-  if (!link->pool().TryCopy(stream.initial, &end->initial_) ||
+  // The watches of the directory must open also while the budget is used up.
+  const Overdraft overdraft = priority == Priority::kControl
+                                  ? link->session().OverdraftFor(Op::kConnectMux, 0)
+                                  : Overdraft::kRefused;
+  if (!link->pool().TryCopy(stream.initial, &end->initial_, overdraft) ||
       !end->meta_.TryKeep(stream.meta, link->pool())) {
     return nullptr;
   }

@@ -67,7 +67,7 @@ class PoolState {
 
   BufferBlock* Take(size_t size);
   void Return(BufferBlock* block);
-  // Whether a block for `size` bytes fits into the budget.
+  // Whether a block of this capacity fits into the budget.
   bool Fits(size_t capacity, Overdraft overdraft);
   size_t Available();
   size_t budget() const { return static_cast<size_t>(budget_); }

@@ -168,7 +168,7 @@ TEST_F(FullLinkTest, HeldCallsThatNeverRespondDoNotBlockTheOthers) {
   std::vector<SingleReply> polls;
   Start({.max_buffered_bytes = 8 * kBlock}, [&](Manager& manager) {
     const SingleStarter poll = [&](const Buffer& request, RequestContext&, SingleReply reply) {
-      request.empty() ? reply(Block(kBlock)) : polls.push_back(std::move(reply));
+      request.is_nil() ? reply(Block(kBlock)) : polls.push_back(std::move(reply));
     };
     ASSERT_EQ(manager.RegisterSingle({.id = kPoll}, poll), absl::OkStatus());
   });

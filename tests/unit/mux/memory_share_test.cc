@@ -93,5 +93,12 @@ TEST_F(MemoryShareTest, BacklogOfAnotherConnectionLowersTheLimit) {
   EXPECT_EQ(share_.BacklogLimit(), 192 * kMi);
 }
 
+TEST_F(MemoryShareTest, LargeWindowKeepsItsStatedSizeBesideIdleOnes) {
+  for (int i = 0; i < 100; ++i) Open();
+  const Credits size = Open({.messages = 4, .bytes = 8 * kMi}).size();
+  EXPECT_EQ(size.bytes, 8 * kMi);
+  EXPECT_EQ(size.messages, 4u);
+}
+
 }  // namespace
 }  // namespace grid
