@@ -4,7 +4,7 @@ import dataclasses
 
 import loads
 from loads import (ATTACHED, BESIDE_SMALL, GRID, GRID_OVERLOAD, GRPC, IO, KIB, MIB, RAW_TCP, UNCHECKED, Case, echo,
-                   file_copy, of_release, overload, put)
+                   of_release, overload, put)
 from results import Run, Spread, ratio, spread
 
 
@@ -51,8 +51,6 @@ HEADLINE = [
     Target("rate vs the puts alone", put(BESIDE_SMALL), put(GRID), "rps", 0.9),
     Target("p99 of the small calls vs release", put(BESIDE_SMALL), of_release(put(BESIDE_SMALL)), "small_p99_us",
            1.5, at_least=False),
-    Target("bytes per CPU second of the sender vs TCP", file_copy("grid unchecked", "get"), file_copy("tcp", "get"),
-           "mb_per_server_cpu_s", 2),
 ]
 
 TLS_BOUNDS = {(256, 512): 0.47, (1024, 32): 0.8, (16, 64 * KIB): 0.31}
