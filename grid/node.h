@@ -108,7 +108,8 @@ class Node {
 
   // Refuses new work. Lets calls, actors and the messages that they send finish for up to
   // NodeOptions::drain_timeout. Then releases the node's names and closes the connections, which adds
-  // 2 s at most. kDeadlineExceeded names the actors that were killed, and kDataLoss says that
+  // 2 s at most unless a handler blocks its worker.
+  // kDeadlineExceeded names the actors that were killed, and kDataLoss says that
   // acknowledged messages were lost. A stopped node can't be started again. Idempotent.
   absl::Status Stop();
 

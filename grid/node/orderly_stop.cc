@@ -9,6 +9,7 @@
 
 #include "absl/algorithm/container.h"
 #include "grid/actor/internal/system/system_core.h"
+#include "grid/actor/placement.h"
 #include "grid/node/cluster_discovery.h"
 #include "grid/runtime/manager_core.h"
 #include "handlers/internal/status_in.h"
@@ -67,14 +68,17 @@ bool HasWorkInStop(const Member* member) {
 }
 
 // Whether messages reach the actor on another member once it has ended here, or need not reach it.
-bool CanEndEarly(const Entry& actor, const NodeParts& parts) {
+// A supervised actor waits for the running calls, because only another member could start it again.
+bool CanEndEarly(const Entry& actor, const NodeParts& parts, bool calls_run) {
   if (actor.attributes.contains(kSingleUseName)) return true;
   const Kind* const kind = parts.kinds().kinds().Find(actor.name);
-  if (kind == nullptr || !(kind->activation.on_call() || kind->activation.count())) return false;
-  return absl::c_any_of(parts.members().View()->members, [&](const Member& other) {
-    return other.name != actor.member && other.state == MemberState::kUp &&
-           absl::c_linear_search(other.Kinds(), kind->path.text());
-  });
+  if (kind == nullptr) return false;
+  if (!kind->activation.on_call() && (calls_run || kind->activation.count() == nullptr))
+    return false;
+  const bool fits_any = kind->placement.mode() == Placement::Mode::kLeast;
+  return Place(fits_any ? Placement::Spread() : kind->placement, *parts.members().View(),
+               {.name = actor.name})
+      .ok();
 }
 
 // Whether a member that is finishing its work would lose the directory without this one.
@@ -115,7 +119,6 @@ absl::Status StopInOrder(Manager& manager, const NodeParts* parts, Duration limi
   const auto publish = [&](const AttributeChanges& changes) {
     if (is_member) steps.Notify(end, [&](auto done) { members.Change(changes, done); });
   };
-  const auto can_end_early = [&](const Entry& actor) { return CanEndEarly(actor, *parts); };
 
   // 1. Refuse new work. Actors that another member can take over finish their mailboxes and move.
   UnfinishedWork work = {
@@ -125,7 +128,8 @@ absl::Status StopInOrder(Manager& manager, const NodeParts* parts, Duration limi
   for (const auto& supervisor : parts->supervisors()) {
     steps.Notify(end, [&](auto done) { supervisor->Stop(done); });
   }
-  actors.StopWhere(can_end_early);
+  actors.StopWhere(
+      [&](const Entry& actor) { return CanEndEarly(actor, *parts, /*calls_run=*/true); });
 
   // 2. Finish the running calls and the mailboxes, while the other actors still serve that work. A call
   // that does not end must leave time for the mailboxes, and those for OnStop.
@@ -134,7 +138,8 @@ absl::Status StopInOrder(Manager& manager, const NodeParts* parts, Duration limi
     const auto alive = weak.lock();
     return alive != nullptr && HasWorkInStop(alive->View()->Find(sender));
   });
-  actors.StopWhere(can_end_early);
+  actors.StopWhere(
+      [&](const Entry& actor) { return CanEndEarly(actor, *parts, /*calls_run=*/false); });
   const auto finish_chains = [&](TimePoint until, SentBy first) {
     for (int link = 0; link < kLongestChain; ++link) {
       steps.Finish(until, work);
@@ -150,9 +155,14 @@ absl::Status StopInOrder(Manager& manager, const NodeParts* parts, Duration limi
   const std::optional<absl::Status> stopped = steps.Await(
       last, [&](auto done) { actors.StopWithin(steps.Left(end), Completion<absl::Status>(done)); });
 
-  // 4. Keep the directory available for other members that stop.
+  // 4. Keep the directory available for other members that stop. Of two voters that finish together,
+  // at least one sees that the other does not stay.
+  if (absl::c_any_of(members.View()->members, [&](const Member& other) {
+        return other.name != members.self() && HasWorkInStop(&other);
+      })) {
+    publish({{Member::kStopping, "done"}});
+  }
   work = {[&] { return !IsVoteNeeded(manager, *parts); }};
-  if (IsVoteNeeded(manager, *parts)) publish({{Member::kStopping, "done"}});
   steps.Finish(end, work);
 
   // 5. Release the remaining names, unless a killed actor is still in its handler, and leave.

@@ -150,7 +150,7 @@ void Peer::StartWaitConnected(std::chrono::milliseconds timeout, WriteHandler ha
   if (Inherited()) return CompleteLater(home_, handler.With(InheritedError()));
   {
     std::lock_guard lock(mutex_);
-    if (Usable(/*of_library=*/true) != nullptr) {
+    if (Usable(/*of_library=*/false) != nullptr) {
       return CompleteLater(home_, handler.With(absl::OkStatus()));
     }
   }
@@ -163,7 +163,7 @@ void Peer::StartWaitConnected(std::chrono::milliseconds timeout, WriteHandler ha
     });
   }
   auto shared = std::make_shared<WriteHandler>(std::move(handler));
-  const auto waiting = Wait(/*of_library=*/true, DeadlineAfter(core_->clock()->Now(), timeout),
+  const auto waiting = Wait(/*of_library=*/false, DeadlineAfter(core_->clock()->Now(), timeout),
                             [shared, home = home_](absl::StatusOr<std::shared_ptr<Link>> link) {
                               CompleteLater(home, shared->With(link.status()));
                             });

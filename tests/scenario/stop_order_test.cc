@@ -7,6 +7,7 @@
 #include <optional>
 #include <string>
 
+#include "grid/actor/publisher.h"
 #include "grid/sleep.h"
 #include "grid/testing/probe.h"
 #include "grid/testing/simulation.h"
@@ -110,11 +111,11 @@ class StopOrderTest : public ::testing::Test {
     simulation_->RunFor(milliseconds(50));
     return response;
   }
-  void BeginStop(int node) {
+  void BeginStop(int node, Duration then = milliseconds(100)) {
     simulation_->BeginStop(node, [this, node](const absl::Status& status, Duration took) {
       stops_[node] = {status, took};
     });
-    simulation_->RunFor(milliseconds(100));
+    simulation_->RunFor(then);
   }
   Stop AwaitStop(int node) {
     EXPECT_TRUE(simulation_->RunUntil([&] { return stops_.contains(node); }, seconds(32)));
@@ -193,6 +194,40 @@ TEST_F(StopOrderTest, CallThatNeverEndsCostsNoMessageAndEndsAtTheTimeLimit) {
   EXPECT_LT(AwaitStop(0).took, milliseconds(30'200));
   EXPECT_EQ(handled_["t/stage/b"], 1);
   EXPECT_TRUE(simulation_->RunUntil([&] { return endless.done(); }, seconds(1)));
+}
+
+TEST_F(StopOrderTest, IdleVotersThatStopAtTheSameMomentKeepTheMajority) {
+  FillMailbox("t/cart/1", 80, 200);
+  BeginStop(0);
+  for (const int node : {1, 2}) BeginStop(node, Duration(0));
+  EXPECT_EQ(AwaitStop(0).status, absl::OkStatus());
+  EXPECT_EQ(handled_["t/cart/1"], 80);
+}
+
+TEST_F(StopOrderTest, PublicationsThatCompletedInTheQueueAreDelivered) {
+  StartStage(1, "t/stage/a");
+  Publisher topic(
+      simulation_->actors(0).To(Selector::Under(*Path::Parse("t/stage")), Routing::All()),
+      {.slow = PublisherOptions::Slow::kDropOldest, .max_behind = 500});
+  for (int i = 0; i < 500; ++i)
+    topic.Publish(kWork, 5, [](const absl::StatusOr<PublishReport>&) {});
+  BeginStop(0);
+  EXPECT_EQ(AwaitStop(0).status, absl::OkStatus());
+  EXPECT_EQ(handled_["t/stage/a"], 500);
+}
+
+TEST_F(StopOrderTest, MailboxStaysOpenWhileItsReaderMakesProgress) {
+  testing::Probe<absl::StatusOr<Mailbox>> opened;
+  simulation_->actors(0).OpenMailbox(*Name::Parse("t/box/1"), {}, opened.Handler());
+  simulation_->RunFor(milliseconds(100));
+  FillMailbox("t/box/1", 25, 0);
+  for (int i = 0; i < 20; ++i) {
+    opened.value()->Receive(
+        [this](const absl::StatusOr<Letter>& letter) { handled_["box"] += letter.ok(); });
+    i == 0 ? BeginStop(0) : simulation_->RunFor(milliseconds(200));
+  }
+  EXPECT_EQ(AwaitStop(0).status.message().substr(0, 14), "5 acknowledged");
+  EXPECT_EQ(handled_["box"], 20);
 }
 
 }  // namespace

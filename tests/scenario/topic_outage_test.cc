@@ -17,7 +17,7 @@
 namespace grid {
 namespace {
 
-constexpr MessageType<int> kNews{"sim.news"};
+constexpr MessageType<int> kOutageNews{"sim.news"};
 
 // The members 3 and 4 do not vote, and stay healthy. The second one sends to the first.
 class TopicOutageRun {
@@ -30,7 +30,7 @@ class TopicOutageRun {
   void Go() {
     bool subscribed = false;
     simulation_.actors(3).Start(
-        N("sim/news/3"), Hears(kNews, [this](const int& number) { ++heard_[number]; }),
+        N("sim/news/3"), Hears(kOutageNews, [this](const int& number) { ++heard_[number]; }),
         {.holding = Holding::kShared},
         [&](const absl::StatusOr<ActorHandle>& handle) { subscribed = handle.ok(); });
     ASSERT_TRUE(simulation_.RunUntil([&] { return subscribed; }, std::chrono::seconds(30)));
@@ -65,9 +65,9 @@ class TopicOutageRun {
   // Other handlers run between the turns, but no time passes.
   void SendInEachTurn(int turns) {
     const int published = ++sent_, gathered = ++sent_;
-    publisher_->Send(kNews, published,
+    publisher_->Send(kOutageNews, published,
                      [this, published](const absl::Status& outcome) { Check(published, outcome); });
-    to_->GatherAll(kNews, gathered, [this, gathered](const GatherResults<NoPayload>& all) {
+    to_->GatherAll(kOutageNews, gathered, [this, gathered](const GatherResults<NoPayload>& all) {
       absl::Status outcome = all.status();
       for (const auto& [target, result] : all.results()) outcome.Update(result.status());
       Check(gathered, outcome);

@@ -197,7 +197,7 @@ TEST_F(SessionDrain, DisconnectWithEof_IsTheEnd) {
 TEST_F(SessionDrain, WhatHasNoPlaceIsCounted) {
   Disconnect(1);  // an answer to nothing
   ExpectUnexpected(1);
-  Disconnect(2);
+  Disconnect(3);
   ExpectUnexpected(2);
   Disconnect(0);
   Sent();

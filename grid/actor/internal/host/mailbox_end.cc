@@ -44,6 +44,14 @@ bool MailboxEnd::receiving() {
   return static_cast<bool>(receiver_);
 }
 
+// The reader may be the thread that stops the node, so only one that makes progress is waited for.
+bool MailboxEnd::IsBusyWith(TimePoint arrived) {
+  constexpr std::chrono::seconds kLongestPause{2};
+  std::lock_guard lock(mutex_);
+  return queue_.size() > 0 && taken_through_ <= arrived &&
+         runtime_->clock->Now() < taken_at_ + kLongestPause;
+}
+
 bool MailboxEnd::Serve() {
   // In a process that was suspended nobody may have told us.
   Holds();
@@ -63,6 +71,8 @@ bool MailboxEnd::Serve() {
       } else if (IsLate(*letter, now)) {
         late.push_back(*std::move(letter));
       } else {
+        taken_at_ = now;
+        taken_through_ = letter->arrived;
         found = std::move(letter);
         receiver = std::move(receiver_);
       }

@@ -34,6 +34,7 @@ class MailboxEnd final : public ResidentBox {
 
   // Closes the mailbox at once, whatever the mode; its letters are answered "closed, not executed".
   // From now on Receive fails with `why`, or with kCancelled if that is OK.
+  bool IsBusyWith(TimePoint arrived) override;
   bool StopBecause(StopMode mode, const absl::Status& why) override;
 
  private:
@@ -47,6 +48,8 @@ class MailboxEnd final : public ResidentBox {
 
   absl::AnyInvocable<void()> on_waiting_;
   Receiver receiver_ ABSL_GUARDED_BY(mutex_);
+  // When the last letter was taken, and when it had arrived.
+  TimePoint taken_at_ ABSL_GUARDED_BY(mutex_), taken_through_ ABSL_GUARDED_BY(mutex_);
   uint64_t receives_ ABSL_GUARDED_BY(mutex_) = 0;  // the last one's number
 };
 

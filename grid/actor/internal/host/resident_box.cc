@@ -68,6 +68,8 @@ bool ResidentBox::PutAndSettle(Letter& letter) {
     return result;
   }();
   if (wake) Wake();
+  // The next holder of the name can still take it.
+  if (accepted && put.outcome == MailboxQueue::Outcome::kClosed) std::swap(accepted, letter.reply);
   // Only now: what its sender sends next comes behind it.
   const bool acknowledged = static_cast<bool>(accepted);
   if (acknowledged) accepted.Answer(Buffer());

@@ -114,7 +114,9 @@ void OperationsInFlight::AddUnfinished(SentBy senders, UnfinishedWork& work) {
     std::lock_guard lock(shard.mutex);
     for (const auto& [timeout, list] : shard.lists) {
       for (MessageOperation* at = list.first; at != nullptr; at = at->after_) {
-        if (senders == SentBy::kActors && !at->of_actor_) continue;
+        // A name may never get its holder.
+        const bool optional = senders == SentBy::kActors || at->core_->policy().wait_for_holder;
+        if (optional && !at->of_actor_) continue;
         work.emplace_back([&shard, operation = at->held_] {
           std::lock_guard later(shard.mutex);
           return operation->held_ == nullptr;

@@ -1,6 +1,7 @@
 #include "grid/actor/internal/system/system_core.h"
 
 #include <algorithm>
+#include <set>
 #include <utility>
 
 #include "absl/strings/str_cat.h"
@@ -434,6 +435,16 @@ void SystemCore::BeginStop() {
   env_->in_flight().SetActorThreads(runtime_->threads);
   for (const std::shared_ptr<Resident>& resident : All())
     resident->MarkDraining(/*member_stops=*/true);
+}
+
+void SystemCore::AdmitOnly(Residents::Admission admits) {
+  // The process of an isolated actor calls as a client whose name ends in "@" and the epoch.
+  std::set<std::string> own;
+  for (const Entry& entry : List()) own.insert(absl::StrCat("@", entry.epoch));
+  residents_->AdmitOnly(
+      [own = std::move(own), admits = std::move(admits)](const std::string& node) {
+        return own.contains(node.substr(std::min(node.rfind('@'), node.size()))) || admits(node);
+      });
 }
 
 void SystemCore::StopWhere(absl::FunctionRef<bool(const Entry&)> chosen) {

@@ -66,7 +66,7 @@ class SystemCore final : public ActorHost, public std::enable_shared_from_this<S
 
   // The steps of a node's stop that precede StopWithin (grid/node/orderly_stop.cc).
   void BeginStop();
-  void AdmitOnly(Residents::Admission admits) { residents_->AdmitOnly(std::move(admits)); }
+  void AdmitOnly(Residents::Admission admits);
   // These actors finish their mailboxes, and end.
   void StopWhere(absl::FunctionRef<bool(const Entry&)> chosen);
   // Adds the present contents of all mailboxes, and the messages in flight.

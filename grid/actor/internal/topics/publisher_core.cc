@@ -95,6 +95,17 @@ void PublisherCore::AddUnfinished(UnfinishedWork& work) {
     return self->waiting_.size() + self->under_way_ == 0 ||
            self->stats_.published >= through + self->under_way_;
   });
+  // A publication that does not wait for slow subscribers has completed while it is still queued.
+  for (const SubscriberPtr& subscriber : addressed_) {
+    if (waits_for_slow() || subscriber->awaited == 0 || subscriber->queue.back().item == nullptr)
+      continue;
+    work.emplace_back(
+        [self = shared_from_this(), subscriber, last = subscriber->queue.back().item->self] {
+          const Lock later(self->mutex_);
+          return last->queues == 0 || subscriber->awaited == 0 || subscriber->stalled ||
+                 HasKept(*subscriber);
+        });
+  }
 }
 
 TimePoint PublisherCore::Now() {
