@@ -412,6 +412,9 @@ void Session::Answer(const InboundRequest& request, RunningRequest* running, Pay
                          fields.metadata.empty() ? nullptr : &fields);
   }
   output_.SetDeadline(ticket, {request.mux_id, false}, request.deadline, now);
+  // The next call of a burst may start within this event.
+  if (size >= SplitSize::kLeast)
+    share_.SetBacklog(output_.bytes() - output_.large_bytes(Lane::kRequest));
 }
 
 void Session::AnswerError(const InboundRequest& request, RunningRequest* running,

@@ -131,7 +131,7 @@ class SettingsSlipsTest : public ::testing::Test {
   }
 
   // What each of some callers may do; nothing if the flags or the files have an error.
-  static std::optional<std::set<std::string>> Rights(NodeOptions node) {
+  static std::optional<std::set<std::string>> Rights(grid::NodeOptions node) {
     node.manager.log = NullLog();
     const absl::StatusOr<ManagerOptions> options = internal::MakeManagerOptions(node);
     if (!options.ok()) return std::nullopt;

@@ -202,7 +202,7 @@ TEST_F(FullLinkTest, LargeReadsWaitForTheBacklogWhileSmallCallsGoOn) {
 }
 
 TEST_F(FullLinkTest, HeldCallsEndWithTheirDeadlineOrTheirConnection) {
-  Start({.max_payload_bytes = kBlock + 5, .max_output_bytes = 8 * kBlock});
+  Start({.max_payload_bytes = 2 * kBlock, .max_output_bytes = 7 * kBlock});
   for (int i = 0; i < 40; ++i) {
     Send(kReadOnIoThread, Buffer(), i < 10 || i % 2 == 0 ? minutes(1) : milliseconds(50));
     cluster().RunFor(milliseconds(1));

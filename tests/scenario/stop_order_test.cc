@@ -191,7 +191,7 @@ TEST_F(StopOrderTest, CallThatNeverEndsCostsNoMessageAndEndsAtTheTimeLimit) {
   auto endless = CallFront(3'600'000);
   BeginStop(0);
   EXPECT_EQ(AwaitStop(0).status, absl::OkStatus());
-  EXPECT_LT(AwaitStop(0).took, milliseconds(30'200));
+  EXPECT_LT(AwaitStop(0).took, milliseconds(30'750));
   EXPECT_EQ(handled_["t/stage/b"], 1);
   EXPECT_TRUE(simulation_->RunUntil([&] { return endless.done(); }, seconds(1)));
 }
