@@ -18,6 +18,12 @@ namespace {
 constexpr std::chrono::seconds kFirstStopWarning{1};
 constexpr std::chrono::seconds kNextStopWarning{10};
 
+void LogDrain(ManagerCore& core) {
+  const ConnectionStats now = core.Stats().total;
+  core.Log(LogLevel::kInfo, absl::StrCat("draining: ", now.incoming_requests, " requests and ",
+                                         now.incoming_streams, " streams are being served"));
+}
+
 }  // namespace
 
 void ManagerCore::Drain(std::chrono::milliseconds limit, absl::AnyInvocable<void()> stopped) {
@@ -26,7 +32,7 @@ void ManagerCore::Drain(std::chrono::milliseconds limit, absl::AnyInvocable<void
   const TimePoint deadline =
       clock()->Now() + std::clamp(limit, std::chrono::milliseconds(0), kLongest);
   std::vector<std::shared_ptr<Peer>> peers;
-  Activity activity, serving;
+  Activity activity, serving, calls;
   {
     std::lock_guard lock(mutex_);
     if (phase_ == Phase::kRunning) {
@@ -34,7 +40,7 @@ void ManagerCore::Drain(std::chrono::milliseconds limit, absl::AnyInvocable<void
       stopped = nullptr;
       if (drain_deadline_.has_value()) return;
       drain_deadline_ = deadline;
-      program_calls_.reset();
+      calls.swap(program_calls_);
       draining_.store(true, std::memory_order_release);
       activity = activity_;
       serving = std::move(serving_);
@@ -42,9 +48,7 @@ void ManagerCore::Drain(std::chrono::milliseconds limit, absl::AnyInvocable<void
     }
   }
   if (stopped != nullptr) return BeginStop(std::move(stopped));
-  const ConnectionStats now = Stats().total;
-  Log(LogLevel::kInfo, absl::StrCat("draining: ", now.incoming_requests, " requests and ",
-                                    now.incoming_streams, " streams are being served"));
+  if (calls != nullptr) LogDrain(*this);
   loops_->PostTo(0, [&](IoLoop* loop) {
     if (loop == nullptr) return;
     loop->Post(
@@ -61,6 +65,7 @@ std::weak_ptr<void> ManagerCore::DrainProgram() {
     calls.swap(program_calls_);
     if (phase_ == Phase::kRunning) peers = AllPeers();
   }
+  if (calls != nullptr) LogDrain(*this);
   for (const auto& peer : peers)
     peer->PostToLink([calls](Link& link) { link.DrainProgram(calls); });
   return calls;

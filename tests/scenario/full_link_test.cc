@@ -204,7 +204,7 @@ TEST_F(FullLinkTest, LargeReadsWaitForTheBacklogWhileSmallCallsGoOn) {
 TEST_F(FullLinkTest, HeldCallsEndWithTheirDeadlineOrTheirConnection) {
   Start({.max_payload_bytes = 2 * kBlock, .max_output_bytes = 7 * kBlock});
   for (int i = 0; i < 40; ++i) {
-    Send(kReadOnIoThread, Buffer(), i < 10 || i % 2 == 0 ? minutes(1) : milliseconds(50));
+    Send(kReadOnIoThread, Buffer(), i < 10 || i % 2 == 0 ? minutes(1) : milliseconds(20));
     cluster().RunFor(milliseconds(1));
   }
   cluster().RunFor(milliseconds(70));

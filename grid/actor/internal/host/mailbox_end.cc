@@ -48,7 +48,7 @@ bool MailboxEnd::receiving() {
 bool MailboxEnd::IsBusyWith(TimePoint arrived) {
   constexpr std::chrono::seconds kLongestPause{2};
   std::lock_guard lock(mutex_);
-  return queue_.size() > 0 && taken_through_ <= arrived &&
+  return !queue_.empty() && taken_through_ <= arrived &&
          runtime_->clock->Now() < taken_at_ + kLongestPause;
 }
 

@@ -299,15 +299,14 @@ void PublisherCore::OnWaited(const SubscriberPtr& subscriber, uint64_t number,
   StopWaiting(*subscriber);
   Outbox& outbox = to_->outbox();
   CandidatePtr listed = outbox.Find(subscriber->target->target);
+  const bool needs_successor = HasKept(*subscriber) && subscriber->ended && subscriber->disrupted;
   if (!waited.ok()) {
     while (subscriber->awaited > 0) Abandon(subscriber, 0, waited);
-  } else if (HasKept(*subscriber) && subscriber->ended && subscriber->disrupted) {
-    Relocate(subscriber, why);  // only a successor can take its messages
-  } else if (listed != nullptr || !looked_up) {
+  } else if (!needs_successor && (listed != nullptr || !looked_up)) {
     if (listed != nullptr) subscriber->target = std::move(listed);
     if (HasKept(*subscriber)) HandOver(subscriber);
     MarkReady(subscriber);
-  } else if (outbox.HasAll() || subscriber->awaited == 0) {
+  } else if (needs_successor || outbox.HasAll() || subscriber->awaited == 0) {
     Relocate(subscriber, why);
   } else {
     // Only a complete directory can tell whether it has unsubscribed or is registering again.
