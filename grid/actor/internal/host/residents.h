@@ -69,6 +69,8 @@ class Residents final : public std::enable_shared_from_this<Residents> {
   void Remove(const Name& name, uint64_t epoch);
   // The member stops, so publishers must not take a missing subscriber for unsubscribed.
   void SetStopping() { stopping_ = true; }
+  // The same for the subscribers so far, whose lease was lost.
+  void OnLeaseLost() { least_epoch_ = view() + 1; }
   // From now on all mailboxes are closed to other nodes, unless `admits` their name. At most once.
   using Admission = std::function<bool(const std::string& node)>;
   void AdmitOnly(Admission admits) {
@@ -166,7 +168,7 @@ class Residents final : public std::enable_shared_from_this<Residents> {
   const std::function<bool()> has_session_;
   std::array<Shard, kShards> shards_;
   std::atomic<uint64_t> view_{0};
-  std::atomic<uint64_t> least_epoch_{UINT64_MAX};  // lower ones belong to an earlier process
+  std::atomic<uint64_t> least_epoch_{UINT64_MAX};  // lower ones belong to an earlier lease
   std::atomic<bool> stopping_{false}, restricted_{false};
   Admission admits_;  // constant once `restricted_`
   std::atomic<uint64_t> missing_{0};

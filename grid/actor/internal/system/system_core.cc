@@ -157,7 +157,10 @@ void SystemCore::Settle(const std::shared_ptr<Resident>& resident,
 }
 
 void SystemCore::OnLeaseLost(const std::shared_ptr<Resident>& resident, const LeaseToken& token) {
-  if (const auto box = resident->box()) box->LoseLease(token.why());  // which counts it
+  const std::shared_ptr<ResidentBox> box = resident->box();
+  if (box == nullptr) return;
+  residents_->OnLeaseLost();
+  box->LoseLease(token.why());  // which counts it
 }
 
 void SystemCore::HoldShared(const std::shared_ptr<Resident>& resident) {
