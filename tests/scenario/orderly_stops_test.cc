@@ -472,5 +472,13 @@ TEST(SimulationTest, OrderlyStopsLoseNothing_AndNoNameHasTwoHolders) {
   RunAllSeeds<StopsRun>(kSanitized ? 4 : 20);
 }
 
+TEST(SimulationTest, ClientStopsSuspectingAMemberAfterAllOthersHaveRestarted) {
+  EXPECT_EQ(StopsRun(754).Go(), std::vector<std::string>());
+}
+
+TEST(SimulationTest, SubscriberThatLosesItsLeaseForAMomentIsNotTakenForUnsubscribed) {
+  EXPECT_EQ(StopsRun(802).Go(), std::vector<std::string>());
+}
+
 }  // namespace
 }  // namespace grid::orderly_stops

@@ -89,8 +89,15 @@ GossipAnswer Gossip::OnMessage(const std::string& from, bool from_client, Gossip
                                TimePoint now) {
   roster_.facts().SetTime(now);
   Parcel parcel{.number = ++last_message_};
+  // A client may report only that this member is suspected. The members that suspected it may have
+  // restarted since, and the client would then never get a refutation.
+  std::erase_if(message.facts, [&](const Fact& fact) {
+    return from_client &&
+           !(fact.member == roster_.options().self && fact.kind == Fact::kStanding &&
+             fact.incarnation == roster_.incarnation() && fact.version < kDownStanding / 2);
+  });
+  roster_.Hear(std::move(message.facts), parcel.number);
   if (!from_client) {
-    roster_.Hear(std::move(message.facts), parcel.number);
     if (Known* const known = roster_.Find(from)) {
       // Its release was replaced by one that talks.
       if (known->contact.last == Contact::End::kNotSpoken) known->contact = {};
