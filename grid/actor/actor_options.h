@@ -79,9 +79,9 @@ struct ActorOptions {
 inline constexpr char kTrustedCallers[] = "trusted-callers";
 inline constexpr char kDraining[] = "draining";  // "true": Recipients skip the actor
 // Beside kDraining: the actor's member stops, and its own Recipients still select the actor.
-inline constexpr char kMemberStops[] = "member-stops";
+inline constexpr char kMemberStops[] = "grid-member-stops";
 // The name is never used again, so any orderly end of the actor unsubscribes it from its topic.
-inline constexpr char kSingleUseName[] = "single-use-name";
+inline constexpr char kSingleUseName[] = "grid-single-use-name";
 
 // How an actor ends.
 enum class StopMode {

@@ -43,7 +43,7 @@ struct Member {
   static constexpr char kPlacements[] = "placements";
   static constexpr char kDraining[] = "draining";  // "true": leaving
   // Inside Node::Stop: "true" while it finishes its work, and "done" while it waits for others.
-  static constexpr char kStopping[] = "stopping";
+  static constexpr char kStopping[] = "grid-stopping";
   static constexpr char kZone[] = "zone";  // members of one zone are near each other
 
   std::string name = {};  // in the mesh: its URL

@@ -7,6 +7,7 @@ namespace {
 
 // Every stream may have this window, whatever the others have.
 constexpr uint64_t kLeastWindow = 4096;
+constexpr StreamWindow kDefaultWindow;
 
 uint64_t Remainder(uint64_t all, uint64_t used) { return all - std::min(all, used); }
 
@@ -42,9 +43,9 @@ void MemoryShare::OpenWindow(ReceiveWindow& window, const StreamWindow& options,
   window.Open({std::max(1u, options.messages), base},
               std::clamp<uint64_t>(options.max_bytes, stated, kUnlimitedBytes), stated);
   window_bytes_ += base;
-  uint64_t wanted = stated > StreamWindow().bytes && part < stated ? stated : base;
+  uint64_t wanted = stated > kDefaultWindow.bytes && part < stated ? stated : base;
   // A program that asks for a small window wants its writer to wait early.
-  if (stated >= StreamWindow().bytes && options.messages >= StreamWindow().messages) {
+  if (stated >= kDefaultWindow.bytes && options.messages >= kDefaultWindow.messages) {
     window.MakeEager(now);
     // The streams of a connection share its rate.
     wanted = std::clamp(learned_bytes_ / (1 + grown_windows_), wanted, window.max_bytes());
