@@ -74,7 +74,7 @@ grid_precompile(bench_distance program)
 bench_smoke_test(
   bench_distance -- --round-trip 2ms --duration 100ms --warm-up 100ms
 )
-foreach(program IN ITEMS grid_topics grid_calls grid_hedges)
+foreach(program IN ITEMS grid_topics grid_calls grid_forms grid_hedges)
   grid_program(bench_${program}_sends SOURCES e2e/${program}.cc LINK bench_common)
   grid_precompile(bench_${program}_sends program)
   bench_smoke_test(
@@ -94,9 +94,14 @@ if(GRID_BENCH_PEERS)
 
   find_package(gRPC CONFIG QUIET)
   if(gRPC_FOUND)
+    add_library(bench_listing_messages STATIC)
+    protobuf_generate(TARGET bench_listing_messages APPEND_PATH PROTOS peers/listing.proto)
+    target_compile_options(bench_listing_messages PRIVATE -w)
+    target_include_directories(bench_listing_messages SYSTEM PUBLIC "${CMAKE_CURRENT_BINARY_DIR}")
+    target_link_libraries(bench_listing_messages PUBLIC protobuf::libprotobuf)
     grid_program(
       bench_grpc SOURCES peers/grpc.cc peers/grpc_unary.cc peers/grpc_stream.cc
-      LINK bench_common gRPC::grpc++
+      LINK bench_common bench_listing_messages gRPC::grpc++
     )
     bench_smoke_test(bench_grpc echo twoway oneway)
     grid_program(bench_grpc_overload SOURCES peers/grpc_overload.cc LINK bench_common gRPC::grpc++)

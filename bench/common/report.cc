@@ -25,6 +25,10 @@ std::string_view ModeName(Mode mode) {
       return "twoway";
     case Mode::kPut:
       return "put";
+    case Mode::kUpload:
+      return "upload";
+    case Mode::kList:
+      return "list";
   }
   return "";
 }

@@ -8,6 +8,7 @@
 #include <optional>
 #include <string>
 
+#include "bench/common/count_meter.h"
 #include "bench/common/cpu_meter.h"
 #include "bench/common/flags.h"
 #include "bench/common/report.h"
@@ -19,10 +20,13 @@ namespace {
 int Run(SendingSystem& system, const Workload& workload) {
   absl::Status status = system.Start();
   if (status.ok()) {
+    CountMeter counts(std::nullopt, /*system_calls=*/false);
     const Window window = WindowFrom(Clock::now(), workload);
+    counts.Start(window);
     CpuMeter cpu(window, std::nullopt);
     const Tally tally = system.Run(workload, window);
-    std::fputs(FormatReport(system.name(), workload, tally, cpu.Finish()).c_str(), stdout);
+    std::fputs(FormatReport(system.name(), workload, tally, cpu.Finish(), counts.Finish()).c_str(),
+               stdout);
     status = tally.first_error;
   }
   if (status.ok()) return 0;

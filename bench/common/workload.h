@@ -15,7 +15,12 @@ enum class Mode : uint8_t {
   kOneWay,  // the server sends on a stream, the client counts
   kTwoWay,  // a stream in each direction, the server returns what it gets
   kPut,     // requests, each answered with a few bytes
+  kUpload,  // the client sends on a stream, and counts
+  kList,    // requests, each answered with a Listing (listing.h)
 };
+
+// Of the handler that waits for a disk.
+inline constexpr std::chrono::milliseconds kSleepTime{5};
 
 struct Workload {
   Mode mode = Mode::kEcho;
@@ -27,7 +32,7 @@ struct Workload {
 
   // Payload that one message moves, both directions together.
   size_t bytes_per_message() const {
-    return mode == Mode::kOneWay || mode == Mode::kPut ? size : 2 * size;
+    return mode == Mode::kEcho || mode == Mode::kTwoWay ? 2 * size : size;
   }
 };
 

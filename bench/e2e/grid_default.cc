@@ -12,19 +12,26 @@
 #include <cstdint>
 #include <future>
 #include <memory>
+#include <mutex>
 #include <set>
 #include <string>
+#include <thread>
 #include <utility>
+#include <vector>
 
 #include "absl/strings/str_format.h"
 #include "bench/common/flags.h"
+#include "bench/common/listing.h"
 #include "bench/common/pages.h"
 #include "bench/common/program.h"
 #include "bench/common/stop.h"
 #include "bench/e2e/callers.h"
+#include "bench/e2e/item_streams.h"
 #include "bench/e2e/unchecked.h"
 #include "grid/manager.h"
+#include "grid/peer_group.h"
 #include "handlers/single_handler.h"
+#include "handlers/stream_handler.h"
 
 namespace grid::bench {
 namespace {
@@ -36,7 +43,14 @@ constexpr SingleHandler<std::string, std::string> kEcho{HandlerId{9}};
 constexpr SingleHandler<std::string, std::string> kComputeAndEcho{HandlerId{10}};
 constexpr SingleHandler<Block, Block> kEchoBlock{HandlerId{11}};
 constexpr SingleHandler<Block, uint64_t> kPut{HandlerId{12}};  // responds with the size
+constexpr SingleHandler<std::string, std::string> kSleepAndEcho{HandlerId{13}};
+constexpr SingleHandler<std::string, std::string> kLockAndEcho{HandlerId{14}};
+constexpr SingleHandler<std::string, uint64_t> kPutString{HandlerId{15}};
+constexpr SingleHandler<uint64_t, Listing> kList{HandlerId{16}};  // is told the number of entries
+constexpr StreamHandler<std::string, NoPayload, std::string> kDownload{HandlerId{17}};
+constexpr StreamHandler<NoPayload, std::string, NoPayload> kUpload{HandlerId{18}};
 
+constexpr auto kLockTime = 1ms;
 constexpr auto kComputeTime = 200us;
 constexpr size_t kSmallCallBytes = 512;
 constexpr auto kConnectLimit = 10s;
@@ -62,13 +76,31 @@ absl::Status RegisterHandlers(Manager& manager) {
   status.Update(kEchoBlock.Register(manager, [](const Block& block) { return block; }));
   status.Update(
       kPut.Register(manager, [](const Block& block) { return uint64_t{block.attachment.size()}; }));
+  status.Update(kSleepAndEcho.Register(manager, [](const std::string& text) {
+    std::this_thread::sleep_for(kSleepTime);
+    return text;
+  }));
+  status.Update(kLockAndEcho.Register(
+      manager, [mutex = std::make_shared<std::mutex>()](const std::string& text) {
+        const std::lock_guard lock(*mutex);
+        std::this_thread::sleep_for(kLockTime);
+        return text;
+      }));
+  status.Update(
+      kPutString.Register(manager, [](const std::string& text) { return uint64_t{text.size()}; }));
+  status.Update(kList.Register(manager,
+                               [listing = std::make_shared<const Listing>(MakeListing())](uint64_t)
+                                   -> absl::StatusOr<SharedResponse<Listing>> { return listing; }));
+  status.Update(kDownload.Register(manager, WriteItems));
+  status.Update(kUpload.Register(manager, ReadItems));
   return status;
 }
 
-// The bytes of the request, as the response reports them.
-size_t BytesOf(const std::string& text) { return text.size(); }
-size_t BytesOf(const Block& block) { return block.attachment.size(); }
-size_t BytesOf(uint64_t size) { return size; }
+// The size of the request, as the response reports it.
+size_t SizeOf(const Listing& listing) { return listing.size(); }
+size_t SizeOf(const std::string& text) { return text.size(); }
+size_t SizeOf(const Block& block) { return block.attachment.size(); }
+size_t SizeOf(uint64_t size) { return size; }
 
 // The call that callers.h repeats.
 template <typename Req, typename Resp>
@@ -76,7 +108,7 @@ struct RepeatedCall {
   auto Blocking() const { return handler.CallBlocking(server, request); }
   auto Awaited() const { return handler.Call(server, request); }
   absl::Status Check(const absl::StatusOr<Resp>& response) const {
-    if (!response.ok() || BytesOf(*response) == BytesOf(request)) return response.status();
+    if (!response.ok() || SizeOf(*response) == SizeOf(request)) return response.status();
     return absl::DataLossError("the response does not have the size of the request");
   }
 
@@ -85,11 +117,25 @@ struct RepeatedCall {
   Req request;
 };
 
+// Waits for all replicas, because the calls to a slower one would otherwise pile up.
+struct QuorumPut {
+  auto Blocking() const { return replicas.QuorumBlocking(kPutString, request, all); }
+  auto Awaited() const { return replicas.Quorum(kPutString, request, all); }
+  static absl::Status Check(const PeerGroup::Responses<uint64_t>& responses) {
+    return responses.status();
+  }
+
+  PeerGroup replicas;
+  QuorumOptions all;
+  std::string request;
+};
+
 struct DefaultFlags {
   std::string caller = "coroutine";
   bool attachment = false;
   bool unchecked = false;
-  bool compute = false;
+  std::string handler = "echo";
+  size_t replicas = 0;
   std::chrono::nanoseconds small_calls_every{0};
 };
 
@@ -118,10 +164,13 @@ class DefaultClient final : public Client {
                     Attachment(AsBytes(std::string_view(pages_.data(), workload_.size)), nullptr));
     if (!attachment.ok()) return attachment.status();
     block_.attachment = *std::move(attachment);
-    absl::Status status = manager_.AddPeer(server_);
-    status.Update(manager_.Start());
-    if (!status.ok()) return status;
-    return manager_.Connection(server_).WaitConnected(kConnectLimit, asio::use_future).get();
+    absl::Status status = manager_.Start();
+    for (const std::string& server : Servers()) {
+      status.Update(manager_.AddPeer(server));
+      if (status.ok())
+        status = manager_.Connection(server).WaitConnected(kConnectLimit, asio::use_future).get();
+    }
+    return status;
   }
 
   Tally Run(const Window& window) override {
@@ -144,16 +193,59 @@ class DefaultClient final : public Client {
   }
 
  private:
+  std::vector<std::string> Servers() const {
+    std::vector<std::string> servers = {server_};
+    const size_t port_at = server_.rfind(':') + 1;
+    for (size_t i = 1; i < flags_.replicas; ++i) {
+      servers.push_back(
+          absl::StrCat(server_.substr(0, port_at), std::stoul(server_.substr(port_at)) + i));
+    }
+    return servers;
+  }
+
   Tally RunLoad(const Window& window) {
+    const std::string text(workload_.size, 'x');
+    if (workload_.mode == Mode::kOneWay || workload_.mode == Mode::kUpload) {
+      asio::io_context io;
+      auto tally = asio::co_spawn(io, Stream(text, Load(workload_, window)), asio::use_future);
+      io.run();
+      return tally.get();
+    }
+    if (flags_.replicas > 0) {
+      return Repeat(
+          QuorumPut{PeerGroup::Of(manager_, Servers()).value(), {.count = flags_.replicas}, text},
+          window);
+    }
+    if (workload_.mode == Mode::kList) return Repeat(kList, uint64_t{kListedObjects}, window);
     if (workload_.mode == Mode::kPut) return Repeat(kPut, block_, window);
     if (flags_.attachment) return Repeat(kEchoBlock, block_, window);
-    return Repeat(flags_.compute ? kComputeAndEcho : kEcho, std::string(workload_.size, 'x'),
-                  window);
+    if (flags_.handler == "compute") return Repeat(kComputeAndEcho, text, window);
+    if (flags_.handler == "sleep") return Repeat(kSleepAndEcho, text, window);
+    return Repeat(flags_.handler == "lock" ? kLockAndEcho : kEcho, text, window);
+  }
+
+  asio::awaitable<Tally> Stream(std::string item, Load load) {
+    const auto count = [&](const absl::Status& status) {
+      const Clock::time_point now = Clock::now();
+      status.ok() ? load.Arrived(now) : load.Failed(status);
+      return status.ok() && !load.Over(now);
+    };
+    if (workload_.mode == Mode::kUpload) {
+      auto stream = kUpload.Open(manager_.Connection(server_)).value();
+      for (bool more = true; more;) more = count(co_await stream.Write(item));
+    } else {
+      auto stream = kDownload.Open(manager_.Connection(server_), item).value();
+      for (bool more = true; more;) more = count(StatusOfItem(co_await stream.Read()));
+    }
+    co_return load.tally();
   }
 
   template <typename Req, typename Resp>
   Tally Repeat(SingleHandler<Req, Resp> handler, const Req& request, const Window& window) {
-    const RepeatedCall<Req, Resp> call{handler, manager_.Connection(server_), request};
+    return Repeat(RepeatedCall<Req, Resp>{handler, manager_.Connection(server_), request}, window);
+  }
+  template <typename Call>
+  Tally Repeat(const Call& call, const Window& window) {
     if (flags_.caller == "blocking") return CallFromThreads(call, workload_, window);
     return CoroutineCallers(call, workload_, window).Run();
   }
@@ -185,7 +277,9 @@ class DefaultClient final : public Client {
 class DefaultSystem final : public System {
  public:
   std::string name() const override { return "default"; }
-  std::set<Mode> modes() const override { return {Mode::kEcho, Mode::kPut}; }
+  std::set<Mode> modes() const override {
+    return {Mode::kEcho, Mode::kPut, Mode::kOneWay, Mode::kUpload, Mode::kList};
+  }
   bool encrypts() const override { return true; }
 
   void AddRunFlags(CLI::App& run) override {
@@ -195,7 +289,12 @@ class DefaultSystem final : public System {
     run.add_flag("--attachment", flags_.attachment,
                  "echo an attachment and not a string; a put is always an attachment");
     run.add_flag("--unchecked", flags_.unchecked, "put without the library's checksum");
-    run.add_flag("--compute", flags_.compute, "the handler computes for 200 us before it echoes");
+    run.add_option(
+           "--handler", flags_.handler,
+           "before it echoes, it computes for 200 us, sleeps for 5 ms, or holds one lock for 1 ms")
+        ->check(CLI::IsMember({"echo", "compute", "sleep", "lock"}));
+    run.add_option("--replicas", flags_.replicas,
+                   "put a string to a quorum of this many servers, on consecutive ports");
     AddDurationFlag(run, "--small-calls-every", &flags_.small_calls_every,
                     "beside the load, another thread makes blocking calls of 512 bytes, as 2ms");
   }
@@ -217,8 +316,8 @@ class DefaultSystem final : public System {
                                                   const Workload& workload) override {
     const bool put = workload.mode == Mode::kPut;
     if (flags_.unchecked && !put) return absl::InvalidArgumentError("--unchecked needs --mode put");
-    if (flags_.compute && (put || flags_.attachment)) {
-      return absl::InvalidArgumentError("--compute works only with an echo of a string");
+    if (flags_.handler != "echo" && (workload.mode != Mode::kEcho || flags_.attachment)) {
+      return absl::InvalidArgumentError("--handler works only with an echo of a string");
     }
     auto client = std::make_unique<DefaultClient>(flags_, place, workload);
     if (absl::Status status = client->Connect(); !status.ok()) return status;

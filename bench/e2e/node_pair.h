@@ -21,7 +21,10 @@ class NodePair {
 
  public:
   // They listen on `port` and the next one. The calling thread stays on the caller's CPU.
-  explicit NodePair(int port) : host(Options(port, kHost)), caller(Options(port, kCaller)) {}
+  // With a `certificate` (bench/common/certificate.h) they use TLS. With `io`, the caller is embedded there.
+  explicit NodePair(int port, const std::string& certificate = {}, asio::io_context* io = nullptr)
+      : host(Options(port, kHost, certificate, nullptr)),
+        caller(Options(port, kCaller, certificate, io)) {}
 
   absl::Status Start() {
     auto first = std::async(std::launch::async, [this] {
@@ -55,12 +58,17 @@ class NodePair {
     sched_setaffinity(0, sizeof set, &set);
   }
   // Also moves this thread to the member's CPU.
-  NodeOptions Options(int port, int member) const {
+  NodeOptions Options(int port, int member, const std::string& certificate,
+                      asio::io_context* io) const {
     Pin(member);
-    const auto name = [port](int number) {
-      return absl::StrCat("http://127.0.0.1:", port + number);
+    const auto name = [&](int number) {
+      return absl::StrCat(certificate.empty() ? "http" : "https", "://127.0.0.1:", port + number);
     };
-    return {.local = name(member), .members = {name(0), name(1)}, .manager = {.log = NullLog()}};
+    NodeOptions options{
+        .local = name(member), .members = {name(0), name(1)}, .manager = {.log = NullLog()}};
+    options.tls_cert = options.tls_key = options.tls_ca = certificate;
+    if (io != nullptr) options.manager.io_contexts = {io};
+    return options;
   }
 };
 

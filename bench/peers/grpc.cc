@@ -1,30 +1,70 @@
 // gRPC: the callback API, generic calls of plain bytes.
 #include <grpcpp/generic/async_generic_service.h>
 #include <grpcpp/grpcpp.h>
+#include <grpcpp/impl/codegen/proto_utils.h>
+#include <grpcpp/support/method_handler.h>
 
+#include <CLI/CLI.hpp>
 #include <memory>
 #include <string>
+#include <thread>
 
 #include "absl/strings/numbers.h"
 #include "absl/strings/strip.h"
+#include "bench/common/listing.h"
 #include "bench/common/program.h"
 #include "bench/common/stop.h"
 #include "bench/peers/grpc_client.h"
 #include "grid/base/read_file.h"
+#include "listing.pb.h"
 
 namespace grid::bench {
 namespace {
 
+proto::Listing MakeListingMessage() {
+  proto::Listing listing;
+  for (const ListedObject& from : MakeListing()) {
+    proto::ListedObject& to = *listing.add_objects();
+    to.set_bucket(from.bucket);
+    to.set_name(from.name);
+    to.set_version(from.version);
+    to.set_etag(from.etag);
+    to.set_storage_class(from.storage_class);
+    to.set_size(from.size);
+    to.set_parts(from.parts);
+    to.set_latest(from.latest);
+    to.set_modified_ns(from.modified.time_since_epoch().count());
+    to.mutable_metadata()->insert(from.metadata.begin(), from.metadata.end());
+  }
+  return listing;
+}
+
+// Responds with the listing, or else with the request.
 class UnaryReactor final : public grpc::ServerGenericBidiReactor {
  public:
-  UnaryReactor() { StartRead(&message_); }
+  explicit UnaryReactor(const proto::Listing* listing) : listing_(listing) { StartRead(&message_); }
   void OnReadDone(bool ok) override {
+    if (bool owned = false; ok && listing_ != nullptr) {
+      message_.Clear();
+      ok = grpc::SerializationTraits<proto::Listing>::Serialize(*listing_, &message_, &owned).ok();
+    }
     if (ok) {
       StartWriteAndFinish(&message_, grpc::WriteOptions(), grpc::Status::OK);
     } else {
       Finish(grpc::Status::OK);
     }
   }
+  void OnDone() override { delete this; }
+
+ private:
+  const proto::Listing* const listing_;
+  grpc::ByteBuffer message_;
+};
+
+class UploadReactor final : public grpc::ServerGenericBidiReactor {
+ public:
+  UploadReactor() { StartRead(&message_); }
+  void OnReadDone(bool ok) override { ok ? StartRead(&message_) : Finish(grpc::Status::OK); }
   void OnDone() override { delete this; }
 
  private:
@@ -78,7 +118,9 @@ class Service final : public grpc::CallbackGenericService {
   grpc::ServerGenericBidiReactor* CreateReactor(
       grpc::GenericCallbackServerContext* context) override {
     const std::string& method = context->method();
-    if (method == kGrpcEcho) return new UnaryReactor();
+    if (method == kGrpcEcho) return new UnaryReactor(nullptr);
+    if (method == kGrpcList) return new UnaryReactor(&listing_);
+    if (method == kGrpcUpload) return new UploadReactor();
     if (method == kGrpcTwoWay) return new TwoWayReactor();
     size_t size = 0;
     absl::string_view text = method;
@@ -86,6 +128,25 @@ class Service final : public grpc::CallbackGenericService {
       return new OneWayReactor(size);
     }
     return CallbackGenericService::CreateReactor(context);  // answers "unimplemented"
+  }
+
+  const proto::Listing listing_ = MakeListingMessage();
+};
+
+// A handler that blocks needs the synchronous API, which has no generic service.
+class SleepingService final : public grpc::Service {
+ public:
+  SleepingService() {
+    using Handler =
+        grpc::internal::RpcMethodHandler<SleepingService, grpc::ByteBuffer, grpc::ByteBuffer>;
+    const auto echo = [](auto*, auto*, const grpc::ByteBuffer* request,
+                         grpc::ByteBuffer* response) {
+      std::this_thread::sleep_for(kSleepTime);
+      *response = *request;
+      return grpc::Status::OK;
+    };
+    AddMethod(new grpc::internal::RpcServiceMethod(kGrpcEcho, grpc::internal::RpcMethod::NORMAL_RPC,
+                                                   new Handler(echo, this)));
   }
 };
 
@@ -111,13 +172,20 @@ class Grpc final : public System {
  public:
   std::string name() const override { return "grpc"; }
   bool encrypts() const override { return true; }
+  std::set<Mode> modes() const override {
+    return {Mode::kEcho, Mode::kOneWay, Mode::kTwoWay, Mode::kUpload, Mode::kList};
+  }
+  void AddServeFlags(CLI::App& serve) override {
+    serve.add_flag("--sleep", sleeps_, "serve only an echo that sleeps for 5 ms");
+  }
 
   absl::Status Serve(const Place& place) override {
     BlockStop();
     Service service;
+    SleepingService sleeping;
     grpc::ServerBuilder builder;
     builder.AddListeningPort(place.address, ServerCredentials(place));
-    builder.RegisterCallbackGenericService(&service);
+    sleeps_ ? builder.RegisterService(&sleeping) : builder.RegisterCallbackGenericService(&service);
     const std::unique_ptr<grpc::Server> server = builder.BuildAndStart();
     if (server == nullptr) return absl::UnavailableError("can't listen on " + place.address);
     PrintReady(place.address);
@@ -129,9 +197,13 @@ class Grpc final : public System {
   absl::StatusOr<std::unique_ptr<Client>> Connect(const Place& place,
                                                   const Workload& workload) override {
     const auto channel = grpc::CreateChannel(place.address, ChannelCredentials(place));
-    return workload.mode == Mode::kEcho ? MakeGrpcUnaryClient(channel, workload)
-                                        : MakeGrpcStreamClient(channel, workload);
+    return workload.mode == Mode::kEcho || workload.mode == Mode::kList
+               ? MakeGrpcUnaryClient(channel, workload)
+               : MakeGrpcStreamClient(channel, workload);
   }
+
+ private:
+  bool sleeps_ = false;
 };
 
 }  // namespace

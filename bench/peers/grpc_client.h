@@ -1,5 +1,5 @@
 // The asking side of bench_grpc: requests are unary calls, streams are one bidirectional call; both
-// without protobuf, over one channel.
+// over one channel, and only the listing with protobuf.
 #ifndef GRID_BENCH_PEERS_GRPC_CLIENT_H_
 #define GRID_BENCH_PEERS_GRPC_CLIENT_H_
 
@@ -13,6 +13,8 @@ namespace grid::bench {
 
 // The calls, by their names. What follows kOneWay is the size of the messages.
 inline constexpr char kGrpcEcho[] = "/bench/Echo";
+inline constexpr char kGrpcList[] = "/bench/List";
+inline constexpr char kGrpcUpload[] = "/bench/Upload";
 inline constexpr char kGrpcTwoWay[] = "/bench/TwoWay";
 inline constexpr char kGrpcOneWay[] = "/bench/OneWay/";
 

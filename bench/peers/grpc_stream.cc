@@ -24,8 +24,10 @@ class StreamClient final : public Client,
 
   Tally Run(const Window& window) override {
     load_.emplace(workload_, window);
-    const std::string method =
-        workload_.mode == Mode::kTwoWay ? kGrpcTwoWay : absl::StrCat(kGrpcOneWay, workload_.size);
+    const std::string method = workload_.mode == Mode::kUpload ? kGrpcUpload
+                               : workload_.mode == Mode::kTwoWay
+                                   ? kGrpcTwoWay
+                                   : absl::StrCat(kGrpcOneWay, workload_.size);
     stub_.PrepareBidiStreamingCall(&context_, method, grpc::StubOptions(), this);
     AddHold();  // for the writes of other threads
     StartRead(&message_);
@@ -61,7 +63,11 @@ class StreamClient final : public Client,
   void OnWriteDone(bool ok) override {
     std::lock_guard lock(mutex_);
     writing_ = false;
-    if (ok) Write();
+    if (!ok) return;
+    if (workload_.mode != Mode::kUpload) return Write();
+    const Clock::time_point now = Clock::now();
+    load_->Answered(1, now);
+    Fill(now);
   }
 
   void OnDone(const grpc::Status& status) override {

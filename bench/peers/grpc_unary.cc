@@ -1,5 +1,6 @@
 #include <grpcpp/generic/generic_stub.h>
 #include <grpcpp/grpcpp.h>
+#include <grpcpp/impl/codegen/proto_utils.h>
 
 #include <condition_variable>
 #include <deque>
@@ -7,9 +8,11 @@
 #include <optional>
 #include <vector>
 
+#include "bench/common/listing.h"
 #include "bench/common/load.h"
 #include "bench/peers/grpc_client.h"
 #include "bench/peers/grpc_pace.h"
+#include "listing.pb.h"
 
 namespace grid::bench {
 namespace {
@@ -68,20 +71,29 @@ class UnaryClient final : public Client {
   void Start(Call& call) {
     call.context.emplace();
     call.reply.Clear();
-    stub_.UnaryCall(&*call.context, kGrpcEcho, grpc::StubOptions(), &payload_, &call.reply,
+    stub_.UnaryCall(&*call.context, workload_.mode == Mode::kList ? kGrpcList : kGrpcEcho,
+                    grpc::StubOptions(), &payload_, &call.reply,
                     [this, &call](const grpc::Status& status) { OnReply(call, status); });
+  }
+
+  bool IsWhole(grpc::ByteBuffer& reply) const {
+    if (workload_.mode != Mode::kList) return reply.Length() == workload_.size;
+    proto::Listing listing;
+    return grpc::SerializationTraits<proto::Listing>::Deserialize(&reply, &listing).ok() &&
+           listing.objects_size() == kListedObjects;
   }
 
   // On one of gRPC's threads; the next call takes the place of this one. A call that failed is not
   // used again: it would fail again.
   void OnReply(Call& call, const grpc::Status& status) {
+    const bool whole = status.ok() && IsWhole(call.reply);
     const Clock::time_point now = Clock::now();
     Call* next = nullptr;
     {
       std::lock_guard lock(mutex_);
       if (!status.ok()) {
         load_->Failed(absl::UnavailableError(status.error_message()));
-      } else if (call.reply.Length() != workload_.size) {
+      } else if (!whole) {
         load_->Failed(absl::DataLossError("an answer of another length"));
       } else {
         load_->Answered(call.sent, now);

@@ -3,8 +3,8 @@
 import dataclasses
 
 import loads
-from loads import (ACTOR, ATTACHED, BESIDE_SMALL, CAF, CAPNP, GRID, GRPC, IO, KIB, MIB, NATS, RAW_TCP, TCP, TOPIC,
-                   UNCHECKED, WORKER, ZMQ, Case, System, Words, echo, file_copy, of_release, put)
+from loads import (ACTOR, ATTACHED, BESIDE_SMALL, BLOCKING, CAF, CAPNP, GRID, GRPC, IO, KIB, MIB, NATS, RAW_TCP, TCP,
+                   TOPIC, UNCHECKED, WORKER, ZMQ, Case, System, Words, echo, file_copy, of_release, put)
 
 
 @dataclasses.dataclass(frozen=True)
@@ -17,6 +17,7 @@ class Figure:
 
 P50 = Figure("p50, µs", "p50_us", "p50", less_is_better=True)
 RATE = Figure("calls/s", "rps")
+ITEMS = Figure("items/s", "rps")
 EACH_WAY = Figure("MB/s in each direction", "mb_per_s")
 ONE_WAY = Figure("MB/s in one direction", "mb_per_s")
 SMALL_P99 = Figure("p99, µs", "small_p99_us", "p99", less_is_better=True)
@@ -31,12 +32,11 @@ class Row:
     figure: Figure
     grid: Case
     peers: tuple[Case, ...] = ()
-    in_release: bool = True
 
     @property
     def cases(self) -> list[Case]:
         """The release runs right after grid, so that both meet the same noise."""
-        return [self.grid, *([of_release(self.grid)] if self.in_release else []), *self.peers]
+        return [self.grid, of_release(self.grid), *self.peers]
 
 
 def echo_row(title: str, figure: Figure, system: System, inflight: int, size: int) -> Row:
@@ -55,10 +55,17 @@ BY_SIZE = {
 
 HEADLINE = [
     echo_row("512 B, one blocking call at a time", P50, GRID, 1, 512),
+    Row("512 B, one blocking call at a time over TLS", P50, echo(BLOCKING.with_tls(), 1), (echo(GRPC.with_tls(), 1),)),
     echo_row("512 B, 16 coroutines", RATE, GRID, 16, 512),
     BY_SIZE[512],
     Row("512 B, 16 blocking threads", RATE, loads.blocking_threads()),
     Row("a handler that computes for 200 µs, 16 in flight", RATE, loads.computing()),
+    Row("a handler that waits 5 ms, 256 in flight", RATE, loads.sleeping(GRID), (loads.sleeping(GRPC),)),
+    Row("a handler that holds one lock for 1 ms, 256 in flight", RATE, loads.locking()),
+    *(Row(f"an awaited stream of 200 B items {way} the handler", ITEMS, loads.items(GRID, mode),
+          (loads.items(GRPC, mode),)) for way, mode in (("from", "oneway"), ("to", "upload"))),
+    Row("a listing of 100 structs, 16 in flight", RATE, loads.listing(GRID), (loads.listing(GRPC),)),
+    Row("a 1 MiB string to a quorum of 3, 4 in flight", RATE, loads.quorum()),
     BY_SIZE[4 * KIB],
     Row("4 KiB attachment, 64 in flight", EACH_WAY, echo(ATTACHED, 64, 4 * KIB)),
     BY_SIZE[64 * KIB],
@@ -67,11 +74,11 @@ HEADLINE = [
     Row("4 MiB attachment over TLS, 2 in flight", EACH_WAY, echo(ATTACHED.with_tls(), 2, 4 * MIB),
         (echo(GRPC.with_tls(), 2, 4 * MIB),)),
     Row("1 MiB puts, 4 in flight", ONE_WAY, put(GRID), (put(RAW_TCP),)),
-    Row("1 MiB puts, unchecked", ONE_WAY, put(UNCHECKED), (put(RAW_TCP),), in_release=False),
+    Row("1 MiB puts, unchecked", ONE_WAY, put(UNCHECKED), (put(RAW_TCP),)),
     Row("1 MiB puts beside a small call every 2 ms", ONE_WAY, put(BESIDE_SMALL)),
     Row("the small calls beside those puts", SMALL_P99, put(BESIDE_SMALL)),
     Row("a 1 GiB file as a stream, unchecked", SENDER_CPU, file_copy("grid unchecked", "get"),
-        (file_copy("tcp", "get"),), in_release=False),
+        (file_copy("tcp", "get"),)),
 ]
 
 # The points of the plot of latency against load, by calls/s.

@@ -38,7 +38,7 @@ def instructions_per_call(case: Case, settings: running.Settings) -> float | Non
 
 def has_instructions(case: Case) -> bool:
     """Small calls of grid. Large ones spend their time in the kernel, where valgrind counts nothing."""
-    return case.program == "bench_default" and case.load.startswith("echo 512 B")
+    return case.program == "bench_default" and case.load.startswith(("echo 512 B", "list "))
 
 
 def is_counted(case: Case) -> bool:

@@ -110,7 +110,35 @@ def blocking_threads() -> Case:
 
 def computing() -> Case:
     case = echo(GRID, 16)
-    return dataclasses.replace(case, load="compute 200 µs P=16", run=(*case.run, "--compute"), shared_cores=True)
+    return dataclasses.replace(case, load="compute 200 µs P=16", run=(*case.run, "--handler", "compute"),
+                               shared_cores=True)
+
+
+def sleeping(system: System) -> Case:
+    case = dataclasses.replace(echo(system, 256), load="sleep 5 ms P=256")
+    if system == GRPC:
+        return dataclasses.replace(case, serve=("--sleep",))
+    return dataclasses.replace(case, run=(*case.run, "--handler", "sleep"))
+
+
+def locking() -> Case:
+    case = echo(GRID, 256)
+    return dataclasses.replace(case, load="one lock for 1 ms P=256", run=(*case.run, "--handler", "lock"))
+
+
+def items(system: System, mode: str) -> Case:
+    """One stream with the default window."""
+    return dataclasses.replace(calls(system, mode, 1, 200), load=f"{mode} 200 B items")
+
+
+def listing(system: System) -> Case:
+    return dataclasses.replace(calls(system, "list", 16, 0), load="list 100 structs P=16")
+
+
+def quorum() -> Case:
+    """The three servers share a core."""
+    case = calls(GRID, "put", 4, MIB)
+    return dataclasses.replace(case, load="quorum of 3, 1 MiB string P=4", run=(*case.run, "--replicas", "3"), ports=3)
 
 
 def polling(system: System, inflight: int) -> Case:

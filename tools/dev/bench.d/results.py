@@ -79,6 +79,8 @@ class Run:
         return {**medians(self.reports[case]), **self.counts.get(case, {})}
 
     def values(self, case: Case, key: str) -> list[float | None]:
+        if key in self.counts.get(case, {}):
+            return [self.counts[case][key]]
         return [] if case in self.failures else [report.get(key) for report in self.reports.get(case, [])]
 
     def ratio(self, case: Case, base: Case, key: str) -> Spread | None:

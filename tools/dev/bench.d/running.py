@@ -168,8 +168,13 @@ def client_command(case: Case, folder: pathlib.Path, port: int, pids: list[int])
 
 def measure(case: Case, settings: Settings) -> Report:
     """One repetition: the report of the case's program."""
+    with tempfile.TemporaryDirectory() as scratch:
+        return measure_with(case, settings, ("--tls", os.path.join(scratch, "certificate.pem")) if case.tls else ())
+
+
+def measure_with(case: Case, settings: Settings, tls: tuple[str, ...]) -> Report:
     folder = settings.folder_of(case)
-    arguments, limit = list(case.run), float(LIMIT)
+    arguments, limit = [*case.run, *tls], float(LIMIT)
     if case.timed:
         warm_up, duration = case.timing or (settings.warm_up, settings.duration)
         arguments += ["--duration", duration, "--warm-up", warm_up]
@@ -186,11 +191,7 @@ def measure(case: Case, settings: Settings) -> Report:
     if case.shared_cores:
         server_cores = client_cores = settings.cores[0:2]
     with contextlib.ExitStack() as stack:
-        serve = case.serve
-        if case.tls:
-            scratch = stack.enter_context(tempfile.TemporaryDirectory())
-            tls = ("--tls", os.path.join(scratch, "certificate.pem"))
-            serve, arguments = (*serve, *tls), [*arguments, *tls]
+        serve = (*case.serve, *tls)
         pids = [stack.enter_context(serving([*settings.wrapper, *server_command(case, folder, port + i), *serve],
                                             server_cores))
                 for i in range(case.ports)]

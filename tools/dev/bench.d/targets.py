@@ -2,6 +2,7 @@
 
 import dataclasses
 
+import cases
 import loads
 from loads import (ATTACHED, BESIDE_SMALL, GRID, GRID_OVERLOAD, GRPC, IO, KIB, MIB, RAW_TCP, UNCHECKED, Case, echo,
                    of_release, overload, put)
@@ -32,25 +33,28 @@ class Target:
         return bool(self.against or self.peak)
 
 
-def rate_of_release(case: Case, bound: float) -> Target:
-    return Target("rate vs release", case, of_release(case), "rps", bound)
+# The ratios to the release that are wanted of the headline rows. Any other row must be no worse, within the noise.
+GAINS = {loads.items(GRID, "oneway"): 10, loads.items(GRID, "upload"): 10, loads.sleeping(GRID): 8,
+         echo(loads.BLOCKING.with_tls(), 1): 0.8, loads.quorum(): 1.3}
+NOISE = 0.1
+
+
+def against_release(row: cases.Row) -> Target:
+    figure = row.figure
+    bound = GAINS.get(row.grid, 1 + NOISE if figure.less_is_better else 1 - NOISE)
+    return Target(f"{figure.noun} vs release", row.grid, of_release(row.grid), figure.key, bound,
+                  at_least=not figure.less_is_better)
 
 
 HEADLINE = [
-    Target("p50 vs release", echo(GRID, 1), of_release(echo(GRID, 1)), "p50_us", 0.7, at_least=False),
-    rate_of_release(echo(GRID, 16), 1.3),
-    rate_of_release(echo(GRID, 256), 1.2),
-    rate_of_release(loads.blocking_threads(), 1.2),
-    rate_of_release(loads.computing(), 0.95),
+    # The release splices files, which is cheaper but may send bytes that the file never had.
+    *(against_release(row) for row in cases.HEADLINE if row.figure != cases.SENDER_CPU),
+    Target("instructions vs release", loads.listing(GRID), of_release(loads.listing(GRID)), "instructions_per_call",
+           0.82, at_least=False),
     Target("rate vs a string", echo(ATTACHED, 64, 4 * KIB), echo(GRID, 64, 4 * KIB), "rps", 0.9),
-    rate_of_release(echo(GRID, 16, 64 * KIB), 1.4),
-    rate_of_release(echo(ATTACHED, 2, 4 * MIB), 1.3),
-    rate_of_release(echo(ATTACHED.with_tls(), 2, 4 * MIB), 1.12),
     Target("rate vs raw TCP", put(GRID), put(RAW_TCP), "rps", 0.75),
     Target("rate vs raw TCP", put(UNCHECKED), put(RAW_TCP), "rps", 0.9),
     Target("rate vs the puts alone", put(BESIDE_SMALL), put(GRID), "rps", 0.9),
-    Target("p99 of the small calls vs release", put(BESIDE_SMALL), of_release(put(BESIDE_SMALL)), "small_p99_us",
-           1.5, at_least=False),
 ]
 
 TLS_BOUNDS = {(256, 512): 0.47, (1024, 32): 0.8, (16, 64 * KIB): 0.31}

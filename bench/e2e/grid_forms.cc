@@ -1,0 +1,218 @@
+// bench_grid_forms_sends: one operation between two members, with one form of caller and one of
+// handler, and the default options. `tools/bench --forms` runs every combination.
+#include <CLI/CLI.hpp>
+#include <atomic>
+#include <boost/asio/co_spawn.hpp>
+#include <boost/asio/detached.hpp>
+#include <boost/asio/use_future.hpp>
+#include <functional>
+#include <memory>
+#include <optional>
+#include <string>
+#include <thread>
+#include <vector>
+
+#include "bench/common/certificate.h"
+#include "bench/common/deliveries.h"
+#include "bench/common/sends.h"
+#include "bench/e2e/item_streams.h"
+#include "bench/e2e/node_pair.h"
+#include "grid/actor/publisher.h"
+#include "grid/peer_group.h"
+#include "handlers/single_handler.h"
+
+namespace grid::bench {
+namespace {
+
+constexpr SingleHandler<std::string, std::string> kEcho{HandlerId{9}};
+constexpr StreamHandler<std::string, NoPayload, std::string> kDownload{HandlerId{10}};
+constexpr StreamHandler<NoPayload, std::string, NoPayload> kUpload{HandlerId{11}};
+constexpr MessageType<std::string, std::string> kAsk{"bench.echo"};
+constexpr MessageType<std::string> kNews{"bench.news"};
+constexpr size_t kBytes = 200;
+
+using AwaitedText = asio::awaitable<absl::StatusOr<std::string>>;
+
+class Receiver final : public Actor {
+ public:
+  explicit Receiver(bool coroutines) {
+    if (coroutines) {
+      On(kAsk, [](const std::string& text, ActorContext&) -> AwaitedText { co_return text; });
+      On(kNews, [](const std::string&, ActorContext&) -> asio::awaitable<absl::Status> {
+        co_return absl::OkStatus();
+      });
+    } else {
+      On(kAsk, [](const std::string& text, ActorContext&) { return text; });
+      On(kNews, [](const std::string&, ActorContext&) { return absl::OkStatus(); });
+    }
+  }
+};
+
+absl::Status Register(Manager& manager, bool coroutines) {
+  absl::Status status;
+  if (coroutines) {
+    status =
+        kEcho.Register(manager, [](const std::string& text) -> AwaitedText { co_return text; });
+    status.Update(kDownload.Register(manager, WriteItemsAwaited));
+    status.Update(kUpload.Register(manager, ReadItemsAwaited));
+  } else {
+    status = kEcho.Register(manager, [](const std::string& text) { return text; });
+    status.Update(kDownload.Register(manager, WriteItems));
+    status.Update(kUpload.Register(manager, ReadItems));
+  }
+  return status;
+}
+
+bool Succeeded(const auto& result) { return result.ok(); }
+bool Succeeded(const absl::StatusOr<std::optional<std::string>>& read) {
+  return StatusOfItem(read).ok();
+}
+bool Succeeded(const absl::StatusOr<PublishReport>& report) {
+  return report.ok() && report->reached.size() == 1;
+}
+
+class GridForms final : public SendingSystem {
+ public:
+  ~GridForms() override {
+    nodes_.reset();
+    io_.stop();
+  }
+
+  const char* name() const override { return "grid_forms"; }
+  size_t bytes() const override { return kBytes; }
+  void AddFlags(CLI::App& app) override {
+    app.add_option("--port", port_, "the first of two that it listens on")->required();
+    app.add_option("--operation", operation_, "a stream has one operation in flight")
+        ->check(CLI::IsMember(
+            {"call", "download", "upload", "group", "quorum", "actor", "publication"}));
+    app.add_option("--caller", caller_)
+        ->check(CLI::IsMember({"blocking", "coroutine", "callback", "embedded"}));
+    app.add_option("--handler", handler_)->check(CLI::IsMember({"function", "coroutine"}));
+    app.add_option("--tls", certificate_, "use TLS, and write the certificate to this file");
+  }
+
+  absl::Status Start() override {
+    absl::Status status;
+    if (!certificate_.empty()) status = WriteBenchCertificate(certificate_);
+    nodes_.emplace(port_, certificate_, caller_ == "embedded" ? &io_ : nullptr);
+    io_thread_ = std::jthread([this, work = asio::make_work_guard(io_)] { io_.run(); });
+    const bool coroutines = handler_ == "coroutine";
+    nodes_->host.Host("bench/echo",
+                      [coroutines] { return std::make_unique<Receiver>(coroutines); });
+    status.Update(Register(nodes_->host.manager(), coroutines));
+    status.Update(Register(nodes_->caller.manager(), coroutines));
+    if (status.ok()) status = nodes_->Start();
+    return status.ok() ? nodes_->caller.To("bench/echo/1").CallBlocking(kAsk, text_).status()
+                       : status;
+  }
+
+  Tally Run(const Workload& workload, const Window& window) override {
+    window_ = window;
+    lanes_ = workload.inflight;
+    Node& node = nodes_->caller;
+    const std::string host = nodes_->host.name();
+    const Connection peer = node.manager().Connection(host);
+    if (operation_ == "call") return Call(peer);
+    if (operation_ == "group") return Call(PeerGroup::Of(node.manager(), {host}).value().Any());
+    if (operation_ == "quorum") {
+      const PeerGroup both = PeerGroup::Of(node.manager(), {host, node.name()}).value();
+      return Repeat(
+          [&] { return both.QuorumBlocking(kEcho, text_); },
+          [&](auto token) { return both.Quorum(kEcho, text_, {}, {}, std::move(token)); });
+    }
+    if (operation_ == "actor") {
+      const Recipients actor = node.To("bench/echo/1");
+      return Repeat([&] { return actor.CallBlocking(kAsk, text_); },
+                    [&](auto token) { return actor.Call(kAsk, text_, std::move(token)); });
+    }
+    if (operation_ == "publication") {
+      Publisher topic(node.To(Selector::Under(*Path::Parse("bench/echo")), Routing::All()));
+      const auto publish = [&](auto token) {
+        return topic.Publish(kNews, text_, std::move(token));
+      };
+      return Repeat([&] { return publish(asio::use_future).get(); }, publish);
+    }
+    lanes_ = 1;
+    if (operation_ == "upload") {
+      ItemWriter stream = kUpload.Open(peer).value();
+      return Repeat([&] { return stream.WriteBlocking(text_); },
+                    [&](auto token) { return stream.Write(text_, std::move(token)); });
+    }
+    ItemReader stream = kDownload.Open(peer, text_).value();
+    return Repeat([&] { return stream.ReadBlocking(); },
+                  [&](auto token) { return stream.Read(std::move(token)); });
+  }
+
+ private:
+  Tally Call(const Requester& to) {
+    return Repeat([&] { return kEcho.CallBlocking(to, text_); },
+                  [&](auto token) { return kEcho.Call(to, text_, {}, std::move(token)); });
+  }
+
+  // Each lane repeats the operation until the window ends. `start` takes a completion token.
+  template <typename Blocking, typename Initiate>
+  Tally Repeat(const Blocking& blocking, const Initiate& start) {
+    const auto block = [&] {
+      while (Count(Succeeded(blocking()))) continue;
+    };
+    std::vector<std::jthread> threads;
+    for (size_t i = 0; i < lanes_; ++i) {
+      if (caller_ == "blocking") {
+        threads.emplace_back(block);
+      } else if (caller_ == "callback") {
+        CallBack(start);
+      } else {
+        asio::co_spawn(io_, Await(start), asio::detached);
+      }
+    }
+    Tally tally;
+    std::this_thread::sleep_until(window_.begin);
+    const uint64_t before = completed_;
+    std::this_thread::sleep_until(window_.end);
+    tally.requests = completed_ - before;
+    // The meter reads the switches of the lanes' threads at the window's end, so those must outlast it.
+    std::this_thread::sleep_for(std::chrono::milliseconds(20));
+    over_ = true;
+    if (!ended_.WaitFor(lanes_) || failed_)
+      tally.first_error = absl::UnavailableError("an operation has failed");
+    return tally;
+  }
+  template <typename Initiate>
+  void CallBack(const Initiate& start) {
+    start([this, &start](const auto& result) {
+      if (Count(Succeeded(result))) CallBack(start);
+    });
+  }
+  template <typename Initiate>
+  asio::awaitable<void> Await(const Initiate& start) {
+    for (bool more = true; more;) more = Count(Succeeded(co_await start(asio::use_awaitable)));
+  }
+  // False if the lane has ended.
+  bool Count(bool succeeded) {
+    ++completed_;
+    if (succeeded && !over_) return true;
+    if (!succeeded) failed_ = true;
+    ended_.Add(1);
+    return false;
+  }
+
+  int port_ = 0;
+  std::string operation_ = "call", caller_ = "coroutine", handler_ = "function", certificate_;
+  const std::string text_ = std::string(kBytes, 'x');
+  Window window_;
+  size_t lanes_ = 0;
+  std::atomic<uint64_t> completed_{0};
+  std::atomic<bool> over_{false}, failed_{false};
+  Deliveries ended_;
+  asio::io_context io_;
+  std::jthread io_thread_;
+  std::optional<NodePair> nodes_;
+};
+
+}  // namespace
+}  // namespace grid::bench
+
+int main(int argc, char** argv) {
+  grid::bench::GridForms forms;
+  return grid::bench::MainOfSends(forms, argc, argv);
+}
