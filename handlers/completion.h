@@ -45,6 +45,8 @@ class ReadyOperation {
   ReadyOperation(const ReadyOperation&) = delete;
   ReadyOperation& operator=(const ReadyOperation&) = delete;
 
+  virtual bool HasExecutorBeside(const asio::io_context& io) const = 0;
+
   // Each of these ends the operation.
   virtual void Run(asio::io_context* io) = 0;
   virtual void Post() = 0;
@@ -95,6 +97,11 @@ class CompletionOperationFor final : public CompletionOperation<Result> {
     Take()(std::move(result));
   }
 
+  bool HasExecutorBeside(const asio::io_context& io) const override {
+    return kCanPostTo<asio::associated_executor_t<Handler>> &&
+           !RunsHere(asio::get_associated_executor(handler_), io);
+  }
+
   void Post() override {
     const auto executor = asio::get_associated_executor(handler_, asio::system_executor());
     Result result = this->TakeKept();
@@ -142,6 +149,10 @@ class ReadyCompletion {
  public:
   explicit ReadyCompletion(internal::ReadyOperation* operation) : operation_(operation) {}
 
+  // Whether the handler has an executor that Post reaches directly, other than that of `io`.
+  bool HasExecutorBeside(const asio::io_context& io) const {
+    return operation_->HasExecutorBeside(io);
+  }
   // As Completion::Complete.
   void Run(asio::io_context* io) {
     internal::RunCallback(io, [&] { operation_.release()->Run(io); });

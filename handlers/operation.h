@@ -61,6 +61,11 @@ void DispatchOn(const Executor& executor, Function function) {
   asio::dispatch(executor, std::move(function));
 }
 
+template <typename Executor>
+inline constexpr bool kCanPostTo =
+    !std::is_same_v<Executor, asio::system_executor> &&
+    asio::can_require_v<Executor, asio::execution::blocking_t::never_t>;
+
 // Posts `function` to `executor`, and never runs it inside this call. Any thread. After the return
 // `executor` is used only to run `function`. Two are not posted to: the system executor, which is
 // what handlers without one of their own have, and asio::any_completion_executor, which can't be. A
@@ -69,7 +74,7 @@ template <typename Executor, typename Function>
 void PostOn(const Executor& executor, Function function) {
   if constexpr (std::is_same_v<Executor, asio::system_executor>) {
     RunInBackground(std::move(function));
-  } else if constexpr (asio::can_require_v<Executor, asio::execution::blocking_t::never_t>) {
+  } else if constexpr (kCanPostTo<Executor>) {
     asio::post(executor, std::move(function));
   } else {
     RunInBackground([executor, function = std::move(function)]() mutable {

@@ -29,13 +29,12 @@ void OnCancellation(asio::cancellation_slot slot, Cancel cancel) {
 
 // For use inside an initiating function. The handler must not run there, because a coroutine is not
 // ready to be resumed before it has been suspended. A handler without an executor of its own runs
-// on the loop, or, when the loop has ended, on a system thread. A handler with one is then posted
+// on the loop, or, when the loop has ended, on a system thread. A handler with one is posted
 // there by the calling thread itself: a program that has stopped its callers has stopped all users
 // of that executor. On the thread of a link, Link::Later does it with less work.
 inline void CompleteLater(const LoopRef& home, ReadyCompletion ready) {
   home.PostCompletion([&](IoLoop* loop) {
-    if (loop == nullptr) return ready.Post();
-    // The post leads through the loop to the handler's own executor.
+    if (loop == nullptr || ready.HasExecutorBeside(loop->io())) return ready.Post();
     loop->Post([io = &loop->io(), ready = std::move(ready)]() mutable { ready.Run(io); });
   });
 }

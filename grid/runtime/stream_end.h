@@ -152,8 +152,9 @@ class StreamEnd final : public StreamBackend,
   // stream_end_writes.cc
   void StartWrite(PayloadRef payload, OutgoingMessage message, WriteHandler handler);
   absl::Status WriteBlocking(PayloadRef payload, OutgoingMessage message, Timeout timeout = {});
-  // False if the write has to wait for the I/O thread.
-  bool WriteAhead(BytesView payload);
+  // False if the write has to wait for the I/O thread. Otherwise it has released `lock`.
+  bool WriteAhead(std::unique_lock<std::mutex>& lock, PayloadRef payload,
+                  const OutgoingMessage& message) ABSL_NO_THREAD_SAFETY_ANALYSIS;
   // Sends what was written ahead. False if some of it has to wait for room in the output.
   bool SendOutbox(Session* session, StreamMux* mux);
   void LendCredit(Session& session, StreamMux* mux);
@@ -204,7 +205,7 @@ class StreamEnd final : public StreamBackend,
   std::shared_ptr<Link> former_link_;  // of a kept stream, whose context refers to it
 
   std::atomic<bool> draining_{false};
-  // The program writes by blocking calls. Until then the outbox is not used.
+  // The program writes from another thread than the loop's. Until then the outbox is not used.
   std::atomic<bool> writes_ahead_{false};
   // Set with mutex_ held and cleared without, so that a write on the loop's thread locks once.
   std::atomic<bool> write_pending_{false};

@@ -32,8 +32,11 @@ void StreamEnd::StartWrite(PayloadRef payload, OutgoingMessage message, WriteHan
   Link* here;
   std::shared_ptr<Link> link;
   {
-    std::lock_guard lock(mutex_);
+    std::unique_lock lock(mutex_);
     here = LinkHere();
+    if (here == nullptr && WriteAhead(lock, payload, message)) {
+      return Later(nullptr, handler.With(absl::OkStatus()));
+    }
     if (compression_.enabled) link = link_;
     error = SendError();
     if (error.ok() && write_pending_)
@@ -93,15 +96,15 @@ void StreamEnd::SendOrBlock(Link* here, Session* session, StreamMux* mux, Payloa
   blocked_write_ = {payload.Take(*pool_), *message, std::move(handler)};
 }
 
-bool StreamEnd::WriteAhead(BytesView payload) {
-  if (compression_.enabled) return false;
-  if (!writes_ahead_.load(std::memory_order_relaxed)) writes_ahead_ = true;
-  {
-    std::lock_guard lock(mutex_);
-    const bool first = outbox_.empty();
-    if (end_.has_value() || send_closed_ || !outbox_.Put(payload, *pool_)) return false;
-    if (!first) return true;
-  }
+bool StreamEnd::WriteAhead(std::unique_lock<std::mutex>& lock, PayloadRef payload,
+                           const OutgoingMessage& message) {
+  if (compression_.enabled || message.in_pieces() || payload.attached_bytes() != 0) return false;
+  writes_ahead_.store(true, std::memory_order_relaxed);
+  const bool first = outbox_.empty();
+  if (end_.has_value() || send_closed_ || !outbox_.Put(NotNil(payload).view(), *pool_))
+    return false;
+  lock.unlock();
+  if (!first) return true;
   Run([](StreamEnd& self, Session* session, StreamMux* mux) {
     if (mux != nullptr && self.SendOutbox(session, mux)) self.LendCredit(*session, mux);
   });
@@ -260,8 +263,7 @@ absl::Status StreamEnd::WriteBlockingFor(PayloadRef payload, std::optional<bool>
 absl::Status StreamEnd::WriteBlocking(PayloadRef payload, OutgoingMessage message,
                                       Timeout timeout) {
   if (absl::Status error = home_.loops->CheckMayBlock(); !error.ok()) return error;
-  const bool plain = !message.in_pieces() && payload.attached_bytes() == 0;
-  if (plain && WriteAhead(NotNil(payload).view())) return absl::OkStatus();
+  if (std::unique_lock lock(mutex_); WriteAhead(lock, payload, message)) return absl::OkStatus();
   std::optional<internal::Alarms::Id> alarm;
   absl::Status status = BlockingCall<absl::Status>([&](auto handler) {
     StartWrite(payload, message, WriteHandler(std::move(handler)));

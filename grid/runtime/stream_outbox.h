@@ -1,5 +1,5 @@
-// StreamOutbox: small messages that a blocking writer has left for the I/O thread, so that it need
-// not wait for that thread.
+// StreamOutbox: small messages that a writer on another thread has left for the I/O thread, so that
+// it need not wait for that thread.
 //
 // The I/O thread lends the outbox a part of the credit that the peer has given. A message is
 // accepted only within that credit, so flow control is exactly as if each write had waited. Not
