@@ -33,6 +33,7 @@ class CallTimes {
     estimate_.reset();
   }
 
+  uint64_t count() const { return count_; }
   bool has_enough() const { return count_ > kKept / 2; }
   // Of all samples, however few or old. 0 before the first.
   Duration mean() const {

@@ -12,6 +12,8 @@ namespace {
 
 // A peer with more flows loses those that are unused.
 constexpr size_t kKeptFlows = 64;
+// A route that is merely at its limit would have its flows parked and unparked for each call.
+constexpr std::chrono::milliseconds kParkAfter{100};
 
 // With a sanitizer, even an empty handler would hardly be short, and inline calls would go unchecked.
 #if defined(ABSL_HAVE_THREAD_SANITIZER) || defined(ABSL_HAVE_ADDRESS_SANITIZER)
@@ -88,16 +90,43 @@ Scheduler::Flow& Scheduler::FlowOf(const Demand& demand) {
   return *last_flow_;
 }
 
-void Scheduler::Enqueue(std::unique_ptr<WorkerTask> task, Flow& flow) {
-  if (flow.tasks.empty()) {
-    Backlog& backlog = flow.peer.backlogs[flow.of];
-    if (backlog.flows.empty()) {
-      auto& all = backlogs_[flow.of];
-      const bool first = all.empty() || backlog.last_start < all.front().last_start;
-      all.insert(first ? all.begin() : all.end(), backlog);
-    }
-    backlog.flows.push_back(flow);
+void Scheduler::AddToBacklog(Flow& flow) {
+  Backlog& backlog = flow.peer.backlogs[flow.of];
+  if (backlog.flows.empty()) {
+    auto& all = backlogs_[flow.of];
+    const bool first = all.empty() || backlog.last_start < all.front().last_start;
+    all.insert(first ? all.begin() : all.end(), backlog);
   }
+  backlog.flows.push_back(flow);
+}
+
+void Scheduler::RemoveFromBacklog(Flow& flow) {
+  Backlog& backlog = flow.peer.backlogs[flow.of];
+  backlog.flows.erase(backlog.flows.iterator_to(flow));
+  auto& all = backlogs_[flow.of];
+  if (backlog.flows.empty()) all.erase(all.iterator_to(backlog));
+}
+
+void Scheduler::Park(Flow& flow) {
+  RemoveFromBacklog(flow);
+  flow.parked = true;
+  parked_[&flow.route].push_back(flow);
+}
+
+void Scheduler::Unpark() {
+  for (auto next = parked_.begin(); next != parked_.end();) {
+    const auto of_route = next++;
+    if (IsBlocked(*of_route->first)) continue;
+    of_route->second.clear_and_dispose([this](Flow* flow) {
+      flow->parked = false;
+      AddToBacklog(*flow);
+    });
+    parked_.erase(of_route);
+  }
+}
+
+void Scheduler::Enqueue(std::unique_ptr<WorkerTask> task, Flow& flow) {
+  if (flow.tasks.empty()) AddToBacklog(flow);
   task->flow_ = &flow;
   task->number_ = ++arrivals_;
   task->starts_before_ = flow.starts;
@@ -124,11 +153,13 @@ std::unique_ptr<WorkerTask> Scheduler::Dequeue(WorkerTask& task) {
   --flow->route.bulkhead->waiting;
   --waiting_;
   if (flow->tasks.empty()) {
-    Backlog& backlog = flow->peer.backlogs[flow->of];
-    backlog.flows.erase(backlog.flows.iterator_to(*flow));
-    auto& all = backlogs_[flow->of];
-    if (backlog.flows.empty()) all.erase(all.iterator_to(backlog));
-    if (all.empty()) passed_[flow->of] = 0;
+    if (std::exchange(flow->parked, false)) {
+      auto& flows = parked_[&flow->route];
+      flows.erase(flows.iterator_to(*flow));
+    } else {
+      RemoveFromBacklog(*flow);
+    }
+    if (backlogs_[flow->of].empty()) passed_[flow->of] = 0;
     DropIfUnused(flow->peer);
   }
   return std::unique_ptr<WorkerTask>(&task);
@@ -152,6 +183,7 @@ void Scheduler::DropIfUnused(PeerLoad& peer) {
 
 Scheduler::Flow* Scheduler::Choose(TimePoint now) {
   if (waiting_ == 0) return nullptr;
+  if (!parked_.empty()) Unpark();
   if (last_flow_ != nullptr && last_flow_->tasks.size() == waiting_) {  // there is no choice
     return MayStart(*last_flow_, now) ? last_flow_ : nullptr;
   }
@@ -173,11 +205,18 @@ Scheduler::Flow* Scheduler::ChooseIn(size_t priority, TimePoint now) {
   };
   Flow* chosen = nullptr;
   size_t least = SIZE_MAX;
+  std::vector<Flow*> stuck;
   for (Backlog& backlog : backlogs_[priority]) {
     Flow* next = nullptr;
     size_t running = 0;
     for (Flow& flow : backlog.flows) {
-      if (!MayStart(flow, now)) continue;
+      if (!MayStart(flow, now)) {
+        if (priority != OutputQueue::kControl && now - flow.route.last_progress >= kParkAfter &&
+            IsBlocked(flow.route)) {
+          stuck.push_back(&flow);
+        }
+        continue;
+      }
       running += flow.running;
       if (next == nullptr || rank(flow) < rank(*next)) next = &flow;
     }
@@ -186,6 +225,7 @@ Scheduler::Flow* Scheduler::ChooseIn(size_t priority, TimePoint now) {
     least = running;
     if (least == 0) break;
   }
+  for (Flow* const flow : stuck) Park(*flow);
   return chosen;
 }
 
@@ -247,6 +287,7 @@ void Scheduler::Finish(const Permit& permit, TimePoint now, Duration cpu) {
   const Duration took = now - permit.started;
   route.times.Add(took, now);
   flow.times.Add(took, now);
+  if (permit.running == 1) route.time_alone = took;
   // A stream may wait for its peer at any time, however short its last calls were.
   if (route.needs_thread && !route.entry->is_stream())
     route.length.Add(took / kSanitizerSlowdown, permit.runs_inline, now);

@@ -79,6 +79,10 @@ struct Route {
   size_t in_reserve = 0;  // of those that run
   size_t waiting = 0;
   TimePoint last_progress = {};  // a call has ended, or has started within the limits
+  Duration time_alone{0};        // of the latest call that started while no other ran
+  // Where the present measurement of its throughput began.
+  uint64_t measured_from = 0;  // times.count()
+  TimePoint measured_since = {};
 };
 
 struct PeerLoad;
@@ -100,6 +104,7 @@ struct Flow : ListHook {
   PeerLoad& peer;
   const OutputQueue::Class of;
   boost::intrusive::list<WorkerTask> tasks;  // owned
+  bool parked = false;                       // it is in Scheduler::parked_, and not in its Backlog
   size_t running = 0;
   uint64_t starts = 0;
   CallTimes times;    // peers differ in the size of their calls
@@ -134,7 +139,7 @@ class Scheduler {
   // Calls with Priority::kControl that may wait beside max_queue.
   static constexpr size_t kControlQueue = 1'000;
   // Reading a call's CPU time takes system calls, which is worth it only for calls of this length.
-  static constexpr std::chrono::milliseconds kMeasureCpuFrom{1};
+  static constexpr std::chrono::microseconds kMeasureCpuFrom{100};
 
   struct Rejected {
     std::unique_ptr<WorkerTask> task;
@@ -171,7 +176,7 @@ class Scheduler {
   // `cpu`: the CPU time of the call; 0: it was not measured.
   void Finish(const Permit& permit, TimePoint now, Duration cpu = {});
   // Of `seen` running calls of a handler, `computing` were using or waiting for a CPU just now.
-  void ObserveCpu(const HandlerEntry& entry, size_t seen, size_t computing);
+  void ObserveCpu(const HandlerEntry& entry, size_t seen, size_t computing, TimePoint now);
   // The peer submits nothing more.
   void Forget(uint64_t peer);
   // How many threads there are at present, idle ones included.
@@ -179,7 +184,7 @@ class Scheduler {
 
   size_t waiting() const { return waiting_; }
   // How many threads there should be, if `long_calls` of them are taken by such calls. 0: more would
-  // not help. It also considers the calls that were dropped since it was last called.
+  // not help. It also considers the calls that were dropped or observed since it was last called.
   size_t WantedThreads(size_t long_calls, TimePoint now);
   // A handler whose calls wait because it may take no more threads; null if there is none.
   const HandlerEntry* OutOfThreads(TimePoint now) const;
@@ -201,6 +206,10 @@ class Scheduler {
   Route& RouteOf(const HandlerEntry& entry);
   void Enqueue(std::unique_ptr<WorkerTask> task, Flow& flow);
   std::unique_ptr<WorkerTask> Dequeue(WorkerTask& task);
+  void AddToBacklog(Flow& flow);
+  void RemoveFromBacklog(Flow& flow);
+  void Park(Flow& flow);
+  void Unpark();
   void DropIfUnused(PeerLoad& peer);
   Flow* Choose(TimePoint now);
   Flow* ChooseIn(size_t priority, TimePoint now);
@@ -213,6 +222,9 @@ class Scheduler {
         for (const Flow& flow : backlog.flows) visit(flow);
       }
     }
+    for (const auto& [route, flows] : parked_) {
+      for (const Flow& flow : flows) visit(flow);
+    }
   }
 
   // scheduler_limits.cc: how many calls of a route may run.
@@ -223,6 +235,9 @@ class Scheduler {
   bool BelowCpuLimit(const Flow& flow, TimePoint now) const;
   static bool MayExceedAdaptiveLimit(const Flow& flow, TimePoint now);
   bool HasThreadFor(const Flow& flow) const;
+  // No call of the route can start, except perhaps a control call.
+  bool IsBlocked(const Route& route) const;
+  static size_t UsefulSleepers(Route& route, Duration long_call, TimePoint now);
   size_t CpuLimitOf(const Route& route, TimePoint now) const;
   size_t LimitOf(const Route& route, TimePoint now) const;
 
@@ -248,7 +263,10 @@ class Scheduler {
   // By priority, the peer with the oldest last start first.
   std::array<boost::intrusive::list<Backlog>, scheduling::kPriorities> backlogs_;
   std::array<size_t, scheduling::kPriorities> passed_{};  // starts of others while it waited
-  bool starved_ = false;  // a long call was dropped while no thread was free
+  // The waiting flows of routes that are stuck, which a choice need not look at.
+  std::map<const Route*, boost::intrusive::list<Flow>> parked_;
+  size_t more_threads_ = 0;  // for the short calls that were observed
+  bool starved_ = false;     // a long call was dropped while no thread was free
   size_t waiting_ = 0;
   size_t busy_threads_ = 0;
   uint64_t arrivals_ = 0;

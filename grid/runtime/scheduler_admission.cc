@@ -110,7 +110,7 @@ bool Scheduler::IsTooLate(Flow& flow, const Demand& demand, TimePoint now) {
 // How many of its calls could run at a time, soon.
 size_t Scheduler::CapacityOf(const Route& route, TimePoint now) const {
   if (!route.needs_thread) return LimitOf(route, now);
-  // The pool adds threads for long calls only.
+  // For short calls, the pool adds only the threads that prove useful.
   const size_t threads =
       route.times.mean() >= options_.long_call ? max_threads_ - reserve_ : threads_;
   const size_t limit =

@@ -11,6 +11,8 @@ namespace {
 constexpr size_t kComputingPerCore = 4;
 // While no call ends, it lets one more start at intervals of at least this.
 constexpr std::chrono::seconds kSpinning{1};
+// The throughput of fewer calls is too uncertain to add threads for.
+constexpr uint64_t kMeasuredCalls = 32;
 
 // A route has stalled if no call has ended for this long.
 Duration StallOf(const scheduling::Route& route) {
@@ -70,11 +72,37 @@ bool Scheduler::MayExceedAdaptiveLimit(const Flow& flow, TimePoint now) {
          now - next.received >= HarmlessDelay(flow, next.timeout());
 }
 
-void Scheduler::ObserveCpu(const HandlerEntry& entry, size_t seen, size_t computing) {
+// Returns the number of calls that would each take most of `long_call` at the throughput just measured
+// (Little's law); 0 until it is measured. If further threads raise the throughput, this number keeps
+// rising. If the calls compete for a lock or a disk, it stays, and they never count as long.
+size_t Scheduler::UsefulSleepers(Route& route, Duration long_call, TimePoint now) {
+  const uint64_t calls = route.times.count() - route.measured_from;
+  if (calls < kMeasuredCalls) return 0;
+  route.measured_from += calls;
+  const Duration period = std::max(now - std::exchange(route.measured_since, now), long_call);
+  const Duration aim = std::max(long_call * 3 / 4, std::min(route.time_alone, long_call) * 3 / 2);
+  return static_cast<size_t>(aim * static_cast<Duration::rep>(calls) / period);
+}
+
+void Scheduler::ObserveCpu(const HandlerEntry& entry, size_t seen, size_t computing,
+                           TimePoint now) {
+  if (seen == 0) return;
   Route& route = RouteOf(entry);
-  if (!route.adapts || seen == 0) return;
-  route.blocked = route.running - route.running * computing / seen;
-  if (computing == 0) route.blocked.reset();
+  if (route.adapts) {
+    route.blocked = route.running - route.running * computing / seen;
+    if (computing == 0) route.blocked.reset();
+  }
+  const size_t sleepers = UsefulSleepers(route, options_.long_call, now);
+  const size_t useful =
+      std::min(2 * computing > seen ? options_.cores : sleepers, LimitOf(route, now));
+  if (useful > route.running) more_threads_ += std::min(useful - route.running, route.waiting);
+}
+
+bool Scheduler::IsBlocked(const Route& route) const {
+  if (route.bulkhead->running >= route.bulkhead->limits.max_concurrent) return true;
+  const size_t free = max_threads_ - busy_threads_;
+  return route.needs_thread && free <= reserve_ &&
+         route.in_reserve * kReservePart + reserve_ / kReservePart >= free;
 }
 
 bool Scheduler::HasThreadFor(const Flow& flow) const {
@@ -86,9 +114,11 @@ bool Scheduler::HasThreadFor(const Flow& flow) const {
 }
 
 size_t Scheduler::WantedThreads(size_t long_calls, TimePoint now) {
+  const size_t wanted =
+      std::max(long_calls + options_.threads, busy_threads_ + std::exchange(more_threads_, 0));
   // Dropping calls keeps the queue short, and would otherwise hide that threads are missing.
   if (std::exchange(starved_, false)) return std::min(threads_ + options_.threads, max_threads_);
-  return Choose(now) != nullptr ? std::min(long_calls + options_.threads, max_threads_) : 0;
+  return Choose(now) != nullptr ? std::min(wanted, max_threads_) : 0;
 }
 
 const HandlerEntry* Scheduler::OutOfThreads(TimePoint now) const {

@@ -382,8 +382,9 @@ void WorkerPool::ObserveCpu(std::unique_lock<std::mutex>& lock) {
     if (IsRunnable(threads[i].first)) ++seen.computing;
   }
   lock.lock();
+  const TimePoint now = options_.clock->Now();
   for (const auto& [entry, seen] : handlers)
-    scheduler_.ObserveCpu(*entry, seen.all, seen.computing);
+    scheduler_.ObserveCpu(*entry, seen.all, seen.computing, now);
 }
 
 void WorkerPool::AddWorker() {

@@ -10,7 +10,8 @@
 // A long task keeps its worker. While others could start, a monitor thread adds a worker for each
 // long one, so that `threads` are left for short tasks, up to `max_threads` in all. Idle workers
 // beyond `threads` end after `keep_idle`. The monitor also reports to the scheduler which tasks
-// compute, because more threads do not help those.
+// compute. Short tasks that compute get a worker for each core, and those that sleep get workers as
+// long as that raises their throughput.
 //
 // An I/O thread may run short tasks inline. It then takes the place of an idle worker, whose own
 // thread stays asleep. So no more tasks run at once than there are workers.

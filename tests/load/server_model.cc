@@ -166,7 +166,8 @@ class Server {
   // What the pool's monitor does while calls wait.
   void Look() {
     watching_ = false;
-    if (scheduler_.waiting() > 0) scheduler_.ObserveCpu(entry_, running_.size(), computing_.size());
+    if (scheduler_.waiting() > 0)
+      scheduler_.ObserveCpu(entry_, running_.size(), computing_.size(), now_);
     if (threads_ == options_.max_threads) return;
     const auto is_long = [this](size_t index) {
       const Permit& permit = calls_[index].permit;

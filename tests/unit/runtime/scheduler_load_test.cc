@@ -99,7 +99,8 @@ class Server {
       return std::max(now_ - call.permit.started, call.permit.expected) >= kDefaults.long_call;
     });
     for (const HandlerEntry* route : routes_) {
-      if (scheduler_.waiting() > 0) scheduler_.ObserveCpu(*route, 1, workload_.shares ? 1 : 0);
+      if (scheduler_.waiting() > 0)
+        scheduler_.ObserveCpu(*route, 1, workload_.shares ? 1 : 0, now_);
     }
     threads_ = std::max(threads_, scheduler_.WantedThreads(static_cast<size_t>(slow), now_));
     scheduler_.set_threads(threads_);

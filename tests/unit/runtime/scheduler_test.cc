@@ -254,7 +254,7 @@ TEST_F(SchedulerTest, WithoutAutomaticLimits_OnlyExpiredCallsAreDropped) {
     running_.clear();
     const HandlerEntry& entry = of_manager ? read_ : unprotected;
     Teach(entry, 50ms);
-    scheduler_->ObserveCpu(entry, 8, 8);
+    scheduler_->ObserveCpu(entry, 8, 8, now_);
     Submit(5000, entry, {.timeout = 200ms});
     now_ += 199ms;
     EXPECT_EQ(StartAll(), 448u);
@@ -307,12 +307,12 @@ TEST_F(SchedulerTest, AHandlerThatComputes_GetsFewThreads_UnlessNoCallEnds) {
 }
 
 TEST_F(SchedulerTest, TheCpuLimit_DoesNotCountCallsThatWait) {
-  scheduler_->ObserveCpu(read_, 8, 8);
+  scheduler_->ObserveCpu(read_, 8, 8, now_);
   Submit(100, read_);
   EXPECT_EQ(StartAll(), 8u);
-  scheduler_->ObserveCpu(read_, 8, 2);
+  scheduler_->ObserveCpu(read_, 8, 2, now_);
   EXPECT_EQ(StartAll(), 6u);
-  scheduler_->ObserveCpu(read_, 14, 0);
+  scheduler_->ObserveCpu(read_, 14, 0, now_);
   EXPECT_EQ(StartAll(), 86u);
 }
 
