@@ -131,7 +131,7 @@ absl::Status HandlerTable::AddEntries(HandlerEntry entry, std::vector<std::strin
 
   std::unique_lock lock(mutex_);
   for (const auto& one : added) {
-    if (Has(*one)) {
+    if (FindOn(one->id.value(), one->subroute) != nullptr) {
       return absl::AlreadyExistsError(absl::StrCat(one->Describe(), " is registered already"));
     }
     if (ConflictsWithSharedLimits(*one)) {
@@ -144,7 +144,9 @@ absl::Status HandlerTable::AddEntries(HandlerEntry entry, std::vector<std::strin
     if (one->subroute.empty()) {
       PageOf(id)[id & 255].store(one.get(), std::memory_order_release);
     } else {
-      by_subroute_.emplace(MakeSubrouteId(one->subroute, id), one.get());
+      const SubrouteId subroute = MakeSubrouteId(one->subroute, id);
+      std::atomic<const Subrouted*>& first = buckets_[BucketOf(subroute)];
+      first = &subrouted_.emplace_back(Subrouted{subroute, one.get(), first});
     }
     if (one->limits.whole_subroute) shared_limits_.emplace(one->subroute, one->limits);
     entries_.push_back(std::move(one));
@@ -154,13 +156,6 @@ absl::Status HandlerTable::AddEntries(HandlerEntry entry, std::vector<std::strin
     if (std::count(ids.begin(), ids.end(), entry.id.value()) == 0) ids.push_back(entry.id.value());
   }
   return absl::OkStatus();
-}
-
-bool HandlerTable::Has(const HandlerEntry& entry) const {
-  const uint16_t id = entry.id.value();
-  if (!entry.subroute.empty()) return by_subroute_.contains(MakeSubrouteId(entry.subroute, id));
-  const Page* const page = pages_[id >> 8].load(std::memory_order_relaxed);
-  return page != nullptr && (*page)[id & 255].load(std::memory_order_relaxed) != nullptr;
 }
 
 bool HandlerTable::ConflictsWithSharedLimits(const HandlerEntry& entry) const {
@@ -185,9 +180,10 @@ const HandlerEntry* HandlerTable::Find(uint16_t handler, const uint8_t* subroute
     const Page* const page = pages_[handler >> 8].load(std::memory_order_acquire);
     return page == nullptr ? nullptr : (*page)[handler & 255].load(std::memory_order_acquire);
   }
-  std::shared_lock lock(mutex_);
-  const auto found = by_subroute_.find(SubrouteId::FromBytes(subroute));
-  return found == by_subroute_.end() ? nullptr : found->second;
+  const SubrouteId id = SubrouteId::FromBytes(subroute);
+  const Subrouted* found = buckets_[BucketOf(id)].load(std::memory_order_acquire);
+  while (found != nullptr && found->id != id) found = found->next;
+  return found == nullptr ? nullptr : found->entry;
 }
 
 const HandlerEntry* HandlerTable::FindOn(uint16_t handler, std::string_view subroute) const {

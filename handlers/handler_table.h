@@ -8,6 +8,7 @@
 
 #include <array>
 #include <atomic>
+#include <deque>
 #include <memory>
 #include <shared_mutex>
 #include <string>
@@ -82,23 +83,35 @@ class HandlerTable final : public Registrar {
   // Handlers without a subroute, by the low byte of their id.
   using Page = std::array<std::atomic<const HandlerEntry*>, 256>;
 
+  // A handler with a subroute. Lists only grow at their front, so they are read without a lock.
+  struct Subrouted {
+    SubrouteId id;
+    const HandlerEntry* entry;
+    const Subrouted* next;
+  };
+  static constexpr size_t kBuckets = 2048;
+  // Behind the handler, an id has the bytes of a hash.
+  static size_t BucketOf(const SubrouteId& id) {
+    return (size_t{id.handler()} + id.bytes[2] + (size_t{id.bytes[3]} << 8)) % kBuckets;
+  }
+
   // Adds an entry for each subroute, or, on an error, none at all.
   template <typename Spec>
   absl::Status Add(Spec spec, RunOn run_on, decltype(HandlerEntry::function) function);
   absl::Status AddEntries(HandlerEntry entry, std::vector<std::string> subroutes);
   // With mutex_ held.
-  bool Has(const HandlerEntry& entry) const;
   bool ConflictsWithSharedLimits(const HandlerEntry& entry) const;
   Page& PageOf(uint16_t id);
 
   Page first_page_{};
   std::array<std::atomic<Page*>, 256> pages_{};  // by the id's high byte; null: none yet
+  std::array<std::atomic<const Subrouted*>, kBuckets> buckets_{};
   DictionaryIds dictionaries_;
 
   mutable std::shared_mutex mutex_;
-  // Guarded by mutex_, which also guards writes to pages_ and to the pages themselves.
+  // Guarded by mutex_, which also guards writes to buckets_, to pages_ and to the pages themselves.
   std::vector<std::unique_ptr<Page>> more_pages_;
-  absl::flat_hash_map<SubrouteId, const HandlerEntry*> by_subroute_;
+  std::deque<Subrouted> subrouted_;
   absl::flat_hash_map<std::string, HandlerLimits> shared_limits_;  // by subroute
   absl::flat_hash_map<std::string, std::vector<uint16_t>> ids_by_name_;
   std::vector<std::unique_ptr<HandlerEntry>> entries_;

@@ -646,9 +646,6 @@ class Session {
   TimerWheel wheel_;
   MuxTable calls_;
   ServerTable serving_;
-  // The last handler that was found by its subroute: calls come in runs, and the table takes a lock.
-  SubrouteId last_subroute_;
-  const HandlerEntry* last_subrouted_ = nullptr;
   uint32_t serving_streams_ = 0;  // of these, how many are streams
   uint32_t piece_readers_ = 0;    // streams that we read in pieces
   std::array<std::vector<Waiter>, static_cast<size_t>(Room::kCount)> output_waiters_;

@@ -308,15 +308,7 @@ absl::Status Session::NoRoomError() {
 // Null also if the id was derived from the name of another method than the caller means.
 const HandlerEntry* Session::FindHandler(const Message& message) {
   if (message.handler == 0) return nullptr;
-  if (message.subroute != nullptr) {
-    const SubrouteId id = SubrouteId::FromBytes(message.subroute);
-    if (last_subrouted_ == nullptr || id != last_subroute_) {
-      last_subroute_ = id;
-      last_subrouted_ = handlers_.Find(message.handler, message.subroute);
-    }
-  }
-  const HandlerEntry* const entry =
-      message.subroute != nullptr ? last_subrouted_ : handlers_.Find(message.handler, nullptr);
+  const HandlerEntry* const entry = handlers_.Find(message.handler, message.subroute);
   if (entry == nullptr || entry->is_stream() != (message.op == Op::kConnectMux)) return nullptr;
   const uint32_t ours = entry->id.fingerprint(), theirs = fields_.fingerprint;
   return ours == 0 || theirs == 0 || ours == theirs ? entry : nullptr;
