@@ -12,6 +12,7 @@
 
 #include <openssl/ssl.h>
 
+#include <algorithm>
 #include <boost/asio/append.hpp>
 #include <boost/asio/associated_executor.hpp>
 #include <boost/asio/awaitable.hpp>
@@ -120,6 +121,7 @@ class Channel {
     const asio::mutable_buffer buffer(into.data(), into.size());
     if (!leftover_.empty()) return ReadLeftover(buffer, std::move(handler));
     if (!records_.has_value()) return socket_.async_read_some(buffer, std::move(handler));
+    if (records_->IsDrained()) return AwaitRecords(into, std::move(handler));
     ReadBy([this, into](error_code& ec) { return records_->Read(into, ec); }, std::move(handler));
   }
   // The same, but `read` does it, by TryRead. It is called at once, and again while it would block.
@@ -143,6 +145,24 @@ class Channel {
   }
 
  private:
+  // Asio's async_wait costs a call of epoll_ctl, but its read does not. So the first encrypted bytes
+  // pass through `into`.
+  template <typename Handler>
+  void AwaitRecords(MutableBytes into, Handler handler) {
+    auto executor = asio::get_associated_executor(handler, get_executor());
+    const size_t most = std::min(into.size(), TlsRecords::kMostAdded);
+    socket_.async_read_some(
+        asio::buffer(into.data(), most),
+        asio::bind_executor(executor, [this, into, most, handler = std::move(handler)](
+                                          error_code ec, size_t size) mutable {
+          if (!socket_.is_open()) ec = asio::error::operation_aborted;
+          if (!ec) records_->AddReceived(into.first(size), size < most);
+          size = ec ? 0 : records_->Read(into, ec);
+          if (ec == asio::error::would_block) return Read(into, std::move(handler));
+          std::move(handler)(ec, size);
+        }));
+  }
+
   // Once the socket is ready, calls `attempt`, until it does not block.
   template <typename Attempt, typename Handler>
   void When(Socket::wait_type ready, Attempt attempt, Handler handler) {

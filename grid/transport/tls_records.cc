@@ -10,8 +10,11 @@
 #include <cerrno>
 #include <cstdint>
 #include <cstring>
+#include <mutex>
 #include <new>
 #include <utility>
+
+#include "handlers/recycled.h"
 
 namespace grid::internal {
 namespace {
@@ -26,7 +29,18 @@ constexpr size_t kWriteBehind = size_t{64} << 10;
 
 // The memory that this thread has used last. Most connections have no encrypted bytes that wait, and so
 // need none of their own.
-thread_local std::vector<char> spare, spare_received;
+thread_local std::vector<char> spare_received;
+
+// The same for bytes to send. A program may still make calls while its thread is ending.
+void SwapWithSpare(std::vector<char>& bytes) {
+  struct Spare {
+    std::vector<char> bytes;
+  };
+  std::vector<Spare>* const idle = ThreadIdle<Spare>();
+  if (idle == nullptr) return;
+  idle->resize(1);
+  std::swap(bytes, idle->front().bytes);
+}
 
 long Control(BIO*, int command, long, void*) { return command == BIO_CTRL_FLUSH ? 1 : 0; }
 
@@ -69,11 +83,23 @@ class RecordCutter {
 
 }  // namespace
 
-ssize_t TlsRecords::Refill() {
+void TlsRecords::ReserveReceived() {
   if (received_.empty()) std::swap(received_, spare_received);
   received_.resize(kReadAhead);
-  const ssize_t got = ::recv(fd_, received_.data(), received_.size(), 0);
   read_ = 0;
+}
+
+void TlsRecords::AddReceived(BytesView bytes, bool all) {
+  const std::lock_guard lock(mutex_);
+  ReserveReceived();
+  std::memcpy(received_.data(), bytes.data(), bytes.size());
+  filled_ = bytes.size();
+  socket_was_emptied_ = all;
+}
+
+ssize_t TlsRecords::Refill() {
+  ReserveReceived();
+  const ssize_t got = ::recv(fd_, received_.data(), received_.size(), 0);
   filled_ = static_cast<size_t>(std::max<ssize_t>(got, 0));
   socket_was_emptied_ = filled_ < received_.size();
   return got;
@@ -96,7 +122,7 @@ int TlsRecords::Receive(BIO* bio, char* out, int size) {
 
 int TlsRecords::Send(BIO* bio, const char* bytes, int size) {
   auto& self = *static_cast<TlsRecords*>(BIO_get_data(bio));
-  if (self.unsent_.empty()) std::swap(self.unsent_, spare);
+  if (self.unsent_.empty()) SwapWithSpare(self.unsent_);
   self.unsent_.insert(self.unsent_.end(), bytes, bytes + size);
   return size;
 }
@@ -128,17 +154,21 @@ TlsRecords::TlsRecords(SSL* session, int fd) : fd_(fd), session_(session) {
 }
 
 size_t TlsRecords::Read(MutableBytes into, error_code& ec) {
+  const std::lock_guard lock(mutex_);
   ec = ended_ ? asio::error::operation_aborted : read_error_;
   size_t total = 0;
   ERR_clear_error();
-  while (!ec && total < into.size()) {
+  drained_ = false;
+  while (!ec && !drained_ && total < into.size()) {
     size_t size = 0;
     errno = 0;
     const int result = SSL_read_ex(session_.get(), into.data() + total, into.size() - total, &size);
     if (result <= 0) ec = ErrorOf(result);
     total += size;
     // Otherwise the socket would be asked once more, mostly in vain.
-    if (read_ == filled_ && socket_was_emptied_ && SSL_has_pending(session_.get()) == 0) break;
+    drained_ =
+        read_ == filled_ && (ec ? ec == asio::error::would_block
+                                : socket_was_emptied_ && SSL_has_pending(session_.get()) == 0);
   }
   if (read_ == filled_ && !received_.empty()) spare_received = std::exchange(received_, {});
   // The session answers a change of keys by itself. What is left goes with the next Write.
@@ -149,6 +179,7 @@ size_t TlsRecords::Read(MutableBytes into, error_code& ec) {
 }
 
 size_t TlsRecords::Write(FrameWriter::Buffers from, bool more, error_code& ec) {
+  const std::lock_guard lock(mutex_);
   ec = ended_ ? asio::error::operation_aborted : error_code();
   if (!ec && taken_ == 0) taken_ = Encrypt(from, ec);
   if (!ec) Flush(more || taken_ < asio::buffer_size(from), ec);
@@ -185,7 +216,7 @@ void TlsRecords::Flush(bool more, error_code& ec) {
   if (unsent_.empty()) return;
   sent_ = 0;
   unsent_.clear();
-  std::swap(unsent_, spare);
+  SwapWithSpare(unsent_);
   std::vector<char>().swap(unsent_);  // what another connection has left there
 }
 

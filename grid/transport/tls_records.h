@@ -4,7 +4,8 @@
 //   size_t size = records.Read(room, ec);          // would_block: wait until the socket is readable
 //   size_t size = records.Write(buffers, false, ec);
 //
-// Belongs to one connection, whose socket must be non-blocking.
+// Belongs to one connection, whose socket must be non-blocking. One thread may write while another
+// reads.
 #ifndef GRID_GRID_TRANSPORT_TLS_RECORDS_H_
 #define GRID_GRID_TRANSPORT_TLS_RECORDS_H_
 
@@ -15,6 +16,7 @@
 #include <memory>
 #include <vector>
 
+#include "grid/base/light_mutex.h"
 #include "grid/transport/adopted.h"
 #include "grid/transport/frame_writer.h"
 #include "serialization/bytes.h"
@@ -30,6 +32,12 @@ class TlsRecords {
   // Decrypts into `into` until it is full, or there is no more. An error behind bytes that did come
   // is reported the next time.
   size_t Read(MutableBytes into, boost::system::error_code& ec);
+  // Whether Read has used up all that had arrived, and has no error to report.
+  bool IsDrained() const { return drained_; }
+  // Only while IsDrained. Adds up to kMostAdded encrypted bytes that the caller has read from the
+  // socket. `all`: the socket had no more.
+  static constexpr size_t kMostAdded = size_t{16} << 10;
+  void AddReceived(BytesView bytes, bool all);
   // Encrypts and sends the beginning of `from`. Returns how much of it
   // the kernel has. After would_block the next call must have the same bytes. `more`: as for MSG_MORE.
   size_t Write(FrameWriter::Buffers from, bool more, boost::system::error_code& ec);
@@ -38,6 +46,7 @@ class TlsRecords {
 
  private:
   static int Receive(BIO* bio, char* out, int size);
+  void ReserveReceived();
   // Refills `received_`, which is empty. The result is that of recv.
   ssize_t Refill();
   static int Send(BIO* bio, const char* bytes, int size);
@@ -49,9 +58,11 @@ class TlsRecords {
   boost::system::error_code ErrorOf(int result) const;
 
   const int fd_;
+  LightMutex mutex_;  // for Read and Write, which share the session and the unsent bytes
   const std::unique_ptr<SSL, FreeSession> session_;
   std::vector<char> received_;  // has encrypted bytes at [read_, filled_)
   size_t read_ = 0, filled_ = 0;
+  bool drained_ = false;
   bool socket_was_emptied_ = false;       // by the last recv
   boost::system::error_code read_error_;  // for the next Read
   std::vector<char> unsent_;              // encrypted

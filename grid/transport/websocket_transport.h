@@ -36,8 +36,7 @@ class WebSocketTransport final : public Transport {
   bool WriteGathered(std::span<const MessageParts> messages) override;
   bool CanGather() const override;
   bool WriteDirectly(MutableBytes message, absl::FunctionRef<void()> unlock) override;
-  // A TLS session can't be read and written by two threads at once.
-  bool CanWriteDirectly() const override { return !remote_.encrypted; }
+  bool CanWriteDirectly() const override { return true; }
   void StopMasking() override;
   void Close(CloseCode code, std::string_view reason) override;
   uint64_t write_progress() const override;
