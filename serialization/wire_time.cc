@@ -93,6 +93,10 @@ MsgpackError ReadTime(MsgpackReader& in, WireTime* time) {
 }
 
 bool TicksToTime(int64_t ticks, int64_t num, int64_t den, WireTime* time) {
+  // Dividing 128 bits is slow, and the usual clocks and times do not need it.
+  if (int64_t narrow = 0; den == 1 && !__builtin_mul_overflow(ticks, num, &narrow)) {
+    return MakeTime(0, narrow, time) == MsgpackError::kOk;
+  }
   const Wide nanoseconds = FloorDivide(Wide{ticks} * num, den);
   const Wide seconds = FloorDivide(nanoseconds, kNanosPerSecond);
   time->nanoseconds = static_cast<int32_t>(nanoseconds - seconds * kNanosPerSecond);
@@ -101,7 +105,7 @@ bool TicksToTime(int64_t ticks, int64_t num, int64_t den, WireTime* time) {
 
 bool TimeToTicks(const WireTime& time, int64_t num, int64_t den, int64_t* ticks) {
   const Wide nanoseconds = Wide{time.seconds} * kNanosPerSecond + time.nanoseconds;
-  return Narrow(FloorDivide(nanoseconds * den, num), ticks);
+  return Narrow(num == den ? nanoseconds : FloorDivide(nanoseconds * den, num), ticks);
 }
 
 }  // namespace grid::internal

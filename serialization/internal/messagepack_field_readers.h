@@ -17,7 +17,7 @@
 namespace grid::internal {
 
 template <typename T>
-MsgpackError ReadValue(MessagePackDecoder& decoder, T& value);
+inline MsgpackError ReadValue(MessagePackDecoder& decoder, T& value);
 
 // Reads a map into the fields of a class, by calling the class's msgpack_pack: that passes each
 // name and each field, in the order of their definition. Peers usually send the same order, so one

@@ -180,7 +180,8 @@ struct ValueReader<std::string> {
     const MsgpackError error = ReadText(decoder, &bytes);
     if (error != MsgpackError::kOk) return error;
     if (value.capacity() >= bytes.size()) {
-      value.assign(AsText(bytes));
+      value.clear();
+      value.append(AsText(bytes));  // assign would check for an overlap
     } else {
       value = std::string(AsText(bytes));  // cheaper than to let assign grow it
     }
@@ -280,8 +281,20 @@ requires(kContainer<T> == Container::kMap) struct ValueReader<T> {
   using Key = typename T::key_type;
   using Item = typename T::mapped_type;
   static constexpr bool kUnique = requires(T & value, Key key, Item item) {
-    value.insert_or_assign(std::move(key), std::move(item));
+    value.try_emplace(std::move(key), std::move(item));
   };
+
+  // Of a key that comes twice, the last value counts.
+  static auto AddEntry(T& value, Key&& key) {
+    if constexpr (kUnique) {
+      const size_t before = value.size();
+      const auto entry = value.try_emplace(value.end(), std::move(key));
+      if (value.size() == before) entry->second = Item{};
+      return entry;
+    } else {
+      return value.emplace_hint(value.end(), std::move(key), Item{});
+    }
+  }
 
   static MsgpackError Read(MessagePackDecoder& decoder, T& value) {
     uint32_t count = 0;
@@ -295,16 +308,11 @@ requires(kContainer<T> == Container::kMap) struct ValueReader<T> {
         decoder.InElement(i);
         break;
       }
-      Item item{};
-      error = ReadValue(decoder, item);
-      if (error == MsgpackError::kOk) {
-        if constexpr (kUnique) {  // of a key that comes twice, the last value
-          value.insert_or_assign(value.end(), std::move(key), std::move(item));
-        } else {
-          value.emplace_hint(value.end(), std::move(key), std::move(item));
-        }
-      } else if constexpr (std::is_same_v<Key, std::string>) {
-        decoder.InField(key);
+      const auto entry = AddEntry(value, std::move(key));
+      error = ReadValue(decoder, entry->second);
+      if (error == MsgpackError::kOk) continue;
+      if constexpr (std::is_same_v<Key, std::string>) {
+        decoder.InField(entry->first);
       } else {
         decoder.InElement(i);
       }
@@ -366,7 +374,7 @@ void MakeEmpty(T& value) {
 // Reads nil as T(), unless nil has a meaning of its own for T: other languages send it for a map,
 // an array or a pointer that was never set.
 template <typename T>
-MsgpackError ReadValue(MessagePackDecoder& decoder, T& value) {
+inline MsgpackError ReadValue(MessagePackDecoder& decoder, T& value) {
   const uint8_t* const begin = decoder.in().position();
   const MsgpackError error = ValueReader<T>::Read(decoder, value);
   if (error != MsgpackError::kWrongType) [[likely]] {

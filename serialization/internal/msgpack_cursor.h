@@ -282,7 +282,23 @@ inline uint8_t* WriteBinHeaderTo(size_t size, uint8_t* p) {
 
 // Most bytes that WriteStr writes besides the text.
 inline constexpr size_t kMaxStrHeader = 5;
-uint8_t* WriteStr(std::string_view text, uint8_t* p);
+inline uint8_t* WriteStr(std::string_view text, uint8_t* p) {
+  const size_t size = text.size();
+  if (size <= 31) {
+    *p++ = static_cast<uint8_t>(0xa0 | size);
+  } else if (size <= 0xff) {
+    *p++ = 0xd9;
+    *p++ = static_cast<uint8_t>(size);
+  } else if (size <= 0xffff) {
+    *p = 0xda;
+    p = StoreBig16(static_cast<uint16_t>(size), p + 1);
+  } else {
+    *p = 0xdb;
+    p = StoreBig32(static_cast<uint32_t>(size), p + 1);
+  }
+  if (size != 0) std::memcpy(p, text.data(), size);
+  return p + size;
+}
 uint8_t* WriteBin(BytesView bytes, uint8_t* p);
 
 // `count` is at most 15, for arrays too.
