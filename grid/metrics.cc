@@ -58,6 +58,8 @@ constexpr MetricFamily kSincePong{"since_last_pong_seconds", kGauge,
 constexpr MetricFamily kDrops{
     "drops", kCounter, "Dropped, refused or ignored messages and closed connections, by reason"};
 constexpr MetricFamily kRefused{"refused", kCounter, "Incoming connections refused"};
+constexpr MetricFamily kIoThreadCpu{"io_thread_cpu_seconds", kCounter,
+                                    "CPU time of each I/O thread"};
 constexpr MetricFamily kCertificateDays{
     "certificate_days", kGauge, "Days until this node's certificate expires; missing without one"};
 
@@ -236,6 +238,10 @@ void ExportMetrics(const ManagerStats& stats, MetricsSink& sink) {
   ExportFields<ConnectionStats>(kFormerClients, stats.former_clients, sink);
   ExportCounts(kFormerDrops, "reason", stats.former_clients.drops, sink);
   ExportCounts(kRefused, "reason", stats.refused, sink);
+  sink.Begin(kIoThreadCpu);
+  for (size_t i = 0; i < stats.io_threads.size(); ++i) {
+    sink.Sample(kIoThreadCpu, {{"thread", std::to_string(i)}}, stats.io_threads[i].cpu_seconds);
+  }
   sink.Begin(kCertificateDays);
   if (stats.certificate_days.has_value()) {
     sink.Sample(kCertificateDays, {}, *stats.certificate_days);

@@ -70,7 +70,7 @@ constexpr NodeOption kTable[] = {
     {kMember, "--listen", "listen", &NodeOptions::listen,
      "HOST:PORT to accept connections on; default: that of --local"},
     {kMember, "--io-threads", "io_threads", &NodeOptions::io_threads,
-     "threads that own connections; default: 1"},
+     "threads that own connections, or 0 for one per core; default: 1"},
     {kMember, "--workers", "workers", &NodeOptions::workers,
      "threads for handlers that may block; default: 8"},
     {kMember, "--drain-timeout", "drain_timeout", &NodeOptions::drain_timeout,

@@ -183,7 +183,10 @@ struct ManagerOptions {
   // `token` counts.
   std::shared_ptr<Authenticator> authenticator = {};
 
-  // Threads that own connections; 1 to 256. Ignored with `io_contexts`.
+  // For io_threads: as many as the process's affinity and cgroup quota give it cores.
+  static constexpr int kOnePerCore = 0;
+  // Threads that own connections; 1 to 256, or kOnePerCore. With more than one, completions and
+  // handlers on I/O threads run concurrently for different peers. Ignored with `io_contexts`.
   int io_threads = 1;
   // How long an I/O thread of the manager's own polls for more work before it blocks; 0 to 1 ms.
   // Ignored with `io_contexts`. Polling can save a round trip the time that waking a thread takes,
@@ -193,9 +196,9 @@ struct ManagerOptions {
   // each I/O thread: on a shared core a polling thread delays the next one for a whole time slice.
   std::chrono::microseconds poll_budget{0};
   // Threads for handlers registered with RunOn::kWorkerPool, and for stream handlers that are plain
-  // functions; 1 to 4096. When a handler takes longer than 10 ms while others wait, or usually does,
-  // the pool adds a thread to replace its own, up to limits.max_worker_threads. Ignored with
-  // `worker_executor`.
+  // functions; 1 to 4096. While calls wait, the pool adds threads for handlers that sleep or take
+  // longer than 10 ms, and one per core for those that compute, up to limits.max_worker_threads.
+  // Ignored with `worker_executor`.
   int worker_threads = 8;
 
   Limits limits = {};

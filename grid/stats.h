@@ -82,6 +82,11 @@ struct PeerGroupStats {
   uint64_t skipped = 0;           // times that calls began to avoid a peer
 };
 
+struct IoThreadStats {
+  double cpu_seconds = 0;  // including the handlers that have run on it
+  double busy = 0;         // gauge: its share of one core, over the last second or more
+};
+
 struct ManagerStats {
   // Sums over all peers, and clients that have gone; host is ours, state meaningless.
   ConnectionStats total = {};
@@ -119,6 +124,7 @@ struct ManagerStats {
   uint64_t inline_calls = 0, io_thread_takeovers = 0;
   // The certificate's renewal is overdue once certificate_days is below this.
   std::optional<double> certificate_warning_days = {};
+  std::vector<IoThreadStats> io_threads = {};  // the manager's own
 };
 
 }  // namespace grid

@@ -70,8 +70,8 @@ absl::Status CheckOptions(const ManagerOptions& options) {
       !source.empty() && !IsIpAddress(source)) {
     return OutOfRange("sockets.source_address", "an IP address");
   }
-  if (options.io_threads < 1 || options.io_threads > 256) {
-    return OutOfRange("io_threads", "1 to 256");
+  if (options.io_threads < 0 || options.io_threads > 256) {
+    return OutOfRange("io_threads", "1 to 256, or 0 for one per core");
   }
   const auto& hosts = options.io_contexts;
   if (std::find(hosts.begin(), hosts.end(), nullptr) != hosts.end()) {

@@ -15,9 +15,10 @@ IoLoops::IoLoops(int threads, std::chrono::microseconds poll_budget) {
     // One thread runs each: the hint makes the io_context skip wake-ups it would need for more.
     owned_.push_back(std::make_unique<asio::io_context>(1));
     IoStrand::Of(*owned_.back()).AssumeOneThread();
-    loops_.push_back(std::make_unique<IoLoop>(*owned_.back(), static_cast<size_t>(i)));
     runners_.push_back(std::make_unique<LoopRunner>(
         *owned_.back(), poll_budget, [this](std::string_view line) { OnException(line); }));
+    loops_.push_back(
+        std::make_unique<IoLoop>(*owned_.back(), loops_.size(), &runners_.back()->meter()));
   }
 }
 
@@ -58,6 +59,13 @@ uint64_t IoLoops::takeovers() const {
   return sum;
 }
 
+std::vector<IoThreadStats> IoLoops::ThreadStats() const {
+  std::vector<IoThreadStats> threads;
+  threads.reserve(runners_.size());
+  for (const auto& runner : runners_) threads.push_back(runner->meter().Read());
+  return threads;
+}
+
 void IoLoops::Stop() {
   {
     std::lock_guard lock(mutex_);
@@ -75,6 +83,15 @@ void IoLoops::Stop() {
                             [this](std::string_view line) { OnException(line); });
     }
   } while (ran > 0);
+}
+
+IoLoop* IoLoops::Here() const {
+  if (Inherited()) return nullptr;
+  std::shared_lock lock(mutex_);
+  for (const auto& loop : loops_) {
+    if (running_ && loop->RunningHere()) return loop.get();
+  }
+  return nullptr;
 }
 
 bool IoLoops::OnTheirThread() const {

@@ -23,6 +23,7 @@
 #include "grid/loop/io_strand.h"
 #include "grid/mux/call_ledger.h"
 #include "grid/runtime/loop_lock.h"
+#include "grid/runtime/loop_meter.h"
 #include "grid/runtime/process_mark.h"
 
 namespace grid {
@@ -33,7 +34,9 @@ class LoopRunner;
 
 class IoLoop {
  public:
-  IoLoop(asio::io_context& io, size_t index) : io_(io), strand_(IoStrand::Of(io)), index_(index) {}
+  // `meter` is null for a loop of the host program.
+  IoLoop(asio::io_context& io, size_t index, LoopMeter* meter = nullptr)
+      : io_(io), strand_(IoStrand::Of(io)), index_(index), meter_(meter) {}
 
   asio::io_context& io() const { return io_; }
   size_t index() const { return index_; }
@@ -60,11 +63,17 @@ class IoLoop {
   // For a link that begins to handle what it has read. False if another link did so last: then the
   // thread has more than one peer to keep busy. On the loop; `link` is only compared.
   bool TakeTurn(const void* link) { return std::exchange(last_, link) == link; }
+  // On the loop. Keeps the meter's period short while the loop is busy.
+  void CountEvent() {
+    if (++events_ % 256 == 0 && meter_ != nullptr) meter_->Read();
+  }
 
  private:
   asio::io_context& io_;
   IoStrand& strand_;
   const size_t index_;
+  LoopMeter* const meter_;
+  uint32_t events_ = 0;
   LoopLock lock_;
   const void* last_ = nullptr;
   std::unique_ptr<CallLedger> calls_;
@@ -104,6 +113,8 @@ class IoLoops {
   LoopRunner& runner(size_t index) { return *runners_[index]; }
   // The next one in turn.
   IoLoop& Next() { return at(next_.fetch_add(1, std::memory_order_relaxed) % size()); }
+  // The loop on which the caller runs; null for none, and once stopped.
+  IoLoop* Here() const;
   // Whether the caller runs on one of these threads, where waiting for a loop may dead-lock. False
   // on the host program's once stopped.
   bool OnTheirThread() const;
@@ -113,6 +124,7 @@ class IoLoops {
   std::vector<asio::io_context*> contexts() const;
   uint64_t exceptions() const { return exceptions_.load(std::memory_order_relaxed); }
   uint64_t takeovers() const;
+  std::vector<IoThreadStats> ThreadStats() const;
 
  private:
   void OnException(std::string_view line);

@@ -250,6 +250,7 @@ void Link::Settle() {
   }
   session_.ReleaseAttachments();
   if (services_.trimmer != nullptr) services_.trimmer->Check();
+  loop_.CountEvent();
 }
 
 void Link::Flush() {

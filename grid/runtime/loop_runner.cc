@@ -54,6 +54,7 @@ void LoopRunner::Leave(Work& work) {
 }
 
 void LoopRunner::Serve(bool has_loop) {
+  meter_.AddThisThread();
   internal::KeepRunning(
       [&] {
         while (has_loop || StandBy()) {

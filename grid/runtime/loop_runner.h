@@ -27,6 +27,7 @@
 #include <thread>
 
 #include "absl/base/thread_annotations.h"
+#include "grid/runtime/loop_meter.h"
 #include "grid/runtime/poll_loop.h"
 #include "handlers/blocking_call.h"
 
@@ -62,6 +63,7 @@ class LoopRunner final : private BlockingTurns {
   // Only after CanLeave. Runs `work` outside io_context::run, once the present handler has returned.
   void Leave(Work& work);
 
+  LoopMeter& meter() { return meter_; }
   uint64_t takeovers() const { return takeovers_.load(std::memory_order_relaxed); }
 
  private:
@@ -83,6 +85,7 @@ class LoopRunner final : private BlockingTurns {
   const std::chrono::microseconds poll_budget_;
   const std::function<void(std::string_view)> log_;
   std::optional<boost::asio::executor_work_guard<boost::asio::io_context::executor_type>> guard_;
+  LoopMeter meter_;
   std::thread first_, second_;
 
   // Of the thread that has the loop.

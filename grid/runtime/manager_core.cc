@@ -62,7 +62,10 @@ std::shared_ptr<IoLoops> MakeLoops(const ManagerOptions& options) {
   // Start refuses null.
   const bool usable = std::find(hosts.begin(), hosts.end(), nullptr) == hosts.end();
   if (!hosts.empty() && usable) return std::make_shared<IoLoops>(hosts);
-  return std::make_shared<IoLoops>(std::clamp(options.io_threads, 1, 256), options.poll_budget);
+  const int threads = options.io_threads == ManagerOptions::kOnePerCore
+                          ? static_cast<int>(Resources().Cores())
+                          : options.io_threads;
+  return std::make_shared<IoLoops>(std::clamp(threads, 1, 256), options.poll_budget);
 }
 
 std::shared_ptr<WorkerPool> MakeWorkers(const ManagerOptions& options) {
@@ -563,6 +566,7 @@ ManagerStats ManagerCore::Stats() const {
   stats.worker_threads = workers_->threads();
   stats.workers_exhausted = workers_->exhausted();
   stats.inline_calls = workers_->inline_calls();
+  stats.io_threads = loops_->ThreadStats();
   stats.io_thread_takeovers = loops_->takeovers();
   const BufferPoolStats pool = pool_->Stats();
   stats.buffer_bytes_in_use = pool.bytes_in_use;

@@ -4,6 +4,7 @@
 #include <ratio>
 #include <utility>
 
+#include "absl/algorithm/container.h"
 #include "absl/strings/str_cat.h"
 #include "grid/runtime/access_rules.h"
 #include "grid/runtime/certificate_expiry.h"
@@ -12,6 +13,8 @@
 
 namespace grid::internal {
 namespace {
+
+constexpr double kSaturated = 0.9;  // of a core
 
 using Days = std::chrono::duration<double, std::ratio<86'400>>;
 
@@ -106,6 +109,15 @@ void ManagerCore::LogCertificateExpiry(Network& network) {
 
 void ManagerCore::AddSettingStats(ManagerStats* stats) const {
   SettingsWatch::Summary summary = settings_.Check();
+  // A thread that polls uses its core even under a light load.
+  if (options_.poll_budget.count() == 0 &&
+      absl::c_any_of(stats->io_threads,
+                     [](const auto& thread) { return thread.busy >= kSaturated; })) {
+    summary.warnings.push_back(
+        absl::StrCat("an I/O thread is saturated; if it serves several peers, raise io_threads "
+                     "(--io-threads) from ",
+                     stats->io_threads.size(), ", or set it to 0 for one per core"));
+  }
   stats->settings_not_applied = summary.faults.size();
   stats->setting_warnings = summary.warnings.size();
   stats->setting_problems = std::move(summary.faults);

@@ -52,7 +52,7 @@ TEST(Gridnode, BadArgumentsExitWithTwo) {
        std::vector<Arguments>{{},
                               {"--local", "nonsense"},
                               {"--local", names.node, "--unknown"},
-                              {"--local", names.node, "--io-threads", "0"},
+                              {"--local", names.node, "--io-threads", "257"},
                               {"--local", names.node, "--workers", "many"},
                               {"--local", names.node, "--log-level", "loud"},
                               {"--local", names.node, "--peer", "nonsense"},

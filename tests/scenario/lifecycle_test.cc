@@ -24,7 +24,7 @@ TEST(ManagerOptionsTest, StartNamesTheFieldThatIsWrong) {
       {"local", [](ManagerOptions& o) { o.local = ""; }},
       {"local", [](ManagerOptions& o) { o.local = "ftp://node0:9000"; }},
       {"route", [](ManagerOptions& o) { o.route = "grid"; }},
-      {"io_threads", [](ManagerOptions& o) { o.io_threads = 0; }},
+      {"io_threads", [](ManagerOptions& o) { o.io_threads = -1; }},
       {"io_contexts", [](ManagerOptions& o) { o.io_contexts = {nullptr}; }},
       {"limits.max_payload_bytes", [](ManagerOptions& o) { o.limits.max_payload_bytes = 1023; }},
       {"limits.max_reassemblies", [](ManagerOptions& o) { o.limits.max_reassemblies = 0; }},

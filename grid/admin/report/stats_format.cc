@@ -260,6 +260,10 @@ json::object StatsToJson(const NodeStats& node) {
   out["refused"] = CountsToJson(stats.refused);
   AddFields(ManagerMetrics(), stats, out);
   if (stats.certificate_days.has_value()) out["certificate_days"] = *stats.certificate_days;
+  json::array& threads = out["io_threads"].emplace_array();
+  for (const IoThreadStats& thread : stats.io_threads) {
+    threads.push_back({{"cpu_seconds", thread.cpu_seconds}, {"busy", thread.busy}});
+  }
   json::array problems;
   for (const std::string& problem : stats.setting_problems) problems.emplace_back(problem);
   out["setting_problems"] = std::move(problems);

@@ -46,7 +46,7 @@ void AddNodeFlags(CLI::App& app, NodeOption::Subject subject, NodeOptions* optio
         ->check(CLI::IsMember(std::move(names)));
   }
   if (subject == NodeOption::Subject::kMember) {
-    app.get_option("--io-threads")->check(CLI::Range(1, 256));
+    app.get_option("--io-threads")->check(CLI::Range(0, 256));
     app.get_option("--workers")->check(CLI::Range(1, 4096));
     app.get_option("--register")->allow_extra_args(false);
   }

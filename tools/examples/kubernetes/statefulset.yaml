@@ -34,6 +34,7 @@ spec:
             - --voter=grid-2.grid.shop.svc:7420
             - --token-file=/etc/grid/token
             - --admin-token-file=/etc/grid/admin-token
+            - --io-threads=0  # one per core
             - --drain-timeout=30s
           env:
             - name: POD_NAME
