@@ -224,7 +224,7 @@ class PeerGroup {
     const internal::GivenValue<Req, Given> given(request);
     internal::ScratchBuffer payload;
     const absl::Status encoded = payload.Encode(*given);
-    return PeerResults<Resp>(StartAll(handler.id(), payload.shared_payload(), encoded, options),
+    return PeerResults<Resp>(StartAll(handler.id(), payload.payload(), encoded, options),
                              handler.decoder());
   }
 
@@ -248,7 +248,7 @@ class PeerGroup {
             return Decoded(std::move(raw), decoder);
           };
           self.StartQuorum(
-              called.id(), bytes.shared_payload(), status, needs, opts,
+              called.id(), bytes.payload(), status, needs, opts,
               internal::RawQuorumCompletion(internal::Converting(std::move(completion), decode)));
         },
         token, *this, handler, std::move(payload), std::move(encoded), quorum, options);
@@ -263,7 +263,7 @@ class PeerGroup {
     internal::ScratchBuffer payload;
     const absl::Status encoded = payload.Encode(request);
     return Decoded(BlockingCall<internal::RawQuorum>([&](auto completion) {
-                     StartQuorum(handler.id(), payload.shared_payload(), encoded, quorum, options,
+                     StartQuorum(handler.id(), payload.payload(), encoded, quorum, options,
                                  internal::RawQuorumCompletion(std::move(completion)));
                    }),
                    handler.decoder());

@@ -128,8 +128,6 @@ class ScratchBuffer {
   PayloadRef payload() {
     return IsReusable() ? PayloadRef(view()) : PayloadRef(std::move(buffer_));
   }
-  // The same for several sends.
-  PayloadRef shared_payload() const { return encoded_ ? PayloadRef(buffer_) : PayloadRef(); }
   // Writes `header` in front of view(), which stays as it is, and returns both. Nil if the header
   // does not fit: a codec may have replaced the Buffer.
   BytesView Behind(BytesView header) {

@@ -59,6 +59,13 @@ size_t internal::HandOver(const Buffer& buffer) {
   return HandOverBlock(block) + (block->attachment == nullptr ? 0 : block->attachment->HandOver());
 }
 
+Buffer internal::Share(const Buffer& buffer) {
+  if (buffer.block_ != nullptr) ++buffer.block_->shares;
+  Buffer other(buffer.block_, buffer.size_);
+  other.front_ = buffer.front_;
+  return other;
+}
+
 const Attachment& Buffer::attachment() const {
   static const Attachment& none = *new Attachment;
   return has_attachment() ? *block_->attachment : none;

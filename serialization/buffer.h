@@ -11,6 +11,7 @@
 #ifndef GRID_SERIALIZATION_BUFFER_H_
 #define GRID_SERIALIZATION_BUFFER_H_
 
+#include <atomic>
 #include <cstddef>
 #include <cstdint>
 #include <string_view>
@@ -30,7 +31,7 @@ class PoolState;
 
 // The header in front of the bytes of every block:
 //
-//   | owner or next (8) | capacity (8) | attachment (8) | gap and flag (8) | bytes ... capacity |
+//   | owner or next (8) | capacity (8) | attachment (8) | the rest (8) | bytes ... capacity |
 //
 // Allocated and freed only in pool_state.cc.
 struct alignas(16) BufferBlock {
@@ -41,7 +42,8 @@ struct alignas(16) BufferBlock {
   size_t capacity;
   // Owned; null: none. Here and not in Buffer, which every small message moves several times.
   Attachment* attachment;
-  uint32_t gap;  // between the allocation and the header, where the bytes are aligned
+  std::atomic<uint32_t> shares{0};  // Buffers that hold it, beyond the first
+  uint16_t gap;  // between the allocation and the header, where the bytes are aligned
   bool handed_over;
 
   uint8_t* bytes() { return reinterpret_cast<uint8_t*>(this + 1); }
@@ -59,6 +61,10 @@ void ReleaseBlock(BufferBlock* block);
 size_t HandOver(const Buffer& buffer);
 // The same for one block.
 size_t HandOverBlock(BufferBlock* block);
+
+// Another Buffer with the same block, to send the bytes several times. Afterwards both may only be read
+// and destroyed, on any threads.
+Buffer Share(const Buffer& buffer);
 
 }  // namespace internal
 
@@ -158,6 +164,7 @@ class Buffer {
  private:
   friend class BufferPool;
   friend size_t internal::HandOver(const Buffer& buffer);
+  friend Buffer internal::Share(const Buffer& buffer);
   static constexpr size_t kEmpty = 1;
 
   Buffer(internal::BufferBlock* block, size_t size) : block_(block), size_(size) {}

@@ -50,6 +50,7 @@ void FanOut::Send(HandlerId handler, const std::string* path, PayloadRef payload
   const TimePoint now = set_->core()->clock()->Now();
   begun_ = now;
   timeout_ = DeadlineOf(options, now, set_->core()->options().timeouts.request) - now;
+  const Buffer bytes = payload.Take(*set_->core()->pool());
   for (Call& call : calls_) {
     Peer& peer = *call.to.peer;
     ++call.to.member().outstanding;
@@ -59,7 +60,7 @@ void FanOut::Send(HandlerId handler, const std::string* path, PayloadRef payload
         }));
     options.response_metadata = &call.response_metadata;
     if (encoded.ok()) {
-      request.StartRequest(peer, payload, options, std::move(completion));
+      request.StartRequest(peer, Share(bytes), options, std::move(completion));
     } else {
       FailLater(peer.home(), std::move(completion), encoded);
     }
@@ -74,14 +75,18 @@ void FanOut::OnReply(Call& call, absl::StatusOr<Buffer> reply) {
   set_->Report(call.to, reply.status(), begun_, timeout_);
   if (!reply.ok()) reply = GroupError(reply.status(), *call.to.peer);
   decltype(unread_) unused;  // destroyed without the lock: attachments have release callbacks
-  std::lock_guard lock(mutex_);
+  std::unique_lock lock(mutex_);
   ++ended_;
   if (reply.ok()) ++succeeded_;
   if (needed_ != 0 && !quorum_) return;  // it has been decided
   unread_.push_back({call.to.member().host, std::move(reply), std::move(call.response_metadata)});
-  if (needed_ == 0) return Deliver();
-  Decide();
-  if (!quorum_) unused.swap(unread_);
+  std::optional<ReadyCompletion> ready = needed_ == 0 ? Deliver() : Decide();
+  if (!ready.has_value()) return;
+  if (needed_ != 0) unused.swap(unread_);
+  lock.unlock();
+  // On the thread of the deciding response, so that no single loop completes all groups' calls.
+  IoLoop* const here = set_->core()->loops()->Here();
+  here != nullptr ? ready->Run(&here->io()) : CompleteLater(home(), *std::move(ready));
 }
 
 void FanOut::Next(RawResultCompletion completion) {
@@ -93,7 +98,7 @@ void FanOut::Next(RawResultCompletion completion) {
   }
   OnCancellation(completion.cancellation_slot(), IfAlive(this, &FanOut::CancelNext, ++readers_));
   reader_ = std::move(completion);
-  Deliver();
+  if (auto ready = Deliver(); ready.has_value()) CompleteLater(home(), *std::move(ready));
 }
 
 std::optional<RawPeerResult> FanOut::NextBlocking() {
@@ -107,29 +112,26 @@ std::optional<RawPeerResult> FanOut::NextBlocking() {
       [this](auto completion) { Next(RawResultCompletion(std::move(completion))); });
 }
 
-void FanOut::Deliver() {
-  if (!reader_ || (unread_.empty() && ended_ < calls_.size())) return;
+std::optional<ReadyCompletion> FanOut::Deliver() {
+  if (!reader_ || (unread_.empty() && ended_ < calls_.size())) return std::nullopt;
   std::optional<RawPeerResult> next;
   if (!unread_.empty()) {
     next = std::move(unread_.front());
     unread_.pop_front();
   }
-  CompleteLater(home(), reader_.With(std::move(next)));
+  return reader_.With(std::move(next));
 }
 
-void FanOut::Decide() {
+std::optional<ReadyCompletion> FanOut::Decide() {
   const size_t in_flight = calls_.size() - ended_;
-  if (succeeded_ < needed_ && succeeded_ + in_flight >= needed_) return;
-  if (succeeded_ < needed_) {
-    CompleteLater(home(), quorum_.With(NoQuorumError()));
-  } else {
-    std::vector<RawPeerResult> responses;
-    for (RawPeerResult& result : unread_) {
-      if (result.response.ok()) responses.push_back(std::move(result));
-    }
-    CompleteLater(home(), quorum_.With(std::move(responses)));
+  if (succeeded_ < needed_ && succeeded_ + in_flight >= needed_) return std::nullopt;
+  RawQuorum outcome =
+      succeeded_ < needed_ ? RawQuorum(NoQuorumError()) : std::vector<RawPeerResult>();
+  for (RawPeerResult& result : unread_) {
+    if (outcome.ok() && result.response.ok()) outcome->push_back(std::move(result));
   }
   if (cancel_rest_) CancelCalls();
+  return quorum_.With(std::move(outcome));
 }
 
 absl::Status FanOut::NoQuorumError() const {

@@ -52,8 +52,10 @@ class FanOut final : public std::enable_shared_from_this<FanOut> {
   void CancelQuorum();
   void CancelNext(uint64_t number);
   void OnReply(Call& call, absl::StatusOr<Buffer> reply);
-  void Deliver() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
-  void Decide() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
+  // Returns the completion of a Next that has its result.
+  std::optional<ReadyCompletion> Deliver() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
+  // Returns the completion of a quorum that has been reached, or is out of reach.
+  std::optional<ReadyCompletion> Decide() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   absl::Status NoQuorumError() const ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   void CancelCalls() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   LoopRef home() const;

@@ -92,7 +92,7 @@ void RoutedRequest::Launch(std::shared_ptr<Peer> peer, bool hedge) {
   attempt->peer = std::move(peer);
   attempt->hedge = hedge;
   if (response_metadata_ != nullptr) options_.response_metadata = &attempt->response_metadata;
-  route_->Send(*attempt->peer, payload_, options_,
+  route_->Send(*attempt->peer, Share(payload_), options_,
                ReplyHandler(asio::bind_cancellation_slot(
                    attempt->signal.slot(),
                    [self = shared_from_this(), attempt](absl::StatusOr<Buffer> reply) {

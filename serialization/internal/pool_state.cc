@@ -72,7 +72,7 @@ BufferBlock* NewBlock(size_t capacity) {
   auto* const block = new (allocation + gap) BufferBlock;
   block->capacity = capacity;
   block->attachment = nullptr;
-  block->gap = static_cast<uint32_t>(gap);
+  block->gap = static_cast<uint16_t>(gap);
   block->handed_over = false;
   return block;
 }
@@ -477,6 +477,9 @@ size_t HandOverBlock(BufferBlock* block) {
 }
 
 void ReleaseBlock(BufferBlock* block) {
+  for (uint32_t others = block->shares; others > 0;) {
+    if (block->shares.compare_exchange_weak(others, others - 1)) return;
+  }
   if (block->attachment != nullptr) DropAttachment(block);
   if (block->owner != nullptr) {
     block->owner->Return(block);
