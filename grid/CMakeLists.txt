@@ -125,7 +125,7 @@ endif()
 grid_library(grid_http SOURCES ${http_sources} LINK grid)
 add_library(grid::http ALIAS grid_http)
 grid_position_independent(grid_http)
-target_link_libraries(grid_http PRIVATE ${grid_private} absl::time)
+target_link_libraries(grid_http PRIVATE ${grid_private})
 if(Protobuf_FOUND)
   # An installed copy knows that target only with the component http; see gridConfig.cmake.in.
   target_link_libraries(

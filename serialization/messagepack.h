@@ -38,6 +38,7 @@
 #include "serialization/buffer.h"
 #include "serialization/bytes.h"
 #include "serialization/codec.h"
+#include "serialization/internal/listed_fields.h"
 #include "serialization/internal/messagepack_decoder.h"
 #include "serialization/internal/messagepack_encoder.h"
 #include "serialization/internal/messagepack_readers.h"
@@ -53,6 +54,12 @@ using Bytes = std::vector<uint8_t>;                                 // bin
 using UrlValues = std::map<std::string, std::vector<std::string>>;  // map of str to arrays of str
 template <typename T>
 using Array = std::vector<T>;
+
+// Whether the MSGPACK_DEFINE* of an aggregate lists as many fields as it has. A field that is not listed
+// is not sent. Behind the definition, write: static_assert(grid::kListsAllFields<DiskInfo>);
+template <typename T>
+inline constexpr bool kListsAllFields =
+    internal::ListsAllFields<T>(decltype(std::declval<const T&>().msgpack_listed())());
 
 // MessagePack for T, even if Codec<T> is specialised.
 template <typename T>

@@ -1,7 +1,8 @@
 // MSGPACK_DEFINE_MAP and MSGPACK_DEFINE_ARRAY: this library's versions of msgpack-c's macros.
 // Internal to serialization/messagepack.h.
 //
-// They do the same as msgpack-c's own, with three differences:
+// They do the same as msgpack-c's own, with these differences:
+//   - Fields may be packed or bit fields, and the list may be empty.
 //   - The fields' types are checked where the class is defined. A type that can't be sent is a
 //     single compile error.
 //   - msgpack-c's conversion is only compiled where a program uses msgpack-c itself, so that fields
@@ -13,36 +14,112 @@
 #ifndef GRID_SERIALIZATION_MESSAGEPACK_DEFINE_H_
 #define GRID_SERIALIZATION_MESSAGEPACK_DEFINE_H_
 
+#include "serialization/internal/messagepack_field_readers.h"
 #include "serialization/internal/messagepack_fields.h"
 #include "serialization/internal/messagepack_types.h"
 #include "serialization/msgpack.h"
 
+namespace grid::internal {
+
+// Returns msgpack-c's object that refers to the fields, and for a map to their names.
+template <Fields kHow, typename... Item>
+auto Define(DefinedAs<kHow>, Item&... items) {
+  if constexpr (kHow == Fields::kMap) {
+    return msgpack::type::make_define_map(items...);
+  } else {
+    return msgpack::type::make_define_array(items...);
+  }
+}
+
+}  // namespace grid::internal
+
+// clang-format off
 #undef MSGPACK_DEFINE_MAP
-#define MSGPACK_DEFINE_MAP(...)                               \
-  GRID_INTERNAL_DEFINE_FIELDS(::grid::internal::Fields::kMap, \
-                              msgpack::type::make_define_map MSGPACK_DEFINE_MAP_IMPL(__VA_ARGS__))
+#define MSGPACK_DEFINE_MAP(...)                                                            \
+  GRID_INTERNAL_DEFINE_FIELDS(::grid::internal::DefinedAs<::grid::internal::Fields::kMap>, \
+      __VA_OPT__(GRID_INTERNAL_SEQUENCE_OF(MSGPACK_DEFINE_MAP_IMPL(__VA_ARGS__))))
 
 #undef MSGPACK_DEFINE_ARRAY
-#define MSGPACK_DEFINE_ARRAY(...)                               \
-  GRID_INTERNAL_DEFINE_FIELDS(::grid::internal::Fields::kArray, \
-                              msgpack::type::make_define_array(__VA_ARGS__))
+#define MSGPACK_DEFINE_ARRAY(...)                                                            \
+  GRID_INTERNAL_DEFINE_FIELDS(::grid::internal::DefinedAs<::grid::internal::Fields::kArray>, \
+      __VA_OPT__(GRID_INTERNAL_SEQUENCE(__VA_ARGS__)))
 
-// The last argument is an object of msgpack-c that refers to the fields.
-#define GRID_INTERNAL_DEFINE_FIELDS(how, ...)                                      \
-  template <typename Packer>                                                       \
-  void msgpack_pack(Packer& msgpack_pk) const {                                    \
-    __VA_ARGS__.msgpack_pack(msgpack_pk);                                          \
-  }                                                                                \
-  template <typename MSGPACK_OBJECT>                                               \
-  void msgpack_object(MSGPACK_OBJECT* msgpack_o, msgpack::zone& msgpack_z) const { \
-    __VA_ARGS__.msgpack_object(msgpack_o, msgpack_z);                              \
-  }                                                                                \
-  template <typename = void>                                                       \
-  void msgpack_unpack(const msgpack::object& msgpack_o) {                          \
-    __VA_ARGS__.msgpack_unpack(msgpack_o);                                         \
-  }                                                                                \
-  void msgpack_fields(::grid::internal::DefinedAs<how>) const {                    \
-    ::grid::internal::CheckFields(static_cast<decltype(__VA_ARGS__)*>(nullptr));   \
+// `items` is a sequence (a)(b)(c) of the fields, each behind its name in a map.
+#define GRID_INTERNAL_DEFINE_FIELDS(How, items)                                                  \
+  template <typename Packer>                                                                     \
+  void msgpack_pack(Packer& msgpack_pk) const {                                                  \
+    GRID_INTERNAL_VALUES(How, items).msgpack_pack(msgpack_pk);                                   \
+  }                                                                                              \
+  template <typename MSGPACK_OBJECT>                                                             \
+  void msgpack_object(MSGPACK_OBJECT* msgpack_o, msgpack::zone& msgpack_z) const {               \
+    GRID_INTERNAL_VALUES(How, items).msgpack_object(msgpack_o, msgpack_z);                       \
+  }                                                                                              \
+  template <typename MSGPACK_VOID = void>                                                        \
+  void msgpack_unpack(const msgpack::object& msgpack_o) {                                        \
+    ::grid::internal::Define((MSGPACK_VOID(), How()) GRID_INTERNAL_END(GRID_INTERNAL_ITEM_A items)) \
+        .msgpack_unpack(msgpack_o);                                                              \
+  }                                                                                              \
+  template <typename MSGPACK_READER, typename MSGPACK_VOID = void>                               \
+  void msgpack_read([[maybe_unused]] MSGPACK_READER& msgpack_in) {                               \
+    _Pragma("GCC diagnostic push")                                                               \
+    _Pragma("GCC diagnostic ignored \"-Wconversion\"")                                           \
+    _Pragma("GCC diagnostic ignored \"-Waddress-of-packed-member\"")                             \
+    GRID_INTERNAL_END(GRID_INTERNAL_READ_A items)                                                \
+    _Pragma("GCC diagnostic pop")                                                                \
+  }                                                                                              \
+  template <typename = void>                                                                     \
+  auto msgpack_listed() const {                                                                  \
+    return static_cast<decltype(GRID_INTERNAL_VALUES(How, items))*>(nullptr);                    \
+  }                                                                                              \
+  void msgpack_fields(How) const { ::grid::internal::CheckFields(decltype(msgpack_listed())()); }
+
+// The cast gives a bit field its declared type.
+#define GRID_INTERNAL_VALUES(How, items) ::grid::internal::Define(How() GRID_INTERNAL_END(GRID_INTERNAL_VALUE_A items))
+#define GRID_INTERNAL_VALUE(item) static_cast<const ::std::remove_reference_t<decltype((item))>&>(item)
+
+// A reference can't refer to a packed field or a bit field, only to a copy of it. So a number is
+// assigned, and any other field is reached by its address. MSGPACK_VOID makes `item` depend on the
+// template, so that the compiler checks only the branch that applies.
+#define GRID_INTERNAL_READ(item)                                                                   \
+  if constexpr (::grid::internal::kIsNumberField<decltype((item))>) {                              \
+    ::grid::internal::ReadNumberField<decltype((item))>(                                           \
+        msgpack_in, [&](auto msgpack_value) -> decltype(msgpack_value) {                           \
+          return (item) = msgpack_value;                                                           \
+        });                                                                                        \
+  } else if constexpr (::grid::internal::kIsField<decltype((item))>) {                             \
+    ::grid::internal::ReadFieldAt<decltype((item))>(                                               \
+        msgpack_in, __builtin_addressof((MSGPACK_VOID(), (item))));                                \
+  } else {                                                                                         \
+    msgpack_in.pack(item);                                                                         \
   }
+
+// Each pair of macros walks a sequence in turns, and GRID_INTERNAL_END removes the one that is left over.
+#define GRID_INTERNAL_ITEM_A(item) , item GRID_INTERNAL_ITEM_B
+#define GRID_INTERNAL_ITEM_B(item) , item GRID_INTERNAL_ITEM_A
+#define GRID_INTERNAL_ITEM_A_END
+#define GRID_INTERNAL_ITEM_B_END
+#define GRID_INTERNAL_VALUE_A(item) , GRID_INTERNAL_VALUE(item) GRID_INTERNAL_VALUE_B
+#define GRID_INTERNAL_VALUE_B(item) , GRID_INTERNAL_VALUE(item) GRID_INTERNAL_VALUE_A
+#define GRID_INTERNAL_VALUE_A_END
+#define GRID_INTERNAL_VALUE_B_END
+#define GRID_INTERNAL_READ_A(item) GRID_INTERNAL_READ(item) GRID_INTERNAL_READ_B
+#define GRID_INTERNAL_READ_B(item) GRID_INTERNAL_READ(item) GRID_INTERNAL_READ_A
+#define GRID_INTERNAL_READ_A_END
+#define GRID_INTERNAL_READ_B_END
+#define GRID_INTERNAL_END(...) GRID_INTERNAL_APPEND_END(__VA_ARGS__)
+#define GRID_INTERNAL_APPEND_END(...) __VA_ARGS__##_END
+
+// Turns a, b, c into a sequence. Each rescan converts one item, and there are over 300.
+#define GRID_INTERNAL_SEQUENCE(...) GRID_INTERNAL_SCAN4(GRID_INTERNAL_NEXT(__VA_ARGS__, ))
+#define GRID_INTERNAL_SEQUENCE_OF(in_parentheses) GRID_INTERNAL_SEQUENCE in_parentheses
+#define GRID_INTERNAL_NEXT(item, ...) (item) __VA_OPT__(GRID_INTERNAL_AGAIN GRID_INTERNAL_CALL(__VA_ARGS__))
+#define GRID_INTERNAL_AGAIN() GRID_INTERNAL_NEXT
+#define GRID_INTERNAL_CALL ()
+#define GRID_INTERNAL_SCAN4(x) GRID_INTERNAL_SCAN3(GRID_INTERNAL_SCAN3(GRID_INTERNAL_SCAN3(GRID_INTERNAL_SCAN3(x))))
+#define GRID_INTERNAL_SCAN3(x) GRID_INTERNAL_SCAN2(GRID_INTERNAL_SCAN2(GRID_INTERNAL_SCAN2(GRID_INTERNAL_SCAN2(x))))
+#define GRID_INTERNAL_SCAN2(x) GRID_INTERNAL_SCAN1(GRID_INTERNAL_SCAN1(GRID_INTERNAL_SCAN1(GRID_INTERNAL_SCAN1(x))))
+#define GRID_INTERNAL_SCAN1(x) GRID_INTERNAL_SCAN0(GRID_INTERNAL_SCAN0(GRID_INTERNAL_SCAN0(GRID_INTERNAL_SCAN0(x))))
+#define GRID_INTERNAL_SCAN0(x) x
+// clang-format on
 
 #endif  // GRID_SERIALIZATION_MESSAGEPACK_DEFINE_H_

@@ -15,6 +15,7 @@
 
 #include <google/protobuf/descriptor.h>
 #include <google/protobuf/descriptor.pb.h>
+#include <google/protobuf/descriptor_database.h>
 #include <google/protobuf/message_lite.h>
 
 #include <algorithm>
@@ -47,6 +48,21 @@ inline void AddProtoFile(const google::protobuf::FileDescriptor& file,
     if (file.dependency(i) != nullptr) AddProtoFile(*file.dependency(i), files);
   }
   file.CopyTo(files.add_file());
+}
+
+// An Any may hold a message of any file that the program has linked.
+inline void AddFilesForAny(google::protobuf::FileDescriptorSet& files) {
+  using google::protobuf::DescriptorPool;
+  const auto defines_any = [](const auto& file) {
+    return file.name() == "google/protobuf/any.proto";
+  };
+  if (std::none_of(files.file().begin(), files.file().end(), defines_any)) return;
+  std::vector<std::string> names;
+  DescriptorPool::internal_generated_database()->FindAllFileNames(&names);
+  for (const std::string& name : names) {
+    if (const auto* file = DescriptorPool::generated_pool()->FindFileByName(name))
+      AddProtoFile(*file, files);
+  }
 }
 }  // namespace internal
 
@@ -84,6 +100,7 @@ struct Codec<T> {
       const google::protobuf::Descriptor* const type = T().GetDescriptor();
       google::protobuf::FileDescriptorSet files;
       internal::AddProtoFile(*type->file(), files);
+      internal::AddFilesForAny(files);
       const std::string bytes = files.SerializeAsString();
       descriptors.assign(bytes.begin(), bytes.end());
       name = type->full_name();

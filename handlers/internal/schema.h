@@ -40,7 +40,9 @@ struct ValueType {
   uint64_t size = 0;
   std::vector<uint32_t> parts = {};  // indexes into Schema::types
   std::vector<std::string> fields = {};
-  MSGPACK_DEFINE_MAP(kind, name, size, parts, fields);
+  // Of a class that is sent by position: the encoded default of each field; empty where it is unknown.
+  std::vector<Bytes> defaults = {};
+  MSGPACK_DEFINE_MAP(kind, name, size, parts, fields, defaults);
 };
 
 struct Schema {

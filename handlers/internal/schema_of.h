@@ -64,6 +64,14 @@ class FieldLister : public msgpack::packer<NullSink> {
     // Names are arrays of char, and each length would be another instantiation.
     using Field = std::conditional_t<std::is_same_v<std::decay_t<T>, char*>, std::string, T>;
     builder_.AddPart(type_, &DescribeValue<Field>);
+    if constexpr (std::is_arithmetic_v<T> || Enumeration<T> || kIsDuration<T> ||
+                  std::is_same_v<T, std::string>) {
+      Buffer bytes;
+      if (type_.kind == ValueType::Kind::kTuple && MessagePackCodec<T>::Encode(item, bytes).ok()) {
+        type_.defaults.resize(type_.parts.size());
+        type_.defaults.back().assign(bytes.data(), bytes.data() + bytes.size());
+      }
+    }
     return *this;
   }
 
@@ -114,6 +122,9 @@ template <typename T>
     type.kind = kBytes;
   } else if constexpr (std::is_same_v<T, Json>) {
     type.kind = kJson;
+  } else if constexpr (SentAsOther<T>) {
+    DescribeValue<typename SentAs<T>::Type>(builder, type);
+    type.name = TypeName<T>();
   } else if constexpr (kDefined<T> != Fields::kOther || kShowsFields<T>) {
     type.name = TypeName<T>();
     DescribeClass<T>(builder, type);
@@ -125,7 +136,7 @@ template <typename T>
   } else if constexpr (kIsDuration<T>) {
     DescribeValue<typename T::rep>(builder, type);
     type.name = TypeName<T>();
-  } else if constexpr (kIsTime<T>) {
+  } else if constexpr (kIsTime<T> || std::is_same_v<T, WireTime>) {
     type.kind = kTime;
   } else if constexpr (Monostate<T>) {
     type.kind = kNil;

@@ -1,5 +1,6 @@
 #include "serialization/internal/messagepack_decoder.h"
 
+#include <algorithm>
 #include <bit>
 #include <cmath>
 #include <limits>
@@ -63,6 +64,18 @@ MsgpackError MessagePackDecoder::SkipForTree() {
   if (skipped.largest > limits_.max_elements) return MsgpackError::kTooMany;
   // The tree, and as much as its strings again for what they are copied to.
   return Charge(skipped.objects * sizeof(msgpack::object) + size);
+}
+
+// msgpack-c's own conversion reads beyond a str that is shorter than a std::array.
+MsgpackError ReadFixedBytes(MessagePackDecoder& decoder, void* array, size_t size) {
+  BytesView bytes;
+  const bool is_bin = MsgpackReader(decoder.in()).ReadBin(&bytes) == MsgpackError::kOk;
+  if (const MsgpackError error = ReadText(decoder, &bytes); error != MsgpackError::kOk)
+    return error;
+  if (bytes.size() > size) return MsgpackError::kWrongLength;
+  uint8_t* const end = std::copy(bytes.begin(), bytes.end(), static_cast<uint8_t*>(array));
+  if (!is_bin && bytes.size() < size) *end = 0;
+  return MsgpackError::kOk;
 }
 
 MsgpackError ReadFloat(MessagePackDecoder& decoder, double* value) {

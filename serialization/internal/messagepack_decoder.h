@@ -47,6 +47,10 @@ class MessagePackDecoder {
   void InField(std::string_view name);
   void InElement(size_t index);
 
+  MsgpackError Refuse(std::string why) {
+    detail_ = std::move(why);
+    return MsgpackError::kRefused;
+  }
   absl::Status Describe(MsgpackError error) const;
 
   // Calls `convert` with the next object as msgpack-c's tree, for types with a conversion of their
@@ -66,11 +70,9 @@ class MessagePackDecoder {
       in_ = start;
       return MsgpackError::kWrongType;
     } catch (const std::exception& thrown) {
-      detail_ = thrown.what();
-      return MsgpackError::kRefused;
+      return Refuse(thrown.what());
     } catch (...) {
-      detail_ = "by an exception";
-      return MsgpackError::kRefused;
+      return Refuse("by an exception");
     }
     return MsgpackError::kOk;
   }
@@ -113,6 +115,8 @@ inline MsgpackError ReadText(MessagePackDecoder& decoder, BytesView* bytes) {
   }
   return error != MsgpackError::kOk ? error : decoder.TakeLength(bytes->size());
 }
+// The same into an array of `size` bytes. A shorter str ends with a zero byte there.
+MsgpackError ReadFixedBytes(MessagePackDecoder& decoder, void* array, size_t size);
 MsgpackError ReadFloat(MessagePackDecoder& decoder, double* value);
 // Reads a float that is a whole number, at least `min` and below `end`.
 MsgpackError ReadWholeFloat(MessagePackDecoder& decoder, double min, double end, double* value);

@@ -18,6 +18,7 @@
 #include <variant>
 #include <vector>
 
+#include "absl/status/statusor.h"
 #include "serialization/borrowed_bytes.h"
 #include "serialization/buffer.h"
 #include "serialization/bytes.h"
@@ -169,6 +170,10 @@ struct ValueWriter {
       sink.Advance(WriteFloat(value, sink.Room(kMaxHeader)));
     } else if constexpr (std::is_same_v<T, double>) {
       sink.Advance(WriteDouble(value, sink.Room(kMaxHeader)));
+    } else if constexpr (SentAsOther<T>) {
+      const absl::StatusOr<typename SentAs<T>::Type> sent = SentAs<T>::To(value);
+      if (!sent.ok()) throw std::invalid_argument(std::string(sent.status().message()));
+      WriteValue(sink, *sent);
     } else if constexpr (kDefined<T> == Fields::kMap) {
       WriteMap(sink, value);
     } else if constexpr (kDefined<T> == Fields::kArray) {

@@ -5,6 +5,8 @@
 
 #include <cstddef>
 #include <cstdint>
+#include <cstring>
+#include <memory>
 #include <string_view>
 #include <type_traits>
 #include <utility>
@@ -19,7 +21,56 @@ namespace grid::internal {
 template <typename T>
 inline MsgpackError ReadValue(MessagePackDecoder& decoder, T& value);
 
-// Reads a map into the fields of a class, by calling the class's msgpack_pack: that passes each
+// For msgpack_read (messagepack_define.h). `Item` is decltype((item)), and `Reader` is one of the two
+// readers below.
+template <typename Item, typename T = std::remove_reference_t<Item>>
+inline constexpr bool kIsField = std::is_lvalue_reference_v<Item> && !std::is_const_v<T>;
+template <typename Item, typename T = std::remove_reference_t<Item>>
+inline constexpr bool kIsNumberField = kIsField<Item> &&
+                                       (std::is_integral_v<T> || std::is_enum_v<T>);
+
+// `assign` returns what the field holds afterwards.
+template <typename Item, typename Reader, typename Assign>
+void ReadNumberField(Reader& reader, Assign assign) {
+  reader.ReadWith([&assign](MessagePackDecoder& decoder) {
+    std::remove_cvref_t<Item> number{};
+    const MsgpackError error = ReadValue(decoder, number);
+    return error != MsgpackError::kOk || assign(number) == number ? error
+                                                                  : MsgpackError::kOutOfRange;
+  });
+}
+
+template <typename Item, typename Reader, typename T = std::remove_reference_t<Item>>
+inline void ReadFieldAt(Reader& reader, void* field) {
+  if constexpr (alignof(T) > 1 && std::is_trivially_copyable_v<T>) {
+    if (reinterpret_cast<uintptr_t>(field) % alignof(T) != 0) {
+      return reader.ReadWith([field](MessagePackDecoder& decoder) {
+        struct alignas(T) Aligned {
+          std::byte bytes[sizeof(T)];
+        };
+        const auto copy = std::make_unique<Aligned>();  // it may be too large for the stack
+        T& value = *static_cast<T*>(std::memcpy(copy->bytes, field, sizeof(T)));
+        const MsgpackError error = ReadValue(decoder, value);
+        std::memcpy(field, copy->bytes, sizeof(T));
+        return error;
+      });
+    }
+  }
+  reader.pack(*static_cast<T*>(field));
+}
+
+// Passes each field of a class to `reader`, behind its name if it has one. msgpack-c's own macros show
+// them only to a packer.
+template <typename T, typename Reader>
+void PassFields(T& value, Reader& reader) {
+  if constexpr (kDefined<T> != Fields::kOther) {
+    value.msgpack_read(reader);
+  } else {
+    std::as_const(value).msgpack_pack(reader);
+  }
+}
+
+// Reads a map into the fields of a class, which passes each
 // name and each field, in the order of their definition. Peers usually send the same order, so one
 // pass reads all, and only compares each name with the next bytes. If no name matches them (another
 // order, an unknown name, a name in a longer form than needed), the name is read, and one more pass
@@ -32,14 +83,14 @@ class MapFields {
   MsgpackError ReadInto(T& value) {
     while (left_ > 0) {
       const uint32_t before = left_;
-      PassOver(std::as_const(value));
+      PassOver(value);
       if (left_ == before) FindField(value);
     }
     return error_;
   }
 
  private:
-  // The packer for msgpack_pack, which packs names and fields in turn.
+  // Is passed names and fields in turn.
   class Pass : public msgpack::packer<NullSink> {
    public:
     explicit Pass(MapFields& map) : packer(sink_), map_(map) {}
@@ -70,13 +121,17 @@ class MapFields {
       }
       return *this;
     }
+    template <typename Function>
+    void ReadWith(Function read) {
+      is_field_ = true;
+      if (std::exchange(match_, false)) map_.AfterField(name_, read(map_.decoder_));
+    }
 
    private:
     template <typename T>
-    void Read(const T& field) {
-      if (!match_) return;
-      match_ = false;
-      map_.Read(name_, const_cast<T&>(field));  // of a value that is not const
+    void Read(const T& field) {  // of a value that is not const
+      ReadWith(
+          [&](MessagePackDecoder& decoder) { return ReadValue(decoder, const_cast<T&>(field)); });
     }
 
     NullSink sink_;
@@ -87,9 +142,9 @@ class MapFields {
   };
 
   template <typename T>
-  void PassOver(const T& value) {
+  void PassOver(T& value) {
     Pass pass(*this);
-    value.msgpack_pack(pass);
+    PassFields(value, pass);
   }
 
   // Whether `name` is the name of the next entry, which is then consumed.
@@ -102,10 +157,8 @@ class MapFields {
   }
   bool IsKey(std::string_view name) const { return has_key_ && key_ == name; }
 
-  template <typename T>
-  void Read(std::string_view name, T& field) {
+  void AfterField(std::string_view name, MsgpackError error) {
     has_key_ = false;
-    const MsgpackError error = ReadValue(decoder_, field);
     if (error != MsgpackError::kOk) [[unlikely]] {
       return Fail(name, error);
     }
@@ -118,7 +171,7 @@ class MapFields {
     MsgpackError error = decoder_.in().ReadStr(&key_);
     if (error != MsgpackError::kOk) return Fail("?", error);
     has_key_ = true;
-    PassOver(std::as_const(value));
+    PassOver(value);
     if (!has_key_) return;  // found
     has_key_ = false;
     error = decoder_.in().Skip();
@@ -139,7 +192,7 @@ class MapFields {
   std::string_view key_;
 };
 
-// The same for an array: msgpack_pack passes the fields to `pack` in the order of the elements.
+// The same for an array: the class passes its fields in the order of the elements.
 // Fields without an element keep their value; further elements are skipped.
 class ArrayFields : public msgpack::packer<NullSink> {
  public:
@@ -159,13 +212,17 @@ class ArrayFields : public msgpack::packer<NullSink> {
   ArrayFields& pack_array(uint32_t) { return *this; }
   template <typename T>
   ArrayFields& pack(const T& field) {
-    if (left_ > 0 && error_ == MsgpackError::kOk) {
-      error_ = ReadValue(decoder_, const_cast<T&>(field));
-      if (error_ != MsgpackError::kOk) decoder_.InElement(index_);
-      --left_;
-      ++index_;
-    }
+    ReadWith(
+        [&](MessagePackDecoder& decoder) { return ReadValue(decoder, const_cast<T&>(field)); });
     return *this;
+  }
+  template <typename Function>
+  void ReadWith(Function read) {
+    if (left_ == 0 || error_ != MsgpackError::kOk) return;
+    error_ = read(decoder_);
+    if (error_ != MsgpackError::kOk) decoder_.InElement(index_);
+    --left_;
+    ++index_;
   }
 
  private:

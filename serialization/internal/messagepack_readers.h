@@ -43,6 +43,12 @@ struct ValueReader {
       const MsgpackError error = ReadFloat(decoder, &wide);
       value = static_cast<T>(wide);
       return error;
+    } else if constexpr (SentAsOther<T>) {
+      typename SentAs<T>::Type sent{};
+      const MsgpackError error = ValueReader<decltype(sent)>::Read(decoder, sent);
+      if (error != MsgpackError::kOk) return error;
+      const absl::Status status = SentAs<T>::From(std::move(sent), value);
+      return status.ok() ? error : decoder.Refuse(std::string(status.message()));
     } else if constexpr (kDefined<T> == Fields::kMap) {
       return ReadMap(decoder, value);
     } else if constexpr (kDefined<T> == Fields::kArray) {
@@ -70,7 +76,12 @@ struct ValueReader {
     } else if constexpr (kIsTime<T>) {
       return ReadTimePoint(decoder, value);
     } else if constexpr (kIsFixedArray<T>) {
-      return ReadFixedArray(decoder, value);
+      using Element = std::tuple_element_t<0, typename PartsOf<T>::type>;
+      if constexpr (kIsByte<Element>) {
+        return ReadFixedBytes(decoder, std::data(value), std::size(value));
+      } else {
+        return ReadFixedArray(decoder, value);
+      }
     } else if constexpr (kIsVariant<T>) {
       return ReadVariant(decoder, value, std::make_index_sequence<std::variant_size_v<T>>());
     } else if constexpr (Monostate<T>) {
@@ -115,7 +126,7 @@ struct ValueReader {
     MsgpackError error = decoder.EnterArray(0, &elements);
     if (error != MsgpackError::kOk) return error;
     ArrayFields fields(decoder, elements);
-    std::as_const(value).msgpack_pack(fields);
+    PassFields(value, fields);
     error = fields.Finish();
     decoder.Leave();
     return error;
@@ -366,17 +377,28 @@ template <typename T>
 void MakeEmpty(T& value) {
   if constexpr (std::is_array_v<T>) {
     for (auto& element : value) MakeEmpty(element);
-  } else if constexpr (std::is_move_assignable_v<T>) {
+  } else if constexpr (std::is_move_assignable_v<T> && std::is_default_constructible_v<T>) {
     value = T();
   }
 }
+
+template <typename T, typename Parts = typename PartsOf<T>::type>
+inline constexpr bool kCanMakeParts = true;
+template <typename T, typename... Part>
+requires(kContainer<T> != Container::kNone || kMayBeAbsent<T> ||
+         kIsVariant<T>) inline constexpr bool kCanMakeParts<T, std::tuple<Part...>> =
+    (std::is_default_constructible_v<Part> && ...);
 
 // Reads nil as T(), unless nil has a meaning of its own for T: other languages send it for a map,
 // an array or a pointer that was never set.
 template <typename T>
 inline MsgpackError ReadValue(MessagePackDecoder& decoder, T& value) {
+  static_assert(kCanMakeParts<T>,
+                "the elements of a container, an optional or a variant that is received need a "
+                "default constructor");
   const uint8_t* const begin = decoder.in().position();
-  const MsgpackError error = ValueReader<T>::Read(decoder, value);
+  MsgpackError error = MsgpackError::kOk;
+  if constexpr (kCanMakeParts<T>) error = ValueReader<T>::Read(decoder, value);
   if (error != MsgpackError::kWrongType) [[likely]] {
     return error;
   }

@@ -33,6 +33,20 @@
 #include "serialization/internal/messagepack_fields.h"
 #include "serialization/msgpack.h"
 
+namespace grid {
+
+// Specialise it to send a type that you can't change as another type, which also gives it a schema:
+//
+//   using Type = std::string;
+//   static absl::StatusOr<Type> To(const T& value);   // or returns a Type
+//   static absl::Status From(Type sent, T& value);
+//
+// It must be declared before T is used in a message. A msgpack::adaptor for T takes precedence.
+template <typename T>
+struct SentAs {};
+
+}  // namespace grid
+
 namespace grid::internal {
 
 // True for types for which a program specialises msgpack::adaptor. Such a specialisation hides the
@@ -41,6 +55,12 @@ template <typename T>
 inline constexpr bool kHasAdaptor =
     !std::is_base_of_v<msgpack::v2::adaptor::pack<T>, msgpack::adaptor::pack<T>> ||
     !std::is_base_of_v<msgpack::v2::adaptor::convert<T>, msgpack::adaptor::convert<T>>;
+
+template <typename T>
+concept SentAsOther = requires {
+  typename SentAs<T>::Type;
+}
+&&!kHasAdaptor<T>;
 
 // Abseil's flat and node hash sets and maps. They are recognised by their members, so that programs
 // which don't use them need not compile their headers.
@@ -159,14 +179,13 @@ inline constexpr bool kMayBeAbsent<std::shared_ptr<T>> = true;
 template <typename T>
 concept Enumeration = std::is_enum_v<T> && !kHasAdaptor<T>;
 
-// Arrays whose length is part of their type, except arrays of bytes, which are a bin.
+// Arrays whose length is part of their type.
 template <typename T>
 inline constexpr bool kIsFixedArray = false;
 template <typename T, size_t kSize>
-inline constexpr bool kIsFixedArray<std::array<T, kSize>> =
-    !kIsByte<T> && !kHasAdaptor<std::array<T, kSize>>;
+inline constexpr bool kIsFixedArray<std::array<T, kSize>> = !kHasAdaptor<std::array<T, kSize>>;
 template <typename T, size_t kSize>
-inline constexpr bool kIsFixedArray<T[kSize]> = !kIsByte<T> && !kHasAdaptor<T[kSize]>;
+inline constexpr bool kIsFixedArray<T[kSize]> = !kHasAdaptor<T[kSize]>;
 
 template <typename T>
 inline constexpr bool kIsDuration = false;
@@ -216,7 +235,7 @@ concept Sendable =
     std::integral<T> || std::is_same_v<T, float> || std::is_same_v<T, double> ||
     std::is_enum_v<T> || kPacksItself<T> || !std::is_void_v<typename PartsOf<T>::type> ||
     kIsDuration<T> || kIsTime<T> || kIsMsgpackCs<T> || kHasAdaptor<T> || Monostate<T> ||
-    std::is_same_v<T, BorrowedBytes>;
+    std::is_same_v<T, BorrowedBytes> || SentAsOther<T>;
 
 template <typename T>
 inline constexpr bool kIsTimePoint = false;
@@ -236,7 +255,8 @@ struct CheckedType {
                 "units, or a duration; other clocks differ from process to process");
   static_assert(Sendable<T> || kIsLink || kIsTimePoint<T>,
                 "this structure can't be sent: name its fields with MSGPACK_DEFINE_MAP(field, ...) "
-                "inside it, or use one of the types that grid/docs/serialization.md lists");
+                "inside it, include serialization/common_types.h, or use one of the types that "
+                "grid/docs/serialization.md lists");
 };
 // Asks for the size of each, which instantiates it.
 template <typename... T>

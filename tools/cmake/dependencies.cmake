@@ -69,6 +69,7 @@ set(grid_absl
     base
     btree
     cleanup
+    cord
     fixed_array
     flat_hash_map
     flat_hash_set
@@ -83,6 +84,7 @@ set(grid_absl
     statusor
     str_format
     strings
+    time
 )
 
 # For the files of this tree alone: those of the library's users need no definitions, and may have their own.
