@@ -134,7 +134,7 @@ class PeerResults {
   // Cancelling it cancels all calls, whose results then follow.
   template <typename Token = asio::use_awaitable_t<>>
   auto Next(Token&& token = Token()) {
-    return asio::async_initiate<Token, void(std::optional<PeerResult<Resp>>)>(
+    return internal::InitiateChecked<Token, std::optional<PeerResult<Resp>>>(
         [](auto handler, const std::shared_ptr<internal::FanOut>& calls, Decoder decoder) {
           internal::StartNextResult(calls, internal::RawResultCompletion(
                                                internal::Converting(std::move(handler), decoder)));
@@ -240,7 +240,7 @@ class PeerGroup {
     const internal::GivenValue<Req, Given, Token> given(request);
     internal::ScratchBuffer payload;
     absl::Status encoded = payload.Encode(*given);
-    return asio::async_initiate<Token, void(Responses<Resp>)>(
+    return internal::InitiateChecked<Token, Responses<Resp>>(
         [](auto completion, const PeerGroup& self, SingleHandler<Req, Resp> called,
            internal::ScratchBuffer bytes, const absl::Status& status, QuorumOptions needs,
            const RequestOptions& opts) {

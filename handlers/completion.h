@@ -208,7 +208,7 @@ namespace internal {
 // `arguments` and a Completion<Result>. An awaitable keeps copies of them until it is awaited.
 template <typename Token, typename Result, typename Start, typename... Arguments>
 auto Initiate(std::remove_reference_t<Token>& token, Start start, Arguments&&... arguments) {
-  return asio::async_initiate<Token, void(Result)>(
+  return internal::InitiateChecked<Token, Result>(
       [](auto handler, Start begin, auto&&... kept) {
         std::invoke(begin, std::forward<decltype(kept)>(kept)...,
                     Completion<Result>(std::move(handler)));

@@ -8,6 +8,7 @@
 #include <boost/asio/associated_allocator.hpp>
 #include <boost/asio/associated_executor.hpp>
 #include <boost/asio/associator.hpp>
+#include <boost/asio/async_result.hpp>
 #include <boost/asio/awaitable.hpp>
 #include <boost/asio/dispatch.hpp>
 #include <boost/asio/execution.hpp>
@@ -80,6 +81,27 @@ void PostOn(const Executor& executor, Function function) {
     RunInBackground([executor, function = std::move(function)]() mutable {
       asio::dispatch(executor, std::move(function));
     });
+  }
+}
+
+template <typename Token>
+concept PlainCallback = std::is_function_v<std::remove_pointer_t<Token>> || requires {
+  &Token::operator();
+};
+
+// As asio::async_initiate, but a callback with the wrong parameter is one readable error.
+template <typename Token, typename Result, typename Start, typename... Arguments>
+auto InitiateChecked(Start&& start, std::remove_reference_t<Token>& token,
+                     Arguments&&... arguments) {
+  using Callback = std::decay_t<Token>;
+  constexpr bool kFits = std::disjunction_v<std::bool_constant<!PlainCallback<Callback>>,
+                                            std::is_invocable<Callback, Result>>;
+  static_assert(
+      kFits,
+      "a callback takes the whole result, which for a call is absl::StatusOr of the response");
+  if constexpr (kFits) {
+    return asio::async_initiate<Token, void(Result)>(std::forward<Start>(start), token,
+                                                     std::forward<Arguments>(arguments)...);
   }
 }
 

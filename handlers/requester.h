@@ -130,7 +130,7 @@ class Requester {
   template <std::same_as<Buffer> Bytes, typename Token = asio::use_awaitable_t<>>
   auto Request(HandlerId handler, Bytes&& payload, RequestOptions options = {},
                Token&& token = Token()) const {
-    return asio::async_initiate<Token, void(absl::StatusOr<Buffer>)>(
+    return internal::InitiateChecked<Token, absl::StatusOr<Buffer>>(
         [](auto completion, const Requester* self, HandlerId id, Buffer bytes,
            const RequestOptions& opts) {
           self->StartRequest(id, std::move(bytes), opts, ReplyHandler(std::move(completion)));
@@ -161,7 +161,7 @@ class Requester {
   template <typename Token>
   auto RequestRef(HandlerId handler, PayloadRef payload, const RequestOptions& options,
                   Token&& token) const {
-    return asio::async_initiate<Token, void(absl::StatusOr<Buffer>)>(
+    return internal::InitiateChecked<Token, absl::StatusOr<Buffer>>(
         [](auto completion, const Requester* self, HandlerId id, PayloadRef bytes,
            const RequestOptions& opts) {
           self->StartRequest(id, bytes, opts, ReplyHandler(std::move(completion)));

@@ -78,7 +78,8 @@ struct ReplyDecoder {
 template <typename Req, typename Resp>
 class SingleHandler {
  public:
-  static_assert(Encodable<Req> && Encodable<Resp>, "each needs a grid::Codec");
+  static_assert(Encodable<Req> && Encodable<Resp>,
+                "each type of message needs a default constructor and a grid::Codec");
 
   // `limits` apply to what either end decodes.
   constexpr explicit SingleHandler(HandlerId id, DecodeLimits limits = {})
@@ -121,7 +122,12 @@ class SingleHandler {
                     .subroutes = std::move(options.subroutes),
                     .types = internal::TypesOf<Req, NoPayload, Resp>(),
                     .limits = options.limits};
-    if constexpr (internal::kIsAwaitable<Result>) {
+    if constexpr (std::is_void_v<internal::Awaited<Result>>) {
+      static_assert(internal::kAlwaysFalse<Result>,
+                    "a handler can't return void: return its response, or absl::Status if that is "
+                    "NoPayload or is filled");
+      return {};
+    } else if constexpr (internal::kIsAwaitable<Result>) {
       return registrar.RegisterSingle(
           std::move(spec),
           SingleCoroutine([function = std::move(function), limits = limits_](
@@ -171,7 +177,7 @@ class SingleHandler {
     const internal::GivenValue<Req, Given, Token> given(request);
     internal::ScratchBuffer payload;
     absl::Status encoded = payload.Encode(*given);
-    return asio::async_initiate<Token, void(absl::StatusOr<Resp>)>(
+    return internal::InitiateChecked<Token, absl::StatusOr<Resp>>(
         [](auto handler, SingleHandler self, auto target, internal::ScratchBuffer bytes,
            const absl::Status& status, const RequestOptions& opts) {
           self.Start(target, bytes.payload(), status, opts, std::move(handler));

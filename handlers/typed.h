@@ -112,10 +112,14 @@ class ScratchBuffer {
   // NoPayload is not encoded: view() is then nil.
   template <typename T>
   absl::Status Encode(const T& value) {
-    if constexpr (std::is_same_v<T, NoPayload>) return absl::OkStatus();
-    encoded_ = true;
-    if (buffer_.is_nil()) Allocate(SizeHint(value));
-    return grid::Encode(value, buffer_);
+    // The definition of a handler or of a message has reported a type that is not Encodable.
+    if constexpr (std::is_same_v<T, NoPayload> || !Encodable<T>) {
+      return absl::OkStatus();
+    } else {
+      encoded_ = true;
+      if (buffer_.is_nil()) Allocate(SizeHint(value));
+      return grid::Encode(value, buffer_);
+    }
   }
   // Instead of Encode, for a value that is encoded already; may be nil.
   void Assign(BytesView bytes) {

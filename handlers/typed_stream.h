@@ -49,7 +49,7 @@ class TypedStream {
   template <typename Token = asio::use_awaitable_t<>>
   auto Read(Token&& token = Token()) {
     static_assert(!std::is_same_v<In, NoPayload>, "this end of the stream reads nothing");
-    return asio::async_initiate<Token, void(Result)>(
+    return internal::InitiateChecked<Token, Result>(
         [](auto handler, TypedStream* self) {
           self->raw().Read(internal::Converting(std::move(handler),
                                                 [limits = self->limits_](ReadResult message) {
@@ -69,7 +69,7 @@ class TypedStream {
     const internal::GivenValue<Out, Given, Token> given(value);
     internal::ScratchBuffer payload;
     absl::Status encoded = payload.Encode(*given);
-    return asio::async_initiate<Token, void(absl::Status)>(
+    return internal::InitiateChecked<Token, absl::Status>(
         [](auto handler, TypedStream* self, internal::ScratchBuffer bytes, absl::Status status) {
           if (!status.ok()) {
             asio::dispatch(

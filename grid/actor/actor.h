@@ -186,7 +186,9 @@ Actor::Behaviour BehaviourOf(const MessageType<Req, Resp>& type, Function functi
                                  : std::is_convertible_v<Returned, absl::StatusOr<Resp>>),
                 "a handler returns Resp or absl::StatusOr<Resp>, or absl::Status where Resp is "
                 "NoPayload, or an asio::awaitable of it");
-  if constexpr (kIsAwaitable<Result>) {
+  if constexpr (!kReplies && std::is_void_v<Returned>) {
+    return {};  // without further errors
+  } else if constexpr (kIsAwaitable<Result>) {
     return Actor::CoroutineBehaviour(
         [type, function](Letter& letter, ActorContext& context) mutable -> asio::awaitable<void> {
           const absl::StatusOr<Req> request = letter.Read(type);

@@ -63,7 +63,7 @@ absl::StatusOr<Resp> DecodeAnswer(const RawResult& raw, const DecodeLimits& limi
 template <typename Token, typename Raw, typename Decode, typename Start, typename... Arguments>
 auto InitiateDecoded(std::remove_reference_t<Token>& token, Decode decode, Start start,
                      Arguments&&... arguments) {
-  return asio::async_initiate<Token, void(std::invoke_result_t<const Decode&, Raw>)>(
+  return internal::InitiateChecked<Token, std::invoke_result_t<const Decode&, Raw>>(
       [](auto handler, Decode convert, Start begin, auto&&... kept) {
         begin(std::forward<decltype(kept)>(kept)...,
               Completion<Raw>(Converting(std::move(handler), std::move(convert))));

@@ -25,7 +25,8 @@ inline constexpr size_t kMaxMessageTypeBytes = 255;
 template <typename Req, typename Resp = NoPayload>
 class MessageType {
  public:
-  static_assert(Encodable<Req> && Encodable<Resp>, "each needs a grid::Codec");
+  static_assert(Encodable<Req> && Encodable<Resp>,
+                "each type of message needs a default constructor and a grid::Codec");
   static_assert(!internal::kHasAttachment<Req> && !internal::kHasAttachment<Resp>,
                 "messages to actors can't have attachments; use BorrowedBytes");
 
