@@ -38,6 +38,7 @@ class JsonConverter {
   static JsonConverter ForAnyValue();
 
   Schema::Format format() const { return schema_.format; }
+  const std::vector<ValueType>& types() const { return schema_.types; }
   // Whether the payload is bytes of an unknown format, and has no attachment.
   bool is_opaque() const { return format() == Schema::Format::kOpaque && !schema_.attachment; }
   // Whether there is nothing to carry.

@@ -5,6 +5,7 @@
 #include <optional>
 #include <string>
 
+#include "absl/container/inlined_vector.h"
 #include "absl/strings/ascii.h"
 #include "absl/strings/escaping.h"
 #include "absl/strings/numbers.h"
@@ -67,10 +68,15 @@ std::optional<double> NumberIn(const json::value& value) {
   if (value.is_double()) return value.get_double();
   if (value.is_int64()) return static_cast<double>(value.get_int64());
   if (value.is_uint64()) return static_cast<double>(value.get_uint64());
-  if (value == "NaN") return std::numeric_limits<double>::quiet_NaN();
-  if (value == "Infinity") return std::numeric_limits<double>::infinity();
-  if (value == "-Infinity") return -std::numeric_limits<double>::infinity();
+  if (value == "NaN" || value == "nan") return std::numeric_limits<double>::quiet_NaN();
+  if (value == "Infinity" || value == "inf") return std::numeric_limits<double>::infinity();
+  if (value == "-Infinity" || value == "-inf") return -std::numeric_limits<double>::infinity();
   return std::nullopt;
+}
+
+// For a field, null means "not given", unless it is a value of the field's type.
+bool IsGiven(const json::value& value, const ValueType& field) {
+  return !value.is_null() || field.kind == Kind::kOptional || field.kind == Kind::kJson;
 }
 
 // Each function appends one value, and returns false after an error.
@@ -199,6 +205,9 @@ class ValuePacker {
     const bool as_string = type.kind == Kind::kString;
     const bool is_text = as_string || bytes_as_ == BytesAs::kText;
     const json::string* const text = value.is_string() ? &value.get_string() : Base64In(value);
+    if (text == nullptr && is_text && !as_string && value.is_structured()) {
+      return PackBytes(json::string(json::serialize(value)), type);
+    }
     if (text == nullptr) return Expected(is_text ? "a string" : "a string in base64", value);
     std::string_view bytes = TextOf(*text);
     absl::StatusOr<std::string> decoded;
@@ -214,6 +223,9 @@ class ValuePacker {
   }
 
   bool PackTime(const json::value& value) {
+    if (bytes_as_ == BytesAs::kText && value.is_object() && value.get_object().contains("time")) {
+      return PackTime(value.at("time"));
+    }
     absl::Time time;
     std::string error;
     const json::string* const text = value.if_string();
@@ -238,9 +250,16 @@ class ValuePacker {
     if (array->size() > most) {
       return Fail(absl::StrCat("has ", array->size(), " elements, but holds at most ", most));
     }
-    packer_.pack_array(static_cast<uint32_t>(array->size()));
-    for (size_t i = 0; i < array->size(); ++i) {
-      if (!InElement(i, Pack((*array)[i], Part(type, is_tuple ? i : 0)))) return false;
+    size_t size = array->size();
+    while (is_tuple && size > 0 && !IsGiven((*array)[size - 1], Part(type, size - 1))) --size;
+    packer_.pack_array(static_cast<uint32_t>(size));
+    for (size_t i = 0; i < size; ++i) {
+      // A position can't be left out before one that is given.
+      if ((*array)[i].is_null() && i < type.defaults.size() && !type.defaults[i].empty()) {
+        sink_.write(AsText(type.defaults[i]).data(), type.defaults[i].size());
+      } else if (!InElement(i, Pack((*array)[i], Part(type, is_tuple ? i : 0)))) {
+        return false;
+      }
     }
     return true;
   }
@@ -254,7 +273,11 @@ class ValuePacker {
     packer_.pack_map(static_cast<uint32_t>(value.get_object().size()));
     for (const json::key_value_pair& entry : value.get_object()) {
       const std::string_view name(entry.key().data(), entry.key().size());
-      if (!InField(name, PackKey(entry.key(), key) && Pack(entry.value(), item))) return false;
+      json::value written = entry.key();
+      if (bytes_as_ == BytesAs::kText && !IsObjectKey(key) && HasJsonAsKey(key)) {
+        written = ParseJson(name, kMaxValueDepth).value_or(written);
+      }
+      if (!InField(name, PackKey(written, key) && Pack(entry.value(), item))) return false;
     }
     return true;
   }
@@ -282,14 +305,18 @@ class ValuePacker {
 
   bool PackStruct(const json::value& value, const ValueType& type) {
     if (!value.is_object()) return Expected("an object", value);
-    packer_.pack_map(static_cast<uint32_t>(value.get_object().size()));
+    absl::InlinedVector<std::pair<size_t, const json::value*>, 16> given;
     for (const json::key_value_pair& entry : value.get_object()) {
       const std::string_view name(entry.key().data(), entry.key().size());
       const auto field = std::find(type.fields.begin(), type.fields.end(), name);
       if (field == type.fields.end()) return InField(name, FailUnknownField(type));
-      WriteBytes(name, /*as_string=*/true);
       const auto index = static_cast<size_t>(field - type.fields.begin());
-      if (!InField(name, Pack(entry.value(), Part(type, index)))) return false;
+      if (IsGiven(entry.value(), Part(type, index))) given.emplace_back(index, &entry.value());
+    }
+    packer_.pack_map(static_cast<uint32_t>(given.size()));
+    for (const auto& [index, field] : given) {
+      WriteBytes(type.fields[index], /*as_string=*/true);
+      if (!InField(type.fields[index], Pack(*field, Part(type, index)))) return false;
     }
     return true;
   }
@@ -370,6 +397,11 @@ absl::Status CheckTypes(std::span<const ValueType> types) {
 
 bool IsObjectKey(const ValueType& key) {
   return key.kind == Kind::kString || key.kind == Kind::kInt || key.kind == Kind::kUint;
+}
+
+bool HasJsonAsKey(const ValueType& key) {
+  return key.kind != Kind::kString && key.kind != Kind::kBytes && key.kind != Kind::kOptional &&
+         key.kind != Kind::kAny;
 }
 
 absl::StatusOr<std::string> FromBase64(std::string_view text) {

@@ -15,7 +15,8 @@
 
 namespace grid::internal {
 
-// What a JSON string means for a field of bytes, or for a grid::Json.
+// What a JSON string means for a field of bytes, or for a grid::Json. kText also accepts the other
+// forms that gridctl prints by default.
 enum class BytesAs { kBase64, kText };
 
 // Whether the types refer only to each other, and each has the parts that its kind needs.
@@ -32,6 +33,8 @@ inline constexpr int kMaxValueDepth = 128;
 
 // Whether JSON has an object for a map with such keys. Otherwise it has an array of pairs.
 bool IsObjectKey(const ValueType& key);
+// With BytesAs::kText: whether an object's key may be the JSON of such a key, which can't be taken for text.
+bool HasJsonAsKey(const ValueType& key);
 
 // Either alphabet, with or without padding.
 absl::StatusOr<std::string> FromBase64(std::string_view text);

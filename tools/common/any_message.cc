@@ -2,15 +2,20 @@
 
 #include <boost/json.hpp>
 #include <cmath>
-#include <ctime>
 
-#include "absl/strings/str_format.h"
+#include "absl/algorithm/container.h"
+#include "absl/strings/escaping.h"
+#include "absl/time/time.h"
 #include "grid/admin/report/json_text.h"
+#include "grid/base/escape.h"
+#include "serialization/internal/read_json.h"
 
 namespace grid::tools {
 namespace {
 
 namespace json = boost::json;
+using internal::ValueType;
+using Kind = ValueType::Kind;
 
 // MessagePack's timestamps, and those of MinIO, in the form of RFC 3339. Nothing for other extensions.
 std::optional<std::string> TimeIn(const msgpack::object_ext& extension) {
@@ -34,25 +39,72 @@ std::optional<std::string> TimeIn(const msgpack::object_ext& extension) {
   } else {
     return std::nullopt;
   }
-  const auto time = static_cast<time_t>(seconds);
-  tm utc = {};
-  if (nanoseconds >= 1'000'000'000 || gmtime_r(&time, &utc) == nullptr) return std::nullopt;
-  return absl::StrFormat("%04d-%02d-%02dT%02d:%02d:%02d.%09dZ", int64_t{utc.tm_year} + 1900,
-                         utc.tm_mon + 1, utc.tm_mday, utc.tm_hour, utc.tm_min, utc.tm_sec,
-                         nanoseconds);
+  if (nanoseconds >= 1'000'000'000) return std::nullopt;
+  const absl::Time time =
+      absl::FromUnixSeconds(static_cast<int64_t>(seconds)) + absl::Nanoseconds(nanoseconds);
+  return absl::FormatTime("%E4Y-%m-%dT%H:%M:%E9SZ", time, absl::UTCTimeZone());
+}
+
+// The type of a value within a schema.
+struct TypeAt {
+  Kind kind() const { return type != nullptr ? type->kind : Kind::kAny; }
+  TypeAt Part(size_t index) const {
+    return {all,
+            type != nullptr && index < type->parts.size() ? &all[type->parts[index]] : nullptr};
+  }
+
+  std::span<const ValueType> all;
+  const ValueType* type;
+};
+
+json::value FromText(std::string_view text, Kind kind) {
+  if (kind == Kind::kAny || internal::IsUtf8(text)) return json::string(admin::AsUtf8(text));
+  return json::object{{"base64", absl::Base64Escape({text.data(), text.size()})}};
 }
 
 // grid::Json, and MinIO, send a document as bytes.
-json::value FromBytes(std::string_view bytes) {
-  if (bytes.starts_with('{') || bytes.starts_with('[')) {
-    boost::system::error_code error;
-    json::value document = json::parse(json::string_view(bytes.data(), bytes.size()), error);
-    if (!error) return document;
-  }
-  return json::string(admin::AsUtf8(bytes));
+json::value FromBytes(std::string_view bytes, Kind kind) {
+  if (!bytes.starts_with('{') && !bytes.starts_with('[')) return FromText(bytes, kind);
+  internal::JsonDocument document = internal::ReadJson(bytes);
+  const bool converts_back = kind == Kind::kAny || kind == Kind::kJson ||
+                             (json::serialize(ToJson(AnyMessage{document.value})) == bytes &&
+                              !bytes.starts_with("{\"base64\":"));
+  return !document.error && converts_back ? std::move(document.value) : FromText(bytes, kind);
 }
 
-json::value FromObject(const msgpack::object& object) {
+json::value FromObject(const msgpack::object& object, TypeAt at);
+
+json::value FromMap(const msgpack::object_map& map, TypeAt at) {
+  const bool is_struct = at.kind() == Kind::kStruct;
+  const TypeAt of_key = at.Part(is_struct ? SIZE_MAX : 0);
+  const bool text_keys = of_key.kind() == Kind::kString || of_key.kind() == Kind::kBytes;
+  bool as_pairs = of_key.kind() == Kind::kOptional;
+  json::array pairs;
+  json::object entries;
+  std::vector<json::string> names;
+  for (const msgpack::object_kv& entry : std::span(map.ptr, map.size)) {
+    json::value key = FromObject(entry.key, of_key);
+    const json::string& name =
+        names.emplace_back(key.is_string() ? key.get_string() : json::string(json::serialize(key)));
+    size_t part = 1;
+    if (is_struct)
+      part = static_cast<size_t>(absl::c_find(at.type->fields, std::string_view(name)) -
+                                 at.type->fields.begin());
+    const bool repeated = !entries.emplace(name, nullptr).second;
+    as_pairs =
+        as_pairs || (text_keys && !key.is_string()) || (repeated && at.kind() == Kind::kMultimap);
+    json::array& pair = pairs.emplace_back(json::array()).get_array();
+    pair.push_back(std::move(key));
+    pair.push_back(FromObject(entry.val, at.Part(part)));
+  }
+  if (as_pairs) return pairs;
+  for (size_t i = 0; i < names.size(); ++i) entries[names[i]] = std::move(pairs[i].get_array()[1]);
+  return entries;
+}
+
+json::value FromObject(const msgpack::object& object, TypeAt at) {
+  // A schema may have cycles.
+  for (size_t i = 0; i < at.all.size() && at.kind() == Kind::kOptional; ++i) at = at.Part(0);
   switch (object.type) {
     case msgpack::type::NIL:
       return nullptr;
@@ -67,9 +119,9 @@ json::value FromObject(const msgpack::object& object) {
       if (std::isfinite(object.via.f64)) return object.via.f64;
       return std::isnan(object.via.f64) ? "nan" : object.via.f64 < 0 ? "-inf" : "inf";
     case msgpack::type::STR:
-      return json::string(admin::AsUtf8({object.via.str.ptr, object.via.str.size}));
+      return FromText({object.via.str.ptr, object.via.str.size}, at.kind());
     case msgpack::type::BIN:
-      return FromBytes({object.via.bin.ptr, object.via.bin.size});
+      return FromBytes({object.via.bin.ptr, object.via.bin.size}, at.kind());
     case msgpack::type::EXT: {
       json::object out{{"extension", object.via.ext.type()},
                        {"bytes", admin::AsUtf8({object.via.ext.data(), object.via.ext.size})}};
@@ -79,20 +131,14 @@ json::value FromObject(const msgpack::object& object) {
     case msgpack::type::ARRAY: {
       json::array out;
       for (uint32_t i = 0; i < object.via.array.size; ++i) {
-        out.push_back(FromObject(object.via.array.ptr[i]));
+        size_t part = at.kind() == Kind::kTuple ? i : 0;
+        if (at.kind() == Kind::kVariant && i == 1 && out[0].is_uint64()) part = out[0].get_uint64();
+        out.push_back(FromObject(object.via.array.ptr[i], at.Part(part)));
       }
       return out;
     }
-    case msgpack::type::MAP: {
-      json::object out;
-      for (uint32_t i = 0; i < object.via.map.size; ++i) {
-        const msgpack::object_kv& entry = object.via.map.ptr[i];
-        const json::value key = FromObject(entry.key);
-        out[key.is_string() ? key.get_string() : json::string(json::serialize(key))] =
-            FromObject(entry.val);
-      }
-      return out;
-    }
+    case msgpack::type::MAP:
+      return FromMap(object.via.map, at);
   }
   throw msgpack::type_error();
 }
@@ -102,7 +148,8 @@ void ShowWholeNumbers(json::value& value) {
   constexpr double kExact = 1LL << 53;
   if (value.is_double()) {
     const double number = value.get_double();
-    if (std::trunc(number) == number && std::abs(number) <= kExact) {
+    if (std::trunc(number) == number && std::abs(number) <= kExact &&
+        !(number == 0 && std::signbit(number))) {
       value = static_cast<int64_t>(number);
     }
   } else if (value.is_array()) {
@@ -115,14 +162,15 @@ void ShowWholeNumbers(json::value& value) {
 }  // namespace
 
 std::optional<AnyMessage> AnyMessage::FromText(std::string_view text) {
-  boost::system::error_code error;
-  json::value value = json::parse(json::string_view(text.data(), text.size()), error);
-  if (error) value = json::string_view(text.data(), text.size());
+  internal::JsonDocument document = internal::ReadJson(text);
+  json::value value = document.error ? json::string(text) : std::move(document.value);
   if (value.is_null()) return std::nullopt;
   return AnyMessage{.value = std::move(value)};
 }
 
-void AnyMessage::msgpack_unpack(const msgpack::object& object) { value = FromObject(object); }
+void AnyMessage::msgpack_unpack(const msgpack::object& object) {
+  value = FromObject(object, {types, types.empty() ? nullptr : types.data()});
+}
 
 json::value ToJson(const std::optional<AnyMessage>& message) {
   if (!message.has_value()) return nullptr;

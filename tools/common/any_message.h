@@ -15,13 +15,19 @@
 #include <cstdint>
 #include <msgpack.hpp>
 #include <optional>
+#include <span>
 #include <string>
 #include <string_view>
+
+#include "handlers/internal/schema.h"
 
 namespace grid::tools {
 
 struct AnyMessage {
   boost::json::value value;
+  // The Schema::types of what is decoded next, if they are known. A part whose usual form would not convert
+  // back to it is then shown as {"base64"}, as text, or as a list of [key, value].
+  std::span<const internal::ValueType> types = {};
 
   // `text` as JSON where it is that, at most 32 levels deep; otherwise the string itself. Nothing:
   // it is JSON's null.

@@ -33,12 +33,12 @@ BenchPayload::BenchPayload(std::vector<std::string> texts, bool templates)
       numbered_(templates && std::any_of(texts_.begin(), texts_.end(), HasNumber)) {}
 
 bool BenchPayload::LooksLikeJson() const {
-  return std::all_of(texts_.begin(), texts_.end(), BeginsLikeJson);
+  return std::all_of(texts_.begin(), texts_.end(), MayBeText);
 }
 
 absl::Status BenchPayload::PackJson(TypedPayloads payloads) {
   const auto is_json = [&](const std::string& text) {
-    return payloads.IsJson(numbered_ ? WithNumber(text, 0) : text);
+    return payloads.IsJson(numbered_ ? WithNumber(text, 0) : text, /*typed=*/true);
   };
   if (!std::all_of(texts_.begin(), texts_.end(), is_json)) return absl::OkStatus();
   for (std::string& text : texts_) {

@@ -42,21 +42,6 @@ int FailedCall(const absl::Status& status, const CallFlags& flags) {
   return FailCall(status);
 }
 
-int CallTyped(const Requester& to, const CallFlags& flags, const RequestOptions& options,
-              const TypedPayloads& payloads) {
-  absl::StatusOr<Buffer> request =
-      payloads.EncodeRequest(flags.has_payload ? flags.payload : "null");
-  if (!request.ok()) return Fail(internal::PayloadError("--payload", request.status()));
-  const absl::StatusOr<Buffer> reply =
-      to.RequestBlocking(HandlerId{flags.handler.id}, *std::move(request), options);
-  const absl::StatusOr<std::string> line =
-      reply.ok() ? payloads.DecodeResponse(*reply) : reply.status();
-  if (!line.ok()) return FailedCall(line.status(), flags);
-  const bool printed =
-      flags.json ? PrintJson(boost::json::object{{"reply", AsJsonValue(*line)}}) : PrintLine(*line);
-  return printed ? 0 : CantWrite();
-}
-
 int PrintReply(const Buffer& reply, const CallFlags& flags) {
   bool printed = false;
   if (flags.json) {
@@ -64,6 +49,22 @@ int PrintReply(const Buffer& reply, const CallFlags& flags) {
   } else {
     printed = flags.raw ? PrintRaw(reply) : reply.size() == 0 || PrintPayload(reply);
   }
+  return printed ? 0 : CantWrite();
+}
+
+int CallTyped(const Requester& to, const CallFlags& flags, const RequestOptions& options,
+              const TypedPayloads& payloads) {
+  absl::StatusOr<Buffer> request =
+      payloads.EncodeRequest(flags.has_payload ? flags.payload : "null");
+  if (!request.ok()) return Fail(internal::PayloadError("--payload", request.status()));
+  const absl::StatusOr<Buffer> reply =
+      to.RequestBlocking(HandlerId{flags.handler.id}, *std::move(request), options);
+  if (flags.raw && reply.ok()) return PrintReply(*reply, flags);
+  const absl::StatusOr<std::string> line =
+      reply.ok() ? payloads.DecodeResponse(*reply) : reply.status();
+  if (!line.ok()) return FailedCall(line.status(), flags);
+  const bool printed =
+      flags.json ? PrintJson(boost::json::object{{"reply", AsJsonValue(*line)}}) : PrintLine(*line);
   return printed ? 0 : CantWrite();
 }
 
@@ -87,12 +88,13 @@ int RunCall(CallFlags flags) {
       flags.handler.subroute.empty() ? static_cast<const Requester&>(peer) : subroute;
   const RequestOptions options = OptionsOf(**client, flags, *meta);
   const bool typed = flags.typed || flags.schema.canonical || flags.schema.print;
-  if (typed || (!flags.raw && BeginsLikeJson(flags.payload))) {
+  if (typed || MayBeText(flags.payload)) {
     const absl::StatusOr<TypedPayloads> payloads =
         AskPayloads(**client, flags.client, flags.handler, flags.schema);
     if (!payloads.ok()) return Fail(payloads.status());
     if (flags.schema.print) return payloads->PrintSchemas();
-    if (typed || payloads->IsJson(flags.payload)) return CallTyped(to, flags, options, *payloads);
+    if (typed || payloads->IsJson(flags.payload, !flags.raw && flags.payload_file.empty()))
+      return CallTyped(to, flags, options, *payloads);
   }
   const absl::StatusOr<Buffer> reply =
       to.Request(HandlerId{flags.handler.id},
@@ -120,7 +122,7 @@ void AddCall(CLI::App& app, Command* chosen) {
   command
       ->add_flag("--typed", flags->typed,
                  "for a typed handler: convert the payload from JSON by its schema, and the "
-                 "response back; implied by a JSON object, array or quoted string")
+                 "response back; implied by a payload that is text")
       ->excludes(raw);
   AddSchemaFlags(*command, &flags->schema);
   command->get_option("--canonical")->excludes(raw);

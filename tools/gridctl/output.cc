@@ -19,6 +19,7 @@
 #include "grid/admin/report/text_table.h"
 #include "grid/base/escape.h"
 #include "handlers/delivery.h"
+#include "serialization/internal/read_json.h"
 #include "tools/gridctl/json_yaml.h"
 
 namespace grid::tools {
@@ -135,7 +136,7 @@ bool PrintJson(json::object object) {
 }
 
 bool PrintJsonText(const std::string& text) {
-  return as_yaml ? PrintJson(json::parse(text).as_object())
+  return as_yaml ? PrintJson(internal::ReadJson(text).value.as_object())
                  : PrintText(internal::EscapedJson(text));
 }
 

@@ -4,7 +4,6 @@
 #include <CLI/CLI.hpp>
 #include <algorithm>
 #include <memory>
-#include <optional>
 #include <string>
 #include <thread>
 
@@ -56,11 +55,13 @@ absl::StatusOr<Stream> Open(Client& client, const StreamFlags& flags, const Hand
 }
 
 // A failed write needs no word of its own: the stream's end says why.
-absl::Status WriteLines(LineReader& lines, Stream& stream,
-                        const std::optional<TypedPayloads>& typed) {
+absl::Status WriteLines(LineReader& lines, Stream& stream, const StreamFlags& flags,
+                        const TypedPayloads& payloads) {
   std::string line;
   for (uint64_t number = 1; lines.Next(&line); ++number) {
-    absl::StatusOr<Buffer> message = typed ? typed->EncodeInput(line) : Buffer::CopyOf(line);
+    absl::StatusOr<Buffer> message = flags.typed || payloads.IsJsonInput(line)
+                                         ? payloads.EncodeInput(line)
+                                         : Buffer::CopyOf(line);
     if (!message.ok()) {
       stream.Cancel();
       return absl::InvalidArgumentError(
@@ -73,10 +74,10 @@ absl::Status WriteLines(LineReader& lines, Stream& stream,
 }
 
 absl::Status PrintStreamMessage(const Buffer& payload, const StreamFlags& flags,
-                                const std::optional<TypedPayloads>& typed) {
+                                const TypedPayloads& payloads) {
   bool printed = false;
-  if (typed) {
-    const absl::StatusOr<std::string> line = typed->DecodeResponse(payload);
+  if (flags.typed) {
+    const absl::StatusOr<std::string> line = payloads.DecodeResponse(payload);
     if (!line.ok()) {
       return absl::DataLossError(absl::StrCat(
           "a message can't be converted to JSON; try without --typed: ", line.status().message()));
@@ -90,12 +91,12 @@ absl::Status PrintStreamMessage(const Buffer& payload, const StreamFlags& flags,
 }
 
 absl::Status PrintMessages(Stream& stream, const StreamFlags& flags,
-                           const std::optional<TypedPayloads>& typed) {
+                           const TypedPayloads& payloads) {
   for (;;) {
     const ReadResult message = stream.ReadBlocking();
     if (!message.ok()) return message.status();
     if (!message->has_value()) return absl::OkStatus();
-    if (absl::Status printed = PrintStreamMessage(**message, flags, typed); !printed.ok()) {
+    if (absl::Status printed = PrintStreamMessage(**message, flags, payloads); !printed.ok()) {
       stream.Cancel();
       return printed;
     }
@@ -112,16 +113,13 @@ int RunStream(StreamFlags flags) {
   if (!client.ok()) return Fail(client.status());
   if (absl::Status found = ResolveHandler(**client, flags.client, &flags.handler); !found.ok())
     return Fail(found);
-  std::optional<TypedPayloads> typed;
-  if (flags.typed || flags.schema.canonical || flags.schema.print) {
-    absl::StatusOr<TypedPayloads> payloads =
-        AskPayloads(**client, flags.client, flags.handler, flags.schema);
-    if (!payloads.ok()) return Fail(payloads.status());
-    if (flags.schema.print) return payloads->PrintSchemas();
-    typed = *std::move(payloads);
-  }
-  if (typed && flags.has_payload) {
-    const absl::StatusOr<Buffer> packed = typed->EncodeRequest(flags.payload);
+  flags.typed = flags.typed || flags.schema.canonical;
+  const absl::StatusOr<TypedPayloads> payloads =
+      AskPayloads(**client, flags.client, flags.handler, flags.schema);
+  if (!payloads.ok()) return Fail(payloads.status());
+  if (flags.schema.print) return payloads->PrintSchemas();
+  if (flags.has_payload && (flags.typed || payloads->IsJson(flags.payload, /*typed=*/true))) {
+    const absl::StatusOr<Buffer> packed = payloads->EncodeRequest(flags.payload);
     if (!packed.ok()) return Fail(internal::PayloadError("--payload", packed.status()));
     flags.payload = AsText(packed->view());
   }
@@ -129,8 +127,9 @@ int RunStream(StreamFlags flags) {
   if (!stream.ok()) return FailCall(stream.status());
   std::thread writer;
   absl::Status input;
-  if (has_input) writer = std::thread([&] { input = WriteLines(lines, *stream, typed); });
-  const absl::Status ended = PrintMessages(*stream, flags, typed);
+  if (has_input)
+    writer = std::thread([&] { input = WriteLines(lines, *stream, flags, *payloads); });
+  const absl::Status ended = PrintMessages(*stream, flags, *payloads);
   lines.Stop();
   if (writer.joinable()) writer.join();
   if (!input.ok()) return Fail(input);

@@ -3,7 +3,9 @@
 #include <algorithm>
 #include <utility>
 
+#include "absl/strings/ascii.h"
 #include "grid/admin/report/json_text.h"
+#include "grid/base/escape.h"
 #include "grid/json/json_parser.h"
 #include "handlers/delivery.h"
 #include "tools/common/any_message.h"
@@ -18,6 +20,11 @@ using Format = internal::Schema::Format;
 bool BeginsLikeContainer(std::string_view text) {
   const std::string_view json = internal::TrimJson(text);
   return json.starts_with('{') || json.starts_with('[');
+}
+
+// No MessagePack value of several bytes begins so.
+bool BeginsLikeJson(std::string_view payload) {
+  return payload.size() > 1 && (BeginsLikeContainer(payload) || payload.starts_with('"'));
 }
 
 // Text that is no JSON is a string.
@@ -83,15 +90,24 @@ absl::StatusOr<TypedPayloads> TypedPayloads::Ask(const Connection& node,
   return payloads;
 }
 
-bool TypedPayloads::IsJson(std::string_view payload) const {
+bool TypedPayloads::IsText(const internal::JsonConverter& converter, std::string_view payload,
+                           bool typed) const {
   // A message of Protocol Buffers may begin with white space or a quotation mark.
-  if (converters_.request.format() == Format::kProtobuf) {
+  if (converter.format() == Format::kProtobuf) {
     return payload.starts_with('{') ||
            (BeginsLikeContainer(payload) &&
             internal::ParseJson(payload, internal::JsonOptions().max_depth).ok());
   }
-  return (messagepack_ || converters_.request.format() == Format::kMessagePack) &&
-         BeginsLikeJson(payload);
+  if (converter.format() != Format::kMessagePack) return messagepack_ && BeginsLikeJson(payload);
+  if (!MayBeText(payload)) return false;
+  if (payload.size() == 1) {
+    using enum internal::ValueType::Kind;
+    const auto kind = converter.types().front().kind;
+    return kind == kString || kind == kBytes ||
+           (typed && absl::ascii_isdigit(static_cast<unsigned char>(payload[0])));
+  }
+  internal::MsgpackReader value(AsBytes(payload));
+  return value.Skip() != internal::MsgpackError::kOk || value.remaining() > 0;
 }
 
 absl::StatusOr<Buffer> TypedPayloads::Encode(const internal::JsonConverter& converter,
@@ -125,7 +141,7 @@ absl::StatusOr<Buffer> TypedPayloads::EncodeInput(std::string_view text) const {
 
 absl::StatusOr<std::string> TypedPayloads::DecodeResponse(const Buffer& payload) const {
   absl::StatusOr<std::string> line;
-  std::optional<AnyMessage> message;
+  AnyMessage message{.value = nullptr, .types = converters_.response.types()};
   if (canonical_ || converters_.response.format() == Format::kProtobuf) {
     line = converters_.response.ToJson(payload);
   } else if (payload.has_attachment()) {
@@ -149,9 +165,13 @@ int TypedPayloads::PrintSchemas() const {
   return PrintJson(document) ? 0 : CantWrite();
 }
 
-bool BeginsLikeJson(std::string_view payload) {
-  // No MessagePack value of several bytes begins so.
-  return payload.size() > 1 && (BeginsLikeContainer(payload) || payload.starts_with('"'));
+bool MayBeText(std::string_view payload) {
+  const auto is_control = [](unsigned char c) {
+    return c < ' ' && c != '\t' && c != '\n' && c != '\r';
+  };
+  return BeginsLikeJson(payload) ||
+         (!internal::TrimJson(payload).empty() && internal::IsUtf8(payload) &&
+          std::none_of(payload.begin(), payload.end(), is_control));
 }
 
 boost::json::value AsJsonValue(const std::string& line) {

@@ -32,8 +32,12 @@ class TypedPayloads {
                                            const SchemaFlags& flags,
                                            std::chrono::milliseconds timeout);
 
-  // Whether `payload` is meant as JSON, because no request of the handler's format begins so.
-  bool IsJson(std::string_view payload) const;
+  // Whether `payload` is meant as JSON or text, because it is no encoded value of the handler's format. A
+  // single digit would be one, and counts as text only if a person has `typed` it.
+  bool IsJson(std::string_view payload, bool typed) const {
+    return IsText(converters_.request, payload, typed);
+  }
+  bool IsJsonInput(std::string_view line) const { return IsText(converters_.input, line, true); }
 
   // Text that is not JSON is kInvalidArgument. A value that does not fit the schema is
   // kFailedPrecondition, and the message names the field.
@@ -48,6 +52,7 @@ class TypedPayloads {
   int PrintSchemas() const;
 
  private:
+  bool IsText(const internal::JsonConverter& converter, std::string_view payload, bool typed) const;
   absl::StatusOr<Buffer> Encode(const internal::JsonConverter& converter,
                                 std::string_view text) const;
 
@@ -56,8 +61,8 @@ class TypedPayloads {
   internal::SignatureJson converters_;
 };
 
-// Whether `payload` may be JSON for any handler.
-bool BeginsLikeJson(std::string_view payload);
+// Whether `payload` may be JSON or text for any handler, so that its schema is needed.
+bool MayBeText(std::string_view payload);
 // A line of DecodeResponse as a part of the output of --json.
 boost::json::value AsJsonValue(const std::string& line);
 
