@@ -45,6 +45,11 @@ absl::Status EnableGateway(Manager& manager, const Node* node, const HttpCallOpt
   if (node != nullptr) {
     if (absl::Status served = internal::ServeForwardedCalls(manager); !served.ok()) return served;
   }
+  if (!core->options().extensions.client) {
+    core->Log(
+        LogLevel::kWarning,
+        "calls over HTTP are enabled, but all will be refused: the extension `client` is off");
+  }
   const auto gateway = std::make_shared<internal::Gateway>(options, node);
   // The core keeps this function, so it must not keep the core.
   const TakePlainRequest take = [gateway,

@@ -25,6 +25,7 @@ struct HttpCallOptions {
   // The body of one request. A larger one is refused with the status 413.
   size_t max_request_bytes = size_t{4} << 20;
   // The bodies of all requests and responses in flight. A request beyond it is refused with 429.
+  // Conversions of JSON may take half of the rest, and otherwise wait.
   size_t max_buffered_bytes = size_t{256} << 20;
   // One response or stream message, before it is converted to JSON. A larger one fails its call.
   // A response of opaque bytes is not converted, and only the manager's limits apply to it.
@@ -32,7 +33,8 @@ struct HttpCallOptions {
   // Objects and arrays inside each other, in a request; 1 to 64.
   int max_depth = 32;
   // How long a connection may take to send its next header, to send a whole body, or to accept the
-  // next 64 KiB of a response.
+  // next 64 KiB of a response. One that does not answer TCP's probes is closed after this time too, but
+  // not before 20 s.
   std::chrono::milliseconds idle_timeout{60'000};
 };
 

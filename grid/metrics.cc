@@ -7,6 +7,8 @@
 #include <string>
 #include <vector>
 
+#include "grid/base/host_url.h"
+
 namespace grid {
 namespace {
 
@@ -209,7 +211,10 @@ void ExportHandlers(const HandlerFamilies& families, const std::vector<HandlerSt
 void ExportMetrics(const ManagerStats& stats, MetricsSink& sink) {
   const auto each_peer = [&](const MetricFamily& family, auto sample) {
     sink.Begin(family);
-    for (const auto& [host, peer] : stats.peers) sample(MetricLabel{"peer", host}, peer);
+    for (const auto& [host, peer] : stats.peers) {
+      // Each HTTP connection would be a new series. It counts among the former clients when it ends.
+      if (internal::WithoutConnectionNumber(host) == host) sample(MetricLabel{"peer", host}, peer);
+    }
   };
   for (const auto& [family, value] : kConnection) {
     const MetricFamily& of = family;

@@ -58,6 +58,12 @@ bool IsIpAddress(const std::string& text);
 // "host:port" or the Unix socket of a node's name: its default address to listen on.
 absl::StatusOr<std::string> ListenAddressOf(std::string_view name);
 
+// An HTTP client has the number of its connection behind its name, as in "http #17". No other name has a
+// space.
+inline std::string_view WithoutConnectionNumber(std::string_view name) {
+  return name.substr(0, name.rfind(" #"));
+}
+
 }  // namespace grid
 
 #endif  // GRID_GRID_BASE_HOST_URL_H_

@@ -2,6 +2,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "absl/algorithm/container.h"
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "grid/http/gateway.h"
@@ -9,6 +10,7 @@
 #include "grid/node.h"
 #include "grid/node/offered_handlers.h"
 #include "grid/runtime/manager_core.h"
+#include "grid/sleep.h"
 #include "handlers/delivery.h"
 
 namespace grid::internal {
@@ -16,6 +18,7 @@ namespace {
 
 // For asking one member. The next one is asked after that.
 constexpr std::chrono::milliseconds kSignatureTimeout{2'000};
+constexpr std::chrono::milliseconds kLookForHostsEvery{100};
 
 Converters ConvertersForAnyValue() {
   return std::make_shared<const SignatureJson>(SignatureJson{
@@ -30,7 +33,8 @@ absl::StatusOr<Converters> ConvertersOf(absl::StatusOr<OfferedHandlers> offered)
   return std::make_shared<const SignatureJson>(*std::move(made));
 }
 
-// Asks the members that host the kind, so that a call has the same JSON at every member.
+// Asks the members that host the kind, so that a call has the same JSON at every member. Null if
+// there is none.
 asio::awaitable<absl::StatusOr<Converters>> AskForConverters(const HttpCall& call,
                                                              const Name& actor,
                                                              TimePoint deadline) {
@@ -56,14 +60,57 @@ asio::awaitable<absl::StatusOr<Converters>> AskForConverters(const HttpCall& cal
                                                   host->name, ": ", converters.status().message()));
     if (call.connection.closed()) break;
   }
-  if (failure.ok()) co_return ConvertersForAnyValue();
+  if (failure.ok()) co_return Converters();
   co_return NotSent(failure);
+}
+
+// Without a host of the kind, the message must not be converted by guessing: the call would wait for a host,
+// and deliver the guess. Only an actor that runs without any kind has no schema to wait for.
+asio::awaitable<absl::StatusOr<Converters>> AwaitConverters(const HttpCall& call, const Name& actor,
+                                                            TimePoint deadline) {
+  const Node& node = *call.gateway.node();
+  Clock& clock = *call.core.clock();
+  const TimePoint hand_over = clock.Now() + CallPolicy().hand_over;
+  const Selector selector = Selector::Of({actor});
+  for (;;) {
+    absl::StatusOr<Converters> converters = co_await AskForConverters(call, actor, deadline);
+    if (converters.ok() && *converters != nullptr) co_return converters;
+    const auto view = node.members().View();
+    const auto is_absent = [](const Member& member) { return member.state != MemberState::kUp; };
+    const auto hosts = [&](const Member& member) { return !HostedKind(member, actor).empty(); };
+    bool expected = absl::c_any_of(view->members, is_absent);
+    absl::Status failure = converters.status();
+    if (failure.ok()) {
+      const absl::StatusOr<Resolution> found =
+          co_await node.directory().Resolve(selector, kSignatureTimeout);
+      const bool runs = found.ok() && !found->entries.empty();
+      const Member* const holder = runs ? view->Find(found->entries.front().member) : nullptr;
+      if (holder != nullptr && !hosts(*holder)) co_return ConvertersForAnyValue();
+      const bool unknown =
+          found.ok() && found->complete && !runs && absl::c_none_of(view->members, hosts);
+      expected = expected || !unknown;
+      failure = {unknown ? absl::StatusCode::kNotFound : absl::StatusCode::kUnavailable,
+                 absl::StrCat("no member that is up runs ", actor.text(), " or hosts its kind")};
+    }
+    if (!expected || call.connection.closed() ||
+        clock.Now() + kLookForHostsEvery >= std::min(deadline, hand_over)) {
+      co_return NotSent(failure);
+    }
+    (co_await Sleep(kLookForHostsEvery)).IgnoreError();
+  }
+}
+
+// The rules of the actor's member decide. They can be asked first only if that is sure to be this one.
+bool RunsOnlyHere(const Node& node, const Name& actor) {
+  return absl::c_all_of(node.members().View()->members, [&](const Member& member) {
+    return HostedKind(member, actor).empty() != (member.name == node.members().self());
+  });
 }
 
 asio::awaitable<absl::StatusOr<Converters>> FindConverters(const HttpCall& call, const Name& actor,
                                                            TimePoint deadline) {
   const Kind* const kind = HostedKindsOf(*call.gateway.node())->Find(actor);
-  if (kind == nullptr) co_return co_await AskForConverters(call, actor, deadline);
+  if (kind == nullptr) co_return co_await AwaitConverters(call, actor, deadline);
   for (const DeclaredMessage& message : kind->messages) {
     if (message.name() == call.request.message_type) {
       co_return call.gateway.ConvertersFor(message.schemas());
@@ -114,16 +161,22 @@ asio::awaitable<absl::Status> CallActor(const HttpCall& call) {
   Inheritance parent = call.ForNestedCall();
   parent.deadline = call.core.clock()->Now() + policy.deadline;
 
+  const CallRoute route{.kind = CallRoute::Kind::kActorMessage,
+                        .handler = reserved::kDeliver,
+                        .action = CallAction::kSend,
+                        .target = actor->text(),
+                        .message_type = call.request.message_type};
+  if (RunsOnlyHere(*call.gateway.node(), *actor)) {
+    if (absl::Status allowed = call.CheckRules(route); !allowed.ok()) co_return allowed;
+  }
   const absl::StatusOr<Converters> converters =
       co_await FindConverters(call, *actor, parent.deadline);
   if (!converters.ok()) co_return converters.status();
   absl::StatusOr<Buffer> payload = co_await call.DecodeBody((*converters)->request);
   if (!payload.ok()) {
-    co_return call.RefuseBody(payload.status(), {.kind = CallRoute::Kind::kActorMessage,
-                                                 .handler = reserved::kDeliver,
-                                                 .action = CallAction::kSend,
-                                                 .target = actor->text(),
-                                                 .message_type = call.request.message_type});
+    // A caller that the rules deny learns nothing about the fields.
+    const absl::Status allowed = call.CheckRules(route);
+    co_return allowed.ok() ? call.RefuseBody(payload.status()) : allowed;
   }
 
   const Recipients to = call.gateway.node()->To(actor->text(), policy);

@@ -1,5 +1,6 @@
 #include "grid/http/gateway.h"
 
+#include "absl/cleanup/cleanup.h"
 #include "absl/strings/str_cat.h"
 #include "grid/http/http_error.h"
 #include "grid/node/offered_handlers.h"
@@ -12,6 +13,8 @@ namespace {
 
 // Converting this much takes a millisecond at most.
 constexpr size_t kMostBytesOnIoThread = 8 << 10;
+// The peak for a list of one-digit numbers, each of which is a value in the parser and in the document.
+constexpr size_t kMemoryPerByte = 32;
 
 absl::Status UnsendableResponse(const std::string& why) {
   return WithDelivery(absl::InternalError("response: " + why), Delivery::kExecuted);
@@ -42,6 +45,12 @@ absl::StatusOr<Converters> Gateway::FindOrMake(Key key, absl::FunctionRef<Signat
 asio::awaitable<absl::Status> HttpCall::Compute(size_t bytes,
                                                 absl::FunctionRef<void()> work) const {
   if (bytes <= kMostBytesOnIoThread) co_return ResultOfWork<absl::Status>(work);
+  const size_t memory = kMemoryPerByte * bytes;
+  auto reserving = Initiate<const asio::use_awaitable_t<>, absl::Status>(
+      asio::use_awaitable, &ConversionQueue::Reserve, &gateway.conversions(), memory);
+  (co_await std::move(reserving)).IgnoreError();
+  const absl::Cleanup release = [this, memory] { gateway.conversions().Release(memory); };
+  if (connection.closed()) co_return connection.cancellation()->why();
   const auto start = [this, &work](Completion<absl::Status> done) {
     // If the workers have no room, it runs on the thread that has found that out. The caller has been
     // admitted, and may be waiting for the response of a call that was executed.
@@ -98,13 +107,16 @@ asio::awaitable<absl::Status> HttpCall::Respond(const JsonConverter& converter,
   co_return absl::OkStatus();
 }
 
-absl::Status HttpCall::RefuseBody(const absl::Status& why, const CallRoute& route) const {
-  absl::Status refusal = core.CheckRules(*client.caller(), route);
-  if (refusal.ok()) {
-    core.CountRefused("http-bad-json");
-    refusal = absl::Status(why.code(), absl::StrCat("request: ", why.message()));
-  }
-  return WithDelivery(refusal, Delivery::kRejected);
+absl::Status HttpCall::CheckRules(const CallRoute& route) const {
+  absl::Status allowed = core.CheckRules(*client.caller(), route);
+  if (allowed.ok()) return allowed;
+  core.CountRefused("http-denied");
+  return WithDelivery(allowed, Delivery::kRejected);
+}
+
+absl::Status HttpCall::RefuseBody(const absl::Status& why) const {
+  if (!connection.closed()) core.CountRefused("http-bad-json");
+  return WithDelivery({why.code(), absl::StrCat("request: ", why.message())}, Delivery::kRejected);
 }
 
 }  // namespace grid::internal

@@ -16,6 +16,7 @@
 #include "absl/functional/function_ref.h"
 #include "absl/status/statusor.h"
 #include "grid/http/call_request.h"
+#include "grid/http/conversion_queue.h"
 #include "grid/http/http_connection.h"
 #include "grid/http/relayed_client.h"
 #include "grid/http/remote_converters.h"
@@ -34,6 +35,7 @@ class Gateway {
   const HttpCallOptions& options() const { return options_; }
   const Node* node() const { return node_; }
   std::atomic<size_t>& buffered_bytes() { return buffered_bytes_; }
+  ConversionQueue& conversions() { return conversions_; }
   RemoteConverters& remote_converters() { return remote_converters_; }
 
   absl::StatusOr<Converters> ConvertersFor(const HandlerEntry& entry);
@@ -46,6 +48,7 @@ class Gateway {
   const HttpCallOptions options_;
   const Node* const node_;
   std::atomic<size_t> buffered_bytes_{0};
+  ConversionQueue conversions_{options_.max_buffered_bytes, buffered_bytes_};
   RemoteConverters remote_converters_;
   std::mutex mutex_;
   // The program's types bound it.
@@ -70,9 +73,10 @@ struct HttpCall {
   asio::awaitable<absl::Status> Respond(const JsonConverter& converter,
                                         const Buffer& payload) const;
 
-  // The error for a request that can't be converted. A caller that the access rules deny gets their
-  // refusal instead, and learns nothing about the fields.
-  absl::Status RefuseBody(const absl::Status& why, const CallRoute& route) const;
+  // The refusal of this node's access rules, or OK. The call itself passes them once more.
+  absl::Status CheckRules(const CallRoute& route) const;
+  // The error for a request that can't be converted.
+  absl::Status RefuseBody(const absl::Status& why) const;
   // Runs `work`, which handles that many bytes.
   asio::awaitable<absl::Status> Compute(size_t bytes, absl::FunctionRef<void()> work) const;
 

@@ -55,7 +55,7 @@ CallRoute RouteTo(const HandlerEntry& entry) {
 asio::awaitable<absl::Status> MakeRequest(const HttpCall& call, const HandlerEntry& entry,
                                           const SignatureJson& converters) {
   absl::StatusOr<Buffer> payload = co_await call.DecodeBody(converters.request);
-  if (!payload.ok()) co_return call.RefuseBody(payload.status(), RouteTo(entry));
+  if (!payload.ok()) co_return call.RefuseBody(payload.status());
   Metadata metadata;
   const RequestOptions options{.timeout = call.request.timeout,
                                .trace = call.request.trace,
@@ -130,7 +130,7 @@ asio::awaitable<absl::Status> ReadOutput(const HttpCall& call, const JsonConvert
 }
 
 // Both directions run at once, because a handler may wait for its output to be read before it reads on.
-asio::awaitable<absl::Status> ExchangeMessages(const HttpCall& call, const HandlerEntry& entry,
+asio::awaitable<absl::Status> ExchangeMessages(const HttpCall& call,
                                                const SignatureJson& converters, BodyLines& lines,
                                                Stream& stream) {
   asio::io_context& io = CurrentLoop(call.core).io();
@@ -159,9 +159,7 @@ asio::awaitable<absl::Status> ExchangeMessages(const HttpCall& call, const Handl
   while (!input.has_value()) co_await ended.async_wait(kTuple);
   if (input->ok() || !absl::IsCancelled(output)) co_return output;
   // The handler may have read the earlier lines.
-  const absl::Status refusal = call.RefuseBody(*input, RouteTo(entry));
-  co_return absl::IsPermissionDenied(refusal) ? refusal
-                                              : WithDelivery(refusal, Delivery::kMaybeExecuted);
+  co_return WithDelivery(call.RefuseBody(*input), Delivery::kMaybeExecuted);
 }
 
 asio::awaitable<absl::Status> MakeStream(const HttpCall& call, const HandlerEntry& entry,
@@ -176,7 +174,7 @@ asio::awaitable<absl::Status> MakeStream(const HttpCall& call, const HandlerEntr
     opening = co_await call.FromJson(converters.request, first);
     if (!opening.ok()) opening = lines.InLine(opening.status());
   }
-  if (!opening.ok()) co_return call.RefuseBody(opening.status(), RouteTo(entry));
+  if (!opening.ok()) co_return call.RefuseBody(opening.status());
   absl::StatusOr<Stream> stream = call.client.OpenStream(entry, opening->view(),
                                                          {.timeout = call.request.timeout,
                                                           .trace = call.request.trace,
@@ -186,7 +184,7 @@ asio::awaitable<absl::Status> MakeStream(const HttpCall& call, const HandlerEntr
   if (!stream.ok()) co_return stream.status();
   absl::Status ended;
   if (has_input) {
-    ended = co_await ExchangeMessages(call, entry, converters, lines, *stream);
+    ended = co_await ExchangeMessages(call, converters, lines, *stream);
   } else {
     ended = co_await ReadOutput(call, converters.response, *stream);
   }
@@ -200,6 +198,7 @@ asio::awaitable<absl::Status> CallHandler(const HttpCall& call) {
   const absl::StatusOr<const HandlerEntry*> found = FindHandler(call);
   if (!found.ok()) co_return found.status();
   const HandlerEntry& entry = **found;
+  if (absl::Status allowed = call.CheckRules(RouteTo(entry)); !allowed.ok()) co_return allowed;
   const absl::StatusOr<Converters> converters = call.gateway.ConvertersFor(entry);
   if (!converters.ok()) co_return converters.status();
   if (entry.is_stream()) co_return co_await MakeStream(call, entry, **converters);

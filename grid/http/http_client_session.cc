@@ -46,7 +46,8 @@ class HttpClientSession : public std::enable_shared_from_this<HttpClientSession>
         loop_(CurrentLoop(*core_)),
         remote_(first.channel->DescribeRemoteEnd()),
         admission_(std::move(first.admission)),
-        connection_(first, *core_->clock(), gateway_->options(), gateway_->buffered_bytes()) {}
+        connection_(first, *core_->clock(), gateway_->options(), gateway_->buffered_bytes(),
+                    [this] { return core_->program_calls() == nullptr; }) {}
 
   void Start() {
     const auto self = shared_from_this();
@@ -66,7 +67,6 @@ class HttpClientSession : public std::enable_shared_from_this<HttpClientSession>
       const absl::StatusOr<HttpRequest> header = co_await connection_.ReadHeader();
       // A drain waits until the response has been written, and not only for the handler.
       const Activity serving = core_->serving();
-      if (core_->program_calls() == nullptr) connection_.EndAfterResponse();
       absl::Status status = Counted(header.status());
       if (header.ok()) status = co_await Serve(*header);
       if (!status.ok()) co_await connection_.Fail(status);

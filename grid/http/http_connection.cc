@@ -22,6 +22,7 @@ constexpr uint32_t kMaxRequestHeaderBytes = 16 << 10;
 constexpr size_t kMaxInputBytes = 64 << 10;
 constexpr size_t kWriteBytes = 64 << 10;
 constexpr std::chrono::seconds kLingerTime{1};
+constexpr std::chrono::seconds kLeastSilence{20};  // a shorter outage ends no connection
 constexpr char kLinesType[] = "application/x-ndjson";
 
 // The first request as it has arrived, for the parser that also reads all later ones.
@@ -34,16 +35,19 @@ std::string TextOfFirst(const PlainRequest& first) {
 }  // namespace
 
 HttpConnection::HttpConnection(PlainRequest& first, Clock& clock, const HttpCallOptions& options,
-                               std::atomic<size_t>& buffered)
+                               std::atomic<size_t>& buffered, std::function<bool()> draining)
     : clock_(clock),
       options_(options),
       buffered_(buffered),
+      draining_(std::move(draining)),
       channel_(std::move(first.channel)),
       timer_(*first.io, clock, [this] { Close(); }),
       full_timer_(*first.io, clock, [this] { Close(); }),
       changed_(*first.io, asio::steady_timer::time_point::max()),
       input_(TextOfFirst(first)) {
   channel_->Uninherit();
+  channel_->EndWhenSilentFor(
+      std::max(std::chrono::ceil<std::chrono::seconds>(options.idle_timeout), kLeastSilence));
 }
 
 HttpConnection::~HttpConnection() { ReleaseBody(); }
@@ -179,7 +183,7 @@ void HttpConnection::ReleaseBody() { buffered_ -= std::exchange(charged_, 0); }
 
 std::string HttpConnection::TakeResponseHeader(std::string_view content_type) {
   // The next request would begin somewhere in the unread body.
-  keep_alive_ = keep_alive_ && parser_->is_done();
+  keep_alive_ = keep_alive_ && parser_->is_done() && !draining_();
   if (!keep_alive_ || !can_chunk_) {
     response_.set(http::field::connection, keep_alive_ ? "keep-alive" : "close");
   }
@@ -217,6 +221,9 @@ asio::awaitable<void> HttpConnection::WriteLine(std::string_view json) {
   std::string bytes;
   if (!std::exchange(has_lines_, true)) {
     if (can_chunk_) response_.set(http::field::transfer_encoding, "chunked");
+    // Without chunks, only a reset tells a stream that was cut off from a whole one.
+    if (!can_chunk_) channel_->SetEndsWithReset(true);
+    response_.set("X-Accel-Buffering", "no");  // for nginx
     keep_alive_ = keep_alive_ && can_chunk_;
     bytes = TakeResponseHeader(kLinesType);
   }
@@ -230,6 +237,8 @@ asio::awaitable<void> HttpConnection::EndLines() {
     co_await Respond(kLinesType, "");
   } else if (can_chunk_) {
     co_await Write("0\r\n\r\n");
+  } else {
+    channel_->SetEndsWithReset(false);
   }
 }
 

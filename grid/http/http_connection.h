@@ -13,6 +13,7 @@
 #include <boost/asio/steady_timer.hpp>
 #include <boost/beast/http/parser.hpp>
 #include <boost/beast/http/string_body.hpp>
+#include <functional>
 #include <memory>
 #include <optional>
 #include <string>
@@ -32,7 +33,7 @@ class HttpConnection {
   // Takes the channel and the bytes of `first`. `buffered` counts the bodies, of requests and responses, of all connections. All
   // references must outlive the connection.
   HttpConnection(PlainRequest& first, Clock& clock, const HttpCallOptions& options,
-                 std::atomic<size_t>& buffered);
+                 std::atomic<size_t>& buffered, std::function<bool()> draining);
   ~HttpConnection();
 
   // Must run beside the other operations. Ends when the connection is closed.
@@ -81,6 +82,7 @@ class HttpConnection {
   Clock& clock_;
   const HttpCallOptions& options_;
   std::atomic<size_t>& buffered_;
+  const std::function<bool()> draining_;  // then a response announces the close
   const std::unique_ptr<Channel> channel_;
   const std::shared_ptr<Cancellation> cancellation_ = std::make_shared<Cancellation>();
   LoopTimer timer_;

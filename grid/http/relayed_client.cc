@@ -80,10 +80,8 @@ absl::StatusOr<Stream> RelayedClient::OpenStream(const HandlerEntry& entry, Byte
 }
 
 IoLoop& CurrentLoop(ManagerCore& core) {
-  IoLoops& loops = *core.loops();
-  size_t index = 0;
-  while (index + 1 < loops.size() && !loops.at(index).RunningHere()) ++index;
-  return loops.at(index);
+  IoLoop* const here = core.loops()->Here();
+  return here != nullptr ? *here : core.loops()->at(0);
 }
 
 }  // namespace grid::internal

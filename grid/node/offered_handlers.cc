@@ -73,10 +73,12 @@ std::optional<Signature> SignatureOf(const Kind& kind, std::string_view message)
 std::vector<const Member*> HostsOfKind(const MembershipView& view, const Name& actor) {
   std::vector<const Member*> hosts;
   for (const Member& member : view.members) {
-    if (member.state == MemberState::kUp && !HostedKind(member, actor).empty()) {
+    if (member.state != MemberState::kDown && !HostedKind(member, actor).empty()) {
       hosts.push_back(&member);
     }
   }
+  std::stable_partition(hosts.begin(), hosts.end(),
+                        [](const Member* host) { return host->state == MemberState::kUp; });
   return hosts;
 }
 

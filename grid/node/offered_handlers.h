@@ -61,7 +61,8 @@ absl::Status ServeOfferedHandlers(Manager& manager,
 Signature SignatureOf(const HandlerEntry& entry);
 // Nothing if the kind has not declared that type.
 std::optional<Signature> SignatureOf(const Kind& kind, std::string_view message);
-// The members that are up and host the kind of `actor`, and so know its declared messages.
+// The members that host the kind of `actor`, and so know its declared messages. Those that are up come
+// first, and those that are down are left out.
 std::vector<const Member*> HostsOfKind(const MembershipView& view, const Name& actor);
 
 }  // namespace grid::internal

@@ -8,6 +8,7 @@
 
 #include "absl/base/thread_annotations.h"
 #include "absl/strings/str_cat.h"
+#include "grid/base/host_url.h"
 #include "grid/base/log_limit.h"
 #include "grid/base/text.h"
 #include "grid/runtime/access_policy.h"
@@ -55,7 +56,8 @@ std::string Describe(const InterceptedCall& call) {
 // The same for all calls of one caller with one action.
 std::string KeyOf(const InterceptedCall& call) {
   const Caller& caller = call.peer();
-  return absl::StrCat(Piece(CallActionName(call.route().action)), " ", ProvenName(caller));
+  return absl::StrCat(Piece(CallActionName(call.route().action)), " ",
+                      Piece(WithoutConnectionNumber(ProvenName(caller))));
 }
 
 class AuditLog {

@@ -197,6 +197,7 @@ absl::StatusOr<ManagerCore::PeerList> ManagerCore::Open() {
     shares_ = activity_;
     serving_ = MakeActivity([self = shared_from_this()] { self->OnPeersDrained(); });
     serving_shares_ = serving_;
+    if (find_plain_ != nullptr) WarnUnlessListening();
     peers = AllPeers();
   }
   WatchSettings(*network);

@@ -203,6 +203,7 @@ class ManagerCore final : public std::enable_shared_from_this<ManagerCore> {
 
   // Route, token, gate and callbacks of a listener.
   ListenRequest NewListenRequest();
+  void WarnUnlessListening();
   TransportLimits NetworkLimits() const;
   void OnAccept(AcceptedTransport accepted);
   void OnIdle();

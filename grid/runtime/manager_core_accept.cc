@@ -134,7 +134,22 @@ bool ManagerCore::ServePlainRequests(std::function<TakePlainRequest(std::string_
   std::lock_guard lock(mutex_);
   if (find_plain_ != nullptr) return false;
   find_plain_ = std::move(find);
+  if (phase_ == Phase::kRunning) WarnUnlessListening();
   return true;
+}
+
+// Listen may still follow, so this looks a moment later.
+void ManagerCore::WarnUnlessListening() {
+  alarms_->After(std::chrono::seconds(1), [weak = weak_from_this()] {
+    const auto self = weak.lock();
+    if (self == nullptr) return;
+    std::unique_lock lock(self->mutex_);
+    if (self->phase_ != Phase::kRunning || !self->listeners_.empty()) return;
+    lock.unlock();
+    self->Log(LogLevel::kWarning,
+              "calls over HTTP are enabled, but this node has no port for them: call Listen, "
+              "because a shared listener or the program's own server does not pass them on");
+  });
 }
 
 bool ManagerCore::serves_plain_requests() const {

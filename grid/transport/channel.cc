@@ -1,6 +1,7 @@
 #include "grid/transport/channel.h"
 
 #include <fcntl.h>
+#include <netinet/tcp.h>
 #include <openssl/err.h>
 #include <openssl/ssl.h>
 #include <sys/socket.h>
@@ -80,7 +81,27 @@ size_t Channel::TryWrite(FrameWriter::Buffers from, bool more, error_code& ec) {
   return socket_.send(from, more ? MSG_MORE : 0, ec);
 }
 
+void Channel::SetEndsWithReset(bool resets) {
+  resets_ = resets;
+  // Asio's destructor would undo an option that it has set itself.
+  const linger option{.l_onoff = resets ? 1 : 0, .l_linger = 0};
+  setsockopt(socket_.native_handle(), SOL_SOCKET, SO_LINGER, &option, sizeof(option));
+}
+
+void Channel::EndWhenSilentFor(std::chrono::seconds time) {
+  const auto set = [this](int level, int name, int64_t value) {
+    const auto option = static_cast<int>(std::min<int64_t>(value, INT32_MAX));
+    setsockopt(socket_.native_handle(), level, name, &option, sizeof(option));
+  };
+  const int64_t between_probes = std::clamp<int64_t>(time.count() / 4, 1, 60);
+  set(IPPROTO_TCP, TCP_KEEPIDLE, between_probes);
+  set(IPPROTO_TCP, TCP_KEEPINTVL, between_probes);
+  set(IPPROTO_TCP, TCP_USER_TIMEOUT, 1000 * time.count());
+  set(SOL_SOCKET, SO_KEEPALIVE, 1);
+}
+
 void Channel::EndSending() {
+  if (resets_) return;
   error_code ignored;
   socket_.shutdown(Socket::shutdown_send, ignored);
 }
@@ -101,7 +122,7 @@ void Channel::Close() {
   for (int i = 0; i < 64; ++i) {
     if (socket_.read_some(asio::buffer(waste), ignored) == 0) break;
   }
-  socket_.shutdown(Socket::shutdown_send, ignored);
+  EndSending();
   uninherited_.reset();
   socket_.close(ignored);
 }

@@ -25,6 +25,7 @@
 #include <boost/asio/ssl/context.hpp>
 #include <boost/asio/ssl/stream.hpp>
 #include <boost/system/error_code.hpp>
+#include <chrono>
 #include <cstddef>
 #include <cstdint>
 #include <optional>
@@ -104,6 +105,10 @@ class Channel {
   };
   absl::StatusOr<Released> Release(std::string* leftover);
 
+  // While set, any end of the connection is a reset, also if the process dies.
+  void SetEndsWithReset(bool resets);
+  // The kernel ends the connection once the peer has acknowledged nothing, not even probes, for `time`.
+  void EndWhenSilentFor(std::chrono::seconds time);
   // The peer reads the end of the socket behind what has been written. Reading goes on.
   void EndSending();
   // Closes the socket without a closing handshake. Pending operations complete with an error, and
@@ -194,6 +199,7 @@ class Channel {
   std::optional<TlsRecords> records_;  // after Settle, in its place
   std::string leftover_;
   size_t leftover_at_ = 0;
+  bool resets_ = false;
 };
 
 }  // namespace grid::internal
