@@ -60,7 +60,7 @@ auto Define(DefinedAs<kHow>, Item&... items) {
         .msgpack_unpack(msgpack_o);                                                              \
   }                                                                                              \
   template <typename MSGPACK_READER, typename MSGPACK_VOID = void>                               \
-  void msgpack_read([[maybe_unused]] MSGPACK_READER& msgpack_in) {                               \
+  [[gnu::always_inline]] void msgpack_read([[maybe_unused]] MSGPACK_READER& msgpack_in) {        \
     _Pragma("GCC diagnostic push")                                                               \
     _Pragma("GCC diagnostic ignored \"-Wconversion\"")                                           \
     _Pragma("GCC diagnostic ignored \"-Waddress-of-packed-member\"")                             \

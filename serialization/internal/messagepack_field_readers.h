@@ -31,7 +31,7 @@ inline constexpr bool kIsNumberField = kIsField<Item> &&
 
 // `assign` returns what the field holds afterwards.
 template <typename Item, typename Reader, typename Assign>
-void ReadNumberField(Reader& reader, Assign assign) {
+[[gnu::always_inline]] inline void ReadNumberField(Reader& reader, Assign assign) {
   reader.ReadWith([&assign](MessagePackDecoder& decoder) {
     std::remove_cvref_t<Item> number{};
     const MsgpackError error = ReadValue(decoder, number);
@@ -41,7 +41,7 @@ void ReadNumberField(Reader& reader, Assign assign) {
 }
 
 template <typename Item, typename Reader, typename T = std::remove_reference_t<Item>>
-inline void ReadFieldAt(Reader& reader, void* field) {
+[[gnu::always_inline]] inline void ReadFieldAt(Reader& reader, void* field) {
   if constexpr (alignof(T) > 1 && std::is_trivially_copyable_v<T>) {
     if (reinterpret_cast<uintptr_t>(field) % alignof(T) != 0) {
       return reader.ReadWith([field](MessagePackDecoder& decoder) {
@@ -62,7 +62,7 @@ inline void ReadFieldAt(Reader& reader, void* field) {
 // Passes each field of a class to `reader`, behind its name if it has one. msgpack-c's own macros show
 // them only to a packer.
 template <typename T, typename Reader>
-void PassFields(T& value, Reader& reader) {
+[[gnu::always_inline]] inline void PassFields(T& value, Reader& reader) {
   if constexpr (kDefined<T> != Fields::kOther) {
     value.msgpack_read(reader);
   } else {
@@ -70,9 +70,8 @@ void PassFields(T& value, Reader& reader) {
   }
 }
 
-// Reads a map into the fields of a class, which passes each
-// name and each field, in the order of their definition. Peers usually send the same order, so one
-// pass reads all, and only compares each name with the next bytes. If no name matches them (another
+// Reads a map into the fields of a class, which passes each name and each field in the order of their
+// definition. Peers usually send the same order, so one pass reads all, and only compares each name with the next bytes. If no name matches them (another
 // order, an unknown name, a name in a longer form than needed), the name is read, and one more pass
 // looks for its field.
 class MapFields {
@@ -90,7 +89,7 @@ class MapFields {
   }
 
  private:
-  // Is passed names and fields in turn.
+  // Is passed names and fields in turn. Everything is inlined, so that its state is known at compile time.
   class Pass : public msgpack::packer<NullSink> {
    public:
     explicit Pass(MapFields& map) : packer(sink_), map_(map) {}
@@ -100,7 +99,7 @@ class MapFields {
 
     // Names are literals, whose length their type tells.
     template <size_t kSize>
-    Pass& pack(const char (&item)[kSize]) {
+    [[gnu::always_inline]] Pass& pack(const char (&item)[kSize]) {
       is_field_ = !is_field_;
       if (is_field_) {
         Read(item);
@@ -111,7 +110,7 @@ class MapFields {
       return *this;
     }
     template <typename T>
-    Pass& pack(const T& item) {
+    [[gnu::always_inline]] Pass& pack(const T& item) {
       is_field_ = !is_field_;
       if (is_field_) {
         Read(item);
@@ -122,19 +121,19 @@ class MapFields {
       return *this;
     }
     template <typename Function>
-    void ReadWith(Function read) {
+    [[gnu::always_inline]] void ReadWith(Function read) {
       is_field_ = true;
       if (std::exchange(match_, false)) map_.AfterField(name_, read(map_.decoder_));
     }
 
    private:
     template <typename T>
-    void Read(const T& field) {  // of a value that is not const
+    [[gnu::always_inline]] void Read(const T& field) {  // of a value that is not const
       ReadWith(
           [&](MessagePackDecoder& decoder) { return ReadValue(decoder, const_cast<T&>(field)); });
     }
 
-    NullSink sink_;
+    static inline NullSink sink_;
     MapFields& map_;
     bool is_field_ = true;  // what comes next is a name
     bool match_ = false;    // what comes next is the field to read

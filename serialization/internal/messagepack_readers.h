@@ -186,15 +186,21 @@ struct ValueReader {
 
 template <>
 struct ValueReader<std::string> {
-  static MsgpackError Read(MessagePackDecoder& decoder, std::string& value) {
+  [[gnu::flatten]] static MsgpackError Read(MessagePackDecoder& decoder, std::string& value) {
     BytesView bytes;
     const MsgpackError error = ReadText(decoder, &bytes);
     if (error != MsgpackError::kOk) return error;
-    if (value.capacity() >= bytes.size()) {
-      value.clear();
-      value.append(AsText(bytes));  // assign would check for an overlap
-    } else {
-      value = std::string(AsText(bytes));  // cheaper than to let assign grow it
+    if (value.capacity() > std::string().capacity()) {
+      value.assign(AsText(bytes));  // reuses the memory
+      return error;
+    }
+    // The string owns no memory, and constructing it again takes half the instructions of assign.
+    std::destroy_at(&value);
+    try {
+      std::construct_at(&value, AsText(bytes));
+    } catch (...) {
+      std::construct_at(&value);
+      throw;
     }
     return error;
   }
