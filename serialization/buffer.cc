@@ -5,6 +5,7 @@
 #include <memory>
 
 #include "serialization/attachment.h"
+#include "serialization/buffer_pool.h"
 
 namespace grid {
 
@@ -59,7 +60,12 @@ size_t internal::HandOver(const Buffer& buffer) {
   return HandOverBlock(block) + (block->attachment == nullptr ? 0 : block->attachment->HandOver());
 }
 
-Buffer internal::Share(const Buffer& buffer) {
+Buffer internal::Share(const Buffer& buffer, BufferPool& pool) {
+  if (buffer.has_attachment()) {
+    Buffer copy = pool.Copy(buffer.view());
+    copy.Attach(buffer.attachment());
+    return copy;
+  }
   if (buffer.block_ != nullptr) ++buffer.block_->shares;
   Buffer other(buffer.block_, buffer.size_);
   other.front_ = buffer.front_;

@@ -63,8 +63,9 @@ size_t HandOver(const Buffer& buffer);
 size_t HandOverBlock(BufferBlock* block);
 
 // Another Buffer with the same block, to send the bytes several times. Afterwards both may only be read
-// and destroyed, on any threads.
-Buffer Share(const Buffer& buffer);
+// and destroyed, on any threads. A sender takes the attachment out of its block, so bytes that have an
+// attachment are copied to a block of `pool`, and only the attachment is shared.
+Buffer Share(const Buffer& buffer, BufferPool& pool);
 
 }  // namespace internal
 
@@ -164,7 +165,7 @@ class Buffer {
  private:
   friend class BufferPool;
   friend size_t internal::HandOver(const Buffer& buffer);
-  friend Buffer internal::Share(const Buffer& buffer);
+  friend Buffer internal::Share(const Buffer& buffer, BufferPool& pool);
   static constexpr size_t kEmpty = 1;
 
   Buffer(internal::BufferBlock* block, size_t size) : block_(block), size_(size) {}

@@ -60,7 +60,8 @@ void FanOut::Send(HandlerId handler, const std::string* path, PayloadRef payload
         }));
     options.response_metadata = &call.response_metadata;
     if (encoded.ok()) {
-      request.StartRequest(peer, Share(bytes), options, std::move(completion));
+      request.StartRequest(peer, Share(bytes, *set_->core()->pool()), options,
+                           std::move(completion));
     } else {
       FailLater(peer.home(), std::move(completion), encoded);
     }

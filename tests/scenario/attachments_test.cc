@@ -136,6 +136,26 @@ TEST_F(AttachmentsTest, AGroupSendsOneAttachmentToAllItsPeers) {
   }
 }
 
+TEST_F(AttachmentsTest, ARetryCarriesTheAttachmentAgain) {
+  Start();
+  constexpr SingleHandler<Chunk, bool> kCheck{HandlerId{135}.Idempotent()};
+  int runs = 0;
+  ASSERT_TRUE(kCheck
+                  .Register(cluster().manager(1),
+                            [&](const Chunk& in) -> asio::awaitable<absl::StatusOr<bool>> {
+                              ++runs;
+                              co_await cluster().Sleep(std::chrono::milliseconds(100));
+                              co_return IsWhole(in.attachment, 200'000);
+                            })
+                  .ok());
+  testing::Probe<absl::StatusOr<bool>> whole;
+  kCheck.Call(cluster().Peer(0, 1), Chunk{1, Own(200'000)}, {}, whole.Handler());
+  ASSERT_TRUE(cluster().RunUntil([&] { return runs == 1; }, minutes(1)));
+  cluster().Sever(0, 1);
+  EXPECT_TRUE(Await(whole).value());
+  EXPECT_EQ(runs, 2);
+}
+
 TEST_F(AttachmentsTest, AResponseGoesIntoTheCallersMemory_IfItFits) {
   Start();
   for (const uint32_t attempts : {1u, 2u}) {
