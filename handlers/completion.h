@@ -16,6 +16,7 @@
 #ifndef GRID_HANDLERS_COMPLETION_H_
 #define GRID_HANDLERS_COMPLETION_H_
 
+#include <boost/asio/any_io_executor.hpp>
 #include <boost/asio/associated_cancellation_slot.hpp>
 #include <boost/asio/associated_executor.hpp>
 #include <boost/asio/async_result.hpp>
@@ -98,8 +99,15 @@ class CompletionOperationFor final : public CompletionOperation<Result> {
   }
 
   bool HasExecutorBeside(const asio::io_context& io) const override {
-    return kCanPostTo<asio::associated_executor_t<Handler>> &&
-           !RunsHere(asio::get_associated_executor(handler_), io);
+    // Only those of coroutines and io_contexts. That of asio::use_future, for one, would start Asio's
+    // system threads (see background.h).
+    using Executor = asio::associated_executor_t<Handler>;
+    return (
+        std::is_same_v<Executor, asio::any_io_executor> ||
+        std::is_same_v<
+            Executor,
+            asio::io_context::executor_type>)&&!RunsHere(asio::get_associated_executor(handler_),
+                                                         io);
   }
 
   void Post() override {
