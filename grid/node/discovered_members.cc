@@ -80,9 +80,15 @@ void DiscoveredMembers::OnReport(absl::StatusOr<std::vector<Endpoint>> endpoints
       continue;
     }
     Place& place = places_[key];
-    if (!name->empty() && (place.member != *name || place.listed < now)) {
+    if (!name->empty() &&
+        (place.member != *name || place.listed < now || place.endpoint.member.empty())) {
       place.member = *name;
       place.turn = ++turns_;
+      place.process.reset();
+    } else if (name->empty() && !place.endpoint.member.empty()) {
+      // The source no longer vouches for it, so any other endpoint of that member comes first.
+      place.turn = 0;
+      if (!IsCurrent(place)) place.member.clear();
     }
     place.listed = TimePoint::max();
     place.endpoint = std::move(endpoint);

@@ -1,8 +1,10 @@
 #include "grid/node/discovery_sources.h"
 
+#include <algorithm>
 #include <cstdlib>
 #include <utility>
 
+#include "absl/strings/ascii.h"
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_replace.h"
@@ -68,6 +70,11 @@ absl::StatusOr<std::shared_ptr<Discovery>> MakeDiscovery(const std::string& seed
     const auto token =
         ReadSecret(kubernetes ? account : "NodeOptions::consul_token_file", server.token_file);
     if (!token.ok()) return token.status();
+  } else if (const char* const token = std::getenv("CONSUL_HTTP_TOKEN")) {
+    server.token = std::string(absl::StripAsciiWhitespace(token));
+    if (!std::all_of(server.token.begin(), server.token.end(), absl::ascii_isgraph)) {
+      return absl::InvalidArgumentError("CONSUL_HTTP_TOKEN must hold the token and nothing else");
+    }
   }
   auto http = MakeHttpClient(io, PeerAccess(manager).clock(), tls, {}, options.manager.log);
   if (!http.ok()) {

@@ -61,6 +61,8 @@ void ApiCaller::Send(Request request, Done done) {
           absl::StrCat(server_.token_file, " must have one line with the token and nothing else")));
     }
     post.authorization = absl::StrCat("Bearer ", *token);
+  } else if (!server_.token.empty()) {
+    post.authorization = absl::StrCat("Bearer ", server_.token);
   }
   call_ = call;
   exchange_ = server_.http->Post(

@@ -22,8 +22,9 @@ namespace grid::internal {
 
 struct ApiServer {
   std::shared_ptr<HttpClient> http = {};
-  std::string origin = {};      // "https://host:port"
-  std::string token_file = {};  // empty: there is no token
+  std::string origin = {};  // "https://host:port"
+  std::string token_file = {};
+  std::string token = {};  // in place of a file
 };
 
 struct ApiResponse {

@@ -4,6 +4,7 @@
 #include <boost/json/serialize.hpp>
 #include <chrono>
 #include <optional>
+#include <set>
 #include <utility>
 
 #include "absl/strings/ascii.h"
@@ -24,6 +25,20 @@ constexpr std::chrono::seconds kQueryOverdue{7};
 // An index may change many times a second without a change of our service.
 constexpr std::chrono::milliseconds kBetweenQueries{250};
 constexpr char kMemberMeta[] = "grid-member";
+
+// The machine's checks count too: those of a service stay as they were when its agent died.
+bool HasFailed(const json::object& instance) {
+  const json::array& checks = JsonArray(instance, "Checks");
+  return std::any_of(checks.begin(), checks.end(), [](const json::value& check) {
+    return JsonText(JsonObject(check), "Status") == "critical";
+  });
+}
+
+// An endpoint without a member counts only once it has told its name. Its certificate is that member's.
+void RequireResponse(Endpoint& endpoint) {
+  if (const auto url = ParseHostUrl(std::exchange(endpoint.member, "")); url.ok())
+    endpoint.service_name = url->host;
+}
 
 class ConsulDiscovery final : public Discovery {
  public:
@@ -106,10 +121,11 @@ class ConsulDiscovery final : public Discovery {
   }
 
   // Instances whose checks fail are listed too. A member decides by itself which members are up.
+  // With `stale`, a server responds even without a leader.
   void Query() {
     queried_ = true;
     query_->Send({.target = absl::StrCat("/v1/health/service/", service_, "?index=", index_,
-                                         "&wait=", kQueryWait.count(), "s"),
+                                         "&wait=", kQueryWait.count(), "s&stale"),
                   .limit = kQueryWait + kQueryOverdue},
                  [this](const absl::StatusOr<ApiResponse>& response) { OnInstances(response); });
   }
@@ -142,7 +158,16 @@ class ConsulDiscovery final : public Discovery {
                            .address = IsIpAddress(host) ? host : "",
                            .service_name = absl::StrCat(service_, ".service.consul"),
                            .member = JsonText(JsonObject(service, "Meta"), kMemberMeta)});
+      if (HasFailed(JsonObject(instance))) RequireResponse(endpoints.back());
     }
+    // A dead machine's instance must not hide a passing one at the same address.
+    std::set<std::pair<std::string, uint16_t>> named;
+    for (const Endpoint& endpoint : endpoints) {
+      if (!endpoint.member.empty()) named.emplace(endpoint.host, endpoint.port);
+    }
+    std::erase_if(endpoints, [&](const Endpoint& endpoint) {
+      return endpoint.member.empty() && named.contains({endpoint.host, endpoint.port});
+    });
     if (endpoints.empty() && unregistered_.ok()) {
       // That is also the response to a token that may not read the service. A new token changes no
       // index, so the next query does not block.

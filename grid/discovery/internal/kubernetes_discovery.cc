@@ -168,13 +168,14 @@ class KubernetesDiscovery final : public Discovery {
 
   void Report() {
     // A pod may be in two slices for a moment, and its address may be that of a terminating one.
-    std::map<std::string, const Pod*> by_address;
+    // Pods on their machine's network differ only in their ports.
+    std::map<std::pair<std::string, uint16_t>, const Pod*> by_address;
     bool without_port = false;
     for (const auto& [name, pods] : slices_) {
       for (const Pod& pod : pods) {
         without_port = without_port || pod.endpoint.port == 0;
         if (pod.endpoint.port == 0) continue;
-        const Pod*& chosen = by_address[pod.endpoint.address];
+        const Pod*& chosen = by_address[{pod.endpoint.address, pod.endpoint.port}];
         if (chosen == nullptr || chosen->terminating) chosen = &pod;
       }
     }

@@ -84,5 +84,26 @@ TEST_F(ConsulDiscoveryTest, KeepsReportingARefusedRegistration) {
   EXPECT_EQ(endpoints_.size(), 2u);
 }
 
+TEST_F(ConsulDiscoveryTest, AnInstanceOnADeadMachineMustTellItsName) {
+  Start(MakeConsulDiscovery("grid", Api()));
+  const auto instance = [](const std::string& address, const std::string& machine) {
+    return R"({"Service": {"Port": 7420, "Meta": {"grid-member": "https://grid-0:7420"}, "Address": ")" +
+           address + R"("}, "Checks": [{"Status": "passing"}, {"Status": ")" + machine + "\"}]}";
+  };
+  Respond("&stale", 200,
+          "[" + instance("10.0.0.1", "passing") + "," + instance("10.0.0.1", "critical") + "," +
+              instance("10.0.0.2", "critical") + "]");
+  ASSERT_EQ(Addresses(), "10.0.0.1:7420 10.0.0.2:7420");
+  EXPECT_EQ(endpoints_[0].member, "https://grid-0:7420");
+  EXPECT_EQ(endpoints_[1].member, "");
+  EXPECT_EQ(endpoints_[1].service_name, "grid-0");
+}
+
+TEST_F(ConsulDiscoveryTest, SendsATokenThatHasNoFile) {
+  Start(
+      MakeConsulDiscovery("grid", {.http = Api().http, .origin = Api().origin, .token = "secret"}));
+  EXPECT_EQ(Open("health")->request.authorization, "Bearer secret");
+}
+
 }  // namespace
 }  // namespace grid::internal

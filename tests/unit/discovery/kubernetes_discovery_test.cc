@@ -125,5 +125,17 @@ TEST(DiscoverySeedTest, RefusesNamesThatWouldChangeTheRequest) {
   EXPECT_EQ(ParseDiscoverySeed("dns://Grid.svc.:7420")->name, "grid.svc.");
 }
 
+TEST_F(KubernetesDiscoveryTest, TellsPodsAtOneAddressApartByPort) {
+  const auto slice = [](const char* name, int port) {
+    return absl::StrCat(R"({"metadata":{"name":")", name, R"("},"ports":[{"port":)", port,
+                        R"(}],"endpoints":[{"addresses":["10.0.0.1"]}]})");
+  };
+  Begin();
+  List(slice("a", 1) + "," + slice("b", 2));
+  ASSERT_EQ(endpoints_.size(), 2u);
+  EXPECT_EQ(endpoints_[0].port, 1);
+  EXPECT_EQ(endpoints_[1].port, 2);
+}
+
 }  // namespace
 }  // namespace grid::internal

@@ -20,6 +20,16 @@ spec:
       serviceAccountName: grid
       # The drain's 30 s, and the few seconds in which a member hands its names and the directory over.
       terminationGracePeriodSeconds: 45
+      # Spreads the pods, so that the loss of one machine takes only one voter where there are three machines.
+      affinity:
+        podAntiAffinity:
+          preferredDuringSchedulingIgnoredDuringExecution:
+            - weight: 100
+              podAffinityTerm:
+                topologyKey: kubernetes.io/hostname
+                labelSelector:
+                  matchLabels:
+                    app: grid
       containers:
         - name: grid
           image: gridnode  # yours: gridnode, or a program that reads the same flags
