@@ -58,7 +58,7 @@ constexpr Route kRoutes[] = {
     {"/status.json", Status},
     {"/", [](const Asked&) { return AtOnce(Console::Frame()); }},
     {"/console", [](const Asked&) { return AtOnce(Console::Frame()); }},
-    {"/cluster.json", [](const Asked& asked) { return AtOnce(asked.console.Cluster()); }},
+    {"/cluster.json", [](const Asked& asked) { return asked.console.Cluster(); }},
     {"/names.json", [](const Asked& asked) { return asked.console.Names(); }},
     {"/calls", [](const Asked& asked) { return asked.console.Calls(asked.request); }},
     {"/operate", [](const Asked& asked) { return asked.console.Operate(asked.request); }, true},

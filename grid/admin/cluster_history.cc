@@ -31,15 +31,18 @@ ClusterHistory::Work ClusterHistory::WorkOf(const internal::MemberReport& done, 
 
 void ClusterHistory::Add(const internal::MemberReports& now, TimePoint at) {
   if (before_.has_value() && at - at_ < kPeriod) return;
-  if (before_.has_value()) {
+  if (before_.has_value() && at - at_ >= 2 * kPeriod) {
+    periods_.resize(periods_.size() +
+                    std::min(static_cast<size_t>((at - at_) / kPeriod), kPeriods));
+  } else if (before_.has_value()) {
     const double seconds = std::chrono::duration<double>(at - at_).count();
     Period period;
     for (const internal::MemberReport& done : Since(*before_, now).members) {
       if (done.error.empty()) period[done.member] = WorkOf(done, seconds);
     }
     periods_.push_back(std::move(period));
-    if (periods_.size() > kPeriods) periods_.pop_front();
   }
+  while (periods_.size() > kPeriods) periods_.pop_front();
   before_ = now;
   at_ = at;
 }

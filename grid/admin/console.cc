@@ -32,10 +32,10 @@ namespace asio = boost::asio;
 namespace json = boost::json;
 using std::chrono::seconds;
 
-constexpr std::chrono::milliseconds kWatched{2'000}, kUnwatched{10'000}, kUntilStart{100};
+constexpr std::chrono::milliseconds kWatched{2'000}, kUnwatched{10'000}, kFirstPeriod{200};
 constexpr size_t kMostClients = 200;
 constexpr size_t kMostNames = 2'000;
-constexpr seconds kPatience{3};  // for the names
+constexpr seconds kPatience{3};  // for the names, and for the first figures
 constexpr int kMaxResolving = 8;
 // In one event, of which there may be ten a second; and after how many without a call one is sent anyway, so
 // that a reader who has gone is noticed.
@@ -90,19 +90,17 @@ void AddClients(const Manager& manager, json::object* cluster) {
 
 Console::Console(const Subject& subject, const Operations& operations,
                  const asio::any_io_executor& executor)
-    : subject_(subject), operations_(operations), pause_(executor) {}
+    : subject_(subject), operations_(operations), pause_(executor), first_figures_(executor) {}
 
 asio::awaitable<void> Console::Watch() {
   const std::shared_ptr<Clock> clock = RealClock();
   while (!stopped_) {
-    const bool running = subject_.IsRunning();
-    // Without a reader the figures are needed only for the history. A new reader waits for one pause at most.
-    const TimePoint now = clock->Now();
-    const bool due =
-        totals_.members.empty() || now - looked_ <= kUnwatched || now - at_ >= kUnwatched;
-    if (running && due) co_await Collect();
+    sleeps_ = looked_ < clock->Now() - kUnwatched;
+    if (!sleeps_ && subject_.IsRunning()) co_await Collect();
     if (stopped_) break;
-    pause_.expires_after(running || !totals_.members.empty() ? kWatched : kUntilStart);
+    if (seconds_ > 0) first_figures_.expires_after(seconds(0));
+    pause_.expires_after(seconds_ > 0 ? kWatched : kFirstPeriod);
+    if (sleeps_) pause_.expires_at(asio::steady_timer::time_point::max());
     co_await pause_.async_wait(asio::as_tuple(asio::use_awaitable));
   }
 }
@@ -110,6 +108,7 @@ asio::awaitable<void> Console::Watch() {
 void Console::Stop() {
   stopped_ = true;
   pause_.cancel();
+  first_figures_.cancel();
 }
 
 asio::awaitable<void> Console::Collect() {
@@ -142,9 +141,16 @@ asio::awaitable<std::string> Console::NextEvent(std::shared_ptr<internal::CallTr
 
 Page Console::Frame() { return {.content_type = "text/html; charset=utf-8", .body = kConsolePage}; }
 
-Page Console::Cluster() {
+asio::awaitable<Page> Console::Cluster() {
   const std::shared_ptr<Clock> clock = RealClock();
   looked_ = clock->Now();
+  if (std::exchange(sleeps_, false)) {
+    totals_ = done_ = {};
+    seconds_ = 0;
+    first_figures_.expires_after(subject_.IsRunning() ? kPatience : seconds(0));
+    pause_.cancel();
+  }
+  if (!stopped_) co_await first_figures_.async_wait(asio::as_tuple(asio::use_awaitable));
   const Node* const node = subject_.member();
   const internal::ClusterReport members = node != nullptr
                                               ? internal::ReportOf(node->members(), node->state())
@@ -160,7 +166,7 @@ Page Console::Cluster() {
   cluster["seconds"] = seconds_;
   cluster["reports"] = CallsJson(done_).at("members");
   cluster["history"] = history_.Json();
-  return Json(cluster);
+  co_return Json(cluster);
 }
 
 asio::awaitable<Page> Console::Names() {

@@ -1,6 +1,6 @@
 // Console: what the page at --admin shows: the whole cluster, what its handlers do, calls as they end, names.
 //
-// Asks the other members every two seconds while somebody looks, otherwise every ten, and remembers ten
+// Asks the other members every two seconds while the page is read, and remembers ten
 // minutes. On the thread of the AdminServer.
 #ifndef GRID_GRID_ADMIN_CONSOLE_H_
 #define GRID_GRID_ADMIN_CONSOLE_H_
@@ -39,7 +39,7 @@ class Console {
   // has it; "reports" as `gridctl handlers --all --json`, for the last `seconds`; and ClusterHistory::Json.
   // "directory": the node has one. "operable": there is an admin token. "clients": the first 200 callers of this node that are no members,
   // as {"name", "address", "role", "subject"}; "more_clients" counts the others.
-  Page Cluster();
+  boost::asio::awaitable<Page> Cluster();
   // {"names", "complete"}: as `gridctl names --json`, the first 2,000.
   boost::asio::awaitable<Page> Names();
   // Calls as they end, each as `gridctl trace --json`, in lists of up to 50 and with how many were left out:
@@ -56,14 +56,16 @@ class Console {
   const Subject& subject_;
   const Operations& operations_;
   boost::asio::steady_timer pause_;
+  boost::asio::steady_timer first_figures_;  // readers wait at it after a time without any
+  bool sleeps_ = false;
   bool stopped_ = false;
   internal::MemberReports totals_;  // the newest
   TimePoint at_;
   internal::MemberReports done_;  // since those before
   double seconds_ = 0;            // what `done_` covers; 0: nothing yet
   ClusterHistory history_;
-  TimePoint looked_;   // when somebody did
-  int resolving_ = 0;  // requests for the names that wait for the directory
+  TimePoint looked_ = TimePoint::min();  // when the page was last read
+  int resolving_ = 0;                    // requests for the names that wait for the directory
 };
 
 }  // namespace grid::admin
