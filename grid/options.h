@@ -88,17 +88,17 @@ struct Limits {
 // protocol's).
 struct Timeouts {
   std::chrono::milliseconds request{60'000};  // where a request gives none
-  std::chrono::milliseconds dial{
-      2'000};  // TCP, TLS and upgrade; the Connect exchange again as long
+  // For TCP's connect. TLS, the upgrade and Connect may then take this or `handshake`, if that is longer.
+  std::chrono::milliseconds dial{2'000};
   std::chrono::milliseconds redial_min{1'000};  // between the starts of two attempts, at random; an
   std::chrono::milliseconds redial_max{2'000};  // eighth, a quarter, a half after the first three
   std::chrono::milliseconds handshake{10'000};  // an incoming connection, until Connect was read
-  std::chrono::milliseconds ping{10'000};  // between connection pings; two without a pong drop it
+  std::chrono::milliseconds ping{10'000};  // between connection pings; silence for two drops it
   std::chrono::milliseconds stream_ping{
       15'000};  // between pings of a stream without a (short) deadline
-  std::chrono::milliseconds write_stall{3'500};  // a write without progress drops the connection
-  std::chrono::milliseconds close{1'000};        // for the closing handshake
-  std::chrono::minutes clock_skew{5};            // largest difference between two hosts' clocks
+  std::chrono::milliseconds write_stall{20'000};  // a write without progress drops the connection
+  std::chrono::milliseconds close{1'000};         // for the closing handshake
+  std::chrono::minutes clock_skew{5};             // largest difference between two hosts' clocks
 };
 
 // What we offer beyond version 1 of the protocol; used with peers that offer it too

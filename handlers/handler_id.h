@@ -50,12 +50,21 @@ class HandlerId {
     return named;
   }
 
+  // The same id for a handler whose requests may be executed twice. A call that loses its connection is
+  // then repeated once, on the next connection or at a group's next peer. Streams are not.
+  constexpr HandlerId Idempotent() const {
+    HandlerId marked = *this;
+    marked.idempotent_ = true;
+    return marked;
+  }
+
   constexpr bool valid() const { return value_ != 0; }
   constexpr uint16_t value() const { return value_; }
   constexpr std::string_view name() const { return {name_, name_size_}; }  // empty: none
   // A hash of the method's name; 0: none. Comparisons ignore it.
   constexpr uint32_t fingerprint() const { return fingerprint_; }
   constexpr bool of_library() const { return of_library_; }  // comparisons ignore it
+  constexpr bool idempotent() const { return idempotent_; }  // and this
 
   friend constexpr bool operator==(HandlerId a, HandlerId b) { return a.value_ == b.value_; }
   friend constexpr auto operator<=>(HandlerId a, HandlerId b) { return a.value_ <=> b.value_; }
@@ -63,7 +72,8 @@ class HandlerId {
  private:
   uint16_t value_;
   uint8_t name_size_ = 0;
-  bool of_library_ = false;
+  bool of_library_ : 1 = false;
+  bool idempotent_ : 1 = false;
   uint32_t fingerprint_ = 0;
   const char* name_ = nullptr;
 };

@@ -1,7 +1,7 @@
 // WaitingLine: those who wait for one thing, each until a deadline of its own. They leave all
 // together in the order of their coming, or one by one.
 //
-// Thousands may wait, and an I/O thread looks after them: nothing but TakeAll visits those who stay.
+// Thousands may wait, and an I/O thread looks after them: only TakeAll and TakeIf visit those who stay.
 // Not thread-safe.
 #ifndef GRID_GRID_LOOP_WAITING_LINE_H_
 #define GRID_GRID_LOOP_WAITING_LINE_H_
@@ -49,6 +49,16 @@ class WaitingLine {
       due.push_back(*Take(deadlines_.begin()->second));
     }
     return due;
+  }
+
+  template <typename Predicate>
+  std::vector<Waiter> TakeIf(Predicate leaves) {
+    std::vector<Waiter> left;
+    for (auto next = places_.begin(); next != places_.end();) {
+      const auto place = next++;
+      if (leaves(place->second.waiter)) left.push_back(*Take(place->first));
+    }
+    return left;
   }
 
   std::vector<Waiter> TakeAll() {

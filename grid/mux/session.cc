@@ -71,7 +71,7 @@ void Session::OnMessage(BytesView message, TimePoint now) {
   if (failed_ || ended_) return;
   now_ = now;
   counters_.bytes_in.Add(message.size());
-  OnBytesMoved(message.size(), now);
+  alive_at_ = now;
   Dispatch(message, false);
 }
 
@@ -298,7 +298,8 @@ WireTime Session::WallAt(TimePoint at) const {
 
 void Session::OnPingTimer() {
   const TimePoint give_up = alive_at_ + 2 * config_.ping_interval;
-  if (now_ >= give_up) return Fail(SessionEnd::kPingTimeout, "no pong for two ping intervals");
+  if (now_ >= give_up)
+    return Fail(SessionEnd::kPingTimeout, "nothing was received for two ping intervals");
   if (now_ >= next_ping_) SendPing();
   wheel_.Set(&ping_timer_, std::min(next_ping_, give_up));
 }
@@ -341,7 +342,6 @@ void Session::OnPong(const Message& message) {
   PongMessage pong;
   if (!Decode(message.payload, &pong).ok()) return counters_.Count(Drop::kBadControlPayload);
   if (ping_sent_ == TimePoint{}) return counters_.Count(Drop::kUnexpectedOp);
-  alive_at_ = now_;
   counters_.last_pong_ns.Set(static_cast<uint64_t>(
       std::chrono::duration_cast<std::chrono::nanoseconds>(now_.time_since_epoch()).count()));
   if (pong.time == WallAt(ping_sent_)) {

@@ -179,8 +179,12 @@ class Session {
   void OnSlowWrite(TimePoint now) {
     // A write to the own session always ends in a later event, which says nothing about a rate.
     if (!config_.to_self && !config_.relays) output_.OnSlowWrite(now);
-    OnBytesMoved(output_.writing_bytes(), now);
+    // On a slow link our Ping waits behind data that is with the kernel already. A full batch that has
+    // come through is therefore as good as a Pong.
+    if (output_.writing_bytes() >= OutputQueue::kBatchBytes / 2) alive_at_ = now;
   }
+  // A part of a message has arrived at that time.
+  void OnBytesReceived(TimePoint at) { alive_at_ = std::max(alive_at_, at); }
   // Drops the attachments that the session no longer needs. That runs the program's code, so it must
   // not be called from a callback.
   void ReleaseAttachments() { output_.ReleaseAttachments(); }
@@ -391,11 +395,6 @@ class Session {
   void Fail(SessionEnd why, std::string_view detail);
   void OnPing(const Message& message);
   void OnPong(const Message& message);
-  // On a slow line a Ping or its Pong waits behind data that is with the kernel already. A full batch
-  // that has come through is therefore as good as a Pong.
-  void OnBytesMoved(size_t bytes, TimePoint now) {
-    if (bytes >= OutputQueue::kBatchBytes / 2) alive_at_ = now;
-  }
   void OnPingTimer();
   void SendPing();
   void SendPong(const Message& ping, const PongMessage& pong);
@@ -656,7 +655,7 @@ class Session {
 
   TimerNode prune_timer_;
   TimerNode ping_timer_;
-  TimePoint alive_at_;  // the last Pong, or what stands for one; at first the start
+  TimePoint alive_at_;  // the last sign of life; at first the start
   TimePoint ping_sent_;
   bool awaits_pong_ = false;
   Duration round_trip_ = Duration::max();  // the shortest that a ping took; max: none has yet

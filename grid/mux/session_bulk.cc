@@ -33,7 +33,7 @@ void Session::OnSplitMessage(BytesView head, BytesView tail, TimePoint now) {
   if (failed_ || ended_) return;
   now_ = now;
   counters_.bytes_in.Add(head.size() + tail.size());
-  OnBytesMoved(head.size() + tail.size(), now);
+  alive_at_ = now;
   OnSplit(head, tail);
 }
 

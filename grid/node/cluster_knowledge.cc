@@ -48,6 +48,11 @@ ClusterRules::NameUse ClusterKnowledge::UseOf(const std::string& host) const {
   return listed ? NameUse::kListed : NameUse::kUnknown;
 }
 
+bool ClusterKnowledge::IsVoter(const std::string& host) const {
+  std::lock_guard lock(mutex_);
+  return absl::c_linear_search(names_.voters, host);
+}
+
 std::string ClusterKnowledge::AddressOf(const std::string& host) const {
   std::lock_guard lock(mutex_);
   const auto found = names_.addresses.find(host);

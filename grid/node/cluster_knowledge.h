@@ -40,6 +40,7 @@ class ClusterKnowledge final : public ClusterRules {
   std::vector<std::string> LearnedVoters() const;  // ClusterAffinity::voters
 
   NameUse UseOf(const std::string& host) const override;
+  bool IsVoter(const std::string& host) const override;
   std::string AddressOf(const std::string& host) const override;
   ClusterClaim OwnClaim() const override;
   absl::Status Admit(const std::string& host, const std::string& name,

@@ -14,6 +14,11 @@ namespace {
 
 // A node that can only wait to be dialed logs a warning after this time.
 constexpr std::chrono::seconds kWarnNotDialed{10};
+// The pause between attempts grows by its own length for each such number of unreachable peers. A peer that
+// starts dials us anyway.
+constexpr int kUnreachablePerPause = 64;
+// For each peer, a node that starts may hold its reverse dials back for this long.
+constexpr std::chrono::milliseconds kStartPerPeer{500};
 
 }  // namespace
 
@@ -39,7 +44,7 @@ class Dialer::Exchange final : public TransportHandler {
     }
     request_ = EncodeConnect(request);
     SetAwaitsResponse(true);
-    timer_.Set(core.clock()->Now() + core.options().timeouts.dial);
+    timer_.Set(core.clock()->Now() + dialer_.HandshakeTimeout());
     transport_->SetMaxMessageBytes(kMaxHandshakeBytes);
     transport_->Start(this);
     written_ = transport_->Write(request_.mutable_view());
@@ -82,6 +87,7 @@ class Dialer::Exchange final : public TransportHandler {
     const std::string label = theirs.has_value() ? theirs->refusal : "";
     if (!theirs.has_value() && dialer_.reverse()) {
       dialer_.peer_.OnReverseDialUnsupported();
+      dialer_.peer_.SetAwaitsNode(false);
       return Finish(absl::OkStatus());
     }
     if (label == kCrossedDial) return Finish(absl::OkStatus());
@@ -158,6 +164,8 @@ class Dialer::Exchange final : public TransportHandler {
     // Not from inside the transport's or the timer's own callback.
     dialer_.loop_.Post([self = std::move(dialer_.exchange_)] {});
     SetAwaitsResponse(false);
+    if (!why.ok() && !absl::IsDeadlineExceeded(why) && dialer_.purpose_ == Purpose::kConnect)
+      dialer_.peer_.SetAwaitsNode(false);
     why.ok() ? dialer_.Plan() : dialer_.Failed(why);
   }
 
@@ -178,9 +186,14 @@ Dialer::Dialer(ManagerCore& core, Peer& peer, IoLoop& loop, Purpose purpose)
       purpose_(purpose),
       timer_(loop.io(), *core.clock(), [this] { Attempt(); }),
       not_before_(core.clock()->Now()),
-      alive_(std::make_shared<Dialer*>(this)) {}
+      created_(not_before_),
+      alive_(std::make_shared<Dialer*>(this)) {
+  ++core_.mesh().dialers;
+}
 
 Dialer::~Dialer() {
+  --core_.mesh().dialers;
+  SetUnreachable(false);
   // Its end is of no interest to anybody any more.
   alive_.reset();
   if (dialling_ != nullptr) dialling_->Cancel();
@@ -230,7 +243,7 @@ std::string Dialer::Address() const {
 void Dialer::Begin(bool worked) {
   const TimePoint now = core_.clock()->Now();
   if (worked) {
-    in_vain_ = 0;
+    in_vain_ = slow_ = 0;
     not_before_ = now;
   }
   if (reverse()) {
@@ -256,16 +269,38 @@ void Dialer::Plan() {
   }
 }
 
+Duration Dialer::HandshakeTimeout() const {
+  return std::max(core_.options().timeouts.dial, core_.options().timeouts.handshake);
+}
+
+// While a mesh forms, the peer's own dial is likely to be on its way. A reverse dial would double the
+// handshakes just when the CPU is short.
+bool Dialer::LeavesDialToPeer(TimePoint now) const {
+  if (!reverse() || peer_.last_number() != 0 ||
+      now >= created_ + core_.mesh().dialers.load() * kStartPerPeer)
+    return false;
+  // An election takes a member that it has not heard of for absent, even one that does not list us.
+  const ClusterRules* const rules = core_.cluster_rules();
+  if (rules != nullptr && rules->IsVoter(core_.options().local)) return false;
+  return core_.HasHandshakes() ||
+         core_.mesh().last_connected.load() > now - core_.options().timeouts.redial_min;
+}
+
+void Dialer::SetUnreachable(bool unreachable) {
+  core_.mesh().unreachable += int{unreachable} - int{std::exchange(unreachable_, unreachable)};
+}
+
 void Dialer::Attempt() {
   // A program may go on with its io_context in a forked child: the name is the parent's.
   if (core_.Inherited()) return;
   // Where both sides may dial, the other one has been quicker; its loss begins the next attempt.
   const bool connected = peer_.state() == ConnectionState::kConnected;
-  if (purpose_ == Purpose::kConnect && connected) return;
+  if (purpose_ == Purpose::kConnect && connected) return SetUnreachable(false);
   if (purpose_ == Purpose::kRenew && !connected) {
     return peer_.OnRenewalEnded(absl::CancelledError("the connection has ended"));
   }
   if (reverse() && !peer_.MayDialInReverse()) {
+    peer_.SetAwaitsNode(false);
     const TimePoint now = core_.clock()->Now();
     if (now >= expected_by_) {
       peer_.OnNotDialed();
@@ -277,11 +312,15 @@ void Dialer::Attempt() {
   }
   if (purpose_ == Purpose::kConnect && peer_.ShareConnection(std::nullopt)) return;
   const Timeouts& timeouts = core_.options().timeouts;
+  started_ = core_.clock()->Now();
+  if (purpose_ == Purpose::kConnect && in_vain_ == 0) peer_.SetAwaitsNode(true);
+  if (LeavesDialToPeer(started_)) return timer_.Set(started_ + Duration(timeouts.redial_min) / 4);
   // Measured from the start of the attempt, so that a slow failure does not add to the pause.
   // Hosts that start together find each other soon.
   const int shorter = 8 >> std::min(in_vain_++, 3U);
-  not_before_ = core_.clock()->Now() +
-                core_.RandomBetween(timeouts.redial_min, timeouts.redial_max) / shorter;
+  const int longer = 1 + std::min(core_.mesh().unreachable / kUnreachablePerPause, 7);
+  not_before_ =
+      started_ + core_.RandomBetween(timeouts.redial_min, timeouts.redial_max) * longer / shorter;
   if (purpose_ == Purpose::kConnect) peer_.OnAttempt();
   absl::StatusOr<std::string> token = core_.credentials().MakeToken(OwnName(), peer_.host());
   if (!token.ok()) return Failed(token.status());
@@ -293,6 +332,7 @@ void Dialer::Attempt() {
   request.route = core_.options().route;
   request.token = *std::move(token);
   request.timeout = timeouts.dial;
+  request.handshake_timeout = HandshakeTimeout();
   dialling_ = std::make_shared<DialCanceller>();
   request.canceller = dialling_;
   request.keep = core_.activity();
@@ -305,6 +345,8 @@ void Dialer::Attempt() {
 void Dialer::OnDialled(uint64_t attempt, DialResult result) {
   if (attempt != attempt_) return;
   dialling_.reset();
+  SetUnreachable(!result.ok() && !absl::IsPermissionDenied(result.status()));
+  if (!result.ok() && purpose_ == Purpose::kConnect) peer_.SetAwaitsNode(unreachable_);
   if (!result.ok()) return Failed(result.status());
   // The peer's dial has been quicker. The loss of that connection begins the next attempt.
   if (purpose_ == Purpose::kConnect && peer_.state() == ConnectionState::kConnected) return;
@@ -318,6 +360,13 @@ void Dialer::OnDialled(uint64_t attempt, DialResult result) {
 }
 
 void Dialer::Failed(const absl::Status& why) {
+  // The attempt has outlasted TCP's connect, so the server is busy, and each new one makes it busier.
+  const Timeouts& timeouts = core_.options().timeouts;
+  const TimePoint now = core_.clock()->Now();
+  slow_ = now - started_ > timeouts.dial * 3 / 2 ? std::min(slow_ + 1, 4U) : 0;
+  if (slow_ > 0)
+    not_before_ = std::max(
+        not_before_, now + slow_ * core_.RandomBetween(timeouts.redial_min, timeouts.redial_max));
   purpose_ == Purpose::kConnect ? peer_.OnAttemptFailed(why) : peer_.OnRenewalEnded(why);
   Plan();
 }

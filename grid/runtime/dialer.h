@@ -8,6 +8,7 @@
 #ifndef GRID_GRID_RUNTIME_DIALER_H_
 #define GRID_GRID_RUNTIME_DIALER_H_
 
+#include <atomic>
 #include <memory>
 #include <optional>
 #include <string>
@@ -23,6 +24,13 @@ namespace grid::internal {
 
 class ManagerCore;
 class Peer;
+
+// What the dialers of one manager know about each other.
+struct MeshState {
+  std::atomic<int> dialers{0};
+  std::atomic<int> unreachable{0};  // dialers whose last attempt has reached no node
+  std::atomic<TimePoint> last_connected{TimePoint::min()};  // to a member
+};
 
 class Dialer {
  public:
@@ -50,6 +58,9 @@ class Dialer {
   std::string Address() const;
   void Plan();
   void Attempt();
+  Duration HandshakeTimeout() const;
+  bool LeavesDialToPeer(TimePoint now) const;
+  void SetUnreachable(bool unreachable);
   void OnDialled(uint64_t attempt, DialResult result);
   void Failed(const absl::Status& why);
 
@@ -58,7 +69,11 @@ class Dialer {
   IoLoop& loop_;
   const Purpose purpose_;
   LoopTimer timer_;
-  TimePoint not_before_;                     // when the next attempt may start
+  TimePoint not_before_;  // when the next attempt may start
+  const TimePoint created_;
+  TimePoint started_;  // the last attempt
+  unsigned slow_ = 0;  // attempts in a row that have timed out in their handshake
+  bool unreachable_ = false;
   uint64_t attempt_ = 0;                     // a late result of an earlier one is dropped
   unsigned in_vain_ = 0;                     // attempts since a connection that has worked
   bool only_ = false;                        // DialerIntroduction::only, for the next attempt

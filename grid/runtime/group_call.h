@@ -30,7 +30,8 @@ class GroupCall {
   void StartAttempt(Peer& peer, PayloadRef payload, const RequestOptions& options,
                     ReplyHandler completion) const {
     RegisterPath(peer);
-    peer.StartRequest(handler_, subroute(), payload, options, std::move(completion));
+    peer.StartRequest(handler_, subroute(), payload, options, std::move(completion),
+                      /*is_attempt=*/true);
   }
   void StartRequest(Peer& peer, PayloadRef payload, const RequestOptions& options,
                     ReplyHandler completion) const {

@@ -71,6 +71,7 @@ class ClusterRules {
 
   virtual ~ClusterRules() = default;
   virtual NameUse UseOf(const std::string& host) const = 0;
+  virtual bool IsVoter(const std::string& host) const = 0;
   // The IP address at which to dial `host`; empty: look the name up.
   virtual std::string AddressOf(const std::string& host) const = 0;
   virtual ClusterClaim OwnClaim() const = 0;

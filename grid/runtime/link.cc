@@ -19,6 +19,7 @@ namespace {
 
 // How often a write in progress is looked at; what a stalled one lasts longer than the limit.
 constexpr std::chrono::milliseconds kStallCheck{500};
+constexpr std::chrono::milliseconds kStalledAfter{3'500};
 // Added to that limit: TCP sends a lost segment again after about two round trips, then after four.
 constexpr int kStallRoundTrips = 6;
 
@@ -196,12 +197,14 @@ void Link::OnPlacedMessage(BytesView head, BytesView tail) {
 }
 
 void Link::OnReadEnd() {
-  if (in_event_) EndEvent(/*last=*/true);
+  if (in_event_) return EndEvent(/*last=*/true);
+  received_at_ = Now();
 }
 
 void Link::OnWritten() {
   Hold();
   writing_ = false;
+  stalled_ = false;
   if (!first_.is_nil()) {
     first_ = Buffer();
   } else {
@@ -368,6 +371,7 @@ void Link::OnSessionTimer() {
   timer_at_ = TimePoint::max();
   if (down_) return;
   Event event(*this);
+  session_.OnBytesReceived(received_at_);
   session_.OnTimer(Now());
 }
 
@@ -380,8 +384,11 @@ void Link::OnStallTimer() {
   if (stall_since_ == TimePoint() || progress != stall_progress_) {
     stall_progress_ = progress;
     stall_since_ = now;
-  } else if (now - stall_since_ >=
-             config_.write_stall + kStallRoundTrips * transport_->round_trip() - kStallCheck) {
+  }
+  const Duration stuck =
+      now - stall_since_ + kStallCheck - kStallRoundTrips * transport_->round_trip();
+  stalled_ = stuck >= kStalledAfter;
+  if (now > stall_since_ && stuck >= config_.write_stall) {
     return Close(DisconnectedError("a write made no progress", Delivery::kMaybeExecuted),
                  CloseCode::kPolicyViolation, "close-write-stall");
   }

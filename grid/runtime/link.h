@@ -68,7 +68,7 @@ class LinkOwner {
 
 struct LinkConfig {
   SessionConfig session;
-  std::chrono::milliseconds write_stall{3'500};
+  std::chrono::milliseconds write_stall{20'000};
   bool direct_writes = false;  // other threads may write, if the transport allows it
 };
 
@@ -110,6 +110,8 @@ class Link final : public std::enable_shared_from_this<Link>,
   void DrainProgram(Activity calls);
   // After Drain: calls OnLinkDrained once more, as soon as that holds.
   void AwaitDrained();
+  // Any thread. Whether a write has made no progress for so long that groups should avoid the peer.
+  bool stalled() const { return stalled_; }
   // Ends each served stream for whose route `check` returns an error, with that error.
   void EndStreamsUnless(absl::FunctionRef<absl::Status(const CallRoute&)> check);
 
@@ -275,6 +277,8 @@ class Link final : public std::enable_shared_from_this<Link>,
   bool stall_armed_ = false;
   uint64_t stall_progress_ = 0;
   TimePoint stall_since_;
+  std::atomic<bool> stalled_{false};
+  TimePoint received_at_;  // the last bytes that did not complete a message
 };
 
 }  // namespace grid

@@ -7,6 +7,7 @@
 #include <utility>
 
 #include "absl/strings/str_cat.h"
+#include "grid/base/descriptors.h"
 #include "grid/base/host_url.h"
 #include "grid/runtime/access_rules.h"
 #include "grid/runtime/audit_log.h"
@@ -56,6 +57,9 @@ std::string WrittenName(const ManagerOptions& options) {
   if (UnixPathOf(name).has_value()) return NormalName(name);
   return name.find("://") == std::string::npos ? absl::StrCat("http://", name) : name;
 }
+
+// Clients leave this many file descriptors, beside those for members.
+constexpr size_t kSpareDescriptors = 64;
 
 std::shared_ptr<IoLoops> MakeLoops(const ManagerOptions& options) {
   const std::vector<asio::io_context*>& hosts = options.io_contexts;
@@ -294,6 +298,11 @@ std::shared_ptr<Peer> ManagerCore::AddClient(std::shared_ptr<Peer> client, Calle
         clients_ - beyond >= options_.limits.max_clients) {
       return nullptr;
     }
+    // Each member may need two for a moment, and operators get half of the rest.
+    const size_t reserve =
+        2 * (peers_.size() - clients_) + kSpareDescriptors / (beyond > 0 ? 2 : 1);
+    if (is_free && places > 0 && options_.network == nullptr && AreDescriptorsShort(reserve))
+      return nullptr;
     if (phase_ != Phase::kRunning || (!is_free && !at->second->is_client())) {
       // We stop, or it has just been made a member: its connection is dropped.
       client->Shutdown(DisconnectedError("can't add another client", Delivery::kNotSent), nullptr);
@@ -309,6 +318,12 @@ std::shared_ptr<Peer> ManagerCore::AddClient(std::shared_ptr<Peer> client, Calle
 }
 
 absl::Status ManagerCore::TooManyClientsError() const {
+  std::lock_guard lock(mutex_);
+  if (clients_ < options_.limits.max_clients) {
+    return absl::ResourceExhaustedError(
+        absl::StrCat("too many clients: the limit on open files is ", DescriptorLimit(),
+                     ", and the rest is kept for members"));
+  }
   return absl::ResourceExhaustedError(
       absl::StrCat("too many clients: the limit max_clients is ", options_.limits.max_clients));
 }
@@ -530,6 +545,12 @@ std::chrono::nanoseconds ManagerCore::RandomBetween(std::chrono::nanoseconds lea
 void ManagerCore::CountRefused(std::string_view reason) {
   std::lock_guard lock(mutex_);
   ++refused_[std::string(reason)];
+}
+
+bool ManagerCore::HasHandshakes() const {
+  std::lock_guard lock(mutex_);
+  return std::any_of(gates_.begin(), gates_.end(),
+                     [](const auto& gate) { return gate->pending() > 0; });
 }
 
 bool ManagerCore::IsRunning() const {

@@ -27,6 +27,7 @@
 #include "grid/options.h"
 #include "grid/runtime/activity.h"
 #include "grid/runtime/credentials.h"
+#include "grid/runtime/dialer.h"
 #include "grid/runtime/handler_calls.h"
 #include "grid/runtime/handshake.h"
 #include "grid/runtime/io_loop.h"
@@ -150,6 +151,9 @@ class ManagerCore final : public std::enable_shared_from_this<ManagerCore> {
   const std::shared_ptr<Network>& network() const { return network_; }
   const std::shared_ptr<IoLoops>& loops() const { return loops_; }
   const std::shared_ptr<BufferPool>& pool() const { return pool_; }
+  // Whether an incoming connection is in its handshake.
+  bool HasHandshakes() const;
+  MeshState& mesh() { return mesh_; }
   const std::shared_ptr<MemoryTotals>& memory() const { return memory_; }
   WorkerPool& workers() const { return *workers_; }
   // They fire on the first loop, until the manager stops.
@@ -239,6 +243,7 @@ class ManagerCore final : public std::enable_shared_from_this<ManagerCore> {
   const InterceptorChain client_interceptors_;
   const std::unique_ptr<HandlerTable> handlers_ = std::make_unique<HandlerTable>();
   const std::shared_ptr<BufferPool> pool_;
+  MeshState mesh_;
   const std::shared_ptr<MemoryTotals> memory_ = std::make_shared<MemoryTotals>();
   const absl::StatusOr<std::shared_ptr<ZstdCodec>> codec_;  // Start returns its error
   std::shared_ptr<IoLoops> loops_;

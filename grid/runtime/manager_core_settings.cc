@@ -109,7 +109,9 @@ void ManagerCore::LogCertificateExpiry(Network& network) {
 
 void ManagerCore::AddSettingStats(ManagerStats* stats) const {
   SettingsWatch::Summary summary = settings_.Check();
-  // A thread that polls uses its core even under a light load.
+  stats->setting_warnings = summary.warnings.size();
+  // Saturation is not counted there, so that a peak of load raises no alert about settings. A thread that
+  // polls uses its core even under a light load.
   if (options_.poll_budget.count() == 0 &&
       absl::c_any_of(stats->io_threads,
                      [](const auto& thread) { return thread.busy >= kSaturated; })) {
@@ -119,7 +121,6 @@ void ManagerCore::AddSettingStats(ManagerStats* stats) const {
                      stats->io_threads.size(), ", or set it to 0 for one per core"));
   }
   stats->settings_not_applied = summary.faults.size();
-  stats->setting_warnings = summary.warnings.size();
   stats->setting_problems = std::move(summary.faults);
   for (std::string& warning : summary.warnings)
     stats->setting_problems.push_back(std::move(warning));

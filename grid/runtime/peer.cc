@@ -90,6 +90,8 @@ void Peer::OnAttempt() {
 
 void Peer::OnAttemptFailed(const absl::Status& why) {
   const TimePoint now = core_->clock()->Now();
+  std::vector<Waiter> retries;
+  bool logs;
   {
     std::lock_guard lock(mutex_);
     if (state_ == ConnectionState::kShutdown || link_ != nullptr) return;
@@ -97,8 +99,11 @@ void Peer::OnAttemptFailed(const absl::Status& why) {
     last_error_ = std::string(why.message());
     same_name_ = absl::StrContains(why.message(), Piece(kSameName));
     dial_error_ = why;
-    if (kind_ == Kind::kGuest || !failures_.Due(last_error_, now)) return;
+    retries = waiters_.TakeIf([](const Waiter& waiter) { return waiter.ends_with_dial; });
+    logs = kind_ != Kind::kGuest && failures_.Due(last_error_, now);
   }
+  for (Waiter& waiter : retries) waiter.ready(std::shared_ptr<Link>());
+  if (!logs) return;
   core_->Log(LogLevel::kWarning, absl::StrCat("can't connect to ", host_, ": ",
                                               std::string(why.message()), "; trying again"));
 }
@@ -264,6 +269,7 @@ void Peer::Install(Established established) {
       has_identity_ = origin_.number != 0;
       if (kind_ == Kind::kMember && origin_.remote == host_) name_confirmed_ = true;
       connected_at_ = now;
+      if (kind_ == Kind::kMember) core_->mesh().last_connected = now;
       peer_drain_ = DrainScope::kNone;
       state_ = ConnectionState::kConnected;
       last_error_.clear();
@@ -467,8 +473,14 @@ ConnectionState Peer::state() const {
 
 bool Peer::TakesCalls() const {
   std::lock_guard lock(mutex_);
+  const std::shared_ptr<Link> link = Usable(/*of_library=*/false);
   return state_ != ConnectionState::kShutdown &&
-         (Usable(/*of_library=*/false) != nullptr || Waits(false));
+         (link != nullptr ? !link->stalled() : Waits(false));
+}
+
+bool Peer::IsStalled() const {
+  std::lock_guard lock(mutex_);
+  return link_ != nullptr && link_->stalled();
 }
 
 absl::Status Peer::dial_error() const {

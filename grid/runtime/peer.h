@@ -165,8 +165,10 @@ class Peer final : public LinkOwner, public std::enable_shared_from_this<Peer> {
   void Know(const SubrouteId& subroute, const std::string& path) const;
   // Counts a call that has not left.
   void CountUnsent(HandlerId handler, const SubrouteId* subroute, const absl::Status& why) const;
+  // `is_attempt`: of a RoutedRequest, which decides about repeating it.
   void StartRequest(HandlerId handler, const SubrouteId* subroute, PayloadRef payload,
-                    const RequestOptions& options, ReplyHandler completion);
+                    const RequestOptions& options, ReplyHandler completion,
+                    bool is_attempt = false);
   absl::StatusOr<Stream> OpenStream(HandlerId handler, const SubrouteId* subroute,
                                     BytesView initial, const StreamOptions& options,
                                     const OutcomeReport& report = {});
@@ -193,6 +195,10 @@ class Peer final : public LinkOwner, public std::enable_shared_from_this<Peer> {
   ConnectionState state() const;
   // Whether a call would be sent now, or in a moment.
   bool TakesCalls() const;
+  // Whether writes to the connection have made no progress for a while.
+  bool IsStalled() const;
+  // Whether this side dials, and no node has responded yet. A second dialer would fare no better.
+  bool awaits_node() const { return awaits_node_; }
   ConnectionStats Stats() const;
   // Why the last dial has failed. OK before the first failure, and once a dial has succeeded.
   absl::Status dial_error() const;
@@ -201,6 +207,11 @@ class Peer final : public LinkOwner, public std::enable_shared_from_this<Peer> {
   // `until`, or earlier when a connection is made; with an error when the peer is shut down, or by
   // EndWaiter with the returned number. kResourceExhausted: max_waiting.
   absl::StatusOr<uint64_t> Pause(TimePoint until, absl::AnyInvocable<void(absl::Status)> over);
+  // The same, but it lasts until the next dial has ended. An error unless the connection is lost.
+  absl::StatusOr<uint64_t> AwaitRedial(TimePoint until,
+                                       absl::AnyInvocable<void(absl::Status)> over);
+  // Whether there has been a connection, and no dial has failed since.
+  bool MayBeBackSoon() const;
   void EndWaiter(uint64_t number, const absl::Status& why);
   // Adds to the retry budget.
   void CountRetriable() { retriable_calls_.fetch_add(1, std::memory_order_relaxed); }
@@ -218,6 +229,7 @@ class Peer final : public LinkOwner, public std::enable_shared_from_this<Peer> {
   const std::string& absolute_name() const { return absolute_name_; }
   void OnAttempt();
   void SetAwaitsResponse(bool awaits) { awaits_response_ = awaits; }
+  void SetAwaitsNode(bool awaits) { awaits_node_ = awaits; }
   void OnAttemptFailed(const absl::Status& why);
   void OnReverseDialUnsupported();
   // Reports that the peer should have dialed by now.
@@ -239,6 +251,7 @@ class Peer final : public LinkOwner, public std::enable_shared_from_this<Peer> {
   struct Waiter {
     Ready ready;
     bool pauses = false;  // for its next attempt: the deadline is no error, but ready(null)
+    bool ends_with_dial = false;
   };
 
   void OnLinkDown(Link& link, const absl::Status& why, std::string_view cause) override;
@@ -302,6 +315,7 @@ class Peer final : public LinkOwner, public std::enable_shared_from_this<Peer> {
   std::string address_;
   const std::string absolute_name_;
   std::atomic<bool> name_confirmed_{false};
+  std::atomic<bool> awaits_node_{false};
   std::atomic<bool> awaits_response_{false};  // our Connect is in flight
 
   // The link, for callers on its own thread: no lock, no reference count. link_loop_ names the

@@ -132,7 +132,8 @@ class SamePeer final : public RequestRoute {
   std::shared_ptr<Peer> First() override { return peer_; }
   void Send(Peer& peer, PayloadRef payload, const RequestOptions& options,
             ReplyHandler completion) override {
-    peer.StartRequest(handler, subroute(), payload, options, std::move(completion));
+    peer.StartRequest(handler, subroute(), payload, options, std::move(completion),
+                      /*is_attempt=*/true);
   }
 
  private:
@@ -174,7 +175,7 @@ Link* Peer::LinkHere() const {
 }
 
 void Peer::StartRequest(HandlerId handler, const SubrouteId* subroute, PayloadRef payload,
-                        const RequestOptions& options, ReplyHandler completion) {
+                        const RequestOptions& options, ReplyHandler completion, bool is_attempt) {
   const auto fail = [&](const absl::Status& why) { FailLater(home_, std::move(completion), why); };
   if (Inherited()) return fail(InheritedError());
   if (!handler.valid()) return fail(InvalidHandler());
@@ -187,7 +188,7 @@ void Peer::StartRequest(HandlerId handler, const SubrouteId* subroute, PayloadRe
   const TimePoint deadline =
       DeadlineOf(options, here != nullptr ? here->Now() : core_->clock()->Now(),
                  core_->options().timeouts.request);
-  if (options.retry.attempts > 1) {
+  if (!is_attempt && (options.retry.attempts > 1 || handler.idempotent())) {
     CountRetriable();
     return RoutedRequest::Start(core_,
                                 std::make_unique<SamePeer>(shared_from_this(), handler, subroute),

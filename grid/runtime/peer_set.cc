@@ -184,6 +184,15 @@ ChosenPeer PeerSet::Pick(const std::string* path, const Routing& routing, Tried 
   Rotation<GroupEndpoint>::Cursor cursor{.turn = tried.empty() ? subroute->turn++
                                                                : RandomOf(++later_attempts_)};
   std::shared_ptr<GroupEndpoint> endpoint = subroute->rotation.Pick(routing, cursor, tried);
+  // No call fails at a stalled connection for a long time, so Report would not find it.
+  while (endpoint != nullptr && !endpoint->member->disconnected &&
+         PeerOf(*endpoint->member)->IsStalled()) {
+    endpoint->member->disconnected = true;
+    ++stats_.skipped;
+    ++version_;
+    UpdateRotation(*subroute, tried.empty());
+    endpoint = subroute->rotation.Pick(routing, cursor, tried);
+  }
   if (endpoint == nullptr) {
     endpoint = Rotation<GroupEndpoint>::UntriedFrom(subroute->endpoints,
                                                     RandomOf(++later_attempts_) >> 1, tried);

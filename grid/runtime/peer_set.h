@@ -44,7 +44,7 @@ struct GroupMember {
   std::atomic<uint32_t> outstanding{0};
   // The rest is guarded by the mutex of the set.
   std::shared_ptr<Peer> peer;  // null until it is needed
-  bool disconnected = false;   // a call has found it so
+  bool disconnected = false;   // or stalled; a call has found it so
 };
 
 // A member on one subroute, as a Rotation needs it. Guarded by the mutex of the set.

@@ -88,6 +88,32 @@ absl::StatusOr<uint64_t> Peer::Pause(TimePoint until, absl::AnyInvocable<void(ab
   return number;
 }
 
+absl::StatusOr<uint64_t> Peer::AwaitRedial(TimePoint until,
+                                           absl::AnyInvocable<void(absl::Status)> over) {
+  // A side that only waits to be dialed never learns of a failure.
+  if (!dials_ && !MayDialInReverse())
+    until = std::min(until, core_->clock()->Now() + core_->options().timeouts.redial_max);
+  absl::StatusOr<uint64_t> number = absl::FailedPreconditionError("no connection is lost");
+  {
+    std::lock_guard lock(mutex_);
+    if (state_ == ConnectionState::kShutdown || state_ == ConnectionState::kConnected ||
+        totals_.connects == 0)
+      return number;
+    number = AddWaiter(
+        until,
+        {.ready = [over = std::move(over)](const auto& link) mutable { over(link.status()); },
+         .pauses = true,
+         .ends_with_dial = true});
+  }
+  if (number.ok()) WatchDeadlines();
+  return number;
+}
+
+bool Peer::MayBeBackSoon() const {
+  std::lock_guard lock(mutex_);
+  return totals_.connects > 0 && dial_error_.ok();
+}
+
 absl::StatusOr<uint64_t> Peer::AddWaiter(TimePoint deadline, Waiter waiter) {
   if (waiters_.size() >= core_->options().limits.max_waiting) {
     Count("waiting-limit");

@@ -92,7 +92,7 @@ void RoutedRequest::Launch(std::shared_ptr<Peer> peer, bool hedge) {
   attempt->peer = std::move(peer);
   attempt->hedge = hedge;
   if (response_metadata_ != nullptr) options_.response_metadata = &attempt->response_metadata;
-  route_->Send(*attempt->peer, Share(payload_), options_,
+  route_->Send(*attempt->peer, Share(payload_, *core_->pool()), options_,
                ReplyHandler(asio::bind_cancellation_slot(
                    attempt->signal.slot(),
                    [self = shared_from_this(), attempt](absl::StatusOr<Buffer> reply) {
@@ -129,7 +129,8 @@ void RoutedRequest::OnReply(Attempts::iterator ended, absl::StatusOr<Buffer> rep
 void RoutedRequest::OnFailure(Attempt& attempt, const absl::Status& failure) {
   const std::shared_ptr<Peer>& peer = attempt.peer;
   const Delivery delivery = DeliveryOf(failure);
-  const bool moves_on = retry_.Permits(delivery) || route_->MovesOn(delivery);
+  const bool repeats = TakeRepeat(failure, *peer);
+  const bool moves_on = repeats || retry_.Permits(delivery) || route_->MovesOn(delivery);
   rounds_.Failed(delivery);
   reached_ |= !IsSafeToRetry(failure) || !absl::IsUnavailable(failure);
   if (!HasEnded(*peer)) pauses_at_ = peer;
@@ -157,6 +158,8 @@ void RoutedRequest::OnFailure(Attempt& attempt, const absl::Status& failure) {
   std::optional<Duration> pause;
   if (goes_on && next == nullptr && in_flight_.empty() && pauses_at_ != nullptr) {
     pause = PauseAfter(error_, options_.deadline - now);
+    if (repeats && !pause.has_value())
+      pause = std::min<Duration>(retry_.back_off.first, options_.deadline - now);
   }
   if ((next != nullptr || pause.has_value()) && IsOverload(failure) && IsRemote(failure) &&
       !peer->TakeRetry(route_->handler, route_->subroute())) {
@@ -186,7 +189,34 @@ std::optional<Duration> RoutedRequest::PauseAfter(const absl::Status& failure, D
                        [this] { return core_->RandomFraction(); });
 }
 
+bool RoutedRequest::TakeRepeat(const absl::Status& failure, const Peer& peer) {
+  if (!route_->handler.idempotent() || !absl::IsUnavailable(failure) || IsRemote(failure))
+    return false;
+  if (DeliveryOf(failure) == Delivery::kMaybeExecuted) return !std::exchange(repeated_, true);
+  // A group tries its other peers first, and may come here for each of them.
+  if (DeliveryOf(failure) != Delivery::kNotSent || (waited_ && rounds_.made > 1)) return false;
+  waited_ = waited_ || peer.MayBeBackSoon();
+  return waited_;
+}
+
+// An attempt without a connection would be used up in vain. A group has other peers to try.
 void RoutedRequest::OnPauseOver(const absl::Status& why) {
+  if (why.ok() && !route_->is_group()) {
+    std::lock_guard lock(mutex_);
+    pause_ = cancelled_
+                 ? 0
+                 : pauses_at_
+                       ->AwaitRedial(options_.deadline,
+                                     [self = shared_from_this()](const absl::Status& outcome) {
+                                       self->Resume(outcome);
+                                     })
+                       .value_or(0);
+    if (pause_ != 0) return;
+  }
+  Resume(why);
+}
+
+void RoutedRequest::Resume(const absl::Status& why) {
   // If the peer was removed, a group has others.
   if (why.ok() || absl::IsCancelled(why) || route_->is_group()) return BeginRound();
   std::lock_guard lock(mutex_);

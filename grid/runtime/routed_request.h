@@ -106,7 +106,11 @@ class RoutedRequest final : public std::enable_shared_from_this<RoutedRequest> {
       ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   std::optional<Duration> PauseAfter(const absl::Status& failure, Duration left)
       ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
+  // Whether a call of an idempotent handler gets a further attempt after this failure.
+  bool TakeRepeat(const absl::Status& failure, const Peer& peer)
+      ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   void OnPauseOver(const absl::Status& why);
+  void Resume(const absl::Status& why);
   void Cancel();
   // Ends the other attempts, and returns the caller's completion.
   ReplyHandler Finish(const Peer* answered_by) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
@@ -133,6 +137,9 @@ class RoutedRequest final : public std::enable_shared_from_this<RoutedRequest> {
   bool finished_ ABSL_GUARDED_BY(mutex_) = false;
   Attempts in_flight_ ABSL_GUARDED_BY(mutex_);  // the oldest first
   RetryProgress rounds_ ABSL_GUARDED_BY(mutex_);
+  // An idempotent call has been repeated, and has waited for a connection without having been sent.
+  bool repeated_ ABSL_GUARDED_BY(mutex_) = false;
+  bool waited_ ABSL_GUARDED_BY(mutex_) = false;
   // The error to report, and the peer that it came from.
   absl::Status error_ ABSL_GUARDED_BY(mutex_);
   std::shared_ptr<Peer> failed_ ABSL_GUARDED_BY(mutex_);

@@ -108,6 +108,10 @@ class DialAttempt final : public std::enable_shared_from_this<DialAttempt> {
     absl::StatusOr<Channel::Socket> socket = co_await connector_.Connect(host, url_.port);
     if (!socket.ok()) co_return socket.status();
     if (done_ == nullptr) co_return absl::CancelledError("cancelled");
+    if (request_.handshake_timeout.count() != 0) {
+      request_.timeout = request_.handshake_timeout;
+      timer_.Set(config_->clock->Now() + request_.timeout);
+    }
     TlsContext tls;
     if (url_.tls) {
       absl::StatusOr<TlsContext> ours = config_->certificates->ForDialling();

@@ -18,6 +18,7 @@
 
 #include "absl/status/status.h"
 #include "absl/strings/str_cat.h"
+#include "grid/base/descriptors.h"
 #include "grid/base/host_url.h"
 #include "grid/base/log_limit.h"
 #include "grid/loop/io_strand.h"
@@ -38,6 +39,8 @@ using Acceptor = asio::basic_socket_acceptor<tcp, Channel::executor_type>;
 // After accept has failed for want of descriptors or memory: trying again at once would only burn
 // the processor that could free some.
 constexpr auto kAcceptPause = std::chrono::milliseconds(100);
+// Connections that wait for their handshake leave these to the admin port and to our own dials.
+constexpr size_t kLastDescriptors = 8;
 
 // Listens on one address. Belongs to the first I/O thread, except for the handshakes.
 class ListenerCore final : public std::enable_shared_from_this<ListenerCore> {
@@ -47,7 +50,7 @@ class ListenerCore final : public std::enable_shared_from_this<ListenerCore> {
       : config_(std::move(config)),
         request_(std::move(request)),
         acceptor_(request_->ios[0]->get_executor()),
-        pause_(*request_->ios[0], *config_->clock, [this] { Accept(); }) {}
+        pause_(*request_->ios[0], *config_->clock, [this] { AcceptNext(); }) {}
 
   error_code Open(const tcp::endpoint& endpoint) {
     error_code ec;
@@ -85,6 +88,7 @@ class ListenerCore final : public std::enable_shared_from_this<ListenerCore> {
     return acceptor_.local_endpoint(ignored).port();
   }
 
+  // One connection for each pass of the loop, in which all handshakes that have begun take their next step.
   void Accept() {
     asio::io_context& io = *request_->ios[next_++ % request_->ios.size()];
     IoStrand::Of(*request_->ios[0])
@@ -114,16 +118,22 @@ class ListenerCore final : public std::enable_shared_from_this<ListenerCore> {
  private:
   void OnAccept(const error_code& ec, asio::io_context& io, Channel::Socket socket) {
     if (!acceptor_.is_open()) return;
-    if (ec && ec != asio::error::connection_aborted) {
-      if (warnings_.Due(ec.message(), config_->clock->Now())) {
-        config_->log->Log(LogLevel::kWarning,
-                          absl::StrCat("can't accept connections on ", request_->address, ": ",
-                                       ec.message(), "; check the limit on open files"));
-      }
-      return pause_.Set(config_->clock->Now() + kAcceptPause);
-    }
+    if (ec && ec != asio::error::connection_aborted) return Pause(ec);
     if (!ec) Admit(io, std::move(socket));
-    Accept();
+    AcceptNext();
+  }
+
+  void AcceptNext() {
+    AreDescriptorsShort(kLastDescriptors) ? Pause(asio::error::no_descriptors) : Accept();
+  }
+
+  void Pause(const error_code& ec) {
+    if (warnings_.Due(ec.message(), config_->clock->Now())) {
+      config_->log->Log(LogLevel::kWarning,
+                        absl::StrCat("can't accept connections on ", request_->address, ": ",
+                                     ec.message(), "; check the limit on open files"));
+    }
+    pause_.Set(config_->clock->Now() + kAcceptPause);
   }
 
   void Admit(asio::io_context& io, Channel::Socket socket) {

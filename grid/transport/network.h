@@ -93,6 +93,8 @@ struct DialRequest {
   std::string address = {};
   // TLS also accepts a certificate for this name: the SRV name of which `host` is a target.
   std::string service_name = {};
+  // If not 0, `timeout` bounds only TCP's connect, and this the rest.
+  Duration handshake_timeout{0};
 };
 
 using DialResult = absl::StatusOr<std::unique_ptr<Transport>>;

@@ -2,6 +2,7 @@
 
 #include <openssl/err.h>
 #include <openssl/ssl.h>
+#include <poll.h>
 
 #include <algorithm>
 #include <boost/asio/as_tuple.hpp>
@@ -170,6 +171,12 @@ asio::awaitable<void> ServerHandshake::Run() {
 }
 
 asio::awaitable<bool> ServerHandshake::HandshakeTls() {
+  // A busy server's backlog is full of dialers that have given up, and each would cost a signature.
+  pollfd closed{.fd = channel_->socket().native_handle(), .events = POLLRDHUP, .revents = 0};
+  if (poll(&closed, 1, 0) > 0) {
+    Refuse(HttpRefusal::kTls, "closed before the handshake");
+    co_return false;
+  }
   const auto [ec] =
       co_await channel_->tls()->async_handshake(asio::ssl::stream_base::server, kTuple);
   const int reason = ERR_GET_REASON(static_cast<unsigned long>(ec.value()));

@@ -226,7 +226,11 @@ class TransportCore final : public std::enable_shared_from_this<TransportCore> {
     if (phase_ == Phase::kClosed) return;
     if (ec) return OnReadFailed(ec);
     const size_t own = placed_.Commit(size);
-    if (placed_.missing() > 0) return ReadPlaced();
+    if (placed_.missing() > 0) {
+      if (Receiver() != nullptr) handler_->OnReadEnd();
+      if (phase_ != Phase::kClosed) ReadPlaced();
+      return;
+    }
     reader_.Commit(size - own);
     placed_.Deliver(Receiver());
     since_large_ = 0;

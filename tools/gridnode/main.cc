@@ -1,5 +1,6 @@
 // gridnode: a runnable node. It hosts the conformance service, and the handlers and actors of plugins.
 #include <signal.h>
+#include <sys/resource.h>
 
 #include <cstdio>
 #include <fstream>
@@ -138,7 +139,16 @@ class Plugins {
   std::map<std::string, internal::FileVersion> versions_;  // when they were loaded
 };
 
+// The usual soft limit of 1,024 exists for programs that use select.
+void RaiseDescriptorLimit() {
+  rlimit limit{};
+  if (getrlimit(RLIMIT_NOFILE, &limit) != 0) return;
+  limit.rlim_cur = std::max(limit.rlim_cur, std::min<rlim_t>(limit.rlim_max, 1 << 20));
+  setrlimit(RLIMIT_NOFILE, &limit);
+}
+
 int Run(int argc, char** argv) {
+  RaiseDescriptorLimit();
   Flags flags;
   Settings settings = ReadSettings(argc, argv, Program(&flags));
   if (settings.exit_status.has_value()) return *settings.exit_status;
