@@ -8,6 +8,7 @@ import tempfile
 
 import failover
 import faults
+import mesh
 import orchestrated
 import servers
 import upgrade
@@ -20,6 +21,7 @@ def main() -> int:
     runs = parser.add_mutually_exclusive_group(required=True)
     runs.add_argument("--real", metavar="MINUTES", type=float, nargs="?", const=5, help="faults under constant calls")
     runs.add_argument("--failover", metavar="ACTORS", type=int, help="loses the leader, with so many on each member")
+    runs.add_argument("--mesh", metavar="MEMBERS", type=int, help="so many start at once, with mutual TLS")
     runs.add_argument("--upgrade", metavar="FOLDER", type=pathlib.Path, help="from the release with this gridnode")
     runs.add_argument("--kubernetes", metavar="FOLDER", type=pathlib.Path, help="with the servers in this folder")
     runs.add_argument("--consul", metavar="FOLDER", type=pathlib.Path, help="with the server in this folder")
@@ -32,6 +34,8 @@ def main() -> int:
     try:
         if arguments.upgrade is not None:
             upgrade.run(arguments.upgrade, arguments.programs, work)
+        elif arguments.mesh is not None:
+            mesh.run(arguments.mesh, arguments.programs, work)
         elif arguments.kubernetes is not None or arguments.consul is not None:
             network = Network(orchestrated.HOSTS, work)
             orchestrator = (servers.Consul(arguments.consul, network, work) if arguments.consul is not None

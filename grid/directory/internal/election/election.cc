@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <functional>
+#include <tuple>
 
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
@@ -95,7 +96,7 @@ VoteResponse Election::OnRequest(const std::string& from, const VoteRequest& req
     leaderless_ = std::min(leaderless_, now);
     next_ = now;
   }
-  VoteResponse response = Report(now);
+  VoteResponse response = Report(request, now);
   response.granted = granted;
   // Only the very next vote carries the handover. After that another leader may have granted names.
   if (granted) response.handover = std::exchange(handover_, {});
@@ -105,16 +106,19 @@ VoteResponse Election::OnRequest(const std::string& from, const VoteRequest& req
 
 VoteResponse Election::OnStranger(const VoteRequest& request, TimePoint now) const {
   const std::string& sender = request.process.member;
-  VoteResponse response = Report(now);
+  VoteResponse response = Report(request, now);
   response.stranger = true;
   response.unlisted =
       !members_.contains(sender) && Rank(sender, lists().members) == lists().members.size();
   return response;
 }
 
-VoteResponse Election::Report(TimePoint now) const {
+VoteResponse Election::Report(const VoteRequest& request, TimePoint now) const {
+  // Only a voter reads `able`, which takes a look at every member. Older releases do not name the sender.
+  const std::string& sender = request.process.member;
+  const bool to_voter = sender.empty() || Rank(sender, request.voters) < request.voters.size();
   return {.fresh = now < settled_,
-          .able = Able(now),
+          .able = to_voter && Able(now),
           .open = now < std::max(unsure_until_, replaced_until_),
           .epochs = epochs_,
           .member = options_.self,
@@ -305,22 +309,24 @@ void Election::OnRefusal(const std::string& from, std::string why, TimePoint ask
   }
 }
 
-void Election::OnResponse(const std::string& from, const VoteRequest& request,
+bool Election::OnResponse(const std::string& from, const VoteRequest& request,
                           VoteResponse response, TimePoint asked, TimePoint now) {
   if (IsForeign(response, now)) {
     // It counts as silent.
     if (const auto found = members_.find(from); found != members_.end()) {
       found->second = {.since = found->second.since, .vote = found->second.vote, .foreign = now};
     }
-    return NoteLeader(from, false, now);
+    NoteLeader(from, false, now);
+    return true;
   }
   epochs_ = std::max(epochs_, response.epochs);
   for (const RunningLease& lease : response.leases) {
     // Counted from `now`, a record would grow each time that members pass it back and forth.
     NoteLease(lease.lease_ms, asked + std::chrono::milliseconds(lease.left_ms), now);
   }
+  const bool repeats = Repeats(from, response, now);
   Member* const member = Responder(from, asked, now);
-  if (member == nullptr) return;
+  if (member == nullptr) return true;
   if (!response.unlisted) {
     NoteCluster(response.cluster, response.leads, response.voters, now);
     NoteProcess(from, response.process, now);
@@ -336,13 +342,37 @@ void Election::OnResponse(const std::string& from, const VoteRequest& request,
     Withdraw(now);
   }
   member->report = std::move(response);
-  if (member->report.granted && asked > withdrawn_) CountVote(*member, request, asked, now);
+  if (member->report.granted && asked > withdrawn_) {
+    CountVote(*member, request, asked, now);
+    if (!repeats) ConfirmIfUnanimous(now);
+  }
+  if (repeats && next_ > now && (now >= replaced_until_ || !term_.holders.has_value()))
+    return false;
   UpdateTerm(now);
   // This response may have been the last one that was missing. Earlier voters get a head start.
   if (!standing_ && Wants(now)) {
     const auto rank = static_cast<int64_t>(Rank(options_.self, lists().voters));
     next_ = std::min(next_, now + rank * round_ / 20);
   }
+  return true;
+}
+
+// Judging the election takes a look at every member, so doing it for each response would be quadratic. It
+// is left out if a member that is no voter says the same again.
+bool Election::Repeats(const std::string& from, const VoteResponse& response, TimePoint now) const {
+  const auto found = members_.find(from);
+  if (found == members_.end() || from == options_.self ||
+      Rank(from, lists().voters) < lists().voters.size())
+    return false;
+  const auto content = [](const VoteResponse& of) {
+    return std::tie(of.granted, of.fresh, of.able, of.open, of.incarnation, of.voters, of.members,
+                    of.vote, of.leads, of.leaving, of.stranger, of.cluster, of.unlisted,
+                    of.followed, of.replaced);
+  };
+  const Member& member = found->second;
+  return Reachable(member, now) && member.asked >= lists_changed_ && !response.leads &&
+         response.voters == lists().voters && content(member.report) == content(response) &&
+         (!response.granted || member.vote.asked >= fresh_seen_);
 }
 
 void Election::CountVote(Member& voter, const VoteRequest& request, TimePoint asked,
@@ -361,8 +391,11 @@ void Election::CountVote(Member& voter, const VoteRequest& request, TimePoint as
   vote.epochs = request.epochs;
   vote.open = request.open;
   if (voter.report.handover.incarnation != 0) vote.handover = std::move(voter.report.handover);
-  // A member that votes for us has dropped its own votes. If all have done so since a voter's
-  // restart, none relies on a vote that this voter gave before.
+}
+
+// A member that votes for us has dropped its own votes. If all have done so since a voter's
+// restart, none relies on a vote that this voter gave before.
+void Election::ConfirmIfUnanimous(TimePoint now) {
   const bool unanimous = std::all_of(members_.begin(), members_.end(), [&](const auto& entry) {
     const Member& member = entry.second;
     const bool never_stands = Live(member, now) && member.refusal.empty() &&
@@ -457,7 +490,8 @@ std::set<Election::Voters> Election::Lists(TimePoint now) const {
   for (const auto& [name, member] : members_) {
     if (name == options_.self || !Live(member, now)) continue;
     refused = refused || !member.refusal.empty();
-    if (!member.report.voters.empty()) all.insert(member.report.voters);
+    if (!member.report.voters.empty() && member.report.voters != lists().voters)
+      all.insert(member.report.voters);
   }
   if (refused) all.merge(Followed(now));
   return all;

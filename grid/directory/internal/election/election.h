@@ -104,7 +104,8 @@ class Election {
   // This process has got a session in the directory.
   void OnAdmitted() { admitted_ = true; }
   // The response to `request`, which was sent at `asked`. It may come late, or never.
-  void OnResponse(const std::string& from, const VoteRequest& request, VoteResponse response,
+  // Returns false if the response has changed neither the term nor the status.
+  bool OnResponse(const std::string& from, const VoteRequest& request, VoteResponse response,
                   TimePoint asked, TimePoint now);
   // The member is alive, but does not tell its list and its leader.
   void OnRefusal(const std::string& from, std::string why, TimePoint asked, TimePoint now);
@@ -160,7 +161,7 @@ class Election {
   };
   using Voters = std::vector<std::string>;
 
-  VoteResponse Report(TimePoint now) const;
+  VoteResponse Report(const VoteRequest& request, TimePoint now) const;
   std::string VoteHolder(TimePoint now) const { return now < vote_until_ ? vote_ : ""; }
   void CompareLists(const Voters& voters, uint64_t members, TimePoint now);
   void NoteLeader(const std::string& member, bool leads, TimePoint at);
@@ -177,6 +178,8 @@ class Election {
   // The record for a response to a request of `asked`; null if the response is outdated.
   Member* Responder(const std::string& name, TimePoint asked, TimePoint now);
   void CountVote(Member& voter, const VoteRequest& request, TimePoint asked, TimePoint now);
+  void ConfirmIfUnanimous(TimePoint now);
+  bool Repeats(const std::string& from, const VoteResponse& response, TimePoint now) const;
   void UpdateTerm(TimePoint now);
   void BeginTerm(TimePoint now);
   // Whether members that we don't list may hold names.

@@ -278,8 +278,9 @@ void ElectionRounds::Record(const Exchange& exchange, absl::StatusOr<VoteRespons
     std::lock_guard lock(mutex_);
     const TimePoint now = clock_->LeaseNow();
     if (response.ok()) {
-      election_.OnResponse(exchange.member, exchange.request, *std::move(response), exchange.asked,
-                           now);
+      if (!election_.OnResponse(exchange.member, exchange.request, *std::move(response),
+                                exchange.asked, now))
+        return;
     } else if (absl::IsFailedPrecondition(why) || absl::IsPermissionDenied(why)) {
       election_.OnRefusal(exchange.member, std::string(why.message()), exchange.asked, now);
     }

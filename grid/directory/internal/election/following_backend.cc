@@ -83,6 +83,7 @@ absl::Status FollowingBackend::OnFailure(absl::Status why, bool hangs) {
   AddHint(hint.value_or(""));
   if (!lost_.has_value()) {
     lost_ = clock_->Now();
+    probed_last_.clear();
     if (!timer_.has_value()) timer_.emplace(io_, *clock_, [this] { Search(); });
     timer_->Set(std::max(*lost_, next_search_));
   }
@@ -110,20 +111,34 @@ void FollowingBackend::Search() {
       return host != current_host_ && !hosts.contains(host) && !probing_.contains(host);
     });
   }
-  for (const std::string& host : hosts) Probe(host);
+  if (hosts.empty()) return;
+  if (probed_last_.empty()) {
+    probed_last_ = *hosts.rbegin();
+    for (const std::string& host : hosts) Probe(host, /*follows_hint=*/true);
+    return;
+  }
+  // Every member searches at the same time, and any voter can name the leader. So they take turns.
+  std::erase_if(hosts, [this](const std::string& host) { return probing_.contains(host); });
+  if (hosts.empty()) return;
+  const auto next = hosts.upper_bound(probed_last_);
+  probed_last_ = next != hosts.end() ? *next : *hosts.begin();
+  Probe(probed_last_, /*follows_hint=*/true);
 }
 
 // Only the leader responds to a lookup, also to one of no names. Other hosts name the leader.
-void FollowingBackend::Probe(const std::string& host) {
+void FollowingBackend::Probe(const std::string& host, bool follows_hint) {
   if (!probing_.insert(host).second) return;
   BackendOf(host).Resolve(
-      Selector(), kProbeTimeout, [this, host](const absl::StatusOr<std::vector<Entry>>& found) {
+      Selector(), kProbeTimeout,
+      [this, host, follows_hint](const absl::StatusOr<std::vector<Entry>>& found) {
         probing_.erase(host);
         if (!lost_.has_value()) return;
         // Only a table has this limit.
         const bool full = absl::StrContains(found.status().message(), "max_watches");
         if (found.ok() || full) return MoveTo(host);
-        AddHint(LeaderHint(found.status()).value_or(""));
+        const std::string hint = LeaderHint(found.status()).value_or("");
+        AddHint(hint);
+        if (follows_hint && !hint.empty()) Probe(hint, /*follows_hint=*/false);
       });
 }
 

@@ -69,7 +69,7 @@ class FollowingBackend final : public DirectoryBackend {
   absl::Status OnFailure(absl::Status why, bool hangs);
   void AddHint(const std::string& host);
   void Search();
-  void Probe(const std::string& host);
+  void Probe(const std::string& host, bool follows_hint);
   void MoveTo(const std::string& host);
 
   boost::asio::io_context& io_;
@@ -89,6 +89,7 @@ class FollowingBackend final : public DirectoryBackend {
   std::optional<TimePoint> lost_;  // since when; nullopt while there is a leader
   std::deque<std::string> hints_;  // leaders that hosts have named, the newest last
   std::set<std::string> probing_;
+  std::string probed_last_;                   // empty at the start of a search
   TimePoint next_search_ = TimePoint::min();  // at the earliest
   std::optional<LoopTimer> timer_;
 

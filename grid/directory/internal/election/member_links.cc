@@ -1,5 +1,7 @@
 #include "grid/directory/internal/election/member_links.h"
 
+#include "grid/runtime/peer.h"
+
 namespace grid::internal {
 
 absl::StatusOr<Connection> MemberLinks::To(const std::string& member, TimePoint now) {
@@ -12,7 +14,8 @@ absl::StatusOr<Connection> MemberLinks::To(const std::string& member, TimePoint 
   }
   Missing& missing = missing_.try_emplace(member, Missing{.since = now}).first->second;
   missing.used = true;
-  if (missing.guest == nullptr && peers_.has_value() && now - missing.since >= guest_after_) {
+  if (missing.guest == nullptr && peers_.has_value() && now - missing.since >= guest_after_ &&
+      !connection.peer()->awaits_node()) {
     missing.guest = peers_->DialAsGuest(member);
   }
   if (missing.guest != nullptr) {

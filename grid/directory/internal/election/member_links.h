@@ -1,5 +1,6 @@
 // MemberLinks: a connection to each member that is being asked something. If a member has not been
-// connected for a while, it is also dialled as a client, because it may not know this node yet.
+// connected for a while, it is also dialled as a client, because it may not know this node yet. That is
+// left out while the member's own dialer reaches no node.
 //
 // Belongs to one thread.
 #ifndef GRID_GRID_DIRECTORY_INTERNAL_ELECTION_MEMBER_LINKS_H_
