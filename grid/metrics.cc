@@ -60,7 +60,7 @@ constexpr MetricFamily kSincePong{"since_last_pong_seconds", kGauge,
 constexpr MetricFamily kDrops{
     "drops", kCounter, "Dropped, refused or ignored messages and closed connections, by reason"};
 constexpr MetricFamily kRefused{"refused", kCounter, "Incoming connections refused"};
-constexpr MetricFamily kIoThreadCpu{"io_thread_cpu_seconds", kCounter,
+constexpr MetricFamily kIoThreadCpu{"io_thread_cpu_microseconds", kCounter,
                                     "CPU time of each I/O thread"};
 constexpr MetricFamily kCertificateDays{
     "certificate_days", kGauge, "Days until this node's certificate expires; missing without one"};
@@ -213,7 +213,7 @@ void ExportMetrics(const ManagerStats& stats, MetricsSink& sink) {
     sink.Begin(family);
     for (const auto& [host, peer] : stats.peers) {
       // Each HTTP connection would be a new series. It counts among the former clients when it ends.
-      if (internal::WithoutConnectionNumber(host) == host) sample(MetricLabel{"peer", host}, peer);
+      if (WithoutConnectionNumber(host) == host) sample(MetricLabel{"peer", host}, peer);
     }
   };
   for (const auto& [family, value] : kConnection) {
@@ -245,7 +245,8 @@ void ExportMetrics(const ManagerStats& stats, MetricsSink& sink) {
   ExportCounts(kRefused, "reason", stats.refused, sink);
   sink.Begin(kIoThreadCpu);
   for (size_t i = 0; i < stats.io_threads.size(); ++i) {
-    sink.Sample(kIoThreadCpu, {{"thread", std::to_string(i)}}, stats.io_threads[i].cpu_seconds);
+    sink.Sample(kIoThreadCpu, {{"thread", std::to_string(i)}},
+                static_cast<uint64_t>(stats.io_threads[i].cpu_seconds * 1e6));
   }
   sink.Begin(kCertificateDays);
   if (stats.certificate_days.has_value()) {

@@ -27,7 +27,8 @@ endforeach()
 grid_program(simulation SOURCES scenario/simulation_test.cc scenario/moving_addresses_test.cc
   scenario/delivery_rules_test.cc scenario/orderly_stops_test.cc LINK grid_testing GTest::gmock_main)
 grid_program(gossip_simulation SOURCES unit/membership/gossip_simulation_test.cc LINK grid_testing GTest::gmock_main)
-set_target_properties(simulation gossip_simulation PROPERTIES EXCLUDE_FROM_ALL ON)
+grid_program(mesh_simulation SOURCES scenario/large_mesh_test.cc LINK grid_testing GTest::gmock_main)
+set_target_properties(simulation gossip_simulation mesh_simulation PROPERTIES EXCLUDE_FROM_ALL ON)
 
 grid_glob(live_sources live/*_test.cc)
 grid_gtest(live_tests SHARDS 8 TIMEOUT 1200 SOURCES ${live_sources} LABELS live EXCEPT FaultTest.*)
@@ -63,7 +64,10 @@ if(TARGET grid::protoc-gen-grid)
   target_link_libraries(interface_tests PRIVATE interface_messages)
 endif()
 
-foreach(target unit_tests live_tests)
+grid_gtest(value_tests SHARDS 1 TIMEOUT 600 SOURCES live/values.cc LABELS live)
+add_dependencies(value_tests gridctl)
+
+foreach(target unit_tests live_tests value_tests)
   target_link_libraries(${target} PRIVATE test_paths)
 endforeach()
 if(TARGET interface_messages)

@@ -45,7 +45,7 @@ absl::StatusOr<Converters> Gateway::FindOrMake(Key key, absl::FunctionRef<Signat
 asio::awaitable<absl::Status> HttpCall::Compute(size_t bytes,
                                                 absl::FunctionRef<void()> work) const {
   if (bytes <= kMostBytesOnIoThread) co_return ResultOfWork<absl::Status>(work);
-  const size_t memory = kMemoryPerByte * bytes;
+  const size_t memory = bytes == SIZE_MAX ? 0 : kMemoryPerByte * bytes;
   auto reserving = Initiate<const asio::use_awaitable_t<>, absl::Status>(
       asio::use_awaitable, &ConversionQueue::Reserve, &gateway.conversions(), memory);
   (co_await std::move(reserving)).IgnoreError();

@@ -77,7 +77,7 @@ struct HttpCall {
   absl::Status CheckRules(const CallRoute& route) const;
   // The error for a request that can't be converted.
   absl::Status RefuseBody(const absl::Status& why) const;
-  // Runs `work`, which handles that many bytes.
+  // Runs `work`, which handles that many bytes. SIZE_MAX stands for long work that converts no message.
   asio::awaitable<absl::Status> Compute(size_t bytes, absl::FunctionRef<void()> work) const;
 
   ManagerCore& core;

@@ -77,5 +77,13 @@ TEST(ProtobufJson, DescribesARecursiveMessageOnce) {
   EXPECT_EQ(fields.at("labels").at("additionalProperties").at("type"), "string");
 }
 
+TEST(ProtobufJson, AnAnyHoldsAMessageOfAFileThatIsNotImported) {
+  const std::string text =
+      R"({"extra":{"@type":"type.googleapis.com/google.protobuf.FileDescriptorProto","name":"a"}})";
+  EXPECT_EQ(RecordConverter().ToJson(RecordConverter().FromJson(text).value()).value(), text);
+  EXPECT_FALSE(
+      RecordConverter().FromJson(R"({"extra":{"@type":"type.googleapis.com/no.Such"}})").ok());
+}
+
 }  // namespace
 }  // namespace grid::internal

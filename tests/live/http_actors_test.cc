@@ -286,4 +286,24 @@ TEST_F(HttpActorsTest, DeniedClientsDoNotDisturbTheMembersOwnMessages) {
   denied.join();
 }
 
+TEST_F(HttpActorsTest, ACallWaitsForTheSchemaWhileTheOnlyHostRestarts) {
+  Start();
+  const std::vector<std::string> members = {nodes_.front().name(), nodes_.back().name()};
+  nodes_.pop_back();
+  const std::string path = "/actor/bank/account/2/deposit", body = R"({"cents": "5"})";
+  const std::string token = "Authorization: Bearer members\r\n";
+  HttpCaller patient(gateway_);
+  patient.Send(HttpPost(path, body, token));
+  const HttpReply hasty = HttpCaller(gateway_).Post(path, body, token + "Grid-Timeout: 300ms\r\n");
+  EXPECT_EQ(hasty.status, 503);
+  EXPECT_EQ(hasty.Error("delivery"), "rejected");
+
+  Node& next = nodes_.emplace_back(NodeOptions{.local = members.back(),
+                                               .members = members,
+                                               .manager = {.token = "members", .log = NullLog()}});
+  next.Host("bank/account", [this] { return std::make_unique<Account>(*this); }, {kDeposit});
+  ASSERT_TRUE(EnableHttpCalls(next).ok() && next.Start().ok());
+  EXPECT_EQ(patient.Receive().body, "\"5\"\n");
+}
+
 }  // namespace grid::http_actors_test

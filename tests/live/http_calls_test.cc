@@ -6,12 +6,15 @@
 #include <algorithm>
 #include <array>
 #include <atomic>
+#include <boost/asio/bind_executor.hpp>
 #include <future>
 #include <random>
 
 #include "grid/authenticator.h"
 #include "grid/authorization.h"
+#include "grid/http/conversion_queue.h"
 #include "grid/manager.h"
+#include "grid/testing/capture_log.h"
 #include "handlers/single_handler.h"
 #include "handlers/stream_handler.h"
 #include "tests/live/http_caller.h"
@@ -524,6 +527,115 @@ TEST_F(HttpCallsTest, AValidatorAcceptsTheOpenApiDocument) {
   }
   EXPECT_EQ(ids.size(), 16u);
   EXPECT_THAT(Post("/call/twice", "").Error("message"), HasSubstr("several handlers"));
+}
+
+// nginx with nothing but proxy_pass. It speaks HTTP/1.0 to the node, and buffers responses.
+class BehindNginxTest : public HttpCallsTest {
+ protected:
+  void SetUp() override {
+    Start();
+    constexpr StreamHandler<NoPayload, NoPayload, int> kQuiet{HandlerId{8}, "quiet"};
+    ASSERT_TRUE(kQuiet
+                    .Register(*manager_,
+                              [this](auto& stream, RequestContext& context) {
+                                stream.WriteBlocking(1).IgnoreError();
+                                return Hold(context);
+                              })
+                    .ok());
+    std::string paths;
+    for (const char* kind : {"client_body", "proxy", "fastcgi", "uwsgi", "scgi"})
+      absl::StrAppend(&paths, kind, "_temp_path ", folder_.File(kind), ";");
+    WriteFile(folder_.File("nginx.conf"),
+              absl::StrCat("daemon off; master_process off; pid ", folder_.File("pid"),
+                           "; events {} http { access_log off; ", paths,
+                           "server { listen 127.0.0.1:", proxy_,
+                           "; location / { proxy_pass http://127.0.0.1:", port_, "; } } }"));
+    nginx_.emplace(live::Arguments{"/usr/sbin/nginx", "-e", folder_.File("log"), "-c",
+                                   folder_.File("nginx.conf")});
+    ASSERT_TRUE(nginx_->running()) << "tools/setup --tests installs nginx";
+    ASSERT_TRUE(WaitUntil([&] { return !live::ReadWholeFile(folder_.File("pid")).empty(); }));
+  }
+
+  const uint16_t proxy_ = FreePort();
+  TempDir folder_;
+  std::optional<live::Process> nginx_;
+};
+
+TEST_F(BehindNginxTest, CallsAndWholeStreamsAreComplete) {
+  HttpCaller caller(proxy_);
+  EXPECT_THAT(caller.Post("/call/echo", R"({"item": "pear"})").body, HasSubstr("pear"));
+  EXPECT_EQ(caller.Post("/call/fail", "5").status, 404);
+  EXPECT_EQ(caller.Post("/call/prefix", "\"a\"\n\"b\"\n").body, "\"ab\"\n");
+  const HttpReply reply = caller.Post("/call/count", "5000");
+  EXPECT_TRUE(reply.complete);
+  EXPECT_EQ(std::count(reply.body.begin(), reply.body.end(), '\n'), 5000);
+}
+
+TEST_F(BehindNginxTest, AFailedStreamHasItsErrorAndIsIncomplete) {
+  const HttpReply reply = HttpCaller(proxy_).Post("/call/count", "-3");
+  EXPECT_EQ(reply.Error("code"), "DATA_LOSS");
+  EXPECT_FALSE(reply.complete);
+}
+
+TEST_F(BehindNginxTest, AWatchArrivesAtOnce_AndIsIncompleteWhenTheNodeStops) {
+  HttpCaller caller(proxy_);
+  caller.Send(HttpPost("/call/quiet", ""));
+  EXPECT_THAT(caller.ReadUntil("\r\n1\n"), HasSubstr("200 OK"));
+  manager_.reset();
+  EXPECT_THAT(caller.ReadAll(), ::testing::Not(::testing::EndsWith("\r\n0\r\n\r\n")));
+}
+
+TEST_F(HttpCallsTest, TheKernelProbesAQuietConnection) {
+  Start();
+  HttpCaller caller(port_);
+  caller.Send(HttpPost("/call/watch", ""));
+  ASSERT_TRUE(WaitUntil([&] { return held_ == 1; }));
+  EXPECT_THAT(RunProgram({"ss", "-tno", "sport", absl::StrCat(":", port_)}).out,
+              HasSubstr("keepalive"));
+}
+
+TEST_F(HttpCallsTest, AResponseAnnouncesADrainThatBeganDuringItsCall) {
+  Start();
+  HttpCaller caller(port_);
+  caller.Send(HttpPost("/call/hold", ""));
+  ASSERT_TRUE(WaitUntil([&] { return held_ == 1; }));
+  manager_->Drain(kLimit, [] {});
+  released_ = true;
+  EXPECT_EQ(caller.Receive().Field("Connection"), "close");
+}
+
+TEST_F(HttpCallsTest, DeniedCallsAreNotConverted_AndShareOneAuditLine) {
+  const auto log = std::make_shared<testing::CaptureLog>(RealClock());
+  options_.audit_log = log;
+  options_.server_interceptors = {MakeAuthorizer({{.caller = "member"}}).value()};
+  Start();
+  for (int i = 0; i < 20; ++i) EXPECT_EQ(Post("/call/echo", "{}").status, 403);
+  EXPECT_EQ(Refused("http-denied"), 20u);
+  EXPECT_EQ(log->Count("refused"), 1u) << log->Text();
+}
+
+TEST(HttpCallsWithoutAPort, AreWarnedOf) {
+  const auto log = std::make_shared<testing::CaptureLog>(RealClock());
+  Manager manager({.local = absl::StrCat("http://127.0.0.1:", FreePort()), .log = log});
+  ASSERT_TRUE(EnableHttpCalls(manager).ok() && manager.Start().ok());
+  EXPECT_TRUE(WaitUntil([&] { return log->Count("no port for them", LogLevel::kWarning) == 1; }));
+}
+
+TEST(ConversionQueue, StartsConversionsInOrderAsTheBudgetHasRoom) {
+  asio::io_context io;
+  const std::atomic<size_t> buffered{20};
+  internal::ConversionQueue queue(100, buffered);
+  std::vector<size_t> started;
+  for (const size_t memory : {500, 30, 10, 1}) {
+    queue.Reserve(memory,
+                  Completion<absl::Status>(asio::bind_executor(
+                      io, [&started, memory](const absl::Status&) { started.push_back(memory); })));
+  }
+  io.poll();
+  EXPECT_THAT(started, ::testing::ElementsAre(500));
+  queue.Release(500);
+  io.poll();
+  EXPECT_THAT(started, ::testing::ElementsAre(500, 30, 10));
 }
 
 }  // namespace grid::http_calls_test

@@ -5,6 +5,7 @@
 #include <boost/asio/bind_cancellation_slot.hpp>
 #include <boost/asio/cancellation_signal.hpp>
 #include <boost/asio/co_spawn.hpp>
+#include <boost/asio/ip/address.hpp>
 #include <boost/asio/use_future.hpp>
 #include <chrono>
 #include <future>
@@ -20,6 +21,19 @@
 #include "handlers/stream_handler.h"
 #include "tests/live/test_certificates.h"
 #include "tests/live/tools_fixture.h"
+
+// [sent-as]
+template <>
+struct grid::SentAs<boost::asio::ip::address> {
+  using Type = std::string;
+  static Type To(const boost::asio::ip::address& address) { return address.to_string(); }
+  static absl::Status From(const Type& text, boost::asio::ip::address& address) {
+    boost::system::error_code error;
+    address = boost::asio::ip::make_address(text, error);
+    return error ? absl::InvalidArgumentError("not an IP address") : absl::OkStatus();
+  }
+};
+// [sent-as]
 
 namespace grid::manual_calls {
 namespace {
@@ -265,6 +279,18 @@ TEST(ManualSecurity, ServerDemandsClientCertificates) {
   ASSERT_TRUE(stranger.Start().ok());
   EXPECT_TRUE(live::WaitUntil([&] { return server.Stats().refused.contains("tls"); }));
   EXPECT_FALSE(kGreet.CallBlocking(stranger.Connection(url), "hello").ok());
+}
+
+TEST(ManualSerializationTest, AForeignTypeIsSentAsText) {
+  Buffer bytes, text, wrong;
+  ASSERT_TRUE(Codec<asio::ip::address>::Encode(asio::ip::make_address("::1"), bytes).ok());
+  ASSERT_TRUE(Codec<std::string>::Encode("::1", text).ok());
+  ASSERT_TRUE(Codec<std::string>::Encode("::x", wrong).ok());
+  EXPECT_EQ(AsText(bytes.view()), AsText(text.view()));
+  asio::ip::address address;
+  EXPECT_TRUE(MessagePackCodec<asio::ip::address>::Decode(bytes.view(), address, {}).ok());
+  EXPECT_EQ(address.to_string(), "::1");
+  EXPECT_FALSE(MessagePackCodec<asio::ip::address>::Decode(wrong.view(), address, {}).ok());
 }
 
 }  // namespace

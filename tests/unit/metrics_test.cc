@@ -139,5 +139,15 @@ TEST(ExportMetricsTest, ListsEveryNumber) {
   EXPECT_EQ(ManagerMetrics().size(), 17u);
 }
 
+TEST(MetricsTest, EachIoThreadHasASeries) {
+  ManagerStats stats;
+  stats.io_threads.resize(2);
+  stats.io_threads[1].cpu_seconds = 1.5;
+  Collector collector;
+  ExportMetrics(stats, collector);
+  EXPECT_EQ(collector.values.at("io_thread_cpu_microseconds thread=0"), 0);
+  EXPECT_EQ(collector.values.at("io_thread_cpu_microseconds thread=1"), 1'500'000);
+}
+
 }  // namespace
 }  // namespace grid

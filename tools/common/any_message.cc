@@ -15,7 +15,6 @@ namespace {
 
 namespace json = boost::json;
 using internal::ValueType;
-using Kind = ValueType::Kind;
 
 // MessagePack's timestamps, and those of MinIO, in the form of RFC 3339. Nothing for other extensions.
 std::optional<std::string> TimeIn(const msgpack::object_ext& extension) {
@@ -47,7 +46,7 @@ std::optional<std::string> TimeIn(const msgpack::object_ext& extension) {
 
 // The type of a value within a schema.
 struct TypeAt {
-  Kind kind() const { return type != nullptr ? type->kind : Kind::kAny; }
+  ValueType::Kind kind() const { return type != nullptr ? type->kind : ValueType::Kind::kAny; }
   TypeAt Part(size_t index) const {
     return {all,
             type != nullptr && index < type->parts.size() ? &all[type->parts[index]] : nullptr};
@@ -57,16 +56,17 @@ struct TypeAt {
   const ValueType* type;
 };
 
-json::value FromText(std::string_view text, Kind kind) {
-  if (kind == Kind::kAny || internal::IsUtf8(text)) return json::string(admin::AsUtf8(text));
+json::value FromText(std::string_view text, ValueType::Kind kind) {
+  if (kind == ValueType::Kind::kAny || internal::IsUtf8(text))
+    return json::string(admin::AsUtf8(text));
   return json::object{{"base64", absl::Base64Escape({text.data(), text.size()})}};
 }
 
 // grid::Json, and MinIO, send a document as bytes.
-json::value FromBytes(std::string_view bytes, Kind kind) {
+json::value FromBytes(std::string_view bytes, ValueType::Kind kind) {
   if (!bytes.starts_with('{') && !bytes.starts_with('[')) return FromText(bytes, kind);
   internal::JsonDocument document = internal::ReadJson(bytes);
-  const bool converts_back = kind == Kind::kAny || kind == Kind::kJson ||
+  const bool converts_back = kind == ValueType::Kind::kAny || kind == ValueType::Kind::kJson ||
                              (json::serialize(ToJson(AnyMessage{document.value})) == bytes &&
                               !bytes.starts_with("{\"base64\":"));
   return !document.error && converts_back ? std::move(document.value) : FromText(bytes, kind);
@@ -75,10 +75,11 @@ json::value FromBytes(std::string_view bytes, Kind kind) {
 json::value FromObject(const msgpack::object& object, TypeAt at);
 
 json::value FromMap(const msgpack::object_map& map, TypeAt at) {
-  const bool is_struct = at.kind() == Kind::kStruct;
+  const bool is_struct = at.kind() == ValueType::Kind::kStruct;
   const TypeAt of_key = at.Part(is_struct ? SIZE_MAX : 0);
-  const bool text_keys = of_key.kind() == Kind::kString || of_key.kind() == Kind::kBytes;
-  bool as_pairs = of_key.kind() == Kind::kOptional;
+  const bool text_keys =
+      of_key.kind() == ValueType::Kind::kString || of_key.kind() == ValueType::Kind::kBytes;
+  bool as_pairs = of_key.kind() == ValueType::Kind::kOptional;
   json::array pairs;
   json::object entries;
   std::vector<json::string> names;
@@ -91,8 +92,8 @@ json::value FromMap(const msgpack::object_map& map, TypeAt at) {
       part = static_cast<size_t>(absl::c_find(at.type->fields, std::string_view(name)) -
                                  at.type->fields.begin());
     const bool repeated = !entries.emplace(name, nullptr).second;
-    as_pairs =
-        as_pairs || (text_keys && !key.is_string()) || (repeated && at.kind() == Kind::kMultimap);
+    as_pairs = as_pairs || (text_keys && !key.is_string()) ||
+               (repeated && at.kind() == ValueType::Kind::kMultimap);
     json::array& pair = pairs.emplace_back(json::array()).get_array();
     pair.push_back(std::move(key));
     pair.push_back(FromObject(entry.val, at.Part(part)));
@@ -104,7 +105,8 @@ json::value FromMap(const msgpack::object_map& map, TypeAt at) {
 
 json::value FromObject(const msgpack::object& object, TypeAt at) {
   // A schema may have cycles.
-  for (size_t i = 0; i < at.all.size() && at.kind() == Kind::kOptional; ++i) at = at.Part(0);
+  for (size_t i = 0; i < at.all.size() && at.kind() == ValueType::Kind::kOptional; ++i)
+    at = at.Part(0);
   switch (object.type) {
     case msgpack::type::NIL:
       return nullptr;
@@ -131,8 +133,9 @@ json::value FromObject(const msgpack::object& object, TypeAt at) {
     case msgpack::type::ARRAY: {
       json::array out;
       for (uint32_t i = 0; i < object.via.array.size; ++i) {
-        size_t part = at.kind() == Kind::kTuple ? i : 0;
-        if (at.kind() == Kind::kVariant && i == 1 && out[0].is_uint64()) part = out[0].get_uint64();
+        size_t part = at.kind() == ValueType::Kind::kTuple ? i : 0;
+        if (at.kind() == ValueType::Kind::kVariant && i == 1 && out[0].is_uint64())
+          part = out[0].get_uint64();
         out.push_back(FromObject(object.via.array.ptr[i], at.Part(part)));
       }
       return out;

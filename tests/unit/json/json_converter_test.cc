@@ -301,4 +301,25 @@ TEST(JsonSchemas, DefinesEachTypeOnce_AndTellsTypesOfOneNameApart) {
   EXPECT_EQ(ComponentKey("ns::Page<int, 2>"), "ns.Page_int__2_");
 }
 
+struct Purge {
+  int32_t limit = 100;
+  bool dry_run = true;
+  std::optional<int> days = 7;
+  MSGPACK_DEFINE_MAP(limit, dry_run, days);
+};
+struct PurgeByPosition : Purge {
+  MSGPACK_DEFINE(dry_run, days, limit);
+};
+
+TEST(JsonNull, LeavesAFieldThatIsNotOptionalAtItsDefault) {
+  for (const Purge& read :
+       {Read<Purge>(R"({"limit": null, "dry_run": null, "days": null})"),
+        static_cast<const Purge&>(Read<PurgeByPosition>("[null, null, null]"))}) {
+    EXPECT_EQ(read.limit, 100);
+    EXPECT_TRUE(read.dry_run);
+    EXPECT_EQ(read.days, std::nullopt);
+  }
+  EXPECT_THAT(ErrorOf<Purge>(R"({"limt": null})"), HasSubstr("unknown"));
+}
+
 }  // namespace grid::internal::json_test

@@ -53,6 +53,8 @@ class Server {
     return outcome_;
   }
 
+  size_t threads() const { return threads_; }
+
  private:
   struct Running {
     Permit permit;
@@ -167,6 +169,20 @@ TEST_P(SchedulerLoad, LatencyReturnsAfterABurst) {
   const Outcome after = server.Offer(0.5, 1s);
   EXPECT_EQ(after.failed, 0);
   EXPECT_LE(after.slowest, 2 * usual);
+}
+
+TEST(PoolGrowth, ShortCallsThatSleepGetTheThreadsThatTheyNeed) {
+  for (const Duration work : {1ms, 5ms, 9ms}) {
+    Server server({.name = "", .work = work, .slots = 100, .timeout = 60s});
+    server.Offer(0.9, 2s);
+    EXPECT_LE(server.Offer(0.9, 1s).slowest, 2 * work) << work / 1ms << " ms";
+  }
+}
+
+TEST(PoolGrowth, CallsThatCompeteForOneLockGetNoFurtherThreads) {
+  Server server({.name = "", .work = 1ms, .slots = 1, .timeout = 60s});
+  EXPECT_GE(server.Offer(2, 3s).goodput, 0.99);
+  EXPECT_EQ(server.threads(), kDefaults.threads);
 }
 
 TEST(RouteLoadTest, LongPollsThatEndAtTheirDeadline_AreNeverLimited) {

@@ -367,5 +367,32 @@ TEST_F(SchedulerTest, AFullHandlerQueue_RejectsThePeerWithTheBacklog) {
   EXPECT_THAT(Rejected(), ElementsAre("greedy:handler-queue-limit"));
 }
 
+TEST_F(SchedulerTest, ShortCallsThatComputeGetAThreadForEachCore) {
+  Restart({.max_threads = 512, .cores = 32});
+  Submit(100, read_);
+  for (int i = 0; i < 8; ++i) Start();
+  scheduler_->ObserveCpu(read_, 8, 8, now_);
+  EXPECT_EQ(scheduler_->WantedThreads(0, now_), 32u);
+}
+
+TEST_F(SchedulerTest, CallsToAHungRouteKeepTheirOrder_AndCanBeWithdrawn) {
+  const HandlerEntry& disk = handlers_.Add({.max_concurrent = 1});
+  Submit(disk);
+  Start();
+  Submit(disk, {"a", 2});
+  WorkerTask& withdrawn = Submit(disk, {"x", 3});
+  Submit(disk, {"b", 4});
+  now_ += 1s;
+  EXPECT_EQ(Start(), "-");
+  Submit(disk, {"c", 2});
+  Submit(stat_, {"h", 4});
+  EXPECT_EQ(Start(), "h");
+  running_.pop_back();
+  scheduler_->Forget(3);
+  EXPECT_NE(scheduler_->Withdraw(withdrawn, now_), nullptr);
+  FinishOldest();
+  EXPECT_EQ(RunInTurn(4), "abc-");
+}
+
 }  // namespace
 }  // namespace grid::scheduler_test

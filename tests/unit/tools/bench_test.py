@@ -128,11 +128,11 @@ class BenchTest(unittest.TestCase):
         (self.folder / "bin" / "old_default").rename(programs / "bench_default")
 
     def test_ratio_is_the_median_of_the_rounds_ratios(self):
-        self.program("bench_default", {"rps": 100}, {"rps": 220}, {"rps": 900})
+        self.program("bench_default", {"rps": 70}, {"rps": 160}, {"rps": 900})
         self.released({"rps": 100}, {"rps": 200}, {"rps": 150})
         result = self.bench("--quick", "--only", "from 16 threads", "--repetitions", "3", status=1)
         self.assertEqual(self.cells(result.stdout, "rate vs release")[3:],
-                         ["1.10 (1.00–6.00)", ">= × 1.2", "FAIL"])
+                         ["0.800 (0.70–6.00)", ">= × 0.9", "FAIL"])
         self.assertEqual([line.split()[0] for line in self.lines("runs")][:6], ["bench_default", "old_default"] * 3)
         self.assertIn("1 targets are missed", result.stderr)
 
@@ -173,8 +173,8 @@ class BenchTest(unittest.TestCase):
     def test_target_of_latency_is_met_below_it(self):
         self.program("bench_default", {"p50_us": 50})
         self.released({"p50_us": 80})
-        out = self.bench("--quick", "--only", "512 B P=1,", "--repetitions", "1").stdout
-        self.assertEqual(self.cells(out, "p50 vs release")[3:], ["0.625", "<= × 0.7", "pass"])
+        out = self.bench("--quick", "--only", "512 B P=1, .* TLS", "--repetitions", "1").stdout
+        self.assertEqual(self.cells(out, "p50 vs release")[3:], ["0.625", "<= × 0.8", "pass"])
 
     def test_files(self):
         self.program("bench_tcp", {"rps": 5}, {"rps": 7})
