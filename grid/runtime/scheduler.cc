@@ -287,7 +287,11 @@ void Scheduler::Finish(const Permit& permit, TimePoint now, Duration cpu) {
   const Duration took = now - permit.started;
   route.times.Add(took, now);
   flow.times.Add(took, now);
-  if (permit.running == 1) route.time_alone = took;
+  // Other routes may share its disk or lock, so beside them only a shorter time counts.
+  if (permit.running == 1 && (route.time_alone.count() == 0 || took < route.time_alone ||
+                              busy_threads_ == route.running)) {
+    route.time_alone = took;
+  }
   // A stream may wait for its peer at any time, however short its last calls were.
   if (route.needs_thread && !route.entry->is_stream())
     route.length.Add(took / kSanitizerSlowdown, permit.runs_inline, now);

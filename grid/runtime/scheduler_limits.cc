@@ -81,6 +81,7 @@ size_t Scheduler::UsefulSleepers(Route& route, Duration long_call, TimePoint now
   route.measured_from += calls;
   const Duration period = std::max(now - std::exchange(route.measured_since, now), long_call);
   const Duration aim = std::max(long_call * 3 / 4, std::min(route.time_alone, long_call) * 3 / 2);
+  if (route.times.mean() >= aim) return 0;
   return static_cast<size_t>(aim * static_cast<Duration::rep>(calls) / period);
 }
 
