@@ -34,10 +34,10 @@ absl::StatusOr<Converters> ConvertersOf(absl::StatusOr<OfferedHandlers> offered)
 }
 
 // Asks the members that host the kind, so that a call has the same JSON at every member. Null if
-// there is none.
+// there is none. Sets `unavailable` if one of them could not be reached.
 asio::awaitable<absl::StatusOr<Converters>> AskForConverters(const HttpCall& call,
-                                                             const Name& actor,
-                                                             TimePoint deadline) {
+                                                             const Name& actor, TimePoint deadline,
+                                                             bool* unavailable) {
   const SignatureQuery query{.actor = actor.text(), .message = call.request.message_type};
   const RequestOptions options{.timeout = kSignatureTimeout, .deadline = deadline};
   const auto view = call.gateway.node()->members().View();
@@ -56,6 +56,7 @@ asio::awaitable<absl::StatusOr<Converters>> AskForConverters(const HttpCall& cal
       cache.Add(*host, actor, query.message, *converters);
       co_return converters;
     }
+    if (absl::IsUnavailable(converters.status())) *unavailable = true;
     failure = absl::UnavailableError(absl::StrCat("can't get the fields of the message from ",
                                                   host->name, ": ", converters.status().message()));
     if (call.connection.closed()) break;
@@ -73,12 +74,14 @@ asio::awaitable<absl::StatusOr<Converters>> AwaitConverters(const HttpCall& call
   const TimePoint hand_over = clock.Now() + CallPolicy().hand_over;
   const Selector selector = Selector::Of({actor});
   for (;;) {
-    absl::StatusOr<Converters> converters = co_await AskForConverters(call, actor, deadline);
+    bool expected = false;
+    absl::StatusOr<Converters> converters =
+        co_await AskForConverters(call, actor, deadline, &expected);
     if (converters.ok() && *converters != nullptr) co_return converters;
     const auto view = node.members().View();
     const auto is_absent = [](const Member& member) { return member.state != MemberState::kUp; };
     const auto hosts = [&](const Member& member) { return !HostedKind(member, actor).empty(); };
-    bool expected = absl::c_any_of(view->members, is_absent);
+    expected = expected || absl::c_any_of(view->members, is_absent);
     absl::Status failure = converters.status();
     if (failure.ok()) {
       const absl::StatusOr<Resolution> found =
