@@ -31,6 +31,12 @@ auto Define(DefinedAs<kHow>, Item&... items) {
   }
 }
 
+// Gives a bit field its declared type. For a packed field, GCC passes an aligned copy.
+template <typename T>
+const T& FieldValue(const T& field) {
+  return field;
+}
+
 }  // namespace grid::internal
 
 // clang-format off
@@ -73,9 +79,8 @@ auto Define(DefinedAs<kHow>, Item&... items) {
   }                                                                                              \
   void msgpack_fields(How) const { ::grid::internal::CheckFields(decltype(msgpack_listed())()); }
 
-// The cast gives a bit field its declared type.
 #define GRID_INTERNAL_VALUES(How, items) ::grid::internal::Define(How() GRID_INTERNAL_END(GRID_INTERNAL_VALUE_A items))
-#define GRID_INTERNAL_VALUE(item) static_cast<const ::std::remove_reference_t<decltype((item))>&>(item)
+#define GRID_INTERNAL_VALUE(item) ::grid::internal::FieldValue<::std::remove_reference_t<decltype((item))>>(item)
 
 // A reference can't refer to a packed field or a bit field, only to a copy of it. So a number is
 // assigned, and any other field is reached by its address. MSGPACK_VOID makes `item` depend on the
