@@ -9,6 +9,7 @@
 #include <string>
 #include <thread>
 
+#include <listing.pb.h>
 #include "absl/strings/numbers.h"
 #include "absl/strings/strip.h"
 #include "bench/common/listing.h"
@@ -16,7 +17,6 @@
 #include "bench/common/stop.h"
 #include "bench/peers/grpc_client.h"
 #include "grid/base/read_file.h"
-#include "listing.pb.h"
 
 namespace grid::bench {
 namespace {

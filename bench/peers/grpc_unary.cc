@@ -8,11 +8,11 @@
 #include <optional>
 #include <vector>
 
+#include <listing.pb.h>
 #include "bench/common/listing.h"
 #include "bench/common/load.h"
 #include "bench/peers/grpc_client.h"
 #include "bench/peers/grpc_pace.h"
-#include "listing.pb.h"
 
 namespace grid::bench {
 namespace {

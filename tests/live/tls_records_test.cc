@@ -90,7 +90,7 @@ class TlsRecordsTest : public ::testing::Test {
   int blocked_ = 0;
 };
 
-std::string Bytes(size_t size, uint64_t seed) {
+std::string RawBytes(size_t size, uint64_t seed) {
   testing::Random random(seed);
   std::string bytes(size, '\0');
   for (char& byte : bytes) byte = static_cast<char>(random.Below(256));
@@ -100,7 +100,7 @@ std::string Bytes(size_t size, uint64_t seed) {
 TEST_F(TlsRecordsTest, AllSizesArriveAsTheyWereSent) {
   for (const size_t size : {0, 1, 100, 16'369, 16'370, 16'371, 16'384, 32'768, 100'000, 600'000}) {
     for (const int from : {0, 1}) {
-      const std::string header = Bytes(14, 1), payload = Bytes(size, size);
+      const std::string header = RawBytes(14, 1), payload = RawBytes(size, size);
       ASSERT_TRUE(Pass(from, header, payload) == header + payload) << size;
       ASSERT_TRUE(size == 0 || Pass(from, "", payload) == payload) << size;
     }

@@ -152,16 +152,19 @@ TEST_F(LimitsTest, MaxOutputBytes_RejectsWhileThePeerDoesNotRead) {
 }
 
 TEST_F(LimitsTest, StalledWrite_DropsTheConnectionAfterItsBound) {
-  StartWith([](Limits&) {});
+  // The keep-alive would otherwise give up at the same time.
+  MakeAndStart(
+      {.names = testing::NamesForDialDirection(true),
+       .adjust = [](int, ManagerOptions& options) { options.timeouts.ping = seconds(60); }});
   cluster().Stall(0, 1);
   const std::string payload(1'000'000, 'x');  // more than the network takes
   ReplyProbe probe;
   const TimePoint start = cluster().Now();
   cluster().Peer(0, 1).Request(kEcho, AsBytes(payload), {}, probe.Handler());
-  ASSERT_TRUE(cluster().RunUntil([&] { return probe.done(); }, seconds(10)));
+  ASSERT_TRUE(cluster().RunUntil([&] { return probe.done(); }, seconds(30)));
   EXPECT_TRUE(IsDisconnected(probe.value().status())) << probe.value().status();
-  EXPECT_GE(cluster().Now() - start, seconds(3));
-  EXPECT_LE(cluster().Now() - start, milliseconds(7'001));
+  EXPECT_GE(cluster().Now() - start, milliseconds(19'500));
+  EXPECT_LE(cluster().Now() - start, seconds(24));
   EXPECT_EQ(Drops(0, 1, "close-write-stall"), 1u);
   ASSERT_TRUE(cluster().RunUntilConnected(0, 1));
   EXPECT_EQ(Text(cluster().Call(0, 1, kEcho, AsBytes("x"))), "x");

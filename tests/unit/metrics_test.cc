@@ -135,11 +135,12 @@ TEST(ExportMetricsTest, ListsEveryNumber) {
   static_assert(sizeof(ManagerStats) ==
                 2 * sizeof(ConnectionStats) + 2 * sizeof(std::map<int, int>) +
                     17 * sizeof(uint64_t) + sizeof(std::vector<std::string>) +
-                    2 * sizeof(std::optional<double>) + 2 * sizeof(std::vector<HandlerStats>));
+                    2 * sizeof(std::optional<double>) + 2 * sizeof(std::vector<HandlerStats>) +
+                    sizeof(ManagerStats::io_threads));
   EXPECT_EQ(ManagerMetrics().size(), 17u);
 }
 
-TEST(MetricsTest, EachIoThreadHasASeries) {
+TEST(ExportMetricsTest, EachIoThreadHasASeries) {
   ManagerStats stats;
   stats.io_threads.resize(2);
   stats.io_threads[1].cpu_seconds = 1.5;

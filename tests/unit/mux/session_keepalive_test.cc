@@ -96,13 +96,16 @@ TEST_F(SessionKeepAlive, NoPongAtAll_EndsTheConnectionAfterTwoIntervals) {
   EXPECT_EQ(host().ends.size(), 1u);
 }
 
-TEST_F(SessionKeepAlive, OtherMessages_AreNoPong) {
+TEST_F(SessionKeepAlive, AnyMessageIsASignOfLife) {
   const TimePoint start = now_;
   while (host().ends.empty() && now_ < start + 1min) {
     Advance(1s);
     Receive({.op = Op::kPing});
   }
-  EXPECT_EQ(now_ - start, 20s);
+  Advance(20s - 1ms);
+  EXPECT_TRUE(host().ends.empty());
+  Advance(1ms);
+  EXPECT_EQ(host().ends.size(), 1u);
 }
 
 TEST_F(SessionKeepAlive, Pong_GivesTheRoundTrip) {

@@ -113,7 +113,8 @@ TEST(AnyMessageTest, TimesAreReadable_AndDocumentsInBytesAreNested) {
             "2023-11-14T22:13:20.000000007Z");
   EXPECT_EQ(time_in("\xd6\xff\x65\x53\xf1\0"sv), "2023-11-14T22:13:20.000000000Z");
   EXPECT_EQ(time_in("\xd7\xff\0\0\0\x1c\x65\x53\xf1\0"sv), "2023-11-14T22:13:20.000000007Z");
-  EXPECT_EQ(time_in("\xc7\x0c\x05\x7f\xff\xff\xff\xff\xff\xff\xff\0\0\0\0"sv), nullptr);
+  EXPECT_EQ(time_in("\xc7\x0c\x05\x7f\xff\xff\xff\xff\xff\xff\xff\0\0\0\0"sv),
+            "292277026596-12-04T15:30:07.000000000Z");
   EXPECT_EQ(ShowsRaw("\xc4\x07{\"a\":1}"), R"({"a":1})");
   EXPECT_EQ(ShowsRaw("\xa7{\"a\":1}"), R"("{\"a\":1}")") << "a string stays one";
   EXPECT_EQ(ShowsRaw("\xc4\x02{x"), R"("{x")");

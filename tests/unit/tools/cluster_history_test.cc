@@ -30,7 +30,7 @@ TEST(ClusterHistoryTest, TellsWhatWasDoneInEachPeriod_WithoutUpkeep) {
   history.Add({.members = {Member("a", 150)}}, start + seconds(2));
   EXPECT_TRUE(history.Json().at("members").as_object().empty());
   history.Add({.members = {Member("a", 300), Member("b", 5'000)}}, start + seconds(10));
-  history.Add({.members = {Member("a", 300), Member("b", 5'200)}}, start + seconds(30));
+  history.Add({.members = {Member("a", 300), Member("b", 5'150)}}, start + seconds(25));
   EXPECT_EQ(CallsOf(history, "a"), "[2E1,0E0]");
   // Of its first report nobody knows when that was done.
   EXPECT_EQ(CallsOf(history, "b"), "[null,1E1]");
@@ -38,6 +38,14 @@ TEST(ClusterHistoryTest, TellsWhatWasDoneInEachPeriod_WithoutUpkeep) {
   EXPECT_EQ(a.at("errors").at(0), 2.0);
   EXPECT_GT(a.at("median_us").at(0).as_double(), 4.0);
   EXPECT_GT(a.at("p99_us").at(0).as_double(), a.at("median_us").at(0).as_double());
+}
+
+TEST(ClusterHistoryTest, LeavesAGapForPeriodsWithoutReports) {
+  ClusterHistory history;
+  for (const uint64_t second : {0u, 10u, 30u, 40u}) {
+    history.Add({.members = {Member("a", 20 * second)}}, TimePoint(seconds(second)));
+  }
+  EXPECT_EQ(CallsOf(history, "a"), "[2E1,null,null,2E1]");
 }
 
 TEST(ClusterHistoryTest, ForgetsWhatIsOlderThanTenMinutes) {
