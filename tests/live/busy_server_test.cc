@@ -53,12 +53,12 @@ TEST(BusyServer, ClientsLeaveDescriptorsForMembersAndTheHealthCheck) {
   const auto port = static_cast<uint16_t>(std::stoi(PortOf(names.node)));
   std::deque<HttpCaller> clients;
   HttpReply reply;
-  do reply = clients.emplace_back(port).Post("/call/1", "x");
+  do reply = clients.emplace_back(port).Post("/call/78", "x");
   while (reply.status == 200);
   EXPECT_THAT(reply.Error("message"), ::testing::HasSubstr("the limit on open files is 200"));
   EXPECT_GT(clients.size(), 100u);
   const Result member = RunProgram(
-      {kGridctl, "call", "1", "--member", "--local", names.dialler, "--remote", names.node});
+      {kGridctl, "call", "78", "--member", "--local", names.dialler, "--remote", names.node});
   EXPECT_EQ(member.status, 0) << member.err;
 
   for (int i = 0; i < 100; ++i) clients.emplace_back(port);  // these never begin their handshake
