@@ -57,9 +57,11 @@ constexpr bool ListsAllFields(const Define<Item...>* /*listed*/) {
   constexpr size_t kInitialisers = [] {
     size_t sum = 0;
     [[maybe_unused]] size_t index = 0;  // in a map, every other item is a name
-    ((sum += kDefined<T> == Fields::kMap && index++ % 2 == 0
-                 ? 0
-                 : sizeof(Item) / (sizeof(std::remove_all_extents_t<Item>))),
+    ((sum +=
+      kDefined<T> == Fields::kMap && index++ % 2 == 0
+          ? 0
+          // NOLINTNEXTLINE(bugprone-sizeof-expression): the quotient is 1 for a field that is no array
+          : sizeof(Item) / (sizeof(std::remove_all_extents_t<Item>))),
      ...);
     return sum;
   }();

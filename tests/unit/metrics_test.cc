@@ -136,7 +136,7 @@ TEST(ExportMetricsTest, ListsEveryNumber) {
                 2 * sizeof(ConnectionStats) + 2 * sizeof(std::map<int, int>) +
                     17 * sizeof(uint64_t) + sizeof(std::vector<std::string>) +
                     2 * sizeof(std::optional<double>) + 2 * sizeof(std::vector<HandlerStats>) +
-                    sizeof(ManagerStats::io_threads));
+                    sizeof(decltype(ManagerStats::io_threads)));
   EXPECT_EQ(ManagerMetrics().size(), 17u);
 }
 
