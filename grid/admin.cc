@@ -17,7 +17,7 @@
 #include "grid/node/connection_service.h"
 #include "grid/node/member_report.h"
 #include "grid/node/offered_handlers.h"
-#include "grid/runtime/manager_core.h"
+#include "grid/runtime/manager/manager_core.h"
 
 namespace grid {
 namespace {

@@ -2,7 +2,7 @@
 
 #include <utility>
 
-#include "grid/runtime/secret_file.h"
+#include "grid/runtime/access/secret_file.h"
 
 namespace grid {
 namespace {

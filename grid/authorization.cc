@@ -3,7 +3,7 @@
 #include <utility>
 
 #include "absl/strings/str_cat.h"
-#include "grid/runtime/access_rules.h"
+#include "grid/runtime/access/access_rules.h"
 
 namespace grid {
 

@@ -3,7 +3,7 @@
 #include <utility>
 
 #include "absl/strings/str_cat.h"
-#include "grid/runtime/manager_core.h"
+#include "grid/runtime/manager/manager_core.h"
 #include "grid/transport/adopted.h"
 #include "grid/transport/adopter.h"
 #include "grid/transport/channel.h"

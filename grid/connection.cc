@@ -2,8 +2,8 @@
 
 #include <utility>
 
-#include "grid/runtime/peer.h"
-#include "grid/runtime/start_call.h"
+#include "grid/runtime/manager/peer.h"
+#include "grid/runtime/manager/start_call.h"
 #include "handlers/blocking_call.h"
 #include "handlers/delivery.h"
 

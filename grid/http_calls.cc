@@ -9,7 +9,7 @@
 #include "grid/http/http_client_session.h"
 #include "grid/manager.h"
 #include "grid/node.h"
-#include "grid/runtime/manager_core.h"
+#include "grid/runtime/manager/manager_core.h"
 #include "grid/transport/plain_request.h"
 
 namespace grid {

@@ -14,7 +14,7 @@
 #include "absl/status/status.h"
 #include "absl/strings/str_cat.h"
 #include "grid/base/host_url.h"
-#include "grid/runtime/secret_file.h"
+#include "grid/runtime/access/secret_file.h"
 
 namespace grid {
 namespace {

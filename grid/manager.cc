@@ -4,9 +4,9 @@
 #include <memory>
 #include <utility>
 
-#include "grid/runtime/handshake.h"
-#include "grid/runtime/manager_core.h"
-#include "grid/runtime/peer.h"
+#include "grid/runtime/manager/handshake.h"
+#include "grid/runtime/manager/manager_core.h"
+#include "grid/runtime/manager/peer.h"
 #include "handlers/background.h"
 
 namespace grid {

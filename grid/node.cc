@@ -29,10 +29,10 @@
 #include "grid/node/node_parts.h"
 #include "grid/node/offered_handlers.h"
 #include "grid/node/orderly_stop.h"
-#include "grid/runtime/audit_log.h"
-#include "grid/runtime/manager_core.h"
-#include "grid/runtime/process_mark.h"
-#include "grid/runtime/service_manager.h"
+#include "grid/runtime/access/audit_log.h"
+#include "grid/runtime/io/process_mark.h"
+#include "grid/runtime/io/service_manager.h"
+#include "grid/runtime/manager/manager_core.h"
 #include "grid/serve.h"
 
 namespace grid {

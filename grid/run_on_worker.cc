@@ -2,7 +2,7 @@
 
 #include <memory>
 
-#include "grid/runtime/manager_core.h"
+#include "grid/runtime/manager/manager_core.h"
 #include "handlers/delivery.h"
 
 namespace grid::internal {

@@ -2,7 +2,7 @@
 
 #include <future>
 
-#include "grid/runtime/service_manager.h"
+#include "grid/runtime/io/service_manager.h"
 
 namespace grid {
 

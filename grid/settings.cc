@@ -9,7 +9,7 @@
 #include "grid/admin/settings/node_flags.h"
 #include "grid/admin/settings/program_flags.h"
 #include "grid/admin/settings/reload.h"
-#include "grid/runtime/service_manager.h"
+#include "grid/runtime/io/service_manager.h"
 
 namespace grid {
 namespace {

@@ -10,7 +10,11 @@
 #include <thread>
 #include <vector>
 
-#include "grid/runtime/poll_loop.h"
+#if __has_include("grid/runtime/poll_loop.h")  // the release that tools/bench compares with
+#include <grid/runtime/poll_loop.h>
+#else
+#include "grid/runtime/io/poll_loop.h"
+#endif
 
 namespace grid::bench {
 

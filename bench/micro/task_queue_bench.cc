@@ -3,7 +3,7 @@
 // measured.
 //
 //   build/release/bin/task_queue_bench
-#include "grid/runtime/task_queue.h"
+#include "grid/runtime/link/task_queue.h"
 
 #include <benchmark/benchmark.h>
 

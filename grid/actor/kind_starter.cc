@@ -18,8 +18,8 @@
 #include "grid/loop/loop_timer.h"
 #include "grid/loop/retry_progress.h"
 #include "grid/manager.h"
-#include "grid/runtime/attempts.h"
-#include "grid/runtime/manager_core.h"
+#include "grid/runtime/manager/attempts.h"
+#include "grid/runtime/manager/manager_core.h"
 #include "handlers/delivery.h"
 
 namespace grid {

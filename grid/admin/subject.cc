@@ -2,7 +2,7 @@
 
 #include <exception>
 
-#include "grid/runtime/manager_core.h"
+#include "grid/runtime/manager/manager_core.h"
 #include "handlers/internal/user_code.h"
 
 namespace grid::admin {

@@ -8,7 +8,7 @@
 #include "grid/actor/internal/send/forwarding.h"
 #include "grid/actor/internal/supervise/start_protocol.h"
 #include "grid/http/relayed_client.h"
-#include "grid/runtime/manager_core.h"
+#include "grid/runtime/manager/manager_core.h"
 
 namespace grid::internal {
 namespace {

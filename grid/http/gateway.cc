@@ -5,7 +5,7 @@
 #include "grid/http/http_error.h"
 #include "grid/node/offered_handlers.h"
 #include "grid/run_on_worker.h"
-#include "grid/runtime/manager_core.h"
+#include "grid/runtime/manager/manager_core.h"
 #include "handlers/delivery.h"
 
 namespace grid::internal {

@@ -10,7 +10,7 @@
 #include "grid/http/gateway.h"
 #include "grid/http/http_error.h"
 #include "grid/json/json_parser.h"
-#include "grid/runtime/manager_core.h"
+#include "grid/runtime/manager/manager_core.h"
 #include "grid/transport/spawn.h"
 #include "handlers/delivery.h"
 

@@ -6,8 +6,8 @@
 #include "absl/strings/str_cat.h"
 #include "grid/base/host_url.h"
 #include "grid/http/http_error.h"
-#include "grid/runtime/handshake.h"
-#include "grid/runtime/manager_core.h"
+#include "grid/runtime/manager/handshake.h"
+#include "grid/runtime/manager/manager_core.h"
 #include "grid/transport/origin.h"
 #include "grid/transport/spawn.h"
 

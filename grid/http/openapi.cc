@@ -13,7 +13,7 @@
 #include "grid/base/percent_encoding.h"
 #include "grid/http/gateway.h"
 #include "grid/node.h"
-#include "grid/runtime/manager_core.h"
+#include "grid/runtime/manager/manager_core.h"
 #include "grid/version.h"
 #include "handlers/delivery.h"
 

@@ -6,8 +6,8 @@
 #include <utility>
 
 #include "absl/strings/str_cat.h"
-#include "grid/runtime/manager_core.h"
-#include "grid/runtime/peer.h"
+#include "grid/runtime/manager/manager_core.h"
+#include "grid/runtime/manager/peer.h"
 #include "handlers/delivery.h"
 
 namespace grid::internal {

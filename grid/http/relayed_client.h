@@ -11,9 +11,9 @@
 #include <string>
 
 #include "absl/status/statusor.h"
-#include "grid/runtime/credentials.h"
-#include "grid/runtime/loopback_transport.h"
-#include "grid/runtime/peer.h"
+#include "grid/runtime/access/credentials.h"
+#include "grid/runtime/link/loopback_transport.h"
+#include "grid/runtime/manager/peer.h"
 #include "handlers/handler_table.h"
 #include "handlers/requester.h"
 

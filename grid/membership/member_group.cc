@@ -7,7 +7,7 @@
 
 #include "grid/base/host_url.h"
 #include "grid/base/if_alive.h"
-#include "grid/runtime/peer_set.h"
+#include "grid/runtime/group/peer_set.h"
 #include "handlers/internal/user_code.h"
 
 namespace grid {

@@ -12,7 +12,7 @@
 #include "grid/base/env_file.h"
 #include "grid/base/text_file.h"
 #include "grid/jwt_authenticator.h"
-#include "grid/runtime/access_rules.h"
+#include "grid/runtime/access/access_rules.h"
 
 namespace grid::internal {
 namespace {

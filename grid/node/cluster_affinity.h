@@ -18,7 +18,7 @@
 
 #include "absl/status/status.h"
 #include "grid/base/clock.h"
-#include "grid/runtime/introduction.h"
+#include "grid/runtime/manager/introduction.h"
 
 namespace grid::internal {
 

@@ -13,8 +13,8 @@
 #include "grid/discovery/internal/dns_discovery.h"
 #include "grid/node/discovery_sources.h"
 #include "grid/node/manager_options.h"
-#include "grid/runtime/manager_core.h"
-#include "grid/runtime/peer.h"
+#include "grid/runtime/manager/manager_core.h"
+#include "grid/runtime/manager/peer.h"
 #include "handlers/internal/interceptor_chain.h"
 
 namespace grid::internal {

@@ -14,7 +14,7 @@
 #include "absl/base/thread_annotations.h"
 #include "grid/base/clock.h"
 #include "grid/node/cluster_affinity.h"
-#include "grid/runtime/introduction.h"
+#include "grid/runtime/manager/introduction.h"
 
 namespace grid::internal {
 

@@ -7,8 +7,8 @@
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "grid/base/host_url.h"
-#include "grid/runtime/handshake.h"
-#include "grid/runtime/peer.h"
+#include "grid/runtime/manager/handshake.h"
+#include "grid/runtime/manager/peer.h"
 
 namespace grid::internal {
 namespace {

@@ -12,7 +12,7 @@
 
 #include "grid/connection.h"
 #include "grid/loop/io_gate.h"
-#include "grid/runtime/introduction.h"
+#include "grid/runtime/manager/introduction.h"
 #include "handlers/internal/reserved_ids.h"
 #include "handlers/single_handler.h"
 

@@ -12,8 +12,8 @@
 #include "grid/directory/internal/election/election.h"
 #include "grid/discovery/internal/seeds.h"
 #include "grid/node/access_options.h"
-#include "grid/runtime/absolute_name.h"
-#include "grid/runtime/handshake.h"
+#include "grid/runtime/manager/absolute_name.h"
+#include "grid/runtime/manager/handshake.h"
 #include "serialization/zstd_codec.h"
 
 namespace grid {

@@ -10,7 +10,7 @@
 #include "absl/strings/str_cat.h"
 #include "grid/base/read_file.h"
 #include "grid/base/watched_file.h"
-#include "grid/runtime/manager_core.h"
+#include "grid/runtime/manager/manager_core.h"
 #include "grid/transport/beast_network.h"
 
 namespace grid::internal {

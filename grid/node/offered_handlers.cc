@@ -2,7 +2,7 @@
 
 #include <algorithm>
 
-#include "grid/runtime/manager_core.h"
+#include "grid/runtime/manager/manager_core.h"
 
 namespace grid::internal {
 namespace {

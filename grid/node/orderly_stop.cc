@@ -11,7 +11,7 @@
 #include "grid/actor/internal/system/system_core.h"
 #include "grid/actor/placement.h"
 #include "grid/node/cluster_discovery.h"
-#include "grid/runtime/manager_core.h"
+#include "grid/runtime/manager/manager_core.h"
 #include "handlers/internal/status_in.h"
 
 namespace grid::internal {

@@ -15,7 +15,7 @@
 #include <filesystem>
 
 #include "absl/strings/str_format.h"
-#include "grid/runtime/handshake.h"
+#include "grid/runtime/manager/handshake.h"
 #include "serialization/message.h"
 #include "tests/live/raw_socket.h"
 #include "tests/live/tools_fixture.h"

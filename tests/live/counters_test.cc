@@ -11,7 +11,7 @@
 #include <string>
 #include <thread>
 
-#include "grid/runtime/handshake.h"
+#include "grid/runtime/manager/handshake.h"
 #include "serialization/control_payloads.h"
 #include "serialization/message.h"
 #include "tests/live/embedding_kit.h"

@@ -15,7 +15,7 @@
 #include <thread>
 #include <vector>
 
-#include "grid/runtime/loop_runner.h"
+#include "grid/runtime/io/loop_runner.h"
 #include "handlers/blocking_call.h"
 #include "tests/live/default_pair.h"
 #include "tests/live/embedding_kit.h"

@@ -7,7 +7,7 @@
 #include "absl/strings/str_replace.h"
 #include "grid/admin/settings/check.h"
 #include "grid/node/manager_options.h"
-#include "grid/runtime/credentials.h"
+#include "grid/runtime/access/credentials.h"
 #include "tests/live/tools_fixture.h"
 
 namespace grid::live {

@@ -11,7 +11,7 @@
 #include <thread>
 #include <vector>
 
-#include "grid/runtime/worker_pool.h"
+#include "grid/runtime/scheduler/worker_pool.h"
 #include "grid/testing/capture_log.h"
 
 namespace grid {

@@ -9,7 +9,7 @@
 #include <utility>
 #include <vector>
 
-#include "grid/runtime/scheduler.h"
+#include "grid/runtime/scheduler/scheduler.h"
 
 namespace grid::load_test {
 namespace {

@@ -15,7 +15,7 @@
 #include <utility>
 
 #include "grid/manager.h"
-#include "grid/runtime/handshake.h"
+#include "grid/runtime/manager/handshake.h"
 #include "grid/testing/cluster.h"
 #include "grid/testing/probe.h"
 

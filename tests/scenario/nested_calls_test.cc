@@ -5,7 +5,7 @@
 #include <deque>
 
 #include "grid/peer_group.h"
-#include "grid/runtime/manager_core.h"
+#include "grid/runtime/manager/manager_core.h"
 #include "grid/testing/simulation.h"
 #include "handlers/stream_handler.h"
 #include "tests/directory/parsed_name.h"

@@ -12,18 +12,18 @@ set(grid_cold_code
     grid/beast_accept
     grid/jwt_authenticator
     grid/metrics
-    grid/runtime/check_options
-    grid/runtime/credentials
-    grid/runtime/dialer
-    grid/runtime/handshake
-    grid/runtime/incoming
-    grid/runtime/manager_core_accept
-    grid/runtime/peer_events
-    grid/runtime/peer_revocation
-    grid/runtime/secret_file
-    grid/runtime/service_manager
-    grid/runtime/settings_watch
-    grid/runtime/stats_sum
+    grid/runtime/manager/check_options
+    grid/runtime/access/credentials
+    grid/runtime/manager/dialer
+    grid/runtime/manager/handshake
+    grid/runtime/manager/incoming
+    grid/runtime/manager/manager_core_accept
+    grid/runtime/manager/peer_events
+    grid/runtime/manager/peer_revocation
+    grid/runtime/access/secret_file
+    grid/runtime/io/service_manager
+    grid/runtime/access/settings_watch
+    grid/runtime/link/stats_sum
     grid/serve
     grid/shared_listener
     grid/stats

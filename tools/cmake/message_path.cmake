@@ -17,18 +17,18 @@ if(GRID_UNITE)
     handlers/handler_table.cc
     handlers/stream.cc
     grid/connection.cc
-    grid/runtime/peer_calls.cc
+    grid/runtime/manager/peer_calls.cc
     grid/mux/*.cc
-    grid/runtime/batch_meter.cc
-    grid/runtime/call_cancellation.cc
-    grid/runtime/call_times.cc
-    grid/runtime/link*.cc
-    grid/runtime/outgoing_message.cc
-    grid/runtime/route_load.cc
-    grid/runtime/running_call.cc
-    grid/runtime/scheduler*.cc
-    grid/runtime/stream_*.cc
-    grid/runtime/worker_pool.cc
+    grid/runtime/scheduler/batch_meter.cc
+    grid/runtime/link/call_cancellation.cc
+    grid/runtime/scheduler/call_times.cc
+    grid/runtime/link/link*.cc
+    grid/runtime/link/outgoing_message.cc
+    grid/runtime/scheduler/route_load.cc
+    grid/runtime/link/running_call.cc
+    grid/runtime/scheduler/scheduler*.cc
+    grid/runtime/link/stream_*.cc
+    grid/runtime/scheduler/worker_pool.cc
   )
   file(
     GLOB grid_letter_path CONFIGURE_DEPENDS

@@ -7,6 +7,7 @@ Prints each breach as file:line: what is wrong, and exits 1 when there is any. A
 that are not rooted at the project's top, name no file, or go round in a circle.
 """
 
+import fnmatch
 import pathlib
 import re
 import sys
@@ -57,10 +58,11 @@ class Rules:
                 self.closed[-1][2].extend(compile_pattern(w) for w in words)
             else:
                 raise SystemExit(f"layers.txt:{number}: not understood: {line.strip()}")
-        known = {lib for _, lib in self.libs} | set(self.allowed) | {"*"}
+        known = {lib for _, lib in self.libs} | set(self.allowed)
         named = set().union(*self.allowed.values(), *(libs for _, libs, _ in self.closed))
-        if named - known:
-            raise SystemExit(f"layers.txt: names nothing: {', '.join(sorted(named - known))}")
+        unknown = sorted(name for name in named if not fnmatch.filter(known, name))
+        if unknown:
+            raise SystemExit(f"layers.txt: names nothing: {', '.join(unknown)}")
 
     def layer_of(self, path):
         return next((name for pattern, name in self.layers if pattern.match(path)), None)
@@ -71,8 +73,7 @@ class Rules:
         return next((name for pattern, name in self.libs if pattern.match(header)), None)
 
     def allows(self, layer, target):
-        allowed = self.allowed[layer]
-        return target in (layer, "std") or target in allowed or "*" in allowed
+        return target in (layer, "std") or any(fnmatch.fnmatchcase(target or "", name) for name in self.allowed[layer])
 
 
 def read_tree(root):

@@ -13,7 +13,7 @@
 #include "grid/admin/settings/command_line.h"
 #include "grid/base/escape.h"
 #include "grid/base/host_url.h"
-#include "grid/runtime/access_rules.h"
+#include "grid/runtime/access/access_rules.h"
 #include "handlers/internal/subject.h"
 #include "tools/gridctl/authority.h"
 #include "tools/gridctl/command.h"

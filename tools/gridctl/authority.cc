@@ -17,7 +17,7 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
 #include "grid/base/text_file.h"
-#include "grid/runtime/credentials.h"
+#include "grid/runtime/access/credentials.h"
 #include "grid/transport/peer_certificate.h"
 #include "grid/transport/transport.h"
 

@@ -17,7 +17,7 @@
 #include "grid/base/text_cursor.h"
 #include "grid/directory/internal/incarnation.h"
 #include "grid/node/load_report.h"
-#include "grid/runtime/certificate_expiry.h"
+#include "grid/runtime/access/certificate_expiry.h"
 
 namespace grid::admin {
 namespace {

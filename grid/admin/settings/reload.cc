@@ -14,7 +14,7 @@
 #include "grid/admin/settings/node_flags.h"
 #include "grid/base/escape.h"
 #include "grid/base/host_url.h"
-#include "grid/runtime/manager_core.h"
+#include "grid/runtime/manager/manager_core.h"
 #include "handlers/internal/user_code.h"
 
 namespace grid::admin {

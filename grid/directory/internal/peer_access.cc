@@ -1,7 +1,7 @@
 #include "grid/directory/internal/peer_access.h"
 
-#include "grid/runtime/manager_core.h"
-#include "grid/runtime/peer.h"
+#include "grid/runtime/manager/manager_core.h"
+#include "grid/runtime/manager/peer.h"
 
 namespace grid::internal {
 

@@ -9,7 +9,7 @@
 #include "absl/strings/strip.h"
 #include "grid/loop/io_gate.h"
 #include "grid/loop/loop_timer.h"
-#include "grid/runtime/manager_core.h"
+#include "grid/runtime/manager/manager_core.h"
 
 namespace grid::internal {
 namespace {

@@ -6,7 +6,7 @@
 #include <fstream>
 #include <string>
 
-#include "grid/runtime/access_rules.h"
+#include "grid/runtime/access/access_rules.h"
 #include "grid/testing/capture_log.h"
 #include "grid/testing/virtual_clock.h"
 #include "handlers/internal/subject.h"

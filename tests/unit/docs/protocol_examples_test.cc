@@ -14,7 +14,7 @@
 #include <vector>
 
 #include "grid/mux/session.h"
-#include "grid/runtime/handshake.h"
+#include "grid/runtime/manager/handshake.h"
 #include "tests/unit/docs/annotate.h"
 #include "tests/unit/docs/markdown.h"
 

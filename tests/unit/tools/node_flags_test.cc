@@ -9,7 +9,7 @@
 
 #include "grid/manager.h"
 #include "grid/node/manager_options.h"
-#include "grid/runtime/manager_core.h"
+#include "grid/runtime/manager/manager_core.h"
 #include "serialization/extensions.h"
 
 namespace grid::admin {

@@ -5,7 +5,7 @@
 
 #include "grid/base/light_mutex.h"
 #include "grid/base/thread_number.h"
-#include "grid/runtime/call_stats.h"
+#include "grid/runtime/link/call_stats.h"
 
 namespace grid::internal {
 

@@ -20,7 +20,7 @@
 #include "grid/actor/internal/send/encoded_message.h"
 #include "grid/actor/letter.h"
 #include "grid/actor/target.h"
-#include "grid/runtime/call_cancellation.h"
+#include "grid/runtime/link/call_cancellation.h"
 #include "handlers/internal/interceptor_chain.h"
 #include "handlers/reply_handler.h"
 #include "handlers/stream.h"

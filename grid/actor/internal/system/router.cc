@@ -12,8 +12,8 @@
 #include "grid/actor/internal/topics/topic_protocol.h"
 #include "grid/actor/internal/topics/topic_server.h"
 #include "grid/base/if_alive.h"
-#include "grid/runtime/attempts.h"
-#include "grid/runtime/manager_core.h"
+#include "grid/runtime/manager/attempts.h"
+#include "grid/runtime/manager/manager_core.h"
 #include "handlers/delivery.h"
 
 namespace grid::internal {

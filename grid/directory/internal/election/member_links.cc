@@ -1,6 +1,6 @@
 #include "grid/directory/internal/election/member_links.h"
 
-#include "grid/runtime/peer.h"
+#include "grid/runtime/manager/peer.h"
 
 namespace grid::internal {
 

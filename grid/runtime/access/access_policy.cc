@@ -1,0 +1,304 @@
+#include "grid/runtime/access/access_policy.h"
+
+#include <algorithm>
+#include <optional>
+#include <utility>
+
+#include "absl/container/inlined_vector.h"
+#include "absl/strings/ascii.h"
+#include "absl/strings/match.h"
+#include "absl/strings/str_cat.h"
+#include "absl/strings/str_split.h"
+#include "grid/base/host_url.h"
+#include "grid/base/text.h"
+#include "grid/base/wildcard.h"
+#include "handlers/internal/subject.h"
+
+namespace grid::internal {
+namespace {
+
+using enum CallAction;
+using Segments = absl::InlinedVector<absl::string_view, 8>;
+
+constexpr std::string_view kJwtPrefix = "jwt:";
+
+constexpr uint32_t BitOf(CallAction action) { return 1u << static_cast<unsigned>(action); }
+constexpr uint32_t kWithPaths = BitOf(kCall) | BitOf(kSend) | BitOf(kPublish) | BitOf(kSubscribe) |
+                                BitOf(kActivate) | BitOf(kStart) | BitOf(kStop);
+
+Segments SegmentsOf(std::string_view path) {
+  return absl::StrSplit(Piece(path), '/', absl::SkipEmpty());
+}
+
+bool IsBelow(const Segments& path, const std::vector<std::string>& pattern) {
+  return pattern.size() <= path.size() &&
+         std::equal(pattern.begin(), pattern.end(), path.begin(),
+                    [](const std::string& wanted, absl::string_view segment) {
+                      return wanted == "*" || wanted == segment;
+                    });
+}
+
+bool CanMatchAName(absl::string_view segment) {
+  return segment == "*" || std::all_of(segment.begin(), segment.end(), [](unsigned char c) {
+           return absl::ascii_isalnum(c) || c == '.' || c == '_' || c == '-';
+         });
+}
+
+bool IsHandlerId(absl::string_view segment) {
+  return segment.find_first_not_of("0123456789") == segment.npos && segment[0] != '0';
+}
+
+// A rule that can never match is a mistake, and a dangerous one if it denies.
+absl::Status CheckTarget(const std::vector<CallAction>& actions, const Segments& target) {
+  if (target.empty()) return absl::OkStatus();
+  for (const absl::string_view segment : target) {
+    if (segment.size() > 1 && segment.find('*') != absl::string_view::npos) {
+      return absl::InvalidArgumentError("* must be a whole segment of the target");
+    }
+  }
+  for (const CallAction action : actions) {
+    if ((BitOf(action) & kWithPaths) == 0) {
+      return absl::InvalidArgumentError(
+          absl::StrCat("the action ", Piece(CallActionName(action)), " takes no target"));
+    }
+    if (action == kCall && target.front() != "*" && !IsHandlerId(target.front())) {
+      return absl::InvalidArgumentError("the target of call must begin with a handler's id or *");
+    }
+    if (action != kCall && !std::all_of(target.begin(), target.end(), CanMatchAName)) {
+      return absl::InvalidArgumentError(
+          "the target is no path: a segment is *, or has only A-Z a-z 0-9 . _ -");
+    }
+  }
+  return absl::OkStatus();
+}
+
+// Why a target that CheckTarget accepts can never match; empty if it can.
+std::string FaultOfTarget(const std::vector<CallAction>& actions, const Segments& target) {
+  if (target.empty()) return "";
+  const absl::string_view id = target.front();
+  const bool too_large = id.size() > 5 || (id.size() == 5 && id > "65535");
+  if (actions == std::vector{kCall} && too_large) return "the largest handler id is 65535";
+  if (target.back().back() == '"' || target.back().back() == '\'') {
+    return "its target ends with a quotation mark";
+  }
+  if (!actions.empty() || CheckTarget({kCall}, target).ok() || CheckTarget({kSend}, target).ok()) {
+    return "";
+  }
+  return "its target is neither a path nor a handler; write one rule for each target, without "
+         "quotes";
+}
+
+// The targets of a deny rule, which may list several.
+std::vector<std::string_view> DeniedTargets(const AccessRule& rule) {
+  const std::string_view written = Unquoted(rule.target);
+  std::vector<std::string_view> listed;
+  for (const absl::string_view part : absl::StrSplit(Piece(written), ',', absl::SkipWhitespace())) {
+    const absl::string_view target = absl::StripAsciiWhitespace(part);
+    listed.push_back(Unquoted({target.data(), target.size()}));
+  }
+  const auto is_handler = [](std::string_view target) {
+    return CheckTarget({kCall}, SegmentsOf(target)).ok();
+  };
+  // A subroute may contain commas.
+  const bool calls = rule.actions.empty() || rule.actions == std::vector{kCall};
+  const bool subroute = calls && is_handler(written) && !SegmentsOf(written).empty() &&
+                        IsHandlerId(SegmentsOf(written).front());
+  if (listed.empty() || (subroute && !std::all_of(listed.begin(), listed.end(), is_handler))) {
+    return {written};
+  }
+  if (listed.size() > 1 && calls && is_handler(written)) listed.push_back(written);
+  return listed;
+}
+
+// "uri:X" for "URI=X", which looks like a subject.
+std::optional<std::string> NameWrittenAsSubject(std::string_view caller) {
+  const size_t equals = caller.find('=');
+  if (equals == std::string_view::npos) return std::nullopt;
+  const absl::string_view type = absl::StripAsciiWhitespace(Piece(caller.substr(0, equals)));
+  const absl::string_view value = absl::StripAsciiWhitespace(Piece(caller.substr(equals + 1)));
+  if (type.find(':') != type.npos) return std::nullopt;
+  return NormalAlternativeName(
+      absl::StrCat(type, ":", Piece(Unquoted({value.data(), value.size()}))));
+}
+
+std::string NeverMatches(absl::string_view why) {
+  return absl::StrCat("this rule can never match: ", why);
+}
+
+}  // namespace
+
+const std::string& ProvenName(const Caller& caller) {
+  const CallerIdentity& identity = caller.identity;
+  if (!identity.subject.empty()) return identity.subject;
+  return identity.alternative_names.empty() ? caller.host : identity.alternative_names.front();
+}
+
+absl::StatusOr<AccessPolicy::Warnings> AccessPolicy::Add(const AccessRule& rule, size_t number) {
+  Warnings warnings;
+  Rule added{rule.deny, number, rule.actions.empty() ? ~0u : 0u, {}};
+  for (const CallAction action : rule.actions) added.actions |= BitOf(action);
+  // The sender alone says whether a message is a publication, and an actor handles both alike.
+  if (rule.deny && (added.actions & BitOf(kSend)) != 0) added.actions |= BitOf(kPublish);
+  for (const std::string_view text :
+       rule.deny ? DeniedTargets(rule) : std::vector<std::string_view>{rule.target}) {
+    const Segments target = text == "*" ? Segments() : SegmentsOf(text);
+    if (absl::Status usable = CheckTarget(rule.actions, target); !usable.ok()) return usable;
+    const std::string fault = FaultOfTarget(rule.actions, target);
+    if (!fault.empty()) warnings.push_back(NeverMatches(fault));
+    if (!target.empty()) added.actions &= kWithPaths;
+    added.targets.emplace_back(target.begin(), target.end());
+  }
+  const uint32_t always = BitOf(kDiscover) | BitOf(kRegister);
+  if (rule.deny && rule.caller == "member" && (added.actions & ~always) == 0) {
+    warnings.push_back(NeverMatches("members may always discover and register"));
+  }
+  const absl::Status known =
+      AddCaller(rule.deny ? Unquoted(rule.caller) : rule.caller, added, warnings);
+  if (!known.ok()) return known;
+  return warnings;
+}
+
+absl::Status AccessPolicy::AddCaller(std::string_view caller, const Rule& rule,
+                                     Warnings& warnings) {
+  if (caller == "*" || caller == "member" || caller == "operator" || caller == "client") {
+    by_role_[std::string(caller)].push_back(rule);
+  } else if (caller.starts_with(kJwtPrefix) && caller.size() > kJwtPrefix.size()) {
+    if (!provable_.jwts) warnings.push_back(NeverMatches("this node accepts no JWTs"));
+    AddName(std::string(caller), rule, warnings);
+  } else if (const auto name = NormalAlternativeName(caller)) {
+    AddName(*name, rule, warnings);
+  } else if (IsSubjectForm(caller) ||
+             (rule.deny && (caller.starts_with('/') || caller.starts_with("*,")))) {
+    AddSubject(caller, rule, warnings);
+  } else if (const absl::StatusOr<HostUrl> member = ParseHostUrl(caller); member.ok()) {
+    by_member_[member->name].push_back(rule);
+  } else {
+    return absl::InvalidArgumentError(
+        absl::StrCat("unknown caller \"", Piece(caller),
+                     "\"; expected *, member, operator, client, CN=NAME, dns:NAME, uri:URI, "
+                     "email:ADDRESS, jwt:NAME or a member's URL"));
+  }
+  const bool certified =
+      IsSubjectForm(caller) || caller.starts_with('/') || NormalAlternativeName(caller).has_value();
+  if (certified && !provable_.certificates) {
+    warnings.push_back(NeverMatches("without mutual TLS, callers present no certificate"));
+  }
+  return absl::OkStatus();
+}
+
+void AccessPolicy::AddName(const std::string& name, const Rule& rule, Warnings& warnings) {
+  const size_t prefix = name.find(':') + 1;
+  const std::string plain =
+      name.substr(0, prefix) + std::string(Unquoted(std::string_view(name).substr(prefix)));
+  const bool wildcard = plain.find('*') != std::string::npos;
+  if (plain.find_first_of("\"'", prefix) == prefix || plain.ends_with('"') ||
+      plain.ends_with('\'')) {
+    warnings.push_back(NeverMatches("its caller has a single quotation mark at one end"));
+  }
+  if (rule.deny && wildcard) {
+    name_patterns_.emplace_back(plain, rule);
+    return;
+  }
+  by_name_[rule.deny ? plain : name].push_back(rule);
+  if (rule.deny) return;
+  if (plain != name) warnings.push_back(NeverMatches("write " + plain));
+  // A certificate may have such a name.
+  if (wildcard && !plain.starts_with("dns:*.")) {
+    warnings.push_back(NeverMatches("only deny rules have wildcards; name each caller"));
+  }
+}
+
+void AccessPolicy::AddSubject(std::string_view subject, const Rule& rule, Warnings& warnings) {
+  LooseSubject loose(subject);
+  const std::optional<std::string> name = NameWrittenAsSubject(subject);
+  if (rule.deny) {
+    if (name.has_value()) {
+      AddName(*name, rule, warnings);
+    } else if (!loose.fault().empty()) {
+      warnings.push_back(NeverMatches(loose.fault()));
+    }
+    if (loose.has_wildcard()) {
+      subject_patterns_.emplace_back(std::move(loose), rule);
+    } else {
+      denied_subjects_[loose.Key()].push_back(rule);
+    }
+    return;
+  }
+  allowed_subjects_[NormalSubject(subject)].push_back(rule);
+  spelled_otherwise_[loose.Key()].push_back(rule);
+  if (name.has_value()) {
+    warnings.push_back(NeverMatches("write " + *name));
+  } else if (!loose.fault().empty()) {
+    warnings.push_back(NeverMatches(loose.fault()));
+  } else if (loose.has_wildcard() && !absl::StrContains(loose.Text(), "CN=*.")) {
+    warnings.push_back(NeverMatches("only deny rules have wildcards; name each caller"));
+  } else if (!loose.is_plain()) {
+    warnings.push_back(NeverMatches(absl::StrCat("write \"", loose.Text(), "\"")));
+  } else if (loose.is_reversed()) {
+    warnings.push_back(absl::StrCat(
+        "this subject seems to be in the order in which openssl prints it; then write \"",
+        loose.Text(), "\", and otherwise leave out the spaces around ="));
+  }
+}
+
+AccessPolicy::Decision AccessPolicy::Decide(const Caller& caller, const CallRoute& route) const {
+  const CallerIdentity& identity = caller.identity;
+  const bool member = identity.role == CallerRole::kMember;
+  if (member && (route.action == kDiscover || route.action == kRegister)) return {.allowed = true};
+  const absl::AlphaNum id(route.handler.value());
+  Segments target = SegmentsOf(route.action == kCall ? route.subroute : route.target);
+  if (route.action == kCall) target.insert(target.begin(), id.Piece());
+
+  size_t allowing = 0, denying = 0;  // the first rule of each kind
+  const auto apply = [&](const Rule& rule) {
+    if ((rule.actions & BitOf(route.action)) == 0 ||
+        std::none_of(rule.targets.begin(), rule.targets.end(),
+                     [&](const auto& pattern) { return IsBelow(target, pattern); })) {
+      return;
+    }
+    size_t& first = rule.deny ? denying : allowing;
+    if (first == 0 || rule.number < first) first = rule.number;
+  };
+  const auto look_up = [&](const Rules& table, std::string_view key) {
+    const auto found = table.find(Piece(key));
+    if (found != table.end()) std::for_each(found->second.begin(), found->second.end(), apply);
+  };
+  const auto look_up_name = [&](const std::string& name) {
+    look_up(by_name_, name);
+    for (const auto& [pattern, rule] : name_patterns_) {
+      if (MatchesWildcard(pattern, name)) apply(rule);
+    }
+  };
+  look_up(by_role_, "*");
+  look_up(by_role_, CallerRoleName(identity.role));
+  if (member) look_up(by_member_, caller.host);
+  if (identity.source == IdentitySource::kJwt) {
+    look_up_name(absl::StrCat(Piece(kJwtPrefix), identity.subject));
+  } else if (identity.source == IdentitySource::kCertificate) {
+    for (const std::string& name : identity.alternative_names) look_up_name(name);
+    if (!allowed_subjects_.empty()) look_up(allowed_subjects_, NormalSubject(identity.subject));
+    if (!identity.subject.empty() && (!denied_subjects_.empty() || !subject_patterns_.empty())) {
+      const LooseSubject subject(identity.subject);
+      look_up(denied_subjects_, subject.Key());
+      for (const auto& [pattern, rule] : subject_patterns_) {
+        if (pattern.Covers(subject)) apply(rule);
+      }
+    }
+  }
+  return {allowing != 0 && denying == 0, denying != 0 ? denying : allowing};
+}
+
+absl::Status AccessPolicy::Check(const Caller& caller, const CallRoute& route) const {
+  const Decision decision = Decide(caller, route);
+  if (decision.allowed) return absl::OkStatus();
+  const CallerIdentity& identity = caller.identity;
+  const bool misspelled = decision.rule == 0 && identity.source == IdentitySource::kCertificate &&
+                          !allowed_subjects_.contains(NormalSubject(identity.subject)) &&
+                          spelled_otherwise_.contains(LooseSubject(identity.subject).Key());
+  return absl::PermissionDeniedError(absl::StrCat(
+      decision.rule != 0 ? "an access rule denies " : "no access rule allows ",
+      Piece(CallActionName(route.action)), " for the ", Piece(CallerRoleName(identity.role)), " ",
+      ProvenName(caller), misspelled ? "; an allow rule must spell the subject like this" : ""));
+}
+
+}  // namespace grid::internal

@@ -1,0 +1,76 @@
+#include "grid/runtime/access/secret_file.h"
+
+#include <openssl/crypto.h>
+
+#include <utility>
+
+#include "absl/status/status.h"
+#include "absl/strings/ascii.h"
+#include "absl/strings/match.h"
+#include "absl/strings/str_cat.h"
+#include "absl/strings/str_split.h"
+#include "absl/strings/strip.h"
+
+namespace grid::internal {
+namespace {
+
+constexpr size_t kMaxBytes = size_t{64} << 10;
+
+// What is copied along unseen from web pages and word processors: no-break and zero-width spaces.
+constexpr absl::string_view kOddSpaces[] = {"\u00A0", "\u202F", "\u200B", "\uFEFF"};
+
+// Empty: the line is blank, or a comment.
+absl::string_view SecretIn(absl::string_view line) {
+  for (size_t before = 0; std::exchange(before, line.size()) != line.size();) {
+    line = absl::StripAsciiWhitespace(line);
+    for (const absl::string_view space : kOddSpaces) {
+      line = absl::StripSuffix(absl::StripPrefix(line, space), space);
+    }
+  }
+  return line == "#" || absl::StartsWith(line, "# ") ? "" : line;
+}
+
+std::vector<std::string> SecretsIn(const std::string& path, const std::string& text,
+                                   std::vector<std::string>& warnings) {
+  std::vector<std::string> secrets;
+  size_t number = 0;
+  for (const absl::string_view line : absl::StrSplit(text, '\n')) {
+    ++number;
+    for (const absl::string_view part : absl::StrSplit(line, '\r')) {
+      const absl::string_view secret = SecretIn(part);
+      if (!secret.empty()) secrets.emplace_back(secret);
+      if (!absl::StartsWith(secret, "#")) continue;
+      // Files of earlier releases may have such a token, so it can't be a comment.
+      warnings.push_back(
+          absl::StrCat(path, ":", number,
+                       ": this line is a valid token although it begins with #; to retire it, "
+                       "delete it or put a space after the #"));
+    }
+  }
+  return secrets;
+}
+
+}  // namespace
+
+absl::StatusOr<std::shared_ptr<SecretFile>> OpenSecretFile(TokenFileOptions options) {
+  using Secrets = std::vector<std::string>;
+  const auto load = [path = options.file, may_be_empty = options.may_be_empty](
+                        const Secrets*,
+                        std::vector<std::string>& warnings) -> absl::StatusOr<Secrets> {
+    absl::StatusOr<TextFile> file = ReadTextFile(path, kMaxBytes);
+    if (!file.ok()) return file.status();
+    Secrets secrets = SecretsIn(path, file->text, warnings);
+    OPENSSL_cleanse(file->text.data(), file->text.size());
+    if (!secrets.empty()) return secrets;
+    if (!may_be_empty) return absl::InvalidArgumentError(absl::StrCat(path, " is empty"));
+    warnings.push_back(absl::StrCat(path, " has no token, so it admits no caller"));
+    return secrets;
+  };
+  return SecretFile::Open({{options.file}, std::move(options.clock), std::move(options.log)}, load);
+}
+
+bool SameSecret(std::string_view a, std::string_view b) {
+  return a.size() == b.size() && CRYPTO_memcmp(a.data(), b.data(), a.size()) == 0;
+}
+
+}  // namespace grid::internal

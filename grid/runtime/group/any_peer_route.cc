@@ -1,0 +1,127 @@
+#include "grid/runtime/group/any_peer_route.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "grid/runtime/io/complete.h"
+#include "grid/runtime/manager/manager_core.h"
+#include "handlers/delivery.h"
+
+namespace grid::internal {
+
+AnyPeerRoute::AnyPeerRoute(std::shared_ptr<PeerSet> set, std::shared_ptr<const std::string> path,
+                           Policy policy, const GroupCall& call, const CallMeta& meta)
+    : RequestRoute(call.handler(), call.subroute()),
+      set_(std::move(set)),
+      path_(std::move(path)),
+      policy_(std::move(policy)),
+      call_(call) {
+  if (const InterceptorChain* const interceptors = set_->core()->client_interceptors()) {
+    Intercept(*interceptors, meta);
+  }
+}
+
+absl::AnyInvocable<void()> AnyPeerRoute::TakeReports() {
+  if (!intercepted_) return nullptr;
+  return [verdicts = std::exchange(verdicts_, {})] {
+    for (const auto& [host, verdict] : verdicts) {
+      if (!verdict.report) continue;
+      verdict.report.Send(verdict.outcome.has_value()
+                              ? *verdict.outcome
+                              : NotSent(absl::CancelledError("the call did not need this peer")));
+    }
+  };
+}
+
+void AnyPeerRoute::Intercept(const InterceptorChain& interceptors, const CallMeta& meta) {
+  intercepted_ = true;
+  const CallRoute route = RouteOf(CallRoute::Kind::kRequest, handler, call_.path());
+  for (const ChosenPeer& to : set_->All(path_.get())) {
+    const std::shared_ptr<const Caller> remote = to.peer->Remote();
+    InterceptedCall call(*remote, route, meta);
+    absl::StatusOr<OutcomeReport> report = interceptors.Run(call);
+    Verdict& verdict = verdicts_[to.member().host];
+    verdict.refusal = report.status();
+    if (!report.ok()) continue;
+    verdict.report = *std::move(report);
+    if (call.metadata().bytes().data() != meta.metadata.bytes().data()) {
+      verdict.meta.emplace(call.meta(), set_->core()->pool().get());
+    }
+  }
+}
+
+TimePoint AnyPeerRoute::Now() const { return set_->core()->clock()->Now(); }
+
+std::shared_ptr<Peer> AnyPeerRoute::First() {
+  chosen_.clear();
+  tried_.clear();
+  hedged_ = false;
+  begun_ = Now();
+  return Next();
+}
+
+std::shared_ptr<Peer> AnyPeerRoute::Next() {
+  ChosenPeer chosen = set_->Pick(path_.get(), policy_.routing, tried_);
+  if (!chosen) return nullptr;
+  tried_.push_back(chosen.endpoint);
+  return chosen_.emplace_back(std::move(chosen)).peer;
+}
+
+void AnyPeerRoute::Send(Peer& peer, PayloadRef payload, const RequestOptions& options,
+                        ReplyHandler completion) {
+  GroupMember& member = chosen_.back().member();
+  ++member.outstanding;
+  timeout_ = options.deadline - begun_;
+  peer.CountRetriable();
+  if (!intercepted_) return call_.StartAttempt(peer, payload, options, std::move(completion));
+
+  const auto found = verdicts_.find(member.host);
+  const absl::Status refusal =
+      found != verdicts_.end()
+          ? found->second.refusal
+          : absl::UnavailableError(
+                "the peer joined the group after the interceptors had seen the call");
+  if (!refusal.ok()) {
+    peer.CountUnsent(handler, subroute(), refusal);
+    return FailLater(peer.home(), std::move(completion), NotSent(refusal));
+  }
+  RequestOptions own = options;
+  if (found->second.meta.has_value()) own.metadata = found->second.meta->view().metadata;
+  found->second.outcome = WithDelivery(absl::CancelledError("another peer has responded first"),
+                                       Delivery::kMaybeExecuted);
+  call_.StartAttempt(peer, payload, own, std::move(completion));
+}
+
+absl::Status AnyPeerRoute::Ended(const Peer& peer, const absl::Status& outcome, bool overtaken) {
+  const auto to = std::find_if(chosen_.begin(), chosen_.end(), [&peer](const ChosenPeer& chosen) {
+    return chosen.peer.get() == &peer;
+  });
+  --to->member().outstanding;
+  set_->Report(*to, outcome, begun_, timeout_, overtaken);
+  // A probe's time is not that of the peers which calls usually go to.
+  if (policy_.hedges && to == chosen_.begin() && !to->probe && (outcome.ok() || overtaken)) {
+    set_->AddLatency(handler, overtaken ? HedgeDelay::kOvertaken : Now() - begun_,
+                     early_ && hedged_);
+  }
+  absl::Status reported = GroupError(outcome, peer);
+  if (const auto found = verdicts_.find(to->member().host); found != verdicts_.end()) {
+    found->second.outcome = reported;
+  }
+  return reported;
+}
+
+bool AnyPeerRoute::MovesOn(Delivery delivery) const {
+  return delivery == Delivery::kExecuted ? policy_.skips_errors : policy_.hedges;
+}
+
+std::optional<Duration> AnyPeerRoute::DelayOfHedge() {
+  if (!policy_.hedges) return std::nullopt;
+  const auto choice = set_->ChooseHedgeDelay(handler, policy_.percentile, policy_.delay);
+  if (!choice.has_value()) return std::nullopt;
+  early_ = choice->early;
+  return choice->delay;
+}
+
+bool AnyPeerRoute::TakeHedge() { return hedged_ = set_->TakeHedge(tried_.size()); }
+
+}  // namespace grid::internal

@@ -1,0 +1,184 @@
+#include "grid/runtime/group/fan_out.h"
+
+#include <algorithm>
+#include <boost/asio/bind_cancellation_slot.hpp>
+#include <utility>
+
+#include "absl/strings/str_cat.h"
+#include "grid/base/if_alive.h"
+#include "grid/runtime/group/group_call.h"
+#include "grid/runtime/io/complete.h"
+#include "grid/runtime/manager/manager_core.h"
+#include "handlers/blocking_call.h"
+#include "handlers/delivery.h"
+#include "handlers/internal/status_text.h"
+
+namespace grid::internal {
+namespace {
+
+// The error of a quorum names this many of the failed peers.
+constexpr size_t kNamedFailures = 5;
+
+}  // namespace
+
+FanOut::FanOut(std::shared_ptr<PeerSet> set, const std::string* path) : set_(std::move(set)) {
+  for (ChosenPeer& to : set_->All(path)) calls_.emplace_back().to = std::move(to);
+}
+
+LoopRef FanOut::home() const { return {set_->core()->loops(), 0}; }
+
+bool FanOut::AwaitQuorum(size_t needed, bool cancel_rest, RawQuorumCompletion completion) {
+  needed_ = needed != 0 ? needed : calls_.size() / 2 + 1;
+  cancel_rest_ = cancel_rest;
+  if (needed_ > calls_.size()) {
+    CompleteLater(home(), completion.With(NotSent(absl::UnavailableError(absl::StrCat(
+                              "no quorum: ", needed_, " responses are needed, but the group has ",
+                              calls_.size(), " peers")))));
+    return false;
+  }
+  OnCancellation(completion.cancellation_slot(), IfAlive(this, &FanOut::CancelQuorum));
+  std::lock_guard lock(mutex_);
+  quorum_ = std::move(completion);
+  return true;
+}
+
+void FanOut::Send(HandlerId handler, const std::string* path, PayloadRef payload,
+                  const absl::Status& encoded, RequestOptions options) {
+  const GroupCall request(handler, path);
+  options.attachment_into = {};
+  options.answered_by = nullptr;
+  const TimePoint now = set_->core()->clock()->Now();
+  begun_ = now;
+  timeout_ = DeadlineOf(options, now, set_->core()->options().timeouts.request) - now;
+  const Buffer bytes = payload.Take(*set_->core()->pool());
+  for (Call& call : calls_) {
+    Peer& peer = *call.to.peer;
+    ++call.to.member().outstanding;
+    ReplyHandler completion(asio::bind_cancellation_slot(
+        call.signal.slot(), [self = shared_from_this(), &call](absl::StatusOr<Buffer> reply) {
+          self->OnReply(call, std::move(reply));
+        }));
+    options.response_metadata = &call.response_metadata;
+    if (encoded.ok()) {
+      request.StartRequest(peer, Share(bytes, *set_->core()->pool()), options,
+                           std::move(completion));
+    } else {
+      FailLater(peer.home(), std::move(completion), encoded);
+    }
+    std::lock_guard lock(mutex_);
+    call.started = true;
+    if (cancelled_) call.signal.emit(asio::cancellation_type::terminal);
+  }
+}
+
+void FanOut::OnReply(Call& call, absl::StatusOr<Buffer> reply) {
+  --call.to.member().outstanding;
+  set_->Report(call.to, reply.status(), begun_, timeout_);
+  if (!reply.ok()) reply = GroupError(reply.status(), *call.to.peer);
+  decltype(unread_) unused;  // destroyed without the lock: attachments have release callbacks
+  std::unique_lock lock(mutex_);
+  ++ended_;
+  if (reply.ok()) ++succeeded_;
+  if (needed_ != 0 && !quorum_) return;  // it has been decided
+  unread_.push_back({call.to.member().host, std::move(reply), std::move(call.response_metadata)});
+  std::optional<ReadyCompletion> ready = needed_ == 0 ? Deliver() : Decide();
+  if (!ready.has_value()) return;
+  if (needed_ != 0) unused.swap(unread_);
+  lock.unlock();
+  // On the thread of the deciding response, so that no single loop completes all groups' calls.
+  IoLoop* const here = set_->core()->loops()->Here();
+  here != nullptr ? ready->Run(&here->io()) : CompleteLater(home(), *std::move(ready));
+}
+
+void FanOut::Next(RawResultCompletion completion) {
+  std::lock_guard lock(mutex_);
+  if (reader_) {
+    return CompleteLater(
+        home(), completion.With(RawPeerResult{
+                    .response = absl::FailedPreconditionError("another Next is in progress")}));
+  }
+  OnCancellation(completion.cancellation_slot(), IfAlive(this, &FanOut::CancelNext, ++readers_));
+  reader_ = std::move(completion);
+  if (auto ready = Deliver(); ready.has_value()) CompleteLater(home(), *std::move(ready));
+}
+
+std::optional<RawPeerResult> FanOut::NextBlocking() {
+  if (absl::Status may = set_->core()->loops()->CheckMayBlock(); !may.ok()) {
+    // Reported once, so that a loop over the results ends.
+    std::lock_guard lock(mutex_);
+    if (std::exchange(refused_, true)) return std::nullopt;
+    return RawPeerResult{.response = std::move(may)};
+  }
+  return BlockingCall<std::optional<RawPeerResult>>(
+      [this](auto completion) { Next(RawResultCompletion(std::move(completion))); });
+}
+
+std::optional<ReadyCompletion> FanOut::Deliver() {
+  if (!reader_ || (unread_.empty() && ended_ < calls_.size())) return std::nullopt;
+  std::optional<RawPeerResult> next;
+  if (!unread_.empty()) {
+    next = std::move(unread_.front());
+    unread_.pop_front();
+  }
+  return reader_.With(std::move(next));
+}
+
+std::optional<ReadyCompletion> FanOut::Decide() {
+  const size_t in_flight = calls_.size() - ended_;
+  if (succeeded_ < needed_ && succeeded_ + in_flight >= needed_) return std::nullopt;
+  RawQuorum outcome =
+      succeeded_ < needed_ ? RawQuorum(NoQuorumError()) : std::vector<RawPeerResult>();
+  for (RawPeerResult& result : unread_) {
+    if (outcome.ok() && result.response.ok()) outcome->push_back(std::move(result));
+  }
+  if (cancel_rest_) CancelCalls();
+  return quorum_.With(std::move(outcome));
+}
+
+absl::Status FanOut::NoQuorumError() const {
+  std::string text = absl::StrCat("no quorum: ", needed_, " of ", calls_.size(),
+                                  " peers are needed, but ", ended_ - succeeded_, " failed");
+  Delivery worst = succeeded_ > 0           ? Delivery::kExecuted
+                   : ended_ < calls_.size() ? Delivery::kMaybeExecuted
+                                            : Delivery::kNotSent;
+  std::optional<absl::Status> common;  // the first failure, if all have its code
+  size_t failed = 0;
+  bool cancelled = false;  // through the parent call
+  for (const RawPeerResult& result : unread_) {
+    const absl::Status& status = result.response.status();
+    if (status.ok()) continue;
+    worst = std::max(worst, DeliveryOf(status));
+    cancelled =
+        cancelled || (absl::IsCancelled(status) && DeliveryOf(status) != Delivery::kExecuted);
+    if (!common.has_value()) common = status;
+    if (common->code() != status.code()) common = absl::UnavailableError("");
+    if (failed++ < kNamedFailures)
+      absl::StrAppend(&text, "; ", result.peer, ": ", status.message());
+  }
+  if (cancelled_ || cancelled) common = absl::CancelledError("");
+  return WithDelivery(WithText(common.value_or(absl::UnavailableError("")), text), worst);
+}
+
+void FanOut::Cancel() {
+  std::lock_guard lock(mutex_);
+  CancelCalls();
+}
+
+void FanOut::CancelQuorum() {
+  std::lock_guard lock(mutex_);
+  if (quorum_) CancelCalls();
+}
+
+void FanOut::CancelNext(uint64_t number) {
+  std::lock_guard lock(mutex_);
+  if (reader_ && readers_ == number) CancelCalls();
+}
+
+void FanOut::CancelCalls() {
+  if (std::exchange(cancelled_, true)) return;
+  for (Call& call : calls_) {
+    if (call.started) call.signal.emit(asio::cancellation_type::terminal);
+  }
+}
+
+}  // namespace grid::internal

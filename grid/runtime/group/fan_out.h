@@ -1,0 +1,84 @@
+// FanOut: one request to all peers of a set. Its results are either read one by one, or collected
+// until there is a quorum. It keeps itself alive until all peers have responded. Any thread.
+#ifndef GRID_GRID_RUNTIME_GROUP_FAN_OUT_H_
+#define GRID_GRID_RUNTIME_GROUP_FAN_OUT_H_
+
+#include <boost/asio/cancellation_signal.hpp>
+#include <cstddef>
+#include <cstdint>
+#include <deque>
+#include <memory>
+#include <mutex>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "absl/base/thread_annotations.h"
+#include "absl/status/status.h"
+#include "absl/status/statusor.h"
+#include "grid/runtime/group/peer_set.h"
+#include "grid/runtime/io/io_loop.h"
+#include "handlers/peer_result.h"
+#include "handlers/requester.h"
+
+namespace grid::internal {
+
+class FanOut final : public std::enable_shared_from_this<FanOut> {
+ public:
+  // Here and in Send, `path` is the subroute, or null.
+  FanOut(std::shared_ptr<PeerSet> set, const std::string* path);
+
+  // Makes it a quorum call. Must precede Send, which must follow only if this returns true.
+  // `needed` 0: a majority.
+  bool AwaitQuorum(size_t needed, bool cancel_rest, RawQuorumCompletion completion);
+  // If `encoded` is an error, every peer has that as its result.
+  void Send(HandlerId handler, const std::string* path, PayloadRef payload,
+            const absl::Status& encoded, RequestOptions options);
+
+  // As PeerResults::Next.
+  void Next(RawResultCompletion completion);
+  std::optional<RawPeerResult> NextBlocking();
+  void Cancel();
+
+ private:
+  struct Call {
+    ChosenPeer to;
+    boost::asio::cancellation_signal signal;
+    Metadata response_metadata;
+    bool started = false;  // from then on the signal is used under the lock only
+  };
+
+  // For cancellation slots, which may be used after their operation has completed.
+  void CancelQuorum();
+  void CancelNext(uint64_t number);
+  void OnReply(Call& call, absl::StatusOr<Buffer> reply);
+  // Returns the completion of a Next that has its result.
+  std::optional<ReadyCompletion> Deliver() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
+  // Returns the completion of a quorum that has been reached, or is out of reach.
+  std::optional<ReadyCompletion> Decide() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
+  absl::Status NoQuorumError() const ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
+  void CancelCalls() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
+  LoopRef home() const;
+
+  const std::shared_ptr<PeerSet> set_;
+  std::deque<Call> calls_;
+  TimePoint begun_;
+  Duration timeout_{0};
+
+  std::mutex mutex_;
+  bool cancelled_ ABSL_GUARDED_BY(mutex_) = false;
+  bool refused_ ABSL_GUARDED_BY(mutex_) = false;  // NextBlocking was called on a wrong thread
+  size_t ended_ ABSL_GUARDED_BY(mutex_) = 0;
+  size_t succeeded_ ABSL_GUARDED_BY(mutex_) = 0;
+  std::deque<RawPeerResult> unread_ ABSL_GUARDED_BY(mutex_);
+  RawResultCompletion reader_ ABSL_GUARDED_BY(mutex_);
+  uint64_t readers_ ABSL_GUARDED_BY(mutex_) = 0;
+  // Of a quorum call.
+  size_t needed_ = 0;
+  bool cancel_rest_ = false;
+  RawQuorumCompletion quorum_ ABSL_GUARDED_BY(mutex_);
+};
+
+}  // namespace grid::internal
+
+#endif  // GRID_GRID_RUNTIME_GROUP_FAN_OUT_H_

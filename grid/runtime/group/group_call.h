@@ -1,0 +1,60 @@
+// GroupCall: the handler and subroute of one call to a peer group. It starts that call at any
+// number of peers, and hashes the subroute only once. Any thread.
+#ifndef GRID_GRID_RUNTIME_GROUP_GROUP_CALL_H_
+#define GRID_GRID_RUNTIME_GROUP_GROUP_CALL_H_
+
+#include <string>
+#include <string_view>
+#include <utility>
+
+#include "absl/status/statusor.h"
+#include "grid/runtime/manager/peer.h"
+#include "grid/runtime/manager/start_call.h"
+
+namespace grid::internal {
+
+class GroupCall {
+ public:
+  // `path` is the subroute, or null. It must outlive this object.
+  GroupCall(HandlerId handler, const std::string* path)
+      : handler_(handler),
+        path_(path),
+        path_id_(path != nullptr ? MakeSubrouteId(*path, 0) : SubrouteId()),
+        subroute_(path_id_.ForHandler(handler.value())) {}
+
+  HandlerId handler() const { return handler_; }
+  const SubrouteId* subroute() const { return path_ != nullptr ? &subroute_ : nullptr; }
+  std::string_view path() const { return path_ != nullptr ? *path_ : std::string_view(); }
+
+  // Without the parent and the interceptors, which have been applied already.
+  void StartAttempt(Peer& peer, PayloadRef payload, const RequestOptions& options,
+                    ReplyHandler completion) const {
+    RegisterPath(peer);
+    peer.StartRequest(handler_, subroute(), payload, options, std::move(completion),
+                      /*is_attempt=*/true);
+  }
+  void StartRequest(Peer& peer, PayloadRef payload, const RequestOptions& options,
+                    ReplyHandler completion) const {
+    StartRequestOn(peer, handler_, subroute(), RegisterPath(peer), payload, options,
+                   std::move(completion));
+  }
+  absl::StatusOr<Stream> OpenStream(Peer& peer, BytesView initial,
+                                    const StreamOptions& options) const {
+    return OpenStreamOn(peer, handler_, subroute(), RegisterPath(peer), initial, options);
+  }
+
+ private:
+  // Returns the path, which `peer` learns for its statistics.
+  std::string_view RegisterPath(const Peer& peer) const {
+    if (path_ != nullptr) peer.Know(path_id_, *path_);
+    return path();
+  }
+
+  HandlerId handler_;
+  const std::string* path_;
+  SubrouteId path_id_, subroute_;
+};
+
+}  // namespace grid::internal
+
+#endif  // GRID_GRID_RUNTIME_GROUP_GROUP_CALL_H_

@@ -1,0 +1,277 @@
+#include "grid/runtime/group/peer_set.h"
+
+#include <algorithm>
+#include <cmath>
+
+#include "grid/routing/rendezvous.h"
+#include "grid/runtime/manager/attempts.h"
+#include "grid/runtime/manager/manager_core.h"
+#include "grid/runtime/manager/peer.h"
+#include "grid/runtime/manager/routed_request.h"
+#include "handlers/delivery.h"
+
+namespace grid::internal {
+namespace {
+
+// Bounds the members times the subroutes whose health a group remembers.
+constexpr size_t kMostEndpoints = 65'536;
+
+// Attempts lose to their hedges whenever a peer has a short backlog. They count as failures only if it
+// has not responded for this many times the usual time of a call.
+constexpr int kSilentFor = 10;
+
+// How often the best of the other peers may fail; 1 if none takes calls. If some requests fail at
+// every peer, the lowest rate is low by chance. So each rate gets a margin for its uncertainty.
+double OthersFailureRate(const GroupSubroute& subroute, const GroupEndpoint& endpoint) {
+  constexpr double kStandardErrors = 1.5;
+  const auto for_others = [&](auto visit) {
+    for (const auto& other : subroute.endpoints) {
+      if (other.get() != &endpoint && !other->member->disconnected) visit(other->health);
+    }
+  };
+  double failures = 0, calls = 0, lowest = 1;
+  bool all_fail_now = true;
+  for_others([&](const PeerHealth& health) {
+    all_fail_now = all_fail_now && health.last_failed();
+    if (health.avoided()) return;
+    failures += health.failure_rate() * health.samples();
+    calls += health.samples();
+  });
+  // The rates lag behind a fault that has just reached all peers.
+  if (all_fail_now && !endpoint.health.avoided()) return 1;
+  const double pooled = failures / std::max(calls, 1.0);
+  for_others([&](const PeerHealth& health) {
+    const double error = std::sqrt(pooled * (1 - pooled) / std::max(health.samples(), 1u));
+    lowest = std::min(lowest, health.failure_rate() + kStandardErrors * error);
+  });
+  return lowest;
+}
+
+}  // namespace
+
+uint64_t GroupEndpoint::Score(std::string_view key) const {
+  return RendezvousScore(member->host, key);
+}
+
+absl::Status GroupError(absl::Status error, const Peer& peer) {
+  if (!absl::IsNotFound(error) || DeliveryOf(error) != Delivery::kNotSent || !HasEnded(peer))
+    return error;
+  return NotSent(absl::UnavailableError(error.message()));
+}
+
+PeerSet::PeerSet(std::shared_ptr<ManagerCore> core)
+    : core_(std::move(core)), seed_(core_->Random()) {}
+
+// --- Members and subroutes ---
+
+void PeerSet::Assign(const std::vector<std::string>& hosts) {
+  std::map<std::string_view, std::shared_ptr<GroupMember>> known;  // released without the lock
+  std::vector<std::shared_ptr<Peer>> dropped;
+  std::lock_guard lock(mutex_);
+  for (const auto& member : members_) known.emplace(member->host, member);
+  members_.clear();
+  for (const std::string& host : hosts) {
+    const auto stays = known.extract(host);
+    members_.push_back(stays ? stays.mapped()
+                             : std::make_shared<GroupMember>(host, host == core_->options().local));
+  }
+  // A subroute keeps its former members until it is used again, but need not keep their peers.
+  dropped.reserve(known.size());
+  for (const auto& [host, member] : known) dropped.push_back(std::move(member->peer));
+  ++version_;
+}
+
+std::vector<std::string> PeerSet::Hosts() const {
+  if (core_->Inherited()) return {};
+  std::vector<std::string> hosts;
+  std::lock_guard lock(mutex_);
+  hosts.reserve(members_.size());
+  for (const auto& member : members_) hosts.push_back(member->host);
+  return hosts;
+}
+
+const std::shared_ptr<GroupSubroute>& PeerSet::SubrouteOf(const std::string* path) {
+  static const std::string kNone;
+  const std::string& key = path != nullptr ? *path : kNone;
+  auto found = subroutes_.find(key);
+  if (found == subroutes_.end()) {
+    if (subroutes_.size() * std::max<size_t>(members_.size(), 1) >= kMostEndpoints) {
+      // Forgets the healthy subroutes, which are quick to learn again. If that is too few, all go.
+      const size_t before = subroutes_.size();
+      absl::erase_if(subroutes_, [](const auto& entry) { return !entry.second->any_left; });
+      if (2 * subroutes_.size() > before) subroutes_.clear();
+    }
+    // Each begins one peer further on, so that subroutes with a single call also take turns.
+    const uint64_t number = subroutes_made_++;
+    found =
+        subroutes_.emplace(key, std::make_shared<GroupSubroute>(RandomOf(seed_ + number), number))
+            .first;
+  }
+  GroupSubroute& subroute = *found->second;
+  if (std::exchange(subroute.version, version_) == version_) return found->second;
+  absl::flat_hash_map<const GroupMember*, std::shared_ptr<GroupEndpoint>> known;
+  for (auto& endpoint : subroute.endpoints) known.emplace(endpoint->member.get(), endpoint);
+  subroute.endpoints.clear();
+  for (const auto& member : members_) {
+    const auto& endpoint = known[member.get()];
+    subroute.endpoints.push_back(endpoint != nullptr ? endpoint
+                                                     : std::make_shared<GroupEndpoint>(member));
+  }
+  subroute.rotation.Assign(subroute.endpoints);
+  subroute.any_left = true;  // Pick finds out
+  return found->second;
+}
+
+// --- Choosing ---
+
+const std::shared_ptr<Peer>& PeerSet::PeerOf(GroupMember& member) {
+  // A peer that was removed may have been added again.
+  if (member.peer == nullptr || HasEnded(*member.peer))
+    member.peer = core_->FindOrMissing(member.host);
+  return member.peer;
+}
+
+ChosenPeer PeerSet::Choose(const std::shared_ptr<GroupSubroute>& subroute,
+                           std::shared_ptr<GroupEndpoint> endpoint) {
+  std::shared_ptr<Peer> peer = PeerOf(*endpoint->member);
+  const uint32_t period = endpoint->health.period();
+  return {subroute, std::move(endpoint), std::move(peer), period};
+}
+
+std::vector<ChosenPeer> PeerSet::All(const std::string* path) {
+  // In a forked child the mutex may stay locked. Calls to this peer fail with the reason.
+  if (core_->Inherited()) {
+    return {{.endpoint = std::make_shared<GroupEndpoint>(std::make_shared<GroupMember>("", false)),
+             .peer = core_->FindOrMissing("")}};
+  }
+  std::vector<ChosenPeer> all;
+  std::lock_guard lock(mutex_);
+  const std::shared_ptr<GroupSubroute>& subroute = SubrouteOf(path);
+  all.reserve(members_.size());
+  for (const auto& endpoint : subroute->endpoints) all.push_back(Choose(subroute, endpoint));
+  return all;
+}
+
+// A peer whose probe is due is in the rotation, so it never gets more than its usual share.
+void PeerSet::UpdateRotation(GroupSubroute& subroute, bool with_probes) {
+  const PeerHealth::Position at = {core_->clock()->Now(), subroute.turn};
+  bool changed = false;
+  subroute.any_left = false;
+  for (const auto& endpoint : subroute.endpoints) {
+    GroupMember& member = *endpoint->member;
+    member.disconnected = member.disconnected && !PeerOf(member)->TakesCalls();
+    const PeerHealth& health = endpoint->health;
+    const bool left =
+        member.disconnected || (health.avoided() && !(with_probes && health.ProbeIsDue(at)));
+    changed = std::exchange(endpoint->left, left) != left || changed;
+    subroute.any_left = subroute.any_left || member.disconnected || health.avoided();
+  }
+  if (changed) subroute.rotation.Assign(subroute.endpoints);
+}
+
+ChosenPeer PeerSet::Pick(const std::string* path, const Routing& routing, Tried tried) {
+  std::lock_guard lock(mutex_);
+  const std::shared_ptr<GroupSubroute>& subroute = SubrouteOf(path);
+  if (subroute->any_left) UpdateRotation(*subroute, tried.empty());
+  // Further attempts of a call take no turn, or the peer behind a failing one would never be the
+  // first choice.
+  Rotation<GroupEndpoint>::Cursor cursor{.turn = tried.empty() ? subroute->turn++
+                                                               : RandomOf(++later_attempts_)};
+  std::shared_ptr<GroupEndpoint> endpoint = subroute->rotation.Pick(routing, cursor, tried);
+  // No call fails at a stalled connection for a long time, so Report would not find it.
+  while (endpoint != nullptr && !endpoint->member->disconnected &&
+         PeerOf(*endpoint->member)->IsStalled()) {
+    endpoint->member->disconnected = true;
+    ++stats_.skipped;
+    ++version_;
+    UpdateRotation(*subroute, tried.empty());
+    endpoint = subroute->rotation.Pick(routing, cursor, tried);
+  }
+  if (endpoint == nullptr) {
+    endpoint = Rotation<GroupEndpoint>::UntriedFrom(subroute->endpoints,
+                                                    RandomOf(++later_attempts_) >> 1, tried);
+  }
+  if (endpoint == nullptr) return {};
+  ChosenPeer chosen = Choose(subroute, std::move(endpoint));
+  chosen.probe = chosen.endpoint->health.avoided() && !chosen.endpoint->left;
+  if (chosen.probe) chosen.endpoint->health.OnProbeStarted();
+  return chosen;
+}
+
+// --- Learning ---
+
+void PeerSet::Release(const ChosenPeer& to) {
+  if (!to.probe) return;
+  std::lock_guard lock(mutex_);
+  if (to.period == to.endpoint->health.period()) to.endpoint->health.OnProbeEnded();
+}
+
+void PeerSet::Report(const ChosenPeer& to, const absl::Status& outcome, TimePoint begun,
+                     Duration timeout, bool overtaken) {
+  if (core_->Inherited()) return;
+  const bool responded = outcome.ok() || DeliveryOf(outcome) == Delivery::kExecuted;
+  const bool disconnected = !responded && !to.peer->TakesCalls();
+  const TimePoint now = core_->clock()->Now();
+  std::lock_guard lock(mutex_);
+  Duration& usual = to.subroute->usual_time;
+  TimePoint& silent_since = to.endpoint->silent_since;
+  if (outcome.ok()) usual += (now - begun - usual) / (usual.count() == 0 ? 1 : 16);
+  if (responded) silent_since = TimePoint::max();
+  bool failed = !outcome.ok() && IsPeerFailure(outcome);
+  if (overtaken && !outcome.ok()) {
+    silent_since = std::min(silent_since, begun);
+    failed = now - silent_since >= kSilentFor * usual;
+  }
+  // No peer would have met such a timeout.
+  const bool hopeless = absl::IsDeadlineExceeded(outcome) && timeout < usual;
+  if (disconnected && !std::exchange(to.member().disconnected, true)) {
+    ++stats_.skipped;
+    ++version_;
+  }
+  PeerHealth& health = to.endpoint->health;
+  if (to.period != health.period()) return;
+  if (to.probe) health.OnProbeEnded();
+  // A call that was cancelled or never sent says nothing about the subroute.
+  if (disconnected || hopeless || (!responded && !failed)) return;
+  const bool was_avoided = health.avoided();
+  if (!failed && !was_avoided) return health.OnOutcome({false, timeout, 0}, {});
+  health.OnOutcome({failed, timeout, OthersFailureRate(*to.subroute, *to.endpoint)},
+                   {now, to.subroute->turn});
+  if (was_avoided || !health.avoided()) return;
+  ++stats_.skipped;
+  to.subroute->any_left = true;
+}
+
+// --- Hedging ---
+
+std::optional<HedgeDelay::Choice> PeerSet::ChooseHedgeDelay(HandlerId handler, double percentile,
+                                                            Duration fallback) {
+  std::lock_guard lock(mutex_);
+  if (members_.size() < 2) return std::nullopt;
+  ++hedgeable_;
+  const HedgeDelay::Choice fixed{fallback};
+  return percentile > 0 ? hedge_delays_[handler].Choose(percentile).value_or(fixed) : fixed;
+}
+
+bool PeerSet::TakeHedge(size_t tried) {
+  std::lock_guard lock(mutex_);
+  if (tried >= members_.size()) return false;
+  const bool taken = hedge_budget_.Take(hedgeable_, core_->clock()->Now());
+  ++(taken ? stats_.hedges : stats_.hedges_prevented);
+  return taken;
+}
+
+void PeerSet::AddLatency(HandlerId handler, Duration took, bool hedged_early) {
+  std::lock_guard lock(mutex_);
+  HedgeDelay& delay = hedge_delays_[handler];
+  delay.Add(took);
+  if (hedged_early) delay.OnEarlyHedge(took == HedgeDelay::kOvertaken);
+}
+
+PeerGroupStats PeerSet::Stats() const {
+  if (core_->Inherited()) return {};
+  std::lock_guard lock(mutex_);
+  return stats_;
+}
+
+}  // namespace grid::internal

@@ -1,0 +1,155 @@
+// PeerSet: the peers of a PeerGroup, which of them is next, and what is known about their health.
+//
+// Calls avoid a peer on all subroutes while it is not connected, and on one subroute while its
+// PeerHealth there says so. An avoided peer is still tried after all others have failed.
+// Thread-safe.
+#ifndef GRID_GRID_RUNTIME_GROUP_PEER_SET_H_
+#define GRID_GRID_RUNTIME_GROUP_PEER_SET_H_
+
+#include <atomic>
+#include <cstddef>
+#include <cstdint>
+#include <map>
+#include <memory>
+#include <mutex>
+#include <optional>
+#include <span>
+#include <string>
+#include <string_view>
+#include <utility>
+#include <vector>
+
+#include "absl/base/thread_annotations.h"
+#include "absl/container/flat_hash_map.h"
+#include "absl/status/status.h"
+#include "grid/base/clock.h"
+#include "grid/base/retry_budget.h"
+#include "grid/routing/rotation.h"
+#include "grid/routing/routing.h"
+#include "grid/runtime/group/hedge_delay.h"
+#include "grid/runtime/group/peer_health.h"
+#include "grid/stats.h"
+#include "handlers/handler_id.h"
+
+namespace grid::internal {
+
+class ManagerCore;
+class Peer;
+
+struct GroupMember {
+  GroupMember(std::string name, bool is_self) : host(std::move(name)), here(is_self) {}
+
+  const std::string host;
+  const bool here;
+  std::atomic<uint32_t> outstanding{0};
+  // The rest is guarded by the mutex of the set.
+  std::shared_ptr<Peer> peer;  // null until it is needed
+  bool disconnected = false;   // or stalled; a call has found it so
+};
+
+// A member on one subroute, as a Rotation needs it. Guarded by the mutex of the set.
+struct GroupEndpoint {
+  explicit GroupEndpoint(std::shared_ptr<GroupMember> of)
+      : member(std::move(of)), here(member->here), outstanding(member->outstanding) {}
+  uint64_t Score(std::string_view key) const;
+
+  const std::shared_ptr<GroupMember> member;
+  const bool here;
+  const std::atomic<uint32_t>& outstanding;
+  bool left = false;
+  PeerHealth health;
+  // When the first of the attempts began that were overtaken since its last response.
+  TimePoint silent_since = TimePoint::max();
+};
+
+// The members on one subroute. Guarded by the mutex of the set.
+struct GroupSubroute {
+  GroupSubroute(uint64_t seed, uint64_t first_turn) : rotation(seed), turn(first_turn) {}
+
+  std::vector<std::shared_ptr<GroupEndpoint>> endpoints;
+  Rotation<GroupEndpoint> rotation;
+  uint64_t turn;           // counts the first attempts
+  uint64_t version = 0;    // of the members that `endpoints` has
+  Duration usual_time{0};  // the moving average of its responses
+  bool any_left = false;
+};
+
+// The destination of one attempt.
+struct ChosenPeer {
+  explicit operator bool() const { return endpoint != nullptr; }
+  GroupMember& member() const { return *endpoint->member; }
+
+  std::shared_ptr<GroupSubroute> subroute = {};
+  std::shared_ptr<GroupEndpoint> endpoint = {};  // null: none was chosen
+  std::shared_ptr<Peer> peer = {};
+  uint32_t period = 0;  // of its health
+  bool probe = false;
+};
+
+// The error of an attempt, as a group reports it. The kNotFound of a removed peer becomes
+// kUnavailable, because a caller would take it for the answer of a handler.
+absl::Status GroupError(absl::Status error, const Peer& peer);
+
+class PeerSet {
+ public:
+  using Tried = std::span<const std::shared_ptr<GroupEndpoint>>;
+
+  explicit PeerSet(std::shared_ptr<ManagerCore> core);
+
+  const std::shared_ptr<ManagerCore>& core() const { return core_; }
+  // `hosts`: canonical names, each once. What is known about a peer that stays is kept.
+  void Assign(const std::vector<std::string>& hosts);
+  std::vector<std::string> Hosts() const;
+  // Keeps `source`, which calls Assign, for as long as this set lives.
+  void KeepSource(std::shared_ptr<void> source) { source_ = std::move(source); }
+
+  // Here and in Pick, `path` is the subroute, or null.
+  std::vector<ChosenPeer> All(const std::string* path);
+  // Only the first attempt of a call can be a probe. Report or Release must follow.
+  ChosenPeer Pick(const std::string* path, const Routing& routing, Tried tried);
+  // `overtaken`: a hedge was quicker.
+  void Report(const ChosenPeer& to, const absl::Status& outcome, TimePoint begun, Duration timeout,
+              bool overtaken = false);
+  // For an attempt whose outcome will not be known.
+  void Release(const ChosenPeer& to);
+
+  // Counts a call that may be hedged, and returns after how long; nothing with a single peer.
+  std::optional<HedgeDelay::Choice> ChooseHedgeDelay(HandlerId handler, double percentile,
+                                                     Duration fallback);
+  // False if `tried` are all peers, or if the budget is used up.
+  bool TakeHedge(size_t tried);
+  // For HedgeDelay::Add. `hedged_early`: the call has sent an early hedge.
+  void AddLatency(HandlerId handler, Duration took, bool hedged_early);
+
+  PeerGroupStats Stats() const;
+
+ private:
+  const std::shared_ptr<GroupSubroute>& SubrouteOf(const std::string* path)
+      ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
+  ChosenPeer Choose(const std::shared_ptr<GroupSubroute>& subroute,
+                    std::shared_ptr<GroupEndpoint> endpoint) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
+  const std::shared_ptr<Peer>& PeerOf(GroupMember& member) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
+  void UpdateRotation(GroupSubroute& subroute, bool with_probes)
+      ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
+
+  const std::shared_ptr<ManagerCore> core_;
+  RetryBudget hedge_budget_;
+  const uint64_t seed_;
+
+  mutable std::mutex mutex_;
+  std::vector<std::shared_ptr<GroupMember>> members_ ABSL_GUARDED_BY(mutex_);
+  uint64_t version_ ABSL_GUARDED_BY(mutex_) = 1;  // changes with members_, and when one disconnects
+  absl::flat_hash_map<std::string, std::shared_ptr<GroupSubroute>> subroutes_
+      ABSL_GUARDED_BY(mutex_);
+  uint64_t subroutes_made_ ABSL_GUARDED_BY(mutex_) = 0;
+  std::map<HandlerId, HedgeDelay> hedge_delays_ ABSL_GUARDED_BY(mutex_);
+  uint64_t later_attempts_ ABSL_GUARDED_BY(mutex_) = 0;
+  uint64_t hedgeable_ ABSL_GUARDED_BY(mutex_) = 0;  // calls
+  PeerGroupStats stats_ ABSL_GUARDED_BY(mutex_);
+
+  std::shared_ptr<void> source_;
+};
+
+}  // namespace grid::internal
+
+#endif  // GRID_GRID_RUNTIME_GROUP_PEER_SET_H_

@@ -1,0 +1,135 @@
+#include "grid/runtime/io/io_loop.h"
+
+#include <algorithm>
+#include <mutex>
+#include <thread>
+
+#include "grid/runtime/io/loop_runner.h"
+#include "handlers/internal/user_code.h"
+
+namespace grid {
+
+IoLoops::IoLoops(int threads, std::chrono::microseconds poll_budget) {
+  made_.Set();
+  for (int i = 0; i < threads; ++i) {
+    // One thread runs each: the hint makes the io_context skip wake-ups it would need for more.
+    owned_.push_back(std::make_unique<asio::io_context>(1));
+    IoStrand::Of(*owned_.back()).AssumeOneThread();
+    runners_.push_back(std::make_unique<LoopRunner>(
+        *owned_.back(), poll_budget, [this](std::string_view line) { OnException(line); }));
+    loops_.push_back(
+        std::make_unique<IoLoop>(*owned_.back(), loops_.size(), &runners_.back()->meter()));
+  }
+}
+
+IoLoops::IoLoops(const std::vector<asio::io_context*>& external) {
+  for (asio::io_context* io : external) {
+    loops_.push_back(std::make_unique<IoLoop>(*io, loops_.size()));
+  }
+}
+
+IoLoops::~IoLoops() { Stop(); }
+
+void IoLoops::Start(std::shared_ptr<LogSink> log) {
+  log_ = std::move(log);
+  // A program may become a daemon in between; its io_contexts would go on sharing their descriptors
+  // with those of the parent.
+  if (made_.Inherited()) {
+    for (auto& io : owned_) io->notify_fork(asio::execution_context::fork_child);
+  }
+  started_.Set();
+  {
+    std::lock_guard lock(mutex_);
+    running_ = true;
+  }
+  for (auto& runner : runners_) runner->Start();
+}
+
+void IoLoops::OnException(std::string_view line) {
+  exceptions_.fetch_add(1, std::memory_order_relaxed);
+  std::unique_lock lock(log_mutex_);
+  if (!log_limit_.Due(line, std::chrono::steady_clock::now())) return;
+  lock.unlock();
+  log_->Log(LogLevel::kError, line);
+}
+
+uint64_t IoLoops::takeovers() const {
+  uint64_t sum = 0;
+  for (const auto& runner : runners_) sum += runner->takeovers();
+  return sum;
+}
+
+std::vector<IoThreadStats> IoLoops::ThreadStats() const {
+  std::vector<IoThreadStats> threads;
+  threads.reserve(runners_.size());
+  for (const auto& runner : runners_) threads.push_back(runner->meter().Read());
+  return threads;
+}
+
+void IoLoops::Stop() {
+  {
+    std::lock_guard lock(mutex_);
+    if (!running_) return;
+    running_ = false;
+  }
+  for (auto& runner : runners_) runner->Stop();
+  // Completions that were posted in the last moment; they may post to each other's loops.
+  size_t ran;
+  do {
+    ran = 0;
+    for (auto& io : owned_) {
+      io->restart();
+      internal::KeepRunning([&] { ran += io->poll(); },
+                            [this](std::string_view line) { OnException(line); });
+    }
+  } while (ran > 0);
+}
+
+IoLoop* IoLoops::Here() const {
+  if (Inherited()) return nullptr;
+  std::shared_lock lock(mutex_);
+  for (const auto& loop : loops_) {
+    if (running_ && loop->RunningHere()) return loop.get();
+  }
+  return nullptr;
+}
+
+bool IoLoops::OnTheirThread() const {
+  if (owned_.empty()) {
+    // The host program's may be gone once we have stopped.
+    std::shared_lock lock(mutex_);
+    if (!running_) return false;
+  }
+  return std::any_of(loops_.begin(), loops_.end(), [](const auto& loop) {
+    return loop->io().get_executor().running_in_this_thread() || loop->DrivenByThisThread();
+  });
+}
+
+absl::Status IoLoops::CheckMayBlock() const {
+  if (Inherited()) return InheritedError();
+  if (!started_.is_set()) {
+    return absl::FailedPreconditionError(
+        "the Manager has not been started: a blocking call would wait until it is");
+  }
+  if (!OnTheirThread()) return absl::OkStatus();
+  return absl::FailedPreconditionError(
+      "a blocking call would deadlock: this thread runs the manager's I/O, or drives its test "
+      "cluster; use a completion or a coroutine");
+}
+
+void LoopRef::PostCompletion(absl::FunctionRef<void(IoLoop*)> post) const {
+  if (!loops->Inherited()) return loops->PostTo(index, post);
+  auto io = std::make_unique<asio::io_context>();
+  IoLoop loop(*io, 0);
+  post(&loop);
+  std::thread([io = std::move(io)] { internal::KeepRunning([&] { io->run(); }); }).detach();
+}
+
+std::vector<asio::io_context*> IoLoops::contexts() const {
+  std::vector<asio::io_context*> ios;
+  ios.reserve(loops_.size());
+  for (const auto& loop : loops_) ios.push_back(&loop->io());
+  return ios;
+}
+
+}  // namespace grid

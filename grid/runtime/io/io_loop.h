@@ -1,0 +1,160 @@
+// IoLoop: one I/O thread: an io_context with its strand.
+// IoLoops: all I/O threads of a manager; runs them, unless the host program does.
+#ifndef GRID_GRID_RUNTIME_IO_IO_LOOP_H_
+#define GRID_GRID_RUNTIME_IO_IO_LOOP_H_
+
+#include <atomic>
+#include <boost/asio/io_context.hpp>
+#include <chrono>
+#include <cstddef>
+#include <cstdint>
+#include <memory>
+#include <mutex>
+#include <shared_mutex>
+#include <string_view>
+#include <utility>
+#include <vector>
+
+#include "absl/base/thread_annotations.h"
+#include "absl/functional/function_ref.h"
+#include "absl/status/status.h"
+#include "grid/base/log.h"
+#include "grid/base/log_limit.h"
+#include "grid/loop/io_strand.h"
+#include "grid/mux/call_ledger.h"
+#include "grid/runtime/io/loop_lock.h"
+#include "grid/runtime/io/loop_meter.h"
+#include "grid/runtime/io/process_mark.h"
+
+namespace grid {
+
+namespace asio = boost::asio;
+
+class LoopRunner;
+
+class IoLoop {
+ public:
+  // `meter` is null for a loop of the host program.
+  IoLoop(asio::io_context& io, size_t index, LoopMeter* meter = nullptr)
+      : io_(io), strand_(IoStrand::Of(io)), index_(index), meter_(meter) {}
+
+  asio::io_context& io() const { return io_; }
+  size_t index() const { return index_; }
+  // Whether the caller runs on this loop, and may use what belongs to it.
+  bool RunningHere() const { return strand_.RunningHere(); }
+  bool DrivenByThisThread() const { return strand_.DrivenByThisThread(); }
+  // Runs `function` on this loop, later. Any thread, while the loop is sure to run.
+  template <typename Function>
+  void Post(Function&& function) {
+    strand_.Post(std::forward<Function>(function));
+  }
+  // For coroutines that are to run on this loop.
+  asio::any_io_executor executor() const { return strand_.executor(); }
+
+  // Counts calls by handler from now on. Before there are links.
+  void CountCalls(std::shared_ptr<const CalledNames> names, std::shared_ptr<CallWatch> watch) {
+    calls_ = std::make_unique<CallLedger>(std::move(names), std::move(watch));
+  }
+  // Guards the sessions of this loop's links, and calls().
+  LoopLock& lock() { return lock_; }
+  // Null: nobody counts.
+  CallLedger* calls() const { return calls_.get(); }
+
+  // For a link that begins to handle what it has read. False if another link did so last: then the
+  // thread has more than one peer to keep busy. On the loop; `link` is only compared.
+  bool TakeTurn(const void* link) { return std::exchange(last_, link) == link; }
+  // On the loop. Keeps the meter's period short while the loop is busy.
+  void CountEvent() {
+    if (++events_ % 256 == 0 && meter_ != nullptr) meter_->Read();
+  }
+
+ private:
+  asio::io_context& io_;
+  IoStrand& strand_;
+  const size_t index_;
+  LoopMeter* const meter_;
+  uint32_t events_ = 0;
+  LoopLock lock_;
+  const void* last_ = nullptr;
+  std::unique_ptr<CallLedger> calls_;
+};
+
+class IoLoops {
+ public:
+  // Own io_contexts, with a thread each from Start on, which polls for up to `poll_budget`.
+  explicit IoLoops(int threads, std::chrono::microseconds poll_budget = {});
+  // Those of the host program, which runs them.
+  explicit IoLoops(const std::vector<asio::io_context*>& external);
+  ~IoLoops();  // Stop()
+
+  // `log` gets the exceptions that completions and callbacks throw on own threads.
+  void Start(std::shared_ptr<LogSink> log = NullLog());
+  // Ends own threads, then runs what is still queued on the caller's thread. PostTo finds no loop
+  // any more, and the host program's io_contexts are not used again. Must not be called on an own
+  // thread, nor on two threads at once. Idempotent.
+  void Stop();
+
+  // True in a forked child of the process that started them: it has none of the threads. Only what
+  // has no lock and needs no thread may be called then.
+  bool Inherited() const { return started_.Inherited(); }
+
+  // Calls `post` with the loop, which is sure to run what `post` gives it; or with null when no
+  // thread runs the loop any more.
+  template <typename Post>
+  void PostTo(size_t index, Post&& post) {
+    if (Inherited()) return post(nullptr);
+    std::shared_lock lock(mutex_);
+    post(running_ ? loops_[index].get() : nullptr);
+  }
+
+  size_t size() const { return loops_.size(); }
+  IoLoop& at(size_t index) { return *loops_[index]; }
+  // Only for own io_contexts.
+  LoopRunner& runner(size_t index) { return *runners_[index]; }
+  // The next one in turn.
+  IoLoop& Next() { return at(next_.fetch_add(1, std::memory_order_relaxed) % size()); }
+  // The loop on which the caller runs; null for none, and once stopped.
+  IoLoop* Here() const;
+  // Whether the caller runs on one of these threads, where waiting for a loop may dead-lock. False
+  // on the host program's once stopped.
+  bool OnTheirThread() const;
+  // kFailedPrecondition on such a thread, before Start and in a forked child: a call that blocks
+  // needs these threads to run.
+  absl::Status CheckMayBlock() const;
+  std::vector<asio::io_context*> contexts() const;
+  uint64_t exceptions() const { return exceptions_.load(std::memory_order_relaxed); }
+  uint64_t takeovers() const;
+  std::vector<IoThreadStats> ThreadStats() const;
+
+ private:
+  void OnException(std::string_view line);
+
+  std::vector<std::unique_ptr<asio::io_context>> owned_;
+  std::vector<std::unique_ptr<IoLoop>> loops_;
+  std::vector<std::unique_ptr<LoopRunner>> runners_;  // of owned_
+  std::atomic<size_t> next_{0};
+  ProcessMark made_, started_;
+  std::shared_ptr<LogSink> log_;
+  std::atomic<uint64_t> exceptions_{0};
+  std::mutex log_mutex_;
+  // A callback that always throws must not flood the log.
+  LogLimit log_limit_ ABSL_GUARDED_BY(log_mutex_){std::chrono::seconds(10), 100};
+
+  mutable std::shared_mutex mutex_;
+  bool running_ ABSL_GUARDED_BY(mutex_) = false;
+};
+
+// One loop of a manager's, for handles that may outlive the manager.
+struct LoopRef {
+  std::shared_ptr<IoLoops> loops;
+  size_t index = 0;
+
+  IoLoop& loop() const { return loops->at(index); }
+  // As IoLoops::PostTo. In a forked child, where that finds no loop, `post` gets one that a new
+  // thread runs until it is out of work: Asio's system threads, too, may exist only in the parent.
+  void PostCompletion(absl::FunctionRef<void(IoLoop*)> post) const;
+};
+
+}  // namespace grid
+
+#endif  // GRID_GRID_RUNTIME_IO_IO_LOOP_H_

@@ -1,0 +1,109 @@
+// LoopRunner: runs one of the manager's own io_contexts, and lets its thread leave the loop for a
+// moment to do work that may block.
+//
+// The model is Go's scheduler at a system call. The thread lets go of the loop without waking
+// another. A standby thread takes the loop over if the first is not back within kPatience, or at once
+// if the work makes a blocking call. The first thread then finishes its work, and becomes the standby.
+//
+// The invariant: at most one thread is inside io_context::run, and it sees all writes of the thread
+// that was there before it. `trips_` is odd while the loop has no thread. The thread that changes it
+// to even, by compare-and-swap, has the loop.
+//
+// The standby thread is created when it is first needed. It looks at the loop once per kPatience
+// while the other thread keeps leaving, and otherwise sleeps.
+#ifndef GRID_GRID_RUNTIME_IO_LOOP_RUNNER_H_
+#define GRID_GRID_RUNTIME_IO_LOOP_RUNNER_H_
+
+#include <atomic>
+#include <boost/asio/executor_work_guard.hpp>
+#include <boost/asio/io_context.hpp>
+#include <chrono>
+#include <condition_variable>
+#include <cstdint>
+#include <functional>
+#include <mutex>
+#include <optional>
+#include <string_view>
+#include <thread>
+
+#include "absl/base/thread_annotations.h"
+#include "grid/runtime/io/loop_meter.h"
+#include "grid/runtime/io/poll_loop.h"
+#include "handlers/blocking_call.h"
+
+namespace grid {
+
+class LoopRunner final : private BlockingTurns {
+ public:
+  static constexpr std::chrono::milliseconds kPatience{1};
+
+  // Neither function may throw.
+  class Work {
+   public:
+    // On the thread that has left the loop.
+    virtual void Run() = 0;
+    // On the standby thread, before it runs the loop. Run may still be running.
+    virtual void OnTakeOver() = 0;
+
+   protected:
+    ~Work() = default;
+  };
+
+  // `log` gets a line for each exception that leaves io_context::run, on either thread.
+  LoopRunner(boost::asio::io_context& io, std::chrono::microseconds poll_budget,
+             std::function<void(std::string_view)> log);
+  ~LoopRunner() { Stop(); }
+
+  void Start();
+  // Ends both threads, and waits for work that runs. Not on either of them. Idempotent.
+  void Stop();
+
+  // On the loop. False while there is no standby thread, or while work waits already.
+  bool CanLeave();
+  // Only after CanLeave. Runs `work` outside io_context::run, once the present handler has returned.
+  void Leave(Work& work);
+
+  LoopMeter& meter() { return meter_; }
+  uint64_t takeovers() const { return takeovers_.load(std::memory_order_relaxed); }
+
+ private:
+  void Serve(bool has_loop);
+  // False: the runner stops. Otherwise the other thread has taken the loop.
+  bool RunLoop();
+  // False: the other thread has taken the loop.
+  bool RunWork();
+  // False: the runner stops. Otherwise this thread has taken the loop.
+  bool StandBy();
+  bool AwaitTakeOver();
+  void CreateStandby();
+
+  // BlockingTurns
+  void Wait() override;
+  void Wake() override {}
+
+  boost::asio::io_context& io_;
+  const std::chrono::microseconds poll_budget_;
+  const std::function<void(std::string_view)> log_;
+  std::optional<boost::asio::executor_work_guard<boost::asio::io_context::executor_type>> guard_;
+  LoopMeter meter_;
+  std::thread first_, second_;
+
+  // Of the thread that has the loop.
+  PollHistory poll_history_;
+  Work* work_ = nullptr;
+  bool needs_standby_ = true;  // its creation has not been tried
+
+  std::atomic<uint64_t> trips_{0};  // departures from the loop, and returns to it
+  std::atomic<bool> has_standby_{false};
+  std::atomic<bool> standby_sleeps_{false};  // without a timeout
+  std::atomic<bool> stopping_{false};
+  std::atomic<uint64_t> takeovers_{0};
+
+  std::mutex mutex_;
+  std::condition_variable wake_;
+  uint64_t blocked_trip_ ABSL_GUARDED_BY(mutex_) = 0;  // trips_ at the last blocking call
+};
+
+}  // namespace grid
+
+#endif  // GRID_GRID_RUNTIME_IO_LOOP_RUNNER_H_

@@ -1,0 +1,286 @@
+// Link: one established connection: a Session, the Transport under it, and the I/O thread that both
+// belong to. Moves the bytes, runs the handlers, and takes tasks of other threads from a queue.
+//
+// Life: made by a Peer after the handshake -> Start -> Close (or the transport or session fails) ->
+// "down": every call and stream has ended, nothing gets in -> "gone": the transport is closed. A
+// Link never comes back; the next connection is another one. Shared by its Peer, by streams,
+// and by handlers that outlive the connection.
+//
+//   loop thread:   OnMessage -> session -> completions, handlers -> Flush -> transport.Write
+//   other threads: Post(task) -> woken once per batch -> session -> Flush
+//                  or, if no other call is in flight: session -> transport (link_direct.cc)
+//
+// Functions must be called on the loop's thread, unless they say otherwise.
+#ifndef GRID_GRID_RUNTIME_LINK_LINK_H_
+#define GRID_GRID_RUNTIME_LINK_LINK_H_
+
+#include <chrono>
+#include <cstdint>
+#include <functional>
+#include <memory>
+#include <mutex>
+#include <optional>
+#include <span>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "absl/base/thread_annotations.h"
+#include "absl/functional/function_ref.h"
+#include "absl/status/status.h"
+#include "grid/base/clock.h"
+#include "grid/loop/alarms.h"
+#include "grid/loop/loop_timer.h"
+#include "grid/mux/session.h"
+#include "grid/runtime/io/activity.h"
+#include "grid/runtime/io/io_loop.h"
+#include "grid/runtime/link/call_cancellation.h"
+#include "grid/runtime/link/held_calls.h"
+#include "grid/runtime/link/orphans.h"
+#include "grid/runtime/link/payload_compressor.h"
+#include "grid/runtime/link/task_queue.h"
+#include "grid/runtime/scheduler/worker_pool.h"
+#include "grid/transport/transport.h"
+#include "handlers/completion.h"
+#include "handlers/internal/interceptor_chain.h"
+#include "handlers/requester.h"
+
+namespace grid {
+
+class InlineCalls;
+class Link;
+class PoolTrimmer;
+class StreamEnd;
+
+// Called on the loop's thread. Outlives the link.
+class LinkOwner {
+ public:
+  // Every call has ended. `why`: for the log. `cause`: label of the counter, "close-ping-timeout".
+  virtual void OnLinkDown(Link& link, const absl::Status& why, std::string_view cause) = 0;
+  // After Drain: no call of the peer's runs any more, and every answer has been written.
+  virtual void OnLinkDrained(Link& link) = 0;
+  // The peer drains: it refuses new calls.
+  virtual void OnPeerDraining(Link& link, DrainScope scope) = 0;
+
+ protected:
+  ~LinkOwner() = default;
+};
+
+struct LinkConfig {
+  SessionConfig session;
+  std::chrono::milliseconds write_stall{20'000};
+  bool direct_writes = false;  // other threads may write, if the transport allows it
+};
+
+// What all links of a manager share; outlives them.
+struct LinkServices {
+  std::shared_ptr<Clock> clock;
+  const HandlerTable* handlers = nullptr;
+  std::shared_ptr<BufferPool> pool;
+  WorkerPool* workers = nullptr;
+  std::shared_ptr<ZstdCodec> codec;
+  std::shared_ptr<IoLoops> loops;
+  std::shared_ptr<Orphans> orphans;
+  std::shared_ptr<const internal::InterceptorChain> interceptors = nullptr;  // the server's
+  std::shared_ptr<internal::Alarms> alarms = nullptr;
+  const std::function<AttachmentMemory(size_t)>* attachment_memory = nullptr;  // null: none
+  InlineCalls* inline_calls = nullptr;  // of the link's loop; null: only workers run their handlers
+  std::shared_ptr<PoolTrimmer> trimmer = nullptr;
+};
+
+class Link final : public std::enable_shared_from_this<Link>,
+                   private TransportHandler,
+                   private SessionHost {
+ public:
+  // `activity` is released when the link is gone.
+  Link(const LinkConfig& config, const LinkServices& services, IoLoop& loop, Caller caller,
+       std::unique_ptr<Transport> transport, std::shared_ptr<LinkOwner> owner, Activity activity);
+  ~Link() override;
+
+  // Takes over from the handshake. `first`: a message to write before anything else; may be nil.
+  // With `writing` the transport is writing it already, and OnWritten has yet to come.
+  void Start(Buffer first, bool writing);
+  // Ends every call with `status`, then closes the transport. Idempotent; not from inside a session
+  // callback.
+  void Close(const absl::Status& status, CloseCode code, std::string_view cause);
+
+  // Refuses new calls of the peer, and tells it and the handlers so. Idempotent.
+  void Drain(TimePoint deadline);
+  // As Session::DrainProgram. Holds `calls` until the calls of the program's handlers have ended.
+  void DrainProgram(Activity calls);
+  // After Drain: calls OnLinkDrained once more, as soon as that holds.
+  void AwaitDrained();
+  // Any thread. Whether a write has made no progress for so long that groups should avoid the peer.
+  bool stalled() const { return stalled_; }
+  // Ends each served stream for whose route `check` returns an error, with that error.
+  void EndStreamsUnless(absl::FunctionRef<absl::Status(const CallRoute&)> check);
+
+  // Any thread. False when the link is down; `task` stays with the caller then. The link must be
+  // alive at the call, but `task` may be all that keeps it so.
+  bool Post(std::unique_ptr<LinkTask>& task);
+
+  // Any thread but the loop's. Each writes a small message on this thread if no other call is in flight
+  // in its direction, and runs no code of the program. False: nothing was done.
+  //
+  // As StartCall, for a payload that is compressed already. Takes `handler` only if it returns true.
+  bool TryCallDirectly(const CallArgs& args, ReplyHandler& handler,
+                       CallCancellation* cancellation) ABSL_NO_THREAD_SAFETY_ANALYSIS;
+  // As Session::Answer.
+  bool TryAnswerDirectly(const InboundRequest& request, RunningRequest& running,
+                         const Buffer& payload, const Compressed& compressed,
+                         MetadataView metadata) ABSL_NO_THREAD_SAFETY_ANALYSIS;
+
+  // Submits `task` to the scheduler at the end of the present event.
+  void Schedule(std::unique_ptr<WorkerTask> task) { for_workers_.push_back(std::move(task)); }
+  // Takes back a call that waits for room on the connection, or in the scheduler. Null if it does not.
+  std::unique_ptr<WorkerTask> Withdraw(WorkerTask& task);
+  // Counts a call whose handler will not run, and returns its error.
+  absl::Status CountShed(Shed why, const HandlerEntry& entry);
+
+  // Sends a request, its payload compressed as `compression` says unless that was tried already;
+  // completes through the loop.
+  void StartCall(CallArgs&& args, const Compression& compression, ReplyHandler handler,
+                 const std::shared_ptr<CallCancellation>& cancellation);
+  void CancelCall(CallCancellation& cancellation);
+  // For StreamEnd: the session to work on; changes are written after the present event.
+  Session& session() {
+    Hold();
+    return session_;
+  }
+  void Changed();
+  // Calls a completion handler after the caller has returned: at the end of the present event,
+  // before the output of that event is written, or else in an event of its own. Also while the link
+  // goes down.
+  void Later(ReadyCompletion completion);
+
+  IoLoop& loop() const { return loop_; }
+  LoopRef home() const { return {services_.loops, loop_.index()}; }
+  const Caller& caller() const { return caller_; }
+  const Extensions& extensions() const { return config_.session.extensions; }
+  BufferPool& pool() const { return *services_.pool; }
+  const LinkServices& services() const { return services_; }
+  const Activity& activity() const { return activity_; }
+  // Loop thread. During an event the time when it began: the clock is read once for many messages.
+  TimePoint Now() const { return in_event_ ? now_ : services_.clock->Now(); }
+  bool down() const { return down_; }
+  void CountBufferedLimit() {
+    Hold();
+    counters_.Count(Drop::kBufferedLimit);
+  }
+  // Any thread.
+  const SessionCounters& counters() const { return counters_; }
+  const PayloadCompressor& compressor() const { return compressor_; }
+
+ private:
+  class Event;
+
+  // TransportHandler
+  void OnMessage(BytesView message) override;
+  MessagePlace Place(BytesView begun, size_t size) override;
+  void OnPlacedMessage(BytesView head, BytesView tail) override;
+  void OnReadEnd() override;
+  void OnWritten() override;
+  void OnClosed(CloseCause cause, std::string_view detail) override;
+  // SessionHost
+  void OnReply(PendingCall* call, BytesView payload) override;
+  void OnCallFailed(PendingCall* call, const absl::Status& status) override;
+  void OnResponseMetadata(PendingCall* call, MetadataView metadata) override;
+  AttachmentMemory MemoryFor(PendingCall* call, size_t size) override;
+  Admit OnRequest(const HandlerEntry& entry, const InboundRequest& request,
+                  RunningRequest** running) override;
+  void OnRequestCancelled(RunningRequest* running, const absl::Status& why) override;
+  void OnRequestDraining(RunningRequest* running) override;
+  void OnPeerDraining(DrainScope scope) override;
+  StreamSink* OnStream(const HandlerEntry& entry, const InboundStream& stream) override;
+  void OnSessionEnd(SessionEnd why, std::string_view detail) override;
+
+  bool Intercepts(const HandlerEntry& entry) const {
+    return has_interceptors_ && !internal::IsInterceptedInHandler(entry.id, entry.subroute);
+  }
+  [[gnu::noinline]] Admit ServeIntercepted(const HandlerEntry& entry, InboundRequest request,
+                                           RunningRequest** running);
+  [[gnu::noinline]] StreamSink* ServeIntercepted(const HandlerEntry& entry, InboundStream stream);
+  // `report`: null if the request was not intercepted.
+  Admit ServeTimed(const HandlerEntry& entry, const InboundRequest& request,
+                   RunningRequest** running, const internal::OutcomeReport* report);
+  Admit Serve(const HandlerEntry& entry, const InboundRequest& request, RunningRequest** running,
+              const internal::OutcomeReport* report);
+  // Every way from the loop into the session, or to `writing_` and the timers, passes this.
+  void Hold() { loop_.lock().Hold(); }
+  // link_direct.cc
+  std::unique_lock<LoopLock> LockIfQuiet(const Counter& in_flight, uint64_t own,
+                                         PayloadRef payload) ABSL_NO_THREAD_SAFETY_ANALYSIS;
+  void WriteDirectly(std::unique_lock<LoopLock> lock) ABSL_NO_THREAD_SAFETY_ANALYSIS;
+  bool NeedsEvent() const;
+  void AfterDirectWrite(bool written);
+
+  // link_backlog.cc
+  void StartHeldCalls();
+  void HoldScheduledCalls();
+
+  void RunTasks();
+  void RunReady();
+  void Settle();
+  void PostEvent();
+  void BeginEvent();
+  // `last`: the thread returns to its io_context next.
+  void EndEvent(bool last);
+  void Flush();
+  bool Write(std::span<const MessageParts> messages);
+  bool WriteOne(MessageParts message);
+  void FinishWrite();
+  void AwaitWritten();
+  void Down(const absl::Status& status, std::string_view cause);
+  void ArmTimer();
+  void OnSessionTimer();
+  void OnStallTimer();
+
+  const LinkConfig config_;
+  const LinkServices services_;
+  IoLoop& loop_;
+  const Caller caller_;
+  const bool has_interceptors_;
+  const std::shared_ptr<LinkOwner> owner_;
+  Activity activity_;
+  Activity program_calls_;
+  std::shared_ptr<Link> self_;  // from Start until the transport is closed
+
+  SessionCounters counters_;
+  Session session_;
+  HeldCalls held_;
+  const PayloadCompressor compressor_;
+  std::unique_ptr<Transport> transport_;
+  const bool writes_directly_;
+  TaskQueue tasks_;
+  WorkerTasks for_workers_;  // until the event ends
+
+  Buffer first_;
+  Buffer joined_;  // the message being written, if the transport can't write it in two parts
+  bool in_event_ = false;      // Settle follows by itself
+  bool alone_ = true;          // no other link of this loop has read since the last event
+  TimePoint now_;              // of the event
+  bool event_posted_ = false;  // an event has been posted, and Settle follows with it
+  // Completions for the end of the event, oldest first. While there are any, an event is under way
+  // or posted.
+  std::vector<ReadyCompletion> ready_;
+  bool gathers_ = false;  // Transport::CanGather
+  bool writing_ = false;
+  bool down_ = false;
+  bool drained_ = false;  // the owner was told
+  // What ended the session, until Settle acts on it.
+  std::optional<SessionEnd> session_end_;
+  std::string session_end_detail_;
+
+  std::optional<LoopTimer> timer_;
+  TimePoint timer_at_ = TimePoint::max();
+  std::optional<LoopTimer> stall_timer_;
+  bool stall_armed_ = false;
+  uint64_t stall_progress_ = 0;
+  TimePoint stall_since_;
+  std::atomic<bool> stalled_{false};
+  TimePoint received_at_;  // the last bytes that did not complete a message
+};
+
+}  // namespace grid
+
+#endif  // GRID_GRID_RUNTIME_LINK_LINK_H_

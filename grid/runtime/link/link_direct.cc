@@ -1,0 +1,107 @@
+// Link: direct writes, by the thread that has made a call or run its handler.
+//
+// If no other call is in flight, the message would be alone in its batch, and waking the I/O thread
+// for it only costs time. So the thread takes the loop's lock, if that is free, and queues the message
+// in the session. It releases the lock before the system call, during which it is likely to be
+// preempted. Meanwhile the link has a write in progress like any other.
+#include <utility>
+
+#include "grid/runtime/io/complete.h"
+#include "grid/runtime/link/link.h"
+#include "handlers/recycling_new.h"
+
+namespace grid {
+namespace {
+
+// Encoding takes a copy and a checksum, and the I/O thread may have to wait for those.
+constexpr size_t kLargestDirectPayload = size_t{32} << 10;
+
+}  // namespace
+
+// `in_flight`: the calls in the message's direction, of which `own` are the caller's.
+std::unique_lock<LoopLock> Link::LockIfQuiet(const Counter& in_flight, uint64_t own,
+                                             PayloadRef payload) {
+  // Tasks in the queue may be earlier calls of this thread.
+  if (!writes_directly_ || !tasks_.empty() || in_flight.Get() != own ||
+      payload.size() > kLargestDirectPayload || payload.attached_bytes() != 0) {
+    return {};
+  }
+  std::unique_lock lock(loop_.lock(), std::try_to_lock);
+  if (!lock || down_ || writing_ || session_end_.has_value() || !session_.IsQuiet()) return {};
+  return lock;
+}
+
+bool Link::TryCallDirectly(const CallArgs& args, ReplyHandler& handler,
+                           CallCancellation* cancellation) {
+  std::unique_lock<LoopLock> lock = LockIfQuiet(counters_.outgoing_requests, 0, args.payload);
+  if (!lock || (cancellation != nullptr && cancellation->cancelled())) return false;
+  PendingCall* const call = handler.Release();
+  const absl::StatusOr<uint64_t> started = session_.StartCall(args, call, services_.clock->Now());
+  if (!started.ok()) {
+    lock.unlock();
+    FailLater(home(), ReplyHandler::Of(call), started.status());
+    return true;
+  }
+  if (cancellation != nullptr) cancellation->mux_id = *started;
+  WriteDirectly(std::move(lock));
+  return true;
+}
+
+bool Link::TryAnswerDirectly(const InboundRequest& request, RunningRequest& running,
+                             const Buffer& payload, const Compressed& compressed,
+                             MetadataView metadata) {
+  std::unique_lock<LoopLock> lock = LockIfQuiet(counters_.incoming_requests, 1, payload.view());
+  // The end of a watched call runs the watcher's callback.
+  if (!lock || payload.has_attachment() || running.mux->counted.watched != nullptr) return false;
+  // Only the running call keeps a link alive that goes down.
+  const std::shared_ptr<Link> self = shared_from_this();
+  session_.Answer(request, &running, payload.view(), services_.clock->Now(), compressed, metadata);
+  WriteDirectly(std::move(lock));
+  return true;
+}
+
+void Link::WriteDirectly(std::unique_lock<LoopLock> lock) {
+  bool finished = true, written = false;
+  if (session_.CanStartWrite() && !session_.OnlyBulkWaits()) {
+    writing_ = true;
+    written = transport_->WriteDirectly(session_.StartWrite(),
+                                        [&]() ABSL_NO_THREAD_SAFETY_ANALYSIS { lock.unlock(); });
+    finished = written && lock.try_lock() && !down_;
+    if (finished) {
+      writing_ = false;
+      session_.FinishDirectWrite();
+    }
+  }
+  if (finished && !NeedsEvent()) return;
+  if (lock) lock.unlock();
+  AfterDirectWrite(written && !finished);
+}
+
+// Whether Settle has something to do.
+bool Link::NeedsEvent() const {
+  return !session_.IsQuiet() || session_end_.has_value() || session_.NextTimer() < timer_at_;
+}
+
+// Leaves the rest to the I/O thread. `written`: the write has ended, and the link does not know yet.
+void Link::AfterDirectWrite(bool written) {
+  class Rest final : public LinkTask, public RecyclingNew<Rest> {
+   public:
+    explicit Rest(bool written) : written_(written) {}
+    void Run(Link& link) override {
+      if (link.down_) return;
+      if (written_) {
+        link.writing_ = false;
+        link.FinishWrite();
+      } else if (link.writing_) {
+        link.AwaitWritten();
+      }
+    }
+
+   private:
+    const bool written_;
+  };
+  std::unique_ptr<LinkTask> task = std::make_unique<Rest>(written);
+  Post(task);  // down: the link ends the write when its transport has closed
+}
+
+}  // namespace grid

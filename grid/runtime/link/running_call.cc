@@ -1,0 +1,264 @@
+#include "grid/runtime/link/running_call.h"
+
+#include <algorithm>
+#include <exception>
+#include <variant>
+
+#include "handlers/internal/reserved_ids.h"
+#include "handlers/internal/user_code.h"
+
+namespace grid {
+namespace {
+
+std::unique_ptr<RunningCall> AsCall(std::unique_ptr<WorkerTask> task) {
+  return std::unique_ptr<RunningCall>(static_cast<RunningCall*>(task.release()));
+}
+
+}  // namespace
+
+// Takes a call that has got its permit back to the I/O thread.
+class RunningCall::StartTask final : public LinkTask {
+ public:
+  explicit StartTask(std::unique_ptr<RunningCall> call) : call_(std::move(call)) {}
+
+  void Run(Link& link) override {
+    if (!call_->context_.cancelled()) return StartOnLoop(std::move(call_));
+    call_->shed_ = ShedFor(call_->context_.cancellation());
+    call_->Run(link);
+  }
+
+ private:
+  std::unique_ptr<RunningCall> call_;
+};
+
+RunningCall::RunningCall(Link& link, const HandlerEntry& entry, const InboundRequest& request,
+                         Buffer&& payload)
+    : WorkerTask({.entry = &entry,
+                  .peer = link.caller().connection,
+                  .priority = request.priority,
+                  .received = link.Now(),
+                  .deadline = request.deadline}),
+      link_(link),
+      request_(request),
+      payload_(std::move(payload)),
+      context_(link_.caller(), entry.id, entry.subroute, request.deadline, &link_.pool(),
+               link_.services().interceptors.get()) {
+  context_.set_received(demand().received);
+  context_.set_priority(request.priority);
+}
+
+bool RunningCall::KeepMeta(const CallMeta& meta, Overdraft overdraft) {
+  if (!meta_.TryKeep(meta, link_.pool(), overdraft)) return false;
+  context_.set_meta(meta_.view());
+  return true;
+}
+
+// --- Running the handler ---
+
+std::unique_ptr<RunningCall> RunningCall::StartAtOnce(std::unique_ptr<RunningCall> call) {
+  RunningCall& started = *call;
+  std::unique_ptr<RunningCall> answered;
+  started.answered_at_once_ = &answered;
+  StartOnLoop(std::move(call));
+  // An answer from another thread is in the link's queue, which keeps the call alive.
+  started.answered_at_once_ = nullptr;
+  return answered;
+}
+
+void RunningCall::StartHeld(std::unique_ptr<WorkerTask> call) {
+  StartOnLoop(AsCall(std::move(call)));
+}
+
+Buffer RunningCall::HandOver(Buffer payload) {
+  // What the library's own handlers keep, such as the messages in a mailbox, is still buffered.
+  if (internal::reserved::Contains(entry().id)) return payload;
+  charged_ = internal::HandOver(payload);
+  link_.pool().Charge(static_cast<ptrdiff_t>(charged_));
+  return payload;
+}
+
+void RunningCall::EndCharge() {
+  if (charged_ != 0) link_.pool().Charge(-static_cast<ptrdiff_t>(std::exchange(charged_, 0)));
+}
+
+void RunningCall::StartOnLoop(std::unique_ptr<RunningCall> call) {
+  const auto& function = call->entry().function;
+  if (const auto* starter = std::get_if<SingleStarter>(&function)) {
+    call->reply_given_out_ = true;
+    Buffer payload = call->HandOver(std::move(call->payload_));
+    RequestContext& context = call->context_;
+    SingleReply reply(call.release());
+    // After an exception the reply answers for the call when it is destroyed.
+    internal::RunCallback(nullptr,
+                          [&] { (*starter)(std::move(payload), context, std::move(reply)); });
+  } else if (std::holds_alternative<SingleCoroutine>(function)) {
+    CoroutineSignal signal = NewCoroutineSignal();
+    call->coroutine_ = signal;
+    IoLoop& loop = call->link_.loop();
+    SpawnHandler(loop, RunCoroutine(std::move(call)), std::move(signal));
+  } else {
+    absl::StatusOr<Buffer> result = call->RunFunction();
+    Answer(std::move(call), std::move(result));
+  }
+}
+
+asio::awaitable<void> RunningCall::RunCoroutine(std::unique_ptr<RunningCall> call) {
+  absl::StatusOr<Buffer> result;
+  try {
+    // In steps: g++ 12 destroys a temporary of a co_await expression twice.
+    Buffer payload = call->HandOver(std::move(call->payload_));
+    asio::awaitable<absl::StatusOr<Buffer>> running =
+        std::get<SingleCoroutine>(call->entry().function)(std::move(payload), call->context_);
+    result = co_await std::move(running);
+  } catch (...) {
+    result = absl::InternalError(internal::ExceptionText(std::current_exception()));
+  }
+  Answer(std::move(call), std::move(result));
+}
+
+absl::StatusOr<Buffer> RunningCall::RunFunction() {
+  // Freed on this thread: its next answer takes this block, which is in the cache, and need not
+  // come back through the pool's shared list.
+  Buffer payload = std::move(payload_);
+  if (request_.compressed.original_bytes != 0) {
+    const Buffer frame = std::move(payload);
+    payload = Buffer();
+    fault_ = link_.services().codec->Decompress(frame, request_.compressed, link_.pool(), &payload);
+    if (fault_ != CompressionFault::kNone) return Buffer();
+  }
+  if (payload.has_attachment()) {
+    payload = HandOver(std::move(payload));
+    context_.set_attachment(&payload.attachment());
+  }
+  absl::StatusOr<Buffer> result = internal::RunHandler(
+      [&] { return std::get<SingleFunction>(entry().function)(payload, context_); });
+  context_.set_attachment(nullptr);
+  return result;
+}
+
+void RunningCall::RunOnWorker(const Permit& permit) {
+  // The worker may have read the clock just before the call arrived.
+  context_.set_queue_time(std::max(permit.started - context_.received(), Duration(0)));
+  if (entry().run_on == RunOn::kIoThread) return permit_.Hold(*link_.services().workers, permit);
+  End(RunFunction());
+}
+
+void RunningCall::PassOn(std::unique_ptr<WorkerTask> self) {
+  std::unique_ptr<RunningCall> call = AsCall(std::move(self));
+  if (entry().run_on == RunOn::kIoThread) {
+    std::unique_ptr<LinkTask> start = std::make_unique<StartTask>(std::move(call));
+    link_.Post(start);  // down: the call is dropped with the task
+    return;
+  }
+  if (!TryAnswerDirectly()) PostToLink(std::move(call));
+}
+
+// Errors are rare, and the observers of interceptors belong on the I/O thread.
+bool RunningCall::TryAnswerDirectly() {
+  if (report_ || !result_.ok() || fault_ != CompressionFault::kNone) return false;
+  queued = context_.queue_time();
+  return link_.TryAnswerDirectly(request_, *this, *result_, compressed_, context_.added_metadata());
+}
+
+// --- Ending ---
+
+void RunningCall::Reject(std::unique_ptr<WorkerTask> self, Shed why) {
+  shed_ = why;
+  PostToLink(AsCall(std::move(self)));
+}
+
+void RunningCall::Reply(absl::StatusOr<Buffer> result) {
+  std::unique_ptr<RunningCall> call(this);
+  // After Orphan the manager may have stopped, and its io_contexts may be gone.
+  if (!reply_settled_.exchange(true)) Answer(std::move(call), std::move(result));
+}
+
+void RunningCall::End(absl::StatusOr<Buffer>&& result) {
+  context_.Finish();
+  permit_.Reset();
+  EndCharge();
+  result_ = std::move(result);
+  CompressResult();
+}
+
+void RunningCall::Answer(std::unique_ptr<RunningCall> call, absl::StatusOr<Buffer>&& result) {
+  call->End(std::move(result));
+  Link& link = call->link_;
+  if (!link.loop().RunningHere()) return PostToLink(std::move(call));
+  // The session has not noted yet that the call is pending.
+  if (call->answered_at_once_ != nullptr) {
+    std::unique_ptr<RunningCall>* const answered = call->answered_at_once_;
+    *answered = std::move(call);
+    return;
+  }
+  // If a callback inside Cancel or Drain has ended the handler, the answer goes through the queue:
+  // giving it destroys the call, and with it the context that runs the callbacks.
+  if (call->in_callback_ || link.down()) return PostToLink(std::move(call));
+  call->Run(link);
+  call.reset();
+  link.Changed();
+}
+
+void RunningCall::PostToLink(std::unique_ptr<RunningCall> call) {
+  Link& link = call->link_;
+  std::unique_ptr<LinkTask> task = std::move(call);
+  link.Post(task);  // down: the answer is dropped with the task
+}
+
+// On the thread that the handler has ended on.
+void RunningCall::CompressResult() {
+  if (!entry().compression.enabled || !result_.ok() || context_.cancelled()) return;
+  OutgoingPayload answer = link_.compressor().Compress(entry().compression, *result_);
+  if (answer.compressed.original_bytes != 0) result_ = std::move(answer.frame);
+  compressed_ = answer.compressed;
+}
+
+void RunningCall::Give(RunningRequest* running) {
+  queued = context_.queue_time();
+  if (shed_.has_value()) {
+    const absl::Status why = link_.CountShed(*shed_, entry());
+    report_.Send(why);
+    link_.session().Reject(request_, running, why);
+  } else if (fault_ != CompressionFault::kNone) {
+    report_.Send(absl::InvalidArgumentError("the request can't be decompressed"));
+    link_.session().RefuseCompressed(request_, running, fault_, link_.Now());
+  } else if (result_.ok()) {
+    report_.Send(result_.status());
+    link_.session().Answer(request_, running, *std::move(result_), link_.Now(), compressed_,
+                           context_.added_metadata());
+  } else {
+    report_.Send(result_.status());
+    link_.session().AnswerError(request_, running, result_.status(), link_.Now(),
+                                context_.added_metadata());
+  }
+}
+
+void RunningCall::Cancel(const absl::Status& why) {
+  if (std::unique_ptr<WorkerTask> self = link_.Withdraw(*this)) {
+    return Reject(std::move(self), ShedFor(why));
+  }
+  in_callback_ = true;
+  context_.Cancel(why);
+  if (watcher_ != nullptr) watcher_->OnCancel(why);
+  in_callback_ = false;
+}
+
+void RunningCall::Drain() {
+  in_callback_ = true;
+  context_.Drain();
+  in_callback_ = false;
+}
+
+void RunningCall::Orphan() {
+  link_share_ = link_.shared_from_this();
+  if (!reply_given_out_) {
+    orphan_ = link_.services().orphans->Add({&entry(), link_.home(), coroutine_});
+  } else if (!reply_settled_.exchange(true)) {
+    // No code of the handler runs; the program only keeps the reply, perhaps for ever. So a stop
+    // does not wait for it. From here on Reply may destroy the call.
+    return;
+  }
+  activity_ = link_.activity();
+}
+
+}  // namespace grid

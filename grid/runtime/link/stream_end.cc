@@ -1,0 +1,306 @@
+#include "grid/runtime/link/stream_end.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "grid/base/if_alive.h"
+#include "grid/runtime/io/complete.h"
+#include "handlers/delivery.h"
+#include "handlers/internal/reserved_ids.h"
+#include "handlers/internal/user_code.h"
+
+namespace grid {
+
+class StreamEnd::Task final : public LinkTask {
+ public:
+  Task(std::shared_ptr<StreamEnd> end, Action action)
+      : end_(std::move(end)), action_(std::move(action)) {}
+  void Run(Link& link) override { action_(*end_, &link.session(), end_->mux_); }
+  Action TakeAction() { return std::move(action_); }
+
+ private:
+  const std::shared_ptr<StreamEnd> end_;
+  Action action_;
+};
+
+StreamEnd::StreamEnd(std::shared_ptr<BufferPool> pool, LoopRef home,
+                     std::shared_ptr<internal::Alarms> alarms, const Compression& compression,
+                     bool read_pieces, internal::OutcomeReport report)
+    : pool_(std::move(pool)),
+      home_(std::move(home)),
+      alarms_(std::move(alarms)),
+      compression_(compression),
+      read_pieces_(read_pieces),
+      report_(std::move(report)) {}
+
+StreamEnd::~StreamEnd() = default;
+
+std::shared_ptr<Link> StreamEnd::CurrentLink() {
+  std::lock_guard lock(mutex_);
+  return link_;
+}
+
+// Completes an operation that is just being started, or whose end is no event of its own.
+void StreamEnd::Later(Link* here, ReadyCompletion completion) {
+  if (here != nullptr) {
+    here->Later(std::move(completion));
+  } else {
+    CompleteLater(home_, std::move(completion));
+  }
+}
+
+internal::Alarms::Id StreamEnd::After(std::chrono::milliseconds timeout,
+                                      absl::AnyInvocable<void()> expire) {
+  using std::chrono::milliseconds;
+  return alarms_->After(std::clamp(timeout, milliseconds(0), milliseconds(UINT32_MAX)),
+                        std::move(expire));
+}
+
+void StreamEnd::Run(Action action) {
+  std::shared_ptr<Link> link;
+  {
+    std::lock_guard lock(mutex_);
+    if (link_ == nullptr && !released_) {
+      before_open_.push_back(std::move(action));
+      return;
+    }
+    link = link_;
+  }
+  if (link == nullptr) return action(*this, nullptr, nullptr);
+  if (link->loop().RunningHere()) {
+    action(*this, &link->session(), mux_);
+    return link->Changed();
+  }
+  auto task = std::make_unique<Task>(shared_from_this(), std::move(action));
+  Task* const raw = task.get();
+  std::unique_ptr<LinkTask> posted = std::move(task);
+  if (!link->Post(posted)) raw->TakeAction()(*this, nullptr, nullptr);
+}
+
+// --- Opening ---
+
+void StreamEnd::BeginCall(HandlerId handler, const ParentCall& parent) {
+  name_ = handler.name();
+  of_library_ = internal::reserved::Contains(handler);
+  if (parent) parent_.Start(parent.Get().cancellation, internal::IfAlive(this, &StreamEnd::Cancel));
+}
+
+void StreamEnd::Open(const std::shared_ptr<Link>& link, const OutgoingStream& out) {
+  {
+    std::lock_guard lock(mutex_);
+    if (end_.has_value()) return;  // cancelled while it waited
+    link_ = link;
+    self_ = shared_from_this();
+  }
+  OutgoingPayload initial;
+  if (!out.compressed.tried()) initial = link->compressor().Compress(compression_, out.initial);
+  const absl::StatusOr<StreamMux*> mux = link->session().OpenStream(
+      {.handler = out.handler.value(),
+       .subroute = out.subroute.has_value() ? &*out.subroute : nullptr,
+       .initial = initial.Wire(out.initial).view(),
+       .deadline = out.deadline,
+       .has_input = out.has_input,
+       .in_capacity = out.in_capacity,
+       .out_capacity = out.out_capacity,
+       .window = out.window,
+       .read_pieces = out.read_pieces,
+       .priority = out.priority,
+       .compressed = out.compressed.tried() ? out.compressed : initial.compressed,
+       .meta = out.meta.view(),
+       .fingerprint = out.handler.fingerprint(),
+       .of_library = out.handler.of_library()},
+      this, link->Now());
+  if (!mux.ok()) {
+    const std::shared_ptr<StreamEnd> keep = shared_from_this();
+    return Fail(mux.status());
+  }
+  mux_ = *mux;
+  std::vector<Action> waiting;
+  {
+    std::lock_guard lock(mutex_);
+    if (!out.has_input) send_closed_ = true;
+    waiting.swap(before_open_);
+  }
+  for (Action& action : waiting) action(*this, &link->session(), mux_);
+  link->Changed();
+}
+
+void StreamEnd::Fail(const absl::Status& status) {
+  End(status);
+  Release();
+  // After Release nothing is added to them.
+  std::vector<Action> waiting;
+  {
+    std::lock_guard lock(mutex_);
+    waiting.swap(before_open_);
+  }
+  for (Action& action : waiting) action(*this, nullptr, nullptr);
+}
+
+// --- Ending ---
+
+void StreamEnd::CloseSend() {
+  if (Inherited()) return;
+  {
+    std::lock_guard lock(mutex_);
+    if (is_handler() || send_closed_) return;
+    send_closed_ = true;
+  }
+  Run([](StreamEnd& self, Session* session, StreamMux* mux) {
+    if (mux == nullptr) return;
+    if (!self.SendOutbox(session, mux) || self.blocked_write_.has_value()) {
+      self.close_after_write_ = true;
+    } else {
+      session->CloseSend(mux);
+    }
+  });
+}
+
+void StreamEnd::Cancel() {
+  if (Inherited()) return;
+  if (is_handler()) return Finish(absl::CancelledError("the handler cancelled the stream"));
+  const absl::Status unsent =
+      WithDelivery(absl::CancelledError("the stream was cancelled"), Delivery::kNotSent);
+  bool unopened;
+  {
+    std::lock_guard lock(mutex_);
+    if (end_.has_value()) return;
+    unopened = link_ == nullptr;
+    // With the same lock: from here on Open, which may be under way on its own thread, gives up.
+    if (unopened) SetEnd(unsent);
+  }
+  if (unopened) return Fail(unsent);
+  Run([](StreamEnd& self, Session* session, StreamMux* mux) {
+    if (mux == nullptr) return;
+    self.mux_ = nullptr;
+    session->SetTime(self.CurrentLink()->Now());
+    session->CancelStream(mux);
+    self.End(
+        WithDelivery(absl::CancelledError("the stream was cancelled"), Delivery::kMaybeExecuted));
+    self.FailBlockedWrite();
+    self.Release();
+  });
+}
+
+void StreamEnd::Finish(absl::Status status) {
+  if (Inherited()) return;
+  if (!is_handler()) return Cancel();
+  {
+    std::lock_guard lock(mutex_);
+    if (send_closed_) return;
+    send_closed_ = true;
+  }
+  context_->Finish();
+  Run([status = std::move(status)](StreamEnd& self, Session* session, StreamMux* mux) {
+    // A caller that still writes may never read, and so never give credit for a blocked write. What
+    // was written ahead has its credit.
+    if (mux != nullptr && self.blocked_write_.has_value() && !status.ok() && !mux->received_eof) {
+      self.FinishBlockedWrite(absl::AbortedError("the handler has ended the stream with an error"));
+    }
+    if (mux != nullptr && (!self.SendOutbox(session, mux) || self.blocked_write_.has_value())) {
+      self.finish_after_write_ = status;
+      return;
+    }
+    self.FinishNow(session, mux, status);
+  });
+}
+
+void StreamEnd::FinishNow(Session* session, StreamMux* mux, const absl::Status& status) {
+  report_.Send(status);
+  if (mux != nullptr) {
+    mux_ = nullptr;
+    const TimePoint now = CurrentLink()->Now();
+    mux->counted.Handled(context_->queue_time(), now);
+    session->SetTime(now);
+    session->Finish(mux, status);
+  }
+  End(absl::FailedPreconditionError("the handler has ended the stream"));
+  Release();
+}
+
+void StreamEnd::Abandon() {
+  if (is_handler()) {
+    Finish(absl::InternalError("the handler dropped the stream without ending it"));
+  } else {
+    Cancel();
+  }
+}
+
+void StreamEnd::OnEnd(const absl::Status& status) {
+  const std::shared_ptr<StreamEnd> keep = shared_from_this();
+  // Handler's end: the mux stays until Finish.
+  StreamMux* const mux = mux_;
+  if (!is_handler()) mux_ = nullptr;
+  End(status);
+  FailBlockedWrite();
+  unsent_ = {};
+  if (!is_handler()) return Release();
+  if (WithdrawHandler(status)) return;
+  context_->Cancel(status);
+  if (!finish_after_write_.has_value()) return;
+  const std::shared_ptr<Link> link = CurrentLink();
+  if (link != nullptr) AfterWrite(&link->session(), mux);
+}
+
+void StreamEnd::OnDrain(absl::AnyInvocable<void()> callback) {
+  if (Inherited()) return;
+  {
+    std::lock_guard lock(mutex_);
+    if (released_) return;
+    if (!draining()) return on_drain_.push_back(std::move(callback));
+  }
+  callback();
+}
+
+void StreamEnd::OnDraining() {
+  // A callback may end the stream.
+  const std::shared_ptr<StreamEnd> keep = shared_from_this();
+  std::vector<absl::AnyInvocable<void()>> callbacks;
+  {
+    std::lock_guard lock(mutex_);
+    draining_.store(true, std::memory_order_release);
+    callbacks.swap(on_drain_);
+  }
+  for (auto& callback : callbacks) internal::RunCallback(nullptr, callback);
+  if (is_handler()) context_->Drain();
+}
+
+void StreamEnd::SetEnd(const absl::Status& status) {
+  if (end_.has_value()) return;
+  end_ = internal::WithHandlerName(status, name_);
+  inbox_.Close(*end_);
+}
+
+void StreamEnd::End(const absl::Status& status) {
+  report_.Send(status);
+  StreamReader reader;
+  std::optional<StreamInbox::Taken> taken;
+  {
+    std::lock_guard lock(mutex_);
+    SetEnd(status);
+    reader = inbox_.TakeReader();
+    if (!reader) return;
+    taken = inbox_.Take();
+  }
+  Later(nullptr, reader.With(std::move(taken->result)));
+}
+
+void StreamEnd::Release() {
+  std::shared_ptr<StreamEnd> self;
+  std::shared_ptr<Link> link;
+  Activity activity;
+  std::shared_ptr<void> orphan;
+  std::vector<absl::AnyInvocable<void()>> dropped;
+  {
+    std::lock_guard lock(mutex_);
+    released_ = true;
+    dropped.swap(on_drain_);
+    self.swap(self_);
+    link.swap(link_);
+    activity.swap(activity_);
+    orphan.swap(orphan_);
+    permit_.Reset();
+  }
+}
+
+}  // namespace grid

@@ -1,0 +1,169 @@
+// StreamEnd: how the handler of a stream is started, or rejected.
+#include <algorithm>
+#include <exception>
+#include <mutex>
+#include <utility>
+#include <variant>
+
+#include "grid/runtime/link/stream_end.h"
+#include "handlers/delivery.h"
+#include "handlers/internal/reserved_ids.h"
+#include "handlers/internal/user_code.h"
+
+namespace grid {
+
+class StreamEnd::HandlerTask final : public WorkerTask {
+ public:
+  HandlerTask(const Demand& demand, std::shared_ptr<StreamEnd> end)
+      : WorkerTask(demand), end_(std::move(end)) {}
+
+  void RunOnWorker(const Permit& permit) override {
+    const bool on_loop = demand().entry->run_on == RunOn::kIoThread;
+    {
+      std::lock_guard lock(end_->mutex_);
+      end_->scheduled_ = nullptr;
+      if (on_loop) end_->permit_.Hold(*end_->link_->services().workers, permit);
+    }
+    RequestContext& context = *end_->context_;
+    context.set_queue_time(std::max(permit.started - demand().received, Duration(0)));
+    if (on_loop) {
+      return end_->Run([](StreamEnd& self, Session*, StreamMux*) {
+        if (self.context_->cancelled()) return self.Reject(ShedFor(self.context_->cancellation()));
+        self.StartOnLoop(*self.CurrentLink());
+      });
+    }
+    Stream stream(end_);
+    const auto& function = std::get<StreamFunction>(demand().entry->function);
+    end_->Finish(internal::RunHandler([&] { return function(stream, context); }));
+  }
+
+  void Reject(std::unique_ptr<WorkerTask>, Shed why) override { end_->Reject(why); }
+  absl::Status cancellation() const override { return end_->context_->cancellation(); }
+
+ private:
+  const std::shared_ptr<StreamEnd> end_;
+};
+
+StreamSink* StreamEnd::Serve(std::shared_ptr<Link> link, const HandlerEntry& entry,
+                             const InboundStream& stream, const internal::OutcomeReport& report) {
+  const Priority priority = stream.mux->priority;
+  if (priority != Priority::kControl &&
+      !link->session().WithinShare(Overdraft::kRefused, 0, stream.initial.size()))
+    return nullptr;
+  auto end =
+      std::make_shared<StreamEnd>(link->services().pool, link->home(), link->services().alarms,
+                                  entry.compression, entry.read_pieces, report);
+  // The watches of the directory must open also while the budget is used up.
+  const Overdraft overdraft = priority == Priority::kControl
+                                  ? link->session().OverdraftFor(Op::kConnectMux, 0)
+                                  : Overdraft::kRefused;
+  if (!link->pool().TryCopy(stream.initial, &end->initial_, overdraft) ||
+      !end->meta_.TryKeep(stream.meta, link->pool())) {
+    return nullptr;
+  }
+  end->entry_ = &entry;
+  end->of_library_ = internal::reserved::Contains(entry.id);
+  end->context_.emplace(link->caller(), entry.id, entry.subroute, stream.deadline, &link->pool(),
+                        link->services().interceptors.get());
+  end->context_->set_meta(end->meta_.view());
+  end->context_->set_received(link->Now());
+  end->context_->set_priority(priority);
+  end->mux_ = stream.mux;
+  std::unique_ptr<WorkerTask> task;
+  if (entry.is_scheduled()) {
+    const Demand demand{&entry, link->caller().connection, priority, link->Now(), stream.deadline};
+    task = std::make_unique<HandlerTask>(demand, end);
+  }
+  {
+    std::lock_guard lock(end->mutex_);
+    end->link_ = link;
+    end->self_ = end;
+    end->activity_ = link->activity();
+    end->scheduled_ = task.get();
+    if (stream.input_closed) end->inbox_.Close(absl::OkStatus());
+  }
+  task != nullptr ? link->Schedule(std::move(task)) : end->StartOnLoop(*link);
+  return end.get();
+}
+
+void StreamEnd::StartOnLoop(Link& link) {
+  const std::shared_ptr<StreamEnd> self = shared_from_this();
+  const auto* const starter = std::get_if<StreamStarter>(&entry_->function);
+  if (starter == nullptr) {
+    CoroutineSignal signal = NewCoroutineSignal();
+    coroutine_ = signal;
+    return SpawnHandler(link.loop(), RunCoroutine(self), std::move(signal));
+  }
+  kept_ = true;
+  const absl::Status started = internal::RunHandler([&] {
+    (*starter)(Stream(self), *context_);
+    return absl::OkStatus();
+  });
+  if (!started.ok()) Finish(started);
+}
+
+asio::awaitable<void> StreamEnd::RunCoroutine(std::shared_ptr<StreamEnd> end) {
+  Stream stream(end);
+  absl::Status status;
+  try {
+    asio::awaitable<absl::Status> running =
+        std::get<StreamCoroutine>(end->entry_->function)(stream, *end->context_);
+    status = co_await std::move(running);
+  } catch (...) {
+    status = absl::InternalError(internal::ExceptionText(std::current_exception()));
+  }
+  end->Finish(std::move(status));
+}
+
+// Loop thread: the stream has ended. True if its handler had not started, and now never will.
+bool StreamEnd::WithdrawHandler(const absl::Status& why) {
+  std::unique_ptr<WorkerTask> task;
+  {
+    // The lock keeps a worker from destroying the task meanwhile.
+    std::lock_guard lock(mutex_);
+    if (scheduled_ != nullptr) task = link_->services().workers->Withdraw(*scheduled_);
+  }
+  if (task != nullptr) Reject(ShedFor(why));
+  return task != nullptr;
+}
+
+// Any thread.
+void StreamEnd::Reject(Shed why) {
+  {
+    std::lock_guard lock(mutex_);
+    scheduled_ = nullptr;
+  }
+  Run([why](StreamEnd& self, Session* session, StreamMux* mux) {
+    if (mux != nullptr) {
+      self.mux_ = nullptr;
+      const absl::Status error = self.CurrentLink()->CountShed(why, *self.entry_);
+      self.report_.Send(error);
+      session->Reject(mux, error);
+    }
+    self.Release();
+  });
+}
+
+void StreamEnd::EndUnless(Session& session,
+                          absl::FunctionRef<absl::Status(const CallRoute&)> check) {
+  if (mux_ == nullptr || mux_->over || !context_.has_value()) return;
+  const std::optional<CallRoute> route = internal::RouteOfOpenStream(*context_);
+  const absl::Status allowed = route.has_value() ? check(*route) : absl::OkStatus();
+  if (!allowed.ok()) session.Abort(mux_, WithDelivery(allowed, Delivery::kExecuted));
+}
+
+void StreamEnd::Orphan() {
+  const std::shared_ptr<StreamEnd> self = shared_from_this();
+  if (!kept_) {
+    std::lock_guard lock(mutex_);
+    orphan_ = link_->services().orphans->Add({entry_, home_, coroutine_});
+    return;
+  }
+  // No code of the handler runs; the program only keeps the handle, perhaps for ever. The stream has
+  // ended, and a stop does not wait for it. Its context stays valid until Finish.
+  former_link_ = CurrentLink();
+  mux_ = nullptr;
+  Release();
+}
+
+}  // namespace grid

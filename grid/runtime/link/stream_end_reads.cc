@@ -1,0 +1,175 @@
+// StreamEnd: what arrives, and who reads it.
+#include <mutex>
+#include <utility>
+
+#include "grid/base/if_alive.h"
+#include "grid/runtime/link/stream_end.h"
+#include "handlers/blocking_call.h"
+#include "handlers/delivery.h"
+
+namespace grid {
+namespace {
+
+absl::Status ReadInPiecesError() {
+  return absl::FailedPreconditionError("the stream is read with ReadPiece");
+}
+
+absl::Status OneReadError() { return absl::FailedPreconditionError("another Read is in progress"); }
+
+}  // namespace
+
+// --- The program's side ---
+
+void StreamEnd::StartRead(ReadHandler handler) {
+  if (!read_pieces_ || Inherited()) return StartRead(StreamReader(std::move(handler)));
+  Later(FindLinkHere(), handler.With(ReadInPiecesError()));
+}
+
+void StreamEnd::StartReadPiece(PieceHandler handler) {
+  StartRead(StreamReader(std::move(handler)));
+}
+
+void StreamEnd::StartRead(StreamReader reader) {
+  if (Inherited()) return Later(nullptr, reader.With(InheritedError()));
+  std::optional<StreamInbox::Taken> taken;
+  Link* here;
+  {
+    std::lock_guard lock(mutex_);
+    here = LinkHere();
+    if (inbox_.has_reader()) {
+      taken = StreamInbox::Taken{OneReadError()};
+    } else {
+      taken = inbox_.Take();
+    }
+    if (!taken.has_value()) {
+      auto slot = reader.cancellation_slot();
+      const uint64_t number = inbox_.Wait(std::move(reader));
+      // Under the lock: until it is released nothing completes the reader, whose slot this is.
+      if (slot.is_connected()) {
+        slot.assign([weak = weak_from_this(), number](asio::cancellation_type) {
+          if (auto self = weak.lock())
+            self->EndRead(number, absl::CancelledError("Read was cancelled"));
+        });
+      }
+      return;
+    }
+  }
+  if (taken->first_unsettled) GiveCredits();
+  Later(here, reader.With(HandedOver(std::move(taken->result))));
+}
+
+void StreamEnd::EndRead(uint64_t number, const absl::Status& why) {
+  StreamReader reader;
+  {
+    std::lock_guard lock(mutex_);
+    reader = inbox_.TakeReader(number);
+  }
+  if (reader) Later(nullptr, reader.With(why));
+}
+
+ReadResult StreamEnd::ReadBlocking() {
+  if (read_pieces_) return ReadInPiecesError();
+  return internal::MessageOf(ReadPieceBlocking());
+}
+
+PieceResult StreamEnd::ReadPieceBlocking() { return ReadBlocking(std::nullopt); }
+
+PieceResult StreamEnd::ReadBlockingFor(bool piece, std::chrono::milliseconds timeout) {
+  if (!piece && read_pieces_) return ReadInPiecesError();
+  return ReadBlocking(timeout);
+}
+
+PieceResult StreamEnd::ReadBlocking(Timeout timeout) {
+  if (absl::Status error = home_.loops->CheckMayBlock(); !error.ok()) return error;
+  std::optional<StreamInbox::Taken> taken;
+  {
+    std::lock_guard lock(mutex_);
+    if (inbox_.has_reader()) return OneReadError();
+    taken = inbox_.Take();
+  }
+  if (taken.has_value()) {
+    if (taken->first_unsettled) GiveCredits();
+    return HandedOver(std::move(taken->result));
+  }
+  std::optional<internal::Alarms::Id> alarm;
+  PieceResult result = BlockingCall<PieceResult>([&](auto handler) {
+    StartReadPiece(PieceHandler(std::move(handler)));
+    if (!timeout.has_value()) return;
+    std::unique_lock lock(mutex_);
+    const uint64_t number = inbox_.last_reader();
+    lock.unlock();
+    alarm = After(*timeout, internal::IfAlive(
+                                this, &StreamEnd::EndRead, number,
+                                absl::DeadlineExceededError("no message came before the timeout")));
+  });
+  if (alarm.has_value()) alarms_->Cancel(*alarm);
+  return result;
+}
+
+PieceResult StreamEnd::HandedOver(PieceResult read) const {
+  if (!of_library_ && read.ok() && read->has_value()) internal::HandOver((*read)->bytes);
+  return read;
+}
+
+// The reader of the first message notifies the session. Until that happens, others only add to it.
+void StreamEnd::GiveCredits() {
+  Run([](StreamEnd& self, Session* session, StreamMux* mux) {
+    StreamInbox::Unsettled read;
+    TimePoint now;
+    {
+      std::lock_guard lock(self.mutex_);
+      read = self.inbox_.Settle();
+      // Without a mux this may be any thread, and the link has gone down.
+      if (mux != nullptr && self.link_ != nullptr) now = self.link_->Now();
+    }
+    if (mux != nullptr) session->Consumed(mux, read.messages, read.bytes, now);
+  });
+}
+
+// --- The session's side ---
+
+void StreamEnd::Arrive(BytesView payload, bool last) {
+  StreamReader reader;
+  Link* link;
+  Buffer bytes;
+  bool fits;
+  {
+    std::lock_guard lock(mutex_);
+    link = link_.get();
+    bytes = link->session().TakePayload();
+    if (bytes.is_nil() && inbox_.Join(payload, last)) return;
+    const Overdraft overdraft = link->session().OverdraftFor(Op::kMuxClientMsg, 0);
+    // The session has counted the payload as held already.
+    const bool allowed = !is_handler() || link->session().WithinShare(overdraft, 0, payload.size());
+    fits = !bytes.is_nil() || (allowed && pool_->TryCopy(payload, &bytes, overdraft));
+    if (fits) {
+      reader = inbox_.TakeReader();
+      if (!reader) return inbox_.Put({std::move(bytes), last});
+    }
+  }
+  if (!fits) {
+    link->CountBufferedLimit();
+    return link->session().Abort(
+        mux_,
+        WithDelivery(
+            absl::ResourceExhaustedError(
+                "max_buffered_bytes, or this caller's share of it, is held by unread messages"),
+            Delivery::kMaybeExecuted));
+  }
+  const size_t size = payload.size() + PayloadRef(bytes).attached_bytes();
+  link->session().Consumed(mux_, last ? 1 : 0, size, link->Now());
+  if (!of_library_) internal::HandOver(bytes);
+  reader.Complete(&link->loop().io(), std::optional<Piece>({std::move(bytes), last}));
+}
+
+void StreamEnd::OnEof() {
+  StreamReader reader;
+  {
+    std::lock_guard lock(mutex_);
+    inbox_.Close(absl::OkStatus());
+    reader = inbox_.TakeReader();
+  }
+  if (reader) reader.Complete(&home_.loop().io(), PieceResult(std::nullopt));
+}
+
+}  // namespace grid

@@ -1,0 +1,280 @@
+// StreamEnd: what the program writes, and what waits for credit.
+#include <mutex>
+#include <utility>
+
+#include "grid/base/if_alive.h"
+#include "grid/runtime/link/stream_end.h"
+#include "handlers/blocking_call.h"
+#include "handlers/delivery.h"
+
+namespace grid {
+namespace {
+
+// Version 1 can't carry a nil stream message (grid/docs/protocol.md, "Version 1 peers").
+PayloadRef NotNil(PayloadRef payload) {
+  return IsNil(payload.view()) ? PayloadRef(EmptyBytes()) : payload;
+}
+
+}  // namespace
+
+void StreamEnd::StartWrite(PayloadRef payload, WriteHandler handler) {
+  StartWrite(payload, OutgoingMessage(), std::move(handler));
+}
+
+void StreamEnd::StartWritePiece(PayloadRef piece, bool last, WriteHandler handler) {
+  StartWrite(piece, OutgoingMessage::Piece(last), std::move(handler));
+}
+
+void StreamEnd::StartWrite(PayloadRef payload, OutgoingMessage message, WriteHandler handler) {
+  if (Inherited()) return Later(nullptr, handler.With(InheritedError()));
+  absl::Status error;
+  uint64_t number = 0;
+  Link* here;
+  std::shared_ptr<Link> link;
+  {
+    std::unique_lock lock(mutex_);
+    here = LinkHere();
+    if (here == nullptr && WriteAhead(lock, payload, message)) {
+      return Later(nullptr, handler.With(absl::OkStatus()));
+    }
+    if (compression_.enabled) link = link_;
+    error = SendError();
+    if (error.ok() && write_pending_)
+      error = absl::FailedPreconditionError("another Write is in progress");
+    if (error.ok()) {
+      write_pending_.store(true, std::memory_order_relaxed);
+      number = ++write_number_;
+      outbox_.Recall();
+    }
+  }
+  if (!error.ok()) return Later(here, handler.With(std::move(error)));
+  // Here, on the caller's thread: the slot is not ours to touch on any other.
+  auto slot = handler.cancellation_slot();
+  const auto make_cancellable = [&] {
+    if (!slot.is_connected()) return;
+    slot.assign([weak = weak_from_this(), number](asio::cancellation_type) {
+      if (auto self = weak.lock()) self->CancelWrite(number);
+    });
+  };
+  payload = NotNil(payload);
+  OutgoingPayload packed;
+  if (link != nullptr) {
+    packed = message.Compress(link->compressor(), compression_, payload);
+    payload = packed.Wire(payload);
+  }
+  if (here != nullptr) {
+    // Straight into what is being sent; copied first only if it has to wait.
+    SendOrBlock(here, &here->session(), mux_, payload, &message, std::move(handler));
+    // Every coroutine handler has a slot, and most of its writes are done already.
+    if (blocked_write_.has_value()) make_cancellable();
+    return here->Changed();
+  }
+  make_cancellable();
+  Run([copy = payload.Take(*pool_), message, handler = std::move(handler)](
+          StreamEnd& self, Session* session, StreamMux* mux) mutable {
+    OutgoingPayload packed;
+    // What was written before there was a link to compress it for.
+    if (session != nullptr && self.compression_.enabled) {
+      if (const std::shared_ptr<Link> link = self.CurrentLink()) {
+        packed = message.Compress(link->compressor(), self.compression_, copy);
+      }
+    }
+    self.SendOrBlock(self.FindLinkHere(), session, mux, packed.Wire(std::move(copy)), &message,
+                     std::move(handler));
+  });
+}
+
+void StreamEnd::SendOrBlock(Link* here, Session* session, StreamMux* mux, PayloadRef payload,
+                            OutgoingMessage* message, WriteHandler handler) {
+  std::optional<absl::Status> status;
+  if (SendOutbox(session, mux)) status = Send(session, mux, payload, message);
+  if (status.has_value()) {
+    write_pending_.store(false, std::memory_order_release);
+    if (mux != nullptr) LendCredit(*session, mux);
+    return Later(here, handler.With(*std::move(status)));
+  }
+  blocked_write_ = {payload.Take(*pool_), *message, std::move(handler)};
+}
+
+bool StreamEnd::WriteAhead(std::unique_lock<std::mutex>& lock, PayloadRef payload,
+                           const OutgoingMessage& message) {
+  if (compression_.enabled || message.in_pieces() || payload.attached_bytes() != 0) return false;
+  writes_ahead_.store(true, std::memory_order_relaxed);
+  const bool first = outbox_.empty();
+  if (end_.has_value() || send_closed_ || !outbox_.Put(NotNil(payload).view(), *pool_))
+    return false;
+  lock.unlock();
+  if (!first) return true;
+  Run([](StreamEnd& self, Session* session, StreamMux* mux) {
+    if (mux != nullptr && self.SendOutbox(session, mux)) self.LendCredit(*session, mux);
+  });
+  return true;
+}
+
+bool StreamEnd::SendOutbox(Session* session, StreamMux* mux) {
+  if (mux == nullptr || !writes_ahead_.load(std::memory_order_relaxed)) return true;
+  const auto send = [&] {
+    for (; !unsent_.empty(); unsent_.PopFront()) {
+      // Any other failure means that the stream has ended.
+      if (session->Send(mux, unsent_.Front()) == Session::SendResult::kNoCredit) return false;
+    }
+    return true;
+  };
+  if (!send()) return false;
+  {
+    std::lock_guard lock(mutex_);
+    unsent_ = outbox_.Take();
+  }
+  return send();
+}
+
+// Only while nothing else is about to use the credit: `unsent_` is empty, and no write is pending.
+void StreamEnd::LendCredit(Session& session, StreamMux* mux) {
+  if (!writes_ahead_.load(std::memory_order_relaxed)) return;
+  const std::optional<size_t> largest = session.LargestSureMessage(*mux);
+  std::lock_guard lock(mutex_);
+  if (largest.has_value() && !write_pending_) outbox_.Lend(mux->send, *largest);
+}
+
+// What became of the message; nothing yet while there is no credit for it.
+// The payload is taken only if it was sent.
+std::optional<absl::Status> StreamEnd::Send(Session* session, StreamMux* mux, PayloadRef payload,
+                                            OutgoingMessage* message) {
+  auto result = Session::SendResult::kClosed;
+  if (mux != nullptr) result = message->Send(*session, mux, payload);
+  if (result == Session::SendResult::kSent) return absl::OkStatus();
+  if (result == Session::SendResult::kNoCredit) return std::nullopt;
+  if (result == Session::SendResult::kClosed) return WhyClosed();
+  return message->ErrorOf(result, *session, payload);
+}
+
+// Why nothing can be written; OK if it still can.
+absl::Status StreamEnd::SendError() const {
+  if (end_.has_value()) {
+    return end_->ok() ? absl::FailedPreconditionError("the peer has ended the stream") : *end_;
+  }
+  if (send_closed_) {
+    return absl::FailedPreconditionError("the stream takes no more input from this end");
+  }
+  return absl::OkStatus();
+}
+
+// The same where it can't, by what the session says.
+absl::Status StreamEnd::WhyClosed() {
+  std::lock_guard lock(mutex_);
+  absl::Status error = SendError();
+  return error.ok() ? DisconnectedError("the stream has ended", Delivery::kMaybeExecuted) : error;
+}
+
+// Loop thread, or no link.
+void StreamEnd::FinishWrite(Link* here, WriteHandler handler, absl::Status status) {
+  write_pending_.store(false, std::memory_order_release);
+  Later(here, handler.With(std::move(status)));
+}
+
+void StreamEnd::FinishBlockedWrite(absl::Status status) {
+  WriteHandler handler = std::move(blocked_write_->handler);
+  blocked_write_.reset();
+  FinishWrite(FindLinkHere(), std::move(handler), std::move(status));
+}
+
+// The stream has ended.
+void StreamEnd::FailBlockedWrite() {
+  if (blocked_write_.has_value()) FinishBlockedWrite(WhyClosed());
+}
+
+// Whether the write `number` waits for credit. Without a mux, the end of the stream completes it.
+bool StreamEnd::IsBlocked(uint64_t number, StreamMux* mux) {
+  if (mux == nullptr || !blocked_write_.has_value()) return false;
+  std::lock_guard lock(mutex_);
+  return write_number_ == number;
+}
+
+// It comes behind its write: that has been sent by then, or waits for credit.
+void StreamEnd::CancelWrite(uint64_t number) {
+  Run([number](StreamEnd& self, Session* session, StreamMux* mux) {
+    // If the peer has a part of it, it would take the message for another without the rest.
+    if (!self.IsBlocked(number, mux) || self.blocked_write_->message.begun()) return;
+    self.FinishBlockedWrite(absl::CancelledError("Write was cancelled"));
+    self.AfterWrite(session, mux);
+  });
+}
+
+// Unlike a cancelled write, this one must end in any case, if necessary together with the stream.
+void StreamEnd::ExpireWrite(uint64_t number) {
+  const absl::Status unsent =
+      NotSent(absl::DeadlineExceededError("there was no connection before the timeout of a write"));
+  bool unopened;
+  {
+    std::lock_guard lock(mutex_);
+    if (write_number_ != number || !write_pending_) return;
+    unopened = waits_for_connection_ && link_ == nullptr && !end_.has_value();
+    if (unopened) SetEnd(unsent);  // as in Cancel
+  }
+  if (unopened) return Fail(unsent);
+  Run([number](StreamEnd& self, Session* session, StreamMux* mux) {
+    if (!self.IsBlocked(number, mux)) return;
+    const bool begun = self.blocked_write_->message.begun();
+    self.FinishBlockedWrite(
+        absl::DeadlineExceededError("the peer gave no credit before the timeout"));
+    begun ? self.Cancel() : self.AfterWrite(session, mux);
+  });
+}
+
+void StreamEnd::OnSendable() {
+  Session* session;
+  {
+    std::lock_guard lock(mutex_);
+    session = &link_->session();
+  }
+  if (!SendOutbox(session, mux_)) return;
+  if (blocked_write_.has_value()) {
+    std::optional<absl::Status> status =
+        Send(session, mux_, std::move(blocked_write_->payload), &blocked_write_->message);
+    if (!status.has_value()) return;
+    FinishBlockedWrite(*std::move(status));
+  }
+  LendCredit(*session, mux_);
+  AfterWrite(session, mux_);
+}
+
+// What was asked for while a write waited.
+void StreamEnd::AfterWrite(Session* session, StreamMux* mux) {
+  if (mux == nullptr || !SendOutbox(session, mux)) return;
+  if (std::exchange(close_after_write_, false)) session->CloseSend(mux);
+  if (!finish_after_write_.has_value()) return;
+  FinishNow(session, mux, *finish_after_write_);
+}
+
+absl::Status StreamEnd::WriteBlocking(PayloadRef payload) {
+  return WriteBlocking(payload, OutgoingMessage());
+}
+
+absl::Status StreamEnd::WritePieceBlocking(PayloadRef piece, bool last) {
+  return WriteBlocking(piece, OutgoingMessage::Piece(last));
+}
+
+absl::Status StreamEnd::WriteBlockingFor(PayloadRef payload, std::optional<bool> last,
+                                         std::chrono::milliseconds timeout) {
+  return WriteBlocking(
+      payload, last.has_value() ? OutgoingMessage::Piece(*last) : OutgoingMessage(), timeout);
+}
+
+absl::Status StreamEnd::WriteBlocking(PayloadRef payload, OutgoingMessage message,
+                                      Timeout timeout) {
+  if (absl::Status error = home_.loops->CheckMayBlock(); !error.ok()) return error;
+  if (std::unique_lock lock(mutex_); WriteAhead(lock, payload, message)) return absl::OkStatus();
+  std::optional<internal::Alarms::Id> alarm;
+  absl::Status status = BlockingCall<absl::Status>([&](auto handler) {
+    StartWrite(payload, message, WriteHandler(std::move(handler)));
+    if (!timeout.has_value()) return;
+    std::unique_lock lock(mutex_);
+    const uint64_t number = write_number_;
+    lock.unlock();
+    alarm = After(*timeout, internal::IfAlive(this, &StreamEnd::ExpireWrite, number));
+  });
+  if (alarm.has_value()) alarms_->Cancel(*alarm);
+  return status;
+}
+
+}  // namespace grid

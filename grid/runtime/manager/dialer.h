@@ -1,0 +1,88 @@
+// Dialer: connects to one host: dials, exchanges Connect and hands the connection to the Peer.
+// Retries after a failure; the Peer calls Begin when the connection is lost.
+//
+// The end that the protocol's rule does not name makes reverse dials, where the peer knows them. It
+// begins a little later, so that the usual dial succeeds first if it can.
+//
+// Owned by its Peer. Every function must be called on the home loop of the Peer.
+#ifndef GRID_GRID_RUNTIME_MANAGER_DIALER_H_
+#define GRID_GRID_RUNTIME_MANAGER_DIALER_H_
+
+#include <atomic>
+#include <memory>
+#include <optional>
+#include <string>
+
+#include "grid/loop/loop_timer.h"
+#include "grid/runtime/io/io_loop.h"
+#include "grid/runtime/manager/introduction.h"
+#include "grid/transport/network.h"
+#include "serialization/buffer.h"
+#include "serialization/control_payloads.h"
+
+namespace grid::internal {
+
+class ManagerCore;
+class Peer;
+
+// What the dialers of one manager know about each other.
+struct MeshState {
+  std::atomic<int> dialers{0};
+  std::atomic<int> unreachable{0};  // dialers whose last attempt has reached no node
+  std::atomic<TimePoint> last_connected{TimePoint::min()};  // to a member
+};
+
+class Dialer {
+ public:
+  // kRenew: the Peer has a connection, and a second, short one proves new credentials for it. No
+  // call moves, so none can fail or overtake another.
+  enum class Purpose { kConnect, kRenew };
+
+  Dialer(ManagerCore& core, Peer& peer, IoLoop& loop, Purpose purpose = Purpose::kConnect);
+  ~Dialer();  // cancels the attempt under way, without a report
+
+  // Plans the first attempt for a new connection. `worked`: the last connection was a good one.
+  // Otherwise the pause since the start of the last attempt must pass first.
+  void Begin(bool worked);
+  // Drops the dial in flight and the pause, and dials at once if there is no connection.
+  void Restart();
+
+ private:
+  class Exchange;
+
+  // What we state in Connect.
+  const std::string& OwnName() const;
+  Extensions Offered(const Transport& transport) const;
+  bool reverse() const;
+  DialerIntroduction Introduce();
+  std::string Address() const;
+  void Plan();
+  void Attempt();
+  Duration HandshakeTimeout() const;
+  bool LeavesDialToPeer(TimePoint now) const;
+  void SetUnreachable(bool unreachable);
+  void OnDialled(uint64_t attempt, DialResult result);
+  void Failed(const absl::Status& why);
+
+  ManagerCore& core_;
+  Peer& peer_;
+  IoLoop& loop_;
+  const Purpose purpose_;
+  LoopTimer timer_;
+  TimePoint not_before_;  // when the next attempt may start
+  const TimePoint created_;
+  TimePoint started_;  // the last attempt
+  unsigned slow_ = 0;  // attempts in a row that have timed out in their handshake
+  bool unreachable_ = false;
+  uint64_t attempt_ = 0;                     // a late result of an earlier one is dropped
+  unsigned in_vain_ = 0;                     // attempts since a connection that has worked
+  bool only_ = false;                        // DialerIntroduction::only, for the next attempt
+  std::optional<TimePoint> expected_by_;     // when the peer should have dialed
+  std::shared_ptr<DialCanceller> dialling_;  // while Network::Dial is under way
+  std::unique_ptr<Exchange> exchange_;
+  std::shared_ptr<Dialer*> alive_;  // pending callbacks hold it weakly
+};
+
+}  // namespace grid::internal
+
+#endif  // GRID_GRID_RUNTIME_MANAGER_DIALER_H_

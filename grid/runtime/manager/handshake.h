@@ -1,0 +1,70 @@
+// The Connect exchange (grid/docs/protocol.md, "Connect"): the messages, and the checks of the
+// acceptor. Pure functions.
+#ifndef GRID_GRID_RUNTIME_MANAGER_HANDSHAKE_H_
+#define GRID_GRID_RUNTIME_MANAGER_HANDSHAKE_H_
+
+#include <chrono>
+#include <string>
+#include <string_view>
+
+#include "absl/status/statusor.h"
+#include "grid/base/clock.h"
+#include "serialization/buffer.h"
+#include "serialization/control_payloads.h"
+
+namespace grid {
+
+// True when, by the rule of the protocol, `local` dials `remote`: with h0 = xxh3_64(local + remote)
+// and h1 = xxh3_64(remote + local), iff h0 < h1, or, when equal, iff local < remote.
+bool DialsByRule(std::string_view local, std::string_view remote);
+
+// A host's name: normalised (grid/base/host_url.h), and as a program wrote it.
+struct SpelledName {
+  std::string_view name;
+  std::string_view written;
+};
+// DialsByRule for names that people spell: true if the rule allows either spelling, since peers of
+// version 1 and of earlier releases apply it to the written one. Where that lets both sides dial,
+// the later connection replaces the earlier one.
+bool MayDial(const SpelledName& local, const SpelledName& remote);
+
+// True when messages between the two carry checksums: unless both names are https.
+bool UsesChecksums(std::string_view local, std::string_view remote);
+
+// Whether a client may have this name: 1 to 255 printable ASCII characters without spaces.
+bool IsClientName(std::string_view name);
+
+// A name for a client that has none: "client-" and 64 random bits. They don't come from a seed,
+// because two runs of one program must differ.
+std::string UniqueClientName();
+
+WireTime ToWireTime(WallTime time);
+
+// Largest first message that either side accepts: names and tokens are short, and the sender is not
+// authenticated yet.
+inline constexpr size_t kMaxHandshakeBytes = size_t{64} << 10;
+
+// The dialler knows this refusal by these words in its reason.
+inline constexpr std::string_view kSameName = "another process has the same name";
+// The reason in the close frame of a connection whose place another one has taken.
+inline constexpr std::string_view kReplaced = "replaced by a new connection";
+
+// Text from an unknown sender, made safe for a log line and for the wire's str: escaped, and cut to
+// 200 bytes.
+std::string Printable(std::string_view text);
+
+// The messages, whole and ready to be written. Neither has a checksum.
+Buffer EncodeConnect(const ConnectRequest& request);
+Buffer EncodeConnectResponse(const ConnectResponse& response);
+
+// The request in the first message of an incoming connection. An error, with the reason as its
+// message, for anything else.
+absl::StatusOr<ConnectRequest> DecodeConnect(BytesView message);
+absl::StatusOr<ConnectResponse> DecodeConnectResponse(BytesView message);
+
+// An error, worded for the dialler and the log, if the clocks differ by more than `max_skew`.
+absl::Status CheckClock(const WireTime& theirs, WallTime ours, std::chrono::minutes max_skew);
+
+}  // namespace grid
+
+#endif  // GRID_GRID_RUNTIME_MANAGER_HANDSHAKE_H_

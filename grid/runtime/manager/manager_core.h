@@ -1,0 +1,298 @@
+// ManagerCore: the implementation of Manager. Everything that uses it shares its ownership.
+//
+// Life: made -> Start -> StopAsync -> idle (every link gone, every handler returned) -> Join.
+// Thread-safe.
+#ifndef GRID_GRID_RUNTIME_MANAGER_MANAGER_CORE_H_
+#define GRID_GRID_RUNTIME_MANAGER_MANAGER_CORE_H_
+
+#include <atomic>
+#include <chrono>
+#include <map>
+#include <memory>
+#include <mutex>
+#include <optional>
+#include <random>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "absl/base/thread_annotations.h"
+#include "absl/container/flat_hash_map.h"
+#include "absl/container/flat_hash_set.h"
+#include "absl/functional/any_invocable.h"
+#include "absl/status/statusor.h"
+#include "grid/base/log_limit.h"
+#include "grid/loop/alarms.h"
+#include "grid/loop/loop_timer.h"
+#include "grid/options.h"
+#include "grid/runtime/access/credentials.h"
+#include "grid/runtime/access/settings_watch.h"
+#include "grid/runtime/io/activity.h"
+#include "grid/runtime/io/io_loop.h"
+#include "grid/runtime/link/handler_calls.h"
+#include "grid/runtime/link/link.h"
+#include "grid/runtime/manager/dialer.h"
+#include "grid/runtime/manager/handshake.h"
+#include "grid/runtime/manager/peer_events.h"
+#include "grid/runtime/scheduler/worker_pool.h"
+#include "grid/stats.h"
+#include "grid/transport/network.h"
+#include "handlers/handler_table.h"
+#include "serialization/buffer_pool.h"
+#include "serialization/control_payloads.h"
+
+namespace grid::internal {
+
+class Adopter;
+class ClusterRules;
+class Incoming;
+class Peer;
+
+// The label of a refusal in the counters.
+std::string_view RefusalName(HttpRefusal refusal);
+
+// A reserved place for one connection that was accepted elsewhere: what Adopter::Adopt needs.
+struct AcceptPlace {
+  std::shared_ptr<Adopter> adopter;
+  asio::io_context* io = nullptr;
+  Admission admission;
+  Activity activity;  // keeps `io` running until Adopt has begun
+};
+
+class ManagerCore final : public std::enable_shared_from_this<ManagerCore> {
+ public:
+  explicit ManagerCore(ManagerOptions options);
+  ~ManagerCore();
+
+  // Reads and checks what Start and then Listen would, and logs their warnings. Starts nothing.
+  absl::Status Check();
+  absl::Status Start();
+  absl::StatusOr<uint16_t> StartListening(const std::string& address);
+  absl::StatusOr<uint16_t> Listen(const std::string& address);
+  // kFailedPrecondition when the manager does not run, kResourceExhausted (counted) when
+  // max_pre_handshake connections are in their handshake.
+  absl::StatusOr<AcceptPlace> ReserveAccept();
+  // Sets ListenRequest::find_plain for all listeners, also for those that exist. False: it was set
+  // before, and is unchanged.
+  bool ServePlainRequests(std::function<TakePlainRequest(std::string_view path)> find);
+  bool serves_plain_requests() const;
+  // Stops, then calls `stopped` on the thread that ends last; inside this call when nothing runs.
+  void StopAsync(absl::AnyInvocable<void()> stopped);
+  void Drain(std::chrono::milliseconds limit, absl::AnyInvocable<void()> stopped);
+  // The first step of a node's stop: drains the program's handlers, while the library's own go on
+  // serving. The result expires when the calls that were running have ended.
+  std::weak_ptr<void> DrainProgram();
+  // A share in that result, for a call that no handler serves. Null once any drain has begun.
+  Activity program_calls() const;
+  // After Drain: when the drain ends at the latest.
+  std::optional<TimePoint> drain_deadline() const;
+  bool draining() const { return draining_.load(std::memory_order_acquire); }
+  // A share in what Drain waits for. Each connection that can bring calls holds one: from before
+  // its peer can consider itself connected, until no call runs or can still come. Null once a drain
+  // is over: no connection may be made then. Must not be dropped under a lock, as dropping the last
+  // share stops the manager.
+  Activity serving() const;
+  // Ends the threads. Must be called after `stopped`, and not on one of them.
+  void Join();
+  // After Join, for the destructor of Manager: drops the peers and handlers, which hold references
+  // to this.
+  void Clear();
+  bool OnOwnThread() const;
+  // Whether it has started, and has not begun to stop.
+  bool IsRunning() const;
+  // True in a forked child of the process that started this. Every public operation checks it
+  // first, and fails: none of our threads runs in the child, and a lock may stay locked.
+  bool Inherited() const { return loops_->Inherited(); }
+
+  absl::Status AddPeer(const std::string& host, const std::string& address = {});
+  absl::Status RemovePeer(const std::string& host);
+  std::vector<std::string> Peers() const;
+  std::vector<Caller> Connections() const;
+  absl::Status Disconnect(uint64_t connection);
+  // Makes the Peer of a client whose Connect has been checked. It replaces an earlier one of that
+  // name. Null when max_clients are connected, which the caller counts. A few more operators fit.
+  std::shared_ptr<Peer> AddClient(const std::string& host, CallerRole role);
+  // The same for a Peer that has been made already.
+  std::shared_ptr<Peer> AddClient(std::shared_ptr<Peer> client, CallerRole role);
+  absl::Status TooManyClientsError() const;
+  // Called by the Peer of a client when its connection has ended.
+  void OnClientGone(Peer& client);
+  // Begins to dial `host` as a client (GuestConnection). Null unless the manager is running.
+  // `address` and `service_name` are those of DialRequest.
+  std::shared_ptr<Peer> AddGuest(const std::string& host, std::string address,
+                                 std::string service_name = {});
+  void RemoveGuest(const std::shared_ptr<Peer>& guest);
+  // Network::LookUp, which fails unless the manager is running.
+  void LookUp(const std::string& name, DnsType type, absl::AnyInvocable<void(DnsResult)> done);
+  // The peer or connected client that uses this name in its Connect; null if there is none.
+  std::shared_ptr<Peer> FindCaller(const std::string& host) const;
+  // The Peer of `host`, which may be our own name; if there is none, one whose calls fail.
+  std::shared_ptr<Peer> FindOrMissing(const std::string& host);
+  ManagerStats Stats() const;
+
+  // Manager::WatchPeers.
+  PeerWatch WatchPeers(std::function<void(const PeerEvent&)> function, PeerEvents::Guests guests);
+  PeerEvents& events() { return events_; }
+  // Makes this manager a part of a cluster. Must be called before Start.
+  void SetClusterRules(std::shared_ptr<ClusterRules> rules) { cluster_rules_ = std::move(rules); }
+  ClusterRules* cluster_rules() const { return cluster_rules_.get(); }  // null: there is no cluster
+  // Whether `host` is known to be the own name of a node, and so no alias of another one.
+  bool IsNodeName(const std::string& host) const;
+  // The peers that were added by name, without clients.
+  std::vector<std::shared_ptr<Peer>> NamedPeers() const;
+
+  const ManagerOptions& options() const { return options_; }
+  // Our name as the program wrote it. Peers are sent this spelling: version 1 and earlier releases
+  // compare names byte by byte.
+  const std::string& written_local() const { return written_local_; }
+  SpelledName spelled_local() const { return {options_.local, written_local_}; }
+  HandlerTable& handlers() { return *handlers_; }
+  const std::shared_ptr<Clock>& clock() const { return options_.clock; }
+  const std::shared_ptr<Network>& network() const { return network_; }
+  const std::shared_ptr<IoLoops>& loops() const { return loops_; }
+  const std::shared_ptr<BufferPool>& pool() const { return pool_; }
+  // Whether an incoming connection is in its handshake.
+  bool HasHandshakes() const;
+  MeshState& mesh() { return mesh_; }
+  const std::shared_ptr<MemoryTotals>& memory() const { return memory_; }
+  WorkerPool& workers() const { return *workers_; }
+  // They fire on the first loop, until the manager stops.
+  const std::shared_ptr<Alarms>& alarms() const { return alarms_; }
+  // The canonical spelling of a host that the program has written.
+  absl::StatusOr<std::string> NameOf(const std::string& host) const;
+  const InstanceId& instance() const { return instance_; }
+  // Which extensions we announce: as the side that dials, or as the one that accepts; and
+  // whether our socket has TLS.
+  enum class Side { kDialer, kAcceptor };
+  Extensions extensions(Side side, bool encrypted = false) const;
+  LinkServices services(const IoLoop& loop);
+  // Null: nobody counts calls by handler.
+  HandlerCalls* calls() const { return calls_.get(); }
+  bool HasDictionary(uint32_t id) const {
+    return codec_.ok() && (*codec_)->dictionaries().contains(id);
+  }
+  // A share in what Stop waits for; null once everything has ended.
+  Activity activity() const;
+
+  const InterceptorChain& server_interceptors() const { return *server_interceptors_; }
+  // Null if there are none.
+  const InterceptorChain* client_interceptors() const {
+    return client_interceptors_.empty() ? nullptr : &client_interceptors_;
+  }
+  const Credentials& credentials() const { return credentials_; }
+  SettingsWatch& settings() { return settings_; }
+  // Whether tokens or certificates come from files.
+  bool watches_credentials() const { return watches_credentials_; }
+  // Whether access rules are among the server interceptors.
+  bool has_rules() const { return has_rules_; }
+  // Applies only the access rules in force, as for a stream that is open already. Logs a denial.
+  absl::Status CheckRules(const Caller& caller, const CallRoute& route) const;
+  // Checks all connections and streams at the next look at the settings.
+  void PlanRevocations() { revocations_due_ = true; }
+  // Whether `caller`, whom the interceptors have admitted, may let the node `name` join.
+  bool MayLetJoin(const Caller& caller, const std::string& name) const;
+  void Log(LogLevel level, std::string_view message) const { options_.log->Log(level, message); }
+  uint64_t Random();
+  double RandomFraction();  // 0 to 1
+  std::chrono::nanoseconds RandomBetween(std::chrono::nanoseconds least,
+                                         std::chrono::nanoseconds most);
+  void CountRefused(std::string_view reason);
+  // Logs a warning, at most once a minute for each `subject` and `cause`: refused hosts keep
+  // retrying. Causes that differ only in their numbers count as one.
+  void LogRefusal(std::string_view line, std::string_view subject, std::string_view cause);
+  void Forget(Incoming* incoming);
+
+ private:
+  enum class Phase { kNew, kRunning, kStopping, kStopped };
+
+  // Route, token, gate and callbacks of a listener.
+  ListenRequest NewListenRequest();
+  void WarnUnlessListening();
+  TransportLimits NetworkLimits() const;
+  void OnAccept(AcceptedTransport accepted);
+  void OnIdle();
+  void OnPassed();
+  void OnPeersDrained();
+  void BeginStop(absl::AnyInvocable<void()> stopped);
+  void StartDrainTimer(TimePoint deadline);
+  void WatchStop();
+  absl::StatusOr<std::shared_ptr<Network>> MakeNetwork() const;
+  void WatchSettings(const std::shared_ptr<Network>& network);
+  // First loop. Acts on changed settings, and plans the next look.
+  void LookAtSettings();
+  void LogCertificateExpiry(Network& network);
+  void AddSettingStats(ManagerStats* stats) const;
+  using PeerMap = std::map<std::string, std::shared_ptr<Peer>>;
+  PeerMap::const_iterator Locate(const std::string& host) const
+      ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
+  using PeerList = std::vector<std::shared_ptr<Peer>>;
+  absl::StatusOr<PeerList> Open();
+  std::string_view OwnScheme() const {
+    return options_.local.starts_with("https://") ? "https" : "http";
+  }
+  std::shared_ptr<Peer> Self();
+  PeerList AllPeers() const ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
+
+  const std::string written_local_;
+  ManagerOptions options_;
+  const Credentials credentials_;
+  const bool watches_credentials_, has_rules_;
+  SettingsWatch settings_;
+  std::atomic<bool> revocations_due_{false};
+  const std::shared_ptr<const InterceptorChain> server_interceptors_;
+  const InterceptorChain client_interceptors_;
+  const std::unique_ptr<HandlerTable> handlers_ = std::make_unique<HandlerTable>();
+  const std::shared_ptr<BufferPool> pool_;
+  MeshState mesh_;
+  const std::shared_ptr<MemoryTotals> memory_ = std::make_shared<MemoryTotals>();
+  const absl::StatusOr<std::shared_ptr<ZstdCodec>> codec_;  // Start returns its error
+  std::shared_ptr<IoLoops> loops_;
+  PeerEvents events_{loops_};
+  std::shared_ptr<ClusterRules> cluster_rules_;
+  const std::shared_ptr<Alarms> alarms_;
+  const std::shared_ptr<PoolTrimmer> trimmer_;
+  const std::unique_ptr<HandlerCalls> calls_;
+  const std::shared_ptr<WorkerPool> workers_;
+  std::vector<std::unique_ptr<InlineCalls>> inline_calls_;  // one for each loop, or none
+  const std::shared_ptr<Orphans> orphans_ = std::make_shared<Orphans>();
+  InstanceId instance_{};
+  std::shared_ptr<Network> network_;  // set by Start
+
+  // First loop only.
+  std::unique_ptr<LoopTimer> drain_timer_;
+  std::unique_ptr<LoopTimer> warning_timer_;  // during the stop
+  std::unique_ptr<LoopTimer> settings_timer_;
+  SettingsWatch::Summary settings_seen_;
+  LogLimit expiry_warnings_{std::chrono::hours(24), 4};
+
+  std::atomic<bool> draining_{false};
+  std::mutex join_mutex_;  // held by Join while it waits
+  mutable std::mutex mutex_;
+  Phase phase_ ABSL_GUARDED_BY(mutex_) = Phase::kNew;
+  Activity activity_ ABSL_GUARDED_BY(mutex_);  // our own share: given up by StopAsync
+  std::weak_ptr<void> shares_ ABSL_GUARDED_BY(mutex_);
+  Activity serving_ ABSL_GUARDED_BY(mutex_);  // our own share: given up by Drain
+  std::weak_ptr<void> serving_shares_ ABSL_GUARDED_BY(mutex_);
+  Activity program_calls_ ABSL_GUARDED_BY(mutex_) = MakeActivity([] {});
+  std::optional<TimePoint> drain_deadline_ ABSL_GUARDED_BY(mutex_);
+  std::vector<absl::AnyInvocable<void()>> on_stopped_ ABSL_GUARDED_BY(mutex_);
+  PeerMap peers_ ABSL_GUARDED_BY(mutex_);
+  std::shared_ptr<Peer> self_ ABSL_GUARDED_BY(mutex_);  // made when first asked for
+  PeerList guests_ ABSL_GUARDED_BY(mutex_);
+  uint64_t guests_made_ ABSL_GUARDED_BY(mutex_) = 0;
+  size_t clients_ ABSL_GUARDED_BY(mutex_) = 0;  // of peers_
+  ConnectionStats clients_gone_ ABSL_GUARDED_BY(mutex_);
+  std::vector<std::unique_ptr<Listener>> listeners_ ABSL_GUARDED_BY(mutex_);
+  std::function<TakePlainRequest(std::string_view)> find_plain_ ABSL_GUARDED_BY(mutex_);
+  std::shared_ptr<Adopter> adopter_ ABSL_GUARDED_BY(mutex_);  // made when first needed
+  std::vector<std::shared_ptr<HandshakeGate>> gates_ ABSL_GUARDED_BY(mutex_);
+  absl::flat_hash_set<Incoming*> incoming_ ABSL_GUARDED_BY(mutex_);
+  std::map<std::string, uint64_t> refused_ ABSL_GUARDED_BY(mutex_);
+  LogLimit refusals_ ABSL_GUARDED_BY(mutex_){std::chrono::minutes(1), 1000};
+  uint64_t accepted_ ABSL_GUARDED_BY(mutex_) = 0;
+  std::mt19937_64 random_ ABSL_GUARDED_BY(mutex_);
+};
+
+}  // namespace grid::internal
+
+#endif  // GRID_GRID_RUNTIME_MANAGER_MANAGER_CORE_H_

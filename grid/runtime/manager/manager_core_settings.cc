@@ -1,0 +1,138 @@
+// ManagerCore: settings that change while it runs, and the expiry of its certificate.
+#include <chrono>
+#include <mutex>
+#include <ratio>
+#include <utility>
+
+#include "absl/algorithm/container.h"
+#include "absl/strings/str_cat.h"
+#include "grid/runtime/access/access_rules.h"
+#include "grid/runtime/access/certificate_expiry.h"
+#include "grid/runtime/manager/manager_core.h"
+#include "grid/runtime/manager/peer.h"
+
+namespace grid::internal {
+namespace {
+
+constexpr double kSaturated = 0.9;  // of a core
+
+using Days = std::chrono::duration<double, std::ratio<86'400>>;
+
+struct ExpiryDays {
+  double left;
+  double warned_of;  // the last days, in which there is a warning
+};
+
+std::optional<ExpiryDays> ExpiryOf(Network& network, WallTime now) {
+  const std::optional<WallTime> expiry = network.CertificateExpiry();
+  if (!expiry.has_value()) return std::nullopt;
+  const std::optional<WallTime> renew_by = network.ReportCertificates().renew_by;
+  return ExpiryDays{Days(*expiry - now).count(), renew_by.has_value()
+                                                     ? Days(*expiry - *renew_by).count()
+                                                     : kCertificateWarningDays};
+}
+
+}  // namespace
+
+void ManagerCore::WatchSettings(const std::shared_ptr<Network>& network) {
+  using enum SettingsWatch::Affects;
+  settings_.Add(network->ReportCertificates().files, kOwnCredentials);
+  settings_.Add(credentials_.own_file(), kOwnCredentials);
+  for (const auto& file : credentials_.files()) settings_.Add(file, kAccess);
+  std::vector<std::string> of_rules;
+  for (const Interceptor& interceptor : options_.server_interceptors) {
+    const auto* const rules = interceptor.target<Authorizer>();
+    if (rules == nullptr) continue;
+    settings_.Add(rules->file, kAccess);
+    of_rules.insert(of_rules.end(), rules->warnings.begin(), rules->warnings.end());
+  }
+  // The settings are a member of this object, so they can't outlive it.
+  const auto find_warnings = [this, network, of_rules] {
+    SettingState state{.warnings = credentials_.Conflicts()};
+    state.warnings.insert(state.warnings.end(), of_rules.begin(), of_rules.end());
+    const CertificateReport report = network->ReportCertificates();
+    if (!report.not_yet_valid.empty()) state.warnings.push_back(report.not_yet_valid);
+    // A server and its clients may well have different CAs.
+    if (!report.of_another_ca.empty() && !options_.client && !Peers().empty()) {
+      state.warnings.push_back(report.of_another_ca);
+    }
+    return state;
+  };
+  if (watches_credentials_ || !of_rules.empty()) {
+    settings_.Add(DerivedSetting(options_.clock, options_.log, find_warnings));
+  }
+  settings_seen_ = settings_.Check();
+}
+
+// Revocations follow a change one look later. Dialers have renewed their credentials by then, and an
+// editor has finished writing the file.
+void ManagerCore::LookAtSettings() {
+  SettingsWatch::Summary now = settings_.Check();
+  const bool renews = now.own_credentials != settings_seen_.own_credentials;
+  const bool revokes = revocations_due_.exchange(now.access != settings_seen_.access);
+  settings_seen_ = std::move(now);
+  PeerList peers;
+  if (renews || revokes) {
+    std::lock_guard lock(mutex_);
+    peers = AllPeers();
+  }
+  for (const auto& peer : peers) {
+    if (renews) peer->BeginRenewal();
+    if (revokes) peer->ApplyRevocations();
+  }
+  LogCertificateExpiry(*network_);
+  if (settings_timer_ == nullptr) {
+    settings_timer_ =
+        std::make_unique<LoopTimer>(loops_->at(0).io(), *clock(), [this] { LookAtSettings(); });
+  }
+  settings_timer_->Set(clock()->Now() + kSettingsCheckInterval);
+}
+
+absl::Status ManagerCore::CheckRules(const Caller& caller, const CallRoute& route) const {
+  absl::Status allowed;
+  for (const Interceptor& interceptor : options_.server_interceptors) {
+    if (const auto* rules = interceptor.target<Authorizer>())
+      allowed.Update(rules->Check(caller, route));
+  }
+  if (!allowed.ok()) server_interceptors_->AuditRefusal(InterceptedCall(caller, route), allowed);
+  return allowed;
+}
+
+void ManagerCore::LogCertificateExpiry(Network& network) {
+  const std::optional<ExpiryDays> days = ExpiryOf(network, clock()->WallNow());
+  if (!days.has_value() || days->left >= days->warned_of) return expiry_warnings_.Reset();
+  if (!expiry_warnings_.Due(days->left > 0 ? "soon" : "expired", clock()->Now())) return;
+  Log(days->left > 0 ? LogLevel::kWarning : LogLevel::kError,
+      absl::StrCat("this node ", CertificateProblem(days->left), " (",
+                   options_.tls.certificate_file, ")"));
+}
+
+void ManagerCore::AddSettingStats(ManagerStats* stats) const {
+  SettingsWatch::Summary summary = settings_.Check();
+  stats->setting_warnings = summary.warnings.size();
+  // Saturation is not counted there, so that a peak of load raises no alert about settings. A thread that
+  // polls uses its core even under a light load.
+  if (options_.poll_budget.count() == 0 &&
+      absl::c_any_of(stats->io_threads,
+                     [](const auto& thread) { return thread.busy >= kSaturated; })) {
+    summary.warnings.push_back(
+        absl::StrCat("an I/O thread is saturated; if it serves several peers, raise io_threads "
+                     "(--io-threads) from ",
+                     stats->io_threads.size(), ", or set it to 0 for one per core"));
+  }
+  stats->settings_not_applied = summary.faults.size();
+  stats->setting_problems = std::move(summary.faults);
+  for (std::string& warning : summary.warnings)
+    stats->setting_problems.push_back(std::move(warning));
+  std::shared_ptr<Network> network;
+  {
+    std::lock_guard lock(mutex_);
+    network = network_;
+  }
+  const auto days = network == nullptr ? std::nullopt : ExpiryOf(*network, clock()->WallNow());
+  if (!days.has_value()) return;
+  stats->certificate_days = days->left;
+  stats->certificate_warning_days = days->warned_of;
+}
+
+}  // namespace grid::internal

@@ -1,0 +1,217 @@
+// ManagerCore: draining, and the end.
+#include <algorithm>
+#include <mutex>
+#include <utility>
+
+#include "absl/strings/str_cat.h"
+#include "grid/runtime/manager/incoming.h"
+#include "grid/runtime/manager/manager_core.h"
+#include "grid/runtime/manager/peer.h"
+#include "grid/transport/adopter.h"
+#include "handlers/delivery.h"
+#include "handlers/internal/user_code.h"
+
+namespace grid::internal {
+namespace {
+
+// When a stop that is held up by handlers names them in the log.
+constexpr std::chrono::seconds kFirstStopWarning{1};
+constexpr std::chrono::seconds kNextStopWarning{10};
+
+void LogDrain(ManagerCore& core) {
+  const ConnectionStats now = core.Stats().total;
+  core.Log(LogLevel::kInfo, absl::StrCat("draining: ", now.incoming_requests, " requests and ",
+                                         now.incoming_streams, " streams are being served"));
+}
+
+}  // namespace
+
+void ManagerCore::Drain(std::chrono::milliseconds limit, absl::AnyInvocable<void()> stopped) {
+  if (Inherited()) return stopped();
+  constexpr std::chrono::milliseconds kLongest{UINT32_MAX};
+  const TimePoint deadline =
+      clock()->Now() + std::clamp(limit, std::chrono::milliseconds(0), kLongest);
+  std::vector<std::shared_ptr<Peer>> peers;
+  Activity activity, serving, calls;
+  {
+    std::lock_guard lock(mutex_);
+    if (phase_ == Phase::kRunning) {
+      on_stopped_.push_back(std::move(stopped));
+      stopped = nullptr;
+      if (drain_deadline_.has_value()) return;
+      drain_deadline_ = deadline;
+      calls.swap(program_calls_);
+      draining_.store(true, std::memory_order_release);
+      activity = activity_;
+      serving = std::move(serving_);
+      peers = AllPeers();
+    }
+  }
+  if (stopped != nullptr) return BeginStop(std::move(stopped));
+  if (calls != nullptr) LogDrain(*this);
+  loops_->PostTo(0, [&](IoLoop* loop) {
+    if (loop == nullptr) return;
+    loop->Post(
+        [self = shared_from_this(), activity, deadline] { self->StartDrainTimer(deadline); });
+  });
+  for (const auto& peer : peers) peer->PostToLink([deadline](Link& link) { link.Drain(deadline); });
+}
+
+std::weak_ptr<void> ManagerCore::DrainProgram() {
+  PeerList peers;
+  Activity calls;
+  {
+    std::lock_guard lock(mutex_);
+    calls.swap(program_calls_);
+    if (phase_ == Phase::kRunning) peers = AllPeers();
+  }
+  if (calls != nullptr) LogDrain(*this);
+  for (const auto& peer : peers)
+    peer->PostToLink([calls](Link& link) { link.DrainProgram(calls); });
+  return calls;
+}
+
+Activity ManagerCore::program_calls() const {
+  std::lock_guard lock(mutex_);
+  return program_calls_;
+}
+
+void ManagerCore::StartDrainTimer(TimePoint deadline) {
+  drain_timer_ = std::make_unique<LoopTimer>(loops_->at(0).io(), *clock(), [this] {
+    Log(LogLevel::kWarning,
+        "the drain has reached its time limit: the remaining calls are cancelled");
+    StopAsync([] {});
+  });
+  drain_timer_->Set(deadline);
+}
+
+std::optional<TimePoint> ManagerCore::drain_deadline() const {
+  std::lock_guard lock(mutex_);
+  return drain_deadline_;
+}
+
+Activity ManagerCore::serving() const {
+  std::lock_guard lock(mutex_);
+  return serving_shares_.lock();
+}
+
+// The connection to our own node drains last, because the calls of all others may make nested calls
+// over it.
+void ManagerCore::OnPeersDrained() {
+  const Activity serving = MakeActivity([self = shared_from_this()] { self->BeginStop([] {}); });
+  std::shared_ptr<Peer> own;
+  {
+    std::lock_guard lock(mutex_);
+    if (phase_ == Phase::kRunning) own = self_;
+  }
+  if (own != nullptr) own->HoldUntilIdle(serving);
+}
+
+void ManagerCore::StopAsync(absl::AnyInvocable<void()> stopped) {
+  if (Inherited()) return stopped();
+  orphans_->CancelCoroutines();
+  BeginStop(std::move(stopped));
+}
+
+// A drain comes here as soon as no connection has a call left. Coroutines whose caller has
+// disconnected may still run then, and have until the limit of the drain.
+void ManagerCore::BeginStop(absl::AnyInvocable<void()> stopped) {
+  std::vector<std::shared_ptr<Peer>> peers;
+  std::vector<std::unique_ptr<Listener>> listeners;
+  std::shared_ptr<Adopter> adopter;
+  Activity activity, serving;
+  {
+    std::lock_guard lock(mutex_);
+    if (phase_ == Phase::kNew || phase_ == Phase::kRunning) peers = AllPeers();
+    if (phase_ == Phase::kNew) phase_ = Phase::kStopped;
+    if (phase_ != Phase::kStopped) {
+      on_stopped_.push_back(std::move(stopped));
+      stopped = nullptr;
+    }
+    if (phase_ == Phase::kRunning) {
+      phase_ = Phase::kStopping;
+      activity = std::move(activity_);
+      activity_ = nullptr;
+      serving = std::move(serving_);
+      listeners.swap(listeners_);
+      adopter.swap(adopter_);
+      // Each takes itself out, under this lock, before it goes away.
+      for (Incoming* incoming : incoming_) incoming->Cancel();
+    }
+  }
+  alarms_->Close();
+  listeners.clear();
+  if (adopter != nullptr) adopter->Stop();
+  adopter.reset();
+  const absl::Status why =
+      DisconnectedError("the manager has been stopped", Delivery::kMaybeExecuted);
+  for (const auto& peer : peers) peer->Shutdown(why, activity);
+  if (activity != nullptr) {
+    loops_->PostTo(0, [&](IoLoop* loop) {
+      if (loop == nullptr) return;
+      loop->Post([self = shared_from_this(), activity] { self->WatchStop(); });
+    });
+  }
+  activity.reset();
+  if (stopped != nullptr) stopped();
+}
+
+void ManagerCore::WatchStop() {
+  warning_timer_ = std::make_unique<LoopTimer>(loops_->at(0).io(), *clock(), [this] {
+    if (const std::string handlers = orphans_->Describe(); !handlers.empty()) {
+      Log(LogLevel::kWarning,
+          absl::StrCat("the stop waits for cancelled handlers that have not returned: ", handlers));
+    }
+    warning_timer_->Set(clock()->Now() + kNextStopWarning);
+  });
+  warning_timer_->Set(clock()->Now() + kFirstStopWarning);
+}
+
+void ManagerCore::OnIdle() {
+  // What the last events posted (completions, the listeners' end) runs before `stopped` is called:
+  // every loop is passed once more.
+  const Activity passing = MakeActivity([self = shared_from_this()] { self->OnPassed(); });
+  for (size_t i = 0; i < loops_->size(); ++i) {
+    loops_->PostTo(i, [&](IoLoop* loop) {
+      if (loop == nullptr) return;
+      loop->Post([this, i, passing] {
+        if (i != 0) return;
+        drain_timer_.reset();
+        warning_timer_.reset();
+        settings_timer_.reset();
+      });
+    });
+  }
+}
+
+void ManagerCore::OnPassed() {
+  // The host program may destroy its io_contexts as soon as it is told, while handles remain.
+  if (!options_.io_contexts.empty()) loops_->Stop();
+  std::vector<absl::AnyInvocable<void()>> stopped;
+  {
+    std::lock_guard lock(mutex_);
+    phase_ = Phase::kStopped;
+    stopped.swap(on_stopped_);
+  }
+  for (auto& callback : stopped) RunCallback(nullptr, callback);
+}
+
+void ManagerCore::Join() {
+  std::lock_guard lock(join_mutex_);
+  workers_->Stop();
+  loops_->Stop();
+}
+
+void ManagerCore::Clear() {
+  // Handlers may own Connections, and those share this.
+  handlers_->DropFunctions();
+  PeerMap peers;  // destroyed without the lock
+  PeerList guests;
+  std::shared_ptr<Peer> self;
+  std::lock_guard lock(mutex_);
+  peers.swap(peers_);
+  guests.swap(guests_);
+  self.swap(self_);
+}
+
+}  // namespace grid::internal

@@ -1,0 +1,506 @@
+#include "grid/runtime/manager/peer.h"
+
+#include <mutex>
+#include <utility>
+
+#include "absl/strings/match.h"
+#include "absl/strings/str_cat.h"
+#include "grid/base/text.h"
+#include "grid/runtime/link/loopback_transport.h"
+#include "grid/runtime/link/stats_sum.h"
+#include "grid/runtime/manager/absolute_name.h"
+#include "grid/runtime/manager/dialer.h"
+#include "grid/runtime/manager/handshake.h"
+#include "grid/runtime/manager/introduction.h"
+#include "grid/runtime/manager/manager_core.h"
+#include "handlers/delivery.h"
+
+namespace grid::internal {
+
+Peer::Peer(std::shared_ptr<ManagerCore> core, std::string host, size_t home, Kind kind,
+           std::string_view written)
+    : core_(std::move(core)),
+      interceptors_(core_->client_interceptors()),
+      host_(std::move(host)),
+      home_{core_->loops(), home},
+      kind_(kind),
+      dials_(kind == Kind::kGuest || kind == Kind::kSelf ||
+             (kind == Kind::kMember &&
+              (core_->options().client ||
+               MayDial(core_->spelled_local(), {host_, written.find("://") == std::string_view::npos
+                                                           ? std::string_view(host_)
+                                                           : written})))),
+      absolute_name_(AbsoluteNameOf(written).value_or("")),
+      local_(core_->loops()->size(), nullptr) {
+  totals_.host = host_;
+}
+
+Peer::Peer(std::shared_ptr<ManagerCore> core, std::string host, size_t home, Guest guest)
+    : Peer(std::move(core), std::move(host), home, Kind::kGuest) {
+  guest_ = std::move(guest);
+}
+
+Peer::~Peer() = default;
+
+void Peer::Start() {
+  home_.loops->PostTo(home_.index, [&](IoLoop* loop) {
+    if (loop == nullptr) return;
+    loop->Post([self = shared_from_this()] {
+      if (self->state() == ConnectionState::kShutdown) return;
+      self->ExpireWaiters();  // those who came before the loop ran
+      self->Connect(false);
+    });
+  });
+}
+
+void Peer::DialNow() {
+  home_.loops->PostTo(home_.index, [&](IoLoop* loop) {
+    if (loop == nullptr) return;
+    loop->Post([self = shared_from_this()] {
+      if (self->dialer_ != nullptr) self->dialer_->Restart();
+    });
+  });
+}
+
+// --- Connecting ---
+
+// Home loop.
+void Peer::Connect(bool worked) {
+  if (state() == ConnectionState::kShutdown) return;
+  if (!is_self()) {
+    if (dialer_ == nullptr) dialer_ = std::make_unique<Dialer>(*core_, *this, home_.loop());
+    return dialer_->Begin(worked);
+  }
+  Established established;
+  established.activity = core_->activity();
+  established.transport = std::make_unique<LoopbackTransport>(home_.loop());
+  established.loop = &home_.loop();
+  established.instance = core_->instance();
+  established.extensions = core_->extensions(ManagerCore::Side::kDialer);
+  established.extensions.zstd = 0;
+  established.identity.role = core_->options().client ? CallerRole::kClient : CallerRole::kMember;
+  Establish(std::move(established));
+}
+
+void Peer::OnAttempt() {
+  std::lock_guard lock(mutex_);
+  if (state_ != ConnectionState::kShutdown && link_ == nullptr)
+    state_ = ConnectionState::kConnecting;
+}
+
+void Peer::OnAttemptFailed(const absl::Status& why) {
+  const TimePoint now = core_->clock()->Now();
+  std::vector<Waiter> retries;
+  bool logs;
+  {
+    std::lock_guard lock(mutex_);
+    if (state_ == ConnectionState::kShutdown || link_ != nullptr) return;
+    state_ = ConnectionState::kConnectionError;
+    last_error_ = std::string(why.message());
+    same_name_ = absl::StrContains(why.message(), Piece(kSameName));
+    dial_error_ = why;
+    retries = waiters_.TakeIf([](const Waiter& waiter) { return waiter.ends_with_dial; });
+    logs = kind_ != Kind::kGuest && failures_.Due(last_error_, now);
+  }
+  for (Waiter& waiter : retries) waiter.ready(std::shared_ptr<Link>());
+  if (!logs) return;
+  core_->Log(LogLevel::kWarning, absl::StrCat("can't connect to ", host_, ": ",
+                                              std::string(why.message()), "; trying again"));
+}
+
+bool Peer::MayDialInReverse() const {
+  if (!core_->options().extensions.identity) return false;
+  std::lock_guard lock(mutex_);
+  // MinIO logs a reverse dial as an error, and it is never a member of a cluster.
+  return has_identity_.value_or(core_->cluster_rules() != nullptr &&
+                                core_->cluster_rules()->UseOf(host_) !=
+                                    ClusterRules::NameUse::kUnknown);
+}
+
+void Peer::OnReverseDialUnsupported() {
+  std::lock_guard lock(mutex_);
+  has_identity_ = false;
+}
+
+uint64_t Peer::last_number() const {
+  std::lock_guard lock(mutex_);
+  return origin_.number;
+}
+
+void Peer::OnNotDialed() {
+  const TimePoint now = core_->clock()->Now();
+  const std::string cause =
+      absl::StrCat("it is the end that dials, and has not done so; check that it runs, lists ",
+                   core_->written_local(), " as a peer and can reach it");
+  {
+    std::lock_guard lock(mutex_);
+    if (state_ == ConnectionState::kShutdown || link_ != nullptr) return;
+    last_error_ = cause;
+    if (!failures_.Due(cause, now)) return;
+  }
+  core_->Log(LogLevel::kWarning, absl::StrCat("no connection to ", host_, ": ", cause));
+}
+
+// A reverse dial replaces only a connection that its dialer has lost: the one that it names, or an
+// earlier reverse dial, whose response may never have arrived.
+bool Peer::YieldsToLink(const InstanceId& instance, const Origin& origin) const {
+  return origin.reverse && link_ != nullptr && last_instance_ == instance && !origin_.reverse &&
+         origin_.number != origin.lost;
+}
+
+bool Peer::Crosses(const InstanceId& instance, const Origin& reverse) const {
+  std::lock_guard lock(mutex_);
+  return awaits_response_ || YieldsToLink(instance, reverse);
+}
+
+std::string Peer::DialedAs(const InstanceId& instance) const {
+  std::lock_guard lock(mutex_);
+  return link_ != nullptr && last_instance_ == instance ? origin_.dialed : "";
+}
+
+void Peer::Report(PeerEvent::Kind kind, const Link& link, const absl::Status& why,
+                  const Activity& activity) const {
+  // A watcher may call the peers that it learns of, and these two can't be called.
+  if (is_self() || is_relayed()) return;
+  PeerEvent event{kind, link.caller(), why};
+  event.peer.host = host_;  // a shared link has the name of another Peer
+  core_->events().Report(std::move(event), kind_ == Kind::kGuest, activity);
+}
+
+std::optional<std::string> Peer::DisplacedBy(const InstanceId& instance) const {
+  std::lock_guard lock(mutex_);
+  if (link_ == nullptr || displaced_ != instance) return std::nullopt;
+  return link_->caller().address;
+}
+
+void Peer::Establish(Established established) {
+  // At once: whoever did the handshake may be gone when the transport's next callback comes.
+  if (established.parked == nullptr) {
+    established.parked = std::make_unique<ParkedTransport>();
+    established.transport->SetHandler(established.parked.get());
+  }
+  std::shared_ptr<Link> old;
+  // One that was lost meanwhile replaces nothing.
+  if (!established.parked->closed()) {
+    std::lock_guard lock(mutex_);
+    if (YieldsToLink(established.instance, established.origin)) {
+      // Not from inside the transport's own callback.
+      IoLoop& loop = *established.loop;
+      return loop.Post([dropped = std::move(established)] {});
+    }
+    old = link_;
+    if (old != nullptr && last_instance_ != established.instance) displaced_ = last_instance_;
+  }
+  if (old == nullptr) return Install(std::move(established));
+
+  // The old connection's calls end first, on its own thread; then this one starts, on ours.
+  IoLoop* const here = established.loop;
+  auto shared = std::make_shared<Established>(std::move(established));
+  auto close = [self = shared_from_this(), old, here, shared] {
+    old->Close(DisconnectedError(kReplaced, Delivery::kMaybeExecuted), CloseCode::kNormal,
+               "close-replaced");
+    here->Post([self, shared] { self->Establish(std::move(*shared)); });
+  };
+  old->loop().Post(std::move(close));
+}
+
+void Peer::Install(Established established) {
+  const ManagerOptions& options = core_->options();
+  const LinkServices services = core_->services(*established.loop);
+  LinkConfig config;
+  config.session.checksums = !is_self() && !is_relayed() && established.extensions.tls == 0 &&
+                             UsesChecksums(guest() ? guest_.name : options.local, host_);
+  config.session.to_self = is_self();
+  config.session.relays = is_relayed();
+  config.session.extensions = established.extensions;
+  config.session.codec = services.codec;
+  config.session.max_message_bytes = options.limits.max_message_bytes;
+  config.session.reassembly = {.max_payload_bytes = options.limits.max_payload_bytes,
+                               .max_reassembly_bytes = options.limits.max_reassembly_bytes,
+                               .max_reassemblies = options.limits.max_reassemblies};
+  config.session.max_output_bytes = options.limits.max_output_bytes;
+  config.session.automatic = options.limits.automatic;
+  config.session.max_inflight = options.limits.max_inflight;
+  config.session.max_window_bytes = options.limits.max_window_bytes;
+  config.session.memory = core_->memory();
+  config.session.max_resets = options.limits.max_resets;
+  config.session.resets_per_second = options.limits.resets_per_second;
+  config.session.default_timeout = options.timeouts.request;
+  config.session.ping_interval = options.timeouts.ping;
+  config.session.stream_ping_interval = options.timeouts.stream_ping;
+  config.session.first_generation = static_cast<uint32_t>(core_->Random());
+  config.session.wall_start = core_->clock()->WallNow();
+  config.write_stall = options.timeouts.write_stall;
+  config.direct_writes = options.io_contexts.empty() && options.network == nullptr;
+
+  Caller caller;
+  caller.host = host_;
+  caller.is_client = is_self() ? options.client : kind_ != Kind::kMember;
+  caller.instance = established.instance;
+  caller.address = established.transport->remote_address();
+  caller.tls_subject = established.transport->tls_subject();
+  caller.identity = established.identity;
+  static std::atomic<uint64_t> connections{0};
+  caller.connection = ++connections;
+
+  IoLoop& loop = *established.loop;
+  std::shared_ptr<Link> link;
+  std::vector<Waiter> waiting;
+  std::string restarted;
+  const TimePoint now = core_->clock()->Now();
+  {
+    std::lock_guard lock(mutex_);
+    if (state_ == ConnectionState::kShutdown || established.activity == nullptr ||
+        established.parked->closed()) {
+      // Not from inside the transport's own callback.
+      loop.Post([self = shared_from_this(), dropped = std::move(established)] {
+        if (self->is_client()) self->core_->OnClientGone(*self);
+      });
+      return;
+    }
+    if (link_ == nullptr) {
+      link = std::make_shared<Link>(config, services, loop, std::move(caller),
+                                    std::move(established.transport), shared_from_this(),
+                                    std::move(established.activity));
+      link_ = link;
+      serving_ = std::move(established.serving);
+      proof_ = std::move(established.proof);
+      origin_ = std::move(established.origin);
+      has_identity_ = origin_.number != 0;
+      if (kind_ == Kind::kMember && origin_.remote == host_) name_confirmed_ = true;
+      connected_at_ = now;
+      if (kind_ == Kind::kMember) core_->mesh().last_connected = now;
+      peer_drain_ = DrainScope::kNone;
+      state_ = ConnectionState::kConnected;
+      last_error_.clear();
+      dial_error_ = absl::OkStatus();
+      failures_.Reset();
+      same_name_ = false;
+      if (displaced_ == established.instance) displaced_.reset();
+      if (totals_.connects++ > 0) ++totals_.reconnects;
+      if (last_instance_.has_value()) {
+        restarted = *last_instance_ == established.instance ? " again" : ", which has restarted";
+      }
+      last_instance_ = established.instance;
+      waiting = waiters_.TakeAll();
+    }
+  }
+  // Another connection was installed meanwhile, on another loop: this one replaces it.
+  if (link == nullptr) return Establish(std::move(established));
+  local_[loop.index()] = link.get();
+  link_loop_.store(&loop, std::memory_order_release);
+  core_->Log(level(), absl::StrCat("connected to ", host_, restarted));
+  Report(PeerEvent::Kind::kConnected, *link, absl::OkStatus(), link->activity());
+  const bool writing = established.writing && !established.parked->written();
+  if (established.writing && !writing) established.first = Buffer();
+  link->Start(std::move(established.first), writing);
+  for (Waiter& waiter : waiting) waiter.ready(link);
+  if (const auto deadline = core_->drain_deadline()) link->Drain(*deadline);
+  if (core_->program_calls() == nullptr) link->DrainProgram(nullptr);
+  link->Changed();
+  // Files may have changed during the handshake.
+  if (core_->watches_credentials()) ApplyRevocations();
+}
+
+void Peer::OnLinkDown(Link& link, const absl::Status& why, std::string_view cause) {
+  std::shared_ptr<Link> keep;  // not destroyed under the lock
+  Activity serving;
+  local_[link.loop().index()] = nullptr;
+  bool redial = false;
+  bool drained = false;
+  Duration lasted = core_->clock()->Now().time_since_epoch();
+  std::vector<std::weak_ptr<Peer>> aliases;
+  {
+    std::lock_guard lock(mutex_);
+    if (link_.get() != &link) return;
+    lasted -= connected_at_.time_since_epoch();
+    aliases.swap(aliases_);
+    link_loop_.store(nullptr, std::memory_order_release);
+    keep = std::move(link_);
+    link_ = nullptr;
+    serving = std::move(serving_);
+    drained = std::exchange(peer_drain_, DrainScope::kNone) == DrainScope::kAll;
+    AddCounters(link.counters(), &totals_);
+    Count(cause);
+    // The end that accepts presents no token, so a reverse dial would let a revoked peer in again.
+    if (cause == "close-revoked") has_identity_ = false;
+    last_error_ = std::string(why.message());
+    if (state_ != ConnectionState::kShutdown) {
+      state_ = ConnectionState::kConnecting;
+      redial = !is_client();
+    }
+  }
+  core_->Log(level(),
+             absl::StrCat(drained ? "end of the connection to " : "lost the connection to ", host_,
+                          ": ", std::string(why.message())));
+  Report(PeerEvent::Kind::kDisconnected, link, why, link.activity());
+  for (const auto& weak : aliases) {
+    if (const auto alias = weak.lock()) alias->OnSharedLinkDown(why, link.activity());
+  }
+  if (is_client()) {
+    core_->OnClientGone(*this);
+    Shutdown(why, link.activity());
+  }
+  serving.reset();
+  if (!redial) return;
+  // A node that accepts and closes at once is not dialed in a tight loop, and neither do two clients
+  // with one name evict each other in one.
+  const Timeouts& timeouts = core_->options().timeouts;
+  const bool evicted = absl::StrContains(why.message(), Piece(kReplaced));
+  const bool worked = lasted >= (evicted ? timeouts.redial_max : timeouts.redial_min / 8);
+  home_.loop().Post([self = shared_from_this(), worked] { self->Connect(worked); });
+}
+
+void Peer::PostToLink(absl::AnyInvocable<void(Link&)> use) {
+  std::shared_ptr<Link> link;
+  {
+    std::lock_guard lock(mutex_);
+    link = link_;
+  }
+  if (link == nullptr) return;
+  link->loop().Post(
+      [link, use = std::move(use), activity = core_->activity()]() mutable { use(*link); });
+}
+
+void Peer::HoldUntilIdle(const Activity& serving) {
+  // The link to our own node belongs to the home loop, and is made there before this runs. `serving`
+  // is copied, because releasing the last share under the lock of PostTo would deadlock.
+  home_.loops->PostTo(home_.index, [&](IoLoop* loop) {
+    if (loop == nullptr) return;
+    loop->Post([self = shared_from_this(), serving] {
+      Link* const link = self->LinkHere();
+      if (link == nullptr) return;
+      std::unique_lock lock(self->mutex_);
+      self->serving_ = serving;
+      lock.unlock();
+      link->AwaitDrained();
+    });
+  });
+}
+
+void Peer::OnLinkDrained(Link& link) {
+  Activity serving;  // not given up under the lock
+  std::lock_guard lock(mutex_);
+  if (link_.get() == &link) serving = std::move(serving_);
+}
+
+void Peer::OnPeerDraining(Link& link, DrainScope scope) {
+  {
+    std::lock_guard lock(mutex_);
+    if (link_.get() != &link) return;
+    if (std::exchange(peer_drain_, scope) != DrainScope::kNone) return;
+    link_loop_.store(nullptr, std::memory_order_release);
+  }
+  core_->Log(guest() ? LogLevel::kDebug : LogLevel::kInfo,
+             absl::StrCat(host_, " is draining and accepts no new calls"));
+}
+
+void Peer::Shutdown(const absl::Status& why, Activity activity) {
+  End(why, std::move(activity), "close-shutdown");
+}
+
+void Peer::EndRelay(Activity activity) {
+  End(DisconnectedError("the client has gone", Delivery::kMaybeExecuted), std::move(activity),
+      "close-peer-closed");
+}
+
+void Peer::Replace(Activity activity) {
+  End(DisconnectedError(kReplaced, Delivery::kMaybeExecuted), std::move(activity),
+      "close-replaced");
+}
+
+void Peer::End(const absl::Status& why, Activity activity, std::string_view cause) {
+  std::vector<Waiter> waiting;
+  std::shared_ptr<Link> link, shared;
+  {
+    std::lock_guard lock(mutex_);
+    shared = std::move(shared_link_);
+    state_ = ConnectionState::kShutdown;
+    ended_.store(true, std::memory_order_release);
+    shutdown_why_ = why;
+    waiting = waiters_.TakeAll();
+    link = link_;
+  }
+  if (shared != nullptr) Report(PeerEvent::Kind::kDisconnected, *shared, why, activity);
+  const absl::Status unsent = WithDelivery(why, Delivery::kNotSent);
+  for (Waiter& waiter : waiting) waiter.ready(unsent);
+  home_.loops->PostTo(home_.index, [&](IoLoop* loop) {
+    if (loop == nullptr) return;
+    loop->Post([self = shared_from_this(), activity] {
+      self->dialer_.reset();
+      self->renewer_.reset();
+      self->wait_timer_.reset();
+    });
+  });
+  if (link == nullptr) return;
+  link->loop().Post(
+      [link, why, activity, cause] { link->Close(why, CloseCode::kGoingAway, cause); });
+}
+
+bool Peer::Disconnect(uint64_t connection) {
+  std::shared_ptr<Link> link;
+  {
+    std::lock_guard lock(mutex_);
+    link = link_;
+  }
+  if (link == nullptr || link->caller().connection != connection) return false;
+  link->home().loops->PostTo(link->home().index, [&](IoLoop* loop) {
+    if (loop == nullptr) return;
+    loop->Post([link] {
+      link->Close(DisconnectedError("closed by an operator", Delivery::kMaybeExecuted),
+                  CloseCode::kPolicyViolation, "close-by-operator");
+    });
+  });
+  return true;
+}
+
+// --- Looking ---
+
+std::shared_ptr<const Caller> Peer::Remote() const {
+  if (!Inherited()) {
+    std::lock_guard lock(mutex_);
+    const std::shared_ptr<Link>& link = link_ != nullptr ? link_ : shared_link_;
+    if (link != nullptr) return {link, &link->caller()};
+  }
+  return std::make_shared<const Caller>(Caller{.host = host_});
+}
+
+ConnectionState Peer::state() const {
+  if (Inherited()) return ConnectionState::kShutdown;
+  std::lock_guard lock(mutex_);
+  return state_;
+}
+
+bool Peer::TakesCalls() const {
+  std::lock_guard lock(mutex_);
+  const std::shared_ptr<Link> link = Usable(/*of_library=*/false);
+  return state_ != ConnectionState::kShutdown &&
+         (link != nullptr ? !link->stalled() : Waits(false));
+}
+
+bool Peer::IsStalled() const {
+  std::lock_guard lock(mutex_);
+  return link_ != nullptr && link_->stalled();
+}
+
+absl::Status Peer::dial_error() const {
+  if (Inherited()) return InheritedError();
+  std::lock_guard lock(mutex_);
+  return dial_error_;
+}
+
+ConnectionStats Peer::Stats() const {
+  if (Inherited()) return {.host = host_, .state = ConnectionState::kShutdown};
+  std::lock_guard lock(mutex_);
+  ConnectionStats stats = totals_;
+  stats.state = state_;
+  stats.error = last_error_;
+  stats.same_name = same_name_ ? 1 : 0;
+  if (link_ != nullptr) {
+    AddCounters(link_->counters(), &stats);
+    AddGauges(link_->counters(), core_->clock()->Now(), &stats);
+  }
+  return stats;
+}
+
+}  // namespace grid::internal

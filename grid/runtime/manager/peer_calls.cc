@@ -1,0 +1,413 @@
+// Peer: requests and streams on their way to the link, from any thread.
+#include <algorithm>
+#include <boost/asio/associated_cancellation_slot.hpp>
+#include <mutex>
+#include <utility>
+
+#include "absl/strings/str_cat.h"
+#include "grid/base/if_alive.h"
+#include "grid/runtime/io/complete.h"
+#include "grid/runtime/manager/attempts.h"
+#include "grid/runtime/manager/manager_core.h"
+#include "grid/runtime/manager/peer.h"
+#include "grid/runtime/manager/routed_request.h"
+#include "handlers/delivery.h"
+#include "handlers/internal/nested_call.h"
+#include "handlers/internal/reserved_ids.h"
+#include "handlers/recycling_new.h"
+
+namespace grid::internal {
+namespace {
+
+// A request on its way to the link's thread.
+class CallTask final : public LinkTask, public RecyclingNew<CallTask> {
+ public:
+  // `payload`, `compressed` and `meta` take the place of those in `args`.
+  CallTask(const CallArgs& args, Buffer payload, const Compression& compression,
+           const Compressed& compressed, KeptCallMeta meta, ReplyHandler completion,
+           std::shared_ptr<CallCancellation> cancellation)
+      : handler_(args.handler),
+        fingerprint_(args.fingerprint),
+        payload_(std::move(payload)),
+        meta_(std::move(meta)),
+        deadline_(args.deadline),
+        priority_(args.priority),
+        compression_(compression),
+        compressed_(compressed),
+        completion_(std::move(completion)),
+        cancellation_(std::move(cancellation)) {
+    if (args.subroute != nullptr) subroute_ = *args.subroute;
+  }
+
+  void Run(Link& link) override {
+    link.StartCall({.handler = handler_.value(),
+                    .subroute = subroute_.has_value() ? &*subroute_ : nullptr,
+                    .payload = std::move(payload_),
+                    .deadline = deadline_,
+                    .priority = priority_,
+                    .compressed = compressed_,
+                    .meta = meta_.view(),
+                    .fingerprint = fingerprint_},
+                   compression_, std::move(completion_), cancellation_);
+  }
+  // It has not left for `peer`.
+  void Fail(const Peer& peer, const absl::Status& why) {
+    peer.CountUnsent(handler_, subroute_.has_value() ? &*subroute_ : nullptr, why);
+    FailLater(peer.home(), std::move(completion_), why);
+  }
+  const std::shared_ptr<CallCancellation>& cancellation() const { return cancellation_; }
+
+ private:
+  const HandlerId handler_;
+  const uint32_t fingerprint_;
+  std::optional<SubrouteId> subroute_;
+  Buffer payload_;
+  const KeptCallMeta meta_;
+  const TimePoint deadline_;
+  const Priority priority_;
+  const Compression compression_;
+  const Compressed compressed_;  // what payload_ was
+  ReplyHandler completion_;
+  const std::shared_ptr<CallCancellation> cancellation_;
+};
+
+class OpenTask final : public LinkTask {
+ public:
+  OpenTask(std::shared_ptr<StreamEnd> end, OutgoingStream out)
+      : end_(std::move(end)), out_(std::move(out)) {}
+  void Run(Link& link) override { end_->Open(link.shared_from_this(), out_); }
+  void Fail(const Peer& peer, const absl::Status& why) {
+    peer.CountUnsent(out_.handler, out_.subroute.has_value() ? &*out_.subroute : nullptr, why);
+    end_->Fail(why);
+  }
+
+ private:
+  const std::shared_ptr<StreamEnd> end_;
+  const OutgoingStream out_;
+};
+
+// The completion of a request that has a parent, or says where parts of its response go.
+class WatchedReply final : public ReplyOperation, public RecyclingNew<WatchedReply> {
+ public:
+  WatchedReply(ReplyHandler completion, const RequestOptions& options)
+      : ReplyOperation(completion.cancellation_slot()),
+        completion_(std::move(completion)),
+        out_(options.response_metadata),
+        attachment_into_(options.attachment_into) {}
+
+  ParentWatch& parent() { return parent_; }
+
+  void OnMetadata(MetadataView metadata) override { received_ = Metadata(metadata); }
+  MutableBytes attachment_memory() const override { return attachment_into_; }
+  void Reply(asio::io_context& io, BufferPool& pool, PayloadRef reply) override {
+    if (reply.attached_bytes() == 0) return End().Reply(io, pool, reply);
+    Buffer whole = reply.Take(pool);
+    const absl::Status moved = MoveAttachmentInto(attachment_into_, whole);
+    if (!moved.ok()) return Fail(&io, WithDelivery(moved, Delivery::kExecuted));
+    End().Reply(io, pool, std::move(whole));
+  }
+  void Fail(asio::io_context* io, absl::Status why) override { End().Fail(io, std::move(why)); }
+  void Drop() override { delete this; }
+
+ private:
+  ReplyHandler End() {
+    const std::unique_ptr<WatchedReply> self(this);
+    if (out_ != nullptr) *out_ = std::move(received_);
+    return std::move(completion_);
+  }
+
+  ReplyHandler completion_;
+  Metadata* const out_;  // may be null
+  const MutableBytes attachment_into_;
+  Metadata received_;
+  ParentWatch parent_;
+};
+
+// The route of a request that is retried at one peer.
+class SamePeer final : public RequestRoute {
+ public:
+  SamePeer(std::shared_ptr<Peer> peer, HandlerId to, const SubrouteId* on)
+      : RequestRoute(to, on), peer_(std::move(peer)) {}
+
+  std::shared_ptr<Peer> First() override { return peer_; }
+  void Send(Peer& peer, PayloadRef payload, const RequestOptions& options,
+            ReplyHandler completion) override {
+    peer.StartRequest(handler, subroute(), payload, options, std::move(completion),
+                      /*is_attempt=*/true);
+  }
+
+ private:
+  const std::shared_ptr<Peer> peer_;
+};
+
+absl::Status InvalidHandler() {
+  return WithDelivery(
+      absl::InvalidArgumentError(absl::StrCat("handler id must be 1 to ", HandlerId::kMax)),
+      Delivery::kNotSent);
+}
+
+}  // namespace
+
+void Peer::Know(const SubrouteId& subroute, const std::string& path) const {
+  if (!Inherited() && core_->calls() != nullptr) core_->calls()->Know(subroute, path);
+}
+
+void Peer::Know(HandlerId handler) const {
+  if (!handler.name().empty() && core_->calls() != nullptr) core_->calls()->Know(handler);
+}
+
+void Peer::CountUnsent(HandlerId handler, const SubrouteId* subroute,
+                       const absl::Status& why) const {
+  Know(handler);
+  if (core_->calls() != nullptr) core_->calls()->CountUnsent(host_, handler, subroute, why);
+}
+
+bool Peer::TakeRetry(HandlerId handler, const SubrouteId* subroute) {
+  const uint64_t calls = retriable_calls_.load(std::memory_order_relaxed);
+  if (retry_budget_.Take(calls, core_->clock()->Now())) return true;
+  if (core_->calls() != nullptr) core_->calls()->CountRetryPrevented(handler, subroute);
+  return false;
+}
+
+Link* Peer::LinkHere() const {
+  IoLoop* const loop = link_loop_.load(std::memory_order_acquire);
+  return loop != nullptr && loop->RunningHere() ? local_[loop->index()] : nullptr;
+}
+
+void Peer::StartRequest(HandlerId handler, const SubrouteId* subroute, PayloadRef payload,
+                        const RequestOptions& options, ReplyHandler completion, bool is_attempt) {
+  const auto fail = [&](const absl::Status& why) { FailLater(home_, std::move(completion), why); };
+  if (Inherited()) return fail(InheritedError());
+  if (!handler.valid()) return fail(InvalidHandler());
+  if (options.compression.dictionary != 0) {
+    const absl::Status known = CheckDictionary(options.compression);
+    if (!known.ok()) return fail(known);
+  }
+  Know(handler);
+  Link* const here = LinkHere();
+  const TimePoint deadline =
+      DeadlineOf(options, here != nullptr ? here->Now() : core_->clock()->Now(),
+                 core_->options().timeouts.request);
+  if (!is_attempt && (options.retry.attempts > 1 || handler.idempotent())) {
+    CountRetriable();
+    return RoutedRequest::Start(core_,
+                                std::make_unique<SamePeer>(shared_from_this(), handler, subroute),
+                                payload, options, deadline, std::move(completion));
+  }
+  if (is_self()) [[unlikely]] {
+    const absl::Status admitted = CheckOwnDrain(handler, subroute, options.parent);
+    if (!admitted.ok()) return fail(admitted);
+  }
+
+  std::shared_ptr<CallCancellation> cancellation;
+  if (auto slot = completion.cancellation_slot(); slot.is_connected() || options.parent) {
+    cancellation = CallCancellation::Make();
+    OnCancellation(slot, IfAlive(this, &Peer::CancelRequest, cancellation));
+  }
+  if (options.parent || options.response_metadata != nullptr || !IsNil(options.attachment_into))
+      [[unlikely]] {
+    auto* const watched = new WatchedReply(std::move(completion), options);
+    completion = ReplyHandler::Of(watched);
+    watched->parent().Start(options.parent.Get().cancellation,
+                            IfAlive(this, &Peer::CancelRequest, cancellation));
+  }
+  Send(here,
+       {.handler = handler.value(),
+        .subroute = subroute,
+        .payload = payload,
+        .deadline = deadline,
+        .priority = options.priority,
+        .meta = options.meta(),
+        .fingerprint = handler.fingerprint()},
+       options, std::move(completion), cancellation);
+}
+
+bool HasEnded(const Peer& peer) { return peer.ended_.load(std::memory_order_acquire); }
+
+BufferPool& PoolOf(const Peer& peer) { return *peer.core_->pool(); }
+
+void StartAttempt(Peer& peer, HandlerId handler, PayloadRef payload, const CallMeta& meta,
+                  TimePoint deadline, Priority priority, ReplyHandler completion,
+                  const std::shared_ptr<CallCancellation>& cancellation) {
+  static constexpr RequestOptions kDefaults;
+  if (peer.Inherited()) return FailLater(peer.home_, std::move(completion), InheritedError());
+  peer.Send(peer.LinkHere(),
+            {.handler = handler.value(),
+             .payload = payload,
+             .deadline = deadline,
+             .priority = priority,
+             .meta = meta},
+            kDefaults, std::move(completion), cancellation);
+}
+
+void Peer::Send(Link* here, CallArgs&& args, const RequestOptions& options, ReplyHandler completion,
+                const std::shared_ptr<CallCancellation>& cancellation) {
+  if (here == nullptr) return SendFromElsewhere(args, options, std::move(completion), cancellation);
+  if (cancellation != nullptr) cancellation->GoesBy(*here);
+  // NOLINTNEXTLINE(performance-move-const-arg): StartCall may change them
+  here->StartCall(std::move(args), options.compression, std::move(completion), cancellation);
+}
+
+void Peer::SendFromElsewhere(const CallArgs& args, const RequestOptions& options,
+                             ReplyHandler completion,
+                             const std::shared_ptr<CallCancellation>& cancellation) {
+  const auto fail = [&](const absl::Status& why) { FailLater(home_, std::move(completion), why); };
+  const PayloadRef payload = args.payload;
+  const bool of_library = reserved::Contains(HandlerId(args.handler));
+  std::shared_ptr<Link> link;
+  absl::Status none;
+  {
+    std::lock_guard lock(mutex_);
+    link = Usable(of_library);
+    if (link == nullptr && !Waits(options.wait_for_ready)) none = NotConnected();
+  }
+  if (!none.ok()) {
+    CountUnsent(HandlerId(args.handler), args.subroute, none);
+    return fail(none);
+  }
+  const absl::Status fits = CheckPayload("a payload", payload.size() + payload.attached_bytes());
+  if (!fits.ok()) return fail(fits);
+  OutgoingPayload out;
+  if (link != nullptr) out = link->compressor().Compress(options.compression, payload);
+  const Compressed compressed = out.compressed;
+  if (link != nullptr) {
+    if (cancellation != nullptr) cancellation->GoesBy(*link);
+    CallArgs packed = args;
+    packed.payload = out.Wire(payload);
+    packed.compressed = compressed;
+    if (link->TryCallDirectly(packed, completion, cancellation.get())) return;
+  }
+  auto call = std::make_unique<CallTask>(
+      args, out.Wire(payload).Take(*core_->pool()), options.compression, compressed,
+      KeptCallMeta(args.meta, core_->pool().get()), std::move(completion), cancellation);
+  if (link != nullptr) {
+    CallTask* const raw = call.get();
+    std::unique_ptr<LinkTask> task = std::move(call);
+    if (!link->Post(task)) {
+      raw->Fail(*this, DisconnectedError("the connection was lost", Delivery::kNotSent));
+    }
+    return;
+  }
+  auto shared = std::shared_ptr<CallTask>(std::move(call));
+  const auto number =
+      Wait(of_library, args.deadline,
+           [shared, self = shared_from_this()](absl::StatusOr<std::shared_ptr<Link>> ready) {
+             if (!ready.ok()) return shared->Fail(*self, ready.status());
+             if (shared->cancellation() != nullptr) shared->cancellation()->GoesBy(**ready);
+             shared->Run(**ready);
+           });
+  if (!number.ok()) return shared->Fail(*this, number.status());
+  if (cancellation == nullptr) return;
+  cancellation->waiter = *number;
+  // A cancellation that came before the number was known found nobody to end.
+  if (cancellation->cancelled()) CancelRequest(cancellation);
+}
+
+void Peer::CancelRequest(const std::shared_ptr<CallCancellation>& cancellation) {
+  if (CallCancellation::Cancel(cancellation)) return;
+  EndWaiter(cancellation->waiter,
+            WithDelivery(absl::CancelledError("cancelled"), Delivery::kNotSent));
+}
+
+absl::StatusOr<Stream> Peer::OpenStream(HandlerId handler, const SubrouteId* subroute,
+                                        BytesView initial, const StreamOptions& options,
+                                        const OutcomeReport& report) {
+  if (Inherited()) return InheritedError();
+  if (!handler.valid()) return InvalidHandler();
+  if (options.timeout.count() < 0) {
+    return WithDelivery(absl::DeadlineExceededError("the timeout is negative"), Delivery::kNotSent);
+  }
+  absl::Status fits = CheckPayload("an initial payload", initial.size());
+  if (fits.ok()) fits = CheckDictionary(options.compression);
+  if (fits.ok() && is_self()) fits = CheckOwnDrain(handler, subroute, options.parent);
+  if (!fits.ok()) return fits;
+  OutgoingStream out;
+  out.handler = handler;
+  if (subroute != nullptr) out.subroute = *subroute;
+  out.has_input = options.has_input;
+  out.in_capacity = options.in_capacity;
+  out.out_capacity = options.out_capacity;
+  out.window = options.window;
+  out.read_pieces = options.read_pieces;
+  out.priority = options.priority;
+  out.meta = KeptCallMeta(options.meta(), core_->pool().get());
+  const TimePoint until =
+      DeadlineOf(options, core_->clock()->Now(), core_->options().timeouts.request);
+  if (options.timeout.count() > 0 || options.deadline != TimePoint::max()) out.deadline = until;
+  Know(handler);
+
+  auto end = std::make_shared<StreamEnd>(core_->pool(), home_, core_->alarms(), options.compression,
+                                         out.read_pieces, report);
+  end->BeginCall(handler, options.parent);
+  if (Link* link = LinkHere(); link != nullptr) {
+    out.initial = core_->pool()->Copy(initial);
+    end->Open(link->shared_from_this(), out);
+    return Stream(std::move(end));
+  }
+  std::shared_ptr<Link> link;
+  absl::Status none;
+  {
+    std::lock_guard lock(mutex_);
+    link = Usable(reserved::Contains(handler));
+    if (link == nullptr && !Waits(options.wait_for_ready)) none = NotConnected();
+  }
+  const auto unsent = [&](const absl::Status& why) {
+    CountUnsent(handler, subroute, why);
+    return why;
+  };
+  if (!none.ok()) return unsent(none);
+  OutgoingPayload payload;
+  if (link != nullptr) payload = link->compressor().Compress(options.compression, initial);
+  out.compressed = payload.compressed;
+  out.initial = payload.Wire(initial).Take(*core_->pool());
+  auto open = std::make_unique<OpenTask>(end, std::move(out));
+  if (link != nullptr) {
+    std::unique_ptr<LinkTask> task = std::move(open);
+    if (!link->Post(task)) {
+      return unsent(DisconnectedError("the connection was lost", Delivery::kNotSent));
+    }
+    return Stream(std::move(end));
+  }
+  if (!is_self()) end->set_waits_for_connection();
+  auto shared = std::shared_ptr<OpenTask>(std::move(open));
+  const auto number =
+      Wait(reserved::Contains(handler), until,
+           [shared, self = shared_from_this()](absl::StatusOr<std::shared_ptr<Link>> ready) {
+             if (!ready.ok()) return shared->Fail(*self, ready.status());
+             shared->Run(**ready);
+           });
+  if (!number.ok()) return unsent(number.status());
+  return Stream(std::move(end));
+}
+
+// What no session would take is refused before it is copied; the session says and counts the same.
+absl::Status Peer::CheckPayload(std::string_view what, size_t bytes) {
+  const Limits& limits = core_->options().limits;
+  if (bytes <= limits.max_message_bytes) return absl::OkStatus();
+  const bool fragments = core_->extensions(ManagerCore::Side::kDialer).fragments != 0;
+  const size_t limit = fragments ? std::max(limits.max_message_bytes, limits.max_payload_bytes)
+                                 : limits.max_message_bytes;
+  if (bytes <= limit) return absl::OkStatus();
+  {
+    std::lock_guard lock(mutex_);
+    Count(Drop::kMessageTooBig);
+  }
+  return WithDelivery(
+      absl::InvalidArgumentError(absl::StrCat(
+          absl::string_view(what.data(), what.size()), " of ", bytes, " bytes exceeds ",
+          fragments ? "max_payload_bytes" : "max_message_bytes", " (", limit, ")")),
+      Delivery::kNotSent);
+}
+
+// One that nobody has would go unnoticed otherwise.
+absl::Status Peer::CheckDictionary(const Compression& compression) const {
+  if (compression.dictionary == 0 || core_->HasDictionary(compression.dictionary)) {
+    return absl::OkStatus();
+  }
+  return WithDelivery(
+      absl::InvalidArgumentError(absl::StrCat("there is no dictionary ", compression.dictionary,
+                                              " among ManagerOptions::dictionaries")),
+      Delivery::kNotSent);
+}
+
+}  // namespace grid::internal

@@ -1,0 +1,97 @@
+// Peer: the credentials of its connection are renewed, or revoked.
+#include <mutex>
+#include <utility>
+
+#include "absl/strings/str_cat.h"
+#include "grid/runtime/manager/dialer.h"
+#include "grid/runtime/manager/manager_core.h"
+#include "grid/runtime/manager/peer.h"
+#include "handlers/delivery.h"
+
+namespace grid::internal {
+
+void Peer::BeginRenewal() {
+  {
+    std::lock_guard lock(mutex_);
+    if (link_ == nullptr || !proof_.dialed || link_->extensions().renew == 0) return;
+    renewing_ = true;
+  }
+  home_.loops->PostTo(home_.index, [&](IoLoop* loop) {
+    if (loop == nullptr) return;
+    loop->Post([self = shared_from_this(), loop] {
+      if (self->state() == ConnectionState::kShutdown) return;
+      self->renewer_ =
+          std::make_unique<Dialer>(*self->core_, *self, *loop, Dialer::Purpose::kRenew);
+      self->renewer_->Begin(true);
+    });
+  });
+}
+
+bool Peer::Renew(const InstanceId& instance, const CallerIdentity& identity, Proof proof) {
+  std::lock_guard lock(mutex_);
+  if (link_ == nullptr || link_->caller().instance != instance || proof.dialed != proof_.dialed) {
+    return false;
+  }
+  // A node that we dial has proven that it is the host, whatever else its certificate says.
+  if (!proof.dialed && !ProvesAsMuch(identity, link_->caller().identity)) return false;
+  proof_ = std::move(proof);
+  return true;
+}
+
+void Peer::OnRenewalEnded(const absl::Status& outcome) {
+  bool first;
+  {
+    std::lock_guard lock(mutex_);
+    first = std::exchange(renewing_, false);
+  }
+  if (outcome.ok()) {
+    core_->Log(level(),
+               absl::StrCat("the credentials of the connection to ", host_, " are renewed"));
+  } else if (first && !absl::IsCancelled(outcome)) {
+    core_->Log(LogLevel::kWarning, absl::StrCat("can't renew the credentials of the connection to ",
+                                                host_, ": ", outcome.message()));
+  }
+  if (first) core_->PlanRevocations();
+}
+
+void Peer::ApplyRevocations() {
+  std::shared_ptr<Link> link;
+  Proof proof;
+  {
+    std::lock_guard lock(mutex_);
+    link = link_;
+    // A renewal may bring a certificate that we trust.
+    if (!renewing_) proof = proof_;
+  }
+  if (link == nullptr) return;
+  const absl::Status valid = proof.Check();
+  if (!valid.ok()) {
+    core_->options().audit_log->Log(
+        LogLevel::kWarning, absl::StrCat("closing the connection of ", link->caller().Describe(),
+                                         ": ", valid.message()));
+  }
+  link->home().loops->PostTo(link->home().index, [&](IoLoop* loop) {
+    if (loop == nullptr) return;
+    loop->Post([core = core_, link, valid] {
+      if (!valid.ok()) {
+        const absl::string_view why = valid.message();
+        return link->Close(DisconnectedError({why.data(), why.size()}, Delivery::kMaybeExecuted),
+                           CloseCode::kPolicyViolation, "close-revoked");
+      }
+      if (!core->has_rules()) return;
+      link->EndStreamsUnless(
+          [&](const CallRoute& route) { return core->CheckRules(link->caller(), route); });
+    });
+  });
+}
+
+bool Peer::WouldAdmitMember(uint64_t connection, const std::string& name) const {
+  std::unique_lock lock(mutex_);
+  const std::shared_ptr<Link> link = link_;
+  const Proof proof = proof_;
+  lock.unlock();
+  return link != nullptr && link->caller().connection == connection && !proof.dialed &&
+         core_->credentials().WouldAdmitMember(link->caller(), proof, name);
+}
+
+}  // namespace grid::internal

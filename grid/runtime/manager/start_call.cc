@@ -1,0 +1,101 @@
+#include "grid/runtime/manager/start_call.h"
+
+#include <memory>
+#include <utility>
+
+#include "grid/runtime/io/complete.h"
+#include "grid/runtime/manager/attempts.h"
+#include "handlers/delivery.h"
+#include "handlers/internal/nested_call.h"
+
+namespace grid::internal {
+namespace {
+
+// Reports the outcome of a request, and then completes it.
+class ObservedReply final : public ReplyOperation {
+ public:
+  ObservedReply(ReplyHandler completion, InterceptedCall::Observer observer)
+      : ReplyOperation(completion.cancellation_slot()),
+        completion_(std::move(completion)),
+        observer_(std::move(observer)) {}
+
+  void Reply(asio::io_context& io, BufferPool& pool, PayloadRef reply) override {
+    End(absl::OkStatus()).Reply(io, pool, reply);
+  }
+  void Fail(asio::io_context* io, absl::Status why) override { End(why).Fail(io, why); }
+  void Drop() override { delete this; }
+
+ private:
+  ReplyHandler End(const absl::Status& outcome) {
+    const std::unique_ptr<ObservedReply> self(this);
+    observer_(outcome);
+    return std::move(completion_);
+  }
+
+  ReplyHandler completion_;
+  InterceptedCall::Observer observer_;
+};
+
+}  // namespace
+
+ReplyHandler Observed(ReplyHandler completion, InterceptedCall::Observer observer) {
+  return ReplyHandler::Of(new ObservedReply(std::move(completion), std::move(observer)));
+}
+
+const InterceptorChain* ClientInterceptorsOf(const Peer& peer) { return peer.interceptors(); }
+
+std::shared_ptr<const Caller> RemoteOf(const Peer& peer) { return peer.Remote(); }
+
+absl::StatusOr<Stream> OpenAttemptStream(Peer& peer, HandlerId handler, BytesView initial,
+                                         const StreamOptions& options) {
+  return peer.OpenStream(handler, nullptr, initial, options);
+}
+
+void PrepareRequest(Peer& peer, HandlerId handler, const SubrouteId* subroute,
+                    std::string_view path, PayloadRef payload, RequestOptions options,
+                    ReplyHandler completion) {
+  const auto refuse = [&](const absl::Status& why) {
+    peer.CountUnsent(handler, subroute, why);
+    FailLater(peer.home(), std::move(completion), NotSent(why));
+  };
+  if (options.answered_by != nullptr) *options.answered_by = peer.host();
+  Metadata merged;
+  if (const absl::Status status = Inherit(options, merged); !status.ok()) return refuse(status);
+  if (peer.interceptors() == nullptr) {
+    return peer.StartRequest(handler, subroute, payload, options, std::move(completion));
+  }
+  const std::shared_ptr<const Caller> remote = peer.Remote();
+  InterceptedCall call(*remote, RouteOf(CallRoute::Kind::kRequest, handler, path), options.meta());
+  absl::StatusOr<OutcomeReport> report = peer.interceptors()->Run(call);
+  if (!report.ok()) return refuse(report.status());
+  if (*report) {
+    completion = Observed(
+        std::move(completion),
+        [report = *std::move(report)](const absl::Status& outcome) { report.Send(outcome); });
+  }
+  options.metadata = call.metadata();
+  peer.StartRequest(handler, subroute, payload, options, std::move(completion));
+}
+
+absl::StatusOr<Stream> OpenStreamOn(Peer& peer, HandlerId handler, const SubrouteId* subroute,
+                                    std::string_view path, BytesView initial,
+                                    StreamOptions options) {
+  const auto refuse = [&](const absl::Status& why) {
+    peer.CountUnsent(handler, subroute, why);
+    return NotSent(why);
+  };
+  if (options.answered_by != nullptr) *options.answered_by = peer.host();
+  Metadata merged;
+  if (const absl::Status status = Inherit(options, merged); !status.ok()) return refuse(status);
+  if (peer.interceptors() == nullptr) return peer.OpenStream(handler, subroute, initial, options);
+  const std::shared_ptr<const Caller> remote = peer.Remote();
+  InterceptedCall call(*remote, RouteOf(CallRoute::Kind::kStream, handler, path), options.meta());
+  const absl::StatusOr<OutcomeReport> report = peer.interceptors()->Run(call);
+  if (!report.ok()) return refuse(report.status());
+  options.metadata = call.metadata();
+  absl::StatusOr<Stream> stream = peer.OpenStream(handler, subroute, initial, options, *report);
+  if (!stream.ok()) report->Send(stream.status());
+  return stream;
+}
+
+}  // namespace grid::internal

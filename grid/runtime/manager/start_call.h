@@ -1,0 +1,41 @@
+// StartRequestOn, OpenStreamOn: how the program's calls begin. They inherit from the parent call,
+// run the client interceptors, and then go to the Peer. Any thread.
+#ifndef GRID_GRID_RUNTIME_MANAGER_START_CALL_H_
+#define GRID_GRID_RUNTIME_MANAGER_START_CALL_H_
+
+#include <string_view>
+#include <utility>
+
+#include "absl/status/statusor.h"
+#include "grid/runtime/manager/peer.h"
+#include "handlers/requester.h"
+#include "serialization/subroute_id.h"
+
+namespace grid::internal {
+
+// `subroute` is the id of `path` for this handler, or null.
+absl::StatusOr<Stream> OpenStreamOn(Peer& peer, HandlerId handler, const SubrouteId* subroute,
+                                    std::string_view path, BytesView initial,
+                                    StreamOptions options);
+
+// A completion that first passes the outcome to `observer`.
+ReplyHandler Observed(ReplyHandler completion, InterceptedCall::Observer observer);
+
+// For StartRequestOn: a request that has a parent or `answered_by`, or meets interceptors.
+void PrepareRequest(Peer& peer, HandlerId handler, const SubrouteId* subroute,
+                    std::string_view path, PayloadRef payload, RequestOptions options,
+                    ReplyHandler completion);
+
+inline void StartRequestOn(Peer& peer, HandlerId handler, const SubrouteId* subroute,
+                           std::string_view path, PayloadRef payload, const RequestOptions& options,
+                           ReplyHandler completion) {
+  if (peer.interceptors() != nullptr || options.parent || options.answered_by != nullptr)
+      [[unlikely]] {
+    return PrepareRequest(peer, handler, subroute, path, payload, options, std::move(completion));
+  }
+  peer.StartRequest(handler, subroute, payload, options, std::move(completion));
+}
+
+}  // namespace grid::internal
+
+#endif  // GRID_GRID_RUNTIME_MANAGER_START_CALL_H_

@@ -1,0 +1,278 @@
+// Scheduler: decides which waiting call starts next, and which calls are rejected.
+//
+// A state machine without threads or a clock: the time is an argument. WorkerPool drives it.
+//
+//   Submit --> waits in its flow --> Next --> runs --> Finish
+//      |             |                 |
+//      +-------------+-----------------+--> rejected, or withdrawn by its caller
+//
+// A flow is the calls of one peer to one route (a handler on a subroute) with one priority. Its
+// calls start in their order. The next call is chosen in three steps:
+//
+//   1. the highest priority, except that a lower one gets a start after kPatience others;
+//   2. the peer whose waiting flows have the fewest running calls, or else the one whose last start
+//      is the longest ago;
+//   3. that peer's flow with the fewest running calls, or else with the oldest call.
+//
+// A flow is passed over while its route is at a limit: its HandlerLimits, its adaptive limit
+// (route_load.h), its CPU limit, or the reserve. The reserve is the last eighth of the threads. Each
+// route gets only a small part of it, so routes that are stuck always leave threads for the others.
+#ifndef GRID_GRID_RUNTIME_SCHEDULER_SCHEDULER_H_
+#define GRID_GRID_RUNTIME_SCHEDULER_SCHEDULER_H_
+
+#include <array>
+#include <boost/intrusive/list.hpp>
+#include <chrono>
+#include <cstddef>
+#include <cstdint>
+#include <map>
+#include <memory>
+#include <optional>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "absl/container/flat_hash_map.h"
+#include "grid/mux/misses.h"
+#include "grid/mux/output_queue.h"
+#include "grid/runtime/scheduler/call_times.h"
+#include "grid/runtime/scheduler/inline_policy.h"
+#include "grid/runtime/scheduler/route_load.h"
+#include "grid/runtime/scheduler/worker_task.h"
+
+namespace grid {
+
+struct SchedulerOptions {
+  // Stands for `threads` and `max_threads` if the threads are not ours, and their number is unknown.
+  static constexpr size_t kUnknown = size_t{1} << 30;
+
+  size_t threads = 8;                       // for short calls
+  size_t max_threads = 0;                   // including those for long calls; at least `threads`
+  size_t max_queue = 100'000;               // calls that wait
+  std::chrono::milliseconds long_call{10};  // the pool replaces the thread of a longer call
+  size_t cores = 1;
+  bool automatic = true;  // Limits::automatic
+  bool adapts = true;     // false: without the adaptive limit and the CPU limit
+};
+
+namespace scheduling {
+
+// The state of one HandlerLimits, which several routes may share.
+struct Bulkhead {
+  HandlerLimits limits;
+  size_t running = 0;
+  size_t waiting = 0;
+};
+
+struct Route {
+  const HandlerEntry* entry;
+  bool needs_thread;
+  bool automatic;  // estimates may reject its calls
+  bool adapts;     // the adaptive limit and the CPU limit apply
+  std::shared_ptr<Bulkhead> bulkhead;
+  RouteLoad load;
+  CallTimes times = {};
+  ShortHandler length = {};
+  std::optional<size_t> blocked = {};  // of the calls that run; set while the others compute
+  Misses misses = {};                  // of all flows
+  size_t running = 0;
+  size_t in_reserve = 0;  // of those that run
+  size_t waiting = 0;
+  TimePoint last_progress = {};  // a call has ended, or has started within the limits
+  Duration time_alone{0};        // of the latest call that started while no other ran
+  // Where the present measurement of its throughput began.
+  uint64_t measured_from = 0;  // times.count()
+  TimePoint measured_since = {};
+};
+
+struct PeerLoad;
+
+struct Flow : ListHook {
+  Flow(Route& to, PeerLoad& from, OutputQueue::Class priority)
+      : route(to), peer(from), of(priority) {}
+
+  bool IsHopeless(Duration timeout) const { return timeout < usual; }
+  // A call with this timeout has missed its deadline, or was rejected because it would.
+  void OnMiss(Duration timeout, TimePoint now) {
+    misses.OnMiss(timeout, now);
+    if (IsHopeless(timeout)) return;
+    route.misses.OnMiss(timeout, now);
+    route.load.OnMiss();
+  }
+
+  Route& route;
+  PeerLoad& peer;
+  const OutputQueue::Class of;
+  boost::intrusive::list<WorkerTask> tasks;  // owned
+  bool parked = false;                       // it is in Scheduler::parked_, and not in its Backlog
+  size_t running = 0;
+  uint64_t starts = 0;
+  CallTimes times;    // peers differ in the size of their calls
+  Duration usual{0};  // the lowest mean of `times`, which is that under a light load
+  Misses misses;
+};
+
+// The flows of one peer and priority that have waiting calls.
+struct Backlog : ListHook {
+  boost::intrusive::list<Flow> flows;
+  uint64_t last_start = 0;  // in Scheduler::starts_
+};
+
+inline constexpr size_t kPriorities = OutputQueue::kBulk + 1;
+
+struct PeerLoad {
+  uint64_t id = 0;
+  absl::flat_hash_map<std::pair<const HandlerEntry*, OutputQueue::Class>, std::unique_ptr<Flow>>
+      flows;
+  std::array<Backlog, kPriorities> backlogs;
+  size_t waiting = 0;
+  size_t running = 0;
+  bool gone = false;
+};
+
+}  // namespace scheduling
+
+class Scheduler {
+ public:
+  // Starts of other priorities, after which a priority that waits gets one.
+  static constexpr size_t kPatience = 16;
+  // Calls with Priority::kControl that may wait beside max_queue.
+  static constexpr size_t kControlQueue = 1'000;
+  // Reading a call's CPU time takes system calls, which is worth it only for calls of this length.
+  static constexpr std::chrono::microseconds kMeasureCpuFrom{100};
+
+  struct Rejected {
+    std::unique_ptr<WorkerTask> task;
+    Shed why;
+  };
+  using Rejections = std::vector<Rejected>;
+  struct Started {
+    std::unique_ptr<WorkerTask> task;  // null: none can start
+    Permit permit;
+  };
+  struct RouteState {
+    const HandlerEntry* entry;
+    size_t waiting;
+    size_t limit;  // SIZE_MAX: none
+  };
+
+  explicit Scheduler(const SchedulerOptions& options);
+  ~Scheduler();  // destroys the tasks that wait
+  Scheduler(const Scheduler&) = delete;
+  Scheduler& operator=(const Scheduler&) = delete;
+
+  // Queues `task`, or adds it to `rejected`. If a queue is full, a call of a longer backlog may be
+  // rejected in its place.
+  void Submit(std::unique_ptr<WorkerTask> task, TimePoint now, Rejections& rejected);
+  // Takes `task` out of its queue, because it has expired or was cancelled. Null if it is in none.
+  std::unique_ptr<WorkerTask> Withdraw(WorkerTask& task, TimePoint now);
+  // For a thread that is free. Adds the calls that it finds to be too late to `rejected`.
+  // With `runs_inline`, it starts the next call only if that has a ShortTime.
+  Started Next(TimePoint now, Rejections& rejected, bool runs_inline = false);
+  // The expected time of a call that may run inline; nothing for any other call.
+  std::optional<Duration> ShortTime(const Demand& demand, TimePoint now) {
+    return FlowOf(demand).route.length.Expected(now);
+  }
+  // `cpu`: the CPU time of the call; 0: it was not measured.
+  void Finish(const Permit& permit, TimePoint now, Duration cpu = {});
+  // Of `seen` running calls of a handler, `computing` were using or waiting for a CPU just now.
+  void ObserveCpu(const HandlerEntry& entry, size_t seen, size_t computing, TimePoint now);
+  // The peer submits nothing more.
+  void Forget(uint64_t peer);
+  // How many threads there are at present, idle ones included.
+  void set_threads(size_t threads) { threads_ = threads; }
+
+  size_t waiting() const { return waiting_; }
+  // How many threads there should be, if `long_calls` of them are taken by such calls. 0: more would
+  // not help. It also considers the calls that were dropped or observed since it was last called.
+  size_t WantedThreads(size_t long_calls, TimePoint now);
+  // A handler whose calls wait because it may take no more threads; null if there is none.
+  const HandlerEntry* OutOfThreads(TimePoint now) const;
+  std::vector<RouteState> Routes(TimePoint now) const;
+
+ private:
+  using Backlog = scheduling::Backlog;
+  using Bulkhead = scheduling::Bulkhead;
+  using Flow = scheduling::Flow;
+  using PeerLoad = scheduling::PeerLoad;
+  using Route = scheduling::Route;
+
+  // The reserve is this part of all threads. A route gets this part of the reserve that is free, and
+  // this part of the reserve is left to control calls.
+  static constexpr size_t kReservePart = 8;
+
+  // scheduler.cc: the queues, and the order of starts.
+  Flow& FlowOf(const Demand& demand);
+  Route& RouteOf(const HandlerEntry& entry);
+  void Enqueue(std::unique_ptr<WorkerTask> task, Flow& flow);
+  std::unique_ptr<WorkerTask> Dequeue(WorkerTask& task);
+  void AddToBacklog(Flow& flow);
+  void RemoveFromBacklog(Flow& flow);
+  void Park(Flow& flow);
+  void Unpark();
+  void DropIfUnused(PeerLoad& peer);
+  Flow* Choose(TimePoint now);
+  Flow* ChooseIn(size_t priority, TimePoint now);
+  Permit Start(Flow& flow, const Demand& demand, TimePoint now);
+  // Calls `visit` for each flow that has waiting calls.
+  template <typename Visit>
+  void ForEachWaiting(Visit visit) const {
+    for (const auto& backlogs : backlogs_) {
+      for (const Backlog& backlog : backlogs) {
+        for (const Flow& flow : backlog.flows) visit(flow);
+      }
+    }
+    for (const auto& [route, flows] : parked_) {
+      for (const Flow& flow : flows) visit(flow);
+    }
+  }
+
+  // scheduler_limits.cc: how many calls of a route may run.
+  bool MayStart(const Flow& flow, TimePoint now) const {
+    return BelowLimit(flow, now) && HasThreadFor(flow);
+  }
+  bool BelowLimit(const Flow& flow, TimePoint now) const;
+  bool BelowCpuLimit(const Flow& flow, TimePoint now) const;
+  static bool MayExceedAdaptiveLimit(const Flow& flow, TimePoint now);
+  bool HasThreadFor(const Flow& flow) const;
+  // No call of the route can start, except perhaps a control call.
+  bool IsBlocked(const Route& route) const;
+  static size_t UsefulSleepers(Route& route, Duration long_call, TimePoint now);
+  size_t CpuLimitOf(const Route& route, TimePoint now) const;
+  size_t LimitOf(const Route& route, TimePoint now) const;
+
+  // scheduler_admission.cc: which calls are rejected.
+  bool CanMeetDeadline(Flow& flow, const Demand& demand, TimePoint now) const;
+  static bool IsTooLate(Flow& flow, const Demand& demand, TimePoint now);
+  size_t CapacityOf(const Route& route, TimePoint now) const;
+  size_t CallsAhead(const Flow& flow) const;
+  Duration ObservedWait(const Flow& flow, TimePoint now) const;
+  bool IsFull(const Bulkhead& bulkhead) const;
+  std::unique_ptr<WorkerTask> EvictFor(const Flow& arriving, const Bulkhead* within);
+
+  const SchedulerOptions options_;
+  const size_t max_threads_;
+  const size_t reserve_;
+  size_t threads_;
+
+  absl::flat_hash_map<const HandlerEntry*, std::unique_ptr<Route>> routes_;
+  std::map<std::string, std::shared_ptr<Bulkhead>> shared_bulkheads_;  // by subroute
+  absl::flat_hash_map<uint64_t, std::unique_ptr<PeerLoad>> peers_;
+  Flow* last_flow_ = nullptr;  // of the last Submit: calls mostly come in runs
+
+  // By priority, the peer with the oldest last start first.
+  std::array<boost::intrusive::list<Backlog>, scheduling::kPriorities> backlogs_;
+  std::array<size_t, scheduling::kPriorities> passed_{};  // starts of others while it waited
+  // The waiting flows of routes that are stuck, which a choice need not look at.
+  std::map<const Route*, boost::intrusive::list<Flow>> parked_;
+  size_t more_threads_ = 0;  // for the short calls that were observed
+  bool starved_ = false;     // a long call was dropped while no thread was free
+  size_t waiting_ = 0;
+  size_t busy_threads_ = 0;
+  uint64_t arrivals_ = 0;
+  uint64_t starts_ = 0;
+};
+
+}  // namespace grid
+
+#endif  // GRID_GRID_RUNTIME_SCHEDULER_SCHEDULER_H_

@@ -1,0 +1,477 @@
+#include "grid/runtime/scheduler/worker_pool.h"
+
+#include <fcntl.h>
+#include <time.h>
+#include <unistd.h>
+
+#include <algorithm>
+#include <array>
+#include <boost/asio/post.hpp>
+#include <map>
+#include <string_view>
+#include <system_error>
+#include <utility>
+
+#include "absl/strings/str_cat.h"
+#include "handlers/internal/resources.h"
+
+namespace grid {
+namespace {
+
+// The pool whose task this thread runs.
+thread_local const WorkerPool* current_pool = nullptr;
+
+Duration CpuTimeOfThread() {
+  timespec time{};
+  clock_gettime(CLOCK_THREAD_CPUTIME_ID, &time);
+  return std::chrono::seconds(time.tv_sec) + std::chrono::nanoseconds(time.tv_nsec);
+}
+
+pid_t ThreadId() {
+  thread_local const pid_t id = gettid();
+  return id;
+}
+
+// Whether a thread of this process runs or waits for a CPU. Its CPU time would not show the latter.
+// False if the system does not say.
+bool IsRunnable(pid_t thread) {
+  const int file =
+      open(absl::StrCat("/proc/self/task/", thread, "/stat").c_str(), O_RDONLY | O_CLOEXEC);
+  if (file < 0) return false;
+  std::array<char, 64> start{};  // "id (name) state ...", with a name of at most 16 bytes
+  const ssize_t size = read(file, start.data(), start.size());
+  close(file);
+  const std::string_view text(start.data(), static_cast<size_t>(std::max<ssize_t>(size, 0)));
+  const size_t end_of_name = text.rfind(')');
+  return end_of_name != std::string_view::npos && text.substr(end_of_name).starts_with(") R");
+}
+
+// The monitor asks for the state of at most this many threads at a time. Each takes some microseconds.
+constexpr size_t kObservedThreads = 32;
+
+// Between two warnings of too few threads.
+constexpr std::chrono::minutes kWarnEvery{1};
+
+class Current {
+ public:
+  explicit Current(const WorkerPool* pool) : outer_(std::exchange(current_pool, pool)) {}
+  ~Current() { current_pool = outer_; }
+
+ private:
+  const WorkerPool* const outer_;
+};
+
+// A call that is cancelled while it waits is withdrawn. This covers the moments before and after.
+void RejectIfCancelled(std::unique_ptr<WorkerTask>& task, Scheduler::Rejections& rejected) {
+  const absl::Status why = task->cancellation();
+  if (!why.ok()) rejected.push_back({std::move(task), ShedFor(why)});
+}
+
+SchedulerOptions SchedulerOptionsOf(const WorkerPoolOptions& options) {
+  SchedulerOptions scheduler = options.scheduler;
+  scheduler.cores = internal::Resources().Cores();
+  if (options.executor) {
+    scheduler.threads = scheduler.max_threads = SchedulerOptions::kUnknown;
+    scheduler.adapts = false;
+  }
+  return scheduler;
+}
+
+}  // namespace
+
+WorkerPool::WorkerPool(WorkerPoolOptions options)
+    : options_(std::move(options)), scheduler_(SchedulerOptionsOf(options_)) {}
+
+WorkerPool::~WorkerPool() { Stop(); }
+
+void WorkerPool::Start() {
+  if (options_.executor) return;
+  std::lock_guard lock(mutex_);
+  while (workers_.size() < options_.scheduler.threads) AddWorker();
+  monitor_ = std::thread([this] { Monitor(); });
+}
+
+void WorkerPool::Submit(WorkerTasks& tasks) {
+  static_cast<void>(SubmitInline(tasks, Duration::min()));
+}
+
+bool WorkerPool::SubmitInline(WorkerTasks& tasks, Duration budget) {
+  if (tasks.empty()) return false;
+  const TimePoint now = tasks.back()->demand().received;
+  Due due;
+  for (auto& task : tasks) RejectIfCancelled(task, due.rejected);
+  std::unique_lock lock(mutex_);
+  // A worker that is on its way takes these tasks too.
+  bool fits = budget >= Duration(0) && !idle_.empty() && !waking_;
+  for (auto& task : tasks) {
+    if (task == nullptr) continue;
+    if (fits) {
+      const std::optional<Duration> expected = scheduler_.ShortTime(task->demand(), now);
+      fits = expected.has_value() && (budget -= *expected) >= Duration(0);
+    }
+    scheduler_.Submit(std::move(task), now, due.rejected);
+  }
+  if (!fits) FindWorkers(tasks.size(), due);
+  lock.unlock();
+  tasks.clear();
+  Do(due);
+  return fits;
+}
+
+Duration WorkerPool::RunInline(Duration limit) {
+  const Current current(this);
+  TimePoint now = options_.clock->Now();
+  const TimePoint end = now + limit;
+  Duration sum{0};
+  Due due;
+  std::unique_lock lock(mutex_);
+  if (!idle_.empty() && !stopping_) {
+    Worker& worker = *idle_.back();
+    idle_.pop_back();
+    worker.replaced = true;
+    while (now < end && !stopping_) {
+      const std::optional<Duration> took = RunNext(lock, now, &worker);
+      if (!took.has_value()) break;
+      sum += *took;
+    }
+    worker.replaced = false;
+    idle_.push_back(&worker);
+    if (stopping_) worker.wake->notify_one();
+  }
+  FindWorkers(1, due);
+  lock.unlock();
+  Do(due);
+  return sum;
+}
+
+void WorkerPool::WakeWorker() {
+  Due due;
+  {
+    std::lock_guard lock(mutex_);
+    FindWorkers(1, due);
+  }
+  Do(due);
+}
+
+std::unique_ptr<WorkerTask> WorkerPool::Withdraw(WorkerTask& task) {
+  const TimePoint now = options_.clock->Now();
+  std::lock_guard lock(mutex_);
+  return scheduler_.Withdraw(task, now);
+}
+
+void WorkerPool::Finish(const Permit& permit) {
+  const TimePoint now = options_.clock->Now();
+  Due due;
+  {
+    std::lock_guard lock(mutex_);
+    scheduler_.Finish(permit, now);
+    FindWorkers(1, due);
+  }
+  Do(due);
+}
+
+void WorkerPool::Forget(uint64_t peer) {
+  std::lock_guard lock(mutex_);
+  scheduler_.Forget(peer);
+}
+
+absl::Status WorkerPool::ErrorFor(Shed why, const HandlerEntry& entry) const {
+  switch (why) {
+    case Shed::kExpired:
+      return absl::DeadlineExceededError("the deadline passed before the handler started");
+    case Shed::kCancelled:
+      return absl::CancelledError("the call was cancelled before the handler started");
+    case Shed::kDisconnected:
+      return absl::UnavailableError("the connection was lost before the handler started");
+    case Shed::kHandlerQueueLimit:
+      return absl::ResourceExhaustedError(absl::StrCat("overloaded: the queue of ",
+                                                       entry.Describe(), " is full: max_queued is ",
+                                                       entry.limits.max_queued));
+    case Shed::kWorkerQueueLimit:
+      return absl::ResourceExhaustedError(
+          absl::StrCat("overloaded: too many calls wait for a worker: max_worker_queue is ",
+                       options_.scheduler.max_queue));
+    default:
+      return absl::ResourceExhaustedError(
+          absl::StrCat("overloaded: the call would wait too long for ", entry.Describe(),
+                       " to meet its deadline"));
+  }
+}
+
+// --- Workers ---
+
+// Whenever tasks and idle workers both wait, a worker is on its way, or a thread runs them inline. If
+// that worker leaves tasks behind it calls this before it runs its own, and so on until no task can
+// start or no worker is idle. Then the monitor watches.
+void WorkerPool::FindWorkers(size_t tasks, Due& due) {
+  if (scheduler_.waiting() == 0 || stopping_) return;
+  if (options_.executor) {
+    due.posts = std::min(tasks, scheduler_.waiting() - std::min(scheduler_.waiting(), posted_));
+    posted_ += due.posts;
+    return;
+  }
+  if (waking_) return;
+  if (idle_.empty()) {
+    if (!std::exchange(watching_, true)) watch_.notify_one();
+    return;
+  }
+  waking_ = idle_.back()->wanted = true;
+  due.wake = idle_.back()->wake;
+  idle_.pop_back();
+}
+
+void WorkerPool::Do(Due& due) {
+  if (due.wake != nullptr) due.wake->notify_one();
+  for (size_t i = 0; i < due.posts; ++i) {
+    boost::asio::post(options_.executor, [weak = weak_from_this()] {
+      if (const auto self = weak.lock()) self->WorkOnce();
+    });
+  }
+  for (auto& [task, why] : due.rejected) {
+    WorkerTask& rejected = *task;
+    rejected.Reject(std::move(task), why);
+  }
+}
+
+// Returns the time of the task. Nothing: there was nothing to do, and the lock was not released. `now`
+// is kept up to date. `worker` is null on the executor.
+std::optional<Duration> WorkerPool::RunNext(std::unique_lock<std::mutex>& lock, TimePoint& now,
+                                            Worker* worker) {
+  Due due;
+  const bool runs_inline = worker != nullptr && worker->replaced;
+  auto [task, permit] = scheduler_.Next(now, due.rejected, runs_inline);
+  if (task == nullptr && due.rejected.empty()) return std::nullopt;
+  const bool measures = worker != nullptr && permit.expected >= Scheduler::kMeasureCpuFrom;
+  if (worker != nullptr && task != nullptr) {
+    // A call that is going to be long counts as long at once. Otherwise the young calls alone would
+    // fill the threads for short ones, and the pool would stop growing.
+    worker->began = permit.expected >= options_.scheduler.long_call ? 0 : looks_;
+    worker->id = ThreadId();
+    worker->runs = task->demand().entry;
+    worker->timed = measures;
+    if (runs_inline) {
+      ++inline_calls_;
+    } else {
+      FindWorkers(1, due);
+    }
+  }
+  lock.unlock();
+  if (task != nullptr) RejectIfCancelled(task, due.rejected);
+  const bool keeps_permit = task != nullptr && task->demand().entry->run_on == RunOn::kIoThread;
+  Do(due);
+  const Duration cpu_before = measures ? CpuTimeOfThread() : Duration();
+  if (task != nullptr) task->RunOnWorker(permit);
+  const Duration cpu = measures ? CpuTimeOfThread() - cpu_before : Duration();
+  const TimePoint ended = options_.clock->Now();
+  const Duration took = ended - now;
+  if (WorkerTask* const running = task.get()) running->PassOn(std::move(task));
+  now = options_.clock->Now();
+  lock.lock();
+  if (worker != nullptr) {
+    worker->began = UINT64_MAX;
+    worker->runs = nullptr;
+  }
+  if (permit.flow != nullptr && !keeps_permit) scheduler_.Finish(permit, ended, cpu);
+  return took;
+}
+
+// On the executor. The task is chosen only now, so priorities and shares hold there, too.
+void WorkerPool::WorkOnce() {
+  const Current current(this);
+  TimePoint now = options_.clock->Now();
+  std::unique_lock lock(mutex_);
+  --posted_;
+  if (stopping_ || !RunNext(lock, now, nullptr)) return;
+  Due due;
+  FindWorkers(1, due);  // a task may have waited for this one's permit
+  lock.unlock();
+  Do(due);
+}
+
+void WorkerPool::Work(Workers::iterator self) {
+  const Current current(this);
+  std::unique_lock lock(mutex_);
+  do {
+    TimePoint now = options_.clock->Now();
+    while (!stopping_ && RunNext(lock, now, &*self)) continue;
+  } while (AwaitWork(*self, lock));
+  if (stopping_) return;
+  ended_.splice(ended_.end(), workers_, self);
+  scheduler_.set_threads(workers_.size());
+  watch_.notify_one();
+}
+
+// False: the worker is not needed any more.
+bool WorkerPool::AwaitWork(Worker& self, std::unique_lock<std::mutex>& lock) {
+  // The tasks that wait are at a limit. An adaptive one can end without any other event.
+  if (scheduler_.waiting() > 0 && !std::exchange(watching_, true)) watch_.notify_one();
+  const size_t threads = options_.scheduler.threads;
+  const auto woken = [&]() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_) {
+    return self.wanted || (stopping_ && !self.replaced);
+  };
+  idle_.push_back(&self);
+  while (!woken()) {
+    if (workers_.size() <= threads) {
+      self.wake->wait(lock, woken);
+    } else if (!self.wake->wait_for(lock, options_.keep_idle, woken) && !self.replaced &&
+               idle_.size() > threads) {
+      break;
+    }
+  }
+  if (std::exchange(self.wanted, false)) {
+    waking_ = false;
+    return !stopping_;
+  }
+  std::erase(idle_, &self);
+  return false;
+}
+
+// --- The monitor ---
+
+void WorkerPool::Monitor() {
+  using Clock = std::chrono::steady_clock;
+  const auto stopping = [this]() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_) { return stopping_; };
+  Clock::time_point quiet_until = Clock::time_point::min();
+  bool was_exhausted = false;
+  std::unique_lock lock(mutex_);
+  while (!stopping_) {
+    watch_.wait(lock, [&]() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_) {
+      return watching_ || !ended_.empty() || stopping_;
+    });
+    Workers ended;
+    ended.swap(ended_);
+    std::string trouble;
+    if (watching_) {
+      ++looks_;
+      watch_.wait_for(lock, options_.scheduler.long_call, stopping);
+      if (scheduler_.waiting() > 0) ObserveCpu(lock);
+      watching_ = scheduler_.waiting() > 0;
+      if (!stopping_) trouble = AddWorkers();
+      if (!trouble.empty() && !was_exhausted) ++exhausted_;
+      was_exhausted = !trouble.empty();
+    }
+    lock.unlock();
+    for (Worker& worker : ended) worker.thread.join();
+    if (!trouble.empty() && Clock::now() >= quiet_until) {
+      options_.log->Log(LogLevel::kWarning, trouble);
+      quiet_until = Clock::now() + kWarnEvery;
+    }
+    lock.lock();
+  }
+}
+
+void WorkerPool::ObserveCpu(std::unique_lock<std::mutex>& lock) {
+  std::vector<std::pair<pid_t, const HandlerEntry*>> threads;
+  for (const Worker& worker : workers_) {
+    if (worker.runs != nullptr && (worker.timed || worker.began < looks_)) {
+      threads.emplace_back(worker.id, worker.runs);
+    }
+  }
+  if (threads.empty()) return;
+  // An even sample, which is another one each time.
+  const size_t step = (threads.size() + kObservedThreads - 1) / kObservedThreads;
+  const size_t first = looks_ % step;
+  struct Seen {
+    size_t all = 0, computing = 0;
+  };
+  std::map<const HandlerEntry*, Seen> handlers;
+  lock.unlock();
+  for (size_t i = first; i < threads.size(); i += step) {
+    Seen& seen = handlers[threads[i].second];
+    ++seen.all;
+    if (IsRunnable(threads[i].first)) ++seen.computing;
+  }
+  lock.lock();
+  const TimePoint now = options_.clock->Now();
+  for (const auto& [entry, seen] : handlers)
+    scheduler_.ObserveCpu(*entry, seen.all, seen.computing, now);
+}
+
+void WorkerPool::AddWorker() {
+  const auto worker = workers_.emplace(workers_.end());
+  try {
+    worker->thread = std::thread([this, worker] { Work(worker); });
+  } catch (...) {
+    workers_.erase(worker);
+    throw;
+  }
+  scheduler_.set_threads(workers_.size());
+}
+
+std::string WorkerPool::AddWorkers() {
+  const size_t threads = options_.scheduler.threads;
+  const size_t most = std::max(threads, options_.scheduler.max_threads);
+  const auto busy = static_cast<size_t>(
+      std::count_if(workers_.begin(), workers_.end(),
+                    [this](const Worker& worker)
+                        ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_) { return worker.began < looks_; }));
+  const TimePoint now = options_.clock->Now();
+  if (const size_t wanted = scheduler_.WantedThreads(busy, now); wanted > 0) {
+    Due due;
+    FindWorkers(1, due);
+    Do(due);  // only a notification, which may be made with the lock
+    try {
+      while (workers_.size() < wanted) AddWorker();
+    } catch (const std::system_error& error) {
+      return absl::StrCat("calls wait for a worker thread: there are ", workers_.size(),
+                          ", and the system refuses to create more: ", error.what());
+    }
+  }
+  // Short calls that fill a small pool are ordinary load.
+  const HandlerEntry* const entry = 2 * busy > most ? scheduler_.OutOfThreads(now) : nullptr;
+  if (entry == nullptr) return "";
+  return absl::StrCat("calls of ", entry->Describe(), " wait for a worker thread: long calls hold ",
+                      busy, " of max_worker_threads (", most,
+                      "). Check whether the handler is stuck; otherwise raise the limit, or make "
+                      "handlers that wait coroutines");
+}
+
+// --- The end ---
+
+void WorkerPool::Stop() {
+  {
+    std::lock_guard lock(mutex_);
+    stopping_ = true;
+    for (const Worker* worker : idle_) worker->wake->notify_one();
+    watch_.notify_all();
+  }
+  // Then none is added.
+  if (monitor_.joinable()) monitor_.join();
+  Workers all;
+  {
+    std::lock_guard lock(mutex_);
+    all.splice(all.end(), workers_);
+    all.splice(all.end(), ended_);
+  }
+  for (Worker& worker : all) worker.thread.join();
+}
+
+size_t WorkerPool::waiting() const {
+  std::lock_guard lock(mutex_);
+  return scheduler_.waiting();
+}
+
+size_t WorkerPool::threads() const {
+  std::lock_guard lock(mutex_);
+  return workers_.size();
+}
+
+uint64_t WorkerPool::exhausted() const {
+  std::lock_guard lock(mutex_);
+  return exhausted_;
+}
+
+uint64_t WorkerPool::inline_calls() const {
+  std::lock_guard lock(mutex_);
+  return inline_calls_;
+}
+
+std::vector<Scheduler::RouteState> WorkerPool::Routes() const {
+  const TimePoint now = options_.clock->Now();
+  std::lock_guard lock(mutex_);
+  return scheduler_.Routes(now);
+}
+
+bool WorkerPool::RunningHere() const { return current_pool == this; }
+
+}  // namespace grid

@@ -1,0 +1,178 @@
+// WorkerPool: runs the calls that its Scheduler chooses, on threads of its own or on an executor of
+// the host program. Thread-safe.
+//
+// A short task costs mostly its wake-up, so workers are woken one at a time: Submit wakes one idle
+// worker for all its tasks, and a worker that leaves tasks behind wakes the next before it runs its
+// own. A burst of short tasks costs a wake-up or two; one that blocks delays nothing while a worker
+// is idle. The worker that became idle last is woken first: its caches are warm, and the others stay
+// idle long enough to end.
+//
+// A long task keeps its worker. While others could start, a monitor thread adds a worker for each
+// long one, so that `threads` are left for short tasks, up to `max_threads` in all. Idle workers
+// beyond `threads` end after `keep_idle`. The monitor also reports to the scheduler which tasks
+// compute. Short tasks that compute get a worker for each core, and those that sleep get workers as
+// long as that raises their throughput.
+//
+// An I/O thread may run short tasks inline. It then takes the place of an idle worker, whose own
+// thread stays asleep. So no more tasks run at once than there are workers.
+#ifndef GRID_GRID_RUNTIME_SCHEDULER_WORKER_POOL_H_
+#define GRID_GRID_RUNTIME_SCHEDULER_WORKER_POOL_H_
+
+#include <sys/types.h>
+
+#include <boost/asio/any_io_executor.hpp>
+#include <chrono>
+#include <condition_variable>
+#include <cstddef>
+#include <cstdint>
+#include <list>
+#include <memory>
+#include <mutex>
+#include <optional>
+#include <string>
+#include <thread>
+#include <vector>
+
+#include "absl/base/thread_annotations.h"
+#include "absl/status/status.h"
+#include "grid/base/clock.h"
+#include "grid/base/log.h"
+#include "grid/runtime/scheduler/scheduler.h"
+
+namespace grid {
+
+struct WorkerPoolOptions {
+  SchedulerOptions scheduler = {};
+  // Runs the tasks instead of threads of the pool's own. The scheduler's numbers of threads are
+  // ignored then.
+  boost::asio::any_io_executor executor = {};
+  std::shared_ptr<Clock> clock = RealClock();
+  std::shared_ptr<LogSink> log = NullLog();  // gets a warning when max_threads are too few
+  std::chrono::milliseconds keep_idle{10'000};
+};
+
+// Must be owned by a shared_ptr: the executor may keep functions for longer than the pool lives.
+class WorkerPool final : public std::enable_shared_from_this<WorkerPool> {
+ public:
+  explicit WorkerPool(WorkerPoolOptions options);
+  ~WorkerPool();  // Stop()
+
+  void Start();
+  // Runs or rejects each of `tasks`, and leaves that empty.
+  void Submit(WorkerTasks& tasks);
+  // The same, but if the tasks are expected to take no more than `budget` together, it may wake no
+  // worker and return true. The caller must then call RunInline.
+  [[nodiscard]] bool SubmitInline(WorkerTasks& tasks, Duration budget);
+  // Runs short tasks on this thread, and leaves the others to the workers. Starts none after `limit`.
+  // Returns the time that their handlers took.
+  Duration RunInline(Duration limit);
+  // For the tasks that wait behind one that keeps RunInline for too long.
+  void WakeWorker();
+  // Takes back a task that has not started. Null if it has, or if it was not submitted.
+  std::unique_ptr<WorkerTask> Withdraw(WorkerTask& task);
+  // Returns the permit of a handler that does not run on a worker.
+  void Finish(const Permit& permit);
+  // The peer submits nothing more.
+  void Forget(uint64_t peer);
+  // Waits for running tasks; no other starts. Not on a worker, and not on two threads at once.
+  // Idempotent.
+  void Stop();
+
+  // What the caller of a rejected call is told.
+  absl::Status ErrorFor(Shed why, const HandlerEntry& entry) const;
+
+  size_t waiting() const;
+  size_t threads() const;
+  // How often tasks began to wait because long ones had all the threads that they may use, or
+  // because the system gave no more threads.
+  uint64_t exhausted() const;
+  uint64_t inline_calls() const;
+  std::vector<Scheduler::RouteState> Routes() const;
+  // True inside a task, also on the host program's executor.
+  bool RunningHere() const;
+
+ private:
+  struct Worker {
+    std::thread thread;
+    // Shared, as it is notified without the lock, when the worker may have ended.
+    std::shared_ptr<std::condition_variable> wake = std::make_shared<std::condition_variable>();
+    bool wanted = false;                 // it was taken from idle_
+    bool replaced = false;               // RunInline has taken its place
+    uint64_t began = UINT64_MAX;         // looks_ when its task began; UINT64_MAX: idle
+    pid_t id = 0;                        // of the thread that runs its task
+    const HandlerEntry* runs = nullptr;  // null: idle
+    bool timed = false;                  // the CPU time of its task is measured
+  };
+  using Workers = std::list<Worker>;
+  // What is to be done once the lock is released.
+  struct Due {
+    std::shared_ptr<std::condition_variable> wake;
+    size_t posts = 0;  // to the executor
+    Scheduler::Rejections rejected;
+  };
+
+  void Work(Workers::iterator self);
+  void WorkOnce();
+  std::optional<Duration> RunNext(std::unique_lock<std::mutex>& lock, TimePoint& now,
+                                  Worker* worker)
+      ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_) ABSL_NO_THREAD_SAFETY_ANALYSIS;
+  bool AwaitWork(Worker& self, std::unique_lock<std::mutex>& lock)
+      ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
+  // Up to `tasks` more tasks may be able to start.
+  void FindWorkers(size_t tasks, Due& due) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
+  void Do(Due& due);
+
+  void Monitor();
+  void ObserveCpu(std::unique_lock<std::mutex>& lock)
+      ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_) ABSL_NO_THREAD_SAFETY_ANALYSIS;
+  void AddWorker() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
+  // Returns the warning, if there are too few.
+  std::string AddWorkers() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
+
+  const WorkerPoolOptions options_;
+
+  mutable std::mutex mutex_;
+  bool stopping_ ABSL_GUARDED_BY(mutex_) = false;
+  Scheduler scheduler_ ABSL_GUARDED_BY(mutex_);
+  size_t posted_ ABSL_GUARDED_BY(mutex_) = 0;  // calls of WorkOnce that wait at the executor
+  Workers workers_ ABSL_GUARDED_BY(mutex_);
+  std::vector<Worker*> idle_ ABSL_GUARDED_BY(mutex_);  // the last to become idle is last
+  bool waking_ ABSL_GUARDED_BY(mutex_) = false;        // a worker was woken, and has not looked yet
+
+  uint64_t inline_calls_ ABSL_GUARDED_BY(mutex_) = 0;
+
+  std::thread monitor_;
+  std::condition_variable watch_;
+  bool watching_ ABSL_GUARDED_BY(mutex_) = false;  // tasks wait: the monitor looks again and again
+  uint64_t looks_ ABSL_GUARDED_BY(mutex_) = 0;
+  Workers ended_ ABSL_GUARDED_BY(mutex_);  // to be joined by the monitor
+  uint64_t exhausted_ ABSL_GUARDED_BY(mutex_) = 0;
+};
+
+// Returns a Permit to its pool when it is destroyed or reset. The pool must outlive that.
+class HeldPermit {
+ public:
+  HeldPermit() = default;
+  HeldPermit(const HeldPermit&) = delete;
+  HeldPermit& operator=(const HeldPermit&) = delete;
+  ~HeldPermit() { Reset(); }
+
+  void Hold(WorkerPool& pool, const Permit& permit) {
+    held_ = std::make_unique<Held>(Held{pool, permit});
+  }
+  void Reset() {
+    if (held_ != nullptr) held_->pool.Finish(held_->permit);
+    held_.reset();
+  }
+
+ private:
+  struct Held {
+    WorkerPool& pool;
+    Permit permit;
+  };
+  std::unique_ptr<Held> held_;  // few calls have one
+};
+
+}  // namespace grid
+
+#endif  // GRID_GRID_RUNTIME_SCHEDULER_WORKER_POOL_H_
