@@ -12,7 +12,7 @@
 #include "grid/runtime/group/fan_out.h"
 #include "grid/runtime/group/group_call.h"
 #include "grid/runtime/group/peer_set.h"
-#include "grid/runtime/io/complete.h"
+#include "grid/runtime/io/io_loop.h"
 #include "grid/runtime/manager/manager_core.h"
 #include "grid/runtime/manager/routed_request.h"
 #include "handlers/delivery.h"

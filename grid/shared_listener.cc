@@ -7,8 +7,8 @@
 #include "absl/base/thread_annotations.h"
 #include "absl/strings/str_cat.h"
 #include "grid/runtime/io/io_loop.h"
+#include "grid/runtime/manager/check_options.h"
 #include "grid/runtime/manager/manager_core.h"
-#include "grid/runtime/manager/tls_options.h"
 #include "grid/transport/adopter.h"
 #include "grid/transport/beast_network.h"
 

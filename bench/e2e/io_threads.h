@@ -13,7 +13,7 @@
 #if __has_include("grid/runtime/poll_loop.h")  // the release that tools/bench compares with
 #include <grid/runtime/poll_loop.h>
 #else
-#include "grid/runtime/io/poll_loop.h"
+#include "grid/runtime/io/loop_runner.h"
 #endif
 
 namespace grid::bench {

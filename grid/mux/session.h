@@ -471,7 +471,7 @@ class Session {
   void RemoveServer(ServerMux* mux);
   void CountServed();
 
-  // session_meta.cc
+  // session_encoding.cc: metadata
   // Whether a Request or ConnectMux needs an extension block.
   bool IsExtended(uint16_t handler, Priority priority, const CallMeta& meta) const {
     const Extensions& spoken = config_.extensions;
@@ -496,14 +496,14 @@ class Session {
   BytesView ResponseMetadata(MetadataView metadata, size_t payload);
   void TakeResponseMetadata(PendingCall* call);
 
-  // session_errors.cc
+  // session_encoding.cc: errors
   OutputQueue::Ticket PushError(Message message, const absl::Status& error, Priority priority,
                                 MetadataView metadata = {});
   OutputQueue::Ticket PushWithStatus(Message message, const absl::Status& error, Priority priority,
                                      MetadataView metadata = {});
   absl::Status RemoteError(std::string_view text, absl::StatusCode code, Delivery delivery);
 
-  // session_drain.cc
+  // session.cc: draining
   void OnDisconnect(const Message& message);
   void AnswerDrain();
   absl::Status PeerDrainingError();
@@ -561,7 +561,7 @@ class Session {
   void ReleaseWindow(StreamMux& mux);
   void MeasureRoundTrip();
 
-  // session_stream_timers.cc
+  // session_streams.cc: timers
   void OnMuxPing(const Message& message);
   void OnMuxPong(const Message& message);
   void OnStreamDeadline(StreamMux* mux);
@@ -587,17 +587,17 @@ class Session {
   void DropPartsOfCaller(uint64_t id);
   void DropPartsOfHandler(uint64_t id);
 
-  // session_bulk.cc
+  // session_fragments.cc: splits and attachments
   void OnSplit(BytesView head, std::optional<BytesView> tail);
   bool BeginAttachment(const Message& first, Reassembly::Partial* partial);
 
-  // session_compression.cc
+  // session_encoding.cc: compression
   OutputQueue::Ticket PushCompressed(Message& message, Priority priority, PayloadRef payload,
                                      const Compressed& compressed, ExtensionFields* fields);
   Compressed CompressedIn(const Message& message) const;
   void HandleCompressed(const Message& message);
   std::string DescribeFault(CompressionFault fault, const Compressed& compressed) const;
-  // session_pieces.cc
+  // session_fragments.cc: pieces
   bool SpeaksPieces() const {
     return config_.extensions.credits != 0 && config_.extensions.fragments != 0;
   }

@@ -1,12 +1,14 @@
 // Session: large payloads in fragments, and the order in which messages leave. Only where both ends
 // speak fragments.
 #include <algorithm>
+#include <optional>
 #include <string>
 #include <utility>
 
 #include "absl/strings/str_cat.h"
 #include "grid/mux/session.h"
 #include "handlers/delivery.h"
+#include "serialization/split.h"
 
 namespace grid {
 namespace {
@@ -274,6 +276,214 @@ void Session::DropPartsOfHandler(uint64_t id) {
   if (config_.extensions.fragments == 0) return;
   output_.DropLane({id, false}, now_);
   GiveUpPayload(reassembly_.Find({id, true}));
+}
+
+// --- Splits and attachments, where both ends speak bulk ---
+
+absl::Status Session::NoAttachmentsError() {
+  return absl::UnimplementedError(
+      "can't send an attachment: the peer does not support the extension bulk, or one end has "
+      "turned it off");
+}
+
+// Nothing is decided here. The fragment passes all checks when it is whole, and until then its bytes
+// lie in memory that its payload does not use yet.
+MutableBytes Session::RoomForTail(BytesView begun, size_t size, size_t* head_bytes) {
+  if (failed_ || ended_ || !takes_attachments() || reassembly_.empty()) return {};
+  SplitHead head;
+  ExtensionFields fields;
+  if (ReadSplitHead(begun, &head) != DecodeError::kOk ||
+      !ReadExtension(head.fragment.extension, &fields)) {
+    return {};
+  }
+  Reassembly::Partial* const partial = reassembly_.Find(DirectionOf(head.fragment));
+  if (partial == nullptr || partial->op != head.fragment.op) return {};
+  *head_bytes = head.size;
+  return Reassembly::RoomFor(partial, fields.offset, size - head.size);
+}
+
+void Session::OnSplitMessage(BytesView head, BytesView tail, TimePoint now) {
+  if (failed_ || ended_) return;
+  now_ = now;
+  counters_.bytes_in.Add(head.size() + tail.size());
+  alive_at_ = now;
+  OnSplit(head, tail);
+}
+
+// Without `tail`, that follows the head in `head`.
+void Session::OnSplit(BytesView head, std::optional<BytesView> tail) {
+  SplitHead split;
+  if (const DecodeError error = ReadSplitHead(head, &split); error != DecodeError::kOk) {
+    return FailToDecode(error);
+  }
+  Message& fragment = split.fragment;
+  if (!fragment.payload.empty() || !CarriesPayload(fragment.op) || !TakeFields(&fragment) ||
+      !HasFragmentFields()) {
+    return Fail(SessionEnd::kMalformedMessage, "a Split does not hold a fragment");
+  }
+  const bool unchecked = fields_.unchecked && config_.extensions.unchecked != 0;
+  if (!JoinSplit(tail.value_or(head.subspan(split.size)), &split, unchecked)) {
+    return FailToDecode(DecodeError::kCrcMismatch);
+  }
+  counters_.messages_in.Add(1);
+  OnFragmentOrWhole(fragment, config_.extensions.bulk);
+}
+
+// False: the message was refused, and `partial` is gone.
+bool Session::BeginAttachment(const Message& first, Reassembly::Partial* partial) {
+  if (first.op == Op::kConnectMux || (first.flags & (compressed_flag_ | kFlagPayloadIsErr)) != 0) {
+    RefusePayload(first, first.op, Drop::kBadFragment, "this message can't have an attachment");
+    return false;
+  }
+  if (fields_.attachment_bytes > config_.reassembly.max_payload_bytes) {
+    return Accepted(Reassembly::Added::kPayloadLimit, first, first.op);
+  }
+  const size_t size = partial->attachment.announced = fields_.attachment_bytes;
+  if (!reassembly_.MayProvide(size)) return true;
+  // AdmitPayload has found the call.
+  PendingCall* const call = first.op == Op::kResponse ? calls_.Find(first.mux_id)->call : nullptr;
+  AttachmentMemory memory = host_.MemoryFor(call, size);
+  if (memory.bytes.size() >= size) {
+    reassembly_.Provide(partial, std::move(memory));
+  } else if (memory.release != nullptr) {
+    output_.ReleaseLater(Attachment(memory.bytes, std::move(memory.release)));
+  }
+  return true;
+}
+
+// --- Stream messages in pieces ---
+//
+// They have any length, and reach the sink as they arrive, each fragment within the window. Both ends
+// must speak fragments and credits, and the receiver must ask for pieces.
+
+// We read this stream in pieces, and say so.
+void Session::ReadInPieces(StreamMux* mux, ExtensionFields* fields) {
+  if (!SpeaksPieces()) return;
+  mux->reads_pieces = true;
+  ++piece_readers_;
+  fields->pieces = true;
+}
+
+// --- Sending ---
+
+Session::SendResult Session::SendPiece(StreamMux* mux, BytesView payload, bool last, size_t* sent) {
+  if (ended_ || mux->over || mux->sent_eof || mux->finishing) return SendResult::kClosed;
+  if (!mux->peer_reads_pieces) {
+    // The caller learns it with AckMux, as it does what it may send.
+    const bool unknown = SpeaksPieces() && mux->side == StreamMux::Side::kCaller && !mux->acked;
+    mux->wants_credit = unknown;
+    return unknown ? SendResult::kNoCredit : SendResult::kNoPieces;
+  }
+  if (payload.empty() && !last) return SendResult::kSent;
+  const size_t most = Fragmenter::BytesOf(config_.extensions.fragments);
+  do {
+    const BytesView part = payload.subspan(*sent, std::min(most, payload.size() - *sent));
+    if (!(mux->sending.open ? mux->send.open_for_more() : mux->send.open())) {
+      mux->wants_credit = true;
+      return SendResult::kNoCredit;
+    }
+    if (WaitForOutput(mux, part.size())) return SendResult::kNoCredit;
+    *sent += part.size();
+    SendPart(mux, part, last && *sent == payload.size());
+  } while (*sent < payload.size());
+  return SendResult::kSent;
+}
+
+void Session::SendPart(StreamMux* mux, BytesView part, bool ends) {
+  OpenMessage& open = mux->sending;
+  const bool caller = mux->side == StreamMux::Side::kCaller;
+  Message message{.mux_id = mux->id,
+                  .seq = open.seq,
+                  .op = caller ? Op::kMuxClientMsg : Op::kMuxServerMsg,
+                  .flags = base_flags_,
+                  .payload = part};
+  if (part.empty()) message.flags |= kFlagPayloadIsZero;
+  if (open.open) {
+    mux->send.UseMore(part.size());
+  } else {
+    mux->send.Use(part.size());
+    open = {.seq = mux->next_send++};
+    message.seq = open.seq;
+  }
+  ExtensionBlock block;
+  if (open.open || !ends) {
+    block.Write({.offset = open.offset, .more = !ends});
+    message.flags |= kFlagExtended;
+    message.extension = block.view();
+  }
+  open.open = !ends;
+  open.offset += part.size();
+  mux->CountSent(part.size());
+  // Behind everything else, as other large payloads are.
+  output_.PushToLane(message, OutputQueue::ClassOf(mux->priority), {mux->id, caller});
+  CheckOutput();
+}
+
+// --- Receiving ---
+
+// False: it is none of a stream that is read in pieces.
+bool Session::OnPiece(const Message& message) {
+  const bool to_handler = message.op == Op::kMuxClientMsg;
+  if (!to_handler && message.op != Op::kMuxServerMsg) return false;
+  StreamMux* mux =
+      FindAlive(message.mux_id, to_handler ? StreamMux::Side::kHandler : StreamMux::Side::kCaller);
+  if (mux == nullptr || !mux->reads_pieces) return false;
+  // An error is no piece of a message, however long its text is.
+  if (!to_handler && (message.flags & kFlagPayloadIsErr) != 0) return false;
+  // Compressed, it has to be whole before it can be read.
+  if ((message.flags & compressed_flag_) != 0 && !mux->receiving.open) return false;
+  OnPiece(message, mux);
+  return true;
+}
+
+void Session::OnPiece(const Message& message, StreamMux* mux) {
+  OpenMessage& open = mux->receiving;
+  const size_t size = message.payload.size();
+  const bool compressed = (message.flags & compressed_flag_) != 0;
+  if (fields_.attachment_bytes != 0) {
+    return RefusePiece(mux, "a stream in pieces can't carry attachments");
+  }
+  if (compressed || (!fields_.more && fields_.offset == 0)) {
+    if (!open.open || (message.flags & kFlagPayloadIsErr) != 0) return Process(message);
+    return RefusePiece(mux, (message.flags & kFlagEof) != 0
+                                ? "the stream ended inside a message"
+                                : "a message came between the fragments of another");
+  }
+  if (open.open ? message.seq != open.seq || fields_.offset != open.offset : fields_.offset != 0) {
+    return RefusePiece(mux, "a fragment is out of order");
+  }
+  if (size > config_.extensions.fragments) {
+    return RefusePiece(mux, "a fragment is larger than agreed");
+  }
+  if (size == 0 && fields_.more) return RefusePiece(mux, "a fragment is empty");
+  const bool first = !open.open;
+  // All of them have the number of the first.
+  if (first && !CheckSequence(message, mux)) return;
+  mux->last_heard = now_;
+  if ((first || !mux->receive.open_for_more()) && !CheckCredit(mux)) return;
+  if (first) {
+    mux->receive.Receive(size);
+    open = {.seq = message.seq};
+  } else {
+    mux->receive.ReceiveMore(size);
+  }
+  open.open = fields_.more;
+  open.offset += size;
+  mux->CountReceived(size);
+  HoldUnread(mux, size);
+  // The sink may end the stream.
+  const Credits grant{fields_.grant_messages, fields_.grant_bytes};
+  const StreamMux::Side side = mux->side;
+  mux->sink->OnPiece(IsNil(message.payload) ? EmptyBytes() : message.payload, !fields_.more);
+  mux = FindAlive(message.mux_id, side);
+  if (mux != nullptr) TakeCredits(mux, grant);
+}
+
+void Session::RefusePiece(StreamMux* mux, std::string_view what) {
+  counters_.Count(Drop::kBadFragment);
+  if (mux->side == StreamMux::Side::kHandler) CountBrokenStream();
+  Abort(mux,
+        WithDelivery(absl::DataLossError({what.data(), what.size()}), Delivery::kMaybeExecuted));
 }
 
 }  // namespace grid

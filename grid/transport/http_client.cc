@@ -4,6 +4,7 @@
 #include <netinet/tcp.h>
 
 #include <array>
+#include <atomic>
 #include <boost/asio/as_tuple.hpp>
 #include <boost/asio/awaitable.hpp>
 #include <boost/asio/use_awaitable.hpp>
@@ -12,23 +13,81 @@
 #include <boost/beast/http/error.hpp>
 #include <boost/beast/http/parser.hpp>
 #include <boost/beast/http/string_body.hpp>
+#include <cstddef>
+#include <cstdint>
 #include <memory>
+#include <string>
 #include <utility>
+#include <vector>
 
 #include "absl/strings/str_cat.h"
+#include "grid/base/clock.h"
 #include "grid/base/host_url.h"
 #include "grid/base/text.h"
 #include "grid/loop/loop_timer.h"
 #include "grid/transport/certificates.h"
 #include "grid/transport/channel.h"
 #include "grid/transport/http_io.h"
-#include "grid/transport/idle_channels.h"
 #include "grid/transport/spawn.h"
 #include "grid/transport/tcp_connector.h"
 #include "grid/transport/tls_client.h"
 
 namespace grid::internal {
 namespace {
+
+// Nothing is to be read: neither the end, nor what would be taken for the next answer.
+bool Quiet(Channel& channel) {
+  error_code ec;
+  channel.socket().non_blocking(true, ec);
+  if (ec) return false;
+  char byte = 0;
+  channel.socket().receive(asio::buffer(&byte, 1), asio::socket_base::message_peek, ec);
+  return ec == asio::error::would_block;
+}
+
+// Idle connections, bounded in number and time. The one used last is reused first. Take drops those
+// that the server has closed meanwhile. One I/O thread, but for the counters.
+class IdleChannels {
+ public:
+  IdleChannels(size_t max, Duration limit) : max_(max), limit_(limit) {}
+
+  // An open connection to `origin` with nothing to read; null if there is none.
+  std::unique_ptr<Channel> Take(const std::string& origin, TimePoint now);
+  // Keeps `channel`, on which nothing may be under way. Closes the oldest when there are too many.
+  void Put(std::string origin, std::unique_ptr<Channel> channel, TimePoint now);
+
+  std::atomic<uint64_t> opened{0}, reused{0};
+
+ private:
+  struct Idle {
+    std::string origin;
+    TimePoint since;
+    std::unique_ptr<Channel> channel;
+  };
+
+  const size_t max_;
+  const Duration limit_;
+  std::vector<Idle> idle_;  // the oldest first
+};
+
+std::unique_ptr<Channel> IdleChannels::Take(const std::string& origin, TimePoint now) {
+  std::erase_if(idle_, [&](const Idle& idle) { return idle.since + limit_ <= now; });
+  for (size_t i = idle_.size(); i-- > 0;) {
+    if (idle_[i].origin != origin) continue;
+    std::unique_ptr<Channel> channel = std::move(idle_[i].channel);
+    idle_.erase(idle_.begin() + static_cast<std::ptrdiff_t>(i));
+    if (!Quiet(*channel)) continue;
+    ++reused;
+    return channel;
+  }
+  return nullptr;
+}
+
+void IdleChannels::Put(std::string origin, std::unique_ptr<Channel> channel, TimePoint now) {
+  if (max_ == 0) return;
+  if (idle_.size() >= max_) idle_.erase(idle_.begin());
+  idle_.push_back({std::move(origin), now, std::move(channel)});
+}
 
 namespace http = beast::http;
 

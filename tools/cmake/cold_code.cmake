@@ -36,7 +36,6 @@ set(grid_cold_code
     grid/transport/handshake_set
     grid/transport/http_client
     grid/transport/http_io
-    grid/transport/idle_channels
     grid/transport/listener
     grid/transport/name_lookup
     grid/transport/origin
@@ -48,5 +47,7 @@ set(grid_cold_code
     grid/transport/upgrade
     serialization/train_dictionary
 )
+list(TRANSFORM grid_cold_code APPEND .cc OUTPUT_VARIABLE grid_cold_files)
+grid_existing(grid_cold_files ${grid_cold_files})
 list(JOIN grid_cold_code "|" grid_cold_code)
 set(grid_cold_code "/(${grid_cold_code})\\.cc$")

@@ -1,3 +1,18 @@
+# grid_existing(<out> <pattern>...): the files of the tree that match. A pattern without a match is an error,
+# because a file that has moved would silently be optimized differently.
+function(grid_existing out)
+  set(all "")
+  foreach(pattern IN LISTS ARGN)
+    file(GLOB files CONFIGURE_DEPENDS "${PROJECT_SOURCE_DIR}/${pattern}")
+    if(NOT files)
+      message(FATAL_ERROR "no source matches ${pattern}")
+    endif()
+    list(APPEND all ${files})
+  endforeach()
+  list(SORT all)
+  set(${out} "${all}" PARENT_SCOPE)
+endfunction()
+
 # The sources that every message passes, and those that every letter to an actor passes besides. With
 # GRID_UNITE each set is compiled as one, across its folders, so that the compiler can join their many small
 # functions. That saves a tenth of the instructions of a small request. Link-time optimisation would do the
@@ -5,8 +20,8 @@
 set(grid_message_path "")
 set(grid_letter_path "")
 if(GRID_UNITE)
-  file(
-    GLOB grid_message_path CONFIGURE_DEPENDS
+  grid_existing(
+    grid_message_path
     serialization/buffer*.cc
     serialization/checksum.cc
     serialization/merged.cc
@@ -21,17 +36,15 @@ if(GRID_UNITE)
     grid/mux/*.cc
     grid/runtime/scheduler/batch_meter.cc
     grid/runtime/link/call_cancellation.cc
-    grid/runtime/scheduler/call_times.cc
     grid/runtime/link/link*.cc
-    grid/runtime/link/outgoing_message.cc
     grid/runtime/scheduler/route_load.cc
     grid/runtime/link/running_call.cc
-    grid/runtime/scheduler/scheduler*.cc
+    grid/runtime/scheduler/scheduler.cc
     grid/runtime/link/stream_*.cc
     grid/runtime/scheduler/worker_pool.cc
   )
-  file(
-    GLOB grid_letter_path CONFIGURE_DEPENDS
+  grid_existing(
+    grid_letter_path
     grid/actor/actor.cc
     grid/actor/letter.cc
     grid/actor/recipients.cc

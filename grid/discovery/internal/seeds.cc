@@ -9,7 +9,7 @@
 #include "absl/strings/str_split.h"
 #include "absl/strings/strip.h"
 #include "grid/base/host_url.h"
-#include "grid/runtime/manager/absolute_name.h"
+#include "grid/runtime/manager/handshake.h"
 
 namespace grid::internal {
 namespace {

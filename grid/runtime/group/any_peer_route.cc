@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <utility>
 
-#include "grid/runtime/io/complete.h"
+#include "grid/runtime/io/io_loop.h"
 #include "grid/runtime/manager/manager_core.h"
 #include "handlers/delivery.h"
 

@@ -7,7 +7,7 @@
 #include "absl/strings/str_cat.h"
 #include "grid/base/if_alive.h"
 #include "grid/runtime/group/group_call.h"
-#include "grid/runtime/io/complete.h"
+#include "grid/runtime/io/io_loop.h"
 #include "grid/runtime/manager/manager_core.h"
 #include "handlers/blocking_call.h"
 #include "handlers/delivery.h"

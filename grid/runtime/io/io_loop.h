@@ -4,6 +4,7 @@
 #define GRID_GRID_RUNTIME_IO_IO_LOOP_H_
 
 #include <atomic>
+#include <boost/asio/cancellation_signal.hpp>
 #include <boost/asio/io_context.hpp>
 #include <chrono>
 #include <cstddef>
@@ -18,15 +19,49 @@
 #include "absl/base/thread_annotations.h"
 #include "absl/functional/function_ref.h"
 #include "absl/status/status.h"
+#include "grid/base/light_mutex.h"
 #include "grid/base/log.h"
 #include "grid/base/log_limit.h"
 #include "grid/loop/io_strand.h"
 #include "grid/mux/call_ledger.h"
-#include "grid/runtime/io/loop_lock.h"
 #include "grid/runtime/io/loop_meter.h"
 #include "grid/runtime/io/process_mark.h"
+#include "handlers/completion.h"
+#include "handlers/delivery.h"
+#include "handlers/reply_handler.h"
+#include "serialization/buffer.h"
+#include "serialization/buffer_pool.h"
 
 namespace grid {
+
+// LoopLock: lets another thread use the sessions of an I/O thread, and their counters, while that
+// thread does not.
+//
+// The I/O thread has the lock from the start. It takes the lock again whenever it enters a link, and
+// releases it only where it returns to its io_context. A missed release costs speed, never safety.
+// Other threads only try the lock, and under it make no system call and run no code of the program.
+class LoopLock {
+ public:
+  LoopLock() { mutex_.lock(); }
+
+  // On the loop. Both are idempotent.
+  void Hold() {
+    if (held_) return;
+    mutex_.lock();
+    held_ = true;
+  }
+  void Release() {
+    if (std::exchange(held_, false)) mutex_.unlock();
+  }
+
+  // For other threads, through std::unique_lock.
+  bool try_lock() { return mutex_.try_lock(); }
+  void unlock() { mutex_.unlock(); }
+
+ private:
+  internal::LightMutex mutex_;
+  bool held_ = true;  // by the loop
+};
 
 namespace asio = boost::asio;
 
@@ -154,6 +189,51 @@ struct LoopRef {
   // thread runs until it is out of work: Asio's system threads, too, may exist only in the parent.
   void PostCompletion(absl::FunctionRef<void(IoLoop*)> post) const;
 };
+
+// Calls `cancel` for any type of cancellation, if `slot` is connected.
+template <typename Cancel>
+void OnCancellation(asio::cancellation_slot slot, Cancel cancel) {
+  if (!slot.is_connected()) return;
+  slot.assign([cancel = std::move(cancel)](asio::cancellation_type type) {
+    if ((type & asio::cancellation_type::all) != asio::cancellation_type::none) cancel();
+  });
+}
+
+// For use inside an initiating function. The handler must not run there, because a coroutine is not
+// ready to be resumed before it has been suspended. A handler without an executor of its own runs
+// on the loop, or, when the loop has ended, on a system thread. A handler with one is posted
+// there by the calling thread itself: a program that has stopped its callers has stopped all users
+// of that executor. On the thread of a link, Link::Later does it with less work.
+inline void CompleteLater(const LoopRef& home, ReadyCompletion ready) {
+  home.PostCompletion([&](IoLoop* loop) {
+    if (loop == nullptr || ready.HasExecutorBeside(loop->io())) return ready.Post();
+    loop->Post([io = &loop->io(), ready = std::move(ready)]() mutable { ready.Run(io); });
+  });
+}
+
+// The same for a request that has failed.
+inline void FailLater(const LoopRef& home, ReplyHandler handler, absl::Status why) {
+  home.PostCompletion([&](IoLoop* loop) {
+    if (loop == nullptr) return handler.Fail(nullptr, std::move(why));
+    loop->Post([io = &loop->io(), handler = std::move(handler), why = std::move(why)]() mutable {
+      handler.Fail(io, std::move(why));
+    });
+  });
+}
+
+// The same for a request whose reply was kept. When the loop has ended, the request fails instead.
+inline void ReplyLater(const LoopRef& home, std::shared_ptr<BufferPool> pool, ReplyHandler handler,
+                       Buffer reply) {
+  home.loops->PostTo(home.index, [&](IoLoop* loop) {
+    if (loop == nullptr) {
+      return handler.Fail(nullptr,
+                          DisconnectedError("the manager has stopped", Delivery::kExecuted));
+    }
+    loop->Post(
+        [io = &loop->io(), pool = std::move(pool), handler = std::move(handler),
+         reply = std::move(reply)]() mutable { handler.Reply(*io, *pool, std::move(reply)); });
+  });
+}
 
 }  // namespace grid
 

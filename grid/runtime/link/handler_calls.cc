@@ -7,7 +7,7 @@
 #include <utility>
 #include <vector>
 
-#include "grid/runtime/link/call_stats.h"
+#include "grid/runtime/link/stats_sum.h"
 
 namespace grid::internal {
 namespace {

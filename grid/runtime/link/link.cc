@@ -3,9 +3,10 @@
 #include <algorithm>
 #include <utility>
 #include <variant>
+#include <vector>
 
 #include "absl/strings/str_cat.h"
-#include "grid/runtime/io/complete.h"
+#include "grid/runtime/io/io_loop.h"
 #include "grid/runtime/io/pool_trimmer.h"
 #include "grid/runtime/link/running_call.h"
 #include "grid/runtime/link/stream_end.h"
@@ -648,6 +649,37 @@ StreamSink* Link::ServeIntercepted(const HandlerEntry& entry, InboundStream stre
   StreamSink* const sink = StreamEnd::Serve(shared_from_this(), entry, stream, *report);
   if (sink == nullptr) report->Send(Session::NoRoomError());
   return sink;
+}
+
+// --- Calls that are held while the link is full ---
+
+// Inside an event.
+void Link::StartHeldCalls() {
+  while (!down_) {
+    std::unique_ptr<WorkerTask> call = held_.Next(now_);
+    if (call == nullptr) return;
+    if (call->demand().entry->is_scheduled()) {
+      Schedule(std::move(call));
+    } else {
+      RunningCall::StartHeld(std::move(call));
+    }
+  }
+}
+
+// The calls of a burst reach the scheduler before their first response shows the backlog.
+void Link::HoldScheduledCalls() {
+  std::vector<std::unique_ptr<WorkerTask>> calls;
+  session_.ForEachRunning(
+      [&](RunningRequest* running) {
+        RunningCall& call = *static_cast<RunningCall*>(running);
+        if (!held_.MustWait(*call.demand().entry, call.demand().priority)) return;
+        if (auto task = services_.workers->Withdraw(call)) calls.push_back(std::move(task));
+      },
+      [](StreamSink*) {});
+  std::stable_sort(calls.begin(), calls.end(), [](const auto& a, const auto& b) {
+    return a->demand().received < b->demand().received;
+  });
+  for (auto& call : calls) held_.Hold(std::move(call));
 }
 
 }  // namespace grid

@@ -214,7 +214,7 @@ class Link final : public std::enable_shared_from_this<Link>,
   bool NeedsEvent() const;
   void AfterDirectWrite(bool written);
 
-  // link_backlog.cc
+  // Calls that are held while the link is full.
   void StartHeldCalls();
   void HoldScheduledCalls();
 

@@ -6,7 +6,7 @@
 // preempted. Meanwhile the link has a write in progress like any other.
 #include <utility>
 
-#include "grid/runtime/io/complete.h"
+#include "grid/runtime/io/io_loop.h"
 #include "grid/runtime/link/link.h"
 #include "handlers/recycling_new.h"
 

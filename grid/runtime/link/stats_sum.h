@@ -3,6 +3,7 @@
 #define GRID_GRID_RUNTIME_LINK_STATS_SUM_H_
 
 #include "grid/base/clock.h"
+#include "grid/mux/call_counters.h"
 #include "grid/mux/counters.h"
 #include "grid/stats.h"
 
@@ -14,6 +15,9 @@ void AddCounters(const SessionCounters& counters, ConnectionStats* stats);
 void AddGauges(const SessionCounters& counters, TimePoint now, ConnectionStats* stats);
 // Adds one host's statistics to the sum over all hosts.
 void AddStats(const ConnectionStats& host, ConnectionStats* sum);
+
+// Turns CallCounters into the HandlerStats that users read, for handlers and for actors.
+void AddCallStats(const CallCounters& counters, HandlerStats* sum);
 
 }  // namespace grid::internal
 

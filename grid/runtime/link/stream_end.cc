@@ -4,7 +4,7 @@
 #include <utility>
 
 #include "grid/base/if_alive.h"
-#include "grid/runtime/io/complete.h"
+#include "grid/runtime/io/io_loop.h"
 #include "handlers/delivery.h"
 #include "handlers/internal/reserved_ids.h"
 #include "handlers/internal/user_code.h"

@@ -21,7 +21,6 @@
 #include "grid/mux/session.h"
 #include "grid/runtime/io/activity.h"
 #include "grid/runtime/link/link.h"
-#include "grid/runtime/link/outgoing_message.h"
 #include "grid/runtime/link/stream_inbox.h"
 #include "grid/runtime/link/stream_outbox.h"
 #include "handlers/context.h"

@@ -2,14 +2,39 @@
 #ifndef GRID_GRID_RUNTIME_MANAGER_CHECK_OPTIONS_H_
 #define GRID_GRID_RUNTIME_MANAGER_CHECK_OPTIONS_H_
 
+#include <string>
+
 #include "absl/status/status.h"
 #include "grid/options.h"
+#include "grid/transport/network.h"
 
 namespace grid::internal {
 
 // kInvalidArgument names the wrong field and, where it has one, its range. Files and dictionaries
 // are not read. Pure; any thread.
 absl::Status CheckOptions(const ManagerOptions& options);
+
+inline TlsOptions TlsOptionsOf(const TlsFiles& files) {
+  return {.certificate_file = files.certificate_file,
+          .key_file = files.key_file,
+          .ca_file = files.ca_file,
+          .require_client_certificate = files.require_client_certificate,
+          .key_passphrase = files.key_passphrase};
+}
+
+// Keeps a server that has TLS settings from listening in plaintext.
+// `name`: of the server, whose scheme decides whether it uses TLS.
+inline absl::Status CheckListensWithTls(const TlsFiles& files, const std::string& name) {
+  if (files.require_client_certificate && files.certificate_file.empty()) {
+    return absl::InvalidArgumentError(
+        "require_client_certificate needs TLS: set TlsOptions::certificate_file and "
+        "TlsOptions::key_file");
+  }
+  if (files.certificate_file.empty() || name.starts_with("https://")) return absl::OkStatus();
+  return absl::InvalidArgumentError(
+      name + " has a certificate but would listen in plaintext: write https:// in its name, or " +
+      "remove TlsOptions::certificate_file");
+}
 
 }  // namespace grid::internal
 

@@ -4,11 +4,13 @@
 #define GRID_GRID_RUNTIME_MANAGER_HANDSHAKE_H_
 
 #include <chrono>
+#include <optional>
 #include <string>
 #include <string_view>
 
 #include "absl/status/statusor.h"
 #include "grid/base/clock.h"
+#include "grid/base/host_url.h"
 #include "serialization/buffer.h"
 #include "serialization/control_payloads.h"
 
@@ -64,6 +66,23 @@ absl::StatusOr<ConnectResponse> DecodeConnectResponse(BytesView message);
 
 // An error, worded for the dialler and the log, if the clocks differ by more than `max_skew`.
 absl::Status CheckClock(const WireTime& theirs, WallTime ours, std::chrono::minutes max_skew);
+
+namespace internal {
+
+// A DNS name with a final dot is looked up without the resolver's search list. The canonical
+// spelling of a node's name has no such dot, so the dot is taken from the text that the program wrote.
+// The host of `written` with its final dot; nothing if it has none.
+inline std::optional<std::string> AbsoluteNameOf(std::string_view written) {
+  if (written.find(".:") == std::string_view::npos && !written.ends_with('.') &&
+      !written.ends_with("./")) {
+    return std::nullopt;
+  }
+  const absl::StatusOr<HostUrl> url = ParseHostUrl(HostName(written).value_or(""));
+  if (!url.ok() || !url->unix_path.empty() || IsIpAddress(url->host)) return std::nullopt;
+  return url->host + ".";
+}
+
+}  // namespace internal
 
 }  // namespace grid
 

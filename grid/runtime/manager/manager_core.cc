@@ -3,9 +3,11 @@
 #include <algorithm>
 #include <chrono>
 #include <cstring>
+#include <iterator>
 #include <mutex>
 #include <utility>
 
+#include "absl/strings/ascii.h"
 #include "absl/strings/str_cat.h"
 #include "grid/base/descriptors.h"
 #include "grid/base/host_url.h"
@@ -16,7 +18,6 @@
 #include "grid/runtime/manager/check_options.h"
 #include "grid/runtime/manager/introduction.h"
 #include "grid/runtime/manager/peer.h"
-#include "grid/runtime/manager/tls_options.h"
 #include "grid/runtime/scheduler/inline_calls.h"
 #include "grid/transport/beast_network.h"
 #include "handlers/delivery.h"
@@ -598,6 +599,54 @@ ManagerStats ManagerCore::Stats() const {
   stats.buffers_refused = pool.refused;
   AddSettingStats(&stats);
   return stats;
+}
+
+// --- Connections ---
+
+void ManagerCore::LogRefusal(std::string_view line, std::string_view subject,
+                             std::string_view cause) {
+  std::string key(subject);
+  // The seconds by which a token has expired make no new cause.
+  std::remove_copy_if(cause.begin(), cause.end(), std::back_inserter(key), absl::ascii_isdigit);
+  {
+    std::lock_guard lock(mutex_);
+    if (!refusals_.Due(key, options_.clock->Now())) return;
+  }
+  Log(LogLevel::kWarning, line);
+}
+
+bool ManagerCore::MayLetJoin(const Caller& caller, const std::string& name) const {
+  if (caller.IsMemberOrOperator() || has_rules_) return true;
+  const std::shared_ptr<Peer> peer = FindCaller(caller.host);
+  return peer != nullptr && peer->WouldAdmitMember(caller.connection, name);
+}
+
+std::vector<Caller> ManagerCore::Connections() const {
+  if (Inherited()) return {};
+  std::vector<Caller> connections;
+  std::unique_lock lock(mutex_);
+  const PeerList peers = AllPeers();
+  lock.unlock();
+  for (const auto& peer : peers) {
+    const std::shared_ptr<const Caller> remote = peer->Remote();
+    // A connection that two names share is listed under the one that has made it.
+    const bool own = remote->connection != 0 && remote->host == peer->host();
+    if (own && !peer->is_self()) connections.push_back(*remote);
+  }
+  std::sort(connections.begin(), connections.end(),
+            [](const Caller& a, const Caller& b) { return a.connection < b.connection; });
+  return connections;
+}
+
+absl::Status ManagerCore::Disconnect(uint64_t connection) {
+  if (Inherited()) return InheritedError();
+  std::unique_lock lock(mutex_);
+  const PeerList peers = AllPeers();
+  lock.unlock();
+  for (const auto& peer : peers) {
+    if (!peer->is_self() && peer->Disconnect(connection)) return absl::OkStatus();
+  }
+  return absl::NotFoundError(absl::StrCat("there is no connection with the number ", connection));
 }
 
 }  // namespace grid::internal

@@ -6,9 +6,9 @@
 #include "absl/strings/str_cat.h"
 #include "grid/base/host_url.h"
 #include "grid/base/text.h"
+#include "grid/runtime/manager/check_options.h"
 #include "grid/runtime/manager/incoming.h"
 #include "grid/runtime/manager/manager_core.h"
-#include "grid/runtime/manager/tls_options.h"
 #include "grid/transport/adopter.h"
 
 namespace grid::internal {

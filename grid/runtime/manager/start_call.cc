@@ -3,7 +3,7 @@
 #include <memory>
 #include <utility>
 
-#include "grid/runtime/io/complete.h"
+#include "grid/runtime/io/io_loop.h"
 #include "grid/runtime/manager/attempts.h"
 #include "handlers/delivery.h"
 #include "handlers/internal/nested_call.h"

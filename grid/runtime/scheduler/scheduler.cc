@@ -3,6 +3,7 @@
 
 #include <algorithm>
 #include <bit>
+#include <chrono>
 #include <tuple>
 
 #include "absl/base/config.h"
@@ -21,6 +22,44 @@ constexpr int kSanitizerSlowdown = 5;
 #else
 constexpr int kSanitizerSlowdown = 1;
 #endif
+
+// The CPU limit. A few calls for each core let short ones pass long ones.
+constexpr size_t kComputingPerCore = 4;
+// While no call ends, it lets one more start at intervals of at least this.
+constexpr std::chrono::seconds kSpinning{1};
+// The throughput of fewer calls is too uncertain to add threads for.
+constexpr uint64_t kMeasuredCalls = 32;
+
+// A route has stalled if no call has ended for this long.
+Duration StallOf(const scheduling::Route& route) {
+  const auto& times = route.times.estimate();
+  return std::chrono::milliseconds(10) + 2 * (times.has_value() ? times->high : route.times.mean());
+}
+
+// How long an experiment may delay a call that would succeed: a part of the usual time of its flow's
+// calls, and half of the time that it can spare.
+Duration HarmlessDelay(const scheduling::Flow& flow, Duration timeout) {
+  const auto& times = flow.times.estimate();
+  const Duration spare = times.has_value() ? (timeout - times->high) / 2 : Duration(0);
+  return std::min(flow.times.mean() * 2 / 5, std::max(spare, timeout / 20));
+}
+
+// The time that a call should have left when it ends, for its response to reach the caller. Twice
+// as much is demanded on arrival, so that few calls are admitted only to be rejected later.
+Duration MarginOf(Duration timeout) {
+  return std::min<Duration>(timeout / 10, std::chrono::milliseconds(50));
+}
+
+constexpr size_t kShortQueue = 1024;
+
+size_t Minus(size_t a, size_t b) { return a - std::min(a, b); }
+
+// `time` times `numerator` / `denominator`, without overflow.
+Duration Scaled(Duration time, size_t numerator, size_t denominator) {
+  const double scaled = static_cast<double>(time.count()) * static_cast<double>(numerator) /
+                        static_cast<double>(denominator);
+  return Duration(static_cast<Duration::rep>(std::min(scaled, 1e18)));
+}
 
 }  // namespace
 
@@ -319,6 +358,267 @@ void Scheduler::Finish(const Permit& permit, TimePoint now, Duration cpu) {
   --flow.running;
   --flow.peer.running;
   DropIfUnused(flow.peer);
+}
+
+// --- How many calls of a route may run ---
+
+size_t Scheduler::CpuLimitOf(const Route& route, TimePoint now) const {
+  if (!route.blocked.has_value()) return RouteLoad::kNoLimit;
+  // Sharing a core makes every call slower, which calls that miss their deadlines can't afford.
+  const size_t per_core = route.misses.Threaten(now) && route.blocked == 0 ? 1 : kComputingPerCore;
+  return std::max(options_.threads, *route.blocked + per_core * options_.cores);
+}
+
+size_t Scheduler::LimitOf(const Route& route, TimePoint now) const {
+  const uint32_t given = route.bulkhead->limits.max_concurrent;
+  return std::min({given == HandlerLimits::kUnlimited ? RouteLoad::kNoLimit : given,
+                   route.load.proven_limit(), CpuLimitOf(route, now)});
+}
+
+bool Scheduler::BelowLimit(const Flow& flow, TimePoint now) const {
+  const Route& route = flow.route;
+  return route.bulkhead->running < route.bulkhead->limits.max_concurrent &&
+         (!route.blocked.has_value() || BelowCpuLimit(flow, now)) &&
+         (route.running < route.load.limit() || MayExceedAdaptiveLimit(flow, now));
+}
+
+bool Scheduler::BelowCpuLimit(const Flow& flow, TimePoint now) const {
+  const Route& route = flow.route;
+  size_t limit = CpuLimitOf(route, now);
+  // Calls that compute for long must not keep out those of a peer with a light load.
+  if (flow.running < limit / 4 && !route.misses.Threaten(now)) limit += limit / 2;
+  // Calls may also spin while they wait for one that has not started.
+  return route.running < limit || now - route.last_progress >= kSpinning + StallOf(route);
+}
+
+bool Scheduler::MayExceedAdaptiveLimit(const Flow& flow, TimePoint now) {
+  const Route& route = flow.route;
+  // The running calls may be waiting for one that has not started. So while none ends, the limit
+  // applies once more for each period of the stall.
+  const auto periods = std::max(now - route.last_progress, Duration(0)) / StallOf(route);
+  if (route.running / route.load.limit() <= static_cast<size_t>(periods)) return true;
+
+  if (route.running >= route.load.proven_limit() || flow.tasks.empty()) return false;
+  const Demand& next = flow.tasks.front().demand();
+  return !flow.misses.Threaten(next.timeout(), now) &&
+         now - next.received >= HarmlessDelay(flow, next.timeout());
+}
+
+// Returns the number of calls that would each take most of `long_call` at the throughput just measured
+// (Little's law); 0 until it is measured. If further threads raise the throughput, this number keeps
+// rising. If the calls compete for a lock or a disk, it stays, and they never count as long.
+size_t Scheduler::UsefulSleepers(Route& route, Duration long_call, TimePoint now) {
+  const uint64_t calls = route.times.count() - route.measured_from;
+  if (calls < kMeasuredCalls) return 0;
+  route.measured_from += calls;
+  const Duration period = std::max(now - std::exchange(route.measured_since, now), long_call);
+  const Duration aim = std::max(long_call * 3 / 4, std::min(route.time_alone, long_call) * 3 / 2);
+  if (route.times.mean() >= aim) return 0;
+  return static_cast<size_t>(aim * static_cast<Duration::rep>(calls) / period);
+}
+
+void Scheduler::ObserveCpu(const HandlerEntry& entry, size_t seen, size_t computing,
+                           TimePoint now) {
+  if (seen == 0) return;
+  Route& route = RouteOf(entry);
+  if (route.adapts) {
+    route.blocked = route.running - route.running * computing / seen;
+    if (computing == 0) route.blocked.reset();
+  }
+  const size_t sleepers = UsefulSleepers(route, options_.long_call, now);
+  const size_t useful =
+      std::min(2 * computing > seen ? options_.cores : sleepers, LimitOf(route, now));
+  if (useful > route.running) more_threads_ += std::min(useful - route.running, route.waiting);
+}
+
+bool Scheduler::IsBlocked(const Route& route) const {
+  if (route.bulkhead->running >= route.bulkhead->limits.max_concurrent) return true;
+  const size_t free = max_threads_ - busy_threads_;
+  return route.needs_thread && free <= reserve_ &&
+         route.in_reserve * kReservePart + reserve_ / kReservePart >= free;
+}
+
+bool Scheduler::HasThreadFor(const Flow& flow) const {
+  size_t free = max_threads_ - busy_threads_;
+  if (free > reserve_ || !flow.route.needs_thread) return true;
+  if (flow.of != OutputQueue::kControl) free -= std::min(free, reserve_ / kReservePart);
+  // A flow that holds many threads already leaves its route's part to other peers.
+  return std::max(flow.route.in_reserve, flow.running) * kReservePart < free;
+}
+
+size_t Scheduler::WantedThreads(size_t long_calls, TimePoint now) {
+  const size_t wanted =
+      std::max(long_calls + options_.threads, busy_threads_ + std::exchange(more_threads_, 0));
+  // Dropping calls keeps the queue short, and would otherwise hide that threads are missing.
+  if (std::exchange(starved_, false)) return std::min(threads_ + options_.threads, max_threads_);
+  return Choose(now) != nullptr ? std::min(wanted, max_threads_) : 0;
+}
+
+const HandlerEntry* Scheduler::OutOfThreads(TimePoint now) const {
+  const Route* most = nullptr;
+  ForEachWaiting([&](const Flow& flow) {
+    if (HasThreadFor(flow) || !BelowLimit(flow, now)) return;
+    if (most == nullptr || flow.route.running > most->running) most = &flow.route;
+  });
+  return most == nullptr ? nullptr : most->entry;
+}
+
+std::vector<Scheduler::RouteState> Scheduler::Routes(TimePoint now) const {
+  std::vector<RouteState> routes;
+  routes.reserve(routes_.size());
+  for (const auto& [entry, route] : routes_) {
+    routes.push_back({entry, route->waiting, LimitOf(*route, now)});
+  }
+  return routes;
+}
+
+// --- Which calls are rejected ---
+//
+// A call is checked against its deadline twice. On arrival the wait can only be estimated. Before
+// the start the wait is known, and that check catches the rest.
+
+void Scheduler::Submit(std::unique_ptr<WorkerTask> task, TimePoint now, Rejections& rejected) {
+  const Demand& demand = task->demand();
+  if (now >= demand.deadline) return rejected.push_back({std::move(task), Shed::kExpired});
+  Flow& flow = FlowOf(demand);
+  if (flow.route.running == 0) flow.route.times.ExpireIfOld(now);
+  if (flow.running == 0) flow.times.ExpireIfOld(now);
+  if (!CanMeetDeadline(flow, demand, now)) {
+    return rejected.push_back({std::move(task), Shed::kCannotMeetDeadline});
+  }
+  const Bulkhead* const bulkhead = flow.route.bulkhead.get();
+  const bool route_full = IsFull(*bulkhead);
+  const size_t beside = flow.of == OutputQueue::kControl ? kControlQueue : 0;
+  if (route_full || Minus(waiting_, beside) >= options_.max_queue) {
+    const Shed why = route_full ? Shed::kHandlerQueueLimit : Shed::kWorkerQueueLimit;
+    std::unique_ptr<WorkerTask> evicted = EvictFor(flow, route_full ? bulkhead : nullptr);
+    if (evicted == nullptr) return rejected.push_back({std::move(task), why});
+    rejected.push_back({std::move(evicted), why});
+  }
+  Enqueue(std::move(task), flow);
+}
+
+// --- Deadlines ---
+
+bool Scheduler::CanMeetDeadline(Flow& flow, const Demand& demand, TimePoint now) const {
+  const Route& route = flow.route;
+  if (demand.deadline == TimePoint::max() || !route.automatic) return true;
+  const Duration timeout = demand.timeout();
+  // The usual case: no estimate below can come near the timeout.
+  const TimePoint since = flow.tasks.empty()
+                              ? route.last_progress
+                              : std::min(route.last_progress, flow.tasks.front().demand().received);
+  if (now - since < timeout / 16 &&
+      route.times.mean() < timeout / (16 * Duration::rep{kShortQueue}) &&
+      route.waiting < kShortQueue)
+    return true;
+  const CallTimes::Estimate times = route.times.estimate().value_or(CallTimes::Estimate{});
+  const Duration each = flow.misses.Threaten(timeout, now) ? times.mean : times.low;
+  // A call that hardly waits always runs, as its handler may have become faster.
+  const Duration may_wait = std::max(demand.deadline - now - times.low, timeout / 10);
+  const size_t capacity = CapacityOf(route, now);
+  const size_t free = Minus(capacity, route.running);
+  const auto fits_behind = [&](size_t calls) {
+    return Scaled(each, Minus(calls + 1, free), capacity) <= may_wait;
+  };
+  const Duration observed = ObservedWait(flow, now);
+  // Mostly the first number is enough, which needs no search.
+  if (observed <= may_wait && (fits_behind(route.waiting) || fits_behind(CallsAhead(flow))))
+    return true;
+  // A rejection by the estimate alone is no evidence. It would confirm itself.
+  if (2 * observed > may_wait) {
+    flow.OnMiss(timeout, now);
+  } else if (!flow.IsHopeless(timeout)) {
+    flow.route.load.OnMiss();
+  }
+  return false;
+}
+
+// A call that has hardly waited runs, like one that has not waited at all.
+bool Scheduler::IsTooLate(Flow& flow, const Demand& demand, TimePoint now) {
+  if (demand.deadline == TimePoint::max()) return false;
+  const Duration timeout = demand.timeout(), left = demand.deadline - now;
+  if (left > Duration(0) && (timeout - left < timeout / 10 || !flow.route.automatic)) return false;
+  const CallTimes::Estimate times = flow.times.estimate().value_or(CallTimes::Estimate{});
+  // A doubtful call makes room only for a better one: a new arrival, or one with enough time left.
+  const Demand& newest = flow.tasks.back().demand();
+  const bool threatened = flow.misses.Threaten(timeout, now);
+  const bool arriving = threatened && now - newest.received < timeout / 3;
+  if (left <= (arriving ? times.high + MarginOf(timeout) : times.low)) {
+    flow.OnMiss(timeout, now);
+    return true;
+  }
+  return threatened && left < times.mean && newest.deadline - now >= times.mean;
+}
+
+// How many of its calls could run at a time, soon.
+size_t Scheduler::CapacityOf(const Route& route, TimePoint now) const {
+  if (!route.needs_thread) return LimitOf(route, now);
+  // For short calls, the pool adds only the threads that prove useful.
+  const size_t threads =
+      route.times.mean() >= options_.long_call ? max_threads_ - reserve_ : threads_;
+  const size_t limit =
+      std::min(LimitOf(route, now),
+               std::max(options_.threads, route.running + Minus(threads, busy_threads_)));
+  // After a limit has fallen, the times are still those of the calls that run.
+  return std::max(limit, route.running);
+}
+
+// The calls of its route that would start before a new call of `flow`.
+size_t Scheduler::CallsAhead(const Flow& flow) const {
+  size_t ahead = 0;
+  ForEachWaiting([&](const Flow& other) {
+    if (&other.route != &flow.route || other.of > flow.of) return;
+    const size_t size = other.tasks.size();
+    ahead += other.of < flow.of ? size : std::min(size, flow.tasks.size() + 1);
+  });
+  return ahead;
+}
+
+// Covers what the mean time of a call can't tell: other routes that compete for the threads, and
+// handlers that are stuck. It never exceeds a wait that has really occurred.
+Duration Scheduler::ObservedWait(const Flow& flow, TimePoint now) const {
+  Duration wait{0};
+  if (!flow.tasks.empty()) {
+    const WorkerTask& oldest = flow.tasks.front();
+    const size_t passed = flow.starts - oldest.starts_before_ + 1;
+    wait = Scaled(now - oldest.demand().received, std::min(flow.tasks.size(), passed), passed);
+  }
+  if (!MayStart(flow, now) && flow.route.running > 0)
+    wait = std::max(wait, now - flow.route.last_progress);
+  return wait;
+}
+
+// --- Queue limits ---
+
+// Calls that are about to start wait in the queue, too, but do not count for max_queued.
+bool Scheduler::IsFull(const Bulkhead& bulkhead) const {
+  const HandlerLimits& limits = bulkhead.limits;
+  if (bulkhead.waiting < limits.max_queued) return false;
+  size_t starting = Minus(limits.max_concurrent, bulkhead.running);
+  if (limits.max_concurrent == HandlerLimits::kUnlimited) {
+    const size_t idle = threads_ == SchedulerOptions::kUnknown ? 0 : Minus(threads_, busy_threads_);
+    starting = std::max<size_t>(idle, bulkhead.running == 0 ? 1 : 0);
+  }
+  return bulkhead.waiting >= limits.max_queued + starting;
+}
+
+// Takes out the newest call of the longest flow of the peer with the most waiting calls. Null if
+// that is `arriving` itself. `within`: considers only its routes; null: all.
+std::unique_ptr<WorkerTask> Scheduler::EvictFor(const Flow& arriving, const Bulkhead* within) {
+  const auto rank = [&](const Flow& flow) {
+    const size_t length = flow.tasks.size() + (&flow == &arriving ? 1 : 0);
+    const size_t of_peer = flow.peer.waiting + (&flow.peer == &arriving.peer ? 1 : 0);
+    // Within a limit, a peer's calls to other routes are not to blame.
+    return std::tuple(within == nullptr ? of_peer : 0, length, flow.of);
+  };
+  const Flow* worst = &arriving;
+  ForEachWaiting([&](const Flow& flow) {
+    if (within != nullptr && flow.route.bulkhead.get() != within) return;
+    if (rank(flow) > rank(*worst)) worst = &flow;
+  });
+  if (worst == &arriving) return nullptr;
+  return Dequeue(const_cast<WorkerTask&>(worst->tasks.back()));
 }
 
 }  // namespace grid

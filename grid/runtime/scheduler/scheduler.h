@@ -35,7 +35,7 @@
 #include "absl/container/flat_hash_map.h"
 #include "grid/mux/misses.h"
 #include "grid/mux/output_queue.h"
-#include "grid/runtime/scheduler/call_times.h"
+#include "grid/runtime/scheduler/batch_meter.h"
 #include "grid/runtime/scheduler/inline_policy.h"
 #include "grid/runtime/scheduler/route_load.h"
 #include "grid/runtime/scheduler/worker_task.h"
@@ -201,7 +201,7 @@ class Scheduler {
   // this part of the reserve is left to control calls.
   static constexpr size_t kReservePart = 8;
 
-  // scheduler.cc: the queues, and the order of starts.
+  // The queues, and the order of starts.
   Flow& FlowOf(const Demand& demand);
   Route& RouteOf(const HandlerEntry& entry);
   void Enqueue(std::unique_ptr<WorkerTask> task, Flow& flow);
@@ -227,7 +227,7 @@ class Scheduler {
     }
   }
 
-  // scheduler_limits.cc: how many calls of a route may run.
+  // How many calls of a route may run.
   bool MayStart(const Flow& flow, TimePoint now) const {
     return BelowLimit(flow, now) && HasThreadFor(flow);
   }
@@ -241,7 +241,7 @@ class Scheduler {
   size_t CpuLimitOf(const Route& route, TimePoint now) const;
   size_t LimitOf(const Route& route, TimePoint now) const;
 
-  // scheduler_admission.cc: which calls are rejected.
+  // Which calls are rejected.
   bool CanMeetDeadline(Flow& flow, const Demand& demand, TimePoint now) const;
   static bool IsTooLate(Flow& flow, const Demand& demand, TimePoint now);
   size_t CapacityOf(const Route& route, TimePoint now) const;

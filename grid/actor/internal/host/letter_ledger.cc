@@ -5,7 +5,7 @@
 
 #include "grid/base/light_mutex.h"
 #include "grid/base/thread_number.h"
-#include "grid/runtime/link/call_stats.h"
+#include "grid/runtime/link/stats_sum.h"
 
 namespace grid::internal {
 

@@ -1,4 +1,4 @@
-#include "grid/runtime/io/poll_loop.h"
+#include "grid/runtime/io/loop_runner.h"
 
 #include <gtest/gtest.h>
 
