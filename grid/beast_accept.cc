@@ -31,7 +31,7 @@ absl::StatusOr<std::shared_ptr<AcceptTicket>> ReserveAccept(
   connection.leftover = std::string(leftover);
   connection.upgraded = upgraded;
   // What may be meant for others is left to the host; the rest is answered as a listener would.
-  const auto refusal = CheckUpgrade(connection.request, core->options().route,
+  const auto refusal = CheckUpgrade(connection.request, core->context().options.route,
                                     [](std::string_view) { return true; });
   if (refusal.has_value() && refusal->kind == HttpRefusal::kBadPath) {
     return absl::NotFoundError(refusal->text);
@@ -40,7 +40,7 @@ absl::StatusOr<std::shared_ptr<AcceptTicket>> ReserveAccept(
       (refusal->kind == HttpRefusal::kBadMethod || refusal->kind == HttpRefusal::kNotUpgrade)) {
     return absl::InvalidArgumentError(refusal->text);
   }
-  absl::StatusOr<AcceptPlace> place = core->ReserveAccept();
+  absl::StatusOr<AcceptPlace> place = core->acceptor().ReserveAccept();
   if (!place.ok()) return place.status();
   ticket->place = *std::move(place);
   return ticket;

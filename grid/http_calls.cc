@@ -40,13 +40,13 @@ absl::Status EnableGateway(Manager& manager, const Node* node, const HttpCallOpt
   if (absl::Status valid = CheckHttpOptions(options); !valid.ok()) return valid;
   if (manager.is_client()) return absl::FailedPreconditionError("a client accepts no HTTP calls");
   const std::shared_ptr<internal::ManagerCore> core = internal::CoreAccess::Of(manager);
-  if (core->serves_plain_requests()) return EnabledAlreadyError();
+  if (core->acceptor().serves_plain_requests()) return EnabledAlreadyError();
   // This comes first, so that its error leaves the calls off.
   if (node != nullptr) {
     if (absl::Status served = internal::ServeForwardedCalls(manager); !served.ok()) return served;
   }
-  if (!core->options().extensions.client) {
-    core->Log(
+  if (!core->context().options.extensions.client) {
+    core->context().Log(
         LogLevel::kWarning,
         "calls over HTTP are enabled, but all will be refused: the extension `client` is off");
   }
@@ -57,7 +57,7 @@ absl::Status EnableGateway(Manager& manager, const Node* node, const HttpCallOpt
     if (auto running = weak.lock())
       internal::ServeHttpClient(std::move(running), gateway, std::move(first));
   };
-  const bool first = core->ServePlainRequests(
+  const bool first = core->acceptor().ServePlainRequests(
       [take](std::string_view path) { return internal::IsGatewayPath(path) ? take : nullptr; });
   return first ? absl::OkStatus() : EnabledAlreadyError();
 }

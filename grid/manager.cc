@@ -15,13 +15,13 @@ namespace {
 template <typename Spec, typename Function>
 absl::Status RegisterSingleIn(internal::ManagerCore& core, Spec spec, Function function) {
   if (core.Inherited()) return InheritedError();
-  return core.handlers().RegisterSingle(std::move(spec), std::move(function));
+  return core.context().handlers.RegisterSingle(std::move(spec), std::move(function));
 }
 
 template <typename Spec, typename Function>
 absl::Status RegisterStreamIn(internal::ManagerCore& core, Spec spec, Function function) {
   if (core.Inherited()) return InheritedError();
-  return core.handlers().RegisterStream(std::move(spec), std::move(function));
+  return core.context().handlers.RegisterStream(std::move(spec), std::move(function));
 }
 
 }  // namespace
@@ -60,7 +60,7 @@ absl::StatusOr<uint16_t> Manager::StartListening(const std::string& address) {
 }
 
 absl::StatusOr<uint16_t> Manager::Listen(const std::string& address) {
-  return core_->Listen(address);
+  return core_->acceptor().Listen(address);
 }
 
 void Manager::Stop() {
@@ -99,8 +99,8 @@ grid::Connection Manager::Connection(const std::string& host) const {
   return grid::Connection(core_->FindOrMissing(host));
 }
 
-const std::string& Manager::local() const { return core_->options().local; }
-bool Manager::is_client() const { return core_->options().client; }
+const std::string& Manager::local() const { return core_->context().options.local; }
+bool Manager::is_client() const { return core_->context().options.client; }
 ManagerStats Manager::Stats() const { return core_->Stats(); }
 
 absl::Status Manager::RegisterSingle(SingleSpec spec, SingleFunction function) {

@@ -101,7 +101,9 @@ absl::Status AnyPeer::Check() const {
   return absl::OkStatus();
 }
 
-absl::Status AnyPeer::CheckMayBlock() const { return to_.set->core()->loops()->CheckMayBlock(); }
+absl::Status AnyPeer::CheckMayBlock() const {
+  return to_.set->core()->context().loops->CheckMayBlock();
+}
 
 void AnyPeer::StartRequest(HandlerId handler, PayloadRef payload, const RequestOptions& options,
                            ReplyHandler completion) const {
@@ -111,9 +113,9 @@ void AnyPeer::StartRequest(HandlerId handler, PayloadRef payload, const RequestO
   Metadata merged;
   absl::Status status = Check();
   status.Update(internal::Inherit(nested, merged));
-  if (!status.ok()) return FailLater({core->loops(), 0}, std::move(completion), status);
-  const TimePoint deadline =
-      internal::DeadlineOf(nested, core->clock()->Now(), core->options().timeouts.request);
+  if (!status.ok()) return FailLater({core->context().loops, 0}, std::move(completion), status);
+  const TimePoint deadline = internal::DeadlineOf(nested, core->context().clock->Now(),
+                                                  core->context().options.timeouts.request);
   const Hedge hedge = hedge_.value_or(Hedge());
   auto route = std::make_unique<internal::AnyPeerRoute>(
       to_.set, to_.subroute,
@@ -176,7 +178,7 @@ absl::Status PeerGroup::SetPeers(const std::vector<std::string>& hosts) const {
     names.push_back(*name);
   }
   for (size_t i = 0; i < hosts.size(); ++i) {
-    if (names[i] == core.options().local) continue;
+    if (names[i] == core.context().options.local) continue;
     absl::Status added = core.AddPeer(hosts[i]);
     if (!added.ok() && !absl::IsAlreadyExists(added)) return added;
   }
@@ -186,11 +188,13 @@ absl::Status PeerGroup::SetPeers(const std::vector<std::string>& hosts) const {
 
 std::vector<std::string> PeerGroup::Peers() const { return to_.set->Hosts(); }
 PeerGroupStats PeerGroup::Stats() const { return to_.set->Stats(); }
-absl::Status PeerGroup::CheckMayBlock() const { return to_.set->core()->loops()->CheckMayBlock(); }
+absl::Status PeerGroup::CheckMayBlock() const {
+  return to_.set->core()->context().loops->CheckMayBlock();
+}
 
 void PeerGroup::StartWaitConnected(std::chrono::milliseconds timeout,
                                    WriteHandler completion) const {
-  std::make_shared<FirstConnection>(LoopRef{to_.set->core()->loops(), 0})
+  std::make_shared<FirstConnection>(LoopRef{to_.set->core()->context().loops, 0})
       ->Start(to_.set->All(nullptr), timeout, std::move(completion));
 }
 
@@ -220,7 +224,8 @@ void PeerGroup::StartQuorum(HandlerId handler, PayloadRef payload, const absl::S
                             QuorumOptions quorum, const RequestOptions& options,
                             internal::RawQuorumCompletion completion) const {
   if (!encoded.ok()) {
-    return CompleteLater({to_.set->core()->loops(), 0}, completion.With(Unencodable(encoded)));
+    return CompleteLater({to_.set->core()->context().loops, 0},
+                         completion.With(Unencodable(encoded)));
   }
   const auto calls = std::make_shared<internal::FanOut>(to_.set, to_.subroute.get());
   const bool cancel_rest = quorum.rest == QuorumOptions::Rest::kCancel;

@@ -18,8 +18,8 @@ const HandlerEntry& EntryOfWork() {
 class WorkTask final : public WorkerTask {
  public:
   WorkTask(ManagerCore& core, Activity activity, absl::AnyInvocable<void(const absl::Status&)> work)
-      : WorkerTask({.entry = &EntryOfWork(), .received = core.clock()->Now()}),
-        workers_(core.workers()),
+      : WorkerTask({.entry = &EntryOfWork(), .received = core.context().clock->Now()}),
+        workers_(*core.context().workers),
         activity_(std::move(activity)),
         work_(std::move(work)) {}
 
@@ -44,7 +44,7 @@ void StartOnWorker(ManagerCore& core, absl::AnyInvocable<void(const absl::Status
   }
   WorkerTasks tasks;
   tasks.push_back(std::make_unique<WorkTask>(core, std::move(activity), std::move(work)));
-  core.workers().Submit(tasks);
+  core.context().workers->Submit(tasks);
 }
 
 }  // namespace grid::internal

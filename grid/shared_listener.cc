@@ -26,7 +26,7 @@ class SharedListener::Core final : public std::enable_shared_from_this<Core> {
 
   absl::Status AddRoute(const std::shared_ptr<ManagerCore>& manager) {
     if (Inherited()) return InheritedError();
-    const ManagerOptions& options = manager->options();
+    const ManagerOptions& options = manager->context().options;
     if ((options.local.rfind("https://", 0) == 0) != tls()) {
       return absl::InvalidArgumentError(
           absl::StrCat(options.local, tls() ? ": the listener speaks TLS, the name says http"
@@ -41,7 +41,7 @@ class SharedListener::Core final : public std::enable_shared_from_this<Core> {
     const std::shared_ptr<ManagerCore> other = holder.lock();
     if (other != nullptr && other != manager) {
       return absl::AlreadyExistsError(
-          absl::StrCat("route ", options.route, " belongs to ", other->options().local));
+          absl::StrCat("route ", options.route, " belongs to ", other->context().options.local));
     }
     holder = manager;
     return absl::OkStatus();
@@ -50,10 +50,10 @@ class SharedListener::Core final : public std::enable_shared_from_this<Core> {
   absl::Status RemoveRoute(const std::shared_ptr<ManagerCore>& manager) {
     if (Inherited()) return InheritedError();
     const std::lock_guard lock(mutex_);
-    const auto it = routes_.find(manager->options().route);
+    const auto it = routes_.find(manager->context().options.route);
     if (it == routes_.end() || it->second.lock() != manager) {
       return absl::NotFoundError(
-          absl::StrCat("route ", manager->options().route, " is not this manager's"));
+          absl::StrCat("route ", manager->context().options.route, " is not this manager's"));
     }
     routes_.erase(it);
     return absl::OkStatus();
@@ -136,7 +136,7 @@ class SharedListener::Core final : public std::enable_shared_from_this<Core> {
       if (it != routes_.end()) manager = it->second.lock();
     }
     if (manager == nullptr) return absl::NotFoundError("no manager has this route");
-    absl::StatusOr<AcceptPlace> reserved = manager->ReserveAccept();
+    absl::StatusOr<AcceptPlace> reserved = manager->acceptor().ReserveAccept();
     if (!reserved.ok()) return reserved.status();
     auto place = std::make_shared<AcceptPlace>(*std::move(reserved));
     return [place](std::shared_ptr<internal::AdoptedConnection> connection) {

@@ -91,7 +91,7 @@ class ManagerCaller final : public internal::MemberCaller {
     Buffer request = internal::EncodeForwarded(*message.client->caller, internal::kActorStart.id(),
                                                start.view());
     // Without our client interceptors, which could add this member's credentials to the client's call.
-    const TimePoint deadline = internal::CoreAccess::Of(manager_)->clock()->Now() + timeout;
+    const TimePoint deadline = internal::CoreAccess::Of(manager_)->context().clock->Now() + timeout;
     internal::StartAttempt(
         *manager_.Connection(member).peer(), internal::reserved::kForward, std::move(request),
         {.metadata = message.client->metadata}, deadline, Priority::kDefault,

@@ -104,13 +104,13 @@ absl::Status Operations::CheckConsoleToken(std::string_view token, const std::st
   absl::Status allowed = CheckToken(token);
   if (allowed.ok()) return allowed;
   const auto core = internal::CoreAccess::Of(subject_.manager());
-  core->CountRefused("bad-admin-token");
+  core->acceptor().CountRefused("bad-admin-token");
   const std::lock_guard lock(refusals_mutex_);
   // Each connection has another port.
-  if (refusals_.Due(from.substr(0, from.rfind(':')), core->clock()->Now())) {
-    core->options().audit_log->Log(LogLevel::kWarning,
-                                   absl::StrCat("an operation, requested by the console at ", from,
-                                                ": refused: ", allowed.message()));
+  if (refusals_.Due(from.substr(0, from.rfind(':')), core->context().clock->Now())) {
+    core->context().options.audit_log->Log(
+        LogLevel::kWarning, absl::StrCat("an operation, requested by the console at ", from,
+                                         ": refused: ", allowed.message()));
   }
   return allowed;
 }
@@ -143,7 +143,7 @@ Operations::Outcome Operations::PerformAt(std::string member, Operation operatio
   if (ActionOf(operation) != CallAction::kStatus) {
     const char* const space = operation.argument.empty() ? "" : " ";
     const auto core = internal::CoreAccess::Of(subject_.manager());
-    core->options().audit_log->Log(
+    core->context().options.audit_log->Log(
         LogLevel::kInfo,
         absl::StrCat(operation.what, space, operation.argument, " at ", member, ", requested by ",
                      who, done.ok() ? ": done" : ": failed: ", done.status().message()));

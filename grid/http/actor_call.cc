@@ -70,7 +70,7 @@ asio::awaitable<absl::StatusOr<Converters>> AskForConverters(const HttpCall& cal
 asio::awaitable<absl::StatusOr<Converters>> AwaitConverters(const HttpCall& call, const Name& actor,
                                                             TimePoint deadline) {
   const Node& node = *call.gateway.node();
-  Clock& clock = *call.core.clock();
+  Clock& clock = *call.core.context().clock;
   const TimePoint hand_over = clock.Now() + CallPolicy().hand_over;
   const Selector selector = Selector::Of({actor});
   for (;;) {
@@ -129,7 +129,7 @@ absl::StatusOr<Name> CheckActorCall(const HttpCall& call) {
                    boost::beast::http::status::not_found);
   }
   // Any other client would have to find the actor by itself.
-  const absl::Status may_discover = call.core.CheckRules(
+  const absl::Status may_discover = call.core.context().CheckRules(
       *call.client.caller(), RouteOf(CallRoute::Kind::kStream, reserved::kWatchNames, ""));
   if (!may_discover.ok()) return NotSent(may_discover);
   absl::StatusOr<Name> name = Name::Parse(call.request.name);
@@ -162,7 +162,7 @@ asio::awaitable<absl::Status> CallActor(const HttpCall& call) {
   CallPolicy policy;
   if (call.request.timeout.count() != 0) policy.deadline = call.request.timeout;
   Inheritance parent = call.ForNestedCall();
-  parent.deadline = call.core.clock()->Now() + policy.deadline;
+  parent.deadline = call.core.context().clock->Now() + policy.deadline;
 
   const CallRoute route{.kind = CallRoute::Kind::kActorMessage,
                         .handler = reserved::kDeliver,

@@ -108,14 +108,14 @@ asio::awaitable<absl::Status> HttpCall::Respond(const JsonConverter& converter,
 }
 
 absl::Status HttpCall::CheckRules(const CallRoute& route) const {
-  absl::Status allowed = core.CheckRules(*client.caller(), route);
+  absl::Status allowed = core.context().CheckRules(*client.caller(), route);
   if (allowed.ok()) return allowed;
-  core.CountRefused("http-denied");
+  core.acceptor().CountRefused("http-denied");
   return WithDelivery(allowed, Delivery::kRejected);
 }
 
 absl::Status HttpCall::RefuseBody(const absl::Status& why) const {
-  if (!connection.closed()) core.CountRefused("http-bad-json");
+  if (!connection.closed()) core.acceptor().CountRefused("http-bad-json");
   return WithDelivery({why.code(), absl::StrCat("request: ", why.message())}, Delivery::kRejected);
 }
 

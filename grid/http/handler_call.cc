@@ -32,9 +32,9 @@ std::vector<const HandlerEntry*> HandlersAt(const HandlerTable& table, const Cal
 
 absl::StatusOr<const HandlerEntry*> FindHandler(const HttpCall& call) {
   const CallRequest& request = call.request;
-  const std::vector<const HandlerEntry*> found = HandlersAt(call.core.handlers(), request);
+  const std::vector<const HandlerEntry*> found = HandlersAt(call.core.context().handlers, request);
   if (found.size() == 1) return found.front();
-  call.core.CountRefused("http-unknown-handler");
+  call.core.acceptor().CountRefused("http-unknown-handler");
   const std::string what = absl::StrCat(
       InQuotes(request.name),
       request.subroute.empty() ? "" : " on the subroute " + InQuotes(request.subroute));

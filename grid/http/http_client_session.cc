@@ -46,13 +46,14 @@ class HttpClientSession : public std::enable_shared_from_this<HttpClientSession>
         loop_(CurrentLoop(*core_)),
         remote_(first.channel->DescribeRemoteEnd()),
         admission_(std::move(first.admission)),
-        connection_(first, *core_->clock(), gateway_->options(), gateway_->buffered_bytes(),
+        connection_(first, *core_->context().clock, gateway_->options(), gateway_->buffered_bytes(),
                     [this] { return core_->program_calls() == nullptr; }) {}
 
   void Start() {
     const auto self = shared_from_this();
     const auto failed = [self](std::string_view what) {
-      self->core_->Log(LogLevel::kWarning, "closing an HTTP connection: " + std::string(what));
+      self->core_->context().Log(LogLevel::kWarning,
+                                 "closing an HTTP connection: " + std::string(what));
       self->connection_.Close();
     };
     Spawn(
@@ -105,7 +106,8 @@ class HttpClientSession : public std::enable_shared_from_this<HttpClientSession>
   }
 
   absl::Status Counted(absl::Status status) const {
-    if (!status.ok() && !connection_.closed()) core_->CountRefused(LabelOfRefusal(status));
+    if (!status.ok() && !connection_.closed())
+      core_->acceptor().CountRefused(LabelOfRefusal(status));
     return status;
   }
   // Counts and logs it as the refusal of a WebSocket is.
@@ -168,7 +170,7 @@ class HttpClientSession : public std::enable_shared_from_this<HttpClientSession>
   // Every request is checked, because a token may expire, and a proxy sends the requests of several
   // callers over one connection.
   absl::Status Authenticate(const HttpRequest& header) {
-    const Credentials& credentials = core_->credentials();
+    const Credentials& credentials = core_->context().credentials;
     const std::string_view token = BearerToken(header);
     // As in Connect, the token must also be valid for the name of the client.
     const absl::StatusOr<std::string> name =
@@ -188,7 +190,7 @@ class HttpClientSession : public std::enable_shared_from_this<HttpClientSession>
     identity = credentials.CheckCertificate(*std::move(identity),
                                             LoopbackTransport(loop_, remote_, nullptr), "", &proof);
     if (!identity.ok()) {
-      core_->CountRefused("bad-certificate");
+      core_->acceptor().CountRefused("bad-certificate");
       return Refused(identity.status(), http::status::forbidden);
     }
     if (client_ != nullptr && token == token_ && *identity == client_->caller()->identity) {
@@ -202,13 +204,13 @@ class HttpClientSession : public std::enable_shared_from_this<HttpClientSession>
   // An HTTP client states no name, so it takes the subject of its token.
   absl::StatusOr<std::string> NameFor(std::string_view token) const {
     const absl::StatusOr<CallerIdentity> identity =
-        core_->credentials().CheckToken(token, {}, /*client=*/true);
+        core_->context().credentials.CheckToken(token, {}, /*client=*/true);
     if (!identity.ok()) return identity.status();
     return IsClientName(identity->subject) ? identity->subject : kAnonymousName;
   }
 
   absl::Status Connect(const std::string& name, CallerIdentity identity, Proof proof) {
-    if (!core_->options().extensions.client) {
+    if (!core_->context().options.extensions.client) {
       return Refused(absl::PermissionDeniedError("this node accepts no clients"),
                      http::status::forbidden);
     }

@@ -164,18 +164,19 @@ asio::awaitable<absl::Status> DescribeCalls(const HttpCall& call) {
   InterceptedCall intercepted(*call.client.caller(),
                               RouteOf(CallRoute::Kind::kRequest, reserved::kListHandlers, ""),
                               call.request.meta());
-  const absl::StatusOr<OutcomeReport> report = call.core.server_interceptors().Run(intercepted);
+  const absl::StatusOr<OutcomeReport> report =
+      call.core.context().server_interceptors.Run(intercepted);
   if (!report.ok()) co_return WithDelivery(report.status(), Delivery::kRejected);
 
   std::string document;
   const auto write = [&] {
     OpenApiWriter writer(call.gateway);
-    writer.AddHandlers(call.core.handlers().All());
+    writer.AddHandlers(call.core.context().handlers.All());
     const Node* const node = call.gateway.node();
     if (const KindTable* const kinds = node != nullptr ? HostedKindsOf(*node) : nullptr) {
       for (const auto& [path, kind] : kinds->kinds()) writer.AddKind(kind);
     }
-    document = writer.Finish(call.core.options().local);
+    document = writer.Finish(call.core.context().options.local);
   };
   const absl::Status written = co_await call.Compute(SIZE_MAX, write);
   report->Send(written);

@@ -16,7 +16,7 @@ namespace {
 // Both ends are this process, so the node's choice of extensions for its peers does not apply. The
 // link needs no `goaway`: nothing is on its way when a drain begins.
 Extensions ExtensionsOfRelay(const ManagerCore& core) {
-  Extensions extensions = core.extensions(ManagerCore::Side::kAcceptor);
+  Extensions extensions = core.context().extensions(ManagerContext::Side::kAcceptor);
   extensions.meta = kMetaLarge;
   extensions.status = kStatusWithDetails;
   extensions.handlers16 = extensions.credits = 1;
@@ -41,12 +41,13 @@ absl::StatusOr<std::unique_ptr<RelayedClient>> RelayedClient::Connect(
       std::make_shared<Peer>(core, absl::StrCat(name, " #", ++clients), loop.index(), kind),
       identity.role);
   if (peer == nullptr) {
-    core->CountRefused("client-limit");
+    core->acceptor().CountRefused("client-limit");
     return WithDelivery(core->TooManyClientsError(), Delivery::kRejected);
   }
   established.transport = std::move(transport);
   established.loop = &loop;
-  established.instance = std::bit_cast<InstanceId>(std::array{core->Random(), core->Random()});
+  established.instance =
+      std::bit_cast<InstanceId>(std::array{core->context().Random(), core->context().Random()});
   established.extensions = ExtensionsOfRelay(*core);
   established.identity = std::move(identity);
   established.proof = std::move(proof);
@@ -80,8 +81,8 @@ absl::StatusOr<Stream> RelayedClient::OpenStream(const HandlerEntry& entry, Byte
 }
 
 IoLoop& CurrentLoop(ManagerCore& core) {
-  IoLoop* const here = core.loops()->Here();
-  return here != nullptr ? *here : core.loops()->at(0);
+  IoLoop* const here = core.context().loops->Here();
+  return here != nullptr ? *here : core.context().loops->at(0);
 }
 
 }  // namespace grid::internal

@@ -104,7 +104,7 @@ bool Session::TakeMeta(const Message& message, CallMeta* meta) {
   return false;
 }
 
-// The size of a fragment leaves room for the largest block (ManagerCore::extensions).
+// The size of a fragment leaves room for the largest block (ManagerContext::extensions).
 size_t Session::RoomBeside(size_t payload) const {
   if (config_.extensions.fragments != 0) return kMaxLargeFieldBytes;
   const size_t taken = payload + kMaxExtensionOverhead;
@@ -172,13 +172,12 @@ absl::Status Session::RemoteError(std::string_view text, absl::StatusCode code, 
 
 // --- Compressed payloads ---
 //
-// Only where both ends speak zstd; what a peer compresses without
-// that ends its request or stream.
+// Both ends must speak zstd. Otherwise a compressed payload ends its request or stream.
 //
-// Who compresses is the runtime, on whichever thread hands the payload over. Who decompresses is
-// the session, here, but for requests to handlers on workers: their payload changes threads anyway,
-// and is decompressed there. Answers and stream messages are not worth a change of threads and
-// back: zstd decompresses 1 GB/s and more, and each is a payload at most.
+// The runtime compresses, on the thread that hands the payload over. The session decompresses, except
+// for requests to handlers on workers, whose payload changes threads anyway. Responses and stream
+// messages are not worth two thread switches, because zstd decompresses at 1 GB/s and more.
+
 // --- Sending ---
 
 // Or with `fields` only; what it takes to decompress the payload is added to them.

@@ -196,7 +196,8 @@ class CallTrace::Watching {
  public:
   Watching(Manager& manager, CallWatch& watch, TraceQuestion question,
            const asio::any_io_executor& strand)
-      : feed_(std::make_shared<Feed>(question, manager.local(), CoreAccess::Of(manager)->clock())),
+      : feed_(std::make_shared<Feed>(question, manager.local(),
+                                     CoreAccess::Of(manager)->context().clock)),
         watch_(watch),
         number_(watch.Add([feed = feed_](const EndedCall& call) { feed->Add(call); },
                           ExportsAllSpans(question))),
@@ -230,7 +231,7 @@ class CallTrace::Watching {
 
 absl::StatusOr<CallTrace> CallTrace::Begin(Manager& manager, TraceQuestion question,
                                            const asio::any_io_executor& strand) {
-  HandlerCalls* const calls = CoreAccess::Of(manager)->calls();
+  HandlerCalls* const calls = CoreAccess::Of(manager)->context().calls.get();
   if (calls == nullptr) {
     return absl::FailedPreconditionError("ManagerOptions::count_calls is off");
   }

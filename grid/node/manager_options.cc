@@ -23,6 +23,7 @@
 #include "grid/jwt_authenticator.h"
 #include "grid/node_options.h"
 #include "grid/runtime/access/access_rules.h"
+#include "grid/runtime/link/manager_context.h"
 #include "grid/runtime/manager/handshake.h"
 #include "serialization/zstd_codec.h"
 
@@ -302,7 +303,7 @@ absl::Status Tidy(NodeOptions* options) {
     if (!local.ok()) return local.status();
     options->local = *std::move(local);
   } else if (options->local.empty()) {
-    options->local = UniqueClientName();
+    options->local = internal::UniqueClientName();
   }
   if (absl::Status status = TidyClusterOptions(options); !status.ok()) return status;
   std::vector<std::string> members;

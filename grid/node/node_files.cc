@@ -47,7 +47,7 @@ std::shared_ptr<WatchedText> WatchUntilRestart(const std::string& path,
 
 void WatchNodeFiles(const NodeOptions& options, Manager& manager, EtcdOptions& etcd) {
   const std::shared_ptr<ManagerCore> core = CoreAccess::Of(manager);
-  const ManagerOptions& common = core->options();
+  const ManagerOptions& common = core->context().options;
   for (const std::string& path : {options.tls_key_passphrase_file, options.etcd_key_passphrase_file,
                                   options.minio_credentials}) {
     core->settings().Add(WatchUntilRestart(path, common));

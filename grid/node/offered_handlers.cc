@@ -51,7 +51,7 @@ absl::Status ServeOfferedHandlers(Manager& manager, std::function<const KindTabl
   return kOfferedSignature.Register(
       manager, [&manager, kinds = std::move(kinds)](const SignatureQuery& query) {
         if (!query.actor.empty()) return OfferMessage(kinds ? kinds() : nullptr, query);
-        const HandlerTable& table = CoreAccess::Of(manager)->handlers();
+        const HandlerTable& table = CoreAccess::Of(manager)->context().handlers;
         return query.handler != 0 ? OfferHandler(table, query) : OfferAll(table);
       });
 }

@@ -157,7 +157,7 @@ TEST_P(NestedCallsTest, InheritsDeadlinePriorityTraceAndMetadata) {
 TEST_P(NestedCallsTest, WhereSpansAreExported_TheHandlersSpanIsTheParent) {
   const TraceContext outer = *TraceContext::Parse(kOuterTrace);
   uint64_t span = 0;
-  CallWatch& watch = internal::CoreAccess::Of(cluster().manager(1))->calls()->watch();
+  CallWatch& watch = internal::CoreAccess::Of(cluster().manager(1))->context().calls->watch();
   const uint64_t watcher = watch.Add(
       [&](const EndedCall& call) {
         if (call.served && call.trace == outer) span = call.span;

@@ -12,12 +12,12 @@ set(grid_cold_code
     grid/beast_accept
     grid/jwt_authenticator
     grid/metrics
+    grid/runtime/manager/acceptor
     grid/runtime/manager/check_options
     grid/runtime/access/credentials
     grid/runtime/manager/dialer
     grid/runtime/manager/handshake
     grid/runtime/manager/incoming
-    grid/runtime/manager/manager_core_accept
     grid/runtime/manager/peer_events
     grid/runtime/manager/peer_revocation
     grid/runtime/access/secret_file

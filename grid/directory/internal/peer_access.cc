@@ -17,7 +17,7 @@ Connection PeerAccess::To(const std::string& host) const {
 
 absl::Status PeerAccess::AddPeer(const std::string& host) const { return core_->AddPeer(host); }
 
-const std::shared_ptr<Clock>& PeerAccess::clock() const { return core_->clock(); }
+const std::shared_ptr<Clock>& PeerAccess::clock() const { return core_->context().clock; }
 
 PeerWatch PeerAccess::Watch(std::function<void(const PeerEvent&)> function) const {
   return core_->WatchPeers(std::move(function), PeerEvents::Guests::kWith);

@@ -16,9 +16,8 @@ AnyPeerRoute::AnyPeerRoute(std::shared_ptr<PeerSet> set, std::shared_ptr<const s
       path_(std::move(path)),
       policy_(std::move(policy)),
       call_(call) {
-  if (const InterceptorChain* const interceptors = set_->core()->client_interceptors()) {
-    Intercept(*interceptors, meta);
-  }
+  const InterceptorChain& interceptors = set_->core()->context().client_interceptors;
+  if (!interceptors.empty()) Intercept(interceptors, meta);
 }
 
 absl::AnyInvocable<void()> AnyPeerRoute::TakeReports() {
@@ -45,12 +44,12 @@ void AnyPeerRoute::Intercept(const InterceptorChain& interceptors, const CallMet
     if (!report.ok()) continue;
     verdict.report = *std::move(report);
     if (call.metadata().bytes().data() != meta.metadata.bytes().data()) {
-      verdict.meta.emplace(call.meta(), set_->core()->pool().get());
+      verdict.meta.emplace(call.meta(), set_->core()->context().pool.get());
     }
   }
 }
 
-TimePoint AnyPeerRoute::Now() const { return set_->core()->clock()->Now(); }
+TimePoint AnyPeerRoute::Now() const { return set_->core()->context().clock->Now(); }
 
 std::shared_ptr<Peer> AnyPeerRoute::First() {
   chosen_.clear();

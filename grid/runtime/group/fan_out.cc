@@ -25,7 +25,7 @@ FanOut::FanOut(std::shared_ptr<PeerSet> set, const std::string* path) : set_(std
   for (ChosenPeer& to : set_->All(path)) calls_.emplace_back().to = std::move(to);
 }
 
-LoopRef FanOut::home() const { return {set_->core()->loops(), 0}; }
+LoopRef FanOut::home() const { return {set_->core()->context().loops, 0}; }
 
 bool FanOut::AwaitQuorum(size_t needed, bool cancel_rest, RawQuorumCompletion completion) {
   needed_ = needed != 0 ? needed : calls_.size() / 2 + 1;
@@ -47,10 +47,10 @@ void FanOut::Send(HandlerId handler, const std::string* path, PayloadRef payload
   const GroupCall request(handler, path);
   options.attachment_into = {};
   options.answered_by = nullptr;
-  const TimePoint now = set_->core()->clock()->Now();
+  const TimePoint now = set_->core()->context().clock->Now();
   begun_ = now;
-  timeout_ = DeadlineOf(options, now, set_->core()->options().timeouts.request) - now;
-  const Buffer bytes = payload.Take(*set_->core()->pool());
+  timeout_ = DeadlineOf(options, now, set_->core()->context().options.timeouts.request) - now;
+  const Buffer bytes = payload.Take(*set_->core()->context().pool);
   for (Call& call : calls_) {
     Peer& peer = *call.to.peer;
     ++call.to.member().outstanding;
@@ -60,7 +60,7 @@ void FanOut::Send(HandlerId handler, const std::string* path, PayloadRef payload
         }));
     options.response_metadata = &call.response_metadata;
     if (encoded.ok()) {
-      request.StartRequest(peer, Share(bytes, *set_->core()->pool()), options,
+      request.StartRequest(peer, Share(bytes, *set_->core()->context().pool), options,
                            std::move(completion));
     } else {
       FailLater(peer.home(), std::move(completion), encoded);
@@ -86,7 +86,7 @@ void FanOut::OnReply(Call& call, absl::StatusOr<Buffer> reply) {
   if (needed_ != 0) unused.swap(unread_);
   lock.unlock();
   // On the thread of the deciding response, so that no single loop completes all groups' calls.
-  IoLoop* const here = set_->core()->loops()->Here();
+  IoLoop* const here = set_->core()->context().loops->Here();
   here != nullptr ? ready->Run(&here->io()) : CompleteLater(home(), *std::move(ready));
 }
 
@@ -103,7 +103,7 @@ void FanOut::Next(RawResultCompletion completion) {
 }
 
 std::optional<RawPeerResult> FanOut::NextBlocking() {
-  if (absl::Status may = set_->core()->loops()->CheckMayBlock(); !may.ok()) {
+  if (absl::Status may = set_->core()->context().loops->CheckMayBlock(); !may.ok()) {
     // Reported once, so that a loop over the results ends.
     std::lock_guard lock(mutex_);
     if (std::exchange(refused_, true)) return std::nullopt;

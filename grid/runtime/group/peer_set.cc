@@ -60,7 +60,7 @@ absl::Status GroupError(absl::Status error, const Peer& peer) {
 }
 
 PeerSet::PeerSet(std::shared_ptr<ManagerCore> core)
-    : core_(std::move(core)), seed_(core_->Random()) {}
+    : core_(std::move(core)), seed_(core_->context().Random()) {}
 
 // --- Members and subroutes ---
 
@@ -72,8 +72,9 @@ void PeerSet::Assign(const std::vector<std::string>& hosts) {
   members_.clear();
   for (const std::string& host : hosts) {
     const auto stays = known.extract(host);
-    members_.push_back(stays ? stays.mapped()
-                             : std::make_shared<GroupMember>(host, host == core_->options().local));
+    members_.push_back(
+        stays ? stays.mapped()
+              : std::make_shared<GroupMember>(host, host == core_->context().options.local));
   }
   // A subroute keeps its former members until it is used again, but need not keep their peers.
   dropped.reserve(known.size());
@@ -154,7 +155,7 @@ std::vector<ChosenPeer> PeerSet::All(const std::string* path) {
 
 // A peer whose probe is due is in the rotation, so it never gets more than its usual share.
 void PeerSet::UpdateRotation(GroupSubroute& subroute, bool with_probes) {
-  const PeerHealth::Position at = {core_->clock()->Now(), subroute.turn};
+  const PeerHealth::Position at = {core_->context().clock->Now(), subroute.turn};
   bool changed = false;
   subroute.any_left = false;
   for (const auto& endpoint : subroute.endpoints) {
@@ -211,7 +212,7 @@ void PeerSet::Report(const ChosenPeer& to, const absl::Status& outcome, TimePoin
   if (core_->Inherited()) return;
   const bool responded = outcome.ok() || DeliveryOf(outcome) == Delivery::kExecuted;
   const bool disconnected = !responded && !to.peer->TakesCalls();
-  const TimePoint now = core_->clock()->Now();
+  const TimePoint now = core_->context().clock->Now();
   std::lock_guard lock(mutex_);
   Duration& usual = to.subroute->usual_time;
   TimePoint& silent_since = to.endpoint->silent_since;
@@ -256,7 +257,7 @@ std::optional<HedgeDelay::Choice> PeerSet::ChooseHedgeDelay(HandlerId handler, d
 bool PeerSet::TakeHedge(size_t tried) {
   std::lock_guard lock(mutex_);
   if (tried >= members_.size()) return false;
-  const bool taken = hedge_budget_.Take(hedgeable_, core_->clock()->Now());
+  const bool taken = hedge_budget_.Take(hedgeable_, core_->context().clock->Now());
   ++(taken ? stats_.hedges : stats_.hedges_prevented);
   return taken;
 }

@@ -93,20 +93,22 @@ class Link::Event {
   const bool outer_;
 };
 
-Link::Link(const LinkConfig& config, const LinkServices& services, IoLoop& loop, Caller caller,
+Link::Link(const LinkConfig& config, internal::ManagerContext& context, IoLoop& loop, Caller caller,
            std::unique_ptr<Transport> transport, std::shared_ptr<LinkOwner> owner,
            Activity activity)
     : config_(config),
-      services_(services),
+      context_(context),
+      inline_calls_(context.inline_calls.empty() ? nullptr
+                                                 : context.inline_calls[loop.index()].get()),
       loop_(loop),
       caller_(std::move(caller)),
-      has_interceptors_(services.interceptors != nullptr && !services.interceptors->empty()),
+      has_interceptors_(!context.server_interceptors.empty()),
       owner_(std::move(owner)),
       activity_(std::move(activity)),
-      session_(ConfigFor(config_.session, loop, caller_), *services_.handlers, *services_.pool,
-               counters_, *this, services_.clock->Now()),
+      session_(ConfigFor(config_.session, loop, caller_), context_.handlers, *context_.pool,
+               counters_, *this, context_.clock->Now()),
       held_(session_),
-      compressor_(services_.codec, config_.session.extensions, *services_.pool,
+      compressor_(config_.session.codec, config_.session.extensions, *context_.pool,
                   session_.payload_limit()),
       transport_(std::move(transport)),
       writes_directly_(config_.direct_writes && transport_->CanWriteDirectly()) {
@@ -117,8 +119,8 @@ Link::Link(const LinkConfig& config, const LinkServices& services, IoLoop& loop,
 Link::~Link() = default;
 
 void Link::Start(Buffer first, bool writing) {
-  timer_.emplace(loop_.io(), *services_.clock, [this] { OnSessionTimer(); });
-  stall_timer_.emplace(loop_.io(), *services_.clock, [this] { OnStallTimer(); });
+  timer_.emplace(loop_.io(), *context_.clock, [this] { OnSessionTimer(); });
+  stall_timer_.emplace(loop_.io(), *context_.clock, [this] { OnStallTimer(); });
   self_ = shared_from_this();
   transport_->SetMaxMessageBytes(config_.session.max_message_bytes);
   if (config_.session.extensions.unmasked != 0) transport_->StopMasking();
@@ -141,7 +143,7 @@ void Link::BeginEvent() {
   Hold();
   in_event_ = true;
   internal::WakeBatch::Begin();
-  now_ = services_.clock->Now();
+  now_ = context_.clock->Now();
   session_.SetTime(now_);
 }
 
@@ -150,8 +152,8 @@ void Link::EndEvent(bool last) {
   RunReady();
   in_event_ = false;
   if (!for_workers_.empty()) {
-    services_.inline_calls != nullptr ? services_.inline_calls->Submit(for_workers_, now_)
-                                      : services_.workers->Submit(for_workers_);
+    inline_calls_ != nullptr ? inline_calls_->Submit(for_workers_, now_)
+                             : context_.workers->Submit(for_workers_);
   }
   if (held_.HasJustFilled()) HoldScheduledCalls();
   // Other threads can work while this one writes. Otherwise they are woken last: a caller that
@@ -228,7 +230,7 @@ void Link::OnClosed(CloseCause cause, std::string_view detail) {
     // A handler may keep the link for long, but must not keep the memory of other calls.
     if (self->session_.writing()) self->FinishWrite();
     self->session_.ReleaseAttachments();
-    if (self->services_.trimmer != nullptr) self->services_.trimmer->Check();
+    self->context_.trimmer->Check();
     self->activity_.reset();
   });
 }
@@ -253,7 +255,7 @@ void Link::Settle() {
     owner_->OnLinkDrained(*this);
   }
   session_.ReleaseAttachments();
-  if (services_.trimmer != nullptr) services_.trimmer->Check();
+  context_.trimmer->Check();
   loop_.CountEvent();
 }
 
@@ -407,7 +409,7 @@ bool Link::Post(std::unique_ptr<LinkTask>& task) {
     case TaskQueue::Pushed::kFirst:
       // The link, and with it the manager, may have ended since: then Seal has run the task, and
       // the io_context may be stopped or gone.
-      services_.loops->PostTo(loop_.index(), [&](IoLoop* loop) {
+      context_.loops->PostTo(loop_.index(), [&](IoLoop* loop) {
         if (loop != nullptr) loop->Post([self] { self->RunTasks(); });
       });
       return true;
@@ -426,13 +428,13 @@ void Link::RunTasks() {
 
 std::unique_ptr<WorkerTask> Link::Withdraw(WorkerTask& task) {
   if (std::unique_ptr<WorkerTask> held = held_.Withdraw(task)) return held;
-  return task.demand().entry->is_scheduled() ? services_.workers->Withdraw(task) : nullptr;
+  return task.demand().entry->is_scheduled() ? context_.workers->Withdraw(task) : nullptr;
 }
 
 absl::Status Link::CountShed(Shed why, const HandlerEntry& entry) {
   Hold();
   if (CallLedger* const calls = loop_.calls(); calls != nullptr) calls->Served(entry).AddShed(why);
-  return services_.workers->ErrorFor(why, entry);
+  return context_.workers->ErrorFor(why, entry);
 }
 
 // --- The end ---
@@ -451,9 +453,9 @@ void Link::Down(const absl::Status& status, std::string_view cause) {
   owner_->OnLinkDown(*this, status, cause);
   session_.SetTime(Now());
   session_.Shutdown(status);
-  services_.workers->Submit(for_workers_);  // the event may have no other end
+  context_.workers->Submit(for_workers_);  // the event may have no other end
   internal::WakeBatch::End();
-  services_.workers->Forget(caller_.connection);
+  context_.workers->Forget(caller_.connection);
   const auto run = [this](std::unique_ptr<LinkTask> task) { task->Run(*this); };
   tasks_.Drain(run);
   // Before the queue is sealed: from then on other threads destroy the calls that they end.
@@ -529,8 +531,8 @@ AttachmentMemory Link::MemoryFor(PendingCall* call, size_t size) {
   if (call != nullptr) {
     memory.bytes = static_cast<internal::ReplyOperation*>(call)->attachment_memory();
   }
-  if (IsNil(memory.bytes) && services_.attachment_memory != nullptr) {
-    internal::RunCallback(nullptr, [&] { memory = (*services_.attachment_memory)(size); });
+  if (IsNil(memory.bytes) && context_.options.attachment_memory != nullptr) {
+    internal::RunCallback(nullptr, [&] { memory = context_.options.attachment_memory(size); });
   }
   return memory;
 }
@@ -550,7 +552,7 @@ SessionHost::Admit Link::ServeIntercepted(const HandlerEntry& entry, InboundRequ
   InterceptedCall call(caller_,
                        internal::RouteOf(CallRoute::Kind::kRequest, entry.id, entry.subroute),
                        request.meta);
-  const absl::StatusOr<internal::OutcomeReport> report = services_.interceptors->Run(call);
+  const absl::StatusOr<internal::OutcomeReport> report = context_.server_interceptors.Run(call);
   if (!report.ok()) {
     session_.Deny(request, report.status());
     return Admit::kAnswered;
@@ -565,7 +567,7 @@ SessionHost::Admit Link::ServeTimed(const HandlerEntry& entry, const InboundRequ
                                     RunningRequest** running,
                                     const internal::OutcomeReport* report) {
   const bool here = !entry.is_scheduled();
-  QuickCall call(here ? request.counted : nullptr, *services_.clock);
+  QuickCall call(here ? request.counted : nullptr, *context_.clock);
   const Admit admitted = Serve(entry, request, running, report);
   admitted == Admit::kAnswered ? call.Answered() : call.NotAnswered();
   return admitted;
@@ -576,8 +578,8 @@ SessionHost::Admit Link::Serve(const HandlerEntry& entry, const InboundRequest& 
   const bool waits = held_.MustWait(entry, request.priority);
   const auto* function = std::get_if<SingleFunction>(&entry.function);
   if (function != nullptr && !entry.is_scheduled() && !waits) {
-    RequestContext context(caller_, entry.id, entry.subroute, request.deadline,
-                           services_.pool.get(), services_.interceptors.get());
+    RequestContext context(caller_, entry.id, entry.subroute, request.deadline, context_.pool.get(),
+                           &context_.server_interceptors);
     if (!request.meta.empty()) context.set_meta(request.meta);
     context.set_received(Now());
     context.set_priority(request.priority);
@@ -604,7 +606,7 @@ SessionHost::Admit Link::Serve(const HandlerEntry& entry, const InboundRequest& 
   if (payload.is_nil()) {
     const bool allowed = request.priority == Priority::kControl ||
                          session_.WithinShare(overdraft, request.payload.size());
-    if (!allowed || !services_.pool->TryCopy(request.payload, &payload, overdraft))
+    if (!allowed || !context_.pool->TryCopy(request.payload, &payload, overdraft))
       return Admit::kRefused;
   }
   auto call = std::make_unique<RunningCall>(*this, entry, request, std::move(payload));
@@ -640,7 +642,7 @@ StreamSink* Link::OnStream(const HandlerEntry& entry, const InboundStream& strea
 StreamSink* Link::ServeIntercepted(const HandlerEntry& entry, InboundStream stream) {
   InterceptedCall call(
       caller_, internal::RouteOf(CallRoute::Kind::kStream, entry.id, entry.subroute), stream.meta);
-  const absl::StatusOr<internal::OutcomeReport> report = services_.interceptors->Run(call);
+  const absl::StatusOr<internal::OutcomeReport> report = context_.server_interceptors.Run(call);
   if (!report.ok()) {
     session_.Reject(stream.mux, report.status(), Drop::kIntercepted);
     return nullptr;
@@ -673,7 +675,7 @@ void Link::HoldScheduledCalls() {
       [&](RunningRequest* running) {
         RunningCall& call = *static_cast<RunningCall*>(running);
         if (!held_.MustWait(*call.demand().entry, call.demand().priority)) return;
-        if (auto task = services_.workers->Withdraw(call)) calls.push_back(std::move(task));
+        if (auto task = context_.workers->Withdraw(call)) calls.push_back(std::move(task));
       },
       [](StreamSink*) {});
   std::stable_sort(calls.begin(), calls.end(), [](const auto& a, const auto& b) {

@@ -29,27 +29,22 @@
 #include "absl/functional/function_ref.h"
 #include "absl/status/status.h"
 #include "grid/base/clock.h"
-#include "grid/loop/alarms.h"
 #include "grid/loop/loop_timer.h"
 #include "grid/mux/session.h"
 #include "grid/runtime/io/activity.h"
 #include "grid/runtime/io/io_loop.h"
 #include "grid/runtime/link/call_cancellation.h"
 #include "grid/runtime/link/held_calls.h"
-#include "grid/runtime/link/orphans.h"
+#include "grid/runtime/link/manager_context.h"
 #include "grid/runtime/link/payload_compressor.h"
 #include "grid/runtime/link/task_queue.h"
-#include "grid/runtime/scheduler/worker_pool.h"
 #include "grid/transport/transport.h"
 #include "handlers/completion.h"
-#include "handlers/internal/interceptor_chain.h"
 #include "handlers/requester.h"
 
 namespace grid {
 
-class InlineCalls;
 class Link;
-class PoolTrimmer;
 class StreamEnd;
 
 // Called on the loop's thread. Outlives the link.
@@ -72,28 +67,12 @@ struct LinkConfig {
   bool direct_writes = false;  // other threads may write, if the transport allows it
 };
 
-// What all links of a manager share; outlives them.
-struct LinkServices {
-  std::shared_ptr<Clock> clock;
-  const HandlerTable* handlers = nullptr;
-  std::shared_ptr<BufferPool> pool;
-  WorkerPool* workers = nullptr;
-  std::shared_ptr<ZstdCodec> codec;
-  std::shared_ptr<IoLoops> loops;
-  std::shared_ptr<Orphans> orphans;
-  std::shared_ptr<const internal::InterceptorChain> interceptors = nullptr;  // the server's
-  std::shared_ptr<internal::Alarms> alarms = nullptr;
-  const std::function<AttachmentMemory(size_t)>* attachment_memory = nullptr;  // null: none
-  InlineCalls* inline_calls = nullptr;  // of the link's loop; null: only workers run their handlers
-  std::shared_ptr<PoolTrimmer> trimmer = nullptr;
-};
-
 class Link final : public std::enable_shared_from_this<Link>,
                    private TransportHandler,
                    private SessionHost {
  public:
-  // `activity` is released when the link is gone.
-  Link(const LinkConfig& config, const LinkServices& services, IoLoop& loop, Caller caller,
+  // `owner` keeps `context` alive. `activity` is released when the link is gone.
+  Link(const LinkConfig& config, internal::ManagerContext& context, IoLoop& loop, Caller caller,
        std::unique_ptr<Transport> transport, std::shared_ptr<LinkOwner> owner, Activity activity);
   ~Link() override;
 
@@ -154,14 +133,14 @@ class Link final : public std::enable_shared_from_this<Link>,
   void Later(ReadyCompletion completion);
 
   IoLoop& loop() const { return loop_; }
-  LoopRef home() const { return {services_.loops, loop_.index()}; }
+  LoopRef home() const { return {context_.loops, loop_.index()}; }
   const Caller& caller() const { return caller_; }
   const Extensions& extensions() const { return config_.session.extensions; }
-  BufferPool& pool() const { return *services_.pool; }
-  const LinkServices& services() const { return services_; }
+  BufferPool& pool() const { return *context_.pool; }
+  internal::ManagerContext& context() const { return context_; }
   const Activity& activity() const { return activity_; }
   // Loop thread. During an event the time when it began: the clock is read once for many messages.
-  TimePoint Now() const { return in_event_ ? now_ : services_.clock->Now(); }
+  TimePoint Now() const { return in_event_ ? now_ : context_.clock->Now(); }
   bool down() const { return down_; }
   void CountBufferedLimit() {
     Hold();
@@ -236,7 +215,8 @@ class Link final : public std::enable_shared_from_this<Link>,
   void OnStallTimer();
 
   const LinkConfig config_;
-  const LinkServices services_;
+  internal::ManagerContext& context_;
+  InlineCalls* const inline_calls_;  // of this loop; null: only workers run their handlers
   IoLoop& loop_;
   const Caller caller_;
   const bool has_interceptors_;

@@ -36,7 +36,7 @@ bool Link::TryCallDirectly(const CallArgs& args, ReplyHandler& handler,
   std::unique_lock<LoopLock> lock = LockIfQuiet(counters_.outgoing_requests, 0, args.payload);
   if (!lock || (cancellation != nullptr && cancellation->cancelled())) return false;
   PendingCall* const call = handler.Release();
-  const absl::StatusOr<uint64_t> started = session_.StartCall(args, call, services_.clock->Now());
+  const absl::StatusOr<uint64_t> started = session_.StartCall(args, call, context_.clock->Now());
   if (!started.ok()) {
     lock.unlock();
     FailLater(home(), ReplyHandler::Of(call), started.status());
@@ -55,7 +55,7 @@ bool Link::TryAnswerDirectly(const InboundRequest& request, RunningRequest& runn
   if (!lock || payload.has_attachment() || running.mux->counted.watched != nullptr) return false;
   // Only the running call keeps a link alive that goes down.
   const std::shared_ptr<Link> self = shared_from_this();
-  session_.Answer(request, &running, payload.view(), services_.clock->Now(), compressed, metadata);
+  session_.Answer(request, &running, payload.view(), context_.clock->Now(), compressed, metadata);
   WriteDirectly(std::move(lock));
   return true;
 }

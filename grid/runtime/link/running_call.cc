@@ -42,7 +42,7 @@ RunningCall::RunningCall(Link& link, const HandlerEntry& entry, const InboundReq
       request_(request),
       payload_(std::move(payload)),
       context_(link_.caller(), entry.id, entry.subroute, request.deadline, &link_.pool(),
-               link_.services().interceptors.get()) {
+               &link_.context().server_interceptors) {
   context_.set_received(demand().received);
   context_.set_priority(request.priority);
 }
@@ -123,7 +123,8 @@ absl::StatusOr<Buffer> RunningCall::RunFunction() {
   if (request_.compressed.original_bytes != 0) {
     const Buffer frame = std::move(payload);
     payload = Buffer();
-    fault_ = link_.services().codec->Decompress(frame, request_.compressed, link_.pool(), &payload);
+    fault_ =
+        (*link_.context().codec)->Decompress(frame, request_.compressed, link_.pool(), &payload);
     if (fault_ != CompressionFault::kNone) return Buffer();
   }
   if (payload.has_attachment()) {
@@ -139,7 +140,7 @@ absl::StatusOr<Buffer> RunningCall::RunFunction() {
 void RunningCall::RunOnWorker(const Permit& permit) {
   // The worker may have read the clock just before the call arrived.
   context_.set_queue_time(std::max(permit.started - context_.received(), Duration(0)));
-  if (entry().run_on == RunOn::kIoThread) return permit_.Hold(*link_.services().workers, permit);
+  if (entry().run_on == RunOn::kIoThread) return permit_.Hold(*link_.context().workers, permit);
   End(RunFunction());
 }
 
@@ -252,7 +253,7 @@ void RunningCall::Drain() {
 void RunningCall::Orphan() {
   link_share_ = link_.shared_from_this();
   if (!reply_given_out_) {
-    orphan_ = link_.services().orphans->Add({&entry(), link_.home(), coroutine_});
+    orphan_ = link_.context().orphans->Add({&entry(), link_.home(), coroutine_});
   } else if (!reply_settled_.exchange(true)) {
     // No code of the handler runs; the program only keeps the reply, perhaps for ever. So a stop
     // does not wait for it. From here on Reply may destroy the call.

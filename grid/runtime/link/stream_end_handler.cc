@@ -22,7 +22,7 @@ class StreamEnd::HandlerTask final : public WorkerTask {
     {
       std::lock_guard lock(end_->mutex_);
       end_->scheduled_ = nullptr;
-      if (on_loop) end_->permit_.Hold(*end_->link_->services().workers, permit);
+      if (on_loop) end_->permit_.Hold(*end_->link_->context().workers, permit);
     }
     RequestContext& context = *end_->context_;
     context.set_queue_time(std::max(permit.started - demand().received, Duration(0)));
@@ -50,9 +50,8 @@ StreamSink* StreamEnd::Serve(std::shared_ptr<Link> link, const HandlerEntry& ent
   if (priority != Priority::kControl &&
       !link->session().WithinShare(Overdraft::kRefused, 0, stream.initial.size()))
     return nullptr;
-  auto end =
-      std::make_shared<StreamEnd>(link->services().pool, link->home(), link->services().alarms,
-                                  entry.compression, entry.read_pieces, report);
+  auto end = std::make_shared<StreamEnd>(link->context().pool, link->home(), link->context().alarms,
+                                         entry.compression, entry.read_pieces, report);
   // The watches of the directory must open also while the budget is used up.
   const Overdraft overdraft = priority == Priority::kControl
                                   ? link->session().OverdraftFor(Op::kConnectMux, 0)
@@ -64,7 +63,7 @@ StreamSink* StreamEnd::Serve(std::shared_ptr<Link> link, const HandlerEntry& ent
   end->entry_ = &entry;
   end->of_library_ = internal::reserved::Contains(entry.id);
   end->context_.emplace(link->caller(), entry.id, entry.subroute, stream.deadline, &link->pool(),
-                        link->services().interceptors.get());
+                        &link->context().server_interceptors);
   end->context_->set_meta(end->meta_.view());
   end->context_->set_received(link->Now());
   end->context_->set_priority(priority);
@@ -121,7 +120,7 @@ bool StreamEnd::WithdrawHandler(const absl::Status& why) {
   {
     // The lock keeps a worker from destroying the task meanwhile.
     std::lock_guard lock(mutex_);
-    if (scheduled_ != nullptr) task = link_->services().workers->Withdraw(*scheduled_);
+    if (scheduled_ != nullptr) task = link_->context().workers->Withdraw(*scheduled_);
   }
   if (task != nullptr) Reject(ShedFor(why));
   return task != nullptr;
@@ -156,7 +155,7 @@ void StreamEnd::Orphan() {
   const std::shared_ptr<StreamEnd> self = shared_from_this();
   if (!kept_) {
     std::lock_guard lock(mutex_);
-    orphan_ = link_->services().orphans->Add({entry_, home_, coroutine_});
+    orphan_ = link_->context().orphans->Add({entry_, home_, coroutine_});
     return;
   }
   // No code of the handler runs; the program only keeps the handle, perhaps for ever. The stream has

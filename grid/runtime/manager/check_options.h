@@ -36,6 +36,13 @@ inline absl::Status CheckListensWithTls(const TlsFiles& files, const std::string
       "remove TlsOptions::certificate_file");
 }
 
+inline TransportLimits TransportLimitsOf(const ManagerOptions& options) {
+  TransportLimits limits;
+  limits.max_message_bytes = options.limits.max_message_bytes;
+  limits.close_timeout = options.timeouts.close;
+  return limits;
+}
+
 }  // namespace grid::internal
 
 #endif  // GRID_GRID_RUNTIME_MANAGER_CHECK_OPTIONS_H_

@@ -31,20 +31,21 @@ class Dialer::Exchange final : public TransportHandler {
       : dialer_(dialer),
         serving_(std::move(serving)),
         transport_(std::move(transport)),
-        timer_(dialer.loop_.io(), *dialer.core_.clock(),
+        timer_(dialer.loop_.io(), *dialer.context_.clock,
                [this] { Finish(absl::DeadlineExceededError("no ConnectResponse in time")); }) {}
 
   void Start(const std::string& token) {
     ManagerCore& core = dialer_.core_;
-    ConnectRequest request{core.instance(), dialer_.OwnName(), ToWireTime(core.clock()->WallNow()),
-                           token, dialer_.Offered(*transport_)};
-    if (core.options().extensions.identity && request.extensions != Extensions()) {
+    ConnectRequest request{core.context().instance, dialer_.OwnName(),
+                           ToWireTime(core.context().clock->WallNow()), token,
+                           dialer_.Offered(*transport_)};
+    if (core.context().options.extensions.identity && request.extensions != Extensions()) {
       ours_ = dialer_.Introduce();
       request.node = EncodeIntroduction(ours_);
     }
     request_ = EncodeConnect(request);
     SetAwaitsResponse(true);
-    timer_.Set(core.clock()->Now() + dialer_.HandshakeTimeout());
+    timer_.Set(core.context().clock->Now() + dialer_.HandshakeTimeout());
     transport_->SetMaxMessageBytes(kMaxHandshakeBytes);
     transport_->Start(this);
     written_ = transport_->Write(request_.mutable_view());
@@ -94,7 +95,7 @@ class Dialer::Exchange final : public TransportHandler {
     if (label == kDuplicateConnection) {
       if (dialer_.peer_.ShareConnection(answer.id)) return Finish(absl::OkStatus());
       // The node still has a connection that we have lost.
-      dialer_.only_ = dialer_.core_.options().client;
+      dialer_.only_ = dialer_.context_.options.client;
     }
     const bool other_node =
         label == kWrongNode || label == kWrongCluster || label == kDuplicateConnection;
@@ -107,7 +108,7 @@ class Dialer::Exchange final : public TransportHandler {
     const std::string& host = dialer_.peer_.host();
     if (!theirs.has_value()) return absl::OkStatus();
     const std::string name = NormalName(theirs->name);
-    if (core.options().client || dialer_.peer_.guest() != nullptr) {
+    if (core.context().options.client || dialer_.peer_.guest() != nullptr) {
       ClusterRules* const rules = core.cluster_rules();
       return rules != nullptr ? rules->Admit(host, name, theirs->claim) : absl::OkStatus();
     }
@@ -181,11 +182,12 @@ class Dialer::Exchange final : public TransportHandler {
 
 Dialer::Dialer(ManagerCore& core, Peer& peer, IoLoop& loop, Purpose purpose)
     : core_(core),
+      context_(core.context()),
       peer_(peer),
       loop_(loop),
       purpose_(purpose),
-      timer_(loop.io(), *core.clock(), [this] { Attempt(); }),
-      not_before_(core.clock()->Now()),
+      timer_(loop.io(), *core.context().clock, [this] { Attempt(); }),
+      not_before_(core.context().clock->Now()),
       created_(not_before_),
       alive_(std::make_shared<Dialer*>(this)) {
   ++core_.mesh().dialers;
@@ -200,11 +202,11 @@ Dialer::~Dialer() {
 }
 
 const std::string& Dialer::OwnName() const {
-  return peer_.guest() != nullptr ? peer_.guest()->name : core_.written_local();
+  return peer_.guest() != nullptr ? peer_.guest()->name : context_.written_local;
 }
 
 Extensions Dialer::Offered(const Transport& transport) const {
-  Extensions offered = core_.extensions(ManagerCore::Side::kDialer, transport.encrypted());
+  Extensions offered = context_.extensions(ManagerContext::Side::kDialer, transport.encrypted());
   if (peer_.guest() != nullptr) offered.client = 1;
   if (purpose_ == Purpose::kRenew) offered.renew = kRenewal;
   return offered;
@@ -218,13 +220,13 @@ DialerIntroduction Dialer::Introduce() {
   const bool guest = peer_.guest() != nullptr;
   // The members of a cluster know each other by their own names. A guest finds out what is behind
   // an entry of the list, and a guest with an address dials one of a DNS seed's many nodes.
-  const bool listed = !guest && !core_.options().client && rules != nullptr &&
+  const bool listed = !guest && !context_.options.client && rules != nullptr &&
                       rules->UseOf(host) != ClusterRules::NameUse::kUnknown;
   const bool seed = guest && !peer_.address().empty();
   return {.dialed = seed ? "" : host,
           .exact = listed || reverse() || (!seed && core_.IsNodeName(host)),
-          .cluster = core_.options().cluster,
-          .number = core_.Random() | 1,
+          .cluster = context_.options.cluster,
+          .number = context_.Random() | 1,
           .reverse = reverse(),
           .lost = reverse() ? peer_.last_number() : 0,
           .only = std::exchange(only_, false)};
@@ -241,13 +243,13 @@ std::string Dialer::Address() const {
 }
 
 void Dialer::Begin(bool worked) {
-  const TimePoint now = core_.clock()->Now();
+  const TimePoint now = context_.clock->Now();
   if (worked) {
     in_vain_ = slow_ = 0;
     not_before_ = now;
   }
   if (reverse()) {
-    not_before_ = std::max(not_before_, now + Duration(core_.options().timeouts.redial_min) / 4);
+    not_before_ = std::max(not_before_, now + Duration(context_.options.timeouts.redial_min) / 4);
     expected_by_ = now + kWarnNotDialed;
   }
   Plan();
@@ -258,19 +260,19 @@ void Dialer::Restart() {
   ++attempt_;
   if (const auto dial = std::exchange(dialling_, nullptr)) dial->Cancel();
   in_vain_ = 0;
-  not_before_ = core_.clock()->Now();
+  not_before_ = context_.clock->Now();
   Plan();
 }
 
 void Dialer::Plan() {
   // The end of an attempt in flight plans the next one.
   if (dialling_ == nullptr && exchange_ == nullptr) {
-    timer_.Set(std::max(not_before_, core_.clock()->Now()));
+    timer_.Set(std::max(not_before_, context_.clock->Now()));
   }
 }
 
 Duration Dialer::HandshakeTimeout() const {
-  return std::max(core_.options().timeouts.dial, core_.options().timeouts.handshake);
+  return std::max(context_.options.timeouts.dial, context_.options.timeouts.handshake);
 }
 
 // While a mesh forms, the peer's own dial is likely to be on its way. A reverse dial would double the
@@ -281,9 +283,9 @@ bool Dialer::LeavesDialToPeer(TimePoint now) const {
     return false;
   // An election takes a member that it has not heard of for absent, even one that does not list us.
   const ClusterRules* const rules = core_.cluster_rules();
-  if (rules != nullptr && rules->IsVoter(core_.options().local)) return false;
-  return core_.HasHandshakes() ||
-         core_.mesh().last_connected.load() > now - core_.options().timeouts.redial_min;
+  if (rules != nullptr && rules->IsVoter(context_.options.local)) return false;
+  return core_.acceptor().HasHandshakes() ||
+         core_.mesh().last_connected.load() > now - context_.options.timeouts.redial_min;
 }
 
 void Dialer::SetUnreachable(bool unreachable) {
@@ -301,35 +303,35 @@ void Dialer::Attempt() {
   }
   if (reverse() && !peer_.MayDialInReverse()) {
     peer_.SetAwaitsNode(false);
-    const TimePoint now = core_.clock()->Now();
+    const TimePoint now = context_.clock->Now();
     if (now >= expected_by_) {
       peer_.OnNotDialed();
       expected_by_ = now + kWarnNotDialed;
     }
     // A cluster may come to know the name meanwhile.
     const bool asks_again = core_.cluster_rules() != nullptr;
-    return timer_.Set(asks_again ? now + core_.options().timeouts.redial_min : *expected_by_);
+    return timer_.Set(asks_again ? now + context_.options.timeouts.redial_min : *expected_by_);
   }
   if (purpose_ == Purpose::kConnect && peer_.ShareConnection(std::nullopt)) return;
-  const Timeouts& timeouts = core_.options().timeouts;
-  started_ = core_.clock()->Now();
+  const Timeouts& timeouts = context_.options.timeouts;
+  started_ = context_.clock->Now();
   if (purpose_ == Purpose::kConnect && in_vain_ == 0) peer_.SetAwaitsNode(true);
   if (LeavesDialToPeer(started_)) return timer_.Set(started_ + Duration(timeouts.redial_min) / 4);
   // Measured from the start of the attempt, so that a slow failure does not add to the pause.
   // Hosts that start together find each other soon.
   const int shorter = 8 >> std::min(in_vain_++, 3U);
   const int longer = 1 + std::min(core_.mesh().unreachable / kUnreachablePerPause, 7);
-  not_before_ =
-      started_ + core_.RandomBetween(timeouts.redial_min, timeouts.redial_max) * longer / shorter;
+  not_before_ = started_ +
+                context_.RandomBetween(timeouts.redial_min, timeouts.redial_max) * longer / shorter;
   if (purpose_ == Purpose::kConnect) peer_.OnAttempt();
-  absl::StatusOr<std::string> token = core_.credentials().MakeToken(OwnName(), peer_.host());
+  absl::StatusOr<std::string> token = context_.credentials.MakeToken(OwnName(), peer_.host());
   if (!token.ok()) return Failed(token.status());
   DialRequest request;
   request.address = Address();
   if (peer_.guest() != nullptr) request.service_name = peer_.guest()->service_name;
   request.io = &loop_.io();
   request.host = peer_.host();
-  request.route = core_.options().route;
+  request.route = context_.options.route;
   request.token = *std::move(token);
   request.timeout = timeouts.dial;
   request.handshake_timeout = HandshakeTimeout();
@@ -351,7 +353,7 @@ void Dialer::OnDialled(uint64_t attempt, DialResult result) {
   // The peer's dial has been quicker. The loss of that connection begins the next attempt.
   if (purpose_ == Purpose::kConnect && peer_.state() == ConnectionState::kConnected) return;
   // Another one: what was shown for the upgrade may be over by now.
-  const absl::StatusOr<std::string> token = core_.credentials().MakeToken(OwnName(), peer_.host());
+  const absl::StatusOr<std::string> token = context_.credentials.MakeToken(OwnName(), peer_.host());
   if (!token.ok()) return Failed(token.status());
   Activity serving = core_.serving();
   if (serving == nullptr) return;  // we have drained: the peer is shut down next
@@ -361,12 +363,12 @@ void Dialer::OnDialled(uint64_t attempt, DialResult result) {
 
 void Dialer::Failed(const absl::Status& why) {
   // The attempt has outlasted TCP's connect, so the server is busy, and each new one makes it busier.
-  const Timeouts& timeouts = core_.options().timeouts;
-  const TimePoint now = core_.clock()->Now();
+  const Timeouts& timeouts = context_.options.timeouts;
+  const TimePoint now = context_.clock->Now();
   slow_ = now - started_ > timeouts.dial * 3 / 2 ? std::min(slow_ + 1, 4U) : 0;
   if (slow_ > 0)
-    not_before_ = std::max(
-        not_before_, now + slow_ * core_.RandomBetween(timeouts.redial_min, timeouts.redial_max));
+    not_before_ = std::max(not_before_, now + slow_ * context_.RandomBetween(timeouts.redial_min,
+                                                                             timeouts.redial_max));
   purpose_ == Purpose::kConnect ? peer_.OnAttemptFailed(why) : peer_.OnRenewalEnded(why);
   Plan();
 }

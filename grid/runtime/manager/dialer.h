@@ -22,6 +22,7 @@
 
 namespace grid::internal {
 
+class ManagerContext;
 class ManagerCore;
 class Peer;
 
@@ -65,6 +66,7 @@ class Dialer {
   void Failed(const absl::Status& why);
 
   ManagerCore& core_;
+  ManagerContext& context_;
   Peer& peer_;
   IoLoop& loop_;
   const Purpose purpose_;

@@ -1,11 +1,9 @@
 #include "grid/runtime/manager/handshake.h"
 
 #include <algorithm>
-#include <random>
 
 #include "absl/strings/escaping.h"
 #include "absl/strings/str_cat.h"
-#include "absl/strings/str_format.h"
 #include "serialization/checksum.h"
 #include "serialization/message.h"
 
@@ -65,11 +63,6 @@ bool IsClientName(std::string_view name) {
   constexpr size_t kMost = 255;
   return !name.empty() && name.size() <= kMost &&
          std::all_of(name.begin(), name.end(), [](char c) { return c > ' ' && c <= '~'; });
-}
-
-std::string UniqueClientName() {
-  std::random_device device;
-  return absl::StrFormat("client-%08x%08x", device(), device());
 }
 
 WireTime ToWireTime(WallTime time) {

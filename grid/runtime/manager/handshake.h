@@ -36,10 +36,6 @@ bool UsesChecksums(std::string_view local, std::string_view remote);
 // Whether a client may have this name: 1 to 255 printable ASCII characters without spaces.
 bool IsClientName(std::string_view name);
 
-// A name for a client that has none: "client-" and 64 random bits. They don't come from a seed,
-// because two runs of one program must differ.
-std::string UniqueClientName();
-
 WireTime ToWireTime(WallTime time);
 
 // Largest first message that either side accepts: names and tokens are short, and the sender is not

@@ -14,13 +14,14 @@ namespace grid::internal {
 Incoming::Incoming(std::shared_ptr<ManagerCore> core, AcceptedTransport accepted, IoLoop& loop,
                    Activity activity)
     : core_(std::move(core)),
+      context_(core_->context()),
       loop_(loop),
       transport_(std::move(accepted.transport)),
       admission_(std::move(accepted.admission)),
       deadline_(accepted.handshake_deadline),
       activity_(std::move(activity)),
-      timer_(loop.io(), *core_->clock(), [this] {
-        core_->CountRefused("handshake-timeout");
+      timer_(loop.io(), *context_.clock, [this] {
+        core_->acceptor().CountRefused("handshake-timeout");
         transport_->Close(CloseCode::kPolicyViolation, "no Connect in time");
       }) {}
 
@@ -42,11 +43,12 @@ void Incoming::Cancel() {
 
 void Incoming::OnMessage(BytesView message) {
   if (answered_) return;
-  const ManagerOptions& options = core_->options();
+  const ManagerOptions& options = context_.options;
   const absl::StatusOr<ConnectRequest> request = DecodeConnect(message);
   if (!request.ok()) return Refuse("not-connect", request.status());
 
-  const Extensions ours = core_->extensions(ManagerCore::Side::kAcceptor, transport_->encrypted());
+  const Extensions ours =
+      context_.extensions(ManagerContext::Side::kAcceptor, transport_->encrypted());
   if (options.extensions.identity && ours != Extensions()) {
     theirs_ = DecodeIntroduction<DialerIntroduction>(request->node);
   }
@@ -70,7 +72,7 @@ void Incoming::OnMessage(BytesView message) {
     peer = core_->FindCaller(name);
   }
   const absl::Status clock =
-      CheckClock(request->time, core_->clock()->WallNow(), options.timeouts.clock_skew);
+      CheckClock(request->time, context_.clock->WallNow(), options.timeouts.clock_skew);
   if (!clock.ok()) return Refuse("clock-skew", clock);
   Proof proof;
   std::optional<CallerIdentity> identity =
@@ -91,7 +93,7 @@ void Incoming::OnMessage(BytesView message) {
               member ? peer->host() : ""};
   }
   if (member && !origin.reverse &&
-      !MayDial({peer->host(), request->host}, core_->spelled_local())) {
+      !MayDial({peer->host(), request->host}, {options.local, context_.written_local})) {
     return Refuse("wrong-side", absl::FailedPreconditionError(
                                     absl::StrCat(options.local, " dials ", Printable(request->host),
                                                  ", not the other way round")));
@@ -127,7 +129,7 @@ void Incoming::OnMessage(BytesView message) {
   const bool extended = request->extensions != Extensions();
   established.extensions = agreed;
   established.first =
-      EncodeConnectResponse({core_->instance(), true, "", extended ? ours : Extensions(),
+      EncodeConnectResponse({context_.instance, true, "", extended ? ours : Extensions(),
                              Introduce(std::move(introduction))});
   const std::shared_ptr<Incoming> keep = shared_from_this();
   peer->Establish(std::move(established));
@@ -135,7 +137,7 @@ void Incoming::OnMessage(BytesView message) {
 }
 
 bool Incoming::CheckDestination() {
-  const ManagerOptions& options = core_->options();
+  const ManagerOptions& options = context_.options;
   const std::string& dialed = theirs_->dialed;
   if (!theirs_->cluster.empty() && !options.cluster.empty() &&
       theirs_->cluster != options.cluster) {
@@ -152,7 +154,7 @@ bool Incoming::CheckDestination() {
 
 bool Incoming::CheckReplacement(const ConnectRequest& request, const Peer& peer,
                                 const Origin& origin) {
-  const std::string& local = core_->options().local;
+  const std::string& local = context_.options.local;
   const std::string earlier = peer.DialedAs(request.id);
   // A client shares its connection among our names. For a member, our own name replaces an alias.
   const bool yields = peer.is_client()
@@ -170,7 +172,7 @@ bool Incoming::CheckReplacement(const ConnectRequest& request, const Peer& peer,
 
 std::string Incoming::Introduce(AcceptorIntroduction introduction) const {
   if (!theirs_.has_value()) return "";
-  introduction.name = core_->written_local();
+  introduction.name = context_.written_local;
   return EncodeIntroduction(introduction);
 }
 
@@ -178,13 +180,13 @@ std::optional<CallerIdentity> Incoming::Authenticate(const ConnectRequest& reque
                                                      const Peer* member, Proof* proof) {
   const bool client = member == nullptr;
   absl::StatusOr<CallerIdentity> identity =
-      core_->credentials().CheckToken(request.token, request.host, client, proof);
+      context_.credentials.CheckToken(request.token, request.host, client, proof);
   if (!identity.ok()) {
     Refuse("bad-token", absl::PermissionDeniedError("invalid token"),
            std::string(identity.status().message()));
     return std::nullopt;
   }
-  identity = core_->credentials().CheckCertificate(*std::move(identity), *transport_,
+  identity = context_.credentials.CheckCertificate(*std::move(identity), *transport_,
                                                    client ? "" : member->host(), proof);
   if (!identity.ok()) {
     Refuse("bad-certificate", identity.status());
@@ -203,7 +205,7 @@ void Incoming::Renew(Peer* peer, const ConnectRequest& request, const CallerIden
   }
   answered_ = true;
   timer_.Clear();
-  response_ = EncodeConnectResponse({core_->instance(), true, "", {}});
+  response_ = EncodeConnectResponse({context_.instance, true, "", {}});
   transport_->Write(response_.mutable_view());
   transport_->Close(CloseCode::kNormal, "renewed");
 }
@@ -211,16 +213,17 @@ void Incoming::Renew(Peer* peer, const ConnectRequest& request, const CallerIden
 void Incoming::Refuse(std::string_view label, const absl::Status& why, const std::string& cause) {
   answered_ = true;
   timer_.Clear();  // closing has a bound of its own
-  core_->CountRefused(label);
+  core_->acceptor().CountRefused(label);
   const std::string reason(why.message());
   // Those two are a part of connecting, and no fault.
   if (label != kCrossedDial && label != kDuplicateConnection) {
-    core_->LogRefusal(absl::StrCat("refused a connection from ", transport_->remote_address(), ": ",
-                                   reason, cause.empty() ? "" : ": ", cause),
-                      reason, cause);
+    core_->acceptor().LogRefusal(
+        absl::StrCat("refused a connection from ", transport_->remote_address(), ": ", reason,
+                     cause.empty() ? "" : ": ", cause),
+        reason, cause);
   }
   response_ = EncodeConnectResponse(
-      {core_->instance(), false, reason, {}, Introduce({.refusal = std::string(label)})});
+      {context_.instance, false, reason, {}, Introduce({.refusal = std::string(label)})});
   transport_->Write(response_.mutable_view());
   // A refused dialer may leave its socket open: the refuser closes.
   transport_->Close(CloseCode::kPolicyViolation, "refused");
@@ -234,7 +237,7 @@ void Incoming::Done() {
     self->timer_.Clear();
     self->transport_.reset();
     self->admission_ = Admission();
-    self->core_->Forget(self.get());
+    self->core_->acceptor().Forget(self.get());
     self->activity_.reset();
   });
 }

@@ -22,6 +22,7 @@
 
 namespace grid::internal {
 
+class ManagerContext;
 class ManagerCore;
 class Peer;
 struct Origin;
@@ -59,6 +60,7 @@ class Incoming final : public TransportHandler, public std::enable_shared_from_t
   void Done();
 
   const std::shared_ptr<ManagerCore> core_;
+  ManagerContext& context_;
   IoLoop& loop_;
   std::unique_ptr<Transport> transport_;
   Admission admission_;

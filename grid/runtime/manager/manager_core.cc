@@ -2,133 +2,31 @@
 
 #include <algorithm>
 #include <chrono>
-#include <cstring>
-#include <iterator>
 #include <mutex>
 #include <utility>
 
-#include "absl/strings/ascii.h"
 #include "absl/strings/str_cat.h"
 #include "grid/base/descriptors.h"
 #include "grid/base/host_url.h"
-#include "grid/runtime/access/access_rules.h"
-#include "grid/runtime/access/audit_log.h"
-#include "grid/runtime/io/pool_trimmer.h"
 #include "grid/runtime/link/stats_sum.h"
 #include "grid/runtime/manager/check_options.h"
 #include "grid/runtime/manager/introduction.h"
 #include "grid/runtime/manager/peer.h"
-#include "grid/runtime/scheduler/inline_calls.h"
 #include "grid/transport/beast_network.h"
 #include "handlers/delivery.h"
-#include "handlers/internal/resources.h"
 
 namespace grid::internal {
 namespace {
 
-// Larger ones gain little, and hold up the other connections of the thread that reads them.
-constexpr size_t kLargestGrownFragment = 512 << 10;
-constexpr size_t kFragmentHeadroom = 18 << 10;
-static_assert(kFragmentHeadroom >= 1024 + kMaxLargeFieldBytes);
-
 // Connections beyond max_clients, so that an operator can find and close those of a caller.
 constexpr size_t kPlacesForOperators = 16;
-
-bool HasCertificateFiles(const ManagerOptions& options) {
-  return options.network == nullptr &&
-         (!options.tls.certificate_file.empty() || !options.tls.ca_file.empty());
-}
-
-ManagerOptions WithDefaults(ManagerOptions options, const std::string& written_name) {
-  if (options.client) {
-    options.local = written_name;
-  } else {
-    // Start refuses what is no name.
-    if (auto name = HostName(options.local); name.ok()) options.local = *std::move(name);
-  }
-  if (options.clock == nullptr) options.clock = RealClock();
-  SetUpLogs(&options);
-  return options;
-}
-
-// The name that peers are sent. They don't accept a member's name without a scheme.
-std::string WrittenName(const ManagerOptions& options) {
-  const std::string& name = options.local;
-  if (options.client) return name.empty() ? UniqueClientName() : name;
-  if (UnixPathOf(name).has_value()) return NormalName(name);
-  return name.find("://") == std::string::npos ? absl::StrCat("http://", name) : name;
-}
 
 // Clients leave this many file descriptors, beside those for members.
 constexpr size_t kSpareDescriptors = 64;
 
-std::shared_ptr<IoLoops> MakeLoops(const ManagerOptions& options) {
-  const std::vector<asio::io_context*>& hosts = options.io_contexts;
-  // Start refuses null.
-  const bool usable = std::find(hosts.begin(), hosts.end(), nullptr) == hosts.end();
-  if (!hosts.empty() && usable) return std::make_shared<IoLoops>(hosts);
-  const int threads = options.io_threads == ManagerOptions::kOnePerCore
-                          ? static_cast<int>(Resources().Cores())
-                          : options.io_threads;
-  return std::make_shared<IoLoops>(std::clamp(threads, 1, 256), options.poll_budget);
-}
-
-std::shared_ptr<WorkerPool> MakeWorkers(const ManagerOptions& options) {
-  return std::make_shared<WorkerPool>(WorkerPoolOptions{
-      .scheduler = {.threads = static_cast<size_t>(std::clamp(options.worker_threads, 1, 4096)),
-                    .max_threads = options.limits.max_worker_threads,
-                    .max_queue = options.limits.max_worker_queue,
-                    .automatic = options.limits.automatic},
-      .executor = options.worker_executor,
-      .clock = options.clock,
-      .log = options.log});
-}
-
-std::mt19937_64 MakeRandom(uint64_t seed) {
-  if (seed != 0) return std::mt19937_64(seed);
-  std::random_device device;
-  std::seed_seq words{device(), device(), device(), device()};
-  return std::mt19937_64(words);
-}
-
 }  // namespace
 
-ManagerCore::ManagerCore(ManagerOptions options)
-    : written_local_(WrittenName(options)),
-      options_(WithDefaults(std::move(options), written_local_)),
-      credentials_(options_),
-      watches_credentials_(!credentials_.files().empty() || HasCertificateFiles(options_)),
-      has_rules_(
-          std::any_of(options_.server_interceptors.begin(), options_.server_interceptors.end(),
-                      [](const Interceptor& one) { return one.target<Authorizer>() != nullptr; })),
-      server_interceptors_(std::make_shared<const InterceptorChain>(
-          options_.server_interceptors, MakeAuditLog(options_.audit_log, options_.clock))),
-      client_interceptors_(options_.client_interceptors, {}),
-      pool_(BufferPool::Create({.budget_bytes = options_.limits.max_buffered_bytes})),
-      codec_(ZstdCodec::Create(options_.dictionaries)),
-      loops_(MakeLoops(options_)),
-      alarms_(std::make_shared<Alarms>(loops_->at(0).io(), options_.clock)),
-      trimmer_(std::make_shared<PoolTrimmer>(pool_, alarms_)),
-      calls_(options_.count_calls ? std::make_unique<HandlerCalls>(loops_) : nullptr),
-      workers_(MakeWorkers(options_)),
-      random_(MakeRandom(options_.seed)) {
-  for (size_t i = 0; i < instance_.size(); i += sizeof(uint64_t)) {
-    const uint64_t word = random_();
-    std::memcpy(instance_.data() + i, &word, sizeof(word));
-  }
-  instance_[6] = static_cast<uint8_t>((instance_[6] & 0x0f) | 0x40);  // a random UUID, RFC 4122
-  instance_[8] = static_cast<uint8_t>((instance_[8] & 0x3f) | 0x80);
-  if (codec_.ok()) handlers_->set_dictionaries((*codec_)->dictionaries());
-  // A program that allows one worker may rely on that thread's state.
-  const bool one_worker = options_.worker_threads == 1 && options_.limits.max_worker_threads == 1;
-  if (options_.inline_short_handlers && !one_worker && options_.io_contexts.empty() &&
-      !options_.worker_executor) {
-    const size_t cores = Resources().Cores();
-    for (size_t i = 0; i < loops_->size(); ++i) {
-      inline_calls_.push_back(std::make_unique<InlineCalls>(loops_->runner(i), *workers_, cores));
-    }
-  }
-}
+ManagerCore::ManagerCore(ManagerOptions options) : context_(std::move(options)) {}
 
 ManagerCore::~ManagerCore() = default;
 
@@ -144,7 +42,7 @@ absl::Status ManagerCore::Start() {
 absl::StatusOr<uint16_t> ManagerCore::StartListening(const std::string& address) {
   const absl::StatusOr<PeerList> peers = Open();
   if (!peers.ok()) return peers.status();
-  absl::StatusOr<uint16_t> port = Listen(address);
+  absl::StatusOr<uint16_t> port = acceptor_.Listen(address);
   if (!port.ok()) {
     StopAsync([] {});
     return port;
@@ -155,21 +53,21 @@ absl::StatusOr<uint16_t> ManagerCore::StartListening(const std::string& address)
 
 absl::StatusOr<std::shared_ptr<Network>> ManagerCore::MakeNetwork() const {
   if (Inherited()) return InheritedError();
-  if (absl::Status checked = CheckOptions(options_); !checked.ok()) return checked;
-  if (!codec_.ok()) {
-    return absl::InvalidArgumentError(
-        absl::StrCat("ManagerOptions::dictionaries: ", std::string(codec_.status().message())));
+  if (absl::Status checked = CheckOptions(context_.options); !checked.ok()) return checked;
+  if (!context_.codec.ok()) {
+    return absl::InvalidArgumentError(absl::StrCat("ManagerOptions::dictionaries: ",
+                                                   std::string(context_.codec.status().message())));
   }
-  if (options_.network != nullptr) return options_.network;
-  TlsOptions tls = TlsOptionsOf(options_.tls);
+  if (context_.options.network != nullptr) return context_.options.network;
+  TlsOptions tls = TlsOptionsOf(context_.options.tls);
   // Behind a proxy, callers see another certificate.
-  if (const auto url = ParseHostUrl(options_.local); url.ok() && !options_.client &&
-                                                     OwnScheme() == "https" &&
-                                                     !options_.tls.allow_any_member_certificate) {
+  if (const auto url = ParseHostUrl(context_.options.local);
+      url.ok() && !context_.options.client && OwnScheme() == "https" &&
+      !context_.options.tls.allow_any_member_certificate) {
     tls.own_host = url->host;
   }
-  return MakeBeastNetwork(std::move(tls), NetworkLimits(), options_.sockets, options_.clock,
-                          options_.log);
+  return MakeBeastNetwork(std::move(tls), TransportLimitsOf(context_.options),
+                          context_.options.sockets, context_.clock, context_.options.log);
 }
 
 absl::Status ManagerCore::Check() {
@@ -177,8 +75,8 @@ absl::Status ManagerCore::Check() {
   if (!network.ok()) return network.status();
   WatchSettings(*network);
   LogCertificateExpiry(**network);
-  if (options_.client || options_.network != nullptr) return absl::OkStatus();
-  return CheckListensWithTls(options_.tls, options_.local);
+  if (context_.options.client || context_.options.network != nullptr) return absl::OkStatus();
+  return CheckListensWithTls(context_.options.tls, context_.options.local);
 }
 
 // Everything but the peers, which are to be started next.
@@ -194,41 +92,35 @@ absl::StatusOr<ManagerCore::PeerList> ManagerCore::Open() {
                                     : "the manager has been stopped and can't start again");
     }
     // With the lock held: a peer added, or a stop asked for, from now on finds the threads running.
-    workers_->Start();
-    loops_->Start(options_.log);
+    context_.workers->Start();
+    context_.loops->Start(context_.options.log);
     phase_ = Phase::kRunning;
     network_ = *network;
     activity_ = MakeActivity([self = shared_from_this()] { self->OnIdle(); });
     shares_ = activity_;
     serving_ = MakeActivity([self = shared_from_this()] { self->OnPeersDrained(); });
     serving_shares_ = serving_;
-    if (find_plain_ != nullptr) WarnUnlessListening();
+    acceptor_.Open(activity_);
     peers = AllPeers();
   }
   WatchSettings(*network);
   const bool watches = !settings_.empty() || (*network)->CertificateExpiry().has_value();
   // PostTo holds the loops' lock, under which activity() must not take ours.
   if (const Activity running = activity(); running != nullptr && watches) {
-    loops_->PostTo(0, [&](IoLoop* loop) {
+    context_.loops->PostTo(0, [&](IoLoop* loop) {
       if (loop == nullptr) return;
       loop->Post([self = shared_from_this(), running] { self->LookAtSettings(); });
     });
   }
-  if (options_.authenticator == nullptr && options_.token.empty() &&
-      !options_.tls.require_client_certificate) {
-    Log(LogLevel::kInfo,
-        options_.extensions.client && !options_.client
+  if (context_.options.authenticator == nullptr && context_.options.token.empty() &&
+      !context_.options.tls.require_client_certificate) {
+    context_.Log(
+        LogLevel::kInfo,
+        context_.options.extensions.client && !context_.options.client
             ? "no auth token is set: any host that reaches the port can connect as a peer or client"
             : "no auth token is set: any host that uses a peer's name can connect");
   }
   return peers;
-}
-
-TransportLimits ManagerCore::NetworkLimits() const {
-  TransportLimits limits;
-  limits.max_message_bytes = options_.limits.max_message_bytes;
-  limits.close_timeout = options_.timeouts.close;
-  return limits;
 }
 
 ManagerCore::PeerList ManagerCore::AllPeers() const {
@@ -238,12 +130,14 @@ ManagerCore::PeerList ManagerCore::AllPeers() const {
   return peers;
 }
 
-bool ManagerCore::OnOwnThread() const { return loops_->OnTheirThread() || workers_->RunningHere(); }
+bool ManagerCore::OnOwnThread() const {
+  return context_.loops->OnTheirThread() || context_.workers->RunningHere();
+}
 
 // --- Peers ---
 
 absl::StatusOr<std::string> ManagerCore::NameOf(const std::string& host) const {
-  if (host == options_.local) return host;  // a client's name is no URL
+  if (host == context_.options.local) return host;  // a client's name is no URL
   absl::StatusOr<std::string> name = HostName(host, OwnScheme());
   if (name.ok()) return name;
   return absl::InvalidArgumentError(absl::StrCat("peer ", host, ": ", name.status().message()));
@@ -254,7 +148,7 @@ absl::Status ManagerCore::AddPeer(const std::string& host, const std::string& ad
   const absl::StatusOr<std::string> name = NameOf(host);
   if (!name.ok()) return name.status();
   if (absl::Status checked = CheckDialAddress(address); !checked.ok()) return checked;
-  if (*name == options_.local) {
+  if (*name == context_.options.local) {
     return absl::InvalidArgumentError(absl::StrCat("peer ", host, " is this manager itself"));
   }
   std::shared_ptr<Peer> peer, client;
@@ -269,7 +163,7 @@ absl::Status ManagerCore::AddPeer(const std::string& host, const std::string& ad
     }
     if (place != nullptr) --clients_;
     client = std::move(place);
-    peer = std::make_shared<Peer>(shared_from_this(), *name, loops_->Next().index(),
+    peer = std::make_shared<Peer>(shared_from_this(), *name, context_.loops->Next().index(),
                                   Peer::Kind::kMember, host);
     peer->set_address(address);
     place = peer;
@@ -281,9 +175,9 @@ absl::Status ManagerCore::AddPeer(const std::string& host, const std::string& ad
 }
 
 std::shared_ptr<Peer> ManagerCore::AddClient(const std::string& host, CallerRole role) {
-  return AddClient(
-      std::make_shared<Peer>(shared_from_this(), host, loops_->Next().index(), Peer::Kind::kClient),
-      role);
+  return AddClient(std::make_shared<Peer>(shared_from_this(), host, context_.loops->Next().index(),
+                                          Peer::Kind::kClient),
+                   role);
 }
 
 std::shared_ptr<Peer> ManagerCore::AddClient(std::shared_ptr<Peer> client, CallerRole role) {
@@ -296,13 +190,14 @@ std::shared_ptr<Peer> ManagerCore::AddClient(std::shared_ptr<Peer> client, Calle
     const bool is_free = at == peers_.end();
     const size_t beyond = role == CallerRole::kOperator ? kPlacesForOperators : 0;
     if (is_free && places > 0 && clients_ >= beyond &&
-        clients_ - beyond >= options_.limits.max_clients) {
+        clients_ - beyond >= context_.options.limits.max_clients) {
       return nullptr;
     }
     // Each member may need two for a moment, and operators get half of the rest.
     const size_t reserve =
         2 * (peers_.size() - clients_) + kSpareDescriptors / (beyond > 0 ? 2 : 1);
-    if (is_free && places > 0 && options_.network == nullptr && AreDescriptorsShort(reserve))
+    if (is_free && places > 0 && context_.options.network == nullptr &&
+        AreDescriptorsShort(reserve))
       return nullptr;
     if (phase_ != Phase::kRunning || (!is_free && !at->second->is_client())) {
       // We stop, or it has just been made a member: its connection is dropped.
@@ -320,13 +215,13 @@ std::shared_ptr<Peer> ManagerCore::AddClient(std::shared_ptr<Peer> client, Calle
 
 absl::Status ManagerCore::TooManyClientsError() const {
   std::lock_guard lock(mutex_);
-  if (clients_ < options_.limits.max_clients) {
+  if (clients_ < context_.options.limits.max_clients) {
     return absl::ResourceExhaustedError(
         absl::StrCat("too many clients: the limit on open files is ", DescriptorLimit(),
                      ", and the rest is kept for members"));
   }
-  return absl::ResourceExhaustedError(
-      absl::StrCat("too many clients: the limit max_clients is ", options_.limits.max_clients));
+  return absl::ResourceExhaustedError(absl::StrCat("too many clients: the limit max_clients is ",
+                                                   context_.options.limits.max_clients));
 }
 
 void ManagerCore::OnClientGone(Peer& client) {
@@ -364,8 +259,8 @@ std::shared_ptr<Peer> ManagerCore::AddGuest(const std::string& host, std::string
     std::lock_guard lock(mutex_);
     if (phase_ != Phase::kRunning) return nullptr;
     guest = std::make_shared<Peer>(
-        shared_from_this(), host, loops_->Next().index(),
-        Peer::Guest{absl::StrCat(GuestPrefixOf(options_.local), ++guests_made_),
+        shared_from_this(), host, context_.loops->Next().index(),
+        Peer::Guest{absl::StrCat(GuestPrefixOf(context_.options.local), ++guests_made_),
                     std::move(service_name)});
     guest->set_address(std::move(address));
     guests_.push_back(guest);
@@ -447,7 +342,8 @@ std::shared_ptr<Peer> ManagerCore::FindOrMissing(const std::string& host) {
     // A call on the link of a relayed client would come back as a call of that client.
     if (it != peers_.end() && !it->second->is_relayed()) return it->second;
   }
-  if (const absl::StatusOr<std::string> name = NameOf(host); name.ok() && *name == options_.local) {
+  if (const absl::StatusOr<std::string> name = NameOf(host);
+      name.ok() && *name == context_.options.local) {
     return Self();
   }
   auto missing = std::make_shared<Peer>(shared_from_this(), host, 0);
@@ -459,8 +355,8 @@ std::shared_ptr<Peer> ManagerCore::FindOrMissing(const std::string& host) {
 std::shared_ptr<Peer> ManagerCore::Self() {
   std::unique_lock lock(mutex_);
   if (self_ != nullptr) return self_;
-  auto self = std::make_shared<Peer>(shared_from_this(), options_.local, loops_->Next().index(),
-                                     Peer::Kind::kSelf);
+  auto self = std::make_shared<Peer>(shared_from_this(), context_.options.local,
+                                     context_.loops->Next().index(), Peer::Kind::kSelf);
   const Phase phase = phase_;
   const bool stopped = phase == Phase::kStopping || phase == Phase::kStopped;
   if (!stopped) self_ = self;
@@ -472,86 +368,11 @@ std::shared_ptr<Peer> ManagerCore::Self() {
   return self;
 }
 
-// --- Services ---
-
-Extensions ManagerCore::extensions(Side side, bool encrypted) const {
-  const ExtensionOptions& offered = options_.extensions;
-  // A batch of small fragments must fit into a message, and so must a large one with the
-  // largest header.
-  const size_t message = options_.limits.max_message_bytes;
-  const size_t fragment =
-      message < 2 * OutputQueue::kBatchBytes
-          ? 0
-          : std::min<size_t>(offered.fragment_bytes, message - kFragmentHeadroom);
-  const size_t tail = std::clamp(std::min(8 * fragment, kLargestGrownFragment), fragment,
-                                 std::max(fragment, message - kFragmentHeadroom));
-  // The dialer says that it is one, the acceptor that it takes them.
-  const bool client = side == Side::kDialer ? options_.client : offered.client;
-  const bool zstd = offered.zstd_level != 0 && codec_.ok();
-  return {.credits = offered.credits,
-          .fragments = static_cast<uint32_t>(fragment),
-          .zstd = zstd ? offered.zstd_level : 0,
-          .meta = offered.meta ? kMetaLarge : 0,
-          .status = offered.status ? kStatusWithDetails : 0,
-          .handlers16 = offered.handlers16,
-          .goaway = offered.goaway,
-          .client = client,
-          .dictionaries = zstd ? (*codec_)->dictionaries() : DictionaryIds(),
-          .bulk = offered.bulk ? static_cast<uint32_t>(tail) : 0,
-          .batches = fragment != 0 && offered.batches,
-          .unmasked = fragment != 0 && offered.unmasked,
-          .tls = fragment != 0 && offered.tls && encrypted,
-          .renew = offered.goaway && watches_credentials_,
-          .unchecked = tail != 0 && offered.bulk && offered.unchecked,
-          .reassemblies = fragment != 0 ? options_.limits.max_reassemblies : 0};
-}
-
-LinkServices ManagerCore::services(const IoLoop& loop) {
-  return {options_.clock,
-          handlers_.get(),
-          pool_,
-          workers_.get(),
-          codec_.ok() ? *codec_ : nullptr,
-          loops_,
-          orphans_,
-          server_interceptors_,
-          alarms_,
-          options_.attachment_memory ? &options_.attachment_memory : nullptr,
-          inline_calls_.empty() ? nullptr : inline_calls_[loop.index()].get(),
-          trimmer_};
-}
+// --- State ---
 
 Activity ManagerCore::activity() const {
   std::lock_guard lock(mutex_);
   return shares_.lock();
-}
-
-uint64_t ManagerCore::Random() {
-  std::lock_guard lock(mutex_);
-  return random_();
-}
-
-double ManagerCore::RandomFraction() {
-  std::lock_guard lock(mutex_);
-  return std::uniform_real_distribution<double>()(random_);
-}
-
-std::chrono::nanoseconds ManagerCore::RandomBetween(std::chrono::nanoseconds least,
-                                                    std::chrono::nanoseconds most) {
-  std::lock_guard lock(mutex_);
-  return std::chrono::nanoseconds(
-      std::uniform_int_distribution<int64_t>(least.count(), most.count())(random_));
-}
-
-void ManagerCore::CountRefused(std::string_view reason) {
-  std::lock_guard lock(mutex_);
-  ++refused_[std::string(reason)];
-}
-
-bool ManagerCore::HasHandshakes() const {
-  std::lock_guard lock(mutex_);
-  return std::any_of(gates_.begin(), gates_.end(),
-                     [](const auto& gate) { return gate->pending() > 0; });
 }
 
 bool ManagerCore::IsRunning() const {
@@ -570,28 +391,24 @@ ManagerStats ManagerCore::Stats() const {
     stats.total = stats.former_clients = clients_gone_;
     stats.clients = clients_;
     stats.draining = program_calls_ == nullptr ? 1 : 0;
-    stats.accepted = accepted_;
-    stats.refused = refused_;
-    for (const auto& gate : gates_) {
-      stats.handshakes_pending += static_cast<uint64_t>(std::max(0, gate->pending()));
-    }
   }
-  stats.total.host = options_.local;
+  acceptor_.AddTo(&stats);
+  stats.total.host = context_.options.local;
   for (const auto& peer : peers) {
     if (peer->guest() != nullptr || peer->is_self()) continue;
     ConnectionStats one = peer->Stats();
     AddStats(one, &stats.total);
     stats.peers.emplace(peer->host(), std::move(one));
   }
-  if (calls_ != nullptr) calls_->AddTo(*workers_, &stats);
-  stats.callback_exceptions = loops_->exceptions();
-  stats.worker_queue = workers_->waiting();
-  stats.worker_threads = workers_->threads();
-  stats.workers_exhausted = workers_->exhausted();
-  stats.inline_calls = workers_->inline_calls();
-  stats.io_threads = loops_->ThreadStats();
-  stats.io_thread_takeovers = loops_->takeovers();
-  const BufferPoolStats pool = pool_->Stats();
+  if (context_.calls != nullptr) context_.calls->AddTo(*context_.workers, &stats);
+  stats.callback_exceptions = context_.loops->exceptions();
+  stats.worker_queue = context_.workers->waiting();
+  stats.worker_threads = context_.workers->threads();
+  stats.workers_exhausted = context_.workers->exhausted();
+  stats.inline_calls = context_.workers->inline_calls();
+  stats.io_threads = context_.loops->ThreadStats();
+  stats.io_thread_takeovers = context_.loops->takeovers();
+  const BufferPoolStats pool = context_.pool->Stats();
   stats.buffer_bytes_in_use = pool.bytes_in_use;
   stats.buffer_bytes_retained = pool.bytes_retained;
   stats.buffers_taken = pool.taken;
@@ -603,20 +420,8 @@ ManagerStats ManagerCore::Stats() const {
 
 // --- Connections ---
 
-void ManagerCore::LogRefusal(std::string_view line, std::string_view subject,
-                             std::string_view cause) {
-  std::string key(subject);
-  // The seconds by which a token has expired make no new cause.
-  std::remove_copy_if(cause.begin(), cause.end(), std::back_inserter(key), absl::ascii_isdigit);
-  {
-    std::lock_guard lock(mutex_);
-    if (!refusals_.Due(key, options_.clock->Now())) return;
-  }
-  Log(LogLevel::kWarning, line);
-}
-
 bool ManagerCore::MayLetJoin(const Caller& caller, const std::string& name) const {
-  if (caller.IsMemberOrOperator() || has_rules_) return true;
+  if (caller.IsMemberOrOperator() || context_.has_rules) return true;
   const std::shared_ptr<Peer> peer = FindCaller(caller.host);
   return peer != nullptr && peer->WouldAdmitMember(caller.connection, name);
 }

@@ -1,4 +1,4 @@
-// ManagerCore: the implementation of Manager. Everything that uses it shares its ownership.
+// ManagerCore: a manager's table of peers and its lifecycle. Everything that uses it shares its ownership.
 //
 // Life: made -> Start -> StopAsync -> idle (every link gone, every handler returned) -> Join.
 // Thread-safe.
@@ -11,53 +11,30 @@
 #include <memory>
 #include <mutex>
 #include <optional>
-#include <random>
 #include <string>
 #include <string_view>
 #include <vector>
 
 #include "absl/base/thread_annotations.h"
-#include "absl/container/flat_hash_map.h"
-#include "absl/container/flat_hash_set.h"
 #include "absl/functional/any_invocable.h"
 #include "absl/status/statusor.h"
 #include "grid/base/log_limit.h"
-#include "grid/loop/alarms.h"
 #include "grid/loop/loop_timer.h"
 #include "grid/options.h"
-#include "grid/runtime/access/credentials.h"
 #include "grid/runtime/access/settings_watch.h"
 #include "grid/runtime/io/activity.h"
-#include "grid/runtime/io/io_loop.h"
-#include "grid/runtime/link/handler_calls.h"
-#include "grid/runtime/link/link.h"
+#include "grid/runtime/link/manager_context.h"
+#include "grid/runtime/manager/acceptor.h"
 #include "grid/runtime/manager/dialer.h"
 #include "grid/runtime/manager/handshake.h"
 #include "grid/runtime/manager/peer_events.h"
-#include "grid/runtime/scheduler/worker_pool.h"
 #include "grid/stats.h"
 #include "grid/transport/network.h"
-#include "handlers/handler_table.h"
-#include "serialization/buffer_pool.h"
-#include "serialization/control_payloads.h"
 
 namespace grid::internal {
 
-class Adopter;
 class ClusterRules;
-class Incoming;
 class Peer;
-
-// The label of a refusal in the counters.
-std::string_view RefusalName(HttpRefusal refusal);
-
-// A reserved place for one connection that was accepted elsewhere: what Adopter::Adopt needs.
-struct AcceptPlace {
-  std::shared_ptr<Adopter> adopter;
-  asio::io_context* io = nullptr;
-  Admission admission;
-  Activity activity;  // keeps `io` running until Adopt has begun
-};
 
 class ManagerCore final : public std::enable_shared_from_this<ManagerCore> {
  public:
@@ -68,14 +45,6 @@ class ManagerCore final : public std::enable_shared_from_this<ManagerCore> {
   absl::Status Check();
   absl::Status Start();
   absl::StatusOr<uint16_t> StartListening(const std::string& address);
-  absl::StatusOr<uint16_t> Listen(const std::string& address);
-  // kFailedPrecondition when the manager does not run, kResourceExhausted (counted) when
-  // max_pre_handshake connections are in their handshake.
-  absl::StatusOr<AcceptPlace> ReserveAccept();
-  // Sets ListenRequest::find_plain for all listeners, also for those that exist. False: it was set
-  // before, and is unchanged.
-  bool ServePlainRequests(std::function<TakePlainRequest(std::string_view path)> find);
-  bool serves_plain_requests() const;
   // Stops, then calls `stopped` on the thread that ends last; inside this call when nothing runs.
   void StopAsync(absl::AnyInvocable<void()> stopped);
   void Drain(std::chrono::milliseconds limit, absl::AnyInvocable<void()> stopped);
@@ -102,7 +71,7 @@ class ManagerCore final : public std::enable_shared_from_this<ManagerCore> {
   bool IsRunning() const;
   // True in a forked child of the process that started this. Every public operation checks it
   // first, and fails: none of our threads runs in the child, and a lock may stay locked.
-  bool Inherited() const { return loops_->Inherited(); }
+  bool Inherited() const { return context_.loops->Inherited(); }
 
   absl::Status AddPeer(const std::string& host, const std::string& address = {});
   absl::Status RemovePeer(const std::string& host);
@@ -141,75 +110,24 @@ class ManagerCore final : public std::enable_shared_from_this<ManagerCore> {
   // The peers that were added by name, without clients.
   std::vector<std::shared_ptr<Peer>> NamedPeers() const;
 
-  const ManagerOptions& options() const { return options_; }
-  // Our name as the program wrote it. Peers are sent this spelling: version 1 and earlier releases
-  // compare names byte by byte.
-  const std::string& written_local() const { return written_local_; }
-  SpelledName spelled_local() const { return {options_.local, written_local_}; }
-  HandlerTable& handlers() { return *handlers_; }
-  const std::shared_ptr<Clock>& clock() const { return options_.clock; }
+  ManagerContext& context() { return context_; }
+  const ManagerContext& context() const { return context_; }
+  Acceptor& acceptor() { return acceptor_; }
   const std::shared_ptr<Network>& network() const { return network_; }
-  const std::shared_ptr<IoLoops>& loops() const { return loops_; }
-  const std::shared_ptr<BufferPool>& pool() const { return pool_; }
-  // Whether an incoming connection is in its handshake.
-  bool HasHandshakes() const;
   MeshState& mesh() { return mesh_; }
-  const std::shared_ptr<MemoryTotals>& memory() const { return memory_; }
-  WorkerPool& workers() const { return *workers_; }
-  // They fire on the first loop, until the manager stops.
-  const std::shared_ptr<Alarms>& alarms() const { return alarms_; }
+  SettingsWatch& settings() { return settings_; }
   // The canonical spelling of a host that the program has written.
   absl::StatusOr<std::string> NameOf(const std::string& host) const;
-  const InstanceId& instance() const { return instance_; }
-  // Which extensions we announce: as the side that dials, or as the one that accepts; and
-  // whether our socket has TLS.
-  enum class Side { kDialer, kAcceptor };
-  Extensions extensions(Side side, bool encrypted = false) const;
-  LinkServices services(const IoLoop& loop);
-  // Null: nobody counts calls by handler.
-  HandlerCalls* calls() const { return calls_.get(); }
-  bool HasDictionary(uint32_t id) const {
-    return codec_.ok() && (*codec_)->dictionaries().contains(id);
-  }
   // A share in what Stop waits for; null once everything has ended.
   Activity activity() const;
-
-  const InterceptorChain& server_interceptors() const { return *server_interceptors_; }
-  // Null if there are none.
-  const InterceptorChain* client_interceptors() const {
-    return client_interceptors_.empty() ? nullptr : &client_interceptors_;
-  }
-  const Credentials& credentials() const { return credentials_; }
-  SettingsWatch& settings() { return settings_; }
-  // Whether tokens or certificates come from files.
-  bool watches_credentials() const { return watches_credentials_; }
-  // Whether access rules are among the server interceptors.
-  bool has_rules() const { return has_rules_; }
-  // Applies only the access rules in force, as for a stream that is open already. Logs a denial.
-  absl::Status CheckRules(const Caller& caller, const CallRoute& route) const;
   // Checks all connections and streams at the next look at the settings.
   void PlanRevocations() { revocations_due_ = true; }
   // Whether `caller`, whom the interceptors have admitted, may let the node `name` join.
   bool MayLetJoin(const Caller& caller, const std::string& name) const;
-  void Log(LogLevel level, std::string_view message) const { options_.log->Log(level, message); }
-  uint64_t Random();
-  double RandomFraction();  // 0 to 1
-  std::chrono::nanoseconds RandomBetween(std::chrono::nanoseconds least,
-                                         std::chrono::nanoseconds most);
-  void CountRefused(std::string_view reason);
-  // Logs a warning, at most once a minute for each `subject` and `cause`: refused hosts keep
-  // retrying. Causes that differ only in their numbers count as one.
-  void LogRefusal(std::string_view line, std::string_view subject, std::string_view cause);
-  void Forget(Incoming* incoming);
 
  private:
   enum class Phase { kNew, kRunning, kStopping, kStopped };
 
-  // Route, token, gate and callbacks of a listener.
-  ListenRequest NewListenRequest();
-  void WarnUnlessListening();
-  TransportLimits NetworkLimits() const;
-  void OnAccept(AcceptedTransport accepted);
   void OnIdle();
   void OnPassed();
   void OnPeersDrained();
@@ -228,35 +146,19 @@ class ManagerCore final : public std::enable_shared_from_this<ManagerCore> {
   using PeerList = std::vector<std::shared_ptr<Peer>>;
   absl::StatusOr<PeerList> Open();
   std::string_view OwnScheme() const {
-    return options_.local.starts_with("https://") ? "https" : "http";
+    return context_.options.local.starts_with("https://") ? "https" : "http";
   }
   std::shared_ptr<Peer> Self();
   PeerList AllPeers() const ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
 
-  const std::string written_local_;
-  ManagerOptions options_;
-  const Credentials credentials_;
-  const bool watches_credentials_, has_rules_;
+  ManagerContext context_;
   SettingsWatch settings_;
   std::atomic<bool> revocations_due_{false};
-  const std::shared_ptr<const InterceptorChain> server_interceptors_;
-  const InterceptorChain client_interceptors_;
-  const std::unique_ptr<HandlerTable> handlers_ = std::make_unique<HandlerTable>();
-  const std::shared_ptr<BufferPool> pool_;
   MeshState mesh_;
-  const std::shared_ptr<MemoryTotals> memory_ = std::make_shared<MemoryTotals>();
-  const absl::StatusOr<std::shared_ptr<ZstdCodec>> codec_;  // Start returns its error
-  std::shared_ptr<IoLoops> loops_;
-  PeerEvents events_{loops_};
+  PeerEvents events_{context_.loops};
   std::shared_ptr<ClusterRules> cluster_rules_;
-  const std::shared_ptr<Alarms> alarms_;
-  const std::shared_ptr<PoolTrimmer> trimmer_;
-  const std::unique_ptr<HandlerCalls> calls_;
-  const std::shared_ptr<WorkerPool> workers_;
-  std::vector<std::unique_ptr<InlineCalls>> inline_calls_;  // one for each loop, or none
-  const std::shared_ptr<Orphans> orphans_ = std::make_shared<Orphans>();
-  InstanceId instance_{};
   std::shared_ptr<Network> network_;  // set by Start
+  Acceptor acceptor_{*this, context_};
 
   // First loop only.
   std::unique_ptr<LoopTimer> drain_timer_;
@@ -282,15 +184,6 @@ class ManagerCore final : public std::enable_shared_from_this<ManagerCore> {
   uint64_t guests_made_ ABSL_GUARDED_BY(mutex_) = 0;
   size_t clients_ ABSL_GUARDED_BY(mutex_) = 0;  // of peers_
   ConnectionStats clients_gone_ ABSL_GUARDED_BY(mutex_);
-  std::vector<std::unique_ptr<Listener>> listeners_ ABSL_GUARDED_BY(mutex_);
-  std::function<TakePlainRequest(std::string_view)> find_plain_ ABSL_GUARDED_BY(mutex_);
-  std::shared_ptr<Adopter> adopter_ ABSL_GUARDED_BY(mutex_);  // made when first needed
-  std::vector<std::shared_ptr<HandshakeGate>> gates_ ABSL_GUARDED_BY(mutex_);
-  absl::flat_hash_set<Incoming*> incoming_ ABSL_GUARDED_BY(mutex_);
-  std::map<std::string, uint64_t> refused_ ABSL_GUARDED_BY(mutex_);
-  LogLimit refusals_ ABSL_GUARDED_BY(mutex_){std::chrono::minutes(1), 1000};
-  uint64_t accepted_ ABSL_GUARDED_BY(mutex_) = 0;
-  std::mt19937_64 random_ ABSL_GUARDED_BY(mutex_);
 };
 
 }  // namespace grid::internal

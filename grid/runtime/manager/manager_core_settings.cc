@@ -37,10 +37,10 @@ std::optional<ExpiryDays> ExpiryOf(Network& network, WallTime now) {
 void ManagerCore::WatchSettings(const std::shared_ptr<Network>& network) {
   using enum SettingsWatch::Affects;
   settings_.Add(network->ReportCertificates().files, kOwnCredentials);
-  settings_.Add(credentials_.own_file(), kOwnCredentials);
-  for (const auto& file : credentials_.files()) settings_.Add(file, kAccess);
+  settings_.Add(context_.credentials.own_file(), kOwnCredentials);
+  for (const auto& file : context_.credentials.files()) settings_.Add(file, kAccess);
   std::vector<std::string> of_rules;
-  for (const Interceptor& interceptor : options_.server_interceptors) {
+  for (const Interceptor& interceptor : context_.options.server_interceptors) {
     const auto* const rules = interceptor.target<Authorizer>();
     if (rules == nullptr) continue;
     settings_.Add(rules->file, kAccess);
@@ -48,18 +48,18 @@ void ManagerCore::WatchSettings(const std::shared_ptr<Network>& network) {
   }
   // The settings are a member of this object, so they can't outlive it.
   const auto find_warnings = [this, network, of_rules] {
-    SettingState state{.warnings = credentials_.Conflicts()};
+    SettingState state{.warnings = context_.credentials.Conflicts()};
     state.warnings.insert(state.warnings.end(), of_rules.begin(), of_rules.end());
     const CertificateReport report = network->ReportCertificates();
     if (!report.not_yet_valid.empty()) state.warnings.push_back(report.not_yet_valid);
     // A server and its clients may well have different CAs.
-    if (!report.of_another_ca.empty() && !options_.client && !Peers().empty()) {
+    if (!report.of_another_ca.empty() && !context_.options.client && !Peers().empty()) {
       state.warnings.push_back(report.of_another_ca);
     }
     return state;
   };
-  if (watches_credentials_ || !of_rules.empty()) {
-    settings_.Add(DerivedSetting(options_.clock, options_.log, find_warnings));
+  if (context_.watches_credentials || !of_rules.empty()) {
+    settings_.Add(DerivedSetting(context_.clock, context_.options.log, find_warnings));
   }
   settings_seen_ = settings_.Check();
 }
@@ -82,29 +82,19 @@ void ManagerCore::LookAtSettings() {
   }
   LogCertificateExpiry(*network_);
   if (settings_timer_ == nullptr) {
-    settings_timer_ =
-        std::make_unique<LoopTimer>(loops_->at(0).io(), *clock(), [this] { LookAtSettings(); });
+    settings_timer_ = std::make_unique<LoopTimer>(context_.loops->at(0).io(), *context_.clock,
+                                                  [this] { LookAtSettings(); });
   }
-  settings_timer_->Set(clock()->Now() + kSettingsCheckInterval);
-}
-
-absl::Status ManagerCore::CheckRules(const Caller& caller, const CallRoute& route) const {
-  absl::Status allowed;
-  for (const Interceptor& interceptor : options_.server_interceptors) {
-    if (const auto* rules = interceptor.target<Authorizer>())
-      allowed.Update(rules->Check(caller, route));
-  }
-  if (!allowed.ok()) server_interceptors_->AuditRefusal(InterceptedCall(caller, route), allowed);
-  return allowed;
+  settings_timer_->Set(context_.clock->Now() + kSettingsCheckInterval);
 }
 
 void ManagerCore::LogCertificateExpiry(Network& network) {
-  const std::optional<ExpiryDays> days = ExpiryOf(network, clock()->WallNow());
+  const std::optional<ExpiryDays> days = ExpiryOf(network, context_.clock->WallNow());
   if (!days.has_value() || days->left >= days->warned_of) return expiry_warnings_.Reset();
-  if (!expiry_warnings_.Due(days->left > 0 ? "soon" : "expired", clock()->Now())) return;
-  Log(days->left > 0 ? LogLevel::kWarning : LogLevel::kError,
-      absl::StrCat("this node ", CertificateProblem(days->left), " (",
-                   options_.tls.certificate_file, ")"));
+  if (!expiry_warnings_.Due(days->left > 0 ? "soon" : "expired", context_.clock->Now())) return;
+  context_.Log(days->left > 0 ? LogLevel::kWarning : LogLevel::kError,
+               absl::StrCat("this node ", CertificateProblem(days->left), " (",
+                            context_.options.tls.certificate_file, ")"));
 }
 
 void ManagerCore::AddSettingStats(ManagerStats* stats) const {
@@ -112,7 +102,7 @@ void ManagerCore::AddSettingStats(ManagerStats* stats) const {
   stats->setting_warnings = summary.warnings.size();
   // Saturation is not counted there, so that a peak of load raises no alert about settings. A thread that
   // polls uses its core even under a light load.
-  if (options_.poll_budget.count() == 0 &&
+  if (context_.options.poll_budget.count() == 0 &&
       absl::c_any_of(stats->io_threads,
                      [](const auto& thread) { return thread.busy >= kSaturated; })) {
     summary.warnings.push_back(
@@ -129,7 +119,8 @@ void ManagerCore::AddSettingStats(ManagerStats* stats) const {
     std::lock_guard lock(mutex_);
     network = network_;
   }
-  const auto days = network == nullptr ? std::nullopt : ExpiryOf(*network, clock()->WallNow());
+  const auto days =
+      network == nullptr ? std::nullopt : ExpiryOf(*network, context_.clock->WallNow());
   if (!days.has_value()) return;
   stats->certificate_days = days->left;
   stats->certificate_warning_days = days->warned_of;

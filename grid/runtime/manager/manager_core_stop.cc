@@ -4,10 +4,8 @@
 #include <utility>
 
 #include "absl/strings/str_cat.h"
-#include "grid/runtime/manager/incoming.h"
 #include "grid/runtime/manager/manager_core.h"
 #include "grid/runtime/manager/peer.h"
-#include "grid/transport/adopter.h"
 #include "handlers/delivery.h"
 #include "handlers/internal/user_code.h"
 
@@ -20,8 +18,9 @@ constexpr std::chrono::seconds kNextStopWarning{10};
 
 void LogDrain(ManagerCore& core) {
   const ConnectionStats now = core.Stats().total;
-  core.Log(LogLevel::kInfo, absl::StrCat("draining: ", now.incoming_requests, " requests and ",
-                                         now.incoming_streams, " streams are being served"));
+  core.context().Log(LogLevel::kInfo,
+                     absl::StrCat("draining: ", now.incoming_requests, " requests and ",
+                                  now.incoming_streams, " streams are being served"));
 }
 
 }  // namespace
@@ -30,7 +29,7 @@ void ManagerCore::Drain(std::chrono::milliseconds limit, absl::AnyInvocable<void
   if (Inherited()) return stopped();
   constexpr std::chrono::milliseconds kLongest{UINT32_MAX};
   const TimePoint deadline =
-      clock()->Now() + std::clamp(limit, std::chrono::milliseconds(0), kLongest);
+      context_.clock->Now() + std::clamp(limit, std::chrono::milliseconds(0), kLongest);
   std::vector<std::shared_ptr<Peer>> peers;
   Activity activity, serving, calls;
   {
@@ -49,7 +48,7 @@ void ManagerCore::Drain(std::chrono::milliseconds limit, absl::AnyInvocable<void
   }
   if (stopped != nullptr) return BeginStop(std::move(stopped));
   if (calls != nullptr) LogDrain(*this);
-  loops_->PostTo(0, [&](IoLoop* loop) {
+  context_.loops->PostTo(0, [&](IoLoop* loop) {
     if (loop == nullptr) return;
     loop->Post(
         [self = shared_from_this(), activity, deadline] { self->StartDrainTimer(deadline); });
@@ -77,9 +76,9 @@ Activity ManagerCore::program_calls() const {
 }
 
 void ManagerCore::StartDrainTimer(TimePoint deadline) {
-  drain_timer_ = std::make_unique<LoopTimer>(loops_->at(0).io(), *clock(), [this] {
-    Log(LogLevel::kWarning,
-        "the drain has reached its time limit: the remaining calls are cancelled");
+  drain_timer_ = std::make_unique<LoopTimer>(context_.loops->at(0).io(), *context_.clock, [this] {
+    context_.Log(LogLevel::kWarning,
+                 "the drain has reached its time limit: the remaining calls are cancelled");
     StopAsync([] {});
   });
   drain_timer_->Set(deadline);
@@ -109,7 +108,7 @@ void ManagerCore::OnPeersDrained() {
 
 void ManagerCore::StopAsync(absl::AnyInvocable<void()> stopped) {
   if (Inherited()) return stopped();
-  orphans_->CancelCoroutines();
+  context_.orphans->CancelCoroutines();
   BeginStop(std::move(stopped));
 }
 
@@ -117,8 +116,6 @@ void ManagerCore::StopAsync(absl::AnyInvocable<void()> stopped) {
 // disconnected may still run then, and have until the limit of the drain.
 void ManagerCore::BeginStop(absl::AnyInvocable<void()> stopped) {
   std::vector<std::shared_ptr<Peer>> peers;
-  std::vector<std::unique_ptr<Listener>> listeners;
-  std::shared_ptr<Adopter> adopter;
   Activity activity, serving;
   {
     std::lock_guard lock(mutex_);
@@ -133,21 +130,15 @@ void ManagerCore::BeginStop(absl::AnyInvocable<void()> stopped) {
       activity = std::move(activity_);
       activity_ = nullptr;
       serving = std::move(serving_);
-      listeners.swap(listeners_);
-      adopter.swap(adopter_);
-      // Each takes itself out, under this lock, before it goes away.
-      for (Incoming* incoming : incoming_) incoming->Cancel();
     }
   }
-  alarms_->Close();
-  listeners.clear();
-  if (adopter != nullptr) adopter->Stop();
-  adopter.reset();
+  context_.alarms->Close();
+  acceptor_.Close();
   const absl::Status why =
       DisconnectedError("the manager has been stopped", Delivery::kMaybeExecuted);
   for (const auto& peer : peers) peer->Shutdown(why, activity);
   if (activity != nullptr) {
-    loops_->PostTo(0, [&](IoLoop* loop) {
+    context_.loops->PostTo(0, [&](IoLoop* loop) {
       if (loop == nullptr) return;
       loop->Post([self = shared_from_this(), activity] { self->WatchStop(); });
     });
@@ -157,22 +148,23 @@ void ManagerCore::BeginStop(absl::AnyInvocable<void()> stopped) {
 }
 
 void ManagerCore::WatchStop() {
-  warning_timer_ = std::make_unique<LoopTimer>(loops_->at(0).io(), *clock(), [this] {
-    if (const std::string handlers = orphans_->Describe(); !handlers.empty()) {
-      Log(LogLevel::kWarning,
+  warning_timer_ = std::make_unique<LoopTimer>(context_.loops->at(0).io(), *context_.clock, [this] {
+    if (const std::string handlers = context_.orphans->Describe(); !handlers.empty()) {
+      context_.Log(
+          LogLevel::kWarning,
           absl::StrCat("the stop waits for cancelled handlers that have not returned: ", handlers));
     }
-    warning_timer_->Set(clock()->Now() + kNextStopWarning);
+    warning_timer_->Set(context_.clock->Now() + kNextStopWarning);
   });
-  warning_timer_->Set(clock()->Now() + kFirstStopWarning);
+  warning_timer_->Set(context_.clock->Now() + kFirstStopWarning);
 }
 
 void ManagerCore::OnIdle() {
   // What the last events posted (completions, the listeners' end) runs before `stopped` is called:
   // every loop is passed once more.
   const Activity passing = MakeActivity([self = shared_from_this()] { self->OnPassed(); });
-  for (size_t i = 0; i < loops_->size(); ++i) {
-    loops_->PostTo(i, [&](IoLoop* loop) {
+  for (size_t i = 0; i < context_.loops->size(); ++i) {
+    context_.loops->PostTo(i, [&](IoLoop* loop) {
       if (loop == nullptr) return;
       loop->Post([this, i, passing] {
         if (i != 0) return;
@@ -186,7 +178,7 @@ void ManagerCore::OnIdle() {
 
 void ManagerCore::OnPassed() {
   // The host program may destroy its io_contexts as soon as it is told, while handles remain.
-  if (!options_.io_contexts.empty()) loops_->Stop();
+  if (!context_.options.io_contexts.empty()) context_.loops->Stop();
   std::vector<absl::AnyInvocable<void()>> stopped;
   {
     std::lock_guard lock(mutex_);
@@ -198,13 +190,13 @@ void ManagerCore::OnPassed() {
 
 void ManagerCore::Join() {
   std::lock_guard lock(join_mutex_);
-  workers_->Stop();
-  loops_->Stop();
+  context_.workers->Stop();
+  context_.loops->Stop();
 }
 
 void ManagerCore::Clear() {
   // Handlers may own Connections, and those share this.
-  handlers_->DropFunctions();
+  context_.handlers.DropFunctions();
   PeerMap peers;  // destroyed without the lock
   PeerList guests;
   std::shared_ptr<Peer> self;

@@ -19,18 +19,20 @@ namespace grid::internal {
 Peer::Peer(std::shared_ptr<ManagerCore> core, std::string host, size_t home, Kind kind,
            std::string_view written)
     : core_(std::move(core)),
-      interceptors_(core_->client_interceptors()),
+      context_(core_->context()),
+      interceptors_(context_.client_interceptors.empty() ? nullptr : &context_.client_interceptors),
       host_(std::move(host)),
-      home_{core_->loops(), home},
+      home_{context_.loops, home},
       kind_(kind),
-      dials_(kind == Kind::kGuest || kind == Kind::kSelf ||
-             (kind == Kind::kMember &&
-              (core_->options().client ||
-               MayDial(core_->spelled_local(), {host_, written.find("://") == std::string_view::npos
-                                                           ? std::string_view(host_)
-                                                           : written})))),
+      dials_(
+          kind == Kind::kGuest || kind == Kind::kSelf ||
+          (kind == Kind::kMember &&
+           (context_.options.client ||
+            MayDial({context_.options.local, context_.written_local},
+                    {host_, written.find("://") == std::string_view::npos ? std::string_view(host_)
+                                                                          : written})))),
       absolute_name_(AbsoluteNameOf(written).value_or("")),
-      local_(core_->loops()->size(), nullptr) {
+      local_(context_.loops->size(), nullptr) {
   totals_.host = host_;
 }
 
@@ -74,10 +76,10 @@ void Peer::Connect(bool worked) {
   established.activity = core_->activity();
   established.transport = std::make_unique<LoopbackTransport>(home_.loop());
   established.loop = &home_.loop();
-  established.instance = core_->instance();
-  established.extensions = core_->extensions(ManagerCore::Side::kDialer);
+  established.instance = context_.instance;
+  established.extensions = context_.extensions(ManagerContext::Side::kDialer);
   established.extensions.zstd = 0;
-  established.identity.role = core_->options().client ? CallerRole::kClient : CallerRole::kMember;
+  established.identity.role = context_.options.client ? CallerRole::kClient : CallerRole::kMember;
   Establish(std::move(established));
 }
 
@@ -88,7 +90,7 @@ void Peer::OnAttempt() {
 }
 
 void Peer::OnAttemptFailed(const absl::Status& why) {
-  const TimePoint now = core_->clock()->Now();
+  const TimePoint now = context_.clock->Now();
   std::vector<Waiter> retries;
   bool logs;
   {
@@ -103,12 +105,12 @@ void Peer::OnAttemptFailed(const absl::Status& why) {
   }
   for (Waiter& waiter : retries) waiter.ready(std::shared_ptr<Link>());
   if (!logs) return;
-  core_->Log(LogLevel::kWarning, absl::StrCat("can't connect to ", host_, ": ",
-                                              std::string(why.message()), "; trying again"));
+  context_.Log(LogLevel::kWarning, absl::StrCat("can't connect to ", host_, ": ",
+                                                std::string(why.message()), "; trying again"));
 }
 
 bool Peer::MayDialInReverse() const {
-  if (!core_->options().extensions.identity) return false;
+  if (!context_.options.extensions.identity) return false;
   std::lock_guard lock(mutex_);
   // MinIO logs a reverse dial as an error, and it is never a member of a cluster.
   return has_identity_.value_or(core_->cluster_rules() != nullptr &&
@@ -127,17 +129,17 @@ uint64_t Peer::last_number() const {
 }
 
 void Peer::OnNotDialed() {
-  const TimePoint now = core_->clock()->Now();
+  const TimePoint now = context_.clock->Now();
   const std::string cause =
       absl::StrCat("it is the end that dials, and has not done so; check that it runs, lists ",
-                   core_->written_local(), " as a peer and can reach it");
+                   context_.written_local, " as a peer and can reach it");
   {
     std::lock_guard lock(mutex_);
     if (state_ == ConnectionState::kShutdown || link_ != nullptr) return;
     last_error_ = cause;
     if (!failures_.Due(cause, now)) return;
   }
-  core_->Log(LogLevel::kWarning, absl::StrCat("no connection to ", host_, ": ", cause));
+  context_.Log(LogLevel::kWarning, absl::StrCat("no connection to ", host_, ": ", cause));
 }
 
 // A reverse dial replaces only a connection that its dialer has lost: the one that it names, or an
@@ -204,15 +206,14 @@ void Peer::Establish(Established established) {
 }
 
 void Peer::Install(Established established) {
-  const ManagerOptions& options = core_->options();
-  const LinkServices services = core_->services(*established.loop);
+  const ManagerOptions& options = context_.options;
   LinkConfig config;
   config.session.checksums = !is_self() && !is_relayed() && established.extensions.tls == 0 &&
                              UsesChecksums(guest() ? guest_.name : options.local, host_);
   config.session.to_self = is_self();
   config.session.relays = is_relayed();
   config.session.extensions = established.extensions;
-  config.session.codec = services.codec;
+  config.session.codec = *context_.codec;
   config.session.max_message_bytes = options.limits.max_message_bytes;
   config.session.reassembly = {.max_payload_bytes = options.limits.max_payload_bytes,
                                .max_reassembly_bytes = options.limits.max_reassembly_bytes,
@@ -221,14 +222,14 @@ void Peer::Install(Established established) {
   config.session.automatic = options.limits.automatic;
   config.session.max_inflight = options.limits.max_inflight;
   config.session.max_window_bytes = options.limits.max_window_bytes;
-  config.session.memory = core_->memory();
+  config.session.memory = context_.memory;
   config.session.max_resets = options.limits.max_resets;
   config.session.resets_per_second = options.limits.resets_per_second;
   config.session.default_timeout = options.timeouts.request;
   config.session.ping_interval = options.timeouts.ping;
   config.session.stream_ping_interval = options.timeouts.stream_ping;
-  config.session.first_generation = static_cast<uint32_t>(core_->Random());
-  config.session.wall_start = core_->clock()->WallNow();
+  config.session.first_generation = static_cast<uint32_t>(context_.Random());
+  config.session.wall_start = context_.clock->WallNow();
   config.write_stall = options.timeouts.write_stall;
   config.direct_writes = options.io_contexts.empty() && options.network == nullptr;
 
@@ -246,7 +247,7 @@ void Peer::Install(Established established) {
   std::shared_ptr<Link> link;
   std::vector<Waiter> waiting;
   std::string restarted;
-  const TimePoint now = core_->clock()->Now();
+  const TimePoint now = context_.clock->Now();
   {
     std::lock_guard lock(mutex_);
     if (state_ == ConnectionState::kShutdown || established.activity == nullptr ||
@@ -258,7 +259,7 @@ void Peer::Install(Established established) {
       return;
     }
     if (link_ == nullptr) {
-      link = std::make_shared<Link>(config, services, loop, std::move(caller),
+      link = std::make_shared<Link>(config, context_, loop, std::move(caller),
                                     std::move(established.transport), shared_from_this(),
                                     std::move(established.activity));
       link_ = link;
@@ -288,7 +289,7 @@ void Peer::Install(Established established) {
   if (link == nullptr) return Establish(std::move(established));
   local_[loop.index()] = link.get();
   link_loop_.store(&loop, std::memory_order_release);
-  core_->Log(level(), absl::StrCat("connected to ", host_, restarted));
+  context_.Log(level(), absl::StrCat("connected to ", host_, restarted));
   Report(PeerEvent::Kind::kConnected, *link, absl::OkStatus(), link->activity());
   const bool writing = established.writing && !established.parked->written();
   if (established.writing && !writing) established.first = Buffer();
@@ -298,7 +299,7 @@ void Peer::Install(Established established) {
   if (core_->program_calls() == nullptr) link->DrainProgram(nullptr);
   link->Changed();
   // Files may have changed during the handshake.
-  if (core_->watches_credentials()) ApplyRevocations();
+  if (context_.watches_credentials) ApplyRevocations();
 }
 
 void Peer::OnLinkDown(Link& link, const absl::Status& why, std::string_view cause) {
@@ -307,7 +308,7 @@ void Peer::OnLinkDown(Link& link, const absl::Status& why, std::string_view caus
   local_[link.loop().index()] = nullptr;
   bool redial = false;
   bool drained = false;
-  Duration lasted = core_->clock()->Now().time_since_epoch();
+  Duration lasted = context_.clock->Now().time_since_epoch();
   std::vector<std::weak_ptr<Peer>> aliases;
   {
     std::lock_guard lock(mutex_);
@@ -329,9 +330,9 @@ void Peer::OnLinkDown(Link& link, const absl::Status& why, std::string_view caus
       redial = !is_client();
     }
   }
-  core_->Log(level(),
-             absl::StrCat(drained ? "end of the connection to " : "lost the connection to ", host_,
-                          ": ", std::string(why.message())));
+  context_.Log(level(),
+               absl::StrCat(drained ? "end of the connection to " : "lost the connection to ",
+                            host_, ": ", std::string(why.message())));
   Report(PeerEvent::Kind::kDisconnected, link, why, link.activity());
   for (const auto& weak : aliases) {
     if (const auto alias = weak.lock()) alias->OnSharedLinkDown(why, link.activity());
@@ -344,7 +345,7 @@ void Peer::OnLinkDown(Link& link, const absl::Status& why, std::string_view caus
   if (!redial) return;
   // A node that accepts and closes at once is not dialed in a tight loop, and neither do two clients
   // with one name evict each other in one.
-  const Timeouts& timeouts = core_->options().timeouts;
+  const Timeouts& timeouts = context_.options.timeouts;
   const bool evicted = absl::StrContains(why.message(), Piece(kReplaced));
   const bool worked = lasted >= (evicted ? timeouts.redial_max : timeouts.redial_min / 8);
   home_.loop().Post([self = shared_from_this(), worked] { self->Connect(worked); });
@@ -390,8 +391,8 @@ void Peer::OnPeerDraining(Link& link, DrainScope scope) {
     if (std::exchange(peer_drain_, scope) != DrainScope::kNone) return;
     link_loop_.store(nullptr, std::memory_order_release);
   }
-  core_->Log(guest() ? LogLevel::kDebug : LogLevel::kInfo,
-             absl::StrCat(host_, " is draining and accepts no new calls"));
+  context_.Log(guest() ? LogLevel::kDebug : LogLevel::kInfo,
+               absl::StrCat(host_, " is draining and accepts no new calls"));
 }
 
 void Peer::Shutdown(const absl::Status& why, Activity activity) {
@@ -497,7 +498,7 @@ ConnectionStats Peer::Stats() const {
   stats.same_name = same_name_ ? 1 : 0;
   if (link_ != nullptr) {
     AddCounters(link_->counters(), &stats);
-    AddGauges(link_->counters(), core_->clock()->Now(), &stats);
+    AddGauges(link_->counters(), context_.clock->Now(), &stats);
   }
   return stats;
 }
@@ -507,7 +508,7 @@ ConnectionStats Peer::Stats() const {
 // A client that knows one node under several names has one connection to it. The node keeps
 // only one for each client, so a second one would evict the first.
 bool Peer::ShareConnection(const std::optional<InstanceId>& instance) {
-  if (kind_ != Kind::kMember || !core_->options().client) return false;
+  if (kind_ != Kind::kMember || !context_.options.client) return false;
   const Activity activity = core_->activity();
   if (activity == nullptr) return false;
   for (const std::shared_ptr<Peer>& other : core_->NamedPeers()) {

@@ -306,6 +306,7 @@ class Peer final : public LinkOwner, public std::enable_shared_from_this<Peer> {
   void CancelRequest(const std::shared_ptr<CallCancellation>& cancellation);
 
   const std::shared_ptr<ManagerCore> core_;
+  ManagerContext& context_;
   const InterceptorChain* const interceptors_;
   const std::string host_;
   const LoopRef home_;  // where dialling and waiting are timed

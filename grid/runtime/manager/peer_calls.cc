@@ -155,23 +155,23 @@ constexpr std::chrono::milliseconds kLongestTimeout{UINT32_MAX};
 }  // namespace
 
 void Peer::Know(const SubrouteId& subroute, const std::string& path) const {
-  if (!Inherited() && core_->calls() != nullptr) core_->calls()->Know(subroute, path);
+  if (!Inherited() && context_.calls != nullptr) context_.calls->Know(subroute, path);
 }
 
 void Peer::Know(HandlerId handler) const {
-  if (!handler.name().empty() && core_->calls() != nullptr) core_->calls()->Know(handler);
+  if (!handler.name().empty() && context_.calls != nullptr) context_.calls->Know(handler);
 }
 
 void Peer::CountUnsent(HandlerId handler, const SubrouteId* subroute,
                        const absl::Status& why) const {
   Know(handler);
-  if (core_->calls() != nullptr) core_->calls()->CountUnsent(host_, handler, subroute, why);
+  if (context_.calls != nullptr) context_.calls->CountUnsent(host_, handler, subroute, why);
 }
 
 bool Peer::TakeRetry(HandlerId handler, const SubrouteId* subroute) {
   const uint64_t calls = retriable_calls_.load(std::memory_order_relaxed);
-  if (retry_budget_.Take(calls, core_->clock()->Now())) return true;
-  if (core_->calls() != nullptr) core_->calls()->CountRetryPrevented(handler, subroute);
+  if (retry_budget_.Take(calls, context_.clock->Now())) return true;
+  if (context_.calls != nullptr) context_.calls->CountRetryPrevented(handler, subroute);
   return false;
 }
 
@@ -192,8 +192,8 @@ void Peer::StartRequest(HandlerId handler, const SubrouteId* subroute, PayloadRe
   Know(handler);
   Link* const here = LinkHere();
   const TimePoint deadline =
-      DeadlineOf(options, here != nullptr ? here->Now() : core_->clock()->Now(),
-                 core_->options().timeouts.request);
+      DeadlineOf(options, here != nullptr ? here->Now() : context_.clock->Now(),
+                 context_.options.timeouts.request);
   if (!is_attempt && (options.retry.attempts > 1 || handler.idempotent())) {
     CountRetriable();
     return RoutedRequest::Start(core_,
@@ -230,7 +230,7 @@ void Peer::StartRequest(HandlerId handler, const SubrouteId* subroute, PayloadRe
 
 bool HasEnded(const Peer& peer) { return peer.ended_.load(std::memory_order_acquire); }
 
-BufferPool& PoolOf(const Peer& peer) { return *peer.core_->pool(); }
+BufferPool& PoolOf(const Peer& peer) { return *peer.context_.pool; }
 
 void StartAttempt(Peer& peer, HandlerId handler, PayloadRef payload, const CallMeta& meta,
                   TimePoint deadline, Priority priority, ReplyHandler completion,
@@ -284,8 +284,8 @@ void Peer::SendFromElsewhere(const CallArgs& args, const RequestOptions& options
     if (link->TryCallDirectly(packed, completion, cancellation.get())) return;
   }
   auto call = std::make_unique<CallTask>(
-      args, out.Wire(payload).Take(*core_->pool()), options.compression, compressed,
-      KeptCallMeta(args.meta, core_->pool().get()), std::move(completion), cancellation);
+      args, out.Wire(payload).Take(*context_.pool), options.compression, compressed,
+      KeptCallMeta(args.meta, context_.pool.get()), std::move(completion), cancellation);
   if (link != nullptr) {
     CallTask* const raw = call.get();
     std::unique_ptr<LinkTask> task = std::move(call);
@@ -336,17 +336,17 @@ absl::StatusOr<Stream> Peer::OpenStream(HandlerId handler, const SubrouteId* sub
   out.window = options.window;
   out.read_pieces = options.read_pieces;
   out.priority = options.priority;
-  out.meta = KeptCallMeta(options.meta(), core_->pool().get());
+  out.meta = KeptCallMeta(options.meta(), context_.pool.get());
   const TimePoint until =
-      DeadlineOf(options, core_->clock()->Now(), core_->options().timeouts.request);
+      DeadlineOf(options, context_.clock->Now(), context_.options.timeouts.request);
   if (options.timeout.count() > 0 || options.deadline != TimePoint::max()) out.deadline = until;
   Know(handler);
 
-  auto end = std::make_shared<StreamEnd>(core_->pool(), home_, core_->alarms(), options.compression,
+  auto end = std::make_shared<StreamEnd>(context_.pool, home_, context_.alarms, options.compression,
                                          out.read_pieces, report);
   end->BeginCall(handler, options.parent);
   if (Link* link = LinkHere(); link != nullptr) {
-    out.initial = core_->pool()->Copy(initial);
+    out.initial = context_.pool->Copy(initial);
     end->Open(link->shared_from_this(), out);
     return Stream(std::move(end));
   }
@@ -365,7 +365,7 @@ absl::StatusOr<Stream> Peer::OpenStream(HandlerId handler, const SubrouteId* sub
   OutgoingPayload payload;
   if (link != nullptr) payload = link->compressor().Compress(options.compression, initial);
   out.compressed = payload.compressed;
-  out.initial = payload.Wire(initial).Take(*core_->pool());
+  out.initial = payload.Wire(initial).Take(*context_.pool);
   auto open = std::make_unique<OpenTask>(end, std::move(out));
   if (link != nullptr) {
     std::unique_ptr<LinkTask> task = std::move(open);
@@ -388,9 +388,9 @@ absl::StatusOr<Stream> Peer::OpenStream(HandlerId handler, const SubrouteId* sub
 
 // What no session would take is refused before it is copied; the session says and counts the same.
 absl::Status Peer::CheckPayload(std::string_view what, size_t bytes) {
-  const Limits& limits = core_->options().limits;
+  const Limits& limits = context_.options.limits;
   if (bytes <= limits.max_message_bytes) return absl::OkStatus();
-  const bool fragments = core_->extensions(ManagerCore::Side::kDialer).fragments != 0;
+  const bool fragments = context_.extensions(ManagerContext::Side::kDialer).fragments != 0;
   const size_t limit = fragments ? std::max(limits.max_message_bytes, limits.max_payload_bytes)
                                  : limits.max_message_bytes;
   if (bytes <= limit) return absl::OkStatus();
@@ -407,7 +407,8 @@ absl::Status Peer::CheckPayload(std::string_view what, size_t bytes) {
 
 // One that nobody has would go unnoticed otherwise.
 absl::Status Peer::CheckDictionary(const Compression& compression) const {
-  if (compression.dictionary == 0 || core_->HasDictionary(compression.dictionary)) {
+  if (compression.dictionary == 0 ||
+      (context_.codec.ok() && (*context_.codec)->dictionaries().contains(compression.dictionary))) {
     return absl::OkStatus();
   }
   return WithDelivery(
@@ -488,7 +489,7 @@ absl::StatusOr<uint64_t> Peer::AwaitRedial(TimePoint until,
                                            absl::AnyInvocable<void(absl::Status)> over) {
   // A side that only waits to be dialed never learns of a failure.
   if (!dials_ && !MayDialInReverse())
-    until = std::min(until, core_->clock()->Now() + core_->options().timeouts.redial_max);
+    until = std::min(until, context_.clock->Now() + context_.options.timeouts.redial_max);
   absl::StatusOr<uint64_t> number = absl::FailedPreconditionError("no connection is lost");
   {
     std::lock_guard lock(mutex_);
@@ -511,7 +512,7 @@ bool Peer::MayBeBackSoon() const {
 }
 
 absl::StatusOr<uint64_t> Peer::AddWaiter(TimePoint deadline, Waiter waiter) {
-  if (waiters_.size() >= core_->options().limits.max_waiting) {
+  if (waiters_.size() >= context_.options.limits.max_waiting) {
     Count("waiting-limit");
     return WithDelivery(
         absl::ResourceExhaustedError(absl::StrCat("max_waiting (", waiters_.size(),
@@ -539,7 +540,7 @@ void Peer::EndWaiter(uint64_t number, const absl::Status& why) {
 
 // Home loop: ends who has waited long enough, and sets the timer for the next.
 void Peer::ExpireWaiters() {
-  const TimePoint now = core_->clock()->Now();
+  const TimePoint now = context_.clock->Now();
   std::vector<Waiter> expired;
   TimePoint next;
   absl::Status why;
@@ -562,7 +563,7 @@ void Peer::ExpireWaiters() {
   }
   if (next == TimePoint::max()) return;
   if (wait_timer_ == nullptr) {
-    wait_timer_ = std::make_unique<LoopTimer>(home_.loop().io(), *core_->clock(),
+    wait_timer_ = std::make_unique<LoopTimer>(home_.loop().io(), *context_.clock,
                                               [this] { ExpireWaiters(); });
   }
   wait_timer_->Set(next);
@@ -585,7 +586,7 @@ void Peer::StartWaitConnected(std::chrono::milliseconds timeout, WriteHandler ha
     });
   }
   auto shared = std::make_shared<WriteHandler>(std::move(handler));
-  const auto waiting = Wait(/*of_library=*/false, DeadlineAfter(core_->clock()->Now(), timeout),
+  const auto waiting = Wait(/*of_library=*/false, DeadlineAfter(context_.clock->Now(), timeout),
                             [shared, home = home_](absl::StatusOr<std::shared_ptr<Link>> link) {
                               CompleteLater(home, shared->With(link.status()));
                             });

@@ -45,11 +45,12 @@ void Peer::OnRenewalEnded(const absl::Status& outcome) {
     first = std::exchange(renewing_, false);
   }
   if (outcome.ok()) {
-    core_->Log(level(),
-               absl::StrCat("the credentials of the connection to ", host_, " are renewed"));
+    context_.Log(level(),
+                 absl::StrCat("the credentials of the connection to ", host_, " are renewed"));
   } else if (first && !absl::IsCancelled(outcome)) {
-    core_->Log(LogLevel::kWarning, absl::StrCat("can't renew the credentials of the connection to ",
-                                                host_, ": ", outcome.message()));
+    context_.Log(LogLevel::kWarning,
+                 absl::StrCat("can't renew the credentials of the connection to ", host_, ": ",
+                              outcome.message()));
   }
   if (first) core_->PlanRevocations();
 }
@@ -66,7 +67,7 @@ void Peer::ApplyRevocations() {
   if (link == nullptr) return;
   const absl::Status valid = proof.Check();
   if (!valid.ok()) {
-    core_->options().audit_log->Log(
+    context_.options.audit_log->Log(
         LogLevel::kWarning, absl::StrCat("closing the connection of ", link->caller().Describe(),
                                          ": ", valid.message()));
   }
@@ -78,9 +79,10 @@ void Peer::ApplyRevocations() {
         return link->Close(DisconnectedError({why.data(), why.size()}, Delivery::kMaybeExecuted),
                            CloseCode::kPolicyViolation, "close-revoked");
       }
-      if (!core->has_rules()) return;
-      link->EndStreamsUnless(
-          [&](const CallRoute& route) { return core->CheckRules(link->caller(), route); });
+      if (!core->context().has_rules) return;
+      link->EndStreamsUnless([&](const CallRoute& route) {
+        return core->context().CheckRules(link->caller(), route);
+      });
     });
   });
 }
@@ -91,7 +93,7 @@ bool Peer::WouldAdmitMember(uint64_t connection, const std::string& name) const 
   const Proof proof = proof_;
   lock.unlock();
   return link != nullptr && link->caller().connection == connection && !proof.dialed &&
-         core_->credentials().WouldAdmitMember(link->caller(), proof, name);
+         context_.credentials.WouldAdmitMember(link->caller(), proof, name);
 }
 
 }  // namespace grid::internal

@@ -32,8 +32,8 @@ RoutedRequest::RoutedRequest(std::shared_ptr<ManagerCore> core, std::unique_ptr<
                              PayloadRef payload, const RequestOptions& options, TimePoint deadline,
                              ReplyHandler completion)
     : core_(std::move(core)),
-      payload_(payload.Take(*core_->pool())),
-      meta_(options.meta(), core_->pool().get()),
+      payload_(payload.Take(*core_->context().pool)),
+      meta_(options.meta(), core_->context().pool.get()),
       retry_(options.retry),
       waits_for_any_(options.wait_for_ready && route->is_group()),
       response_metadata_(options.response_metadata),
@@ -66,7 +66,7 @@ void RoutedRequest::BeginRound() {
   std::lock_guard lock(mutex_);
   pause_ = 0;
   if (cancelled_) return Fail(absl::CancelledError("cancelled"));
-  if (!error_.ok() && core_->clock()->Now() >= options_.deadline) {
+  if (!error_.ok() && core_->context().clock->Now() >= options_.deadline) {
     return Fail(absl::DeadlineExceededError(
         absl::StrCat("no peer responded before the deadline: ", error_.message())));
   }
@@ -79,10 +79,10 @@ void RoutedRequest::BeginRound() {
   Launch(std::move(peer), false);
   const std::optional<Duration> delay = route_->DelayOfHedge();
   if (!delay.has_value()) return;
-  if (hedge_.has_value()) core_->alarms()->Cancel(*hedge_);
-  core_->loops()->PostTo(0, [&](IoLoop* loop) ABSL_NO_THREAD_SAFETY_ANALYSIS {
+  if (hedge_.has_value()) core_->context().alarms->Cancel(*hedge_);
+  core_->context().loops->PostTo(0, [&](IoLoop* loop) ABSL_NO_THREAD_SAFETY_ANALYSIS {
     if (loop != nullptr)
-      hedge_ = core_->alarms()->After(*delay, IfAlive(this, &RoutedRequest::Hedge));
+      hedge_ = core_->context().alarms->After(*delay, IfAlive(this, &RoutedRequest::Hedge));
   });
 }
 
@@ -91,7 +91,7 @@ void RoutedRequest::Launch(std::shared_ptr<Peer> peer, bool hedge) {
   attempt->peer = std::move(peer);
   attempt->hedge = hedge;
   if (response_metadata_ != nullptr) options_.response_metadata = &attempt->response_metadata;
-  route_->Send(*attempt->peer, Share(payload_, *core_->pool()), options_,
+  route_->Send(*attempt->peer, Share(payload_, *core_->context().pool), options_,
                ReplyHandler(asio::bind_cancellation_slot(
                    attempt->signal.slot(),
                    [self = shared_from_this(), attempt](absl::StatusOr<Buffer> reply) {
@@ -122,7 +122,7 @@ void RoutedRequest::OnReply(Attempts::iterator ended, absl::StatusOr<Buffer> rep
     return FailLater(ended->peer->home(), std::move(completion),
                      WithDelivery(moved, Delivery::kExecuted));
   }
-  ReplyLater(ended->peer->home(), core_->pool(), std::move(completion), *std::move(reply));
+  ReplyLater(ended->peer->home(), core_->context().pool, std::move(completion), *std::move(reply));
 }
 
 void RoutedRequest::OnFailure(Attempt& attempt, const absl::Status& failure) {
@@ -151,7 +151,7 @@ void RoutedRequest::OnFailure(Attempt& attempt, const absl::Status& failure) {
   }
   if (answered_) return Fail(error_);
 
-  const TimePoint now = core_->clock()->Now();
+  const TimePoint now = core_->context().clock->Now();
   const bool goes_on = moves_on && !cancelled_ && now < options_.deadline;
   std::shared_ptr<Peer> next = goes_on ? route_->Next() : nullptr;
   std::optional<Duration> pause;
@@ -185,7 +185,7 @@ std::optional<Duration> RoutedRequest::PauseAfter(const absl::Status& failure, D
   }
   if (!retry_.Permits(delivery)) return std::nullopt;
   return rounds_.Pause(retry_.attempts, retry_.back_off, left,
-                       [this] { return core_->RandomFraction(); });
+                       [this] { return core_->context().RandomFraction(); });
 }
 
 bool RoutedRequest::TakeRepeat(const absl::Status& failure, const Peer& peer) {
@@ -235,7 +235,7 @@ void RoutedRequest::Cancel() {
 ReplyHandler RoutedRequest::Finish(const Peer* answered_by) {
   finished_ = true;
   if (answered_by_ != nullptr) *answered_by_ = answered_by != nullptr ? answered_by->host() : "";
-  if (hedge_.has_value()) core_->alarms()->Cancel(*hedge_);
+  if (hedge_.has_value()) core_->context().alarms->Cancel(*hedge_);
   for (Attempt& attempt : in_flight_) attempt.signal.emit(asio::cancellation_type::terminal);
   if (absl::AnyInvocable<void()> reports = route_->TakeReports()) {
     return Observed(std::move(completion_),
@@ -246,7 +246,7 @@ ReplyHandler RoutedRequest::Finish(const Peer* answered_by) {
 
 void RoutedRequest::Fail(const absl::Status& why) {
   const bool names_peer = failed_ != nullptr && route_->is_group();
-  FailLater(failed_ != nullptr ? failed_->home() : LoopRef{core_->loops(), 0},
+  FailLater(failed_ != nullptr ? failed_->home() : LoopRef{core_->context().loops, 0},
             Finish(failed_.get()), rounds_.Error(why, names_peer ? failed_->host() : ""));
 }
 

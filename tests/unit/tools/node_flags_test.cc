@@ -16,7 +16,7 @@ namespace grid::admin {
 namespace {
 
 using ::testing::HasSubstr;
-using Side = internal::ManagerCore::Side;
+using Side = internal::ManagerContext::Side;
 
 absl::StatusOr<ManagerOptions> Parse(const std::vector<std::string>& arguments,
                                      bool client = false) {
@@ -38,7 +38,7 @@ Extensions Offered(const std::vector<std::string>& arguments) {
   const absl::StatusOr<ManagerOptions> options = Parse(arguments);
   EXPECT_TRUE(options.ok()) << options.status();
   const Manager manager(*options);
-  return internal::CoreAccess::Of(manager)->extensions(Side::kAcceptor);
+  return internal::CoreAccess::Of(manager)->context().extensions(Side::kAcceptor);
 }
 
 TEST(NodeFlags, Without_SwitchesOffThatExtensionAlone) {

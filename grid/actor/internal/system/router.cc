@@ -294,7 +294,7 @@ absl::Status Router::CheckMayBlock() const {
     return absl::FailedPreconditionError(
         "a blocking call could deadlock: this thread runs actors; use a completion or a coroutine");
   }
-  return CoreAccess::Of(manager_)->loops()->CheckMayBlock();
+  return CoreAccess::Of(manager_)->context().loops->CheckMayBlock();
 }
 
 void Router::WhenConnected(const std::string& member, absl::AnyInvocable<void(absl::Status)> done) {

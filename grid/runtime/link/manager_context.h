@@ -1,0 +1,87 @@
+// ManagerContext: what all parts of one manager share. Its members are fixed after construction, and
+// each may be used from any thread.
+//
+// It is a member of ManagerCore. A Link keeps it alive through its owner.
+#ifndef GRID_GRID_RUNTIME_LINK_MANAGER_CONTEXT_H_
+#define GRID_GRID_RUNTIME_LINK_MANAGER_CONTEXT_H_
+
+#include <chrono>
+#include <memory>
+#include <mutex>
+#include <random>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "absl/base/thread_annotations.h"
+#include "absl/status/statusor.h"
+#include "grid/loop/alarms.h"
+#include "grid/mux/memory_share.h"
+#include "grid/options.h"
+#include "grid/runtime/access/credentials.h"
+#include "grid/runtime/io/io_loop.h"
+#include "grid/runtime/link/handler_calls.h"
+#include "grid/runtime/link/orphans.h"
+#include "grid/runtime/scheduler/worker_pool.h"
+#include "handlers/handler_table.h"
+#include "handlers/internal/interceptor_chain.h"
+#include "serialization/control_payloads.h"
+#include "serialization/zstd_codec.h"
+
+namespace grid {
+class InlineCalls;
+class PoolTrimmer;
+}  // namespace grid
+
+namespace grid::internal {
+
+// A name for a client that has none: "client-" and 64 random bits. They don't come from a seed,
+// because two runs of one program must differ.
+std::string UniqueClientName();
+
+class ManagerContext {
+ public:
+  explicit ManagerContext(ManagerOptions given);
+  ~ManagerContext();
+
+  // The extensions that we announce as the side that dials or accepts. `encrypted`: our socket has TLS.
+  enum class Side { kDialer, kAcceptor };
+  Extensions extensions(Side side, bool encrypted = false) const;
+  // Applies only the access rules in force, as for a stream that is open already. Logs a denial.
+  absl::Status CheckRules(const Caller& caller, const CallRoute& route) const;
+  void Log(LogLevel level, std::string_view message) const { options.log->Log(level, message); }
+  uint64_t Random();
+  double RandomFraction();  // 0 to 1
+  std::chrono::nanoseconds RandomBetween(std::chrono::nanoseconds least,
+                                         std::chrono::nanoseconds most);
+
+  // Our name as the program wrote it. Peers are sent this spelling: version 1 and earlier releases
+  // compare names byte by byte.
+  const std::string written_local;
+  const ManagerOptions options;  // with the canonical name, a clock and logs
+  const std::shared_ptr<Clock> clock = options.clock;
+  const Credentials credentials;
+  const bool watches_credentials;  // tokens or certificates come from files
+  const bool has_rules;            // access rules are among the server interceptors
+  const InterceptorChain server_interceptors, client_interceptors;
+  HandlerTable handlers;
+  const std::shared_ptr<BufferPool> pool;
+  const std::shared_ptr<MemoryTotals> memory = std::make_shared<MemoryTotals>();
+  const absl::StatusOr<std::shared_ptr<ZstdCodec>> codec;  // Start returns its error
+  const std::shared_ptr<IoLoops> loops;
+  const std::shared_ptr<Alarms> alarms;  // they fire on the first loop, until the manager stops
+  const std::shared_ptr<PoolTrimmer> trimmer;
+  const std::unique_ptr<HandlerCalls> calls;  // null: calls are not counted by handler
+  const std::shared_ptr<WorkerPool> workers;
+  std::vector<std::unique_ptr<InlineCalls>> inline_calls;  // one for each loop, or none
+  const std::shared_ptr<Orphans> orphans = std::make_shared<Orphans>();
+  InstanceId instance{};
+
+ private:
+  std::mutex mutex_;
+  std::mt19937_64 random_ ABSL_GUARDED_BY(mutex_);
+};
+
+}  // namespace grid::internal
+
+#endif  // GRID_GRID_RUNTIME_LINK_MANAGER_CONTEXT_H_
