@@ -35,9 +35,6 @@ OutputQueue::Config OutputConfigOf(const SessionConfig& config, size_t most_coun
           .split_size = SplitSize(spoken.fragments, std::min<size_t>(spoken.bulk, room))};
 }
 
-// What a clock may be too coarse to tell from nothing.
-constexpr Duration kLeastRoundTrip = std::chrono::microseconds(1);
-
 }  // namespace
 
 Session::Session(const SessionConfig& config, const HandlerTable& handlers, BufferPool& pool,
@@ -58,11 +55,10 @@ Session::Session(const SessionConfig& config, const HandlerTable& handlers, Buff
       reassembly_(config.reassembly, pool),
       wheel_(now),
       calls_(config.first_generation),
-      alive_at_(now),
-      next_ping_(now + config.ping_interval) {
+      keepalive_(config.ping_interval, now) {
   prune_timer_.kind = kPrune;
   ping_timer_.kind = kPing;
-  wheel_.Set(&ping_timer_, next_ping_);
+  wheel_.Set(&ping_timer_, keepalive_.next_ping());
 }
 
 Session::~Session() = default;
@@ -71,7 +67,7 @@ void Session::OnMessage(BytesView message, TimePoint now) {
   if (failed_ || ended_) return;
   now_ = now;
   counters_.bytes_in.Add(message.size());
-  alive_at_ = now;
+  keepalive_.OnAlive(now);
   Dispatch(message, false);
 }
 
@@ -164,14 +160,15 @@ void Session::Handle(const Message& message) {
 
 // False for a block that should be there and is none.
 bool Session::TakeFields(Message* message) {
-  if (has_fields_) fields_ = {};
-  has_fields_ = (message->flags & known_flags_ & kFlagExtended) != 0;
-  if (!has_fields_) return true;
-  if (IsNil(message->extension) || !ReadExtension(message->extension, &fields_)) return false;
-  if (fields_.handler != 0 && config_.extensions.handlers16 != 0) {
-    message->handler = fields_.handler;
+  if (inbound_.has_fields) inbound_.fields = {};
+  inbound_.has_fields = (message->flags & known_flags_ & kFlagExtended) != 0;
+  if (!inbound_.has_fields) return true;
+  if (IsNil(message->extension) || !ReadExtension(message->extension, &inbound_.fields))
+    return false;
+  if (inbound_.fields.handler != 0 && config_.extensions.handlers16 != 0) {
+    message->handler = inbound_.fields.handler;
   }
-  if (!takes_attachments()) fields_.attachment_bytes = fields_.payload_bytes = 0;
+  if (!takes_attachments()) inbound_.fields.attachment_bytes = inbound_.fields.payload_bytes = 0;
   return true;
 }
 
@@ -205,9 +202,9 @@ OutputQueue::Ticket Session::PushExtended(Message message, const ExtensionFields
 
 // Of what answers the message being processed.
 Priority Session::AnswerPriority(const HandlerEntry& entry) const {
-  const bool valid =
-      fields_.priority > 0 && fields_.priority <= static_cast<uint8_t>(Priority::kControl);
-  return valid ? static_cast<Priority>(fields_.priority) : entry.priority;
+  const bool valid = inbound_.fields.priority > 0 &&
+                     inbound_.fields.priority <= static_cast<uint8_t>(Priority::kControl);
+  return valid ? static_cast<Priority>(inbound_.fields.priority) : entry.priority;
 }
 
 // What answers a message with all its fields, unknown flags included, but for what is behind its
@@ -297,11 +294,10 @@ WireTime Session::WallAt(TimePoint at) const {
 }
 
 void Session::OnPingTimer() {
-  const TimePoint give_up = alive_at_ + 2 * config_.ping_interval;
-  if (now_ >= give_up)
+  if (now_ >= keepalive_.dead_at())
     return Fail(SessionEnd::kPingTimeout, "nothing was received for two ping intervals");
-  if (now_ >= next_ping_) SendPing();
-  wheel_.Set(&ping_timer_, std::min(next_ping_, give_up));
+  if (now_ >= keepalive_.next_ping()) SendPing();
+  wheel_.Set(&ping_timer_, std::min(keepalive_.next_ping(), keepalive_.dead_at()));
 }
 
 void Session::SendPing() {
@@ -313,9 +309,7 @@ void Session::SendPing() {
                      .payload = scratch_};
   output_.Push(ping,
                config_.extensions.fragments == 0 ? OutputQueue::kNormal : OutputQueue::kControl);
-  ping_sent_ = now_;
-  awaits_pong_ = true;
-  next_ping_ = now_ + config_.ping_interval;
+  keepalive_.OnPingSent(now_);
 }
 
 void Session::OnPing(const Message& message) {
@@ -341,15 +335,13 @@ void Session::SendPong(const Message& ping, const PongMessage& pong) {
 void Session::OnPong(const Message& message) {
   PongMessage pong;
   if (!Decode(message.payload, &pong).ok()) return counters_.Count(Drop::kBadControlPayload);
-  if (ping_sent_ == TimePoint{}) return counters_.Count(Drop::kUnexpectedOp);
+  if (!keepalive_.has_pinged()) return counters_.Count(Drop::kUnexpectedOp);
   counters_.last_pong_ns.Set(static_cast<uint64_t>(
       std::chrono::duration_cast<std::chrono::nanoseconds>(now_.time_since_epoch()).count()));
-  if (pong.time == WallAt(ping_sent_)) {
-    awaits_pong_ = false;
-    output_.OnRoundTrip(now_ - ping_sent_);
-    round_trip_ = std::clamp<Duration>(now_ - ping_sent_, kLeastRoundTrip, round_trip_);
-    counters_.round_trip_ns.Set(static_cast<uint64_t>(
-        std::chrono::duration_cast<std::chrono::nanoseconds>(now_ - ping_sent_).count()));
+  if (pong.time == WallAt(keepalive_.ping_sent())) {
+    const Duration took = keepalive_.OnPong(now_);
+    output_.OnRoundTrip(took);
+    counters_.round_trip_ns.Set(static_cast<uint64_t>(std::chrono::nanoseconds(took).count()));
   }
 }
 

@@ -35,6 +35,7 @@
 #include "grid/base/clock.h"
 #include "grid/mux/call_ledger.h"
 #include "grid/mux/counters.h"
+#include "grid/mux/keepalive.h"
 #include "grid/mux/memory_share.h"
 #include "grid/mux/mux_table.h"
 #include "grid/mux/output_queue.h"
@@ -181,10 +182,10 @@ class Session {
     if (!config_.to_self && !config_.relays) output_.OnSlowWrite(now);
     // On a slow link our Ping waits behind data that is with the kernel already. A full batch that has
     // come through is therefore as good as a Pong.
-    if (output_.writing_bytes() >= OutputQueue::kBatchBytes / 2) alive_at_ = now;
+    if (output_.writing_bytes() >= OutputQueue::kBatchBytes / 2) keepalive_.OnAlive(now);
   }
   // A part of a message has arrived at that time.
-  void OnBytesReceived(TimePoint at) { alive_at_ = std::max(alive_at_, at); }
+  void OnBytesReceived(TimePoint at) { keepalive_.OnAlive(at); }
   // Drops the attachments that the session no longer needs. That runs the program's code, so it must
   // not be called from a callback.
   void ReleaseAttachments() { output_.ReleaseAttachments(); }
@@ -334,10 +335,10 @@ class Session {
   // Inside OnRequest, OnReply and OnData: the payload, if it came in fragments or compressed, so
   // that it need not be copied; otherwise nil. Once. The view that came with the callback stays
   // valid while the Buffer is.
-  Buffer TakePayload() { return std::move(assembled_); }
+  Buffer TakePayload() { return std::move(inbound_.assembled); }
   // Before that: the payload's attachment; null if it has none.
   const Attachment* attachment() const {
-    return assembled_.has_attachment() ? &assembled_.attachment() : nullptr;
+    return inbound_.assembled.has_attachment() ? &inbound_.assembled.attachment() : nullptr;
   }
 
   bool ended() const { return ended_; }
@@ -430,7 +431,9 @@ class Session {
     return std::max<size_t>(size, config_.extensions.fragments + 1);
   }
   // Of the message being processed: its payload and its attachment.
-  size_t BytesIn(const Message& message) const { return message.payload.size() + attached_bytes_; }
+  size_t BytesIn(const Message& message) const {
+    return message.payload.size() + inbound_.attached_bytes;
+  }
   Room RoomFor(Lane::Kind kind, size_t payload, Priority priority) const;
   bool OutputAllows(Lane::Kind kind, size_t payload, Priority priority, size_t reserved = 0) const;
   size_t AnswerBytes() const;
@@ -574,7 +577,8 @@ class Session {
                                           PayloadRef payload);
   // Of the message being processed. A small attachment may be the only fragment of its message.
   bool HasFragmentFields() const {
-    return fields_.more || fields_.offset != 0 || fields_.attachment_bytes != 0;
+    return inbound_.fields.more || inbound_.fields.offset != 0 ||
+           inbound_.fields.attachment_bytes != 0;
   }
   void OnFragmentOrWhole(const Message& message, size_t largest_fragment);
   bool Accepted(Reassembly::Added added, const Message& fragment, Op op);
@@ -617,9 +621,13 @@ class Session {
   const uint8_t compressed_flag_;  // never ignored, also without zstd; 0 with version 1
   const TimePoint start_;
 
-  // Of the message being processed: its extension block, if any.
-  ExtensionFields fields_;
-  bool has_fields_ = false;
+  // The parts of the message being processed that Message does not hold.
+  struct InboundMessage {
+    ExtensionFields fields;
+    bool has_fields = false;
+    Buffer assembled;  // its payload, if that came in fragments or compressed
+    size_t attached_bytes = 0;
+  } inbound_;
   TimePoint now_;        // of the call being processed
   bool failed_ = false;  // OnSessionEnd was called: input is ignored
   bool ended_ = false;   // Shutdown was called
@@ -640,8 +648,6 @@ class Session {
   MemoryShare share_;
   OutputQueue output_;
   Reassembly reassembly_;
-  Buffer assembled_;  // of the message being processed, if it came in fragments or compressed
-  size_t attached_bytes_ = 0;  // of its attachment
   TimerWheel wheel_;
   MuxTable calls_;
   ServerTable serving_;
@@ -655,11 +661,7 @@ class Session {
 
   TimerNode prune_timer_;
   TimerNode ping_timer_;
-  TimePoint alive_at_;  // the last sign of life; at first the start
-  TimePoint ping_sent_;
-  bool awaits_pong_ = false;
-  Duration round_trip_ = Duration::max();  // the shortest that a ping took; max: none has yet
-  TimePoint next_ping_;
+  Keepalive keepalive_;
 };
 
 }  // namespace grid

@@ -222,7 +222,7 @@ void Session::OnCallDeadline(ClientMux* mux) {
 void Session::OnResponse(const Message& message) {
   ClientMux* mux = calls_.Find(message.mux_id);
   if (mux == nullptr || mux->call == nullptr) return counters_.Count(Drop::kLateResponse);
-  if (has_fields_ && !fields_.metadata.empty()) TakeResponseMetadata(mux->call);
+  if (inbound_.has_fields && !inbound_.fields.metadata.empty()) TakeResponseMetadata(mux->call);
   if ((message.flags & kFlagPayloadIsErr) != 0) {
     return EndCall(
         mux, RemoteError(AsText(message.payload), absl::StatusCode::kUnknown, Delivery::kExecuted));
@@ -310,7 +310,7 @@ const HandlerEntry* Session::FindHandler(const Message& message) {
   if (message.handler == 0) return nullptr;
   const HandlerEntry* const entry = handlers_.Find(message.handler, message.subroute);
   if (entry == nullptr || entry->is_stream() != (message.op == Op::kConnectMux)) return nullptr;
-  const uint32_t ours = entry->id.fingerprint(), theirs = fields_.fingerprint;
+  const uint32_t ours = entry->id.fingerprint(), theirs = inbound_.fields.fingerprint;
   return ours == 0 || theirs == 0 || ours == theirs ? entry : nullptr;
 }
 
@@ -321,7 +321,7 @@ bool Session::AdmitInbound(const Message& message, const HandlerEntry& entry) {
   }
   const bool drains = draining_ || (program_draining_ && !entry.id.of_library());
   if (drains && !AdmitWhileDraining(message)) return false;
-  if (serving_.size() >= MaxInflight(static_cast<Priority>(fields_.priority))) {
+  if (serving_.size() >= MaxInflight(static_cast<Priority>(inbound_.fields.priority))) {
     counters_.Count(Drop::kInflightLimitIn);
     SendMuxConnectError(message, absl::ResourceExhaustedError(
                                      absl::StrCat("too many requests and streams in flight (limit ",
@@ -345,7 +345,7 @@ void Session::OnRequest(const Message& message) {
                          .priority = AnswerPriority(*entry),
                          .compressed = CompressedIn(message),
                          .entry = entry};
-  if (has_fields_ && !TakeMeta(message, &request.meta)) return;
+  if (inbound_.has_fields && !TakeMeta(message, &request.meta)) return;
   CountedCall counted = BeginServed(*entry, BytesIn(message), request.meta);
   request.counted = &counted;
   RunningRequest* running = nullptr;

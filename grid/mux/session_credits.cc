@@ -14,7 +14,7 @@ void Session::OnUnblock(const Message& message, StreamMux* mux) {
   if (mux == nullptr) return counters_.Count(Drop::kLateStreamMessage);
   if (!CheckSequence(message, mux)) return;
   TakeCredits(mux, config_.extensions.credits != 0
-                       ? Credits{fields_.grant_messages, fields_.grant_bytes}
+                       ? Credits{inbound_.fields.grant_messages, inbound_.fields.grant_bytes}
                        : Credits{.messages = 1});
 }
 
@@ -106,7 +106,7 @@ void Session::AddWindow(const ReceiveWindow& window, ExtensionFields* fields) {
 // With all the credit that is due in its block. The window changes its size, if it should.
 void Session::SendGrant(StreamMux* mux, Op op, uint8_t flags, PayloadRef payload,
                         const Compressed& compressed) {
-  share_.ResizeWindow(mux->receive, now_, round_trip_);
+  share_.ResizeWindow(mux->receive, now_, keepalive_.round_trip());
   const Credits grant = mux->receive.TakeGrant();
   ExtensionFields fields{.grant_messages = grant.messages, .grant_bytes = grant.bytes};
   SendStreamOp(mux, op, flags, payload, compressed, &fields);
@@ -119,7 +119,7 @@ void Session::ReleaseWindow(StreamMux& mux) {
 
 // Windows grow by the round trip: the first stream asks for it, before there is data in the way.
 void Session::MeasureRoundTrip() {
-  if (config_.extensions.credits != 0 && ping_sent_ == TimePoint{}) SendPing();
+  if (config_.extensions.credits != 0 && !keepalive_.has_pinged()) SendPing();
 }
 
 }  // namespace grid

@@ -86,15 +86,15 @@ OutputQueue::Ticket Session::PushOpening(Message& message, Priority priority, Pa
 bool Session::TakeMeta(const Message& message, CallMeta* meta) {
   if (config_.extensions.meta == 0) return true;
   absl::Status status;
-  if (!fields_.traceparent.empty()) {
-    const absl::StatusOr<TraceContext> trace = TraceContext::Parse(fields_.traceparent);
+  if (!inbound_.fields.traceparent.empty()) {
+    const absl::StatusOr<TraceContext> trace = TraceContext::Parse(inbound_.fields.traceparent);
     status = trace.status();
     if (trace.ok()) meta->trace = *trace;
     // One that can't be read is left out, as the standard has it: the trace goes on.
-    meta->trace_state = CarriedTraceState(fields_.tracestate);
+    meta->trace_state = CarriedTraceState(inbound_.fields.tracestate);
   }
-  if (status.ok() && !IsNil(fields_.metadata)) {
-    const absl::StatusOr<MetadataView> metadata = MetadataView::Parse(fields_.metadata);
+  if (status.ok() && !IsNil(inbound_.fields.metadata)) {
+    const absl::StatusOr<MetadataView> metadata = MetadataView::Parse(inbound_.fields.metadata);
     status = metadata.status();
     if (metadata.ok()) meta->metadata = *metadata;
   }
@@ -121,7 +121,7 @@ BytesView Session::ResponseMetadata(MetadataView metadata, size_t payload) {
 
 // The handler has run, so its response is delivered even if the metadata can't be read.
 void Session::TakeResponseMetadata(PendingCall* call) {
-  const absl::StatusOr<MetadataView> metadata = MetadataView::Parse(fields_.metadata);
+  const absl::StatusOr<MetadataView> metadata = MetadataView::Parse(inbound_.fields.metadata);
   if (!metadata.ok()) return counters_.Count(Drop::kBadMetadata);
   host_.OnResponseMetadata(call, *metadata);
 }
@@ -160,11 +160,13 @@ OutputQueue::Ticket Session::PushWithStatus(Message message, const absl::Status&
 
 // The error in the message being processed. `code` and `delivery` apply unless its block has them.
 absl::Status Session::RemoteError(std::string_view text, absl::StatusCode code, Delivery delivery) {
-  if (fields_.delivery > 0 && fields_.delivery <= 1 + static_cast<int>(Delivery::kExecuted)) {
-    delivery = static_cast<Delivery>(fields_.delivery - 1);
+  if (inbound_.fields.delivery > 0 &&
+      inbound_.fields.delivery <= 1 + static_cast<int>(Delivery::kExecuted)) {
+    delivery = static_cast<Delivery>(inbound_.fields.delivery - 1);
   }
-  absl::Status error(CodeFrom(fields_.code, code), {text.data(), text.size()});
-  if (!fields_.details.empty() && !internal::DecodeDetails(fields_.details, error)) {
+  absl::Status error(CodeFrom(inbound_.fields.code, code), {text.data(), text.size()});
+  if (!inbound_.fields.details.empty() &&
+      !internal::DecodeDetails(inbound_.fields.details, error)) {
     counters_.Count(Drop::kBadMetadata);
   }
   return WithDelivery(std::move(error), delivery, /*remote=*/true);
@@ -202,7 +204,8 @@ OutputQueue::Ticket Session::PushCompressed(Message& message, Priority priority,
 // Of the message being processed; nothing when it is not compressed, or not any more.
 Compressed Session::CompressedIn(const Message& message) const {
   if ((message.flags & compressed_flag_) == 0) return {};
-  return {.original_bytes = fields_.original_bytes, .dictionary = fields_.dictionary};
+  return {.original_bytes = inbound_.fields.original_bytes,
+          .dictionary = inbound_.fields.dictionary};
 }
 
 std::string Session::DescribeFault(CompressionFault fault, const Compressed& compressed) const {
@@ -241,10 +244,10 @@ void Session::HandleCompressed(const Message& message) {
     if (fault == CompressionFault::kNone) {
       Message whole = message;
       whole.flags &= static_cast<uint8_t>(~kFlagCompressed);
-      assembled_ = std::move(payload);
-      whole.payload = assembled_;
+      inbound_.assembled = std::move(payload);
+      whole.payload = inbound_.assembled;
       Handle(whole);
-      assembled_ = Buffer();
+      inbound_.assembled = Buffer();
       return;
     }
   }

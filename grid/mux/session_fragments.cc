@@ -90,9 +90,10 @@ OutputQueue::Ticket Session::Schedule(const Message& message, Priority priority,
     return RefusePayload(message, partial->op, Drop::kReassemblyLimit,
                          "this caller's share of max_buffered_bytes is in use");
   }
-  if (!Accepted(reassembly_.Add(partial, message, fields_.offset, overdraft), message, partial->op))
+  if (!Accepted(reassembly_.Add(partial, message, inbound_.fields.offset, overdraft), message,
+                partial->op))
     return;
-  if (fields_.more) return AwaitMore(partial);
+  if (inbound_.fields.more) return AwaitMore(partial);
   if (!partial->lacks_attachment()) return FinishPayload(message, partial);
   RefusePayload(message, partial->op, Drop::kBadFragment,
                 "the attachment is shorter than announced");
@@ -123,7 +124,7 @@ bool Session::Accepted(Reassembly::Added added, const Message& fragment, Op op) 
 // Null: it was refused, or nobody waits for it.
 Reassembly::Partial* Session::BeginPayload(const Message& message, MuxDirection from) {
   const bool opens = Opens(message.op);
-  if (fields_.offset != 0) {
+  if (inbound_.fields.offset != 0) {
     // Of a payload that was refused or given up, unless there is a mux that should have its
     // beginning.
     if (opens) {
@@ -140,8 +141,8 @@ Reassembly::Partial* Session::BeginPayload(const Message& message, MuxDirection 
                   "incomplete payloads have reached the limit max_reassemblies");
     return nullptr;
   }
-  partial->payload.announced = static_cast<size_t>(fields_.payload_bytes);
-  if (fields_.attachment_bytes != 0 && !BeginAttachment(message, partial)) return nullptr;
+  partial->payload.announced = static_cast<size_t>(inbound_.fields.payload_bytes);
+  if (inbound_.fields.attachment_bytes != 0 && !BeginAttachment(message, partial)) return nullptr;
   // Requests and new streams have no mux yet whose deadline would end them.
   if (opens) {
     partial->timer.kind = kReassembly;
@@ -213,14 +214,14 @@ void Session::FinishPayload(const Message& last, Reassembly::Partial* partial) {
     whole.deadline_ms = RemainingMs(partial->deadline, now_);
   }
   wheel_.Clear(&partial->timer);
-  assembled_ = reassembly_.Remove(partial);
-  whole.payload = assembled_;
-  attached_bytes_ = assembled_.attachment().size();
+  inbound_.assembled = reassembly_.Remove(partial);
+  whole.payload = inbound_.assembled;
+  inbound_.attached_bytes = inbound_.assembled.attachment().size();
   Process(whole);
-  attached_bytes_ = 0;
+  inbound_.attached_bytes = 0;
   // It is still here if its handler has run inside Process, and may have kept the attachment.
-  internal::HandOver(assembled_);
-  output_.ReleaseLater(std::move(assembled_));
+  internal::HandOver(inbound_.assembled);
+  output_.ReleaseLater(std::move(inbound_.assembled));
 }
 
 // Ends the mux of a payload, of a message `op`, that can't be completed or decompressed: the
@@ -306,7 +307,7 @@ void Session::OnSplitMessage(BytesView head, BytesView tail, TimePoint now) {
   if (failed_ || ended_) return;
   now_ = now;
   counters_.bytes_in.Add(head.size() + tail.size());
-  alive_at_ = now;
+  keepalive_.OnAlive(now);
   OnSplit(head, tail);
 }
 
@@ -321,7 +322,7 @@ void Session::OnSplit(BytesView head, std::optional<BytesView> tail) {
       !HasFragmentFields()) {
     return Fail(SessionEnd::kMalformedMessage, "a Split does not hold a fragment");
   }
-  const bool unchecked = fields_.unchecked && config_.extensions.unchecked != 0;
+  const bool unchecked = inbound_.fields.unchecked && config_.extensions.unchecked != 0;
   if (!JoinSplit(tail.value_or(head.subspan(split.size)), &split, unchecked)) {
     return FailToDecode(DecodeError::kCrcMismatch);
   }
@@ -335,10 +336,10 @@ bool Session::BeginAttachment(const Message& first, Reassembly::Partial* partial
     RefusePayload(first, first.op, Drop::kBadFragment, "this message can't have an attachment");
     return false;
   }
-  if (fields_.attachment_bytes > config_.reassembly.max_payload_bytes) {
+  if (inbound_.fields.attachment_bytes > config_.reassembly.max_payload_bytes) {
     return Accepted(Reassembly::Added::kPayloadLimit, first, first.op);
   }
-  const size_t size = partial->attachment.announced = fields_.attachment_bytes;
+  const size_t size = partial->attachment.announced = inbound_.fields.attachment_bytes;
   if (!reassembly_.MayProvide(size)) return true;
   // AdmitPayload has found the call.
   PendingCall* const call = first.op == Op::kResponse ? calls_.Find(first.mux_id)->call : nullptr;
@@ -440,22 +441,23 @@ void Session::OnPiece(const Message& message, StreamMux* mux) {
   OpenMessage& open = mux->receiving;
   const size_t size = message.payload.size();
   const bool compressed = (message.flags & compressed_flag_) != 0;
-  if (fields_.attachment_bytes != 0) {
+  if (inbound_.fields.attachment_bytes != 0) {
     return RefusePiece(mux, "a stream in pieces can't carry attachments");
   }
-  if (compressed || (!fields_.more && fields_.offset == 0)) {
+  if (compressed || (!inbound_.fields.more && inbound_.fields.offset == 0)) {
     if (!open.open || (message.flags & kFlagPayloadIsErr) != 0) return Process(message);
     return RefusePiece(mux, (message.flags & kFlagEof) != 0
                                 ? "the stream ended inside a message"
                                 : "a message came between the fragments of another");
   }
-  if (open.open ? message.seq != open.seq || fields_.offset != open.offset : fields_.offset != 0) {
+  if (open.open ? message.seq != open.seq || inbound_.fields.offset != open.offset
+                : inbound_.fields.offset != 0) {
     return RefusePiece(mux, "a fragment is out of order");
   }
   if (size > config_.extensions.fragments) {
     return RefusePiece(mux, "a fragment is larger than agreed");
   }
-  if (size == 0 && fields_.more) return RefusePiece(mux, "a fragment is empty");
+  if (size == 0 && inbound_.fields.more) return RefusePiece(mux, "a fragment is empty");
   const bool first = !open.open;
   // All of them have the number of the first.
   if (first && !CheckSequence(message, mux)) return;
@@ -467,14 +469,15 @@ void Session::OnPiece(const Message& message, StreamMux* mux) {
   } else {
     mux->receive.ReceiveMore(size);
   }
-  open.open = fields_.more;
+  open.open = inbound_.fields.more;
   open.offset += size;
   mux->CountReceived(size);
   HoldUnread(mux, size);
   // The sink may end the stream.
-  const Credits grant{fields_.grant_messages, fields_.grant_bytes};
+  const Credits grant{inbound_.fields.grant_messages, inbound_.fields.grant_bytes};
   const StreamMux::Side side = mux->side;
-  mux->sink->OnPiece(IsNil(message.payload) ? EmptyBytes() : message.payload, !fields_.more);
+  mux->sink->OnPiece(IsNil(message.payload) ? EmptyBytes() : message.payload,
+                     !inbound_.fields.more);
   mux = FindAlive(message.mux_id, side);
   if (mux != nullptr) TakeCredits(mux, grant);
 }

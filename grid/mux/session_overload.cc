@@ -59,7 +59,7 @@ void Session::OnPruneTimer() {
   ReportLate();
   cancelled_by_peer_.clear();
   // The bytes that the kernel and the path hold delay every message, and only a ping can measure them.
-  if (output_.has_waiting() && output_.IsSaturated(now_) && !awaits_pong_) SendPing();
+  if (output_.has_waiting() && output_.IsSaturated(now_) && !keepalive_.awaits_pong()) SendPing();
   PruneSoon();
 }
 

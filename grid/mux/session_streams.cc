@@ -118,7 +118,7 @@ void Session::OnConnectMux(const Message& message) {
   }
   if (!AdmitInbound(message, *entry)) return;
   CallMeta meta;
-  if (has_fields_ && !TakeMeta(message, &meta)) return;
+  if (inbound_.has_fields && !TakeMeta(message, &meta)) return;
 
   const TimePoint deadline = message.deadline_ms == 0
                                  ? TimePoint::max()
@@ -139,8 +139,8 @@ void Session::OnConnectMux(const Message& message) {
   const bool states_window =
       config_.extensions.credits != 0 && !mux->received_eof && entry->in_capacity > 0;
   if (config_.extensions.credits != 0) {
-    mux->send.Grant({fields_.window_messages, fields_.window_bytes});
-    mux->peer_reads_pieces = fields_.pieces && SpeaksPieces();
+    mux->send.Grant({inbound_.fields.window_messages, inbound_.fields.window_bytes});
+    mux->peer_reads_pieces = inbound_.fields.pieces && SpeaksPieces();
     if (states_window) {
       share_.OpenWindow(mux->receive, entry->window, now_);
       AddWindow(mux->receive, &window);
@@ -178,9 +178,9 @@ void Session::OnAckMux(const Message& message) {
   if (!CheckSequence(message, mux)) return;
   if (mux->acked) return counters_.Count(Drop::kUnexpectedOp);
   mux->acked = true;
-  mux->peer_reads_pieces = fields_.pieces && SpeaksPieces();
+  mux->peer_reads_pieces = inbound_.fields.pieces && SpeaksPieces();
   TakeCredits(mux, config_.extensions.credits != 0
-                       ? Credits{fields_.window_messages, fields_.window_bytes}
+                       ? Credits{inbound_.fields.window_messages, inbound_.fields.window_bytes}
                        : Credits{mux->in_capacity, kUnlimitedBytes});
 }
 
@@ -234,9 +234,9 @@ bool Session::CheckCredit(StreamMux* mux) {
 // Data may bring credit along, which counts once the data has been dealt with.
 void Session::OnStreamMessage(const Message& message, StreamMux::Side side) {
   OnStreamData(message, FindAlive(message.mux_id, side));
-  if (!has_fields_ || config_.extensions.credits == 0) return;
+  if (!inbound_.has_fields || config_.extensions.credits == 0) return;
   if (StreamMux* mux = FindAlive(message.mux_id, side); mux != nullptr) {
-    TakeCredits(mux, {fields_.grant_messages, fields_.grant_bytes});
+    TakeCredits(mux, {inbound_.fields.grant_messages, inbound_.fields.grant_bytes});
   }
 }
 
