@@ -78,7 +78,7 @@ class Connection final : public Requester, public Streamer {
   absl::StatusOr<Stream> OpenStream(HandlerId handler, BytesView initial,
                                     StreamOptions options) const override;
 
-  // For use inside the library (runtime/manager/attempts.h). Null in an empty handle.
+  // For use inside the library. Null in an empty handle.
   const std::shared_ptr<internal::Peer>& peer() const { return peer_; }
 
  protected:

@@ -114,16 +114,13 @@ void AnyPeer::StartRequest(HandlerId handler, PayloadRef payload, const RequestO
   absl::Status status = Check();
   status.Update(internal::Inherit(nested, merged));
   if (!status.ok()) return FailLater({core->context().loops, 0}, std::move(completion), status);
-  const TimePoint deadline = internal::DeadlineOf(nested, core->context().clock->Now(),
-                                                  core->context().options.timeouts.request);
   const Hedge hedge = hedge_.value_or(Hedge());
   auto route = std::make_unique<internal::AnyPeerRoute>(
       to_.set, to_.subroute,
       internal::AnyPeerRoute::Policy{routing_, hedge_.has_value(), hedge.percentile, hedge.delay,
                                      skips_errors_},
       GroupCall(handler, to_.subroute.get()), nested.meta());
-  internal::RoutedRequest::Start(core, std::move(route), payload, nested, deadline,
-                                 std::move(completion));
+  internal::RoutedRequest::Start(core, std::move(route), payload, nested, std::move(completion));
 }
 
 absl::StatusOr<Stream> AnyPeer::OpenStream(HandlerId handler, BytesView initial,

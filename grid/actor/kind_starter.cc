@@ -18,8 +18,8 @@
 #include "grid/loop/loop_timer.h"
 #include "grid/loop/retry_progress.h"
 #include "grid/manager.h"
-#include "grid/runtime/manager/attempts.h"
 #include "grid/runtime/manager/manager_core.h"
+#include "grid/runtime/manager/peer.h"
 #include "handlers/delivery.h"
 
 namespace grid {
@@ -92,9 +92,9 @@ class ManagerCaller final : public internal::MemberCaller {
                                                start.view());
     // Without our client interceptors, which could add this member's credentials to the client's call.
     const TimePoint deadline = internal::CoreAccess::Of(manager_)->context().clock->Now() + timeout;
-    internal::StartAttempt(
-        *manager_.Connection(member).peer(), internal::reserved::kForward, std::move(request),
-        {.metadata = message.client->metadata}, deadline, Priority::kDefault,
+    manager_.Connection(member).peer()->StartAttempt(
+        internal::reserved::kForward, std::move(request), {.metadata = message.client->metadata},
+        deadline, Priority::kDefault,
         ReplyHandler(std::move(completion), internal::kActorStart.decoder()), nullptr);
   }
 

@@ -30,8 +30,7 @@ class GroupCall {
   void StartAttempt(Peer& peer, PayloadRef payload, const RequestOptions& options,
                     ReplyHandler completion) const {
     RegisterPath(peer);
-    peer.StartRequest(handler_, subroute(), payload, options, std::move(completion),
-                      /*is_attempt=*/true);
+    peer.StartRequest(handler_, subroute(), payload, options, std::move(completion));
   }
   void StartRequest(Peer& peer, PayloadRef payload, const RequestOptions& options,
                     ReplyHandler completion) const {

@@ -4,7 +4,6 @@
 #include <cmath>
 
 #include "grid/routing/rendezvous.h"
-#include "grid/runtime/manager/attempts.h"
 #include "grid/runtime/manager/manager_core.h"
 #include "grid/runtime/manager/peer.h"
 #include "grid/runtime/manager/routed_request.h"
@@ -54,7 +53,7 @@ uint64_t GroupEndpoint::Score(std::string_view key) const {
 }
 
 absl::Status GroupError(absl::Status error, const Peer& peer) {
-  if (!absl::IsNotFound(error) || DeliveryOf(error) != Delivery::kNotSent || !HasEnded(peer))
+  if (!absl::IsNotFound(error) || DeliveryOf(error) != Delivery::kNotSent || !peer.ended())
     return error;
   return NotSent(absl::UnavailableError(error.message()));
 }
@@ -127,7 +126,7 @@ const std::shared_ptr<GroupSubroute>& PeerSet::SubrouteOf(const std::string* pat
 
 const std::shared_ptr<Peer>& PeerSet::PeerOf(GroupMember& member) {
   // A peer that was removed may have been added again.
-  if (member.peer == nullptr || HasEnded(*member.peer))
+  if (member.peer == nullptr || member.peer->ended())
     member.peer = core_->FindOrMissing(member.host);
   return member.peer;
 }

@@ -119,6 +119,10 @@ class Peer final : public LinkOwner, public std::enable_shared_from_this<Peer> {
   Peer(std::shared_ptr<ManagerCore> core, std::string host, size_t home, Guest guest);
   ~Peer();
 
+  const std::shared_ptr<ManagerCore>& core() const { return core_; }
+  BufferPool& pool() const { return *context_.pool; }
+  // Whether it was removed, or its manager stopped. The manager may have a new Peer for the host by now.
+  bool ended() const { return ended_.load(std::memory_order_acquire); }
   const std::string& host() const { return host_; }
   // As DialRequest::address. Must be set before Start.
   const std::string& address() const { return address_; }
@@ -165,10 +169,15 @@ class Peer final : public LinkOwner, public std::enable_shared_from_this<Peer> {
   void Know(const SubrouteId& subroute, const std::string& path) const;
   // Counts a call that has not left.
   void CountUnsent(HandlerId handler, const SubrouteId* subroute, const absl::Status& why) const;
-  // `is_attempt`: of a RoutedRequest, which decides about repeating it.
+  // The errors that no further attempt could fix.
+  absl::Status CheckCall(HandlerId handler, const Compression& compression) const;
+  // Each makes one attempt, without the client interceptors. The program's calls begin in start_call.h.
   void StartRequest(HandlerId handler, const SubrouteId* subroute, PayloadRef payload,
-                    const RequestOptions& options, ReplyHandler completion,
-                    bool is_attempt = false);
+                    const RequestOptions& options, ReplyHandler completion);
+  // For a layer that keeps deadlines and cancels by itself, as that of actors does. It reads no clock.
+  void StartAttempt(HandlerId handler, PayloadRef payload, const CallMeta& meta, TimePoint deadline,
+                    Priority priority, ReplyHandler completion,
+                    const std::shared_ptr<CallCancellation>& cancellation);
   absl::StatusOr<Stream> OpenStream(HandlerId handler, const SubrouteId* subroute,
                                     BytesView initial, const StreamOptions& options,
                                     const OutcomeReport& report = {});
@@ -240,11 +249,6 @@ class Peer final : public LinkOwner, public std::enable_shared_from_this<Peer> {
   bool ShareConnection(const std::optional<InstanceId>& instance);
 
  private:
-  friend bool HasEnded(const Peer&);
-  friend BufferPool& PoolOf(const Peer&);
-  friend void StartAttempt(Peer&, HandlerId, PayloadRef, const CallMeta&, TimePoint, Priority,
-                           ReplyHandler, const std::shared_ptr<CallCancellation>&);
-
   using Ready = absl::AnyInvocable<void(absl::StatusOr<std::shared_ptr<Link>>)>;
 
   // A call that waits for a connection, or for its next attempt.
@@ -290,7 +294,6 @@ class Peer final : public LinkOwner, public std::enable_shared_from_this<Peer> {
   void WatchDeadlines();
   void ExpireWaiters();
   absl::Status CheckPayload(std::string_view what, size_t bytes);
-  absl::Status CheckDictionary(const Compression& compression) const;
   void Count(Drop drop) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_) { Count(DropName(drop)); }
   void Count(std::string_view drop) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_) {
     ++totals_.drops[std::string(drop)];

@@ -10,10 +10,8 @@
 #include "absl/strings/str_cat.h"
 #include "grid/base/if_alive.h"
 #include "grid/runtime/io/io_loop.h"
-#include "grid/runtime/manager/attempts.h"
 #include "grid/runtime/manager/manager_core.h"
 #include "grid/runtime/manager/peer.h"
-#include "grid/runtime/manager/routed_request.h"
 #include "handlers/delivery.h"
 #include "handlers/internal/nested_call.h"
 #include "handlers/internal/reserved_ids.h"
@@ -126,24 +124,14 @@ class WatchedReply final : public ReplyOperation, public RecyclingNew<WatchedRep
   ParentWatch parent_;
 };
 
-// The route of a request that is retried at one peer.
-class SamePeer final : public RequestRoute {
- public:
-  SamePeer(std::shared_ptr<Peer> peer, HandlerId to, const SubrouteId* on)
-      : RequestRoute(to, on), peer_(std::move(peer)) {}
+// An unknown dictionary would go unnoticed otherwise.
+[[gnu::noinline]] absl::Status CheckDictionary(const ManagerContext& context, uint32_t id) {
+  if (context.codec.ok() && (*context.codec)->dictionaries().contains(id)) return absl::OkStatus();
+  return NotSent(absl::InvalidArgumentError(
+      absl::StrCat("there is no dictionary ", id, " among ManagerOptions::dictionaries")));
+}
 
-  std::shared_ptr<Peer> First() override { return peer_; }
-  void Send(Peer& peer, PayloadRef payload, const RequestOptions& options,
-            ReplyHandler completion) override {
-    peer.StartRequest(handler, subroute(), payload, options, std::move(completion),
-                      /*is_attempt=*/true);
-  }
-
- private:
-  const std::shared_ptr<Peer> peer_;
-};
-
-absl::Status InvalidHandler() {
+[[gnu::cold]] absl::Status InvalidHandler() {
   return WithDelivery(
       absl::InvalidArgumentError(absl::StrCat("handler id must be 1 to ", HandlerId::kMax)),
       Delivery::kNotSent);
@@ -181,25 +169,15 @@ Link* Peer::LinkHere() const {
 }
 
 void Peer::StartRequest(HandlerId handler, const SubrouteId* subroute, PayloadRef payload,
-                        const RequestOptions& options, ReplyHandler completion, bool is_attempt) {
+                        const RequestOptions& options, ReplyHandler completion) {
   const auto fail = [&](const absl::Status& why) { FailLater(home_, std::move(completion), why); };
-  if (Inherited()) return fail(InheritedError());
-  if (!handler.valid()) return fail(InvalidHandler());
-  if (options.compression.dictionary != 0) {
-    const absl::Status known = CheckDictionary(options.compression);
-    if (!known.ok()) return fail(known);
-  }
+  if (const absl::Status valid = CheckCall(handler, options.compression); !valid.ok()) [[unlikely]]
+    return fail(valid);
   Know(handler);
   Link* const here = LinkHere();
   const TimePoint deadline =
       DeadlineOf(options, here != nullptr ? here->Now() : context_.clock->Now(),
                  context_.options.timeouts.request);
-  if (!is_attempt && (options.retry.attempts > 1 || handler.idempotent())) {
-    CountRetriable();
-    return RoutedRequest::Start(core_,
-                                std::make_unique<SamePeer>(shared_from_this(), handler, subroute),
-                                payload, options, deadline, std::move(completion));
-  }
   if (is_self()) [[unlikely]] {
     const absl::Status admitted = CheckOwnDrain(handler, subroute, options.parent);
     if (!admitted.ok()) return fail(admitted);
@@ -228,22 +206,18 @@ void Peer::StartRequest(HandlerId handler, const SubrouteId* subroute, PayloadRe
        options, std::move(completion), cancellation);
 }
 
-bool HasEnded(const Peer& peer) { return peer.ended_.load(std::memory_order_acquire); }
-
-BufferPool& PoolOf(const Peer& peer) { return *peer.context_.pool; }
-
-void StartAttempt(Peer& peer, HandlerId handler, PayloadRef payload, const CallMeta& meta,
-                  TimePoint deadline, Priority priority, ReplyHandler completion,
-                  const std::shared_ptr<CallCancellation>& cancellation) {
+void Peer::StartAttempt(HandlerId handler, PayloadRef payload, const CallMeta& meta,
+                        TimePoint deadline, Priority priority, ReplyHandler completion,
+                        const std::shared_ptr<CallCancellation>& cancellation) {
   static constexpr RequestOptions kDefaults;
-  if (peer.Inherited()) return FailLater(peer.home_, std::move(completion), InheritedError());
-  peer.Send(peer.LinkHere(),
-            {.handler = handler.value(),
-             .payload = payload,
-             .deadline = deadline,
-             .priority = priority,
-             .meta = meta},
-            kDefaults, std::move(completion), cancellation);
+  if (Inherited()) return FailLater(home_, std::move(completion), InheritedError());
+  Send(LinkHere(),
+       {.handler = handler.value(),
+        .payload = payload,
+        .deadline = deadline,
+        .priority = priority,
+        .meta = meta},
+       kDefaults, std::move(completion), cancellation);
 }
 
 void Peer::Send(Link* here, CallArgs&& args, const RequestOptions& options, ReplyHandler completion,
@@ -318,13 +292,11 @@ void Peer::CancelRequest(const std::shared_ptr<CallCancellation>& cancellation) 
 absl::StatusOr<Stream> Peer::OpenStream(HandlerId handler, const SubrouteId* subroute,
                                         BytesView initial, const StreamOptions& options,
                                         const OutcomeReport& report) {
-  if (Inherited()) return InheritedError();
-  if (!handler.valid()) return InvalidHandler();
+  if (absl::Status valid = CheckCall(handler, options.compression); !valid.ok()) return valid;
   if (options.timeout.count() < 0) {
     return WithDelivery(absl::DeadlineExceededError("the timeout is negative"), Delivery::kNotSent);
   }
   absl::Status fits = CheckPayload("an initial payload", initial.size());
-  if (fits.ok()) fits = CheckDictionary(options.compression);
   if (fits.ok() && is_self()) fits = CheckOwnDrain(handler, subroute, options.parent);
   if (!fits.ok()) return fits;
   OutgoingStream out;
@@ -405,16 +377,11 @@ absl::Status Peer::CheckPayload(std::string_view what, size_t bytes) {
       Delivery::kNotSent);
 }
 
-// One that nobody has would go unnoticed otherwise.
-absl::Status Peer::CheckDictionary(const Compression& compression) const {
-  if (compression.dictionary == 0 ||
-      (context_.codec.ok() && (*context_.codec)->dictionaries().contains(compression.dictionary))) {
-    return absl::OkStatus();
-  }
-  return WithDelivery(
-      absl::InvalidArgumentError(absl::StrCat("there is no dictionary ", compression.dictionary,
-                                              " among ManagerOptions::dictionaries")),
-      Delivery::kNotSent);
+absl::Status Peer::CheckCall(HandlerId handler, const Compression& compression) const {
+  if (Inherited()) return InheritedError();
+  if (!handler.valid()) return InvalidHandler();
+  return compression.dictionary == 0 ? absl::OkStatus()
+                                     : CheckDictionary(context_, compression.dictionary);
 }
 
 // --- Calls that wait for a connection ---
@@ -438,7 +405,7 @@ absl::Status Peer::DrainingError() {
 }
 
 absl::Status Peer::CheckOwnDrain(HandlerId handler, const SubrouteId* subroute, ParentCall parent) {
-  if (parent || !core_->draining() || HasEnded(*this)) return absl::OkStatus();
+  if (parent || !core_->draining() || ended()) return absl::OkStatus();
   std::unique_lock lock(mutex_);
   absl::Status error = DrainingError();
   lock.unlock();

@@ -8,7 +8,6 @@
 #include "absl/strings/str_cat.h"
 #include "grid/base/if_alive.h"
 #include "grid/runtime/io/io_loop.h"
-#include "grid/runtime/manager/attempts.h"
 #include "grid/runtime/manager/manager_core.h"
 #include "grid/runtime/manager/peer.h"
 #include "grid/runtime/manager/start_call.h"
@@ -29,7 +28,7 @@ constexpr struct {
 }  // namespace
 
 RoutedRequest::RoutedRequest(std::shared_ptr<ManagerCore> core, std::unique_ptr<RequestRoute> route,
-                             PayloadRef payload, const RequestOptions& options, TimePoint deadline,
+                             PayloadRef payload, const RequestOptions& options,
                              ReplyHandler completion)
     : core_(std::move(core)),
       payload_(payload.Take(*core_->context().pool)),
@@ -45,17 +44,18 @@ RoutedRequest::RoutedRequest(std::shared_ptr<ManagerCore> core, std::unique_ptr<
                 .trace = options.trace,
                 .metadata = meta_.view().metadata,
                 .trace_state = meta_.view().trace_state,
-                .deadline = deadline,
+                .deadline = DeadlineOf(options, core_->context().clock->Now(),
+                                       core_->context().options.timeouts.request),
                 .parent = options.parent ? ParentCall(kParentOfAttempts) : ParentCall()}),
       route_(std::move(route)),
       completion_(std::move(completion)) {}
 
 void RoutedRequest::Start(std::shared_ptr<ManagerCore> core, std::unique_ptr<RequestRoute> route,
-                          PayloadRef payload, const RequestOptions& options, TimePoint deadline,
+                          PayloadRef payload, const RequestOptions& options,
                           ReplyHandler completion) {
   asio::cancellation_slot slot = completion.cancellation_slot();
   const auto request = std::make_shared<RoutedRequest>(std::move(core), std::move(route), payload,
-                                                       options, deadline, std::move(completion));
+                                                       options, std::move(completion));
   const auto cancel = IfAlive(request.get(), &RoutedRequest::Cancel);
   OnCancellation(slot, cancel);
   if (options.parent) request->parent_.Start(options.parent.Get().cancellation, cancel);
@@ -132,7 +132,7 @@ void RoutedRequest::OnFailure(Attempt& attempt, const absl::Status& failure) {
   const bool moves_on = repeats || retry_.Permits(delivery) || route_->MovesOn(delivery);
   rounds_.Failed(delivery);
   reached_ |= !IsSafeToRetry(failure) || !absl::IsUnavailable(failure);
-  if (!HasEnded(*peer)) pauses_at_ = peer;
+  if (!peer->ended()) pauses_at_ = peer;
   // An error of a handler that is skipped, such as "not found", must not hide that another peer
   // could not be asked. The error of a hedge must not hide that of the first peer's handler.
   const bool ends = delivery == Delivery::kExecuted && !moves_on;

@@ -78,15 +78,13 @@ class RequestRoute {
 
 class RoutedRequest final : public std::enable_shared_from_this<RoutedRequest> {
  public:
-  // `options` must have inherited from their parent already. `deadline`: of all attempts.
+  // `options` must have inherited from their parent already. Their timeout covers all attempts.
   static void Start(std::shared_ptr<ManagerCore> core, std::unique_ptr<RequestRoute> route,
-                    PayloadRef payload, const RequestOptions& options, TimePoint deadline,
-                    ReplyHandler completion);
+                    PayloadRef payload, const RequestOptions& options, ReplyHandler completion);
 
   // For Start.
   RoutedRequest(std::shared_ptr<ManagerCore> core, std::unique_ptr<RequestRoute> route,
-                PayloadRef payload, const RequestOptions& options, TimePoint deadline,
-                ReplyHandler completion);
+                PayloadRef payload, const RequestOptions& options, ReplyHandler completion);
 
  private:
   struct Attempt {

@@ -4,7 +4,8 @@
 #include <utility>
 
 #include "grid/runtime/io/io_loop.h"
-#include "grid/runtime/manager/attempts.h"
+#include "grid/runtime/manager/peer.h"
+#include "grid/runtime/manager/routed_request.h"
 #include "handlers/delivery.h"
 #include "handlers/internal/nested_call.h"
 
@@ -36,19 +37,38 @@ class ObservedReply final : public ReplyOperation {
   InterceptedCall::Observer observer_;
 };
 
+// The route of a request that is retried at one peer.
+class SamePeer final : public RequestRoute {
+ public:
+  SamePeer(std::shared_ptr<Peer> peer, HandlerId to, const SubrouteId* on)
+      : RequestRoute(to, on), peer_(std::move(peer)) {}
+
+  std::shared_ptr<Peer> First() override { return peer_; }
+  void Send(Peer& peer, PayloadRef payload, const RequestOptions& options,
+            ReplyHandler completion) override {
+    peer.StartRequest(handler, subroute(), payload, options, std::move(completion));
+  }
+
+ private:
+  const std::shared_ptr<Peer> peer_;
+};
+
+// Chooses between one attempt and a RoutedRequest. The attempt reports an invalid call at once.
+void RouteRequest(Peer& peer, HandlerId handler, const SubrouteId* subroute, PayloadRef payload,
+                  const RequestOptions& options, ReplyHandler completion) {
+  if (!MayBeRepeated(handler, options) || !peer.CheckCall(handler, options.compression).ok()) {
+    return peer.StartRequest(handler, subroute, payload, options, std::move(completion));
+  }
+  peer.CountRetriable();
+  RoutedRequest::Start(peer.core(),
+                       std::make_unique<SamePeer>(peer.shared_from_this(), handler, subroute),
+                       payload, options, std::move(completion));
+}
+
 }  // namespace
 
 ReplyHandler Observed(ReplyHandler completion, InterceptedCall::Observer observer) {
   return ReplyHandler::Of(new ObservedReply(std::move(completion), std::move(observer)));
-}
-
-const InterceptorChain* ClientInterceptorsOf(const Peer& peer) { return peer.interceptors(); }
-
-std::shared_ptr<const Caller> RemoteOf(const Peer& peer) { return peer.Remote(); }
-
-absl::StatusOr<Stream> OpenAttemptStream(Peer& peer, HandlerId handler, BytesView initial,
-                                         const StreamOptions& options) {
-  return peer.OpenStream(handler, nullptr, initial, options);
 }
 
 void PrepareRequest(Peer& peer, HandlerId handler, const SubrouteId* subroute,
@@ -62,7 +82,7 @@ void PrepareRequest(Peer& peer, HandlerId handler, const SubrouteId* subroute,
   Metadata merged;
   if (const absl::Status status = Inherit(options, merged); !status.ok()) return refuse(status);
   if (peer.interceptors() == nullptr) {
-    return peer.StartRequest(handler, subroute, payload, options, std::move(completion));
+    return RouteRequest(peer, handler, subroute, payload, options, std::move(completion));
   }
   const std::shared_ptr<const Caller> remote = peer.Remote();
   InterceptedCall call(*remote, RouteOf(CallRoute::Kind::kRequest, handler, path), options.meta());
@@ -74,7 +94,7 @@ void PrepareRequest(Peer& peer, HandlerId handler, const SubrouteId* subroute,
         [report = *std::move(report)](const absl::Status& outcome) { report.Send(outcome); });
   }
   options.metadata = call.metadata();
-  peer.StartRequest(handler, subroute, payload, options, std::move(completion));
+  RouteRequest(peer, handler, subroute, payload, options, std::move(completion));
 }
 
 absl::StatusOr<Stream> OpenStreamOn(Peer& peer, HandlerId handler, const SubrouteId* subroute,

@@ -1,5 +1,6 @@
 // StartRequestOn, OpenStreamOn: how the program's calls begin. They inherit from the parent call,
-// run the client interceptors, and then go to the Peer. Any thread.
+// run the client interceptors, and go to the Peer, which makes one attempt, or to a RoutedRequest.
+// Any thread.
 #ifndef GRID_GRID_RUNTIME_MANAGER_START_CALL_H_
 #define GRID_GRID_RUNTIME_MANAGER_START_CALL_H_
 
@@ -21,7 +22,11 @@ absl::StatusOr<Stream> OpenStreamOn(Peer& peer, HandlerId handler, const Subrout
 // A completion that first passes the outcome to `observer`.
 ReplyHandler Observed(ReplyHandler completion, InterceptedCall::Observer observer);
 
-// For StartRequestOn: a request that has a parent or `answered_by`, or meets interceptors.
+inline bool MayBeRepeated(HandlerId handler, const RequestOptions& options) {
+  return options.retry.attempts > 1 || handler.idempotent();
+}
+
+// For StartRequestOn: a request that needs more than one plain attempt.
 void PrepareRequest(Peer& peer, HandlerId handler, const SubrouteId* subroute,
                     std::string_view path, PayloadRef payload, RequestOptions options,
                     ReplyHandler completion);
@@ -29,8 +34,8 @@ void PrepareRequest(Peer& peer, HandlerId handler, const SubrouteId* subroute,
 inline void StartRequestOn(Peer& peer, HandlerId handler, const SubrouteId* subroute,
                            std::string_view path, PayloadRef payload, const RequestOptions& options,
                            ReplyHandler completion) {
-  if (peer.interceptors() != nullptr || options.parent || options.answered_by != nullptr)
-      [[unlikely]] {
+  if (peer.interceptors() != nullptr || options.parent || options.answered_by != nullptr ||
+      MayBeRepeated(handler, options)) [[unlikely]] {
     return PrepareRequest(peer, handler, subroute, path, payload, options, std::move(completion));
   }
   peer.StartRequest(handler, subroute, payload, options, std::move(completion));

@@ -12,8 +12,8 @@
 #include "grid/actor/internal/topics/topic_protocol.h"
 #include "grid/actor/internal/topics/topic_server.h"
 #include "grid/base/if_alive.h"
-#include "grid/runtime/manager/attempts.h"
 #include "grid/runtime/manager/manager_core.h"
+#include "grid/runtime/manager/peer.h"
 #include "handlers/delivery.h"
 
 namespace grid::internal {
@@ -73,8 +73,8 @@ CallMeta MetaOf(const EncodedMessage& message) {
 
 void Send(Peer& peer, PayloadRef payload, const EncodedMessage& message, const CallMeta& meta,
           Attempt::Request request) {
-  StartAttempt(peer, kActorDeliver, payload, meta, message.deadline, message.priority(),
-               std::move(request.reply), request.cancellation);
+  peer.StartAttempt(kActorDeliver, payload, meta, message.deadline, message.priority(),
+                    std::move(request.reply), request.cancellation);
 }
 
 // Reports the outcome of a message to its interceptors, and then passes it on.
@@ -137,7 +137,7 @@ void Router::DeliverHere(const Target& target, const EncodedMessage& message,
 absl::StatusOr<std::shared_ptr<Peer>> Router::FindPeer(Destination& to) const {
   const absl::StatusOr<Connection> found = To(to.target.member);
   if (!found.ok()) return found.status();
-  if (!HasEnded(*found->peer())) to.KeepPeer(found->peer());
+  if (!found->peer()->ended()) to.KeepPeer(found->peer());
   return found->peer();
 }
 
@@ -146,7 +146,7 @@ void Router::Deliver(Destination& to, EncodedMessage& message, Attempt& attempt)
     return Forward(to.target, message, attempt);
   }
   std::shared_ptr<Peer> peer = to.peer();
-  if (peer == nullptr || HasEnded(*peer) || closed_) [[unlikely]] {
+  if (peer == nullptr || peer->ended() || closed_) [[unlikely]] {
     if (to.target.member == letters_->self()) {
       return DeliverHere(to.target, message, attempt.AsSink());
     }
@@ -154,7 +154,7 @@ void Router::Deliver(Destination& to, EncodedMessage& message, Attempt& attempt)
     if (!found.ok()) return attempt.AsSink()->Complete(found.status());
     peer = *std::move(found);
   }
-  if (ClientInterceptorsOf(*peer) != nullptr) [[unlikely]] {
+  if (peer->interceptors() != nullptr) [[unlikely]] {
     Sinks sinks;
     sinks.push_back(attempt.AsSink());
     return SendIntercepted(*peer, {to.target}, message, std::move(sinks));
@@ -163,7 +163,7 @@ void Router::Deliver(Destination& to, EncodedMessage& message, Attempt& attempt)
       [[likely]] {
     return Send(*peer, payload, message, MetaOf(message), attempt.AsRequest());
   }
-  absl::StatusOr<Buffer> payload = EncodeDelivery({&to.target, 1}, message, PoolOf(*peer));
+  absl::StatusOr<Buffer> payload = EncodeDelivery({&to.target, 1}, message, peer->pool());
   if (!payload.ok()) return attempt.AsSink()->Complete(NotSent(payload.status()));
   Send(*peer, *std::move(payload), message, MetaOf(message), attempt.AsRequest());
 }
@@ -173,13 +173,13 @@ void Router::Forward(const Target& target, const EncodedMessage& message, Attemp
   const absl::StatusOr<Connection> to = To(target.member);
   if (!to.ok()) return attempt.AsSink()->Complete(to.status());
   Peer& peer = *to->peer();
-  const absl::StatusOr<Buffer> delivery = EncodeDelivery({&target, 1}, message, PoolOf(peer));
+  const absl::StatusOr<Buffer> delivery = EncodeDelivery({&target, 1}, message, peer.pool());
   if (!delivery.ok()) return attempt.AsSink()->Complete(NotSent(delivery.status()));
   Attempt::Request request = attempt.AsRequest();
-  StartAttempt(peer, reserved::kForward,
-               EncodeForwarded(*message.client()->caller, kActorDeliver, delivery->view()),
-               MetaOf(message), message.deadline, message.priority(), std::move(request.reply),
-               request.cancellation);
+  peer.StartAttempt(reserved::kForward,
+                    EncodeForwarded(*message.client()->caller, kActorDeliver, delivery->view()),
+                    MetaOf(message), message.deadline, message.priority(), std::move(request.reply),
+                    request.cancellation);
 }
 
 void Router::DeliverMany(const std::string& member, const std::vector<Target>& targets,
@@ -194,7 +194,7 @@ void Router::DeliverMany(const std::string& member, const std::vector<Target>& t
   const absl::StatusOr<Connection> to = To(member);
   if (!to.ok()) {
     for (const auto& sink : sinks) sink->Complete(to.status());
-  } else if (ClientInterceptorsOf(*to->peer()) != nullptr) {
+  } else if (to->peer()->interceptors() != nullptr) {
     SendIntercepted(*to->peer(), targets, message, std::move(sinks));
   } else {
     SendMany(*to->peer(), targets, message, MetaOf(message), std::move(sinks));
@@ -210,7 +210,7 @@ void Router::SendIntercepted(Peer& peer, const std::vector<Target>& targets,
   };
   // Targets that have the same metadata afterwards still share one message on the wire.
   std::map<std::string, Batch> batches;
-  const std::shared_ptr<const Caller> remote = RemoteOf(peer);
+  const std::shared_ptr<const Caller> remote = peer.Remote();
   for (size_t i = 0; i < targets.size(); ++i) {
     InterceptedCall call(
         *remote,
@@ -220,7 +220,7 @@ void Router::SendIntercepted(Peer& peer, const std::vector<Target>& targets,
          .target = targets[i].name.text(),
          .message_type = message.type},
         MetaOf(message));
-    absl::StatusOr<OutcomeReport> report = ClientInterceptorsOf(peer)->Run(call);
+    absl::StatusOr<OutcomeReport> report = peer.interceptors()->Run(call);
     if (!report.ok()) {
       sinks[i]->Complete(NotSent(report.status()));
       continue;
@@ -245,7 +245,7 @@ void Router::SendMany(Peer& peer, const std::vector<Target>& targets, const Enco
   if (left.count() <= 0) {
     return fail(NotSent(absl::DeadlineExceededError("the deadline has passed")));
   }
-  absl::StatusOr<Buffer> payload = EncodeDelivery(targets, message, PoolOf(peer));
+  absl::StatusOr<Buffer> payload = EncodeDelivery(targets, message, peer.pool());
   if (!payload.ok()) return fail(NotSent(payload.status()));
   // A request costs a third of a stream.
   if (targets.size() == 1) {
@@ -254,13 +254,13 @@ void Router::SendMany(Peer& peer, const std::vector<Target>& targets, const Enco
     return Send(peer, *std::move(payload), message, meta,
                 {ReplyHandlerFor(std::move(sinks.front())), request});
   }
-  absl::StatusOr<Stream> stream = OpenAttemptStream(peer, kActorDeliverMany, payload->view(),
-                                                    {.out_capacity = kDeliverManyCapacity,
-                                                     .timeout = left,
-                                                     .priority = message.priority(),
-                                                     .trace = meta.trace,
-                                                     .metadata = meta.metadata,
-                                                     .trace_state = meta.trace_state});
+  absl::StatusOr<Stream> stream = peer.OpenStream(kActorDeliverMany, nullptr, payload->view(),
+                                                  {.out_capacity = kDeliverManyCapacity,
+                                                   .timeout = left,
+                                                   .priority = message.priority(),
+                                                   .trace = meta.trace,
+                                                   .metadata = meta.metadata,
+                                                   .trace_state = meta.trace_state});
   if (!stream.ok()) return fail(stream.status());
   std::make_shared<RemoteCalls>(*std::move(stream), std::move(sinks))->Start();
 }
@@ -273,17 +273,17 @@ absl::StatusOr<Stream> Router::OpenTopic(const std::string& member, BytesView op
   }
   const absl::StatusOr<Connection> to = To(member);
   if (!to.ok()) return to.status();
-  return OpenAttemptStream(
-      *to->peer(), kTopicStream, open,
+  return to->peer()->OpenStream(
+      kTopicStream, nullptr, open,
       {.has_input = true, .in_capacity = kTopicCapacity, .out_capacity = kTopicCapacity});
 }
 
 ClientInterception Router::InterceptionFor(const std::string& member) {
   if (member == letters_->self()) return {};
   const absl::StatusOr<Connection> to = To(member);
-  const InterceptorChain* const chain = to.ok() ? ClientInterceptorsOf(*to->peer()) : nullptr;
+  const InterceptorChain* const chain = to.ok() ? to->peer()->interceptors() : nullptr;
   if (chain == nullptr) return {};
-  return {.chain = {to->peer(), chain}, .remote = RemoteOf(*to->peer())};
+  return {.chain = {to->peer(), chain}, .remote = to->peer()->Remote()};
 }
 
 absl::Status Router::CheckMayBlock() const {
