@@ -7,10 +7,10 @@
 #include <boost/asio/ip/tcp.hpp>
 #include <boost/asio/post.hpp>
 #include <boost/asio/redirect_error.hpp>
+#include <boost/asio/steady_timer.hpp>
 #include <boost/asio/use_awaitable.hpp>
-#include <boost/asio/write.hpp>
-#include <boost/beast/core.hpp>
-#include <boost/beast/http.hpp>
+#include <boost/beast/http/empty_body.hpp>
+#include <boost/beast/http/parser.hpp>
 #include <chrono>
 #include <exception>
 #include <list>
@@ -23,6 +23,8 @@
 #include "absl/cleanup/cleanup.h"
 #include "absl/strings/str_cat.h"
 #include "grid/base/host_url.h"
+#include "grid/loop/loop_timer.h"
+#include "grid/transport/http_io.h"
 
 namespace grid::admin {
 namespace {
@@ -70,49 +72,51 @@ std::optional<Request> HttpRequestOf(const AdminRequest& mounted) {
   return request;
 }
 
-template <typename Body>
-http::response<Body> HeadOf(const Page& page, const Request& request) {
-  http::response<Body> response(static_cast<http::status>(page.status), request.version());
-  for (const auto& [name, value] : HeadersOf(page)) response.set(name, value);
-  response.keep_alive(request.keep_alive());
-  return response;
-}
-
-// False: the connection can't be used any more.
-asio::awaitable<bool> WriteWhole(beast::tcp_stream& stream, const Request& request, Page& page) {
-  auto response = HeadOf<http::string_body>(page, request);
-  const size_t size = page.body.size();
-  if (request.method() != http::verb::head) response.body() = std::move(page.body);
-  response.content_length(size);
-  stream.expires_after(kIdle);
-  error_code error;
-  co_await http::async_write(stream, response, asio::redirect_error(asio::use_awaitable, error));
-  co_return !error && response.keep_alive();
-}
-
-asio::awaitable<void> WriteParts(beast::tcp_stream& stream, const Request& request,
-                                 const Page& page) {
-  auto response = HeadOf<http::empty_body>(page, request);
-  response.keep_alive(false);
-  response.chunked(true);
-  http::response_serializer<http::empty_body> head(response);
-  error_code error;
-  stream.expires_after(kIdle);
-  co_await http::async_write_header(stream, head, asio::redirect_error(asio::use_awaitable, error));
-  while (!error && request.method() != http::verb::head) {
-    const std::string part = co_await page.parts();
-    stream.expires_after(kIdle);
-    if (part.empty()) {
-      co_await asio::async_write(stream, http::make_chunk_last(),
-                                 asio::redirect_error(asio::use_awaitable, error));
-      break;
-    }
-    co_await asio::async_write(stream, http::make_chunk(asio::buffer(part)),
-                               asio::redirect_error(asio::use_awaitable, error));
-  }
-}
-
 }  // namespace
+
+// A connection that is closed when a read or a write takes longer than kIdle.
+class AdminConnection {
+ public:
+  AdminConnection(asio::io_context& io, internal::Channel::Socket socket)
+      : channel(std::move(socket), nullptr), timer_(io, *clock_, [this] { channel.Close(); }) {}
+
+  // Each returns false if the connection can't be used any more.
+  asio::awaitable<bool> Read(http::basic_parser<true>& parser) {
+    return InTime(internal::ReadHttp(channel, buffer_, parser, internal::HttpPart::kAll));
+  }
+  asio::awaitable<bool> Write(const Request& request, const Page& page) {
+    http::response<http::empty_body> head(static_cast<http::status>(page.status),
+                                          request.version());
+    for (const auto& [name, value] : HeadersOf(page)) head.set(name, value);
+    const bool whole = page.parts == nullptr, has_body = request.method() != http::verb::head;
+    head.keep_alive(whole && request.keep_alive());
+    whole ? head.content_length(page.body.size()) : head.chunked(true);
+    std::string text = internal::HeaderText(head.base());
+    if (whole && has_body) text += page.body;
+    bool usable = co_await InTime(channel.WriteAll(text));
+    for (bool more = !whole && has_body; usable && more;) {
+      const std::string part = co_await page.parts();
+      more = !part.empty();
+      text = absl::StrCat(absl::Hex(part.size()), "\r\n", part, "\r\n");
+      usable = co_await InTime(channel.WriteAll(text));
+    }
+    co_return usable&& head.keep_alive();
+  }
+
+  internal::Channel channel;
+
+ private:
+  asio::awaitable<bool> InTime(asio::awaitable<error_code> operation) {
+    timer_.Set(clock_->Now() + kIdle);
+    const error_code error = co_await std::move(operation);
+    timer_.Clear();
+    co_return !error;
+  }
+
+  const std::shared_ptr<Clock> clock_ = RealClock();
+  LoopTimer timer_;
+  beast::flat_buffer buffer_;
+};
 
 class AdminServer::Impl {
  public:
@@ -126,8 +130,8 @@ class AdminServer::Impl {
       closing_ = true;
       error_code ignored;
       for (tcp::acceptor& acceptor : acceptors_) acceptor.close(ignored);
-      for (const auto& stream : evictable_) stream->close();
-      for (const auto& stream : endless_) stream->close();
+      for (const auto& stream : evictable_) stream->channel.Close();
+      for (const auto& stream : endless_) stream->channel.Close();
       work_.reset();
     });
     thread_.join();
@@ -195,8 +199,8 @@ class AdminServer::Impl {
   asio::awaitable<void> AcceptAll(tcp::acceptor& acceptor) {
     for (;;) {
       error_code error;
-      tcp::socket socket =
-          co_await acceptor.async_accept(asio::redirect_error(asio::use_awaitable, error));
+      internal::Channel::Socket socket(io_);
+      co_await acceptor.async_accept(socket, asio::redirect_error(asio::use_awaitable, error));
       if (closing_) co_return;
       if (error) {
         // Out of descriptors, say: wait a little rather than spin.
@@ -205,10 +209,10 @@ class AdminServer::Impl {
         continue;
       }
       if (evictable_.size() + endless_.size() >= kMaxConnections) {
-        evictable_.front()->close();
+        evictable_.front()->channel.Close();
         evictable_.pop_front();
       }
-      const auto stream = std::make_shared<beast::tcp_stream>(std::move(socket));
+      const auto stream = std::make_shared<AdminConnection>(io_, std::move(socket));
       evictable_.push_back(stream);
       asio::co_spawn(io_, Serve(stream),
                      [this, stream](const std::exception_ptr&) { evictable_.remove(stream); });
@@ -230,34 +234,27 @@ class AdminServer::Impl {
     co_return page;
   }
 
-  asio::awaitable<void> Serve(std::shared_ptr<beast::tcp_stream> connection) {
-    beast::tcp_stream& stream = *connection;
-    beast::flat_buffer buffer;
+  asio::awaitable<void> Serve(std::shared_ptr<AdminConnection> connection) {
     for (;;) {
       error_code error;
       http::request_parser<http::string_body> parser;
       parser.body_limit(kMaxBody);
-      stream.expires_after(kIdle);
-      co_await http::async_read(stream, buffer, parser,
-                                asio::redirect_error(asio::use_awaitable, error));
-      if (error || closing_) co_return;
-      stream.expires_never();  // the handler takes the time that it takes
+      const bool read = co_await connection->Read(parser);
+      if (!read || closing_) co_return;
       if (evictable_.remove(connection) > 0) evictable_.push_back(connection);
-      const std::string from = stream.socket().remote_endpoint(error).address().to_string();
+      const std::string from =
+          connection->channel.socket().remote_endpoint(error).address().to_string();
       Page page = co_await Ask(parser.get(), allowed_, from);
       if (closing_) co_return;
       if (page.parts != nullptr) {
         evictable_.remove(connection);
         endless_.push_back(connection);
-        const absl::Cleanup ended = [&] { endless_.remove(connection); };
-        co_await WriteParts(stream, parser.get(), page);
-        break;
       }
-      const bool usable = co_await WriteWhole(stream, parser.get(), page);
+      const absl::Cleanup ended = [&] { endless_.remove(connection); };
+      const bool usable = co_await connection->Write(parser.get(), page);
       if (!usable) break;
     }
-    error_code ignored;
-    stream.socket().shutdown(tcp::socket::shutdown_send, ignored);
+    connection->channel.EndSending();
   }
 
   asio::awaitable<void> ServeMounted(AdminRequest mounted,
@@ -285,10 +282,9 @@ class AdminServer::Impl {
   asio::io_context io_{1};
   asio::executor_work_guard<asio::io_context::executor_type> work_{io_.get_executor()};
   std::list<tcp::acceptor> acceptors_;
-  std::list<std::shared_ptr<beast::tcp_stream>>
-      endless_;  // connections that get a page without end
-  std::list<std::shared_ptr<beast::tcp_stream>> evictable_;  // the others, by their last request
-  size_t endless_mounted_ = 0;                               // such pages of Respond
+  std::list<std::shared_ptr<AdminConnection>> endless_;  // connections that get a page without end
+  std::list<std::shared_ptr<AdminConnection>> evictable_;  // the others, by their last request
+  size_t endless_mounted_ = 0;                             // such pages of Respond
   bool closing_ = false;
   bool open_to_all_ = false;
   bool only_loopback_ = true;
