@@ -35,6 +35,8 @@ class Process {
     posix_spawn_file_actions_adddup2(&actions, in[0], 0);
     posix_spawn_file_actions_adddup2(&actions, out[1], 1);
     posix_spawn_file_actions_adddup2(&actions, err[1], 2);
+    // Sockets of earlier tests would count against the child's limit on open files.
+    posix_spawn_file_actions_addclosefrom_np(&actions, 3);
     std::vector<char*> arguments;
     for (const std::string& argument : argv)
       arguments.push_back(const_cast<char*>(argument.c_str()));
