@@ -37,6 +37,20 @@ const T& FieldValue(const T& field) {
   return field;
 }
 
+// Clang would bind that reference to the packed field itself. So it gets a copy of a number, and
+// the following for other fields that can be packed.
+template <typename Item, typename T = std::remove_cvref_t<Item>>
+using CopyIfNumber = std::conditional_t<std::is_arithmetic_v<T> || std::is_enum_v<T>, T, const T&>;
+template <typename Item, typename T = std::remove_cvref_t<Item>>
+inline constexpr bool kMayBeMisaligned = std::is_lvalue_reference_v<Item> && !std::is_scalar_v<T> &&
+                                         alignof(T) > 1 && std::is_trivially_copyable_v<T>;
+template <typename Item, typename T = std::remove_cvref_t<Item>>
+const T& AlignedField(const void* field, std::unique_ptr<StorageFor<T>>&& copy = nullptr) {
+  if (reinterpret_cast<uintptr_t>(field) % alignof(T) == 0) return *static_cast<const T*>(field);
+  copy = std::make_unique<StorageFor<T>>();
+  return *static_cast<const T*>(std::memcpy(copy->bytes, field, sizeof(T)));
+}
+
 }  // namespace grid::internal
 
 // clang-format off
@@ -80,7 +94,15 @@ const T& FieldValue(const T& field) {
   void msgpack_fields(How) const { ::grid::internal::CheckFields(decltype(msgpack_listed())()); }
 
 #define GRID_INTERNAL_VALUES(How, items) ::grid::internal::Define(How() GRID_INTERNAL_END(GRID_INTERNAL_VALUE_A items))
+#ifdef __clang__
+#define GRID_INTERNAL_VALUE(item)                                                                    \
+  __builtin_choose_expr(::grid::internal::kMayBeMisaligned<decltype((item))>,                        \
+      ::grid::internal::AlignedField<decltype((item))>(__builtin_addressof(                          \
+          __builtin_choose_expr(::grid::internal::kMayBeMisaligned<decltype((item))>, (item), ""))), \
+      ::grid::internal::FieldValue(static_cast<::grid::internal::CopyIfNumber<decltype((item))>>(item)))
+#else
 #define GRID_INTERNAL_VALUE(item) ::grid::internal::FieldValue<::std::remove_reference_t<decltype((item))>>(item)
+#endif
 
 // A reference can't refer to a packed field or a bit field, only to a copy of it. So a number is
 // assigned, and any other field is reached by its address. MSGPACK_VOID makes `item` depend on the

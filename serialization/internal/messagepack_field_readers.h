@@ -40,15 +40,17 @@ template <typename Item, typename Reader, typename Assign>
   });
 }
 
+template <typename T>
+struct alignas(T) StorageFor {
+  std::byte bytes[sizeof(T)];
+};
+
 template <typename Item, typename Reader, typename T = std::remove_reference_t<Item>>
 [[gnu::always_inline]] inline void ReadFieldAt(Reader& reader, void* field) {
   if constexpr (alignof(T) > 1 && std::is_trivially_copyable_v<T>) {
     if (reinterpret_cast<uintptr_t>(field) % alignof(T) != 0) {
       return reader.ReadWith([field](MessagePackDecoder& decoder) {
-        struct alignas(T) Aligned {
-          std::byte bytes[sizeof(T)];
-        };
-        const auto copy = std::make_unique<Aligned>();  // it may be too large for the stack
+        const auto copy = std::make_unique<StorageFor<T>>();  // it may be too large for the stack
         T& value = *static_cast<T*>(std::memcpy(copy->bytes, field, sizeof(T)));
         const MsgpackError error = ReadValue(decoder, value);
         std::memcpy(field, copy->bytes, sizeof(T));
@@ -71,9 +73,9 @@ template <typename T, typename Reader>
 }
 
 // Reads a map into the fields of a class, which passes each name and each field in the order of their
-// definition. Peers usually send the same order, so one pass reads all, and only compares each name with the next bytes. If no name matches them (another
-// order, an unknown name, a name in a longer form than needed), the name is read, and one more pass
-// looks for its field.
+// definition. Peers usually send the same order, so one pass reads all, and only compares each name
+// with the next bytes. If no name matches them (another order, an unknown name, a name in a longer
+// form than needed), the name is read, and one more pass looks for its field.
 class MapFields {
  public:
   MapFields(MessagePackDecoder& decoder, uint32_t entries) : decoder_(decoder), left_(entries) {}
