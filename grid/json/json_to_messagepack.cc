@@ -255,9 +255,13 @@ class ValuePacker {
     packer_.pack_array(static_cast<uint32_t>(size));
     for (size_t i = 0; i < size; ++i) {
       // A position can't be left out before one that is given.
-      if ((*array)[i].is_null() && i < type.defaults.size() && !type.defaults[i].empty()) {
+      const ValueType& part = Part(type, is_tuple ? i : 0);
+      const bool left_out = is_tuple && !IsGiven((*array)[i], part);
+      if (left_out && i < type.defaults.size() && !type.defaults[i].empty()) {
         sink_.write(AsText(type.defaults[i]).data(), type.defaults[i].size());
-      } else if (!InElement(i, Pack((*array)[i], Part(type, is_tuple ? i : 0)))) {
+      } else if (left_out && (part.kind == Kind::kStruct || part.kind == Kind::kTuple)) {
+        part.kind == Kind::kStruct ? packer_.pack_map(0) : packer_.pack_array(0);
+      } else if (!InElement(i, Pack((*array)[i], part))) {
         return false;
       }
     }

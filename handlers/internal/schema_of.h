@@ -45,7 +45,17 @@ class SchemaBuilder {
 template <typename T>
 void DescribeValue(SchemaBuilder& builder, ValueType& type);
 
+// Types without parts of the program's own, which it may only be able to decode.
+template <typename T, typename Parts = typename PartsOf<T>::type>
+inline constexpr bool kSurelyEncodes =
+    std::is_arithmetic_v<T> || Enumeration<T> || kIsDuration<T> || kIsTime<T> || SentAsOther<T> ||
+    std::is_same_v<T, std::string>;
+template <typename T, typename... Part>
+inline constexpr bool kSurelyEncodes<T, std::tuple<Part...>> =
+    (kSurelyEncodes<std::remove_cv_t<Part>> && ...);
+
 // Passed to the msgpack_pack of a class with MSGPACK_DEFINE*, which shows it the names and the fields.
+template <bool kByPosition>  // it may be
 class FieldLister : public msgpack::packer<NullSink> {
  public:
   FieldLister(SchemaBuilder& builder, ValueType& type)
@@ -64,10 +74,10 @@ class FieldLister : public msgpack::packer<NullSink> {
     // Names are arrays of char, and each length would be another instantiation.
     using Field = std::conditional_t<std::is_same_v<std::decay_t<T>, char*>, std::string, T>;
     builder_.AddPart(type_, &DescribeValue<Field>);
-    if constexpr (std::is_arithmetic_v<T> || Enumeration<T> || kIsDuration<T> ||
-                  std::is_same_v<T, std::string>) {
+    if constexpr (kByPosition && kSurelyEncodes<T>) {
       Buffer bytes;
-      if (type_.kind == ValueType::Kind::kTuple && MessagePackCodec<T>::Encode(item, bytes).ok()) {
+      if (type_.kind == ValueType::Kind::kTuple && MessagePackCodec<T>::Encode(item, bytes).ok() &&
+          bytes.size() <= kMaxDefaultBytes) {
         type_.defaults.resize(type_.parts.size());
         type_.defaults.back().assign(bytes.data(), bytes.data() + bytes.size());
       }
@@ -76,6 +86,8 @@ class FieldLister : public msgpack::packer<NullSink> {
   }
 
  private:
+  static constexpr size_t kMaxDefaultBytes = 64 << 10;
+
   NullSink sink_;
   SchemaBuilder& builder_;
   ValueType& type_;
@@ -96,7 +108,7 @@ void DescribeClass(SchemaBuilder& builder, ValueType& type) {
     if constexpr (kDefined<T> == Fields::kOther) how = FieldsOf<T>();
     if (how == Fields::kOther) return;
     type.kind = how == Fields::kMap ? ValueType::Kind::kStruct : ValueType::Kind::kTuple;
-    FieldLister lister(builder, type);
+    FieldLister<kDefined<T> != Fields::kMap> lister(builder, type);
     std::allocator<T> memory;  // a class may be too large for the stack
     const auto free = [&memory](T* object) { memory.deallocate(object, 1); };
     const std::unique_ptr<T, decltype(free)> place(memory.allocate(1), free);

@@ -322,4 +322,22 @@ TEST(JsonNull, LeavesAFieldThatIsNotOptionalAtItsDefault) {
   EXPECT_THAT(ErrorOf<Purge>(R"({"limt": null})"), HasSubstr("unknown"));
 }
 
+struct PurgePlan {
+  std::vector<std::string> spared = {"system"};
+  Purge purge = {.limit = 7};
+  uint16_t ports[2] = {80, 443};
+  std::optional<int> retries = 3;
+  int rounds = 1;
+  MSGPACK_DEFINE_ARRAY(spared, purge, ports, retries, rounds);
+};
+
+TEST(JsonNull, KeepsContainersAndStructsBeforeAPositionThatIsGiven) {
+  const auto plan = Read<PurgePlan>("[null, null, null, null, 2]");
+  EXPECT_EQ(plan.spared, std::vector<std::string>{"system"});
+  EXPECT_EQ(plan.purge.limit, 7);
+  EXPECT_EQ(plan.ports[1], 443);
+  EXPECT_EQ(plan.retries, std::nullopt);
+  EXPECT_EQ(plan.rounds, 2);
+}
+
 }  // namespace grid::internal::json_test
