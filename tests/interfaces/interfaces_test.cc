@@ -66,6 +66,8 @@ struct Streams : StreamsRpc::CoroutineService {
   }
 };
 
+static_assert(OldRpc::kAsk.id().idempotent() && !RecordsRpc::kEcho.id().idempotent());
+
 struct Old : OldRpc::Actor {
   absl::Status Ask(const Required& request, Required& response, ActorContext&) override {
     if (request.name() != "nameless") response = request;

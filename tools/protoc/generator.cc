@@ -1,5 +1,7 @@
 #include "tools/protoc/generator.h"
 
+#include <google/protobuf/descriptor.pb.h>
+
 #include <map>
 #include <set>
 #include <sstream>
@@ -116,6 +118,10 @@ std::vector<Method> MethodsOf(const ServiceDescriptor& service, Values* own) {
                      {"blocking", names.Take(absl::StrCat(descriptor.name(), "Blocking"))},
                      {"name", std::string(descriptor.full_name())},
                      {"id", IdArguments(descriptor)},
+                     {"idempotent", descriptor.options().idempotency_level() !=
+                                            google::protobuf::MethodOptions::IDEMPOTENCY_UNKNOWN
+                                        ? ".Idempotent()"
+                                        : ""},
                      {"limits", limits.empty() ? "" : ", " + limits},
                      {"stream_limits", limits.empty() ? "" : ", {}, " + limits},
                      {"Request", ClassName(*descriptor.input_type())},
@@ -140,7 +146,7 @@ struct Texts {
 
 constexpr Texts kDefinition = {
     .unary = R"(  static constexpr ::grid::Method<$Request$, $Response$> $constant${
-      ::grid::HandlerId{$id$}, "$name$"$limits$};
+      ::grid::HandlerId{$id$}$idempotent$, "$name$"$limits$};
 )",
     .server_streams =
         R"(  static constexpr ::grid::StreamHandler<$Request$, ::grid::NoPayload, $Response$> $constant${
