@@ -85,9 +85,12 @@ void FanOut::OnReply(Call& call, absl::StatusOr<Buffer> reply) {
   if (!ready.has_value()) return;
   if (needed_ != 0) unused.swap(unread_);
   lock.unlock();
-  // On the thread of the deciding response, so that no single loop completes all groups' calls.
+  // Completions without an executor of their own all run on the first loop, and so never concurrently.
   IoLoop* const here = set_->core()->context().loops->Here();
-  here != nullptr ? ready->Run(&here->io()) : CompleteLater(home(), *std::move(ready));
+  if (here != nullptr && (here->index() == 0 || ready->HasExecutorBeside(here->io()))) {
+    return ready->Run(&here->io());
+  }
+  CompleteLater(home(), *std::move(ready));
 }
 
 void FanOut::Next(RawResultCompletion completion) {
