@@ -6,6 +6,7 @@
 #include <vector>
 
 #include "absl/strings/str_cat.h"
+#include "grid/base/text.h"
 #include "grid/runtime/io/io_loop.h"
 #include "grid/runtime/io/pool_trimmer.h"
 #include "grid/runtime/link/running_call.h"
@@ -73,8 +74,6 @@ SessionConfig ConfigFor(SessionConfig config, const IoLoop& loop, const Caller& 
   config.peer_address = peer.address;
   return config;
 }
-
-absl::string_view Absl(std::string_view text) { return {text.data(), text.size()}; }
 
 }  // namespace
 
@@ -239,9 +238,9 @@ void Link::Settle() {
   if (down_) return;
   if (session_end_.has_value()) {
     const std::string text =
-        absl::StrCat(Absl(SessionEndName(*session_end_)), ": ", session_end_detail_);
+        absl::StrCat(Piece(SessionEndName(*session_end_)), ": ", session_end_detail_);
     return Close(DisconnectedError(text, Delivery::kMaybeExecuted), CodeFor(*session_end_),
-                 absl::StrCat("close-", Absl(SessionEndName(*session_end_))));
+                 absl::StrCat("close-", Piece(SessionEndName(*session_end_))));
   }
   session_.GoOn();
   const size_t unwritten = session_.output_bytes();

@@ -189,13 +189,14 @@ Dialer::Dialer(ManagerCore& core, Peer& peer, IoLoop& loop, Purpose purpose)
       timer_(loop.io(), *core.context().clock, [this] { Attempt(); }),
       not_before_(core.context().clock->Now()),
       created_(not_before_),
+      unreachable_{core.mesh().unreachable},
+      first_dial_{core.mesh().first_dials},
       alive_(std::make_shared<Dialer*>(this)) {
   ++core_.mesh().dialers;
 }
 
 Dialer::~Dialer() {
   --core_.mesh().dialers;
-  SetUnreachable(false);
   // Its end is of no interest to anybody any more.
   alive_.reset();
   if (dialling_ != nullptr) dialling_->Cancel();
@@ -258,6 +259,7 @@ void Dialer::Begin(bool worked) {
 void Dialer::Restart() {
   if (exchange_ != nullptr) return;
   ++attempt_;
+  first_dial_.Set(false);
   if (const auto dial = std::exchange(dialling_, nullptr)) dial->Cancel();
   in_vain_ = 0;
   not_before_ = context_.clock->Now();
@@ -284,12 +286,8 @@ bool Dialer::LeavesDialToPeer(TimePoint now) const {
   // An election takes a member that it has not heard of for absent, even one that does not list us.
   const ClusterRules* const rules = core_.cluster_rules();
   if (rules != nullptr && rules->IsVoter(context_.options.local)) return false;
-  return core_.acceptor().HasHandshakes() ||
+  return core_.acceptor().HasHandshakes() || core_.mesh().first_dials > 0 ||
          core_.mesh().last_connected.load() > now - context_.options.timeouts.redial_min;
-}
-
-void Dialer::SetUnreachable(bool unreachable) {
-  core_.mesh().unreachable += int{unreachable} - int{std::exchange(unreachable_, unreachable)};
 }
 
 void Dialer::Attempt() {
@@ -297,7 +295,7 @@ void Dialer::Attempt() {
   if (core_.Inherited()) return;
   // Where both sides may dial, the other one has been quicker; its loss begins the next attempt.
   const bool connected = peer_.state() == ConnectionState::kConnected;
-  if (purpose_ == Purpose::kConnect && connected) return SetUnreachable(false);
+  if (purpose_ == Purpose::kConnect && connected) return unreachable_.Set(false);
   if (purpose_ == Purpose::kRenew && !connected) {
     return peer_.OnRenewalEnded(absl::CancelledError("the connection has ended"));
   }
@@ -336,6 +334,7 @@ void Dialer::Attempt() {
   request.timeout = timeouts.dial;
   request.handshake_timeout = HandshakeTimeout();
   dialling_ = std::make_shared<DialCanceller>();
+  first_dial_.Set(attempt_ == 0 && !reverse());
   request.canceller = dialling_;
   request.keep = core_.activity();
   core_.network()->Dial(std::move(request), [alive = std::weak_ptr<Dialer*>(alive_),
@@ -347,8 +346,9 @@ void Dialer::Attempt() {
 void Dialer::OnDialled(uint64_t attempt, DialResult result) {
   if (attempt != attempt_) return;
   dialling_.reset();
-  SetUnreachable(!result.ok() && !absl::IsPermissionDenied(result.status()));
-  if (!result.ok() && purpose_ == Purpose::kConnect) peer_.SetAwaitsNode(unreachable_);
+  first_dial_.Set(false);
+  unreachable_.Set(!result.ok() && !absl::IsPermissionDenied(result.status()));
+  if (!result.ok() && purpose_ == Purpose::kConnect) peer_.SetAwaitsNode(unreachable_.counted);
   if (!result.ok()) return Failed(result.status());
   // The peer's dial has been quicker. The loss of that connection begins the next attempt.
   if (purpose_ == Purpose::kConnect && peer_.state() == ConnectionState::kConnected) return;

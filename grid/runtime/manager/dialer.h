@@ -12,6 +12,7 @@
 #include <memory>
 #include <optional>
 #include <string>
+#include <utility>
 
 #include "grid/loop/loop_timer.h"
 #include "grid/runtime/io/io_loop.h"
@@ -30,6 +31,7 @@ class Peer;
 struct MeshState {
   std::atomic<int> dialers{0};
   std::atomic<int> unreachable{0};  // dialers whose last attempt has reached no node
+  std::atomic<int> first_dials{0};  // in flight, without reverse dials
   std::atomic<TimePoint> last_connected{TimePoint::min()};  // to a member
 };
 
@@ -51,6 +53,14 @@ class Dialer {
  private:
   class Exchange;
 
+  // This dialer's part, 0 or 1, of a count in MeshState.
+  struct Share {
+    ~Share() { Set(false); }
+    void Set(bool counts) { total += int{counts} - int{std::exchange(counted, counts)}; }
+    std::atomic<int>& total;
+    bool counted = false;
+  };
+
   // What we state in Connect.
   const std::string& OwnName() const;
   Extensions Offered(const Transport& transport) const;
@@ -61,7 +71,6 @@ class Dialer {
   void Attempt();
   Duration HandshakeTimeout() const;
   bool LeavesDialToPeer(TimePoint now) const;
-  void SetUnreachable(bool unreachable);
   void OnDialled(uint64_t attempt, DialResult result);
   void Failed(const absl::Status& why);
 
@@ -75,7 +84,7 @@ class Dialer {
   const TimePoint created_;
   TimePoint started_;  // the last attempt
   unsigned slow_ = 0;  // attempts in a row that have timed out in their handshake
-  bool unreachable_ = false;
+  Share unreachable_, first_dial_;
   uint64_t attempt_ = 0;                     // a late result of an earlier one is dropped
   unsigned in_vain_ = 0;                     // attempts since a connection that has worked
   bool only_ = false;                        // DialerIntroduction::only, for the next attempt
