@@ -24,10 +24,10 @@ foreach(subject Handlers PeerGroups Links)
 endforeach()
 
 # The simulations alone, and optimised: for tools/soak, and for a thousand members.
-grid_program(simulation SOURCES scenario/simulation_test.cc scenario/moving_addresses_test.cc
-  scenario/delivery_rules_test.cc scenario/orderly_stops_test.cc LINK grid_testing GTest::gmock_main)
+grid_program(simulation SOURCES scenario/cluster/simulation_test.cc scenario/cluster/moving_addresses_test.cc
+  scenario/actors/delivery_rules_test.cc scenario/cluster/orderly_stops_test.cc LINK grid_testing GTest::gmock_main)
 grid_program(gossip_simulation SOURCES unit/membership/gossip_simulation_test.cc LINK grid_testing GTest::gmock_main)
-grid_program(mesh_simulation SOURCES scenario/large_mesh_test.cc LINK grid_testing GTest::gmock_main)
+grid_program(mesh_simulation SOURCES scenario/cluster/large_mesh_test.cc LINK grid_testing GTest::gmock_main)
 set_target_properties(simulation gossip_simulation mesh_simulation PROPERTIES EXCLUDE_FROM_ALL ON)
 
 grid_glob(live_sources live/*_test.cc)
@@ -64,23 +64,23 @@ if(TARGET grid::protoc-gen-grid)
   target_link_libraries(interface_tests PRIVATE interface_messages)
 endif()
 
-grid_gtest(value_tests SHARDS 1 TIMEOUT 600 SOURCES live/values.cc LABELS live)
+grid_gtest(value_tests SHARDS 1 TIMEOUT 600 SOURCES live/http/values.cc LABELS live)
 add_dependencies(value_tests gridctl)
 
 foreach(target unit_tests live_tests value_tests)
   target_link_libraries(${target} PRIVATE test_paths)
 endforeach()
 if(TARGET interface_messages)
-  grid_gtest(protobuf_http_tests SHARDS 1 TIMEOUT 300 SOURCES live/protobuf_http.cc LABELS live)
+  grid_gtest(protobuf_http_tests SHARDS 1 TIMEOUT 300 SOURCES live/http/protobuf_http.cc LABELS live)
   target_link_libraries(protobuf_http_tests PRIVATE interface_messages test_paths)
   add_dependencies(protobuf_http_tests gridctl)
 endif()
 # A host of actors in processes of their own.
-grid_program(isolated_host SOURCES live/isolated_host.cc LINK grid_testing)
+grid_program(isolated_host SOURCES live/actors/isolated_host.cc LINK grid_testing)
 # What is killed and suspended while it holds names.
-grid_program(fault_host SOURCES live/fault_host.cc LINK grid_testing)
+grid_program(fault_host SOURCES live/cluster/fault_host.cc LINK grid_testing)
 # A member of the clusters of tools/soak --real.
-grid_program(soak_member SOURCES live/soak_member.cc LINK grid_testing)
+grid_program(soak_member SOURCES live/cluster/soak_member.cc LINK grid_testing)
 grid_test_code(soak_member example)
 grid_test_code(isolated_host example)
 grid_test_code(fault_host example)

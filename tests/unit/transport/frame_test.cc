@@ -1,5 +1,5 @@
 // Frames of RFC 6455: what the writer makes the reader takes, in pieces of any size; and what it
-// refuses. What is said to the peer then is in tests/live/transport_frames_test.cc.
+// refuses. What is said to the peer then is in tests/live/transport/transport_frames_test.cc.
 #include "grid/transport/frame.h"
 
 #include <gtest/gtest.h>

@@ -1,4 +1,4 @@
-"""Real members (tests/live/soak_member.cc), each in a network namespace of its own.
+"""Real members (tests/live/cluster/soak_member.cc), each in a network namespace of its own.
 
 The calling process must itself be in a new network namespace, which gets the bridges. Nothing can leave it.
 It also needs a mount namespace of its own, in which a file of the run takes the place of /etc/hosts.

@@ -1,0 +1,228 @@
+// History: the processes, actors and messages of one run of orderly_stops_test.cc, and its rules.
+//
+//   two holders       No two holders of an exclusive name handle messages at once.
+//   lost message      Without a crash, an accepted message is handled, or is reported as lost to
+//                     its sender or in the status of Stop.
+//   lost publication  The same for each subscriber; the publisher may also count it as missed.
+//   late stop         No stop lasts beyond its time limit.
+//   failed stop       Without a fault, the stop of one member returns OK,
+//   failed call       and running calls and the messages that handlers send succeed.
+#ifndef GRID_TESTS_SCENARIO_CLUSTER_STOP_HISTORY_H_
+#define GRID_TESTS_SCENARIO_CLUSTER_STOP_HISTORY_H_
+
+#include <algorithm>
+#include <chrono>
+#include <cstdint>
+#include <deque>
+#include <map>
+#include <optional>
+#include <set>
+#include <string>
+#include <vector>
+
+#include "absl/status/status.h"
+#include "absl/strings/str_cat.h"
+#include "grid/base/clock.h"
+#include "grid/directory/lease_token.h"
+#include "grid/node_options.h"
+
+namespace grid::orderly_stops {
+
+inline constexpr TimePoint kNotYet = TimePoint::max();
+// Work may use all of `drain_timeout`. Releasing the names and leaving then get this much more.
+inline constexpr std::chrono::seconds kTimeToLeave{2};
+// A publisher may forget a subscriber that has vanished, but not within this time.
+inline constexpr std::chrono::seconds kSubscriberGap{2};
+
+inline std::string InMs(Duration time) {
+  return absl::StrCat(time / std::chrono::milliseconds(1), " ms");
+}
+// As in the simulation's story.
+inline std::string InMs(TimePoint at) {
+  return InMs(at.time_since_epoch() - std::chrono::seconds(1000));
+}
+
+// One node from a start to its stop or crash.
+struct Process {
+  int node = 0;
+  bool supervises = false, subscribes = false;
+  bool crashed = false;
+  TimePoint stop_began = kNotYet;
+  std::optional<absl::Status> stop_status = {};
+  Duration stop_took{0};
+  uint64_t missed = 0;  // PublisherStats::missed
+
+  bool serves() const { return !crashed && stop_began == kNotYet; }
+  bool stopping() const { return !crashed && stop_began != kNotYet && !stop_status.has_value(); }
+  bool stop_failed() const { return stop_status.has_value() && !stop_status->ok(); }
+};
+
+// One activation of an actor.
+struct Holder {
+  std::string name = {};
+  Process* process = nullptr;
+  bool subscription = false;  // of Node::Subscribe; all other names are exclusive
+  TimePoint began = {}, ended = kNotYet;
+  bool aborted = false;  // OnStop has reported a lost lease
+  bool in_handler = false, has_handled = false;
+  LeaseToken lease = {};
+  TimePoint last_held = {};                  // when `lease` was last seen to be valid
+  std::set<const Process*> publishers = {};  // these have reached it, so they know it
+
+  bool lives() const { return ended == kNotYet && !process->crashed; }
+  bool busy() const { return in_handler && lives(); }
+};
+
+// A message to an actor, a plain call or a publication. Only its number travels.
+struct Message {
+  int64_t number = 0;
+  const Process* sender = nullptr;
+  std::string to = {};
+  Duration work{0};
+  // After its work the handler sends a message to `next`, unless that is empty.
+  std::string next = {};
+  Duration next_work{0};
+  bool awaits_next = false;
+  bool only_delivered = false;  // it is acknowledged in the mailbox
+  bool running_work = false;    // a handler has sent it, or it is a plain call that has begun
+
+  TimePoint sent = {}, completed = kNotYet;
+  absl::Status outcome = {};
+  std::set<std::string> handled_by = {};
+
+  bool publication = false;
+  std::vector<const Holder*> subscribers = {};      // those that the publisher must know
+  std::set<std::string> reached = {}, failed = {};  // as reported
+
+  std::string Text() const {
+    const std::string result = completed == kNotYet
+                                   ? std::string("no outcome")
+                                   : absl::StrCat("at ", InMs(completed), " ", outcome.ToString());
+    return absl::StrCat("message ", number, " from ", sender->node, " to ", to, " (sent at ",
+                        InMs(sent), only_delivered ? ", ack=delivered; " : "; ", result, ")");
+  }
+};
+
+class History {
+ public:
+  // The first violation of each rule, by the rule's name.
+  using Violations = std::map<std::string, std::string>;
+
+  std::deque<Process> processes;
+  std::deque<Holder> holders;
+  std::deque<Message> messages;
+
+  void BeginHandler(Holder& holder, const Message& message, TimePoint now) {
+    for (const Holder& other : holders) {
+      if (&other == &holder || other.name != holder.name) continue;
+      // Short handlers rarely overlap, but a holder that follows its successor proves as much.
+      if (!other.busy() && !(other.has_handled && other.began > holder.began)) continue;
+      overlaps_.emplace("two holders", absl::StrCat(holder.name, " runs on ", other.process->node,
+                                                    ", and at ", InMs(now), " on ",
+                                                    holder.process->node, " for ", message.Text()));
+    }
+    holder.in_handler = holder.has_handled = true;
+    if (message.publication) holder.publishers.insert(message.sender);
+  }
+
+  void BeginPublication(Message& message) {
+    message.publication = true;
+    std::map<std::string, const Holder*> latest;
+    for (Holder& holder : holders) {
+      if (holder.lives() && holder.lease.valid()) holder.last_held = message.sent;
+      if (holder.publishers.contains(message.sender) &&
+          message.sent - holder.last_held <= kSubscriberGap) {
+        latest[holder.name] = &holder;
+      }
+    }
+    for (const auto& [name, holder] : latest) message.subscribers.push_back(holder);
+  }
+
+  bool AnyBusy() const {
+    return std::any_of(holders.begin(), holders.end(),
+                       [](const Holder& one) { return one.busy(); });
+  }
+  bool AnyStopping() const {
+    return std::any_of(processes.begin(), processes.end(),
+                       [](const Process& one) { return one.stopping(); });
+  }
+
+  // The messages that are neither handled nor reported so far.
+  Violations Losses() const {
+    Violations found;
+    std::map<const Process*, uint64_t> unreported;  // by publisher
+    for (const Message& message : messages) {
+      if (message.sender->crashed || !message.outcome.ok()) continue;
+      if (message.completed == kNotYet) {
+        if (!message.sender->stop_failed()) found.emplace("lost message", message.Text());
+      } else if (message.publication) {
+        CheckPublication(message, unreported[message.sender], found);
+      } else if (message.handled_by.empty() && !MayBeLostInMailbox(message)) {
+        found.emplace("lost message", message.Text());
+      }
+    }
+    return found;
+  }
+
+  // `calm`: there was no fault, and one member stopped at a time.
+  Violations Check(bool calm) const {
+    Violations found = Losses();
+    found.insert(overlaps_.begin(), overlaps_.end());
+    for (const Process& process : processes) {
+      const std::string stop = absl::StrCat("the stop of ", process.node);
+      if (process.stopping()) found.emplace("late stop", stop + " does not end");
+      if (process.stop_took > NodeOptions().drain_timeout + kTimeToLeave) {
+        found.emplace("late stop", absl::StrCat(stop, " took ", InMs(process.stop_took)));
+      }
+      if (calm && process.stop_failed()) {
+        found.emplace("failed stop",
+                      absl::StrCat(stop, " returned ", process.stop_status->ToString()));
+      }
+    }
+    for (const Message& message : messages) {
+      if (calm && message.running_work && !message.outcome.ok()) {
+        found.emplace("failed call", message.Text());
+      }
+    }
+    return found;
+  }
+
+ private:
+  // The acknowledgement does not name the holder, so each holder of that time counts.
+  bool MayBeLostInMailbox(const Message& message) const {
+    if (!message.only_delivered) return false;
+    return std::any_of(holders.begin(), holders.end(), [&](const Holder& holder) {
+      if (holder.name != message.to) return false;
+      if (holder.began > message.completed || holder.ended < message.sent) return false;
+      const Process& process = *holder.process;
+      if (process.crashed) return true;
+      // Outside a stop, only OnStop can report that a lost lease has ended the mailbox.
+      return (holder.aborted && holder.ended <= process.stop_began) || process.stop_failed();
+    });
+  }
+
+  static void CheckPublication(const Message& message, uint64_t& unreported, Violations& found) {
+    for (const std::string& name : message.reached) {
+      if (message.handled_by.contains(name)) continue;
+      found.emplace("lost publication",
+                    absl::StrCat(name, " counts as reached without ", message.Text()));
+    }
+    if (message.sender->stop_failed()) return;
+    for (const Holder* const subscriber : message.subscribers) {
+      const std::string& name = subscriber->name;
+      if (message.handled_by.contains(name) || message.failed.contains(name)) continue;
+      const Process& process = *subscriber->process;
+      const bool unsubscribed = subscriber->subscription && process.stop_began <= message.completed;
+      if (unsubscribed || process.crashed || ++unreported <= message.sender->missed) continue;
+      found.emplace("lost publication",
+                    absl::StrCat(name, " on ", process.node, " lacks ", message.Text(),
+                                 ", and missed is ", message.sender->missed));
+    }
+  }
+
+  Violations overlaps_;
+};
+
+}  // namespace grid::orderly_stops
+
+#endif  // GRID_TESTS_SCENARIO_CLUSTER_STOP_HISTORY_H_
