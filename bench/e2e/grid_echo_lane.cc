@@ -6,7 +6,6 @@
 #include "bench/e2e/batch_clock.h"
 #include "bench/e2e/grid_actors.h"
 #include "bench/e2e/grid_lane.h"
-#include "tools/common/handler_memory.h"
 
 namespace grid::bench {
 namespace {
@@ -48,12 +47,9 @@ class EchoLane final : public Lane {
   struct Slot {
     EchoLane* lane = nullptr;
     Clock::time_point sent;
-    tools::HandlerMemory memory;
   };
 
   struct Completion {
-    using allocator_type = tools::HandlerAllocator<void>;
-    allocator_type get_allocator() const { return allocator_type(&slot->memory); }
     template <typename Reply>
     void operator()(const absl::StatusOr<Reply>& reply) const {
       slot->lane->OnReply(*slot, reply);

@@ -8,7 +8,6 @@
 #include "absl/strings/numbers.h"
 #include "bench/e2e/grid_place.h"
 #include "handlers/stream.h"
-#include "tools/common/handler_memory.h"
 
 namespace grid::bench {
 namespace {
@@ -55,8 +54,6 @@ class OnIo {
   // A completion that allocates nothing.
   template <typename Self, auto kFunction>
   struct Then {
-    using allocator_type = tools::HandlerAllocator<void>;
-    allocator_type get_allocator() const { return allocator_type(&self->memory_); }
     template <typename Result>
     void operator()(Result result) const {
       (self->*kFunction)(std::move(result));
@@ -70,7 +67,6 @@ class OnIo {
   }
 
   Stream stream_;
-  tools::HandlerMemory memory_;  // one operation at a time
 };
 
 class IoEcho final : public OnIo {

@@ -5,7 +5,6 @@
 #include "absl/strings/str_cat.h"
 #include "bench/e2e/batch_clock.h"
 #include "bench/e2e/grid_lane.h"
-#include "tools/common/handler_memory.h"
 
 namespace grid::bench {
 namespace {
@@ -36,14 +35,10 @@ class StreamLane final : public Lane {
 
  private:
   struct OnRead {
-    using allocator_type = tools::HandlerAllocator<void>;
-    allocator_type get_allocator() const { return allocator_type(&lane->read_memory_); }
     void operator()(const ReadResult& message) const { lane->OnMessage(message); }
     StreamLane* lane;
   };
   struct OnWritten {
-    using allocator_type = tools::HandlerAllocator<void>;
-    allocator_type get_allocator() const { return allocator_type(&lane->write_memory_); }
     // A failed write is followed by the stream's end, which is what counts.
     void operator()(const absl::Status& status) const {
       lane->writing_ = false;
@@ -131,8 +126,6 @@ class StreamLane final : public Lane {
   size_t unwritten_ = 0;
   bool writing_ = false;
   bool cancelled_ = false;
-  tools::HandlerMemory read_memory_;
-  tools::HandlerMemory write_memory_;
 };
 
 }  // namespace

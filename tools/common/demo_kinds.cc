@@ -10,7 +10,7 @@
 #include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
 #include "grid/actor/actor.h"
-#include "tools/common/real_sleep.h"
+#include "grid/sleep.h"
 
 namespace grid::tools {
 namespace {
@@ -66,7 +66,7 @@ class Sleeper final : public Actor {
         co_return absl::InvalidArgumentError(
             absl::StrCat("a sleeper takes milliseconds, 0 to ", kMaxSleepMs));
       }
-      co_await RealSleep(std::chrono::milliseconds(*time));
+      (co_await grid::Sleep(std::chrono::milliseconds(*time))).IgnoreError();
       co_return message;
     });
   }

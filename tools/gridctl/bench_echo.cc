@@ -4,7 +4,6 @@
 
 #include "handlers/delivery.h"
 #include "handlers/requester.h"
-#include "tools/common/handler_memory.h"
 #include "tools/gridctl/bench_loop.h"
 
 namespace grid::tools {
@@ -53,12 +52,9 @@ class EchoLoop final : public BenchLoop {
     Clock::time_point sent;
     size_t size = 0;
     std::string text;
-    HandlerMemory memory;
   };
 
   struct Completion {
-    using allocator_type = HandlerAllocator<void>;
-    allocator_type get_allocator() const { return allocator_type(&slot->memory); }
     void operator()(absl::StatusOr<Buffer> reply) const { slot->loop->OnReply(*slot, reply); }
 
     Slot* slot;

@@ -4,7 +4,6 @@
 
 #include "handlers/requester.h"
 #include "handlers/stream.h"
-#include "tools/common/handler_memory.h"
 #include "tools/gridctl/bench_loop.h"
 
 namespace grid::tools {
@@ -39,13 +38,9 @@ class StreamsLoop : public BenchLoop {
     bool closed = false;
     std::vector<Clock::time_point> sent;  // ring of `share`: when each in flight was sent
     size_t oldest = 0;                    // its first
-    HandlerMemory read_memory;
-    HandlerMemory write_memory;
   };
 
   struct OnRead {
-    using allocator_type = HandlerAllocator<void>;
-    allocator_type get_allocator() const { return allocator_type(&lane->read_memory); }
     void operator()(const ReadResult& message) const { lane->loop->HandleRead(*lane, message); }
     Lane* lane;
   };
@@ -107,8 +102,6 @@ class TwoWayLoop final : public StreamsLoop {
 
  private:
   struct OnWrite {
-    using allocator_type = HandlerAllocator<void>;
-    allocator_type get_allocator() const { return allocator_type(&lane->write_memory); }
     // A failed write is followed by the stream's end, which is what counts.
     void operator()(const absl::Status& status) const {
       lane->writing = false;

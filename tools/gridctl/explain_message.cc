@@ -12,6 +12,7 @@
 #include "absl/strings/str_format.h"
 #include "absl/time/time.h"
 #include "grid/base/hex_byte.h"
+#include "grid/base/text.h"
 #include "serialization/checksum.h"
 #include "serialization/control_payloads.h"
 #include "serialization/merged.h"
@@ -27,9 +28,8 @@ namespace json = boost::json;
 // Merged in Merged is a protocol error, and is not followed further down.
 constexpr int kMaxDepth = 2;
 
-absl::string_view View(std::string_view text) { return {text.data(), text.size()}; }
 json::string_view JsonText(std::string_view text) { return {text.data(), text.size()}; }
-std::string Hex(BytesView bytes) { return absl::BytesToHexString(View(AsText(bytes))); }
+std::string Hex(BytesView bytes) { return absl::BytesToHexString(internal::Piece(AsText(bytes))); }
 std::string Hex32(uint32_t value) { return absl::StrFormat("%08x", value); }
 
 bool IsPrintable(std::string_view text) {
@@ -246,7 +246,7 @@ absl::StatusOr<json::object> Explain(BytesView bytes, int depth) {
   BytesView rest;
   const DecodeError error = DecodeLeniently(bytes, &repaired, &message, &rest);
   if (error != DecodeError::kOk) {
-    return absl::InvalidArgumentError(View(DescribeDecodeError(error)));
+    return absl::InvalidArgumentError(internal::Piece(DescribeDecodeError(error)));
   }
   json::object out;
   out["size"] = bytes.size();

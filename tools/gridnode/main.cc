@@ -17,13 +17,17 @@
 #include "grid/node.h"
 #include "grid/plugin.h"
 #include "grid/settings.h"
+#include "grid/sleep.h"
 #include "handlers/conformance/conformance.h"
 #include "tools/common/compression_flag.h"
 #include "tools/common/demo_kinds.h"
-#include "tools/common/real_sleep.h"
 
 namespace grid::tools {
 namespace {
+
+boost::asio::awaitable<void> Pause(std::chrono::milliseconds time) {
+  (co_await grid::Sleep(time)).IgnoreError();
+}
 
 struct Flags {
   std::string kinds;           // "demo" (demo_kinds.h); empty: none
@@ -92,7 +96,7 @@ absl::Status AddConformanceService(Node& node, const Flags& flags, const NodeOpt
   }
   return RegisterConformanceHandlers(
       node.manager(),
-      {.sleep = RealSleep,
+      {.sleep = Pause,
        .compression = flags.compress ? CompressionFor(dictionaries) : Compression()});
 }
 

@@ -22,6 +22,7 @@
 #include "grid/actor/actor_metrics.h"
 #include "grid/actor/isolated_metrics.h"
 #include "grid/base/escape.h"
+#include "grid/base/text.h"
 #include "grid/directory/directory_metrics.h"
 #include "grid/membership/membership_metrics.h"
 #include "grid/metrics.h"
@@ -85,8 +86,6 @@ void Add(const std::optional<Stats>& stats, MetricsSink& out) {
   if (stats.has_value()) ExportMetrics(*stats, out);
 }
 
-absl::string_view Piece(std::string_view text) { return {text.data(), text.size()}; }
-
 class Prometheus final : public MetricsSink {
  public:
   explicit Prometheus(absl::string_view prefix) : prefix_(prefix) {}
@@ -121,10 +120,11 @@ class Prometheus final : public MetricsSink {
   void Begin(const MetricFamily& family, absl::string_view end, absl::string_view type) {
     // Those have the names that OpenTelemetry gives them.
     const bool common = family.name.starts_with("rpc_");
-    name_ = absl::StrCat(common ? "" : prefix_, Piece(family.name), end);
-    absl::StrAppend(&text_, "# HELP ", name_, " ",
-                    absl::StrReplaceAll(Piece(family.help), {{"\\", "\\\\"}, {"\n", "\\n"}}),
-                    ".\n# TYPE ", name_, " ", type, "\n");
+    name_ = absl::StrCat(common ? "" : prefix_, internal::Piece(family.name), end);
+    absl::StrAppend(
+        &text_, "# HELP ", name_, " ",
+        absl::StrReplaceAll(internal::Piece(family.help), {{"\\", "\\\\"}, {"\n", "\\n"}}),
+        ".\n# TYPE ", name_, " ", type, "\n");
   }
   // `limit`: the label of a bucket; empty for none.
   template <typename Number>
@@ -139,7 +139,7 @@ class Prometheus final : public MetricsSink {
       before = ",";
     };
     for (const MetricLabel& label : labels)
-      add(Piece(label.name), internal::Escaped(label.value, "\n"));
+      add(internal::Piece(label.name), internal::Escaped(label.value, "\n"));
     if (!limit.empty()) add("le", limit);
     absl::StrAppend(&text_, *before == ',' ? "} " : " ", Exact(number), "\n");
   }

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <cmath>
 #include <cstdint>
+#include <string>
 
 #include "absl/strings/ascii.h"
 #include "absl/strings/numbers.h"
@@ -15,7 +16,6 @@ struct Unit {
   absl::string_view name;
   int64_t nanoseconds;
 };
-// First those that FormatDuration writes, the largest first; then what people write besides.
 constexpr Unit kUnits[] = {{"h", 3'600'000'000'000},
                            {"m", 60'000'000'000},
                            {"s", 1'000'000'000},
@@ -84,16 +84,6 @@ absl::StatusOr<std::chrono::nanoseconds> ParseDuration(std::string_view whole) {
     rest = absl::StripLeadingAsciiWhitespace(rest);
   } while (!rest.empty());
   return std::chrono::nanoseconds(std::llround(nanoseconds));
-}
-
-std::string FormatDuration(std::chrono::nanoseconds duration) {
-  if (duration.count() == 0) return "0s";
-  for (const Unit& unit : kUnits) {
-    if (duration.count() % unit.nanoseconds == 0) {
-      return absl::StrCat(duration.count() / unit.nanoseconds, unit.name);
-    }
-  }
-  return absl::StrCat(duration.count(), "ns");
 }
 
 }  // namespace grid::admin

@@ -3,7 +3,6 @@
 #define GRID_GRID_ADMIN_SETTINGS_DURATION_H_
 
 #include <chrono>
-#include <string>
 #include <string_view>
 
 #include "absl/status/statusor.h"
@@ -14,9 +13,6 @@ namespace grid::admin {
 // "1m30s", "5 s". kInvalidArgument names what is wrong; negative and larger than 1000 hours are
 // refused.
 absl::StatusOr<std::chrono::nanoseconds> ParseDuration(std::string_view whole);
-
-// The shortest of these forms that is exact: "1500ms", "2s", "1m".
-std::string FormatDuration(std::chrono::nanoseconds duration);
 
 }  // namespace grid::admin
 

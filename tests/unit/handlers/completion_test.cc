@@ -10,8 +10,6 @@
 #include <memory>
 #include <utility>
 
-#include "tools/common/handler_memory.h"
-
 namespace grid {
 namespace {
 
@@ -116,27 +114,46 @@ TEST(Completion, Dropped_NeverCallsButDestroysTheHandler) {
   EXPECT_EQ(alive.use_count(), 2);  // ours, and that of `handler`
 }
 
-// Whether the one operation's room in `memory` is free.
-bool IsFree(tools::HandlerMemory& memory) {
-  auto* const bytes = static_cast<std::byte*>(memory.Allocate(1));
-  auto* const begin = reinterpret_cast<std::byte*>(&memory);
-  const bool inside = bytes >= begin && bytes < begin + sizeof(memory);
-  memory.Deallocate(bytes);
-  return inside;
-}
+struct HandlerMemory {
+  int blocks_in_use = 0;
+};
+
+bool IsFree(const HandlerMemory& memory) { return memory.blocks_in_use == 0; }
+
+template <typename T>
+struct HandlerAllocator {
+  using value_type = T;
+
+  explicit HandlerAllocator(HandlerMemory* counted) : memory(counted) {}
+  template <typename U>
+  HandlerAllocator(const HandlerAllocator<U>& other)  // NOLINT(google-explicit-constructor)
+      : memory(other.memory) {}
+
+  T* allocate(size_t n) {
+    ++memory->blocks_in_use;
+    return std::allocator<T>().allocate(n);
+  }
+  void deallocate(T* block, size_t n) {
+    --memory->blocks_in_use;
+    std::allocator<T>().deallocate(block, n);
+  }
+  bool operator==(const HandlerAllocator&) const = default;
+
+  HandlerMemory* memory;
+};
 
 struct SeesItsMemory {
-  using allocator_type = tools::HandlerAllocator<void>;
+  using allocator_type = HandlerAllocator<void>;
   allocator_type get_allocator() const { return allocator_type(memory); }
   void operator()(std::unique_ptr<int>) const { *was_free = IsFree(*memory); }
-  tools::HandlerMemory* memory;
+  HandlerMemory* memory;
   bool* was_free;
 };
 
 // So that the handler can start the next operation in it.
 TEST(Completion, GivesTheHandlersMemoryBackBeforeTheCall) {
   asio::io_context io;
-  tools::HandlerMemory memory;
+  HandlerMemory memory;
   bool was_free = false;
   Done done(SeesItsMemory{&memory, &was_free});
   EXPECT_FALSE(IsFree(memory));

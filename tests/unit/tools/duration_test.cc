@@ -35,14 +35,5 @@ TEST(ParseDuration, RefusesTheRestAndQuotesIt) {
   }
 }
 
-TEST(FormatDuration, IsTheShortestExactForm) {
-  EXPECT_EQ(FormatDuration(0ns), "0s");
-  EXPECT_EQ(FormatDuration(1500ms), "1500ms");
-  EXPECT_EQ(FormatDuration(60s), "1m");
-  EXPECT_EQ(FormatDuration(61s), "61s");
-  EXPECT_EQ(FormatDuration(7200s), "2h");
-  EXPECT_EQ(FormatDuration(1001ns), "1001ns");
-}
-
 }  // namespace
 }  // namespace grid::admin

@@ -8,14 +8,13 @@
 #include <exception>
 
 #include "absl/strings/str_cat.h"
-#include "tools/common/real_sleep.h"
+#include "grid/base/text.h"
+#include "grid/sleep.h"
 
 namespace grid::tools::battery {
 namespace {
 
 constexpr absl::string_view kSkipUrl = "grid/battery-skip";
-
-absl::string_view View(std::string_view text) { return {text.data(), text.size()}; }
 
 std::string Shorten(BytesView bytes) {
   if (IsNil(bytes)) return "nil";
@@ -27,14 +26,16 @@ std::string Shorten(BytesView bytes) {
 }  // namespace
 
 absl::Status Skip(std::string_view why) {
-  absl::Status status = absl::UnimplementedError(View(why));
+  absl::Status status = absl::UnimplementedError(internal::Piece(why));
   status.SetPayload(kSkipUrl, absl::Cord("1"));
   return status;
 }
 
 bool IsSkip(const absl::Status& status) { return status.GetPayload(kSkipUrl).has_value(); }
 
-absl::Status Failed(std::string_view what) { return absl::FailedPreconditionError(View(what)); }
+absl::Status Failed(std::string_view what) {
+  return absl::FailedPreconditionError(internal::Piece(what));
+}
 
 absl::Status Expect(bool condition, std::string_view what) {
   return condition ? absl::OkStatus() : Failed(what);
@@ -58,7 +59,7 @@ std::string Pattern(size_t size, unsigned seed) {
   return text;
 }
 
-asio::awaitable<void> Pause(milliseconds time) { return RealSleep(time); }
+asio::awaitable<void> Pause(milliseconds time) { (co_await grid::Sleep(time)).IgnoreError(); }
 
 asio::awaitable<absl::StatusOr<Buffer>> Call(Requester& to, int handler, BytesView payload,
                                              milliseconds timeout) {
