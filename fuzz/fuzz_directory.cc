@@ -38,7 +38,7 @@ void CheckTable(DirectoryBackend& table, asio::io_context& io) {
   Require(checked, "the table does not respond");
 }
 
-void Run(fuzz::Input input) {
+void FuzzDirectory(fuzz::Input input) {
   asio::io_context io;
   const auto clock = std::make_shared<testing::VirtualClock>();
   HandlerTable handlers;
@@ -72,6 +72,6 @@ void Run(fuzz::Input input) {
 }  // namespace grid::internal
 
 extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
-  grid::internal::Run({data, size});
+  grid::internal::FuzzDirectory({data, size});
   return 0;
 }

@@ -12,7 +12,7 @@ namespace {
 
 using fuzz::Require;
 
-void Run(fuzz::Input input) {
+void FuzzElection(fuzz::Input input) {
   const std::vector<std::string> names = {"http://a:1", "http://b:1", "http://c:1"};
   TimePoint now = TimePoint() + std::chrono::hours(1);
   Election election({.self = names[0], .lists = {names, names}}, now);
@@ -45,6 +45,6 @@ void Run(fuzz::Input input) {
 }  // namespace grid::internal
 
 extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
-  grid::internal::Run({data, size});
+  grid::internal::FuzzElection({data, size});
   return 0;
 }

@@ -16,7 +16,7 @@ using fuzz::Require;
 
 constexpr size_t kMaxMembers = 8;
 
-void Run(fuzz::Input input) {
+void FuzzGossip(fuzz::Input input) {
   const std::vector<std::string> names = {"http://a:1", "http://b:1", "http://c:1"};
   TimePoint now;
   Gossip gossip({.self = names[0], .seeds = names, .max_members = kMaxMembers}, now);
@@ -56,6 +56,6 @@ void Run(fuzz::Input input) {
 }  // namespace grid::internal
 
 extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
-  grid::internal::Run({data, size});
+  grid::internal::FuzzGossip({data, size});
   return 0;
 }

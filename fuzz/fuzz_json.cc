@@ -85,7 +85,7 @@ void CheckRoundTrip(const JsonConverter& converter, BytesView payload) {
           "a round trip has changed the value");
 }
 
-void Run(std::string_view input) {
+void FuzzJson(std::string_view input) {
   static const JsonConverter document = JsonConverter::Make(internal::SchemaOf<Document>()).value();
   static const JsonConverter message =
       JsonConverter::Make(internal::SchemaOf<google::protobuf::Field>()).value();
@@ -108,6 +108,6 @@ void Run(std::string_view input) {
 }  // namespace grid::fuzz
 
 extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
-  grid::fuzz::Run({reinterpret_cast<const char*>(data), size});
+  grid::fuzz::FuzzJson({reinterpret_cast<const char*>(data), size});
   return 0;
 }

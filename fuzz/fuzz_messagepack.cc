@@ -70,7 +70,7 @@ std::string Written(const Value& value) {
   return std::string(bytes.text());
 }
 
-void Run(BytesView input) {
+void FuzzMessagePack(BytesView input) {
   Value value;
   const absl::Status read = Decode(input, value, kLimits);
   if (!read.ok()) {
@@ -90,6 +90,6 @@ void Run(BytesView input) {
 
 extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
   // Never nil: that is no payload at all.
-  grid::fuzz::Run(size == 0 ? grid::EmptyBytes() : grid::BytesView(data, size));
+  grid::fuzz::FuzzMessagePack(size == 0 ? grid::EmptyBytes() : grid::BytesView(data, size));
   return 0;
 }

@@ -92,7 +92,7 @@ std::string SomeMerged(const SessionActor& actor, Input& in) {
   return bytes;
 }
 
-void Run(Input in) {
+void FuzzSession(Input in) {
   TimePoint now = TimePoint(std::chrono::hours(1));
   const Extensions extensions = SomeExtensions(in, 40);
   SessionActor actor({.honest_peer = false,
@@ -141,6 +141,6 @@ void Run(Input in) {
 }  // namespace grid::fuzz
 
 extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
-  grid::fuzz::Run(grid::fuzz::Input(data, size));
+  grid::fuzz::FuzzSession(grid::fuzz::Input(data, size));
   return 0;
 }

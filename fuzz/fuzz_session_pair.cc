@@ -17,9 +17,9 @@
 namespace grid::fuzz {
 namespace {
 
-class Pair {
+class SessionPair {
  public:
-  explicit Pair(const Extensions& extensions)
+  explicit SessionPair(const Extensions& extensions)
       : actors_{SessionActor({.honest_peer = true, .extensions = extensions, .first_generation = 5},
                              &now_),
                 SessionActor(
@@ -124,6 +124,6 @@ extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
   grid::fuzz::Input in(data, size);
   grid::Extensions extensions = grid::fuzz::SomeExtensions(in, 1000);  // small ones: many are cut
   if (extensions.bulk != 0) extensions.bulk = extensions.fragments = grid::SplitSize::kLeast;
-  grid::fuzz::Pair(extensions).Run(in);
+  grid::fuzz::SessionPair(extensions).Run(in);
   return 0;
 }

@@ -28,7 +28,7 @@ namespace fs = std::filesystem;
 using Key = std::shared_ptr<EVP_PKEY>;
 using Certificate = std::shared_ptr<X509>;
 using Bio = std::unique_ptr<BIO, decltype(&BIO_free)>;
-using Extensions = std::vector<std::pair<int, std::string>>;  // by NID
+using X509Extensions = std::vector<std::pair<int, std::string>>;  // by NID
 
 constexpr int kAuthorityDays = 3650;
 constexpr long kClockSkewSeconds = 3600;
@@ -104,7 +104,7 @@ struct Signer {
 };
 
 absl::StatusOr<Certificate> MakeCertificate(const fs::path& path, const CertificateOrder& order,
-                                            const Extensions& extensions, const Key& key,
+                                            const X509Extensions& extensions, const Key& key,
                                             const Signer& signer) {
   Certificate made(X509_new(), &X509_free);
   X509* const x509 = made.get();
@@ -132,13 +132,13 @@ absl::StatusOr<Certificate> MakeCertificate(const fs::path& path, const Certific
   return made;
 }
 
-Extensions ExtensionsFor(const CertificateOrder& order) {
+X509Extensions ExtensionsFor(const CertificateOrder& order) {
   const bool member = !order.hosts.empty();
-  Extensions extensions = {{NID_basic_constraints, "critical,CA:FALSE"},
-                           {NID_key_usage, "critical,digitalSignature"},
-                           {NID_ext_key_usage, member ? "serverAuth,clientAuth" : "clientAuth"},
-                           {NID_subject_key_identifier, "hash"},
-                           {NID_authority_key_identifier, "keyid"}};
+  X509Extensions extensions = {{NID_basic_constraints, "critical,CA:FALSE"},
+                               {NID_key_usage, "critical,digitalSignature"},
+                               {NID_ext_key_usage, member ? "serverAuth,clientAuth" : "clientAuth"},
+                               {NID_subject_key_identifier, "hash"},
+                               {NID_authority_key_identifier, "keyid"}};
   std::vector<std::string> names;
   for (const std::string& host : order.hosts) {
     boost::system::error_code no_address;

@@ -294,18 +294,18 @@ std::string ScalarText(const json::value& value) {
   return json::serialize(value);
 }
 
-void Format(const json::object& object, int indent, std::string* out) {
+void AppendObject(const json::object& object, int indent, std::string* out) {
   const std::string blanks(static_cast<size_t>(indent), ' ');
   for (const auto& [key, value] : object) {
     const absl::string_view name(key.data(), key.size());
     if (value.is_object()) {
       absl::StrAppend(out, blanks, name, ":\n");
-      Format(value.get_object(), indent + 2, out);
+      AppendObject(value.get_object(), indent + 2, out);
     } else if (value.is_array() && name == "messages") {
       int number = 0;
       for (const json::value& item : value.get_array()) {
         absl::StrAppend(out, blanks, "message ", number++, ":\n");
-        Format(item.get_object(), indent + 2, out);
+        AppendObject(item.get_object(), indent + 2, out);
       }
     } else if (value.is_array()) {
       std::string joined;
@@ -365,7 +365,7 @@ bool HasBadChecksum(const json::object& explained) {
 
 std::string FormatExplanation(const json::object& explained) {
   std::string out;
-  Format(explained, 0, &out);
+  AppendObject(explained, 0, &out);
   return out;
 }
 

@@ -23,9 +23,10 @@ using ::testing::HasSubstr;
 constexpr HandlerId kSleep{10};  // of the conformance service: the payload is a number of ms
 
 // Keeps `inflight` calls in flight to one node, and tries those again that are safe to be.
-class Caller {
+class SteadyCaller {
  public:
-  Caller(const std::string& local, const std::string& node, int inflight) : inflight_(inflight) {
+  SteadyCaller(const std::string& local, const std::string& node, int inflight)
+      : inflight_(inflight) {
     ManagerOptions options;
     options.local = local;
     options.log = NullLog();
@@ -94,9 +95,9 @@ TEST(GridnodeDrain, UnderLoad_NoCallFails) {
                                "--peer",  names.dialled, "--peer", names.other};
   std::unique_ptr<Process> node = StartNode(arguments);
   ASSERT_NE(node, nullptr);
-  std::vector<std::unique_ptr<Caller>> callers;
+  std::vector<std::unique_ptr<SteadyCaller>> callers;
   for (const std::string& local : {names.dialler, names.dialled, names.other}) {
-    callers.push_back(std::make_unique<Caller>(local, names.node, kInFlight));
+    callers.push_back(std::make_unique<SteadyCaller>(local, names.node, kInFlight));
   }
   for (auto& caller : callers) caller->Start();
   for (int round = 0; round < kRounds; ++round) {

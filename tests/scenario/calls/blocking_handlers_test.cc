@@ -8,7 +8,7 @@
 namespace grid {
 namespace {
 
-constexpr StreamHandler<int, NoPayload, int> kCountTo{HandlerId{110}};
+constexpr StreamHandler<int, NoPayload, int> kBlockingCountTo{HandlerId{110}};
 constexpr StreamHandler<NoPayload, int, int> kAddUp{HandlerId{111}};
 constexpr SingleHandler<int, int> kTwice{HandlerId{112}};
 
@@ -34,7 +34,7 @@ class BlockingHandlersTest : public ::testing::Test {
   static testing::ClusterOptions Options(uint64_t seed = 1) {
     return {
         .seed = seed, .setup = [](int, Manager& manager) {
-          ASSERT_TRUE(kCountTo
+          ASSERT_TRUE(kBlockingCountTo
                           .Register(manager,
                                     [](const int& last, auto& out, RequestContext& context)
                                         -> absl::Status { return CountTo(last, out, context); })
@@ -57,7 +57,7 @@ class BlockingHandlersTest : public ::testing::Test {
 
 asio::awaitable<void> Collect(Connection peer, int last, std::vector<int>& numbers,
                               absl::Status& ended) {
-  auto counting = kCountTo.Open(peer, last);
+  auto counting = kBlockingCountTo.Open(peer, last);
   ended = counting.status();
   if (!counting.ok()) co_return;
   ended = co_await counting->Results([&](int number) {

@@ -41,9 +41,9 @@ struct Account {
 };
 
 // A virtual actor whose state outlives it.
-class Counter final : public Actor {
+class SimulatedCounter final : public Actor {
  public:
-  Counter(std::shared_ptr<StateStore> store, Account& account)
+  SimulatedCounter(std::shared_ptr<StateStore> store, Account& account)
       : store_(std::move(store)), account_(account) {
     On(kAdd, [this](int64_t by, ActorContext& context) -> asio::awaitable<absl::StatusOr<int64_t>> {
       absl::Status saved =
@@ -145,7 +145,7 @@ class RandomRun {
   KindTable Kinds() {
     KindTable kinds;
     const auto make = [this](const StartArguments& start) {
-      return std::make_unique<Counter>(store_, accounts_[start.name.text()]);
+      return std::make_unique<SimulatedCounter>(store_, accounts_[start.name.text()]);
     };
     EXPECT_TRUE(kinds
                     .Add({.path = *Path::Parse("sim/counter"),

@@ -7,7 +7,7 @@
 namespace grid::internal {
 
 StartMessage ToMessage(const Name& name, const StartParameters& parameters,
-                       const Resources& resources) {
+                       const grid::Resources& resources) {
   StartMessage message{.name = name.text(), .parameters = parameters};
   for (const auto& [key, selector] : resources) message.resources[key] = selector.ToString();
   return message;
