@@ -10,6 +10,9 @@ grid_plugin_host(gridnode)
 # All of gridctl but main.cc is a library, which tests and fuzzers link.
 grid_glob(gridctl_sources gridctl/*.cc)
 list(FILTER gridctl_sources EXCLUDE REGEX "/(main|line_editor)\\.cc$")
+# One unit for all sources that use CLI11, which has only headers.
+grid_join(gridctl_sources gridctl_loads "tools/gridctl/(battery/|bench_)")
+grid_join(gridctl_sources gridctl_commands)
 grid_library(gridctl_parts SOURCES ${gridctl_sources} LINK grid_tools OpenSSL::Crypto)
 grid_precompile(gridctl_parts program)
 # By itself, so that no other source sees the names of libedit.

@@ -54,6 +54,32 @@ function(grid_unite out target)
   set(${out} "${sources}" PARENT_SCOPE)
 endfunction()
 
+# grid_join(<list> <name> [<regex>]): with GRID_UNITE, replaces the files of the list whose paths in the tree
+# match, or all, by one source that includes them. Each further unit would compile much of Asio, abseil and the
+# standard library again. Names at file scope must differ among the files.
+function(grid_join list name)
+  if(NOT GRID_UNITE)
+    return()
+  endif()
+  set(joined "")
+  set(others "")
+  foreach(file IN LISTS ${list})
+    cmake_path(ABSOLUTE_PATH file NORMALIZE)
+    cmake_path(RELATIVE_PATH file BASE_DIRECTORY "${PROJECT_SOURCE_DIR}" OUTPUT_VARIABLE path)
+    if(path MATCHES "^${ARGN}" AND NOT path MATCHES "(^|/)united/")
+      list(APPEND joined "${path}")
+    else()
+      list(APPEND others "${file}")
+    endif()
+  endforeach()
+  if(NOT joined)
+    message(FATAL_ERROR "grid_join: no source of the unit ${name} matches '${ARGN}'")
+  endif()
+  set(source "${CMAKE_CURRENT_BINARY_DIR}/united/${name}.cc")
+  grid_write_unit("${source}" ${joined})
+  set(${list} ${others} "${source}" PARENT_SCOPE)
+endfunction()
+
 # grid_position_independent(<target>): its objects may go into a shared library. What g++ would add to
 # that, that another library could replace our functions, would keep it from inlining them.
 function(grid_position_independent target)
