@@ -1,7 +1,7 @@
 // Runs a fuzz target once over every file it is given, so that what the fuzzers once found stays
 // tested by builds without libFuzzer:
 //
-//   fuzz_decode fuzz/corpus/decode some_other_file
+//   fuzz_replay decode fuzz/corpus/decode some_other_file
 //
 // Directories are walked to the bottom. Fails when nothing was there to run, since a corpus that
 // went missing would pass as quietly as one that holds.
@@ -17,9 +17,7 @@
 #include <system_error>
 #include <vector>
 
-extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size);
-// Optional, as in libFuzzer.
-extern "C" __attribute__((weak)) int LLVMFuzzerInitialize(int* argc, char*** argv);
+#include "fuzz/replay.h"
 
 namespace {
 
@@ -37,24 +35,28 @@ std::vector<fs::path> FilesUnder(const fs::path& path, std::error_code& error) {
   return files;
 }
 
-bool RunFile(const fs::path& path) {
+bool RunFile(grid::fuzz::EntryPoint target, const fs::path& path) {
   std::ifstream in(path, std::ios::binary);
   if (!in) return false;
   const std::vector<char> bytes{std::istreambuf_iterator<char>(in),
                                 std::istreambuf_iterator<char>()};
-  LLVMFuzzerTestOneInput(reinterpret_cast<const uint8_t*>(bytes.data()), bytes.size());
+  target(reinterpret_cast<const uint8_t*>(bytes.data()), bytes.size());
   return true;
 }
 
 }  // namespace
 
 int main(int argc, char** argv) {
-  if (LLVMFuzzerInitialize != nullptr) LLVMFuzzerInitialize(&argc, &argv);
+  const grid::fuzz::EntryPoint target = argc > 1 ? grid::fuzz::FindEntryPoint(argv[1]) : nullptr;
+  if (target == nullptr) {
+    std::cerr << "usage: fuzz_replay TARGET PATH...   (runs fuzz/fuzz_TARGET.cc)\n";
+    return 2;
+  }
   size_t count = 0;
-  for (int i = 1; i < argc; ++i) {
+  for (int i = 2; i < argc; ++i) {
     std::error_code error;
     for (const fs::path& path : FilesUnder(argv[i], error)) {
-      if (!RunFile(path)) {
+      if (!RunFile(target, path)) {
         std::cerr << "replay: can't read " << path << "\n";
         return 1;
       }
