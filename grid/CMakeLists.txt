@@ -154,8 +154,15 @@ target_link_libraries(grid_plugin INTERFACE grid_usage)
 # Otherwise the static variables of inline functions and templates are shared among all plugins.
 target_compile_options(grid_plugin INTERFACE $<$<CXX_COMPILER_ID:GNU>:-fno-gnu-unique>)
 
+# Only the simulation needs more than the core. The tests of the core link the rest of the kit by itself.
 grid_glob(testing_sources testing/*.cc)
-grid_library(grid_testing SOURCES ${testing_sources} LINK grid)
+list(FILTER testing_sources EXCLUDE REGEX "/simulation\\.cc$")
+grid_join(testing_sources testing_core)
+grid_layer(grid_testing_core SOURCES ${testing_sources})
+set_target_properties(grid_testing_core PROPERTIES EXCLUDE_FROM_ALL ON)
+target_compile_options(grid_testing_core PRIVATE "SHELL:-include tools/cmake/asio_config.h")
+grid_library(grid_testing SOURCES testing/simulation.cc LINK grid)
+target_sources(grid_testing PRIVATE "$<TARGET_OBJECTS:grid_testing_core>")
 add_library(grid::testing ALIAS grid_testing)
 grid_position_independent(grid_testing)
 # With the flags of the core, whose precompiled headers it shares.

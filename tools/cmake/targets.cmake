@@ -151,21 +151,28 @@ endfunction()
 
 # grid_gtest_code(<target>): it is compiled and linked as tests of GoogleTest are.
 function(grid_gtest_code target)
-  target_link_libraries(${target} PRIVATE grid_testing grid_tools GTest::gmock_main)
+  target_link_libraries(${target} PRIVATE grid_usage GTest::gmock_main)
   grid_test_code(${target} test)
   # Tests also give calls the temporaries that are safe.
   target_compile_definitions(${target} PRIVATE GRID_NO_TEMPORARY_WARNING)
 endfunction()
 
-# grid_gtest(<name> SHARDS <n> TIMEOUT <seconds> SOURCES <file>... [LABELS <label>...] [EXCEPT <pattern>]):
+# grid_gtest(<name> SHARDS <n> TIMEOUT <seconds> SOURCES <file>... [LABELS <label>...] [EXCEPT <pattern>] [CORE]):
 # one test binary, which ctest runs as <n> parts side by side, without the tests that match the pattern.
+# With CORE it links only the RPC core, and is a part of `tools/test core`.
 function(grid_gtest name)
-  cmake_parse_arguments(arg "" "SHARDS;TIMEOUT;EXCEPT" "SOURCES;LABELS" ${ARGN})
+  cmake_parse_arguments(arg "CORE" "SHARDS;TIMEOUT;EXCEPT" "SOURCES;LABELS" ${ARGN})
   if(NOT arg_SOURCES)
     return()
   endif()
   grid_unite(sources ${name} ${arg_SOURCES})
   add_executable(${name} ${sources})
+  if(arg_CORE)
+    target_link_libraries(${name} PRIVATE grid_testing_core grid_rpc)
+    list(APPEND arg_LABELS core)
+  else()
+    target_link_libraries(${name} PRIVATE grid_testing grid_tools)
+  endif()
   grid_gtest_code(${name})
   math(EXPR last "${arg_SHARDS} - 1")
   foreach(shard RANGE ${last})
