@@ -40,6 +40,9 @@ grid_program(load_tests SOURCES ${load_sources} LINK grid_testing_core grid_rpc 
 foreach(subject Handlers PeerGroups Links)
   add_test(NAME load_${subject} COMMAND load_tests --gtest_filter=GeneratedLoad.${subject})
   set_tests_properties(load_${subject} PROPERTIES TIMEOUT 3600 LABELS "load;core" COST 500)
+  if(GRID_QUICK_TESTS)
+    set_tests_properties(load_${subject} PROPERTIES ENVIRONMENT GRID_SEEDS=10)
+  endif()
 endforeach()
 
 # The simulations alone, and optimised: for tools/soak, and for a thousand members.
@@ -107,6 +110,7 @@ grid_program(isolated_host SOURCES live/actors/isolated_host.cc LINK grid_testin
 grid_program(fault_host SOURCES live/cluster/fault_host.cc LINK grid_testing)
 # A member of the clusters of tools/soak --real.
 grid_program(soak_member SOURCES live/cluster/soak_member.cc LINK grid_testing)
+set_target_properties(soak_member PROPERTIES EXCLUDE_FROM_ALL ${GRID_QUICK_TESTS})
 grid_test_code(soak_member example)
 grid_test_code(isolated_host example)
 grid_test_code(fault_host example)

@@ -26,9 +26,14 @@ grid_program(gridctl SOURCES gridctl/main.cc LINK gridctl_parts)
 grid_precompile(gridctl program)
 
 if(GRID_BUILD_TESTS)
+  # tests/live runs the commands of the manual against it. First, because it compiles the headers that the
+  # examples share, and every preset builds it.
+  grid_program(example_http_inventory SOURCES examples/http/inventory.cc LINK grid_http)
+  grid_test_code(example_http_inventory example)
+
   # Each example is a program that runs to its end by itself; running it is its test.
   grid_glob(example_sources examples/*.cc)
-  list(FILTER example_sources EXCLUDE REGEX "/(blob_store|http|minio_locks|plugin)/")
+  list(FILTER example_sources EXCLUDE REGEX "/(blob_store|http|minio_locks|plugin)/|/tour\\.cc$")
   if(NOT TARGET grid::protoc-gen-grid)
     list(FILTER example_sources EXCLUDE REGEX "/service\\.cc$")
   endif()
@@ -41,6 +46,10 @@ if(GRID_BUILD_TESTS)
       grid_program(example_${name} SOURCES "${source}" LINK grid)
       grid_test_code(example_${name} example)
     endif()
+    if(GRID_QUICK_TESTS)
+      set_target_properties(example_${name} PROPERTIES EXCLUDE_FROM_ALL ON)
+      continue()
+    endif()
     add_test(NAME example_${name} COMMAND example_${name})
     set_tests_properties(
       example_${name} PROPERTIES TIMEOUT 180 LABELS example RESOURCE_LOCK example_${name}
@@ -50,19 +59,17 @@ if(GRID_BUILD_TESTS)
   # A server and its client; tests/live runs them.
   grid_program(example_blob_store SOURCES examples/blob_store/blob_store.cc LINK grid_admin grid_http)
   grid_test_code(example_blob_store example)
-  # tests/live runs the commands of the manual against it.
-  grid_program(example_http_inventory SOURCES examples/http/inventory.cc LINK grid_http)
-  grid_test_code(example_http_inventory example)
   # tools/check minio runs it beside real servers.
   grid_program(example_minio_locks SOURCES examples/minio_locks/minio_locks.cc LINK grid_rpc)
   grid_test_code(example_minio_locks example)
+  set_target_properties(example_minio_locks PROPERTIES EXCLUDE_FROM_ALL ${GRID_QUICK_TESTS})
   # tests/live loads it into gridnode.
   add_library(example_plugin MODULE examples/plugin/greeter.cc)
   target_link_libraries(example_plugin PRIVATE grid::plugin)
   set_target_properties(example_plugin PROPERTIES PREFIX "" LIBRARY_OUTPUT_DIRECTORY "${GRID_BIN_DIR}")
 
   # What protoc writes is not ours: no warnings in it, nor in whoever includes it.
-  add_library(example_messages STATIC)
+  add_library(example_messages STATIC EXCLUDE_FROM_ALL)
   protobuf_generate(TARGET example_messages APPEND_PATH PROTOS examples/disk.proto)
   target_compile_options(example_messages PRIVATE -w)
   target_include_directories(example_messages SYSTEM PUBLIC "${CMAKE_CURRENT_BINARY_DIR}")
