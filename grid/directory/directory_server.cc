@@ -62,15 +62,34 @@ class ServedWatch final : public std::enable_shared_from_this<ServedWatch> {
  private:
   void Pump() {
     if (writing_ || over_) return;
-    if (!event_.has_value()) {
-      absl::StatusOr<std::optional<WatchEvent>> next = watch_->Take();
-      if (!next.ok()) return Refuse(next.status());
-      event_ = *std::move(next);
-      sent_ = 0;
-    }
+    if (const absl::Status taken = TakeEvent(); !taken.ok()) return Refuse(taken);
     if (!event_.has_value()) return;
-    const WatchEventMessage message = NextMessage();
+    WatchEventMessage message{.kind = KindOf(*event_),
+                              .incomplete = event_->whole() && !event_->complete};
+    // Waiting changes of one kind share a message. Otherwise N members that start together would cost
+    // the leader N² messages.
+    do {
+      AddEntries(message);
+    } while (message.kind != WatchEventMessage::kAll &&
+             message.entries.size() < kEntriesPerMessage && TakeEvent().ok() &&
+             event_.has_value() && KindOf(*event_) == message.kind);
     Write(message, !event_.has_value() && !follow_);
+  }
+
+  // Sets event_ if it is empty and an event is ready.
+  absl::Status TakeEvent() {
+    if (event_.has_value()) return absl::OkStatus();
+    absl::StatusOr<std::optional<WatchEvent>> next = watch_->Take();
+    if (!next.ok()) return next.status();
+    event_ = *std::move(next);
+    sent_ = 0;
+    return absl::OkStatus();
+  }
+
+  static WatchEventMessage::Kind KindOf(const WatchEvent& event) {
+    if (event.whole()) return WatchEventMessage::kAll;
+    return event.kind == WatchEvent::Kind::kRemoved ? WatchEventMessage::kRemove
+                                                    : WatchEventMessage::kPut;
   }
 
   // Ends the watch. A reader whose directory has moved is told where to.
@@ -89,20 +108,12 @@ class ServedWatch final : public std::enable_shared_from_this<ServedWatch> {
     });
   }
 
-  // The next part of event_, which is taken away with its last one.
-  WatchEventMessage NextMessage() {
-    WatchEventMessage message;
-    if (event_->whole()) {
-      message.incomplete = !event_->complete;
-    } else {
-      message.kind = event_->kind == WatchEvent::Kind::kRemoved ? WatchEventMessage::kRemove
-                                                                : WatchEventMessage::kPut;
-    }
+  // Adds the next part of event_, and resets that after its last part.
+  void AddEntries(WatchEventMessage& message) {
     const size_t end = std::min(event_->entries.size(), sent_ + kEntriesPerMessage);
     for (; sent_ < end; ++sent_) message.entries.push_back(ToMessage(event_->entries[sent_]));
     message.more = sent_ < event_->entries.size();
     if (!message.more) event_.reset();
-    return message;
   }
 
   void OnWritten(const absl::Status& written, bool last) {

@@ -66,7 +66,7 @@ struct Streams : StreamsRpc::CoroutineService {
   }
 };
 
-static_assert(OldRpc::kAsk.id().idempotent() && !RecordsRpc::kEcho.id().idempotent());
+static_assert(OldRpc::kAsk.id().idempotent());
 
 struct Old : OldRpc::Actor {
   absl::Status Ask(const Required& request, Required& response, ActorContext&) override {

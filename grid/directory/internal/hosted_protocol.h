@@ -104,7 +104,7 @@ struct WatchMessage {
   bool follow = true;  // false: the stream ends after the first event
   MSGPACK_DEFINE_MAP(selector, follow);
 };
-// One event. A kAll event may take several messages.
+// Changes of one kind, in order; or a kAll event, which may take several messages.
 struct WatchEventMessage {
   enum Kind : uint8_t { kAll = 0, kPut = 1, kRemove = 2 };
   uint8_t kind = kAll;

@@ -9,6 +9,8 @@
 namespace grid::internal {
 namespace {
 
+constexpr std::chrono::milliseconds kLargeViewPause{300};
+
 absl::Status Left() { return absl::CancelledError("this node has left the cluster"); }
 
 }  // namespace
@@ -255,12 +257,17 @@ void DirectoryMember::Apply(const WatchEvent& event) {
 }
 
 void DirectoryMember::Publish(bool changed) {
-  const TimePoint next = table_.next();
+  const TimePoint now = options_.clock->Now();
+  const bool publishes = (changed || unpublished_) && now >= next_view_;
+  unpublished_ = (changed || unpublished_) && !publishes;
+  if (publishes && table_.size() >= PublishedView::kLargeCluster)
+    next_view_ = now + kLargeViewPause;
+  const TimePoint next = std::min(table_.next(), unpublished_ ? next_view_ : TimePoint::max());
   next == TimePoint::max() ? table_timer_.Clear() : table_timer_.Set(next);
   stats_[&MembershipStats::members] = table_.size();
   stats_[&MembershipStats::suspected] = table_.suspected();
   stats_[&MembershipStats::member_limit] = table_.limit_reached();
-  if (changed) board_->Publish(table_.Members());
+  if (publishes) board_->Publish(table_.Members());
 }
 
 }  // namespace grid::internal

@@ -122,6 +122,8 @@ class DirectoryMember final : public std::enable_shared_from_this<DirectoryMembe
   Watcher watcher_;
   RetryTimer watch_retry_;
   LoopTimer table_timer_;
+  TimePoint next_view_ = TimePoint::min();  // none is published earlier
+  bool unpublished_ = false;
 
   // The tombstones that we hold, by their end; and the pending DeclareDown calls.
   std::multimap<TimePoint, Registration> held_up_;

@@ -202,7 +202,7 @@ void GossipMember::StartReach(std::string member, Completion<Opinion> completion
 }
 
 void GossipMember::PostUpdate() {
-  if (update_posted_.exchange(true)) return;
+  if (large_ || update_posted_.exchange(true)) return;
   gate_->PostTo(weak_from_this(), [](GossipMember& self) { self.Update(); });
 }
 
@@ -261,6 +261,7 @@ void GossipMember::UpdatePeers() {
     if (!peers.contains(peer) && added_.erase(peer) > 0) (void)manager_->RemovePeer(peer);
   }
   peers_ = std::move(peers);
+  large_ = peers_.size() >= PublishedView::kLargeCluster;
 }
 
 void GossipMember::Update() {

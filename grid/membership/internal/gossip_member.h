@@ -109,6 +109,7 @@ class GossipMember final : public std::enable_shared_from_this<GossipMember> {
   bool left_ = false;
 
   std::atomic<bool> update_posted_{false};
+  std::atomic<bool> large_{false};  // updates wait for the next round
   std::atomic<uint64_t> declared_{0};
 };
 

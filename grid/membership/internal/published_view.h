@@ -21,6 +21,10 @@ namespace grid::internal {
 
 class PublishedView final : public std::enable_shared_from_this<PublishedView> {
  public:
+  // A view copies all members. From this many on, memberships collect changes for a moment, so that a
+  // change of all members does not cost each of them quadratic time.
+  static constexpr size_t kLargeCluster = 40;
+
   using ViewPtr = MembershipWatcher::ViewPtr;
 
   // `io` outlives the Membership.

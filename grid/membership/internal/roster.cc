@@ -278,13 +278,10 @@ void Roster::SetStanding(Known& known, Fact fact, uint64_t message) {
   ++view_number_;
 }
 
-const Member* Roster::FindOther(const std::string& name) const {
-  const auto known = known_.find(name);
-  if (known != known_.end() && known->second.member.incarnation != 0 &&
-      known->second.contact.last != Contact::End::kNotSpoken) {
+const Member* Roster::FindOther(const Known& known) const {
+  if (known.member.incarnation != 0 && known.contact.last != Contact::End::kNotSpoken)
     return nullptr;
-  }
-  const auto found = others_.find(name);
+  const auto found = others_.find(known.member.name);
   return found == others_.end() ? nullptr : &found->second;
 }
 
@@ -296,15 +293,16 @@ MemberState Roster::StateOf(const Known& known) const {
 }
 
 size_t Roster::SeedsUp() const {
-  const auto up = [](MemberState state) {
-    return state == MemberState::kUp || state == MemberState::kLeaving;
-  };
-  return static_cast<size_t>(
-      std::count_if(options_.seeds.begin(), options_.seeds.end(), [&](const std::string& seed) {
-        if (seed == options_.self) return !left_;
-        if (const Member* const other = FindOther(seed)) return up(other->state);
-        return up(StateOf(known_.at(seed)));
-      }));
+  size_t up = 0, other_seeds = 0;
+  for (const auto& [name, known] : known_) {
+    if (!known.seed) continue;
+    ++other_seeds;
+    const Member* const other = FindOther(known);
+    up += other != nullptr
+              ? other->state == MemberState::kUp || other->state == MemberState::kLeaving
+              : known.alive() && !known.suspect() && !alone_;
+  }
+  return up + (other_seeds < options_.seeds.size() && !left_);
 }
 
 // --- What is known ---
@@ -323,12 +321,13 @@ std::vector<Member> Roster::View() const {
                                   : state(MemberState::kUp, own_elsewhere_.value_or(false));
   }
   for (const auto& [name, known] : known_) {
-    if (known.member.incarnation == 0 || known.forgotten || FindOther(name) != nullptr) continue;
+    if (known.member.incarnation == 0 || known.forgotten || FindOther(known) != nullptr) continue;
     members.push_back(known.member);
     members.back().state = state(StateOf(known), known.elsewhere);
   }
   for (const auto& [name, member] : others_) {
-    if (FindOther(name) != nullptr) members.push_back(member);
+    const auto known = known_.find(name);
+    if (known == known_.end() || FindOther(known->second) != nullptr) members.push_back(member);
   }
   std::sort(members.begin(), members.end(),
             [](const Member& a, const Member& b) { return a.name < b.name; });

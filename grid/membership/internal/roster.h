@@ -179,7 +179,7 @@ class Roster {
 
  private:
   Known* FindOrAdd(const std::string& name);  // null: max_members
-  const Member* FindOther(const std::string& name) const;
+  const Member* FindOther(const Known& known) const;
   MemberState StateOf(const Known& known) const;
   void SetStanding(Known& known, Fact fact, uint64_t message);
 
