@@ -159,6 +159,54 @@ class Changed(CheckTest):
         self.assertEqual(sorted(changed.stdout.split()[:2]), ["a.cc", "new.cc"])
         self.assertEqual(changed.stdout.split()[2:], ["m.cc", "z.cc"])
 
+    def commit(self, files: dict[str, str]) -> None:
+        if not (self.root / ".git").exists():
+            self.write("tools/dev/changed", (ROOT / "tools" / "dev" / "changed").read_text())
+            self.git("init", "-b", "main")
+        for name, text in files.items():
+            self.write(name, text)
+        self.git("add", "-A")
+        self.git("commit", "-m", "change")
+
+    def changed(self, *options: str, base: str = "") -> list[str]:
+        command = ["sh", str(self.root / "tools" / "dev" / "changed"), *options, "*.cc"]
+        return sorted(subprocess.check_output(command, text=True, env={**os.environ, "GRID_BASE": base}).split())
+
+    def test_branch_counts_from_the_merge_base(self) -> None:
+        self.commit({"main.cc": "int x;\n"})
+        self.git("branch", "topic")
+        self.commit({"main.cc": "int y;\n"})
+        self.git("checkout", "topic")
+        self.assertEqual(self.changed(), [])
+        self.commit({"topic.cc": "int z;\n"})
+        self.assertEqual(self.changed(), ["topic.cc"])
+        self.assertEqual(self.changed(base="main"), ["topic.cc"])
+        # As the checkout of a pull request has it.
+        self.git("checkout", "--detach")
+        self.git("update-ref", "refs/remotes/origin/main", "main")
+        self.git("branch", "-D", "main")
+        self.assertEqual(self.changed(), ["topic.cc"])
+
+    def test_main_counts_recent_commits_even_if_detached(self) -> None:
+        self.commit({"main.cc": "int x;\n"})
+        self.assertEqual(self.changed(), ["main.cc"])
+        self.git("checkout", "--detach")
+        self.assertEqual(self.changed(), ["main.cc"])
+
+    def test_lost_includes_are_compared_by_base_name(self) -> None:
+        before = '#include <map>\n#include "grid/a.h"\nint x;\n'
+        after = {
+            "lost.cc": before.replace("#include <map>\n", ""),
+            "replaced.cc": before.replace("a.h", "b.h"),
+            "gained.cc": "#include <set>\n" + before,
+            "header_moved.cc": before.replace("grid/", "grid/io/"),
+        }
+        self.commit(dict.fromkeys([*after, "old.cc"], before))
+        self.git("mv", "old.cc", "moved_and_lost.cc")
+        self.commit({**after, "moved_and_lost.cc": after["lost.cc"]})
+        self.assertEqual(self.changed(base="HEAD~"), [])
+        self.assertEqual(self.changed("--lost-includes", base="HEAD~"), ["lost.cc", "moved_and_lost.cc", "replaced.cc"])
+
 
 class Build(CheckTest):
     """grid_build of tools/dev/jobs.sh, with a cmake and a df that say what they are told."""
