@@ -91,11 +91,25 @@ set(grid_absl
 # Where these change what a function of Asio's returns, asio_config.h keeps it out of the library.
 add_compile_definitions(BOOST_ASIO_NO_DEPRECATED)
 
+set(grid_header_dir "${PROJECT_SOURCE_DIR}")
+if(NOT PROJECT_IS_TOP_LEVEL)
+  # The host project may have headers with the paths of ours. It therefore gets the copies that are also
+  # installed, and our own sources search this tree before the host's folders.
+  include("${CMAKE_CURRENT_LIST_DIR}/install_headers.cmake")
+  set(grid_header_dir "${PROJECT_BINARY_DIR}/include")
+  grid_copy_headers("${PROJECT_SOURCE_DIR}" "${grid_header_dir}")
+  grid_listed_headers(grid_headers "${PROJECT_SOURCE_DIR}")
+  set_property(
+    DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS tools/cmake/installed_headers.txt ${grid_headers}
+  )
+  include_directories(BEFORE "${PROJECT_SOURCE_DIR}")
+endif()
+
 # grid_usage: what the public headers ask of those who include them, the library's own files first.
 add_library(grid_usage INTERFACE)
 target_compile_features(grid_usage INTERFACE cxx_std_20)
 target_include_directories(
-  grid_usage INTERFACE "$<BUILD_INTERFACE:${PROJECT_SOURCE_DIR}>"
+  grid_usage INTERFACE "$<BUILD_INTERFACE:${grid_header_dir}>"
                        "$<INSTALL_INTERFACE:${GRID_INSTALL_INCLUDEDIR}>"
 )
 list(TRANSFORM grid_absl PREPEND "absl::" OUTPUT_VARIABLE absl_targets)

@@ -1,5 +1,5 @@
 # What cmake --install puts where; all paths below the prefix, which may be moved afterwards.
-#   include/grid-rpc/   the headers, included as "grid/manager.h", "handlers/...", "serialization/..."
+#   include/grid-rpc/   the headers of installed_headers.txt, included as "grid/manager.h" and so on
 #   include/grid-rpc/third_party/   msgpack-c's, if the system has none of its own
 #   lib/                libgrid.a libgrid.so libgrid_rpc.a libgrid_admin.a libgrid_http.a libgrid_testing.a
 #   lib/cmake/grid/     find_package(grid); gridConfig.cmake.in lists the targets
@@ -62,11 +62,14 @@ endif()
 install(EXPORT gridTargets NAMESPACE grid:: DESTINATION "${config_dir}" COMPONENT libgrid-dev)
 
 install(
-  CODE "set(grid_source_dir \"${PROJECT_SOURCE_DIR}\")
-set(grid_include_dir \"${GRID_INSTALL_INCLUDEDIR}\")"
+  CODE "include(\"${CMAKE_CURRENT_LIST_DIR}/install_headers.cmake\")
+grid_install_headers(\"${PROJECT_SOURCE_DIR}\" \"${GRID_INSTALL_INCLUDEDIR}\")"
   COMPONENT libgrid-dev
 )
-install(SCRIPT "${CMAKE_CURRENT_LIST_DIR}/install_headers.cmake" COMPONENT libgrid-dev)
+if(GRID_BUILD_TESTS)
+  add_test(NAME installed_headers_test COMMAND python3 "${PROJECT_SOURCE_DIR}/tests/consumer/headers_test.py")
+  set_tests_properties(installed_headers_test PROPERTIES LABELS static)
+endif()
 install(
   FILES grid/handler_id.proto DESTINATION "${GRID_INSTALL_INCLUDEDIR}/grid" COMPONENT libgrid-dev
 )
@@ -76,8 +79,9 @@ install(
 function(grid_install_manual folder component)
   set(top "${CMAKE_INSTALL_DATAROOTDIR}/doc/${folder}")
   install(FILES README.md DESTINATION "${top}" COMPONENT ${component})
+  install(FILES .github/CONTRIBUTING.md DESTINATION "${top}/.github" COMPONENT ${component})
   install(DIRECTORY grid/docs DESTINATION "${top}/grid" COMPONENT ${component})
-  install(DIRECTORY tools/examples DESTINATION "${top}/tools" COMPONENT ${component})
+  install(DIRECTORY tools/examples tools/tour DESTINATION "${top}/tools" COMPONENT ${component})
 endfunction()
 grid_install_manual(grid libgrid-dev)
 grid_install_manual(grid-tools grid-tools)
