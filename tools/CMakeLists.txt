@@ -33,14 +33,14 @@ if(GRID_BUILD_TESTS)
 
   # Each example is a program that runs to its end by itself; running it is its test.
   grid_glob(example_sources examples/*.cc)
-  list(FILTER example_sources EXCLUDE REGEX "/(blob_store|http|minio_locks|plugin)/|/tour\\.cc$")
+  list(FILTER example_sources EXCLUDE REGEX "/(blob_store|http|minio_locks|plugin)/")
   if(NOT TARGET grid::protoc-gen-grid)
     list(FILTER example_sources EXCLUDE REGEX "/service\\.cc$")
   endif()
   foreach(source IN LISTS example_sources)
     get_filename_component(name "${source}" NAME_WE)
     if(name STREQUAL "hello")
-      # tools/demo runs it before the rest of the library is compiled.
+      # It shows that the core links by itself.
       grid_program(example_hello SOURCES "${source}" LINK grid_rpc)
     else()
       grid_program(example_${name} SOURCES "${source}" LINK grid)
