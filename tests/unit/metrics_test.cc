@@ -125,6 +125,15 @@ TEST(ExportMetricsTest, FamiliesAreTheSameWithoutPeers) {
   EXPECT_EQ(none.values.size(), ManagerMetrics().size() + 3);  // those of former clients
 }
 
+TEST(ExportMetricsTest, SeriesDoNotGrowWithHttpConnections) {
+  ManagerStats stats = Sample();
+  Collector before, after;
+  ExportMetrics(stats, before);
+  for (const char* name : {"http 10.0.0.1 #1", "http 10.0.0.1 #2"}) stats.peers[name].bytes_in = 1;
+  ExportMetrics(stats, after);
+  EXPECT_EQ(after.values, before.values);
+}
+
 // The list is by hand: no number of the two structs may be forgotten.
 TEST(ExportMetricsTest, ListsEveryNumber) {
   // host, state, round_trip, since_last_pong, drops and error are no plain numbers.

@@ -238,9 +238,9 @@ void Link::Settle() {
   if (down_) return;
   if (session_end_.has_value()) {
     const std::string text =
-        absl::StrCat(Piece(SessionEndName(*session_end_)), ": ", session_end_detail_);
+        absl::StrCat(internal::Piece(SessionEndName(*session_end_)), ": ", session_end_detail_);
     return Close(DisconnectedError(text, Delivery::kMaybeExecuted), CodeFor(*session_end_),
-                 absl::StrCat("close-", Piece(SessionEndName(*session_end_))));
+                 absl::StrCat("close-", internal::Piece(SessionEndName(*session_end_))));
   }
   session_.GoOn();
   const size_t unwritten = session_.output_bytes();

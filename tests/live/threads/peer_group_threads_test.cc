@@ -3,6 +3,8 @@
 
 #include <atomic>
 #include <deque>
+#include <future>
+#include <set>
 #include <thread>
 
 #include "grid/peer_group.h"
@@ -68,6 +70,31 @@ TEST(PeerGroupThreads, NoCallFailsWhileOneOfThreeStops) {
       }
     });
   }
+}
+
+TEST(PeerGroupThreads, CallbacksOfQuorumsShareOneThread) {
+  const std::vector<std::string> hosts = {OwnHost(0), OwnHost(1), OwnHost(2)};
+  std::deque<Manager> servers;
+  Manager client({.client = true, .io_threads = 3, .log = NullLog()});
+  ASSERT_TRUE(client.Start().ok());
+  std::set<std::thread::id> threads;
+  // Each server's connection is on another I/O thread of the client.
+  for (const std::string& host : hosts) {
+    Manager& server = servers.emplace_back(ManagerOptions{.local = host, .log = NullLog()});
+    ASSERT_TRUE(kLeaf.Register(server, [](int number) { return number; }).ok());
+    ASSERT_TRUE(server.StartListening().ok());
+    std::promise<std::thread::id> thread;
+    std::future<std::thread::id> result = thread.get_future();
+    PeerGroup::Of(client, {host})
+        .value()
+        .Quorum(kLeaf, 1, {}, {.wait_for_ready = true},
+                [thread = std::move(thread)](const auto& quorum) mutable {
+                  EXPECT_EQ(quorum.status(), absl::OkStatus());
+                  thread.set_value(std::this_thread::get_id());
+                });
+    threads.insert(result.get());
+  }
+  EXPECT_EQ(threads.size(), 1u);
 }
 
 }  // namespace

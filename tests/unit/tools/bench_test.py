@@ -158,11 +158,28 @@ class BenchTest(unittest.TestCase):
         page = self.page()
         self.bench("--quick", "--only", "64 KiB|open loop 512 B 1k", "--repetitions", "1", "--markdown", str(page))
         text = page.read_text()
-        self.assertRegex(text, r"begin -->\n\| load \| figure \| grid \| release ")
+        self.assertRegex(text, r"begin -->\n\| load \| figure \| grid \| gRPC \| ZeroMQ ")
         self.assertIn("- gRPC is ahead in no row.", text)
         self.assertIn("- ZeroMQ is ahead in these rows:\n  - 64 KiB string, 16 in flight: 2.00 times", text)
         for name in ("latency", "throughput"):
             self.assertTrue(xml.etree.ElementTree.parse(self.folder / f"page-{name}.svg").findall(".//{*}circle"))
+
+    def test_publishing_measures_for_a_second_without_release_counts_or_targets(self) -> None:
+        self.program("bench_default")
+        self.released({})
+        page = self.page()
+        out = self.bench("--quick", "--only", "512 B P=1, .* TLS", "--repetitions", "1", "--markdown", str(page)).stdout
+        (only_run,) = self.lines("runs")
+        self.assertIn("--duration 1s", only_run)
+        self.assertIn("verdict", out)
+        self.assertIn("over TLS | p50", page.read_text())
+        self.assertNotRegex(page.read_text(), "release|verdict|instructions")
+
+    def test_short_rounds_are_not_published(self) -> None:
+        page = str(self.page())
+        for arguments in (["--duration", "999ms"], ["--smoke"]):
+            self.assertIn("at least 1s", self.bench(*arguments, "--markdown", page, status=2).stderr)
+        self.assertNotIn("burst", self.bench("--list", "--markdown", page).stdout)
 
     def test_tls_is_held_against_plain_and_cipher_together(self):
         self.program("bench_grid", {"bytes_per_s": 3e9}, {"bytes_per_s": 1.5e9})
@@ -187,6 +204,7 @@ class BenchTest(unittest.TestCase):
         self.assertRegex(text, r"\n<!-- bench: end -->\nbehind\n$")
         self.assertIn("| echo 512 B P=64 | tcp | 6.00 /s |", text)
         self.assertNotIn("old", text)
+        self.assertNotIn(str(self.folder), text)
         out = json.loads((self.folder / "out.json").read_text())
         self.assertLessEqual({"cpu", "cores", "kernel", "compiler", "congestion_control", "date",
                               "load_average", "busy_cores"}, out["machine"].keys())
@@ -208,18 +226,20 @@ class BenchTest(unittest.TestCase):
     def test_overload_is_plotted_and_judged(self):
         self.overloaded("bench_grid_overload", [800, 1600, 1520, 1500, 1400])
         self.overloaded("bench_grpc_overload", [800, 1600, 10, 0, 0])
-        page = self.page()
-        out = self.bench("--only", "overload", "--repetitions", "1", "--markdown", str(page),
-                         status=1).stdout
+        out = self.bench("--only", "overload", "--repetitions", "1", status=1).stdout
         judged = [re.split(r"  +", line)[3:] for line in out.splitlines() if "= × " in line]
         self.assertEqual(judged, [["0.950", ">= × 0.9", "pass"], ["0.875", ">= × 0.9", "FAIL"],
                                   ["1.20", "<= × 2", "pass"]])
         self.assertRegex(out, r"0.5 ×  grid \|#{25} {25}\| 800\n +grpc \|#{25} ")
         self.assertIn("no call succeeded", out)
+        self.assertRegex(self.lines("runs")[-1], "--rate 800 .*--burst-rate 16000 .*--warm-up 3500ms")
+        (self.folder / "runs").unlink()
+        page = self.page()
+        self.bench("--only", "overload", "--repetitions", "1", "--markdown", str(page), status=1)
         picture = xml.etree.ElementTree.parse(self.folder / "page-overload.svg")
         self.assertEqual(len(picture.findall(".//{*}circle")), 10 + 8)
         self.assertIn("](page-overload.svg)", page.read_text())
-        self.assertRegex(self.lines("runs")[-1], "--rate 800 .*--burst-rate 16000 .*--warm-up 3500ms")
+        self.assertNotIn("verdict", page.read_text())
 
     def test_calls_that_fail_after_the_burst_miss_the_target(self):
         self.overloaded("bench_grid_overload", [800, *[1600] * 4], after_burst=200_000)
@@ -245,14 +265,12 @@ class BenchTest(unittest.TestCase):
             (self.folder / "bin" / f"old_{name}").rename(release / name)
             self.program(name, {"rps": rps})
         self.assertNotIn("gridnode", self.bench("--list").stdout)
-        page = self.page()
-        out = self.bench("--only", "gridnode worker", "--repetitions", "5", "--release", str(release),
-                         "--markdown", str(page)).stdout
+        out = self.bench("--only", "gridnode worker", "--repetitions", "5", "--release", str(release)).stdout
         self.assertIn("0.940 × release", out)
         self.assertEqual([line.split()[0] for line in self.lines("runs")], ["gridctl", "old_gridctl"] * 5)
         self.assertIn("--handler 2 --subroute sub/route", self.lines("runs")[0])
-        self.assertIn("0.0.1 (v1)", page.read_text())
-        self.assertNotIn(str(self.folder), page.read_text())
+        self.assertIn("0.0.1 (v1)", out)
+        self.bench("--release", str(release), "--markdown", str(self.page()), status=2)
 
     def test_page_has_one_table_of_one_run(self):
         for name in ("bench_grid_overload", "bench_grid", "bench_zmq"):
