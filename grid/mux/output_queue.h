@@ -18,6 +18,16 @@
 // leaves with the time that its caller has left.
 //
 // Belongs to one session; not thread-safe.
+//
+// Each batch has a note for every message, with its mux id, op and deadline. Pruning encodes the
+// batch again without the dead messages. PruneNext may run inside a function that starts a call,
+// where no completion may run, so a call whose request was dropped ends by its timer. While a
+// backlog lasts, the session calls PruneAll every 100 ms.
+//
+// A message with an attachment uses a lane from 16 KiB on, and a smaller one is copied into a
+// batch. A Buffer waits in its lane without a copy. Without `bulk`, it is then copied into its
+// fragments. One write gathers up to 16 WebSocket messages, unless the dialer masks them. It stays
+// about as long as one fragment may be, because a new urgent message waits for the whole write.
 #ifndef GRID_GRID_MUX_OUTPUT_QUEUE_H_
 #define GRID_GRID_MUX_OUTPUT_QUEUE_H_
 

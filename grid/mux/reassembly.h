@@ -3,6 +3,9 @@
 //
 // Memory is taken from a pool within its budget, and grows with the bytes that have come. An announced
 // size only makes it grow in larger steps. Belongs to one session; not thread-safe.
+//
+// A payload and its attachment have a block each. A block also grows faster if recent payloads were
+// large.
 #ifndef GRID_GRID_MUX_REASSEMBLY_H_
 #define GRID_GRID_MUX_REASSEMBLY_H_
 

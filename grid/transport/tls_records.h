@@ -6,6 +6,9 @@
 //
 // Belongs to one connection, whose socket must be non-blocking. One thread may write while another
 // reads.
+//
+// One system call carries about 64 KiB of records. A connection keeps a buffer for them only while
+// encrypted bytes wait, and otherwise uses its thread's.
 #ifndef GRID_GRID_TRANSPORT_TLS_RECORDS_H_
 #define GRID_GRID_TRANSPORT_TLS_RECORDS_H_
 

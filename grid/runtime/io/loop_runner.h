@@ -11,6 +11,8 @@
 //
 // The standby thread is created when it is first needed. It looks at the loop once per kPatience
 // while the other thread keeps leaving, and otherwise sleeps.
+//
+// The thread of a loop can change, so the loop's state must not be thread_local across events.
 #ifndef GRID_GRID_RUNTIME_IO_LOOP_RUNNER_H_
 #define GRID_GRID_RUNTIME_IO_LOOP_RUNNER_H_
 

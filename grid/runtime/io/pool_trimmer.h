@@ -3,6 +3,8 @@
 //
 // Its alarm runs only while the pool has free blocks worth mentioning, so an idle manager has none.
 // Thread-safe.
+//
+// Each run frees a bounded amount of the blocks that were not used since the previous run.
 #ifndef GRID_GRID_RUNTIME_IO_POOL_TRIMMER_H_
 #define GRID_GRID_RUNTIME_IO_POOL_TRIMMER_H_
 

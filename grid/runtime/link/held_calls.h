@@ -4,6 +4,9 @@
 // Control calls are never held, nor are those of a handler that has sent the peer no large response.
 // Calls leave by priority, and then by deadline. Only as many run at a time as the room has space for
 // if each has its handler's largest response. Belongs to one Link.
+//
+// The calls of a burst reach the scheduler before their first response shows the backlog.
+// Link::HoldScheduledCalls therefore withdraws those that have not started.
 #ifndef GRID_GRID_RUNTIME_LINK_HELD_CALLS_H_
 #define GRID_GRID_RUNTIME_LINK_HELD_CALLS_H_
 

@@ -3,6 +3,9 @@
 //
 // Immutable; any thread. The thread that hands a payload over compresses it, so that requests from
 // other threads and the answers of workers cost the I/O thread no time.
+//
+// Workers decompress the requests of their own handlers. The I/O thread decompresses everything
+// else, once the session has found a receiver.
 #ifndef GRID_GRID_RUNTIME_LINK_PAYLOAD_COMPRESSOR_H_
 #define GRID_GRID_RUNTIME_LINK_PAYLOAD_COMPRESSOR_H_
 

@@ -3,6 +3,16 @@
 // A mutex guards what has arrived and the read that waits, so that reading needs no trip to the I/O
 // thread; the session is used only there. A StreamEnd may outlive its link: then what was received
 // can still be read, and other operations return how the stream ended.
+//
+// A Write or Read never completes inside the function that starts it. On the connection's thread,
+// Link::Later runs the completion at the end of the event, so that its writes join the same batch.
+// The link yields to other events after 256 completions. From another thread, a write is a task for
+// the I/O thread and its completion is posted back, unless the StreamOutbox takes it. A completion
+// that is ready at once is posted straight to its own executor, if it has one. Written data is kept
+// only while it waits for credit, or in the outbox.
+//
+// Fragments of a stream that is read in pieces bypass Reassembly. Its writer holds one piece at a
+// time, besides the data that fits into max_output_bytes.
 #ifndef GRID_GRID_RUNTIME_LINK_STREAM_END_H_
 #define GRID_GRID_RUNTIME_LINK_STREAM_END_H_
 

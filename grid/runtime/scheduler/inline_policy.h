@@ -2,6 +2,8 @@
 //
 // ShortHandler says whether a handler is known to be short. InlineBudget says how much time an I/O
 // thread can spare for such handlers. No threads, no clock.
+//
+// Builds with a sanitizer allow five times as long, so that their tests reach this path.
 #ifndef GRID_GRID_RUNTIME_SCHEDULER_INLINE_POLICY_H_
 #define GRID_GRID_RUNTIME_SCHEDULER_INLINE_POLICY_H_
 

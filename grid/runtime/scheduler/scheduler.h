@@ -17,6 +17,9 @@
 // A flow is passed over while its route is at a limit: its HandlerLimits, its adaptive limit
 // (route_load.h), its CPU limit, or the reserve. The reserve is the last eighth of the threads. Each
 // route gets only a small part of it, so routes that are stuck always leave threads for the others.
+//
+// A flow is parked if its route is at max_concurrent or out of threads, and has made no progress
+// for 100 ms. The choice of the next call does not visit parked flows.
 #ifndef GRID_GRID_RUNTIME_SCHEDULER_SCHEDULER_H_
 #define GRID_GRID_RUNTIME_SCHEDULER_SCHEDULER_H_
 

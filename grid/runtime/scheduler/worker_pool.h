@@ -15,6 +15,12 @@
 //
 // An I/O thread may run short tasks inline. It then takes the place of an idle worker, whose own
 // thread stays asleep. So no more tasks run at once than there are workers.
+//
+// A task is long once it has held its worker for 10 ms, or from its start if its handler's calls
+// take that long on average. Scheduler::UsefulSleepers derives the threads for short tasks that
+// sleep from their throughput, by Little's law. The pool never adds threads to the program's
+// executor. It posts a function there for each waiting task, which chooses its task only when it
+// runs.
 #ifndef GRID_GRID_RUNTIME_SCHEDULER_WORKER_POOL_H_
 #define GRID_GRID_RUNTIME_SCHEDULER_WORKER_POOL_H_
 
