@@ -141,6 +141,14 @@ class IoLoops {
     std::shared_lock lock(mutex_);
     post(running_ ? loops_[index].get() : nullptr);
   }
+  // Runs `function` on that loop, later, unless no thread runs the loop any more. It then stays with
+  // the caller, so its captures are not destroyed under the lock.
+  template <typename Function>
+  void PostIfRunning(size_t index, Function&& function) {
+    PostTo(index, [&](IoLoop* loop) {
+      if (loop != nullptr) loop->Post(std::forward<Function>(function));
+    });
+  }
 
   size_t size() const { return loops_.size(); }
   IoLoop& at(size_t index) { return *loops_[index]; }
@@ -185,6 +193,10 @@ struct LoopRef {
   size_t index = 0;
 
   IoLoop& loop() const { return loops->at(index); }
+  template <typename Function>
+  void PostIfRunning(Function&& function) const {
+    loops->PostIfRunning(index, std::forward<Function>(function));
+  }
   // As IoLoops::PostTo. In a forked child, where that finds no loop, `post` gets one that a new
   // thread runs until it is out of work: Asio's system threads, too, may exist only in the parent.
   void PostCompletion(absl::FunctionRef<void(IoLoop*)> post) const;

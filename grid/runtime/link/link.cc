@@ -408,9 +408,7 @@ bool Link::Post(std::unique_ptr<LinkTask>& task) {
     case TaskQueue::Pushed::kFirst:
       // The link, and with it the manager, may have ended since: then Seal has run the task, and
       // the io_context may be stopped or gone.
-      context_.loops->PostTo(loop_.index(), [&](IoLoop* loop) {
-        if (loop != nullptr) loop->Post([self] { self->RunTasks(); });
-      });
+      context_.loops->PostIfRunning(loop_.index(), [self] { self->RunTasks(); });
       return true;
     case TaskQueue::Pushed::kQueued:
       break;

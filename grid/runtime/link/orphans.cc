@@ -43,13 +43,10 @@ void Orphans::CancelCoroutines() {
 // In an event of its own: a handler that ends because its stream or context has ended comes first.
 void Orphans::Cancel(const Orphan& orphan) {
   if (orphan.coroutine.expired()) return;
-  orphan.home.loops->PostTo(orphan.home.index, [&](IoLoop* loop) {
-    if (loop == nullptr) return;
-    loop->Post([coroutine = orphan.coroutine] {
-      if (const CoroutineSignal signal = coroutine.lock()) {
-        signal->emit(asio::cancellation_type::terminal);
-      }
-    });
+  orphan.home.PostIfRunning([coroutine = orphan.coroutine] {
+    if (const CoroutineSignal signal = coroutine.lock()) {
+      signal->emit(asio::cancellation_type::terminal);
+    }
   });
 }
 

@@ -105,12 +105,9 @@ absl::StatusOr<ManagerCore::PeerList> ManagerCore::Open() {
   }
   WatchSettings(*network);
   const bool watches = !settings_.empty() || (*network)->CertificateExpiry().has_value();
-  // PostTo holds the loops' lock, under which activity() must not take ours.
   if (const Activity running = activity(); running != nullptr && watches) {
-    context_.loops->PostTo(0, [&](IoLoop* loop) {
-      if (loop == nullptr) return;
-      loop->Post([self = shared_from_this(), running] { self->LookAtSettings(); });
-    });
+    context_.loops->PostIfRunning(0,
+                                  [self = shared_from_this(), running] { self->LookAtSettings(); });
   }
   if (context_.options.authenticator == nullptr && context_.options.token.empty() &&
       !context_.options.tls.require_client_certificate) {

@@ -48,11 +48,8 @@ void ManagerCore::Drain(std::chrono::milliseconds limit, absl::AnyInvocable<void
   }
   if (stopped != nullptr) return BeginStop(std::move(stopped));
   if (calls != nullptr) LogDrain(*this);
-  context_.loops->PostTo(0, [&](IoLoop* loop) {
-    if (loop == nullptr) return;
-    loop->Post(
-        [self = shared_from_this(), activity, deadline] { self->StartDrainTimer(deadline); });
-  });
+  context_.loops->PostIfRunning(
+      0, [self = shared_from_this(), activity, deadline] { self->StartDrainTimer(deadline); });
   for (const auto& peer : peers) peer->PostToLink([deadline](Link& link) { link.Drain(deadline); });
 }
 
@@ -138,10 +135,7 @@ void ManagerCore::BeginStop(absl::AnyInvocable<void()> stopped) {
       DisconnectedError("the manager has been stopped", Delivery::kMaybeExecuted);
   for (const auto& peer : peers) peer->Shutdown(why, activity);
   if (activity != nullptr) {
-    context_.loops->PostTo(0, [&](IoLoop* loop) {
-      if (loop == nullptr) return;
-      loop->Post([self = shared_from_this(), activity] { self->WatchStop(); });
-    });
+    context_.loops->PostIfRunning(0, [self = shared_from_this(), activity] { self->WatchStop(); });
   }
   activity.reset();
   if (stopped != nullptr) stopped();
@@ -164,14 +158,11 @@ void ManagerCore::OnIdle() {
   // every loop is passed once more.
   const Activity passing = MakeActivity([self = shared_from_this()] { self->OnPassed(); });
   for (size_t i = 0; i < context_.loops->size(); ++i) {
-    context_.loops->PostTo(i, [&](IoLoop* loop) {
-      if (loop == nullptr) return;
-      loop->Post([this, i, passing] {
-        if (i != 0) return;
-        drain_timer_.reset();
-        warning_timer_.reset();
-        settings_timer_.reset();
-      });
+    context_.loops->PostIfRunning(i, [this, i, passing] {
+      if (i != 0) return;
+      drain_timer_.reset();
+      warning_timer_.reset();
+      settings_timer_.reset();
     });
   }
 }

@@ -44,22 +44,16 @@ Peer::Peer(std::shared_ptr<ManagerCore> core, std::string host, size_t home, Gue
 Peer::~Peer() = default;
 
 void Peer::Start() {
-  home_.loops->PostTo(home_.index, [&](IoLoop* loop) {
-    if (loop == nullptr) return;
-    loop->Post([self = shared_from_this()] {
-      if (self->state() == ConnectionState::kShutdown) return;
-      self->ExpireWaiters();  // those who came before the loop ran
-      self->Connect(false);
-    });
+  home_.PostIfRunning([self = shared_from_this()] {
+    if (self->state() == ConnectionState::kShutdown) return;
+    self->ExpireWaiters();  // those who came before the loop ran
+    self->Connect(false);
   });
 }
 
 void Peer::DialNow() {
-  home_.loops->PostTo(home_.index, [&](IoLoop* loop) {
-    if (loop == nullptr) return;
-    loop->Post([self = shared_from_this()] {
-      if (self->dialer_ != nullptr) self->dialer_->Restart();
-    });
+  home_.PostIfRunning([self = shared_from_this()] {
+    if (self->dialer_ != nullptr) self->dialer_->Restart();
   });
 }
 
@@ -365,16 +359,13 @@ void Peer::PostToLink(absl::AnyInvocable<void(Link&)> use) {
 void Peer::HoldUntilIdle(const Activity& serving) {
   // The link to our own node belongs to the home loop, and is made there before this runs. `serving`
   // is copied, because releasing the last share under the lock of PostTo would deadlock.
-  home_.loops->PostTo(home_.index, [&](IoLoop* loop) {
-    if (loop == nullptr) return;
-    loop->Post([self = shared_from_this(), serving] {
-      Link* const link = self->LinkHere();
-      if (link == nullptr) return;
-      std::unique_lock lock(self->mutex_);
-      self->serving_ = serving;
-      lock.unlock();
-      link->AwaitDrained();
-    });
+  home_.PostIfRunning([self = shared_from_this(), serving] {
+    Link* const link = self->LinkHere();
+    if (link == nullptr) return;
+    std::unique_lock lock(self->mutex_);
+    self->serving_ = serving;
+    lock.unlock();
+    link->AwaitDrained();
   });
 }
 
@@ -424,13 +415,10 @@ void Peer::End(const absl::Status& why, Activity activity, std::string_view caus
   if (shared != nullptr) Report(PeerEvent::Kind::kDisconnected, *shared, why, activity);
   const absl::Status unsent = WithDelivery(why, Delivery::kNotSent);
   for (Waiter& waiter : waiting) waiter.ready(unsent);
-  home_.loops->PostTo(home_.index, [&](IoLoop* loop) {
-    if (loop == nullptr) return;
-    loop->Post([self = shared_from_this(), activity] {
-      self->dialer_.reset();
-      self->renewer_.reset();
-      self->wait_timer_.reset();
-    });
+  home_.PostIfRunning([self = shared_from_this(), activity] {
+    self->dialer_.reset();
+    self->renewer_.reset();
+    self->wait_timer_.reset();
   });
   if (link == nullptr) return;
   link->loop().Post(
@@ -444,12 +432,9 @@ bool Peer::Disconnect(uint64_t connection) {
     link = link_;
   }
   if (link == nullptr || link->caller().connection != connection) return false;
-  link->home().loops->PostTo(link->home().index, [&](IoLoop* loop) {
-    if (loop == nullptr) return;
-    loop->Post([link] {
-      link->Close(DisconnectedError("closed by an operator", Delivery::kMaybeExecuted),
-                  CloseCode::kPolicyViolation, "close-by-operator");
-    });
+  link->home().PostIfRunning([link] {
+    link->Close(DisconnectedError("closed by an operator", Delivery::kMaybeExecuted),
+                CloseCode::kPolicyViolation, "close-by-operator");
   });
   return true;
 }

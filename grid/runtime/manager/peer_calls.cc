@@ -490,10 +490,7 @@ absl::StatusOr<uint64_t> Peer::AddWaiter(TimePoint deadline, Waiter waiter) {
 }
 
 void Peer::WatchDeadlines() {
-  home_.loops->PostTo(home_.index, [&](IoLoop* loop) {
-    if (loop == nullptr) return;
-    loop->Post([self = shared_from_this()] { self->ExpireWaiters(); });
-  });
+  home_.PostIfRunning([self = shared_from_this()] { self->ExpireWaiters(); });
 }
 
 void Peer::EndWaiter(uint64_t number, const absl::Status& why) {

@@ -71,19 +71,15 @@ void Peer::ApplyRevocations() {
         LogLevel::kWarning, absl::StrCat("closing the connection of ", link->caller().Describe(),
                                          ": ", valid.message()));
   }
-  link->home().loops->PostTo(link->home().index, [&](IoLoop* loop) {
-    if (loop == nullptr) return;
-    loop->Post([core = core_, link, valid] {
-      if (!valid.ok()) {
-        const absl::string_view why = valid.message();
-        return link->Close(DisconnectedError({why.data(), why.size()}, Delivery::kMaybeExecuted),
-                           CloseCode::kPolicyViolation, "close-revoked");
-      }
-      if (!core->context().has_rules) return;
-      link->EndStreamsUnless([&](const CallRoute& route) {
-        return core->context().CheckRules(link->caller(), route);
-      });
-    });
+  link->home().PostIfRunning([core = core_, link, valid] {
+    if (!valid.ok()) {
+      const absl::string_view why = valid.message();
+      return link->Close(DisconnectedError({why.data(), why.size()}, Delivery::kMaybeExecuted),
+                         CloseCode::kPolicyViolation, "close-revoked");
+    }
+    if (!core->context().has_rules) return;
+    link->EndStreamsUnless(
+        [&](const CallRoute& route) { return core->context().CheckRules(link->caller(), route); });
   });
 }
 
