@@ -50,7 +50,7 @@ std::optional<std::string> ReadIpv6(std::string_view text) {
   const std::string address(text.substr(0, percent));
   const bool zoned = percent != text.size();
   std::string_view zone = text.substr(std::min(percent + 1, text.size()));
-  if (zone.size() > 2 && zone.substr(0, 2) == "25") zone.remove_prefix(2);
+  if (zone.size() > 2 && zone.starts_with("25")) zone.remove_prefix(2);
   if (zoned && (zone.empty() || !IsName(zone))) return std::nullopt;
   in6_addr parsed;
   char written[INET6_ADDRSTRLEN];

@@ -123,7 +123,7 @@ absl::StatusOr<uint16_t> Acceptor::Listen(const std::string& address) {
     if (!own.ok()) return own.status();
     request.address = *std::move(own);
   }
-  request.tls = context_.options.local.rfind("https://", 0) == 0;
+  request.tls = context_.options.local.starts_with("https://");
   // A network of the program's does not use ManagerOptions::tls.
   if (context_.options.network == nullptr) {
     if (absl::Status secure = CheckListensWithTls(context_.options.tls, context_.options.local);

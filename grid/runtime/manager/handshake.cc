@@ -10,7 +10,7 @@
 namespace grid {
 namespace {
 
-bool IsHttps(std::string_view host) { return host.substr(0, 8) == "https://"; }
+bool IsHttps(std::string_view host) { return host.starts_with("https://"); }
 
 template <typename Payload>
 Buffer EncodeHandshake(Op op, const Payload& payload) {
