@@ -11,7 +11,7 @@ from results import Run
 Curves = dict[str, list[svg.Dot]]  # by the title of the system
 
 # A system has the same style in every plot.
-TITLES = ["grid", "gRPC", "release", "ZeroMQ", "Cap'n Proto", "plain TCP"]
+TITLES = ["grid", "gRPC", "ZeroMQ", "Cap'n Proto", "plain TCP"]
 KEEPS_UP = 0.95  # of the offered rate. Below it the latency only tells how long the run was.
 
 
@@ -21,7 +21,7 @@ def curves_of(run: Run, rows: dict[int, cases.Row], key: str) -> Curves:
         for case in row.cases:
             report = run.median(case)
             if report.get(key) and report["rps"] >= KEEPS_UP * (report.get("rate") or 0):
-                title = loads.PEER_TITLES.get(case.system, "release" if case.released else "grid")
+                title = loads.PEER_TITLES.get(case.system, "grid")
                 curves.setdefault(title, []).append((x, report[key]))
     return curves
 

@@ -8,13 +8,23 @@ import headline_plots
 import loads
 import overload_plot
 import reporting
+import running
 import tables
 from results import Run
-from targets import Judged
 
 BEGIN, END = "<!-- bench: begin -->", "<!-- bench: end -->"
 PLOTS = {"latency": "Latency against offered load", "throughput": "Throughput against the size of the payload",
          "overload": "Goodput and p99 against offered load"}
+SHORTEST_ROUND = "1s"
+
+
+def is_long_enough(duration: str) -> bool:
+    return running.seconds(duration) >= running.seconds(SHORTEST_ROUND)
+
+
+def shows(case: loads.Case) -> bool:
+    """A page describes the present code only, and leaves out a case whose own fixed round is too short."""
+    return not case.released and (case.timing is None or is_long_enough(case.timing[1]))
 
 
 def split_at_marks(path: pathlib.Path) -> tuple[str, str]:
@@ -65,27 +75,25 @@ def peers_ahead(run: Run) -> list[str]:
             for title, found in ahead.items()]
 
 
-def headline_parts(page: pathlib.Path, run: Run, judged: list[Judged]) -> list[str]:
+def headline_parts(page: pathlib.Path, run: Run) -> list[str]:
     ahead = peers_ahead(run)
     return [tables.as_markdown(tables.headline(run)),
             *plot(page, "latency", headline_plots.latency(run)),
             *plot(page, "throughput", headline_plots.throughput(run)),
-            *(["## Where a peer is ahead\n", "".join(ahead)] if ahead else []),
-            *section("Targets", tables.targets(judged)), *section("Counts per call", tables.counts(run))]
+            *(["## Where a peer is ahead\n", "".join(ahead)] if ahead else [])]
 
 
-def further_parts(page: pathlib.Path, run: Run, judged: list[Judged]) -> list[str]:
+def further_parts(page: pathlib.Path, run: Run) -> list[str]:
     curves = reporting.overload_curves(run)
     picture = overload_plot.as_svg(curves, loads.CAPACITY, loads.DEADLINE_MS) if curves else None
-    return [*section("Targets", tables.targets(judged)), *plot(page, "overload", picture),
-            *section("Results", tables.all_cases(run))]
+    return [*plot(page, "overload", picture), *section("Results", tables.all_cases(run))]
 
 
-def write(page: pathlib.Path, run: Run, judged: list[Judged], headline: bool) -> None:
+def write(page: pathlib.Path, run: Run, headline: bool) -> None:
     """Nothing of an earlier run stays."""
     for name in PLOTS:
         plot_path(page, name).unlink(missing_ok=True)
-    parts = (headline_parts if headline else further_parts)(page, run, judged)
+    parts = (headline_parts if headline else further_parts)(page, run)
     parts += ["## The run\n", paragraph(reporting.describe(run)), paragraph(f"Command: `{run.command}`")]
     if run.notes:
         parts += ["Notes:\n", bullets(run.notes)]

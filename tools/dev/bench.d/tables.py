@@ -39,14 +39,13 @@ def with_range(value: Spread | None) -> str:
 
 
 def headline(run: Run) -> Table:
-    titles = ["gRPC", "Cap'n Proto", "ZeroMQ", "plain TCP"]
-    rows = [["load", "figure", "grid", "release", "grid ÷ release", *titles]]
+    titles = ["gRPC", "ZeroMQ", "Cap'n Proto", "plain TCP"]
+    rows = [["load", "figure", "grid", *titles]]
     for row in cases.HEADLINE:
-        key, release = row.figure.key, loads.of_release(row.grid)
+        key = row.figure.key
         peers = {loads.PEER_TITLES[peer.system]: run.median(peer).get(key) for peer in row.peers}
         if run.median(row.grid):
             rows.append([row.title, row.figure.title, number(run.median(row.grid).get(key)),
-                         number(run.median(release).get(key)), with_range(run.ratio(row.grid, release, key)),
                          *(number(peers.get(title)) for title in titles)])
     return rows
 
