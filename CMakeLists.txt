@@ -15,6 +15,7 @@ option(GRID_CCACHE "Compile through ccache where it is installed" ON)
 option(GRID_LLD "Link with lld, in a fraction of the time; the presets do" OFF)
 option(GRID_FUZZ "Build the fuzz targets with libFuzzer (clang++ only)" OFF)
 option(GRID_TEST_INSTALL "Test what is installed by building against it" OFF)
+option(GRID_QUICK_TESTS "Leave out the examples and most generated loads" OFF)
 # The presets set it. In a tree without tests, CMake would warn that it is never read.
 set(GRID_TEST_INSTALL "${GRID_TEST_INSTALL}")
 set(GRID_UNITE 16 CACHE STRING "How many sources of a folder are compiled as one; 0: each by itself")

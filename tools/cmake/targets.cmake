@@ -1,7 +1,6 @@
 # Helpers for the targets. Sources are found by pattern, so that a new file needs no edit here:
 # CONFIGURE_DEPENDS looks again at the start of each build.
 
-option(GRID_QUICK_TESTS "Run a sample of the generated loads, and leave out the examples" OFF)
 
 # grid_glob(<out> <pattern>...): files below the current source directory.
 function(grid_glob out)
