@@ -30,10 +30,12 @@
 #include "grid/node/offered_handlers.h"
 #include "grid/node/orderly_stop.h"
 #include "grid/runtime/access/audit_log.h"
+#include "grid/runtime/group/peer_set.h"
 #include "grid/runtime/io/process_mark.h"
 #include "grid/runtime/io/service_manager.h"
 #include "grid/runtime/manager/manager_core.h"
 #include "grid/serve.h"
+#include "handlers/internal/user_code.h"
 
 namespace grid {
 
@@ -95,6 +97,27 @@ bool IsUp(const MembershipView& view, const std::string& name) {
   return member != nullptr && member->state == MemberState::kUp;
 }
 
+// A result of Node::Group without a directory.
+struct ConfiguredGroup {
+  void Assign(const NodeOptions& options, std::vector<std::string> members) const {
+    const std::shared_ptr<internal::PeerSet> peers = set.lock();
+    if (peers == nullptr) return;
+    if (!options.client) members.push_back(options.local);
+    std::vector<std::string> hosts;
+    for (const std::string& name : members) {
+      const Member member{.name = NormalName(name)};
+      internal::RunCallback(nullptr, [&] {
+        if (filter == nullptr || filter(member)) hosts.push_back(member.name);
+      });
+    }
+    std::sort(hosts.begin(), hosts.end());
+    peers->Assign(hosts);
+  }
+
+  std::weak_ptr<internal::PeerSet> set;
+  MemberFilter filter;
+};
+
 }  // namespace
 
 struct Node::Inside {
@@ -115,6 +138,7 @@ struct Node::Inside {
   std::vector<internal::WantedName> names = {};     // to hold once it has started
   std::mutex changes_mutex = {};                    // one change of members or kinds at a time
   std::vector<std::string> members = {};            // of the last SetMembers, or of the options
+  std::vector<ConfiguredGroup> groups = {};         // they follow `members`
   std::unique_ptr<internal::NodeParts> parts = {};  // null before Start, and without names
 };
 
@@ -326,6 +350,7 @@ absl::Status Node::SetMembers(std::vector<std::string> members, std::vector<std:
       manager_->AddPeer(member).IgnoreError();
     }
   }
+  for (const ConfiguredGroup& group : inside_->groups) group.Assign(options, options.members);
   // With a directory, gossip disconnects a former member once it has gone.
   for (const std::string& member : removed) {
     if (inside_->parts == nullptr) manager_->RemovePeer(member).IgnoreError();
@@ -385,10 +410,20 @@ const KindTable* internal::HostedKindsOf(const Node& node) {
 
 Directory& Node::directory() const { return inside_->parts->directory(); }
 absl::StatusOr<PeerGroup> Node::Group(MemberFilter filter) const {
-  if (!HasDirectory()) {
-    return absl::FailedPreconditionError("Group needs a node that runs, with a directory");
+  if (inside_->process.Inherited()) return InheritedError();
+  if (HasDirectory()) return MemberGroup(*manager_, members(), std::move(filter));
+  const NodeOptions& options = inside_->options;
+  if (!options.directory.empty() && options.directory != "none") {
+    return absl::FailedPreconditionError("with a directory, Group needs a node that has started");
   }
-  return MemberGroup(*manager_, members(), std::move(filter));
+  if (!inside_->started && !inside_->wrong.ok()) return inside_->wrong;
+  if (absl::Status unusable = CheckWithoutDirectory(options); !unusable.ok()) return unusable;
+  auto set = std::make_shared<internal::PeerSet>(internal::CoreAccess::Of(*manager_));
+  std::lock_guard lock(inside_->changes_mutex);
+  std::erase_if(inside_->groups, [](const ConfiguredGroup& group) { return group.set.expired(); });
+  inside_->groups.push_back({set, std::move(filter)});
+  inside_->groups.back().Assign(options, inside_->members);
+  return PeerGroup({.set = std::move(set)});
 }
 
 Membership& Node::members() const { return inside_->parts->members(); }

@@ -145,6 +145,10 @@ class Node {
 
   // Returns a group for plain RPC (peer_group.h) that follows the members that pass `filter`, this
   // node included; see MemberGroup. Call it after Start, and keep the result.
+  //
+  // Without a directory it also works before Start. The group then has this member and all configured
+  // ones, reachable or not, and follows SetMembers. `filter` gets only their names. It runs inside
+  // Group and SetMembers, and must not call the node.
   absl::StatusOr<PeerGroup> Group(MemberFilter filter = {}) const;
 
   const std::string& name() const { return manager_->local(); }

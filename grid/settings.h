@@ -56,6 +56,7 @@ struct Settings {
   // after an error.
   std::optional<int> exit_status = {};
   // `node.manager.log` is `admin.log`. It writes to the log of the defaults, or to standard error.
+  // `node.members` lists only the other members. Node::Group includes this one.
   NodeOptions node = {};
   AdminOptions admin = {};
   // Serve calls it once the node listens.

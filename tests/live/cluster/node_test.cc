@@ -340,5 +340,34 @@ TEST_F(NodeTest, ErrorsNameTheOption) {
               HasSubstr("path"));
 }
 
+TEST_F(NodeTest, GroupWithoutDirectoryHasAllConfiguredMembers_AndFollowsSetMembers) {
+  using ::testing::UnorderedElementsAre;
+  static constexpr SingleHandler<int, int> kSame{HandlerId{1}};
+  NodeOptions options = Options(0);
+  options.directory = "none";
+  Node node(options);
+  ASSERT_TRUE(kSame.Register(node.manager(), [](const int& number) { return number; }).ok());
+  const PeerGroup all = node.Group().value();
+  ASSERT_TRUE(node.Start().ok());
+  const PeerGroup others =
+      node.Group([&](const Member& member) { return member.name != members_[0]; }).value();
+  EXPECT_THAT(all.Peers(), ::testing::UnorderedElementsAreArray(members_));
+  EXPECT_FALSE(all.QuorumBlocking(kSame, 7).ok());
+
+  ASSERT_TRUE(node.SetMembers({members_[2]}).ok());
+  EXPECT_THAT(all.Peers(), UnorderedElementsAre(members_[0], members_[2]));
+  EXPECT_THAT(others.Peers(), UnorderedElementsAre(members_[2]));
+  ASSERT_TRUE(node.SetMembers({members_[0]}).ok());
+  EXPECT_EQ(all.QuorumBlocking(kSame, 7, {}, {.wait_for_ready = true}).status(), absl::OkStatus());
+}
+
+TEST_F(NodeTest, GroupWithoutDirectoryOmitsAClient_AndReportsInvalidOptions) {
+  NodeOptions options{.members = members_, .client = true, .directory = "none"};
+  EXPECT_THAT(Node(options).Group().value().Peers(),
+              ::testing::UnorderedElementsAreArray(members_));
+  options.route = "no-slash";
+  EXPECT_TRUE(absl::IsInvalidArgument(Node(options).Group().status()));
+}
+
 }  // namespace
 }  // namespace grid
