@@ -195,6 +195,10 @@ absl::Status Node::Check() {
 
 absl::Status Node::HostAddedKinds() {
   std::lock_guard lock(inside_->changes_mutex);
+  if (!inside_->started) {  // Start still needs the kinds and the errors
+    if (!inside_->wrong.ok() || inside_->kinds.kinds().empty()) return inside_->wrong;
+    return absl::FailedPreconditionError("the node has not started: Start will host these kinds");
+  }
   const KindTable added = std::exchange(inside_->kinds, {});
   absl::Status wrong = std::exchange(inside_->wrong, {});
   if (!wrong.ok() || added.kinds().empty()) return wrong;

@@ -115,7 +115,7 @@ class Node {
 
   // Begins to host the kinds that were added since Start, and returns the errors of those calls. They
   // must not overlap with this one. kFailedPrecondition: the node is not running, is a client or has
-  // no directory.
+  // no directory. A call before Start changes nothing.
   absl::Status HostAddedKinds();
 
   // Replaces NodeOptions::members and NodeOptions::voters while the node runs. Change the voters by

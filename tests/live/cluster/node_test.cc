@@ -369,5 +369,20 @@ TEST_F(NodeTest, GroupWithoutDirectoryOmitsAClient_AndReportsInvalidOptions) {
   EXPECT_TRUE(absl::IsInvalidArgument(Node(options).Group().status()));
 }
 
+TEST_F(NodeTest, HostAddedKindsBeforeStartKeepsKindsAndErrors) {
+  NodeOptions options = Options(0);
+  options.members = {members_[0]};
+  Node node(options);
+  Furnish(node);
+  EXPECT_TRUE(absl::IsFailedPrecondition(node.HostAddedKinds()));
+  ASSERT_TRUE(node.Start().ok());
+  EXPECT_EQ(Add(node, "t/counter/1").status(), absl::OkStatus());
+
+  Node invalid(Options(1));
+  invalid.Host("t//x", Count);
+  EXPECT_TRUE(absl::IsInvalidArgument(invalid.HostAddedKinds()));
+  EXPECT_TRUE(absl::IsInvalidArgument(invalid.Start()));
+}
+
 }  // namespace
 }  // namespace grid
