@@ -35,8 +35,7 @@ struct BenchFlags {
   std::vector<std::string> also;  // further remotes
   int connections = 1;
   std::string mode = "echo";
-  int handler = 0;  // 0: the mode's
-  std::string subroute;
+  HandlerFlags handler;  // id 0: the mode's
   int inflight = 1;
   double rate = 0;  // 0: none
   bool retry = false;
@@ -76,8 +75,8 @@ absl::StatusOr<std::shared_ptr<BenchPayload>> PayloadOf(const BenchFlags& flags)
 BenchOptions LoopOptions(const BenchFlags& flags, std::shared_ptr<const BenchPayload> payload,
                          size_t links) {
   const int usual = flags.mode == "stream" ? 4 : flags.mode == "oneway" ? 9 : 78;
-  return {.handler = HandlerId{flags.handler != 0 ? flags.handler : usual},
-          .echoes = flags.handler == 0,
+  return {.handler = HandlerId{flags.handler.id != 0 ? flags.handler.id : usual},
+          .echoes = flags.handler.id == 0,
           .inflight = flags.inflight,
           .capacity = flags.capacity,
           .size = flags.size,
@@ -91,10 +90,10 @@ std::unique_ptr<BenchLoop> MakeLoop(BenchLink& link, const BenchFlags& flags,
   if (flags.mode == "stream") return MakeStreamLoop(link.peer(), options);
   if (flags.mode == "oneway") return MakeOneWayLoop(link.peer(), options);
   std::unique_ptr<const Requester> to;
-  if (flags.subroute.empty()) {
+  if (flags.handler.subroute.empty()) {
     to = std::make_unique<Connection>(link.peer());
   } else {
-    to = std::make_unique<Subroute>(link.peer().Subroute(flags.subroute));
+    to = std::make_unique<Subroute>(link.peer().Subroute(flags.handler.subroute));
   }
   return MakeEchoLoop(link.io(), std::move(to), options);
 }
@@ -142,7 +141,7 @@ absl::Status CheckBench(const BenchFlags& flags) {
   const bool payload =
       flags.payload.has_value() || !flags.payload_file.empty() || !flags.payload_lines.empty();
   if (flags.mode != "echo" &&
-      (flags.rate > 0 || flags.retry || payload || !flags.subroute.empty())) {
+      (flags.rate > 0 || flags.retry || payload || !flags.handler.subroute.empty())) {
     return absl::InvalidArgumentError(
         "--rate, --retry, --subroute and the payloads are for --mode echo");
   }
@@ -155,11 +154,8 @@ absl::Status CheckBench(const BenchFlags& flags) {
 
 // As `call` does.
 absl::Status PackIfTyped(BenchPayload& payload, Client& client, const BenchFlags& flags) {
-  HandlerFlags handler;
-  handler.id = flags.handler;
-  handler.subroute = flags.subroute;
   if (!payload.LooksLikeJson()) return absl::OkStatus();
-  absl::StatusOr<TypedPayloads> payloads = AskPayloads(client, flags.client, handler, {});
+  absl::StatusOr<TypedPayloads> payloads = AskPayloads(client, flags.client, flags.handler, {});
   return payloads.ok() ? payload.PackJson(*std::move(payloads)) : payloads.status();
 }
 
@@ -169,12 +165,14 @@ bool PrintMeasured(const BenchResult& result, const BenchFlags& flags) {
   return PrintJsonText(ResultJson(result));
 }
 
-int RunBench(const BenchFlags& flags) {
+int RunBench(BenchFlags& flags) {
   if (const absl::Status right = CheckBench(flags); !right.ok()) return Fail(right);
   auto payload = PayloadOf(flags);
   if (!payload.ok()) return Fail(payload.status());
   const absl::StatusOr<BenchLinks> links = ConnectAll(flags);
   if (!links.ok()) return Fail(links.status());
+  const absl::Status found = ResolveHandler(links->front()->client(), flags.client, &flags.handler);
+  if (!found.ok()) return Fail(found);
   const absl::Status packed = PackIfTyped(**payload, links->front()->client(), flags);
   if (!packed.ok()) return Fail(packed);
   const BenchOptions options = LoopOptions(flags, *std::move(payload), links->size());
@@ -205,11 +203,9 @@ void AddLoadOptions(CLI::App& command, BenchFlags* flags) {
   command.add_option("--mode", flags->mode, "echo, stream or oneway")
       ->check(CLI::IsMember({"echo", "stream", "oneway"}))
       ->capture_default_str();
-  command
-      .add_option("--handler", flags->handler,
-                  "id of the handler; default: 78, 4 or 9, depending on the mode")
-      ->check(CLI::Range(1, HandlerId::kMax));
-  command.add_option("--subroute", flags->subroute, "subroute of the handler");
+  AddHandlerOption(command, "--handler", &flags->handler,
+                   "id or name of the handler; default: 78, 4 or 9, depending on the mode");
+  command.add_option("--subroute", flags->handler.subroute, "subroute of the handler");
   CLI::Option* inflight =
       command
           .add_option("--inflight", flags->inflight,

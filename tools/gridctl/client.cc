@@ -48,20 +48,24 @@ std::string EnvironmentName(const CLI::Option& option) {
   return kEnvironmentPrefix + absl::StrReplaceAll(name, {{"-", "_"}});
 }
 
-void AddHandlerFlags(CLI::App& command, HandlerFlags* flags) {
-  const auto take = [flags](const std::string& text) {
+CLI::Option* AddHandlerOption(CLI::App& command, const std::string& option, HandlerFlags* flags,
+                              const std::string& help) {
+  const auto take = [flags, option](const std::string& text) {
     int64_t id = 0;
     if (!CLI::detail::lexical_cast(text, id)) {
-      if (text.empty()) throw CLI::ValidationError("HANDLER", "is empty");
+      if (text.empty()) throw CLI::ValidationError(option, "is empty");
       flags->name = text;
     } else if (id < 1 || id > HandlerId::kMax) {
       throw CLI::ValidationError(
-          "HANDLER", absl::StrCat("Value ", text, " not in range 1 to ", HandlerId::kMax));
+          option, absl::StrCat("Value ", text, " not in range 1 to ", HandlerId::kMax));
     }
     flags->id = static_cast<int>(id);
   };
-  command.add_option_function<std::string>("HANDLER", take, "id or name of the handler")
-      ->required();
+  return command.add_option_function<std::string>(option, take, help);
+}
+
+void AddHandlerFlags(CLI::App& command, HandlerFlags* flags) {
+  AddHandlerOption(command, "HANDLER", flags, "id or name of the handler")->required();
   command.add_option("--subroute", flags->subroute, "subroute of the handler, parts joined with /");
   command.add_flag("--compress", flags->compress,
                    "compress requests, with the first --dictionary if there is one");

@@ -60,6 +60,10 @@ struct HandlerFlags {
   std::vector<std::string> metadata;  // "key=value"
 };
 
+// Adds an option that sets the id or the name in `flags`.
+CLI::Option* AddHandlerOption(CLI::App& command, const std::string& option, HandlerFlags* flags,
+                              const std::string& help);
+
 // Adds HANDLER (required), --subroute, --compress, --traceparent, --tracestate and --metadata to a
 // command.
 // `flags` must outlive the parsing.

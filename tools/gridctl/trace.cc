@@ -12,6 +12,7 @@
 #include "grid/node/call_trace.h"
 #include "tools/gridctl/cluster_report.h"
 #include "tools/gridctl/command.h"
+#include "tools/gridctl/offered.h"
 #include "tools/gridctl/output.h"
 
 namespace grid::tools {
@@ -22,6 +23,7 @@ using internal::TracedCalls;
 
 struct TraceFlags {
   ClientFlags client;
+  HandlerFlags handler;
   internal::TraceQuestion question;
   std::chrono::milliseconds slower{0};
   uint64_t count = 0;  // 0: any number
@@ -30,6 +32,9 @@ struct TraceFlags {
 };
 
 int RunTrace(Client& client, TraceFlags& flags) {
+  const absl::Status found = ResolveHandler(client, flags.client, &flags.handler);
+  if (!found.ok()) return Fail(found);
+  flags.question.handler = static_cast<uint16_t>(flags.handler.id);
   std::unique_ptr<admin::SpanOutput> spans;
   if (!flags.otlp.empty()) {
     auto opened = admin::SpanOutput::Open(
@@ -86,11 +91,9 @@ void AddTrace(CLI::App& app, Command* chosen) {
   auto flags = std::make_shared<TraceFlags>();
   AddClientFlags(*command, &flags->client);
   command->add_flag("--all", flags->question.of_all, "trace the calls of all members");
-  command
-      ->add_option("--handler", flags->question.handler,
-                   "only this handler; default: the application's handlers and actor messages "
-                   "(231, 234, 239)")
-      ->check(CLI::Range(1, HandlerId::kMax));
+  AddHandlerOption(*command, "--handler", &flags->handler,
+                   "only this id or name; default: the application's handlers and actor messages "
+                   "(231, 234, 239)");
   command->add_option("--peer", flags->question.peer, "only with a peer whose name contains this");
   command->add_flag("--errors", flags->question.only_errors, "only failed calls");
   admin::AddDurationOption(*command, "--slower", &flags->slower,

@@ -75,6 +75,23 @@ TEST_F(AdminThreads, AManagerGetsThePagesAndGridctl) {
   }));
 }
 
+TEST_F(AdminThreads, BenchAndTraceAcceptHandlerNames) {
+  Start({});
+  Listen();
+  Process trace(
+      {kGridctl, "trace", "--handler", "math.double", "--count", "1", "--remote", names_.node});
+  EXPECT_TRUE(WaitUntil([&] {
+    const Result bench = Gridctl({"bench", "--handler", "math.double", "--payload", "21",
+                                  "--warm-up", "10ms", "--duration", "200ms"});
+    EXPECT_EQ(bench.status, 0) << bench.err;
+    return trace.WaitForOutput("math.double", std::chrono::milliseconds(100));
+  }));
+  for (const char* command : {"bench", "trace"}) {
+    EXPECT_THAT(Gridctl({command, "--handler", "math.half"}).err,
+                HasSubstr("has no handler named math.half"));
+  }
+}
+
 TEST_F(AdminThreads, ReloadAndLogLevelReachTheProgram_UntilTheAdminIsGone) {
   const auto log = std::make_shared<LeveledLog>(NullLog(), LogLevel::kInfo);
   std::atomic<int> reloads{0};
