@@ -115,11 +115,11 @@ absl::Status OptionError(absl::StatusCode code, const char* option, const absl::
 }
 
 // A Node registers the same handlers by itself.
-absl::Status ServeReports(Manager& manager) {
+absl::Status ServeReports(Manager& manager, std::shared_ptr<internal::ProgramReporter> program) {
   absl::Status status = internal::ServeCallTrace(manager);
   status.Update(internal::ServeOfferedHandlers(manager));
   status.Update(internal::ServeConnections(manager));
-  status.Update(internal::ServeMemberReports(manager, {}));
+  status.Update(internal::ServeMemberReports(manager, {}, nullptr, std::move(program)));
   if (!absl::IsAlreadyExists(status)) return status;
   return absl::InvalidArgumentError("this manager has an Admin already, or belongs to a Node");
 }
@@ -129,13 +129,16 @@ absl::Status ServeReports(Manager& manager) {
 class Admin::Parts {
  public:
   Parts(Manager& manager, const Node* node, AdminOptions options)
-      : subject_(manager, node, options.ready, options.metrics),
+      : subject_(manager, node, options),
+        reporter_(node != nullptr ? internal::ProgramReporterOf(*node)
+                                  : std::make_shared<internal::ProgramReporter>()),
         options_(std::move(options)),
         log_(internal::GuardedLog(options_.log)) {}
 
   ~Parts() {
     if (!console_.has_value()) return;  // nothing has started
     operations_->Close();
+    reporter_->Close();
     asio::post(server_->executor(), [this] {
       stopped_ = true;
       console_->Stop();
@@ -162,7 +165,7 @@ class Admin::Parts {
     const auto token_file = revocable != nullptr ? revocable->file() : nullptr;
     operations_ = std::make_shared<admin::Operations>(subject_, options_.log, std::move(tokens),
                                                       std::move(options_.reload));
-    absl::Status status = is_node ? absl::OkStatus() : ServeReports(subject_.manager());
+    absl::Status status = is_node ? absl::OkStatus() : ServeReports(subject_.manager(), reporter_);
     if (status.ok()) status = operations_->Serve();
     if (absl::IsAlreadyExists(status))
       return absl::InvalidArgumentError("this node has an Admin already");
@@ -171,6 +174,7 @@ class Admin::Parts {
     internal::CoreAccess::Of(subject_.manager())->settings().Add(token_file);
     console_.emplace(subject_, *operations_, server_->executor());
     server_->Start(admin::AdminPages(subject_, *console_));
+    reporter_->Open(server_->executor(), [this] { return subject_.ReportProgram(); });
     if (!options_.address.empty()) WatchMembers();
     if (trace->has_value())
       asio::co_spawn(server_->executor(), Export(**std::move(trace)), asio::detached);
@@ -242,6 +246,7 @@ class Admin::Parts {
   }
 
   const admin::Subject subject_;
+  const std::shared_ptr<internal::ProgramReporter> reporter_;
   AdminOptions options_;
   const std::shared_ptr<LogSink> log_;
   std::unique_ptr<admin::AdminServer> server_;

@@ -76,12 +76,16 @@ struct AdminOptions {
       nullptr;
   // The program's own condition for /readyz, such as mounted disks or a quorum of peers. An error or
   // an exception gives 503 with its message. It is called only while the manager or node is ready, on
-  // the Admin's thread, and must not block.
+  // the Admin's thread, and must not block. `gridctl status` and the console also show the result.
   std::function<absl::Status()> ready = nullptr;
   // Adds the program's own metrics to /metrics, under the names that it gives them (grid/metrics.h).
   // Counters get the suffix _total. It is called on the Admin's thread for each request, and must
   // not block. An exception or an invalid name gives 500 with its message.
+  // `gridctl status` and the console show the first 32 series, without the buckets of histograms.
   std::function<void(MetricsSink&)> metrics = nullptr;
+  // The program's name and version, for `gridctl status` and the console. ReadSettings sets them.
+  std::string program = {};
+  std::string version = {};
 };
 
 // An HTTP request that the program's own server has received for the admin pages.

@@ -140,6 +140,8 @@ struct Node::Inside {
   std::vector<std::string> members = {};            // of the last SetMembers, or of the options
   std::vector<ConfiguredGroup> groups = {};         // they follow `members`
   std::unique_ptr<internal::NodeParts> parts = {};  // null before Start, and without names
+  std::shared_ptr<internal::ProgramReporter> program =
+      std::make_shared<internal::ProgramReporter>();
 };
 
 Node::Node(NodeOptions options) : inside_(std::make_unique<Inside>()) {
@@ -236,7 +238,8 @@ absl::Status Node::Prepare() {
   }
   if (choice->kind != internal::DirectoryChoice::Kind::kNone) {
     auto parts = internal::NodeParts::Make(*manager_, inside_->thread.io(), options,
-                                           *std::move(choice), std::exchange(inside_->kinds, {}));
+                                           *std::move(choice), std::exchange(inside_->kinds, {}),
+                                           /*process=*/nullptr, inside_->program);
     if (!parts.ok()) return internal::InNodeOptions(parts.status());
     inside_->parts = *std::move(parts);
   } else if (absl::Status unusable = CheckWithoutDirectory(options); !unusable.ok()) {
@@ -253,7 +256,9 @@ absl::Status Node::Prepare() {
       return inside_->parts != nullptr ? &inside_->parts->kinds().kinds() : nullptr;
     }));
     served.Update(internal::ServeConnections(*manager_));
-    if (inside_->parts == nullptr) served.Update(internal::ServeMemberReports(*manager_, {}));
+    if (inside_->parts == nullptr) {
+      served.Update(internal::ServeMemberReports(*manager_, {}, nullptr, inside_->program));
+    }
     if (!served.ok()) return served;
   }
   return absl::OkStatus();
@@ -410,6 +415,10 @@ bool Node::HasDirectory() const { return inside_->started && inside_->HasParts()
 
 const KindTable* internal::HostedKindsOf(const Node& node) {
   return node.HasDirectory() ? &node.inside_->parts->kinds().kinds() : nullptr;
+}
+
+std::shared_ptr<internal::ProgramReporter> internal::ProgramReporterOf(const Node& node) {
+  return node.inside_->program;
 }
 
 Directory& Node::directory() const { return inside_->parts->directory(); }

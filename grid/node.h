@@ -49,6 +49,8 @@ class Node;
 namespace internal {
 // The kinds that a running node hosts; null if it has no directory. Valid as long as the node.
 const KindTable* HostedKindsOf(const Node& node);
+class ProgramReporter;
+std::shared_ptr<ProgramReporter> ProgramReporterOf(const Node& node);
 }  // namespace internal
 
 class Node {
@@ -186,6 +188,7 @@ class Node {
   struct Inside;
   friend absl::Status Serve(Node& node);
   friend const KindTable* internal::HostedKindsOf(const Node& node);
+  friend std::shared_ptr<internal::ProgramReporter> internal::ProgramReporterOf(const Node& node);
 
   void Host(std::string_view path, Activation activation, Kind::Factory factory,
             std::vector<DeclaredMessage> messages);

@@ -48,6 +48,7 @@ struct ProgramOptions {
   std::vector<ProgramFlag> flags = {};
   // For --check: checks what the program's own flags name, and logs warnings. It must change nothing.
   std::function<absl::Status(LogSink& log)> check = nullptr;
+  std::string version = {};  // the program's own, for --version, `gridctl status` and the console
 };
 
 struct Settings {

@@ -117,6 +117,7 @@ asio::awaitable<void> Console::Collect() {
   internal::MemberReports now;
   now.members.push_back(
       internal::ReportOf(subject_.manager(), node != nullptr ? &node->actors() : nullptr));
+  now.members.back().program = subject_.ReportProgram();
   std::vector<internal::MemberReport> others = co_await internal::AskOthers(subject_.manager());
   std::move(others.begin(), others.end(), std::back_inserter(now.members));
   if (!totals_.members.empty()) {
@@ -156,9 +157,10 @@ asio::awaitable<Page> Console::Cluster() {
                                               ? internal::ReportOf(node->members(), node->state())
                                               : MembersThatReport(totals_);
   json::object cluster = ClusterStatusJson(members, clock->WallNow());
-  for (const std::string& problem : SettingProblems(totals_)) {
+  for (const std::string& problem : ReportedProblems(totals_)) {
     cluster["problems"].as_array().emplace_back(problem);
   }
+  AddProgramsToJson(totals_, &cluster);
   AddClients(subject_.manager(), &cluster);
   cluster["local"] = subject_.name();
   cluster["directory"] = node != nullptr;

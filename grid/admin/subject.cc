@@ -2,6 +2,11 @@
 
 #include <exception>
 
+#include "absl/strings/match.h"
+#include "absl/strings/str_split.h"
+#include "grid/admin/report/stats_format.h"
+#include "grid/admin/report/text_table.h"
+#include "grid/base/escape.h"
 #include "grid/runtime/manager/manager_core.h"
 #include "handlers/internal/user_code.h"
 
@@ -21,6 +26,35 @@ absl::Status Subject::Ready() const {
   } catch (...) {
     return absl::InternalError(internal::ExceptionText(std::current_exception()));
   }
+}
+
+internal::ProgramReport Subject::ReportProgram() const {
+  constexpr size_t kMaxProgramSeries = 32;
+  const auto bounded = [](absl::string_view text) {
+    return Shortened(internal::Escaped(std::string(text)), /*width=*/200);
+  };
+  internal::ProgramReport report{.name = bounded(program_), .version = bounded(version_)};
+  if (program_ready_ != nullptr) {
+    const absl::Status ready = Ready();
+    report.ready = ready.ok();
+    if (!ready.ok()) report.problems.push_back("is not ready: " + bounded(ready.message()));
+  }
+  const absl::StatusOr<std::string> page = ProgramMetricsToPrometheus(program_metrics_);
+  if (!page.ok()) {
+    report.problems.push_back("can't export its metrics: " + bounded(page.status().message()));
+    return report;
+  }
+  for (const absl::string_view line : absl::StrSplit(*page, '\n', absl::SkipEmpty())) {
+    if (line[0] == '#' || absl::StrContains(line, "{le=\"") || absl::StrContains(line, ",le=\""))
+      continue;
+    const size_t gap = line.rfind(' ');
+    const bool added =
+        report.metrics.size() < kMaxProgramSeries &&
+        report.metrics.emplace(bounded(line.substr(0, gap)), std::string(line.substr(gap + 1)))
+            .second;
+    if (!added) ++report.more_metrics;
+  }
+  return report;
 }
 
 absl::Status Subject::ManagerReady() const {

@@ -5,24 +5,26 @@
 
 #include <functional>
 #include <string>
-#include <utility>
 
 #include "absl/status/status.h"
+#include "grid/admin.h"
 #include "grid/manager.h"
 #include "grid/metrics.h"
 #include "grid/node.h"
+#include "grid/node/member_report.h"
 
 namespace grid::admin {
 
 class Subject {
  public:
-  // `node` is null, or has that manager. The functions are AdminOptions::ready and metrics.
-  Subject(Manager& manager, const Node* node, std::function<absl::Status()> program_ready,
-          std::function<void(MetricsSink&)> program_metrics)
+  // `node` is null, or has that manager.
+  Subject(Manager& manager, const Node* node, const AdminOptions& options)
       : manager_(manager),
         node_(node),
-        program_ready_(std::move(program_ready)),
-        program_metrics_(std::move(program_metrics)) {}
+        program_ready_(options.ready),
+        program_metrics_(options.metrics),
+        program_(options.program),
+        version_(options.version) {}
 
   Manager& manager() const { return manager_; }
   const std::string& name() const { return manager_.local(); }
@@ -33,6 +35,8 @@ class Subject {
   absl::Status Ready() const;
   NodeStats Stats() const;
   const std::function<void(MetricsSink&)>& program_metrics() const { return program_metrics_; }
+  // Calls the program's functions, so it must run on the Admin's thread.
+  internal::ProgramReport ReportProgram() const;
 
  private:
   absl::Status ManagerReady() const;
@@ -41,6 +45,7 @@ class Subject {
   const Node* const node_;
   const std::function<absl::Status()> program_ready_;
   const std::function<void(MetricsSink&)> program_metrics_;
+  const std::string program_, version_;
 };
 
 }  // namespace grid::admin

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <boost/asio/as_tuple.hpp>
 #include <boost/asio/bind_executor.hpp>
+#include <boost/asio/post.hpp>
 #include <boost/asio/steady_timer.hpp>
 #include <boost/asio/this_coro.hpp>
 #include <boost/asio/use_awaitable.hpp>
@@ -12,7 +13,9 @@
 #include <memory>
 #include <utility>
 
+#include "grid/runtime/manager/manager_core.h"
 #include "grid/version.h"
+#include "handlers/completion.h"
 
 namespace grid::internal {
 namespace {
@@ -116,7 +119,8 @@ MemberReport ReportOf(const Manager& manager, const ActorSystem* actors) {
                       .version = GRID_VERSION,
                       .certificate_days = stats.certificate_days,
                       .certificate_warning_days = stats.certificate_warning_days,
-                      .setting_problems = stats.setting_problems};
+                      .setting_problems = stats.setting_problems,
+                      .cluster = CoreAccess::Of(manager)->context().options.cluster};
   for (const HandlerStats& of : stats.served) report.served.push_back(ToReport(of));
   for (const HandlerStats& of : stats.called) report.called.push_back(ToReport(of));
   for (const auto& [host, link] : stats.peers) {
@@ -152,15 +156,42 @@ asio::awaitable<std::vector<MemberReport>> AskOthers(Manager& manager) {
   co_return std::move(answers->members);
 }
 
+void ProgramReporter::Open(asio::any_io_executor executor, std::function<ProgramReport()> report) {
+  std::lock_guard lock(mutex_);
+  executor_ = std::move(executor);
+  report_ = std::move(report);
+}
+
+asio::awaitable<ProgramReport> ProgramReporter::Report() {
+  return asio::async_initiate<const asio::use_awaitable_t<>&, void(ProgramReport)>(
+      [this](auto handler) {
+        Completion<ProgramReport> done(std::move(handler));
+        std::lock_guard lock(mutex_);
+        if (report_ == nullptr) {
+          done.Post(ProgramReport());
+          return;
+        }
+        asio::post(executor_,
+                   [report = report_, later = std::move(done)]() mutable { later(report()); });
+      },
+      asio::use_awaitable);
+}
+
 absl::Status ServeMemberReports(Manager& manager, std::weak_ptr<const ActorSystem> actors,
-                                std::shared_ptr<const DirectoryReporter> directory) {
+                                std::shared_ptr<const DirectoryReporter> directory,
+                                std::shared_ptr<ProgramReporter> program) {
   return kMemberReports.Register(
       manager,
-      [&manager, actors = std::move(actors), directory = std::move(directory)](
-          const ReportsQuestion& question) -> asio::awaitable<MemberReports> {
+      [&manager, actors = std::move(actors), directory = std::move(directory),
+       program =
+           std::move(program)](const ReportsQuestion& question) -> asio::awaitable<MemberReports> {
         MemberReports reports;
         reports.members.push_back(ReportOf(manager, actors.lock().get()));
         if (directory != nullptr) reports.members.back().directory = directory->Report();
+        if (program != nullptr) {
+          ProgramReport own = co_await program->Report();
+          reports.members.back().program = std::move(own);
+        }
         if (!question.of_all) co_return reports;
         std::vector<MemberReport> others = co_await AskOthers(manager);
         std::move(others.begin(), others.end(), std::back_inserter(reports.members));

@@ -5,6 +5,7 @@
 #ifndef GRID_GRID_NODE_MEMBER_REPORT_H_
 #define GRID_GRID_NODE_MEMBER_REPORT_H_
 
+#include <boost/asio/any_io_executor.hpp>
 #include <boost/asio/awaitable.hpp>
 #include <cstdint>
 #include <functional>
@@ -69,6 +70,15 @@ struct DirectoryReport {
   MSGPACK_DEFINE_MAP(leader, voters, problem, watches_interrupted, watches_silent, strangers,
                      discovery);
 };
+// From the AdminOptions of the member's program.
+struct ProgramReport {
+  std::string name = {}, version = {};
+  std::optional<bool> ready = {};          // set if the program has a condition of its own
+  std::vector<std::string> problems = {};  // each continues a sentence after the member's name
+  std::map<std::string, std::string> metrics = {};  // series and values, as /metrics writes them
+  uint64_t more_metrics = 0;                        // series that were left out
+  MSGPACK_DEFINE_MAP(name, version, ready, problems, metrics, more_metrics);
+};
 struct MemberReport {
   std::string member = {};
   std::string error = {};                                 // why it does not tell
@@ -78,11 +88,14 @@ struct MemberReport {
   std::string version = {};
   std::map<std::string, uint64_t> waiting_by_name = {};  // as in ActorStats
   DirectoryReport directory = {};
-  std::optional<double> certificate_days = {};  // this and the rest: as in ManagerStats
+  std::optional<double> certificate_days = {};  // this and the next two: as in ManagerStats
   std::optional<double> certificate_warning_days = {};
   std::vector<std::string> setting_problems = {};
+  std::string cluster = {};  // this and the next: missing in release 0.3 and earlier
+  ProgramReport program = {};
   MSGPACK_DEFINE_MAP(member, error, served, called, links, kinds, version, waiting_by_name,
-                     directory, certificate_days, certificate_warning_days, setting_problems);
+                     directory, certificate_days, certificate_warning_days, setting_problems,
+                     cluster, program);
 };
 
 struct ReportsQuestion {
@@ -124,9 +137,26 @@ class DirectoryReporter {
   std::function<DirectoryReport()> report_;
 };
 
-// Once `actors` are gone, or if there never were any, the report has none. `directory` may be null.
+// Lets a handler get the ProgramReport from the Admin's thread, where the program's functions must run.
+// Any thread.
+class ProgramReporter {
+ public:
+  // `executor` must run all work that is posted to it before Close.
+  void Open(asio::any_io_executor executor, std::function<ProgramReport()> report);
+  void Close() { Open(asio::any_io_executor(), nullptr); }
+  // The report is empty unless the reporter is open.
+  asio::awaitable<ProgramReport> Report();
+
+ private:
+  std::mutex mutex_;
+  asio::any_io_executor executor_;
+  std::function<ProgramReport()> report_;
+};
+
+// Once `actors` are gone, or if there never were any, the report has none. Reporters may be null.
 absl::Status ServeMemberReports(Manager& manager, std::weak_ptr<const ActorSystem> actors,
-                                std::shared_ptr<const DirectoryReporter> directory = nullptr);
+                                std::shared_ptr<const DirectoryReporter> directory,
+                                std::shared_ptr<ProgramReporter> program);
 
 }  // namespace grid::internal
 

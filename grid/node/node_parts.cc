@@ -34,11 +34,12 @@ bool Rebalances(const KindTable& table) {
 
 absl::StatusOr<std::unique_ptr<NodeParts>> NodeParts::Make(
     Manager& manager, boost::asio::io_context& io, const NodeOptions& options,
-    DirectoryChoice choice, KindTable kinds, std::shared_ptr<const ProcessId> process) {
+    DirectoryChoice choice, KindTable kinds, std::shared_ptr<const ProcessId> process,
+    std::shared_ptr<ProgramReporter> program) {
   std::unique_ptr<NodeParts> made(new NodeParts(io, options));
   absl::Status status = made->MakeNames(manager, std::move(choice), std::move(process));
   if (status.ok()) status = made->MakeActors(manager, std::move(kinds));
-  if (status.ok()) status = made->MakeMembers(manager);
+  if (status.ok()) status = made->MakeMembers(manager, std::move(program));
   if (!status.ok()) return status;
   return made;
 }
@@ -129,7 +130,7 @@ absl::Status NodeParts::MakeActors(Manager& manager, KindTable kinds) {
   return options_.client ? absl::OkStatus() : kinds_->Serve(manager);
 }
 
-absl::Status NodeParts::MakeMembers(Manager& manager) {
+absl::Status NodeParts::MakeMembers(Manager& manager, std::shared_ptr<ProgramReporter> program) {
   const ManagerOptions& common = options_.manager;
   Attributes attributes = kinds_->kinds().MemberAttributes();
   if (!options_.zone.empty()) attributes[Member::kZone] = options_.zone;
@@ -174,7 +175,7 @@ absl::Status NodeParts::MakeMembers(Manager& manager) {
   if (options_.client) return served;
   served.Update(drain_->Serve(manager));
   served.Update(ServeCluster(manager, members_, actors_));
-  served.Update(ServeMemberReports(manager, actors_, report_));
+  served.Update(ServeMemberReports(manager, actors_, report_, std::move(program)));
   return served;
 }
 

@@ -44,7 +44,8 @@ class NodeParts {
   // option. `process`: as in DirectoryOptions.
   static absl::StatusOr<std::unique_ptr<NodeParts>> Make(
       Manager& manager, boost::asio::io_context& io, const NodeOptions& options,
-      DirectoryChoice choice, KindTable kinds, std::shared_ptr<const ProcessId> process = nullptr);
+      DirectoryChoice choice, KindTable kinds, std::shared_ptr<const ProcessId> process = nullptr,
+      std::shared_ptr<ProgramReporter> program = nullptr);
   ~NodeParts();
   NodeParts(const NodeParts&) = delete;
   NodeParts& operator=(const NodeParts&) = delete;
@@ -89,7 +90,7 @@ class NodeParts {
   bool VoteCounts() const;
   void StartRebalancer();
   absl::Status MakeActors(Manager& manager, KindTable kinds);
-  absl::Status MakeMembers(Manager& manager);
+  absl::Status MakeMembers(Manager& manager, std::shared_ptr<ProgramReporter> program);
 
   boost::asio::io_context& io_;
   const NodeOptions options_;

@@ -43,14 +43,16 @@ void AddStatus(CLI::App& app, Command* chosen) {
       "Any node reports on all members. round trip: the longest from another member, in clusters "
       "of\n"
       "up to 16; requests: in flight; errors: of handlers and actors since the member started;\n"
-      "messages/s and bytes/s: both directions, rounded. Problems are listed below the table.");
+      "messages/s and bytes/s: both directions, rounded. Problems are listed below the table.\n"
+      "ready and program: the program's own; version: the library's. Empty columns are left out.");
   auto flags = std::make_shared<StatusFlags>();
   AddClientFlags(*command, &flags->client);
   admin::AddDurationOption(*command, "--every", &flags->every,
                            "repeat at this interval, such as 2s, until interrupted");
   AddJsonFlag(*command, &flags->json,
               "print a JSON object: majority, members (as `gridctl members` has them, with "
-              "up_seconds, version, round_trip_us, errors), problems, leader, voters");
+              "up_seconds, version, round_trip_us, errors, program, program_version, ready, "
+              "metrics), problems, leader, voters, cluster");
   command->callback([=] {
     *chosen = [flags] {
       return WithClient(flags->client, [&](Client& client) { return RunStatus(client, *flags); });

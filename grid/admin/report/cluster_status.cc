@@ -7,6 +7,7 @@
 #include <optional>
 #include <string_view>
 
+#include "absl/strings/ascii.h"
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
@@ -137,13 +138,16 @@ void AddDirectoryProblems(const MemberReports& told, std::vector<std::string>& p
   }
 }
 
-std::string DirectoryText(const MemberReports& told) {
+std::string ClusterSummaryText(const MemberReports& told) {
   const internal::DirectoryReport directory = DirectoryOf(told);
   std::string text;
+  if (!told.members.empty() && !told.members.front().cluster.empty()) {
+    text = absl::StrCat("cluster: ", internal::Quoted(told.members.front().cluster), "\n");
+  }
   if (!directory.voters.empty()) {
-    text = absl::StrCat("directory leader: ",
-                        directory.leader.empty() ? "none" : internal::Quoted(directory.leader),
-                        "\nvoters: ", QuotedList(directory.voters), "\n");
+    text += absl::StrCat("directory leader: ",
+                         directory.leader.empty() ? "none" : internal::Quoted(directory.leader),
+                         "\nvoters: ", QuotedList(directory.voters), "\n");
   }
   for (const MemberReport& member : told.members) {
     if (member.directory.watches_silent == 0) continue;
@@ -151,6 +155,41 @@ std::string DirectoryText(const MemberReports& told) {
                     ": ", member.directory.watches_silent, "\n");
   }
   return text.empty() ? text : "\n" + text;
+}
+
+std::string ProgramMetricsText(const MemberReports& told) {
+  std::vector<TextRow> rows;
+  std::string more;
+  for (const MemberReport& member : told.members) {
+    const std::string name = internal::Quoted(member.member);
+    for (const auto& [series, value] : member.program.metrics)
+      rows.push_back({series, name, value});
+    if (member.program.more_metrics == 0) continue;
+    absl::StrAppend(&more, "and ", member.program.more_metrics, " more in /metrics of ", name,
+                    "\n");
+  }
+  if (rows.empty()) return "";
+  std::sort(rows.begin(), rows.end());
+  rows.insert(rows.begin(), TextRow{"metric", "member", "value"});
+  return absl::StrCat("\n", TextTable(rows), more);
+}
+
+std::string ProgramCell(const MemberReport* own) {
+  std::string text = own ? absl::StrCat(own->program.name, " ", own->program.version) : "";
+  absl::StripAsciiWhitespace(&text);
+  return text.empty() ? "-" : text;
+}
+std::string ReadyCell(const MemberReport* own) {
+  if (own == nullptr || !own->program.ready.has_value()) return "-";
+  return *own->program.ready ? "yes" : "no";
+}
+
+void RemoveEmptyColumns(std::vector<TextRow>& rows) {
+  for (size_t column = rows[0].size(); column-- > 0;) {
+    const auto is_empty = [column](const TextRow& row) { return row[column] == "-"; };
+    if (!std::all_of(rows.begin() + 1, rows.end(), is_empty)) continue;
+    for (TextRow& row : rows) row.erase(row.begin() + static_cast<std::ptrdiff_t>(column));
+  }
 }
 
 std::string Share(std::optional<double> part) {
@@ -176,7 +215,7 @@ ClusterReport MembersThatReport(const MemberReports& told) {
   return report;
 }
 
-std::vector<std::string> SettingProblems(const MemberReports& told) {
+std::vector<std::string> ReportedProblems(const MemberReports& told) {
   std::vector<std::string> problems;
   for (const MemberReport& member : told.members) {
     const std::string name = internal::Quoted(member.member);
@@ -184,6 +223,9 @@ std::vector<std::string> SettingProblems(const MemberReports& told) {
         member.certificate_warning_days.value_or(internal::kCertificateWarningDays);
     if (const double days = member.certificate_days.value_or(warned_of); days < warned_of) {
       problems.push_back(name + " " + internal::CertificateProblem(days));
+    }
+    for (const std::string& problem : member.program.problems) {
+      problems.push_back(name + " " + internal::Escaped(problem));
     }
     for (const std::string& problem : member.setting_problems) {
       problems.push_back(name + ": " + internal::Escaped(problem));
@@ -221,19 +263,20 @@ std::vector<std::string> ProblemsOf(const ClusterReport& report, const MemberRep
       add("is low on memory; see gridctl top");
   }
   AddDirectoryProblems(told, problems);
-  for (std::string& problem : SettingProblems(told)) problems.push_back(std::move(problem));
+  for (std::string& problem : ReportedProblems(told)) problems.push_back(std::move(problem));
   return problems;
 }
 
 std::string ClusterStatusText(const ClusterReport& report, WallTime now,
                               const MemberReports& told) {
-  std::vector<TextRow> rows = {{"member", "state", "version", "up", "round trip", "CPU", "memory",
-                                "requests", "errors", "messages/s", "bytes/s", "actors"}};
+  std::vector<TextRow> rows = {{"member", "state", "ready", "program", "version", "up",
+                                "round trip", "CPU", "memory", "requests", "errors", "messages/s",
+                                "bytes/s", "actors"}};
   for (const ReportedMember& member : report.members) {
     const std::optional<seconds> up = TimeUp(member, now);
     const auto metric = [&](const char* name) { return Metric(report, member, name); };
     const MemberReport* const own = ToldBy(told, member.name);
-    rows.push_back({internal::Quoted(member.name), member.state,
+    rows.push_back({internal::Quoted(member.name), member.state, ReadyCell(own), ProgramCell(own),
                     own ? internal::Quoted(own->version) : "-", up ? TimeText(*up) : "-",
                     ShortTime(ReachOf(told, member.name).round_trip), Share(metric("processor")),
                     Share(metric("memory")), Number(metric("requests")),
@@ -241,7 +284,8 @@ std::string ClusterStatusText(const ClusterReport& report, WallTime now,
                     Bytes(metric("bytes")), Number(metric("actors"))});
   }
   if (report.members.empty()) return "no members yet: the queried node is still joining\n";
-  std::string text = TextTable(rows) + DirectoryText(told);
+  RemoveEmptyColumns(rows);
+  std::string text = TextTable(rows) + ClusterSummaryText(told) + ProgramMetricsText(told);
   const std::vector<std::string> problems = ProblemsOf(report, told);
   if (!problems.empty()) text += "\n";
   for (const std::string& problem : problems) absl::StrAppend(&text, problem, "\n");
@@ -275,7 +319,27 @@ boost::json::object ClusterStatusJson(const ClusterReport& report, WallTime now,
     status["voters"] = std::move(voters);
     if (!directory.leader.empty()) status["leader"] = internal::Quoted(directory.leader);
   }
+  AddProgramsToJson(told, &status);
   return status;
+}
+
+void AddProgramsToJson(const MemberReports& told, boost::json::object* status) {
+  if (!told.members.empty() && !told.members.front().cluster.empty()) {
+    (*status)["cluster"] = told.members.front().cluster;
+  }
+  for (boost::json::value& member : status->at("members").as_array()) {
+    boost::json::object& out = member.as_object();
+    const MemberReport* const own = ToldBy(told, std::string(out.at("name").as_string()));
+    if (own == nullptr) continue;
+    const internal::ProgramReport& program = own->program;
+    if (!program.name.empty()) out["program"] = program.name;
+    if (!program.version.empty()) out["program_version"] = program.version;
+    if (program.ready.has_value()) out["ready"] = *program.ready;
+    if (program.more_metrics > 0) out["more_metrics"] = program.more_metrics;
+    if (program.metrics.empty()) continue;
+    boost::json::object& metrics = out["metrics"].emplace_object();
+    for (const auto& [series, value] : program.metrics) metrics[series] = value;
+  }
 }
 
 }  // namespace grid::admin

@@ -153,6 +153,10 @@ ParseResult ParseFlags(const SettingsSource& source, OwnFlags own, ParsedFlags* 
     return ParseResult::Refuse(program.name, std::string("ProgramOptions::flags: ") + error.what());
   }
 
+  if (!program.version.empty() && app.get_option_no_throw("--version") == nullptr) {
+    app.set_version_flag("--version", program.name + " " + program.version);
+  }
+
   std::vector<const char*> argv;
   argv.reserve(source.arguments.size());
   for (const std::string& argument : source.arguments) argv.push_back(argument.c_str());
@@ -168,6 +172,8 @@ ParseResult ParseFlags(const SettingsSource& source, OwnFlags own, ParsedFlags* 
     return ParseResult::Refuse(program.name, std::string(status.message()));
   }
   flags->admin.origins = flags->node.allowed_origins;
+  flags->admin.program = program.name;
+  flags->admin.version = program.version;
   return ParseResult::Go();
 }
 

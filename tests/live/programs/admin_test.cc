@@ -123,6 +123,34 @@ TEST_F(AdminThreads, TheProgramAddsItsOwnConditionToReadiness) {
   EXPECT_EQ(Mounted({.target = "/readyz"}).body, "ready\n");
 }
 
+TEST_F(AdminThreads, StatusAndConsoleShowTheProgram_UntilTheAdminIsGone) {
+  AdminOptions options{.program = "store", .version = "1.2"};
+  options.ready = [] { return absl::UnavailableError("no disk" + std::string(5000, '!')); };
+  options.metrics = [](MetricsSink& sink) {
+    static constexpr MetricFamily kWrites{"writes", MetricKind::kCounter, "Writes"};
+    std::map<std::string, uint64_t> counts;
+    for (int disk = 0; disk < 40; ++disk) counts[std::to_string(disk)] = 7;
+    ExportCounts(kWrites, "disk", counts, sink);
+  };
+  Start(std::move(options));
+  Listen();
+  for (const std::string& text :
+       {Gridctl({"status", "--json"}).out, Mounted({.target = "/cluster.json"}).body}) {
+    EXPECT_THAT(text, HasSubstr("is not ready: no disk"));
+    const boost::json::value status = boost::json::parse(text);
+    EXPECT_LT(status.at("problems").at(0).as_string().size(), 300u);
+    const boost::json::value& member = status.at("members").at(0);
+    EXPECT_EQ(member.at("program"), "store");
+    EXPECT_EQ(member.at("program_version"), "1.2");
+    EXPECT_EQ(member.at("metrics").at("writes_total{disk=\"0\"}"), "7");
+    EXPECT_EQ(member.at("more_metrics"), 8);
+  }
+  admin_.reset();
+  const Result after = Gridctl({"status"});
+  EXPECT_EQ(after.status, 0);
+  EXPECT_THAT(after.out, ::testing::Not(HasSubstr("store")));
+}
+
 TEST_F(AdminThreads, ThePagesCanBeMounted_WithTheSameChecks) {
   Listen();
   Start({.hosts = {"storage.example.test"}});

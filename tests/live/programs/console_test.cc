@@ -258,5 +258,15 @@ TEST_F(ConsoleWithoutDirectoryTest, OffersNoNamesAndNoDrain) {
   EXPECT_THAT(browser_.errors(), IsEmpty());
 }
 
+TEST_F(ConsoleWithoutDirectoryTest, ShowsTheProgramAsText_AndOmitsEmptyColumns) {
+  browser_.Open(Url());
+  ASSERT_TRUE(Until("$('members').rows[0]?.textContent === 'memberstateprogram'"));
+  EXPECT_EQ(browser_.Evaluate("$('metrics').checkVisibility()"), false);
+  EXPECT_EQ(browser_.Evaluate("cluster.members[0].metrics = {'<b>keys</b>': '7'}; show(); "
+                              "$('metrics').rows[1].cells[0].textContent"),
+            "<b>keys</b>");
+  EXPECT_THAT(browser_.errors(), IsEmpty());
+}
+
 }  // namespace
 }  // namespace grid::live

@@ -108,5 +108,28 @@ TEST(ClusterStatusTest, NamesStayText) {
   EXPECT_EQ(ClusterStatusText(report, kNow).find("\nall is"), std::string::npos);
 }
 
+TEST(ClusterStatusTest, ShowsTheProgramAsText_AndOmitsEmptyColumns) {
+  internal::MemberReports told;
+  told.members.push_back({.member = "http://a:1", .version = "0.4.0", .cluster = "shop"});
+  told.members.push_back({.member = "http://b:1", .version = "0.3.0"});
+  internal::ProgramReport& program = told.members[0].program;
+  program = {.name = "kv", .version = "1\n2", .ready = false, .more_metrics = 2};
+  program.problems.emplace_back("is not ready: no\ndisk");
+  program.metrics["keys"] = "7";
+  EXPECT_EQ(ClusterStatusText(MembersThatReport(told), kNow, told),
+            "member      state  ready  program  version  errors\n"
+            "http://a:1  up     no     kv 1\\n2  0.4.0    0\n"
+            "http://b:1  up     -      -        0.3.0    0\n"
+            "\ncluster: shop\n\n"
+            "metric  member      value\n"
+            "keys    http://a:1  7\n"
+            "and 2 more in /metrics of http://a:1\n"
+            "\nhttp://a:1 is not ready: no\\ndisk\n");
+  const boost::json::object status = ClusterStatusJson(MembersThatReport(told), kNow, told);
+  EXPECT_EQ(status.at("cluster"), "shop");
+  EXPECT_EQ(status.at("members").at(0).at("metrics").at("keys"), "7");
+  EXPECT_FALSE(status.at("members").at(1).as_object().contains("ready"));
+}
+
 }  // namespace
 }  // namespace grid::admin
