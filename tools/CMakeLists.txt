@@ -56,7 +56,7 @@ if(GRID_BUILD_TESTS)
     )
   endforeach()
 
-  # A server and its client; tests/live runs them.
+  # The server of the tutorial; tests/live runs it.
   grid_program(example_blob_store SOURCES examples/blob_store/blob_store.cc LINK grid_admin grid_http)
   grid_test_code(example_blob_store example)
   # tools/check minio runs it beside real servers.

@@ -2,12 +2,9 @@
 #include <gmock/gmock.h>
 
 #include <array>
-#include <fstream>
 #include <optional>
-#include <random>
 
 #include "absl/strings/str_cat.h"
-#include "absl/strings/str_join.h"
 #include "tests/live/own_address.h"
 #include "tests/live/process.h"
 #include "tests/live/tools_fixture.h"
@@ -21,11 +18,6 @@ using ::testing::HasSubstr;
 
 class BlobStoreTest : public ::testing::Test {
  protected:
-  struct Output {
-    int status;
-    std::string out, err;
-  };
-
   void SetUp() override {
     std::vector<std::string> certify = {ProgramPath("gridctl"),
                                         "certificates",
@@ -41,44 +33,42 @@ class BlobStoreTest : public ::testing::Test {
       certify.insert(certify.end(), {"--member", hosts_[i]});
     }
     ASSERT_EQ(Process(certify).Wait(seconds(30)), 0);
+    WriteFile(folder_.File("rules"),
+              "allow member *\nallow operator *\nallow CN=writer call 1\nallow client call 2\n");
     for (size_t i = 0; i < 3; ++i) Start(i);
-  }
-  std::vector<std::string> Command(const std::string& certificate,
-                                   const std::vector<std::string>& rest) {
-    std::vector<std::string> all = {ProgramPath("example_blob_store"),
-                                    folder_.File("certs/" + certificate),
-                                    absl::StrJoin(hosts_, ",")};
-    all.insert(all.end(), rest.begin(), rest.end());
-    return all;
+    for (size_t i = 0; i < 3; ++i) {
+      ASSERT_TRUE(Restored(i, (i + 1) % 3) && Restored(i, (i + 2) % 3)) << replicas_[i]->err();
+    }
   }
   void Start(size_t i, const Arguments& flags = {}) {
-    replicas_[i].emplace(
-        Command("member-" + hosts_[i].substr(0, hosts_[i].find(':')),
-                Arguments{"serve", hosts_[i], folder_.File(absl::StrCat("disk", i))} + flags));
+    const std::string own =
+        folder_.File("certs/member-" + hosts_[i].substr(0, hosts_[i].find(':')));
+    Arguments all = {ProgramPath("example_blob_store"),
+                     "--local=https://" + hosts_[i],
+                     "--mutual-tls=on",
+                     "--tls-ca=" + folder_.File("certs/ca.pem"),
+                     "--tls-cert=" + own + ".pem",
+                     "--tls-key=" + own + ".key",
+                     "--access-rules=" + folder_.File("rules")};
+    for (const std::string& host : hosts_) all.push_back("--peer=https://" + host);
+    replicas_[i].emplace(all + flags);
   }
-  Output Run(const std::string& client, const std::vector<std::string>& command,
-             const std::string& input = "") {
-    std::ofstream(folder_.File("input"), std::ios::binary) << input;
-    std::vector<std::string> all = Command("client-" + client, command);
-    all.insert(all.begin(), {"sh", "-c", R"(exec "$@" < "$0")", folder_.File("input")});
-    Process process(all);
-    const int status = process.Wait(seconds(60));
-    return {status, process.out(), process.err()};
+  bool Restored(size_t i, size_t from) {
+    return replicas_[i]->WaitForStderr(absl::StrCat("snapshot from https://", hosts_[from], ": OK"),
+                                       kLimit);
   }
-  // A replica that has just started may not have reached the others yet.
-  Output RunUntilDone(const std::string& client, const std::vector<std::string>& command,
-                      const std::string& input = "") {
-    const auto end = Process::Clock::now() + seconds(30);
-    Output output = Run(client, command, input);
-    while (output.err.find("UNAVAILABLE") != std::string::npos && Process::Clock::now() < end)
-      output = Run(client, command, input);
-    return output;
+  // Calls the first replica.
+  Result Curl(const std::string& client, const std::string& handler, const std::string& body) {
+    const std::string certs = folder_.File("certs/"), own = certs + "client-" + client;
+    const Arguments certificate =
+        client.empty() ? Arguments() : Arguments{"--cert", own + ".pem", "--key", own + ".key"};
+    return RunProgram(Arguments{"curl", "--silent", "--noproxy", "*", "--fail-with-body",
+                                "--cacert", certs + "ca.pem", "--data-binary", body,
+                                "https://" + hosts_[0] + "/call/" + handler} +
+                      certificate);
   }
-  static std::string Noise(size_t bytes, unsigned seed) {
-    std::mt19937 random(seed);
-    std::string noise(bytes, 0);
-    for (char& byte : noise) byte = static_cast<char>(random());
-    return noise;
+  Result Put(const std::string& data) {
+    return Curl("writer", "blob.put", absl::StrCat(R"({"name":"a","data":")", data, "\"}"));
   }
 
   TempDir folder_;
@@ -86,63 +76,37 @@ class BlobStoreTest : public ::testing::Test {
   std::array<std::optional<Process>, 3> replicas_;
 };
 
-TEST_F(BlobStoreTest, KeepsItsBlobsWhileAnyOneReplicaIsDown) {
-  const std::string first = Noise(3'500'000, 1), second = Noise(2'200'000, 2);
-  const Output put = RunUntilDone("writer", {"put", "../a"}, first);
-  ASSERT_EQ(put.out, "3500000 ../a\n") << put.err;
-  ASSERT_EQ(RunUntilDone("writer", {"put", "empty"}).out, "0 empty\n");
-
-  const Output refused = Run("reader", {"put", "b"}, "text");
-  EXPECT_EQ(refused.status, 1);
-  EXPECT_THAT(refused.err, HasSubstr("PERMISSION_DENIED"));
-  EXPECT_THAT(RunUntilDone("reader", {"get", "b"}).err, HasSubstr("NOT_FOUND: no such blob"));
-
+TEST_F(BlobStoreTest, WritesWithAMajority_AndRestoresAReplicaThatComesBack) {
+  ASSERT_EQ(Put("first").status, 0);
   replicas_[2].reset();
-  EXPECT_TRUE(RunUntilDone("reader", {"get", "../a"}).out == first);
-  const Output again = RunUntilDone("writer", {"put", "../a"}, second);
-  ASSERT_EQ(again.status, 0) << again.err;
-  // One of the two got this call from itself, the other from its peer.
-  const std::string id = again.err.substr(again.err.find("request-"));
-  const std::string line = id.substr(0, id.find('\n')) + " replica.commit from https://";
-  for (size_t i = 0; i < 2; ++i)
-    EXPECT_TRUE(replicas_[i]->WaitForStderr(line, seconds(10))) << line;
-
-  // The third has missed that put.
+  ASSERT_EQ(Put("second").status, 0);
   Start(2);
-  replicas_[0].reset();
-  for (int i = 0; i < 4; ++i) EXPECT_TRUE(RunUntilDone("reader", {"get", "../a"}).out == second);
-  EXPECT_EQ(RunUntilDone("reader", {"list"}).out, "2200000 ../a\n0 empty\n");
+  ASSERT_TRUE(Restored(2, 0));
 
-  replicas_[1]->Signal(SIGTERM);
-  EXPECT_EQ(replicas_[1]->Wait(seconds(30)), 0);
-  EXPECT_THAT(Run("writer", {"put", "c"}, "text").err, HasSubstr("no quorum"));
+  // Only the replica that missed the write survives.
+  replicas_[0].reset();
+  replicas_[1].reset();
+  Start(0);
+  ASSERT_TRUE(Restored(0, 2));
+  EXPECT_THAT(Curl("reader", "blob.get", "\"a\"").out, HasSubstr("second"));
+
+  replicas_[2]->Signal(SIGTERM);
+  EXPECT_EQ(replicas_[2]->Wait(seconds(30)), 0);
+  EXPECT_THAT(Put("third").out, HasSubstr("no quorum"));
 }
 
 TEST_F(BlobStoreTest, CurlHasTheRightsOfItsCertificate) {
-  const auto curl = [&](const std::string& client, const std::string& handler,
-                        const std::string& body) {
-    const std::string certs = folder_.File("certs/"), own = certs + "client-" + client;
-    const Arguments certificate =
-        client.empty() ? Arguments() : Arguments{"--cert", own + ".pem", "--key", own + ".key"};
-    return RunProgram(Arguments{"curl", "--silent", "--noproxy", "*", "--fail-with-body",
-                                "--cacert", certs + "ca.pem", "--data-binary", body,
-                                "https://" + hosts_[1] + "/call/" + handler} +
-                      certificate);
-  };
-  ASSERT_EQ(RunUntilDone("writer", {"put", "a"}, "text").status, 0);
-  ASSERT_TRUE(WaitUntil(
-      [&] { return curl("writer", "blob.put", "\"b\"\n\"AP8=\"\n\"AA==\"").status == 0; }));
-  EXPECT_THAT(Lines(curl("reader", "blob.list", "").out),
-              ::testing::ElementsAre(HasSubstr(R"("name":"a")"), HasSubstr(R"("bytes":"3")")));
-  EXPECT_EQ(curl("reader", "blob.get", "\"b\"").out, "\"AP8=\"\n\"AA==\"\n");
-  for (const char* denied : {"blob.put", "replica.scan"}) {
-    const Result refused = curl("reader", denied, "\"c\"");
-    EXPECT_NE(refused.status, 0);
-    EXPECT_THAT(refused.out, HasSubstr(R"("code":"PERMISSION_DENIED")"));
+  EXPECT_THAT(Curl("reader", "blob.get", "\"b\"").out, HasSubstr("no such blob"));
+  for (const char* denied : {"blob.put", "replica.write"}) {
+    EXPECT_THAT(Curl("reader", denied, "{}").out, HasSubstr(R"("code":"PERMISSION_DENIED")"));
   }
-  const Result anonymous = curl("", "blob.list", "");
+  const Result anonymous = Curl("", "blob.get", "\"b\"");
   EXPECT_NE(anonymous.status, 0);
   EXPECT_EQ(anonymous.out, "");
+}
+
+TEST(BlobStoreProgram, PrintsItsOwnVersion) {
+  EXPECT_EQ(RunProgram({ProgramPath("example_blob_store"), "--version"}).out, "blob_store 1.0\n");
 }
 
 TEST_F(BlobStoreTest, HasItsPagesAndReloads_AndGridctlNamesItsHandlers) {
@@ -153,7 +117,7 @@ TEST_F(BlobStoreTest, HasItsPagesAndReloads_AndGridctlNamesItsHandlers) {
   Start(0, {"--config", config});
   ASSERT_TRUE(
       WaitUntil([&] { return Http(names.other, "GET", "/readyz").ends_with("\r\nready\n"); }));
-  ASSERT_EQ(RunUntilDone("writer", {"put", "a"}, "text").status, 0);
+  ASSERT_TRUE(Restored(0, 1) && Restored(0, 2));
   EXPECT_THAT(Http(names.other, "GET", "/metrics"), HasSubstr("grid_"));
   EXPECT_THAT(Http(names.other, "GET", "/console"), HasSubstr("text/html"));
 
@@ -163,8 +127,8 @@ TEST_F(BlobStoreTest, HasItsPagesAndReloads_AndGridctlNamesItsHandlers) {
       "--tls-cert", certs + "operator-admin.pem", "--tls-key", certs + "operator-admin.key"};
   Process top(Arguments{kGridctl, "top"} + as_operator);
   EXPECT_TRUE(WaitUntil([&] {
-    RunUntilDone("writer", {"put", "a"}, "text");
-    return top.WaitForOutput("replica.commit", std::chrono::milliseconds(200));
+    Put("text");
+    return top.WaitForOutput("replica.write", std::chrono::milliseconds(200));
   })) << top.err();
   WriteFile(config, "log-level: error\nadmin: " + AddressOf(names.other));
   EXPECT_THAT(RunProgram(Arguments{kGridctl, "reload"} + as_operator).out,
