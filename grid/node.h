@@ -112,7 +112,8 @@ class Node {
   // NodeOptions::drain_timeout. Then releases the node's names and closes the connections, which adds
   // 2 s at most unless a handler blocks its worker.
   // kDeadlineExceeded names the actors that were killed, and kDataLoss says that
-  // acknowledged messages were lost. A stopped node can't be started again. Idempotent.
+  // acknowledged messages were lost or stop hooks failed.
+  // A stopped node can't be started again. Idempotent.
   absl::Status Stop();
 
   // Begins to host the kinds that were added since Start, and returns the errors of those calls. They

@@ -82,6 +82,7 @@ namespace internal {
 class ActorCell;
 class CoroutineActor;
 class IsolatedGuest;
+using StopHook = std::function<asio::awaitable<absl::Status>(ActorContext&)>;
 }  // namespace internal
 
 class Actor {
@@ -96,7 +97,8 @@ class Actor {
   // Runs after the last message, before the name is released. It does not run after a failed
   // OnStart or at a restart. `why` is OK if the actor was stopped, kInternal if an exception
   // stopped it, and kAborted if its lease was lost. In the last case the actor must by now have
-  // stopped all work that depends on holding the name.
+  // stopped all work that depends on holding the name. It is kDataLoss if the stop hook
+  // (BeforeStop) has failed.
   virtual void OnStop(const absl::Status& why);
 
   // How one message is handled, for the ActorCell. The behaviour responds through the Letter's
@@ -120,6 +122,13 @@ class Actor {
   // Registers the handler for messages of all other types. Without it they fail with
   // kUnimplemented.
   void OnOther(Behaviour behaviour) { other_ = std::make_unique<Behaviour>(std::move(behaviour)); }
+  // Registers the stop hook, a coroutine that runs after the last message and before OnStop. The
+  // actor holds its name and can send until the hook ends, so the next holder finds what the hook
+  // has saved. A kill, a lost lease or an exception skips the hook. A kill, a lost lease or
+  // ActorOptions::stop_timeout cancels it. Call this in the constructor or in OnStart.
+  void BeforeStop(internal::StopHook hook) {
+    stop_hook_ = hook != nullptr ? std::make_unique<internal::StopHook>(std::move(hook)) : nullptr;
+  }
 
  private:
   friend class internal::ActorCell;
@@ -134,6 +143,7 @@ class Actor {
   // Messages of one type mostly come in a row. Null: none, or `behaviours_` has changed.
   mutable const std::pair<const std::string, Behaviour>* last_found_ = nullptr;
   std::unique_ptr<Behaviour> other_;
+  std::unique_ptr<internal::StopHook> stop_hook_;
 };
 
 // Creates an actor at its start and at every restart. It must not return null. If it throws, the

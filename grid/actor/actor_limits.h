@@ -1,6 +1,6 @@
 // ActorLimits: the limits of an ActorSystem. An operation that exceeds one fails with
 // kResourceExhausted, rejected or not sent; the status names the limit, and ActorStats counts it.
-// Only max_fan_out, max_handles and max_locations refuse nothing: beyond them, sending is slower.
+// Only max_fan_out, max_handles, max_locations and max_stop_hooks refuse nothing, but cost time.
 // The limits of the Directory hold as well, and some are smaller by default.
 #ifndef GRID_GRID_ACTOR_ACTOR_LIMITS_H_
 #define GRID_GRID_ACTOR_ACTOR_LIMITS_H_
@@ -23,6 +23,8 @@ struct ActorLimits {
   size_t max_remembered_bytes = size_t{64} << 20;
   // Names whose location is kept although they have no handle. Each takes about 400 bytes.
   size_t max_locations = 250'000;
+  // Stop hooks (Actor::BeforeStop) that run at a time. Further ones wait. 0 counts as 1.
+  size_t max_stop_hooks = 256;
 };
 
 }  // namespace grid

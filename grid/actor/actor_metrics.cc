@@ -110,6 +110,8 @@ constexpr FieldMetric<ActorStats> kActors[] = {
      &ActorStats::location_limit},
     {{"actor_rebalanced", kCounter, "Actors moved to other members by rebalancing"},
      &ActorStats::rebalanced},
+    {{"actor_stop_hooks_failed", kCounter, "Stop hooks that failed, or were skipped or cancelled"},
+     &ActorStats::stop_hooks_failed},
 };
 
 constexpr MetricFamily kResidentsByKind{"actor_residents_by_kind", kGauge,

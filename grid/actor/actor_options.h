@@ -70,6 +70,8 @@ struct ActorOptions {
   // own process is always allowed, and an empty list allows all senders. The directory stores the
   // list as the attribute kTrustedCallers.
   std::vector<std::string> trusted_callers = {};
+  // The stop hook (Actor::BeforeStop) is cancelled when it has run this long; 1 ms to 49 days.
+  std::chrono::milliseconds stop_timeout{10'000};
 
   absl::Status Check() const;
 };

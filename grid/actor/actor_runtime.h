@@ -6,12 +6,15 @@
 
 #include <atomic>
 #include <boost/asio/io_context.hpp>
+#include <cstddef>
 #include <cstdint>
+#include <deque>
 #include <functional>
 #include <memory>
 #include <mutex>
 #include <utility>
 
+#include "grid/actor/actor_limits.h"
 #include "grid/actor/actor_options.h"
 #include "grid/actor/actor_stats.h"
 #include "grid/actor/internal/host/letter_ledger.h"
@@ -56,6 +59,29 @@ struct ActorRuntime {
     ended_ = true;
   }
 
+  // Calls `begin` once fewer than `max_stop_hooks` permits are in use. Each must be released.
+  void AcquireHookPermit(std::function<void()> begin) {
+    {
+      std::lock_guard lock(hooks_mutex_);
+      if (hooks_ > 0 && hooks_ >= max_stop_hooks) return waiting_hooks_.push_back(std::move(begin));
+      ++hooks_;
+    }
+    begin();
+  }
+  void ReleaseHookPermit() {
+    std::function<void()> next;
+    {
+      std::lock_guard lock(hooks_mutex_);
+      if (waiting_hooks_.empty()) {
+        --hooks_;
+        return;
+      }
+      next = std::move(waiting_hooks_.front());
+      waiting_hooks_.pop_front();
+    }
+    next();
+  }
+
   boost::asio::io_context& control;  // timers
   boost::asio::io_context& threads;  // actors run there; may be the same
   const std::shared_ptr<Clock> clock;
@@ -68,10 +94,14 @@ struct ActorRuntime {
   Totals<ActorStats> counters;
   LetterLedger letters;
   std::atomic<uint64_t> lost{0};  // messages that were dropped when no sender waited for them
+  size_t max_stop_hooks = ActorLimits().max_stop_hooks;  // set before the first actor starts
 
  private:
   std::mutex end_mutex_;
   bool ended_ = false;
+  std::mutex hooks_mutex_;  // guards the next two
+  size_t hooks_ = 0;
+  std::deque<std::function<void()>> waiting_hooks_;  // at most one for each actor
 };
 
 }  // namespace internal

@@ -78,10 +78,11 @@ struct ActorStats {
   std::vector<HandlerStats> handlers = {};
   // mailbox_letters by name, of the 100 names with most. Not a metric: names come and go.
   std::map<std::string, uint64_t> waiting_by_name = {};
-  uint64_t retry_budget = 0;    // retries after overload that the retry budget has prevented
-  uint64_t locations = 0;       // gauge: names in the location table
-  uint64_t location_limit = 0;  // names evicted from it because of max_locations
-  uint64_t rebalanced = 0;      // actors that Kind::rebalance has moved to other members
+  uint64_t retry_budget = 0;       // retries after overload that the retry budget has prevented
+  uint64_t locations = 0;          // gauge: names in the location table
+  uint64_t location_limit = 0;     // names evicted from it because of max_locations
+  uint64_t rebalanced = 0;         // actors that Kind::rebalance has moved to other members
+  uint64_t stop_hooks_failed = 0;  // including those that were skipped or cancelled
 };
 
 }  // namespace grid

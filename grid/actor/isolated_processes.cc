@@ -96,7 +96,10 @@ class IsolatedActor final : public Actor {
     SetCaller(arguments_.caller, start);
     // The actor there ends with this one, whose mailbox it has.
     auto stop = [weak = context.cell_.weak_from_this()](StopMode mode, const absl::Status& why) {
-      if (const auto cell = weak.lock()) cell->StopBecause(mode, why);
+      const auto cell = weak.lock();
+      if (cell == nullptr) return;
+      if (absl::IsDataLoss(why)) Count(cell->runtime()->counters[&ActorStats::stop_hooks_failed]);
+      cell->StopBecause(mode, why);
     };
     BeginFunction begin = [start = std::move(start), lease = context.lease(),
                            stop = std::move(stop)](IsolatedProcess& process,

@@ -63,6 +63,7 @@ struct IsolatedProcessesOptions {
   // killed, and the start fails with kDeadlineExceeded.
   std::chrono::milliseconds start{10'000};
   // Time for OnStop and the end of the actor's system, before the process is killed.
+  // An actor with a stop hook gets its ActorOptions::stop_timeout in addition.
   std::chrono::milliseconds stop{5'000};
 
   size_t max_processes = 100;                  // beyond it starts fail, kResourceExhausted

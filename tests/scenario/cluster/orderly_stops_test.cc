@@ -53,8 +53,10 @@ class StopsRun {
   // The first two have no faults, and kCalm stops one member at a time.
   enum Mode { kCalm, kManyStops, kNetworkFaults, kCrashes, kModes };
 
-  explicit StopsRun(uint64_t seed)
-      : random_(~seed),
+  // A `basic` run has no stop hooks, so that the seeds of earlier failures keep their timing.
+  explicit StopsRun(uint64_t seed, bool basic = false)
+      : basic_(basic),
+        random_(~seed),
         mode_(static_cast<Mode>(seed % kModes)),
         members_(random_.OneIn(3) ? 4 + Below(2) : 3),
         leases_differ_(!random_.OneIn(3)),
@@ -91,6 +93,8 @@ class StopsRun {
         holder_.lease = context.lease();
         return run_.HandleInActor(&holder_, &run_.MessageOf(number));
       });
+      holder.has_hook = !run.basic_ && absl::StartsWith(holder.name, "sim/store/");
+      if (holder.has_hook) BeforeStop([this](ActorContext&) { return run_.Save(&holder_); });
     }
     ~Worker() override { holder_.ended = run_.Now(); }
     void OnStop(const absl::Status& why) override { run_.OnActorStop(holder_, why); }
@@ -226,6 +230,13 @@ class StopsRun {
       Complete(next, absl::CancelledError("the handler was cancelled before its call"));
     }
     co_return message->number;
+  }
+
+  asio::awaitable<absl::Status> Save(Holder* holder) {
+    const Duration time = UpTo(milliseconds(400));
+    const absl::Status slept = co_await grid::Sleep(time);
+    if (slept.ok()) holder->saved = Now();
+    co_return slept;
   }
 
   void OnActorStop(Holder& holder, const absl::Status& why) {
@@ -454,6 +465,7 @@ class StopsRun {
     return WhyNotReady().empty();
   }
 
+  const bool basic_;
   testing::Random random_;
   const Mode mode_;
   const int members_;
@@ -473,11 +485,11 @@ TEST(SimulationTest, OrderlyStopsLoseNothing_AndNoNameHasTwoHolders) {
 }
 
 TEST(SimulationTest, ClientStopsSuspectingAMemberAfterAllOthersHaveRestarted) {
-  EXPECT_EQ(StopsRun(754).Go(), std::vector<std::string>());
+  EXPECT_EQ(StopsRun(754, /*basic=*/true).Go(), std::vector<std::string>());
 }
 
 TEST(SimulationTest, SubscriberThatLosesItsLeaseForAMomentIsNotTakenForUnsubscribed) {
-  EXPECT_EQ(StopsRun(802).Go(), std::vector<std::string>());
+  EXPECT_EQ(StopsRun(802, /*basic=*/true).Go(), std::vector<std::string>());
 }
 
 }  // namespace

@@ -4,6 +4,8 @@
 //   lost message      Without a crash, an accepted message is handled, or is reported as lost to
 //                     its sender or in the status of Stop.
 //   lost publication  The same for each subscriber; the publisher may also count it as missed.
+//   lost state        A stop hook finishes before its actor ends and before the next holder begins,
+//                     unless there was a crash or a lost lease, or Stop reports a failure.
 //   late stop         No stop lasts beyond its time limit.
 //   failed stop       Without a fault, the stop of one member returns OK,
 //   failed call       and running calls and the messages that handlers send succeed.
@@ -68,6 +70,8 @@ struct Holder {
   LeaseToken lease = {};
   TimePoint last_held = {};                  // when `lease` was last seen to be valid
   std::set<const Process*> publishers = {};  // these have reached it, so they know it
+  bool has_hook = false;
+  TimePoint saved = kNotYet;  // when its stop hook finished
 
   bool lives() const { return ended == kNotYet && !process->crashed; }
   bool busy() const { return in_handler && lives(); }
@@ -168,6 +172,7 @@ class History {
   Violations Check(bool calm) const {
     Violations found = Losses();
     found.insert(overlaps_.begin(), overlaps_.end());
+    for (const Holder& holder : holders) CheckSaved(holder, found);
     for (const Process& process : processes) {
       const std::string stop = absl::StrCat("the stop of ", process.node);
       if (process.stopping()) found.emplace("late stop", stop + " does not end");
@@ -188,6 +193,18 @@ class History {
   }
 
  private:
+  void CheckSaved(const Holder& holder, Violations& found) const {
+    if (!holder.has_hook || !holder.has_handled || holder.aborted) return;
+    if (holder.process->crashed || holder.process->stop_failed()) return;
+    TimePoint due = holder.ended;
+    for (const Holder& next : holders) {
+      if (next.name == holder.name && next.began > holder.began) due = std::min(due, next.began);
+    }
+    if (holder.saved <= due) return;
+    found.emplace("lost state", absl::StrCat(holder.name, " on ", holder.process->node,
+                                             " had not saved at ", InMs(due)));
+  }
+
   // The acknowledgement does not name the holder, so each holder of that time counts.
   bool MayBeLostInMailbox(const Message& message) const {
     if (!message.only_delivered) return false;

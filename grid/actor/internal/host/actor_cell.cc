@@ -22,6 +22,10 @@ absl::Status StoppedBeforeError() {
                       Delivery::kRejected);
 }
 
+absl::Status HookSkippedError() {
+  return absl::AbortedError("it was skipped after a kill, a lost lease or an exception");
+}
+
 }  // namespace
 
 ActorCell::ActorCell(std::shared_ptr<ActorRuntime> runtime, Name name, ActorOptions options,
@@ -202,8 +206,11 @@ void ActorCell::OnBodyEnd(const std::exception_ptr& thrown, const absl::Status& 
 
 // No further letter is begun: what is under way is waited for, then it restarts or ends.
 void ActorCell::Settle() {
-  if (finished_) return;
   const Stopping stop = stopping();
+  if (finished_) {
+    if (stop != Stopping::kKill) return;
+    return std::exchange(hook_waits_, false) ? OnStopHookEnd(HookSkippedError()) : CancelLanes();
+  }
   if (stop >= Stopping::kAfterCurrent) {
     while (!batch_.empty()) {
       Letter letter = batch_.PopFront();
@@ -221,6 +228,61 @@ void ActorCell::Settle() {
     return;
   }
   if (stop < Stopping::kAfterCurrent && !failure_.ok()) return Restart();
+  finished_ = true;
+  if (!has_stop_hook()) return Finish();
+  // An exception may have left the state half changed, so it must not be saved.
+  if (stop == Stopping::kKill || !failure_.ok() || !why().ok()) {
+    return OnStopHookEnd(HookSkippedError());
+  }
+  hook_waits_ = true;
+  runtime_->AcquireHookPermit(
+      [self = Self()] { asio::post(self->strand_, [self] { self->RunStopHook(); }); });
+}
+
+void ActorCell::RunStopHook() {
+  // A kill has posted Settle, which ends the actor.
+  if (!Holds() || stopping() == Stopping::kKill) return runtime_->ReleaseHookPermit();
+  hook_waits_ = false;
+  const Lane lane = NewLane();
+  // Without a limit, two hooks that call each other's actors would hold both names.
+  const TimePoint end = runtime_->clock->Now() + options_.stop_timeout;
+  const Alarms::Id limit = runtime_->alarms->At(end, [weak = std::weak_ptr<ActorCell>(Self())] {
+    if (const auto self = weak.lock()) asio::post(self->strand_, [self] { self->CancelLanes(); });
+  });
+  auto ended = [self = Self(), lane, end, limit](const std::exception_ptr& thrown,
+                                                 absl::Status status) {
+    self->lanes_.erase(lane);
+    self->runtime_->alarms->Cancel(limit);
+    self->runtime_->ReleaseHookPermit();
+    if (thrown != nullptr) status = absl::InternalError(ExceptionText(thrown));
+    if (!status.ok() && self->runtime_->clock->Now() >= end) {
+      status = absl::DeadlineExceededError(absl::StrCat(
+          "the limit ActorOptions::stop_timeout is ", self->options_.stop_timeout.count(), " ms"));
+    }
+    self->OnStopHookEnd(status);
+  };
+  asio::co_spawn(strand_, AwaitStopHook(),
+                 asio::bind_cancellation_slot(lane->slot(), std::move(ended)));
+}
+
+asio::awaitable<absl::Status> ActorCell::AwaitStopHook() {
+  ActorContext context(*this, nullptr);
+  const std::unique_ptr<StopHook> hook = std::move(actor_->stop_hook_);
+  asio::awaitable<absl::Status> running = (*hook)(context);
+  if (!running.valid()) co_return absl::OkStatus();
+  co_return co_await std::move(running);
+}
+
+void ActorCell::OnStopHookEnd(const absl::Status& status) {
+  if (status.ok()) return Finish();
+  Count(runtime_->counters[&ActorStats::stop_hooks_failed]);
+  // A lost lease kills all actors at once, which must not flood the log.
+  if (stopping() != Stopping::kKill) {
+    const std::string text = absl::StrCat("the stop hook failed: ", status.ToString());
+    answers_->Log(LogLevel::kError, text);
+    std::lock_guard lock(mutex_);
+    why_.Update(absl::DataLossError(absl::StrCat(name().text(), ": ", text)));
+  }
   Finish();
 }
 
@@ -250,7 +312,6 @@ void ActorCell::Restart() {
 }
 
 void ActorCell::Finish() {
-  finished_ = true;
   FlushCounts();
   if (launched_) {
     try {

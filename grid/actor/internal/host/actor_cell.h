@@ -3,7 +3,7 @@
 //   Start ---> launching ---> running <---> restarting      (factory, OnStart)
 //                 | failed       |              | too often
 //                 v              v Stop         v
-//               stopped <--- stopping: what is under way ends, OnStop
+//               stopped <--- stopping: running handlers end, the stop hook, OnStop
 //
 // All code of the actor runs on its strand. Wake begins a run there. A run handles letters until it
 // finds none, some 64 in one go: plain handlers right there, coroutines in lanes, as many as
@@ -69,6 +69,7 @@ class ActorCell final : public ResidentBox {
   absl::StatusOr<ActorTimer> AddTimer(std::chrono::milliseconds step, ActorTimers::Repeat repeat,
                                       ActorTimers::Function function);
   bool CancelTimer(ActorTimer timer);
+  bool has_stop_hook() const { return launched_ && actor_->stop_hook_ != nullptr; }
   void StopSelf(StopMode mode) {
     runtime_->stop_self != nullptr ? runtime_->stop_self(mode) : Stop(mode);
   }
@@ -112,6 +113,10 @@ class ActorCell final : public ResidentBox {
   void OnBodyEnd(const std::exception_ptr& thrown, const absl::Status& status);
   void Settle();
   void Restart();
+  // Runs once the hook has its permit.
+  void RunStopHook();
+  asio::awaitable<absl::Status> AwaitStopHook();
+  void OnStopHookEnd(const absl::Status& status);
   void Finish();
   // Logs what was thrown in `where`, and restarts or stops the actor for it.
   void OnException(std::string_view where, const std::exception_ptr& thrown);
@@ -167,7 +172,8 @@ class ActorCell final : public ResidentBox {
   TimePoint idle_since_ ABSL_GUARDED_BY(mutex_);
   bool launching_ = false;
   bool launched_ = false;
-  bool finished_ = false;
+  bool finished_ = false;    // no message or timer begins any more
+  bool hook_waits_ = false;  // for its permit
 };
 
 }  // namespace grid::internal

@@ -54,7 +54,11 @@ class IsolatedGuest final : public Actor {
   }
 
   asio::awaitable<absl::Status> OnStart(ActorContext& context) override {
-    return actor_->OnStart(context);
+    asio::awaitable<absl::Status> start = actor_->OnStart(context);
+    absl::Status started;
+    if (start.valid()) started = co_await std::move(start);
+    stop_hook_ = std::move(actor_->stop_hook_);
+    co_return started;
   }
   void OnStop(const absl::Status& why) override { actor_->OnStop(why); }
 
@@ -164,10 +168,11 @@ class IsolatedMain {
     cell_ = std::make_shared<ActorCell>(
         runtime_, name, kind->options,
         [this, kind, start = *std::move(arguments)] { return MakeGuest(*kind, start); });
-    cell_->Start(frame.epoch, LeaseToken(lease_),
-                 Completion<absl::Status>([this](absl::Status started) {
-                   PostTo(io_, [this, started = std::move(started)] { OnStarted(started); });
-                 }));
+    cell_->Start(
+        frame.epoch, LeaseToken(lease_), Completion<absl::Status>([this](absl::Status started) {
+          const bool hook = started.ok() && cell_->has_stop_hook();
+          PostTo(io_, [this, hook, started = std::move(started)] { OnStarted(started, hook); });
+        }));
   }
 
   // The actor's threads.
@@ -187,9 +192,11 @@ class IsolatedMain {
     End();
   }
 
-  void OnStarted(const absl::Status& started) {
+  void OnStarted(const absl::Status& started, bool has_stop_hook) {
     if (!started.ok()) return FailStart(started);
-    (void)pipe_->Send({.what = IsolatedFrame::kStarted}, PayloadOf(absl::OkStatus()));
+    const std::chrono::nanoseconds limit = cell_->options().stop_timeout;
+    (void)pipe_->Send({.what = IsolatedFrame::kStarted, .time = has_stop_hook ? limit.count() : 0},
+                      PayloadOf(absl::OkStatus()));
     cell_->OnStopped(
         [this](const absl::Status& why) { PostTo(io_, [this, why] { OnStopped(why); }); });
   }

@@ -41,7 +41,7 @@ struct IsolatedFrame {
   enum What : uint8_t {
     kStart = 0,    // to the process, first: start, epoch, time (of the lease), the caller's
                    // process, settings
-    kStarted = 1,  // from it: the payload says whether it has, as an outcome
+    kStarted = 1,  // from it: the outcome is the payload; time (the stop hook's limit, or 0)
     kLetter = 2,   // to it: id, the sender, time (the deadline); Letter::content() is the payload
     kCancel = 3,   // to it: id
     kAnswer = 4,   // from it: id; the outcome is the payload

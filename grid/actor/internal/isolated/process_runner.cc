@@ -281,7 +281,10 @@ void IsolatedProcess::Cancel(uint64_t id) {
 
 void IsolatedProcess::Stop() {
   if (stopping_.exchange(true) || pid_ == 0) return;
-  limit_timer_.Set(runner_->clock().Now() + runner_->options().stop);
+  limit_timer_.Set(runner_->clock().Now() + runner_->options().stop + hook_time_);
+  if (hook_time_ > Duration(0)) {
+    hook_error_ = absl::DataLossError(name_ + ": its process ended before its stop hook did");
+  }
   if (pipe_ != nullptr) (void)pipe_->Send({.what = IsolatedFrame::kStop});
 }
 
@@ -306,14 +309,19 @@ void IsolatedProcess::OnFrame(IsolatedFrame frame, Buffer payload) {
     case IsolatedFrame::kStarted: {
       const absl::Status status = OutcomeOf(std::move(payload)).status();
       if (!status.ok()) stopping_ = true;  // it ends by itself, and that is all there is to say
+      hook_time_ = std::chrono::nanoseconds(frame.time);
       return FinishStart(status);
     }
     case IsolatedFrame::kStop:
       return stop_(static_cast<StopMode>(frame.mode), absl::OkStatus());
-    case IsolatedFrame::kStopped:
+    case IsolatedFrame::kStopped: {
+      const absl::Status why = OutcomeOf(std::move(payload)).status();
+      hook_time_ = Duration(0);
+      if (!hook_error_.ok()) hook_error_ = absl::IsDataLoss(why) ? why : absl::OkStatus();
       // Whatever ends it there ends it here: it was restarted as often as it may be.
-      if (!stopping_) stop_(StopMode::kAfterCurrent, OutcomeOf(std::move(payload)).status());
+      if (!stopping_) stop_(StopMode::kAfterCurrent, why);
       return;
+    }
     case IsolatedFrame::kHandled:
       if (const auto open = open_.find(frame.id); open != open_.end() && open->second.handled) {
         open->second.handled.Complete(&io(), absl::OkStatus());
@@ -365,6 +373,10 @@ void IsolatedProcess::OnReaped(int status) {
     ++runner_->counters()[&IsolatedProcessesStats::died];
     runner_->Log(LogLevel::kError, absl::StrCat("actor ", name_, ": ", why.message()));
     *end_ = why;
+  }
+  if (!hook_error_.ok()) {
+    runner_->Log(LogLevel::kError, absl::StrCat("actor ", hook_error_.message()));
+    stop_(StopMode::kAfterCurrent, hook_error_);
   }
   runner_->Leave(self);
   FinishStart(why);

@@ -121,6 +121,8 @@ class IsolatedProcess final : public std::enable_shared_from_this<IsolatedProces
   absl::Status failed_;              // why we have ended it; OK: we haven't
   std::map<uint64_t, Open> open_;
   StopFunction stop_;
+  Duration hook_time_{0};    // the limit of a stop hook that has yet to end
+  absl::Status hook_error_;  // kDataLoss, for `stop_` at the end of the process
   LeaseToken lease_;
   TimePoint lease_told_{};
   LoopTimer limit_timer_;  // of the start, and later of the stop

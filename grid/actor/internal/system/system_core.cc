@@ -84,7 +84,9 @@ SystemCore::SystemCore(Manager& manager, Directory& directory, ActorSystemOption
                                                                         .clock = options_.clock,
                                                                         .limits = options_.limits,
                                                                         .seed = options_.seed})),
-      directory_(&directory) {}
+      directory_(&directory) {
+  runtime_->max_stop_hooks = options_.limits.max_stop_hooks;
+}
 
 absl::Status SystemCore::Serve(Manager& manager) {
   if (options_.threads != 0) WatchThreads();
@@ -433,6 +435,7 @@ void SystemCore::BeginStop() {
   {
     std::lock_guard lock(mutex_);
     lost_before_ = runtime_->lost;
+    hooks_failed_before_ = runtime_->counters[&ActorStats::stop_hooks_failed].load();
   }
   residents_->SetStopping();
   env_->in_flight().SetActorThreads(runtime_->threads);
@@ -489,6 +492,9 @@ void SystemCore::StopWithin(Duration limit, Completion<absl::Status> completion)
     std::lock_guard lock(mutex_);
     if (std::exchange(stop_asked_, true)) return;
     stopping_ = true;
+    if (!lost_before_.has_value()) {
+      hooks_failed_before_ = runtime_->counters[&ActorStats::stop_hooks_failed].load();
+    }
     stop_end_ = options_.clock->Now() + limit;
     SetDrainLimit(limit);
   }
@@ -539,6 +545,13 @@ void SystemCore::CheckStopped() {
       result = absl::DataLossError(absl::StrCat(runtime_->lost - *lost_before_,
                                                 " acknowledged messages were not handled: the "
                                                 "lease was lost, or their mailbox was closed"));
+    }
+    const uint64_t hooks =
+        runtime_->counters[&ActorStats::stop_hooks_failed].load() - hooks_failed_before_;
+    if (hooks > 0) {
+      result = absl::Status(result.ok() ? absl::StatusCode::kDataLoss : result.code(),
+                            absl::StrCat(result.message(), result.ok() ? "" : "; ", hooks,
+                                         " stop hooks failed or were skipped: see the log"));
     }
     directory_ = nullptr;
   }

@@ -152,6 +152,7 @@ class SystemCore final : public ActorHost, public std::enable_shared_from_this<S
   std::vector<std::string> killed_ ABSL_GUARDED_BY(mutex_);  // names, at the end of the drain
   TimePoint stop_end_ ABSL_GUARDED_BY(mutex_);
   std::optional<uint64_t> lost_before_ ABSL_GUARDED_BY(mutex_);  // ActorRuntime::lost at BeginStop
+  uint64_t hooks_failed_before_ ABSL_GUARDED_BY(mutex_) = 0;     // when the stop began
   Alarms::Id drain_limit_ ABSL_GUARDED_BY(mutex_) = {};
 };
 

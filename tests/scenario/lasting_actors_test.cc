@@ -1,0 +1,206 @@
+// Actors whose state and work outlast one activation. Nodes 0 to 2 are members, and node 3 is a client.
+#include <gmock/gmock.h>
+#include <gtest/gtest.h>
+
+#include <algorithm>
+#include <map>
+#include <memory>
+#include <optional>
+#include <stdexcept>
+#include <string>
+#include <vector>
+
+#include "absl/strings/str_cat.h"
+#include "grid/sleep.h"
+#include "grid/testing/probe.h"
+#include "grid/testing/simulation.h"
+
+namespace grid::lasting_actors {
+namespace {
+
+using std::chrono::milliseconds;
+using std::chrono::seconds;
+using ::testing::HasSubstr;
+
+// Responds with the sum. A negative number throws.
+constexpr MessageType<int, int> kIncrease{"lasting.increase"};
+constexpr int kClient = 3;
+
+class LastingActorsTest : public ::testing::Test {
+ protected:
+  // Saves only in its stop hook.
+  class Sum final : public Actor {
+   public:
+    Sum(LastingActorsTest& test, const std::string& name)
+        : test_(test), name_(name), sum_(test.saved_[name]) {
+      On(kIncrease, [this](int by, ActorContext&) {
+        if (by < 0) throw std::runtime_error("negative");
+        test_.received_[name_].push_back(by);
+        return sum_ += by;
+      });
+      BeforeStop([this](ActorContext& context) { return Save(context); });
+    }
+    void OnStop(const absl::Status& why) override { test_.stopped_[name_] = why; }
+
+   private:
+    asio::awaitable<absl::Status> Save(ActorContext& context) {
+      ++test_.hooks_;
+      test_.most_hooks_ = std::max(test_.most_hooks_, test_.hooks_);
+      const absl::Status slept = co_await Sleep(test_.save_time_);
+      --test_.hooks_;
+      if (!slept.ok()) co_return slept;
+      if (test_.disk_full_) throw std::runtime_error("the disk is full");
+      if (test_.hook_calls_.contains(name_)) {
+        const Recipients other = context.system().To(test_.hook_calls_[name_]);
+        const absl::StatusOr<Answer<int>> answer = co_await other.Call(kIncrease, sum_);
+        if (!answer.ok()) co_return answer.status();
+      }
+      test_.saved_[name_] = sum_;
+      co_return absl::OkStatus();
+    }
+
+    LastingActorsTest& test_;
+    const std::string name_;
+    int sum_;
+  };
+
+  // The first `hosts` members host `kind_`.
+  void StartCluster(int hosts) {
+    testing::SimulationOptions options{.nodes = 4, .drift = 0};
+    options.members = {0, 1, 2};
+    options.clients = {kClient};
+    options.node.actor_limits.max_stop_hooks = 4;
+    options.setup = [this](int node, Manager&) { starting_ = node; };
+    options.kinds = [this, hosts] { return starting_ < hosts ? Kinds() : KindTable(); };
+    simulation_.emplace(options);
+    simulation_->Start(kClient);
+    simulation_->RunFor(seconds(10));
+  }
+  KindTable Kinds() const {
+    KindTable kinds;
+    EXPECT_EQ(kinds.Add(kind_), absl::OkStatus());
+    return kinds;
+  }
+  Kind::Factory Factory() {
+    return [this](const StartArguments& start) -> std::unique_ptr<Actor> {
+      return std::make_unique<Sum>(*this, start.name.text());
+    };
+  }
+  template <typename Result>
+  Result Await(testing::Probe<Result>& probe) {
+    if (simulation_->RunUntil([&] { return probe.done(); }, seconds(70))) return probe.value();
+    return absl::UnknownError("no outcome");
+  }
+  // Returns -1 after an error.
+  int Increase(int key, int by) {
+    testing::Probe<absl::StatusOr<Answer<int>>> probe;
+    simulation_->actors(kClient)
+        .To(absl::StrCat("t/sum/", key))
+        .Call(kIncrease, by, probe.Handler());
+    const absl::StatusOr<Answer<int>> answer = Await(probe);
+    return answer.ok() ? answer->value : -1;
+  }
+  void StopActor(int key, StopMode mode) {
+    simulation_->actors(0).host().StopActor(*Name::Parse(absl::StrCat("t/sum/", key)), 0, mode,
+                                            Completion<absl::Status>([](const absl::Status&) {}));
+    simulation_->RunFor(milliseconds(10));
+  }
+  absl::Status StopMember(int node) {
+    testing::Probe<absl::Status> probe;
+    simulation_->BeginStop(
+        node, [done = probe.Handler()](const absl::Status& status, Duration) { done(status); });
+    return Await(probe);
+  }
+  void StartMember(int node) {
+    simulation_->Start(node);
+    simulation_->RunFor(seconds(10));
+  }
+
+  Kind kind_{
+      .path = *Path::Parse("t/sum"), .factory = Factory(), .activation = Activation::OnCall()};
+  Duration save_time_ = milliseconds(200);
+  bool disk_full_ = false;
+  int starting_ = 0, hooks_ = 0, most_hooks_ = 0;
+  // By the actor's name.
+  std::map<std::string, std::string> hook_calls_;
+  std::map<std::string, int> saved_;
+  std::map<std::string, std::vector<int>> received_;
+  std::map<std::string, absl::Status> stopped_;
+  std::optional<testing::Simulation> simulation_;
+};
+
+TEST_F(LastingActorsTest, RollingRestartKeepsAllStateWithinTheLimitOnHooks) {
+  StartCluster(3);
+  for (int node = 0; node < 3; ++node) {
+    for (int key = 0; key < 30; ++key) EXPECT_EQ(Increase(key, 1), node + 1);
+    EXPECT_EQ(StopMember(node), absl::OkStatus());
+    StartMember(node);
+  }
+  for (int key = 0; key < 30; ++key) EXPECT_EQ(Increase(key, 0), 3);
+  EXPECT_EQ(most_hooks_, 4);
+}
+
+TEST_F(LastingActorsTest, CallWaitsForTheHookOfAnIdleActor) {
+  kind_.activation = Activation::OnCall(seconds(1));
+  save_time_ = seconds(5);
+  StartCluster(3);
+  EXPECT_EQ(Increase(0, 7), 7);
+  ASSERT_TRUE(simulation_->RunUntil([&] { return hooks_ == 1; }, seconds(2)));
+  EXPECT_EQ(Increase(0, 1), 8);
+}
+
+TEST_F(LastingActorsTest, HookOnTheLastHostCanActivateAnotherActor) {
+  hook_calls_["t/sum/0"] = "t/sum/1";
+  StartCluster(1);
+  Increase(0, 7);
+  EXPECT_EQ(StopMember(0), absl::OkStatus());
+  EXPECT_EQ(saved_["t/sum/1"], 7);
+}
+
+TEST_F(LastingActorsTest, HooksThatCallEachOtherEndAtTheTimeLimit) {
+  hook_calls_["t/sum/0"] = "t/sum/1";
+  hook_calls_["t/sum/1"] = "t/sum/0";
+  StartCluster(1);
+  for (const int key : {0, 1}) Increase(key, 1);
+  for (const int key : {0, 1}) StopActor(key, StopMode::kAfterQueue);
+  ASSERT_TRUE(simulation_->RunUntil([&] { return stopped_.size() == 2; }, seconds(11)));
+  EXPECT_THAT(stopped_["t/sum/0"].ToString(), HasSubstr("stop_timeout is 10000 ms"));
+}
+
+TEST_F(LastingActorsTest, StopReportsAFailedHook) {
+  disk_full_ = true;
+  StartCluster(1);
+  Increase(0, 1);
+  EXPECT_THAT(StopMember(0).ToString(), HasSubstr("DATA_LOSS: 1 stop hooks failed"));
+  EXPECT_THAT(stopped_["t/sum/0"].ToString(), HasSubstr("the disk is full"));
+}
+
+TEST_F(LastingActorsTest, KillEndsRunningAndWaitingHooksAndReleasesTheirPermits) {
+  save_time_ = seconds(5);
+  StartCluster(1);
+  for (int key = 0; key < 10; ++key) Increase(key, 1);
+  for (int key = 0; key < 5; ++key) StopActor(key, StopMode::kAfterQueue);
+  for (int key = 5; key >= 0; --key) {
+    StopActor(key, StopMode::kKill);
+    EXPECT_TRUE(stopped_.contains(absl::StrCat("t/sum/", key))) << key;
+  }
+  EXPECT_EQ(simulation_->actors(0).Stats().stop_hooks_failed, 6u);
+  for (int key = 6; key < 10; ++key) StopActor(key, StopMode::kAfterCurrent);
+  EXPECT_EQ(hooks_, 4);
+  EXPECT_EQ(StopMember(0), absl::OkStatus());
+}
+
+TEST_F(LastingActorsTest, ExceptionAndLostLeaseSkipTheHook) {
+  kind_.options.on_exception = OnException::kStop;
+  StartCluster(1);
+  Increase(0, -1);
+  Increase(1, 1);
+  for (const int other : {1, 2}) simulation_->SetCut(0, other, true);
+  simulation_->RunFor(seconds(20));
+  EXPECT_TRUE(absl::IsInternal(stopped_["t/sum/0"]));
+  EXPECT_TRUE(absl::IsAborted(stopped_["t/sum/1"]));
+  EXPECT_EQ(most_hooks_, 0);
+}
+
+}  // namespace
+}  // namespace grid::lasting_actors
