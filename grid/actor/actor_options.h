@@ -84,6 +84,8 @@ inline constexpr char kDraining[] = "draining";  // "true": Recipients skip the 
 inline constexpr char kMemberStops[] = "grid-member-stops";
 // The name is never used again, so any orderly end of the actor unsubscribes it from its topic.
 inline constexpr char kSingleUseName[] = "grid-single-use-name";
+// The entry is no actor, but the marker of a Kind::Subscription. The value is the actor's name.
+inline constexpr char kSubscribedActor[] = "grid-subscribed-actor";
 
 // How an actor ends.
 enum class StopMode {

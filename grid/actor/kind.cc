@@ -4,6 +4,25 @@
 #include "absl/strings/str_join.h"
 
 namespace grid {
+namespace {
+
+absl::Status CheckKindSubscription(const Kind& kind, const Kind::Subscription& subscription) {
+  const absl::StatusOr<Path> topic = Path::Parse(subscription.topic);
+  const absl::StatusOr<Name> actor = Name::Parse(subscription.actor);
+  absl::Status status = topic.status();
+  status.Update(actor.status());
+  status.Update(subscription.Marker().status());
+  if (status.ok() &&
+      (!subscription.actor.starts_with(kind.path.text() + "/") || topic->Contains(*actor))) {
+    status =
+        absl::InvalidArgumentError("the actor must be below the kind, and not below the topic");
+  }
+  if (status.ok()) return status;
+  return absl::InvalidArgumentError(absl::StrCat("subscriptions: ", subscription.actor, " to ",
+                                                 subscription.topic, ": ", status.message()));
+}
+
+}  // namespace
 
 absl::Status CheckStartParameters(const StartParameters& parameters) {
   if (absl::Status status = CheckAttributes(parameters); !status.ok()) {
@@ -40,6 +59,11 @@ absl::Status Kind::Check() const {
     status.Update(absl::InvalidArgumentError(
         "rebalance: needs Activation::OnCall, and the placement spread, random or round-robin"));
   }
+  if (subscriptions.size() > 1'000 || (!subscriptions.empty() && !activation.on_call())) {
+    status.Update(absl::InvalidArgumentError(
+        "subscriptions: at most 1000, and only with Activation::OnCall"));
+  }
+  for (const Subscription& one : subscriptions) status.Update(CheckKindSubscription(*this, one));
   for (const auto& [name, selector] : resources) status.Update(selector.Check());
   if (status.ok()) return status;
   return absl::InvalidArgumentError(absl::StrCat("kind ", path.text(), ": ", status.message()));

@@ -116,6 +116,15 @@ struct Kind {
   // An error or an exception refuses the start, with the delivery class kRejected. The code is
   // kPermissionDenied if the filter returned that code, otherwise kFailedPrecondition.
   using AdmissionFilter = std::function<absl::Status(const StartArguments&)>;
+  struct Subscription {
+    std::string topic = {};
+    std::string actor = {};  // a name of this kind, which is not below the topic
+
+    // The shared name by which each host of the kind announces the subscription to publishers.
+    absl::StatusOr<Name> Marker() const {
+      return Name::Parse(topic + "/grid-subscriptions/" + actor);
+    }
+  };
 
   // Names below it are of this kind; two segments or more.
   Path path;
@@ -136,6 +145,10 @@ struct Kind {
   // calls over HTTP check and convert JSON by the fields (grid/docs/http.md). The list restricts
   // nothing: an actor may handle further types.
   std::vector<DeclaredMessage> messages = {};
+  // For a Node: actors that get the messages of a topic's Publishers wherever they are placed, such as
+  // {{"shop/orders", "shop/audit/7"}}. A publication starts its subscriber, so this needs
+  // Activation::OnCall. Up to 1,000.
+  std::vector<Subscription> subscriptions = {};
 
   // kInvalidArgument names the field.
   absl::Status Check() const;

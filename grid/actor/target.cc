@@ -12,7 +12,10 @@ constexpr absl::string_view kNoSuchTargetUrl = "grid/no-such-target";
 
 }  // namespace
 
-std::string Target::ToString() const { return absl::StrCat(name.text(), " at ", member); }
+std::string Target::ToString() const {
+  if (member.empty()) return name.text();
+  return absl::StrCat(name.text(), " at ", member);
+}
 
 absl::Status NoSuchTargetError(std::string_view name, uint64_t epoch, uint64_t view) {
   absl::Status status =

@@ -50,8 +50,10 @@ std::shared_ptr<NameHolder> HoldName(Directory& directory, asio::io_context& io,
   struct State {
     Registration held;
     std::string logged;  // the last error
+    std::shared_ptr<void> until_held;
   };
   const auto state = std::make_shared<State>();
+  state->until_held = std::move(wanted.until_held);
   const std::string name = wanted.name.text();
   const auto attempt = [&directory, wanted = std::move(wanted)](NameHolder::Registered registered) {
     directory.StartRegister(wanted.name, wanted.holding, wanted.attributes,
@@ -65,6 +67,7 @@ std::shared_ptr<NameHolder> HoldName(Directory& directory, asio::io_context& io,
       log->Log(LogLevel::kInfo,
                absl::StrCat("registered the name ", name, ", epoch ", held->epoch()));
       state->held = *std::move(held);
+      state->until_held = nullptr;
     } else if (!repeated && !absl::IsCancelled(held.status())) {
       log->Log(LogLevel::kWarning,
                absl::StrCat("can't register the name ", name, " yet, will retry: ", why));

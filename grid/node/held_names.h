@@ -23,6 +23,7 @@ struct WantedName {
   Name name;
   Holding holding = Holding::kExclusive;
   Attributes attributes = {};
+  std::shared_ptr<void> until_held = nullptr;  // released after the first registration
 };
 // Reads "[shared:]NAME[=KEY:VALUE,...]". kInvalidArgument says what is wrong.
 absl::StatusOr<WantedName> ParseWantedName(std::string_view text);

@@ -63,6 +63,7 @@ NodeParts::~NodeParts() {
   processes_.reset();
   members_.reset();
   held_.clear();
+  markers_.clear();
   names_.directory.reset();
   names_.server.reset();
 }
@@ -173,6 +174,7 @@ absl::Status NodeParts::MakeMembers(Manager& manager, std::shared_ptr<ProgramRep
         members_->Change({{Member::kZone, zone_}}, [](const absl::Status&) {});
       });
   if (options_.client) return served;
+  HoldMarkers();
   served.Update(drain_->Serve(manager));
   served.Update(ServeCluster(manager, members_, actors_));
   served.Update(ServeMemberReports(manager, actors_, report_, std::move(program)));
@@ -184,6 +186,26 @@ void NodeParts::StartRebalancer() {
                                              *starter_, members_->gossip());
 }
 
+void NodeParts::HoldMarkers() {
+  auto former = std::exchange(markers_, {});
+  for (const auto& [path, kind] : kinds_->kinds().kinds()) {
+    for (const Kind::Subscription& subscription : kind.subscriptions) {
+      const Name name = *subscription.Marker();
+      std::shared_ptr<NameHolder>& holder = former[name];
+      if (holder == nullptr) {
+        // Senders of release 0.3.0 know no markers, but skip an entry that drains.
+        WantedName marker{
+            .name = name,
+            .holding = Holding::kShared,
+            .attributes = {{kSubscribedActor, subscription.actor}, {kDraining, "true"}},
+            .until_held = pending_markers_};
+        holder = HoldName(directory(), io_, *clock_, std::move(marker), options_.manager.log);
+      }
+      markers_.emplace(name, holder);
+    }
+  }
+}
+
 absl::Status NodeParts::AddKinds(const KindTable& added) {
   if (absl::Status status = kinds_->Add(added); !status.ok()) return status;
   const Attributes attributes = kinds_->kinds().MemberAttributes();
@@ -192,6 +214,7 @@ absl::Status NodeParts::AddKinds(const KindTable& added) {
   members_->Change(std::move(changes), [](const absl::Status&) {});
   // These parts are destroyed by a later event of `io_`.
   if (Rebalances(added)) PostTo(io_, [this] { StartRebalancer(); });
+  PostTo(io_, [this] { HoldMarkers(); });
   return KeepRunning();
 }
 
@@ -214,7 +237,9 @@ bool NodeParts::VoteCounts() const {
   return election_ == nullptr || election_->status().vote_counts;
 }
 
-bool NodeParts::Settled() const { return VoteCounts() && members_->BrokenLinks().empty(); }
+bool NodeParts::Settled() const {
+  return VoteCounts() && members_->BrokenLinks().empty() && pending_markers_.use_count() == 1;
+}
 
 std::string NodeParts::MissingSeeds() const {
   const std::shared_ptr<const MembershipView> view = members_->View();

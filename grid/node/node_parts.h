@@ -9,6 +9,7 @@
 #define GRID_GRID_NODE_NODE_PARTS_H_
 
 #include <boost/asio/io_context.hpp>
+#include <map>
 #include <memory>
 #include <set>
 #include <string>
@@ -67,7 +68,8 @@ class NodeParts {
   absl::Status Blocked() const;
   // Node::Ready, for a node that runs.
   absl::Status Ready() const;
-  // False for a member that has just joined, until its vote counts and it has its connections.
+  // False for a member that has just joined, until its vote counts, it has its connections and
+  // publishers can see its subscriptions.
   bool Settled() const;
   // The seeds besides this node that are not up, as text.
   std::string MissingSeeds() const;
@@ -89,6 +91,8 @@ class NodeParts {
                          std::shared_ptr<const ProcessId> process);
   bool VoteCounts() const;
   void StartRebalancer();
+  // Holds the markers of the present Kind::subscriptions, and releases all others.
+  void HoldMarkers();
   absl::Status MakeActors(Manager& manager, KindTable kinds);
   absl::Status MakeMembers(Manager& manager, std::shared_ptr<ProgramReporter> program);
 
@@ -102,6 +106,9 @@ class NodeParts {
   HostedDirectory names_;
   std::shared_ptr<ElectionRounds> election_;       // null unless the directory is hosted
   std::vector<std::shared_ptr<NameHolder>> held_;  // NodeOptions::names
+  std::map<Name, std::shared_ptr<NameHolder>> markers_;
+  // Each marker shares this until it is registered.
+  const std::shared_ptr<void> pending_markers_ = std::make_shared<char>();
   std::shared_ptr<ActorSystem> actors_;
   std::unique_ptr<IsolatedProcesses> processes_;  // null: none
   std::unique_ptr<KindHost> kinds_;

@@ -11,6 +11,7 @@
 #include <vector>
 
 #include "absl/strings/str_cat.h"
+#include "grid/actor/publisher.h"
 #include "grid/sleep.h"
 #include "grid/testing/probe.h"
 #include "grid/testing/simulation.h"
@@ -200,6 +201,104 @@ TEST_F(LastingActorsTest, ExceptionAndLostLeaseSkipTheHook) {
   EXPECT_TRUE(absl::IsInternal(stopped_["t/sum/0"]));
   EXPECT_TRUE(absl::IsAborted(stopped_["t/sum/1"]));
   EXPECT_EQ(most_hooks_, 0);
+}
+
+class DeclaredSubscriptionTest : public LastingActorsTest {
+ protected:
+  void Subscribe(int hosts, const PublisherOptions& options = {}) {
+    kind_.subscriptions = {{"t/news", "t/sum/0"}};
+    StartCluster(hosts);
+    publisher_.emplace(Under("t/news"), options);
+  }
+  Recipients Under(const char* path) {
+    return simulation_->actors(kClient).To(Selector::Under(*Path::Parse(path)), Routing::All());
+  }
+  absl::Status Publish(int number) {
+    testing::Probe<absl::Status> probe;
+    publisher_->Send(kIncrease, number, probe.Handler());
+    return Await(probe);
+  }
+  const std::vector<int>& received() { return received_["t/sum/0"]; }
+
+  std::optional<Publisher> publisher_;
+};
+
+TEST_F(DeclaredSubscriptionTest, EachPublicationArrivesOnceAndInOrderWhileMembersRestart) {
+  Subscribe(3);
+  std::vector<int> sent;
+  for (int node = 0; node < 3; ++node) {
+    for (int i = 0; i < 50; ++i) {
+      if (i == 10) simulation_->BeginStop(node, [](const absl::Status&, Duration) {});
+      sent.push_back(50 * node + i);
+      publisher_->Send(kIncrease, sent.back(),
+                       [](const absl::Status& status) { EXPECT_EQ(status, absl::OkStatus()); });
+      simulation_->RunFor(milliseconds(20));
+    }
+    ASSERT_TRUE(simulation_->RunUntil([&] { return !simulation_->exists(node); }, seconds(32)));
+    StartMember(node);
+  }
+  EXPECT_EQ(received(), sent);
+}
+
+TEST_F(DeclaredSubscriptionTest, SubscriberOfACrashedMemberStartsElsewhere) {
+  Subscribe(3);
+  for (const int number : {1, 2}) EXPECT_EQ(Publish(number), absl::OkStatus());
+  for (int node = 0; node < 3; ++node) {
+    if (!simulation_->actors(node).Residents().empty()) simulation_->Crash(node);
+  }
+  simulation_->RunFor(seconds(6));
+  Publish(3).IgnoreError();  // it may complete while the message is still queued
+  simulation_->RunFor(seconds(40));
+  EXPECT_EQ(received(), (std::vector<int>{1, 2, 3}));
+}
+
+TEST_F(DeclaredSubscriptionTest, BoundedQueueWaitsForTheOnlyHost) {
+  Subscribe(1, {.max_behind = 2});
+  for (const int number : {1, 2}) EXPECT_EQ(Publish(number), absl::OkStatus());
+  EXPECT_EQ(StopMember(0), absl::OkStatus());
+  simulation_->RunFor(seconds(5));
+  for (int number = 3; number <= 7; ++number) EXPECT_EQ(Publish(number), absl::OkStatus());
+  StartMember(0);
+  EXPECT_EQ(received(), (std::vector<int>{1, 2, 3, 4, 5}));
+  EXPECT_EQ(publisher_->Stats().missed, 2u);
+}
+
+TEST_F(DeclaredSubscriptionTest, RefusedStartIsReportedAndRepublishStartsTheSubscriber) {
+  const auto verdict = std::make_shared<absl::Status>(absl::PermissionDeniedError("no client"));
+  kind_.admit = [verdict](const StartArguments& start) {
+    return start.caller.is_client ? *verdict : absl::OkStatus();
+  };
+  Subscribe(3);
+  testing::Probe<absl::StatusOr<PublishReport>> first, second;
+  publisher_->Publish(kIncrease, 1, first.Handler());
+  const PublishReport report = Await(first).value();
+  EXPECT_TRUE(absl::IsPermissionDenied(report.status())) << report.status();
+  *verdict = absl::OkStatus();
+  publisher_->Republish(kIncrease, 1, report, second.Handler());
+  EXPECT_EQ(Await(second).value().reached.size(), 1u);
+  EXPECT_EQ(received(), std::vector<int>{1});
+}
+
+TEST_F(DeclaredSubscriptionTest, OtherSendersAndPathsAboveTheActorIgnoreTheMarkers) {
+  Subscribe(3);
+  Increase(0, 1);
+  testing::Probe<absl::Status> sent;
+  Under("t").Send(kIncrease, 2, sent.Handler());
+  EXPECT_EQ(Await(sent), absl::OkStatus());
+  publisher_.emplace(Under("t"));
+  EXPECT_EQ(Publish(3), absl::OkStatus());
+  EXPECT_EQ(received(), (std::vector<int>{1, 2, 3}));
+}
+
+TEST_F(DeclaredSubscriptionTest, InvalidSubscriptionsAreRefused) {
+  const std::vector<Kind::Subscription> invalid = {
+      {"t news", "t/sum/0"}, {"t/news", "t/other/0"}, {"t", "t/sum/0"}};
+  for (const Kind::Subscription& subscription : invalid) {
+    kind_.subscriptions.assign(1, subscription);
+    EXPECT_THAT(kind_.Check().ToString(), HasSubstr("subscriptions: " + subscription.actor));
+  }
+  kind_.subscriptions.assign(1'001, Kind::Subscription{"t/news", "t/sum/0"});
+  EXPECT_THAT(kind_.Check().ToString(), HasSubstr("at most 1000"));
 }
 
 }  // namespace

@@ -3,7 +3,7 @@
 // tools/soak runs it for as long as it is told.
 //
 //   the client ---> relays and plain handlers ---> stores and the singleton <--- any node
-//   any node -----> the topic: a singleton, a named actor, and a subscription on each member
+//   any node -----> the topic: a singleton, a named actor, a store, and a subscription on each member
 //
 // No chain of calls leaves a member and returns to it, because a stopping member could not tell the
 // returning call from new work. No process is suspended, because a handler that resumes after its
@@ -53,7 +53,8 @@ class StopsRun {
   // The first two have no faults, and kCalm stops one member at a time.
   enum Mode { kCalm, kManyStops, kNetworkFaults, kCrashes, kModes };
 
-  // A `basic` run has no stop hooks, so that the seeds of earlier failures keep their timing.
+  // A `basic` run has no stop hooks and no declared subscriber, so that the seeds of earlier failures
+  // keep their timing.
   explicit StopsRun(uint64_t seed, bool basic = false)
       : basic_(basic),
         random_(~seed),
@@ -150,7 +151,9 @@ class StopsRun {
       return NewWorker(process, start.name.text(), /*subscription=*/false);
     };
     const auto add = [&](const char* path, const Activation& activation) {
-      const Kind kind{.path = *Path::Parse(path), .factory = factory, .activation = activation};
+      Kind kind{.path = *Path::Parse(path), .factory = factory, .activation = activation};
+      if (!basic_ && kind.path.text() == "sim/store")
+        kind.subscriptions = {{kTopic, kDeclaredSubscriber}};
       EXPECT_TRUE(kinds.Add(kind).ok());
     };
     add("sim/relay", Activation::OnCall());
@@ -209,7 +212,8 @@ class StopsRun {
 
   asio::awaitable<absl::StatusOr<int64_t>> Handle(const Process* process, const std::string* name,
                                                   Message* message) {
-    if (message->work > Duration(0)) {
+    // A backlog of publications is meant for one subscriber below the topic.
+    if (message->work > Duration(0) && !(message->publication && *name == kDeclaredSubscriber)) {
       const absl::Status slept = co_await grid::Sleep(message->work);
       if (!slept.ok()) co_return slept;
     }

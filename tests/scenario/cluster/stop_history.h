@@ -4,6 +4,8 @@
 //   lost message      Without a crash, an accepted message is handled, or is reported as lost to
 //                     its sender or in the status of Stop.
 //   lost publication  The same for each subscriber; the publisher may also count it as missed.
+//   subscription      The declared subscriber gets no publication twice. Without a fault it gets each
+//                     one, whether it runs or not, unless the report lists it as failed.
 //   lost state        A stop hook finishes before its actor ends and before the next holder begins,
 //                     unless there was a crash or a lost lease, or Stop reports a failure.
 //   late stop         No stop lasts beyond its time limit.
@@ -35,6 +37,8 @@ inline constexpr TimePoint kNotYet = TimePoint::max();
 inline constexpr std::chrono::seconds kTimeToLeave{2};
 // A publisher may forget a subscriber that has vanished, but not within this time.
 inline constexpr std::chrono::seconds kSubscriberGap{2};
+// It is in Kind::subscriptions.
+inline constexpr char kDeclaredSubscriber[] = "sim/store/audit";
 
 inline std::string InMs(Duration time) {
   return absl::StrCat(time / std::chrono::milliseconds(1), " ms");
@@ -125,6 +129,9 @@ class History {
                                                     ", and at ", InMs(now), " on ",
                                                     holder.process->node, " for ", message.Text()));
     }
+    if (holder.name == kDeclaredSubscriber && message.handled_by.contains(holder.name)) {
+      overlaps_.emplace("subscription", "it repeats " + message.Text());
+    }
     holder.in_handler = holder.has_handled = true;
     if (message.publication) holder.publishers.insert(message.sender);
   }
@@ -185,6 +192,11 @@ class History {
       }
     }
     for (const Message& message : messages) {
+      if (calm && message.publication && message.outcome.ok() &&
+          !message.handled_by.contains(kDeclaredSubscriber) &&
+          !message.failed.contains(kDeclaredSubscriber)) {
+        found.emplace("subscription", "it lacks " + message.Text());
+      }
       if (calm && message.running_work && !message.outcome.ok()) {
         found.emplace("failed call", message.Text());
       }

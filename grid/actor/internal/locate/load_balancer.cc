@@ -30,7 +30,13 @@ Candidate::Candidate(const Entry& entry, std::string_view self)
       here(entry.member == self),
       exclusive(entry.holding == Holding::kExclusive),
       single_use(entry.attributes.contains(kSingleUseName)),
-      draining(Drains(entry, self)) {}
+      draining(Drains(entry, self)) {
+  if (exclusive) return;
+  const auto marker = entry.attributes.find(kSubscribedActor);
+  if (marker == entry.attributes.end()) return;
+  const absl::StatusOr<Name> actor = Name::Parse(marker->second);
+  if (actor.ok()) subscribed = std::make_unique<const Name>(*actor);
+}
 
 std::pair<uint64_t, uint64_t> Candidate::Score(std::string_view key) const {
   return {RendezvousScore(target.name.text(), key), RendezvousScore(target.member, key)};
@@ -187,6 +193,14 @@ std::vector<CandidatePtr> LoadBalancer::Holders(const Name& name) const {
     holders.push_back(at->second);
   }
   return holders;
+}
+
+std::set<Name> LoadBalancer::Subscribed() const {
+  std::set<Name> actors;
+  for (const auto& [key, candidate] : all_) {
+    if (candidate->subscribed != nullptr) actors.insert(*candidate->subscribed);
+  }
+  return actors;
 }
 
 }  // namespace grid::internal

@@ -20,6 +20,7 @@
 #include <cstdint>
 #include <map>
 #include <memory>
+#include <set>
 #include <span>
 #include <string>
 #include <string_view>
@@ -64,6 +65,8 @@ struct Candidate : Destination {
   std::shared_ptr<const std::atomic<MemberHealth>> health = {};
   // The mailbox of a target in this process, once it was found. Guarded by the owner's lock.
   std::weak_ptr<LetterBox> box = {};
+  // Set for a marker (kSubscribedActor), which gets no messages itself.
+  std::unique_ptr<const Name> subscribed = {};
 };
 
 using CandidatePtr = std::shared_ptr<Candidate>;
@@ -113,6 +116,8 @@ class LoadBalancer {
   CandidatePtr Find(const Name& name, uint64_t epoch) const;
   // The holders of a name, the oldest first.
   std::vector<CandidatePtr> Holders(const Name& name) const;
+  // The actors that the markers among the targets name.
+  std::set<Name> Subscribed() const;
   size_t size() const { return all_.size(); }
   // Grows with each change.
   uint64_t version() const { return version_; }
@@ -122,7 +127,8 @@ class LoadBalancer {
   using Candidates = std::vector<CandidatePtr>;
 
   bool Preferred(const Candidate& candidate) const {
-    return !candidate.closed && (!candidate.draining || takes_draining_);
+    return !candidate.closed && (!candidate.draining || takes_draining_) &&
+           candidate.subscribed == nullptr;
   }
   void Rebuild();
   const std::map<std::string, Candidates, std::less<>>& Groups();

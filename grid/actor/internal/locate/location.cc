@@ -338,6 +338,11 @@ std::vector<CandidatePtr> Location::Holders(const Name& name) {
   return holder_ != nullptr ? std::vector{holder_} : details().targets.Holders(name);
 }
 
+std::set<Name> Location::Subscribed() {
+  std::lock_guard lock(mutex_);
+  return details().targets.Subscribed();
+}
+
 CandidatePtr Location::Find(const Target& target) {
   std::lock_guard lock(mutex_);
   return details().targets.Find(target.name, target.epoch);

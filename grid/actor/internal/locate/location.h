@@ -18,6 +18,7 @@
 #include <cstdint>
 #include <memory>
 #include <optional>
+#include <set>
 #include <span>
 #include <string>
 #include <vector>
@@ -77,6 +78,7 @@ class Location : public std::enable_shared_from_this<Location> {
   CandidatePtr Another(const Routing& routing, LoadBalancer::Cursor& cursor,
                        std::span<const CandidatePtr> tried);
   std::vector<CandidatePtr> Holders(const Name& name);
+  std::set<Name> Subscribed();
   // Null if the target is not known.
   CandidatePtr Find(const Target& target);
   // Guard Candidate::box.

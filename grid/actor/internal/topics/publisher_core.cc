@@ -267,6 +267,8 @@ bool PublisherCore::UpdateAudience() {
   std::optional<std::vector<CandidatePtr>> selected = to_->Select();
   if (!selected.has_value()) return false;
   audience_version_ = version;
+  if (changed) UpdateDeclared();
+  for (const auto& [name, target] : declared_) selected->push_back(target);
   audience_ = std::make_shared<const std::vector<CandidatePtr>>(*std::move(selected));
   addressed_.clear();
   if (changed) {
@@ -277,6 +279,17 @@ bool PublisherCore::UpdateAudience() {
   for (const CandidatePtr& target : *audience_) addressed_.push_back(SubscriberOf(target));
   if (changed) UpdateVanished();
   return true;
+}
+
+void PublisherCore::UpdateDeclared() {
+  const Selector& selector = to_->selector();
+  if (!selector.under().has_value() || !selector.where().empty()) return;
+  declared_.clear();
+  for (const Name& actor : to_->outbox().Subscribed()) {
+    // An actor below the path is an ordinary subscriber, and must not get a second copy.
+    if (selector.under()->Contains(actor) || selector.except().contains(actor)) continue;
+    declared_.emplace(actor, std::make_shared<Candidate>(Entry{.name = actor}, env().self()));
+  }
 }
 
 void PublisherCore::UpdateVanished() {
@@ -297,12 +310,16 @@ void PublisherCore::UpdateVanished() {
   vanished_.clear();
   for (const auto& [key, subscriber] : subscribers_) {
     if (addressed.contains(subscriber)) continue;
+    for (size_t i = 0; subscriber->by_name != nullptr && i < subscriber->queue.size(); ++i) {
+      subscriber->queue[i].kept = true;
+    }
     // A subscriber may have left a selector with attributes by changing its own.
     subscriber->expected = subscriber->expected && !subscriber->evicted &&
                            selector.where().empty() &&
                            !(subscriber->target->single_use && subscriber->target->draining) &&
                            vanished_.size() < env().limits().max_targets &&
-                           (!grouped || served.emplace(GroupOf(key.first, segments)).second);
+                           (!grouped || subscriber->by_name != nullptr ||
+                            served.emplace(GroupOf(key.first, segments)).second);
     if (subscriber->expected || HasKept(*subscriber)) HandOver(subscriber);
     if (subscriber->expected) vanished_.push_back(subscriber);
   }
@@ -344,9 +361,13 @@ void PublisherCore::Spread(const ItemPtr& item) {
 }
 
 bool PublisherCore::IsAbsent(const Subscriber& subscriber) {
+  if (!subscriber.stalled) return false;
+  if (subscriber.by_name != nullptr) {
+    const auto holders = subscriber.by_name->outbox().Holders(subscriber.target->target.name);
+    return !holders.empty() && holders.back()->member_health() != MemberHealth::kUp;
+  }
   const auto& health = subscriber.member->health;
-  return subscriber.stalled && health != nullptr &&
-         health->load(std::memory_order_relaxed) != MemberHealth::kUp;
+  return health != nullptr && health->load(std::memory_order_relaxed) != MemberHealth::kUp;
 }
 
 void PublisherCore::SpreadToAbsent(Item& item, uint32_t index) {
@@ -582,6 +603,14 @@ void PublisherCore::OnAlarm() {
   if (unaddressed_.empty() && listing_ != nullptr) {
     to_->outbox().Withdraw(*std::exchange(listing_, nullptr));
   }
+  // Waiting messages must notice that markers come and go, even without a further publication.
+  const auto waits_by_name = [](const auto& entry) {
+    return entry.second->by_name != nullptr && entry.second->awaited > 0;
+  };
+  if (std::any_of(subscribers_.begin(), subscribers_.end(), waits_by_name) &&
+      audience_version_ != to_->outbox().version()) {
+    UpdateAudience();
+  }
   for (const auto& [key, subscriber] : subscribers_) CheckTimes(subscriber);
   for (const auto& [name, member] : members_) CheckIdle(*member);
   Pump(lock);
@@ -625,7 +654,11 @@ void PublisherCore::Republish(EncodedMessage&& message, PublishReport report,
   if (!refused.ok()) return env().Complete(std::move(completion), std::move(refused));
 
   std::vector<Name> names;
-  for (const PublishReport::Failure& failure : report.failed) names.push_back(failure.target.name);
+  std::vector<Target> declared;
+  for (const PublishReport::Failure& failure : report.failed) {
+    failure.target.member.empty() ? declared.push_back(failure.target)
+                                  : names.push_back(failure.target.name);
+  }
   auto those = RecipientsCore::Make(env().shared_from_this(), Selector::Of(names), Routing::All(),
                                     to_->policy(), to_->from());
   if (!those->check().ok()) those = to_;  // too many names for a selector
@@ -652,11 +685,38 @@ void PublisherCore::Republish(EncodedMessage&& message, PublishReport report,
     return std::move(report);
   };
   const asio::cancellation_slot slot = completion.cancellation_slot();
-  auto gathered = [update = std::move(update), completion = std::move(completion)](
-                      const RawResults& results) mutable { completion(update(results)); };
-  std::make_shared<GatherOperation>(std::move(those), std::move(message),
+  const auto shared = std::make_shared<const EncodedMessage>(std::move(message));
+  auto gathered = [self = shared_from_this(), shared, declared, update = std::move(update),
+                   completion = std::move(completion)](const RawResults& results) mutable {
+    absl::StatusOr<PublishReport> updated = update(results);
+    if (!updated.ok() || declared.empty()) return completion(std::move(updated));
+    self->RepublishByName(shared, declared, *std::move(updated), std::move(completion));
+  };
+  if (names.empty() && !declared.empty()) return gathered(RawResults());
+  std::make_shared<GatherOperation>(std::move(those), SameAs(shared),
                                     ResultsCompletion(std::move(gathered)))
       ->Start(&ActorStats::gathers, slot);
+}
+
+void PublisherCore::RepublishByName(const std::shared_ptr<const EncodedMessage>& message,
+                                    const std::vector<Target>& actors, PublishReport report,
+                                    PublishCompletion completion) {
+  const size_t all = report.meant() + actors.size();
+  const auto result = std::make_shared<PublishReport>(std::move(report));
+  const auto done = std::make_shared<PublishCompletion>(std::move(completion));
+  for (const Target& actor : actors) {
+    auto sent = [self = shared_from_this(), actor, all, result, done](const absl::Status& status) {
+      {
+        const Lock lock(self->mutex_);
+        ++(status.ok() ? self->stats_.reached : self->stats_.failed);
+        status.ok() ? result->reached.push_back(actor)
+                    : result->failed.push_back({.target = actor, .status = status});
+        if (result->meant() < all) return;
+      }
+      (*done)(std::move(*result));
+    };
+    StartSend(HandleFor(actor.name), SameAs(message), SendCompletion(std::move(sent)));
+  }
 }
 
 PublisherStats PublisherCore::Stats() const {

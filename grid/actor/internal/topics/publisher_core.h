@@ -10,6 +10,9 @@
 // failure, the Outbox says whether and when a subscriber is tried again. PublisherOptions::slow is
 // the rule for a queue that gets too long.
 //
+// An actor of Kind::subscriptions has such a queue too, under a target without member and epoch. Its
+// messages go one at a time by name, so its own Outbox starts it, waits and retries.
+//
 // Any thread. All state has one lock. The thread that changes it then runs Pump, which does
 // everything that must not happen under that lock, unless another thread is doing so.
 #ifndef GRID_GRID_ACTOR_INTERNAL_TOPICS_PUBLISHER_CORE_H_
@@ -133,6 +136,7 @@ class PublisherCore final : public std::enable_shared_from_this<PublisherCore> {
     bool expected = true;       // once it is not listed, new messages are kept for it
     bool ended = false;         // its member has said that this registration takes no more messages
     bool disrupted = false;     // its member has stopped or failed since its last message
+    std::shared_ptr<RecipientsCore> by_name = {};  // set for an actor of Kind::subscriptions
   };
   using SubscriberPtr = std::shared_ptr<Subscriber>;
   struct Member {
@@ -160,6 +164,16 @@ class PublisherCore final : public std::enable_shared_from_this<PublisherCore> {
   bool waits_for_slow() const { return options_.slow == PublisherOptions::Slow::kWaitFor; }
   // The time, read once for each round of Pump.
   TimePoint Now();
+  std::shared_ptr<RecipientsCore> HandleFor(const Name& actor) const {
+    CallPolicy policy = to_->policy();
+    // The directory may report a marker before the membership reports its host.
+    policy.wait_for_holder |= policy.hand_over.count() > 0;
+    return RecipientsCore::Make(env().shared_from_this(), actor.text(), policy, to_->from());
+  }
+  // The same publication, without a copy of its body.
+  static EncodedMessage SameAs(const std::shared_ptr<const EncodedMessage>& message) {
+    return {.type = message->type, .same = message, .publication = message->publication};
+  }
 
   // --- Publications (publisher_core.cc). Functions that take no Lock need it held. ---
 
@@ -172,6 +186,7 @@ class PublisherCore final : public std::enable_shared_from_this<PublisherCore> {
   void OnListed(uint64_t through, const absl::Status& listed);
   // False if the list of subscribers has become incomplete again.
   bool UpdateAudience();
+  void UpdateDeclared();
   // Finds the subscribers that have left the audience, and may return.
   void UpdateVanished();
   void Spread(const ItemPtr& item);
@@ -202,6 +217,10 @@ class PublisherCore final : public std::enable_shared_from_this<PublisherCore> {
   void AddUnfinished(UnfinishedWork& work);
   void OnAlarm();
   void Close();
+  // Sends `message` again to these actors of Kind::subscriptions, and adds them to `report`.
+  void RepublishByName(const std::shared_ptr<const EncodedMessage>& message,
+                       const std::vector<Target>& actors, PublishReport report,
+                       PublishCompletion completion);
   void WakeAt(TimePoint at);
 
   // --- Subscribers and members (topic_feeds.cc) ---
@@ -240,6 +259,7 @@ class PublisherCore final : public std::enable_shared_from_this<PublisherCore> {
 
   void Send(const MemberPtr& member);
   void SendSingly(Member& member, const std::vector<SubscriberPtr>& ready);
+  void SendByName(const SubscriberPtr& subscriber);
   void SendFrames(Member& member, const std::vector<SubscriberPtr>& ready);
   void Open(const MemberPtr& member);
   void Write(const MemberPtr& member);
@@ -286,8 +306,9 @@ class PublisherCore final : public std::enable_shared_from_this<PublisherCore> {
   uint64_t listed_through_ = 0;  // a sequence number
 
   std::shared_ptr<const std::vector<CandidatePtr>> audience_;
-  std::vector<SubscriberPtr> addressed_;  // in the order of the audience
-  std::vector<SubscriberPtr> vanished_;   // at most max_targets
+  std::vector<SubscriberPtr> addressed_;   // in the order of the audience
+  std::vector<SubscriberPtr> vanished_;    // at most max_targets
+  std::map<Name, CandidatePtr> declared_;  // the part of the audience that markers name
   uint64_t audience_version_ = 0;
   std::map<std::pair<Name, uint64_t>, SubscriberPtr> subscribers_;
   size_t queued_ = 0;  // in all their queues, without abandoned ones

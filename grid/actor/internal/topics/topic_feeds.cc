@@ -75,6 +75,7 @@ const PublisherCore::SubscriberPtr& PublisherCore::SubscriberOf(const CandidateP
     }
     ++member->subscribers;
     subscriber = std::make_shared<Subscriber>(Subscriber{.target = target, .member = member.get()});
+    if (member->name.empty()) subscriber->by_name = HandleFor(target->target.name);
     // A subscriber that may miss messages must first show that it keeps up.
     if (waits_for_slow()) subscriber->window = kMaxMessagesPerFrame;
   }
@@ -461,6 +462,10 @@ void PublisherCore::SendSingly(Member& member, const std::vector<SubscriberPtr>&
   };
   std::map<std::pair<uint64_t, uint64_t>, Group> groups;  // by sequence and call
   for (const SubscriberPtr& subscriber : ready) {
+    if (subscriber->by_name != nullptr) {
+      SendByName(subscriber);
+      continue;
+    }
     Pending& first = subscriber->queue.front();
     if (first.call == 0 && to_->policy().deduplicate.count() > 0) first.call = env().NextNumber();
     const EncodedMessage& message = first.item->message;
@@ -490,6 +495,25 @@ void PublisherCore::SendSingly(Member& member, const std::vector<SubscriberPtr>&
   }
 }
 
+void PublisherCore::SendByName(const SubscriberPtr& subscriber) {
+  const Pending& first = subscriber->queue.front();
+  // Without a marker, either the hosts are restarting or the subscription has ended.
+  if (first.kept && !declared_.contains(subscriber->target->target.name)) return;
+  const auto single = subscriber->single = std::make_shared<Single>();
+  single->waiting = subscriber->sent = 1;
+  const std::shared_ptr<const EncodedMessage> original(first.item->self, &first.item->message);
+  unlocked_.push_back([weak = weak_from_this(), subscriber, single, original] {
+    Inheritance parent;
+    parent.cancellation = std::shared_ptr<Cancellation>(single, &single->cancellation);
+    EncodedMessage message = SameAs(original);
+    message.meta = std::make_shared<const MessageContext>(std::move(parent));
+    StartSend(subscriber->by_name, std::move(message),
+              SendCompletion([weak, subscriber, single](const absl::Status& outcome) {
+                if (const auto core = weak.lock()) core->OnSingle(subscriber, *single, outcome);
+              }));
+  });
+}
+
 void PublisherCore::OnSingle(const SubscriberPtr& subscriber, const Single& single,
                              const absl::Status& outcome) {
   Lock lock(mutex_);
@@ -497,7 +521,8 @@ void PublisherCore::OnSingle(const SubscriberPtr& subscriber, const Single& sing
   --subscriber->single->waiting;
   subscriber->single = nullptr;
   subscriber->sent = 0;
-  if (outcome.ok()) {
+  // A message by name has had its retries.
+  if (outcome.ok() || subscriber->by_name != nullptr) {
     subscriber->stalled = subscriber->disrupted = false;
     to_->outbox().Answered(*subscriber->target);
     Settle(Take(*subscriber, 0), subscriber->target, outcome);
