@@ -4,6 +4,7 @@
 #include <memory>
 #include <utility>
 
+#include "grid/base/internal/diverted_handlers.h"
 #include "grid/runtime/manager/handshake.h"
 #include "grid/runtime/manager/manager_core.h"
 #include "grid/runtime/manager/peer.h"
@@ -15,13 +16,15 @@ namespace {
 template <typename Spec, typename Function>
 absl::Status RegisterSingleIn(internal::ManagerCore& core, Spec spec, Function function) {
   if (core.Inherited()) return InheritedError();
-  return core.context().handlers.RegisterSingle(std::move(spec), std::move(function));
+  return internal::UnlessDiverted(core.context().handlers)
+      .RegisterSingle(std::move(spec), std::move(function));
 }
 
 template <typename Spec, typename Function>
 absl::Status RegisterStreamIn(internal::ManagerCore& core, Spec spec, Function function) {
   if (core.Inherited()) return InheritedError();
-  return core.context().handlers.RegisterStream(std::move(spec), std::move(function));
+  return internal::UnlessDiverted(core.context().handlers)
+      .RegisterStream(std::move(spec), std::move(function));
 }
 
 }  // namespace

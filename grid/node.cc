@@ -25,6 +25,7 @@
 #include "grid/node/io_thread.h"
 #include "grid/node/manager_options.h"
 #include "grid/node/member_report.h"
+#include "grid/node/node_additions.h"
 #include "grid/node/node_files.h"
 #include "grid/node/node_parts.h"
 #include "grid/node/offered_handlers.h"
@@ -120,13 +121,11 @@ struct ConfiguredGroup {
 
 }  // namespace
 
-struct Node::Inside {
+struct Node::Inside : internal::NodeAdditions {
   // A forked child has none of their threads.
   bool HasParts() const { return parts != nullptr && !process.Inherited(); }
 
   NodeOptions options;
-  absl::Status wrong = {};  // what was said before Start
-  KindTable kinds = {};
   ProcessMark process = {};  // that has started it
   bool opened = false;
   std::atomic<bool> started{false};
@@ -420,6 +419,8 @@ const KindTable* internal::HostedKindsOf(const Node& node) {
 std::shared_ptr<internal::ProgramReporter> internal::ProgramReporterOf(const Node& node) {
   return node.inside_->program;
 }
+
+internal::NodeAdditions& internal::AdditionsOf(Node& node) { return *node.inside_; }
 
 Directory& Node::directory() const { return inside_->parts->directory(); }
 absl::StatusOr<PeerGroup> Node::Group(MemberFilter filter) const {

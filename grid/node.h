@@ -51,6 +51,8 @@ namespace internal {
 const KindTable* HostedKindsOf(const Node& node);
 class ProgramReporter;
 std::shared_ptr<ProgramReporter> ProgramReporterOf(const Node& node);
+struct NodeAdditions;
+NodeAdditions& AdditionsOf(Node& node);
 }  // namespace internal
 
 class Node {
@@ -119,6 +121,7 @@ class Node {
   // Begins to host the kinds that were added since Start, and returns the errors of those calls. They
   // must not overlap with this one. kFailedPrecondition: the node is not running, is a client or has
   // no directory. A call before Start changes nothing.
+  // A kind with a greater Kind::version replaces the hosted one.
   absl::Status HostAddedKinds();
 
   // Replaces NodeOptions::members and NodeOptions::voters while the node runs. Change the voters by
@@ -190,6 +193,7 @@ class Node {
   friend absl::Status Serve(Node& node);
   friend const KindTable* internal::HostedKindsOf(const Node& node);
   friend std::shared_ptr<internal::ProgramReporter> internal::ProgramReporterOf(const Node& node);
+  friend internal::NodeAdditions& internal::AdditionsOf(Node& node);
 
   void Host(std::string_view path, Activation activation, Kind::Factory factory,
             std::vector<DeclaredMessage> messages);

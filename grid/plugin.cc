@@ -4,6 +4,7 @@
 #include <fcntl.h>
 #include <link.h>
 #include <sys/mman.h>
+#include <sys/stat.h>
 #include <sys/statvfs.h>
 #include <unistd.h>
 
@@ -12,11 +13,23 @@
 #include <cstring>
 #include <exception>
 #include <filesystem>
+#include <functional>
+#include <map>
+#include <memory>
+#include <mutex>
+#include <optional>
 #include <string_view>
 #include <system_error>
+#include <type_traits>
+#include <utility>
 
 #include "absl/cleanup/cleanup.h"
 #include "absl/strings/str_cat.h"
+#include "grid/actor/internal/supervise/hosted_kinds.h"
+#include "grid/base/internal/diverted_handlers.h"
+#include "grid/node/node_additions.h"
+#include "grid/runtime/manager/manager_core.h"
+#include "handlers/handler_table.h"
 #include "handlers/internal/user_code.h"
 
 namespace grid {
@@ -115,12 +128,39 @@ absl::Status CheckPlugin(const fs::path& path) {
   return CheckPluginBytes(path, {static_cast<const char*>(bytes), size});
 }
 
-absl::Status LoadPlugin(Node& node, const fs::path& path) {
-  const std::string realm = path.parent_path().filename();
+absl::Status InPlugin(const std::string& path, const absl::Status& status) {
+  return {status.code(), absl::StrCat(path, ": ", status.message())};
+}
+
+bool IsAtItsPath(const internal::PluginFile& file) {
+  struct stat opened = {}, named = {};
+  return fstat(file.descriptor, &opened) == 0 && stat(file.path.c_str(), &named) == 0 &&
+         opened.st_dev == named.st_dev && opened.st_ino == named.st_ino;
+}
+
+// Like dlopen, this keeps the first file of each path until the process ends.
+absl::StatusOr<const internal::PluginFile*> OpenPlugin(const std::string& path) {
+  static std::mutex mutex;
+  static auto* const files = new std::map<std::string, internal::PluginFile>;
   if (absl::Status usable = CheckPlugin(path); !usable.ok()) return usable;
-  void* const library = dlopen(path.c_str(), RTLD_NOW | RTLD_LOCAL);
-  void* const entry = library != nullptr ? dlsym(library, "grid_plugin_load") : nullptr;
-  if (entry == nullptr) return absl::InvalidArgumentError(dlerror());  // which names the file
+  const std::lock_guard lock(mutex);
+  if (!files->contains(path)) {
+    const int descriptor = open(path.c_str(), O_RDONLY | O_CLOEXEC);
+    if (descriptor < 0) return NotLoadable(path, std::generic_category().message(errno));
+    void* const library = dlopen(path.c_str(), RTLD_NOW | RTLD_LOCAL);
+    if (library == nullptr) {
+      close(descriptor);
+      return absl::InvalidArgumentError(dlerror());  // which names the file
+    }
+    files->emplace(path, internal::PluginFile{path, descriptor, library});
+  }
+  return &std::as_const(*files).at(path);
+}
+
+absl::Status CallPlugin(const internal::PluginFile& file, Node& node) {
+  const std::string realm = fs::path(file.path).parent_path().filename();
+  void* const entry = dlsym(file.library, "grid_plugin_load");
+  if (entry == nullptr) return absl::InvalidArgumentError("is not a plugin: it has no GRID_PLUGIN");
   absl::Status status;
   try {
     reinterpret_cast<void (*)(Node&, const std::string&, absl::Status&)>(entry)(node, realm,
@@ -128,8 +168,135 @@ absl::Status LoadPlugin(Node& node, const fs::path& path) {
   } catch (...) {
     status = absl::InternalError(internal::ExceptionText(std::current_exception()));
   }
-  return {status.code(), absl::StrCat(path.string(), ": ", status.message())};
+  status.Update(internal::AdditionsOf(node).wrong);
+  return status;
 }
+
+// Whether a plugin with `kinds` is a later version of one with `others`. Nothing: they share no path.
+std::optional<bool> Replaces(const KindTable& kinds, const KindTable& others) {
+  for (const auto& [path, kind] : kinds.kinds()) {
+    if (const Kind* const other = others.Find(kind.path)) return kind.version > other->version;
+  }
+  return std::nullopt;
+}
+
+// Runs plugins and collects their kinds and handlers, which reach the node only with Commit. Those of
+// a plugin that fails are discarded.
+class PluginLoader final : public Registrar {
+ public:
+  explicit PluginLoader(Node& node)
+      : node_(node),
+        table_(internal::CoreAccess::Of(node.manager())->handlers()),
+        added_(internal::AdditionsOf(node)),
+        kinds_(added_.kinds),
+        owners_(added_.plugin_handlers) {}
+
+  absl::Status Run(const internal::PluginFile& file) {
+    path_ = file.path;
+    own_handlers_.clear();
+    KindTable earlier_kinds = std::exchange(added_.kinds, {});
+    const absl::Status earlier_error = std::exchange(added_.wrong, {});
+    const internal::DivertedHandlers outer = internal::diverted_handlers;
+    internal::diverted_handlers = {.from = &table_, .to = this};
+    absl::Status status = CallPlugin(file, node_);
+    internal::diverted_handlers = outer;
+    added_.wrong = earlier_error;
+    const auto own =
+        std::make_shared<const KindTable>(std::exchange(added_.kinds, std::move(earlier_kinds)));
+    KindTable all = kinds_;
+    for (const auto& [path, kind] : own->kinds()) status.Update(all.Add(kind));
+    if (const KindTable* const hosted = internal::HostedKindsOf(node_)) {
+      status.Update(internal::ExtendedKinds(*hosted, all).status());
+    }
+    if (!status.ok()) return InPlugin(path_, status);
+    kinds_ = std::move(all);
+    for (auto& [key, add] : own_handlers_) {
+      std::shared_ptr<const KindTable>& owner = owners_[key];
+      if (owner != nullptr && !Replaces(*own, *owner).value_or(false)) continue;
+      owner = own;
+      handlers_[key] = std::move(add);
+    }
+    return absl::OkStatus();
+  }
+
+  absl::Status Commit() {
+    for (const auto& [key, add] : handlers_) {
+      // A predecessor's handler that is served already has to stay.
+      absl::Status status = added_.plugin_handlers.contains(key) ? absl::OkStatus() : add();
+      if (!status.ok()) return status;
+      added_.plugin_handlers[key] = owners_[key];
+    }
+    added_.kinds = std::move(kinds_);
+    return absl::OkStatus();
+  }
+
+ private:
+  using Key = internal::NodeAdditions::HandlerKey;
+
+  absl::Status RegisterSingle(SingleSpec spec, SingleFunction function) override {
+    return Collect(std::move(spec), std::move(function));
+  }
+  absl::Status RegisterSingle(SingleSpec spec, SingleCoroutine function) override {
+    return Collect(std::move(spec), std::move(function));
+  }
+  absl::Status RegisterSingle(SingleSpec spec, SingleStarter function) override {
+    return Collect(std::move(spec), std::move(function));
+  }
+  absl::Status RegisterStream(StreamSpec spec, StreamFunction function) override {
+    return Collect(std::move(spec), std::move(function));
+  }
+  absl::Status RegisterStream(StreamSpec spec, StreamCoroutine function) override {
+    return Collect(std::move(spec), std::move(function));
+  }
+  absl::Status RegisterStream(StreamSpec spec, StreamStarter function) override {
+    return Collect(std::move(spec), std::move(function));
+  }
+
+  bool IsTaken(const Key& key) const {
+    if (own_handlers_.contains(key)) return true;
+    const auto owner = owners_.find(key);
+    if (owner == owners_.end()) return table_.FindOn(key.first, key.second) != nullptr;
+    return !Replaces(added_.kinds, *owner->second).has_value();
+  }
+
+  template <typename Spec, typename Function>
+  absl::Status Collect(Spec spec, Function function) {
+    std::vector<std::string> subroutes = std::exchange(spec.subroutes, {});
+    if (subroutes.empty() || !spec.subroute.empty()) subroutes.push_back(spec.subroute);
+    for (const std::string& subroute : subroutes) {
+      if (!IsTaken(Key(spec.id.value(), subroute))) continue;
+      return absl::AlreadyExistsError(
+          absl::StrCat("handler ", spec.id.value(),
+                       " is registered already; a plugin's new version must host its kinds before "
+                       "it repeats handlers"));
+    }
+    // The id only refers to its name.
+    const std::string name(spec.id.name());
+    for (const std::string& subroute : subroutes) {
+      spec.subroute = subroute;
+      own_handlers_[Key(spec.id.value(), subroute)] = [table = &table_, path = path_, name, spec,
+                                                       function]() mutable {
+        spec.id = spec.id.Named(name);
+        if constexpr (std::is_same_v<Spec, SingleSpec>) {
+          return InPlugin(path, table->RegisterSingle(spec, std::move(function)));
+        } else {
+          return InPlugin(path, table->RegisterStream(spec, std::move(function)));
+        }
+      };
+    }
+    return absl::OkStatus();
+  }
+
+  Node& node_;
+  HandlerTable& table_;
+  internal::NodeAdditions& added_;
+  KindTable kinds_;
+  internal::NodeAdditions::HandlerOwners owners_;
+  std::map<Key, std::function<absl::Status()>> handlers_;
+  // Of the plugin that is running.
+  std::map<Key, std::function<absl::Status()>> own_handlers_;
+  std::string path_;
+};
 
 absl::StatusOr<std::vector<std::string>> FindPlugins(const std::string& folder) {
   const absl::StatusOr<std::vector<fs::path>> realms = EntriesOf(folder);
@@ -160,9 +327,15 @@ absl::StatusOr<std::vector<std::string>> FindPlugins(const std::string& folder) 
 absl::StatusOr<std::vector<std::string>> LoadPlugins(Node& node, const std::string& folder) {
   absl::StatusOr<std::vector<std::string>> found = FindPlugins(folder);
   if (!found.ok()) return found;
-  for (const std::string& path : *found) {
-    if (absl::Status status = LoadPlugin(node, path); !status.ok()) return status;
+  PluginLoader loader(node);
+  absl::Status status;
+  for (auto path = found->begin(); status.ok() && path != found->end(); ++path) {
+    const absl::StatusOr<const internal::PluginFile*> file = OpenPlugin(*path);
+    status = file.ok() ? loader.Run(**file) : file.status();
   }
+  // A host may go on with the plugins before the one that has failed.
+  status.Update(loader.Commit());
+  if (!status.ok()) return status;
   return found;
 }
 
@@ -172,11 +345,17 @@ absl::Status LoadNewPlugins(Node& node, const std::string& folder,
   if (!found.ok()) return found.status();
   for (const std::string& path : *found) {
     if (std::find(loaded->begin(), loaded->end(), path) != loaded->end()) continue;
-    const absl::Status status = LoadPlugin(node, path);
-    // Also after an error, so that its kinds are not taken for those of the next plugin.
-    const absl::Status hosted = node.HostAddedKinds();
+    const absl::StatusOr<const internal::PluginFile*> file = OpenPlugin(path);
+    if (!file.ok()) return file.status();
+    if (!IsAtItsPath(**file)) {
+      return NotLoadable(path,
+                         "an earlier file of this name can't be unloaded; use a new file name");
+    }
+    PluginLoader loader(node);
+    absl::Status status = loader.Run(**file);
+    if (status.ok()) status = loader.Commit();
+    if (status.ok()) status = InPlugin(path, node.HostAddedKinds());
     if (!status.ok()) return status;
-    if (!hosted.ok()) return {hosted.code(), absl::StrCat(path, ": ", hosted.message())};
     loaded->push_back(path);
   }
   return absl::OkStatus();

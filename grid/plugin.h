@@ -41,7 +41,8 @@ namespace grid {
 absl::StatusOr<std::vector<std::string>> LoadPlugins(Node& node, const std::string& folder);
 
 // The same for a node that runs: loads the files that are not in `loaded`, and adds them to it. One call
-// at a time. A plugin whose entry point has failed needs a restart.
+// at a time. A kind with a greater Kind::version replaces the hosted one. If a plugin's entry point
+// fails, its kinds and handlers are discarded, and its next build needs a new file name.
 absl::Status LoadNewPlugins(Node& node, const std::string& folder,
                             std::vector<std::string>* loaded);
 

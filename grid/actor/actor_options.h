@@ -4,6 +4,8 @@
 
 #include <chrono>
 #include <cstddef>
+#include <cstdint>
+#include <optional>
 #include <string>
 #include <vector>
 
@@ -72,6 +74,8 @@ struct ActorOptions {
   std::vector<std::string> trusted_callers = {};
   // The stop hook (Actor::BeforeStop) is cancelled when it has run this long; 1 ms to 49 days.
   std::chrono::milliseconds stop_timeout{10'000};
+  // For the library: the Kind::version with which a KindHost has started the actor.
+  std::optional<uint64_t> kind_version = std::nullopt;
 
   absl::Status Check() const;
 };

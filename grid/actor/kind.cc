@@ -59,6 +59,9 @@ absl::Status Kind::Check() const {
     status.Update(absl::InvalidArgumentError(
         "rebalance: needs Activation::OnCall, and the placement spread, random or round-robin"));
   }
+  if (replace_rate < 1 || replace_rate > 10'000) {
+    status.Update(absl::InvalidArgumentError("replace_rate: must be 1 to 10000"));
+  }
   if (subscriptions.size() > 1'000 || (!subscriptions.empty() && !activation.on_call())) {
     status.Update(absl::InvalidArgumentError(
         "subscriptions: at most 1000, and only with Activation::OnCall"));
@@ -72,13 +75,19 @@ absl::Status Kind::Check() const {
 absl::Status KindTable::Add(Kind kind) {
   if (absl::Status status = kind.Check(); !status.ok()) return status;
   std::string path = kind.path.text();
+  if (const auto known = kinds_.find(path); known != kinds_.end()) {
+    if (kind.version == known->second.version) {
+      return absl::AlreadyExistsError(
+          absl::StrCat("kind ", path, ": already added with version ", kind.version,
+                       "; a replacement needs a greater Kind::version"));
+    }
+    if (kind.version > known->second.version) known->second = std::move(kind);
+    return absl::OkStatus();
+  }
   if (Paths().size() + 1 + path.size() > kMaxAttributeValueBytes) {
     return absl::ResourceExhaustedError(absl::StrCat("kind ", path,
                                                      ": the paths of all kinds have more than ",
                                                      kMaxAttributeValueBytes, " bytes together"));
-  }
-  if (kinds_.contains(path)) {
-    return absl::AlreadyExistsError(absl::StrCat("kind ", path, ": already added"));
   }
   kinds_.emplace(std::move(path), std::move(kind));
   return absl::OkStatus();
@@ -113,7 +122,7 @@ std::string KindTable::PathsStartedByCalls() const {
 }
 
 Attributes KindTable::MemberAttributes() const {
-  std::string supervised, placements;
+  std::string supervised, placements, versions;
   std::map<std::string, std::vector<size_t>> by_placement;
   size_t position = 0;
   for (const auto& [path, kind] : kinds_) {
@@ -123,6 +132,10 @@ Attributes KindTable::MemberAttributes() const {
     if (kind.placement != Placement::Spread())
       by_placement[kind.placement.ToString()].push_back(position);
     ++position;
+    const std::string version = absl::StrCat(versions.empty() ? "" : ",", path, "=", kind.version);
+    if (kind.version > 0 && versions.size() + version.size() <= kMaxAttributeValueBytes) {
+      versions += version;
+    }
   }
   for (const auto& [placement, kinds] : by_placement) {
     const std::string line =
@@ -132,7 +145,8 @@ Attributes KindTable::MemberAttributes() const {
   Attributes attributes = {{Member::kKinds, Paths()},
                            {Member::kStartedByCalls, PathsStartedByCalls()},
                            {Member::kSupervised, supervised},
-                           {Member::kPlacements, placements}};
+                           {Member::kPlacements, placements},
+                           {Member::kVersions, versions}};
   std::erase_if(attributes, [](const auto& attribute) { return attribute.second.empty(); });
   return attributes;
 }

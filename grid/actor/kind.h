@@ -13,6 +13,7 @@
 
 #include <chrono>
 #include <cstddef>
+#include <cstdint>
 #include <functional>
 #include <map>
 #include <memory>
@@ -32,6 +33,15 @@
 #include "handlers/context.h"
 
 namespace grid {
+
+namespace internal {
+// A loaded plugin. It stays open and valid until the process ends.
+struct PluginFile {
+  std::string path = {};
+  int descriptor = -1;
+  void* library = nullptr;  // from dlopen
+};
+}  // namespace internal
 
 // The parameters of a start, by key. Their number and size have the same limits as attributes. The
 // factory and the admission filter get all of them. A parameter whose key begins with "_" is
@@ -149,6 +159,12 @@ struct Kind {
   // {{"shop/orders", "shop/audit/7"}}. A publication starts its subscriber, so this needs
   // Activation::OnCall. Up to 1,000.
   std::vector<Subscription> subscriptions = {};
+  // Of two kinds with one path, the one with the greater version is hosted. A running Node then stops
+  // the older actors with StopMode::kAfterQueue, unless their activation is Explicit. They keep only the
+  // state that they have saved (grid/docs/plugins.md).
+  uint64_t version = 0;
+  // How many older actors each member stops in a second, and at a time; 1 to 10,000.
+  size_t replace_rate = 100;
 
   // kInvalidArgument names the field.
   absl::Status Check() const;
@@ -156,8 +172,9 @@ struct Kind {
 
 class KindTable {
  public:
-  // kInvalidArgument as Check says; kAlreadyExists for a path that has a Kind; kResourceExhausted
-  // when the paths together get longer than an attribute may be.
+  // Keeps the greater version if the path has a Kind, and fails with kAlreadyExists for an equal one.
+  // kInvalidArgument as Check says; kResourceExhausted when the paths together get longer than an
+  // attribute may be.
   absl::Status Add(Kind kind);
 
   // The Kind with the longest path that `name` lies below. Null: none. Valid as long as the table.
@@ -170,7 +187,7 @@ class KindTable {
   std::string Paths() const;
   // For Member::kStartedByCalls.
   std::string PathsStartedByCalls() const;
-  // Those two, Member::kSupervised and Member::kPlacements, unless they are empty.
+  // Those two, Member::kSupervised, kPlacements and kVersions, unless they are empty.
   Attributes MemberAttributes() const;
 
  private:

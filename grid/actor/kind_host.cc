@@ -10,6 +10,7 @@
 #include "absl/strings/str_cat.h"
 #include "grid/actor/actor_metrics.h"
 #include "grid/actor/actor_system.h"
+#include "grid/actor/internal/supervise/hosted_kinds.h"
 #include "grid/base/totals.h"
 #include "grid/loop/alarms.h"
 #include "handlers/internal/interceptor_chain.h"
@@ -73,11 +74,9 @@ class KindHost::Core final : public std::enable_shared_from_this<Core> {
   const KindTable& kinds() const { return *kinds_.load(); }
   absl::Status Add(const KindTable& added) {
     std::lock_guard lock(mutex_);
-    KindTable all = kinds();
-    for (const auto& [path, kind] : added.kinds()) {
-      if (absl::Status status = all.Add(kind); !status.ok()) return status;
-    }
-    kinds_ = &tables_.emplace_back(std::move(all));
+    absl::StatusOr<KindTable> all = internal::ExtendedKinds(kinds(), added);
+    if (!all.ok()) return all.status();
+    kinds_ = &tables_.emplace_back(*std::move(all));
     return absl::OkStatus();
   }
   const std::string& self() const { return actors_->self(); }
@@ -133,6 +132,7 @@ void KindHost::Core::Start(StartArguments arguments, Completion<StartAnswer> com
     return completion(Rejected(StartAnswer::kRefused, status));
   }
   ActorOptions options = kind->options;
+  options.kind_version = kind->version;
   if (options.idle.count() == 0) options.idle = kind->activation.idle();
   for (const auto& [key, value] : VisibleParameters(arguments.parameters)) {
     options.attributes.insert_or_assign(kParameterPrefix + key, value);

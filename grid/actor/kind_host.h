@@ -69,7 +69,8 @@ class KindHost {
 
   // The present kinds. The table stays valid, but Add does not change it.
   const KindTable& kinds() const;
-  // Hosts these kinds too, all or none. Errors: those of KindTable::Add.
+  // Hosts these kinds too, all or none. Errors: those of KindTable::Add, and
+  // kFailedPrecondition if a new version changes how its actors are supervised.
   absl::Status Add(const KindTable& kinds);
   const std::string& self() const;
   KindHostStats Stats() const;

@@ -41,6 +41,8 @@ struct Member {
   // A line for each placement other than "spread": the positions of its kinds in kKinds, from 0 and
   // separated by commas, then a space and the placement.
   static constexpr char kPlacements[] = "placements";
+  // "shop/cart=2,shop/order=7": the kinds with a version above 0, as far as they fit.
+  static constexpr char kVersions[] = "grid-versions";
   static constexpr char kDraining[] = "draining";  // "true": leaving
   // Inside Node::Stop: "true" while it finishes its work, and "done" while it waits for others.
   static constexpr char kStopping[] = "grid-stopping";

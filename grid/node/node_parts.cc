@@ -184,6 +184,7 @@ absl::Status NodeParts::MakeMembers(Manager& manager, std::shared_ptr<ProgramRep
 void NodeParts::StartRebalancer() {
   rebalancer_ = std::make_shared<Rebalancer>(io_, clock_, kinds_->kinds(), actors_->host(),
                                              *starter_, members_->gossip());
+  has_rebalancer_ = true;
 }
 
 void NodeParts::HoldMarkers() {
@@ -207,14 +208,28 @@ void NodeParts::HoldMarkers() {
 }
 
 absl::Status NodeParts::AddKinds(const KindTable& added) {
+  const KindTable& before = kinds_->kinds();
   if (absl::Status status = kinds_->Add(added); !status.ok()) return status;
-  const Attributes attributes = kinds_->kinds().MemberAttributes();
-  AttributeChanges changes(attributes.begin(), attributes.end());
+  AttributeChanges changes;
+  for (const auto& [key, value] : before.MemberAttributes()) changes[key] = std::nullopt;
+  for (const auto& [key, value] : kinds_->kinds().MemberAttributes()) changes[key] = value;
   // After an error the change is still published, as soon as that is possible.
   members_->Change(std::move(changes), [](const absl::Status&) {});
+  bool needs_rebalancer = Rebalances(added);
+  for (const auto& [path, kind] : added.kinds()) {
+    const Kind* const old = before.Find(kind.path);
+    if (old == nullptr || old->version > kind.version) continue;
+    needs_rebalancer = true;
+    if (kind.activation.count() != nullptr && patrolled_.contains(path)) {
+      patrolled_[path]->SetCount(kind.activation.count());
+    }
+  }
   // These parts are destroyed by a later event of `io_`.
-  if (Rebalances(added)) PostTo(io_, [this] { StartRebalancer(); });
-  PostTo(io_, [this] { HoldMarkers(); });
+  PostTo(io_, [this, needs_rebalancer] {
+    HoldMarkers();
+    if (rebalancer_ != nullptr) return rebalancer_->SetKinds(kinds_->kinds());
+    if (needs_rebalancer) StartRebalancer();
+  });
   return KeepRunning();
 }
 
@@ -308,7 +323,7 @@ absl::Status NodeParts::KeepRunning() {
   for (const auto& [path, kind] : kinds_->kinds().kinds()) {
     const Activation& activation = kind.activation;
     if (activation.count() == nullptr && !activation.each_member()) continue;
-    if (!patrolled_.insert(path).second) continue;
+    if (patrolled_.contains(path)) continue;
     auto patrol = Patrol::Make(
         *names_.directory, *members_, *starter_,
         {.io = &io_,
@@ -320,6 +335,7 @@ absl::Status NodeParts::KeepRunning() {
          .log = options_.manager.log,
          .seed = options_.manager.seed});
     if (!patrol.ok()) return patrol.status();
+    patrolled_[path] = patrol->get();
     patrols_.push_back(*std::move(patrol));
   }
   return absl::OkStatus();
@@ -330,7 +346,7 @@ void NodeParts::AddStats(NodeStats* stats) const {
   if (names_.server != nullptr) stats->registry = names_.server->Stats();
   stats->membership = members_->Stats();
   stats->actors = actors_->Stats();
-  if (rebalancer_ != nullptr) stats->actors->rebalanced = rebalancer_->moved();
+  if (has_rebalancer_) stats->actors->rebalanced = rebalancer_->moved();
   stats->kinds = kinds_->Stats();
   if (processes_ != nullptr) stats->isolated = processes_->Stats();
 }

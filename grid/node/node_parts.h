@@ -8,10 +8,10 @@
 #ifndef GRID_GRID_NODE_NODE_PARTS_H_
 #define GRID_GRID_NODE_NODE_PARTS_H_
 
+#include <atomic>
 #include <boost/asio/io_context.hpp>
 #include <map>
 #include <memory>
-#include <set>
 #include <string>
 #include <vector>
 
@@ -112,12 +112,13 @@ class NodeParts {
   std::shared_ptr<ActorSystem> actors_;
   std::unique_ptr<IsolatedProcesses> processes_;  // null: none
   std::unique_ptr<KindHost> kinds_;
-  std::set<std::string> patrolled_;  // the paths of `patrols_`
+  std::map<std::string, Patrol*> patrolled_;  // `patrols_` by path
   std::shared_ptr<ClusterMembership> members_;
   std::unique_ptr<LoadReport> load_;  // null: a client's
   std::unique_ptr<MemberDrain> drain_;
   std::unique_ptr<KindStarter> starter_;
-  std::shared_ptr<Rebalancer> rebalancer_;  // null: no kind asks for it
+  std::shared_ptr<Rebalancer> rebalancer_;   // null: no kind asks for it
+  std::atomic<bool> has_rebalancer_{false};  // for other threads than that of `io_`
   std::vector<std::unique_ptr<Patrol>> patrols_;
 };
 

@@ -203,6 +203,43 @@ TEST_F(LastingActorsTest, ExceptionAndLostLeaseSkipTheHook) {
   EXPECT_EQ(most_hooks_, 0);
 }
 
+TEST_F(LastingActorsTest, GreaterVersionReplacesOnlyTheKindsOwnActorsAtItsRate) {
+  StartCluster(1);
+  for (int key = 0; key < 6; ++key) Increase(key, 1);
+  const ActorFactory manual = [this] { return std::make_unique<Sum>(*this, "t/sum/manual"); };
+  simulation_->actors(0).Start(*Name::Parse("t/sum/manual"), manual, {},
+                               [](const absl::StatusOr<ActorHandle>&) {});
+  EXPECT_TRUE(absl::IsAlreadyExists(simulation_->parts(0).AddKinds(Kinds())));
+  kind_.replace_rate = 2;
+  for (const uint64_t version : {2u, 1u}) {
+    kind_.version = version;
+    ASSERT_EQ(simulation_->parts(0).AddKinds(Kinds()), absl::OkStatus());
+  }
+  simulation_->RunFor(milliseconds(1'500));
+  EXPECT_EQ(stopped_.size(), 4u);
+  simulation_->RunFor(seconds(5));
+  EXPECT_EQ(stopped_.size(), 6u);
+  for (int key = 0; key < 6; ++key) EXPECT_EQ(Increase(key, 1), 2);
+  simulation_->RunFor(seconds(5));
+  EXPECT_EQ(simulation_->actors(0).Residents().size(), 7u);
+  EXPECT_EQ(simulation_->parts(0).kinds().kinds().Find(kind_.path)->version, 2u);
+}
+
+TEST_F(LastingActorsTest, NewVersionChangesTheCountButNotTheSupervisor) {
+  kind_.activation = Activation::Count(1);
+  StartCluster(1);
+  ASSERT_EQ(simulation_->parts(0).KeepRunning(), absl::OkStatus());
+  EXPECT_EQ(Increase(0, 1), 1);
+  kind_.version = 1;
+  kind_.activation = Activation::OnCall();
+  EXPECT_THAT(simulation_->parts(0).AddKinds(Kinds()).ToString(), HasSubstr("needs a restart"));
+  kind_.activation = Activation::Count(2);
+  ASSERT_EQ(simulation_->parts(0).AddKinds(Kinds()), absl::OkStatus());
+  simulation_->RunFor(seconds(30));
+  EXPECT_EQ(saved_["t/sum/0"], 1);
+  EXPECT_EQ(simulation_->actors(0).Residents().size(), 2u);
+}
+
 class DeclaredSubscriptionTest : public LastingActorsTest {
  protected:
   void Subscribe(int hosts, const PublisherOptions& options = {}) {
@@ -299,6 +336,19 @@ TEST_F(DeclaredSubscriptionTest, InvalidSubscriptionsAreRefused) {
   }
   kind_.subscriptions.assign(1'001, Kind::Subscription{"t/news", "t/sum/0"});
   EXPECT_THAT(kind_.Check().ToString(), HasSubstr("at most 1000"));
+}
+
+TEST_F(DeclaredSubscriptionTest, NewVersionEndsAndBeginsSubscriptions) {
+  Subscribe(1);
+  EXPECT_EQ(Publish(1), absl::OkStatus());
+  kind_.version = 1;
+  kind_.subscriptions = {{"t/news", "t/sum/1"}};
+  ASSERT_EQ(simulation_->parts(0).AddKinds(Kinds()), absl::OkStatus());
+  simulation_->RunFor(seconds(1));
+  EXPECT_EQ(Publish(2), absl::OkStatus());
+  simulation_->RunFor(seconds(70));
+  EXPECT_EQ(received(), std::vector<int>{1});
+  EXPECT_EQ(received_["t/sum/1"], std::vector<int>{2});
 }
 
 }  // namespace

@@ -128,11 +128,13 @@ class Plugins {
   std::vector<std::string> Changes() {
     std::vector<std::string> lines;
     for (const std::string& path : loaded_) {
+      // The file of a replaced version may have been removed.
       const auto version = internal::LookAtFile(path).value_or(internal::FileVersion());
       const auto [known, is_new] = versions_.emplace(path, version);
       if (is_new) lines.push_back("loaded the plugin " + path);
-      if (known->second != version)
-        lines.push_back(path + " has changed; restart the node to apply it");
+      if (known->second != version && version != internal::FileVersion())
+        lines.push_back(path +
+                        " has changed; restart the node to apply it, or use a new file name");
     }
     return lines;
   }

@@ -12,6 +12,7 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
 #include "absl/strings/str_join.h"
+#include "grid/actor/internal/supervise/rebalancer.h"
 #include "grid/admin/report/cluster_format.h"
 #include "grid/admin/report/text_table.h"
 #include "grid/base/escape.h"
@@ -192,6 +193,24 @@ void RemoveEmptyColumns(std::vector<TextRow>& rows) {
   }
 }
 
+std::string KindVersionsText(const ClusterReport& report) {
+  std::string text;
+  for (const ReportedMember& member : report.members) {
+    const auto versions = member.attributes.find(Member::kVersions);
+    if (versions == member.attributes.end() || member.state == "down") continue;
+    absl::StrAppend(&text, "kinds on ", internal::Quoted(member.name), ": ",
+                    internal::Escaped(versions->second));
+    for (const ReportedValue& value : report.values) {
+      if (value.key == internal::kOutdatedKey && value.member == member.name &&
+          value.value != "0") {
+        absl::StrAppend(&text, "; actors with an older version: ", internal::Escaped(value.value));
+      }
+    }
+    text += "\n";
+  }
+  return text.empty() ? text : "\n" + text;
+}
+
 std::string Share(std::optional<double> part) {
   return part.has_value() ? absl::StrFormat("%.0f %%", *part * 100) : "-";
 }
@@ -285,7 +304,8 @@ std::string ClusterStatusText(const ClusterReport& report, WallTime now,
   }
   if (report.members.empty()) return "no members yet: the queried node is still joining\n";
   RemoveEmptyColumns(rows);
-  std::string text = TextTable(rows) + ClusterSummaryText(told) + ProgramMetricsText(told);
+  std::string text = TextTable(rows) + ClusterSummaryText(told) + KindVersionsText(report) +
+                     ProgramMetricsText(told);
   const std::vector<std::string> problems = ProblemsOf(report, told);
   if (!problems.empty()) text += "\n";
   for (const std::string& problem : problems) absl::StrAppend(&text, problem, "\n");

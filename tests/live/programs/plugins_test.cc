@@ -1,6 +1,14 @@
-// gridnode --plugins, with tools/examples/plugin.
+// gridnode --plugins, with tools/examples/plugin and counter_plugin.cc.
+#include <atomic>
+#include <boost/asio/use_future.hpp>
+#include <cstdlib>
 #include <filesystem>
+#include <optional>
+#include <thread>
 
+#include "absl/cleanup/cleanup.h"
+#include "grid/actor/publisher.h"
+#include "grid/node.h"
 #include "grid/version.h"
 #include "tests/live/tools_fixture.h"
 
@@ -105,6 +113,143 @@ TEST_F(PluginsTest, AReloadLoadsNewPlugins_WithTheirActors) {
   EXPECT_TRUE(WaitUntil([&] {
     return run({"ask", "shop/visits/ada", "1", "--type", "visit"}).out == "1\n";
   }));
+}
+
+class CounterPluginTest : public PluginsTest {
+ protected:
+  static constexpr MessageType<int, int> kCounterAdd{"add"};
+  static constexpr MessageType<int, int> kCounterVersion{"version"};
+
+  void SetUp() override { setenv("COUNTER_STATE", dir_.File("state").c_str(), 1); }
+
+  // Like install(1), this never writes into a loaded file.
+  void Install(const std::string& file, char version) {
+    const std::string mark = "counter plugin version ";
+    std::string bytes = ReadWholeFile(ProgramPath("counter_plugin.so"));
+    for (size_t at = bytes.find(mark); at != std::string::npos; at = bytes.find(mark, at + 1)) {
+      bytes[at + mark.size()] = version;
+    }
+    Remove(file);
+    Put("shop/" + file, bytes);
+  }
+  void Remove(const std::string& file) {
+    std::filesystem::remove(dir_.File("plugins/shop/" + file));
+  }
+
+  void Launch(size_t member) {
+    Arguments command = {kGridnode, "--local", members_[member], "--plugins", dir_.File("plugins")};
+    for (const std::string& peer : members_) command = command + Arguments{"--peer", peer};
+    nodes_[member] =
+        std::make_unique<Process>(command + Arguments{"--admin", AddressOf(admins_[member])});
+  }
+  bool AwaitReady(size_t member) {
+    return nodes_[member]->WaitForOutput("ready ", kLimit) && WaitUntil([&] {
+             return Http(admins_[member], "GET", "/readyz").starts_with("HTTP/1.1 200");
+           });
+  }
+  bool StartCluster(size_t size) {
+    nodes_.resize(size);
+    for (size_t i = 0; i < size; ++i) {
+      members_.push_back(absl::StrCat("http://127.0.0.1:", FreePort()));
+      admins_.push_back(absl::StrCat("http://127.0.0.1:", FreePort()));
+    }
+    for (size_t i = 0; i < size; ++i) Launch(i);
+    for (size_t i = 0; i < size; ++i) {
+      if (!AwaitReady(i)) return false;
+    }
+    NodeOptions options{.members = members_, .client = true};
+    options.manager.log = NullLog();
+    return client_.emplace(options).Start().ok();
+  }
+  bool Restart(size_t member) {
+    nodes_[member]->Signal(SIGTERM);
+    EXPECT_EQ(nodes_[member]->Wait(kLimit), 0) << nodes_[member]->err();
+    Launch(member);
+    return AwaitReady(member);
+  }
+  Result Control(const Arguments& command, size_t member = 0) {
+    return RunProgram(Arguments{kGridctl} + command + Arguments{"--remote", members_[member]});
+  }
+  int Ask(const std::string& actor, const MessageType<int, int>& type, int number = 0) {
+    const absl::StatusOr<Answer<int>> answer =
+        client_->To("shop/" + actor).CallBlocking(type, number);
+    EXPECT_EQ(answer.status(), absl::OkStatus()) << actor;
+    return answer.ok() ? answer->value : -1;
+  }
+
+  std::vector<std::string> members_, admins_;
+  std::vector<std::unique_ptr<Process>> nodes_;
+  std::optional<grid::Node> client_;
+};
+
+TEST_F(CounterPluginTest, CountsStayExactThroughAReplacementAndARollingRestart) {
+  constexpr int kCounters = 60, kSubscribers = 3;
+  Install("counter-1.so", '1');
+  ASSERT_TRUE(StartCluster(3));
+  const auto counter = [](int key) { return absl::StrCat("counter/", key); };
+  for (int key = 0; key < kCounters; ++key) ASSERT_EQ(Ask(counter(key), kCounterVersion), 1);
+  const Publisher orders(client_->To(Selector::Under(*Path::Parse("shop/orders")), Routing::All()));
+  int rounds = 0, published = 0;
+  {
+    std::atomic<bool> done{false};
+    std::thread calls([&] {
+      for (; !done; ++rounds) {
+        for (int key = 0; key < kCounters; ++key) Ask(counter(key), kCounterAdd, 1);
+      }
+    });
+    std::thread publications([&] {
+      for (; !done; ++published) {
+        EXPECT_EQ(orders.Send(kCounterAdd, 1, asio::use_future).get(), absl::OkStatus());
+      }
+    });
+    const absl::Cleanup join = [&] {
+      done = true;
+      calls.join();
+      publications.join();
+    };
+    Install("counter-2.so", '2');
+    for (size_t member = 0; member < 3; ++member) {
+      const Result reload = Control({"reload"}, member);
+      ASSERT_EQ(reload.status, 0) << reload.err;
+    }
+    for (int key = 0; key < kCounters; ++key) {
+      ASSERT_TRUE(WaitUntil([&] { return Ask(counter(key), kCounterVersion) != 1; }));
+    }
+    for (const std::string& member : members_) {
+      const auto shown = ::testing::ContainsRegex(PortOf(member) + "\"?: shop/counter=2\n");
+      ASSERT_TRUE(WaitUntil([&] { return ::testing::Value(Control({"status"}).out, shown); }));
+    }
+    for (size_t member = 0; member < 3; ++member) ASSERT_TRUE(Restart(member));
+  }
+  EXPECT_GT(rounds, 0);
+  EXPECT_GT(published, 0);
+  for (int key = 0; key < kCounters; ++key) {
+    EXPECT_EQ(Ask(counter(key), kCounterAdd), rounds + (key < kSubscribers ? published : 0)) << key;
+    EXPECT_EQ(Ask(counter(key), kCounterVersion), 2);
+  }
+}
+
+TEST_F(CounterPluginTest, FailedPluginChangesNothingAndTheNewestHandlersWinAtAStart) {
+  const Arguments handler = {"call", "counter_version", "--payload", "0"};
+  Install("a.so", '1');
+  ASSERT_TRUE(StartCluster(1));
+  Install("c.so", '9');
+  EXPECT_THAT(Control({"reload"}).err, HasSubstr("c.so: version 9 is broken"));
+  Install("c.so", '2');
+  EXPECT_THAT(Control({"reload"}).err, HasSubstr("use a new file name"));
+  Remove("c.so");
+  Install("d.so", '1');
+  EXPECT_THAT(Control({"reload"}).err, HasSubstr("needs a greater Kind::version"));
+  Remove("d.so");
+  EXPECT_EQ(Ask("counter/7", kCounterVersion), 1);
+
+  Install("b.so", '3');
+  Install("e.so", '2');
+  EXPECT_EQ(Control({"reload"}).status, 0);
+  EXPECT_EQ(Ask("counter/8", kCounterVersion), 3);
+  EXPECT_EQ(Control(handler).out, "1\n");
+  ASSERT_TRUE(Restart(0));
+  EXPECT_EQ(Control(handler).out, "3\n");
 }
 
 }  // namespace

@@ -22,7 +22,9 @@ namespace grid::internal {
 
 struct LocalActor {
   Target target;
-  std::optional<TimePoint> idle_since;  // nothing: it is busy, or stopping
+  std::optional<TimePoint> idle_since;                  // nothing: it is busy, or stopping
+  std::optional<uint64_t> kind_version = std::nullopt;  // as in ActorOptions
+  bool stopping = false;
 };
 
 class ActorHost {

@@ -41,6 +41,12 @@ std::optional<Placement> PlacementAt(const Member& member, const Path& kind) {
   return std::nullopt;
 }
 
+bool HaveSameSupervisor(const Kind& a, const Kind& b) {
+  return (a.activation.count() == nullptr) == (b.activation.count() == nullptr) &&
+         a.activation.each_member() == b.activation.each_member() &&
+         (!a.activation.each_member() || a.placement == b.placement);
+}
+
 }  // namespace
 
 Path KindPathOf(const MembershipView& view, const Name& name) {
@@ -74,6 +80,19 @@ bool IsStartedByCalls(const MembershipView& view, const Path& kind) {
 
 bool IsSupervised(const MembershipView& view, const Path& kind) {
   return AnyLists(view, Member::kSupervised, kind);
+}
+
+absl::StatusOr<KindTable> ExtendedKinds(KindTable hosted, const KindTable& added) {
+  for (const auto& [path, kind] : added.kinds()) {
+    const Kind* const old = hosted.Find(kind.path);
+    if (old != nullptr && old->version < kind.version && !HaveSameSupervisor(*old, kind)) {
+      return absl::FailedPreconditionError(
+          absl::StrCat("kind ", path, ": version ", kind.version,
+                       " changes how its actors are supervised, which needs a restart"));
+    }
+    if (absl::Status status = hosted.Add(kind); !status.ok()) return status;
+  }
+  return hosted;
 }
 
 }  // namespace grid::internal

@@ -1,8 +1,9 @@
 // What a node without a Kind learns about it from the attributes of its hosts
-// (KindTable::MemberAttributes). Pure functions.
+// (KindTable::MemberAttributes), and how a host's kinds may change. Pure functions.
 #ifndef GRID_GRID_ACTOR_INTERNAL_SUPERVISE_HOSTED_KINDS_H_
 #define GRID_GRID_ACTOR_INTERNAL_SUPERVISE_HOSTED_KINDS_H_
 
+#include "grid/actor/kind.h"
 #include "grid/actor/placement.h"
 #include "grid/directory/name.h"
 #include "grid/membership/membership_view.h"
@@ -15,6 +16,10 @@ Path KindPathOf(const MembershipView& view, const Name& name);
 Placement PlacementOf(const MembershipView& view, const Path& kind);
 bool IsStartedByCalls(const MembershipView& view, const Path& kind);
 bool IsSupervised(const MembershipView& view, const Path& kind);
+
+// The kinds of a running host after `added`. Errors: those of KindTable::Add, and kFailedPrecondition
+// for a replacement that would need another supervisor.
+absl::StatusOr<KindTable> ExtendedKinds(KindTable hosted, const KindTable& added);
 
 }  // namespace grid::internal
 

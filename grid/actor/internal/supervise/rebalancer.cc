@@ -63,7 +63,7 @@ Rebalancer::Rebalancer(boost::asio::io_context& io, std::shared_ptr<Clock> clock
                        GossipMembership& members)
     : io_(io),
       clock_(std::move(clock)),
-      kinds_(kinds),
+      kinds_(&kinds),
       actors_(actors),
       starter_(starter),
       members_(members),
@@ -71,21 +71,51 @@ Rebalancer::Rebalancer(boost::asio::io_context& io, std::shared_ptr<Clock> clock
   timer_.Set(clock_->Now());
 }
 
+void Rebalancer::SetKinds(const KindTable& kinds) {
+  kinds_ = &kinds;
+  Round();
+}
+
 void Rebalancer::Round() {
   timer_.Set(clock_->Now() + kRebalancingPeriod);
   const bool quiet = moving_ == 0;
   std::string counts;
-  for (const auto& [path, kind] : kinds_.kinds()) {
-    if (kind.rebalance == 0) continue;
+  size_t outdated = 0;
+  for (const auto& [path, kind] : kinds_->kinds()) {
+    if (kind.rebalance == 0 && kind.version == 0) continue;
     std::vector<LocalActor> actors = actors_.ActorsUnder(kind.path);
     // Another kind may have a path below this one.
     std::erase_if(actors, [&, own = &kind](const LocalActor& actor) {
-      return kinds_.Find(actor.target.name) != own;
+      return kinds_->Find(actor.target.name) != own;
     });
+    // In every round, because a start that began before the replacement may end much later.
+    outdated += StopOutdated(kind, actors);
+    if (kind.rebalance == 0) continue;
     absl::StrAppend(&counts, counts.empty() ? "" : " ", path, "=", actors.size());
     if (quiet) Move(kind, std::move(actors));
   }
   if (counts != published_ && members_.state().Set(kCountsKey, counts).ok()) published_ = counts;
+  if (outdated != outdated_ && members_.state().Set(kOutdatedKey, absl::StrCat(outdated)).ok()) {
+    outdated_ = outdated;
+  }
+}
+
+size_t Rebalancer::StopOutdated(const Kind& kind, const std::vector<LocalActor>& actors) {
+  std::vector<const Target*> running;
+  size_t stopping = 0;
+  for (const LocalActor& actor : actors) {
+    if (actor.kind_version.value_or(kind.version) >= kind.version) continue;
+    stopping += actor.stopping;
+    if (!actor.stopping) running.push_back(&actor.target);
+  }
+  const Activation& activation = kind.activation;
+  const bool returns =
+      activation.on_call() || activation.each_member() || activation.count() != nullptr;
+  for (size_t i = 0; returns && i < running.size() && stopping + i < kind.replace_rate; ++i) {
+    actors_.StopActor(running[i]->name, running[i]->epoch, StopMode::kAfterQueue,
+                      Completion<absl::Status>([](const absl::Status&) {}));
+  }
+  return stopping + running.size();
 }
 
 std::map<std::string, size_t> Rebalancer::Counts(const Kind& kind, size_t own) const {

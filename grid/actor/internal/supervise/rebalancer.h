@@ -1,5 +1,5 @@
 // Rebalancer: moves idle actors of the kinds with Kind::rebalance away from this member, while it
-// runs more than its share of them.
+// runs more than its share of them. It also stops the actors of kinds that were replaced.
 //
 // Each member publishes its numbers of actors in the SharedState, and decides only about its own
 // actors, so no member coordinates. The actors that have been idle for the longest time move first.
@@ -29,6 +29,9 @@
 
 namespace grid::internal {
 
+// In the SharedState: the number of a member's actors that run a replaced version of their kind.
+inline constexpr char kOutdatedKey[] = "grid-outdated";
+
 // How many actors `self` should move to each other member now, `most` in all. `counts` has the
 // number of actors on each member that can run them, including `self`.
 std::map<std::string, size_t> PlanRebalancing(const std::string& self,
@@ -40,11 +43,15 @@ class Rebalancer final : public std::enable_shared_from_this<Rebalancer> {
   Rebalancer(boost::asio::io_context& io, std::shared_ptr<Clock> clock, const KindTable& kinds,
              ActorHost& actors, KindStarter& starter, GossipMembership& members);
 
+  // The kinds have changed.
+  void SetKinds(const KindTable& kinds);
   // Any thread.
   uint64_t moved() const { return moved_; }
 
  private:
   void Round();
+  // Stops some of the actors with an older version, and returns the number of all of them.
+  size_t StopOutdated(const Kind& kind, const std::vector<LocalActor>& actors);
   // The numbers of actors of `kind` on the members that can run them.
   std::map<std::string, size_t> Counts(const Kind& kind, size_t own) const;
   void Move(const Kind& kind, std::vector<LocalActor> actors);
@@ -62,7 +69,7 @@ class Rebalancer final : public std::enable_shared_from_this<Rebalancer> {
 
   boost::asio::io_context& io_;
   const std::shared_ptr<Clock> clock_;
-  const KindTable& kinds_;
+  const KindTable* kinds_;
   ActorHost& actors_;
   KindStarter& starter_;
   GossipMembership& members_;
@@ -70,6 +77,7 @@ class Rebalancer final : public std::enable_shared_from_this<Rebalancer> {
   std::string published_;
   std::map<Place, Record> records_;
   size_t moving_ = 0;
+  size_t outdated_ = 0;  // as published
   std::atomic<uint64_t> moved_{0};
 };
 

@@ -404,7 +404,11 @@ std::vector<LocalActor> SystemCore::ActorsUnder(const Path& path) const {
   for (const std::shared_ptr<Resident>& resident : All()) {
     const std::shared_ptr<ResidentBox> box = resident->box();
     if (box != nullptr && path.Contains(box->name())) {
-      actors.push_back({.target = resident->target(), .idle_since = box->IdleSince()});
+      actors.push_back({.target = resident->target(),
+                        .idle_since = box->IdleSince(),
+                        .stopping = resident->stopping()});
+      const auto* const cell = dynamic_cast<const ActorCell*>(box.get());
+      if (cell != nullptr) actors.back().kind_version = cell->options().kind_version;
     }
   }
   return actors;
