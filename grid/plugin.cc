@@ -10,6 +10,8 @@
 
 #include <algorithm>
 #include <cerrno>
+#include <cstdio>
+#include <cstdlib>
 #include <cstring>
 #include <exception>
 #include <filesystem>
@@ -25,7 +27,9 @@
 
 #include "absl/cleanup/cleanup.h"
 #include "absl/strings/str_cat.h"
+#include "grid/actor/internal/isolated/isolated_pipe.h"
 #include "grid/actor/internal/supervise/hosted_kinds.h"
+#include "grid/actor/isolated_processes.h"
 #include "grid/base/internal/diverted_handlers.h"
 #include "grid/node/node_additions.h"
 #include "grid/runtime/manager/manager_core.h"
@@ -145,7 +149,11 @@ absl::StatusOr<const internal::PluginFile*> OpenPlugin(const std::string& path) 
   if (absl::Status usable = CheckPlugin(path); !usable.ok()) return usable;
   const std::lock_guard lock(mutex);
   if (!files->contains(path)) {
-    const int descriptor = open(path.c_str(), O_RDONLY | O_CLOEXEC);
+    const int opened = open(path.c_str(), O_RDONLY | O_CLOEXEC);
+    if (opened < 0) return NotLoadable(path, std::generic_category().message(errno));
+    const absl::Cleanup close_opened = [opened] { close(opened); };
+    // The start of an isolated actor's process overwrites the lower numbers.
+    const int descriptor = fcntl(opened, F_DUPFD_CLOEXEC, internal::kIsolatedPluginFd + 1);
     if (descriptor < 0) return NotLoadable(path, std::generic_category().message(errno));
     void* const library = dlopen(path.c_str(), RTLD_NOW | RTLD_LOCAL);
     if (library == nullptr) {
@@ -204,7 +212,11 @@ class PluginLoader final : public Registrar {
     const auto own =
         std::make_shared<const KindTable>(std::exchange(added_.kinds, std::move(earlier_kinds)));
     KindTable all = kinds_;
-    for (const auto& [path, kind] : own->kinds()) status.Update(all.Add(kind));
+    for (const auto& [path, kind] : own->kinds()) {
+      Kind marked = kind;
+      marked.plugin = &file;
+      status.Update(all.Add(std::move(marked)));
+    }
     if (const KindTable* const hosted = internal::HostedKindsOf(node_)) {
       status.Update(internal::ExtendedKinds(*hosted, all).status());
     }
@@ -368,6 +380,24 @@ absl::StatusOr<std::vector<std::string>> CheckPlugins(const std::string& folder)
     if (absl::Status usable = CheckPlugin(path); !usable.ok()) return usable;
   }
   return found;
+}
+
+std::optional<int> RunIsolatedPluginActor(int argc, char** argv,
+                                          const IsolatedClientFunction& client) {
+  if (argc < 5 || !IsolatedActorName(argc, argv).has_value()) return std::nullopt;
+  internal::PluginFile file{.path = argv[4], .descriptor = internal::kIsolatedPluginFd};
+  // The path lets the plugin find libraries by $ORIGIN, but the file may have been replaced or removed.
+  const std::string source =
+      IsAtItsPath(file) ? file.path : absl::StrCat("/proc/self/fd/", file.descriptor);
+  file.library = dlopen(source.c_str(), RTLD_NOW | RTLD_LOCAL);
+  absl::Status status =
+      file.library != nullptr ? absl::OkStatus() : absl::InvalidArgumentError(dlerror());
+  Node node(NodeOptions{.client = true});
+  if (status.ok()) status = CallPlugin(file, node);
+  if (status.ok()) return RunIsolatedActor(argc, argv, internal::AdditionsOf(node).kinds, client);
+  // The host logs this.
+  std::fprintf(stderr, "%s\n", InPlugin(file.path, status).ToString().c_str());
+  return EXIT_FAILURE;
 }
 
 }  // namespace grid

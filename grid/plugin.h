@@ -11,11 +11,13 @@
 #ifndef GRID_GRID_PLUGIN_H_
 #define GRID_GRID_PLUGIN_H_
 
+#include <optional>
 #include <string>
 #include <vector>
 
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
+#include "grid/actor/isolated_client.h"
 #include "grid/node.h"
 #include "grid/version.h"
 
@@ -48,6 +50,12 @@ absl::Status LoadNewPlugins(Node& node, const std::string& folder,
 
 // Returns the paths that LoadPlugins would load, after the checks that run none of their code.
 absl::StatusOr<std::vector<std::string>> CheckPlugins(const std::string& folder);
+
+// RunIsolatedActor (actor/isolated_processes.h) for the kinds of plugins; call it before that one. It
+// returns nullopt in all other processes. The plugin's entry point runs again, with a Node that never
+// starts.
+std::optional<int> RunIsolatedPluginActor(int argc, char** argv,
+                                          const IsolatedClientFunction& client = nullptr);
 
 }  // namespace grid
 

@@ -77,7 +77,8 @@ class IsolatedActor final : public Actor {
  public:
   IsolatedActor(const std::shared_ptr<ProcessRunner>& runner, StartArguments arguments)
       : arguments_(std::move(arguments)),
-        process_(std::make_shared<IsolatedProcess>(runner, arguments_.name.text())) {
+        process_(
+            std::make_shared<IsolatedProcess>(runner, arguments_.name.text(), arguments_.plugin)) {
     OnOther(CoroutineBehaviour(
         [this](Letter& letter, ActorContext& context) { return HandOn(letter, context); }));
   }

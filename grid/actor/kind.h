@@ -65,6 +65,7 @@ struct StartArguments {
   Caller caller = {};        // the requesting process; no address if it is this one
   // The start asks for a process of its own, whatever the Kind's placement says.
   bool isolated = false;
+  const internal::PluginFile* plugin = nullptr;  // for the library: that of the Kind
 };
 
 // When the actors of a Kind start.
@@ -165,6 +166,8 @@ struct Kind {
   uint64_t version = 0;
   // How many older actors each member stops in a second, and at a time; 1 to 10,000.
   size_t replace_rate = 100;
+  // For the library: the plugin that the process of an isolated actor must load.
+  const internal::PluginFile* plugin = nullptr;
 
   // kInvalidArgument names the field.
   absl::Status Check() const;

@@ -126,6 +126,7 @@ void KindHost::Core::Start(StartArguments arguments, Completion<StartAnswer> com
     return completion(Rejected(StartAnswer::kNoKind, absl::NotFoundError(absl::StrCat(
                                                          "hosts no kind for ", name.text()))));
   }
+  arguments.plugin = kind->plugin;
   for (const auto& [key, selector] : kind->resources) arguments.resources.emplace(key, selector);
   if (absl::Status status = Admit(kind->admit, arguments); !status.ok()) {
     ++totals_[&KindHostStats::refused];

@@ -1,4 +1,5 @@
 // A plugin for plugins_test.cc: counters that save only in their stop hook, in $COUNTER_STATE.
+#include <csignal>
 #include <cstdint>
 #include <cstdlib>
 #include <memory>
@@ -17,6 +18,7 @@ int Version() { return version_text[sizeof(version_text) - 2] - '0'; }
 
 constexpr grid::MessageType<int, int> kAdd{"add"};
 constexpr grid::MessageType<int, int> kVersion{"version"};
+constexpr grid::MessageType<int, int> kCrash{"crash"};
 constexpr grid::SingleHandler<int, int> kHandlerVersion{grid::HandlerId{1001}, "counter_version"};
 
 class Counter final : public grid::Actor {
@@ -24,6 +26,7 @@ class Counter final : public grid::Actor {
   explicit Counter(std::shared_ptr<grid::StateStore> store) : store_(std::move(store)) {
     On(kAdd, [this](int by, grid::ActorContext&) { return count_ += by; });
     On(kVersion, [](int, grid::ActorContext&) { return Version(); });
+    On(kCrash, [](int, grid::ActorContext&) { return std::raise(SIGKILL); });
     // [stop-hook]
     BeforeStop([this](grid::ActorContext& context) {
       return store_->Save(context.name(), context.epoch(), std::to_string(count_));
@@ -55,6 +58,10 @@ absl::Status AddCounters(grid::Node& node, const std::string& realm) {
   for (const char* const key : {"0", "1", "2"}) {
     kind.subscriptions.push_back({realm + "/orders", realm + "/counter/" + key});
   }
+  node.Host(kind);
+  kind.path = *grid::Path::Parse(realm + "/isolated");
+  kind.placement = grid::Placement::Spread().Isolated();
+  kind.subscriptions.clear();
   node.Host(kind);
   const absl::Status registered =
       kHandlerVersion.Register(node.manager(), [](const int&) { return Version(); });

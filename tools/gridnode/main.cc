@@ -79,6 +79,7 @@ ProgramOptions Program(Flags* flags) {
 
 // Runs an actor in a process of its own, where this is one.
 std::optional<int> RunIsolated(int argc, char** argv) {
+  if (const auto code = RunIsolatedPluginActor(argc, argv)) return code;
   const std::optional<Name> actor = IsolatedActorName(argc, argv);
   if (!actor.has_value()) return std::nullopt;
   const absl::StatusOr<KindTable> kinds = DemoKinds(std::string(actor->realm()));

@@ -216,7 +216,8 @@ TEST_F(CounterPluginTest, CountsStayExactThroughAReplacementAndARollingRestart) 
       ASSERT_TRUE(WaitUntil([&] { return Ask(counter(key), kCounterVersion) != 1; }));
     }
     for (const std::string& member : members_) {
-      const auto shown = ::testing::ContainsRegex(PortOf(member) + "\"?: shop/counter=2\n");
+      const auto shown =
+          ::testing::ContainsRegex(PortOf(member) + "\"?: shop/counter=2,shop/isolated=2\n");
       ASSERT_TRUE(WaitUntil([&] { return ::testing::Value(Control({"status"}).out, shown); }));
     }
     for (size_t member = 0; member < 3; ++member) ASSERT_TRUE(Restart(member));
@@ -250,6 +251,38 @@ TEST_F(CounterPluginTest, FailedPluginChangesNothingAndTheNewestHandlersWinAtASt
   EXPECT_EQ(Control(handler).out, "1\n");
   ASSERT_TRUE(Restart(0));
   EXPECT_EQ(Control(handler).out, "3\n");
+}
+
+TEST_F(CounterPluginTest, IsolatedActorCrashesAloneAndRestartsFromTheLoadedFile) {
+  Install("counter.so", '1');
+  ASSERT_TRUE(StartCluster(1));
+  for (const char* actor : {"counter/7", "isolated/a", "isolated/b"}) {
+    EXPECT_EQ(Ask(actor, kCounterAdd, 5), 5);
+  }
+  Install("counter.so", '2');
+  static constexpr MessageType<int, int> kCounterCrash{"crash"};
+  const absl::Status crashed =
+      client_->To("shop/isolated/a").CallBlocking(kCounterCrash, 0).status();
+  EXPECT_THAT(crashed.ToString(), HasSubstr("was killed by signal"));
+  EXPECT_EQ(Ask("isolated/a", kCounterVersion), 1);
+  EXPECT_EQ(Ask("isolated/b", kCounterAdd), 5);
+  EXPECT_EQ(Ask("counter/7", kCounterAdd), 5);
+}
+
+TEST_F(CounterPluginTest, IsolatedActorSavesInItsHookAndAFailureReachesTheStop) {
+  Install("counter-1.so", '1');
+  ASSERT_TRUE(StartCluster(1));
+  EXPECT_EQ(Ask("isolated/a", kCounterAdd, 5), 5);
+  Install("counter-2.so", '2');
+  ASSERT_EQ(Control({"reload"}).status, 0);
+  ASSERT_TRUE(WaitUntil([&] { return Ask("isolated/a", kCounterVersion) != 1; }));
+  EXPECT_EQ(Ask("isolated/a", kCounterAdd), 5);
+
+  std::filesystem::remove_all(dir_.File("state"));
+  WriteFile(dir_.File("state"), "no folder");
+  nodes_[0]->Signal(SIGTERM);
+  nodes_[0]->Wait(kLimit);
+  EXPECT_THAT(nodes_[0]->err(), HasSubstr("1 stop hooks failed"));
 }
 
 }  // namespace

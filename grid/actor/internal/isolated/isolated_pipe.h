@@ -36,6 +36,8 @@ namespace asio = boost::asio;
 // it are the id of the parent process and the actor's name. The descriptor is its end of the pipe.
 inline constexpr char kIsolatedFlag[] = "--grid-isolated-actor";
 inline constexpr int kIsolatedFd = 3;
+// A plugin's actor also gets the plugin's path as a further argument, and the open file.
+inline constexpr int kIsolatedPluginFd = 4;
 
 struct IsolatedFrame {
   enum What : uint8_t {

@@ -99,9 +99,11 @@ void ProcessRunner::Close() {
 
 // --- IsolatedProcess ---
 
-IsolatedProcess::IsolatedProcess(std::shared_ptr<ProcessRunner> runner, std::string name)
+IsolatedProcess::IsolatedProcess(std::shared_ptr<ProcessRunner> runner, std::string name,
+                                 const PluginFile* plugin)
     : runner_(std::move(runner)),
       name_(std::move(name)),
+      plugin_(plugin),
       limit_timer_(io(), runner_->clock(), [this] { OnLimit(); }),
       lease_timer_(io(), runner_->clock(), [this] { TellLease(); }),
       reap_timer_(io(), runner_->clock(), [this] { Reap(/*wait=*/false); }) {}
@@ -157,8 +159,11 @@ absl::Status IsolatedProcess::Spawn(int& fd) {
   posix_spawn_file_actions_addopen(&actions, 0, "/dev/null", O_RDONLY, 0);
   posix_spawn_file_actions_adddup2(&actions, errors[1], 2);
   posix_spawn_file_actions_adddup2(&actions, pair[1], kIsolatedFd);
+  if (plugin_ != nullptr) {
+    posix_spawn_file_actions_adddup2(&actions, plugin_->descriptor, kIsolatedPluginFd);
+  }
   // It gets nothing else that the host has open.
-  AddCloseFrom(&actions, kIsolatedFd + 1);
+  AddCloseFrom(&actions, (plugin_ != nullptr ? kIsolatedPluginFd : kIsolatedFd) + 1);
   posix_spawnattr_t attributes;
   posix_spawnattr_init(&attributes);
   sigset_t none, all;
@@ -170,9 +175,15 @@ absl::Status IsolatedProcess::Spawn(int& fd) {
   std::string program = runner_->options().program;
   std::string flag = kIsolatedFlag;
   std::string parent = std::to_string(getpid());
-  // The last one is for IsolatedActorName, and for whoever looks at the list of processes.
+  // The name is for IsolatedActorName, and for whoever looks at the list of processes.
   std::string name = name_;
-  char* const argv[] = {program.data(), flag.data(), parent.data(), name.data(), nullptr};
+  std::string plugin = plugin_ != nullptr ? plugin_->path : "";
+  char* const argv[] = {program.data(),
+                        flag.data(),
+                        parent.data(),
+                        name.data(),
+                        plugin_ != nullptr ? plugin.data() : nullptr,
+                        nullptr};
   pid_t pid = 0;
   const int error = posix_spawn(&pid, program.c_str(), &actions, &attributes, argv, environ);
   posix_spawn_file_actions_destroy(&actions);

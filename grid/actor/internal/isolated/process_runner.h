@@ -62,7 +62,8 @@ class ProcessRunner final : public std::enable_shared_from_this<ProcessRunner> {
 
 class IsolatedProcess final : public std::enable_shared_from_this<IsolatedProcess> {
  public:
-  IsolatedProcess(std::shared_ptr<ProcessRunner> runner, std::string name);
+  IsolatedProcess(std::shared_ptr<ProcessRunner> runner, std::string name,
+                  const PluginFile* plugin);
 
   asio::io_context& io() { return runner_->io(); }
 
@@ -110,6 +111,7 @@ class IsolatedProcess final : public std::enable_shared_from_this<IsolatedProces
 
   const std::shared_ptr<ProcessRunner> runner_;
   const std::string name_;
+  const PluginFile* const plugin_;  // null: the program itself has the kind
   std::mutex mutex_;  // for pid_ and kill: the id of a reaped process may be another's by now
   pid_t pid_ = 0;     // 0: none, or reaped
   std::shared_ptr<IsolatedPipe> pipe_;
