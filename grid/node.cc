@@ -2,10 +2,13 @@
 
 #include <algorithm>
 #include <atomic>
+#include <boost/asio/ip/tcp.hpp>
+#include <boost/asio/ip/v6_only.hpp>
 #include <boost/asio/use_future.hpp>
 #include <chrono>
 #include <future>
 #include <mutex>
+#include <optional>
 #include <random>
 #include <set>
 #include <string>
@@ -84,6 +87,24 @@ std::unique_ptr<Manager> MakeManager(const NodeOptions& options, absl::Status* w
   return manager;
 }
 
+// Binds a port that is free on all addresses. The socket does not listen, so the node's listener can
+// bind the same port, but the system chooses it for no other socket.
+absl::Status ReserveOwnPort(asio::ip::tcp::socket& socket, NodeOptions* options) {
+  using asio::ip::tcp;
+  boost::system::error_code error;
+  for (const tcp& protocol : {tcp::v6(), tcp::v4()}) {
+    socket.close(error);
+    socket.open(protocol, error);
+    if (!error && protocol == tcp::v6()) socket.set_option(asio::ip::v6_only(false), error);
+    if (!error) socket.bind(tcp::endpoint(protocol, 0), error);
+    // Only after the bind, which could otherwise choose a port that another node has reserved.
+    if (!error) socket.set_option(tcp::socket::reuse_address(true), error);
+    if (!error) internal::SetOwnPort(options, socket.local_endpoint(error).port());
+    if (!error) return absl::OkStatus();
+  }
+  return absl::UnavailableError("NodeOptions::local: can't get a free port: " + error.message());
+}
+
 absl::Status CheckWithoutDirectory(const NodeOptions& options) {
   if (options.join.empty() && options.discovery.empty() &&
       std::none_of(options.members.begin(), options.members.end(), internal::IsDiscoverySeed)) {
@@ -134,6 +155,7 @@ struct Node::Inside : internal::NodeAdditions {
   // begins once the port is ours: a program that is started twice by mistake must not take the
   // names of the first.
   internal::IoThread thread{internal::IoThread::Begin::kLater};
+  std::optional<asio::ip::tcp::socket> port = {};   // reserved until the node listens
   std::vector<internal::WantedName> names = {};     // to hold once it has started
   std::mutex changes_mutex = {};                    // one change of members or kinds at a time
   std::vector<std::string> members = {};            // of the last SetMembers, or of the options
@@ -146,6 +168,9 @@ struct Node::Inside : internal::NodeAdditions {
 Node::Node(NodeOptions options) : inside_(std::make_unique<Inside>()) {
   internal::SetUpLogs(&options.manager);
   inside_->wrong = internal::Tidy(&options);
+  if (inside_->wrong.ok() && internal::WantsFreePort(options)) {
+    inside_->wrong = ReserveOwnPort(inside_->port.emplace(inside_->thread.io()), &options);
+  }
   manager_ = MakeManager(options, &inside_->wrong);
   inside_->members = options.members;
   inside_->options = std::move(options);
@@ -268,6 +293,7 @@ absl::Status Node::Open() {
   const NodeOptions& options = inside_->options;
   const absl::Status started =
       options.client ? manager_->Start() : manager_->StartListening(options.listen).status();
+  inside_->port.reset();
   if (!started.ok()) return internal::InNodeOptions(started);
   inside_->process.Set();
   inside_->thread.Start();

@@ -24,6 +24,7 @@ struct NodeOptions {
   // The name at which other nodes reach this one: "http://10.0.0.1:7420" or "10.0.0.1:7420".
   // Required for a member. A client gets a unique name without it. A client's name need not be an
   // address, but no other node may use the same name. A Unix socket is "unix:/PATH".
+  // With `join`, Consul or etcd, port 0 makes Node's constructor reserve a free one: see Node::name.
   std::string local = {};
   // The names of all members, in any order. Every node needs the same list, which may include this
   // node's own name. Node::SetMembers changes it. An entry may also stand for many members:

@@ -295,9 +295,42 @@ absl::Status TidyClusterOptions(NodeOptions* options) {
   return absl::InvalidArgumentError("NodeOptions::join: is this node's own name");
 }
 
+absl::Status TidyWithFreePort(NodeOptions* options) {
+  // In these cases the node announces itself, and no list can make it a voter.
+  const auto is_consul = [](const std::string& member) {
+    return member.starts_with("consul://") || member.starts_with("consuls://");
+  };
+  if (options->join.empty() && !options->directory.starts_with("etcd") &&
+      std::none_of(options->members.begin(), options->members.end(), is_consul)) {
+    return absl::InvalidArgumentError(
+        "NodeOptions::local: the port is not in 1..65535; port 0 needs NodeOptions::join, Consul "
+        "or etcd");
+  }
+  if (!options->listen.empty() && !options->listen.ends_with(":0")) {
+    return absl::InvalidArgumentError(
+        "NodeOptions::listen: needs port 0 if NodeOptions::local has it");
+  }
+  SetOwnPort(options, 1);  // a name can't have port 0
+  absl::Status status = Tidy(options);
+  SetOwnPort(options, 0);
+  return status;
+}
+
 }  // namespace
 
+bool WantsFreePort(const NodeOptions& options) {
+  return !options.client && options.local.ends_with(":0") && !UnixPathOf(options.local).has_value();
+}
+
+void SetOwnPort(NodeOptions* options, uint16_t port) {
+  for (std::string* const address : {&options->local, &options->listen}) {
+    if (!address->empty())
+      *address = absl::StrCat(address->substr(0, address->rfind(':')), ":", port);
+  }
+}
+
 absl::Status Tidy(NodeOptions* options) {
+  if (WantsFreePort(*options)) return TidyWithFreePort(options);
   if (!options->client) {
     absl::StatusOr<std::string> local = TypedHost("NodeOptions::local", options->local, *options);
     if (!local.ok()) return local.status();

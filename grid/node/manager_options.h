@@ -4,6 +4,7 @@
 #ifndef GRID_GRID_NODE_MANAGER_OPTIONS_H_
 #define GRID_GRID_NODE_MANAGER_OPTIONS_H_
 
+#include <cstdint>
 #include <string>
 
 #include "absl/status/status.h"
@@ -19,6 +20,11 @@ const char* DefaultScheme(const NodeOptions& options);
 // The name of a host as it was typed, with a scheme. kInvalidArgument begins with `option`.
 absl::StatusOr<std::string> TypedHost(const char* option, const std::string& text,
                                       const NodeOptions& options);
+
+// Whether the system is to choose the port of this member.
+bool WantsFreePort(const NodeOptions& options);
+// Replaces the ports at the ends of `local` and, unless it is empty, `listen`.
+void SetOwnPort(NodeOptions* options, uint16_t port);
 
 // Gives `local` and `members` a scheme, removes duplicates and ourselves from `members`, and sets
 // an empty `listen`. kInvalidArgument names the option.

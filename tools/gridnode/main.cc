@@ -161,14 +161,15 @@ int Run(int argc, char** argv) {
   if (settings.exit_status.has_value()) return *settings.exit_status;
   if (flags.plugins.empty())
     settings.node.actor_threads = 1;  // the demonstration kinds need no more
-  settings.on_ready = [&] {
-    std::printf("ready %s\n", settings.node.local.c_str());
-    std::fflush(stdout);
-  };
   signal(SIGPIPE, SIG_IGN);
   signal(SIGHUP, SIG_IGN);  // until Serve handles it
 
   Node node(settings.node);
+  settings.on_ready = [&] {
+    const std::string& given = settings.node.local;
+    std::printf("ready %s\n", (given.ends_with(":0") ? node.name() : given).c_str());
+    std::fflush(stdout);
+  };
   absl::Status status = AddConformanceService(node, flags, settings.node);
   if (status.ok() && !flags.kinds.empty()) status = AddDemoKinds(node, flags.realm);
   if (status.ok() && flags.http_calls) status = EnableHttpCalls(node);

@@ -11,6 +11,7 @@
 #include "grid/admin/report/text_table.h"
 #include "grid/authenticator.h"
 #include "grid/base/host_url.h"
+#include "grid/node/manager_options.h"
 #include "handlers/internal/user_code.h"
 
 namespace grid::admin {
@@ -70,6 +71,8 @@ CheckResult CheckSettings(const SettingsSource& source) {
   for (const std::string& warning : source.first.warnings) log->Log(LogLevel::kWarning, warning);
   NodeOptions options = source.first.node;
   options.manager.log = options.manager.audit_log = log;
+  // A check binds no port.
+  if (internal::WantsFreePort(options)) internal::SetOwnPort(&options, 1);
   absl::Status error = Node(std::move(options)).Check();
   error.Update(CheckAdmin(source.first.admin, log));
   if (error.ok() && source.program.check != nullptr) {

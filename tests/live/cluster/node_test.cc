@@ -211,6 +211,27 @@ TEST_F(NodeTest, AClusterGrowsWithoutARestart_ByAListAndByOneAddress) {
   EXPECT_TRUE(absl::IsFailedPrecondition(three.SetMembers({})));
 }
 
+TEST_F(NodeTest, MembersJoinOnPortsThatTheSystemChooses) {
+  NodeOptions first = Options(0), joining = Options(1);
+  first.members = joining.members = {};
+  first.allow_join = {"*"};
+  Node voter(first);
+  ASSERT_EQ(voter.Start(), absl::OkStatus());
+
+  joining.local = "127.0.0.1:0";
+  EXPECT_THAT(Node(joining).Check().ToString(), HasSubstr("port 0 needs NodeOptions::join"));
+  joining.join = members_[0];
+  Node host(joining), caller(joining);
+  EXPECT_NE(host.name(), caller.name());
+  Furnish(host);
+  ASSERT_EQ(host.Start(), absl::OkStatus());
+  ASSERT_EQ(caller.Start(), absl::OkStatus());
+  EXPECT_EQ(Add(caller, "t/counter/1").status(), absl::OkStatus());
+
+  joining.listen = "127.0.0.1:7420";
+  EXPECT_THAT(Node(joining).Check().ToString(), HasSubstr("NodeOptions::listen: needs port 0"));
+}
+
 TEST_F(NodeTest, ASeedThatRespondsUnderAnotherName_NeedsNamedVoters) {
   const uint16_t port = live::FreePort();
   NodeOptions options = Options(0);
