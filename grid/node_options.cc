@@ -67,6 +67,8 @@ constexpr NodeOption kTable[] = {
      "site whose web pages may connect, such as https://example.com; repeatable"},
     {kMember, "--max-names", "max_names", &NodeOptions::max_names,
      "limit on the names in the directory"},
+    {kMember, "--gossip-fan-out", "gossip_fan_out", &NodeOptions::gossip_fan_out,
+     "members to gossip with in each round, 1 to 32"},
     {kMember, "--listen", "listen", &NodeOptions::listen,
      "HOST:PORT to accept connections on; default: that of --local"},
     {kMember, "--io-threads", "io_threads", &NodeOptions::io_threads,

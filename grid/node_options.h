@@ -142,6 +142,8 @@ struct NodeOptions {
   std::string consul_ca = {};
   std::string consul_cert = {};
   std::string consul_key = {};
+
+  int gossip_fan_out = 3;  // GossipMembershipOptions::fan_out
 };
 
 // One of the fields that programs offer as flags and as keys of YAML files.

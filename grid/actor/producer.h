@@ -198,6 +198,8 @@ class Producer {
   //   kResourceExhausted, rejected: the queue is full.
   //   kInvalidArgument, not sent: the item can't be encoded.
   //   kFailedPrecondition, not sent: the producer has stopped.
+  //   kCancelled, not sent: its cancellation slot was signalled before the item became part of a
+  //     batch. A later cancellation has no effect.
   template <internal::GivenAs<Item> Given = internal::InBraces<Item>,
             typename Token = asio::use_awaitable_t<>>
   auto Produce(Given&& item, Token&& token = Token()) {

@@ -118,6 +118,7 @@ absl::Status CheckOptions(const GossipMembershipOptions& options) {
     return refuse("max_message_bytes", " must be 1 KiB to 1 MiB");
   }
   if (options.max_value_bytes > (64 << 10)) return refuse("max_value_bytes", ": at most 64 KiB");
+  if (options.fan_out < 1 || options.fan_out > 32) return refuse("fan_out", " must be 1 to 32");
   return CheckAttributes(options.attributes);
 }
 
@@ -140,7 +141,8 @@ absl::StatusOr<std::unique_ptr<GossipMembership>> MakeGossipMembership(
                                  .max_members = options.max_members,
                                  .max_keys = options.max_keys,
                                  .max_value_bytes = options.max_value_bytes,
-                                 .max_message_bytes = options.max_message_bytes};
+                                 .max_message_bytes = options.max_message_bytes,
+                                 .fan_out = options.fan_out};
   absl::StatusOr<std::vector<std::string>> seeds = NamesOf(options.seeds, self);
   if (!seeds.ok()) {
     return absl::InvalidArgumentError(

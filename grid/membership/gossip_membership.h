@@ -69,6 +69,8 @@ struct GossipMembershipOptions {
   std::shared_ptr<Clock> clock = nullptr;
   std::shared_ptr<LogSink> log = nullptr;
   uint64_t seed = 0;  // for choosing gossip partners; 0: chosen by the system
+  // The members that a member gossips with in each round of 300 ms; 1 to 32. A client asks one.
+  size_t fan_out = 3;
 };
 
 // Call Leave before destroying this object. Otherwise the other members have to detect the failure.

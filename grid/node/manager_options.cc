@@ -282,6 +282,9 @@ absl::Status TidyClusterOptions(NodeOptions* options) {
   if (options->max_names < 1) {
     return absl::InvalidArgumentError("NodeOptions::max_names: must be at least 1");
   }
+  if (options->gossip_fan_out < 1 || options->gossip_fan_out > 32) {
+    return absl::InvalidArgumentError("NodeOptions::gossip_fan_out: must be 1 to 32");
+  }
   if (options->join.empty()) return absl::OkStatus();
   if (options->client || !options->members.empty() || !options->voters.empty() ||
       !options->discovery.empty()) {

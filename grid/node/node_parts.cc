@@ -141,7 +141,8 @@ absl::Status NodeParts::MakeMembers(Manager& manager, std::shared_ptr<ProgramRep
                                           .attributes = std::move(attributes),
                                           .clock = common.clock,
                                           .log = common.log,
-                                          .seed = common.seed},
+                                          .seed = common.seed,
+                                          .fan_out = static_cast<size_t>(options_.gossip_fan_out)},
                                          options_.lease);
   if (!members.ok()) return members.status();
   members_ = *std::move(members);

@@ -6,7 +6,7 @@
 namespace grid::internal {
 namespace {
 
-constexpr size_t kOthersPerRound = 3;
+constexpr size_t kUrgentPerRound = 3;
 constexpr size_t kHelpers = 5;
 // With nobody's answer for so long we are alone.
 constexpr std::chrono::seconds kAloneAfter{3};
@@ -61,9 +61,9 @@ Gossip::Round Gossip::Tick(TimePoint now, std::mt19937_64& random) {
 
   Round round;
   for (Other* entry : doubtful) Ask(*entry, helpers, random, round);
-  Choose(others, roster_.options().client ? 1 : kOthersPerRound, random);
+  Choose(others, roster_.options().client ? 1 : roster_.options().fan_out, random);
   // For a suspect, this is its last chance, and the last check of our own connection.
-  Choose(urgent, kOthersPerRound, random);
+  Choose(urgent, kUrgentPerRound, random);
   for (Other* entry : urgent) {
     if (std::find(others.begin(), others.end(), entry) == others.end()) others.push_back(entry);
   }

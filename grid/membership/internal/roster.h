@@ -41,6 +41,7 @@ struct GossipOptions {
   size_t max_keys = 64;  // of one member
   size_t max_value_bytes = 1'024;
   size_t max_message_bytes = 4 << 10;  // a message is full with the fact that reaches this
+  size_t fan_out = 3;
 };
 
 // Totals, but for what is marked as a gauge.

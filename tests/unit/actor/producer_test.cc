@@ -1,6 +1,8 @@
 // Producer: batches, decisions, limits; to Recipients and to topics.
 #include "grid/actor/producer.h"
 
+#include <boost/asio/bind_cancellation_slot.hpp>
+#include <boost/asio/cancellation_signal.hpp>
 #include <stdexcept>
 #include <string>
 #include <vector>
@@ -33,6 +35,28 @@ TEST_F(ProducerTest, ALoneItemGoesAtOnce_TheNextBatchIsWhatHasCome) {
   EXPECT_EQ(stats.sent, 8u);
   EXPECT_EQ(stats.batches, 3u);
   EXPECT_EQ(stats.waiting + stats.waiting_bytes + stats.under_way, 0u);
+}
+
+TEST_F(ProducerTest, CancellationRemovesAWaitingItemButNoneOfTheBatch) {
+  const auto held = RegisterRing(1);
+  Make();
+  asio::cancellation_signal signals[4];
+  outcomes_.resize(4);
+  for (int64_t i = 0; i < 4; ++i) {
+    const auto done = [this, i](absl::Status status) { outcomes_[i].push_back(status); };
+    producer_->Produce(i, asio::bind_cancellation_slot(signals[i].slot(), done));
+    ASSERT_TRUE(Run([&] { return post_->open() == 1; }, seconds(1)));
+  }
+  for (const int i : {0, 2, 2}) signals[i].emit(asio::cancellation_type::terminal);
+  RunFor(milliseconds(1));
+  EXPECT_TRUE(absl::IsCancelled(Outcome(2)));
+  EXPECT_EQ(DeliveryOf(Outcome(2)), Delivery::kNotSent);
+  post_->script = AnswerOne();
+  post_->sent[0].complete(Number(1));
+  EXPECT_EQ(Stop().items(), 0u);
+  EXPECT_EQ(Sent(), (Batches{{0}, {1, 3}}));
+  EXPECT_TRUE(Outcome(0).ok());
+  EXPECT_EQ(producer_->Stats().waiting_bytes, 0u);
 }
 
 TEST_F(ProducerTest, DefaultsAreThoseOfTheRules) {

@@ -46,6 +46,16 @@ TEST_F(GossipTest, ACrashedMemberIsSuspect_ThenDown) {
   EXPECT_TRUE(world_->RunUntil([&] { return world_->Agree(); }, seconds(1)));
 }
 
+TEST_F(GossipTest, FanOutIsTheNumberOfExchangesInARound) {
+  for (const size_t fan_out : {size_t{1}, size_t{5}}) {
+    GossipOptions options{.self = "http://n0:1", .fan_out = fan_out};
+    for (int i = 0; i < 9; ++i) options.seeds.push_back("http://n" + std::to_string(i) + ":1");
+    Gossip gossip(options, TimePoint());
+    std::mt19937_64 random(1);
+    EXPECT_EQ(gossip.Tick(TimePoint() + Gossip::kRound, random).talks.size(), fan_out);
+  }
+}
+
 TEST_F(GossipTest, OneBadLinkMakesNobodySuspect) {
   for (const Link how : {Link::kLost, Link::kSilent}) {
     Make({.members = 3});

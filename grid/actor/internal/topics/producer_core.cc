@@ -68,15 +68,26 @@ void ProducerCore::Produce(Buffer bytes, absl::Status encoded,
   absl::Status refused = std::move(encoded);
   if (!refused.ok()) refused = NotSent(PayloadError("item", refused));
   const TimePoint now = options_.linger.count() > 0 ? options_.clock->Now() : TimePoint();
+  asio::cancellation_slot slot = completion.cancellation_slot();
   BatchItem item{.bytes = std::move(bytes), .completion = std::move(completion)};
   bool run = false;
   {
     std::lock_guard lock(mutex_);
+    const uint64_t number = item.number = stats_.produced;
     if (refused.ok()) refused = refuse_;
     if (!refused.ok()) {
       ++stats_.refused;
     } else if (queue_.Add(item, now) == ProducerQueue::Added::kQueued) {
       ++stats_.produced;
+      // Under the lock no other thread can complete the item, after which the slot may be gone.
+      if (slot.is_connected()) {
+        slot.assign([weak = weak_from_this(), number](asio::cancellation_type type) {
+          auto self = weak.lock();
+          if (self == nullptr || type == asio::cancellation_type::none) return;
+          asio::io_context& io = self->io();
+          PostTo(io, [self = std::move(self), number] { self->Cancel(number); });
+        });
+      }
       // What is under way looks again when it is done.
       run = !queue_.sending() && !std::exchange(running_, true);
     } else {
@@ -94,6 +105,16 @@ void ProducerCore::Produce(Buffer bytes, absl::Status encoded,
                 refused = std::move(refused)]() mutable {
     completion.Complete(&self->io(), std::move(refused));
   });
+}
+
+void ProducerCore::Cancel(uint64_t number) {
+  std::vector<BatchItem> removed;
+  {
+    std::lock_guard lock(mutex_);
+    removed = queue_.Remove(number);
+    stats_.failed += removed.size();
+  }
+  Tell(std::move(removed), NotSent(absl::CancelledError("cancelled while it waited for a batch")));
 }
 
 void ProducerCore::PostRun() {

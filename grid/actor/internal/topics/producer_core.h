@@ -42,6 +42,7 @@ class ProducerCore final : public std::enable_shared_from_this<ProducerCore> {
   ProducerStats Stats() const;
 
  private:
+  void Cancel(uint64_t number);
   void PostRun();
   void Run();
   void Send(EncodedMessage batch, bool again);

@@ -16,6 +16,18 @@ ProducerQueue::Added ProducerQueue::Add(BatchItem& item, TimePoint now) {
   return Added::kQueued;
 }
 
+std::vector<BatchItem> ProducerQueue::Remove(uint64_t number) {
+  const auto found =
+      std::partition_point(items_.begin() + static_cast<std::ptrdiff_t>(batch_), items_.end(),
+                           [number](const BatchItem& item) { return item.number < number; });
+  std::vector<BatchItem> removed;
+  if (found == items_.end() || found->number != number) return removed;
+  bytes_ -= found->bytes.size();
+  removed.push_back(std::move(*found));
+  items_.erase(found);
+  return removed;
+}
+
 ProducerQueue::Step ProducerQueue::Next(TimePoint now) {
   switch (state_) {
     case State::kSending:

@@ -36,6 +36,7 @@ struct BatchLimits {
 struct BatchItem {
   Buffer bytes = {};  // encoded
   Completion<absl::Status> completion = {};
+  uint64_t number = 0;  // grows from one item to the next
 };
 
 class ProducerQueue {
@@ -55,6 +56,8 @@ class ProducerQueue {
 
   // `item` is unchanged unless the result is kQueued. An empty queue takes one of any size.
   Added Add(BatchItem& item, TimePoint now);
+  // Returns that item, or none if it has left or is part of the batch.
+  std::vector<BatchItem> Remove(uint64_t number);
 
   // What is to be done now. With kSend the batch is under way until Succeeded or Failed.
   Step Next(TimePoint now);
