@@ -25,6 +25,7 @@
 #include <type_traits>
 #include <utility>
 
+#include "absl/algorithm/container.h"
 #include "absl/cleanup/cleanup.h"
 #include "absl/strings/str_cat.h"
 #include "grid/actor/internal/isolated/isolated_pipe.h"
@@ -194,7 +195,8 @@ class PluginLoader final : public Registrar {
  public:
   explicit PluginLoader(Node& node)
       : node_(node),
-        table_(internal::CoreAccess::Of(node.manager())->handlers()),
+        core_(*internal::CoreAccess::Of(node.manager())),
+        table_(core_.context().handlers),
         added_(internal::AdditionsOf(node)),
         kinds_(added_.kinds),
         owners_(added_.plugin_handlers) {}
@@ -246,22 +248,22 @@ class PluginLoader final : public Registrar {
   using Key = internal::NodeAdditions::HandlerKey;
 
   absl::Status RegisterSingle(SingleSpec spec, SingleFunction function) override {
-    return Collect(std::move(spec), std::move(function));
+    return Collect(std::move(spec), function);
   }
   absl::Status RegisterSingle(SingleSpec spec, SingleCoroutine function) override {
-    return Collect(std::move(spec), std::move(function));
+    return Collect(std::move(spec), function);
   }
   absl::Status RegisterSingle(SingleSpec spec, SingleStarter function) override {
-    return Collect(std::move(spec), std::move(function));
+    return Collect(std::move(spec), function);
   }
   absl::Status RegisterStream(StreamSpec spec, StreamFunction function) override {
-    return Collect(std::move(spec), std::move(function));
+    return Collect(std::move(spec), function);
   }
   absl::Status RegisterStream(StreamSpec spec, StreamCoroutine function) override {
-    return Collect(std::move(spec), std::move(function));
+    return Collect(std::move(spec), function);
   }
   absl::Status RegisterStream(StreamSpec spec, StreamStarter function) override {
-    return Collect(std::move(spec), std::move(function));
+    return Collect(std::move(spec), function);
   }
 
   bool IsTaken(const Key& key) const {
@@ -272,8 +274,17 @@ class PluginLoader final : public Registrar {
   }
 
   template <typename Spec, typename Function>
-  absl::Status Collect(Spec spec, Function function) {
-    std::vector<std::string> subroutes = std::exchange(spec.subroutes, {});
+  static absl::Status AddTo(HandlerTable& table, const Spec& spec, const Function& function) {
+    if constexpr (std::is_same_v<Spec, SingleSpec>) {
+      return table.RegisterSingle(spec, function);
+    } else {
+      return table.RegisterStream(spec, function);
+    }
+  }
+
+  template <typename Spec, typename Function>
+  absl::Status Collect(Spec spec, const Function& function) {
+    std::vector<std::string> subroutes = spec.subroutes;
     if (subroutes.empty() || !spec.subroute.empty()) subroutes.push_back(spec.subroute);
     for (const std::string& subroute : subroutes) {
       if (!IsTaken(Key(spec.id.value(), subroute))) continue;
@@ -282,24 +293,33 @@ class PluginLoader final : public Registrar {
                        " is registered already; a plugin's new version must host its kinds before "
                        "it repeats handlers"));
     }
+    // A plugin without versions may call its handlers while it is loaded into a running node. The others
+    // get the errors of a registration from an empty table.
+    const bool at_once =
+        core_.IsRunning() && absl::c_all_of(added_.kinds.kinds(), [](const auto& entry) {
+          return entry.second.version == 0;
+        });
+    HandlerTable empty;
+    if (const auto& codec = core_.context().codec; codec.ok())
+      empty.set_dictionaries((*codec)->dictionaries());
+    if (absl::Status added = AddTo(at_once ? table_ : empty, spec, function); !added.ok())
+      return added;
+    spec.subroutes.clear();
     // The id only refers to its name.
     const std::string name(spec.id.name());
     for (const std::string& subroute : subroutes) {
       spec.subroute = subroute;
       own_handlers_[Key(spec.id.value(), subroute)] = [table = &table_, path = path_, name, spec,
-                                                       function]() mutable {
+                                                       at_once, function]() mutable {
         spec.id = spec.id.Named(name);
-        if constexpr (std::is_same_v<Spec, SingleSpec>) {
-          return InPlugin(path, table->RegisterSingle(spec, std::move(function)));
-        } else {
-          return InPlugin(path, table->RegisterStream(spec, std::move(function)));
-        }
+        return at_once ? absl::OkStatus() : InPlugin(path, AddTo(*table, spec, function));
       };
     }
     return absl::OkStatus();
   }
 
   Node& node_;
+  internal::ManagerCore& core_;
   HandlerTable& table_;
   internal::NodeAdditions& added_;
   KindTable kinds_;

@@ -117,7 +117,7 @@ grid_test_code(fault_host example)
 add_dependencies(live_tests gridnode gridctl isolated_host fault_host example_blob_store example_http_inventory
                  example_plugin)
 
-add_library(counter_plugin MODULE live/counter_plugin.cc)
+add_library(counter_plugin MODULE live/programs/counter_plugin.cc)
 target_link_libraries(counter_plugin PRIVATE grid::plugin)
 set_target_properties(counter_plugin PROPERTIES PREFIX "" LIBRARY_OUTPUT_DIRECTORY "${GRID_BIN_DIR}")
 add_dependencies(live_tests counter_plugin)
