@@ -16,7 +16,7 @@ namespace {
 
 // What may be in flight to one subscriber, and in one frame. A larger message goes alone.
 constexpr size_t kMaxBytesInFlight = size_t{1} << 20;
-constexpr size_t kMaxFrameBytes = size_t{64} << 10;
+constexpr size_t kMaxTopicFrameBytes = size_t{64} << 10;
 // After a stream has failed, messages go one by one for so long. A member that has refused the
 // stream runs an older release, or has too many.
 constexpr std::chrono::seconds kReopenAfterLoss{1}, kReopenAfterRefusal{60};
@@ -554,7 +554,7 @@ void PublisherCore::SendFrames(Member& member, const std::vector<SubscriberPtr>&
     for (; subscriber.sent < window && subscriber.sent_bytes < kMaxBytesInFlight;
          ++subscriber.sent) {
       const Item& item = *subscriber.queue[subscriber.sent].item;
-      if (!items.empty() && bytes + item.bytes > kMaxFrameBytes) {
+      if (!items.empty() && bytes + item.bytes > kMaxTopicFrameBytes) {
         MarkReady(one);
         break;
       }
