@@ -222,6 +222,12 @@ class PluginLoader final : public Registrar {
     if (const KindTable* const hosted = internal::HostedKindsOf(node_)) {
       status.Update(internal::ExtendedKinds(*hosted, all).status());
     }
+    for (const auto& [key, add] : own_handlers_) {
+      const auto owner = owners_.find(key);
+      if (owner == owners_.end() || Replaces(*own, *owner->second).has_value()) continue;
+      status.Update(absl::AlreadyExistsError(
+          absl::StrCat("handler ", key.first, " is registered already by another plugin")));
+    }
     if (!status.ok()) return InPlugin(path_, status);
     kinds_ = std::move(all);
     for (auto& [key, add] : own_handlers_) {
@@ -270,7 +276,16 @@ class PluginLoader final : public Registrar {
     if (own_handlers_.contains(key)) return true;
     const auto owner = owners_.find(key);
     if (owner == owners_.end()) return table_.FindOn(key.first, key.second) != nullptr;
-    return !Replaces(added_.kinds, *owner->second).has_value();
+    return !Replaces(added_.kinds, *owner->second).has_value() && !MayPrecede(*owner->second);
+  }
+
+  // A start may load a plugin after its successor, and that plugin may register its handlers before
+  // its kinds. Run checks such handlers once the kinds are known.
+  bool MayPrecede(const KindTable& others) const {
+    const std::string realm = fs::path(path_).parent_path().filename();
+    return !core_.IsRunning() && absl::c_any_of(others.kinds(), [&](const auto& entry) {
+      return entry.second.version > 0 && entry.first.starts_with(realm + "/");
+    });
   }
 
   template <typename Spec, typename Function>

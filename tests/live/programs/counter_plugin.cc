@@ -50,6 +50,11 @@ absl::Status AddCounters(grid::Node& node, const std::string& realm) {
   if (folder == nullptr) return absl::FailedPreconditionError("COUNTER_STATE is not set");
   const auto store = grid::MakeFolderStateStore(folder);
   if (!store.ok()) return store.status();
+  const auto add_handler = [&node] {
+    return kHandlerVersion.Register(node.manager(), [](const int&) { return Version(); });
+  };
+  // Version 0 was written without a successor in mind.
+  absl::Status registered = Version() == 0 ? add_handler() : absl::OkStatus();
   grid::Kind kind{
       .path = *grid::Path::Parse(realm + "/counter"),
       .factory = grid::KindFactory([state = *store] { return std::make_unique<Counter>(state); }),
@@ -63,8 +68,7 @@ absl::Status AddCounters(grid::Node& node, const std::string& realm) {
   kind.placement = grid::Placement::Spread().Isolated();
   kind.subscriptions.clear();
   node.Host(kind);
-  const absl::Status registered =
-      kHandlerVersion.Register(node.manager(), [](const int&) { return Version(); });
+  if (Version() > 0) registered = add_handler();
   return Version() == 9 ? absl::InternalError("version 9 is broken") : registered;
 }
 
