@@ -44,7 +44,8 @@ absl::StatusOr<std::vector<std::string>> LoadPlugins(Node& node, const std::stri
 
 // The same for a node that runs: loads the files that are not in `loaded`, and adds them to it. One call
 // at a time. A kind with a greater Kind::version replaces the hosted one. If a plugin's entry point
-// fails, its kinds and handlers are discarded, and its next build needs a new file name.
+// fails, its kinds and handlers are discarded, and its next build needs a new file name. Only handlers
+// that it registered before hosting a kind with a version stay until a restart.
 absl::Status LoadNewPlugins(Node& node, const std::string& folder,
                             std::vector<std::string>* loaded);
 
