@@ -29,6 +29,8 @@ grid_gtest(unit_tests SHARDS 2 TIMEOUT 600 SOURCES ${unit_sources} LABELS unit)
 
 grid_glob(scenario_sources scenario/*_test.cc)
 take_core(scenario_sources "scenario/(calls|connections)")
+list(APPEND core_sources scenario/scenario.cc)
+list(APPEND scenario_sources scenario/scenario.cc)
 grid_join(core_sources core_scenario)
 grid_gtest(core_scenario_tests CORE SHARDS 2 TIMEOUT 1200 SOURCES ${core_sources} LABELS scenario)
 grid_join(scenario_sources scenario)
