@@ -226,20 +226,27 @@ TEST_F(ForkThreads, Child_MakesAManagerOfItsOwn) {
 
 // exit() destroys what is static.
 TEST_F(ForkThreads, Child_ThatExits_Ends) {
-  static std::optional<Pair> kept;
-  static std::optional<Stream> stream;
-  static std::optional<SharedListener> listener;
-  kept.emplace(Make(1));
-  stream.emplace(*kept->peer.OpenStream(kReadAll, {}, {.has_input = true}));
-  // Something has waited on a thread of the system's.
-  EXPECT_TRUE(stream->WriteBlocking(AsBytes("one")).ok());
-  listener.emplace(SharedListenerOptions());
-  EXPECT_TRUE(listener->Start("127.0.0.1:0").ok());
-  EXPECT_EQ(InChild([] { return 0; }, std::exit), 0);
-  EXPECT_TRUE(Echoes(kept->peer));
-  listener.reset();
-  stream.reset();
-  kept.reset();
+  const auto run = [] {
+    static std::optional<Pair> kept;
+    static std::optional<Stream> stream;
+    static std::optional<SharedListener> listener;
+    kept.emplace(Make(1));
+    stream.emplace(*kept->peer.OpenStream(kReadAll, {}, {.has_input = true}));
+    // Something has waited on a thread of the system's.
+    EXPECT_TRUE(stream->WriteBlocking(AsBytes("one")).ok());
+    listener.emplace(SharedListenerOptions());
+    EXPECT_TRUE(listener->Start("127.0.0.1:0").ok());
+    EXPECT_EQ(InChild([] { return 0; }, std::exit), 0);
+    EXPECT_TRUE(Echoes(kept->peer));
+    listener.reset();
+    stream.reset();
+    kept.reset();
+    _exit(HasFailure() ? 1 : 0);
+  };
+  // In a new process: the futures of earlier tests may have started Asio's system threads, for which a
+  // child's exit would wait.
+  GTEST_FLAG_SET(death_test_style, "threadsafe");
+  EXPECT_EXIT(run(), ::testing::ExitedWithCode(0), "");
 }
 
 // With locks of the parent's held by threads that the child does not have.
