@@ -26,7 +26,9 @@ class ServedWatch;
 // The watches that the server serves to other members, each a stream.
 struct OpenWatches {
   const std::shared_ptr<RegistryHost> host;
+  boost::asio::io_context& io;
   std::set<std::shared_ptr<ServedWatch>> watches = {};
+  std::map<std::string, size_t> readers = {};  // by selector
 };
 
 // Sends the events of one watch, one message at a time: what the reader has no room for waits in
@@ -44,6 +46,8 @@ class ServedWatch final : public std::enable_shared_from_this<ServedWatch> {
     if (over_) return;
     open_ = &open;
     open.watches.insert(shared_from_this());
+    readers_ = open.readers.try_emplace(selector_.ToString()).first;
+    ++readers_->second;
     auto watch = open.host->StartWatch(selector_, [gate = gate_, weak = weak_from_this()] {
       gate->PostTo(weak, [](ServedWatch& self) { self.Pump(); });
     });
@@ -56,7 +60,10 @@ class ServedWatch final : public std::enable_shared_from_this<ServedWatch> {
     watch_.reset();
     event_.reset();
     stream_.Finish(why);
-    if (open_ != nullptr) open_->watches.erase(shared_from_this());
+    pause_.reset();
+    if (open_ == nullptr) return;
+    if (--readers_->second == 0) open_->readers.erase(readers_);
+    open_->watches.erase(shared_from_this());
   }
 
  private:
@@ -73,6 +80,7 @@ class ServedWatch final : public std::enable_shared_from_this<ServedWatch> {
     } while (message.kind != WatchEventMessage::kAll &&
              message.entries.size() < kEntriesPerMessage && TakeEvent().ok() &&
              event_.has_value() && KindOf(*event_) == message.kind);
+    caught_up_ = !event_.has_value() && message.entries.size() < kEntriesPerMessage;
     Write(message, !event_.has_value() && !follow_);
   }
 
@@ -117,9 +125,24 @@ class ServedWatch final : public std::enable_shared_from_this<ServedWatch> {
   }
 
   void OnWritten(const absl::Status& written, bool last) {
-    writing_ = false;
-    written.ok() && !last ? Pump() : End(absl::OkStatus());
+    if (over_ || !written.ok() || last) return End(absl::OkStatus());
+    if (!caught_up_ || readers_->second < kManyReaders) return Resume();
+    Clock& clock = open_->host->clock();
+    if (!pause_.has_value()) {
+      pause_.emplace(open_->io, clock, [this] {
+        gate_->PostTo(weak_from_this(), [](ServedWatch& self) { self.Resume(); });
+      });
+    }
+    pause_->Set(clock.Now() + kPause);
   }
+  void Resume() {
+    writing_ = false;
+    Pump();
+  }
+
+  // With this many readers of one selector, changes that follow a message gather during a pause.
+  static constexpr size_t kManyReaders = 40;
+  static constexpr std::chrono::milliseconds kPause{50};
 
   const std::shared_ptr<IoGate> gate_;
   WatchStream stream_;
@@ -129,7 +152,10 @@ class ServedWatch final : public std::enable_shared_from_this<ServedWatch> {
   std::unique_ptr<RegistryHost::Watch> watch_;
   std::optional<WatchEvent> event_;  // of which sent_ entries have been sent
   size_t sent_ = 0;
-  bool writing_ = false;
+  std::map<std::string, size_t>::iterator readers_;
+  std::optional<LoopTimer> pause_;
+  bool caught_up_ = false;  // no change waited behind the last message
+  bool writing_ = false;    // or pausing
   bool over_ = false;
 };
 
@@ -424,7 +450,7 @@ DirectoryServer::DirectoryServer(asio::io_context& io, std::shared_ptr<RegistryH
     : io_(io),
       host_(std::move(host)),
       gate_(std::make_shared<internal::IoGate>(io)),
-      open_(std::make_shared<internal::OpenWatches>(internal::OpenWatches{host_})) {
+      open_(std::make_shared<internal::OpenWatches>(internal::OpenWatches{host_, io_})) {
   host_->StartTimer(io_);
 }
 

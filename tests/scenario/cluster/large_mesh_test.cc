@@ -85,7 +85,9 @@ class LargeMeshTest : public ::testing::Test {
     return per_pair;
   }
 
-  const int size_ = Members();
+  explicit LargeMeshTest(int size = Members()) : size_(size) {}
+
+  const int size_;
   std::vector<int> actors_ = std::vector<int>(static_cast<size_t>(size_));
   testing::Simulation mesh_{{.nodes = size_}};
 };
@@ -119,6 +121,16 @@ TEST_F(LargeMeshTest, FormsWithFewConnections_AndTheLeadersCrashCostsNoActor) {
   }
   for (int node = 0; node < size_; ++node) mesh_.Start(node);
   EXPECT_LE(Phase("restart"), 1.5);
+}
+
+struct SixtyMembersTest : LargeMeshTest {
+  SixtyMembersTest() : LargeMeshTest(60) {}
+};
+
+// A watch message for each change, or an election round for each vote, would add 60 for each member.
+TEST_F(SixtyMembersTest, StartCostsTheLeaderFewMessagesForEachMember) {
+  Phase("start");
+  EXPECT_LT(Sent(mesh_.Leaders().at(0)).messages_out, 60u * 60);
 }
 
 }  // namespace grid::large_mesh_test

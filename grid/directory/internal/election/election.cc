@@ -259,6 +259,12 @@ void Election::OnConnected(const std::string& member, TimePoint now) {
   if (members_.contains(member)) next_ = std::min(next_, std::max(now, last_round_ + round_ / 10));
 }
 
+// In a large cluster such causes share a round. One round for each member would be N² requests.
+void Election::AskSoon(TimePoint now) {
+  const Duration pause = members_.size() > kMaxVoters ? round_ / 10 : Duration(0);
+  next_ = std::min(next_, std::max(now, last_round_ + pause));
+}
+
 // Rounds are quick while an election is due, but not for ever in a minority.
 Duration Election::Interval(TimePoint now) const {
   const bool due = now >= leaderless_ && now < leaderless_ + 2 * options_.vote;
@@ -384,7 +390,10 @@ void Election::CountVote(Member& voter, const VoteRequest& request, TimePoint as
   if (first || vote.incarnation != voter.report.incarnation) {
     vote.incarnation = voter.report.incarnation;
     vote.confirmed = false;
-    if (voter.report.fresh) fresh_seen_ = next_ = now;
+    if (voter.report.fresh) {
+      fresh_seen_ = now;
+      AskSoon(now);
+    }
   }
   vote.fresh &= voter.report.fresh;
   vote.asked = asked;
@@ -468,7 +477,7 @@ bool Election::Admits(const std::string& member, TimePoint now, ProcessId proces
     const bool awaited = term_.holders.has_value() && !term_.handed_over && now < wait_until_;
     const auto known = members_.find(member);
     if (!awaited || known == members_.end() || Live(known->second, now)) return true;
-    next_ = now;
+    AskSoon(now);
     return false;
   }
   if (now >= open_until_) next_ = now;

@@ -187,6 +187,7 @@ class Election {
   // Whether the earlier process of a member may hold names.
   bool AnyReplaced(TimePoint now) const;
   void Withdraw(TimePoint now);
+  void AskSoon(TimePoint now);
 
   bool Live(const Member& member, TimePoint now) const {
     return member.asked > now - options_.vote;

@@ -70,6 +70,7 @@ class RegistryHost final : public std::enable_shared_from_this<RegistryHost> {
   bool Complete() const;
   // Of the table that is there; zeros without one.
   RegistryStats Stats() const;
+  Clock& clock() const { return *clock_; }
 
   // Ends the sessions whose lease expires, on the thread of `io`, even if no call comes. Otherwise
   // only calls do.
