@@ -94,11 +94,11 @@ const T& AlignedField(const void* field, std::unique_ptr<StorageFor<T>>&& copy =
   void msgpack_fields(How) const { ::grid::internal::CheckFields(decltype(msgpack_listed())()); }
 
 #define GRID_INTERNAL_VALUES(How, items) ::grid::internal::Define(How() GRID_INTERNAL_END(GRID_INTERNAL_VALUE_A items))
-#ifdef __clang__
+#ifdef __clang__  // The comma keeps it from warning about the address of a packed field.
 #define GRID_INTERNAL_VALUE(item)                                                                    \
   __builtin_choose_expr(::grid::internal::kMayBeMisaligned<decltype((item))>,                        \
-      ::grid::internal::AlignedField<decltype((item))>(__builtin_addressof(                          \
-          __builtin_choose_expr(::grid::internal::kMayBeMisaligned<decltype((item))>, (item), ""))), \
+      ::grid::internal::AlignedField<decltype((item))>(__builtin_addressof(__builtin_choose_expr(    \
+          ::grid::internal::kMayBeMisaligned<decltype((item))>, (void(), (item)), ""))),             \
       ::grid::internal::FieldValue(static_cast<::grid::internal::CopyIfNumber<decltype((item))>>(item)))
 #else
 #define GRID_INTERNAL_VALUE(item) ::grid::internal::FieldValue<::std::remove_reference_t<decltype((item))>>(item)
