@@ -261,7 +261,8 @@ void Election::OnConnected(const std::string& member, TimePoint now) {
 
 // In a large cluster such causes share a round. One round for each member would be N² requests.
 void Election::AskSoon(TimePoint now) {
-  const Duration pause = members_.size() > kMaxVoters ? round_ / 10 : Duration(0);
+  constexpr size_t kManyMembers = 40;
+  const Duration pause = members_.size() >= kManyMembers ? round_ / 10 : Duration(0);
   next_ = std::min(next_, std::max(now, last_round_ + pause));
 }
 
