@@ -4,6 +4,7 @@
 #include <boost/asio/bind_cancellation_slot.hpp>
 #include <utility>
 
+#include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "grid/base/if_alive.h"
 #include "grid/runtime/group/group_call.h"
@@ -155,8 +156,11 @@ absl::Status FanOut::NoQuorumError() const {
         cancelled || (absl::IsCancelled(status) && DeliveryOf(status) != Delivery::kExecuted);
     if (!common.has_value()) common = status;
     if (common->code() != status.code()) common = absl::UnavailableError("");
-    if (failed++ < kNamedFailures)
-      absl::StrAppend(&text, "; ", result.peer, ": ", status.message());
+    if (failed++ >= kNamedFailures) continue;
+    // Most connection errors name the peer themselves.
+    const bool named = DeliveryOf(status) != Delivery::kExecuted &&
+                       absl::StrContains(status.message(), result.peer);
+    absl::StrAppend(&text, "; ", named ? "" : absl::StrCat(result.peer, ": "), status.message());
   }
   if (cancelled_ || cancelled) common = absl::CancelledError("");
   return WithDelivery(WithText(common.value_or(absl::UnavailableError("")), text), worst);

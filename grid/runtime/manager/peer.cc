@@ -5,6 +5,7 @@
 
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
+#include "absl/strings/strip.h"
 #include "grid/base/text.h"
 #include "grid/runtime/link/loopback_transport.h"
 #include "grid/runtime/link/stats_sum.h"
@@ -84,6 +85,8 @@ void Peer::OnAttempt() {
 }
 
 void Peer::OnAttemptFailed(const absl::Status& why) {
+  // The transport names the host, and so does every message that quotes the cause.
+  const std::string cause(absl::StripPrefix(why.message(), host_ + ": "));
   const TimePoint now = context_.clock->Now();
   std::vector<Waiter> retries;
   bool logs;
@@ -91,7 +94,7 @@ void Peer::OnAttemptFailed(const absl::Status& why) {
     std::lock_guard lock(mutex_);
     if (state_ == ConnectionState::kShutdown || link_ != nullptr) return;
     state_ = ConnectionState::kConnectionError;
-    last_error_ = std::string(why.message());
+    last_error_ = cause;
     same_name_ = absl::StrContains(why.message(), Piece(kSameName));
     dial_error_ = why;
     retries = waiters_.TakeIf([](const Waiter& waiter) { return waiter.ends_with_dial; });
@@ -99,8 +102,8 @@ void Peer::OnAttemptFailed(const absl::Status& why) {
   }
   for (Waiter& waiter : retries) waiter.ready(std::shared_ptr<Link>());
   if (!logs) return;
-  context_.Log(LogLevel::kWarning, absl::StrCat("can't connect to ", host_, ": ",
-                                                std::string(why.message()), "; trying again"));
+  context_.Log(LogLevel::kWarning,
+               absl::StrCat("can't connect to ", host_, ": ", cause, "; trying again"));
 }
 
 bool Peer::MayDialInReverse() const {

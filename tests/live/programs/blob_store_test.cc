@@ -92,7 +92,10 @@ TEST_F(BlobStoreTest, WritesWithAMajority_AndRestoresAReplicaThatComesBack) {
 
   replicas_[2]->Signal(SIGTERM);
   EXPECT_EQ(replicas_[2]->Wait(seconds(30)), 0);
-  EXPECT_THAT(Put("third").out, HasSubstr("no quorum"));
+  const std::string error = Put("third").out;
+  EXPECT_THAT(error, HasSubstr("no quorum"));
+  EXPECT_THAT(error, HasSubstr(hosts_[1]));
+  EXPECT_EQ(error.find(hosts_[1]), error.rfind(hosts_[1])) << error;
 }
 
 TEST_F(BlobStoreTest, CurlHasTheRightsOfItsCertificate) {

@@ -320,6 +320,7 @@ TEST(Gridctl, NobodyThereIsAFailureOnTime) {
                                     names.node, "--timeout", "1s"});
   EXPECT_EQ(result.status, 1);
   EXPECT_THAT(result.err, OneLineWith("no connection to " + names.node));
+  EXPECT_EQ(result.err.find(names.node), result.err.rfind(names.node)) << result.err;
   EXPECT_LT(std::chrono::steady_clock::now() - begin, seconds(30));
 }
 
