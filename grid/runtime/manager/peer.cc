@@ -304,7 +304,7 @@ void Peer::OnLinkDown(Link& link, const absl::Status& why, std::string_view caus
   Activity serving;
   local_[link.loop().index()] = nullptr;
   bool redial = false;
-  bool drained = false;
+  bool orderly = false;
   Duration lasted = context_.clock->Now().time_since_epoch();
   std::vector<std::weak_ptr<Peer>> aliases;
   {
@@ -316,7 +316,8 @@ void Peer::OnLinkDown(Link& link, const absl::Status& why, std::string_view caus
     keep = std::move(link_);
     link_ = nullptr;
     serving = std::move(serving_);
-    drained = std::exchange(peer_drain_, DrainScope::kNone) == DrainScope::kAll;
+    orderly = std::exchange(peer_drain_, DrainScope::kNone) == DrainScope::kAll ||
+              state_ == ConnectionState::kShutdown;
     AddCounters(link.counters(), &totals_);
     Count(cause);
     // The end that accepts presents no token, so a reverse dial would let a revoked peer in again.
@@ -328,7 +329,7 @@ void Peer::OnLinkDown(Link& link, const absl::Status& why, std::string_view caus
     }
   }
   context_.Log(level(),
-               absl::StrCat(drained ? "end of the connection to " : "lost the connection to ",
+               absl::StrCat(orderly ? "end of the connection to " : "lost the connection to ",
                             host_, ": ", std::string(why.message())));
   Report(PeerEvent::Kind::kDisconnected, link, why, link.activity());
   for (const auto& weak : aliases) {

@@ -92,6 +92,7 @@ TEST_F(BlobStoreTest, WritesWithAMajority_AndRestoresAReplicaThatComesBack) {
 
   replicas_[2]->Signal(SIGTERM);
   EXPECT_EQ(replicas_[2]->Wait(seconds(30)), 0);
+  EXPECT_THAT(replicas_[2]->err(), HasSubstr("end of the connection to https://" + hosts_[0]));
   const std::string error = Put("third").out;
   EXPECT_THAT(error, HasSubstr("no quorum"));
   EXPECT_THAT(error, HasSubstr(hosts_[1]));
