@@ -14,6 +14,7 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_split.h"
 #include "grid/base/read_file.h"
+#include "grid/base/text_cursor.h"
 #include "grid/base/text_file.h"
 #include "tools/gridctl/bench_link.h"
 #include "tools/gridctl/bench_run.h"
@@ -127,6 +128,8 @@ absl::StatusOr<BenchLinks> ConnectAll(const BenchFlags& flags) try {
 
 std::string LoadText(const BenchFlags& flags, const BenchOptions& options, size_t links) {
   std::string text = absl::StrCat(flags.mode, " by handler ", options.handler.value());
+  if (!flags.handler.name.empty())
+    absl::StrAppend(&text, " ", internal::Quoted(flags.handler.name));
   if (links > 1) absl::StrAppend(&text, ", ", links, " connections");
   absl::StrAppend(&text, ", ", options.inflight, links > 1 ? " in flight on each" : " in flight");
   if (flags.mode != "oneway") {
@@ -229,7 +232,8 @@ void AddLoadOptions(CLI::App& command, BenchFlags* flags) {
           ->capture_default_str();
   CLI::Option* text = command
                           .add_option("--payload", flags->payload,
-                                      "the payload; {n} stands for the request's number")
+                                      "the payload, in JSON for a typed handler; "
+                                      "{n} stands for the request's number")
                           ->excludes(size);
   CLI::Option* file =
       command.add_option("--payload-file", flags->payload_file, "file with the payload")

@@ -9,6 +9,7 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
 #include "absl/strings/str_join.h"
+#include "grid/admin/report/json_text.h"
 #include "grid/admin/report/text_table.h"
 
 namespace grid::tools {
@@ -105,7 +106,7 @@ std::string ResultFile(const BenchResult& result) {
         absl::StrCat("[", percentile, ", ", Micros(latency.Percentile(percentile)), "]"));
   }
   std::vector<Field> fields = Fields(result);
-  fields.emplace(fields.begin(), "load", absl::StrCat("\"", result.load, "\""));
+  fields.emplace(fields.begin(), "load", admin::SerializeJson(result.load.c_str()));
   fields.emplace_back("latencies_us", absl::StrCat("[", absl::StrJoin(curve, ", "), "]"));
   return Object(fields);
 }
@@ -131,7 +132,7 @@ std::string ResultText(const BenchResult& result) {
            {"responses", absl::StrFormat("%d in %.1f s, %d errors", counts.requests, result.seconds,
                                          counts.errors)},
            {"calls/s",
-            absl::StrFormat("%.0f, %s", static_cast<double>(counts.requests) / result.seconds,
+            absl::StrFormat("%.0f, %s/s", static_cast<double>(counts.requests) / result.seconds,
                             admin::BytesText(static_cast<double>(counts.bytes) / result.seconds))},
            {"latency",
             absl::StrCat("p50 ", percentile(50), ", p90 ", percentile(90), ", p99 ", percentile(99),

@@ -82,10 +82,12 @@ TEST_F(AdminThreads, BenchAndTraceAcceptHandlerNames) {
       {kGridctl, "trace", "--handler", "math.double", "--count", "1", "--remote", names_.node});
   EXPECT_TRUE(WaitUntil([&] {
     const Result bench = Gridctl({"bench", "--handler", "math.double", "--payload", "21",
-                                  "--warm-up", "10ms", "--duration", "200ms"});
+                                  "--warm-up", "10ms", "--duration", "200ms", "--output", "table"});
     EXPECT_EQ(bench.status, 0) << bench.err;
+    EXPECT_THAT(bench.out, HasSubstr("by handler 1001 math.double,"));
     return trace.WaitForOutput("math.double", std::chrono::milliseconds(100));
   }));
+  EXPECT_THAT(Gridctl({"bench", "--help"}).out, HasSubstr("JSON for a typed handler"));
   for (const char* command : {"bench", "trace"}) {
     EXPECT_THAT(Gridctl({command, "--handler", "math.half"}).err,
                 HasSubstr("has no handler named math.half"));

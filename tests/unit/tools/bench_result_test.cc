@@ -35,10 +35,12 @@ TEST(BenchResult, Forms) {
             "client_cpu_s,server_cpu_s\n"
             "100,1.000,100.0,40.4,40.4,40.4,3000.0,3000.0,0,51200,0.010,0.250\n");
   const std::string text = ResultText(result);
-  EXPECT_THAT(text, HasSubstr("calls/s    100, 51 kB\n"));
+  EXPECT_THAT(text, HasSubstr("calls/s    100, 51 kB/s\n"));
   EXPECT_THAT(text, HasSubstr("  up to 50 µs   99.00 %  ████"));
   EXPECT_THAT(text, HasSubstr("  up to 2.0 ms  0.00 %\n  up to 5.0 ms  1.00 %   █\n"));
   EXPECT_THAT(text, Not(HasSubstr("up to 10 ms")));
+  result.load = "echo by handler 2 \"a b\"";
+  EXPECT_TRUE(ParseSavedResult("quoted", ResultFile(result)).ok());
 }
 
 TEST(BenchResult, OfNothing) {
