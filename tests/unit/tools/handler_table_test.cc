@@ -31,6 +31,15 @@ MemberReports MixedCalls() {
                       {.member = "http://b:1", .error = "not connected"}}};
 }
 
+TEST(HandlerTableTest, OperatorsHandlersHaveDistinctTitles) {
+  const MemberReports report = {
+      .members = {{.member = "http://a:1",
+                   .served = {Handler(246, 1, 0), Handler(250, 1, 0), Handler(252, 1, 0)}}}};
+  for (const char* title : {"246 reports", "250 handlers", "252 actors"}) {
+    EXPECT_THAT(CallsText(report, {}, {}), HasSubstr(title));
+  }
+}
+
 TEST(HandlerTableTest, TotalsOfOne) {
   MemberReports report = MixedCalls();
   report.members.pop_back();
