@@ -45,6 +45,16 @@ namespace {
 
 constexpr std::chrono::milliseconds kDay = std::chrono::hours(24);
 
+// Posts a call of `method` to the producer's thread, unless the producer has been destroyed.
+template <typename Method, typename... Arguments>
+void PostToProducer(const std::weak_ptr<ProducerCore>& weak, Method method,
+                    Arguments... arguments) {
+  std::shared_ptr<ProducerCore> self = weak.lock();
+  if (self == nullptr) return;
+  asio::io_context& io = self->io();
+  PostTo(io, std::bind_front(method, std::move(self), std::move(arguments)...));
+}
+
 }  // namespace
 
 ProducerCore::ProducerCore(BatchSink sink, std::string_view type, ProducerOptions options)
@@ -82,10 +92,8 @@ void ProducerCore::Produce(Buffer bytes, absl::Status encoded,
       // Under the lock no other thread can complete the item, after which the slot may be gone.
       if (slot.is_connected()) {
         slot.assign([weak = weak_from_this(), number](asio::cancellation_type type) {
-          auto self = weak.lock();
-          if (self == nullptr || type == asio::cancellation_type::none) return;
-          asio::io_context& io = self->io();
-          PostTo(io, [self = std::move(self), number] { self->Cancel(number); });
+          if (type == asio::cancellation_type::none) return;
+          PostToProducer(weak, &ProducerCore::Cancel, number);
         });
       }
       // What is under way looks again when it is done.
@@ -146,20 +154,12 @@ void ProducerCore::Send(EncodedMessage batch, bool again) {
   cancel_ = std::make_shared<asio::cancellation_signal>();
   // The signal goes with the handler: it is what the slot belongs to.
   auto sent = [weak = weak_from_this(), cancel = cancel_, send = ++send_](absl::Status status) {
-    auto self = weak.lock();
-    if (self == nullptr) return;
     // Neither on another thread nor inside Send.
-    asio::io_context& io = self->io();
-    PostTo(io, [self = std::move(self), send, status = std::move(status)] {
-      self->OnSent(send, status);
-    });
+    PostToProducer(weak, &ProducerCore::OnSent, send, std::move(status));
   };
   auto absent = [weak = weak_from_this(), send = send_](const absl::Status& why,
                                                         const std::function<void()>& pass) {
-    auto self = weak.lock();
-    if (self == nullptr) return;
-    asio::io_context& io = self->io();
-    PostTo(io, [self = std::move(self), send, why, pass] { self->OnAbsent(send, why, pass); });
+    PostToProducer(weak, &ProducerCore::OnAbsent, send, why, pass);
   };
   sink_(std::move(batch), again, std::move(absent),
         Completion<absl::Status>(asio::bind_cancellation_slot(cancel_->slot(), std::move(sent))));
