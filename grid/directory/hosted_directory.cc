@@ -23,6 +23,8 @@
 namespace grid::internal {
 namespace {
 
+// Limits new registrations, updates, releases and lookups to `most` in flight, so that a burst does not
+// cost the lease. Renewals and re-registrations do not wait: without them names are lost.
 class PacedBackend final : public DirectoryBackend {
  public:
   PacedBackend(std::unique_ptr<DirectoryBackend> table, std::shared_ptr<Clock> clock, size_t most)
@@ -76,13 +78,6 @@ class PacedBackend final : public DirectoryBackend {
   const std::unique_ptr<DirectoryBackend> table_;
 };
 
-// Limits new registrations, updates, releases and lookups to `most` in flight, so that a burst does not
-// cost the lease. Renewals and re-registrations do not wait: without them names are lost.
-std::unique_ptr<DirectoryBackend> MakePacedBackend(std::unique_ptr<DirectoryBackend> table,
-                                                   std::shared_ptr<Clock> clock, size_t most) {
-  return std::make_unique<PacedBackend>(std::move(table), std::move(clock), most);
-}
-
 }  // namespace
 }  // namespace grid::internal
 
@@ -113,8 +108,8 @@ std::unique_ptr<DirectoryBackend> BackendOfPeer(const PeerAccess& peers, const s
 
 absl::StatusOr<HostedDirectory> WithDirectory(HostedDirectory hosted, DirectoryOptions options,
                                               std::unique_ptr<DirectoryBackend> backend) {
-  backend =
-      internal::MakePacedBackend(std::move(backend), options.clock, options.limits.max_requests);
+  backend = std::make_unique<internal::PacedBackend>(std::move(backend), options.clock,
+                                                     options.limits.max_requests);
   auto directory = MakeDirectory(std::move(options), std::move(backend));
   if (!directory.ok()) return directory.status();
   hosted.directory = *std::move(directory);
