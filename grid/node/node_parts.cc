@@ -221,8 +221,8 @@ absl::Status NodeParts::AddKinds(const KindTable& added) {
     const Kind* const old = before.Find(kind.path);
     if (old == nullptr || old->version > kind.version) continue;
     needs_rebalancer = true;
-    if (kind.activation.count() != nullptr && patrolled_.contains(path)) {
-      patrolled_[path]->SetCount(kind.activation.count());
+    if (kind.activation.count() != nullptr && patrols_.contains(path)) {
+      patrols_[path]->SetCount(kind.activation.count());
     }
   }
   // These parts are destroyed by a later event of `io_`.
@@ -324,7 +324,7 @@ absl::Status NodeParts::KeepRunning() {
   for (const auto& [path, kind] : kinds_->kinds().kinds()) {
     const Activation& activation = kind.activation;
     if (activation.count() == nullptr && !activation.each_member()) continue;
-    if (patrolled_.contains(path)) continue;
+    if (patrols_.contains(path)) continue;
     auto patrol = Patrol::Make(
         *names_.directory, *members_, *starter_,
         {.io = &io_,
@@ -336,8 +336,7 @@ absl::Status NodeParts::KeepRunning() {
          .log = options_.manager.log,
          .seed = options_.manager.seed});
     if (!patrol.ok()) return patrol.status();
-    patrolled_[path] = patrol->get();
-    patrols_.push_back(*std::move(patrol));
+    patrols_.emplace(path, *std::move(patrol));
   }
   return absl::OkStatus();
 }

@@ -80,7 +80,7 @@ class NodeParts {
   KindHost& kinds() const { return *kinds_; }
   KindStarter& starter() const { return *starter_; }
   MemberDrain& drain() const { return *drain_; }
-  const std::vector<std::unique_ptr<Patrol>>& supervisors() const { return patrols_; }
+  const std::map<std::string, std::unique_ptr<Patrol>>& supervisors() const { return patrols_; }
   DirectoryServer* directory_server() const { return names_.server.get(); }  // may be null
 
   void AddStats(NodeStats* stats) const;
@@ -112,14 +112,13 @@ class NodeParts {
   std::shared_ptr<ActorSystem> actors_;
   std::unique_ptr<IsolatedProcesses> processes_;  // null: none
   std::unique_ptr<KindHost> kinds_;
-  std::map<std::string, Patrol*> patrolled_;  // `patrols_` by path
   std::shared_ptr<ClusterMembership> members_;
   std::unique_ptr<LoadReport> load_;  // null: a client's
   std::unique_ptr<MemberDrain> drain_;
   std::unique_ptr<KindStarter> starter_;
-  std::shared_ptr<Rebalancer> rebalancer_;   // null: no kind asks for it
-  std::atomic<bool> has_rebalancer_{false};  // for other threads than that of `io_`
-  std::vector<std::unique_ptr<Patrol>> patrols_;
+  std::shared_ptr<Rebalancer> rebalancer_;                  // null: no kind asks for it
+  std::atomic<bool> has_rebalancer_{false};                 // for other threads than that of `io_`
+  std::map<std::string, std::unique_ptr<Patrol>> patrols_;  // by the path of the kind
 };
 
 }  // namespace grid::internal

@@ -125,8 +125,8 @@ absl::Status StopInOrder(Manager& manager, const NodeParts* parts, Duration limi
       [calls = CoreAccess::Of(manager)->DrainProgram()] { return calls.expired(); }};
   actors.BeginStop();
   publish({{Member::kDraining, "true"}, {Member::kStopping, "true"}});
-  for (const auto& supervisor : parts->supervisors()) {
-    steps.Notify(end, [&](auto done) { supervisor->Stop(done); });
+  for (const auto& entry : parts->supervisors()) {
+    steps.Notify(end, [&](auto done) { entry.second->Stop(done); });
   }
   actors.StopWhere(
       [&](const Entry& actor) { return CanEndEarly(actor, *parts, /*calls_run=*/true); });
