@@ -29,12 +29,12 @@ class MailboxEnd final : public ResidentBox {
   void StartReceive(Completion<absl::StatusOr<Letter>> completion);
   // Whether a Receive waits for a letter.
   bool receiving();
+  bool IsBusyWith(TimePoint arrived) override;
   // Calls `callback` whenever a Receive begins to wait, on its thread. Set before the first one.
   void OnWaiting(absl::AnyInvocable<void()> callback) { on_waiting_ = std::move(callback); }
 
   // Closes the mailbox at once, whatever the mode; its letters are answered "closed, not executed".
   // From now on Receive fails with `why`, or with kCancelled if that is OK.
-  bool IsBusyWith(TimePoint arrived) override;
   bool StopBecause(StopMode mode, const absl::Status& why) override;
 
  private:
