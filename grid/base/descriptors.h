@@ -2,11 +2,11 @@
 #ifndef GRID_GRID_BASE_DESCRIPTORS_H_
 #define GRID_GRID_BASE_DESCRIPTORS_H_
 
-#include <sys/eventfd.h>
+#include <poll.h>
 #include <sys/resource.h>
-#include <unistd.h>
 
 #include <algorithm>
+#include <array>
 #include <cstddef>
 
 namespace grid::internal {
@@ -19,11 +19,17 @@ inline size_t DescriptorLimit() {
 
 // Whether at most `reserve` descriptors are free. A reserve counts only up to half of the limit.
 inline bool AreDescriptorsShort(size_t reserve) {
-  const int lowest_free = eventfd(0, EFD_CLOEXEC);
-  if (lowest_free < 0) return true;
-  close(lowest_free);
-  const size_t limit = DescriptorLimit();
-  return static_cast<size_t>(lowest_free) >= limit - std::min(reserve, limit / 2);
+  size_t unchecked = DescriptorLimit(), unused = 0;
+  reserve = std::min(reserve, unchecked / 2);
+  // The kernel assigns the lowest free number, so a count from the top usually ends at once.
+  while (unused <= reserve && unchecked > 0) {
+    std::array<pollfd, 128> batch{};
+    const size_t size = std::min(unchecked, batch.size());
+    for (size_t i = 0; i < size; ++i) batch[i].fd = static_cast<int>(--unchecked);
+    poll(batch.data(), size, 0);
+    unused += static_cast<size_t>(std::ranges::count(batch, POLLNVAL, &pollfd::revents));
+  }
+  return unused <= reserve;
 }
 
 }  // namespace grid::internal

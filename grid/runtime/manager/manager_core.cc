@@ -21,7 +21,7 @@ namespace {
 // Connections beyond max_clients, so that an operator can find and close those of a caller.
 constexpr size_t kPlacesForOperators = 16;
 
-// Clients leave this many file descriptors, beside those for members.
+// Clients leave this many file descriptors, beside one for each peer that is not connected.
 constexpr size_t kSpareDescriptors = 64;
 
 }  // namespace
@@ -180,6 +180,7 @@ std::shared_ptr<Peer> ManagerCore::AddClient(const std::string& host, CallerRole
 std::shared_ptr<Peer> ManagerCore::AddClient(std::shared_ptr<Peer> client, CallerRole role) {
   const std::string& host = client->host();
   const size_t places = client->takes_client_place() ? 1 : 0;
+  const bool lacks_descriptors = places > 0 && LacksDescriptorsFor(role);
   std::shared_ptr<Peer> earlier;
   {
     std::lock_guard lock(mutex_);
@@ -190,12 +191,7 @@ std::shared_ptr<Peer> ManagerCore::AddClient(std::shared_ptr<Peer> client, Calle
         clients_ - beyond >= context_.options.limits.max_clients) {
       return nullptr;
     }
-    // Each member may need two for a moment, and operators get half of the rest.
-    const size_t reserve =
-        2 * (peers_.size() - clients_) + kSpareDescriptors / (beyond > 0 ? 2 : 1);
-    if (is_free && places > 0 && context_.options.network == nullptr &&
-        AreDescriptorsShort(reserve))
-      return nullptr;
+    if (is_free && lacks_descriptors) return nullptr;
     if (phase_ != Phase::kRunning || (!is_free && !at->second->is_client())) {
       // We stop, or it has just been made a member: its connection is dropped.
       client->Shutdown(DisconnectedError("can't add another client", Delivery::kNotSent), nullptr);
@@ -208,6 +204,22 @@ std::shared_ptr<Peer> ManagerCore::AddClient(std::shared_ptr<Peer> client, Calle
   }
   if (earlier != nullptr) earlier->Replace(activity());
   return client;
+}
+
+bool ManagerCore::LacksDescriptorsFor(CallerRole role) const {
+  if (context_.options.network != nullptr) return false;
+  size_t reserve = kSpareDescriptors / (role == CallerRole::kOperator ? 2 : 1);
+  PeerList peers;
+  {
+    std::lock_guard lock(mutex_);
+    if (!AreDescriptorsShort(reserve + peers_.size() - clients_)) return false;
+    peers = AllPeers();
+  }
+  for (const auto& peer : peers) {
+    if (!peer->is_client() && !peer->is_self() && peer->state() != ConnectionState::kConnected)
+      ++reserve;
+  }
+  return AreDescriptorsShort(reserve);
 }
 
 absl::Status ManagerCore::TooManyClientsError() const {

@@ -149,6 +149,8 @@ class ManagerCore final : public std::enable_shared_from_this<ManagerCore> {
     return context_.options.local.starts_with("https://") ? "https" : "http";
   }
   std::shared_ptr<Peer> Self();
+  // Whether a new client of this role would take a file descriptor of the reserve.
+  bool LacksDescriptorsFor(CallerRole role) const;
   PeerList AllPeers() const ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
 
   ManagerContext context_;

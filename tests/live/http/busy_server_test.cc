@@ -1,4 +1,5 @@
 // Servers that are slow to complete a handshake, or short of descriptors, and connections that are reset.
+#include <absl/strings/str_cat.h>
 #include <gmock/gmock.h>
 
 #include <deque>
@@ -64,6 +65,34 @@ TEST(BusyServer, ClientsLeaveDescriptorsForMembersAndTheHealthCheck) {
   for (int i = 0; i < 100; ++i) clients.emplace_back(port);  // these never begin their handshake
   ASSERT_TRUE(node.WaitForStderr("can't accept", kLimit));
   EXPECT_THAT(Http(names.other, "GET", "/healthz"), ::testing::HasSubstr("200 OK"));
+}
+
+TEST(BusyServer, ConnectedMembersNeedNoReserveOfDescriptors) {
+  const Names names;
+  constexpr size_t kMembers = 40, kFiles = 256;
+  std::vector<std::string> command = {"prlimit",     absl::StrCat("--nofile=", kFiles),
+                                      kGridnode,     "--local",
+                                      names.node,    "--http-calls",
+                                      "--directory", "none"};
+  std::vector<std::unique_ptr<Manager>> members;
+  for (size_t i = 0; i < kMembers; ++i) {
+    members.push_back(std::make_unique<Manager>(
+        ManagerOptions{.local = absl::StrCat("http://127.0.0.1:", FreePort()), .log = NullLog()}));
+    ASSERT_TRUE(members.back()->AddPeer(names.node).ok());
+    ASSERT_TRUE(members.back()->StartListening().ok());
+    command.insert(command.end(), {"--peer", members.back()->local()});
+  }
+  Process node(command);
+  ASSERT_TRUE(node.WaitForOutput("ready ", kLimit)) << node.err();
+  for (const auto& member : members) {
+    ASSERT_TRUE(member->Connection(names.node).WaitConnected(kLimit, asio::use_future).get().ok());
+  }
+  const auto port = static_cast<uint16_t>(std::stoi(PortOf(names.node)));
+  std::deque<HttpCaller> clients;
+  while (clients.emplace_back(port).Post("/call/78", "x").status == 200) {
+  }
+  // The reserve is 64, and the node itself needs fewer than 32.
+  EXPECT_GT(clients.size(), kFiles - kMembers - 64 - 32);
 }
 
 }  // namespace
