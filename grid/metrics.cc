@@ -21,7 +21,7 @@ constexpr FieldMetric<ConnectionStats> kConnection[] = {
     {{"messages_out", kCounter, "Grid messages sent"}, &ConnectionStats::messages_out},
     {{"merged_in", kCounter, "Messages received inside a Merged"}, &ConnectionStats::merged_in},
     {{"merged_out", kCounter, "Messages sent inside a Merged"}, &ConnectionStats::merged_out},
-    {{"writes", kCounter, "WebSocket messages written"}, &ConnectionStats::writes},
+    {{"writes", kCounter, "Writes to the connection"}, &ConnectionStats::writes},
     {{"outgoing_requests", kGauge, "Requests waiting for a response"},
      &ConnectionStats::outgoing_requests},
     {{"incoming_requests", kGauge, "Requests being served"}, &ConnectionStats::incoming_requests},
@@ -212,9 +212,11 @@ void ExportMetrics(const ManagerStats& stats, MetricsSink& sink) {
   const auto each_peer = [&](const MetricFamily& family, auto sample) {
     sink.Begin(family);
     for (const auto& [host, peer] : stats.peers) {
-      // Each HTTP connection would be a new series. It counts among the former clients when it ends.
       if (WithoutConnectionNumber(host) == host) sample(MetricLabel{"peer", host}, peer);
     }
+    // HTTP connections share one series, because each has a new name.
+    if (stats.http_clients.connects > 0)
+      sample(MetricLabel{"peer", "http #all"}, stats.http_clients);
   };
   for (const auto& [family, value] : kConnection) {
     const MetricFamily& of = family;

@@ -27,7 +27,7 @@ struct ConnectionStats {
   uint64_t messages_in = 0,
            messages_out = 0;               // grid messages, with those in a Merged, but without it
   uint64_t merged_in = 0, merged_out = 0;  // messages that travelled inside a Merged
-  uint64_t writes = 0;                     // WebSocket messages written
+  uint64_t writes = 0;                     // each of one or more WebSocket messages
   uint64_t outgoing_requests = 0, incoming_requests = 0;  // gauges: in flight
   uint64_t outgoing_streams = 0, incoming_streams = 0;    // gauges: open
   uint64_t compressed_in = 0, compressed_out = 0;         // payloads that came or went compressed
@@ -125,6 +125,8 @@ struct ManagerStats {
   // The certificate's renewal is overdue once certificate_days is below this.
   std::optional<double> certificate_warning_days = {};
   std::vector<IoThreadStats> io_threads = {};  // the manager's own
+  // The sums of all HTTP connections, open or closed. The state is kConnected while one is open.
+  ConnectionStats http_clients = {};
 };
 
 }  // namespace grid

@@ -134,6 +134,12 @@ TEST(ExportMetricsTest, SeriesDoNotGrowWithHttpConnections) {
   EXPECT_EQ(after.values, before.values);
 }
 
+TEST(ExportMetricsTest, HttpConnectionsShareOneSeries) {
+  Collector collector;
+  ExportMetrics(ManagerStats{.http_clients = {.bytes_in = 7, .connects = 2}}, collector);
+  EXPECT_EQ(collector.values["bytes_in peer=http #all"], 7);
+}
+
 // The list is by hand: no number of the two structs may be forgotten.
 TEST(ExportMetricsTest, ListsEveryNumber) {
   // host, state, round_trip, since_last_pong, drops and error are no plain numbers.
@@ -142,7 +148,7 @@ TEST(ExportMetricsTest, ListsEveryNumber) {
                                                sizeof(std::map<std::string, uint64_t>));
   EXPECT_EQ(ConnectionMetrics().size(), 23u);
   static_assert(sizeof(ManagerStats) ==
-                2 * sizeof(ConnectionStats) + 2 * sizeof(std::map<int, int>) +
+                3 * sizeof(ConnectionStats) + 2 * sizeof(std::map<int, int>) +
                     17 * sizeof(uint64_t) + sizeof(std::vector<std::string>) +
                     2 * sizeof(std::optional<double>) + 2 * sizeof(std::vector<HandlerStats>) +
                     sizeof(decltype(ManagerStats::io_threads)));

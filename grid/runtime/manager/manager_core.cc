@@ -237,6 +237,7 @@ void ManagerCore::OnClientGone(Peer& client) {
   const ConnectionStats stats = client.Stats();
   std::lock_guard lock(mutex_);
   AddStats(stats, &clients_gone_);
+  if (client.is_relayed()) AddStats(stats, &http_clients_gone_);
   const auto at = peers_.find(client.host());
   // Another one may have its place.
   if (at == peers_.end() || at->second.get() != &client) return;
@@ -398,6 +399,7 @@ ManagerStats ManagerCore::Stats() const {
     std::lock_guard lock(mutex_);
     peers = AllPeers();
     stats.total = stats.former_clients = clients_gone_;
+    stats.http_clients = http_clients_gone_;
     stats.clients = clients_;
     stats.draining = program_calls_ == nullptr ? 1 : 0;
   }
@@ -407,6 +409,10 @@ ManagerStats ManagerCore::Stats() const {
     if (peer->guest() != nullptr || peer->is_self()) continue;
     ConnectionStats one = peer->Stats();
     AddStats(one, &stats.total);
+    if (peer->is_relayed()) {
+      AddStats(one, &stats.http_clients);
+      stats.http_clients.state = ConnectionState::kConnected;
+    }
     stats.peers.emplace(peer->host(), std::move(one));
   }
   if (context_.calls != nullptr) context_.calls->AddTo(*context_.workers, &stats);

@@ -186,6 +186,7 @@ class ManagerCore final : public std::enable_shared_from_this<ManagerCore> {
   uint64_t guests_made_ ABSL_GUARDED_BY(mutex_) = 0;
   size_t clients_ ABSL_GUARDED_BY(mutex_) = 0;  // of peers_
   ConnectionStats clients_gone_ ABSL_GUARDED_BY(mutex_);
+  ConnectionStats http_clients_gone_ ABSL_GUARDED_BY(mutex_);  // a part of `clients_gone_`
 };
 
 }  // namespace grid::internal

@@ -364,6 +364,18 @@ TEST_F(HttpCallsTest, AConnectionThatIsNotReadAnyMoreIsClosed) {
       [&] { return manager_->Stats().former_clients.connects == 1 && cancelled_ == held_; }));
 }
 
+TEST_F(HttpCallsTest, StatisticsSumOpenAndClosedConnections) {
+  Start();
+  HttpCaller open(port_);
+  ASSERT_EQ(open.Post("/call/300", "x").status, 200);
+  ASSERT_EQ(HttpCaller(port_).Post("/call/300", "x").status, 200);
+  ASSERT_TRUE(WaitUntil([&] { return manager_->Stats().former_clients.connects == 1; }));
+  const ManagerStats stats = manager_->Stats();
+  EXPECT_EQ(stats.http_clients.connects, 2u);
+  EXPECT_EQ(stats.http_clients.bytes_in, stats.total.bytes_in);
+  EXPECT_EQ(stats.http_clients.state, ConnectionState::kConnected);
+}
+
 TEST_F(HttpCallsTest, AResponseThatIsNotReadKeepsNewCallsOut) {
   http_.max_buffered_bytes = 16 << 20;
   Start();
