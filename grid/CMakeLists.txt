@@ -40,12 +40,8 @@ if(CMAKE_SYSTEM_PROCESSOR MATCHES "^(x86_64|amd64|AMD64)$")
 endif()
 grid_add_unit(grid_core runtime ${sources})
 grid_add_path(grid_core message)
-# The last, because the linker keeps the first copy of an inline function.
 grid_add_unit(grid_core cold_code ${cold_sources})
-set_source_files_properties(
-  "${CMAKE_CURRENT_BINARY_DIR}/united/cold_code.cc"
-  PROPERTIES COMPILE_OPTIONS "$<$<CONFIG:Release,RelWithDebInfo>:-O1>"
-)
+grid_cold_unit(cold_code)
 if(GRID_UNITE)
   # g++ takes the options of optimization from a precompiled header, and they differ among the units.
   target_compile_options(grid_core PRIVATE "SHELL:-include tools/cmake/asio_config.h")
@@ -102,6 +98,7 @@ endif()
 # The settings are apart, so that a program without them needs no yaml-cpp.
 if(grid_has_programs)
   grid_join(admin_sources settings "grid/(admin/)?settings")
+  grid_cold_unit(settings)
 endif()
 grid_join(admin_sources admin)
 # The page stands in a file of its own, which editors and browsers can open.

@@ -25,7 +25,7 @@ grid_gtest(core_unit_tests CORE SHARDS 1 TIMEOUT 600 SOURCES ${core_sources} LAB
 grid_join(unit_sources unit_actor tests/unit/actor/)
 grid_join(unit_sources unit_tools "tests/unit/(docs|json|protoc|tools)/")
 grid_join(unit_sources unit_cluster)
-grid_gtest(unit_tests SHARDS 2 TIMEOUT 600 SOURCES ${unit_sources} LABELS unit)
+grid_gtest(unit_tests SHARDS 2 TIMEOUT 600 SAMPLE 10 SOURCES ${unit_sources} LABELS unit)
 
 grid_glob(scenario_sources scenario/*_test.cc)
 take_core(scenario_sources "scenario/(calls|connections)")
@@ -34,7 +34,7 @@ list(APPEND scenario_sources scenario/scenario.cc)
 grid_join(core_sources core_scenario)
 grid_gtest(core_scenario_tests CORE SHARDS 2 TIMEOUT 1200 SOURCES ${core_sources} LABELS scenario)
 grid_join(scenario_sources scenario)
-grid_gtest(scenario_tests SHARDS 4 TIMEOUT 1200 SOURCES ${scenario_sources} LABELS scenario)
+grid_gtest(scenario_tests SHARDS 4 TIMEOUT 1200 SAMPLE 5 SOURCES ${scenario_sources} LABELS scenario)
 
 # Generated workloads, for handlers, peer groups and links. They compute, so they are optimised.
 grid_glob(load_sources load/*.cc)
@@ -42,9 +42,7 @@ grid_program(load_tests SOURCES ${load_sources} LINK grid_testing_core grid_rpc 
 foreach(subject Handlers PeerGroups Links)
   add_test(NAME load_${subject} COMMAND load_tests --gtest_filter=GeneratedLoad.${subject})
   set_tests_properties(load_${subject} PROPERTIES TIMEOUT 3600 LABELS "load;core" COST 500)
-  if(GRID_QUICK_TESTS)
-    set_tests_properties(load_${subject} PROPERTIES ENVIRONMENT GRID_SEEDS=10)
-  endif()
+  grid_sample_seeds(load_${subject} 10)
 endforeach()
 
 # The simulations alone, and optimised: for tools/soak, and for a thousand members.

@@ -1,10 +1,8 @@
 # What the two programs and their tests share.
 grid_glob(common_sources common/*.cc)
 grid_library(grid_tools SOURCES ${common_sources} LINK grid_admin grid_http Boost::json CLI11::CLI11 ${grid_yaml})
-grid_precompile(grid_tools program)
 
 grid_program(gridnode SOURCES gridnode/main.cc LINK grid_tools)
-grid_precompile(gridnode program)
 grid_plugin_host(gridnode)
 
 # All of gridctl but main.cc is a library, which tests and fuzzers link.
@@ -13,8 +11,8 @@ list(FILTER gridctl_sources EXCLUDE REGEX "/(main|line_editor)\\.cc$")
 # One unit for all sources that use CLI11, which has only headers.
 grid_join(gridctl_sources gridctl_loads "tools/gridctl/(battery/|bench_)")
 grid_join(gridctl_sources gridctl_commands)
+grid_cold_unit(gridctl_commands)
 grid_library(gridctl_parts SOURCES ${gridctl_sources} LINK grid_tools OpenSSL::Crypto)
-grid_precompile(gridctl_parts program)
 # By itself, so that no other source sees the names of libedit.
 grid_library(gridctl_line_editor SOURCES gridctl/line_editor.cc LINK grid_usage)
 target_link_libraries(gridctl_parts PRIVATE gridctl_line_editor)
@@ -23,7 +21,15 @@ if(Libedit_FOUND)
   target_link_libraries(gridctl_line_editor PRIVATE PkgConfig::Libedit)
 endif()
 grid_program(gridctl SOURCES gridctl/main.cc LINK gridctl_parts)
-grid_precompile(gridctl program)
+# Before the cold unit, so that gridctl bench runs the core's copies of Asio's functions.
+target_link_libraries(gridctl PRIVATE grid_core)
+
+# Joined, these have too few units to repay a precompiled header.
+if(NOT GRID_UNITE)
+  foreach(target grid_tools gridnode gridctl_parts gridctl)
+    grid_precompile(${target} program)
+  endforeach()
+endif()
 
 if(GRID_BUILD_TESTS)
   # tests/live runs the commands of the manual against it. First, because it compiles the headers that the

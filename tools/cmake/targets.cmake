@@ -81,6 +81,15 @@ function(grid_join list name)
   set(${list} ${others} "${source}" PARENT_SCOPE)
 endfunction()
 
+# grid_cold_unit(<name>): compiles this joined unit with -O1, which saves up to a third of the time. For code
+# that no call runs. The linker keeps the first copy of an inline function, so link such a unit late.
+function(grid_cold_unit name)
+  set_source_files_properties(
+    "${CMAKE_CURRENT_BINARY_DIR}/united/${name}.cc"
+    PROPERTIES COMPILE_OPTIONS "$<$<CONFIG:Release,RelWithDebInfo>:-O1>"
+  )
+endfunction()
+
 # grid_position_independent(<target>): its objects may go into a shared library. What g++ would add to
 # that, that another library could replace our functions, would keep it from inlining them.
 function(grid_position_independent target)
@@ -141,8 +150,8 @@ endfunction()
 function(grid_test_code target kind)
   grid_precompile(${target} ${kind})
   if(CMAKE_BUILD_TYPE STREQUAL "RelWithDebInfo")
-    # The library is tested as it is shipped; what tests it need not be quick.
-    target_compile_options(${target} PRIVATE -O0)
+    # The library is tested as it is shipped; the tests need neither speed nor line tables.
+    target_compile_options(${target} PRIVATE -O0 -g0)
   endif()
   if(GRID_FUZZ)
     # No fuzzer reads its coverage.
@@ -158,11 +167,22 @@ function(grid_gtest_code target)
   target_compile_definitions(${target} PRIVATE GRID_NO_TEMPORARY_WARNING)
 endfunction()
 
-# grid_gtest(<name> SHARDS <n> TIMEOUT <seconds> SOURCES <file>... [LABELS <label>...] [EXCEPT <pattern>] [CORE]):
+# grid_sample_seeds(<test> <seeds>): with GRID_QUICK_TESTS the test runs only that many seeds. Its label lets
+# .ci/run repeat it in full.
+function(grid_sample_seeds test seeds)
+  set_property(TEST ${test} APPEND PROPERTY LABELS sampled)
+  if(GRID_QUICK_TESTS)
+    set_property(TEST ${test} APPEND PROPERTY ENVIRONMENT GRID_SEEDS=${seeds})
+  endif()
+endfunction()
+
+# grid_gtest(<name> SHARDS <n> TIMEOUT <seconds> SOURCES <file>... [LABELS <label>...] [EXCEPT <pattern>] [CORE]
+#            [SAMPLE <seeds>]):
 # one test binary, which ctest runs as <n> parts side by side, without the tests that match the pattern.
 # With CORE it links only the RPC core, and is a part of `tools/test core`.
+# With SAMPLE its random tests run only that many seeds in a quick tree.
 function(grid_gtest name)
-  cmake_parse_arguments(arg "CORE" "SHARDS;TIMEOUT;EXCEPT" "SOURCES;LABELS" ${ARGN})
+  cmake_parse_arguments(arg "CORE" "SHARDS;TIMEOUT;EXCEPT;SAMPLE" "SOURCES;LABELS" ${ARGN})
   if(NOT arg_SOURCES)
     return()
   endif()
@@ -192,6 +212,9 @@ function(grid_gtest name)
         TIMEOUT ${arg_TIMEOUT}
         LABELS "${arg_LABELS}"
     )
+    if(arg_SAMPLE)
+      grid_sample_seeds(${test} ${arg_SAMPLE})
+    endif()
     if(arg_EXCEPT)
       set_property(TEST ${test} PROPERTY ENVIRONMENT_MODIFICATION "GTEST_FILTER=string_append:-${arg_EXCEPT}")
     endif()

@@ -12,6 +12,9 @@ if(GRID_SANITIZE)
   add_link_options(-fno-sanitize=all)
 endif()
 
+# It runs for milliseconds, so its compile time matters more than its speed.
+add_compile_options("$<$<CONFIG:Release,RelWithDebInfo>:-O1>")
+
 # What it writes; the unit tests call it, too.
 grid_library(
   grid_protoc SOURCES cpp_names.cc generator.cc handler_ids.cc
