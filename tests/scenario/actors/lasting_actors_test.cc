@@ -3,6 +3,7 @@
 #include <gtest/gtest.h>
 
 #include <algorithm>
+#include <boost/asio/bind_cancellation_slot.hpp>
 #include <map>
 #include <memory>
 #include <optional>
@@ -314,6 +315,27 @@ TEST_F(DeclaredSubscriptionTest, RefusedStartIsReportedAndRepublishStartsTheSubs
   publisher_->Republish(kIncrease, 1, report, second.Handler());
   EXPECT_EQ(Await(second).value().reached.size(), 1u);
   EXPECT_EQ(received(), std::vector<int>{1});
+}
+
+TEST_F(DeclaredSubscriptionTest, CancellationEndsARepublishThatWaitsForAHost) {
+  kind_.admit = [](const StartArguments& start) {
+    return start.caller.is_client ? absl::PermissionDeniedError("no client") : absl::OkStatus();
+  };
+  Subscribe(1);
+  testing::Probe<absl::StatusOr<PublishReport>> first, second;
+  publisher_->Publish(kIncrease, 1, first.Handler());
+  const PublishReport report = Await(first).value();
+  ASSERT_EQ(report.failed.size(), 1u);
+  EXPECT_EQ(StopMember(0), absl::OkStatus());
+
+  asio::cancellation_signal signal;
+  publisher_->Republish(kIncrease, 1, report,
+                        asio::bind_cancellation_slot(signal.slot(), second.Handler()));
+  simulation_->RunFor(seconds(1));
+  signal.emit(asio::cancellation_type::terminal);
+  const PublishReport cancelled = Await(second).value();
+  ASSERT_EQ(cancelled.failed.size(), 1u);
+  EXPECT_TRUE(absl::IsCancelled(cancelled.failed[0].status)) << cancelled.failed[0].status;
 }
 
 TEST_F(DeclaredSubscriptionTest, OtherSendersAndPathsAboveTheActorIgnoreTheMarkers) {

@@ -1,6 +1,7 @@
 #include "grid/actor/internal/topics/publisher_core.h"
 
 #include <algorithm>
+#include <boost/asio/bind_cancellation_slot.hpp>
 #include <set>
 
 #include "absl/strings/str_cat.h"
@@ -20,6 +21,13 @@ constexpr size_t kMaxBytesUnderWay = size_t{4} << 20;
 constexpr int kMaxRounds = 100;
 // For larger messages an allocation does not matter.
 constexpr size_t kMaxRetiredBytes = 1024;
+
+// Starts one of several operations that share `cancellation`. `start` takes the operation's slot.
+void StartCancellable(Cancellation& cancellation, const auto& start) {
+  const auto signal = std::make_shared<asio::cancellation_signal>();
+  start(signal->slot());
+  cancellation.OnCancel([signal] { signal->emit(asio::cancellation_type::terminal); });
+}
 
 absl::Status CheckPublisher(const RecipientsCore* to, const PublisherOptions& options) {
   if (to == nullptr) return absl::FailedPreconditionError("there is no actor system");
@@ -684,23 +692,29 @@ void PublisherCore::Republish(EncodedMessage&& message, PublishReport report,
     }
     return std::move(report);
   };
-  const asio::cancellation_slot slot = completion.cancellation_slot();
+  const auto cancellation = std::make_shared<Cancellation>();
+  env().OnCancel(completion.cancellation_slot(), asio::cancellation_type::terminal,
+                 [cancellation] { cancellation->Cancel(absl::CancelledError("cancelled")); });
   const auto shared = std::make_shared<const EncodedMessage>(std::move(message));
-  auto gathered = [self = shared_from_this(), shared, declared, update = std::move(update),
+  auto gathered = [self = shared_from_this(), shared, declared, cancellation,
+                   update = std::move(update),
                    completion = std::move(completion)](const RawResults& results) mutable {
     absl::StatusOr<PublishReport> updated = update(results);
     if (!updated.ok() || declared.empty()) return completion(std::move(updated));
-    self->RepublishByName(shared, declared, *std::move(updated), std::move(completion));
+    self->RepublishByName(shared, declared, *std::move(updated), *cancellation,
+                          std::move(completion));
   };
   if (names.empty() && !declared.empty()) return gathered(RawResults());
-  std::make_shared<GatherOperation>(std::move(those), SameAs(shared),
-                                    ResultsCompletion(std::move(gathered)))
-      ->Start(&ActorStats::gathers, slot);
+  StartCancellable(*cancellation, [&](asio::cancellation_slot slot) {
+    std::make_shared<GatherOperation>(std::move(those), SameAs(shared),
+                                      ResultsCompletion(std::move(gathered)))
+        ->Start(&ActorStats::gathers, slot);
+  });
 }
 
 void PublisherCore::RepublishByName(const std::shared_ptr<const EncodedMessage>& message,
                                     const std::vector<Target>& actors, PublishReport report,
-                                    PublishCompletion completion) {
+                                    Cancellation& cancellation, PublishCompletion completion) {
   const size_t all = report.meant() + actors.size();
   const auto result = std::make_shared<PublishReport>(std::move(report));
   const auto done = std::make_shared<PublishCompletion>(std::move(completion));
@@ -715,7 +729,11 @@ void PublisherCore::RepublishByName(const std::shared_ptr<const EncodedMessage>&
       }
       (*done)(std::move(*result));
     };
-    StartSend(HandleFor(actor.name), SameAs(message), SendCompletion(std::move(sent)));
+    StartCancellable(cancellation, [&](asio::cancellation_slot slot) {
+      if (cancellation.cancelled()) return sent(NotSent(cancellation.why()));
+      StartSend(HandleFor(actor.name), SameAs(message),
+                SendCompletion(asio::bind_cancellation_slot(slot, std::move(sent))));
+    });
   }
 }
 

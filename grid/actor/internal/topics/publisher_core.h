@@ -220,7 +220,7 @@ class PublisherCore final : public std::enable_shared_from_this<PublisherCore> {
   // Sends `message` again to these actors of Kind::subscriptions, and adds them to `report`.
   void RepublishByName(const std::shared_ptr<const EncodedMessage>& message,
                        const std::vector<Target>& actors, PublishReport report,
-                       PublishCompletion completion);
+                       Cancellation& cancellation, PublishCompletion completion);
   void WakeAt(TimePoint at);
 
   // --- Subscribers and members (topic_feeds.cc) ---
