@@ -209,12 +209,14 @@ std::shared_ptr<Peer> ManagerCore::AddClient(std::shared_ptr<Peer> client, Calle
 bool ManagerCore::LacksDescriptorsFor(CallerRole role) const {
   if (context_.options.network != nullptr) return false;
   size_t reserve = kSpareDescriptors / (role == CallerRole::kOperator ? 2 : 1);
-  PeerList peers;
-  {
-    std::lock_guard lock(mutex_);
-    if (!AreDescriptorsShort(reserve + peers_.size() - clients_)) return false;
-    peers = AllPeers();
-  }
+  std::unique_lock lock(mutex_);
+  const size_t members = peers_.size() - clients_;
+  lock.unlock();
+  // Usually there is room even if no member is connected, which saves counting them.
+  if (!AreDescriptorsShort(reserve + members)) return false;
+  lock.lock();
+  const PeerList peers = AllPeers();
+  lock.unlock();
   for (const auto& peer : peers) {
     if (!peer->is_client() && !peer->is_self() && peer->state() != ConnectionState::kConnected)
       ++reserve;
