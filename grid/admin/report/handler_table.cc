@@ -15,7 +15,6 @@
 #include "grid/admin/report/text_table.h"
 #include "grid/base/escape.h"
 #include "grid/base/text_cursor.h"
-#include "handlers/internal/reserved_ids.h"
 
 namespace grid::admin {
 namespace {
@@ -191,22 +190,13 @@ std::vector<std::string> NoticesOf(const MemberReports& report, size_t most) {
   return notices;
 }
 
-// Tells the operators' handlers apart, which share one purpose in JSON.
-std::string LibraryHandlerLabel(int handler) {
-  static constexpr const char* kLabels[] = {"members", "subscribe", "reports",  "trace",
-                                            "operate", "reload",    "handlers", "connections"};
-  const int index = handler - internal::reserved::kClusterReport.value();
-  if (index < 0 || index >= std::ssize(kLabels)) return PurposeOf(handler);
-  return kLabels[index];
-}
-
 }  // namespace
 
 std::string HandlerTitle(const HandlerStats& of) {
   if (!of.kind.empty()) return absl::StrCat(of.kind, " ", of.message_type);
   std::string title = absl::StrCat(of.handler);
-  const std::string purpose = LibraryHandlerLabel(of.handler);
-  if (!purpose.empty()) absl::StrAppend(&title, " ", purpose);
+  const std::string label = LabelOf(of.handler);
+  if (!label.empty()) absl::StrAppend(&title, " ", label);
   if (!of.name.empty()) absl::StrAppend(&title, " ", internal::Quoted(of.name));
   if (!of.subroute.empty()) absl::StrAppend(&title, " ", internal::Quoted(of.subroute));
   return title;

@@ -27,6 +27,7 @@
 #include "grid/membership/membership_metrics.h"
 #include "grid/metrics.h"
 #include "handlers/handler_id.h"
+#include "handlers/internal/reserved_ids.h"
 #include "handlers/internal/user_code.h"
 
 namespace grid::admin {
@@ -218,12 +219,21 @@ std::string PurposeOf(int handler) {
   return "operators";
 }
 
+std::string LabelOf(int handler) {
+  static constexpr const char* kLabels[] = {
+      "cluster",   "topics",  "votes", "gossip",  "probes", "membership", "members",
+      "subscribe", "reports", "trace", "operate", "reload", "handlers",   "connections"};
+  const int index = handler - internal::reserved::kDescribeCluster.value();
+  return index < 0 || index >= std::ssize(kLabels) ? PurposeOf(handler) : kLabels[index];
+}
+
 json::array HandlersToJson(const std::vector<HandlerStats>& handlers) {
   json::array out;
   for (const HandlerStats& of : handlers) {
     out.push_back({{"handler", of.handler},
                    {"subroute", of.subroute},
                    {"purpose", PurposeOf(of.handler)},
+                   {"label", LabelOf(of.handler)},
                    {"calls", of.calls},
                    {"running", of.running},
                    {"request_bytes", of.request_bytes},

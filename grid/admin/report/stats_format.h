@@ -26,9 +26,11 @@ boost::json::object CountsToJson(const std::map<std::string, uint64_t>& counts);
 
 // What one of the library's own handlers is for: "names", "actors"; empty for those of programs.
 std::string PurposeOf(int handler);
+// The word that tables show beside the id. It tells apart handlers that share a purpose.
+std::string LabelOf(int handler);
 
-// Of each its fields and "purpose", with "errors" by status, and "duration_us", "queued_us" and
-// "in_handler_us" as count, mean, p50, p90 and p99.
+// Each handler's fields, "purpose" and "label", with "errors" by status, and "duration_us",
+// "queued_us" and "in_handler_us" as count, mean, p50, p90 and p99.
 boost::json::array HandlersToJson(const std::vector<HandlerStats>& handlers);
 
 // Prometheus text format 0.0.4: each counter and gauge as grid_<name>, with the label `peer` where

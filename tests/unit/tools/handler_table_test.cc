@@ -4,6 +4,8 @@
 
 #include <boost/json/array.hpp>
 
+#include "grid/admin/report/stats_format.h"
+
 namespace grid::admin {
 namespace {
 
@@ -37,6 +39,15 @@ TEST(HandlerTableTest, OperatorsHandlersHaveDistinctTitles) {
                    .served = {Handler(246, 1, 0), Handler(250, 1, 0), Handler(252, 1, 0)}}}};
   for (const char* title : {"246 reports", "250 handlers", "252 actors"}) {
     EXPECT_THAT(CallsText(report, {}, {}), HasSubstr(title));
+  }
+}
+
+TEST(HandlerTableTest, JsonHasTheLabelsOfTheTable) {
+  for (const auto& [id, label] : {std::pair{237, "names"}, {239, "topics"}, {251, "connections"}}) {
+    HandlerStats handler;
+    handler.handler = id;
+    EXPECT_EQ(HandlerTitle(handler), std::to_string(id) + " " + label);
+    EXPECT_EQ(HandlersToJson({handler}).at(0).at("label").as_string(), label);
   }
 }
 
