@@ -5,7 +5,6 @@
 #include <set>
 
 #include "absl/strings/str_cat.h"
-#include "grid/actor/internal/send/gather_operation.h"
 #include "grid/base/if_alive.h"
 #include "handlers/delivery.h"
 #include "handlers/recycling_allocator.h"
@@ -706,9 +705,8 @@ void PublisherCore::Republish(EncodedMessage&& message, PublishReport report,
   };
   if (names.empty() && !declared.empty()) return gathered(RawResults());
   StartCancellable(*cancellation, [&](asio::cancellation_slot slot) {
-    std::make_shared<GatherOperation>(std::move(those), SameAs(shared),
-                                      ResultsCompletion(std::move(gathered)))
-        ->Start(&ActorStats::gathers, slot);
+    StartGatherAll(those, SameAs(shared),
+                   ResultsCompletion(asio::bind_cancellation_slot(slot, std::move(gathered))));
   });
 }
 
