@@ -65,8 +65,9 @@ struct Limits {
   // count: a request's after its handler has ended, and responses and messages that it has read.
   size_t max_buffered_bytes = size_t{1} << 30;
   // Sum of the byte windows (StreamWindow) of all streams on one connection. A window gets at most
-  // half of what is left, at first and when it grows, but never less than 4 KiB. Applies where both
-  // ends offer the extension `credits`.
+  // half of what is left, at first and when it grows, but never less than 4 KiB. Idle streams keep
+  // their windows, so a stream whose reader keeps up may also grow to 1/32 of what is left of twice
+  // this limit. Applies where both ends offer the extension `credits`.
   uint64_t max_window_bytes = uint64_t{256} << 20;
   // Requests that wait for a connection (wait_for_ready), per peer.
   size_t max_waiting = 10'000;

@@ -18,14 +18,25 @@ uint64_t MemoryShare::Free() const {
   return std::min<uint64_t>(pool_.Available(), Remainder(pool_.budget(), totals_.backlog_bytes));
 }
 
-// One backlog reaches half of the budget, and any number of them leave a quarter free.
+// All connections have the same limit, so the longest backlog waits first. One backlog reaches 15 % of
+// the budget, and any number of them leave a quarter of it to other uses.
 size_t MemoryShare::BacklogLimit() const {
-  return std::max<size_t>(kLeastBacklog, 2 * Remainder(Free(), pool_.budget() / 4));
+  const uint64_t for_backlogs = Remainder(pool_.budget() / 4 * 3, totals_.backlog_bytes);
+  return std::max<size_t>(kLeastBacklog, std::min(Free(), for_backlogs) / 4);
 }
 
 // Half of what the other windows have left, so that busy windows converge on equal sizes.
 uint64_t MemoryShare::GrowthLimit(const ReceiveWindow& window, uint64_t of_all) const {
   return Remainder(of_all, totals_.growth_bytes - window.growth()) / 2;
+}
+
+// A small part of what the other windows have left: of `of_connection`, and of the memory that could
+// hold their messages if they all resumed.
+uint64_t MemoryShare::FloorOf(const ReceiveWindow& window, uint64_t of_connection) const {
+  const uint64_t own = window.size().bytes;
+  return std::min(Remainder(of_connection, window_bytes_ - own),
+                  Remainder(Free() / 4 * 3, totals_.window_bytes - own)) /
+         32;
 }
 
 uint64_t MemoryShare::WithinConnectionLimit(uint64_t more) {
@@ -38,11 +49,15 @@ void MemoryShare::OpenWindow(ReceiveWindow& window, const StreamWindow& options,
   const uint64_t stated = std::clamp<uint64_t>(options.bytes, 1, kUnlimitedBytes);
   // With the default budget, 512 windows get their default size. 10,000 add up to half of the budget.
   const uint64_t part = Free() / (8 * ++totals_.windows);
+  // New windows leave half of the room for floors to the streams that show a need.
+  const uint64_t least =
+      std::max(kLeastWindow, std::min(part, FloorOf(window, max_window_bytes_ / 2 * 3)));
   const uint64_t base =
-      std::max(WithinConnectionLimit(std::min(stated, part)), std::min(stated, kLeastWindow));
+      std::max(WithinConnectionLimit(std::min(stated, part)), std::min(stated, least));
   window.Open({std::max(1u, options.messages), base},
               std::clamp<uint64_t>(options.max_bytes, stated, kUnlimitedBytes), stated);
   window_bytes_ += base;
+  totals_.window_bytes += base;
   uint64_t wanted = stated > kDefaultWindow.bytes && part < stated ? stated : base;
   // A program that asks for a small window wants its writer to wait early.
   if (stated >= kDefaultWindow.bytes && options.messages >= kDefaultWindow.messages) {
@@ -62,8 +77,10 @@ void MemoryShare::ResizeWindow(ReceiveWindow& window, TimePoint now, Duration ro
   if (for_rate > 0) learned_bytes_ = std::max(learned_bytes_, size + for_rate);
   const uint64_t more = std::max(for_rate, Remainder(window.BytesOfTwoMessages(), size));
   if (more == 0 && window.growth() == 0) return;
-  SetSize(window, std::min(size + WithinConnectionLimit(more),
-                           size - window.growth() + GrowthLimit(window, Free() / 2)));
+  const uint64_t usual = std::min(size + WithinConnectionLimit(more),
+                                  size - window.growth() + GrowthLimit(window, Free() / 2));
+  SetSize(window,
+          std::max(usual, std::min(size + for_rate, FloorOf(window, 2 * max_window_bytes_))));
 }
 
 void MemoryShare::SetSize(ReceiveWindow& window, uint64_t bytes) {
@@ -71,6 +88,7 @@ void MemoryShare::SetSize(ReceiveWindow& window, uint64_t bytes) {
   window.Resize(bytes);
   if (window.growth() == before) return;
   window_bytes_ += window.growth() - before;
+  totals_.window_bytes += window.growth() - before;
   totals_.growth_bytes += window.growth() - before;
   if (before == 0) ++grown_windows_;
   if (window.growth() == 0) --grown_windows_;
@@ -81,6 +99,7 @@ void MemoryShare::CloseWindow(ReceiveWindow& window) {
   --totals_.windows;
   totals_.growth_bytes -= window.growth();
   window_bytes_ -= window.size().bytes;
+  totals_.window_bytes -= window.size().bytes;
   if (window.growth() != 0) --grown_windows_;
   window = {};
 }

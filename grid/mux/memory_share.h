@@ -3,10 +3,12 @@
 //
 // Credit can't be withdrawn, and most of it is never used. So it is not charged to the budget, and only
 // makes further windows smaller. A window has a base, which falls with the number of the manager's
-// windows, and a growth, which it returns when others need it. Belongs to one session.
+// windows, and a growth, which it returns when others need it. An idle window returns nothing, so a
+// stream whose reader keeps up may grow to a floor beyond the usual limits. Belongs to one session.
 #ifndef GRID_GRID_MUX_MEMORY_SHARE_H_
 #define GRID_GRID_MUX_MEMORY_SHARE_H_
 
+#include <algorithm>
 #include <atomic>
 #include <cstddef>
 #include <cstdint>
@@ -21,7 +23,7 @@ namespace grid {
 
 // The sums over all connections of a manager.
 struct MemoryTotals {
-  std::atomic<uint64_t> windows{0}, growth_bytes{0}, backlog_bytes{0};
+  std::atomic<uint64_t> windows{0}, window_bytes{0}, growth_bytes{0}, backlog_bytes{0};
 };
 
 class MemoryShare {
@@ -32,7 +34,10 @@ class MemoryShare {
   // The references must outlive it.
   MemoryShare(const BufferPool& pool, MemoryTotals& totals, SessionCounters& counters,
               uint64_t max_window_bytes)
-      : pool_(pool), totals_(totals), counters_(counters), max_window_bytes_(max_window_bytes) {}
+      : pool_(pool),
+        totals_(totals),
+        counters_(counters),
+        max_window_bytes_(std::min<uint64_t>(max_window_bytes, kUnlimitedBytes)) {}
 
   // The bytes of responses and stream messages that wait to be written.
   void SetBacklog(size_t bytes) {
@@ -51,6 +56,7 @@ class MemoryShare {
  private:
   uint64_t Free() const;
   uint64_t GrowthLimit(const ReceiveWindow& window, uint64_t of_all) const;
+  uint64_t FloorOf(const ReceiveWindow& window, uint64_t of_connection) const;
   uint64_t WithinConnectionLimit(uint64_t more);
   void SetSize(ReceiveWindow& window, uint64_t bytes);
 

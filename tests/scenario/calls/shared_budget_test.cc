@@ -124,5 +124,50 @@ TEST_F(SharedBudgetTest, DownloadsWithLargeWindowsWait) {
   EXPECT_LT(PeakUntilEnded(kBusyPeers), kBudget);
 }
 
+TEST_F(SharedBudgetTest, IdleStreamsThatAllResumeIntoStoppedReadersDoNotBreak) {
+  constexpr HandlerId kResumed{140};
+  constexpr int kStreams = 100;
+  constexpr size_t kMessage = 8 << 10, kSnapshot = 1 << 20;
+  for (const int peers : {1, 4}) {
+    TimePoint resumption;
+    const auto read = [&](Stream& stream, RequestContext&) -> asio::awaitable<absl::Status> {
+      for (size_t bytes = 0; bytes < kSnapshot; bytes += kMessage) {
+        const ReadResult message = co_await stream.Read();
+        if (!message.ok()) co_return message.status();
+      }
+      co_return co_await ReadAfter(stream, resumption + seconds(5) - cluster().Now());
+    };
+    const auto write = [&](Stream stream) -> asio::awaitable<void> {
+      const absl::Status snapshot = co_await Write(stream, kMessage, kSnapshot);
+      EXPECT_EQ(snapshot, absl::OkStatus());
+      asio::awaitable<void> next = cluster().Sleep(resumption - cluster().Now());
+      co_await std::move(next);
+      asio::awaitable<void> rest = Transfer(std::move(stream), kMessage, kSnapshot);
+      co_await std::move(rest);
+    };
+    MakeAndStart({.nodes = kQuietPeer + 1,
+                  .network = {.min_latency = milliseconds(5), .max_latency = milliseconds(5)},
+                  .adjust = [](int node, ManagerOptions& options) {
+                    if (node != 0) return;
+                    options.limits.max_buffered_bytes = 2 * kBudget;
+                    options.limits.max_window_bytes = kBudget / 2;  // a quarter, as by default
+                  }});
+    ASSERT_EQ(cluster().manager(0).RegisterStream(
+                  {.id = kResumed, .in_capacity = 1, .window = {.max_bytes = 512 << 10}},
+                  StreamCoroutine(read)),
+              absl::OkStatus());
+    ended_ = 0;
+    resumption = cluster().Now() + seconds(kStreams + 5);
+    for (int i = 0; i < kStreams; ++i) {
+      cluster().Spawn(write(
+          cluster().Peer(1 + i % peers, 0).OpenStream(kResumed, {}, {.has_input = true}).value()));
+      cluster().RunFor(seconds(1));
+    }
+    const uint64_t peak = PeakUntilEnded(kStreams);
+    EXPECT_GT(peak, kBudget / 2);
+    EXPECT_LT(peak, 2 * kBudget);
+  }
+}
+
 }  // namespace
 }  // namespace grid

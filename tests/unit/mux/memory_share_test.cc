@@ -85,12 +85,43 @@ TEST_F(MemoryShareTest, BusyWindowsShareTheirGrowthAndReturnItWhenTheBudgetIsUse
 
 TEST_F(MemoryShareTest, BacklogOfAnotherConnectionLowersTheLimit) {
   MemoryShare other(*pool_, totals_, counters_, 0);
-  other.SetBacklog(90 * kMi);
+  other.SetBacklog(48 * kMi);
   EXPECT_EQ(share_.BacklogLimit(), 12 * kMi);
   other.SetBacklog(200 * kMi);
   EXPECT_EQ(share_.BacklogLimit(), MemoryShare::kLeastBacklog);
   other.SetBacklog(0);
-  EXPECT_EQ(share_.BacklogLimit(), 192 * kMi);
+  EXPECT_EQ(share_.BacklogLimit(), 24 * kMi);
+}
+
+TEST_F(MemoryShareTest, RequestsOfAnotherPeerLeaveAUsefulBacklog) {
+  pool_->Charge(104 * kMi);
+  EXPECT_EQ(share_.BacklogLimit(), 6 * kMi);
+  pool_->Charge(-static_cast<ptrdiff_t>(104 * kMi));
+}
+
+TEST_F(MemoryShareTest, BusyWindowGrowsBesideIdleOnesThatHaveTakenAllGrowth) {
+  for (int i = 0; i < 48; ++i) {
+    ReceiveWindow idle = Open();
+    Transfer(idle, 4 * kMi);
+  }
+  std::vector<ReceiveWindow> busy = {Open()};
+  KeepBusy(busy, 5);
+  EXPECT_GT(busy[0].size().bytes, 600 * kKi);
+}
+
+TEST_F(MemoryShareTest, FloorsOfManyIdleWindowsStayWithinTwiceTheLimitOfTheConnection) {
+  MemoryShare share(*pool_, totals_, counters_, 16 * kMi);
+  for (int i = 0; i < 200; ++i) {
+    ReceiveWindow window;
+    share.OpenWindow(window, {}, now_);
+    for (int round = 0; round < 12; ++round) {
+      while (window.Receive(4 * kKi)) window.Consume(1, 4 * kKi);
+      share.ResizeWindow(window, now_ += kRoundTrip, kRoundTrip);
+      window.TakeGrant();
+    }
+  }
+  EXPECT_GT(totals_.window_bytes, 30 * kMi);
+  EXPECT_LE(totals_.window_bytes, 32 * kMi + 200 * (4 * kKi));
 }
 
 TEST_F(MemoryShareTest, LargeWindowKeepsItsStatedSizeBesideIdleOnes) {
