@@ -15,7 +15,7 @@ constexpr size_t kIdleLanes = 64;
 OutputQueue::Ticket OutputQueue::PushToLane(const Message& message, Class of, MuxDirection from) {
   Lane& lane = LaneOf(from, of, message.op, message.seq, message.payload.size());
   Pushed(lane.batches.Push(message, pool_), LanesLevel(lane.of));
-  return {.position = ++lane.pushed, .lane = lane.serial, .of = static_cast<Class>(lane.of)};
+  return {.position = ++lane.pushed, .lane = lane.serial};
 }
 
 OutputQueue::Ticket OutputQueue::PushToLane(Fragmenter message, Class of, MuxDirection from) {
@@ -24,7 +24,7 @@ OutputQueue::Ticket OutputQueue::PushToLane(Fragmenter message, Class of, MuxDir
   AddLarge(lane, message.left());
   lane.batches.Close();
   lane.large.PushBack({std::move(message), lane.batches.pushed()});
-  return {.position = ++lane.pushed, .lane = lane.serial, .of = static_cast<Class>(lane.of)};
+  return {.position = ++lane.pushed, .lane = lane.serial};
 }
 
 // The other arguments are for a new lane, and describe its first message.
@@ -46,7 +46,7 @@ Lane& OutputQueue::LaneOf(MuxDirection from, Class of, Op op, uint32_t seq, size
   lane->deadline = TimePoint::max();
   lane->begun = false;
   lane->sent = 0;
-  lane->after = classes_[of].pushed();
+  lane->after = queues_[of].pushed();
   lane->pushed = lane->left = 0;
   schedules_[of].Add(*lane);
   return *lane;

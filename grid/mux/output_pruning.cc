@@ -33,23 +33,23 @@ void OutputQueue::PruneAll(TimePoint now, HasEnded has_ended) {
     if (lane->kind == Lane::kResponse && lane->deadline <= now) expired.push_back(lane.get());
   }
   for (Lane* lane : expired) DropLate(*lane);
-  for (const Class of : {kControl, kUrgent, kNormal, kBulk}) Prune(of, Extent::kAll, has_ended);
+  for (int queue = 0; queue < kLast; ++queue) Prune(queue, Extent::kAll, has_ended);
 }
 
-void OutputQueue::Prune(Class of, Extent extent, HasEnded has_ended) {
-  classes_[of].Change([&](Batch& batch) {
+void OutputQueue::Prune(int queue, Extent extent, HasEnded has_ended) {
+  queues_[queue].Change([&](Batch& batch) {
     const size_t before = batch.bytes();
-    Prune(batch, of, extent, has_ended);
+    Prune(batch, standing_[queue], extent, has_ended);
     bytes_ -= before - batch.bytes();
-    if (of == kControl) control_bytes_ -= before - batch.bytes();
+    if (size_t* const part = PartOf(queue)) *part -= before - batch.bytes();
     return extent == Extent::kAll || batch.messages == 0;
   });
-  if (classes_[of].empty()) OnBatchesEmpty(BatchesLevel(of));
+  if (queues_[queue].empty()) OnQueueEmpty(queue);
   counters_.output_bytes.Set(bytes_);
   EndBusyPeriodIfIdle();
 }
 
-void OutputQueue::Prune(Batch& batch, Class of, Extent extent, HasEnded has_ended) {
+void OutputQueue::Prune(Batch& batch, StandingQueue& standing, Extent extent, HasEnded has_ended) {
   // Only a batch that is about to be written is judged, and has its deadlines brought up to date.
   const bool stale = extent == Extent::kNext && now_ >= batch.fresh_until;
   const bool judges = extent == Extent::kNext && MayBeLate(batch);
@@ -58,18 +58,18 @@ void OutputQueue::Prune(Batch& batch, Class of, Extent extent, HasEnded has_ende
     const bool of_call =
         note.op == Op::kRequest || note.op == Op::kResponse || note.op == Op::kMuxConnectError;
     const bool expired = note.deadline <= now_;
-    if (expired) standing_[of].OnExpired(note.deadline - batch.since);
+    if (expired) standing.OnExpired(note.deadline - batch.since);
     if ((extent == Extent::kAll || of_call) && has_ended(note)) {
       counters_.Count(Drop::kDeadOutput);
       return true;
     }
-    const bool late = of_call && (judges ? IsLate(standing_[of],
-                                                  {.bytes = batch.bytes(),
-                                                   .since = batch.since,
-                                                   .deadline = note.deadline,
-                                                   .has_successor = has_successor,
-                                                   .patience = PatienceOf(note.op == Op::kRequest)})
-                                         : expired);
+    const bool late =
+        of_call && (judges ? IsLate(standing, {.bytes = batch.bytes(),
+                                               .since = batch.since,
+                                               .deadline = note.deadline,
+                                               .has_successor = has_successor,
+                                               .patience = PatienceOf(note.op == Op::kRequest)})
+                           : expired);
     if (!late) return false;
     counters_.Count(expired ? Drop::kDeadOutput : Drop::kLateOutput);
     if (note.op == Op::kRequest) late_.push_back({{note.mux_id, true}, 0, expired});

@@ -16,8 +16,8 @@ OutputQueue::OutputQueue(BufferPool& pool, SessionCounters& counters, const Conf
 
 OutputQueue::Ticket OutputQueue::Push(Fragmenter message, Class of) {
   // Half of a message could not be taken out again.
-  if (!classes_[of].HasRoomFor(message.left() + kMaxMessageOverhead + kMaxExtensionOverhead)) {
-    classes_[of].Close();
+  if (!queues_[of].HasRoomFor(message.left() + kMaxMessageOverhead + kMaxExtensionOverhead)) {
+    queues_[of].Close();
   }
   Ticket ticket;
   ExtensionBlock block;
@@ -36,12 +36,17 @@ OutputQueue::Source OutputQueue::NextSource() {
       if ((waiting_ >> higher & 1) != 0 && passed_[higher] >= kPatience) level = higher;
     }
   }
+  if (level == kLast) return {level, nullptr, kLast, level};
   const Class of = ClassAt(level);
-  if (level != LanesLevel(of)) return {level, nullptr, level};
+  if (level == BatchesLevel(of)) {
+    const bool responses =
+        !queues_[ResponsesOf(of)].empty() && (lead_[of] > 0 || queues_[of].empty());
+    return {level, nullptr, responses ? ResponsesOf(of) : of, level};
+  }
   Lane& lane = schedules_[of].Next();
   // If the earlier messages of its mux have not left, they go first, in its place.
-  return lane.after > classes_[of].popped() ? Source{BatchesLevel(of), nullptr, level}
-                                            : Source{level, &lane, level};
+  return lane.after > queues_[of].popped() ? Source{BatchesLevel(of), nullptr, of, level}
+                                           : Source{level, &lane, of, level};
 }
 
 void OutputQueue::Take(const Source& source) {
@@ -49,10 +54,13 @@ void OutputQueue::Take(const Source& source) {
   if (source.lane != nullptr) {
     batch = TakeFrom(*source.lane);
   } else {
-    BatchQueue& queue = BatchesOf(source.level);
-    batch = queue.Pop();
-    if (source.level == BatchesLevel(kControl)) control_bytes_ -= batch.bytes();
-    if (queue.empty()) OnBatchesEmpty(source.level);
+    batch = queues_[source.queue].Pop();
+    if (size_t* const part = PartOf(source.queue)) *part -= batch.bytes();
+    if (queues_[source.queue].empty()) OnQueueEmpty(source.queue);
+    constexpr auto kMostLead = static_cast<int64_t>(kBatchBytes);
+    const auto size = static_cast<int64_t>(batch.bytes());
+    int64_t& lead = lead_[source.queue % kClasses];
+    lead = std::clamp(source.queue < kClasses ? lead + size : lead - size, -kMostLead, kMostLead);
     written_ += batch.bytes();
   }
   const size_t bytes = batch.bytes();
@@ -72,9 +80,14 @@ void OutputQueue::Take(const Source& source) {
   counters_.bytes_out.Add(parts_.back().size());
 }
 
-void OutputQueue::OnBatchesEmpty(int level) {
-  waiting_ &= ~(1u << level);
-  if (level != kLast) standing_[ClassAt(level)] = {};
+void OutputQueue::OnQueueEmpty(int queue) {
+  standing_[queue] = {};
+  const int of = queue % kClasses;
+  if (queue == kLast) {
+    waiting_ &= ~(1u << kLast);
+  } else if (queues_[of].empty() && queues_[ResponsesOf(of)].empty()) {
+    waiting_ &= ~(1u << BatchesLevel(of));
+  }
 }
 
 MutableBytes OutputQueue::StartWrite() {
@@ -89,7 +102,7 @@ bool OutputQueue::ExtendWrite() {
   if (waiting_ == 0 || parts_.size() == kMostGathered) return false;
   const Source next = NextSource();
   const size_t bytes =
-      next.lane != nullptr ? NextBytes(*next.lane) : BatchesOf(next.level).front().bytes();
+      next.lane != nullptr ? NextBytes(*next.lane) : queues_[next.queue].front().bytes();
   const SplitSize& size = config_.split_size;
   const size_t most = size.At(rate_, now_) + std::min(size.At(rate_, now_) / 8, size.usual());
   if (bytes >= SplitSize::kLeast && writing_bytes_ + bytes > most + SplitSize::kLeast) return false;
@@ -116,21 +129,21 @@ void OutputQueue::EndBusyPeriodIfIdle() {
 }
 
 bool OutputQueue::HasLeft(Ticket ticket, MuxDirection from) const {
-  if (ticket.lane == 0) return ticket.position <= classes_[ticket.of].popped();
+  if (ticket.lane == 0) return ticket.position <= queues_[ticket.queue].popped();
   const auto found = lanes_.find(from);
   if (found == lanes_.end() || found->second->serial != ticket.lane) return true;
   return ticket.position <= found->second->left;
 }
 
 void OutputQueue::Clear() {
-  for (BatchQueue& queue : classes_) bytes_ -= queue.Clear();
-  control_bytes_ = 0;
-  bytes_ -= last_.Clear();
+  for (BatchQueue& queue : queues_) bytes_ -= queue.Clear();
   for (auto& [from, lane] : lanes_) {
     ClearLane(*lane);
     schedules_[lane->of].Remove(*lane);
   }
   lanes_.clear();
+  control_bytes_ = 0;
+  large_bytes_ = {};
   waiting_ = 0;
   counters_.output_bytes.Set(bytes_);
 }

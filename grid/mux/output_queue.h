@@ -9,6 +9,8 @@
 //      and then its large ones.
 //   4. The small messages of a class leave in their order, merged into batches. Large messages wait in
 //      lanes, in the order of lanes.h, and are cut into fragments only when their turn has come.
+//   5. Under a backlog, unfragmented responses of 16 KiB and more wait in a second queue of their
+//      class, so that small messages pass them. The two queues share their level equally, by bytes.
 //
 //   Push --> waits --> PruneNext --> StartWrite, ExtendWrite --> FinishWrite
 //              |           |
@@ -102,19 +104,24 @@ class OutputQueue {
   // Identifies a message, for HasLeft.
   struct Ticket {
     uint64_t position = 0;
-    uint64_t lane : 56 = 0;  // its serial number; 0: the message is in a class
-    Class of : 8 = kNormal;
+    uint64_t lane : 56 = 0;        // its serial number; 0: the message is in a class
+    uint64_t queue : 8 = kNormal;  // in queues_, without a lane
   };
   static_assert(sizeof(Ticket) == 2 * sizeof(uint64_t), "it is returned in registers");
   static constexpr Ticket NeverLeaves() { return {.position = UINT64_MAX}; }
 
   // Encodes `message` behind what waits in its class already.
   Ticket Push(const Message& message, Class of = kNormal, bool continued = false) {
-    BatchQueue& queue = classes_[of];
-    Pushed(queue.Push(message, pool_), BatchesLevel(of));
+    const bool yields = message.payload.size() >= SplitSize::kLeast &&
+                        message.op == Op::kResponse && bytes_ > kPatience;
+    const auto index = static_cast<uint8_t>(yields ? ResponsesOf(of) : of);
+    BatchQueue& queue = queues_[index];
+    const size_t size = queue.Push(message, pool_);
+    if (size_t* const part = PartOf(index)) *part += size;
+    Pushed(size, BatchesLevel(of));
     queue.Note({.mux_id = message.mux_id, .op = message.op, .continued = continued});
     if (queue.back().messages == 1) queue.back().fresh_for = ended_;
-    return {.position = queue.pushed(), .of = of};
+    return {.position = queue.pushed(), .queue = index};
   }
   // The same for all fragments of a message that is smaller than SplitSize::kLeast. They share a batch.
   Ticket Push(Fragmenter message, Class of);
@@ -123,7 +130,7 @@ class OutputQueue {
   // A large message, in the lane of `from` likewise. It has left with its last fragment.
   Ticket PushToLane(Fragmenter message, Class of, MuxDirection from);
   // As Push, but the message leaves only when nothing else waits.
-  void PushLast(const Message& message) { Pushed(last_.Push(message, pool_), kLast); }
+  void PushLast(const Message& message) { Pushed(queues_[kLast].Push(message, pool_), kLast); }
   bool has_lanes() const { return !lanes_.empty(); }
   bool HasLane(MuxDirection from) const { return has_lanes() && lanes_.contains(from); }
   // Drops what waits in the lane, if there is one.
@@ -134,8 +141,8 @@ class OutputQueue {
     lateness_.OnArrival(now);
     if (ticket.lane != 0) return SetLaneDeadline(from, deadline, now);
     if (ticket.position == 0) return;  // nothing was pushed
-    Batch& batch = classes_[ticket.of].back();
-    standing_[ticket.of].OnArrival(now);
+    Batch& batch = queues_[ticket.queue].back();
+    standing_[ticket.queue].OnArrival(now);
     auto note = batch.notes.rbegin();
     batch.since = std::min(batch.since, now);
     do {
@@ -153,8 +160,11 @@ class OutputQueue {
     now_ = now;
     for (unsigned levels = waiting_ & kBatchesLevels; levels != 0; levels &= levels - 1) {
       const Class of = ClassAt(std::countr_zero(levels));
-      const Batch& next = classes_[of].front();
-      if (!IsFresh(next) || MayBeLate(next)) Prune(of, Extent::kNext, has_ended);
+      for (const int index : {int{of}, ResponsesOf(of)}) {
+        if (queues_[index].empty()) continue;
+        const Batch& next = queues_[index].front();
+        if (!IsFresh(next) || MayBeLate(next)) Prune(index, Extent::kNext, has_ended);
+      }
     }
     if (has_lanes()) PruneNextLanes();
   }
@@ -183,13 +193,13 @@ class OutputQueue {
   // messages wait than we have calls, they are answers, and tell nothing about what is to come.
   bool IsRipe(size_t in_flight) const {
     if (!PaysForWrite()) return false;
-    const Batch& last = classes_[kNormal].back();
+    const Batch& last = queues_[kNormal].back();
     if (WorkOf(last) >= kMostWork) return true;
     return last.messages <= in_flight && 3 * size_t{last.messages} >= in_flight;
   }
   // Whether enough waits to be worth the system call, if this is a good moment.
   bool PaysForWrite() const {
-    return !classes_[kNormal].empty() && WorkOf(classes_[kNormal].back()) >= kLeastWork;
+    return !queues_[kNormal].empty() && WorkOf(queues_[kNormal].back()) >= kLeastWork;
   }
   // Whether only lanes have something to send.
   bool OnlyLanesWait() const { return (waiting_ & kBatchesLevels) == 0; }
@@ -212,14 +222,15 @@ class OutputQueue {
   // What is not yet written: encoded messages, the batch being written included, and payloads that
   // are to be cut.
   size_t bytes() const { return bytes_; }
-  // Parts of bytes(): control messages; the large messages of a kind of lane; and everything else.
+  // Parts of bytes(): control messages; the large messages of a kind of lane, including the responses
+  // of rule 5; and everything else.
   size_t control_bytes() const { return control_bytes_; }
   size_t large_bytes(Lane::Kind kind) const { return large_bytes_[kind]; }
   size_t other_bytes() const {
     return bytes_ - control_bytes_ - large_bytes_[Lane::kRequest] - large_bytes_[Lane::kResponse] -
            large_bytes_[Lane::kStream];
   }
-  // As large_bytes, but each message counts as `most_counted` bytes at most.
+  // As large_bytes, but only in lanes, and each message counts as `most_counted` bytes at most.
   size_t counted_large(Lane::Kind kind) const { return counted_large_[kind]; }
   // Whether the writing of a message of `from` has begun.
   bool HasLeft(Ticket ticket, MuxDirection from) const;
@@ -251,7 +262,7 @@ class OutputQueue {
     return batch.block.size() + batch.messages * kMessageWork;
   }
 
-  // A level is the batches of a class, its lanes, or last_. Lower levels are served first.
+  // A level is the batches of a class, its lanes, or those of PushLast. Lower levels are served first.
   static constexpr int kClasses = 4;
   static constexpr int kLast = 2 * kClasses;
   static constexpr int kLevels = kLast + 1;
@@ -259,13 +270,19 @@ class OutputQueue {
   static constexpr int BatchesLevel(int of) { return 2 * of; }
   static constexpr int LanesLevel(int of) { return 2 * of + 1; }
   static constexpr Class ClassAt(int level) { return static_cast<Class>(level / 2); }
+  // queues_ has one queue for each class, one more for its responses, and that of PushLast.
+  static constexpr int ResponsesOf(int of) { return kClasses + of; }
+  // The part of bytes() that counts the messages of a queue; null for other_bytes().
+  size_t* PartOf(int queue) {
+    if (queue == kControl) return &control_bytes_;
+    return queue >= kClasses && queue != kLast ? &large_bytes_[Lane::kResponse] : nullptr;
+  }
 
   // Messages in one write. Each needs up to three of the 64 buffers that Asio passes to the kernel.
   static constexpr size_t kMostGathered = 16;
 
   void Pushed(size_t size, int level) {
     counters_.messages_out.Add(1);
-    if (level == BatchesLevel(kControl)) control_bytes_ += size;
     Waits(size, level);
   }
   void Waits(size_t size, int level) {
@@ -291,8 +308,8 @@ class OutputQueue {
     return batch.since != TimePoint::max() && now_ - batch.since > std::chrono::milliseconds(1);
   }
   void SetLaneDeadline(MuxDirection from, TimePoint deadline, TimePoint now);
-  void Prune(Class of, Extent extent, HasEnded has_ended);
-  void Prune(Batch& batch, Class of, Extent extent, HasEnded has_ended);
+  void Prune(int queue, Extent extent, HasEnded has_ended);
+  void Prune(Batch& batch, StandingQueue& standing, Extent extent, HasEnded has_ended);
   bool IsLate(const StandingQueue& queue, const Lateness::Candidate& message);
   bool IsLate(const Lane& lane);
   void PruneNextLanes();
@@ -313,16 +330,16 @@ class OutputQueue {
   void Retire(Lane::Large& large);
 
   // output_queue.cc
-  // Where the next message comes from: a lane, or else the batches of the level.
+  // Where the next message comes from: a lane, or else one of queues_.
   struct Source {
     int level;
     Lane* lane;
+    int queue;
     int turn;  // the level whose turn it is
   };
   Source NextSource();
-  BatchQueue& BatchesOf(int level) { return level == kLast ? last_ : classes_[ClassAt(level)]; }
   void Take(const Source& source);
-  void OnBatchesEmpty(int level);
+  void OnQueueEmpty(int queue);
   void EndBusyPeriodIfIdle();
 
   BufferPool& pool_;
@@ -330,8 +347,9 @@ class OutputQueue {
   Config config_;
 
   // What waits.
-  std::array<BatchQueue, kClasses> classes_;
-  BatchQueue last_;
+  std::array<BatchQueue, kLast + 1> queues_;
+  // By how many bytes the small messages of a class are ahead of its responses; at most a batch.
+  std::array<int64_t, kClasses> lead_{};
   absl::flat_hash_map<MuxDirection, std::unique_ptr<Lane>> lanes_;
   std::array<LaneSchedule, kClasses> schedules_;
   std::vector<std::unique_ptr<Lane>> idle_lanes_;
@@ -344,11 +362,11 @@ class OutputQueue {
   std::array<size_t, Lane::kKinds> counted_large_{};
 
   // What is dropped.
-  TimePoint now_;                                 // of the last pruning
-  uint64_t ended_ = 0;                            // calls of OnCallEnded
-  uint64_t written_ = 0;                          // bytes
-  uint64_t busy_period_ = 1;                      // ends when nothing waits
-  std::array<StandingQueue, kClasses> standing_;  // of classes_
+  TimePoint now_;                                  // of the last pruning
+  uint64_t ended_ = 0;                             // calls of OnCallEnded
+  uint64_t written_ = 0;                           // bytes
+  uint64_t busy_period_ = 1;                       // ends when nothing waits
+  std::array<StandingQueue, kLast + 1> standing_;  // of queues_
   LinkRate rate_;
   Lateness lateness_{rate_};
   std::vector<Late> late_;

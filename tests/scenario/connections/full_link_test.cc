@@ -140,6 +140,25 @@ TEST_F(FullLinkTest, SmallReadsSucceedBesideLargeOnesOfTheSameHandler) {
   }
 }
 
+TEST_F(FullLinkTest, SmallCallsInBothDirectionsPassADeepReadAhead) {
+  constexpr HandlerId kReadAhead{140};
+  // The responses exceed max_output_bytes, which must not refuse the server's own calls.
+  Start({.max_output_bytes = 8 * kBlock}, [&](Manager& manager) {
+    const auto read = [](BytesView, RequestContext&) -> RawReply {
+      return Buffer::CopyOf(std::string(32 << 10, 'r'));
+    };
+    ASSERT_EQ(manager.RegisterSingle({.id = kReadAhead}, read), absl::OkStatus());
+  });
+  for (int i = 0; i < 1024; ++i) Send(kReadAhead, Buffer());
+  cluster().RunFor(milliseconds(200));
+  for (const int from : {0, 1}) {
+    const TimePoint before = cluster().Now();
+    EXPECT_EQ(Text(cluster().Call(from, 1 - from, kEcho, AsBytes("small"))), "small");
+    EXPECT_LT(cluster().Now() - before, milliseconds(50));
+  }
+  EXPECT_EQ(Successes(), 1024);
+}
+
 TEST_F(FullLinkTest, AttachmentsPassSmallerMessagesOfALowerPriority) {
   Start();
   StartBulkStreams();

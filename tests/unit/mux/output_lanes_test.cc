@@ -88,6 +88,27 @@ TEST_F(OutputLanes, SmallMessagesPassFragments) {
   EXPECT_FALSE(queue_.has_lanes());
 }
 
+TEST_F(OutputLanes, SmallMessagesPassABacklogOfResponsesButNotOfRequestsOrStreams) {
+  const std::string block(32 << 10, 'b');
+  for (const Op op : {Op::kResponse, Op::kRequest, Op::kMuxServerMsg}) {
+    for (int i = 0; i < 100; ++i) queue_.Push({.mux_id = 1, .op = op, .payload = AsBytes(block)});
+    for (int i = 0; i < 30; ++i) Write();
+    queue_.Push(Data(2, "small"));
+    const std::vector<uint64_t> ids = WriteAll();
+    EXPECT_EQ(op == Op::kResponse ? ids.front() : ids.back(), 2u);
+    EXPECT_EQ(queue_.large_bytes(Lane::kResponse), 0u);
+  }
+}
+
+TEST_F(OutputLanes, SmallMessagesAndABacklogOfResponsesShareTheLinkEqually) {
+  const std::string block(40'000, 'b'), small(4'000, 's');
+  for (int i = 0; i < 2000; ++i) queue_.Push(Data(2, small));
+  for (int i = 0; i < 200; ++i)
+    queue_.Push({.mux_id = 1, .op = Op::kResponse, .payload = AsBytes(block)});
+  const std::vector<uint64_t> ids = WriteAll();
+  EXPECT_NEAR(static_cast<double>(std::count(ids.begin(), ids.begin() + 1100, 1)), 100, 3);
+}
+
 TEST_F(OutputLanes, LanesOfAClassTakeTurns) {
   PushFragments(1, 3);
   PushFragments(2, 3);
