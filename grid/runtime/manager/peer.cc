@@ -305,12 +305,14 @@ void Peer::OnLinkDown(Link& link, const absl::Status& why, std::string_view caus
   local_[link.loop().index()] = nullptr;
   bool redial = false;
   bool orderly = false;
-  Duration lasted = context_.clock->Now().time_since_epoch();
+  const TimePoint now = context_.clock->Now();
+  Duration lasted;
   std::vector<std::weak_ptr<Peer>> aliases;
   {
     std::lock_guard lock(mutex_);
     if (link_.get() != &link) return;
-    lasted -= connected_at_.time_since_epoch();
+    lasted = now - connected_at_;
+    lost_at_ = now;
     aliases.swap(aliases_);
     link_loop_.store(nullptr, std::memory_order_release);
     keep = std::move(link_);

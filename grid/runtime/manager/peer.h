@@ -216,7 +216,8 @@ class Peer final : public LinkOwner, public std::enable_shared_from_this<Peer> {
   // `until`, or earlier when a connection is made; with an error when the peer is shut down, or by
   // EndWaiter with the returned number. kResourceExhausted: max_waiting.
   absl::StatusOr<uint64_t> Pause(TimePoint until, absl::AnyInvocable<void(absl::Status)> over);
-  // The same, but it lasts until the next dial has ended. An error unless the connection is lost.
+  // The same, but it lasts until the next dial has ended. An error unless the connection was lost
+  // recently.
   absl::StatusOr<uint64_t> AwaitRedial(TimePoint until,
                                        absl::AnyInvocable<void(absl::Status)> over);
   // Whether there has been a connection, and no dial has failed since.
@@ -338,8 +339,9 @@ class Peer final : public LinkOwner, public std::enable_shared_from_this<Peer> {
   mutable std::mutex mutex_;
   ConnectionState state_ ABSL_GUARDED_BY(mutex_) = ConnectionState::kUnconnected;
   std::shared_ptr<Link> link_ ABSL_GUARDED_BY(mutex_);
-  Origin origin_ ABSL_GUARDED_BY(mutex_);           // of link_, or of the last one
-  TimePoint connected_at_ ABSL_GUARDED_BY(mutex_);  // of link_
+  Origin origin_ ABSL_GUARDED_BY(mutex_);                         // of link_, or of the last one
+  TimePoint connected_at_ ABSL_GUARDED_BY(mutex_);                // of link_
+  TimePoint lost_at_ ABSL_GUARDED_BY(mutex_) = TimePoint::min();  // the last link
   // Whether the peer speaks the extension `identity`; nothing before the first handshake.
   std::optional<bool> has_identity_ ABSL_GUARDED_BY(mutex_);
   std::shared_ptr<Link> shared_link_ ABSL_GUARDED_BY(mutex_);         // of another Peer

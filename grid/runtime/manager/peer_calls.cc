@@ -137,6 +137,9 @@ class WatchedReply final : public ReplyOperation, public RecyclingNew<WatchedRep
       Delivery::kNotSent);
 }
 
+// Retries wait for dials for this long after a connection was lost. Then the peer counts as dead.
+constexpr std::chrono::seconds kAwaitRedialFor{10};
+
 // Longest that the protocol's 32-bit field can say.
 constexpr std::chrono::milliseconds kLongestTimeout{UINT32_MAX};
 
@@ -454,17 +457,18 @@ absl::StatusOr<uint64_t> Peer::Pause(TimePoint until, absl::AnyInvocable<void(ab
 
 absl::StatusOr<uint64_t> Peer::AwaitRedial(TimePoint until,
                                            absl::AnyInvocable<void(absl::Status)> over) {
+  const TimePoint now = context_.clock->Now();
   // A side that only waits to be dialed never learns of a failure.
   if (!dials_ && !MayDialInReverse())
-    until = std::min(until, context_.clock->Now() + context_.options.timeouts.redial_max);
+    until = std::min(until, now + context_.options.timeouts.redial_max);
   absl::StatusOr<uint64_t> number = absl::FailedPreconditionError("no connection is lost");
   {
     std::lock_guard lock(mutex_);
     if (state_ == ConnectionState::kShutdown || state_ == ConnectionState::kConnected ||
-        totals_.connects == 0)
+        now >= lost_at_ + kAwaitRedialFor)
       return number;
     number = AddWaiter(
-        until,
+        std::min(until, lost_at_ + kAwaitRedialFor),
         {.ready = [over = std::move(over)](const auto& link) mutable { over(link.status()); },
          .pauses = true,
          .ends_with_dial = true});

@@ -94,6 +94,28 @@ TEST_F(ReconnectsTest, CallsToADeadPeerEndWithTheFailedDials) {
       absl::IsUnavailable(Await(Begin(kPlain, peer(), {.retry = {.attempts = 3}}), 5s).status()));
 }
 
+TEST_F(ReconnectsTest, RetriesDoNotWaitForDialsToAPeerThatIsLongDead) {
+  cluster_.Kill(1);
+  cluster_.RunFor(11s);
+  for (int i = 0; i < 10; ++i) {
+    EXPECT_TRUE(absl::IsUnavailable(
+        Await(Begin(kPlain, peer(), {.retry = {.attempts = 3}}), 160ms).status()));
+  }
+}
+
+TEST_F(ReconnectsTest, FiveAttemptsSurviveARestartOf1500Ms) {
+  for (int round = 0; round < 20; ++round) {
+    const int dead = round % 2;
+    cluster_.Kill(dead);
+    cluster_.RunFor(25ms);
+    const Result call = Begin(kPlain, cluster_.Peer(1 - dead, dead), {.retry = {.attempts = 5}});
+    cluster_.RunFor(1475ms);
+    ASSERT_EQ(cluster_.Start(dead), absl::OkStatus());
+    EXPECT_EQ(Await(call, 5s).status(), absl::OkStatus()) << round;
+    cluster_.RunFor(5s);
+  }
+}
+
 TEST_F(ReconnectsTest, AGroupRepeatsAnIdempotentCallAtItsNextPeer) {
   const Result call = Begin(kIdempotent, Group().Any());
   ResetDuringExecution(1);
