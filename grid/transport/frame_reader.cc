@@ -71,6 +71,13 @@ MutableBytes FrameReader::Room() {
   return buffer_.Room();
 }
 
+size_t FrameReader::partial_bytes() {
+  const BytesView arrived = buffer_.contents().subspan(assembled_ + dead_);
+  FrameHeader header;
+  const bool of_message = ReadFrameHeader(arrived, &header) && !IsControl(header.opcode);
+  return assembled_ + (of_message ? arrived.size() - header.header_size : 0);
+}
+
 FrameReader::Incomplete FrameReader::incomplete() {
   constexpr MaskingKey kZeroKey{};  // leaves the payload as it is
   const BytesView bytes = buffer_.contents();

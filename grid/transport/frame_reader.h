@@ -53,6 +53,9 @@ class FrameReader {
 
   Frame Next();
 
+  // After Next has returned kNone: the bytes that have arrived of the next message, in any frames.
+  size_t partial_bytes();
+
   struct Incomplete {
     BytesView begun = {};  // valid until the next call
     size_t size = 0;       // of the whole message; 0: there is none

@@ -62,7 +62,8 @@ class TransportHandler {
   virtual MessagePlace Place(BytesView /*begun*/, size_t /*size*/) { return {}; }
   // Instead of OnMessage, for a message that was placed.
   virtual void OnPlacedMessage(BytesView /*head*/, BytesView /*tail*/) {}
-  // All messages of one read have been given to OnMessage: a good moment to write the answers.
+  // All messages of one read have been given to OnMessage: a good moment to write the responses.
+  // Not called for a read of only pings and pongs, which may come from a proxy.
   virtual void OnReadEnd() {}
   // The message given to Write has been handed to the kernel; its bytes may be reused.
   virtual void OnWritten() = 0;

@@ -262,7 +262,7 @@ class TransportCore final : public std::enable_shared_from_this<TransportCore> {
     if (ec) return OnReadFailed(ec);
     busy_ = busy_ || size >= ReceiveBuffer::kSmallBytes;
     reader_.Commit(size);
-    HandleFrames(size);
+    HandleFrames(size, /*delivered=*/false);
   }
 
   // The pending read uses the buffer, and so is cancelled first. That would cancel a write too.
@@ -301,22 +301,24 @@ class TransportCore final : public std::enable_shared_from_this<TransportCore> {
     reader_.Commit(size - own);
     placed_.Deliver(Receiver());
     since_large_ = 0;
-    if (phase_ != Phase::kClosed) HandleFrames(size - own);
+    if (phase_ != Phase::kClosed) HandleFrames(size - own, /*delivered=*/true);
   }
 
-  // `size` bytes have been committed to the reader.
-  void HandleFrames(size_t size) {
+  // `size` bytes have been committed to the reader. `delivered`: this read has completed a message.
+  void HandleFrames(size_t size, bool delivered) {
     size_t frames = 0;
     for (;; ++frames) {
       const FrameReader::Frame frame = reader_.Next();
       if (frame.kind == FrameReader::Kind::kNone) break;
+      delivered = delivered || frame.kind == FrameReader::Kind::kMessage;
       OnFrame(frame);
       if (phase_ == Phase::kClosed) return;  // by the callback, or as all has been said
     }
     // The other connections of this thread wait while one read is processed. So a peer that sends
     // many tiny messages is read in smaller portions.
     read_limit_ = frames > kFramesPerRead / 2 ? size * kFramesPerRead / frames + 1 : SIZE_MAX;
-    if (Receiver() != nullptr) handler_->OnReadEnd();
+    const size_t before = std::exchange(partial_bytes_, reader_.partial_bytes());
+    if (Receiver() != nullptr && (delivered || partial_bytes_ != before)) handler_->OnReadEnd();
     if (phase_ != Phase::kClosed) Read();
   }
 
@@ -491,6 +493,7 @@ class TransportCore final : public std::enable_shared_from_this<TransportCore> {
   TransportHandler* handler_ = nullptr;
 
   FrameReader reader_;
+  size_t partial_bytes_ = 0;  // of the reader, after the last read
   PlacedMessage placed_;
   std::optional<LoopTimer> shrink_timer_;
   bool shrink_armed_ = false;

@@ -89,6 +89,10 @@ class Endpoint final : public TransportHandler {
   uint64_t progress() {
     return thread_.Run([this] { return transport_->write_progress(); });
   }
+  int read_ends() {
+    return thread_.Run([this] { return read_ends_; });
+  }
+  void OnReadEnd() override { ++read_ends_; }
   Transport& transport() { return *transport_; }
   IoThread& thread() const { return thread_; }
 
@@ -183,6 +187,7 @@ class Endpoint final : public TransportHandler {
   IoThread& thread_;
   const bool echo_;
   std::unique_ptr<Transport> transport_;
+  int read_ends_ = 0;
   bool inside_ = false;
   bool writing_ = false;
   bool closing_ = false;

@@ -38,6 +38,23 @@ RawSocket Connect(Node& node) {
   return socket;
 }
 
+// The link takes the end of a read as a sign of the peer's life.
+TEST(ProxyPings, AreNoSignOfLifeButPartsOfAMessageAre) {
+  Node node(Limit(1000));
+  node.Listen();
+  RawSocket socket = Connect(node);
+  const auto read_ends_after = [&](const std::string& bytes) {
+    socket.Send(bytes + Frame(0x8A, "", true) + Frame(0x89, "", true));
+    EXPECT_EQ(socket.Read(2), Frame(0x8A, "", false));
+    return node.Accepted().read_ends();
+  };
+  EXPECT_EQ(read_ends_after(""), 0);
+  EXPECT_EQ(read_ends_after(Frame(0x02, "begun", true)), 1);
+  EXPECT_EQ(read_ends_after(""), 1);
+  EXPECT_EQ(read_ends_after(Frame(0x80, "ended", true)), 2);
+  EXPECT_EQ(read_ends_after(""), 2);
+}
+
 struct ViolationCase {
   const char* name;
   std::string bytes;
