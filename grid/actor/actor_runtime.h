@@ -20,6 +20,7 @@
 #include "grid/actor/internal/host/letter_ledger.h"
 #include "grid/base/clock.h"
 #include "grid/base/log.h"
+#include "grid/base/log_limit.h"
 #include "grid/base/totals.h"
 #include "grid/loop/alarms.h"
 
@@ -93,6 +94,7 @@ struct ActorRuntime {
   std::function<void(StopMode)> stop_self = nullptr;
   Totals<ActorStats> counters;
   LetterLedger letters;
+  FailureLogLimit log_limit;
   std::atomic<uint64_t> lost{0};  // messages that were dropped when no sender waited for them
   size_t max_stop_hooks = ActorLimits().max_stop_hooks;  // set before the first actor starts
 

@@ -10,7 +10,9 @@
 #include "absl/strings/str_cat.h"
 #include "grid/actor/actor_metrics.h"
 #include "grid/actor/actor_system.h"
+#include "grid/actor/internal/host/letter_ledger.h"
 #include "grid/actor/internal/supervise/hosted_kinds.h"
+#include "grid/base/log_limit.h"
 #include "grid/base/totals.h"
 #include "grid/loop/alarms.h"
 #include "handlers/internal/interceptor_chain.h"
@@ -106,6 +108,7 @@ class KindHost::Core final : public std::enable_shared_from_this<Core> {
   std::mutex mutex_;
   absl::Status refusing_ ABSL_GUARDED_BY(mutex_);  // OK: starts are taken
   internal::Totals<KindHostStats> totals_;
+  internal::FailureLogLimit log_limit_;
 };
 
 absl::Status KindHost::Core::Enter() {
@@ -178,9 +181,12 @@ void KindHost::Core::OnStarted(const Name& name, absl::StatusOr<uint64_t> starte
         {.what = StartAnswer::kAlreadyRunning, .member = holder->member, .epoch = holder->epoch});
   }
   ++totals_[&KindHostStats::failed];
-  options_.log->Log(
-      LogLevel::kWarning,
-      absl::StrCat("actor ", name.text(), " did not start: ", started.status().message()));
+  if (log_limit_.Due(internal::KindOfName(name.text()),
+                     absl::StatusCodeToString(started.status().code()), options_.clock->Now())) {
+    options_.log->Log(
+        LogLevel::kWarning,
+        absl::StrCat("actor ", name.text(), " did not start: ", started.status().message()));
+  }
   // Without a class it is the actor's own error.
   const Delivery delivery =
       IsSafeToRetry(started.status()) ? Delivery::kRejected : Delivery::kExecuted;

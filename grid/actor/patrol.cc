@@ -9,8 +9,10 @@
 #include "absl/base/thread_annotations.h"
 #include "absl/strings/str_cat.h"
 #include "grid/actor/actor_metrics.h"
+#include "grid/actor/internal/host/letter_ledger.h"
 #include "grid/actor/patrol_plan.h"
 #include "grid/base/if_alive.h"
+#include "grid/base/log_limit.h"
 #include "grid/base/totals.h"
 #include "grid/directory/internal/name_holder.h"
 #include "grid/loop/io_strand.h"
@@ -117,6 +119,7 @@ class PatrolCore final : public std::enable_shared_from_this<PatrolCore> {
   const PatrolOptions options_;
   std::mt19937_64 random_;
   Totals<PatrolStats> totals_;
+  FailureLogLimit log_limit_;
 
   Activation::CountFunction count_;
   bool each_member_;
@@ -316,7 +319,9 @@ void PatrolCore::Finish(const Name& name, const char* what, const absl::Status& 
     work_.erase(name);
   } else {
     ++totals_[failures];
-    Log(LogLevel::kWarning, absl::StrCat(name.text(), " did not ", what, ": ", status.message()));
+    if (log_limit_.Due(KindOfName(name.text()), what, options_.clock->Now())) {
+      Log(LogLevel::kWarning, absl::StrCat(name.text(), " did not ", what, ": ", status.message()));
+    }
     const double random = std::uniform_real_distribution<double>(0, 1)(random_);
     Work& work = work_[name];
     work.under_way = false;

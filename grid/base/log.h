@@ -27,7 +27,8 @@ class LogSink {
 };
 
 // A logger of spdlog's that writes messages of level `least` and above to standard error, each with
-// date, time, `name` and level. Not registered with spdlog, and independent of its settings.
+// date, time, `name` and level. Not registered with spdlog, and independent of its settings. It never
+// waits for a reader: up to 1 MiB of lines are buffered, and further ones are dropped and counted.
 std::shared_ptr<LogSink> SpdlogLog(const std::string& name, LogLevel least);
 // The default: SpdlogLog for warnings and errors, named "grid".
 std::shared_ptr<LogSink> DefaultLog();

@@ -1,12 +1,14 @@
 // SpdlogLog, in a build that has spdlog.
 #include <spdlog/logger.h>
-#include <spdlog/sinks/stdout_sinks.h>
+#include <spdlog/sinks/base_sink.h>
 
 #include <memory>
+#include <mutex>
 #include <string>
 
 #include "grid/base/escape.h"
 #include "grid/base/log.h"
+#include "handlers/internal/standard_error.h"
 
 namespace grid {
 namespace {
@@ -25,13 +27,22 @@ spdlog::level::level_enum LevelOf(LogLevel level) {
   return spdlog::level::err;
 }
 
+// spdlog's own sink for standard error waits for the reader.
+class NonBlockingSink final : public spdlog::sinks::base_sink<std::mutex> {
+  void sink_it_(const spdlog::details::log_msg& message) override {
+    spdlog::memory_buf_t line;
+    formatter_->format(message, line);
+    internal::WriteToStandardError({line.data(), line.size()});
+  }
+  void flush_() override {}
+};
+
 class SpdlogSink final : public LogSink {
  public:
   SpdlogSink(const std::string& name, LogLevel least)
-      : logger_(name, std::make_shared<spdlog::sinks::stderr_sink_mt>()) {
+      : logger_(name, std::make_shared<NonBlockingSink>()) {
     logger_.set_level(LevelOf(least));
     logger_.set_pattern("%Y-%m-%d %H:%M:%S.%e %n %l: %v");
-    logger_.flush_on(spdlog::level::trace);
   }
 
   void Log(LogLevel level, std::string_view message) override {

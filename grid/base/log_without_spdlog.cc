@@ -2,7 +2,6 @@
 #include <time.h>
 
 #include <chrono>
-#include <cstdio>
 #include <memory>
 #include <string>
 #include <utility>
@@ -10,6 +9,7 @@
 #include "absl/strings/str_format.h"
 #include "grid/base/escape.h"
 #include "grid/base/log.h"
+#include "handlers/internal/standard_error.h"
 
 namespace grid {
 namespace {
@@ -26,11 +26,9 @@ class StandardErrorSink final : public LogSink {
     tm local = {};
     char time[32] = {};
     strftime(time, sizeof(time), "%Y-%m-%d %H:%M:%S", localtime_r(&seconds, &local));
-    const std::string line = absl::StrFormat(
+    internal::WriteToStandardError(absl::StrFormat(
         "%s.%03d %s %s: %s\n", time, now.time_since_epoch() / std::chrono::milliseconds(1) % 1000,
-        name_, kLevels[static_cast<int>(level)], internal::Escaped(message));
-    // One call, so that the lines of several threads don't mix.
-    std::fwrite(line.data(), 1, line.size(), stderr);
+        name_, kLevels[static_cast<int>(level)], internal::Escaped(message)));
   }
 
  private:

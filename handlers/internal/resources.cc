@@ -8,10 +8,12 @@
 #include <fstream>
 #include <numeric>
 #include <sstream>
+#include <system_error>
 #include <thread>
 #include <utility>
 
 #include "absl/strings/numbers.h"
+#include "absl/strings/str_cat.h"
 #include "absl/strings/str_replace.h"
 #include "absl/strings/str_split.h"
 
@@ -207,6 +209,17 @@ double Resources::MemoryInUse() const {
     if (limit > 0) most = std::max(most, (used - evictable) / limit);
   }
   return std::clamp(most, 0.0, 1.0);
+}
+
+absl::Status CreateThreads(absl::FunctionRef<void()> create) {
+  try {
+    create();
+    return absl::OkStatus();
+  } catch (const std::system_error& error) {
+    return absl::ResourceExhaustedError(
+        absl::StrCat("the system refuses to create more threads: ", error.what(),
+                     "; check ulimit -u and the cgroup's pids.max"));
+  }
 }
 
 }  // namespace grid::internal

@@ -12,6 +12,9 @@
 #include <string_view>
 #include <vector>
 
+#include "absl/functional/function_ref.h"
+#include "absl/status/status.h"
+
 namespace grid::internal {
 
 class Resources {
@@ -47,6 +50,9 @@ class Resources {
   const std::string root_;
   const std::vector<size_t> cpus_;
 };
+
+// Runs `create`. Returns kResourceExhausted if that throws because the system refuses a thread.
+absl::Status CreateThreads(absl::FunctionRef<void()> create);
 
 }  // namespace grid::internal
 

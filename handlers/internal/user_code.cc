@@ -1,10 +1,10 @@
 #include "handlers/internal/user_code.h"
 
 #include <boost/asio/post.hpp>
-#include <cstdio>
 
 #include "absl/strings/escaping.h"
 #include "absl/strings/str_cat.h"
+#include "handlers/internal/standard_error.h"
 
 namespace grid::internal {
 namespace {
@@ -13,7 +13,7 @@ namespace {
 thread_local const absl::FunctionRef<void(std::string_view)>* exception_log = nullptr;
 
 void LogToStandardError(std::string_view line) {
-  std::fprintf(stderr, "grid: %.*s\n", static_cast<int>(line.size()), line.data());
+  WriteToStandardError("grid: " + std::string(line) + "\n");
 }
 
 }  // namespace

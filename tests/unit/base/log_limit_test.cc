@@ -2,6 +2,8 @@
 
 #include <gtest/gtest.h>
 
+#include <string>
+
 namespace grid {
 namespace {
 
@@ -25,6 +27,17 @@ TEST(LogLimit, ForgetsWhatIsTooMuch) {
   for (const char* what : {"a", "b", "c"}) EXPECT_TRUE(limit.Due(what, start));
   EXPECT_FALSE(limit.Due("c", start));
   EXPECT_TRUE(limit.Due("a", start));
+}
+
+TEST(FailureLogLimit, AFailingKindHidesNoOtherAndManyKindsDoNotFlood) {
+  internal::FailureLogLimit limit;
+  const TimePoint now{100s};
+  int lines = 0;
+  for (int i = 0; i < 5000; ++i) lines += limit.Due("shop/cart", "failed", now);
+  EXPECT_EQ(lines, 10);
+  for (int i = 0; i < 5000; ++i) lines += limit.Due(std::to_string(i), "failed", now);
+  EXPECT_EQ(lines, 100);
+  EXPECT_TRUE(limit.Due("shop/cart", "failed", now + 10s));
 }
 
 }  // namespace

@@ -153,7 +153,7 @@ void ActorCell::OnLaunched(absl::Status status) {
   if (!status.ok() && first) {
     StopBecause(StopMode::kAfterCurrent, status);
   } else if (!status.ok()) {
-    answers_->Log(LogLevel::kError, absl::StrCat("could not be restarted: ", status.ToString()));
+    answers_->Log(LogLevel::kError, "could not be restarted", status.ToString());
     failure_ = status;
   }
   if (first) start_.Complete(&runtime_->threads, std::move(status));
@@ -176,10 +176,10 @@ void ActorCell::RunBody(asio::awaitable<absl::Status> body) {
 
 void ActorCell::OnException(std::string_view where, const std::exception_ptr& thrown) {
   Count(runtime_->counters[&ActorStats::exceptions]);
-  const std::string text = absl::StrCat(absl::string_view(where.data(), where.size()),
-                                        " threw an exception: ", ExceptionText(thrown));
-  answers_->Log(LogLevel::kError, text);
-  failure_ = absl::InternalError(absl::StrCat(name().text(), ": ", text));
+  const std::string event = std::string(where) + " threw an exception",
+                    cause = ExceptionText(thrown);
+  answers_->Log(LogLevel::kError, event, cause);
+  failure_ = absl::InternalError(absl::StrCat(name().text(), ": ", event, ": ", cause));
 }
 
 absl::Status ActorCell::StartError(std::string_view where, const std::exception_ptr& thrown) {
@@ -195,7 +195,7 @@ void ActorCell::OnBodyEnd(const std::exception_ptr& thrown, const absl::Status& 
   } else if (status.ok() || stopping() != Stopping::kNo) {
     StopBecause(StopMode::kAfterCurrent, absl::OkStatus());
   } else {
-    answers_->Log(LogLevel::kError, absl::StrCat("its coroutine has failed: ", status.ToString()));
+    answers_->Log(LogLevel::kError, "its coroutine has failed", status.ToString());
     failure_ = status;
   }
   // Where letters are under way their lanes come to the same.
@@ -278,10 +278,12 @@ void ActorCell::OnStopHookEnd(const absl::Status& status) {
   Count(runtime_->counters[&ActorStats::stop_hooks_failed]);
   // A lost lease kills all actors at once, which must not flood the log.
   if (stopping() != Stopping::kKill) {
-    const std::string text = absl::StrCat("the stop hook failed: ", status.ToString());
-    answers_->Log(LogLevel::kError, text);
+    const std::string text =
+        absl::StrCat(name().text(), ": the stop hook failed: ", status.ToString());
+    // Without a limit, because this line may be the only record of a lost state.
+    runtime_->log->Log(LogLevel::kError, "actor " + text);
     std::lock_guard lock(mutex_);
-    why_.Update(absl::DataLossError(absl::StrCat(name().text(), ": ", text)));
+    why_.Update(absl::DataLossError(text));
   }
   Finish();
 }
@@ -296,9 +298,9 @@ void ActorCell::Restart() {
   if (often || options_.on_exception == OnException::kStop) {
     if (options_.on_exception == OnException::kRestart) {
       Count(runtime_->counters[&ActorStats::restart_limit]);
-      answers_->Log(LogLevel::kError,
-                    absl::StrCat("stopped after too many restarts: ", options_.max_restarts,
-                                 " restarts within ", options_.restart_window.count(), " ms"));
+      answers_->Log(LogLevel::kError, "stopped after too many restarts",
+                    absl::StrCat(options_.max_restarts, " restarts within ",
+                                 options_.restart_window.count(), " ms"));
     }
     StopBecause(StopMode::kAfterCurrent, failure);
     return;

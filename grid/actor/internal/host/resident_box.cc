@@ -20,8 +20,10 @@ void BoxAnswers::OnAnswer(LetterOutcome& outcome, bool heard) {
   Count(runtime_->counters[&ActorStats::failed]);
   if (heard) return;
   Count(runtime_->counters[&ActorStats::unheard]);
-  Log(LogLevel::kWarning, absl::StrCat("a handler failed, and no caller is waiting for the error: ",
-                                       outcome.status().ToString()));
+  Log(LogLevel::kWarning,
+      absl::StrCat("a handler failed, and no caller is waiting for the error: ",
+                   absl::StatusCodeToString(outcome.status().code())),
+      std::string(outcome.status().message()));
 }
 
 void BoxAnswers::OnNoReply() {
@@ -30,12 +32,12 @@ void BoxAnswers::OnNoReply() {
 
 void BoxAnswers::OnUnencodable(const absl::Status& error) {
   Count(runtime_->counters[&ActorStats::unencodable]);
-  Log(LogLevel::kError, std::string(error.message()));
+  Log(LogLevel::kError, "can't send a response", std::string(error.message()));
 }
 
-void BoxAnswers::Log(LogLevel level, std::string_view text) const {
-  runtime_->log->Log(level, absl::StrCat("actor ", name_.text(), ": ",
-                                         absl::string_view(text.data(), text.size())));
+void BoxAnswers::Log(LogLevel level, const std::string& event, const std::string& cause) const {
+  if (!runtime_->log_limit.Due(KindOfName(name_.text()), event, runtime_->clock->Now())) return;
+  runtime_->log->Log(level, absl::StrCat("actor ", name_.text(), ": ", event, ": ", cause));
 }
 
 ResidentBox::ResidentBox(std::shared_ptr<ActorRuntime> runtime, Name name,

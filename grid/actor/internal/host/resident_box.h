@@ -47,7 +47,8 @@ class BoxAnswers final : public AnswerObserver {
   void OnNoReply() override;
   void OnUnencodable(const absl::Status& error) override;
 
-  void Log(LogLevel level, std::string_view text) const;
+  // Logs "event: cause", unless the actors of this kind have had that event too often.
+  void Log(LogLevel level, const std::string& event, const std::string& cause) const;
 
  private:
   const std::shared_ptr<ActorRuntime> runtime_;
