@@ -2,7 +2,6 @@
 #include "grid/runtime/scheduler/scheduler.h"
 
 #include <algorithm>
-#include <bit>
 #include <chrono>
 #include <tuple>
 
@@ -15,6 +14,8 @@ namespace {
 constexpr size_t kKeptFlows = 64;
 // A route that is merely at its limit would have its flows parked and unparked for each call.
 constexpr std::chrono::milliseconds kParkAfter{100};
+// In a larger set that costs less than visiting them, so they are parked at once.
+constexpr size_t kFewFlows = 8;
 
 // With a sanitizer, even an empty handler would hardly be short, and inline calls would go unchecked.
 #if defined(ABSL_HAVE_THREAD_SANITIZER) || defined(ABSL_HAVE_ADDRESS_SANITIZER)
@@ -27,8 +28,6 @@ constexpr int kSanitizerSlowdown = 1;
 constexpr size_t kComputingPerCore = 4;
 // While no call ends, it lets one more start at intervals of at least this.
 constexpr std::chrono::seconds kSpinning{1};
-// The throughput of fewer calls is too uncertain to add threads for.
-constexpr uint64_t kMeasuredCalls = 32;
 
 // A route has stalled if no call has ended for this long.
 Duration StallOf(const scheduling::Route& route) {
@@ -64,11 +63,15 @@ Duration Scaled(Duration time, size_t numerator, size_t denominator) {
 }  // namespace
 
 Scheduler::Scheduler(const SchedulerOptions& options)
-    : options_(options),
-      max_threads_(std::max(options.threads, options.max_threads)),
-      // One route can always use as many threads as the program has asked for.
-      reserve_(std::min(max_threads_ / kReservePart, max_threads_ - options.threads)),
-      threads_(options.threads) {}
+    : options_(options), threads_(options.threads) {
+  SetMaxThreads(options.max_threads);
+}
+
+void Scheduler::SetMaxThreads(size_t threads) {
+  max_threads_ = std::max(options_.threads, threads);
+  // One route can always use as many threads as the program has asked for.
+  reserve_ = std::min(max_threads_ / kReservePart, max_threads_ - options_.threads);
+}
 
 Scheduler::~Scheduler() {
   for (const auto& [id, peer] : peers_) {
@@ -83,21 +86,23 @@ Scheduler::~Scheduler() {
 Scheduler::Route& Scheduler::RouteOf(const HandlerEntry& entry) {
   std::unique_ptr<Route>& route = routes_[&entry];
   if (route != nullptr) return *route;
-  auto bulkhead = std::make_shared<Bulkhead>(Bulkhead{entry.limits});
+  auto bulkhead = std::make_shared<Bulkhead>();
   if (entry.limits.whole_subroute) {
     bulkhead = shared_bulkheads_.emplace(entry.subroute, bulkhead).first->second;
   }
+  bulkhead->limits = entry.limits;
   const bool needs_thread = entry.run_on == RunOn::kWorkerPool;
   const bool automatic = options_.automatic && entry.limits.automatic;
   // How long a stream lasts says nothing about contention.
   const bool adapts = automatic && options_.adapts && needs_thread && !entry.is_stream();
-  route =
-      std::make_unique<Route>(Route{.entry = &entry,
-                                    .needs_thread = needs_thread,
-                                    .automatic = automatic,
-                                    .adapts = adapts,
-                                    .bulkhead = std::move(bulkhead),
-                                    .load = RouteLoad(options_.threads, max_threads_ - reserve_)});
+  route = std::make_unique<Route>(
+      Route{.entry = &entry,
+            .handler = handlers_[{HandlerId(entry.id.value()), entry.run_on}],
+            .needs_thread = needs_thread,
+            .automatic = automatic,
+            .adapts = adapts,
+            .bulkhead = std::move(bulkhead),
+            .load = RouteLoad(options_.threads, max_threads_ - reserve_)});
   return *route;
 }
 
@@ -115,15 +120,18 @@ Scheduler::Flow& Scheduler::FlowOf(const Demand& demand) {
   const std::pair key(demand.entry, of);
   auto found = peer->flows.find(key);
   if (found == peer->flows.end()) {
-    // Only when the map is about to grow, so that the search costs little for each new flow.
-    if (const size_t flows = peer->flows.size();
-        flows >= kKeptFlows && std::has_single_bit(flows)) {
+    // Only when their number has doubled, so that the search costs little for each new flow.
+    if (peer->flows.size() >= std::max(kKeptFlows, 2 * peer->used_flows)) {
       absl::erase_if(peer->flows, [](const auto& flow) {
         return flow.second->tasks.empty() && flow.second->running == 0;
       });
+      peer->flows.rehash(0);
+      peer->used_flows = peer->flows.size();
     }
-    found =
-        peer->flows.emplace(key, std::make_unique<Flow>(RouteOf(*demand.entry), *peer, of)).first;
+    Route& route = RouteOf(*demand.entry);
+    auto flow = std::make_unique<Flow>(route, *peer, of, peer->sets[{&route.handler, of}]);
+    route.bulkhead->flows.push_back(*flow);
+    found = peer->flows.emplace(key, std::move(flow)).first;
   }
   last_flow_ = found->second.get();
   return *last_flow_;
@@ -131,46 +139,87 @@ Scheduler::Flow& Scheduler::FlowOf(const Demand& demand) {
 
 void Scheduler::AddToBacklog(Flow& flow) {
   Backlog& backlog = flow.peer.backlogs[flow.of];
-  if (backlog.flows.empty()) {
+  if (backlog.sets.empty()) {
     auto& all = backlogs_[flow.of];
     const bool first = all.empty() || backlog.last_start < all.front().last_start;
     all.insert(first ? all.begin() : all.end(), backlog);
   }
-  backlog.flows.push_back(flow);
+  FlowSet& set = flow.sets[flow.completes];
+  if (set.flows.empty()) backlog.sets.push_back(set);
+  flow.rank = {flow.running, flow.tasks.front().number_};
+  set.flows.insert(flow);
+  backlog.running += flow.running;
 }
 
 void Scheduler::RemoveFromBacklog(Flow& flow) {
   Backlog& backlog = flow.peer.backlogs[flow.of];
-  backlog.flows.erase(backlog.flows.iterator_to(flow));
+  backlog.running -= flow.rank.first;
+  FlowSet& set = flow.sets[flow.completes];
+  set.flows.erase(set.flows.iterator_to(flow));
+  if (set.flows.empty()) backlog.sets.erase(backlog.sets.iterator_to(set));
   auto& all = backlogs_[flow.of];
-  if (backlog.flows.empty()) all.erase(all.iterator_to(backlog));
+  if (backlog.sets.empty()) all.erase(all.iterator_to(backlog));
+}
+
+// After a change of its running calls, its oldest call or `completes`. Its peer keeps its position.
+void Scheduler::Rerank(Flow& flow, bool completes) {
+  FlowSet &from = flow.sets[std::exchange(flow.completes, completes)], &to = flow.sets[completes];
+  if (flow.tasks.empty() || flow.parked) return;
+  Backlog& backlog = flow.peer.backlogs[flow.of];
+  backlog.running += flow.running - flow.rank.first;
+  flow.rank = {flow.running, flow.tasks.front().number_};
+  if (&from == &to && to.flows.size() == 1) return;
+  from.flows.erase(from.flows.iterator_to(flow));
+  if (from.flows.empty()) backlog.sets.erase(backlog.sets.iterator_to(from));
+  if (to.flows.empty()) backlog.sets.push_back(to);
+  to.flows.insert(flow);
 }
 
 void Scheduler::Park(Flow& flow) {
   RemoveFromBacklog(flow);
   flow.parked = true;
-  parked_[&flow.route].push_back(flow);
+  Bulkhead& bulkhead = *flow.route.bulkhead;
+  if (bulkhead.parked.empty()) parked_.push_back(bulkhead);
+  bulkhead.parked.push_back(flow);
+  if (!AwaitsPermit(flow)) unpark_above_ = std::min(unpark_above_, max_threads_ - busy_threads_);
 }
 
-void Scheduler::Unpark() {
-  for (auto next = parked_.begin(); next != parked_.end();) {
-    const auto of_route = next++;
-    if (IsBlocked(*of_route->first)) continue;
-    of_route->second.clear_and_dispose([this](Flow* flow) {
-      flow->parked = false;
-      AddToBacklog(*flow);
-    });
-    parked_.erase(of_route);
+void Scheduler::RemoveFromParked(Flow& flow) {
+  flow.parked = false;
+  Bulkhead& bulkhead = *flow.route.bulkhead;
+  bulkhead.parked.erase(bulkhead.parked.iterator_to(flow));
+  if (bulkhead.parked.empty()) parked_.erase(parked_.iterator_to(bulkhead));
+}
+
+void Scheduler::Unpark(Bulkhead& bulkhead) {
+  for (auto next = bulkhead.parked.begin(); next != bulkhead.parked.end();) {
+    Flow& flow = *next++;
+    ++flows_visited_;
+    if (AwaitsPermit(flow)) continue;
+    if (HasThreadFor(flow)) {
+      RemoveFromParked(flow);
+      AddToBacklog(flow);
+    } else {
+      unpark_above_ = std::min(unpark_above_, max_threads_ - busy_threads_);
+    }
   }
 }
 
+void Scheduler::UnparkForThreads(TimePoint now) {
+  if (max_threads_ - busy_threads_ <= unpark_above_ && now < unpark_at_) return;
+  unpark_above_ = SIZE_MAX;
+  unpark_at_ = now + kParkAfter;
+  for (auto next = parked_.begin(); next != parked_.end();) Unpark(*next++);
+}
+
 void Scheduler::Enqueue(std::unique_ptr<WorkerTask> task, Flow& flow) {
-  if (flow.tasks.empty()) AddToBacklog(flow);
   task->flow_ = &flow;
   task->number_ = ++arrivals_;
   task->starts_before_ = flow.starts;
   flow.tasks.push_back(*task.release());
+  if (flow.tasks.size() == 1) AddToBacklog(flow);
   ++flow.peer.waiting;
+  ++flow.route.handler.waiting;
   ++flow.route.waiting;
   ++flow.route.bulkhead->waiting;
   ++waiting_;
@@ -188,18 +237,16 @@ std::unique_ptr<WorkerTask> Scheduler::Dequeue(WorkerTask& task) {
   Flow* const flow = std::exchange(task.flow_, nullptr);
   flow->tasks.erase(flow->tasks.iterator_to(task));
   --flow->peer.waiting;
+  --flow->route.handler.waiting;
   --flow->route.waiting;
   --flow->route.bulkhead->waiting;
   --waiting_;
   if (flow->tasks.empty()) {
-    if (std::exchange(flow->parked, false)) {
-      auto& flows = parked_[&flow->route];
-      flows.erase(flows.iterator_to(*flow));
-    } else {
-      RemoveFromBacklog(*flow);
-    }
+    flow->parked ? RemoveFromParked(*flow) : RemoveFromBacklog(*flow);
     if (backlogs_[flow->of].empty()) passed_[flow->of] = 0;
     DropIfUnused(flow->peer);
+  } else {
+    Rerank(*flow, flow->completes);
   }
   return std::unique_ptr<WorkerTask>(&task);
 }
@@ -222,7 +269,7 @@ void Scheduler::DropIfUnused(PeerLoad& peer) {
 
 Scheduler::Flow* Scheduler::Choose(TimePoint now) {
   if (waiting_ == 0) return nullptr;
-  if (!parked_.empty()) Unpark();
+  if (unpark_above_ != SIZE_MAX) UnparkForThreads(now);
   if (last_flow_ != nullptr && last_flow_->tasks.size() == waiting_) {  // there is no choice
     return MayStart(*last_flow_, now) ? last_flow_ : nullptr;
   }
@@ -239,33 +286,48 @@ Scheduler::Flow* Scheduler::Choose(TimePoint now) {
 // Only flows that compete for the next start count for a peer's share. Otherwise a peer with open
 // streams or stuck calls would lose against every other peer, for ever.
 Scheduler::Flow* Scheduler::ChooseIn(size_t priority, TimePoint now) {
-  const auto rank = [](const Flow& flow) {
-    return std::tuple(flow.running, flow.tasks.front().number_);
-  };
   Flow* chosen = nullptr;
   size_t least = SIZE_MAX;
-  std::vector<Flow*> stuck;
   for (Backlog& backlog : backlogs_[priority]) {
     Flow* next = nullptr;
-    size_t running = 0;
-    for (Flow& flow : backlog.flows) {
-      if (!MayStart(flow, now)) {
-        if (priority != OutputQueue::kControl && now - flow.route.last_progress >= kParkAfter &&
-            IsBlocked(flow.route)) {
-          stuck.push_back(&flow);
-        }
-        continue;
-      }
-      running += flow.running;
-      if (next == nullptr || rank(flow) < rank(*next)) next = &flow;
+    size_t running = backlog.running;
+    for (FlowSet& set : backlog.sets) {
+      Flow* const flow = ChooseIn(set, running, now);
+      if (flow != nullptr && (next == nullptr || *flow < *next)) next = flow;
     }
     if (next == nullptr || running >= least) continue;
     chosen = next;
     least = running;
     if (least == 0) break;
   }
-  for (Flow* const flow : stuck) Park(*flow);
+  for (Flow* const flow : to_park_) Park(*flow);
+  to_park_.clear();
   return chosen;
+}
+
+// Returns the first flow that may start. Subtracts the calls of those that may not from `running`.
+Scheduler::Flow* Scheduler::ChooseIn(FlowSet& set, size_t& running, TimePoint now) {
+  const auto may_start = [&](Flow& flow) {
+    ++flows_visited_;
+    if (MayStart(flow, now)) return true;
+    running -= flow.running;
+    const bool stuck = now - flow.route.last_progress >= kParkAfter;
+    if (AwaitsPermit(flow) ? stuck || set.flows.size() > kFewFlows : stuck && !HasThreadFor(flow))
+      to_park_.push_back(&flow);
+    return false;
+  };
+  const bool has_thread = HasThreadForHandlerOf(*set.flows.begin());
+  const auto first =
+      has_thread ? std::find_if(set.flows.begin(), set.flows.end(), may_start) : set.flows.end();
+  if (has_thread && first == set.flows.end()) return nullptr;
+  // The flows with the most running calls matter most for the peer's share.
+  size_t startable = 0;
+  for (auto last = set.flows.end();
+       last != set.flows.begin() && --last != first && startable < kFewFlows;) {
+    if (may_start(*last)) ++startable;
+    if (last->running == 0) break;
+  }
+  return has_thread ? &*first : nullptr;
 }
 
 Scheduler::Started Scheduler::Next(TimePoint now, Rejections& rejected, bool runs_inline) {
@@ -304,7 +366,11 @@ Permit Scheduler::Start(Flow& flow, const Demand& demand, TimePoint now) {
   ++flow.peer.running;
   ++route.running;
   ++route.bulkhead->running;
-  if (in_reserve) ++route.in_reserve;
+  ++route.handler.running;
+  if (in_reserve) {
+    ++route.in_reserve;
+    ++route.handler.in_reserve;
+  }
   if (route.needs_thread) ++busy_threads_;
   if (route.running <= route.load.limit()) route.last_progress = now;
   return {.flow = &flow,
@@ -317,7 +383,8 @@ Permit Scheduler::Start(Flow& flow, const Demand& demand, TimePoint now) {
                                             flow.IsHopeless(demand.timeout()), now)
                        : 0,
           .in_reserve = in_reserve,
-          .expected = route.times.mean()};
+          .alone = route.handler.running == 1,
+          .expected = route.times.count() > 0 ? route.times.mean() : route.handler.last_time};
 }
 
 void Scheduler::Finish(const Permit& permit, TimePoint now, Duration cpu) {
@@ -326,11 +393,12 @@ void Scheduler::Finish(const Permit& permit, TimePoint now, Duration cpu) {
   const Duration took = now - permit.started;
   route.times.Add(took, now);
   flow.times.Add(took, now);
-  // Other routes may share its disk or lock, so beside them only a shorter time counts.
-  if (permit.running == 1 && (route.time_alone.count() == 0 || took < route.time_alone ||
-                              busy_threads_ == route.running)) {
-    route.time_alone = took;
-  }
+  HandlerLoad& handler = route.handler;
+  handler.last_time = took;
+  handler.throughput.OnEnd(took);
+  route.throughput.OnEnd(took);
+  if (permit.alone) handler.throughput.OnEndAlone(took, busy_threads_ != handler.running);
+  if (permit.running == 1) route.throughput.OnEndAlone(took, busy_threads_ != route.running);
   // A stream may wait for its peer at any time, however short its last calls were.
   if (route.needs_thread && !route.entry->is_stream())
     route.length.Add(took / kSanitizerSlowdown, permit.runs_inline, now);
@@ -352,11 +420,17 @@ void Scheduler::Finish(const Permit& permit, TimePoint now, Duration cpu) {
   }
   route.last_progress = now;
   if (route.needs_thread) --busy_threads_;
-  if (permit.in_reserve) --route.in_reserve;
+  if (permit.in_reserve) {
+    --route.in_reserve;
+    --handler.in_reserve;
+  }
+  --handler.running;
   --route.bulkhead->running;
   --route.running;
   --flow.running;
   --flow.peer.running;
+  Rerank(flow, 2 * busy_threads_ > max_threads_);
+  if (!route.bulkhead->parked.empty()) Unpark(*route.bulkhead);
   DropIfUnused(flow.peer);
 }
 
@@ -377,8 +451,7 @@ size_t Scheduler::LimitOf(const Route& route, TimePoint now) const {
 
 bool Scheduler::BelowLimit(const Flow& flow, TimePoint now) const {
   const Route& route = flow.route;
-  return route.bulkhead->running < route.bulkhead->limits.max_concurrent &&
-         (!route.blocked.has_value() || BelowCpuLimit(flow, now)) &&
+  return !AwaitsPermit(flow) && (!route.blocked.has_value() || BelowCpuLimit(flow, now)) &&
          (route.running < route.load.limit() || MayExceedAdaptiveLimit(flow, now));
 }
 
@@ -404,19 +477,6 @@ bool Scheduler::MayExceedAdaptiveLimit(const Flow& flow, TimePoint now) {
          now - next.received >= HarmlessDelay(flow, next.timeout());
 }
 
-// Returns the number of calls that would each take most of `long_call` at the throughput just measured
-// (Little's law); 0 until it is measured. If further threads raise the throughput, this number keeps
-// rising. If the calls compete for a lock or a disk, it stays, and they never count as long.
-size_t Scheduler::UsefulSleepers(Route& route, Duration long_call, TimePoint now) {
-  const uint64_t calls = route.times.count() - route.measured_from;
-  if (calls < kMeasuredCalls) return 0;
-  route.measured_from += calls;
-  const Duration period = std::max(now - std::exchange(route.measured_since, now), long_call);
-  const Duration aim = std::max(long_call * 3 / 4, std::min(route.time_alone, long_call) * 3 / 2);
-  if (route.times.mean() >= aim) return 0;
-  return static_cast<size_t>(aim * static_cast<Duration::rep>(calls) / period);
-}
-
 void Scheduler::ObserveCpu(const HandlerEntry& entry, size_t seen, size_t computing,
                            TimePoint now) {
   if (seen == 0) return;
@@ -425,30 +485,65 @@ void Scheduler::ObserveCpu(const HandlerEntry& entry, size_t seen, size_t comput
     route.blocked = route.running - route.running * computing / seen;
     if (computing == 0) route.blocked.reset();
   }
-  const size_t sleepers = UsefulSleepers(route, options_.long_call, now);
+  const size_t sleepers = route.throughput.Take(route.times.mean(), options_.long_call, now).useful;
   const size_t useful =
       std::min(2 * computing > seen ? options_.cores : sleepers, LimitOf(route, now));
-  if (useful > route.running) more_threads_ += std::min(useful - route.running, route.waiting);
+  Observed& observed = observed_[&route.handler];
+  observed.seen += seen;
+  observed.computing += computing;
+  observed.more_threads += std::min(Minus(useful, route.running), route.waiting);
+  observed.spread |= route.handler.running > route.running;
 }
 
-bool Scheduler::IsBlocked(const Route& route) const {
-  if (route.bulkhead->running >= route.bulkhead->limits.max_concurrent) return true;
+// A handler whose calls are spread over many routes has too few on each of them to measure.
+size_t Scheduler::ThreadsForObservedCalls(TimePoint now) {
+  size_t sum = 0;
+  for (const auto& [handler, observed] : std::exchange(observed_, {})) {
+    const auto [useful, used] =
+        handler->throughput.Take(handler->throughput.mean(), options_.long_call, now);
+    size_t more = observed.more_threads;
+    if (observed.spread) {
+      // At most twice as many, because the waiting calls may be at the limits of their routes.
+      more = 2 * observed.computing > observed.seen
+                 ? Minus(options_.cores, handler->running)
+                 : std::max(more, std::min(Minus(useful, used), used));
+    }
+    sum += std::min(more, handler->waiting);
+  }
+  return sum;
+}
+
+bool Scheduler::AwaitsPermit(const Flow& flow) {
+  const Bulkhead& bulkhead = *flow.route.bulkhead;
+  return bulkhead.running >= bulkhead.limits.max_concurrent;
+}
+
+size_t Scheduler::FreeReserveFor(const Flow& flow) const {
   const size_t free = max_threads_ - busy_threads_;
-  return route.needs_thread && free <= reserve_ &&
-         route.in_reserve * kReservePart + reserve_ / kReservePart >= free;
+  if (free > reserve_ || !flow.route.needs_thread) return SIZE_MAX;
+  return flow.of == OutputQueue::kControl ? free : Minus(free, reserve_ / kReservePart);
+}
+
+// One hung disk may lie under hundreds of subroutes. So a handler gets at most half of the free
+// reserve, and three quarters for flows that are known to complete their calls.
+bool Scheduler::HasThreadForHandlerOf(const Flow& flow) const {
+  return flow.route.handler.in_reserve / (flow.completes ? 3 : 1) < FreeReserveFor(flow);
 }
 
 bool Scheduler::HasThreadFor(const Flow& flow) const {
-  size_t free = max_threads_ - busy_threads_;
-  if (free > reserve_ || !flow.route.needs_thread) return true;
-  if (flow.of != OutputQueue::kControl) free -= std::min(free, reserve_ / kReservePart);
+  const size_t free = FreeReserveFor(flow);
+  if (free == SIZE_MAX) return true;
+  const Route& route = flow.route;
+  // Routes that may be stuck leave half of their handler's part to its idle routes.
+  if (!flow.completes && route.running > 0 && 3 * route.handler.in_reserve >= free) return false;
   // A flow that holds many threads already leaves its route's part to other peers.
-  return std::max(flow.route.in_reserve, flow.running) * kReservePart < free;
+  return std::max(route.in_reserve, flow.running) * kReservePart < free &&
+         HasThreadForHandlerOf(flow);
 }
 
 size_t Scheduler::WantedThreads(size_t long_calls, TimePoint now) {
   const size_t wanted =
-      std::max(long_calls + options_.threads, busy_threads_ + std::exchange(more_threads_, 0));
+      std::max(long_calls + options_.threads, busy_threads_ + ThreadsForObservedCalls(now));
   // Dropping calls keeps the queue short, and would otherwise hide that threads are missing.
   if (std::exchange(starved_, false)) return std::min(threads_ + options_.threads, max_threads_);
   return Choose(now) != nullptr ? std::min(wanted, max_threads_) : 0;
@@ -567,11 +662,11 @@ size_t Scheduler::CapacityOf(const Route& route, TimePoint now) const {
 // The calls of its route that would start before a new call of `flow`.
 size_t Scheduler::CallsAhead(const Flow& flow) const {
   size_t ahead = 0;
-  ForEachWaiting([&](const Flow& other) {
-    if (&other.route != &flow.route || other.of > flow.of) return;
+  for (const Flow& other : flow.route.bulkhead->flows) {
+    if (&other.route != &flow.route || other.of > flow.of) continue;
     const size_t size = other.tasks.size();
     ahead += other.of < flow.of ? size : std::min(size, flow.tasks.size() + 1);
-  });
+  }
   return ahead;
 }
 
@@ -613,10 +708,14 @@ std::unique_ptr<WorkerTask> Scheduler::EvictFor(const Flow& arriving, const Bulk
     return std::tuple(within == nullptr ? of_peer : 0, length, flow.of);
   };
   const Flow* worst = &arriving;
-  ForEachWaiting([&](const Flow& flow) {
-    if (within != nullptr && flow.route.bulkhead.get() != within) return;
+  const auto consider = [&](const Flow& flow) {
     if (rank(flow) > rank(*worst)) worst = &flow;
-  });
+  };
+  if (within == nullptr) {
+    ForEachWaiting(consider);
+  } else {
+    for (const Flow& flow : within->flows) consider(flow);
+  }
   if (worst == &arriving) return nullptr;
   return Dequeue(const_cast<WorkerTask&>(worst->tasks.back()));
 }

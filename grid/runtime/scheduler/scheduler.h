@@ -16,15 +16,17 @@
 //
 // A flow is passed over while its route is at a limit: its HandlerLimits, its adaptive limit
 // (route_load.h), its CPU limit, or the reserve. The reserve is the last eighth of the threads. Each
-// route gets only a small part of it, so routes that are stuck always leave threads for the others.
+// route gets only a small part of it, and the routes of one handler together get only a part too. So
+// routes that are stuck always leave threads for the others.
 //
-// A flow is parked if its route is at max_concurrent or out of threads, and has made no progress
-// for 100 ms. The choice of the next call does not visit parked flows.
+// A choice does not visit all subroutes. The waiting flows of a peer and handler are sorted as in step
+// 3, and those that can't start are parked until a call ends.
 #ifndef GRID_GRID_RUNTIME_SCHEDULER_SCHEDULER_H_
 #define GRID_GRID_RUNTIME_SCHEDULER_SCHEDULER_H_
 
 #include <array>
 #include <boost/intrusive/list.hpp>
+#include <boost/intrusive/set.hpp>
 #include <chrono>
 #include <cstddef>
 #include <cstdint>
@@ -36,11 +38,13 @@
 #include <vector>
 
 #include "absl/container/flat_hash_map.h"
+#include "absl/container/node_hash_map.h"
 #include "grid/mux/misses.h"
 #include "grid/mux/output_queue.h"
 #include "grid/runtime/scheduler/batch_meter.h"
 #include "grid/runtime/scheduler/inline_policy.h"
 #include "grid/runtime/scheduler/route_load.h"
+#include "grid/runtime/scheduler/throughput.h"
 #include "grid/runtime/scheduler/worker_task.h"
 
 namespace grid {
@@ -60,15 +64,36 @@ struct SchedulerOptions {
 
 namespace scheduling {
 
+// A flow is also in the list of all flows of its Bulkhead, and in a FlowSet.
+using BulkheadHook =
+    boost::intrusive::list_base_hook<boost::intrusive::tag<struct OfBulkhead>,
+                                     boost::intrusive::link_mode<boost::intrusive::auto_unlink>>;
+using SetHook =
+    boost::intrusive::set_base_hook<boost::intrusive::link_mode<boost::intrusive::normal_link>>;
+
 // The state of one HandlerLimits, which several routes may share.
-struct Bulkhead {
+struct Bulkhead : ListHook {
   HandlerLimits limits;
   size_t running = 0;
   size_t waiting = 0;
+  boost::intrusive::list<Flow, boost::intrusive::base_hook<BulkheadHook>,
+                         boost::intrusive::constant_time_size<false>>
+      flows;
+  boost::intrusive::list<Flow, boost::intrusive::base_hook<ListHook>> parked;
+};
+
+// One handler on all its subroutes.
+struct HandlerLoad {
+  size_t running = 0;
+  size_t in_reserve = 0;  // of those that run
+  size_t waiting = 0;
+  Duration last_time{0};  // of a call
+  Throughput throughput;
 };
 
 struct Route {
   const HandlerEntry* entry;
+  HandlerLoad& handler;
   bool needs_thread;
   bool automatic;  // estimates may reject its calls
   bool adapts;     // the adaptive limit and the CPU limit apply
@@ -82,17 +107,22 @@ struct Route {
   size_t in_reserve = 0;  // of those that run
   size_t waiting = 0;
   TimePoint last_progress = {};  // a call has ended, or has started within the limits
-  Duration time_alone{0};        // of the latest call that started while no other ran
-  // Where the present measurement of its throughput began.
-  uint64_t measured_from = 0;  // times.count()
-  TimePoint measured_since = {};
+  Throughput throughput = {};
 };
 
 struct PeerLoad;
 
-struct Flow : ListHook {
-  Flow(Route& to, PeerLoad& from, OutputQueue::Class priority)
-      : route(to), peer(from), of(priority) {}
+// The flows of one peer, priority and handler that have waiting calls and are not parked.
+struct FlowSet : ListHook {
+  boost::intrusive::multiset<Flow, boost::intrusive::base_hook<SetHook>> flows;
+};
+using FlowSets = std::array<FlowSet, 2>;  // by Flow::completes
+
+struct Flow : ListHook, BulkheadHook, SetHook {
+  Flow(Route& to, PeerLoad& from, OutputQueue::Class priority, FlowSets& of_handler)
+      : route(to), peer(from), of(priority), sets(of_handler) {}
+
+  bool operator<(const Flow& other) const { return rank < other.rank; }
 
   bool IsHopeless(Duration timeout) const { return timeout < usual; }
   // A call with this timeout has missed its deadline, or was rejected because it would.
@@ -107,7 +137,12 @@ struct Flow : ListHook {
   PeerLoad& peer;
   const OutputQueue::Class of;
   boost::intrusive::list<WorkerTask> tasks;  // owned
-  bool parked = false;                       // it is in Scheduler::parked_, and not in its Backlog
+  FlowSets& sets;
+  // While it is in one of them: `running`, and the number of its oldest call.
+  std::pair<size_t, uint64_t> rank;
+  bool parked = false;  // it is in Bulkhead::parked instead
+  // Its last call ended while most threads were taken, so it is not stuck with those that took them.
+  bool completes = false;
   size_t running = 0;
   uint64_t starts = 0;
   CallTimes times;    // peers differ in the size of their calls
@@ -117,7 +152,8 @@ struct Flow : ListHook {
 
 // The flows of one peer and priority that have waiting calls.
 struct Backlog : ListHook {
-  boost::intrusive::list<Flow> flows;
+  boost::intrusive::list<FlowSet> sets;
+  size_t running = 0;       // calls of their flows
   uint64_t last_start = 0;  // in Scheduler::starts_
 };
 
@@ -127,6 +163,8 @@ struct PeerLoad {
   uint64_t id = 0;
   absl::flat_hash_map<std::pair<const HandlerEntry*, OutputQueue::Class>, std::unique_ptr<Flow>>
       flows;
+  size_t used_flows = 0;  // at the last search for unused ones
+  absl::node_hash_map<std::pair<const HandlerLoad*, OutputQueue::Class>, FlowSets> sets;
   std::array<Backlog, kPriorities> backlogs;
   size_t waiting = 0;
   size_t running = 0;
@@ -184,8 +222,12 @@ class Scheduler {
   void Forget(uint64_t peer);
   // How many threads there are at present, idle ones included.
   void set_threads(size_t threads) { threads_ = threads; }
+  // Replaces max_threads, while the system allows fewer. At least those that there are.
+  void SetMaxThreads(size_t threads);
 
   size_t waiting() const { return waiting_; }
+  // For tests: how often a choice has checked whether a flow may start.
+  uint64_t flows_visited() const { return flows_visited_; }
   // How many threads there should be, if `long_calls` of them are taken by such calls. 0: more would
   // not help. It also considers the calls that were dropped or observed since it was last called.
   size_t WantedThreads(size_t long_calls, TimePoint now);
@@ -197,6 +239,8 @@ class Scheduler {
   using Backlog = scheduling::Backlog;
   using Bulkhead = scheduling::Bulkhead;
   using Flow = scheduling::Flow;
+  using FlowSet = scheduling::FlowSet;
+  using HandlerLoad = scheduling::HandlerLoad;
   using PeerLoad = scheduling::PeerLoad;
   using Route = scheduling::Route;
 
@@ -211,22 +255,28 @@ class Scheduler {
   std::unique_ptr<WorkerTask> Dequeue(WorkerTask& task);
   void AddToBacklog(Flow& flow);
   void RemoveFromBacklog(Flow& flow);
+  void Rerank(Flow& flow, bool completes);
   void Park(Flow& flow);
-  void Unpark();
+  void RemoveFromParked(Flow& flow);
+  void Unpark(Bulkhead& bulkhead);
+  void UnparkForThreads(TimePoint now);
   void DropIfUnused(PeerLoad& peer);
   Flow* Choose(TimePoint now);
   Flow* ChooseIn(size_t priority, TimePoint now);
+  Flow* ChooseIn(FlowSet& set, size_t& running, TimePoint now);
   Permit Start(Flow& flow, const Demand& demand, TimePoint now);
   // Calls `visit` for each flow that has waiting calls.
   template <typename Visit>
   void ForEachWaiting(Visit visit) const {
     for (const auto& backlogs : backlogs_) {
       for (const Backlog& backlog : backlogs) {
-        for (const Flow& flow : backlog.flows) visit(flow);
+        for (const FlowSet& set : backlog.sets) {
+          for (const Flow& flow : set.flows) visit(flow);
+        }
       }
     }
-    for (const auto& [route, flows] : parked_) {
-      for (const Flow& flow : flows) visit(flow);
+    for (const Bulkhead& bulkhead : parked_) {
+      for (const Flow& flow : bulkhead.parked) visit(flow);
     }
   }
 
@@ -238,9 +288,13 @@ class Scheduler {
   bool BelowCpuLimit(const Flow& flow, TimePoint now) const;
   static bool MayExceedAdaptiveLimit(const Flow& flow, TimePoint now);
   bool HasThreadFor(const Flow& flow) const;
-  // No call of the route can start, except perhaps a control call.
-  bool IsBlocked(const Route& route) const;
-  static size_t UsefulSleepers(Route& route, Duration long_call, TimePoint now);
+  // The free threads that `flow` may count on; SIZE_MAX before the reserve.
+  size_t FreeReserveFor(const Flow& flow) const;
+  // The part of HasThreadFor that is the same for all flows of a FlowSet.
+  bool HasThreadForHandlerOf(const Flow& flow) const;
+  // Only the end of a call of its Bulkhead lets it start.
+  static bool AwaitsPermit(const Flow& flow);
+  size_t ThreadsForObservedCalls(TimePoint now);
   size_t CpuLimitOf(const Route& route, TimePoint now) const;
   size_t LimitOf(const Route& route, TimePoint now) const;
 
@@ -254,10 +308,11 @@ class Scheduler {
   std::unique_ptr<WorkerTask> EvictFor(const Flow& arriving, const Bulkhead* within);
 
   const SchedulerOptions options_;
-  const size_t max_threads_;
-  const size_t reserve_;
+  size_t max_threads_ = 0;
+  size_t reserve_ = 0;
   size_t threads_;
 
+  std::map<std::pair<HandlerId, RunOn>, HandlerLoad> handlers_;
   absl::flat_hash_map<const HandlerEntry*, std::unique_ptr<Route>> routes_;
   std::map<std::string, std::shared_ptr<Bulkhead>> shared_bulkheads_;  // by subroute
   absl::flat_hash_map<uint64_t, std::unique_ptr<PeerLoad>> peers_;
@@ -266,14 +321,24 @@ class Scheduler {
   // By priority, the peer with the oldest last start first.
   std::array<boost::intrusive::list<Backlog>, scheduling::kPriorities> backlogs_;
   std::array<size_t, scheduling::kPriorities> passed_{};  // starts of others while it waited
-  // The waiting flows of routes that are stuck, which a choice need not look at.
-  std::map<const Route*, boost::intrusive::list<Flow>> parked_;
-  size_t more_threads_ = 0;  // for the short calls that were observed
-  bool starved_ = false;     // a long call was dropped while no thread was free
+  boost::intrusive::list<Bulkhead> parked_;               // those with parked flows
+  std::vector<Flow*> to_park_;                            // during a choice
+  // Flows that are parked for lack of threads are checked again once more are free, or at that time.
+  size_t unpark_above_ = SIZE_MAX;
+  TimePoint unpark_at_;
+  // The sums of ObserveCpu since WantedThreads.
+  struct Observed {
+    size_t seen = 0, computing = 0;
+    size_t more_threads = 0;  // for each of its routes alone
+    bool spread = false;      // its calls run on several routes
+  };
+  absl::flat_hash_map<HandlerLoad*, Observed> observed_;
+  bool starved_ = false;  // a long call was dropped while no thread was free
   size_t waiting_ = 0;
   size_t busy_threads_ = 0;
   uint64_t arrivals_ = 0;
   uint64_t starts_ = 0;
+  uint64_t flows_visited_ = 0;
 };
 
 }  // namespace grid

@@ -39,9 +39,10 @@ struct Permit {
   TimePoint started = {};
   TimePoint deadline = {};
   Duration timeout = {};
-  size_t running = 0;  // calls of its handler, including itself
+  size_t running = 0;  // calls of its route, including itself
   uint32_t batch = 0;  // of its handler's RouteLoad
   bool in_reserve = false;
+  bool alone = false;        // no other call of its handler ran, on any subroute
   bool runs_inline = false;  // on an I/O thread, in the place of a worker
   Duration expected = {};    // the mean time of its handler's calls
 };

@@ -35,6 +35,13 @@ class Handlers {
         .id = HandlerId{id}, .subroute = std::move(subroute), .function = {}, .limits = limits});
   }
 
+  // The same handler on another subroute.
+  const HandlerEntry& AddSubroute(const HandlerEntry& entry) {
+    HandlerEntry& added = entries_.emplace_back(entry);
+    added.subroute = std::to_string(entries_.size());
+    return added;
+  }
+
  private:
   std::deque<HandlerEntry> entries_;
 };

@@ -22,6 +22,7 @@ struct Workload {
   Duration timeout = 200ms;
   size_t routes = 1;
   uint64_t peers = 1;
+  size_t more_subroutes = 0;  // of the first handler
 
   double capacity() const { return static_cast<double>(slots) * (1.0s / work); }
   friend void PrintTo(const Workload& workload, std::ostream* out) { *out << workload.name; }
@@ -37,6 +38,8 @@ class Server {
  public:
   explicit Server(const Workload& workload) : workload_(workload) {
     for (size_t i = 0; i < workload.routes; ++i) routes_.push_back(&handlers_.Add());
+    for (size_t i = 0; i < workload.more_subroutes; ++i)
+      routes_.push_back(&handlers_.AddSubroute(*routes_[0]));
   }
 
   // Offers `load` times the capacity.
@@ -183,6 +186,22 @@ TEST(PoolGrowth, CallsThatCompeteForOneLockGetNoFurtherThreads) {
   Server server({.name = "", .work = 1ms, .slots = 1, .timeout = 60s});
   EXPECT_GE(server.Offer(2, 3s).goodput, 0.99);
   EXPECT_EQ(server.threads(), kDefaults.threads);
+}
+
+TEST(PoolGrowth, CallsOnManySubroutesGetThreadsOnlyIfThatHelps) {
+  Server disks({.name = "", .work = 5ms, .slots = 100, .timeout = 60s, .more_subroutes = 999});
+  disks.Offer(0.9, 2s);
+  EXPECT_LE(disks.Offer(0.9, 1s).slowest, 10ms);
+  for (const bool computes : {false, true}) {
+    Server full({.name = "",
+                 .work = 1ms,
+                 .slots = 1,
+                 .shares = computes,
+                 .timeout = 60s,
+                 .more_subroutes = 199});
+    full.Offer(2, 3s);
+    EXPECT_EQ(full.threads(), kDefaults.threads) << computes;
+  }
 }
 
 TEST(RouteLoadTest, LongPollsThatEndAtTheirDeadline_AreNeverLimited) {

@@ -287,6 +287,67 @@ TEST_F(SchedulerTest, ManyStuckRoutesOfManyPeers_LeaveThreadsToOthers) {
   EXPECT_EQ(Start(), "healthy");
 }
 
+TEST_F(SchedulerTest, HandlersThatHangOnManySubroutesLeaveThreadsToOthers) {
+  for (int handler = 0; handler < 4; ++handler) {
+    const HandlerEntry& stuck = handlers_.Add();
+    for (int route = 0; route < 600; ++route) Submit(2, handlers_.AddSubroute(stuck));
+    StartAll();
+  }
+  Submit(stat_, {"healthy"});
+  EXPECT_EQ(Start(), "healthy");
+}
+
+TEST_F(SchedulerTest, HungSubroutesLeaveThreadsToAHealthyOneOfTheirHandler) {
+  for (const int hung : {12, 600}) {
+    for (int route = 0; route < hung; ++route) {
+      const HandlerEntry& stuck = handlers_.AddSubroute(read_);
+      for (uint64_t peer = 1; peer <= 20; ++peer) Submit(5, stuck, {.peer = peer});
+      StartAll();
+    }
+    Submit(read_, {.name = "healthy", .peer = 21});
+    ASSERT_EQ(Start(), "healthy") << hung;
+    scheduler_->Finish(running_.back(), now_);
+  }
+}
+
+TEST_F(SchedulerTest, ParkedCallsStartOnceAHungDiskResponds) {
+  for (int route = 0; route < 600; ++route) Submit(2, handlers_.AddSubroute(read_));
+  size_t started = StartAll();
+  now_ += 1s;
+  for (int i = 0; i < 600; ++i) ASSERT_EQ(Start(), "-");
+  while (!running_.empty()) {
+    FinishOldest();
+    started += StartAll();
+  }
+  EXPECT_EQ(started, 1200u);
+}
+
+TEST_F(SchedulerTest, AChoiceVisitsFewFlowsHoweverManySubroutesWait) {
+  for (const HandlerLimits limits : {HandlerLimits(), HandlerLimits{.max_concurrent = 1}}) {
+    Restart(kDefaults);
+    const HandlerEntry& append = handlers_.Add(limits);
+    constexpr size_t kGroups = 6000;
+    for (size_t group = 0; group < kGroups; ++group) Submit(2, handlers_.AddSubroute(append));
+    for (int i = 0; i < 200; ++i) Start();
+    for (; !running_.empty(); Start()) FinishOldest();
+    EXPECT_EQ(scheduler_->waiting(), 0u);
+    EXPECT_LT(scheduler_->flows_visited(), 2 * kGroups * 12);
+  }
+}
+
+TEST_F(SchedulerTest, CallsBesideHungSubroutesDoNotVisitThem) {
+  for (int route = 0; route < 6000; ++route) Submit(2, handlers_.AddSubroute(read_));
+  StartAll();
+  now_ += 1s;
+  const uint64_t before = scheduler_->flows_visited();
+  for (int i = 0; i < 1000; ++i) {
+    Submit(stat_, {"healthy"});
+    ASSERT_EQ(Start(), "healthy");
+    scheduler_->Finish(running_.back(), now_);
+  }
+  EXPECT_LT(scheduler_->flows_visited() - before, 5000u);
+}
+
 TEST_F(SchedulerTest, TheLastThreadsAreForControlCalls) {
   for (int route = 0; route < 600; ++route) Submit(handlers_.Add());
   EXPECT_EQ(StartAll(), 504u);
