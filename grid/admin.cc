@@ -22,6 +22,7 @@
 #include "grid/node/member_report.h"
 #include "grid/node/offered_handlers.h"
 #include "grid/runtime/manager/manager_core.h"
+#include "handlers/internal/resources.h"
 
 namespace grid::admin {
 namespace {
@@ -173,7 +174,9 @@ class Admin::Parts {
 
     internal::CoreAccess::Of(subject_.manager())->settings().Add(token_file);
     console_.emplace(subject_, *operations_, server_->executor());
-    server_->Start(admin::AdminPages(subject_, *console_));
+    status =
+        internal::CreateThreads([this] { server_->Start(admin::AdminPages(subject_, *console_)); });
+    if (!status.ok()) return status;
     reporter_->Open(server_->executor(), [this] { return subject_.ReportProgram(); });
     if (!options_.address.empty()) WatchMembers();
     if (trace->has_value())

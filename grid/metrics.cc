@@ -107,6 +107,8 @@ constexpr FieldMetric<ManagerStats> kManager[] = {
      &ManagerStats::buffers_refused},
     {{"callback_exceptions", kCounter, "Exceptions of completions and callbacks that were logged"},
      &ManagerStats::callback_exceptions},
+    {{"log_lines_dropped", kCounter, "Log lines that standard error did not accept"},
+     &ManagerStats::log_lines_dropped},
 };
 
 // Named after the conventions of OpenTelemetry where they have a name.

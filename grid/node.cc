@@ -39,6 +39,7 @@
 #include "grid/runtime/io/service_manager.h"
 #include "grid/runtime/manager/manager_core.h"
 #include "grid/serve.h"
+#include "handlers/internal/resources.h"
 #include "handlers/internal/user_code.h"
 
 namespace grid {
@@ -296,7 +297,11 @@ absl::Status Node::Open() {
   inside_->port.reset();
   if (!started.ok()) return internal::InNodeOptions(started);
   inside_->process.Set();
-  inside_->thread.Start();
+  if (absl::Status created = internal::CreateThreads([this] { inside_->thread.Start(); });
+      !created.ok()) {
+    manager_->Stop();
+    return created;
+  }
   inside_->started = true;
   for (internal::WantedName& name : inside_->names) inside_->parts->Hold(std::move(name));
   return absl::OkStatus();

@@ -127,6 +127,8 @@ struct ManagerStats {
   std::vector<IoThreadStats> io_threads = {};  // the manager's own
   // The sums of all HTTP connections, open or closed. The state is kConnected while one is open.
   ConnectionStats http_clients = {};
+  // Lines of the default log that standard error did not accept, in the whole process.
+  uint64_t log_lines_dropped = 0;
 };
 
 }  // namespace grid

@@ -26,8 +26,8 @@ class Background {
       std::lock_guard lock(mutex_);
       waiting_.push_back(std::move(function));
       if (idle_ < waiting_.size() && threads_ < max_threads_) {
-        std::thread([this] { Work(); }).detach();
-        ++threads_;
+        // Without a new thread, the function waits for an existing or a later one.
+        if (CreateThreads([this] { std::thread([this] { Work(); }).detach(); }).ok()) ++threads_;
       }
     }
     changed_.notify_one();

@@ -11,6 +11,9 @@
 
 namespace grid::internal {
 
+// A listener leaves this many free, for the admin port and the node's own dials.
+inline constexpr size_t kLastDescriptors = 8;
+
 inline size_t DescriptorLimit() {
   rlimit limit{};
   getrlimit(RLIMIT_NOFILE, &limit);

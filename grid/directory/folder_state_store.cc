@@ -12,13 +12,15 @@
 #include <unistd.h>
 
 #include <algorithm>
+#include <boost/asio/executor_work_guard.hpp>
+#include <boost/asio/io_context.hpp>
 #include <boost/asio/post.hpp>
 #include <boost/asio/strand.hpp>
-#include <boost/asio/thread_pool.hpp>
 #include <cerrno>
 #include <filesystem>
 #include <random>
 #include <system_error>
+#include <thread>
 #include <utility>
 #include <vector>
 
@@ -27,6 +29,7 @@
 #include "absl/strings/str_cat.h"
 #include "grid/directory/internal/state_record.h"
 #include "grid/directory/state_store.h"
+#include "handlers/internal/resources.h"
 
 namespace grid {
 namespace {
@@ -155,9 +158,19 @@ class Draft {
 class FolderStateStore final : public StateStore {
  public:
   explicit FolderStateStore(fs::path folder) : folder_(std::move(folder)) {
-    for (int i = 0; i < 256; ++i) strands_.push_back(asio::make_strand(threads_));
+    for (int i = 0; i < 256; ++i) strands_.push_back(asio::make_strand(io_));
   }
-  ~FolderStateStore() override { threads_.join(); }
+  ~FolderStateStore() override {
+    work_.reset();
+    for (std::thread& thread : threads_) thread.join();
+  }
+
+  // The constructor of asio::thread_pool would hang if the system refused one of its threads.
+  absl::Status Start() {
+    return internal::CreateThreads([this] {
+      while (threads_.size() < 4) threads_.emplace_back([this] { io_.run(); });
+    });
+  }
 
   void StartLoad(Name name, uint64_t epoch, Completion<Loaded> completion) override {
     Strand& strand = StrandOf(name);
@@ -179,7 +192,7 @@ class FolderStateStore final : public StateStore {
   }
 
  private:
-  using Strand = asio::strand<asio::thread_pool::executor_type>;
+  using Strand = asio::strand<asio::io_context::executor_type>;
 
   // The changes of one name run in order: a Load must not write back what a Save has just replaced.
   Strand& StrandOf(const Name& name) {
@@ -214,7 +227,9 @@ class FolderStateStore final : public StateStore {
   }
 
   const fs::path folder_;
-  asio::thread_pool threads_{4};  // that wait for the disk
+  asio::io_context io_;
+  asio::executor_work_guard<asio::io_context::executor_type> work_{io_.get_executor()};
+  std::vector<std::thread> threads_;  // that wait for the disk
   std::vector<Strand> strands_;
 };
 
@@ -224,7 +239,9 @@ absl::StatusOr<std::shared_ptr<StateStore>> MakeFolderStateStore(const std::stri
   std::error_code error;
   fs::create_directories(folder, error);
   if (error) return SystemError("make", folder, error.value());
-  return std::make_shared<FolderStateStore>(folder);
+  auto store = std::make_shared<FolderStateStore>(folder);
+  if (absl::Status started = store->Start(); !started.ok()) return started;
+  return store;
 }
 
 }  // namespace grid

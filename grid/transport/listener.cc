@@ -39,8 +39,6 @@ using Acceptor = asio::basic_socket_acceptor<tcp, Channel::executor_type>;
 // After accept has failed for want of descriptors or memory: trying again at once would only burn
 // the processor that could free some.
 constexpr auto kAcceptPause = std::chrono::milliseconds(100);
-// Connections that wait for their handshake leave these to the admin port and to our own dials.
-constexpr size_t kLastDescriptors = 8;
 
 // Listens on one address. Belongs to the first I/O thread, except for the handshakes.
 class ListenerCore final : public std::enable_shared_from_this<ListenerCore> {

@@ -23,6 +23,7 @@
 #include "grid/base/log_limit.h"
 #include "grid/base/text.h"
 #include "grid/transport/http_client.h"
+#include "handlers/internal/resources.h"
 #include "handlers/retry.h"
 
 namespace grid::admin {
@@ -75,8 +76,7 @@ class SpanCollector final : public SpanOutput {
     auto client = MakeHttpClient(io_, RealClock(), TlsOptions());
     if (!client.ok()) return client.status();
     client_ = *std::move(client);
-    sender_ = std::thread([this] { SendAll(); });
-    return absl::OkStatus();
+    return internal::CreateThreads([this] { sender_ = std::thread([this] { SendAll(); }); });
   }
 
   absl::Status Write(const std::vector<TracedCall>& calls) override {

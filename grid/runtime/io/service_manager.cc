@@ -13,6 +13,7 @@
 #include <thread>
 
 #include "absl/cleanup/cleanup.h"
+#include "handlers/internal/resources.h"
 
 namespace grid::internal {
 namespace {
@@ -45,7 +46,7 @@ absl::Status RunUntilSignal(const ServiceSteps& steps) {
 
   // `stop` blocks this thread, so another one waits for the second signal.
   bool stopped = false;  // of that thread
-  std::thread waiter([&] {
+  const auto await_signal = [&] {
     int number = SIGHUP;
     while (number == SIGHUP && !stopped) number = NextSignal(io, signals);
     if (stopped) return;
@@ -54,7 +55,13 @@ absl::Status RunUntilSignal(const ServiceSteps& steps) {
     raise(number);
     // The kernel drops a signal without a handler if this is process 1, as in a container.
     _exit(128 + number);
-  });
+  };
+  std::thread waiter;
+  if (!CreateThreads([&] { waiter = std::thread(await_signal); }).ok()) {
+    signals.remove(SIGTERM);
+    signals.remove(SIGINT);
+    return steps.stop();
+  }
   const absl::Cleanup join = [&] {
     boost::asio::post(io, [&] {
       stopped = true;

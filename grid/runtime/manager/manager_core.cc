@@ -14,6 +14,8 @@
 #include "grid/runtime/manager/peer.h"
 #include "grid/transport/beast_network.h"
 #include "handlers/delivery.h"
+#include "handlers/internal/resources.h"
+#include "handlers/internal/standard_error.h"
 
 namespace grid::internal {
 namespace {
@@ -23,6 +25,8 @@ constexpr size_t kPlacesForOperators = 16;
 
 // Clients leave this many file descriptors, beside one for each peer that is not connected.
 constexpr size_t kSpareDescriptors = 64;
+// So many clients, and operators, leave only kLastDescriptors: they are not the cause of a shortage.
+constexpr size_t kFirstClients = 64;
 
 }  // namespace
 
@@ -85,15 +89,23 @@ absl::StatusOr<ManagerCore::PeerList> ManagerCore::Open() {
   if (!network.ok()) return network.status();
   PeerList peers;
   {
-    std::lock_guard lock(mutex_);
+    std::unique_lock lock(mutex_);
     if (phase_ != Phase::kNew) {
       return absl::FailedPreconditionError(
           phase_ == Phase::kRunning ? "the manager has been started already"
                                     : "the manager has been stopped and can't start again");
     }
     // With the lock held: a peer added, or a stop asked for, from now on finds the threads running.
-    context_.workers->Start();
-    context_.loops->Start(context_.options.log);
+    const absl::Status started = CreateThreads([this] {
+      context_.workers->Start();
+      context_.loops->Start(context_.options.log);
+    });
+    if (!started.ok()) {
+      lock.unlock();
+      StopAsync([] {});
+      Join();
+      return started;
+    }
     phase_ = Phase::kRunning;
     network_ = *network;
     activity_ = MakeActivity([self = shared_from_this()] { self->OnIdle(); });
@@ -208,8 +220,9 @@ std::shared_ptr<Peer> ManagerCore::AddClient(std::shared_ptr<Peer> client, Calle
 
 bool ManagerCore::LacksDescriptorsFor(CallerRole role) const {
   if (context_.options.network != nullptr) return false;
-  size_t reserve = kSpareDescriptors / (role == CallerRole::kOperator ? 2 : 1);
   std::unique_lock lock(mutex_);
+  size_t reserve = role == CallerRole::kOperator || clients_ < kFirstClients ? kLastDescriptors
+                                                                             : kSpareDescriptors;
   const size_t members = peers_.size() - clients_;
   lock.unlock();
   // Usually there is room even if no member is connected, which saves counting them.
@@ -419,6 +432,7 @@ ManagerStats ManagerCore::Stats() const {
   }
   if (context_.calls != nullptr) context_.calls->AddTo(*context_.workers, &stats);
   stats.callback_exceptions = context_.loops->exceptions();
+  stats.log_lines_dropped = DroppedLogLines();
   stats.worker_queue = context_.workers->waiting();
   stats.worker_threads = context_.workers->threads();
   stats.workers_exhausted = context_.workers->exhausted();

@@ -9,7 +9,6 @@
 #include <boost/asio/post.hpp>
 #include <map>
 #include <string_view>
-#include <system_error>
 #include <utility>
 
 #include "absl/strings/str_cat.h"
@@ -52,6 +51,9 @@ constexpr size_t kObservedThreads = 32;
 // Between two warnings of too few threads.
 constexpr std::chrono::minutes kWarnEvery{1};
 
+// They are an eighth of all threads, like the scheduler's reserve.
+size_t SparesFor(size_t workers) { return (workers + 6) / 7; }
+
 class Current {
  public:
   explicit Current(const WorkerPool* pool) : outer_(std::exchange(current_pool, pool)) {}
@@ -87,7 +89,8 @@ WorkerPool::~WorkerPool() { Stop(); }
 void WorkerPool::Start() {
   if (options_.executor) return;
   std::lock_guard lock(mutex_);
-  while (workers_.size() < options_.scheduler.threads) AddWorker();
+  AddSpares(options_.scheduler.threads);
+  UseSpares(options_.scheduler.threads);
   monitor_ = std::thread([this] { Monitor(); });
 }
 
@@ -291,12 +294,18 @@ void WorkerPool::WorkOnce() {
 void WorkerPool::Work(Workers::iterator self) {
   const Current current(this);
   std::unique_lock lock(mutex_);
-  do {
+  while (self->spare && !stopping_) {
+    if (self->wake->wait_for(lock, options_.keep_idle) == std::cv_status::timeout &&
+        (workers_.size() <= options_.scheduler.threads ||
+         (growth_.ok() && spares_.size() > SparesFor(workers_.size()))))
+      break;
+  }
+  for (bool needed = !self->spare; needed; needed = AwaitWork(*self, lock)) {
     TimePoint now = options_.clock->Now();
     while (!stopping_ && RunNext(lock, now, &*self)) continue;
-  } while (AwaitWork(*self, lock));
+  }
   if (stopping_) return;
-  ended_.splice(ended_.end(), workers_, self);
+  ended_.splice(ended_.end(), self->spare ? spares_ : workers_, self);
   scheduler_.set_threads(workers_.size());
   watch_.notify_one();
 }
@@ -387,13 +396,19 @@ void WorkerPool::ObserveCpu(std::unique_lock<std::mutex>& lock) {
     scheduler_.ObserveCpu(*entry, seen.all, seen.computing, now);
 }
 
-void WorkerPool::AddWorker() {
-  const auto worker = workers_.emplace(workers_.end());
-  try {
-    worker->thread = std::thread([this, worker] { Work(worker); });
-  } catch (...) {
-    workers_.erase(worker);
-    throw;
+void WorkerPool::AddSpares(size_t threads) {
+  while (workers_.size() + spares_.size() < threads) {
+    Workers one(1);
+    one.front().thread = std::thread([this, worker = one.begin()] { Work(worker); });
+    spares_.splice(spares_.end(), one);
+  }
+}
+
+void WorkerPool::UseSpares(size_t workers) {
+  while (workers_.size() < workers && !spares_.empty()) {
+    spares_.front().spare = false;
+    spares_.front().wake->notify_one();
+    workers_.splice(workers_.end(), spares_, spares_.begin());
   }
   scheduler_.set_threads(workers_.size());
 }
@@ -406,16 +421,24 @@ std::string WorkerPool::AddWorkers() {
                     [this](const Worker& worker)
                         ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_) { return worker.began < looks_; }));
   const TimePoint now = options_.clock->Now();
-  if (const size_t wanted = scheduler_.WantedThreads(busy, now); wanted > 0) {
+  const size_t wanted = scheduler_.WantedThreads(busy, now);
+  if (wanted > workers_.size() || !growth_.ok()) {
+    // After a refusal, only a whole further step shows that the system allows more.
+    const size_t workers = std::max(wanted, workers_.size()) + (growth_.ok() ? 0 : threads);
+    growth_ = internal::CreateThreads([&]() ABSL_NO_THREAD_SAFETY_ANALYSIS {
+      AddSpares(std::min(workers + SparesFor(workers), most));
+    });
+    scheduler_.SetMaxThreads(growth_.ok() ? most : workers_.size() + spares_.size());
+    UseSpares(wanted);
+  }
+  if (wanted > 0) {
     Due due;
     FindWorkers(1, due);
     Do(due);  // only a notification, which may be made with the lock
-    try {
-      while (workers_.size() < wanted) AddWorker();
-    } catch (const std::system_error& error) {
-      return absl::StrCat("calls wait for a worker thread: there are ", workers_.size(),
-                          ", and the system refuses to create more: ", error.what());
-    }
+  }
+  if (!growth_.ok() && scheduler_.OutOfThreads(now) != nullptr) {
+    return absl::StrCat("calls wait for a worker thread: there are ", workers_.size(), ", and ",
+                        growth_.message());
   }
   // Short calls that fill a small pool are ordinary load.
   const HandlerEntry* const entry = 2 * busy > most ? scheduler_.OutOfThreads(now) : nullptr;
@@ -433,6 +456,7 @@ void WorkerPool::Stop() {
     std::lock_guard lock(mutex_);
     stopping_ = true;
     for (const Worker* worker : idle_) worker->wake->notify_one();
+    for (const Worker& spare : spares_) spare.wake->notify_one();
     watch_.notify_all();
   }
   // Then none is added.
@@ -441,6 +465,7 @@ void WorkerPool::Stop() {
   {
     std::lock_guard lock(mutex_);
     all.splice(all.end(), workers_);
+    all.splice(all.end(), spares_);
     all.splice(all.end(), ended_);
   }
   for (Worker& worker : all) worker.thread.join();

@@ -13,14 +13,17 @@
 // compute. Short tasks that compute get a worker for each core, and those that sleep get workers as
 // long as that raises their throughput.
 //
+// The system may refuse a thread long before `max_threads`, when stuck tasks already hold all workers.
+// So a pool that grows first creates a spare thread for every seven workers. After a refusal, the
+// threads that exist are the maximum, and the spares are its reserve.
+//
 // An I/O thread may run short tasks inline. It then takes the place of an idle worker, whose own
 // thread stays asleep. So no more tasks run at once than there are workers.
 //
 // A task is long once it has held its worker for 10 ms, or from its start if its handler's calls
-// take that long on average. Scheduler::UsefulSleepers derives the threads for short tasks that
-// sleep from their throughput, by Little's law. The pool never adds threads to the program's
-// executor. It posts a function there for each waiting task, which chooses its task only when it
-// runs.
+// take that long on average. throughput.h derives the threads for short tasks that sleep. The pool
+// never adds threads to the program's executor. It posts a function there for each waiting task,
+// which chooses its task only when it runs.
 #ifndef GRID_GRID_RUNTIME_SCHEDULER_WORKER_POOL_H_
 #define GRID_GRID_RUNTIME_SCHEDULER_WORKER_POOL_H_
 
@@ -63,6 +66,7 @@ class WorkerPool final : public std::enable_shared_from_this<WorkerPool> {
   explicit WorkerPool(WorkerPoolOptions options);
   ~WorkerPool();  // Stop()
 
+  // Throws std::system_error if the system refuses a thread.
   void Start();
   // Runs or rejects each of `tasks`, and leaves that empty.
   void Submit(WorkerTasks& tasks);
@@ -102,6 +106,7 @@ class WorkerPool final : public std::enable_shared_from_this<WorkerPool> {
     std::thread thread;
     // Shared, as it is notified without the lock, when the worker may have ended.
     std::shared_ptr<std::condition_variable> wake = std::make_shared<std::condition_variable>();
+    bool spare = true;                   // it is in spares_
     bool wanted = false;                 // it was taken from idle_
     bool replaced = false;               // RunInline has taken its place
     uint64_t began = UINT64_MAX;         // looks_ when its task began; UINT64_MAX: idle
@@ -131,7 +136,10 @@ class WorkerPool final : public std::enable_shared_from_this<WorkerPool> {
   void Monitor();
   void ObserveCpu(std::unique_lock<std::mutex>& lock)
       ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_) ABSL_NO_THREAD_SAFETY_ANALYSIS;
-  void AddWorker() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
+  // Until there are so many threads in all. Throws as Start does.
+  void AddSpares(size_t threads) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
+  // Until there are so many workers, or no spares.
+  void UseSpares(size_t workers) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   // Returns the warning, if there are too few.
   std::string AddWorkers() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
 
@@ -142,6 +150,8 @@ class WorkerPool final : public std::enable_shared_from_this<WorkerPool> {
   Scheduler scheduler_ ABSL_GUARDED_BY(mutex_);
   size_t posted_ ABSL_GUARDED_BY(mutex_) = 0;  // calls of WorkOnce that wait at the executor
   Workers workers_ ABSL_GUARDED_BY(mutex_);
+  Workers spares_ ABSL_GUARDED_BY(mutex_);
+  absl::Status growth_ ABSL_GUARDED_BY(mutex_);        // of the last attempt to add threads
   std::vector<Worker*> idle_ ABSL_GUARDED_BY(mutex_);  // the last to become idle is last
   bool waking_ ABSL_GUARDED_BY(mutex_) = false;        // a worker was woken, and has not looked yet
 

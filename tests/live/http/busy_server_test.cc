@@ -67,6 +67,22 @@ TEST(BusyServer, ClientsLeaveDescriptorsForMembersAndTheHealthCheck) {
   EXPECT_THAT(Http(names.other, "GET", "/healthz"), ::testing::HasSubstr("200 OK"));
 }
 
+TEST(BusyServer, TheFirstClientsNeedOnlyASmallReserveAndAMemberStillConnects) {
+  const Names names;
+  Process node({"prlimit", "--nofile=64", kGridnode, "--local", names.node, "--peer", names.dialler,
+                "--http-calls", "--directory", "none"});
+  ASSERT_TRUE(node.WaitForOutput("ready ", kLimit)) << node.err();
+  const auto port = static_cast<uint16_t>(std::stoi(PortOf(names.node)));
+  std::deque<HttpCaller> clients;
+  while (clients.emplace_back(port).Post("/call/78", "x").status == 200) {
+  }
+  clients.pop_back();
+  EXPECT_GE(clients.size(), 30u);
+  const Result member = RunProgram(
+      {kGridctl, "call", "78", "--member", "--local", names.dialler, "--remote", names.node});
+  EXPECT_EQ(member.status, 0) << member.err;
+}
+
 TEST(BusyServer, ConnectedMembersNeedNoReserveOfDescriptors) {
   const Names names;
   constexpr size_t kMembers = 40, kFiles = 256;

@@ -11,8 +11,10 @@
 #include <thread>
 #include <vector>
 
+#include "grid/manager.h"
 #include "grid/runtime/scheduler/worker_pool.h"
 #include "grid/testing/capture_log.h"
+#include "tests/live/refused_threads.h"
 
 namespace grid {
 namespace {
@@ -250,6 +252,46 @@ TEST_F(WorkerPoolThreads, RunningHere_OnAWorkerOnly) {
   std::promise<bool> there;
   Submit(pool_, [&] { there.set_value(pool_.RunningHere()); });
   EXPECT_TRUE(there.get_future().get());
+}
+
+TEST(ThreadLimit, AHungHandlerLeavesAReserveAndThePoolGrowsAgainOnceTheLimitIsLifted) {
+  WorkerPool pool({.scheduler = {.threads = kWorkers, .max_threads = 512}});
+  pool.Start();
+  std::promise<void> disk;
+  const std::shared_future<void> responds = disk.get_future();
+  std::atomic<int> hung{0};
+  const auto hang = [&](int calls) {
+    for (int i = 0; i < calls; ++i) Submit(pool, [&, responds] { ++hung, responds.wait(); });
+  };
+  hang(60);
+  while (hung < 60) std::this_thread::yield();
+  std::promise<void> healthy;
+  {
+    const live::RefusedThreads refused;
+    hang(60);
+    while (pool.exhausted() == 0) std::this_thread::yield();
+    Submit(
+        pool, [&] { healthy.set_value(); }, kAnotherRoute);
+    EXPECT_EQ(healthy.get_future().wait_for(std::chrono::seconds(60)), std::future_status::ready);
+  }
+  while (hung < 120) std::this_thread::yield();
+  disk.set_value();
+  pool.Stop();
+}
+
+TEST(ThreadLimit, StartReturnsAnError) {
+  asio::io_context executor;
+  // With an executor, the first thread is that for I/O.
+  for (const bool own_workers : {true, false}) {
+    ManagerOptions options{.client = true};
+    if (!own_workers) options.worker_executor = executor.get_executor();
+    Manager manager(options);
+    ASSERT_TRUE(manager.AddPeer("127.0.0.1:1").ok());
+    const live::RefusedThreads refused;
+    const absl::Status started = manager.Start();
+    EXPECT_TRUE(absl::IsResourceExhausted(started)) << started;
+    EXPECT_NE(started.message().find("threads"), std::string::npos);
+  }
 }
 
 }  // namespace

@@ -23,14 +23,18 @@ class ActorThreads {
     if (count == 0) return;
     own_.emplace(count);
     work_.emplace(own_->get_executor());
-    for (int i = 0; i < count; ++i) {
-      threads_.emplace_back([this] { KeepRunning([this] { own_->run(); }); });
-    }
+    status_ = CreateThreads([&] {
+      for (int i = 0; i < count; ++i) {
+        threads_.emplace_back([this] { KeepRunning([this] { own_->run(); }); });
+      }
+    });
   }
   ~ActorThreads() { Join(); }
   ActorThreads(const ActorThreads&) = delete;
   ActorThreads& operator=(const ActorThreads&) = delete;
 
+  // An error if the system has refused one of the threads.
+  const absl::Status& status() const { return status_; }
   boost::asio::io_context& io() { return own_.has_value() ? *own_ : control_; }
   // Whether a thread has come to anything new since the last call. False: handlers keep all busy.
   bool Respond() {
@@ -50,6 +54,7 @@ class ActorThreads {
   std::optional<boost::asio::io_context> own_;
   std::optional<boost::asio::executor_work_guard<boost::asio::io_context::executor_type>> work_;
   std::vector<std::thread> threads_;
+  absl::Status status_;
   std::atomic<bool> asked_{false};  // what Respond has posted has not run yet
 };
 

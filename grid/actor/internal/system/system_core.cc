@@ -89,6 +89,7 @@ SystemCore::SystemCore(Manager& manager, Directory& directory, ActorSystemOption
 }
 
 absl::Status SystemCore::Serve(Manager& manager) {
+  if (!threads_.status().ok()) return threads_.status();
   if (options_.threads != 0) WatchThreads();
   if (client_) return absl::OkStatus();
   absl::Status status = DeliveryServer::Serve(manager, server_);
