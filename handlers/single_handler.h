@@ -114,14 +114,7 @@ class SingleHandler {
     using Result =
         decltype(Invoke(std::as_const(function), std::declval<Req&>(),
                         std::declval<Filled<Function>&>(), std::declval<RequestContext&>()));
-    SingleSpec spec{.id = id_,
-                    .subroute = std::move(options.subroute),
-                    .run_on = options.run_on,
-                    .priority = options.priority,
-                    .compression = options.compression,
-                    .subroutes = std::move(options.subroutes),
-                    .types = internal::TypesOf<Req, NoPayload, Resp>(),
-                    .limits = options.limits};
+    SingleSpec spec = SpecOf(std::move(options));
     if constexpr (std::is_void_v<internal::Awaited<Result>>) {
       static_assert(internal::kAlwaysFalse<Result>,
                     "a handler can't return void: return its response, or absl::Status if that is "
@@ -160,6 +153,55 @@ class SingleHandler {
             return Answer(result, response, context);
           }));
     }
+  }
+
+  // Responds to one request, once, from any thread: reply(response), or reply(status) with an error.
+  // The response is encoded on that thread. Move-only. Dropping it unused fails the call with kInternal.
+  class Reply {
+   public:
+    Reply() = default;
+    explicit operator bool() const { return static_cast<bool>(reply_); }
+    void operator()(const Resp& response) { reply_(EncodeReply(response, *context_)); }
+    // OK is a response only if Resp is NoPayload.
+    template <typename Result>
+    requires(std::same_as<Result, absl::Status> || std::same_as<Result, absl::StatusOr<Resp>>) void
+    operator()(const Result& result) {
+      if constexpr (std::is_same_v<Result, absl::StatusOr<Resp>>) {
+        result.ok() ? (*this)(*result) : reply_(result.status());
+      } else if (result.ok() && std::is_same_v<Resp, NoPayload>) {
+        reply_(Buffer());
+      } else {
+        reply_(result.ok() ? absl::InternalError("the handler gave no response") : result);
+      }
+    }
+
+   private:
+    friend SingleHandler;
+    Reply(SingleReply reply, RequestContext& context)
+        : reply_(std::move(reply)), context_(&context) {}
+
+    SingleReply reply_;
+    RequestContext* context_ = nullptr;
+  };
+
+  // Serves the handler with a function that responds at once or later:
+  //
+  //   void (Req, RequestContext&, Reply)
+  //
+  // It runs on the I/O thread and must not block. It owns the request, and the context is valid until
+  // it has responded. A call that waits holds no thread. Errors are as for Register.
+  template <std::invocable<Req, RequestContext&, Reply> Function>
+  absl::Status RegisterStarter(Registrar& registrar, Function function,
+                               RegisterOptions options = {}) const {
+    return registrar.RegisterSingle(
+        SpecOf(std::move(options)),
+        SingleStarter([function = std::move(function), limits = limits_](
+                          Buffer payload, RequestContext& context, SingleReply reply) {
+          Req request{};
+          const absl::Status decoded = internal::DecodeOwned(std::move(payload), request, limits);
+          if (!decoded.ok()) return reply(internal::PayloadError("request", decoded));
+          function(std::move(request), context, Reply(std::move(reply), context));
+        }));
   }
 
   // Calls the handler over `to`, a Connection or a Subroute, and completes with the response.
@@ -203,6 +245,17 @@ class SingleHandler {
   internal::ReplyDecoder<Resp> decoder() const { return {limits_, id_.name()}; }
 
  private:
+  SingleSpec SpecOf(RegisterOptions options) const {
+    return {.id = id_,
+            .subroute = std::move(options.subroute),
+            .run_on = options.run_on,
+            .priority = options.priority,
+            .compression = options.compression,
+            .subroutes = std::move(options.subroutes),
+            .types = internal::TypesOf<Req, NoPayload, Resp>(),
+            .limits = options.limits};
+  }
+
   template <typename Function>
   static constexpr bool kFills = std::is_invocable_v<const Function&, Req&, Resp&, RequestContext&>;
 
