@@ -51,10 +51,20 @@ class HandlerId {
   }
 
   // The same id for a handler whose requests may be executed twice. A call that loses its connection is
-  // then repeated once, on the next connection or at a group's next peer. Streams are not.
+  // then repeated once, on the next connection or at a group's next peer. Streams are not. The first attempt may
+  // still run after the call has ended, and overwrite a newer write, unless the id is also Ordered.
   constexpr HandlerId Idempotent() const {
     HandlerId marked = *this;
     marked.idempotent_ = true;
+    return marked;
+  }
+
+  // The same id for a handler whose requests run one at a time, in the order in which one caller has
+  // made them, for each subroute and priority (grid/docs/replication.md). Both ends must use it. A call
+  // that fails may leave a gap, and is retried only until the caller makes the next one.
+  constexpr HandlerId Ordered() const {
+    HandlerId marked = *this;
+    marked.ordered_ = true;
     return marked;
   }
 
@@ -65,6 +75,7 @@ class HandlerId {
   constexpr uint32_t fingerprint() const { return fingerprint_; }
   constexpr bool of_library() const { return of_library_; }  // comparisons ignore it
   constexpr bool idempotent() const { return idempotent_; }  // and this
+  constexpr bool ordered() const { return ordered_; }        // and this
 
   friend constexpr bool operator==(HandlerId a, HandlerId b) { return a.value_ == b.value_; }
   friend constexpr auto operator<=>(HandlerId a, HandlerId b) { return a.value_ <=> b.value_; }
@@ -74,6 +85,7 @@ class HandlerId {
   uint8_t name_size_ = 0;
   bool of_library_ : 1 = false;
   bool idempotent_ : 1 = false;
+  bool ordered_ : 1 = false;
   uint32_t fingerprint_ = 0;
   const char* name_ = nullptr;
 };

@@ -28,6 +28,10 @@ absl::Status Validate(const HandlerEntry& entry, const DictionaryIds& dictionari
   if (!HasFunction(entry)) {
     return absl::InvalidArgumentError(absl::StrCat(entry.Describe(), ": the function is empty"));
   }
+  if (entry.is_stream() && entry.id.ordered()) {
+    return absl::InvalidArgumentError(
+        absl::StrCat(entry.Describe(), ": Ordered() applies to requests, not to streams"));
+  }
   if (entry.is_stream() && entry.out_capacity == 0) {
     return absl::InvalidArgumentError(
         absl::StrCat(entry.Describe(), ": out_capacity must be at least 1"));

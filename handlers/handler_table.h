@@ -43,7 +43,8 @@ struct HandlerEntry {
   bool is_stream() const { return function.index() >= 3; }
   // Whether its calls pass the scheduler. Others start as soon as they arrive.
   bool is_scheduled() const {
-    return run_on == RunOn::kWorkerPool || limits.max_concurrent != HandlerLimits::kUnlimited;
+    return run_on == RunOn::kWorkerPool || limits.max_concurrent != HandlerLimits::kUnlimited ||
+           (id.ordered() && std::holds_alternative<SingleCoroutine>(function));
   }
   // "handler 9" or `handler 9 (disk.read) on subroute "a/b"`, for statuses and logs.
   std::string Describe() const;

@@ -16,9 +16,11 @@ size_t LaneSchedule::SizeClassOf(size_t size) {
   return std::min((bits + 2) / 3, kSizeClasses - 1);
 }
 
-void LaneSchedule::Add(Lane& lane) {
+void LaneSchedule::Add(Lane& lane, LaneFlow* of_line) {
   const bool is_stream = lane.kind == Lane::kStream;
-  LaneFlow& flow = is_stream ? lane.own_flow : by_size_[SizeClassOf(lane.size)];
+  LaneFlow& flow = of_line != nullptr ? *of_line
+                   : is_stream        ? lane.own_flow
+                                      : by_size_[SizeClassOf(lane.size)];
   lane.flow = &flow;
   flow.lanes.push_back(lane);
   if (is_stream) ++streams_;

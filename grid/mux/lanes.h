@@ -4,7 +4,7 @@
 // Lanes form flows, and the flows share the link evenly, by bytes (deficit round robin). Each stream is
 // a flow of its own. Requests and responses of similar size form one flow, in which they leave one at a
 // time, oldest first: if they shared a full link, all of them would be late. A much smaller message is
-// in another flow, and so overtakes them.
+// in another flow, and so overtakes them. The ordered requests of one line form a flow too.
 //
 // Each flow has at most one incomplete payload at the peer. So the number of flows that take turns is
 // limited, and the others wait for a place. Every operation takes constant time.
@@ -15,6 +15,7 @@
 #include <boost/intrusive/list.hpp>
 #include <cstddef>
 #include <cstdint>
+#include <optional>
 #include <utility>
 
 #include "grid/base/clock.h"
@@ -23,6 +24,7 @@
 #include "grid/mux/fragmenter.h"
 #include "grid/mux/lateness.h"
 #include "serialization/message.h"
+#include "serialization/subroute_id.h"
 
 namespace grid {
 
@@ -48,6 +50,9 @@ inline MuxDirection DirectionOf(const Message& message) {
 
 using LaneHook =
     boost::intrusive::list_base_hook<boost::intrusive::link_mode<boost::intrusive::normal_link>>;
+
+// The ordered requests to one handler and subroute, in one priority class.
+using CallLine = std::pair<SubrouteId, uint8_t>;
 
 struct LaneLink : LaneHook {};
 
@@ -95,7 +100,8 @@ struct Lane : LaneLink {
   BatchQueue batches;     // whole messages, between the large ones
   Ring<Large> large;
   LaneFlow* flow = nullptr;
-  LaneFlow own_flow;  // of a stream
+  LaneFlow own_flow;             // of a stream
+  std::optional<CallLine> line;  // of an ordered request
 };
 
 class LaneSchedule {
@@ -104,7 +110,8 @@ class LaneSchedule {
   void set_places(size_t places) { places_ = places; }
 
   bool empty() const { return turns_.empty(); }
-  void Add(Lane& lane);
+  // `of_line`: the flow of the lane's line; null if it has none.
+  void Add(Lane& lane, LaneFlow* of_line);
   void Remove(Lane& lane);
   // The lane whose turn it is; there must be one. It stays the same until the schedule changes.
   Lane& Next();

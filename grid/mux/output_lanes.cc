@@ -1,5 +1,6 @@
 // OutputQueue: large messages in their lanes.
 #include <algorithm>
+#include <chrono>
 #include <utility>
 
 #include "grid/mux/output_queue.h"
@@ -48,7 +49,8 @@ Lane& OutputQueue::LaneOf(MuxDirection from, Class of, Op op, uint32_t seq, size
   lane->sent = 0;
   lane->after = queues_[of].pushed();
   lane->pushed = lane->left = 0;
-  schedules_[of].Add(*lane);
+  lane->line = line_;
+  schedules_[of].Add(*lane, line_.has_value() ? &lines_[*line_] : nullptr);
   return *lane;
 }
 
@@ -59,6 +61,7 @@ void OutputQueue::CloseLane(Lane& lane) {
     lane.flow->slowdown_period = busy_period_;
   }
   schedules_[lane.of].Remove(lane);
+  if (lane.line.has_value() && lane.flow->lanes.empty()) lines_.erase(*lane.line);
   if (schedules_[lane.of].empty()) waiting_ &= ~(1u << LanesLevel(lane.of));
   const auto found = lanes_.find(lane.from);
   if (idle_lanes_.size() < kIdleLanes) idle_lanes_.push_back(std::move(found->second));
@@ -160,6 +163,13 @@ Batch OutputQueue::TakeFrom(Lane& lane) {
   } else {
     batch = lane.batches.Pop();
     lane.left += batch.messages;
+    // A small request that has waited for its line leaves with the time that its caller has left.
+    if (lane.line.has_value() && now_ - lane.since > std::chrono::milliseconds(1)) {
+      bytes_ -= batch.bytes();
+      batch.notes = {{.deadline = lane.deadline, .op = Op::kRequest}};
+      batch.Rewrite(now_, pool_);
+      bytes_ += batch.bytes();
+    }
   }
   lane.sent += batch.bytes();
   written_ += batch.bytes();

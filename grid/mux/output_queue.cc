@@ -50,6 +50,7 @@ OutputQueue::Source OutputQueue::NextSource() {
 }
 
 void OutputQueue::Take(const Source& source) {
+  const bool of_line = source.lane != nullptr && source.lane->line.has_value();
   Batch batch;
   if (source.lane != nullptr) {
     batch = TakeFrom(*source.lane);
@@ -67,7 +68,10 @@ void OutputQueue::Take(const Source& source) {
   for (unsigned others = waiting_; others != 0; others &= others - 1) {
     passed_[std::countr_zero(others)] += bytes;
   }
-  passed_[source.level] = passed_[source.turn] = 0;
+  // The small requests of a line leave one by one, and together get the turn of one batch.
+  if (!of_line || (turn_bytes_ += bytes) >= kBatchBytes / 2) {
+    passed_[source.level] = passed_[source.turn] = turn_bytes_ = 0;
+  }
   writing_bytes_ += bytes;
   rate_.OnWrite(bytes);
   config_.split_size.OnWrite(bytes, now_);
@@ -142,6 +146,7 @@ void OutputQueue::Clear() {
     schedules_[lane->of].Remove(*lane);
   }
   lanes_.clear();
+  lines_.clear();
   control_bytes_ = 0;
   large_bytes_ = {};
   waiting_ = 0;

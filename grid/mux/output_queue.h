@@ -3,7 +3,8 @@
 // The order, from the first rule to the last:
 //
 //   1. Each mux keeps its own order. While it has a lane, all its messages go through that lane, and a
-//      new lane starts only when the earlier messages of its mux have left.
+//      new lane starts only when the earlier messages of its mux have left. So does each line of ordered
+//      requests: while one of them has a lane, the later ones get lanes behind it.
 //   2. A level that waits has its turn after kPatience bytes of others at the latest.
 //   3. Otherwise the lowest level goes first. Each priority class has two levels: its small messages,
 //      and then its large ones.
@@ -40,11 +41,13 @@
 #include <cstddef>
 #include <cstdint>
 #include <memory>
+#include <optional>
 #include <span>
 #include <utility>
 #include <vector>
 
 #include "absl/container/flat_hash_map.h"
+#include "absl/container/node_hash_map.h"
 #include "absl/functional/function_ref.h"
 #include "grid/base/clock.h"
 #include "grid/mux/batch_queue.h"
@@ -132,7 +135,16 @@ class OutputQueue {
   // As Push, but the message leaves only when nothing else waits.
   void PushLast(const Message& message) { Pushed(queues_[kLast].Push(message, pool_), kLast); }
   bool has_lanes() const { return !lanes_.empty(); }
-  bool HasLane(MuxDirection from) const { return has_lanes() && lanes_.contains(from); }
+  // Whether a small message has to go through a lane to keep its order.
+  bool NeedsLane(MuxDirection from) const {
+    return has_lanes() && (lanes_.contains(from) || (line_.has_value() && lines_.contains(*line_)));
+  }
+  static CallLine LineOf(uint16_t handler, const SubrouteId* subroute, Priority priority) {
+    return {(subroute != nullptr ? *subroute : SubrouteId()).ForHandler(handler),
+            ClassOf(priority)};
+  }
+  // Must be set while an ordered request is pushed, and only then.
+  void set_line(const std::optional<CallLine>& line) { line_ = line; }
   // Drops what waits in the lane, if there is one.
   void DropLane(MuxDirection from, TimePoint now = {});
 
@@ -351,6 +363,9 @@ class OutputQueue {
   // By how many bytes the small messages of a class are ahead of its responses; at most a batch.
   std::array<int64_t, kClasses> lead_{};
   absl::flat_hash_map<MuxDirection, std::unique_ptr<Lane>> lanes_;
+  absl::node_hash_map<CallLine, LaneFlow> lines_;  // those that have lanes
+  std::optional<CallLine> line_;
+  size_t turn_bytes_ = 0;  // that lines have sent since a turn has ended
   std::array<LaneSchedule, kClasses> schedules_;
   std::vector<std::unique_ptr<Lane>> idle_lanes_;
   uint64_t lanes_opened_ = 0;

@@ -99,6 +99,7 @@ struct CallArgs {
   Compressed compressed = {};  // what `payload` was before compression; only with zstd
   const CallMeta& meta = kNoMeta;
   uint32_t fingerprint = 0;  // HandlerId::fingerprint
+  bool ordered = false;      // HandlerId::ordered
 };
 
 struct StreamArgs {

@@ -162,9 +162,12 @@ absl::StatusOr<uint64_t> Session::StartCall(const CallArgs& args, PendingCall* c
     message.subroute = args.subroute->bytes.data();
   }
   mux->priority = args.priority;
+  if (args.ordered)
+    output_.set_line(OutputQueue::LineOf(args.handler, args.subroute, args.priority));
   mux->opening = extended ? PushOpening(message, args.priority, args.payload, args.compressed,
                                         args.meta, {.fingerprint = args.fingerprint})
                           : PushPayload(message, args.priority, args.payload, args.compressed);
+  if (args.ordered) output_.set_line(std::nullopt);
   output_.SetDeadline(mux->opening, {id, true}, args.deadline, now);
   return id;
 }

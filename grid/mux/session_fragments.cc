@@ -45,7 +45,7 @@ OutputQueue::Ticket Session::Schedule(const Message& message, Priority priority,
   const bool large =
       message.payload.size() > config_.extensions.fragments || payload.attached_bytes() != 0;
   if (large && CarriesPayload(message.op)) return ScheduleInFragments(message, of, payload);
-  if (output_.HasLane(from)) return output_.PushToLane(message, of, from);
+  if (output_.NeedsLane(from)) return output_.PushToLane(message, of, from);
   return output_.Push(message, of);
 }
 
@@ -62,7 +62,7 @@ OutputQueue::Ticket Session::Schedule(const Message& message, Priority priority,
   // Large metadata could push the second fragment into another batch.
   const bool small =
       cut.left() < SmallAttachmentLimit() && message.extension.size() <= kMaxExtensionBytes;
-  if (small && !output_.HasLane(from)) return output_.Push(std::move(cut), of);
+  if (small && !output_.NeedsLane(from)) return output_.Push(std::move(cut), of);
   return output_.PushToLane(std::move(cut), of, from);
 }
 

@@ -460,7 +460,7 @@ void Session::OnStreamPingTimer(StreamMux* mux) {
   const auto interval = config_.stream_ping_interval;
   const bool caller = mux->side == StreamMux::Side::kCaller;
   // Behind a large message of its own our Ping has not even left; the connection's pings must do.
-  if (caller && output_.HasLane({mux->id, true})) mux->last_heard = now_;
+  if (caller && output_.NeedsLane({mux->id, true})) mux->last_heard = now_;
   const TimePoint give_up =
       mux->last_heard + (caller ? kCallerPatience : kHandlerPatience) * interval;
   if (now_ >= give_up) {

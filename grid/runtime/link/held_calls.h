@@ -1,7 +1,8 @@
 // HeldCalls: the calls of one peer that do not start yet, because the responses that wait for its
 // connection have used up their memory (Session::RoomForResponses).
 //
-// Control calls are never held, nor are those of a handler that has sent the peer no large response.
+// Control calls and ordered calls are never held, nor are those of a handler that has sent the peer no
+// large response.
 // Calls leave by priority, and then by deadline. Only as many run at a time as the room has space for
 // if each has its handler's largest response. Belongs to one Link.
 //
@@ -28,7 +29,7 @@ class HeldCalls {
 
   bool empty() const { return calls_.empty(); }
   bool MustWait(const HandlerEntry& entry, Priority priority) const {
-    return (!empty() || IsFull()) && priority != Priority::kControl &&
+    return (!empty() || IsFull()) && priority != Priority::kControl && !entry.id.ordered() &&
            session_.LargestResponseOf(entry) != 0;
   }
   // True once when the room is used up, and again only after all held calls have left.

@@ -416,6 +416,17 @@ bool Link::Post(std::unique_ptr<LinkTask>& task) {
   return true;
 }
 
+void Link::PostFunction(absl::AnyInvocable<void()> function) {
+  struct Task final : LinkTask {
+    explicit Task(absl::AnyInvocable<void()> given) : run(std::move(given)) {}
+    void Run(Link&) override { run(); }
+    absl::AnyInvocable<void()> run;
+  };
+  std::unique_ptr<LinkTask> task = std::make_unique<Task>(std::move(function));
+  if (!Post(task))
+    loop_.Post([self = shared_from_this(), task = std::move(task)] { task->Run(*self); });
+}
+
 void Link::RunTasks() {
   if (down_) return;
   BeginEvent();
@@ -460,6 +471,7 @@ void Link::Down(const absl::Status& status, std::string_view cause) {
       [](RunningRequest* running) { static_cast<RunningCall*>(running)->Orphan(); },
       [](StreamSink* sink) { static_cast<StreamEnd*>(sink)->Orphan(); });
   tasks_.Seal(run);
+  context_.links.Remove(config_.key);
 }
 
 void Link::Close(const absl::Status& status, CloseCode code, std::string_view cause) {

@@ -62,6 +62,7 @@ class LinkOwner {
 };
 
 struct LinkConfig {
+  LinkTable::Key key;  // its owner adds the link to the table, and the link removes itself
   SessionConfig session;
   std::chrono::milliseconds write_stall{20'000};
   bool direct_writes = false;  // other threads may write, if the transport allows it
@@ -97,6 +98,9 @@ class Link final : public std::enable_shared_from_this<Link>,
   // Any thread. False when the link is down; `task` stays with the caller then. The link must be
   // alive at the call, but `task` may be all that keeps it so.
   bool Post(std::unique_ptr<LinkTask>& task);
+  // The same for a function, which also runs if the link is down. Its loop must still run. Calls that
+  // are made later, on any thread, do not overtake the ordered calls that the function starts.
+  void PostFunction(absl::AnyInvocable<void()> function);
 
   // Any thread but the loop's. Each writes a small message on this thread if no other call is in flight
   // in its direction, and runs no code of the program. False: nothing was done.

@@ -21,6 +21,7 @@
 #include "grid/runtime/access/credentials.h"
 #include "grid/runtime/io/io_loop.h"
 #include "grid/runtime/link/handler_calls.h"
+#include "grid/runtime/link/link_table.h"
 #include "grid/runtime/link/orphans.h"
 #include "grid/runtime/scheduler/worker_pool.h"
 #include "handlers/handler_table.h"
@@ -75,6 +76,7 @@ class ManagerContext {
   const std::shared_ptr<WorkerPool> workers;
   std::vector<std::unique_ptr<InlineCalls>> inline_calls;  // one for each loop, or none
   const std::shared_ptr<Orphans> orphans = std::make_shared<Orphans>();
+  LinkTable links;
   InstanceId instance{};
 
  private:

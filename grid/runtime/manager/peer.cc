@@ -188,6 +188,8 @@ void Peer::Establish(Established established) {
     }
     old = link_;
     if (old != nullptr && last_instance_ != established.instance) displaced_ = last_instance_;
+    // The ordered calls of an earlier link must not start after ours, even if another Peer had it.
+    if (old == nullptr && owns_name() && !ended()) old = context_.links.Find(host_);
   }
   if (old == nullptr) return Install(std::move(established));
 
@@ -239,6 +241,7 @@ void Peer::Install(Established established) {
   caller.identity = established.identity;
   static std::atomic<uint64_t> connections{0};
   caller.connection = ++connections;
+  config.key = {owns_name() ? host_ : "", caller.connection};
 
   IoLoop& loop = *established.loop;
   std::shared_ptr<Link> link;
@@ -259,6 +262,7 @@ void Peer::Install(Established established) {
       link = std::make_shared<Link>(config, context_, loop, std::move(caller),
                                     std::move(established.transport), shared_from_this(),
                                     std::move(established.activity));
+      context_.links.Add(config.key, link);
       link_ = link;
       serving_ = std::move(established.serving);
       proof_ = std::move(established.proof);
@@ -513,9 +517,8 @@ bool Peer::ShareConnection(const std::optional<InstanceId>& instance) {
     dial_error_ = absl::OkStatus();
     // Under the lock, so that the event of a Shutdown on another thread follows this one.
     Report(PeerEvent::Kind::kConnected, *link, absl::OkStatus(), activity);
-    link->loop().Post([link, activity, waiting = waiters_.TakeAll()]() mutable {
+    link->PostFunction([link, activity, waiting = waiters_.TakeAll()]() mutable {
       for (Waiter& waiter : waiting) waiter.ready(link);
-      link->Changed();
     });
     return true;
   }

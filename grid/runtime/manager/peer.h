@@ -40,6 +40,7 @@
 #include "grid/runtime/access/credentials.h"
 #include "grid/runtime/link/link.h"
 #include "grid/runtime/link/stream_end.h"
+#include "grid/runtime/manager/last_calls.h"
 #include "grid/stats.h"
 #include "handlers/requester.h"
 #include "serialization/subroute_id.h"
@@ -223,6 +224,7 @@ class Peer final : public LinkOwner, public std::enable_shared_from_this<Peer> {
   // Whether there has been a connection, and no dial has failed since.
   bool MayBeBackSoon() const;
   void EndWaiter(uint64_t number, const absl::Status& why);
+  LastCalls& last_calls() { return last_calls_; }
   // Adds to the retry budget.
   void CountRetriable() { retriable_calls_.fetch_add(1, std::memory_order_relaxed); }
   // Whether a call that the peer has rejected for overload may be retried; counts it otherwise.
@@ -275,6 +277,8 @@ class Peer final : public LinkOwner, public std::enable_shared_from_this<Peer> {
   void End(const absl::Status& why, Activity activity, std::string_view cause);
   // True in a forked child: no thread serves the connection there, and a lock may stay locked.
   bool Inherited() const { return home_.loops->Inherited(); }
+  // Whether the remote node has only one connection under this name at a time.
+  bool owns_name() const { return kind_ == Kind::kMember || kind_ == Kind::kClient; }
   Link* LinkHere() const;
   // Hands a request to the link, or has it wait for one. `here`: LinkHere(). `cancellation` may be
   // null.
@@ -331,6 +335,7 @@ class Peer final : public LinkOwner, public std::enable_shared_from_this<Peer> {
 
   std::atomic<uint64_t> retriable_calls_{0};
   RetryBudget retry_budget_;
+  LastCalls last_calls_;
 
   // Home loop only.
   std::unique_ptr<Dialer> dialer_, renewer_;

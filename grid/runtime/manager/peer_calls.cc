@@ -29,6 +29,7 @@ class CallTask final : public LinkTask, public RecyclingNew<CallTask> {
            std::shared_ptr<CallCancellation> cancellation)
       : handler_(args.handler),
         fingerprint_(args.fingerprint),
+        ordered_(args.ordered),
         payload_(std::move(payload)),
         meta_(std::move(meta)),
         deadline_(args.deadline),
@@ -48,7 +49,8 @@ class CallTask final : public LinkTask, public RecyclingNew<CallTask> {
                     .priority = priority_,
                     .compressed = compressed_,
                     .meta = meta_.view(),
-                    .fingerprint = fingerprint_},
+                    .fingerprint = fingerprint_,
+                    .ordered = ordered_},
                    compression_, std::move(completion_), cancellation_);
   }
   // It has not left for `peer`.
@@ -61,6 +63,7 @@ class CallTask final : public LinkTask, public RecyclingNew<CallTask> {
  private:
   const HandlerId handler_;
   const uint32_t fingerprint_;
+  const bool ordered_;
   std::optional<SubrouteId> subroute_;
   Buffer payload_;
   const KeptCallMeta meta_;
@@ -177,7 +180,8 @@ void Peer::StartRequest(HandlerId handler, const SubrouteId* subroute, PayloadRe
   if (const absl::Status valid = CheckCall(handler, options.compression); !valid.ok()) [[unlikely]]
     return fail(valid);
   Know(handler);
-  Link* const here = LinkHere();
+  // The link's queue may hold earlier calls of other threads, which an ordered call must not pass.
+  Link* const here = handler.ordered() ? nullptr : LinkHere();
   const TimePoint deadline =
       DeadlineOf(options, here != nullptr ? here->Now() : context_.clock->Now(),
                  context_.options.timeouts.request);
@@ -205,7 +209,8 @@ void Peer::StartRequest(HandlerId handler, const SubrouteId* subroute, PayloadRe
         .deadline = deadline,
         .priority = options.priority,
         .meta = options.meta(),
-        .fingerprint = handler.fingerprint()},
+        .fingerprint = handler.fingerprint(),
+        .ordered = handler.ordered()},
        options, std::move(completion), cancellation);
 }
 
@@ -258,7 +263,8 @@ void Peer::SendFromElsewhere(const CallArgs& args, const RequestOptions& options
     CallArgs packed = args;
     packed.payload = out.Wire(payload);
     packed.compressed = compressed;
-    if (link->TryCallDirectly(packed, completion, cancellation.get())) return;
+    const bool on_loop = args.ordered && link->loop().RunningHere();
+    if (!on_loop && link->TryCallDirectly(packed, completion, cancellation.get())) return;
   }
   auto call = std::make_unique<CallTask>(
       args, out.Wire(payload).Take(*context_.pool), options.compression, compressed,
@@ -429,10 +435,7 @@ absl::StatusOr<uint64_t> Peer::Wait(bool of_library, TimePoint deadline, Ready r
     if (const auto link = Usable(of_library); link != nullptr) {
       // Connected since the caller looked. Posted with the lock held: as long as the link is ours,
       // its loop runs what it is given.
-      link->loop().Post([link, ready = std::move(ready)]() mutable {
-        ready(link);
-        link->Changed();
-      });
+      link->PostFunction([link, ready = std::move(ready)]() mutable { ready(link); });
       return 0;
     }
     number = AddWaiter(deadline, {.ready = std::move(ready)});

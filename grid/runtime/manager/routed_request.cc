@@ -70,6 +70,7 @@ void RoutedRequest::BeginRound() {
     return Fail(absl::DeadlineExceededError(
         absl::StrCat("no peer responded before the deadline: ", error_.message())));
   }
+  if (!error_.ok() && !route_->MayRetry()) return Fail(error_);
   std::shared_ptr<Peer> peer = route_->First();
   if (peer == nullptr) return Fail(absl::UnavailableError("the group has no peers"));
   ++rounds_.made;
@@ -152,7 +153,7 @@ void RoutedRequest::OnFailure(Attempt& attempt, const absl::Status& failure) {
   if (answered_) return Fail(error_);
 
   const TimePoint now = core_->context().clock->Now();
-  const bool goes_on = moves_on && !cancelled_ && now < options_.deadline;
+  const bool goes_on = moves_on && !cancelled_ && now < options_.deadline && route_->MayRetry();
   std::shared_ptr<Peer> next = goes_on ? route_->Next() : nullptr;
   std::optional<Duration> pause;
   if (goes_on && next == nullptr && in_flight_.empty() && pauses_at_ != nullptr) {

@@ -62,6 +62,8 @@ class RequestRoute {
   virtual absl::AnyInvocable<void()> TakeReports() { return nullptr; }
   // Whether errors of this class lead to the next peer, whatever RequestOptions::retry says.
   virtual bool MovesOn(Delivery /*delivery*/) const { return false; }
+  // False rules out any further attempt.
+  virtual bool MayRetry() const { return true; }
   // True if it chooses among peers. Errors then name the peer, and no attempt waits for a
   // connection.
   virtual bool is_group() const { return false; }

@@ -38,7 +38,7 @@ class ObservedReply final : public ReplyOperation {
 };
 
 // The route of a request that is retried at one peer.
-class SamePeer final : public RequestRoute {
+class SamePeer : public RequestRoute {
  public:
   SamePeer(std::shared_ptr<Peer> peer, HandlerId to, const SubrouteId* on)
       : RequestRoute(to, on), peer_(std::move(peer)) {}
@@ -53,15 +53,49 @@ class SamePeer final : public RequestRoute {
   const std::shared_ptr<Peer> peer_;
 };
 
+// The same for an ordered request, which is retried only while it is the last call of its line.
+class WhileLast final : public SamePeer {
+ public:
+  WhileLast(Peer& peer, HandlerId to, const SubrouteId* on, const CallLine& line)
+      : SamePeer(peer.shared_from_this(), to, on), last_calls_(peer.last_calls()), line_(line) {
+    last_calls_.Begin(line_, this);
+  }
+  ~WhileLast() override { last_calls_.End(line_, this); }
+
+  bool MayRetry() const override {
+    return last_calls_.IfLast(line_, this, [] {});
+  }
+  void Send(Peer& peer, PayloadRef payload, const RequestOptions& options,
+            ReplyHandler completion) override {
+    const auto send = [&] { SamePeer::Send(peer, payload, options, std::move(completion)); };
+    if (!std::exchange(sent_, true)) return send();
+    if (last_calls_.IfLast(line_, this, send)) return;
+    FailLater(peer.home(), std::move(completion),
+              NotSent(absl::UnavailableError("not retried: a later ordered call has been made")));
+  }
+
+ private:
+  LastCalls& last_calls_;
+  const CallLine line_;
+  bool sent_ = false;
+};
+
 // Chooses between one attempt and a RoutedRequest. The attempt reports an invalid call at once.
 void RouteRequest(Peer& peer, HandlerId handler, const SubrouteId* subroute, PayloadRef payload,
                   const RequestOptions& options, ReplyHandler completion) {
-  if (!MayBeRepeated(handler, options) || !peer.CheckCall(handler, options.compression).ok()) {
+  const auto line = [&] {
+    return OutputQueue::LineOf(handler.value(), subroute, options.priority);
+  };
+  const auto is_valid = [&] { return peer.CheckCall(handler, options.compression).ok(); };
+  if (!MayBeRepeated(handler, options) || !is_valid()) {
+    if (handler.ordered() && is_valid()) peer.last_calls().Begin(line(), nullptr);
     return peer.StartRequest(handler, subroute, payload, options, std::move(completion));
   }
   peer.CountRetriable();
   RoutedRequest::Start(peer.core(),
-                       std::make_unique<SamePeer>(peer.shared_from_this(), handler, subroute),
+                       handler.ordered()
+                           ? std::make_unique<WhileLast>(peer, handler, subroute, line())
+                           : std::make_unique<SamePeer>(peer.shared_from_this(), handler, subroute),
                        payload, options, std::move(completion));
 }
 

@@ -35,7 +35,7 @@ inline void StartRequestOn(Peer& peer, HandlerId handler, const SubrouteId* subr
                            std::string_view path, PayloadRef payload, const RequestOptions& options,
                            ReplyHandler completion) {
   if (peer.interceptors() != nullptr || options.parent || options.answered_by != nullptr ||
-      MayBeRepeated(handler, options)) [[unlikely]] {
+      MayBeRepeated(handler, options) || handler.ordered()) [[unlikely]] {
     return PrepareRequest(peer, handler, subroute, path, payload, options, std::move(completion));
   }
   peer.StartRequest(handler, subroute, payload, options, std::move(completion));

@@ -49,6 +49,15 @@ Duration MarginOf(Duration timeout) {
   return std::min<Duration>(timeout / 10, std::chrono::milliseconds(50));
 }
 
+// For a new flow. A call of the caller's last connection may still run.
+std::shared_ptr<scheduling::Line> LineFor(const scheduling::Flow& flow, const std::string& caller) {
+  for (const scheduling::Flow& other : flow.route.bulkhead->flows) {
+    if (&other.route == &flow.route && other.of == flow.of && other.line->caller == caller)
+      return other.line;
+  }
+  return std::make_shared<scheduling::Line>(scheduling::Line{caller});
+}
+
 constexpr size_t kShortQueue = 1024;
 
 size_t Minus(size_t a, size_t b) { return a - std::min(a, b); }
@@ -92,7 +101,8 @@ Scheduler::Route& Scheduler::RouteOf(const HandlerEntry& entry) {
   }
   bulkhead->limits = entry.limits;
   const bool needs_thread = entry.run_on == RunOn::kWorkerPool;
-  const bool automatic = options_.automatic && entry.limits.automatic;
+  // A rejection by an estimate would leave a needless gap in a line.
+  const bool automatic = options_.automatic && entry.limits.automatic && !entry.id.ordered();
   // How long a stream lasts says nothing about contention.
   const bool adapts = automatic && options_.adapts && needs_thread && !entry.is_stream();
   route = std::make_unique<Route>(
@@ -130,6 +140,7 @@ Scheduler::Flow& Scheduler::FlowOf(const Demand& demand) {
     }
     Route& route = RouteOf(*demand.entry);
     auto flow = std::make_unique<Flow>(route, *peer, of, peer->sets[{&route.handler, of}]);
+    if (demand.entry->id.ordered()) flow->line = LineFor(*flow, *demand.caller);
     route.bulkhead->flows.push_back(*flow);
     found = peer->flows.emplace(key, std::move(flow)).first;
   }
@@ -361,6 +372,7 @@ Permit Scheduler::Start(Flow& flow, const Demand& demand, TimePoint now) {
 
   Route& route = flow.route;
   const bool in_reserve = route.needs_thread && max_threads_ - busy_threads_ <= reserve_;
+  if (flow.line != nullptr) flow.line->busy = true;
   ++flow.starts;
   ++flow.running;
   ++flow.peer.running;
@@ -424,6 +436,7 @@ void Scheduler::Finish(const Permit& permit, TimePoint now, Duration cpu) {
     --route.in_reserve;
     --handler.in_reserve;
   }
+  if (flow.line != nullptr) flow.line->busy = false;
   --handler.running;
   --route.bulkhead->running;
   --route.running;
@@ -515,7 +528,8 @@ size_t Scheduler::ThreadsForObservedCalls(TimePoint now) {
 
 bool Scheduler::AwaitsPermit(const Flow& flow) {
   const Bulkhead& bulkhead = *flow.route.bulkhead;
-  return bulkhead.running >= bulkhead.limits.max_concurrent;
+  return bulkhead.running >= bulkhead.limits.max_concurrent ||
+         (flow.line != nullptr && flow.line->busy);
 }
 
 size_t Scheduler::FreeReserveFor(const Flow& flow) const {

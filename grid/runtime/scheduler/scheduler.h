@@ -19,6 +19,9 @@
 // route gets only a small part of it, and the routes of one handler together get only a part too. So
 // routes that are stuck always leave threads for the others.
 //
+// The flows of an ordered handler run one call at a time, together with those of their caller's earlier
+// connections.
+//
 // A choice does not visit all subroutes. The waiting flows of a peer and handler are sorted as in step
 // 3, and those that can't start are parked until a call ends.
 #ifndef GRID_GRID_RUNTIME_SCHEDULER_SCHEDULER_H_
@@ -112,6 +115,12 @@ struct Route {
 
 struct PeerLoad;
 
+// The calls of one caller to an ordered route with one priority, over all its connections.
+struct Line {
+  std::string caller;
+  bool busy = false;
+};
+
 // The flows of one peer, priority and handler that have waiting calls and are not parked.
 struct FlowSet : ListHook {
   boost::intrusive::multiset<Flow, boost::intrusive::base_hook<SetHook>> flows;
@@ -137,6 +146,7 @@ struct Flow : ListHook, BulkheadHook, SetHook {
   PeerLoad& peer;
   const OutputQueue::Class of;
   boost::intrusive::list<WorkerTask> tasks;  // owned
+  std::shared_ptr<Line> line;                // null unless its handler is ordered
   FlowSets& sets;
   // While it is in one of them: `running`, and the number of its oldest call.
   std::pair<size_t, uint64_t> rank;
@@ -226,6 +236,11 @@ class Scheduler {
   void SetMaxThreads(size_t threads);
 
   size_t waiting() const { return waiting_; }
+  // False if it is obvious that no call can start before another has ended.
+  bool MayHaveWork() const {
+    return waiting_ > 0 && (last_flow_ == nullptr || last_flow_->tasks.size() < waiting_ ||
+                            !AwaitsPermit(*last_flow_));
+  }
   // For tests: how often a choice has checked whether a flow may start.
   uint64_t flows_visited() const { return flows_visited_; }
   // How many threads there should be, if `long_calls` of them are taken by such calls. 0: more would

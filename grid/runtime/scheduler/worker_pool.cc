@@ -207,7 +207,7 @@ absl::Status WorkerPool::ErrorFor(Shed why, const HandlerEntry& entry) const {
 // that worker leaves tasks behind it calls this before it runs its own, and so on until no task can
 // start or no worker is idle. Then the monitor watches.
 void WorkerPool::FindWorkers(size_t tasks, Due& due) {
-  if (scheduler_.waiting() == 0 || stopping_) return;
+  if (!scheduler_.MayHaveWork() || stopping_) return;
   if (options_.executor) {
     due.posts = std::min(tasks, scheduler_.waiting() - std::min(scheduler_.waiting(), posted_));
     posted_ += due.posts;

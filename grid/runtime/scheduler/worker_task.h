@@ -6,6 +6,7 @@
 #include <cstddef>
 #include <cstdint>
 #include <memory>
+#include <string>
 #include <vector>
 
 #include "absl/status/status.h"
@@ -29,6 +30,7 @@ struct Demand {
   Priority priority = Priority::kDefault;
   TimePoint received = {};
   TimePoint deadline = TimePoint::max();
+  const std::string* caller = nullptr;  // Caller::host; needed for an ordered handler
 
   Duration timeout() const { return deadline - received; }
 };

@@ -303,7 +303,7 @@ TEST_F(OutputLanes, DroppedLane_GivesItsBytesBack) {
   PushFragments(2, 1);
   queue_.DropLane({1, true});
   queue_.DropLane({5, true});  // there is none
-  EXPECT_FALSE(queue_.HasLane({1, true}));
+  EXPECT_FALSE(queue_.NeedsLane({1, true}));
   EXPECT_EQ(WriteAll(), (std::vector<uint64_t>{2}));
   EXPECT_EQ(queue_.bytes(), 0u);
   EXPECT_EQ(pool_->Stats().bytes_in_use, 0u);
@@ -367,7 +367,7 @@ TEST_F(OutputLanes, RandomUse_KeepsTheOrderOfEachMux) {
         queue_.PushToLane(
             Fragmenter(message, Buffer::CopyOf(message.payload), 20'000 + id * 7'000, *pool_), of,
             from);
-      } else if (size >= 40'000 || queue_.HasLane(from)) {
+      } else if (size >= 40'000 || queue_.NeedsLane(from)) {
         queue_.PushToLane(message, of, from);
       } else {
         queue_.Push(message, of);
