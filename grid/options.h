@@ -271,6 +271,12 @@ struct ManagerOptions {
   // names refuse each other. A node without a name connects to all others, so that a running cluster
   // can be given its name one node at a time.
   std::string cluster = {};
+  // The names that may connect as members without AddPeer, such as "10.0.0.*:7000". Such a member must
+  // state our `cluster` and prove a member's credentials, so Start fails without these. It can be
+  // called, but is never dialed, is not in Peers(), and is forgotten with its connection. At most 256
+  // exist. A listed peer that matches is dialed even if it is the end that should dial.
+  // A Node with a directory refuses this option: it has NodeOptions::allow_join.
+  std::vector<std::string> allow_join = {};
 };
 
 }  // namespace grid

@@ -213,12 +213,7 @@ absl::StatusOr<Description> ClusterDiscovery::Describe(const DescribeRequest& re
   if (!request.join.empty()) {
     const absl::StatusOr<std::string> name = HostName(request.join);
     if (!name.ok()) return name.status();
-    // A pattern may leave the scheme out, as a name may.
-    const std::string_view address = std::string_view(*name).substr(name->find("://") + 3);
-    const bool allowed = std::any_of(allow_join_.begin(), allow_join_.end(), [&](const auto& rule) {
-      return MatchesWildcard(rule, *name) || MatchesWildcard(rule, address);
-    });
-    if (!allowed || *name == self_) {
+    if (!MatchesAnyHost(allow_join_, *name) || *name == self_) {
       return absl::PermissionDeniedError(
           absl::StrCat(*name, " is not in that member's allow_join (--allow-join)"));
     }

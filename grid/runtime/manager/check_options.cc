@@ -50,6 +50,16 @@ absl::Status CheckOptions(const ManagerOptions& options) {
         "ManagerOptions::token and authenticator: only one of them may be set");
   }
   const bool has_token = options.authenticator != nullptr || !options.token.empty();
+  if (!options.allow_join.empty()) {
+    if (options.cluster.empty() || !(has_token || options.tls.require_client_certificate)) {
+      return absl::InvalidArgumentError(
+          "ManagerOptions::allow_join: needs a cluster name, and an auth token or mutual TLS");
+    }
+    if (options.client || !options.extensions.identity) {
+      return absl::InvalidArgumentError(
+          "ManagerOptions::allow_join: is for a member with the extension identity");
+    }
+  }
   if (!has_token && !options.client &&
       (options.client_authenticator != nullptr || options.operator_authenticator != nullptr)) {
     return absl::InvalidArgumentError(

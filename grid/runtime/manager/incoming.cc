@@ -59,7 +59,13 @@ void Incoming::OnMessage(BytesView message) {
   const bool client = agreed.client != 0;
   std::shared_ptr<Peer> peer = core_->FindCaller(request->host);
   const bool members_name = peer != nullptr && !peer->is_client();
-  const bool member = members_name && request->extensions.client == 0;
+  const bool listed = members_name && !peer->unlisted();
+  const bool joins = !listed && theirs_.has_value() && theirs_->cluster == options.cluster &&
+                     core_->AllowsJoin(request->host);
+  const bool member = (listed || joins) && request->extensions.client == 0;
+  std::string host;  // of a member
+  if (member) host = members_name ? peer->host() : NormalName(request->host);
+  if (member && !members_name) peer = nullptr;  // a client may have taken its name
   if (!member && !(client && IsClientName(request->host))) {
     return Refuse("unknown-host", absl::NotFoundError(absl::StrCat(
                                       "unknown incoming host: ", Printable(request->host),
@@ -75,9 +81,12 @@ void Incoming::OnMessage(BytesView message) {
       CheckClock(request->time, context_.clock->WallNow(), options.timeouts.clock_skew);
   if (!clock.ok()) return Refuse("clock-skew", clock);
   Proof proof;
-  std::optional<CallerIdentity> identity =
-      Authenticate(*request, member ? peer.get() : nullptr, &proof);
+  std::optional<CallerIdentity> identity = Authenticate(*request, host, &proof);
   if (!identity.has_value()) return;
+  // Mutual TLS proves nothing on a listener without TLS.
+  if (member && joins && identity->source == IdentitySource::kNone) {
+    return Refuse("bad-token", absl::PermissionDeniedError("an unlisted member needs credentials"));
+  }
   if (request->extensions.renew == kRenewal) {
     return Renew(peer.get(), *request, *identity, std::move(proof));
   }
@@ -89,16 +98,16 @@ void Incoming::OnMessage(BytesView message) {
   }
   Origin origin;
   if (theirs_.has_value()) {
-    origin = {theirs_->number, member && theirs_->reverse, theirs_->lost, theirs_->dialed,
-              member ? peer->host() : ""};
+    origin = {theirs_->number, member && theirs_->reverse, theirs_->lost, theirs_->dialed, host};
   }
   if (member && !origin.reverse &&
-      !MayDial({peer->host(), request->host}, {options.local, context_.written_local})) {
+      !MayDial({host, request->host}, {options.local, context_.written_local})) {
     return Refuse("wrong-side", absl::FailedPreconditionError(
                                     absl::StrCat(options.local, " dials ", Printable(request->host),
                                                  ", not the other way round")));
   }
-  if (const auto other = member ? peer->DisplacedBy(request->id) : std::nullopt) {
+  if (const auto other =
+          member && peer != nullptr ? peer->DisplacedBy(request->id) : std::nullopt) {
     const std::string_view here = transport_->remote_address();
     return Refuse("same-name", absl::AlreadyExistsError(absl::StrCat(
                                    peer->host(), ": ", Piece(kSameName), ", at ", *other,
@@ -111,6 +120,11 @@ void Incoming::OnMessage(BytesView message) {
   }
   Activity serving = core_->serving();
   if (serving == nullptr) return;  // we have drained: Cancel comes next
+  if (member && peer == nullptr) {
+    absl::StatusOr<std::shared_ptr<Peer>> added = core_->AddUnlisted(request->host);
+    if (!added.ok()) return Refuse("unlisted-limit", added.status());
+    peer = *std::move(added);
+  }
   if (!member) peer = core_->AddClient(name, identity->role);
   if (peer == nullptr) return Refuse("client-limit", core_->TooManyClientsError());
 
@@ -177,8 +191,8 @@ std::string Incoming::Introduce(AcceptorIntroduction introduction) const {
 }
 
 std::optional<CallerIdentity> Incoming::Authenticate(const ConnectRequest& request,
-                                                     const Peer* member, Proof* proof) {
-  const bool client = member == nullptr;
+                                                     const std::string& member, Proof* proof) {
+  const bool client = member.empty();
   absl::StatusOr<CallerIdentity> identity =
       context_.credentials.CheckToken(request.token, request.host, client, proof);
   if (!identity.ok()) {
@@ -186,8 +200,8 @@ std::optional<CallerIdentity> Incoming::Authenticate(const ConnectRequest& reque
            std::string(identity.status().message()));
     return std::nullopt;
   }
-  identity = context_.credentials.CheckCertificate(*std::move(identity), *transport_,
-                                                   client ? "" : member->host(), proof);
+  identity =
+      context_.credentials.CheckCertificate(*std::move(identity), *transport_, member, proof);
   if (!identity.ok()) {
     Refuse("bad-certificate", identity.status());
     return std::nullopt;

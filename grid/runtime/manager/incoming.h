@@ -48,10 +48,10 @@ class Incoming final : public TransportHandler, public std::enable_shared_from_t
   bool CheckReplacement(const ConnectRequest& request, const Peer& peer, const Origin& origin);
   // The value of the key Node for a response; empty if the dialer has sent none.
   std::string Introduce(AcceptorIntroduction introduction) const;
-  // The identity of the sender of `request`; nothing if it was refused. `member`: the peer that it
-  // claims to be; null for a client.
-  std::optional<CallerIdentity> Authenticate(const ConnectRequest& request, const Peer* member,
-                                             Proof* proof);
+  // The identity of the sender of `request`; nothing if it was refused. `member`: the name that it
+  // claims; empty for a client.
+  std::optional<CallerIdentity> Authenticate(const ConnectRequest& request,
+                                             const std::string& member, Proof* proof);
   // Ends a connection that has only come to prove new credentials for that of `peer`.
   void Renew(Peer* peer, const ConnectRequest& request, const CallerIdentity& identity,
              Proof proof);

@@ -8,6 +8,7 @@
 #include "absl/strings/str_cat.h"
 #include "grid/base/descriptors.h"
 #include "grid/base/host_url.h"
+#include "grid/base/wildcard.h"
 #include "grid/runtime/link/stats_sum.h"
 #include "grid/runtime/manager/check_options.h"
 #include "grid/runtime/manager/introduction.h"
@@ -22,6 +23,7 @@ namespace {
 
 // Connections beyond max_clients, so that an operator can find and close those of a caller.
 constexpr size_t kPlacesForOperators = 16;
+constexpr size_t kMaxUnlistedMembers = 256;
 
 // Clients leave this many file descriptors, beside one for each peer that is not connected.
 constexpr size_t kSpareDescriptors = 64;
@@ -57,6 +59,11 @@ absl::StatusOr<uint16_t> ManagerCore::StartListening(const std::string& address)
 
 absl::StatusOr<std::shared_ptr<Network>> ManagerCore::MakeNetwork() const {
   if (Inherited()) return InheritedError();
+  if (cluster_rules_ != nullptr && !context_.options.allow_join.empty()) {
+    return absl::InvalidArgumentError(
+        "ManagerOptions::allow_join: a node with a directory admits members by "
+        "NodeOptions::allow_join");
+  }
   if (absl::Status checked = CheckOptions(context_.options); !checked.ok()) return checked;
   if (!context_.codec.ok()) {
     return absl::InvalidArgumentError(absl::StrCat("ManagerOptions::dictionaries: ",
@@ -153,6 +160,41 @@ absl::StatusOr<std::string> ManagerCore::NameOf(const std::string& host) const {
 }
 
 absl::Status ManagerCore::AddPeer(const std::string& host, const std::string& address) {
+  return AddMember(host, address, /*listed=*/true).status();
+}
+
+bool ManagerCore::AllowsJoin(const std::string& host) const {
+  if (context_.options.allow_join.empty()) return false;
+  const absl::StatusOr<std::string> name = NameOf(host);
+  return name.ok() && *name == NormalName(host) && *name != context_.options.local &&
+         MatchesAnyHost(context_.options.allow_join, *name);
+}
+
+absl::StatusOr<std::shared_ptr<Peer>> ManagerCore::AddUnlisted(const std::string& host) {
+  return AddMember(host, /*address=*/"", /*listed=*/false);
+}
+
+void ManagerCore::OnUnlistedGone(Peer& peer) {
+  const ConnectionStats stats = peer.Stats();
+  {
+    std::lock_guard lock(mutex_);
+    const auto at = peers_.find(peer.host());
+    if (!peer.unlisted() || stats.state == ConnectionState::kConnected || at == peers_.end() ||
+        at->second.get() != &peer)
+      return;
+    AddStats(stats, &clients_gone_);
+    --unlisted_;
+    peers_.erase(at);
+  }
+  peer.Shutdown(
+      DisconnectedError(absl::StrCat("the unlisted member ", peer.host(), " has disconnected"),
+                        Delivery::kMaybeExecuted),
+      activity());
+}
+
+absl::StatusOr<std::shared_ptr<Peer>> ManagerCore::AddMember(const std::string& host,
+                                                             const std::string& address,
+                                                             bool listed) {
   if (Inherited()) return InheritedError();
   const absl::StatusOr<std::string> name = NameOf(host);
   if (!name.ok()) return name.status();
@@ -166,21 +208,32 @@ absl::Status ManagerCore::AddPeer(const std::string& host, const std::string& ad
     if (phase_ == Phase::kStopping || phase_ == Phase::kStopped) {
       return absl::FailedPreconditionError("the manager has been stopped");
     }
+    if (!listed && unlisted_ >= kMaxUnlistedMembers) {
+      return absl::ResourceExhaustedError(
+          absl::StrCat("too many unlisted members: the limit is ", kMaxUnlistedMembers));
+    }
     std::shared_ptr<Peer>& place = peers_[*name];
-    if (place != nullptr && !place->is_client()) {
+    if (place == nullptr || place->is_client()) {
+      if (place != nullptr) --clients_;
+      client = std::exchange(
+          place, std::make_shared<Peer>(shared_from_this(), *name, context_.loops->Next().index(),
+                                        Peer::Kind::kMember, host));
+      if (!listed) ++unlisted_;
+    } else if (!listed) {
+      return place;  // it was added during its handshake
+    } else if (place->unlisted()) {
+      --unlisted_;  // it keeps its connection
+    } else {
       return absl::AlreadyExistsError(absl::StrCat(host, " is a peer already"));
     }
-    if (place != nullptr) --clients_;
-    client = std::move(place);
-    peer = std::make_shared<Peer>(shared_from_this(), *name, context_.loops->Next().index(),
-                                  Peer::Kind::kMember, host);
+    peer = place;
     peer->set_address(address);
-    place = peer;
-    if (phase_ != Phase::kRunning) return absl::OkStatus();
+    peer->set_unlisted(!listed);
+    if (phase_ != Phase::kRunning) return peer;
   }
   if (client != nullptr) client->Replace(activity());
   peer->Start();
-  return absl::OkStatus();
+  return peer;
 }
 
 std::shared_ptr<Peer> ManagerCore::AddClient(const std::string& host, CallerRole role) {
@@ -269,6 +322,7 @@ absl::Status ManagerCore::RemovePeer(const std::string& host) {
     if (it == peers_.end()) return absl::NotFoundError(absl::StrCat(host, " is not a peer"));
     peer = it->second;
     if (peer->takes_client_place()) --clients_;
+    if (peer->unlisted()) --unlisted_;
     peers_.erase(it);
   }
   peer->Shutdown(DisconnectedError(absl::StrCat(host, " was removed"), Delivery::kMaybeExecuted),
@@ -327,7 +381,7 @@ ManagerCore::PeerList ManagerCore::NamedPeers() const {
   std::lock_guard lock(mutex_);
   PeerList named;
   for (const auto& [host, peer] : peers_) {
-    if (!peer->is_client()) named.push_back(peer);
+    if (!peer->is_client() && !peer->unlisted()) named.push_back(peer);
   }
   return named;
 }

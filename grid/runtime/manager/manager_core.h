@@ -75,6 +75,12 @@ class ManagerCore final : public std::enable_shared_from_this<ManagerCore> {
 
   absl::Status AddPeer(const std::string& host, const std::string& address = {});
   absl::Status RemovePeer(const std::string& host);
+  // Whether ManagerOptions::allow_join matches this name of a Connect.
+  bool AllowsJoin(const std::string& host) const;
+  // Returns the Peer of such a member, whose Connect has been checked.
+  absl::StatusOr<std::shared_ptr<Peer>> AddUnlisted(const std::string& host);
+  // Called by a Peer that has lost its connection. Removes it if it is still unlisted.
+  void OnUnlistedGone(Peer& peer);
   std::vector<std::string> Peers() const;
   std::vector<Caller> Connections() const;
   absl::Status Disconnect(uint64_t connection);
@@ -107,7 +113,7 @@ class ManagerCore final : public std::enable_shared_from_this<ManagerCore> {
   ClusterRules* cluster_rules() const { return cluster_rules_.get(); }  // null: there is no cluster
   // Whether `host` is known to be the own name of a node, and so no alias of another one.
   bool IsNodeName(const std::string& host) const;
-  // The peers that were added by name, without clients.
+  // The peers that were added by name, without clients and unlisted members.
   std::vector<std::shared_ptr<Peer>> NamedPeers() const;
 
   ManagerContext& context() { return context_; }
@@ -148,6 +154,8 @@ class ManagerCore final : public std::enable_shared_from_this<ManagerCore> {
   std::string_view OwnScheme() const {
     return context_.options.local.starts_with("https://") ? "https" : "http";
   }
+  absl::StatusOr<std::shared_ptr<Peer>> AddMember(const std::string& host,
+                                                  const std::string& address, bool listed);
   std::shared_ptr<Peer> Self();
   // Whether a new client of this role would take a file descriptor of the reserve.
   bool LacksDescriptorsFor(CallerRole role) const;
@@ -184,7 +192,8 @@ class ManagerCore final : public std::enable_shared_from_this<ManagerCore> {
   std::shared_ptr<Peer> self_ ABSL_GUARDED_BY(mutex_);  // made when first asked for
   PeerList guests_ ABSL_GUARDED_BY(mutex_);
   uint64_t guests_made_ ABSL_GUARDED_BY(mutex_) = 0;
-  size_t clients_ ABSL_GUARDED_BY(mutex_) = 0;  // of peers_
+  size_t clients_ ABSL_GUARDED_BY(mutex_) = 0;   // of peers_
+  size_t unlisted_ ABSL_GUARDED_BY(mutex_) = 0;  // of peers_
   ConnectionStats clients_gone_ ABSL_GUARDED_BY(mutex_);
   ConnectionStats http_clients_gone_ ABSL_GUARDED_BY(mutex_);  // a part of `clients_gone_`
 };

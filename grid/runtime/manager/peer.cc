@@ -62,7 +62,7 @@ void Peer::DialNow() {
 
 // Home loop.
 void Peer::Connect(bool worked) {
-  if (state() == ConnectionState::kShutdown) return;
+  if (state() == ConnectionState::kShutdown || unlisted()) return;
   if (!is_self()) {
     if (dialer_ == nullptr) dialer_ = std::make_unique<Dialer>(*core_, *this, home_.loop());
     return dialer_->Begin(worked);
@@ -109,6 +109,8 @@ void Peer::OnAttemptFailed(const absl::Status& why) {
 bool Peer::MayDialInReverse() const {
   if (!context_.options.extensions.identity) return false;
   std::lock_guard lock(mutex_);
+  // A peer that does not list us never dials.
+  if (!has_identity_.has_value() && core_->AllowsJoin(host_)) return true;
   // MinIO logs a reverse dial as an error, and it is never a member of a cluster.
   return has_identity_.value_or(core_->cluster_rules() != nullptr &&
                                 core_->cluster_rules()->UseOf(host_) !=
@@ -255,6 +257,7 @@ void Peer::Install(Established established) {
       // Not from inside the transport's own callback.
       loop.Post([self = shared_from_this(), dropped = std::move(established)] {
         if (self->is_client()) self->core_->OnClientGone(*self);
+        if (self->unlisted()) self->core_->OnUnlistedGone(*self);
       });
       return;
     }
@@ -345,6 +348,7 @@ void Peer::OnLinkDown(Link& link, const absl::Status& why, std::string_view caus
     core_->OnClientGone(*this);
     Shutdown(why, link.activity());
   }
+  if (unlisted() && cause != "close-replaced") core_->OnUnlistedGone(*this);
   serving.reset();
   if (!redial) return;
   // A node that accepts and closes at once is not dialed in a tight loop, and neither do two clients

@@ -128,6 +128,10 @@ class Peer final : public LinkOwner, public std::enable_shared_from_this<Peer> {
   // As DialRequest::address. Must be set before Start.
   const std::string& address() const { return address_; }
   void set_address(std::string address) { address_ = std::move(address); }
+  // A member that ManagerOptions::allow_join has admitted. It is never dialed, and ends with its
+  // connection. Set under the lock of the ManagerCore.
+  bool unlisted() const { return unlisted_; }
+  void set_unlisted(bool unlisted) { unlisted_ = unlisted; }
   bool is_self() const { return kind_ == Kind::kSelf; }
   bool is_client() const { return kind_ == Kind::kClient || is_relayed(); }
   bool is_relayed() const { return kind_ == Kind::kRelayed || kind_ == Kind::kForwarded; }
@@ -323,6 +327,7 @@ class Peer final : public LinkOwner, public std::enable_shared_from_this<Peer> {
   Guest guest_;
   std::string address_;
   const std::string absolute_name_;
+  std::atomic<bool> unlisted_{false};
   std::atomic<bool> name_confirmed_{false};
   std::atomic<bool> awaits_node_{false};
   std::atomic<bool> awaits_response_{false};  // our Connect is in flight
