@@ -6,6 +6,7 @@
 #ifndef GRID_GRID_LOOP_WAITING_LINE_H_
 #define GRID_GRID_LOOP_WAITING_LINE_H_
 
+#include <algorithm>
 #include <cstddef>
 #include <cstdint>
 #include <map>
@@ -59,6 +60,12 @@ class WaitingLine {
       if (leaves(place->second.waiter)) left.push_back(*Take(place->first));
     }
     return left;
+  }
+
+  template <typename Predicate>
+  bool AnyOf(Predicate holds) const {
+    return std::any_of(places_.begin(), places_.end(),
+                       [&](const auto& place) { return holds(place.second.waiter); });
   }
 
   std::vector<Waiter> TakeAll() {

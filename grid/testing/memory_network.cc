@@ -160,7 +160,9 @@ void MemoryNetwork::Hub::Arrive(const std::string& from, const DialPtr& dial) {
   if (!address.ok()) return Answer(from, dial, address.status());
   const std::shared_ptr<ListenerState> listener = FindListener(*address);
   if (refusing_.contains(host) || listener == nullptr) {
-    return Answer(from, dial, absl::UnavailableError(absl::StrCat("connection refused: ", host)));
+    return Answer(from, dial,
+                  ::grid::internal::WithNoListener(
+                      absl::UnavailableError(absl::StrCat("connection refused: ", host))));
   }
   if (listener->request.tls != address->tls) {
     return Answer(from, dial, absl::UnavailableError("TLS handshake failed"));

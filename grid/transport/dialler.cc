@@ -27,6 +27,7 @@
 #include "grid/transport/tcp_connector.h"
 #include "grid/transport/tls_client.h"
 #include "grid/transport/websocket_transport.h"
+#include "handlers/internal/status_text.h"
 
 namespace grid::internal {
 namespace {
@@ -91,7 +92,7 @@ class DialAttempt final : public std::enable_shared_from_this<DialAttempt> {
     if (done_ == nullptr) co_return;  // timed out meanwhile
     if (!status.ok()) {
       if (channel_ != nullptr) channel_->Close();
-      Finish(absl::Status(status.code(), absl::StrCat(request_.host, ": ", status.message())));
+      Finish(WithText(status, absl::StrCat(request_.host, ": ", status.message())));
       co_return;
     }
     Finish(std::make_unique<WebSocketTransport>(std::move(channel_), WebSocketRole::kClient,
@@ -106,6 +107,7 @@ class DialAttempt final : public std::enable_shared_from_this<DialAttempt> {
 
     const std::string& host = request_.address.empty() ? url_.destination() : request_.address;
     absl::StatusOr<Channel::Socket> socket = co_await connector_.Connect(host, url_.port);
+    if (!socket.ok() && connector_.found_no_listener()) co_return WithNoListener(socket.status());
     if (!socket.ok()) co_return socket.status();
     if (done_ == nullptr) co_return absl::CancelledError("cancelled");
     if (request_.handshake_timeout.count() != 0) {

@@ -17,6 +17,7 @@
 
 #include "absl/functional/any_invocable.h"
 #include "absl/status/statusor.h"
+#include "absl/strings/cord.h"
 #include "grid/base/clock.h"
 #include "grid/base/log.h"
 #include "grid/base/socket_options.h"
@@ -58,6 +59,9 @@ struct TransportLimits {
   size_t max_message_bytes = size_t{32} << 20;  // one WebSocket message, all its fragments together
   // For the closing handshake; a peer that does not take part is cut off then.
   Duration close_timeout = std::chrono::seconds(1);
+  // TCP must keep retransmitting for this long. Its pauses are shortened as far as that allows. 0: they
+  // stay as they are.
+  Duration longest_outage{0};
 };
 
 // Cancels a Dial. Shared by the caller of Dial and the network; belongs to the request's I/O
@@ -98,6 +102,15 @@ struct DialRequest {
 };
 
 using DialResult = absl::StatusOr<std::unique_ptr<Transport>>;
+
+namespace internal {
+// Marks the error of a dial that has reached the host, but no listener (ECONNREFUSED).
+inline constexpr char kNoListenerPayload[] = "grid/no-listener";
+inline absl::Status WithNoListener(absl::Status error) {
+  error.SetPayload(kNoListenerPayload, {});
+  return error;
+}
+}  // namespace internal
 
 // Counts connections that have not finished their handshake. Shared by a listener and the handshake
 // code behind it; a slot is free again when its Admission is destroyed. Thread-safe.

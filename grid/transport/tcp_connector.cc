@@ -32,8 +32,10 @@ absl::Status Failed(std::string_view step, std::string_view why) {
   return absl::UnavailableError(absl::StrCat(Piece(step), ": ", Piece(why)));
 }
 
-Connected ConnectToPath(asio::io_context& io, std::string_view path, const SocketOptions& options) {
+Connected ConnectToPath(asio::io_context& io, std::string_view path, const SocketOptions& options,
+                        bool* no_listener) {
   const absl::StatusOr<int> fd = ConnectUnix(std::string(path));
+  *no_listener = absl::IsNotFound(fd.status());
   if (!fd.ok()) return Failed("connecting", std::string(fd.status().message()));
   Channel::Socket socket(io);
   error_code ec;
@@ -83,6 +85,7 @@ class TcpConnector::Race : public std::enable_shared_from_this<Race> {
     TryNext();
   }
   const SocketOptions& options() const { return options_; }
+  bool refused() const { return refused_; }
   void Cancel() { Finish(absl::CancelledError("the attempt was cancelled")); }
 
  private:
@@ -121,6 +124,7 @@ class TcpConnector::Race : public std::enable_shared_from_this<Race> {
       ApplyToConnection(*socket, options_);
       return Finish(std::move(*socket));
     }
+    refused_ = refused_ || ec == asio::error::connection_refused;
     if (next_ < endpoints_.size()) return TryNext();
     if (trying_.empty())
       Finish(
@@ -148,6 +152,7 @@ class TcpConnector::Race : public std::enable_shared_from_this<Race> {
   std::optional<asio::ip::address> source_;
   std::vector<tcp::endpoint> endpoints_;
   size_t next_ = 0;
+  bool refused_ = false;  // at any of the addresses
   std::vector<std::shared_ptr<Channel::Socket>> trying_;
   absl::AnyInvocable<void(Connected)> done_;  // null once called
 };
@@ -157,6 +162,8 @@ TcpConnector::TcpConnector(asio::io_context& io, Clock& clock, const SocketOptio
 
 TcpConnector::~TcpConnector() { Cancel(); }
 
+bool TcpConnector::found_no_listener() const { return no_unix_listener_ || race_->refused(); }
+
 void TcpConnector::Cancel() {
   cancelled_ = true;
   lookup_.Cancel();
@@ -164,7 +171,8 @@ void TcpConnector::Cancel() {
 }
 
 asio::awaitable<Connected> TcpConnector::Connect(std::string host, uint16_t port) {
-  if (const auto path = UnixPathOf(host)) co_return ConnectToPath(io_, *path, race_->options());
+  if (const auto path = UnixPathOf(host))
+    co_return ConnectToPath(io_, *path, race_->options(), &no_unix_listener_);
   step_ = "looking up the name";
   std::vector<asio::ip::address> addresses;
   error_code ec;

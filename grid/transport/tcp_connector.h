@@ -43,6 +43,8 @@ class TcpConnector {
   void Cancel();
   // The present step, for error messages.
   std::string_view step() const { return step_; }
+  // After Connect has failed: whether the host was reached, but had no listener.
+  bool found_no_listener() const;
 
  private:
   class Race;
@@ -52,6 +54,7 @@ class TcpConnector {
   const std::shared_ptr<Race> race_;
   std::string_view step_ = "starting";
   bool cancelled_ = false;
+  bool no_unix_listener_ = false;
 };
 
 }  // namespace grid::internal

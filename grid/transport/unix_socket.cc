@@ -43,6 +43,7 @@ bool IsAbandonedSocket(const std::string& path) {
 
 absl::StatusOr<int> ConnectUnix(const std::string& path) {
   const int fd = Attached(path, &connect);
+  if (fd == -ECONNREFUSED || fd == -ENOENT) return absl::NotFoundError(ErrorOf(-fd).message());
   if (fd < 0) return ErrorOf(-fd);
   return fd;
 }

@@ -12,6 +12,7 @@ namespace grid::internal {
 
 // Returns a connected, non-blocking descriptor. Never waits: a listener whose backlog is full is an
 // error. `path` must have passed ParseHostUrl.
+// kNotFound: no process listens there.
 absl::StatusOr<int> ConnectUnix(const std::string& path);
 
 // The file of a listening Unix socket. Destroying the object removes the file, unless it was

@@ -26,6 +26,7 @@
 #include "grid/loop/loop_timer.h"
 #include "grid/transport/frame_reader.h"
 #include "grid/transport/frame_writer.h"
+#include "grid/transport/retransmission_cap.h"
 #include "grid/transport/transport.h"
 #include "serialization/bytes.h"
 
@@ -136,7 +137,9 @@ class TransportCore final : public std::enable_shared_from_this<TransportCore> {
         owned_channel_(std::move(channel)),
         channel_(*owned_channel_),
         reader_(role == WebSocketRole::kServer, limits.max_message_bytes),
-        writer_(role == WebSocketRole::kClient) {}
+        writer_(role == WebSocketRole::kClient) {
+    retransmissions_.Start(channel_.socket().native_handle(), limits.longest_outage, clock_->Now());
+  }
 
   // Separate from the constructor, where there is no weak_from_this yet.
   void Init() {
@@ -397,6 +400,7 @@ class TransportCore final : public std::enable_shared_from_this<TransportCore> {
   }
 
   void WriteLater() {
+    retransmissions_.Update(clock_->Now());
     write_pending_ = true;
     const auto write = [this](error_code& ec) {
       const std::lock_guard lock(write_mutex_);
@@ -471,6 +475,7 @@ class TransportCore final : public std::enable_shared_from_this<TransportCore> {
     writer_.Abandon();
     timer_->Clear();
     shrink_timer_->Clear();
+    retransmissions_.Stop();
     channel_.Close();
   }
 
@@ -491,6 +496,7 @@ class TransportCore final : public std::enable_shared_from_this<TransportCore> {
   Channel& channel_;
   std::optional<LoopTimer> timer_;
   TransportHandler* handler_ = nullptr;
+  RetransmissionCap retransmissions_;
 
   FrameReader reader_;
   size_t partial_bytes_ = 0;  // of the reader, after the last read

@@ -2,6 +2,7 @@
 #ifndef GRID_GRID_RUNTIME_MANAGER_CHECK_OPTIONS_H_
 #define GRID_GRID_RUNTIME_MANAGER_CHECK_OPTIONS_H_
 
+#include <algorithm>
 #include <string>
 
 #include "absl/status/status.h"
@@ -40,6 +41,7 @@ inline TransportLimits TransportLimitsOf(const ManagerOptions& options) {
   TransportLimits limits;
   limits.max_message_bytes = options.limits.max_message_bytes;
   limits.close_timeout = options.timeouts.close;
+  limits.longest_outage = std::max(2 * options.timeouts.ping, options.timeouts.write_stall);
   return limits;
 }
 

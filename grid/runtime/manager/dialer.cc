@@ -245,6 +245,7 @@ std::string Dialer::Address() const {
 
 void Dialer::Begin(bool worked) {
   const TimePoint now = context_.clock->Now();
+  no_listener_ = false;
   if (worked) {
     in_vain_ = slow_ = 0;
     not_before_ = now;
@@ -268,9 +269,10 @@ void Dialer::Restart() {
 
 void Dialer::Plan() {
   // The end of an attempt in flight plans the next one.
-  if (dialling_ == nullptr && exchange_ == nullptr) {
-    timer_.Set(std::max(not_before_, context_.clock->Now()));
-  }
+  if (dialling_ != nullptr || exchange_ != nullptr) return;
+  TimePoint next = not_before_;
+  if (no_listener_ && peer_.IsInDemand()) next = std::min(next, started_ + first_pause_);
+  timer_.Set(std::max(next, context_.clock->Now()));
 }
 
 Duration Dialer::HandshakeTimeout() const {
@@ -315,12 +317,16 @@ void Dialer::Attempt() {
   started_ = context_.clock->Now();
   if (purpose_ == Purpose::kConnect && in_vain_ == 0) peer_.SetAwaitsNode(true);
   if (LeavesDialToPeer(started_)) return timer_.Set(started_ + Duration(timeouts.redial_min) / 4);
-  // Measured from the start of the attempt, so that a slow failure does not add to the pause.
-  // Hosts that start together find each other soon.
-  const int shorter = 8 >> std::min(in_vain_++, 3U);
-  const int longer = 1 + std::min(core_.mesh().unreachable / kUnreachablePerPause, 7);
-  not_before_ = started_ +
-                context_.RandomBetween(timeouts.redial_min, timeouts.redial_max) * longer / shorter;
+  extra_ = std::exchange(no_listener_, false) && started_ < not_before_;
+  if (!extra_) {
+    // Measured from the start of the attempt, so that a slow failure does not add to the pause.
+    // Hosts that start together find each other soon.
+    const int longer = 1 + std::min(core_.mesh().unreachable / kUnreachablePerPause, 7);
+    const Duration pause =
+        context_.RandomBetween(timeouts.redial_min, timeouts.redial_max) * longer;
+    first_pause_ = pause / 8;
+    not_before_ = started_ + pause / (8 >> std::min(in_vain_++, 3U));
+  }
   if (purpose_ == Purpose::kConnect) peer_.OnAttempt();
   absl::StatusOr<std::string> token = context_.credentials.MakeToken(OwnName(), peer_.host());
   if (!token.ok()) return Failed(token.status());
@@ -349,7 +355,10 @@ void Dialer::OnDialled(uint64_t attempt, DialResult result) {
   first_dial_.Set(false);
   unreachable_.Set(!result.ok() && !absl::IsPermissionDenied(result.status()));
   if (!result.ok() && purpose_ == Purpose::kConnect) peer_.SetAwaitsNode(unreachable_.counted);
-  if (!result.ok()) return Failed(result.status());
+  if (absl::Status why = result.status(); !why.ok()) {
+    no_listener_ = why.ErasePayload(kNoListenerPayload) && purpose_ == Purpose::kConnect;
+    return Failed(why);
+  }
   // The peer's dial has been quicker. The loss of that connection begins the next attempt.
   if (purpose_ == Purpose::kConnect && peer_.state() == ConnectionState::kConnected) return;
   // Another one: what was shown for the upgrade may be over by now.
@@ -369,7 +378,7 @@ void Dialer::Failed(const absl::Status& why) {
   if (slow_ > 0)
     not_before_ = std::max(not_before_, now + slow_ * context_.RandomBetween(timeouts.redial_min,
                                                                              timeouts.redial_max));
-  purpose_ == Purpose::kConnect ? peer_.OnAttemptFailed(why) : peer_.OnRenewalEnded(why);
+  purpose_ == Purpose::kConnect ? peer_.OnAttemptFailed(why, extra_) : peer_.OnRenewalEnded(why);
   Plan();
 }
 

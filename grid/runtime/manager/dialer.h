@@ -4,6 +4,10 @@
 // The end that the protocol's rule does not name makes reverse dials, where the peer knows them. It
 // begins a little later, so that the usual dial succeeds first if it can.
 //
+// The pauses between attempts grow. A host without a listener is about to restart, and a dial costs it
+// nothing. While the program's calls need such a host, extra attempts keep the pace of the first pause.
+// They do not move the regular attempts, by which retries count.
+//
 // Owned by its Peer. Every function must be called on the home loop of the Peer.
 #ifndef GRID_GRID_RUNTIME_MANAGER_DIALER_H_
 #define GRID_GRID_RUNTIME_MANAGER_DIALER_H_
@@ -49,6 +53,10 @@ class Dialer {
   void Begin(bool worked);
   // Drops the dial in flight and the pause, and dials at once if there is no connection.
   void Restart();
+  // A call of the program has found no connection.
+  void OnDemand() {
+    if (no_listener_) Plan();
+  }
 
  private:
   class Exchange;
@@ -80,7 +88,10 @@ class Dialer {
   IoLoop& loop_;
   const Purpose purpose_;
   LoopTimer timer_;
-  TimePoint not_before_;  // when the next attempt may start
+  TimePoint not_before_;  // when the next regular attempt may start
+  Duration first_pause_{0};
+  bool no_listener_ = false;  // at the last attempt
+  bool extra_ = false;        // the last attempt
   const TimePoint created_;
   TimePoint started_;  // the last attempt
   unsigned slow_ = 0;  // attempts in a row that have timed out in their handshake

@@ -78,13 +78,27 @@ void Peer::Connect(bool worked) {
   Establish(std::move(established));
 }
 
+void Peer::NoteDemand() {
+  // The end of an attempt in flight asks IsInDemand.
+  if (std::exchange(demanded_, true) || state_ != ConnectionState::kConnectionError) return;
+  home_.PostIfRunning([self = shared_from_this()] {
+    if (self->dialer_ != nullptr) self->dialer_->OnDemand();
+  });
+}
+
+bool Peer::IsInDemand() const {
+  std::lock_guard lock(mutex_);
+  return demanded_ || waiters_.AnyOf([](const Waiter& waiter) { return waiter.demands; });
+}
+
 void Peer::OnAttempt() {
   std::lock_guard lock(mutex_);
+  demanded_ = false;
   if (state_ != ConnectionState::kShutdown && link_ == nullptr)
     state_ = ConnectionState::kConnecting;
 }
 
-void Peer::OnAttemptFailed(const absl::Status& why) {
+void Peer::OnAttemptFailed(const absl::Status& why, bool extra) {
   // The transport names the host, and so does every message that quotes the cause.
   const std::string cause(absl::StripPrefix(why.message(), host_ + ": "));
   const TimePoint now = context_.clock->Now();
@@ -97,7 +111,8 @@ void Peer::OnAttemptFailed(const absl::Status& why) {
     last_error_ = cause;
     same_name_ = absl::StrContains(why.message(), Piece(kSameName));
     dial_error_ = why;
-    retries = waiters_.TakeIf([](const Waiter& waiter) { return waiter.ends_with_dial; });
+    if (!extra)
+      retries = waiters_.TakeIf([](const Waiter& waiter) { return waiter.ends_with_dial; });
     logs = kind_ != Kind::kGuest && failures_.Due(last_error_, now);
   }
   for (Waiter& waiter : retries) waiter.ready(std::shared_ptr<Link>());

@@ -223,7 +223,7 @@ class Peer final : public LinkOwner, public std::enable_shared_from_this<Peer> {
   absl::StatusOr<uint64_t> Pause(TimePoint until, absl::AnyInvocable<void(absl::Status)> over);
   // The same, but it lasts until the next dial has ended. An error unless the connection was lost
   // recently.
-  absl::StatusOr<uint64_t> AwaitRedial(TimePoint until,
+  absl::StatusOr<uint64_t> AwaitRedial(HandlerId handler, TimePoint until,
                                        absl::AnyInvocable<void(absl::Status)> over);
   // Whether there has been a connection, and no dial has failed since.
   bool MayBeBackSoon() const;
@@ -246,7 +246,10 @@ class Peer final : public LinkOwner, public std::enable_shared_from_this<Peer> {
   void OnAttempt();
   void SetAwaitsResponse(bool awaits) { awaits_response_ = awaits; }
   void SetAwaitsNode(bool awaits) { awaits_node_ = awaits; }
-  void OnAttemptFailed(const absl::Status& why);
+  // Retries go on waiting after an `extra` attempt.
+  void OnAttemptFailed(const absl::Status& why, bool extra);
+  // Whether a call of the program waits for a connection, or has failed without one since OnAttempt.
+  bool IsInDemand() const;
   void OnReverseDialUnsupported();
   // Reports that the peer should have dialed by now.
   void OnNotDialed();
@@ -263,6 +266,7 @@ class Peer final : public LinkOwner, public std::enable_shared_from_this<Peer> {
     Ready ready;
     bool pauses = false;  // for its next attempt: the deadline is no error, but ready(null)
     bool ends_with_dial = false;
+    bool demands = false;  // it is a call of the program
   };
 
   void OnLinkDown(Link& link, const absl::Status& why, std::string_view cause) override;
@@ -297,7 +301,9 @@ class Peer final : public LinkOwner, public std::enable_shared_from_this<Peer> {
   // While our own node drains, it takes only the nested calls of running ones.
   absl::Status CheckOwnDrain(HandlerId handler, const SubrouteId* subroute, ParentCall parent);
   absl::Status DrainingError() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
-  absl::StatusOr<uint64_t> Wait(bool of_library, TimePoint deadline, Ready ready);
+  absl::StatusOr<uint64_t> Wait(bool of_library, TimePoint deadline, Ready ready,
+                                bool is_call = true);
+  void NoteDemand() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   absl::StatusOr<uint64_t> AddWaiter(TimePoint deadline, Waiter waiter)
       ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   void WatchDeadlines();
@@ -361,6 +367,7 @@ class Peer final : public LinkOwner, public std::enable_shared_from_this<Peer> {
   bool renewing_ ABSL_GUARDED_BY(mutex_) = false;  // the first attempt has not ended
   DrainScope peer_drain_ ABSL_GUARDED_BY(mutex_) = DrainScope::kNone;  // of link_'s peer
   WaitingLine<Waiter> waiters_ ABSL_GUARDED_BY(mutex_);
+  bool demanded_ ABSL_GUARDED_BY(mutex_) = false;  // since the last attempt began
   std::string last_error_ ABSL_GUARDED_BY(mutex_);
   absl::Status dial_error_ ABSL_GUARDED_BY(mutex_);
   absl::Status shutdown_why_ ABSL_GUARDED_BY(mutex_);

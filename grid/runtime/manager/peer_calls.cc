@@ -247,6 +247,7 @@ void Peer::SendFromElsewhere(const CallArgs& args, const RequestOptions& options
   {
     std::lock_guard lock(mutex_);
     link = Usable(of_library);
+    if (link == nullptr && !of_library) NoteDemand();
     if (link == nullptr && !Waits(options.wait_for_ready)) none = NotConnected();
   }
   if (!none.ok()) {
@@ -336,6 +337,7 @@ absl::StatusOr<Stream> Peer::OpenStream(HandlerId handler, const SubrouteId* sub
   {
     std::lock_guard lock(mutex_);
     link = Usable(reserved::Contains(handler));
+    if (link == nullptr && !reserved::Contains(handler)) NoteDemand();
     if (link == nullptr && !Waits(options.wait_for_ready)) none = NotConnected();
   }
   const auto unsent = [&](const absl::Status& why) {
@@ -427,7 +429,8 @@ TimePoint DeadlineAfter(TimePoint now, std::chrono::milliseconds timeout) {
 }
 
 // Returns the waiter's number; 0 when `ready` is on its way already.
-absl::StatusOr<uint64_t> Peer::Wait(bool of_library, TimePoint deadline, Ready ready) {
+absl::StatusOr<uint64_t> Peer::Wait(bool of_library, TimePoint deadline, Ready ready,
+                                    bool is_call) {
   absl::StatusOr<uint64_t> number;
   {
     std::lock_guard lock(mutex_);
@@ -438,7 +441,7 @@ absl::StatusOr<uint64_t> Peer::Wait(bool of_library, TimePoint deadline, Ready r
       link->PostFunction([link, ready = std::move(ready)]() mutable { ready(link); });
       return 0;
     }
-    number = AddWaiter(deadline, {.ready = std::move(ready)});
+    number = AddWaiter(deadline, {.ready = std::move(ready), .demands = is_call && !of_library});
   }
   if (number.ok()) WatchDeadlines();
   return number;
@@ -458,7 +461,7 @@ absl::StatusOr<uint64_t> Peer::Pause(TimePoint until, absl::AnyInvocable<void(ab
   return number;
 }
 
-absl::StatusOr<uint64_t> Peer::AwaitRedial(TimePoint until,
+absl::StatusOr<uint64_t> Peer::AwaitRedial(HandlerId handler, TimePoint until,
                                            absl::AnyInvocable<void(absl::Status)> over) {
   const TimePoint now = context_.clock->Now();
   // A side that only waits to be dialed never learns of a failure.
@@ -474,7 +477,8 @@ absl::StatusOr<uint64_t> Peer::AwaitRedial(TimePoint until,
         std::min(until, lost_at_ + kAwaitRedialFor),
         {.ready = [over = std::move(over)](const auto& link) mutable { over(link.status()); },
          .pauses = true,
-         .ends_with_dial = true});
+         .ends_with_dial = true,
+         .demands = !reserved::Contains(handler)});
   }
   if (number.ok()) WatchDeadlines();
   return number;
@@ -493,6 +497,7 @@ absl::StatusOr<uint64_t> Peer::AddWaiter(TimePoint deadline, Waiter waiter) {
                                                   ") requests wait for the connection to ", host_)),
         Delivery::kRejected);
   }
+  if (waiter.demands) NoteDemand();
   return waiters_.Add(deadline, std::move(waiter));
 }
 
@@ -560,7 +565,8 @@ void Peer::StartWaitConnected(std::chrono::milliseconds timeout, WriteHandler ha
   const auto waiting = Wait(/*of_library=*/false, DeadlineAfter(context_.clock->Now(), timeout),
                             [shared, home = home_](absl::StatusOr<std::shared_ptr<Link>> link) {
                               CompleteLater(home, shared->With(link.status()));
-                            });
+                            },
+                            /*is_call=*/false);
   if (!waiting.ok()) return CompleteLater(home_, shared->With(waiting.status()));
   number->store(*waiting);
 }

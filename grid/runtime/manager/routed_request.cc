@@ -206,7 +206,7 @@ void RoutedRequest::OnPauseOver(const absl::Status& why) {
     pause_ = cancelled_
                  ? 0
                  : pauses_at_
-                       ->AwaitRedial(options_.deadline,
+                       ->AwaitRedial(route_->handler, options_.deadline,
                                      [self = shared_from_this()](const absl::Status& outcome) {
                                        self->Resume(outcome);
                                      })
