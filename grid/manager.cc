@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "grid/base/internal/diverted_handlers.h"
+#include "grid/runtime/manager/handler_removal.h"
 #include "grid/runtime/manager/handshake.h"
 #include "grid/runtime/manager/manager_core.h"
 #include "grid/runtime/manager/peer.h"
@@ -123,6 +124,11 @@ absl::Status Manager::RegisterStream(StreamSpec spec, StreamCoroutine function) 
 }
 absl::Status Manager::RegisterStream(StreamSpec spec, StreamStarter function) {
   return RegisterStreamIn(*core_, std::move(spec), std::move(function));
+}
+
+absl::Status Manager::Unregister(HandlerId handler, std::string_view subroute,
+                                 absl::AnyInvocable<void()> removed) {
+  return internal::RemoveHandler(core_, handler, subroute, std::move(removed));
 }
 
 std::shared_ptr<internal::ManagerCore> internal::CoreAccess::Of(const Manager& manager) {

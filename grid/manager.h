@@ -136,6 +136,21 @@ class Manager final : public Registrar {
   bool is_client() const;  // ManagerOptions::client
   ManagerStats Stats() const;
 
+  // Removes a handler, from any thread, also from inside that handler. It does not wait.
+  //
+  // New and waiting requests fail with kUnimplemented, and are safe to retry. Running ones see
+  // RequestContext::draining, and may respond. Streams end with kUnavailable. Once the last call has
+  // ended, and the program keeps none of its replies or streams, the handler's function is destroyed
+  // and `removed` is called: on an I/O thread while the manager runs, and otherwise on the thread that
+  // has ended the last use. Stop waits for that, except for kept replies. The same id and subroute may
+  // be registered again at once, but old calls may run beside new ones until `removed`.
+  //
+  // Errors, after which `removed` is not called:
+  //   kNotFound            there is no such handler
+  //   kFailedPrecondition  it belongs to the library or to a plugin
+  absl::Status Unregister(HandlerId handler, std::string_view subroute = {},
+                          absl::AnyInvocable<void()> removed = nullptr);
+
   // Registrar.
   absl::Status RegisterSingle(SingleSpec spec, SingleFunction function) override;
   absl::Status RegisterSingle(SingleSpec spec, SingleCoroutine function) override;

@@ -245,6 +245,7 @@ class PluginLoader final : public Registrar {
       absl::Status status = added_.plugin_handlers.contains(key) ? absl::OkStatus() : add();
       if (!status.ok()) return status;
       added_.plugin_handlers[key] = owners_[key];
+      table_.Pin(key.first, key.second);  // a later version relies on it
     }
     added_.kinds = std::move(kinds_);
     return absl::OkStatus();
@@ -275,7 +276,7 @@ class PluginLoader final : public Registrar {
   bool IsTaken(const Key& key) const {
     if (own_handlers_.contains(key)) return true;
     const auto owner = owners_.find(key);
-    if (owner == owners_.end()) return table_.FindOn(key.first, key.second) != nullptr;
+    if (owner == owners_.end()) return table_.Share(key.first, key.second) != nullptr;
     return !Replaces(added_.kinds, *owner->second).has_value() && !MayPrecede(*owner->second);
   }
 

@@ -129,6 +129,8 @@ struct ManagerStats {
   ConnectionStats http_clients = {};
   // Lines of the default log that standard error did not accept, in the whole process.
   uint64_t log_lines_dropped = 0;
+  // The rows that Manager::Unregister has removed from `served`, summed by handler id.
+  std::vector<HandlerStats> unregistered = {};
 };
 
 }  // namespace grid

@@ -125,11 +125,11 @@ absl::Status HandlerTable::Add(Spec spec, RunOn run_on, decltype(HandlerEntry::f
 absl::Status HandlerTable::AddEntries(HandlerEntry entry, std::vector<std::string> subroutes) {
   std::sort(subroutes.begin(), subroutes.end());
   subroutes.erase(std::unique(subroutes.begin(), subroutes.end()), subroutes.end());
-  std::vector<std::unique_ptr<HandlerEntry>> added;
+  std::vector<std::shared_ptr<Slot>> added;
   for (std::string& subroute : subroutes) {
     entry.subroute = std::move(subroute);
     if (absl::Status valid = Validate(entry, dictionaries_); !valid.ok()) return valid;
-    added.push_back(std::make_unique<HandlerEntry>(entry));
+    added.push_back(std::make_shared<Slot>(entry));
     added.back()->id = entry.id.Named(added.back()->name);
   }
 
@@ -145,29 +145,80 @@ absl::Status HandlerTable::AddEntries(HandlerEntry entry, std::vector<std::strin
   }
   for (auto& one : added) {
     const uint16_t id = one->id.value();
+    one->self = one;
+    one->use = one->linked = {new Unused, [slot = one.get()](Unused* unused) {
+                                if (*unused != nullptr) (*unused)(*slot);
+                                delete unused;
+                              }};
+    one->place = entries_.insert(entries_.end(), one);
     if (one->subroute.empty()) {
       PageOf(id)[id & 255].store(one.get(), std::memory_order_release);
     } else {
-      const SubrouteId subroute = MakeSubrouteId(one->subroute, id);
-      std::atomic<const Subrouted*>& first = buckets_[BucketOf(subroute)];
-      first = &subrouted_.emplace_back(Subrouted{subroute, one.get(), first});
+      one->key = MakeSubrouteId(one->subroute, id);
+      std::atomic<Slot*>& first = buckets_[BucketOf(one->key)];
+      one->next = first.load();
+      first = one.get();
     }
-    if (one->limits.whole_subroute) shared_limits_.emplace(one->subroute, one->limits);
-    entries_.push_back(std::move(one));
-  }
-  if (!entry.name.empty()) {
-    std::vector<uint16_t>& ids = ids_by_name_[entry.name];
-    if (std::count(ids.begin(), ids.end(), entry.id.value()) == 0) ids.push_back(entry.id.value());
+    if (one->limits.whole_subroute)
+      ++shared_limits_.emplace(one->subroute, SharedLimits{one->limits}).first->second.handlers;
+    if (!one->name.empty()) ++ids_by_name_[one->name][id];
   }
   return absl::OkStatus();
+}
+
+void HandlerTable::Pin(uint16_t handler, std::string_view subroute) {
+  std::unique_lock lock(mutex_);
+  if (const HandlerEntry* const entry = FindOn(handler, subroute)) SlotOf(*entry).pinned = true;
+}
+
+absl::StatusOr<HandlerTable::Shared> HandlerTable::Unlink(uint16_t handler,
+                                                          std::string_view subroute,
+                                                          Unused unused) {
+  std::unique_lock lock(mutex_);
+  const HandlerEntry* const entry = FindOn(handler, subroute);
+  if (entry == nullptr) {
+    const HandlerEntry missing{
+        .id = HandlerId(handler), .subroute = std::string(subroute), .function = {}};
+    return absl::NotFoundError(missing.Describe() + " is not registered");
+  }
+  Slot& slot = SlotOf(*entry);
+  if (slot.pinned || slot.id.of_library()) {
+    return absl::FailedPreconditionError(absl::StrCat(slot.Describe(),
+                                                      " can't be removed: it belongs to ",
+                                                      slot.pinned ? "a plugin" : "the library"));
+  }
+  if (subroute.empty()) {
+    PageOf(handler)[handler & 255] = nullptr;
+  } else {
+    std::atomic<Slot*>* link = &buckets_[BucketOf(slot.key)];
+    while (*link != &slot) link = &link->load()->next;
+    *link = slot.next.load();
+  }
+  if (slot.limits.whole_subroute && --shared_limits_[slot.subroute].handlers == 0)
+    shared_limits_.erase(slot.subroute);
+  if (const auto ids = ids_by_name_.find(slot.name); ids != ids_by_name_.end()) {
+    if (--ids->second[handler] == 0) ids->second.erase(handler);
+    if (ids->second.empty()) ids_by_name_.erase(ids);
+  }
+  *slot.linked = std::move(unused);
+  return Shared(std::exchange(slot.linked, nullptr), entry);
+}
+
+void HandlerTable::Erase(const HandlerEntry& entry) {
+  decltype(HandlerEntry::function) dropped;  // destroyed without the lock
+  std::unique_lock lock(mutex_);
+  Slot& slot = SlotOf(entry);
+  // The variant keeps its index, which the holders of shares may read.
+  std::visit([&](auto& function) { dropped = std::exchange(function, nullptr); }, slot.function);
+  entries_.erase(slot.place);
 }
 
 bool HandlerTable::ConflictsWithSharedLimits(const HandlerEntry& entry) const {
   if (!entry.limits.whole_subroute) return false;
   const auto found = shared_limits_.find(entry.subroute);
   return found != shared_limits_.end() &&
-         (found->second.max_concurrent != entry.limits.max_concurrent ||
-          found->second.max_queued != entry.limits.max_queued);
+         (found->second.limits.max_concurrent != entry.limits.max_concurrent ||
+          found->second.limits.max_queued != entry.limits.max_queued);
 }
 
 HandlerTable::Page& HandlerTable::PageOf(uint16_t id) {
@@ -185,9 +236,9 @@ const HandlerEntry* HandlerTable::Find(uint16_t handler, const uint8_t* subroute
     return page == nullptr ? nullptr : (*page)[handler & 255].load(std::memory_order_acquire);
   }
   const SubrouteId id = SubrouteId::FromBytes(subroute);
-  const Subrouted* found = buckets_[BucketOf(id)].load(std::memory_order_acquire);
-  while (found != nullptr && found->id != id) found = found->next;
-  return found == nullptr ? nullptr : found->entry;
+  const Slot* found = buckets_[BucketOf(id)].load(std::memory_order_acquire);
+  while (found != nullptr && found->key != id) found = found->next;
+  return found;
 }
 
 const HandlerEntry* HandlerTable::FindOn(uint16_t handler, std::string_view subroute) const {
@@ -197,14 +248,14 @@ const HandlerEntry* HandlerTable::FindOn(uint16_t handler, std::string_view subr
 
 std::vector<const HandlerEntry*> HandlerTable::FindByName(std::string_view name,
                                                           std::string_view subroute) const {
-  std::vector<uint16_t> ids;
+  std::map<uint16_t, size_t> ids;
   {
     std::shared_lock lock(mutex_);
     const auto found = ids_by_name_.find(absl::string_view(name.data(), name.size()));
     if (found != ids_by_name_.end()) ids = found->second;
   }
   std::vector<const HandlerEntry*> named;
-  for (const uint16_t id : ids) {
+  for (const auto& [id, subroutes] : ids) {
     // An id may have another name on each subroute.
     const HandlerEntry* const entry = FindOn(id, subroute);
     if (entry != nullptr && entry->name == name) named.push_back(entry);
@@ -214,9 +265,22 @@ std::vector<const HandlerEntry*> HandlerTable::FindByName(std::string_view name,
 
 std::vector<const HandlerEntry*> HandlerTable::All() const {
   std::vector<const HandlerEntry*> all;
+  for (const Shared& entry : ShareAll()) all.push_back(entry.get());
+  return all;
+}
+
+HandlerTable::Shared HandlerTable::Share(uint16_t handler, std::string_view subroute) const {
   std::shared_lock lock(mutex_);
-  all.reserve(entries_.size());
-  for (const auto& entry : entries_) all.push_back(entry.get());
+  const HandlerEntry* const entry = FindOn(handler, subroute);
+  return entry != nullptr ? entry->self.lock() : nullptr;
+}
+
+std::vector<HandlerTable::Shared> HandlerTable::ShareAll() const {
+  std::vector<Shared> all;
+  std::shared_lock lock(mutex_);
+  for (const auto& entry : entries_) {
+    if (entry->linked != nullptr) all.push_back(entry);
+  }
   return all;
 }
 

@@ -1,14 +1,16 @@
 // HandlerTable: the registered handlers, by id and subroute.
 //
-// A Manager owns one; every connection looks handlers up in it. Lookups with a subroute take a
-// reader lock, others none. Above 255, each range of 256 ids that is in use costs 2 KiB. Entries
-// are never removed, so pointers to them stay valid as long as the table.
+// A Manager owns one; every connection looks handlers up in it. Lookups take no lock. Above 255, each
+// range of 256 ids that is in use costs 2 KiB. A pointer to an entry stays valid until Erase, which
+// must not be called while a lookup from before Unlink is in progress. A manager waits for its I/O
+// threads in between, so its other threads must use Share and ShareAll.
 #ifndef GRID_HANDLERS_HANDLER_TABLE_H_
 #define GRID_HANDLERS_HANDLER_TABLE_H_
 
 #include <array>
 #include <atomic>
-#include <deque>
+#include <list>
+#include <map>
 #include <memory>
 #include <shared_mutex>
 #include <string>
@@ -17,6 +19,8 @@
 #include <vector>
 
 #include "absl/container/flat_hash_map.h"
+#include "absl/functional/any_invocable.h"
+#include "absl/status/statusor.h"
 #include "handlers/registrar.h"
 #include "serialization/dictionary_ids.h"
 #include "serialization/subroute_id.h"
@@ -39,6 +43,9 @@ struct HandlerEntry {
   HandlerTypes types = {};
   HandlerLimits limits = {};
   std::string name = {};  // `id` refers to it
+  // Set by the table. A share in the first keeps the memory, and one in the second delays the removal.
+  std::weak_ptr<const HandlerEntry> self = {};
+  std::weak_ptr<void> use = {};
 
   bool is_stream() const { return function.index() >= 3; }
   // Whether its calls pass the scheduler. Others start as soon as they arrive.
@@ -80,16 +87,39 @@ class HandlerTable final : public Registrar {
   // Destroys the functions, and with them what they own. None may run, now or later.
   void DropFunctions();
 
+  // As FindOn and All, with shares in the entries' memory.
+  using Shared = std::shared_ptr<const HandlerEntry>;
+  Shared Share(uint16_t handler, std::string_view subroute) const;
+  std::vector<Shared> ShareAll() const;
+
+  // Makes Unlink refuse the handler, if there is one.
+  void Pin(uint16_t handler, std::string_view subroute);
+  // Hides the handler from later lookups, and frees its id and subroute. Returns a share in
+  // HandlerEntry::use. The last such share calls `unused`. Errors: as for Manager::Unregister.
+  using Unused = absl::AnyInvocable<void(const HandlerEntry&)>;
+  absl::StatusOr<Shared> Unlink(uint16_t handler, std::string_view subroute, Unused unused);
+  // After that: destroys its function, and releases the entry.
+  void Erase(const HandlerEntry& entry);
+
  private:
   // Handlers without a subroute, by the low byte of their id.
   using Page = std::array<std::atomic<const HandlerEntry*>, 256>;
 
-  // A handler with a subroute. Lists only grow at their front, so they are read without a lock.
-  struct Subrouted {
-    SubrouteId id;
-    const HandlerEntry* entry;
-    const Subrouted* next;
+  struct Slot : HandlerEntry {
+    explicit Slot(const HandlerEntry& entry) : HandlerEntry(entry) {}
+
+    // With a subroute. Lists are read without a lock, so an unlinked slot keeps its `next`.
+    SubrouteId key;
+    std::atomic<Slot*> next{nullptr};
+    std::list<std::shared_ptr<Slot>>::iterator place;  // in entries_
+    std::shared_ptr<Unused> linked;                    // the table's share in `use`, until Unlink
+    bool pinned = false;
   };
+  struct SharedLimits {
+    HandlerLimits limits;
+    size_t handlers = 0;
+  };
+  static Slot& SlotOf(const HandlerEntry& entry) { return **static_cast<const Slot&>(entry).place; }
   static constexpr size_t kBuckets = 2048;
   // Behind the handler, an id has the bytes of a hash.
   static size_t BucketOf(const SubrouteId& id) {
@@ -106,16 +136,16 @@ class HandlerTable final : public Registrar {
 
   Page first_page_{};
   std::array<std::atomic<Page*>, 256> pages_{};  // by the id's high byte; null: none yet
-  std::array<std::atomic<const Subrouted*>, kBuckets> buckets_{};
+  std::array<std::atomic<Slot*>, kBuckets> buckets_{};
   DictionaryIds dictionaries_;
 
   mutable std::shared_mutex mutex_;
   // Guarded by mutex_, which also guards writes to buckets_, to pages_ and to the pages themselves.
   std::vector<std::unique_ptr<Page>> more_pages_;
-  std::deque<Subrouted> subrouted_;
-  absl::flat_hash_map<std::string, HandlerLimits> shared_limits_;  // by subroute
-  absl::flat_hash_map<std::string, std::vector<uint16_t>> ids_by_name_;
-  std::vector<std::unique_ptr<HandlerEntry>> entries_;
+  absl::flat_hash_map<std::string, SharedLimits> shared_limits_;  // by subroute
+  // With the number of their subroutes.
+  absl::flat_hash_map<std::string, std::map<uint16_t, size_t>> ids_by_name_;
+  std::list<std::shared_ptr<Slot>> entries_;
 };
 
 }  // namespace grid

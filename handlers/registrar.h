@@ -1,7 +1,7 @@
 // Registrar: where handlers are registered; and the signatures of raw handlers.
 //
 // Implemented by Manager and HandlerTable. Handlers may be registered at any time, from any thread.
-// They can't be removed, and live as long as the manager.
+// They live until Manager::Unregister, or else as long as the manager.
 //
 //   manager.RegisterSingle({.id = HandlerId{9}, .run_on = RunOn::kIoThread},
 //                          [](BytesView request, RequestContext&) -> absl::StatusOr<Buffer> {

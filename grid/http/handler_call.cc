@@ -198,6 +198,8 @@ asio::awaitable<absl::Status> CallHandler(const HttpCall& call) {
   const absl::StatusOr<const HandlerEntry*> found = FindHandler(call);
   if (!found.ok()) co_return found.status();
   const HandlerEntry& entry = **found;
+  const HandlerTable::Shared kept =
+      entry.self.lock();  // the handler may be removed during the call
   if (absl::Status allowed = call.CheckRules(RouteTo(entry)); !allowed.ok()) co_return allowed;
   const absl::StatusOr<Converters> converters = call.gateway.ConvertersFor(entry);
   if (!converters.ok()) co_return converters.status();

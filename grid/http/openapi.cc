@@ -64,11 +64,11 @@ class OpenApiWriter {
  public:
   explicit OpenApiWriter(Gateway& gateway) : gateway_(gateway) {}
 
-  void AddHandlers(std::vector<const HandlerEntry*> entries) {
-    std::erase_if(entries, [](const HandlerEntry* entry) { return entry->id.of_library(); });
+  void AddHandlers(std::vector<HandlerTable::Shared> entries) {
+    std::erase_if(entries, [](const auto& entry) { return entry->id.of_library(); });
     std::map<std::pair<std::string_view, std::string_view>, int> uses;
-    for (const HandlerEntry* entry : entries) ++uses[{entry->name, entry->subroute}];
-    for (const HandlerEntry* entry : entries) {
+    for (const auto& entry : entries) ++uses[{entry->name, entry->subroute}];
+    for (const auto& entry : entries) {
       // A name of digits could be taken for an id, and a URL can't have a segment of dots.
       const bool by_name = uses[{entry->name, entry->subroute}] == 1 &&
                            entry->name.find_first_not_of("0123456789.") != std::string::npos;
@@ -171,7 +171,7 @@ asio::awaitable<absl::Status> DescribeCalls(const HttpCall& call) {
   std::string document;
   const auto write = [&] {
     OpenApiWriter writer(call.gateway);
-    writer.AddHandlers(call.core.context().handlers.All());
+    writer.AddHandlers(call.core.context().handlers.ShareAll());
     const Node* const node = call.gateway.node();
     if (const KindTable* const kinds = node != nullptr ? HostedKindsOf(*node) : nullptr) {
       for (const auto& [path, kind] : kinds->kinds()) writer.AddKind(kind);

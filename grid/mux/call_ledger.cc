@@ -34,6 +34,13 @@ CallCounters& CallLedger::FindServed(const HandlerEntry& entry) {
   return Add(served_, &entry, Side::kServed, entry.id.value(), entry.subroute, entry.name);
 }
 
+std::unique_ptr<CallCounters> CallLedger::TakeServed(const HandlerEntry& entry) {
+  std::lock_guard lock(mutex_);
+  last_served_ = {};
+  auto taken = served_.extract(&entry);
+  return taken.empty() ? nullptr : std::move(taken.mapped());
+}
+
 CallCounters& CallLedger::FindCalled(const SubrouteId& id) {
   if (const auto found = called_.find(id); found != called_.end()) return *found->second;
   const SubrouteId plain = SubrouteId().ForHandler(id.handler());

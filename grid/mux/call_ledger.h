@@ -58,11 +58,13 @@ class CallLedger {
 
   CallWatch& watch() const { return *watch_; }
 
-  // The ledger's thread only. What they return lives as long as the ledger.
+  // The ledger's thread only. What they return lives as long as the ledger, or until TakeServed.
   CallCounters& Served(const HandlerEntry& entry) {
     if (&entry != last_served_.entry) last_served_ = {&entry, &FindServed(entry)};
     return *last_served_.counters;
   }
+  // For a handler that was removed, and has no calls left. Null if it has had none here.
+  std::unique_ptr<CallCounters> TakeServed(const HandlerEntry& entry);
   // `subroute`: as it is sent, or null.
   CallCounters& Called(uint16_t handler, const SubrouteId* subroute) {
     if (subroute != nullptr) return FindCalled(subroute->ForHandler(handler));

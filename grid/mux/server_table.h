@@ -27,12 +27,13 @@ namespace grid {
 struct ServerMux {
   TimerNode timer;      // a request's deadline; once it is cancelled, when a call begins to linger
   CountedCall counted;  // of a request
-  const HandlerEntry* entry = nullptr;
-  size_t held_bytes = 0;  // of the payload that came with it
+  const HandlerEntry* entry = nullptr;  // may be gone once a stream's handler has finished
+  size_t held_bytes = 0;                // of the payload that came with it
   uint64_t id = 0;
   uint32_t seq = 0;
-  bool cancelled = false;  // the caller no longer waits for the answer
-  bool lingers = false;    // it was cancelled some time ago, and its handler still runs
+  bool cancelled = false;   // the caller no longer waits for the answer
+  bool lingers = false;     // it was cancelled some time ago, and its handler still runs
+  bool of_library = false;  // HandlerId::of_library
   RunningRequest* running = nullptr;
   std::unique_ptr<StreamMux> stream;
   ServerMux* next = nullptr;  // the table's: in its chain, or in the list of free ones

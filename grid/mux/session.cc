@@ -120,7 +120,7 @@ void Session::Process(const Message& message) {
 void Session::Handle(const Message& message) {
   switch (message.op) {
     case Op::kRequest:
-      return OnRequest(message);
+      return OnRequest(message, FindHandler(message));
     case Op::kResponse:
       return OnResponse(message);
     case Op::kMuxServerMsg:
@@ -410,7 +410,7 @@ void Session::ForEachRunning(absl::FunctionRef<void(RunningRequest*)> request,
 void Session::DrainProgram() {
   if (draining_ || ended_ || std::exchange(program_draining_, true)) return;
   for (const uint64_t id : serving_.Ids()) {
-    if (!serving_.Find(id)->entry->id.of_library()) program_calls_.insert(id);
+    if (!serving_.Find(id)->of_library) program_calls_.insert(id);
   }
   if (config_.extensions.goaway != 0 && !config_.to_self) {
     Message notice{.seq = kProgramDrains, .op = Op::kDisconnect};
@@ -439,7 +439,7 @@ void Session::NotifyOfDrain() {
   // By id, because a handler that is notified may end, and others with it.
   for (const uint64_t id : serving_.Ids()) {
     ServerMux* mux = serving_.Find(id);
-    if (mux == nullptr || mux->cancelled || (!draining_ && mux->entry->id.of_library())) continue;
+    if (mux == nullptr || mux->cancelled || (!draining_ && mux->of_library)) continue;
     if (mux->stream == nullptr) {
       host_.OnRequestDraining(mux->running);
     } else if (!mux->stream->over && !mux->stream->finishing) {

@@ -245,6 +245,8 @@ class Session {
   size_t RoomForResponses() const;
   // The handler's largest response to this peer; 0 if all were small.
   size_t LargestResponseOf(const HandlerEntry& entry) const;
+  // The handler was removed, and its calls have ended.
+  void Forget(const HandlerEntry& entry) { largest_responses_.erase(&entry); }
 
   // --- Streams ---
 
@@ -320,7 +322,7 @@ class Session {
   // handlers, and refuses everything afterwards. Idempotent.
   void Shutdown(const absl::Status& status);
 
-  // After Shutdown: calls one of the two for each handler that has not ended.
+  // Calls one of the two for each handler that has not ended.
   void ForEachRunning(absl::FunctionRef<void(RunningRequest*)> request,
                       absl::FunctionRef<void(StreamSink*)> stream);
 
@@ -443,7 +445,7 @@ class Session {
   Priority AnswerPriority(const HandlerEntry& entry) const;
 
   // session_calls.cc
-  void OnRequest(const Message& message);
+  void OnRequest(const Message& message, const HandlerEntry* entry);
   void OnResponse(const Message& message);
   void OnMuxConnectError(const Message& message);
   void OnDisconnectClientMux(const Message& message);

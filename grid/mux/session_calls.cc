@@ -335,8 +335,7 @@ bool Session::AdmitInbound(const Message& message, const HandlerEntry& entry) {
   return lingering_.empty() || !RefuseLingering(message, entry);
 }
 
-void Session::OnRequest(const Message& message) {
-  const HandlerEntry* entry = FindHandler(message);
+void Session::OnRequest(const Message& message, const HandlerEntry* entry) {
   if (entry == nullptr) return RefuseUnknownHandler(message);
   if (!AdmitInbound(message, *entry)) return;
   const auto timeout = message.deadline_ms == 0 ? config_.default_timeout
@@ -500,6 +499,7 @@ ServerMux* Session::AddServer(const Message& message, const HandlerEntry& entry)
   ServerMux* const mux = serving_.Add(message.mux_id);
   mux->timer.owner = mux;
   mux->entry = &entry;
+  mux->of_library = entry.id.of_library();
   mux->held_bytes = BytesIn(message);
   held_bytes_ += mux->held_bytes;
   mux->cancelled = false;

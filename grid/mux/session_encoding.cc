@@ -234,10 +234,9 @@ void Session::HandleCompressed(const Message& message) {
     const uint64_t came = message.payload.size();
     counters_.saved_bytes_in.Add(compressed.original_bytes -
                                  std::min(compressed.original_bytes, came));
-    if (message.op == Op::kRequest &&
-        handlers_.Find(message.handler, message.subroute)->run_on == RunOn::kWorkerPool) {
-      return Handle(message);
-    }
+    // A worker decompresses by itself. A second lookup could find another handler, or none.
+    const HandlerEntry* const entry = message.op == Op::kRequest ? FindHandler(message) : nullptr;
+    if (entry != nullptr && entry->run_on == RunOn::kWorkerPool) return OnRequest(message, entry);
     Buffer payload;
     fault = codec.Decompress(message.payload, compressed, pool_, &payload,
                              OverdraftFor(message.op, compressed.original_bytes));

@@ -23,6 +23,8 @@ enum class Shed : uint8_t {
   kBufferLimit,        // Limits::max_buffered_bytes, or the peer's share of it
   kCancelledLimit,     // Limits::max_resets
   kLinkBacklog,        // never counted; its name is a released label of the metrics
+  // The caller gets kUnimplemented, safe to retry.
+  kHandlerRemoved,
   // At the caller.
   kRetryBudget,
   kCount,
@@ -45,6 +47,7 @@ inline std::string_view ShedName(Shed why) {
                                          "buffer-limit",
                                          "cancelled-limit",
                                          "link-backlog",
+                                         "handler-removed",
                                          "retry-budget"};
   static_assert(std::size(kNames) == static_cast<size_t>(Shed::kCount));
   return kNames[static_cast<size_t>(why)];

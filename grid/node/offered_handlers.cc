@@ -23,8 +23,8 @@ OfferedHandler OfferOf(const HandlerEntry& entry) {
 }
 
 OfferedHandlers OfferAll(const HandlerTable& table) {
-  std::vector<const HandlerEntry*> all = table.All();
-  std::sort(all.begin(), all.end(), [](const HandlerEntry* a, const HandlerEntry* b) {
+  std::vector<HandlerTable::Shared> all = table.ShareAll();
+  std::sort(all.begin(), all.end(), [](const auto& a, const auto& b) {
     return a->id == b->id ? a->subroute < b->subroute : a->id.value() < b->id.value();
   });
   const size_t listed = std::min(all.size(), kMostOffered);
@@ -34,7 +34,7 @@ OfferedHandlers OfferAll(const HandlerTable& table) {
 }
 
 OfferedHandlers OfferHandler(const HandlerTable& table, const SignatureQuery& query) {
-  const HandlerEntry* const entry = table.FindOn(query.handler, query.subroute);
+  const HandlerTable::Shared entry = table.Share(query.handler, query.subroute);
   if (entry == nullptr) return {};
   return {.handlers = {OfferOf(*entry)}, .signature = SignatureOf(*entry)};
 }

@@ -1,5 +1,5 @@
-// Diverts the handlers that this thread registers with one Manager. Handlers can't be removed, so the
-// loader of plugins collects them until it knows which of them are to be served.
+// Diverts the handlers that this thread registers with one Manager. The loader of plugins collects them
+// until it knows which of them are to be served.
 #ifndef GRID_GRID_BASE_INTERNAL_DIVERTED_HANDLERS_H_
 #define GRID_GRID_BASE_INTERNAL_DIVERTED_HANDLERS_H_
 

@@ -44,6 +44,16 @@ void HandlerCalls::CountRetryPrevented(HandlerId handler, const SubrouteId* subr
   unsent_.Called(handler.value(), subroute).AddShed(Shed::kRetryBudget);
 }
 
+void HandlerCalls::Retire(const HandlerEntry& entry, CallLedger& ledger) {
+  std::lock_guard lock(retired_mutex_);
+  const std::unique_ptr<CallCounters> counters = ledger.TakeServed(entry);
+  if (counters == nullptr) return;
+  HandlerStats& sum = retired_[entry.id.value()];
+  sum.handler = entry.id.value();
+  sum.name = entry.name;
+  AddCallStats(*counters, &sum);
+}
+
 void HandlerCalls::AddTo(const WorkerPool& workers, ManagerStats* stats) const {
   Sums served, called;
   const auto add = [&](const CallCounters& counters) {
@@ -52,7 +62,11 @@ void HandlerCalls::AddTo(const WorkerPool& workers, ManagerStats* stats) const {
     AddCallStats(counters, &sum);
     if (sum.name.empty()) sum.name = counters.name();
   };
-  for (size_t i = 0; i < loops_->size(); ++i) loops_->at(i).calls()->ForEach(add);
+  {
+    std::lock_guard lock(retired_mutex_);
+    for (size_t i = 0; i < loops_->size(); ++i) loops_->at(i).calls()->ForEach(add);
+    for (const auto& [handler, sum] : retired_) stats->unregistered.push_back(sum);
+  }
   ABSL_TS_UNCHECKED_READ(unsent_).ForEach(add);  // as for the loops, any thread may call that
   for (const Scheduler::RouteState& route : workers.Routes()) {
     if (route.entry->id.value() == 0) continue;  // RunOnWorker

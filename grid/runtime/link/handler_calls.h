@@ -3,6 +3,7 @@
 #ifndef GRID_GRID_RUNTIME_LINK_HANDLER_CALLS_H_
 #define GRID_GRID_RUNTIME_LINK_HANDLER_CALLS_H_
 
+#include <map>
 #include <memory>
 #include <mutex>
 #include <string>
@@ -31,6 +32,8 @@ class HandlerCalls {
   void CountUnsent(const std::string& peer, HandlerId handler, const SubrouteId* subroute,
                    const absl::Status& why);
   void CountRetryPrevented(HandlerId handler, const SubrouteId* subroute);
+  // On the ledger's thread: moves the counts of a removed handler to ManagerStats::unregistered.
+  void Retire(const HandlerEntry& entry, CallLedger& ledger);
   CallWatch& watch() const { return *watch_; }
   void AddTo(const WorkerPool& workers, ManagerStats* stats) const;
 
@@ -38,6 +41,8 @@ class HandlerCalls {
   const std::shared_ptr<CalledNames> names_ = std::make_shared<CalledNames>();
   const std::shared_ptr<CallWatch> watch_ = std::make_shared<CallWatch>();
   const std::shared_ptr<IoLoops> loops_;
+  mutable std::mutex retired_mutex_;  // also held by AddTo, so that it counts each call once
+  std::map<uint16_t, HandlerStats> retired_ ABSL_GUARDED_BY(retired_mutex_);
   std::mutex mutex_;
   CallLedger unsent_ ABSL_GUARDED_BY(mutex_);  // who counts; it may be read without the lock
 };

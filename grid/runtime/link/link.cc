@@ -349,6 +349,14 @@ void Link::EndStreamsUnless(absl::FunctionRef<absl::Status(const CallRoute&)> ch
       [&](StreamSink* sink) { static_cast<StreamEnd*>(sink)->EndUnless(session_, check); });
 }
 
+void Link::OnHandlerRemoved(const HandlerEntry& entry) {
+  if (down_) return;
+  Event event(*this);
+  session_.ForEachRunning(
+      [&](RunningRequest* running) { static_cast<RunningCall*>(running)->OnHandlerRemoved(entry); },
+      [&](StreamSink* sink) { static_cast<StreamEnd*>(sink)->OnHandlerRemoved(session_, entry); });
+}
+
 void Link::OnPeerDraining(DrainScope scope) { owner_->OnPeerDraining(*this, scope); }
 
 void Link::OnSessionEnd(SessionEnd why, std::string_view detail) {

@@ -251,7 +251,15 @@ void RunningCall::Drain() {
   in_callback_ = false;
 }
 
+void RunningCall::OnHandlerRemoved(const HandlerEntry& removed) {
+  if (&removed != &entry()) return;
+  use_ = removed.use.lock();
+  std::unique_ptr<WorkerTask> self = link_.Withdraw(*this);
+  self != nullptr ? Reject(std::move(self), Shed::kHandlerRemoved) : Drain();
+}
+
 void RunningCall::Orphan() {
+  use_ = entry().use.lock();
   link_share_ = link_.shared_from_this();
   if (!reply_given_out_) {
     orphan_ = link_.context().orphans->Add({&entry(), link_.home(), coroutine_});

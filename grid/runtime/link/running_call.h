@@ -50,6 +50,8 @@ class RunningCall final : public RunningRequest,
   void Cancel(const absl::Status& why);
   // Loop thread: the server drains.
   void Drain();
+  // Loop thread: a handler is being removed, perhaps that of this call.
+  void OnHandlerRemoved(const HandlerEntry& removed);
   // Loop thread: the link has gone down, and the handler has not ended. The last use of the call.
   void Orphan();
 
@@ -86,11 +88,12 @@ class RunningCall final : public RunningRequest,
 
   const HandlerEntry& entry() const { return *demand().entry; }
 
-  // Until the link goes down it keeps itself alive, and a stop waits for it. Only Orphan sets the
-  // three shares below, so an ordinary call counts no references.
+  // Until the link goes down it keeps itself alive, and a stop waits for it. Only Orphan and
+  // OnHandlerRemoved set the four shares below, so an ordinary call counts no references.
   Link& link_;
   std::shared_ptr<Link> link_share_;
   Activity activity_;
+  Activity use_;                  // HandlerEntry::use; released before activity_
   std::shared_ptr<void> orphan_;  // its place among the Orphans
   HeldPermit permit_;             // of a handler on the I/O thread that has a concurrency limit
   const InboundRequest request_;  // its views are not used

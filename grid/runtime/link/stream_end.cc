@@ -288,7 +288,7 @@ void StreamEnd::End(const absl::Status& status) {
 void StreamEnd::Release() {
   std::shared_ptr<StreamEnd> self;
   std::shared_ptr<Link> link;
-  Activity activity;
+  Activity activity, use;  // a stop waits for the removal that `use` may complete
   std::shared_ptr<void> orphan;
   std::vector<absl::AnyInvocable<void()>> dropped;
   {
@@ -298,6 +298,7 @@ void StreamEnd::Release() {
     self.swap(self_);
     link.swap(link_);
     activity.swap(activity_);
+    use.swap(use_);
     orphan.swap(orphan_);
     permit_.Reset();
   }

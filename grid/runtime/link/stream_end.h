@@ -81,6 +81,8 @@ class StreamEnd final : public StreamBackend,
                            const InboundStream& stream, const internal::OutcomeReport& report);
   // Loop thread, handler's end: the link has gone down, and the handler has not finished.
   void Orphan();
+  // Loop thread, handler's end: a handler is being removed, perhaps that of this stream.
+  void OnHandlerRemoved(Session& session, const HandlerEntry& removed);
   // Loop thread, handler's end: see Link::EndStreamsUnless.
   void EndUnless(Session& session, absl::FunctionRef<absl::Status(const CallRoute&)> check);
 
@@ -197,7 +199,8 @@ class StreamEnd final : public StreamBackend,
   internal::ParentWatch parent_;
   bool waits_for_connection_ = false;
   // Handler's end; set before the object is shared.
-  const HandlerEntry* entry_ = nullptr;
+  std::shared_ptr<const HandlerEntry> entry_;
+  Activity use_;             // HandlerEntry::use, until Release
   bool of_library_ = false;  // the messages that it has read are still buffered
   Buffer initial_;
   KeptCallMeta meta_;

@@ -42,6 +42,7 @@ class StreamEnd::HandlerTask final : public WorkerTask {
 
  private:
   const std::shared_ptr<StreamEnd> end_;
+  const Activity use_ = end_->use_;  // the function may go on after it has finished the stream
 };
 
 StreamSink* StreamEnd::Serve(std::shared_ptr<Link> link, const HandlerEntry& entry,
@@ -60,7 +61,8 @@ StreamSink* StreamEnd::Serve(std::shared_ptr<Link> link, const HandlerEntry& ent
       !end->meta_.TryKeep(stream.meta, link->pool())) {
     return nullptr;
   }
-  end->entry_ = &entry;
+  end->entry_ = entry.self.lock();
+  end->use_ = entry.use.lock();
   end->of_library_ = internal::reserved::Contains(entry.id);
   end->context_.emplace(link->caller(), entry.id, entry.subroute, stream.deadline, &link->pool(),
                         &link->context().server_interceptors);
@@ -102,6 +104,7 @@ void StreamEnd::StartOnLoop(Link& link) {
 }
 
 asio::awaitable<void> StreamEnd::RunCoroutine(std::shared_ptr<StreamEnd> end) {
+  const Activity use = end->entry_->use.lock();  // as in HandlerTask
   Stream stream(end);
   absl::Status status;
   try {
@@ -151,11 +154,17 @@ void StreamEnd::EndUnless(Session& session,
   if (!allowed.ok()) session.Abort(mux_, WithDelivery(allowed, Delivery::kExecuted));
 }
 
+void StreamEnd::OnHandlerRemoved(Session& session, const HandlerEntry& removed) {
+  if (entry_.get() != &removed || mux_ == nullptr) return;
+  session.Abort(mux_, WithDelivery(absl::UnavailableError(removed.Describe() + " has been removed"),
+                                   Delivery::kMaybeExecuted));
+}
+
 void StreamEnd::Orphan() {
   const std::shared_ptr<StreamEnd> self = shared_from_this();
   if (!kept_) {
     std::lock_guard lock(mutex_);
-    orphan_ = link_->context().orphans->Add({entry_, home_, coroutine_});
+    orphan_ = link_->context().orphans->Add({entry_.get(), home_, coroutine_});
     return;
   }
   // No code of the handler runs; the program only keeps the handle, perhaps for ever. The stream has

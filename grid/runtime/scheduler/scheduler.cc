@@ -269,6 +269,22 @@ void Scheduler::Forget(uint64_t peer) {
   DropIfUnused(*found->second);
 }
 
+void Scheduler::Forget(const HandlerEntry& entry) {
+  const auto found = routes_.find(&entry);
+  if (found == routes_.end()) return;
+  Route& route = *found->second;
+  route.removed = true;
+  if (route.running > 0) return;
+  last_flow_ = nullptr;
+  for (auto next = route.bulkhead->flows.begin(); next != route.bulkhead->flows.end();) {
+    const Flow& flow = *next++;
+    if (&flow.route == &route) flow.peer.flows.erase(std::pair(&entry, flow.of));
+  }
+  // The two owners are this route and the map.
+  if (route.bulkhead.use_count() == 2) shared_bulkheads_.erase(entry.subroute);
+  routes_.erase(found);
+}
+
 void Scheduler::DropIfUnused(PeerLoad& peer) {
   if (!peer.gone || peer.waiting > 0 || peer.running > 0) return;
   last_flow_ = nullptr;
@@ -445,6 +461,7 @@ void Scheduler::Finish(const Permit& permit, TimePoint now, Duration cpu) {
   Rerank(flow, 2 * busy_threads_ > max_threads_);
   if (!route.bulkhead->parked.empty()) Unpark(*route.bulkhead);
   DropIfUnused(flow.peer);
+  if (route.removed) Forget(*route.entry);
 }
 
 // --- How many calls of a route may run ---
@@ -576,7 +593,8 @@ std::vector<Scheduler::RouteState> Scheduler::Routes(TimePoint now) const {
   std::vector<RouteState> routes;
   routes.reserve(routes_.size());
   for (const auto& [entry, route] : routes_) {
-    routes.push_back({entry, route->waiting, LimitOf(*route, now)});
+    if (!route->removed)
+      routes.push_back({{route->kept, entry}, route->waiting, LimitOf(*route, now)});
   }
   return routes;
 }

@@ -111,6 +111,9 @@ struct Route {
   size_t waiting = 0;
   TimePoint last_progress = {};  // a call has ended, or has started within the limits
   Throughput throughput = {};
+  // A worker returns its permit after the response, when the handler may have been removed.
+  HandlerTable::Shared kept = entry->self.lock();
+  bool removed = false;
 };
 
 struct PeerLoad;
@@ -202,7 +205,7 @@ class Scheduler {
     Permit permit;
   };
   struct RouteState {
-    const HandlerEntry* entry;
+    HandlerTable::Shared entry;
     size_t waiting;
     size_t limit;  // SIZE_MAX: none
   };
@@ -230,6 +233,9 @@ class Scheduler {
   void ObserveCpu(const HandlerEntry& entry, size_t seen, size_t computing, TimePoint now);
   // The peer submits nothing more.
   void Forget(uint64_t peer);
+  // The handler was removed, and none of its calls waits.
+  void Forget(const HandlerEntry& entry);
+  bool Knows(const HandlerEntry* entry) const { return routes_.contains(entry); }
   // How many threads there are at present, idle ones included.
   void set_threads(size_t threads) { threads_ = threads; }
   // Replaces max_threads, while the system allows fewer. At least those that there are.

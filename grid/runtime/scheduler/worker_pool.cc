@@ -178,6 +178,11 @@ void WorkerPool::Forget(uint64_t peer) {
   scheduler_.Forget(peer);
 }
 
+void WorkerPool::Forget(const HandlerEntry& entry) {
+  std::lock_guard lock(mutex_);
+  scheduler_.Forget(entry);
+}
+
 absl::Status WorkerPool::ErrorFor(Shed why, const HandlerEntry& entry) const {
   switch (why) {
     case Shed::kExpired:
@@ -186,6 +191,9 @@ absl::Status WorkerPool::ErrorFor(Shed why, const HandlerEntry& entry) const {
       return absl::CancelledError("the call was cancelled before the handler started");
     case Shed::kDisconnected:
       return absl::UnavailableError("the connection was lost before the handler started");
+    case Shed::kHandlerRemoved:  // a caller without error codes knows it by the first two words
+      return absl::UnimplementedError(
+          absl::StrCat("Invalid Handler: ", entry.Describe(), " has been removed"));
     case Shed::kHandlerQueueLimit:
       return absl::ResourceExhaustedError(absl::StrCat("overloaded: the queue of ",
                                                        entry.Describe(), " is full: max_queued is ",
@@ -392,8 +400,10 @@ void WorkerPool::ObserveCpu(std::unique_lock<std::mutex>& lock) {
   }
   lock.lock();
   const TimePoint now = options_.clock->Now();
-  for (const auto& [entry, seen] : handlers)
-    scheduler_.ObserveCpu(*entry, seen.all, seen.computing, now);
+  for (const auto& [entry, seen] : handlers) {
+    // It may have been removed meanwhile.
+    if (scheduler_.Knows(entry)) scheduler_.ObserveCpu(*entry, seen.all, seen.computing, now);
+  }
 }
 
 void WorkerPool::AddSpares(size_t threads) {

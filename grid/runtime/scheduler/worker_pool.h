@@ -84,6 +84,8 @@ class WorkerPool final : public std::enable_shared_from_this<WorkerPool> {
   void Finish(const Permit& permit);
   // The peer submits nothing more.
   void Forget(uint64_t peer);
+  // The handler was removed, and none of its calls waits.
+  void Forget(const HandlerEntry& entry);
   // Waits for running tasks; no other starts. Not on a worker, and not on two threads at once.
   // Idempotent.
   void Stop();

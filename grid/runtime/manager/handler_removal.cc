@@ -1,0 +1,63 @@
+#include "grid/runtime/manager/handler_removal.h"
+
+#include <utility>
+
+#include "grid/runtime/link/link.h"
+#include "grid/runtime/manager/manager_core.h"
+#include "handlers/internal/user_code.h"
+
+namespace grid::internal {
+namespace {
+
+// Runs `visit` on each loop from `index` on, and then `done`. A stop waits for both. If the manager
+// does not run, there are no links, and only `done` is called.
+void VisitLoops(const std::shared_ptr<ManagerCore>& core, absl::AnyInvocable<void(IoLoop&)> visit,
+                absl::AnyInvocable<void()> done, size_t index = 0) {
+  const Activity running = core->activity();
+  if (running == nullptr || index == core->context().loops->size()) return done();
+  IoLoop& loop = core->context().loops->at(index);
+  loop.Post([core, running, &loop, visit = std::move(visit), done = std::move(done)]() mutable {
+    visit(loop);
+    VisitLoops(core, std::move(visit), std::move(done), loop.index() + 1);
+  });
+}
+
+void EraseHandler(const std::shared_ptr<ManagerCore>& core, const HandlerEntry& entry,
+                  absl::AnyInvocable<void()> removed) {
+  ManagerContext& context = core->context();
+  const auto forget = [&context, &entry](IoLoop& loop) {
+    loop.lock().Hold();
+    if (context.calls != nullptr) context.calls->Retire(entry, *loop.calls());
+    for (const std::shared_ptr<Link>& link : context.links.All()) {
+      if (&link->loop() == &loop) link->session().Forget(entry);
+    }
+  };
+  VisitLoops(core, forget, [&context, &entry, removed = std::move(removed)]() mutable {
+    context.workers->Forget(entry);
+    context.handlers.Erase(entry);
+    if (removed != nullptr) RunCallback(nullptr, removed);
+  });
+}
+
+}  // namespace
+
+absl::Status RemoveHandler(std::shared_ptr<ManagerCore> core, HandlerId handler,
+                           std::string_view subroute, absl::AnyInvocable<void()> removed) {
+  if (core->Inherited()) return InheritedError();
+  ManagerContext& context = core->context();
+  absl::StatusOr<HandlerTable::Shared> use = context.handlers.Unlink(
+      handler.value(), subroute,
+      [core, removed = std::move(removed)](const HandlerEntry& entry) mutable {
+        EraseHandler(core, entry, std::move(removed));
+      });
+  if (!use.ok()) return use.status();
+  auto notify = [&context, entry = *std::move(use)](IoLoop& loop) {
+    for (const std::shared_ptr<Link>& link : context.links.All()) {
+      if (&link->loop() == &loop) link->OnHandlerRemoved(*entry);
+    }
+  };
+  VisitLoops(core, std::move(notify), [] {});
+  return absl::OkStatus();
+}
+
+}  // namespace grid::internal
