@@ -50,8 +50,10 @@ Response Metrics(const Asked& asked) {
     return AtOnce({.status = 500,
                    .body = absl::StrCat("AdminOptions::metrics: ", own.status().message(), "\n")});
   }
+  NodeStats stats = asked.subject.Stats();
+  SumSubroutes(asked.subject.max_metric_subroutes(), &stats.manager);
   return AtOnce({.content_type = "text/plain; version=0.0.4; charset=utf-8",
-                 .body = StatsToPrometheus(asked.subject.Stats()) + *own});
+                 .body = StatsToPrometheus(stats) + *own});
 }
 
 Response Status(const Asked& asked) {

@@ -86,6 +86,9 @@ struct AdminOptions {
   // The program's name and version, for `gridctl status` and the console. ReadSettings sets them.
   std::string program = {};
   std::string version = {};
+  // /metrics sums the series of a handler that has more subroutes than this (SumSubroutes). Each
+  // subroute takes about 9 kB of the page.
+  uint32_t max_metric_subroutes = UINT32_MAX;
 };
 
 // An HTTP request that the program's own server has received for the admin pages.

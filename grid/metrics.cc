@@ -1,8 +1,10 @@
 #include "grid/metrics.h"
 
+#include <algorithm>
 #include <array>
 #include <chrono>
 #include <cstddef>
+#include <iterator>
 #include <map>
 #include <string>
 #include <vector>
@@ -147,6 +149,40 @@ constexpr HandlerFamilies kCalled = {
     .shed = {"rpc_client_shed", kCounter, "Retries that the retry budget has prevented"},
 };
 
+void AddHandlerStats(const HandlerStats& row, HandlerStats* sum) {
+  for (const auto& field : kServed.fields) sum->*field.value += row.*field.value;
+  sum->waiting += row.waiting;
+  for (const auto& [code, count] : row.errors) sum->errors[code] += count;
+  for (const auto& [reason, count] : row.shed) sum->shed[reason] += count;
+  sum->duration.Add(row.duration);
+  sum->queued.Add(row.queued);
+  sum->in_handler.Add(row.in_handler);
+}
+
+// `rows` are sorted by their handler.
+std::vector<HandlerStats> WithSums(std::vector<HandlerStats> rows,
+                                   const std::vector<HandlerStats>& removed, size_t most) {
+  std::vector<HandlerStats> result;
+  for (auto first = rows.begin(), end = first; first != rows.end(); first = end) {
+    end = std::find_if(first, rows.end(),
+                       [&](const HandlerStats& row) { return row.handler != first->handler; });
+    if (static_cast<size_t>(end - first) - (first->subroute.empty() ? 1 : 0) <= most) {
+      std::move(first, end, std::back_inserter(result));
+      continue;
+    }
+    HandlerStats sum{.handler = first->handler, .subroute = "*", .name = first->name};
+    for (auto row = first; row != end; ++row) {
+      AddHandlerStats(*row, &sum);
+      if (row->name != sum.name) sum.name.clear();
+    }
+    for (const HandlerStats& row : removed) {
+      if (row.handler == sum.handler) AddHandlerStats(row, &sum);
+    }
+    result.push_back(std::move(sum));
+  }
+  return result;
+}
+
 double Seconds(std::chrono::nanoseconds time) {
   return std::chrono::duration<double>(time).count();
 }
@@ -208,6 +244,11 @@ void ExportHandlers(const HandlerFamilies& families, const std::vector<HandlerSt
   histogram(families.duration, &HandlerStats::duration);
   histogram(families.queued, &HandlerStats::queued);
   histogram(families.in_handler, &HandlerStats::in_handler);
+}
+
+void SumSubroutes(size_t most, ManagerStats* stats) {
+  stats->served = WithSums(std::move(stats->served), stats->unregistered, most);
+  stats->called = WithSums(std::move(stats->called), {}, most);
 }
 
 void ExportMetrics(const ManagerStats& stats, MetricsSink& sink) {

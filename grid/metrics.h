@@ -100,6 +100,10 @@ void ExportHandlers(const HandlerFamilies& families, const std::vector<HandlerSt
 // Exports all of `stats`, family by family, except `total`, which is the sum of the others.
 void ExportMetrics(const ManagerStats& stats, MetricsSink& sink);
 
+// Replaces the rows of each handler that has more than `most` subroutes by their sum, with the subroute
+// "*". The sum includes the subroutes that were unregistered, so its counters never fall.
+void SumSubroutes(size_t most, ManagerStats* stats);
+
 // The fields that are plain numbers, for exporters that need another form.
 absl::Span<const FieldMetric<ConnectionStats>> ConnectionMetrics();
 absl::Span<const FieldMetric<ManagerStats>> ManagerMetrics();

@@ -24,7 +24,8 @@ class Subject {
         program_ready_(options.ready),
         program_metrics_(options.metrics),
         program_(options.program),
-        version_(options.version) {}
+        version_(options.version),
+        max_metric_subroutes_(options.max_metric_subroutes) {}
 
   Manager& manager() const { return manager_; }
   const std::string& name() const { return manager_.local(); }
@@ -34,6 +35,7 @@ class Subject {
   bool IsRunning() const;
   absl::Status Ready() const;
   NodeStats Stats() const;
+  size_t max_metric_subroutes() const { return max_metric_subroutes_; }
   const std::function<void(MetricsSink&)>& program_metrics() const { return program_metrics_; }
   // Calls the program's functions, so it must run on the Admin's thread.
   internal::ProgramReport ReportProgram() const;
@@ -46,6 +48,7 @@ class Subject {
   const std::function<absl::Status()> program_ready_;
   const std::function<void(MetricsSink&)> program_metrics_;
   const std::string program_, version_;
+  const size_t max_metric_subroutes_;
 };
 
 }  // namespace grid::admin

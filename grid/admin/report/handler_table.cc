@@ -59,11 +59,12 @@ void Subtract(const std::map<std::string, uint64_t>& before, std::map<std::strin
 }
 
 void Subtract(const std::vector<ReportedHandler>& before, std::vector<ReportedHandler>* now) {
+  std::map<decltype(HandlerKey(before.front())), const ReportedHandler*> by_key;
+  for (const ReportedHandler& of : before) by_key.emplace(HandlerKey(of), &of);
   for (ReportedHandler& of : *now) {
-    const auto earlier = std::find_if(before.begin(), before.end(), [&](const auto& one) {
-      return HandlerKey(one) == HandlerKey(of);
-    });
-    if (earlier == before.end()) continue;
+    const auto found = by_key.find(HandlerKey(of));
+    if (found == by_key.end()) continue;
+    const ReportedHandler* const earlier = found->second;
     of.calls = Grown(earlier->calls, of.calls);
     of.request_bytes = Grown(earlier->request_bytes, of.request_bytes);
     of.response_bytes = Grown(earlier->response_bytes, of.response_bytes);

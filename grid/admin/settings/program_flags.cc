@@ -114,6 +114,8 @@ void AddAdminFlags(CLI::App& app, ParsedFlags* flags) {
   app.add_option(
       "--admin-host", admin.hosts,
       "name under which --admin may be reached, besides addresses and localhost; repeatable");
+  app.add_option("--max-metric-subroutes", admin.max_metric_subroutes,
+                 "/metrics sums the series of a handler that has more subroutes than this");
   CLI::Option* const otlp =
       app.add_option("--otlp", admin.otlp,
                      "export calls as OpenTelemetry spans to http://HOST:PORT, or to this file");
