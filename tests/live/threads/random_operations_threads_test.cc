@@ -1,7 +1,8 @@
 // Random calls and streams between three managers on real sockets, with and without faults.
 //
 // Each operation completes once, runs at most once and carries the right bytes. It fails only for a
-// reason that the test gave it. Afterwards the managers are connected, and hold no resources.
+// reason that the test gave it. Ordered calls run in their order, and a handler that is removed runs no
+// call after its function was destroyed. Afterwards the managers are connected, and hold no resources.
 //
 // A seed fixes the options and each thread's choices, but not the timing. To reproduce a failure,
 // combine GRID_SEEDS with --gtest_repeat.
@@ -9,6 +10,7 @@
 
 #include <algorithm>
 #include <array>
+#include <atomic>
 #include <boost/asio/bind_cancellation_slot.hpp>
 #include <boost/asio/bind_executor.hpp>
 #include <boost/asio/cancellation_signal.hpp>
@@ -18,6 +20,7 @@
 #include <boost/asio/use_future.hpp>
 #include <chrono>
 #include <filesystem>
+#include <functional>
 #include <future>
 #include <iterator>
 #include <memory>
@@ -56,6 +59,10 @@ constexpr HandlerId kOnWorker{1}, kOnIoThread{2}, kCoroutine{3}, kLimited{4}, kC
 constexpr HandlerId kBlockingStream{6}, kCoroutineStream{7}, kUnregistered{8};
 constexpr std::array kCallHandlers{kOnWorker, kOnIoThread, kCoroutine, kLimited, kCallback};
 
+// These two have a subroute for each form of handler. The second is removed and registered again.
+constexpr HandlerId kOrdered = HandlerId{9}.Ordered(), kPassing{10}, kPassingStream{11};
+constexpr std::array kForms{"worker", "io", "coroutine", "starter"};
+
 bool TestHasFailed() { return ::testing::Test::HasFailure(); }
 
 // The managers, handlers, callers and faults of one seed.
@@ -81,6 +88,7 @@ class Round {
     program_thread.join();
     ASSERT_TRUE(history_.AllCompleted());
     history_.Check();
+    EXPECT_EQ(pending_removals_, 0);
   }
 
  private:
@@ -243,7 +251,86 @@ class Round {
         manager.RegisterStream({.id = kBlockingStream, .in_capacity = 1}, blocking_stream));
     status.Update(
         manager.RegisterStream({.id = kCoroutineStream, .in_capacity = 1}, coroutine_stream));
+    for (const char* form : kForms) {
+      status.Update(RegisterAs(manager, kOrdered, form,
+                               [this](const Script& script) { CheckOrder(script); }));
+      status.Update(RegisterPassing(manager, form));
+    }
     return status;
+  }
+
+  absl::Status RegisterAs(Manager& manager, HandlerId id, const std::string& form,
+                          const std::function<void(const Script&)>& run) {
+    const auto serve = [this, run](BytesView request, const Attachment& attachment) {
+      const Script script = Receive(request, attachment);
+      if (script.action == Action::kDelay) std::this_thread::sleep_for(milliseconds(5));
+      run(script);
+      return Respond(script);
+    };
+    const SingleSpec spec{
+        .id = id, .subroute = form, .run_on = form == "io" ? RunOn::kIoThread : RunOn::kWorkerPool};
+    if (form == "coroutine") {
+      return manager.RegisterSingle(
+          spec,
+          SingleCoroutine([serve](Buffer request, RequestContext&) -> asio::awaitable<Response> {
+            const absl::Status slept = co_await ::grid::Sleep(milliseconds(request.size() % 2));
+            slept.IgnoreError();
+            co_return serve(request.view(), request.attachment());
+          }));
+    }
+    if (form == "starter") {
+      return manager.RegisterSingle(
+          spec,
+          SingleStarter([this, serve](const Buffer& request, RequestContext&, SingleReply reply) {
+            asio::post(program_io_,
+                       [response = serve(request.view(), request.attachment()),
+                        reply = std::move(reply)]() mutable { reply(std::move(response)); });
+          }));
+    }
+    return manager.RegisterSingle(spec, [serve](BytesView request, RequestContext& context) {
+      return serve(request, context.attachment());
+    });
+  }
+
+  // The position of an ordered call is the first operation of its batch. The numbers rise from there.
+  void CheckOrder(const Script& script) {
+    EXPECT_LE(
+        last_of_batch_.at(script.position).exchange(script.operation, std::memory_order_relaxed),
+        script.operation)
+        << "an ordered call was overtaken";
+  }
+
+  // Each function checks the state that it owns.
+  absl::Status RegisterPassing(Manager& manager, const std::string& form) {
+    const std::string state(100, 's');
+    absl::Status status = RegisterAs(manager, kPassing, form, [state](const Script&) {
+      EXPECT_EQ(state, std::string(100, 's'));
+    });
+    const StreamSpec spec{.id = kPassingStream, .subroute = form, .in_capacity = 1};
+    if (form == "worker") {
+      status.Update(manager.RegisterStream(
+          spec, StreamFunction([this, state](Stream& stream, RequestContext&) {
+            absl::Status served = ServeStreamBlocking(stream);
+            EXPECT_EQ(state, std::string(100, 's'));
+            return served;
+          })));
+    } else {
+      status.Update(
+          manager.RegisterStream(spec, StreamCoroutine([this](Stream& stream, RequestContext&) {
+                                   return ServeStream(stream);
+                                 })));
+    }
+    return status;
+  }
+
+  void ReplacePassing(Manager& manager, const std::string& form) {
+    const std::lock_guard lock(replace_mutex_);
+    for (const HandlerId id : {kPassing, kPassingStream}) {
+      ++pending_removals_;
+      EXPECT_EQ(manager.Unregister(id, form, [this] { --pending_removals_; }), absl::OkStatus());
+    }
+    EXPECT_EQ(RegisterPassing(manager, form), absl::OkStatus());
+    manager.Stats();
   }
 
   Script Receive(BytesView request, const Attachment& attachment) {
@@ -309,7 +396,8 @@ class Round {
   // Begins exactly `count` operations of one manager.
   void RunBatch(Random random, size_t count) {
     const size_t from = random.Below(kManagers);
-    const std::string& host = hosts_[random.Below(kManagers)];
+    const size_t to = random.Below(kManagers);
+    const std::string& host = hosts_[to];
     // Calls without a connection fail at once. Unless most batches wait, one fault uses them all up.
     if (!random.OneIn(8) && host != hosts_[from]) {
       EXPECT_TRUE(WaitFor([&] {
@@ -320,6 +408,8 @@ class Round {
     const std::shared_ptr<Manager> manager = ManagerAt(from);
     const Connection peer = manager->Connection(host);
     if (random.OneIn(4)) return CallShortHandler(random, peer, count);
+    if (random.OneIn(4)) return CallInOrder(random, *manager, peer, count);
+    if (random.OneIn(4)) return CallDuringRemovals(random, peer, *ManagerAt(to), count);
     const absl::StatusOr<PeerGroup> group = PeerGroup::Of(*manager, hosts_);
     EXPECT_TRUE(group.ok() || faults_) << group.status();
     for (size_t i = 0; i < count; ++i) {
@@ -363,6 +453,56 @@ class Round {
       const Response response =
           route.RequestBlocking(kOnWorker, messages_.Make(script, script.request));
       CompleteCall(script, response, /*may_fail=*/false);
+    }
+  }
+
+  void CallInOrder(Random& random, Manager& manager, const Connection& peer, size_t count) {
+    const Subroute route = peer.Subroute(kForms[random.Below(kForms.size())]);
+    const size_t first = history_.Begin();
+    for (size_t i = 0; i < count; ++i) {
+      const Script script{.operation = i == 0 ? first : history_.Begin(),
+                          .position = first,
+                          .action = random.OneIn(10) ? Action::kDelay : Action::kRespond,
+                          .request = Messages::Draw(random),
+                          .response = Messages::Draw(random)};
+      RequestOptions options{.timeout = DrawTimeout(random), .wait_for_ready = !random.OneIn(6)};
+      options.compression.enabled = random.OneIn(8);
+      if (random.OneIn(4)) options.retry.attempts = 3;
+      route.Request(kOrdered, messages_.Make(script, script.request), options,
+                    [this, script, may_fail = options.timeout < kLongTimeout](
+                        const Response& response) { CompleteCall(script, response, may_fail); });
+      if (faults_ && random.OneIn(40)) {
+        for (const auto& other : manager.Connections())
+          manager.Disconnect(other.connection).IgnoreError();
+      }
+    }
+  }
+
+  void CallDuringRemovals(Random& random, const Connection& peer, Manager& server, size_t count) {
+    const std::string form = kForms[random.Below(kForms.size())];
+    const Subroute route = peer.Subroute(form);
+    for (size_t i = 0; i < count; ++i) {
+      Script script{.operation = history_.Begin(),
+                    .action = random.OneIn(4) ? Action::kDelay : Action::kRespond};
+      if (random.OneIn(6)) {
+        absl::StatusOr<Stream> stream = route.OpenStream(
+            kPassingStream, messages_.Make(script, script.request).view(), {.has_input = true});
+        if (random.OneIn(2)) std::this_thread::sleep_for(microseconds(random.Below(1000)));
+        ReplacePassing(server, form);
+        const absl::Status status =
+            stream.ok() ? ExchangeMessages(random, *stream, script, /*abandon=*/false)
+                        : stream.status();
+        Complete(script, status, absl::IsUnavailable(status) || absl::IsUnimplemented(status));
+        continue;
+      }
+      script.request = Messages::Draw(random);
+      script.response = Messages::Draw(random);
+      route.Request(kPassing, messages_.Make(script, script.request),
+                    {.compression = {.enabled = random.OneIn(4)}},
+                    [this, script](const Response& response) {
+                      CompleteCall(script, response, absl::IsUnimplemented(response.status()));
+                    });
+      if (random.OneIn(4)) ReplacePassing(server, form);
     }
   }
 
@@ -463,6 +603,9 @@ class Round {
   Messages& messages_;
   History history_{2 * kCallers * kOperationsPerCaller};  // each call may make a nested one
   asio::io_context program_io_;  // runs replies and completions outside the managers
+  std::array<std::atomic<size_t>, 2 * kCallers * kOperationsPerCaller> last_of_batch_{};
+  std::atomic<int> pending_removals_ = 0;
+  std::mutex replace_mutex_;
   std::mutex managers_mutex_;
   std::array<std::shared_ptr<Manager>, kManagers> managers_;
 };

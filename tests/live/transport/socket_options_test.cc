@@ -5,6 +5,9 @@
 
 #include <boost/asio/io_context.hpp>
 
+#include "grid/transport/retransmission_cap.h"
+#include "tests/live/default_pair.h"
+
 namespace grid::internal {
 namespace {
 
@@ -25,6 +28,42 @@ TEST(SocketOptions, OfAConnection) {
   ApplyToConnection(socket, SocketOptions());
   EXPECT_NE(OptionOf(socket.native_handle(), TCP_NODELAY), 0);
   EXPECT_EQ(OptionOf(socket.native_handle(), TCP_NOTSENT_LOWAT), 128 << 10);
+}
+
+TEST(RetransmissionCapTest, KeepsTheKernelFromEndingAConnectionBeforeOurTimeouts) {
+  using std::chrono::seconds;
+  // 0.2 + 0.4 + 0.8 + 1.6 s, and then the cap for the other retries, must make 22 s.
+  EXPECT_NEAR(RetransmissionCap::LowestMs(seconds(20), 15), 1770, 43);
+  EXPECT_NEAR(RetransmissionCap::LowestMs(seconds(20), 8), 5400, 133);
+  EXPECT_EQ(RetransmissionCap::LowestMs(seconds(20), 5), RetransmissionCap::kMostMs);
+  EXPECT_EQ(RetransmissionCap::LowestMs(seconds(3600), 15), RetransmissionCap::kMostMs);
+  EXPECT_EQ(RetransmissionCap::LowestMs(seconds(1), 15), 1000);
+}
+
+TEST(RetransmissionCapTest, IsSetAtBothEndsUntilTheyClose) {
+  const auto cap_of = [](int socket) {
+    int cap = 0;
+    socklen_t size = sizeof(cap);
+    getsockopt(socket, IPPROTO_TCP, RetransmissionCap::kOption, &cap, &size);
+    return cap;
+  };
+  asio::io_context io;
+  const int usual = cap_of(asio::ip::tcp::socket(io, asio::ip::tcp::v4()).native_handle());
+  if (usual == 0) GTEST_SKIP() << "the kernel has no TCP_RTO_MAX_MS";
+  std::vector<int> capped;
+  {
+    live::DefaultPair pair;
+    pair.Connect();
+    for (int socket = 0; socket < 1024; ++socket) {
+      if (const int cap = cap_of(socket); cap > 0 && cap < usual) capped.push_back(socket);
+    }
+    for (int& socket : capped) socket = dup(socket);
+  }
+  EXPECT_EQ(capped.size(), 2u);
+  for (const int socket : capped) {
+    EXPECT_EQ(cap_of(socket), usual);
+    close(socket);
+  }
 }
 
 }  // namespace

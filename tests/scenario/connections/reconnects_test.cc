@@ -116,6 +116,31 @@ TEST_F(ReconnectsTest, FiveAttemptsSurviveARestartOf1500Ms) {
   }
 }
 
+TEST(ExtraDials, ReachARestartedPeerSoonButOnlyWhileCallsNeedIt) {
+  testing::Cluster cluster({.clients = {0}});
+  ASSERT_TRUE(cluster.StartAll());
+  for (const std::string calls : {"fail", "wait", "none"}) {
+    Duration longest{0};
+    for (int round = 0; round < 10; ++round) {
+      cluster.Kill(1);
+      for (int tick = 0; tick < 100 + 7 * round; ++tick) {
+        if (calls == "fail" || (calls == "wait" && tick == 80)) {
+          kPlain.Call(cluster.Peer(0, 1), "beat", {.wait_for_ready = calls == "wait"},
+                      [](const absl::StatusOr<int>&) {});
+        }
+        cluster.RunFor(50ms);
+      }
+      ASSERT_EQ(cluster.Start(1), absl::OkStatus());
+      const TimePoint back = cluster.Now();
+      if (calls == "fail") cluster.Call(0, 1, kPlain.id(), {}).IgnoreError();
+      ASSERT_TRUE(cluster.RunUntilConnected(0, 1));
+      longest = std::max(longest, cluster.Now() - back);
+      cluster.RunFor(1s);
+    }
+    EXPECT_EQ(longest < 260ms, calls != "none") << calls << ": " << longest / 1ms << " ms";
+  }
+}
+
 TEST_F(ReconnectsTest, AGroupRepeatsAnIdempotentCallAtItsNextPeer) {
   const Result call = Begin(kIdempotent, Group().Any());
   ResetDuringExecution(1);
