@@ -18,6 +18,7 @@
 #include "grid/run_on_worker.h"
 #include "tests/live/free_port.h"
 #include "tests/live/own_address.h"
+#include "tests/live/refused_threads.h"
 
 namespace grid {
 namespace {
@@ -388,6 +389,31 @@ TEST_F(NodeTest, GroupWithoutDirectoryOmitsAClient_AndReportsInvalidOptions) {
               ::testing::UnorderedElementsAreArray(members_));
   options.route = "no-slash";
   EXPECT_TRUE(absl::IsInvalidArgument(Node(options).Group().status()));
+}
+
+TEST_F(NodeTest, ManagersAllowJoinIsRefusedOnlyWithADirectory) {
+  NodeOptions options = Options(0);
+  options.members = {members_[0]};
+  options.cluster = "store";
+  options.manager.token = "secret";
+  options.manager.allow_join = {"127.*"};
+  const absl::Status refused = Node(options).Start();
+  EXPECT_TRUE(absl::IsInvalidArgument(refused)) << refused;
+  EXPECT_THAT(refused.ToString(), HasSubstr("NodeOptions::allow_join"));
+
+  Node plain(
+      {.local = members_[1], .directory = "none", .manager = options.manager, .cluster = "store"});
+  EXPECT_EQ(plain.Start(), absl::OkStatus());
+}
+
+TEST_F(NodeTest, StartFailsIfTheSystemRefusesThreads) {
+  for (const char* directory : {"hosted", "none"}) {
+    NodeOptions options{.local = members_[0], .directory = directory};
+    options.manager.log = NullLog();
+    const live::RefusedThreads no_threads;
+    const absl::Status refused = Node(options).Start();
+    EXPECT_TRUE(absl::IsResourceExhausted(refused)) << directory << ": " << refused;
+  }
 }
 
 TEST_F(NodeTest, HostAddedKindsBeforeStartKeepsKindsAndErrors) {

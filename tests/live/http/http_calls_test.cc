@@ -14,6 +14,7 @@
 #include "grid/authorization.h"
 #include "grid/http/conversion_queue.h"
 #include "grid/manager.h"
+#include "grid/node/offered_handlers.h"
 #include "grid/testing/capture_log.h"
 #include "handlers/single_handler.h"
 #include "handlers/stream_handler.h"
@@ -126,7 +127,7 @@ class HttpCallsTest : public ::testing::Test {
   HttpCallOptions http_;
   bool enable_ = true;
   std::atomic<int> held_{0}, cancelled_{0};
-  std::atomic<bool> released_{false};
+  std::atomic<bool> released_{false}, removed_{false};
   std::unique_ptr<Manager> manager_;
 };
 
@@ -266,6 +267,50 @@ TEST_F(HttpCallsTest, AClosedConnectionCancelsItsCall) {
     ASSERT_TRUE(WaitUntil([&] { return cancelled_ == calls; }));
   }
   EXPECT_TRUE(WaitUntil([&] { return manager_->Stats().clients == 0; }));
+}
+
+TEST_F(HttpCallsTest, ARunningCallRespondsAfterItsHandlerIsUnregistered) {
+  Start();
+  HttpCaller caller(port_);
+  caller.Send(HttpPost("/call/hold", ""));
+  ASSERT_TRUE(WaitUntil([&] { return held_ == 1; }));
+  ASSERT_EQ(manager_->Unregister(kHold.id(), "", [this] { removed_ = true; }), absl::OkStatus());
+  for (const char* path : {"/call/hold", "/call/4"}) EXPECT_EQ(Post(path, "").status, 404) << path;
+  EXPECT_FALSE(removed_.load());
+  released_ = true;
+  EXPECT_EQ(caller.Receive().body, "{}\n");
+  EXPECT_TRUE(WaitUntil([&] { return removed_.load(); }));
+  EXPECT_EQ(cancelled_, 0);
+}
+
+TEST_F(HttpCallsTest, AStreamEndsWhenItsHandlerIsUnregistered) {
+  Start();
+  HttpCaller caller(port_);
+  caller.Send(HttpPost("/call/watch", ""));
+  ASSERT_TRUE(WaitUntil([&] { return held_ == 1; }));
+  ASSERT_EQ(manager_->Unregister(kWatch.id(), "", [this] { removed_ = true; }), absl::OkStatus());
+  EXPECT_EQ(caller.Receive().Error("code"), "UNAVAILABLE");
+  EXPECT_TRUE(WaitUntil([&] { return removed_.load(); }));
+  EXPECT_EQ(cancelled_, 1);
+}
+
+TEST_F(HttpCallsTest, AnUnregisteredHandlerLeavesOpenApiAndTheHandlerList) {
+  Start();
+  ASSERT_EQ(internal::ServeOfferedHandlers(*manager_), absl::OkStatus());
+  const auto listed_echoes = [&] {
+    const auto list =
+        internal::kOfferedHandlers.CallBlocking(manager_->Connection(manager_->local()), {});
+    return std::ranges::count_if(list.value().handlers,
+                                 [](const auto& handler) { return handler.name == "echo"; });
+  };
+  const auto has_echo = HasSubstr("\"/call/echo\"");
+  EXPECT_EQ(listed_echoes(), 2);
+  EXPECT_THAT(Get("/openapi.json").body, has_echo);
+  ASSERT_EQ(manager_->Unregister(kEcho.id()), absl::OkStatus());
+  EXPECT_EQ(listed_echoes(), 1);
+  EXPECT_THAT(Get("/openapi.json").body,
+              ::testing::AllOf(::testing::Not(has_echo), HasSubstr("/call/echo/disks")));
+  EXPECT_THAT(Post("/call/echo/disks/a%20b%2523", "").body, HasSubstr("on a subroute"));
 }
 
 TEST_F(HttpCallsTest, PipelinedRequestsAreServedInOrder) {

@@ -8,6 +8,7 @@
 #include "grid/manager.h"
 #include "grid/node.h"
 #include "grid/testing/capture_log.h"
+#include "handlers/internal/reserved_ids.h"
 #include "handlers/single_handler.h"
 #include "tests/live/tools_fixture.h"
 
@@ -73,6 +74,47 @@ TEST_F(AdminThreads, AManagerGetsThePagesAndGridctl) {
     EXPECT_EQ(*kDouble.CallBlocking(manager_.Connection(names_.node), 1), 2);
     return trace.WaitForOutput("math.double", std::chrono::milliseconds(100));
   }));
+}
+
+TEST_F(AdminThreads, AHandlerOfTheLibraryCannotBeUnregistered) {
+  Start({});
+  Listen();
+  const HandlerId list{internal::reserved::kListHandlers.value()};
+  EXPECT_EQ(manager_.Unregister(list).code(), absl::StatusCode::kFailedPrecondition);
+  EXPECT_THAT(Gridctl({"handlers"}).out, HasSubstr("1001 math.double"));
+}
+
+// One handler has had a call on each of four subroutes.
+class AdminSubroutes : public AdminThreads {
+ protected:
+  void SetUp() override {
+    Listen();
+    const auto twice = [](const int& number) { return 2 * number; };
+    for (const char* group : {"a", "b", "c", "d"}) {
+      ASSERT_EQ(kDouble.Register(manager_, twice, {.subroute = group}), absl::OkStatus());
+      ASSERT_TRUE(kDouble.CallBlocking(manager_.Connection(names_.node).Subroute(group), 1).ok());
+    }
+  }
+  bool Shows(const std::string& subroute, int calls) {
+    const std::string series =
+        absl::StrCat("rpc_server_calls_total[^ ]*subroute=\"[", subroute, "]\"[^ ]* ", calls, "\n");
+    return ::testing::Value(Mounted({.target = "/metrics"}).body, ::testing::ContainsRegex(series));
+  }
+};
+
+TEST_F(AdminSubroutes, HaveTheirOwnSeriesByDefault) {
+  Start({});
+  for (const char* group : {"a", "b", "c", "d"}) EXPECT_TRUE(Shows(group, 1)) << group;
+  EXPECT_FALSE(Shows("*", 4));
+}
+
+TEST_F(AdminSubroutes, AreSummedBeyondTheLimit_IncludingUnregisteredOnes) {
+  Start({.max_metric_subroutes = 2});
+  EXPECT_TRUE(Shows("*", 4));
+  EXPECT_FALSE(Shows("a", 1));
+  ASSERT_EQ(manager_.Unregister(kDouble.id(), "a"), absl::OkStatus());
+  ASSERT_TRUE(WaitUntil([&] { return !manager_.Stats().unregistered.empty(); }));
+  EXPECT_TRUE(Shows("*", 4));
 }
 
 TEST_F(AdminThreads, BenchAndTraceAcceptHandlerNames) {

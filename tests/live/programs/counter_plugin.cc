@@ -51,7 +51,10 @@ absl::Status AddCounters(grid::Node& node, const std::string& realm) {
   const auto store = grid::MakeFolderStateStore(folder);
   if (!store.ok()) return store.status();
   const auto add_handler = [&node] {
-    return kHandlerVersion.Register(node.manager(), [](const int&) { return Version(); });
+    // The request 1 makes the handler try to remove itself, and return the status code.
+    return kHandlerVersion.Register(node.manager(), [&node](const int& request) {
+      return request == 1 ? node.manager().Unregister(kHandlerVersion.id()).raw_code() : Version();
+    });
   };
   // Version 0 was written without a successor in mind.
   absl::Status registered = Version() == 0 ? add_handler() : absl::OkStatus();

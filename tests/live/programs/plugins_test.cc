@@ -253,6 +253,14 @@ TEST_F(CounterPluginTest, FailedPluginChangesNothingAndTheNewestHandlersWinAtASt
   EXPECT_EQ(Control(handler).out, "3\n");
 }
 
+TEST_F(CounterPluginTest, HandlerCannotBeUnregistered) {
+  Install("counter.so", '1');
+  ASSERT_TRUE(StartCluster(1));
+  EXPECT_EQ(Control({"call", "counter_version", "--payload", "1"}).out,
+            absl::StrCat(static_cast<int>(absl::StatusCode::kFailedPrecondition), "\n"));
+  EXPECT_EQ(Control({"call", "counter_version", "--payload", "0"}).out, "1\n");
+}
+
 TEST_F(CounterPluginTest, StartAcceptsAPredecessorThatRegistersItsHandlersFirst) {
   Install("counter.so", '0');
   Install("counter-2.so", '2');  // is loaded first
