@@ -39,7 +39,7 @@ void OutputQueue::PruneAll(TimePoint now, HasEnded has_ended) {
 void OutputQueue::Prune(int queue, Extent extent, HasEnded has_ended) {
   queues_[queue].Change([&](Batch& batch) {
     const size_t before = batch.bytes();
-    Prune(batch, standing_[queue], extent, has_ended);
+    Prune(batch, standing_[queue % kClasses], extent, has_ended);
     bytes_ -= before - batch.bytes();
     if (size_t* const part = PartOf(queue)) *part -= before - batch.bytes();
     return extent == Extent::kAll || batch.messages == 0;

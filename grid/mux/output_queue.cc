@@ -85,12 +85,12 @@ void OutputQueue::Take(const Source& source) {
 }
 
 void OutputQueue::OnQueueEmpty(int queue) {
-  standing_[queue] = {};
   const int of = queue % kClasses;
   if (queue == kLast) {
     waiting_ &= ~(1u << kLast);
   } else if (queues_[of].empty() && queues_[ResponsesOf(of)].empty()) {
     waiting_ &= ~(1u << BatchesLevel(of));
+    standing_[of] = {};
   }
 }
 

@@ -154,7 +154,7 @@ class OutputQueue {
     if (ticket.lane != 0) return SetLaneDeadline(from, deadline, now);
     if (ticket.position == 0) return;  // nothing was pushed
     Batch& batch = queues_[ticket.queue].back();
-    standing_[ticket.queue].OnArrival(now);
+    standing_[ticket.queue % kClasses].OnArrival(now);
     auto note = batch.notes.rbegin();
     batch.since = std::min(batch.since, now);
     do {
@@ -377,11 +377,11 @@ class OutputQueue {
   std::array<size_t, Lane::kKinds> counted_large_{};
 
   // What is dropped.
-  TimePoint now_;                                  // of the last pruning
-  uint64_t ended_ = 0;                             // calls of OnCallEnded
-  uint64_t written_ = 0;                           // bytes
-  uint64_t busy_period_ = 1;                       // ends when nothing waits
-  std::array<StandingQueue, kLast + 1> standing_;  // of queues_
+  TimePoint now_;                                 // of the last pruning
+  uint64_t ended_ = 0;                            // calls of OnCallEnded
+  uint64_t written_ = 0;                          // bytes
+  uint64_t busy_period_ = 1;                      // ends when nothing waits
+  std::array<StandingQueue, kClasses> standing_;  // of the two queues of each class
   LinkRate rate_;
   Lateness lateness_{rate_};
   std::vector<Late> late_;
