@@ -64,7 +64,7 @@ class Manager final : public Registrar {
   Manager& operator=(const Manager&) = delete;
 
   // Checks the options (kInvalidArgument names the field), starts the threads and begins to
-  // connect. kFailedPrecondition when called again.
+  // connect. kResourceExhausted if a thread can't be created; kFailedPrecondition when called again.
   absl::Status Start();
 
   // Accepts connections on `address` ("127.0.0.1:9001", "[::]:9001", port 0 for any; or
@@ -104,7 +104,8 @@ class Manager final : public Registrar {
   // Makes `host` a member: connections from it are accepted, and it is dialled if the rule says so
   // (ShouldDial). `host` is "http://10.0.0.2:9000", or HOST:PORT, which gets our own scheme.
   // Peers(), Stats() and Caller::host have its canonical spelling. kInvalidArgument: not a host, or
-  // our own name; kAlreadyExists. Before or after Start.
+  // our own name; kAlreadyExists. Before or after Start. A member that allow_join has admitted
+  // becomes a listed one.
   absl::Status AddPeer(const std::string& host);
   // The same, but `host` is dialled at `address` instead of the one that its name has. That is an
   // IP address, or a Unix socket as "unix:/run/store.sock". TLS still verifies the name.

@@ -101,7 +101,8 @@ void ExportHandlers(const HandlerFamilies& families, const std::vector<HandlerSt
 void ExportMetrics(const ManagerStats& stats, MetricsSink& sink);
 
 // Replaces the rows of each handler that has more than `most` subroutes by their sum, with the subroute
-// "*". The sum includes the subroutes that were unregistered, so its counters never fall.
+// "*". The sum includes the subroutes that were unregistered, so its counters do not fall while
+// the handler stays above the limit.
 void SumSubroutes(size_t most, ManagerStats* stats);
 
 // The fields that are plain numbers, for exporters that need another form.

@@ -13,6 +13,7 @@
 
 #include "absl/base/thread_annotations.h"
 #include "handlers/internal/resources.h"
+#include "handlers/internal/standard_error.h"
 #include "handlers/internal/user_code.h"
 
 namespace grid::internal {
@@ -22,14 +23,16 @@ namespace {
 class Background {
  public:
   void Run(absl::AnyInvocable<void()> function) {
-    {
-      std::lock_guard lock(mutex_);
-      waiting_.push_back(std::move(function));
-      if (idle_ < waiting_.size() && threads_ < max_threads_) {
-        // Without a new thread, the function waits for an existing or a later one.
-        if (CreateThreads([this] { std::thread([this] { Work(); }).detach(); }).ok()) ++threads_;
-      }
-    }
+    std::unique_lock lock(mutex_);
+    waiting_.push_back(std::move(function));
+    const bool needs_thread = idle_ < waiting_.size() && threads_ < max_threads_;
+    // Without a new thread, the function waits for an existing or a later one.
+    if (needs_thread && CreateThreads([this] { std::thread([this] { Work(); }).detach(); }).ok())
+      ++threads_;
+    const bool stranded = threads_ == 0 && waiting_.size() == 1;
+    lock.unlock();
+    if (stranded)
+      WriteToStandardError("grid: a completion waits, because no thread can be created for it\n");
     changed_.notify_one();
   }
 
