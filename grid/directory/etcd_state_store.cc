@@ -1,139 +1,207 @@
 #include "grid/directory/etcd_state_store.h"
 
+#include <algorithm>
 #include <chrono>
+#include <list>
+#include <map>
 #include <optional>
 #include <string>
 #include <utility>
 
 #include "absl/strings/str_cat.h"
+#include "grid/directory/internal/client/retry_loop.h"
 #include "grid/directory/internal/etcd/etcd_gateway.h"
 #include "grid/directory/internal/etcd/etcd_keys.h"
 #include "grid/directory/internal/state_record.h"
 #include "grid/loop/io_strand.h"
+#include "grid/loop/retry_timer.h"
 
 namespace grid {
+namespace internal {
 namespace {
 
-using internal::EtcdGateway;
-using internal::StateRecord;
-
-// Of each of the two requests that a Load or Save takes, and of the wait for its turn.
-constexpr std::chrono::seconds kLimit{5};
-
-// One Load or Save: reads the record, and replaces it if nobody else has done so meanwhile.
-class Change final : public std::enable_shared_from_this<Change> {
+// Runs one change of each name at a time, and retries it. Every write requires that the key has not
+// changed since a past revision, so a write that has timed out can't land after a later one.
+// Belongs to the thread of `io`.
+class EtcdChanges final : public std::enable_shared_from_this<EtcdChanges> {
  public:
-  using Done = absl::AnyInvocable<void(absl::StatusOr<StateRecord>)>;
+  EtcdChanges(asio::io_context& io, std::shared_ptr<EtcdGateway> gateway)
+      : io_(io), gateway_(std::move(gateway)) {}
 
-  Change(std::shared_ptr<EtcdGateway> gateway, std::string key, Name name, uint64_t epoch,
-         std::optional<std::string> state, Done done)
-      : gateway_(std::move(gateway)),
-        key_(std::move(key)),
-        name_(std::move(name)),
-        epoch_(epoch),
-        state_(std::move(state)),
-        done_(std::move(done)) {}
-
-  void Read() {
-    gateway_->Ask(
-        "/v3/kv/range", internal::etcd::Range(key_), kLimit,
-        [self = shared_from_this()](const absl::StatusOr<internal::json::object>& answer) {
-          self->OnRead(answer);
-        });
+  void Add(RecordStore::Change change) {
+    std::string key = absl::StrCat(gateway_->options().prefix, "!state/", change.name.text());
+    std::list<Job>& queue = queues_[key];
+    queue.push_back({std::move(change), shared_from_this(), std::move(key), ++last_number_,
+                     gateway_->Now() + kLastRequest});
+    if (queue.size() == 1) ready_[last_number_] = &queue.front();
+    StartReady();
   }
 
  private:
-  void OnRead(const absl::StatusOr<internal::json::object>& answer) {
-    if (!answer.ok()) return done_(answer.status());
-    uint64_t revision = 0;
-    StateRecord record;
-    for (const internal::json::object& pair : internal::etcd::Pairs(*answer)) {
-      revision = internal::JsonNumber(pair, "mod_revision");
-      absl::StatusOr<StateRecord> found = StateRecord::Parse(internal::EtcdBytes(pair, "value"));
-      if (!found.ok()) {
-        return done_(absl::Status(found.status().code(),
-                                  absl::StrCat("etcd, ", key_, ": ", found.status().message())));
-      }
-      record = *std::move(found);
+  // No request starts later than this after its change was added.
+  static constexpr std::chrono::seconds kLastRequest{24};
+
+  struct Job : RecordStore::Change {
+    std::shared_ptr<EtcdChanges> owner;  // a change outlives the store
+    std::string key;
+    uint64_t number;
+    TimePoint deadline;
+    std::unique_ptr<RetryTimer> retry = nullptr;
+    absl::Status error = absl::OkStatus();  // of the last request that failed
+    bool maybe_saved = false;
+  };
+
+  // The oldest goes first, unlike in RequestTurns. So a change that has waited for its own name does
+  // not wait again behind changes with later deadlines.
+  void StartReady() {
+    for (; running_ < gateway_->options().max_requests && !ready_.empty(); ++running_) {
+      Job& job = *ready_.extract(ready_.begin()).mapped();
+      job.retry = std::make_unique<RetryTimer>(io_, gateway_->clock(),
+                                               BackOff{.most = std::chrono::milliseconds(500)},
+                                               random_, [this, &job] { Read(job); });
+      // A large state is not worth the risk of sending it twice.
+      const bool small = !job.state.has_value() || job.state->size() <= size_t{64} << 10;
+      job.saves() && small ? WriteOrRead(job) : Read(job);
     }
-    const uint64_t before = record.epoch;
-    const auto access =
-        state_.has_value() ? StateRecord::Access::kSave : StateRecord::Access::kLoad;
-    if (absl::Status refused = record.Enter(name_, epoch_, access); !refused.ok())
-      return done_(refused);
-    if (!state_.has_value() && epoch_ == before) return done_(std::move(record));
-    if (state_.has_value()) record.state = state_;
-    internal::json::object put = internal::etcd::PutWithoutLease(key_, record.ToString());
-    gateway_->Ask(
-        "/v3/kv/txn",
-        internal::etcd::Transaction({internal::etcd::Changed(key_, revision)}, {std::move(put)}),
-        kLimit,
-        [self = shared_from_this(), record = std::move(record)](
-            const absl::StatusOr<internal::json::object>& written) mutable {
-          if (!written.ok()) return self->done_(written.status());
-          // Somebody else has written since: perhaps a later holder.
-          if (!internal::etcd::Succeeded(*written)) return self->Read();
-          self->done_(std::move(record));
+  }
+
+  // The usual Save takes one request, because the record already has the holder's epoch.
+  void WriteOrRead(Job& job) {
+    const std::string head = StateRecord::Head(job.epoch);
+    const auto is = [&job](const char* target, const char* result, const char* field,
+                           const std::string& value) {
+      return json::object{
+          {"key", EtcdBase64(job.key)}, {"target", target}, {"result", result}, {field, value}};
+    };
+    json::array conditions{is("VALUE", "GREATER", "value", EtcdBase64(head + ' ')),
+                           is("VALUE", "LESS", "value", EtcdBase64(head + '!')),
+                           is("MOD", "LESS", "mod_revision", std::to_string(revision_ + 1))};
+    Ask(job, /*writes=*/true,
+        etcd::Transaction(std::move(conditions), {PutOf(job)}, {etcd::Find(job.key)}),
+        [this, &job](const json::object& answer) {
+          etcd::Succeeded(answer) ? Finish(job) : OnRead(job, etcd::TransactionPairs(answer));
         });
   }
 
+  void Read(Job& job) {
+    Ask(job, /*writes=*/false, etcd::Range(job.key),
+        [this, &job](const json::object& answer) { OnRead(job, etcd::Pairs(answer)); });
+  }
+
+  void OnRead(Job& job, const std::vector<json::object>& pairs) {
+    absl::StatusOr<StateRecord> record = StateRecord();
+    if (!pairs.empty()) record = StateRecord::Parse(EtcdBytes(pairs[0], "value"));
+    if (!record.ok()) {
+      return Finish(job, absl::DataLossError(
+                             absl::StrCat("etcd, ", job.key, ": ", record.status().message())));
+    }
+    const uint64_t before = record->epoch;
+    if (absl::Status fenced = record->Enter(job.name, job.epoch, job.access); !fenced.ok()) {
+      // The later holder may have loaded this very state, so the Save must not count as refused.
+      return Finish(job, job.maybe_saved ? absl::UnavailableError(fenced.message()) : fenced);
+    }
+    if (!job.saves()) job.state = std::move(record->state);
+    if (!job.saves() && job.epoch == before) return Finish(job);
+    const uint64_t revision = pairs.empty() ? 0 : JsonNumber(pairs[0], "mod_revision");
+    Ask(job, /*writes=*/true, etcd::Transaction({etcd::Changed(job.key, revision)}, {PutOf(job)}),
+        [this, &job](const json::object& answer) {
+          etcd::Succeeded(answer) ? Finish(job) : Read(job);
+        });
+  }
+
+  static json::object PutOf(const Job& job) {
+    return etcd::PutWithoutLease(job.key, StateRecord{job.epoch, job.state}.ToString());
+  }
+
+  // Later calls `next`, or retries the job, or finishes it.
+  void Ask(Job& job, bool writes, json::object body,
+           absl::AnyInvocable<void(const json::object&)> next) {
+    if (gateway_->Now() >= job.deadline) {
+      if (job.error.ok()) job.error = absl::UnavailableError("etcd is busy with earlier states");
+      return PostTo(io_, [this, &job] { Finish(job, job.error); });
+    }
+    // A minority of silent servers must not use up a stop hook's time. Beyond that, etcd may be slow.
+    const std::chrono::seconds limit(
+        job.retry->failures() < gateway_->options().endpoints.size() / 2 ? 2 : 5);
+    auto done = [this, &job, writes, known = revision_,
+                 next = std::move(next)](const absl::StatusOr<json::object>& answer) mutable {
+      if (!answer.ok()) return OnError(job, writes, answer.status());
+      // Responses overtake each other, but only a restored backup goes back behind `known`.
+      const uint64_t revision = etcd::Revision(*answer);
+      revision_ = revision < known ? revision : std::max(revision_, revision);
+      next(*answer);
+    };
+    gateway_->Ask(writes ? "/v3/kv/txn" : "/v3/kv/range", std::move(body), limit, std::move(done));
+  }
+
+  void OnError(Job& job, bool writes, const absl::Status& error) {
+    if (!MayPass(error)) return Finish(job, error);
+    job.error = error;
+    job.maybe_saved |= writes && job.saves();
+    job.retry->SetAfterFailure(job.deadline);
+    // The caller may stop waiting before it gets the error.
+    if (job.retry->failures() > 1)
+      gateway_->Warn("etcd: the state store is retrying after an error: ", error);
+  }
+
+  void Finish(Job& job, const absl::Status& status = absl::OkStatus()) {
+    using Loaded = StateStore::Loaded;
+    const auto self = std::move(job.owner);
+    ReadyCompletion completion =
+        job.finish(status.ok() ? Loaded(std::move(job.state)) : Loaded(status));
+    const auto queue = queues_.find(job.key);
+    queue->second.pop_front();
+    if (queue->second.empty()) {
+      queues_.erase(queue);
+    } else {
+      ready_[queue->second.front().number] = &queue->second.front();
+    }
+    --running_;
+    StartReady();
+    completion.Run(&io_);
+  }
+
+  asio::io_context& io_;
   const std::shared_ptr<EtcdGateway> gateway_;
-  const std::string key_;
-  const Name name_;
-  const uint64_t epoch_;
-  const std::optional<std::string> state_;
-  Done done_;
+  std::mt19937_64 random_{static_cast<uint64_t>(gateway_->Now().time_since_epoch().count())};
+  std::map<std::string, std::list<Job>> queues_;  // by key; the first job is ready or running
+  std::map<uint64_t, Job*> ready_;                // by number
+  size_t running_ = 0;
+  uint64_t last_number_ = 0;
+  uint64_t revision_ = 0;  // the latest that etcd has reported
 };
 
-class EtcdStateStore final : public StateStore {
+class EtcdStateStore final : public RecordStore {
  public:
-  EtcdStateStore(asio::io_context& io, std::shared_ptr<EtcdGateway> gateway, std::string prefix)
-      : io_(io), gateway_(std::move(gateway)), prefix_(std::move(prefix)) {}
-  // The gateway belongs to the thread of `io`.
+  EtcdStateStore(asio::io_context& io, std::shared_ptr<EtcdGateway> gateway,
+                 uint64_t max_waiting_bytes)
+      : RecordStore(max_waiting_bytes),
+        io_(io),
+        changes_(std::make_shared<EtcdChanges>(io, std::move(gateway))) {}
+  // The changes belong to the thread of `io`.
   ~EtcdStateStore() override {
-    PostTo(io_, [gateway = std::move(gateway_)] {});
-  }
-
-  void StartLoad(Name name, uint64_t epoch, Completion<Loaded> completion) override {
-    Start(std::move(name), epoch, std::nullopt,
-          [&io = io_,
-           completion = std::move(completion)](absl::StatusOr<StateRecord> record) mutable {
-            completion.Complete(
-                &io, record.ok() ? Loaded(std::move(record->state)) : Loaded(record.status()));
-          });
-  }
-  void StartSave(Name name, uint64_t epoch, std::string state,
-                 Completion<absl::Status> completion) override {
-    if (absl::Status status = internal::CheckStateSize(name, state); !status.ok()) {
-      return completion.Post(std::move(status));
-    }
-    Start(std::move(name), epoch, std::move(state),
-          [&io = io_,
-           completion = std::move(completion)](const absl::StatusOr<StateRecord>& record) mutable {
-            completion.Complete(&io, record.status());
-          });
+    PostTo(io_, [changes = std::move(changes_)] {});
   }
 
  private:
-  void Start(Name name, uint64_t epoch, std::optional<std::string> state, Change::Done done) {
-    std::string key = absl::StrCat(prefix_, "!state/", name.text());
-    auto change = [gateway = gateway_, key = std::move(key), name = std::move(name), epoch,
-                   state = std::move(state)](Duration, Change::Done over) mutable {
-      std::make_shared<Change>(gateway, std::move(key), std::move(name), epoch, std::move(state),
-                               std::move(over))
-          ->Read();
-    };
-    PostTo(io_, [gateway = gateway_, change = std::move(change), done = std::move(done)]() mutable {
-      gateway->turns().Run(2 * kLimit, std::move(done), std::move(change));
+  void StartChange(Change change) override {
+    PostTo(io_, [changes = changes_, change = std::move(change)]() mutable {
+      changes->Add(std::move(change));
     });
   }
 
   asio::io_context& io_;
-  std::shared_ptr<EtcdGateway> gateway_;
-  const std::string prefix_;
+  std::shared_ptr<EtcdChanges> changes_;
 };
 
 }  // namespace
+
+std::shared_ptr<StateStore> MakeStateStoreOn(std::shared_ptr<EtcdGateway> gateway,
+                                             asio::io_context& io, uint64_t max_waiting_bytes) {
+  return std::make_shared<EtcdStateStore>(io, std::move(gateway), max_waiting_bytes);
+}
+
+}  // namespace internal
 
 absl::StatusOr<std::shared_ptr<StateStore>> MakeEtcdStateStore(EtcdOptions etcd,
                                                                asio::io_context& io,
@@ -141,10 +209,9 @@ absl::StatusOr<std::shared_ptr<StateStore>> MakeEtcdStateStore(EtcdOptions etcd,
                                                                std::shared_ptr<LogSink> log) {
   if (clock == nullptr) clock = RealClock();
   log = internal::GuardedLog(log);
-  const std::string prefix = etcd.prefix;
-  auto gateway = EtcdGateway::Make(std::move(etcd), io, std::move(clock), std::move(log));
+  auto gateway = internal::EtcdGateway::Make(std::move(etcd), io, std::move(clock), std::move(log));
   if (!gateway.ok()) return gateway.status();
-  return std::make_shared<EtcdStateStore>(io, *std::move(gateway), prefix);
+  return internal::MakeStateStoreOn(*std::move(gateway), io, uint64_t{1} << 30);
 }
 
 }  // namespace grid

@@ -2,6 +2,10 @@
 //
 //   auto store = MakeEtcdStateStore({.endpoints = {"http://10.0.0.5:2379"}}, io);
 //
+// An operation is retried at the next endpoint while etcd is unavailable. It ends within 30 s, which
+// include its wait behind others (EtcdOptions::max_requests). Up to 1 GiB of states wait; further
+// ones give kResourceExhausted.
+//
 // etcd refuses values of more than 1.5 MiB, unless its --max-request-bytes says otherwise.
 //
 // Every Save adds a revision with the whole state, and etcd keeps all revisions until it is told to

@@ -1,4 +1,4 @@
-// The state of a name is the file !state in the name's folder. Every Load and Save is one change:
+// The state of a name is the file !state in the name's folder. Every operation is one change:
 //
 //   1. It creates a draft, !drafts/EPOCH.RANDOM.
 //   2. It lists the drafts. It fails if one has a greater epoch, and deletes those with smaller ones.
@@ -155,9 +155,10 @@ class Draft {
   const int error_;  // of opening the file
 };
 
-class FolderStateStore final : public StateStore {
+class FolderStateStore final : public internal::RecordStore {
  public:
-  explicit FolderStateStore(fs::path folder) : folder_(std::move(folder)) {
+  explicit FolderStateStore(fs::path folder)
+      : RecordStore(uint64_t{4} << 30), folder_(std::move(folder)) {
     for (int i = 0; i < 256; ++i) strands_.push_back(asio::make_strand(io_));
   }
   ~FolderStateStore() override {
@@ -172,56 +173,40 @@ class FolderStateStore final : public StateStore {
     });
   }
 
-  void StartLoad(Name name, uint64_t epoch, Completion<Loaded> completion) override {
-    Strand& strand = StrandOf(name);
-    asio::post(strand, [this, name = std::move(name), epoch,
-                        completion = std::move(completion)]() mutable {
-      absl::StatusOr<StateRecord> record = Change(name, epoch, std::nullopt);
-      completion.Post(record.ok() ? Loaded(std::move(record->state)) : Loaded(record.status()));
-    });
-  }
-  void StartSave(Name name, uint64_t epoch, std::string state,
-                 Completion<absl::Status> completion) override {
-    Strand& strand = StrandOf(name);
-    asio::post(strand, [this, name = std::move(name), epoch, state = std::move(state),
-                        completion = std::move(completion)]() mutable {
-      absl::Status status = internal::CheckStateSize(name, state);
-      if (status.ok()) status = Change(name, epoch, std::move(state)).status();
-      completion.Post(std::move(status));
-    });
-  }
-
  private:
   using Strand = asio::strand<asio::io_context::executor_type>;
 
   // The changes of one name run in order: a Load must not write back what a Save has just replaced.
-  Strand& StrandOf(const Name& name) {
-    return strands_[absl::Hash<Name>()(name) % strands_.size()];
+  void StartChange(Change change) override {
+    Strand& strand = strands_[absl::Hash<Name>()(change.name) % strands_.size()];
+    asio::post(strand, [this, change = std::move(change)]() mutable {
+      change.finish(Apply(change)).Post();
+    });
   }
 
-  // Lets the holder in, with a new state if there is one. Returns what is there afterwards.
-  absl::StatusOr<StateRecord> Change(const Name& name, uint64_t epoch,
-                                     const std::optional<std::string>& state) const {
-    const fs::path folder = folder_ / name.text();
+  // Returns the state that is stored afterwards.
+  Loaded Apply(const Change& change) const {
+    const uint64_t epoch = change.epoch;
+    const fs::path folder = folder_ / change.name.text();
     std::error_code error;
     fs::create_directories(folder / kDrafts, error);
     if (error) return SystemError("make", folder / kDrafts, error.value());
-    const auto access = state.has_value() ? StateRecord::Access::kSave : StateRecord::Access::kLoad;
     // The second attempt finds the epoch of the holder that has deleted the first one's draft.
     for (int attempt = 0; attempt < 2; ++attempt) {
       const Draft draft(folder, epoch);
       const absl::StatusOr<uint64_t> newest = draft.DisplaceEarlier();
       if (!newest.ok()) return newest.status();
       absl::StatusOr<StateRecord> record = Read(folder / kState);
-      if (!record.ok()) return record;
+      if (!record.ok()) return record.status();
       const uint64_t stored = std::exchange(record->epoch, std::max(record->epoch, *newest));
-      if (absl::Status fenced = record->Enter(name, epoch, access); !fenced.ok()) return fenced;
-      if (!state.has_value() && epoch == stored) return record;  // nothing changes
+      absl::Status fenced = record->Enter(change.name, epoch, change.access);
+      if (!fenced.ok()) return fenced;
+      if (!change.saves() && epoch == stored) return std::move(record->state);  // nothing changes
       if (epoch > stored) unlink((folder / kOldDraft).c_str());
-      if (state.has_value()) record->state = state;
+      if (change.saves()) record->state = change.state;
       const absl::StatusOr<bool> committed = draft.Commit(record->ToString());
       if (!committed.ok()) return committed.status();
-      if (*committed) return record;
+      if (*committed) return std::move(record->state);
     }
     return SystemError("replace", folder / kState, ENOENT);
   }

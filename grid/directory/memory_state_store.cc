@@ -9,33 +9,18 @@
 namespace grid {
 namespace {
 
-using Access = internal::StateRecord::Access;
-
-class MemoryStateStore final : public StateStore {
+class MemoryStateStore final : public internal::RecordStore {
  public:
-  void StartLoad(Name name, uint64_t epoch, Completion<Loaded> completion) override {
-    completion.Post(Load(name, epoch));
-  }
-  void StartSave(Name name, uint64_t epoch, std::string state,
-                 Completion<absl::Status> completion) override {
-    completion.Post(Save(name, epoch, std::move(state)));
-  }
+  MemoryStateStore() : RecordStore(UINT64_MAX) {}  // no change waits
 
  private:
-  Loaded Load(const Name& name, uint64_t epoch) {
+  void StartChange(Change change) override { change.finish(Apply(change)).Post(); }
+  Loaded Apply(Change& change) {
     std::lock_guard lock(mutex_);
-    internal::StateRecord& record = records_[name];
-    if (absl::Status refused = record.Enter(name, epoch, Access::kLoad); !refused.ok())
-      return refused;
-    return record.state;
-  }
-  absl::Status Save(const Name& name, uint64_t epoch, std::string state) {
-    absl::Status status = internal::CheckStateSize(name, state);
-    std::lock_guard lock(mutex_);
-    internal::StateRecord& record = records_[name];
-    if (status.ok()) status = record.Enter(name, epoch, Access::kSave);
-    if (status.ok()) record.state = std::move(state);
-    return status;
+    internal::StateRecord& record = records_[change.name];
+    absl::Status fenced = record.Enter(change.name, change.epoch, change.access);
+    if (!fenced.ok()) return fenced;
+    return change.saves() ? std::exchange(record.state, std::move(change.state)) : record.state;
   }
 
   std::mutex mutex_;

@@ -11,6 +11,11 @@ constexpr char kFenceUrl[] = "grid/state/fence";
 
 }  // namespace
 
+void StateStore::StartErase(Name name, uint64_t, Completion<absl::Status> completion) {
+  completion.Post(
+      absl::UnimplementedError(name.text() + ": this StateStore does not implement StartErase"));
+}
+
 absl::Status WithFence(absl::Status status, uint64_t epoch) {
   status.SetPayload(kFenceUrl, absl::Cord(std::to_string(epoch)));
   return status;

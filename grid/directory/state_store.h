@@ -11,6 +11,9 @@
 // then stop, and send no response that depends on the state. After kUnavailable or
 // kDeadlineExceeded it is unknown whether a Save took effect, and the Save may be repeated.
 //
+// In the library's stores, the operations on one name take effect in the order in which they were
+// started on one store object. A Save that has failed never overwrites a later one.
+//
 // After a move to another directory, or after clocks were corrected, the store may have seen greater
 // epochs than the directory issues. The error of Load therefore carries the store's epoch (FenceOf).
 // If an actor's OnStart returns that error, the actor system lifts the directory's epochs above it
@@ -59,10 +62,18 @@ class StateStore {
     return internal::Initiate<Token, absl::Status>(token, &StateStore::StartSave, this,
                                                    std::move(name), epoch, std::move(state));
   }
+  // Like a Save of "no state": the next Load gives nullopt. A small record with the epoch stays, so
+  // earlier holders remain fenced off. kUnimplemented if the store does not override StartErase.
+  template <typename Token = asio::use_awaitable_t<>>
+  auto Erase(Name name, uint64_t epoch, Token&& token = Token()) {
+    return internal::Initiate<Token, absl::Status>(token, &StateStore::StartErase, this,
+                                                   std::move(name), epoch);
+  }
 
   virtual void StartLoad(Name name, uint64_t epoch, Completion<Loaded> completion) = 0;
   virtual void StartSave(Name name, uint64_t epoch, std::string state,
                          Completion<absl::Status> completion) = 0;
+  virtual void StartErase(Name name, uint64_t epoch, Completion<absl::Status> completion);
 };
 
 // Returns `status` with the epoch that has fenced its caller off. A StateStore of your own should
@@ -75,6 +86,7 @@ std::shared_ptr<StateStore> MakeMemoryStateStore();
 // In files below `folder`, which is made if it does not exist. Several processes may share it, also
 // over a network file system with an atomic rename and without cached folder listings. No lock is
 // held, so a process that hangs blocks no other. Each Save waits for the disk. An error names the file.
+// Up to 4 GiB of states wait, for as long as the disk takes; further ones give kResourceExhausted.
 absl::StatusOr<std::shared_ptr<StateStore>> MakeFolderStateStore(const std::string& folder);
 
 }  // namespace grid

@@ -5,13 +5,34 @@
 #include <gtest/gtest.h>
 
 #include <boost/asio/use_future.hpp>
+#include <future>
 #include <optional>
 #include <string>
+#include <vector>
 
 #include "grid/directory/state_store.h"
 #include "tests/directory/parsed_name.h"
 
 namespace grid {
+
+// Starts three saves of each of `names` names at once, calls `meanwhile`, and expects that the next
+// holder loads the last. It uses the epochs `epoch` and `epoch + 1`.
+template <typename Function>
+void TestBurstOfSaves(StateStore& store, int names, uint64_t epoch, Function meanwhile) {
+  const auto name = [](int i) { return *Name::Parse("r/burst/" + std::to_string(i)); };
+  const std::string last = std::to_string(epoch);
+  std::vector<std::future<absl::Status>> saves;
+  std::vector<std::future<StateStore::Loaded>> loads;
+  for (int i = 0; i < names; ++i) {
+    for (const char* state : {"first", "second", last.c_str()}) {
+      saves.push_back(store.Save(name(i), epoch, state, asio::use_future));
+    }
+    loads.push_back(store.Load(name(i), epoch + 1, asio::use_future));
+  }
+  meanwhile();
+  for (auto& saved : saves) EXPECT_EQ(saved.get(), absl::OkStatus());
+  for (auto& loaded : loads) EXPECT_EQ(loaded.get().value_or("an error"), last);
+}
 
 // `store` has no states yet, and runs on threads of its own.
 inline void TestStateStore(StateStore& store) {
@@ -40,6 +61,26 @@ inline void TestStateStore(StateStore& store) {
   EXPECT_EQ(load("r/k/a", 8).status().code(), absl::StatusCode::kFailedPrecondition);
   EXPECT_EQ(FenceOf(load("r/k/a", 8).status()), 9u);
   EXPECT_EQ(*load("r/k/a", 9), binary);
+  // One epoch begins with the digits of the other.
+  EXPECT_TRUE(save("r/k/digits", 50, "new").ok());
+  EXPECT_TRUE(absl::IsFailedPrecondition(save("r/k/digits", 5, "late")));
+  EXPECT_TRUE(absl::IsFailedPrecondition(save("r/k/digits", 6, "late")));
+
+  // An Erase is fenced, keeps its place among the saves, and leaves the fence and longer names.
+  EXPECT_TRUE(absl::IsFailedPrecondition(store.Erase(N("r/k/a"), 8, asio::use_future).get()));
+  EXPECT_EQ(*load("r/k/a", 9), binary);
+  auto saved = store.Save(N("r/k/a"), 9, std::string(100'000, 'x'), asio::use_future);
+  EXPECT_TRUE(store.Erase(N("r/k/a"), 9, asio::use_future).get().ok());
+  EXPECT_TRUE(saved.get().ok());
+  EXPECT_TRUE(absl::IsFailedPrecondition(save("r/k/a", 8, "late")));
+  EXPECT_EQ(*load("r/k/a", 10), std::nullopt);
+  EXPECT_EQ(*load("r/k/a/below", 1), "");
+  auto erased = store.Erase(N("r/k/new"), 1, asio::use_future);
+  EXPECT_TRUE(save("r/k/new", 1, "again").ok());
+  EXPECT_TRUE(erased.get().ok());
+  EXPECT_EQ(*load("r/k/new", 1), "again");
+
+  TestBurstOfSaves(store, 40, 1, [] {});
 }
 
 }  // namespace grid

@@ -25,6 +25,14 @@ class EtcdProcess {
       : scheme_(scheme), more_(std::move(more)), port_(FreePort()), peer_port_(FreePort()) {
     Start();
   }
+  // Server number `index` of a cluster whose servers talk to each other on `peer_ports`.
+  EtcdProcess(size_t index, const std::vector<uint16_t>& peer_ports)
+      : scheme_("http"),
+        more_(ClusterFlags(index, peer_ports)),
+        port_(FreePort()),
+        peer_port_(peer_ports[index]) {
+    Start();
+  }
   ~EtcdProcess() { Kill(); }
 
   void Start() {
@@ -69,6 +77,14 @@ class EtcdProcess {
   std::string address() const { return absl::StrCat("127.0.0.1:", port_); }
 
  private:
+  // Of a flag that is given twice, etcd takes the last.
+  static std::vector<std::string> ClusterFlags(size_t index, const std::vector<uint16_t>& ports) {
+    std::string all;
+    for (const uint16_t port : ports) {
+      absl::StrAppend(&all, all.empty() ? "" : ",", port, "=http://127.0.0.1:", port);
+    }
+    return {"--name", std::to_string(ports[index]), "--initial-cluster", all};
+  }
   // In memory, where there is room: etcd waits for each write, and other tests keep the disk busy.
   static std::filesystem::path QuickFolder() {
     std::error_code error;

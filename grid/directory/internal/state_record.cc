@@ -1,18 +1,19 @@
 #include "grid/directory/internal/state_record.h"
 
+#include <type_traits>
 #include <vector>
 
 #include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_split.h"
-#include "grid/directory/state_store.h"
 
 namespace grid::internal {
 
+std::string StateRecord::Head(uint64_t epoch) { return absl::StrCat("grid-state 1 ", epoch); }
+
 std::string StateRecord::ToString() const {
-  return absl::StrCat("grid-state 1 ", epoch, " ",
-                      state.has_value() ? std::to_string(state->size()) : "-", "\n",
-                      state.value_or(""));
+  return absl::StrCat(Head(epoch), " ", state.has_value() ? std::to_string(state->size()) : "-",
+                      "\n", state.value_or(""));
 }
 
 absl::StatusOr<StateRecord> StateRecord::Parse(std::string_view text) {
@@ -46,11 +47,45 @@ absl::Status StateRecord::Enter(const Name& name, uint64_t holder, Access access
   return absl::OkStatus();
 }
 
-absl::Status CheckStateSize(const Name& name, const std::string& state) {
-  if (state.size() <= StateStore::kMaxBytes) return absl::OkStatus();
-  return absl::ResourceExhaustedError(absl::StrCat(name.text(), ": a state of ", state.size(),
-                                                   " bytes; StateStore::kMaxBytes is ",
-                                                   StateStore::kMaxBytes));
+template <typename Result>
+void RecordStore::Admit(Change change, Completion<Result> completion) {
+  const size_t size = change.state.has_value() ? change.state->size() : 0;
+  if (size > kMaxBytes) {
+    return completion.Post(
+        absl::ResourceExhaustedError(absl::StrCat(change.name.text(), ": a state of ", size,
+                                                  " bytes; StateStore::kMaxBytes is ", kMaxBytes)));
+  }
+  const uint64_t bytes = size + 1024;  // a change without a state takes memory too
+  if ((*waiting_bytes_ += bytes) > max_waiting_bytes_) {
+    *waiting_bytes_ -= bytes;
+    return completion.Post(absl::ResourceExhaustedError(
+        absl::StrCat(change.name.text(), ": too many states wait for the store: the limit is ",
+                     max_waiting_bytes_, " bytes")));
+  }
+  change.finish = [waiting = waiting_bytes_, bytes,
+                   completion = std::move(completion)](Loaded result) mutable {
+    *waiting -= bytes;
+    if constexpr (std::is_same_v<Result, Loaded>) {
+      return completion.With(std::move(result));
+    } else {
+      return completion.With(result.status());
+    }
+  };
+  StartChange(std::move(change));
+}
+
+void RecordStore::StartLoad(Name name, uint64_t epoch, Completion<Loaded> completion) {
+  Admit({std::move(name), epoch, StateRecord::Access::kLoad, std::nullopt}, std::move(completion));
+}
+
+void RecordStore::StartSave(Name name, uint64_t epoch, std::string state,
+                            Completion<absl::Status> completion) {
+  Admit({std::move(name), epoch, StateRecord::Access::kSave, std::move(state)},
+        std::move(completion));
+}
+
+void RecordStore::StartErase(Name name, uint64_t epoch, Completion<absl::Status> completion) {
+  Admit({std::move(name), epoch, StateRecord::Access::kSave, std::nullopt}, std::move(completion));
 }
 
 }  // namespace grid::internal

@@ -14,6 +14,8 @@
 #include <vector>
 
 #include "grid/directory/etcd_state_store.h"
+#include "grid/directory/internal/etcd/etcd_gateway.h"
+#include "grid/loop/io_strand.h"
 #include "grid/node/io_thread.h"
 #include "tests/directory/state_contract.h"
 #include "tests/live/etcd_process.h"
@@ -140,11 +142,63 @@ TEST(StateStoreTest, Etcd) {
   internal::IoThread thread;
   const auto store = MakeEtcdStateStore({.endpoints = {etcd.url()}}, thread.io());
   ASSERT_TRUE(store.ok()) << store.status();
-  const auto ready = [&] { return (*store)->Load(N("r/k/z"), 1, asio::use_future).get(); };
-  for (int i = 0; i < 300 && !ready().ok(); ++i) {
-    std::this_thread::sleep_for(std::chrono::milliseconds(100));  // etcd is starting
+  TestStateStore(**store);  // its first Load waits until etcd has started
+}
+
+// One request, which must succeed.
+boost::json::object AskEtcdServer(const live::EtcdProcess& etcd, const char* target,
+                                  const boost::json::object& body, bool as_root = false) {
+  asio::io_context io;
+  const auto gateway = *internal::EtcdGateway::Make(
+      {.endpoints = {etcd.url()}, .user = as_root ? "root" : "", .password = as_root ? "p" : ""},
+      io, RealClock(), NullLog());
+  absl::StatusOr<boost::json::object> result;
+  PostTo(io, [&] {
+    gateway->Ask(target, body, std::chrono::seconds(30),
+                 [&](auto answer) { result = std::move(answer); });
+  });
+  io.run();
+  EXPECT_TRUE(result.ok()) << target << ": " << result.status();
+  return result.value_or(boost::json::object());
+}
+
+TEST(StateStoreTest, Etcd_ARestartAndAnInvalidToken_LoseNothing) {
+  live::EtcdProcess etcd({"--bcrypt-cost", "4"});
+  internal::IoThread thread;
+  const auto store = *MakeEtcdStateStore(
+      {.endpoints = {etcd.url()}, .user = "root", .password = "p"}, thread.io());
+  TestBurstOfSaves(*store, 1, 1, [] {});
+  etcd.Kill();
+  TestBurstOfSaves(*store, 256, 3, [&] { etcd.Start(); });
+
+  const boost::json::object root{{"name", "root"}, {"password", "p"}};
+  AskEtcdServer(etcd, "/v3/auth/user/add", root);
+  AskEtcdServer(etcd, "/v3/auth/role/add", {{"name", "root"}});
+  AskEtcdServer(etcd, "/v3/auth/user/grant", {{"user", "root"}, {"role", "root"}});
+  AskEtcdServer(etcd, "/v3/auth/enable", {});
+  TestBurstOfSaves(*store, 40, 5, [] {});
+  AskEtcdServer(etcd, "/v3/auth/user/changepw", root, /*as_root=*/true);  // ends the user's tokens
+  TestBurstOfSaves(*store, 40, 7, [] {});
+}
+
+TEST(StateStoreTest, Etcd_ALeaderThatFallsSilent_LosesNothing) {
+  const std::vector<uint16_t> ports = {live::FreePort(), live::FreePort(), live::FreePort()};
+  live::EtcdProcess servers[] = {{0, ports}, {1, ports}, {2, ports}};
+  internal::IoThread thread;
+  size_t leader = 0;
+  for (size_t i = 0; i < 3; ++i) {
+    const auto probe = *MakeEtcdStateStore({.endpoints = {servers[i].url()}}, thread.io());
+    ASSERT_TRUE(probe->Load(N("r/k/a"), 1, asio::use_future).get().ok());
+    const boost::json::object status = AskEtcdServer(servers[i], "/v3/maintenance/status", {});
+    const uint64_t id = internal::JsonNumber(internal::JsonObject(status, "header"), "member_id");
+    if (internal::JsonNumber(status, "leader") == id) leader = i;
   }
-  TestStateStore(**store);
+  EtcdOptions options;
+  for (size_t i = 0; i < 3; ++i) options.endpoints.push_back(servers[(leader + i) % 3].url());
+  const auto store = *MakeEtcdStateStore(options, thread.io());
+  TestBurstOfSaves(*store, 40, 1, [&] { servers[leader].Signal(SIGSTOP); });
+  // The server now finds the requests that have timed out.
+  TestBurstOfSaves(*store, 40, 3, [&] { servers[leader].Signal(SIGCONT); });
 }
 
 }  // namespace

@@ -78,6 +78,27 @@ TEST_F(EtcdGatewayTest, ATokenThatIsOver_IsReplaced_HoweverThatIsSaid) {
   }
 }
 
+TEST_F(EtcdGatewayTest, RequestsShareALogin_AlsoIfOneIsRejectedAfterIt) {
+  const Said over{401, R"({"error":"etcdserver: invalid auth token","code":16})"};
+  EXPECT_TRUE(Ask({kToken, kDone}).ok());
+  for (int i = 0; i < 2; ++i) {
+    gateway_->Ask(kRange, {}, seconds(5), [](const auto& answer) { EXPECT_TRUE(answer.ok()); });
+  }
+  auto late = std::move(http_->waiting.front());
+  http_->waiting.pop_front();
+  EXPECT_TRUE(Ask({over, over, {200, R"({"token":"new"})"}, kDone, kDone}).ok());
+  late(over);
+  EXPECT_EQ(http_->asked.back().authorization, "new");
+  EXPECT_TRUE(Ask({kDone, kDone}).ok());
+  EXPECT_TRUE(absl::IsUnavailable(Ask({over, kToken, over}))) << "a retry may help";
+}
+
+TEST_F(EtcdGatewayTest, AShortRequest_DoesNotWaitForALongLogin) {
+  for (const int limit : {5, 5, 1}) gateway_->Ask(kRange, {}, seconds(limit), [](const auto&) {});
+  EXPECT_THAT(Targets(), ElementsAre(kLogin, kLogin));
+  EXPECT_EQ(http_->asked.back().limit, seconds(1));
+}
+
 TEST_F(EtcdGatewayTest, WithoutUsersItGoesOnWithoutAToken) {
   const Said off{400, R"({"error":"etcdserver: authentication is not enabled","code":9})"};
   EXPECT_TRUE(Ask({off, kDone}).ok());

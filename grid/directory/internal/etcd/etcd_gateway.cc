@@ -125,15 +125,17 @@ EtcdGateway::EtcdGateway(std::shared_ptr<Clock> clock, EtcdOptions options,
       http_(std::move(http)),
       log_(std::move(log)) {}
 
+void EtcdGateway::Warn(const char* line, const absl::Status& cause) {
+  if (warnings_.Due(line, Now()))
+    log_->Log(LogLevel::kWarning, absl::StrCat(line, cause.message()));
+}
+
 void EtcdGateway::OnWatchStart(bool duplex, bool started) {
   if (duplex != duplex_watches()) return;
-  const auto warn = [this](const char* line) {
-    if (warnings_.Due(line, Now())) log_->Log(LogLevel::kWarning, line);
-  };
   if (started) {
     failed_watches_ = 0;
     if (!behind_proxy_) return;
-    return warn(
+    return Warn(
         "etcd: watches can't ask for their progress, probably because of an HTTP proxy; they "
         "are renewed every 30 s instead. A TCP proxy would show a hung member sooner");
   }
@@ -142,7 +144,7 @@ void EtcdGateway::OnWatchStart(bool duplex, bool started) {
   failed_watches_ = 0;
   behind_proxy_ = duplex;
   if (duplex) return;
-  warn(
+  Warn(
       "etcd: watches get no response, so the directory is read again and again; if an HTTP proxy "
       "is in between, turn off its buffering of responses (nginx: proxy_buffering off)");
 }
@@ -215,6 +217,7 @@ struct EtcdGateway::Question {
   json::object body;
   TimePoint deadline;
   Done done;
+  bool logged_in = false;  // it has waited for a login
 };
 
 void EtcdGateway::Ask(std::string target, json::object body, Duration limit, Done done) {
@@ -223,21 +226,44 @@ void EtcdGateway::Ask(std::string target, json::object body, Duration limit, Don
                                                       .body = std::move(body),
                                                       .deadline = clock_->Now() + limit,
                                                       .done = std::move(done)});
-  const auto with_new_token = [this, question] {
-    token_.clear();
-    users_off_ = false;
-    Login(question->deadline - clock_->Now(), [this, question](absl::Status status) {
-      if (!status.ok()) return question->done(std::move(status));
-      Send(question->target, question->body, true, question->deadline - clock_->Now(),
-           std::move(question->done));
-    });
-  };
-  if (token_.empty() && !users_off_) return with_new_token();
-  Send(question->target, question->body, true, limit,
-       [question, with_new_token](absl::StatusOr<json::object> answer) mutable {
-         if (NeedsNewToken(answer.status())) return with_new_token();
-         question->done(std::move(answer));
+  SendWithToken(question);
+}
+
+void EtcdGateway::SendWithToken(const std::shared_ptr<Question>& question) {
+  if (token_.empty() && !users_off_) return AwaitLogin(question);
+  Send(question->target, question->body, true, question->deadline - Now(),
+       [this, question, sent = token_](absl::StatusOr<json::object> answer) {
+         if (!NeedsNewToken(answer.status())) return question->done(std::move(answer));
+         if (sent == token_) {  // otherwise another request has already replaced it
+           token_.clear();
+           users_off_ = false;
+         }
+         if (!question->logged_in) return SendWithToken(question);
+         // The password was right, but etcd has restarted or changed its users since the login.
+         const auto why = answer.status().message();
+         const bool stale =
+             absl::StrContains(why, "auth token") || absl::StrContains(why, "auth store");
+         question->done(stale ? absl::UnavailableError(why) : answer.status());
        });
+}
+
+// A login costs etcd a bcrypt and a write. A request starts its own only if the one in flight went
+// to an endpoint that has failed since, or has a very different deadline.
+void EtcdGateway::AwaitLogin(const std::shared_ptr<Question>& question) {
+  question->logged_in = true;
+  const Duration left = question->deadline - Now();
+  if (login_ != nullptr && login_->endpoint == endpoint_ &&
+      login_->deadline >= question->deadline - left / 2 &&
+      login_->deadline <= question->deadline + left / 10) {
+    return login_->waiting.push_back(question);
+  }
+  login_ = std::make_shared<SharedLogin>(SharedLogin{endpoint_, question->deadline, {question}});
+  Login(left, [this, login = login_, alive = std::weak_ptr(alive_)](const absl::Status& status) {
+    if (login_ == login) login_ = nullptr;
+    for (const std::shared_ptr<Question>& next : login->waiting) {
+      if (!alive.expired()) status.ok() ? SendWithToken(next) : next->done(status);
+    }
+  });
 }
 
 namespace {

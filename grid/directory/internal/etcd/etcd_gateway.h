@@ -16,6 +16,7 @@
 #include <string>
 #include <string_view>
 #include <utility>
+#include <vector>
 
 #include "absl/functional/any_invocable.h"
 #include "absl/status/status.h"
@@ -26,6 +27,7 @@
 #include "grid/directory/etcd_directory.h"
 #include "grid/directory/internal/client/request_turns.h"
 #include "grid/directory/internal/json_fields.h"
+#include "grid/directory/state_store.h"
 #include "grid/transport/http_client.h"
 
 namespace grid::internal {
@@ -49,7 +51,8 @@ class EtcdGateway {
               std::shared_ptr<LogSink> log = NullLog());
 
   // One request, one answer. `done` is called within `limit`, never inside this call, and not at
-  // all if the gateway is destroyed before.
+  // all if the gateway is destroyed before. Requests share a login, and one that waits for the login
+  // of another may exceed its limit by a tenth.
   void Ask(std::string target, json::object body, Duration limit, Done done);
 
   // One request with any number of answers, each a line: calls `on_line` for each, then `done` with
@@ -65,6 +68,9 @@ class EtcdGateway {
   bool duplex_watches() const { return options_.watch_progress.count() > 0 && !behind_proxy_; }
   // A watch has, or has not, got its first response, just after etcd has served a range.
   void OnWatchStart(bool duplex, bool started);
+
+  // Logs `line` followed by the message of `cause`, at most once an hour for each line.
+  void Warn(const char* line, const absl::Status& cause = absl::OkStatus());
 
   // The index of the endpoint that requests go to.
   size_t endpoint() const { return endpoint_; }
@@ -86,7 +92,14 @@ class EtcdGateway {
 
  private:
   struct Question;
+  struct SharedLogin {
+    size_t endpoint;
+    TimePoint deadline;
+    std::vector<std::shared_ptr<Question>> waiting;
+  };
 
+  void SendWithToken(const std::shared_ptr<Question>& question);
+  void AwaitLogin(const std::shared_ptr<Question>& question);
   void Login(Duration limit, absl::AnyInvocable<void(absl::Status)> done);
   void Send(std::string target, const json::object& body, bool authorize, Duration limit,
             Done done);
@@ -105,12 +118,19 @@ class EtcdGateway {
   RequestTurns turns_{*clock_, options_.max_requests};
   size_t endpoint_ = 0;
   std::string token_;
-  bool users_off_ = false;  // etcd has said that authentication is off
+  std::shared_ptr<SharedLogin> login_;  // the latest, while it is in flight
+  bool users_off_ = false;              // etcd has said that authentication is off
   std::map<uint64_t, std::unique_ptr<HttpExchange>> exchanges_;
   uint64_t last_exchange_ = 0;
   std::atomic<uint64_t> answers_too_large_{0};
   std::atomic<uint64_t> silent_streams_{0};
+  const std::shared_ptr<bool> alive_ = std::make_shared<bool>();
 };
+
+// MakeEtcdStateStore with a given gateway, whose thread `io` runs.
+std::shared_ptr<StateStore> MakeStateStoreOn(std::shared_ptr<EtcdGateway> gateway,
+                                             boost::asio::io_context& io,
+                                             uint64_t max_waiting_bytes);
 
 }  // namespace grid::internal
 

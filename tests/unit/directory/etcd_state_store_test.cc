@@ -1,0 +1,114 @@
+// The retries and bounds of the state store in etcd, with scripted responses.
+#include <gmock/gmock.h>
+#include <gtest/gtest.h>
+
+#include <chrono>
+#include <memory>
+#include <string>
+#include <vector>
+
+#include "absl/strings/str_cat.h"
+#include "grid/directory/internal/etcd/etcd_gateway.h"
+#include "grid/directory/state_store.h"
+#include "grid/loop/io_strand.h"
+#include "grid/testing/virtual_clock.h"
+#include "tests/directory/parsed_name.h"
+#include "tests/unit/directory/fake_http.h"
+
+namespace grid::internal {
+namespace {
+
+using ::testing::ElementsAre;
+using ::testing::HasSubstr;
+
+class EtcdStateStoreTest : public ::testing::Test {
+ protected:
+  using Code = absl::StatusCode;
+
+  EtcdStateStoreTest() {
+    IoStrand::Of(io_).DriveByThisThread();
+    auto http = std::make_unique<FakeHttp>();
+    http_ = http.get();
+    gateway_ = std::make_shared<EtcdGateway>(
+        clock_, EtcdOptions{.endpoints = {"http://a:1", "http://b:1"}}, std::move(http));
+    store_ = MakeStateStoreOn(gateway_, io_, 100'000);
+  }
+
+  auto Record() {
+    return BindTo(io_, [this](const absl::Status& status) { results_.push_back(status.code()); });
+  }
+  void Save(std::string state, const std::string& name = "r/k/a") {
+    store_->Save(N(name.c_str()), 5, std::move(state), Record());
+    testing::Drain(io_);
+  }
+  // Responds to every request in flight, and lets the pause before a retry pass.
+  void Respond(const Said& said) {
+    for (auto& respond : std::exchange(http_->waiting, {})) respond(said);
+    testing::RunFor(io_, *clock_, std::chrono::seconds(1));
+  }
+  static Said Found(const char* record) {
+    return {200, absl::StrCat(R"({"header":{"revision":"3"},"kvs":[{"mod_revision":"3","value":")",
+                              EtcdBase64(record), R"("}]})")};
+  }
+
+  const Said away_{503, R"({"error":"etcdserver: request timed out","code":14})"};
+  const Said written_{200, R"({"succeeded":true,"header":{"revision":"7"}})"};
+  asio::io_context io_;
+  const std::shared_ptr<testing::VirtualClock> clock_ = std::make_shared<testing::VirtualClock>();
+  FakeHttp* http_ = nullptr;
+  std::shared_ptr<EtcdGateway> gateway_;
+  std::shared_ptr<StateStore> store_;
+  std::vector<Code> results_;
+};
+
+TEST_F(EtcdStateStoreTest, ARetryPrecedesTheNextSave_AndNoWriteCanLandAfterALaterOne) {
+  Save("1");
+  Save("2");
+  store_.reset();  // the saves go on
+  Respond(away_);
+  Respond(Found("grid-state 1 5 -\n"));
+  Respond(written_);
+  Respond(written_);
+  EXPECT_THAT(results_, ElementsAre(Code::kOk, Code::kOk));
+  ASSERT_EQ(http_->asked.size(), 4u);
+  EXPECT_EQ(http_->asked[0].limit, std::chrono::seconds(2));
+  EXPECT_EQ(http_->asked[1].origin, "http://b:1");
+  EXPECT_THAT(http_->asked[2].body, HasSubstr(EtcdBase64("grid-state 1 5 1\n1")));
+  EXPECT_THAT(http_->asked[2].body, HasSubstr(R"("mod_revision":"3")"));
+  EXPECT_THAT(http_->asked[3].body, HasSubstr(R"("result":"LESS","mod_revision":"8")"));
+}
+
+TEST_F(EtcdStateStoreTest, ASaveThatMayHaveLanded_IsNotReportedAsRefused) {
+  Save("1");
+  Respond(away_);
+  Respond(Found("grid-state 1 6 1\n1"));
+  EXPECT_THAT(results_, ElementsAre(Code::kUnavailable));
+}
+
+TEST_F(EtcdStateStoreTest, ABurstWaits_WithinBoundsOnBytesAndTime) {
+  for (int i = 0; i < 60; ++i) Save("x", absl::StrCat("r/k/", i / 2));
+  EXPECT_EQ(http_->waiting.size(), EtcdOptions().max_requests);
+  Save(std::string(50'000, 'x'));
+  for (int second = 0; second < 20; ++second) Respond(away_);
+  EXPECT_THAT(std::exchange(results_, {}), ElementsAre(Code::kResourceExhausted));
+  for (int second = 20; second < 30; ++second) Respond(away_);
+  EXPECT_EQ(std::exchange(results_, {}), std::vector(60, Code::kUnavailable));
+  Save(std::string(50'000, 'x'));
+  Respond(written_);
+  EXPECT_THAT(results_, ElementsAre(Code::kOk));
+}
+
+TEST(OwnStateStoreTest, EraseIsUnimplementedByDefault) {
+  struct Own : StateStore {
+    void StartLoad(Name, uint64_t, Completion<Loaded>) override {}
+    void StartSave(Name, uint64_t, std::string, Completion<absl::Status>) override {}
+  } store;
+  asio::io_context io;
+  absl::Status erased;
+  store.Erase(N("r/k/a"), 1, BindTo(io, [&](const absl::Status& status) { erased = status; }));
+  testing::Drain(io);
+  EXPECT_TRUE(absl::IsUnimplemented(erased)) << erased;
+}
+
+}  // namespace
+}  // namespace grid::internal
