@@ -38,6 +38,9 @@
 // reports. Up to `max_behind` messages wait for the next holder of its name, until the policy's
 // deadline. PublisherStats::missed counts those that do not arrive.
 //
+// Node::Stop, also of a client, waits for the publications that have completed and are still queued.
+// It fails with kDataLoss if one does not arrive at a group, or at a subscriber reported as reached.
+//
 // Copies are the same publisher. Publications in flight continue after the last copy is destroyed.
 // A Publisher may outlive the system: everything then fails with kFailedPrecondition or kCancelled.
 // Any thread. Completions run on their associated executor, otherwise on the thread that produces

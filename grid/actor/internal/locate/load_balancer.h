@@ -39,8 +39,8 @@ namespace grid::internal {
 
 class LetterBox;
 
-// What the membership says about the member of a target.
-enum class MemberHealth : uint8_t { kUp, kSuspect, kDown };
+// What the membership says about the member of a target. kLeft: down after an orderly stop.
+enum class MemberHealth : uint8_t { kUp, kSuspect, kDown, kLeft };
 
 struct Candidate : Destination {
   // `self`: our own member.

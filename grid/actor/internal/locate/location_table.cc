@@ -274,8 +274,10 @@ void LocationTable::SetMembers(const MembershipView& view) {
   for (const Member& member : view.members) {
     auto& health = health_[member.name];
     if (health == nullptr) health = std::make_shared<std::atomic<MemberHealth>>();
+    const MemberHealth down =
+        member.Attribute(Member::kStopping).empty() ? MemberHealth::kDown : MemberHealth::kLeft;
     health->store(member.state == MemberState::kSuspect ? MemberHealth::kSuspect
-                  : member.state == MemberState::kDown  ? MemberHealth::kDown
+                  : member.state == MemberState::kDown  ? down
                                                         : MemberHealth::kUp);
   }
 }

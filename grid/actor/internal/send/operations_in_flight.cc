@@ -110,6 +110,7 @@ void OperationsInFlight::OnAlarm(Shard* shard) {
 }
 
 void OperationsInFlight::AddUnfinished(SentBy senders, UnfinishedWork& work) {
+  if (senders == SentBy::kNone) return;
   for (Shard& shard : shards_) {
     std::lock_guard lock(shard.mutex);
     for (const auto& [timeout, list] : shard.lists) {

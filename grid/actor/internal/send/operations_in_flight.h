@@ -30,7 +30,8 @@ class MessageOperation;
 
 // The work that a stop waits for. Each function returns whether its part has finished.
 using UnfinishedWork = std::vector<std::function<bool()>>;
-enum class SentBy { kAny, kActors };
+// The senders whose operations in flight a stop waits for.
+enum class SentBy { kAny, kActors, kNone };
 
 class OperationsInFlight final : public std::enable_shared_from_this<OperationsInFlight> {
  public:

@@ -77,11 +77,11 @@ void RecipientsContext::AddUnfinished(SentBy senders, UnfinishedWork& work) {
     std::lock_guard lock(mutex_);
     publishers = publishers_;
   }
-  for (const auto& [publisher, add] : publishers) add(work);
+  for (const auto& [publisher, add] : publishers) add(senders, work);
 }
 
 void RecipientsContext::SetPublisher(const void* publisher,
-                                     std::function<void(UnfinishedWork&)> add) {
+                                     std::function<void(SentBy, UnfinishedWork&)> add) {
   std::lock_guard lock(mutex_);
   publishers_.erase(publisher);
   if (add != nullptr) publishers_.emplace(publisher, std::move(add));

@@ -78,10 +78,12 @@ class RecipientsContext final : public std::enable_shared_from_this<RecipientsCo
 
   void SetCalleeStarter(CalleeStarter starter);
 
-  // Adds the messages and publications that are in flight.
+  // Adds the messages and publications in flight, and the queued publications that have completed.
   void AddUnfinished(SentBy senders, UnfinishedWork& work);
   // `add` does that for one publisher; null removes the publisher.
-  void SetPublisher(const void* publisher, std::function<void(UnfinishedWork&)> add);
+  void SetPublisher(const void* publisher, std::function<void(SentBy, UnfinishedWork&)> add);
+  // Counts the queued messages that were reported as OK and then failed, once for each subscriber.
+  std::atomic<uint64_t>& lost_publications() { return lost_publications_; }
 
   // Moves `function` to the control thread, which runs it. False once closed: `function` is
   // unchanged.
@@ -139,10 +141,12 @@ class RecipientsContext final : public std::enable_shared_from_this<RecipientsCo
   const std::shared_ptr<LocationTable> locations_;
   const std::shared_ptr<OperationsInFlight> in_flight_;
   Cancellation closing_;
+  std::atomic<uint64_t> lost_publications_{0};
 
   std::mutex mutex_;
   std::shared_ptr<MessageCarrier> carrier_ ABSL_GUARDED_BY(mutex_);  // null: closed
-  std::map<const void*, std::function<void(UnfinishedWork&)>> publishers_ ABSL_GUARDED_BY(mutex_);
+  std::map<const void*, std::function<void(SentBy, UnfinishedWork&)>> publishers_
+      ABSL_GUARDED_BY(mutex_);
 };
 
 }  // namespace grid::internal

@@ -20,6 +20,8 @@ constexpr size_t kMaxBytesUnderWay = size_t{4} << 20;
 constexpr int kMaxRounds = 100;
 // For larger messages an allocation does not matter.
 constexpr size_t kMaxRetiredBytes = 1024;
+// A stop no longer waits for a subscriber that has taken no message for so long.
+constexpr std::chrono::seconds kSubscriberTimeoutInStop{10};
 
 // Starts one of several operations that share `cancellation`. `start` takes the operation's slot.
 void StartCancellable(Cancellation& cancellation, const auto& start) {
@@ -95,24 +97,29 @@ PublisherCore::~PublisherCore() {
   for (auto& action : unlocked_) action();
 }
 
-void PublisherCore::AddUnfinished(UnfinishedWork& work) {
+void PublisherCore::AddUnfinished(SentBy senders, UnfinishedWork& work) {
   const Lock lock(mutex_);
-  work.emplace_back([self = shared_from_this(), through = stats_.published + waiting_.size()] {
-    const Lock later(self->mutex_);
-    return self->waiting_.size() + self->under_way_ == 0 ||
-           self->stats_.published >= through + self->under_way_;
-  });
-  // A publication that does not wait for slow subscribers has completed while it is still queued.
-  for (const SubscriberPtr& subscriber : addressed_) {
-    if (waits_for_slow() || subscriber->awaited == 0 || subscriber->queue.back().item == nullptr)
-      continue;
-    work.emplace_back(
-        [self = shared_from_this(), subscriber, last = subscriber->queue.back().item->self] {
-          const Lock later(self->mutex_);
-          return last->queues == 0 || subscriber->awaited == 0 || subscriber->stalled ||
-                 HasKept(*subscriber);
-        });
+  work.emplace_back(
+      [this, self = shared_from_this(), senders, through = sequence_ + waiting_.size()] {
+        const Lock later(mutex_);
+        const bool in_flight = waiting_.size() + under_way_ > 0 && sequence_ < through + under_way_;
+        if (in_flight && senders != SentBy::kNone) return false;
+        return std::none_of(subscribers_.begin(), subscribers_.end(),
+                            [&](const auto& entry) { return DelaysStop(*entry.second, through); });
+      });
+}
+
+bool PublisherCore::DelaysStop(Subscriber& subscriber, uint64_t through) const {
+  if (subscriber.awaited == 0 || (!HasKept(subscriber) && IsAbsent(subscriber))) return false;
+  const TimePoint progress = subscriber.deadline - to_->policy().deadline;
+  if (env().clock().Now() >= progress + kSubscriberTimeoutInStop) return false;
+  const bool receives = !subscriber.stalled && !subscriber.ended && !subscriber.disrupted;
+  for (size_t i = 0; i < subscriber.queue.size(); ++i) {
+    const Pending& pending = subscriber.queue[i];
+    const bool due = pending.promised || (pending.reported && receives);
+    if (due && pending.item->message.publication->sequence <= through) return true;
   }
+  return false;
 }
 
 TimePoint PublisherCore::Now() {
@@ -301,11 +308,10 @@ void PublisherCore::UpdateDeclared() {
 
 void PublisherCore::UpdateVanished() {
   const Selector& selector = to_->selector();
-  const bool grouped = to_->routing().mode() == Routing::Mode::kOnePerNextSegment;
   const size_t segments = selector.under().has_value() ? selector.under()->size() + 1 : 0;
   std::set<std::string> served;  // groups that get a copy of each message
   for (const SubscriberPtr& subscriber : addressed_) {
-    if (grouped) served.emplace(GroupOf(subscriber->target->target.name, segments));
+    if (grouped()) served.emplace(GroupOf(subscriber->target->target.name, segments));
     subscriber->expected = true;
     if (!HasKept(*subscriber)) continue;
     for (size_t i = 0; i < subscriber->queue.size(); ++i) subscriber->queue[i].kept = false;
@@ -325,7 +331,7 @@ void PublisherCore::UpdateVanished() {
                            selector.where().empty() &&
                            !(subscriber->target->single_use && subscriber->target->draining) &&
                            vanished_.size() < env().limits().max_targets &&
-                           (!grouped || subscriber->by_name != nullptr ||
+                           (!grouped() || subscriber->by_name != nullptr ||
                             served.emplace(GroupOf(key.first, segments)).second);
     if (subscriber->expected || HasKept(*subscriber)) HandOver(subscriber);
     if (subscriber->expected) vanished_.push_back(subscriber);
@@ -349,7 +355,10 @@ void PublisherCore::Spread(const ItemPtr& item) {
       SpreadToAbsent(*item, i);
       continue;
     }
-    Enqueue(addressed_[i], {.item = item.get(), .index = i, .reported = !waits_for_slow()});
+    Enqueue(addressed_[i], {.item = item.get(),
+                            .index = i,
+                            .reported = !waits_for_slow(),
+                            .promised = !waits_for_slow()});
     ++item->queues;
     item->awaited += waits_for_slow();
   }
@@ -358,7 +367,8 @@ void PublisherCore::Spread(const ItemPtr& item) {
     if (waits_for_slow() && IsFull(*subscriber, *item)) {
       ++stats_.missed;
     } else if (waits_for_slow() || ApplySlowRule(*subscriber, *item).ok()) {
-      Enqueue(subscriber, {.item = item.get(), .reported = true}, /*kept=*/true);
+      Enqueue(subscriber, {.item = item.get(), .reported = true, .promised = grouped()},
+              /*kept=*/true);
       ++item->queues;
     }
   }
@@ -371,7 +381,9 @@ bool PublisherCore::IsAbsent(const Subscriber& subscriber) {
   if (!subscriber.stalled) return false;
   if (subscriber.by_name != nullptr) {
     const auto holders = subscriber.by_name->outbox().Holders(subscriber.target->target.name);
-    return !holders.empty() && holders.back()->member_health() != MemberHealth::kUp;
+    const MemberHealth host = holders.empty() ? MemberHealth::kUp : holders.back()->member_health();
+    // A member that has left has released the name, so the actor is about to start elsewhere.
+    return host != MemberHealth::kUp && host != MemberHealth::kLeft;
   }
   const auto& health = subscriber.member->health;
   return health != nullptr && health->load(std::memory_order_relaxed) != MemberHealth::kUp;
@@ -503,12 +515,18 @@ void PublisherCore::Settle(Pending pending, const CandidatePtr& target,
   } else if (target != nullptr) {
     ++(status.ok() ? stats_.reached : stats_.failed);
   }
+  // A message has arrived if its handler has failed, or if the subscriber has none for its type.
+  if (pending.promised && !status.ok() && DeliveryOf(status) != Delivery::kExecuted &&
+      !absl::IsUnimplemented(status)) {
+    ++env().lost_publications();
+  }
   Release(*pending.item);
 }
 
 void PublisherCore::Report(Pending& pending, const CandidatePtr& target,
                            const absl::Status& status) {
   pending.reported = true;
+  pending.promised = pending.kept && status.ok() && grouped();
   if (target != nullptr) ++(status.ok() ? stats_.reached : stats_.failed);
   Item& item = *pending.item;
   if (!status.ok() || target != (*item.audience)[pending.index]) {

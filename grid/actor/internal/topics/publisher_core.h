@@ -101,7 +101,8 @@ class PublisherCore final : public std::enable_shared_from_this<PublisherCore> {
     bool reported : 1 = false;  // its publication no longer waits for it
     bool kept : 1 = false;    // for a subscriber that has vanished; a failure only counts as missed
     bool absent : 1 = false;  // it counts in Item::absent
-    uint64_t call = 0;        // see EncodedMessage::call
+    bool promised : 1 = false;  // reported as reached, or kept for a group: Stop reports its loss
+    uint64_t call = 0;          // see EncodedMessage::call
   };
   // One message that is sent without the stream, to subscribers of one member.
   struct Single {
@@ -162,6 +163,7 @@ class PublisherCore final : public std::enable_shared_from_this<PublisherCore> {
 
   RecipientsContext& env() const { return to_->env(); }
   bool waits_for_slow() const { return options_.slow == PublisherOptions::Slow::kWaitFor; }
+  bool grouped() const { return to_->routing().mode() == Routing::Mode::kOnePerNextSegment; }
   // The time, read once for each round of Pump.
   TimePoint Now();
   std::shared_ptr<RecipientsCore> HandleFor(const Name& actor) const {
@@ -196,6 +198,8 @@ class PublisherCore final : public std::enable_shared_from_this<PublisherCore> {
   // Whether it is stalled, and its member is suspect or down. The membership alone may still speak
   // of the process before a restart.
   static bool IsAbsent(const Subscriber& subscriber);
+  // Whether a stop should wait for a completed publication in its queue, up to the number `through`.
+  bool DelaysStop(Subscriber& subscriber, uint64_t through) const;
   // Queues `item` for a subscriber that is absent, or for another one of its group.
   void SpreadToAbsent(Item& item, uint32_t index);
   // Publications stop waiting for a subscriber that has become absent.
@@ -214,7 +218,7 @@ class PublisherCore final : public std::enable_shared_from_this<PublisherCore> {
   // These take the lock.
   void Cancel(const std::weak_ptr<Item>& which);
   void PassAbsent(const std::weak_ptr<Item>& which);
-  void AddUnfinished(UnfinishedWork& work);
+  void AddUnfinished(SentBy senders, UnfinishedWork& work);
   void OnAlarm();
   void Close();
   // Sends `message` again to these actors of Kind::subscriptions, and adds them to `report`.

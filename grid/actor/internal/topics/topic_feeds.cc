@@ -402,9 +402,9 @@ bool PublisherCore::HasKept(Subscriber& subscriber) {
 void PublisherCore::PassKept(Subscriber& subscriber) {
   const CallPolicy& policy = to_->policy();
   // A local subscriber may be stopping with this node, which must not wait for its successor.
-  const bool moves = subscriber.target->exclusive && !subscriber.target->here &&
+  const bool moves = (subscriber.target->exclusive || grouped()) && !subscriber.target->here &&
                      Now() < subscriber.deadline - policy.deadline + policy.hand_over;
-  if (moves && HasWindow() && !to_->outbox().facts().reachable) return;
+  if (moves && HasWindow() && (grouped() || !to_->outbox().facts().reachable)) return;
   for (size_t i = 0; i < subscriber.queue.size(); ++i) {
     Pending& pending = subscriber.queue[i];
     if (pending.kept && !pending.reported) Report(pending, nullptr, absl::OkStatus());
