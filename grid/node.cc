@@ -17,6 +17,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "grid/actor/internal/host/actor_host.h"
+#include "grid/actor/internal/system/subscription_box.h"
 #include "grid/base/host_url.h"
 #include "grid/discovery/internal/seeds.h"
 #include "grid/loop/io_strand.h"
@@ -408,8 +409,10 @@ Recipients Node::To(Selector selector, Routing routing, CallPolicy policy) const
 }
 
 absl::StatusOr<ActorHandle> Node::Subscribe(std::string_view topic, ActorFactory factory) {
-  const absl::StatusOr<Path> path = Path::Parse(topic);
-  if (!path.ok()) return path.status();
+  std::random_device random;
+  absl::StatusOr<Name> name =
+      internal::SubscriberName(topic, (uint64_t{random()} << 32) | random());
+  if (!name.ok()) return name.status();
   if (!HasDirectory()) {
     return absl::FailedPreconditionError("Subscribe needs a node that runs, with a directory");
   }
@@ -418,12 +421,6 @@ absl::StatusOr<ActorHandle> Node::Subscribe(std::string_view topic, ActorFactory
     return absl::FailedPreconditionError(
         "Subscribe blocks, so the node's own threads can't call it: use ActorSystem::Start");
   }
-  // Each subscription has a name of its own, so that a report tells them apart.
-  std::random_device random;
-  absl::StatusOr<Name> name = Name::Parse(
-      absl::StrCat(path->text(), path->size() == 1 ? "/subscribers/" : "/",
-                   absl::Hex(random(), absl::kZeroPad8), absl::Hex(random(), absl::kZeroPad8)));
-  if (!name.ok()) return name.status();
   return actors()
       .Start(*std::move(name), std::move(factory),
              {.holding = Holding::kShared, .attributes = {{kSingleUseName, "true"}}},

@@ -4,6 +4,8 @@
 #include <utility>
 
 #include "grid/actor/internal/host/actor_cell.h"
+#include "grid/actor/internal/system/subscription_box.h"
+#include "grid/actor/internal/system/system_core.h"
 
 namespace grid {
 
@@ -89,6 +91,43 @@ absl::StatusOr<ActorTimer> ActorContext::StartAfterEach(std::chrono::millisecond
   return cell_.AddTimer(pause, Repeat::kPause, {.coroutine = std::move(coroutine)});
 }
 bool ActorContext::CancelTimer(ActorTimer timer) { return cell_.CancelTimer(timer); }
+
+void ActorContext::StartSubscribe(const std::string& topic, Completion<absl::Status> completion) {
+  const auto refuse = [&](const absl::Status& why) {
+    internal::CompleteOn(cell_.runtime()->control, std::move(completion), why);
+  };
+  if (cell_.runtime()->system == nullptr) {
+    return refuse(absl::FailedPreconditionError("an isolated actor can't subscribe to a topic"));
+  }
+  auto& core = static_cast<internal::SystemCore&>(system().host());
+  const absl::StatusOr<Name> subscriber = internal::SubscriberName(topic, core.env()->NextNumber());
+  if (!subscriber.ok()) return refuse(subscriber.status());
+  std::shared_ptr<internal::ActorSubscriptions>& all = cell_.subscriptions();
+  if (all == nullptr) {
+    all = std::make_shared<internal::ActorSubscriptions>();
+    cell_.OnStopped([all](const absl::Status&) {
+      for (const auto& [path, box] : all->by_topic) box->Stop(StopMode::kKill);
+    });
+  }
+  std::erase_if(all->by_topic, [](const auto& entry) { return entry.second->closed(); });
+  std::shared_ptr<internal::SubscriptionBox>& box = all->by_topic[topic];
+  if (box == nullptr) {
+    box = std::make_shared<internal::SubscriptionBox>(cell_, *subscriber);
+    ActorOptions options{.holding = Holding::kShared, .attributes = {{kSingleUseName, "true"}}};
+    options.trusted_callers = cell_.options().trusted_callers;
+    core.Register(box, options, [box](const absl::Status& status) {
+      if (!status.ok()) box->Stop(StopMode::kKill);
+      box->registered().Tell(status);
+    });
+  }
+  box->registered().Add(std::move(completion));
+}
+
+bool ActorContext::Unsubscribe(std::string_view topic) {
+  if (cell_.subscriptions() == nullptr) return false;
+  const auto entry = cell_.subscriptions()->by_topic.extract(std::string(topic));
+  return !entry.empty() && entry.mapped()->StopBecause(StopMode::kKill, absl::OkStatus());
+}
 
 void ActorContext::Stop(StopMode mode) { cell_.StopSelf(mode); }
 

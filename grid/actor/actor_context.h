@@ -1,5 +1,5 @@
 // ActorContext: what an actor knows in a handler: its own name and lease, the sender and deadline
-// of the message, its timers.
+// of the message, its timers and subscriptions.
 //
 // Valid until the handler has finished; for a coroutine, until it has returned. For use on the
 // actor's thread only.
@@ -8,10 +8,13 @@
 
 #include <boost/asio/any_io_executor.hpp>
 #include <boost/asio/awaitable.hpp>
+#include <boost/asio/use_awaitable.hpp>
 #include <chrono>
 #include <cstdint>
 #include <functional>
 #include <memory>
+#include <string>
+#include <string_view>
 #include <type_traits>
 #include <utility>
 
@@ -23,6 +26,7 @@
 #include "grid/directory/lease_token.h"
 #include "grid/directory/name.h"
 #include "handlers/call_meta.h"
+#include "handlers/completion.h"
 #include "handlers/parent_call.h"
 #include "handlers/typed.h"
 
@@ -110,6 +114,18 @@ class ActorContext {
   // Never runs again, also when it was already due. False: it has ended.
   bool CancelTimer(ActorTimer timer);
 
+  // Subscribes this actor to `topic` (publisher.h), until it unsubscribes or ends, or its member
+  // drains or begins to stop. A restart keeps the subscription, and a second call adds none.
+  // Completes once it is registered, on the associated executor or else the control thread. Errors as
+  // ActorSystem::Start: it counts for max_actors, and an isolated actor gets kFailedPrecondition.
+  template <typename Token = boost::asio::use_awaitable_t<>>
+  auto Subscribe(std::string_view topic, Token&& token = Token()) {
+    return internal::Initiate<Token, absl::Status>(token, &ActorContext::StartSubscribe, this,
+                                                   std::string(topic));
+  }
+  // Messages that have already reached this member may still be handled. False: not subscribed.
+  bool Unsubscribe(std::string_view topic);
+
   // Ends this actor, once this handler has finished.
   void Stop(StopMode mode = StopMode::kAfterCurrent);
 
@@ -131,6 +147,7 @@ class ActorContext {
   absl::StatusOr<ActorTimer> StartEvery(std::chrono::milliseconds period, TimerCoroutine coroutine);
   absl::StatusOr<ActorTimer> StartAfterEach(std::chrono::milliseconds pause,
                                             TimerCoroutine coroutine);
+  void StartSubscribe(const std::string& topic, Completion<absl::Status> completion);
 
   internal::ActorCell& cell_;
   const Letter* letter_;          // null: no message

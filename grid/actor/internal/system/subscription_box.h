@@ -1,0 +1,67 @@
+// SubscriptionBox: the name below a topic that ActorContext::Subscribe registers. Its messages go
+// straight into the actor's mailbox, so publishers see an ordinary subscriber. Any thread.
+#ifndef GRID_GRID_ACTOR_INTERNAL_SYSTEM_SUBSCRIPTION_BOX_H_
+#define GRID_GRID_ACTOR_INTERNAL_SYSTEM_SUBSCRIPTION_BOX_H_
+
+#include <atomic>
+#include <map>
+#include <memory>
+#include <string>
+
+#include "absl/strings/str_cat.h"
+#include "grid/actor/internal/host/resident_box.h"
+#include "grid/loop/waiting_list.h"
+
+namespace grid::internal {
+
+// Each subscription has a name of its own, so that a report tells them apart.
+inline absl::StatusOr<Name> SubscriberName(std::string_view topic, uint64_t unique) {
+  const absl::StatusOr<Path> path = Path::Parse(topic);
+  if (!path.ok()) return path.status();
+  return Name::Parse(absl::StrCat(path->text(), path->size() == 1 ? "/subscribers/" : "/",
+                                  absl::Hex(unique, absl::kZeroPad16)));
+}
+
+class SubscriptionBox final : public ResidentBox {
+ public:
+  SubscriptionBox(ResidentBox& actor, const Name& subscriber)
+      : ResidentBox(actor.runtime(), subscriber, MailboxOptions(), Holding::kShared),
+        actor_(actor.weak_from_this()),
+        registered_(std::make_shared<WaitingList>(runtime_->control)) {}
+
+  WaitingList& registered() { return *registered_; }
+  bool closed() const { return closed_; }
+
+  bool Put(Letter&& letter) override {
+    if (const auto actor = Receiver()) return actor->Put(std::move(letter));
+    RefuseClosed(letter);
+    return false;
+  }
+  bool PutAtOnce(Letter&) override { return false; }
+  double fill() override {
+    const auto actor = Receiver();
+    return actor != nullptr ? actor->fill() : 0;
+  }
+  bool StopBecause(StopMode, const absl::Status&) override {
+    if (closed_.exchange(true)) return false;
+    SetStopped();
+    return true;
+  }
+
+ private:
+  std::shared_ptr<ResidentBox> Receiver() const { return closed_ ? nullptr : actor_.lock(); }
+  void Wake() override {}
+
+  const std::weak_ptr<ResidentBox> actor_;
+  const std::shared_ptr<WaitingList> registered_;
+  std::atomic<bool> closed_{false};
+};
+
+// Those of one actor, on its strand.
+struct ActorSubscriptions {
+  std::map<std::string, std::shared_ptr<SubscriptionBox>> by_topic;
+};
+
+}  // namespace grid::internal
+
+#endif  // GRID_GRID_ACTOR_INTERNAL_SYSTEM_SUBSCRIPTION_BOX_H_
