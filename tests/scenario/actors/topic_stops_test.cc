@@ -1,0 +1,316 @@
+// Topics while publishers and subscribers stop in good order. A publication that is reported as OK is
+// delivered, or its loss is reported.
+#include <gtest/gtest.h>
+
+#include <functional>
+#include <map>
+#include <memory>
+#include <optional>
+#include <set>
+#include <stdexcept>
+#include <string>
+#include <vector>
+
+#include "absl/strings/str_cat.h"
+#include "grid/actor/producer.h"
+#include "grid/actor/publisher.h"
+#include "grid/sleep.h"
+#include "grid/testing/simulation.h"
+#include "tests/sanitized.h"
+#include "tests/scenario/run_seeds.h"
+
+namespace grid::topic_stops {
+namespace {
+
+using std::chrono::milliseconds;
+using std::chrono::seconds;
+using Slow = PublisherOptions::Slow;
+using Numbers = std::vector<int>;
+
+constexpr MessageType<Numbers> kNumbers{"stops.numbers"};
+constexpr int kClient = 3;
+constexpr char kBilling[] = "t/orders/billing/1", kShipping[] = "t/orders/shipping/1";
+
+// Three members and a client.
+class World {
+ public:
+  // `declared`: the number of actors in Kind::subscriptions.
+  explicit World(uint64_t seed = 1, int declared = 0)
+      : simulation({.nodes = 4,
+                    .seed = seed,
+                    .kinds = [this, declared] { return Kinds(declared); },
+                    .members = {0, 1, 2},
+                    .clients = {kClient}}) {
+    for (int node = 0; node < kClient; ++node) AwaitReady(node);
+  }
+
+  void Await(const char* what, absl::FunctionRef<bool()> condition) {
+    if (!simulation.RunUntil(condition, seconds(40)))
+      throw std::runtime_error(absl::StrCat("timeout: ", what));
+  }
+  void AwaitReady(int node) {
+    if (!simulation.exists(node)) simulation.Start(node);
+    Await("start", [&] { return simulation.parts(node).Ready().ok(); });
+  }
+  void BeginWorker(int node, const char* name) {
+    simulation.actors(node).Start(
+        *Name::Parse(name), [this] { return std::make_unique<Worker>(*this, false); },
+        {.holding = Holding::kShared},
+        [this](const absl::StatusOr<ActorHandle>& handle) { workers += handle.ok(); });
+  }
+  void StartWorkers() {
+    BeginWorker(1, kBilling);
+    BeginWorker(2, kShipping);
+    Await("workers", [&] { return workers == 2; });
+  }
+  void RestartBilling() {
+    AwaitStop(1).IgnoreError();
+    simulation.Start(1);
+    BeginWorker(1, kBilling);
+  }
+  // A first publication makes the subscribers known.
+  void MakePublisher(int node, bool groups, const PublisherOptions& options = {}) {
+    AwaitReady(node);
+    publisher.emplace(
+        simulation.actors(node).To(Selector::Under(*Path::Parse("t/orders")),
+                                   groups ? Routing::OnePerNextSegment() : Routing::All()),
+        options);
+    Publish(1);
+    AwaitPublications();
+    Await("first delivery", [&] { return publisher->Stats().under_way == 0; });
+  }
+  void Publish(int count) {
+    for (int i = 0; i < count; ++i) {
+      const int number = published++;
+      const auto done = [this, number](const absl::Status& status) { outcomes[number] = status; };
+      if (producer != nullptr) {
+        producer->Produce(number, done);
+      } else {
+        publisher->Send(kNumbers, Numbers{number}, done);
+      }
+    }
+    simulation.RunFor(milliseconds(10));
+  }
+  void AwaitPublications() {
+    Await("publications", [&] { return std::ssize(outcomes) == published; });
+  }
+  void BeginStop(int node) {
+    simulation.BeginStop(node, [this, node](const absl::Status& status, Duration time) {
+      stops[node] = status;
+      took[node] = time;
+    });
+  }
+  absl::Status AwaitStop(int node) {
+    Await("stop", [&] { return !simulation.exists(node); });
+    return stops.at(node);
+  }
+  // The publications that were reported as OK, and that this subscriber lacks.
+  uint64_t Lost(const std::string& name) {
+    uint64_t lost = 0;
+    for (const auto& [number, status] : outcomes)
+      lost += status.ok() && !received[name].contains(number);
+    return lost;
+  }
+
+  // Actors and completions use these until the simulation is destroyed.
+  Duration work{0};
+  std::function<void(ActorContext&)> in_handler;
+  int starts = 0, workers = 0, published = 0;
+  std::map<int, absl::Status> outcomes, stops;  // by number, and by node
+  std::map<int, Duration> took;
+  std::map<std::string, std::multiset<int>> received;
+  testing::Simulation simulation;
+  std::optional<Publisher> publisher;
+  std::unique_ptr<Producer<int>> producer;
+
+ private:
+  class Worker final : public Actor {
+   public:
+    Worker(World& world, bool saves) : world_(world) {
+      On(kNumbers, [this](const Numbers& numbers, ActorContext& context) {
+        return Handle(numbers.at(0), context);
+      });
+      if (saves) BeforeStop([](ActorContext&) { return Save(); });
+    }
+
+   private:
+    static asio::awaitable<absl::Status> Save() { co_return co_await grid::Sleep(seconds(3)); }
+    asio::awaitable<absl::Status> Handle(int number, ActorContext& context) {
+      if (world_.in_handler != nullptr) std::exchange(world_.in_handler, nullptr)(context);
+      const absl::Status slept = co_await grid::Sleep(world_.work);
+      if (slept.ok()) world_.received[context.name().text()].insert(number);
+      co_return slept;
+    }
+
+    World& world_;
+  };
+
+  // The client starts last, and hosts nothing.
+  KindTable Kinds(int declared) {
+    Kind audit{
+        .path = *Path::Parse("t/audit"),
+        .factory = [this](const StartArguments&) { return std::make_unique<Worker>(*this, true); },
+        .activation = Activation::OnCall()};
+    for (int i = 0; i < declared; ++i)
+      audit.subscriptions.push_back({"t/orders", absl::StrCat("t/audit/", i)});
+    KindTable kinds;
+    EXPECT_TRUE(declared == 0 || starts++ == kClient || kinds.Add(audit).ok());
+    return kinds;
+  }
+};
+
+class PublisherStopRun {
+ public:
+  explicit PublisherStopRun(uint64_t seed) : random_(~seed), world_(seed) {}
+
+  std::vector<std::string> Go() {
+    const int node = random_.OneIn(2) ? kClient : 0;
+    const auto slow = static_cast<Slow>(random_.Below(4));
+    const bool groups = random_.OneIn(2), short_queue = random_.OneIn(4),
+               batches = random_.OneIn(4);
+    const bool billing_stops = random_.OneIn(2),
+               billing_returns = billing_stops && !random_.OneIn(4);
+    testing::Simulation& simulation = world_.simulation;
+    simulation.Tell(absl::StrCat("slow ", static_cast<int>(slow), ", groups ", groups,
+                                 ", short queue ", short_queue, ", batches ", batches));
+    world_.StartWorkers();
+    world_.MakePublisher(node, groups,
+                         {.max_under_way = random_.OneIn(2) ? 512u : 16u,
+                          .slow = slow,
+                          .max_behind = short_queue ? 4u : 1'000u});
+    if (batches) {
+      world_.producer = Producer<int>::Make(*world_.publisher, kNumbers,
+                                            {.io = &simulation.cluster().io(),
+                                             .max_batch = 1,
+                                             .clock = simulation.cluster().shared_clock(),
+                                             .log = NullLog()})
+                            .value();
+    }
+    const bool long_work = random_.OneIn(8);
+    world_.work = milliseconds(long_work ? 1'500 : random_.Below(30));
+    world_.Publish(long_work ? 2 : 1 + static_cast<int>(random_.Below(40)));
+    if (billing_stops) world_.BeginStop(1);
+    simulation.RunFor(milliseconds(random_.Below(500)));
+
+    const uint64_t counted_before = CountedLosses();
+    world_.BeginStop(node);
+    if (billing_returns) world_.RestartBilling();
+    const absl::Status stopped = world_.AwaitStop(node);
+    world_.AwaitPublications();
+
+    const uint64_t lost = world_.Lost(kBilling) + world_.Lost(kShipping);
+    std::vector<std::string> violations;
+    const auto check = [&](bool holds, const char* rule) {
+      if (!holds)
+        violations.push_back(
+            absl::StrCat("[", rule, "] ", lost, " lost; Stop: ", stopped.ToString()));
+    };
+    check(lost <= CountedLosses(), "uncounted loss");
+    // Only the counters show a full queue, or a vanished subscriber that a report has left out.
+    const bool only_counted = short_queue || (billing_stops && !groups && slow == Slow::kWaitFor);
+    check(lost <= counted_before || only_counted || !stopped.ok(), "silent stop");
+    check(billing_stops || (stopped.ok() && (lost == 0 || short_queue)), "needless loss");
+    return violations;
+  }
+  const std::string& story() const { return world_.simulation.story(); }
+
+ private:
+  uint64_t CountedLosses() const {
+    const PublisherStats stats = world_.publisher->Stats();
+    return stats.missed + stats.failed;
+  }
+
+  testing::Random random_;
+  World world_;
+};
+
+TEST(SimulationTest, StoppingPublishersDeliverOrReportTheirPublications) {
+  RunAllSeeds<PublisherStopRun>(kSanitized ? 4 : 32);
+}
+
+TEST(TopicStopsTest, StopReportsThePublicationsOfHungSubscribers) {
+  World world;
+  world.StartWorkers();
+  world.MakePublisher(kClient, /*groups=*/false, {.slow = Slow::kDropOldest});
+  world.work = seconds(100);
+  world.Publish(3);
+  world.BeginStop(kClient);
+  const absl::Status stopped = world.AwaitStop(kClient);
+  EXPECT_EQ(stopped.code(), absl::StatusCode::kDataLoss);
+  EXPECT_EQ(stopped.message().substr(0, 11), "6 published");
+  EXPECT_LT(world.took[kClient], seconds(12));
+}
+
+TEST(TopicStopsTest, ClientDoesNotWaitForCallsOrPublicationsInFlight) {
+  World world;
+  world.StartWorkers();
+  world.MakePublisher(kClient, /*groups=*/false);
+  world.work = seconds(100);
+  world.simulation.actors(kClient).To(kBilling).Send(kNumbers, Numbers{-1},
+                                                     [](const absl::Status&) {});
+  world.Publish(1);
+  world.BeginStop(kClient);
+  EXPECT_EQ(world.AwaitStop(kClient), absl::OkStatus());
+  EXPECT_LT(world.took[kClient], seconds(2));
+  EXPECT_FALSE(world.outcomes.at(1).ok());
+}
+
+TEST(TopicStopsTest, PublicationsInFlightWaitForTheOnlyWorkerOfAGroup) {
+  World world;
+  world.StartWorkers();
+  world.MakePublisher(0, /*groups=*/true, {.max_under_way = 256});
+  world.work = milliseconds(30);
+  world.Publish(100);
+  world.BeginStop(1);
+  world.RestartBilling();
+  world.AwaitPublications();
+  EXPECT_EQ(world.received[kBilling].size(), 101u);
+}
+
+TEST(TopicStopsTest, PublicationWaitsForTheHooksOfDeclaredSubscribers) {
+  World world(/*seed=*/1, /*declared=*/6);
+  world.simulation.RunFor(seconds(5));
+  world.MakePublisher(kClient, /*groups=*/false);
+  for (int node = 0; node < kClient; ++node) {
+    world.BeginStop(node);
+    while (world.simulation.exists(node)) {
+      world.Publish(1);
+      world.AwaitPublications();
+    }
+    world.AwaitReady(node);
+    world.simulation.RunFor(seconds(5));
+  }
+  for (const auto& [number, status] : world.outcomes) EXPECT_EQ(status, absl::OkStatus());
+  for (int i = 0; i < 6; ++i) EXPECT_EQ(world.Lost(absl::StrCat("t/audit/", i)), 0u);
+}
+
+TEST(TopicStopsTest, ActorHasOneSubscriptionForATopic_AndLeavesNoNameBehind) {
+  std::multiset<absl::StatusCode> codes;
+  const auto note = [&](const absl::Status& status) { codes.insert(status.code()); };
+  World world;
+  ActorSystem& host = world.simulation.actors(1);
+  world.BeginWorker(1, "t/user/1");
+  world.Await("worker", [&] { return world.workers == 1; });
+  world.in_handler = [&](ActorContext& context) {
+    for (const char* topic : {"t/orders", "t/orders", "t/other", "no path"})
+      context.Subscribe(topic, note);
+    EXPECT_TRUE(context.Unsubscribe("t/other"));
+    EXPECT_FALSE(context.Unsubscribe("t/other"));
+  };
+  host.To("t/user/1").Send(kNumbers, Numbers{-1}, note);
+  world.Await("subscriptions", [&] { return codes.size() == 5 && host.Residents().size() == 2; });
+  EXPECT_EQ(codes.count(absl::StatusCode::kOk), 4u);
+  world.MakePublisher(kClient, /*groups=*/false);
+  world.in_handler = [&](ActorContext& context) {
+    context.Subscribe("t/late", note);
+    context.Stop();
+  };
+  world.Publish(3);
+  world.AwaitPublications();
+  world.Await("release", [&] { return codes.size() == 6 && host.Residents().empty(); });
+  EXPECT_EQ(world.received["t/user/1"], (std::multiset<int>{-1, 0, 1}));
+  EXPECT_EQ(world.publisher->Stats().failed + world.publisher->Stats().missed, 0u);
+}
+
+}  // namespace
+}  // namespace grid::topic_stops
