@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <random>
 #include <set>
+#include <vector>
 
 #include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
@@ -39,6 +40,9 @@ std::chrono::milliseconds Millis(Duration duration) {
 
 // How long a kind is still known after its last host has left.
 constexpr std::chrono::minutes kHostsRemembered{10};
+// The messages for an actor fail once its factory or OnStart has failed so often within this time.
+constexpr size_t kMaxFailedStarts = 3;
+constexpr std::chrono::minutes kFailedStartsRemembered{1};
 
 absl::Status EndedError() { return absl::CancelledError("the starter has stopped"); }
 
@@ -124,6 +128,7 @@ struct KindStarter::Starting {
   std::set<std::string, std::less<>> beside = {};           // see PlacementQuery
   std::shared_ptr<const ForwardedClient> client = nullptr;  // as in StartMessage
   std::string at = {};                                      // the member that is asked; empty: none
+  bool for_message = false;
 
   // Whether the request asks for a process of its own. What the Kind says its host knows.
   bool isolated() const { return request.placement.has_value() && placement.isolated(); }
@@ -154,7 +159,7 @@ class KindStarter::Core final : public std::enable_shared_from_this<Core> {
   }
 
   void Begin(StartRequest request, Completion<absl::StatusOr<StartResult>> completion,
-             std::shared_ptr<const ForwardedClient> client = nullptr);
+             std::shared_ptr<const ForwardedClient> client = nullptr, bool for_message = false);
   // See CalleeStarter.
   void StartCallee(const Name& name, std::shared_ptr<const ForwardedClient> client,
                    std::chrono::milliseconds limit, internal::CalleeStarted started);
@@ -168,7 +173,13 @@ class KindStarter::Core final : public std::enable_shared_from_this<Core> {
     std::set<std::string, std::less<>> members;
     TimePoint until;
   };
+  // These outlast one start, which may end by finding another sender's attempt that then fails too.
+  struct FailedStarts {
+    std::vector<std::string> members;
+    TimePoint until;
+  };
 
+  void RecordFailedStart(const Name& name, const std::string& member);
   void OnView(const absl::StatusOr<MembershipWatcher::ViewPtr>& view);
   // The Kind of `name`, if this process has it.
   const Kind* OwnKind(const Name& name) const {
@@ -213,6 +224,7 @@ class KindStarter::Core final : public std::enable_shared_from_this<Core> {
   std::set<Operation> operations_;
   std::map<std::string, std::map<std::string, size_t>> asked_;  // by kind and member
   std::map<std::string, Neighbours> neighbours_;                // by path
+  std::map<Name, FailedStarts> failed_starts_;  // of actors that get another attempt
   MembershipWatcher views_;
   std::function<void(const MembershipView&)> observer_;
   // The kinds that calls start, each with the time at which its last host has left.
@@ -223,7 +235,7 @@ class KindStarter::Core final : public std::enable_shared_from_this<Core> {
 
 void KindStarter::Core::Begin(StartRequest request,
                               Completion<absl::StatusOr<StartResult>> completion,
-                              std::shared_ptr<const ForwardedClient> client) {
+                              std::shared_ptr<const ForwardedClient> client, bool for_message) {
   absl::Status refused = CheckStartParameters(request.parameters);
   refused.Update(request.policy.Check());
   if (request.placement.has_value()) refused.Update(request.placement->Check());
@@ -245,7 +257,12 @@ void KindStarter::Core::Begin(StartRequest request,
                                                              .deadline = deadline,
                                                              .completion = std::move(completion),
                                                              .kind = kind_path.text(),
-                                                             .client = std::move(client)});
+                                                             .client = std::move(client),
+                                                             .for_message = for_message});
+  if (const auto failed = failed_starts_.find(operation->request.name);
+      for_message && failed != failed_starts_.end() && clock_->Now() < failed->second.until) {
+    operation->tried.insert(failed->second.members.begin(), failed->second.members.end());
+  }
   if (slot.is_connected()) {
     slot.assign([&io = io(), cancelled = IfAlive(this, &Core::OnCancelled, operation)](
                     asio::cancellation_type) { PostTo(io, cancelled); });
@@ -383,6 +400,8 @@ std::optional<TimePoint> KindStarter::Core::HostsLeft(const Name& name) const {
 
 std::optional<TimePoint> KindStarter::Core::ExpectedAfter(const Name& name,
                                                           const absl::Status& why) const {
+  if (DeliveryOf(why) == Delivery::kExecuted && !why.ok() && failed_starts_.contains(name))
+    return TimePoint::max();
   const bool may_pass = absl::IsUnavailable(why) || absl::IsCancelled(why);
   if (!may_pass || DeliveryOf(why) == Delivery::kExecuted) return std::nullopt;
   const std::shared_ptr<const MembershipView> view = members_.View();
@@ -425,7 +444,15 @@ void KindStarter::Core::StartCallee(const Name& name, std::shared_ptr<const Forw
              .expected_from = closed_ ? std::nullopt : ExpectedAfter(name, result.status())});
   };
   Begin(std::move(request), Completion<absl::StatusOr<StartResult>>(std::move(ended)),
-        std::move(client));
+        std::move(client), /*for_message=*/true);
+}
+
+void KindStarter::Core::RecordFailedStart(const Name& name, const std::string& member) {
+  if (failed_starts_.size() > options_.max_under_way) failed_starts_.erase(failed_starts_.begin());
+  FailedStarts& failed = failed_starts_[name];
+  if (failed.until <= clock_->Now()) failed = {{}, clock_->Now() + kFailedStartsRemembered};
+  failed.members.push_back(member);
+  if (failed.members.size() == kMaxFailedStarts) failed_starts_.erase(name);
 }
 
 absl::StatusOr<std::string> KindStarter::Core::Pick(Starting& operation) {
@@ -521,6 +548,7 @@ void KindStarter::Core::OnAnswer(const Operation& operation, absl::StatusOr<Star
   }
   if (status.ok()) {
     const bool already = answer->what == StartAnswer::kAlreadyRunning;
+    if (!already) failed_starts_.erase(operation->request.name);
     ++(already ? totals_[&KindStarterStats::already_running] : totals_[&KindStarterStats::started]);
     return End(operation, StartResult{.already_running = already,
                                       .member = std::move(answer->member),
@@ -529,6 +557,9 @@ void KindStarter::Core::OnAnswer(const Operation& operation, absl::StatusOr<Star
   if (answer.ok() && answer->what == StartAnswer::kRefused) {
     ++totals_[&KindStarterStats::refused];
     return End(operation, std::move(status));
+  }
+  if (operation->for_message && DeliveryOf(status) == Delivery::kExecuted) {
+    RecordFailedStart(operation->request.name, member);
   }
   operation->tried.insert(member);
   OnFailed(operation, std::move(status));

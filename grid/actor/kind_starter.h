@@ -6,7 +6,8 @@
 //   absl::StatusOr<StopResult> stopped = co_await starter.Stop(stop);
 //
 // If a start fails, the policy decides by the delivery class whether it is retried, on another
-// member if there is one. A refusal by an admission filter is final.
+// member if there is one. A refusal by an admission filter is final. A start that a message has
+// caused is also retried if the factory or OnStart fails, with three attempts in all.
 //
 // Any thread, but the destructor must run on a thread that runs `io`, or while none does.
 // Completions run on their associated executor, otherwise on the starter's thread (do not block

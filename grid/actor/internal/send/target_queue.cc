@@ -248,6 +248,10 @@ bool TargetQueue::OnAnswer(Message& message) {
 std::optional<std::chrono::milliseconds> TargetQueue::FreeRetry(Message& message,
                                                                 const absl::Status& failure) {
   if (IsOutOfOrder(failure)) return std::chrono::milliseconds(0);
+  // The actor was listed while it started, and has failed. The outcome of the start follows.
+  if (waiting_ != nullptr && waiting_->starting && message.backlog_ && IsClosed(failure)) {
+    return std::chrono::milliseconds(1);
+  }
   // A backlog leaves all at once, and may overflow a mailbox that keeps up with its senders.
   if (!message.backlog_ || !IsOverload(failure) || IsDropped(failure) ||
       !message.policy->retry_rejected) {
@@ -281,7 +285,8 @@ absl::Status TargetQueue::OnFailure(Message& message, absl::Status failure,
   if (const std::optional<std::chrono::milliseconds> pause = FreeRetry(message, failure)) {
     --message.attempts.made;
     message.obstacle_ = std::move(failure);
-    Schedule(message, {.kind = NextStep::kPause, .pause = *pause}, holds_line, now);
+    Schedule(message, {.kind = NextStep::kPause, .pause = *pause},
+             holds_line || IsClosed(message.obstacle_), now);
     return absl::OkStatus();
   }
 
@@ -373,7 +378,11 @@ void TargetQueue::OnStarted(const CalleeStart& start, TimePoint now) {
   using StartState = Message::StartState;
   waiting_->starting = false;
   const absl::Status outcome = start.outcome.value_or(absl::OkStatus());
-  for (const auto& [key, message] : waiting_->lines[Stage::kStarting]) {
+  // An actor is listed before its OnStart ends, so its messages may have come back to any line.
+  const bool actor_failed = !outcome.ok() && DeliveryOf(outcome) == Delivery::kExecuted;
+  if (actor_failed) OnChanged();
+  for (const auto& [key, message] :
+       waiting_->lines[actor_failed ? Stage::kReady : Stage::kStarting]) {
     if (message->start_ != StartState::kNeeded) continue;
     // Another sender may have the permission that this one lacks.
     const uint64_t sender = message->client != nullptr ? message->place_ : 0;
@@ -392,7 +401,7 @@ void TargetQueue::OnStarted(const CalleeStart& start, TimePoint now) {
         message->expected_from_ = now;
       }
       RequireLookup(*message);
-    } else if (absl::IsDeadlineExceeded(outcome)) {
+    } else if (absl::IsDeadlineExceeded(outcome) && !actor_failed) {
       // It may exist by now, still starting; otherwise it is started elsewhere.
       message->start_ = StartState::kNeeded;
       RequireLookup(*message);
