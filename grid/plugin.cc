@@ -16,10 +16,12 @@
 #include <exception>
 #include <filesystem>
 #include <functional>
+#include <future>
 #include <map>
 #include <memory>
 #include <mutex>
 #include <optional>
+#include <stdexcept>
 #include <string_view>
 #include <system_error>
 #include <type_traits>
@@ -29,10 +31,12 @@
 #include "absl/cleanup/cleanup.h"
 #include "absl/strings/str_cat.h"
 #include "grid/actor/internal/isolated/isolated_pipe.h"
+#include "grid/actor/internal/isolated/isolated_system.h"
 #include "grid/actor/internal/supervise/hosted_kinds.h"
 #include "grid/actor/isolated_processes.h"
 #include "grid/base/internal/diverted_handlers.h"
 #include "grid/node/node_additions.h"
+#include "grid/node/node_parts.h"
 #include "grid/runtime/manager/manager_core.h"
 #include "handlers/handler_table.h"
 #include "handlers/internal/user_code.h"
@@ -370,6 +374,22 @@ absl::StatusOr<std::vector<std::string>> FindPlugins(const std::string& folder) 
   return found;
 }
 
+// Connects at the first use, so that an actor that never sends needs no connections.
+ActorSystem& ConnectOnce(std::optional<Node>* client, const IsolatedSettings& settings,
+                         const std::string& local) {
+  const auto connect = [&] {
+    NodeOptions options = internal::ClientOptionsFrom(settings, local);
+    // Within IsolatedProcessesOptions::start and stop. A client that is late keeps trying.
+    options.start_timeout = std::chrono::seconds(5);
+    options.drain_timeout = std::chrono::seconds(2);
+    return client->emplace(std::move(options)).Start();
+  };
+  // An actor's thread may defer the work that it posts, so it can't start a node itself.
+  static const absl::Status started = std::async(std::launch::async, connect).get();
+  if ((*client)->HasDirectory()) return (*client)->actors();
+  throw std::runtime_error("the actor's process can't become a client: " + started.ToString());
+}
+
 }  // namespace
 
 absl::StatusOr<std::vector<std::string>> LoadPlugins(Node& node, const std::string& folder) {
@@ -430,7 +450,15 @@ std::optional<int> RunIsolatedPluginActor(int argc, char** argv,
       file.library != nullptr ? absl::OkStatus() : absl::InvalidArgumentError(dlerror());
   Node node(NodeOptions{.client = true});
   if (status.ok()) status = CallPlugin(file, node);
-  if (status.ok()) return RunIsolatedActor(argc, argv, internal::AdditionsOf(node).kinds, client);
+  if (status.ok()) {
+    std::optional<Node> sender;
+    const auto stop = [&sender] {
+      const absl::Status stopped = sender.has_value() ? sender->Stop() : absl::OkStatus();
+      if (!stopped.ok()) std::fprintf(stderr, "%s\n", stopped.ToString().c_str());
+    };
+    return internal::RunIsolatedWith(argc, argv, internal::AdditionsOf(node).kinds, client,
+                                     {std::bind_front(ConnectOnce, &sender), stop});
+  }
   // The host logs this.
   std::fprintf(stderr, "%s\n", InPlugin(file.path, status).ToString().c_str());
   return EXIT_FAILURE;

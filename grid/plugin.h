@@ -54,7 +54,8 @@ absl::StatusOr<std::vector<std::string>> CheckPlugins(const std::string& folder)
 
 // RunIsolatedActor (actor/isolated_processes.h) for the kinds of plugins; call it before that one. It
 // returns nullopt in all other processes. The plugin's entry point runs again, with a Node that never
-// starts.
+// starts. Without `client`, the actor's first ActorContext::system connects its process to the cluster, as
+// a client with the member's credentials. That blocks the actor for at most 5 s.
 std::optional<int> RunIsolatedPluginActor(int argc, char** argv,
                                           const IsolatedClientFunction& client = nullptr);
 

@@ -122,6 +122,11 @@ target_link_libraries(counter_plugin PRIVATE grid::plugin)
 set_target_properties(counter_plugin PROPERTIES PREFIX "" LIBRARY_OUTPUT_DIRECTORY "${GRID_BIN_DIR}")
 add_dependencies(live_tests counter_plugin)
 
+add_library(relay_plugin MODULE live/programs/relay_plugin.cc)
+target_link_libraries(relay_plugin PRIVATE grid::plugin)
+set_target_properties(relay_plugin PROPERTIES PREFIX "" LIBRARY_OUTPUT_DIRECTORY "${GRID_BIN_DIR}")
+add_dependencies(live_tests relay_plugin)
+
 # The rules of the tree, and the scripts that hold it to them.
 find_package(Python3 REQUIRED COMPONENTS Interpreter)
 add_test(NAME check_layers COMMAND Python3::Interpreter "${PROJECT_SOURCE_DIR}/tools/dev/check_layers.py")

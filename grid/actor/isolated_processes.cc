@@ -1,5 +1,6 @@
 #include "grid/actor/isolated_processes.h"
 
+#include <boost/asio/post.hpp>
 #include <boost/asio/use_awaitable.hpp>
 #include <functional>
 #include <mutex>
@@ -72,7 +73,8 @@ asio::awaitable<absl::Status> WaitFor(std::shared_ptr<IsolatedProcess> process, 
 
 // The host's part of an actor in a process of its own: hands letters on, one lane each. Its
 // coroutine waits for the end of the process, and the actor for its coroutine: so the name is not
-// given back before.
+// given back before. If the actor there has a stop hook, a hook here ends the process and waits in
+// place of that coroutine, so that the host's rules for hooks apply.
 class IsolatedActor final : public Actor {
  public:
   IsolatedActor(const std::shared_ptr<ProcessRunner>& runner, StartArguments arguments)
@@ -99,7 +101,8 @@ class IsolatedActor final : public Actor {
     auto stop = [weak = context.cell_.weak_from_this()](StopMode mode, const absl::Status& why) {
       const auto cell = weak.lock();
       if (cell == nullptr) return;
-      if (absl::IsDataLoss(why)) Count(cell->runtime()->counters[&ActorStats::stop_hooks_failed]);
+      // The process may be the first to notice.
+      if (!cell->lease().valid()) cell->LoseLease(cell->lease().why());
       cell->StopBecause(mode, why);
     };
     BeginFunction begin = [start = std::move(start), lease = context.lease(),
@@ -109,11 +112,38 @@ class IsolatedActor final : public Actor {
     };
     std::function<void()> kill = [process = process_] { process->Kill(); };
     absl::Status started = co_await WaitFor(process_, std::move(begin), std::move(kill));
-    if (started.ok()) context.cell_.RunBody(WaitEnd());
+    if (started.ok() && process_->has_stop_hook()) {
+      BeforeStop([this](ActorContext&) { return EndProcess(); });
+      ReportDeathTo(context.cell_.weak_from_this());
+    } else if (started.ok()) {
+      context.cell_.RunBody(WaitEnd());
+    }
     co_return started;
   }
 
  private:
+  void ReportDeathTo(std::weak_ptr<ResidentBox> box) {
+    const auto ended = [box = std::move(box)](const absl::Status& death) {
+      if (death.ok()) return;
+      const auto cell = std::static_pointer_cast<ActorCell>(box.lock());
+      if (cell == nullptr) return;
+      asio::post(cell->executor(), [cell, text = std::string(death.message())] {
+        cell->Fail(std::make_exception_ptr(std::runtime_error(text)));
+      });
+    };
+    PostTo(process_->io(),
+           [process = process_, ended] { process->WaitEnd(Completion<absl::Status>(ended)); });
+  }
+  asio::awaitable<absl::Status> EndProcess() {
+    BeginFunction begin = [](IsolatedProcess& process, Completion<absl::Status> completion) {
+      process.Stop();
+      process.WaitEnd(std::move(completion));
+    };
+    std::function<void()> kill = [process = process_] { process->Kill(); };
+    const absl::Status ended = co_await WaitFor(process_, std::move(begin), std::move(kill));
+    if (!ended.ok()) co_return ended;
+    co_return process_->hook_error();
+  }
   asio::awaitable<absl::Status> WaitEnd() {
     BeginFunction begin = [](IsolatedProcess& process, Completion<absl::Status> completion) {
       process.WaitEnd(std::move(completion));

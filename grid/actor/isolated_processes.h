@@ -23,7 +23,8 @@
 // context has no system unless RunIsolatedActor is given a `client` (isolated_client.h). When the
 // actor is stopped, its name is released once the process has ended. That happens after OnStop, or
 // when the process is killed because the time `stop` has passed. StopMode::kKill and a lost lease
-// kill the process at once, without OnStop.
+// kill the process at once, without OnStop, except as ActorOptions::fenced_stop_hook says. The process
+// leaves SIGINT and SIGTERM to its host.
 //
 // POSIX. Any thread, but the destructor must run on a thread that runs `io`, or while none does. It
 // kills the processes that are left, and waits for them.
@@ -70,6 +71,8 @@ struct IsolatedProcessesOptions {
   size_t max_frame_bytes = size_t{128} << 20;  // of one message or response, with its header
   size_t max_line_bytes = 4096;                // of standard error; longer lines are split
   std::shared_ptr<LogSink> log = nullptr;      // null: DefaultLog
+  // For the library: how the process of a plugin's actor connects to the host's cluster.
+  IsolatedSettings node_settings = {};
 };
 
 // Totals, except the fields marked as gauges.

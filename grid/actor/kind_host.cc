@@ -144,6 +144,8 @@ void KindHost::Core::Start(StartArguments arguments, Completion<StartAnswer> com
   absl::Status status = CheckAttributes(options.attributes);
   status.Update(Refusing());
   const bool isolated = kind->placement.isolated() || arguments.isolated;
+  // The process applies stop_timeout to the hook itself. The proxy's hook also awaits OnStop there.
+  if (isolated) options.stop_timeout = std::chrono::milliseconds(UINT32_MAX);
   if (status.ok() && isolated && options_.isolate == nullptr) {
     status = absl::UnimplementedError(absl::StrCat(
         name.text(), " is to be isolated, and this program starts no processes for actors: set ",

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <optional>
 #include <utility>
+#include <variant>
 
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
@@ -30,7 +31,35 @@ bool Rebalances(const KindTable& table) {
                      [](const auto& kind) { return kind.second.rebalance > 0; });
 }
 
+// The options that a member passes on to a client in another process, by name.
+std::map<std::string, std::string*> InheritedOptions(NodeOptions& options) {
+  ManagerOptions& manager = options.manager;
+  std::map<std::string, std::string*> fields = {
+      {"manager.token", &manager.token},
+      {"manager.route", &manager.route},
+      {"manager.cluster", &manager.cluster},
+      {"manager.ca", &manager.tls.ca_file},
+      {"manager.cert", &manager.tls.certificate_file},
+      {"manager.key", &manager.tls.key_file},
+      {"manager.passphrase", &manager.tls.key_passphrase}};
+  for (const NodeOption& option : NodeOptionTable()) {
+    const auto* const field = std::get_if<std::string NodeOptions::*>(&option.field);
+    if (field == nullptr || option.subject == NodeOption::Subject::kMember) continue;
+    fields[option.name] = &(options.**field);
+  }
+  return fields;
+}
+
 }  // namespace
+
+NodeOptions ClientOptionsFrom(IsolatedSettings settings, const std::string& local) {
+  NodeOptions options{.client = true, .workers = 1, .actor_threads = 1};
+  for (const auto& [name, field] : InheritedOptions(options)) *field = settings[name];
+  // That member outlives the client, and knows the others.
+  options.members = {std::exchange(options.local, local)};
+  if (!IsEtcd(options)) options.directory = "hosted";
+  return options;
+}
 
 absl::StatusOr<std::unique_ptr<NodeParts>> NodeParts::Make(
     Manager& manager, boost::asio::io_context& io, const NodeOptions& options,
@@ -123,8 +152,10 @@ absl::Status NodeParts::MakeActors(Manager& manager, KindTable kinds) {
   actors_ = *std::move(actors);
   KindHostOptions hosting{.io = &io_, .clock = common.clock, .log = common.log};
   if (options_.isolated_actors) {
-    processes_ = std::make_unique<IsolatedProcesses>(
-        IsolatedProcessesOptions{.io = &io_, .log = common.log});
+    IsolatedProcessesOptions isolated{.io = &io_, .log = common.log};
+    NodeOptions own = options_;
+    for (const auto& [name, field] : InheritedOptions(own)) isolated.node_settings[name] = *field;
+    processes_ = std::make_unique<IsolatedProcesses>(std::move(isolated));
     hosting.isolate = processes_->isolate();
   }
   kinds_ = std::make_unique<KindHost>(std::move(kinds), *actors_, std::move(hosting));

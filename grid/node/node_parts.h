@@ -39,6 +39,10 @@ namespace grid::internal {
 class ClusterDiscovery;
 class Rebalancer;
 
+// The options of a client with the name `local` that connects to the member with these
+// IsolatedProcessesOptions::node_settings, and has its credentials.
+NodeOptions ClientOptionsFrom(IsolatedSettings settings, const std::string& local);
+
 class NodeParts {
  public:
   // `manager` has its peers and is not started; `choice` is not kNone. kInvalidArgument names the

@@ -32,6 +32,7 @@ inline constexpr MessageType<std::string, std::string> kSay{"say"};
 inline constexpr MessageType<std::string, std::string> kCrash{"crash"};
 inline constexpr MessageType<std::string, std::string> kExit{"exit"};
 inline constexpr MessageType<std::string, std::string> kHang{"hang"};
+inline constexpr MessageType<std::string, int64_t> kRunShell{"run-shell"};
 // To whoever is below the path that is sent.
 inline constexpr MessageType<std::string, std::string> kCallOn{"call-on"};
 inline constexpr MessageType<std::string> kSendOn{"send-on"};
@@ -47,6 +48,10 @@ class Worker final : public Actor {
   using Text = absl::StatusOr<std::string>;
 
   explicit Worker(const StartArguments& arguments) : arguments_(arguments) {
+    if (!Parameter("_hook").empty()) BeforeStop([this](ActorContext&) { return Save(); });
+    On(kRunShell, [](const std::string& command, ActorContext&) -> absl::StatusOr<int64_t> {
+      return std::system(command.c_str());
+    });
     On(kEcho, [](const std::string& text, ActorContext&) -> Text { return text; });
     On(kRepeat, [](const std::string& text, ActorContext&) -> Text {
       std::string answer;
@@ -106,6 +111,11 @@ class Worker final : public Actor {
   }
 
  private:
+  asio::awaitable<absl::Status> Save() {
+    if (Parameter("_hook") == "fail") co_return absl::UnavailableError("no store");
+    std::fprintf(stderr, "saved with a lease that %s\n", lease_.valid() ? "holds" : "is lost");
+    co_return absl::OkStatus();
+  }
   static Recipients Below(const std::string& path, ActorContext& context) {
     return context.system().To(Selector::Under(*Path::Parse(path)), {},
                                Within(std::chrono::seconds(2)));
@@ -132,6 +142,10 @@ inline KindTable IsolatedKinds() {
                                              },
                                          .placement = Placement::Spread().Isolated()});
   if (!status.ok()) std::abort();
+  Kind fenced = kinds.kinds().begin()->second;
+  fenced.path = *Path::Parse("test/fenced");
+  fenced.options.fenced_stop_hook = true;
+  if (!kinds.Add(std::move(fenced)).ok()) std::abort();
   return kinds;
 }
 

@@ -175,6 +175,49 @@ TEST_F(IsolatedProcessesTest, ALostLeaseKillsTheProcess) {
   EXPECT_EQ(world_->log().Text().find("stopped with"), std::string::npos);
 }
 
+TEST_F(IsolatedProcessesTest, StopSignalsAreLeftToTheHostButEndProgramsOfTheActor) {
+  Make();
+  const auto cell = Start("1", {}, {{"_hook", "save"}});
+  const int64_t pid = *world_->Ask(*cell, kPid);
+  for (const int number : {SIGINT, SIGTERM}) {
+    kill(static_cast<pid_t>(pid), number);
+    EXPECT_EQ(world_->Ask(*cell, kPid).value_or(0), pid);
+    EXPECT_EQ(world_->Ask(*cell, kRunShell, absl::StrCat("kill -", number, " $$")).value_or(0),
+              number);
+  }
+  Stop(*cell);
+  EXPECT_TRUE(Logged("saved with a lease that holds"));
+}
+
+TEST_F(IsolatedProcessesTest, ActorWithAHookRestartsAfterACrashAndReportsItsHooksError) {
+  Make();
+  const auto cell = Start("1", {}, {{"_hook", "fail"}});
+  EXPECT_FALSE(world_->Ask(*cell, kCrash).ok());
+  EXPECT_EQ(world_->Ask(*cell, kEcho, "again").value_or(""), "again");
+  auto stopped = world_->Stopped(*cell);
+  cell->Stop(StopMode::kAfterQueue);
+  const absl::Status why = stopped.get();
+  EXPECT_EQ(why.code(), absl::StatusCode::kDataLoss);
+  EXPECT_NE(why.message().find("no store"), absl::string_view::npos) << why;
+  EXPECT_EQ(cell->runtime()->counters[&ActorStats::stop_hooks_failed].load(), 1u);
+}
+
+TEST_F(IsolatedProcessesTest, OnlyAFencedHookRunsAfterALostLease) {
+  for (const bool fenced : {false, true}) {
+    Make();
+    const auto cell = Start("1", {.fenced_stop_hook = fenced}, {{"_hook", "save"}});
+    auto stopped = world_->Stopped(*cell);
+    asio::post(world_->io(), [this, cell] {
+      world_->lease().Lose(absl::AbortedError("the test takes it"));
+      cell->LoseLease(cell->lease().why());
+    });
+    EXPECT_EQ(stopped.get().code(), absl::StatusCode::kAborted);
+    EXPECT_EQ(cell->runtime()->counters[&ActorStats::stop_hooks_failed].load(), fenced ? 0u : 1u);
+    EXPECT_TRUE(fenced ? Logged("saved with a lease that is lost")
+                       : world_->log().Text().find("saved with") == std::string::npos);
+  }
+}
+
 TEST_F(IsolatedProcessesTest, AStartTakesNoLongerThanItMay) {
   Make({.start = milliseconds(4000)});
   auto started = world_->Start("1", {{"_start", "hang"}});

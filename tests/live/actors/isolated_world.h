@@ -43,7 +43,8 @@ class IsolatedWorld {
   };
   Started Start(const std::string& key, StartParameters parameters = {},
                 ActorOptions options = {}) {
-    const Name name = *Name::Parse("test/worker/" + key);
+    const Name name =
+        *Name::Parse((options.fenced_stop_hook ? "test/fenced/" : "test/worker/") + key);
     StartArguments arguments{.name = name, .parameters = std::move(parameters)};
     arguments.caller.host = "http://starter";
     auto cell = std::make_shared<internal::ActorCell>(runtime_, name, options,

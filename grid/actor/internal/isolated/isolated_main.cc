@@ -95,8 +95,9 @@ constexpr size_t kMaxFrameBytes = UINT32_MAX;
 // does, and one for the actor; those of its manager, where it calls others.
 class IsolatedMain {
  public:
-  IsolatedMain(const KindTable& kinds, const IsolatedClientFunction& client)
-      : kinds_(kinds), client_(client) {}
+  IsolatedMain(const KindTable& kinds, const IsolatedClientFunction& client,
+               const IsolatedNode& node)
+      : kinds_(kinds), client_(client), node_(node) {}
 
   int Run() {
     IoStrand::Of(io_).AssumeOneThread();
@@ -126,6 +127,10 @@ class IsolatedMain {
         return;
       case IsolatedFrame::kLease:
         if (lease_ != nullptr) lease_->Extend(FromWire(frame.time) + lease_->Suspended());
+        // The host kills the process of any other actor.
+        if (cell_ != nullptr && cell_->options().fenced_stop_hook && !lease_->Valid()) {
+          cell_->LoseLease(cell_->lease().why());
+        }
         return;
       case IsolatedFrame::kStop:
         stop_ = true;
@@ -165,8 +170,14 @@ class IsolatedMain {
       Say({.what = IsolatedFrame::kStop, .mode = static_cast<uint8_t>(mode)});
     };
     const Name name = arguments->name;
+    if (client_ == nullptr && node_.system != nullptr) {
+      runtime_->lazy_system = std::bind_front(node_.system, std::move(frame.node_settings),
+                                              IsolatedClientName(name, frame.epoch));
+    }
+    ActorOptions options = kind->options;
+    options.idle = {};  // the host decides when an idle actor stops
     cell_ = std::make_shared<ActorCell>(
-        runtime_, name, kind->options,
+        runtime_, name, std::move(options),
         [this, kind, start = *std::move(arguments)] { return MakeGuest(*kind, start); });
     cell_->Start(
         frame.epoch, LeaseToken(lease_), Completion<absl::Status>([this](absl::Status started) {
@@ -202,6 +213,7 @@ class IsolatedMain {
   }
 
   void OnStopped(const absl::Status& why) {
+    if (node_.stop != nullptr) node_.stop();
     if (system_ == nullptr) return Finish(why);
     system_->Stop([this, why] { Finish(why); });
   }
@@ -237,7 +249,9 @@ class IsolatedMain {
 
   // The actor is gone. Letters that are on their way are refused until the host has stopped, too.
   void Finish(const absl::Status& why) {
-    (void)pipe_->Send({.what = IsolatedFrame::kStopped}, PayloadOf(why));
+    const bool hook_failed = runtime_->counters[&ActorStats::stop_hooks_failed].load() > 0;
+    (void)pipe_->Send({.what = IsolatedFrame::kStopped, .hook_failed = hook_failed},
+                      PayloadOf(why));
     stopped_ = true;
     if (stop_) End();
   }
@@ -247,6 +261,7 @@ class IsolatedMain {
 
   const KindTable& kinds_;
   const IsolatedClientFunction& client_;
+  const IsolatedNode& node_;
   asio::io_context io_{1};
   asio::io_context actors_{1};
   const asio::executor_work_guard<asio::io_context::executor_type> work_{actors_.get_executor()};
@@ -271,6 +286,12 @@ std::optional<Name> IsolatedActorName(int argc, char** argv) {
 
 std::optional<int> RunIsolatedActor(int argc, char** argv, const KindTable& kinds,
                                     const IsolatedClientFunction& client) {
+  return internal::RunIsolatedWith(argc, argv, kinds, client, {});
+}
+
+std::optional<int> internal::RunIsolatedWith(int argc, char** argv, const KindTable& kinds,
+                                             const IsolatedClientFunction& client,
+                                             const IsolatedNode& node) {
   if (argc < 3 || std::string_view(argv[1]) != internal::kIsolatedFlag) return std::nullopt;
   // The kernel ends us with the host, also when it is killed; and if it has gone before this line,
   // it is not our parent any more.
@@ -279,7 +300,13 @@ std::optional<int> RunIsolatedActor(int argc, char** argv, const KindTable& kind
   pid_t expected = 0;
   std::from_chars(parent.data(), parent.data() + parent.size(), expected);
   if (getppid() != expected) return EXIT_FAILURE;
-  return internal::IsolatedMain(kinds, client).Run();
+  // A terminal or a service manager signals all processes, and the host then stops this one in order.
+  // Unlike SIG_IGN, an empty handler is not inherited by the programs that the actor starts.
+  struct sigaction nothing = {};
+  nothing.sa_handler = [](int) {};
+  nothing.sa_flags = SA_RESTART;
+  for (const int number : {SIGINT, SIGTERM}) sigaction(number, &nothing, nullptr);
+  return IsolatedMain(kinds, client, node).Run();
 }
 
 }  // namespace grid

@@ -55,7 +55,7 @@ struct IsolatedFrame {
   uint8_t what = kStart;
   uint64_t id = 0;
   StartMessage start = {};
-  std::map<std::string, std::string> settings = {};
+  std::map<std::string, std::string> settings = {}, node_settings = {};
   uint64_t epoch = 0;
   int64_t time = 0;              // ns
   uint64_t max_frame_bytes = 0;  // of kStart: what the host takes
@@ -70,9 +70,11 @@ struct IsolatedFrame {
   std::vector<uint64_t> published = {};                          // WirePublication
   std::string traceparent = {}, tracestate = {}, metadata = {};  // Sender::meta
   uint8_t mode = 0;                                              // a StopMode
+  bool hook_failed = false;                                      // of kStopped
   MSGPACK_DEFINE_MAP(what, id, start, settings, epoch, time, max_frame_bytes, type_bytes, nil, host,
                      instance, address, tls_subject, actor, client, published, mode, traceparent,
-                     tracestate, metadata, source, role, subject, alternative_names);
+                     tracestate, metadata, source, role, subject, alternative_names, node_settings,
+                     hook_failed);
 };
 
 // An outcome as a payload, with all that its status carries, and back.

@@ -7,7 +7,9 @@
 
 #include <boost/asio/io_context.hpp>
 #include <cstdint>
+#include <functional>
 #include <memory>
+#include <optional>
 #include <string>
 
 #include "absl/functional/any_invocable.h"
@@ -19,6 +21,16 @@ namespace grid::internal {
 
 // IsolatedClientArguments::local: the actor's name, cut to what a client may have, and the epoch.
 std::string IsolatedClientName(const Name& actor, uint64_t epoch);
+
+// A Node in place of an IsolatedSystem, for the actors of plugins. Both functions may block.
+struct IsolatedNode {
+  // For each ActorContext::system. The settings are IsolatedProcessesOptions::node_settings.
+  std::function<ActorSystem&(const IsolatedSettings& settings, const std::string& local)> system;
+  std::function<void()> stop;
+};
+// RunIsolatedActor, with `node` if there is no `client`.
+std::optional<int> RunIsolatedWith(int argc, char** argv, const KindTable& kinds,
+                                   const IsolatedClientFunction& client, const IsolatedNode& node);
 
 class IsolatedSystem {
  public:

@@ -135,6 +135,7 @@ void IsolatedProcess::Start(IsolatedFrame start, LeaseToken lease, StopFunction 
   lease_told_ = lease_.until();
   start.time = ToWire(lease_told_);
   start.settings = runner_->options().settings;
+  if (plugin_ != nullptr) start.node_settings = runner_->options().node_settings;
   start.max_frame_bytes = runner_->options().max_frame_bytes;
   lease_timer_.Set(runner_->clock().Now() + kLeasePeriod);
   if (absl::Status sent = pipe_->Send(start); !sent.ok()) {
@@ -293,9 +294,7 @@ void IsolatedProcess::Cancel(uint64_t id) {
 void IsolatedProcess::Stop() {
   if (stopping_.exchange(true) || pid_ == 0) return;
   limit_timer_.Set(runner_->clock().Now() + runner_->options().stop + hook_time_);
-  if (hook_time_ > Duration(0)) {
-    hook_error_ = absl::DataLossError(name_ + ": its process ended before its stop hook did");
-  }
+  TellLease();
   if (pipe_ != nullptr) (void)pipe_->Send({.what = IsolatedFrame::kStop});
 }
 
@@ -311,6 +310,7 @@ void IsolatedProcess::End() {
 }
 
 void IsolatedProcess::WaitEnd(Completion<absl::Status> completion) {
+  if (wait_end_) wait_end_.Complete(&io(), absl::OkStatus());
   wait_end_ = std::move(completion);
   if (end_.has_value()) wait_end_.Complete(&io(), *end_);
 }
@@ -327,8 +327,7 @@ void IsolatedProcess::OnFrame(IsolatedFrame frame, Buffer payload) {
       return stop_(static_cast<StopMode>(frame.mode), absl::OkStatus());
     case IsolatedFrame::kStopped: {
       const absl::Status why = OutcomeOf(std::move(payload)).status();
-      hook_time_ = Duration(0);
-      if (!hook_error_.ok()) hook_error_ = absl::IsDataLoss(why) ? why : absl::OkStatus();
+      hook_error_ = frame.hook_failed ? why : absl::OkStatus();
       // Whatever ends it there ends it here: it was restarted as often as it may be.
       if (!stopping_) stop_(StopMode::kAfterCurrent, why);
       return;
@@ -384,10 +383,6 @@ void IsolatedProcess::OnReaped(int status) {
     ++runner_->counters()[&IsolatedProcessesStats::died];
     runner_->Log(LogLevel::kError, absl::StrCat("actor ", name_, ": ", why.message()));
     *end_ = why;
-  }
-  if (!hook_error_.ok()) {
-    runner_->Log(LogLevel::kError, absl::StrCat("actor ", hook_error_.message()));
-    stop_(StopMode::kAfterCurrent, hook_error_);
   }
   runner_->Leave(self);
   FinishStart(why);

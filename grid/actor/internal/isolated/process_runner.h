@@ -86,9 +86,13 @@ class IsolatedProcess final : public std::enable_shared_from_this<IsolatedProces
   void Kill();
   // Kills the process, and waits for its end. `io` need not run.
   void End();
-  // May be called once, after Start has completed with OK. Completes when the process is gone: with
-  // the reason, or with OK when it was told to end.
+  // After Start has completed with OK. Completes when the process is gone: with the reason, or with
+  // OK when it was told to end. A second wait ends the first with OK.
   void WaitEnd(Completion<absl::Status> completion);
+  // Any thread, once Start has completed.
+  bool has_stop_hook() const { return hook_time_ > Duration(0); }
+  // Any thread, once the process is gone.
+  const absl::Status& hook_error() const { return hook_error_; }
 
  private:
   // A letter without its answer.
@@ -123,8 +127,8 @@ class IsolatedProcess final : public std::enable_shared_from_this<IsolatedProces
   absl::Status failed_;              // why we have ended it; OK: we haven't
   std::map<uint64_t, Open> open_;
   StopFunction stop_;
-  Duration hook_time_{0};    // the limit of a stop hook that has yet to end
-  absl::Status hook_error_;  // kDataLoss, for `stop_` at the end of the process
+  Duration hook_time_{0};  // the limit of the stop hook, if there is one
+  absl::Status hook_error_ = absl::DataLossError("its process ended before its stop hook did");
   LeaseToken lease_;
   TimePoint lease_told_{};
   LoopTimer limit_timer_;  // of the start, and later of the stop
