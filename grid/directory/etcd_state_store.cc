@@ -116,7 +116,7 @@ class EtcdChanges final : public std::enable_shared_from_this<EtcdChanges> {
   // Later calls `next`, or retries the job, or finishes it.
   void Ask(Job& job, bool writes, json::object body,
            absl::AnyInvocable<void(const json::object&)> next) {
-    if (gateway_->Now() >= job.deadline) {
+    if (gateway_->Now() >= job.deadline || (failing_ && *job.cancelled)) {
       if (job.error.ok()) job.error = absl::UnavailableError("etcd is busy with earlier states");
       return PostTo(io_, [this, &job] { Finish(job, job.error); });
     }
@@ -125,6 +125,7 @@ class EtcdChanges final : public std::enable_shared_from_this<EtcdChanges> {
         job.retry->failures() < gateway_->options().endpoints.size() / 2 ? 2 : 5);
     auto done = [this, &job, writes, known = revision_,
                  next = std::move(next)](const absl::StatusOr<json::object>& answer) mutable {
+      failing_ = !answer.ok();
       if (!answer.ok()) return OnError(job, writes, answer.status());
       // Responses overtake each other, but only a restored backup goes back behind `known`.
       const uint64_t revision = etcd::Revision(*answer);
@@ -167,6 +168,7 @@ class EtcdChanges final : public std::enable_shared_from_this<EtcdChanges> {
   std::map<std::string, std::list<Job>> queues_;  // by key; the first job is ready or running
   std::map<uint64_t, Job*> ready_;                // by number
   size_t running_ = 0;
+  bool failing_ = false;  // the last request has failed
   uint64_t last_number_ = 0;
   uint64_t revision_ = 0;  // the latest that etcd has reported
 };

@@ -62,6 +62,9 @@ void RecordStore::Admit(Change change, Completion<Result> completion) {
         absl::StrCat(change.name.text(), ": too many states wait for the store: the limit is ",
                      max_waiting_bytes_, " bytes")));
   }
+  if (asio::cancellation_slot slot = completion.cancellation_slot(); slot.is_connected()) {
+    slot.assign([cancelled = change.cancelled](asio::cancellation_type) { *cancelled = true; });
+  }
   change.finish = [waiting = waiting_bytes_, bytes,
                    completion = std::move(completion)](Loaded result) mutable {
     *waiting -= bytes;

@@ -48,6 +48,8 @@ class RecordStore : public StateStore {
     std::optional<std::string> state;  // to save; an Erase saves none
     // Binds the caller's completion to the result. Only a Load uses the value. Call it once.
     absl::AnyInvocable<ReadyCompletion(Loaded)> finish = nullptr;
+    // Whether the caller has cancelled. That ends only the retries: a healthy store makes the change.
+    std::shared_ptr<std::atomic<bool>> cancelled = std::make_shared<std::atomic<bool>>(false);
 
     bool saves() const { return access == StateRecord::Access::kSave; }
   };

@@ -2,6 +2,7 @@
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
+#include <boost/asio/bind_cancellation_slot.hpp>
 #include <chrono>
 #include <memory>
 #include <string>
@@ -82,6 +83,15 @@ TEST_F(EtcdStateStoreTest, ASaveThatMayHaveLanded_IsNotReportedAsRefused) {
   Save("1");
   Respond(away_);
   Respond(Found("grid-state 1 6 1\n1"));
+  EXPECT_THAT(results_, ElementsAre(Code::kUnavailable));
+}
+
+TEST_F(EtcdStateStoreTest, CancellationEndsTheRetries) {
+  asio::cancellation_signal signal;
+  store_->Save(N("r/k/a"), 5, "1", asio::bind_cancellation_slot(signal.slot(), Record()));
+  testing::Drain(io_);
+  signal.emit(asio::cancellation_type::terminal);
+  Respond(away_);
   EXPECT_THAT(results_, ElementsAre(Code::kUnavailable));
 }
 
