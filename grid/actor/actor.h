@@ -125,7 +125,8 @@ class Actor {
   // Registers the stop hook, a coroutine that runs after the last message and before OnStop. The
   // actor holds its name and can send until the hook ends, so the next holder finds what the hook
   // has saved. A kill, a lost lease or an exception skips the hook. A kill, a lost lease or
-  // ActorOptions::stop_timeout cancels it. Call this in the constructor or in OnStart.
+  // ActorOptions::stop_timeout cancels it. ActorOptions::fenced_stop_hook lets it outlast the lease.
+  // Call this in the constructor or in OnStart.
   void BeforeStop(internal::StopHook hook) {
     stop_hook_ = hook != nullptr ? std::make_unique<internal::StopHook>(std::move(hook)) : nullptr;
   }

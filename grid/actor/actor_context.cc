@@ -22,6 +22,7 @@ boost::asio::any_io_executor ActorContext::executor() const { return cell_.execu
 
 ActorSystem& ActorContext::system() const {
   if (ActorSystem* const system = cell_.runtime()->system) return *system;
+  if (cell_.runtime()->lazy_system != nullptr) return cell_.runtime()->lazy_system();
   throw std::logic_error(
       "this isolated actor has no actor system: pass a client to RunIsolatedActor "
       "(isolated_client.h)");

@@ -76,6 +76,11 @@ struct ActorOptions {
   std::chrono::milliseconds stop_timeout{10'000};
   // For the library: the Kind::version with which a KindHost has started the actor.
   std::optional<uint64_t> kind_version = std::nullopt;
+  // States that the stop hook writes only to a store that fences, such as a StateStore. A lost lease
+  // still ends handlers and timers at once. The hook then runs, if OnStart has succeeded and no handler
+  // was interrupted, and this member starts the name again only afterwards. Any other hook could
+  // overwrite the data of the name's next holder.
+  bool fenced_stop_hook = false;
 
   absl::Status Check() const;
 };

@@ -8,7 +8,6 @@
 #include <boost/asio/io_context.hpp>
 #include <cstddef>
 #include <cstdint>
-#include <deque>
 #include <functional>
 #include <memory>
 #include <mutex>
@@ -17,6 +16,7 @@
 #include "grid/actor/actor_limits.h"
 #include "grid/actor/actor_options.h"
 #include "grid/actor/actor_stats.h"
+#include "grid/actor/internal/host/hook_permits.h"
 #include "grid/actor/internal/host/letter_ledger.h"
 #include "grid/base/clock.h"
 #include "grid/base/log.h"
@@ -56,31 +56,9 @@ struct ActorRuntime {
     return !ended_;
   }
   void End() {
+    hook_permits->Clear();
     std::lock_guard lock(end_mutex_);
     ended_ = true;
-  }
-
-  // Calls `begin` once fewer than `max_stop_hooks` permits are in use. Each must be released.
-  void AcquireHookPermit(std::function<void()> begin) {
-    {
-      std::lock_guard lock(hooks_mutex_);
-      if (hooks_ > 0 && hooks_ >= max_stop_hooks) return waiting_hooks_.push_back(std::move(begin));
-      ++hooks_;
-    }
-    begin();
-  }
-  void ReleaseHookPermit() {
-    std::function<void()> next;
-    {
-      std::lock_guard lock(hooks_mutex_);
-      if (waiting_hooks_.empty()) {
-        --hooks_;
-        return;
-      }
-      next = std::move(waiting_hooks_.front());
-      waiting_hooks_.pop_front();
-    }
-    next();
   }
 
   boost::asio::io_context& control;  // timers
@@ -92,18 +70,18 @@ struct ActorRuntime {
   // Replaces the way in which an actor stops itself; null: its cell stops. Set where the mailbox is
   // in another process, and has to end first.
   std::function<void(StopMode)> stop_self = nullptr;
+  // In place of `system` in the process of a plugin's actor, which connects at the first use.
+  std::function<ActorSystem&()> lazy_system = nullptr;
   Totals<ActorStats> counters;
   LetterLedger letters;
   FailureLogLimit log_limit;
   std::atomic<uint64_t> lost{0};  // messages that were dropped when no sender waited for them
-  size_t max_stop_hooks = ActorLimits().max_stop_hooks;  // set before the first actor starts
+  const std::shared_ptr<HookPermits> hook_permits = std::make_shared<HookPermits>(alarms);
+  std::atomic<bool> cuts_backlogs{false};  // a stop needs the rest of its time for the stop hooks
 
  private:
   std::mutex end_mutex_;
   bool ended_ = false;
-  std::mutex hooks_mutex_;  // guards the next two
-  size_t hooks_ = 0;
-  std::deque<std::function<void()>> waiting_hooks_;  // at most one for each actor
 };
 
 }  // namespace internal

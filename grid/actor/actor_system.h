@@ -147,7 +147,8 @@ class ActorSystem {
   //   1. Starts are refused.
   //   2. Actors are marked kDraining, so that Recipients skip them, and finish their mailboxes
   //      (StopMode::kAfterQueue); new messages get "closed, not executed". A Mailbox closes at
-  //      once.
+  //      once. An actor with a stop hook first waits for a permit (ActorLimits::max_stop_hooks), and
+  //      the rest of its mailbox is refused after 90 % of `drain`.
   //   3. After `drain`, actors that have not finished are killed.
   //   4. Names are released, and operations in flight end with kCancelled.
   // Completes once all actors have ended, with OK or with kDeadlineExceeded, which names the killed

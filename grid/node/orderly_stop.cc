@@ -8,6 +8,8 @@
 #include <vector>
 
 #include "absl/algorithm/container.h"
+#include "absl/functional/function_ref.h"
+#include "absl/strings/str_cat.h"
 #include "grid/actor/internal/system/system_core.h"
 #include "grid/actor/placement.h"
 #include "grid/node/cluster_discovery.h"
@@ -46,12 +48,15 @@ class StopSteps {
   }
 
   // Removes the work that finishes before `end`. It polls, so that messages pay nothing for a stop.
-  void Finish(TimePoint end, UnfinishedWork& work) const {
+  // Calls `meanwhile` before each pause.
+  void Finish(
+      TimePoint end, UnfinishedWork& work, absl::FunctionRef<void()> meanwhile = [] {}) const {
     std::promise<absl::Status> never;
     std::future<absl::Status> pause = never.get_future();
     for (Duration interval = std::chrono::milliseconds(1);;) {
       while (!work.empty() && work.back()()) work.pop_back();
       if (work.empty() || clock_.Now() >= end) return;
+      meanwhile();
       wait_(pause, std::min(interval, Left(end)));
       interval = std::min<Duration>(2 * interval, std::chrono::milliseconds(50));
     }
@@ -79,6 +84,11 @@ bool CanEndEarly(const Entry& actor, const NodeParts& parts, bool calls_run) {
   return Place(fits_any ? Placement::Spread() : kind->placement, *parts.members().View(),
                {.name = actor.name})
       .ok();
+}
+
+bool StartsOnCall(const Entry& actor, const NodeParts& parts) {
+  const Kind* const kind = parts.kinds().kinds().Find(actor.name);
+  return kind != nullptr && kind->activation.on_call();
 }
 
 // Whether a member that is finishing its work would lose the directory without this one.
@@ -121,37 +131,64 @@ absl::Status StopInOrder(Manager& manager, const NodeParts* parts, Duration limi
   };
 
   // 1. Refuse new work. Actors that another member can take over finish their mailboxes and move.
-  UnfinishedWork work = {
-      [calls = CoreAccess::Of(manager)->DrainProgram()] { return calls.expired(); }};
-  actors.BeginStop();
+  const auto calls = CoreAccess::Of(manager)->DrainProgram();
+  UnfinishedWork work = {[&] { return calls.expired(); }};
+  actors.env()->lost_publications() = 0;
+  actors.BeginStop(limit);
   publish({{Member::kDraining, "true"}, {Member::kStopping, "true"}});
   for (const auto& entry : parts->supervisors()) {
     steps.Notify(end, [&](auto done) { entry.second->Stop(done); });
   }
   actors.StopWhere(
-      [&](const Entry& actor) { return CanEndEarly(actor, *parts, /*calls_run=*/true); });
+      [&](const Entry& actor, bool) { return CanEndEarly(actor, *parts, /*calls_run=*/true); });
+
+  // Slow work must not use up the time of the stop hooks. An actor that a message starts again can end
+  // beside that work. The others can once this member only waits for the responses of other nodes.
+  const auto with_hook = [](const Entry&, bool has_hook) { return has_hook; };
+  const auto on_call_with_hook = [&](const Entry& actor, bool has_hook) {
+    return has_hook && StartsOnCall(actor, *parts);
+  };
+  TimePoint next_hooks = clock.Now() + limit / 10;
+  const auto run_hooks = [&] {
+    const TimePoint now = clock.Now();
+    if (now < next_hooks) return;
+    next_hooks = now + limit / 10;
+    if (now >= end - limit / 2 && calls.expired() && actors.IsIdleSince(now - limit / 10)) {
+      actors.StopWhere(with_hook);
+    } else if (parts->directory().Stats().ready != 0) {
+      actors.StopWhere(on_call_with_hook);
+    }
+  };
 
   // 2. Finish the running calls and the mailboxes, while the other actors still serve that work. A call
   // that does not end must leave time for the mailboxes, and those for OnStop.
-  steps.Finish(end - limit / 2, work);
+  steps.Finish(end - limit / 2, work, run_hooks);
   actors.AdmitOnly([weak = parts->weak_members()](const std::string& sender) {
     const auto alive = weak.lock();
     return alive != nullptr && HasWorkInStop(alive->View()->Find(sender));
   });
   actors.StopWhere(
-      [&](const Entry& actor) { return CanEndEarly(actor, *parts, /*calls_run=*/false); });
-  const auto finish_chains = [&](TimePoint until, SentBy first) {
-    for (int link = 0; link < kLongestChain; ++link) {
-      steps.Finish(until, work);
-      if (is_member) actors.AddUnfinished(link == 0 ? first : SentBy::kActors, work);
-    }
-    steps.Finish(until, work);
-  };
-  finish_chains(end - limit / 10, SentBy::kAny);
+      [&](const Entry& actor, bool) { return CanEndEarly(actor, *parts, /*calls_run=*/false); });
+  for (int link = 0; link <= kLongestChain; ++link) {
+    if (link > 0 && is_member)
+      actors.AddUnfinished(link == 1 ? SentBy::kAny : SentBy::kActors, work);
+    steps.Finish(end - limit / 10, work, run_hooks);
+  }
 
-  // 3. End all actors, and deliver their last messages. Each releases its name as it ends.
-  actors.StopWhere([](const Entry&) { return true; });
-  finish_chains(end, SentBy::kActors);
+  // 3. End all actors, and deliver their last messages. Each releases its name as it ends. While there
+  // is time, the actors that no message would start again outlast the hooks that may call them.
+  UnfinishedWork hooks = actors.StopWhere(on_call_with_hook);
+  steps.Finish(end - std::max<Duration>(limit / 2, ActorOptions().stop_timeout), hooks);
+  hooks = actors.StopWhere(with_hook);
+  steps.Finish(end - limit / 10, hooks);
+  actors.StopWhere([](const Entry&, bool) { return true; });
+  for (int link = 0; link < kLongestChain; ++link) {
+    actors.StopWhere(with_hook);  // those that the last messages have started
+    // Queued publications are awaited also without a directory session, and a client has none.
+    actors.env()->AddUnfinished(SentBy::kNone, work);
+    if (is_member) actors.AddUnfinished(SentBy::kActors, work);
+    steps.Finish(end, work, run_hooks);
+  }
   const std::optional<absl::Status> stopped = steps.Await(
       last, [&](auto done) { actors.StopWithin(steps.Left(end), Completion<absl::Status>(done)); });
 
@@ -173,8 +210,13 @@ absl::Status StopInOrder(Manager& manager, const NodeParts* parts, Duration limi
   }
   steps.Notify(last, [&](auto done) { parts->discovery().Leave(done); });
   close_connections();
-  return stopped.value_or(absl::DeadlineExceededError(
+  absl::Status result = stopped.value_or(absl::DeadlineExceededError(
       "actors did not stop in time: their names are released when the lease expires"));
+  const uint64_t lost = actors.env()->lost_publications();
+  if (lost == 0) return result;
+  return {result.ok() ? absl::StatusCode::kDataLoss : result.code(),
+          absl::StrCat(result.message(), result.ok() ? "" : "; ", lost,
+                       " published messages were reported as OK, but were not delivered")};
 }
 
 }  // namespace grid::internal

@@ -26,6 +26,8 @@ using ::testing::HasSubstr;
 
 // Responds with the sum. A negative number throws.
 constexpr MessageType<int, int> kIncrease{"lasting.increase"};
+// Works for that many milliseconds.
+constexpr MessageType<int, int> kWork{"lasting.work"};
 constexpr int kClient = 3;
 
 class LastingActorsTest : public ::testing::Test {
@@ -40,11 +42,17 @@ class LastingActorsTest : public ::testing::Test {
         test_.received_[name_].push_back(by);
         return sum_ += by;
       });
+      On(kWork, [](int time, ActorContext&) { return Work(milliseconds(time)); });
       BeforeStop([this](ActorContext& context) { return Save(context); });
     }
     void OnStop(const absl::Status& why) override { test_.stopped_[name_] = why; }
 
    private:
+    static asio::awaitable<absl::StatusOr<int>> Work(Duration time) {
+      const absl::Status slept = co_await Sleep(time);
+      if (!slept.ok()) co_return slept;
+      co_return 0;
+    }
     asio::awaitable<absl::Status> Save(ActorContext& context) {
       ++test_.hooks_;
       test_.most_hooks_ = std::max(test_.most_hooks_, test_.hooks_);
@@ -101,6 +109,16 @@ class LastingActorsTest : public ::testing::Test {
         .Call(kIncrease, by, probe.Handler());
     const absl::StatusOr<Answer<int>> answer = Await(probe);
     return answer.ok() ? answer->value : -1;
+  }
+  void AddBacklog(int key, int messages, int each_ms) {
+    CallPolicy policy;
+    policy.acknowledge = Acknowledgement::kDelivered;
+    const Recipients to = simulation_->actors(kClient).To(absl::StrCat("t/sum/", key), policy);
+    for (int i = 0; i < messages; ++i) to.Send(kWork, each_ms, [](const absl::Status&) {});
+    simulation_->RunFor(milliseconds(100));
+  }
+  void CutOffFirstMember(bool cut) {
+    for (const int other : {1, 2}) simulation_->SetCut(0, other, cut);
   }
   void StopActor(int key, StopMode mode) {
     simulation_->actors(0).host().StopActor(*Name::Parse(absl::StrCat("t/sum/", key)), 0, mode,
@@ -202,6 +220,99 @@ TEST_F(LastingActorsTest, ExceptionAndLostLeaseSkipTheHook) {
   EXPECT_TRUE(absl::IsInternal(stopped_["t/sum/0"]));
   EXPECT_TRUE(absl::IsAborted(stopped_["t/sum/1"]));
   EXPECT_EQ(most_hooks_, 0);
+}
+
+TEST_F(LastingActorsTest, ActorServesWhileItWaitsForAPermit) {
+  save_time_ = seconds(5);
+  StartCluster(1);
+  for (int key = 0; key < 10; ++key) Increase(key, 1);
+  simulation_->BeginStop(0, [](const absl::Status&, Duration) {});
+  ASSERT_TRUE(simulation_->RunUntil([&] { return hooks_ == 4; }, seconds(2)));
+  EXPECT_EQ(Increase(9, 1), 2);
+  EXPECT_TRUE(stopped_.empty());
+  ASSERT_TRUE(simulation_->RunUntil([&] { return !simulation_->exists(0); }, seconds(20)));
+  EXPECT_EQ(saved_["t/sum/9"], 2);
+}
+
+TEST_F(LastingActorsTest, IdleActorStaysIfItIsUsedWhileItWaitsForAPermit) {
+  kind_.activation = Activation::OnCall(seconds(8));
+  save_time_ = seconds(5);
+  StartCluster(1);
+  for (int key = 0; key < 5; ++key) Increase(key, 1);
+  simulation_->RunFor(seconds(9));
+  EXPECT_EQ(Increase(4, 1), 2);
+  simulation_->RunFor(seconds(6));
+  EXPECT_EQ(stopped_.size(), 4u);
+  EXPECT_EQ(hooks_, 0);
+  EXPECT_TRUE(simulation_->RunUntil([&] { return saved_["t/sum/4"] == 2; }, seconds(8)));
+}
+
+TEST_F(LastingActorsTest, HooksThatHoldAllPermitsCanCallAnActorThatNeedsOne) {
+  StartCluster(1);
+  for (int key = 0; key <= 4; ++key) Increase(key, 1);
+  for (int key = 0; key < 4; ++key) hook_calls_[absl::StrCat("t/sum/", key)] = "t/sum/4";
+  for (int key = 0; key <= 4; ++key) StopActor(key, StopMode::kAfterQueue);
+  ASSERT_TRUE(simulation_->RunUntil([&] { return stopped_.size() == 5; }, seconds(5)));
+  EXPECT_EQ(Increase(4, 0), 5);
+}
+
+TEST_F(LastingActorsTest, BacklogsHoldNoPermitsAndAreCutForTheHook) {
+  StartCluster(1);
+  for (int key = 0; key < 30; ++key) Increase(key, 7);
+  save_time_ = seconds(1);
+  for (const int key : {0, 1, 10, 11}) AddBacklog(key, 80, 500);
+  EXPECT_THAT(StopMember(0).ToString(), HasSubstr("acknowledged messages were not handled"));
+  for (const auto& [name, sum] : saved_) EXPECT_EQ(sum, 7) << name;
+  EXPECT_EQ(most_hooks_, 4);
+}
+
+TEST_F(LastingActorsTest, BacklogThatFitsIsNotCut) {
+  StartCluster(1);
+  Increase(0, 7);
+  AddBacklog(0, 52, 500);
+  EXPECT_EQ(StopMember(0), absl::OkStatus());
+}
+
+TEST_F(LastingActorsTest, HooksRunWhileTheProgramWaitsForASlowCallee) {
+  save_time_ = seconds(5);
+  StartCluster(1);
+  for (const int node : {0, 1}) {
+    const std::string name = absl::StrCat("t/manual/", node);
+    const ActorFactory manual = [this, name] { return std::make_unique<Sum>(*this, name); };
+    simulation_->actors(node).Start(*Name::Parse(name), manual, {},
+                                    [](const absl::StatusOr<ActorHandle>&) {});
+  }
+  for (int key = 0; key < 8; ++key) Increase(key, 1);
+  testing::Probe<absl::Status> call;
+  simulation_->actors(0).To("t/manual/1").Send(kWork, 28'000, call.Handler());
+  EXPECT_EQ(StopMember(0), absl::OkStatus());
+  EXPECT_EQ(Await(call), absl::OkStatus());
+}
+
+TEST_F(LastingActorsTest, FencedHookRunsAfterALostLeaseUnlessAHandlerWasInterrupted) {
+  kind_.options.fenced_stop_hook = true;
+  StartCluster(1);
+  for (const int key : {0, 1}) Increase(key, 7);
+  AddBacklog(1, 1, 50'000);
+  CutOffFirstMember(true);
+  simulation_->RunFor(seconds(20));
+  EXPECT_EQ(saved_["t/sum/0"], 7);
+  EXPECT_EQ(saved_["t/sum/1"], 0);
+  for (const char* name : {"t/sum/0", "t/sum/1"}) EXPECT_TRUE(absl::IsAborted(stopped_[name]));
+}
+
+TEST_F(LastingActorsTest, NameStartsAgainOnlyAfterItsFencedHook_WhichAKillStillEnds) {
+  kind_.options.fenced_stop_hook = true;
+  kind_.options.stop_timeout = seconds(60);
+  save_time_ = seconds(30);
+  StartCluster(1);
+  for (const int key : {0, 1}) Increase(key, 7);
+  CutOffFirstMember(true);
+  ASSERT_TRUE(simulation_->RunUntil([&] { return hooks_ == 2; }, seconds(20)));
+  StopActor(1, StopMode::kKill);
+  EXPECT_EQ(hooks_, 1);
+  CutOffFirstMember(false);
+  EXPECT_EQ(Increase(0, 1), 8);
 }
 
 TEST_F(LastingActorsTest, GreaterVersionReplacesOnlyTheKindsOwnActorsAtItsRate) {

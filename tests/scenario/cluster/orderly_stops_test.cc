@@ -1,9 +1,10 @@
 // Orderly stops of one, several or all members, under load and at the same time as faults. The
-// members have the default options, except for their leases. stop_history.h has the rules, and
-// tools/soak runs it for as long as it is told.
+// members have the default options, except for their leases and their few permits for stop hooks.
+// stop_history.h has the rules, and tools/soak runs it for as long as it is told.
 //
 //   the client ---> relays and plain handlers ---> stores and the singleton <--- any node
 //   any node -----> the topic: a singleton, a named actor, a store, and a subscription on each member
+//   the client ---> carts, whose stop hooks may call the total
 //
 // No chain of calls leaves a member and returns to it, because a stopping member could not tell the
 // returning call from new work. No process is suspended, because a handler that resumes after its
@@ -43,6 +44,7 @@ constexpr SingleHandler<int64_t, int64_t> kPlainJob{HandlerId{100}};
 
 constexpr char kTopic[] = "sim/news";
 constexpr char kNamedSubscriber[] = "sim/news/named/0";
+constexpr char kTotal[] = "sim/cart/total";
 constexpr std::array kRelays = {"sim/relay/0", "sim/relay/1", "sim/relay/2"};
 // These send no further messages.
 constexpr std::array kSinks = {"sim/store/0", "sim/store/1", "sim/store/2", "sim/single/0"};
@@ -94,7 +96,9 @@ class StopsRun {
         holder_.lease = context.lease();
         return run_.HandleInActor(&holder_, &run_.MessageOf(number));
       });
-      holder.has_hook = !run.basic_ && absl::StartsWith(holder.name, "sim/store/");
+      holder.has_hook =
+          !run.basic_ && (absl::StartsWith(holder.name, "sim/store/") || IsCart(holder.name));
+      holder.fenced = run.fenced_;
       if (holder.has_hook) BeforeStop([this](ActorContext&) { return run_.Save(&holder_); });
     }
     ~Worker() override { holder_.ended = run_.Now(); }
@@ -129,6 +133,7 @@ class StopsRun {
     options.adjust = [this](int node, NodeOptions& member) {
       if (leases_differ_ && node != client()) member.lease = OneOf(kLeases);
       leases_[node] = member.lease;
+      member.actor_limits.max_stop_hooks = static_cast<size_t>(permits_);
     };
     options.setup = [this](int node, Manager& manager) {
       history_.processes.push_back({.node = node});
@@ -154,8 +159,10 @@ class StopsRun {
       Kind kind{.path = *Path::Parse(path), .factory = factory, .activation = activation};
       if (!basic_ && kind.path.text() == "sim/store")
         kind.subscriptions = {{kTopic, kDeclaredSubscriber}};
+      kind.options.fenced_stop_hook = fenced_;
       EXPECT_TRUE(kinds.Add(kind).ok());
     };
+    if (!basic_) add("sim/cart", Activation::OnCall());
     add("sim/relay", Activation::OnCall());
     add("sim/store", Activation::OnCall());
     add("sim/single", Activation::Count(1));
@@ -207,6 +214,8 @@ class StopsRun {
     // An exception ends the actor, and so the holder.
     absl::StatusOr<int64_t> result = co_await Handle(holder->process, &holder->name, message);
     holder->in_handler = false;
+    holder->interrupted = !holder->lease.valid();
+    if (holder->has_hook) holder->process->hooks_held_until = Now();
     co_return result;
   }
 
@@ -237,18 +246,37 @@ class StopsRun {
   }
 
   asio::awaitable<absl::Status> Save(Holder* holder) {
-    const Duration time = UpTo(milliseconds(400));
-    const absl::Status slept = co_await grid::Sleep(time);
-    if (slept.ok()) holder->saved = Now();
-    co_return slept;
+    Process& process = *holder->process;
+    holder->hook_began = Now();
+    const Duration outage = std::max<Duration>(store_returns_ - Now(), Duration(0));
+    if (outage > Duration(0)) process.hooks_held_until = store_returns_;
+    const Duration time = outage + UpTo(milliseconds(400));
+    absl::Status status = co_await grid::Sleep(time);
+    if (status.ok() && hooks_call_ && IsCart(holder->name) && holder->name != kTotal &&
+        Exists(process)) {
+      Message& message = NewMessage(process, kTotal);
+      message.work = UpTo(milliseconds(200));
+      message.running_work = true;
+      const Recipients total = simulation_.actors(process.node).To(kTotal);
+      const absl::StatusOr<Answer<int64_t>> answer = co_await total.Call(kJob, message.number);
+      status = answer.status();
+      Complete(message, status);
+      process.hooks_held_until = Now();
+    }
+    if (process.stopping()) process.hook_time += (Now() - holder->hook_began) / permits_;
+    if (!absl::IsCancelled(status)) holder->hook_finished = Now();
+    holder->saved = status.ok();
+    co_return status;
   }
 
   void OnActorStop(Holder& holder, const absl::Status& why) {
     holder.aborted = absl::IsAborted(why);
+    holder.stopped_ok = why.ok();
     if (why.ok() && IsRelay(holder.name) && Exists(*holder.process)) {
       Send(NewMessage(*holder.process, kSinks[0]));
     }
   }
+  static bool IsCart(const std::string& name) { return absl::StartsWith(name, "sim/cart/"); }
   static bool IsRelay(const std::string& name) { return absl::StartsWith(name, "sim/relay/"); }
 
   // --- Load ---
@@ -344,6 +372,8 @@ class StopsRun {
   void AddBacklog(int node, Duration work) {
     std::vector<const Holder*> local;
     for (const Holder& holder : history_.holders) {
+      // Most backlogs are not for the many carts.
+      if (IsCart(holder.name) && !absl::EndsWith(holder.name, "0")) continue;
       if (holder.lives() && holder.process->node == node) local.push_back(&holder);
     }
     if (local.empty()) return;
@@ -368,6 +398,10 @@ class StopsRun {
   }
 
   void RunRound() {
+    for (int cart = 0; cart < carts_; ++cart) {
+      Send(NewMessage(ProcessOf(client()), absl::StrCat("sim/cart/", cart)));
+    }
+    if (hooks_call_) Send(NewMessage(ProcessOf(client()), kTotal));
     Send(NewMessage(ProcessOf(client()), kNamedSubscriber));
     After(milliseconds(500), [this] { Publish(ProcessOf(client()), Duration(0)); });
     After(seconds(1), [this] {
@@ -377,7 +411,7 @@ class StopsRun {
       PlanStops(first);
       if (mode_ >= kNetworkFaults) PlanFaults(first);
     });
-    const TimePoint end = Now() + minutes(1);
+    const TimePoint end = Now() + minutes(2);
     while (!plan_.empty() || (history_.AnyStopping() && Now() < end)) {
       FinishStarts();
       SendAnything();
@@ -403,11 +437,19 @@ class StopsRun {
     const Duration begin = UpTo(seconds(1));
     const Duration spread = milliseconds(random_.OneIn(3) ? 2 : 3'000);
     const bool restart_at_once = random_.OneIn(2);  // otherwise at the end of the round
+    const Duration turn = !basic_ && random_.OneIn(4) ? UpTo(seconds(15)) : Duration(0);
+    if (!basic_ && random_.OneIn(3)) {
+      After(UpTo(seconds(3)), [this] { store_returns_ = Now() + UpTo(seconds(4)); });
+    }
+    // The program itself waits for a slow callee.
+    if (!basic_ && mode_ != kCalm && random_.OneIn(4)) {
+      SendJob(ProcessOf(first), "sim/single/0", UpTo(seconds(35)), /*only_delivered=*/false);
+    }
     for (int i = 0; i < count; ++i) {
       const int node = (first + i) % members_;
       if (random_.OneIn(2)) AddBacklog(node, UpTo(seconds(3)));
       for (int calls = Below(4); calls > 0; --calls) CallPlainHandler(node, UpTo(seconds(4)));
-      After(i == 0 ? begin : begin + UpTo(spread),
+      After(i == 0 ? begin : begin + i * turn + UpTo(spread),
             [this, node, restart_at_once] { BeginStop(node, restart_at_once); });
     }
   }
@@ -474,6 +516,10 @@ class StopsRun {
   const Mode mode_;
   const int members_;
   const bool leases_differ_;
+  const int permits_ = basic_ ? 1 : 2 + Below(3);
+  const int carts_ = basic_ ? 0 : Below(36);
+  const bool hooks_call_ = !basic_ && random_.OneIn(2), fenced_ = !basic_ && random_.OneIn(2);
+  TimePoint store_returns_;  // hooks wait until then
   // Actors and completions use these until the simulation is destroyed.
   std::shared_ptr<Clock> clock_;
   History history_;

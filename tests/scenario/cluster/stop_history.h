@@ -6,8 +6,10 @@
 //   lost publication  The same for each subscriber; the publisher may also count it as missed.
 //   subscription      The declared subscriber gets no publication twice. Without a fault it gets each
 //                     one, whether it runs or not, unless the report lists it as failed.
-//   lost state        A stop hook finishes before its actor ends and before the next holder begins,
-//                     unless there was a crash or a lost lease, or Stop reports a failure.
+//   lost state        A stop hook runs to its end before the next holder begins, if the hooks fit into
+//                     the time limit. Excepted are a crash, stop_timeout, an interrupted handler, and a
+//                     lost lease without fenced_stop_hook.
+//   silent loss       A hook that has not saved is counted by Stop, or else reported to OnStop.
 //   late stop         No stop lasts beyond its time limit.
 //   failed stop       Without a fault, the stop of one member returns OK,
 //   failed call       and running calls and the messages that handlers send succeed.
@@ -26,6 +28,7 @@
 
 #include "absl/status/status.h"
 #include "absl/strings/str_cat.h"
+#include "grid/actor/actor_options.h"
 #include "grid/base/clock.h"
 #include "grid/directory/lease_token.h"
 #include "grid/node_options.h"
@@ -56,7 +59,9 @@ struct Process {
   TimePoint stop_began = kNotYet;
   std::optional<absl::Status> stop_status = {};
   Duration stop_took{0};
-  uint64_t missed = 0;  // PublisherStats::missed
+  uint64_t missed = 0;    // PublisherStats::missed
+  Duration hook_time{0};  // of the hooks during its stop, divided by the number of permits
+  TimePoint hooks_held_until = {};  // by a handler of their actor, by a callee or by the store
 
   bool serves() const { return !crashed && stop_began == kNotYet; }
   bool stopping() const { return !crashed && stop_began != kNotYet && !stop_status.has_value(); }
@@ -74,8 +79,11 @@ struct Holder {
   LeaseToken lease = {};
   TimePoint last_held = {};                  // when `lease` was last seen to be valid
   std::set<const Process*> publishers = {};  // these have reached it, so they know it
-  bool has_hook = false;
-  TimePoint saved = kNotYet;  // when its stop hook finished
+  bool has_hook = false, fenced = false;
+  bool interrupted = false;  // a handler has outlasted the lease
+  bool stopped_ok = false;   // as OnStop was told
+  TimePoint hook_began = kNotYet, hook_finished = kNotYet;
+  bool saved = false;  // the hook has finished, and its call has succeeded
 
   bool lives() const { return ended == kNotYet && !process->crashed; }
   bool busy() const { return in_handler && lives(); }
@@ -206,15 +214,33 @@ class History {
 
  private:
   void CheckSaved(const Holder& holder, Violations& found) const {
-    if (!holder.has_hook || !holder.has_handled || holder.aborted) return;
-    if (holder.process->crashed || holder.process->stop_failed()) return;
+    const Process& process = *holder.process;
+    if (!holder.has_hook || !holder.has_handled || process.crashed) return;
+    const std::string who = absl::StrCat(holder.name, " on ", process.node);
+    const bool in_stop = holder.ended > process.stop_began;
+    if (holder.ended != kNotYet && !holder.saved &&
+        (in_stop ? !process.stop_failed() : holder.stopped_ok)) {
+      found.emplace("silent loss", who);
+    }
+    if (holder.aborted && (!holder.fenced || holder.interrupted)) return;
+    if (holder.hook_began <= holder.ended - ActorOptions().stop_timeout && holder.ended != kNotYet)
+      return;
+    if (process.stop_failed() && !HooksFit(process)) return;
     TimePoint due = holder.ended;
     for (const Holder& next : holders) {
+      // After a lost lease, only the store's fence protects a holder on another member.
+      if (holder.aborted && next.process != &process) continue;
       if (next.name == holder.name && next.began > holder.began) due = std::min(due, next.began);
     }
-    if (holder.saved <= due) return;
-    found.emplace("lost state", absl::StrCat(holder.name, " on ", holder.process->node,
-                                             " had not saved at ", InMs(due)));
+    if (holder.hook_finished <= due) return;
+    found.emplace("lost state", absl::StrCat(who, " had not saved at ", InMs(due)));
+  }
+
+  // Backlogs are cut 3 s before the limit, and the last hooks of a run need up to 2 s.
+  static bool HooksFit(const Process& process) {
+    const Duration limit = NodeOptions().drain_timeout;
+    return process.hook_time < limit * 8 / 10 &&
+           process.hooks_held_until < process.stop_began + limit - std::chrono::seconds(2);
   }
 
   // The acknowledgement does not name the holder, so each holder of that time counts.

@@ -1,4 +1,4 @@
-// How an actor starts, restarts and ends; actor_turns.cc has its turns.
+// How an actor starts, restarts and ends; actor_turns.cc has its turns, and actor_stop_hook.cc its hook.
 #include "grid/actor/internal/host/actor_cell.h"
 
 #include <boost/asio/bind_cancellation_slot.hpp>
@@ -20,10 +20,6 @@ namespace {
 absl::Status StoppedBeforeError() {
   return WithDelivery(absl::CancelledError("the actor was stopped before it had started"),
                       Delivery::kRejected);
-}
-
-absl::Status HookSkippedError() {
-  return absl::AbortedError("it was skipped after a kill, a lost lease or an exception");
 }
 
 }  // namespace
@@ -75,8 +71,12 @@ bool ActorCell::StopBecause(StopMode mode, const absl::Status& why) {
   {
     std::lock_guard lock(mutex_);
     if (stopped_) return false;
+    const bool lease_lost = wanted == Stopping::kKill && absl::IsAborted(why);
+    if (lease_lost && why_.ok() && wanted > stopping()) hook_survives_ = options_.fenced_stop_hook;
+    const bool kills_hook =
+        wanted == Stopping::kKill && !lease_lost && hook_survives_.exchange(false);
     if (why_.ok()) why_ = why;
-    if (wanted <= stopping()) return false;
+    if (wanted <= stopping() && !kills_hook) return false;
     stopping_.store(wanted, std::memory_order_release);
     if (wanted == Stopping::kAfterQueue) {
       queue_.Close();
@@ -149,6 +149,8 @@ absl::Status ActorCell::MakeActor() {
 void ActorCell::OnLaunched(absl::Status status) {
   launching_ = false;
   launched_ = status.ok();
+  started_with_hook_ = has_stop_hook();
+  interrupted_ = stopping() == Stopping::kKill;
   const bool first = static_cast<bool>(start_);
   if (!status.ok() && first) {
     StopBecause(StopMode::kAfterCurrent, status);
@@ -208,8 +210,8 @@ void ActorCell::OnBodyEnd(const std::exception_ptr& thrown, const absl::Status& 
 void ActorCell::Settle() {
   const Stopping stop = stopping();
   if (finished_) {
-    if (stop != Stopping::kKill) return;
-    return std::exchange(hook_waits_, false) ? OnStopHookEnd(HookSkippedError()) : CancelLanes();
+    if (stop != Stopping::kKill || hook_survives_) return;
+    return std::exchange(hook_waits_, false) ? SkipStopHook() : CancelLanes();
   }
   if (stop >= Stopping::kAfterCurrent) {
     while (!batch_.empty()) {
@@ -229,66 +231,11 @@ void ActorCell::Settle() {
   }
   if (stop < Stopping::kAfterCurrent && !failure_.ok()) return Restart();
   finished_ = true;
-  if (!has_stop_hook()) return Finish();
-  // An exception may have left the state half changed, so it must not be saved.
-  if (stop == Stopping::kKill || !failure_.ok() || !why().ok()) {
-    return OnStopHookEnd(HookSkippedError());
-  }
-  hook_waits_ = true;
-  runtime_->AcquireHookPermit(
-      [self = Self()] { asio::post(self->strand_, [self] { self->RunStopHook(); }); });
-}
-
-void ActorCell::RunStopHook() {
-  // A kill has posted Settle, which ends the actor.
-  if (!Holds() || stopping() == Stopping::kKill) return runtime_->ReleaseHookPermit();
-  hook_waits_ = false;
-  const Lane lane = NewLane();
-  // Without a limit, two hooks that call each other's actors would hold both names.
-  const TimePoint end = runtime_->clock->Now() + options_.stop_timeout;
-  const Alarms::Id limit = runtime_->alarms->At(end, [weak = std::weak_ptr<ActorCell>(Self())] {
-    if (const auto self = weak.lock()) asio::post(self->strand_, [self] { self->CancelLanes(); });
-  });
-  auto ended = [self = Self(), lane, end, limit](const std::exception_ptr& thrown,
-                                                 absl::Status status) {
-    self->lanes_.erase(lane);
-    self->runtime_->alarms->Cancel(limit);
-    self->runtime_->ReleaseHookPermit();
-    if (thrown != nullptr) status = absl::InternalError(ExceptionText(thrown));
-    if (!status.ok() && self->runtime_->clock->Now() >= end) {
-      status = absl::DeadlineExceededError(absl::StrCat(
-          "the limit ActorOptions::stop_timeout is ", self->options_.stop_timeout.count(), " ms"));
-    }
-    self->OnStopHookEnd(status);
-  };
-  asio::co_spawn(strand_, AwaitStopHook(),
-                 asio::bind_cancellation_slot(lane->slot(), std::move(ended)));
-}
-
-asio::awaitable<absl::Status> ActorCell::AwaitStopHook() {
-  ActorContext context(*this, nullptr);
-  const std::unique_ptr<StopHook> hook = std::move(actor_->stop_hook_);
-  asio::awaitable<absl::Status> running = (*hook)(context);
-  if (!running.valid()) co_return absl::OkStatus();
-  co_return co_await std::move(running);
-}
-
-void ActorCell::OnStopHookEnd(const absl::Status& status) {
-  if (status.ok()) return Finish();
-  Count(runtime_->counters[&ActorStats::stop_hooks_failed]);
-  // A lost lease kills all actors at once, which must not flood the log.
-  if (stopping() != Stopping::kKill) {
-    const std::string text =
-        absl::StrCat(name().text(), ": the stop hook failed: ", status.ToString());
-    // Without a limit, because this line may be the only record of a lost state.
-    runtime_->log->Log(LogLevel::kError, "actor " + text);
-    std::lock_guard lock(mutex_);
-    why_.Update(absl::DataLossError(text));
-  }
-  Finish();
+  has_stop_hook() ? BeginStopHook() : Finish();
 }
 
 void ActorCell::Restart() {
+  interrupted_ = true;
   const absl::Status failure = std::exchange(failure_, absl::OkStatus());
   const TimePoint now = runtime_->clock->Now();
   while (!restarts_.empty() && now - restarts_.front() >= options_.restart_window) {
@@ -314,6 +261,7 @@ void ActorCell::Restart() {
 }
 
 void ActorCell::Finish() {
+  ReturnEarlyPermit();
   FlushCounts();
   if (launched_) {
     try {

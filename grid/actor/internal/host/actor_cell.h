@@ -38,6 +38,8 @@
 
 namespace grid::internal {
 
+struct ActorSubscriptions;
+
 class ActorCell final : public ResidentBox {
  public:
   // `options` were checked.
@@ -54,6 +56,12 @@ class ActorCell final : public ResidentBox {
   // actor is destroyed: on the actor's threads, `why` as for Actor::OnStop, or the error of the
   // start.
   bool StopBecause(StopMode mode, const absl::Status& why) override;
+  void Retire() override;
+  bool retiring() const override { return retiring_; }
+  // If ActorRuntime::cuts_backlogs, refuses the messages that delay the stop hook.
+  void CutBacklog();
+  // False until OnStart has succeeded.
+  bool started_with_hook() const { return started_with_hook_; }
   bool RunsHere() const override { return strand_.running_in_this_thread(); }
 
   std::optional<TimePoint> IdleSince() override;
@@ -69,6 +77,7 @@ class ActorCell final : public ResidentBox {
   absl::StatusOr<ActorTimer> AddTimer(std::chrono::milliseconds step, ActorTimers::Repeat repeat,
                                       ActorTimers::Function function);
   bool CancelTimer(ActorTimer timer);
+  std::shared_ptr<ActorSubscriptions>& subscriptions() { return subscriptions_; }
   bool has_stop_hook() const { return launched_ && actor_->stop_hook_ != nullptr; }
   void StopSelf(StopMode mode) {
     runtime_->stop_self != nullptr ? runtime_->stop_self(mode) : Stop(mode);
@@ -76,6 +85,10 @@ class ActorCell final : public ResidentBox {
   // Runs `body` beside the handlers. The actor waits for it before it ends. When `body` ends, the
   // actor stops; an error is treated like an exception of a handler. One at a time.
   void RunBody(asio::awaitable<absl::Status> body);
+  // For an actor without a body: restarts or stops it as if a body had thrown.
+  void Fail(const std::exception_ptr& thrown) {
+    if (!finished_) OnBodyEnd(thrown, absl::OkStatus());
+  }
 
  private:
   // How strictly it stops; grows only.
@@ -113,15 +126,23 @@ class ActorCell final : public ResidentBox {
   void OnBodyEnd(const std::exception_ptr& thrown, const absl::Status& status);
   void Settle();
   void Restart();
-  // Runs once the hook has its permit.
-  void RunStopHook();
-  asio::awaitable<absl::Status> AwaitStopHook();
-  void OnStopHookEnd(const absl::Status& status);
   void Finish();
   // Logs what was thrown in `where`, and restarts or stops the actor for it.
   void OnException(std::string_view where, const std::exception_ptr& thrown);
   // The same as the outcome of a start, which has failed.
   absl::Status StartError(std::string_view where, const std::exception_ptr& thrown);
+
+  // The stop hook (actor_stop_hook.cc). The first three run on any thread, the others on the strand.
+  void AskForEarlyPermit();
+  void OnEarlyPermit();
+  void ReturnEarlyPermit();
+  bool MayRunStopHook();
+  void BeginStopHook();
+  // Runs once the hook has its permit.
+  void RunStopHook();
+  asio::awaitable<absl::Status> AwaitStopHook();
+  void SkipStopHook();
+  void OnStopHookEnd(const absl::Status& status);
 
   // The strand: turns (actor_turns.cc).
   void Run();
@@ -131,7 +152,7 @@ class ActorCell final : public ResidentBox {
   asio::awaitable<void> RunTimerCoroutine(ActorTimers::Due due);
   void AskTimers();
   // Stops the actor, if nothing has used it for ActorOptions::idle.
-  void StopIfIdle();
+  void StopIfIdle(bool has_permit = false);
   Next Take(std::optional<Letter>& letter);
   const Actor::Behaviour* Examine(Letter& letter, const TurnClock& time);
   LetterCounters& CountersOf(const Letter& letter);
@@ -153,6 +174,12 @@ class ActorCell final : public ResidentBox {
 
   std::atomic<TimePoint> begun_through_{};  // the messages that arrived before this have begun
 
+  std::atomic<bool> started_with_hook_{false}, retiring_{false};
+  // An early permit is one that was requested while the mailbox was open.
+  std::atomic<bool> wants_early_permit_{false}, has_early_permit_{false};
+  // Nothing but a lost lease has killed the actor, and its hook is fenced. Changed with the lock.
+  std::atomic<bool> hook_survives_{false};
+
   // Only for prefetching, so they may be out of date.
   std::atomic<const void*> last_actor_{nullptr}, last_behaviour_{nullptr};
 
@@ -161,7 +188,8 @@ class ActorCell final : public ResidentBox {
   Completion<absl::Status> start_;  // until it has started
   std::unique_ptr<Actor> actor_;
   std::unique_ptr<ActorTimers> timers_;
-  Ring<Letter> batch_;  // taken out of queue_ with one lock
+  std::shared_ptr<ActorSubscriptions> subscriptions_;  // null before the first
+  Ring<Letter> batch_;                                 // taken out of queue_ with one lock
   absl::flat_hash_set<Lane> lanes_;
   Lane body_;             // null: none runs
   absl::Status failure_;  // why the actor is to be restarted or stopped
@@ -172,8 +200,9 @@ class ActorCell final : public ResidentBox {
   TimePoint idle_since_ ABSL_GUARDED_BY(mutex_);
   bool launching_ = false;
   bool launched_ = false;
-  bool finished_ = false;    // no message or timer begins any more
-  bool hook_waits_ = false;  // for its permit
+  bool finished_ = false;     // no message or timer begins any more
+  bool hook_waits_ = false;   // for its permit
+  bool interrupted_ = false;  // a kill or an exception may have left the state half changed
 };
 
 }  // namespace grid::internal

@@ -7,6 +7,7 @@
 #include <cstdint>
 #include <optional>
 #include <string>
+#include <utility>
 #include <vector>
 
 #include "absl/status/status.h"
@@ -59,6 +60,10 @@ class ActorHost {
   // registration; 0: whichever there is. kNotFound when it is not here.
   virtual void StopActor(const Name& name, uint64_t epoch, StopMode mode,
                          Completion<absl::Status> completion) = 0;
+  // The same for a stop that the library begins (ResidentBox::Retire).
+  virtual void RetireActor(const Name& name, uint64_t epoch, Completion<absl::Status> completion) {
+    StopActor(name, epoch, StopMode::kAfterQueue, std::move(completion));
+  }
 };
 
 }  // namespace grid::internal

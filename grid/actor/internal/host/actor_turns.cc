@@ -186,14 +186,14 @@ bool ActorCell::MayContinue(const TurnClock& time) {
 
 std::optional<TimePoint> ActorCell::IdleSince() {
   std::lock_guard lock(mutex_);
-  if (looking_ || stopping() != Stopping::kNo || idle_since_ == TimePoint::max())
+  if (looking_ || retiring_ || stopping() != Stopping::kNo || idle_since_ == TimePoint::max())
     return std::nullopt;
   return idle_since_;
 }
 
 bool ActorCell::IsBusyWith(TimePoint arrived) {
   std::lock_guard lock(mutex_);
-  if (stopping() != Stopping::kNo) return !stopped_;
+  if (retiring_ || stopping() != Stopping::kNo) return !stopped_;
   return (looking_ || idle_since_ == TimePoint::max()) && begun_through_.load() <= arrived;
 }
 
@@ -226,21 +226,23 @@ asio::awaitable<void> ActorCell::RunTimerCoroutine(ActorTimers::Due due) {
     // An operation that a kill has cancelled is no failure.
     if (stopping() != Stopping::kKill) OnException("a timer", std::current_exception());
   }
+  interrupted_ |= stopping() == Stopping::kKill;
   timers_->Done(std::move(due), runtime_->clock->Now());
   AskTimers();
 }
 
 void ActorCell::AskTimers() {
-  if (options_.idle.count() > 0) AskAlarm(used_ + options_.idle);
+  if (options_.idle.count() > 0 && !wants_early_permit_) AskAlarm(used_ + options_.idle);
   if (timers_ == nullptr) return;
   if (const auto next = timers_->NextDue()) AskAlarm(*next);
 }
 
-void ActorCell::StopIfIdle() {
+void ActorCell::StopIfIdle(bool has_permit) {
   if (options_.idle.count() == 0) return;
   const TimePoint now = runtime_->clock->Now();
   if (!lanes_.empty()) used_ = now;
   if (now < used_ + options_.idle || stopping() != Stopping::kNo) return;
+  if (has_stop_hook() && !has_permit) return AskForEarlyPermit();
   Count(runtime_->counters[&ActorStats::idle_ended]);
   StopSelf(StopMode::kAfterQueue);
 }
@@ -285,9 +287,11 @@ asio::awaitable<void> ActorCell::RunLane(Letter letter,
     }
     ++handled_;
     counters.End(runtime_->clock->Now() - begun);
-    if (acknowledged && stopping() == Stopping::kKill) ++runtime_->lost;
-    // An operation that a kill has cancelled is no failure.
-    if (exception != nullptr && stopping() != Stopping::kKill) {
+    if (stopping() == Stopping::kKill) {
+      // An operation that a kill has cancelled is no failure.
+      interrupted_ = true;
+      if (acknowledged) ++runtime_->lost;
+    } else if (exception != nullptr) {
       OnException(current->type(), exception);
       if (current->reply) current->reply.Fail(failure_);
     }

@@ -56,14 +56,18 @@ void Resident::SetBox(std::shared_ptr<ResidentBox> box) {
   if (asked.has_value()) box->Stop(*asked);
 }
 
+std::shared_ptr<ResidentBox> Resident::AskToStop(StopMode mode) {
+  std::lock_guard lock(mutex_);
+  asked_ = mode;
+  return box_;
+}
+
 void Resident::Stop(StopMode mode) {
-  std::shared_ptr<ResidentBox> box;
-  {
-    std::lock_guard lock(mutex_);
-    asked_ = mode;
-    box = box_;
-  }
-  if (box != nullptr) box->Stop(mode);
+  if (const auto box = AskToStop(mode)) box->Stop(mode);
+}
+
+void Resident::Retire() {
+  if (const auto box = AskToStop(StopMode::kAfterQueue)) box->Retire();
 }
 
 bool Resident::stopping() const {
@@ -107,12 +111,12 @@ void Resident::Refuse(Completion<absl::Status> completion, absl::Status why) {
   }
 }
 
-void Resident::MarkDraining(bool member_stops) {
+void Resident::MarkDraining(bool member_stops, std::function<void()> done) {
   Attributes attributes = entry().attributes;
   attributes[kDraining] = "true";
   if (member_stops) attributes[kMemberStops] = "true";
   StartUpdate(std::move(attributes), std::chrono::milliseconds(0),
-              Completion<absl::Status>([](const absl::Status&) {}));
+              Completion<absl::Status>([done = std::move(done)](const absl::Status&) { done(); }));
 }
 
 void Resident::SetHolder(std::shared_ptr<NameHolder> holder) {

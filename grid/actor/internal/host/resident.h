@@ -51,6 +51,7 @@ class Resident final : public std::enable_shared_from_this<Resident> {
   // Must be called once. Stops the box at once, if Stop was called before.
   void SetBox(std::shared_ptr<ResidentBox> box);
   void Stop(StopMode mode);
+  void Retire();  // see ResidentBox
   bool stopping() const;
   // Whether the caller is inside a function of the actor's.
   bool RunsHere() const;
@@ -58,9 +59,10 @@ class Resident final : public std::enable_shared_from_this<Resident> {
   void StartWait(Completion<absl::Status> completion);
   void StartUpdate(Attributes attributes, std::chrono::milliseconds timeout,
                    Completion<absl::Status> completion);
-  // Marks the registration kDraining, so that resolvers skip it. Does not wait for the directory.
-  // `member_stops`: also with kMemberStops.
-  void MarkDraining(bool member_stops = false);
+  // Marks the registration kDraining, so that resolvers skip it. `member_stops`: also with
+  // kMemberStops. `done` is called when the directory has responded.
+  void MarkDraining(
+      bool member_stops = false, std::function<void()> done = [] {});
   // Keeps what registers a shared name again, until the resident ends. Null afterwards.
   void SetHolder(std::shared_ptr<NameHolder> holder);
   std::shared_ptr<NameHolder> holder() const;
@@ -70,6 +72,8 @@ class Resident final : public std::enable_shared_from_this<Resident> {
   void End(const absl::Status& why, std::function<void()> done);
 
  private:
+  // Notes that the resident is to stop, and returns its box.
+  std::shared_ptr<ResidentBox> AskToStop(StopMode mode);
   // Never inside this call.
   void Refuse(Completion<absl::Status> completion, absl::Status why);
 

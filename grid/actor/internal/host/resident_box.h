@@ -65,10 +65,10 @@ class ResidentBox : public LetterBox, public std::enable_shared_from_this<Reside
   uint64_t epoch() const { return epoch_; }
   const LeaseToken& lease() const { return lease_; }
 
-  bool Put(Letter&& letter) final;
-  bool PutAtOnce(Letter& letter) final;
+  bool Put(Letter&& letter) override;
+  bool PutAtOnce(Letter& letter) override;
   size_t waiting() final;
-  double fill() final {
+  double fill() override {
     return static_cast<double>(waiting()) / static_cast<double>(mailbox_.capacity);
   }
   // Since when it has had nothing to do. Nothing: it is busy or stopping, or is no actor.
@@ -81,6 +81,9 @@ class ResidentBox : public LetterBox, public std::enable_shared_from_this<Reside
   // The same, and the first `why` that is not OK is what OnStopped tells. False: it was stopped as
   // strictly before.
   virtual bool StopBecause(StopMode mode, const absl::Status& why) = 0;
+  // A stop that the library begins: as Stop(kAfterQueue), but an actor with a stop hook keeps serving
+  // until it has a permit.
+  virtual void Retire() { Stop(StopMode::kAfterQueue); }
   // The lease is lost. An exclusive holder is killed, with kAborted.
   void LoseLease(const absl::Status& why);
   // Calls `callback` once when it has stopped, and nothing of it runs any more; inside this call
@@ -121,7 +124,8 @@ class ResidentBox : public LetterBox, public std::enable_shared_from_this<Reside
 
   const std::shared_ptr<ActorRuntime> runtime_;
   const std::shared_ptr<BoxAnswers> answers_;
-  std::atomic<bool> alarm_due_{false};  // set with the lock
+  std::atomic<bool> alarm_due_{false};        // set with the lock
+  mutable std::atomic<bool> awaited_{false};  // the closed mailbox has refused a message
 
   LightMutex mutex_;
   MailboxQueue queue_ ABSL_GUARDED_BY(mutex_);

@@ -142,7 +142,7 @@ Residents::Slot* Residents::SlotIn(Shard& shard, absl::string_view name, size_t 
 
 std::shared_ptr<LetterBox> Residents::Find(std::string_view name, uint64_t epoch,
                                            const Sender* sender) {
-  if (sender != nullptr && !Admits(sender->process)) return nullptr;
+  const bool admitted = sender == nullptr || Admits(sender->process);
   const absl::string_view key(name.data(), name.size());
   const size_t hash = HashOf(key);
   Shard& shard = ShardOf(hash);
@@ -154,7 +154,8 @@ std::shared_ptr<LetterBox> Residents::Find(std::string_view name, uint64_t epoch
     return nullptr;
   }
   const Slot* const slot = SlotIn(shard, key, hash, epoch);
-  return slot != nullptr && (sender == nullptr || Trusts(*slot, *sender)) ? slot->box : nullptr;
+  if (slot == nullptr || !(admitted || slot->box->retiring())) return nullptr;
+  return sender == nullptr || Trusts(*slot, *sender) ? slot->box : nullptr;
 }
 
 bool Residents::Deliver(const LocalDelivery& to, Letter&& letter) {
@@ -204,7 +205,7 @@ bool Residents::Deliver(const LocalDelivery& to, Letter&& letter) {
 
 bool Residents::PutIn(LetterBox& box, const LocalDelivery& to, Letter& letter) {
   if (to.deduplicate.count() > 0 && !IsFirst(to, letter)) return true;
-  if (Admits(letter.sender->process)) [[likely]] {
+  if (Admits(letter.sender->process) || box.retiring()) [[likely]] {
     return box.Put(std::move(letter));
   }
   letter.reply.Refuse(ClosedError(to.name));

@@ -71,7 +71,8 @@ class Residents final : public std::enable_shared_from_this<Residents> {
   void SetStopping() { stopping_ = true; }
   // The same for the subscribers so far, whose lease was lost.
   void OnLeaseLost() { least_epoch_ = view() + 1; }
-  // From now on all mailboxes are closed to other nodes, unless `admits` their name. At most once.
+  // From now on all mailboxes are closed to other nodes, unless `admits` their name or the actor
+  // is retiring. At most once.
   using Admission = std::function<bool(const std::string& node)>;
   void AdmitOnly(Admission admits) {
     admits_ = std::move(admits);

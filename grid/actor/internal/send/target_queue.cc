@@ -562,7 +562,7 @@ std::optional<TargetQueue::Action> TargetQueue::JudgeWithTarget(Message& message
     // The former holder may yet reject what it has got, unless its member is down.
     Message* earlier = last_in_flight_[LaneOf(message.priority)];
     if (earlier != nullptr && earlier->target->target != target->target) {
-      const bool down = earlier->target->member_health() == MemberHealth::kDown;
+      const bool down = earlier->target->member_health() >= MemberHealth::kDown;
       while (earlier->before_ != nullptr) earlier = earlier->before_;
       Unsettle(earlier, now);
       waiting_->overload = absl::OkStatus();

@@ -112,8 +112,8 @@ size_t Rebalancer::StopOutdated(const Kind& kind, const std::vector<LocalActor>&
   const bool returns =
       activation.on_call() || activation.each_member() || activation.count() != nullptr;
   for (size_t i = 0; returns && i < running.size() && stopping + i < kind.replace_rate; ++i) {
-    actors_.StopActor(running[i]->name, running[i]->epoch, StopMode::kAfterQueue,
-                      Completion<absl::Status>([](const absl::Status&) {}));
+    actors_.RetireActor(running[i]->name, running[i]->epoch,
+                        Completion<absl::Status>([](const absl::Status&) {}));
   }
   return stopping + running.size();
 }
@@ -161,9 +161,9 @@ void Rebalancer::Move(const Kind& kind, std::vector<LocalActor> actors) {
       ++moving_;
       // The member isolates the actor if its Kind says so.
       const StartRequest start{.name = next->target.name, .placement = Placement::On(member)};
-      actors_.StopActor(start.name, next->target.epoch, StopMode::kAfterQueue,
-                        Completion<absl::Status>(
-                            BindTo(io_, IfAlive(this, &Rebalancer::OnStopped, place, start))));
+      actors_.RetireActor(start.name, next->target.epoch,
+                          Completion<absl::Status>(
+                              BindTo(io_, IfAlive(this, &Rebalancer::OnStopped, place, start))));
     }
   }
 }

@@ -39,6 +39,38 @@ std::map<std::string, uint64_t> WithMost(const std::map<std::string, uint64_t>& 
   return result;
 }
 
+// Null for a mailbox, and for an actor that has ended.
+std::shared_ptr<ActorCell> CellOf(const Resident& resident) {
+  return std::dynamic_pointer_cast<ActorCell>(resident.box());
+}
+
+// Marks residents kDraining a few at a time, so that no release of a name waits in the directory behind
+// thousands of marks.
+class DrainMarks final : public std::enable_shared_from_this<DrainMarks> {
+ public:
+  DrainMarks(std::vector<std::shared_ptr<Resident>> residents, bool member_stops)
+      : residents_(std::move(residents)), member_stops_(member_stops) {}
+
+  void Begin() {
+    for (int i = 0; i < kAtOnce; ++i) MarkNext();
+  }
+
+ private:
+  static constexpr int kAtOnce = 32;
+
+  void MarkNext() {
+    for (size_t i = next_++; i < residents_.size(); i = next_++) {
+      if (residents_[i]->stopping() && residents_[i]->box() == nullptr) continue;
+      return residents_[i]->MarkDraining(member_stops_,
+                                         [self = shared_from_this()] { self->MarkNext(); });
+    }
+  }
+
+  const std::vector<std::shared_ptr<Resident>> residents_;
+  const bool member_stops_;
+  std::atomic<size_t> next_{0};
+};
+
 }  // namespace
 
 // Says whether the directory has a session for this member. Any thread.
@@ -85,7 +117,7 @@ SystemCore::SystemCore(Manager& manager, Directory& directory, ActorSystemOption
                                                                         .limits = options_.limits,
                                                                         .seed = options_.seed})),
       directory_(&directory) {
-  runtime_->max_stop_hooks = options_.limits.max_stop_hooks;
+  runtime_->hook_permits->set_limit(options_.limits.max_stop_hooks);
 }
 
 absl::Status SystemCore::Serve(Manager& manager) {
@@ -287,32 +319,47 @@ void SystemCore::Start(const Name& name, ActorFactory factory, const ActorOption
 
 void SystemCore::StartOnce(const Name& name, ActorFactory factory, const ActorOptions& options,
                            Completion<absl::StatusOr<ActorHandle>> completion) {
-  Claim(name, options,
-        [self = shared_from_this(), name, factory = std::move(factory), options,
-         completion = std::move(completion)](Claimed claimed) mutable {
-          if (!claimed.ok()) return completion(claimed.status());
-          const std::shared_ptr<Resident> resident = *std::move(claimed);
-          auto cell =
-              std::make_shared<ActorCell>(self->runtime_, name, options, std::move(factory));
-          self->Settle(resident, cell);
-          cell->OnStopped(
-              [self, resident](const absl::Status& why) { self->OnEnded(resident, why); });
-          auto started = [resident,
-                          completion = std::move(completion)](const absl::Status& status) mutable {
-            if (FenceOf(status).has_value()) {
-              return resident->StartWait(Completion<absl::Status>(
-                  [status, completion = std::move(completion)](const absl::Status&) mutable {
-                    completion(status);
-                  }));
-            }
-            // What could not be started has ended, too, and is told to OnStopped. The name was
-            // free: a holder in the error is that of a name which the actor itself wanted.
-            completion(status.ok() ? absl::StatusOr<ActorHandle>(ActorHandle(resident))
-                                   : WithoutHolder(status));
-          };
+  Claim(
+      name, options,
+      [self = shared_from_this(), name, factory = std::move(factory), options,
+       completion = std::move(completion)](Claimed claimed) mutable {
+        if (!claimed.ok()) return completion(claimed.status());
+        const std::shared_ptr<Resident> resident = *std::move(claimed);
+        auto cell = std::make_shared<ActorCell>(self->runtime_, name, options, std::move(factory));
+        self->Settle(resident, cell);
+        cell->OnStopped(
+            [self, resident](const absl::Status& why) { self->OnEnded(resident, why); });
+        auto started = [resident,
+                        completion = std::move(completion)](const absl::Status& status) mutable {
+          if (FenceOf(status).has_value()) {
+            return resident->StartWait(
+                Completion<absl::Status>([status, completion = std::move(completion)](
+                                             const absl::Status&) mutable { completion(status); }));
+          }
+          // What could not be started has ended, too, and is told to OnStopped. The name was
+          // free: a holder in the error is that of a name which the actor itself wanted.
+          completion(status.ok() ? absl::StatusOr<ActorHandle>(ActorHandle(resident))
+                                 : WithoutHolder(status));
+        };
+        auto start = [cell, resident, started = std::move(started)](const absl::Status&) mutable {
           cell->Start(resident->target().epoch, resident->lease(),
                       Completion<absl::Status>(std::move(started)));
-        });
+        };
+        const auto predecessor = self->FencedPredecessor(resident->target());
+        predecessor != nullptr ? predecessor->OnStopped(std::move(start)) : start(absl::OkStatus());
+      });
+}
+
+std::shared_ptr<ResidentBox> SystemCore::FencedPredecessor(const Target& next) const {
+  std::lock_guard lock(mutex_);
+  for (auto [at, end] = all_.equal_range(next.name); at != end; ++at) {
+    std::shared_ptr<ActorCell> cell = CellOf(*at->second);
+    if (cell != nullptr && cell->options().fenced_stop_hook &&
+        cell->options().holding == Holding::kExclusive && at->second->target().epoch < next.epoch) {
+      return cell;
+    }
+  }
+  return nullptr;
 }
 
 void SystemCore::OpenMailbox(const Name& name, const ActorOptions& options,
@@ -331,6 +378,16 @@ void SystemCore::OpenMailbox(const Name& name, const ActorOptions& options,
           });
           completion(Mailbox(std::move(end)));
         });
+}
+
+void SystemCore::Register(const std::shared_ptr<ResidentBox>& box, const ActorOptions& options,
+                          const std::function<void(const absl::Status&)>& done) {
+  Claim(box->name(), options, [self = shared_from_this(), box, done](const Claimed& claimed) {
+    if (!claimed.ok()) return done(claimed.status());
+    self->Settle(*claimed, box);
+    box->OnStopped([self, held = *claimed](const absl::Status& why) { self->OnEnded(held, why); });
+    done(absl::OkStatus());
+  });
 }
 
 Recipients SystemCore::To(Selector selector, Routing routing, const CallPolicy& policy,
@@ -379,17 +436,28 @@ bool SystemCore::Trusts(const Name& name, uint64_t epoch, const Caller& caller) 
 
 void SystemCore::StopActor(const Name& name, uint64_t epoch, StopMode mode,
                            Completion<absl::Status> completion) {
-  const std::shared_ptr<Resident> resident = Find(name, epoch);
+  if (const auto resident = AwaitEnd(name, epoch, std::move(completion))) resident->Stop(mode);
+}
+
+void SystemCore::RetireActor(const Name& name, uint64_t epoch,
+                             Completion<absl::Status> completion) {
+  if (const auto resident = AwaitEnd(name, epoch, std::move(completion))) resident->Retire();
+}
+
+std::shared_ptr<Resident> SystemCore::AwaitEnd(const Name& name, uint64_t epoch,
+                                               Completion<absl::Status> completion) {
+  std::shared_ptr<Resident> resident = Find(name, epoch);
   if (resident == nullptr) {
-    return CompleteOn(*options_.io, std::move(completion),
-                      absl::NotFoundError(absl::StrCat(name.text(), " is not here")));
+    CompleteOn(*options_.io, std::move(completion),
+               absl::NotFoundError(absl::StrCat(name.text(), " is not here")));
+    return nullptr;
   }
   // Why it has ended is not an error of stopping it.
   resident->StartWait(
       Completion<absl::Status>([completion = std::move(completion)](const absl::Status&) mutable {
         completion(absl::OkStatus());
       }));
-  resident->Stop(mode);
+  return resident;
 }
 
 std::vector<std::shared_ptr<Resident>> SystemCore::All() const {
@@ -436,16 +504,32 @@ void SystemCore::StopAll(StopMode mode) {
   for (const std::shared_ptr<Resident>& resident : All()) resident->Stop(mode);
 }
 
-void SystemCore::BeginStop() {
+void SystemCore::NoteStop(Duration limit) {
+  if (hooks_failed_before_.has_value()) return;
+  hooks_failed_before_ = runtime_->counters[&ActorStats::stop_hooks_failed].load();
+  runtime_->alarms->After(limit - limit / 10, IfAlive(this, &SystemCore::CutBacklogs));
+}
+
+void SystemCore::CutBacklogs() {
+  {
+    std::lock_guard lock(mutex_);
+    if (!lost_before_.has_value()) lost_before_ = runtime_->lost;
+  }
+  runtime_->cuts_backlogs = true;
+  for (const std::shared_ptr<Resident>& resident : All()) {
+    if (const auto cell = CellOf(*resident)) cell->CutBacklog();
+  }
+}
+
+void SystemCore::BeginStop(Duration limit) {
   {
     std::lock_guard lock(mutex_);
     lost_before_ = runtime_->lost;
-    hooks_failed_before_ = runtime_->counters[&ActorStats::stop_hooks_failed].load();
+    NoteStop(limit);
   }
   residents_->SetStopping();
   env_->in_flight().SetActorThreads(runtime_->threads);
-  for (const std::shared_ptr<Resident>& resident : All())
-    resident->MarkDraining(/*member_stops=*/true);
+  std::make_shared<DrainMarks>(All(), /*member_stops=*/true)->Begin();
 }
 
 void SystemCore::AdmitOnly(Residents::Admission admits) {
@@ -458,10 +542,22 @@ void SystemCore::AdmitOnly(Residents::Admission admits) {
       });
 }
 
-void SystemCore::StopWhere(absl::FunctionRef<bool(const Entry&)> chosen) {
+UnfinishedWork SystemCore::StopWhere(absl::FunctionRef<bool(const Entry&, bool)> chosen) {
+  UnfinishedWork ends;
   for (const std::shared_ptr<Resident>& resident : All()) {
-    if (!resident->stopping() && chosen(resident->entry())) resident->Stop(StopMode::kAfterQueue);
+    const std::shared_ptr<ActorCell> cell = CellOf(*resident);
+    if (!chosen(resident->entry(), cell != nullptr && cell->started_with_hook())) continue;
+    if (!resident->stopping()) resident->Retire();
+    ends.emplace_back([resident] { return resident->box() == nullptr; });
   }
+  return ends;
+}
+
+bool SystemCore::IsIdleSince(TimePoint since) const {
+  return std::ranges::all_of(All(), [since](const std::shared_ptr<Resident>& resident) {
+    const std::shared_ptr<ActorCell> cell = CellOf(*resident);
+    return cell == nullptr || cell->IdleSince().value_or(TimePoint::max()) <= since;
+  });
 }
 
 void SystemCore::AddUnfinished(SentBy senders, UnfinishedWork& work) {
@@ -497,17 +593,13 @@ void SystemCore::StopWithin(Duration limit, Completion<absl::Status> completion)
     std::lock_guard lock(mutex_);
     if (std::exchange(stop_asked_, true)) return;
     stopping_ = true;
-    if (!lost_before_.has_value()) {
-      hooks_failed_before_ = runtime_->counters[&ActorStats::stop_hooks_failed].load();
-    }
+    NoteStop(limit);
     stop_end_ = options_.clock->Now() + limit;
     SetDrainLimit(limit);
   }
   residents_->SetStopping();
-  for (const std::shared_ptr<Resident>& resident : All()) {
-    resident->MarkDraining();
-    resident->Stop(StopMode::kAfterQueue);
-  }
+  std::make_shared<DrainMarks>(All(), /*member_stops=*/false)->Begin();
+  for (const std::shared_ptr<Resident>& resident : All()) resident->Retire();
   CheckStopped();
 }
 
@@ -522,7 +614,7 @@ void SystemCore::OnDrainOver() {
     std::lock_guard lock(mutex_);
     names_left_ = ended_ == all_.size();
     for (const auto& [name, resident] : all_) {
-      if (!names_left_) killed_.push_back(name.text());
+      if (!names_left_ && resident->box() != nullptr) killed_.push_back(name.text());
     }
   }
   StopAll(StopMode::kKill);
@@ -535,8 +627,8 @@ void SystemCore::CheckStopped() {
   absl::Status result;
   {
     std::lock_guard lock(mutex_);
-    if (!stop_asked_ || stopped_ || claims_ > 0 || ended_ < all_.size()) return;
-    if (!all_.empty() && !names_left_) {
+    if (!stop_asked_ || stopped_ || ended_ < all_.size()) return;
+    if ((!all_.empty() || claims_ > 0) && !names_left_) {
       return SetDrainLimit(std::clamp<Duration>(stop_end_ - options_.clock->Now(),
                                                 Duration(kGiveBack) / 4, kGiveBack));
     }
@@ -551,8 +643,8 @@ void SystemCore::CheckStopped() {
                                                 " acknowledged messages were not handled: the "
                                                 "lease was lost, or their mailbox was closed"));
     }
-    const uint64_t hooks =
-        runtime_->counters[&ActorStats::stop_hooks_failed].load() - hooks_failed_before_;
+    const uint64_t hooks = runtime_->counters[&ActorStats::stop_hooks_failed].load() -
+                           hooks_failed_before_.value_or(0);
     if (hooks > 0) {
       result = absl::Status(result.ok() ? absl::StatusCode::kDataLoss : result.code(),
                             absl::StrCat(result.message(), result.ok() ? "" : "; ", hooks,

@@ -50,6 +50,9 @@ class SystemCore final : public ActorHost, public std::enable_shared_from_this<S
              Completion<absl::StatusOr<ActorHandle>> completion);
   void OpenMailbox(const Name& name, const ActorOptions& options,
                    Completion<absl::StatusOr<Mailbox>> completion);
+  // Holds the name of `box` until that has stopped.
+  void Register(const std::shared_ptr<ResidentBox>& box, const ActorOptions& options,
+                const std::function<void(const absl::Status&)>& done);
   Recipients To(Selector selector, Routing routing, const CallPolicy& policy,
                 std::optional<Name> from) const;
   Recipients To(std::string_view name, const CallPolicy& policy) const {
@@ -65,10 +68,12 @@ class SystemCore final : public ActorHost, public std::enable_shared_from_this<S
   void StopWithin(Duration limit, Completion<absl::Status> completion);
 
   // The steps of a node's stop that precede StopWithin (grid/node/orderly_stop.cc).
-  void BeginStop();
+  void BeginStop(Duration limit);
   void AdmitOnly(Residents::Admission admits);
-  // These actors finish their mailboxes, and end.
-  void StopWhere(absl::FunctionRef<bool(const Entry&)> chosen);
+  // Retires these actors (ResidentBox::Retire), and returns the work of awaiting their ends.
+  UnfinishedWork StopWhere(absl::FunctionRef<bool(const Entry&, bool has_hook)> chosen);
+  // Whether no actor has had work since then.
+  bool IsIdleSince(TimePoint since) const;
   // Adds the present contents of all mailboxes, and the messages in flight.
   void AddUnfinished(SentBy senders, UnfinishedWork& work);
 
@@ -89,6 +94,8 @@ class SystemCore final : public ActorHost, public std::enable_shared_from_this<S
   }
   void StopActor(const Name& name, uint64_t epoch, StopMode mode,
                  Completion<absl::Status> completion) override;
+
+  void RetireActor(const Name& name, uint64_t epoch, Completion<absl::Status> completion) override;
 
  private:
   class SessionProbe;
@@ -112,6 +119,14 @@ class SystemCore final : public ActorHost, public std::enable_shared_from_this<S
   void Release(const std::shared_ptr<Resident>& resident, const absl::Status& why);
   void OnEnded(const std::shared_ptr<Resident>& resident, const absl::Status& why);
   std::shared_ptr<Resident> Find(const Name& name, uint64_t epoch) const;
+  // Completes when the actor has ended, and returns it; null if it is not here.
+  std::shared_ptr<Resident> AwaitEnd(const Name& name, uint64_t epoch,
+                                     Completion<absl::Status> completion);
+  // An earlier holder of the name whose fenced stop hook may still run; or null.
+  std::shared_ptr<ResidentBox> FencedPredecessor(const Target& next) const;
+  // Notes from when on losses count, and plans the cut of backlogs. Only the first call has an effect.
+  void NoteStop(Duration limit) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
+  void CutBacklogs();
   void Forget(const Resident& gone) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   std::vector<std::shared_ptr<Resident>> All() const;
   void AddKinds(ActorStats& stats) const;
@@ -152,7 +167,7 @@ class SystemCore final : public ActorHost, public std::enable_shared_from_this<S
   std::vector<std::string> killed_ ABSL_GUARDED_BY(mutex_);  // names, at the end of the drain
   TimePoint stop_end_ ABSL_GUARDED_BY(mutex_);
   std::optional<uint64_t> lost_before_ ABSL_GUARDED_BY(mutex_);  // ActorRuntime::lost at BeginStop
-  uint64_t hooks_failed_before_ ABSL_GUARDED_BY(mutex_) = 0;     // when the stop began
+  std::optional<uint64_t> hooks_failed_before_ ABSL_GUARDED_BY(mutex_);  // when the stop began
   Alarms::Id drain_limit_ ABSL_GUARDED_BY(mutex_) = {};
 };
 
