@@ -63,6 +63,9 @@ absl::Status AddCounters(grid::Node& node, const std::string& realm) {
       .factory = grid::KindFactory([state = *store] { return std::make_unique<Counter>(state); }),
       .activation = grid::Activation::OnCall(),
       .version = static_cast<uint64_t>(Version())};
+  // [fenced-stop-hook]
+  kind.options.fenced_stop_hook = true;
+  // [fenced-stop-hook]
   for (const char* const key : {"0", "1", "2"}) {
     kind.subscriptions.push_back({realm + "/orders", realm + "/counter/" + key});
   }
