@@ -142,8 +142,8 @@ absl::Status StopInOrder(Manager& manager, const NodeParts* parts, Duration limi
   actors.StopWhere(
       [&](const Entry& actor, bool) { return CanEndEarly(actor, *parts, /*calls_run=*/true); });
 
-  // Slow work must not use up the time of the stop hooks. An actor that a message starts again can end
-  // beside that work. The others can once this member only waits for the responses of other nodes.
+  // Slow work must not use up the time of the stop hooks. An idle actor that a message starts again
+  // can end beside that work. The others can once this member only waits for other nodes' responses.
   const auto with_hook = [](const Entry&, bool has_hook) { return has_hook; };
   const auto on_call_with_hook = [&](const Entry& actor, bool has_hook) {
     return has_hook && StartsOnCall(actor, *parts);
@@ -156,7 +156,7 @@ absl::Status StopInOrder(Manager& manager, const NodeParts* parts, Duration limi
     if (now >= end - limit / 2 && calls.expired() && actors.IsIdleSince(now - limit / 10)) {
       actors.StopWhere(with_hook);
     } else if (parts->directory().Stats().ready != 0) {
-      actors.StopWhere(on_call_with_hook);
+      actors.StopWhere(on_call_with_hook, /*unused_since=*/now - limit / 10);
     }
   };
 
@@ -180,7 +180,7 @@ absl::Status StopInOrder(Manager& manager, const NodeParts* parts, Duration limi
   UnfinishedWork hooks = actors.StopWhere(on_call_with_hook);
   steps.Finish(end - std::max<Duration>(limit / 2, ActorOptions().stop_timeout), hooks);
   hooks = actors.StopWhere(with_hook);
-  steps.Finish(end - limit / 10, hooks);
+  steps.Finish(end - limit / 20, hooks);
   actors.StopWhere([](const Entry&, bool) { return true; });
   for (int link = 0; link < kLongestChain; ++link) {
     actors.StopWhere(with_hook);  // those that the last messages have started

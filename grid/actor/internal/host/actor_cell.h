@@ -66,6 +66,10 @@ class ActorCell final : public ResidentBox {
 
   std::optional<TimePoint> IdleSince() override;
   bool IsBusyWith(TimePoint arrived) override;
+  // Whether the actor has been idle since then, and owes no deferred response.
+  bool IsUnusedSince(TimePoint since) {
+    return IdleSince().value_or(TimePoint::max()) <= since && answers_.use_count() == 1;
+  }
 
   const ActorOptions& options() const { return options_; }
   const boost::asio::strand<boost::asio::io_context::executor_type>& executor() const {

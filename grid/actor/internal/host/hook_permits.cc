@@ -1,5 +1,6 @@
 #include "grid/actor/internal/host/hook_permits.h"
 
+#include <algorithm>
 #include <chrono>
 
 #include "grid/base/if_alive.h"
@@ -48,11 +49,11 @@ void HookPermits::CheckStall(uint64_t released_before) {
   std::deque<Request> awaited;
   {
     std::lock_guard lock(mutex_);
+    const auto others = std::stable_partition(closed_.begin(), closed_.end(),
+                                              [](const Request& one) { return one.is_awaited(); });
     if (released_ == released_before) {
-      for (Request& request : std::exchange(closed_, {})) {
-        auto& queue = request.is_awaited() ? awaited : closed_;
-        queue.push_back(std::move(request));
-      }
+      awaited.assign(closed_.begin(), others);
+      closed_.erase(closed_.begin(), others);
     }
     used_ += awaited.size();
     watching_ = false;

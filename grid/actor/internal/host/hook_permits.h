@@ -1,8 +1,8 @@
 // HookPermits: limits the stop hooks that run at a time (ActorLimits::max_stop_hooks).
 //
 // Actors whose mailboxes are closed go first, because their messages wait. Those messages may come
-// from the hooks that hold all permits. So when no permit has come back for a second, the actors that
-// have refused a message get theirs beyond the limit.
+// from the hooks that hold all permits. So once a second the actors that have refused a message move to
+// the front. If no permit has come back in that second, they get theirs beyond the limit.
 //
 // Any thread.
 #ifndef GRID_GRID_ACTOR_INTERNAL_HOST_HOOK_PERMITS_H_

@@ -52,6 +52,12 @@ class DrainMarks final : public std::enable_shared_from_this<DrainMarks> {
       : residents_(std::move(residents)), member_stops_(member_stops) {}
 
   void Begin() {
+    // Publishers take a subscription that ends without its mark for one that has vanished.
+    std::erase_if(residents_, [this](const std::shared_ptr<Resident>& resident) {
+      const bool subscription = resident->entry().attributes.contains(kSingleUseName);
+      if (subscription) resident->MarkDraining(member_stops_);
+      return subscription;
+    });
     for (int i = 0; i < kAtOnce; ++i) MarkNext();
   }
 
@@ -66,7 +72,7 @@ class DrainMarks final : public std::enable_shared_from_this<DrainMarks> {
     }
   }
 
-  const std::vector<std::shared_ptr<Resident>> residents_;
+  std::vector<std::shared_ptr<Resident>> residents_;
   const bool member_stops_;
   std::atomic<size_t> next_{0};
 };
@@ -542,11 +548,14 @@ void SystemCore::AdmitOnly(Residents::Admission admits) {
       });
 }
 
-UnfinishedWork SystemCore::StopWhere(absl::FunctionRef<bool(const Entry&, bool)> chosen) {
+UnfinishedWork SystemCore::StopWhere(absl::FunctionRef<bool(const Entry&, bool)> chosen,
+                                     std::optional<TimePoint> unused_since) {
   UnfinishedWork ends;
   for (const std::shared_ptr<Resident>& resident : All()) {
     const std::shared_ptr<ActorCell> cell = CellOf(*resident);
     if (!chosen(resident->entry(), cell != nullptr && cell->started_with_hook())) continue;
+    if (unused_since.has_value() && cell != nullptr && !cell->IsUnusedSince(*unused_since))
+      continue;
     if (!resident->stopping()) resident->Retire();
     ends.emplace_back([resident] { return resident->box() == nullptr; });
   }
@@ -556,7 +565,7 @@ UnfinishedWork SystemCore::StopWhere(absl::FunctionRef<bool(const Entry&, bool)>
 bool SystemCore::IsIdleSince(TimePoint since) const {
   return std::ranges::all_of(All(), [since](const std::shared_ptr<Resident>& resident) {
     const std::shared_ptr<ActorCell> cell = CellOf(*resident);
-    return cell == nullptr || cell->IdleSince().value_or(TimePoint::max()) <= since;
+    return cell == nullptr || cell->IsUnusedSince(since);
   });
 }
 

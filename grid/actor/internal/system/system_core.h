@@ -71,7 +71,9 @@ class SystemCore final : public ActorHost, public std::enable_shared_from_this<S
   void BeginStop(Duration limit);
   void AdmitOnly(Residents::Admission admits);
   // Retires these actors (ResidentBox::Retire), and returns the work of awaiting their ends.
-  UnfinishedWork StopWhere(absl::FunctionRef<bool(const Entry&, bool has_hook)> chosen);
+  // `unused_since` leaves out those that have had work after that time.
+  UnfinishedWork StopWhere(absl::FunctionRef<bool(const Entry&, bool has_hook)> chosen,
+                           std::optional<TimePoint> unused_since = std::nullopt);
   // Whether no actor has had work since then.
   bool IsIdleSince(TimePoint since) const;
   // Adds the present contents of all mailboxes, and the messages in flight.
