@@ -378,7 +378,9 @@ void Dialer::Failed(const absl::Status& why) {
   if (slow_ > 0)
     not_before_ = std::max(not_before_, now + slow_ * context_.RandomBetween(timeouts.redial_min,
                                                                              timeouts.redial_max));
-  purpose_ == Purpose::kConnect ? peer_.OnAttemptFailed(why, extra_) : peer_.OnRenewalEnded(why);
+  // The usual first dial fails before a retry waits for it. The delayed one must not cost an attempt either.
+  const bool extra = extra_ || (reverse() && in_vain_ == 1);
+  purpose_ == Purpose::kConnect ? peer_.OnAttemptFailed(why, extra) : peer_.OnRenewalEnded(why);
   Plan();
 }
 
