@@ -1,17 +1,25 @@
 #!/usr/bin/env python3
 """The workloads of tools/soak --network are repeatable and bounded, and its rule finds harm."""
 
+import contextlib
 import importlib
+import io
 import pathlib
 import sys
+import tempfile
 import unittest
+from unittest import mock
 
 sys.dont_write_bytecode = True
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[3] / "tools/dev/soak_network"))
+main = importlib.import_module("main")
+neighbours = importlib.import_module("neighbours")
+results = importlib.import_module("run_results")
 rule = importlib.import_module("rule")
 workloads = importlib.import_module("workloads")
 
 DRAWN = [workloads.draw(seed) for seed in range(1, 301)]
+WITH_NEIGHBOURS = [neighbours.add_neighbours(workload) for workload in DRAWN]
 CLASSES = [calls for workload in DRAWN for calls in workload.classes]
 
 
@@ -20,8 +28,12 @@ def span(items, field):
     return min(values), max(values)
 
 
-def results(*successes):
-    return [{"OK": count, "UNAVAILABLE": 1000 - count} for count in successes]
+def result(successes=1000, rate=100, latency=0.1):
+    return results.Result({"OK": successes, "UNAVAILABLE": 1000 - successes}, rate, latency)
+
+
+def run(*successes):
+    return [result(count) for count in successes]
 
 
 class GeneratorTest(unittest.TestCase):
@@ -53,21 +65,95 @@ class GeneratorTest(unittest.TestCase):
                          ["0 call 0 100 1 0 0 60000 1000 0 500", "1 call 0 100 1 0 0 60000 1500 0 500"])
 
 
+class NeighbourTest(unittest.TestCase):
+    def test_the_seed_determines_the_neighbours(self):
+        self.assertEqual([neighbours.add_neighbours(workload) for workload in DRAWN], WITH_NEIGHBOURS)
+
+    def test_a_workload_keeps_its_calls_and_gains_one_or_two_neighbours(self):
+        self.assertEqual({len(workload.neighbours) for workload in WITH_NEIGHBOURS}, {1, 2})
+        for plain, workload in zip(DRAWN, WITH_NEIGHBOURS):
+            self.assertEqual(workload.classes[:len(plain.classes)], plain.classes)
+
+    def test_the_default_seeds_have_each_neighbour_in_each_of_its_places(self):
+        drawn = {(each.name, each.place) for workload in WITH_NEIGHBOURS[:60] for each in workload.neighbours}
+        self.assertEqual(len(drawn), 4 * 2 + 1)
+
+    def test_every_class_has_jobs_and_every_job_has_a_node(self):
+        for workload in WITH_NEIGHBOURS[:60]:
+            jobs = [line.split() for line in workload.jobs().splitlines()]
+            self.assertEqual({int(job[0]) for job in jobs} - {-1}, set(range(len(workload.classes))))
+            self.assertLess(max(int(job[1]) for job in jobs), max(1, workload.clients()))
+
+
+class ResultTest(unittest.TestCase):
+    def test_rate_and_latency_count_only_successes(self):
+        calls = workloads.CallClass("call", "get", 100, "steady", peers=1, width=1, start=1, end=2, period=0.5)
+        self.assertEqual(results.parse((calls, calls), ["0 1 2 OK", "0 2 5 OK", "0 1 9 too late"]),
+                         [results.Result({"OK": 2, "too late": 1}, 0.5, 2), results.Result({}, 0, 0)])
+
+
 class RuleTest(unittest.TestCase):
-    def test_a_class_is_judged_from_99_percent(self):
-        self.assertEqual(rule.misses(results(990, 989), [results(0, 0)]), {0})
+    def test_a_class_is_judged_from_99_percent_with_any_release(self):
+        self.assertEqual(rule.misses({"a": run(990, 0, 989), "b": run(0, 990, 989)}, [run(0, 0, 0)]),
+                         {0: ("failures", "a"), 1: ("failures", "b")})
 
     def test_a_class_misses_below_98_percent(self):
-        self.assertEqual(rule.misses(results(1000, 1000), [results(980, 979)]), {1})
+        self.assertEqual(set(rule.misses({"a": run(1000, 1000)}, [run(980, 979)])), {1})
+
+    def test_a_class_needs_half_the_rate(self):
+        self.assertEqual(rule.misses({"a": run(1000, 1000)}, [[result(rate=50), result(rate=49)]]), {1: ("rate", "a")})
+
+    def test_latency_may_be_three_times_as_high_plus_20_ms(self):
+        self.assertEqual(rule.misses({"a": run(1000, 1000)}, [[result(latency=0.319), result(latency=0.321)]]),
+                         {1: ("latency", "a")})
+
+    def test_one_release_sets_the_speed_of_all_classes(self):
+        references = {"a": [result(rate=300), result(rate=10)], "b": run(1000, 1000)}
+        self.assertEqual(rule.misses(references, [references["b"]]), {})
+        self.assertEqual(rule.misses(references, [references["a"]]), {1: ("rate", "b")})
+
+    def test_the_best_release_serves_most_classes(self):
+        self.assertEqual(rule.best_release({"a": [result(rate=1e9), result(0)], "b": run(1000, 1000)}), "b")
+
+    def test_a_failing_class_sets_no_speed(self):
+        self.assertEqual(rule.misses({"a": run(500)}, [[result(latency=9)]]), {})
 
     def test_a_miss_must_repeat_in_the_same_class(self):
-        self.assertEqual(rule.misses(results(1000, 1000, 1000), [results(0, 1000, 0), results(1000, 0, 0)]), {2})
-
-    def test_one_lucky_run_of_the_reference_is_outweighed(self):
-        self.assertEqual(rule.judged(rule.total([results(1000, 1000), results(900, 985)])), {1})
+        self.assertEqual(set(rule.misses({"a": run(1000, 1000, 1000)}, [run(0, 1000, 0), run(1000, 0, 0)])), {2})
 
     def test_a_class_without_calls_does_not_succeed(self):
-        self.assertEqual(rule.misses([{}, {"OK": 1}], [[{}, {}]]), {1})
+        empty = results.Result({}, 0, 0)
+        self.assertEqual(set(rule.misses({"a": [empty, result()]}, [[empty, empty]])), {1})
+
+
+class SoakTest(unittest.TestCase):
+    def setUp(self):
+        self.root = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory()))
+        self.enterContext(mock.patch("references.ROOT", self.root))
+        self.enterContext(mock.patch("references.build_commit"))
+        self.enterContext(mock.patch("sys.argv", ["soak", "--network", "1", "--program", __file__]))
+        self.enterContext(contextlib.redirect_stdout(io.StringIO()))
+
+    def soak(self, tested, releases):
+        """Returns the exit status. The arguments are the successes of each expected run."""
+        def run_program(program, workload, seconds):
+            return run((tested if program.name == "tested" else releases).pop(0))
+
+        with mock.patch("testbed.run", run_program):
+            status = main.main()
+        self.assertEqual(tested + releases, [])
+        return status
+
+    def test_runs_of_releases_are_stored(self):
+        self.assertEqual(self.soak([1000], 3 * [1000]), 0)
+        self.assertEqual(self.soak([1000], []), 0)
+
+    def test_a_miss_counts_only_if_it_repeats(self):
+        self.assertEqual(self.soak([0, 1000], 5 * [1000]), 0)
+        self.assertEqual(self.soak([0, 0], []), 1)
+
+    def test_one_lucky_run_of_a_release_is_outweighed(self):
+        self.assertEqual(self.soak([0], [1000, 0, 0, 900, 900]), 0)
 
 
 if __name__ == "__main__":

@@ -1,169 +1,109 @@
-"""Runs generated workloads on real TCP, and compares the library with a reference that never drops calls early.
+"""Runs generated workloads beside sick neighbours on real TCP, and compares the library with earlier releases.
 
-Each class of calls that succeeds to 99 % with the reference must succeed to 98 % with the library.
+A healthy class of calls that succeeds with any release must succeed with the library, and must not be much slower than
+with the best release. A workload with a miss runs again alone at the end, and the miss counts only if it repeats.
 """
 
 import argparse
-import collections
 import concurrent.futures
-import fcntl
-import hashlib
-import json
-import os
 import pathlib
-import re
 import shlex
 import shutil
-import subprocess
 import sys
 import tempfile
-import threading
 from typing import NamedTuple
 
 import rule
 import testbed
+from neighbours import add_neighbours
+from programs import PROGRAM, build_checkout, build_commit, resolve
+from references import RELEASES, Store, time_limit
+from run_results import Results
 from workloads import Workload, draw
 
-sys.path.append(str(pathlib.Path(__file__).resolve().parents[1] / "bench.d"))
-import release  # noqa: E402
-
-ROOT = pathlib.Path(__file__).resolve().parents[3]
-PROGRAM = "soak_network"
-# Release 0.2.0. Unlike the release of tools/bench, it does not move on.
-REFERENCE = "9fc1985"
-# The reference has less time, so that a class which only just finishes is not judged.
-REFERENCE_SECONDS, TESTED_SECONDS = 11, 14
-# A class near its timeout can succeed once by luck. A miss counts only against so many runs of the reference.
-CONFIRMING_RUNS = 4
+# The releases have less time, so that a class which only just finishes is not judged.
+EXTRA_SECONDS = 3
 
 
 class Verdict(NamedTuple):
-    judged: int
-    misses: int
-    lines: list[str]
+    workload: Workload
+    references: rule.References
+    runs: list[Results]  # of the tested library
+    crash: str = ""
+
+    def misses(self) -> int:
+        return 1 if self.crash else len(rule.misses(self.references, self.runs))
+
+    def head(self) -> str:
+        return f"{self.workload}; {len(rule.judged(self.references))} of {len(self.workload.classes)} classes judged"
+
+    def details(self) -> list[str]:
+        if self.crash:
+            return [f"  MISS {self.crash}"]
+        lines, misses = [], rule.misses(self.references, self.runs)
+        for number, calls in enumerate(self.workload.classes):
+            if miss := misses.get(number):
+                lines += [f"  MISS ({miss.reason}) {calls}",
+                          f"       {miss.release}: {self.references[miss.release][number]}",
+                          *(f"       tested: {run[number]}" for run in self.runs)]
+            else:
+                lines.append(f"  with {calls}")
+        return lines
 
 
-def run_quietly(*command: str) -> bool:
-    done = subprocess.run(command, cwd=ROOT, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, check=False)
-    if done.returncode != 0:
-        print(done.stdout, file=sys.stderr)
-    return done.returncode == 0
-
-
-def build_checkout() -> pathlib.Path:
-    script = f". tools/dev/jobs.sh; grid_build release {PROGRAM}"
-    if subprocess.run(["sh", "-c", script], cwd=ROOT, check=False).returncode != 0:
-        raise testbed.Failure(f"can't build {PROGRAM}")
-    return ROOT / "build/release/bin" / PROGRAM
-
-
-def build_commit(name: str, copy: pathlib.Path) -> None:
-    commit = subprocess.run(["git", "rev-parse", "--verify", f"{name}^{{commit}}"], cwd=ROOT, capture_output=True,
-                            text=True, check=False).stdout.strip()
-    if not commit:
-        raise testbed.Failure(f"this clone lacks the commit {name}")
-    folder = ROOT / "build/releases" / commit[:7]
-    folder.mkdir(parents=True, exist_ok=True)
-    print(f"soak: building {PROGRAM} in {folder.relative_to(ROOT)}", flush=True)
-    jobs = subprocess.check_output(["sh", "-c", ". tools/dev/jobs.sh; grid_jobs release"], cwd=ROOT, text=True).strip()
-    with open(folder / "lock", "wb") as lock:
-        fcntl.flock(lock, fcntl.LOCK_EX)
-        if not release.build(ROOT, folder, [PROGRAM], jobs, run_quietly, [], commit):
-            raise testbed.Failure(f"can't build {PROGRAM} with the library of {name}")
-        shutil.copy(release.programs_folder(folder) / PROGRAM, copy)
-
-
-def reference_file(workload: Workload) -> pathlib.Path:
-    """The name changes with everything that the results depend on, except the machine."""
-    digest = hashlib.sha256(repr((REFERENCE, REFERENCE_SECONDS, workload, workload.jobs())).encode())
-    for source in [*sorted((ROOT / "bench/network").glob("*.cc")), pathlib.Path(testbed.__file__)]:
-        digest.update(source.read_bytes())
-    return ROOT / "build/soak-network" / f"{workload.seed}-{digest.hexdigest()[:12]}.jsonl"
-
-
-class Reference:
-    """The stored runs of the reference. Its program is built only if a run is missing."""
-
-    def __init__(self, program: pathlib.Path) -> None:
-        self._program, self._building = program, threading.Lock()
-
-    def results(self, workload: Workload, runs: int = 1) -> rule.Results:
-        """The sum of at least so many runs."""
-        file = reference_file(workload)
-        stored = file.read_text().splitlines() if file.exists() else []
-        while len(stored) < runs:
-            with self._building:
-                if not self._program.exists():
-                    build_commit(REFERENCE, self._program)
-            stored.append(json.dumps(testbed.run(self._program, workload, REFERENCE_SECONDS)))
-            file.parent.mkdir(parents=True, exist_ok=True)
-            partial = file.with_suffix(f".{os.getpid()}")
-            partial.write_text("\n".join(stored))
-            partial.rename(file)
-        return rule.total([json.loads(line) for line in stored])
-
-
-def describe(outcomes: dict[str, int]) -> str:
-    """Errors that differ only in their numbers are counted together."""
-    similar = collections.defaultdict(list)
-    for error in sorted(outcomes.keys() - {rule.OK}):
-        similar[re.sub(r"\d+", "", error)].append(error)
-    return "; ".join([f"{outcomes.get(rule.OK, 0)} of {sum(outcomes.values())} succeeded",
-                      *(f"{sum(outcomes[error] for error in errors)} x {errors[0]}" for errors in similar.values())])
-
-
-def judge(program: pathlib.Path, workload: Workload, baseline: Reference) -> Verdict:
-    reference = baseline.results(workload)
+def judge(program: pathlib.Path, workload: Workload, store: Store, earlier: list[Results]) -> Verdict:
+    """Adds one run to the `earlier` ones."""
     try:
-        runs = [testbed.run(program, workload, TESTED_SECONDS)]
-        if rule.misses(reference, runs):
-            runs.append(testbed.run(program, workload, TESTED_SECONDS))
+        runs = [*earlier, testbed.run(program, workload, time_limit(workload) + EXTRA_SECONDS)]
     except testbed.Failure as failure:
-        return Verdict(len(rule.judged(reference)), 1, [str(workload), f"  MISS {failure}"])
-    if rule.misses(reference, runs):
-        reference = baseline.results(workload, CONFIRMING_RUNS)
-    judged, misses = len(rule.judged(reference)), rule.misses(reference, runs)
-    head = f"{workload}; {judged} of {len(reference)} classes judged"
-    if not misses:
-        return Verdict(judged, 0, [head + ("; a miss was not confirmed" if len(runs) > 1 else "")])
-    lines = [head]
-    for number, calls in enumerate(workload.classes):
-        lines.append(f"  {'MISS' if number in misses else 'with'} {calls}")
-        if number in misses:
-            lines.append(f"       reference: {describe(reference[number])}")
-            lines += [f"       tested: {describe(run[number])}" for run in runs]
-    return Verdict(judged, len(misses), lines)
+        return Verdict(workload, store.references(workload, []), earlier, str(failure))
+    return Verdict(workload, store.references(workload, runs), runs)
+
+
+def repeat_alone(program: pathlib.Path, suspects: list[Verdict], store: Store, selection: list[str]) -> list[int]:
+    """Prints the workloads that miss again, and returns their numbers of misses. A crash need not repeat."""
+    misses = []
+    for suspect in suspects:
+        verdict = suspect if suspect.crash else judge(program, suspect.workload, store, suspect.runs)
+        seed = str(verdict.workload.seed)
+        if verdict.misses():
+            misses.append(verdict.misses())
+            print(verdict.head(), *verdict.details(), sep="\n")
+            print("  to repeat it: tools/soak --network 1 --seed", shlex.join([seed, *selection]), flush=True)
+        else:
+            print(f"seed {seed}: the miss did not repeat alone", flush=True)
+    return misses
 
 
 def soak(arguments: argparse.Namespace, work: pathlib.Path) -> int:
-    workloads = [draw(arguments.seed + number) for number in range(arguments.network)]
+    workloads = [add_neighbours(draw(arguments.seed + number)) for number in range(arguments.network)]
     # The programs are copies, so that a build during the run does not replace them.
-    reference, tested, selection = Reference(work / "reference"), work / "tested", []
+    store, tested, selection, tested_release = Store(work), work / "tested", [], None
     if arguments.library:
         build_commit(arguments.library, tested)
         selection = ["--library", arguments.library]
+        tested_release = next((name for name in RELEASES if resolve(arguments.library).startswith(name)), None)
     elif arguments.program:
         shutil.copy(arguments.program, tested)
         selection = ["--program", arguments.program]
     elif not arguments.reference_only:
         shutil.copy(build_checkout(), tested)
 
-    def run(workload: Workload) -> Verdict:
-        if arguments.reference_only:
-            return Verdict(len(rule.judged(reference.results(workload))), 0, [str(workload)])
-        return judge(tested, workload, reference)
+    def first_run(workload: Workload) -> Verdict:
+        if arguments.reference_only or tested_release:
+            runs = store.runs(tested_release, workload)[:1] if tested_release else []
+            return Verdict(workload, store.references(workload, runs), runs)
+        return judge(tested, workload, store, [])
 
     verdicts = []
     with concurrent.futures.ThreadPoolExecutor(arguments.jobs) as pool:
-        for workload, verdict in zip(workloads, pool.map(run, workloads)):
+        for verdict in pool.map(first_run, workloads):
             verdicts.append(verdict)
-            print(*verdict.lines, sep="\n", flush=True)
-            if verdict.misses:
-                print("  to repeat it: tools/soak --network 1 --seed", shlex.join([str(workload.seed), *selection]))
-    misses = [verdict.misses for verdict in verdicts if verdict.misses]
-    print(f"soak: {len(workloads)} workloads, {sum(verdict.judged for verdict in verdicts)} of "
+            print(verdict.head() + ("; suspect" if verdict.misses() else ""), flush=True)
+    misses = repeat_alone(tested, [verdict for verdict in verdicts if verdict.misses()], store, selection)
+    print(f"soak: {len(workloads)} workloads, {sum(len(rule.judged(verdict.references)) for verdict in verdicts)} of "
           f"{sum(len(workload.classes) for workload in workloads)} classes judged,",
-          "only the reference ran" if arguments.reference_only else f"{sum(misses)} misses in {len(misses)} workloads")
+          "only the releases ran" if arguments.reference_only else f"{sum(misses)} misses in {len(misses)} workloads")
     return 1 if misses else 0
 
 
@@ -175,7 +115,7 @@ def main() -> int:
     tested = parser.add_mutually_exclusive_group()
     tested.add_argument("--library", metavar="COMMIT", help="tests this commit instead of the checkout")
     tested.add_argument("--program", metavar="PATH", help=f"tests a {PROGRAM} that is already built")
-    tested.add_argument("--reference-only", action="store_true", help="only stores the results of the reference")
+    tested.add_argument("--reference-only", action="store_true", help="only stores the results of the releases")
     arguments = parser.parse_args()
     if arguments.network < 1 or arguments.jobs < 1:
         parser.error("WORKLOADS and --jobs must be at least 1")

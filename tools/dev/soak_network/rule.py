@@ -1,24 +1,64 @@
-"""The rule: each class of calls that succeeds to 99 % with the reference succeeds to 98 % with the tested library."""
+"""The rule for the healthy classes of a workload.
 
-from collections import Counter
+A class that succeeds to 99 % with any release succeeds to 98 % with the tested library. It also gets half the rate,
+and at most three times the median latency plus 20 ms, of the release that serves the whole workload best. That is one
+release for all classes, because releases divide a link differently, and no library can give each class the most.
+"""
 
-# For each class of a workload, the number of calls by their outcome: OK, or the text of an error.
-Results = list[dict[str, int]]
-OK = "OK"
+import math
+from typing import NamedTuple
 
+from run_results import Result, Results
 
-def total(runs: list[Results]) -> Results:
-    return [sum((Counter(outcomes) for outcomes in of_class), Counter[str]()) for of_class in zip(*runs)]
-
-
-def succeeds(outcomes: dict[str, int], percent: int) -> bool:
-    return 100 * outcomes.get(OK, 0) >= percent * sum(outcomes.values()) > 0
+References = dict[str, Results]  # by release
 
 
-def judged(reference: Results) -> set[int]:
-    return {number for number, outcomes in enumerate(reference) if succeeds(outcomes, 99)}
+class Miss(NamedTuple):
+    reason: str  # "failures", "rate" or "latency"
+    release: str  # that does better
 
 
-def misses(reference: Results, runs: list[Results]) -> set[int]:
-    """The classes that break the rule in every run."""
-    return {number for number in judged(reference) if not any(succeeds(run[number], 98) for run in runs)}
+def served(results: Results) -> set[int]:
+    return {number for number, result in enumerate(results) if result.succeeds(99)}
+
+
+def judged(references: References) -> set[int]:
+    return {number for results in references.values() for number in served(results)}
+
+
+def latency_limit(reference: Result) -> float:
+    return 3 * reference.latency + 0.020
+
+
+def best_release(references: References) -> str:
+    """The release that serves most classes. Among equals, the product of their rates over their latencies decides."""
+    def merit(release: str) -> tuple[int, float]:
+        good = [references[release][number] for number in served(references[release])]
+        return len(good), math.prod(result.rate / latency_limit(result) for result in good)
+
+    return max(references, key=merit)
+
+
+def find_miss(references: References, number: int, tested: Result) -> Miss | None:
+    best = best_release(references)
+    serving = [release for release, results in references.items() if number in served(results)]
+    if serving and not tested.succeeds(98):
+        return Miss("failures", best if best in serving else serving[0])
+    # The latency of a class that partly fails is only that of its luckiest calls.
+    if best not in serving:
+        return None
+    if tested.rate < references[best][number].rate / 2:
+        return Miss("rate", best)
+    if tested.latency > latency_limit(references[best][number]):
+        return Miss("latency", best)
+    return None
+
+
+def misses(references: References, runs: list[Results]) -> dict[int, Miss]:
+    """The classes that break the rule in every run, each with the miss of the last run."""
+    found = {}
+    for number, of_class in enumerate(zip(*runs)):
+        *earlier, last = (find_miss(references, number, result) for result in of_class)
+        if last and all(earlier):
+            found[number] = last
+    return found

@@ -2,6 +2,7 @@
 
 On a link, a router stands between the callers and the server. Each packet passes its delay line, and then a token
 bucket. A bucket on the sender's own device would slow the socket directly, as no distant bottleneck does.
+The bucket is added after the neighbours are set up, which would take minutes on a slow link.
 """
 
 import contextlib
@@ -11,8 +12,8 @@ import tempfile
 import threading
 import time
 
-from rule import Results
-from workloads import Network, Workload
+from run_results import Results, parse
+from workloads import Network, Place, Workload
 
 SUBNETS = {"callers": "10.89.1", "server": "10.89.2"}
 # A process that lives this many seconds hangs, and is killed.
@@ -29,18 +30,17 @@ class Process:
     def __init__(self, stack: contextlib.ExitStack, command: list[str], given: str = "") -> None:
         self._command = " ".join(command)
         self._log = stack.enter_context(tempfile.TemporaryFile("w+", errors="replace"))
-        with tempfile.TemporaryFile("w+") as source:
-            source.write(given)
-            source.seek(0)
-            self._child = stack.enter_context(subprocess.Popen(
-                ["setpriv", "--pdeathsig", "KILL", *command], stdin=source, stdout=subprocess.PIPE, stderr=self._log,
-                text=True))
+        self._child = stack.enter_context(subprocess.Popen(
+            ["setpriv", "--pdeathsig", "KILL", *command], stdin=subprocess.PIPE, stdout=subprocess.PIPE,
+            stderr=self._log, text=True))
         stack.callback(self._child.kill)
         watchdog = threading.Timer(WATCHDOG, self._child.kill)
         watchdog.start()
         stack.callback(watchdog.cancel)
-        assert self._child.stdout
-        self.pid, self._output = self._child.pid, self._child.stdout
+        assert self._child.stdin and self._child.stdout
+        self.pid, self._input, self._output = self._child.pid, self._child.stdin, self._child.stdout
+        self._input.write(given)
+        self._input.flush()
         if self._output.readline() != "ready\n":
             raise self._failure()
 
@@ -48,6 +48,9 @@ class Process:
         status = self._child.wait()
         self._log.seek(0)
         return Failure(f"{self._command} ended with status {status}\n{self._log.read()[-2000:]}".strip())
+
+    def close_input(self) -> None:
+        self._input.close()
 
     def check_running(self) -> None:
         if self._child.poll() is not None:
@@ -89,9 +92,8 @@ class Link:
             # A packet must fit into the bucket. The congestion control must not depend on the machine.
             host.configure("ip link set eth0 up gso_max_segs 10", f"ip address add {subnet}.2/24 dev eth0",
                            f"ip route add default via {subnet}.1 congctl cubic")
-        self._set_rate(network.mbit)
 
-    def _set_rate(self, mbit: float) -> None:
+    def set_rate(self, mbit: float) -> None:
         # The usual size of a router's queue is one bandwidth-delay product.
         queue = round(self._network.mbit * 1e6 / 8 * max(self._network.round_trip, 0.025))
         bucket = max(20_000, round(mbit * 1e6 / 8 * 0.004))
@@ -103,15 +105,15 @@ class Link:
             return
         time.sleep(fault.start)
         if fault.kind == "dip":
-            self._set_rate(self._network.mbit / 4)
+            self.set_rate(self._network.mbit / 4)
             time.sleep(fault.seconds)
-            self._set_rate(self._network.mbit)
+            self.set_rate(self._network.mbit)
         else:
             self._router.configure("ip route replace blackhole default table 1", f"sleep {fault.seconds}",
                                    "ip route replace default dev line table 1")
 
 
-def run(program: pathlib.Path, workload: Workload, seconds: int) -> Results:
+def run(program: pathlib.Path, workload: Workload, seconds: float) -> Results:
     """Calls that have not finished after `seconds` count as failed."""
     with contextlib.ExitStack() as stack:
         near = far = Host(stack)
@@ -122,17 +124,25 @@ def run(program: pathlib.Path, workload: Workload, seconds: int) -> Results:
             services.append(link.delay_line)
         actors = any(calls.kind == "actor" for calls in workload.classes)
         server = [f"http://{address}:7420", "actors" if actors else "rpc"]
-        clients = 0 if workload.network.kind == "own node" else workload.peers
-        if clients:
+
+        def call_from(host: Host, clients: int, jobs: str) -> Process:
+            return Process(stack, [*host.enter, str(program), "call", *server, str(clients),
+                                   str(round(1000 * seconds))], jobs + "\n")
+
+        if workload.clients():
             services.append(Process(stack, [*far.enter, str(program), "serve", *server]))
-        callers = Process(stack, [*near.enter, str(program), "call", *server, str(clients), str(1000 * seconds)],
-                          workload.jobs())
+        callers = call_from(near, workload.clients(), workload.jobs())
+        # Their input stays open, so they keep what they hold until they are killed.
+        services += [call_from(far, neighbour.calls.peers, neighbour.jobs())
+                     for neighbour in workload.neighbours_at(Place.NEAR_SERVER)]
+        # The last bytes of the neighbours are still in flight.
+        time.sleep(0.3 + 4 * workload.network.round_trip)
+        if link:
+            link.set_rate(workload.network.mbit)
+        callers.close_input()
         if link:
             link.play_fault()
-        results: Results = [{} for _ in workload.classes]
-        for line in callers.finish():
-            number, count, outcome = line.split(" ", 2)
-            results[int(number)][outcome] = int(count)
+        results = parse(workload.classes, callers.finish())
         for service in services:
             service.check_running()
     return results

@@ -1,6 +1,7 @@
 """Draws a workload from a seed: a network, its peers and classes of calls. Times are in seconds."""
 
 import dataclasses
+import enum
 import math
 import random
 from collections.abc import Iterator
@@ -46,7 +47,9 @@ class Network:
 class CallClass:
     """Equal calls, which the first `peers` peers make in turn: `width` at once, each `period`, until `end`."""
 
-    kind: str  # "call", "actor" or "stream"
+    # "call", "actor", "stream", "disk" (its handler blocks for 20 ms), or "failover" (it tries a dead peer first).
+    # Neighbours have "read-ahead", and the kinds of bench/network/neighbours.cc.
+    kind: str
     direction: str  # "put" or "get"
     size: int  # of a message
     pattern: str  # "steady", "bursts", "after silence", or "closed loop", where a call also waits for the last
@@ -63,15 +66,16 @@ class CallClass:
     def bytes_at_once(self) -> int:
         return self.width * self.messages * self.size
 
-    def jobs(self) -> Iterator[str]:
+    def jobs(self, first_peer: int = 0) -> Iterator[str]:
         """The fields of each Job of bench/network/main.cc, after its class."""
         closed = self.pattern == "closed loop"
         rounds = 1 if closed else math.ceil((self.end - self.start) / self.period)
         sizes = (self.size, 0) if self.direction == "put" else (0, self.size)
         for call in range(rounds * self.width):
             times = self.timeout, self.start + call // self.width * self.period, self.end if closed else 0, self.period
-            yield " ".join(map(str, (call % self.peers, self.kind, *sizes, self.messages, int(self.attached),
-                                     PRIORITIES[self.priority], *(round(1000 * time) for time in times))))
+            yield " ".join(map(str, (first_peer + call % self.peers, self.kind, *sizes, self.messages,
+                                     int(self.attached), PRIORITIES[self.priority],
+                                     *(round(1000 * time) for time in times))))
 
     def __str__(self) -> str:
         size = next(f"{self.size // unit} {name}" for unit, name in ((MIB, "MiB"), (KIB, "KiB"), (1, "B"))
@@ -82,6 +86,28 @@ class CallClass:
                 f"peers: {self.peers}")
 
 
+class Place(enum.Enum):
+    FIRST_CALLER = "at the first caller"
+    EXTRA_CALLER = "on another connection"
+    NEAR_SERVER = "on another connection, from the server's host"
+
+
+@dataclasses.dataclass(frozen=True)
+class Neighbour:
+    """Calls that hold shared resources, and are not judged."""
+
+    name: str
+    place: Place
+    calls: CallClass
+
+    def jobs(self, first_peer: int = 0) -> str:
+        return "".join(f"-1 {job}\n" for job in self.calls.jobs(first_peer))
+
+    def __str__(self) -> str:
+        load = f" ({self.calls.direction} {self.calls.width} x {self.calls.size // KIB} KiB)" if self.calls.size else ""
+        return f"{self.name}{load} {self.place.value}"
+
+
 @dataclasses.dataclass(frozen=True)
 class Workload:
     seed: int
@@ -89,12 +115,27 @@ class Workload:
     peers: int
     warm: bool
     classes: tuple[CallClass, ...]
+    neighbours: tuple[Neighbour, ...] = ()
+
+    def end(self) -> float:
+        return max(calls.end for calls in self.classes)
+
+    def neighbours_at(self, place: Place) -> list[Neighbour]:
+        return [neighbour for neighbour in self.neighbours if neighbour.place == place]
+
+    def clients(self) -> int:
+        """The number of clients in the callers' process."""
+        return 0 if self.network.kind == "own node" else self.peers + bool(self.neighbours_at(Place.EXTRA_CALLER))
 
     def jobs(self) -> str:
-        return "".join(f"{number} {job}\n" for number, calls in enumerate(self.classes) for job in calls.jobs())
+        """The input of the callers' process."""
+        return "".join([*(f"{number} {job}\n" for number, calls in enumerate(self.classes) for job in calls.jobs()),
+                        *(neighbour.jobs() for neighbour in self.neighbours_at(Place.FIRST_CALLER)),
+                        *(neighbour.jobs(self.peers) for neighbour in self.neighbours_at(Place.EXTRA_CALLER))])
 
     def __str__(self) -> str:
-        return f"seed {self.seed}: {self.network}, {'warm' if self.warm else 'new'} connections: {self.peers}"
+        head = f"seed {self.seed}: {self.network}, {'warm' if self.warm else 'new'} connections: {self.peers}"
+        return "; ".join([head, *map(str, self.neighbours)])
 
 
 def draw_network(rng: random.Random, kind: str) -> Network:
