@@ -16,7 +16,8 @@ bool Lateness::IsLate(const Candidate& message, TimePoint now) {
     late = wait > (arriving ? message.patience : kOfResponse) *
                       (timeout - round_trip_ - message.slowdown * *own);
   }
-  if (!late) {
+  // A message that leaves without time for the way is no sign that the overload is over.
+  if (!late && wait + *own + round_trip_ / 2 < timeout) {
     misses_.OnSuccess();
   } else if (*own + round_trip_ < timeout) {
     misses_.OnMiss(timeout, now);

@@ -137,7 +137,7 @@ std::string LastingLinkHarm(const LinkWorkload& workload, const Outcomes& outcom
 TEST(GeneratedLoad, Links) {
   constexpr uint64_t kSeeds = 200;
   KnownMisses harm("no harm", kSeeds, {});
-  KnownMisses goodput("overload", kSeeds, {45, 60, 91, 95, 177, 178, 188, 194});
+  KnownMisses goodput("overload", kSeeds, {60, 95, 177, 178, 188, 194});
   KnownMisses recovery("recovery", kSeeds, {});
   for (const uint64_t seed : WorkloadSeeds(kSeeds)) {
     const LinkWorkload workload(seed);
