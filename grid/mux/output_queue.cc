@@ -39,9 +39,14 @@ OutputQueue::Source OutputQueue::NextSource() {
   if (level == kLast) return {level, nullptr, kLast, level};
   const Class of = ClassAt(level);
   if (level == BatchesLevel(of)) {
-    const bool responses =
-        !queues_[ResponsesOf(of)].empty() && (lead_[of] > 0 || queues_[of].empty());
-    return {level, nullptr, responses ? ResponsesOf(of) : of, level};
+    if (queues_[ResponsesOf(of)].empty() || (lead_[level] <= 0 && !queues_[of].empty())) {
+      return {level, nullptr, of, level};
+    }
+    if (schedules_[of].empty() || lead_[LanesLevel(of)] >= 0 ||
+        schedules_[of].Next().after > queues_[of].popped()) {
+      return {level, nullptr, ResponsesOf(of), level};
+    }
+    return {LanesLevel(of), &schedules_[of].Next(), of, level};
   }
   Lane& lane = schedules_[of].Next();
   // If the earlier messages of its mux have not left, they go first, in its place.
@@ -58,13 +63,10 @@ void OutputQueue::Take(const Source& source) {
     batch = queues_[source.queue].Pop();
     if (size_t* const part = PartOf(source.queue)) *part -= batch.bytes();
     if (queues_[source.queue].empty()) OnQueueEmpty(source.queue);
-    constexpr auto kMostLead = static_cast<int64_t>(kBatchBytes);
-    const auto size = static_cast<int64_t>(batch.bytes());
-    int64_t& lead = lead_[source.queue % kClasses];
-    lead = std::clamp(source.queue < kClasses ? lead + size : lead - size, -kMostLead, kMostLead);
     written_ += batch.bytes();
   }
   const size_t bytes = batch.bytes();
+  UpdateLeads(source, bytes);
   for (unsigned others = waiting_; others != 0; others &= others - 1) {
     passed_[std::countr_zero(others)] += bytes;
   }
@@ -82,6 +84,18 @@ void OutputQueue::Take(const Source& source) {
   heads_.push_back(std::move(batch.block));
   if (batch.messages > 1) counters_.merged_out.Add(batch.messages);
   counters_.bytes_out.Add(parts_.back().size());
+}
+
+void OutputQueue::UpdateLeads(const Source& source, size_t bytes) {
+  constexpr auto kMost = static_cast<int64_t>(kBatchBytes);
+  const auto size = static_cast<int64_t>(bytes);
+  if (source.queue < kClasses) {
+    lead_[source.level] = std::min(lead_[source.level] + size, kMost);
+  } else if (source.queue != kLast) {
+    for (const int level : {source.level, LanesLevel(ClassAt(source.level))}) {
+      lead_[level] = std::max(lead_[level] - size, -kMost);
+    }
+  }
 }
 
 void OutputQueue::OnQueueEmpty(int queue) {

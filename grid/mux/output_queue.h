@@ -11,7 +11,8 @@
 //   4. The small messages of a class leave in their order, merged into batches. Large messages wait in
 //      lanes, in the order of lanes.h, and are cut into fragments only when their turn has come.
 //   5. Under a backlog, unfragmented responses of 16 KiB and more wait in a second queue of their
-//      class, so that small messages pass them. The two queues share their level equally, by bytes.
+//      class, so that small messages pass them. They share the link equally, by bytes, with the small
+//      messages and with the lanes of their class.
 //
 //   Push --> waits --> PruneNext --> StartWrite, ExtendWrite --> FinishWrite
 //              |           |
@@ -351,6 +352,7 @@ class OutputQueue {
   };
   Source NextSource();
   void Take(const Source& source);
+  void UpdateLeads(const Source& source, size_t bytes);
   void OnQueueEmpty(int queue);
   void EndBusyPeriodIfIdle();
 
@@ -360,8 +362,8 @@ class OutputQueue {
 
   // What waits.
   std::array<BatchQueue, kLast + 1> queues_;
-  // By how many bytes the small messages of a class are ahead of its responses; at most a batch.
-  std::array<int64_t, kClasses> lead_{};
+  // By how many bytes a level is ahead of the responses of its class; at most a batch.
+  std::array<int64_t, kLevels> lead_{};
   absl::flat_hash_map<MuxDirection, std::unique_ptr<Lane>> lanes_;
   absl::node_hash_map<CallLine, LaneFlow> lines_;  // those that have lanes
   std::optional<CallLine> line_;

@@ -100,6 +100,15 @@ TEST_F(OutputLanes, SmallMessagesPassABacklogOfResponsesButNotOfRequestsOrStream
   }
 }
 
+TEST_F(OutputLanes, ALaneAndABacklogOfResponsesShareTheLinkEqually) {
+  const std::string block(40'000, 'b');
+  PushFragments(2, 100, OutputQueue::kNormal, block.size());
+  for (int i = 0; i < 100; ++i)
+    queue_.Push({.mux_id = 1, .op = Op::kResponse, .payload = AsBytes(block)});
+  const std::vector<uint64_t> ids = WriteAll();
+  EXPECT_NEAR(static_cast<double>(std::count(ids.begin(), ids.begin() + 100, 2)), 50, 3);
+}
+
 TEST_F(OutputLanes, SmallMessagesAndABacklogOfResponsesShareTheLinkEqually) {
   const std::string block(40'000, 'b'), small(4'000, 's');
   for (int i = 0; i < 2000; ++i) queue_.Push(Data(2, small));
