@@ -19,10 +19,10 @@ uint64_t MemoryShare::Free() const {
 }
 
 // All connections have the same limit, so the longest backlog waits first. One backlog reaches 15 % of
-// the budget, and any number of them leave a quarter of it to other uses.
+// the budget, or half of what other uses have left. Any number of them leave a quarter of the budget.
 size_t MemoryShare::BacklogLimit() const {
   const uint64_t for_backlogs = Remainder(pool_.budget() / 4 * 3, totals_.backlog_bytes);
-  return std::max<size_t>(kLeastBacklog, std::min(Free(), for_backlogs) / 4);
+  return std::max<size_t>(kLeastBacklog, std::min(Free(), for_backlogs / 4));
 }
 
 // Half of what the other windows have left, so that busy windows converge on equal sizes.
@@ -34,9 +34,13 @@ uint64_t MemoryShare::GrowthLimit(const ReceiveWindow& window, uint64_t of_all) 
 // hold their messages if they all resumed.
 uint64_t MemoryShare::FloorOf(const ReceiveWindow& window, uint64_t of_connection) const {
   const uint64_t own = window.size().bytes;
-  return std::min(Remainder(of_connection, window_bytes_ - own),
-                  Remainder(Free() / 4 * 3, totals_.window_bytes - own)) /
-         32;
+  const auto part_of = [&](uint64_t memory) {
+    return Remainder(memory / 4 * 3, totals_.window_bytes - own) / 32;
+  };
+  // If other uses have taken the memory behind the idle credit, each window still has a share of the rest.
+  const uint64_t share = std::min(Free() / (totals_.windows + 256), part_of(pool_.budget()));
+  return std::min(Remainder(of_connection, window_bytes_ - own) / 32,
+                  std::max(part_of(Free()), share));
 }
 
 uint64_t MemoryShare::WithinConnectionLimit(uint64_t more) {

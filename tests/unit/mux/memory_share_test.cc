@@ -94,8 +94,21 @@ TEST_F(MemoryShareTest, BacklogOfAnotherConnectionLowersTheLimit) {
 }
 
 TEST_F(MemoryShareTest, RequestsOfAnotherPeerLeaveAUsefulBacklog) {
+  pool_->Charge(112 * kMi);
+  EXPECT_EQ(share_.BacklogLimit(), 16 * kMi);
+  pool_->Charge(-static_cast<ptrdiff_t>(112 * kMi));
+}
+
+TEST_F(MemoryShareTest, BusyWindowGrowsWhenRequestsHaveTakenTheMemoryBehindIdleCredit) {
+  for (int i = 0; i < 360; ++i) {
+    ReceiveWindow idle = Open();
+    Transfer(idle, 128 * kKi);
+  }
   pool_->Charge(104 * kMi);
-  EXPECT_EQ(share_.BacklogLimit(), 6 * kMi);
+  ReceiveWindow busy = Open();
+  const uint64_t first = busy.size().bytes;
+  for (int round = 0; round < 12; ++round, now_ += kRoundTrip) Transfer(busy, kKi);
+  EXPECT_GT(busy.size().bytes, 4 * first);
   pool_->Charge(-static_cast<ptrdiff_t>(104 * kMi));
 }
 
