@@ -223,8 +223,9 @@ class History {
       found.emplace("silent loss", who);
     }
     if (holder.aborted && (!holder.fenced || holder.interrupted)) return;
-    if (holder.hook_began <= holder.ended - ActorOptions().stop_timeout && holder.ended != kNotYet)
-      return;
+    const Duration stop_timeout =
+        ActorOptions().stop_timeout * 95 / 100;  // the member's clock drifts
+    if (holder.ended != kNotYet && holder.hook_began <= holder.ended - stop_timeout) return;
     if (process.stop_failed() && !HooksFit(process)) return;
     TimePoint due = holder.ended;
     for (const Holder& next : holders) {
