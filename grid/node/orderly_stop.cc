@@ -151,6 +151,8 @@ absl::Status StopInOrder(Manager& manager, const NodeParts* parts, Duration limi
   TimePoint next_hooks = clock.Now() + limit / 10;
   const auto run_hooks = [&] {
     const TimePoint now = clock.Now();
+    if (now >= end - limit / 10)
+      actors.StopWhere(with_hook);  // late messages may have started some
     if (now < next_hooks) return;
     next_hooks = now + limit / 10;
     if (now >= end - limit / 2 && calls.expired() && actors.IsIdleSince(now - limit / 10)) {
@@ -180,7 +182,7 @@ absl::Status StopInOrder(Manager& manager, const NodeParts* parts, Duration limi
   UnfinishedWork hooks = actors.StopWhere(on_call_with_hook);
   steps.Finish(end - std::max<Duration>(limit / 2, ActorOptions().stop_timeout), hooks);
   hooks = actors.StopWhere(with_hook);
-  steps.Finish(end - limit / 20, hooks);
+  steps.Finish(end - limit / 20, hooks, run_hooks);
   actors.StopWhere([](const Entry&, bool) { return true; });
   for (int link = 0; link < kLongestChain; ++link) {
     actors.StopWhere(with_hook);  // those that the last messages have started

@@ -81,7 +81,7 @@ TEST_F(AdminThreads, AHandlerOfTheLibraryCannotBeUnregistered) {
   Listen();
   const HandlerId list{internal::reserved::kListHandlers.value()};
   EXPECT_EQ(manager_.Unregister(list).code(), absl::StatusCode::kFailedPrecondition);
-  EXPECT_THAT(Gridctl({"handlers"}).out, HasSubstr("1001 math.double"));
+  EXPECT_EQ(Gridctl({"call", "math.double", "--typed", "--payload", "21"}).out, "42\n");
 }
 
 // One handler has had a call on each of four subroutes.
