@@ -19,10 +19,10 @@ uint64_t MemoryShare::Free() const {
 }
 
 // All connections have the same limit, so the longest backlog waits first. One backlog reaches 15 % of
-// the budget, or half of what other uses have left. Any number of them leave a quarter of the budget.
+// the budget, or two thirds of what other uses have left. Any number of them leave a quarter of the budget.
 size_t MemoryShare::BacklogLimit() const {
   const uint64_t for_backlogs = Remainder(pool_.budget() / 4 * 3, totals_.backlog_bytes);
-  return std::max<size_t>(kLeastBacklog, std::min(Free(), for_backlogs / 4));
+  return std::max<size_t>(kLeastBacklog, std::min(2 * Free(), for_backlogs / 4));
 }
 
 // Half of what the other windows have left, so that busy windows converge on equal sizes.
@@ -54,8 +54,8 @@ void MemoryShare::OpenWindow(ReceiveWindow& window, const StreamWindow& options,
   // With the default budget, 512 windows get their default size. 10,000 add up to half of the budget.
   const uint64_t part = Free() / (8 * ++totals_.windows);
   // New windows leave half of the room for floors to the streams that show a need.
-  const uint64_t least =
-      std::max(kLeastWindow, std::min(part, FloorOf(window, max_window_bytes_ / 2 * 3)));
+  const uint64_t floor = FloorOf(window, max_window_bytes_ / 2 * 3);
+  const uint64_t least = std::max(kLeastWindow, std::min(part, floor));
   const uint64_t base =
       std::max(WithinConnectionLimit(std::min(stated, part)), std::min(stated, least));
   window.Open({std::max(1u, options.messages), base},
@@ -71,8 +71,9 @@ void MemoryShare::OpenWindow(ReceiveWindow& window, const StreamWindow& options,
   }
   if (wanted == base) return;
   // This stream may stay idle, so it leaves most of the growth to those that show a need.
-  SetSize(window,
-          base + WithinConnectionLimit(std::min(wanted - base, GrowthLimit(window, Free() / 4))));
+  const uint64_t more =
+      WithinConnectionLimit(std::min(wanted - base, GrowthLimit(window, Free() / 4)));
+  SetSize(window, std::max(base + more, std::min({wanted, stated, floor})));
   window.TakeGrant();  // the peer is told the whole size
 }
 

@@ -94,9 +94,9 @@ TEST_F(MemoryShareTest, BacklogOfAnotherConnectionLowersTheLimit) {
 }
 
 TEST_F(MemoryShareTest, RequestsOfAnotherPeerLeaveAUsefulBacklog) {
-  pool_->Charge(112 * kMi);
+  pool_->Charge(120 * kMi);
   EXPECT_EQ(share_.BacklogLimit(), 16 * kMi);
-  pool_->Charge(-static_cast<ptrdiff_t>(112 * kMi));
+  pool_->Charge(-static_cast<ptrdiff_t>(120 * kMi));
 }
 
 TEST_F(MemoryShareTest, BusyWindowGrowsWhenRequestsHaveTakenTheMemoryBehindIdleCredit) {
@@ -109,6 +109,8 @@ TEST_F(MemoryShareTest, BusyWindowGrowsWhenRequestsHaveTakenTheMemoryBehindIdleC
   const uint64_t first = busy.size().bytes;
   for (int round = 0; round < 12; ++round, now_ += kRoundTrip) Transfer(busy, kKi);
   EXPECT_GT(busy.size().bytes, 4 * first);
+  share_.CloseWindow(busy);
+  EXPECT_GT(Open().size().bytes, 4 * first);  // the connection has learned of the need
   pool_->Charge(-static_cast<ptrdiff_t>(104 * kMi));
 }
 
