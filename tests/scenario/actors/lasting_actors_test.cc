@@ -234,6 +234,22 @@ TEST_F(LastingActorsTest, ActorServesWhileItWaitsForAPermit) {
   EXPECT_EQ(saved_["t/sum/9"], 2);
 }
 
+TEST_F(LastingActorsTest, CallWaitsWhileTheDirectoryIsSlowToReleaseTheName) {
+  StartCluster(3);
+  for (int key = 0; key < 10; ++key) Increase(key, 1);
+  const int leader = *simulation_->Leaders().begin(), host = (leader + 1) % 3;
+  const Name name = simulation_->actors(host).Residents().at(0).name;
+  simulation_->SetCut(host, leader, true);
+  simulation_->actors(host).host().RetireActor(
+      name, 0, Completion<absl::Status>([](const absl::Status&) {}));
+  ASSERT_TRUE(simulation_->RunUntil([&] { return !stopped_.empty(); }, seconds(1)));
+  testing::Probe<absl::Status> call;
+  simulation_->actors(kClient).To(name.text()).Send(kIncrease, 1, call.Handler());
+  simulation_->RunFor(seconds(2));
+  simulation_->SetCut(host, leader, false);
+  EXPECT_EQ(Await(call), absl::OkStatus());
+}
+
 TEST_F(LastingActorsTest, IdleActorStaysIfItIsUsedWhileItWaitsForAPermit) {
   kind_.activation = Activation::OnCall(seconds(8));
   save_time_ = seconds(5);

@@ -286,6 +286,9 @@ void SystemCore::Release(const std::shared_ptr<Resident>& resident, const absl::
     ++ended_;
   }
   resident->End(why, [self = shared_from_this(), resident] {
+    // Only now: while the directory lists the name, the closed box makes senders wait for the next holder.
+    const Target target = resident->target();
+    self->residents_->Remove(target.name, target.epoch);
     {
       std::lock_guard lock(self->mutex_);
       --self->ended_;
@@ -294,9 +297,6 @@ void SystemCore::Release(const std::shared_ptr<Resident>& resident, const absl::
     self->CheckStopped();
   });
   CheckStopped();
-  // From now on it has no successor.
-  const Target target = resident->target();
-  residents_->Remove(target.name, target.epoch);
 }
 
 void SystemCore::LiftEpochs(uint64_t fence, Completion<absl::Status> completion) {
