@@ -129,7 +129,10 @@ struct KindStarter::Starting {
   std::shared_ptr<const ForwardedClient> client = nullptr;  // as in StartMessage
   std::string at = {};                                      // the member that is asked; empty: none
   bool for_message = false;
+  uint64_t number = 0;  // see Core::sequence_
 
+  // The path whose actors it needs to know next: first its kind, then that of Beside.
+  const std::string& needs() const { return request.running ? placement.argument() : kind; }
   // Whether the request asks for a process of its own. What the Kind says its host knows.
   bool isolated() const { return request.placement.has_value() && placement.isolated(); }
   // Why it has ended early.
@@ -168,10 +171,15 @@ class KindStarter::Core final : public std::enable_shared_from_this<Core> {
   void Close();
 
  private:
-  // The members that run actors under one path.
+  // The actors under one path, by the last lookup and this starter's starts since then.
   struct Neighbours {
-    std::set<std::string, std::less<>> members;
-    TimePoint until;
+    std::map<std::string, size_t> members;  // with their numbers of actors
+    TimePoint until = TimePoint::min();     // for Beside, and once the view has changed
+    TimePoint counts_until = TimePoint::min();
+    uint64_t view = 0;       // its number at the lookup
+    size_t starts_left = 0;  // before the counts are fetched again
+    bool fetching = false;
+    std::map<uint64_t, Operation> waiting;  // for that lookup, by number
   };
   // These outlast one start, which may end by finding another sender's attempt that then fails too.
   struct FailedStarts {
@@ -197,10 +205,11 @@ class KindStarter::Core final : public std::enable_shared_from_this<Core> {
   std::optional<TimePoint> ExpectedAfter(const Name& name, const absl::Status& why) const;
 
   void FindNeighbours(const Operation& operation);
-  void OnNeighbours(const Operation& operation, const absl::StatusOr<Resolution>& found);
+  void OnNeighbours(const std::string& path, uint64_t number, TimePoint deadline,
+                    const absl::StatusOr<Resolution>& found);
+  void UseNeighbours(const Operation& operation, const std::map<std::string, size_t>& members);
   // These have no effect on an operation that is over.
   void OnCancelled(const Operation& operation);
-  void OnResolved(const Operation& operation, const absl::StatusOr<Resolution>& found);
   void Attempt(const Operation& operation);
   // The member that was asked has answered, or is waited for no longer.
   void Unask(Starting& operation);
@@ -221,6 +230,7 @@ class KindStarter::Core final : public std::enable_shared_from_this<Core> {
   const std::shared_ptr<Clock> clock_;
   std::mt19937_64 random_;
   uint64_t turn_ = 0;
+  uint64_t sequence_ = 0;  // numbers starts and lookups in the order in which they begin
   std::set<Operation> operations_;
   std::map<std::string, std::map<std::string, size_t>> asked_;  // by kind and member
   std::map<std::string, Neighbours> neighbours_;                // by path
@@ -258,7 +268,8 @@ void KindStarter::Core::Begin(StartRequest request,
                                                              .completion = std::move(completion),
                                                              .kind = kind_path.text(),
                                                              .client = std::move(client),
-                                                             .for_message = for_message});
+                                                             .for_message = for_message,
+                                                             .number = ++sequence_});
   if (const auto failed = failed_starts_.find(operation->request.name);
       for_message && failed != failed_starts_.end() && clock_->Now() < failed->second.until) {
     operation->tried.insert(failed->second.members.begin(), failed->second.members.end());
@@ -275,61 +286,82 @@ void KindStarter::Core::Begin(StartRequest request,
       });
   operation->timer->Set(deadline);
   const Placement::Mode mode = operation->placement.mode();
-  if ((mode == Placement::Mode::kSpread || mode == Placement::Mode::kLeast ||
-       mode == Placement::Mode::kBeside) &&
-      !operation->request.running.has_value()) {
-    return directory_.Resolve(Selector::Under(kind_path),
-                              Millis(operation->request.policy.deadline),
-                              BindTo(io(), IfAlive(this, &Core::OnResolved, operation)));
-  }
+  const bool counts = mode == Placement::Mode::kSpread || mode == Placement::Mode::kLeast ||
+                      mode == Placement::Mode::kBeside;
+  if (!counts) operation->request.running.emplace();
   FindNeighbours(operation);
 }
 
 void KindStarter::Core::FindNeighbours(const Operation& operation) {
-  if (operation->placement.mode() != Placement::Mode::kBeside) return Attempt(operation);
-  const std::string& path = operation->placement.argument();
+  const bool counted = operation->request.running.has_value();
+  if (counted && operation->placement.mode() != Placement::Mode::kBeside) return Attempt(operation);
+  const std::string& path = operation->needs();
   const TimePoint now = clock_->Now();
-  std::erase_if(neighbours_, [&](const auto& known) {
-    return known.first != path && known.second.until <= now;
-  });
-  if (const auto known = neighbours_.find(path);
-      known != neighbours_.end() && now < known->second.until) {
-    operation->beside = known->second.members;
-    return Attempt(operation);
+  Neighbours& known = neighbours_[path];
+  const bool lasts = !counted && known.view == members_.View()->number;
+  if (now < (lasts ? known.counts_until : known.until) && (counted || known.starts_left > 0)) {
+    return UseNeighbours(operation, known.members);
   }
   operation->pausing = false;
   operation->timer->Set(operation->deadline);
-  directory_.Resolve(Selector::Under(*Path::Parse(path)),
-                     Millis(operation->deadline - clock_->Now()),
-                     BindTo(io(), IfAlive(this, &Core::OnNeighbours, operation)));
+  known.waiting.emplace(operation->number, operation);
+  if (std::exchange(known.fetching, true)) return;
+  std::erase_if(neighbours_, [now](const auto& other) {
+    return !other.second.fetching && other.second.counts_until <= now;
+  });
+  directory_.Resolve(
+      Selector::Under(*Path::Parse(path)), Millis(operation->deadline - now),
+      BindTo(io(), IfAlive(this, &Core::OnNeighbours, path, ++sequence_, operation->deadline)));
 }
 
-void KindStarter::Core::OnNeighbours(const Operation& operation,
+void KindStarter::Core::OnNeighbours(const std::string& path, uint64_t number, TimePoint deadline,
                                      const absl::StatusOr<Resolution>& found) {
-  // A long list is kept for a moment, or a burst of starts would fetch it for each.
-  constexpr size_t kLongList = 100;
-  constexpr std::chrono::seconds kKept{1};
-  if (!operation->completion) return;
-  if (!found.ok()) return End(operation, WithDelivery(found.status(), Delivery::kNotSent));
+  // A long list serves starts and time in proportion to its length, so its cost per start is
+  // constant. The limit on starts keeps several starters from overfilling the same member.
+  constexpr size_t kLongList = 100, kEntriesPerStart = 8;
+  constexpr std::chrono::milliseconds kKept{1000};
+  Neighbours& known = neighbours_[path];
+  const auto waiting = std::exchange(known, Neighbours()).waiting;
+  if (!found.ok()) {
+    // The newest start goes first, so that the next lookup gets a late deadline.
+    for (auto at = waiting.rbegin(); at != waiting.rend(); ++at) {
+      const Operation& operation = at->second;
+      const bool again = operation->completion && absl::IsDeadlineExceeded(found.status()) &&
+                         operation->deadline > deadline;
+      again ? FindNeighbours(operation)
+            : End(operation, WithDelivery(found.status(), Delivery::kNotSent));
+    }
+    return;
+  }
+  for (const Entry& entry : found->entries) ++known.members[entry.member];
+  if (const size_t size = found->entries.size(); found->complete && size >= kLongList) {
+    known.until = clock_->Now() + kKept;
+    known.counts_until = known.until + std::chrono::milliseconds(size);
+    known.view = members_.View()->number;
+    known.starts_left = size / kEntriesPerStart;
+  }
+  const auto members = known.members;  // another lookup may erase `known`
+  for (const auto& [begun, operation] : waiting) {
+    if (!operation->completion) continue;
+    // Beside may need an actor that has started after this lookup began.
+    const bool again = operation->request.running.has_value() && begun > number;
+    again ? FindNeighbours(operation) : UseNeighbours(operation, members);
+  }
+}
+
+void KindStarter::Core::UseNeighbours(const Operation& operation,
+                                      const std::map<std::string, size_t>& members) {
+  if (!operation->request.running.has_value()) {
+    operation->request.running = members;
+    return FindNeighbours(operation);
+  }
   operation->beside.clear();
-  for (const Entry& entry : found->entries) operation->beside.insert(entry.member);
-  const bool kept = found->complete && found->entries.size() >= kLongList;
-  neighbours_[operation->placement.argument()] = {operation->beside,
-                                                  kept ? clock_->Now() + kKept : TimePoint::min()};
+  for (const auto& [member, count] : members) operation->beside.insert(member);
   Attempt(operation);
 }
 
 void KindStarter::Core::OnCancelled(const Operation& operation) {
   End(operation, operation->GivenUp(absl::CancelledError("cancelled")));
-}
-
-void KindStarter::Core::OnResolved(const Operation& operation,
-                                   const absl::StatusOr<Resolution>& found) {
-  if (!operation->completion) return;
-  if (!found.ok()) return End(operation, WithDelivery(found.status(), Delivery::kNotSent));
-  auto& running = operation->request.running.emplace();
-  for (const Entry& entry : found->entries) ++running[entry.member];
-  FindNeighbours(operation);
 }
 
 Placement KindStarter::Core::PlacementFor(const Name& name) const {
@@ -420,9 +452,8 @@ std::optional<TimePoint> KindStarter::Core::ExpectedAfter(const Name& name,
   const bool constrained = placement.mode() != Placement::Mode::kLeast &&
                            (kind == nullptr || view->Find(members_.self()) != nullptr);
   PlacementQuery query{.name = name};
-  if (constrained) {
-    const auto known = neighbours_.find(placement.argument());
-    if (known != neighbours_.end()) query.beside = known->second.members;
+  if (const auto known = neighbours_.find(placement.argument()); known != neighbours_.end()) {
+    for (const auto& [member, count] : known->second.members) query.beside.insert(member);
   }
   const bool fits = !constrained || Place(placement, *view, query).ok();
   return fits ? std::optional(TimePoint::max()) : std::nullopt;
@@ -549,6 +580,11 @@ void KindStarter::Core::OnAnswer(const Operation& operation, absl::StatusOr<Star
   if (status.ok()) {
     const bool already = answer->what == StartAnswer::kAlreadyRunning;
     if (!already) failed_starts_.erase(operation->request.name);
+    if (const auto known = neighbours_.find(operation->kind);
+        !already && known != neighbours_.end()) {
+      ++known->second.members[member];
+      if (known->second.starts_left > 0) --known->second.starts_left;
+    }
     ++(already ? totals_[&KindStarterStats::already_running] : totals_[&KindStarterStats::started]);
     return End(operation, StartResult{.already_running = already,
                                       .member = std::move(answer->member),
@@ -600,6 +636,9 @@ void KindStarter::Core::End(Operation operation, absl::StatusOr<StartResult> res
   auto completion = std::move(operation->completion);
   operation->timer.reset();
   Unask(*operation);
+  if (const auto known = neighbours_.find(operation->needs()); known != neighbours_.end()) {
+    known->second.waiting.erase(operation->number);
+  }
   operations_.erase(operation);
   totals_[&KindStarterStats::under_way] = operations_.size();
   completion.Complete(&io(), std::move(result));

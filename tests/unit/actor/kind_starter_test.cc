@@ -168,6 +168,67 @@ TEST_F(KindStarterTest, SpreadCountsWhatRunsAndWhatIsBeingStarted) {
   EXPECT_EQ(StartActor("c", Cart("z", Placement::Spread()))->member, "a");
 }
 
+// Counts the lookups of a starter, which uses no other operation.
+struct LookupCounter final : Directory {
+  explicit LookupCounter(Directory& names) : inner(names) {}
+  void StartResolve(Selector selector, milliseconds timeout,
+                    Completion<absl::StatusOr<Resolution>> completion) override {
+    ++lookups;
+    inner.StartResolve(std::move(selector), timeout, std::move(completion));
+  }
+  absl::StatusOr<Watcher> Watch(Selector) override { return absl::UnimplementedError("Watch"); }
+  void Renounce(uint64_t, std::string) override {}
+  DirectoryStats Stats() const override { return {}; }
+  void StartRegister(Name, Holding, Attributes, milliseconds,
+                     Completion<absl::StatusOr<Registration>>) override {}
+  void StartWaitReady(milliseconds, Completion<absl::Status>) override {}
+  void StartFlush(milliseconds, Completion<absl::StatusOr<uint64_t>>) override {}
+  void StartStop(Completion<absl::Status>) override {}
+
+  Directory& inner;
+  int lookups = 0;
+};
+
+TEST_F(KindStarterTest, ExplicitStartsShareLookups_AndStillSpread) {
+  MakeThree();
+  LookupCounter names(*At("a").names);
+  KindStarter starter(names, *At("a").members, At("a").caller,
+                      {.io = &io_, .clock = clock_, .seed = 1});
+  int next = 0;
+  const auto start_together = [&](int count) {
+    for (int i = 0; i < count; ++i) {
+      starter.Start(Cart(std::to_string(next++)), [](const absl::StatusOr<StartResult>&) {});
+    }
+    Run(milliseconds(10));
+  };
+  start_together(150);
+  EXPECT_EQ(names.lookups, 1);
+  while (next < 900) start_together(1);
+  EXPECT_LE(names.lookups, 20);
+  for (const char* name : {"a", "b", "c"}) EXPECT_EQ(At(name).actors->Held().size(), 300u) << name;
+
+  // The numbers expire, so the starter learns of actors that have ended.
+  for (const std::string& held : At("b").actors->Held()) At("b").actors->Crash(held);
+  Run(seconds(2));
+  start_together(30);
+  EXPECT_EQ(At("b").actors->Held().size(), 30u);
+}
+
+TEST_F(KindStarterTest, StartOutlastsTheDeadlineOfASharedLookup) {
+  MakeThree();
+  table_.SetReachable("a", false);
+  StartRequest hasty = Cart("1");
+  hasty.policy.deadline = seconds(1);
+  testing::Probe<absl::StatusOr<StartResult>> first("first"), second("second");
+  At("a").starter->Start(hasty, first.Handler());
+  At("a").starter->Start(Cart("2"), second.Handler());
+  Run(seconds(2));
+  EXPECT_TRUE(first.done());
+  table_.SetReachable("a", true);
+  ASSERT_TRUE(RunUntil([&] { return second.done(); }, seconds(60)));
+  EXPECT_EQ(second.value().status(), absl::OkStatus());
+}
+
 TEST_F(KindStarterTest, AMemberThatRefusesIsPassedOver) {
   MakeThree();
   At("b").kinds->Refuse(absl::UnavailableError("stopping"));
