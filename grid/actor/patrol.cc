@@ -1,9 +1,11 @@
 #include "grid/actor/patrol.h"
 
+#include <algorithm>
 #include <atomic>
 #include <map>
 #include <mutex>
 #include <random>
+#include <set>
 #include <vector>
 
 #include "absl/base/thread_annotations.h"
@@ -57,19 +59,19 @@ class PatrolCore final : public std::enable_shared_from_this<PatrolCore> {
   }
 
  private:
-  // What a watch has reported of the directory.
+  // A watch of the directory.
   struct Watch {
     const char* what;  // for the log
     Selector selector;
-    void (PatrolCore::*changed)();
+    void (PatrolCore::*changed)(const WatchEvent&);
     std::optional<Watcher> watcher = std::nullopt;  // nothing: to be begun again
     uint64_t number = 0;                            // events for earlier watchers are ignored
-    WatchView view = WatchView(selector, 1);
-    bool known = false;  // `view` is current
+    bool known = false;                             // its snapshot has arrived
   };
-  // A start or stop for one name: under way, or failed.
+  // A start or stop for one name: in flight, failed, or unconfirmed.
   struct Work {
     bool under_way = false;
+    bool reported = false;  // the watch has reported a change since it began
     uint32_t failures = 0;  // in a row
     TimePoint next = TimePoint::min();
   };
@@ -88,7 +90,7 @@ class PatrolCore final : public std::enable_shared_from_this<PatrolCore> {
   static void End(Watch& watch);
 
   // Waiting.
-  void OnPatrols();
+  void OnPatrols(const WatchEvent& event);
   bool Contend(NameHolder::Registered registered);
   void OnRegistered(absl::StatusOr<Registration> registered);
   void OnLost();
@@ -97,21 +99,28 @@ class PatrolCore final : public std::enable_shared_from_this<PatrolCore> {
   void BeginTerm();
   void EndTerm();
   void OnTimer();
+  void OnActors(const WatchEvent& event);
+  // Drops `index` from unconfirmed_, if it is there.
+  void Confirm(size_t index);
+  // Lets the events and completions that are ready share one call of Act.
+  void ActSoon();
   // Starts what is missing, and stops what is too many.
   void Act();
+  void ActOnEachMember();
   bool UpdateDesired();
-  PatrolPlan Plan(const std::vector<Entry>& held) const;
+  // Whether the first placement still waits for members to join.
+  bool AwaitsMembers() const;
+  bool HasRoom() const;
   // `on`: the member; empty: any.
-  void StartOne(const Name& name, const std::string& on,
-                const std::map<std::string, size_t>& running);
+  void StartOne(const Name& name, const std::string& on);
   void OnStarted(uint64_t term, const Name& name, const absl::StatusOr<StartResult>& started);
   void StopOne(const Entry& entry);
   void OnStopped(uint64_t term, const Name& name, const absl::StatusOr<StopResult>& stopped);
   // Marks `name` as being worked on. False: not now.
   bool Take(const Name& name);
-  // A start or stop has ended; what failed is tried again after a pause.
+  // A start on `member`, or a stop, has ended. A failed one is retried after a pause.
   void Finish(const Name& name, const char* what, const absl::Status& status,
-              uint64_t PatrolStats::*failures);
+              uint64_t PatrolStats::*failures, const std::string& member = {});
 
   Directory& directory_;
   Membership& members_;
@@ -134,18 +143,30 @@ class PatrolCore final : public std::enable_shared_from_this<PatrolCore> {
   Watch patrols_{.what = "the supervisor lock",
                  .selector = Selector::Of({name_}),
                  .changed = &PatrolCore::OnPatrols};
+  WatchView locks_{patrols_.selector, 1};
   std::string patroller_;               // the member that was logged last
   std::shared_ptr<NameHolder> holder_;  // from Start to Close
   Registration registration_;
   mutable std::mutex mutex_;
   LeaseToken token_ ABSL_GUARDED_BY(mutex_);  // of registration_
 
-  // While we act.
+  // The latest time for the first placement. It is in the past if that may be a failover.
+  TimePoint place_by_ = TimePoint::max();
+
+  // While we act. An index stands for the name <path>/<index>.
   bool in_term_ = false;
   Watch held_{.what = "the running actors",
               .selector = Selector::Under(options_.path),
-              .changed = &PatrolCore::Act};
-  std::map<Name, Work> work_;
+              .changed = &PatrolCore::OnActors};
+  std::map<std::pair<size_t, uint64_t>, Entry> actors_;  // by index and epoch
+  std::map<std::string, size_t> running_;                // by member, with unconfirmed starts
+  std::set<size_t> due_;                                 // the indexes that Act has to check
+  size_t checked_count_ = 0;                             // the count for which due_ is complete
+  std::map<size_t, Work> work_;
+  std::set<std::pair<TimePoint, size_t>> paused_;  // by Work::next
+  // Work that has succeeded, but that the watch has not reported yet; with the member of a start.
+  std::map<size_t, std::string> unconfirmed_;
+  bool act_posted_ = false;
   size_t under_way_ = 0;
 };
 
@@ -189,10 +210,9 @@ void PatrolCore::OnEvent(Watch* from, uint64_t number, const absl::StatusOr<Watc
     }
     return;
   }
-  watch.view.Apply(*event);
   watch.known = true;
   Next(watch);
-  (this->*watch.changed)();
+  (this->*watch.changed)(*event);
 }
 
 // What it has reported stays until the next snapshot.
@@ -204,12 +224,14 @@ void PatrolCore::End(Watch& watch) {
 
 // --- Waiting ---
 
-void PatrolCore::OnPatrols() {
-  const std::vector<Entry> locks = patrols_.view.Entries();
+void PatrolCore::OnPatrols(const WatchEvent& event) {
+  locks_.Apply(event);
+  const std::vector<Entry> locks = locks_.Entries();
   std::string patroller = locks.empty() ? "" : locks.front().member;
   if (patroller != patroller_) {
     patroller_ = std::move(patroller);
     if (!patroller_.empty() && patroller_ != members_.self()) {
+      place_by_ = TimePoint::min();
       Log(LogLevel::kInfo,
           absl::StrCat(patroller_, " is the active supervisor; this node is on standby"));
     }
@@ -256,6 +278,8 @@ void PatrolCore::BeginTerm() {
   ++term_;
   ++totals_[&PatrolStats::terms];
   in_term_ = true;
+  constexpr std::chrono::seconds kLongestJoin{3};
+  place_by_ = std::min<TimePoint>(place_by_, options_.clock->Now() + kLongestJoin);
   Log(LogLevel::kInfo, "this node is now the active supervisor");
   Begin(held_);
 }
@@ -264,7 +288,11 @@ void PatrolCore::EndTerm() {
   ++term_;
   in_term_ = false;
   End(held_);
+  actors_.clear();
+  due_.clear();
   work_.clear();
+  paused_.clear();
+  unconfirmed_.clear();
   under_way_ = 0;
   totals_[&PatrolStats::running] = 0;
 }
@@ -303,62 +331,140 @@ bool PatrolCore::UpdateDesired() {
   return counted_;
 }
 
+void PatrolCore::OnActors(const WatchEvent& event) {
+  ActSoon();
+  if (event.kind == WatchEvent::Kind::kChanged) return;
+  if (event.whole()) {
+    actors_.clear();
+    running_.clear();
+    for (const auto& [index, member] : unconfirmed_) ++running_[member];
+    totals_[&PatrolStats::running] = 0;
+    checked_count_ = 0;
+  }
+  const bool added = event.kind != WatchEvent::Kind::kRemoved;
+  for (const Entry& entry : event.entries) {
+    added ? ++totals_[&PatrolStats::running] : --totals_[&PatrolStats::running];
+    if ((added ? ++running_[entry.member] : --running_[entry.member]) == 0)
+      running_.erase(entry.member);
+    const std::optional<size_t> index = PatrolledIndex(options_.path, entry.name);
+    if (!index.has_value()) continue;
+    actors_.erase({*index, entry.epoch});
+    if (added) actors_.emplace(std::pair(*index, entry.epoch), entry);
+    place_by_ = TimePoint::min();
+    due_.insert(*index);
+    Confirm(*index);
+    if (const auto work = work_.find(*index); work != work_.end()) work->second.reported = true;
+  }
+}
+
+void PatrolCore::Confirm(size_t index) {
+  const auto done = unconfirmed_.extract(index);
+  if (done.empty()) return;
+  if (--running_[done.mapped()] == 0) running_.erase(done.mapped());
+  paused_.erase({work_[index].next, index});
+  work_.erase(index);
+}
+
+bool PatrolCore::HasRoom() const {
+  // A watch that falls behind by max_watch_events sends all entries again, so work keeps its pace.
+  constexpr size_t kMaxUnconfirmed = 512;
+  return under_way_ < options_.max_under_way && unconfirmed_.size() < kMaxUnconfirmed;
+}
+
 bool PatrolCore::Take(const Name& name) {
-  if (under_way_ >= options_.max_under_way) return false;
-  Work& work = work_[name];
-  if (work.under_way || options_.clock->Now() < work.next) return false;
+  if (!HasRoom()) return false;
+  const size_t index = *PatrolledIndex(options_.path, name);
+  Work& work = work_[index];
+  if (work.under_way || paused_.contains({work.next, index})) return false;
   work.under_way = true;
+  work.reported = false;
   ++under_way_;
   return true;
 }
 
 void PatrolCore::Finish(const Name& name, const char* what, const absl::Status& status,
-                        uint64_t PatrolStats::*failures) {
+                        uint64_t PatrolStats::*failures, const std::string& member) {
+  const size_t index = *PatrolledIndex(options_.path, name);
+  Work& work = work_[index];
+  work.under_way = false;
   --under_way_;
   if (status.ok()) {
-    work_.erase(name);
+    unconfirmed_[index] = member;
+    ++running_[member];
+    work.next = options_.clock->Now() + options_.period;
   } else {
     ++totals_[failures];
     if (log_limit_.Due(KindOfName(name.text()), what, options_.clock->Now())) {
       Log(LogLevel::kWarning, absl::StrCat(name.text(), " did not ", what, ": ", status.message()));
     }
     const double random = std::uniform_real_distribution<double>(0, 1)(random_);
-    Work& work = work_[name];
-    work.under_way = false;
     ++work.failures;
     work.next = options_.clock->Now() + options_.back_off.Pause(work.failures + 1, random);
   }
-  // There is room for another one. What was just done is perhaps not to be seen yet, and done again
-  // to no effect, so this waits for the next change or period unless others wait.
-  if (under_way_ + 1 == options_.max_under_way) Act();
+  paused_.emplace(work.next, index);
+  if (work.reported) Confirm(index);
+  if (status.ok()) due_.insert(index);
+  // Without other work, a retry waits for the next change or period, however short its pause is.
+  if (status.ok() || (!each_member_ && !due_.empty())) ActSoon();
+}
+
+void PatrolCore::ActSoon() {
+  if (!std::exchange(act_posted_, true)) PostTo(io(), IfAlive(this, &PatrolCore::Act));
+}
+
+bool PatrolCore::AwaitsMembers() const {
+  if (options_.clock->Now() >= place_by_) return false;
+  const std::shared_ptr<const MembershipView> view = members_.View();
+  const auto joins = [](const Member& member) { return member.state == MemberState::kJoining; };
+  const auto absent = [&](const std::string& name) { return view->Find(name) == nullptr; };
+  return std::ranges::any_of(view->members, joins) ||
+         (options_.known_members != nullptr &&
+          std::ranges::any_of(options_.known_members(), absent));
 }
 
 void PatrolCore::Act() {
+  act_posted_ = false;
   // By the clock: also where nobody has told us of the end of the lease.
   if (!in_term_ || !held_.known || !acting()) return;
   if (!UpdateDesired()) return;
-  const std::vector<Entry> held = held_.view.Entries();
-  std::map<std::string, size_t> running;
-  for (const Entry& entry : held) ++running[entry.member];
-  totals_[&PatrolStats::running] = held.size();
-  const PatrolPlan plan = Plan(held);
-  for (size_t i = 0; i < plan.start.size(); ++i) {
-    if (under_way_ >= options_.max_under_way) return;
-    if (Take(plan.start[i])) StartOne(plan.start[i], plan.on.empty() ? "" : plan.on[i], running);
+  const TimePoint now = options_.clock->Now();
+  while (!paused_.empty() && paused_.begin()->first <= now) {
+    const size_t index = paused_.extract(paused_.begin()).value().second;
+    Confirm(index);
+    due_.insert(index);
   }
-  for (const Entry& entry : plan.stop) {
-    if (under_way_ >= options_.max_under_way) return;
-    if (Take(entry.name)) StopOne(entry);
+  if (each_member_) return ActOnEachMember();
+  const size_t count = totals_[&PatrolStats::desired];
+  if (count > 1 && AwaitsMembers()) {
+    constexpr std::chrono::milliseconds kJoinPoll{50};
+    return timer_.Set(std::min<TimePoint>(place_by_, now + kJoinPoll));
+  }
+  while (checked_count_ < count) due_.insert(checked_count_++);
+  while (checked_count_ > count) due_.insert(--checked_count_);
+  while (!due_.empty() && HasRoom()) {
+    // Starts go first, from the smallest index. Stops follow, from the greatest.
+    const size_t index = *due_.begin() < count ? *due_.begin() : *due_.rbegin();
+    due_.erase(index);
+    const auto actor = actors_.lower_bound({index, 0});
+    const bool runs = actor != actors_.end() && actor->first.first == index;
+    if (runs && index >= count) StopOne(actor->second);
+    if (!runs && index < count) StartOne(*PatrolledName(options_.path, index), "");
   }
 }
 
-PatrolPlan PatrolCore::Plan(const std::vector<Entry>& held) const {
-  if (!each_member_) return PlanPatrol(options_.path, totals_[&PatrolStats::desired], held);
-  return PlanEachMember(options_.path, MembersFor(options_.path, With(), *members_.View()), held);
+// This leaves due_ as it is, for the case that SetCount is called.
+void PatrolCore::ActOnEachMember() {
+  std::vector<Entry> held;
+  held.reserve(actors_.size());
+  for (const auto& [key, entry] : actors_) held.push_back(entry);
+  const PatrolPlan plan =
+      PlanEachMember(options_.path, MembersFor(options_.path, With(), *members_.View()), held);
+  for (size_t i = 0; i < plan.start.size(); ++i) StartOne(plan.start[i], plan.on[i]);
+  for (const Entry& entry : plan.stop) StopOne(entry);
 }
 
-void PatrolCore::StartOne(const Name& name, const std::string& on,
-                          const std::map<std::string, size_t>& running) {
+void PatrolCore::StartOne(const Name& name, const std::string& on) {
+  if (!Take(name)) return;
   std::optional<Placement> placement = options_.placement;
   if (!on.empty()) {
     const bool isolated = placement.has_value() && placement->isolated();
@@ -368,7 +474,7 @@ void PatrolCore::StartOne(const Name& name, const std::string& on,
                        .placement = std::move(placement),
                        .parameters = options_.parameters,
                        .policy = options_.start,
-                       .running = running};
+                       .running = running_};
   starter_.Start(std::move(request),
                  BindTo(io(), IfAlive(this, &PatrolCore::OnStarted, term_, name)));
 }
@@ -377,10 +483,12 @@ void PatrolCore::OnStarted(uint64_t term, const Name& name,
                            const absl::StatusOr<StartResult>& started) {
   if (term != term_) return;
   if (started.ok() && !started->already_running) ++totals_[&PatrolStats::started];
-  Finish(name, "start", started.status(), &PatrolStats::start_failures);
+  Finish(name, "start", started.status(), &PatrolStats::start_failures,
+         started.ok() ? started->member : "");
 }
 
 void PatrolCore::StopOne(const Entry& entry) {
+  if (!Take(entry.name)) return;
   StopRequest request{.name = entry.name,
                       .member = entry.member,
                       .epoch = entry.epoch,

@@ -10,7 +10,7 @@
 //
 //   waiting --acquires the free lock--> active --lease lost, or stopped--> waiting
 //
-// The active Patrol checks the running actors at every change under the path, and once per period.
+// The active Patrol checks a name when its entry changes, and the count at least once per period.
 // A lost actor is therefore started again within lease + period, even if the active Patrol was lost
 // with it. Failed starts and stops are retried indefinitely, with a backoff. A singleton is a count
 // of 1: <path>/0 is an exclusive name, and the lease token of its holder expires before that of the
@@ -30,10 +30,12 @@
 #include <chrono>
 #include <cstddef>
 #include <cstdint>
+#include <functional>
 #include <memory>
 #include <optional>
 #include <string>
 #include <utility>
+#include <vector>
 
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
@@ -82,6 +84,11 @@ struct PatrolOptions {
   std::shared_ptr<Clock> clock = nullptr;  // null: the real one
   std::shared_ptr<LogSink> log = nullptr;  // null: DefaultLog
   uint64_t seed = 0;                       // for pauses; 0: random
+
+  // The names of the members that are expected, such as the seeds; may be null. The first placement
+  // of a count above 1 waits up to 3 s while one of them is not in the view, or any member is
+  // joining. Runs on the Patrol's thread, and must not throw.
+  std::function<std::vector<std::string>()> known_members = {};
 };
 
 // Totals, except the fields marked as gauges.

@@ -352,6 +352,12 @@ DirectoryReport NodeParts::ReportDirectory() const {
 }
 
 absl::Status NodeParts::KeepRunning() {
+  const auto known_members = [weak = std::weak_ptr(discovery_)] {
+    const auto discovery = weak.lock();
+    ClusterLists lists = discovery != nullptr ? discovery->lists() : ClusterLists();
+    lists.seeds.insert(lists.seeds.end(), lists.contacts.begin(), lists.contacts.end());
+    return lists.seeds;
+  };
   for (const auto& [path, kind] : kinds_->kinds().kinds()) {
     const Activation& activation = kind.activation;
     if (activation.count() == nullptr && !activation.each_member()) continue;
@@ -365,7 +371,8 @@ absl::Status NodeParts::KeepRunning() {
          .placement = activation.each_member() ? std::optional(kind.placement) : std::nullopt,
          .clock = options_.manager.clock,
          .log = options_.manager.log,
-         .seed = options_.manager.seed});
+         .seed = options_.manager.seed,
+         .known_members = known_members});
     if (!patrol.ok()) return patrol.status();
     patrols_.emplace(path, *std::move(patrol));
   }

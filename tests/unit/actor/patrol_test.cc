@@ -25,6 +25,7 @@ class PatrolTest : public KindWorld {
     PatrolOptions options{.io = &io_, .path = *Path::Parse(path), .count = std::move(count)};
     options.each_member = options.count == nullptr;
     options.period = kPeriod;
+    options.known_members = [this] { return known_; };
     options.clock = clock_;
     options.log = std::move(log);
     options.seed = ++starts_;
@@ -68,6 +69,8 @@ class PatrolTest : public KindWorld {
       for (const std::string& name : names) ASSERT_EQ(names.count(name), 1u) << name;
     }
   }
+
+  std::vector<std::string> known_;
 };
 
 TEST_F(PatrolTest, Patrol_StartsWhatIsMissing) {
@@ -308,6 +311,55 @@ TEST_F(PatrolTest, ManyAtOnceAreBoundedAndSpread) {
   for (const char* name : {"a", "b", "c", "d"}) {
     EXPECT_NEAR(At(name).actors->Held().size(), 50, 2) << name;
   }
+}
+
+TEST_F(PatrolTest, ThousandsStartAndStopOnceEach_WithoutAnotherSnapshot) {
+  for (const char* name : {"a", "b", "c"}) Add(name, 3000);
+  ASSERT_TRUE(
+      RunUntil([&] { return table_.Stats().entries > 3000 && Held().size() == 3000; }, kLease));
+  for (const char* name : {"a", "b", "c"}) EXPECT_NEAR(At(name).actors->Held().size(), 1000, 100);
+  Process& active = At(Acting().at(0));
+  active.patrol->SetCount(Count(1));
+  Run(3 * kPeriod);
+  EXPECT_EQ(Names(), Workers(1));
+  EXPECT_EQ(active.patrol->Stats().running, 1u);
+  EXPECT_EQ(active.patrol->Stats().stop_failures, 0u);
+  EXPECT_EQ(active.starter->Stats().already_running, 0u);
+  active.patrol.reset();  // a watch is counted when it ends
+  testing::Drain(io_);
+  EXPECT_EQ(active.names->Stats().coalesced + table_.Stats().coalesced, 0u);
+}
+
+TEST_F(PatrolTest, FirstPlacementWaitsUntilKnownMembersHaveJoined) {
+  known_ = {"a", "b", "c"};
+  for (const std::string& name : known_) {
+    EXPECT_TRUE(Held().empty());
+    Add(name, 12);
+    Run(milliseconds(600));
+  }
+  for (const std::string& name : known_) EXPECT_EQ(At(name).actors->Held().size(), 4u) << name;
+}
+
+TEST_F(PatrolTest, AbsentMemberDelaysTheFirstPlacementByThreeSeconds_AndNoFailover) {
+  known_ = {"a", "b", "absent"};
+  Add("a");
+  Run(milliseconds(2900));
+  EXPECT_TRUE(Held().empty());
+  Run(milliseconds(200));
+  EXPECT_EQ(Names(), Workers(3));
+  Add("b");
+  Run(kPeriod);
+  Kill("a");
+  ASSERT_TRUE(RunUntil([&] { return At("b").patrol->acting(); }, kHealed));
+  Run(kPeriod);
+  EXPECT_EQ(Names(), Workers(3));
+}
+
+TEST_F(PatrolTest, SingletonDoesNotWaitForMembers) {
+  known_ = {"a", "absent"};
+  Add("a", 1);
+  Run(kPeriod);
+  EXPECT_EQ(Names(), Workers(1));
 }
 
 TEST_F(PatrolTest, BadOptionsAreNamed) {
