@@ -250,6 +250,10 @@ class Directory {
                                Completion<absl::Status> completion) {
     completion.Post(absl::UnimplementedError("this directory can't lift its epochs"));
   }
+  // As Watch, for a cache that can fall back on Resolve. It never causes Watch or Resolve to fail.
+  virtual absl::StatusOr<Watcher> WatchForCache(Selector selector) {
+    return Watch(std::move(selector));
+  }
 };
 
 }  // namespace grid

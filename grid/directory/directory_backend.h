@@ -31,6 +31,10 @@
 
 namespace grid {
 
+// The purpose of a watch. Readers and lookups each have a limit on watches to themselves. A cache
+// works without its watch, so it gets one only while all watches together are below the limit.
+enum class WatchUse : uint8_t { kReader, kLookup, kCache };
+
 // A session: one incarnation of one member. The hosted directory ignores `member`, here and below,
 // and takes it from the connection.
 struct LeaseCall {
@@ -102,6 +106,7 @@ class SubscriptionSink {
   virtual void OnRemove(const Name& name, uint64_t epoch) = 0;
   // The subscription has ended; nothing follows.
   virtual void OnEnd(absl::Status why) = 0;
+  virtual WatchUse use() const { return WatchUse::kReader; }
 };
 
 struct DirectoryStats;

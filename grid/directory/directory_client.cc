@@ -19,7 +19,10 @@ class DirectoryClient final : public Directory {
   ~DirectoryClient() override { core_->Close(); }
 
   absl::StatusOr<Watcher> Watch(Selector selector) override {
-    return core_->Watch(std::move(selector));
+    return core_->Watch(std::move(selector), WatchUse::kReader);
+  }
+  absl::StatusOr<Watcher> WatchForCache(Selector selector) override {
+    return core_->Watch(std::move(selector), WatchUse::kCache);
   }
   void Renounce(uint64_t incarnation, std::string why) override {
     core_->gate()->Post(

@@ -36,11 +36,11 @@ struct OpenWatches {
 // thread of `gate`.
 class ServedWatch final : public std::enable_shared_from_this<ServedWatch> {
  public:
-  ServedWatch(std::shared_ptr<IoGate> gate, WatchStream stream, Selector selector, bool follow)
+  ServedWatch(std::shared_ptr<IoGate> gate, WatchStream stream, Selector selector, WatchUse use)
       : gate_(std::move(gate)),
         stream_(std::move(stream)),
         selector_(std::move(selector)),
-        follow_(follow) {}
+        use_(use) {}
 
   void Start(OpenWatches& open) {
     if (over_) return;
@@ -48,7 +48,7 @@ class ServedWatch final : public std::enable_shared_from_this<ServedWatch> {
     open.watches.insert(shared_from_this());
     readers_ = open.readers.try_emplace(selector_.ToString()).first;
     ++readers_->second;
-    auto watch = open.host->StartWatch(selector_, [gate = gate_, weak = weak_from_this()] {
+    auto watch = open.host->StartWatch(selector_, use_, [gate = gate_, weak = weak_from_this()] {
       gate->PostTo(weak, [](ServedWatch& self) { self.Pump(); });
     });
     if (!watch.ok()) return Refuse(watch.status());
@@ -81,7 +81,7 @@ class ServedWatch final : public std::enable_shared_from_this<ServedWatch> {
              message.entries.size() < kEntriesPerMessage && TakeEvent().ok() &&
              event_.has_value() && KindOf(*event_) == message.kind);
     caught_up_ = !event_.has_value() && message.entries.size() < kEntriesPerMessage;
-    Write(message, !event_.has_value() && !follow_);
+    Write(message, !event_.has_value() && use_ == WatchUse::kLookup);
   }
 
   // Sets event_ if it is empty and an event is ready.
@@ -147,7 +147,7 @@ class ServedWatch final : public std::enable_shared_from_this<ServedWatch> {
   const std::shared_ptr<IoGate> gate_;
   WatchStream stream_;
   const Selector selector_;
-  const bool follow_;
+  const WatchUse use_;
   OpenWatches* open_ = nullptr;  // null: not started
   std::unique_ptr<RegistryHost::Watch> watch_;
   std::optional<WatchEvent> event_;  // of which sent_ entries have been sent
@@ -361,8 +361,10 @@ absl::Status ServeWatches(Registrar& registrar, const std::shared_ptr<internal::
                               RequestContext& context) {
         absl::StatusOr<Selector> selector = Selector::Parse(message.selector);
         if (!selector.ok()) return stream.Finish(selector.status());
-        const auto watch = std::make_shared<ServedWatch>(gate, std::move(stream),
-                                                         *std::move(selector), message.follow);
+        const WatchUse use = message.cache ? WatchUse::kCache : WatchUse::kReader;
+        const auto watch =
+            std::make_shared<ServedWatch>(gate, std::move(stream), *std::move(selector),
+                                          message.follow ? use : WatchUse::kLookup);
         const auto stop = [gate, ending = std::weak_ptr<ServedWatch>(watch)] {
           gate->PostTo(ending, [](ServedWatch& self) { self.End(absl::OkStatus()); });
         };

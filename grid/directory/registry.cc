@@ -5,22 +5,17 @@
 #include "absl/strings/str_cat.h"
 #include "grid/directory/internal/epoch_range.h"
 #include "grid/directory/internal/incarnation.h"
+#include "grid/directory/internal/name_index.h"
 
 namespace grid {
 namespace {
 
 using internal::CheckEpoch;
+using internal::IndexKeys;
 using internal::kMaxEpoch;
 
 absl::Status NoSession(const std::string& member) {
   return absl::AbortedError(absl::StrCat(member, " has no session, or another one"));
-}
-
-std::vector<std::string> WatchKeys(const Selector& selector) {
-  if (selector.under().has_value()) return {selector.under()->text()};
-  std::vector<std::string> keys;
-  for (const Name& name : selector.names()) keys.push_back(name.text());
-  return keys;
 }
 
 }  // namespace
@@ -278,18 +273,12 @@ Entry Registry::Insert(Session& session, const RegisterCall& call) {
 
 template <typename Change>
 void Registry::ChangeViews(const Name& name, Change change) {
-  const std::string_view text = name.text();
-  // The root, each path above the name, and the name itself.
-  for (size_t end = 0;; end = std::min(text.find('/', end + 1), text.size())) {
-    if (const auto found = watches_by_key_.find(text.substr(0, end));
-        found != watches_by_key_.end()) {
-      for (Watch* watch : found->second) {
-        change(watch->view_);
-        if (watch->ready()) watch->notify_();
-      }
+  internal::ForEachAbove(watches_by_key_, name, [&](const std::set<Watch*>& watches) {
+    for (Watch* watch : watches) {
+      change(watch->view_);
+      if (watch->ready()) watch->notify_();
     }
-    if (end == text.size()) return;
-  }
+  });
 }
 
 void Registry::Tell(const Entry& entry) {
@@ -348,53 +337,43 @@ uint64_t Registry::Flush(TimePoint now) {
 
 // --- Reading ---
 
-template <typename Visit>
-void Registry::ForEach(const Selector& selector, Visit visit) const {
-  const auto visit_all = [&](const Records& holders) {
-    for (const auto& [epoch, record] : holders) visit(record.entry);
-  };
-  if (!selector.under().has_value()) {
-    for (const Name& name : selector.names()) {
-      const auto found = names_.find(name.text());
-      if (found != names_.end()) visit_all(found->second);
-    }
-    return;
-  }
-  // Names are sorted as text: those below the path, and some that only begin like it.
-  const std::string& path = selector.under()->text();
-  for (auto at = names_.lower_bound(path); at != names_.end() && at->first.starts_with(path);
-       ++at) {
-    visit_all(at->second);
-  }
-}
-
 std::vector<Entry> Registry::Resolve(const Selector& selector, TimePoint now) {
   Expire(now);
   std::vector<Entry> entries;
-  ForEach(selector, [&](const Entry& entry) {
-    if (selector.Matches(entry)) entries.push_back(entry);
-  });
+  const auto add = [&](const Records& holders) {
+    for (const auto& [epoch, record] : holders) {
+      if (selector.Matches(record.entry)) entries.push_back(record.entry);
+    }
+  };
+  if (selector.under().has_value()) internal::ForEachUnder(names_, *selector.under(), add);
+  for (const Name& name : selector.names()) {
+    if (const auto found = names_.find(name.text()); found != names_.end()) add(found->second);
+  }
   return entries;
 }
 
 absl::StatusOr<std::unique_ptr<Registry::Watch>> Registry::StartWatch(
-    const Selector& selector, absl::AnyInvocable<void()> ready, TimePoint now) {
-  if (watches_.size() >= options_.limits.max_watches) {
+    const Selector& selector, absl::AnyInvocable<void()> ready, TimePoint now, WatchUse use) {
+  const size_t counted = use == WatchUse::kCache ? watches_.size() : watches_by_use_[use];
+  if (counted >= options_.limits.max_watches) {
     ++stats_.watch_limit;
     return absl::ResourceExhaustedError(
         absl::StrCat("too many watches: the limit max_watches is ", options_.limits.max_watches));
   }
   std::unique_ptr<Watch> watch(
       new Watch(this, selector, options_.limits.max_watch_events, std::move(ready)));
+  watch->use_ = use;
+  ++watches_by_use_[use];
   watch->view_.Reset(Resolve(selector, now));
   watches_.insert(watch.get());
-  for (const std::string& key : WatchKeys(selector)) watches_by_key_[key].insert(watch.get());
+  for (const std::string& key : IndexKeys(selector)) watches_by_key_[key].insert(watch.get());
   return watch;
 }
 
 Registry::Watch::~Watch() {
   registry_->watches_.erase(this);
-  for (const std::string& key : WatchKeys(view_.selector())) {
+  --registry_->watches_by_use_[use_];
+  for (const std::string& key : IndexKeys(view_.selector())) {
     const auto found = registry_->watches_by_key_.find(key);
     found->second.erase(this);
     if (found->second.empty()) registry_->watches_by_key_.erase(found);

@@ -50,7 +50,7 @@ namespace grid {
 struct RegistryLimits {
   size_t max_entries = 100'000;  // without the first kFreeSystemNames of each session
   size_t max_sessions = 10'000;
-  size_t max_watches = 10'000;
+  size_t max_watches = 10'000;      // see WatchUse
   size_t max_watch_events = 1'000;  // that wait for one watch; see WatchView
 };
 
@@ -114,8 +114,8 @@ class Registry {
   // it must not call the registry. kResourceExhausted: max_watches.
   class Watch;
   absl::StatusOr<std::unique_ptr<Watch>> StartWatch(const Selector& selector,
-                                                    absl::AnyInvocable<void()> ready,
-                                                    TimePoint now);
+                                                    absl::AnyInvocable<void()> ready, TimePoint now,
+                                                    WatchUse use = WatchUse::kReader);
 
   // Ends the sessions whose lease has run out. The functions above do so first.
   void Expire(TimePoint now);
@@ -172,15 +172,13 @@ class Registry {
   void RemoveAll(Session& session);
   void EndSession(Sessions::iterator found);
   absl::Status WhyNotNow(TimePoint now) const;
-  // Calls `visit` for every entry that may match the selector.
-  template <typename Visit>
-  void ForEach(const Selector& selector, Visit visit) const;
 
   const RegistryOptions options_;
   std::map<std::string, Records> names_;  // by name, as text
   Sessions sessions_;                     // by member
   std::set<std::pair<TimePoint, std::string>> expiries_;
   std::set<Watch*> watches_;
+  std::map<WatchUse, size_t> watches_by_use_;
   // Each watch under its path, or under each of its names.
   std::map<std::string, std::set<Watch*>, std::less<>> watches_by_key_;
   std::set<std::string> awaited_;                     // expected, and not done with their claims
@@ -215,6 +213,7 @@ class Registry::Watch {
   Registry* const registry_;
   WatchView view_;
   absl::AnyInvocable<void()> notify_;
+  WatchUse use_ = WatchUse::kReader;
 };
 
 }  // namespace grid

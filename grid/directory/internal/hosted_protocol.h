@@ -102,7 +102,8 @@ struct DeregisterMessage {
 struct WatchMessage {
   std::string selector = {};
   bool follow = true;  // false: the stream ends after the first event
-  MSGPACK_DEFINE_MAP(selector, follow);
+  bool cache = false;  // WatchUse::kCache; missing in release 0.4 and earlier
+  MSGPACK_DEFINE_MAP(selector, follow, cache);
 };
 // Changes of one kind, in order; or a kAll event, which may take several messages.
 struct WatchEventMessage {

@@ -359,5 +359,51 @@ TEST_F(ChangingClusterTest, StateWithAGreaterEpochThanTheDirectorys_IsReachedByT
   cluster_.reset();
 }
 
+TEST_F(ChangingClusterTest, WithAllWatchesTakenByCaches_SupervisorsFailOver_AndMembersReturn) {
+  struct Shard : Actor {};
+  Make({.nodes = 3, .kinds = [] {
+          KindTable kinds;
+          EXPECT_TRUE(kinds
+                          .Add({.path = *Path::Parse("r/shard"),
+                                .factory = KindFactory([] { return std::make_unique<Shard>(); }),
+                                .activation = Activation::Count(6)})
+                          .ok());
+          return kinds;
+        }});
+  ASSERT_TRUE(Forms({0, 1, 2}));
+  const auto all_run = [&] {
+    uint64_t shards = 0;
+    for (const int node : {0, 1, 2}) {
+      if (cluster_->exists(node))
+        shards += cluster_->actors(node).Stats().residents_by_kind["r/shard"];
+    }
+    return shards == 6;
+  };
+  ASSERT_TRUE(cluster_->RunUntil(all_run, seconds(40)));
+  static constexpr MessageType<int> kRoomNews{"room.news"};
+  std::vector<Recipients> handles[3];
+  // Each member fails once, and so do the directory leader and the supervisor.
+  for (const int lost : {0, 1, 2}) {
+    for (const int node : {(lost + 1) % 3, (lost + 2) % 3}) {
+      while (handles[node].size() <= ActorLimits().max_handles) {
+        const Path room = *Path::Parse(absl::StrCat("r/room/", handles[node].size()));
+        handles[node].push_back(cluster_->actors(node).To(Selector::Under(room), Routing::All()));
+      }
+      for (int use = 0; use < 2; ++use) {
+        for (const Recipients& to : handles[node])
+          to.Send(kRoomNews, 1, [](const absl::Status&) {});
+        cluster_->RunFor(seconds(1));
+      }
+      ASSERT_GE(cluster_->directory(node).Stats().watches, DirectoryLimits().max_watches);
+    }
+    handles[lost].clear();
+    cluster_->Crash(lost);
+    cluster_->RunFor(seconds(20));
+    ASSERT_TRUE(cluster_->RunUntil(all_run, seconds(60))) << lost;
+    cluster_->Start(lost);
+    ASSERT_TRUE(Forms({0, 1, 2})) << lost;
+  }
+}
+
 }  // namespace
 }  // namespace grid

@@ -226,6 +226,30 @@ TEST_P(DirectorySuccessionTest, RestartedVotersWaitOutTheLongerLeaseOfAHolderTha
   EXPECT_FALSE(held->token().valid());
 }
 
+TEST_P(DirectorySuccessionTest, CachesFillEachLeader_LookupsAndWatchesStillWork) {
+  const size_t limit = RegistryLimits().max_watches;
+  Make({.adjust = [limit](int, DirectoryOptions& options) { options.limits.max_watches = limit; }});
+  const Held held = Register(0, "r/k/a");
+  ASSERT_TRUE(held.ok());
+  std::vector<Watcher> caches;
+  while (caches.size() < limit) {
+    caches.push_back(At(2).WatchForCache(Under("chat/" + std::to_string(caches.size()))).value());
+  }
+  world().RunFor(seconds(1));
+  ASSERT_EQ(hosted().server().Stats().watches, limit);
+  for (const bool failover : {false, true}) {
+    if (failover) {
+      hosted().KillNode(0);
+      world().RunFor(seconds(10));
+    }
+    Watcher watcher = Watch(2, Under("r"));
+    EXPECT_EQ(NextText(watcher), "snapshot r/k/a");
+    const absl::StatusOr<Resolution> found = Resolve(2, Under("r/k"));
+    ASSERT_TRUE(found.ok()) << found.status();
+    EXPECT_FALSE(found->stale);
+  }
+}
+
 INSTANTIATE_TEST_SUITE_P(Hosted, DirectorySuccessionTest, ::testing::Values(&MakeWorld));
 
 }  // namespace

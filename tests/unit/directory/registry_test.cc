@@ -1,4 +1,5 @@
 #include "grid/directory/registry.h"
+#include "grid/directory/internal/name_index.h"
 #include "tests/directory/parsed_name.h"
 
 #include <gtest/gtest.h>
@@ -339,6 +340,36 @@ TEST_F(RegistryTest, NoSessionExpiresBeforeTheLeasesOfAnEarlierRegistry) {
   now_ += seconds(13);
   ASSERT_TRUE(Renew(registry, "a", 1).ok());
   EXPECT_EQ(registry.NextExpiry(), kStart + seconds(16));
+}
+
+TEST_F(RegistryTest, CachesLeaveTheLimitOnWatchesToReadersAndLookups) {
+  Registry registry({.limits = {.max_watches = 1}});
+  const auto start = [&](WatchUse use) {
+    return registry.StartWatch(
+        Selector(), [] {}, now_, use);
+  };
+  for (int round = 0; round < 2; ++round) {
+    std::vector<std::unique_ptr<Registry::Watch>> watches;
+    for (const WatchUse use : {WatchUse::kCache, WatchUse::kReader, WatchUse::kLookup}) {
+      auto watch = start(use);
+      ASSERT_TRUE(watch.ok()) << watch.status();
+      watches.push_back(*std::move(watch));
+      EXPECT_TRUE(absl::IsResourceExhausted(start(use).status()));
+    }
+  }
+}
+
+TEST(NameIndexTest, VisitsNoKeyThatOnlyBeginsAlike) {
+  const std::map<std::string, char, std::less<>> index = {
+      {"", 'a'}, {"r/n", 'b'}, {"r/n/1", 'c'}, {"r/n/1-x", 'd'}, {"r/n/1/x", 'e'}, {"r/n/10", 'f'}};
+  std::string visited;
+  const auto visit = [&](char value) { visited += value; };
+  internal::ForEachUnder(index, *Path::Parse("r/n/1"), visit);
+  EXPECT_EQ(std::exchange(visited, ""), "ce");
+  internal::ForEachUnder(index, Path::Root(), visit);
+  EXPECT_EQ(std::exchange(visited, ""), "abcdef");
+  internal::ForEachAbove(index, N("r/n/10"), visit);
+  EXPECT_EQ(visited, "abf");
 }
 
 }  // namespace

@@ -8,6 +8,7 @@
 #include "grid/base/if_alive.h"
 #include "grid/base/prefetch.h"
 #include "grid/base/text.h"
+#include "grid/directory/internal/name_index.h"
 
 namespace grid::internal {
 namespace {
@@ -32,6 +33,7 @@ void LocationTable::Close() {
   {
     std::lock_guard lock(mutex_);
     closed_ = true;
+    selectors_.clear();
     when_connected.swap(options_.when_connected);
     for (auto& [key, location] : std::exchange(watchable_, {})) all.push_back(std::move(location));
     for (LocationPtr& location : std::exchange(unasked_, {})) all.push_back(std::move(location));
@@ -118,6 +120,8 @@ std::shared_ptr<Location> LocationTable::Of(const Selector& selector) {
       return found->second;
     }
     location = options_.make_for_selector(shared_from_this(), selector);
+    if (closed_) return location;
+    for (const std::string& key : IndexKeys(selector)) selectors_.emplace(key, location.get());
     AddWatchable(std::move(text), location);
     crowded = watchable_.size() > evict_at_;
   }
@@ -126,18 +130,9 @@ std::shared_ptr<Location> LocationTable::Of(const Selector& selector) {
 }
 
 void LocationTable::AddWatchable(std::string key, LocationPtr location) {
-  if (closed_) return;
   watchable_.insert_or_assign(std::move(key), std::move(location));
   if (std::exchange(sweeping_, true)) return;
   alarms().At(clock().Now() + kSweepPeriod, IfAlive(this, &LocationTable::OnSweep));
-}
-
-std::vector<LocationTable::LocationPtr> LocationTable::Watchable() {
-  std::lock_guard lock(mutex_);
-  std::vector<LocationPtr> all;
-  all.reserve(watchable_.size());
-  for (const auto& [key, location] : watchable_) all.push_back(location);
-  return all;
 }
 
 void LocationTable::EvictSelectors(size_t keep, bool unused) {
@@ -145,12 +140,18 @@ void LocationTable::EvictSelectors(size_t keep, bool unused) {
   {
     std::lock_guard lock(mutex_);
     size_t kept = 0;
-    std::erase_if(watchable_, [&](const auto& entry) {
+    std::erase_if(watchable_, [&](const auto& entry) ABSL_NO_THREAD_SAFETY_ANALYSIS {
       const LocationPtr& location = entry.second;
       // A name is in its shard as well.
       if (location.use_count() > (location->name().has_value() ? 2 : 1)) return false;
       if ((!unused || location->used_.exchange(false)) && kept++ < keep) return false;
       evicted.push_back(location);
+      if (location->name().has_value()) return true;
+      for (const std::string& key : IndexKeys(Selector::Parse(entry.first).value())) {
+        auto at = selectors_.lower_bound(key);
+        while (at->second != location.get()) ++at;
+        selectors_.erase(at);
+      }
       return true;
     });
     evict_at_ = watchable_.size() - std::min(kept, keep) + kMaxIdleSelectors;
@@ -182,7 +183,7 @@ std::optional<Watcher> LocationTable::Watch(Location& location, const Selector& 
     ++counters_[&ActorStats::handle_limit];
     return std::nullopt;
   }
-  absl::StatusOr<Watcher> watcher = options_.directory->Watch(selector);
+  absl::StatusOr<Watcher> watcher = options_.directory->WatchForCache(selector);
   if (!watcher.ok()) return std::nullopt;
   ++counters_[&ActorStats::watches];
   return *std::move(watcher);
@@ -245,13 +246,20 @@ void LocationTable::OnNames(const std::vector<LocationPtr>& batch,
 
 // --- What this node sees by itself ---
 
+std::vector<LocationTable::LocationPtr> LocationTable::MayMatch(const Name& name) {
+  std::vector<LocationPtr> found;
+  if (LocationPtr location = FindName(name)) found.push_back(std::move(location));
+  std::lock_guard lock(mutex_);
+  ForEachAbove(selectors_, name, [&](Location* one) { found.push_back(one->shared_from_this()); });
+  return found;
+}
+
 void LocationTable::Learn(const Entry& entry) {
-  if (const LocationPtr location = FindName(entry.name)) location->Learn(entry);
-  for (const LocationPtr& location : Watchable()) location->Learn(entry);
+  for (const LocationPtr& location : MayMatch(entry.name)) location->Learn(entry);
 }
 
 void LocationTable::Forget(const Entry& entry) {
-  for (const LocationPtr& location : Watchable()) location->Forget(entry);
+  for (const LocationPtr& location : MayMatch(entry.name)) location->Forget(entry);
 }
 
 std::shared_ptr<const std::atomic<MemberHealth>> LocationTable::HealthOf(
@@ -293,12 +301,14 @@ void LocationTable::WhenConnected(const std::string& member) {
 }
 
 void LocationTable::OnConnected(const std::string& member, const absl::Status& connected) {
+  std::vector<LocationPtr> all;
   {
     std::lock_guard lock(mutex_);
     disconnected_.erase(member);
+    if (!connected.ok()) return;
+    for (const auto& [key, location] : watchable_) all.push_back(location);
   }
-  if (!connected.ok()) return;
-  for (const LocationPtr& location : Watchable()) location->Reached(member);
+  for (const LocationPtr& location : all) location->Reached(member);
 }
 
 }  // namespace grid::internal

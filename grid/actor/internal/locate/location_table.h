@@ -123,7 +123,8 @@ class LocationTable final : public std::enable_shared_from_this<LocationTable> {
   LocationPtr FindName(const Name& name);
 
   void AddWatchable(std::string key, LocationPtr location) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
-  std::vector<LocationPtr> Watchable();
+  // The Location of `name`, and those of the selectors that may match it.
+  std::vector<LocationPtr> MayMatch(const Name& name);
   // Evicts the selectors without a handle, all but `keep` of them, and those not recently used.
   void EvictSelectors(size_t keep, bool unused);
   void OnSweep();
@@ -142,6 +143,8 @@ class LocationTable final : public std::enable_shared_from_this<LocationTable> {
   bool closed_ ABSL_GUARDED_BY(mutex_) = false;
   // Selectors by their text, and watched names.
   std::map<std::string, LocationPtr> watchable_ ABSL_GUARDED_BY(mutex_);
+  // The selectors among them, by their IndexKeys.
+  std::multimap<std::string, Location*, std::less<>> selectors_ ABSL_GUARDED_BY(mutex_);
   size_t evict_at_ ABSL_GUARDED_BY(mutex_) = kMaxIdleSelectors;
   bool sweeping_ ABSL_GUARDED_BY(mutex_) = false;
   std::deque<LocationPtr> unasked_ ABSL_GUARDED_BY(mutex_);  // names

@@ -234,6 +234,7 @@ void DirectoryCore::OnClaimed() {
 void DirectoryCore::SetLapseTimer() {
   TimePoint next = up_ ? until_ : TimePoint::max();
   for (const auto& hold : holds_) {
+    if (AllClaimed()) break;
     if (!hold->attached()) next = std::min(next, hold->until());
   }
   if (next == TimePoint::max()) return lapse_timer_->Clear();
@@ -296,6 +297,7 @@ void DirectoryCore::Forget(HeldRegistration* hold) {
 
 void DirectoryCore::Forget(DirectoryWatch* watch) {
   watches_.erase(watch);
+  readers_ -= watch->use() == WatchUse::kReader;
   --stats_[&DirectoryStats::watches];
   stats_[&DirectoryStats::coalesced] += watch->view().coalesced();
 }
@@ -517,15 +519,17 @@ void DirectoryCore::Remember(const std::string& text, const std::vector<Entry>& 
   ++stats_[&DirectoryStats::cache_limit];
 }
 
-absl::StatusOr<Watcher> DirectoryCore::Watch(Selector selector) {
+absl::StatusOr<Watcher> DirectoryCore::Watch(Selector selector, WatchUse use) {
   if (absl::Status status = selector.Check(); !status.ok()) return status;
-  if (stats_[&DirectoryStats::watches].fetch_add(1) >= options_.limits.max_watches) {
+  const size_t all = stats_[&DirectoryStats::watches].fetch_add(1);
+  if ((use == WatchUse::kReader ? readers_++ : all) >= options_.limits.max_watches) {
+    readers_ -= use == WatchUse::kReader;
     --stats_[&DirectoryStats::watches];
     ++stats_[&DirectoryStats::watch_limit];
     return absl::ResourceExhaustedError(
         absl::StrCat("too many watches: the limit max_watches is ", options_.limits.max_watches));
   }
-  auto watch = std::make_shared<DirectoryWatch>(shared_from_this(), std::move(selector));
+  auto watch = std::make_shared<DirectoryWatch>(shared_from_this(), std::move(selector), use);
   gate_->Post([self = shared_from_this(), watch] {
     self->watches_.emplace(watch.get(), watch);
     self->stopped_ ? watch->End(IoGate::StoppedError()) : watch->Start();

@@ -20,6 +20,7 @@
 #ifndef GRID_GRID_DIRECTORY_INTERNAL_CLIENT_DIRECTORY_CORE_H_
 #define GRID_GRID_DIRECTORY_INTERNAL_CLIENT_DIRECTORY_CORE_H_
 
+#include <atomic>
 #include <boost/asio/io_context.hpp>
 #include <list>
 #include <map>
@@ -59,7 +60,7 @@ class DirectoryCore final : public std::enable_shared_from_this<DirectoryCore> {
   void Start();
   // Ends everything without telling the directory. Afterwards no other thread uses `io` for it.
   void Close();
-  absl::StatusOr<Watcher> Watch(Selector selector);
+  absl::StatusOr<Watcher> Watch(Selector selector, WatchUse use);
   DirectoryStats Stats() const;
 
   // Leads to the directory's thread; shut by Close.
@@ -156,6 +157,7 @@ class DirectoryCore final : public std::enable_shared_from_this<DirectoryCore> {
   asio::io_context& io_;
   const std::shared_ptr<IoGate> gate_;
   Totals<DirectoryStats> stats_;
+  std::atomic<size_t> readers_{0};  // watches with WatchUse::kReader
 
   // The directory's thread.
   std::mt19937_64 random_;

@@ -13,9 +13,10 @@ constexpr std::chrono::milliseconds kProbePause{500};
 
 }  // namespace
 
-DirectoryWatch::DirectoryWatch(std::shared_ptr<DirectoryCore> core, Selector selector)
+DirectoryWatch::DirectoryWatch(std::shared_ptr<DirectoryCore> core, Selector selector, WatchUse use)
     : EventWatch(core->io(), core->gate()),
       core_(std::move(core)),
+      use_(use),
       view_(std::move(selector), core_->options().limits.max_watch_events) {}
 
 void DirectoryWatch::Start() {

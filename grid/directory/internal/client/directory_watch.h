@@ -16,7 +16,7 @@ namespace grid::internal {
 
 class DirectoryWatch final : public EventWatch<WatchEvent>, public SubscriptionSink {
  public:
-  DirectoryWatch(std::shared_ptr<DirectoryCore> core, Selector selector);
+  DirectoryWatch(std::shared_ptr<DirectoryCore> core, Selector selector, WatchUse use);
 
   void Start();
   // Ends the pause of an interrupted watch early: the directory can be reached again.
@@ -28,6 +28,7 @@ class DirectoryWatch final : public EventWatch<WatchEvent>, public SubscriptionS
   void OnPut(Entry entry) override;
   void OnRemove(const Name& name, uint64_t epoch) override;
   void OnEnd(absl::Status why) override;
+  WatchUse use() const override { return use_; }
 
  private:
   std::optional<WatchEvent> Take() override;
@@ -40,6 +41,7 @@ class DirectoryWatch final : public EventWatch<WatchEvent>, public SubscriptionS
   void SetInterrupted(bool interrupted);
 
   const std::shared_ptr<DirectoryCore> core_;
+  const WatchUse use_;
   WatchView view_;
   bool interrupted_ = false;
   // From Start to the end.

@@ -43,7 +43,10 @@ class WatchReader final : public std::enable_shared_from_this<WatchReader> {
   void Start(const Connection& server, const Selector& selector,
              std::chrono::milliseconds timeout) {
     absl::StatusOr<WatchReaderStream> stream =
-        kDirectoryWatch.Open(server, {.selector = selector.ToString(), .follow = follow_},
+        kDirectoryWatch.Open(server,
+                             {.selector = selector.ToString(),
+                              .follow = follow_,
+                              .cache = sink_.use() == WatchUse::kCache},
                              {.timeout = timeout, .priority = Priority::kControl});
     if (!stream.ok()) {
       gate_->PostTo(weak_from_this(),

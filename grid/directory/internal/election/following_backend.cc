@@ -36,6 +36,7 @@ class FollowingBackend::Following final : public Subscription, public Subscripti
   void OnIncomplete(std::vector<Entry> entries) override { sink_.OnIncomplete(std::move(entries)); }
   void OnPut(Entry entry) override { sink_.OnPut(std::move(entry)); }
   void OnRemove(const Name& name, uint64_t epoch) override { sink_.OnRemove(name, epoch); }
+  WatchUse use() const override { return sink_.use(); }
   void OnEnd(absl::Status why) override {
     owner_.subscriptions_.erase(this);
     sink_.OnEnd(owner_.OnFailure(std::move(why), false));  // may destroy this

@@ -18,7 +18,7 @@ class LocalSubscription final : public Subscription,
     absl::StatusOr<std::unique_ptr<RegistryHost::Watch>> watch = Unreachable();
     if (host_->Reachable(member_)) {
       // On the thread of whoever changes the table.
-      watch = host_->StartWatch(selector, [gate = gate_, weak = weak_from_this()] {
+      watch = host_->StartWatch(selector, sink_->use(), [gate = gate_, weak = weak_from_this()] {
         gate->PostTo(weak, [](LocalSubscription& self) { self.Drain(); });
       });
     }

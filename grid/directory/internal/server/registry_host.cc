@@ -145,12 +145,12 @@ bool RegistryHost::Reachable(const std::string& member) const {
 // --- Watches ---
 
 absl::StatusOr<std::unique_ptr<RegistryHost::Watch>> RegistryHost::StartWatch(
-    const Selector& selector, absl::AnyInvocable<void()> ready) {
+    const Selector& selector, WatchUse use, absl::AnyInvocable<void()> ready) {
   const auto shared = std::make_shared<absl::AnyInvocable<void()>>(std::move(ready));
   return With([&](Registry& table, TimePoint now)
                   ABSL_NO_THREAD_SAFETY_ANALYSIS -> absl::StatusOr<std::unique_ptr<Watch>> {
                     auto watch = table.StartWatch(
-                        selector, [shared] { (*shared)(); }, now);
+                        selector, [shared] { (*shared)(); }, now, use);
                     if (!watch.ok()) return watch.status();
                     std::unique_ptr<Watch> started(
                         new Watch(shared_from_this(), shared, *std::move(watch)));

@@ -100,7 +100,7 @@ class RegistryHost final : public std::enable_shared_from_this<RegistryHost> {
   };
   // `ready` is called with the lock held, on any thread: it may only post. The first event is there
   // at once, without a call of `ready`.
-  absl::StatusOr<std::unique_ptr<Watch>> StartWatch(const Selector& selector,
+  absl::StatusOr<std::unique_ptr<Watch>> StartWatch(const Selector& selector, WatchUse use,
                                                     absl::AnyInvocable<void()> ready);
 
  private:
