@@ -295,5 +295,27 @@ TEST_F(LocationTest, ALostDirectory_TheWatchedOnesAreKept) {
   EXPECT_EQ(post_->Names().back() == "r/k/2" || post_->sent[1].target.member == "b", true);
 }
 
+TEST_F(LocationTest, AGroupPassesOverAllWorkersOfAFailedMember) {
+  std::vector<Registration> held;
+  for (const char* member : {"cut", "healthy", "suspect"}) {
+    for (int i = 0; i < 8; ++i)
+      held.push_back(Register(member, absl::StrCat("r/k/g/", member, i).c_str()));
+  }
+  const Recipients to = To(Under("r/k"), Routing::OnePerNextSegment());
+  Warm(to);
+  MembershipView view;
+  view.members.emplace_back().name = "suspect";
+  view.members.back().state = MemberState::kSuspect;
+  env_->locations().SetMembers(view);
+  std::map<std::string, int> attempts;
+  post_->script = [&](const FakeCarrier::Sent& sent) -> LetterOutcome {
+    ++attempts[sent.target.member];
+    if (sent.target.member == "cut") return Unreachable();
+    return Number(1);
+  };
+  for (int i = 0; i < 48; ++i) (void)GatherAll(to);
+  EXPECT_EQ(attempts, (std::map<std::string, int>{{"cut", 1}, {"healthy", 48}}));
+}
+
 }  // namespace
 }  // namespace grid

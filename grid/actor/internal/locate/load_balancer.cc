@@ -14,6 +14,21 @@ bool Drains(const Entry& entry, std::string_view self) {
   return found != entry.attributes.end() && found->second == "true";
 }
 
+// The first target from `turn` on that has not left and was not tried, if possible on a healthy
+// member. The membership may be out of date, so it excludes no target.
+CandidatePtr NextInGroup(const std::vector<CandidatePtr>& group, uint64_t turn,
+                         std::span<const CandidatePtr> tried) {
+  CandidatePtr doubtful;
+  for (size_t i = 0; i < group.size(); ++i) {
+    const CandidatePtr& next = group[(turn + i) % group.size()];
+    if (next->left || Rotation<Candidate>::Among(tried, next)) continue;
+    const bool up = next->group_health == nullptr || *next->group_health == MemberHealth::kUp;
+    if (up && !next->disconnected) return next;
+    if (doubtful == nullptr) doubtful = next;
+  }
+  return doubtful;
+}
+
 }  // namespace
 
 std::string_view GroupOf(const Name& name, size_t segments) {
@@ -81,7 +96,7 @@ void LoadBalancer::Leave(Candidate& candidate) {
 }
 
 void LoadBalancer::Join(Candidate& candidate) {
-  candidate.left = false;
+  candidate.left = candidate.disconnected = false;
   ++version_;
 }
 
@@ -94,6 +109,10 @@ void LoadBalancer::Reached(std::string_view member) {
   for (const auto& [key, candidate] : all_) {
     if (candidate->target.member == member) Join(*candidate);
   }
+}
+
+void LoadBalancer::Lost(std::string_view member) {
+  for (const auto& [key, one] : all_) one->disconnected |= one->target.member == member;
 }
 
 bool LoadBalancer::any_usable() const {
@@ -156,13 +175,8 @@ std::vector<CandidatePtr> LoadBalancer::Select(const Routing& routing, Cursor& c
   std::vector<CandidatePtr> selected;
   const uint64_t turn = rotation_.NextTurn(cursor);
   for (const auto& [segment, group] : Groups()) {
-    const size_t size = group.size();
-    const CandidatePtr* chosen = &group[turn % size];
-    for (size_t i = 0; i < size && (*chosen)->left; ++i) {
-      const CandidatePtr& next = group[(turn + i) % size];
-      if (!next->left) chosen = &next;
-    }
-    selected.push_back(*chosen);
+    const CandidatePtr next = NextInGroup(group, turn, {});
+    selected.push_back(next != nullptr ? next : group[turn % group.size()]);
   }
   return selected;
 }
@@ -172,13 +186,7 @@ CandidatePtr LoadBalancer::Another(const Routing& routing, Cursor& cursor,
   if (routing.mode() != Routing::Mode::kOnePerNextSegment) return nullptr;
   const auto found = Groups().find(GroupOf(tried.back()->target.name, group_segments_));
   if (found == groups_.end()) return nullptr;
-  const Candidates& group = found->second;
-  const uint64_t turn = rotation_.NextTurn(cursor);
-  for (size_t i = 0; i < group.size(); ++i) {
-    const CandidatePtr& candidate = group[(turn + i) % group.size()];
-    if (!candidate->left && !Rotation<Candidate>::Among(tried, candidate)) return candidate;
-  }
-  return nullptr;
+  return NextInGroup(found->second, rotation_.NextTurn(cursor), tried);
 }
 
 CandidatePtr LoadBalancer::Find(const Name& name, uint64_t epoch) const {

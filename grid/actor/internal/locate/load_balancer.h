@@ -59,10 +59,13 @@ struct Candidate : Destination {
   const bool single_use;  // see kSingleUseName
   std::atomic<bool> draining{false};
   bool closed = false;
+  bool disconnected = false;             // see LoadBalancer::Lost
   std::atomic<bool> left{false};         // not in the rotation
   std::atomic<uint32_t> outstanding{0};  // messages of ours without an outcome
   // Set before the first use, and only for a target that no watch follows.
   std::shared_ptr<const std::atomic<MemberHealth>> health = {};
+  // The same for any other target. It only affects the choice within a group.
+  std::shared_ptr<const std::atomic<MemberHealth>> group_health = {};
   // The mailbox of a target in this process, once it was found. Guarded by the owner's lock.
   std::weak_ptr<LetterBox> box = {};
   // Set for a marker (kSubscribedActor), which gets no messages itself.
@@ -93,6 +96,8 @@ class LoadBalancer {
   void Shut(Candidate& candidate);
   // There is a connection to `member`: its targets that have left are in the rotation again.
   void Reached(std::string_view member);
+  // There is none. Groups prefer other members, as they do if `member` is suspect or down.
+  void Lost(std::string_view member);
 
   // Whether Pick finds a target; one that is in the rotation; and whether any target is closed.
   bool any_usable() const;

@@ -129,7 +129,8 @@ void Location::Put(const Entry& entry, bool news) {
   }
   d.added |= !known;
   Candidate& candidate = d.targets.Put(entry, news);
-  if (!d.watchable && !known) candidate.health = table_->HealthOf(entry.member);
+  if (!known)
+    (d.watchable ? candidate.group_health : candidate.health) = table_->HealthOf(entry.member);
 }
 
 // --- Lookups ---
@@ -382,6 +383,8 @@ void Location::Failed(Candidate& candidate, const absl::Status& failure) {
       d.has_all = false;
     } else if (!counted) {
       IsClosed(failure) ? d.targets.Shut(candidate) : d.targets.Leave(candidate);
+      if (watchable && IsDisconnected(failure) && !candidate.disconnected)
+        d.targets.Lost(candidate.target.member);
     }
     Update();
     if (counted) return;
