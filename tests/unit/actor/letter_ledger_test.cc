@@ -80,5 +80,20 @@ TEST_F(LetterLedgerTest, PairsBeyondTheLimit_AreSummed) {
   EXPECT_EQ(sums.front().calls, 500u);
 }
 
+TEST_F(LetterLedgerTest, ClosedTopicsLoseTheirRows_AndAKindThatHasReturnedKeepsIts) {
+  const auto use = [&](const std::string& kind) {
+    auto holder = std::make_unique<internal::BoxAnswers>(runtime_, *Name::Parse(kind + "/1"));
+    runtime_->letters.Of(kind, "news").Begin(0, {});
+    return holder;
+  };
+  use("a/cart");
+  const auto cart = use("a/cart");
+  for (int i = 0; i < 1'100; ++i) use("chat/" + std::to_string(i));
+  const std::vector<HandlerStats> sums = runtime_->letters.Sums();
+  ASSERT_EQ(sums.size(), internal::LetterLedger::kMaxEndedKinds + 1);
+  EXPECT_EQ(sums.front().kind, "a/cart");
+  EXPECT_EQ(sums.front().calls, 2u);
+}
+
 }  // namespace
 }  // namespace grid

@@ -51,6 +51,22 @@ HandlerStats LetterCounters::Sum() const {
   return sum;
 }
 
+void LetterLedger::Hold(std::string_view kind) {
+  std::lock_guard lock(mutex_);
+  if (holders_[std::string(kind)]++ == 0) std::erase(ended_, kind);
+}
+
+void LetterLedger::Release(std::string_view kind) {
+  std::lock_guard lock(mutex_);
+  const auto held = holders_.find(kind);
+  if (--held->second > 0) return;
+  ended_.push_back(std::move(holders_.extract(held).key()));
+  if (ended_.size() <= kMaxEndedKinds) return;
+  auto at = counters_.lower_bound(Key(ended_.front(), ""));
+  while (at != counters_.end() && at->first.first == ended_.front()) at = counters_.erase(at);
+  ended_.erase(ended_.begin());
+}
+
 LetterCounters& LetterLedger::Of(std::string_view kind, std::string_view type) {
   Key key(kind, type);
   const auto find = [&] {

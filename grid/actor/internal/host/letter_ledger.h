@@ -63,7 +63,12 @@ class LetterLedger {
   // Senders choose the types of actors that take any. Further pairs share the counters of "*", "*".
   static constexpr size_t kMost = 1'000;
 
-  // The result lives as long as the ledger.
+  // Each topic is a kind, so only the most recent kinds without a holder keep their counters.
+  static constexpr size_t kMaxEndedKinds = 100;
+
+  void Hold(std::string_view kind);
+  void Release(std::string_view kind);
+  // The result lives at least as long as `kind` is held.
   LetterCounters& Of(std::string_view kind, std::string_view type);
   // By kind, then type.
   std::vector<HandlerStats> Sums() const;
@@ -73,6 +78,8 @@ class LetterLedger {
 
   mutable std::shared_mutex mutex_;
   std::map<Key, std::unique_ptr<LetterCounters>> counters_;
+  std::map<std::string, size_t, std::less<>> holders_;  // by kind
+  std::vector<std::string> ended_;                      // the oldest first
 };
 
 }  // namespace grid::internal

@@ -38,7 +38,10 @@ namespace grid::internal {
 class BoxAnswers final : public AnswerObserver {
  public:
   BoxAnswers(std::shared_ptr<ActorRuntime> runtime, Name name)
-      : runtime_(std::move(runtime)), name_(std::move(name)) {}
+      : runtime_(std::move(runtime)), name_(std::move(name)) {
+    runtime_->letters.Hold(KindOfName(name_.text()));
+  }
+  ~BoxAnswers() override { runtime_->letters.Release(KindOfName(name_.text())); }
 
   // From now on every answer is kAborted, kMaybeExecuted.
   void Kill() { killed_.store(true, std::memory_order_release); }
