@@ -7,6 +7,7 @@
 
 #include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
+#include "grid/actor/internal/system/system_core.h"
 #include "grid/base/text_cursor.h"
 
 namespace grid::internal {
@@ -89,7 +90,7 @@ void LoadReport::AddTraffic(const ConnectionStats& total, Attributes& load) {
 
 std::string LoadReport::Load() {
   const ConnectionStats calls = manager_.Stats().total;
-  const ActorStats actors = actors_.Stats();
+  const ActorStats actors = static_cast<SystemCore&>(actors_.host()).ResidentCounts();
   Attributes load = {{"actors", Count(actors.residents)},
                      {"memory", Share(of_machine_ ? resources_.MemoryInUse() : 0)},
                      {"processor", Share(of_machine_ ? ProcessorsInUse() : 0)},

@@ -52,6 +52,8 @@ class ActorHost {
 
   // The actors of this process below `path`.
   virtual std::vector<LocalActor> ActorsUnder(const Path& /*path*/) const { return {}; }
+  // Grows after each start and each end of an actor.
+  virtual uint64_t changes() const { return 0; }
   // Whether the caller is on one of the threads that run actors.
   virtual bool RunsHere() const { return false; }
 

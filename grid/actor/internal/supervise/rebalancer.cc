@@ -73,26 +73,35 @@ Rebalancer::Rebalancer(boost::asio::io_context& io, std::shared_ptr<Clock> clock
 
 void Rebalancer::SetKinds(const KindTable& kinds) {
   kinds_ = &kinds;
+  counted_.clear();
   Round();
+}
+
+std::vector<LocalActor> Rebalancer::ActorsOf(const Kind& kind) const {
+  std::vector<LocalActor> actors = actors_.ActorsUnder(kind.path);
+  // Another kind may have a path below this one.
+  std::erase_if(actors, [&](const auto& one) { return kinds_->Find(one.target.name) != &kind; });
+  return actors;
 }
 
 void Rebalancer::Round() {
   timer_.Set(clock_->Now() + kRebalancingPeriod);
   const bool quiet = moving_ == 0;
+  // Also for outdated actors, because a start that began before the replacement may end much later.
+  if (const uint64_t now = actors_.changes(); std::exchange(changes_, now) != now) counted_.clear();
   std::string counts;
   size_t outdated = 0;
   for (const auto& [path, kind] : kinds_->kinds()) {
     if (kind.rebalance == 0 && kind.version == 0) continue;
-    std::vector<LocalActor> actors = actors_.ActorsUnder(kind.path);
-    // Another kind may have a path below this one.
-    std::erase_if(actors, [&, own = &kind](const LocalActor& actor) {
-      return kinds_->Find(actor.target.name) != own;
-    });
-    // In every round, because a start that began before the replacement may end much later.
-    outdated += StopOutdated(kind, actors);
+    if (!counted_.contains(path)) {
+      const std::vector<LocalActor> actors = ActorsOf(kind);
+      counted_[path] = {actors.size(), StopOutdated(kind, actors)};
+    }
+    const auto [own, own_outdated] = counted_[path];
+    outdated += own_outdated;
     if (kind.rebalance == 0) continue;
-    absl::StrAppend(&counts, counts.empty() ? "" : " ", path, "=", actors.size());
-    if (quiet) Move(kind, std::move(actors));
+    absl::StrAppend(&counts, counts.empty() ? "" : " ", path, "=", own);
+    if (quiet) Move(kind, own);
   }
   if (counts != published_ && members_.state().Set(kCountsKey, counts).ok()) published_ = counts;
   if (outdated != outdated_ && members_.state().Set(kOutdatedKey, absl::StrCat(outdated)).ok()) {
@@ -134,8 +143,8 @@ std::map<std::string, size_t> Rebalancer::Counts(const Kind& kind, size_t own) c
   return counts;
 }
 
-void Rebalancer::Move(const Kind& kind, std::vector<LocalActor> actors) {
-  std::map<std::string, size_t> counts = Counts(kind, actors.size());
+void Rebalancer::Move(const Kind& kind, size_t own) {
+  std::map<std::string, size_t> counts = Counts(kind, own);
   if (!counts.contains(members_.self())) return;
   const std::shared_ptr<const MembershipView> view = members_.View();
   std::erase_if(records_, [&](const auto& record) {
@@ -148,6 +157,7 @@ void Rebalancer::Move(const Kind& kind, std::vector<LocalActor> actors) {
   });
   const auto moves = PlanRebalancing(members_.self(), counts, kind.rebalance);
   if (moves.empty()) return;
+  std::vector<LocalActor> actors = ActorsOf(kind);
   std::erase_if(actors, [](const LocalActor& actor) { return !actor.idle_since.has_value(); });
   std::stable_sort(actors.begin(), actors.end(),
                    [](const auto& a, const auto& b) { return *a.idle_since < *b.idle_since; });

@@ -50,11 +50,12 @@ class Rebalancer final : public std::enable_shared_from_this<Rebalancer> {
 
  private:
   void Round();
+  std::vector<LocalActor> ActorsOf(const Kind& kind) const;
   // Stops some of the actors with an older version, and returns the number of all of them.
   size_t StopOutdated(const Kind& kind, const std::vector<LocalActor>& actors);
   // The numbers of actors of `kind` on the members that can run them.
   std::map<std::string, size_t> Counts(const Kind& kind, size_t own) const;
-  void Move(const Kind& kind, std::vector<LocalActor> actors);
+  void Move(const Kind& kind, size_t own);
   // A kind on one member.
   using Place = std::pair<std::string, std::string>;
   struct Record {
@@ -75,6 +76,9 @@ class Rebalancer final : public std::enable_shared_from_this<Rebalancer> {
   GossipMembership& members_;
   LoopTimer timer_;
   std::string published_;
+  // The numbers of all actors and of outdated ones, by kind, as of ActorHost::changes `changes_`.
+  std::map<std::string, std::pair<size_t, size_t>> counted_;
+  uint64_t changes_ = 0;
   std::map<Place, Record> records_;
   size_t moving_ = 0;
   size_t outdated_ = 0;  // as published

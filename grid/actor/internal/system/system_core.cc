@@ -10,6 +10,7 @@
 #include "grid/actor/internal/host/actor_cell.h"
 #include "grid/actor/internal/host/mailbox_end.h"
 #include "grid/base/if_alive.h"
+#include "grid/directory/internal/name_index.h"
 #include "grid/directory/state_store.h"
 #include "grid/loop/io_strand.h"
 #include "handlers/delivery.h"
@@ -177,7 +178,8 @@ void SystemCore::OnRegistered(const ActorOptions& options, absl::StatusOr<Regist
     if (registered.ok() && !stopping_) {
       claimed =
           std::make_shared<Resident>(runtime_, *std::move(registered), options.trusted_callers);
-      all_.emplace((*claimed)->target().name, *claimed);
+      all_.emplace((*claimed)->target().name.text(), *claimed);
+      ++kind_sizes_[std::string(KindOfName((*claimed)->target().name.text()))];
     }
   }
   // The watches of our own senders may hear of it later than whoever has started it.
@@ -192,6 +194,7 @@ void SystemCore::Settle(const std::shared_ptr<Resident>& resident,
                         const std::shared_ptr<ResidentBox>& box) {
   residents_->Add(box->name(), resident->target().epoch, box, resident->trusted_callers());
   resident->SetBox(box);
+  ++changes_;
   if (resident->entry().holding == Holding::kShared) return HoldShared(resident);
   const LeaseToken token = resident->lease();
   token.OnLost(IfAlive(this, &SystemCore::OnLeaseLost, resident, token));
@@ -296,6 +299,7 @@ void SystemCore::Release(const std::shared_ptr<Resident>& resident, const absl::
     }
     self->CheckStopped();
   });
+  ++changes_;
   CheckStopped();
 }
 
@@ -358,7 +362,7 @@ void SystemCore::StartOnce(const Name& name, ActorFactory factory, const ActorOp
 
 std::shared_ptr<ResidentBox> SystemCore::FencedPredecessor(const Target& next) const {
   std::lock_guard lock(mutex_);
-  for (auto [at, end] = all_.equal_range(next.name); at != end; ++at) {
+  for (auto [at, end] = all_.equal_range(next.name.text()); at != end; ++at) {
     std::shared_ptr<ActorCell> cell = CellOf(*at->second);
     if (cell != nullptr && cell->options().fenced_stop_hook &&
         cell->options().holding == Holding::kExclusive && at->second->target().epoch < next.epoch) {
@@ -417,15 +421,17 @@ void SystemCore::StartActor(const Name& name, ActorFactory factory, ActorOptions
 
 std::shared_ptr<Resident> SystemCore::Find(const Name& name, uint64_t epoch) const {
   std::lock_guard lock(mutex_);
-  for (auto [at, end] = all_.equal_range(name); at != end; ++at) {
+  for (auto [at, end] = all_.equal_range(name.text()); at != end; ++at) {
     if (epoch == 0 || at->second->target().epoch == epoch) return at->second;
   }
   return nullptr;
 }
 
 void SystemCore::Forget(const Resident& gone) {
-  for (auto [at, end] = all_.equal_range(gone.target().name); at != end; ++at) {
+  for (auto [at, end] = all_.equal_range(gone.target().name.text()); at != end; ++at) {
     if (at->second.get() != &gone) continue;
+    const std::string kind(KindOfName(at->first));
+    if (--kind_sizes_[kind] == 0) kind_sizes_.erase(kind);
     all_.erase(at);
     return;
   }
@@ -466,19 +472,18 @@ std::shared_ptr<Resident> SystemCore::AwaitEnd(const Name& name, uint64_t epoch,
   return resident;
 }
 
-std::vector<std::shared_ptr<Resident>> SystemCore::All() const {
+std::vector<std::shared_ptr<Resident>> SystemCore::All(const Path& path) const {
   std::vector<std::shared_ptr<Resident>> all;
   std::lock_guard lock(mutex_);
-  all.reserve(all_.size());
-  for (const auto& [name, resident] : all_) all.push_back(resident);
+  ForEachUnder(all_, path, [&](const auto& resident) { all.push_back(resident); });
   return all;
 }
 
 std::vector<LocalActor> SystemCore::ActorsUnder(const Path& path) const {
   std::vector<LocalActor> actors;
-  for (const std::shared_ptr<Resident>& resident : All()) {
+  for (const std::shared_ptr<Resident>& resident : All(path)) {
     const std::shared_ptr<ResidentBox> box = resident->box();
-    if (box != nullptr && path.Contains(box->name())) {
+    if (box != nullptr) {
       actors.push_back({.target = resident->target(),
                         .idle_since = box->IdleSince(),
                         .stopping = resident->stopping()});
@@ -623,7 +628,7 @@ void SystemCore::OnDrainOver() {
     std::lock_guard lock(mutex_);
     names_left_ = ended_ == all_.size();
     for (const auto& [name, resident] : all_) {
-      if (!names_left_ && resident->box() != nullptr) killed_.push_back(name.text());
+      if (!names_left_ && resident->box() != nullptr) killed_.push_back(name);
     }
   }
   StopAll(StopMode::kKill);
@@ -701,31 +706,31 @@ void SystemCore::WatchThreads() {
   runtime_->alarms->At(now + kBeat, IfAlive(this, &SystemCore::WatchThreads));
 }
 
-void SystemCore::AddKinds(ActorStats& stats) const {
-  std::map<std::string, uint64_t> running, waiting, by_name;
+void SystemCore::AddBacklogs(ActorStats& stats) const {
+  std::map<std::string, uint64_t> waiting, by_name;
   for (const std::shared_ptr<Resident>& resident : All()) {
-    const std::string name = resident->entry().name.text();
-    const std::string kind(KindOfName(name));
-    ++running[kind];
     const std::shared_ptr<ResidentBox> box = resident->box();
     const size_t letters = box == nullptr ? 0 : box->waiting();
     stats.mailbox_letters += letters;
     if (letters == 0) continue;
-    waiting[kind] += letters;
-    by_name[name] += letters;
+    waiting[std::string(KindOfName(box->name().text()))] += letters;
+    by_name[box->name().text()] += letters;
   }
-  stats.residents_by_kind = WithMost(running);
   stats.waiting_by_kind = WithMost(waiting);
   stats.waiting_by_name = WithMost(by_name);
 }
 
-ActorStats SystemCore::Stats() const {
+ActorStats SystemCore::ResidentCounts() const {
   ActorStats stats;
-  {
-    std::lock_guard lock(mutex_);
-    stats.residents = all_.size();
-  }
-  AddKinds(stats);
+  std::lock_guard lock(mutex_);
+  stats.residents = all_.size();
+  stats.residents_by_kind = WithMost(kind_sizes_);
+  return stats;
+}
+
+ActorStats SystemCore::Stats() const {
+  ActorStats stats = ResidentCounts();
+  AddBacklogs(stats);
   stats.handlers = runtime_->letters.Sums();
   runtime_->counters.AddTo(ActorMetrics(), &stats);
   env_->counters().AddTo(ActorMetrics(), &stats);

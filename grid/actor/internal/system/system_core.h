@@ -82,6 +82,8 @@ class SystemCore final : public ActorHost, public std::enable_shared_from_this<S
   // Ends everything without handling the letters that wait. Returns when nothing runs any more.
   void Close();
   ActorStats Stats() const;
+  // Only `residents` and `residents_by_kind`, for which no actor is visited.
+  ActorStats ResidentCounts() const;
 
   // ActorHost.
   const std::string& self() const override { return env_->self(); }
@@ -91,6 +93,7 @@ class SystemCore final : public ActorHost, public std::enable_shared_from_this<S
   bool Trusts(const Name& name, uint64_t epoch, const Caller& caller) const override;
   bool Admits(const Caller& caller) const override { return residents_->Admits(caller); }
   std::vector<LocalActor> ActorsUnder(const Path& path) const override;
+  uint64_t changes() const override { return changes_; }
   bool RunsHere() const override {
     return runtime_->threads.get_executor().running_in_this_thread();
   }
@@ -130,8 +133,8 @@ class SystemCore final : public ActorHost, public std::enable_shared_from_this<S
   void NoteStop(Duration limit) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   void CutBacklogs();
   void Forget(const Resident& gone) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
-  std::vector<std::shared_ptr<Resident>> All() const;
-  void AddKinds(ActorStats& stats) const;
+  std::vector<std::shared_ptr<Resident>> All(const Path& path = Path::Root()) const;
+  void AddBacklogs(ActorStats& stats) const;
   void StopAll(StopMode mode);
   // OnDrainOver is called after `time`, and not before.
   void SetDrainLimit(Duration time) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
@@ -155,10 +158,12 @@ class SystemCore final : public ActorHost, public std::enable_shared_from_this<S
   const std::shared_ptr<RecipientsContext> env_;
 
   LogLimit starved_told_{std::chrono::minutes(1), 1};  // the control thread
+  std::atomic<uint64_t> changes_{0};
 
   mutable std::mutex mutex_;
   Directory* directory_ ABSL_GUARDED_BY(mutex_);  // null: closed
-  std::multimap<Name, std::shared_ptr<Resident>> all_ ABSL_GUARDED_BY(mutex_);
+  std::multimap<std::string, std::shared_ptr<Resident>> all_ ABSL_GUARDED_BY(mutex_);
+  std::map<std::string, uint64_t> kind_sizes_ ABSL_GUARDED_BY(mutex_);
   size_t claims_ ABSL_GUARDED_BY(mutex_) = 0;  // under way
   // Of all_, those that have ended and whose names the directory has yet to take back.
   size_t ended_ ABSL_GUARDED_BY(mutex_) = 0;
