@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <map>
 #include <memory>
+#include <set>
 #include <string>
 #include <utility>
 
@@ -343,6 +344,7 @@ absl::Status Tidy(NodeOptions* options) {
   }
   if (absl::Status status = TidyClusterOptions(options); !status.ok()) return status;
   std::vector<std::string> members;
+  std::set<std::string> known = {NormalName(options->local)};
   options->members.insert(options->members.end(), options->voters.begin(), options->voters.end());
   for (const std::string& member : std::exchange(options->members, {})) {
     if (IsDiscoverySeed(member)) {
@@ -353,11 +355,7 @@ absl::Status Tidy(NodeOptions* options) {
     }
     absl::StatusOr<std::string> host = TypedHost("NodeOptions::members", member, *options);
     if (!host.ok()) return host.status();
-    const auto is_same = [name = NormalName(*host)](const std::string& other) {
-      return NormalName(other) == name;
-    };
-    if (is_same(options->local) || std::any_of(members.begin(), members.end(), is_same)) continue;
-    members.push_back(*std::move(host));
+    if (known.insert(NormalName(*host)).second) members.push_back(*std::move(host));
   }
   options->members = std::move(members);
   if (options->client) return absl::OkStatus();
