@@ -82,6 +82,14 @@ foreach(program IN ITEMS grid_topics grid_calls grid_forms grid_hedges)
   )
 endforeach()
 bench_smoke_test(bench_idle -- --streams 1000 --connections 20 --port {port})
+grid_program(bench_sizes SOURCES e2e/grid_sizes.cc LINK bench_common)
+grid_precompile(bench_sizes program)
+add_test(
+  NAME bench_sizes
+  COMMAND "${PROJECT_SOURCE_DIR}/tools/bench" --limits --only "max_handles|max_clients" --count 10
+          --steps create,use,remove --no-build --build-dir "${PROJECT_BINARY_DIR}"
+)
+set_tests_properties(bench_sizes PROPERTIES TIMEOUT 60 LABELS bench)
 
 add_subdirectory(network)
 
