@@ -24,13 +24,28 @@ void LeaseToken::OnLost(absl::AnyInvocable<void()> callback) const {
   callback();
 }
 
+TimePoint LeaseToken::State::until() const {
+  std::lock_guard lock(mutex_);
+  return session_ != nullptr ? session_->until_.load() : until_.load();
+}
+
+void LeaseToken::State::Follow(std::shared_ptr<State> session) {
+  std::lock_guard lock(mutex_);
+  if (session_ != nullptr) until_ = session_->until_.load();
+  session_ = until_.load() != kLost ? std::move(session) : nullptr;
+}
+
 bool LeaseToken::State::Valid(TimePoint now) {
+  if (now < until_.load()) return true;
+  std::lock_guard lock(mutex_);
+  if (session_ != nullptr && session_->Valid(now)) until_ = session_->until_.load();
   TimePoint until = until_.load();
   while (until != kLost) {
     if (now < until) return true;
     // Whoever is told so now must never hear otherwise: an extension that comes late fails.
-    if (until_.compare_exchange_weak(until, kLost)) return false;
+    if (until_.compare_exchange_weak(until, kLost)) break;
   }
+  session_ = nullptr;
   return false;
 }
 
@@ -43,10 +58,11 @@ bool LeaseToken::State::Extend(TimePoint until) {
 }
 
 void LeaseToken::State::Lose(const absl::Status& why) {
-  until_.store(kLost);
   std::vector<absl::AnyInvocable<void()>> callbacks;
   {
     std::lock_guard lock(mutex_);
+    until_.store(kLost);
+    session_ = nullptr;
     if (told_) return;
     told_ = true;
     why_ = why;

@@ -59,7 +59,10 @@ class LeaseToken {
     bool Valid(TimePoint now);
     // Extends the token. False if it has expired already; it can't be extended any more.
     bool Extend(TimePoint until);
-    TimePoint until() const { return until_.load(); }
+    // From now on the token lasts as long as `session`, so that a renewal need not visit each token.
+    // Null: it keeps the time that it has.
+    void Follow(std::shared_ptr<State> session);
+    TimePoint until() const;
     // How far Clock::LeaseNow is ahead of Clock::Now.
     Duration Suspended() const { return SuspendedBy(*clock_); }
     // Ends the token and runs the callbacks. `why` must not be OK. Further calls have no effect.
@@ -71,10 +74,11 @@ class LeaseToken {
 
     const std::shared_ptr<Clock> clock_;
     std::atomic<TimePoint> until_;
-    std::mutex mutex_;
+    mutable std::mutex mutex_;
     absl::Status why_ ABSL_GUARDED_BY(mutex_);
     bool told_ ABSL_GUARDED_BY(mutex_) = false;
     std::vector<absl::AnyInvocable<void()>> callbacks_ ABSL_GUARDED_BY(mutex_);
+    std::shared_ptr<State> session_ ABSL_GUARDED_BY(mutex_);  // null once the token is lost
   };
   // Rounded to milliseconds, so that it is the same each time.
   static Duration SuspendedBy(const Clock& clock) {

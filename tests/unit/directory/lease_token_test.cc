@@ -128,5 +128,25 @@ TEST_F(LeaseTokenTest, EndsWhileTheMachineIsSuspended) {
   EXPECT_FALSE(token_.valid());
 }
 
+TEST_F(LeaseTokenTest, FollowsItsSessionUntilDetachedOrLost) {
+  LeaseToken::State attached(clock_, state_->until()), detached(clock_, state_->until()),
+      lost(clock_, state_->until());
+  for (LeaseToken::State* token : {&attached, &detached, &lost}) token->Follow(state_);
+  const TimePoint now = clock_->Now();
+  ASSERT_TRUE(state_->Extend(now + seconds(20)));
+  detached.Follow(nullptr);
+  lost.Lose(absl::CancelledError("released"));
+  ASSERT_TRUE(state_->Extend(now + seconds(30)));
+  EXPECT_FALSE(lost.Valid(now));
+  EXPECT_TRUE(detached.Valid(now + seconds(19)));
+  EXPECT_FALSE(detached.Valid(now + seconds(20)));
+  detached.Follow(state_);
+  EXPECT_FALSE(detached.Valid(now + seconds(20)));
+  EXPECT_EQ(attached.until(), now + seconds(30));
+  EXPECT_TRUE(attached.Valid(now + seconds(29)));
+  EXPECT_FALSE(attached.Valid(now + seconds(30)));
+  EXPECT_FALSE(state_->Extend(now + seconds(40)));
+}
+
 }  // namespace
 }  // namespace grid

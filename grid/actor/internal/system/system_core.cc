@@ -179,7 +179,7 @@ void SystemCore::OnRegistered(const ActorOptions& options, absl::StatusOr<Regist
       claimed =
           std::make_shared<Resident>(runtime_, *std::move(registered), options.trusted_callers);
       all_.emplace((*claimed)->target().name.text(), *claimed);
-      ++kind_sizes_[std::string(KindOfName((*claimed)->target().name.text()))];
+      CountInKind((*claimed)->target().name, /*added=*/true);
     }
   }
   // The watches of our own senders may hear of it later than whoever has started it.
@@ -430,11 +430,18 @@ std::shared_ptr<Resident> SystemCore::Find(const Name& name, uint64_t epoch) con
 void SystemCore::Forget(const Resident& gone) {
   for (auto [at, end] = all_.equal_range(gone.target().name.text()); at != end; ++at) {
     if (at->second.get() != &gone) continue;
-    const std::string kind(KindOfName(at->first));
-    if (--kind_sizes_[kind] == 0) kind_sizes_.erase(kind);
+    CountInKind(gone.target().name, /*added=*/false);
     all_.erase(at);
     return;
   }
+}
+
+void SystemCore::CountInKind(const Name& name, bool added) {
+  const std::string kind(KindOfName(name.text()));
+  uint64_t& size = kind_sizes_[kind];
+  kinds_by_size_.erase(std::pair(added ? size++ : size--, kind));
+  if (size > 0) kinds_by_size_.emplace(size, kind);
+  if (size == 0) kind_sizes_.erase(kind);
 }
 
 void SystemCore::MarkDraining(const Name& name, uint64_t epoch) {
@@ -724,7 +731,10 @@ ActorStats SystemCore::ResidentCounts() const {
   ActorStats stats;
   std::lock_guard lock(mutex_);
   stats.residents = all_.size();
-  stats.residents_by_kind = WithMost(kind_sizes_);
+  for (const auto& [size, kind] : kinds_by_size_) {
+    if (stats.residents_by_kind.size() == kMostKinds) break;
+    stats.residents_by_kind.emplace(kind, size);
+  }
   return stats;
 }
 

@@ -15,6 +15,7 @@
 #include <memory>
 #include <mutex>
 #include <optional>
+#include <set>
 #include <string>
 #include <vector>
 
@@ -134,6 +135,7 @@ class SystemCore final : public ActorHost, public std::enable_shared_from_this<S
   void CutBacklogs();
   void Forget(const Resident& gone) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   std::vector<std::shared_ptr<Resident>> All(const Path& path = Path::Root()) const;
+  void CountInKind(const Name& name, bool added) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   void AddBacklogs(ActorStats& stats) const;
   void StopAll(StopMode mode);
   // OnDrainOver is called after `time`, and not before.
@@ -164,6 +166,7 @@ class SystemCore final : public ActorHost, public std::enable_shared_from_this<S
   Directory* directory_ ABSL_GUARDED_BY(mutex_);  // null: closed
   std::multimap<std::string, std::shared_ptr<Resident>> all_ ABSL_GUARDED_BY(mutex_);
   std::map<std::string, uint64_t> kind_sizes_ ABSL_GUARDED_BY(mutex_);
+  std::set<std::pair<uint64_t, std::string>, std::greater<>> kinds_by_size_ ABSL_GUARDED_BY(mutex_);
   size_t claims_ ABSL_GUARDED_BY(mutex_) = 0;  // under way
   // Of all_, those that have ended and whose names the directory has yet to take back.
   size_t ended_ ABSL_GUARDED_BY(mutex_) = 0;

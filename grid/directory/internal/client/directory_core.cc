@@ -207,13 +207,18 @@ void DirectoryCore::OnGranted(TimePoint until, const LeaseGrant& grant, bool all
       Log(LogLevel::kInfo, "the directory restarted or has a new leader; re-registering names");
     for (const auto& hold : holds_) hold->Detach();
   }
+  if (!up_) session_ = std::make_shared<LeaseToken::State>(options_.clock, until);
+  if (!session_->Extend(until)) return Lapse(absl::DeadlineExceededError("the lease has expired"));
   SetUp(true);
-  until_ = until;
+  // A token consults the session only when its own time is up, so it must be told of a shorter lease.
+  if (until < std::exchange(until_, until)) {
+    for (const auto& hold : holds_) {
+      if (hold->attached()) hold->FollowSession();
+    }
+  }
   Reregistration::Holds unclaimed;
   for (const auto& hold : holds_) {
-    if (hold->attached() && !hold->Extend(until)) {
-      return Lapse(absl::DeadlineExceededError("the lease has expired"));
-    }
+    if (AllClaimed()) break;
     if (hold->attached()) continue;
     if (grant.reserved) hold->Extend(until);  // if that is too late, the lapse timer ends it
     unclaimed.push_back(hold);

@@ -97,6 +97,7 @@ class DirectoryCore final : public std::enable_shared_from_this<DirectoryCore> {
   // The session's lease runs.
   bool up() const { return up_; }
   TimePoint until() const { return until_; }
+  const std::shared_ptr<LeaseToken::State>& session() const { return session_; }
   // Why it does not run: the status of an attempt that needs it.
   const absl::Status& why_down() const { return why_down_; }
   // Renews the lease, or opens a session if there is none.
@@ -178,11 +179,12 @@ class DirectoryCore final : public std::enable_shared_from_this<DirectoryCore> {
   bool renewing_ = false;
   // For LeaseCall::returning. A holder registers a lost name again only a moment later.
   size_t registering_shared_ = 0;
-  bool lost_shared_ = false;     // since the last renewal that was granted
-  bool said_returning_ = false;  // in the last renewal
-  bool renew_again_ = false;     // once the answer is there
-  bool failure_told_ = false;    // since the last renewal
-  TimePoint until_;              // while up_; by LeaseNow
+  bool lost_shared_ = false;                    // since the last renewal that was granted
+  bool said_returning_ = false;                 // in the last renewal
+  bool renew_again_ = false;                    // once the answer is there
+  bool failure_told_ = false;                   // since the last renewal
+  TimePoint until_;                             // while up_; by LeaseNow
+  std::shared_ptr<LeaseToken::State> session_;  // the tokens of attached holds follow it
   absl::Status why_down_;
   std::set<std::shared_ptr<HeldRegistration>> holds_;
   std::set<std::shared_ptr<RetryLoop>> loops_;

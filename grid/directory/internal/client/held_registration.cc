@@ -17,7 +17,9 @@ HeldRegistration::HeldRegistration(std::shared_ptr<DirectoryCore> core, Entry en
       request_(request),
       token_(std::make_shared<LeaseToken::State>(core_->options().clock, until)),
       system_(entry.name.realm() == kSystemRealm),
-      entry_(std::move(entry)) {}
+      entry_(std::move(entry)) {
+  FollowSession();
+}
 
 Entry HeldRegistration::entry() const {
   std::lock_guard lock(mutex_);
@@ -93,7 +95,10 @@ void HeldRegistration::Release(Completion<absl::Status> completion) {
                     });
 }
 
+void HeldRegistration::FollowSession() { token_->Follow(core_->session()); }
+
 void HeldRegistration::Detach() {
+  token_->Follow(nullptr);
   if (std::exchange(attached_, false)) core_->CountDetached(1);
 }
 
@@ -117,7 +122,7 @@ void HeldRegistration::EndClaim(const absl::Status& status) {
     core_->CountDetached(-1);
     ++core_->stats()[&DirectoryStats::claimed];
     // The renewal came before the claim, so the session's lease covers it.
-    if (core_->up() && Extend(core_->until())) return;
+    if (core_->up() && Extend(core_->until())) return FollowSession();
     ++core_->stats()[&DirectoryStats::lost];
     Lose(absl::DeadlineExceededError("the lease was not renewed in time"));
   } else if (!over_ && !MayPass(status)) {

@@ -37,6 +37,8 @@ class HeldRegistration final : public RegistrationBackend,
   // Extends the token. False: too late, it has expired.
   bool Extend(TimePoint until) { return token_->Extend(until); }
   void Detach();
+  // The token lasts as long as the lease of the session, until Detach.
+  void FollowSession();
   // Returns the call that registers the name again; nullopt if none is needed or one is in flight.
   std::optional<RegisterCall> BeginClaim();
   void EndClaim(const absl::Status& status);
