@@ -58,6 +58,16 @@ std::shared_ptr<scheduling::Line> LineFor(const scheduling::Flow& flow, const st
   return std::make_shared<scheduling::Line>(scheduling::Line{caller});
 }
 
+// Moves a flow to its position in the set that it now belongs to.
+[[gnu::noinline]] void Reinsert(scheduling::Flow& flow, scheduling::FlowSet& from) {
+  auto& sets = flow.peer.backlogs[flow.of].sets;
+  scheduling::FlowSet& to = flow.sets[flow.completes];
+  from.flows.erase(from.flows.iterator_to(flow));
+  if (from.flows.empty()) sets.erase(sets.iterator_to(from));
+  if (to.flows.empty()) sets.push_back(to);
+  to.flows.insert(flow);
+}
+
 constexpr size_t kShortQueue = 1024;
 
 size_t Minus(size_t a, size_t b) { return a - std::min(a, b); }
@@ -173,17 +183,13 @@ void Scheduler::RemoveFromBacklog(Flow& flow) {
 }
 
 // After a change of its running calls, its oldest call or `completes`. Its peer keeps its position.
-void Scheduler::Rerank(Flow& flow, bool completes) {
-  FlowSet &from = flow.sets[std::exchange(flow.completes, completes)], &to = flow.sets[completes];
+[[gnu::always_inline]] inline void Scheduler::Rerank(Flow& flow, bool completes) {
+  const bool completed = std::exchange(flow.completes, completes);
   if (flow.tasks.empty() || flow.parked) return;
-  Backlog& backlog = flow.peer.backlogs[flow.of];
-  backlog.running += flow.running - flow.rank.first;
+  flow.peer.backlogs[flow.of].running += flow.running - flow.rank.first;
   flow.rank = {flow.running, flow.tasks.front().number_};
-  if (&from == &to && to.flows.size() == 1) return;
-  from.flows.erase(from.flows.iterator_to(flow));
-  if (from.flows.empty()) backlog.sets.erase(backlog.sets.iterator_to(from));
-  if (to.flows.empty()) backlog.sets.push_back(to);
-  to.flows.insert(flow);
+  if (completed != completes || flow.sets[completes].flows.size() > 1)
+    Reinsert(flow, flow.sets[completed]);
 }
 
 void Scheduler::Park(Flow& flow) {
@@ -294,7 +300,7 @@ void Scheduler::DropIfUnused(PeerLoad& peer) {
 
 // --- Starting ---
 
-Scheduler::Flow* Scheduler::Choose(TimePoint now) {
+[[gnu::always_inline]] inline Scheduler::Flow* Scheduler::Choose(TimePoint now) {
   if (waiting_ == 0) return nullptr;
   if (unpark_above_ != SIZE_MAX) UnparkForThreads(now);
   if (last_flow_ != nullptr && last_flow_->tasks.size() == waiting_) {  // there is no choice
@@ -485,7 +491,7 @@ bool Scheduler::BelowLimit(const Flow& flow, TimePoint now) const {
          (route.running < route.load.limit() || MayExceedAdaptiveLimit(flow, now));
 }
 
-bool Scheduler::BelowCpuLimit(const Flow& flow, TimePoint now) const {
+[[gnu::noinline]] bool Scheduler::BelowCpuLimit(const Flow& flow, TimePoint now) const {
   const Route& route = flow.route;
   size_t limit = CpuLimitOf(route, now);
   // Calls that compute for long must not keep out those of a peer with a light load.
@@ -494,7 +500,7 @@ bool Scheduler::BelowCpuLimit(const Flow& flow, TimePoint now) const {
   return route.running < limit || now - route.last_progress >= kSpinning + StallOf(route);
 }
 
-bool Scheduler::MayExceedAdaptiveLimit(const Flow& flow, TimePoint now) {
+[[gnu::noinline]] bool Scheduler::MayExceedAdaptiveLimit(const Flow& flow, TimePoint now) {
   const Route& route = flow.route;
   // The running calls may be waiting for one that has not started. So while none ends, the limit
   // applies once more for each period of the stall.
