@@ -9,15 +9,15 @@ bool Lateness::IsLate(const Candidate& message, TimePoint now) {
   if (!own.has_value()) return now >= message.deadline;
   if (*own >= timeout) return true;  // no queue is to blame
   const Duration wait = now - message.since;
-  bool late = wait + *own >= timeout;
+  // If others need the link, a message must at least have time for its way to the peer.
+  bool late = wait + *own + (message.has_successor ? round_trip_ / 2 : Duration(0)) >= timeout;
   if (!late && message.has_successor && misses_.Threaten(timeout, now)) {
     // At the end of a burst, no newer message needs the link.
     const bool arriving = now - last_arrival_ < timeout / 6;
     late = wait > (arriving ? message.patience : kOfResponse) *
                       (timeout - round_trip_ - message.slowdown * *own);
   }
-  // A message that leaves without time for the way is no sign that the overload is over.
-  if (!late && wait + *own + round_trip_ / 2 < timeout) {
+  if (!late) {
     misses_.OnSuccess();
   } else if (*own + round_trip_ < timeout) {
     misses_.OnMiss(timeout, now);

@@ -100,9 +100,11 @@ TEST_F(MemoryShareTest, RequestsOfAnotherPeerLeaveAUsefulBacklog) {
 }
 
 TEST_F(MemoryShareTest, BusyWindowGrowsWhenRequestsHaveTakenTheMemoryBehindIdleCredit) {
+  MemoryShare other(*pool_, totals_, counters_, 256 * kMi);
   for (int i = 0; i < 360; ++i) {
-    ReceiveWindow idle = Open();
-    Transfer(idle, 128 * kKi);
+    ReceiveWindow idle;
+    // The last ones take all growth.
+    other.OpenWindow(idle, {.bytes = i < 357 ? 256 * kKi : 16 * kMi}, now_);
   }
   pool_->Charge(104 * kMi);
   ReceiveWindow busy = Open();
