@@ -371,6 +371,7 @@ TEST_F(ChangingClusterTest, WithAllWatchesTakenByCaches_SupervisorsFailOver_AndM
           return kinds;
         }});
   ASSERT_TRUE(Forms({0, 1, 2}));
+  for (const int node : {0, 1, 2}) ASSERT_TRUE(cluster_->parts(node).KeepRunning().ok());
   const auto all_run = [&] {
     uint64_t shards = 0;
     for (const int node : {0, 1, 2}) {
@@ -402,6 +403,7 @@ TEST_F(ChangingClusterTest, WithAllWatchesTakenByCaches_SupervisorsFailOver_AndM
     ASSERT_TRUE(cluster_->RunUntil(all_run, seconds(60))) << lost;
     cluster_->Start(lost);
     ASSERT_TRUE(Forms({0, 1, 2})) << lost;
+    ASSERT_TRUE(cluster_->parts(lost).KeepRunning().ok());
   }
 }
 
