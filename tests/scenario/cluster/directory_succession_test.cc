@@ -227,16 +227,16 @@ TEST_P(DirectorySuccessionTest, RestartedVotersWaitOutTheLongerLeaseOfAHolderTha
 }
 
 TEST_P(DirectorySuccessionTest, CachesFillEachLeader_LookupsAndWatchesStillWork) {
-  const size_t limit = RegistryLimits().max_watches;
-  Make({.adjust = [limit](int, DirectoryOptions& options) { options.limits.max_watches = limit; }});
+  static constexpr size_t kLimit = RegistryLimits().max_watches;
+  Make({.adjust = [](int, DirectoryOptions& options) { options.limits.max_watches = kLimit; }});
   const Held held = Register(0, "r/k/a");
   ASSERT_TRUE(held.ok());
   std::vector<Watcher> caches;
-  while (caches.size() < limit) {
+  while (caches.size() < kLimit) {
     caches.push_back(At(2).WatchForCache(Under("chat/" + std::to_string(caches.size()))).value());
   }
   world().RunFor(seconds(1));
-  ASSERT_EQ(hosted().server().Stats().watches, limit);
+  ASSERT_EQ(hosted().server().Stats().watches, kLimit);
   for (const bool failover : {false, true}) {
     if (failover) {
       hosted().KillNode(0);

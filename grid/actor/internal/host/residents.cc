@@ -90,16 +90,20 @@ void Residents::DeliverEarly(const Name& name) {
 
 void Residents::Add(const Name& name, uint64_t epoch, std::shared_ptr<LetterBox> box,
                     const std::vector<std::string>& trusted_callers) {
-  uint64_t seen = view_.load();
-  while (seen < epoch && !view_.compare_exchange_weak(seen, epoch)) {
-  }
-  seen = least_epoch_.load();
-  while (seen > epoch && !least_epoch_.compare_exchange_weak(seen, epoch)) {
-  }
   Slot slot{.epoch = epoch, .box = std::move(box), .trusted = TrustedCallers(trusted_callers)};
   Shard& shard = ShardOf(HashOf(name.text()));
   {
     std::lock_guard lock(shard.mutex);
+    // A target that is here already only gets the new box.
+    if (Slot* const present = SlotIn(shard, name.text(), HashOf(name.text()), epoch)) {
+      return present->box.swap(slot.box);
+    }
+    uint64_t seen = view_.load();
+    while (seen < epoch && !view_.compare_exchange_weak(seen, epoch)) {
+    }
+    seen = least_epoch_.load();
+    while (seen > epoch && !least_epoch_.compare_exchange_weak(seen, epoch)) {
+    }
     shard.slots[name.text()].push_back(std::move(slot));
   }
   DeliverEarly(name);

@@ -45,6 +45,20 @@ std::shared_ptr<ActorCell> CellOf(const Resident& resident) {
   return std::dynamic_pointer_cast<ActorCell>(resident.box());
 }
 
+// Stands in for a holder that has ended while the directory still lists it, so that senders wait for the
+// next one. The holder's own box can't stay: its strand must not outlive the io_context.
+class EndedBox final : public LetterBox {
+ public:
+  explicit EndedBox(Name name) : name_(std::move(name)) {}
+  bool Put(Letter&& letter) override {
+    letter.reply.Refuse(ClosedError(name_.text()));
+    return false;
+  }
+
+ private:
+  const Name name_;
+};
+
 // Marks residents kDraining a few at a time, so that no release of a name waits in the directory behind
 // thousands of marks.
 class DrainMarks final : public std::enable_shared_from_this<DrainMarks> {
@@ -283,13 +297,16 @@ void SystemCore::OnEnded(const std::shared_ptr<Resident>& resident, const absl::
 }
 
 void SystemCore::Release(const std::shared_ptr<Resident>& resident, const absl::Status& why) {
-  env_->locations().Forget(resident->entry());
+  const Entry entry = resident->entry();
+  env_->locations().Forget(entry);
+  const bool exclusive = entry.holding == Holding::kExclusive;
+  if (exclusive)
+    residents_->Add(entry.name, entry.epoch, std::make_shared<EndedBox>(entry.name), {});
   {
     std::lock_guard lock(mutex_);
     ++ended_;
   }
   resident->End(why, [self = shared_from_this(), resident] {
-    // Only now: while the directory lists the name, the closed box makes senders wait for the next holder.
     const Target target = resident->target();
     self->residents_->Remove(target.name, target.epoch);
     {
@@ -301,6 +318,8 @@ void SystemCore::Release(const std::shared_ptr<Resident>& resident, const absl::
   });
   ++changes_;
   CheckStopped();
+  // Only after End is the epoch of a shared name final.
+  if (!exclusive) residents_->Remove(entry.name, resident->target().epoch);
 }
 
 void SystemCore::LiftEpochs(uint64_t fence, Completion<absl::Status> completion) {
