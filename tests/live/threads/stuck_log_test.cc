@@ -108,8 +108,9 @@ TEST_P(StuckLog, AClosedReaderRaisesNoSignal) {
   static std::thread* reader = nullptr;
   // This runs after the log's own function, which is registered later.
   std::atexit([] {
+    if (reader == nullptr) _exit(0);  // the log's thread still uses the descriptor
     close(STDERR_FILENO);
-    if (reader != nullptr) reader->join();
+    reader->join();
     _exit(0);
   });
   LogLines(100);
