@@ -58,7 +58,7 @@ LIMITS = [
     Trial("max_locations", "called", 250_000, "create use idle"),
     Trial("max_names", "names", 999_999, LIFE),  # the program holds one more
     Trial("max_handles", "topics", 1000, LIFE),
-    Trial("max_watches of the directory", "watches", 1000, LIFE),
+    Trial("max_watches of the directory", "watches", 999, LIFE),
     Trial("max_operations", "names", 10_000, "create-at-once use-at-once remove-at-once"),
     Trial("max_under_way", "explicit", 10_000, "create-at-once use"),
     Trial("max_waiting_calls", "called", 10_000, "create-at-once use"),
