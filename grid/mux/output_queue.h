@@ -174,8 +174,9 @@ class OutputQueue {
     for (unsigned levels = waiting_ & kBatchesLevels; levels != 0; levels &= levels - 1) {
       const Class of = ClassAt(std::countr_zero(levels));
       for (const int index : {int{of}, ResponsesOf(of)}) {
-        if (queues_[index].empty()) continue;
-        const Batch& next = queues_[index].front();
+        BatchQueue& queue = queues_[static_cast<size_t>(index)];
+        if (queue.empty()) continue;
+        const Batch& next = queue.front();
         if (!IsFresh(next) || MayBeLate(next)) Prune(index, Extent::kNext, has_ended);
       }
     }
