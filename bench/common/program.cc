@@ -13,6 +13,7 @@
 #include "bench/common/certificate.h"
 #include "bench/common/count_meter.h"
 #include "bench/common/cpu_meter.h"
+#include "bench/common/file_limit.h"
 #include "bench/common/flags.h"
 #include "bench/common/report.h"
 #include "grid/admin/settings/command_line.h"
@@ -97,6 +98,7 @@ void PrintReady(const std::string& address) {
 
 int Main(System& system, int argc, char** argv) {
   signal(SIGPIPE, SIG_IGN);
+  RaiseFileLimit();
   // Timers of an open loop go off when they are due, not 50 us later. Threads inherit it.
   prctl(PR_SET_TIMERSLACK, 1UL);
 

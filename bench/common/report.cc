@@ -54,7 +54,7 @@ std::string FormatReport(std::string_view system, const Workload& workload, cons
       ",\"p999_us\":", micros(latency.Percentile(99.9)), ",\"max_us\":", micros(latency.max()),
       ",\"errors\":", tally.errors,
       ",\"bytes_per_s\":", Number(rps * static_cast<double>(workload.bytes_per_message()), 0),
-      ",\"client_cpu_s\":", Number(cpu.client, 3), ",\"server_cpu_s\":", Number(cpu.server, 3),
+      ",\"client_cpu_s\":", Number(cpu.client, 6), ",\"server_cpu_s\":", Number(cpu.server, 6),
       "}\n");
 }
 

@@ -26,6 +26,7 @@
 #include "bench/common/program.h"
 #include "bench/common/stop.h"
 #include "bench/e2e/callers.h"
+#include "bench/e2e/grid_wire_echo.h"
 #include "bench/e2e/item_streams.h"
 #include "bench/e2e/unchecked.h"
 #include "grid/manager.h"
@@ -39,7 +40,8 @@ namespace {
 using namespace std::chrono_literals;  // NOLINT(google-build-using-namespace)
 
 using Block = WithAttachment<uint64_t>;
-constexpr SingleHandler<std::string, std::string> kEcho{HandlerId{9}};
+constexpr uint16_t kEchoId = 9;
+constexpr SingleHandler<std::string, std::string> kEcho{HandlerId{kEchoId}};
 constexpr SingleHandler<std::string, std::string> kComputeAndEcho{HandlerId{10}};
 constexpr SingleHandler<Block, Block> kEchoBlock{HandlerId{11}};
 constexpr SingleHandler<Block, uint64_t> kPut{HandlerId{12}};  // responds with the size
@@ -134,6 +136,7 @@ struct DefaultFlags {
   std::string caller = "coroutine";
   bool attachment = false;
   bool unchecked = false;
+  bool many_connections = false;
   std::string handler = "echo";
   size_t replicas = 0;
   std::chrono::nanoseconds small_calls_every{0};
@@ -295,6 +298,7 @@ class DefaultSystem final : public System {
         ->check(CLI::IsMember({"echo", "compute", "sleep", "lock"}));
     run.add_option("--replicas", flags_.replicas,
                    "put a string to a quorum of this many servers, on consecutive ports");
+    AddManyConnectionsFlag(run, &flags_.many_connections);
     AddDurationFlag(run, "--small-calls-every", &flags_.small_calls_every,
                     "beside the load, another thread makes blocking calls of 512 bytes, as 2ms");
   }
@@ -318,6 +322,11 @@ class DefaultSystem final : public System {
     if (flags_.unchecked && !put) return absl::InvalidArgumentError("--unchecked needs --mode put");
     if (flags_.handler != "echo" && (workload.mode != Mode::kEcho || flags_.attachment)) {
       return absl::InvalidArgumentError("--handler works only with an echo of a string");
+    }
+    if (flags_.many_connections) {
+      if (flags_.handler == "echo" && !flags_.attachment)
+        return ConnectManyToGrid(place, workload, kEchoId);
+      return absl::InvalidArgumentError("--many-connections excludes --handler and --attachment");
     }
     auto client = std::make_unique<DefaultClient>(flags_, place, workload);
     if (absl::Status status = client->Connect(); !status.ok()) return status;

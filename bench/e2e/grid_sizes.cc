@@ -7,7 +7,6 @@
 // with the suffix "-at-once". Each step prints one line of JSON. The first step that fails ends the
 // program with status 1. The caller limits the time.
 #include <malloc.h>
-#include <sys/resource.h>
 
 #include <algorithm>
 #include <array>
@@ -30,6 +29,7 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
 #include "absl/strings/strip.h"
+#include "bench/common/file_limit.h"
 #include "grid/actor/publisher.h"
 #include "grid/node.h"
 
@@ -614,10 +614,7 @@ void RunStep(Cluster& cluster, Thing& thing, int count, const char* text) {
   if (argc < 5 || !absl::SimpleAtoi(argv[3], &count) || count < 1 || count > 10'000'000) {
     Fail("usage: bench_sizes FOLDER THING COUNT STEP..., with a COUNT from 1 to 10000000");
   }
-  rlimit files{};
-  getrlimit(RLIMIT_NOFILE, &files);
-  files.rlim_cur = files.rlim_max;
-  setrlimit(RLIMIT_NOFILE, &files);
+  RaiseFileLimit();
   for (const auto& [name, make] : kThings) {
     if (name != argv[2]) continue;
     Cluster cluster;

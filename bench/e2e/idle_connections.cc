@@ -1,6 +1,5 @@
 #include <malloc.h>
 #include <sys/prctl.h>
-#include <sys/resource.h>
 #include <sys/wait.h>
 
 #include <boost/asio/buffer.hpp>
@@ -13,6 +12,7 @@
 #include <vector>
 
 #include "absl/strings/str_cat.h"
+#include "bench/common/file_limit.h"
 #include "bench/e2e/idle.h"
 #include "grid/base/log.h"
 #include "grid/manager.h"
@@ -43,13 +43,6 @@ std::vector<std::string> NamesThatDial(const std::string& hub, size_t count) {
     if (ShouldDial(name, hub)) names.push_back(std::move(name));
   }
   return names;
-}
-
-void RaiseFileLimit() {
-  rlimit limit{};
-  getrlimit(RLIMIT_NOFILE, &limit);
-  limit.rlim_cur = limit.rlim_max;
-  setrlimit(RLIMIT_NOFILE, &limit);
 }
 
 // The dialling ends: a manager for each connection, in a process of their own so that each end's

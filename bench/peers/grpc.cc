@@ -16,6 +16,7 @@
 #include "bench/common/program.h"
 #include "bench/common/stop.h"
 #include "bench/peers/grpc_client.h"
+#include "bench/peers/grpc_wire_echo.h"
 #include "grid/base/read_file.h"
 
 namespace grid::bench {
@@ -58,6 +59,21 @@ class UnaryReactor final : public grpc::ServerGenericBidiReactor {
 
  private:
   const proto::Listing* const listing_;
+  grpc::ByteBuffer message_;
+};
+
+class PutReactor final : public grpc::ServerGenericBidiReactor {
+ public:
+  PutReactor() { StartRead(&message_); }
+  void OnReadDone(bool ok) override {
+    if (!ok) return Finish(grpc::Status::OK);
+    const grpc::Slice size(std::to_string(message_.Length()));
+    message_ = grpc::ByteBuffer(&size, 1);
+    StartWriteAndFinish(&message_, grpc::WriteOptions(), grpc::Status::OK);
+  }
+  void OnDone() override { delete this; }
+
+ private:
   grpc::ByteBuffer message_;
 };
 
@@ -120,6 +136,7 @@ class Service final : public grpc::CallbackGenericService {
     const std::string& method = context->method();
     if (method == kGrpcEcho) return new UnaryReactor(nullptr);
     if (method == kGrpcList) return new UnaryReactor(&listing_);
+    if (method == kGrpcPut) return new PutReactor();
     if (method == kGrpcUpload) return new UploadReactor();
     if (method == kGrpcTwoWay) return new TwoWayReactor();
     size_t size = 0;
@@ -173,8 +190,9 @@ class Grpc final : public System {
   std::string name() const override { return "grpc"; }
   bool encrypts() const override { return true; }
   std::set<Mode> modes() const override {
-    return {Mode::kEcho, Mode::kOneWay, Mode::kTwoWay, Mode::kUpload, Mode::kList};
+    return {Mode::kEcho, Mode::kOneWay, Mode::kTwoWay, Mode::kPut, Mode::kUpload, Mode::kList};
   }
+  void AddRunFlags(CLI::App& run) override { AddManyConnectionsFlag(run, &many_connections_); }
   void AddServeFlags(CLI::App& serve) override {
     serve.add_flag("--sleep", sleeps_, "serve only an echo that sleeps for 5 ms");
   }
@@ -196,14 +214,20 @@ class Grpc final : public System {
 
   absl::StatusOr<std::unique_ptr<Client>> Connect(const Place& place,
                                                   const Workload& workload) override {
+    if (many_connections_) {
+      return ConnectMany(place, workload,
+                         [&](size_t) { return std::make_unique<GrpcWireEcho>(workload.size); });
+    }
     const auto channel = grpc::CreateChannel(place.address, ChannelCredentials(place));
-    return workload.mode == Mode::kEcho || workload.mode == Mode::kList
+    return workload.mode == Mode::kEcho || workload.mode == Mode::kPut ||
+                   workload.mode == Mode::kList
                ? MakeGrpcUnaryClient(channel, workload)
                : MakeGrpcStreamClient(channel, workload);
   }
 
  private:
   bool sleeps_ = false;
+  bool many_connections_ = false;
 };
 
 }  // namespace

@@ -14,6 +14,7 @@ namespace grid::bench {
 // The calls, by their names. What follows kOneWay is the size of the messages.
 inline constexpr char kGrpcEcho[] = "/bench/Echo";
 inline constexpr char kGrpcList[] = "/bench/List";
+inline constexpr char kGrpcPut[] = "/bench/Put";  // responds with the size in decimal
 inline constexpr char kGrpcUpload[] = "/bench/Upload";
 inline constexpr char kGrpcTwoWay[] = "/bench/TwoWay";
 inline constexpr char kGrpcOneWay[] = "/bench/OneWay/";

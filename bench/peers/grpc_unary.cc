@@ -68,15 +68,23 @@ class UnaryClient final : public Client {
     return call;
   }
 
+  const char* Method() const {
+    if (workload_.mode == Mode::kPut) return kGrpcPut;
+    return workload_.mode == Mode::kList ? kGrpcList : kGrpcEcho;
+  }
+
   void Start(Call& call) {
     call.context.emplace();
     call.reply.Clear();
-    stub_.UnaryCall(&*call.context, workload_.mode == Mode::kList ? kGrpcList : kGrpcEcho,
-                    grpc::StubOptions(), &payload_, &call.reply,
+    stub_.UnaryCall(&*call.context, Method(), grpc::StubOptions(), &payload_, &call.reply,
                     [this, &call](const grpc::Status& status) { OnReply(call, status); });
   }
 
   bool IsWhole(grpc::ByteBuffer& reply) const {
+    if (grpc::Slice size; workload_.mode == Mode::kPut) {
+      return reply.DumpToSingleSlice(&size).ok() &&
+             std::string(size.begin(), size.end()) == std::to_string(workload_.size);
+    }
     if (workload_.mode != Mode::kList) return reply.Length() == workload_.size;
     proto::Listing listing;
     return grpc::SerializationTraits<proto::Listing>::Deserialize(&reply, &listing).ok() &&
