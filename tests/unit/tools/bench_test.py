@@ -175,11 +175,54 @@ class BenchTest(unittest.TestCase):
         self.assertIn("over TLS | p50", page.read_text())
         self.assertNotRegex(page.read_text(), "release|verdict|instructions")
 
-    def test_short_rounds_are_not_published(self) -> None:
-        page = str(self.page())
-        for arguments in (["--duration", "999ms"], ["--smoke"]):
-            self.assertIn("at least 1s", self.bench(*arguments, "--markdown", page, status=2).stderr)
-        self.assertNotIn("burst", self.bench("--list", "--markdown", page).stdout)
+    def test_short_rounds_are_published_with_a_warning(self) -> None:
+        self.program("bench_tcp")
+        for arguments, warns in ((["--duration", "999ms"], True), (["--smoke"], True), ([], False)):
+            page = self.page()
+            result = self.bench(*arguments, "--only", "512 B P=16, tcp", "--repetitions", "1", "--markdown", str(page))
+            self.assertIn("| tcp |", page.read_text())
+            self.assertEqual(["at least 1s" in text for text in (result.stderr, page.read_text())], [warns] * 2)
+        self.assertNotIn("burst", self.bench("--list", "--markdown", str(page)).stdout)
+
+    def test_server_cpu_is_judged_per_call(self) -> None:
+        self.program("bench_default", {"server_cpu_s": 0.015, "requests": 2000})
+        self.released({"server_cpu_s": 0.01})
+        for load in ("1000 connections", "300/s"):
+            out = self.bench("--quick", "--only", load, "--repetitions", "1", "--no-counts").stdout
+            self.assertEqual(self.cells(out, "server CPU vs release")[3:], ["0.750", "<= × 0.8", "pass"])
+        self.assertEqual(["--many-connections" in run for run in self.lines("runs")], [True, True, False, False])
+
+    def test_puts_must_beat_the_release_or_come_close_to_tcp(self) -> None:
+        self.released({})
+        for grid, tcp, status in ((1400, 1750, 0), (1000, 1100, 0), (1200, 1500, 1)):
+            self.program("bench_default", {"rps": grid})
+            self.program("bench_raw_tcp", {"rps": tcp})
+            self.bench("--quick", "--only", "^put.*(grid|release|tcp)$", "--repetitions", "1", status=status)
+
+    def test_small_calls_beside_puts_must_be_no_slower_than_with_the_release(self) -> None:
+        self.program("bench_default", {"small_p99_us": 1500})
+        self.released({"small_p99_us": 1000})
+        out = self.bench("--quick", "--only", "beside", "--repetitions", "1", status=1).stdout
+        self.assertEqual(self.cells(out, "p99 vs release")[3:], ["1.50", "<= × 1.1", "FAIL"])
+
+    @unittest.skipIf(len(os.sched_getaffinity(0)) < 2, "needs two cores")
+    def test_dispatch_by_two_threads_is_held_against_one(self) -> None:
+        self.program("dispatch_bench", *({"benchmarks": [{"items_per_second": rate}]} for rate in (3e6, 4.2e6)))
+        out = self.bench("--quick", "--only", "dispatch", "--repetitions", "1", status=1).stdout
+        self.assertEqual(self.cells(out, "threads: 2")[2], "4.20 M/s")
+        self.assertEqual(self.cells(out, "vs one thread")[3:], ["1.40", ">= × 1.5", "FAIL"])
+
+    def test_further_page_gets_its_tables_and_keeps_its_plot(self) -> None:
+        for name in ("grid", "caf", "grid_topics_sends", "nats_topics_sends", "grid_hedges_sends"):
+            self.program(f"bench_{name}")
+        page, plot = self.folder / "performance-further.md", self.folder / "performance-further-overload.svg"
+        page.write_bytes((ROOT / "grid/docs" / page.name).read_bytes())
+        plot.touch()
+        self.bench("--further", "--only", "actor ask|publish|replicas", "--repetitions", "1", "--markdown", str(page))
+        for row in ("256 | CAF | 1,000 | 10.0", "100 | NATS | 1,000", "hedged, one stalls | grid | 1,000 | 10.0"):
+            self.assertIn(f"| {row} |", page.read_text())
+        self.assertNotIn("## Results", page.read_text())
+        self.assertTrue(plot.exists())
 
     def test_tls_is_held_against_plain_and_cipher_together(self):
         self.program("bench_grid", {"bytes_per_s": 3e9}, {"bytes_per_s": 1.5e9})
@@ -191,7 +234,7 @@ class BenchTest(unittest.TestCase):
         self.program("bench_default", {"p50_us": 50})
         self.released({"p50_us": 80})
         out = self.bench("--quick", "--only", "512 B P=1, .* TLS", "--repetitions", "1").stdout
-        self.assertEqual(self.cells(out, "p50 vs release")[3:], ["0.625", "<= × 0.8", "pass"])
+        self.assertEqual(self.cells(out, "p50 vs release")[3:], ["0.625", "<= × 1.1", "pass"])
 
     def test_files(self):
         self.program("bench_tcp", {"rps": 5}, {"rps": 7})

@@ -21,6 +21,7 @@ ITEMS = Figure("items/s", "rps")
 EACH_WAY = Figure("MB/s in each direction", "mb_per_s")
 ONE_WAY = Figure("MB/s in one direction", "mb_per_s")
 SMALL_P99 = Figure("p99, µs", "small_p99_us", "p99", less_is_better=True)
+SERVER_CPU = Figure("server CPU per call, µs", "server_cpu_us", "server CPU", less_is_better=True)
 SENDER_CPU = Figure("MB per CPU second of the sender", "mb_per_server_cpu_s", "bytes per CPU second")
 
 
@@ -53,18 +54,24 @@ BY_SIZE = {
     4 * MIB: echo_row("4 MiB attachment, 2 in flight", EACH_WAY, ATTACHED, 2, 4 * MIB),
 }
 
+CONNECTIONS = Row("512 B, 1,000 connections with one call each", SERVER_CPU, loads.connections(GRID),
+                  (loads.connections(GRPC),))
+
 HEADLINE = [
     echo_row("512 B, one blocking call at a time", P50, GRID, 1, 512),
     Row("512 B, one blocking call at a time over TLS", P50, echo(BLOCKING.with_tls(), 1), (echo(GRPC.with_tls(), 1),)),
     echo_row("512 B, 16 coroutines", RATE, GRID, 16, 512),
     BY_SIZE[512],
     Row("512 B, 16 blocking threads", RATE, loads.blocking_threads()),
+    CONNECTIONS,
+    Row("512 B, 300 calls/s", SERVER_CPU, loads.open_loop(GRID, 300), (loads.open_loop(GRPC, 300),)),
     Row("a handler that computes for 200 µs, 16 in flight", RATE, loads.computing()),
     Row("a handler that waits 5 ms, 256 in flight", RATE, loads.sleeping(GRID), (loads.sleeping(GRPC),)),
     Row("a handler that holds one lock for 1 ms, 256 in flight", RATE, loads.locking()),
     *(Row(f"an awaited stream of 200 B items {way} the handler", ITEMS, loads.items(GRID, mode),
           (loads.items(GRPC, mode),)) for way, mode in (("from", "oneway"), ("to", "upload"))),
-    Row("a listing of 100 structs, 16 in flight", RATE, loads.listing(GRID), (loads.listing(GRPC),)),
+    *(Row(f"a listing of 100 structs, {p} in flight", RATE, loads.listing(GRID, p), (loads.listing(GRPC, p),))
+      for p in (8, 16)),
     Row("a 1 MiB string to a quorum of 3, 4 in flight", RATE, loads.quorum()),
     BY_SIZE[4 * KIB],
     Row("4 KiB attachment, 64 in flight", EACH_WAY, echo(ATTACHED, 64, 4 * KIB)),
@@ -73,7 +80,7 @@ HEADLINE = [
     BY_SIZE[4 * MIB],
     Row("4 MiB attachment over TLS, 2 in flight", EACH_WAY, echo(ATTACHED.with_tls(), 2, 4 * MIB),
         (echo(GRPC.with_tls(), 2, 4 * MIB),)),
-    Row("1 MiB puts, 4 in flight", ONE_WAY, put(GRID), (put(RAW_TCP),)),
+    Row("1 MiB puts, 4 in flight", ONE_WAY, put(GRID), (put(GRPC), put(RAW_TCP))),
     Row("1 MiB puts, unchecked", ONE_WAY, put(UNCHECKED), (put(RAW_TCP),)),
     Row("1 MiB puts beside a small call every 2 ms", ONE_WAY, put(BESIDE_SMALL)),
     Row("the small calls beside those puts", SMALL_P99, put(BESIDE_SMALL)),
@@ -96,8 +103,12 @@ def table_cases() -> list[Case]:
 
 
 def headline_cases() -> list[Case]:
-    return [*table_cases(), *(case for row in BY_RATE.values() for case in row.cases)]
+    return [*table_cases(), *(case for row in BY_RATE.values() for case in row.cases), *map(loads.dispatch, (1, 2))]
 
+
+ASKS_IN_FLIGHT = (1, 256)
+SUBSCRIBERS = (1, 10, 100)
+REPLICA_READS = [loads.replica_reads(hedged, stalled) for hedged in (False, True) for stalled in (False, True)]
 
 INFLIGHT = [1, 16, 64, 256, 1024]
 SIZES = [0, 32, 512, 4 * KIB, 64 * KIB, MIB]
@@ -127,10 +138,10 @@ def further_cases(echoes: list[tuple[int, int]], names: tuple[int, ...] = (1_000
     found += [file_copy(system, direction) for direction in ("get", "put") for system in ("grid", "tcp")]
     found += beside_release([loads.node_calls("plain"), loads.node_calls("kept"),
                              *(loads.node_calls("names", count) for count in names), loads.node_calls("topic", 100)])
-    for count in (1, 10, 100):
+    for count in SUBSCRIBERS:
         found += [*beside_release([loads.publish(TOPIC, count)]), loads.publish(NATS, count)]
-    found += [loads.ask(system, p) for p in (1, 256) for system in (ACTOR, CAF)]
-    found += [loads.replica_reads(hedged, stalled) for hedged in (False, True) for stalled in (False, True)]
+    found += [loads.ask(system, p) for p in ASKS_IN_FLIGHT for system in (ACTOR, CAF)]
+    found += REPLICA_READS
     found += [loads.threads(1, 1), loads.threads(2, 4), loads.CIPHER, loads.IDLE_STREAMS, loads.IDLE_CONNECTIONS]
     return unique([*found, *overload_cases(), *beside_release([loads.node_echo(), loads.node_large_echo()])])
 
@@ -138,7 +149,9 @@ def further_cases(echoes: list[tuple[int, int]], names: tuple[int, ...] = (1_000
 def smoke_cases() -> list[Case]:
     """Each kind of case, as short as the others, without the release and without large files."""
     found = [case for case in (*table_cases(), *BY_RATE[1_000].cases, *further_cases([(16, 512)], (1_000,)))
-             if not case.timing and case.program != "bench_file" and (case.client or not case.released)]
+             if not case.timing and case.program != "bench_file" and case not in CONNECTIONS.cases
+             and (case.client or not case.released)]
+    found += [loads.connections(system, 120) for system in (GRID, GRPC)]
     found += [file_copy(system, direction, 4 * MIB) for direction in ("get", "put")
               for system in ("grid", "grid unchecked", "tcp")]
     found += [*(loads.overload(system, 2) for system in loads.OVERLOADED), loads.replica_reads(True, False),

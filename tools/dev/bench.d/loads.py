@@ -131,8 +131,14 @@ def items(system: System, mode: str) -> Case:
     return dataclasses.replace(calls(system, mode, 1, 200), load=f"{mode} 200 B items")
 
 
-def listing(system: System) -> Case:
-    return dataclasses.replace(calls(system, "list", 16, 0), load="list 100 structs P=16")
+def listing(system: System, inflight: int = 16) -> Case:
+    return dataclasses.replace(calls(system, "list", inflight, 0), load=f"list 100 structs P={inflight}")
+
+
+def connections(system: System, count: int = 1000) -> Case:
+    """Each has one call in flight. The client is that of bench/common/many_connections.h."""
+    case = echo(system, count)
+    return dataclasses.replace(case, load=f"{count} connections 512 B", run=(*case.run, "--many-connections"))
 
 
 def quorum() -> Case:
@@ -150,7 +156,8 @@ def polling(system: System, inflight: int) -> Case:
 def open_loop(system: System, rate: int) -> Case:
     """A call that waits for one of the places in flight has that wait in its latency."""
     case = echo(system, 256)
-    return dataclasses.replace(case, load=f"open loop 512 B {rate // 1000}k/s", run=(*case.run, "--rate", str(rate)))
+    offered = f"{rate // 1000}k" if rate % 1000 == 0 else str(rate)
+    return dataclasses.replace(case, load=f"open loop 512 B {offered}/s", run=(*case.run, "--rate", str(rate)))
 
 
 def stream(system: System, mode: str, size: int) -> Case:
@@ -246,11 +253,18 @@ IDLE_CONNECTIONS = Case("idle connection", "grid", "bench_idle", ("--connections
                         options=(EMBEDDED, "no workers", "max_pre_handshake=200"))
 
 
-def micro(load: str, program: str, name: str, system: str = "grid") -> Case:
+def micro(load: str, program: str, name: str, system: str = "grid", seconds: float = 0.05) -> Case:
     """One benchmark of a program of Google Benchmark's."""
     run = (f"--benchmark_filter=^{name}(/iterations:.*)?$", "--benchmark_format=json",
-           "--benchmark_min_time=0.05")
+           f"--benchmark_min_time={seconds}")
     return Case(load, system, program, run, ports=0, timed=False)
+
+
+def dispatch(io_threads: int) -> Case:
+    """Short calls through one scheduler, without sockets."""
+    case = micro(f"dispatch, I/O threads: {io_threads}", "dispatch_bench",
+                 f"BM_Dispatch/real_time/threads:{io_threads}", seconds=0.2)
+    return dataclasses.replace(case, own_cores=io_threads)
 
 
 CIPHER = micro("AES-256-GCM", "connection_bench", "Cipher", "openssl")

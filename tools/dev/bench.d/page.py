@@ -86,16 +86,24 @@ def headline_parts(page: pathlib.Path, run: Run) -> list[str]:
 def further_parts(page: pathlib.Path, run: Run) -> list[str]:
     curves = reporting.overload_curves(run)
     picture = overload_plot.as_svg(curves, loads.CAPACITY, loads.DEADLINE_MS) if curves else None
-    return [*plot(page, "overload", picture), *section("Results", tables.all_cases(run))]
+    asks = {loads.ask(system, p): str(p) for p in cases.ASKS_IN_FLIGHT for system in (loads.ACTOR, loads.CAF)}
+    topics = {loads.publish(system, n): str(n) for n in cases.SUBSCRIBERS for system in (loads.TOPIC, loads.NATS)}
+    reads = {case: case.system for case in cases.REPLICA_READS}
+    return [*plot(page, "overload", picture),
+            *section("Calls to a remote actor", tables.of_subject(run, "calls in flight", "calls/s", asks)),
+            *section("Topics", tables.of_subject(run, "subscribers", "messages/s", topics, latency=False)),
+            *section("Hedging", tables.of_subject(run, "reads from 3 replicas", "calls/s", reads)),
+            *section("Results", tables.all_cases(run, without={*asks, *topics, *reads}))]
 
 
 def write(page: pathlib.Path, run: Run, headline: bool) -> None:
-    """Nothing of an earlier run stays."""
-    for name in PLOTS:
-        plot_path(page, name).unlink(missing_ok=True)
+    """Nothing of an earlier run stays, except a plot that the page shows outside the marks."""
+    head, tail = split_at_marks(page)
+    for path in (plot_path(page, name) for name in PLOTS):
+        if path.name not in head + tail:
+            path.unlink(missing_ok=True)
     parts = (headline_parts if headline else further_parts)(page, run)
     parts += ["## The run\n", paragraph(reporting.describe(run)), paragraph(f"Command: `{run.command}`")]
     if run.notes:
         parts += ["Notes:\n", bullets(run.notes)]
-    head, tail = split_at_marks(page)
     page.write_text(f"{head}{BEGIN}\n" + "\n".join(parts) + f"{END}{tail}", encoding="utf-8")

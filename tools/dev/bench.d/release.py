@@ -9,8 +9,8 @@ import shutil
 import subprocess
 from collections.abc import Callable, Collection
 
-COMMIT = "337011c"
-VERSION = "0.3.0"
+COMMIT = "e983cf78"
+VERSION = "0.4.0"
 
 
 def programs_folder(folder: pathlib.Path) -> pathlib.Path:

@@ -1,5 +1,7 @@
 """The tables of a run, as lists of rows of which the first is the header, and their text and Markdown."""
 
+from collections.abc import Collection
+
 import cases
 import loads
 from loads import Case
@@ -75,16 +77,25 @@ def comparisons(run: Run, case: Case) -> str:
                      if (times := run.ratio(case, other, "rps")))
 
 
-def all_cases(run: Run) -> Table:
+def of_subject(run: Run, first: str, unit: str, labels: dict[Case, str], latency: bool = True) -> Table:
+    """One row for each measured case of `labels`. The labels stand in the column `first`."""
+    columns = {unit: "rps", **({"p50, µs": "p50_us", "p99, µs": "p99_us"} if latency else {})}
+    return [[first, "system", *columns],
+            *([label, loads.PEER_TITLES.get(case.system, "grid"), *map(number, map(report.get, columns.values()))]
+              for case, label in labels.items() if (report := run.median(case)))]
+
+
+def all_cases(run: Run, without: Collection[Case] = ()) -> Table:
     columns = {"MB/s": "mb_per_s", "p50 µs": "p50_us", "p99 µs": "p99_us", "client CPU µs": "client_cpu_us",
                "server CPU µs": "server_cpu_us", "thread switches": "switches_per_call"}
     rows = [["load", "system", "rate", *columns, "options", "rate vs others"]]
     load = None
     for case in run.measured():
         report = run.median(case)
-        if "rps" not in report:  # those stand among the targets only
+        per_second = report.get("rps", report.get("items_per_second"))
+        if per_second is None or case in without:  # a case without a rate stands among the targets only
             continue
-        rows.append([case.load if case.load != load else "", case.system, rate(report["rps"]),
+        rows.append([case.load if case.load != load else "", case.system, rate(per_second),
                      *(number(report.get(key)) for key in columns.values()),
                      ", ".join(case.options) or "defaults", comparisons(run, case)])
         load = case.load

@@ -27,6 +27,7 @@ class Target:
     at_least: bool = True
     cipher: Case | None = None
     peak: tuple[Case, ...] = ()
+    alternative: "Target | None" = None  # takes the place of this target if only the alternative is met
 
     @property
     def is_ratio(self) -> bool:
@@ -34,8 +35,9 @@ class Target:
 
 
 # The ratios to the release that are wanted of the headline rows. Any other row must be no worse, within the noise.
-GAINS = {loads.items(GRID, "oneway"): 10, loads.items(GRID, "upload"): 10, loads.sleeping(GRID): 8,
-         echo(loads.BLOCKING.with_tls(), 1): 0.8, loads.quorum(): 1.3}
+GAINS = {loads.connections(GRID): 0.8, loads.open_loop(GRID, 300): 0.8, loads.listing(GRID, 8): 1.3, put(GRID): 1.3}
+# Where plain TCP leaves no room for the gain, it is enough to come close to it.
+ALTERNATIVES = {put(GRID): Target("rate vs raw TCP, instead of release", put(GRID), put(RAW_TCP), "rps", 0.85)}
 NOISE = 0.1
 
 
@@ -43,14 +45,12 @@ def against_release(row: cases.Row) -> Target:
     figure = row.figure
     bound = GAINS.get(row.grid, 1 + NOISE if figure.less_is_better else 1 - NOISE)
     return Target(f"{figure.noun} vs release", row.grid, of_release(row.grid), figure.key, bound,
-                  at_least=not figure.less_is_better)
+                  at_least=not figure.less_is_better, alternative=ALTERNATIVES.get(row.grid))
 
 
 HEADLINE = [
-    # The release splices files, which is cheaper but may send bytes that the file never had.
-    *(against_release(row) for row in cases.HEADLINE if row.figure != cases.SENDER_CPU),
-    Target("instructions vs release", loads.listing(GRID), of_release(loads.listing(GRID)), "instructions_per_call",
-           0.82, at_least=False),
+    *map(against_release, cases.HEADLINE),
+    Target("rate vs one thread", loads.dispatch(2), loads.dispatch(1), "items_per_second", 1.5),
     Target("rate vs a string", echo(ATTACHED, 64, 4 * KIB), echo(GRID, 64, 4 * KIB), "rps", 0.9),
     Target("rate vs raw TCP", put(GRID), put(RAW_TCP), "rps", 0.75),
     Target("rate vs raw TCP", put(UNCHECKED), put(RAW_TCP), "rps", 0.9),
@@ -104,10 +104,15 @@ def bases(target: Target, run: Run) -> list[float | None]:
             for rate, cipher in zip(plain, run.values(target.cipher, "bytes_per_second"))]
 
 
-def judge(target: Target, run: Run) -> Judged:
+def judge_alone(target: Target, run: Run) -> Judged:
     values = run.values(target.case, target.key)
     if not target.is_ratio:
         return Judged(target, spread(values))
     # A server that completes nothing has no peak, and must still miss its target.
     return Judged(target, spread([0 if value == 0 and target.peak else ratio(value, base)
                                   for value, base in zip(values, bases(target, run))]))
+
+
+def judge(target: Target, run: Run) -> Judged:
+    judged = [judge_alone(each, run) for each in (target, target.alternative) if each]
+    return next((each for each in judged if each.verdict == PASS), judged[0])
