@@ -7,6 +7,10 @@
 namespace grid {
 
 struct SocketOptions {
+  // 128 KiB, or up to a millisecond of the measured rate on a fast link. The odd byte distinguishes it
+  // from a program's own 128 KiB.
+  static constexpr int kAutomaticUnsentBytes = (128 << 10) + 1;
+
   // TCP_NODELAY: small writes leave at once. Messages are merged above the socket already.
   bool no_delay = true;
   // SO_SNDBUF and SO_RCVBUF; 0: the system's defaults, which are tuned automatically. The kernel
@@ -16,7 +20,7 @@ struct SocketOptions {
   // TCP_NOTSENT_LOWAT: the maximum number of unsent bytes that the kernel holds; 0: the system's
   // default, which is no limit. Later messages of higher priority can't overtake these bytes. Bytes
   // in flight don't count, so throughput is not limited.
-  int unsent_bytes = 128 << 10;
+  int unsent_bytes = kAutomaticUnsentBytes;
   // TCP_QUICKACK, set once per connection: the kernel acknowledges at once until it finds the
   // connection interactive. Without effect on throughput here.
   bool quick_ack = false;

@@ -96,7 +96,8 @@ class DialAttempt final : public std::enable_shared_from_this<DialAttempt> {
       co_return;
     }
     Finish(std::make_unique<WebSocketTransport>(std::move(channel_), WebSocketRole::kClient,
-                                                *request_.io, config_->clock, config_->limits));
+                                                *request_.io, config_->clock, config_->limits,
+                                                config_->sockets));
   }
 
   asio::awaitable<absl::Status> Connect() {

@@ -13,6 +13,7 @@
 #include <algorithm>
 #include <chrono>
 #include <fstream>
+#include <utility>
 
 #include "grid/base/clock.h"
 
@@ -64,10 +65,13 @@ class RetransmissionCap {
   }
 
  private:
-  void Set(int cap) const { setsockopt(socket_, IPPROTO_TCP, kOption, &cap, sizeof(cap)); }
+  void Set(int cap) {
+    if (std::exchange(cap_ms_, cap) != cap)
+      setsockopt(socket_, IPPROTO_TCP, kOption, &cap, sizeof(cap));
+  }
 
   int socket_ = -1;
-  int system_ms_ = 0, lowest_ms_ = 0;
+  int system_ms_ = 0, lowest_ms_ = 0, cap_ms_ = 0;
   TimePoint next_update_;
 };
 

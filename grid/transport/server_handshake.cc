@@ -162,8 +162,9 @@ asio::awaitable<void> ServerHandshake::Run() {
   timer_.Clear();
   over_ = true;
   AcceptedTransport accepted;
-  accepted.transport = std::make_unique<WebSocketTransport>(
-      std::move(channel_), WebSocketRole::kServer, io_, config_->clock, config_->limits);
+  accepted.transport =
+      std::make_unique<WebSocketTransport>(std::move(channel_), WebSocketRole::kServer, io_,
+                                           config_->clock, config_->limits, config_->sockets);
   accepted.io = &io_;
   accepted.admission = std::move(admission_);
   accepted.handshake_deadline = deadline_;

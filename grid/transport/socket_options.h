@@ -7,6 +7,7 @@
 #include <netinet/tcp.h>
 #include <sys/socket.h>
 
+#include <algorithm>
 #include <boost/asio/ip/tcp.hpp>
 #include <boost/asio/socket_base.hpp>
 
@@ -33,16 +34,21 @@ void ApplyBeforeConnect(Socket& socket, const SocketOptions& options) {
   }
 }
 
+// `allowed`: as for Transport::AllowUnsent.
+inline void ApplyUnsentBytes(int socket, int unsent_bytes, int allowed = 0) {
+  if (unsent_bytes == SocketOptions::kAutomaticUnsentBytes)
+    unsent_bytes = std::max(unsent_bytes - 1, allowed);
+  if (unsent_bytes > 0)
+    setsockopt(socket, IPPROTO_TCP, TCP_NOTSENT_LOWAT, &unsent_bytes, sizeof(unsent_bytes));
+}
+
 template <typename Socket>
 void ApplyToConnection(Socket& socket, const SocketOptions& options) {
   using QuickAck = asio::detail::socket_option::boolean<IPPROTO_TCP, TCP_QUICKACK>;
-  using NotSentLowWater = asio::detail::socket_option::integer<IPPROTO_TCP, TCP_NOTSENT_LOWAT>;
   fcntl(socket.native_handle(), F_SETFD, FD_CLOEXEC);  // accepted ones have not had it
   boost::system::error_code ignored;
   socket.set_option(asio::ip::tcp::no_delay(options.no_delay), ignored);
-  if (options.unsent_bytes > 0) {
-    socket.set_option(NotSentLowWater(options.unsent_bytes), ignored);
-  }
+  ApplyUnsentBytes(socket.native_handle(), options.unsent_bytes);
   if (options.quick_ack) socket.set_option(QuickAck(true), ignored);
 }
 

@@ -26,7 +26,9 @@
 #include "grid/loop/loop_timer.h"
 #include "grid/transport/frame_reader.h"
 #include "grid/transport/frame_writer.h"
+#include "grid/transport/receive_mark.h"
 #include "grid/transport/retransmission_cap.h"
+#include "grid/transport/socket_options.h"
 #include "grid/transport/transport.h"
 #include "serialization/bytes.h"
 
@@ -137,6 +139,7 @@ class TransportCore final : public std::enable_shared_from_this<TransportCore> {
         owned_channel_(std::move(channel)),
         channel_(*owned_channel_),
         reader_(role == WebSocketRole::kServer, limits.max_message_bytes),
+        receive_mark_(channel_.socket().native_handle()),
         writer_(role == WebSocketRole::kClient) {
     retransmissions_.Start(channel_.socket().native_handle(), limits.longest_outage, clock_->Now());
   }
@@ -148,6 +151,8 @@ class TransportCore final : public std::enable_shared_from_this<TransportCore> {
       if (auto self = weak.lock()) strand.Post([self = std::move(self)] { self->OnTimeout(); });
     });
     shrink_timer_.emplace(io_, *clock_, [this] { OnShrinkTimer(); });
+    // TLS reads ahead, so the bytes that a frame lacks may not be missing from the socket.
+    if (channel_.tls() == nullptr) mark_timer_.emplace(io_, *clock_, [this] { OnMarkTimer(); });
     channel_.Settle();
     if (channel_.socket().is_open()) channel_.Uninherit();
   }
@@ -237,6 +242,7 @@ class TransportCore final : public std::enable_shared_from_this<TransportCore> {
   void Read() {
     const FrameReader::Incomplete next = reader_.incomplete();
     if (placed_.Begin(Receiver(), next)) {
+      receive_mark_.OnFrameBegin(clock_->Now());
       reader_.SkipIncomplete();
       return ReadPlaced();
     }
@@ -283,13 +289,28 @@ class TransportCore final : public std::enable_shared_from_this<TransportCore> {
   void ReadPlaced() {
     const auto read = [this](error_code& ec) {
       const MutableBytes room = placed_.Room(Receiver()), own = reader_.Room();
-      if (!room.empty())
-        return channel_.TryRead(room, own.first(std::min(own.size(), kLookAhead)), ec);
-      return channel_.TryRead(own.first(std::min(own.size(), placed_.missing())), {}, ec);
+      const size_t size =
+          room.empty()
+              ? channel_.TryRead(own.first(std::min(own.size(), placed_.missing())), {}, ec)
+              : channel_.TryRead(room, own.first(std::min(own.size(), kLookAhead)), ec);
+      if (ec == asio::error::would_block && mark_timer_.has_value()) AwaitRestOfFrame();
+      return size;
     };
     strand_.Begin([self = shared_from_this()](const error_code& ec,
                                               size_t size) { self->OnPlacedRead(ec, size); },
                   [&](auto handler) { channel_.ReadBy(read, std::move(handler)); });
+  }
+
+  void AwaitRestOfFrame() {
+    const TimePoint now = clock_->Now();
+    if (receive_mark_.Await(placed_.missing(), now) && !std::exchange(mark_armed_, true))
+      mark_timer_->Set(now + ReceiveMark::kQuick);
+  }
+
+  void OnMarkTimer() {
+    const TimePoint now = clock_->Now();
+    mark_armed_ = receive_mark_.Check(now);
+    if (mark_armed_) mark_timer_->Set(now + ReceiveMark::kQuick);
   }
 
   void OnPlacedRead(const error_code& ec, size_t size) {
@@ -301,6 +322,7 @@ class TransportCore final : public std::enable_shared_from_this<TransportCore> {
       if (phase_ != Phase::kClosed) ReadPlaced();
       return;
     }
+    receive_mark_.OnFrameEnd(clock_->Now());
     reader_.Commit(size - own);
     placed_.Deliver(Receiver());
     since_large_ = 0;
@@ -475,6 +497,7 @@ class TransportCore final : public std::enable_shared_from_this<TransportCore> {
     writer_.Abandon();
     timer_->Clear();
     shrink_timer_->Clear();
+    if (mark_timer_.has_value()) mark_timer_->Clear();
     retransmissions_.Stop();
     channel_.Close();
   }
@@ -501,6 +524,9 @@ class TransportCore final : public std::enable_shared_from_this<TransportCore> {
   FrameReader reader_;
   size_t partial_bytes_ = 0;  // of the reader, after the last read
   PlacedMessage placed_;
+  ReceiveMark receive_mark_;
+  std::optional<LoopTimer> mark_timer_;  // nothing: the mark stays at 1
+  bool mark_armed_ = false;
   std::optional<LoopTimer> shrink_timer_;
   bool shrink_armed_ = false;
   bool busy_ = false;  // a read of this period was large
@@ -524,8 +550,8 @@ class TransportCore final : public std::enable_shared_from_this<TransportCore> {
 
 WebSocketTransport::WebSocketTransport(std::unique_ptr<Channel> channel, WebSocketRole role,
                                        asio::io_context& io, std::shared_ptr<Clock> clock,
-                                       const TransportLimits& limits)
-    : remote_(channel->DescribeRemoteEnd()) {
+                                       const TransportLimits& limits, const SocketOptions& sockets)
+    : remote_(channel->DescribeRemoteEnd()), unsent_bytes_(sockets.unsent_bytes) {
   core_ = std::make_shared<TransportCore>(std::move(channel), role, io, std::move(clock), limits);
   core_->Init();
 }
@@ -548,6 +574,10 @@ bool WebSocketTransport::WriteDirectly(MutableBytes message, absl::FunctionRef<v
   return core_->WriteDirectly(message, unlock);
 }
 bool WebSocketTransport::CanGather() const { return !core_->writer().masks(); }
+void WebSocketTransport::AllowUnsent(size_t bytes) {
+  ApplyUnsentBytes(core_->channel().socket().native_handle(), unsent_bytes_,
+                   static_cast<int>(bytes));
+}
 void WebSocketTransport::StopMasking() { core_->writer().StopMasking(); }
 void WebSocketTransport::Close(CloseCode code, std::string_view reason) {
   core_->Close(code, reason);

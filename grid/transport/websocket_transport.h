@@ -27,9 +27,10 @@ enum class WebSocketRole : uint8_t { kClient, kServer };
 
 class WebSocketTransport final : public Transport {
  public:
-  // `channel` has been upgraded and lives on `io`.
+  // `channel` has been upgraded and lives on `io`. `sockets` have been applied to it.
   WebSocketTransport(std::unique_ptr<Channel> channel, WebSocketRole role, asio::io_context& io,
-                     std::shared_ptr<Clock> clock, const TransportLimits& limits);
+                     std::shared_ptr<Clock> clock, const TransportLimits& limits,
+                     const SocketOptions& sockets);
   ~WebSocketTransport() override;
 
   void Start(TransportHandler* handler) override;
@@ -43,6 +44,7 @@ class WebSocketTransport final : public Transport {
   bool WriteDirectly(MutableBytes message, absl::FunctionRef<void()> unlock) override;
   bool CanWriteDirectly() const override { return true; }
   void StopMasking() override;
+  void AllowUnsent(size_t bytes) override;
   void Close(CloseCode code, std::string_view reason) override;
   uint64_t write_progress() const override;
   std::chrono::microseconds round_trip() const override;
@@ -55,6 +57,7 @@ class WebSocketTransport final : public Transport {
   // Outlives this object for as long as Asio holds operations of it.
   std::shared_ptr<TransportCore> core_;
   const RemoteEnd remote_;
+  const int unsent_bytes_;
 };
 
 }  // namespace grid::internal

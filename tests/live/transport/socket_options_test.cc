@@ -30,6 +30,18 @@ TEST(SocketOptions, OfAConnection) {
   EXPECT_EQ(OptionOf(socket.native_handle(), TCP_NOTSENT_LOWAT), 128 << 10);
 }
 
+TEST(SocketOptions, OnlyTheDefaultOfUnsentBytesFollowsTheLink) {
+  asio::io_context io;
+  asio::ip::tcp::socket socket(io, asio::ip::tcp::v4());
+  const auto after = [&](int unsent_bytes, int allowed) {
+    ApplyUnsentBytes(socket.native_handle(), unsent_bytes, allowed);
+    return OptionOf(socket.native_handle(), TCP_NOTSENT_LOWAT);
+  };
+  EXPECT_EQ(after(SocketOptions().unsent_bytes, 1 << 20), 1 << 20);
+  EXPECT_EQ(after(SocketOptions().unsent_bytes, 0), 128 << 10);
+  EXPECT_EQ(after(128 << 10, 1 << 20), 128 << 10);
+}
+
 TEST(RetransmissionCapTest, KeepsTheKernelFromEndingAConnectionBeforeOurTimeouts) {
   using std::chrono::seconds;
   // 0.2 + 0.4 + 0.8 + 1.6 s, and then the cap for the other retries, must make 22 s.
