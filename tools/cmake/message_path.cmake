@@ -37,6 +37,7 @@ if(GRID_UNITE)
     grid/runtime/scheduler/batch_meter.cc
     grid/runtime/link/call_cancellation.cc
     grid/runtime/link/link*.cc
+    grid/runtime/scheduler/dispatcher.cc
     grid/runtime/scheduler/route_load.cc
     grid/runtime/link/running_call.cc
     grid/runtime/scheduler/scheduler.cc

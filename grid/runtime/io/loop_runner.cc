@@ -1,5 +1,6 @@
 #include "grid/runtime/io/loop_runner.h"
 
+#include <algorithm>
 #include <system_error>
 #include <utility>
 
@@ -33,7 +34,10 @@ void LoopRunner::Stop() {
   guard_.reset();
 }
 
-bool LoopRunner::CanLeave() {
+bool LoopRunner::CanLeave(TimePoint now) {
+  const Duration gap = std::min<Duration>(now - std::exchange(asked_at_, now), 2 * kPatience);
+  mean_gap_ += (gap - mean_gap_) / 8;
+  if (mean_gap_ > kPatience) return false;
   if (std::exchange(needs_standby_, false)) CreateStandby();
   return work_ == nullptr && has_standby_.load(std::memory_order_acquire) && !stopping_;
 }

@@ -10,7 +10,8 @@
 // to even, by compare-and-swap, has the loop.
 //
 // The standby thread is created when it is first needed. It looks at the loop once per kPatience
-// while the other thread keeps leaving, and otherwise sleeps.
+// while the other thread keeps leaving, and otherwise sleeps. Waking it costs more than waking a worker,
+// so it is woken only for work that comes often.
 //
 // The thread of a loop can change, so the loop's state must not be thread_local across events.
 #ifndef GRID_GRID_RUNTIME_IO_LOOP_RUNNER_H_
@@ -29,6 +30,7 @@
 #include <thread>
 
 #include "absl/base/thread_annotations.h"
+#include "grid/base/clock.h"
 #include "grid/runtime/io/loop_meter.h"
 #include "handlers/blocking_call.h"
 
@@ -117,8 +119,9 @@ class LoopRunner final : private BlockingTurns {
   // Ends both threads, and waits for work that runs. Not on either of them. Idempotent.
   void Stop();
 
-  // On the loop. False while there is no standby thread, or while work waits already.
-  bool CanLeave();
+  // On the loop, for work that has come at `now`. False while there is no standby thread, while work
+  // waits already, and if work is too rare to keep the standby thread awake.
+  bool CanLeave(TimePoint now);
   // Only after CanLeave. Runs `work` outside io_context::run, once the present handler has returned.
   void Leave(Work& work);
 
@@ -150,6 +153,8 @@ class LoopRunner final : private BlockingTurns {
   // Of the thread that has the loop.
   PollHistory poll_history_;
   Work* work_ = nullptr;
+  TimePoint asked_at_;         // the last call of CanLeave
+  Duration mean_gap_{0};       // between those calls
   bool needs_standby_ = true;  // its creation has not been tried
 
   std::atomic<uint64_t> trips_{0};  // departures from the loop, and returns to it

@@ -11,7 +11,7 @@
 #include "grid/runtime/io/pool_trimmer.h"
 #include "grid/runtime/link/running_call.h"
 #include "grid/runtime/link/stream_end.h"
-#include "grid/runtime/scheduler/inline_calls.h"
+#include "grid/runtime/scheduler/dispatcher.h"
 #include "handlers/delivery.h"
 #include "handlers/internal/user_code.h"
 #include "handlers/internal/wake_batch.h"
@@ -97,8 +97,7 @@ Link::Link(const LinkConfig& config, internal::ManagerContext& context, IoLoop& 
            Activity activity)
     : config_(config),
       context_(context),
-      inline_calls_(context.inline_calls.empty() ? nullptr
-                                                 : context.inline_calls[loop.index()].get()),
+      dispatcher_(context.dispatchers.empty() ? nullptr : context.dispatchers[loop.index()].get()),
       loop_(loop),
       caller_(std::move(caller)),
       has_interceptors_(!context.server_interceptors.empty()),
@@ -151,8 +150,8 @@ void Link::EndEvent(bool last) {
   RunReady();
   in_event_ = false;
   if (!for_workers_.empty()) {
-    inline_calls_ != nullptr ? inline_calls_->Submit(for_workers_, now_)
-                             : context_.workers->Submit(for_workers_);
+    dispatcher_ != nullptr ? dispatcher_->Submit(for_workers_, now_, alone_)
+                           : context_.workers->Submit(for_workers_);
   }
   if (held_.HasJustFilled()) HoldScheduledCalls();
   // Other threads can work while this one writes. Otherwise they are woken last: a caller that
@@ -262,6 +261,10 @@ void Link::Flush() {
   for (size_t bulk = 0; !writing_ && !down_ && session_.CanStartWrite();) {
     const bool is_bulk = session_.OnlyBulkWaits();
     if (is_bulk && bulk >= kBulkPerEvent) return PostEvent();
+    if (is_bulk || unsent_limit_ != 0) {
+      const size_t limit = session_.UnsentLimit();
+      if (std::exchange(unsent_limit_, limit) != limit) transport_->AllowUnsent(limit);
+    }
     session_.StartWrite();
     if (gathers_) session_.Gather();
     const std::span<const MessageParts> messages = session_.writing_parts();
@@ -687,6 +690,7 @@ void Link::StartHeldCalls() {
 
 // The calls of a burst reach the scheduler before their first response shows the backlog.
 void Link::HoldScheduledCalls() {
+  if (dispatcher_ != nullptr) dispatcher_->QueuePending();
   std::vector<std::unique_ptr<WorkerTask>> calls;
   session_.ForEachRunning(
       [&](RunningRequest* running) {

@@ -10,7 +10,7 @@
 #include "grid/runtime/access/access_rules.h"
 #include "grid/runtime/access/audit_log.h"
 #include "grid/runtime/io/pool_trimmer.h"
-#include "grid/runtime/scheduler/inline_calls.h"
+#include "grid/runtime/scheduler/dispatcher.h"
 #include "handlers/internal/resources.h"
 #include "serialization/extension_block.h"
 
@@ -111,12 +111,11 @@ ManagerContext::ManagerContext(ManagerOptions given)
   if (codec.ok()) handlers.set_dictionaries((*codec)->dictionaries());
   // A program that allows one worker may rely on that thread's state.
   const bool one_worker = options.worker_threads == 1 && options.limits.max_worker_threads == 1;
-  if (options.inline_short_handlers && !one_worker && options.io_contexts.empty() &&
-      !options.worker_executor) {
-    const size_t cores = Resources().Cores();
-    for (size_t i = 0; i < loops->size(); ++i) {
-      inline_calls.push_back(std::make_unique<InlineCalls>(loops->runner(i), *workers, cores));
-    }
+  if (!options.io_contexts.empty() || options.worker_executor) return;
+  for (size_t i = 0; i < loops->size(); ++i) {
+    LoopRunner* const runner =
+        options.inline_short_handlers && !one_worker ? &loops->runner(i) : nullptr;
+    dispatchers.push_back(std::make_unique<Dispatcher>(loops->at(i), runner, *workers));
   }
 }
 

@@ -30,7 +30,7 @@
 #include "serialization/zstd_codec.h"
 
 namespace grid {
-class InlineCalls;
+class Dispatcher;
 class PoolTrimmer;
 }  // namespace grid
 
@@ -74,7 +74,8 @@ class ManagerContext {
   const std::shared_ptr<PoolTrimmer> trimmer;
   const std::unique_ptr<HandlerCalls> calls;  // null: calls are not counted by handler
   const std::shared_ptr<WorkerPool> workers;
-  std::vector<std::unique_ptr<InlineCalls>> inline_calls;  // one for each loop, or none
+  // One for each loop; none if the I/O threads or the workers are the program's.
+  std::vector<std::unique_ptr<Dispatcher>> dispatchers;
   const std::shared_ptr<Orphans> orphans = std::make_shared<Orphans>();
   LinkTable links;
   InstanceId instance{};

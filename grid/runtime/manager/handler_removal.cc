@@ -4,6 +4,7 @@
 
 #include "grid/runtime/link/link.h"
 #include "grid/runtime/manager/manager_core.h"
+#include "grid/runtime/scheduler/dispatcher.h"
 #include "handlers/internal/user_code.h"
 
 namespace grid::internal {
@@ -27,6 +28,7 @@ void EraseHandler(const std::shared_ptr<ManagerCore>& core, const HandlerEntry& 
   ManagerContext& context = core->context();
   const auto forget = [&context, &entry](IoLoop& loop) {
     loop.lock().Hold();
+    if (!context.dispatchers.empty()) context.dispatchers[loop.index()]->Forget(entry);
     if (context.calls != nullptr) context.calls->Retire(entry, *loop.calls());
     for (const std::shared_ptr<Link>& link : context.links.All()) {
       if (&link->loop() == &loop) link->session().Forget(entry);

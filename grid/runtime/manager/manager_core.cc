@@ -13,6 +13,7 @@
 #include "grid/runtime/manager/check_options.h"
 #include "grid/runtime/manager/introduction.h"
 #include "grid/runtime/manager/peer.h"
+#include "grid/runtime/scheduler/dispatcher.h"
 #include "grid/transport/beast_network.h"
 #include "handlers/delivery.h"
 #include "handlers/internal/resources.h"
@@ -490,7 +491,8 @@ ManagerStats ManagerCore::Stats() const {
   stats.worker_queue = context_.workers->waiting();
   stats.worker_threads = context_.workers->threads();
   stats.workers_exhausted = context_.workers->exhausted();
-  stats.inline_calls = context_.workers->inline_calls();
+  for (const auto& dispatcher : context_.dispatchers)
+    stats.inline_calls += dispatcher->inline_calls();
   stats.io_threads = context_.loops->ThreadStats();
   stats.io_thread_takeovers = context_.loops->takeovers();
   const BufferPoolStats pool = context_.pool->Stats();

@@ -1,4 +1,4 @@
-// When calls of the worker pool run inline, on the thread that has read them (inline_calls.h).
+// When calls of the worker pool run inline, on the thread that has read them (dispatcher.h).
 //
 // ShortHandler says whether a handler is known to be short. InlineBudget says how much time an I/O
 // thread can spare for such handlers. No threads, no clock.
@@ -53,6 +53,13 @@ class ShortHandler {
                     growth_ * kPausePerHoldUp * std::min(took, kLongestHoldUp);
   }
 
+  // For inline calls that were all short.
+  void AddMany(uint64_t calls, Duration mean) {
+    since_overrun_ += calls;
+    for (uint64_t i = 0; i < calls && i < uint64_t{4} * kSmoothing; ++i)
+      mean_ += (mean - mean_) / kSmoothing;
+  }
+
  private:
   static constexpr int kSmoothing = 16;
 
@@ -60,6 +67,24 @@ class ShortHandler {
   TimePoint paused_until_ = TimePoint::min();
   uint64_t since_overrun_ = kSoon;  // inline calls
   int growth_ = 1;
+};
+
+// How an I/O thread may treat the calls of a route without asking the scheduler again.
+struct InlineTerms {
+  std::optional<Duration> expected = {};  // of a call; nothing: the calls go to the workers
+  bool needs_permit = false;              // a limit or an order may apply
+  TimePoint until = TimePoint::min();
+};
+
+// The calls that have run under those terms without a permit. All but the last were short.
+struct InlineTimes {
+  void Add(Duration took) {
+    ++calls;
+    earlier += std::exchange(last, took);
+  }
+
+  uint64_t calls = 0;
+  Duration earlier{0}, last{0};
 };
 
 // A token bucket of time.

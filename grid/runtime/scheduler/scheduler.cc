@@ -17,6 +17,9 @@ constexpr std::chrono::milliseconds kParkAfter{100};
 // In a larger set that costs less than visiting them, so they are parked at once.
 constexpr size_t kFewFlows = 8;
 
+// How long InlineTerms last.
+constexpr std::chrono::milliseconds kTermsOfShortHandler{20}, kTermsOfOtherHandler{1};
+
 // With a sanitizer, even an empty handler would hardly be short, and inline calls would go unchecked.
 #if defined(ABSL_HAVE_THREAD_SANITIZER) || defined(ABSL_HAVE_ADDRESS_SANITIZER)
 constexpr int kSanitizerSlowdown = 5;
@@ -363,13 +366,12 @@ Scheduler::Flow* Scheduler::ChooseIn(FlowSet& set, size_t& running, TimePoint no
   return has_thread ? &*first : nullptr;
 }
 
-Scheduler::Started Scheduler::Next(TimePoint now, Rejections& rejected, bool runs_inline) {
+Scheduler::Started Scheduler::Next(TimePoint now, Rejections& rejected) {
   while (Flow* const flow = Choose(now)) {
-    if (runs_inline && !flow->route.length.Expected(now).has_value()) break;
     WorkerTask& task = flow->tasks.front();
     if (!IsTooLate(*flow, task.demand(), now)) {
-      Permit permit = Start(*flow, task.demand(), now);
-      permit.runs_inline = runs_inline;
+      PassOthers(*flow);
+      const Permit permit = Start(*flow, task.demand(), flow->route.waiting - 1, now);
       return {Dequeue(task), permit};
     }
     const Shed why = now >= task.demand().deadline ? Shed::kExpired : Shed::kCannotMeetDeadline;
@@ -380,7 +382,47 @@ Scheduler::Started Scheduler::Next(TimePoint now, Rejections& rejected, bool run
   return {};
 }
 
-Permit Scheduler::Start(Flow& flow, const Demand& demand, TimePoint now) {
+InlineTerms Scheduler::RenewTerms(const HandlerEntry& entry, const InlineTimes& ran,
+                                  TimePoint now) {
+  Route& route = RouteOf(entry);
+  if (ran.calls > 0) {
+    const auto calls = static_cast<Duration::rep>(ran.calls);
+    if (calls > 1)
+      route.length.AddMany(ran.calls - 1, ran.earlier / (calls - 1) / kSanitizerSlowdown);
+    route.length.Add(ran.last / kSanitizerSlowdown, /*ran_inline=*/true, now);
+    route.times.Add((ran.earlier + ran.last) / calls, now);
+    route.last_progress = std::max(route.last_progress, now);
+  }
+  const std::optional<Duration> expected = route.length.Expected(now);
+  // No automatic limit is below the number of threads.
+  const bool crowded = route.load.limit() != RouteLoad::kNoLimit ||
+                       route.running >= options_.threads ||
+                       max_threads_ - busy_threads_ <= reserve_;
+  return {.expected = expected,
+          .needs_permit = crowded || entry.id.ordered() ||
+                          entry.limits.max_concurrent != HandlerLimits::kUnlimited,
+          .until = now + (expected.has_value() ? kTermsOfShortHandler : kTermsOfOtherHandler)};
+}
+
+bool Scheduler::MayStartInline(const Demand& demand, TimePoint now) {
+  const Flow& flow = FlowOf(demand);
+  const Bulkhead& bulkhead = *flow.route.bulkhead;
+  // Without a limit, the ordered calls of different callers do not compete.
+  const bool apart =
+      flow.line != nullptr && bulkhead.limits.max_concurrent == HandlerLimits::kUnlimited;
+  return (apart ? flow.tasks.empty() : bulkhead.waiting == 0) && MayStart(flow, now);
+}
+
+Permit Scheduler::StartInline(const Demand& demand, TimePoint started) {
+  Flow& flow = FlowOf(demand);
+  Permit permit = Start(flow, demand, flow.route.waiting, started);
+  permit.runs_inline = true;
+  Rerank(flow, flow.completes);
+  return permit;
+}
+
+// The oldest call of `flow` is about to start.
+[[gnu::always_inline]] inline void Scheduler::PassOthers(Flow& flow) {
   Backlog& backlog = flow.peer.backlogs[flow.of];
   if (flow.tasks.size() < waiting_) {  // others wait, too
     for (size_t priority = 0; priority < backlogs_.size(); ++priority) {
@@ -391,7 +433,9 @@ Permit Scheduler::Start(Flow& flow, const Demand& demand, TimePoint now) {
   }
   passed_[flow.of] = 0;
   backlog.last_start = ++starts_;
+}
 
+Permit Scheduler::Start(Flow& flow, const Demand& demand, size_t waiting, TimePoint now) {
   Route& route = flow.route;
   const bool in_reserve = route.needs_thread && max_threads_ - busy_threads_ <= reserve_;
   if (flow.line != nullptr) flow.line->busy = true;
@@ -412,10 +456,9 @@ Permit Scheduler::Start(Flow& flow, const Demand& demand, TimePoint now) {
           .deadline = demand.deadline,
           .timeout = demand.timeout(),
           .running = route.running,
-          .batch = route.adapts
-                       ? route.load.OnStart(route.running, route.waiting - 1, demand.timeout(),
-                                            flow.IsHopeless(demand.timeout()), now)
-                       : 0,
+          .batch = route.adapts ? route.load.OnStart(route.running, waiting, demand.timeout(),
+                                                     flow.IsHopeless(demand.timeout()), now)
+                                : 0,
           .in_reserve = in_reserve,
           .alone = route.handler.running == 1,
           .expected = route.times.count() > 0 ? route.times.mean() : route.handler.last_time};

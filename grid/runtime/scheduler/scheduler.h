@@ -221,12 +221,14 @@ class Scheduler {
   // Takes `task` out of its queue, because it has expired or was cancelled. Null if it is in none.
   std::unique_ptr<WorkerTask> Withdraw(WorkerTask& task, TimePoint now);
   // For a thread that is free. Adds the calls that it finds to be too late to `rejected`.
-  // With `runs_inline`, it starts the next call only if that has a ShortTime.
-  Started Next(TimePoint now, Rejections& rejected, bool runs_inline = false);
-  // The expected time of a call that may run inline; nothing for any other call.
-  std::optional<Duration> ShortTime(const Demand& demand, TimePoint now) {
-    return FlowOf(demand).route.length.Expected(now);
-  }
+  Started Next(TimePoint now, Rejections& rejected);
+  // For an I/O thread, which reports the calls that it has run since it last asked.
+  InlineTerms RenewTerms(const HandlerEntry& entry, const InlineTimes& ran, TimePoint now);
+  // Whether a call that was not submitted is within its limits, and would overtake no call that waits
+  // for them.
+  bool MayStartInline(const Demand& demand, TimePoint now);
+  // Counts such a call as running. It must have the place of a worker.
+  Permit StartInline(const Demand& demand, TimePoint started);
   // `cpu`: the CPU time of the call; 0: it was not measured.
   void Finish(const Permit& permit, TimePoint now, Duration cpu = {});
   // Of `seen` running calls of a handler, `computing` were using or waiting for a CPU just now.
@@ -285,7 +287,9 @@ class Scheduler {
   Flow* Choose(TimePoint now);
   Flow* ChooseIn(size_t priority, TimePoint now);
   Flow* ChooseIn(FlowSet& set, size_t& running, TimePoint now);
-  Permit Start(Flow& flow, const Demand& demand, TimePoint now);
+  void PassOthers(Flow& flow);
+  // `waiting`: the other calls of its route that wait.
+  Permit Start(Flow& flow, const Demand& demand, size_t waiting, TimePoint now);
   // Calls `visit` for each flow that has waiting calls.
   template <typename Visit>
   void ForEachWaiting(Visit visit) const {

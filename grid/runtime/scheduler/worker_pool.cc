@@ -48,6 +48,9 @@ bool IsRunnable(pid_t thread) {
 // The monitor asks for the state of at most this many threads at a time. Each takes some microseconds.
 constexpr size_t kObservedThreads = 32;
 
+// So many shortages in each of so many looks of the monitor show that short tasks keep the pool busy.
+constexpr size_t kManyShortages = 64, kBusyLooks = 2;
+
 // Between two warnings of too few threads.
 constexpr std::chrono::minutes kWarnEvery{1};
 
@@ -69,9 +72,14 @@ void RejectIfCancelled(std::unique_ptr<WorkerTask>& task, Scheduler::Rejections&
   if (!why.ok()) rejected.push_back({std::move(task), ShedFor(why)});
 }
 
+WorkerPoolOptions WithCores(WorkerPoolOptions options) {
+  if (options.cores == 0) options.cores = internal::Resources().Cores();
+  return options;
+}
+
 SchedulerOptions SchedulerOptionsOf(const WorkerPoolOptions& options) {
   SchedulerOptions scheduler = options.scheduler;
-  scheduler.cores = internal::Resources().Cores();
+  scheduler.cores = options.cores;
   if (options.executor) {
     scheduler.threads = scheduler.max_threads = SchedulerOptions::kUnknown;
     scheduler.adapts = false;
@@ -82,7 +90,7 @@ SchedulerOptions SchedulerOptionsOf(const WorkerPoolOptions& options) {
 }  // namespace
 
 WorkerPool::WorkerPool(WorkerPoolOptions options)
-    : options_(std::move(options)), scheduler_(SchedulerOptionsOf(options_)) {}
+    : options_(WithCores(std::move(options))), scheduler_(SchedulerOptionsOf(options_)) {}
 
 WorkerPool::~WorkerPool() { Stop(); }
 
@@ -94,57 +102,20 @@ void WorkerPool::Start() {
   monitor_ = std::thread([this] { Monitor(); });
 }
 
-void WorkerPool::Submit(WorkerTasks& tasks) {
-  static_cast<void>(SubmitInline(tasks, Duration::min()));
-}
-
-bool WorkerPool::SubmitInline(WorkerTasks& tasks, Duration budget) {
-  if (tasks.empty()) return false;
+void WorkerPool::Submit(WorkerTasks& tasks, Loan* loan, bool wake) {
+  if (tasks.empty()) return;
   const TimePoint now = tasks.back()->demand().received;
   Due due;
   for (auto& task : tasks) RejectIfCancelled(task, due.rejected);
   std::unique_lock lock(mutex_);
-  // A worker that is on its way takes these tasks too.
-  bool fits = budget >= Duration(0) && !idle_.empty() && !waking_;
   for (auto& task : tasks) {
-    if (task == nullptr) continue;
-    if (fits) {
-      const std::optional<Duration> expected = scheduler_.ShortTime(task->demand(), now);
-      fits = expected.has_value() && (budget -= *expected) >= Duration(0);
-    }
-    scheduler_.Submit(std::move(task), now, due.rejected);
+    if (task != nullptr) scheduler_.Submit(std::move(task), now, due.rejected);
   }
-  if (!fits) FindWorkers(tasks.size(), due);
+  if (loan != nullptr) Recall(*loan);
+  if (wake) FindWorkers(tasks.size(), due);
   lock.unlock();
   tasks.clear();
   Do(due);
-  return fits;
-}
-
-Duration WorkerPool::RunInline(Duration limit) {
-  const Current current(this);
-  TimePoint now = options_.clock->Now();
-  const TimePoint end = now + limit;
-  Duration sum{0};
-  Due due;
-  std::unique_lock lock(mutex_);
-  if (!idle_.empty() && !stopping_) {
-    Worker& worker = *idle_.back();
-    idle_.pop_back();
-    worker.replaced = true;
-    while (now < end && !stopping_) {
-      const std::optional<Duration> took = RunNext(lock, now, &worker);
-      if (!took.has_value()) break;
-      sum += *took;
-    }
-    worker.replaced = false;
-    idle_.push_back(&worker);
-    if (stopping_) worker.wake->notify_one();
-  }
-  FindWorkers(1, due);
-  lock.unlock();
-  Do(due);
-  return sum;
 }
 
 void WorkerPool::WakeWorker() {
@@ -209,11 +180,86 @@ absl::Status WorkerPool::ErrorFor(Shed why, const HandlerEntry& entry) const {
   }
 }
 
+// --- Loans ---
+
+WorkerPool::Loan& WorkerPool::NewLoan() {
+  std::lock_guard lock(mutex_);
+  return loans_.emplace_back();
+}
+
+bool WorkerPool::Enter(Loan& loan) {
+  Loan::State unused = Loan::State::kUnused;
+  if (loan.state_.compare_exchange_strong(unused, Loan::State::kInUse)) return true;
+  std::lock_guard lock(mutex_);
+  // While a worker is on its way, tasks wait. It takes the new ones too.
+  if (idle_.empty() || waking_ || stopping_) return false;
+  loan.worker_ = idle_.back();
+  idle_.pop_back();
+  loan.worker_->loan = &loan;
+  loan.state_ = Loan::State::kInUse;
+  lent_.push_back(&loan);
+  return true;
+}
+
+WorkerPool::InPlace::InPlace(WorkerPool& pool, Loan& loan)
+    : pool_(pool), loan_(loan), outer_(std::exchange(current_pool, &pool)) {
+  loan.thread_ = ThreadId();
+}
+
+WorkerPool::InPlace::~InPlace() {
+  current_pool = outer_;
+  Loan::State in_use = Loan::State::kInUse;
+  if (loan_.state_.compare_exchange_strong(in_use, Loan::State::kUnused)) return;
+  {
+    std::lock_guard lock(pool_.mutex_);
+    pool_.TakeBack(loan_);
+  }
+  pool_.WakeWorker();
+}
+
+void WorkerPool::Recall(Loan& loan) {
+  if (loan.recalled()) return;
+  std::erase(lent_, &loan);
+  if (loan.state_.exchange(Loan::State::kRecalled) == Loan::State::kUnused) TakeBack(loan);
+}
+
+void WorkerPool::TakeBack(Loan& loan) {
+  Worker& worker = *std::exchange(loan.worker_, nullptr);
+  worker.loan = nullptr;
+  idle_.push_back(&worker);
+  if (stopping_) worker.wake->notify_one();
+}
+
+InlineTerms WorkerPool::RenewTerms(const HandlerEntry& entry, const InlineTimes& ran,
+                                   TimePoint now) {
+  std::lock_guard lock(mutex_);
+  return scheduler_.RenewTerms(entry, ran, now);
+}
+
+Permit WorkerPool::StartInline(Loan& loan, const Demand& demand, TimePoint started,
+                               bool runs_already) {
+  std::lock_guard lock(mutex_);
+  if (!runs_already && !scheduler_.MayStartInline(demand, started)) return {};
+  loan.worker_->task = {.entry = demand.entry, .began = looks_, .thread = loan.thread_};
+  return scheduler_.StartInline(demand, started);
+}
+
+void WorkerPool::FinishInline(Loan& loan, const Permit& permit, TimePoint ended) {
+  Due due;
+  {
+    std::lock_guard lock(mutex_);
+    loan.worker_->task = {};
+    scheduler_.Finish(permit, ended);
+    FindWorkers(1, due);
+  }
+  Do(due);
+}
+
 // --- Workers ---
 
-// Whenever tasks and idle workers both wait, a worker is on its way, or a thread runs them inline. If
-// that worker leaves tasks behind it calls this before it runs its own, and so on until no task can
-// start or no worker is idle. Then the monitor watches.
+// Whenever tasks and idle workers both wait, a worker is on its way, or WakeWorker is due. If that
+// worker leaves tasks behind it calls this before it runs its own, and so on until no task can start
+// or no worker is idle. Then loans are recalled, and the monitor watches.
 void WorkerPool::FindWorkers(size_t tasks, Due& due) {
   if (!scheduler_.MayHaveWork() || stopping_) return;
   if (options_.executor) {
@@ -223,8 +269,10 @@ void WorkerPool::FindWorkers(size_t tasks, Due& due) {
   }
   if (waking_) return;
   if (idle_.empty()) {
+    ++shortages_;
     if (!std::exchange(watching_, true)) watch_.notify_one();
-    return;
+    while (idle_.empty() && !lent_.empty()) Recall(*lent_.front());
+    if (idle_.empty()) return;
   }
   waking_ = idle_.back()->wanted = true;
   due.wake = idle_.back()->wake;
@@ -244,27 +292,21 @@ void WorkerPool::Do(Due& due) {
   }
 }
 
-// Returns the time of the task. Nothing: there was nothing to do, and the lock was not released. `now`
-// is kept up to date. `worker` is null on the executor.
-std::optional<Duration> WorkerPool::RunNext(std::unique_lock<std::mutex>& lock, TimePoint& now,
-                                            Worker* worker) {
+// False: there was nothing to do, and the lock was not released. `now` is kept up to date. `worker` is
+// null on the executor.
+bool WorkerPool::RunNext(std::unique_lock<std::mutex>& lock, TimePoint& now, Worker* worker) {
   Due due;
-  const bool runs_inline = worker != nullptr && worker->replaced;
-  auto [task, permit] = scheduler_.Next(now, due.rejected, runs_inline);
-  if (task == nullptr && due.rejected.empty()) return std::nullopt;
+  auto [task, permit] = scheduler_.Next(now, due.rejected);
+  if (task == nullptr && due.rejected.empty()) return false;
   const bool measures = worker != nullptr && permit.expected >= Scheduler::kMeasureCpuFrom;
   if (worker != nullptr && task != nullptr) {
     // A call that is going to be long counts as long at once. Otherwise the young calls alone would
     // fill the threads for short ones, and the pool would stop growing.
-    worker->began = permit.expected >= options_.scheduler.long_call ? 0 : looks_;
-    worker->id = ThreadId();
-    worker->runs = task->demand().entry;
-    worker->timed = measures;
-    if (runs_inline) {
-      ++inline_calls_;
-    } else {
-      FindWorkers(1, due);
-    }
+    worker->task = {.entry = task->demand().entry,
+                    .began = permit.expected >= options_.scheduler.long_call ? 0 : looks_,
+                    .thread = ThreadId(),
+                    .timed = measures};
+    FindWorkers(1, due);
   }
   lock.unlock();
   if (task != nullptr) RejectIfCancelled(task, due.rejected);
@@ -274,16 +316,12 @@ std::optional<Duration> WorkerPool::RunNext(std::unique_lock<std::mutex>& lock, 
   if (task != nullptr) task->RunOnWorker(permit);
   const Duration cpu = measures ? CpuTimeOfThread() - cpu_before : Duration();
   const TimePoint ended = options_.clock->Now();
-  const Duration took = ended - now;
   if (WorkerTask* const running = task.get()) running->PassOn(std::move(task));
   now = options_.clock->Now();
   lock.lock();
-  if (worker != nullptr) {
-    worker->began = UINT64_MAX;
-    worker->runs = nullptr;
-  }
+  if (worker != nullptr) worker->task = {};
   if (permit.flow != nullptr && !keeps_permit) scheduler_.Finish(permit, ended, cpu);
-  return took;
+  return true;
 }
 
 // On the executor. The task is chosen only now, so priorities and shares hold there, too.
@@ -324,15 +362,16 @@ bool WorkerPool::AwaitWork(Worker& self, std::unique_lock<std::mutex>& lock) {
   if (scheduler_.waiting() > 0 && !std::exchange(watching_, true)) watch_.notify_one();
   const size_t threads = options_.scheduler.threads;
   const auto woken = [&]() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_) {
-    return self.wanted || (stopping_ && !self.replaced);
+    return self.wanted || (stopping_ && self.loan == nullptr);
   };
   idle_.push_back(&self);
   while (!woken()) {
     if (workers_.size() <= threads) {
       self.wake->wait(lock, woken);
-    } else if (!self.wake->wait_for(lock, options_.keep_idle, woken) && !self.replaced &&
-               idle_.size() > threads) {
-      break;
+    } else if (!self.wake->wait_for(lock, options_.keep_idle, woken)) {
+      // Idle I/O threads must not keep the pool large.
+      while (!lent_.empty()) Recall(*lent_.back());
+      if (self.loan == nullptr && idle_.size() > threads) break;
     }
   }
   if (std::exchange(self.wanted, false)) {
@@ -362,7 +401,8 @@ void WorkerPool::Monitor() {
       ++looks_;
       watch_.wait_for(lock, options_.scheduler.long_call, stopping);
       if (scheduler_.waiting() > 0) ObserveCpu(lock);
-      watching_ = scheduler_.waiting() > 0;
+      busy_looks_ = std::exchange(shortages_, 0) >= kManyShortages ? busy_looks_ + 1 : 0;
+      watching_ = scheduler_.waiting() > 0 || busy_looks_ > 0;
       if (!stopping_) trouble = AddWorkers();
       if (!trouble.empty() && !was_exhausted) ++exhausted_;
       was_exhausted = !trouble.empty();
@@ -380,9 +420,8 @@ void WorkerPool::Monitor() {
 void WorkerPool::ObserveCpu(std::unique_lock<std::mutex>& lock) {
   std::vector<std::pair<pid_t, const HandlerEntry*>> threads;
   for (const Worker& worker : workers_) {
-    if (worker.runs != nullptr && (worker.timed || worker.began < looks_)) {
-      threads.emplace_back(worker.id, worker.runs);
-    }
+    const Worker::Task& task = worker.task;
+    if (task.timed || task.began < looks_) threads.emplace_back(task.thread, task.entry);
   }
   if (threads.empty()) return;
   // An even sample, which is another one each time.
@@ -426,12 +465,14 @@ void WorkerPool::UseSpares(size_t workers) {
 std::string WorkerPool::AddWorkers() {
   const size_t threads = options_.scheduler.threads;
   const size_t most = std::max(threads, options_.scheduler.max_threads);
-  const auto busy = static_cast<size_t>(
-      std::count_if(workers_.begin(), workers_.end(),
-                    [this](const Worker& worker)
-                        ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_) { return worker.began < looks_; }));
+  const auto busy = static_cast<size_t>(std::count_if(
+      workers_.begin(), workers_.end(),
+      [this](const Worker& worker)
+          ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_) { return worker.task.began < looks_; }));
   const TimePoint now = options_.clock->Now();
-  const size_t wanted = scheduler_.WantedThreads(busy, now);
+  size_t wanted = scheduler_.WantedThreads(busy, now);
+  if (busy_looks_ >= kBusyLooks && threads > 1)
+    wanted = std::max(wanted, std::min({2 * workers_.size(), busy + options_.cores, most}));
   if (wanted > workers_.size() || !growth_.ok()) {
     // After a refusal, only a whole further step shows that the system allows more.
     const size_t workers = std::max(wanted, workers_.size()) + (growth_.ok() ? 0 : threads);
@@ -465,6 +506,7 @@ void WorkerPool::Stop() {
   {
     std::lock_guard lock(mutex_);
     stopping_ = true;
+    while (!lent_.empty()) Recall(*lent_.back());
     for (const Worker* worker : idle_) worker->wake->notify_one();
     for (const Worker& spare : spares_) spare.wake->notify_one();
     watch_.notify_all();
@@ -494,11 +536,6 @@ size_t WorkerPool::threads() const {
 uint64_t WorkerPool::exhausted() const {
   std::lock_guard lock(mutex_);
   return exhausted_;
-}
-
-uint64_t WorkerPool::inline_calls() const {
-  std::lock_guard lock(mutex_);
-  return inline_calls_;
 }
 
 std::vector<Scheduler::RouteState> WorkerPool::Routes() const {

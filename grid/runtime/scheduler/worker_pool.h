@@ -17,8 +17,11 @@
 // So a pool that grows first creates a spare thread for every seven workers. After a refusal, the
 // threads that exist are the maximum, and the spares are its reserve.
 //
-// An I/O thread may run short tasks inline. It then takes the place of an idle worker, whose own
-// thread stays asleep. So no more tasks run at once than there are workers.
+// An I/O thread may run short tasks inline (dispatcher.h). It borrows the place of an idle worker, whose
+// own thread stays asleep. So no more tasks run at once than there are workers.
+//
+// The shortest tasks end before the monitor can observe them. If they keep finding no idle worker, the
+// pool doubles until it has a worker for each core. A pool of one worker does not.
 //
 // A task is long once it has held its worker for 10 ms, or from its start if its handler's calls
 // take that long on average. throughput.h derives the threads for short tasks that sleep. The pool
@@ -29,6 +32,7 @@
 
 #include <sys/types.h>
 
+#include <atomic>
 #include <boost/asio/any_io_executor.hpp>
 #include <chrono>
 #include <condition_variable>
@@ -37,7 +41,6 @@
 #include <list>
 #include <memory>
 #include <mutex>
-#include <optional>
 #include <string>
 #include <thread>
 #include <vector>
@@ -58,26 +61,60 @@ struct WorkerPoolOptions {
   std::shared_ptr<Clock> clock = RealClock();
   std::shared_ptr<LogSink> log = NullLog();  // gets a warning when max_threads are too few
   std::chrono::milliseconds keep_idle{10'000};
+  size_t cores = 0;  // 0: those that the process may use
 };
 
 // Must be owned by a shared_ptr: the executor may keep functions for longer than the pool lives.
 class WorkerPool final : public std::enable_shared_from_this<WorkerPool> {
+  struct Worker;
+
  public:
+  // The place of a worker, which one I/O thread may keep between its inline tasks.
+  class alignas(64) Loan {
+   public:
+    // After Enter: the pool needs the worker, so no further task may start.
+    bool recalled() const { return state_.load(std::memory_order_relaxed) == State::kRecalled; }
+
+   private:
+    friend class WorkerPool;
+    // The borrower switches between the first two without the lock. Other changes need it.
+    enum class State : uint8_t { kUnused, kInUse, kRecalled };
+
+    std::atomic<State> state_{State::kRecalled};
+    Worker* worker_ = nullptr;
+    pid_t thread_ = 0;  // of the borrower
+  };
+  // Must follow each successful Enter. While it lives, this thread counts as the borrowed worker.
+  class InPlace {
+   public:
+    InPlace(WorkerPool& pool, Loan& loan);
+    ~InPlace();
+
+   private:
+    WorkerPool& pool_;
+    Loan& loan_;
+    const WorkerPool* const outer_;
+  };
+
   explicit WorkerPool(WorkerPoolOptions options);
   ~WorkerPool();  // Stop()
 
   // Throws std::system_error if the system refuses a thread.
   void Start();
-  // Runs or rejects each of `tasks`, and leaves that empty.
-  void Submit(WorkerTasks& tasks);
-  // The same, but if the tasks are expected to take no more than `budget` together, it may wake no
-  // worker and return true. The caller must then call RunInline.
-  [[nodiscard]] bool SubmitInline(WorkerTasks& tasks, Duration budget);
-  // Runs short tasks on this thread, and leaves the others to the workers. Starts none after `limit`.
-  // Returns the time that their handlers took.
-  Duration RunInline(Duration limit);
-  // For the tasks that wait behind one that keeps RunInline for too long.
+  // Runs or rejects each of `tasks`, and leaves that empty. Recalls the caller's `loan`, so that its
+  // later tasks do not overtake these. Without `wake`, the caller must call WakeWorker soon.
+  void Submit(WorkerTasks& tasks, Loan* loan = nullptr, bool wake = true);
   void WakeWorker();
+
+  // It lives as long as the pool, and has no worker yet.
+  Loan& NewLoan();
+  // Begins a use of `loan`. Takes the lock only if it has no worker. False: none can be spared.
+  bool Enter(Loan& loan);
+  // These three pass on to the scheduler. A permit without a flow means that the task may not start.
+  InlineTerms RenewTerms(const HandlerEntry& entry, const InlineTimes& ran, TimePoint now);
+  Permit StartInline(Loan& loan, const Demand& demand, TimePoint started, bool runs_already);
+  void FinishInline(Loan& loan, const Permit& permit, TimePoint ended);
+
   // Takes back a task that has not started. Null if it has, or if it was not submitted.
   std::unique_ptr<WorkerTask> Withdraw(WorkerTask& task);
   // Returns the permit of a handler that does not run on a worker.
@@ -98,23 +135,29 @@ class WorkerPool final : public std::enable_shared_from_this<WorkerPool> {
   // How often tasks began to wait because long ones had all the threads that they may use, or
   // because the system gave no more threads.
   uint64_t exhausted() const;
-  uint64_t inline_calls() const;
+  size_t cores() const { return options_.cores; }
+  TimePoint Now() const { return options_.clock->Now(); }
   std::vector<Scheduler::RouteState> Routes() const;
   // True inside a task, also on the host program's executor.
   bool RunningHere() const;
 
  private:
   struct Worker {
+    // What the monitor knows of the task that runs in this place.
+    struct Task {
+      const HandlerEntry* entry = nullptr;  // null: there is none
+      uint64_t began = UINT64_MAX;          // looks_ at that time
+      pid_t thread = 0;
+      bool timed = false;  // its CPU time is measured
+    };
+
     std::thread thread;
     // Shared, as it is notified without the lock, when the worker may have ended.
     std::shared_ptr<std::condition_variable> wake = std::make_shared<std::condition_variable>();
-    bool spare = true;                   // it is in spares_
-    bool wanted = false;                 // it was taken from idle_
-    bool replaced = false;               // RunInline has taken its place
-    uint64_t began = UINT64_MAX;         // looks_ when its task began; UINT64_MAX: idle
-    pid_t id = 0;                        // of the thread that runs its task
-    const HandlerEntry* runs = nullptr;  // null: idle
-    bool timed = false;                  // the CPU time of its task is measured
+    bool spare = true;     // it is in spares_
+    bool wanted = false;   // it was taken from idle_
+    Loan* loan = nullptr;  // an I/O thread has its place
+    Task task;
   };
   using Workers = std::list<Worker>;
   // What is to be done once the lock is released.
@@ -126,14 +169,16 @@ class WorkerPool final : public std::enable_shared_from_this<WorkerPool> {
 
   void Work(Workers::iterator self);
   void WorkOnce();
-  std::optional<Duration> RunNext(std::unique_lock<std::mutex>& lock, TimePoint& now,
-                                  Worker* worker)
+  bool RunNext(std::unique_lock<std::mutex>& lock, TimePoint& now, Worker* worker)
       ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_) ABSL_NO_THREAD_SAFETY_ANALYSIS;
   bool AwaitWork(Worker& self, std::unique_lock<std::mutex>& lock)
       ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   // Up to `tasks` more tasks may be able to start.
   void FindWorkers(size_t tasks, Due& due) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   void Do(Due& due);
+  // The worker becomes idle: at once, or when the present use of the loan ends.
+  void Recall(Loan& loan) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
+  void TakeBack(Loan& loan) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
 
   void Monitor();
   void ObserveCpu(std::unique_lock<std::mutex>& lock)
@@ -157,13 +202,16 @@ class WorkerPool final : public std::enable_shared_from_this<WorkerPool> {
   std::vector<Worker*> idle_ ABSL_GUARDED_BY(mutex_);  // the last to become idle is last
   bool waking_ ABSL_GUARDED_BY(mutex_) = false;        // a worker was woken, and has not looked yet
 
-  uint64_t inline_calls_ ABSL_GUARDED_BY(mutex_) = 0;
+  std::list<Loan> loans_ ABSL_GUARDED_BY(mutex_);
+  std::vector<Loan*> lent_ ABSL_GUARDED_BY(mutex_);  // those that were not recalled
 
   std::thread monitor_;
   std::condition_variable watch_;
   bool watching_ ABSL_GUARDED_BY(mutex_) = false;  // tasks wait: the monitor looks again and again
   uint64_t looks_ ABSL_GUARDED_BY(mutex_) = 0;
-  Workers ended_ ABSL_GUARDED_BY(mutex_);  // to be joined by the monitor
+  size_t shortages_ ABSL_GUARDED_BY(mutex_) = 0;  // tasks found no idle worker, since the last look
+  size_t busy_looks_ ABSL_GUARDED_BY(mutex_) = 0;  // in a row, with many shortages
+  Workers ended_ ABSL_GUARDED_BY(mutex_);          // to be joined by the monitor
   uint64_t exhausted_ ABSL_GUARDED_BY(mutex_) = 0;
 };
 

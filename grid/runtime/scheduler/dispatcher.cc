@@ -1,0 +1,153 @@
+#include "grid/runtime/scheduler/dispatcher.h"
+
+#include <algorithm>
+#include <chrono>
+#include <iterator>
+#include <memory>
+#include <mutex>
+#include <optional>
+#include <utility>
+
+namespace grid {
+namespace {
+
+// While connections keep delivering calls, a worker is woken at least this often.
+constexpr std::chrono::microseconds kLongestWakeDelay{200};
+
+// Reverses the calls of one event, except that those with a higher priority come last.
+void SortNextLast(WorkerTasks& tasks) {
+  const auto urgent = [](const auto& a, const auto& b) {
+    return OutputQueue::ClassOf(a->demand().priority) < OutputQueue::ClassOf(b->demand().priority);
+  };
+  if (!std::is_sorted(tasks.begin(), tasks.end(), urgent))
+    std::stable_sort(tasks.begin(), tasks.end(), urgent);
+  std::reverse(tasks.begin(), tasks.end());
+}
+
+}  // namespace
+
+void Dispatcher::Submit(WorkerTasks& tasks, TimePoint now, bool alone) {
+  const bool wake_posted = wake_by_ != TimePoint::max();
+  if (runner_ != nullptr && !wake_posted) {
+    const std::lock_guard lock(mutex_);
+    if (FitsInline(tasks, now) && runner_->CanLeave(now) && workers_.Enter(loan_)) {
+      pending_.assign(std::move_iterator(tasks.begin()), std::move_iterator(tasks.end()));
+      tasks.clear();
+      SortNextLast(pending_);
+      return runner_->Leave(*this);
+    }
+    QueueRest();
+  }
+  // One wake-up serves all connections that are ready, so it is posted behind their events.
+  const bool wake = alone || now >= wake_by_;
+  workers_.Submit(tasks, &loan_, wake);
+  if (wake == wake_posted) wake_by_ = now + kLongestWakeDelay;
+  if (wake || wake_posted) return;
+  loop_.Post([this] {
+    wake_by_ = TimePoint::max();
+    workers_.WakeWorker();
+  });
+}
+
+bool Dispatcher::FitsInline(const WorkerTasks& tasks, TimePoint now) {
+  Duration budget = budget_.Available(now);
+  for (const auto& task : tasks) {
+    const HandlerEntry& entry = *task->demand().entry;
+    Route& route = routes_[&entry];
+    if (now >= route.terms.until) Renew(entry, route, now);
+    const std::optional<Duration> expected = route.terms.expected;
+    if (!expected.has_value() || (budget -= *expected) < Duration(0)) return false;
+  }
+  return true;
+}
+
+void Dispatcher::Renew(const HandlerEntry& entry, Route& route, TimePoint now) {
+  route.terms = workers_.RenewTerms(entry, std::exchange(route.unreported, {}), now);
+}
+
+void Dispatcher::QueuePending() {
+  const std::lock_guard lock(mutex_);
+  QueueRest();
+}
+
+void Dispatcher::QueueRest() {
+  if (pending_.empty()) return;
+  std::reverse(pending_.begin(), pending_.end());
+  workers_.Submit(pending_, &loan_);
+}
+
+void Dispatcher::Forget(const HandlerEntry& entry) {
+  const std::lock_guard lock(mutex_);
+  routes_.erase(&entry);
+}
+
+void Dispatcher::Run() {
+  const std::lock_guard lock(mutex_);
+  const WorkerPool::InPlace in_place(workers_, loan_);
+  TimePoint now = workers_.Now();
+  // Twice the budget, because the estimate of the calls' times is only a mean.
+  const TimePoint end = now + 2 * InlineBudget::kMost;
+  Duration sum{0};
+  while (!pending_.empty() && now < end && StartNext(now)) {
+    sum += RunStarted();
+    if (!pending_.empty()) now = workers_.Now();
+  }
+  budget_.Spend(sum);
+  QueueRest();
+}
+
+// False: the call has to wait or to be rejected, which is the scheduler's job.
+bool Dispatcher::StartNext(TimePoint now) {
+  const WorkerTask& task = *pending_.back();
+  const Demand& demand = task.demand();
+  if (loan_.recalled() || now >= demand.deadline || !task.cancellation().ok()) return false;
+  const InlineTerms& terms = routes_[demand.entry].terms;
+  if (!terms.expected.has_value()) return false;
+  permit_ = terms.needs_permit ? workers_.StartInline(loan_, demand, now, /*runs_already=*/false)
+                               : Permit{.started = now};
+  if (terms.needs_permit && permit_.flow == nullptr) return false;
+  running_ = std::move(pending_.back());
+  pending_.pop_back();
+  inline_calls_.Add(1);
+  return true;
+}
+
+// Returns the time of the handler. Releases the lock while code of the program may run.
+Duration Dispatcher::RunStarted() {
+  WorkerTask& task = *running_;
+  Permit permit = permit_;
+  mutex_.unlock();
+  task.RunOnWorker(permit);
+  const TimePoint ended = workers_.Now();
+  const Duration took = ended - permit.started;
+  mutex_.lock();
+
+  permit = permit_;  // a takeover may have replaced it
+  const HandlerEntry& entry = *task.demand().entry;
+  Route& route = routes_[&entry];
+  if (permit.flow == nullptr) {
+    route.unreported.Add(took);
+    if (took > ShortHandler::kShort) Renew(entry, route, ended);
+  } else if (took > ShortHandler::kShort) {
+    route.terms.until = ended;
+  }
+  std::unique_ptr<WorkerTask> self = std::move(running_);
+
+  mutex_.unlock();
+  task.PassOn(std::move(self));
+  if (permit.flow != nullptr) workers_.FinishInline(loan_, permit, ended);
+  mutex_.lock();
+  return took;
+}
+
+void Dispatcher::OnTakeOver() {
+  const std::lock_guard lock(mutex_);
+  if (running_ != nullptr && permit_.flow == nullptr) {
+    const Demand& demand = running_->demand();
+    Renew(*demand.entry, routes_[demand.entry], permit_.started);
+    permit_ = workers_.StartInline(loan_, demand, permit_.started, /*runs_already=*/true);
+  }
+  QueueRest();
+}
+
+}  // namespace grid
