@@ -172,7 +172,9 @@ struct CallLoop {
 };
 
 absl::Status ShowBenchmark(const grid::Connection& server) {
-  std::cout << "\n5. A short benchmark: echoes of 512 bytes\n";
+  std::cout << "\n5. A short benchmark: echoes of 512 bytes\n"
+            << "   Typed calls with callbacks. The caller and the handler run on I/O threads.\n"
+            << "   The README measures the default form, which also switches threads.\n";
   for (const unsigned in_flight : {1U, 256U}) {
     std::vector<CallLoop> loops(in_flight);
     const steady_clock::time_point begin = steady_clock::now();
