@@ -13,6 +13,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "tests/live/free_port.h"
+#include "tests/live/outside_program.h"
 #include "tests/live/process.h"
 #include "tests/temp_dir.h"
 
@@ -36,6 +37,8 @@ class EtcdProcess {
   ~EtcdProcess() { Kill(); }
 
   void Start() {
+    NeedProgram("setpriv");
+    NeedProgram("etcd");
     const std::string client = url(), peer = absl::StrCat("http://127.0.0.1:", peer_port_);
     // The end of its log must not fill a pipe that nobody reads.
     std::vector<std::string> argv = {// It ends with the test, however that ends.

@@ -7,6 +7,7 @@
 #include "grid/testing/tcp_proxy.h"
 #include "tests/live/default_pair.h"
 #include "tests/live/http/http_caller.h"
+#include "tests/live/outside_program.h"
 #include "tests/live/tools_fixture.h"
 
 namespace grid::live {
@@ -47,6 +48,7 @@ TEST(BusyServer, NoIdempotentCallFailsAtResetsUnderLoad) {
 
 TEST(BusyServer, ClientsLeaveDescriptorsForMembersAndTheHealthCheck) {
   const Names names;
+  NeedProgram("prlimit");
   Process node({"prlimit", "--nofile=64:200", kGridnode, "--local", names.node, "--peer",
                 names.dialler, "--admin", AddressOf(names.other), "--http-calls", "--directory",
                 "none"});
@@ -69,6 +71,7 @@ TEST(BusyServer, ClientsLeaveDescriptorsForMembersAndTheHealthCheck) {
 
 TEST(BusyServer, TheFirstClientsNeedOnlyASmallReserveAndAMemberStillConnects) {
   const Names names;
+  NeedProgram("prlimit");
   Process node({"prlimit", "--nofile=64", kGridnode, "--local", names.node, "--peer", names.dialler,
                 "--http-calls", "--directory", "none"});
   ASSERT_TRUE(node.WaitForOutput("ready ", kLimit)) << node.err();
@@ -86,6 +89,7 @@ TEST(BusyServer, TheFirstClientsNeedOnlyASmallReserveAndAMemberStillConnects) {
 TEST(BusyServer, ConnectedMembersNeedNoReserveOfDescriptors) {
   const Names names;
   constexpr size_t kMembers = 40, kFiles = 256;
+  NeedProgram("prlimit");
   std::vector<std::string> command = {"prlimit",     absl::StrCat("--nofile=", kFiles),
                                       kGridnode,     "--local",
                                       names.node,    "--http-calls",

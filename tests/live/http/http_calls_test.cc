@@ -19,6 +19,7 @@
 #include "handlers/single_handler.h"
 #include "handlers/stream_handler.h"
 #include "tests/live/http/http_caller.h"
+#include "tests/live/outside_program.h"
 #include "tests/live/tools_fixture.h"
 
 namespace grid::http_calls_test {
@@ -570,10 +571,10 @@ TEST_F(HttpCallsTest, AValidatorAcceptsTheOpenApiDocument) {
   const std::string text = Get("/openapi.json").body;
   TempDir folder;
   WriteFile(folder.File("openapi.json"), text);
-  const Result validated = RunProgram(
-      {SourcePath(".deps/npm/node_modules/.bin/validate-api"), folder.File("openapi.json")});
-  EXPECT_EQ(validated.status, 0) << "tools/setup --tests installs it\n"
-                                 << validated.out << validated.err;
+  const std::string validator = SourcePath(".deps/npm/node_modules/.bin/validate-api");
+  live::NeedProgram(validator);
+  const Result validated = RunProgram({validator, folder.File("openapi.json")});
+  EXPECT_EQ(validated.status, 0) << validated.out << validated.err;
 
   const boost::json::value document = boost::json::parse(text);
   std::set<std::string> ids;
@@ -607,9 +608,10 @@ class BehindNginxTest : public HttpCallsTest {
                            "; events {} http { access_log off; ", paths,
                            "server { listen 127.0.0.1:", proxy_,
                            "; location / { proxy_pass http://127.0.0.1:", port_, "; } } }"));
+    live::NeedProgram("/usr/sbin/nginx");
     nginx_.emplace(live::Arguments{"/usr/sbin/nginx", "-e", folder_.File("log"), "-c",
                                    folder_.File("nginx.conf")});
-    ASSERT_TRUE(nginx_->running()) << "tools/setup --tests installs nginx";
+    ASSERT_TRUE(nginx_->running());
     ASSERT_TRUE(WaitUntil([&] { return !live::ReadWholeFile(folder_.File("pid")).empty(); }));
   }
 
@@ -643,6 +645,7 @@ TEST_F(BehindNginxTest, AWatchArrivesAtOnce_AndIsIncompleteWhenTheNodeStops) {
 }
 
 TEST_F(HttpCallsTest, TheKernelProbesAQuietConnection) {
+  live::NeedProgram("ss");
   Start();
   HttpCaller caller(port_);
   caller.Send(HttpPost("/call/watch", ""));

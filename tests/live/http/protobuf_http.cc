@@ -6,6 +6,7 @@
 #include "grid/http_calls.h"
 #include "grid/node.h"
 #include "tests/live/http/http_caller.h"
+#include "tests/live/outside_program.h"
 #include "tests/live/tools_fixture.h"
 
 namespace grid::live {
@@ -70,8 +71,9 @@ TEST_F(ProtobufCallsTest, OverHttp) {
   TempDir folder;
   WriteFile(folder.File("openapi.json"),
             caller.Exchange("GET /openapi.json HTTP/1.1\r\nHost: localhost\r\n\r\n").body);
-  const Result validated = RunProgram(
-      {SourcePath(".deps/npm/node_modules/.bin/validate-api"), folder.File("openapi.json")});
+  const std::string validator = SourcePath(".deps/npm/node_modules/.bin/validate-api");
+  live::NeedProgram(validator);
+  const Result validated = RunProgram({validator, folder.File("openapi.json")});
   EXPECT_EQ(validated.status, 0) << validated.out << validated.err;
 }
 

@@ -5,6 +5,7 @@
 #include <optional>
 
 #include "absl/strings/str_cat.h"
+#include "tests/live/outside_program.h"
 #include "tests/live/own_address.h"
 #include "tests/live/process.h"
 #include "tests/live/tools_fixture.h"
@@ -59,6 +60,7 @@ class BlobStoreTest : public ::testing::Test {
   }
   // Calls the first replica.
   Result Curl(const std::string& client, const std::string& handler, const std::string& body) {
+    NeedProgram("curl");
     const std::string certs = folder_.File("certs/"), own = certs + "client-" + client;
     const Arguments certificate =
         client.empty() ? Arguments() : Arguments{"--cert", own + ".pem", "--key", own + ".key"};

@@ -24,6 +24,7 @@
 
 #include "absl/strings/escaping.h"
 #include "absl/strings/str_cat.h"
+#include "tests/live/outside_program.h"
 #include "tests/live/process.h"
 #include "tests/temp_dir.h"
 
@@ -42,6 +43,8 @@ class Browser {
                   "--disable-gpu", "--disable-dev-shm-usage", "--no-first-run",
                   "--disable-background-networking", "--remote-debugging-port=0",
                   "--user-data-dir=" + profile_.File("profile"), "about:blank"}) {
+    NeedProgram("setpriv");
+    NeedProgram("chromium");
     // The port stands in the first line of this file, once it listens.
     const std::string file = profile_.File("profile/DevToolsActivePort");
     std::string port, url;
@@ -53,7 +56,7 @@ class Browser {
         if (page.at("type") == "page") url = page.at("webSocketDebuggerUrl").as_string();
       }
     }
-    if (url.empty()) throw std::runtime_error("no chromium: tools/setup --tests installs it");
+    if (url.empty()) throw std::runtime_error("chromium did not start");
     Connect(port);
     socket_.handshake("127.0.0.1:" + port, url.substr(url.find("/devtools")));
     for (const char* domain : {"Page", "Runtime", "Log"}) Ask(absl::StrCat(domain, ".enable"), {});

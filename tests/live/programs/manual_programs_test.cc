@@ -6,6 +6,7 @@
 #include <string>
 #include <vector>
 
+#include "tests/live/outside_program.h"
 #include "tests/live/tools_fixture.h"
 #include "tests/paths.h"
 #include "tests/unit/docs/markdown.h"
@@ -51,6 +52,7 @@ std::string OnFreePorts(const std::string& script) {
 }
 
 TEST(ManualPrograms, CommandLinesPrintWhatItSays) {
+  NeedProgram("/usr/bin/curl");
   const std::vector<std::string> scripts = Commands();
   ASSERT_FALSE(scripts.empty());
   for (const std::string& script : scripts) {
@@ -73,6 +75,7 @@ TEST(ManualPrograms, CommandLinesPrintWhatItSays) {
 }
 
 TEST(ManualPrograms, ThePythonScriptPrintsWhatItSays) {
+  NeedProgram("python3");
   const std::string address = AddressOf(Names().node);
   Process server({ProgramPath("example_http_inventory"), address});
   ASSERT_TRUE(

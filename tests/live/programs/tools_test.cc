@@ -1,6 +1,7 @@
 // The programs as an operator uses them: the command lines of their contract, on loopback.
 #include <boost/json.hpp>
 
+#include "tests/live/outside_program.h"
 #include "tests/live/programs/terminal.h"
 #include "tests/live/tools_fixture.h"
 
@@ -360,6 +361,7 @@ complete_words gridctl trace --sl)",
 }
 
 TEST(GridctlCompletion, WorksInZsh) {
+  NeedProgram("zsh");
   Terminal shell({"env", "TERM=xterm", "zsh", "--no-rcs"});
   shell.Press("autoload -U compinit && compinit -D -u; source <('" + kGridctl +
               "' completion); echo $((6 * 7))th\n");

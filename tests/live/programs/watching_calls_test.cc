@@ -4,6 +4,7 @@
 #include "absl/cleanup/cleanup.h"
 #include "grid/admin/report/span_output.h"
 #include "grid/version.h"
+#include "tests/live/outside_program.h"
 #include "tests/live/programs/terminal.h"
 #include "tests/live/raw_socket.h"
 #include "tests/live/tools_fixture.h"
@@ -248,6 +249,7 @@ TEST_F(WatchingCalls, AHandlersName_IsAcceptedAndShown) {
 // tmux shows what the escape sequences make of the screen. At this width the median does not fit,
 // however short the handlers' names and figures are.
 TEST_F(WatchingCalls, Top_KeepsItsHead_InAWindowThatIsTooSmall) {
+  NeedProgram("tmux");
   const Arguments tmux = {"tmux", "-u", "-f", "/dev/null", "-S", dir_.File("tmux")};
   const Result begun = RunProgram(tmux + Arguments{"new-session", "-d", "-x", "55", "-y", "6"} +
                                   At({"top", "--library"}));

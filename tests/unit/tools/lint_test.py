@@ -8,6 +8,8 @@ import sys
 import tempfile
 import unittest
 
+from outside_program import need_program
+
 ROOT = pathlib.Path(__file__).resolve().parents[3]
 # A hook of git's sets variables that would lead to the project's own repository.
 ENVIRONMENT = {name: value for name, value in os.environ.items() if not name.startswith("GIT_")}
@@ -83,9 +85,12 @@ class Selection(CheckoutTest):
         self.assertIn("gone.py", result.stderr)
 
 
-@unittest.skipUnless(all(os.path.exists(f"/usr/bin/{name}") for name in ("flake8", "mypy", "shellcheck")),
-                     "tools/setup installs the linters")
 class Linters(CheckoutTest):
+    def setUp(self) -> None:
+        for name in ("flake8", "mypy", "shellcheck"):
+            need_program(self, f"/usr/bin/{name}")
+        super().setUp()
+
     def test_each_linter_fails_the_run_with_the_settings_of_the_project(self):
         for name in (".flake8", ".mypy.ini", ".shellcheckrc"):
             shutil.copy(ROOT / name, self.root)

@@ -2,9 +2,10 @@
 """tools/dev/lock_annotations.h makes clang find an access without its lock, and accept one with it."""
 
 import pathlib
-import shutil
 import subprocess
 import unittest
+
+from outside_program import need_program
 
 ANNOTATIONS = pathlib.Path(__file__).resolve().parents[3] / "tools/dev/lock_annotations.h"
 SOURCE = """
@@ -33,11 +34,11 @@ WRONG = [
 ]
 
 
-@unittest.skipUnless(shutil.which("clang++"), "needs clang++")
 class LockAnnotationsTest(unittest.TestCase):
     def test_exactly_the_wrong_functions_are_reported(self):
         bodies = RIGHT + WRONG
         text = SOURCE + "".join(f"#line {100 + i}\nvoid F{i}() {{ {body} }}\n" for i, body in enumerate(bodies))
+        need_program(self, "clang++")
         done = subprocess.run(["clang++", "-std=c++20", "-fsyntax-only", "-Wthread-safety", "-include", ANNOTATIONS,
                                "-x", "c++", "-"], input=text, capture_output=True, text=True, check=False)
         self.assertEqual(done.returncode, 0, done.stderr)
