@@ -1,18 +1,22 @@
 # shellcheck shell=bash
-# To be sourced by the checks that need packages of conda-forge.
+# To be sourced by the scripts that need packages of conda-forge.
+
+# Prints the first client for conda-forge on the PATH, or fails.
+conda_client() { type -P micromamba || type -P mamba || type -P conda; }
 
 # conda_prefix NAME PACKAGE...: prints the folder of an environment with the newest of these packages. It is made
 # once, in the user's cache; delete it there to get newer ones.
 conda_prefix() {
-  local prefix=${XDG_CACHE_HOME:-$HOME/.cache}/grid-conda/$1
+  local client prefix=${XDG_CACHE_HOME:-$HOME/.cache}/grid-conda/$1
   shift
   if [ "$(cat "$prefix/packages" 2>/dev/null)" != "$*" ]; then
-    if ! command -v micromamba >/dev/null; then
-      echo "$0: needs micromamba, to install $*" >&2
+    if ! client=$(conda_client); then
+      echo "$0: needs micromamba, mamba or conda to install $*" >&2
       return 1
     fi
     rm -rf "$prefix"
-    micromamba create --yes --quiet --prefix "$prefix" --override-channels --channel conda-forge "$@" >&2 || return
+    echo "installing packages of conda-forge into $prefix" >&2
+    "$client" create --yes --quiet --prefix "$prefix" --override-channels --channel conda-forge "$@" >&2 || return
     echo "$*" >"$prefix/packages"
   fi
   echo "$prefix"

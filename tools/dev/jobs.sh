@@ -1,6 +1,13 @@
 # shellcheck shell=sh
 # To be sourced by the scripts that build.
 
+# grid_setup [OPTION]: runs tools/setup, and makes this shell use the packages that it chose.
+grid_setup() {
+  tools/setup "$@" || return
+  # shellcheck source=/dev/null
+  [ ! -f build/env.sh ] || . build/env.sh
+}
+
 # grid_jobs PRESET: how many compilers to run side by side, by the processors and the memory there is.
 # Where the sources of a folder are compiled together, one takes up to 2.5 GB; with sanitizers, 3 GB.
 grid_jobs() {
