@@ -60,17 +60,19 @@ Settings ReadSettings(int argc, char** argv, ProgramOptions program) {
       source->first.log_level);
   manager.log = settings.admin.log = log;
   if (manager.audit_log == nullptr) manager.audit_log = std::make_shared<UnfilteredLog>(log);
-  settings.node.start_timeout = {};  // as in Serve(Node&): the other members may come later
   for (const std::string& warning : source->first.warnings) log->Log(LogLevel::kWarning, warning);
   return settings;
 }
 
 int Settings::Finish(const absl::Status& status) const {
   if (status.ok()) return 0;
-  const std::string message = absl::StrReplaceAll(
-      admin::NameFlags(status).message(), {{"AdminOptions::address", "--admin"},
-                                           {"AdminOptions::token_file", "--admin-token-file"},
-                                           {"AdminOptions::otlp", "--otlp"}});
+  std::string message = absl::StrReplaceAll(admin::NameFlags(status).message(),
+                                            {{"AdminOptions::address", "--admin"},
+                                             {"AdminOptions::token_file", "--admin-token-file"},
+                                             {"AdminOptions::otlp", "--otlp"}});
+  if (source != nullptr && source->first.node.start_timeout.count() > 0) {  // set by the flag
+    absl::StrReplaceAll({{"NodeOptions::start_timeout", "--start-timeout"}}, &message);
+  }
   admin::PrintError(source != nullptr ? source->program.name : "grid", message);
   return absl::IsInvalidArgument(status) ? admin::kExitBadArguments : admin::kExitFailure;
 }

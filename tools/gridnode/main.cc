@@ -159,7 +159,7 @@ int Run(int argc, char** argv) {
   Flags flags;
   Settings settings = ReadSettings(argc, argv, Program(&flags));
   if (settings.exit_status.has_value()) return *settings.exit_status;
-  if (flags.plugins.empty())
+  if (flags.plugins.empty() && settings.node.actor_threads < 0)
     settings.node.actor_threads = 1;  // the demonstration kinds need no more
   signal(SIGPIPE, SIG_IGN);
   signal(SIGHUP, SIG_IGN);  // until Serve handles it

@@ -12,6 +12,7 @@
 #include "absl/strings/str_join.h"
 #include "absl/strings/str_split.h"
 #include "grid/admin/operation.h"
+#include "grid/admin/settings/limit_flags.h"
 #include "grid/admin/settings/node_flags.h"
 #include "grid/admin/settings/one_of.h"
 #include "grid/admin/settings/yaml_config.h"
@@ -131,6 +132,7 @@ void AddAdminFlags(CLI::App& app, ParsedFlags* flags) {
 ParseResult ParseFlags(const SettingsSource& source, OwnFlags own, ParsedFlags* flags) {
   const ProgramOptions& program = source.program;
   flags->node = program.defaults;
+  flags->node.start_timeout = {};  // as in Serve(Node&): the other members may come later
   CLI::App app(program.description, program.name);
   using enum NodeOption::Subject;
   for (const NodeOption::Subject subject : {kConnections, kMember, kNames}) {
@@ -138,6 +140,7 @@ ParseResult ParseFlags(const SettingsSource& source, OwnFlags own, ParsedFlags* 
   }
   app.get_option("--local")->required(flags->node.local.empty() && !flags->node.client);
   AddAdminFlags(app, flags);
+  AddLimitFlags(app, program.flags, &flags->node);
   app.set_config("--config", "", "YAML file with any of these flags; the command line wins");
   app.config_formatter(std::make_shared<YamlConfig>(app, &flags->warnings));
   app.allow_config_extras(false);

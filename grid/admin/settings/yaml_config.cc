@@ -156,9 +156,7 @@ class Reader {
 
   absl::StatusOr<std::string> KeyOf(const YAML::Node& node) const {
     if (!node.IsScalar()) return file_.Wrong(node, "not the name of a flag");
-    std::string key =
-        absl::AsciiStrToLower(absl::StrReplaceAll(node.Scalar(), {{"_", "-"}, {" ", "-"}}));
-    key.erase(0, key.find_first_not_of('-'));
+    std::string key = NormalKey(node.Scalar());
     if (flags_.contains(key)) return key;
     return file_.Wrong(node,
                        node.Scalar() + ": unknown" + DidYouMean(NearestTo(key, NamesOf(flags_))));
@@ -190,6 +188,12 @@ class Reader {
 };
 
 }  // namespace
+
+std::string NormalKey(const std::string& written) {
+  std::string key = absl::AsciiStrToLower(absl::StrReplaceAll(written, {{"_", "-"}, {" ", "-"}}));
+  key.erase(0, key.find_first_not_of('-'));
+  return key;
+}
 
 std::vector<CLI::ConfigItem> YamlConfig::from_config(std::istream& input) const {
   std::string text(kMaxYamlBytes + 1, '\0');

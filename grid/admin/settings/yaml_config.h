@@ -15,6 +15,9 @@
 
 namespace grid::admin {
 
+// "io-threads" for "IO_threads" or "--io-threads".
+std::string NormalKey(const std::string& written);
+
 class YamlConfig final : public CLI::Config {
  public:
   // `app` has the flags. It and `warnings` must outlive this.
