@@ -126,6 +126,12 @@ TEST_F(EtcdGatewayTest, WhatPassesIsUnavailable_AndTheNextMemberIsAsked) {
   EXPECT_EQ(Ask({full}).code(), absl::StatusCode::kResourceExhausted);
 }
 
+TEST_F(EtcdGatewayTest, AMissingGateway_IsNamedAsTheCause) {
+  const absl::Status missing = Ask({{404, "404 page not found\n"}});
+  EXPECT_TRUE(absl::IsUnavailable(missing)) << "another endpoint may have one";
+  EXPECT_THAT(std::string(missing.message()), HasSubstr("enable-grpc-gateway"));
+}
+
 TEST_F(EtcdGatewayTest, ACertificateWithACommonName_IsNamedAsTheCause) {
   const absl::Status refused =
       Ask({{400, "CommonName of client sending a request against gateway"}});

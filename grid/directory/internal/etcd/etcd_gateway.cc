@@ -27,6 +27,12 @@ absl::Status ErrorOf(const json::object& error, int http) {
   if (text.empty()) text = JsonText(error, "error");
   const std::string message =
       absl::StrCat("etcd: ", text.empty() ? absl::StrCat("HTTP ", http) : text);
+  if (code <= 0 && http == 404) {
+    return absl::UnavailableError(
+        absl::StrCat(message,
+                     ": the endpoint has no HTTP/JSON gateway (/v3); run etcd 3.4 or later with "
+                     "enable-grpc-gateway set to true"));
+  }
   if (code <= 0 || code > 16) return absl::UnavailableError(message);
   if (absl::StrContains(message, "database space exceeded")) {
     return absl::ResourceExhaustedError(
