@@ -27,16 +27,42 @@ WallTime WallTimeOf(const ASN1_TIME* time) {
 
 WallTime EndOf(const X509* certificate) { return WallTimeOf(X509_get0_notAfter(certificate)); }
 
-// Null if `context` trusts none. During a renewal it has two certificates of one CA.
-X509* LatestIssuerOf(SSL_CTX* context, X509* certificate) {
-  X509* latest = nullptr;
-  const auto* const trusted = X509_STORE_get0_objects(SSL_CTX_get_cert_store(context));
-  for (int i = 0; i < sk_X509_OBJECT_num(trusted); ++i) {
-    X509* const ca = X509_OBJECT_get0_X509(sk_X509_OBJECT_value(trusted, i));
-    if (ca == nullptr || X509_check_issued(ca, certificate) != X509_V_OK) continue;
-    if (latest == nullptr || EndOf(ca) > EndOf(latest)) latest = ca;
+WallTime BeginOf(const X509* certificate) { return WallTimeOf(X509_get0_notBefore(certificate)); }
+
+using X509Lookup = std::unique_ptr<X509_STORE_CTX, decltype(&X509_STORE_CTX_free)>;
+
+// The certificates that `context` trusts and that have the name of `certificate`'s issuer; may be null.
+std::shared_ptr<STACK_OF(X509)> TrustedCandidates(SSL_CTX* context, X509* certificate) {
+  const X509Lookup lookup(X509_STORE_CTX_new(), &X509_STORE_CTX_free);
+  if (lookup == nullptr ||
+      X509_STORE_CTX_init(lookup.get(), SSL_CTX_get_cert_store(context), nullptr, nullptr) != 1) {
+    return nullptr;
   }
-  return latest;
+  return {X509_STORE_CTX_get1_certs(lookup.get(), X509_get_issuer_name(certificate)),
+          [](STACK_OF(X509) * found) { sk_X509_pop_free(found, X509_free); }};
+}
+
+// There are several while a CA is being renewed. The first one expires last.
+std::vector<X509*> IssuersAmong(STACK_OF(X509) * candidates, X509* certificate) {
+  std::vector<X509*> issuers;
+  for (int i = 0; i < sk_X509_num(candidates); ++i) {
+    X509* const ca = sk_X509_value(candidates, i);
+    if (X509_check_issued(ca, certificate) == X509_V_OK) issuers.push_back(ca);
+  }
+  std::sort(issuers.begin(), issuers.end(), [](X509* a, X509* b) { return EndOf(a) > EndOf(b); });
+  return issuers;
+}
+
+// Limits the times of `checked` to the period that `alternatives` cover. The first one expires last.
+void LimitValidity(const std::vector<X509*>& alternatives, OwnCertificate* checked) {
+  const WallTime begin = BeginOf(alternatives.front()), end = EndOf(alternatives.front());
+  WallTime earliest = begin;
+  for (const X509* other : alternatives) earliest = std::min(earliest, BeginOf(other));
+  checked->valid_from = std::max(checked->valid_from, earliest);
+  checked->expiry = std::min(checked->expiry, end);
+  checked->renew_by =
+      std::min(checked->renew_by,
+               end - std::min<WallTime::duration>((end - begin) / 6, kLongestExpiryWarning));
 }
 
 std::string FaultOfPurpose(X509* certificate, const TlsOptions& options) {
@@ -57,9 +83,7 @@ std::string FaultOfPurpose(X509* certificate, const TlsOptions& options) {
 OwnCertificate CheckOwnCertificate(SSL_CTX* context, const TlsOptions& options) {
   X509* const own = SSL_CTX_get0_certificate(context);
   STACK_OF(X509)* chain = nullptr;
-  SSL_CTX_get0_chain_certs(context, &chain);
-  std::vector<X509*> all = {own};
-  for (int i = 0; i < sk_X509_num(chain); ++i) all.push_back(sk_X509_value(chain, i));
+  SSL_CTX_get_extra_chain_certs(context, &chain);  // where Asio stores it
 
   OwnCertificate checked{{}, WallTime::min(), WallTime::max(), WallTime::max()};
   if (!options.own_host.empty() && !ViewOf(own)->IsValidFor(options.own_host)) {
@@ -72,22 +96,29 @@ OwnCertificate CheckOwnCertificate(SSL_CTX* context, const TlsOptions& options) 
       checked.faults[OwnCertificate::kAuthority] =
           absl::StrCat("is not certified by ", options.ca_file, " (", why, ")");
     }
-    if (X509* const ca = LatestIssuerOf(context, all.back())) all.push_back(ca);
   }
-  for (const X509* certificate : all) {
-    const WallTime begin = WallTimeOf(X509_get0_notBefore(certificate)), end = EndOf(certificate);
-    checked.valid_from = std::max(checked.valid_from, begin);
-    checked.expiry = std::min(checked.expiry, end);
-    checked.renew_by =
-        std::min(checked.renew_by,
-                 end - std::min<WallTime::duration>((end - begin) / 6, kLongestExpiryWarning));
+  // Like a peer, follow the issuers up to the first trusted one. The file may have any order, and
+  // certificates beside that path, such as an expired cross-signature.
+  LimitValidity({own}, &checked);
+  constexpr int kLongestPath = 100;  // OpenSSL's default; it also ends a cycle
+  X509* last = own;
+  for (int depth = 0; depth < kLongestPath; ++depth) {
+    const auto trusted = TrustedCandidates(context, last);
+    if (const std::vector<X509*> cas = IssuersAmong(trusted.get(), last); !cas.empty()) {
+      if (!options.ca_file.empty()) LimitValidity(cas, &checked);
+      break;
+    }
+    const std::vector<X509*> issuers = IssuersAmong(chain, last);
+    if (issuers.empty() || issuers.front() == last) break;
+    LimitValidity(issuers, &checked);
+    last = issuers.front();
   }
+  ERR_clear_error();
   return checked;
 }
 
 std::string WhyUntrusted(SSL_CTX* context, X509* certificate, STACK_OF(X509) * chain) {
-  const std::unique_ptr<X509_STORE_CTX, decltype(&X509_STORE_CTX_free)> check(X509_STORE_CTX_new(),
-                                                                              &X509_STORE_CTX_free);
+  const X509Lookup check(X509_STORE_CTX_new(), &X509_STORE_CTX_free);
   if (check == nullptr ||
       X509_STORE_CTX_init(check.get(), SSL_CTX_get_cert_store(context), certificate, chain) != 1) {
     return "OpenSSL is out of memory";

@@ -6,15 +6,18 @@
 #include <openssl/x509v3.h>
 #include <boost/asio/buffer.hpp>
 #include <boost/asio/ssl/verify_mode.hpp>
+#include <boost/system/system_error.hpp>
 #include <chrono>
 #include <cstddef>
 #include <string_view>
 #include <utility>
 
 #include "absl/status/status.h"
+#include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/strip.h"
 #include "grid/base/text.h"
+#include "grid/transport/openssl_check.h"
 
 namespace grid::internal {
 namespace {
@@ -205,6 +208,7 @@ CertificateReport Certificates::Report() {
     const std::lock_guard lock(mutex_);
     report.files = files_;
   }
+  report.ignored = loaded->ignored;
   if (!loaded->own.has_value()) return report;
   const OwnCertificate& own = *loaded->own;
   const std::string file = absl::StrCat("the certificate ", options_.certificate_file, " ");
@@ -238,13 +242,18 @@ absl::StatusOr<Certificates::Loaded> Certificates::LoadChecked(const Loaded* cur
     return absl::InvalidArgumentError(absl::StripPrefix(loaded.status().message(), kOptions));
   }
   if (!loaded.ok()) return loaded;
+  if (current != nullptr && current->ignored.empty() && !loaded->ignored.empty()) {
+    log_->Log(LogLevel::kWarning, loaded->ignored);
+  }
   const std::optional<OwnCertificate>& own = loaded->own;
   if (!own.has_value()) return loaded;
   const std::string file = absl::StrCat("the certificate ", options_.certificate_file, " ");
-  // A CA can always be removed, even that of our own certificate.
+  // A CA can always be removed, even that of our own certificate. With the same CAs and the same
+  // certificate, a new fault is one of the chain.
   if (current != nullptr && current->own.has_value() &&
-      X509_cmp(SSL_CTX_get0_certificate(loaded->server->native_handle()),
-               SSL_CTX_get0_certificate(current->server->native_handle())) != 0) {
+      (loaded->authorities == current->authorities ||
+       X509_cmp(SSL_CTX_get0_certificate(loaded->server->native_handle()),
+                SSL_CTX_get0_certificate(current->server->native_handle())) != 0)) {
     const std::string fault = NewFault(*own, *current->own);
     if (!fault.empty()) return absl::InvalidArgumentError(file + fault);
   }
@@ -270,9 +279,20 @@ absl::StatusOr<Certificates::Loaded> Certificates::Load(uint64_t version) {
   if (status.ok()) status = read("key_file", options_.key_file, &key);
   if (status.ok()) status = read("ca_file", options_.ca_file, &authorities);
   if (!status.ok()) return status;
+  if (authorities.has_value()) loaded.authorities = authorities->text;
+  if (absl::StrContains(loaded.authorities, "-----BEGIN X509 CRL-----")) {
+    loaded.ignored = absl::StrCat("the revocation list (CRL) in ", options_.ca_file,
+                                  " is ignored, so its certificates are still accepted; deny them "
+                                  "in the access rules, or replace the CA");
+  }
 
   const auto make = [&](ssl::context::method method) -> absl::StatusOr<TlsContext> {
-    auto context = std::make_shared<ssl::context>(method);
+    TlsContext context;
+    try {
+      context = std::make_shared<ssl::context>(method);
+    } catch (const boost::system::system_error& error) {
+      return NoOpenSslProvider(absl::StrCat("TLS: ", error.code().message()));
+    }
     SSL_CTX_set_ex_data(context->native_handle(), VerifierIndex(),
                         new Verifier{weak_from_this(), version});
     absl::Status made = Harden(*context);

@@ -64,6 +64,8 @@ class Certificates : public std::enable_shared_from_this<Certificates> {
     TlsContext client;
     TlsContext server;
     std::optional<OwnCertificate> own;
+    std::string authorities;  // the text of ca_file
+    std::string ignored;      // as in CertificateReport
   };
 
   Certificates(TlsOptions options, std::shared_ptr<Clock> clock, std::shared_ptr<LogSink> log);

@@ -52,6 +52,7 @@ struct CertificateReport {
   std::optional<WallTime> renew_by = {};
   std::string not_yet_valid = {};  // a warning; empty if it is valid
   std::string of_another_ca = {};  // a warning for a node whose peers have the same ca_file
+  std::string ignored = {};        // a line for the log, if a part of the files has no effect
 };
 
 // Limits of all connections of a BeastNetwork.

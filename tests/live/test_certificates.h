@@ -37,9 +37,10 @@ class TestCertificates {
     ca_file_ = WriteCertificate("ca", certificate_);
   }
   // An issuing CA below `root`.
-  TestCertificates(const std::string& name, const TestCertificates& root) : name_(name) {
+  TestCertificates(const std::string& name, const TestCertificates& root, Validity validity = {})
+      : name_(name) {
     key_ = EVP_EC_gen("P-256");
-    certificate_ = Make(name, key_, "", root.certificate_, root.key_, {}, /*authority=*/true);
+    certificate_ = Make(name, key_, "", root.certificate_, root.key_, validity, /*authority=*/true);
     ca_file_ = WriteCertificate("ca", certificate_);
   }
   ~TestCertificates() {

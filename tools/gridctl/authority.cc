@@ -18,6 +18,7 @@
 #include "absl/strings/str_join.h"
 #include "grid/base/text_file.h"
 #include "grid/runtime/access/credentials.h"
+#include "grid/transport/openssl_check.h"
 #include "grid/transport/peer_certificate.h"
 #include "grid/transport/transport.h"
 
@@ -75,7 +76,7 @@ absl::StatusOr<std::shared_ptr<T>> ReadPem(const fs::path& path,
 absl::StatusOr<Key> ReadOrMakeKey(const fs::path& path) {
   if (Exists(path)) return ReadPem<EVP_PKEY>(path, &PEM_read_bio_PrivateKey, &EVP_PKEY_free);
   Key key(EVP_PKEY_Q_keygen(nullptr, nullptr, "EC", "P-256"), &EVP_PKEY_free);
-  if (key == nullptr) return absl::InternalError("OpenSSL can't make a key");
+  if (key == nullptr) return internal::NoOpenSslProvider("P-256 keys");
   const absl::Status written = WritePem(path, 0600, [&](BIO* out) {
     return PEM_write_bio_PrivateKey(out, key.get(), nullptr, nullptr, 0, nullptr, nullptr);
   });

@@ -99,6 +99,38 @@ TEST_F(CertificatesTest, AFaultThatIsThereAtTheStartIsAWarning_AndBlocksNoRenewa
   EXPECT_EQ(Serial(**opened), first + 1);
 }
 
+TEST_F(CertificatesTest, TheExpiryFollowsThePathToTheTrustedCa) {
+  TestCertificates upper("upper", authority_, {-60, 7200}), lower("lower", upper);
+  const TestCertificates old_root("old root"), cross("authority", old_root, {-7200, -3600});
+  const CertificateFiles files = lower.Issue("node", "DNS:localhost");
+  std::ofstream(files.certificate, std::ios::app)
+      << Read(upper.ca_file()) << Read(cross.ca_file()) << Read(lower.ca_file());
+  const Opened opened = Open(files);
+  ASSERT_TRUE(opened.ok()) << opened.status();
+  EXPECT_EQ((*opened)->Report().of_another_ca, "");
+  const auto left = (*opened)->Expiry().value_or(WallTime()) - RealClock()->WallNow();
+  EXPECT_GT(left, seconds(3600));
+  EXPECT_LE(left, seconds(7200));
+}
+
+TEST_F(CertificatesTest, ARenewalMayGainAnIntermediate_ButNotLoseIt) {
+  const CertificateFiles files = authority_.Issue("node", "DNS:localhost");
+  const Opened opened = Open(files);
+  ASSERT_TRUE(opened.ok()) << opened.status();
+  const long first = Serial(**opened);
+  TestCertificates issuing("issuing", authority_);
+  const CertificateFiles renewed = issuing.Issue("node", "DNS:localhost");
+  std::ofstream(files.certificate) << Read(renewed.certificate) << Read(issuing.ca_file());
+  std::ofstream(files.key) << Read(renewed.key);
+  clock_->Advance(seconds(1));
+  EXPECT_GT(Serial(**opened), first);
+
+  std::ofstream(files.certificate) << Read(renewed.certificate);
+  clock_->Advance(seconds(1));
+  EXPECT_EQ((*opened)->Report().of_another_ca, "");
+  EXPECT_THAT((*opened)->Report().files->Check().fault.ToString(), HasSubstr("is not certified"));
+}
+
 TEST_F(CertificatesTest, TheExpiryWarningDependsOnTheLifetime) {
   const auto overdue = [&](Validity validity) {
     const Opened opened = Open(authority_.Issue("node", "DNS:localhost", validity));
