@@ -15,6 +15,7 @@
 #include "absl/strings/str_cat.h"
 #include "grid/base/host_url.h"
 #include "grid/runtime/access/secret_file.h"
+#include "grid/transport/openssl_check.h"
 
 namespace grid {
 namespace {
@@ -134,6 +135,12 @@ class JwtAuthenticator final : public internal::RevocableAuthenticator {
 
   std::shared_ptr<internal::SecretFile> file() const override { return file_; }
   bool Knows(std::string_view token) override { return LooksLikeToken(token) && SignedByUs(token); }
+  bool LacksAudience() const override {
+    // MinIO's tokens can't have one. All its nodes share one subject, the access key.
+    const bool for_minio =
+        std::count(options_.subjects.begin(), options_.subjects.end(), options_.subject) > 0;
+    return options_.audience.empty() && !for_minio;
+  }
 
  private:
   struct Made {
@@ -164,7 +171,8 @@ class JwtAuthenticator final : public internal::RevocableAuthenticator {
       if (!options_.audience.empty()) token.add_claim("aud", options_.audience);
       std::error_code ec;
       std::string text = token.signature(ec);
-      if (ec) return absl::InternalError(absl::StrCat("making a token: ", ec.message()));
+      if (ec)
+        return internal::NoOpenSslProvider(absl::StrCat(Name(), " for a token: ", ec.message()));
       return text;
     } catch (const std::exception&) {
       // Names that are no UTF-8, for one.

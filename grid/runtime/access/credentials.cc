@@ -163,6 +163,14 @@ std::vector<std::string> Credentials::Conflicts() const {
   return conflicts;
 }
 
+bool Credentials::LacksAudience() const {
+  for (const Authenticator* role : {members_.get(), clients_.get(), operators_.get()}) {
+    const auto* const ours = dynamic_cast<const RevocableAuthenticator*>(role);
+    if (ours != nullptr && ours->LacksAudience()) return true;
+  }
+  return false;
+}
+
 CallerIdentity WithCertificate(CallerIdentity identity, const Transport& transport) {
   if (!HasCertificate(transport)) return identity;
   identity.source = IdentitySource::kCertificate;

@@ -53,6 +53,8 @@ class Credentials {
   std::vector<std::shared_ptr<SecretFile>> files() const;
   // Warnings about tokens that are listed for two roles.
   std::vector<std::string> Conflicts() const;
+  // Whether the JWTs of any role should be given an audience.
+  bool LacksAudience() const;
 
  private:
   bool IsValidForMember(const PeerCertificate* certificate, const std::string& member) const;

@@ -30,6 +30,8 @@ class RevocableAuthenticator : public Authenticator {
   virtual std::shared_ptr<SecretFile> file() const = 0;
   // Whether the secret behind `token` is still listed. Expiry is no revocation.
   virtual bool Knows(std::string_view token) = 0;
+  // Whether it checks JWTs, and should be given an audience.
+  virtual bool LacksAudience() const { return false; }
 };
 
 // Whether `a` equals `b`. The time that it takes reveals only whether their lengths differ.

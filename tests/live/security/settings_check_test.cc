@@ -4,6 +4,8 @@
 
 #include "grid/node/discovery_protocol.h"
 #include "grid/settings.h"
+#include "grid/testing/capture_log.h"
+#include "tests/live/test_certificates.h"
 #include "tests/live/tools_fixture.h"
 
 namespace grid::live {
@@ -78,6 +80,78 @@ TEST(SettingsCheck, AnOptionThatEqualsItsDefaultCountsAsGiven) {
                .manager = {.worker_threads = 3}});
     ASSERT_TRUE(node.Start().ok());
     EXPECT_EQ(node.manager().Stats().worker_threads, threads);
+  }
+}
+
+TEST(SettingsCheck, LimitsComeFromFlagsAndKeys_UnlessTheProgramHasTheirNames) {
+  const TempDir dir;
+  WriteFile(dir.File("c"), "lease: 3s\nmax_buffered_bytes: 512 MiB\nmax-clients: 7\n");
+  const Arguments given = {"server", "--local", "a:1", "--config", dir.File("c")};
+  const NodeOptions set = ReadFrom(given + Arguments{"--max-locations", "010"}, {}).node;
+  EXPECT_EQ(set.lease, seconds(3));
+  EXPECT_EQ(set.start_timeout, seconds(0));
+  EXPECT_EQ(set.manager.limits.max_buffered_bytes, size_t{512} << 20);
+  EXPECT_EQ(set.actor_limits.max_locations, 10u);
+
+  std::string lease;
+  int clients = 0;
+  bool unlimited = false;
+  const Settings own = ReadFrom(given, {.flags = {{"-l,--lease", &lease},
+                                                  {"--max-clients", &clients},
+                                                  {"!--max-calls", &unlimited}}});
+  EXPECT_FALSE(own.exit_status.has_value());
+  EXPECT_EQ(lease, "3s");
+  EXPECT_EQ(clients, 7);
+  EXPECT_EQ(own.node.lease, NodeOptions().lease);
+
+  for (const char* bad : {"--lease=3", "--lease=10ms", "--max-clients=-1", "--max-actors=0",
+                          "--max-inflight=4294967297", "--max-output-bytes=17179869185GiB"}) {
+    EXPECT_EQ(ReadFrom(given + Arguments{bad}, {}).exit_status, 2) << bad;
+  }
+}
+
+TEST(SettingsCheck, ANodeThatCannotJoinExitsAfterItsStartTimeout) {
+  const Names names;
+  const Result result = RunProgram({kGridnode, "--local", names.node, "--start-timeout", "100ms",
+                                    "--directory", "etcd://" + AddressOf(names.other)});
+  EXPECT_EQ(result.status, 1);
+  EXPECT_THAT(result.err, HasSubstr("has not joined within --start-timeout"));
+}
+
+TEST(SettingsCheck, ACrlAndAMissingAudienceAreLoggedOnlyAtARealStart) {
+  const TempDir dir;
+  const TestCertificates ca("ca");
+  std::ofstream(ca.ca_file(), std::ios::app)
+      << "-----BEGIN X509 CRL-----\nAAAA\n-----END X509 CRL-----\n";
+  WriteFile(dir.File("secret"), "MINIO_ROOT_USER=user\nMINIO_ROOT_PASSWORD=password\n");
+  for (const bool minio : {false, true}) {
+    const auto log = std::make_shared<testing::CaptureLog>(RealClock());
+    NodeOptions options{.local = Names().node, .tls_ca = ca.ca_file(), .directory = "none"};
+    options.manager.log = log;
+    (minio ? options.minio_credentials : options.jwt_secret_file) = dir.File("secret");
+    EXPECT_EQ(ReadFrom({"server", "--check"}, {.defaults = options}).exit_status, 0);
+    Node node(options);
+    ASSERT_TRUE(node.Start().ok());
+    EXPECT_EQ(node.manager().Stats().setting_warnings, 0u);
+    EXPECT_EQ(log->Count("(CRL)", LogLevel::kWarning), 1u);
+    EXPECT_EQ(log->Count("no JWT audience", LogLevel::kWarning), minio ? 0u : 1u);
+  }
+}
+
+TEST(SettingsCheck, OpenSslWithoutAProviderIsNamedAsTheCause) {
+  const TempDir dir;
+  const Names names;
+  const TestCertificates ca("ca");
+  WriteFile(dir.File("cnf"), "openssl_conf=a\n[a]\nproviders=p\n[p]\nbase=b\n[b]\nactivate=1\n");
+  const std::unique_ptr<Process> node = StartNode({"--local", names.node});
+  for (const Arguments& command :
+       {Arguments{kGridnode, "--local", names.other, "--tls-ca", ca.ca_file()},
+        Arguments{kGridnode, "--local", names.other, "--check"},
+        Arguments{kGridctl, "call", "78", "--remote", names.node, "--timeout", "1s"}}) {
+    const Result result =
+        RunProgram(Arguments{"/usr/bin/env", "OPENSSL_CONF=" + dir.File("cnf")} + command);
+    EXPECT_EQ(result.status, 1);
+    EXPECT_THAT(result.err, HasSubstr("OpenSSL has no usable provider"));
   }
 }
 
