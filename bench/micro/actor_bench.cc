@@ -5,15 +5,24 @@
 // `each` is the time of one letter, from putting it to the end of its handler, in bursts of the
 // given size: with 1 the actor is woken for each. Sends have no answer; asks have one, whose sink
 // and bytes are what is allocated. Plain handlers, and coroutines that do not wait.
+//
+// LocalCalls/threads:N is a whole node with N actor threads, in which 32 actors each call another.
 #include <benchmark/benchmark.h>
+#include <unistd.h>
 
+#include <boost/asio/use_future.hpp>
 #include <cstdint>
 #include <cstdlib>
+#include <filesystem>
+#include <future>
 #include <memory>
+#include <string>
 #include <utility>
+#include <vector>
 
 #include "bench/micro/measure.h"
 #include "grid/actor/internal/host/actor_cell.h"
+#include "grid/node.h"
 #include "serialization/buffer_pool.h"
 
 namespace grid {
@@ -108,11 +117,59 @@ void Letters(benchmark::State& state, bool coroutine, bool ask) {
   state.SetItemsProcessed(state.iterations() * burst);
 }
 
+// Calls an Adder as often as the message says.
+class Repeater final : public Actor {
+ public:
+  explicit Repeater(Recipients adder) : adder_(std::move(adder)) {
+    On(kAdd, [this](uint64_t calls, ActorContext&) -> asio::awaitable<absl::StatusOr<uint64_t>> {
+      for (uint64_t i = 0; i < calls; ++i) {
+        const auto added = co_await adder_.Call(kAdd, i);
+        if (!added.ok()) co_return added.status();
+      }
+      co_return calls;
+    });
+  }
+
+ private:
+  const Recipients adder_;
+};
+
+void LocalCalls(benchmark::State& state) {
+  constexpr int kPairs = 32;
+  constexpr uint64_t kCalls = 2'000;
+  const std::filesystem::path socket =
+      std::filesystem::temp_directory_path() / ("grid-actor-bench-" + std::to_string(getpid()));
+  Node node({.local = "unix:" + socket.string(),
+             .directory = "local",
+             .actor_threads = static_cast<int>(state.range(0)),
+             .manager = {.log = NullLog()}});
+  node.Host("bench/adder", [] { return std::make_unique<Adder>(false); });
+  node.Host("bench/repeater", [&node](const StartArguments& start) {
+    return std::make_unique<Repeater>(node.To("bench/adder/" + start.name.text()));
+  });
+  if (!node.Start().ok()) std::abort();
+  const auto round = [&](uint64_t calls) {
+    std::vector<std::future<absl::StatusOr<Answer<uint64_t>>>> results(kPairs);
+    for (size_t i = 0; i < results.size(); ++i) {
+      results[i] =
+          node.To("bench/repeater/" + std::to_string(i)).Call(kAdd, calls, asio::use_future);
+    }
+    for (auto& result : results) {
+      if (!result.get().ok()) std::abort();
+    }
+  };
+  round(1);  // starts the actors
+  while (state.KeepRunning()) round(kCalls);
+  state.SetItemsProcessed(state.iterations() * kPairs * int64_t{kCalls});
+  if (!node.Stop().ok()) std::abort();
+}
+
 void SendPlain(benchmark::State& state) { Letters(state, false, false); }
 void SendCoroutine(benchmark::State& state) { Letters(state, true, false); }
 void AskPlain(benchmark::State& state) { Letters(state, false, true); }
 void AskCoroutine(benchmark::State& state) { Letters(state, true, true); }
 
+BENCHMARK(LocalCalls)->ArgName("threads")->Arg(1)->Arg(2)->UseRealTime();
 BENCHMARK(SendPlain)->Arg(1)->Arg(64)->Arg(1000);
 BENCHMARK(SendCoroutine)->Arg(1)->Arg(64)->Arg(1000);
 BENCHMARK(AskPlain)->Arg(1)->Arg(64)->Arg(1000);

@@ -4,6 +4,7 @@
 
 #include <atomic>
 #include <cstddef>
+#include <memory>
 
 namespace grid::internal {
 
@@ -13,6 +14,15 @@ inline size_t ThreadNumber() {
   static constinit thread_local size_t number = 0;  // an initialiser would cost a guard
   if (number == 0) number = ++threads;
   return number;
+}
+
+// Another owner of `shared`. Its copies are counted in a cache line of their own.
+template <typename T>
+std::shared_ptr<T> WithOwnCount(const std::shared_ptr<T>& shared) {
+  struct alignas(64) Owner {
+    std::shared_ptr<T> owned;
+  };
+  return {std::make_shared<Owner>(Owner{shared}), shared.get()};
 }
 
 }  // namespace grid::internal

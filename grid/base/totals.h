@@ -1,14 +1,17 @@
 // Totals: what several threads count, in the fields of a plain struct of statistics.
 //
 //   Totals<ActorStats> totals;
-//   ++totals[&ActorStats::calls];              // any thread
+//   ++totals[&ActorStats::retries];            // any thread
 //   ActorStats stats;
 //   totals.AddTo(ActorMetrics(), &stats);      // the list that exporters walk, too
 #ifndef GRID_GRID_BASE_TOTALS_H_
 #define GRID_GRID_BASE_TOTALS_H_
 
+#include <array>
 #include <atomic>
 #include <cstdint>
+
+#include "grid/base/thread_number.h"
 
 namespace grid::internal {
 
@@ -19,16 +22,28 @@ class Totals {
     return std::atomic_ref<uint64_t>(totals_.*field);
   }
 
+  // One thread's part of a field that every call changes. Only Sum and AddTo include these parts. A
+  // gauge must fall in the part in which it rose, or a concurrent sum could be negative.
+  std::atomic_ref<uint64_t> Part(uint64_t Stats::*field, size_t thread = ThreadNumber()) const {
+    return std::atomic_ref<uint64_t>(parts_[thread % parts_.size()].*field);
+  }
+  uint64_t Sum(uint64_t Stats::*field) const {
+    uint64_t sum = (*this)[field];
+    for (size_t i = 0; i < parts_.size(); ++i) sum += Part(field, i);
+    return sum;
+  }
+
   // Adds those of `fields`, FieldMetrics of Stats, to `sum`.
   template <typename Fields>
   void AddTo(const Fields& fields, Stats* sum) const {
-    for (const auto& field : fields) {
-      sum->*field.value += (*this)[field.value].load(std::memory_order_relaxed);
-    }
+    for (const auto& field : fields) sum->*field.value += Sum(field.value);
   }
 
  private:
+  struct alignas(64) Padded : Stats {};
+
   mutable Stats totals_;
+  mutable std::array<Padded, 16> parts_;
 };
 
 }  // namespace grid::internal

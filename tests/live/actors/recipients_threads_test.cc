@@ -85,6 +85,30 @@ class BusyPost final : public internal::MessageCarrier {
                              std::thread([this] { io_.run(); })};
 };
 
+TEST(RecipientsThreadsTest, MaxCallsAndTheCountersAreExactOverAllThreads) {
+  asio::io_context io;  // runs only at the end, so that all calls wait for the directory
+  LocalDirectory table({.io = &io});
+  auto directory = *table.Join({.io = &io, .member = "self", .log = NullLog()});
+  const auto post = std::make_shared<BusyPost>();
+  auto env = std::make_shared<internal::RecipientsContext>(internal::RecipientsContextOptions{
+      .post = post, .directory = directory.get(), .io = &io, .limits = {.max_calls = 101}});
+  const Recipients to(internal::RecipientsCore::Make(env, "r/k/1", CallPolicy(), std::nullopt));
+  std::vector<std::thread> callers(20);
+  for (std::thread& caller : callers) {
+    caller = std::thread([&] {
+      for (int64_t i = 0; i < 6; ++i) to.Call(kAdd, i, [](const auto&) {});
+    });
+  }
+  for (std::thread& caller : callers) caller.join();
+  EXPECT_EQ(env->counters().Sum(&ActorStats::calls), 120u);
+  EXPECT_EQ(env->counters().Sum(&ActorStats::under_way), 101u);
+  EXPECT_EQ(env->counters().Sum(&ActorStats::call_limit), 19u);
+  env->Close();
+  EXPECT_EQ(env->counters().Sum(&ActorStats::under_way), 0u);
+  directory.reset();
+  io.poll();
+}
+
 TEST(RecipientsThreadsTest, VerbsCompleteOnce_WhateverHappensAtTheSameTime) {
   asio::io_context io;
   const auto work = asio::make_work_guard(io);
@@ -168,7 +192,7 @@ TEST(RecipientsThreadsTest, VerbsCompleteOnce_WhateverHappensAtTheSameTime) {
   // What was begun before has been ended by Close, what came later was refused.
   post->Join();
   EXPECT_EQ(completed, begun);
-  EXPECT_EQ(env->counters()[&ActorStats::under_way], 0u);
+  EXPECT_EQ(env->counters().Sum(&ActorStats::under_way), 0u);
   EXPECT_EQ(env->counters()[&ActorStats::watches], 0u);
   EXPECT_EQ(env->counters()[&ActorStats::waiting_calls], 0u);
   held.clear();

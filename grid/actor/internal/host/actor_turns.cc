@@ -331,7 +331,8 @@ void ActorCell::CancelLanes() {
 }
 
 void ActorCell::FlushCounts() {
-  if (handled_ > 0) Count(runtime_->counters[&ActorStats::handled], std::exchange(handled_, 0));
+  if (handled_ > 0)
+    Count(runtime_->counters.Part(&ActorStats::handled), std::exchange(handled_, 0));
 }
 
 }  // namespace grid::internal

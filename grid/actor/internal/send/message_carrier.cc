@@ -3,12 +3,16 @@
 #include <cstring>
 #include <utility>
 
+#include "grid/base/thread_number.h"
+
 namespace grid::internal {
 
 LocalLetters::LocalLetters(std::string self)
     : self_(std::move(self)),
       sender_(std::make_shared<const Sender>(
-          Sender{.process = {.host = self_, .identity = {.role = CallerRole::kMember}}})) {}
+          Sender{.process = {.host = self_, .identity = {.role = CallerRole::kMember}}})) {
+  for (auto& sender : sender_by_thread_) sender = WithOwnCount(sender_);
+}
 
 Letter LocalLetters::Make(const EncodedMessage& message) const {
   const BytesView body = message.bytes();
@@ -22,7 +26,7 @@ Letter LocalLetters::Make(const EncodedMessage& message) const {
   letter.nil_body = IsNil(body);
   letter.acknowledge = message.acknowledge;
   letter.deadline = message.deadline;
-  letter.sender = sender_;
+  letter.sender = sender_by_thread_[ThreadNumber() % sender_by_thread_.size()];
   if (message.from != nullptr || message.publication.has_value() || message.meta != nullptr) {
     Sender sender{.process = sender_->process,
                   .publication = message.publication,

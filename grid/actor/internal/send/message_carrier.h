@@ -7,6 +7,7 @@
 #ifndef GRID_GRID_ACTOR_INTERNAL_SEND_MESSAGE_CARRIER_H_
 #define GRID_GRID_ACTOR_INTERNAL_SEND_MESSAGE_CARRIER_H_
 
+#include <array>
 #include <cstddef>
 #include <memory>
 #include <string>
@@ -61,6 +62,7 @@ class LocalLetters {
  private:
   const std::string self_;
   const std::shared_ptr<const Sender> sender_;  // our process, no actor
+  std::array<std::shared_ptr<const Sender>, 16> sender_by_thread_;
   const std::shared_ptr<BufferPool> pool_ = BufferPool::Create();
 };
 

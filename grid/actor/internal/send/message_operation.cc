@@ -40,11 +40,16 @@ std::unique_ptr<OutcomeSink> MessageOperation::SinkFor(size_t index) {
 void MessageOperation::Start(uint64_t ActorStats::*counter, asio::cancellation_slot slot) {
   RecipientsContext& env = core_->env();
   if (slot.is_connected()) {
-    env.OnCancel(slot, asio::cancellation_type::terminal,
-                 IfAlive(this, &MessageOperation::End, absl::CancelledError("cancelled")));
+    // RecipientsContext::OnCancel would write the context's reference count, which all threads share.
+    slot.assign([weak = weak_from_this()](asio::cancellation_type type) {
+      const auto self = weak.lock();
+      if (self == nullptr || !(type & asio::cancellation_type::terminal)) return;
+      self->core_->env().OnControl(
+          IfAlive(self.get(), &MessageOperation::End, absl::CancelledError("cancelled")));
+    });
   }
   if (const absl::Status valid = core_->Check(message_, one_); !valid.ok()) return Fail(valid);
-  ++env.counters()[counter];
+  ++env.counters().Part(counter);
   core_->Stamp(message_);
   if (const absl::Status added = env.in_flight().Add(shared_from_this()); !added.ok()) {
     return Fail(added);

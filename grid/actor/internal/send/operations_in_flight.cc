@@ -18,28 +18,42 @@ namespace grid::internal {
 OperationsInFlight::OperationsInFlight(std::shared_ptr<LocationTable> table,
                                        const std::shared_ptr<MessageCarrier>& carrier)
     : table_(std::move(table)) {
-  for (Shard& shard : shards_) shard.carrier = carrier;
+  for (Shard& shard : shards_) shard.carrier = WithOwnCount(carrier);
+  shards_[0].permits = table_->limits().max_calls;
 }
 
 uint8_t OperationsInFlight::OwnShard() { return ThreadNumber() % kShards; }
 
+bool OperationsInFlight::Refill(Shard& shard) ABSL_NO_THREAD_SAFETY_ANALYSIS {
+  // With all locks held, no free permit can be missed. They are always taken in this order.
+  shard.mutex.unlock();
+  for (Shard& each : shards_) each.mutex.lock();
+  Shard& fullest = *std::ranges::max_element(shards_, {}, &Shard::permits);
+  const size_t moved = fullest.permits - fullest.permits / 2;
+  fullest.permits -= moved;
+  shard.permits += moved;
+  for (Shard& each : shards_) {
+    if (&each != &shard) each.mutex.unlock();
+  }
+  return moved > 0;
+}
+
 absl::Status OperationsInFlight::Add(std::shared_ptr<MessageOperation> operation) {
-  Totals<ActorStats>& counters = table_->counters();
-  const size_t most = table_->limits().max_calls;
-  if (counters[&ActorStats::under_way].fetch_add(1, std::memory_order_relaxed) >= most) {
-    --counters[&ActorStats::under_way];
-    ++counters[&ActorStats::call_limit];
+  MessageOperation& added = *operation;
+  Shard& shard = shards_[added.shard_];
+  std::lock_guard lock(shard.mutex);
+  if (shard.permits == 0 && !Refill(shard)) {
+    ++table_->counters()[&ActorStats::call_limit];
+    const size_t most = table_->limits().max_calls;
     return WithDelivery(absl::ResourceExhaustedError(absl::StrCat(
                             "too many calls in flight: the limit max_calls is ", most)),
                         Delivery::kRejected);
   }
-  MessageOperation& added = *operation;
-  Shard& shard = shards_[added.shard_];
-  std::lock_guard lock(shard.mutex);
   if (shard.carrier == nullptr || added.finished_) {
-    --counters[&ActorStats::under_way];
     return NotSent(absl::FailedPreconditionError("the actor system was stopped"));
   }
+  --shard.permits;
+  ++table_->counters().Part(&ActorStats::under_way, added.shard_);
   if (auto* const threads = actor_threads_.load(); threads != nullptr) [[unlikely]] {
     added.of_actor_ = threads->get_executor().running_in_this_thread();
   }
@@ -68,7 +82,8 @@ std::shared_ptr<MessageOperation> OperationsInFlight::Unlink(Shard& shard,
   operation.before_ = operation.after_ = nullptr;
   // The last list stays, because most calls have the same timeout.
   if (list.first == nullptr && shard.lists.size() > 1) shard.lists.erase(found);
-  table_->counters()[&ActorStats::under_way].fetch_sub(1, std::memory_order_relaxed);
+  ++shard.permits;
+  --table_->counters().Part(&ActorStats::under_way, operation.shard_);
   return std::move(operation.held_);
 }
 

@@ -61,6 +61,7 @@ class OperationsInFlight final : public std::enable_shared_from_this<OperationsI
   };
   struct alignas(64) Shard {
     LightMutex mutex;
+    size_t permits = 0;  // its unused share of max_calls, under `mutex`
     std::shared_ptr<MessageCarrier> carrier ABSL_GUARDED_BY(mutex);  // null: closed
     absl::btree_map<int64_t, List> lists
         ABSL_GUARDED_BY(mutex);  // by timeout, or minus the inherited deadline
@@ -69,6 +70,8 @@ class OperationsInFlight final : public std::enable_shared_from_this<OperationsI
   };
   static constexpr size_t kShards = 16;
 
+  // Takes half the permits of the fullest shard; false if all are in use. Unlocks `shard` meanwhile.
+  bool Refill(Shard& shard) ABSL_EXCLUSIVE_LOCKS_REQUIRED(shard.mutex);
   std::shared_ptr<MessageOperation> Unlink(Shard& shard, MessageOperation& operation)
       ABSL_EXCLUSIVE_LOCKS_REQUIRED(shard.mutex);
   void SetAlarm(Shard& shard, TimePoint at) ABSL_EXCLUSIVE_LOCKS_REQUIRED(shard.mutex);

@@ -99,7 +99,7 @@ bool RecipientsCore::SendAtOnce(EncodedMessage& message, CandidatePtr& picked) {
   // Our own process is always a trusted caller.
   Letter letter = env_->letters().Make(message);
   if (!box->PutAtOnce(letter)) return false;
-  ++env_->counters()[&ActorStats::sends];
+  ++env_->counters().Part(&ActorStats::sends);
   location_->Answered(*picked);
   return true;
 }

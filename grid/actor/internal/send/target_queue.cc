@@ -44,8 +44,8 @@ uint8_t LaneOf(Priority priority) {
 
 bool TakeRetryToken(QueueResources& resources, TimePoint now) {
   Totals<ActorStats>& counters = resources.counters();
-  const uint64_t operations =
-      counters[&ActorStats::calls] + counters[&ActorStats::sends] + counters[&ActorStats::gathers];
+  const uint64_t operations = counters.Sum(&ActorStats::calls) + counters.Sum(&ActorStats::sends) +
+                              counters.Sum(&ActorStats::gathers);
   if (resources.retry_budget().Take(operations, now)) return true;
   ++counters[&ActorStats::retry_budget];
   return false;
