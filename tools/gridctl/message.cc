@@ -76,7 +76,7 @@ struct Addressed {
 };
 
 // How many targets a command has, unless its flags say otherwise.
-enum class Targets { kOne, kAll };
+enum class Targets { kOne, kAll, kSubscribers };
 
 absl::StatusOr<Addressed> AddressOf(const MessageFlags& flags, Routing otherwise) {
   absl::StatusOr<Path> path = Path::Parse(flags.path);
@@ -103,11 +103,14 @@ absl::StatusOr<Addressed> AddressOf(const MessageFlags& flags, Routing otherwise
 }
 
 // Asks a connected member that hosts the kind of the first holder, or else of the path.
-absl::StatusOr<TypedPayloads> AskKind(MeshClient& mesh, const MessageFlags& flags,
+absl::StatusOr<TypedPayloads> AskKind(MeshClient& mesh, const MessageFlags& flags, Targets targets,
                                       const std::vector<Entry>& holders) {
   constexpr std::chrono::milliseconds kQueryTimeout{2'000};
-  const absl::StatusOr<Name> actor =
-      holders.empty() ? Name::Parse(flags.path) : holders.front().name;
+  absl::StatusOr<Name> actor = holders.empty() ? Name::Parse(flags.path) : holders.front().name;
+  if (!holders.empty() && targets == Targets::kSubscribers &&
+      holders.front().attributes.contains(kSubscribedActor)) {
+    actor = Name::Parse(holders.front().attributes.at(kSubscribedActor));
+  }
   Connection host;
   if (actor.ok()) {
     const auto view = mesh.members().View();
@@ -145,10 +148,11 @@ int Run(const MessageFlags& flags, Targets targets, Verb verb) {
     (*mesh)->actors().StartCalleesBy((*mesh)->starter());
     to->selector = Selector::Of({*name});
   }
+  if (targets == Targets::kSubscribers) (*mesh)->actors().StartCalleesBy((*mesh)->starter());
   to->policy.deadline = (*mesh)->timeout();
   const Recipients recipients =
       (*mesh)->actors().To(std::move(to->selector), std::move(to->routing), to->policy);
-  absl::StatusOr<TypedPayloads> payloads = AskKind(**mesh, flags, *holders);
+  absl::StatusOr<TypedPayloads> payloads = AskKind(**mesh, flags, targets, *holders);
   if (!payloads.ok()) return Fail(payloads.status());
   if (flags.schema.print) return payloads->PrintSchemas();
   const absl::StatusOr<Buffer> encoded = payloads->EncodeMessage(flags.message);
@@ -232,17 +236,18 @@ int RunGather(const MessageFlags& flags) {
 }
 
 int RunPub(const MessageFlags& flags) {
-  return Run(flags, Targets::kAll, [&](const Recipients& to, const OutgoingMessage& message) {
-    const absl::StatusOr<PublishReport> report =
-        Publisher(to).Publish(message.type, message.value, asio::use_future).get();
-    if (!report.ok()) return FailVerb(report.status(), flags.json);
-    const bool printed =
-        flags.json
-            ? PrintJson({{"reached", report->reached.size()}, {"failed", report->failed.size()}})
-            : PrintLine(absl::StrCat(report->reached.size(), " reached"));
-    if (!printed) return CantWrite();
-    return report->failed.empty() ? 0 : FailCall(report->status());
-  });
+  return Run(
+      flags, Targets::kSubscribers, [&](const Recipients& to, const OutgoingMessage& message) {
+        const absl::StatusOr<PublishReport> report =
+            Publisher(to).Publish(message.type, message.value, asio::use_future).get();
+        if (!report.ok()) return FailVerb(report.status(), flags.json);
+        const bool printed = flags.json
+                                 ? PrintJson({{"reached", report->reached.size()},
+                                              {"failed", report->failed.size()}})
+                                 : PrintLine(absl::StrCat(report->reached.size(), " reached"));
+        if (!printed) return CantWrite();
+        return report->failed.empty() ? 0 : FailCall(report->status());
+      });
 }
 
 // What all of them take.

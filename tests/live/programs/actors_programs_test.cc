@@ -4,6 +4,7 @@
 #include <thread>
 
 #include "absl/strings/match.h"
+#include "grid/node.h"
 #include "tests/live/etcd_process.h"
 #include "tests/live/tools_fixture.h"
 
@@ -174,6 +175,28 @@ TEST_F(ActorsProgramsTest, WhatIsPublishedIsHeard) {
   EXPECT_EQ(heard.out(), "demo.message  {\"a\":1}\nnews  \"hello\"\n");
   // Whoever has stopped listening is no subscriber any more.
   EXPECT_TRUE(Eventually({"pub", "demo/news", "anybody"}, "0 reached"));
+}
+
+TEST(GridctlPubTest, StartsDeclaredSubscribers) {
+  static constexpr MessageType<int> kAudited{"shop.order"};
+  std::atomic<int> total = 0;
+  const ActorFactory audit = Hears(kAudited, [&](int amount) { total += amount; });
+  const Names names;
+  grid::Node node({.local = names.dialler, .manager = {.log = NullLog()}});
+  node.Host({.path = *Path::Parse("shop/audit"),
+             .factory = [&](const StartArguments&) { return audit(); },
+             .activation = Activation::OnCall(),
+             .subscriptions = {{"shop/orders", "shop/audit/7"}, {"shop/orders", "shop/audit/8"}}});
+  ASSERT_EQ(node.Start(), absl::OkStatus());
+  ASSERT_TRUE(WaitUntil([&] {
+    const std::string listed = RunProgram({kGridctl, "names", "shop", "--remote", node.name()}).out;
+    return absl::StrContains(listed, "audit/7") && absl::StrContains(listed, "audit/8");
+  }));
+  const Result published = RunProgram(
+      {kGridctl, "pub", "shop/orders", "5", "--type", "shop.order", "--remote", node.name()});
+  EXPECT_EQ(published.out, "2 reached\n") << published.err;
+  EXPECT_EQ(total, 10);
+  EXPECT_EQ(node.Stop(), absl::OkStatus());
 }
 
 TEST_F(ActorsProgramsTest, AnIsolatedStartGetsAProcessOfItsOwn) {
