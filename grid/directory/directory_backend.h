@@ -116,6 +116,19 @@ class Subscription {
   virtual ~Subscription() = default;
 };
 
+namespace internal {
+// Stops a reader, which its posted work may keep alive for longer.
+template <typename Reader>
+class SubscriptionHandle final : public Subscription {
+ public:
+  explicit SubscriptionHandle(std::shared_ptr<Reader> reader) : reader_(std::move(reader)) {}
+  ~SubscriptionHandle() override { reader_->Stop(); }
+
+ private:
+  const std::shared_ptr<Reader> reader_;
+};
+}  // namespace internal
+
 class DirectoryBackend {
  public:
   template <typename T>

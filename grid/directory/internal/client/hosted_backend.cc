@@ -128,15 +128,6 @@ class WatchReader final : public std::enable_shared_from_this<WatchReader> {
   bool over_ = false;
 };
 
-class HostedSubscription final : public Subscription {
- public:
-  explicit HostedSubscription(std::shared_ptr<WatchReader> reader) : reader_(std::move(reader)) {}
-  ~HostedSubscription() override { reader_->Stop(); }
-
- private:
-  const std::shared_ptr<WatchReader> reader_;
-};
-
 // One Resolve: the snapshot of a watch that ends behind it.
 class HostedResolve final : public SubscriptionSink {
  public:
@@ -267,7 +258,7 @@ class HostedBackend final : public DirectoryBackend {
                                           SubscriptionSink& sink) override {
     auto reader = std::make_shared<WatchReader>(gate_, /*follow=*/true, sink);
     reader->Start(server_(), selector, std::chrono::milliseconds(0));
-    return std::make_unique<HostedSubscription>(std::move(reader));
+    return std::make_unique<SubscriptionHandle<WatchReader>>(std::move(reader));
   }
 
   void Close() override { gate_->Close(); }

@@ -1,17 +1,17 @@
 #include "grid/directory/internal/client/request_turns.h"
 
-#include "absl/strings/match.h"
+#include "absl/strings/cord.h"
 #include "absl/strings/str_cat.h"
 
 namespace grid::internal {
 namespace {
 
-constexpr char kBusy[] = "the directory is busy with earlier ones";
+constexpr absl::string_view kMissedTurnUrl = "grid/missed-turn";
 
 }  // namespace
 
 bool MissedItsTurn(const absl::Status& status) {
-  return absl::IsUnavailable(status) && absl::EndsWith(status.message(), kBusy);
+  return status.GetPayload(kMissedTurnUrl).has_value();
 }
 
 void RequestTurns::Wait(Duration limit, OnTurn on_turn) {
@@ -35,7 +35,10 @@ bool RequestTurns::PassOn() {
       return true;
     }
     ++missed_;
-    next.on_turn(absl::UnavailableError(absl::StrCat("max_requests (", most_, "): ", kBusy)));
+    absl::Status busy = absl::UnavailableError(
+        absl::StrCat("max_requests (", most_, "): the directory is busy with earlier ones"));
+    busy.SetPayload(kMissedTurnUrl, absl::Cord());
+    next.on_turn(busy);
   }
   return false;
 }

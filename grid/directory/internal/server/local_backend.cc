@@ -7,8 +7,7 @@ namespace {
 
 absl::Status Unreachable() { return absl::UnavailableError("the directory can't be reached"); }
 
-class LocalSubscription final : public Subscription,
-                                public std::enable_shared_from_this<LocalSubscription> {
+class LocalSubscription final : public std::enable_shared_from_this<LocalSubscription> {
  public:
   LocalSubscription(std::shared_ptr<IoGate> gate, SubscriptionSink* sink, std::string member,
                     std::shared_ptr<RegistryHost> host)
@@ -64,17 +63,6 @@ class LocalSubscription final : public Subscription,
   const std::string member_;
   const std::shared_ptr<RegistryHost> host_;
   std::unique_ptr<RegistryHost::Watch> watch_;
-};
-
-// What the client holds: the subscription itself lives as long as what it posted.
-class SubscriptionHandle final : public Subscription {
- public:
-  explicit SubscriptionHandle(std::shared_ptr<LocalSubscription> subscription)
-      : subscription_(std::move(subscription)) {}
-  ~SubscriptionHandle() override { subscription_->Stop(); }
-
- private:
-  const std::shared_ptr<LocalSubscription> subscription_;
 };
 
 }  // namespace
@@ -137,7 +125,7 @@ std::unique_ptr<Subscription> LocalBackend::Subscribe(const Selector& selector,
                                                       SubscriptionSink& sink) {
   auto subscription = std::make_shared<LocalSubscription>(gate_, &sink, member_, host_);
   subscription->Start(selector);
-  return std::make_unique<SubscriptionHandle>(std::move(subscription));
+  return std::make_unique<SubscriptionHandle<LocalSubscription>>(std::move(subscription));
 }
 
 }  // namespace grid::internal
