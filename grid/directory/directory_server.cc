@@ -448,6 +448,10 @@ absl::StatusOr<std::unique_ptr<DirectoryServer>> internal::DirectoryServerAccess
   return server;
 }
 
+size_t internal::DirectoryServerAccess::ServedWatches(const DirectoryServer& server) {
+  return server.open_->watches.size();
+}
+
 DirectoryServer::DirectoryServer(asio::io_context& io, std::shared_ptr<RegistryHost> host)
     : io_(io),
       host_(std::move(host)),

@@ -7,6 +7,7 @@
 #include <map>
 
 #include "grid/directory/directory_client.h"
+#include "grid/directory/internal/election/election_rounds.h"
 #include "grid/directory/internal/hosted_protocol.h"
 #include "grid/testing/random.h"
 #include "grid/testing/seeds.h"
@@ -272,6 +273,19 @@ TEST_P(HostedDirectoryTest, ClientOfTheMesh_WatchesAndFlushesNothing) {
   hosted->server.reset();
   held.value() = absl::NotFoundError("dropped");
   cluster.Drain();
+}
+
+TEST(HostedDirectoryWatches, TheServerForgetsAWatchThatItsReaderHasClosed) {
+  HostedWorld world{WorldOptions()};
+  const auto served = [&] {
+    return internal::DirectoryServerAccess::ServedWatches(world.server());
+  };
+  {
+    const auto watcher = world.At(0).Watch(Selector::Under(Path::Root()));
+    ASSERT_TRUE(watcher.ok()) << watcher.status();
+    ASSERT_TRUE(world.RunUntil([&] { return served() == 1; }, seconds(30)));
+  }
+  EXPECT_TRUE(world.RunUntil([&] { return served() == 0; }, seconds(30)));
 }
 
 TEST_P(HostedDirectoryTest, TableOfOneMember_IsWatchedByOthers_AndChangedByThatOneAlone) {

@@ -66,6 +66,26 @@ TEST_F(ActorCellTest, PutAtOnce_WhereThereIsRoom_AndOtherwiseNothing) {
   EXPECT_EQ(runtime_->counters[&ActorStats::closed], 0u);
 }
 
+TEST_F(ActorCellTest, MessagesOfATakenBatchCountForMaxBytesUntilTheyBegin) {
+  ActorOptions options = Shared();
+  options.mailbox.max_bytes = 3 * MakeLetter(kAdd, Add{.by = 1}).content().size();
+  auto cell = Start(options, [&](TestActor& actor) { SumBehindGate(actor); });
+  const auto fill = [&] {
+    for (int taken = 0;; ++taken) {
+      Letter letter = MakeLetter(kAdd, Add{.by = 1});
+      letter.acknowledge = Acknowledgement::kDelivered;
+      if (!cell->PutAtOnce(letter)) return taken;
+    }
+  };
+  EXPECT_EQ(fill(), 3);
+  for (int handled = 0; handled < 4; ++handled) {
+    gate_.Open();
+    Run();
+    ASSERT_EQ(total_, handled);
+    EXPECT_EQ(fill(), 1);
+  }
+}
+
 // A nested poll stands for another thread of the actors.
 TEST_F(ActorCellTest, AnActorThatBlocksDoesNotHoldUpOthersOfItsBatch) {
   auto blocking = Start(Shared(), [&](TestActor& actor) {

@@ -132,6 +132,7 @@ struct DirectoryServerAccess {
     return server.rounds_;
   }
   static std::shared_ptr<RegistryHost> Host(const DirectoryServer& server) { return server.host_; }
+  static size_t ServedWatches(const DirectoryServer& server);  // on the server's thread
 };
 
 }  // namespace grid::internal
