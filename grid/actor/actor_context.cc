@@ -110,9 +110,12 @@ void ActorContext::StartSubscribe(const std::string& topic, Completion<absl::Sta
       for (const auto& [path, box] : all->by_topic) box->Stop(StopMode::kKill);
     });
   }
-  std::erase_if(all->by_topic, [](const auto& entry) { return entry.second->closed(); });
+  if (all->by_topic.size() > 2 * all->open_at_sweep) {
+    std::erase_if(all->by_topic, [](const auto& entry) { return entry.second->closed(); });
+    all->open_at_sweep = all->by_topic.size();
+  }
   std::shared_ptr<internal::SubscriptionBox>& box = all->by_topic[topic];
-  if (box == nullptr) {
+  if (box == nullptr || box->closed()) {
     box = std::make_shared<internal::SubscriptionBox>(cell_, *subscriber);
     ActorOptions options{.holding = Holding::kShared, .attributes = {{kSingleUseName, "true"}}};
     options.trusted_callers = cell_.options().trusted_callers;

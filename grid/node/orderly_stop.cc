@@ -158,7 +158,7 @@ absl::Status StopInOrder(Manager& manager, const NodeParts* parts, Duration limi
     if (now >= end - limit / 2 && calls.expired() && actors.IsIdleSince(now - limit / 10)) {
       actors.StopWhere(with_hook);
     } else if (parts->directory().Stats().ready != 0) {
-      actors.StopWhere(on_call_with_hook, /*unused_since=*/now - limit / 10);
+      actors.StopWhere(on_call_with_hook, nullptr, /*unused_since=*/now - limit / 10);
     }
   };
 
@@ -179,9 +179,10 @@ absl::Status StopInOrder(Manager& manager, const NodeParts* parts, Duration limi
 
   // 3. End all actors, and deliver their last messages. Each releases its name as it ends. While there
   // is time, the actors that no message would start again outlast the hooks that may call them.
-  UnfinishedWork hooks = actors.StopWhere(on_call_with_hook);
+  UnfinishedWork hooks;
+  actors.StopWhere(on_call_with_hook, &hooks);
   steps.Finish(end - std::max<Duration>(limit / 2, ActorOptions().stop_timeout), hooks);
-  hooks = actors.StopWhere(with_hook);
+  actors.StopWhere(with_hook, &hooks);
   steps.Finish(end - limit / 20, hooks, run_hooks);
   actors.StopWhere([](const Entry&, bool) { return true; });
   for (int link = 0; link < kLongestChain; ++link) {

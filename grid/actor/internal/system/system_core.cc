@@ -579,18 +579,17 @@ void SystemCore::AdmitOnly(Residents::Admission admits) {
       });
 }
 
-UnfinishedWork SystemCore::StopWhere(absl::FunctionRef<bool(const Entry&, bool)> chosen,
-                                     std::optional<TimePoint> unused_since) {
-  UnfinishedWork ends;
+void SystemCore::StopWhere(absl::FunctionRef<bool(const Entry&, bool)> chosen, UnfinishedWork* ends,
+                           std::optional<TimePoint> unused_since) {
   for (const std::shared_ptr<Resident>& resident : All()) {
+    if (ends == nullptr && resident->stopping()) continue;
     const std::shared_ptr<ActorCell> cell = CellOf(*resident);
     if (!chosen(resident->entry(), cell != nullptr && cell->started_with_hook())) continue;
     if (unused_since.has_value() && cell != nullptr && !cell->IsUnusedSince(*unused_since))
       continue;
     if (!resident->stopping()) resident->Retire();
-    ends.emplace_back([resident] { return resident->box() == nullptr; });
+    if (ends != nullptr) ends->emplace_back([resident] { return resident->box() == nullptr; });
   }
-  return ends;
 }
 
 bool SystemCore::IsIdleSince(TimePoint since) const {

@@ -71,10 +71,11 @@ class SystemCore final : public ActorHost, public std::enable_shared_from_this<S
   // The steps of a node's stop that precede StopWithin (grid/node/orderly_stop.cc).
   void BeginStop(Duration limit);
   void AdmitOnly(Residents::Admission admits);
-  // Retires these actors (ResidentBox::Retire), and returns the work of awaiting their ends.
+  // Retires these actors (ResidentBox::Retire), and adds the waits for their ends to `ends`.
   // `unused_since` leaves out those that have had work after that time.
-  UnfinishedWork StopWhere(absl::FunctionRef<bool(const Entry&, bool has_hook)> chosen,
-                           std::optional<TimePoint> unused_since = std::nullopt);
+  void StopWhere(absl::FunctionRef<bool(const Entry&, bool has_hook)> chosen,
+                 UnfinishedWork* ends = nullptr,
+                 std::optional<TimePoint> unused_since = std::nullopt);
   // Whether no actor has had work since then.
   bool IsIdleSince(TimePoint since) const;
   // Adds the present contents of all mailboxes, and the messages in flight.
@@ -85,6 +86,8 @@ class SystemCore final : public ActorHost, public std::enable_shared_from_this<S
   ActorStats Stats() const;
   // Only `residents` and `residents_by_kind`, for which no actor is visited.
   ActorStats ResidentCounts() const;
+  // Only ActorStats::handlers, which visits no actor.
+  std::vector<HandlerStats> MessageCounts() const { return runtime_->letters.Sums(); }
 
   // ActorHost.
   const std::string& self() const override { return env_->self(); }
