@@ -53,10 +53,10 @@ class MemberCaller;
 
 struct StartRequest {
   Name name;
-  // If unset, the placement is that of the Kind if this process hosts it
-  // (KindStarterOptions::host), and otherwise Spread. An isolated placement gives the actor a
-  // process of its own, which every actor of an isolated Kind also gets. A member that can't start
-  // processes refuses (kUnimplemented, rejected). An actor that is already running is not affected.
+  // If unset, the placement is that of the Kind, whichever members host it. Spread is used if the
+  // hosts run a release that does not report it. An isolated placement gives the actor a process of
+  // its own, which every actor of an isolated Kind also gets. A member that can't start processes
+  // refuses (kUnimplemented, rejected). An actor that is already running is not affected.
   std::optional<Placement> placement = {};
   StartParameters parameters = {};
   Resources resources = {};

@@ -63,6 +63,7 @@ class Residents final : public std::enable_shared_from_this<Residents> {
   void BeginClaim(const Name& name);
   void EndClaim(const Name& name);
 
+  // If the target is here already, only its box is replaced.
   void Add(const Name& name, uint64_t epoch, std::shared_ptr<LetterBox> box,
            const std::vector<std::string>& trusted_callers);
   // Later letters get NoSuchTargetError. No effect when the target is not there.
