@@ -10,6 +10,7 @@
 
 #include <algorithm>
 #include <cerrno>
+#include <climits>
 #include <cstdio>
 #include <cstdlib>
 #include <cstring>
@@ -34,6 +35,7 @@
 #include "grid/actor/internal/isolated/isolated_system.h"
 #include "grid/actor/internal/supervise/hosted_kinds.h"
 #include "grid/actor/isolated_processes.h"
+#include "grid/admin/plugin_trial.h"
 #include "grid/base/internal/diverted_handlers.h"
 #include "grid/node/node_additions.h"
 #include "grid/node/node_parts.h"
@@ -65,22 +67,51 @@ absl::StatusOr<std::vector<fs::path>> EntriesOf(const fs::path& folder) {
   return entries;
 }
 
-// Whether a segment of this ELF file ends behind its bytes. dlopen would map it all the same, and
-// the process would die of SIGBUS. dlopen reports other damage to the headers by itself.
-bool IsTruncated(std::string_view bytes) {
-  const auto has = [&](size_t offset, size_t size) {
-    return offset <= bytes.size() && size <= bytes.size() - offset;
-  };
+bool HasRange(std::string_view bytes, size_t offset, size_t size) {
+  return offset <= bytes.size() && size <= bytes.size() - offset;
+}
+
+// The segments of an ELF file, or nullopt if one ends behind its bytes. dlopen would map it all the
+// same, and the process would die of SIGBUS. dlopen reports other damage to the headers by itself.
+std::optional<std::vector<ElfW(Phdr)>> ElfSegments(std::string_view bytes) {
   ElfW(Ehdr) header;
   ElfW(Phdr) segment;
-  if (!bytes.starts_with(ELFMAG)) return false;
-  if (!has(0, sizeof(header))) return true;
+  std::vector<ElfW(Phdr)> segments;
+  if (!bytes.starts_with(ELFMAG)) return segments;
+  if (!HasRange(bytes, 0, sizeof(header))) return std::nullopt;
   std::memcpy(&header, bytes.data(), sizeof(header));
-  if (header.e_phentsize != sizeof(segment)) return false;
-  if (!has(header.e_phoff, header.e_phnum * sizeof(segment))) return true;
+  if (header.e_phentsize != sizeof(segment)) return segments;
+  if (!HasRange(bytes, header.e_phoff, header.e_phnum * sizeof(segment))) return std::nullopt;
   for (size_t i = 0; i < header.e_phnum; ++i) {
     std::memcpy(&segment, &bytes[header.e_phoff + i * sizeof(segment)], sizeof(segment));
-    if (!has(segment.p_offset, segment.p_filesz)) return true;
+    if (!HasRange(bytes, segment.p_offset, segment.p_filesz)) return std::nullopt;
+    segments.push_back(segment);
+  }
+  return segments;
+}
+
+// Whether the file needs a library that this process has not loaded.
+bool NeedsNewLibrary(std::string_view bytes, const std::vector<ElfW(Phdr)>& segments) {
+  size_t string_table = 0;
+  std::vector<size_t> names;
+  for (const auto& segment : segments) {
+    if (segment.p_type != PT_DYNAMIC) continue;
+    ElfW(Dyn) entry;
+    for (size_t at = 0; at + sizeof(entry) <= segment.p_filesz; at += sizeof(entry)) {
+      std::memcpy(&entry, &bytes[segment.p_offset + at], sizeof(entry));
+      if (entry.d_tag == DT_STRTAB) string_table = entry.d_un.d_ptr;
+      if (entry.d_tag == DT_NEEDED) names.push_back(entry.d_un.d_val);
+    }
+  }
+  for (const auto& segment : segments) {
+    for (const size_t name : names) {
+      const size_t at = string_table + name - segment.p_vaddr;
+      if (segment.p_type != PT_LOAD || at >= segment.p_filesz) continue;
+      const std::string text(bytes.substr(segment.p_offset + at, PATH_MAX));
+      void* const library = dlopen(text.c_str(), RTLD_LAZY | RTLD_NOLOAD);
+      if (library == nullptr) return true;
+      dlclose(library);
+    }
   }
   return false;
 }
@@ -97,7 +128,7 @@ bool EveryUserCanWrite(const fs::path& path) {
 // Releases are not compatible as binaries, and dlopen already runs constructors. So the release is read
 // from the bytes of the file.
 absl::Status CheckPluginBytes(const fs::path& path, std::string_view bytes) {
-  if (IsTruncated(bytes)) return NotLoadable(path, "is truncated; copy it again");
+  if (!ElfSegments(bytes).has_value()) return NotLoadable(path, "is truncated; copy it again");
   constexpr std::string_view kMark = "grid plugin for release ";
   const size_t mark = bytes.find(kMark);
   if (mark == std::string::npos) {
@@ -111,7 +142,21 @@ absl::Status CheckPluginBytes(const fs::path& path, std::string_view bytes) {
                                         ", but this is release " GRID_VERSION "; build it again"));
 }
 
-absl::Status CheckPlugin(const fs::path& path) {
+// A trial runs static constructors a second time, so plugins that can't register messages skip it.
+absl::Status CheckPluginMessages(const fs::path& path, std::string_view bytes) {
+  constexpr std::string_view kMangledNamespace = "6google8protobuf";
+  const auto segments = ElfSegments(bytes);
+  const bool may_register = bytes.find(kMangledNamespace) != std::string::npos ||
+                            (segments.has_value() && NeedsNewLibrary(bytes, *segments));
+  const auto conflict = may_register ? internal::FindProtobufConflict(path) : std::nullopt;
+  if (!conflict.has_value()) return absl::OkStatus();
+  return NotLoadable(
+      path, absl::StrCat("repeats Protobuf definitions that this process already has (", *conflict,
+                         "); remove this file, or remove the plugin that it replaces and restart. "
+                         "Plugins can share messages through a shared library"));
+}
+
+absl::Status CheckPlugin(const fs::path& path, bool may_run_code) {
   std::error_code error;
   const fs::file_status status = fs::status(path, error);
   if (error) return NotLoadable(path, error.message());
@@ -134,7 +179,9 @@ absl::Status CheckPlugin(const fs::path& path) {
   if (file >= 0) close(file);
   if (bytes == MAP_FAILED) return NotLoadable(path, std::generic_category().message(cause));
   const absl::Cleanup unmap = [&] { munmap(bytes, size); };
-  return CheckPluginBytes(path, {static_cast<const char*>(bytes), size});
+  const std::string_view content(static_cast<const char*>(bytes), size);
+  const absl::Status usable = CheckPluginBytes(path, content);
+  return usable.ok() && may_run_code ? CheckPluginMessages(path, content) : usable;
 }
 
 absl::Status InPlugin(const std::string& path, const absl::Status& status) {
@@ -151,9 +198,10 @@ bool IsAtItsPath(const internal::PluginFile& file) {
 absl::StatusOr<const internal::PluginFile*> OpenPlugin(const std::string& path) {
   static std::mutex mutex;
   static auto* const files = new std::map<std::string, internal::PluginFile>;
-  if (absl::Status usable = CheckPlugin(path); !usable.ok()) return usable;
   const std::lock_guard lock(mutex);
-  if (!files->contains(path)) {
+  const bool is_new = !files->contains(path);
+  if (absl::Status usable = CheckPlugin(path, /*may_run_code=*/is_new); !usable.ok()) return usable;
+  if (is_new) {
     const int opened = open(path.c_str(), O_RDONLY | O_CLOEXEC);
     if (opened < 0) return NotLoadable(path, std::generic_category().message(errno));
     const absl::Cleanup close_opened = [opened] { close(opened); };
@@ -433,7 +481,8 @@ absl::StatusOr<std::vector<std::string>> CheckPlugins(const std::string& folder)
   absl::StatusOr<std::vector<std::string>> found = FindPlugins(folder);
   if (!found.ok()) return found;
   for (const std::string& path : *found) {
-    if (absl::Status usable = CheckPlugin(path); !usable.ok()) return usable;
+    if (absl::Status usable = CheckPlugin(path, /*may_run_code=*/false); !usable.ok())
+      return usable;
   }
   return found;
 }

@@ -38,8 +38,9 @@ namespace grid {
 // grid/docs/plugins.md. Link grid::admin.
 //
 // The first error ends it and names the file. kInvalidArgument: the file was built for another
-// release, is truncated or no plugin, can be written by every user, or is not in the folder of a
-// realm. Otherwise the error is that of the plugin's entry point.
+// release, is truncated or no plugin, can be written by every user, is not in the folder of a realm,
+// or repeats Protobuf definitions of this process, which a forked copy of the process finds out.
+// Otherwise the error is that of the plugin's entry point.
 absl::StatusOr<std::vector<std::string>> LoadPlugins(Node& node, const std::string& folder);
 
 // The same for a node that runs: loads the files that are not in `loaded`, and adds them to it. One call

@@ -128,6 +128,28 @@ target_link_libraries(relay_plugin PRIVATE grid::plugin)
 set_target_properties(relay_plugin PROPERTIES PREFIX "" LIBRARY_OUTPUT_DIRECTORY "${GRID_BIN_DIR}")
 add_dependencies(live_tests relay_plugin)
 
+add_library(hanging_plugin MODULE live/programs/hanging_plugin.cc)
+target_link_libraries(hanging_plugin PRIVATE grid::plugin)
+
+# One plugin contains its messages, and the other has them in a shared library.
+add_library(proto_plugin_entry OBJECT live/programs/proto_plugin.cc)
+target_link_libraries(proto_plugin_entry PRIVATE grid::plugin)
+add_library(proto_plugin_messages OBJECT)
+protobuf_generate(TARGET proto_plugin_messages APPEND_PATH PROTOS live/programs/proto_plugin.proto)
+target_compile_options(proto_plugin_messages PRIVATE -w)
+target_link_libraries(proto_plugin_messages PUBLIC protobuf::libprotobuf)
+set_target_properties(proto_plugin_entry proto_plugin_messages PROPERTIES POSITION_INDEPENDENT_CODE ON)
+add_library(plugin_messages SHARED)
+target_link_libraries(plugin_messages PRIVATE proto_plugin_messages)
+add_library(own_proto_plugin MODULE)
+target_link_libraries(own_proto_plugin PRIVATE proto_plugin_entry proto_plugin_messages)
+add_library(shared_proto_plugin MODULE)
+target_link_libraries(shared_proto_plugin PRIVATE proto_plugin_entry -Wl,--no-as-needed plugin_messages)
+set_target_properties(
+  hanging_plugin own_proto_plugin shared_proto_plugin PROPERTIES PREFIX "" LIBRARY_OUTPUT_DIRECTORY "${GRID_BIN_DIR}"
+)
+add_dependencies(live_tests own_proto_plugin shared_proto_plugin)
+
 # The rules of the tree, and the scripts that hold it to them.
 find_package(Python3 REQUIRED COMPONENTS Interpreter)
 add_test(NAME check_layers COMMAND Python3::Interpreter "${PROJECT_SOURCE_DIR}/tools/dev/check_layers.py")
@@ -140,6 +162,7 @@ add_test(
   NAME check_docs_test
   COMMAND Python3::Interpreter "${CMAKE_CURRENT_SOURCE_DIR}/unit/tools/check_docs_test.py"
 )
+add_test(NAME setup_test COMMAND Python3::Interpreter "${CMAKE_CURRENT_SOURCE_DIR}/unit/tools/setup_test.py")
 add_test(NAME lint_test COMMAND Python3::Interpreter "${CMAKE_CURRENT_SOURCE_DIR}/unit/tools/lint_test.py")
 add_test(
   NAME lock_annotations_test
@@ -166,7 +189,7 @@ add_test(
 )
 set_tests_properties(
   check_layers check_tests checks_test check_docs check_docs_test lint_test bench_tool_test
-  lock_annotations_test soak_history_test soak_network_test compile_fail
+  lock_annotations_test soak_history_test soak_network_test setup_test compile_fail
   PROPERTIES LABELS static
 )
 

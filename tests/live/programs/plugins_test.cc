@@ -7,6 +7,7 @@
 #include <thread>
 
 #include "absl/cleanup/cleanup.h"
+#include "absl/strings/str_replace.h"
 #include "grid/actor/publisher.h"
 #include "grid/node.h"
 #include "grid/version.h"
@@ -113,6 +114,45 @@ TEST_F(PluginsTest, AReloadLoadsNewPlugins_WithTheirActors) {
   EXPECT_TRUE(WaitUntil([&] {
     return run({"ask", "shop/visits/ada", "1", "--type", "visit"}).out == "1\n";
   }));
+}
+
+class ProtoPluginTest : public PluginsTest {
+ protected:
+  Result Reload() { return RunProgram({kGridctl, "reload", "--remote", names_.node}); }
+
+  const std::string own_ = ReadWholeFile(ProgramPath("own_proto_plugin.so"));
+  const std::string shared_ = ReadWholeFile(ProgramPath("shared_proto_plugin.so"));
+  const std::string other_file_ =
+      absl::StrReplaceAll(own_, {{"proto_plugin.proto", "other_plugin.proto"}});
+};
+
+TEST_F(ProtoPluginTest, DuplicateFailsTheStartAndIsNamed) {
+  for (const std::string& duplicate : {own_, shared_, other_file_}) {
+    Put("shop/a.so", own_);
+    Put("shop/b.so", duplicate);
+    EXPECT_THAT(Refusal(), OneLineWith("b.so: repeats Protobuf definitions"));
+  }
+}
+
+TEST_F(ProtoPluginTest, DuplicateFailsTheReloadAndLeavesNothingLoaded) {
+  Put("shop/a.so", own_);
+  const std::unique_ptr<Process> node = StartNode(Flags());
+  ASSERT_NE(node, nullptr);
+  Put("shop/b.so", own_);
+  EXPECT_THAT(Reload().err, ::testing::ContainsRegex("b.so: repeats .*proto_plugin.proto"));
+  Put("shop/b.so", other_file_);
+  EXPECT_THAT(Reload().err, ::testing::ContainsRegex("b.so: repeats .*plugin_test.FirstItem"));
+  // In the descriptor, the name follows its length. The names of C++ symbols must stay.
+  Put("shop/b.so", absl::StrReplaceAll(other_file_, {{"\011FirstItem", "\011OtherItem"}}));
+  EXPECT_THAT(Reload().out, HasSubstr("loaded the plugin"));
+}
+
+TEST_F(ProtoPluginTest, VersionsShareMessagesThroughALibrary) {
+  Put("shop/a.so", shared_);
+  const std::unique_ptr<Process> node = StartNode(Flags());
+  ASSERT_NE(node, nullptr);
+  Put("shop/b.so", shared_);
+  EXPECT_THAT(Reload().out, HasSubstr("loaded the plugin"));
 }
 
 class CounterPluginTest : public PluginsTest {

@@ -1,0 +1,107 @@
+#include "grid/admin/plugin_trial.h"
+
+#include <dlfcn.h>
+#include <fcntl.h>
+#include <poll.h>
+#include <sys/prctl.h>
+#include <sys/syscall.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+#include <algorithm>
+#include <cerrno>
+#include <chrono>
+#include <csignal>
+#include <cstdlib>
+#include <string_view>
+
+#include "absl/cleanup/cleanup.h"
+#include "absl/strings/escaping.h"
+#include "absl/strings/str_replace.h"
+
+namespace grid::internal {
+namespace {
+
+constexpr std::chrono::seconds kPluginTrialTimeout{5};
+constexpr size_t kMaxPluginTrialOutput = 64 << 10;
+constexpr size_t kMaxProtobufMessage = 300;
+// The child writes this after dlopen. Its exit status is lost in a host that ignores SIGCHLD.
+constexpr std::string_view kPluginTrialLoaded = "grid: the trial has ended";
+
+// The last of these is the failed check itself, which remains if the host diverts Protobuf's log.
+constexpr std::string_view kProtobufConflicts[] = {"File already exists in database",
+                                                   "File is already registered",
+                                                   "Symbol name \"",
+                                                   "Extension conflicts with",
+                                                   "Multiple extension registrations",
+                                                   "GeneratedDatabase()->Add"};
+
+void CloseHostDescriptors() {
+#ifdef SYS_close_range
+  if (syscall(SYS_close_range, STDERR_FILENO + 1, ~0U, 0) == 0) return;
+#endif
+  // Some containers allow a billion descriptors.
+  const long end = std::min(sysconf(_SC_OPEN_MAX), 1L << 20);
+  for (int descriptor = STDERR_FILENO + 1; descriptor < end; ++descriptor) close(descriptor);
+}
+
+// noexcept, because Protobuf before version 22 throws, and the host's stack must not unwind here.
+[[noreturn]] void RunPluginTrial(const char* path, int output) noexcept {
+  setpgid(0, 0);
+  prctl(PR_SET_PDEATHSIG, SIGKILL);
+  // Neither the host's crash reporter nor a core dump should see this process.
+  for (int number = 1; number < NSIG; ++number) std::signal(number, SIG_DFL);
+  prctl(PR_SET_DUMPABLE, 0);
+  dup2(output, STDOUT_FILENO);
+  dup2(output, STDERR_FILENO);
+  dup2(open("/dev/null", O_RDONLY), STDIN_FILENO);
+  CloseHostDescriptors();
+  dlopen(path, RTLD_NOW | RTLD_LOCAL);
+  const ssize_t written =
+      write(STDERR_FILENO, kPluginTrialLoaded.data(), kPluginTrialLoaded.size());
+  _exit(written < 0 ? EXIT_FAILURE : EXIT_SUCCESS);
+}
+
+// Returns the end of the child's output, once it has loaded the plugin or died, or the time is over.
+std::string ReadPluginTrial(int input) {
+  const auto deadline = std::chrono::steady_clock::now() + kPluginTrialTimeout;
+  std::string output;
+  while (std::chrono::steady_clock::now() < deadline &&
+         output.find(kPluginTrialLoaded) == std::string::npos) {
+    pollfd readable = {.fd = input, .events = POLLIN, .revents = 0};
+    if (poll(&readable, 1, /*timeout=*/100) <= 0) continue;
+    char bytes[4096];
+    const ssize_t size = read(input, bytes, sizeof(bytes));
+    if (size <= 0) break;
+    output.append(bytes, static_cast<size_t>(size));
+    if (output.size() > kMaxPluginTrialOutput) output.erase(0, kMaxPluginTrialOutput / 2);
+  }
+  return output;
+}
+
+}  // namespace
+
+std::optional<std::string> FindProtobufConflict(const std::string& path) {
+  int ends[2];
+  if (pipe2(ends, O_CLOEXEC) != 0) return std::nullopt;
+  const absl::Cleanup close_input = [&] { close(ends[0]); };
+  const pid_t child = fork();
+  if (child == 0) RunPluginTrial(path.c_str(), ends[1]);
+  close(ends[1]);
+  if (child < 0) return std::nullopt;
+  setpgid(child, child);
+  const std::string output = ReadPluginTrial(ends[0]);
+  kill(-child, SIGKILL);  // with the processes that a constructor has started
+  while (waitpid(child, nullptr, 0) < 0 && errno == EINTR) continue;
+
+  if (output.find(kPluginTrialLoaded) != std::string::npos) return std::nullopt;
+  for (const std::string_view conflict : kProtobufConflicts) {
+    const size_t at = output.find(conflict);
+    if (at == std::string::npos) continue;
+    const std::string rest = output.substr(at, kMaxProtobufMessage);
+    return absl::CHexEscape(absl::StrReplaceAll(rest.substr(0, rest.find('\n')), {{"\"", ""}}));
+  }
+  return std::nullopt;
+}
+
+}  // namespace grid::internal
