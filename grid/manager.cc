@@ -107,6 +107,16 @@ const std::string& Manager::local() const { return core_->context().options.loca
 bool Manager::is_client() const { return core_->context().options.client; }
 ManagerStats Manager::Stats() const { return core_->Stats(); }
 
+void Manager::ListCalls(size_t limit, std::function<void(CallsInFlight)> done) const {
+  core_->ListCalls(limit, std::move(done));
+}
+
+std::vector<StuckHandlers> Manager::Stuck() const {
+  std::vector<StuckHandlers> routes = core_->Stuck();
+  if (routes.size() > CallList::kMost) routes.resize(CallList::kMost);
+  return routes;
+}
+
 absl::Status Manager::RegisterSingle(SingleSpec spec, SingleFunction function) {
   return RegisterSingleIn(*core_, std::move(spec), std::move(function));
 }

@@ -33,6 +33,7 @@
 #include "absl/functional/any_invocable.h"
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
+#include "grid/calls_in_flight.h"
 #include "grid/connection.h"
 #include "grid/options.h"
 #include "grid/peer_watch.h"
@@ -136,6 +137,14 @@ class Manager final : public Registrar {
   const std::string& local() const;
   bool is_client() const;  // ManagerOptions::client
   ManagerStats Stats() const;
+  // Lists the `limit` (at most 1,000) oldest calls and streams that we serve or await, including
+  // handlers that have outlived their call. It does not wait. `done` is called once, on any thread,
+  // and after about a second even if an I/O thread hangs. It must not block. If the manager does not
+  // run, `done` gets an empty list inside this call.
+  void ListCalls(size_t limit, std::function<void(CallsInFlight)> done) const;
+  // The routes whose handlers still run 5 s after their deadline: at most 1,000, the longest first.
+  // It waits for no I/O thread.
+  std::vector<StuckHandlers> Stuck() const;
 
   // Removes a handler, from any thread, also from inside that handler. It does not wait.
   //

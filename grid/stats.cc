@@ -1,5 +1,7 @@
 #include "grid/stats.h"
 
+#include "grid/calls_in_flight.h"
+
 namespace grid {
 
 std::string_view ConnectionStateName(ConnectionState state) {
@@ -16,6 +18,11 @@ std::string_view ConnectionStateName(ConnectionState state) {
       return "shutdown";
   }
   return "unknown";
+}
+
+std::string_view NameOf(CallInFlight::State state) {
+  constexpr std::string_view kNames[] = {"queued", "held", "running", "waiting for credit"};
+  return kNames[static_cast<size_t>(state)];
 }
 
 }  // namespace grid

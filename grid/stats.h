@@ -131,6 +131,7 @@ struct ManagerStats {
   uint64_t log_lines_dropped = 0;
   // The rows that Manager::Unregister has removed from `served`, summed by handler id.
   std::vector<HandlerStats> unregistered = {};
+  uint64_t stuck_handlers = 0;  // gauge: the calls of Manager::Stuck
 };
 
 }  // namespace grid

@@ -68,6 +68,11 @@ class WaitingLine {
                        [&](const auto& place) { return holds(place.second.waiter); });
   }
 
+  template <typename Visit>
+  void ForEach(Visit visit) const {
+    for (const auto& [number, place] : places_) visit(place.waiter);
+  }
+
   std::vector<Waiter> TakeAll() {
     std::vector<Waiter> all;
     all.reserve(places_.size());

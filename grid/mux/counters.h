@@ -100,6 +100,11 @@ struct SessionCounters {
   Counter round_trip_ns;                         // of the last answered connection ping
   Counter last_pong_ns;                          // on the steady clock; 0: none yet
   std::array<Counter, static_cast<size_t>(Drop::kCount)> drops;
+  // A relay writes and reads every message itself, so these take the place of its bytes and messages.
+  bool relays = false;
+  struct {
+    Counter bytes, messages;
+  } from_client, to_client;
 
   // Cold, so that compilers keep every path that drops something out of the way of those that do not.
   [[gnu::cold]] void Count(Drop drop) { drops[static_cast<size_t>(drop)].Add(1); }

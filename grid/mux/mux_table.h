@@ -28,6 +28,7 @@ struct ClientMux {
   uint64_t id = 0;              // 0: free
   OutputQueue::Ticket opening;  // of the message that opened it
   Priority priority = Priority::kDefault;
+  uint16_t handler = 0;
   bool too_late = false;              // its request was dropped before its deadline
   PendingCall* call = nullptr;        // of a call
   CountedCall counted;                // the same

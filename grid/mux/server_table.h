@@ -25,7 +25,7 @@ namespace grid {
 
 // A request or stream of the peer's.
 struct ServerMux {
-  TimerNode timer;      // a request's deadline; once it is cancelled, when a call begins to linger
+  TimerNode timer;      // a request's deadline; once a call has ended, when its handler outlives it
   CountedCall counted;  // of a request
   const HandlerEntry* entry = nullptr;  // may be gone once a stream's handler has finished
   size_t held_bytes = 0;                // of the payload that came with it

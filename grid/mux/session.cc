@@ -56,6 +56,7 @@ Session::Session(const SessionConfig& config, const HandlerTable& handlers, Buff
       wheel_(now),
       calls_(config.first_generation),
       keepalive_(config.ping_interval, now) {
+  counters_.relays = config.relays;
   prune_timer_.kind = kPrune;
   ping_timer_.kind = kPing;
   wheel_.Set(&ping_timer_, keepalive_.next_ping());
@@ -100,10 +101,18 @@ void Session::Dispatch(BytesView bytes, bool inside_merged) {
     return;
   }
   if (message.op == Op::kSplit && takes_attachments()) return OnSplit(bytes, std::nullopt);
-  counters_.messages_in.Add(1);
+  CountReceived(message, bytes.size());
   const bool whole = !HasFragmentFields() && reassembly_.empty() && piece_readers_ == 0;
   if (whole || config_.extensions.fragments == 0) return Process(message);
   OnFragmentOrWhole(message, config_.extensions.fragments);
+}
+
+void Session::CountReceived(const Message& message, size_t bytes) {
+  if (!config_.relays) [[likely]]
+    return counters_.messages_in.Add(1);
+  auto& traffic = DirectionOf(message).from_opener ? counters_.from_client : counters_.to_client;
+  traffic.bytes.Add(bytes);
+  traffic.messages.Add(1);
 }
 
 void Session::FailToDecode(DecodeError error) {
@@ -276,6 +285,8 @@ void Session::OnTimer(TimePoint now) {
         return GiveUpPayload(static_cast<Reassembly::Partial*>(timer->owner));
       case kLinger:
         return OnLingerTimer(static_cast<ServerMux*>(timer->owner));
+      case kOutlived:
+        return OnOutlived(static_cast<ServerMux*>(timer->owner));
       case kPrune:
         return OnPruneTimer();
     }
@@ -382,14 +393,20 @@ void Session::Shutdown(const absl::Status& status) {
     ServerMux* mux = serving_.Find(id);
     if (mux == nullptr) continue;
     mux->counted.End(maybe.code(), now_);
+    wheel_.Clear(&mux->timer);
     if (mux->stream != nullptr) {
       EndHandlerStream(mux->stream.get(), maybe);
     } else if (!mux->cancelled) {
       mux->cancelled = true;
-      wheel_.Clear(&mux->timer);
       host_.OnRequestCancelled(mux->running, maybe);
     }
   }
+}
+
+void Session::ForEachOutgoing(absl::FunctionRef<void(const ClientMux&, TimePoint)> visit) {
+  calls_.ForEach([&](const ClientMux& mux) {
+    visit(mux, mux.stream != nullptr ? mux.stream->deadline : wheel_.DueAt(mux.deadline_timer));
+  });
 }
 
 void Session::ForEachRunning(absl::FunctionRef<void(RunningRequest*)> request,

@@ -326,6 +326,8 @@ class Session {
   // Calls one of the two for each handler that has not ended.
   void ForEachRunning(absl::FunctionRef<void(RunningRequest*)> request,
                       absl::FunctionRef<void(StreamSink*)> stream);
+  // Visits each of our own requests and streams, with its deadline. `visit` must not call the session.
+  void ForEachOutgoing(absl::FunctionRef<void(const ClientMux&, TimePoint)> visit);
 
   // Whether a message of the peer is accepted although other peers have used up the budget: a stream
   // message that had credit, or a small call of a peer that has few.
@@ -368,6 +370,7 @@ class Session {
     kPing,
     kReassembly,
     kLinger,
+    kOutlived,
     kPrune,
   };
 
@@ -394,6 +397,7 @@ class Session {
 
   // session.cc
   void Dispatch(BytesView bytes, bool inside_merged);
+  void CountReceived(const Message& message, size_t bytes);
   void FailToDecode(DecodeError error);
   void Process(const Message& message);
   void Handle(const Message& message);
@@ -532,6 +536,8 @@ class Session {
   bool HasEnded(const MessageNote& note);
   void ForgetAnswers(uint64_t id);
   void CountCancelled(ServerMux* mux);
+  void AwaitHandler(ServerMux* mux, TimerKind kind);
+  void OnOutlived(ServerMux* mux);
   void OnLingerTimer(ServerMux* mux);
   void StopLingering(ServerMux* mux);
   bool RefuseLingering(const Message& message, const HandlerEntry& entry);

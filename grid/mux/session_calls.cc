@@ -99,7 +99,7 @@ absl::Status Session::CheckOutgoing(Lane::Kind kind, uint16_t handler, size_t pa
 
 CountedCall Session::BeginCalled(uint16_t handler, const SubrouteId* subroute, size_t payload,
                                  const TraceContext& trace) {
-  if (config_.calls == nullptr || config_.relays) return {};
+  if (config_.calls == nullptr || config_.relays) return {.begun = now_};
   return Begin(config_.calls->Called(handler, subroute), payload, trace);
 }
 
@@ -143,6 +143,7 @@ absl::StatusOr<uint64_t> Session::StartCall(const CallArgs& args, PendingCall* c
   }
   ClientMux* mux = calls_.Add();
   mux->call = call;
+  mux->handler = args.handler;
   mux->too_late = false;
   mux->counted = std::move(counted);
   mux->deadline_timer.kind = kCallDeadline;
@@ -475,6 +476,7 @@ bool Session::EndRunning(const InboundRequest& request, RunningRequest* running,
 }
 
 void Session::OnRequestDeadline(ServerMux* mux) {
+  AwaitHandler(mux, kOutlived);
   mux->cancelled = true;
   host_.OnRequestCancelled(mux->running, absl::DeadlineExceededError("the deadline has passed"));
 }

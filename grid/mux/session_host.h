@@ -40,10 +40,12 @@ class StreamSink {
   virtual void OnSendable() = 0;
   // The serving host has begun to drain: the stream goes on, but should end soon. It may be repeated.
   virtual void OnDraining() {}
-  // The stream is over; nothing else follows. Caller's end: OK when the peer ended it without
+  // The stream is over; no data follows. Caller's end: OK when the peer ended it without
   // error; the StreamMux is gone. Handler's end: never OK; the StreamMux stays valid until
   // Session::Finish.
   virtual void OnEnd(const absl::Status& status) = 0;
+  // Handler's end: a second after OnEnd, Session::Finish has not been called.
+  virtual void OnOutlived() {}
 
  protected:
   ~StreamSink() = default;
@@ -106,6 +108,8 @@ class SessionHost {
                           RunningRequest** running) = 0;
   // The caller no longer waits. Session::Answer must be called all the same; the answer is dropped.
   virtual void OnRequestCancelled(RunningRequest* running, const absl::Status& why) = 0;
+  // A second after that, the request still has no answer.
+  virtual void OnRequestOutlived(RunningRequest*) {}
 
   // We have begun to drain: the request goes on. It may be repeated.
   virtual void OnRequestDraining(RunningRequest*) {}

@@ -116,13 +116,22 @@ void Session::ForgetAnswers(uint64_t id) {
 // Cancelling is free, however often a peer does it. It wastes work only if the handler runs on.
 void Session::CountCancelled(ServerMux* mux) {
   counters_.resets.Add(1);
-  mux->timer.kind = kLinger;
+  AwaitHandler(mux, kLinger);
+}
+
+void Session::AwaitHandler(ServerMux* mux, TimerKind kind) {
+  mux->timer.kind = kind;
   wheel_.Set(&mux->timer, now_ + kLingerAfter);
 }
 
 void Session::OnLingerTimer(ServerMux* mux) {
   mux->lingers = true;
   ++lingering_[mux->entry];
+  OnOutlived(mux);
+}
+
+void Session::OnOutlived(ServerMux* mux) {
+  mux->stream != nullptr ? mux->stream->sink->OnOutlived() : host_.OnRequestOutlived(mux->running);
 }
 
 void Session::StopLingering(ServerMux* mux) {

@@ -61,6 +61,7 @@ absl::StatusOr<StreamMux*> Session::OpenStream(const StreamArgs& args, StreamSin
     return allowed;
   }
   ClientMux* slot = calls_.Add();
+  slot->handler = args.handler;
   slot->stream = NewStream(StreamMux::Side::kCaller, slot->id, args.deadline);
   StreamMux* mux = slot->stream.get();
   mux->slot = slot;
@@ -382,7 +383,9 @@ void Session::EndHandlerStream(StreamMux* mux, const absl::Status& status) {
   GiveUpPayload(reassembly_.Find({mux->id, true}));
   wheel_.Clear(&mux->deadline_timer);
   wheel_.Clear(&mux->ping_timer);
-  if (mux->finishing) return RemoveServer(serving_.Find(mux->id));
+  ServerMux* const server = serving_.Find(mux->id);
+  if (mux->finishing) return RemoveServer(server);
+  if (!ended_ && !server->timer.set()) AwaitHandler(server, kOutlived);
   ReleaseWindow(*mux);  // the handler may outlive the connection
   mux->sink->OnEnd(status);
 }

@@ -62,6 +62,10 @@ class TimerWheel {
     if (head.next == &head) occupied_[node->level] &= ~(uint64_t{1} << node->slot);
   }
 
+  TimePoint DueAt(const TimerNode& node) const {
+    return epoch_ + std::chrono::milliseconds(node.due);
+  }
+
   // When Advance has something to do next; TimePoint::max() for never. May be earlier than the next
   // timer (a slot that has to be spread over lower levels), never later.
   TimePoint Next() const {

@@ -23,6 +23,7 @@ set(grid_cold_code
     grid/runtime/access/secret_file
     grid/runtime/io/service_manager
     grid/runtime/access/settings_watch
+    grid/runtime/link/call_list
     grid/runtime/link/stats_sum
     grid/serve
     grid/shared_listener

@@ -34,6 +34,7 @@ class HandlerCalls {
   void CountRetryPrevented(HandlerId handler, const SubrouteId* subroute);
   // On the ledger's thread: moves the counts of a removed handler to ManagerStats::unregistered.
   void Retire(const HandlerEntry& entry, CallLedger& ledger);
+  const CalledNames& names() const { return *names_; }
   CallWatch& watch() const { return *watch_; }
   void AddTo(const WorkerPool& workers, ManagerStats* stats) const;
 

@@ -28,6 +28,7 @@ class HeldCalls {
   explicit HeldCalls(const Session& session) : session_(session) {}
 
   bool empty() const { return calls_.empty(); }
+  bool Holds(const WorkerTask& call) const { return places_.contains(&call); }
   bool MustWait(const HandlerEntry& entry, Priority priority) const {
     return (!empty() || IsFull()) && priority != Priority::kControl && !entry.id.ordered() &&
            session_.LargestResponseOf(entry) != 0;

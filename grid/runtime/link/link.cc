@@ -360,6 +360,29 @@ void Link::OnHandlerRemoved(const HandlerEntry& entry) {
       [&](StreamSink* sink) { static_cast<StreamEnd*>(sink)->OnHandlerRemoved(session_, entry); });
 }
 
+void Link::ListIn(CallList& list) {
+  if (down_) return;
+  session().ForEachRunning(
+      [&](RunningRequest* running) {
+        const RunningCall& call = *static_cast<RunningCall*>(running);
+        call.ListIn(list, held_.Holds(call));
+      },
+      [&](StreamSink* sink) { static_cast<StreamEnd*>(sink)->ListIn(list); });
+  if (config_.session.relays) return;  // its outgoing calls are the same ones
+  session_.ForEachOutgoing([&](const ClientMux& mux, TimePoint deadline) {
+    CallInFlight call{
+        .stream = mux.stream != nullptr, .handler = HandlerId(mux.handler), .peer = caller_.host};
+    const CountedCall& counted = call.stream ? mux.stream->counted : mux.counted;
+    if (counted.counters != nullptr) {
+      call.handler_name = counted.counters->name();
+      call.subroute = counted.counters->subroute();
+    }
+    if (call.stream && mux.stream->wants_credit)
+      call.state = CallInFlight::State::kWaitingForCredit;
+    list.Add(std::move(call), counted.begun, deadline);
+  });
+}
+
 void Link::OnPeerDraining(DrainScope scope) { owner_->OnPeerDraining(*this, scope); }
 
 void Link::OnSessionEnd(SessionEnd why, std::string_view detail) {
@@ -646,6 +669,10 @@ SessionHost::Admit Link::Serve(const HandlerEntry& entry, const InboundRequest& 
 
 void Link::OnRequestCancelled(RunningRequest* running, const absl::Status& why) {
   static_cast<RunningCall*>(running)->Cancel(why);
+}
+
+void Link::OnRequestOutlived(RunningRequest* running) {
+  static_cast<RunningCall*>(running)->JoinOrphans();
 }
 
 void Link::OnRequestDraining(RunningRequest* running) {

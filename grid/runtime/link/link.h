@@ -97,6 +97,8 @@ class Link final : public std::enable_shared_from_this<Link>,
   void OnHandlerRemoved(const HandlerEntry& entry);
   // Ends each served stream for whose route `check` returns an error, with that error.
   void EndStreamsUnless(absl::FunctionRef<absl::Status(const CallRoute&)> check);
+  // Adds the calls of both directions, except those that are among the Orphans.
+  void ListIn(CallList& list);
 
   // Any thread. False when the link is down; `task` stays with the caller then. The link must be
   // alive at the call, but `task` may be all that keeps it so.
@@ -175,6 +177,7 @@ class Link final : public std::enable_shared_from_this<Link>,
   Admit OnRequest(const HandlerEntry& entry, const InboundRequest& request,
                   RunningRequest** running) override;
   void OnRequestCancelled(RunningRequest* running, const absl::Status& why) override;
+  void OnRequestOutlived(RunningRequest* running) override;
   void OnRequestDraining(RunningRequest* running) override;
   void OnPeerDraining(DrainScope scope) override;
   StreamSink* OnStream(const HandlerEntry& entry, const InboundStream& stream) override;

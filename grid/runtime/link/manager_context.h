@@ -76,7 +76,7 @@ class ManagerContext {
   const std::shared_ptr<WorkerPool> workers;
   // One for each loop; none if the I/O threads or the workers are the program's.
   std::vector<std::unique_ptr<Dispatcher>> dispatchers;
-  const std::shared_ptr<Orphans> orphans = std::make_shared<Orphans>();
+  const std::shared_ptr<Orphans> orphans = std::make_shared<Orphans>(alarms, options.log);
   LinkTable links;
   InstanceId instance{};
 

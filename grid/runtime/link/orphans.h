@@ -1,20 +1,27 @@
-// Orphans: the handlers that still run although their connection has ended.
+// Orphans: the handlers that still run although their connection has ended, or a second after their
+// call has. Other calls are never listed, and pay nothing for it. Nor are replies and streams that the
+// program only keeps.
 //
-// A manager that stops ends all connections, so these are the handlers that it has to wait for. It
-// cancels the coroutines among them, and names the others in its log. Calls that end while their
-// connection lasts are never listed, and pay nothing for it. Thread-safe.
+// An orphan is stuck from 5 s after its deadline. A manager that stops ends all connections, so orphans
+// are also the handlers that it has to wait for. It cancels the coroutines among them, and names the
+// others in its log. Thread-safe.
 #ifndef GRID_GRID_RUNTIME_LINK_ORPHANS_H_
 #define GRID_GRID_RUNTIME_LINK_ORPHANS_H_
 
 #include <boost/asio/awaitable.hpp>
 #include <boost/asio/cancellation_signal.hpp>
-#include <list>
+#include <map>
 #include <memory>
 #include <mutex>
 #include <string>
+#include <vector>
 
 #include "absl/base/thread_annotations.h"
+#include "grid/base/log_limit.h"
+#include "grid/loop/alarms.h"
 #include "grid/runtime/io/io_loop.h"
+#include "grid/runtime/link/call_list.h"
+#include "handlers/context.h"
 #include "handlers/handler_table.h"
 
 namespace grid {
@@ -28,24 +35,42 @@ void SpawnHandler(IoLoop& loop, asio::awaitable<void> coroutine, CoroutineSignal
 
 class Orphans final : public std::enable_shared_from_this<Orphans> {
  public:
-  struct Orphan {
-    const HandlerEntry* entry;
-    LoopRef home;
-    std::weak_ptr<asio::cancellation_signal> coroutine;  // empty for a plain function
-  };
+  Orphans(std::shared_ptr<internal::Alarms> alarms, std::shared_ptr<LogSink> log)
+      : alarms_(std::move(alarms)), log_(std::move(log)) {}
 
-  // The handler is listed until the result is destroyed.
-  std::shared_ptr<void> Add(Orphan orphan);
+  // The handler is listed until the result is destroyed. `coroutine` is empty for a plain function.
+  std::shared_ptr<void> Add(const HandlerEntry& entry, const RequestContext& context, LoopRef home,
+                            std::weak_ptr<asio::cancellation_signal> coroutine);
   // Cancels the coroutines that are listed, and those that are added later.
   void CancelCoroutines();
   // `handler 9 on subroute "disk1" (3 calls), handler 10 (1 call)`; empty if none is listed.
   std::string Describe() const;
+  void ListIn(CallList& list, TimePoint now) const;
+  // All routes, the longest first.
+  std::vector<StuckHandlers> Stuck(TimePoint now) const;
 
  private:
-  static void Cancel(const Orphan& orphan);
+  struct Orphan {
+    std::shared_ptr<const HandlerEntry> entry;
+    LoopRef home;
+    std::weak_ptr<asio::cancellation_signal> coroutine;
+    std::string peer;
+    TimePoint received, deadline;
+    internal::Alarms::Id alarm = {TimePoint::max(), 0};  // when it is stuck
+    bool reported = false;
+  };
 
+  static void Cancel(const Orphan& orphan);
+  void Report(uint64_t number);
+  void Remove(uint64_t number);
+
+  const std::shared_ptr<internal::Alarms> alarms_;
+  const std::shared_ptr<LogSink> log_;
   mutable std::mutex mutex_;
-  std::list<Orphan> orphans_ ABSL_GUARDED_BY(mutex_);
+  uint64_t added_ ABSL_GUARDED_BY(mutex_) = 0;
+  std::map<uint64_t, Orphan> orphans_ ABSL_GUARDED_BY(mutex_);
+  std::map<const HandlerEntry*, size_t> reported_ ABSL_GUARDED_BY(mutex_);
+  LogLimit log_limit_ ABSL_GUARDED_BY(mutex_){std::chrono::minutes(1), 1, 100};
   bool cancelling_ ABSL_GUARDED_BY(mutex_) = false;
 };
 

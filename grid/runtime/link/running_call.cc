@@ -139,6 +139,7 @@ absl::StatusOr<Buffer> RunningCall::RunFunction() {
 }
 
 void RunningCall::RunOnWorker(const Permit& permit) {
+  has_permit_.store(true, std::memory_order_relaxed);
   // The worker may have read the clock just before the call arrived.
   context_.set_queue_time(std::max(permit.started - context_.received(), Duration(0)));
   if (entry().run_on == RunOn::kIoThread) return permit_.Hold(*link_.context().workers, permit);
@@ -258,12 +259,24 @@ void RunningCall::OnHandlerRemoved(const HandlerEntry& removed) {
   self != nullptr ? Reject(std::move(self), Shed::kHandlerRemoved) : Drain();
 }
 
+void RunningCall::ListIn(CallList& list, bool held) const {
+  if (orphan_ != nullptr) return;
+  CallInFlight call{.peer = link_.caller().host, .ended = context_.cancelled()};
+  if (entry().is_scheduled() && !has_permit_) call.state = CallInFlight::State::kQueued;
+  if (held) call.state = CallInFlight::State::kHeld;
+  list.Add(std::move(call), context_.received(), context_.deadline(), &entry());
+}
+
+void RunningCall::JoinOrphans() {
+  if (reply_given_out_ || orphan_ != nullptr) return;
+  orphan_ = link_.context().orphans->Add(entry(), context_, link_.home(), coroutine_);
+}
+
 void RunningCall::Orphan() {
   use_ = entry().use.lock();
   link_share_ = link_.shared_from_this();
-  if (!reply_given_out_) {
-    orphan_ = link_.context().orphans->Add({&entry(), link_.home(), coroutine_});
-  } else if (!reply_settled_.exchange(true)) {
+  JoinOrphans();
+  if (reply_given_out_ && !reply_settled_.exchange(true)) {
     // No code of the handler runs; the program only keeps the reply, perhaps for ever. So a stop
     // does not wait for it. From here on Reply may destroy the call.
     return;

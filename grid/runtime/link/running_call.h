@@ -54,6 +54,10 @@ class RunningCall final : public RunningRequest,
   void OnHandlerRemoved(const HandlerEntry& removed);
   // Loop thread: the link has gone down, and the handler has not ended. The last use of the call.
   void Orphan();
+  // Loop thread: the handler has outlived its call. Idempotent.
+  void JoinOrphans();
+  // Loop thread.
+  void ListIn(CallList& list, bool held) const;
 
   // SingleReply::Call
   void Reply(absl::StatusOr<Buffer> result) override;
@@ -88,8 +92,8 @@ class RunningCall final : public RunningRequest,
 
   const HandlerEntry& entry() const { return *demand().entry; }
 
-  // Until the link goes down it keeps itself alive, and a stop waits for it. Only Orphan and
-  // OnHandlerRemoved set the four shares below, so an ordinary call counts no references.
+  // Until the link goes down it keeps itself alive, and a stop waits for it. Only orphans and the
+  // calls of a removed handler have the four shares below, so an ordinary call counts no references.
   Link& link_;
   std::shared_ptr<Link> link_share_;
   Activity activity_;
@@ -114,6 +118,7 @@ class RunningCall final : public RunningRequest,
   bool reply_given_out_ = false;
   // Set by the first of Reply and Orphan.
   std::atomic<bool> reply_settled_{false};
+  std::atomic<bool> has_permit_{false};  // only for ListIn
 };
 
 }  // namespace grid

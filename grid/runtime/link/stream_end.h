@@ -81,6 +81,8 @@ class StreamEnd final : public StreamBackend,
                            const InboundStream& stream, const internal::OutcomeReport& report);
   // Loop thread, handler's end: the link has gone down, and the handler has not finished.
   void Orphan();
+  // Loop thread, handler's end.
+  void ListIn(CallList& list);
   // Loop thread, handler's end: a handler is being removed, perhaps that of this stream.
   void OnHandlerRemoved(Session& session, const HandlerEntry& removed);
   // Loop thread, handler's end: see Link::EndStreamsUnless.
@@ -113,6 +115,7 @@ class StreamEnd final : public StreamBackend,
   void OnSendable() override;
   void OnDraining() override;
   void OnEnd(const absl::Status& status) override;
+  void OnOutlived() override;
 
  private:
   // Something to do with the session. Runs on the loop's thread; with nulls, on any thread, when

@@ -160,13 +160,24 @@ void StreamEnd::OnHandlerRemoved(Session& session, const HandlerEntry& removed) 
                                    Delivery::kMaybeExecuted));
 }
 
+void StreamEnd::ListIn(CallList& list) {
+  std::lock_guard lock(mutex_);
+  if (orphan_ != nullptr || mux_ == nullptr) return;
+  CallInFlight call{.peer = context_->caller().host, .ended = mux_->over};
+  if (mux_->wants_credit && !mux_->over) call.state = CallInFlight::State::kWaitingForCredit;
+  if (scheduled_ != nullptr) call.state = CallInFlight::State::kQueued;
+  list.Add(std::move(call), context_->received(), context_->deadline(), entry_.get());
+}
+
+void StreamEnd::OnOutlived() {
+  std::lock_guard lock(mutex_);
+  if (kept_ || orphan_ != nullptr) return;
+  orphan_ = link_->context().orphans->Add(*entry_, *context_, home_, coroutine_);
+}
+
 void StreamEnd::Orphan() {
   const std::shared_ptr<StreamEnd> self = shared_from_this();
-  if (!kept_) {
-    std::lock_guard lock(mutex_);
-    orphan_ = link_->context().orphans->Add({entry_.get(), home_, coroutine_});
-    return;
-  }
+  if (!kept_) return OnOutlived();
   // No code of the handler runs; the program only keeps the handle, perhaps for ever. The stream has
   // ended, and a stop does not wait for it. Its context stays valid until Finish.
   former_link_ = CurrentLink();

@@ -15,6 +15,7 @@
 #include "grid/runtime/manager/peer.h"
 #include "grid/runtime/scheduler/dispatcher.h"
 #include "grid/transport/beast_network.h"
+#include "handlers/background.h"
 #include "handlers/delivery.h"
 #include "handlers/internal/resources.h"
 #include "handlers/internal/standard_error.h"
@@ -30,6 +31,10 @@ constexpr size_t kMaxUnlistedMembers = 256;
 constexpr size_t kSpareDescriptors = 64;
 // So many clients, and operators, leave only kLastDescriptors: they are not the cause of a shortage.
 constexpr size_t kFirstClients = 64;
+
+// ListCalls waits this long for an I/O thread, and lets only so many requests pile up at one that hangs.
+constexpr std::chrono::seconds kListingTimeout{1};
+constexpr int kMostListings = 1'000;
 
 }  // namespace
 
@@ -136,6 +141,15 @@ absl::StatusOr<ManagerCore::PeerList> ManagerCore::Open() {
         context_.options.extensions.client && !context_.options.client
             ? "no auth token is set: any host that reaches the port can connect as a peer or client"
             : "no auth token is set: any host that uses a peer's name can connect");
+  }
+  // These settings are valid, so neither Check nor setting_warnings reports them.
+  if (const std::string ignored = (*network)->ReportCertificates().ignored; !ignored.empty()) {
+    context_.Log(LogLevel::kWarning, ignored);
+  }
+  if (!context_.options.client && context_.credentials.LacksAudience()) {
+    context_.Log(LogLevel::kWarning,
+                 "no JWT audience is set, so tokens for other services with the same secret are "
+                 "accepted; set --jwt-audience (JwtOptions::audience)");
   }
   return peers;
 }
@@ -486,6 +500,7 @@ ManagerStats ManagerCore::Stats() const {
     stats.peers.emplace(peer->host(), std::move(one));
   }
   if (context_.calls != nullptr) context_.calls->AddTo(*context_.workers, &stats);
+  for (const StuckHandlers& route : Stuck()) stats.stuck_handlers += route.calls;
   stats.callback_exceptions = context_.loops->exceptions();
   stats.log_lines_dropped = DroppedLogLines();
   stats.worker_queue = context_.workers->waiting();
@@ -503,6 +518,42 @@ ManagerStats ManagerCore::Stats() const {
   stats.buffers_refused = pool.refused;
   AddSettingStats(&stats);
   return stats;
+}
+
+std::vector<StuckHandlers> ManagerCore::Stuck() const {
+  if (Inherited()) return {};
+  return context_.orphans->Stuck(context_.clock->Now());
+}
+
+void ManagerCore::ListCalls(size_t limit, std::function<void(CallsInFlight)> done) {
+  const Activity running = Inherited() ? nullptr : activity();
+  if (running == nullptr) return done({});
+  const TimePoint now = context_.clock->Now();
+  const auto list = std::make_shared<CallList>(limit, now, listings_.size(), std::move(done));
+  std::unique_lock lock(mutex_);
+  const PeerList peers = AllPeers();
+  lock.unlock();
+  for (const auto& peer : peers) peer->ListIn(*list);
+  context_.orphans->ListIn(*list, now);
+  // Every I/O thread may hang, so none of them can keep the time. A simulation must not depend on
+  // real time.
+  const bool real_time = context_.clock->NewAlarm([] {}) == nullptr;
+  if (real_time) {
+    const auto until = std::chrono::steady_clock::now() + kListingTimeout;
+    RunInBackground([list, until] { list->FinishBy(until); });
+  }
+  for (size_t i = 0; i < listings_.size(); ++i) {
+    if (real_time && listings_[i] >= kMostListings) continue;
+    ++listings_[i];
+    context_.loops->PostIfRunning(i, [this, running, i, list] {
+      --listings_[i];
+      if (list->finished()) return;
+      for (const std::shared_ptr<Link>& link : context_.links.All()) {
+        if (link->loop().index() == i) link->ListIn(*list);
+      }
+      list->OnLoopListed();
+    });
+  }
 }
 
 // --- Connections ---

@@ -104,6 +104,8 @@ class ManagerCore final : public std::enable_shared_from_this<ManagerCore> {
   // The Peer of `host`, which may be our own name; if there is none, one whose calls fail.
   std::shared_ptr<Peer> FindOrMissing(const std::string& host);
   ManagerStats Stats() const;
+  void ListCalls(size_t limit, std::function<void(CallsInFlight)> done);
+  std::vector<StuckHandlers> Stuck() const;  // of all routes
 
   // Manager::WatchPeers.
   PeerWatch WatchPeers(std::function<void(const PeerEvent&)> function, PeerEvents::Guests guests);
@@ -177,6 +179,8 @@ class ManagerCore final : public std::enable_shared_from_this<ManagerCore> {
   SettingsWatch::Summary settings_seen_;
   LogLimit expiry_warnings_{std::chrono::hours(24), 4};
 
+  // For each loop, the requests of ListCalls that it has yet to run.
+  std::vector<std::atomic<int>> listings_ = std::vector<std::atomic<int>>(context_.loops->size());
   std::atomic<bool> draining_{false};
   std::mutex join_mutex_;  // held by Join while it waits
   mutable std::mutex mutex_;

@@ -101,6 +101,19 @@ TimePoint DeadlineOf(const Options& options, TimePoint now, std::chrono::millise
                   DeadlineAfter(now, options.timeout.count() != 0 ? options.timeout : fallback));
 }
 
+// A call that waits at a Peer, for a connection or for its next attempt.
+struct UnsentCall {
+  UnsentCall(HandlerId id, const SubrouteId* on, TimePoint until, bool is_stream = false)
+      : route((on != nullptr ? *on : SubrouteId()).ForHandler(id.value())),
+        deadline(until),
+        stream(is_stream) {}
+  HandlerId handler() const { return HandlerId(route.handler()); }  // not valid for WaitConnected
+
+  SubrouteId route;
+  TimePoint deadline;
+  bool stream;
+};
+
 class Peer final : public LinkOwner, public std::enable_shared_from_this<Peer> {
  public:
   // A member of the mesh, or a client of ours, which lives as long as its one connection. Or a
@@ -214,16 +227,19 @@ class Peer final : public LinkOwner, public std::enable_shared_from_this<Peer> {
   // Whether this side dials, and no node has responded yet. A second dialer would fare no better.
   bool awaits_node() const { return awaits_node_; }
   ConnectionStats Stats() const;
+  // Adds the calls that wait here.
+  void ListIn(CallList& list) const;
   // Why the last dial has failed. OK before the first failure, and once a dial has succeeded.
   absl::Status dial_error() const;
 
   // For the pauses of RoutedRequest. Calls `over` once, never inside this call: with OK at
   // `until`, or earlier when a connection is made; with an error when the peer is shut down, or by
   // EndWaiter with the returned number. kResourceExhausted: max_waiting.
-  absl::StatusOr<uint64_t> Pause(TimePoint until, absl::AnyInvocable<void(absl::Status)> over);
+  absl::StatusOr<uint64_t> Pause(const UnsentCall& call, TimePoint until,
+                                 absl::AnyInvocable<void(absl::Status)> over);
   // The same, but it lasts until the next dial has ended. An error unless the connection was lost
   // recently.
-  absl::StatusOr<uint64_t> AwaitRedial(HandlerId handler, TimePoint until,
+  absl::StatusOr<uint64_t> AwaitRedial(const UnsentCall& call,
                                        absl::AnyInvocable<void(absl::Status)> over);
   // Whether there has been a connection, and no dial has failed since.
   bool MayBeBackSoon() const;
@@ -263,10 +279,12 @@ class Peer final : public LinkOwner, public std::enable_shared_from_this<Peer> {
 
   // A call that waits for a connection, or for its next attempt.
   struct Waiter {
+    UnsentCall call;
     Ready ready;
     bool pauses = false;  // for its next attempt: the deadline is no error, but ready(null)
     bool ends_with_dial = false;
     bool demands = false;  // it is a call of the program
+    TimePoint since = {};
   };
 
   void OnLinkDown(Link& link, const absl::Status& why, std::string_view cause) override;
@@ -301,8 +319,7 @@ class Peer final : public LinkOwner, public std::enable_shared_from_this<Peer> {
   // While our own node drains, it takes only the nested calls of running ones.
   absl::Status CheckOwnDrain(HandlerId handler, const SubrouteId* subroute, ParentCall parent);
   absl::Status DrainingError() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
-  absl::StatusOr<uint64_t> Wait(bool of_library, TimePoint deadline, Ready ready,
-                                bool is_call = true);
+  absl::StatusOr<uint64_t> Wait(const UnsentCall& call, TimePoint until, Ready ready);
   void NoteDemand() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   absl::StatusOr<uint64_t> AddWaiter(TimePoint deadline, Waiter waiter)
       ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);

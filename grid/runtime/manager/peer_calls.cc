@@ -280,7 +280,7 @@ void Peer::SendFromElsewhere(const CallArgs& args, const RequestOptions& options
   }
   auto shared = std::shared_ptr<CallTask>(std::move(call));
   const auto number =
-      Wait(of_library, args.deadline,
+      Wait({HandlerId(args.handler), args.subroute, args.deadline}, args.deadline,
            [shared, self = shared_from_this()](absl::StatusOr<std::shared_ptr<Link>> ready) {
              if (!ready.ok()) return shared->Fail(*self, ready.status());
              if (shared->cancellation() != nullptr) shared->cancellation()->GoesBy(**ready);
@@ -349,6 +349,7 @@ absl::StatusOr<Stream> Peer::OpenStream(HandlerId handler, const SubrouteId* sub
   if (link != nullptr) payload = link->compressor().Compress(options.compression, initial);
   out.compressed = payload.compressed;
   out.initial = payload.Wire(initial).Take(*context_.pool);
+  const UnsentCall call(handler, subroute, out.deadline, /*is_stream=*/true);
   auto open = std::make_unique<OpenTask>(end, std::move(out));
   if (link != nullptr) {
     std::unique_ptr<LinkTask> task = std::move(open);
@@ -360,7 +361,7 @@ absl::StatusOr<Stream> Peer::OpenStream(HandlerId handler, const SubrouteId* sub
   if (!is_self()) end->set_waits_for_connection();
   auto shared = std::shared_ptr<OpenTask>(std::move(open));
   const auto number =
-      Wait(reserved::Contains(handler), until,
+      Wait(call, until,
            [shared, self = shared_from_this()](absl::StatusOr<std::shared_ptr<Link>> ready) {
              if (!ready.ok()) return shared->Fail(*self, ready.status());
              shared->Run(**ready);
@@ -429,8 +430,8 @@ TimePoint DeadlineAfter(TimePoint now, std::chrono::milliseconds timeout) {
 }
 
 // Returns the waiter's number; 0 when `ready` is on its way already.
-absl::StatusOr<uint64_t> Peer::Wait(bool of_library, TimePoint deadline, Ready ready,
-                                    bool is_call) {
+absl::StatusOr<uint64_t> Peer::Wait(const UnsentCall& call, TimePoint until, Ready ready) {
+  const bool of_library = reserved::Contains(call.handler());
   absl::StatusOr<uint64_t> number;
   {
     std::lock_guard lock(mutex_);
@@ -441,29 +442,34 @@ absl::StatusOr<uint64_t> Peer::Wait(bool of_library, TimePoint deadline, Ready r
       link->PostFunction([link, ready = std::move(ready)]() mutable { ready(link); });
       return 0;
     }
-    number = AddWaiter(deadline, {.ready = std::move(ready), .demands = is_call && !of_library});
+    number = AddWaiter(until, {.call = call,
+                               .ready = std::move(ready),
+                               .demands = call.handler().valid() && !of_library});
   }
   if (number.ok()) WatchDeadlines();
   return number;
 }
 
-absl::StatusOr<uint64_t> Peer::Pause(TimePoint until, absl::AnyInvocable<void(absl::Status)> over) {
+absl::StatusOr<uint64_t> Peer::Pause(const UnsentCall& call, TimePoint until,
+                                     absl::AnyInvocable<void(absl::Status)> over) {
   absl::StatusOr<uint64_t> number;
   {
     std::lock_guard lock(mutex_);
     if (state_ == ConnectionState::kShutdown) return NotConnected();
     number = AddWaiter(
         until,
-        {.ready = [over = std::move(over)](const auto& link) mutable { over(link.status()); },
+        {.call = call,
+         .ready = [over = std::move(over)](const auto& link) mutable { over(link.status()); },
          .pauses = true});
   }
   if (number.ok()) WatchDeadlines();
   return number;
 }
 
-absl::StatusOr<uint64_t> Peer::AwaitRedial(HandlerId handler, TimePoint until,
+absl::StatusOr<uint64_t> Peer::AwaitRedial(const UnsentCall& call,
                                            absl::AnyInvocable<void(absl::Status)> over) {
   const TimePoint now = context_.clock->Now();
+  TimePoint until = call.deadline;
   // A side that only waits to be dialed never learns of a failure.
   if (!dials_ && !MayDialInReverse())
     until = std::min(until, now + context_.options.timeouts.redial_max);
@@ -475,10 +481,11 @@ absl::StatusOr<uint64_t> Peer::AwaitRedial(HandlerId handler, TimePoint until,
       return number;
     number = AddWaiter(
         std::min(until, lost_at_ + kAwaitRedialFor),
-        {.ready = [over = std::move(over)](const auto& link) mutable { over(link.status()); },
+        {.call = call,
+         .ready = [over = std::move(over)](const auto& link) mutable { over(link.status()); },
          .pauses = true,
          .ends_with_dial = true,
-         .demands = !reserved::Contains(handler)});
+         .demands = !reserved::Contains(call.handler())});
   }
   if (number.ok()) WatchDeadlines();
   return number;
@@ -498,7 +505,24 @@ absl::StatusOr<uint64_t> Peer::AddWaiter(TimePoint deadline, Waiter waiter) {
         Delivery::kRejected);
   }
   if (waiter.demands) NoteDemand();
+  waiter.since = context_.clock->Now();
   return waiters_.Add(deadline, std::move(waiter));
+}
+
+void Peer::ListIn(CallList& list) const {
+  std::lock_guard lock(mutex_);
+  waiters_.ForEach([&](const Waiter& waiter) {
+    CallInFlight call{.stream = waiter.call.stream,
+                      .handler = waiter.call.handler(),
+                      .peer = host_,
+                      .state = CallInFlight::State::kQueued};
+    if (!call.handler.valid()) return;
+    if (context_.calls != nullptr) {
+      call.handler_name = context_.calls->names().FindHandler(call.handler.value());
+      call.subroute = context_.calls->names().Find(waiter.call.route.ForHandler(0));
+    }
+    list.Add(std::move(call), waiter.since, waiter.call.deadline);
+  });
 }
 
 void Peer::WatchDeadlines() {
@@ -562,11 +586,11 @@ void Peer::StartWaitConnected(std::chrono::milliseconds timeout, WriteHandler ha
     });
   }
   auto shared = std::make_shared<WriteHandler>(std::move(handler));
-  const auto waiting = Wait(/*of_library=*/false, DeadlineAfter(context_.clock->Now(), timeout),
+  const TimePoint until = DeadlineAfter(context_.clock->Now(), timeout);
+  const auto waiting = Wait({HandlerId(0), nullptr, until}, until,
                             [shared, home = home_](absl::StatusOr<std::shared_ptr<Link>> link) {
                               CompleteLater(home, shared->With(link.status()));
-                            },
-                            /*is_call=*/false);
+                            });
   if (!waiting.ok()) return CompleteLater(home_, shared->With(waiting.status()));
   number->store(*waiting);
 }

@@ -170,7 +170,7 @@ void RoutedRequest::OnFailure(Attempt& attempt, const absl::Status& failure) {
   } else if (pause.has_value()) {
     // A connection that is made meanwhile ends the pause: its absence may have been the reason.
     const absl::StatusOr<uint64_t> number = pauses_at_->Pause(
-        now + *pause,
+        {route_->handler, route_->subroute(), options_.deadline}, now + *pause,
         [self = shared_from_this()](const absl::Status& why) { self->OnPauseOver(why); });
     pause_ = number.value_or(0);
     if (number.ok()) return;
@@ -206,7 +206,7 @@ void RoutedRequest::OnPauseOver(const absl::Status& why) {
     pause_ = cancelled_
                  ? 0
                  : pauses_at_
-                       ->AwaitRedial(route_->handler, options_.deadline,
+                       ->AwaitRedial({route_->handler, route_->subroute(), options_.deadline},
                                      [self = shared_from_this()](const absl::Status& outcome) {
                                        self->Resume(outcome);
                                      })
