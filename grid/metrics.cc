@@ -111,6 +111,8 @@ constexpr FieldMetric<ManagerStats> kManager[] = {
      &ManagerStats::callback_exceptions},
     {{"log_lines_dropped", kCounter, "Log lines that standard error did not accept"},
      &ManagerStats::log_lines_dropped},
+    {{"stuck_handlers", kGauge, "Calls whose handler still runs well past their deadline"},
+     &ManagerStats::stuck_handlers},
 };
 
 // Named after the conventions of OpenTelemetry where they have a name.
@@ -181,6 +183,23 @@ std::vector<HandlerStats> WithSums(std::vector<HandlerStats> rows,
     result.push_back(std::move(sum));
   }
   return result;
+}
+
+// Closed HTTP connections stay in the series that all HTTP connections share.
+ConnectionStats FormerClientsWithoutHttp(const ManagerStats& stats) {
+  const auto subtract = [](const ConnectionStats& part, ConnectionStats& sum) {
+    for (const auto& [family, value] : kFormerClients)
+      sum.*value -= std::min(sum.*value, part.*value);
+    for (auto& [reason, count] : sum.drops) {
+      if (part.drops.contains(reason)) count -= std::min(count, part.drops.at(reason));
+    }
+  };
+  ConnectionStats closed = stats.http_clients, former = stats.former_clients;
+  for (const auto& [host, peer] : stats.peers) {
+    if (WithoutConnectionNumber(host) != host) subtract(peer, closed);
+  }
+  subtract(closed, former);
+  return former;
 }
 
 double Seconds(std::chrono::nanoseconds time) {
@@ -269,8 +288,10 @@ void ExportMetrics(const ManagerStats& stats, MetricsSink& sink) {
     });
   }
   each_peer(kConnected, [&](const MetricLabel& label, const ConnectionStats& peer) {
-    sink.Sample(kConnected, {label},
-                static_cast<uint64_t>(peer.state == ConnectionState::kConnected ? 1 : 0));
+    const bool connected = peer.state == ConnectionState::kConnected;
+    // An HTTP client that has left is no peer that is down.
+    if (connected || &peer != &stats.http_clients)
+      sink.Sample(kConnected, {label}, static_cast<uint64_t>(connected));
   });
   each_peer(kRoundTrip, [&](const MetricLabel& label, const ConnectionStats& peer) {
     sink.Sample(kRoundTrip, {label}, Seconds(peer.round_trip));
@@ -285,8 +306,9 @@ void ExportMetrics(const ManagerStats& stats, MetricsSink& sink) {
       sink.Sample(kDrops, {label, {"reason", reason}}, count);
     }
   });
-  ExportFields<ConnectionStats>(kFormerClients, stats.former_clients, sink);
-  ExportCounts(kFormerDrops, "reason", stats.former_clients.drops, sink);
+  const ConnectionStats former = FormerClientsWithoutHttp(stats);
+  ExportFields<ConnectionStats>(kFormerClients, former, sink);
+  ExportCounts(kFormerDrops, "reason", former.drops, sink);
   ExportCounts(kRefused, "reason", stats.refused, sink);
   sink.Begin(kIoThreadCpu);
   for (size_t i = 0; i < stats.io_threads.size(); ++i) {

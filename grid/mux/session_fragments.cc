@@ -326,7 +326,7 @@ void Session::OnSplit(BytesView head, std::optional<BytesView> tail) {
   if (!JoinSplit(tail.value_or(head.subspan(split.size)), &split, unchecked)) {
     return FailToDecode(DecodeError::kCrcMismatch);
   }
-  counters_.messages_in.Add(1);
+  CountReceived(fragment, head.size() + tail.value_or(BytesView()).size());
   OnFragmentOrWhole(fragment, config_.extensions.bulk);
 }
 

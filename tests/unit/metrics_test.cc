@@ -140,6 +140,16 @@ TEST(ExportMetricsTest, HttpConnectionsShareOneSeries) {
   EXPECT_EQ(collector.values["bytes_in peer=http #all"], 7);
 }
 
+TEST(ExportMetricsTest, ClosedHttpConnectionsCountOnceAndAreNoPeerThatIsDown) {
+  ManagerStats stats{.former_clients = {.bytes_in = 105},
+                     .http_clients = {.bytes_in = 7, .connects = 2}};
+  stats.peers["http 10.0.0.1 #2"].bytes_in = 2;
+  Collector collector;
+  ExportMetrics(stats, collector);
+  EXPECT_EQ(collector.values["former_clients_bytes_in"], 100);
+  EXPECT_FALSE(collector.values.contains("connected peer=http #all"));
+}
+
 // The list is by hand: no number of the two structs may be forgotten.
 TEST(ExportMetricsTest, ListsEveryNumber) {
   // host, state, round_trip, since_last_pong, drops and error are no plain numbers.
@@ -149,10 +159,10 @@ TEST(ExportMetricsTest, ListsEveryNumber) {
   EXPECT_EQ(ConnectionMetrics().size(), 23u);
   static_assert(sizeof(ManagerStats) ==
                 3 * sizeof(ConnectionStats) + 2 * sizeof(std::map<int, int>) +
-                    18 * sizeof(uint64_t) + sizeof(std::vector<std::string>) +
+                    19 * sizeof(uint64_t) + sizeof(std::vector<std::string>) +
                     2 * sizeof(std::optional<double>) + 3 * sizeof(std::vector<HandlerStats>) +
                     sizeof(decltype(ManagerStats::io_threads)));
-  EXPECT_EQ(ManagerMetrics().size(), 18u);
+  EXPECT_EQ(ManagerMetrics().size(), 19u);
 }
 
 TEST(ExportMetricsTest, EachIoThreadHasASeries) {

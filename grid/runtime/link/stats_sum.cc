@@ -10,10 +10,12 @@
 namespace grid::internal {
 
 void AddCounters(const SessionCounters& counters, ConnectionStats* stats) {
-  stats->bytes_in += counters.bytes_in.Get();
-  stats->bytes_out += counters.bytes_out.Get();
-  stats->messages_in += counters.messages_in.Get();
-  stats->messages_out += counters.messages_out.Get();
+  stats->bytes_in += (counters.relays ? counters.from_client.bytes : counters.bytes_in).Get();
+  stats->bytes_out += (counters.relays ? counters.to_client.bytes : counters.bytes_out).Get();
+  stats->messages_in +=
+      (counters.relays ? counters.from_client.messages : counters.messages_in).Get();
+  stats->messages_out +=
+      (counters.relays ? counters.to_client.messages : counters.messages_out).Get();
   stats->merged_in += counters.merged_in.Get();
   stats->merged_out += counters.merged_out.Get();
   stats->writes += counters.writes.Get();

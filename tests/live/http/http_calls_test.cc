@@ -422,6 +422,16 @@ TEST_F(HttpCallsTest, StatisticsSumOpenAndClosedConnections) {
   EXPECT_EQ(stats.http_clients.state, ConnectionState::kConnected);
 }
 
+TEST_F(HttpCallsTest, BytesCountInOneDirectionOnly) {
+  Start();
+  HttpCaller caller(port_);
+  for (const size_t size : {10'000u, 300'000u})
+    ASSERT_EQ(caller.Post("/call/300", std::string(size, 'x')).status, 200);
+  const ConnectionStats stats = manager_->Stats().http_clients;
+  EXPECT_EQ(stats.bytes_in / 10'000, 31u);
+  EXPECT_EQ(stats.bytes_out / 10'000, 31u);
+}
+
 TEST_F(HttpCallsTest, AResponseThatIsNotReadKeepsNewCallsOut) {
   http_.max_buffered_bytes = 16 << 20;
   Start();

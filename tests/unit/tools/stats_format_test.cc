@@ -4,6 +4,7 @@
 #include <gtest/gtest.h>
 
 #include <boost/json.hpp>
+#include <cmath>
 
 namespace grid::admin {
 namespace {
@@ -135,6 +136,14 @@ TEST(ProgramMetricsTest, KeepTheirNames_AndMistakesAreNamed) {
   EXPECT_THAT(text_of({"shop reads"}).status().ToString(), HasSubstr("is no valid name"));
   EXPECT_THAT(text_of({"a", "b", "a"}).status().ToString(), HasSubstr("before and after"));
   EXPECT_THAT(text_of({"throws"}).status().ToString(), HasSubstr("no disk"));
+}
+
+TEST(ProgramMetricsTest, ValuesThatAreNotFiniteHaveTheSpellingOfPrometheus) {
+  const auto page = ProgramMetricsToPrometheus([](MetricsSink& sink) {
+    for (const double value : {NAN, -NAN, INFINITY, -INFINITY})
+      sink.Sample({"r", MetricKind::kGauge, "Ratio"}, {}, value);
+  });
+  EXPECT_THAT(page.value(), HasSubstr("\nr NaN\nr NaN\nr +Inf\nr -Inf\n"));
 }
 
 }  // namespace
