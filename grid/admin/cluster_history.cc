@@ -14,7 +14,7 @@ ClusterHistory::Work ClusterHistory::WorkOf(const internal::MemberReport& done, 
   Durations durations;
   for (const internal::ReportedHandler& of : done.served) {
     // Letters count where their actors handle them, not where they arrive.
-    if (!PurposeOf(of.handler).empty()) continue;
+    if (!UseOf(of.handler).purpose.empty()) continue;
     work.calls += static_cast<double>(of.calls) / seconds;
     for (const auto& [status, count] : of.errors) {
       work.errors += static_cast<double>(count) / seconds;

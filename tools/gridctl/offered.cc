@@ -67,7 +67,7 @@ int PrintOffered(Client& client, const ClientFlags& flags, bool as_json) {
   }
   if (!offered.ok()) return FailCall(offered.status());
   std::erase_if(offered->handlers,
-                [](const auto& of) { return !admin::PurposeOf(of.handler).empty(); });
+                [](const auto& of) { return !admin::UseOf(of.handler).purpose.empty(); });
   const bool printed =
       as_json ? PrintJson(OfferedJson(*offered)) : PrintText(OfferedText(*offered));
   return printed ? 0 : CantWrite();

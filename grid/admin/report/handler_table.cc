@@ -196,7 +196,7 @@ std::vector<std::string> NoticesOf(const MemberReports& report, size_t most) {
 std::string HandlerTitle(const HandlerStats& of) {
   if (!of.kind.empty()) return absl::StrCat(of.kind, " ", of.message_type);
   std::string title = absl::StrCat(of.handler);
-  const std::string label = LabelOf(of.handler);
+  const std::string label = UseOf(of.handler).label;
   if (!label.empty()) absl::StrAppend(&title, " ", label);
   if (!of.name.empty()) absl::StrAppend(&title, " ", internal::Quoted(of.name));
   if (!of.subroute.empty()) absl::StrAppend(&title, " ", internal::Quoted(of.subroute));
@@ -247,7 +247,7 @@ std::string CallsText(const MemberReports& report, const CallsView& view,
   std::vector<TextRow> table = {std::move(head)};
   std::vector<HandlerRow> rows = RowsOf(report, view.called);
   std::erase_if(rows, [&](const HandlerRow& row) {
-    return !view.library && row.stats.kind.empty() && !PurposeOf(row.stats.handler).empty();
+    return !view.library && row.stats.kind.empty() && !UseOf(row.stats.handler).purpose.empty();
   });
   Sort(rows, view.order);
   for (const auto& [member, stats] : rows) {

@@ -6,6 +6,7 @@
 #include <boost/json/value.hpp>
 #include <charconv>
 #include <chrono>
+#include <cmath>
 #include <cstdint>
 #include <exception>
 #include <map>
@@ -27,7 +28,6 @@
 #include "grid/membership/membership_metrics.h"
 #include "grid/metrics.h"
 #include "handlers/handler_id.h"
-#include "handlers/internal/reserved_ids.h"
 #include "handlers/internal/user_code.h"
 
 namespace grid::admin {
@@ -70,6 +70,9 @@ json::object ToJson(const Durations& durations) {
 
 // As short as it reads back the same: six digits would hide by how much a large sum grows.
 std::string Exact(double number) {
+  // Prometheus drops the whole page for the "-nan" of 0.0 / 0.
+  if (std::isnan(number)) return "NaN";
+  if (std::isinf(number)) return number > 0 ? "+Inf" : "-Inf";
   std::array<char, 32> text;
   return {text.data(), std::to_chars(text.begin(), text.end(), number).ptr};
 }
@@ -211,29 +214,44 @@ json::object CountsToJson(const std::map<std::string, uint64_t>& counts) {
   return out;
 }
 
-std::string PurposeOf(int handler) {
-  if (handler < HandlerId::kFirstOwn || handler > HandlerId::kLastOwn) return "";
-  if (handler <= 230 || handler == 237 || handler == 240) return "names";
-  if (handler <= 236 || handler == 252) return "actors";
-  if (handler <= 243) return "gossip";
-  return "operators";
-}
-
-std::string LabelOf(int handler) {
-  static constexpr const char* kLabels[] = {
-      "cluster",   "topics",  "votes", "gossip",  "probes", "membership", "members",
-      "subscribe", "reports", "trace", "operate", "reload", "handlers",   "connections"};
-  const int index = handler - internal::reserved::kDescribeCluster.value();
-  return index < 0 || index >= std::ssize(kLabels) ? PurposeOf(handler) : kLabels[index];
+HandlerUse UseOf(int handler) {
+  static constexpr struct {
+    int last;  // the row covers the ids after the previous row, up to this one
+    const char *purpose, *label;
+  } kUses[] = {{HandlerId::kFirstOwn - 1, "", ""},
+               {230, "names", "names"},
+               {236, "actors", "actors"},
+               {237, "names", "names"},
+               {238, "gossip", "cluster"},
+               {239, "gossip", "topics"},
+               {240, "names", "votes"},
+               {241, "gossip", "gossip"},
+               {242, "gossip", "probes"},
+               {243, "gossip", "membership"},
+               {244, "operators", "members"},
+               {245, "operators", "subscribe"},
+               {246, "operators", "reports"},
+               {247, "operators", "trace"},
+               {248, "operators", "operate"},
+               {249, "operators", "reload"},
+               {250, "operators", "handlers"},
+               {251, "operators", "connections"},
+               {252, "actors", "actors"},
+               {HandlerId::kLastOwn, "operators", "operators"}};
+  for (const auto& use : kUses) {
+    if (handler <= use.last) return {use.purpose, use.label};
+  }
+  return {};
 }
 
 json::array HandlersToJson(const std::vector<HandlerStats>& handlers) {
   json::array out;
   for (const HandlerStats& of : handlers) {
+    const HandlerUse use = UseOf(of.handler);
     out.push_back({{"handler", of.handler},
                    {"subroute", of.subroute},
-                   {"purpose", PurposeOf(of.handler)},
-                   {"label", LabelOf(of.handler)},
+                   {"purpose", use.purpose},
+                   {"label", use.label},
                    {"calls", of.calls},
                    {"running", of.running},
                    {"request_bytes", of.request_bytes},

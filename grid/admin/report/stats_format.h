@@ -24,10 +24,12 @@ boost::json::object StatsToJson(const NodeStats& node);
 
 boost::json::object CountsToJson(const std::map<std::string, uint64_t>& counts);
 
-// What one of the library's own handlers is for: "names", "actors"; empty for those of programs.
-std::string PurposeOf(int handler);
-// The word that tables show beside the id. It tells apart handlers that share a purpose.
-std::string LabelOf(int handler);
+// What one of the library's own handlers is for. Both texts are empty for a program's handler.
+struct HandlerUse {
+  std::string purpose = {};  // "names", "actors", "gossip" or "operators"
+  std::string label = {};    // shown beside the id; distinguishes handlers that share a purpose
+};
+HandlerUse UseOf(int handler);
 
 // Each handler's fields, "purpose" and "label", with "errors" by status, and "duration_us",
 // "queued_us" and "in_handler_us" as count, mean, p50, p90 and p99.
