@@ -254,6 +254,8 @@ class Directory {
   virtual absl::StatusOr<Watcher> WatchForCache(Selector selector) {
     return Watch(std::move(selector));
   }
+  // The DirectoryLimits that refuse operations at the moment, as in "max_watches (1000)".
+  virtual std::vector<std::string> LimitsReached() const { return {}; }
 };
 
 }  // namespace grid

@@ -28,6 +28,7 @@ class DirectoryClient final : public Directory {
     core_->gate()->Post(
         [core = core_, incarnation, why = std::move(why)] { core->Renounce(incarnation, why); });
   }
+  std::vector<std::string> LimitsReached() const override { return core_->LimitsReached(); }
   DirectoryStats Stats() const override { return core_->Stats(); }
 
   void StartRegister(Name name, Holding holding, Attributes attributes,

@@ -228,6 +228,12 @@ absl::StatusOr<Entry> Registry::Register(const RegisterCall& call, TimePoint now
   return Insert(*session, call);
 }
 
+TimePoint Registry::LatestGraceEnd() const {
+  TimePoint end = options_.grace_end;
+  for (const auto& [member, until] : claiming_until_) end = std::max(end, until);
+  return end;
+}
+
 absl::Status Registry::WhyNotNow(TimePoint now) const {
   if (flushed_sessions_ > 0) {
     return absl::UnavailableError(
@@ -238,11 +244,9 @@ absl::Status Registry::WhyNotNow(TimePoint now) const {
     if (last_epoch_ < reserved_epochs_) return absl::OkStatus();
     return absl::UnavailableError("the directory leader is reserving epochs with the other voters");
   }
-  TimePoint end = options_.grace_end;
-  for (const auto& [member, until] : claiming_until_) end = std::max(end, until);
   return absl::UnavailableError(absl::StrCat(
       "the directory has restarted and waits for holders to re-register; new names are granted in ",
-      std::chrono::duration_cast<std::chrono::milliseconds>(end - now).count(),
+      std::chrono::duration_cast<std::chrono::milliseconds>(LatestGraceEnd() - now).count(),
       " ms at the latest"));
 }
 
@@ -379,6 +383,28 @@ Registry::Watch::~Watch() {
     if (found->second.empty()) registry_->watches_by_key_.erase(found);
   }
   registry_->stats_.coalesced += view_.coalesced();
+}
+
+RegistryObstacles Registry::Obstacles(TimePoint now) const {
+  RegistryObstacles found;
+  const auto check = [&](const char* name, size_t used, size_t limit) {
+    if (used >= limit) found.limits.push_back(absl::StrCat(name, " (", limit, ")"));
+  };
+  size_t watches = 0;
+  for (const auto& [use, count] : watches_by_use_) {
+    // A cache that gets no watch uses lookups, so no call fails.
+    if (use != WatchUse::kCache) watches = std::max(watches, count);
+  }
+  check("max_names", stats_.entries - free_entries_, options_.limits.max_entries);
+  check("max_sessions", sessions_.size(), options_.limits.max_sessions);
+  check("max_watches", watches, options_.limits.max_watches);
+  TimePoint end = InGrace(now) ? LatestGraceEnd() : now;
+  for (const auto& [member, session] : sessions_) {
+    if (session.flushed) end = std::max(end, session.expires);
+    if (now < session.expires && successors_.contains(member)) found.successors.push_back(member);
+  }
+  found.wait = end - now;
+  return found;
 }
 
 RegistryStats Registry::Stats() const {

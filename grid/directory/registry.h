@@ -82,6 +82,13 @@ struct RegistryStats {
   uint64_t entry_limit = 0, session_limit = 0, watch_limit = 0, already_held = 0;
 };
 
+// Why a registry refuses calls at the moment.
+struct RegistryObstacles {
+  std::vector<std::string> limits = {};  // that are reached, as in "max_names (1000)"
+  Duration wait = {};  // the longest time until names are granted, after a restart or a flush
+  std::vector<std::string> successors = {};  // members that await their earlier process's lease
+};
+
 class Registry {
  public:
   explicit Registry(RegistryOptions options);
@@ -135,6 +142,7 @@ class Registry {
   // No epoch above this is given out: Register fails with kUnavailable. At first there is no limit.
   void ReserveEpochs(uint64_t most) { reserved_epochs_ = most; }
   RegistryStats Stats() const;
+  RegistryObstacles Obstacles(TimePoint now) const;
 
  private:
   struct Record {
@@ -172,6 +180,7 @@ class Registry {
   void RemoveAll(Session& session);
   void EndSession(Sessions::iterator found);
   absl::Status WhyNotNow(TimePoint now) const;
+  TimePoint LatestGraceEnd() const;
 
   const RegistryOptions options_;
   std::map<std::string, Records> names_;  // by name, as text

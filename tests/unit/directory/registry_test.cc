@@ -372,5 +372,31 @@ TEST(NameIndexTest, VisitsNoKeyThatOnlyBeginsAlike) {
   EXPECT_EQ(visited, "abf");
 }
 
+TEST_F(RegistryTest, ReportsALimitOnlyWhileItIsReached) {
+  Registry registry({.limits = {.max_entries = 1, .max_sessions = 1, .max_watches = 1}});
+  ASSERT_TRUE(Renew(registry, "a", 1).ok());
+  ASSERT_TRUE(Register(registry, "a", 1, "shop/cart/1").ok());
+  auto watch = registry
+                   .StartWatch(
+                       Selector::Under(Path::Root()), [] {}, now_)
+                   .value();
+  EXPECT_EQ(registry.Obstacles(now_).limits,
+            (std::vector<std::string>{"max_names (1)", "max_sessions (1)", "max_watches (1)"}));
+  watch.reset();
+  registry.End({.member = "a", .incarnation = 1}, now_);
+  EXPECT_TRUE(registry.Obstacles(now_).limits.empty());
+}
+
+TEST_F(RegistryTest, ReportsItsWaitAfterARestartAndAfterAFlush) {
+  Registry registry({.lease = seconds(15), .grace_end = kStart + seconds(9)});
+  EXPECT_EQ(registry.Obstacles(now_).wait, seconds(9));
+  now_ += seconds(9);
+  EXPECT_EQ(registry.Obstacles(now_).wait, seconds(0));
+  ASSERT_TRUE(Renew(registry, "a", 1).ok());
+  ASSERT_TRUE(Register(registry, "a", 1, "shop/cart/1").ok());
+  registry.Flush(now_);
+  EXPECT_EQ(registry.Obstacles(now_).wait, seconds(15));
+}
+
 }  // namespace
 }  // namespace grid

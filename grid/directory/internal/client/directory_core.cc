@@ -550,6 +550,20 @@ DirectoryStats DirectoryCore::Stats() const {
   return stats;
 }
 
+std::vector<std::string> DirectoryCore::LimitsReached() const {
+  std::vector<std::string> reached;
+  const auto check = [&](const char* name, uint64_t used, size_t limit) {
+    if (used >= limit) reached.push_back(absl::StrCat(name, " (", limit, ")"));
+  };
+  const DirectoryStats stats = Stats();
+  const auto free =
+      std::min<uint64_t>({system_names_.load(), kFreeSystemNames, stats.registrations});
+  check("max_names", stats.registrations - free, options_.limits.max_registrations);
+  check("max_watches", readers_, options_.limits.max_watches);
+  check("max_operations", stats.operations, options_.limits.max_operations);
+  return reached;
+}
+
 // --- The end ---
 
 void DirectoryCore::EndAll(const absl::Status& why) {

@@ -62,6 +62,7 @@ class DirectoryCore final : public std::enable_shared_from_this<DirectoryCore> {
   void Close();
   absl::StatusOr<Watcher> Watch(Selector selector, WatchUse use);
   DirectoryStats Stats() const;
+  std::vector<std::string> LimitsReached() const;
 
   // Leads to the directory's thread; shut by Close.
   const std::shared_ptr<IoGate>& gate() const { return gate_; }
@@ -170,7 +171,7 @@ class DirectoryCore final : public std::enable_shared_from_this<DirectoryCore> {
   // The shorter of the configured lease and that of the last grant.
   std::chrono::milliseconds lease_ = options_.lease;
   int64_t detached_ = 0;
-  size_t system_names_ = 0;  // among the registrations
+  std::atomic<size_t> system_names_{0};  // among the registrations
   Reregistration claims_{*this};
   size_t deregistering_ = 0;  // Deregisters that have not been answered
   uint64_t last_request_ = 0;
