@@ -79,6 +79,7 @@ constexpr Route kRoutes[] = {
     {"/cluster.json", [](const Asked& asked) { return asked.console.Cluster(); }},
     {"/names.json", [](const Asked& asked) { return asked.console.Names(); }},
     {"/calls", [](const Asked& asked) { return asked.console.Calls(asked.request); }},
+    {"/in-flight.json", [](const Asked& asked) { return asked.console.InFlight(asked.request); }},
     {"/operate", [](const Asked& asked) { return asked.console.Operate(asked.request); }, true},
 };
 
@@ -100,7 +101,7 @@ Response PageOf(const Asked& asked) {
 // | /metrics | every counter and gauge in Prometheus' text format |
 // | /status.json | the same as JSON, with the state of each connection, and the members |
 // | /console, / | a page that shows the whole cluster and keeps itself fresh; it reads those below |
-// | /cluster.json /names.json /calls /operate | console.h |
+// | /cluster.json /names.json /calls /in-flight.json /operate | console.h |
 //
 // Both must outlive the server.
 AdminServer::Handler AdminPages(const Subject& subject, Console& console) {
@@ -180,14 +181,13 @@ class Admin::Parts {
         internal::CreateThreads([this] { server_->Start(admin::AdminPages(subject_, *console_)); });
     if (!status.ok()) return status;
     reporter_->Open(server_->executor(), [this] { return subject_.ReportProgram(); });
-    if (!options_.address.empty()) WatchMembers();
+    asio::co_spawn(server_->executor(), console_->Watch(), asio::detached);
     if (trace->has_value())
       asio::co_spawn(server_->executor(), Export(**std::move(trace)), asio::detached);
     return absl::OkStatus();
   }
 
   void Respond(AdminRequest request, std::function<bool(AdminResponse)> respond) {
-    WatchMembers();
     server_->Respond(std::move(request), std::move(respond));
   }
 
@@ -205,12 +205,6 @@ class Admin::Parts {
                        "use 127.0.0.1:PORT to restrict them to this machine"));
     }
     return absl::OkStatus();
-  }
-
-  // The console asks all peers for their figures, so it starts only where somebody can read it.
-  void WatchMembers() {
-    if (!watching_.exchange(true))
-      asio::co_spawn(server_->executor(), console_->Watch(), asio::detached);
   }
 
   absl::StatusOr<std::optional<internal::CallTrace>> OpenExport() {
@@ -258,7 +252,6 @@ class Admin::Parts {
   std::shared_ptr<admin::Operations> operations_;
   std::optional<admin::Console> console_;
   std::unique_ptr<admin::SpanOutput> spans_;
-  std::atomic<bool> watching_{false};
   bool stopped_ = false;  // of the server's thread
 };
 

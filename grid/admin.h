@@ -52,7 +52,7 @@ struct AdminOptions {
   // Empty: no port; gridctl and Admin::Respond work without one.
   std::string address = {};
   // A file with the token that lets the console and clients drain, add and remove members, stop
-  // actors and close connections. The console also needs it to set a log level.
+  // actors, close connections and list calls in flight. The console also needs it to set a log level.
   std::string token_file = {};
   // The names under which the pages may be reached, besides IP addresses and localhost. The field
   // Host is checked if this lists any, or if the port is on loopback.

@@ -444,6 +444,10 @@ const KindTable* internal::HostedKindsOf(const Node& node) {
   return node.HasDirectory() ? &node.inside_->parts->kinds().kinds() : nullptr;
 }
 
+internal::DirectoryReport internal::DirectoryReportOf(const Node& node) {
+  return node.HasDirectory() ? node.inside_->parts->ReportDirectory() : DirectoryReport();
+}
+
 std::shared_ptr<internal::ProgramReporter> internal::ProgramReporterOf(const Node& node) {
   return node.inside_->program;
 }

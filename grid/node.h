@@ -51,6 +51,8 @@ namespace internal {
 const KindTable* HostedKindsOf(const Node& node);
 class ProgramReporter;
 std::shared_ptr<ProgramReporter> ProgramReporterOf(const Node& node);
+struct DirectoryReport;
+DirectoryReport DirectoryReportOf(const Node& node);
 struct NodeAdditions;
 NodeAdditions& AdditionsOf(Node& node);
 }  // namespace internal
@@ -193,6 +195,7 @@ class Node {
   friend absl::Status Serve(Node& node);
   friend const KindTable* internal::HostedKindsOf(const Node& node);
   friend std::shared_ptr<internal::ProgramReporter> internal::ProgramReporterOf(const Node& node);
+  friend internal::DirectoryReport internal::DirectoryReportOf(const Node& node);
   friend internal::NodeAdditions& internal::AdditionsOf(Node& node);
 
   void Host(std::string_view path, Activation activation, Kind::Factory factory,

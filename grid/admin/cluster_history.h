@@ -26,6 +26,8 @@ class ClusterHistory {
 
   // `now`: totals, as members tell them. Most are left out: one closes each period.
   void Add(const internal::MemberReports& now, TimePoint at);
+  // When the current period ends.
+  TimePoint due() const { return at_ + kPeriod; }
 
   // {"seconds": 10, "members": {NAME: {"calls": [...], "errors": [...], "median_us": [...], "p99_us": [...]}}}:
   // of what members serve, without the library's upkeep; the oldest period first. Calls and errors are those

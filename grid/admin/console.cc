@@ -19,6 +19,7 @@
 #include "grid/admin/report/cluster_status.h"
 #include "grid/admin/report/entry_output.h"
 #include "grid/admin/report/handler_table.h"
+#include "grid/admin/report/in_flight_table.h"
 #include "grid/admin/report/json_text.h"
 #include "grid/admin/report/traced_calls.h"
 #include "grid/base/escape.h"
@@ -96,11 +97,15 @@ asio::awaitable<void> Console::Watch() {
   const std::shared_ptr<Clock> clock = RealClock();
   while (!stopped_) {
     sleeps_ = looked_ < clock->Now() - kUnwatched;
-    if (!sleeps_ && subject_.IsRunning()) co_await Collect();
+    if (!sleeps_ && subject_.IsRunning()) {
+      co_await Collect();
+    } else {
+      RecordOwnCalls();
+    }
     if (stopped_) break;
     if (seconds_ > 0) first_figures_.expires_after(seconds(0));
     pause_.expires_after(seconds_ > 0 ? kWatched : kFirstPeriod);
-    if (sleeps_) pause_.expires_at(asio::steady_timer::time_point::max());
+    if (sleeps_) pause_.expires_after(history_.due() - clock->Now());
     co_await pause_.async_wait(asio::as_tuple(asio::use_awaitable));
   }
 }
@@ -111,6 +116,14 @@ void Console::Stop() {
   first_figures_.cancel();
 }
 
+void Console::RecordOwnCalls() {
+  const Node* const node = subject_.member();
+  internal::MemberReports own;
+  own.members.push_back(
+      internal::ServedCallsOf(subject_.manager(), node != nullptr ? &node->actors() : nullptr));
+  history_.Add(own, RealClock()->Now());
+}
+
 asio::awaitable<void> Console::Collect() {
   const TimePoint at = RealClock()->Now();
   const Node* const node = subject_.member();
@@ -118,6 +131,7 @@ asio::awaitable<void> Console::Collect() {
   now.members.push_back(
       internal::ReportOf(subject_.manager(), node != nullptr ? &node->actors() : nullptr));
   now.members.back().program = subject_.ReportProgram();
+  if (node != nullptr) now.members.back().directory = internal::DirectoryReportOf(*node);
   std::vector<internal::MemberReport> others = co_await internal::AskOthers(subject_.manager());
   std::move(others.begin(), others.end(), std::back_inserter(now.members));
   if (!totals_.members.empty()) {
@@ -156,11 +170,7 @@ asio::awaitable<Page> Console::Cluster() {
   const internal::ClusterReport members = node != nullptr
                                               ? internal::ReportOf(node->members(), node->state())
                                               : MembersThatReport(totals_);
-  json::object cluster = ClusterStatusJson(members, clock->WallNow());
-  for (const std::string& problem : ReportedProblems(totals_)) {
-    cluster["problems"].as_array().emplace_back(problem);
-  }
-  AddProgramsToJson(totals_, &cluster);
+  json::object cluster = ClusterStatusJson(members, clock->WallNow(), totals_);
   AddClients(subject_.manager(), &cluster);
   cluster["local"] = subject_.name();
   cluster["directory"] = node != nullptr;
@@ -216,6 +226,21 @@ asio::awaitable<Page> Console::Calls(const PageRequest& request) {
   Page page{.content_type = "text/event-stream",
             .parts = [this, trace] { return NextEvent(trace); }};
   co_return page;
+}
+
+asio::awaitable<Page> Console::InFlight(const PageRequest& request) {
+  const absl::Status allowed = operations_.CheckConsoleToken(request.token, request.from);
+  if (!allowed.ok()) co_return Failure(403, allowed);
+  if (!subject_.IsRunning())
+    co_return Failure(503, absl::UnavailableError("the node is not running"));
+  const uint64_t count = request.Number("count");
+  const internal::ReportsQuestion question{
+      .of_all = request.Number("all") != 0,
+      .calls = count > 0 ? count : internal::kDefaultListedCalls,
+      .library = request.Number("library") != 0};
+  const internal::MemberReports reports =
+      co_await internal::ReportCallsInFlight(subject_.manager(), question);
+  co_return Json(InFlightJson(reports));
 }
 
 asio::awaitable<Page> Console::Operate(const PageRequest& request) {

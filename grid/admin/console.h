@@ -1,7 +1,7 @@
 // Console: what the page at --admin shows: the whole cluster, what its handlers do, calls as they end, names.
 //
-// Asks the other members every two seconds while the page is read, and remembers ten
-// minutes. On the thread of the AdminServer.
+// Remembers ten minutes. While the page is read, it asks the other members every two seconds.
+// Otherwise it reads only this node's call counters. On the thread of the AdminServer.
 #ifndef GRID_GRID_ADMIN_CONSOLE_H_
 #define GRID_GRID_ADMIN_CONSOLE_H_
 
@@ -45,12 +45,15 @@ class Console {
   // Calls as they end, each as `gridctl trace --json`, in lists of up to 50 and with how many were left out:
   // events {"calls", "missed", "problems"}. The query: handler=N, errors=1, slower_us=N.
   boost::asio::awaitable<Page> Calls(const PageRequest& request);
+  // As `gridctl calls --json`. The query: all=1, library=1, count=N. 403 without the admin token.
+  boost::asio::awaitable<Page> InFlight(const PageRequest& request);
   // Takes {"member", "what", "argument"}, an Operation for that member, and answers in words. 403 without
   // the admin token.
   boost::asio::awaitable<Page> Operate(const PageRequest& request);
 
  private:
   boost::asio::awaitable<void> Collect();
+  void RecordOwnCalls();
   boost::asio::awaitable<std::string> NextEvent(std::shared_ptr<internal::CallTrace> trace) const;
 
   const Subject& subject_;

@@ -9,6 +9,7 @@
 // | stop        | an actor of that node        | the same                                     |
 // | add, remove | a member                     | the same                                     |
 // | disconnect  | the number of a connection   | the same                                     |
+// | calls       | none, but `question`         | the same                                     |
 //
 // Access rules can restrict each of them further.
 #ifndef GRID_GRID_ADMIN_OPERATION_H_
@@ -20,6 +21,7 @@
 #include <vector>
 
 #include "grid/base/log.h"
+#include "grid/node/member_report.h"
 #include "handlers/internal/reserved_ids.h"
 #include "handlers/single_handler.h"
 
@@ -29,12 +31,14 @@ struct Operation {
   std::string what = {};
   std::string argument = {};
   std::string token = {};  // of --admin-token-file
-  MSGPACK_DEFINE_MAP(what, argument, token);
+  internal::ReportsQuestion question = {};
+  MSGPACK_DEFINE_MAP(what, argument, token, question);
 };
 struct Operated {
-  std::vector<std::string> said = {};  // what was done, in words
-  uint64_t actors = 0;                 // that drain with their member
-  MSGPACK_DEFINE_MAP(said, actors);
+  std::vector<std::string> said = {};    // what was done, in words
+  uint64_t actors = 0;                   // that drain with their member
+  internal::MemberReports reports = {};  // the calls in flight
+  MSGPACK_DEFINE_MAP(said, actors, reports);
 };
 
 inline constexpr SingleHandler<Operation, Operated> kOperate{internal::reserved::kOperate};

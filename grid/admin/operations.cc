@@ -28,6 +28,12 @@ CallAction ActionOf(const Operation& operation) {
                                                             : CallAction::kStatus;
 }
 
+Operations::Outcome ListInFlight(Manager& manager, internal::ReportsQuestion question) {
+  Operated done;
+  done.reports = co_await internal::ReportCallsInFlight(manager, question);
+  co_return done;
+}
+
 Operations::Outcome Drain(const Node& node) {
   const absl::StatusOr<uint64_t> marked = co_await node.drain().Drain();
   if (!marked.ok()) co_return marked.status();
@@ -155,6 +161,7 @@ Operations::Outcome Operations::Perform(const Operation& operation) const {
   const std::string& what = operation.what;
   if (what == "log-level") return SetLogLevel(operation.argument);
   if (what == "disconnect") return Disconnect(operation.argument);
+  if (what == "calls") return ListInFlight(subject_.manager(), operation.question);
   const Node* const node = subject_.member();
   if (node == nullptr) {
     return Refusal(absl::FailedPreconditionError(
@@ -164,7 +171,7 @@ Operations::Outcome Operations::Perform(const Operation& operation) const {
   if (what == "stop") return Stop(*node, operation.argument);
   if (what == "add" || what == "remove") return List(*node, operation.argument, what == "add");
   return Refusal(absl::InvalidArgumentError(
-      "operations are log-level, disconnect, drain, stop, add and remove"));
+      "operations are log-level, disconnect, calls, drain, stop, add and remove"));
 }
 
 Operations::Outcome Operations::SetLogLevel(const std::string& level) const {

@@ -170,12 +170,15 @@ ClusterReport ReportOf(const Membership& members, const SharedState& state) {
 
 absl::Status ServeCluster(Registrar& registrar, std::weak_ptr<ClusterMembership> members,
                           std::weak_ptr<ActorSystem> actors) {
+  // Operators need this report most when all workers are stuck.
   absl::Status status = kClusterReport.Register(
-      registrar, [members = std::move(members)](const NoPayload&) -> absl::StatusOr<ClusterReport> {
+      registrar,
+      [members = std::move(members)](const NoPayload&) -> absl::StatusOr<ClusterReport> {
         const std::shared_ptr<ClusterMembership> known = members.lock();
         if (known == nullptr) return Stops();
         return ReportOf(*known, known->gossip().state());
-      });
+      },
+      {.run_on = RunOn::kIoThread});
   status.Update(kHearTopic.Register(
       registrar,
       // Each has a name of its own, so that they share nothing.

@@ -13,6 +13,8 @@
 #include <memory>
 #include <utility>
 
+#include "grid/actor/internal/system/system_core.h"
+#include "grid/runtime/link/handler_calls.h"
 #include "grid/runtime/manager/manager_core.h"
 #include "grid/version.h"
 #include "handlers/completion.h"
@@ -24,6 +26,58 @@ namespace {
 constexpr std::chrono::seconds kPatience{1};
 // Who looks at so many needs no healthy ones.
 constexpr size_t kMostLinks = 16;
+// These bound a response that has the reports of all members.
+constexpr size_t kMaxReportedStuck = 24, kMaxCallsOfAllMembers = 3'000, kMaxReportedText = 256;
+
+// Long subroutes are often paths, which differ at their ends.
+std::string ReportedText(const std::string& text) {
+  if (text.size() <= kMaxReportedText) return text;
+  return text.substr(0, kMaxReportedText / 2) + "..." +
+         text.substr(text.size() - kMaxReportedText / 2);
+}
+
+int64_t ReportedMs(Duration time) {
+  return std::chrono::floor<std::chrono::milliseconds>(time).count();
+}
+
+// Watches and topic streams stay open, so they would always be the oldest calls.
+bool IsRoutineCall(const CallInFlight& call) {
+  return !call.stuck && reserved::Contains(call.handler) &&
+         (call.stream || call.handler == reserved::kMemberReports ||
+          call.handler == reserved::kOperate);
+}
+
+ReportedCalls ToReport(CallsInFlight calls, const ReportsQuestion& question) {
+  if (!question.library) calls.total -= std::erase_if(calls.oldest, IsRoutineCall);
+  ReportedCalls reported{.silent_io_threads = calls.silent_io_threads};
+  for (const CallInFlight& call : calls.oldest) {
+    if (reported.oldest.size() == question.calls) break;
+    reported.oldest.push_back({.handler = call.handler.value(),
+                               .name = call.handler_name,
+                               .subroute = ReportedText(call.subroute),
+                               .peer = ReportedText(call.peer),
+                               .state = std::string(grid::NameOf(call.state)),
+                               .served = call.incoming,
+                               .stream = call.stream,
+                               .ended = call.ended,
+                               .stuck = call.stuck,
+                               .age_ms = ReportedMs(call.age)});
+    if (call.time_left.has_value())
+      reported.oldest.back().time_left_ms = ReportedMs(*call.time_left);
+  }
+  reported.more = calls.total - reported.oldest.size();
+  return reported;
+}
+
+asio::awaitable<CallsInFlight> AwaitListOfCalls(const Manager& manager) {
+  return asio::async_initiate<const asio::use_awaitable_t<>&, void(CallsInFlight)>(
+      [&manager](auto handler) {
+        const auto done = std::make_shared<Completion<CallsInFlight>>(std::move(handler));
+        manager.ListCalls(kMaxListedCalls,
+                          [done](CallsInFlight calls) { done->Post(std::move(calls)); });
+      },
+      asio::use_awaitable);
+}
 
 ReportedDurations Packed(const Durations& durations) {
   ReportedDurations reported{.sum_ns = static_cast<uint64_t>(durations.sum.count())};
@@ -62,9 +116,8 @@ ReportedHandler ToReport(const HandlerStats& stats) {
 MemberReport ReportIn(absl::StatusOr<MemberReports> answer, const std::string& member) {
   if (answer.ok() && !answer->members.empty()) return std::move(answer->members.front());
   return {.member = member,
-          .error = absl::IsUnimplemented(answer.status())
-                       ? "runs an older release that does not count calls"
-                       : std::string(answer.status().message())};
+          .error = absl::IsUnimplemented(answer.status()) ? kServesNoReports
+                                                          : std::string(answer.status().message())};
 }
 
 // What the other members tell, all asked at once. On one strand.
@@ -72,7 +125,9 @@ struct Answers : std::enable_shared_from_this<Answers> {
   explicit Answers(const asio::any_io_executor& strand)
       : complete(strand, asio::steady_timer::time_point::max()) {}
 
-  void Ask(Manager& manager) {
+  void Ask(Manager& manager, const ReportsQuestion& question) {
+    // Manager::ListCalls itself waits a second for an I/O thread that hangs.
+    const auto timeout = question.calls > 0 ? 2 * kPatience : kPatience;
     const std::vector<std::string> peers = manager.Peers();
     members.resize(peers.size());
     missing = peers.size();
@@ -82,7 +137,7 @@ struct Answers : std::enable_shared_from_this<Answers> {
         self->members[i] = ReportIn(std::move(answer), member);
         if (--self->missing == 0) self->complete.cancel();
       };
-      kMemberReports.Call(manager.Connection(peers[i]), {}, {.timeout = kPatience},
+      kMemberReports.Call(manager.Connection(peers[i]), question, {.timeout = timeout},
                           asio::bind_executor(complete.get_executor(), std::move(take)));
     }
   }
@@ -133,6 +188,16 @@ MemberReport ReportOf(const Manager& manager, const ActorSystem* actors) {
                             .bytes_out = link.bytes_out,
                             .error = link.error});
   }
+  const std::vector<StuckHandlers> stuck = manager.Stuck();
+  for (const StuckHandlers& of : stuck) {
+    if (report.stuck.size() == kMaxReportedStuck) break;
+    report.stuck.push_back({.handler = of.handler.value(),
+                            .name = of.handler_name,
+                            .subroute = ReportedText(of.subroute),
+                            .calls = of.calls,
+                            .overdue_ms = ReportedMs(of.longest)});
+  }
+  report.more_stuck = stuck.size() - report.stuck.size();
   if (actors == nullptr) return report;
   const ActorStats of_actors = actors->Stats();
   for (const HandlerStats& of : of_actors.handlers) report.served.push_back(ToReport(of));
@@ -147,13 +212,40 @@ MemberReport ReportOf(const Manager& manager, const ActorSystem* actors) {
   return report;
 }
 
-asio::awaitable<std::vector<MemberReport>> AskOthers(Manager& manager) {
+MemberReport ServedCallsOf(const Manager& manager, const ActorSystem* actors) {
+  const auto core = CoreAccess::Of(manager);
+  const auto& context = core->context();
+  ManagerStats stats;
+  if (context.calls != nullptr) context.calls->AddTo(*context.workers, &stats);
+  MemberReport report{.member = manager.local()};
+  for (const HandlerStats& of : stats.served) report.served.push_back(ToReport(of));
+  if (actors == nullptr) return report;
+  for (const HandlerStats& of : static_cast<const SystemCore&>(actors->host()).MessageCounts()) {
+    report.served.push_back(ToReport(of));
+  }
+  return report;
+}
+
+asio::awaitable<std::vector<MemberReport>> AskOthers(Manager& manager, ReportsQuestion question) {
+  question.of_all = false;
   const auto answers = std::make_shared<Answers>(co_await asio::this_coro::executor);
-  answers->Ask(manager);
+  answers->Ask(manager, question);
   while (answers->missing > 0) {
     co_await answers->complete.async_wait(asio::as_tuple(asio::use_awaitable));
   }
   co_return std::move(answers->members);
+}
+
+asio::awaitable<MemberReports> ReportCallsInFlight(Manager& manager, ReportsQuestion question) {
+  const size_t members = question.of_all ? manager.Peers().size() + 1 : 1;
+  question.calls =
+      std::max<uint64_t>(1, std::min<uint64_t>(question.calls, kMaxCallsOfAllMembers / members));
+  CallsInFlight calls = co_await AwaitListOfCalls(manager);
+  MemberReport own{.member = manager.local(), .in_flight = ToReport(std::move(calls), question)};
+  MemberReports reports;
+  if (question.of_all) reports.members = co_await AskOthers(manager, question);
+  reports.members.insert(reports.members.begin(), std::move(own));
+  co_return reports;
 }
 
 void ProgramReporter::Open(asio::any_io_executor executor, std::function<ProgramReport()> report) {
@@ -183,9 +275,16 @@ absl::Status ServeMemberReports(Manager& manager, std::weak_ptr<const ActorSyste
   return kMemberReports.Register(
       manager,
       [&manager, actors = std::move(actors), directory = std::move(directory),
-       program =
-           std::move(program)](const ReportsQuestion& question) -> asio::awaitable<MemberReports> {
+       program = std::move(program)](const ReportsQuestion& question, RequestContext& context)
+          -> asio::awaitable<absl::StatusOr<MemberReports>> {
         MemberReports reports;
+        if (question.calls > 0) {
+          if (!context.caller().IsMemberOrOperator()) {
+            co_return absl::PermissionDeniedError("a client can't list the calls in flight");
+          }
+          reports = co_await ReportCallsInFlight(manager, question);
+          co_return reports;
+        }
         reports.members.push_back(ReportOf(manager, actors.lock().get()));
         if (directory != nullptr) reports.members.back().directory = directory->Report();
         if (program != nullptr) {

@@ -67,8 +67,12 @@ struct DirectoryReport {
   uint64_t watches_interrupted = 0, watches_silent = 0;  // as in DirectoryStats
   std::vector<std::string> strangers = {};  // members at whose addresses other clusters respond
   std::vector<std::string> discovery = {};  // the errors of its sources
+  // As in RegistryObstacles; `limits` includes the member's own. Missing in release 0.4 and earlier.
+  std::vector<std::string> limits = {};
+  int64_t wait_seconds = 0;
+  std::vector<std::string> successors = {};
   MSGPACK_DEFINE_MAP(leader, voters, problem, watches_interrupted, watches_silent, strangers,
-                     discovery);
+                     discovery, limits, wait_seconds, successors);
 };
 // From the AdminOptions of the member's program.
 struct ProgramReport {
@@ -79,6 +83,31 @@ struct ProgramReport {
   uint64_t more_metrics = 0;                        // series that were left out
   MSGPACK_DEFINE_MAP(name, version, ready, problems, metrics, more_metrics);
 };
+// As StuckHandlers.
+struct ReportedStuck {
+  uint16_t handler = 0;
+  std::string name = {}, subroute = {};
+  uint64_t calls = 0;
+  int64_t overdue_ms = 0;
+  MSGPACK_DEFINE_MAP(handler, name, subroute, calls, overdue_ms);
+};
+// As CallInFlight.
+struct ReportedCall {
+  uint16_t handler = 0;
+  std::string name = {}, subroute = {}, peer = {}, state = {};
+  bool served = false, stream = false, ended = false, stuck = false;
+  int64_t age_ms = 0;
+  std::optional<int64_t> time_left_ms = {};
+  MSGPACK_DEFINE_MAP(handler, name, subroute, peer, state, served, stream, ended, stuck, age_ms,
+                     time_left_ms);
+};
+struct ReportedCalls {
+  std::vector<ReportedCall> oldest = {};
+  uint64_t more = 0, silent_io_threads = 0;
+  MSGPACK_DEFINE_MAP(oldest, more, silent_io_threads);
+};
+// The MemberReport::error of a peer that responds, but has no handler for reports.
+inline constexpr char kServesNoReports[] = "runs an older release that does not count calls";
 struct MemberReport {
   std::string member = {};
   std::string error = {};                                 // why it does not tell
@@ -93,15 +122,23 @@ struct MemberReport {
   std::vector<std::string> setting_problems = {};
   std::string cluster = {};  // this and the next: missing in release 0.3 and earlier
   ProgramReport program = {};
+  // The following are missing in release 0.4 and earlier.
+  std::vector<ReportedStuck> stuck = {};
+  uint64_t more_stuck = 0;                      // routes that were left out
+  std::optional<ReportedCalls> in_flight = {};  // see ReportsQuestion::calls
   MSGPACK_DEFINE_MAP(member, error, served, called, links, kinds, version, waiting_by_name,
                      directory, certificate_days, certificate_warning_days, setting_problems,
-                     cluster, program);
+                     cluster, program, stuck, more_stuck, in_flight);
 };
 
 struct ReportsQuestion {
   bool of_all = false;  // the other members' too
-  MSGPACK_DEFINE_MAP(of_all);
+  // Above 0: the reports have only `in_flight`, with up to so many calls. Clients are refused.
+  uint64_t calls = 0;
+  bool library = false;  // those calls include the library's own streams, and this request
+  MSGPACK_DEFINE_MAP(of_all, calls, library);
 };
+inline constexpr uint64_t kDefaultListedCalls = 20, kMaxListedCalls = 1'000;
 struct MemberReports {
   std::vector<MemberReport> members = {};  // first who was asked
   MSGPACK_DEFINE_MAP(members);
@@ -114,8 +151,13 @@ HandlerStats FromReport(ReportedHandler reported);
 
 // Of this process. `actors`: null where there are none.
 MemberReport ReportOf(const Manager& manager, const ActorSystem* actors);
-// Of all others, who are asked at once, within a second. On a strand.
-asio::awaitable<std::vector<MemberReport>> AskOthers(Manager& manager);
+// Only its `member` and `served`, which visits no actor and no peer.
+MemberReport ServedCallsOf(const Manager& manager, const ActorSystem* actors);
+// Of all others, who are asked at once, within a second; within two for their calls. On a strand.
+asio::awaitable<std::vector<MemberReport>> AskOthers(Manager& manager,
+                                                     ReportsQuestion question = {});
+// The response to a question for `calls`. It needs no worker, and checks no rights. On a strand.
+asio::awaitable<MemberReports> ReportCallsInFlight(Manager& manager, ReportsQuestion question);
 
 // Lets a handler call `report` until the parts that it reads are destroyed. Any thread.
 class DirectoryReporter {

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <optional>
+#include <set>
 #include <utility>
 #include <variant>
 
@@ -9,6 +10,7 @@
 #include "absl/strings/str_join.h"
 #include "grid/actor/internal/supervise/rebalancer.h"
 #include "grid/directory/internal/election/election_rounds.h"
+#include "grid/directory/internal/server/registry_host.h"
 #include "grid/loop/io_strand.h"
 #include "grid/node/cluster_discovery.h"
 #include "grid/node/cluster_service.h"
@@ -342,13 +344,24 @@ absl::Status NodeParts::Ready() const {
 DirectoryReport NodeParts::ReportDirectory() const {
   const DirectoryStats stats = directory().Stats();
   ElectionStatus election = election_ != nullptr ? election_->status() : ElectionStatus();
+  RegistryObstacles obstacles;
+  if (names_.server != nullptr) {
+    const auto read = [](Registry& table, TimePoint now) { return table.Obstacles(now); };
+    obstacles = DirectoryServerAccess::Host(*names_.server)->With(read).value_or(obstacles);
+  }
+  const std::vector<std::string> own = directory().LimitsReached();
+  std::set<std::string> limits(own.begin(), own.end());
+  limits.insert(obstacles.limits.begin(), obstacles.limits.end());
   return {.leader = std::move(election.leader),
           .voters = election_ != nullptr ? discovery_->lists().voters : std::vector<std::string>(),
           .problem = std::string(Blocked().message()),
           .watches_interrupted = stats.watches_interrupted,
           .watches_silent = stats.watches_silent,
           .strangers = std::move(election.strangers),
-          .discovery = discovery_->lists().problems};
+          .discovery = discovery_->lists().problems,
+          .limits = {limits.begin(), limits.end()},
+          .wait_seconds = std::chrono::ceil<std::chrono::seconds>(obstacles.wait).count(),
+          .successors = std::move(obstacles.successors)};
 }
 
 absl::Status NodeParts::KeepRunning() {

@@ -31,8 +31,9 @@ void AddClientFlags(CLI::App& command, ClientFlags* flags) {
       .add_option("--remote", flags->remote,
                   "name of the node to talk to: http(s)://HOST:PORT or unix:/PATH")
       ->required();
-  command.add_option("--admin-token-file", flags->admin_token_file,
-                     "file with the nodes' admin token, to drain, add and remove members");
+  command.add_option(
+      "--admin-token-file", flags->admin_token_file,
+      "file with the nodes' admin token, to list calls and to drain, add and remove members");
   admin::AddDurationOption(
       command, "--timeout", &flags->timeout_text,
       "timeout for connecting, and again for the call, such as 500ms or 2s; default: "

@@ -52,7 +52,14 @@ int WithClusterStatus(Client& client, const ClientFlags& flags, PrintStatus prin
     if (!members.ok()) return FailCall(members.status());
     report = admin::MembersThatReport(*members);
   }
-  return print(*report, members.value_or(internal::MemberReports())) ? 0 : CantWrite();
+  internal::MemberReports reports = members.value_or(internal::MemberReports());
+  if (!members.ok() && !absl::IsUnimplemented(members.status())) {
+    for (const internal::ReportedMember& member : report->members) {
+      reports.members.push_back(
+          {.member = member.name, .error = std::string(members.status().message())});
+    }
+  }
+  return print(*report, reports) ? 0 : CantWrite();
 }
 
 }  // namespace grid::tools

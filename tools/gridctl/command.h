@@ -38,6 +38,7 @@ void AddShell(CLI::App& app, Command* chosen);
 void AddStatus(CLI::App& app, Command* chosen);
 void AddHandlers(CLI::App& app, Command* chosen);
 void AddTop(CLI::App& app, Command* chosen);
+void AddCalls(CLI::App& app, Command* chosen);
 void AddTrace(CLI::App& app, Command* chosen);
 void AddMembers(CLI::App& app, Command* chosen);
 void AddState(CLI::App& app, Command* chosen);

@@ -19,6 +19,7 @@ std::unique_ptr<CLI::App> MakeParser(Command* chosen) {
   AddStatus(app, chosen);
   AddHandlers(app, chosen);
   AddTop(app, chosen);
+  AddCalls(app, chosen);
   AddTrace(app, chosen);
   AddMembers(app, chosen);
   AddState(app, chosen);

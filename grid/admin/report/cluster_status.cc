@@ -14,6 +14,7 @@
 #include "absl/strings/str_join.h"
 #include "grid/actor/internal/supervise/rebalancer.h"
 #include "grid/admin/report/cluster_format.h"
+#include "grid/admin/report/handler_table.h"
 #include "grid/admin/report/text_table.h"
 #include "grid/base/escape.h"
 #include "grid/base/text_cursor.h"
@@ -116,6 +117,18 @@ void AddDirectoryProblems(const MemberReports& told, std::vector<std::string>& p
       problems.push_back(absl::StrCat(internal::Quoted(member.member), " ", what));
     };
     if (!directory.problem.empty()) add("is blocked: " + internal::Quoted(directory.problem));
+    for (const std::string& limit : directory.limits) {
+      add("has reached the directory's limit " + internal::Escaped(limit) +
+          "; raise it, or reduce the usage");
+    }
+    if (directory.wait_seconds > 0) {
+      add(absl::StrCat("leads the directory, and waits up to ", directory.wait_seconds,
+                       " s for earlier leases to expire before it grants new names"));
+    }
+    if (!directory.successors.empty()) {
+      add("leads the directory, and waits out the lease of the previous process of " +
+          QuotedList(directory.successors));
+    }
     if (!directory.voters.empty() && directory.voters != queried.voters) {
       add(absl::StrCat("has other voters: ", QuotedList(directory.voters),
                        "; give all members the same lists"));
@@ -137,6 +150,74 @@ void AddDirectoryProblems(const MemberReports& told, std::vector<std::string>& p
                        " watches that have lost the directory and see no changes"));
     }
   }
+}
+
+void AddReportedProblems(const MemberReports& told, std::vector<std::string>& problems) {
+  for (const MemberReport& member : told.members) {
+    const std::string name = internal::Quoted(member.member);
+    for (const internal::ReportedStuck& of : member.stuck) {
+      problems.push_back(absl::StrCat(
+          name, " has ", of.calls, of.calls == 1 ? " call" : " calls", " stuck in handler ",
+          HandlerTitle({.handler = of.handler, .name = of.name}),
+          of.subroute.empty() ? "" : " on subroute " + internal::Quoted(of.subroute), ", up to ",
+          TimeText(seconds(of.overdue_ms / 1000)), " past the deadline; see gridctl calls"));
+    }
+    if (member.more_stuck > 0) {
+      problems.push_back(absl::StrCat(name, " has stuck calls on ", member.more_stuck,
+                                      " more handlers or subroutes; see gridctl calls"));
+    }
+    const double warned_of =
+        member.certificate_warning_days.value_or(internal::kCertificateWarningDays);
+    if (const double days = member.certificate_days.value_or(warned_of); days < warned_of) {
+      problems.push_back(name + " " + internal::CertificateProblem(days));
+    }
+    for (const std::string& problem : member.program.problems) {
+      problems.push_back(name + " " + internal::Escaped(problem));
+    }
+    for (const std::string& problem : member.setting_problems) {
+      problems.push_back(name + ": " + internal::Escaped(problem));
+    }
+  }
+}
+
+// Empty if the member has reported, was not asked, or serves no reports.
+std::string WhyNoReport(const MemberReports& told, const std::string& member) {
+  for (const MemberReport& one : told.members) {
+    if (one.member == member && one.error != internal::kServesNoReports) return one.error;
+  }
+  return "";
+}
+
+bool LeaderDelays(const MemberReports& told, const std::string& member) {
+  return std::any_of(told.members.begin(), told.members.end(), [&](const MemberReport& one) {
+    const std::vector<std::string>& successors = one.directory.successors;
+    return one.directory.wait_seconds > 0 ||
+           std::count(successors.begin(), successors.end(), member) > 0;
+  });
+}
+
+void AddReportToJson(const MemberReport& own, boost::json::object& out) {
+  out["version"] = internal::Quoted(own.version);
+  out["errors"] = FailedCalls(own);
+  if (own.certificate_days.has_value()) out["certificate_days"] = *own.certificate_days;
+  if (own.directory.watches_silent > 0) out["watches_silent"] = own.directory.watches_silent;
+  boost::json::array stuck;
+  for (const internal::ReportedStuck& of : own.stuck) {
+    stuck.push_back({{"handler", of.handler},
+                     {"name", of.name},
+                     {"subroute", of.subroute},
+                     {"calls", of.calls},
+                     {"overdue_ms", of.overdue_ms}});
+  }
+  if (!stuck.empty()) out["stuck"] = std::move(stuck);
+  const internal::ProgramReport& program = own.program;
+  if (!program.name.empty()) out["program"] = program.name;
+  if (!program.version.empty()) out["program_version"] = program.version;
+  if (program.ready.has_value()) out["ready"] = *program.ready;
+  if (program.more_metrics > 0) out["more_metrics"] = program.more_metrics;
+  if (program.metrics.empty()) return;
+  boost::json::object& metrics = out["metrics"].emplace_object();
+  for (const auto& [series, value] : program.metrics) metrics[series] = value;
 }
 
 std::string ClusterSummaryText(const MemberReports& told) {
@@ -234,25 +315,6 @@ ClusterReport MembersThatReport(const MemberReports& told) {
   return report;
 }
 
-std::vector<std::string> ReportedProblems(const MemberReports& told) {
-  std::vector<std::string> problems;
-  for (const MemberReport& member : told.members) {
-    const std::string name = internal::Quoted(member.member);
-    const double warned_of =
-        member.certificate_warning_days.value_or(internal::kCertificateWarningDays);
-    if (const double days = member.certificate_days.value_or(warned_of); days < warned_of) {
-      problems.push_back(name + " " + internal::CertificateProblem(days));
-    }
-    for (const std::string& problem : member.program.problems) {
-      problems.push_back(name + " " + internal::Escaped(problem));
-    }
-    for (const std::string& problem : member.setting_problems) {
-      problems.push_back(name + ": " + internal::Escaped(problem));
-    }
-  }
-  return problems;
-}
-
 std::vector<std::string> ProblemsOf(const ClusterReport& report, const MemberReports& told) {
   std::vector<std::string> problems;
   if (!report.majority) {
@@ -264,9 +326,12 @@ std::vector<std::string> ProblemsOf(const ClusterReport& report, const MemberRep
     const auto add = [&](const std::string& what) {
       problems.push_back(absl::StrCat(internal::Quoted(member.name), " ", what));
     };
-    if (member.state == "joining")
-      add("is still joining; if this lasts, check that the directory has a leader that lists it as "
-          "a --peer");
+    if (member.state == "joining") {
+      add(LeaderDelays(told, member.name)
+              ? "is still joining, while the directory leader waits out a lease"
+              : "is still joining; if this lasts, check that the directory has a leader that lists "
+                "it as a --peer");
+    }
     if (member.state == "suspect") add("does not respond; check its process and the network");
     if (member.state == "leaving") add("is draining");
     if (member.state == "down") add("is down; restart it, or remove it from the member lists");
@@ -275,6 +340,10 @@ std::vector<std::string> ProblemsOf(const ClusterReport& report, const MemberRep
     if (!reach.not_from.empty()) {
       add("is unreachable from " + absl::StrJoin(reach.not_from, ", ") +
           "; the log of the dialling node has the reason");
+    } else if (const std::string why = WhyNoReport(told, member.name);
+               !why.empty() && member.state != "leaving") {
+      add("did not report (" + internal::Escaped(why) +
+          "); check whether its process is frozen or overloaded");
     }
     if (Metric(report, member, "processor").value_or(0) >= kMuch)
       add("has high CPU usage on its machine; see gridctl top");
@@ -282,7 +351,7 @@ std::vector<std::string> ProblemsOf(const ClusterReport& report, const MemberRep
       add("is low on memory; see gridctl top");
   }
   AddDirectoryProblems(told, problems);
-  for (std::string& problem : ReportedProblems(told)) problems.push_back(std::move(problem));
+  AddReportedProblems(told, problems);
   return problems;
 }
 
@@ -302,10 +371,12 @@ std::string ClusterStatusText(const ClusterReport& report, WallTime now,
                     own ? absl::StrCat(FailedCalls(*own)) : "-", Number(metric("messages")),
                     Bytes(metric("bytes")), Number(metric("actors"))});
   }
-  if (report.members.empty()) return "no members yet: the queried node is still joining\n";
-  RemoveEmptyColumns(rows);
-  std::string text = TextTable(rows) + ClusterSummaryText(told) + KindVersionsText(report) +
-                     ProgramMetricsText(told);
+  std::string text = "no members yet: the queried node is still joining\n";
+  if (!report.members.empty()) {
+    RemoveEmptyColumns(rows);
+    text = TextTable(rows) + ClusterSummaryText(told) + KindVersionsText(report) +
+           ProgramMetricsText(told);
+  }
   const std::vector<std::string> problems = ProblemsOf(report, told);
   if (!problems.empty()) text += "\n";
   for (const std::string& problem : problems) absl::StrAppend(&text, problem, "\n");
@@ -319,12 +390,7 @@ boost::json::object ClusterStatusJson(const ClusterReport& report, WallTime now,
     const ReportedMember& member = report.members[i];
     boost::json::object& out = members[i].as_object();
     if (const std::optional<seconds> up = TimeUp(member, now)) out["up_seconds"] = up->count();
-    if (const MemberReport* const own = ToldBy(told, member.name)) {
-      out["version"] = internal::Quoted(own->version);
-      out["errors"] = FailedCalls(*own);
-      if (own->certificate_days.has_value()) out["certificate_days"] = *own->certificate_days;
-      if (own->directory.watches_silent > 0) out["watches_silent"] = own->directory.watches_silent;
-    }
+    if (const MemberReport* const own = ToldBy(told, member.name)) AddReportToJson(*own, out);
     const Reach reach = ReachOf(told, member.name);
     if (reach.round_trip.count() > 0) out["round_trip_us"] = reach.round_trip.count();
   }
@@ -339,27 +405,10 @@ boost::json::object ClusterStatusJson(const ClusterReport& report, WallTime now,
     status["voters"] = std::move(voters);
     if (!directory.leader.empty()) status["leader"] = internal::Quoted(directory.leader);
   }
-  AddProgramsToJson(told, &status);
-  return status;
-}
-
-void AddProgramsToJson(const MemberReports& told, boost::json::object* status) {
   if (!told.members.empty() && !told.members.front().cluster.empty()) {
-    (*status)["cluster"] = told.members.front().cluster;
+    status["cluster"] = told.members.front().cluster;
   }
-  for (boost::json::value& member : status->at("members").as_array()) {
-    boost::json::object& out = member.as_object();
-    const MemberReport* const own = ToldBy(told, std::string(out.at("name").as_string()));
-    if (own == nullptr) continue;
-    const internal::ProgramReport& program = own->program;
-    if (!program.name.empty()) out["program"] = program.name;
-    if (!program.version.empty()) out["program_version"] = program.version;
-    if (program.ready.has_value()) out["ready"] = *program.ready;
-    if (program.more_metrics > 0) out["more_metrics"] = program.more_metrics;
-    if (program.metrics.empty()) continue;
-    boost::json::object& metrics = out["metrics"].emplace_object();
-    for (const auto& [series, value] : program.metrics) metrics[series] = value;
-  }
+  return status;
 }
 
 }  // namespace grid::admin

@@ -27,19 +27,15 @@ internal::ClusterReport MembersThatReport(const internal::MemberReports& told);
 std::vector<std::string> ProblemsOf(const internal::ClusterReport& report,
                                     const internal::MemberReports& told = {});
 
-// Those of the problems that are about settings, certificates and the program itself.
-std::vector<std::string> ReportedProblems(const internal::MemberReports& told);
-
 // The table without its empty columns, the programs' metrics, and what is wrong.
 std::string ClusterStatusText(const internal::ClusterReport& report, WallTime now,
                               const internal::MemberReports& told = {});
-// {"members": as MembersToJson has them, with "up_seconds", "version", "round_trip_us", "errors" and
-// "certificate_days" where they are known; "problems": [...]; "leader" and "voters" of a hosted directory}
+// {"members", "problems", "majority", "cluster", and "leader" and "voters" of a hosted directory}.
+// The members are as MembersToJson has them, with these fields where they are known: "up_seconds",
+// "version", "round_trip_us", "errors", "certificate_days", "program", "program_version", "ready",
+// "metrics", "more_metrics" and "stuck".
 boost::json::object ClusterStatusJson(const internal::ClusterReport& report, WallTime now,
                                       const internal::MemberReports& told = {});
-// The part of ClusterStatusJson that adds "cluster", and to the members "program", "program_version",
-// "ready", "metrics" and "more_metrics", where they are known.
-void AddProgramsToJson(const internal::MemberReports& told, boost::json::object* status);
 
 }  // namespace grid::admin
 

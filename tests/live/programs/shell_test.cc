@@ -68,7 +68,7 @@ TEST_F(ShellTest, OnATerminal_CompletesRemembersAndSurvivesCtrlC) {
     ASSERT_TRUE(types("watch sys/member\n", "sys/member/"));
     terminal.Press("\x03");
     ASSERT_TRUE(terminal.Shows(prompt, kLimit));
-    ASSERT_TRUE(types("cal\t78 --js\t--payload é\n", prompt));
+    ASSERT_TRUE(types("cal\t 78 --js\t--payload é\n", prompt));
     EXPECT_THAT(terminal.shown(), HasSubstr(R"("payload_hex":"c3a9")"));
     ASSERT_TRUE(WaitUntil([&] { return !terminal.Echoes(); }));
     terminal.Press("\x04");

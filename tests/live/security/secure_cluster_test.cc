@@ -170,12 +170,14 @@ std::vector<Row> Rows() {
       {244, "members", "OM", Calls(in::kClusterReport, {})},
       {245, "subscribe", "OM", Opens(in::kHearTopic, in::HearTopic{"demo/news"})},
       {246, "reports", "OM", Calls(in::kMemberReports, {})},
+      {246, "calls in flight", "OM", Calls(in::kMemberReports, {.calls = 1})},
       {247, "trace", "OM", Opens(in::kTraceCalls, in::TraceQuestion{})},
       {248, "read the log level", "OM", operate("log-level", "")},
       {248, "set the log level", "OM", operate("log-level", "info")},
       {248, "stop", "OM", operate("stop", "demo/echo/absent")},
       {248, "remove a member", "OM", operate("remove", "https://127.0.0.1:1")},
       {248, "disconnect", "OM", operate("disconnect", "999")},
+      {248, "calls in flight", "OM", operate("calls", "")},
       {249, "reload", "OM", Calls(admin::kReload, {})},
       {250, "list handlers", "OM", Calls(in::kOfferedHandlers, {})},
       {251, "list connections", "OM", Calls(in::kConnections, {})},
@@ -249,14 +251,14 @@ TEST_F(SecureClusterTest, EachAdminRoute_WithAndWithoutTheAdminToken) {
   const std::map<std::string, bool> needs_token = {
       {"/healthz", false}, {"/readyz", false},  {"/metrics", false},      {"/status.json", false},
       {"/", false},        {"/console", false}, {"/cluster.json", false}, {"/names.json", false},
-      {"/calls", false},   {"/operate", true}};
+      {"/calls", false},   {"/operate", true},  {"/in-flight.json", true}};
   const std::string listed = Body(Http(names_.other, "GET", "/absent"));
   std::set<std::string> routes =
       absl::StrSplit(listed.substr(listed.find('/')), absl::ByAnyChar(" \n"), absl::SkipEmpty());
   for (const auto& [path, guarded] : needs_token) {
     EXPECT_EQ(routes.erase(path), 1u) << path;
-    const auto forbidden = [&, path = path, guarded = guarded](const std::string& fields) {
-      return Http(names_.other, guarded ? "POST" : "HEAD", path, fields)
+    const auto forbidden = [&, path = path](const std::string& fields) {
+      return Http(names_.other, path == "/operate" ? "POST" : "HEAD", path, fields)
           .starts_with("HTTP/1.1 403");
     };
     const std::string token = "Authorization: Bearer admins\r\n";

@@ -131,5 +131,36 @@ TEST(ClusterStatusTest, ShowsTheProgramAsText_AndOmitsEmptyColumns) {
   EXPECT_FALSE(status.at("members").at(1).as_object().contains("ready"));
 }
 
+TEST(ClusterStatusTest, NamesStuckHandlers_ReachedLimits_AndMembersThatDidNotReport) {
+  internal::MemberReports told;
+  told.members = {{.member = "a", .more_stuck = 2},
+                  {.member = "b", .error = "timed\nout"},
+                  {.member = "c", .error = internal::kServesNoReports}};
+  told.members[0].directory.limits = {"max_names (5)"};
+  told.members[0].stuck.push_back(
+      {.handler = 1, .name = "read", .subroute = "disk7", .calls = 30, .overdue_ms = 306'000});
+  EXPECT_THAT(
+      ProblemsOf(MembersThatReport(told), told),
+      ElementsAre(
+          HasSubstr("b did not report (timed\\nout)"),
+          HasSubstr("a has reached the directory's limit max_names (5)"),
+          HasSubstr("a has 30 calls stuck in handler 1 read on subroute disk7, up to 5m 6s"),
+          HasSubstr("a has stuck calls on 2 more")));
+  const boost::json::object status = ClusterStatusJson(MembersThatReport(told), kNow, told);
+  EXPECT_EQ(status.at("members").at(0).at("stuck").at(0).at("subroute"), "disk7");
+}
+
+TEST(ClusterStatusTest, ALeaderThatWaitsOutALeaseSaysSo) {
+  ClusterReport report;
+  internal::MemberReports told;
+  told.members.push_back({.member = "a", .directory = {.wait_seconds = 12}});
+  EXPECT_THAT(ClusterStatusText(report, kNow, told), HasSubstr("waits up to 12 s"));
+  report.members.push_back({.name = "b", .state = "joining"});
+  EXPECT_THAT(ProblemsOf(report, told), ElementsAre(Not(HasSubstr("--peer")), HasSubstr("12 s")));
+  told.members[0].directory = {.successors = {"b"}};
+  EXPECT_THAT(ProblemsOf(report, told),
+              ElementsAre(Not(HasSubstr("--peer")), HasSubstr("previous process of b")));
+}
+
 }  // namespace
 }  // namespace grid::admin

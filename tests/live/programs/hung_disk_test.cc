@@ -1,0 +1,156 @@
+// What an operator sees of a disk that hangs, with gridctl and in the console.
+#include <atomic>
+
+#include "grid/admin.h"
+#include "grid/node.h"
+#include "grid/node/member_report.h"
+#include "tests/live/programs/browser.h"
+#include "tests/live/tools_fixture.h"
+
+namespace grid::live {
+namespace {
+
+using ::testing::ContainsRegex;
+using ::testing::HasSubstr;
+
+// Each server has a single worker, so one read of the hung disk takes all its workers.
+class HungDiskTest : public ::testing::Test {
+ protected:
+  static constexpr SingleHandler<int, int> kRead{HandlerId{1}, "disk.read"};
+
+  void SetUp() override { WriteFile(token_file_, "sesame\n"); }
+  void TearDown() override { Repair(); }
+
+  static ManagerOptions OneWorker(const std::string& name) {
+    ManagerOptions options{.local = name};
+    options.log = NullLog();
+    options.worker_threads = 1;
+    options.limits.max_worker_threads = 1;
+    return options;
+  }
+  void AddDisk(Manager& server, int disk) {
+    const auto read = [this, disk](const int& block) {
+      if (disk != 7) return block;
+      hangs_ = true;
+      repaired_.wait(false);
+      return block;
+    };
+    ASSERT_EQ(kRead.Register(server, read, {.subroute = absl::StrCat("disk", disk)}),
+              absl::OkStatus());
+  }
+  // Three servers with four disks each. The second has disk7, and the first serves the console.
+  void StartServers() {
+    const std::vector<std::string> all = {names_.node, names_.dialler, names_.dialled};
+    int disks = 0;
+    for (const std::string& name : all) {
+      Manager& server = *servers_.emplace_back(std::make_unique<Manager>(OneWorker(name)));
+      for (int i = 0; i < 4; ++i) AddDisk(server, ++disks);
+      AdminOptions options{.token_file = token_file_};
+      if (name == names_.node) options.address = AddressOf(names_.other);
+      admins_.push_back(Admin::Start(server, options).value());
+      for (const std::string& peer : all) {
+        ASSERT_TRUE(peer == name || server.AddPeer(peer).ok());
+      }
+      ASSERT_EQ(server.StartListening().status(), absl::OkStatus());
+    }
+  }
+  bool Hang(const Connection& server) {
+    return WaitUntil([&] {
+      kRead.CallBlocking(server.Subroute("disk7"), 1, {.timeout = std::chrono::milliseconds(200)})
+          .IgnoreError();
+      return hangs_.load();
+    });
+  }
+  void Repair() {
+    repaired_ = true;
+    repaired_.notify_all();
+  }
+  Result Gridctl(const Arguments& arguments) {
+    return RunProgram(Arguments{kGridctl} + arguments + Arguments{"--remote", names_.node});
+  }
+  bool StatusHas(const std::string& text) {
+    return Gridctl({"status"}).out.find(text) != std::string::npos;
+  }
+
+  TempDir dir_;
+  Names names_;
+  const std::string token_file_ = dir_.File("token");
+  const std::string problem_ =
+      names_.dialler + " has 1 call stuck in handler 1 disk.read on subroute disk7";
+  std::atomic<bool> hangs_{false}, repaired_{false};
+  std::vector<std::unique_ptr<Manager>> servers_;
+  std::unique_ptr<Node> node_;
+  std::vector<std::unique_ptr<Admin>> admins_;
+};
+
+TEST_F(HungDiskTest, GridctlNamesTheServerAndTheDisk_UntilItIsRepaired) {
+  StartServers();
+  ASSERT_TRUE(Hang(servers_[0]->Connection(names_.dialler)));
+  ASSERT_TRUE(WaitUntil([&] { return !servers_[1]->Stuck().empty() && StatusHas(problem_); }));
+  EXPECT_THAT(Gridctl({"calls", "--all", "--admin-token-file", token_file_}).out,
+              ContainsRegex(names_.dialler + " +1 disk.read +disk7 +from " + names_.node +
+                            " .* ago +running, stuck"));
+  EXPECT_THAT(Gridctl({"calls", "--all"}).err, HasSubstr("a client can't list the calls"));
+  WriteFile(dir_.File("wrong"), "barley\n");
+  EXPECT_THAT(Gridctl({"calls", "--admin-token-file", dir_.File("wrong")}).err,
+              HasSubstr("wrong admin token"));
+  Repair();
+  EXPECT_TRUE(WaitUntil([&] { return !StatusHas("stuck"); }));
+}
+
+TEST_F(HungDiskTest, TheConsoleNamesTheServerAndTheDisk_AndHasTheHistoryFromBeforeItWasOpened) {
+  StartServers();
+  ASSERT_TRUE(WaitUntil([&] {
+    return kRead.CallBlocking(servers_[1]->Connection(names_.node).Subroute("disk1"), 1).ok();
+  }));
+  ASSERT_TRUE(Hang(servers_[0]->Connection(names_.dialler)));
+  Browser browser;
+  browser.Open(names_.other + "/console");
+  ASSERT_TRUE(browser.Until("$('problems').innerText.includes('" + problem_ + "')", kLimit));
+  EXPECT_TRUE(browser.Until("cluster.history.members[cluster.local]?.calls.some(rate => rate > 0)",
+                            kLimit));
+  const std::string listed =
+      "$('inflight').innerText.includes('" + AddressOf(names_.dialler) + "\\t1 disk.read\\tdisk7')";
+  EXPECT_EQ(browser.Evaluate(listed), false);
+  browser.Evaluate("$('token').value = 'sesame'; $('unlock').requestSubmit()");
+  ASSERT_TRUE(browser.Until(listed, kLimit));
+  browser.SaveScreenshot(ProgramPath("../screenshots/console-hung-disk.png"));
+  EXPECT_EQ(browser.Evaluate("inFlight.calls[0].peer = '<b>x</b>'; show(); "
+                             "$('inflight').rows[1].cells[3].textContent"),
+            "from <b>x</b>");
+  browser.Evaluate("$('lock').click()");
+  EXPECT_EQ(browser.Evaluate(listed), false);
+  EXPECT_THAT(browser.errors(), ::testing::IsEmpty());
+}
+
+TEST_F(HungDiskTest, ANodeWithoutAFreeWorkerReportsItsCallsAndLimits) {
+  NodeOptions options{.local = names_.node, .manager = OneWorker("")};
+  options.max_names = 1;
+  options.names = {"shop/store/1"};
+  node_ = std::make_unique<Node>(options);
+  AddDisk(node_->manager(), 7);
+  admins_.push_back(
+      Admin::Start(*node_, {.address = AddressOf(names_.other), .token_file = token_file_})
+          .value());
+  ASSERT_EQ(node_->Start(), absl::OkStatus());
+  ASSERT_TRUE(Hang(node_->manager().Connection(names_.node)));
+  EXPECT_TRUE(WaitUntil([&] { return StatusHas("limit max_names (1)"); }));
+  EXPECT_THAT(Http(names_.other, "GET", "/cluster.json"), HasSubstr("limit max_names (1)"));
+  EXPECT_THAT(Gridctl({"calls", "--json", "--admin-token-file", token_file_}).out,
+              HasSubstr(R"("subroute":"disk7")"));
+}
+
+TEST_F(HungDiskTest, GridctlSaysThatAnOlderNodeListsNoCalls) {
+  Manager older(OneWorker(names_.node));
+  const auto report = [](const internal::ReportsQuestion&) {
+    return internal::MemberReports{.members = {{.version = "0.4.0"}}};
+  };
+  ASSERT_EQ(internal::kMemberReports.Register(older, report), absl::OkStatus());
+  ASSERT_EQ(older.StartListening().status(), absl::OkStatus());
+  const Result result = Gridctl({"calls"});
+  EXPECT_EQ(result.status, 1);
+  EXPECT_THAT(result.err, OneLineWith("needs release 0.5.0"));
+}
+
+}  // namespace
+}  // namespace grid::live
