@@ -26,7 +26,7 @@ set(checksum_avx2 "${PROJECT_SOURCE_DIR}/serialization/internal/checksum_avx2.cc
 file(GLOB_RECURSE lower_sources CONFIGURE_DEPENDS "${PROJECT_SOURCE_DIR}/serialization/*.cc"
      "${PROJECT_SOURCE_DIR}/handlers/*.cc")
 list(PREPEND sources ${lower_sources})
-list(REMOVE_ITEM sources "${checksum_avx2}")
+list(REMOVE_ITEM sources "${checksum_avx2}" ${grid_message_path})
 set(cold_sources ${sources})
 list(FILTER cold_sources INCLUDE REGEX "${grid_cold_code}")
 list(REMOVE_ITEM sources ${cold_sources})
@@ -38,9 +38,11 @@ if(CMAKE_SYSTEM_PROCESSOR MATCHES "^(x86_64|amd64|AMD64)$")
     "${checksum_avx2}" PROPERTIES COMPILE_OPTIONS -mavx2 SKIP_PRECOMPILE_HEADERS ON
   )
 endif()
-grid_add_unit(grid_core runtime ${sources})
+grid_join(sources runtime)
+target_sources(grid_core PRIVATE ${sources})
 grid_add_path(grid_core message)
-grid_add_unit(grid_core cold_code ${cold_sources})
+grid_join(cold_sources cold_code)
+target_sources(grid_core PRIVATE ${cold_sources})
 grid_cold_unit(cold_code)
 if(GRID_UNITE)
   # g++ takes the options of optimization from a precompiled header, and they differ among the units.

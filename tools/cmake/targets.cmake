@@ -113,19 +113,6 @@ function(grid_layer name)
   grid_position_independent(${name})
 endfunction()
 
-# grid_add_unit(<layer> <name> <file>...): with GRID_UNITE these files are compiled as one, across their
-# folders, except those of the message path. Names at file scope must differ among all of them.
-function(grid_add_unit layer name)
-  set(files ${ARGN})
-  if(GRID_UNITE)
-    list(REMOVE_ITEM files ${grid_message_path})
-    string(REPLACE "${PROJECT_SOURCE_DIR}/" "" included "${files}")
-    set(files "${CMAKE_CURRENT_BINARY_DIR}/united/${name}.cc")
-    grid_write_unit("${files}" ${included})
-  endif()
-  target_sources(${layer} PRIVATE ${files})
-endfunction()
-
 # grid_library(<name> SOURCES <file>... LINK <library>...): a static library.
 function(grid_library name)
   cmake_parse_arguments(arg "" "" "SOURCES;LINK" ${ARGN})
