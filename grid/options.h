@@ -17,6 +17,7 @@
 #include "grid/base/log.h"
 #include "grid/base/socket_options.h"
 #include "handlers/interceptor.h"
+#include "handlers/internal/build_flags.h"
 #include "serialization/attachment.h"
 
 namespace grid {

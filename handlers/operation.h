@@ -21,6 +21,7 @@
 #include <utility>
 
 #include "handlers/background.h"
+#include "handlers/internal/build_flags.h"
 #include "handlers/internal/user_code.h"
 #include "handlers/internal/wake_batch.h"
 #include "handlers/recycling_allocator.h"

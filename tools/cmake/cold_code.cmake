@@ -13,6 +13,7 @@ set(grid_cold_code
     grid/jwt_authenticator
     grid/metrics
     grid/runtime/manager/acceptor
+    grid/runtime/manager/build_flags
     grid/runtime/manager/check_options
     grid/runtime/access/credentials
     grid/runtime/manager/dialer

@@ -9,6 +9,7 @@
 #include "grid/base/host_url.h"
 #include "grid/mux/mux_table.h"
 #include "grid/runtime/manager/handshake.h"
+#include "handlers/internal/build_flags.h"
 #include "serialization/extensions.h"
 #include "serialization/zstd_codec.h"
 
@@ -23,6 +24,7 @@ absl::Status OutOfRange(std::string_view field, std::string_view range) {
 }  // namespace
 
 absl::Status CheckOptions(const ManagerOptions& options) {
+  if (absl::Status flags = CheckBuildFlags(); !flags.ok()) return flags;
   const auto url = ParseHostUrl(options.local);
   if (options.client && !options.extensions.client) {
     return absl::InvalidArgumentError(
