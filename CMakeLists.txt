@@ -16,7 +16,8 @@ option(GRID_LLD "Link with lld, in a fraction of the time; the presets do" OFF)
 option(GRID_FUZZ "Build the fuzz targets with libFuzzer (clang++ only)" OFF)
 option(GRID_TEST_INSTALL "Test what is installed by building against it" OFF)
 option(GRID_QUICK_TESTS "Leave out the examples and most generated loads" OFF)
-# The presets set it. In a tree without tests, CMake would warn that it is never read.
+# The presets set them. In a tree without tests, CMake would warn that they are never read.
+set(GRID_QUICK_TESTS "${GRID_QUICK_TESTS}")
 set(GRID_TEST_INSTALL "${GRID_TEST_INSTALL}")
 set(GRID_UNITE 16 CACHE STRING "How many sources of a folder are compiled as one; 0: each by itself")
 set(GRID_SANITIZE "" CACHE STRING "Sanitizers for every target: address,undefined or thread")

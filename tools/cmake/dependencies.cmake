@@ -14,8 +14,11 @@ endmacro()
 
 grid_need(libssl-dev OpenSSL 3)
 grid_need("Boost 1.81 with Boost.JSON" Boost 1.81 CONFIG COMPONENTS json)
-grid_need(libabsl-dev absl)
-grid_need(libzstd-dev zstd)
+# The host project may build Abseil itself.
+if(NOT TARGET absl::base)
+  grid_need(libabsl-dev absl)
+endif()
+grid_need(libzstd-dev zstd MODULE)
 grid_need("the headers of msgpack-c" MsgpackCxx)
 # Debian's xxhash brings a pkg-config file only.
 grid_need(pkg-config PkgConfig)
@@ -126,12 +129,7 @@ target_link_libraries(
 )
 
 # What only the bodies need.
-set(grid_private PkgConfig::xxhash)
-if(TARGET zstd::libzstd_shared)
-  list(APPEND grid_private zstd::libzstd_shared)
-else()
-  list(APPEND grid_private zstd::libzstd_static)
-endif()
+set(grid_private PkgConfig::xxhash grid_zstd::zstd)
 if(spdlog_FOUND)
   list(APPEND grid_private spdlog::spdlog)
 endif()

@@ -3,7 +3,7 @@
 #   include/grid-rpc/third_party/   msgpack-c's, if the system has none of its own
 #   lib/                libgrid.a libgrid.so libgrid_rpc.a libgrid_admin.a libgrid_http.a libgrid_testing.a
 #   lib/cmake/grid/     find_package(grid); gridConfig.cmake.in lists the targets
-#   lib/pkgconfig/      grid.pc (libgrid.so) and grid-static.pc (libgrid.a)
+#   lib/pkgconfig/      grid.pc (libgrid.so), grid-static.pc (libgrid.a), grid-rpc.pc and so on
 #   bin/                gridnode gridctl protoc-gen-grid
 #   lib/systemd/system/ gridnode.service, and its user in lib/sysusers.d/
 #   share/man/man1/     gridnode gridctl
@@ -114,6 +114,7 @@ install(
   FILES "${PROJECT_BINARY_DIR}/gridConfig.cmake"
         "${PROJECT_BINARY_DIR}/gridConfigVersion.cmake"
         "${CMAKE_CURRENT_LIST_DIR}/FindMsgpackCxx.cmake"
+        "${CMAKE_CURRENT_LIST_DIR}/Findzstd.cmake"
         "${CMAKE_CURRENT_LIST_DIR}/grid_generate.cmake"
         "${CMAKE_CURRENT_LIST_DIR}/grid_plugin_host.cmake"
   DESTINATION "${config_dir}"
@@ -121,46 +122,55 @@ install(
 )
 
 # pkg-config: the same for those who don't use CMake.
-list(TRANSFORM grid_absl PREPEND "absl_" OUTPUT_VARIABLE pc_requires)
-list(APPEND pc_requires openssl)
-list(JOIN pc_requires " " pc_requires)
-set(pc_cflags -pthread)
+list(TRANSFORM grid_absl PREPEND "absl_" OUTPUT_VARIABLE pc_usage)
+list(APPEND pc_usage openssl)
+set(pc_flags "-I\${includedir}" -pthread)
 if(third_party)
-  list(APPEND pc_cflags "-isystem \${includedir}/third_party")
+  list(APPEND pc_flags "-isystem \${includedir}/third_party")
 endif()
-list(JOIN pc_cflags " " pc_cflags)
 # From lib/pkgconfig/ to the prefix.
 cmake_path(
   RELATIVE_PATH CMAKE_INSTALL_PREFIX
   BASE_DIRECTORY "${CMAKE_INSTALL_FULL_LIBDIR}/pkgconfig"
   OUTPUT_VARIABLE pc_prefix
 )
-foreach(name grid grid-static)
-  if(name STREQUAL "grid-static")
-    set(pc_what "static library")
-    set(pc_libs "-l:libgrid.a")
-    set(pc_more_requires "libxxhash libzstd")
-    set(pc_more_libs "-lboost_json")
-    if(spdlog_FOUND)
-      string(APPEND pc_more_libs " -lspdlog -lfmt")
-    endif()
-  elseif(TARGET grid_shared)
-    set(pc_what "shared library")
-    set(pc_libs "-lgrid")
-    set(pc_more_requires "")
-    set(pc_more_libs "")
-  else()
-    continue()
-  endif()
-  configure_file(
-    "${CMAKE_CURRENT_LIST_DIR}/grid.pc.in" "${PROJECT_BINARY_DIR}/${name}.pc" @ONLY
-  )
+
+# grid_pkg_config(<name> <description> REQUIRES <package>... [CFLAGS <flag>...] [LIBS <flag>...])
+function(grid_pkg_config name description)
+  cmake_parse_arguments(PARSE_ARGV 2 arg "" "" "REQUIRES;CFLAGS;LIBS")
+  foreach(field REQUIRES CFLAGS LIBS)
+    list(JOIN arg_${field} " " arg_${field})
+  endforeach()
+  configure_file("${CMAKE_CURRENT_FUNCTION_LIST_DIR}/grid.pc.in" "${PROJECT_BINARY_DIR}/${name}.pc" @ONLY)
   install(
     FILES "${PROJECT_BINARY_DIR}/${name}.pc"
     DESTINATION "${CMAKE_INSTALL_LIBDIR}/pkgconfig"
     COMPONENT libgrid-dev
   )
-endforeach()
+endfunction()
+
+set(pc_headers REQUIRES ${pc_usage} CFLAGS ${pc_flags})
+set(pc_static ${pc_headers} REQUIRES libxxhash libzstd LIBS -lboost_json)
+if(spdlog_FOUND)
+  list(APPEND pc_static -lspdlog -lfmt)
+endif()
+set(pc_admin grid-static)
+if(grid_has_programs)
+  list(APPEND pc_admin yaml-cpp)
+endif()
+set(pc_http grid-static)
+if(Protobuf_FOUND)
+  list(APPEND pc_http protobuf)
+endif()
+if(TARGET grid_shared)
+  grid_pkg_config(grid "shared library" LIBS -lgrid ${pc_headers})
+endif()
+grid_pkg_config(grid-static "static library" LIBS -l:libgrid.a ${pc_static})
+grid_pkg_config(grid-rpc "static library without clusters" LIBS -lgrid_rpc ${pc_static})
+grid_pkg_config(grid-admin "admin port and settings" LIBS -lgrid_admin -ldl REQUIRES ${pc_admin})
+grid_pkg_config(grid-http "calls over HTTP" LIBS -lgrid_http REQUIRES ${pc_http})
+grid_pkg_config(grid-testing "test kit" LIBS -lgrid_testing REQUIRES grid-static)
+grid_pkg_config(grid-plugin "headers for a plugin" ${pc_headers})
 
 # cmake --install --strip, and so cpack, strips programs and shared libraries. This does the same for
 # static ones, which debug information makes five times larger.

@@ -61,6 +61,9 @@ set(files
     "${xxhash_INCLUDEDIR}/xxhash.h"
     "${PKG_CONFIG_EXECUTABLE}"
 )
+if(grid_zstd_FOUND)
+  list(APPEND files "${grid_zstd_INCLUDEDIR}/zstd.h")
+endif()
 if(NOT third_party)
   list(APPEND files "${MsgpackCxx_INCLUDE_DIR}/msgpack.hpp")
 endif()
