@@ -15,12 +15,21 @@ concurrency:
 
 jobs:
   ci:
+    name: ${{ matrix.name }}
+    strategy:
+      fail-fast: false
+      matrix:
+        include:
+          - {name: ci, command: .ci/run, logs: build/ci}
+          # The sanitizers' tests run under setarch -R, which Docker's default seccomp profile refuses.
+          - {name: asan, command: tools/check asan, logs: build/check, options: --security-opt seccomp=unconfined}
+          - {name: tsan, command: tools/check tsan, logs: build/check, options: --security-opt seccomp=unconfined}
     runs-on: ubuntu-latest
     timeout-minutes: 120
     container:
       image: debian:12
       # Tests kill processes, whose children need an init process to reap them.
-      options: --init
+      options: --init ${{ matrix.options }}
     env:
       CCACHE_DIR: /var/cache/ccache
       CCACHE_MAXSIZE: 2G
@@ -38,17 +47,17 @@ jobs:
       - uses: actions/cache@v4
         with:
           path: ${{ env.CCACHE_DIR }}
-          key: ccache-${{ github.sha }}
-          restore-keys: ccache-
+          key: ccache-${{ matrix.name }}-${{ github.sha }}
+          restore-keys: ccache-${{ matrix.name }}-
       - name: Run the checks
         env:
           BASE: ${{ github.event.pull_request.base.sha || github.event.before }}
         run: |
           # After a first or a forced push, the previous commit is not in the history.
           if git cat-file -e "$BASE" 2>/dev/null; then export GRID_BASE="$BASE"; fi
-          .ci/run
+          ${{ matrix.command }}
       - uses: actions/upload-artifact@v4
         if: failure()
         with:
-          name: logs
-          path: build/ci
+          name: logs-${{ matrix.name }}
+          path: ${{ matrix.logs }}
