@@ -12,7 +12,8 @@
 //      lanes, in the order of lanes.h, and are cut into fragments only when their turn has come.
 //   5. Under a backlog, unfragmented responses of 16 KiB and more wait in a second queue of their
 //      class, so that small messages pass them. They share the link equally, by bytes, with the small
-//      messages and with the lanes of their class.
+//      messages and with the lanes of their class. A response with an earlier deadline than the
+//      oldest of them counts as small, while few small messages wait.
 //
 //   Push --> waits --> PruneNext --> StartWrite, ExtendWrite --> FinishWrite
 //              |           |
@@ -117,7 +118,7 @@ class OutputQueue {
   // Encodes `message` behind what waits in its class already.
   Ticket Push(const Message& message, Class of = kNormal, bool continued = false) {
     const bool yields = message.payload.size() >= SplitSize::kLeast &&
-                        message.op == Op::kResponse && bytes_ > kPatience;
+                        message.op == Op::kResponse && ResponseYields(of);
     const auto index = static_cast<uint8_t>(yields ? ResponsesOf(of) : of);
     BatchQueue& queue = queues_[index];
     const size_t size = queue.Push(message, pool_);
@@ -146,6 +147,8 @@ class OutputQueue {
   }
   // Must be set while an ordered request is pushed, and only then.
   void set_line(const std::optional<CallLine>& line) { line_ = line; }
+  // Must be set before a response of rule 5 is pushed.
+  void set_response_deadline(TimePoint deadline) { response_deadline_ = deadline; }
   // Drops what waits in the lane, if there is one.
   void DropLane(MuxDirection from, TimePoint now = {});
 
@@ -352,6 +355,7 @@ class OutputQueue {
     int queue;
     int turn;  // the level whose turn it is
   };
+  bool ResponseYields(Class of) const;
   Source NextSource();
   void Take(const Source& source);
   void UpdateLeads(const Source& source, size_t bytes);
@@ -369,6 +373,7 @@ class OutputQueue {
   absl::flat_hash_map<MuxDirection, std::unique_ptr<Lane>> lanes_;
   absl::node_hash_map<CallLine, LaneFlow> lines_;  // those that have lanes
   std::optional<CallLine> line_;
+  TimePoint response_deadline_ = TimePoint::max();
   size_t turn_bytes_ = 0;  // that lines have sent since a turn has ended
   std::array<LaneSchedule, kClasses> schedules_;
   std::vector<std::unique_ptr<Lane>> idle_lanes_;

@@ -387,6 +387,7 @@ void Session::Answer(const InboundRequest& request, RunningRequest* running, Pay
   if (size >= SplitSize::kLeast) [[unlikely]] {
     size_t& largest = largest_responses_[request.entry];
     largest = std::max(largest, size);
+    output_.set_response_deadline(request.deadline);
   }
   if (size > kErrorBytes && AnswerBytes() + payload.size() + attached > MostAnswerBytes())
       [[unlikely]] {

@@ -100,6 +100,25 @@ TEST_F(OutputLanes, SmallMessagesPassABacklogOfResponsesButNotOfRequestsOrStream
   }
 }
 
+TEST_F(OutputLanes, AFewResponsesPassABacklogOfResponsesThatHaveMoreTime) {
+  const std::string block(32 << 10, 'b');
+  const auto respond = [&](uint64_t id, int count, std::chrono::seconds timeout) {
+    for (int i = 0; i < count; ++i) {
+      queue_.set_response_deadline(TimePoint(timeout));
+      queue_.SetDeadline(
+          queue_.Push({.mux_id = id, .op = Op::kResponse, .payload = AsBytes(block)}), {id, false},
+          TimePoint(timeout), TimePoint());
+    }
+  };
+  respond(1, 100, std::chrono::seconds(60));
+  for (int i = 0; i < 30; ++i) Write();
+  respond(2, 100, std::chrono::seconds(3));
+  queue_.Push(Data(3, "small"));
+  const std::vector<uint64_t> ids = WriteAll();
+  EXPECT_EQ(ids.front(), 2u);
+  EXPECT_LE(std::find(ids.begin(), ids.end(), 3) - ids.begin(), 32);
+}
+
 TEST_F(OutputLanes, ALaneAndABacklogOfResponsesShareTheLinkEqually) {
   const std::string block(40'000, 'b');
   PushFragments(2, 100, OutputQueue::kNormal, block.size());
