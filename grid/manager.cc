@@ -108,7 +108,7 @@ bool Manager::is_client() const { return core_->context().options.client; }
 ManagerStats Manager::Stats() const { return core_->Stats(); }
 
 void Manager::ListCalls(size_t limit, std::function<void(CallsInFlight)> done) const {
-  core_->ListCalls(limit, std::move(done));
+  core_->ListCalls(limit, /*library=*/true, std::move(done));
 }
 
 std::vector<StuckHandlers> Manager::Stuck() const {

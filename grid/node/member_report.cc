@@ -40,18 +40,9 @@ int64_t ReportedMs(Duration time) {
   return std::chrono::floor<std::chrono::milliseconds>(time).count();
 }
 
-// Watches and topic streams stay open, so they would always be the oldest calls.
-bool IsRoutineCall(const CallInFlight& call) {
-  return !call.stuck && reserved::Contains(call.handler) &&
-         (call.stream || call.handler == reserved::kMemberReports ||
-          call.handler == reserved::kOperate);
-}
-
-ReportedCalls ToReport(CallsInFlight calls, const ReportsQuestion& question) {
-  if (!question.library) calls.total -= std::erase_if(calls.oldest, IsRoutineCall);
+ReportedCalls ToReport(const CallsInFlight& calls) {
   ReportedCalls reported{.silent_io_threads = calls.silent_io_threads};
   for (const CallInFlight& call : calls.oldest) {
-    if (reported.oldest.size() == question.calls) break;
     reported.oldest.push_back({.handler = call.handler.value(),
                                .name = call.handler_name,
                                .subroute = ReportedText(call.subroute),
@@ -69,12 +60,14 @@ ReportedCalls ToReport(CallsInFlight calls, const ReportsQuestion& question) {
   return reported;
 }
 
-asio::awaitable<CallsInFlight> AwaitListOfCalls(const Manager& manager) {
+asio::awaitable<CallsInFlight> AwaitListOfCalls(const Manager& manager,
+                                                const ReportsQuestion& question) {
   return asio::async_initiate<const asio::use_awaitable_t<>&, void(CallsInFlight)>(
-      [&manager](auto handler) {
+      [&manager, question](auto handler) {
         const auto done = std::make_shared<Completion<CallsInFlight>>(std::move(handler));
-        manager.ListCalls(kMaxListedCalls,
-                          [done](CallsInFlight calls) { done->Post(std::move(calls)); });
+        CoreAccess::Of(manager)->ListCalls(
+            question.calls, question.library,
+            [done](CallsInFlight calls) { done->Post(std::move(calls)); });
       },
       asio::use_awaitable);
 }
@@ -240,8 +233,8 @@ asio::awaitable<MemberReports> ReportCallsInFlight(Manager& manager, ReportsQues
   const size_t members = question.of_all ? manager.Peers().size() + 1 : 1;
   question.calls =
       std::max<uint64_t>(1, std::min<uint64_t>(question.calls, kMaxCallsOfAllMembers / members));
-  CallsInFlight calls = co_await AwaitListOfCalls(manager);
-  MemberReport own{.member = manager.local(), .in_flight = ToReport(std::move(calls), question)};
+  const CallsInFlight calls = co_await AwaitListOfCalls(manager, question);
+  MemberReport own{.member = manager.local(), .in_flight = ToReport(calls)};
   MemberReports reports;
   if (question.of_all) reports.members = co_await AskOthers(manager, question);
   reports.members.insert(reports.members.begin(), std::move(own));

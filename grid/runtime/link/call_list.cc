@@ -3,12 +3,29 @@
 #include <algorithm>
 #include <iterator>
 
+#include "handlers/internal/reserved_ids.h"
 #include "handlers/internal/user_code.h"
 
 namespace grid {
+namespace {
+
+// Watches and topic streams stay open, so they would always be the oldest calls.
+bool IsRoutineCall(const CallInFlight& call) {
+  return !call.stuck && internal::reserved::Contains(call.handler) &&
+         (call.stream || call.handler == internal::reserved::kMemberReports ||
+          call.handler == internal::reserved::kOperate);
+}
+
+}  // namespace
 
 void CallList::Add(CallInFlight call, TimePoint begun, TimePoint deadline,
                    const HandlerEntry* served) {
+  if (served != nullptr) {
+    call.incoming = true;
+    call.stream = served->is_stream();
+    call.handler = HandlerId(served->id.value());  // the entry's id refers to the entry's name
+  }
+  if (!library_ && IsRoutineCall(call)) return;
   const std::pair rank(!call.stuck, begun);
   std::lock_guard lock(mutex_);
   ++result_.total;
@@ -17,9 +34,6 @@ void CallList::Add(CallInFlight call, TimePoint begun, TimePoint deadline,
     oldest_.erase(std::prev(oldest_.end()));
   }
   if (served != nullptr) {
-    call.incoming = true;
-    call.stream = served->is_stream();
-    call.handler = HandlerId(served->id.value());  // the entry's id refers to the entry's name
     call.handler_name = served->name;
     call.subroute = served->subroute;
   }

@@ -22,9 +22,15 @@ class CallList {
  public:
   static constexpr size_t kMost = 1'000;
 
-  // `done` is called once `loops` I/O threads have added their calls, or by FinishBy.
-  CallList(size_t limit, TimePoint now, size_t loops, std::function<void(CallsInFlight)> done)
-      : limit_(limit), now_(now), result_{.silent_io_threads = loops}, done_(std::move(done)) {}
+  // `done` is called once `loops` I/O threads have added their calls, or by FinishBy. Without `library`,
+  // the library's streams and its requests for this list are left out, unless they are stuck.
+  CallList(size_t limit, bool library, TimePoint now, size_t loops,
+           std::function<void(CallsInFlight)> done)
+      : limit_(limit),
+        library_(library),
+        now_(now),
+        result_{.silent_io_threads = loops},
+        done_(std::move(done)) {}
 
   // Sets the times of `call`. For an incoming call, `served` supplies the route.
   void Add(CallInFlight call, TimePoint begun, TimePoint deadline,
@@ -41,6 +47,7 @@ class CallList {
   void Finish();
 
   const size_t limit_;
+  const bool library_;
   const TimePoint now_;
   std::mutex mutex_;
   std::condition_variable finished_;

@@ -525,11 +525,12 @@ std::vector<StuckHandlers> ManagerCore::Stuck() const {
   return context_.orphans->Stuck(context_.clock->Now());
 }
 
-void ManagerCore::ListCalls(size_t limit, std::function<void(CallsInFlight)> done) {
+void ManagerCore::ListCalls(size_t limit, bool library, std::function<void(CallsInFlight)> done) {
   const Activity running = Inherited() ? nullptr : activity();
   if (running == nullptr) return done({});
   const TimePoint now = context_.clock->Now();
-  const auto list = std::make_shared<CallList>(limit, now, listings_.size(), std::move(done));
+  const auto list =
+      std::make_shared<CallList>(limit, library, now, listings_.size(), std::move(done));
   std::unique_lock lock(mutex_);
   const PeerList peers = AllPeers();
   lock.unlock();

@@ -104,7 +104,8 @@ class ManagerCore final : public std::enable_shared_from_this<ManagerCore> {
   // The Peer of `host`, which may be our own name; if there is none, one whose calls fail.
   std::shared_ptr<Peer> FindOrMissing(const std::string& host);
   ManagerStats Stats() const;
-  void ListCalls(size_t limit, std::function<void(CallsInFlight)> done);
+  // `library`: see CallList.
+  void ListCalls(size_t limit, bool library, std::function<void(CallsInFlight)> done);
   std::vector<StuckHandlers> Stuck() const;  // of all routes
 
   // Manager::WatchPeers.
