@@ -79,6 +79,12 @@ void StreamEnd::Run(Action action) {
 
 // --- Opening ---
 
+void StreamEnd::IfNeverOpened(absl::AnyInvocable<void()> gone) {
+  Run([gone = std::move(gone)](StreamEnd&, Session* session, StreamMux*) mutable {
+    if (session == nullptr) gone();
+  });
+}
+
 void StreamEnd::BeginCall(HandlerId handler, const ParentCall& parent) {
   name_ = handler.name();
   of_library_ = internal::reserved::Contains(handler);

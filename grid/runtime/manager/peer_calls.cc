@@ -367,6 +367,11 @@ absl::StatusOr<Stream> Peer::OpenStream(HandlerId handler, const SubrouteId* sub
              shared->Run(**ready);
            });
   if (!number.ok()) return unsent(number.status());
+  if (*number != 0) {
+    end->IfNeverOpened(IfAlive(
+        this, &Peer::EndWaiter, *number,
+        WithDelivery(absl::CancelledError("the stream was cancelled"), Delivery::kNotSent)));
+  }
   return Stream(std::move(end));
 }
 
