@@ -270,6 +270,25 @@ TEST_F(HttpCallsTest, AClosedConnectionCancelsItsCall) {
   EXPECT_TRUE(WaitUntil([&] { return manager_->Stats().clients == 0; }));
 }
 
+TEST_F(HttpCallsTest, ARunningCallIsListedOnce) {
+  Start();
+  HttpCaller caller(port_);
+  caller.Send(HttpPost("/call/hold", ""));
+  ASSERT_TRUE(WaitUntil([&] { return held_ == 1; }));
+  CallsInFlight calls;
+  ASSERT_TRUE(WaitUntil([&] {
+    const auto listed = std::make_shared<std::promise<CallsInFlight>>();
+    std::future<CallsInFlight> result = listed->get_future();
+    manager_->ListCalls(10, [listed](CallsInFlight all) { listed->set_value(std::move(all)); });
+    calls = result.get();
+    return calls.silent_io_threads == 0;
+  }));
+  ASSERT_EQ(calls.total, 1u);
+  EXPECT_TRUE(calls.oldest[0].incoming);
+  EXPECT_EQ(calls.oldest[0].handler_name, "hold");
+  EXPECT_THAT(calls.oldest[0].peer, HasSubstr("http #"));
+}
+
 TEST_F(HttpCallsTest, ARunningCallRespondsAfterItsHandlerIsUnregistered) {
   Start();
   HttpCaller caller(port_);

@@ -99,6 +99,7 @@ TEST_F(HungDiskTest, GridctlNamesTheServerAndTheDisk_UntilItIsRepaired) {
 }
 
 TEST_F(HungDiskTest, TheConsoleNamesTheServerAndTheDisk_AndHasTheHistoryFromBeforeItWasOpened) {
+  NeedProgram("chromium");
   StartServers();
   ASSERT_TRUE(WaitUntil([&] {
     return kRead.CallBlocking(servers_[1]->Connection(names_.node).Subroute("disk1"), 1).ok();

@@ -1,6 +1,8 @@
 // Manager::ListCalls and Manager::Stuck.
 #include <boost/asio/bind_cancellation_slot.hpp>
 
+#include "grid/runtime/link/call_list.h"
+#include "handlers/internal/reserved_ids.h"
 #include "tests/scenario/scenario.h"
 
 namespace grid {
@@ -94,6 +96,27 @@ TEST_F(CallsInFlightTest, ACallWithoutAConnectionIsQueued) {
   EXPECT_EQ(call.state, State::kQueued);
   EXPECT_EQ(call.subroute, "disk1");
   ASSERT_TRUE(cluster().Start(1).ok());
+}
+
+TEST_F(CallsInFlightTest, AStreamThatIsCancelledBeforeItConnectsLeavesTheList) {
+  cluster().Kill(1);
+  cluster().RunFor(seconds(1));
+  Stream stream = cluster().Peer(0, 1).OpenStream(kScan, {}, {.wait_for_ready = true}).value();
+  EXPECT_EQ(List(0).total, 1u);
+  stream.Cancel();
+  EXPECT_EQ(List(0).total, 0u);
+  ASSERT_TRUE(cluster().Start(1).ok());
+}
+
+TEST(CallListTest, WatchesTakeNoPlaceFromTheProgramsCalls) {
+  CallsInFlight calls;
+  const TimePoint begun, now = begun + seconds(1);
+  CallList list(1, /*library=*/false, now, 1, [&](CallsInFlight all) { calls = std::move(all); });
+  list.Add({.stream = true, .handler = internal::reserved::kWatchNames}, begun, TimePoint::max());
+  list.Add({.stream = true, .handler = HandlerId(1)}, now, TimePoint::max());
+  list.OnLoopListed();
+  EXPECT_EQ(calls.total, 1u);
+  EXPECT_EQ(calls.oldest.at(0).handler.value(), 1);
 }
 
 TEST_F(CallsInFlightTest, StuckCallsOfOneRouteShareALogLine) {

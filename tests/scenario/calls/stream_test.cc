@@ -230,6 +230,12 @@ TEST_P(StreamTest, ReaderThatDoesNotRead_StopsTheWriterByCredit) {
   // 16 unread here, 16 there, and the few that the handler and the writer hold.
   EXPECT_GE(written, 32);
   EXPECT_LE(written, 36);
+  for (const int node : {0, 1}) {
+    testing::Probe<CallsInFlight> list;
+    cluster().manager(node).ListCalls(1, list.Handler());
+    ASSERT_TRUE(cluster().RunUntil([&] { return list.done(); }, seconds(1)));
+    EXPECT_EQ(list.value().oldest.at(0).state, CallInFlight::State::kWaitingForCredit);
+  }
   const Received received = ReadToTheEnd(stream);
   EXPECT_TRUE(received.status.ok()) << received.status;
   EXPECT_EQ(received.messages.size(), 200u);

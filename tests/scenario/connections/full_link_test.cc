@@ -228,6 +228,10 @@ TEST_F(FullLinkTest, HeldCallsEndWithTheirDeadlineOrTheirConnection) {
   }
   cluster().RunFor(milliseconds(70));
   EXPECT_EQ(Stats(1, 0).incoming_requests, static_cast<uint64_t>(25 - reads_));
+  testing::Probe<CallsInFlight> list;
+  cluster().manager(1).ListCalls(1, list.Handler());
+  ASSERT_TRUE(cluster().RunUntil([&] { return list.done(); }, seconds(1)));
+  EXPECT_EQ(list.value().oldest.at(0).state, CallInFlight::State::kHeld);
   cluster().Sever(0, 1);
   EXPECT_LE(Successes(), 1);
   EXPECT_LE(reads_, 10);
