@@ -3,14 +3,17 @@
 #include <gtest/gtest.h>
 
 #include <atomic>
+#include <boost/asio/co_spawn.hpp>
 #include <boost/asio/use_future.hpp>
 #include <chrono>
 #include <cstdint>
+#include <future>
 #include <iostream>
 #include <memory>
 #include <string>
 #include <vector>
 
+#include "grid/actor/producer.h"
 #include "grid/actor/publisher.h"
 #include "grid/node.h"
 #include "tests/live/free_port.h"
@@ -92,6 +95,42 @@ TEST(ManualCluster, ACallStartsAnActor) {
   EXPECT_TRUE(node.Stop().ok());
 }
 
+// [actor-gather]
+// Adds 1 to every running actor below shop/shard, and returns the sum of their totals.
+absl::StatusOr<int64_t> AddToAll(grid::Node& node) {
+  const grid::Selector shards = grid::Selector::Under(*grid::Path::Parse("shop/shard"));
+  const grid::Recipients all = node.To(shards, grid::Routing::All());
+  grid::Gathering<int64_t> results = all.Gather(kAdd, {.by = 1});
+  int64_t sum = 0;
+  while (true) {
+    const auto next = results.Next(boost::asio::use_future).get();
+    if (!next.ok()) return next.status();  // the whole operation has failed
+    if (!next->has_value()) return sum;    // there are no more results
+    const grid::TargetResult<int64_t>& result = **next;
+    if (!result.value.ok()) return result.value.status();  // result.target has failed
+    sum += *result.value;
+  }
+}
+// [actor-gather]
+
+TEST(ManualCluster, GatherReachesTheActorsThatAreKeptRunning) {
+  grid::Node node({.local = FreeName(), .manager = {.log = NullLog()}});
+  // [actor-keep-running]
+  // Every member runs this code, and the cluster as a whole has three shards.
+  node.KeepRunning("shop/shard", 3, [] { return std::make_unique<Counter>(); });
+  absl::Status status = node.Start();
+  for (const char* shard : {"shop/shard/0", "shop/shard/1", "shop/shard/2"}) {
+    // The call waits until the supervisor has started this shard.
+    status.Update(node.To(shard).CallBlocking(kAdd, {.by = 10}).status());
+  }
+  // [actor-keep-running]
+  ASSERT_TRUE(status.ok()) << status;
+  const absl::StatusOr<int64_t> sum = AddToAll(node);
+  ASSERT_TRUE(sum.ok()) << sum.status();
+  EXPECT_EQ(*sum, 33);
+  EXPECT_TRUE(node.Stop().ok());
+}
+
 // [topic-orders]
 constexpr grid::MessageType<std::string> kOrder{"shop.order"};
 
@@ -119,6 +158,47 @@ TEST(ManualCluster, ASubscriberReceivesWhatIsPublished) {
   status.Update(PublishOrders(node));
   EXPECT_TRUE(status.ok()) << status;
   EXPECT_EQ(orders.load(), 2);
+  EXPECT_TRUE(node.Stop().ok());
+}
+
+// [topic-producer]
+constexpr grid::MessageType<std::vector<std::string>> kLines{"log.lines"};  // one batch
+
+// Run this coroutine on `io`, which must outlive the node.
+asio::awaitable<absl::Status> PublishLines(grid::Node& node, asio::io_context& io) {
+  const grid::Selector topic = grid::Selector::Under(*grid::Path::Parse("shop/log"));
+  const grid::Publisher publisher(node.To(topic, grid::Routing::All()));
+  const auto producer = grid::Producer<std::string>::Make(publisher, kLines, {.io = &io});
+  if (!producer.ok()) co_return producer.status();
+
+  // Waiting for each item here would leave only one item in each batch.
+  for (int i = 0; i < 100; ++i) {
+    const std::string line = "line " + std::to_string(i);
+    (*producer)->Produce(line, [](const absl::Status& sent) {
+      if (!sent.ok()) std::cerr << sent << "\n";
+    });
+  }
+  const grid::ProducerRest rest = co_await (*producer)->Stop();  // sends the remaining items
+  co_return rest.status;
+}
+// [topic-producer]
+
+TEST(ManualCluster, AProducerSendsItsItemsInBatches) {
+  std::atomic<size_t> lines = 0, batches = 0;
+  asio::io_context io;
+  grid::Node node({.local = FreeName(), .manager = {.log = NullLog()}});
+  ASSERT_TRUE(node.Start().ok());
+  const auto count = [&](const std::vector<std::string>& batch) {
+    lines += batch.size();
+    ++batches;
+  };
+  ASSERT_TRUE(node.Subscribe("shop/log", kLines, count).ok());
+  std::future<absl::Status> sent = asio::co_spawn(io, PublishLines(node, io), asio::use_future);
+  while (sent.wait_for(0s) != std::future_status::ready) ASSERT_EQ(io.run_one(), 1u);
+  io.poll();
+  EXPECT_EQ(sent.get(), absl::OkStatus());
+  EXPECT_EQ(lines.load(), 100u);
+  EXPECT_LT(batches.load(), 100u);
   EXPECT_TRUE(node.Stop().ok());
 }
 

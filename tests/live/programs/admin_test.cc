@@ -76,6 +76,28 @@ TEST_F(AdminThreads, AManagerGetsThePagesAndGridctl) {
   }));
 }
 
+// [admin-port]
+// address: "127.0.0.1:9100". The port stays open as long as the Admin lives.
+absl::StatusOr<std::unique_ptr<grid::Admin>> OpenAdminPort(grid::Manager& manager,
+                                                           const std::string& address,
+                                                           const std::atomic<bool>& mounted) {
+  const auto ready = [&mounted] {  // an error makes /readyz respond with 503
+    return mounted ? absl::OkStatus() : absl::UnavailableError("the disks are not mounted");
+  };
+  return grid::Admin::Start(manager, {.address = address, .ready = ready});
+}
+// [admin-port]
+
+TEST_F(AdminThreads, TheManualsServerIsReadyOnceItsDisksAreMounted) {
+  std::atomic<bool> mounted = false;
+  const auto admin = OpenAdminPort(manager_, AddressOf(names_.other), mounted);
+  ASSERT_EQ(admin.status(), absl::OkStatus());
+  Listen();
+  EXPECT_THAT(Http(names_.other, "GET", "/readyz"), HasSubstr("the disks are not mounted"));
+  mounted = true;
+  EXPECT_EQ(Body(Http(names_.other, "GET", "/readyz")), "ready\n");
+}
+
 TEST_F(AdminThreads, AHandlerOfTheLibraryCannotBeUnregistered) {
   Start({});
   Listen();

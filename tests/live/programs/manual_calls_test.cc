@@ -1,7 +1,8 @@
-// The examples of the manual's pages on calls, streams, serialization, security and testing. A block
-// "cpp NAME" in grid/docs/ equals the lines between the two markers of that name here.
+// The examples of the manual's pages on the RPC core. A block "cpp NAME" in grid/docs/ equals the
+// lines between the two markers of that name here.
 #include <gtest/gtest.h>
 
+#include <atomic>
 #include <boost/asio/bind_cancellation_slot.hpp>
 #include <boost/asio/cancellation_signal.hpp>
 #include <boost/asio/co_spawn.hpp>
@@ -10,15 +11,18 @@
 #include <chrono>
 #include <future>
 #include <iostream>
+#include <memory>
 #include <optional>
 #include <string>
 #include <vector>
 
 #include "grid/manager.h"
+#include "grid/peer_group.h"
 #include "grid/testing/cluster.h"
 #include "grid/testing/probe.h"
 #include "handlers/single_handler.h"
 #include "handlers/stream_handler.h"
+#include "serialization/attachment.h"
 #include "tests/live/test_certificates.h"
 #include "tests/live/tools_fixture.h"
 
@@ -231,6 +235,92 @@ TEST_F(ManualCalls, StreamCarriesBothDirections) {
   std::future<absl::Status> shown = asio::co_spawn(io_, ShowSizes(Connect()), asio::use_future);
   io_.run();
   EXPECT_TRUE(shown.get().ok());
+}
+
+// [attachment-put]
+// The request has the name of a block, with its bytes attached. The response is their number.
+using Block = grid::WithAttachment<std::string>;
+constexpr grid::SingleHandler<Block, uint64_t> kPut{grid::HandlerId{20}};
+
+// The server calls kPut.Register(manager, Put).
+uint64_t Put(const Block& block) {
+  return block.attachment.size();  // a store would pass block.attachment.data() to pwrite
+}
+
+absl::StatusOr<uint64_t> PutBlock(const grid::Connection& peer,
+                                  const std::shared_ptr<const std::string>& bytes) {
+  // The release callback owns the bytes, because the library may need them after a failed call.
+  const grid::Attachment attachment(grid::AsBytes(*bytes), [bytes] {});
+  return kPut.CallBlocking(peer, {"block-7", attachment}, {.wait_for_ready = true});
+}
+// [attachment-put]
+
+TEST_F(ManualCalls, AttachmentArrivesAndIsReleased) {
+  ASSERT_TRUE(kPut.Register(server_, Put).ok());
+  const auto bytes = std::make_shared<const std::string>(size_t{1} << 20, 'x');
+  const absl::StatusOr<uint64_t> size = PutBlock(Connect(), bytes);
+  ASSERT_TRUE(size.ok()) << size.status();
+  EXPECT_EQ(*size, bytes->size());
+  EXPECT_TRUE(live::WaitUntil([&] { return bytes.use_count() == 1; }));
+}
+
+// [group-all]
+// Adds up the free space of the peers that respond within 5 s.
+uint64_t FreeSpace(const grid::PeerGroup& group) {
+  auto results = group.All(kDisk, {.drive = "/d1"}, {.timeout = 5s, .wait_for_ready = true});
+  uint64_t sum = 0;
+  while (const auto result = results.NextBlocking()) {
+    if (result->response.ok()) {
+      sum += result->response->free;
+    } else {
+      std::cout << result->peer << " has failed: " << result->response.status() << "\n";
+    }
+  }
+  return sum;
+}
+// [group-all]
+
+// [group-hedged]
+// Asks one replica, and a second one if the first has not responded after 5 ms.
+absl::StatusOr<Disk> StatAnyReplica(const grid::PeerGroup& replicas) {
+  const grid::AnyPeer hedged = replicas.Hedged({.percentile = 0, .delay = 5ms});
+  return kDisk.CallBlocking(hedged, {.drive = "/d1"}, {.timeout = 5s});
+}
+// [group-hedged]
+
+class ManualGroups : public ManualCalls {
+ protected:
+  void SetUp() override {
+    ASSERT_TRUE(kDisk.Register(second_, Stat).ok());
+    ASSERT_TRUE(second_.StartListening().ok());
+    ASSERT_TRUE(group_.ok()) << group_.status();
+    ASSERT_TRUE(client_.Start().ok());
+    for (const std::string& peer : group_->Peers()) {
+      ASSERT_TRUE(live::WaitUntil(
+          [&] { return client_.Connection(peer).state() == ConnectionState::kConnected; }));
+    }
+  }
+
+  const std::string second_host_ = live::Names().node;
+  Manager second_{{.local = second_host_, .log = NullLog()}};
+  const absl::StatusOr<PeerGroup> group_ = PeerGroup::Of(client_, {host_, second_host_});
+};
+
+TEST_F(ManualGroups, AllReachesEveryPeer) { EXPECT_EQ(FreeSpace(*group_), 80u); }
+
+TEST_F(ManualGroups, AHedgePassesAPeerThatHangs) {
+  std::promise<void> test_ends;  // its destructor releases the handler
+  const auto first_hangs = [calls = std::make_shared<std::atomic<int>>(0),
+                            ended = test_ends.get_future().share()](const Query& query) {
+    if (++*calls == 1) ended.wait();
+    return Stat(query);
+  };
+  for (Manager* replica : {&server_, &second_}) {
+    ASSERT_TRUE(kDisk.Register(*replica, first_hangs, {.subroute = "slow"}).ok());
+  }
+  const absl::StatusOr<Disk> disk = StatAnyReplica(group_->Subroute("slow"));
+  ASSERT_TRUE(disk.ok()) << disk.status();
+  EXPECT_EQ(disk->free, 40u);
 }
 
 TEST(ManualSecurity, ServerDemandsClientCertificates) {
