@@ -8,8 +8,10 @@
 #include <vector>
 
 #include "grid/directory/hosted_directory.h"
+#include "grid/directory/internal/election/election_rounds.h"
 #include "grid/testing/cluster.h"
 #include "tests/directory/world.h"
+#include "tests/scenario/leak_checks.h"
 
 namespace grid {
 
@@ -26,6 +28,7 @@ class HostedWorld final : public World {
   }
   ~HostedWorld() override {
     for (auto& hosted : hosted_) Drop(hosted);
+    ExpectStopFreesEverything(cluster_);
   }
 
   Directory& At(int member) override { return *hosted_[member + 1].directory; }
@@ -42,6 +45,20 @@ class HostedWorld final : public World {
   }
   TimePoint Now() override { return cluster_.Now(); }
   milliseconds Lease() override { return options_.lease; }
+  void ExpectNothingLeft() override {
+    cluster_.network().HealAll();
+    ExpectWorkEnds(cluster_);
+    for (int node = 0; node < cluster_.size(); ++node) {
+      SCOPED_TRACE(cluster_.name(node));
+      const HostedDirectory& hosted = hosted_[node];
+      if (hosted.directory == nullptr) continue;
+      EXPECT_EQ(hosted.directory->Stats().watches, 0u);
+      EXPECT_EQ(hosted.directory->Stats().watches_interrupted, 0u);
+      if (hosted.server == nullptr) continue;
+      EXPECT_EQ(hosted.server->Stats().watches, 0u);
+      EXPECT_EQ(internal::DirectoryServerAccess::ServedWatches(*hosted.server), 0u);
+    }
+  }
 
   testing::Cluster& cluster() { return cluster_; }
   DirectoryServer& server(int node = 0) { return *hosted_[node].server; }

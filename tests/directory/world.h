@@ -48,6 +48,8 @@ class World {
   virtual bool RunUntil(absl::FunctionRef<bool()> predicate, Duration limit) = 0;
   virtual TimePoint Now() = 0;
   virtual milliseconds Lease() = 0;
+  // Called after the test has destroyed its watchers: fails if a watch or a call remains.
+  virtual void ExpectNothingLeft() {}
 
   void RunFor(Duration duration) {
     RunUntil([] { return false; }, duration);
@@ -67,6 +69,9 @@ class DirectoryContract : public ::testing::TestWithParam<WorldFactory> {
   void Make(WorldOptions options = {}) {
     world_ = GetParam()(std::move(options));
     for (int member = 0; member < World::kMembers; ++member) Ready(member);
+  }
+  void TearDown() override {
+    if (world_ != nullptr && !HasFailure()) world_->ExpectNothingLeft();
   }
   void Ready(int member) {
     testing::Probe<absl::Status> ready("WaitReady");

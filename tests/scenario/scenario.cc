@@ -8,6 +8,7 @@
 #include "absl/strings/escaping.h"
 #include "absl/strings/str_cat.h"
 #include "handlers/conformance/conformance.h"
+#include "tests/scenario/leak_checks.h"
 
 namespace grid {
 namespace {
@@ -74,7 +75,13 @@ void ScenarioTest::MakeAndStart(testing::ClusterOptions options) {
   ASSERT_TRUE(cluster().StartAll()) << cluster().LogText();
 }
 
+// Not in TearDown, because the members of derived fixtures may hold buffers until now.
+ScenarioTest::~ScenarioTest() {
+  if (cluster_.has_value()) ExpectStopFreesEverything(cluster());
+}
+
 void ScenarioTest::TearDown() {
+  if (cluster_.has_value()) ExpectNoAbandonedWork(cluster());
   if (HasFailure() && cluster_.has_value()) std::cout << cluster().LogText();
 }
 

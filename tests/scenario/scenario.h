@@ -63,7 +63,9 @@ class ScenarioTest : public ::testing::Test {
   void Make(testing::ClusterOptions options = {});
   // Make, start everything, and wait for the connections.
   void MakeAndStart(testing::ClusterOptions options = {});
+  // These two run leak_checks.h. A fixture that keeps a handler's reply or stream drops it first.
   void TearDown() override;
+  ~ScenarioTest() override;
 
   testing::Cluster& cluster() { return *cluster_; }
   NodeRecord& record(int node) { return records_[node]; }

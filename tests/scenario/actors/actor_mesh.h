@@ -26,6 +26,7 @@
 #include "grid/testing/probe.h"
 #include "handlers/completion.h"
 #include "tests/directory/parsed_name.h"
+#include "tests/scenario/leak_checks.h"
 
 namespace grid::actors_test {
 
@@ -107,6 +108,7 @@ class ActorMesh : public ::testing::Test {
     patrols_.clear();
     for (auto& node : nodes_) node.reset();
     cluster_->Drain();
+    ExpectNoAbandonedWork(*cluster_);
   }
 
   void StartNode(int node, Manager& manager) {

@@ -36,6 +36,10 @@ class OverloadTest : public ScenarioTest {
                         }))
                     .ok());
   }
+  void TearDown() override {
+    held_.clear();
+    ScenarioTest::TearDown();
+  }
   Manager& server() { return cluster().manager(0); }
 
   // Its status is at the returned place, once it has one.

@@ -51,6 +51,13 @@ class LocalWorld final : public World {
   }
   TimePoint Now() override { return clock_->Now(); }
   milliseconds Lease() override { return options_.lease; }
+  void ExpectNothingLeft() override {
+    testing::Drain(io_);
+    for (const auto& directory : directories_) {
+      if (directory == nullptr) continue;
+      EXPECT_EQ(directory->Stats().watches, 0u);
+    }
+  }
 
  private:
   void ReachAll(bool reachable) {
