@@ -50,5 +50,27 @@ TEST_F(RegistryHostTest, OnceThePromisesHaveLapsed_NeverAnswersAgain) {
   EXPECT_FALSE(host_->Extend(until_ + std::chrono::seconds(4), 1'000));
 }
 
+TEST_F(RegistryHostTest, CloseWakesOnlyOpenWatchesAndNamesTheNextLeader) {
+  int wakes = 0;
+  const Selector all = Selector::Under(Path::Root());
+  const auto open = host_->StartWatch(all, WatchUse::kReader, [&] { ++wakes; }).value();
+  ASSERT_TRUE(host_->StartWatch(all, WatchUse::kReader, [&] { ++wakes; }).ok());
+  EXPECT_EQ(host_->Stats().watches, 1u);
+  wakes = 0;
+  host_->Close({"next"});
+  EXPECT_EQ(wakes, 1);
+  EXPECT_EQ(LeaderHint(open->Take().status()).value_or(""), "next");
+}
+
+// Otherwise its reader would miss every change of the new table.
+TEST_F(RegistryHostTest, WatchOfAReplacedTableFails) {
+  const auto watch =
+      host_->StartWatch(Selector::Under(Path::Root()), WatchUse::kReader, [] {}).value();
+  ASSERT_TRUE(watch->Take().ok());
+  host_->Open({.last_epoch = 200}, until_);
+  EXPECT_TRUE(absl::IsUnavailable(watch->Take().status()));
+  EXPECT_EQ(host_->Stats().watches, 0u);
+}
+
 }  // namespace
 }  // namespace grid::internal

@@ -55,5 +55,18 @@ TEST(ReceiveBuffer, WhatIsNotConsumed_StaysAndIsMovedTogether) {
   EXPECT_LE(buffer.capacity(), ReceiveBuffer::kBusyBytes);
 }
 
+TEST(ReceiveBuffer, EraseKeepsTheUnconsumedBytesOnBothSides) {
+  ReceiveBuffer buffer;
+  std::copy_n("usedab--cd--", 12, buffer.Room().data());
+  buffer.Commit(12);
+  buffer.Consume(4);
+  buffer.Erase(2, 2);
+  EXPECT_EQ(AsText(buffer.contents()), "abcd--");
+  buffer.Erase(4, 2);
+  buffer.Room()[0] = 'e';
+  buffer.Commit(1);
+  EXPECT_EQ(AsText(buffer.contents()), "abcde");
+}
+
 }  // namespace
 }  // namespace grid::internal

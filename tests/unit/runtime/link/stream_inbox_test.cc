@@ -105,5 +105,15 @@ TEST_F(StreamInboxTest, Reader_IsTakenOnceAndByItsNumber) {
   EXPECT_EQ(got, "nothing");
 }
 
+TEST_F(StreamInboxTest, ErrorDoesNotDiscardUnreadPieces) {
+  Put("whole", true);
+  Put("part", false);
+  inbox_.Close(absl::UnavailableError("lost"));
+  EXPECT_EQ(Take(), "whole|");
+  EXPECT_EQ(Take(), "part");
+  EXPECT_EQ(Take(), "lost");
+  EXPECT_EQ(pool_->Stats().bytes_in_use, 0u);
+}
+
 }  // namespace
 }  // namespace grid

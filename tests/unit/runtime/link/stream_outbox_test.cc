@@ -51,5 +51,22 @@ TEST_F(StreamOutboxTest, ALoanIsBounded_AndCanBeRecalled) {
   EXPECT_FALSE(Put(""));
 }
 
+TEST_F(StreamOutboxTest, RecallKeepsAcceptedMessages) {
+  Lend({.messages = 9, .bytes = 100});
+  ASSERT_TRUE(Put("accepted"));
+  outbox_.Recall();
+  EXPECT_FALSE(Put("refused"));
+  EXPECT_THAT(Taken(), ::testing::ElementsAre("accepted"));
+}
+
+TEST_F(StreamOutboxTest, LastMessageOfARunFreesItsBuffer) {
+  Lend({.messages = 9, .bytes = 100});
+  ASSERT_TRUE(Put("only"));
+  MessageRun run = outbox_.Take();
+  EXPECT_GT(pool_->Stats().bytes_in_use, 0u);
+  run.PopFront();
+  EXPECT_EQ(pool_->Stats().bytes_in_use, 0u);
+}
+
 }  // namespace
 }  // namespace grid
