@@ -2,6 +2,8 @@
 
 #include <dlfcn.h>
 #include <fcntl.h>
+#include <linux/filter.h>
+#include <linux/seccomp.h>
 #include <poll.h>
 #include <sys/prctl.h>
 #include <sys/syscall.h>
@@ -9,11 +11,15 @@
 #include <unistd.h>
 
 #include <algorithm>
+#include <bit>
 #include <cerrno>
 #include <chrono>
 #include <csignal>
+#include <cstddef>
+#include <cstdint>
 #include <cstdlib>
 #include <string_view>
+#include <vector>
 
 #include "absl/cleanup/cleanup.h"
 #include "absl/strings/escaping.h"
@@ -45,6 +51,38 @@ void CloseHostDescriptors() {
   for (int descriptor = STDERR_FILENO + 1; descriptor < end; ++descriptor) close(descriptor);
 }
 
+// Makes the usual ways to change a file or reach a server fail. Otherwise a constructor could leave
+// something behind, such as a lock file, that fails its real run. This is no security boundary.
+void DenySideEffects() {
+  constexpr uint32_t kDenied[] = {
+#ifdef SYS_creat
+      SYS_creat,    SYS_mkdir,     SYS_rmdir,    SYS_mknod,
+      SYS_link,     SYS_symlink,   SYS_unlink,   SYS_rename,
+#endif
+#ifdef SYS_renameat
+      SYS_renameat,
+#endif
+      SYS_mkdirat,  SYS_mknodat,   SYS_linkat,   SYS_symlinkat,
+      SYS_unlinkat, SYS_renameat2, SYS_truncate, SYS_socket};
+  constexpr uint32_t kOpenFlags = offsetof(seccomp_data, args) + 2 * sizeof(uint64_t) +
+                                  (std::endian::native == std::endian::big ? 4 : 0);
+  const sock_filter deny = BPF_STMT(BPF_RET | BPF_K, SECCOMP_RET_ERRNO | EACCES);
+  std::vector<sock_filter> code;
+  code.push_back(BPF_STMT(BPF_LD | BPF_W | BPF_ABS, offsetof(seccomp_data, nr)));
+  for (const uint32_t call : kDenied) {
+    code.push_back(BPF_JUMP(BPF_JMP | BPF_JEQ | BPF_K, call, 0, 1));
+    code.push_back(deny);
+  }
+  code.push_back(BPF_JUMP(BPF_JMP | BPF_JEQ | BPF_K, SYS_openat, 0, 3));
+  code.push_back(BPF_STMT(BPF_LD | BPF_W | BPF_ABS, kOpenFlags));
+  code.push_back(BPF_JUMP(BPF_JMP | BPF_JSET | BPF_K, O_WRONLY | O_RDWR | O_CREAT, 0, 1));
+  code.push_back(deny);
+  code.push_back(BPF_STMT(BPF_RET | BPF_K, SECCOMP_RET_ALLOW));
+  const sock_fprog filter = {.len = static_cast<uint16_t>(code.size()), .filter = code.data()};
+  prctl(PR_SET_NO_NEW_PRIVS, 1L, 0L, 0L, 0L);
+  prctl(PR_SET_SECCOMP, long{SECCOMP_MODE_FILTER}, &filter, 0L, 0L);
+}
+
 // noexcept, because Protobuf before version 22 throws, and the host's stack must not unwind here.
 [[noreturn]] void RunPluginTrial(const char* path, int output) noexcept {
   setpgid(0, 0);
@@ -56,6 +94,7 @@ void CloseHostDescriptors() {
   dup2(output, STDERR_FILENO);
   dup2(open("/dev/null", O_RDONLY), STDIN_FILENO);
   CloseHostDescriptors();
+  DenySideEffects();
   dlopen(path, RTLD_NOW | RTLD_LOCAL);
   const ssize_t written =
       write(STDERR_FILENO, kPluginTrialLoaded.data(), kPluginTrialLoaded.size());

@@ -147,6 +147,16 @@ TEST_F(ProtoPluginTest, DuplicateFailsTheReloadAndLeavesNothingLoaded) {
   EXPECT_THAT(Reload().out, HasSubstr("loaded the plugin"));
 }
 
+TEST_F(ProtoPluginTest, AStaticConstructorTakesEffectOnce) {
+  const TempDir logs;
+  setenv("PROTO_PLUGIN_LOG", logs.File("log").c_str(), /*overwrite=*/1);
+  const absl::Cleanup unset = [] { unsetenv("PROTO_PLUGIN_LOG"); };
+  Put("shop/a.so", own_);
+  const std::unique_ptr<Process> node = StartNode(Flags());
+  ASSERT_NE(node, nullptr);
+  EXPECT_EQ(ReadWholeFile(logs.File("log")), "loaded\n");
+}
+
 TEST_F(ProtoPluginTest, VersionsShareMessagesThroughALibrary) {
   Put("shop/a.so", shared_);
   const std::unique_ptr<Process> node = StartNode(Flags());
