@@ -155,10 +155,16 @@ class Draft {
   const int error_;  // of opening the file
 };
 
+// A refused Save may be a lost state, so any burst that fits into memory may wait.
+uint64_t MaxBytesWaitingForDisk() {
+  const int64_t memory = int64_t{sysconf(_SC_PHYS_PAGES)} * sysconf(_SC_PAGESIZE);
+  return static_cast<uint64_t>(std::max(memory, int64_t{4} << 30));
+}
+
 class FolderStateStore final : public internal::RecordStore {
  public:
   explicit FolderStateStore(fs::path folder)
-      : RecordStore(uint64_t{4} << 30), folder_(std::move(folder)) {
+      : RecordStore(MaxBytesWaitingForDisk()), folder_(std::move(folder)) {
     for (int i = 0; i < 256; ++i) strands_.push_back(asio::make_strand(io_));
   }
   ~FolderStateStore() override {

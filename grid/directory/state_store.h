@@ -86,7 +86,8 @@ std::shared_ptr<StateStore> MakeMemoryStateStore();
 // In files below `folder`, which is made if it does not exist. Several processes may share it, also
 // over a network file system with an atomic rename and without cached folder listings. No lock is
 // held, so a process that hangs blocks no other. Each Save waits for the disk. An error names the file.
-// Up to 4 GiB of states wait, for as long as the disk takes; further ones give kResourceExhausted.
+// States wait for as long as the disk takes, up to the size of the machine's memory or 4 GiB, whichever
+// is more. Further ones give kResourceExhausted.
 absl::StatusOr<std::shared_ptr<StateStore>> MakeFolderStateStore(const std::string& folder);
 
 }  // namespace grid
