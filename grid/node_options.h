@@ -144,6 +144,12 @@ struct NodeOptions {
   std::string consul_key = {};
 
   int gossip_fan_out = 3;  // GossipMembershipOptions::fan_out
+
+  // --- Limits of the directory, besides max_names (grid/docs/limits.md) ---
+  // Of this node. As the directory leader it serves ten times as many, and at least 10,000.
+  int max_watches = 1'000;
+  int max_operations = 10'000;  // of this node, in flight
+  int max_sessions = 10'000;    // members with a lease, while this one is the directory leader
 };
 
 // One of the fields that programs offer as flags and as keys of YAML files.

@@ -280,8 +280,13 @@ absl::Status TidyClusterOptions(NodeOptions* options) {
   }
   options->voters.clear();
   for (auto& [name, written] : voters) options->voters.push_back(std::move(written));
-  if (options->max_names < 1) {
-    return absl::InvalidArgumentError("NodeOptions::max_names: must be at least 1");
+  const std::pair<const char*, int> limits[] = {{"max_names", options->max_names},
+                                                {"max_watches", options->max_watches},
+                                                {"max_operations", options->max_operations},
+                                                {"max_sessions", options->max_sessions}};
+  for (const auto& [name, limit] : limits) {
+    if (limit >= 1) continue;
+    return absl::InvalidArgumentError(absl::StrCat("NodeOptions::", name, ": must be at least 1"));
   }
   if (options->gossip_fan_out < 1 || options->gossip_fan_out > 32) {
     return absl::InvalidArgumentError("NodeOptions::gossip_fan_out: must be 1 to 32");

@@ -112,6 +112,12 @@ absl::Status NodeParts::MakeNames(Manager& manager, DirectoryChoice choice,
   options.seed = options_.manager.seed;
   const auto max_names = static_cast<size_t>(options_.max_names);
   options.limits.max_registrations = max_names;
+  options.limits.max_watches = static_cast<size_t>(options_.max_watches);
+  options.limits.max_operations = static_cast<size_t>(options_.max_operations);
+  const RegistryLimits of_leader{
+      .max_entries = max_names,
+      .max_sessions = static_cast<size_t>(options_.max_sessions),
+      .max_watches = std::max(RegistryLimits().max_watches, 10 * options.limits.max_watches)};
   auto discovery = ClusterDiscovery::Make(manager, io_, options_, choice);
   if (!discovery.ok()) return discovery.status();
   discovery_ = *std::move(discovery);
@@ -124,7 +130,7 @@ absl::Status NodeParts::MakeNames(Manager& manager, DirectoryChoice choice,
   auto names =
       OpenDirectory(manager, std::move(choice),
                     {.directory = std::move(options),
-                     .limits = {.max_entries = max_names},
+                     .limits = of_leader,
                      .lists = options_.client ? std::nullopt : std::optional(lists.election),
                      .open = lists.open,
                      .voters = voters});

@@ -150,6 +150,11 @@ void AddLimitFlags(CLI::App& app, const std::vector<ProgramFlag>& own, NodeOptio
   add.Count("--max-clients", &rpc.max_clients, "connected clients");
   add.Count("--max-resets", &rpc.max_resets, "a peer's cancelled calls that a handler still runs");
 
+  add.Count("--max-watches", &options->max_watches,
+            "directory watches; a leader serves ten times as many", kLargestCountFlag / 10);
+  add.Count("--max-operations", &options->max_operations, "directory operations in flight");
+  add.Count("--max-sessions", &options->max_sessions, "members of a hosted directory");
+
   ActorLimits& actors = options->actor_limits;
   add.Count("--actor-threads", &options->actor_threads, "threads that run actors", 1024);
   add.Count("--max-actors", &actors.max_actors, "actors and mailboxes");

@@ -110,6 +110,24 @@ TEST(SettingsCheck, LimitsComeFromFlagsAndKeys_UnlessTheProgramHasTheirNames) {
   }
 }
 
+TEST(SettingsCheck, TheLimitsOfTheDirectoryComeFromFlags) {
+  const Names names;
+  NodeOptions options = ReadFrom({"server", "--local", names.node, "--max-watches=20",
+                                  "--max-operations=30", "--max-sessions=1"},
+                                 {})
+                            .node;
+  EXPECT_EQ(options.max_operations, 30);
+  options.start_timeout = NodeOptions().start_timeout;
+  Node node(options);
+  ASSERT_EQ(node.Start(), absl::OkStatus());
+  std::vector<absl::StatusOr<Watcher>> watches;
+  while (watches.size() < 20)
+    watches.push_back(node.directory().Watch(Selector::Under(*Path::Parse("r"))));
+  const std::string status = RunProgram({kGridctl, "status", "--remote", names.node}).out;
+  EXPECT_THAT(status, HasSubstr("max_watches (20)"));
+  EXPECT_THAT(status, HasSubstr("max_sessions (1)"));
+}
+
 TEST(SettingsCheck, ANodeThatCannotJoinExitsAfterItsStartTimeout) {
   const Names names;
   const Result result = RunProgram({kGridnode, "--local", names.node, "--start-timeout", "100ms",
