@@ -110,7 +110,8 @@ MemberReport ReportIn(absl::StatusOr<MemberReports> answer, const std::string& m
   if (answer.ok() && !answer->members.empty()) return std::move(answer->members.front());
   return {.member = member,
           .error = absl::IsUnimplemented(answer.status()) ? kServesNoReports
-                                                          : std::string(answer.status().message())};
+                                                          : std::string(answer.status().message()),
+          .denied = absl::IsPermissionDenied(answer.status())};
 }
 
 // What the other members tell, all asked at once. On one strand.

@@ -126,9 +126,10 @@ struct MemberReport {
   std::vector<ReportedStuck> stuck = {};
   uint64_t more_stuck = 0;                      // routes that were left out
   std::optional<ReportedCalls> in_flight = {};  // see ReportsQuestion::calls
+  bool denied = false;  // `error` comes from its access rules, and says nothing about its health
   MSGPACK_DEFINE_MAP(member, error, served, called, links, kinds, version, waiting_by_name,
                      directory, certificate_days, certificate_warning_days, setting_problems,
-                     cluster, program, stuck, more_stuck, in_flight);
+                     cluster, program, stuck, more_stuck, in_flight, denied);
 };
 
 struct ReportsQuestion {

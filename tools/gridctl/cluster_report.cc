@@ -53,7 +53,8 @@ int WithClusterStatus(Client& client, const ClientFlags& flags, PrintStatus prin
     report = admin::MembersThatReport(*members);
   }
   internal::MemberReports reports = members.value_or(internal::MemberReports());
-  if (!members.ok() && !absl::IsUnimplemented(members.status())) {
+  if (!members.ok() && !absl::IsUnimplemented(members.status()) &&
+      !absl::IsPermissionDenied(members.status())) {
     for (const internal::ReportedMember& member : report->members) {
       reports.members.push_back(
           {.member = member.name, .error = std::string(members.status().message())});

@@ -183,7 +183,8 @@ void AddReportedProblems(const MemberReports& told, std::vector<std::string>& pr
 // Empty if the member has reported, was not asked, or serves no reports.
 std::string WhyNoReport(const MemberReports& told, const std::string& member) {
   for (const MemberReport& one : told.members) {
-    if (one.member == member && one.error != internal::kServesNoReports) return one.error;
+    if (one.member == member && !one.denied && one.error != internal::kServesNoReports)
+      return one.error;
   }
   return "";
 }

@@ -135,7 +135,8 @@ TEST(ClusterStatusTest, NamesStuckHandlers_ReachedLimits_AndMembersThatDidNotRep
   internal::MemberReports told;
   told.members = {{.member = "a", .more_stuck = 2},
                   {.member = "b", .error = "timed\nout"},
-                  {.member = "c", .error = internal::kServesNoReports}};
+                  {.member = "c", .error = internal::kServesNoReports},
+                  {.member = "d", .error = "no rule allows it", .denied = true}};
   told.members[0].directory.limits = {"max_names (5)"};
   told.members[0].stuck.push_back(
       {.handler = 1, .name = "read", .subroute = "disk7", .calls = 30, .overdue_ms = 306'000});
