@@ -1,5 +1,6 @@
 #include "bench/micro/allocations.h"
 
+#include <array>
 #include <atomic>
 #include <cstdlib>
 #include <new>
@@ -7,16 +8,26 @@
 namespace {
 
 thread_local uint64_t allocations = 0;
-std::atomic<uint64_t> allocations_of_process = 0;
+// Threads count apart, because a shared cache line would slow down the benchmarks that have several.
+struct alignas(64) Shard {
+  std::atomic<uint64_t> allocations = 0;
+};
+std::array<Shard, 256> shards;
+std::atomic<size_t> threads = 0;
 
 }  // namespace
 
 uint64_t grid::bench::Allocations() { return allocations; }
-uint64_t grid::bench::AllocationsOfProcess() { return allocations_of_process; }
+uint64_t grid::bench::AllocationsOfProcess() {
+  uint64_t sum = 0;
+  for (const Shard& shard : shards) sum += shard.allocations;
+  return sum;
+}
 
 void* operator new(size_t size) {
   ++allocations;
-  allocations_of_process.fetch_add(1, std::memory_order_relaxed);
+  thread_local Shard& shard = shards[threads++ % shards.size()];
+  shard.allocations.fetch_add(1, std::memory_order_relaxed);
   if (void* memory = std::malloc(size)) return memory;
   throw std::bad_alloc();
 }

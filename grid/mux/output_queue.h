@@ -235,7 +235,6 @@ class OutputQueue {
     config_.split_size.OnSlowWrite(now);
   }
   void FinishWrite();
-  size_t UnsentLimit() const { return config_.split_size.UnsentLimit(rate_, now_); }
 
   // What is not yet written: encoded messages, the batch being written included, and payloads that
   // are to be cut.

@@ -185,7 +185,6 @@ class Session {
     // come through is therefore as good as a Pong.
     if (output_.writing_bytes() >= OutputQueue::kBatchBytes / 2) keepalive_.OnAlive(now);
   }
-  size_t UnsentLimit() const { return output_.UnsentLimit(); }
   // A part of a message has arrived at that time.
   void OnBytesReceived(TimePoint at) { keepalive_.OnAlive(at); }
   // Drops the attachments that the session no longer needs. That runs the program's code, so it must

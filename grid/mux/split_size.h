@@ -37,13 +37,6 @@ class SplitSize {
     return std::max<size_t>(multiple, 1) * usual_;
   }
 
-  // How many unsent bytes the kernel may hold: two grown fragments; 0: no more than usual. It needs a
-  // measured rate, because a socket that takes more at once also hides more of a slow link.
-  size_t UnsentLimit(const LinkRate& rate, TimePoint now) const {
-    const size_t size = rate.TimeFor(usual_, now).has_value() ? At(rate, now) : 0;
-    return size > usual_ ? 2 * size : 0;
-  }
-
   void OnWrite(size_t bytes, TimePoint now) {
     quick_bytes_ += bytes;
     write_began_ = now;

@@ -15,6 +15,7 @@
 #include <chrono>
 #include <cstddef>
 #include <cstdint>
+#include <vector>
 
 #include "grid/base/clock.h"
 
@@ -151,7 +152,8 @@ class TimerWheel {
   const TimePoint epoch_;
   uint64_t now_ = 0;
   std::array<uint64_t, kLevels> occupied_{};
-  std::array<std::array<TimerLink, 64>, kLevels> slots_;
+  // On the heap, because these 7 KiB would separate the members that the owner uses for each message.
+  std::vector<std::array<TimerLink, 64>> slots_{kLevels};
 };
 
 }  // namespace grid

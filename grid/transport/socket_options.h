@@ -34,7 +34,7 @@ void ApplyBeforeConnect(Socket& socket, const SocketOptions& options) {
   }
 }
 
-// `allowed`: as for Transport::AllowUnsent.
+// `allowed` raises the automatic value, but not a program's own.
 inline void ApplyUnsentBytes(int socket, int unsent_bytes, int allowed = 0) {
   if (unsent_bytes == SocketOptions::kAutomaticUnsentBytes)
     unsent_bytes = std::max(unsent_bytes - 1, allowed);

@@ -148,10 +148,6 @@ class Transport {
   virtual bool encrypted() const { return false; }     // whether our own socket has TLS
   // Null without one, or if the transport checks the names in certificates by itself.
   virtual const PeerCertificate* certificate() const { return nullptr; }
-
-  // The link is so fast that the kernel may hold this many unsent bytes; 0: it no longer is. Has no
-  // effect if the program has set SocketOptions::unsent_bytes.
-  virtual void AllowUnsent(size_t /*bytes*/) {}
 };
 
 }  // namespace grid

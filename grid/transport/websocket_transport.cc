@@ -30,6 +30,7 @@
 #include "grid/transport/retransmission_cap.h"
 #include "grid/transport/socket_options.h"
 #include "grid/transport/transport.h"
+#include "grid/transport/unsent_allowance.h"
 #include "serialization/bytes.h"
 
 namespace grid::internal {
@@ -131,11 +132,12 @@ class PlacedMessage {
 class TransportCore final : public std::enable_shared_from_this<TransportCore> {
  public:
   TransportCore(std::unique_ptr<Channel> channel, WebSocketRole role, asio::io_context& io,
-                std::shared_ptr<Clock> clock, const TransportLimits& limits)
+                std::shared_ptr<Clock> clock, const TransportLimits& limits, int unsent_bytes)
       : io_(io),
         strand_(IoStrand::Of(io)),
         clock_(std::move(clock)),
         close_timeout_(limits.close_timeout),
+        unsent_bytes_(unsent_bytes),
         owned_channel_(std::move(channel)),
         channel_(*owned_channel_),
         reader_(role == WebSocketRole::kServer, limits.max_message_bytes),
@@ -169,6 +171,8 @@ class TransportCore final : public std::enable_shared_from_this<TransportCore> {
   bool Write(Message message) {
     const std::lock_guard lock(write_mutex_);
     if (phase_ != Phase::kOpen) return false;
+    if (unsent_.NeedsUpdate(written_) && unsent_.Update(written_, clock_->Now()))
+      ApplyUnsentBytes(channel_.socket().native_handle(), unsent_bytes_, unsent_.bytes());
     writer_.SetMessage(message);
     Pump();
     return !writer_.has_message();
@@ -515,6 +519,7 @@ class TransportCore final : public std::enable_shared_from_this<TransportCore> {
   IoStrand& strand_;
   const std::shared_ptr<Clock> clock_;
   const Duration close_timeout_;
+  const int unsent_bytes_;  // of the SocketOptions
   const std::unique_ptr<Channel> owned_channel_;
   Channel& channel_;
   std::optional<LoopTimer> timer_;
@@ -537,6 +542,7 @@ class TransportCore final : public std::enable_shared_from_this<TransportCore> {
   bool write_pending_ = false;
   uint64_t written_ = 0;  // bytes that the kernel has taken
   error_code write_error_;
+  UnsentAllowance unsent_;
 
   Phase phase_ = Phase::kOpen;
   bool bounded_ = false;
@@ -551,8 +557,9 @@ class TransportCore final : public std::enable_shared_from_this<TransportCore> {
 WebSocketTransport::WebSocketTransport(std::unique_ptr<Channel> channel, WebSocketRole role,
                                        asio::io_context& io, std::shared_ptr<Clock> clock,
                                        const TransportLimits& limits, const SocketOptions& sockets)
-    : remote_(channel->DescribeRemoteEnd()), unsent_bytes_(sockets.unsent_bytes) {
-  core_ = std::make_shared<TransportCore>(std::move(channel), role, io, std::move(clock), limits);
+    : remote_(channel->DescribeRemoteEnd()) {
+  core_ = std::make_shared<TransportCore>(std::move(channel), role, io, std::move(clock), limits,
+                                          sockets.unsent_bytes);
   core_->Init();
 }
 
@@ -574,10 +581,6 @@ bool WebSocketTransport::WriteDirectly(MutableBytes message, absl::FunctionRef<v
   return core_->WriteDirectly(message, unlock);
 }
 bool WebSocketTransport::CanGather() const { return !core_->writer().masks(); }
-void WebSocketTransport::AllowUnsent(size_t bytes) {
-  ApplyUnsentBytes(core_->channel().socket().native_handle(), unsent_bytes_,
-                   static_cast<int>(bytes));
-}
 void WebSocketTransport::StopMasking() { core_->writer().StopMasking(); }
 void WebSocketTransport::Close(CloseCode code, std::string_view reason) {
   core_->Close(code, reason);

@@ -44,7 +44,6 @@ class WebSocketTransport final : public Transport {
   bool WriteDirectly(MutableBytes message, absl::FunctionRef<void()> unlock) override;
   bool CanWriteDirectly() const override { return true; }
   void StopMasking() override;
-  void AllowUnsent(size_t bytes) override;
   void Close(CloseCode code, std::string_view reason) override;
   uint64_t write_progress() const override;
   std::chrono::microseconds round_trip() const override;
@@ -57,7 +56,6 @@ class WebSocketTransport final : public Transport {
   // Outlives this object for as long as Asio holds operations of it.
   std::shared_ptr<TransportCore> core_;
   const RemoteEnd remote_;
-  const int unsent_bytes_;
 };
 
 }  // namespace grid::internal

@@ -1,6 +1,8 @@
 #include "grid/runtime/io/loop_runner.h"
 
-#include <algorithm>
+#include <sys/timerfd.h>
+#include <unistd.h>
+
 #include <system_error>
 #include <utility>
 
@@ -8,6 +10,8 @@
 
 namespace grid {
 namespace {
+
+constexpr Duration kAtOnce{1};
 
 bool IsAway(uint64_t trips) { return trips % 2 == 1; }
 
@@ -27,17 +31,14 @@ void LoopRunner::Stop() {
     const std::lock_guard lock(mutex_);
     if (stopping_.exchange(true)) return;
   }
-  wake_.notify_one();
   io_.stop();
   if (first_.joinable()) first_.join();
   if (second_.joinable()) second_.join();
+  if (timer_ >= 0) close(timer_);
   guard_.reset();
 }
 
-bool LoopRunner::CanLeave(TimePoint now) {
-  const Duration gap = std::min<Duration>(now - std::exchange(asked_at_, now), 2 * kPatience);
-  mean_gap_ += (gap - mean_gap_) / 8;
-  if (mean_gap_ > kPatience) return false;
+bool LoopRunner::CanLeave() {
   if (std::exchange(needs_standby_, false)) CreateStandby();
   return work_ == nullptr && has_standby_.load(std::memory_order_acquire) && !stopping_;
 }
@@ -45,11 +46,19 @@ bool LoopRunner::CanLeave(TimePoint now) {
 void LoopRunner::CreateStandby() {
   const std::lock_guard lock(mutex_);
   if (stopping_) return;
+  timer_ = timerfd_create(CLOCK_MONOTONIC, TFD_CLOEXEC);
+  needs_standby_ = timer_ < 0;  // descriptors may be free again later
+  if (needs_standby_) return;
   try {
     second_ = std::thread([this] { Serve(/*has_loop=*/false); });
   } catch (const std::system_error&) {
     // The loop works without it: its thread never leaves.
   }
+}
+
+void LoopRunner::SetTimer(Duration after) const {
+  const itimerspec time{.it_interval = {}, .it_value = {.tv_sec = 0, .tv_nsec = after.count()}};
+  if (timer_ >= 0) timerfd_settime(timer_, 0, &time, nullptr);
 }
 
 void LoopRunner::Leave(Work& work) {
@@ -68,6 +77,7 @@ void LoopRunner::Serve(bool has_loop) {
         }
       },
       log_);
+  SetTimer(kAtOnce);  // ends the other thread
 }
 
 bool LoopRunner::RunLoop() {
@@ -83,25 +93,28 @@ bool LoopRunner::RunLoop() {
 bool LoopRunner::RunWork() {
   Work& work = *work_;
   uint64_t trip = ++trips_;
-  // Either this thread sees that the standby sleeps, or the standby sees the new trip.
-  if (standby_sleeps_ && standby_sleeps_.exchange(false)) {
-    { const std::lock_guard lock(mutex_); }
-    wake_.notify_one();
+  // Frequent trips postpone the timer once per kPatience. A rare one sets and clears it.
+  const TimePoint now = std::chrono::steady_clock::now();
+  const bool rare = now - std::exchange(left_at_, now) > 2 * kPatience;
+  if (timer_at_ < now + kPatience) {
+    timer_at_ = now + 2 * kPatience;
+    SetTimer(2 * kPatience);
   }
   BlockingTurns::Here() = this;
   work.Run();
   BlockingTurns::Here() = nullptr;
   if (!trips_.compare_exchange_strong(trip, trip + 1)) return false;
+  if (rare) {
+    timer_at_ = now;
+    SetTimer(Duration(0));
+  }
   work_ = nullptr;
   return true;
 }
 
 void LoopRunner::Wait() {
-  {
-    const std::lock_guard lock(mutex_);
-    blocked_trip_ = trips_;
-  }
-  wake_.notify_one();
+  timer_at_ = left_at_;
+  SetTimer(kAtOnce);
 }
 
 bool LoopRunner::StandBy() {
@@ -112,23 +125,14 @@ bool LoopRunner::StandBy() {
 }
 
 bool LoopRunner::AwaitTakeOver() {
-  std::unique_lock lock(mutex_);
   has_standby_.store(true, std::memory_order_release);
   while (!stopping_) {
-    const uint64_t seen = trips_;
-    wake_.wait_for(lock, kPatience, [&]() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_) {
-      return stopping_ || (IsAway(blocked_trip_) && blocked_trip_ == trips_);
-    });
-    uint64_t trip = trips_;
-    if (IsAway(trip) && (trip == seen || trip == blocked_trip_)) {
-      if (!trips_.compare_exchange_strong(trip, trip + 1)) continue;
+    uint64_t expirations = 0;
+    if (read(timer_, &expirations, sizeof(expirations)) < 0) continue;  // a signal
+    if (uint64_t trip = trips_; IsAway(trip) && trips_.compare_exchange_strong(trip, trip + 1)) {
       has_standby_.store(false, std::memory_order_relaxed);
       return true;
     }
-    if (trip != seen) continue;
-    standby_sleeps_ = true;
-    wake_.wait(lock, [&] { return stopping_ || trips_ != seen; });
-    standby_sleeps_ = false;
   }
   return false;
 }

@@ -2,16 +2,15 @@
 // moment to do work that may block.
 //
 // The model is Go's scheduler at a system call. The thread lets go of the loop without waking
-// another. A standby thread takes the loop over if the first is not back within kPatience, or at once
-// if the work makes a blocking call. The first thread then finishes its work, and becomes the standby.
+// another. A standby thread takes the loop over if the first is not back within one or two kPatience,
+// or at once if the work makes a blocking call. The first thread then finishes its work, and becomes the standby.
 //
 // The invariant: at most one thread is inside io_context::run, and it sees all writes of the thread
 // that was there before it. `trips_` is odd while the loop has no thread. The thread that changes it
 // to even, by compare-and-swap, has the loop.
 //
-// The standby thread is created when it is first needed. It looks at the loop once per kPatience
-// while the other thread keeps leaving, and otherwise sleeps. Waking it costs more than waking a worker,
-// so it is woken only for work that comes often.
+// The standby thread is created when it is first needed. It sleeps on a timer of the kernel, which the
+// other thread postpones or clears without waking it. So it costs no thread switch while work is short.
 //
 // The thread of a loop can change, so the loop's state must not be thread_local across events.
 #ifndef GRID_GRID_RUNTIME_IO_LOOP_RUNNER_H_
@@ -21,7 +20,6 @@
 #include <boost/asio/executor_work_guard.hpp>
 #include <boost/asio/io_context.hpp>
 #include <chrono>
-#include <condition_variable>
 #include <cstdint>
 #include <functional>
 #include <mutex>
@@ -29,7 +27,6 @@
 #include <string_view>
 #include <thread>
 
-#include "absl/base/thread_annotations.h"
 #include "grid/base/clock.h"
 #include "grid/runtime/io/loop_meter.h"
 #include "handlers/blocking_call.h"
@@ -119,9 +116,8 @@ class LoopRunner final : private BlockingTurns {
   // Ends both threads, and waits for work that runs. Not on either of them. Idempotent.
   void Stop();
 
-  // On the loop, for work that has come at `now`. False while there is no standby thread, while work
-  // waits already, and if work is too rare to keep the standby thread awake.
-  bool CanLeave(TimePoint now);
+  // On the loop. False while there is no standby thread, or while work waits already.
+  bool CanLeave();
   // Only after CanLeave. Runs `work` outside io_context::run, once the present handler has returned.
   void Leave(Work& work);
 
@@ -138,6 +134,8 @@ class LoopRunner final : private BlockingTurns {
   bool StandBy();
   bool AwaitTakeOver();
   void CreateStandby();
+  // Wakes the standby thread after that time, which is less than a second; 0: never.
+  void SetTimer(Duration after) const;
 
   // BlockingTurns
   void Wait() override;
@@ -153,19 +151,17 @@ class LoopRunner final : private BlockingTurns {
   // Of the thread that has the loop.
   PollHistory poll_history_;
   Work* work_ = nullptr;
-  TimePoint asked_at_;         // the last call of CanLeave
-  Duration mean_gap_{0};       // between those calls
   bool needs_standby_ = true;  // its creation has not been tried
+  // Of the thread that leaves it.
+  TimePoint left_at_, timer_at_;
 
   std::atomic<uint64_t> trips_{0};  // departures from the loop, and returns to it
   std::atomic<bool> has_standby_{false};
-  std::atomic<bool> standby_sleeps_{false};  // without a timeout
   std::atomic<bool> stopping_{false};
   std::atomic<uint64_t> takeovers_{0};
 
-  std::mutex mutex_;
-  std::condition_variable wake_;
-  uint64_t blocked_trip_ ABSL_GUARDED_BY(mutex_) = 0;  // trips_ at the last blocking call
+  std::mutex mutex_;  // keeps Stop and the creation of the standby thread apart
+  int timer_ = -1;    // a timerfd, created with that thread
 };
 
 }  // namespace grid

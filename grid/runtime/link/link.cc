@@ -6,6 +6,7 @@
 #include <vector>
 
 #include "absl/strings/str_cat.h"
+#include "grid/base/prefetch.h"
 #include "grid/base/text.h"
 #include "grid/runtime/io/io_loop.h"
 #include "grid/runtime/io/pool_trimmer.h"
@@ -178,7 +179,11 @@ void Link::RunReady() {
 // unless this peer is the only one to be kept busy, which must not wait for us then.
 void Link::OnMessage(BytesView message) {
   if (down_) return;
-  if (!in_event_) alone_ = loop_.TakeTurn(this);
+  if (!in_event_) {
+    alone_ = loop_.TakeTurn(this);
+    // Among many connections, this one has probably left the cache.
+    if (!alone_) internal::Prefetch(this, sizeof(Link));
+  }
   BeginEvent();
   session_.OnMessage(message, now_);
   if (in_event_ && alone_ && session_.ShouldAnswer()) Flush();
@@ -261,10 +266,6 @@ void Link::Flush() {
   for (size_t bulk = 0; !writing_ && !down_ && session_.CanStartWrite();) {
     const bool is_bulk = session_.OnlyBulkWaits();
     if (is_bulk && bulk >= kBulkPerEvent) return PostEvent();
-    if (is_bulk || unsent_limit_ != 0) {
-      const size_t limit = session_.UnsentLimit();
-      if (std::exchange(unsent_limit_, limit) != limit) transport_->AllowUnsent(limit);
-    }
     session_.StartWrite();
     if (gathers_) session_.Gather();
     const std::span<const MessageParts> messages = session_.writing_parts();

@@ -8,7 +8,7 @@
 //
 //   loop thread:   OnMessage -> session -> completions, handlers -> Flush -> transport.Write
 //   other threads: Post(task) -> woken once per batch -> session -> Flush
-//                  or, if no batch would form: session -> transport (link_direct.cc)
+//                  or, if no other call is in flight: session -> transport (link_direct.cc)
 //
 // Functions must be called on the loop's thread, unless they say otherwise.
 #ifndef GRID_GRID_RUNTIME_LINK_LINK_H_
@@ -36,7 +36,6 @@
 #include "grid/runtime/link/call_cancellation.h"
 #include "grid/runtime/link/held_calls.h"
 #include "grid/runtime/link/manager_context.h"
-#include "grid/runtime/link/message_gaps.h"
 #include "grid/runtime/link/payload_compressor.h"
 #include "grid/runtime/link/task_queue.h"
 #include "grid/transport/transport.h"
@@ -107,8 +106,8 @@ class Link final : public std::enable_shared_from_this<Link>,
   // are made later, on any thread, do not overtake the ordered calls that the function starts.
   void PostFunction(absl::AnyInvocable<void()> function);
 
-  // Any thread but the loop's. Each writes a small message on this thread if it would be alone in its
-  // batch, and runs no code of the program. False: nothing was done.
+  // Any thread but the loop's. Each writes a small message on this thread if no other call is in flight
+  // in its direction, and runs no code of the program. False: nothing was done.
   //
   // As StartCall, for a payload that is compressed already. Takes `handler` only if it returns true.
   bool TryCallDirectly(const CallArgs& args, ReplyHandler& handler,
@@ -268,9 +267,7 @@ class Link final : public std::enable_shared_from_this<Link>,
   uint64_t stall_progress_ = 0;
   TimePoint stall_since_;
   std::atomic<bool> stalled_{false};
-  MessageGaps gaps_;         // of the messages from other threads
-  size_t unsent_limit_ = 0;  // as the transport was last given
-  TimePoint received_at_;    // the last bytes that did not complete a message
+  TimePoint received_at_;  // the last bytes that did not complete a message
 };
 
 }  // namespace grid

@@ -1,9 +1,9 @@
 // Link: direct writes, by the thread that has made a call or run its handler.
 //
-// If no other call is in flight, or if messages come far apart, the message would be alone in its
-// batch, and waking the I/O thread for it only costs time. So the thread takes the loop's lock, if that
-// is free, and queues the message in the session. It releases the lock before the system call, during
-// which it is likely to be preempted. Meanwhile the link has a write in progress like any other.
+// If no other call is in flight, the message would be alone in its batch, and waking the I/O thread
+// for it only costs time. So the thread takes the loop's lock, if that is free, and queues the message
+// in the session. It releases the lock before the system call, during which it is likely to be
+// preempted. Meanwhile the link has a write in progress like any other.
 #include <utility>
 
 #include "grid/runtime/io/io_loop.h"
@@ -21,11 +21,11 @@ constexpr size_t kLargestDirectPayload = size_t{32} << 10;
 // `in_flight`: the calls in the message's direction, of which `own` are the caller's.
 std::unique_lock<LoopLock> Link::LockIfQuiet(const Counter& in_flight, uint64_t own,
                                              PayloadRef payload) {
-  if (!writes_directly_ || payload.size() > kLargestDirectPayload || payload.attached_bytes() != 0)
-    return {};
-  if (in_flight.Get() != own && !gaps_.OnMessage(context_.clock->Now())) return {};
   // Tasks in the queue may be earlier calls of this thread.
-  if (!tasks_.empty()) return {};
+  if (!writes_directly_ || !tasks_.empty() || in_flight.Get() != own ||
+      payload.size() > kLargestDirectPayload || payload.attached_bytes() != 0) {
+    return {};
+  }
   std::unique_lock lock(loop_.lock(), std::try_to_lock);
   if (!lock || down_ || writing_ || session_end_.has_value() || !session_.IsQuiet()) return {};
   return lock;
@@ -66,7 +66,6 @@ void Link::WriteDirectly(std::unique_lock<LoopLock> lock) {
     writing_ = true;
     written = transport_->WriteDirectly(session_.StartWrite(),
                                         [&]() ABSL_NO_THREAD_SAFETY_ANALYSIS { lock.unlock(); });
-    if (gaps_.are_far()) gaps_.OnWritten(context_.clock->Now());
     finished = written && lock.try_lock() && !down_;
     if (finished) {
       writing_ = false;

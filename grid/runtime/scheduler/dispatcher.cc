@@ -11,8 +11,15 @@
 namespace grid {
 namespace {
 
-// While connections keep delivering calls, a worker is woken at least this often.
-constexpr std::chrono::microseconds kLongestWakeDelay{200};
+// While several connections keep delivering calls, a worker is woken at these intervals.
+constexpr std::chrono::microseconds kWakeInterval{200};
+
+// A late wake-up must not delay an urgent call, nor fill a handler's queue.
+bool CanWaitForWakeUp(const std::unique_ptr<WorkerTask>& task) {
+  const Demand& demand = task->demand();
+  return OutputQueue::ClassOf(demand.priority) >= OutputQueue::kNormal &&
+         demand.entry->limits.max_queued == HandlerLimits::kUnlimited;
+}
 
 // Reverses the calls of one event, except that those with a higher priority come last.
 void SortNextLast(WorkerTasks& tasks) {
@@ -27,10 +34,9 @@ void SortNextLast(WorkerTasks& tasks) {
 }  // namespace
 
 void Dispatcher::Submit(WorkerTasks& tasks, TimePoint now, bool alone) {
-  const bool wake_posted = wake_by_ != TimePoint::max();
-  if (runner_ != nullptr && !wake_posted) {
+  if (runner_ != nullptr && !wake_deferred_) {
     const std::lock_guard lock(mutex_);
-    if (FitsInline(tasks, now) && runner_->CanLeave(now) && workers_.Enter(loan_)) {
+    if (FitsInline(tasks, now) && runner_->CanLeave() && workers_.Enter(loan_)) {
       pending_.assign(std::move_iterator(tasks.begin()), std::move_iterator(tasks.end()));
       tasks.clear();
       SortNextLast(pending_);
@@ -38,15 +44,21 @@ void Dispatcher::Submit(WorkerTasks& tasks, TimePoint now, bool alone) {
     }
     QueueRest();
   }
-  // One wake-up serves all connections that are ready, so it is posted behind their events.
-  const bool wake = alone || now >= wake_by_;
-  workers_.Submit(tasks, &loan_, wake);
-  if (wake == wake_posted) wake_by_ = now + kLongestWakeDelay;
-  if (wake || wake_posted) return;
-  loop_.Post([this] {
-    wake_by_ = TimePoint::max();
-    workers_.WakeWorker();
-  });
+  Queue(tasks, now, alone);
+}
+
+// One wake-up can serve all connections that are ready, so it is posted behind their events.
+void Dispatcher::Queue(WorkerTasks& tasks, TimePoint now, bool alone) {
+  const bool may_defer = !alone && now - woken_at_ < kWakeInterval &&
+                         std::all_of(tasks.begin(), tasks.end(), CanWaitForWakeUp);
+  const bool posted = std::exchange(wake_deferred_, workers_.Submit(tasks, &loan_, may_defer));
+  if (!wake_deferred_) {
+    woken_at_ = now;
+  } else if (!posted) {
+    loop_.Post([this] {
+      if (std::exchange(wake_deferred_, false)) workers_.WakeWorker();
+    });
+  }
 }
 
 bool Dispatcher::FitsInline(const WorkerTasks& tasks, TimePoint now) {

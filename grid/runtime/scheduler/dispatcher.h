@@ -55,6 +55,7 @@ class alignas(64) Dispatcher final : private LoopRunner::Work {
     InlineTimes unreported;
   };
 
+  void Queue(WorkerTasks& tasks, TimePoint now, bool alone);
   bool FitsInline(const WorkerTasks& tasks, TimePoint now) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   void Renew(const HandlerEntry& entry, Route& route, TimePoint now);
   void QueueRest() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
@@ -70,7 +71,9 @@ class alignas(64) Dispatcher final : private LoopRunner::Work {
   WorkerPool& workers_;
   WorkerPool::Loan& loan_;
   Counter inline_calls_;
-  TimePoint wake_by_ = TimePoint::max();  // of the loop; max: no wake-up is posted
+  // Of the loop.
+  TimePoint woken_at_;          // calls were last queued without deferring the wake-up
+  bool wake_deferred_ = false;  // queued calls wait for a wake-up that is posted
 
   // Only the two threads of this loop take it. They run at the same time after a takeover.
   internal::LightMutex mutex_;

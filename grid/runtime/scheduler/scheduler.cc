@@ -394,10 +394,9 @@ InlineTerms Scheduler::RenewTerms(const HandlerEntry& entry, const InlineTimes& 
     route.last_progress = std::max(route.last_progress, now);
   }
   const std::optional<Duration> expected = route.length.Expected(now);
-  // No automatic limit is below the number of threads.
+  // No automatic limit is below the number of threads. With most threads taken, see Flow::completes.
   const bool crowded = route.load.limit() != RouteLoad::kNoLimit ||
-                       route.running >= options_.threads ||
-                       max_threads_ - busy_threads_ <= reserve_;
+                       route.running >= options_.threads || 2 * busy_threads_ > max_threads_;
   return {.expected = expected,
           .needs_permit = crowded || entry.id.ordered() ||
                           entry.limits.max_concurrent != HandlerLimits::kUnlimited,

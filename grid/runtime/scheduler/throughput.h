@@ -2,7 +2,8 @@
 //
 // That is the number of calls that would each take most of `long_call` at the measured throughput
 // (Little's law). If further threads raise the throughput, this number keeps rising. If the calls
-// compete for a lock or a disk, it stays, and they never count as long. No threads, no clock.
+// compete for a lock or a disk, it stays. On a busy machine they may still become long calls, which get
+// a thread each. No threads, no clock.
 #ifndef GRID_GRID_RUNTIME_SCHEDULER_THROUGHPUT_H_
 #define GRID_GRID_RUNTIME_SCHEDULER_THROUGHPUT_H_
 

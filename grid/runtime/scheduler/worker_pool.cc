@@ -102,8 +102,8 @@ void WorkerPool::Start() {
   monitor_ = std::thread([this] { Monitor(); });
 }
 
-void WorkerPool::Submit(WorkerTasks& tasks, Loan* loan, bool wake) {
-  if (tasks.empty()) return;
+bool WorkerPool::Submit(WorkerTasks& tasks, Loan* loan, bool may_defer) {
+  if (tasks.empty()) return false;
   const TimePoint now = tasks.back()->demand().received;
   Due due;
   for (auto& task : tasks) RejectIfCancelled(task, due.rejected);
@@ -112,10 +112,13 @@ void WorkerPool::Submit(WorkerTasks& tasks, Loan* loan, bool wake) {
     if (task != nullptr) scheduler_.Submit(std::move(task), now, due.rejected);
   }
   if (loan != nullptr) Recall(*loan);
-  if (wake) FindWorkers(tasks.size(), due);
+  const bool defers = may_defer && !waking_ && !idle_.empty() &&
+                      scheduler_.waiting() < options_.scheduler.max_queue / 8;
+  defers ? Watch() : FindWorkers(tasks.size(), due);
   lock.unlock();
   tasks.clear();
   Do(due);
+  return defers;
 }
 
 void WorkerPool::WakeWorker() {
@@ -270,7 +273,7 @@ void WorkerPool::FindWorkers(size_t tasks, Due& due) {
   if (waking_) return;
   if (idle_.empty()) {
     ++shortages_;
-    if (!std::exchange(watching_, true)) watch_.notify_one();
+    Watch();
     while (idle_.empty() && !lent_.empty()) Recall(*lent_.front());
     if (idle_.empty()) return;
   }
@@ -359,7 +362,7 @@ void WorkerPool::Work(Workers::iterator self) {
 // False: the worker is not needed any more.
 bool WorkerPool::AwaitWork(Worker& self, std::unique_lock<std::mutex>& lock) {
   // The tasks that wait are at a limit. An adaptive one can end without any other event.
-  if (scheduler_.waiting() > 0 && !std::exchange(watching_, true)) watch_.notify_one();
+  if (scheduler_.waiting() > 0) Watch();
   const size_t threads = options_.scheduler.threads;
   const auto woken = [&]() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_) {
     return self.wanted || (stopping_ && self.loan == nullptr);

@@ -43,6 +43,7 @@
 #include <mutex>
 #include <string>
 #include <thread>
+#include <utility>
 #include <vector>
 
 #include "absl/base/thread_annotations.h"
@@ -101,9 +102,12 @@ class WorkerPool final : public std::enable_shared_from_this<WorkerPool> {
 
   // Throws std::system_error if the system refuses a thread.
   void Start();
-  // Runs or rejects each of `tasks`, and leaves that empty. Recalls the caller's `loan`, so that its
-  // later tasks do not overtake these. Without `wake`, the caller must call WakeWorker soon.
-  void Submit(WorkerTasks& tasks, Loan* loan = nullptr, bool wake = true);
+  // Runs or rejects each of `tasks`, and leaves that empty.
+  void Submit(WorkerTasks& tasks) { Submit(tasks, nullptr); }
+  // Also recalls the caller's `loan`, so that its later tasks do not overtake these. With `may_defer` it
+  // may wake no worker and return true. The caller must then call WakeWorker soon. If it is held up,
+  // the monitor does so.
+  bool Submit(WorkerTasks& tasks, Loan* loan, bool may_defer = false);
   void WakeWorker();
 
   // It lives as long as the pool, and has no worker yet.
@@ -180,6 +184,9 @@ class WorkerPool final : public std::enable_shared_from_this<WorkerPool> {
   void Recall(Loan& loan) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   void TakeBack(Loan& loan) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
 
+  void Watch() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_) {
+    if (!std::exchange(watching_, true)) watch_.notify_one();
+  }
   void Monitor();
   void ObserveCpu(std::unique_lock<std::mutex>& lock)
       ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_) ABSL_NO_THREAD_SAFETY_ANALYSIS;

@@ -147,12 +147,18 @@ TEST_F(DispatcherThreads, CallsOfOneEventStartByPriorityAndThenInTheirOrder) {
   EXPECT_EQ(order, "abcd");
 }
 
-TEST_F(DispatcherThreads, RareCallsGoToTheWorkers) {
+TEST_F(DispatcherThreads, QueuedCallsStartWhileTheirIoThreadIsHeldUp) {
   Start(1, {});
-  WarmUp(0, plain_);
-  for (int i = 0; i < 10; ++i) RunsInline(0, plain_, std::chrono::milliseconds(3));
-  EXPECT_FALSE(RunsInline(0, plain_, std::chrono::milliseconds(3)));
-  WarmUp(0, plain_);
+  RunsInline(0, plain_, {});
+  std::promise<void> posted;
+  std::atomic<bool> ran{false};
+  loops_->PostIfRunning(0, [&] { posted.get_future().wait(); });
+  Submit(0, {{&plain_, [&] { ran = true; }}}, /*alone=*/false);
+  auto seen = asio::post(loops_->at(0).io(),
+                         asio::use_future([&] { return WaitFor([&] { return ran.load(); }); }));
+  posted.set_value();
+  EXPECT_TRUE(seen.get());
+  AwaitCalls();
 }
 
 TEST_F(DispatcherThreads, RandomCallsKeepTheirLimitsAndTheirOrder) {

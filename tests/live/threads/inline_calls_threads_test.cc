@@ -268,7 +268,7 @@ class RandomTrips final : public LoopRunner::Work {
     if (left_ == 0) {
       ended_.count_down();
     } else {
-      if (runner_.CanLeave(TimePoint())) {
+      if (runner_.CanLeave()) {
         --left_;
         if (random_() % 16 == 0) std::this_thread::sleep_for(2 * LoopRunner::kPatience);
         kind_ = random_() % 16;

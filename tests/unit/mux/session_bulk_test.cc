@@ -253,27 +253,6 @@ TEST(SplitSizeTest, FragmentTakesHalfAMillisecondOnTheWire) {
   EXPECT_EQ(SettledSplitSize(20us), 8 * kUsualTail);
 }
 
-TEST(SplitSizeTest, KernelHoldsMoreUnsentBytesOnlyWhileTheLinkIsMeasuredToBeFast) {
-  SplitSize size(kUsualTail, 8 * kUsualTail);
-  LinkRate rate;
-  TimePoint now = kStart;
-  const auto limit_after = [&](int writes, Duration each) {
-    for (int i = 0; i < writes; ++i) {
-      size.OnWrite(kUsualTail, now);
-      rate.OnWrite(kUsualTail);
-      if (each == 0us) continue;
-      size.OnSlowWrite(now += each);
-      rate.OnSlowWrite(now);
-    }
-    return size.UnsentLimit(rate, now);
-  };
-  EXPECT_EQ(limit_after(1'000, 0us), 0u);  // a socket that takes everything proves nothing
-  EXPECT_EQ(limit_after(2'000, 20us), 16 * kUsualTail);
-  EXPECT_EQ(size.UnsentLimit(rate, now + 3s), 0u);
-  EXPECT_EQ(limit_after(1, 50ms), 0u);
-  EXPECT_EQ(limit_after(1'000, 600us), 0u);
-}
-
 // --- Against hand-made fragments ---
 
 class SessionBulkWire : public WireTest {
