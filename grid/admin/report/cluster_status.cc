@@ -156,15 +156,17 @@ void AddReportedProblems(const MemberReports& told, std::vector<std::string>& pr
   for (const MemberReport& member : told.members) {
     const std::string name = internal::Quoted(member.member);
     for (const internal::ReportedStuck& of : member.stuck) {
-      problems.push_back(absl::StrCat(
-          name, " has ", of.calls, of.calls == 1 ? " call" : " calls", " stuck in handler ",
-          HandlerTitle({.handler = of.handler, .name = of.name}),
-          of.subroute.empty() ? "" : " on subroute " + internal::Quoted(of.subroute), ", up to ",
-          TimeText(seconds(of.overdue_ms / 1000)), " past the deadline; see gridctl calls"));
+      problems.push_back(
+          absl::StrCat(name, " has ", of.calls, of.calls == 1 ? " call" : " calls",
+                       " stuck in handler ", HandlerTitle({.handler = of.handler, .name = of.name}),
+                       of.subroute.empty() ? "" : " on subroute " + internal::Quoted(of.subroute),
+                       ", up to ", TimeText(seconds(of.overdue_ms / 1000)),
+                       " past the deadline; an operator can list them with gridctl calls --all"));
     }
     if (member.more_stuck > 0) {
-      problems.push_back(absl::StrCat(name, " has stuck calls on ", member.more_stuck,
-                                      " more handlers or subroutes; see gridctl calls"));
+      problems.push_back(absl::StrCat(
+          name, " has stuck calls on ", member.more_stuck,
+          " more handlers or subroutes; an operator can list them with gridctl calls --all"));
     }
     const double warned_of =
         member.certificate_warning_days.value_or(internal::kCertificateWarningDays);
