@@ -41,7 +41,9 @@ class ReceiveMarkTest : public ::testing::Test, private TransportHandler {
   // Each of these returns whether the handler has noticed the bytes.
   bool Send(const std::string& bytes) {
     asio::async_write(sender_, asio::buffer(bytes), [](auto, auto) {});
-    return RunUntil([&, before = reads_] { return reads_ > before; });
+    const bool noticed = RunUntil([&, before = reads_] { return reads_ > before; });
+    io_.poll();  // the first read after a large frame is short
+    return noticed;
   }
   bool BeginFrame() { return Send(live::Frame(0x82, std::string(kPiece, 'x'), false, kSize)); }
   bool EndFrame(size_t rest = kSize - kPiece) {
@@ -89,6 +91,7 @@ TEST_F(ReceiveMarkTest, CoversTheRestOfAFrameOnlyJustAfterAQuickOne) {
 
 TEST_F(ReceiveMarkTest, EachByteIsASignOfLifeOnceAFrameIsOverdue) {
   ASSERT_TRUE(BeginFrame() && EndFrame() && BeginFrame());
+  ASSERT_GT(mark(), 1u);
   asio::write(sender_, asio::buffer("x", 1));
   const int before = reads_;
   clock_->Advance(ReceiveMark::kQuick);
@@ -100,6 +103,7 @@ TEST_F(ReceiveMarkTest, EachByteIsASignOfLifeOnceAFrameIsOverdue) {
 
 TEST_F(ReceiveMarkTest, EndOfTheConnectionWithinAFrameIsNoticedAtOnce) {
   ASSERT_TRUE(BeginFrame() && EndFrame() && BeginFrame());
+  ASSERT_GT(mark(), 1u);
   sender_.close();
   EXPECT_TRUE(RunUntil([&] { return closed_; }));
 }
