@@ -146,6 +146,26 @@ TEST_P(CompressionScenarios, CallsAreTheSame) {
   ExpectCompressed(Both() ? 3 : 0, Both() ? 3 : 0);
 }
 
+TEST_P(CompressionScenarios, WriteBeforeTheStreamHasOpened_ArrivesIntact) {
+  StartBoth();
+  const std::string initial = "x", payload = JsonPayload(20'000);
+  absl::StatusOr<Stream> stream = cluster().Peer(0, 1).OpenStream(
+      kStream, AsBytes(initial),
+      {.has_input = true, .in_capacity = 4, .out_capacity = 4, .compression = kOn});
+  ASSERT_TRUE(stream.ok()) << stream.status();
+  testing::Probe<absl::Status> written;
+  stream->Write(AsBytes(payload), written.Handler());
+  for (const std::string& expected : {initial, payload}) {
+    testing::Probe<ReadResult> read;
+    stream->Read(read.Handler());
+    ASSERT_TRUE(cluster().RunUntil([&] { return read.done(); }, seconds(1)));
+    ASSERT_TRUE(read.value().ok() && read.value()->has_value());
+    EXPECT_TRUE((*read.value())->text() == expected);
+  }
+  EXPECT_TRUE(written.done() && written.value().ok());
+  EXPECT_EQ(Stats(0, 1).compressed_out, Both() ? 1u : 0u);
+}
+
 TEST_P(CompressionScenarios, StreamsAreTheSame) {
   StartBoth();
   const std::vector<std::string> messages = {JsonPayload(3000), "small", JsonPayload(1'000'000), "",

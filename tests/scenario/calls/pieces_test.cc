@@ -1,6 +1,8 @@
 // Stream messages in pieces between whole managers: with both extensions at both ends, and without
 // one of them; what is in memory meanwhile.
 #include <algorithm>
+#include <boost/asio/bind_cancellation_slot.hpp>
+#include <boost/asio/cancellation_signal.hpp>
 #include <tuple>
 #include <utility>
 
@@ -194,6 +196,33 @@ TEST_F(PiecesTest, ReaderThatIsSlow_HoldsTheWriterUp) {
   stream.Cancel();
   cluster().RunFor(seconds(1));
   ExpectIdle();
+}
+
+TEST_F(PiecesTest, CancellationOfAPartlySentPiece_LosesNoBytes) {
+  MakeAndStartWith();
+  asio::cancellation_signal signal;
+  Stream stream = Open(kEchoes, true);
+  const std::string large(4 << 20, 'p');
+  testing::Probe<absl::Status> written;
+  stream.WritePiece(AsBytes(large), true,
+                    asio::bind_cancellation_slot(signal.slot(), written.Handler()));
+  cluster().RunFor(seconds(1));  // nobody reads the echo, so both windows fill up
+  ASSERT_FALSE(written.done());
+  signal.emit(asio::cancellation_type::terminal);
+  stream.CloseSend();
+  size_t echoed = 0;
+  const auto read = [&]() -> asio::awaitable<void> {
+    for (;;) {
+      PieceResult piece = co_await stream.ReadPiece();
+      EXPECT_TRUE(piece.ok()) << piece.status();
+      if (!piece.ok() || !piece->has_value()) co_return;
+      echoed += (*piece)->bytes.size();
+    }
+  };
+  ASSERT_TRUE(cluster().Run(read()));
+  EXPECT_EQ(echoed, large.size());
+  ASSERT_TRUE(written.done());
+  EXPECT_TRUE(written.value().ok()) << written.value();
 }
 
 TEST_F(PiecesTest, EndInsideAMessage_IsDataLoss) {

@@ -1,4 +1,5 @@
 // Streams between two managers.
+#include "tests/scenario/leak_checks.h"
 #include "tests/scenario/scenario.h"
 
 namespace grid {
@@ -300,6 +301,77 @@ TEST_P(StreamTest, LostConnection_EndsTheStreamAsDisconnected) {
   ASSERT_TRUE(cluster().RunUntilConnected(0, 1));
   EXPECT_EQ(Text(cluster().Call(0, 1, kBlockCounts, {})), "blocked=1 cancelled=1");
   ExpectIdle();
+}
+
+TEST_P(StreamTest, MessageAboveTheLimit_IsNotSentAndLeavesTheStreamOpen) {
+  MakeAndStart(
+      {.names = testing::NamesForDialDirection(GetParam()),
+       .adjust = [](int, ManagerOptions& options) { options.limits.max_payload_bytes = 1 << 20; }});
+  Stream stream = Open(kStreamEcho, {}, {.has_input = true});
+  const std::string large(2 << 20, 'x');
+  testing::Probe<absl::Status> refused;
+  stream.Write(AsBytes(large), refused.Handler());
+  ASSERT_TRUE(cluster().RunUntil([&] { return refused.done(); }, seconds(1)));
+  EXPECT_EQ(refused.value().code(), absl::StatusCode::kInvalidArgument);
+  EXPECT_EQ(DeliveryOf(refused.value()), Delivery::kNotSent);
+  absl::Status written;
+  cluster().Spawn(WriteAll(stream, 1, written));
+  const Received received = ReadToTheEnd(stream);
+  EXPECT_TRUE(received.status.ok()) << received.status;
+  EXPECT_EQ(received.messages, std::vector<std::string>{"message 0"});
+}
+
+// The handler has finished with an error while its second write waits for credit.
+class FinishBehindWriteTest : public ScenarioTest {
+ protected:
+  static constexpr HandlerId kKeptStream{90};
+
+  void SetUp() override {
+    testing::ClusterOptions options;
+    options.setup = [this](int, Manager& manager) {
+      const StreamStarter keep(
+          [this](Stream stream, RequestContext&) { served_ = std::move(stream); });
+      ASSERT_TRUE(manager.RegisterStream({.id = kKeptStream}, keep).ok());
+    };
+    MakeAndStart(options);
+    calling_ =
+        cluster().Peer(0, 1).OpenStream(kKeptStream, {}, {.window = {.messages = 1}}).value();
+    ASSERT_TRUE(cluster().RunUntil([&] { return static_cast<bool>(served_); }, seconds(1)));
+    testing::Probe<absl::Status> first;
+    served_.Write(AsBytes("first"), first.Handler());
+    ASSERT_TRUE(cluster().RunUntil([&] { return first.done(); }, seconds(1)));
+    served_.Write(AsBytes("second"), second_.Handler());
+    served_.Finish(absl::DataLossError("the drive has failed"));
+    cluster().RunFor(milliseconds(10));
+    ASSERT_FALSE(second_.done());
+  }
+  void ExpectWriteFailsAndStreamIsFreed() {
+    ASSERT_TRUE(cluster().RunUntil([&] { return second_.done(); }, seconds(1)));
+    EXPECT_FALSE(second_.value().ok());
+    ExpectWorkEnds(cluster());
+  }
+
+  testing::Probe<absl::Status> second_{"second write"};
+  Stream calling_, served_;
+};
+
+TEST_F(FinishBehindWriteTest, CallerReadsBothMessagesBeforeTheError) {
+  Received received;
+  ASSERT_TRUE(cluster().Run(ReadAll(calling_, received)));
+  EXPECT_EQ(received.messages, (std::vector<std::string>{"first", "second"}));
+  EXPECT_EQ(received.status.code(), absl::StatusCode::kDataLoss);
+  ASSERT_TRUE(cluster().RunUntil([&] { return second_.done(); }, seconds(1)));
+  EXPECT_TRUE(second_.value().ok()) << second_.value();
+}
+
+TEST_F(FinishBehindWriteTest, Cancel_FreesTheStream) {
+  calling_.Cancel();
+  ExpectWriteFailsAndStreamIsFreed();
+}
+
+TEST_F(FinishBehindWriteTest, LostConnection_FreesTheStream) {
+  cluster().Sever(0, 1);
+  ExpectWriteFailsAndStreamIsFreed();
 }
 
 }  // namespace

@@ -128,6 +128,34 @@ TEST_F(SessionDrain, OurOwnCallsGoOn) {
   EXPECT_EQ(probe.reply, "ho");
 }
 
+TEST_F(SessionDrain, OfTheProgram_RefusesNewCallsAndAwaitsRunningOnes) {
+  host().mode = TestHost::Mode::kHold;
+  Request(1);
+  session().DrainProgram();
+  session().DrainProgram();
+  EXPECT_EQ(SentOne().op, Op::kDisconnect);
+  Request(2);
+  EXPECT_EQ(SentOne().op, Op::kMuxConnectError);
+  EXPECT_FALSE(session().ProgramDrained());
+  TestHost::Held& held = host().requests.at(0);
+  EXPECT_EQ(held.drainings, 1);
+  session().Answer(held.request, &held.running, AsBytes("done"), now_);
+  EXPECT_EQ(SentOne().payload, "done");
+  EXPECT_TRUE(session().ProgramDrained());
+}
+
+TEST_F(SessionDrain, OfTheProgram_AwaitsAStreamWithoutTellingAVersion1Peer) {
+  Restart(WithGoaway(0));
+  Receive({.mux_id = 1, .handler = kStreamOne, .op = Op::kConnectMux});
+  Sent();
+  session().DrainProgram();
+  EXPECT_TRUE(Sent().empty());
+  EXPECT_FALSE(session().ProgramDrained());
+  EXPECT_EQ(host().streams.at(0).probe.drainings, 1);
+  session().Finish(host().streams.at(0).mux, absl::OkStatus());
+  EXPECT_TRUE(session().ProgramDrained());
+}
+
 // --- The peer drains ---
 
 TEST_F(SessionDrain, OfThePeer_IsAnsweredBehindOurCalls) {

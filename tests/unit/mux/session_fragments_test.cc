@@ -90,6 +90,23 @@ TEST_F(SessionFragments, DeadlineOfTheRequest_GivesThemUp) {
   EXPECT_TRUE(Sent().empty());
 }
 
+TEST_F(SessionFragments, RequestWithoutADeadline_IsDroppedAtTheDefaultTimeout) {
+  SessionConfig config = FragmentConfig();
+  config.default_timeout = 5s;
+  Restart(config);
+  Message request = Request("abc");
+  request.deadline_ms = 0;
+  ReceiveFragment(request, 0, true);
+  Advance(3s);
+  ReceiveFragment(request, 3, true);  // does not extend the time
+  EXPECT_FALSE(session().Idle());
+  Advance(2s);
+  EXPECT_TRUE(session().Idle());
+  ReceiveFragment(request, 6, false);
+  EXPECT_TRUE(host().requests.empty());
+  EXPECT_EQ(end_->Dropped(Drop::kLateFragment), 1u);
+}
+
 TEST_F(SessionFragments, CancelledRequest_GivesThemUp) {
   ReceiveFragment(Request("abc"), 0, true);
   Receive({.mux_id = 1, .op = Op::kDisconnectServerMux});
