@@ -569,11 +569,6 @@ void WebSocketTransport::Start(TransportHandler* handler) { core_->Start(handler
 void WebSocketTransport::SetHandler(TransportHandler* handler) { core_->SetHandler(handler); }
 void WebSocketTransport::SetMaxMessageBytes(size_t bytes) { core_->SetMaxMessageBytes(bytes); }
 bool WebSocketTransport::Write(MutableBytes message) { return core_->Write(message); }
-bool WebSocketTransport::WriteInParts(BytesView head, BytesView tail) {
-  // The head is only read.
-  const MessageParts message{{const_cast<uint8_t*>(head.data()), head.size()}, tail};
-  return WriteGathered({&message, 1});
-}
 bool WebSocketTransport::WriteGathered(std::span<const MessageParts> messages) {
   return core_->Write(messages);
 }

@@ -37,8 +37,6 @@ class WebSocketTransport final : public Transport {
   void SetHandler(TransportHandler* handler) override;
   void SetMaxMessageBytes(size_t bytes) override;
   bool Write(MutableBytes message) override;
-  bool WriteInParts(BytesView head, BytesView tail) override;
-  bool CanWriteInParts() const override { return CanGather(); }
   bool WriteGathered(std::span<const MessageParts> messages) override;
   bool CanGather() const override;
   bool WriteDirectly(MutableBytes message, absl::FunctionRef<void()> unlock) override;
