@@ -2,13 +2,13 @@
 #ifndef GRID_TESTS_LIVE_OUTSIDE_PROGRAM_H_
 #define GRID_TESTS_LIVE_OUTSIDE_PROGRAM_H_
 
-#include <gtest/gtest.h>
 #include <unistd.h>
 
 #include <cstdlib>
-#include <fstream>
 #include <sstream>
 #include <string>
+
+#include "tests/skipping.h"
 
 namespace grid::live {
 
@@ -23,24 +23,9 @@ inline bool IsProgramInstalled(const std::string& program) {
   return false;
 }
 
-// Ends the current test if `program` is missing. The test is skipped, and named in the file
-// GRID_SKIPPED_LOG. With GRID_REQUIRE_PROGRAMS it fails instead. Call this on the test's thread. It
-// throws, so it also works in helpers and in a fixture's constructor.
+// Ends the current test as SkipForLackOf does, if `program` is missing.
 inline void NeedProgram(const std::string& program) {
-  if (IsProgramInstalled(program)) return;
-  const char* const required = std::getenv("GRID_REQUIRE_PROGRAMS");
-  if (required != nullptr && *required != '\0') {
-    [&] { FAIL() << "needs " << program << ", which tools/setup --tests installs on Debian"; }();
-  } else {
-    [&] { GTEST_SKIP() << "needs " << program; }();
-    if (const char* const log = std::getenv("GRID_SKIPPED_LOG")) {
-      const ::testing::TestInfo& test = *::testing::UnitTest::GetInstance()->current_test_info();
-      std::ofstream(log, std::ios::app)
-          << test.test_suite_name() << "." << test.name() << " needs " << program << "\n";
-    }
-  }
-  // GoogleTest takes this exception for a result that it has already recorded.
-  throw ::testing::AssertionException({::testing::TestPartResult::kSkip, __FILE__, __LINE__, ""});
+  if (!IsProgramInstalled(program)) SkipForLackOf(program);
 }
 
 }  // namespace grid::live

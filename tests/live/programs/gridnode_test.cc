@@ -5,6 +5,7 @@
 
 #include "grid/base/escape.h"
 #include "tests/live/tools_fixture.h"
+#include "tests/skipping.h"
 
 namespace grid::live {
 namespace {
@@ -127,6 +128,7 @@ TEST(Gridnode, ASettingsFileOfVersion1Starts_AndNoFileHarmsARunningNode) {
 }
 
 TEST(Gridnode, JwtsFromFlags) {
+  NeedJwts();
   const Names names;
   const TempDir dir;
   WriteFile(dir.File("secret"), "a secret\n");

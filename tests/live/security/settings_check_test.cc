@@ -7,6 +7,7 @@
 #include "grid/testing/capture_log.h"
 #include "tests/live/test_certificates.h"
 #include "tests/live/tools_fixture.h"
+#include "tests/skipping.h"
 
 namespace grid::live {
 namespace {
@@ -137,6 +138,7 @@ TEST(SettingsCheck, ANodeThatCannotJoinExitsAfterItsStartTimeout) {
 }
 
 TEST(SettingsCheck, ACrlAndAMissingAudienceAreLoggedOnlyAtARealStart) {
+  NeedJwts();
   const TempDir dir;
   const TestCertificates ca("ca");
   std::ofstream(ca.ca_file(), std::ios::app)

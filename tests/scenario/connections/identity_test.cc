@@ -2,6 +2,7 @@
 #include "grid/authenticator.h"
 #include "grid/jwt_authenticator.h"
 #include "tests/scenario/scenario.h"
+#include "tests/skipping.h"
 
 namespace grid {
 namespace {
@@ -72,6 +73,7 @@ TEST_F(IdentityTest, ATokenForClientsAloneWouldProtectNothing) {
 }
 
 TEST_F(IdentityTest, AJwtProvesItsSubject_AndOneFromAnotherClockIsLogged) {
+  NeedJwts();
   const auto jwt = [](ManagerOptions& options) {
     options.authenticator = *MakeJwtAuthenticator({.secrets = {"s"}, .clock = options.clock});
   };
