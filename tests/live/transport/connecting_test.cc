@@ -4,6 +4,7 @@
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 #include <netdb.h>
+#include <sys/resource.h>
 
 #include <boost/asio/co_spawn.hpp>
 #include <boost/asio/ip/tcp.hpp>
@@ -14,6 +15,7 @@
 
 #include "grid/transport/tcp_connector.h"
 #include "tests/live/transport_kit.h"
+#include "tests/sanitized.h"
 
 namespace {
 
@@ -56,9 +58,9 @@ using Connected = absl::StatusOr<internal::Channel::Socket>;
 class ConnectingTest : public ::testing::Test {
  protected:
   // Made and destroyed on its thread.
-  std::unique_ptr<TcpConnector> Make() {
-    return thread_.Run([this] {
-      return std::make_unique<TcpConnector>(thread_.io(), *RealClock(), SocketOptions());
+  std::unique_ptr<TcpConnector> Make(const SocketOptions& options = {}) {
+    return thread_.Run([this, &options] {
+      return std::make_unique<TcpConnector>(thread_.io(), *RealClock(), options);
     });
   }
   void Destroy(std::unique_ptr<TcpConnector> connector) {
@@ -100,6 +102,30 @@ TEST_F(ConnectingTest, ASilentNameServerHoldsUpNobodyElse) {
   NameServer().set_value();
   Destroy(std::move(silent));
   Destroy(std::move(other));
+}
+
+TEST_F(ConnectingTest, ASourceAddressOfAnotherFamilyFailsTheAttempt) {
+  auto connector = Make({.source_address = "::1"});
+  EXPECT_EQ(Connect(*connector, "127.0.0.1").get(),
+            "UNAVAILABLE: connecting: the host has no address of the family of source_address");
+  Destroy(std::move(connector));
+}
+
+TEST_F(ConnectingTest, RunningOutOfDescriptorsFailsTheAttempt) {
+  if (kSanitized) GTEST_SKIP() << "a sanitizer needs descriptors for its own checks";
+  auto first = Make(), second = Make();
+  // Asio opens its own descriptors with the first socket.
+  EXPECT_EQ(Connect(*first, "127.0.0.1").get(), "127.0.0.1");
+  rlimit before{};
+  ASSERT_EQ(::getrlimit(RLIMIT_NOFILE, &before), 0);
+  const rlimit none{.rlim_cur = 0, .rlim_max = before.rlim_max};
+  ASSERT_EQ(::setrlimit(RLIMIT_NOFILE, &none), 0);
+  const std::string outcome = Connect(*second, "127.0.0.1").get();
+  EXPECT_EQ(::setrlimit(RLIMIT_NOFILE, &before), 0);
+  EXPECT_EQ(outcome, "UNAVAILABLE: connecting: Too many open files");
+  EXPECT_FALSE(second->found_no_listener());
+  Destroy(std::move(first));
+  Destroy(std::move(second));
 }
 
 TEST(TakingTurns, BeginsWithTheFirstOnesKind) {

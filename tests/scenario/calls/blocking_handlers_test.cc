@@ -189,5 +189,114 @@ TEST_F(BlockingHandlersTest, CoroutineThatNeverReturns_DoesNotEndTheProgramWithT
             std::string::npos);
 }
 
+// Node 0 opens the streams. The test itself holds the handler's end, in `served_`.
+class BlockedWritesTest : public ScenarioTest {
+ protected:
+  static constexpr HandlerId kKeepsStream{113}, kRunsFunction{114};
+
+  void SetUp() override {
+    const auto setup = [this](int, Manager& manager) {
+      const StreamStarter keep = [this](Stream stream, RequestContext&) {
+        served_ = std::move(stream);
+      };
+      const StreamSpec spec{.id = kKeepsStream, .in_capacity = 1, .read_pieces = true};
+      ASSERT_TRUE(manager.RegisterStream(spec, keep).ok());
+    };
+    MakeAndStart({.nodes = 3, .setup = setup});
+  }
+  void TearDown() override {
+    opened_ = Stream();
+    served_ = Stream();
+    ScenarioTest::TearDown();
+  }
+
+  void OpenTo(int node, const StreamOptions& options) {
+    opened_ = cluster().Peer(0, node).OpenStream(kKeepsStream, {}, options).value();
+  }
+  // Writes on a worker, because the test's own thread must not block. Once per test.
+  absl::Status WriteWithinASecond(const std::string& message) {
+    const SingleFunction write = [this, message](BytesView, RequestContext&) -> RawReply {
+      written_ = opened_.WritePieceBlocking(AsBytes(message), true, seconds(1));
+      return Buffer();
+    };
+    EXPECT_TRUE(cluster().manager(0).RegisterSingle({.id = kRunsFunction}, write).ok());
+    EXPECT_EQ(cluster().Call(1, 0, kRunsFunction, {}, {.timeout = seconds(2)}).status(),
+              absl::OkStatus());
+    return written_;
+  }
+  PieceResult NextPiece(Stream& stream) {
+    testing::Probe<PieceResult> piece;
+    stream.ReadPiece(piece.Handler());
+    if (!cluster().RunUntil([&] { return piece.done(); }, seconds(1)))
+      return absl::UnknownError("the read has not ended");
+    return std::move(piece.value());
+  }
+  // The handler writes two messages and finishes, but has credit only for the first.
+  void FinishBehindABlockedWrite(testing::Probe<absl::Status>& second) {
+    OpenTo(1, {.window = {.messages = 1}});
+    ASSERT_TRUE(cluster().RunUntil([&] { return static_cast<bool>(served_); }, seconds(1)));
+    testing::Probe<absl::Status> first;
+    served_.Write(AsBytes("first"), first.Handler());
+    ASSERT_TRUE(cluster().RunUntil([&] { return first.done(); }, seconds(1)));
+    served_.Write(AsBytes("second"), second.Handler());
+    served_.Finish(absl::OkStatus());
+    cluster().Drain();
+    ASSERT_FALSE(second.done());
+  }
+
+  Stream opened_, served_;
+  absl::Status written_;
+};
+
+TEST_F(BlockedWritesTest, ATimeoutAfterAPartWasSentEndsTheStream) {
+  OpenTo(1, {.has_input = true});
+  const absl::Status written = WriteWithinASecond(std::string(2'000'000, 'x'));
+  EXPECT_EQ(written.code(), absl::StatusCode::kDeadlineExceeded) << written;
+  EXPECT_EQ(NextPiece(opened_).status().code(), absl::StatusCode::kCancelled);
+
+  size_t received = 0;
+  PieceResult piece = NextPiece(served_);
+  for (; piece.ok() && piece->has_value(); piece = NextPiece(served_)) {
+    EXPECT_FALSE((*piece)->last) << "a part looks like a whole message";
+    received += (*piece)->bytes.size();
+  }
+  EXPECT_GT(received, 0u);
+  EXPECT_EQ(piece.status().code(), absl::StatusCode::kCancelled);
+}
+
+TEST_F(BlockedWritesTest, ATimeoutBeforeTheConnectionEndsTheStreamUnsent) {
+  cluster().Kill(2);
+  ASSERT_FALSE(cluster().Call(0, 2, kEcho, {}).ok());  // node 0 notices the loss
+  OpenTo(2, {.has_input = true, .wait_for_ready = true});
+  const absl::Status written = WriteWithinASecond("late");
+  EXPECT_EQ(written.code(), absl::StatusCode::kDeadlineExceeded) << written;
+  EXPECT_EQ(DeliveryOf(written), Delivery::kNotSent);
+  EXPECT_EQ(NextPiece(opened_).status(), written);
+
+  ASSERT_TRUE(cluster().Start(2).ok());
+  ASSERT_TRUE(cluster().RunUntilConnected(0, 2));
+  EXPECT_EQ(Text(cluster().Call(0, 2, kEcho, AsBytes("x"))), "x");
+  EXPECT_FALSE(static_cast<bool>(served_));
+}
+
+TEST_F(BlockedWritesTest, FinishWaitsForTheBlockedMessage) {
+  testing::Probe<absl::Status> second;
+  ASSERT_NO_FATAL_FAILURE(FinishBehindABlockedWrite(second));
+  EXPECT_EQ(NextPiece(opened_).value().value().bytes.text(), "first");
+  EXPECT_EQ(NextPiece(opened_).value().value().bytes.text(), "second");
+  EXPECT_FALSE(NextPiece(opened_).value().has_value());
+  ASSERT_TRUE(cluster().RunUntil([&] { return second.done(); }, seconds(1)));
+  EXPECT_EQ(second.value(), absl::OkStatus());
+}
+
+TEST_F(BlockedWritesTest, CancellingFreesAStreamWhoseFinishWaits) {
+  testing::Probe<absl::Status> second;
+  ASSERT_NO_FATAL_FAILURE(FinishBehindABlockedWrite(second));
+  opened_.Cancel();
+  ASSERT_TRUE(cluster().RunUntil([&] { return second.done(); }, seconds(1)));
+  EXPECT_EQ(second.value().code(), absl::StatusCode::kCancelled);
+  EXPECT_EQ(Stats(1, 0).incoming_streams, 0u);
+}
+
 }  // namespace
 }  // namespace grid

@@ -1,5 +1,6 @@
 // Every limit of grid::Limits, reached: the status, its delivery class, and the counter that names
 // it.
+#include "grid/runtime/manager/manager_core.h"
 #include "tests/scenario/scenario.h"
 
 namespace grid {
@@ -20,6 +21,20 @@ class LimitsTest : public ScenarioTest {
     cluster().Drain();
     EXPECT_TRUE(probe.done()) << "not completed at once";
     return probe.done() ? std::move(probe.value()) : absl::InternalError("not completed");
+  }
+  // Opens a stream from node 1 to node 0, and returns the status of its first read.
+  absl::Status TryStream(BytesView initial) {
+    Stream stream =
+        cluster().Peer(1, 0).OpenStream(kStreamBlock, initial, {.has_input = true}).value();
+    testing::Probe<ReadResult> read;
+    stream.Read(read.Handler());
+    cluster().RunUntil([&] { return read.done(); }, seconds(1));
+    return read.done() ? read.value().status() : absl::InternalError("not completed");
+  }
+  static void ExpectRejectedBy(const std::string& limit, const absl::Status& status) {
+    EXPECT_EQ(status.code(), absl::StatusCode::kResourceExhausted) << status;
+    EXPECT_EQ(DeliveryOf(status), Delivery::kRejected) << status;
+    EXPECT_NE(std::string(status.message()).find(limit), std::string::npos) << status;
   }
 };
 
@@ -120,6 +135,96 @@ TEST_F(LimitsTest, MaxBufferedBytes_EndsAStreamWhoseMessageIsNotRead) {
   EXPECT_EQ(Drops(0, 1, "buffered-limit"), 1u);
   cluster().RunFor(seconds(1));
   ExpectIdle();
+}
+
+TEST_F(LimitsTest, MaxBufferedBytes_RejectsAStreamWhoseInitialPayloadDoesNotFit) {
+  StartWith([](Limits& limits) { limits.max_buffered_bytes = 32'000; });
+  const std::string large(50'000, 'x');
+  ExpectRejectedBy("max_buffered_bytes", TryStream(AsBytes(large)));
+  EXPECT_EQ(Drops(0, 1, "handler-refused"), 1u);
+  EXPECT_EQ(cluster().manager(0).Stats().buffers_refused, 1u);
+  ExpectIdle();
+}
+
+TEST_F(LimitsTest, MaxBufferedBytes_RejectsAStreamOfACallerThatHasUsedItsShare) {
+  StartWith([](Limits& limits) { limits.max_buffered_bytes = 1'000'000; });
+  const std::string payload(10'000, 'x');
+  ReplyProbe held;
+  cluster().Peer(1, 0).Request(kHang, AsBytes(payload), {.timeout = seconds(5)}, held.Handler());
+  ASSERT_TRUE(cluster().RunUntil([&] { return record(0).hangs_started == 1; }, seconds(1)));
+  Buffer whole_budget =
+      internal::CoreAccess::Of(cluster().manager(0))->context().pool->Take(1'000'000);
+  // Without an initial payload the stream needs no buffer, so only the share can refuse it.
+  ExpectRejectedBy("max_buffered_bytes", TryStream({}));
+  EXPECT_EQ(Stats(0, 1).incoming_streams, 0u);
+  whole_budget = Buffer();
+  EXPECT_EQ(TryStream({}), absl::OkStatus());
+  EXPECT_TRUE(cluster().RunUntil([&] { return held.done(); }, seconds(10)));
+}
+
+TEST_F(LimitsTest, MaxBufferedBytes_RejectsARequestThatFitsOnlyWhileCompressed) {
+  MakeAndStart({.adjust = [](int node, ManagerOptions& options) {
+    options.extensions.zstd_level = 1;
+    if (node == 0) options.limits.max_buffered_bytes = 200'000;
+  }});
+  const std::string large(1'000'000, 'x');
+  // A worker decompresses the first request, and the I/O thread the second.
+  for (const HandlerId handler : {kWorkerEcho, kCaller}) {
+    const RawReply reply =
+        cluster().Call(1, 0, handler, AsBytes(large), {.compression = {.enabled = true}});
+    ExpectRejectedBy("max_buffered_bytes", reply.status());
+  }
+  EXPECT_EQ(Stats(0, 1).compressed_in, 2u);
+  EXPECT_EQ(Drops(0, 1, "buffered-limit"), 2u);
+  ExpectIdle();
+}
+
+TEST_F(LimitsTest, MaxOutputBytes_WithoutCreditsRejectsAWriteAndLosesNoOther) {
+  constexpr HandlerId kCountsMessages{110};
+  constexpr uint32_t kCapacity = 100;
+  MakeAndStart({.adjust = [](int, ManagerOptions& options) {
+    options.extensions.credits = false;
+    options.limits.max_output_bytes = 200'000;
+  }});
+  const StreamFunction count = [](Stream& input, RequestContext&) -> absl::Status {
+    for (int messages = 0;; ++messages) {
+      const ReadResult read = input.ReadBlocking();
+      if (!read.ok()) return read.status();
+      if (!read->has_value()) return input.WriteBlocking(AsBytes(std::to_string(messages)));
+    }
+  };
+  ASSERT_TRUE(cluster()
+                  .manager(1)
+                  .RegisterStream({.id = kCountsMessages, .in_capacity = kCapacity}, count)
+                  .ok());
+  Stream stream =
+      cluster()
+          .Peer(0, 1)
+          .OpenStream(kCountsMessages, {}, {.has_input = true, .in_capacity = kCapacity})
+          .value();
+  const std::string message(50'000, 'x');
+  int accepted = 0;
+  const auto write = [&]() -> absl::Status {
+    testing::Probe<absl::Status> written;
+    stream.Write(AsBytes(message), written.Handler());
+    if (!cluster().RunUntil([&] { return written.done(); }, seconds(1)))
+      return absl::InternalError("not completed");
+    if (written.value().ok()) ++accepted;
+    return written.value();
+  };
+  absl::Status status = write();
+  cluster().Stall(0, 1);
+  for (uint32_t i = 1; i < kCapacity && status.ok(); ++i) status = write();
+  ExpectRejectedBy("max_output_bytes", status);
+
+  cluster().Heal(0, 1);
+  ASSERT_TRUE(cluster().RunUntil([&] { return Stats(0, 1).output_bytes == 0; }, seconds(5)));
+  EXPECT_EQ(write(), absl::OkStatus());
+  stream.CloseSend();
+  testing::Probe<ReadResult> counted;
+  stream.Read(counted.Handler());
+  ASSERT_TRUE(cluster().RunUntil([&] { return counted.done(); }, seconds(5)));
+  EXPECT_EQ(counted.value().value().value().text(), std::to_string(accepted));
 }
 
 TEST_F(LimitsTest, MaxOutputBytes_RejectsWhileThePeerDoesNotRead) {

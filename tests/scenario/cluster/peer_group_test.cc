@@ -9,6 +9,7 @@
 
 #include "absl/strings/cord.h"
 #include "grid/membership/member_group.h"
+#include "grid/runtime/group/peer_set.h"
 #include "grid/testing/simulation.h"
 #include "handlers/stream_handler.h"
 #include "tests/scenario/scenario.h"
@@ -257,6 +258,24 @@ TEST_F(PeerGroupTest, SubroutesAndStreams) {
   testing::Probe<absl::StatusOr<std::optional<int>>> read;
   stream.Read(read.Handler());
   EXPECT_EQ(Await(read).value(), 2);
+}
+
+TEST_F(PeerGroupTest, ManySubroutesEvictTheHealthyOnesFirst) {
+  constexpr int kSubroutes = 22'000;  // with three peers, just above the limit of 65,536 endpoints
+  internal::PeerSet peers(internal::CoreAccess::Of(cluster().manager(0)));
+  peers.Assign(Names({0, 1, 2}));
+  const auto use = [&](const std::string& path, bool avoids_a_peer) {
+    const internal::ChosenPeer chosen = peers.Pick(&path, Routing::RoundRobin(), {});
+    peers.Release(chosen);
+    chosen.subroute->any_left = avoids_a_peer;
+    return std::weak_ptr<internal::GroupSubroute>(chosen.subroute);
+  };
+  const auto healthy = use("healthy", false), failing = use("failing", true);
+  for (int i = 0; i < kSubroutes; ++i) use("healthy" + std::to_string(i), false);
+  EXPECT_TRUE(healthy.expired());
+  EXPECT_FALSE(failing.expired());
+  for (int i = 0; i < kSubroutes; ++i) use("failing" + std::to_string(i), true);
+  EXPECT_TRUE(failing.expired());
 }
 
 TEST_F(PeerGroupTest, Hedged_AsksASecondPeerAfterTheDelay_AndCancelsTheFirst) {

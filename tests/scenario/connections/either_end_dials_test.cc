@@ -3,6 +3,7 @@
 #include <gmock/gmock.h>
 
 #include "absl/strings/str_cat.h"
+#include "grid/runtime/manager/peer_events.h"
 #include "grid/testing/seeds.h"
 #include "tests/scenario/scenario.h"
 
@@ -183,6 +184,61 @@ TEST_F(EitherEndTest, WatchMayBeEndedByItsOwnFunction) {
   });
   cluster().RunFor(seconds(1));
   EXPECT_EQ(calls, 1);
+}
+
+// Without a cluster, which would need 20,000 clients or several I/O threads for these cases.
+class PeerEventsTest : public ::testing::Test {
+ protected:
+  using EventKind = PeerEvent::Kind;
+  using Events = std::vector<std::pair<EventKind, uint64_t>>;  // with the connection's number
+
+  void Report(EventKind kind, const std::string& host, uint64_t connection, uint8_t process = 1) {
+    PeerEvent event;
+    event.kind = kind;
+    event.peer.host = host;
+    event.peer.instance[0] = process;
+    event.peer.connection = connection;
+    events_.Report(std::move(event), /*of_guest=*/false, activity_);
+  }
+  PeerWatch Watch() {
+    return events_.Watch(
+        [this](const PeerEvent& event) { seen_.emplace_back(event.kind, event.peer.connection); },
+        internal::PeerEvents::Guests::kWithout, activity_);
+  }
+
+  asio::io_context io_;
+  const Activity activity_ = MakeActivity([] {});
+  internal::PeerEvents events_{std::make_shared<IoLoops>(std::vector<asio::io_context*>{&io_})};
+  Events seen_;
+};
+
+TEST_F(PeerEventsTest, ManyNamesEvictOnlyThoseThatAreDisconnected) {
+  Report(EventKind::kConnected, "stays", 1);
+  for (uint64_t connection = 2; connection < 21'000; ++connection) {
+    const std::string name = "client" + std::to_string(connection);
+    Report(EventKind::kConnected, name, connection);
+    Report(EventKind::kDisconnected, name, connection);
+  }
+  Report(EventKind::kDisconnected, "stays", 1);
+  const PeerWatch watch = Watch();
+  // Only a name that is still remembered can count as restarted.
+  Report(EventKind::kConnected, "client2", 30'000, /*process=*/2);
+  Report(EventKind::kConnected, "stays", 30'001, /*process=*/2);
+  io_.poll();
+  EXPECT_EQ(seen_, (Events{{EventKind::kConnected, 30'000}, {EventKind::kRestarted, 30'001}}));
+}
+
+TEST_F(PeerEventsTest, EventsAlternateEvenIfConnectionsReportOutOfOrder) {
+  const PeerWatch watch = Watch();
+  Report(EventKind::kConnected, "client", 1);
+  Report(EventKind::kConnected, "client", 3);
+  Report(EventKind::kConnected, "client", 2);
+  Report(EventKind::kDisconnected, "client", 1);
+  Report(EventKind::kDisconnected, "client", 2);
+  io_.poll();
+  EXPECT_EQ(seen_, (Events{{EventKind::kConnected, 1},
+                           {EventKind::kDisconnected, 1},
+                           {EventKind::kConnected, 3}}));
 }
 
 }  // namespace
