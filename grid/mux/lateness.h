@@ -12,6 +12,7 @@
 #define GRID_GRID_MUX_LATENESS_H_
 
 #include <algorithm>
+#include <chrono>
 #include <cstddef>
 #include <optional>
 
@@ -20,6 +21,9 @@
 #include "grid/mux/misses.h"
 
 namespace grid {
+
+// Deadlines that are closer count as equal, so that calls with one timeout keep their order.
+inline constexpr std::chrono::milliseconds kDeadlineTolerance{100};
 
 // What has happened to one queue of requests and responses since it was last empty. Each queue has its
 // own, because a stream can keep the connection busy without delaying a call.

@@ -32,10 +32,8 @@ OutputQueue::Ticket OutputQueue::Push(Fragmenter message, Class of) {
 bool OutputQueue::ResponseYields(Class of) const {
   if (bytes_ <= kPatience) return false;
   const BatchQueue& others = queues_[ResponsesOf(of)];
-  // Calls with one timeout keep their order, although workers answer them in another.
-  constexpr std::chrono::milliseconds kTolerance{100};
   return others.empty() || other_bytes() > 2 * kPatience ||
-         response_deadline_ >= others.front().fresh_until - kTolerance;
+         response_deadline_ >= others.front().fresh_until - kDeadlineTolerance;
 }
 
 OutputQueue::Source OutputQueue::NextSource() {

@@ -4,11 +4,11 @@
 #include <chrono>
 #include <iterator>
 
+#include "grid/mux/lateness.h"
+
 namespace grid {
 namespace {
 
-// Deadlines that are closer count as equal, so that calls with one timeout keep their order.
-constexpr std::chrono::milliseconds kDeadlineTolerance{100};
 constexpr std::chrono::milliseconds kHeldCallsCheck{100};
 
 }  // namespace

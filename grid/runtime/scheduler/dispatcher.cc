@@ -95,7 +95,10 @@ void Dispatcher::Forget(const HandlerEntry& entry) {
 
 void Dispatcher::Run() {
   const std::lock_guard lock(mutex_);
-  const WorkerPool::InPlace in_place(workers_, loan_);
+  workers_.RunInPlace(loan_, [this]() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_) { RunPending(); });
+}
+
+void Dispatcher::RunPending() {
   TimePoint now = workers_.Now();
   // Twice the budget, because the estimate of the calls' times is only a mean.
   const TimePoint end = now + 2 * InlineBudget::kMost;
@@ -147,7 +150,7 @@ Duration Dispatcher::RunStarted() {
 
   mutex_.unlock();
   task.PassOn(std::move(self));
-  if (permit.flow != nullptr) workers_.FinishInline(loan_, permit, ended);
+  if (permit.flow != nullptr) workers_.Finish(permit, ended, &loan_);
   mutex_.lock();
   return took;
 }

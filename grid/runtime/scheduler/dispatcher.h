@@ -59,6 +59,7 @@ class alignas(64) Dispatcher final : private LoopRunner::Work {
   bool FitsInline(const WorkerTasks& tasks, TimePoint now) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   void Renew(const HandlerEntry& entry, Route& route, TimePoint now);
   void QueueRest() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
+  void RunPending() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   bool StartNext(TimePoint now) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   Duration RunStarted() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_) ABSL_NO_THREAD_SAFETY_ANALYSIS;
 

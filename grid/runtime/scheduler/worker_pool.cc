@@ -136,12 +136,12 @@ std::unique_ptr<WorkerTask> WorkerPool::Withdraw(WorkerTask& task) {
   return scheduler_.Withdraw(task, now);
 }
 
-void WorkerPool::Finish(const Permit& permit) {
-  const TimePoint now = options_.clock->Now();
+void WorkerPool::Finish(const Permit& permit, TimePoint ended, Loan* loan) {
   Due due;
   {
     std::lock_guard lock(mutex_);
-    scheduler_.Finish(permit, now);
+    if (loan != nullptr) loan->worker_->task = {};
+    scheduler_.Finish(permit, ended);
     FindWorkers(1, due);
   }
   Do(due);
@@ -198,26 +198,23 @@ bool WorkerPool::Enter(Loan& loan) {
   if (idle_.empty() || waking_ || stopping_) return false;
   loan.worker_ = idle_.back();
   idle_.pop_back();
-  loan.worker_->loan = &loan;
+  loan.worker_->lent = true;
   loan.state_ = Loan::State::kInUse;
   lent_.push_back(&loan);
   return true;
 }
 
-WorkerPool::InPlace::InPlace(WorkerPool& pool, Loan& loan)
-    : pool_(pool), loan_(loan), outer_(std::exchange(current_pool, &pool)) {
+void WorkerPool::RunInPlace(Loan& loan, absl::FunctionRef<void()> tasks) {
+  const Current current(this);
   loan.thread_ = ThreadId();
-}
-
-WorkerPool::InPlace::~InPlace() {
-  current_pool = outer_;
+  tasks();
   Loan::State in_use = Loan::State::kInUse;
-  if (loan_.state_.compare_exchange_strong(in_use, Loan::State::kUnused)) return;
+  if (loan.state_.compare_exchange_strong(in_use, Loan::State::kUnused)) return;
   {
-    std::lock_guard lock(pool_.mutex_);
-    pool_.TakeBack(loan_);
+    std::lock_guard lock(mutex_);
+    TakeBack(loan);
   }
-  pool_.WakeWorker();
+  WakeWorker();
 }
 
 void WorkerPool::Recall(Loan& loan) {
@@ -228,7 +225,7 @@ void WorkerPool::Recall(Loan& loan) {
 
 void WorkerPool::TakeBack(Loan& loan) {
   Worker& worker = *std::exchange(loan.worker_, nullptr);
-  worker.loan = nullptr;
+  worker.lent = false;
   idle_.push_back(&worker);
   if (stopping_) worker.wake->notify_one();
 }
@@ -245,17 +242,6 @@ Permit WorkerPool::StartInline(Loan& loan, const Demand& demand, TimePoint start
   if (!runs_already && !scheduler_.MayStartInline(demand, started)) return {};
   loan.worker_->task = {.entry = demand.entry, .began = looks_, .thread = loan.thread_};
   return scheduler_.StartInline(demand, started);
-}
-
-void WorkerPool::FinishInline(Loan& loan, const Permit& permit, TimePoint ended) {
-  Due due;
-  {
-    std::lock_guard lock(mutex_);
-    loan.worker_->task = {};
-    scheduler_.Finish(permit, ended);
-    FindWorkers(1, due);
-  }
-  Do(due);
 }
 
 // --- Workers ---
@@ -365,7 +351,7 @@ bool WorkerPool::AwaitWork(Worker& self, std::unique_lock<std::mutex>& lock) {
   if (scheduler_.waiting() > 0) Watch();
   const size_t threads = options_.scheduler.threads;
   const auto woken = [&]() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_) {
-    return self.wanted || (stopping_ && self.loan == nullptr);
+    return self.wanted || (stopping_ && !self.lent);
   };
   idle_.push_back(&self);
   while (!woken()) {
@@ -374,7 +360,7 @@ bool WorkerPool::AwaitWork(Worker& self, std::unique_lock<std::mutex>& lock) {
     } else if (!self.wake->wait_for(lock, options_.keep_idle, woken)) {
       // Idle I/O threads must not keep the pool large.
       while (!lent_.empty()) Recall(*lent_.back());
-      if (self.loan == nullptr && idle_.size() > threads) break;
+      if (!self.lent && idle_.size() > threads) break;
     }
   }
   if (std::exchange(self.wanted, false)) {

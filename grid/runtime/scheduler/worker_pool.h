@@ -47,6 +47,7 @@
 #include <vector>
 
 #include "absl/base/thread_annotations.h"
+#include "absl/functional/function_ref.h"
 #include "absl/status/status.h"
 #include "grid/base/clock.h"
 #include "grid/base/log.h"
@@ -85,17 +86,6 @@ class WorkerPool final : public std::enable_shared_from_this<WorkerPool> {
     Worker* worker_ = nullptr;
     pid_t thread_ = 0;  // of the borrower
   };
-  // Must follow each successful Enter. While it lives, this thread counts as the borrowed worker.
-  class InPlace {
-   public:
-    InPlace(WorkerPool& pool, Loan& loan);
-    ~InPlace();
-
-   private:
-    WorkerPool& pool_;
-    Loan& loan_;
-    const WorkerPool* const outer_;
-  };
 
   explicit WorkerPool(WorkerPoolOptions options);
   ~WorkerPool();  // Stop()
@@ -114,15 +104,16 @@ class WorkerPool final : public std::enable_shared_from_this<WorkerPool> {
   Loan& NewLoan();
   // Begins a use of `loan`. Takes the lock only if it has no worker. False: none can be spared.
   bool Enter(Loan& loan);
-  // These three pass on to the scheduler. A permit without a flow means that the task may not start.
+  // Must follow each successful Enter. During `tasks`, this thread counts as the borrowed worker.
+  void RunInPlace(Loan& loan, absl::FunctionRef<void()> tasks);
+  // These two pass on to the scheduler. A permit without a flow means that the task may not start.
   InlineTerms RenewTerms(const HandlerEntry& entry, const InlineTimes& ran, TimePoint now);
   Permit StartInline(Loan& loan, const Demand& demand, TimePoint started, bool runs_already);
-  void FinishInline(Loan& loan, const Permit& permit, TimePoint ended);
 
   // Takes back a task that has not started. Null if it has, or if it was not submitted.
   std::unique_ptr<WorkerTask> Withdraw(WorkerTask& task);
-  // Returns the permit of a handler that does not run on a worker.
-  void Finish(const Permit& permit);
+  // Returns the permit of a handler that does not run on a worker. `loan`: that of StartInline.
+  void Finish(const Permit& permit, TimePoint ended, Loan* loan = nullptr);
   // The peer submits nothing more.
   void Forget(uint64_t peer);
   // The handler was removed, and none of its calls waits.
@@ -158,9 +149,9 @@ class WorkerPool final : public std::enable_shared_from_this<WorkerPool> {
     std::thread thread;
     // Shared, as it is notified without the lock, when the worker may have ended.
     std::shared_ptr<std::condition_variable> wake = std::make_shared<std::condition_variable>();
-    bool spare = true;     // it is in spares_
-    bool wanted = false;   // it was taken from idle_
-    Loan* loan = nullptr;  // an I/O thread has its place
+    bool spare = true;    // it is in spares_
+    bool wanted = false;  // it was taken from idle_
+    bool lent = false;    // an I/O thread has its place
     Task task;
   };
   using Workers = std::list<Worker>;
@@ -234,7 +225,7 @@ class HeldPermit {
     held_ = std::make_unique<Held>(Held{pool, permit});
   }
   void Reset() {
-    if (held_ != nullptr) held_->pool.Finish(held_->permit);
+    if (held_ != nullptr) held_->pool.Finish(held_->permit, held_->pool.Now());
     held_.reset();
   }
 
