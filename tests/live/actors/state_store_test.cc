@@ -137,6 +137,47 @@ TEST(StateStoreTest, Folder_ErrorsNameTheFile) {
             std::string::npos);
 }
 
+TEST(StateStoreTest, Folder_AFileThatCannotBeOpenedIsNotReplaced) {
+  const test::TempDir folder;
+  const auto store = *MakeFolderStateStore(folder.File("states"));
+  const std::string file = folder.File("states/r/k/a/!state");
+  std::filesystem::create_directories(folder.File("states/r/k/a"));
+  std::filesystem::create_symlink("!state", file);  // a loop, which root can't open either
+  const absl::Status loaded = store->Load(N("r/k/a"), 1, asio::use_future).get().status();
+  EXPECT_TRUE(absl::IsUnavailable(loaded)) << loaded;
+  EXPECT_TRUE(std::filesystem::is_symlink(file));
+  EXPECT_TRUE(std::filesystem::is_empty(folder.File("states/r/k/a/!drafts")));
+}
+
+// The earlier holder could still commit that draft.
+TEST(StateStoreTest, Folder_ALoadFailsWhileAnEarlierDraftCannotBeDeleted) {
+  const test::TempDir folder;
+  const auto store = *MakeFolderStateStore(folder.File("states"));
+  ASSERT_TRUE(store->Save(N("r/k/a"), 5, "saved", asio::use_future).get().ok());
+  const std::string draft = folder.File("states/r/k/a/!drafts/5.1");
+  std::filesystem::create_directory(draft);  // which root can't unlink either
+  const absl::Status loaded = store->Load(N("r/k/a"), 6, asio::use_future).get().status();
+  EXPECT_TRUE(absl::IsUnavailable(loaded)) << loaded;
+  std::filesystem::remove(draft);
+  EXPECT_EQ(store->Load(N("r/k/a"), 6, asio::use_future).get().value(), "saved");
+}
+
+TEST(StateStoreTest, Folder_AnOversizedStateIsNeitherSavedNorLoaded) {
+  const test::TempDir folder;
+  const auto store = *MakeFolderStateStore(folder.File("states"));
+  ASSERT_TRUE(store->Save(N("r/k/a"), 1, "saved", asio::use_future).get().ok());
+  const absl::Status saved =
+      store->Save(N("r/k/a"), 1, std::string(StateStore::kMaxBytes + 1, 'x'), asio::use_future)
+          .get();
+  ASSERT_TRUE(absl::IsResourceExhausted(saved)) << saved;
+  EXPECT_EQ(store->Load(N("r/k/a"), 1, asio::use_future).get().value(), "saved");
+
+  std::filesystem::resize_file(folder.File("states/r/k/a/!state"), 2 * StateStore::kMaxBytes);
+  const absl::Status loaded = store->Load(N("r/k/a"), 1, asio::use_future).get().status();
+  EXPECT_TRUE(absl::IsDataLoss(loaded)) << loaded;
+  EXPECT_NE(loaded.message().find("it has more than"), std::string::npos) << loaded;
+}
+
 TEST(StateStoreTest, Etcd) {
   live::EtcdProcess etcd;
   internal::IoThread thread;

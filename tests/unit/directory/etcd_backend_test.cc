@@ -10,6 +10,7 @@
 #include <utility>
 #include <vector>
 
+#include "grid/loop/io_strand.h"
 #include "grid/testing/virtual_clock.h"
 #include "tests/unit/directory/fake_http.h"
 
@@ -75,6 +76,49 @@ class EtcdBackendTest : public ::testing::Test {
     return http_->asked.back().target == "/v3/kv/txn";
   }
 
+  // The result goes to `status_`.
+  void Renew(uint64_t incarnation) {
+    status_ = absl::UnknownError("no result");
+    backend_->Renew({.member = "http://a:1", .incarnation = incarnation, .process = {.id = 1}},
+                    seconds(1), [this](const auto& grant) { status_ = grant.status(); });
+  }
+  // Responds to a flush until it revokes the lease of the only session.
+  void FlushUntilRevocation() {
+    backend_->Flush(seconds(5), [this](const auto& count) { status_ = count.status(); });
+    Answer({200, R"({"ID":"8"})"});
+    Answer({200, InTransaction(RangeWith(R"({"lease":"5","ttl":6})"))});
+    EXPECT_EQ(http_->asked.back().body, R"({"ID":"5"})");
+  }
+  // Returns why a watch ends that has a snapshot of revision 9, and then receives `line`.
+  std::string EndOfWatchAfter(const std::string& line) {
+    struct Sink final : SubscriptionSink {
+      void OnAll(std::vector<Entry>) override {}
+      void OnPut(Entry) override {}
+      void OnRemove(const Name&, uint64_t) override {}
+      // FakeHttp ends each stream after its body, so only the first reason counts.
+      void OnEnd(absl::Status why) override { end.Update(why); }
+      absl::Status end;
+    } sink;
+    IoStrand::Of(io_).DriveByThisThread();
+    const auto subscription = backend_->Subscribe(Selector::Under(*Path::Parse("r")), sink);
+    Answer({200, R"({"header":{"revision":"9"}})"});
+    Answer({200, line + "\n"});
+    return sink.end.ToString();
+  }
+
+  static std::string RangeWith(const std::string& value) {
+    return R"({"kvs":[{"value":")" + EtcdBase64(value) + R"("}]})";
+  }
+  // Request 1 of incarnation 1 has registered r/k/a at revision 5.
+  static std::string RangeWithRegistration() {
+    return R"({"kvs":[{"create_revision":"5","key":")" + EtcdBase64("p/r/k/a!") + R"(","value":")" +
+           EtcdBase64(R"({"member":"http://a:1","incarnation":1,"request":1})") + R"("}]})";
+  }
+  static std::string InTransaction(const std::string& range) {
+    return R"({"responses":[{"response_range":)" + range + "}]}";
+  }
+
+  absl::Status status_ = absl::UnknownError("no result");
   const size_t most_ = EtcdOptions().max_requests;
   const std::shared_ptr<testing::VirtualClock> clock_ = std::make_shared<testing::VirtualClock>();
   std::vector<absl::Status> resolved_;
@@ -198,6 +242,113 @@ TEST_F(EtcdBackendTest, AFlushBlocksNamesForTheLongestLeaseOfAnySession) {
   EXPECT_EQ(http_->asked.back().body, R"({"ID":"9"})");
   Answer({200, R"({"result":{"TTL":"60"}})"});
   EXPECT_EQ(removed, 4u);
+}
+
+TEST_F(EtcdBackendTest, ARefusedSessionRevokesItsOwnLease) {
+  Renew(1);
+  Answer({200, R"({"ID":"7"})"});
+  Answer({200, RangeWith(R"({"incarnation":2,"lease":"5"})")});
+  EXPECT_TRUE(absl::IsFailedPrecondition(status_)) << status_;
+  EXPECT_EQ(http_->asked.back().target, "/v3/lease/revoke");
+  EXPECT_EQ(http_->asked.back().body, R"({"ID":"7"})");
+  Answer({200, "{}"});
+  EXPECT_TRUE(http_->waiting.empty());
+}
+
+TEST_F(EtcdBackendTest, NoSessionOpensIfTheOldLeaseCannotBeRevoked) {
+  Renew(2);
+  Answer({200, R"({"ID":"7"})"});
+  Answer({200, RangeWith(R"({"incarnation":1,"lease":"5"})")});
+  EXPECT_EQ(http_->asked.back().body, R"({"ID":"5"})");
+  Answer(kAway);
+  EXPECT_TRUE(absl::IsUnavailable(status_)) << status_;
+  EXPECT_TRUE(http_->waiting.empty());
+}
+
+TEST_F(EtcdBackendTest, ASessionContinuesIfItsSuccessorHasGone) {
+  const Said renewed{200, R"({"result":{"TTL":"6"}})"};
+  OpenSession(1);
+  Renew(1);
+  Answer(renewed);
+  Answer({200, RangeWith(R"({"incarnation":2})")});
+  Renew(1);
+  EXPECT_THAT(http_->asked.back().body, HasSubstr(EtcdBase64("p/!successor/http://a:1")));
+  Answer({200, "{}"});
+  EXPECT_EQ(http_->asked.back().target, "/v3/lease/keepalive");
+  Answer(renewed);
+  EXPECT_TRUE(status_.ok()) << status_;
+}
+
+TEST_F(EtcdBackendTest, ARetriedRegistrationAdoptsTheKeyOfItsFirstAttempt) {
+  const Name name = *Name::Parse("r/k/a");
+  OpenSession(1);
+  Register(1);
+  Answer(kAway);
+  absl::StatusOr<Entry> entry;
+  backend_->Register({.member = "http://a:1", .incarnation = 1, .request = 1, .name = name},
+                     seconds(5), [&](const auto& result) { entry = result; });
+  Answer({200, InTransaction(RangeWithRegistration())});
+  ASSERT_TRUE(entry.ok()) << entry.status();
+  EXPECT_EQ(entry->epoch, 5u);
+  backend_->Update({.member = "http://a:1", .incarnation = 1, .name = name, .epoch = 5}, seconds(5),
+                   [](const auto&) {});
+  EXPECT_THAT(http_->asked.back().body, HasSubstr(EtcdBase64("p/r/k/a!")));
+}
+
+TEST_F(EtcdBackendTest, DeregisteringWithoutAnEpochDeletesOnlyTheKeyOfThatRequest) {
+  OpenSession(1);
+  GiveUp(2);
+  Answer({200, RangeWithRegistration()});
+  EXPECT_TRUE(http_->waiting.empty());
+  GiveUp(1);
+  Answer({200, RangeWithRegistration()});
+  const std::string deletion = R"("request_delete_range":{"key":")" + EtcdBase64("p/r/k/a!");
+  EXPECT_THAT(http_->asked.back().body, HasSubstr(deletion));
+  EXPECT_THAT(http_->asked.back().body, HasSubstr(R"("create_revision":"5")"));
+}
+
+TEST_F(EtcdBackendTest, UpdatingALostNameFails) {
+  OpenSession(1);
+  Register(1);
+  Answer({200, R"({"succeeded":true,"header":{"revision":"5"}})"});
+  backend_->Update(
+      {.member = "http://a:1", .incarnation = 1, .name = *Name::Parse("r/k/a"), .epoch = 5},
+      seconds(5), [this](const absl::Status& status) { status_ = status; });
+  Answer({200, R"({"succeeded":false})"});
+  EXPECT_EQ(status_, absl::NotFoundError("r/k/a: not held with epoch 5"));
+}
+
+// The other member may have lifted them by less.
+TEST_F(EtcdBackendTest, LiftingEpochsFailsIfAnotherMemberWritesFirst) {
+  backend_->LiftEpochs({.seen_epoch = 100}, seconds(5),
+                       [this](const absl::Status& status) { status_ = status; });
+  Answer({200, R"({"header":{"revision":"3"}})"});
+  Answer({200, R"({"succeeded":false})"});
+  EXPECT_TRUE(absl::IsUnavailable(status_)) << status_;
+}
+
+TEST_F(EtcdBackendTest, AFlushFailsIfASessionCannotBeRevoked) {
+  FlushUntilRevocation();
+  Answer(kAway);
+  EXPECT_TRUE(absl::IsUnavailable(status_)) << status_;
+  EXPECT_TRUE(http_->waiting.empty());
+}
+
+TEST_F(EtcdBackendTest, AFlushFailsIfItsBlockingKeyHasExpired) {
+  FlushUntilRevocation();
+  Answer({404, R"({"error":"etcdserver: requested lease not found","code":5})"});
+  Answer({200, R"({"result":{"ID":"8"}})"});
+  EXPECT_EQ(status_, absl::UnavailableError("etcd: the flush took longer than a lease"));
+}
+
+TEST_F(EtcdBackendTest, AWatchEndsIfEtcdWasRestoredFromABackup) {
+  EXPECT_EQ(EndOfWatchAfter(R"({"result":{"header":{"revision":"8"}}})"),
+            "UNAVAILABLE: etcd has gone back to an earlier revision");
+}
+
+TEST_F(EtcdBackendTest, AWatchEndsIfEtcdCancelsIt) {
+  EXPECT_EQ(EndOfWatchAfter(R"({"result":{"header":{"revision":"9"},"canceled":true}})"),
+            "UNAVAILABLE: etcd cancelled the watch");
 }
 
 }  // namespace

@@ -171,5 +171,23 @@ TEST_F(EtcdGatewayTest, WatchesFallBackToPlainRequests_OnlyAfterRepeatedFailures
   EXPECT_TRUE(gateway_->duplex_watches());
 }
 
+TEST_F(EtcdGatewayTest, AnOversizedEventEndsTheWatch) {
+  auto http = std::make_unique<FakeHttp>();
+  http_ = http.get();
+  gateway_ = std::make_unique<EtcdGateway>(
+      std::make_shared<testing::VirtualClock>(),
+      EtcdOptions{.endpoints = {"http://a:1"}, .max_answer_bytes = 13}, std::move(http));
+  int events = 0;
+  std::vector<absl::StatusCode> ends;
+  const auto stream = gateway_->Open(
+      "/v3/watch", {}, seconds(5), /*duplex=*/true, [&events](const json::object&) { ++events; },
+      [&ends](const absl::Status& status) { ends.push_back(status.code()); });
+  const std::string fits = "{\"result\":{}}\n";  // exactly
+  http_->waiting.front()({200, fits + fits + " " + fits + fits});
+  EXPECT_EQ(events, 2);
+  EXPECT_THAT(ends, ElementsAre(absl::StatusCode::kResourceExhausted));
+  EXPECT_EQ(gateway_->answers_too_large(), 1u);
+}
+
 }  // namespace
 }  // namespace grid::internal

@@ -108,6 +108,15 @@ TEST_F(EtcdStateStoreTest, ABurstWaits_WithinBoundsOnBytesAndTime) {
   EXPECT_THAT(results_, ElementsAre(Code::kOk));
 }
 
+TEST_F(EtcdStateStoreTest, ADamagedRecordOrALaterFormatIsNotOverwritten) {
+  for (const char* record : {"grid-state 1 4 9\ncut", "grid-state 2 4 3\nnew"}) {
+    Save("1");
+    Respond({200, absl::StrCat(R"({"responses":[{"response_range":)", Found(record).body, "}]}")});
+    EXPECT_TRUE(http_->waiting.empty()) << record;
+  }
+  EXPECT_THAT(results_, ElementsAre(Code::kDataLoss, Code::kDataLoss));
+}
+
 TEST(OwnStateStoreTest, EraseIsUnimplementedByDefault) {
   struct Own : StateStore {
     void StartLoad(Name, uint64_t, Completion<Loaded>) override {}
