@@ -4,6 +4,7 @@
 #include <algorithm>
 
 #include "grid/directory/directory_client.h"
+#include "grid/directory/internal/hosted_protocol.h"
 #include "tests/directory/hosted_world.h"
 
 namespace grid {
@@ -251,6 +252,111 @@ TEST_P(DirectorySuccessionTest, CachesFillEachLeader_LookupsAndWatchesStillWork)
 }
 
 INSTANTIATE_TEST_SUITE_P(Hosted, DirectorySuccessionTest, ::testing::Values(&MakeWorld));
+
+// Three voters that are given by DirectoryServerOptions::hosts.
+class DirectoryHostsTest : public ::testing::Test {
+ protected:
+  void SetUp() override { ASSERT_TRUE(cluster_.StartAll()); }
+  void TearDown() override {
+    directory_.reset();
+    for (auto& server : servers_) server.reset();
+    cluster_.Drain();
+  }
+
+  DirectoryServerOptions OptionsOf(int node) {
+    DirectoryServerOptions options;
+    options.io = &cluster_.io();
+    options.clock = cluster_.shared_clock();
+    options.log = std::shared_ptr<LogSink>(&cluster_.log(node), [](LogSink*) {});
+    for (int host = 0; host < cluster_.size(); ++host) {
+      options.hosts.push_back({.name = cluster_.name(host)});
+      if (host != node) options.hosts.back().connection = cluster_.Peer(node, host);
+    }
+    return options;
+  }
+  void Serve(int node) {
+    servers_[node] = DirectoryServer::Serve(cluster_.manager(node), OptionsOf(node)).value();
+  }
+  bool HasLed(int node) { return cluster_.log(node).Count("this node is now the leader") > 0; }
+  bool BecomesLeader(int node) {
+    return cluster_.RunUntil([&] { return HasLed(node); }, seconds(20));
+  }
+
+  testing::Cluster cluster_{testing::ClusterOptions{.nodes = 3}};
+  std::unique_ptr<DirectoryServer> servers_[3];
+  std::unique_ptr<Directory> directory_;
+};
+
+TEST_F(DirectoryHostsTest, TheListNeedsThreeHostsAndThisProcess) {
+  DirectoryServerOptions two = OptionsOf(0), only_others = OptionsOf(0);
+  two.hosts.pop_back();
+  only_others.hosts[0].connection = cluster_.Peer(0, 1);
+  EXPECT_TRUE(absl::IsInvalidArgument(DirectoryServer::Serve(cluster_.manager(0), two).status()));
+  EXPECT_TRUE(
+      absl::IsInvalidArgument(DirectoryServer::Serve(cluster_.manager(0), only_others).status()));
+}
+
+TEST_F(DirectoryHostsTest, TheFirstHostLeadsAndAnotherTakesOver) {
+  for (const int node : {0, 1, 2}) Serve(node);
+  ASSERT_TRUE(BecomesLeader(0)) << cluster_.LogText();
+  EXPECT_FALSE(HasLed(1) || HasLed(2));
+  servers_[0].reset();
+  EXPECT_TRUE(cluster_.RunUntil([&] { return HasLed(1) || HasLed(2); }, seconds(30)));
+}
+
+TEST_F(DirectoryHostsTest, WithoutAMemberListTheLeaderGrantsNoNameForALease) {
+  const TimePoint began = cluster_.Now();
+  for (const int node : {0, 1, 2}) Serve(node);
+  ASSERT_TRUE(BecomesLeader(0)) << cluster_.LogText();
+  const DirectoryOptions options{.io = &cluster_.io(),
+                                 .member = cluster_.name(0),
+                                 .clock = cluster_.shared_clock(),
+                                 .log = NullLog(),
+                                 .seed = 1};
+  directory_ = MakeDirectory(options, servers_[0]->Backend(cluster_.io(), options.member)).value();
+  testing::Probe<absl::StatusOr<Registration>> held("Register");
+  directory_->Register(N("r/k/a"), Holding::kExclusive, {}, seconds(60), held.Handler());
+  ASSERT_TRUE(cluster_.RunUntil([&] { return held.done(); }, seconds(90)));
+  EXPECT_TRUE(held.value().ok()) << held.value().status();
+  EXPECT_GE(cluster_.Now() - began, options.lease);
+}
+
+// Members of the oldest release have no directory handlers, unless they are first in the list.
+TEST_F(DirectoryHostsTest, HostsWithoutAnElectionCountAsVotesForTheFirst) {
+  Serve(0);
+  EXPECT_TRUE(BecomesLeader(0)) << cluster_.LogText();
+}
+
+TEST_F(DirectoryHostsTest, AHostThatLeadsWithoutAnElectionGetsNoRival) {
+  DirectoryServerOptions alone = OptionsOf(1);
+  alone.hosts.clear();
+  servers_[1] = DirectoryServer::Serve(cluster_.manager(1), alone).value();
+  Serve(0);
+  EXPECT_FALSE(BecomesLeader(0));
+  testing::Probe<absl::StatusOr<internal::Outcome>> outcome("Renew");
+  internal::kDirectoryRenew.Call(cluster_.Peer(2, 0), {.incarnation = 1}, {}, outcome.Handler());
+  ASSERT_TRUE(cluster_.RunUntil([&] { return outcome.done(); }, seconds(5)));
+  ASSERT_TRUE(outcome.value().ok()) << outcome.value().status();
+  EXPECT_EQ(outcome.value()->keeper, std::vector<std::string>{cluster_.name(1)});
+}
+
+// Their responses name neither themselves nor their voters, and give the vote as an index.
+TEST_F(DirectoryHostsTest, AHostDoesNotStandWhileOlderVotersFollowAnother) {
+  const auto followed = std::make_shared<int32_t>(1);
+  const auto vote = [followed](const internal::VoteRequest& request,
+                               RequestContext&) -> absl::StatusOr<internal::VoteResponse> {
+    return internal::VoteResponse{.granted = request.wanted, .vote_index = *followed};
+  };
+  for (const int node : {1, 2}) {
+    ASSERT_TRUE(internal::kDirectoryVote
+                    .Register(cluster_.manager(node), vote, {.run_on = RunOn::kIoThread})
+                    .ok());
+  }
+  Serve(0);
+  EXPECT_FALSE(BecomesLeader(0));
+  *followed = -1;
+  EXPECT_TRUE(BecomesLeader(0)) << cluster_.LogText();
+}
 
 }  // namespace
 }  // namespace grid

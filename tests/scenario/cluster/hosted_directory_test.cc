@@ -7,6 +7,7 @@
 #include <map>
 
 #include "grid/directory/directory_client.h"
+#include "grid/directory/internal/client/reregistration.h"
 #include "grid/directory/internal/election/election_rounds.h"
 #include "grid/directory/internal/hosted_protocol.h"
 #include "grid/testing/random.h"
@@ -415,6 +416,104 @@ TEST_P(HostedDirectoryTest, ServerThatDrains_EndsItsWatches) {
   const TimePoint began = world().Now();
   hosted().cluster().StopGracefully(0, seconds(30));
   EXPECT_LT(world().Now() - began, seconds(5));
+}
+
+TEST_P(HostedDirectoryTest, ManyReadersOfOneSelectorGetEveryChangeAfterAPause) {
+  Make();
+  const Held first = Register(0, "r/k/a");
+  std::vector<Watcher> watchers;
+  while (watchers.size() < 40) watchers.push_back(Watch(1, Under("r")));
+  for (Watcher& watcher : watchers) ASSERT_EQ(NextText(watcher), "snapshot r/k/a");
+  const TimePoint began = world().Now();
+  const Held second = Register(0, "r/k/b");
+  for (Watcher& watcher : watchers) ASSERT_EQ(NextText(watcher), "added r/k/b");
+  const Held third = Register(0, "r/k/c");
+  for (Watcher& watcher : watchers) ASSERT_EQ(NextText(watcher), "added r/k/c");
+  EXPECT_GE(world().Now() - began, milliseconds(50));
+  // The watches close during their next pause, and TearDown checks that none is left.
+}
+
+// Node 1 re-registers names at node 0.
+class ReregistrationBatchTest : public ::testing::Test {
+ protected:
+  using BatchResult = absl::StatusOr<std::vector<absl::Status>>;
+
+  void SetUp() override {
+    ASSERT_TRUE(cluster_.StartAll());
+    backend_ = MakeHostedBackend(cluster_.Peer(1, 0), cluster_.io());
+  }
+  void TearDown() override {
+    backend_.reset();
+    server_.reset();
+    cluster_.Drain();
+  }
+
+  void ServeAndOpenSession() {
+    server_ = DirectoryServer::Serve(cluster_.manager(0),
+                                     {.io = &cluster_.io(), .clock = cluster_.shared_clock()})
+                  .value();
+    testing::Probe<absl::StatusOr<LeaseGrant>> grant("Renew");
+    backend_->Renew({.incarnation = 1}, seconds(2), grant.Handler());
+    ASSERT_TRUE(cluster_.RunUntil([&] { return grant.done(); }, seconds(5)));
+    ASSERT_TRUE(grant.value().ok()) << grant.value().status();
+  }
+  // The epochs count from 1.
+  BatchResult Reregister(const std::vector<std::string>& names) {
+    std::vector<RegisterCall> calls;
+    for (const std::string& name : names) {
+      const uint64_t number = calls.size() + 1;
+      calls.push_back({.incarnation = 1, .request = number, .name = N(name), .claim = number});
+    }
+    testing::Probe<BatchResult> result("Reregister");
+    backend_->Reregister(std::move(calls), seconds(2), result.Handler());
+    if (cluster_.RunUntil([&] { return result.done(); }, seconds(5))) return result.value();
+    return absl::InternalError("never completed");
+  }
+
+  testing::Cluster cluster_{testing::ClusterOptions{.nodes = 2}};
+  std::unique_ptr<DirectoryServer> server_;
+  std::unique_ptr<DirectoryBackend> backend_;
+};
+
+TEST_F(ReregistrationBatchTest, ARefusalAffectsOnlyItsOwnRegistration) {
+  ASSERT_NO_FATAL_FAILURE(ServeAndOpenSession());
+  const BatchResult result = Reregister({"r/k/a", "r/k/a", "r/k/b"});
+  ASSERT_TRUE(result.ok()) << result.status();
+  EXPECT_EQ(result->at(0), absl::OkStatus());
+  EXPECT_EQ(result->at(1).code(), absl::StatusCode::kAlreadyExists);
+  EXPECT_EQ(result->at(2), absl::OkStatus());
+  EXPECT_EQ(server_->Stats().entries, 2u);
+}
+
+TEST_F(ReregistrationBatchTest, AnOversizedBatchRegistersNothing) {
+  ASSERT_NO_FATAL_FAILURE(ServeAndOpenSession());
+  std::vector<std::string> names;
+  for (size_t i = 0; i <= internal::kClaimsPerBatch; ++i)
+    names.push_back("r/k/" + std::to_string(i));
+  EXPECT_EQ(Reregister(names).status().code(), absl::StatusCode::kInvalidArgument);
+  EXPECT_EQ(server_->Stats().entries, 0u);
+  names.pop_back();
+  EXPECT_TRUE(Reregister(names).ok());
+  EXPECT_EQ(server_->Stats().entries, internal::kClaimsPerBatch);
+}
+
+TEST_F(ReregistrationBatchTest, AnOlderLeaderGetsTheRegistrationsOneByOne) {
+  const auto serve = [](const internal::RegisterMessage& message,
+                        RequestContext&) -> absl::StatusOr<internal::Outcome> {
+    if (message.claim == 2) return internal::ToOutcome(absl::NotFoundError("too late"));
+    internal::Outcome outcome;
+    outcome.entry = {.name = message.name,
+                     .epoch = message.claim,
+                     .member = "http://node1:9000",
+                     .incarnation = message.incarnation};
+    return outcome;
+  };
+  ASSERT_TRUE(internal::kDirectoryRegister.Register(cluster_.manager(0), serve).ok());
+  const BatchResult result = Reregister({"r/k/a", "r/k/b", "r/k/c"});
+  ASSERT_TRUE(result.ok()) << result.status();
+  EXPECT_EQ(result->at(0), absl::OkStatus());
+  EXPECT_EQ(result->at(1).code(), absl::StatusCode::kNotFound);
+  EXPECT_EQ(result->at(2), absl::OkStatus());
 }
 
 class HostedFaultsTest : public DirectoryContract {};

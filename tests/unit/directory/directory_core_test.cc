@@ -6,6 +6,7 @@
 #include <utility>
 
 #include "grid/directory/directory_client.h"
+#include "grid/directory/internal/name_holder.h"
 #include "grid/testing/capture_log.h"
 #include "grid/testing/probe.h"
 #include "grid/testing/virtual_clock.h"
@@ -102,6 +103,33 @@ TEST_F(DirectoryCoreTest, ALongerGrantCountsOnlyUpToTheConfiguredLease) {
   table_->lease = seconds(60);
   testing::RunFor(io_, *clock_, milliseconds(600));
   EXPECT_EQ(held.token().until(), start + milliseconds(13'600));
+}
+
+TEST_F(DirectoryCoreTest, ANameHolderTriesAgainAfterEachPause) {
+  int attempts = 0;
+  Registration held;
+  internal::NameHolder::Owner owner;
+  owner.attempt = [&](internal::NameHolder::Registered done) {
+    if (++attempts < 3) {
+      done.Post(absl::AlreadyExistsError("another member holds it"));
+    } else {
+      directory_->StartRegister(*Name::Parse("a/b/c"), Holding::kExclusive, {}, milliseconds(0),
+                                std::move(done));
+    }
+    return true;
+  };
+  owner.attempted = [&](absl::StatusOr<Registration> registered) {
+    if (registered.ok()) held = *std::move(registered);
+  };
+  owner.lost = [](const absl::Status&) {};
+  const auto holder =
+      std::make_shared<internal::NameHolder>(io_, *clock_, Duration(seconds(2)), std::move(owner));
+  const TimePoint start = clock_->Now();
+  holder->Wake();
+  ASSERT_TRUE(testing::RunUntil(
+      io_, *clock_, [&] { return held.token().valid(); }, seconds(30)));
+  EXPECT_EQ(attempts, 3);
+  EXPECT_EQ(clock_->Now(), start + seconds(4));
 }
 
 }  // namespace

@@ -8,6 +8,7 @@
 #include <vector>
 
 #include "grid/directory/internal/election/election.h"
+#include "grid/directory/internal/election/process_history.h"
 
 namespace grid::internal {
 namespace {
@@ -453,6 +454,22 @@ TEST_F(ElectionRulesTest, AVoterRemembersUnlistedMembersForTheLeadersLease) {
   EXPECT_TRUE(Request("c", {}).open);
   now_ += milliseconds(1);
   EXPECT_FALSE(Request("c", {}).open);
+}
+
+TEST(ProcessHistoryTest, AFullHistoryForgetsAMemberThatHasLeftFirst) {
+  constexpr size_t kCapacity = 10'000;
+  ProcessHistory history;
+  for (size_t i = 0; i < kCapacity; ++i) {
+    history.Note({.member = std::to_string(i), .id = 1, .left = i == 500});
+  }
+  history.Note({.member = "new", .id = 1});
+  EXPECT_EQ(history.All().size(), kCapacity);
+  EXPECT_TRUE(history.Note({.member = "0", .id = 2})) << "its earlier process is still known";
+
+  // The bound also holds when no member has left.
+  history.Note({.member = "newer", .id = 1});
+  EXPECT_EQ(history.All().size(), kCapacity);
+  EXPECT_TRUE(history.Note({.member = "newer", .id = 2}));
 }
 
 }  // namespace

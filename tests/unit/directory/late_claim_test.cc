@@ -1,4 +1,4 @@
-// Claims that a restarted directory answers late.
+// Claims, renewals and registrations that the directory answers late.
 #include <gtest/gtest.h>
 
 #include <boost/asio/io_context.hpp>
@@ -27,6 +27,9 @@ struct Table {
   bool fresh = true;                        // what renewals are told
   bool slow_renewals = false;
   DirectoryBackend::Done<LeaseGrant> renewal = nullptr;  // a slow one
+  bool slow_registrations = false;
+  DirectoryBackend::Done<Entry> registration = nullptr;  // a slow one
+  uint64_t incarnation = 0;                              // of the last renewal
 };
 
 // Answers everything at once, but for claims and updates.
@@ -36,6 +39,7 @@ class SlowClaims final : public AnsweringBackend {
 
   void Renew(LeaseCall call, Duration, Done<LeaseGrant> done) override {
     table_.expected = call.holds;
+    table_.incarnation = call.incarnation;
     if (table_.slow_renewals) {
       table_.renewal = std::move(done);
       return;
@@ -45,6 +49,10 @@ class SlowClaims final : public AnsweringBackend {
   void Register(RegisterCall call, Duration, Done<Entry> done) override {
     if (call.claim != 0) {
       table_.claim = std::move(done);
+      return;
+    }
+    if (table_.slow_registrations) {
+      table_.registration = std::move(done);
       return;
     }
     Answer(std::move(done), Entry{.name = call.name, .epoch = 7, .member = call.member});
@@ -75,6 +83,9 @@ class LateClaimTest : public ::testing::Test {
     return std::move(held.value()).value();
   }
   void RunFor(Duration time) { testing::RunFor(io_, *clock_, time); }
+  bool RunUntil(absl::FunctionRef<bool()> condition) {
+    return testing::RunUntil(io_, *clock_, condition, seconds(30));
+  }
   void AnswerClaim() {
     ASSERT_NE(table_.claim, nullptr);
     std::exchange(table_.claim, nullptr)(Entry{.name = *Name::Parse("a/b/c"), .epoch = 7});
@@ -145,6 +156,85 @@ TEST_F(LateClaimTest, AClaimThatIsAnsweredDuringARenewal_BeginsNoEndlessRound) {
   std::exchange(table_.renewal, nullptr)(LeaseGrant{.fresh = true});
   AnswerClaim();
   EXPECT_EQ(table_.expected, 1u);
+}
+
+TEST_F(LateClaimTest, ARefusedClaimLosesTheNameAtOnce) {
+  const Registration held = Hold("a/b/c");
+  ASSERT_TRUE(RunUntil([&] { return table_.claim != nullptr; }));
+  const absl::Status refusal = absl::AlreadyExistsError("another member holds it");
+  std::exchange(table_.claim, nullptr)(refusal);
+  testing::Drain(io_);
+  EXPECT_EQ(held.token().why(), refusal);
+  EXPECT_EQ(directory_->Stats().lost, 1u);
+  EXPECT_EQ(directory_->Stats().registrations, 0u);
+  EXPECT_TRUE(table_.deregistered.empty());
+}
+
+TEST_F(LateClaimTest, AClaimThatExpiresDuringASuspensionIsReleased) {
+  const Registration held = Hold("a/b/c");
+  ASSERT_TRUE(RunUntil([&] { return table_.claim != nullptr; }));
+  clock_->Suspend(milliseconds(2'500));  // the name has 2.3 s left, and the session 3.3 s
+  AnswerClaim();
+  EXPECT_FALSE(held.token().valid());
+  EXPECT_EQ(table_.deregistered, std::vector<uint64_t>{7});
+  EXPECT_EQ(directory_->Stats().lost, 1u);
+  EXPECT_EQ(directory_->Stats().lapsed, 0u);
+}
+
+TEST_F(LateClaimTest, AGrantThatHasExpiredOnArrivalIsAFailedRenewal) {
+  table_.slow_renewals = true;
+  ASSERT_TRUE(RunUntil([&] { return table_.renewal != nullptr; }));
+  table_.slow_renewals = false;
+  clock_->Suspend(seconds(4));
+  std::exchange(table_.renewal, nullptr)(LeaseGrant());
+  EXPECT_EQ(directory_->Stats().renewals_failed, 1u);
+  EXPECT_EQ(directory_->Stats().ready, 0u);
+  EXPECT_TRUE(RunUntil([&] { return directory_->Stats().ready == 1; }));
+}
+
+TEST_F(LateClaimTest, AGrantAfterAGapInTheLeaseBeginsANewSession) {
+  const Registration held = Hold("a/b/c");
+  const uint64_t first = table_.incarnation;
+  table_.slow_renewals = true;
+  ASSERT_TRUE(RunUntil([&] { return table_.renewal != nullptr; }));
+  table_.slow_renewals = false;
+  clock_->Suspend(milliseconds(2'500));  // the old grant has 2.3 s left, and the new one 3.3 s
+  std::exchange(table_.renewal, nullptr)(LeaseGrant());
+  testing::Drain(io_);
+  EXPECT_EQ(held.token().why(), absl::DeadlineExceededError("the lease has expired"));
+  EXPECT_GT(table_.incarnation, first);
+  EXPECT_EQ(directory_->Stats().ready, 1u);
+}
+
+TEST_F(LateClaimTest, ARegistrationOfAnEndedSessionIsRepeatedInTheNextOne) {
+  table_.slow_registrations = true;
+  const Name name = *Name::Parse("a/b/c");
+  testing::Probe<absl::StatusOr<Registration>> held("Register");
+  directory_->Register(name, Holding::kExclusive, {}, milliseconds(0), held.Handler());
+  ASSERT_TRUE(RunUntil([&] { return table_.registration != nullptr; }));
+  table_.slow_registrations = false;
+  directory_->Renounce(table_.incarnation, "marked as down");
+  testing::Drain(io_);
+  std::exchange(table_.registration, nullptr)(Entry{.name = name, .epoch = 5});
+  ASSERT_TRUE(RunUntil([&] { return held.done(); }));
+  ASSERT_TRUE(held.value().ok()) << held.value().status();
+  EXPECT_EQ(held.value()->epoch(), 7u);
+}
+
+TEST_F(LateClaimTest, ARegistrationThatOutlastsTheLeaseFailsAndIsReleased) {
+  table_.slow_registrations = true;
+  const Name name = *Name::Parse("a/b/c");
+  testing::Probe<absl::StatusOr<Registration>> held("Register");
+  directory_->Register(name, Holding::kExclusive, {}, milliseconds(0), held.Handler());
+  ASSERT_TRUE(RunUntil([&] { return table_.registration != nullptr; }));
+  clock_->Suspend(seconds(4));
+  boost::asio::post(
+      io_, [&] { std::exchange(table_.registration, nullptr)(Entry{.name = name, .epoch = 7}); });
+  ASSERT_TRUE(RunUntil([&] { return held.done(); }));
+  EXPECT_EQ(held.value().status(),
+            absl::UnavailableError("the lease expired during the operation"));
+  EXPECT_EQ(table_.deregistered.size(), 1u);
+  EXPECT_EQ(directory_->Stats().registrations, 0u);
 }
 
 }  // namespace
