@@ -237,7 +237,11 @@ void Scheduler::Enqueue(std::unique_ptr<WorkerTask> task, Flow& flow) {
   task->number_ = ++arrivals_;
   task->starts_before_ = flow.starts;
   flow.tasks.push_back(*task.release());
-  if (flow.tasks.size() == 1) AddToBacklog(flow);
+  if (flow.tasks.size() == 1) {
+    AddToBacklog(flow);
+    auto& flows = flow.route.bulkhead->flows;
+    flows.splice(flows.begin(), flows, flows.iterator_to(flow));
+  }
   ++flow.peer.waiting;
   ++flow.route.handler.waiting;
   ++flow.route.waiting;
@@ -263,6 +267,8 @@ std::unique_ptr<WorkerTask> Scheduler::Dequeue(WorkerTask& task) {
   --waiting_;
   if (flow->tasks.empty()) {
     flow->parked ? RemoveFromParked(*flow) : RemoveFromBacklog(*flow);
+    auto& flows = flow->route.bulkhead->flows;
+    flows.splice(flows.end(), flows, flows.iterator_to(*flow));
     if (backlogs_[flow->of].empty()) passed_[flow->of] = 0;
     DropIfUnused(flow->peer);
   } else {
@@ -613,8 +619,11 @@ bool Scheduler::HasThreadFor(const Flow& flow) const {
   const size_t free = FreeReserveFor(flow);
   if (free == SIZE_MAX) return true;
   const Route& route = flow.route;
-  // Routes that may be stuck leave half of their handler's part to its idle routes.
-  if (!flow.completes && route.running > 0 && 3 * route.handler.in_reserve >= free) return false;
+  // Routes that may be stuck leave some of their handler's part to its idle routes. Those that
+  // already use the reserve leave more, so that a healthy route with a long call can complete another.
+  const size_t weight = route.in_reserve > 0 ? 3 : 2;
+  if (!flow.completes && route.running > 0 && weight * route.handler.in_reserve >= free)
+    return false;
   // A flow that holds many threads already leaves its route's part to other peers.
   return std::max(route.in_reserve, flow.running) * kReservePart < free &&
          HasThreadForHandlerOf(flow);
@@ -743,6 +752,8 @@ size_t Scheduler::CapacityOf(const Route& route, TimePoint now) const {
 size_t Scheduler::CallsAhead(const Flow& flow) const {
   size_t ahead = 0;
   for (const Flow& other : flow.route.bulkhead->flows) {
+    if (other.tasks.empty()) break;
+    ++flows_visited_;
     if (&other.route != &flow.route || other.of > flow.of) continue;
     const size_t size = other.tasks.size();
     ahead += other.of < flow.of ? size : std::min(size, flow.tasks.size() + 1);
@@ -794,7 +805,11 @@ std::unique_ptr<WorkerTask> Scheduler::EvictFor(const Flow& arriving, const Bulk
   if (within == nullptr) {
     ForEachWaiting(consider);
   } else {
-    for (const Flow& flow : within->flows) consider(flow);
+    for (const Flow& flow : within->flows) {
+      if (flow.tasks.empty()) break;
+      ++flows_visited_;
+      consider(flow);
+    }
   }
   if (worst == &arriving) return nullptr;
   return Dequeue(const_cast<WorkerTask&>(worst->tasks.back()));

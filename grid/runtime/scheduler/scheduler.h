@@ -81,7 +81,7 @@ struct Bulkhead : ListHook {
   size_t waiting = 0;
   boost::intrusive::list<Flow, boost::intrusive::base_hook<BulkheadHook>,
                          boost::intrusive::constant_time_size<false>>
-      flows;
+      flows;  // those with waiting calls come first
   boost::intrusive::list<Flow, boost::intrusive::base_hook<ListHook>> parked;
 };
 
@@ -249,7 +249,7 @@ class Scheduler {
     return waiting_ > 0 && (last_flow_ == nullptr || last_flow_->tasks.size() < waiting_ ||
                             !AwaitsPermit(*last_flow_));
   }
-  // For tests: how often a choice has checked whether a flow may start.
+  // For tests: how many flows were examined to start, admit or evict a call.
   uint64_t flows_visited() const { return flows_visited_; }
   // How many threads there should be, if `long_calls` of them are taken by such calls. 0: more would
   // not help. It also considers the calls that were dropped or observed since it was last called.
@@ -363,7 +363,7 @@ class Scheduler {
   size_t busy_threads_ = 0;
   uint64_t arrivals_ = 0;
   uint64_t starts_ = 0;
-  uint64_t flows_visited_ = 0;
+  mutable uint64_t flows_visited_ = 0;
 };
 
 }  // namespace grid

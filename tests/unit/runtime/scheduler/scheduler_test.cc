@@ -310,6 +310,37 @@ TEST_F(SchedulerTest, HungSubroutesLeaveThreadsToAHealthyOneOfTheirHandler) {
   }
 }
 
+TEST_F(SchedulerTest, HungSubroutesLeaveThreadsToOneThatRunsALongCall) {
+  Submit(read_, {.name = "long", .peer = 21});
+  ASSERT_EQ(Start(), "long");
+  for (int route = 0; route < 4; ++route) {
+    const HandlerEntry& stuck = handlers_.AddSubroute(read_);
+    for (uint64_t peer = 1; peer <= 20; ++peer) Submit(25, stuck, {.peer = peer});
+    StartAll();
+  }
+  Submit(read_, {.name = "healthy", .peer = 21});
+  EXPECT_EQ(Start(), "healthy");
+}
+
+TEST_F(SchedulerTest, RejectingACallDoesNotVisitIdleClients) {
+  for (const HandlerLimits limits : {HandlerLimits(), HandlerLimits{.max_queued = 100}}) {
+    Restart(kDefaults);
+    const HandlerEntry& put = handlers_.Add(limits);
+    for (uint64_t peer = 2; peer < 2000; ++peer) {
+      Submit(put, {.peer = peer});
+      Start();
+      now_ += 5ms;
+      FinishOldest();
+    }
+    Submit(1000, put);
+    Rejected();
+    const uint64_t before = scheduler_->flows_visited();
+    Submit(10, put, {.timeout = 200ms});
+    EXPECT_EQ(Rejected().size(), 10u);
+    EXPECT_LE(scheduler_->flows_visited() - before, 20u);
+  }
+}
+
 TEST_F(SchedulerTest, ParkedCallsStartOnceAHungDiskResponds) {
   for (int route = 0; route < 600; ++route) Submit(2, handlers_.AddSubroute(read_));
   size_t started = StartAll();
