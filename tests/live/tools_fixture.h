@@ -138,9 +138,10 @@ inline bool WaitUntil(const std::function<bool()>& holds) {
   return true;
 }
 
-// Until the node whose admin port is that of the name `admin` serves a request of gridctl's.
+// Waits until the node with the admin port `admin` serves a call of the sleep handler. It ignores other
+// requests, because gridctl asks for a handler's description before it calls the handler.
 inline bool WaitUntilServing(const std::string& admin) {
-  const auto serving = ::testing::ContainsRegex("grid_incoming_requests.peer=.gridctl[^ ]* 1");
+  const auto serving = ::testing::HasSubstr(R"(rpc_server_running{rpc_method="10",subroute=""} 1)");
   return WaitUntil([&] { return ::testing::Value(Http(admin, "GET", "/metrics"), serving); });
 }
 
