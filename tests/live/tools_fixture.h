@@ -139,7 +139,7 @@ inline bool WaitUntil(const std::function<bool()>& holds) {
 }
 
 // Waits until the node with the admin port `admin` serves a call of the sleep handler. It ignores other
-// requests, because gridctl asks for a handler's description before it calls the handler.
+// requests, because gridctl lists the node's handlers before it calls one.
 inline bool WaitUntilServing(const std::string& admin) {
   const auto serving = ::testing::HasSubstr(R"(rpc_server_running{rpc_method="10",subroute=""} 1)");
   return WaitUntil([&] { return ::testing::Value(Http(admin, "GET", "/metrics"), serving); });
