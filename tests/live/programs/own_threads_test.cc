@@ -51,12 +51,13 @@ asio::awaitable<void> ExchangeNumbers(Connection peer, int count, int surplus) {
 }
 
 TEST(AwaitedStreams, KeepTheirOrderAndTheHandlersError) {
+  asio::io_context io;  // must outlive the managers
   live::DefaultPair pair;
   ASSERT_TRUE(kNumbers.Register(*pair.server, ServeNumbers).ok());
   pair.Connect();
   for (const auto& [count, surplus] :
        {std::pair(1, 0), std::pair(10'000, 0), std::pair(3, 100'000)}) {
-    asio::io_context io;
+    io.restart();
     auto done = asio::co_spawn(io, ExchangeNumbers(pair.peer, count, surplus), asio::use_future);
     io.run();
     done.get();
@@ -64,6 +65,7 @@ TEST(AwaitedStreams, KeepTheirOrderAndTheHandlersError) {
 }
 
 TEST(AwaitedStreams, AWriteWithCreditCompletesWhileTheIoThreadIsBusy) {
+  asio::io_context io;  // must outlive the managers
   live::DefaultPair pair;
   ASSERT_TRUE(kNumbers
                   .Register(*pair.server,
@@ -84,7 +86,6 @@ TEST(AwaitedStreams, AWriteWithCreditCompletesWhileTheIoThreadIsBusy) {
     released.wait();
   });
   EXPECT_TRUE(live::WaitUntil([&] { return busy.load(); }));
-  asio::io_context io;
   absl::Status written = absl::UnknownError("not completed");
   stream.Write("b", asio::bind_executor(io, [&](const absl::Status& status) { written = status; }));
   io.poll();
