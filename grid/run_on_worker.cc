@@ -3,6 +3,7 @@
 #include <memory>
 
 #include "grid/runtime/manager/manager_core.h"
+#include "grid/runtime/scheduler/worker_pool.h"
 #include "handlers/delivery.h"
 
 namespace grid::internal {

@@ -60,7 +60,7 @@ class Rules:
                 raise SystemExit(f"layers.txt:{number}: not understood: {line.strip()}")
         known = {lib for _, lib in self.libs} | set(self.allowed)
         named = set().union(*self.allowed.values(), *(libs for _, libs, _ in self.closed))
-        unknown = sorted(name for name in named if not fnmatch.filter(known, name))
+        unknown = sorted(name for name in named if "/" not in name and not fnmatch.filter(known, name))
         if unknown:
             raise SystemExit(f"layers.txt: names nothing: {', '.join(unknown)}")
 
@@ -112,6 +112,9 @@ def check_direct(rules, files):
 
 def check_closed(rules, files):
     for patterns, banned, exceptions in rules.closed:
+        for name in sorted(banned):
+            if "/" in name and name not in files:
+                yield f"layers.txt: names nothing: {name}"
         for start in files:
             if not any(pattern.match(start) for pattern in patterns):
                 continue
@@ -123,9 +126,9 @@ def check_closed(rules, files):
                     if name in came_from:
                         continue
                     came_from[name] = path
-                    if name in files:
+                    if name in files and name not in banned:
                         queue.append(name)
-                    elif rules.lib_of(name) in banned:
+                    elif name in banned or rules.lib_of(name) in banned:
                         chain = [name]
                         while came_from[chain[-1]] is not None:
                             chain.append(came_from[chain[-1]])

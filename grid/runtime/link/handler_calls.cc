@@ -8,6 +8,7 @@
 #include <vector>
 
 #include "grid/runtime/link/stats_sum.h"
+#include "grid/runtime/scheduler/worker_pool.h"
 
 namespace grid::internal {
 namespace {

@@ -12,10 +12,13 @@
 #include "absl/status/status.h"
 #include "grid/mux/call_ledger.h"
 #include "grid/runtime/io/io_loop.h"
-#include "grid/runtime/scheduler/worker_pool.h"
 #include "grid/stats.h"
 #include "handlers/handler_id.h"
 #include "serialization/subroute_id.h"
+
+namespace grid {
+class WorkerPool;
+}  // namespace grid
 
 namespace grid::internal {
 

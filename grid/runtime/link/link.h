@@ -35,31 +35,18 @@
 #include "grid/runtime/io/io_loop.h"
 #include "grid/runtime/link/call_cancellation.h"
 #include "grid/runtime/link/held_calls.h"
+#include "grid/runtime/link/link_owner.h"
 #include "grid/runtime/link/manager_context.h"
 #include "grid/runtime/link/payload_compressor.h"
 #include "grid/runtime/link/task_queue.h"
+#include "grid/runtime/scheduler/worker_pool.h"
 #include "grid/transport/transport.h"
 #include "handlers/completion.h"
 #include "handlers/requester.h"
 
 namespace grid {
 
-class Link;
 class StreamEnd;
-
-// Called on the loop's thread. Outlives the link.
-class LinkOwner {
- public:
-  // Every call has ended. `why`: for the log. `cause`: label of the counter, "close-ping-timeout".
-  virtual void OnLinkDown(Link& link, const absl::Status& why, std::string_view cause) = 0;
-  // After Drain: no call of the peer's runs any more, and every answer has been written.
-  virtual void OnLinkDrained(Link& link) = 0;
-  // The peer drains: it refuses new calls.
-  virtual void OnPeerDraining(Link& link, DrainScope scope) = 0;
-
- protected:
-  ~LinkOwner() = default;
-};
 
 struct LinkConfig {
   LinkTable::Key key;  // its owner adds the link to the table, and the link removes itself

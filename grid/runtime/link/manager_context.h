@@ -23,7 +23,6 @@
 #include "grid/runtime/link/handler_calls.h"
 #include "grid/runtime/link/link_table.h"
 #include "grid/runtime/link/orphans.h"
-#include "grid/runtime/scheduler/worker_pool.h"
 #include "handlers/handler_table.h"
 #include "handlers/internal/interceptor_chain.h"
 #include "serialization/control_payloads.h"
@@ -32,6 +31,7 @@
 namespace grid {
 class Dispatcher;
 class PoolTrimmer;
+class WorkerPool;
 }  // namespace grid
 
 namespace grid::internal {

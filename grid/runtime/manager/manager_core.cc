@@ -9,6 +9,7 @@
 #include "grid/base/descriptors.h"
 #include "grid/base/host_url.h"
 #include "grid/base/wildcard.h"
+#include "grid/runtime/link/link.h"
 #include "grid/runtime/link/stats_sum.h"
 #include "grid/runtime/manager/check_options.h"
 #include "grid/runtime/manager/introduction.h"

@@ -7,6 +7,7 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/strip.h"
 #include "grid/base/text.h"
+#include "grid/runtime/link/link.h"
 #include "grid/runtime/link/loopback_transport.h"
 #include "grid/runtime/link/stats_sum.h"
 #include "grid/runtime/manager/dialer.h"

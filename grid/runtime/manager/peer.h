@@ -34,16 +34,24 @@
 #include "absl/status/statusor.h"
 #include "grid/base/log_limit.h"
 #include "grid/base/retry_budget.h"
+#include "grid/loop/loop_timer.h"
 #include "grid/loop/waiting_line.h"
 #include "grid/options.h"
 #include "grid/peer_watch.h"
 #include "grid/runtime/access/credentials.h"
-#include "grid/runtime/link/link.h"
-#include "grid/runtime/link/stream_end.h"
+#include "grid/runtime/io/activity.h"
+#include "grid/runtime/link/call_cancellation.h"
+#include "grid/runtime/link/link_owner.h"
+#include "grid/runtime/link/manager_context.h"
 #include "grid/runtime/manager/last_calls.h"
 #include "grid/stats.h"
+#include "grid/transport/transport.h"
 #include "handlers/requester.h"
 #include "serialization/subroute_id.h"
+
+namespace grid {
+struct CallArgs;
+}  // namespace grid
 
 namespace grid::internal {
 

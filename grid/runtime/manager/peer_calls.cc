@@ -10,6 +10,8 @@
 #include "absl/strings/str_cat.h"
 #include "grid/base/if_alive.h"
 #include "grid/runtime/io/io_loop.h"
+#include "grid/runtime/link/link.h"
+#include "grid/runtime/link/stream_end.h"
 #include "grid/runtime/manager/manager_core.h"
 #include "grid/runtime/manager/peer.h"
 #include "handlers/delivery.h"

@@ -3,6 +3,7 @@
 #include <memory>
 #include <utility>
 
+#include "grid/mux/output_queue.h"
 #include "grid/runtime/io/io_loop.h"
 #include "grid/runtime/manager/peer.h"
 #include "grid/runtime/manager/routed_request.h"

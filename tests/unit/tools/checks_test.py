@@ -85,6 +85,16 @@ class Layers(CheckTest):
         self.write("grid/a.h", '#include "grid/open.h"\n')
         self.assert_refuses(self.SCRIPT, "grid/a.h:1: pulls in boost/asio/post.hpp <- grid/open.h")
 
+    def test_closed_file_may_not_reach_a_named_header(self):
+        self.write("tools/dev/layers.txt", LAYERS + "closed grid/a.h\n  never reaches: grid/inner/c.h\n")
+        self.write("grid/a.h", "")
+        self.assert_refuses(self.SCRIPT, "names nothing: grid/inner/c.h")
+        self.write("grid/inner/c.h", "")
+        self.write("grid/inner/b.h", '#include "grid/inner/c.h"\n')
+        self.assert_passes(self.SCRIPT)
+        self.write("grid/a.h", '#include "grid/inner/b.h"\n')
+        self.assert_refuses(self.SCRIPT, "pulls in grid/inner/c.h <- grid/inner/b.h <- grid/a.h")
+
     def test_circle_is_refused(self):
         self.write("grid/inner/a.h", '#include "grid/inner/b.h"\n')
         self.write("grid/inner/b.h", '#include "grid/inner/a.h"\n')

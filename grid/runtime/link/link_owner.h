@@ -1,0 +1,30 @@
+// LinkOwner: the events of a Link that its Peer receives.
+#ifndef GRID_GRID_RUNTIME_LINK_LINK_OWNER_H_
+#define GRID_GRID_RUNTIME_LINK_LINK_OWNER_H_
+
+#include <string_view>
+
+#include "absl/status/status.h"
+#include "grid/mux/session_host.h"
+
+namespace grid {
+
+class Link;
+
+// Called on the loop's thread. Outlives the link.
+class LinkOwner {
+ public:
+  // Every call has ended. `why`: for the log. `cause`: label of the counter, "close-ping-timeout".
+  virtual void OnLinkDown(Link& link, const absl::Status& why, std::string_view cause) = 0;
+  // After Drain: no call of the peer's runs any more, and every response has been written.
+  virtual void OnLinkDrained(Link& link) = 0;
+  // The peer drains: it refuses new calls.
+  virtual void OnPeerDraining(Link& link, DrainScope scope) = 0;
+
+ protected:
+  ~LinkOwner() = default;
+};
+
+}  // namespace grid
+
+#endif  // GRID_GRID_RUNTIME_LINK_LINK_OWNER_H_
