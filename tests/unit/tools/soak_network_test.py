@@ -12,6 +12,7 @@ from unittest import mock
 
 sys.dont_write_bytecode = True
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[3] / "tools/dev/soak_network"))
+fixed = importlib.import_module("fixed_workloads")
 main = importlib.import_module("main")
 neighbours = importlib.import_module("neighbours")
 results = importlib.import_module("run_results")
@@ -29,7 +30,7 @@ def span(items, field):
 
 
 def result(successes=1000, rate=100, latency=0.1):
-    return results.Result({"OK": successes, "UNAVAILABLE": 1000 - successes}, rate, latency)
+    return results.Result({"OK": successes, "UNAVAILABLE": 1000 - successes}, rate, latency, latency)
 
 
 def run(*successes):
@@ -88,14 +89,18 @@ class NeighbourTest(unittest.TestCase):
 class ResultTest(unittest.TestCase):
     def test_rate_and_latency_count_only_successes(self):
         calls = workloads.CallClass("call", "get", 100, "steady", peers=1, width=1, start=1, end=2, period=0.5)
-        self.assertEqual(results.parse((calls, calls), ["0 1 2 OK", "0 2 5 OK", "0 1 9 too late"]),
-                         [results.Result({"OK": 2, "too late": 1}, 0.5, 2), results.Result({}, 0, 0)])
+        self.assertEqual(results.parse((calls, calls), ["0 1 2 OK", "0 2 5 OK", "0 1 9 too late"], (0, 0)),
+                         [results.Result({"OK": 2, "too late": 1}, 0.5, 2, 2), results.Result({}, 0, 0, 0)])
 
 
 class RuleTest(unittest.TestCase):
-    def test_a_class_is_judged_from_99_percent_with_any_release(self):
-        self.assertEqual(rule.misses({"a": run(990, 0, 989), "b": run(0, 990, 989)}, [run(0, 0, 0)]),
-                         {0: ("failures", "a"), 1: ("failures", "b")})
+    def test_a_class_is_judged_from_99_percent_with_the_best_release(self):
+        self.assertEqual(rule.misses({"a": run(990, 989), "b": run(0, 0)}, [run(0, 0)]), {0: ("failures", "a")})
+
+    def test_the_best_release_passes_although_another_serves_other_classes(self):
+        references = {"a": run(1000, 0, 0), "b": run(0, 1000, 1000)}
+        self.assertEqual(rule.misses(references, [references["b"]]), {})
+        self.assertEqual(rule.misses(references, [references["a"]]), {1: ("failures", "b"), 2: ("failures", "b")})
 
     def test_a_class_misses_below_98_percent(self):
         self.assertEqual(set(rule.misses({"a": run(1000, 1000)}, [run(980, 979)])), {1})
@@ -122,8 +127,29 @@ class RuleTest(unittest.TestCase):
         self.assertEqual(set(rule.misses({"a": run(1000, 1000, 1000)}, [run(0, 1000, 0), run(1000, 0, 0)])), {2})
 
     def test_a_class_without_calls_does_not_succeed(self):
-        empty = results.Result({}, 0, 0)
+        empty = results.Result({}, 0, 0, 0)
         self.assertEqual(set(rule.misses({"a": [empty, result()]}, [[empty, empty]])), {1})
+
+
+class OutageTest(unittest.TestCase):
+    def misses(self, fault: str, lines: list[str]) -> list[str]:
+        network = workloads.Network("link", 400, 0.2, workloads.Fault(fault, start=2, seconds=0.2))
+        calls = workloads.CallClass("call", "get", 100, "steady", peers=1, width=1, start=0, end=8, period=1)
+        tested = results.parse((calls,), lines, network.disturbance())
+        return [miss.reason for miss in rule.misses({"a": [result(rate=0.1, latency=0.2)]}, [tested]).values()]
+
+    def test_latency_is_not_judged_while_tcp_recovers(self) -> None:
+        self.assertEqual(self.misses("outage", ["0 1 1.2 OK", "0 1.9 4 OK", "0 4 6 OK"]), [])
+
+    def test_latency_is_judged_before_the_outage_and_after_the_recovery(self) -> None:
+        self.assertEqual(self.misses("outage", ["0 0 1.9 OK"]), ["latency"])
+        self.assertEqual(self.misses("outage", ["0 5 7 OK"]), ["latency"])
+
+    def test_latency_is_judged_during_a_dip(self) -> None:
+        self.assertEqual(self.misses("dip", ["0 2 4 OK"]), ["latency"])
+
+    def test_failures_are_judged_during_an_outage(self) -> None:
+        self.assertEqual(self.misses("outage", ["0 1 1.2 OK", "0 2 4 too late"]), ["failures"])
 
 
 class SoakTest(unittest.TestCase):
@@ -145,15 +171,22 @@ class SoakTest(unittest.TestCase):
         return status
 
     def test_runs_of_releases_are_stored(self):
-        self.assertEqual(self.soak([1000], 3 * [1000]), 0)
+        self.assertEqual(self.soak([1000], 2 * [1000]), 0)
         self.assertEqual(self.soak([1000], []), 0)
 
     def test_a_miss_counts_only_if_it_repeats(self):
-        self.assertEqual(self.soak([0, 1000], 5 * [1000]), 0)
+        self.assertEqual(self.soak([0, 1000], 4 * [1000]), 0)
         self.assertEqual(self.soak([0, 0], []), 1)
 
     def test_one_lucky_run_of_a_release_is_outweighed(self):
-        self.assertEqual(self.soak([0], [1000, 0, 0, 900, 900]), 0)
+        self.assertEqual(self.soak([0], [1000, 0, 900, 900]), 0)
+
+    def test_a_default_run_has_the_generated_and_the_fixed_workloads(self) -> None:
+        self.enterContext(mock.patch("sys.argv", ["soak", "--reference-only"]))
+        with mock.patch("testbed.run", return_value=run(1000)) as run_program:
+            self.assertEqual(main.main(), 0)
+        self.assertEqual({call.args[1] for call in run_program.call_args_list},
+                         {*WITH_NEIGHBOURS[:60], fixed.DEEP_READ_AHEAD, fixed.READS_BESIDE_COPY})
 
 
 if __name__ == "__main__":

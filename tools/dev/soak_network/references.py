@@ -13,8 +13,8 @@ from programs import ROOT, build_commit
 from run_results import Result, Results, combine
 from workloads import Workload
 
-# Release 0.2.0, which never drops calls early, and the two after it.
-RELEASES = ["9fc1985", "337011c", "e983cf78"]
+# Releases 0.4.0 and 0.5.0.
+RELEASES = ["e983cf78", "7bc59851"]
 # A class near its timeout can succeed once by luck. A miss counts only against so many runs of a release.
 CONFIRMING_RUNS = 3
 
@@ -34,7 +34,8 @@ class Store:
 
     def _file(self, release: str, workload: Workload) -> pathlib.Path:
         """The name changes with everything that the results depend on, except the machine."""
-        digest = hashlib.sha256(repr((time_limit(workload), workload, workload.jobs())).encode() + self._sources)
+        inputs = time_limit(workload), workload, workload.jobs(), workload.network.disturbance()
+        digest = hashlib.sha256(repr(inputs).encode() + self._sources)
         return ROOT / "build/soak-network" / f"{workload.seed}-{release}-{digest.hexdigest()[:12]}.jsonl"
 
     def runs(self, release: str, workload: Workload, at_least: int = 1) -> list[Results]:

@@ -1,8 +1,11 @@
 """The rule for the healthy classes of a workload.
 
-A class that succeeds to 99 % with any release succeeds to 98 % with the tested library. It also gets half the rate,
-and at most three times the median latency plus 20 ms, of the release that serves the whole workload best. That is one
-release for all classes, because releases divide a link differently, and no library can give each class the most.
+The reference is the release that serves the whole workload best. That is one release for all classes, because releases
+divide a link differently, and no library can give each class the most.
+
+A class that succeeds to 99 % with that release succeeds to 98 % with the tested library. It also gets half the rate,
+and at most three times the median latency plus 20 ms. Calls that are slow only while TCP recovers from an outage are
+no miss, because their latency depends on which packets were lost.
 """
 
 import math
@@ -23,7 +26,7 @@ def served(results: Results) -> set[int]:
 
 
 def judged(references: References) -> set[int]:
-    return {number for results in references.values() for number in served(results)}
+    return served(references[best_release(references)])
 
 
 def latency_limit(reference: Result) -> float:
@@ -41,15 +44,13 @@ def best_release(references: References) -> str:
 
 def find_miss(references: References, number: int, tested: Result) -> Miss | None:
     best = best_release(references)
-    serving = [release for release, results in references.items() if number in served(results)]
-    if serving and not tested.succeeds(98):
-        return Miss("failures", best if best in serving else serving[0])
-    # The latency of a class that partly fails is only that of its luckiest calls.
-    if best not in serving:
+    if number not in judged(references):
         return None
+    if not tested.succeeds(98):
+        return Miss("failures", best)
     if tested.rate < references[best][number].rate / 2:
         return Miss("rate", best)
-    if tested.latency > latency_limit(references[best][number]):
+    if min(tested.latency, tested.undisturbed_latency) > latency_limit(references[best][number]):
         return Miss("latency", best)
     return None
 

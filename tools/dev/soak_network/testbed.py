@@ -142,7 +142,7 @@ def run(program: pathlib.Path, workload: Workload, seconds: float) -> Results:
         callers.close_input()
         if link:
             link.play_fault()
-        results = parse(workload.classes, callers.finish())
+        results = parse(workload.classes, callers.finish(), workload.network.disturbance())
         for service in services:
             service.check_running()
     return results

@@ -15,6 +15,8 @@ PRIORITIES = {"default": 0, "urgent": 1, "bulk": 3}  # the values of grid::Prior
 LOCAL_RATE = 100e6
 # About what Linux's default socket buffers let one connection have in flight.
 TCP_WINDOW = 2.5e6
+TCP_SEGMENT = 1448
+TCP_MIN_TIMEOUT = 0.2
 WARM_UP = 1.0
 
 
@@ -38,6 +40,15 @@ class Network:
             return LOCAL_RATE
         return min(self.mbit * 1e6 / 8, peers * TCP_WINDOW / self.round_trip)
 
+    def disturbance(self) -> tuple[float, float]:
+        """The start of the outage, and the time at which TCP has recovered from it. Both are 0 without an outage."""
+        if not self.fault or self.fault.kind != "outage":
+            return 0, 0
+        # The retransmission timeout doubles with each attempt, so the silence can last twice as long as the outage.
+        silence = 2 * self.fault.seconds + TCP_MIN_TIMEOUT + self.round_trip
+        slow_start = self.round_trip * math.log2(TCP_WINDOW / TCP_SEGMENT)
+        return self.fault.start, self.fault.start + silence + slow_start
+
     def __str__(self) -> str:
         text = f"{self.mbit} Mbit/s, round trip {self.round_trip * 1000:g} ms" if self.kind == "link" else self.kind
         return text + (f", {self.fault.kind} of {self.fault.seconds} s at {self.fault.start} s" if self.fault else "")
@@ -48,7 +59,7 @@ class CallClass:
     """Equal calls, which the first `peers` peers make in turn: `width` at once, each `period`, until `end`."""
 
     # "call", "actor", "stream", "disk" (its handler blocks for 20 ms), or "failover" (it tries a dead peer first).
-    # Neighbours have "read-ahead", and the kinds of bench/network/neighbours.cc.
+    # "read-ahead" is a call to a second handler. Neighbours also have the kinds of bench/network/neighbours.cc.
     kind: str
     direction: str  # "put" or "get"
     size: int  # of a message
