@@ -1,7 +1,7 @@
 // The checks of the random operations. Messages makes messages that their receiver can verify, and
-// History compares each operation's result with the runs of its handler.
+// History compares each operation's result with the runs of its handler. Pipeline finds gaps in a line.
 //
-// Any thread may use both. A violation fails the current test.
+// Any thread may use them. A violation fails the current test.
 #ifndef GRID_TESTS_LIVE_THREADS_RANDOM_OPERATIONS_CHECKS_H_
 #define GRID_TESTS_LIVE_THREADS_RANDOM_OPERATIONS_CHECKS_H_
 
@@ -13,6 +13,7 @@
 #include <atomic>
 #include <cstdint>
 #include <cstring>
+#include <map>
 #include <memory>
 #include <string>
 #include <string_view>
@@ -178,6 +179,47 @@ class History {
 
   std::vector<Record> records_;
   std::atomic<size_t> begun_ = 0, completed_ = 0;
+};
+
+// The ordered calls of one line, numbered from 0.
+class Pipeline {
+ public:
+  static constexpr size_t kCalls = 400;
+
+  void RecordRun(size_t call, uint64_t connection, int registration) {
+    calls_.at(call).ran_at = {connection, registration};
+    EXPECT_EQ(++calls_.at(call).runs, 1);
+  }
+  void RecordResult(size_t call, const absl::Status& status) { calls_.at(call).status = status; }
+
+  // Between two calls that ran on one connection and registration, only a call that a limit has refused
+  // may be missing. The managers must have stopped.
+  void Check() const {
+    std::map<Place, size_t> last_run;
+    for (size_t i = 0; i < kCalls; ++i) {
+      const Call& call = calls_[i];
+      if (call.status.ok() || IsSafeToRetry(call.status)) {
+        ASSERT_EQ(call.runs.load(), call.status.ok() ? 1 : 0) << call.status;
+      }
+      if (call.runs == 0) continue;
+      size_t& last = last_run.try_emplace(call.ran_at, i).first->second;
+      for (size_t skipped = last + 1; skipped < i; ++skipped) {
+        ASSERT_TRUE(absl::IsResourceExhausted(calls_[skipped].status))
+            << "call " << i << " ran right after call " << last << ": " << calls_[skipped].status;
+      }
+      last = i;
+    }
+  }
+
+ private:
+  using Place = std::pair<uint64_t, int>;  // the connection and the registration
+  struct Call {
+    std::atomic<int> runs = 0;
+    Place ran_at;
+    absl::Status status;
+  };
+
+  std::vector<Call> calls_ = std::vector<Call>(kCalls);
 };
 
 }  // namespace grid::live::random_operations

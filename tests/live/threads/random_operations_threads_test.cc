@@ -1,8 +1,9 @@
 // Random calls and streams between three managers on real sockets, with and without faults.
 //
 // Each operation completes once, runs at most once and carries the right bytes. It fails only for a
-// reason that the test gave it. Ordered calls run in their order, and a handler that is removed runs no
-// call after its function was destroyed. Afterwards the managers are connected, and hold no resources.
+// reason that the test gave it. Ordered calls run in their order, and a lost connection or a removal
+// leaves no gap among them. A handler that is removed runs no call after its function was destroyed.
+// Afterwards the managers are connected, and hold no resources.
 //
 // A seed fixes the options and each thread's choices, but not the timing. To reproduce a failure,
 // combine GRID_SEEDS with --gtest_repeat.
@@ -63,13 +64,19 @@ constexpr std::array kCallHandlers{kOnWorker, kOnIoThread, kCoroutine, kLimited,
 constexpr HandlerId kOrdered = HandlerId{9}.Ordered(), kPassing{10}, kPassingStream{11};
 constexpr std::array kForms{"worker", "io", "coroutine", "starter"};
 
+enum class Faults { kNone, kWithShortRedialPause, kWithDefaultRedialPause };
+
 bool TestHasFailed() { return ::testing::Test::HasFailure(); }
 
 // The managers, handlers, callers and faults of one seed.
 class Round {
  public:
-  Round(uint64_t seed, std::vector<std::string> hosts, bool faults, Messages& messages)
-      : random_(seed), hosts_(std::move(hosts)), faults_(faults), messages_(messages) {}
+  Round(uint64_t seed, std::vector<std::string> hosts, Faults faults, Messages& messages)
+      : random_(seed),
+        hosts_(std::move(hosts)),
+        faults_(faults != Faults::kNone),
+        default_redial_pause_(faults == Faults::kWithDefaultRedialPause),
+        messages_(messages) {}
 
   void Run() {
     auto work = asio::make_work_guard(program_io_);
@@ -88,6 +95,7 @@ class Round {
     program_thread.join();
     ASSERT_TRUE(history_.AllCompleted());
     history_.Check();
+    for (const Pipeline& pipeline : pipelines_) pipeline.Check();
     EXPECT_EQ(pending_removals_, 0);
   }
 
@@ -96,6 +104,7 @@ class Round {
 
   ManagerOptions DrawOptions(const std::string& host) {
     ManagerOptions options = NodeOptions(host);
+    if (default_redial_pause_) options.timeouts = Timeouts();
     options.timeouts.dial = options.timeouts.handshake = options.timeouts.write_stall =
         kLongTimeout;
     options.io_threads = 1 + static_cast<int>(random_.Below(3));
@@ -143,13 +152,17 @@ class Round {
     return managers_[index];
   }
 
+  static void DisconnectAll(Manager& manager) {
+    for (const auto& peer : manager.Connections())
+      manager.Disconnect(peer.connection).IgnoreError();
+  }
+
   void InjectFault() {
     const size_t index = random_.Below(kManagers);
     const std::shared_ptr<Manager> manager = ManagerAt(index);
     switch (random_.Below(3)) {
       case 0:
-        for (const auto& peer : manager->Connections())
-          manager->Disconnect(peer.connection).IgnoreError();
+        DisconnectAll(*manager);
         break;
       case 1: {
         const std::string& host = hosts_[(index + 1 + random_.Below(kManagers - 1)) % kManagers];
@@ -173,6 +186,10 @@ class Round {
     for (size_t i = 0; i < kCallers; ++i) {
       callers.emplace_back([this, seed = random_.Next()] { RunCaller(Random(seed)); });
     }
+    callers.emplace_back([this, seed = random_.Next()] {
+      Random random(seed);
+      for (size_t i = 0; i < pipelines_.size(); ++i) InterruptPipeline(random, i);
+    });
     // The callers' progress triggers the faults, so a slow machine gets as many as a fast one.
     for (size_t i = 1; faults_ && i <= kFaultsPerRound; ++i) {
       const size_t due = i * kCallers * kOperationsPerCaller / (kFaultsPerRound + 1);
@@ -261,34 +278,42 @@ class Round {
 
   absl::Status RegisterAs(Manager& manager, HandlerId id, const std::string& form,
                           const std::function<void(const Script&)>& run) {
-    const auto serve = [this, run](BytesView request, const Attachment& attachment) {
+    const auto serve = [this, run](BytesView request, const Attachment& attachment,
+                                   const RequestContext&) {
       const Script script = Receive(request, attachment);
       if (script.action == Action::kDelay) std::this_thread::sleep_for(milliseconds(5));
       run(script);
       return Respond(script);
     };
-    const SingleSpec spec{
-        .id = id, .subroute = form, .run_on = form == "io" ? RunOn::kIoThread : RunOn::kWorkerPool};
+    return RegisterForm(manager, id, form, form, serve);
+  }
+
+  absl::Status RegisterForm(
+      Manager& manager, HandlerId id, const std::string& subroute, const std::string& form,
+      const std::function<Response(BytesView, const Attachment&, const RequestContext&)>& serve) {
+    const SingleSpec spec{.id = id,
+                          .subroute = subroute,
+                          .run_on = form == "io" ? RunOn::kIoThread : RunOn::kWorkerPool};
     if (form == "coroutine") {
       return manager.RegisterSingle(
-          spec,
-          SingleCoroutine([serve](Buffer request, RequestContext&) -> asio::awaitable<Response> {
+          spec, SingleCoroutine([serve](Buffer request,
+                                        RequestContext& context) -> asio::awaitable<Response> {
             const absl::Status slept = co_await ::grid::Sleep(milliseconds(request.size() % 2));
             slept.IgnoreError();
-            co_return serve(request.view(), request.attachment());
+            co_return serve(request.view(), request.attachment(), context);
           }));
     }
     if (form == "starter") {
       return manager.RegisterSingle(
-          spec,
-          SingleStarter([this, serve](const Buffer& request, RequestContext&, SingleReply reply) {
+          spec, SingleStarter([this, serve](const Buffer& request, RequestContext& context,
+                                            SingleReply reply) {
             asio::post(program_io_,
-                       [response = serve(request.view(), request.attachment()),
+                       [response = serve(request.view(), request.attachment(), context),
                         reply = std::move(reply)]() mutable { reply(std::move(response)); });
           }));
     }
     return manager.RegisterSingle(spec, [serve](BytesView request, RequestContext& context) {
-      return serve(request, context.attachment());
+      return serve(request, context.attachment(), context);
     });
   }
 
@@ -393,18 +418,21 @@ class Round {
     }
   }
 
+  void AwaitConnection(size_t from, const std::string& host) {
+    if (host == hosts_[from]) return;
+    const auto connected = [&] {
+      return ManagerAt(from)->Connection(host).state() == ConnectionState::kConnected;
+    };
+    EXPECT_TRUE(WaitFor(connected)) << hosts_[from] << " did not reconnect to " << host;
+  }
+
   // Begins exactly `count` operations of one manager.
   void RunBatch(Random random, size_t count) {
     const size_t from = random.Below(kManagers);
     const size_t to = random.Below(kManagers);
     const std::string& host = hosts_[to];
     // Calls without a connection fail at once. Unless most batches wait, one fault uses them all up.
-    if (!random.OneIn(8) && host != hosts_[from]) {
-      EXPECT_TRUE(WaitFor([&] {
-        return ManagerAt(from)->Connection(host).state() == ConnectionState::kConnected;
-      })) << hosts_[from]
-          << " did not reconnect to " << host;
-    }
+    if (!random.OneIn(8)) AwaitConnection(from, host);
     const std::shared_ptr<Manager> manager = ManagerAt(from);
     const Connection peer = manager->Connection(host);
     if (random.OneIn(4)) return CallShortHandler(random, peer, count);
@@ -471,10 +499,54 @@ class Round {
       route.Request(kOrdered, messages_.Make(script, script.request), options,
                     [this, script, may_fail = options.timeout < kLongTimeout](
                         const Response& response) { CompleteCall(script, response, may_fail); });
-      if (faults_ && random.OneIn(40)) {
-        for (const auto& other : manager.Connections())
-          manager.Disconnect(other.connection).IgnoreError();
+      if (faults_ && random.OneIn(40)) DisconnectAll(manager);
+    }
+  }
+
+  // Ends the connection or the registration of a line while many of its calls wait.
+  void InterruptPipeline(Random& random, size_t number) {
+    const size_t from = random.Below(kManagers);
+    const size_t to = (from + 1 + random.Below(kManagers - 1)) % kManagers;
+    AwaitConnection(from, hosts_[to]);
+    const std::shared_ptr<Manager> caller = ManagerAt(from), server = ManagerAt(to);
+    const std::string name = absl::StrCat("pipeline-", number);
+    // Only a worker runs calls while the I/O thread withdraws others, so that form gets more pipelines.
+    const std::string form = number < kForms.size() ? kForms[number] : "worker";
+    Pipeline& pipeline = pipelines_[number];
+    const auto open = [&](int registration) {
+      // The size of a request is its number.
+      const auto serve = [&pipeline, registration](BytesView request, const Attachment&,
+                                                   const RequestContext& context) -> Response {
+        pipeline.RecordRun(request.size(), context.caller().connection, registration);
+        std::this_thread::sleep_for(microseconds(50));
+        return Buffer();
+      };
+      EXPECT_EQ(RegisterForm(*server, kOrdered, name, form, serve), absl::OkStatus());
+    };
+    const Subroute route = caller->Connection(hosts_[to]).Subroute(name);
+    std::vector<std::future<Response>> responses;
+    const auto send_until = [&](size_t calls) {
+      while (responses.size() < calls) {
+        const std::string request(responses.size(), 'x');
+        responses.push_back(
+            route.Request(kOrdered, Buffer::CopyOf(AsBytes(request)), {}, asio::use_future));
       }
+    };
+
+    open(1);
+    send_until(Pipeline::kCalls - 50);
+    responses[random.Below(20)].wait();
+    if (faults_ && random.OneIn(2)) {
+      DisconnectAll(random.OneIn(2) ? *caller : *server);
+    } else {
+      EXPECT_EQ(server->Unregister(kOrdered, name), absl::OkStatus());
+      open(2);
+    }
+    send_until(Pipeline::kCalls);
+    for (size_t i = 0; i < responses.size(); ++i) {
+      const absl::Status status = responses[i].get().status();
+      EXPECT_TRUE(faults_ || status.ok() || absl::IsUnimplemented(status)) << status;
+      pipeline.RecordResult(i, status);
     }
   }
 
@@ -599,11 +671,12 @@ class Round {
 
   Random random_;  // only for the test's main thread
   const std::vector<std::string> hosts_;
-  const bool faults_;
+  const bool faults_, default_redial_pause_;
   Messages& messages_;
   History history_{2 * kCallers * kOperationsPerCaller};  // each call may make a nested one
   asio::io_context program_io_;  // runs replies and completions outside the managers
   std::array<std::atomic<size_t>, 2 * kCallers * kOperationsPerCaller> last_of_batch_{};
+  std::array<Pipeline, 2 * kForms.size()> pipelines_;
   std::atomic<int> pending_removals_ = 0;
   std::mutex replace_mutex_;
   std::mutex managers_mutex_;
@@ -615,35 +688,38 @@ std::ptrdiff_t OpenDescriptors() {
                        std::filesystem::directory_iterator());
 }
 
-// The parameter names the transport.
-class RandomOperationsThreads : public ::testing::TestWithParam<std::string> {
- protected:
-  static void RunRounds(bool faults) {
-    const ::grid::test::TempDir folder;
-    std::vector<std::string> hosts;
-    for (size_t i = 0; i < kManagers; ++i) {
-      hosts.push_back(GetParam() == "Unix" ? absl::StrCat("unix:", folder.File("socket"), i)
-                                           : NameOf(FreePort(), GetParam() == "Tls"));
-    }
-    Messages messages;
-    const std::ptrdiff_t descriptors = OpenDescriptors();
-    for (const uint64_t seed : ::grid::testing::Seeds(2)) {
-      // Each test draws other options and operations from the same seed.
-      uint64_t mixed = 2 * seed + (faults ? 1 : 0);
-      for (const char c : GetParam()) mixed = 31 * mixed + static_cast<uint64_t>(c);
-      Round(mixed, hosts, faults, messages).Run();
-      EXPECT_TRUE(WaitFor([&] { return OpenDescriptors() <= descriptors; }));
-      ASSERT_FALSE(TestHasFailed()) << "again: GRID_SEEDS=" << seed << "-" << seed;
-    }
+void RunRounds(const std::string& transport, Faults faults) {
+  const ::grid::test::TempDir folder;
+  std::vector<std::string> hosts;
+  for (size_t i = 0; i < kManagers; ++i) {
+    hosts.push_back(transport == "Unix" ? absl::StrCat("unix:", folder.File("socket"), i)
+                                        : NameOf(FreePort(), transport == "Tls"));
   }
-};
+  Messages messages;
+  const std::ptrdiff_t descriptors = OpenDescriptors();
+  for (const uint64_t seed : ::grid::testing::Seeds(2)) {
+    // Each test draws other options and operations from the same seed.
+    uint64_t mixed = 3 * seed + static_cast<uint64_t>(faults);
+    for (const char c : transport) mixed = 31 * mixed + static_cast<uint64_t>(c);
+    Round(mixed, hosts, faults, messages).Run();
+    EXPECT_TRUE(WaitFor([&] { return OpenDescriptors() <= descriptors; }));
+    ASSERT_FALSE(TestHasFailed()) << "again: GRID_SEEDS=" << seed << "-" << seed;
+  }
+}
+
+// The parameter names the transport.
+class RandomOperationsThreads : public ::testing::TestWithParam<std::string> {};
 
 TEST_P(RandomOperationsThreads, WithoutFaults_SucceedWithTheRightBytes) {
-  RunRounds(/*faults=*/false);
+  RunRounds(GetParam(), Faults::kNone);
 }
 
 TEST_P(RandomOperationsThreads, WithDisconnectsAndRestarts_CompleteOnceAndLeakNothing) {
-  RunRounds(/*faults=*/true);
+  RunRounds(GetParam(), Faults::kWithShortRedialPause);
+}
+
+TEST(RandomOperationsRedialThreads, WithTheDefaultPause_CompleteOnceAndLeakNothing) {
+  RunRounds("Tcp", Faults::kWithDefaultRedialPause);
 }
 
 INSTANTIATE_TEST_SUITE_P(Transports, RandomOperationsThreads,
