@@ -3,14 +3,24 @@
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
+#include <algorithm>
 #include <atomic>
+#include <boost/asio/executor_work_guard.hpp>
+#include <boost/asio/io_context.hpp>
+#include <boost/asio/post.hpp>
+#include <boost/asio/steady_timer.hpp>
+#include <boost/asio/strand.hpp>
+#include <boost/asio/thread_pool.hpp>
 #include <boost/asio/use_future.hpp>
 #include <chrono>
 #include <cstdint>
 #include <functional>
 #include <future>
+#include <map>
+#include <memory>
 #include <mutex>
 #include <string>
+#include <thread>
 #include <utility>
 #include <vector>
 
@@ -121,6 +131,73 @@ absl::Status SendSnapshot(const grid::Connection& follower, uint64_t last_index,
 }
 // [heartbeats-and-snapshots]
 
+// [repeated-write]
+struct Block {
+  uint64_t number = 0;
+  std::string data;
+  MSGPACK_DEFINE_MAP(number, data);
+};
+constexpr grid::SingleHandler<Block, grid::NoPayload> kWrite{grid::HandlerId{4}.Ordered()};
+
+// Many threads may call this at once, for different blocks.
+absl::Status WriteBlock(const grid::Requester& disk, const Block& block,
+                        std::chrono::milliseconds timeout) {
+  const grid::RequestOptions options{.wait_for_ready = true,
+                                     .deadline = std::chrono::steady_clock::now() + timeout};
+  while (true) {
+    absl::Status status = kWrite.CallBlocking(disk, block, options).status();
+    if (!absl::IsUnavailable(status) || grid::DeliveryOf(status) == grid::Delivery::kExecuted)
+      return status;
+    if (std::chrono::steady_clock::now() >= options.deadline) return status;
+    std::this_thread::sleep_for(10ms);
+  }
+}
+// [repeated-write]
+
+// [block-then-respond]
+// `write` may block. The strand runs the group's writes one at a time, in the order of the line.
+absl::Status OpenBlockingGroup(grid::Manager& manager, const std::string& group,
+                               asio::thread_pool& pool,
+                               const std::function<void(LogEntry, AppendReply)>& write) {
+  const auto start = [write, strand = asio::make_strand(pool)](
+                         LogEntry entry, grid::RequestContext&, AppendReply reply) {
+    asio::post(strand, [write, entry = std::move(entry), reply = std::move(reply)]() mutable {
+      write(std::move(entry), std::move(reply));  // keeps the reply until the next sync
+    });
+  };
+  return kAppend.RegisterStarter(manager, start, {.subroute = group});
+}
+// [block-then-respond]
+
+// [one-thread]
+// Exactly one thread runs `io`. It runs the handler, the timer and the completion, so `term` needs no lock.
+struct Replica {
+  Replica(asio::io_context& io, const std::string& url)
+      : timer(io), manager({.local = url, .io_contexts = {&io}}) {}
+
+  absl::Status Start() {
+    const auto on_heartbeat = [this](const uint64_t& seen) { return term = std::max(term, seen); };
+    const absl::Status status =
+        kHeartbeat.Register(manager, on_heartbeat, {.run_on = grid::RunOn::kIoThread});
+    return status.ok() ? manager.StartListening().status() : status;
+  }
+
+  void Lead(const grid::Connection& follower) {
+    kHeartbeat.Call(follower, term, {.timeout = 1s}, [this](const absl::StatusOr<uint64_t>& seen) {
+      if (seen.ok()) term = std::max(term, *seen);
+    });
+    timer.expires_after(100ms);
+    timer.async_wait([this, follower](const boost::system::error_code& cancelled) {
+      if (!cancelled) Lead(follower);
+    });
+  }
+
+  uint64_t term = 1;
+  asio::steady_timer timer;
+  grid::Manager manager;
+};
+// [one-thread]
+
 class ManualReplication : public ::testing::Test {
  protected:
   void SetUp() override {
@@ -200,6 +277,114 @@ TEST_F(ManualReplication, HeartbeatPassesAStalledSnapshot) {
   EXPECT_EQ(installed_bytes_.load(), size_t{8} << 20);
 }
 
+TEST_F(ManualReplication, BlockedWriteDelaysNoOtherGroupAndSharesItsCommit) {
+  asio::thread_pool pool(4);
+  const auto write = [this](LogEntry entry, AppendReply reply) {
+    EXPECT_TRUE(live::WaitUntil([this] { return disk_ready_.load(); }));
+    log_.Push(std::move(entry), std::move(reply));
+  };
+  ASSERT_EQ(OpenBlockingGroup(*pair_.server, "group-8", pool, write), absl::OkStatus());
+  const Subroute group = pair_.peer.Subroute("group-8");
+  std::vector<Ack> acks = Replicate(group, {{1, "a"}, {2, "b"}, {3, "c"}});
+  EXPECT_EQ(Append(9).code(), absl::StatusCode::kFailedPrecondition);
+  disk_ready_ = true;
+  EXPECT_TRUE(absl::IsFailedPrecondition(kAppend.CallBlocking(group, {9, "gap"}).status()));
+  EXPECT_EQ(Commit(), acks.size());
+  for (Ack& ack : acks) EXPECT_EQ(ack.get().status(), absl::OkStatus());
+  // The handler's strand must not outlive the pool.
+  EXPECT_EQ(CloseGroup(*pair_.server, "group-8", closed_), absl::OkStatus());
+  EXPECT_TRUE(live::WaitUntil([this] { return closed_.load(); }));
+}
+
+TEST(ManualOneThread, TimerHandlerAndCompletionRunOnTheProgramsThread) {
+  const live::Names names;
+  asio::io_context io;
+  const auto work = asio::make_work_guard(io);
+  Replica leader(io, names.dialler), follower(io, names.node);
+  const auto run_until = [&](const std::function<bool()>& holds) {
+    return live::WaitUntil([&] {
+      io.poll();
+      return holds();
+    });
+  };
+  absl::Status status = leader.manager.AddPeer(names.node);
+  status.Update(follower.manager.AddPeer(names.dialler));
+  status.Update(follower.Start());
+  status.Update(leader.Start());
+  EXPECT_EQ(status, absl::OkStatus());
+
+  leader.term = 5;
+  leader.Lead(leader.manager.Connection(names.node));
+  EXPECT_TRUE(run_until([&] { return follower.term == 5; }));
+  follower.term = 7;
+  EXPECT_TRUE(run_until([&] { return leader.term == 7; }));
+
+  std::atomic<int> stopped{0};
+  for (Replica* replica : {&leader, &follower}) replica->manager.StopAsync([&] { ++stopped; });
+  EXPECT_TRUE(run_until([&] { return stopped == 2; }));
+}
+
+TEST(ManualWriters, ConcurrentWritersSurviveAReconnectAndARestart) {
+  constexpr uint64_t kWriters = 16;
+  std::map<uint64_t, int> versions;  // has no lock, because the line runs one write at a time
+  std::atomic<int> writes{0};
+  std::atomic<bool> done{false};
+  const auto store = [&](const Block& block) {
+    const int version = std::stoi(block.data);
+    const int before = std::exchange(versions[block.number], version);
+    EXPECT_THAT(version - before, ::testing::AnyOf(0, 1)) << "a write was undone or lost";
+    ++writes;
+    return absl::OkStatus();
+  };
+  live::DefaultPair pair;
+  ASSERT_EQ(kWrite.Register(*pair.server, store), absl::OkStatus());
+  pair.Connect();
+  std::map<uint64_t, std::future<int>> writers;
+  for (uint64_t number = 0; number < kWriters; ++number) {
+    writers[number] = std::async(std::launch::async, [&, number] {
+      int version = 0;
+      absl::Status status;
+      while (status.ok() && !done)
+        status = WriteBlock(pair.peer, {number, std::to_string(++version)}, live::kLimit);
+      EXPECT_EQ(status, absl::OkStatus());
+      return version;
+    });
+  }
+  const auto await_progress = [&] {
+    const int goal = writes + 200;
+    EXPECT_TRUE(live::WaitUntil([&] { return writes >= goal; }));
+  };
+
+  await_progress();
+  EXPECT_EQ(pair.client->Disconnect(pair.client->Connections().at(0).connection), absl::OkStatus());
+  await_progress();
+  pair.server->Stop();
+  Manager restarted({.local = pair.server->local(), .log = NullLog()});
+  EXPECT_EQ(kWrite.Register(restarted, store), absl::OkStatus());
+  EXPECT_EQ(restarted.StartListening().status(), absl::OkStatus());
+  await_progress();
+  done = true;
+  for (const auto& writer : writers) writer.second.wait();
+  restarted.Stop();
+  for (auto& writer : writers) EXPECT_EQ(versions[writer.first], writer.second.get());
+}
+
+TEST(ManualWriters, WriteEndsWithTheHandlersErrorOrAtItsDeadline) {
+  std::atomic<int> runs{0};
+  const auto fail = [&](const Block&) {
+    ++runs;
+    return absl::UnavailableError("the disk is offline");
+  };
+  live::DefaultPair pair;
+  ASSERT_EQ(kWrite.Register(*pair.server, fail), absl::OkStatus());
+  pair.Connect();
+  EXPECT_EQ(WriteBlock(pair.peer, {}, live::kLimit).message(), "the disk is offline");
+  EXPECT_EQ(runs.load(), 1);
+  pair.server->Stop();
+  ASSERT_TRUE(live::WaitUntil([&] { return pair.client->Connections().empty(); }));
+  EXPECT_EQ(WriteBlock(pair.peer, {}, 50ms).code(), absl::StatusCode::kDeadlineExceeded);
+}
+
 void ExpectJoin(const std::string& leader_url, const std::string& new_url) {
   const std::string secret = "secret";
 
@@ -232,6 +417,63 @@ TEST(ManualJoin, LeaderReachesAMemberThatDoesNotListIt) {
   ExpectJoin(usual.dialler, usual.node);
   ExpectJoin(reverse.dialled, reverse.node);
 }
+
+// The timeouts are the defaults. The parameter says whether the leader is the usual dialer.
+class ManualColdStart : public ::testing::TestWithParam<bool> {
+ protected:
+  static ManagerOptions OptionsOf(const std::string& url) {
+    return {.local = url,
+            .token = "secret",
+            .log = NullLog(),
+            .cluster = "store",
+            .allow_join = {"127.0.0.1:*"}};
+  }
+  void SetUp() override {
+    const auto append = [this](const LogEntry& entry) {
+      EXPECT_EQ(entry.index, ++last_index_);
+      return absl::OkStatus();
+    };
+    ASSERT_EQ(kAppend.Register(follower_, append, {.subroute = "group"}), absl::OkStatus());
+    ASSERT_EQ(leader_.StartListening().status(), absl::OkStatus());
+  }
+  // The pipeline is so long that the dial usually ends in its middle.
+  std::vector<Ack> AddAndReplicate() {
+    std::vector<LogEntry> entries;
+    for (uint64_t index = 1; index <= 1000; ++index) entries.push_back({index, "data"});
+    EXPECT_EQ(leader_.AddPeer(names_.node), absl::OkStatus());
+    return Replicate(leader_.Connection(names_.node).Subroute("group"), entries);
+  }
+
+  const live::Names names_;
+  uint64_t last_index_ = 0;
+  Manager follower_{OptionsOf(names_.node)};
+  Manager leader_{OptionsOf(GetParam() ? names_.dialler : names_.dialled)};
+};
+
+TEST_P(ManualColdStart, PipelineReachesAJoinerRightAfterAddPeer) {
+  ASSERT_EQ(follower_.StartListening().status(), absl::OkStatus());
+  for (Ack& ack : AddAndReplicate()) ASSERT_EQ(ack.get().status(), absl::OkStatus());
+  EXPECT_EQ(follower_.Stats().total.connects, 1u);
+}
+
+TEST_P(ManualColdStart, PipelineSurvivesDialsFromBothEnds) {
+  ASSERT_EQ(follower_.StartListening().status(), absl::OkStatus());
+  ASSERT_EQ(follower_.AddPeer(leader_.local()), absl::OkStatus());
+  Ack back = kAppend.Call(follower_.Connection(leader_.local()), {1, "data"}, {}, asio::use_future);
+  for (Ack& ack : AddAndReplicate()) ASSERT_EQ(ack.get().status(), absl::OkStatus());
+  const absl::Status reached = back.get().status();
+  EXPECT_TRUE(absl::IsUnimplemented(reached)) << reached;
+}
+
+TEST_P(ManualColdStart, PipelineToADeadMemberFailsWithTheDial) {
+  for (Ack& ack : AddAndReplicate()) {
+    const absl::Status status = ack.get().status();
+    ASSERT_TRUE(IsDisconnected(status) && DeliveryOf(status) == Delivery::kNotSent) << status;
+    ASSERT_THAT(status.ToString(), ::testing::HasSubstr("refused"));
+  }
+}
+
+INSTANTIATE_TEST_SUITE_P(Dialers, ManualColdStart, ::testing::Bool());
 
 }  // namespace
 }  // namespace grid::manual_replication
