@@ -33,7 +33,7 @@ struct CallInFlight {
   std::optional<Duration> time_left = {};  // to the deadline, if any; negative once it has passed
   State state = State::kRunning;
   bool ended = false;  // the call has ended, but its handler still runs
-  bool stuck = false;  // its handler still runs well past the deadline
+  bool stuck = false;  // see Manager::Stuck
 };
 
 // "queued", "held", "running" or "waiting for credit".
@@ -50,7 +50,7 @@ struct StuckHandlers {
   HandlerId handler{0};
   std::string handler_name = {}, subroute = {};
   size_t calls = 0;
-  Duration longest = {};  // past the deadline
+  Duration longest = {};  // past the deadline; without one, since the end of the call
 };
 
 }  // namespace grid

@@ -142,8 +142,8 @@ class Manager final : public Registrar {
   // and after about a second even if an I/O thread hangs. It must not block. If the manager does not
   // run, `done` gets an empty list inside this call.
   void ListCalls(size_t limit, std::function<void(CallsInFlight)> done) const;
-  // The routes whose handlers still run 5 s after their deadline: at most 1,000, the longest first.
-  // It waits for no I/O thread.
+  // The routes whose handlers still run 5 s after their deadline, or about 20 s after the end of a
+  // stream that has none: at most 1,000, the longest first. It waits for no I/O thread.
   std::vector<StuckHandlers> Stuck() const;
 
   // Removes a handler, from any thread, also from inside that handler. It does not wait.

@@ -111,7 +111,7 @@ constexpr FieldMetric<ManagerStats> kManager[] = {
      &ManagerStats::callback_exceptions},
     {{"log_lines_dropped", kCounter, "Log lines that standard error did not accept"},
      &ManagerStats::log_lines_dropped},
-    {{"stuck_handlers", kGauge, "Calls whose handler still runs well past their deadline"},
+    {{"stuck_handlers", kGauge, "Calls whose handler still runs well past their deadline or end"},
      &ManagerStats::stuck_handlers},
 };
 

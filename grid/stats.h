@@ -56,7 +56,8 @@ struct HandlerStats {
   uint64_t calls = 0;                              // with those under way
   uint64_t running = 0;                            // gauge: under way
   uint64_t request_bytes = 0, response_bytes = 0;  // payloads, as they travelled
-  // Calls that failed, by status: "UNAVAILABLE". Those that the caller gave up are "CANCELLED".
+  // Calls that failed, by status: "UNAVAILABLE". A call counts once, as soon as it has missed its
+  // deadline or was cancelled, even if its handler still runs.
   std::map<std::string, uint64_t> errors = {};
   // From its arrival, or its sending, to its end; without calls that were refused or never left.
   Durations duration = {};

@@ -57,8 +57,9 @@ class alignas(64) CallCounters {
   }
   void End(absl::StatusCode code) {
     ended_.Add(1);
-    if (code != absl::StatusCode::kOk) errors_[static_cast<size_t>(code) % kCodes].Add(1);
+    if (code != absl::StatusCode::kOk) AddError(code);
   }
+  void AddError(absl::StatusCode code) { errors_[static_cast<size_t>(code) % kCodes].Add(1); }
   void AddRequestBytes(size_t bytes) { request_bytes_.Add(bytes); }
   void AddResponseBytes(size_t bytes) { response_bytes_.Add(bytes); }
   void AddDuration(Duration took) { duration_.Add(took); }

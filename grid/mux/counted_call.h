@@ -39,6 +39,10 @@ struct CountedCall {
     counters->AddQueued(waited);
     if (watched != nullptr) watched->call.queued = waited;
   }
+  // The call has failed for its caller, while its handler may run on. Its end adds no second error.
+  void Fail(absl::StatusCode code) {
+    if (counters != nullptr && !std::exchange(failed, true)) counters->AddError(code);
+  }
   // Each of the first two counts once.
   void End(absl::StatusCode code, TimePoint now) {
     if (counters == nullptr) return;
@@ -59,7 +63,7 @@ struct CountedCall {
   // QuickCall adds the time.
   void EndUntimed(absl::StatusCode code) {
     if (counters == nullptr) return;
-    std::exchange(counters, nullptr)->End(code);
+    std::exchange(counters, nullptr)->End(failed ? absl::StatusCode::kOk : code);
     if (watched != nullptr) watched->call.code = code;
   }
   void Tell(Duration took) {
@@ -72,6 +76,7 @@ struct CountedCall {
   CallCounters* counters = nullptr;  // null: nobody counts, or it has ended
   TimePoint begun = {};
   std::unique_ptr<WatchedCall> watched = {};  // null: nobody watched when it began
+  bool failed = false;                        // Fail has counted its error
 };
 
 // Reading the clock twice takes as long as a quick handler does. So of quick calls every 16th is timed, and

@@ -5,6 +5,7 @@
 
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
+#include "grid/base/timeouts.h"
 #include "grid/mux/session.h"
 #include "handlers/delivery.h"
 
@@ -477,6 +478,7 @@ bool Session::EndRunning(const InboundRequest& request, RunningRequest* running,
 }
 
 void Session::OnRequestDeadline(ServerMux* mux) {
+  mux->counted.Fail(absl::StatusCode::kDeadlineExceeded);
   AwaitHandler(mux, kOutlived);
   mux->cancelled = true;
   host_.OnRequestCancelled(mux->running, absl::DeadlineExceededError("the deadline has passed"));
@@ -488,11 +490,17 @@ void Session::OnDisconnectServerMux(const Message& message) {
   if (mux == nullptr || mux->stream != nullptr) ForgetAnswers(message.mux_id);
   if (mux == nullptr) return;  // it has been answered meanwhile
   const absl::Status why = absl::CancelledError("cancelled by the caller");
+  const auto count_error = [&](CountedCall& call, TimePoint deadline) {
+    const bool late = internal::IsTimeout(call.begun, deadline, now_);
+    call.Fail(late ? absl::StatusCode::kDeadlineExceeded : why.code());
+  };
   if (mux->stream != nullptr) {
+    count_error(mux->stream->counted, mux->stream->deadline);
     if (!mux->stream->over) CountCancelled(mux);
     return EndHandlerStream(mux->stream.get(), why);
   }
   if (mux->cancelled) return;
+  count_error(mux->counted, wheel_.DueAt(mux->timer));
   CountCancelled(mux);
   mux->cancelled = true;
   host_.OnRequestCancelled(mux->running, why);

@@ -161,7 +161,8 @@ void AddReportedProblems(const MemberReports& told, std::vector<std::string>& pr
                        " stuck in handler ", HandlerTitle({.handler = of.handler, .name = of.name}),
                        of.subroute.empty() ? "" : " on subroute " + internal::Quoted(of.subroute),
                        ", up to ", TimeText(seconds(of.overdue_ms / 1000)),
-                       " past the deadline; an operator can list them with gridctl calls --all"));
+                       " past the deadline or cancellation; an operator can list them with gridctl "
+                       "calls --all"));
     }
     if (member.more_stuck > 0) {
       problems.push_back(absl::StrCat(

@@ -9,13 +9,18 @@
 
 #include "absl/strings/str_cat.h"
 #include "grid/base/if_alive.h"
+#include "grid/base/timeouts.h"
 #include "handlers/recycling_allocator.h"
 
 namespace grid {
 namespace {
 
-// A handler may need a moment after its deadline to notice the cancellation and clean up.
-constexpr std::chrono::seconds kStuckPastDeadline{5};
+// A handler without a deadline may look for its cancellation only now and then.
+constexpr std::chrono::seconds kStuckPastEnd{20};
+
+std::chrono::seconds TimeUntilStuck(TimePoint deadline) {
+  return deadline == TimePoint::max() ? kStuckPastEnd : internal::kStuckPastDeadline;
+}
 
 }  // namespace
 
@@ -40,10 +45,10 @@ std::shared_ptr<void> Orphans::Add(const HandlerEntry& entry, const RequestConte
   std::lock_guard lock(mutex_);
   if (cancelling_) Cancel(orphan);
   const uint64_t number = ++added_;
-  if (orphan.deadline != TimePoint::max()) {
-    orphan.alarm = alarms_->At(orphan.deadline + kStuckPastDeadline,
-                               internal::IfAlive(this, &Orphans::Report, number));
-  }
+  const auto report = internal::IfAlive(this, &Orphans::Report, number);
+  orphan.alarm = orphan.deadline == TimePoint::max()
+                     ? alarms_->After(kStuckPastEnd, report)
+                     : alarms_->At(orphan.deadline + internal::kStuckPastDeadline, report);
   orphans_.emplace(number, std::move(orphan));
   return {this, [self = shared_from_this(), number](void*) { self->Remove(number); }};
 }
@@ -66,8 +71,9 @@ void Orphans::Report(uint64_t number) {
   if (++reported_[orphan.entry.get()] > 1 || !log_limit_.Due("", orphan.alarm.first)) return;
   const std::string line =
       absl::StrCat(orphan.entry->Describe(), " is stuck: it still runs ",
-                   kStuckPastDeadline.count(), " s after the deadline of a call from ", orphan.peer,
-                   "; check the disk, lock or service that it waits for");
+                   TimeUntilStuck(orphan.deadline).count(), " s after the ",
+                   orphan.deadline == TimePoint::max() ? "end" : "deadline", " of a call from ",
+                   orphan.peer, "; check the disk, lock or service that it waits for");
   lock.unlock();
   log_->Log(LogLevel::kWarning, line);
 }
@@ -92,7 +98,8 @@ std::vector<StuckHandlers> Orphans::Stuck(TimePoint now) const {
     if (is_new) routes.push_back({HandlerId(entry.id.value()), entry.name, entry.subroute});
     StuckHandlers& route = routes[place->second];
     ++route.calls;
-    route.longest = std::max(route.longest, now - orphan.deadline);
+    route.longest =
+        std::max(route.longest, now - orphan.alarm.first + TimeUntilStuck(orphan.deadline));
   }
   std::sort(routes.begin(), routes.end(),
             [](const auto& a, const auto& b) { return a.longest > b.longest; });

@@ -2,7 +2,9 @@
 // call has. Other calls are never listed, and pay nothing for it. Nor are replies and streams that the
 // program only keeps.
 //
-// An orphan is stuck from 5 s after its deadline. A manager that stops ends all connections, so orphans
+// An orphan is stuck from 5 s after its deadline. Without a deadline, it is stuck after 20 s here.
+//
+// A manager that stops ends all connections, so orphans
 // are also the handlers that it has to wait for. It cancels the coroutines among them, and names the
 // others in its log. Thread-safe.
 #ifndef GRID_GRID_RUNTIME_LINK_ORPHANS_H_
