@@ -113,6 +113,8 @@ constexpr FieldMetric<ManagerStats> kManager[] = {
      &ManagerStats::log_lines_dropped},
     {{"stuck_handlers", kGauge, "Calls whose handler still runs well past their deadline or end"},
      &ManagerStats::stuck_handlers},
+    {{"blocked_io_threads", kGauge, "I/O threads that have finished no event for 10 s"},
+     &ManagerStats::blocked_io_threads},
 };
 
 // Named after the conventions of OpenTelemetry where they have a name.

@@ -157,6 +157,7 @@ struct Node::Inside : internal::NodeAdditions {
   // begins once the port is ours: a program that is started twice by mistake must not take the
   // names of the first.
   internal::IoThread thread{internal::IoThread::Begin::kLater};
+  std::shared_ptr<void> loop_watch = {};            // runs on `thread`
   std::optional<asio::ip::tcp::socket> port = {};   // reserved until the node listens
   std::vector<internal::WantedName> names = {};     // to hold once it has started
   std::mutex changes_mutex = {};                    // one change of members or kinds at a time
@@ -298,6 +299,8 @@ absl::Status Node::Open() {
   inside_->port.reset();
   if (!started.ok()) return internal::InNodeOptions(started);
   inside_->process.Set();
+  inside_->loop_watch = WatchLoops(internal::CoreAccess::Of(*manager_)->context().loops,
+                                   inside_->thread.io().get_executor());
   if (absl::Status created = internal::CreateThreads([this] { inside_->thread.Start(); });
       !created.ok()) {
     manager_->Stop();
@@ -432,9 +435,7 @@ absl::Status Node::Ready() const {
   if (inside_->process.Inherited()) return InheritedError();
   if (inside_->stopped) return absl::UnavailableError("leaving");
   if (!inside_->started) return absl::UnavailableError("starting");
-  if (manager_->Stats().total.same_name > 0) {
-    return absl::UnavailableError("another process has this node's name");
-  }
+  if (absl::Status ready = internal::ReadinessOf(manager_->Stats()); !ready.ok()) return ready;
   return inside_->parts != nullptr ? inside_->parts->Ready() : absl::OkStatus();
 }
 

@@ -166,7 +166,8 @@ class Node {
   // started or joined, is leaving, is cut off from the majority of members, can't reach the
   // directory, has a vote that does not count yet, has a list of voters that blocks the election, or
   // another process has its name. A broken link between two members counts against the one that
-  // reaches fewer members, and against both if they reach as many.
+  // reaches fewer members, and against both if they reach as many. A node is not ready either while
+  // one of its I/O threads has finished no event for 10 s. The check never waits for such a thread.
   // May be called from any thread once the constructor has returned.
   absl::Status Ready() const;
 

@@ -133,6 +133,9 @@ struct ManagerStats {
   // The rows that Manager::Unregister has removed from `served`, summed by handler id.
   std::vector<HandlerStats> unregistered = {};
   uint64_t stuck_handlers = 0;  // gauge: the calls of Manager::Stuck
+  // Gauge: I/O threads that have finished no event for 10 s. A Node or an Admin checks them every
+  // second. Otherwise only Manager::Stats does, and needs three calls to find one.
+  uint64_t blocked_io_threads = 0;
 };
 
 }  // namespace grid

@@ -124,15 +124,23 @@ void Console::RecordOwnCalls() {
   history_.Add(own, RealClock()->Now());
 }
 
+internal::MemberReports Console::OwnReport() const {
+  const Node* const node = subject_.member();
+  internal::MemberReports own;
+  own.members.push_back(
+      internal::ReportOf(subject_.manager(), node != nullptr ? &node->actors() : nullptr));
+  own.members.back().program = subject_.ReportProgram();
+  if (node != nullptr) own.members.back().directory = internal::DirectoryReportOf(*node);
+  return own;
+}
+
 asio::awaitable<void> Console::Collect() {
   const TimePoint at = RealClock()->Now();
-  const Node* const node = subject_.member();
-  internal::MemberReports now;
-  now.members.push_back(
-      internal::ReportOf(subject_.manager(), node != nullptr ? &node->actors() : nullptr));
-  now.members.back().program = subject_.ReportProgram();
-  if (node != nullptr) now.members.back().directory = internal::DirectoryReportOf(*node);
+  internal::MemberReports now = OwnReport();
+  others_due_ = at + kWatched;
   std::vector<internal::MemberReport> others = co_await internal::AskOthers(subject_.manager());
+  // Cluster may have stored a newer report meanwhile, which can't be subtracted from this one.
+  if (RealClock()->Now() > std::exchange(others_due_, TimePoint::max())) totals_ = {};
   std::move(others.begin(), others.end(), std::back_inserter(now.members));
   if (!totals_.members.empty()) {
     done_ = Since(totals_, now);
@@ -166,6 +174,13 @@ asio::awaitable<Page> Console::Cluster() {
     pause_.cancel();
   }
   if (!stopped_) co_await first_figures_.async_wait(asio::as_tuple(asio::use_awaitable));
+  // Even the timeouts of the questions to the other members need this node's I/O threads.
+  if (clock->Now() > others_due_) {
+    done_ = {};
+    totals_ = OwnReport();
+    totals_.members[0].program.problems.emplace_back(
+        "can't ask the other members, because its I/O thread does not respond");
+  }
   const Node* const node = subject_.member();
   const internal::ClusterReport members = node != nullptr
                                               ? internal::ReportOf(node->members(), node->state())

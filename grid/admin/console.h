@@ -53,6 +53,7 @@ class Console {
 
  private:
   boost::asio::awaitable<void> Collect();
+  internal::MemberReports OwnReport() const;
   void RecordOwnCalls();
   boost::asio::awaitable<std::string> NextEvent(std::shared_ptr<internal::CallTrace> trace) const;
 
@@ -64,8 +65,9 @@ class Console {
   bool stopped_ = false;
   internal::MemberReports totals_;  // the newest
   TimePoint at_;
-  internal::MemberReports done_;  // since those before
-  double seconds_ = 0;            // what `done_` covers; 0: nothing yet
+  TimePoint others_due_ = TimePoint::max();  // while Collect waits for the other members
+  internal::MemberReports done_;             // since those before
+  double seconds_ = 0;                       // what `done_` covers; 0: nothing yet
   ClusterHistory history_;
   TimePoint looked_ = TimePoint::min();  // when the page was last read
   int resolving_ = 0;                    // requests for the names that wait for the directory

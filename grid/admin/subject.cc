@@ -61,9 +61,7 @@ absl::Status Subject::ManagerReady() const {
   const ManagerStats stats = manager_.Stats();
   if (stats.draining > 0) return absl::UnavailableError("leaving");
   if (!IsRunning()) return absl::UnavailableError("not running");
-  if (stats.total.same_name > 0)
-    return absl::UnavailableError("another process has this node's name");
-  return absl::OkStatus();
+  return internal::ReadinessOf(stats);
 }
 
 NodeStats Subject::Stats() const {

@@ -162,6 +162,13 @@ HandlerStats FromReport(ReportedHandler reported) {
           .name = std::move(reported.name)};
 }
 
+absl::Status ReadinessOf(const ManagerStats& stats) {
+  if (stats.blocked_io_threads > 0) return absl::UnavailableError("an I/O thread is blocked");
+  if (stats.total.same_name > 0)
+    return absl::UnavailableError("another process has this node's name");
+  return absl::OkStatus();
+}
+
 MemberReport ReportOf(const Manager& manager, const ActorSystem* actors) {
   const ManagerStats stats = manager.Stats();
   MemberReport report{.member = manager.local(),
@@ -169,7 +176,8 @@ MemberReport ReportOf(const Manager& manager, const ActorSystem* actors) {
                       .certificate_days = stats.certificate_days,
                       .certificate_warning_days = stats.certificate_warning_days,
                       .setting_problems = stats.setting_problems,
-                      .cluster = CoreAccess::Of(manager)->context().options.cluster};
+                      .cluster = CoreAccess::Of(manager)->context().options.cluster,
+                      .blocked_io_threads = stats.blocked_io_threads};
   for (const HandlerStats& of : stats.served) report.served.push_back(ToReport(of));
   for (const HandlerStats& of : stats.called) report.called.push_back(ToReport(of));
   for (const auto& [host, link] : stats.peers) {

@@ -127,9 +127,11 @@ struct MemberReport {
   uint64_t more_stuck = 0;                      // routes that were left out
   std::optional<ReportedCalls> in_flight = {};  // see ReportsQuestion::calls
   bool denied = false;  // `error` comes from its access rules, and says nothing about its health
+  // The following are missing in release 0.5 and earlier.
+  uint64_t blocked_io_threads = 0;
   MSGPACK_DEFINE_MAP(member, error, served, called, links, kinds, version, waiting_by_name,
                      directory, certificate_days, certificate_warning_days, setting_problems,
-                     cluster, program, stuck, more_stuck, in_flight, denied);
+                     cluster, program, stuck, more_stuck, in_flight, denied, blocked_io_threads);
 };
 
 struct ReportsQuestion {
@@ -149,6 +151,9 @@ inline constexpr SingleHandler<ReportsQuestion, MemberReports> kMemberReports{
     reserved::kMemberReports};
 
 HandlerStats FromReport(ReportedHandler reported);
+
+// kUnavailable with the reason, if a running manager with these statistics is not ready.
+absl::Status ReadinessOf(const ManagerStats& stats);
 
 // Of this process. `actors`: null where there are none.
 MemberReport ReportOf(const Manager& manager, const ActorSystem* actors);

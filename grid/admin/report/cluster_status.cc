@@ -155,6 +155,11 @@ void AddDirectoryProblems(const MemberReports& told, std::vector<std::string>& p
 void AddReportedProblems(const MemberReports& told, std::vector<std::string>& problems) {
   for (const MemberReport& member : told.members) {
     const std::string name = internal::Quoted(member.member);
+    if (member.blocked_io_threads > 0) {
+      problems.push_back(name +
+                         " has a blocked I/O thread; look for a handler, coroutine or completion "
+                         "that blocks there");
+    }
     for (const internal::ReportedStuck& of : member.stuck) {
       problems.push_back(
           absl::StrCat(name, " has ", of.calls, of.calls == 1 ? " call" : " calls",

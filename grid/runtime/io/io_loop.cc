@@ -1,13 +1,40 @@
 #include "grid/runtime/io/io_loop.h"
 
 #include <algorithm>
+#include <boost/asio/steady_timer.hpp>
 #include <mutex>
 #include <thread>
 
+#include "absl/strings/str_cat.h"
 #include "grid/runtime/io/loop_runner.h"
+#include "handlers/background.h"
 #include "handlers/internal/user_code.h"
 
 namespace grid {
+namespace {
+
+constexpr std::chrono::seconds kLoopCheckInterval{1}, kLoopBlockedAfter{10};
+
+void CheckLoopsLater(std::shared_ptr<IoLoops> loops,
+                     const std::shared_ptr<asio::steady_timer>& timer) {
+  timer->expires_after(kLoopCheckInterval);
+  timer->async_wait(
+      [loops = std::move(loops), weak = std::weak_ptr(timer)](const boost::system::error_code&) {
+        const std::shared_ptr<asio::steady_timer> alive = weak.lock();
+        if (alive == nullptr) return;
+        loops->CheckBlocked(std::chrono::steady_clock::now());
+        CheckLoopsLater(loops, alive);
+      });
+}
+
+}  // namespace
+
+std::shared_ptr<void> WatchLoops(std::shared_ptr<IoLoops> loops,
+                                 const asio::any_io_executor& executor) {
+  auto timer = std::make_shared<asio::steady_timer>(executor);
+  CheckLoopsLater(std::move(loops), timer);
+  return timer;
+}
 
 IoLoops::IoLoops(int threads, std::chrono::microseconds poll_budget) {
   made_.Set();
@@ -64,6 +91,37 @@ std::vector<IoThreadStats> IoLoops::ThreadStats() const {
   threads.reserve(runners_.size());
   for (const auto& runner : runners_) threads.push_back(runner->meter().Read());
   return threads;
+}
+
+size_t IoLoops::CheckBlocked(TimePoint now) {
+  const std::shared_lock running(mutex_);
+  if (!running_) return 0;
+  const std::lock_guard lock(progress_mutex_);
+  progress_.resize(size());
+  const bool may_probe = now >= next_probes_;
+  if (may_probe) next_probes_ = now + kLoopCheckInterval;
+  size_t blocked = 0;
+  for (size_t i = 0; i < size(); ++i) {
+    Progress& progress = progress_[i];
+    const uint64_t events = at(i).events() + (owned_.empty() ? 0 : runner(i).runs());
+    if (events != progress.events) {
+      progress = {.events = events};
+    } else if (!progress.probed.has_value() && may_probe) {
+      progress.probed = now;
+      owned_.empty() ? at(i).Probe() : runner(i).Probe();
+    }
+    if (now - progress.probed.value_or(now) < kLoopBlockedAfter) continue;
+    ++blocked;
+    if (std::exchange(progress.blocked, true)) continue;
+    // The loop may be blocked inside the log, and a readiness check must not wait there too.
+    internal::RunInBackground([log = log_, i] {
+      log->Log(LogLevel::kError,
+               absl::StrCat("I/O thread ", i, " is blocked: it has finished no event for ",
+                            kLoopBlockedAfter.count(),
+                            " s; look for a handler, coroutine or completion that blocks there"));
+    });
+  }
+  return blocked;
 }
 
 void IoLoops::Stop() {

@@ -11,6 +11,7 @@
 #include <cstdint>
 #include <memory>
 #include <mutex>
+#include <optional>
 #include <shared_mutex>
 #include <string_view>
 #include <utility>
@@ -98,9 +99,16 @@ class IoLoop {
   // For a link that begins to handle what it has read. False if another link did so last: then the
   // thread has more than one peer to keep busy. On the loop; `link` is only compared.
   bool TakeTurn(const void* link) { return std::exchange(last_, link) == link; }
-  // On the loop. Keeps the meter's period short while the loop is busy.
+  // On the loop. Shows that it makes progress, and keeps the meter's period short while it is busy.
   void CountEvent() {
-    if (++events_ % 256 == 0 && meter_ != nullptr) meter_->Read();
+    const uint64_t events = events_->Get() + 1;
+    events_->Set(events);
+    if (events % 256 == 0 && meter_ != nullptr) meter_->Read();
+  }
+  // Any thread. Probe adds an event, behind those that wait.
+  uint64_t events() const { return events_->Get(); }
+  void Probe() {
+    Post([events = events_] { events->Add(1); });
   }
 
  private:
@@ -108,7 +116,8 @@ class IoLoop {
   IoStrand& strand_;
   const size_t index_;
   LoopMeter* const meter_;
-  uint32_t events_ = 0;
+  // A probe in an io_context of the host program may outlive the loop.
+  const std::shared_ptr<Counter> events_ = std::make_shared<Counter>();
   LoopLock lock_;
   const void* last_ = nullptr;
   std::unique_ptr<CallLedger> calls_;
@@ -168,8 +177,17 @@ class IoLoops {
   uint64_t exceptions() const { return exceptions_.load(std::memory_order_relaxed); }
   uint64_t takeovers() const;
   std::vector<IoThreadStats> ThreadStats() const;
+  // Probes the loops that have finished no event since the last check. Returns how many have finished
+  // none for 10 s after such a probe, and logs each new one. It never waits for a loop. Any thread.
+  size_t CheckBlocked(TimePoint now);
 
  private:
+  struct Progress {
+    uint64_t events = UINT64_MAX;  // at the last check
+    std::optional<TimePoint> probed = {};
+    bool blocked = false;
+  };
+
   void OnException(std::string_view line);
 
   std::vector<std::unique_ptr<asio::io_context>> owned_;
@@ -185,7 +203,16 @@ class IoLoops {
 
   mutable std::shared_mutex mutex_;
   bool running_ ABSL_GUARDED_BY(mutex_) = false;
+
+  std::mutex progress_mutex_;                                        // taken after mutex_
+  std::vector<Progress> progress_ ABSL_GUARDED_BY(progress_mutex_);  // of each loop
+  TimePoint next_probes_ ABSL_GUARDED_BY(progress_mutex_) = {};
 };
+
+// Calls CheckBlocked every second on `executor`, which must not be one of the loops. That ends when the
+// result is destroyed, either on the executor or while no thread runs it.
+std::shared_ptr<void> WatchLoops(std::shared_ptr<IoLoops> loops,
+                                 const asio::any_io_executor& executor);
 
 // One loop of a manager's, for handles that may outlive the manager.
 struct LoopRef {

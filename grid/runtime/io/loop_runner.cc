@@ -85,6 +85,7 @@ bool LoopRunner::RunLoop() {
     if (work_ != nullptr && !RunWork()) return true;
     // In this order, the io_context's stop by Stop can't be lost.
     io_.restart();
+    runs_.store(runs() + 1, std::memory_order_relaxed);
     if (stopping_) return false;
     RunPolling(io_, poll_budget_, poll_history_);
   }

@@ -121,6 +121,10 @@ class LoopRunner final : private BlockingTurns {
   // Only after CanLeave. Runs `work` outside io_context::run, once the present handler has returned.
   void Leave(Work& work);
 
+  // Any thread. Makes the loop count a run once its present event is over, ahead of all that wait.
+  void Probe() { io_.stop(); }
+  uint64_t runs() const { return runs_.load(std::memory_order_relaxed); }
+
   LoopMeter& meter() { return meter_; }
   uint64_t takeovers() const { return takeovers_.load(std::memory_order_relaxed); }
 
@@ -159,6 +163,7 @@ class LoopRunner final : private BlockingTurns {
   std::atomic<bool> has_standby_{false};
   std::atomic<bool> stopping_{false};
   std::atomic<uint64_t> takeovers_{0};
+  std::atomic<uint64_t> runs_{0};  // written by the thread that has the loop
 
   std::mutex mutex_;  // keeps Stop and the creation of the standby thread apart
   int timer_ = -1;    // a timerfd, created with that thread

@@ -170,6 +170,7 @@ void Link::RunReady() {
     // The list may grow meanwhile.
     ReadyCompletion completion = std::move(ready_[ran]);
     completion.Run(&loop_.io());
+    loop_.CountEvent();
   }
   ready_.erase(ready_.begin(), ready_.begin() + static_cast<std::ptrdiff_t>(ran));
   if (!ready_.empty()) PostEvent();
@@ -614,6 +615,7 @@ SessionHost::Admit Link::ServeTimed(const HandlerEntry& entry, const InboundRequ
   QuickCall call(here ? request.counted : nullptr, *context_.clock);
   const Admit admitted = Serve(entry, request, running, report);
   admitted == Admit::kAnswered ? call.Answered() : call.NotAnswered();
+  loop_.CountEvent();  // a long batch of calls is progress too
   return admitted;
 }
 

@@ -510,6 +510,10 @@ ManagerStats ManagerCore::Stats() const {
   for (const auto& dispatcher : context_.dispatchers)
     stats.inline_calls += dispatcher->inline_calls();
   stats.io_threads = context_.loops->ThreadStats();
+  // A simulation must not depend on real time.
+  if (context_.clock->NewAlarm([] {}) == nullptr) {
+    stats.blocked_io_threads = context_.loops->CheckBlocked(std::chrono::steady_clock::now());
+  }
   stats.io_thread_takeovers = context_.loops->takeovers();
   const BufferPoolStats pool = context_.pool->Stats();
   stats.buffer_bytes_in_use = pool.bytes_in_use;
