@@ -181,7 +181,7 @@ class Admin::Parts {
     status =
         internal::CreateThreads([this] { server_->Start(admin::AdminPages(subject_, *console_)); });
     if (!status.ok()) return status;
-    reporter_->Open(server_->executor(), [this] { return subject_.ReportProgram(); });
+    reporter_->Open(server_->executor(), [this] { return console_->ReportProgram(); });
     asio::co_spawn(server_->executor(), console_->Watch(), asio::detached);
     if (!is_node) {  // a Node has a watch of its own
       loop_watch_ = WatchLoops(internal::CoreAccess::Of(subject_.manager())->context().loops,

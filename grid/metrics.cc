@@ -155,6 +155,7 @@ constexpr HandlerFamilies kCalled = {
 
 void AddHandlerStats(const HandlerStats& row, HandlerStats* sum) {
   for (const auto& field : kServed.fields) sum->*field.value += row.*field.value;
+  sum->stream |= row.stream;
   sum->waiting += row.waiting;
   for (const auto& [code, count] : row.errors) sum->errors[code] += count;
   for (const auto& [reason, count] : row.shed) sum->shed[reason] += count;

@@ -74,6 +74,7 @@ struct HandlerStats {
   // by HandlerLimits or an automatic limit (0: neither applies).
   uint64_t waiting = 0, concurrency_limit = 0;
   std::string name = {};  // of the handler (HandlerId::Named); empty: none
+  bool stream = false;    // the calls are streams, so `duration` says how long they were open
 };
 
 // Totals of one PeerGroup.

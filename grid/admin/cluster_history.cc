@@ -4,8 +4,10 @@
 #include <set>
 #include <utility>
 
+#include "absl/strings/str_cat.h"
 #include "grid/admin/report/handler_table.h"
 #include "grid/admin/report/stats_format.h"
+#include "grid/admin/report/text_table.h"
 
 namespace grid::admin {
 
@@ -19,7 +21,7 @@ ClusterHistory::Work ClusterHistory::WorkOf(const internal::MemberReport& done, 
     for (const auto& [status, count] : of.errors) {
       work.errors += static_cast<double>(count) / seconds;
     }
-    durations.Add(internal::FromReport(of).duration);
+    if (!of.stream) durations.Add(internal::FromReport(of).duration);
   }
   const auto us = [&durations](double part) {
     return std::chrono::duration<double, std::micro>(durations.Percentile(part)).count();
@@ -27,6 +29,33 @@ ClusterHistory::Work ClusterHistory::WorkOf(const internal::MemberReport& done, 
   work.median_us = us(0.5);
   work.p99_us = us(0.99);
   return work;
+}
+
+void ClusterHistory::NoteTimeouts(const internal::MemberReport& done, TimePoint at) {
+  for (const internal::ReportedHandler& of : done.served) {
+    const auto timeouts = of.errors.find("DEADLINE_EXCEEDED");
+    if (timeouts == of.errors.end() || !UseOf(of.handler).purpose.empty()) continue;
+    const HandlerStats stats = internal::FromReport(of);
+    const std::string title = (of.kind.empty() ? "handler " : "kind ") + HandlerTitle(stats);
+    if (2 * timeouts->second > of.calls) {
+      timing_out_[title] = at;
+    } else if (stats.duration.count() > timeouts->second) {
+      timing_out_.erase(title);
+    }
+  }
+}
+
+std::vector<std::string> ClusterHistory::TimeoutWarnings() const {
+  constexpr size_t kMostNamed = 24;
+  std::vector<std::string> warnings;
+  for (const auto& [title, seen] : timing_out_) {
+    const bool full = warnings.size() == kMostNamed;
+    warnings.push_back("has calls that mostly time out in " +
+                       (full ? absl::StrCat(timing_out_.size() - kMostNamed, " more places")
+                             : Shortened(title, /*width=*/256)));
+    if (full) break;
+  }
+  return warnings;
 }
 
 void ClusterHistory::Add(const internal::MemberReports& now, TimePoint at) {
@@ -39,10 +68,13 @@ void ClusterHistory::Add(const internal::MemberReports& now, TimePoint at) {
     Period period;
     for (const internal::MemberReport& done : Since(*before_, now).members) {
       if (done.error.empty()) period[done.member] = WorkOf(done, seconds);
+      if (done.member == now.members.front().member) NoteTimeouts(done, at);
     }
     periods_.push_back(std::move(period));
   }
   while (periods_.size() > kPeriods) periods_.pop_front();
+  std::erase_if(timing_out_,
+                [at](const auto& entry) { return at - entry.second > std::chrono::minutes(1); });
   before_ = now;
   at_ = at;
 }

@@ -13,6 +13,7 @@
 #include <map>
 #include <optional>
 #include <string>
+#include <vector>
 
 #include "grid/base/clock.h"
 #include "grid/node/member_report.h"
@@ -31,8 +32,11 @@ class ClusterHistory {
 
   // {"seconds": 10, "members": {NAME: {"calls": [...], "errors": [...], "median_us": [...], "p99_us": [...]}}}:
   // of what members serve, without the library's upkeep; the oldest period first. Calls and errors are those
-  // of a second, and null stands for a period of which nothing is known.
+  // of a second, and null stands for a period of which nothing is known. The times leave out streams.
   boost::json::object Json() const;
+  // For ProgramReport::warnings: the handlers and kinds of the first member whose calls have mostly
+  // timed out in a period of the last minute, and have not recovered since.
+  std::vector<std::string> TimeoutWarnings() const;
 
  private:
   struct Work {
@@ -42,10 +46,12 @@ class ClusterHistory {
   using Period = std::map<std::string, Work>;  // by member
 
   static Work WorkOf(const internal::MemberReport& done, double seconds);
+  void NoteTimeouts(const internal::MemberReport& done, TimePoint at);
 
   std::optional<internal::MemberReports> before_;  // at the end of the last period
   TimePoint at_;
   std::deque<Period> periods_;
+  std::map<std::string, TimePoint> timing_out_;  // by title: when that was last seen
 };
 
 }  // namespace grid::admin

@@ -124,12 +124,18 @@ void Console::RecordOwnCalls() {
   history_.Add(own, RealClock()->Now());
 }
 
+internal::ProgramReport Console::ReportProgram() const {
+  internal::ProgramReport report = subject_.ReportProgram();
+  report.warnings = history_.TimeoutWarnings();
+  return report;
+}
+
 internal::MemberReports Console::OwnReport() const {
   const Node* const node = subject_.member();
   internal::MemberReports own;
   own.members.push_back(
       internal::ReportOf(subject_.manager(), node != nullptr ? &node->actors() : nullptr));
-  own.members.back().program = subject_.ReportProgram();
+  own.members.back().program = ReportProgram();
   if (node != nullptr) own.members.back().directory = internal::DirectoryReportOf(*node);
   return own;
 }

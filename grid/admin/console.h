@@ -32,6 +32,8 @@ class Console {
   boost::asio::awaitable<void> Watch();
   // Ends Watch, and the pages of Calls.
   void Stop();
+  // Subject::ReportProgram, with the warnings that follow from the history.
+  internal::ProgramReport ReportProgram() const;
 
   // The page itself, which reads those that follow.
   static Page Frame();

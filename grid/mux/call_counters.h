@@ -6,6 +6,7 @@
 
 #include <algorithm>
 #include <array>
+#include <atomic>
 #include <cstddef>
 #include <cstdint>
 #include <string>
@@ -50,6 +51,8 @@ class alignas(64) CallCounters {
   uint16_t handler() const { return handler_; }
   const std::string& subroute() const { return subroute_; }
   const std::string& name() const { return name_; }  // of the handler; empty: none
+  bool stream() const { return stream_.load(std::memory_order_relaxed); }
+  void set_stream() { stream_.store(true, std::memory_order_relaxed); }
 
   void Begin(size_t bytes) {
     begun_.Add(1);
@@ -111,6 +114,7 @@ class alignas(64) CallCounters {
   std::array<Counter, kCodes> errors_;
   std::array<Counter, static_cast<size_t>(Shed::kCount)> shed_;
   const std::string subroute_, name_;
+  std::atomic<bool> stream_{false};
 };
 
 }  // namespace grid

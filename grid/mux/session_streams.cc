@@ -66,6 +66,7 @@ absl::StatusOr<StreamMux*> Session::OpenStream(const StreamArgs& args, StreamSin
   StreamMux* mux = slot->stream.get();
   mux->slot = slot;
   mux->counted = std::move(counted);
+  if (mux->counted.counters != nullptr) mux->counted.counters->set_stream();
   mux->sink = sink;
   mux->next_send = 1;
   mux->next_receive = 0;
@@ -130,6 +131,7 @@ void Session::OnConnectMux(const Message& message) {
   CountServed();
   StreamMux* mux = server->stream.get();
   mux->counted = BeginServed(*entry, message.payload.size(), meta);
+  if (mux->counted.counters != nullptr) mux->counted.counters->set_stream();
   mux->next_send = 0;
   mux->next_receive = 1;
   mux->priority = AnswerPriority(*entry);

@@ -103,7 +103,8 @@ ReportedHandler ToReport(const HandlerStats& stats) {
           .shed = stats.shed,
           .waiting = stats.waiting,
           .concurrency_limit = stats.concurrency_limit,
-          .name = stats.name};
+          .name = stats.name,
+          .stream = stats.stream};
 }
 
 MemberReport ReportIn(absl::StatusOr<MemberReports> answer, const std::string& member) {
@@ -159,7 +160,8 @@ HandlerStats FromReport(ReportedHandler reported) {
           .shed = std::move(reported.shed),
           .waiting = reported.waiting,
           .concurrency_limit = reported.concurrency_limit,
-          .name = std::move(reported.name)};
+          .name = std::move(reported.name),
+          .stream = reported.stream};
 }
 
 absl::Status ReadinessOf(const ManagerStats& stats) {

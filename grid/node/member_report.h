@@ -42,9 +42,10 @@ struct ReportedHandler {
   std::map<std::string, uint64_t> shed = {};
   uint64_t waiting = 0, concurrency_limit = 0;
   std::string name = {};
+  bool stream = false;  // missing in release 0.5 and earlier
   MSGPACK_DEFINE_MAP(handler, subroute, calls, running, request_bytes, response_bytes, errors,
                      duration, queued, in_handler, kind, message_type, shed, waiting,
-                     concurrency_limit, name);
+                     concurrency_limit, name, stream);
 };
 // To another host.
 struct ReportedLink {
@@ -81,7 +82,8 @@ struct ProgramReport {
   std::vector<std::string> problems = {};  // each continues a sentence after the member's name
   std::map<std::string, std::string> metrics = {};  // series and values, as /metrics writes them
   uint64_t more_metrics = 0;                        // series that were left out
-  MSGPACK_DEFINE_MAP(name, version, ready, problems, metrics, more_metrics);
+  std::vector<std::string> warnings = {};  // as `problems`; missing in release 0.5 and earlier
+  MSGPACK_DEFINE_MAP(name, version, ready, problems, metrics, more_metrics, warnings);
 };
 // As StuckHandlers.
 struct ReportedStuck {

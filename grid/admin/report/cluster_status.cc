@@ -188,6 +188,17 @@ void AddReportedProblems(const MemberReports& told, std::vector<std::string>& pr
   }
 }
 
+// These are no problems, because long polls may time out by design.
+std::vector<std::string> ReportedWarnings(const MemberReports& told) {
+  std::vector<std::string> warnings;
+  for (const MemberReport& member : told.members) {
+    for (const std::string& warning : member.program.warnings) {
+      warnings.push_back(internal::Quoted(member.member) + " " + internal::Escaped(warning));
+    }
+  }
+  return warnings;
+}
+
 // Empty if the member has reported, was not asked, or serves no reports.
 std::string WhyNoReport(const MemberReports& told, const std::string& member) {
   for (const MemberReport& one : told.members) {
@@ -386,9 +397,9 @@ std::string ClusterStatusText(const ClusterReport& report, WallTime now,
     text = TextTable(rows) + ClusterSummaryText(told) + KindVersionsText(report) +
            ProgramMetricsText(told);
   }
-  const std::vector<std::string> problems = ProblemsOf(report, told);
-  if (!problems.empty()) text += "\n";
-  for (const std::string& problem : problems) absl::StrAppend(&text, problem, "\n");
+  std::vector<std::string> lines = ProblemsOf(report, told);
+  for (const std::string& warning : ReportedWarnings(told)) lines.push_back("warning: " + warning);
+  if (!lines.empty()) absl::StrAppend(&text, "\n", absl::StrJoin(lines, "\n"), "\n");
   return text;
 }
 
@@ -408,6 +419,8 @@ boost::json::object ClusterStatusJson(const ClusterReport& report, WallTime now,
   boost::json::object status{{"majority", report.majority},
                              {"members", std::move(members)},
                              {"problems", std::move(problems)}};
+  boost::json::array& warnings = status["warnings"].emplace_array();
+  for (const std::string& warning : ReportedWarnings(told)) warnings.emplace_back(warning);
   if (const internal::DirectoryReport directory = DirectoryOf(told); !directory.voters.empty()) {
     boost::json::array voters;
     for (const std::string& voter : directory.voters) voters.emplace_back(internal::Quoted(voter));

@@ -30,7 +30,8 @@ std::vector<std::string> ProblemsOf(const internal::ClusterReport& report,
 // The table without its empty columns, the programs' metrics, and what is wrong.
 std::string ClusterStatusText(const internal::ClusterReport& report, WallTime now,
                               const internal::MemberReports& told = {});
-// {"members", "problems", "majority", "cluster", and "leader" and "voters" of a hosted directory}.
+// {"members", "problems", "warnings", "majority", "cluster", and "leader" and "voters" of a hosted
+// directory}.
 // The members are as MembersToJson has them, with these fields where they are known: "up_seconds",
 // "version", "round_trip_us", "errors", "certificate_days", "program", "program_version", "ready",
 // "metrics", "more_metrics" and "stuck".

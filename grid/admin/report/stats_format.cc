@@ -264,6 +264,7 @@ json::array HandlersToJson(const std::vector<HandlerStats>& handlers) {
                    {"waiting", of.waiting},
                    {"concurrency_limit", of.concurrency_limit}});
     if (!of.name.empty()) out.back().get_object().emplace("name", of.name);
+    if (of.stream) out.back().get_object().emplace("stream", true);
     if (of.kind.empty()) continue;
     out.back().get_object().insert({{"kind", of.kind}, {"message_type", of.message_type}});
   }

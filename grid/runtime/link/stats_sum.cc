@@ -55,6 +55,7 @@ void AddStats(const ConnectionStats& host, ConnectionStats* sum) {
 }
 
 void AddCallStats(const CallCounters& counters, HandlerStats* sum) {
+  sum->stream |= counters.stream();
   sum->calls += counters.begun();
   sum->running += counters.running();
   sum->request_bytes += counters.request_bytes();
