@@ -4,6 +4,7 @@
 #include <filesystem>
 #include <utility>
 
+#include "absl/strings/str_cat.h"
 #include "absl/strings/str_replace.h"
 #include "grid/admin/settings/check.h"
 #include "grid/admin/settings/node_flags.h"
@@ -94,11 +95,19 @@ absl::Status Serve(Node& node, const Settings& settings) {
     if (status.ok() && settings.on_ready != nullptr) settings.on_ready();
     return status;
   };
+  const auto failed_hooks = [&] {
+    return node.Stats().actors.value_or(ActorStats()).stop_hooks_failed;
+  };
   const auto stop = [&] {
+    const uint64_t failed_before = failed_hooks();
     const absl::Status stopped = node.Stop();
     if (!stopped.ok()) settings.admin.log->Log(LogLevel::kWarning, std::string(stopped.message()));
     admin.reset();
-    return absl::OkStatus();
+    const uint64_t failed = failed_hooks() - failed_before;
+    if (failed == 0) return absl::OkStatus();
+    return absl::DataLossError(absl::StrCat(
+        failed,
+        " stop hooks failed or were skipped, so actors may have lost their state: see the log"));
   };
   return internal::RunUntilSignal({.start = start,
                                    .stop = stop,

@@ -77,7 +77,8 @@ Settings ReadSettings(int argc, char** argv, ProgramOptions program = {});
 //
 // SIGHUP and `gridctl reload` read the settings and all files again, apply the peers, the voters and
 // the log level, and then call `settings.admin.reload` if it is set. A reload fails if a file is not in
-// force afterwards. Actors that outlast the drain are a warning in the log, and no error. A second
+// force afterwards. Actors that outlast the drain are a warning in the log, and no error. The result
+// is kDataLoss if a stop hook failed, or was skipped or cancelled, during the stop. A second
 // SIGTERM or SIGINT ends the process at once with status 1.
 absl::Status Serve(Node& node, const Settings& settings);
 
