@@ -123,6 +123,29 @@ TEST_F(TargetQueueTest, OneStartServesAllMessages_AndTheyLeaveInOrder) {
   EXPECT_EQ(messages_[2]->order.number - messages_[2]->order.behind, messages_[1]->order.number);
 }
 
+TEST_F(TargetQueueTest, FailedOnStartIsRetriedAtOnceIfTheMessageMayWait) {
+  const absl::Status failed = WithDelivery(absl::UnavailableError("no"), Delivery::kExecuted);
+  starts_ = true;
+  EXPECT_EQ(Send({1}), "look up;");
+  EXPECT_EQ(LookedUp(), "start;");
+  EXPECT_EQ(Started({.outcome = failed, .expected_from = TimePoint::max()}), "look up;");
+  EXPECT_EQ(LookedUp(), "start;");
+  EXPECT_EQ(Started({.outcome = failed}), "fail 1;");
+
+  EXPECT_EQ(Send({2}, "handover=off"), "look up;");
+  EXPECT_EQ(LookedUp(), "start;");
+  EXPECT_EQ(Started({.outcome = failed, .expected_from = TimePoint::max()}), "fail 2;");
+}
+
+TEST_F(TargetQueueTest, RejectedStartIsRetriedAfterAPause) {
+  const absl::Status rejected = Rejected(absl::StatusCode::kUnavailable);
+  starts_ = true;
+  EXPECT_EQ(Send({1}), "look up;");
+  EXPECT_EQ(LookedUp(), "start;");
+  EXPECT_EQ(Started({.outcome = rejected, .expected_from = TimePoint::max()}), "");
+  EXPECT_EQ(After(TargetQueue::kFirstPoll), "look up;start;");
+}
+
 TEST_F(TargetQueueTest, AStartThatIsDeniedToAClient_FailsOnlyItsMessage) {
   const ForwardedClient client{};
   const CalleeStart denied{.outcome = absl::PermissionDeniedError("no")};
