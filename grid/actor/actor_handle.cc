@@ -10,6 +10,7 @@ bool ActorHandle::running() const { return !resident_->over(); }
 
 void ActorHandle::StartWait(const std::shared_ptr<internal::Resident>& resident,
                             std::optional<StopMode> stop, Completion<absl::Status> completion) {
+  if (const auto box = resident->box()) box->MarkStopAwaited();
   resident->StartWait(std::move(completion));
   if (stop.has_value()) resident->Stop(*stop);
 }

@@ -24,6 +24,7 @@ struct ActorLimits {
   // Names whose location is kept although they have no handle. Each takes about 400 bytes.
   size_t max_locations = 250'000;
   // Stop hooks (Actor::BeforeStop) that run at a time. Further ones wait. 0 counts as 1.
+  // Each second in which no hook ends admits as many more, but only of actors that are awaited.
   size_t max_stop_hooks = 256;
 };
 

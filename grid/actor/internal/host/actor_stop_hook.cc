@@ -31,12 +31,16 @@ void ActorCell::Retire() {
 
 void ActorCell::AskForEarlyPermit() {
   if (wants_early_permit_.exchange(true)) return;
-  runtime_->hook_permits->Acquire({.granted = [self = Self()] { self->OnEarlyPermit(); }});
+  const auto rank = [this] {
+    return stop_awaited_ ? HookPermits::kOpenAndAwaited : HookPermits::kOpen;
+  };
+  runtime_->hook_permits->Acquire(
+      {.owner = this, .granted = [self = Self()] { self->OnEarlyPermit(); }, .rank = rank});
 }
 
 // This does not wait for the strand, which a handler may block.
 void ActorCell::OnEarlyPermit() {
-  if (has_early_permit_.exchange(true)) runtime_->hook_permits->Release();
+  if (has_early_permit_.exchange(true)) runtime_->hook_permits->Release(this);
   wants_early_permit_ = false;
   runtime_->alarms->After(kTimeForLastMessages, [weak = std::weak_ptr<ActorCell>(Self())] {
     if (const auto self = weak.lock()) {
@@ -54,7 +58,7 @@ void ActorCell::OnEarlyPermit() {
 }
 
 void ActorCell::ReturnEarlyPermit() {
-  if (has_early_permit_.exchange(false)) runtime_->hook_permits->Release();
+  if (has_early_permit_.exchange(false)) runtime_->hook_permits->Release(this);
 }
 
 void ActorCell::CutBacklog() {
@@ -74,15 +78,20 @@ void ActorCell::BeginStopHook() {
   if (!MayRunStopHook()) return SkipStopHook();
   hook_waits_ = true;
   if (has_early_permit_.exchange(false)) return RunStopHook();
+  const auto rank = [this] {
+    if (has_refused_) return HookPermits::kHasRefused;
+    return stop_awaited_ ? HookPermits::kClosedAndAwaited : HookPermits::kClosed;
+  };
   runtime_->hook_permits->Acquire(
-      {.granted = [self = Self()] { asio::post(self->strand_, [self] { self->RunStopHook(); }); },
-       .is_awaited = [this] { return awaited_.load(); }});
+      {.owner = this,
+       .granted = [self = Self()] { asio::post(self->strand_, [self] { self->RunStopHook(); }); },
+       .rank = rank});
 }
 
 void ActorCell::RunStopHook() {
   const bool waited = std::exchange(hook_waits_, false);  // otherwise a kill has ended the actor
   if (!waited || !MayRunStopHook()) {
-    runtime_->hook_permits->Release();
+    runtime_->hook_permits->Release(this);
     if (waited) SkipStopHook();
     return;
   }
@@ -96,7 +105,7 @@ void ActorCell::RunStopHook() {
                                                  absl::Status status) {
     self->lanes_.erase(lane);
     self->runtime_->alarms->Cancel(limit);
-    self->runtime_->hook_permits->Release();
+    self->runtime_->hook_permits->Release(self.get());
     if (thrown != nullptr) status = absl::InternalError(ExceptionText(thrown));
     if (!status.ok() && self->runtime_->clock->Now() >= end) {
       status = absl::DeadlineExceededError(absl::StrCat(

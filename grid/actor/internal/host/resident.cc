@@ -63,7 +63,10 @@ std::shared_ptr<ResidentBox> Resident::AskToStop(StopMode mode) {
 }
 
 void Resident::Stop(StopMode mode) {
-  if (const auto box = AskToStop(mode)) box->Stop(mode);
+  const auto box = AskToStop(mode);
+  if (box == nullptr) return;
+  box->MarkStopAwaited();
+  box->Stop(mode);
 }
 
 void Resident::Retire() {

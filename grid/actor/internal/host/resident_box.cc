@@ -170,7 +170,7 @@ void ResidentBox::RefuseClosed(std::vector<Letter> letters) const {
 
 void ResidentBox::RefuseClosed(Letter& letter) const {
   Count(runtime_->counters[&ActorStats::closed]);
-  awaited_.store(true, std::memory_order_relaxed);
+  has_refused_.store(true, std::memory_order_relaxed);
   if (!letter.reply) ++runtime_->lost;
   letter.reply.Refuse(ClosedError(name_.text()));
 }

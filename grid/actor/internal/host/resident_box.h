@@ -87,6 +87,8 @@ class ResidentBox : public LetterBox, public std::enable_shared_from_this<Reside
   // A stop that the library begins: as Stop(kAfterQueue), but an actor with a stop hook keeps serving
   // until it has a permit.
   virtual void Retire() { Stop(StopMode::kAfterQueue); }
+  // Notes that a caller waits for the end. That caller may be a stop hook (HookPermits).
+  void MarkStopAwaited() { stop_awaited_ = true; }
   // The lease is lost. An exclusive holder is killed, with kAborted.
   void LoseLease(const absl::Status& why);
   // Calls `callback` once when it has stopped, and nothing of it runs any more; inside this call
@@ -127,8 +129,9 @@ class ResidentBox : public LetterBox, public std::enable_shared_from_this<Reside
 
   const std::shared_ptr<ActorRuntime> runtime_;
   const std::shared_ptr<BoxAnswers> answers_;
-  std::atomic<bool> alarm_due_{false};        // set with the lock
-  mutable std::atomic<bool> awaited_{false};  // the closed mailbox has refused a message
+  std::atomic<bool> alarm_due_{false};            // set with the lock
+  mutable std::atomic<bool> has_refused_{false};  // the closed mailbox has refused a message
+  std::atomic<bool> stop_awaited_{false};
 
   LightMutex mutex_;
   MailboxQueue queue_ ABSL_GUARDED_BY(mutex_);
