@@ -11,6 +11,7 @@
 #include "grid/actor/actor_metrics.h"
 #include "grid/actor/actor_system.h"
 #include "grid/actor/internal/host/letter_ledger.h"
+#include "grid/actor/internal/send/callee_starter.h"
 #include "grid/actor/internal/supervise/hosted_kinds.h"
 #include "grid/base/log_limit.h"
 #include "grid/base/totals.h"
@@ -189,9 +190,11 @@ void KindHost::Core::OnStarted(const Name& name, absl::StatusOr<uint64_t> starte
         LogLevel::kWarning,
         absl::StrCat("actor ", name.text(), " did not start: ", started.status().message()));
   }
-  // Without a class it is the actor's own error.
+  // Without a class it is the actor's own error. OnStart may also return the error of a call that was
+  // not sent. That is worth waiting for, unless the callee has used up its own tries to start.
+  const bool callee_failed = started.status().GetPayload(internal::kFailedStartUrl).has_value();
   const Delivery delivery =
-      IsSafeToRetry(started.status()) ? Delivery::kRejected : Delivery::kExecuted;
+      IsSafeToRetry(started.status()) && !callee_failed ? Delivery::kRejected : Delivery::kExecuted;
   completion(internal::ToAnswer(StartAnswer::kFailed, started.status(), delivery));
 }
 

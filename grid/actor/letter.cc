@@ -77,6 +77,16 @@ bool IsClosed(const absl::Status& status) {
 
 namespace internal {
 
+absl::Status ClosedBecause(std::string_view name, const absl::Status& cause) {
+  absl::Status status = ClosedError(name);
+  status.SetPayload(kClosedUrl, absl::Cord(cause.message()));
+  return status;
+}
+
+std::string CauseOfClosing(const absl::Status& closed) {
+  return IsClosed(closed) ? std::string(*closed.GetPayload(kClosedUrl)) : std::string();
+}
+
 absl::Status WrongTypeError(std::string_view type, std::string_view wanted) {
   return absl::InvalidArgumentError(
       absl::StrCat("message \"", Piece(type), "\" is not of type \"", Piece(wanted), "\""));

@@ -221,6 +221,9 @@ struct Letter {
 namespace internal {
 
 absl::Status WrongTypeError(std::string_view type, std::string_view wanted);
+// A ClosedError that carries the error with which the actor has ended, and the text of that error.
+absl::Status ClosedBecause(std::string_view name, const absl::Status& cause);
+std::string CauseOfClosing(const absl::Status& closed);
 // The actor `name` has no handler for `type`.
 absl::Status UnknownTypeError(std::string_view name, std::string_view type);
 absl::Status UnreadableError(std::string_view type, const absl::Status& why);

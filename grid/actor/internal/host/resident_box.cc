@@ -164,15 +164,15 @@ absl::Status ResidentBox::FullError() const {
                                                    " messages or ", mailbox_.max_bytes, " bytes"));
 }
 
-void ResidentBox::RefuseClosed(std::vector<Letter> letters) const {
-  for (Letter& letter : letters) RefuseClosed(letter);
+void ResidentBox::RefuseClosed(std::vector<Letter> letters, const absl::Status& cause) const {
+  for (Letter& letter : letters) RefuseClosed(letter, cause);
 }
 
-void ResidentBox::RefuseClosed(Letter& letter) const {
+void ResidentBox::RefuseClosed(Letter& letter, const absl::Status& cause) const {
   Count(runtime_->counters[&ActorStats::closed]);
   has_refused_.store(true, std::memory_order_relaxed);
   if (!letter.reply) ++runtime_->lost;
-  letter.reply.Refuse(ClosedError(name_.text()));
+  letter.reply.Refuse(ClosedBecause(name_.text(), cause));
 }
 
 void ResidentBox::RefuseExpired(Letter& letter) const {

@@ -120,8 +120,8 @@ class ResidentBox : public LetterBox, public std::enable_shared_from_this<Reside
   void SetStopped();
 
   // These answer letters that are never handled, and count them.
-  void RefuseClosed(Letter& letter) const;
-  void RefuseClosed(std::vector<Letter> letters) const;
+  void RefuseClosed(Letter& letter, const absl::Status& cause = {}) const;
+  void RefuseClosed(std::vector<Letter> letters, const absl::Status& cause = {}) const;
   // Whether its sender has given up, or its deadline has passed.
   static bool IsLate(const Letter& letter, TimePoint now);
   // Answers the letter, if it is late. True: it was.

@@ -18,6 +18,11 @@ namespace grid::internal {
 
 struct ForwardedClient;
 
+// How long a member may take to claim the name. It may be cut off from the directory, and the next not.
+inline constexpr std::chrono::milliseconds kTimeToClaim{5'000};
+// The payload that marks the error of a message whose actor has failed in its factory or OnStart.
+inline constexpr char kFailedStartUrl[] = "grid/failed-start";
+
 struct CalleeStart {
   // OK once the actor runs, also if it did already, or the reason why it does not. Nothing: calls
   // do not start the actors of that Kind.
@@ -29,7 +34,8 @@ struct CalleeStart {
 };
 using CalleeStarted = absl::AnyInvocable<void(const CalleeStart&)>;
 
-// Starts the actor `name`. Calls `started` after `limit` at the latest, and never inside this call.
+// Starts the actor `name`. Calls `started` after `limit` at the latest, unless the actor has claimed its
+// name and is still in OnStart. It is never called inside this call.
 // False: nothing starts actors any more, and `started` is not called. `client`: the start is requested
 // in its name (forwarding.h); may be null.
 using CalleeStarter = std::function<bool(const Name& name, const ForwardedClient* client,

@@ -9,8 +9,6 @@
 namespace grid::internal {
 namespace {
 
-// For one start of a callee: the member may be cut off from the directory, and the next one not.
-constexpr std::chrono::milliseconds kStartCallee{5'000};
 // After so many, the control thread does its other work.
 constexpr int kMaxActionsInARow = 256;
 
@@ -210,7 +208,7 @@ void Outbox::Perform(TargetQueue::Action action) {
     case TargetQueue::Action::kStart: {
       const auto left = std::chrono::ceil<std::chrono::milliseconds>(action.message->deadline -
                                                                      table().clock().Now());
-      const auto limit = std::clamp(left, std::chrono::milliseconds(1), kStartCallee);
+      const auto limit = std::clamp(left, std::chrono::milliseconds(1), kTimeToClaim);
       const Name* const callee = action.message->Callee();
       if (callee == nullptr || !context_->StartCallee(*callee, action.message->client, limit,
                                                       IfAlive(this, &Outbox::OnStarted))) {

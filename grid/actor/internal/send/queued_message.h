@@ -81,6 +81,8 @@ class QueuedMessage {
  private:
   friend class TargetQueue;
 
+  const absl::Status& WhyLate() const { return actor_error_.ok() ? obstacle_ : actor_error_; }
+
   // The first ones are the lines in which it waits.
   enum Stage : uint8_t { kReady, kLookingUp, kStarting, kParked, kPaused, kOutside };
   enum class StartState : uint8_t {
@@ -105,7 +107,8 @@ class QueuedMessage {
   TimePoint paused_until_;
   TimePoint expected_from_ = TimePoint::min();  // as in CalleeStart
   absl::Status start_error_;
-  absl::Status obstacle_;  // why it had to wait
+  absl::Status actor_error_;  // the last that has ended the actor or its start; kept for a timeout
+  absl::Status obstacle_;     // why it had to wait
 
   // Among the messages in flight to an exclusive holder.
   QueuedMessage* before_ = nullptr;
