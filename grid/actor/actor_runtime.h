@@ -18,6 +18,7 @@
 #include "grid/actor/actor_stats.h"
 #include "grid/actor/internal/host/hook_permits.h"
 #include "grid/actor/internal/host/letter_ledger.h"
+#include "grid/actor/internal/host/restart_pauses.h"
 #include "grid/base/clock.h"
 #include "grid/base/log.h"
 #include "grid/base/log_limit.h"
@@ -74,6 +75,7 @@ struct ActorRuntime {
   std::function<ActorSystem&()> lazy_system = nullptr;
   Totals<ActorStats> counters;
   LetterLedger letters;
+  RestartPauses restart_pauses;
   FailureLogLimit log_limit;
   std::atomic<uint64_t> lost{0};  // messages that were dropped when no sender waited for them
   const std::shared_ptr<HookPermits> hook_permits = std::make_shared<HookPermits>(alarms);

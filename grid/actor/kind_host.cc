@@ -69,6 +69,15 @@ class KindHost::Core final : public std::enable_shared_from_this<Core> {
   void Start(StartArguments arguments, Completion<StartAnswer> completion);
   void Stop(const StopMessage& message, Completion<StopAnswer> completion);
   absl::Status CheckMayStop(const StopMessage& message, const Caller& caller) const;
+  std::optional<StartAnswer> Postpone(const Name& name) const {
+    const auto pause = std::chrono::ceil<std::chrono::milliseconds>(actors_->RestartPause(name));
+    if (pause.count() == 0) return std::nullopt;
+    StartAnswer answer =
+        Rejected(StartAnswer::kFailed,
+                 absl::UnavailableError("the actor keeps ending right after its start"));
+    answer.pause_ms = static_cast<uint32_t>(pause.count());
+    return answer;
+  }
   void Refuse(absl::Status why) {
     std::lock_guard lock(mutex_);
     refusing_ = std::move(why);
@@ -265,6 +274,9 @@ void KindHost::Refuse(absl::Status why) { core_->Refuse(std::move(why)); }
 void KindHost::Start(StartArguments arguments, Completion<StartAnswer> completion) {
   core_->Start(std::move(arguments), std::move(completion));
 }
+std::optional<StartAnswer> KindHost::Postpone(const Name& name) const {
+  return core_->Postpone(name);
+}
 void KindHost::Stop(const StopMessage& message, Completion<StopAnswer> completion) {
   core_->Stop(message, std::move(completion));
 }
@@ -289,6 +301,10 @@ absl::Status KindHost::Serve(Registrar& registrar) {
       redirect.placement = kind->placement.ToString();
       report->Send(StatusOf(redirect, core->self()));
       co_return redirect;
+    }
+    if (const auto later = core->Postpone(arguments->name); later && message.supervised) {
+      report->Send(StatusOf(*later, core->self()));
+      co_return *later;
     }
     arguments->caller = context.caller();
     const StartAnswer answer =

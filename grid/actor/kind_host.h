@@ -17,6 +17,7 @@
 #include <cstdint>
 #include <functional>
 #include <memory>
+#include <optional>
 #include <string>
 
 #include "absl/status/status.h"
@@ -84,6 +85,8 @@ class KindHost {
   // What the handlers do, for callers in this process. The Kind's filter runs on this thread, its
   // factory on those of the ActorSystem.
   void Start(StartArguments arguments, Completion<internal::StartAnswer> completion);
+  // The response to a supervisor that must wait before this start; nothing if it need not.
+  std::optional<internal::StartAnswer> Postpone(const Name& name) const;
   void Stop(const internal::StopMessage& message, Completion<internal::StopAnswer> completion);
 
  private:

@@ -65,6 +65,8 @@ struct StartRequest {
   // The number of actors of the kind on each member, for Spread and Least. If unset, the directory
   // is queried.
   std::optional<std::map<std::string, size_t>> running = {};
+  // For the library: a Patrol asks, and the member may postpone the start.
+  bool supervised = false;
 };
 
 struct StartResult {

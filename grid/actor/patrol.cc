@@ -12,11 +12,13 @@
 #include "absl/strings/str_cat.h"
 #include "grid/actor/actor_metrics.h"
 #include "grid/actor/internal/host/letter_ledger.h"
+#include "grid/actor/internal/supervise/start_protocol.h"
 #include "grid/actor/patrol_plan.h"
 #include "grid/base/if_alive.h"
 #include "grid/base/log_limit.h"
 #include "grid/base/totals.h"
 #include "grid/directory/internal/name_holder.h"
+#include "grid/loop/alarms.h"
 #include "grid/loop/io_strand.h"
 #include "grid/loop/loop_timer.h"
 
@@ -135,6 +137,7 @@ class PatrolCore final : public std::enable_shared_from_this<PatrolCore> {
   bool counted_ = false;  // PatrolStats::desired is known
   bool closed_ = false;
   LoopTimer timer_;  // the period
+  const std::shared_ptr<Alarms> restarts_ = std::make_shared<Alarms>(*options_.io, options_.clock);
   // Grows with each beginning and end of a term. Completions of earlier terms are ignored.
   uint64_t term_ = 0;
 
@@ -392,6 +395,13 @@ void PatrolCore::Finish(const Name& name, const char* what, const absl::Status& 
     unconfirmed_[index] = member;
     ++running_[member];
     work.next = options_.clock->Now() + options_.period;
+  } else if (const auto pause = RestartPauseOf(status); pause.count() > 0) {
+    if (log_limit_.Due(KindOfName(name.text()), "pause", options_.clock->Now())) {
+      Log(LogLevel::kWarning,
+          absl::StrCat(name.text(), " is restarted after a pause: ", status.message()));
+    }
+    work.next = options_.clock->Now() + pause;
+    restarts_->At(work.next, IfAlive(this, &PatrolCore::ActSoon));
   } else {
     ++totals_[failures];
     if (log_limit_.Due(KindOfName(name.text()), what, options_.clock->Now())) {
@@ -474,7 +484,8 @@ void PatrolCore::StartOne(const Name& name, const std::string& on) {
                        .placement = std::move(placement),
                        .parameters = options_.parameters,
                        .policy = options_.start,
-                       .running = running_};
+                       .running = running_,
+                       .supervised = true};
   starter_.Start(std::move(request),
                  BindTo(io(), IfAlive(this, &PatrolCore::OnStarted, term_, name)));
 }
@@ -517,6 +528,7 @@ void PatrolCore::Close() {
   closed_ = true;
   holder_ = nullptr;
   timer_.Clear();
+  restarts_->Close();
   End(patrols_);
   EndTerm();
   {

@@ -179,6 +179,7 @@ class ActorCell final : public ResidentBox {
   std::atomic<TimePoint> begun_through_{};  // the messages that arrived before this have begun
 
   std::atomic<bool> started_with_hook_{false}, retiring_{false};
+  std::atomic<bool> asked_to_retire_{false};  // with or without a hook
   // An early permit is one that was requested while the mailbox was open.
   std::atomic<bool> wants_early_permit_{false}, has_early_permit_{false};
   // Nothing but a lost lease has killed the actor, and its hook is fenced. Changed with the lock.
@@ -198,6 +199,7 @@ class ActorCell final : public ResidentBox {
   Lane body_;             // null: none runs
   absl::Status failure_;  // why the actor is to be restarted or stopped
   Ring<TimePoint> restarts_;
+  TimePoint began_;                     // of the first launch
   LetterCounters* counters_ = nullptr;  // of the last letter
   uint64_t handled_ = 0;                // not counted yet
   TimePoint used_;  // when the last letter began, or a coroutine was seen to run

@@ -50,6 +50,9 @@ class ActorHost {
   // False if this member stops, and takes no more work from that node.
   virtual bool Admits(const Caller&) const { return true; }
 
+  // How long a supervisor must still wait before it starts this actor here (RestartPauses).
+  virtual Duration RestartPause(const Name&) const { return Duration(0); }
+
   // The actors of this process below `path`.
   virtual std::vector<LocalActor> ActorsUnder(const Path& /*path*/) const { return {}; }
   // Grows after each start and each end of an actor.

@@ -24,6 +24,7 @@ constexpr std::chrono::milliseconds kTimeForLastMessages{100};
 }  // namespace
 
 void ActorCell::Retire() {
+  asked_to_retire_ = true;
   if (!started_with_hook_ || stopping() != Stopping::kNo) return Stop(StopMode::kAfterQueue);
   retiring_ = true;
   AskForEarlyPermit();

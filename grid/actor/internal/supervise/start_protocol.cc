@@ -2,9 +2,12 @@
 
 #include <utility>
 
+#include "absl/strings/cord.h"
 #include "absl/strings/str_cat.h"
 
 namespace grid::internal {
+
+constexpr char kRestartPauseUrl[] = "grid/restart-pause";
 
 StartMessage ToMessage(const Name& name, const StartParameters& parameters,
                        const grid::Resources& resources) {
@@ -41,11 +44,18 @@ StartAnswer ToAnswer(StartAnswer::What what, const absl::Status& status, Deliver
 absl::Status StatusOf(const StartAnswer& answer, const std::string& member) {
   if (answer.what <= StartAnswer::kAlreadyRunning) return absl::OkStatus();
   absl::Status status = CarriedStatus(answer.code, answer.text, answer.delivery, member);
+  if (answer.pause_ms > 0)
+    status.SetPayload(kRestartPauseUrl, absl::Cord(absl::StrCat(answer.pause_ms)));
   if (!status.ok()) return status;
   return WithDelivery(
       absl::InternalError(absl::StrCat("at ", member, ": no actor, answer ",
                                        static_cast<int>(answer.what), ", and no reason")),
       Delivery::kMaybeExecuted, /*remote=*/true);
+}
+
+std::chrono::milliseconds RestartPauseOf(const absl::Status& status) {
+  const auto pause = status.GetPayload(kRestartPauseUrl);
+  return std::chrono::milliseconds(pause.has_value() ? std::stoll(std::string(*pause)) : 0);
 }
 
 absl::Status CarriedStatus(int32_t code, const std::string& text, uint8_t delivery,

@@ -9,6 +9,7 @@
 #ifndef GRID_GRID_ACTOR_INTERNAL_SUPERVISE_START_PROTOCOL_H_
 #define GRID_GRID_ACTOR_INTERNAL_SUPERVISE_START_PROTOCOL_H_
 
+#include <chrono>
 #include <cstdint>
 #include <map>
 #include <memory>
@@ -34,7 +35,8 @@ struct StartMessage {
   std::shared_ptr<const ForwardedClient> client = nullptr;
   // The caller knows no placement of the kind, and has used the default one.
   bool default_placement = false;
-  MSGPACK_DEFINE_MAP(name, parameters, resources, isolated, default_placement);
+  bool supervised = false;  // the caller understands StartAnswer::pause_ms
+  MSGPACK_DEFINE_MAP(name, parameters, resources, isolated, default_placement, supervised);
 };
 StartMessage ToMessage(const Name& name, const StartParameters& parameters,
                        const Resources& resources);
@@ -57,11 +59,15 @@ struct StartAnswer {
   uint8_t delivery = 0;  // of the same: a Delivery
   // With kFailed, after StartMessage::default_placement: the placement that the caller must use.
   std::string placement = {};
-  MSGPACK_DEFINE_MAP(what, member, epoch, code, text, delivery, placement);
+  // With kFailed, after StartMessage::supervised: the caller must ask again after this time.
+  uint32_t pause_ms = 0;
+  MSGPACK_DEFINE_MAP(what, member, epoch, code, text, delivery, placement, pause_ms);
 };
 StartAnswer ToAnswer(StartAnswer::What what, const absl::Status& status, Delivery delivery);
 // Why there is no actor; OK where there is one. Carries its delivery class, as from `member`.
 absl::Status StatusOf(const StartAnswer& answer, const std::string& member);
+// StartAnswer::pause_ms, from such a status.
+std::chrono::milliseconds RestartPauseOf(const absl::Status& status);
 
 struct StopMessage {
   std::string name = {};

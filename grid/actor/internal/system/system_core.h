@@ -96,6 +96,9 @@ class SystemCore final : public ActorHost, public std::enable_shared_from_this<S
   void MarkDraining(const Name& name, uint64_t epoch) override;
   bool Trusts(const Name& name, uint64_t epoch, const Caller& caller) const override;
   bool Admits(const Caller& caller) const override { return residents_->Admits(caller); }
+  Duration RestartPause(const Name& name) const override {
+    return runtime_->restart_pauses.Left(name, options_.clock->Now());
+  }
   std::vector<LocalActor> ActorsUnder(const Path& path) const override;
   uint64_t changes() const override { return changes_; }
   bool RunsHere() const override {
