@@ -81,7 +81,9 @@ class GatherResults {
 
   GatherResults() = default;
   GatherResults(internal::RawResults raw, const DecodeLimits& limits)
-      : status_(std::move(raw.status)), cancelled_(raw.cancelled) {
+      : status_(std::move(raw.status)),
+        cancelled_(raw.cancelled),
+        missing_(raw.missing.begin(), raw.missing.end()) {
     for (const internal::RawResult& result : raw.results) {
       results_.insert_or_assign(*result.target, internal::DecodeAnswer<Resp>(result, limits));
     }
@@ -104,10 +106,13 @@ class GatherResults {
   std::vector<Name> succeeded() const { return NamesWhere(true); }
   // The names for which at least one target has failed.
   std::vector<Name> failed() const { return NamesWhere(false); }
+  // The names of Selector::Of that were not asked, because they had no holder that the selector takes.
+  // Excepted names are left out. Empty for Selector::Under, and if the targets could not be listed.
+  std::vector<Name> missing() const { return {missing_.begin(), missing_.end()}; }
 
   // Adds the results of a later GatherAll, and takes its status. A success is never replaced. If a
   // name was asked again, its earlier failures are dropped, also those of targets that no longer
-  // hold it.
+  // hold it. A name stays missing until it has a result.
   void Merge(GatherResults later) {
     std::set<Name> names;
     for (const auto& [target, value] : later.results_) names.insert(target.name);
@@ -117,6 +122,8 @@ class GatherResults {
     }
     // merge() keeps existing results: by now these are successes, or were not asked again.
     results_.merge(later.results_);
+    missing_.merge(later.missing_);
+    for (const auto& [target, value] : results_) missing_.erase(target.name);
     status_ = std::move(later.status_);
     cancelled_ += later.cancelled_;
   }
@@ -148,6 +155,7 @@ class GatherResults {
   absl::Status status_;
   Map results_;
   size_t cancelled_ = 0;
+  std::set<Name> missing_;
 };
 
 // A Gather in flight. Move-only; dropping it cancels the targets that have no result yet. Any

@@ -67,6 +67,25 @@ TEST_F(GatherTest, RetriesAfterOverloadHaveABudget) {
   EXPECT_EQ(counters().retry_budget, 3u);
 }
 
+TEST_F(GatherTest, ListedNamesWithoutAHolderAreMissingUntilTheyHaveAResult) {
+  const Registration second = Register("a", "r/k/2");
+  post_->script = AnswerOne();
+  const Selector listed =
+      Selector::Of({N("r/k/1"), N("r/k/2"), N("r/k/3"), N("r/k/4")}).Except({N("r/k/4")});
+  GatherResults<int64_t> results = GatherAll(To(listed, Routing::All()));
+  EXPECT_TRUE(results.status().ok()) << results.status();
+  EXPECT_EQ(results.size(), 1u);
+  EXPECT_TRUE(results.failed().empty());
+  EXPECT_EQ(results.missing(), (std::vector<Name>{N("r/k/1"), N("r/k/3")}));
+
+  const Registration third = Register("b", "r/k/3");
+  results.Merge(GatherAll(To(Selector::Of(results.missing()), Routing::All())));
+  EXPECT_EQ(results.missing(), std::vector<Name>{N("r/k/1")});
+  // A cancelled call has no result either, but its name had a holder.
+  EXPECT_EQ(GatherAll(To(listed, Routing::First(1))).missing(), std::vector<Name>{N("r/k/1")});
+  EXPECT_TRUE(GatherAll(To(Under("r/none"), Routing::All())).missing().empty());
+}
+
 TEST_F(GatherTest, Nobody) {
   const GatherResults<int64_t> results = GatherAll(To(Under("r/k"), Routing::All()));
   EXPECT_TRUE(results.status().ok());

@@ -99,7 +99,8 @@ struct RawResults {
   absl::Status status;  // why no target was asked, or why it ended early
   std::vector<RawResult> results = {};
   size_t cancelled = 0;
-  bool enough = false;  // as many have succeeded as Routing::First asks for
+  bool enough = false;             // as many have succeeded as Routing::First asks for
+  std::vector<Name> missing = {};  // as in GatherResults
 };
 
 // For an answer of `from` that can't be decoded: "reply: ...", kInvalidArgument, executed.

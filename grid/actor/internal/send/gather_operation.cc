@@ -43,6 +43,12 @@ void GatherOperation::OnListed(const absl::Status& listed) {
       all.push_back(slots_.size());
       slots_.push_back({.candidate = std::move(candidate), .call = calls[twin]});
     }
+    const Selector& selector = core_->selector();
+    for (const Name& name : selector.names()) {
+      const auto holder = known_.lower_bound({name, 0});
+      if (holder != known_.end() && holder->first == name) continue;
+      if (selector.MatchesName(name)) missing_.push_back(name);
+    }
     open_ = slots_.size();
     Enqueue(all);
     const size_t most_members = env.limits().max_fan_out;
@@ -243,6 +249,7 @@ void GatherOperation::Tell() {
     }
     if (all_ && over_) {
       results = {.status = status_, .cancelled = cancelled_, .enough = Enough()};
+      results.missing.swap(missing_);
       results.results.assign(std::make_move_iterator(results_.begin()),
                              std::make_move_iterator(results_.end()));
       results_.clear();

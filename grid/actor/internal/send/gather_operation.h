@@ -101,6 +101,7 @@ class GatherOperation final : public MessageOperation {
 
   absl::Status status_ ABSL_GUARDED_BY(mutex_);
   size_t cancelled_ ABSL_GUARDED_BY(mutex_) = 0;
+  std::vector<Name> missing_ ABSL_GUARDED_BY(mutex_);
   std::deque<RawResult> results_ ABSL_GUARDED_BY(mutex_);  // not read yet
   NextCompletion next_ ABSL_GUARDED_BY(mutex_);
   uint64_t next_number_ ABSL_GUARDED_BY(mutex_) = 0;
