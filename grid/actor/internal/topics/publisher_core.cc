@@ -22,6 +22,16 @@ constexpr int kMaxRounds = 100;
 constexpr size_t kMaxRetiredBytes = 1024;
 // A stop no longer waits for a subscriber that has taken no message for so long.
 constexpr std::chrono::seconds kSubscriberTimeoutInStop{10};
+// A stop waits so long for a queue that overflows, because a burst also overflows a fast subscriber's.
+constexpr std::chrono::milliseconds kOverflowTimeoutInStop{250};
+// The time in which senders learn that a member has released its names before it left.
+constexpr std::chrono::seconds kTimeToSeeRelease{2};
+
+// The health of the member that runs `actor`, as far as the handle knows.
+MemberHealth HostHealth(RecipientsCore& handle, const Name& actor) {
+  const std::vector<CandidatePtr> holders = handle.outbox().Holders(actor);
+  return holders.empty() ? MemberHealth::kUp : holders.back()->member_health();
+}
 
 // Starts one of several operations that share `cancellation`. `start` takes the operation's slot.
 void StartCancellable(Cancellation& cancellation, const auto& start) {
@@ -99,6 +109,7 @@ PublisherCore::~PublisherCore() {
 
 void PublisherCore::AddUnfinished(SentBy senders, UnfinishedWork& work) {
   const Lock lock(mutex_);
+  abandon_at_ = std::min<TimePoint>(abandon_at_, env().clock().Now() + kOverflowTimeoutInStop);
   work.emplace_back(
       [this, self = shared_from_this(), senders, through = sequence_ + waiting_.size()] {
         const Lock later(mutex_);
@@ -109,7 +120,12 @@ void PublisherCore::AddUnfinished(SentBy senders, UnfinishedWork& work) {
       });
 }
 
+bool PublisherCore::IsAbandonedByStop(const Subscriber& subscriber) const {
+  return subscriber.overflow > 0 && abandon_at_ <= env().clock().Now();
+}
+
 bool PublisherCore::DelaysStop(Subscriber& subscriber, uint64_t through) const {
+  if (IsAbandonedByStop(subscriber)) return false;
   if (subscriber.awaited == 0 || (!HasKept(subscriber) && IsAbsent(subscriber))) return false;
   const TimePoint progress = subscriber.deadline - to_->policy().deadline;
   if (env().clock().Now() >= progress + kSubscriberTimeoutInStop) return false;
@@ -377,13 +393,20 @@ void PublisherCore::Spread(const ItemPtr& item) {
   if (item->absent > 0) OfferToPass(*item);
 }
 
-bool PublisherCore::IsAbsent(const Subscriber& subscriber) {
+// A member that is down after the beginning of its stop has usually left, and the actor is about to
+// start elsewhere. It has crashed instead if it was suspect before, or if it keeps the actor's name.
+void PublisherCore::CheckHost(Subscriber& subscriber) {
+  const MemberHealth host = HostHealth(*subscriber.by_name, subscriber.target->target.name);
+  const TimePoint failed = host == MemberHealth::kLeft ? Now() + kTimeToSeeRelease : Now();
+  subscriber.host_failed =
+      host == MemberHealth::kUp ? TimePoint::max() : std::min(subscriber.host_failed, failed);
+}
+
+bool PublisherCore::IsAbsent(const Subscriber& subscriber) const {
   if (!subscriber.stalled) return false;
   if (subscriber.by_name != nullptr) {
-    const auto holders = subscriber.by_name->outbox().Holders(subscriber.target->target.name);
-    const MemberHealth host = holders.empty() ? MemberHealth::kUp : holders.back()->member_health();
-    // A member that has left has released the name, so the actor is about to start elsewhere.
-    return host != MemberHealth::kUp && host != MemberHealth::kLeft;
+    return subscriber.host_failed <= env().clock().Now() &&
+           HostHealth(*subscriber.by_name, subscriber.target->target.name) != MemberHealth::kUp;
   }
   const auto& health = subscriber.member->health;
   return health != nullptr && health->load(std::memory_order_relaxed) != MemberHealth::kUp;
@@ -491,6 +514,7 @@ absl::Status PublisherCore::ApplySlowRule(Subscriber& subscriber, const Item& it
     Release(*Take(subscriber, kept).item);
     ++stats_.missed;
   }
+  subscriber.overflow = subscriber.awaited;
   if (options_.slow == Slow::kDropOldest) return absl::OkStatus();
   ++stats_.missed;
   if (options_.slow == Slow::kDropNewest) {
@@ -647,6 +671,11 @@ void PublisherCore::Close() {
   unlocked_.push_back([carrier = std::move(carrier_)] {});
   for (const auto& [key, subscriber] : subscribers_) {
     while (const std::optional<size_t> first = FirstAwaited(*subscriber)) {
+      if (IsAbandonedByStop(*subscriber)) {
+        // The message counts as missed, like those that the queue has dropped before.
+        subscriber->queue[*first].kept = true;
+        subscriber->queue[*first].promised = false;
+      }
       Abandon(subscriber, *first, why);
     }
   }

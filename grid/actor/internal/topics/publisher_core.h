@@ -120,6 +120,9 @@ class PublisherCore final : public std::enable_shared_from_this<PublisherCore> {
     size_t window = 1;          // the limit of `sent`; it grows with each acknowledgement
     uint64_t slot = 0;          // 0: the member has none for it
     uint64_t acknowledged = 0;  // messages of that slot
+    // `awaited` when the queue last overflowed. 0 once the subscriber has worked off half of that.
+    size_t overflow = 0;
+    TimePoint host_failed = TimePoint::max();  // see CheckHost
 
     // These are about the first message of the queue.
     Attempts attempts = {};
@@ -197,7 +200,11 @@ class PublisherCore final : public std::enable_shared_from_this<PublisherCore> {
   bool IsFull(Subscriber& subscriber, const Item& item) const;
   // Whether it is stalled, and its member is suspect or down. The membership alone may still speak
   // of the process before a restart.
-  static bool IsAbsent(const Subscriber& subscriber);
+  bool IsAbsent(const Subscriber& subscriber) const;
+  // For an actor of Kind::subscriptions: notes from when on its member counts as failed.
+  void CheckHost(Subscriber& subscriber);
+  // Whether the node stops, and no longer waits for this queue because it overflows.
+  bool IsAbandonedByStop(const Subscriber& subscriber) const;
   // Whether a stop should wait for a completed publication in its queue, up to the number `through`.
   bool DelaysStop(Subscriber& subscriber, uint64_t through) const;
   // Queues `item` for a subscriber that is absent, or for another one of its group.
@@ -300,6 +307,7 @@ class PublisherCore final : public std::enable_shared_from_this<PublisherCore> {
   std::vector<ItemPtr> retired_;
   std::optional<Alarms::Id> alarm_;
   PublisherStats stats_;
+  TimePoint abandon_at_ = TimePoint::max();  // see IsAbandonedByStop
 
   std::deque<ItemPtr> waiting_;
   size_t waiting_bytes_ = 0;

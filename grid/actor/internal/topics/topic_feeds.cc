@@ -157,6 +157,9 @@ PublisherCore::Pending PublisherCore::Take(Subscriber& subscriber, size_t index)
 // A message's deadline begins when it is the subscriber's next one, so a long queue makes none late.
 void PublisherCore::BeginNext(Subscriber& subscriber) {
   subscriber.attempts = {};
+  if (2 * subscriber.awaited <= subscriber.overflow && !IsAbandonedByStop(subscriber)) {
+    subscriber.overflow = 0;
+  }
   if (!subscriber.looking_up) StopWaiting(subscriber);
   if (subscriber.awaited == 0) return;
   subscriber.deadline = Now() + to_->policy().deadline;
@@ -423,6 +426,7 @@ void PublisherCore::CheckTimes(const SubscriberPtr& subscriber) {
             absl::DeadlineExceededError("the deadline of the publication has passed"));
   }
   if (subscriber->awaited == 0) return;
+  if (subscriber->by_name != nullptr) CheckHost(*subscriber);
   subscriber->stalled |= subscriber->deadline - to_->policy().deadline + kStalledAfter <= Now();
   if (HasKept(*subscriber)) {
     PassKept(*subscriber);
@@ -524,6 +528,7 @@ void PublisherCore::OnSingle(const SubscriberPtr& subscriber, const Single& sing
   // A message by name has had its retries.
   if (outcome.ok() || subscriber->by_name != nullptr) {
     subscriber->stalled = subscriber->disrupted = false;
+    subscriber->host_failed = TimePoint::max();
     to_->outbox().Answered(*subscriber->target);
     Settle(Take(*subscriber, 0), subscriber->target, outcome);
     subscriber->window = std::min(subscriber->window + 1, kMaxMessagesPerFrame);
