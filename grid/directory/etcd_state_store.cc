@@ -48,7 +48,8 @@ class EtcdChanges final : public std::enable_shared_from_this<EtcdChanges> {
     TimePoint deadline;
     std::unique_ptr<RetryTimer> retry = nullptr;
     absl::Status error = absl::OkStatus();  // of the last request that failed
-    bool maybe_saved = false;
+    // Set once a write of a Save has failed, and so may have landed: the revision known before it.
+    std::optional<uint64_t> maybe_saved_after = std::nullopt;
   };
 
   // The oldest goes first, unlike in RequestTurns. So a change that has waited for its own name does
@@ -98,11 +99,17 @@ class EtcdChanges final : public std::enable_shared_from_this<EtcdChanges> {
     const uint64_t before = record->epoch;
     if (absl::Status fenced = record->Enter(job.name, job.epoch, job.access); !fenced.ok()) {
       // The later holder may have loaded this very state, so the Save must not count as refused.
-      return Finish(job, job.maybe_saved ? absl::UnavailableError(fenced.message()) : fenced);
+      return Finish(job, job.maybe_saved_after ? absl::UnavailableError(fenced.message()) : fenced);
     }
     if (!job.saves()) job.state = std::move(record->state);
     if (!job.saves() && job.epoch == before) return Finish(job);
     const uint64_t revision = pairs.empty() ? 0 : JsonNumber(pairs[0], "mod_revision");
+    // A write that has timed out has landed. An equal state alone would not suffice, because only a
+    // new revision keeps the writes of earlier changes from landing later.
+    if (job.maybe_saved_after && revision > *job.maybe_saved_after && job.epoch == before &&
+        record->state == job.state) {
+      return Finish(job);
+    }
     Ask(job, /*writes=*/true, etcd::Transaction({etcd::Changed(job.key, revision)}, {PutOf(job)}),
         [this, &job](const json::object& answer) {
           etcd::Succeeded(answer) ? Finish(job) : Read(job);
@@ -113,6 +120,15 @@ class EtcdChanges final : public std::enable_shared_from_this<EtcdChanges> {
     return etcd::PutWithoutLease(job.key, StateRecord{job.epoch, job.state}.ToString());
   }
 
+  // A slow server looks like a silent one. A minority of the endpoints therefore shares half of a
+  // stop hook's default time. A Load leaves them sooner, because a read is cheap to repeat.
+  Duration RequestLimit(const Job& job, bool writes) const {
+    constexpr std::chrono::milliseconds kShortest{2'000}, kLongest{5'000};
+    const auto minority = static_cast<uint32_t>(gateway_->options().endpoints.size() / 2);
+    if (job.retry->failures() >= minority) return kLongest;
+    return writes || job.saves() ? std::max(kShortest, kLongest / minority) : kShortest;
+  }
+
   // Later calls `next`, or retries the job, or finishes it.
   void Ask(Job& job, bool writes, json::object body,
            absl::AnyInvocable<void(const json::object&)> next) {
@@ -120,13 +136,13 @@ class EtcdChanges final : public std::enable_shared_from_this<EtcdChanges> {
       if (job.error.ok()) job.error = absl::UnavailableError("etcd is busy with earlier states");
       return PostTo(io_, [this, &job] { Finish(job, job.error); });
     }
-    // A minority of silent servers must not use up a stop hook's time. Beyond that, etcd may be slow.
-    const std::chrono::seconds limit(
-        job.retry->failures() < gateway_->options().endpoints.size() / 2 ? 2 : 5);
+    const Duration limit = RequestLimit(job, writes);
     auto done = [this, &job, writes, known = revision_,
                  next = std::move(next)](const absl::StatusOr<json::object>& answer) mutable {
       failing_ = !answer.ok();
-      if (!answer.ok()) return OnError(job, writes, answer.status());
+      if (failing_ && writes && job.saves() && !job.maybe_saved_after)
+        job.maybe_saved_after = known;
+      if (!answer.ok()) return OnError(job, answer.status());
       // Responses overtake each other, but only a restored backup goes back behind `known`.
       const uint64_t revision = etcd::Revision(*answer);
       revision_ = revision < known ? revision : std::max(revision_, revision);
@@ -135,10 +151,9 @@ class EtcdChanges final : public std::enable_shared_from_this<EtcdChanges> {
     gateway_->Ask(writes ? "/v3/kv/txn" : "/v3/kv/range", std::move(body), limit, std::move(done));
   }
 
-  void OnError(Job& job, bool writes, const absl::Status& error) {
+  void OnError(Job& job, const absl::Status& error) {
     if (!MayPass(error)) return Finish(job, error);
     job.error = error;
-    job.maybe_saved |= writes && job.saves();
     job.retry->SetAfterFailure(job.deadline);
     // The caller may stop waiting before it gets the error.
     if (job.retry->failures() > 1)

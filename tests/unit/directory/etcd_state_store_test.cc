@@ -28,10 +28,16 @@ class EtcdStateStoreTest : public ::testing::Test {
 
   EtcdStateStoreTest() {
     IoStrand::Of(io_).DriveByThisThread();
+    UseEndpoints(2);
+  }
+
+  void UseEndpoints(int count) {
+    EtcdOptions options;
+    options.endpoints = {"http://a:1", "http://b:1", "http://c:1", "http://d:1", "http://e:1"};
+    options.endpoints.resize(count);
     auto http = std::make_unique<FakeHttp>();
     http_ = http.get();
-    gateway_ = std::make_shared<EtcdGateway>(
-        clock_, EtcdOptions{.endpoints = {"http://a:1", "http://b:1"}}, std::move(http));
+    gateway_ = std::make_shared<EtcdGateway>(clock_, std::move(options), std::move(http));
     store_ = MakeStateStoreOn(gateway_, io_, 100'000);
   }
 
@@ -72,7 +78,6 @@ TEST_F(EtcdStateStoreTest, ARetryPrecedesTheNextSave_AndNoWriteCanLandAfterALate
   Respond(written_);
   EXPECT_THAT(results_, ElementsAre(Code::kOk, Code::kOk));
   ASSERT_EQ(http_->asked.size(), 4u);
-  EXPECT_EQ(http_->asked[0].limit, std::chrono::seconds(2));
   EXPECT_EQ(http_->asked[1].origin, "http://b:1");
   EXPECT_THAT(http_->asked[2].body, HasSubstr(EtcdBase64("grid-state 1 5 1\n1")));
   EXPECT_THAT(http_->asked[2].body, HasSubstr(R"("mod_revision":"3")"));
@@ -84,6 +89,57 @@ TEST_F(EtcdStateStoreTest, ASaveThatMayHaveLanded_IsNotReportedAsRefused) {
   Respond(away_);
   Respond(Found("grid-state 1 6 1\n1"));
   EXPECT_THAT(results_, ElementsAre(Code::kUnavailable));
+}
+
+TEST_F(EtcdStateStoreTest, AWriteMayTakeFiveSecondsWithUpToThreeEndpoints) {
+  for (const int endpoints : {1, 2, 3}) {
+    UseEndpoints(endpoints);
+    Save("1");
+    Respond(written_);
+    EXPECT_EQ(http_->asked.at(0).limit, std::chrono::seconds(5)) << endpoints;
+  }
+}
+
+TEST_F(EtcdStateStoreTest, TwoSilentEndpointsOfFiveLeaveHalfOfAStopHooksTime) {
+  UseEndpoints(5);
+  Save("1");
+  for (const Said& said : {away_, away_, Found("grid-state 1 5 -\n"), written_}) Respond(said);
+  EXPECT_THAT(results_, ElementsAre(Code::kOk));
+  ASSERT_EQ(http_->asked.size(), 4u);
+  EXPECT_EQ(http_->asked[0].limit, std::chrono::milliseconds(2'500));
+  EXPECT_EQ(http_->asked[1].limit, std::chrono::milliseconds(2'500));
+  EXPECT_EQ(http_->asked[3].limit, std::chrono::seconds(5));
+}
+
+TEST_F(EtcdStateStoreTest, ALoadLeavesASilentEndpointAfterTwoSeconds) {
+  UseEndpoints(3);
+  store_->Load(N("r/k/a"), 5, BindTo(io_, [this](const StateStore::Loaded& loaded) {
+                 results_.push_back(loaded.status().code());
+               }));
+  testing::Drain(io_);
+  for (const Said& said : {away_, Found("grid-state 1 4 -\n"), written_}) Respond(said);
+  EXPECT_THAT(results_, ElementsAre(Code::kOk));
+  EXPECT_EQ(http_->asked.at(0).limit, std::chrono::seconds(2));
+}
+
+TEST_F(EtcdStateStoreTest, AWriteThatLandsAfterItsTimeoutIsNotRepeated) {
+  Save("1");
+  Respond(away_);
+  Respond(Found("grid-state 1 5 1\n1"));
+  EXPECT_THAT(results_, ElementsAre(Code::kOk));
+  EXPECT_EQ(http_->asked.size(), 2u);
+}
+
+TEST_F(EtcdStateStoreTest, AnEqualStateOfAnEarlierEpochOrRevisionIsWrittenAgain) {
+  // The first round makes revision 3 a known one.
+  for (const char* record : {"grid-state 1 4 1\n1", "grid-state 1 5 1\n1"}) {
+    Save("1");
+    Respond(away_);
+    Respond(Found(record));
+    EXPECT_EQ(http_->waiting.size(), 1u) << record;
+    Respond({200, R"({"succeeded":true,"header":{"revision":"3"}})"});
+  }
+  EXPECT_THAT(results_, ElementsAre(Code::kOk, Code::kOk));
 }
 
 TEST_F(EtcdStateStoreTest, CancellationEndsTheRetries) {
