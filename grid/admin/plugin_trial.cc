@@ -3,6 +3,7 @@
 #include <dlfcn.h>
 #include <fcntl.h>
 #include <linux/filter.h>
+#include <linux/futex.h>
 #include <linux/seccomp.h>
 #include <poll.h>
 #include <sys/prctl.h>
@@ -19,6 +20,7 @@
 #include <cstdint>
 #include <cstdlib>
 #include <string_view>
+#include <thread>
 #include <vector>
 
 #include "absl/cleanup/cleanup.h"
@@ -29,6 +31,8 @@ namespace grid::internal {
 namespace {
 
 constexpr std::chrono::seconds kPluginTrialTimeout{5};
+constexpr std::chrono::seconds kPluginTrialRetryTime{2};
+constexpr std::chrono::milliseconds kPluginTrialRetryPause{10};
 constexpr size_t kMaxPluginTrialOutput = 64 << 10;
 constexpr size_t kMaxProtobufMessage = 300;
 // The child writes this after dlopen. Its exit status is lost in a host that ignores SIGCHLD.
@@ -53,7 +57,8 @@ void CloseHostDescriptors() {
 
 // Makes the usual ways to change a file or reach a server fail. Otherwise a constructor could leave
 // something behind, such as a lock file, that fails its real run. This is no security boundary.
-void DenySideEffects() {
+// With `end_at_held_lock`, a wait for a mutex ends the process by SIGSYS.
+std::vector<sock_filter> PluginTrialFilter(bool end_at_held_lock) {
   constexpr uint32_t kDenied[] = {
 #ifdef SYS_creat
       SYS_creat,    SYS_mkdir,     SYS_rmdir,    SYS_mknod,
@@ -66,6 +71,8 @@ void DenySideEffects() {
       SYS_unlinkat, SYS_renameat2, SYS_truncate, SYS_socket};
   constexpr uint32_t kOpenFlags = offsetof(seccomp_data, args) + 2 * sizeof(uint64_t) +
                                   (std::endian::native == std::endian::big ? 4 : 0);
+  constexpr uint32_t kFutexOperation = kOpenFlags - sizeof(uint64_t);
+  const sock_filter allow = BPF_STMT(BPF_RET | BPF_K, SECCOMP_RET_ALLOW);
   const sock_filter deny = BPF_STMT(BPF_RET | BPF_K, SECCOMP_RET_ERRNO | EACCES);
   std::vector<sock_filter> code;
   code.push_back(BPF_STMT(BPF_LD | BPF_W | BPF_ABS, offsetof(seccomp_data, nr)));
@@ -73,18 +80,24 @@ void DenySideEffects() {
     code.push_back(BPF_JUMP(BPF_JMP | BPF_JEQ | BPF_K, call, 0, 1));
     code.push_back(deny);
   }
+  if (end_at_held_lock) {
+    code.push_back(BPF_JUMP(BPF_JMP | BPF_JEQ | BPF_K, SYS_futex, 0, 4));
+    code.push_back(BPF_STMT(BPF_LD | BPF_W | BPF_ABS, kFutexOperation));
+    code.push_back(BPF_JUMP(BPF_JMP | BPF_JEQ | BPF_K, FUTEX_WAIT_PRIVATE, 0, 1));
+    code.push_back(BPF_STMT(BPF_RET | BPF_K, SECCOMP_RET_TRAP));
+    code.push_back(allow);
+  }
   code.push_back(BPF_JUMP(BPF_JMP | BPF_JEQ | BPF_K, SYS_openat, 0, 3));
   code.push_back(BPF_STMT(BPF_LD | BPF_W | BPF_ABS, kOpenFlags));
   code.push_back(BPF_JUMP(BPF_JMP | BPF_JSET | BPF_K, O_WRONLY | O_RDWR | O_CREAT, 0, 1));
   code.push_back(deny);
-  code.push_back(BPF_STMT(BPF_RET | BPF_K, SECCOMP_RET_ALLOW));
-  const sock_fprog filter = {.len = static_cast<uint16_t>(code.size()), .filter = code.data()};
-  prctl(PR_SET_NO_NEW_PRIVS, 1L, 0L, 0L, 0L);
-  prctl(PR_SET_SECCOMP, long{SECCOMP_MODE_FILTER}, &filter, 0L, 0L);
+  code.push_back(allow);
+  return code;
 }
 
 // noexcept, because Protobuf before version 22 throws, and the host's stack must not unwind here.
-[[noreturn]] void RunPluginTrial(const char* path, int output) noexcept {
+// Nothing may allocate before the filter is installed, because the allocator may be locked.
+[[noreturn]] void RunPluginTrial(const char* path, int output, const sock_fprog& filter) noexcept {
   setpgid(0, 0);
   prctl(PR_SET_PDEATHSIG, SIGKILL);
   // Neither the host's crash reporter nor a core dump should see this process.
@@ -94,7 +107,8 @@ void DenySideEffects() {
   dup2(output, STDERR_FILENO);
   dup2(open("/dev/null", O_RDONLY), STDIN_FILENO);
   CloseHostDescriptors();
-  DenySideEffects();
+  prctl(PR_SET_NO_NEW_PRIVS, 1L, 0L, 0L, 0L);
+  prctl(PR_SET_SECCOMP, long{SECCOMP_MODE_FILTER}, &filter, 0L, 0L);
   dlopen(path, RTLD_NOW | RTLD_LOCAL);
   const ssize_t written =
       write(STDERR_FILENO, kPluginTrialLoaded.data(), kPluginTrialLoaded.size());
@@ -102,8 +116,7 @@ void DenySideEffects() {
 }
 
 // Returns the end of the child's output, once it has loaded the plugin or died, or the time is over.
-std::string ReadPluginTrial(int input) {
-  const auto deadline = std::chrono::steady_clock::now() + kPluginTrialTimeout;
+std::string ReadPluginTrial(int input, std::chrono::steady_clock::time_point deadline) {
   std::string output;
   while (std::chrono::steady_clock::now() < deadline &&
          output.find(kPluginTrialLoaded) == std::string::npos) {
@@ -118,22 +131,15 @@ std::string ReadPluginTrial(int input) {
   return output;
 }
 
-}  // namespace
+// fork would run the pthread_atfork handlers of all libraries, which can harm this process. That of
+// OpenBLAS ends its threads, and hangs if they are computing. _Fork exists since glibc 2.34.
+pid_t ForkWithoutHandlers() {
+  const auto of_libc = reinterpret_cast<pid_t (*)()>(dlsym(RTLD_DEFAULT, "_Fork"));
+  if (of_libc != nullptr) return of_libc();
+  return static_cast<pid_t>(syscall(SYS_clone, long{SIGCHLD}, 0L, 0L, 0L, 0L));
+}
 
-std::optional<std::string> FindProtobufConflict(const std::string& path) {
-  int ends[2];
-  if (pipe2(ends, O_CLOEXEC) != 0) return std::nullopt;
-  const absl::Cleanup close_input = [&] { close(ends[0]); };
-  const pid_t child = fork();
-  if (child == 0) RunPluginTrial(path.c_str(), ends[1]);
-  close(ends[1]);
-  if (child < 0) return std::nullopt;
-  setpgid(child, child);
-  const std::string output = ReadPluginTrial(ends[0]);
-  kill(-child, SIGKILL);  // with the processes that a constructor has started
-  while (waitpid(child, nullptr, 0) < 0 && errno == EINTR) continue;
-
-  if (output.find(kPluginTrialLoaded) != std::string::npos) return std::nullopt;
+std::optional<std::string> ProtobufConflictIn(const std::string& output) {
   for (const std::string_view conflict : kProtobufConflicts) {
     const size_t at = output.find(conflict);
     if (at == std::string::npos) continue;
@@ -141,6 +147,38 @@ std::optional<std::string> FindProtobufConflict(const std::string& path) {
     return absl::CHexEscape(absl::StrReplaceAll(rest.substr(0, rest.find('\n')), {{"\"", ""}}));
   }
   return std::nullopt;
+}
+
+}  // namespace
+
+// The child inherits the locks that other threads hold, such as the allocator's, and would wait for
+// them for ever. It then ends, and another child is tried. Only the last one may wait, because the
+// lock may also belong to a thread that a constructor has started.
+std::optional<std::string> FindProtobufConflict(const std::string& path) {
+  const auto start = std::chrono::steady_clock::now();
+  for (;;) {
+    const bool may_retry = std::chrono::steady_clock::now() < start + kPluginTrialRetryTime;
+    std::vector<sock_filter> code = PluginTrialFilter(/*end_at_held_lock=*/may_retry);
+    const sock_fprog filter = {.len = static_cast<uint16_t>(code.size()), .filter = code.data()};
+    int ends[2];
+    if (pipe2(ends, O_CLOEXEC) != 0) return std::nullopt;
+    const absl::Cleanup close_input = [&] { close(ends[0]); };
+    const pid_t child = ForkWithoutHandlers();
+    if (child == 0) RunPluginTrial(path.c_str(), ends[1], filter);
+    close(ends[1]);
+    if (child < 0) return std::nullopt;
+    setpgid(child, child);
+    const std::string output = ReadPluginTrial(ends[0], start + kPluginTrialTimeout);
+    kill(-child, SIGKILL);  // with the processes that a constructor has started
+    int status = SIGSYS;    // stays if the host ignores SIGCHLD
+    while (waitpid(child, &status, 0) < 0 && errno == EINTR) continue;
+
+    if (output.find(kPluginTrialLoaded) != std::string::npos) return std::nullopt;
+    std::optional<std::string> conflict = ProtobufConflictIn(output);
+    if (conflict || !may_retry || !WIFSIGNALED(status) || WTERMSIG(status) != SIGSYS)
+      return conflict;
+    std::this_thread::sleep_for(kPluginTrialRetryPause);
+  }
 }
 
 }  // namespace grid::internal

@@ -14,6 +14,7 @@ namespace grid::internal {
 // Returns libprotobuf's message if it ends the copy. The copy runs the static constructors of `path`
 // and its libraries, without this process's descriptors and threads, and can't write files or open
 // sockets. Any other failure may be due to that, and so returns nullopt. Blocks for at most 5 s.
+// No pthread_atfork handler runs.
 std::optional<std::string> FindProtobufConflict(const std::string& path);
 
 }  // namespace grid::internal

@@ -119,6 +119,14 @@ TEST_F(PluginsTest, AReloadLoadsNewPlugins_WithTheirActors) {
 class ProtoPluginTest : public PluginsTest {
  protected:
   Result Reload() { return RunProgram({kGridctl, "reload", "--remote", names_.node}); }
+  // `action` is for the static constructor of proto_plugin.cc.
+  void ExpectDuplicateIsFound(const char* action) {
+    setenv("PROTO_PLUGIN_ACTION", action, /*overwrite=*/1);
+    const absl::Cleanup unset = [] { unsetenv("PROTO_PLUGIN_ACTION"); };
+    Put("shop/a.so", own_);
+    Put("shop/b.so", own_);
+    EXPECT_THAT(Refusal(), OneLineWith("b.so: repeats Protobuf definitions"));
+  }
 
   const std::string own_ = ReadWholeFile(ProgramPath("own_proto_plugin.so"));
   const std::string shared_ = ReadWholeFile(ProgramPath("shared_proto_plugin.so"));
@@ -145,6 +153,16 @@ TEST_F(ProtoPluginTest, DuplicateFailsTheReloadAndLeavesNothingLoaded) {
   // In the descriptor, the name follows its length. The names of C++ symbols must stay.
   Put("shop/b.so", absl::StrReplaceAll(other_file_, {{"\011FirstItem", "\011OtherItem"}}));
   EXPECT_THAT(Reload().out, HasSubstr("loaded the plugin"));
+}
+
+TEST_F(ProtoPluginTest, TheTrialRunsNoForkHandler) { ExpectDuplicateIsFound("forbid fork"); }
+
+TEST_F(ProtoPluginTest, ATrialThatInheritsAHeldLockIsRepeated) {
+  ExpectDuplicateIsFound("hold lock");
+}
+
+TEST_F(ProtoPluginTest, AConstructorMayWaitForItsOwnLock) {
+  ExpectDuplicateIsFound("wait for own lock");
 }
 
 TEST_F(ProtoPluginTest, AStaticConstructorTakesEffectOnce) {
