@@ -13,6 +13,7 @@
 #include <cerrno>
 #include <chrono>
 #include <climits>
+#include <condition_variable>
 #include <cstdlib>
 #include <deque>
 #include <mutex>
@@ -32,7 +33,9 @@ bool AwaitStandardError(int milliseconds) {
   return poll(&wanted, 1, milliseconds) > 0;
 }
 
-// Returns the bytes written, or the negative errno.
+constexpr ssize_t kOnlyBlockingWrites = INT_MIN;
+
+// Returns the bytes written, the negative errno, or kOnlyBlockingWrites.
 ssize_t WriteWithoutWaiting(std::string_view text) {
   const auto result = [](ssize_t size) { return size < 0 ? -errno : size; };
   struct stat file {};
@@ -43,9 +46,11 @@ ssize_t WriteWithoutWaiting(std::string_view text) {
   ssize_t size = result(pwritev2(STDERR_FILENO, &part, 1, -1, RWF_NOWAIT));
   if (size >= 0 || size == -EAGAIN || size == -EPIPE || size == -EBADF) return size;
   // Terminals, named pipes and older kernels refuse that flag. A second open has flags of its own.
-  // Without one, only another writer can take the room that poll has found.
   if (!AwaitStandardError(0)) return -EAGAIN;
   const int own = open("/proc/self/fd/2", O_WRONLY | O_NONBLOCK | O_NOCTTY | O_CLOEXEC);
+  // That fails if another user owns the file. In a pipe, poll has found room for PIPE_BUF bytes,
+  // which only another writer can take. A terminal may not even have room for a newline.
+  if (own < 0 && isatty(STDERR_FILENO) != 0) return kOnlyBlockingWrites;
   size = result(
       write(own < 0 ? STDERR_FILENO : own, text.data(), std::min<size_t>(text.size(), PIPE_BUF)));
   if (own >= 0) close(own);
@@ -90,7 +95,7 @@ class LineBuffer {
   }
 
   void Write(std::string line) {
-    const std::lock_guard lock(mutex_);
+    std::unique_lock lock(mutex_);
     Flush();
     if (unreported_ > 0 || bytes_ >= kMostBytes) {
       ++unreported_;
@@ -107,6 +112,9 @@ class LineBuffer {
     has_thread_ =
         CreateThreads([this] { std::thread([this] { Drain(Time::max()); }).detach(); }).ok();
     pthread_sigmask(SIG_SETMASK, &before, nullptr);
+    // If there is room, the line should be out before a crash or other output can follow it.
+    if (has_thread_ && AwaitStandardError(0))
+      drained_.wait_for(lock, std::chrono::milliseconds(10));
   }
 
  private:
@@ -122,12 +130,24 @@ class LineBuffer {
     lines_.push_back(std::move(line));
   }
 
+  // Other threads only append to lines_ meanwhile, so its first entry stays valid.
+  ssize_t WriteUnlocked(std::string_view text) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_) {
+    in_blocking_write_ = true;
+    mutex_.unlock();
+    ssize_t size = write(STDERR_FILENO, text.data(), text.size());
+    if (size < 0) size = -errno;
+    mutex_.lock();
+    in_blocking_write_ = false;
+    return size;
+  }
+
   // One write for each line, so that lines do not mix with those of other writers.
-  void WriteLines() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_) {
-    while (!lines_.empty()) {
+  void WriteLines(bool may_block) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_) {
+    while (!lines_.empty() && !in_blocking_write_) {
       Entry& line = lines_.front();
-      const ssize_t size = WriteWithoutSignal(line.text);
-      if (size == -EAGAIN || size == -EINTR) return;
+      ssize_t size = WriteWithoutSignal(line.text);
+      if (size == kOnlyBlockingWrites && may_block) size = WriteUnlocked(line.text);
+      if (size == kOnlyBlockingWrites || size == -EAGAIN || size == -EINTR) return;
       if (size <= 0) {
         unreported_ += std::max<uint64_t>(line.reported, 1);
         if (line.reported == 0) ++dropped_log_lines;
@@ -138,23 +158,23 @@ class LineBuffer {
     }
   }
 
-  void Flush() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_) {
-    WriteLines();
+  void Flush(bool may_block = false) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_) {
+    WriteLines(may_block);
     if (!lines_.empty() || unreported_ == 0) return;
     const uint64_t lines = std::exchange(unreported_, 0);
     Push({absl::StrCat("grid: dropped ", lines,
                        " log lines because standard error did not accept them\n"),
           lines});
-    WriteLines();
+    WriteLines(may_block);
   }
 
   void Drain(Time end) {
     do {
       {
         const std::lock_guard lock(mutex_);
-        Flush();
+        Flush(/*may_block=*/end == Time::max());
         has_thread_ = has_thread_ && !lines_.empty();
-        if (lines_.empty()) return;
+        if (lines_.empty()) return drained_.notify_all();
       }
       // The pause prevents a busy loop if poll finds room that a write does not get.
       std::this_thread::sleep_for(std::chrono::milliseconds(1));
@@ -165,9 +185,11 @@ class LineBuffer {
   const LineBuffer* of_parent_ =
       nullptr;  // may be locked; kept so that it is not reported as a leak
   std::mutex mutex_;
+  std::condition_variable drained_;
   std::deque<Entry> lines_ ABSL_GUARDED_BY(mutex_);
   size_t bytes_ ABSL_GUARDED_BY(mutex_) = 0;
   uint64_t unreported_ ABSL_GUARDED_BY(mutex_) = 0;  // dropped lines
+  bool in_blocking_write_ ABSL_GUARDED_BY(mutex_) = false;
   bool has_thread_ ABSL_GUARDED_BY(mutex_) = false;
 };
 

@@ -6,6 +6,7 @@
 // line, and raises no signal. The descriptor's flags and the signal actions stay as they are.
 //
 // A regular file has no reader, and Linux can't write it without waiting for its file system.
+// Only the thread writes to another user's terminal. While that has room, a caller waits up to 10 ms.
 #ifndef GRID_HANDLERS_INTERNAL_STANDARD_ERROR_H_
 #define GRID_HANDLERS_INTERNAL_STANDARD_ERROR_H_
 

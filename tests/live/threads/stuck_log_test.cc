@@ -1,9 +1,11 @@
 // The default log while the reader of standard error is stuck or has gone.
 #include <fcntl.h>
 #include <gmock/gmock.h>
+#include <linux/capability.h>
 #include <signal.h>
 #include <sys/socket.h>
 #include <sys/stat.h>
+#include <sys/syscall.h>
 #include <unistd.h>
 
 #include <array>
@@ -76,8 +78,7 @@ void LogLines(int count) {
 class StuckLog : public ::testing::TestWithParam<std::string> {};
 INSTANTIATE_TEST_SUITE_P(, StuckLog, ::testing::Values("pipe", "socket", "fifo", "terminal"));
 
-TEST_P(StuckLog, KeepsTheFirstLinesInOrderAndCountsTheRest) {
-  Redirect redirect(GetParam());
+void ExpectFirstLinesAndCountOfRest(Redirect& redirect) {
   const uint64_t before = internal::DroppedLogLines();
   LogLines(1000);
   EXPECT_EQ(fcntl(STDERR_FILENO, F_GETFL) & O_NONBLOCK, 0);
@@ -88,6 +89,51 @@ TEST_P(StuckLog, KeepsTheFirstLinesInOrderAndCountsTheRest) {
   EXPECT_THAT(redirect.NextLine(), HasSubstr(absl::StrCat("dropped ", dropped, " log lines")));
   LogLines(1);
   EXPECT_THAT(redirect.NextLine(), HasSubstr(Numbered(0)));
+}
+
+TEST_P(StuckLog, KeepsTheFirstLinesInOrderAndCountsTheRest) {
+  Redirect redirect(GetParam());
+  ExpectFirstLinesAndCountOfRest(redirect);
+}
+
+// Runs `body` and exits, with a standard error that this process can't open again, as after su.
+[[noreturn]] void RunAsAnotherUser(const std::string& kind, void (*body)(Redirect&)) {
+  Redirect redirect(kind);
+  // This runs after the log's own function, whose thread may still use the descriptor.
+  std::atexit([] { _exit(::testing::Test::HasFailure() ? 1 : 0); });
+  __user_cap_header_struct header{_LINUX_CAPABILITY_VERSION_3, 0};
+  std::array<__user_cap_data_struct, 2> no_capabilities{};
+  EXPECT_EQ(syscall(SYS_capset, &header, no_capabilities.data()), 0);
+  EXPECT_EQ(fchmod(STDERR_FILENO, 0), 0);
+  EXPECT_EQ(open("/proc/self/fd/2", O_WRONLY | O_NOCTTY), -1);
+  body(redirect);
+  std::exit(2);
+}
+
+class LogOfAnotherUser : public ::testing::TestWithParam<std::string> {
+ protected:
+  void ExpectPasses(void (*body)(Redirect&)) {
+    GTEST_FLAG_SET(death_test_style, "threadsafe");
+    EXPECT_EXIT(RunAsAnotherUser(GetParam(), body), ::testing::ExitedWithCode(0), "");
+  }
+};
+INSTANTIATE_TEST_SUITE_P(, LogOfAnotherUser, ::testing::Values("fifo", "terminal"));
+
+TEST_P(LogOfAnotherUser, KeepsTheFirstLinesInOrderAndCountsTheRest) {
+  ExpectPasses(ExpectFirstLinesAndCountOfRest);
+}
+
+TEST_P(LogOfAnotherUser, AStuckReaderDoesNotPreventTheExit) {
+  ExpectPasses([](Redirect&) { LogLines(100); });
+}
+
+TEST_P(LogOfAnotherUser, AWorkingReaderGetsEveryLine) {
+  ExpectPasses([](Redirect& redirect) {
+    for (int i = 0; i < 300; ++i) {
+      LogLines(1);
+      ASSERT_THAT(redirect.NextLine(), HasSubstr(Numbered(0)));
+    }
+  });
 }
 
 TEST_P(StuckLog, AClosedReaderRaisesNoSignal) {
