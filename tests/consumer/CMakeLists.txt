@@ -37,6 +37,13 @@ add_library(greeter MODULE ../../tools/examples/plugin/greeter.cc)
 target_link_libraries(greeter PRIVATE grid::plugin)
 set_target_properties(greeter PROPERTIES LIBRARY_OUTPUT_DIRECTORY plugins/shop)
 
+# The same objects, linked by the files for pkg-config.
+find_package(PkgConfig REQUIRED)
+pkg_check_modules(admin REQUIRED IMPORTED_TARGET grid-admin)
+add_executable(with_pkg_config $<TARGET_OBJECTS:with_admin>)
+target_link_libraries(with_pkg_config PRIVATE PkgConfig::admin)
+set_target_properties(with_pkg_config PROPERTIES LINKER_LANGUAGE CXX)
+
 add_executable(with_http ../../tools/examples/http/inventory.cc)
 target_link_libraries(with_http PRIVATE grid::http)
 

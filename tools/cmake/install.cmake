@@ -2,6 +2,7 @@
 #   include/grid-rpc/   the headers of installed_headers.txt, included as "grid/manager.h" and so on
 #   include/grid-rpc/third_party/   msgpack-c's, if the system has none of its own
 #   lib/                libgrid.a libgrid.so libgrid_rpc.a libgrid_admin.a libgrid_http.a libgrid_testing.a
+#                       libgrid_static.a, a link to libgrid.a
 #   lib/cmake/grid/     find_package(grid); gridConfig.cmake.in lists the targets
 #   lib/pkgconfig/      grid.pc (libgrid.so), grid-static.pc (libgrid.a), grid-rpc.pc and so on
 #   bin/                gridnode gridctl protoc-gen-grid
@@ -165,7 +166,7 @@ endif()
 if(TARGET grid_shared)
   grid_pkg_config(grid "shared library" LIBS -lgrid ${pc_headers})
 endif()
-grid_pkg_config(grid-static "static library" LIBS -l:libgrid.a ${pc_static})
+grid_pkg_config(grid-static "static library" LIBS -lgrid_static ${pc_static})
 grid_pkg_config(grid-rpc "static library without clusters" LIBS -lgrid_rpc ${pc_static})
 grid_pkg_config(grid-admin "admin port and settings" LIBS -lgrid_admin -ldl REQUIRES ${pc_admin})
 grid_pkg_config(grid-http "calls over HTTP" LIBS -lgrid_http REQUIRES ${pc_http})
@@ -180,4 +181,11 @@ install(
   execute_process(COMMAND \"${CMAKE_STRIP}\" --strip-debug \${archives} COMMAND_ERROR_IS_FATAL ANY)
 endif()"
   COMPONENT libgrid-dev
+)
+
+# grid-static.pc needs a name that only the archive has. -lgrid would find libgrid.so, and CMake's
+# pkg_check_modules does not resolve -l:libgrid.a.
+file(CREATE_LINK libgrid.a "${PROJECT_BINARY_DIR}/libgrid_static.a" SYMBOLIC)
+install(
+  FILES "${PROJECT_BINARY_DIR}/libgrid_static.a" DESTINATION "${CMAKE_INSTALL_LIBDIR}" COMPONENT libgrid-dev
 )
