@@ -1,16 +1,18 @@
 # Three members on one machine. GRID_TOKEN in the environment is the auth token that they share.
+# GRID_ADMIN_TOKEN permits `gridctl calls` and the actions of the console.
 name: grid
 
 x-member: &member
   build:
     context: ../../..
     dockerfile: tools/examples/docker/Dockerfile
-  secrets: [token]
+  secrets: [token, admin-token]
   # For `docker compose exec grid-1 gridctl status`.
   environment:
     GRIDCTL_CLUSTER: shop
     GRIDCTL_REMOTE: http://grid-1:7420
     GRIDCTL_TOKEN_FILE: /run/secrets/token
+    GRIDCTL_ADMIN_TOKEN_FILE: /run/secrets/admin-token
   restart: unless-stopped
   # A member drains for up to 30 s, and then hands over its names.
   stop_grace_period: 45s
@@ -26,6 +28,7 @@ services:
       - --peer=grid-2:7420
       - --peer=grid-3:7420
       - --token-file=/run/secrets/token
+      - --admin-token-file=/run/secrets/admin-token
   grid-2:
     <<: *member
     ports: ["127.0.0.1:7422:7421"]
@@ -36,6 +39,7 @@ services:
       - --peer=grid-1:7420
       - --peer=grid-3:7420
       - --token-file=/run/secrets/token
+      - --admin-token-file=/run/secrets/admin-token
   grid-3:
     <<: *member
     ports: ["127.0.0.1:7423:7421"]
@@ -46,7 +50,10 @@ services:
       - --peer=grid-1:7420
       - --peer=grid-2:7420
       - --token-file=/run/secrets/token
+      - --admin-token-file=/run/secrets/admin-token
 
 secrets:
   token:
     environment: GRID_TOKEN
+  admin-token:
+    environment: GRID_ADMIN_TOKEN

@@ -33,6 +33,7 @@ spec:
       containers:
         - name: grid
           image: gridnode  # yours: gridnode, or a program that reads the same flags
+          imagePullPolicy: IfNotPresent  # for an image without a tag, the default ignores a local copy
           args:
             - --cluster=shop
             - --local=$(POD_NAME).grid.shop.svc:7420
