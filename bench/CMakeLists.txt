@@ -69,11 +69,6 @@ grid_program(
   bench_idle SOURCES e2e/grid_idle.cc e2e/idle_streams.cc e2e/idle_connections.cc LINK bench_common
 )
 grid_precompile(bench_idle program)
-grid_program(bench_distance SOURCES e2e/grid_distance.cc LINK bench_common grid_testing)
-grid_precompile(bench_distance program)
-bench_smoke_test(
-  bench_distance -- --round-trip 2ms --duration 100ms --warm-up 100ms
-)
 foreach(program IN ITEMS grid_topics grid_calls grid_forms grid_hedges)
   grid_program(bench_${program}_sends SOURCES e2e/${program}.cc LINK bench_common)
   grid_precompile(bench_${program}_sends program)
