@@ -389,6 +389,10 @@ ClusterLists ClusterDiscovery::Derive() const {
     const bool votes = std::count(configured_.voters.begin(), configured_.voters.end(), member) > 0;
     if (votes || !sources_.contains(member)) named.push_back(member);
   }
+  if (!client_) {
+    lists.configured.insert(named.begin(), named.end());
+    lists.configured.insert(configured_.voters.begin(), configured_.voters.end());
+  }
   std::set<std::string> found = AddDiscovered(lists);
   // DNS may show each side of a partition only itself, so named members make better seeds.
   lists.seeds = named;

@@ -43,6 +43,7 @@ struct ClusterLists {
   std::vector<std::string> problems = {};             // of the sources of discovery
   std::string zone = {};                              // this node's, by a source of discovery
   std::map<std::string, std::string> addresses = {};  // at which to dial the discovered members
+  std::set<std::string> configured = {};  // the members and voters that a member's options name
 
   friend bool operator==(const ClusterLists&, const ClusterLists&) = default;
 };

@@ -72,8 +72,10 @@ struct DirectoryReport {
   std::vector<std::string> limits = {};
   int64_t wait_seconds = 0;
   std::vector<std::string> successors = {};
+  // Configured members that are not in its view. Missing in release 0.5 and earlier.
+  std::vector<std::string> absent = {};
   MSGPACK_DEFINE_MAP(leader, voters, problem, watches_interrupted, watches_silent, strangers,
-                     discovery, limits, wait_seconds, successors);
+                     discovery, limits, wait_seconds, successors, absent);
 };
 // From the AdminOptions of the member's program.
 struct ProgramReport {

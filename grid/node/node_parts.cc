@@ -358,16 +358,23 @@ DirectoryReport NodeParts::ReportDirectory() const {
   const std::vector<std::string> own = directory().LimitsReached();
   std::set<std::string> limits(own.begin(), own.end());
   limits.insert(obstacles.limits.begin(), obstacles.limits.end());
+  const ClusterLists lists = discovery_->lists();
+  const std::shared_ptr<const MembershipView> view = members_->View();
+  std::vector<std::string> absent;
+  for (const std::string& name : lists.configured) {
+    if (name != members_->self() && view->Find(name) == nullptr) absent.push_back(name);
+  }
   return {.leader = std::move(election.leader),
-          .voters = election_ != nullptr ? discovery_->lists().voters : std::vector<std::string>(),
+          .voters = election_ != nullptr ? lists.voters : std::vector<std::string>(),
           .problem = std::string(Blocked().message()),
           .watches_interrupted = stats.watches_interrupted,
           .watches_silent = stats.watches_silent,
           .strangers = std::move(election.strangers),
-          .discovery = discovery_->lists().problems,
+          .discovery = lists.problems,
           .limits = {limits.begin(), limits.end()},
           .wait_seconds = std::chrono::ceil<std::chrono::seconds>(obstacles.wait).count(),
-          .successors = std::move(obstacles.successors)};
+          .successors = std::move(obstacles.successors),
+          .absent = std::move(absent)};
 }
 
 absl::Status NodeParts::KeepRunning() {

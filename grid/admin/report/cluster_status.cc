@@ -4,6 +4,7 @@
 #include <boost/json/array.hpp>
 #include <chrono>
 #include <cmath>
+#include <map>
 #include <optional>
 #include <string_view>
 
@@ -149,6 +150,21 @@ void AddDirectoryProblems(const MemberReports& told, std::vector<std::string>& p
       add(absl::StrCat("has ", directory.watches_interrupted,
                        " watches that have lost the directory and see no changes"));
     }
+  }
+}
+
+// The view forgets a member that is down, and never has one that did not start.
+void AddAbsentMembers(const ClusterReport& report, const MemberReports& told,
+                      std::vector<std::string>& problems) {
+  std::map<std::string, std::string> listed_by;
+  for (const MemberReport& member : told.members) {
+    for (const std::string& name : member.directory.absent) listed_by.emplace(name, member.member);
+  }
+  for (const ReportedMember& member : report.members) listed_by.erase(member.name);
+  for (const auto& [name, member] : listed_by) {
+    problems.push_back(absl::StrCat(internal::Quoted(name), " is absent, although ",
+                                    internal::Quoted(member),
+                                    " lists it; start it, or remove it from the member lists"));
   }
 }
 
@@ -370,6 +386,7 @@ std::vector<std::string> ProblemsOf(const ClusterReport& report, const MemberRep
     if (Metric(report, member, "memory").value_or(0) >= kMuch)
       add("is low on memory; see gridctl top");
   }
+  AddAbsentMembers(report, told, problems);
   AddDirectoryProblems(told, problems);
   AddReportedProblems(told, problems);
   return problems;
