@@ -114,8 +114,9 @@ class ActorContext {
   // Never runs again, also when it was already due. False: it has ended.
   bool CancelTimer(ActorTimer timer);
 
-  // Subscribes this actor to `topic` (publisher.h), until it unsubscribes or ends, or its member
-  // drains or begins to stop. A restart keeps the subscription, and a second call adds none.
+  // Subscribes this actor to `topic` (publisher.h), until it unsubscribes or ends. A restart keeps
+  // the subscription, and a second call adds none. An exclusive actor that moves and subscribes again
+  // gets the messages that its publishers have kept (grid/docs/topics.md).
   // Completes once it is registered, on the associated executor or else the control thread. Errors as
   // ActorSystem::Start: it counts for max_actors, and an isolated actor gets kFailedPrecondition.
   template <typename Token = boost::asio::use_awaitable_t<>>

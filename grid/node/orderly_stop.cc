@@ -13,6 +13,7 @@
 #include "grid/actor/internal/system/system_core.h"
 #include "grid/actor/placement.h"
 #include "grid/node/cluster_discovery.h"
+#include "grid/node/subscriber_moves.h"
 #include "grid/runtime/manager/manager_core.h"
 #include "handlers/internal/status_in.h"
 
@@ -29,7 +30,9 @@ constexpr int kLongestChain = 8;
 // The waits of one stop.
 class StopSteps {
  public:
-  StopSteps(const Clock& clock, WaitForStep wait) : clock_(clock), wait_(wait) {}
+  // `moves` advance during each Finish, and may be null.
+  StopSteps(const Clock& clock, WaitForStep wait, SubscriberMoves* moves)
+      : clock_(clock), wait_(wait), moves_(moves) {}
 
   Duration Left(TimePoint end) const { return std::max<Duration>(end - clock_.Now(), Duration(0)); }
 
@@ -57,6 +60,7 @@ class StopSteps {
       while (!work.empty() && work.back()()) work.pop_back();
       if (work.empty() || clock_.Now() >= end) return;
       meanwhile();
+      if (moves_ != nullptr && moves_->Advance()) interval = std::chrono::milliseconds(5);
       wait_(pause, std::min(interval, Left(end)));
       interval = std::min<Duration>(2 * interval, std::chrono::milliseconds(50));
     }
@@ -65,6 +69,7 @@ class StopSteps {
  private:
   const Clock& clock_;
   const WaitForStep wait_;
+  SubscriberMoves* const moves_;
 };
 
 bool HasWorkInStop(const Member* member) {
@@ -113,7 +118,9 @@ bool IsVoteNeeded(Manager& manager, const NodeParts& parts) {
 
 absl::Status StopInOrder(Manager& manager, const NodeParts* parts, Duration limit,
                          const Clock& clock, WaitForStep wait) {
-  const StopSteps steps(clock, wait);
+  const auto moves =
+      parts != nullptr ? std::make_unique<SubscriberMoves>(*parts, clock, limit) : nullptr;
+  const StopSteps steps(clock, wait, moves.get());
   const TimePoint end = clock.Now() + limit, last = end + kTimeToLeave;
   const auto close_connections = [&] {
     const auto left = std::chrono::ceil<std::chrono::milliseconds>(steps.Left(end));
@@ -190,6 +197,7 @@ absl::Status StopInOrder(Manager& manager, const NodeParts* parts, Duration limi
     // Queued publications are awaited also without a directory session, and a client has none.
     actors.env()->AddUnfinished(SentBy::kNone, work);
     if (is_member) actors.AddUnfinished(SentBy::kActors, work);
+    work.emplace_back([&] { return moves->IsFinished(); });
     steps.Finish(end, work, run_hooks);
   }
   const std::optional<absl::Status> stopped = steps.Await(

@@ -45,6 +45,7 @@ Candidate::Candidate(const Entry& entry, std::string_view self)
       here(entry.member == self),
       exclusive(entry.holding == Holding::kExclusive),
       single_use(entry.attributes.contains(kSingleUseName)),
+      follows_actor(entry.attributes.contains(kFollowsActor)),
       draining(Drains(entry, self)) {
   if (exclusive) return;
   const auto marker = entry.attributes.find(kSubscribedActor);

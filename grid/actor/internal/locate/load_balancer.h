@@ -39,6 +39,10 @@ namespace grid::internal {
 
 class LetterBox;
 
+// An attribute: the entry is a subscription of ActorContext::Subscribe. A later registration of its
+// name replaces it.
+inline constexpr char kFollowsActor[] = "grid-follows-actor";
+
 // What the membership says about the member of a target. kLeft: down after an orderly stop.
 enum class MemberHealth : uint8_t { kUp, kSuspect, kDown, kLeft };
 
@@ -56,7 +60,8 @@ struct Candidate : Destination {
 
   const bool here;  // in our own process
   const bool exclusive;
-  const bool single_use;  // see kSingleUseName
+  const bool single_use;     // see kSingleUseName
+  const bool follows_actor;  // see kFollowsActor
   std::atomic<bool> draining{false};
   bool closed = false;
   bool disconnected = false;             // see LoadBalancer::Lost

@@ -1,15 +1,18 @@
 // SubscriptionBox: the name below a topic that ActorContext::Subscribe registers. Its messages go
-// straight into the actor's mailbox, so publishers see an ordinary subscriber. Any thread.
+// straight into the actor's mailbox, so publishers see an ordinary subscriber. It ends with its actor.
+// Any thread.
 #ifndef GRID_GRID_ACTOR_INTERNAL_SYSTEM_SUBSCRIPTION_BOX_H_
 #define GRID_GRID_ACTOR_INTERNAL_SYSTEM_SUBSCRIPTION_BOX_H_
 
 #include <atomic>
 #include <map>
 #include <memory>
+#include <optional>
 #include <string>
 
 #include "absl/strings/str_cat.h"
 #include "grid/actor/internal/host/resident_box.h"
+#include "grid/actor/internal/send/delivery_order.h"
 #include "grid/loop/waiting_list.h"
 
 namespace grid::internal {
@@ -24,18 +27,40 @@ inline absl::StatusOr<Name> SubscriberName(std::string_view topic, uint64_t uniq
 
 class SubscriptionBox final : public ResidentBox {
  public:
-  SubscriptionBox(ResidentBox& actor, const Name& subscriber)
+  // Publishers keep the messages of an actor that has failed or moves, because it may subscribe again.
+  enum class Ending { kOnPurpose, kActorFailed, kActorMoves };
+
+  // `holding` is that of the actor.
+  SubscriptionBox(ResidentBox& actor, Holding holding, const Name& subscriber)
       : ResidentBox(actor.runtime(), subscriber, MailboxOptions(), Holding::kShared),
         actor_(actor.weak_from_this()),
+        actor_lease_(holding == Holding::kExclusive ? std::optional(actor.lease()) : std::nullopt),
         registered_(std::make_shared<WaitingList>(runtime_->control)) {}
 
   WaitingList& registered() { return *registered_; }
   bool closed() const { return closed_; }
+  bool actor_lost_its_name() const { return actor_lease_.has_value() && !actor_lease_->valid(); }
+  void End(Ending ending) {
+    ending_ = ending;
+    Stop(StopMode::kKill);
+  }
+  Ending ending() const { return ending_; }
+  // Whether the box has ended, and the directory no longer lists it.
+  bool released() const { return released_; }
+  void SetReleased() { released_ = true; }
 
   bool Put(Letter&& letter) override {
     if (const auto actor = Receiver()) return actor->Put(std::move(letter));
-    RefuseClosed(letter);
+    if (ending_ == Ending::kOnPurpose) {
+      RefuseClosed(letter);
+    } else {
+      letter.reply.Refuse(AsVanished(ClosedError(name().text())));
+    }
     return false;
+  }
+  bool retiring() const override {
+    const auto actor = Receiver();
+    return actor != nullptr && actor->retiring();
   }
   bool PutAtOnce(Letter&) override { return false; }
   double fill() override {
@@ -53,14 +78,17 @@ class SubscriptionBox final : public ResidentBox {
   void Wake() override {}
 
   const std::weak_ptr<ResidentBox> actor_;
+  const std::optional<LeaseToken> actor_lease_;  // of an exclusive actor
   const std::shared_ptr<WaitingList> registered_;
-  std::atomic<bool> closed_{false};
+  std::atomic<bool> closed_{false}, released_{false};
+  std::atomic<Ending> ending_{Ending::kOnPurpose};
 };
 
 // Those of one actor, on its strand.
 struct ActorSubscriptions {
   std::map<std::string, std::shared_ptr<SubscriptionBox>> by_topic;
-  size_t open_at_sweep = 0;  // closed ones are removed each time the map has doubled
+  size_t open_at_sweep = 0;     // closed ones are removed each time the map has doubled
+  bool stopped_itself = false;  // by ActorContext::Stop
 };
 
 }  // namespace grid::internal

@@ -32,6 +32,7 @@
 #include "grid/actor/internal/send/recipients_context.h"
 #include "grid/actor/internal/send/recipients_core.h"
 #include "grid/actor/internal/system/router.h"
+#include "grid/actor/internal/system/subscription_ends.h"
 #include "grid/actor/internal/topics/topic_server.h"
 #include "grid/base/log_limit.h"
 #include "grid/loop/waiting_list.h"
@@ -52,8 +53,8 @@ class SystemCore final : public ActorHost, public std::enable_shared_from_this<S
   void OpenMailbox(const Name& name, const ActorOptions& options,
                    Completion<absl::StatusOr<Mailbox>> completion);
   // Holds the name of `box` until that has stopped.
-  void Register(const std::shared_ptr<ResidentBox>& box, const ActorOptions& options,
-                const std::function<void(const absl::Status&)>& done);
+  void Subscribe(const std::shared_ptr<SubscriptionBox>& box,
+                 const std::vector<std::string>& trusted_callers);
   Recipients To(Selector selector, Routing routing, const CallPolicy& policy,
                 std::optional<Name> from) const;
   Recipients To(std::string_view name, const CallPolicy& policy) const {
@@ -76,6 +77,7 @@ class SystemCore final : public ActorHost, public std::enable_shared_from_this<S
   void StopWhere(absl::FunctionRef<bool(const Entry&, bool has_hook)> chosen,
                  UnfinishedWork* ends = nullptr,
                  std::optional<TimePoint> unused_since = std::nullopt);
+  SubscriptionEnds& subscription_ends() { return *subscription_ends_; }
   // Whether no actor has had work since then.
   bool IsIdleSince(TimePoint since) const;
   // Adds the present contents of all mailboxes, and the messages in flight.
@@ -130,6 +132,8 @@ class SystemCore final : public ActorHost, public std::enable_shared_from_this<S
   void LiftEpochs(uint64_t fence, Completion<absl::Status> completion);
   void Release(const std::shared_ptr<Resident>& resident, const absl::Status& why);
   void OnEnded(const std::shared_ptr<Resident>& resident, const absl::Status& why);
+  void OnReleased(const Resident& resident);
+  void OnSubscriptionEnded(const std::shared_ptr<Resident>& resident);
   std::shared_ptr<Resident> Find(const Name& name, uint64_t epoch) const;
   // Completes when the actor has ended, and returns it; null if it is not here.
   std::shared_ptr<Resident> AwaitEnd(const Name& name, uint64_t epoch,
@@ -164,6 +168,7 @@ class SystemCore final : public ActorHost, public std::enable_shared_from_this<S
   const std::shared_ptr<Router> carrier_;
   const std::shared_ptr<DeliveryServer> server_;
   const std::shared_ptr<RecipientsContext> env_;
+  const std::shared_ptr<SubscriptionEnds> subscription_ends_;
 
   LogLimit starved_told_{std::chrono::minutes(1), 1};  // the control thread
   std::atomic<uint64_t> changes_{0};

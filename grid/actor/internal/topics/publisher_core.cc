@@ -60,6 +60,17 @@ PublisherOptions ForRouting(PublisherOptions options, const RecipientsCore* to) 
   return options;
 }
 
+// A subscription may still be listed when its actor has subscribed again elsewhere. `targets` are
+// ordered by name and epoch.
+void RemoveReplaced(std::vector<CandidatePtr>& targets) {
+  for (size_t i = 0; i + 1 < targets.size(); ++i) {
+    if (targets[i]->follows_actor && targets[i]->target.name == targets[i + 1]->target.name) {
+      targets[i] = nullptr;
+    }
+  }
+  std::erase(targets, nullptr);
+}
+
 absl::Status TooSlow(const char* why) {
   return WithDelivery(absl::ResourceExhaustedError(why), Delivery::kRejected);
 }
@@ -296,6 +307,7 @@ bool PublisherCore::UpdateAudience() {
   if (!changed && to_->routing().mode() == Routing::Mode::kAll) return true;
   std::optional<std::vector<CandidatePtr>> selected = to_->Select();
   if (!selected.has_value()) return false;
+  RemoveReplaced(*selected);
   audience_version_ = version;
   if (changed) UpdateDeclared();
   for (const auto& [name, target] : declared_) selected->push_back(target);
@@ -383,7 +395,8 @@ void PublisherCore::Spread(const ItemPtr& item) {
     if (waits_for_slow() && IsFull(*subscriber, *item)) {
       ++stats_.missed;
     } else if (waits_for_slow() || ApplySlowRule(*subscriber, *item).ok()) {
-      Enqueue(subscriber, {.item = item.get(), .reported = true, .promised = grouped()},
+      Enqueue(subscriber,
+              {.item = item.get(), .reported = true, .promised = GroupWaitsFor(*subscriber)},
               /*kept=*/true);
       ++item->queues;
     }
@@ -531,7 +544,10 @@ void PublisherCore::Settle(Pending pending, const CandidatePtr& target,
                            const absl::Status& status) {
   if (pending.kept && (target == nullptr || !status.ok())) {
     stats_.missed += !status.ok();
-    if (!pending.reported) Report(pending, nullptr, absl::OkStatus());
+    if (!pending.reported) {
+      pending.promised = grouped() && target != nullptr && !target->follows_actor;
+      Report(pending, nullptr, absl::OkStatus());
+    }
   } else if (!pending.reported) {
     Report(pending, target, status);
   } else if (waits_for_slow()) {
@@ -550,7 +566,6 @@ void PublisherCore::Settle(Pending pending, const CandidatePtr& target,
 void PublisherCore::Report(Pending& pending, const CandidatePtr& target,
                            const absl::Status& status) {
   pending.reported = true;
-  pending.promised = pending.kept && status.ok() && grouped();
   if (target != nullptr) ++(status.ok() ? stats_.reached : stats_.failed);
   Item& item = *pending.item;
   if (!status.ok() || target != (*item.audience)[pending.index]) {

@@ -167,6 +167,11 @@ class PublisherCore final : public std::enable_shared_from_this<PublisherCore> {
   RecipientsContext& env() const { return to_->env(); }
   bool waits_for_slow() const { return options_.slow == PublisherOptions::Slow::kWaitFor; }
   bool grouped() const { return to_->routing().mode() == Routing::Mode::kOnePerNextSegment; }
+  // Whether publications and stops wait for the return of this vanished subscriber, for its group's
+  // sake. They do not for an actor's own subscription, which may have ended on purpose.
+  bool GroupWaitsFor(const Subscriber& subscriber) const {
+    return grouped() && !subscriber.target->follows_actor;
+  }
   // The time, read once for each round of Pump.
   TimePoint Now();
   std::shared_ptr<RecipientsCore> HandleFor(const Name& actor) const {

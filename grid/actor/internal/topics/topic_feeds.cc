@@ -361,16 +361,17 @@ void PublisherCore::Relocate(const SubscriberPtr& gone, const absl::Status& why)
   subscriber.ended |= IsNoSuchTarget(why) || IsClosed(why);
   if (HandOver(gone)) return;
   const Target& target = subscriber.target->target;
-  // A closed mailbox does not tell why it was closed, so its member is asked until it has gone.
-  const bool unsubscribed = subscriber.target->single_use
-                                ? subscriber.ended || subscriber.target->draining
-                                : IsNoSuchTarget(why) && !subscriber.disrupted;
-  if (unsubscribed) subscriber.expected = false;
-  const bool had_kept = HasKept(subscriber);
   CandidatePtr successor;
   for (CandidatePtr& holder : to_->outbox().Holders(target.name)) {
     if (holder->target.epoch > target.epoch) successor = std::move(holder);
   }
+  const bool replaced = subscriber.target->follows_actor && successor != nullptr;
+  // A closed mailbox does not tell why it was closed, so its member is asked until it has gone.
+  const bool unsubscribed = subscriber.target->single_use
+                                ? subscriber.ended || subscriber.target->draining
+                                : replaced || (IsNoSuchTarget(why) && !subscriber.disrupted);
+  if (unsubscribed) subscriber.expected = false;
+  const bool had_kept = HasKept(subscriber);
   for (size_t i = 0; i < subscriber.queue.size();) {
     Pending& pending = subscriber.queue[i];
     const std::vector<CandidatePtr>& audience = *pending.item->audience;
@@ -385,6 +386,7 @@ void PublisherCore::Relocate(const SubscriberPtr& gone, const absl::Status& why)
       Settle(Take(subscriber, i), nullptr, absl::OkStatus());
     } else {
       pending.kept = true;
+      if (subscriber.target->follows_actor) pending.promised = false;
       if (i > options_.max_behind) {
         Settle(Take(subscriber, i), subscriber.target, why);
       } else {
@@ -405,12 +407,15 @@ bool PublisherCore::HasKept(Subscriber& subscriber) {
 void PublisherCore::PassKept(Subscriber& subscriber) {
   const CallPolicy& policy = to_->policy();
   // A local subscriber may be stopping with this node, which must not wait for its successor.
-  const bool moves = (subscriber.target->exclusive || grouped()) && !subscriber.target->here &&
+  const bool moves = (subscriber.target->exclusive || GroupWaitsFor(subscriber)) &&
+                     !subscriber.target->here &&
                      Now() < subscriber.deadline - policy.deadline + policy.hand_over;
   if (moves && HasWindow() && (grouped() || !to_->outbox().facts().reachable)) return;
   for (size_t i = 0; i < subscriber.queue.size(); ++i) {
     Pending& pending = subscriber.queue[i];
-    if (pending.kept && !pending.reported) Report(pending, nullptr, absl::OkStatus());
+    if (!pending.kept || pending.reported) continue;
+    pending.promised = GroupWaitsFor(subscriber);
+    Report(pending, nullptr, absl::OkStatus());
   }
 }
 
