@@ -18,11 +18,11 @@ uint64_t MemoryShare::Free() const {
   return std::min<uint64_t>(pool_.Available(), Remainder(pool_.budget(), totals_.backlog_bytes));
 }
 
-// All connections have the same limit, so the longest backlog waits first. One backlog reaches 15 % of
+// All connections have the same limit, so the longest backlog waits first. One backlog reaches half of
 // the budget, or two thirds of what other uses have left. Any number of them leave a quarter of the budget.
 size_t MemoryShare::BacklogLimit() const {
   const uint64_t for_backlogs = Remainder(pool_.budget() / 4 * 3, totals_.backlog_bytes);
-  return std::max<size_t>(kLeastBacklog, std::min(2 * Free(), for_backlogs / 4));
+  return std::max<size_t>(kLeastBacklog, 2 * std::min(Free(), for_backlogs));
 }
 
 // Half of what the other windows have left, so that busy windows converge on equal sizes.

@@ -49,11 +49,14 @@ OutputQueue::Source OutputQueue::NextSource() {
     if (queues_[ResponsesOf(of)].empty() || (lead_[level] <= 0 && !queues_[of].empty())) {
       return {level, nullptr, of, level};
     }
-    if (schedules_[of].empty() || lead_[LanesLevel(of)] >= 0 ||
-        schedules_[of].Next().after > queues_[of].popped()) {
-      return {level, nullptr, ResponsesOf(of), level};
+    if (!schedules_[of].empty() && lead_[LanesLevel(of)] < 0) {
+      Lane& lane = schedules_[of].Next();
+      // A lane with more time than the responses gets only the turns of rule 2.
+      if (lane.after <= queues_[of].popped() &&
+          lane.deadline - kDeadlineTolerance <= queues_[ResponsesOf(of)].front().fresh_until)
+        return {LanesLevel(of), &lane, of, level};
     }
-    return {LanesLevel(of), &schedules_[of].Next(), of, level};
+    return {level, nullptr, ResponsesOf(of), level};
   }
   Lane& lane = schedules_[of].Next();
   // If the earlier messages of its mux have not left, they go first, in its place.

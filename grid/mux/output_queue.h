@@ -12,8 +12,8 @@
 //      lanes, in the order of lanes.h, and are cut into fragments only when their turn has come.
 //   5. Under a backlog, unfragmented responses of 16 KiB and more wait in a second queue of their
 //      class, so that small messages pass them. They share the link equally, by bytes, with the small
-//      messages and with the lanes of their class. A response with an earlier deadline than the
-//      oldest of them counts as small, while few small messages wait.
+//      messages, and with the lanes of their class that have no later deadline. A response with an
+//      earlier deadline than the oldest of them counts as small, while few small messages wait.
 //
 //   Push --> waits --> PruneNext --> StartWrite, ExtendWrite --> FinishWrite
 //              |           |

@@ -159,6 +159,20 @@ TEST_F(FullLinkTest, SmallCallsInBothDirectionsPassADeepReadAhead) {
   EXPECT_EQ(Successes(), 1024);
 }
 
+TEST_F(FullLinkTest, UrgentReadsPassTheirHandlersReadAheadOfAQuarterOfTheBudget) {
+  Start();
+  for (int i = 0; i < 256; ++i) Send(kReadOnWorker, Buffer());
+  cluster().RunFor(seconds(1));
+  EXPECT_EQ(cluster()
+                .Call(0, 1, kReadOnWorker, AsBytes("4096"),
+                      {.timeout = milliseconds(200), .priority = Priority::kUrgent})
+                .status(),
+            absl::OkStatus());
+  EXPECT_EQ(reads_, 257);
+  cluster().Sever(0, 1);
+  EXPECT_GT(Successes(), 0);
+}
+
 TEST_F(FullLinkTest, AttachmentsPassSmallerMessagesOfALowerPriority) {
   Start();
   StartBulkStreams();

@@ -3,6 +3,7 @@
 #include <gtest/gtest.h>
 
 #include <chrono>
+#include <deque>
 #include <vector>
 
 namespace grid {
@@ -86,11 +87,21 @@ TEST_F(MemoryShareTest, BusyWindowsShareTheirGrowthAndReturnItWhenTheBudgetIsUse
 TEST_F(MemoryShareTest, BacklogOfAnotherConnectionLowersTheLimit) {
   MemoryShare other(*pool_, totals_, counters_, 0);
   other.SetBacklog(48 * kMi);
-  EXPECT_EQ(share_.BacklogLimit(), 12 * kMi);
+  EXPECT_EQ(share_.BacklogLimit(), 96 * kMi);
   other.SetBacklog(200 * kMi);
   EXPECT_EQ(share_.BacklogLimit(), MemoryShare::kLeastBacklog);
   other.SetBacklog(0);
-  EXPECT_EQ(share_.BacklogLimit(), 24 * kMi);
+  EXPECT_EQ(share_.BacklogLimit(), 192 * kMi);
+}
+
+TEST_F(MemoryShareTest, OneStoppedReaderHoldsHalfOfTheBudgetAndManyLeaveAQuarter) {
+  std::deque<MemoryShare> readers;
+  for (int i = 0; i < 4; ++i) {
+    MemoryShare& reader = readers.emplace_back(*pool_, totals_, counters_, 0);
+    for (size_t backlog = 0; backlog < reader.BacklogLimit();) reader.SetBacklog(backlog += 4096);
+    EXPECT_GE(totals_.backlog_bytes, 64 * kMi);
+    EXPECT_LE(totals_.backlog_bytes, i == 0 ? 64 * kMi : 96 * kMi + 2 * MemoryShare::kLeastBacklog);
+  }
 }
 
 TEST_F(MemoryShareTest, RequestsOfAnotherPeerLeaveAUsefulBacklog) {

@@ -128,6 +128,23 @@ TEST_F(OutputLanes, ALaneAndABacklogOfResponsesShareTheLinkEqually) {
   EXPECT_NEAR(static_cast<double>(std::count(ids.begin(), ids.begin() + 100, 2)), 50, 3);
 }
 
+TEST_F(OutputLanes, ALaneGetsHalfBesideResponsesUnlessItHasMoreTime) {
+  const std::string block(40'000, 'b');
+  for (const auto& [timeout, percent] : {std::pair(1, 50), std::pair(60, 12)}) {
+    queue_.SetDeadline(
+        queue_.PushToLane(Fragmenter({.mux_id = 2, .op = Op::kResponse},
+                                     pool_->Take(100 * block.size()), block.size(), *pool_),
+                          OutputQueue::kNormal, {2, false}),
+        {2, false}, TimePoint(std::chrono::seconds(timeout)), TimePoint());
+    for (int i = 0; i < 100; ++i) {
+      queue_.SetDeadline(queue_.Push({.mux_id = 1, .op = Op::kResponse, .payload = AsBytes(block)}),
+                         {1, false}, TimePoint(std::chrono::seconds(1)), TimePoint());
+    }
+    const std::vector<uint64_t> ids = WriteAll();
+    EXPECT_NEAR(static_cast<double>(std::count(ids.begin(), ids.begin() + 100, 2)), percent, 3);
+  }
+}
+
 TEST_F(OutputLanes, SmallMessagesAndABacklogOfResponsesShareTheLinkEqually) {
   const std::string block(40'000, 'b'), small(4'000, 's');
   for (int i = 0; i < 2000; ++i) queue_.Push(Data(2, small));
