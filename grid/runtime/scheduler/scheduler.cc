@@ -154,6 +154,7 @@ Scheduler::Flow& Scheduler::FlowOf(const Demand& demand) {
     Route& route = RouteOf(*demand.entry);
     auto flow = std::make_unique<Flow>(route, *peer, of, peer->sets[{&route.handler, of}]);
     if (demand.entry->id.ordered()) flow->line = LineFor(*flow, *demand.caller);
+    flow->completes = route.completes && route.running == 0;
     route.bulkhead->flows.push_back(*flow);
     found = peer->flows.emplace(key, std::move(flow)).first;
   }
@@ -269,7 +270,7 @@ std::unique_ptr<WorkerTask> Scheduler::Dequeue(WorkerTask& task) {
     flow->parked ? RemoveFromParked(*flow) : RemoveFromBacklog(*flow);
     auto& flows = flow->route.bulkhead->flows;
     flows.splice(flows.end(), flows, flows.iterator_to(*flow));
-    if (backlogs_[flow->of].empty()) passed_[flow->of] = 0;
+    if (backlogs_[flow->of].empty()) passed_[flow->of] = flow->route.bulkhead->passed[flow->of] = 0;
     DropIfUnused(flow->peer);
   } else {
     Rerank(*flow, flow->completes);
@@ -372,8 +373,28 @@ Scheduler::Flow* Scheduler::ChooseIn(FlowSet& set, size_t& running, TimePoint no
   return has_thread ? &*first : nullptr;
 }
 
+// The turn that a low priority gets among all routes may always go to those that have permits left.
+// So it also gets a turn among the calls that compete for the same permits.
+[[gnu::noinline]] Scheduler::Flow& Scheduler::YieldWithinBulkhead(Flow& chosen, TimePoint now) {
+  Bulkhead& bulkhead = *chosen.route.bulkhead;
+  for (size_t priority = backlogs_.size(); --priority > chosen.of;) {
+    if (bulkhead.passed[priority] < kPatience) continue;
+    Flow* oldest = nullptr;
+    for (Flow& flow : bulkhead.flows) {
+      if (flow.tasks.empty()) break;
+      ++flows_visited_;
+      if (flow.of != priority || flow.parked || !MayStart(flow, now)) continue;
+      if (oldest == nullptr || flow < *oldest) oldest = &flow;
+    }
+    if (oldest != nullptr) return *oldest;
+    bulkhead.passed[priority] = 0;
+  }
+  return chosen;
+}
+
 Scheduler::Started Scheduler::Next(TimePoint now, Rejections& rejected) {
-  while (Flow* const flow = Choose(now)) {
+  while (Flow* flow = Choose(now)) {
+    if (flow->tasks.size() < flow->route.bulkhead->waiting) flow = &YieldWithinBulkhead(*flow, now);
     WorkerTask& task = flow->tasks.front();
     if (!IsTooLate(*flow, task.demand(), now)) {
       PassOthers(*flow);
@@ -431,12 +452,14 @@ Permit Scheduler::StartInline(const Demand& demand, TimePoint started) {
   Backlog& backlog = flow.peer.backlogs[flow.of];
   if (flow.tasks.size() < waiting_) {  // others wait, too
     for (size_t priority = 0; priority < backlogs_.size(); ++priority) {
-      if (!backlogs_[priority].empty()) ++passed_[priority];
+      if (backlogs_[priority].empty()) continue;
+      ++passed_[priority];
+      ++flow.route.bulkhead->passed[priority];
     }
     auto& all = backlogs_[flow.of];
     all.splice(all.end(), all, all.iterator_to(backlog));
   }
-  passed_[flow.of] = 0;
+  passed_[flow.of] = flow.route.bulkhead->passed[flow.of] = 0;
   backlog.last_start = ++starts_;
 }
 
@@ -512,7 +535,8 @@ void Scheduler::Finish(const Permit& permit, TimePoint now, Duration cpu) {
   --route.running;
   --flow.running;
   --flow.peer.running;
-  Rerank(flow, 2 * busy_threads_ > max_threads_);
+  route.completes = 2 * busy_threads_ > max_threads_;
+  Rerank(flow, route.completes);
   if (!route.bulkhead->parked.empty()) Unpark(*route.bulkhead);
   DropIfUnused(flow.peer);
   if (route.removed) Forget(*route.entry);

@@ -9,7 +9,8 @@
 // A flow is the calls of one peer to one route (a handler on a subroute) with one priority. Its
 // calls start in their order. The next call is chosen in three steps:
 //
-//   1. the highest priority, except that a lower one gets a start after kPatience others;
+//   1. the highest priority, except that a lower one gets a start after kPatience others, both
+//      among all routes and within each Bulkhead;
 //   2. the peer whose waiting flows have the fewest running calls, or else the one whose last start
 //      is the longest ago;
 //   3. that peer's flow with the fewest running calls, or else with the oldest call.
@@ -67,6 +68,8 @@ struct SchedulerOptions {
 
 namespace scheduling {
 
+inline constexpr size_t kPriorities = OutputQueue::kBulk + 1;
+
 // A flow is also in the list of all flows of its Bulkhead, and in a FlowSet.
 using BulkheadHook =
     boost::intrusive::list_base_hook<boost::intrusive::tag<struct OfBulkhead>,
@@ -83,6 +86,7 @@ struct Bulkhead : ListHook {
                          boost::intrusive::constant_time_size<false>>
       flows;  // those with waiting calls come first
   boost::intrusive::list<Flow, boost::intrusive::base_hook<ListHook>> parked;
+  std::array<size_t, kPriorities> passed{};  // its starts of higher priorities, while one waited
 };
 
 // One handler on all its subroutes.
@@ -114,6 +118,7 @@ struct Route {
   // A worker returns its permit after the response, when the handler may have been removed.
   HandlerTable::Shared kept = entry->self.lock();
   bool removed = false;
+  bool completes = false;  // that of the last Flow whose call ended, which may be erased since
 };
 
 struct PeerLoad;
@@ -169,8 +174,6 @@ struct Backlog : ListHook {
   size_t running = 0;       // calls of their flows
   uint64_t last_start = 0;  // in Scheduler::starts_
 };
-
-inline constexpr size_t kPriorities = OutputQueue::kBulk + 1;
 
 struct PeerLoad {
   uint64_t id = 0;
@@ -287,6 +290,7 @@ class Scheduler {
   Flow* Choose(TimePoint now);
   Flow* ChooseIn(size_t priority, TimePoint now);
   Flow* ChooseIn(FlowSet& set, size_t& running, TimePoint now);
+  Flow& YieldWithinBulkhead(Flow& chosen, TimePoint now);
   void PassOthers(Flow& flow);
   // `waiting`: the other calls of its route that wait.
   Permit Start(Flow& flow, const Demand& demand, size_t waiting, TimePoint now);

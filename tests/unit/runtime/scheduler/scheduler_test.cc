@@ -110,6 +110,24 @@ TEST_F(SchedulerTest, ALowPriorityDoesNotStarve) {
   EXPECT_EQ(RunInTurn(2 * static_cast<int>(round.size())), round + round);
 }
 
+TEST_F(SchedulerTest, ALowPriorityGetsItsTurnAtABusyDiskWhateverOtherDisksStart) {
+  for (size_t elsewhere = 0; elsewhere < 4; ++elsewhere) {
+    Restart(kDefaults);
+    const HandlerEntry& disk = handlers_.Add({.max_concurrent = 1});
+    Submit(2, disk, {"b", 1, Priority::kBulk});
+    Submit(100, disk, {"n"});
+    const std::string round = std::string(Scheduler::kPatience, 'n') + "b";
+    std::string names;
+    while (names.size() < 2 * round.size()) {
+      names += Start();
+      Submit(elsewhere, stat_, {.priority = Priority::kBulk});
+      ASSERT_EQ(StartAll(), elsewhere);
+      while (!running_.empty()) FinishOldest();
+    }
+    EXPECT_EQ(names, round + round) << elsewhere;
+  }
+}
+
 TEST_F(SchedulerTest, ACallBesideAnotherPeersBacklog_GetsTheNextFreeThread) {
   for (const Priority priority : {Priority::kBulk, Priority::kNormal, Priority::kUrgent}) {
     for (const size_t threads : {1, 8}) {
@@ -308,6 +326,27 @@ TEST_F(SchedulerTest, HungSubroutesLeaveThreadsToAHealthyOneOfTheirHandler) {
     ASSERT_EQ(Start(), "healthy") << hung;
     scheduler_->Finish(running_.back(), now_);
   }
+}
+
+TEST_F(SchedulerTest, ManyHealthySubroutesAreServedBesideHungOnes) {
+  Submit(1000, read_);
+  StartAll();
+  std::vector<const HandlerEntry*> healthy(200);
+  for (auto& entry : healthy) entry = &handlers_.AddSubroute(read_);
+  for (const uint64_t peer : {1u, 1u, 2u}) {
+    for (const HandlerEntry* entry : healthy) {
+      Submit(*entry, {"healthy", peer});
+      ASSERT_EQ(Start(), "healthy");
+      scheduler_->Finish(running_.back(), now_);
+    }
+    for (int route = 0; route < 40; ++route) Submit(handlers_.AddSubroute(read_));
+    StartAll();
+  }
+  // If their disks hang too, other handlers still get threads.
+  for (const HandlerEntry* entry : healthy) Submit(5, *entry);
+  StartAll();
+  Submit(stat_, {"other"});
+  EXPECT_EQ(Start(), "other");
 }
 
 TEST_F(SchedulerTest, HungSubroutesLeaveThreadsToOneThatRunsALongCall) {
