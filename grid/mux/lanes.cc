@@ -29,7 +29,8 @@ void LaneSchedule::Add(Lane& lane, LaneFlow* of_line) {
   flow.standing = {};
   flow.has_place = turns_.size() < places_;
   if (flow.has_place) return turns_.push_back(flow);
-  is_stream ? waiting_.push_back(flow) : waiting_.push_front(flow);
+  // The few size classes go first. Streams and lines may be many, so they take turns.
+  is_stream || of_line != nullptr ? waiting_.push_back(flow) : waiting_.push_front(flow);
 }
 
 void LaneSchedule::Remove(Lane& lane) {

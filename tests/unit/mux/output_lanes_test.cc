@@ -265,6 +265,23 @@ TEST_F(OutputLanes, StreamsAndRequestsShareByTheirNumbersButStreamsGetAtLeastHal
   }
 }
 
+TEST_F(OutputLanes, LinesThatWaitForAPlaceTakeTurns) {
+  OutputQueue queue(*pool_, counters_, {.most_incomplete = 5});
+  for (uint16_t id = 1; id <= 5; ++id) {
+    queue.set_line(OutputQueue::LineOf(id, nullptr, Priority::kDefault));
+    queue.PushToLane(
+        Fragmenter({.mux_id = id, .op = Op::kRequest}, pool_->Take(80'000), kLaneFragment, *pool_),
+        OutputQueue::kNormal, {id, true});
+  }
+  std::vector<uint64_t> ids;
+  for (; queue.CanStartWrite(); queue.FinishWrite()) {
+    for (const SentMessage& sent : Unmerge(queue.StartWrite())) {
+      if (!HasMore(sent)) ids.push_back(sent.mux_id);
+    }
+  }
+  EXPECT_EQ(ids, (std::vector<uint64_t>{1, 2, 3, 4, 5}));
+}
+
 TEST_F(OutputLanes, PeerNeverHasMoreIncompletePayloadsThanItAllows) {
   constexpr size_t kAllowed = 9;
   OutputQueue queue(*pool_, counters_, {.most_incomplete = kAllowed});
