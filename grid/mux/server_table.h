@@ -15,6 +15,7 @@
 #include <utility>
 #include <vector>
 
+#include "absl/functional/function_ref.h"
 #include "absl/hash/hash.h"
 #include "grid/mux/counted_call.h"
 #include "grid/mux/session_host.h"
@@ -37,12 +38,13 @@ struct ServerMux {
   RunningRequest* running = nullptr;
   std::unique_ptr<StreamMux> stream;
   ServerMux* next = nullptr;  // the table's: in its chain, or in the list of free ones
+  uint64_t arrival = 0;       // counted by the table
 };
 
 class ServerTable {
  public:
-  size_t size() const { return size_; }
-  bool empty() const { return size_ == 0; }
+  size_t size() const { return added_ - removed_; }
+  bool empty() const { return added_ == removed_; }
 
   ServerMux* Find(uint64_t id) const {
     ServerMux* mux = chains_[ChainOf(id)];
@@ -58,7 +60,7 @@ class ServerTable {
     ServerMux* const mux = std::exchange(free_, free_->next);
     mux->id = id;
     Link(mux);
-    ++size_;
+    mux->arrival = ++added_;
     return mux;
   }
 
@@ -67,17 +69,25 @@ class ServerTable {
     while (*link != mux) link = &(*link)->next;
     *link = mux->next;
     mux->next = std::exchange(free_, mux);
-    --size_;
+    ++removed_;
   }
 
-  // The least first: the table's own order differs from run to run.
+  // In the order of their arrival.
   std::vector<uint64_t> Ids() const {
-    std::vector<uint64_t> ids;
-    ids.reserve(size_);
+    return IdsOf([](const HandlerEntry*) { return true; });
+  }
+  // The same for the calls of some handlers.
+  std::vector<uint64_t> IdsOf(absl::FunctionRef<bool(const HandlerEntry*)> chosen) const {
+    std::vector<std::pair<uint64_t, uint64_t>> found;
     for (const ServerMux* mux : chains_) {
-      for (; mux != nullptr; mux = mux->next) ids.push_back(mux->id);
+      for (; mux != nullptr; mux = mux->next) {
+        if (chosen(mux->entry)) found.emplace_back(mux->arrival, mux->id);
+      }
     }
-    std::sort(ids.begin(), ids.end());
+    std::sort(found.begin(), found.end());
+    std::vector<uint64_t> ids;
+    ids.reserve(found.size());
+    for (const auto& [arrival, id] : found) ids.push_back(id);
     return ids;
   }
 
@@ -100,7 +110,7 @@ class ServerTable {
   const uint64_t multiplier_ = absl::Hash<const void*>()(this) | 1;
   std::vector<ServerMux*> chains_ = std::vector<ServerMux*>(kChainsPerEntry);  // a power of two
   int shift_ = 64 - std::countr_zero(kChainsPerEntry);
-  size_t size_ = 0;
+  uint64_t added_ = 0, removed_ = 0;
   ServerMux* free_ = nullptr;
   std::vector<std::unique_ptr<ServerMux>> entries_;  // all of them
 };

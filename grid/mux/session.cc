@@ -35,6 +35,12 @@ OutputQueue::Config OutputConfigOf(const SessionConfig& config, size_t most_coun
           .split_size = SplitSize(spoken.fragments, std::min<size_t>(spoken.bulk, room))};
 }
 
+// The order in which calls are withdrawn. Workers go on meanwhile, and must find no gap in a line.
+std::vector<uint64_t> NewestFirst(std::vector<uint64_t> ids) {
+  std::reverse(ids.begin(), ids.end());
+  return ids;
+}
+
 }  // namespace
 
 Session::Session(const SessionConfig& config, const HandlerTable& handlers, BufferPool& pool,
@@ -389,7 +395,7 @@ void Session::Shutdown(const absl::Status& status) {
     }
   }
 
-  for (const uint64_t id : serving_.Ids()) {
+  for (const uint64_t id : NewestFirst(serving_.Ids())) {
     ServerMux* mux = serving_.Find(id);
     if (mux == nullptr) continue;
     mux->counted.End(maybe.code(), now_);
@@ -409,9 +415,14 @@ void Session::ForEachOutgoing(absl::FunctionRef<void(const ClientMux&, TimePoint
   });
 }
 
-void Session::ForEachRunning(absl::FunctionRef<void(RunningRequest*)> request,
-                             absl::FunctionRef<void(StreamSink*)> stream) {
-  for (const uint64_t id : serving_.Ids()) {
+void Session::ForEachToWithdraw(absl::FunctionRef<bool(const HandlerEntry*)> chosen,
+                                RequestVisitor request, StreamVisitor stream) {
+  VisitRunning(NewestFirst(serving_.IdsOf(chosen)), request, stream);
+}
+
+void Session::VisitRunning(const std::vector<uint64_t>& ids, RequestVisitor request,
+                           StreamVisitor stream) {
+  for (const uint64_t id : ids) {
     const ServerMux* const mux = serving_.Find(id);
     if (mux == nullptr) continue;
     if (mux->stream == nullptr) {

@@ -322,9 +322,15 @@ class Session {
   // handlers, and refuses everything afterwards. Idempotent.
   void Shutdown(const absl::Status& status);
 
-  // Calls one of the two for each handler that has not ended.
-  void ForEachRunning(absl::FunctionRef<void(RunningRequest*)> request,
-                      absl::FunctionRef<void(StreamSink*)> stream);
+  using RequestVisitor = absl::FunctionRef<void(RunningRequest*)>;
+  using StreamVisitor = absl::FunctionRef<void(StreamSink*)>;
+  // Calls one of the two for each handler that has not ended, the oldest first.
+  void ForEachRunning(RequestVisitor request, StreamVisitor stream) {
+    VisitRunning(serving_.Ids(), request, stream);
+  }
+  // The same for the `chosen` handlers, the newest call first. `chosen` may only compare the pointer.
+  void ForEachToWithdraw(absl::FunctionRef<bool(const HandlerEntry*)> chosen,
+                         RequestVisitor request, StreamVisitor stream);
   // Visits each of our own requests and streams, with its deadline. `visit` must not call the session.
   void ForEachOutgoing(absl::FunctionRef<void(const ClientMux&, TimePoint)> visit);
 
@@ -518,6 +524,7 @@ class Session {
   void AnswerDrain();
   absl::Status PeerDrainingError();
   bool AdmitWhileDraining(const Message& message);
+  void VisitRunning(const std::vector<uint64_t>& ids, RequestVisitor request, StreamVisitor stream);
   void NotifyOfDrain();
   void NotifyCallersOfDrain(DrainScope scope);
 

@@ -354,12 +354,14 @@ void Link::EndStreamsUnless(absl::FunctionRef<absl::Status(const CallRoute&)> ch
       [&](StreamSink* sink) { static_cast<StreamEnd*>(sink)->EndUnless(session_, check); });
 }
 
-void Link::OnHandlerRemoved(const HandlerEntry& entry) {
+void Link::OnHandlersRemoved(absl::FunctionRef<bool(const HandlerEntry*)> removed) {
   if (down_) return;
   Event event(*this);
-  session_.ForEachRunning(
-      [&](RunningRequest* running) { static_cast<RunningCall*>(running)->OnHandlerRemoved(entry); },
-      [&](StreamSink* sink) { static_cast<StreamEnd*>(sink)->OnHandlerRemoved(session_, entry); });
+  if (dispatcher_ != nullptr) dispatcher_->QueuePending();  // only queued calls can be withdrawn
+  session_.ForEachToWithdraw(
+      removed,
+      [](RunningRequest* running) { static_cast<RunningCall*>(running)->OnHandlerRemoved(); },
+      [&](StreamSink* sink) { static_cast<StreamEnd*>(sink)->OnHandlerRemoved(session_); });
 }
 
 void Link::ListIn(CallList& list) {

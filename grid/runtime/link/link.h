@@ -79,8 +79,8 @@ class Link final : public std::enable_shared_from_this<Link>,
   void AwaitDrained();
   // Any thread. Whether a write has made no progress for so long that groups should avoid the peer.
   bool stalled() const { return stalled_; }
-  // Rejects the handler's waiting requests, notifies the running ones, and ends its streams.
-  void OnHandlerRemoved(const HandlerEntry& entry);
+  // Rejects their waiting requests, notifies the running ones, and ends their streams.
+  void OnHandlersRemoved(absl::FunctionRef<bool(const HandlerEntry*)> removed);
   // Ends each served stream for whose route `check` returns an error, with that error.
   void EndStreamsUnless(absl::FunctionRef<absl::Status(const CallRoute&)> check);
   // Adds the calls of both directions, except those that are among the Orphans.

@@ -163,6 +163,17 @@ absl::Status ManagerContext::CheckRules(const Caller& caller, const CallRoute& r
   return allowed;
 }
 
+bool ManagerContext::AddUnlinked(HandlerTable::Shared use) {
+  std::lock_guard lock(mutex_);
+  unlinked_.push_back(std::move(use));
+  return unlinked_.size() == 1;
+}
+
+std::vector<HandlerTable::Shared> ManagerContext::TakeUnlinked() {
+  std::lock_guard lock(mutex_);
+  return std::exchange(unlinked_, {});
+}
+
 uint64_t ManagerContext::Random() {
   std::lock_guard lock(mutex_);
   return random_();

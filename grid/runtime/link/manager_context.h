@@ -51,6 +51,9 @@ class ManagerContext {
   // Applies only the access rules in force, as for a stream that is open already. Logs a denial.
   absl::Status CheckRules(const Caller& caller, const CallRoute& route) const;
   void Log(LogLevel level, std::string_view message) const { options.log->Log(level, message); }
+  // The removed handlers whose calls have not been notified yet. True for the first of a batch.
+  bool AddUnlinked(HandlerTable::Shared use);
+  std::vector<HandlerTable::Shared> TakeUnlinked();
   uint64_t Random();
   double RandomFraction();  // 0 to 1
   std::chrono::nanoseconds RandomBetween(std::chrono::nanoseconds least,
@@ -83,6 +86,7 @@ class ManagerContext {
  private:
   std::mutex mutex_;
   std::mt19937_64 random_ ABSL_GUARDED_BY(mutex_);
+  std::vector<HandlerTable::Shared> unlinked_ ABSL_GUARDED_BY(mutex_);
 };
 
 }  // namespace grid::internal

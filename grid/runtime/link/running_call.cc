@@ -252,9 +252,8 @@ void RunningCall::Drain() {
   in_callback_ = false;
 }
 
-void RunningCall::OnHandlerRemoved(const HandlerEntry& removed) {
-  if (&removed != &entry()) return;
-  use_ = removed.use.lock();
+void RunningCall::OnHandlerRemoved() {
+  use_ = entry().use.lock();
   std::unique_ptr<WorkerTask> self = link_.Withdraw(*this);
   self != nullptr ? Reject(std::move(self), Shed::kHandlerRemoved) : Drain();
 }

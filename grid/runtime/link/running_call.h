@@ -50,8 +50,8 @@ class RunningCall final : public RunningRequest,
   void Cancel(const absl::Status& why);
   // Loop thread: the server drains.
   void Drain();
-  // Loop thread: a handler is being removed, perhaps that of this call.
-  void OnHandlerRemoved(const HandlerEntry& removed);
+  // Loop thread: the call's handler is being removed.
+  void OnHandlerRemoved();
   // Loop thread: the link has gone down, and the handler has not ended. The last use of the call.
   void Orphan();
   // Loop thread: the handler has outlived its call. Idempotent.

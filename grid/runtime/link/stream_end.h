@@ -85,8 +85,8 @@ class StreamEnd final : public StreamBackend,
   void Orphan();
   // Loop thread, handler's end.
   void ListIn(CallList& list);
-  // Loop thread, handler's end: a handler is being removed, perhaps that of this stream.
-  void OnHandlerRemoved(Session& session, const HandlerEntry& removed);
+  // Loop thread, handler's end: the handler of this stream is being removed.
+  void OnHandlerRemoved(Session& session);
   // Loop thread, handler's end: see Link::EndStreamsUnless.
   void EndUnless(Session& session, absl::FunctionRef<absl::Status(const CallRoute&)> check);
 

@@ -154,9 +154,9 @@ void StreamEnd::EndUnless(Session& session,
   if (!allowed.ok()) session.Abort(mux_, WithDelivery(allowed, Delivery::kExecuted));
 }
 
-void StreamEnd::OnHandlerRemoved(Session& session, const HandlerEntry& removed) {
-  if (entry_.get() != &removed || mux_ == nullptr) return;
-  session.Abort(mux_, WithDelivery(absl::UnavailableError(removed.Describe() + " has been removed"),
+void StreamEnd::OnHandlerRemoved(Session& session) {
+  if (mux_ == nullptr) return;
+  session.Abort(mux_, WithDelivery(absl::UnavailableError(entry_->Describe() + " has been removed"),
                                    Delivery::kMaybeExecuted));
 }
 

@@ -2,6 +2,7 @@
 
 #include <utility>
 
+#include "absl/container/flat_hash_set.h"
 #include "grid/runtime/link/link.h"
 #include "grid/runtime/manager/manager_core.h"
 #include "grid/runtime/scheduler/dispatcher.h"
@@ -41,6 +42,20 @@ void EraseHandler(const std::shared_ptr<ManagerCore>& core, const HandlerEntry& 
   });
 }
 
+// A link has to search all its calls, so one search serves all handlers that were removed meanwhile.
+void NotifyCallsOfUnlinked(const std::shared_ptr<ManagerCore>& core) {
+  ManagerContext& context = core->context();
+  auto notify = [&context, uses = context.TakeUnlinked()](IoLoop& loop) {
+    absl::flat_hash_set<const HandlerEntry*> removed;
+    for (const HandlerTable::Shared& use : uses) removed.insert(use.get());
+    for (const std::shared_ptr<Link>& link : context.links.All()) {
+      if (&link->loop() == &loop)
+        link->OnHandlersRemoved([&](const HandlerEntry* entry) { return removed.contains(entry); });
+    }
+  };
+  VisitLoops(core, std::move(notify), [] {});
+}
+
 }  // namespace
 
 absl::Status RemoveHandler(std::shared_ptr<ManagerCore> core, HandlerId handler,
@@ -53,12 +68,12 @@ absl::Status RemoveHandler(std::shared_ptr<ManagerCore> core, HandlerId handler,
         EraseHandler(core, entry, std::move(removed));
       });
   if (!use.ok()) return use.status();
-  auto notify = [&context, entry = *std::move(use)](IoLoop& loop) {
-    for (const std::shared_ptr<Link>& link : context.links.All()) {
-      if (&link->loop() == &loop) link->OnHandlerRemoved(*entry);
-    }
-  };
-  VisitLoops(core, std::move(notify), [] {});
+  if (!context.AddUnlinked(*std::move(use))) return absl::OkStatus();
+  if (const Activity running = core->activity()) {
+    context.loops->at(0).Post([core, running] { NotifyCallsOfUnlinked(core); });
+  } else {
+    NotifyCallsOfUnlinked(core);
+  }
   return absl::OkStatus();
 }
 

@@ -165,6 +165,31 @@ TEST_F(ReplicationTest, RemovalRejectsWaitingCallsAndAwaitsTheRunningOne) {
   }
 }
 
+// A worker may start a line's oldest call at any moment, so no newer one may outlast it.
+TEST_F(ReplicationTest, ALostConnectionOrARemovalReachesTheNewestCallFirst) {
+  constexpr HandlerId kPoll = HandlerId{131}.Ordered();
+  for (const bool disconnects : {false, true}) {
+    Start();
+    const SingleStarter poll = [&](Buffer entry, RequestContext& context, SingleReply reply) {
+      auto end = [this, entry = std::move(entry), reply = std::move(reply)]() mutable {
+        applied_.push_back(std::stoi(std::string(entry.text())));
+        reply(Buffer());
+      };
+      disconnects ? context.OnCancel(std::move(end)) : context.OnDrain(std::move(end));
+    };
+    ASSERT_TRUE(server().RegisterSingle({.id = kPoll, .subroutes = {"a", "b"}}, poll).ok());
+    for (int i = 0; i < 6; ++i) Append(i, 0, {}, kPoll, i % 2 == 0 ? "a" : "b");
+    cluster().RunFor(seconds(1));
+    if (disconnects) {
+      cluster().Sever(0, 1);
+    } else {
+      ASSERT_TRUE(server().Unregister(kPoll, "a").ok() && server().Unregister(kPoll, "b").ok());
+    }
+    cluster().RunFor(seconds(1));
+    EXPECT_THAT(applied_, ElementsAre(5, 4, 3, 2, 1, 0));
+  }
+}
+
 TEST_F(ReplicationTest, AHandlerReplacesItselfAndItsDestructorMayUseTheManager) {
   constexpr HandlerId kOnce{131};
   Start();

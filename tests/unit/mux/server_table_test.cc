@@ -30,12 +30,12 @@ TEST(ServerTable, FindsWhatAMapFinds_WhileItGrowsAndShrinks) {
   }
 }
 
-TEST(ServerTable, Ids_ComeInOrder) {
+TEST(ServerTable, IdsComeInTheOrderOfArrival) {
   ServerTable table;
   EXPECT_TRUE(table.Ids().empty());
   for (const uint64_t id : {7u, 3u, 900u, 0u, 12u}) table.Add(id);
   table.Remove(table.Find(7));
-  EXPECT_EQ(table.Ids(), (std::vector<uint64_t>{0, 3, 12, 900}));
+  EXPECT_EQ(table.Ids(), (std::vector<uint64_t>{3, 900, 0, 12}));
 }
 
 TEST(ServerTable, EntriesAreReused) {
