@@ -51,7 +51,12 @@ struct HandlerEntry {
   // Whether its calls pass the scheduler. Others start as soon as they arrive.
   bool is_scheduled() const {
     return run_on == RunOn::kWorkerPool || limits.max_concurrent != HandlerLimits::kUnlimited ||
-           (id.ordered() && std::holds_alternative<SingleCoroutine>(function));
+           waits_only_for_its_line();
+  }
+  // Whether it is an ordered coroutine without a concurrency limit. Its calls need no worker to start.
+  bool waits_only_for_its_line() const {
+    return id.ordered() && std::holds_alternative<SingleCoroutine>(function) &&
+           limits.max_concurrent == HandlerLimits::kUnlimited;
   }
   // "handler 9" or `handler 9 (disk.read) on subroute "a/b"`, for statuses and logs.
   std::string Describe() const;

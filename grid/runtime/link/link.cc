@@ -140,9 +140,9 @@ void Link::Start(Buffer first, bool writing) {
 
 void Link::BeginEvent() {
   Hold();
-  in_event_ = true;
   internal::WakeBatch::Begin();
   now_ = context_.clock->Now();
+  if (!std::exchange(in_event_, true)) event_began_ = now_;
   session_.SetTime(now_);
 }
 
@@ -454,6 +454,11 @@ bool Link::Post(std::unique_ptr<LinkTask>& task) {
   return true;
 }
 
+void Link::PostOrJoinEvent(std::unique_ptr<LinkTask> task) {
+  if (loop_.RunningHere() && in_event_) tasks_join_event_ = true;
+  Post(task);
+}
+
 void Link::PostFunction(absl::AnyInvocable<void()> function) {
   struct Task final : LinkTask {
     explicit Task(absl::AnyInvocable<void()> given) : run(std::move(given)) {}
@@ -466,9 +471,11 @@ void Link::PostFunction(absl::AnyInvocable<void()> function) {
 }
 
 void Link::RunTasks() {
-  if (down_) return;
+  if (down_ || tasks_.empty()) return;
   BeginEvent();
-  tasks_.Drain([this](std::unique_ptr<LinkTask> task) { task->Run(*this); });
+  do {
+    tasks_.Drain([this](std::unique_ptr<LinkTask> task) { task->Run(*this); });
+  } while (std::exchange(tasks_join_event_, false) && !down_ && EventHasTimeLeft());
   EndEvent(/*last=*/true);
 }
 
@@ -613,7 +620,7 @@ SessionHost::Admit Link::ServeIntercepted(const HandlerEntry& entry, InboundRequ
 SessionHost::Admit Link::ServeTimed(const HandlerEntry& entry, const InboundRequest& request,
                                     RunningRequest** running,
                                     const internal::OutcomeReport* report) {
-  const bool here = !entry.is_scheduled();
+  const bool here = !entry.is_scheduled() || entry.waits_only_for_its_line();
   QuickCall call(here ? request.counted : nullptr, *context_.clock);
   const Admit admitted = Serve(entry, request, running, report);
   admitted == Admit::kAnswered ? call.Answered() : call.NotAnswered();
@@ -663,7 +670,7 @@ SessionHost::Admit Link::Serve(const HandlerEntry& entry, const InboundRequest& 
   *running = call.get();
   if (waits) {
     held_.Hold(std::move(call));
-  } else if (entry.is_scheduled()) {
+  } else if (entry.is_scheduled() && !entry.waits_only_for_its_line()) {
     Schedule(std::move(call));
   } else if (const auto answered = RunningCall::StartAtOnce(std::move(call))) {
     answered->Give(nullptr);

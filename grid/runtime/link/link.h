@@ -89,7 +89,10 @@ class Link final : public std::enable_shared_from_this<Link>,
   // Any thread. False when the link is down; `task` stays with the caller then. The link must be
   // alive at the call, but `task` may be all that keeps it so.
   bool Post(std::unique_ptr<LinkTask>& task);
-  // The same for a function, which also runs if the link is down. Its loop must still run. Calls that
+  // As Post, but drops the task if the link is down. If another task calls this, both run in one
+  // event, so that their output shares a write.
+  void PostOrJoinEvent(std::unique_ptr<LinkTask> task);
+  // As Post, for a function, which also runs if the link is down. Its loop must still run. Calls that
   // are made later, on any thread, do not overtake the ordered calls that the function starts.
   void PostFunction(absl::AnyInvocable<void()> function);
 
@@ -136,6 +139,10 @@ class Link final : public std::enable_shared_from_this<Link>,
   const Activity& activity() const { return activity_; }
   // Loop thread. During an event the time when it began: the clock is read once for many messages.
   TimePoint Now() const { return in_event_ ? now_ : context_.clock->Now(); }
+  // Whether the present event may start another call of a line, or should let other events run.
+  bool EventHasTimeLeft() const {
+    return context_.clock->Now() - event_began_ < InlineBudget::kMost;
+  }
   bool down() const { return down_; }
   void CountBufferedLimit() {
     Hold();
@@ -232,13 +239,15 @@ class Link final : public std::enable_shared_from_this<Link>,
 
   Buffer first_;
   Buffer joined_;  // the message being written, if the transport can't write it in two parts
-  bool in_event_ = false;      // Settle follows by itself
-  bool alone_ = true;          // no other link of this loop has read since the last event
-  TimePoint now_;              // of the event
+  bool in_event_ = false;  // Settle follows by itself
+  bool alone_ = true;      // no other link of this loop has read since the last event
+  TimePoint event_began_;
+  TimePoint now_;              // of the event, or of its present WebSocket message
   bool event_posted_ = false;  // an event has been posted, and Settle follows with it
   // Completions for the end of the event, oldest first. While there are any, an event is under way
   // or posted.
   std::vector<ReadyCompletion> ready_;
+  bool tasks_join_event_ = false;
   bool gathers_ = false;  // Transport::CanGather
   bool writing_ = false;
   bool down_ = false;

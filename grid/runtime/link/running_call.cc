@@ -58,6 +58,16 @@ bool RunningCall::KeepMeta(const CallMeta& meta, Overdraft overdraft) {
 
 std::unique_ptr<RunningCall> RunningCall::StartAtOnce(std::unique_ptr<RunningCall> call) {
   RunningCall& started = *call;
+  if (started.entry().waits_only_for_its_line()) {
+    auto [task, permit] = started.link_.context().workers->StartOrJoinLine(std::move(call));
+    if (task == nullptr) return nullptr;
+    started.RunOnWorker(permit);
+    if (!started.link_.EventHasTimeLeft()) {
+      started.PassOn(std::move(task));
+      return nullptr;
+    }
+    call = AsCall(std::move(task));
+  }
   std::unique_ptr<RunningCall> answered;
   started.answered_at_once_ = &answered;
   StartOnLoop(std::move(call));
@@ -149,9 +159,7 @@ void RunningCall::RunOnWorker(const Permit& permit) {
 void RunningCall::PassOn(std::unique_ptr<WorkerTask> self) {
   std::unique_ptr<RunningCall> call = AsCall(std::move(self));
   if (entry().run_on == RunOn::kIoThread) {
-    std::unique_ptr<LinkTask> start = std::make_unique<StartTask>(std::move(call));
-    link_.Post(start);  // down: the call is dropped with the task
-    return;
+    return link_.PostOrJoinEvent(std::make_unique<StartTask>(std::move(call)));
   }
   if (!TryAnswerDirectly()) PostToLink(std::move(call));
 }

@@ -38,8 +38,8 @@ class RunningCall final : public RunningRequest,
   // Before the handler starts.
   void ReportTo(internal::OutcomeReport report) { report_ = std::move(report); }
 
-  // Loop thread, inside OnRequest: starts a handler that runs there. Returns the call if it has been
-  // answered already; the answer is then to be given with Give.
+  // Loop thread, inside OnRequest: starts a handler that runs there, or queues it behind its line.
+  // Returns the call if the handler has responded already; Give must then follow.
   static std::unique_ptr<RunningCall> StartAtOnce(std::unique_ptr<RunningCall> call);
   // Loop thread, later: the same for a call that was held.
   static void StartHeld(std::unique_ptr<WorkerTask> call);

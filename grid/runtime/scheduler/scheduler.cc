@@ -542,6 +542,17 @@ void Scheduler::Finish(const Permit& permit, TimePoint now, Duration cpu) {
   if (route.removed) Forget(*route.entry);
 }
 
+Scheduler::Started Scheduler::FinishAndContinueLine(const Permit& permit, TimePoint now) {
+  Flow& flow = *permit.flow;
+  // Finish may destroy a flow without waiting calls. Next rejects a call that has expired.
+  const bool continues = !flow.tasks.empty() && flow.route.entry->waits_only_for_its_line() &&
+                         now < flow.tasks.front().demand().deadline;
+  Finish(permit, now);
+  if (!continues) return {};
+  const Permit next = Start(flow, flow.tasks.front().demand(), flow.route.waiting - 1, now);
+  return {Dequeue(flow.tasks.front()), next};
+}
+
 // --- How many calls of a route may run ---
 
 size_t Scheduler::CpuLimitOf(const Route& route, TimePoint now) const {

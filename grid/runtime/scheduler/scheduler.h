@@ -230,10 +230,12 @@ class Scheduler {
   // Whether a call that was not submitted is within its limits, and would overtake no call that waits
   // for them.
   bool MayStartInline(const Demand& demand, TimePoint now);
-  // Counts such a call as running. It must have the place of a worker.
+  // Counts such a call as running. If it needs a thread, it must have the place of a worker.
   Permit StartInline(const Demand& demand, TimePoint started);
   // `cpu`: the CPU time of the call; 0: it was not measured.
   void Finish(const Permit& permit, TimePoint now, Duration cpu = {});
+  // As Finish. Also starts the next call of the flow, if that waits only for its line.
+  Started FinishAndContinueLine(const Permit& permit, TimePoint now);
   // Of `seen` running calls of a handler, `computing` were using or waiting for a CPU just now.
   void ObserveCpu(const HandlerEntry& entry, size_t seen, size_t computing, TimePoint now);
   // The peer submits nothing more.

@@ -136,15 +136,31 @@ std::unique_ptr<WorkerTask> WorkerPool::Withdraw(WorkerTask& task) {
   return scheduler_.Withdraw(task, now);
 }
 
-void WorkerPool::Finish(const Permit& permit, TimePoint ended, Loan* loan) {
+Scheduler::Started WorkerPool::StartOrJoinLine(std::unique_ptr<WorkerTask> task) {
+  const Demand& demand = task->demand();
   Due due;
   {
     std::lock_guard lock(mutex_);
-    if (loan != nullptr) loan->worker_->task = {};
-    scheduler_.Finish(permit, ended);
-    FindWorkers(1, due);
+    if (scheduler_.MayStartInline(demand, demand.received))
+      return {std::move(task), scheduler_.StartInline(demand, demand.received)};
+    scheduler_.Submit(std::move(task), demand.received, due.rejected);
   }
   Do(due);
+  return {};
+}
+
+void WorkerPool::Finish(const Permit& permit, TimePoint ended, Loan* loan) {
+  Due due;
+  std::unique_lock lock(mutex_);
+  if (loan != nullptr) loan->worker_->task = {};
+  Scheduler::Started next = scheduler_.FinishAndContinueLine(permit, ended);
+  if (next.task == nullptr) FindWorkers(1, due);
+  lock.unlock();
+  Do(due);
+  if (WorkerTask* const task = next.task.get()) {
+    task->RunOnWorker(next.permit);
+    task->PassOn(std::move(next.task));
+  }
 }
 
 void WorkerPool::Forget(uint64_t peer) {

@@ -99,6 +99,9 @@ class WorkerPool final : public std::enable_shared_from_this<WorkerPool> {
   // the monitor does so.
   bool Submit(WorkerTasks& tasks, Loan* loan, bool may_defer = false);
   void WakeWorker();
+  // For a task that waits only for its line. Returns it with a permit if the line is free. Otherwise
+  // the Finish of its predecessor starts it.
+  Scheduler::Started StartOrJoinLine(std::unique_ptr<WorkerTask> task);
 
   // It lives as long as the pool, and has no worker yet.
   Loan& NewLoan();

@@ -57,8 +57,9 @@ class WorkerTask : public scheduling::ListHook {
   // RunOnWorker and PassOn are called, or else Reject, unless the task is withdrawn or the pool ends
   // first. `self` is this task, to be kept for as long as it is needed. None of them may throw.
 
-  // On a worker. If the handler runs on workers, the permit ends when this returns. Otherwise the
-  // task starts the handler on its I/O thread, and returns the permit when the call has ended.
+  // Runs a handler that belongs on a worker; the permit ends when this returns. For other handlers, any
+  // thread may call it: the task starts the handler on its I/O thread, and keeps the permit until the
+  // call has ended.
   virtual void RunOnWorker(const Permit& permit) = 0;
   // Next on that worker: what is left to do does not count as the handler's time.
   virtual void PassOn(std::unique_ptr<WorkerTask> /*self*/) {}

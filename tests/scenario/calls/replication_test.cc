@@ -72,6 +72,41 @@ TEST_F(ReplicationTest, CallsOfAnySizeAndDurationRunInTheirOrder) {
   ExpectIdle();
 }
 
+TEST_F(ReplicationTest, AnOrderedCoroutineNeedsNoWorker) {
+  Start({.adjust = [](int, ManagerOptions& options) {
+    static asio::io_context never_run;
+    options.worker_executor = never_run.get_executor();
+  }});
+  delays_ = {30, 20, 10};
+  for (int i = 0; i < 5; ++i) Append(i);
+  for (ReplyProbe& reply : replies_) EXPECT_EQ(Await(reply), absl::OkStatus());
+  EXPECT_THAT(applied_, ElementsAre(0, 1, 2, 3, 4));
+}
+
+TEST_F(ReplicationTest, ABurstOfOrderedCoroutinesThatComputeLetsOtherCallsPass) {
+  constexpr HandlerId kCompute = HandlerId{131}.Ordered();
+  Start();
+  const SingleCoroutine compute = [this](Buffer, RequestContext&) -> asio::awaitable<RawReply> {
+    cluster().clock().MoveTo(cluster().Now() + milliseconds(1));
+    applied_.push_back(0);
+    co_return Buffer();
+  };
+  ASSERT_TRUE(server().RegisterSingle({.id = kCompute, .subroute = "a"}, compute).ok());
+  size_t computed_before = 0;
+  const SingleFunction beat = [&](BytesView, RequestContext&) -> RawReply {
+    computed_before = applied_.size();
+    return Buffer();
+  };
+  constexpr HandlerId kBeat = HandlerId{132}.Ordered();
+  ASSERT_TRUE(server()
+                  .RegisterSingle({.id = kBeat, .subroute = "a", .run_on = RunOn::kIoThread}, beat)
+                  .ok());
+  for (int i = 0; i < 20; ++i) Append(i, 0, {}, kCompute);
+  Append(0, 0, {}, kBeat);
+  for (ReplyProbe& reply : replies_) EXPECT_EQ(Await(reply), absl::OkStatus());
+  EXPECT_EQ(computed_before, 1u);
+}
+
 TEST_F(ReplicationTest, AnExpiredCallLeavesAGapAndOtherLinesDoNotWait) {
   Start({.network = {.bytes_per_second = 2'000'000}});
   const TimePoint begin = cluster().Now();
