@@ -272,7 +272,14 @@ void Dialer::Plan() {
   if (dialling_ != nullptr || exchange_ != nullptr) return;
   TimePoint next = not_before_;
   if (no_listener_ && peer_.IsInDemand()) next = std::min(next, started_ + first_pause_);
+  if (in_vain_ == 0 && IsJoinerInDemand()) next = created_;
   timer_.Set(std::max(next, context_.clock->Now()));
+}
+
+// A member that joins does not list us, so a call would wait in vain for the member's own dial.
+bool Dialer::IsJoinerInDemand() const {
+  return reverse() && peer_.last_number() == 0 && peer_.IsInDemand() &&
+         core_.AllowsJoin(peer_.host());
 }
 
 Duration Dialer::HandshakeTimeout() const {
@@ -282,7 +289,7 @@ Duration Dialer::HandshakeTimeout() const {
 // While a mesh forms, the peer's own dial is likely to be on its way. A reverse dial would double the
 // handshakes just when the CPU is short.
 bool Dialer::LeavesDialToPeer(TimePoint now) const {
-  if (!reverse() || peer_.last_number() != 0 ||
+  if (!reverse() || peer_.last_number() != 0 || IsJoinerInDemand() ||
       now >= created_ + core_.mesh().dialers.load() * kStartPerPeer)
     return false;
   // An election takes a member that it has not heard of for absent, even one that does not list us.

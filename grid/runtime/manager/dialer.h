@@ -55,7 +55,7 @@ class Dialer {
   void Restart();
   // A call of the program has found no connection.
   void OnDemand() {
-    if (no_listener_) Plan();
+    if (no_listener_ || IsJoinerInDemand()) Plan();
   }
 
  private:
@@ -78,6 +78,7 @@ class Dialer {
   void Plan();
   void Attempt();
   Duration HandshakeTimeout() const;
+  bool IsJoinerInDemand() const;
   bool LeavesDialToPeer(TimePoint now) const;
   void OnDialled(uint64_t attempt, DialResult result);
   void Failed(const absl::Status& why);

@@ -81,7 +81,9 @@ void Peer::Connect(bool worked) {
 
 void Peer::NoteDemand() {
   // The end of an attempt in flight asks IsInDemand.
-  if (std::exchange(demanded_, true) || state_ != ConnectionState::kConnectionError) return;
+  if (std::exchange(demanded_, true) ||
+      (state_ != ConnectionState::kConnectionError && state_ != ConnectionState::kUnconnected))
+    return;
   home_.PostIfRunning([self = shared_from_this()] {
     if (self->dialer_ != nullptr) self->dialer_->OnDemand();
   });
@@ -117,6 +119,7 @@ void Peer::OnAttemptFailed(const absl::Status& why, bool extra) {
     logs = kind_ != Kind::kGuest && failures_.Due(last_error_, now);
   }
   for (Waiter& waiter : retries) waiter.ready(std::shared_ptr<Link>());
+  FailCallsThatAwaitFirstDial();
   if (!logs) return;
   context_.Log(LogLevel::kWarning,
                absl::StrCat("can't connect to ", host_, ": ", cause, "; trying again"));
@@ -134,8 +137,11 @@ bool Peer::MayDialInReverse() const {
 }
 
 void Peer::OnReverseDialUnsupported() {
-  std::lock_guard lock(mutex_);
-  has_identity_ = false;
+  {
+    std::lock_guard lock(mutex_);
+    has_identity_ = false;
+  }
+  FailCallsThatAwaitFirstDial();
 }
 
 uint64_t Peer::last_number() const {

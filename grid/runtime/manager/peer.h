@@ -291,7 +291,8 @@ class Peer final : public LinkOwner, public std::enable_shared_from_this<Peer> {
     Ready ready;
     bool pauses = false;  // for its next attempt: the deadline is no error, but ready(null)
     bool ends_with_dial = false;
-    bool demands = false;  // it is a call of the program
+    bool awaits_first_dial = false;  // and fails with it
+    bool demands = false;            // it is a call of the program
     TimePoint since = {};
   };
 
@@ -327,7 +328,16 @@ class Peer final : public LinkOwner, public std::enable_shared_from_this<Peer> {
   // While our own node drains, it takes only the nested calls of running ones.
   absl::Status CheckOwnDrain(HandlerId handler, const SubrouteId* subroute, ParentCall parent);
   absl::Status DrainingError() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
-  absl::StatusOr<uint64_t> Wait(const UnsentCall& call, TimePoint until, Ready ready);
+  absl::StatusOr<uint64_t> Wait(const UnsentCall& call, TimePoint until, Ready ready,
+                                bool awaits_first_dial = false);
+  // Whether this side is going to dial while there is no connection.
+  bool WillDial() const;
+  // Whether there has been neither a connection nor a failed dial.
+  bool IsUntried() const ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_) {
+    return state_ != ConnectionState::kConnected && last_error_.empty() &&
+           !has_identity_.has_value();
+  }
+  void FailCallsThatAwaitFirstDial();
   void NoteDemand() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   absl::StatusOr<uint64_t> AddWaiter(TimePoint deadline, Waiter waiter)
       ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);

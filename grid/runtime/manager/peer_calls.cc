@@ -246,13 +246,18 @@ void Peer::SendFromElsewhere(const CallArgs& args, const RequestOptions& options
   const bool of_library = reserved::Contains(HandlerId(args.handler));
   std::shared_ptr<Link> link;
   absl::Status none;
+  bool awaits_first_dial = false;
   {
     std::lock_guard lock(mutex_);
     link = Usable(of_library);
     if (link == nullptr && !of_library) NoteDemand();
-    if (link == nullptr && !Waits(options.wait_for_ready)) none = NotConnected();
+    if (link == nullptr && !Waits(options.wait_for_ready)) {
+      none = NotConnected();
+      // Only a line's last call can be retried, so the others would be lost at each cold start.
+      awaits_first_dial = args.ordered && IsUntried();
+    }
   }
-  if (!none.ok()) {
+  if (!none.ok() && !(awaits_first_dial && WillDial())) {
     CountUnsent(HandlerId(args.handler), args.subroute, none);
     return fail(none);
   }
@@ -281,13 +286,14 @@ void Peer::SendFromElsewhere(const CallArgs& args, const RequestOptions& options
     return;
   }
   auto shared = std::shared_ptr<CallTask>(std::move(call));
-  const auto number =
-      Wait({HandlerId(args.handler), args.subroute, args.deadline}, args.deadline,
-           [shared, self = shared_from_this()](absl::StatusOr<std::shared_ptr<Link>> ready) {
-             if (!ready.ok()) return shared->Fail(*self, ready.status());
-             if (shared->cancellation() != nullptr) shared->cancellation()->GoesBy(**ready);
-             shared->Run(**ready);
-           });
+  const auto number = Wait(
+      {HandlerId(args.handler), args.subroute, args.deadline}, args.deadline,
+      [shared, self = shared_from_this()](absl::StatusOr<std::shared_ptr<Link>> ready) {
+        if (!ready.ok()) return shared->Fail(*self, ready.status());
+        if (shared->cancellation() != nullptr) shared->cancellation()->GoesBy(**ready);
+        shared->Run(**ready);
+      },
+      awaits_first_dial);
   if (!number.ok()) return shared->Fail(*this, number.status());
   if (cancellation == nullptr) return;
   cancellation->waiter = *number;
@@ -437,7 +443,8 @@ TimePoint DeadlineAfter(TimePoint now, std::chrono::milliseconds timeout) {
 }
 
 // Returns the waiter's number; 0 when `ready` is on its way already.
-absl::StatusOr<uint64_t> Peer::Wait(const UnsentCall& call, TimePoint until, Ready ready) {
+absl::StatusOr<uint64_t> Peer::Wait(const UnsentCall& call, TimePoint until, Ready ready,
+                                    bool awaits_first_dial) {
   const bool of_library = reserved::Contains(call.handler());
   absl::StatusOr<uint64_t> number;
   {
@@ -449,12 +456,28 @@ absl::StatusOr<uint64_t> Peer::Wait(const UnsentCall& call, TimePoint until, Rea
       link->PostFunction([link, ready = std::move(ready)]() mutable { ready(link); });
       return 0;
     }
+    if (awaits_first_dial && !IsUntried()) return NotConnected();
     number = AddWaiter(until, {.call = call,
                                .ready = std::move(ready),
+                               .awaits_first_dial = awaits_first_dial,
                                .demands = call.handler().valid() && !of_library});
   }
   if (number.ok()) WatchDeadlines();
   return number;
+}
+
+bool Peer::WillDial() const {
+  return !is_client() && !unlisted() && core_->IsRunning() && (dials_ || MayDialInReverse());
+}
+
+void Peer::FailCallsThatAwaitFirstDial() {
+  std::unique_lock lock(mutex_);
+  std::vector<Waiter> calls =
+      waiters_.TakeIf([](const Waiter& waiter) { return waiter.awaits_first_dial; });
+  if (calls.empty()) return;
+  const absl::Status why = NotConnected();
+  lock.unlock();
+  for (Waiter& call : calls) call.ready(why);
 }
 
 absl::StatusOr<uint64_t> Peer::Pause(const UnsentCall& call, TimePoint until,

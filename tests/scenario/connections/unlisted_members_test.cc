@@ -1,6 +1,7 @@
 // ManagerOptions::allow_join. No node lists another at its start.
 #include <gmock/gmock.h>
 
+#include <deque>
 #include <functional>
 
 #include "grid/authenticator.h"
@@ -55,6 +56,34 @@ TEST_F(UnlistedMembersTest, AddPeerAdoptsItWithItsConnectionAndThenDialsIt) {
     ASSERT_TRUE(cluster().Restart(leader).ok());
     EXPECT_TRUE(cluster().RunUntilConnected(0, 1));
   }
+}
+
+TEST_F(UnlistedMembersTest, APipelineRightAfterAddPeerEndsWithTheFirstDial) {
+  for (const int leader : {0, 1}) {
+    for (const bool runs : {true, false}) {
+      Start(2);
+      if (!runs) cluster().Stop(1 - leader);
+      ASSERT_TRUE(cluster().manager(leader).AddPeer(cluster().name(1 - leader)).ok());
+      std::deque<ReplyProbe> replies(100);
+      for (ReplyProbe& reply : replies)
+        cluster().Peer(leader, 1 - leader).Request(kEcho.Ordered(), Buffer(), {}, reply.Handler());
+      cluster().RunFor(milliseconds(50));
+      for (ReplyProbe& reply : replies) {
+        ASSERT_TRUE(reply.done());
+        EXPECT_EQ(reply.value().status().code(),
+                  runs ? absl::StatusCode::kOk : absl::StatusCode::kUnavailable);
+      }
+    }
+  }
+}
+
+TEST_F(UnlistedMembersTest, AnOrderedCallToAPeerThatIsNeverDialedFailsAtOnce) {
+  Start(2, [](int, ManagerOptions& options) { options.allow_join.clear(); });
+  const int waits = ShouldDial(cluster().name(0), cluster().name(1)) ? 1 : 0;
+  ASSERT_TRUE(cluster().manager(waits).AddPeer(cluster().name(1 - waits)).ok());
+  const TimePoint begin = cluster().Now();
+  EXPECT_TRUE(absl::IsUnavailable(cluster().Call(waits, 1 - waits, kEcho.Ordered(), {}).status()));
+  EXPECT_EQ(cluster().Now(), begin);
 }
 
 TEST_F(UnlistedMembersTest, StrangersAreRefused) {
