@@ -143,8 +143,7 @@ void OutputQueue::FinishWrite() {
   counters_.output_bytes.Set(bytes_);
   parts_.clear();
   heads_.clear();
-  for (Fragmenter& cut : finished_) ReleaseLater(cut.TakePayload());
-  finished_.clear();
+  ReleaseTails();
   ++write_number_;
   EndBusyPeriodIfIdle();
 }

@@ -235,6 +235,13 @@ class OutputQueue {
     config_.split_size.OnSlowWrite(now);
   }
   void FinishWrite();
+  // Whether only the write in progress keeps a payload: its call has ended, or this is its last part.
+  bool WriteKeepsPayloads() const { return !finished_.empty(); }
+  // Releases those payloads. The writer must no longer read the tails of writing_parts().
+  void ReleaseTails() {
+    for (Fragmenter& cut : finished_) ReleaseLater(cut.TakePayload());
+    finished_.clear();
+  }
 
   // What is not yet written: encoded messages, the batch being written included, and payloads that
   // are to be cut.

@@ -187,6 +187,9 @@ class Session {
   }
   // A part of a message has arrived at that time.
   void OnBytesReceived(TimePoint at) { keepalive_.OnAlive(at); }
+  // See OutputQueue.
+  bool WriteKeepsPayloads() const { return output_.WriteKeepsPayloads(); }
+  void ReleaseTails() { output_.ReleaseTails(); }
   // Drops the attachments that the session no longer needs. That runs the program's code, so it must
   // not be called from a callback.
   void ReleaseAttachments() { output_.ReleaseAttachments(); }

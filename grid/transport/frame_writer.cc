@@ -31,6 +31,19 @@ void FrameWriter::SetMessage(std::span<const MessageParts> messages) {
   messages_.assign(messages.begin(), messages.end());
 }
 
+void FrameWriter::CopyUnwrittenTails() {
+  if (!copies_.empty()) return;
+  if (writing_ != Writing::kMessage) {  // the message waits behind a pong
+    for (MessageParts& message : messages_)
+      message.tail = copies_.emplace_back(message.tail.begin(), message.tail.end());
+    return;
+  }
+  std::vector<uint8_t>& rest = copies_.emplace_back(boost::asio::buffer_size(pending()));
+  boost::asio::buffer_copy(boost::asio::buffer(rest), pending());
+  pending_.assign(1, boost::asio::buffer(rest));
+  first_pending_ = 0;
+}
+
 void FrameWriter::Abandon() {
   writing_ = Writing::kClosed;
   first_pending_ = pending_.size();
@@ -110,7 +123,10 @@ void FrameWriter::Advance(size_t size) {
     size -= buffer.size();
   }
   if (closed()) return;
-  if (writing_ == Writing::kMessage) messages_.clear();
+  if (writing_ == Writing::kMessage) {
+    messages_.clear();
+    copies_.clear();
+  }
   writing_ = writing_ == Writing::kClose ? Writing::kClosed : Writing::kNothing;
 }
 

@@ -49,6 +49,8 @@ class FrameWriter {
   // while masks() is true.
   void SetMessage(std::span<const MessageParts> messages);
   bool has_message() const { return !messages_.empty(); }
+  // Afterwards, the tails of the present message are not read any more.
+  void CopyUnwrittenTails();
   // Drops all that waits, and does not use the bytes of the message any more. Nothing can be
   // written afterwards, as the frame that was begun stays incomplete.
   void Abandon();
@@ -83,6 +85,7 @@ class FrameWriter {
   std::vector<std::array<uint8_t, kMaxFrameHeader>> headers_;
   std::vector<boost::asio::const_buffer> pending_;
   size_t first_pending_ = 0;
+  std::vector<std::vector<uint8_t>> copies_;  // of CopyUnwrittenTails
   std::optional<ControlPayload> pong_;
   std::optional<ControlPayload> close_;
   ControlPayload control_;  // that is being written

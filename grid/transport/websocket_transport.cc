@@ -193,6 +193,11 @@ class TransportCore final : public std::enable_shared_from_this<TransportCore> {
     return false;
   }
 
+  void CopyUnwrittenTails() {
+    const std::lock_guard lock(write_mutex_);
+    writer_.CopyUnwrittenTails();
+  }
+
   void Close(CloseCode code, std::string_view reason) {
     const std::lock_guard lock(write_mutex_);
     if (phase_ != Phase::kOpen) return;
@@ -576,6 +581,10 @@ bool WebSocketTransport::WriteDirectly(MutableBytes message, absl::FunctionRef<v
   return core_->WriteDirectly(message, unlock);
 }
 bool WebSocketTransport::CanGather() const { return !core_->writer().masks(); }
+bool WebSocketTransport::CopyUnwrittenTails() {
+  core_->CopyUnwrittenTails();
+  return true;
+}
 void WebSocketTransport::StopMasking() { core_->writer().StopMasking(); }
 void WebSocketTransport::Close(CloseCode code, std::string_view reason) {
   core_->Close(code, reason);

@@ -39,6 +39,7 @@ class WebSocketTransport final : public Transport {
   bool Write(MutableBytes message) override;
   bool WriteGathered(std::span<const MessageParts> messages) override;
   bool CanGather() const override;
+  bool CopyUnwrittenTails() override;
   bool WriteDirectly(MutableBytes message, absl::FunctionRef<void()> unlock) override;
   bool CanWriteDirectly() const override { return true; }
   void StopMasking() override;

@@ -432,6 +432,12 @@ void Link::OnStallTimer() {
     return Close(DisconnectedError("a write made no progress", Delivery::kMaybeExecuted),
                  CloseCode::kPolicyViolation, "close-write-stall");
   }
+  // After two checks without progress, a frozen peer must not keep the caller's memory.
+  if (now > stall_since_ && session_.WriteKeepsPayloads() &&
+      (!joined_.is_nil() || transport_->CopyUnwrittenTails())) {
+    session_.ReleaseTails();
+    Changed();
+  }
   stall_armed_ = true;
   stall_timer_->Set(now + kStallCheck);
 }

@@ -135,6 +135,35 @@ TEST_P(AttachmentsThreads, MemoryOfACallThatEndsMidway_IsNotTouchedAfterwards) {
   for (const std::vector<uint8_t>& memory : ended) EXPECT_TRUE(memory == zeros);
 }
 
+TEST_P(AttachmentsThreads, AFrozenPeerKeepsTheConnectionButNotTheMemoryOfEndedCalls) {
+  constexpr SingleHandler<int, int> kFreeze{HandlerId{12}};
+  std::promise<void> frozen, thaw;
+  const auto freeze = [&frozen, thawed = thaw.get_future().share()](const int&) {
+    frozen.set_value();
+    thawed.wait();
+    return 0;
+  };
+  ASSERT_TRUE(kFreeze.Register(*server_, freeze, {.run_on = RunOn::kIoThread}).ok());
+  auto freezing = kFreeze.Call(peer(), 0, {}, asio::use_future);
+  frozen.get_future().wait();
+
+  std::promise<void> released;
+  std::string block = source_;
+  const absl::Status written =
+      kReturnExtent
+          .CallBlocking(peer(), {"", Attachment(AsBytes(block), [&] { released.set_value(); })},
+                        {.timeout = std::chrono::milliseconds(500)})
+          .status();
+  EXPECT_FALSE(written.ok());
+  released.get_future().wait();
+  block.assign(block.size(), '#');
+  thaw.set_value();
+
+  EXPECT_EQ(freezing.get().status(), absl::OkStatus());
+  EXPECT_EQ(kReturnExtent.CallBlocking(peer(), {"", Lend(1 << 20)}).status(), absl::OkStatus());
+  EXPECT_EQ(peer().Stats().connects, 1u);
+}
+
 TEST_P(AttachmentsThreads, AStopInTheMiddle_ReleasesEverything) {
   std::vector<std::future<absl::StatusOr<Extent>>> calls;
   for (int i = 0; i < 6; ++i) {

@@ -213,6 +213,27 @@ TEST(FrameWriter, GatheredMessagesAreSeparateFramesThatAPongDoesNotInterrupt) {
                                {Kind::kPong, "pong"}}));
 }
 
+TEST(FrameWriter, TailsMayBeReusedOnceTheirRestIsCopied) {
+  for (size_t written = 0; written < 30; ++written) {
+    FrameWriter writer(/*to_server=*/false);
+    std::string head = "head ", tail = "and tail", out;
+    const MessageParts messages[] = {{Mutable(head), AsBytes(tail)},
+                                     {Mutable(head), AsBytes(tail)}};
+    writer.SetPong(AsBytes("pong"));
+    writer.SetMessage(messages);
+    for (; out.size() < written; writer.Advance(1))
+      out += *static_cast<const char*>(writer.pending().front().data());
+    writer.CopyUnwrittenTails();
+    tail.assign(tail.size(), '#');
+    writer.CopyUnwrittenTails();
+    FrameReader reader(/*from_client=*/false, 1 << 20);
+    EXPECT_EQ(ReadAll(reader, out + WriteAll(writer), 1000),
+              (std::vector<Read>{{Kind::kPong, "pong"},
+                                 {Kind::kMessage, "head and tail"},
+                                 {Kind::kMessage, "head and tail"}}));
+  }
+}
+
 TEST(FrameWriter, CloseReason_IsNotCutInsideACharacter) {
   FrameWriter writer(false);
   std::string reason(121, 'r');
