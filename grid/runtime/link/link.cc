@@ -244,6 +244,15 @@ void Link::Settle() {
   if (session_end_.has_value()) {
     const std::string text =
         absl::StrCat(internal::Piece(SessionEndName(*session_end_)), ": ", session_end_detail_);
+    // Clients share one limit, because each connection may bring a new name.
+    if (session_end_ == SessionEnd::kBadChecksum &&
+        context_.WarningIsDue(caller_.is_client ? "checksum" : "checksum " + caller_.host)) {
+      context_.Log(
+          LogLevel::kWarning,
+          absl::StrCat("a message from ", caller_.Describe(),
+                       " has a bad checksum, so its connection is closed; check the network, and "
+                       "that the sender changes no attachment before its release"));
+    }
     return Close(DisconnectedError(text, Delivery::kMaybeExecuted), CodeFor(*session_end_),
                  absl::StrCat("close-", internal::Piece(SessionEndName(*session_end_))));
   }

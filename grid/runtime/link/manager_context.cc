@@ -163,6 +163,12 @@ absl::Status ManagerContext::CheckRules(const Caller& caller, const CallRoute& r
   return allowed;
 }
 
+bool ManagerContext::WarningIsDue(std::string_view subject) {
+  const TimePoint now = clock->Now();
+  std::lock_guard lock(mutex_);
+  return warnings_.Due(subject, now);
+}
+
 bool ManagerContext::AddUnlinked(HandlerTable::Shared use) {
   std::lock_guard lock(mutex_);
   unlinked_.push_back(std::move(use));

@@ -15,6 +15,7 @@
 
 #include "absl/base/thread_annotations.h"
 #include "absl/status/statusor.h"
+#include "grid/base/log_limit.h"
 #include "grid/loop/alarms.h"
 #include "grid/mux/memory_share.h"
 #include "grid/options.h"
@@ -51,6 +52,8 @@ class ManagerContext {
   // Applies only the access rules in force, as for a stream that is open already. Logs a denial.
   absl::Status CheckRules(const Caller& caller, const CallRoute& route) const;
   void Log(LogLevel level, std::string_view message) const { options.log->Log(level, message); }
+  // Limits a warning that may repeat: true once a minute for each `subject`.
+  bool WarningIsDue(std::string_view subject);
   // The removed handlers whose calls have not been notified yet. True for the first of a batch.
   bool AddUnlinked(HandlerTable::Shared use);
   std::vector<HandlerTable::Shared> TakeUnlinked();
@@ -86,6 +89,7 @@ class ManagerContext {
  private:
   std::mutex mutex_;
   std::mt19937_64 random_ ABSL_GUARDED_BY(mutex_);
+  LogLimit warnings_ ABSL_GUARDED_BY(mutex_){std::chrono::minutes(1), 10'000};
   std::vector<HandlerTable::Shared> unlinked_ ABSL_GUARDED_BY(mutex_);
 };
 

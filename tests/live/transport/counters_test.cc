@@ -10,8 +10,10 @@
 #include <set>
 #include <string>
 #include <thread>
+#include <vector>
 
 #include "grid/runtime/manager/handshake.h"
+#include "grid/testing/capture_log.h"
 #include "serialization/control_payloads.h"
 #include "serialization/message.h"
 #include "tests/live/embedding_kit.h"
@@ -241,6 +243,23 @@ TEST(Masking, NoTwoFramesCarryTheSameKey) {
   serving.join();
   // By chance two of so few are equal once in 20 000 runs.
   EXPECT_EQ(keys.size(), static_cast<size_t>(kFrames));
+}
+
+TEST_F(Counters, RepeatedBadChecksumsLogOneWarning) {
+  const auto log = std::make_shared<testing::CaptureLog>(RealClock());
+  ManagerOptions options = NodeOptions("http://127.0.0.1:9");
+  options.log = log;
+  Start(options);
+  const Message request{.mux_id = 1, .op = Op::kRequest, .flags = kFlagCrc};
+  std::vector<uint8_t> bytes(EncodedSize(request));
+  EncodeMessage(request, bytes.data());
+  bytes.back() ^= 1;
+  for (int i = 0; i < 2; ++i) {
+    RawSocket socket = Connected();
+    socket.Send(Binary(bytes));
+    socket.ReadAll();
+  }
+  EXPECT_EQ(log->Count("has a bad checksum", LogLevel::kWarning), 1u);
 }
 
 }  // namespace
