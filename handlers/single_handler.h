@@ -157,11 +157,14 @@ class SingleHandler {
 
   // Responds to one request, once, from any thread: reply(response), or reply(status) with an error.
   // The response is encoded on that thread. Move-only. Dropping it unused fails the call with kInternal.
+  // A second response has no effect.
   class Reply {
    public:
     Reply() = default;
     explicit operator bool() const { return static_cast<bool>(reply_); }
-    void operator()(const Resp& response) { reply_(EncodeReply(response, *context_)); }
+    void operator()(const Resp& response) {
+      if (reply_) reply_(EncodeReply(response, *context_));  // otherwise the context is gone
+    }
     // OK is a response only if Resp is NoPayload.
     template <typename Result>
     requires(std::same_as<Result, absl::Status> || std::same_as<Result, absl::StatusOr<Resp>>) void
@@ -190,7 +193,7 @@ class SingleHandler {
   //
   // It runs on the I/O thread and must not block. It owns the request, and the context is valid until
   // it has responded. A call that waits holds no thread. Errors are as for Register.
-  template <std::invocable<Req, RequestContext&, Reply> Function>
+  template <typename Function>
   absl::Status RegisterStarter(Registrar& registrar, Function function,
                                RegisterOptions options = {}) const {
     return registrar.RegisterSingle(
@@ -200,7 +203,12 @@ class SingleHandler {
           Req request{};
           const absl::Status decoded = internal::DecodeOwned(std::move(payload), request, limits);
           if (!decoded.ok()) return reply(internal::PayloadError("request", decoded));
-          function(std::move(request), context, Reply(std::move(reply), context));
+          constexpr bool kFits = std::is_invocable_v<const Function&, Req, RequestContext&, Reply>;
+          static_assert(kFits,
+                        "the function of RegisterStarter takes (Req, RequestContext&, Reply), with "
+                        "the types of this SingleHandler, and can be called when const");
+          if constexpr (kFits)
+            function(std::move(request), context, Reply(std::move(reply), context));
         }));
   }
 

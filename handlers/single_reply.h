@@ -49,10 +49,11 @@ class SingleReply {
   ~SingleReply() { Drop(); }
 
   explicit operator bool() const { return call_ != nullptr; }
-  // Answers; at most once. An error reaches the caller as that of a SingleFunction does. Waits for
-  // callbacks of the RequestContext that run on other threads. The context is gone afterwards.
+  // Responds; a second response has no effect. An error reaches the caller as that of a SingleFunction
+  // does. Waits for callbacks of the RequestContext that run on other threads. The context is gone
+  // afterwards.
   void operator()(absl::StatusOr<Buffer> result) {
-    std::exchange(call_, nullptr)->Reply(std::move(result));
+    if (call_ != nullptr) std::exchange(call_, nullptr)->Reply(std::move(result));
   }
 
   // For the library's own handlers: RequestContext::OnCancel without its locks. At most once, inside

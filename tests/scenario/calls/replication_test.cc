@@ -170,6 +170,8 @@ TEST_F(ReplicationTest, ATypedHandlerRespondsLater) {
   batch[0](7);
   batch[1](absl::NotFoundError("no"));
   batch[2](absl::OkStatus());
+  batch[0](absl::AbortedError("a second response has no effect"));
+  batch[1](8);
   batch.clear();
   cluster().RunFor(seconds(1));
   EXPECT_EQ(results[0].value().value_or(0), 7);
