@@ -158,6 +158,7 @@ absl::Status HandlerTable::AddEntries(HandlerEntry entry, std::vector<std::strin
       std::atomic<Slot*>& first = buckets_[BucketOf(one->key)];
       one->next = first.load();
       first = one.get();
+      ++subroutes_by_id_[id];
     }
     if (one->limits.whole_subroute)
       ++shared_limits_.emplace(one->subroute, SharedLimits{one->limits}).first->second.handlers;
@@ -193,6 +194,7 @@ absl::StatusOr<HandlerTable::Shared> HandlerTable::Unlink(uint16_t handler,
     std::atomic<Slot*>* link = &buckets_[BucketOf(slot.key)];
     while (*link != &slot) link = &link->load()->next;
     *link = slot.next.load();
+    if (--subroutes_by_id_[handler] == 0) subroutes_by_id_.erase(handler);
   }
   if (slot.limits.whole_subroute && --shared_limits_[slot.subroute].handlers == 0)
     shared_limits_.erase(slot.subroute);
@@ -244,6 +246,11 @@ const HandlerEntry* HandlerTable::Find(uint16_t handler, const uint8_t* subroute
 const HandlerEntry* HandlerTable::FindOn(uint16_t handler, std::string_view subroute) const {
   if (subroute.empty()) return Find(handler, nullptr);
   return Find(handler, MakeSubrouteId(subroute, handler).bytes.data());
+}
+
+bool HandlerTable::NeedsSubroute(uint16_t handler) const {
+  std::shared_lock lock(mutex_);
+  return subroutes_by_id_.contains(handler) && Find(handler, nullptr) == nullptr;
 }
 
 std::vector<const HandlerEntry*> HandlerTable::FindByName(std::string_view name,

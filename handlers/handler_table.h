@@ -84,6 +84,8 @@ class HandlerTable final : public Registrar {
   const HandlerEntry* Find(uint16_t handler, const uint8_t* subroute) const;
   // The same by the subroute's text, which is empty for none. Any thread.
   const HandlerEntry* FindOn(uint16_t handler, std::string_view subroute) const;
+  // Whether the handler is registered on subroutes, but not without one. Any thread.
+  bool NeedsSubroute(uint16_t handler) const;
   // The handlers of that name on the subroute. Any thread.
   std::vector<const HandlerEntry*> FindByName(std::string_view name,
                                               std::string_view subroute) const;
@@ -150,6 +152,7 @@ class HandlerTable final : public Registrar {
   absl::flat_hash_map<std::string, SharedLimits> shared_limits_;  // by subroute
   // With the number of their subroutes.
   absl::flat_hash_map<std::string, std::map<uint16_t, size_t>> ids_by_name_;
+  std::map<uint16_t, size_t> subroutes_by_id_;  // their number
   std::list<std::shared_ptr<Slot>> entries_;
 };
 

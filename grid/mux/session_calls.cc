@@ -288,6 +288,9 @@ void Session::RefuseUnknownHandler(const Message& request) {
     absl::StrAppend(&text, " for type: ", int{request.handler},
                     request.subroute != nullptr ? " on that subroute" : "");
   }
+  if (request.subroute == nullptr && handlers_.NeedsSubroute(request.handler)) {
+    text += " without a subroute: it is registered only on subroutes";
+  }
   SendMuxConnectError(request, absl::UnimplementedError(text));
 }
 
