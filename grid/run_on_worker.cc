@@ -9,28 +9,23 @@
 namespace grid::internal {
 namespace {
 
-// The scheduler treats all these functions as one handler, whose id 0 no other has.
-const HandlerEntry& EntryOfWork() {
-  static const HandlerEntry* const entry = new HandlerEntry{
-      .function = SingleFunction(), .limits = {.automatic = false}, .name = "RunOnWorker"};
-  return *entry;
-}
-
 class WorkTask final : public WorkerTask {
  public:
-  WorkTask(ManagerCore& core, Activity activity, absl::AnyInvocable<void(const absl::Status&)> work)
-      : WorkerTask({.entry = &EntryOfWork(), .received = core.context().clock->Now()}),
+  WorkTask(ManagerCore& core, const HandlerEntry& entry, Activity activity,
+           absl::AnyInvocable<void(const absl::Status&)> work)
+      : WorkerTask({.entry = &entry, .received = core.context().clock->Now()}),
         workers_(*core.context().workers),
         activity_(std::move(activity)),
         work_(std::move(work)) {}
 
   void RunOnWorker(const Permit& /*permit*/) override { work_(absl::OkStatus()); }
   void Reject(std::unique_ptr<WorkerTask> /*self*/, Shed why) override {
-    work_(workers_.ErrorFor(why, EntryOfWork()));
+    work_(workers_.ErrorFor(why, *entry_));
   }
   absl::Status cancellation() const override { return absl::OkStatus(); }
 
  private:
+  const HandlerTable::Shared entry_ = demand().entry->self.lock();
   WorkerPool& workers_;
   const Activity activity_;
   absl::AnyInvocable<void(const absl::Status&)> work_;
@@ -38,14 +33,19 @@ class WorkTask final : public WorkerTask {
 
 }  // namespace
 
-void StartOnWorker(ManagerCore& core, absl::AnyInvocable<void(const absl::Status&)> work) {
+void StartOnWorker(ManagerCore& core, absl::AnyInvocable<void(const absl::Status&)> work,
+                   const RequestContext* call) {
   Activity activity = core.Inherited() ? nullptr : core.activity();
   if (activity == nullptr) {
     return work(NotSent(absl::FailedPreconditionError("the manager is not running")));
   }
-  WorkerTasks tasks;
-  tasks.push_back(std::make_unique<WorkTask>(core, std::move(activity), std::move(work)));
-  core.context().workers->Submit(tasks);
+  // This manager would never learn that another manager's handler was removed.
+  const bool ours = call != nullptr && call->interceptors() == &core.context().server_interceptors;
+  core.context().workers->SubmitWork(ours ? call->handler() : HandlerId(0).Named("RunOnWorker"),
+                                     ours ? call->subroute() : "", [&](const HandlerEntry& entry) {
+                                       return std::make_unique<WorkTask>(
+                                           core, entry, std::move(activity), std::move(work));
+                                     });
 }
 
 }  // namespace grid::internal

@@ -46,6 +46,7 @@ struct HandlerEntry {
   // Set by the table. A share in the first keeps the memory, and one in the second delays the removal.
   std::weak_ptr<const HandlerEntry> self = {};
   std::weak_ptr<void> use = {};
+  bool has_calls = true;  // false: it stands for the work of RunOnWorker, and is in no table
 
   bool is_stream() const { return function.index() >= 3; }
   // Whether its calls pass the scheduler. Others start as soon as they arrive.

@@ -70,7 +70,6 @@ void HandlerCalls::AddTo(const WorkerPool& workers, ManagerStats* stats) const {
   }
   ABSL_TS_UNCHECKED_READ(unsent_).ForEach(add);  // as for the loops, any thread may call that
   for (const Scheduler::RouteState& route : workers.Routes()) {
-    if (route.entry->id.value() == 0) continue;  // RunOnWorker
     HandlerStats& sum = served[{route.entry->id.value(), route.entry->subroute}];
     sum.name = route.entry->name;
     sum.waiting = route.waiting;

@@ -290,7 +290,7 @@ void Scheduler::Forget(const HandlerEntry& entry) {
   if (found == routes_.end()) return;
   Route& route = *found->second;
   route.removed = true;
-  if (route.running > 0) return;
+  if (route.running > 0 || route.waiting > 0) return;
   last_flow_ = nullptr;
   for (auto next = route.bulkhead->flows.begin(); next != route.bulkhead->flows.end();) {
     const Flow& flow = *next++;
@@ -685,7 +685,7 @@ std::vector<Scheduler::RouteState> Scheduler::Routes(TimePoint now) const {
   std::vector<RouteState> routes;
   routes.reserve(routes_.size());
   for (const auto& [entry, route] : routes_) {
-    if (!route->removed)
+    if (!route->removed && entry->has_calls)
       routes.push_back({{route->kept, entry}, route->waiting, LimitOf(*route, now)});
   }
   return routes;

@@ -240,7 +240,7 @@ class Scheduler {
   void ObserveCpu(const HandlerEntry& entry, size_t seen, size_t computing, TimePoint now);
   // The peer submits nothing more.
   void Forget(uint64_t peer);
-  // The handler was removed, and none of its calls waits.
+  // The handler was removed. Its route ends with its last task.
   void Forget(const HandlerEntry& entry);
   bool Knows(const HandlerEntry* entry) const { return routes_.contains(entry); }
   // How many threads there are at present, idle ones included.

@@ -136,6 +136,28 @@ std::unique_ptr<WorkerTask> WorkerPool::Withdraw(WorkerTask& task) {
   return scheduler_.Withdraw(task, now);
 }
 
+void WorkerPool::SubmitWork(
+    HandlerId handler, std::string_view subroute,
+    absl::FunctionRef<std::unique_ptr<WorkerTask>(const HandlerEntry&)> make) {
+  Due due;
+  {
+    std::lock_guard lock(mutex_);
+    std::shared_ptr<HandlerEntry>& entry = work_entries_[{handler.value(), std::string(subroute)}];
+    if (entry == nullptr) {
+      entry = std::make_shared<HandlerEntry>(HandlerEntry{.id = HandlerId(handler.value()),
+                                                          .subroute = std::string(subroute),
+                                                          .function = SingleFunction(),
+                                                          .limits = {.automatic = false},
+                                                          .name = std::string(handler.name()),
+                                                          .has_calls = false});
+      entry->self = entry;
+    }
+    scheduler_.Submit(make(*entry), Now(), due.rejected);
+    FindWorkers(1, due);
+  }
+  Do(due);
+}
+
 Scheduler::Started WorkerPool::StartOrJoinLine(std::unique_ptr<WorkerTask> task) {
   const Demand& demand = task->demand();
   Due due;
@@ -171,6 +193,8 @@ void WorkerPool::Forget(uint64_t peer) {
 void WorkerPool::Forget(const HandlerEntry& entry) {
   std::lock_guard lock(mutex_);
   scheduler_.Forget(entry);
+  if (const auto work = work_entries_.extract({entry.id.value(), entry.subroute}))
+    scheduler_.Forget(*work.mapped());
 }
 
 absl::Status WorkerPool::ErrorFor(Shed why, const HandlerEntry& entry) const {

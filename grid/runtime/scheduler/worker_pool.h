@@ -39,9 +39,11 @@
 #include <cstddef>
 #include <cstdint>
 #include <list>
+#include <map>
 #include <memory>
 #include <mutex>
 #include <string>
+#include <string_view>
 #include <thread>
 #include <utility>
 #include <vector>
@@ -99,6 +101,10 @@ class WorkerPool final : public std::enable_shared_from_this<WorkerPool> {
   // the monitor does so.
   bool Submit(WorkerTasks& tasks, Loan* loan, bool may_defer = false);
   void WakeWorker();
+  // Submits a task that is no call, but shares the threads like a call to that handler and subroute.
+  // `make` runs under the lock, and gets the entry for its Demand, which has no limits and no line.
+  void SubmitWork(HandlerId handler, std::string_view subroute,
+                  absl::FunctionRef<std::unique_ptr<WorkerTask>(const HandlerEntry&)> make);
   // For a task that waits only for its line. Returns it with a permit if the line is free. Otherwise
   // the Finish of its predecessor starts it.
   Scheduler::Started StartOrJoinLine(std::unique_ptr<WorkerTask> task);
@@ -195,6 +201,9 @@ class WorkerPool final : public std::enable_shared_from_this<WorkerPool> {
 
   mutable std::mutex mutex_;
   bool stopping_ ABSL_GUARDED_BY(mutex_) = false;
+  // For SubmitWork, by handler and subroute, until that handler is removed.
+  std::map<std::pair<uint16_t, std::string>, std::shared_ptr<HandlerEntry>> work_entries_
+      ABSL_GUARDED_BY(mutex_);
   Scheduler scheduler_ ABSL_GUARDED_BY(mutex_);
   size_t posted_ ABSL_GUARDED_BY(mutex_) = 0;  // calls of WorkOnce that wait at the executor
   Workers workers_ ABSL_GUARDED_BY(mutex_);
