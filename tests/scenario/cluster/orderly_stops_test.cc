@@ -5,6 +5,7 @@
 //   the client ---> relays and plain handlers ---> stores and the singleton <--- any node
 //   any node -----> the topic: a singleton, a named actor, a store, and a subscription on each member
 //   the client ---> carts, whose stop hooks may call the total
+//   the client ---> actors of kinds with drawn Features, which may subscribe to the topic
 //
 // No chain of calls leaves a member and returns to it, because a stopping member could not tell the
 // returning call from new work. No process is suspended, because a handler that resumes after its
@@ -17,18 +18,22 @@
 #include <functional>
 #include <map>
 #include <memory>
+#include <optional>
 #include <string>
 #include <utility>
 #include <vector>
 
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
+#include "grid/actor/kind_host.h"
+#include "grid/actor/patrol.h"
 #include "grid/actor/publisher.h"
 #include "grid/sleep.h"
 #include "grid/testing/simulation.h"
 #include "handlers/single_handler.h"
 #include "tests/sanitized.h"
 #include "tests/scenario/cluster/stop_history.h"
+#include "tests/scenario/leak_checks.h"
 #include "tests/scenario/run_seeds.h"
 
 namespace grid::orderly_stops {
@@ -45,6 +50,7 @@ constexpr SingleHandler<int64_t, int64_t> kPlainJob{HandlerId{100}};
 constexpr char kTopic[] = "sim/news";
 constexpr char kNamedSubscriber[] = "sim/news/named/0";
 constexpr char kTotal[] = "sim/cart/total";
+constexpr char kBroken[] = "sim/broken/0";  // a dependency that never starts
 constexpr std::array kRelays = {"sim/relay/0", "sim/relay/1", "sim/relay/2"};
 // These send no further messages.
 constexpr std::array kSinks = {"sim/store/0", "sim/store/1", "sim/store/2", "sim/single/0"};
@@ -55,8 +61,8 @@ class StopsRun {
   // The first two have no faults, and kCalm stops one member at a time.
   enum Mode { kCalm, kManyStops, kNetworkFaults, kCrashes, kModes };
 
-  // A `basic` run has no stop hooks and no declared subscriber, so that the seeds of earlier failures
-  // keep their timing.
+  // A `basic` run has no stop hooks, declared subscriber or drawn kinds,
+  // so that the seeds of earlier failures keep their timing.
   explicit StopsRun(uint64_t seed, bool basic = false)
       : basic_(basic),
         random_(~seed),
@@ -65,6 +71,8 @@ class StopsRun {
         leases_differ_(!random_.OneIn(3)),
         simulation_(Options(seed)) {
     clock_ = simulation_.cluster().shared_clock();
+    history_.calm = mode_ == kCalm;
+    for (const Features& kind : drawn_) simulation_.Tell(kind.Text());
   }
 
   // Returns the violations.
@@ -78,9 +86,10 @@ class StopsRun {
     for (int round = 0; round < 2 && ready && found.empty(); ++round) {
       RunRound();
       ready = Settle();
-      found = history_.Check(mode_ == kCalm);
+      found = history_.Check();
     }
     if (!ready) found.emplace("no recovery", WhyNotReady());
+    if (found.empty()) CheckLeftovers(found);
     std::vector<std::string> lines;
     for (const auto& [rule, text] : found) lines.push_back(absl::StrCat("[", rule, "] ", text));
     return lines;
@@ -89,7 +98,7 @@ class StopsRun {
 
  private:
   // Every actor of the run. The message says what it has to do.
-  class Worker final : public Actor {
+  class Worker : public Actor {
    public:
     Worker(StopsRun& run, Holder& holder) : run_(run), holder_(holder) {
       On(kJob, [this](int64_t number, ActorContext& context) {
@@ -104,9 +113,71 @@ class StopsRun {
     ~Worker() override { holder_.ended = run_.Now(); }
     void OnStop(const absl::Status& why) override { run_.OnActorStop(holder_, why); }
 
-   private:
+   protected:
     StopsRun& run_;
     Holder& holder_;
+  };
+
+  class DrawnWorker final : public Worker {
+   public:
+    DrawnWorker(StopsRun& run, Holder& holder) : Worker(run, holder), features_(*holder.features) {
+      holder.has_hook = features_.hook;
+      if (features_.hook)
+        BeforeStop(
+            [this](ActorContext&) { return run_.Save(&holder_, child_ ? &*child_ : nullptr); });
+    }
+    asio::awaitable<absl::Status> OnStart(ActorContext& context) override {
+      holder_.lease = context.lease();
+      absl::Status status = co_await Prepare(context);
+      holder_.loaded = status.ok() && holder_.lease.valid();
+      holder_.process->hooks_held_until = std::max(holder_.process->hooks_held_until, run_.Now());
+      if (features_.timer)
+        status.Update(
+            context.Every(milliseconds(700), [this](ActorContext&) { return Tick(); }).status());
+      if (features_.quits) context.Stop();
+      co_return status;
+    }
+    void OnStop(const absl::Status& why) override {
+      Worker::OnStop(why);
+      if (child_.has_value()) child_->Stop(StopMode::kAfterQueue, [](const absl::Status&) {});
+    }
+
+   private:
+    asio::awaitable<absl::Status> Prepare(ActorContext& context) {
+      Process* const process = holder_.process;
+      absl::Status status = co_await grid::Sleep(features_.start_time);
+      if (status.ok() && !features_.dependency.empty() && run_.Exists(*process)) {
+        Message& message = run_.NewMessage(*process, features_.dependency);
+        run_.Complete(message, absl::CancelledError("OnStart was cancelled, or still waits"));
+        const Recipients to = context.system().To(message.to);
+        const absl::StatusOr<Answer<int64_t>> answer = co_await to.Call(kJob, message.number);
+        status = answer.status();
+        run_.Complete(message, status);
+      }
+      if (features_.failure == Features::kEverywhere ||
+          (features_.failure == Features::kOnFirstMember && process->node == 0)) {
+        status.Update(absl::UnavailableError("no database"));
+      }
+      if (status.ok() && features_.subscribes && run_.Exists(*process)) {
+        const std::string topic = absl::StrCat(kTopic, "/", holder_.name);  // see ActorOf
+        status = co_await context.Subscribe(topic);
+      }
+      if (!status.ok() || !features_.child || !run_.Exists(*process)) co_return status;
+      const Name name = *Name::Parse(absl::StrCat("sim/child/", ++run_.children_));
+      const ActorFactory factory = run_.ChildFactory(process, name.text());
+      const ActorOptions options{.fenced_stop_hook = run_.fenced_};
+      const absl::StatusOr<ActorHandle> child =
+          co_await context.system().Start(name, factory, options);
+      if (child.ok()) child_ = *child;
+      co_return child.status();
+    }
+    asio::awaitable<void> Tick() {
+      (void)co_await grid::Sleep(milliseconds(50));
+      holder_.interrupted = !holder_.lease.valid();
+    }
+
+    const Features& features_;
+    std::optional<ActorHandle> child_;
   };
 
   int client() const { return members_; }
@@ -121,6 +192,81 @@ class StopsRun {
   Message& MessageOf(int64_t number) { return history_.messages.at(static_cast<size_t>(number)); }
   bool Exists(const Process& process) {
     return &ProcessOf(process.node) == &process && simulation_.exists(process.node);
+  }
+
+  // --- Drawn kinds ---
+
+  std::vector<Features> DrawKinds() {
+    std::vector<Features> kinds(basic_ ? 0 : 2);
+    for (size_t i = 0; i < kinds.size(); ++i) {
+      Features& kind = kinds[i];
+      kind.path = absl::StrCat("sim/drawn", i);
+      if (!random_.OneIn(4)) kind.start = static_cast<Features::Start>(Below(Features::kStarts));
+      kind.quits = kind.supervised() && random_.OneIn(6);
+      kind.hook = !random_.OneIn(3);
+      kind.child = random_.OneIn(2);
+      kind.subscribes = !kind.quits && random_.OneIn(2);
+      kind.timer = random_.OneIn(3);
+      // Enough parents to hold all permits of a member. Subscribers cost more time.
+      kind.actors = 1 + Below(kind.subscribes || kind.supervised() ? 3 : 12);
+      if (random_.OneIn(3)) kind.long_call = UpTo(seconds(6));
+      if (random_.OneIn(3)) kind.start_time = UpTo(seconds(7));
+      if (random_.OneIn(3)) kind.dependency = random_.OneIn(4) ? kBroken : kSinks[1];
+      if (random_.OneIn(4))
+        kind.failure = random_.OneIn(3) ? Features::kEverywhere : Features::kOnFirstMember;
+    }
+    return kinds;
+  }
+
+  Kind KindWith(const Features* features, Process* process) {
+    const std::array<Activation, Features::kStarts> activations = {
+        Activation::OnCall(), Activation::OnCall(kIdleTime),
+        Activation::Count(static_cast<size_t>(features->actors)), Activation::EachMember(),
+        Activation::Explicit()};
+    const Kind::Factory factory = [this, features, process](const StartArguments& start) {
+      return NewDrawnWorker(process, start.name.text(), features);
+    };
+    return {.path = *Path::Parse(features->path),
+            .factory = factory,
+            .activation = activations[features->start],
+            .options = {.fenced_stop_hook = fenced_}};
+  }
+  ActorFactory ChildFactory(Process* process, const std::string& name) {
+    return [this, process, name] { return NewDrawnWorker(process, name, &child_features_); };
+  }
+  std::unique_ptr<Actor> NewDrawnWorker(Process* process, const std::string& name,
+                                        const Features* features) {
+    history_.holders.push_back(
+        {.name = name, .process = process, .began = Now(), .features = features});
+    return std::make_unique<DrawnWorker>(*this, history_.holders.back());
+  }
+
+  // Starts the actors, and calls one of each kind shortly before the stops and one during them.
+  void UseDrawnKinds() {
+    for (const Features& kind : drawn_) {
+      for (int key = 0; key < kind.actors && !kind.supervised(); ++key) {
+        const std::string name = absl::StrCat(kind.path, "/", key);
+        if (kind.start == Features::kExplicit) {
+          simulation_.parts(client()).starter().Start({.name = *Name::Parse(name)},
+                                                      [](const absl::StatusOr<StartResult>&) {});
+        }
+        Send(NewMessage(ProcessOf(client()), name));
+      }
+      if (kind.quits) continue;
+      for (const Duration delay : {UpTo(seconds(1)), UpTo(seconds(4))}) {
+        After(delay, [this, &kind] {
+          SendJob(ProcessOf(client()), absl::StrCat(kind.path, "/", Below(kind.actors)),
+                  kind.long_call, /*only_delivered=*/false);
+        });
+      }
+    }
+  }
+
+  // The subscription of a drawn actor is named <topic>/<actor>/<key>.
+  static std::string ActorOf(const Target& subscriber) {
+    const std::string& name = subscriber.name.text();
+    const size_t begin = name.find("sim/drawn");
+    return begin == std::string::npos ? name : name.substr(begin, name.rfind('/') - begin);
   }
 
   // --- Members ---
@@ -168,6 +314,9 @@ class StopsRun {
     add("sim/single", Activation::Count(1));
     add("sim/news/named", Activation::OnCall());
     add("sim/news/single", Activation::Count(1));
+    if (basic_) return kinds;
+    EXPECT_TRUE(kinds.Add(KindWith(&broken_features_, process)).ok());
+    for (const Features& kind : drawn_) EXPECT_TRUE(kinds.Add(KindWith(&kind, process)).ok());
     return kinds;
   }
 
@@ -222,7 +371,8 @@ class StopsRun {
   asio::awaitable<absl::StatusOr<int64_t>> Handle(const Process* process, const std::string* name,
                                                   Message* message) {
     // A backlog of publications is meant for one subscriber below the topic.
-    if (message->work > Duration(0) && !(message->publication && *name == kDeclaredSubscriber)) {
+    if (message->work > Duration(0) &&
+        !(message->publication && !absl::StartsWith(*name, kTopic))) {
       const absl::Status slept = co_await grid::Sleep(message->work);
       if (!slept.ok()) co_return slept;
     }
@@ -245,7 +395,7 @@ class StopsRun {
     co_return message->number;
   }
 
-  asio::awaitable<absl::Status> Save(Holder* holder) {
+  asio::awaitable<absl::Status> Save(Holder* holder, const ActorHandle* child = nullptr) {
     Process& process = *holder->process;
     holder->hook_began = Now();
     const Duration outage = std::max<Duration>(store_returns_ - Now(), Duration(0));
@@ -263,6 +413,7 @@ class StopsRun {
       Complete(message, status);
       process.hooks_held_until = Now();
     }
+    if (status.ok() && child != nullptr) status = co_await child->Stop(StopMode::kAfterQueue);
     if (process.stopping()) process.hook_time += (Now() - holder->hook_began) / permits_;
     if (!absl::IsCancelled(status)) holder->hook_finished = Now();
     holder->saved = status.ok();
@@ -340,9 +491,9 @@ class StopsRun {
                                       Complete(message, report.status());
                                       if (!report.ok()) return;
                                       for (const auto& target : report->reached)
-                                        message.reached.insert(target.name.text());
+                                        message.reached.insert(ActorOf(target));
                                       for (const auto& failure : report->failed)
-                                        message.failed.insert(failure.target.name.text());
+                                        message.failed.insert(ActorOf(failure.target));
                                     });
   }
 
@@ -372,6 +523,7 @@ class StopsRun {
   void AddBacklog(int node, Duration work) {
     std::vector<const Holder*> local;
     for (const Holder& holder : history_.holders) {
+      if (holder.features != nullptr) continue;  // these have their long calls
       // Most backlogs are not for the many carts.
       if (IsCart(holder.name) && !absl::EndsWith(holder.name, "0")) continue;
       if (holder.lives() && holder.process->node == node) local.push_back(&holder);
@@ -398,6 +550,7 @@ class StopsRun {
   }
 
   void RunRound() {
+    UseDrawnKinds();
     for (int cart = 0; cart < carts_; ++cart) {
       Send(NewMessage(ProcessOf(client()), absl::StrCat("sim/cart/", cart)));
     }
@@ -511,6 +664,38 @@ class StopsRun {
     return WhyNotReady().empty();
   }
 
+  // Each node's messages end without a stop, and a stop then frees all calls and buffers.
+  void CheckLeftovers(History::Violations& found) {
+    publishers_.clear();
+    // A manager's stop waits for running starts, so the supervisors must cause no further ones.
+    for (int node = 0; node < members_; ++node) {
+      for (const auto& entry : simulation_.parts(node).supervisors())
+        entry.second->Stop([](const absl::Status&) {});
+    }
+    const auto starts_ended = [this] {
+      uint64_t starts = 0;
+      for (int node = 0; node <= client(); ++node) {
+        starts += simulation_.parts(node).starter().Stats().under_way;
+        if (node != client()) starts += simulation_.parts(node).kinds().Stats().under_way;
+      }
+      return starts == 0;
+    };
+    simulation_.RunFor(milliseconds(100));
+    for (int node = 0; node <= client(); ++node) {
+      const auto idle = [&] {
+        const ActorStats stats = simulation_.actors(node).Stats();
+        return stats.under_way + stats.waiting_calls == 0;
+      };
+      if (!simulation_.RunUntil(idle, minutes(2)))
+        found.emplace("leftovers", absl::StrCat("node ", node, " has messages in flight"));
+    }
+    if (!simulation_.RunUntil(starts_ended, minutes(2)))
+      found.emplace("leftovers", "a start does not end");
+    const bool failed_before = ::testing::Test::HasFailure();
+    ExpectStopFreesEverything(simulation_.cluster());
+    if (!failed_before && ::testing::Test::HasFailure()) found.emplace("leftovers", "see above");
+  }
+
   const bool basic_;
   testing::Random random_;
   const Mode mode_;
@@ -519,6 +704,11 @@ class StopsRun {
   const int permits_ = basic_ ? 1 : 2 + Below(3);
   const int carts_ = basic_ ? 0 : Below(36);
   const bool hooks_call_ = !basic_ && random_.OneIn(2), fenced_ = !basic_ && random_.OneIn(2);
+  const std::vector<Features> drawn_ = DrawKinds();
+  const Features child_features_{.hook = true};
+  const Features broken_features_{
+      .path = "sim/broken", .start_time = milliseconds(50), .failure = Features::kEverywhere};
+  int children_ = 0;
   TimePoint store_returns_;  // hooks wait until then
   // Actors and completions use these until the simulation is destroyed.
   std::shared_ptr<Clock> clock_;

@@ -3,7 +3,10 @@
 //   two holders       No two holders of an exclusive name handle messages at once.
 //   lost message      Without a crash, an accepted message is handled, or is reported as lost to
 //                     its sender or in the status of Stop.
-//   lost publication  The same for each subscriber; the publisher may also count it as missed.
+//   lost publication  The same for each subscriber; the publisher may also count it as missed. An actor
+//                     that has idled out is no subscriber. Without a fault, one that moves stays one.
+//   many starts       Each message and each new process causes at most three starts of an actor, and
+//                     a supervisor about one a second on each member.
 //   subscription      The declared subscriber gets no publication twice. Without a fault it gets each
 //                     one, whether it runs or not, unless the report lists it as failed.
 //   lost state        A stop hook runs to its end before the next holder begins, if the hooks fit into
@@ -17,6 +20,7 @@
 #define GRID_TESTS_SCENARIO_CLUSTER_STOP_HISTORY_H_
 
 #include <algorithm>
+#include <array>
 #include <chrono>
 #include <cstdint>
 #include <deque>
@@ -40,6 +44,7 @@ inline constexpr TimePoint kNotYet = TimePoint::max();
 inline constexpr std::chrono::seconds kTimeToLeave{2};
 // A publisher may forget a subscriber that has vanished, but not within this time.
 inline constexpr std::chrono::seconds kSubscriberGap{2};
+inline constexpr std::chrono::seconds kIdleTime{3};  // of Features::kOnCallAndIdles
 // It is in Kind::subscriptions.
 inline constexpr char kDeclaredSubscriber[] = "sim/store/audit";
 
@@ -68,6 +73,37 @@ struct Process {
   bool stop_failed() const { return stop_status.has_value() && !stop_status->ok(); }
 };
 
+// The features that the actors of one drawn kind combine.
+struct Features {
+  enum Start { kOnCall, kOnCallAndIdles, kCount, kEachMember, kExplicit, kStarts };
+  enum Failure { kNone, kOnFirstMember, kEverywhere };
+
+  std::string path = {};
+  Start start = kOnCall;
+  int actors = 1;
+  bool hook = false, subscribes = false, timer = false;
+  bool child = false;  // which has a hook, and is stopped by its parent's hook or OnStop
+  bool quits = false;  // right after each start
+  Duration long_call{0};
+  // OnStart takes this time, calls this actor unless the name is empty, and may then fail.
+  Duration start_time{0};
+  std::string dependency = {};
+  Failure failure = kNone;
+
+  bool supervised() const { return start == kCount || start == kEachMember; }
+  bool moves() const { return (start == kOnCall || start == kCount) && failure == kNone; }
+  std::string Text() const {
+    constexpr std::array kStartNames = {"on call", "on call, idles", "count", "each member",
+                                        "explicit"};
+    constexpr std::array kFailureNames = {"", ", fails on 0", ", fails"};
+    return absl::StrCat(actors, " x ", path, ": ", kStartNames[start], hook ? ", hook" : "",
+                        subscribes ? ", subscribes" : "", timer ? ", timer" : "",
+                        child ? ", child" : "", quits ? ", quits" : "", ", call of ",
+                        InMs(long_call), ", start of ", InMs(start_time),
+                        dependency.empty() ? "" : ", needs ", dependency, kFailureNames[failure]);
+  }
+};
+
 // One activation of an actor.
 struct Holder {
   std::string name = {};
@@ -76,6 +112,7 @@ struct Holder {
   TimePoint began = {}, ended = kNotYet;
   bool aborted = false;  // OnStop has reported a lost lease
   bool in_handler = false, has_handled = false;
+  TimePoint last_used = {};  // when its last handler began
   LeaseToken lease = {};
   TimePoint last_held = {};                  // when `lease` was last seen to be valid
   std::set<const Process*> publishers = {};  // these have reached it, so they know it
@@ -83,7 +120,9 @@ struct Holder {
   bool interrupted = false;  // a handler has outlasted the lease
   bool stopped_ok = false;   // as OnStop was told
   TimePoint hook_began = kNotYet, hook_finished = kNotYet;
-  bool saved = false;  // the hook has finished, and its call has succeeded
+  bool saved = false;                  // the hook has finished, and its call has succeeded
+  const Features* features = nullptr;  // null unless its kind was drawn
+  bool loaded = false;                 // its OnStart has given it a state to save
 
   bool lives() const { return ended == kNotYet && !process->crashed; }
   bool busy() const { return in_handler && lives(); }
@@ -124,6 +163,7 @@ class History {
   // The first violation of each rule, by the rule's name.
   using Violations = std::map<std::string, std::string>;
 
+  bool calm = false;  // there is no fault, and one member stops at a time
   std::deque<Process> processes;
   std::deque<Holder> holders;
   std::deque<Message> messages;
@@ -141,6 +181,7 @@ class History {
       overlaps_.emplace("subscription", "it repeats " + message.Text());
     }
     holder.in_handler = holder.has_handled = true;
+    holder.last_used = now;
     if (message.publication) holder.publishers.insert(message.sender);
   }
 
@@ -149,8 +190,9 @@ class History {
     std::map<std::string, const Holder*> latest;
     for (Holder& holder : holders) {
       if (holder.lives() && holder.lease.valid()) holder.last_held = message.sent;
+      const bool returns = calm && holder.features != nullptr && holder.features->moves();
       if (holder.publishers.contains(message.sender) &&
-          message.sent - holder.last_held <= kSubscriberGap) {
+          (returns || message.sent - holder.last_held <= kSubscriberGap)) {
         latest[holder.name] = &holder;
       }
     }
@@ -183,11 +225,11 @@ class History {
     return found;
   }
 
-  // `calm`: there was no fault, and one member stopped at a time.
-  Violations Check(bool calm) const {
+  Violations Check() const {
     Violations found = Losses();
     found.insert(overlaps_.begin(), overlaps_.end());
     for (const Holder& holder : holders) CheckSaved(holder, found);
+    CheckStarts(found);
     for (const Process& process : processes) {
       const std::string stop = absl::StrCat("the stop of ", process.node);
       if (process.stopping()) found.emplace("late stop", stop + " does not end");
@@ -213,9 +255,26 @@ class History {
   }
 
  private:
+  void CheckStarts(Violations& found) const {
+    std::map<std::string, size_t> sent, starts;
+    for (const Message& message : messages) ++sent[message.to];
+    for (const Holder& holder : holders) {
+      if (holder.features == nullptr) continue;
+      size_t most = 3 * (sent[holder.name] + processes.size());
+      if (holder.features->supervised()) {
+        const auto time = (holder.began - holders.front().began) / std::chrono::seconds(1);
+        most += processes.size() * static_cast<size_t>(10 + time);
+      }
+      if (++starts[holder.name] > most) {
+        found.emplace("many starts",
+                      absl::StrCat(holder.name, " has over ", most, " at ", InMs(holder.began)));
+      }
+    }
+  }
+
   void CheckSaved(const Holder& holder, Violations& found) const {
     const Process& process = *holder.process;
-    if (!holder.has_hook || !holder.has_handled || process.crashed) return;
+    if (!holder.has_hook || !(holder.has_handled || holder.loaded) || process.crashed) return;
     const std::string who = absl::StrCat(holder.name, " on ", process.node);
     const bool in_stop = holder.ended > process.stop_began;
     if (holder.ended != kNotYet && !holder.saved &&
@@ -257,7 +316,18 @@ class History {
     });
   }
 
-  static void CheckPublication(const Message& message, uint64_t& unreported, Violations& found) {
+  // Whether the actor, or its successor after a move, had closed its mailbox for idleness by then.
+  bool HasIdledOut(const Holder& actor, TimePoint by) const {
+    if (actor.features == nullptr || actor.features->start != Features::kOnCallAndIdles)
+      return false;
+    return std::any_of(holders.begin(), holders.end(), [&](const Holder& holder) {
+      const TimePoint closed = std::min(holder.hook_began, holder.ended);
+      return holder.name == actor.name && holder.began >= actor.began && closed <= by &&
+             closed - std::max(holder.last_used, holder.began) >= kIdleTime * 9 / 10;
+    });
+  }
+
+  void CheckPublication(const Message& message, uint64_t& unreported, Violations& found) const {
     for (const std::string& name : message.reached) {
       if (message.handled_by.contains(name)) continue;
       found.emplace("lost publication",
@@ -269,7 +339,9 @@ class History {
       if (message.handled_by.contains(name) || message.failed.contains(name)) continue;
       const Process& process = *subscriber->process;
       const bool unsubscribed = subscriber->subscription && process.stop_began <= message.completed;
-      if (unsubscribed || process.crashed || ++unreported <= message.sender->missed) continue;
+      if (unsubscribed || HasIdledOut(*subscriber, message.completed) || process.crashed ||
+          ++unreported <= message.sender->missed)
+        continue;
       found.emplace("lost publication",
                     absl::StrCat(name, " on ", process.node, " lacks ", message.Text(),
                                  ", and missed is ", message.sender->missed));
