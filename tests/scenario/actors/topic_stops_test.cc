@@ -17,6 +17,7 @@
 #include "grid/sleep.h"
 #include "grid/testing/simulation.h"
 #include "tests/sanitized.h"
+#include "tests/scenario/leak_checks.h"
 #include "tests/scenario/run_seeds.h"
 
 namespace grid::topic_stops {
@@ -42,6 +43,12 @@ class World {
                     .members = {0, 1, 2},
                     .clients = {kClient}}) {
     for (int node = 0; node < kClient; ++node) AwaitReady(node);
+  }
+  ~World() {
+    producer.reset();
+    publisher.reset();
+    simulation.RunFor(2 * work);  // a running handler holds the buffer of its message
+    ExpectStopFreesEverything(simulation.cluster());
   }
 
   void Await(const char* what, absl::FunctionRef<bool()> condition) {
