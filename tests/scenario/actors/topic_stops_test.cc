@@ -2,6 +2,7 @@
 // delivered, or its loss is reported.
 #include <gtest/gtest.h>
 
+#include <algorithm>
 #include <functional>
 #include <map>
 #include <memory>
@@ -32,13 +33,22 @@ constexpr MessageType<Numbers> kNumbers{"stops.numbers"};
 constexpr int kClient = 3;
 constexpr char kBilling[] = "t/orders/billing/1", kShipping[] = "t/orders/shipping/1";
 
+std::string Audit(int number) { return absl::StrCat("t/audit/", number); }
+
+asio::awaitable<absl::Status> FailAfter(Duration time) {
+  (void)co_await grid::Sleep(time);
+  co_return absl::UnavailableError("no database");
+}
+
 // Three members and a client.
 class World {
  public:
-  // `declared`: the number of actors in Kind::subscriptions.
-  explicit World(uint64_t seed = 1, int declared = 0)
+  // `declared`: the number of actors in Kind::subscriptions. Without it, no member hosts a kind.
+  explicit World(uint64_t seed = 1, std::optional<int> declared = std::nullopt,
+                 const testing::MemoryNetworkOptions& network = {})
       : simulation({.nodes = 4,
                     .seed = seed,
+                    .network = network,
                     .kinds = [this, declared] { return Kinds(declared); },
                     .members = {0, 1, 2},
                     .clients = {kClient}}) {
@@ -69,6 +79,26 @@ class World {
     BeginWorker(1, kBilling);
     BeginWorker(2, kShipping);
     Await("workers", [&] { return workers == 2; });
+  }
+  // Starts t/audit/0 and so on.
+  void StartAudits(int node, int count) {
+    const int all = workers + count;
+    for (int i = 0; i < count; ++i) {
+      const StartRequest request{.name = *Name::Parse(Audit(i)),
+                                 .placement = Placement::On(simulation.cluster().name(node))};
+      simulation.parts(node).starter().Start(
+          request, [this](const absl::StatusOr<StartResult>& started) { workers += started.ok(); });
+    }
+    Await("audits", [&] { return workers == all; });
+  }
+  // A member that does not lead the directory.
+  int Follower() { return (simulation.Leaders().at(0) + 1) % kClient; }
+  // Publishes one message, and returns how long that took.
+  Duration PublishAndWait() {
+    const TimePoint begin = simulation.cluster().Now();
+    Publish(1);
+    AwaitPublications();
+    return simulation.cluster().Now() - begin;
   }
   void RestartBilling() {
     AwaitStop(1).IgnoreError();
@@ -120,7 +150,8 @@ class World {
   }
 
   // Actors and completions use these until the simulation is destroyed.
-  Duration work{0};
+  Duration work{0}, hook{seconds(3)};
+  std::function<asio::awaitable<absl::Status>(ActorContext&)> on_start;
   std::function<void(ActorContext&)> in_handler;
   int starts = 0, workers = 0, published = 0;
   std::map<int, absl::Status> outcomes, stops;  // by number, and by node
@@ -137,11 +168,15 @@ class World {
       On(kNumbers, [this](const Numbers& numbers, ActorContext& context) {
         return Handle(numbers.at(0), context);
       });
-      if (saves) BeforeStop([](ActorContext&) { return Save(); });
+      if (saves) BeforeStop([this](ActorContext&) { return Save(); });
+    }
+    asio::awaitable<absl::Status> OnStart(ActorContext& context) override {
+      if (world_.on_start != nullptr) return world_.on_start(context);
+      return Actor::OnStart(context);
     }
 
    private:
-    static asio::awaitable<absl::Status> Save() { co_return co_await grid::Sleep(seconds(3)); }
+    asio::awaitable<absl::Status> Save() { co_return co_await grid::Sleep(world_.hook); }
     asio::awaitable<absl::Status> Handle(int number, ActorContext& context) {
       if (world_.in_handler != nullptr) std::exchange(world_.in_handler, nullptr)(context);
       const absl::Status slept = co_await grid::Sleep(world_.work);
@@ -153,15 +188,15 @@ class World {
   };
 
   // The client starts last, and hosts nothing.
-  KindTable Kinds(int declared) {
+  KindTable Kinds(std::optional<int> declared) {
     Kind audit{
         .path = *Path::Parse("t/audit"),
         .factory = [this](const StartArguments&) { return std::make_unique<Worker>(*this, true); },
         .activation = Activation::OnCall()};
-    for (int i = 0; i < declared; ++i)
+    for (int i = 0; i < declared.value_or(0); ++i)
       audit.subscriptions.push_back({"t/orders", absl::StrCat("t/audit/", i)});
     KindTable kinds;
-    EXPECT_TRUE(declared == 0 || starts++ == kClient || kinds.Add(audit).ok());
+    EXPECT_TRUE(!declared.has_value() || starts++ == kClient || kinds.Add(audit).ok());
     return kinds;
   }
 };
@@ -289,6 +324,107 @@ TEST(TopicStopsTest, PublicationWaitsForTheHooksOfDeclaredSubscribers) {
   }
   for (const auto& [number, status] : world.outcomes) EXPECT_EQ(status, absl::OkStatus());
   for (int i = 0; i < 6; ++i) EXPECT_EQ(world.Lost(absl::StrCat("t/audit/", i)), 0u);
+}
+
+TEST(TopicStopsTest, StopAbandonsAnOverflowingQueueAndCountsItAsMissed) {
+  for (const Slow slow : {Slow::kDropOldest, Slow::kDropNewest}) {
+    World world;
+    world.StartWorkers();
+    world.MakePublisher(kClient, /*groups=*/false, {.slow = slow, .max_behind = 50});
+    world.work = seconds(1);
+    world.Publish(100);
+    world.BeginStop(kClient);
+    EXPECT_EQ(world.AwaitStop(kClient), absl::OkStatus());
+    EXPECT_LT(world.took[kClient], seconds(1));
+    EXPECT_EQ(world.publisher->Stats().missed, 200u);
+  }
+}
+
+TEST(TopicStopsTest, StopDeliversAQueueThatHasRecoveredFromItsOverflow) {
+  World world;
+  world.StartWorkers();
+  world.MakePublisher(kClient, /*groups=*/false, {.slow = Slow::kDropOldest, .max_behind = 50});
+  world.work = milliseconds(100);
+  world.Publish(100);
+  world.Await("recovery", [&] { return world.received[kBilling].size() >= 35; });
+  const uint64_t dropped = world.publisher->Stats().missed;
+  EXPECT_GT(dropped, 0u);
+  world.Publish(20);
+  world.BeginStop(kClient);
+  EXPECT_EQ(world.AwaitStop(kClient), absl::OkStatus());
+  EXPECT_EQ(world.Lost(kBilling) + world.Lost(kShipping), dropped);
+}
+
+// PublicationWaitsForTheHooksOfDeclaredSubscribers has the same stop without the crash.
+TEST(TopicStopsTest, MemberThatCrashesDuringItsStopStallsATopicOnlyBriefly) {
+  World world(/*seed=*/1, /*declared=*/1);
+  world.simulation.RunFor(seconds(5));
+  const int host = world.Follower();
+  world.StartAudits(host, 1);
+  world.MakePublisher(kClient, /*groups=*/false);
+  world.BeginStop(host);
+  world.simulation.RunFor(seconds(1));
+  world.simulation.Crash(host);
+  Duration waited{0};
+  for (int i = 0; i < 40; ++i) {
+    waited += world.PublishAndWait();
+    world.simulation.RunFor(milliseconds(500));
+  }
+  EXPECT_LT(waited, seconds(3));
+  EXPECT_EQ(world.received[Audit(0)].size(), 41u);
+}
+
+TEST(TopicStopsTest, SubscriberThatFailsToStartDoesNotThrottleItsTopic) {
+  World world(/*seed=*/1, /*declared=*/1);
+  world.simulation.RunFor(seconds(5));
+  world.StartWorkers();
+  world.on_start = [](ActorContext&) { return FailAfter(Duration(0)); };
+  world.MakePublisher(kClient, /*groups=*/false);
+  for (int i = 0; i < 10; ++i) EXPECT_LT(world.PublishAndWait(), milliseconds(100));
+  EXPECT_EQ(world.received[kBilling].size(), 11u);
+  EXPECT_EQ(world.publisher->Stats().failed, 11u);
+}
+
+TEST(TopicStopsTest, ErrorOfAStartFollowsTheReleaseOfItsNameUnlessTheDirectoryHangs) {
+  for (const bool hangs : {false, true}) {
+    std::optional<size_t> names;
+    World world(/*seed=*/1, /*declared=*/0);
+    const int host = world.Follower(), leader = world.simulation.Leaders().at(0);
+    world.on_start = [](ActorContext&) { return FailAfter(milliseconds(500)); };
+    const StartRequest request{.name = *Name::Parse(Audit(0)),
+                               .placement = Placement::On(world.simulation.cluster().name(host))};
+    world.simulation.parts(host).starter().Start(
+        request, [&](const absl::StatusOr<StartResult>& started) {
+          EXPECT_EQ(started.status().code(), absl::StatusCode::kUnavailable);
+          names = world.simulation.actors(host).Residents().size();
+        });
+    world.simulation.RunFor(milliseconds(400));
+    if (hangs) world.simulation.SetCut(host, leader, true);
+    world.simulation.RunFor(milliseconds(1'500));
+    EXPECT_EQ(names, hangs ? 1u : 0u);
+  }
+}
+
+TEST(TopicStopsTest, BusyActorGetsItsPermitFirstAndIdleActorsStillRunTheirHooks) {
+  World world(/*seed=*/1, /*declared=*/0);
+  const int host = world.Follower();
+  world.hook = seconds(8);
+  world.work = seconds(1);
+  world.StartAudits(host, 520);  // more than twice max_stop_hooks
+  // The last name is 15 s behind a sender that goes on.
+  const Recipients busy = world.simulation.actors((host + 1) % kClient)
+                              .To(Audit(99), {.acknowledge = Acknowledgement::kDelivered});
+  int sent = 0;
+  const auto send = [&] { busy.Send(kNumbers, Numbers{sent++}, [](const absl::Status&) {}); };
+  while (sent < 15) send();
+  world.simulation.RunFor(milliseconds(100));
+  world.BeginStop(host);
+  while (world.simulation.exists(host)) {
+    send();
+    world.simulation.RunFor(seconds(1));
+  }
+  EXPECT_EQ(world.stops.at(host), absl::OkStatus());
+  world.Await("all messages", [&] { return std::ssize(world.received[Audit(99)]) == sent; });
 }
 
 TEST(TopicStopsTest, ActorHasOneSubscriptionForATopic_AndLeavesNoNameBehind) {
