@@ -2,7 +2,6 @@
 // delivered, or its loss is reported.
 #include <gtest/gtest.h>
 
-#include <algorithm>
 #include <functional>
 #include <map>
 #include <memory>
@@ -13,6 +12,7 @@
 #include <vector>
 
 #include "absl/strings/str_cat.h"
+#include "grid/actor/internal/host/actor_host.h"
 #include "grid/actor/producer.h"
 #include "grid/actor/publisher.h"
 #include "grid/sleep.h"
@@ -453,6 +453,197 @@ TEST(TopicStopsTest, ActorHasOneSubscriptionForATopic_AndLeavesNoNameBehind) {
   world.Await("release", [&] { return codes.size() == 6 && host.Residents().empty(); });
   EXPECT_EQ(world.received["t/user/1"], (std::multiset<int>{-1, 0, 1}));
   EXPECT_EQ(world.publisher->Stats().failed + world.publisher->Stats().missed, 0u);
+}
+
+// --- Actors that subscribe themselves ---
+
+// Subscribes to t/orders, and to `rooms` further topics.
+asio::awaitable<absl::Status> JoinTopics(ActorContext& context, Duration load, int rooms) {
+  absl::Status status = co_await grid::Sleep(load);
+  for (int i = 0; i <= rooms && status.ok(); ++i) {
+    const std::string topic = i == 0 ? "t/orders" : absl::StrCat("t/room/", i);
+    status = co_await context.Subscribe(topic);
+  }
+  co_return status;
+}
+
+// All users begin on `host`.
+class Chat : public World {
+ public:
+  explicit Chat(int count, int rooms = 0, const testing::MemoryNetworkOptions& network = {})
+      : World(/*seed=*/1, /*declared=*/0, network), users(count) {
+    hook = milliseconds(200);
+    AwaitReady(kClient);
+    simulation.RunFor(seconds(3));
+    host = Follower();
+    SetStartTime(Duration(0), rooms);
+    StartAudits(host, users);
+  }
+
+  void SetStartTime(Duration load, int rooms = 0) {
+    on_start = [load, rooms](ActorContext& context) { return JoinTopics(context, load, rooms); };
+  }
+  void StopWhilePublishing(int node) {
+    BeginStop(node);
+    while (simulation.exists(node)) {
+      Publish(1);
+      simulation.RunFor(milliseconds(100));
+    }
+    EXPECT_EQ(stops.at(node), absl::OkStatus());
+  }
+  void ExpectEachUserHasEachMessageOnce() {
+    simulation.RunFor(seconds(5));
+    std::multiset<int> all;
+    for (int number = 0; number < published; ++number) {
+      EXPECT_EQ(outcomes.at(number), absl::OkStatus());
+      all.insert(number);
+    }
+    for (int i = 0; i < users; ++i) ASSERT_EQ(received[Audit(i)], all) << Audit(i);
+    EXPECT_EQ(publisher->Stats().missed, 0u);
+  }
+  // Actors and subscriptions of all members.
+  size_t Names() {
+    size_t names = 0;
+    for (int node = 0; node < kClient; ++node) {
+      if (simulation.exists(node)) names += simulation.actors(node).Residents().size();
+    }
+    return names;
+  }
+
+  const int users;
+  int host = 0;
+};
+
+TEST(OwnSubscriptionsTest, UsersGetEveryMessageOfARollingRestart) {
+  for (const Slow slow : {Slow::kWaitFor, Slow::kDropOldest}) {
+    Chat chat(6);
+    chat.MakePublisher(kClient, /*groups=*/false, {.slow = slow});
+    for (int node = 0; node < kClient; ++node) {
+      chat.StopWhilePublishing(node);
+      chat.AwaitReady(node);
+      chat.simulation.RunFor(seconds(3));
+    }
+    chat.Publish(1);
+    chat.ExpectEachUserHasEachMessageOnce();
+    EXPECT_EQ(chat.Names(), 12u);
+  }
+}
+
+TEST(OwnSubscriptionsTest, PublisherOnTheStoppingMemberDeliversWhatItHasKept) {
+  Chat chat(3);
+  chat.MakePublisher(chat.host, /*groups=*/false);
+  chat.BeginStop(chat.host);
+  chat.simulation.RunFor(milliseconds(100));
+  chat.Publish(5);
+  EXPECT_EQ(chat.AwaitStop(chat.host), absl::OkStatus());
+  chat.ExpectEachUserHasEachMessageOnce();
+}
+
+TEST(OwnSubscriptionsTest, StopStartsAFewAtATimeAndDoesNotAwaitSlowStarts) {
+  Chat chat(40);
+  chat.MakePublisher(kClient, /*groups=*/false);
+  chat.SetStartTime(seconds(5));
+  chat.BeginStop(chat.host);
+  chat.simulation.RunFor(milliseconds(900));
+  EXPECT_EQ(chat.Names(), 32u);
+  chat.Publish(3);
+  EXPECT_EQ(chat.AwaitStop(chat.host), absl::OkStatus());
+  EXPECT_LT(chat.took[chat.host], seconds(4));
+  chat.ExpectEachUserHasEachMessageOnce();
+}
+
+TEST(OwnSubscriptionsTest, FailedStartsDoNotDelayTheStopAndTheLossIsCounted) {
+  Chat chat(4);
+  chat.MakePublisher(kClient, /*groups=*/false);
+  chat.on_start = [](ActorContext&) { return FailAfter(Duration(0)); };
+  chat.BeginStop(chat.host);
+  EXPECT_EQ(chat.AwaitStop(chat.host), absl::OkStatus());
+  EXPECT_LT(chat.took[chat.host], seconds(1));
+  chat.Publish(3);
+  chat.simulation.RunFor(seconds(70));
+  EXPECT_EQ(chat.publisher->Stats().missed, 12u);
+}
+
+TEST(OwnSubscriptionsTest, StopOfAllMembersDoesNotWaitForAHost) {
+  Chat chat(4);
+  for (int node = 0; node < kClient; ++node) chat.BeginStop(node);
+  for (int node = 0; node < kClient; ++node) {
+    EXPECT_EQ(chat.AwaitStop(node), absl::OkStatus());
+    EXPECT_LT(chat.took[node], seconds(3));
+  }
+}
+
+TEST(OwnSubscriptionsTest, CallerDoesNotWaitForTheReleaseOfSubscriptions) {
+  std::optional<absl::Status> sent;
+  testing::MemoryNetworkOptions network;
+  network.min_latency = network.max_latency = milliseconds(50);
+  Chat chat(100, /*rooms=*/9, network);
+  chat.MakePublisher(kClient, /*groups=*/false);
+  chat.SetStartTime(Duration(0));
+  chat.BeginStop(chat.host);
+  chat.simulation.RunFor(seconds(1));
+  chat.simulation.actors(kClient).To(Audit(99)).Send(
+      kNumbers, Numbers{-1}, [&](const absl::Status& status) { sent = status; });
+  chat.Await("call", [&] { return sent.has_value(); });
+  EXPECT_EQ(chat.received[Audit(99)].erase(-1), 1u);
+  // The directory now lists both subscriptions of that user.
+  EXPECT_GT(chat.simulation.actors(chat.host).Residents().size(), 100u);
+  chat.Publish(3);
+  EXPECT_EQ(chat.AwaitStop(chat.host), absl::OkStatus());
+  chat.ExpectEachUserHasEachMessageOnce();
+}
+
+TEST(OwnSubscriptionsTest, DrainKeepsSubscriptions) {
+  Chat chat(2);
+  EXPECT_EQ(chat.simulation.actors(chat.host).MarkDraining(), 2u);
+  chat.simulation.RunFor(seconds(1));
+  chat.MakePublisher(kClient, /*groups=*/false);
+  chat.ExpectEachUserHasEachMessageOnce();
+}
+
+// As a rebalancer moves it, on a member that stays healthy.
+TEST(OwnSubscriptionsTest, RetiredActorGetsTheMessagesOfItsAbsence) {
+  Chat chat(1);
+  chat.MakePublisher(kClient, /*groups=*/false);
+  chat.simulation.actors(chat.host).host().RetireActor(
+      *Name::Parse(Audit(0)), 0, Completion<absl::Status>([](const absl::Status&) {}));
+  chat.Await("release", [&] { return chat.Names() == 0; });
+  chat.Publish(3);
+  chat.simulation.RunFor(seconds(3));
+  chat.StartAudits((chat.host + 1) % kClient, 1);
+  chat.ExpectEachUserHasEachMessageOnce();
+}
+
+TEST(OwnSubscriptionsTest, ActorThatLeavesOnPurposeDelaysNoPublisherAndIsNotStartedAgain) {
+  for (const bool stops : {false, true}) {
+    Chat chat(1);
+    chat.hook = seconds(5);
+    chat.MakePublisher(kClient, /*groups=*/true, {.max_under_way = 16});
+    chat.in_handler = [stops](ActorContext& context) {
+      if (stops) return context.Stop();
+      context.Unsubscribe("t/orders");
+    };
+    for (int i = 0; i < 3; ++i) EXPECT_LT(chat.PublishAndWait(), milliseconds(100));
+    chat.BeginStop(kClient);
+    EXPECT_EQ(chat.AwaitStop(kClient), absl::OkStatus());
+    EXPECT_LT(chat.took[kClient], seconds(1));
+    chat.BeginStop(chat.host);
+    EXPECT_EQ(chat.AwaitStop(chat.host), absl::OkStatus());
+    EXPECT_EQ(chat.Names(), 0u);
+  }
+}
+
+TEST(OwnSubscriptionsTest, AfterACrashMessagesReachAnActorThatReturnsAndAreOtherwiseCounted) {
+  Chat chat(2);
+  chat.MakePublisher(kClient, /*groups=*/false);
+  chat.simulation.Crash(chat.host);
+  chat.simulation.RunFor(seconds(20));
+  chat.Publish(3);
+  chat.simulation.RunFor(seconds(1));
+  chat.StartAudits((chat.host + 1) % kClient, 1);
+  chat.simulation.RunFor(seconds(70));
+  EXPECT_EQ(chat.received[Audit(0)], (std::multiset<int>{0, 1, 2, 3}));
+  EXPECT_EQ(chat.publisher->Stats().missed, 3u);
 }
 
 }  // namespace
