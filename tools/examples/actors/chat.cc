@@ -1,21 +1,19 @@
-// A chat: three members in one process, and a room that is a topic.
+// A chat that survives a deployment: three members and a client in one process.
 //
-// Whoever is in the room hears what is said there, in order, whichever member he is at. One of them
-// is slow; nobody waits for him, and he misses what he can't keep up with. Somebody who was not there
-// is brought to life by what is said.
-#include <algorithm>
+// Each user is an actor that subscribes to the room's topic when it starts. The members restart in turn
+// while the client publishes. A member that stops starts its users on the other members, and the
+// publisher keeps their lines in the meantime. So each user receives every line once, and in order.
 #include <boost/asio/use_future.hpp>
 #include <chrono>
 #include <future>
 #include <iostream>
+#include <map>
 #include <memory>
 #include <mutex>
 #include <string>
-#include <thread>
 #include <vector>
 
 #include "grid/actor/publisher.h"
-#include "grid/actor/subscriber.h"
 #include "grid/node.h"
 #include "tools/examples/demonstration.h"
 
@@ -24,114 +22,117 @@ namespace {
 namespace asio = boost::asio;
 using demonstration::Require, demonstration::WaitUntil;
 
-struct Line {
-  std::string who, text;
-  MSGPACK_DEFINE_MAP(who, text);
-};
-constexpr grid::MessageType<Line> kLine{"chat.line"};
+constexpr grid::MessageType<std::string> kLogIn{"chat.log-in"}, kLine{"chat.line"};
 constexpr char kRoom[] = "chat/lobby";
+constexpr int kUsers = 12;
 
-// What somebody has heard. His actor writes it, we read it.
-class Ear {
+void RequireOk(const absl::Status& status, const std::string& step) {
+  Require(status.ok(), step + " failed: " + status.ToString());
+}
+
+// Stands for the users' devices, which are outside the cluster.
+class Screens {
  public:
-  void Hear(const Line& line) {
+  void Show(const std::string& user, const std::string& line) {
     const std::lock_guard lock(mutex_);
-    lines_.push_back(line.who + ": " + line.text);
+    lines_[user].push_back(line);
   }
-  std::vector<std::string> lines() const {
+  std::vector<std::string> LinesOf(const std::string& user) {
     const std::lock_guard lock(mutex_);
-    return lines_;
+    return lines_[user];
   }
 
  private:
-  mutable std::mutex mutex_;
-  std::vector<std::string> lines_;
+  std::mutex mutex_;
+  std::map<std::string, std::vector<std::string>> lines_;
 };
 
-// Keeps the minutes, and starts with the first line.
-class Secretary final : public grid::Actor {
+class User final : public grid::Actor {
  public:
-  explicit Secretary(Ear& minutes) {
-    On(kLine, [&minutes](const Line& line, grid::ActorContext&) {
-      minutes.Hear(line);
+  explicit User(Screens& screens) {
+    const auto show = [&screens](const std::string& line, grid::ActorContext& context) {
+      screens.Show(context.name().text(), line);
       return absl::OkStatus();
-    });
+    };
+    On(kLogIn, show);
+    On(kLine, show);
+  }
+  // This runs again on each member that the user moves to.
+  asio::awaitable<absl::Status> OnStart(grid::ActorContext& context) override {
+    co_return co_await context.Subscribe(kRoom);
   }
 };
 
-void Enter(const grid::Node& node, const std::string& who, grid::ActorFactory actor) {
-  const auto entered =
-      node.actors()
-          .Start(*grid::Name::Parse(std::string(kRoom) + "/" + who), std::move(actor),
-                 {.holding = grid::Holding::kShared}, asio::use_future)
-          .get();
-  Require(entered.ok(), who + " can't enter: " + entered.status().ToString());
+grid::NodeOptions ChatOptions(const std::vector<std::string>& members) {
+  grid::NodeOptions options{.members = members};
+  options.manager.log = grid::SpdlogLog("example_chat", grid::LogLevel::kError);
+  return options;
+}
+
+std::unique_ptr<grid::Node> StartMember(const std::vector<std::string>& members, size_t index,
+                                        Screens& screens) {
+  grid::NodeOptions options = ChatOptions(members);
+  options.local = members[index];
+  auto node = std::make_unique<grid::Node>(options);
+  // Users have no idle timeout, because a publication would not start them again.
+  node->Host(grid::Kind{
+      .path = *grid::Path::Parse("chat/user"),
+      .factory = grid::KindFactory([&screens] { return std::make_unique<User>(screens); }),
+      .activation = grid::Activation::OnCall(std::chrono::milliseconds(0))});
+  RequireOk(node->Start(), "the start of " + options.local);
+  Require(WaitUntil([&] { return node->Ready().ok(); }), options.local + " is not ready");
+  return node;
 }
 
 void Demonstrate() {
   const std::vector<std::string> members = demonstration::LoopbackNames(3, 7428);
-  Ear minutes, anna, ben, slow;
+  Screens screens;
+  // The members start side by side, because each waits for a majority.
+  std::vector<std::future<std::unique_ptr<grid::Node>>> starting;
+  for (size_t i = 0; i < members.size(); ++i) {
+    starting.push_back(
+        std::async(std::launch::async, [&, i] { return StartMember(members, i, screens); }));
+  }
   std::vector<std::unique_ptr<grid::Node>> nodes;
-  for (const std::string& member : members) {
-    grid::NodeOptions options{.local = member, .members = members};
-    options.manager.log = grid::SpdlogLog("example_chat", grid::LogLevel::kError);
-    nodes.push_back(std::make_unique<grid::Node>(options));
-    nodes.back()->Host("chat/secretary", [&] { return std::make_unique<Secretary>(minutes); });
-  }
-  // Side by side: each waits a while for those that are missing.
-  std::vector<std::future<absl::Status>> started;
-  for (const auto& node : nodes) {
-    started.push_back(std::async(std::launch::async, [&node] { return node->Start(); }));
-  }
-  for (auto& one : started) {
-    const absl::Status status = one.get();
-    Require(status.ok(), "a member does not start: " + status.ToString());
-  }
-  const auto hears = [](Ear& ear) {
-    return grid::Hears(kLine, [&ear](const Line& line) { ear.Hear(line); });
-  };
-  Enter(*nodes[0], "anna", hears(anna));
-  Enter(*nodes[1], "ben", hears(ben));
-  // An actor's handler must not block; this one stands for somebody at the end of a bad line.
-  Enter(*nodes[2], "slow", grid::Hears(kLine, [&slow](const Line& line) {
-    std::this_thread::sleep_for(std::chrono::milliseconds(20));
-    slow.Hear(line);
-  }));
-  Enter(*nodes[2], "minutes", grid::PassesOn(kLine, nodes[2]->To("chat/secretary/lobby")));
+  for (auto& node : starting) nodes.push_back(node.get());
+  grid::NodeOptions options = ChatOptions(members);
+  options.client = true;
+  grid::Node client(options);
+  RequireOk(client.Start(), "the start of the client");
 
+  // The first message to a user starts its actor.
+  std::vector<std::string> users, lines = {"welcome"};
+  for (int i = 0; i < kUsers; ++i) {
+    users.push_back("chat/user/" + std::to_string(i));
+    RequireOk(client.To(users.back()).Send(kLogIn, lines[0], asio::use_future).get(), "a login");
+  }
   const grid::Publisher room(
-      nodes[1]->To(grid::Selector::Under(*grid::Path::Parse(kRoom)), grid::Routing::All()),
-      {.slow = grid::PublisherOptions::Slow::kDropOldest, .max_behind = 5});
-  constexpr size_t kLines = 200;
-  for (size_t i = 1; i <= kLines; ++i) {
-    const auto said =
-        room.Publish(kLine, Line{"ben", "line " + std::to_string(i)}, asio::use_future);
-    // As fast as the others hear it.
-    Require(WaitUntil([&] {
-              return ben.lines().size() + 3 >= i && anna.lines().size() + 3 >= i &&
-                     minutes.lines().size() + 3 >= i;
-            }),
-            "somebody waits for the slow one");
+      client.To(grid::Selector::Under(*grid::Path::Parse(kRoom)), grid::Routing::All()));
+  const auto publish = [&] {
+    lines.push_back("line " + std::to_string(lines.size()));
+    RequireOk(room.Send(kLine, lines.back(), asio::use_future).get(), "a publication");
+  };
+  publish();
+
+  for (size_t i = 0; i < nodes.size(); ++i) {
+    std::future<void> restart = std::async(std::launch::async, [&] {
+      RequireOk(nodes[i]->Stop(), "the stop of " + members[i]);
+      nodes[i].reset();
+      nodes[i] = StartMember(members, i, screens);
+    });
+    while (restart.wait_for(std::chrono::milliseconds(20)) != std::future_status::ready) publish();
+    restart.get();
   }
-  const std::string last = "ben: line " + std::to_string(kLines);
-  Require(WaitUntil([&] {
-            const std::vector<std::string> heard = slow.lines();
-            return !heard.empty() && heard.back() == last;
-          }),
-          "the slow one has not heard the end");
-  for (const Ear* ear : {&anna, &ben, &minutes}) {
-    Require(WaitUntil([&] { return ear->lines().size() == kLines; }),
-            "a line was lost: " + std::to_string(ear->lines().size()) +
-                (ear == &minutes ? " minutes" : " lines"));
-    Require(ear->lines().back() == last, "the lines came in another order");
+  publish();
+
+  for (const std::string& user : users) {
+    Require(WaitUntil([&] { return screens.LinesOf(user) == lines; }),
+            user + " has not received each line once and in order");
   }
-  const size_t heard = slow.lines().size();
-  Require(heard + room.Stats().missed == kLines, "what the slow one has missed was not counted");
-  std::cout << "anna, ben and the minutes have all " << kLines << " lines, the slow one "
-            << (heard < kLines ? "not all" : "too") << "\n";
-  for (size_t i = nodes.size(); i-- > 0;) {
-    Require(nodes[i]->Stop().ok(), members[i] + " did not stop well");
-  }
+  std::cout << kUsers << " users have received all " << lines.size() << " lines while "
+            << nodes.size() << " members restarted\n";
+  RequireOk(client.Stop(), "the stop of the client");
+  for (const auto& node : nodes) RequireOk(node->Stop(), "the last stop of a member");
 }
 
 }  // namespace
