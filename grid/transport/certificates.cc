@@ -119,12 +119,18 @@ absl::Status Harden(ssl::context& context) {
   return absl::OkStatus();
 }
 
-// Under which a context owns its Certificates::Verifier.
+// The index under which a context owns its Certificates::Verifier. OpenSSL calls the function of an
+// index for every context of the process, so a module that is unloaded must unregister it.
 int VerifierIndex() {
+  struct Registration {
+    ~Registration() { CRYPTO_free_ex_index(CRYPTO_EX_INDEX_SSL_CTX, index); }
+    int index;
+  };
   static const int index = SSL_CTX_get_ex_new_index(
       0, nullptr, nullptr, nullptr, [](void*, void* verifier, CRYPTO_EX_DATA*, int, long, void*) {
         delete static_cast<Certificates::Verifier*>(verifier);
       });
+  static const Registration registration{index};
   return index;
 }
 

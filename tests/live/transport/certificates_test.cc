@@ -4,6 +4,7 @@
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
+#include <cstdlib>
 #include <filesystem>
 #include <fstream>
 #include <sstream>
@@ -191,6 +192,29 @@ TEST_F(CertificatesTest, TheirEndIsKnown_AndWithoutFilesNothingIs) {
   EXPECT_FALSE((*none)->Expiry().has_value());
   EXPECT_EQ((*none)->ForListening(), nullptr);
   EXPECT_TRUE((*none)->ForDialling().ok());
+}
+
+// Frees a context whose extra data would crash any function that is still registered for it.
+void FreeForeignContextAndExit() {
+  SSL_CTX* const context = SSL_CTX_new(TLS_method());
+  const int end = SSL_CTX_get_ex_new_index(0, nullptr, nullptr, nullptr, nullptr);
+  for (int index = 0; index < end; ++index) {
+    SSL_CTX_set_ex_data(context, index, reinterpret_cast<void*>(8));
+  }
+  SSL_CTX_free(context);
+  std::_Exit(0);
+}
+
+// An exit runs the same destructors as the unloading of a module.
+TEST(CertificatesDeathTest, UnloadingLeavesNoCallbackInOpenSsl) {
+  GTEST_FLAG_SET(death_test_style, "threadsafe");
+  const auto use_tls_and_exit = [] {
+    OPENSSL_init_ssl(0, nullptr);
+    std::atexit(FreeForeignContextAndExit);
+    if (!Certificates::Open({}, RealClock(), nullptr).value()->ForDialling().ok()) std::_Exit(2);
+    std::exit(1);
+  };
+  EXPECT_EXIT(use_tls_and_exit(), ::testing::ExitedWithCode(0), "");
 }
 
 }  // namespace
