@@ -28,6 +28,23 @@ absl::Status Unencodable(const absl::Status& encoded) {
   return encoded.ok() ? encoded : NotSent(internal::PayloadError("request", encoded));
 }
 
+absl::StatusOr<std::vector<std::string>> DistinctPeerNames(const internal::ManagerCore& core,
+                                                           const std::vector<std::string>& hosts) {
+  if (core.Inherited()) return InheritedError();
+  std::vector<std::string> names;
+  names.reserve(hosts.size());  // `seen` refers to them
+  std::set<std::string_view> seen;
+  for (const std::string& host : hosts) {
+    absl::StatusOr<std::string> name = core.NameOf(host);
+    if (!name.ok()) return name.status();
+    // It would count twice in a quorum.
+    if (!seen.insert(names.emplace_back(*std::move(name))).second) {
+      return absl::InvalidArgumentError(absl::StrCat("peer ", host, " occurs twice in the group"));
+    }
+  }
+  return names;
+}
+
 // Waits for all peers at once, until the first is connected or the last has failed.
 class FirstConnection final : public std::enable_shared_from_this<FirstConnection> {
  public:
@@ -116,7 +133,7 @@ void AnyPeer::StartRequest(HandlerId handler, PayloadRef payload, const RequestO
   if (!status.ok()) return FailLater({core->context().loops, 0}, std::move(completion), status);
   const Hedge hedge = hedge_.value_or(Hedge());
   auto route = std::make_unique<internal::AnyPeerRoute>(
-      to_.set, to_.subroute,
+      to_.set, to_.subroute, to_.view,
       internal::AnyPeerRoute::Policy{routing_, hedge_.has_value(), hedge.percentile, hedge.delay,
                                      skips_errors_},
       GroupCall(handler, to_.subroute.get()), nested.meta());
@@ -132,7 +149,7 @@ absl::StatusOr<Stream> AnyPeer::OpenStream(HandlerId handler, BytesView initial,
   std::shared_ptr<internal::Peer> absent;
   absl::Status refusal = NotSent(absl::UnavailableError("the group has no peers"));
   std::vector<std::shared_ptr<internal::GroupEndpoint>> tried;
-  while (const ChosenPeer to = to_.set->Pick(to_.subroute.get(), routing_, tried)) {
+  while (const ChosenPeer to = to_.set->Pick(to_.subroute.get(), routing_, tried, to_.view.get())) {
     tried.push_back(to.endpoint);
     // How a stream ends says little about its peer, so it is no probe.
     to_.set->Release(to);
@@ -162,28 +179,23 @@ absl::StatusOr<PeerGroup> PeerGroup::Of(Manager& manager, const std::vector<std:
 
 absl::Status PeerGroup::SetPeers(const std::vector<std::string>& hosts) const {
   internal::ManagerCore& core = *to_.set->core();
-  if (core.Inherited()) return InheritedError();
-  std::vector<std::string> names;
-  std::set<std::string> seen;
-  for (const std::string& host : hosts) {
-    const absl::StatusOr<std::string> name = core.NameOf(host);
-    if (!name.ok()) return name.status();
-    // It would count twice in a quorum.
-    if (!seen.insert(*name).second) {
-      return absl::InvalidArgumentError(absl::StrCat("peer ", host, " occurs twice in the group"));
-    }
-    names.push_back(*name);
+  if (to_.view != nullptr) {
+    return absl::FailedPreconditionError("the peers of a view are fixed: make another view");
   }
+  const absl::StatusOr<std::vector<std::string>> names = DistinctPeerNames(core, hosts);
+  if (!names.ok()) return names.status();
   for (size_t i = 0; i < hosts.size(); ++i) {
-    if (names[i] == core.context().options.local) continue;
+    if ((*names)[i] == core.context().options.local) continue;
     absl::Status added = core.AddPeer(hosts[i]);
     if (!added.ok() && !absl::IsAlreadyExists(added)) return added;
   }
-  to_.set->Assign(names);
+  to_.set->Assign(*names);
   return absl::OkStatus();
 }
 
-std::vector<std::string> PeerGroup::Peers() const { return to_.set->Hosts(); }
+std::vector<std::string> PeerGroup::Peers() const {
+  return to_.view != nullptr ? *to_.view : to_.set->Hosts();
+}
 PeerGroupStats PeerGroup::Stats() const { return to_.set->Stats(); }
 absl::Status PeerGroup::CheckMayBlock() const {
   return to_.set->core()->context().loops->CheckMayBlock();
@@ -192,14 +204,28 @@ absl::Status PeerGroup::CheckMayBlock() const {
 void PeerGroup::StartWaitConnected(std::chrono::milliseconds timeout,
                                    WriteHandler completion) const {
   std::make_shared<FirstConnection>(LoopRef{to_.set->core()->context().loops, 0})
-      ->Start(to_.set->All(nullptr), timeout, std::move(completion));
+      ->Start(to_.set->All(nullptr, to_.view.get()), timeout, std::move(completion));
 }
 
 PeerGroup PeerGroup::Subroute(std::string_view path) const {
   std::string whole = to_.subroute != nullptr ? *to_.subroute + "/" : "";
   whole += path;
-  return PeerGroup(
-      {.set = to_.set, .subroute = std::make_shared<const std::string>(std::move(whole))});
+  return PeerGroup({.set = to_.set,
+                    .subroute = std::make_shared<const std::string>(std::move(whole)),
+                    .view = to_.view});
+}
+
+absl::StatusOr<PeerGroup> PeerGroup::View(const std::vector<std::string>& hosts) const {
+  absl::StatusOr<std::vector<std::string>> names = DistinctPeerNames(*to_.set->core(), hosts);
+  if (!names.ok()) return names.status();
+  for (const std::string& name : *names) {
+    if (to_.view != nullptr && std::count(to_.view->begin(), to_.view->end(), name) == 0) {
+      return absl::InvalidArgumentError(absl::StrCat("peer ", name, " is not in this view"));
+    }
+  }
+  return PeerGroup({.set = to_.set,
+                    .subroute = to_.subroute,
+                    .view = std::make_shared<const internal::GroupView>(*std::move(names))});
 }
 
 AnyPeer PeerGroup::Any(Routing routing) const { return {to_, std::move(routing), std::nullopt}; }
@@ -212,7 +238,7 @@ AnyPeer PeerGroup::Hedged(Hedge hedge, Routing routing) const {
 std::shared_ptr<internal::FanOut> PeerGroup::StartAll(HandlerId handler, PayloadRef payload,
                                                       const absl::Status& encoded,
                                                       const RequestOptions& options) const {
-  auto calls = std::make_shared<internal::FanOut>(to_.set, to_.subroute.get());
+  auto calls = std::make_shared<internal::FanOut>(to_.set, to_.subroute.get(), to_.view.get());
   calls->Send(handler, to_.subroute.get(), payload, Unencodable(encoded), options);
   return calls;
 }
@@ -224,7 +250,8 @@ void PeerGroup::StartQuorum(HandlerId handler, PayloadRef payload, const absl::S
     return CompleteLater({to_.set->core()->context().loops, 0},
                          completion.With(Unencodable(encoded)));
   }
-  const auto calls = std::make_shared<internal::FanOut>(to_.set, to_.subroute.get());
+  const auto calls =
+      std::make_shared<internal::FanOut>(to_.set, to_.subroute.get(), to_.view.get());
   const bool cancel_rest = quorum.rest == QuorumOptions::Rest::kCancel;
   if (!calls->AwaitQuorum(quorum.count, cancel_rest, std::move(completion))) return;
   calls->Send(handler, to_.subroute.get(), payload, encoded, options);

@@ -51,7 +51,8 @@ class PeerSet;
 // The peers of a group, and the subroute that calls go to.
 struct GroupRoute {
   std::shared_ptr<PeerSet> set;
-  std::shared_ptr<const std::string> subroute = {};  // null: none
+  std::shared_ptr<const std::string> subroute = {};           // null: none
+  std::shared_ptr<const std::vector<std::string>> view = {};  // null: all peers of the set
 };
 
 void StartNextResult(const std::shared_ptr<FanOut>& calls, RawResultCompletion completion);
@@ -189,7 +190,8 @@ class PeerGroup {
   explicit PeerGroup(internal::GroupRoute to) : to_(std::move(to)) {}
 
   // Replaces the hosts, as Of sets them; after an error the group is unchanged. Calls in flight go
-  // on. A host that leaves the group stays a peer of the manager.
+  // on. A host that leaves the group stays a peer of the manager. A view returns
+  // kFailedPrecondition.
   absl::Status SetPeers(const std::vector<std::string>& hosts) const;
   std::vector<std::string> Peers() const;
   PeerGroupStats Stats() const;
@@ -203,6 +205,11 @@ class PeerGroup {
 
   // The same group, whose calls go to a subroute. Parts are joined with "/".
   PeerGroup Subroute(std::string_view path) const;
+  // A view of some peers, such as the replicas of one object. Its calls go only to `hosts`, and a
+  // majority is that of `hosts`. It shares the group's subroute, knowledge, budgets and Stats, and
+  // is cheap enough to make for each call. A host counts as unavailable while it is not in the group.
+  // kInvalidArgument: as for Of, or this is a view that lacks one of the hosts.
+  absl::StatusOr<PeerGroup> View(const std::vector<std::string>& hosts) const;
 
   // `routing` must choose one target: RoundRobin, LeastOutstanding, Hash, Random or LocalFirst.
   // Otherwise calls fail with kInvalidArgument. Without a peer they fail with kUnavailable, not

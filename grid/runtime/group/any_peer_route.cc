@@ -10,10 +10,12 @@
 namespace grid::internal {
 
 AnyPeerRoute::AnyPeerRoute(std::shared_ptr<PeerSet> set, std::shared_ptr<const std::string> path,
-                           Policy policy, const GroupCall& call, const CallMeta& meta)
+                           std::shared_ptr<const GroupView> view, Policy policy,
+                           const GroupCall& call, const CallMeta& meta)
     : RequestRoute(call.handler(), call.subroute()),
       set_(std::move(set)),
       path_(std::move(path)),
+      view_(std::move(view)),
       policy_(std::move(policy)),
       call_(call) {
   const InterceptorChain& interceptors = set_->core()->context().client_interceptors;
@@ -35,7 +37,7 @@ absl::AnyInvocable<void()> AnyPeerRoute::TakeReports() {
 void AnyPeerRoute::Intercept(const InterceptorChain& interceptors, const CallMeta& meta) {
   intercepted_ = true;
   const CallRoute route = RouteOf(CallRoute::Kind::kRequest, handler, call_.path());
-  for (const ChosenPeer& to : set_->All(path_.get())) {
+  for (const ChosenPeer& to : set_->All(path_.get(), view_.get())) {
     const std::shared_ptr<const Caller> remote = to.peer->Remote();
     InterceptedCall call(*remote, route, meta);
     absl::StatusOr<OutcomeReport> report = interceptors.Run(call);
@@ -60,7 +62,7 @@ std::shared_ptr<Peer> AnyPeerRoute::First() {
 }
 
 std::shared_ptr<Peer> AnyPeerRoute::Next() {
-  ChosenPeer chosen = set_->Pick(path_.get(), policy_.routing, tried_);
+  ChosenPeer chosen = set_->Pick(path_.get(), policy_.routing, tried_, view_.get());
   if (!chosen) return nullptr;
   tried_.push_back(chosen.endpoint);
   return chosen_.emplace_back(std::move(chosen)).peer;
@@ -115,12 +117,13 @@ bool AnyPeerRoute::MovesOn(Delivery delivery) const {
 
 std::optional<Duration> AnyPeerRoute::DelayOfHedge() {
   if (!policy_.hedges) return std::nullopt;
-  const auto choice = set_->ChooseHedgeDelay(handler, policy_.percentile, policy_.delay);
+  const auto choice =
+      set_->ChooseHedgeDelay(handler, policy_.percentile, policy_.delay, view_.get());
   if (!choice.has_value()) return std::nullopt;
   early_ = choice->early;
   return choice->delay;
 }
 
-bool AnyPeerRoute::TakeHedge() { return hedged_ = set_->TakeHedge(tried_.size()); }
+bool AnyPeerRoute::TakeHedge() { return hedged_ = set_->TakeHedge(tried_.size(), view_.get()); }
 
 }  // namespace grid::internal

@@ -31,8 +31,9 @@ class AnyPeerRoute final : public RequestRoute {
   };
 
   // `path` is the subroute, or null. `call` refers to it.
-  AnyPeerRoute(std::shared_ptr<PeerSet> set, std::shared_ptr<const std::string> path, Policy policy,
-               const GroupCall& call, const CallMeta& meta);
+  AnyPeerRoute(std::shared_ptr<PeerSet> set, std::shared_ptr<const std::string> path,
+               std::shared_ptr<const GroupView> view, Policy policy, const GroupCall& call,
+               const CallMeta& meta);
 
   std::shared_ptr<Peer> First() override;
   std::shared_ptr<Peer> Next() override;
@@ -59,6 +60,7 @@ class AnyPeerRoute final : public RequestRoute {
 
   const std::shared_ptr<PeerSet> set_;
   const std::shared_ptr<const std::string> path_;
+  const std::shared_ptr<const GroupView> view_;  // null: all peers
   const Policy policy_;
   const GroupCall call_;
   bool intercepted_ = false;

@@ -22,8 +22,9 @@ constexpr size_t kNamedFailures = 5;
 
 }  // namespace
 
-FanOut::FanOut(std::shared_ptr<PeerSet> set, const std::string* path) : set_(std::move(set)) {
-  for (ChosenPeer& to : set_->All(path)) calls_.emplace_back().to = std::move(to);
+FanOut::FanOut(std::shared_ptr<PeerSet> set, const std::string* path, const GroupView* view)
+    : set_(std::move(set)) {
+  for (ChosenPeer& to : set_->All(path, view)) calls_.emplace_back().to = std::move(to);
 }
 
 LoopRef FanOut::home() const { return {set_->core()->context().loops, 0}; }

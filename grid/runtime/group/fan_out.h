@@ -26,7 +26,7 @@ namespace grid::internal {
 class FanOut final : public std::enable_shared_from_this<FanOut> {
  public:
   // Here and in Send, `path` is the subroute, or null.
-  FanOut(std::shared_ptr<PeerSet> set, const std::string* path);
+  FanOut(std::shared_ptr<PeerSet> set, const std::string* path, const GroupView* view);
 
   // Makes it a quorum call. Must precede Send, which must follow only if this returns true.
   // `needed` 0: a majority.

@@ -46,6 +46,12 @@ double OthersFailureRate(const GroupSubroute& subroute, const GroupEndpoint& end
   return lowest;
 }
 
+// Stands in for a host that is not in the set.
+ChosenPeer OutsideOfGroup(const std::string& host, std::shared_ptr<Peer> peer) {
+  return {.endpoint = std::make_shared<GroupEndpoint>(std::make_shared<GroupMember>(host, false)),
+          .peer = std::move(peer)};
+}
+
 }  // namespace
 
 uint64_t GroupEndpoint::Score(std::string_view key) const {
@@ -69,7 +75,9 @@ void PeerSet::Assign(const std::vector<std::string>& hosts) {
   std::lock_guard lock(mutex_);
   for (const auto& member : members_) known.emplace(member->host, member);
   members_.clear();
+  positions_.clear();
   for (const std::string& host : hosts) {
+    positions_.emplace(host, members_.size());
     const auto stays = known.extract(host);
     members_.push_back(
         stays ? stays.mapped()
@@ -138,18 +146,48 @@ ChosenPeer PeerSet::Choose(const std::shared_ptr<GroupSubroute>& subroute,
   return {subroute, std::move(endpoint), std::move(peer), period};
 }
 
-std::vector<ChosenPeer> PeerSet::All(const std::string* path) {
+std::vector<ChosenPeer> PeerSet::All(const std::string* path, const GroupView* view) {
   // In a forked child the mutex may stay locked. Calls to this peer fail with the reason.
-  if (core_->Inherited()) {
-    return {{.endpoint = std::make_shared<GroupEndpoint>(std::make_shared<GroupMember>("", false)),
-             .peer = core_->FindOrMissing("")}};
-  }
+  if (core_->Inherited()) return {OutsideOfGroup("", core_->FindOrMissing(""))};
   std::vector<ChosenPeer> all;
   std::lock_guard lock(mutex_);
   const std::shared_ptr<GroupSubroute>& subroute = SubrouteOf(path);
-  all.reserve(members_.size());
-  for (const auto& endpoint : subroute->endpoints) all.push_back(Choose(subroute, endpoint));
+  all.reserve(view != nullptr ? view->size() : members_.size());
+  if (view == nullptr) {
+    for (const auto& endpoint : subroute->endpoints) all.push_back(Choose(subroute, endpoint));
+    return all;
+  }
+  for (const std::string& host : *view) {
+    if (const auto found = positions_.find(host); found != positions_.end()) {
+      all.push_back(Choose(subroute, subroute->endpoints[found->second]));
+    } else {
+      all.push_back(OutsideOfGroup(host, std::make_shared<Peer>(core_, host, 0)));
+      all.back().peer->Shutdown(absl::NotFoundError(host + " is not in the group"), nullptr);
+    }
+  }
   return all;
+}
+
+size_t PeerSet::SizeOf(const GroupView* view) const {
+  if (view == nullptr) return members_.size();
+  size_t size = 0;
+  for (const std::string& host : *view) size += positions_.count(host);
+  return size;
+}
+
+// The least recently chosen endpoint comes first. A view may last for one call, so it can't count
+// turns itself. With the subroute's count, views that alternate would each keep to one peer.
+Rotation<GroupEndpoint>::Endpoints PeerSet::EndpointsOf(const GroupSubroute& subroute,
+                                                        const GroupView& view) const {
+  Rotation<GroupEndpoint>::Endpoints endpoints;
+  endpoints.reserve(view.size());
+  for (size_t i = 0; i < view.size(); ++i) {
+    const auto found = positions_.find(view[(subroute.turn + i) % view.size()]);
+    if (found != positions_.end()) endpoints.push_back(subroute.endpoints[found->second]);
+  }
+  std::sort(endpoints.begin(), endpoints.end(),
+            [](const auto& a, const auto& b) { return a->last_turn < b->last_turn; });
+  return endpoints;
 }
 
 // A peer whose probe is due is in the rotation, so it never gets more than its usual share.
@@ -169,15 +207,25 @@ void PeerSet::UpdateRotation(GroupSubroute& subroute, bool with_probes) {
   if (changed) subroute.rotation.Assign(subroute.endpoints);
 }
 
-ChosenPeer PeerSet::Pick(const std::string* path, const Routing& routing, Tried tried) {
+ChosenPeer PeerSet::Pick(const std::string* path, const Routing& routing, Tried tried,
+                         const GroupView* view) {
   std::lock_guard lock(mutex_);
   const std::shared_ptr<GroupSubroute>& subroute = SubrouteOf(path);
   if (subroute->any_left) UpdateRotation(*subroute, tried.empty());
+  Rotation<GroupEndpoint>::Endpoints in_view;
+  if (view != nullptr) in_view = EndpointsOf(*subroute, *view);
   // Further attempts of a call take no turn, or the peer behind a failing one would never be the
   // first choice.
   Rotation<GroupEndpoint>::Cursor cursor{.turn = tried.empty() ? subroute->turn++
                                                                : RandomOf(++later_attempts_)};
-  std::shared_ptr<GroupEndpoint> endpoint = subroute->rotation.Pick(routing, cursor, tried);
+  const auto pick = [&] {
+    if (view == nullptr) return subroute->rotation.Pick(routing, cursor, tried);
+    Rotation<GroupEndpoint> rotation(seed_ + *cursor.turn * kRandomStep);
+    rotation.Assign(in_view);
+    Rotation<GroupEndpoint>::Cursor start{.turn = tried.empty() ? 0 : *cursor.turn};
+    return rotation.Pick(routing, start, tried);
+  };
+  std::shared_ptr<GroupEndpoint> endpoint = pick();
   // No call fails at a stalled connection for a long time, so Report would not find it.
   while (endpoint != nullptr && !endpoint->member->disconnected &&
          PeerOf(*endpoint->member)->IsStalled()) {
@@ -185,13 +233,14 @@ ChosenPeer PeerSet::Pick(const std::string* path, const Routing& routing, Tried 
     ++stats_.skipped;
     ++version_;
     UpdateRotation(*subroute, tried.empty());
-    endpoint = subroute->rotation.Pick(routing, cursor, tried);
+    endpoint = pick();
   }
   if (endpoint == nullptr) {
-    endpoint = Rotation<GroupEndpoint>::UntriedFrom(subroute->endpoints,
+    endpoint = Rotation<GroupEndpoint>::UntriedFrom(view != nullptr ? in_view : subroute->endpoints,
                                                     RandomOf(++later_attempts_) >> 1, tried);
   }
   if (endpoint == nullptr) return {};
+  if (tried.empty()) endpoint->last_turn = subroute->turn;
   ChosenPeer chosen = Choose(subroute, std::move(endpoint));
   chosen.probe = chosen.endpoint->health.avoided() && !chosen.endpoint->left;
   if (chosen.probe) chosen.endpoint->health.OnProbeStarted();
@@ -208,7 +257,7 @@ void PeerSet::Release(const ChosenPeer& to) {
 
 void PeerSet::Report(const ChosenPeer& to, const absl::Status& outcome, TimePoint begun,
                      Duration timeout, bool overtaken) {
-  if (core_->Inherited()) return;
+  if (core_->Inherited() || to.subroute == nullptr) return;
   const bool responded = outcome.ok() || DeliveryOf(outcome) == Delivery::kExecuted;
   const bool disconnected = !responded && !to.peer->TakesCalls();
   const TimePoint now = core_->context().clock->Now();
@@ -245,17 +294,18 @@ void PeerSet::Report(const ChosenPeer& to, const absl::Status& outcome, TimePoin
 // --- Hedging ---
 
 std::optional<HedgeDelay::Choice> PeerSet::ChooseHedgeDelay(HandlerId handler, double percentile,
-                                                            Duration fallback) {
+                                                            Duration fallback,
+                                                            const GroupView* view) {
   std::lock_guard lock(mutex_);
-  if (members_.size() < 2) return std::nullopt;
+  if (SizeOf(view) < 2) return std::nullopt;
   ++hedgeable_;
   const HedgeDelay::Choice fixed{fallback};
   return percentile > 0 ? hedge_delays_[handler].Choose(percentile).value_or(fixed) : fixed;
 }
 
-bool PeerSet::TakeHedge(size_t tried) {
+bool PeerSet::TakeHedge(size_t tried, const GroupView* view) {
   std::lock_guard lock(mutex_);
-  if (tried >= members_.size()) return false;
+  if (tried >= SizeOf(view)) return false;
   const bool taken = hedge_budget_.Take(hedgeable_, core_->context().clock->Now());
   ++(taken ? stats_.hedges : stats_.hedges_prevented);
   return taken;

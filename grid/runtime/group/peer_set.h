@@ -36,6 +36,9 @@ namespace grid::internal {
 class ManagerCore;
 class Peer;
 
+// The canonical names of the hosts that a call is restricted to, each once.
+using GroupView = std::vector<std::string>;
+
 struct GroupMember {
   GroupMember(std::string name, bool is_self) : host(std::move(name)), here(is_self) {}
 
@@ -57,6 +60,7 @@ struct GroupEndpoint {
   const bool here;
   const std::atomic<uint32_t>& outstanding;
   bool left = false;
+  uint64_t last_turn = 0;  // of its subroute, when it last got a first attempt
   PeerHealth health;
   // When the first of the attempts began that were overtaken since its last response.
   TimePoint silent_since = TimePoint::max();
@@ -79,7 +83,7 @@ struct ChosenPeer {
   explicit operator bool() const { return endpoint != nullptr; }
   GroupMember& member() const { return *endpoint->member; }
 
-  std::shared_ptr<GroupSubroute> subroute = {};
+  std::shared_ptr<GroupSubroute> subroute = {};  // null: the peer is not in the set
   std::shared_ptr<GroupEndpoint> endpoint = {};  // null: none was chosen
   std::shared_ptr<Peer> peer = {};
   uint32_t period = 0;  // of its health
@@ -103,10 +107,12 @@ class PeerSet {
   // Keeps `source`, which calls Assign, for as long as this set lives.
   void KeepSource(std::shared_ptr<void> source) { source_ = std::move(source); }
 
-  // Here and in Pick, `path` is the subroute, or null.
-  std::vector<ChosenPeer> All(const std::string* path);
+  // Here and in Pick, `path` is the subroute, or null. A null `view` stands for all peers.
+  // For a host of the view that is not in the set, All returns a peer whose calls fail.
+  std::vector<ChosenPeer> All(const std::string* path, const GroupView* view);
   // Only the first attempt of a call can be a probe. Report or Release must follow.
-  ChosenPeer Pick(const std::string* path, const Routing& routing, Tried tried);
+  ChosenPeer Pick(const std::string* path, const Routing& routing, Tried tried,
+                  const GroupView* view = nullptr);
   // `overtaken`: a hedge was quicker.
   void Report(const ChosenPeer& to, const absl::Status& outcome, TimePoint begun, Duration timeout,
               bool overtaken = false);
@@ -115,9 +121,9 @@ class PeerSet {
 
   // Counts a call that may be hedged, and returns after how long; nothing with a single peer.
   std::optional<HedgeDelay::Choice> ChooseHedgeDelay(HandlerId handler, double percentile,
-                                                     Duration fallback);
+                                                     Duration fallback, const GroupView* view);
   // False if `tried` are all peers, or if the budget is used up.
-  bool TakeHedge(size_t tried);
+  bool TakeHedge(size_t tried, const GroupView* view);
   // For HedgeDelay::Add. `hedged_early`: the call has sent an early hedge.
   void AddLatency(HandlerId handler, Duration took, bool hedged_early);
 
@@ -129,6 +135,10 @@ class PeerSet {
   ChosenPeer Choose(const std::shared_ptr<GroupSubroute>& subroute,
                     std::shared_ptr<GroupEndpoint> endpoint) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   const std::shared_ptr<Peer>& PeerOf(GroupMember& member) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
+  size_t SizeOf(const GroupView* view) const ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
+  Rotation<GroupEndpoint>::Endpoints EndpointsOf(const GroupSubroute& subroute,
+                                                 const GroupView& view) const
+      ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   void UpdateRotation(GroupSubroute& subroute, bool with_probes)
       ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
 
@@ -138,6 +148,8 @@ class PeerSet {
 
   mutable std::mutex mutex_;
   std::vector<std::shared_ptr<GroupMember>> members_ ABSL_GUARDED_BY(mutex_);
+  // The position of each host in members_, and so in the endpoints of an updated subroute.
+  absl::flat_hash_map<std::string, size_t> positions_ ABSL_GUARDED_BY(mutex_);
   uint64_t version_ ABSL_GUARDED_BY(mutex_) = 1;  // changes with members_, and when one disconnects
   absl::flat_hash_map<std::string, std::shared_ptr<GroupSubroute>> subroutes_
       ABSL_GUARDED_BY(mutex_);

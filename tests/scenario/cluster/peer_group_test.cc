@@ -485,6 +485,85 @@ TEST_F(PeerGroupTest, CancellingACall_OrStoppingTheManager_EndsAllItsAttempts) {
   EXPECT_TRUE(absl::IsUnavailable(Await(stopped_hedged).status()));
 }
 
+TEST_F(PeerGroupTest, ViewCallsOnlyItsPeersWithEachRouting) {
+  for (const char* const name : {"round robin", "random", "least", "local", "hash"}) {
+    std::set<int> nodes;
+    for (int i = 0; i < 30; ++i) {
+      const std::map<std::string, Routing> routings = {{"round robin", Routing::RoundRobin()},
+                                                       {"random", Routing::Random()},
+                                                       {"least", Routing::LeastOutstanding()},
+                                                       {"local", Routing::LocalFirst()},
+                                                       {"hash", Routing::Hash(std::to_string(i))}};
+      nodes.insert(Call(group_->View(Names({1, 2}))->Any(routings.at(name))).value());
+    }
+    EXPECT_THAT(nodes, ElementsAre(1, 2)) << name;
+  }
+  const PeerGroup view = group_->View({"NODE2:9000"}).value();
+  EXPECT_EQ(view.Peers(), Names({2}));
+  EXPECT_EQ(Call(view.Subroute("a/b").Any()).value(), 12);
+  EXPECT_EQ(Call(group_->Subroute("a/b").View(Names({1}))->Any()).value(), 11);
+  PeerResults<int> results = view.All(kWhich, 0);
+  EXPECT_EQ(Next(results).value().response.value(), 2);
+  EXPECT_FALSE(Next(results).has_value());
+
+  Kill(2);
+  EXPECT_TRUE(absl::IsUnavailable(Call(view.Hedged()).status()));
+  EXPECT_TRUE(absl::IsUnavailable(kWhichStream.Open(view.Any()).status()));
+  testing::Probe<absl::Status> connected;
+  view.WaitConnected(seconds(1), connected.Handler());
+  EXPECT_FALSE(Await(connected).ok());
+}
+
+TEST_F(PeerGroupTest, AlternatingViewsEachUseAllTheirPeers) {
+  for (int i = 0; i < 20; ++i) {
+    ASSERT_TRUE(Call(group_->View(Names({1, 2}))->Any()).ok());
+    ASSERT_TRUE(Call(group_->View(Names({0}))->Any()).ok());
+  }
+  EXPECT_EQ(replicas_[1].begun, 10);
+  EXPECT_EQ(replicas_[2].begun, 10);
+}
+
+TEST_F(PeerGroupTest, ViewsShareKnowledgeAndCountersWithTheGroup) {
+  replicas_[0].takes = seconds(1);
+  EXPECT_EQ(Call(group_->View(Names({0}))->Hedged()).value(), 0);
+  EXPECT_EQ(Call(group_->View(Names({0, 2}))->Hedged({}, Routing::LocalFirst())).value(), 2);
+  EXPECT_EQ(group_->Stats().hedges, 1u);
+
+  replicas_[0] = {};
+  replicas_[1].error = absl::InternalError("disk");
+  for (int i = 0; i < 12; ++i) Call(group_->View(Names({1, 2}))->Any()).IgnoreError();
+  EXPECT_EQ(group_->Stats().skipped, 1u);
+  for (int i = 0; i < 3; ++i) {
+    EXPECT_TRUE(Call(group_->Any()).ok());
+    EXPECT_TRUE(Call(group_->View(Names({0, 1}))->Any()).ok());
+  }
+}
+
+TEST_F(PeerGroupTest, ViewKeepsItsMajorityWhenAPeerLeavesTheGroup) {
+  const PeerGroup whole = *group_;
+  group_ = whole.View(Names({2})).value();
+  EXPECT_EQ(Quorum({}).value().size(), 1u);
+  group_ = whole.View(Names({1, 2})).value();
+  ASSERT_TRUE(whole.SetPeers(Names({2, 0})).ok());
+  const absl::Status failed = Quorum({}).status();
+  EXPECT_TRUE(absl::IsUnavailable(failed));
+  EXPECT_THAT(std::string(failed.message()), HasSubstr("node1:9000 is not in the group"));
+  for (int i = 0; i < 2; ++i) EXPECT_EQ(Call(group_->Any()).value(), 2);
+  ASSERT_TRUE(whole.SetPeers(Names({0, 1, 2})).ok());
+  EXPECT_EQ(Quorum({}).value().size(), 2u);
+  EXPECT_EQ(replicas_[0].begun, 0);
+}
+
+TEST_F(PeerGroupTest, ViewRefusesInvalidHostsAndChanges) {
+  EXPECT_TRUE(absl::IsInvalidArgument(group_->View(Names({1, 1})).status()));
+  EXPECT_TRUE(absl::IsInvalidArgument(group_->View({"node1"}).status()));
+  const PeerGroup view = group_->View(Names({1, 2})).value();
+  EXPECT_TRUE(absl::IsInvalidArgument(view.View(Names({0})).status()));
+  EXPECT_TRUE(absl::IsFailedPrecondition(view.SetPeers(Names({1}))));
+  EXPECT_EQ(Call(view.View(Names({1}))->Any()).value(), 1);
+  EXPECT_TRUE(absl::IsUnavailable(Call(view.View({})->Hedged()).status()));
+}
+
 TEST(MemberGroupTest, FollowsTheMembersThatPassItsFilter) {
   testing::Simulation simulation({.nodes = 4});
   simulation.RunFor(seconds(10));
