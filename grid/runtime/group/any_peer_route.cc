@@ -1,6 +1,7 @@
 #include "grid/runtime/group/any_peer_route.h"
 
 #include <algorithm>
+#include <chrono>
 #include <utility>
 
 #include "grid/runtime/io/io_loop.h"
@@ -56,7 +57,7 @@ TimePoint AnyPeerRoute::Now() const { return set_->core()->context().clock->Now(
 std::shared_ptr<Peer> AnyPeerRoute::First() {
   chosen_.clear();
   tried_.clear();
-  hedged_ = false;
+  hedge_ = HedgeGrant::kNone;
   begun_ = Now();
   return Next();
 }
@@ -72,6 +73,7 @@ void AnyPeerRoute::Send(Peer& peer, PayloadRef payload, const RequestOptions& op
                         ReplyHandler completion) {
   GroupMember& member = chosen_.back().member();
   ++member.outstanding;
+  last_sent_ = chosen_.size() == 1 ? begun_ : Now();
   timeout_ = options.deadline - begun_;
   peer.CountRetriable();
   if (!intercepted_) return call_.StartAttempt(peer, payload, options, std::move(completion));
@@ -98,11 +100,12 @@ absl::Status AnyPeerRoute::Ended(const Peer& peer, const absl::Status& outcome, 
     return chosen.peer.get() == &peer;
   });
   --to->member().outstanding;
-  set_->Report(*to, outcome, begun_, timeout_, overtaken);
+  set_->Report(*to, outcome, begun_, timeout_,
+               overtaken ? std::optional<Duration>(Now() - last_sent_) : std::nullopt);
   // A probe's time is not that of the peers which calls usually go to.
   if (policy_.hedges && to == chosen_.begin() && !to->probe && (outcome.ok() || overtaken)) {
     set_->AddLatency(handler, overtaken ? HedgeDelay::kOvertaken : Now() - begun_,
-                     early_ && hedged_);
+                     early_ && hedge_ == HedgeGrant::kGranted);
   }
   absl::Status reported = GroupError(outcome, peer);
   if (const auto found = verdicts_.find(to->member().host); found != verdicts_.end()) {
@@ -124,6 +127,16 @@ std::optional<Duration> AnyPeerRoute::DelayOfHedge() {
   return choice->delay;
 }
 
-bool AnyPeerRoute::TakeHedge() { return hedged_ = set_->TakeHedge(tried_.size(), view_.get()); }
+bool AnyPeerRoute::TakeHedge() {
+  hedge_ = set_->TakeHedge(tried_, view_.get(), DelayAfterRefusal());
+  early_ = early_ && hedge_ == HedgeGrant::kGranted;
+  return hedge_ == HedgeGrant::kGranted;
+}
+
+// The call gets several chances within its timeout.
+std::optional<Duration> AnyPeerRoute::DelayAfterRefusal() const {
+  if (hedge_ != HedgeGrant::kRefused) return std::nullopt;
+  return std::clamp<Duration>(timeout_ / 4, std::chrono::milliseconds(1), std::chrono::seconds(1));
+}
 
 }  // namespace grid::internal

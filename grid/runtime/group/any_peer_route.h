@@ -44,6 +44,7 @@ class AnyPeerRoute final : public RequestRoute {
   bool is_group() const override { return true; }
   std::optional<Duration> DelayOfHedge() override;
   bool TakeHedge() override;
+  std::optional<Duration> DelayAfterRefusal() const override;
   absl::AnyInvocable<void()> TakeReports() override;
 
  private:
@@ -67,11 +68,12 @@ class AnyPeerRoute final : public RequestRoute {
   absl::flat_hash_map<std::string, Verdict> verdicts_;  // by host
 
   // Of this round.
-  TimePoint begun_;
+  TimePoint begun_, last_sent_;
   Duration timeout_{0};
   std::vector<ChosenPeer> chosen_;
   std::vector<std::shared_ptr<GroupEndpoint>> tried_;  // the endpoints of chosen_
-  bool early_ = false, hedged_ = false;
+  bool early_ = false;
+  HedgeGrant hedge_ = HedgeGrant::kNone;
 };
 
 }  // namespace grid::internal

@@ -46,6 +46,14 @@ double OthersFailureRate(const GroupSubroute& subroute, const GroupEndpoint& end
   return lowest;
 }
 
+// Whether the peer has lost to a hedge, and has not responded for `at_least` and for far longer than
+// that hedge took. In a cluster that is slow everywhere, hedges are slow too.
+bool IsSilentEndpoint(const GroupEndpoint& endpoint, Duration at_least, TimePoint now) {
+  constexpr int kTimesTheHedge = 4;
+  return std::max(endpoint.silent_since, endpoint.responded_at) <=
+         now - std::max(at_least, kTimesTheHedge * endpoint.overtaken_in);
+}
+
 // Stands in for a host that is not in the set.
 ChosenPeer OutsideOfGroup(const std::string& host, std::shared_ptr<Peer> peer) {
   return {.endpoint = std::make_shared<GroupEndpoint>(std::make_shared<GroupMember>(host, false)),
@@ -256,7 +264,7 @@ void PeerSet::Release(const ChosenPeer& to) {
 }
 
 void PeerSet::Report(const ChosenPeer& to, const absl::Status& outcome, TimePoint begun,
-                     Duration timeout, bool overtaken) {
+                     Duration timeout, std::optional<Duration> overtaken_in) {
   if (core_->Inherited() || to.subroute == nullptr) return;
   const bool responded = outcome.ok() || DeliveryOf(outcome) == Delivery::kExecuted;
   const bool disconnected = !responded && !to.peer->TakesCalls();
@@ -265,9 +273,13 @@ void PeerSet::Report(const ChosenPeer& to, const absl::Status& outcome, TimePoin
   Duration& usual = to.subroute->usual_time;
   TimePoint& silent_since = to.endpoint->silent_since;
   if (outcome.ok()) usual += (now - begun - usual) / (usual.count() == 0 ? 1 : 16);
-  if (responded) silent_since = TimePoint::max();
+  if (responded) {
+    silent_since = TimePoint::max();
+    to.endpoint->responded_at = now;
+  }
   bool failed = !outcome.ok() && IsPeerFailure(outcome);
-  if (overtaken && !outcome.ok()) {
+  if (overtaken_in.has_value() && !outcome.ok()) {
+    to.endpoint->overtaken_in = *overtaken_in;
     silent_since = std::min(silent_since, begun);
     failed = now - silent_since >= kSilentFor * usual;
   }
@@ -303,12 +315,17 @@ std::optional<HedgeDelay::Choice> PeerSet::ChooseHedgeDelay(HandlerId handler, d
   return percentile > 0 ? hedge_delays_[handler].Choose(percentile).value_or(fixed) : fixed;
 }
 
-bool PeerSet::TakeHedge(size_t tried, const GroupView* view) {
+HedgeGrant PeerSet::TakeHedge(Tried tried, const GroupView* view, std::optional<Duration> waited) {
   std::lock_guard lock(mutex_);
-  if (tried >= SizeOf(view)) return false;
-  const bool taken = hedge_budget_.Take(hedgeable_, core_->context().clock->Now());
-  ++(taken ? stats_.hedges : stats_.hedges_prevented);
-  return taken;
+  if (tried.size() >= SizeOf(view)) return HedgeGrant::kNone;
+  const TimePoint now = core_->context().clock->Now();
+  if ((waited.has_value() && IsSilentEndpoint(*tried.back(), *waited, now)) ||
+      hedge_budget_.Take(hedgeable_, now)) {
+    ++stats_.hedges;
+    return HedgeGrant::kGranted;
+  }
+  if (!waited.has_value()) ++stats_.hedges_prevented;
+  return HedgeGrant::kRefused;
 }
 
 void PeerSet::AddLatency(HandlerId handler, Duration took, bool hedged_early) {

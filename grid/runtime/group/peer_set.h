@@ -64,6 +64,8 @@ struct GroupEndpoint {
   PeerHealth health;
   // When the first of the attempts began that were overtaken since its last response.
   TimePoint silent_since = TimePoint::max();
+  TimePoint responded_at = TimePoint::min();
+  Duration overtaken_in{0};  // the time that the latest hedge needed to overtake it
 };
 
 // The members on one subroute. Guarded by the mutex of the set.
@@ -90,6 +92,8 @@ struct ChosenPeer {
   bool probe = false;
 };
 
+enum class HedgeGrant { kNone, kRefused, kGranted };
+
 // The error of an attempt, as a group reports it. The kNotFound of a removed peer becomes
 // kUnavailable, because a caller would take it for the answer of a handler.
 absl::Status GroupError(absl::Status error, const Peer& peer);
@@ -113,17 +117,18 @@ class PeerSet {
   // Only the first attempt of a call can be a probe. Report or Release must follow.
   ChosenPeer Pick(const std::string* path, const Routing& routing, Tried tried,
                   const GroupView* view = nullptr);
-  // `overtaken`: a hedge was quicker.
+  // `overtaken_in`: a hedge was quicker, and took this long.
   void Report(const ChosenPeer& to, const absl::Status& outcome, TimePoint begun, Duration timeout,
-              bool overtaken = false);
+              std::optional<Duration> overtaken_in = std::nullopt);
   // For an attempt whose outcome will not be known.
   void Release(const ChosenPeer& to);
 
   // Counts a call that may be hedged, and returns after how long; nothing with a single peer.
   std::optional<HedgeDelay::Choice> ChooseHedgeDelay(HandlerId handler, double percentile,
                                                      Duration fallback, const GroupView* view);
-  // False if `tried` are all peers, or if the budget is used up.
-  bool TakeHedge(size_t tried, const GroupView* view);
+  // kNone if `tried` are all peers, and kRefused if the budget is used up. `waited` is the time since
+  // the call's last refusal. Such a call needs no budget if its peer has been silent meanwhile.
+  HedgeGrant TakeHedge(Tried tried, const GroupView* view, std::optional<Duration> waited);
   // For HedgeDelay::Add. `hedged_early`: the call has sent an early hedge.
   void AddLatency(HandlerId handler, Duration took, bool hedged_early);
 

@@ -78,7 +78,10 @@ void RoutedRequest::BeginRound() {
   answered_ = reached_ = false;
   pauses_at_ = nullptr;
   Launch(std::move(peer), false);
-  const std::optional<Duration> delay = route_->DelayOfHedge();
+  HedgeAfter(route_->DelayOfHedge());
+}
+
+void RoutedRequest::HedgeAfter(std::optional<Duration> delay) {
   if (!delay.has_value()) return;
   if (hedge_.has_value()) core_->context().alarms->Cancel(*hedge_);
   core_->context().loops->PostTo(0, [&](IoLoop* loop) ABSL_NO_THREAD_SAFETY_ANALYSIS {
@@ -102,7 +105,8 @@ void RoutedRequest::Launch(std::shared_ptr<Peer> peer, bool hedge) {
 
 void RoutedRequest::Hedge() {
   std::lock_guard lock(mutex_);
-  if (finished_ || cancelled_ || in_flight_.size() != 1 || !route_->TakeHedge()) return;
+  if (finished_ || cancelled_ || in_flight_.size() != 1) return;
+  if (!route_->TakeHedge()) return HedgeAfter(route_->DelayAfterRefusal());
   if (std::shared_ptr<Peer> peer = route_->Next()) Launch(std::move(peer), true);
 }
 

@@ -70,6 +70,8 @@ class RequestRoute {
   // After how long a second attempt starts beside the first, if TakeHedge then allows it.
   virtual std::optional<Duration> DelayOfHedge() { return std::nullopt; }
   virtual bool TakeHedge() { return false; }
+  // After TakeHedge has returned false: when to ask again.
+  virtual std::optional<Duration> DelayAfterRefusal() const { return std::nullopt; }
 
   const SubrouteId* subroute() const { return subroute_.has_value() ? &*subroute_ : nullptr; }
   const HandlerId handler;
@@ -100,6 +102,7 @@ class RoutedRequest final : public std::enable_shared_from_this<RoutedRequest> {
 
   void BeginRound();
   void Launch(std::shared_ptr<Peer> peer, bool hedge) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
+  void HedgeAfter(std::optional<Duration> delay) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   void Hedge();
   void OnReply(Attempts::iterator ended, absl::StatusOr<Buffer> reply);
   void OnFailure(Attempt& attempt, const absl::Status& failure)

@@ -94,6 +94,19 @@ class PeerGroupTest : public ScenarioTest {
     results.Next(probe.Handler());
     return Await(probe);
   }
+  // Starts that many hedged calls at once, and returns how many of them succeed.
+  int HedgedBurst(int calls, milliseconds timeout) {
+    int ended = 0, succeeded = 0;
+    for (int i = 0; i < calls; ++i) {
+      kWhich.Call(group_->Hedged(), 0, {.timeout = timeout},
+                  [&](const absl::StatusOr<int>& result) {
+                    ++ended;
+                    succeeded += result.ok();
+                  });
+    }
+    EXPECT_TRUE(cluster().RunUntil([&] { return ended == calls; }, minutes(2)));
+    return succeeded;
+  }
   void Kill(int node) {
     cluster().Kill(node);
     cluster().RunFor(milliseconds(10));
@@ -562,6 +575,32 @@ TEST_F(PeerGroupTest, ViewRefusesInvalidHostsAndChanges) {
   EXPECT_TRUE(absl::IsFailedPrecondition(view.SetPeers(Names({1}))));
   EXPECT_EQ(Call(view.View(Names({1}))->Any()).value(), 1);
   EXPECT_TRUE(absl::IsUnavailable(Call(view.View({})->Hedged()).status()));
+}
+
+TEST_F(PeerGroupTest, HedgedCallsLeaveASilentPeerBeyondTheBudget) {
+  replicas_[1].takes = minutes(1);
+  for (const milliseconds timeout : {milliseconds(200), milliseconds(30'000)}) {
+    group_ = PeerGroup::Of(cluster().manager(0), Names({0, 1, 2})).value();
+    const TimePoint start = cluster().Now();
+    EXPECT_EQ(HedgedBurst(900, timeout), 900);
+    EXPECT_LT(cluster().Now() - start, milliseconds(1100));
+    EXPECT_EQ(group_->Stats().hedges, 300u);
+    EXPECT_EQ(group_->Stats().hedges_prevented, 200u);
+  }
+}
+
+TEST_F(PeerGroupTest, HedgedCallsLeaveAPeerThatFallsSilentWhenTheBudgetIsEmpty) {
+  for (int node = 0; node < 3; ++node) replicas_[node].takes = milliseconds(20);
+  ASSERT_EQ(HedgedBurst(300, seconds(5)), 300);
+  replicas_[1].takes = minutes(1);
+  EXPECT_EQ(HedgedBurst(600, seconds(5)), 600);
+}
+
+TEST_F(PeerGroupTest, RefusedHedgesStayWithinTheBudgetIfAllPeersAreSlow) {
+  for (int node = 0; node < 3; ++node) replicas_[node].takes = seconds(4 + 2 * node);
+  EXPECT_EQ(HedgedBurst(900, seconds(30)), 900);
+  EXPECT_NEAR(group_->Stats().hedges, 100 + 7 * 10, 1) << "the burst, and ten each second";
+  EXPECT_EQ(group_->Stats().hedges_prevented, 800u) << "each call counts once";
 }
 
 TEST(MemberGroupTest, FollowsTheMembersThatPassItsFilter) {
