@@ -17,6 +17,7 @@
 #include "grid/runtime/manager/routed_request.h"
 #include "handlers/delivery.h"
 #include "handlers/internal/nested_call.h"
+#include "handlers/internal/user_code.h"
 
 namespace grid {
 namespace {
@@ -197,8 +198,15 @@ std::vector<std::string> PeerGroup::Peers() const {
   return to_.view != nullptr ? *to_.view : to_.set->Hosts();
 }
 PeerGroupStats PeerGroup::Stats() const { return to_.set->Stats(); }
-absl::Status PeerGroup::CheckMayBlock() const {
-  return to_.set->core()->context().loops->CheckMayBlock();
+
+absl::Status PeerGroup::CheckMayBlock(const internal::RawResultCallback& on_result) const {
+  const absl::Status may = to_.set->core()->context().loops->CheckMayBlock();
+  if (!may.ok() && on_result != nullptr) {
+    for (const std::string& peer : Peers()) {
+      internal::RunCallback(nullptr, [&] { on_result({.peer = peer, .response = NotSent(may)}); });
+    }
+  }
+  return may.ok() ? may : NotSent(may);
 }
 
 void PeerGroup::StartWaitConnected(std::chrono::milliseconds timeout,
@@ -244,16 +252,16 @@ std::shared_ptr<internal::FanOut> PeerGroup::StartAll(HandlerId handler, Payload
 }
 
 void PeerGroup::StartQuorum(HandlerId handler, PayloadRef payload, const absl::Status& encoded,
-                            QuorumOptions quorum, const RequestOptions& options,
+                            QuorumOptions quorum, internal::RawResultCallback on_result,
+                            const RequestOptions& options,
                             internal::RawQuorumCompletion completion) const {
-  if (!encoded.ok()) {
-    return CompleteLater({to_.set->core()->context().loops, 0},
-                         completion.With(Unencodable(encoded)));
-  }
   const auto calls =
       std::make_shared<internal::FanOut>(to_.set, to_.subroute.get(), to_.view.get());
   const bool cancel_rest = quorum.rest == QuorumOptions::Rest::kCancel;
-  if (!calls->AwaitQuorum(quorum.count, cancel_rest, std::move(completion))) return;
+  if (!calls->AwaitQuorum(quorum.count, cancel_rest, Unencodable(encoded), std::move(on_result),
+                          std::move(completion))) {
+    return;
+  }
   calls->Send(handler, to_.subroute.get(), payload, encoded, options);
 }
 

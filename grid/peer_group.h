@@ -29,6 +29,7 @@
 #include <utility>
 #include <vector>
 
+#include "absl/functional/any_invocable.h"
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
 #include "grid/manager.h"
@@ -54,6 +55,13 @@ struct GroupRoute {
   std::shared_ptr<const std::string> subroute = {};           // null: none
   std::shared_ptr<const std::vector<std::string>> view = {};  // null: all peers of the set
 };
+
+// Is called with each peer's result of a quorum; may be null.
+using RawResultCallback = absl::AnyInvocable<void(RawPeerResult) const>;
+
+template <typename Callback, typename Resp>
+concept ResultCallbackFor = std::is_invocable_v < const std::decay_t<Callback>
+&, PeerResult < Resp >> ;
 
 void StartNextResult(const std::shared_ptr<FanOut>& calls, RawResultCompletion completion);
 std::optional<RawPeerResult> NextBlocking(const std::shared_ptr<FanOut>& calls);
@@ -239,44 +247,93 @@ class PeerGroup {
   // responses. It fails as soon as too many peers have failed. The error names them, and has their
   // code if all have the same, otherwise kUnavailable. Its delivery class is the worst of all
   // calls: other peers may have executed the request. If one of the counted responses can't be
-  // decoded, that is the error.
+  // decoded, that is the error. With Rest::kFinish, a peer that fails beside a successful quorum is
+  // named in a warning, at most once a minute.
   template <typename Req, typename Resp, internal::GivenAs<Req> Given = internal::InBraces<Req>,
             typename Token = asio::use_awaitable_t<>>
   auto Quorum(const SingleHandler<Req, Resp>& handler, Given&& request, QuorumOptions quorum = {},
               RequestOptions options = {}, Token&& token = Token()) const {
     const internal::GivenValue<Req, Given, Token> given(request);
-    internal::ScratchBuffer payload;
-    absl::Status encoded = payload.Encode(*given);
-    return internal::InitiateChecked<Token, Responses<Resp>>(
-        [](auto completion, const PeerGroup& self, SingleHandler<Req, Resp> called,
-           internal::ScratchBuffer bytes, const absl::Status& status, QuorumOptions needs,
-           const RequestOptions& opts) {
-          const auto decode = [decoder = called.decoder()](internal::RawQuorum raw) {
-            return Decoded(std::move(raw), decoder);
-          };
-          self.StartQuorum(
-              called.id(), bytes.payload(), status, needs, opts,
-              internal::RawQuorumCompletion(internal::Converting(std::move(completion), decode)));
-        },
-        token, *this, handler, std::move(payload), std::move(encoded), quorum, options);
+    return InitiateQuorum<Token>(handler, *given, quorum, nullptr, options, token);
   }
-  // The same for threads that may block. Fails where Requester::RequestBlocking does.
+  // The same without the warning. Calls `on_result`, void(PeerResult<Resp>) const, exactly once for
+  // each peer with its final result: also after the completion, if the call is refused, and when the
+  // manager stops. For the peers that decide the quorum, it returns before the completion runs.
+  //
+  // It runs without locks and never inside this function, usually on the peer's I/O thread. So it
+  // must not block, and may run for several peers at once.
+  template <typename Req, typename Resp, internal::GivenAs<Req> Given = internal::InBraces<Req>,
+            internal::ResultCallbackFor<Resp> Callback, typename Token = asio::use_awaitable_t<>>
+  auto Quorum(const SingleHandler<Req, Resp>& handler, Given&& request, QuorumOptions quorum,
+              Callback&& on_result, RequestOptions options = {}, Token&& token = Token()) const {
+    if constexpr (internal::kIsAwaited<std::decay_t<Token>>) internal::WarnOfCaptures<Callback>();
+    const internal::GivenValue<Req, Given, Token> given(request);
+    return InitiateQuorum<Token>(handler, *given, quorum,
+                                 Decoding(std::forward<Callback>(on_result), handler.decoder()),
+                                 options, token);
+  }
+
+  // The same for threads that may block. They fail where Requester::RequestBlocking does, and then
+  // call `on_result` on the calling thread.
   template <typename Req, typename Resp>
   Responses<Resp> QuorumBlocking(const SingleHandler<Req, Resp>& handler,
                                  const std::type_identity_t<Req>& request,
                                  QuorumOptions quorum = {},
                                  const RequestOptions& options = {}) const {
-    if (absl::Status may = CheckMayBlock(); !may.ok()) return NotSent(std::move(may));
+    return WaitForQuorum(handler, request, quorum, nullptr, options);
+  }
+  template <typename Req, typename Resp, internal::ResultCallbackFor<Resp> Callback>
+  Responses<Resp> QuorumBlocking(const SingleHandler<Req, Resp>& handler,
+                                 const std::type_identity_t<Req>& request, QuorumOptions quorum,
+                                 Callback on_result, const RequestOptions& options = {}) const {
+    return WaitForQuorum(handler, request, quorum,
+                         Decoding(std::move(on_result), handler.decoder()), options);
+  }
+
+ private:
+  template <typename Token, typename Req, typename Resp>
+  auto InitiateQuorum(const SingleHandler<Req, Resp>& handler, const Req& request,
+                      QuorumOptions quorum, internal::RawResultCallback on_result,
+                      const RequestOptions& options, std::remove_reference_t<Token>& token) const {
+    internal::ScratchBuffer payload;
+    absl::Status encoded = payload.Encode(request);
+    return internal::InitiateChecked<Token, Responses<Resp>>(
+        [](auto completion, const PeerGroup& self, SingleHandler<Req, Resp> called,
+           internal::ScratchBuffer bytes, const absl::Status& status, QuorumOptions needs,
+           internal::RawResultCallback callback, const RequestOptions& opts) {
+          const auto decode = [decoder = called.decoder()](internal::RawQuorum raw) {
+            return Decoded(std::move(raw), decoder);
+          };
+          self.StartQuorum(
+              called.id(), bytes.payload(), status, needs, std::move(callback), opts,
+              internal::RawQuorumCompletion(internal::Converting(std::move(completion), decode)));
+        },
+        token, *this, handler, std::move(payload), std::move(encoded), quorum, std::move(on_result),
+        options);
+  }
+  template <typename Req, typename Resp>
+  Responses<Resp> WaitForQuorum(const SingleHandler<Req, Resp>& handler, const Req& request,
+                                QuorumOptions quorum, internal::RawResultCallback on_result,
+                                const RequestOptions& options) const {
+    if (absl::Status may = CheckMayBlock(on_result); !may.ok()) return may;
     internal::ScratchBuffer payload;
     const absl::Status encoded = payload.Encode(request);
     return Decoded(BlockingCall<internal::RawQuorum>([&](auto completion) {
-                     StartQuorum(handler.id(), payload.payload(), encoded, quorum, options,
+                     StartQuorum(handler.id(), payload.payload(), encoded, quorum,
+                                 std::move(on_result), options,
                                  internal::RawQuorumCompletion(std::move(completion)));
                    }),
                    handler.decoder());
   }
 
- private:
+  template <typename Callback, typename Resp>
+  static internal::RawResultCallback Decoding(Callback callback,
+                                              internal::ReplyDecoder<Resp> reply) {
+    const typename PeerResults<Resp>::Decoder decoder{reply};
+    return [callback = std::move(callback), decoder](internal::RawPeerResult raw) {
+      callback(*decoder(std::move(raw)));
+    };
+  }
   template <typename Resp>
   static Responses<Resp> Decoded(internal::RawQuorum raw,
                                  const internal::ReplyDecoder<Resp>& decoder) {
@@ -291,14 +348,15 @@ class PeerGroup {
     return responses;
   }
 
-  absl::Status CheckMayBlock() const;
+  // An error is also the result of each peer.
+  absl::Status CheckMayBlock(const internal::RawResultCallback& on_result) const;
   void StartWaitConnected(std::chrono::milliseconds timeout, WriteHandler completion) const;
   std::shared_ptr<internal::FanOut> StartAll(HandlerId handler, PayloadRef payload,
                                              const absl::Status& encoded,
                                              const RequestOptions& options) const;
   void StartQuorum(HandlerId handler, PayloadRef payload, const absl::Status& encoded,
-                   QuorumOptions quorum, const RequestOptions& options,
-                   internal::RawQuorumCompletion completion) const;
+                   QuorumOptions quorum, internal::RawResultCallback on_result,
+                   const RequestOptions& options, internal::RawQuorumCompletion completion) const;
 
   internal::GroupRoute to_;
 };

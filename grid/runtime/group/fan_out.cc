@@ -13,6 +13,7 @@
 #include "handlers/blocking_call.h"
 #include "handlers/delivery.h"
 #include "handlers/internal/status_text.h"
+#include "handlers/internal/user_code.h"
 
 namespace grid::internal {
 namespace {
@@ -29,19 +30,35 @@ FanOut::FanOut(std::shared_ptr<PeerSet> set, const std::string* path, const Grou
 
 LoopRef FanOut::home() const { return {set_->core()->context().loops, 0}; }
 
-bool FanOut::AwaitQuorum(size_t needed, bool cancel_rest, RawQuorumCompletion completion) {
+bool FanOut::AwaitQuorum(size_t needed, bool cancel_rest, absl::Status refusal,
+                         ResultCallback on_result, RawQuorumCompletion completion) {
   needed_ = needed != 0 ? needed : calls_.size() / 2 + 1;
   cancel_rest_ = cancel_rest;
-  if (needed_ > calls_.size()) {
-    CompleteLater(home(), completion.With(NotSent(absl::UnavailableError(absl::StrCat(
-                              "no quorum: ", needed_, " responses are needed, but the group has ",
-                              calls_.size(), " peers")))));
+  on_result_ = std::move(on_result);
+  if (refusal.ok() && needed_ > calls_.size()) {
+    refusal = NotSent(absl::UnavailableError(
+        absl::StrCat("no quorum: ", needed_, " responses are needed, but the group has ",
+                     calls_.size(), " peers")));
+  }
+  if (!refusal.ok()) {
+    Refuse(refusal, completion.With(refusal));
     return false;
   }
   OnCancellation(completion.cancellation_slot(), IfAlive(this, &FanOut::CancelQuorum));
   std::lock_guard lock(mutex_);
   quorum_ = std::move(completion);
   return true;
+}
+
+void FanOut::Refuse(const absl::Status& refusal, ReadyCompletion ready) {
+  if (on_result_ == nullptr) return CompleteLater(home(), std::move(ready));
+  // The caller may hold a lock that its callback needs.
+  Completion<absl::Status> notify(
+      [self = shared_from_this(), ready = std::move(ready)](const absl::Status& why) mutable {
+        for (const Call& call : self->calls_) self->Notify(call, why);
+        CompleteLater(self->home(), std::move(ready));
+      });
+  CompleteLater(home(), notify.With(refusal));
 }
 
 void FanOut::Send(HandlerId handler, const std::string* path, PayloadRef payload,
@@ -77,22 +94,59 @@ void FanOut::OnReply(Call& call, absl::StatusOr<Buffer> reply) {
   --call.to.member().outstanding;
   set_->Report(call.to, reply.status(), begun_, timeout_);
   if (!reply.ok()) reply = GroupError(reply.status(), *call.to.peer);
+  // Before the result counts, so that no other thread can complete the quorum with it earlier.
+  if (on_result_ != nullptr) Notify(call, reply);
   decltype(unread_) unused;  // destroyed without the lock: attachments have release callbacks
   std::unique_lock lock(mutex_);
   ++ended_;
   if (reply.ok()) ++succeeded_;
-  if (needed_ != 0 && !quorum_) return;  // it has been decided
+  const bool warns = succeeded_ >= needed_ && !cancel_rest_ && on_result_ == nullptr;
+  if (needed_ != 0 && !quorum_) {  // it has been decided
+    lock.unlock();
+    // Stopping the manager or removing the peer is a way to cancel its calls in flight.
+    if (warns && !reply.ok() &&
+        (!call.to.peer->ended() || DeliveryOf(reply.status()) == Delivery::kNotSent)) {
+      WarnIfMissed(call.to.member().host, reply.status());
+    }
+    return;
+  }
   unread_.push_back({call.to.member().host, std::move(reply), std::move(call.response_metadata)});
   std::optional<ReadyCompletion> ready = needed_ == 0 ? Deliver() : Decide();
   if (!ready.has_value()) return;
   if (needed_ != 0) unused.swap(unread_);
   lock.unlock();
+  for (const RawPeerResult& result : unused) {
+    if (warns && !result.response.ok()) WarnIfMissed(result.peer, result.response.status());
+  }
   // Completions without an executor of their own all run on the first loop, and so never concurrently.
   IoLoop* const here = set_->core()->context().loops->Here();
   if (here != nullptr && (here->index() == 0 || ready->HasExecutorBeside(here->io()))) {
     return ready->Run(&here->io());
   }
   CompleteLater(home(), *std::move(ready));
+}
+
+void FanOut::Notify(const Call& call, const absl::StatusOr<Buffer>& reply) const {
+  RawPeerResult result{.peer = call.to.member().host, .metadata = call.response_metadata};
+  if (reply.ok()) {
+    // A copy, because both the callback and the completion may change their response.
+    result.response = set_->core()->context().pool->Copy(reply->view());
+    if (reply->has_attachment()) result.response->Attach(reply->attachment());
+  } else {
+    result.response = reply.status();
+  }
+  RunCallback(nullptr, [&] { on_result_(std::move(result)); });
+}
+
+void FanOut::WarnIfMissed(const std::string& peer, const absl::Status& outcome) const {
+  // kNotFound is an ordinary response to a read.
+  if (absl::IsCancelled(outcome) || absl::IsNotFound(outcome)) return;
+  ManagerContext& context = set_->core()->context();
+  if (!context.WarningIsDue("quorum " + peer)) return;
+  context.Log(
+      LogLevel::kWarning,
+      absl::StrCat(peer, " has failed a request that a quorum has accepted, and may lack data: ",
+                   outcome.message(), "; pass a callback to Quorum to learn each peer's result"));
 }
 
 void FanOut::Next(RawResultCompletion completion) {

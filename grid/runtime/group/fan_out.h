@@ -14,6 +14,7 @@
 #include <vector>
 
 #include "absl/base/thread_annotations.h"
+#include "absl/functional/any_invocable.h"
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
 #include "grid/runtime/group/peer_set.h"
@@ -25,12 +26,15 @@ namespace grid::internal {
 
 class FanOut final : public std::enable_shared_from_this<FanOut> {
  public:
+  using ResultCallback = absl::AnyInvocable<void(RawPeerResult) const>;
+
   // Here and in Send, `path` is the subroute, or null.
   FanOut(std::shared_ptr<PeerSet> set, const std::string* path, const GroupView* view);
 
   // Makes it a quorum call. Must precede Send, which must follow only if this returns true.
-  // `needed` 0: a majority.
-  bool AwaitQuorum(size_t needed, bool cancel_rest, RawQuorumCompletion completion);
+  // `needed` 0: a majority. If `refusal` is an error, the call fails with it. `on_result` may be null.
+  bool AwaitQuorum(size_t needed, bool cancel_rest, absl::Status refusal, ResultCallback on_result,
+                   RawQuorumCompletion completion);
   // If `encoded` is an error, every peer has that as its result.
   void Send(HandlerId handler, const std::string* path, PayloadRef payload,
             const absl::Status& encoded, RequestOptions options);
@@ -48,10 +52,14 @@ class FanOut final : public std::enable_shared_from_this<FanOut> {
     bool started = false;  // from then on the signal is used under the lock only
   };
 
+  void Refuse(const absl::Status& refusal, ReadyCompletion ready);
   // For cancellation slots, which may be used after their operation has completed.
   void CancelQuorum();
   void CancelNext(uint64_t number);
   void OnReply(Call& call, absl::StatusOr<Buffer> reply);
+  // These two run code of the program, so the lock must not be held.
+  void Notify(const Call& call, const absl::StatusOr<Buffer>& reply) const;
+  void WarnIfMissed(const std::string& peer, const absl::Status& outcome) const;
   // Returns the completion of a Next that has its result.
   std::optional<ReadyCompletion> Deliver() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   // Returns the completion of a quorum that has been reached, or is out of reach.
@@ -76,6 +84,7 @@ class FanOut final : public std::enable_shared_from_this<FanOut> {
   // Of a quorum call.
   size_t needed_ = 0;
   bool cancel_rest_ = false;
+  ResultCallback on_result_;
   RawQuorumCompletion quorum_ ABSL_GUARDED_BY(mutex_);
 };
 

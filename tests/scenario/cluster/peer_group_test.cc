@@ -89,6 +89,26 @@ class PeerGroupTest : public ScenarioTest {
     group_->Quorum(kWhich, 0, quorum, options, probe.Handler());
     return Await(probe);
   }
+  // Appends the result of each peer to events_, as "node:value" or "node:CODE".
+  auto Recorder() {
+    return [this](const PeerResult<int>& result) {
+      events_.push_back(result.peer.substr(result.peer.rfind(':') - 1, 2) +
+                        (result.response.ok()
+                             ? std::to_string(*result.response)
+                             : absl::StatusCodeToString(result.response.status().code())));
+    };
+  }
+  void StartRecordedQuorum(QuorumOptions quorum, const RequestOptions& options = {}) {
+    events_.clear();
+    group_->Quorum(kWhich, 0, quorum, Recorder(), options,
+                   [this](const PeerGroup::Responses<int>& responses) {
+                     events_.emplace_back(responses.ok() ? "reached" : "failed");
+                   });
+    EXPECT_TRUE(events_.empty());
+  }
+  size_t QuorumWarnings(const std::string& peer = "") {
+    return cluster().log(0).Count(peer + " has failed a request that a quorum", LogLevel::kWarning);
+  }
   std::optional<PeerResult<int>> Next(PeerResults<int>& results) {
     testing::Probe<std::optional<PeerResult<int>>> probe;
     results.Next(probe.Handler());
@@ -114,6 +134,7 @@ class PeerGroupTest : public ScenarioTest {
 
   std::map<int, Replica> replicas_;
   std::optional<PeerGroup> group_;
+  std::vector<std::string> events_;
 };
 
 TEST_F(PeerGroupTest, Of_RefusesAHostThatOccursTwice_AndWhatIsNoHost) {
@@ -601,6 +622,92 @@ TEST_F(PeerGroupTest, RefusedHedgesStayWithinTheBudgetIfAllPeersAreSlow) {
   EXPECT_EQ(HedgedBurst(900, seconds(30)), 900);
   EXPECT_NEAR(group_->Stats().hedges, 100 + 7 * 10, 1) << "the burst, and ten each second";
   EXPECT_EQ(group_->Stats().hedges_prevented, 800u) << "each call counts once";
+}
+
+TEST_F(PeerGroupTest, QuorumReportsEachPeerOnceAndTheDecidingOnesFirst) {
+  constexpr QuorumOptions kTwo{.count = 2};
+  replicas_[1].takes = seconds(1);
+  replicas_[2].takes = seconds(3);
+  StartRecordedQuorum(kTwo);
+  cluster().RunFor(seconds(5));
+  EXPECT_THAT(events_, ElementsAre("0:0", "1:1", "reached", "2:2"));
+  StartRecordedQuorum(kTwo, {.timeout = seconds(2), .retry = {.attempts = 3}});
+  cluster().RunFor(seconds(5));
+  EXPECT_THAT(events_, ElementsAre("0:0", "1:1", "reached", "2:DEADLINE_EXCEEDED"));
+  StartRecordedQuorum({.rest = QuorumOptions::Rest::kCancel});
+  cluster().RunFor(seconds(5));
+  EXPECT_THAT(events_, ElementsAre("0:0", "1:1", "reached", "2:CANCELLED"));
+  replicas_[1].error = absl::DataLossError("disk");
+  StartRecordedQuorum({.count = 3});
+  cluster().RunFor(seconds(5));
+  EXPECT_THAT(events_, ElementsAre("0:0", "1:DATA_LOSS", "failed", "2:2"));
+  EXPECT_EQ(QuorumWarnings(), 0u);
+}
+
+TEST_F(PeerGroupTest, QuorumReportsEachPeerAtARefusalAndAtAStop) {
+  StartRecordedQuorum({.count = 4});
+  cluster().RunFor(seconds(1));
+  EXPECT_THAT(events_, ElementsAre("0:UNAVAILABLE", "1:UNAVAILABLE", "2:UNAVAILABLE", "failed"));
+
+  events_.clear();
+  const auto block_on_io_thread = [this]() -> asio::awaitable<void> {
+    EXPECT_TRUE(
+        absl::IsFailedPrecondition(group_->QuorumBlocking(kWhich, 0, {}, Recorder()).status()));
+    co_return;
+  };
+  ASSERT_TRUE(cluster().Run(block_on_io_thread()));
+  EXPECT_THAT(events_, ElementsAre("0:FAILED_PRECONDITION", "1:FAILED_PRECONDITION",
+                                   "2:FAILED_PRECONDITION"));
+
+  replicas_[2].takes = seconds(30);
+  StartRecordedQuorum({});
+  cluster().RunFor(seconds(1));
+  cluster().Stop(0);
+  EXPECT_THAT(events_, UnorderedElementsAre("0:0", "1:1", "reached", "2:UNAVAILABLE"));
+}
+
+TEST_F(PeerGroupTest, QuorumCallbackMayUseTheGroupAndThrow) {
+  const auto nodes = std::make_shared<std::string>();
+  const auto on_result = [this, nodes](const PeerResult<int>& result) {
+    *nodes += result.metadata.view().Find("node").value();
+    EXPECT_EQ(group_->Peers().size(), 3u);
+    throw std::runtime_error("a bug in the callback");
+  };
+  const auto run = [&]() -> asio::awaitable<void> {
+    const auto responses = co_await group_->Quorum(kWhich, 0, {.count = 3}, on_result);
+    EXPECT_EQ(responses.value().size(), 3u);
+  };
+  ASSERT_TRUE(cluster().Run(run()));
+  EXPECT_THAT(*nodes, UnorderedElementsAre('0', '1', '2'));
+  EXPECT_EQ(nodes.use_count(), 2) << "the library has released its copy of the callback";
+}
+
+TEST_F(PeerGroupTest, PeerThatMissesSuccessfulQuorumsIsLoggedOnceAMinute) {
+  replicas_[2].takes = seconds(2);  // it fails after the quorum
+  for (int i = 0; i < 10; ++i) {
+    group_ = PeerGroup::Of(cluster().manager(0), Names({0, 1, 2})).value();
+    ASSERT_TRUE(Quorum({}, {.timeout = seconds(1)}).ok());
+  }
+  cluster().RunFor(minutes(2));
+  EXPECT_EQ(QuorumWarnings(cluster().name(2)), 1u);
+  Kill(2);  // it fails before the quorum
+  for (int i = 0; i < 10; ++i) ASSERT_TRUE(Quorum({}).ok());
+  EXPECT_EQ(QuorumWarnings(cluster().name(2)), 2u);
+  EXPECT_EQ(QuorumWarnings(), 2u);
+}
+
+TEST_F(PeerGroupTest, FailedQuorumsReadsAndCancelledCallsDoNotWarn) {
+  replicas_[2].error = absl::InternalError("disk");
+  EXPECT_FALSE(Quorum({.count = 3}).ok());
+  replicas_[2].error = absl::NotFoundError("not here");
+  EXPECT_TRUE(Quorum({}).ok());
+  cluster().RunFor(seconds(1));
+  replicas_[2] = {.takes = seconds(30)};
+  EXPECT_TRUE(Quorum({.rest = QuorumOptions::Rest::kCancel}).ok());
+  EXPECT_TRUE(Quorum({}).ok());
+  cluster().RunFor(seconds(1));
+  cluster().Stop(0);
+  EXPECT_EQ(QuorumWarnings(), 0u);
 }
 
 TEST(MemberGroupTest, FollowsTheMembersThatPassItsFilter) {
