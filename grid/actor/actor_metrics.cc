@@ -112,6 +112,8 @@ constexpr FieldMetric<ActorStats> kActors[] = {
      &ActorStats::rebalanced},
     {{"actor_stop_hooks_failed", kCounter, "Stop hooks that failed, or were skipped or cancelled"},
      &ActorStats::stop_hooks_failed},
+    {{"actor_stuck", kGauge, "Actors whose handler still runs well past the deadline of its call"},
+     &ActorStats::stuck},
 };
 
 constexpr MetricFamily kResidentsByKind{"actor_residents_by_kind", kGauge,
@@ -127,7 +129,8 @@ constexpr HandlerFamilies kLetterFamilies = {
         {{"actor_letter_bytes", kCounter, "Bytes of messages"}, &HandlerStats::request_bytes},
         {{"actor_answer_bytes", kCounter, "Bytes of responses"}, &HandlerStats::response_bytes},
     }},
-    .errors = {"actor_letter_errors", kCounter, "Messages that got an error response"},
+    .errors = {"actor_letter_errors", kCounter,
+               "Messages that got an error response or missed their deadline"},
     .duration = {"actor_handler_duration_seconds", kGauge,
                  "Time that a message spent in its handler"},
     .queued = {"actor_mailbox_duration_seconds", kGauge,

@@ -83,6 +83,9 @@ struct ActorStats {
   uint64_t location_limit = 0;     // names evicted from it because of max_locations
   uint64_t rebalanced = 0;         // actors that Kind::rebalance has moved to other members
   uint64_t stop_hooks_failed = 0;  // including those that were skipped or cancelled
+  uint64_t stuck = 0;  // gauge: actors whose handler still runs 5 s after the deadline of its call
+  // The milliseconds past that deadline, of the 100 names with most. Not a metric.
+  std::map<std::string, uint64_t> stuck_by_name = {};
 };
 
 }  // namespace grid

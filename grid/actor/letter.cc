@@ -42,7 +42,9 @@ void ReplyToken::Answer(LetterOutcome outcome) {
   const auto observer = std::move(observer_);
   if (observer != nullptr) {
     observer->OnAnswer(outcome, sink != nullptr);
-    if (counters_ != nullptr) counters_->Answered(outcome);
+    if (counters_ != nullptr && (outcome.ok() || sink == nullptr || sink->ClaimFailure())) {
+      counters_->Answered(outcome);
+    }
   }
   if (sink != nullptr) sink->Complete(std::move(outcome));
 }

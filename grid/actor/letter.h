@@ -79,6 +79,9 @@ class OutcomeSink {
   // the same type ready, this replaces the message by that one and returns true. Complete is then
   // about the new message.
   virtual bool Continue(Letter& /*letter*/, TimePoint /*now*/) { return false; }
+  // Called before a failure of the message is counted. False if it has been counted already, as a
+  // timeout.
+  virtual bool ClaimFailure() { return true; }
 };
 
 namespace internal {
@@ -136,6 +139,7 @@ class ReplyToken {
 
   // As OutcomeSink's. A sender must be waiting.
   Buffer NewBuffer(size_t bytes) { return sink_->NewBuffer(bytes); }
+  bool ClaimFailure() { return sink_->ClaimFailure(); }
 
   // For the actor that begins to handle the message: `observer` is notified of the response, once.
   // Only the first observer is kept. `counters` may be null, and must live as long as `observer`.

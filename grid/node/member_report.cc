@@ -206,6 +206,10 @@ MemberReport ReportOf(const Manager& manager, const ActorSystem* actors) {
   const ActorStats of_actors = actors->Stats();
   for (const HandlerStats& of : of_actors.handlers) report.served.push_back(ToReport(of));
   report.waiting_by_name = of_actors.waiting_by_name;
+  for (const auto& actor : of_actors.stuck_by_name) {
+    if (report.stuck_actors.size() < kMaxReportedStuck) report.stuck_actors.insert(actor);
+  }
+  report.more_stuck_actors = of_actors.stuck - report.stuck_actors.size();
   std::map<std::string, ReportedKind> kinds;
   for (const auto& [path, count] : of_actors.residents_by_kind) kinds[path].actors = count;
   for (const auto& [path, count] : of_actors.waiting_by_kind) kinds[path].waiting = count;

@@ -133,9 +133,12 @@ struct MemberReport {
   bool denied = false;  // `error` comes from its access rules, and says nothing about its health
   // The following are missing in release 0.5 and earlier.
   uint64_t blocked_io_threads = 0;
+  std::map<std::string, uint64_t> stuck_actors = {};  // as ActorStats::stuck_by_name
+  uint64_t more_stuck_actors = 0;
   MSGPACK_DEFINE_MAP(member, error, served, called, links, kinds, version, waiting_by_name,
                      directory, certificate_days, certificate_warning_days, setting_problems,
-                     cluster, program, stuck, more_stuck, in_flight, denied, blocked_io_threads);
+                     cluster, program, stuck, more_stuck, in_flight, denied, blocked_io_threads,
+                     stuck_actors, more_stuck_actors);
 };
 
 struct ReportsQuestion {

@@ -52,7 +52,7 @@ void AddStatus(CLI::App& app, Command* chosen) {
   AddJsonFlag(*command, &flags->json,
               "print a JSON object: majority, members (as `gridctl members` has them, with "
               "up_seconds, version, round_trip_us, errors, program, program_version, ready, "
-              "metrics, stuck), problems, warnings, leader, voters, cluster");
+              "metrics, stuck, stuck_actors), problems, warnings, leader, voters, cluster");
   command->callback([=] {
     *chosen = [flags] {
       return WithClient(flags->client, [&](Client& client) { return RunStatus(client, *flags); });

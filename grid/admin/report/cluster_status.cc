@@ -16,6 +16,7 @@
 #include "grid/actor/internal/supervise/rebalancer.h"
 #include "grid/admin/report/cluster_format.h"
 #include "grid/admin/report/handler_table.h"
+#include "grid/admin/report/stats_format.h"
 #include "grid/admin/report/text_table.h"
 #include "grid/base/escape.h"
 #include "grid/base/text_cursor.h"
@@ -190,6 +191,16 @@ void AddReportedProblems(const MemberReports& told, std::vector<std::string>& pr
           name, " has stuck calls on ", member.more_stuck,
           " more handlers or subroutes; an operator can list them with gridctl calls --all"));
     }
+    for (const auto& [actor, overdue_ms] : member.stuck_actors) {
+      problems.push_back(
+          absl::StrCat(name, " has the actor ", internal::Quoted(actor), " stuck in a call, ",
+                       TimeText(seconds(overdue_ms / 1000)),
+                       " past the deadline; check the disk, lock or service that it waits for"));
+    }
+    if (member.more_stuck_actors > 0) {
+      problems.push_back(
+          absl::StrCat(name, " has ", member.more_stuck_actors, " more stuck actors"));
+    }
     const double warned_of =
         member.certificate_warning_days.value_or(internal::kCertificateWarningDays);
     if (const double days = member.certificate_days.value_or(warned_of); days < warned_of) {
@@ -246,6 +257,7 @@ void AddReportToJson(const MemberReport& own, boost::json::object& out) {
                      {"overdue_ms", of.overdue_ms}});
   }
   if (!stuck.empty()) out["stuck"] = std::move(stuck);
+  if (!own.stuck_actors.empty()) out["stuck_actors"] = CountsToJson(own.stuck_actors);
   const internal::ProgramReport& program = own.program;
   if (!program.name.empty()) out["program"] = program.name;
   if (!program.version.empty()) out["program_version"] = program.version;

@@ -20,7 +20,7 @@ namespace {
 
 TEST(ActorMetricsTest, EveryNumberOfAnActorSystemIsThereOnce) {
   ExpectAllMetrics(ActorMetrics(), "actor_",
-                   3 * sizeof(std::map<std::string, uint64_t>) + sizeof(std::vector<HandlerStats>));
+                   4 * sizeof(std::map<std::string, uint64_t>) + sizeof(std::vector<HandlerStats>));
 }
 
 TEST(ActorMetricsTest, EveryNumberOfAKindHostIsThereOnce) {

@@ -23,6 +23,7 @@
 #include <exception>
 #include <memory>
 #include <optional>
+#include <set>
 #include <string_view>
 
 #include "absl/container/flat_hash_set.h"
@@ -70,6 +71,9 @@ class ActorCell final : public ResidentBox {
   bool IsUnusedSince(TimePoint since) {
     return IdleSince().value_or(TimePoint::max()) <= since && answers_.use_count() == 1;
   }
+
+  // The earliest deadline of the calls whose handlers run; Letter::kNoDeadline if there is none.
+  TimePoint EarliestDeadline();
 
   const ActorOptions& options() const { return options_; }
   const boost::asio::strand<boost::asio::io_context::executor_type>& executor() const {
@@ -160,6 +164,9 @@ class ActorCell final : public ResidentBox {
   Next Take(std::optional<Letter>& letter);
   const Actor::Behaviour* Examine(Letter& letter, const TurnClock& time);
   LetterCounters& CountersOf(const Letter& letter);
+  // These enclose a handler, for EarliestDeadline. EndCall takes the result of BeginCall.
+  TimePoint BeginCall(const Letter& letter);
+  void EndCall(TimePoint deadline);
   // Also handles the letters that continue this one (OutcomeSink::Continue), which may use up
   // `budget`. Reads `time` when the handler has ended.
   void RunPlain(Letter& letter, const Actor::PlainBehaviour& behaviour, TurnClock& time,
@@ -177,6 +184,9 @@ class ActorCell final : public ResidentBox {
   std::atomic<Stopping> stopping_{Stopping::kNo};  // changed with the lock
 
   std::atomic<TimePoint> begun_through_{};  // the messages that arrived before this have begun
+  // The deadlines of the running calls. Only an actor that runs several at a time needs the set.
+  std::atomic<TimePoint> deadline_{Letter::kNoDeadline};
+  std::unique_ptr<std::multiset<TimePoint>> more_deadlines_ ABSL_GUARDED_BY(mutex_);
 
   std::atomic<bool> started_with_hook_{false}, retiring_{false};
   std::atomic<bool> asked_to_retire_{false};  // with or without a hook

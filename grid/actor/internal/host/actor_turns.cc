@@ -81,7 +81,9 @@ ActorCell::NextLetter ActorCell::Advance(size_t& budget) {
     if (const auto* coroutine = std::get_if<Actor::CoroutineBehaviour>(behaviour)) {
       return {Next::kCoroutine, std::move(letter), coroutine};
     }
+    const TimePoint deadline = BeginCall(*letter);
     RunPlain(*letter, std::get<Actor::PlainBehaviour>(*behaviour), *time, budget);
+    EndCall(deadline);
     handled = true;
   }
 }
@@ -147,6 +149,35 @@ LetterCounters& ActorCell::CountersOf(const Letter& letter) {
     counters_ = &runtime_->letters.Of(KindOfName(name().text()), letter.type());
   }
   return *counters_;
+}
+
+TimePoint ActorCell::BeginCall(const Letter& letter) {
+  // The handler of a mailbox loop lasts until the next Receive, which may be long after the response.
+  const bool is_call = letter.reply && !letter.sender->publication.has_value() && body_ == nullptr;
+  if (!is_call || letter.deadline == Letter::kNoDeadline) return Letter::kNoDeadline;
+  if (deadline_.load(std::memory_order_relaxed) == Letter::kNoDeadline) {
+    deadline_.store(letter.deadline, std::memory_order_relaxed);
+  } else {
+    std::lock_guard lock(mutex_);
+    if (more_deadlines_ == nullptr) more_deadlines_ = std::make_unique<std::multiset<TimePoint>>();
+    more_deadlines_->insert(more_deadlines_->end(), letter.deadline);
+  }
+  return letter.deadline;
+}
+
+void ActorCell::EndCall(TimePoint deadline) {
+  if (deadline == deadline_.load(std::memory_order_relaxed)) {
+    deadline_.store(Letter::kNoDeadline, std::memory_order_relaxed);
+  } else if (deadline != Letter::kNoDeadline) {
+    std::lock_guard lock(mutex_);
+    more_deadlines_->erase(more_deadlines_->find(deadline));
+  }
+}
+
+TimePoint ActorCell::EarliestDeadline() {
+  std::lock_guard lock(mutex_);
+  const bool more = more_deadlines_ != nullptr && !more_deadlines_->empty();
+  return std::min(deadline_.load(), more ? *more_deadlines_->begin() : Letter::kNoDeadline);
 }
 
 void ActorCell::RunPlain(Letter& letter, const Actor::PlainBehaviour& behaviour, TurnClock& time,
@@ -276,6 +307,7 @@ asio::awaitable<void> ActorCell::RunLane(Letter letter,
     LetterCounters& counters = CountersOf(*current);
     const TimePoint begun = used_;
     const bool acknowledged = current->acknowledge != Acknowledgement::kProcessed;
+    const TimePoint deadline = BeginCall(*current);
     std::exception_ptr exception;
     {
       ActorContext context(*this, &*current);
@@ -285,6 +317,7 @@ asio::awaitable<void> ActorCell::RunLane(Letter letter,
         exception = std::current_exception();
       }
     }
+    EndCall(deadline);
     ++handled_;
     counters.End(runtime_->clock->Now() - begun);
     if (stopping() == Stopping::kKill) {

@@ -6,9 +6,11 @@
 #include <new>
 
 #include "absl/base/thread_annotations.h"
+#include "absl/container/fixed_array.h"
 #include "absl/strings/str_cat.h"
 #include "grid/actor/internal/host/reply_to.h"
 #include "grid/actor/internal/send/actor_protocol.h"
+#include "grid/base/timeouts.h"
 #include "handlers/delivery.h"
 #include "handlers/internal/interceptor_chain.h"
 #include "handlers/recycling_allocator.h"
@@ -97,10 +99,8 @@ Buffer Encoded(LetterOutcome&& outcome, const RequestContext& context) {
     letter.sender = std::make_shared<const Sender>(std::move(changed));
   }
   if (*report) {
-    letter.reply = ReplyTo([report = *std::move(report),
-                            reply = std::move(letter.reply)](LetterOutcome outcome) mutable {
+    ObserveOutcome(letter.reply, [report = *std::move(report)](const LetterOutcome& outcome) {
       report.Send(outcome.status());
-      reply.Answer(std::move(outcome));
     });
   }
   return true;
@@ -112,14 +112,22 @@ Buffer Encoded(LetterOutcome&& outcome, const RequestContext& context) {
 // Any thread.
 class DeliveryServer::Single final : public OutcomeSink, public SingleReply::Watcher {
  public:
-  Single(DeliveryServer& server, RequestContext& context, SingleReply reply)
-      : server_(server), context_(context), reply_(std::move(reply)) {}
+  Single(DeliveryServer& server, RequestContext& context, SingleReply reply, std::string_view name,
+         std::string_view type)
+      : server_(server),
+        context_(context),
+        reply_(std::move(reply)),
+        name_bytes_(name.size()),
+        name_and_type_(name.size() + type.size()) {
+    name.copy(name_and_type_.data(), name.size());
+    type.copy(name_and_type_.data() + name.size(), type.size());
+  }
 
   // Makes the Single of a request, which answers `letter` and passes a cancellation on to it.
   static void Attach(DeliveryServer& server, RequestContext& context, SingleReply reply,
-                     Letter& letter) {
+                     std::string_view name, Letter& letter) {
     auto shared = std::allocate_shared<Single>(RecyclingAllocator<Single>(), server, context,
-                                               std::move(reply));
+                                               std::move(reply), name, letter.type());
     Single& single = *shared;
     single.reply_.Watch(shared);
     letter.cancellation = {shared, &single.cancellation_};
@@ -141,8 +149,15 @@ class DeliveryServer::Single final : public OutcomeSink, public SingleReply::Wat
   void Complete(LetterOutcome outcome) override {
     if (SinkAnswers()) Answer(std::move(outcome));
   }
+  bool ClaimFailure() override { return !failed_.exchange(true); }
   void OnCancel(const absl::Status& why) override {
     if (!Claim()) return;
+    ActorRuntime& runtime = *server_.runtime_;
+    if (IsTimeout(context_.received(), context_.deadline(), runtime.clock->Now()) &&
+        ClaimFailure()) {
+      const std::string_view text(name_and_type_.data(), name_and_type_.size());
+      runtime.letters.CountTimeout(text.substr(0, name_bytes_), text.substr(name_bytes_));
+    }
     cancellation_.Cancel(why);
     Answer(why);
   }
@@ -161,9 +176,12 @@ class DeliveryServer::Single final : public OutcomeSink, public SingleReply::Wat
   RequestContext& context_;
   SingleReply reply_;
   std::shared_ptr<Single> as_sink_;
-  std::atomic<bool> claimed_{false};
+  std::atomic<bool> claimed_{false}, failed_{false};
   bool sink_answers_ = false;
   Cancellation cancellation_;
+  // A copy, because the actor may have dropped the message by the time of its deadline.
+  const size_t name_bytes_;
+  absl::FixedArray<char, 128> name_and_type_;
 };
 
 // The stream of one message to several targets: writes their outcomes as they come. Any thread.
@@ -174,7 +192,35 @@ class DeliveryServer::Many final : public std::enable_shared_from_this<Many> {
       : server_(std::move(server)),
         stream_(std::move(stream)),
         left_(targets),
+        counted_(targets, false),
         admitted_(admitted) {}
+
+  struct Sink final : OutcomeSink, RecyclingNew<Sink> {
+    Sink(std::shared_ptr<Many> all, uint32_t target) : many(std::move(all)), index(target) {}
+    void Complete(LetterOutcome outcome) override { many->Answer(index, outcome); }
+    bool ClaimFailure() override {
+      std::lock_guard lock(many->mutex_);
+      return !std::exchange(many->counted_[index], true);
+    }
+
+    const std::shared_ptr<Many> many;
+    const uint32_t index;
+  };
+
+  // The stream was cancelled. If that is a timeout, counts it for the targets that have not responded.
+  void CountTimeouts(const RequestContext& context) {
+    ActorRuntime& runtime = *server_->runtime_;
+    std::lock_guard lock(mutex_);
+    if (ended_ || !IsTimeout(context.received(), context.deadline(), runtime.clock->Now())) return;
+    const absl::StatusOr<ArrivedDelivery> arrived =
+        DecodeDelivery(stream_.initial(), counted_.size());
+    for (size_t i = 0; arrived.ok() && i < counted_.size(); ++i) {
+      if (std::exchange(counted_[i], true)) continue;
+      const BytesView type =
+          stream_.initial().subspan(arrived->type_offset, arrived->header.type_bytes);
+      runtime.letters.CountTimeout(arrived->header.targets[i].name, AsText(type));
+    }
+  }
 
   void Answer(uint32_t index, const LetterOutcome& outcome) {
     Buffer message;
@@ -183,6 +229,7 @@ class DeliveryServer::Many final : public std::enable_shared_from_this<Many> {
     {
       std::lock_guard lock(mutex_);
       if (ended_) return;
+      counted_[index] = true;
       unwritten_.push_back(std::move(message));
     }
     WriteNext();
@@ -234,6 +281,7 @@ class DeliveryServer::Many final : public std::enable_shared_from_this<Many> {
   bool writing_ ABSL_GUARDED_BY(mutex_) = false;
   bool ended_ ABSL_GUARDED_BY(mutex_) = false;
   size_t left_ ABSL_GUARDED_BY(mutex_);
+  absl::FixedArray<bool> counted_ ABSL_GUARDED_BY(mutex_);  // for each target: its outcome
   const size_t admitted_;
 };
 
@@ -277,7 +325,7 @@ void DeliveryServer::ServeOne(Buffer request, RequestContext& context, SingleRep
   }
   Letter letter = LetterOf(*arrived, context, std::move(request), arrived->type_offset);
   letter.sender = SenderOf(*arrived, context);
-  Single::Attach(*this, context, std::move(reply), letter);
+  Single::Attach(*this, context, std::move(reply), arrived->header.targets[0].name, letter);
   Deliver(To(arrived->header, 0), std::move(letter), context);
 }
 
@@ -296,6 +344,7 @@ void DeliveryServer::ServeMany(Stream stream, RequestContext& context) {
   auto many = std::make_shared<Many>(shared_from_this(), std::move(stream), targets,
                                      admitted.ok() ? targets : 0);
   context.OnCancel([&context, many, cancellation] {
+    many->CountTimeouts(context);
     cancellation->Cancel(context.cancellation());
     many->End(context.cancellation());
   });
@@ -306,7 +355,7 @@ void DeliveryServer::ServeMany(Stream stream, RequestContext& context) {
     Letter letter = LetterOf(*arrived, context, Buffer::CopyOf(message.view()), 0);
     letter.sender = sender;
     letter.cancellation = cancellation;
-    letter.reply = ReplyTo([many, i](const LetterOutcome& outcome) { many->Answer(i, outcome); });
+    letter.reply = ReplyToken(std::make_unique<Many::Sink>(many, i));
     Deliver(To(arrived->header, i), std::move(letter), context);
   }
 }

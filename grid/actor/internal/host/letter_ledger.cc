@@ -86,6 +86,19 @@ LetterCounters& LetterLedger::Of(std::string_view kind, std::string_view type) {
   return *counters_.emplace(key, std::move(made)).first->second;
 }
 
+void LetterLedger::CountTimeout(std::string_view name, std::string_view type) {
+  const std::string_view kind = KindOfName(name);
+  {
+    std::shared_lock lock(mutex_);
+    const auto first = counters_.lower_bound(Key(kind, ""));
+    const bool known = first != counters_.end() && first->first.first == kind;
+    if (!known && counters_.size() < kMost) return;
+  }
+  Hold(kind);
+  Of(kind, type).Answered(absl::DeadlineExceededError(""));
+  Release(kind);
+}
+
 std::vector<HandlerStats> LetterLedger::Sums() const {
   std::vector<HandlerStats> sums;
   std::shared_lock lock(mutex_);

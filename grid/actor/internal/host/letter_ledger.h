@@ -70,6 +70,9 @@ class LetterLedger {
   void Release(std::string_view kind);
   // The result lives at least as long as `kind` is held.
   LetterCounters& Of(std::string_view kind, std::string_view type);
+  // Counts a call to the actor `name` that has missed its deadline, wherever its message is. A kind
+  // that has no counters, such as one of plain mailboxes, gets none.
+  void CountTimeout(std::string_view name, std::string_view type);
   // By kind, then type.
   std::vector<HandlerStats> Sums() const;
 

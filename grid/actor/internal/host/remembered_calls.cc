@@ -23,11 +23,9 @@ bool RememberedCalls::Admit(CallKey key, Duration window, Letter& letter) {
     const size_t taken = calls_.size() + waiting_;
     if (found == calls_.end() && taken < max_calls_ && bytes_ < max_bytes_) {
       calls_.emplace(key, Call{.window = window});
-      letter.reply = ReplyTo([self = shared_from_this(), key = std::move(key),
-                              sender = std::move(letter.reply)](LetterOutcome outcome) mutable {
-        self->Record(key, outcome);
-        sender.Answer(std::move(outcome));
-      });
+      ObserveOutcome(letter.reply,
+                     [self = shared_from_this(), key = std::move(key)](
+                         const LetterOutcome& outcome) { self->Record(key, outcome); });
       // Somebody who gives up must not end what others wait for.
       letter.cancellation = nullptr;
       return true;

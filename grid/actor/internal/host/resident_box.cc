@@ -177,6 +177,9 @@ void ResidentBox::RefuseClosed(Letter& letter, const absl::Status& cause) const 
 
 void ResidentBox::RefuseExpired(Letter& letter) const {
   Count(runtime_->counters[&ActorStats::expired]);
+  if (letter.reply && letter.reply.ClaimFailure()) {
+    runtime_->letters.CountTimeout(name_.text(), letter.type());
+  }
   letter.reply.Refuse(absl::DeadlineExceededError(
       absl::StrCat(name_.text(), ": the deadline passed in the mailbox")));
 }

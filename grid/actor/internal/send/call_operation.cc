@@ -32,6 +32,7 @@ CandidatePtr CallOperation::Pick() {
   // The last attempt is over, and End can't be cancelling it, because that withdraws the message.
   sent_.cancellation.Reuse();
   cancellation_.Forget();
+  failed_ = false;
   if (!pinned) return core_->Pick(tried);
   // Its member remembers the call by the name, whichever registration has that by now.
   const Target& last = tried.back()->target;
@@ -110,6 +111,9 @@ bool CallOperation::End(absl::Status why) {
   why = WithObstacle(why, withdrawal.obstacle);
   if (withdrawal.target != nullptr) {
     if (absl::IsDeadlineExceeded(why)) outbox.Failed(*withdrawal.target, why);
+    if (HasTimedOut() && ClaimFailure(0)) {
+      carrier_->CountTimeout(withdrawal.target->target, message_);
+    }
     // The MessageCarrier may know that the message has never left.
     cancellation_.Cancel(why);
     CallCancellation::Cancel({shared_from_this(), &sent_.cancellation});

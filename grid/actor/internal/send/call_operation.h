@@ -41,6 +41,7 @@ class CallOperation final : public MessageOperation, private QueuedMessage, priv
   void Begin() override;
   void Fail(const absl::Status& why) override;
   void OnOutcome(size_t index, LetterOutcome&& outcome) override;
+  bool ClaimFailure(size_t /*index*/) override { return !failed_.exchange(true); }
 
   std::shared_ptr<QueuedMessage> Share() override;
   CandidatePtr Pick() override;
@@ -58,7 +59,7 @@ class CallOperation final : public MessageOperation, private QueuedMessage, priv
   void Complete(RawResult&& result, asio::io_context* io = nullptr);
 
   Sent sent_;
-  std::atomic<bool> over_{false};
+  std::atomic<bool> over_{false}, failed_{false};
   CallCompletion completion_;
   CandidatePtr first_;
 };

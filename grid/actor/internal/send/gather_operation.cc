@@ -102,6 +102,7 @@ void GatherOperation::Pump() {
     for (const size_t slot : slots) {
       Slot& at = slots_[slot];
       at.open = open;
+      at.failed = false;
       ++at.attempts.made;
       at.candidate->outstanding.fetch_add(1, std::memory_order_relaxed);
       targets.push_back(at.candidate->target);
@@ -145,6 +146,11 @@ void GatherOperation::OnOutcome(size_t slot, LetterOutcome&& outcome) {
     }
   }
   GoOn();
+}
+
+bool GatherOperation::ClaimFailure(size_t slot) {
+  std::lock_guard lock(mutex_);
+  return !std::exchange(slots_[slot].failed, true);
 }
 
 void GatherOperation::Schedule(size_t slot, NextStep step) {
@@ -300,6 +306,9 @@ bool GatherOperation::Finish(absl::Status status, bool show_open) {
         continue;
       }
       if (at.open != nullptr) at.attempts.Failed(Delivery::kMaybeExecuted);
+      if (at.open != nullptr && HasTimedOut() && !std::exchange(at.failed, true)) {
+        carrier_->CountTimeout(at.candidate->target, message_);
+      }
       AddResult(slot, status);
     }
     open_ = 0;

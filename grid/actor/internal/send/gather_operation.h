@@ -55,6 +55,7 @@ class GatherOperation final : public MessageOperation {
     Attempts attempts = {};
     absl::Status gone = {};  // not OK: its result, unless a lookup finds a successor
     bool over = false;
+    bool failed = false;  // see ClaimFailure
   };
   struct Retry {
     std::vector<size_t> slots = {};
@@ -67,6 +68,7 @@ class GatherOperation final : public MessageOperation {
   void OnListed(const absl::Status& listed);
   void Fail(const absl::Status& why) override { Finish(why, /*show_open=*/false); }
   void OnOutcome(size_t slot, LetterOutcome&& outcome) override;
+  bool ClaimFailure(size_t slot) override;
 
   void Enqueue(const std::vector<size_t>& slots) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   void Pump();

@@ -121,6 +121,10 @@ class MessageCarrier {
   // process, which every target trusts. Once the target is gone its box takes none.
   virtual std::shared_ptr<LetterBox> BoxHere(const Target& /*target*/) { return nullptr; }
 
+  // The delivered message has missed its deadline. Counts that, unless it went over a connection, whose
+  // other end counts it.
+  virtual void CountTimeout(const Target& /*target*/, const EncodedMessage& /*message*/) {}
+
   // OK if this thread may wait for the outcome of a message.
   virtual absl::Status CheckMayBlock() const { return absl::OkStatus(); }
 

@@ -4,6 +4,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "grid/base/if_alive.h"
+#include "grid/base/timeouts.h"
 #include "handlers/internal/status_text.h"
 #include "handlers/recycling_new.h"
 
@@ -27,6 +28,7 @@ class MessageOperation::Sink final : public OutcomeSink, public RecyclingNew<Sin
     if (operation_ == nullptr) return nullptr;
     return {operation_, &operation_->cancellation_};
   }
+  bool ClaimFailure() override { return operation_->ClaimFailure(index_); }
 
  private:
   std::shared_ptr<MessageOperation> operation_;  // null: completed
@@ -56,6 +58,11 @@ void MessageOperation::Start(uint64_t ActorStats::*counter, asio::cancellation_s
   }
   if (message_.meta != nullptr && !FollowParent()) return;
   Begin();
+}
+
+bool MessageOperation::HasTimedOut() const {
+  return IsTimeout(message_.deadline - core_->policy().deadline, message_.deadline,
+                   core_->env().clock().Now());
 }
 
 bool MessageOperation::FollowParent() {

@@ -41,7 +41,11 @@ class MessageOperation : public std::enable_shared_from_this<MessageOperation> {
   virtual void Fail(const absl::Status& why) = 0;
   // The outcome for the target that has the number `index`.
   virtual void OnOutcome(size_t index, LetterOutcome&& outcome) = 0;
+  // OutcomeSink::ClaimFailure for the present attempt at that target.
+  virtual bool ClaimFailure(size_t index) = 0;
 
+  // Whether an end at this time counts as a timeout.
+  bool HasTimedOut() const;
   // Adds to the error of an expired deadline why the message had to wait.
   static absl::Status WithObstacle(const absl::Status& why, const absl::Status& obstacle);
   // Gets the outcome for the target `index`, and passes it to OnOutcome.

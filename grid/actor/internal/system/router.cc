@@ -121,6 +121,11 @@ std::shared_ptr<LetterBox> Router::BoxHere(const Target& target) {
   return residents_->Find(target.name.text(), target.epoch);
 }
 
+void Router::CountTimeout(const Target& target, const EncodedMessage& message) {
+  if (target.member != letters_->self() || message.client() != nullptr) return;
+  runtime_->letters.CountTimeout(target.name.text(), message.type);
+}
+
 void Router::DeliverHere(const Target& target, const EncodedMessage& message,
                          std::unique_ptr<OutcomeSink> sink) {
   Letter letter = letters_->Make(message);

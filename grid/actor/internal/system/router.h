@@ -37,6 +37,7 @@ class Router final : public MessageCarrier {
   absl::StatusOr<Stream> OpenTopic(const std::string& member, BytesView open) override;
   ClientInterception InterceptionFor(const std::string& member) override;
   std::shared_ptr<LetterBox> BoxHere(const Target& target) override;
+  void CountTimeout(const Target& target, const EncodedMessage& message) override;
   absl::Status CheckMayBlock() const override;
   void WhenConnected(const std::string& member,
                      absl::AnyInvocable<void(absl::Status)> done) override;
