@@ -148,7 +148,7 @@ target_link_libraries(shared_proto_plugin PRIVATE proto_plugin_entry -Wl,--no-as
 set_target_properties(
   hanging_plugin own_proto_plugin shared_proto_plugin PROPERTIES PREFIX "" LIBRARY_OUTPUT_DIRECTORY "${GRID_BIN_DIR}"
 )
-add_dependencies(live_tests own_proto_plugin shared_proto_plugin)
+add_dependencies(live_tests hanging_plugin own_proto_plugin shared_proto_plugin)
 
 # The rules of the tree, and the scripts that hold it to them.
 find_package(Python3 REQUIRED COMPONENTS Interpreter)

@@ -1,9 +1,13 @@
 // What an operator sees of a disk that hangs, with gridctl and in the console.
 #include <atomic>
+#include <csignal>
+#include <filesystem>
 
 #include "grid/admin.h"
 #include "grid/node.h"
 #include "grid/node/member_report.h"
+#include "grid/runtime/io/io_loop.h"
+#include "grid/testing/capture_log.h"
 #include "tests/live/programs/browser.h"
 #include "tests/live/tools_fixture.h"
 
@@ -28,15 +32,16 @@ class HungDiskTest : public ::testing::Test {
     options.limits.max_worker_threads = 1;
     return options;
   }
-  void AddDisk(Manager& server, int disk) {
+  void AddDisk(Manager& server, int disk, RunOn run_on = RunOn::kWorkerPool) {
     const auto read = [this, disk](const int& block) {
       if (disk != 7) return block;
       hangs_ = true;
       repaired_.wait(false);
       return block;
     };
-    ASSERT_EQ(kRead.Register(server, read, {.subroute = absl::StrCat("disk", disk)}),
-              absl::OkStatus());
+    ASSERT_EQ(
+        kRead.Register(server, read, {.subroute = absl::StrCat("disk", disk), .run_on = run_on}),
+        absl::OkStatus());
   }
   // Three servers with four disks each. The second has disk7, and the first serves the console.
   void StartServers() {
@@ -110,6 +115,15 @@ TEST_F(HungDiskTest, TheConsoleNamesTheServerAndTheDisk_AndHasTheHistoryFromBefo
   ASSERT_TRUE(browser.Until("$('problems').innerText.includes('" + problem_ + "')", kLimit));
   EXPECT_TRUE(browser.Until("cluster.history.members[cluster.local]?.calls.some(rate => rate > 0)",
                             kLimit));
+  EXPECT_TRUE(browser.Until(
+      "document.querySelector('#map .member.bad')?.dataset.key === '" + names_.dialler + "'",
+      kLimit));
+  EXPECT_TRUE(WaitUntil([&] {
+    return Hang(servers_[0]->Connection(names_.dialler)) &&
+           browser.Evaluate(
+               "$('warnings').innerText.includes('disk.read disk7') && "
+               "$('handlers').rows[1].innerText.includes('disk7')") == true;
+  }));
   const std::string listed =
       "$('inflight').innerText.includes('" + AddressOf(names_.dialler) + "\\t1 disk.read\\tdisk7')";
   EXPECT_EQ(browser.Evaluate(listed), false);
@@ -151,6 +165,69 @@ TEST_F(HungDiskTest, GridctlSaysThatAnOlderNodeListsNoCalls) {
   const Result result = Gridctl({"calls"});
   EXPECT_EQ(result.status, 1);
   EXPECT_THAT(result.err, OneLineWith("needs release 0.5.0"));
+}
+
+TEST_F(HungDiskTest, ABlockedIoThreadFailsReadiness_UntilItIsRepaired) {
+  const auto log = std::make_shared<testing::CaptureLog>(RealClock());
+  NodeOptions options{.local = names_.node, .directory = "none"};
+  options.manager.log = log;
+  node_ = std::make_unique<Node>(options);
+  AddDisk(node_->manager(), 7, RunOn::kIoThread);
+  admins_.push_back(Admin::Start(*node_, {.address = AddressOf(names_.other)}).value());
+  ASSERT_EQ(node_->Start(), absl::OkStatus());
+  kRead.Call(node_->manager().Connection(names_.node).Subroute("disk7"), 1,
+             {.wait_for_ready = true}, [](const absl::StatusOr<int>&) {});
+  ASSERT_TRUE(WaitUntil([&] { return log->Count("I/O thread 0 is blocked") == 1; }));
+  EXPECT_THAT(Http(names_.other, "GET", "/readyz"),
+              HasSubstr("not ready: an I/O thread is blocked"));
+  EXPECT_THAT(Http(names_.other, "GET", "/healthz"), HasSubstr(" 200 "));
+  EXPECT_THAT(Http(names_.other, "GET", "/metrics"), HasSubstr("\ngrid_blocked_io_threads 1\n"));
+  EXPECT_THAT(Http(names_.other, "GET", "/cluster.json"), HasSubstr("has a blocked I/O thread"));
+  Repair();
+  EXPECT_TRUE(WaitUntil([&] { return node_->Ready().ok(); }));
+}
+
+TEST_F(HungDiskTest, GridnodeExitsWithOneOnlyIfAStopHookFailsDuringItsStop) {
+  std::filesystem::create_directories(dir_.File("plugins/shop"));
+  std::filesystem::copy_file(ProgramPath("hanging_plugin.so"),
+                             dir_.File("plugins/shop/hanging.so"));
+  for (const bool fails_earlier : {false, true}) {
+    const auto node = StartNode({"--local", names_.node, "--plugins", dir_.File("plugins")});
+    ASSERT_NE(node, nullptr);
+    ASSERT_TRUE(WaitUntil([&] { return Gridctl({"start", "shop/volume/1"}).status == 0; }));
+    if (fails_earlier) Gridctl({"stop", "shop/volume/1"});
+    node->Signal(SIGTERM);
+    EXPECT_EQ(node->Wait(kLimit), fails_earlier ? 0 : 1);
+    EXPECT_THAT(node->err(), HasSubstr("the stop hook failed"));
+  }
+}
+
+// Each event takes 8 s by the time that the checks are given.
+TEST(BlockedLoopTest, ALongQueueOfSlowEventsIsNotBlocked) {
+  constexpr int kEvents = 5;
+  std::atomic<int> begun{0}, released{0};
+  IoLoops loops(1);
+  for (int i = 0; i < kEvents; ++i) loops.at(0).Post([&] { released.wait(begun++); });
+  loops.Start();
+  TimePoint now;
+  for (int i = 1; i <= kEvents; ++i) {
+    EXPECT_TRUE(WaitUntil([&] { return begun == i; }));
+    for (int second = 0; second < 8; ++second) EXPECT_EQ(loops.CheckBlocked(now += seconds(1)), 0u);
+    ++released;
+    released.notify_all();
+  }
+}
+
+TEST(BlockedLoopTest, ALoopOfTheProgramIsBlockedWhileItDoesNotRun) {
+  asio::io_context io;
+  IoLoops loops(std::vector<asio::io_context*>{&io});
+  loops.Start();
+  TimePoint now;
+  for (int second = 0; second < 20; ++second) {
+    EXPECT_EQ(loops.CheckBlocked(now += seconds(1)), second > 10 ? 1u : 0u);
+  }
+  io.poll();
+  EXPECT_EQ(loops.CheckBlocked(now), 0u);
 }
 
 }  // namespace

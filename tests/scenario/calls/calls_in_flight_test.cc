@@ -1,5 +1,6 @@
 // Manager::ListCalls and Manager::Stuck.
 #include <boost/asio/bind_cancellation_slot.hpp>
+#include <map>
 
 #include "grid/runtime/link/call_list.h"
 #include "handlers/internal/reserved_ids.h"
@@ -42,6 +43,13 @@ class CallsInFlightTest : public ScenarioTest {
   }
 
   Manager& server() { return cluster().manager(1); }
+  using Errors = std::map<std::string, uint64_t>;
+  HandlerStats Served(HandlerId id) {
+    for (const HandlerStats& of : server().Stats().served) {
+      if (of.handler == id.value()) return of;
+    }
+    return {};
+  }
   // Takes a second.
   void Read(int from = 0, asio::cancellation_slot slot = {}) {
     cluster().Peer(from, 1).Subroute("disk1").Request(
@@ -150,6 +158,53 @@ TEST_F(CallsInFlightTest, LongPollsAndIdleStreamsAreNotStuck) {
   cluster().RunFor(seconds(20));
   EXPECT_EQ(List(1).total, 2u);
   EXPECT_TRUE(server().Stuck().empty());
+}
+
+TEST_F(CallsInFlightTest, AStreamWithoutADeadlineIsStuckTwentySecondsAfterItsEnd) {
+  Stream stream = cluster().Peer(0, 1).OpenStream(kScan, {}, {}).value();
+  cluster().RunFor(seconds(3));
+  stream.Cancel();
+  ExpectStuckAfter(seconds(20), 1);
+  EXPECT_EQ(std::chrono::round<seconds>(server().Stuck().at(0).longest), seconds(21));
+  EXPECT_EQ(Served(kScan).errors, (Errors{{"CANCELLED", 1}}));
+}
+
+TEST_F(CallsInFlightTest, AKeptReplyIsOneErrorFromItsDeadlineOn) {
+  EXPECT_FALSE(cluster().Call(0, 1, kPoll, {}, {.timeout = seconds(1)}).ok());
+  cluster().RunFor(seconds(30));
+  EXPECT_EQ(Served(kPoll).errors, (Errors{{"DEADLINE_EXCEEDED", 1}}));
+  EXPECT_EQ(Served(kPoll).running, 1u);
+  EXPECT_EQ(Served(kPoll).duration.count(), 0u);
+  EXPECT_TRUE(server().Stuck().empty());
+  polls_.clear();
+  cluster().RunFor(seconds(1));
+  EXPECT_EQ(Served(kPoll).errors, (Errors{{"DEADLINE_EXCEEDED", 1}}));
+  EXPECT_EQ(Served(kPoll).running, 0u);
+  EXPECT_EQ(std::chrono::round<seconds>(Served(kPoll).duration.sum), seconds(31));
+}
+
+TEST_F(CallsInFlightTest, CancelledRunningAndQueuedCallsCountOnce_AlsoIfTheConnectionEnds) {
+  asio::cancellation_signal signal;
+  Read(0, signal.slot());
+  signal.emit(asio::cancellation_type::terminal);
+  Read();
+  Read();
+  cluster().RunFor(seconds(10));
+  const Errors expected = {{"CANCELLED", 1}, {"DEADLINE_EXCEEDED", 2}};
+  EXPECT_EQ(Served(kRead).errors, expected);
+  cluster().Sever(0, 1);
+  cluster().RunFor(seconds(30));
+  EXPECT_EQ(Served(kRead).errors, expected);
+  EXPECT_FALSE(Served(kRead).stream);
+}
+
+TEST_F(CallsInFlightTest, ACancellationJustBeforeTheDeadlineIsATimeout) {
+  Stream stream = cluster().Peer(0, 1).OpenStream(kScan, {}, {.timeout = seconds(1)}).value();
+  cluster().RunFor(std::chrono::milliseconds(990));
+  stream.Cancel();
+  cluster().RunFor(seconds(1));
+  EXPECT_EQ(Served(kScan).errors, (Errors{{"DEADLINE_EXCEEDED", 1}}));
+  EXPECT_TRUE(Served(kScan).stream);
 }
 
 }  // namespace

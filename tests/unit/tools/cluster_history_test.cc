@@ -58,5 +58,41 @@ TEST(ClusterHistoryTest, ForgetsWhatIsOlderThanTenMinutes) {
   EXPECT_EQ(calls.at(0), 3.0);  // the first, of 1, has gone
 }
 
+TEST(ClusterHistoryTest, StreamsCountAsCalls_ButNotInTheLatency) {
+  ClusterHistory history;
+  history.Add({.members = {Member("a", 0)}}, TimePoint());
+  MemberReport later = Member("a", 10);
+  later.served.push_back({.handler = 10, .calls = 10, .stream = true});
+  later.served.back().duration.counts.resize(24);
+  later.served.back().duration.counts.back() = 10;
+  history.Add({.members = {later}}, TimePoint(seconds(10)));
+  EXPECT_EQ(CallsOf(history, "a"), "[2E0]");
+  EXPECT_LT(history.Json().at("members").at("a").at("p99_us").at(0).as_double(), 10.0);
+}
+
+TEST(ClusterHistoryTest, WarnsOnlyWhileRecentCallsMostlyTimeOut) {
+  ClusterHistory history;
+  TimePoint now;
+  internal::ReportedHandler disk{.handler = 9, .subroute = "disk2", .calls = 1'000'000};
+  disk.duration.counts = {0};
+  const auto after_period = [&](uint64_t responses, uint64_t timeouts) {
+    disk.calls += responses + timeouts;
+    disk.duration.counts[0] += responses;
+    disk.errors["DEADLINE_EXCEEDED"] += timeouts;
+    const MemberReport report{.member = "a", .served = {disk}};
+    history.Add({.members = {report}}, now += ClusterHistory::kPeriod);
+    return history.TimeoutWarnings();
+  };
+  const std::vector<std::string> none,
+      warned = {"has calls that mostly time out in handler 9 disk2"};
+  EXPECT_EQ(after_period(0, 0), none);
+  EXPECT_EQ(after_period(6, 4), none);
+  EXPECT_EQ(after_period(4, 6), warned);
+  EXPECT_EQ(after_period(10, 0), none);
+  EXPECT_EQ(after_period(0, 10), warned);
+  for (int i = 0; i < 6; ++i) EXPECT_EQ(after_period(0, 0), warned);
+  EXPECT_EQ(after_period(0, 0), none);
+}
+
 }  // namespace
 }  // namespace grid::admin

@@ -163,5 +163,25 @@ TEST(ClusterStatusTest, ALeaderThatWaitsOutALeaseSaysSo) {
               ElementsAre(Not(HasSubstr("--peer")), HasSubstr("previous process of b")));
 }
 
+TEST(ClusterStatusTest, AbsentMembersBlockedThreadsAndStuckActorsAreProblems_AndTimeoutsAreNot) {
+  internal::MemberReports told;
+  told.members = {{.member = "a", .blocked_io_threads = 1},
+                  {.member = "b", .more_stuck_actors = 2}};
+  told.members[0].directory.absent = {"c"};
+  told.members[1].directory.absent = {"a", "c"};
+  told.members[1].stuck_actors["store/volume/2"] = 306'000;
+  told.members[1].program.warnings = {"times\nout"};
+  const ClusterReport report = MembersThatReport(told);
+  EXPECT_THAT(ProblemsOf(report, told),
+              ElementsAre(HasSubstr("c is absent, although a lists it"),
+                          HasSubstr("a has a blocked I/O thread"),
+                          HasSubstr("b has the actor store/volume/2 stuck in a call, 5m 6s"),
+                          "b has 2 more stuck actors"));
+  EXPECT_THAT(ClusterStatusText(report, kNow, told), HasSubstr("\nwarning: b times\\nout\n"));
+  const boost::json::object status = ClusterStatusJson(report, kNow, told);
+  EXPECT_EQ(status.at("warnings").as_array().size(), 1u);
+  EXPECT_EQ(status.at("members").at(1).at("stuck_actors").at("store/volume/2"), 306'000);
+}
+
 }  // namespace
 }  // namespace grid::admin
