@@ -17,7 +17,7 @@ import subprocess
 import sys
 import time
 import urllib.parse
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from typing import Any
 
 MONITORING = pathlib.Path(__file__).resolve().parents[1] / "examples" / "kubernetes" / "monitoring"
@@ -95,7 +95,7 @@ class MonitoredCluster:
 
     def start_prometheus(self) -> None:
         rules = (MONITORING / "alerts.yaml").read_text()
-        pathlib.Path("alerts.yaml").write_text(re.sub(r"\bfor: \w+", "for: 3s", rules))
+        pathlib.Path("alerts.yaml").write_text(re.sub(r"\bfor: \w+", "for: 3s", rules).replace("[2m]", "[20s]"))
         pathlib.Path("prometheus.json").write_text(json.dumps({
             "global": {"scrape_interval": "2s", "evaluation_interval": "1s"},
             "rule_files": ["alerts.yaml"],
@@ -120,9 +120,11 @@ class MonitoredCluster:
         path = "/api/v1/query?" + urllib.parse.urlencode({"query": expression})
         return json.loads(get(self.prometheus, path))["data"]["result"]
 
-    def await_alert(self, name: str, *indexes: int) -> None:
-        """Waits until the alert fires for exactly these members."""
+    def await_alert(self, name: str, *indexes: int, failing: Sequence[str] = ()) -> None:
+        """Waits until the alert fires for exactly these members. Meanwhile it repeats the command `failing`."""
         def wrong_members() -> set[str]:
+            if failing:
+                self.control(indexes[0], *failing, "--timeout=1s", succeeds=False)
             firing = self.query(f'ALERTS{{alertname="{name}", alertstate="firing"}}')
             return {alert["metric"]["instance"] for alert in firing} ^ {self.admins[index] for index in indexes}
 
@@ -157,6 +159,8 @@ def check_healthy(cluster: MonitoredCluster) -> None:
             raise CheckFailed(f"promtool rejects {admin}/metrics: {findings.decode()}")
     # A rule with a misspelled metric would never fire. Five samples outlast the rules' wait.
     metrics = set(re.findall(r"\b(\w+)\{job=", (MONITORING / "alerts.yaml").read_text()))
+    # These appear with their first event. check_faults makes their rules fire.
+    metrics -= {"rpc_server_errors_total", "grid_actor_letter_errors_total", "grid_actor_letters_total"}
     wait_until("every member has the metrics of the rules", lambda: [
         metric for metric in metrics
         if len(cluster.query(f"count by (instance) (count_over_time({metric}[5m]) >= 5)")) != len(HOSTS)])
@@ -171,6 +175,11 @@ def check_faults(cluster: MonitoredCluster) -> None:
     cluster.control(0, "call", "hang", "--payload=0", "--timeout=2s", succeeds=False)
     cluster.certify(1, days=2)
     cluster.await_alert("GridCertificateExpiring", 1)
+    cluster.await_alert("GridCallsTimingOut", 1, failing=["call", "commit", "--payload=0"])
+    cluster.control(1, "start", "shop/volume/1", f"--on={cluster.members[1]}")
+    cluster.await_alert("GridActorCallsTimingOut", 1, failing=["ask", "shop/volume/1", "0", "--type=volume.flush"])
+    cluster.await_alert("GridActorStuck", 1)
+    cluster.await_alert("GridIoThreadBlocked", 2, failing=["call", "lookup", "--payload=0"])
     cluster.nodes[2].kill()
     cluster.await_alert("GridNodeDown", 2)
     cluster.await_alert("GridPeerDisconnected", 0, 1)

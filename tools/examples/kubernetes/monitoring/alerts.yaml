@@ -40,8 +40,45 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: "Handlers on {{ $labels.instance }} still run well past their deadline."
+          summary: "Handlers on {{ $labels.instance }} still run well past their deadline or cancellation."
           description: gridctl status names the handler and its subroute.
+      - alert: GridActorStuck
+        expr: 'grid_actor_stuck{job="grid"} > 0'
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: "Actors on {{ $labels.instance }} still handle calls well past their deadline."
+          description: gridctl status names the actors.
+      - alert: GridIoThreadBlocked
+        expr: 'grid_blocked_io_threads{job="grid"} > 0'
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: "An I/O thread of {{ $labels.instance }} is blocked."
+          description: Look for a handler, coroutine or completion that blocks there.
+      # The ids 224 to 252 are the library's. Add those of your long polls that expire by design.
+      - alert: GridCallsTimingOut
+        expr: >-
+          rate(rpc_server_errors_total{job="grid", error_type="DEADLINE_EXCEEDED", rpc_method!~"22[4-9]|2[34].|25[0-2]"}[2m])
+          > 0.1 > ignoring (error_type) rate(rpc_server_calls_total{job="grid"}[2m]) / 2
+        for: 2m
+        labels:
+          severity: warning
+        annotations:
+          summary: "Most calls of handler {{ $labels.rpc_method }} {{ $labels.subroute }} on {{ $labels.instance }} time out."
+          description: Check the disk, lock or service that the handler waits for.
+      - alert: GridActorCallsTimingOut
+        expr: >-
+          rate(grid_actor_letter_errors_total{job="grid", error_type="DEADLINE_EXCEEDED"}[2m])
+          > 0.1 > ignoring (error_type) rate(grid_actor_letters_total{job="grid"}[2m]) / 2
+        for: 2m
+        labels:
+          severity: warning
+        annotations:
+          summary: "Most calls of {{ $labels.kind }} {{ $labels.message_type }} on {{ $labels.instance }} time out."
+          description: The console shows the fullest mailboxes.
       - alert: GridCertificateExpiring
         expr: 'grid_certificate_days{job="grid"} < 14'
         for: 10m
