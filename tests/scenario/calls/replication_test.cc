@@ -7,6 +7,7 @@
 #include <string>
 #include <vector>
 
+#include "grid/run_on_worker.h"
 #include "grid/testing/random.h"
 #include "handlers/single_handler.h"
 #include "tests/scenario/scenario.h"
@@ -14,6 +15,8 @@
 namespace grid::replication_test {
 
 using ::testing::ElementsAre;
+using ::testing::HasSubstr;
+using ::testing::Not;
 
 constexpr HandlerId kAppend = HandlerId{130}.Ordered();
 
@@ -250,6 +253,37 @@ TEST_F(ReplicationTest, AHandlerReplacesItselfAndItsDestructorMayUseTheManager) 
   EXPECT_EQ(Text(cluster().Call(0, 1, kOnce, {})), "old");
   EXPECT_EQ(Text(cluster().Call(0, 1, kOnce, {})), "new");
   EXPECT_TRUE(absl::IsUnimplemented(Await(Append(1))));
+}
+
+TEST_F(ReplicationTest, WorkOfACallRunsAfterItsDeadlineAndTheRemovalOfItsHandler) {
+  constexpr HandlerId kLate = HandlerId{131}.Ordered();
+  Start();
+  const SingleCoroutine late = [this](Buffer,
+                                      RequestContext& context) -> asio::awaitable<RawReply> {
+    asio::awaitable<void> disk = cluster().Sleep(seconds(2));
+    co_await std::move(disk);
+    const auto work = [this] { applied_.push_back(1); };
+    (co_await RunOnWorker(server(), context, work)).IgnoreError();
+    co_return Buffer();
+  };
+  const SingleSpec spec{
+      .id = kLate, .subroute = "a", .limits = {.max_concurrent = 1, .max_queued = 0}};
+  ASSERT_TRUE(server().RegisterSingle(spec, late).ok());
+  EXPECT_TRUE(absl::IsDeadlineExceeded(Await(Append(1, 0, {.timeout = seconds(1)}, kLate))));
+  ASSERT_TRUE(server().Unregister(kLate, "a", [&] { applied_.push_back(0); }).ok());
+  cluster().RunFor(seconds(5));
+  EXPECT_THAT(applied_, ElementsAre(1, 0));
+  EXPECT_TRUE(server().Stats().served.empty());
+  EXPECT_EQ(server().Stats().unregistered.at(0).calls, 1u);
+}
+
+TEST_F(ReplicationTest, ACallThatLacksItsSubrouteSaysSo) {
+  Start();
+  for (const char* group : {"a", "b"}) {
+    EXPECT_THAT(Text(cluster().Call(0, 1, kAppend, {})), HasSubstr("only on subroutes"));
+    ASSERT_TRUE(server().Unregister(kAppend, group).ok());
+  }
+  EXPECT_THAT(Text(cluster().Call(0, 1, kAppend, {})), Not(HasSubstr("subroute")));
 }
 
 TEST_F(ReplicationTest, RemovalEndsAnIdleStream) {
