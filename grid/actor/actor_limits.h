@@ -21,7 +21,7 @@ struct ActorLimits {
   // Outcomes kept to answer repeated calls (CallPolicy::deduplicate), and their bytes.
   size_t max_remembered = 100'000;
   size_t max_remembered_bytes = size_t{64} << 20;
-  // Names whose location is kept although they have no handle. Each takes about 400 bytes.
+  // Names whose location is kept although they have no handle. Each takes about 600 bytes.
   size_t max_locations = 250'000;
   // Stop hooks (Actor::BeforeStop) that run at a time. Further ones wait. 0 counts as 1.
   // Each second in which no hook ends admits as many more, but only of actors that are awaited.
