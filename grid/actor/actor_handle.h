@@ -45,6 +45,7 @@ class ActorHandle {
   // otherwise with the error that ended it (kAborted if its lease was lost). The actor's own
   // handlers can't wait for this: co_await gives them kFailedPrecondition, and a future would block
   // them forever. The completion runs on its associated executor, otherwise on the control thread.
+  // While the member stops, the release is awaited for at most 1 s, so running() may still be true.
   template <typename Token = asio::use_awaitable_t<>>
   auto WaitStopped(Token&& token = Token()) const {
     return internal::Initiate<Token, absl::Status>(token, &ActorHandle::StartWait, resident_,

@@ -79,6 +79,7 @@ struct ActorRuntime {
   FailureLogLimit log_limit;
   std::atomic<uint64_t> lost{0};  // messages that were dropped when no sender waited for them
   const std::shared_ptr<HookPermits> hook_permits = std::make_shared<HookPermits>(alarms);
+  std::atomic<bool> member_stops{false};
   std::atomic<bool> cuts_backlogs{false};  // a stop needs the rest of its time for the stop hooks
 
  private:

@@ -118,6 +118,28 @@ TEST_F(ActorTreesTest, ManyChildrenOfOneParentStallItOnlyOnce) {
   ExpectSaved(21);
 }
 
+TEST_F(ActorTreesTest, ParentSavesAtAStopWithoutTheDirectory) {
+  depth_ = 1;
+  Plant(/*roots=*/0, /*limit=*/2);
+  Launch("r/tree/0", 1);
+  cluster_->RunFor(seconds(1));
+  cluster_->SetCut(0, 1, true);  // the first member leads the directory
+  cluster_->BeginStop(1, [](const absl::Status&, Duration) {});
+  ExpectSaved(2);
+}
+
+TEST_F(ActorTreesTest, StopOfAnActorAwaitsTheReleaseWhileItsMemberServes) {
+  Plant(/*roots=*/0, /*limit=*/2);
+  Launch("r/tree/0", 1);
+  cluster_->RunFor(seconds(1));
+  cluster_->SetSuspended(0, true);
+  const auto stopped = std::make_shared<bool>(false);
+  roots_.at(0).Stop(StopMode::kAfterQueue, [stopped](const absl::Status&) { *stopped = true; });
+  EXPECT_FALSE(cluster_->RunUntil([&] { return *stopped; }, milliseconds(1'500)));
+  cluster_->SetSuspended(0, false);
+  EXPECT_TRUE(cluster_->RunUntil([&] { return *stopped; }, seconds(20)));
+}
+
 TEST_F(ActorTreesTest, EachStalledSecondAdmitsAtMostTheLimit) {
   save_time_ = seconds(5);
   Plant(/*roots=*/40, /*limit=*/3);

@@ -2,6 +2,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
+#include "grid/base/if_alive.h"
 
 namespace grid::internal {
 
@@ -159,6 +160,11 @@ void Resident::End(const absl::Status& why, std::function<void()> done) {
     self->waiting_->Tell(why);
   };
   if (!registration) return released(absl::OkStatus());
+  // The directory may have stopped first, and a parent's hook that waits here has yet to save.
+  if (runtime_->member_stops) {
+    const std::chrono::milliseconds limit(runtime_->cuts_backlogs ? 100 : 1'000);
+    runtime_->alarms->After(limit, IfAlive(waiting_.get(), &WaitingList::Tell, why));
+  }
   registration.Release(std::move(released));
 }
 
