@@ -724,6 +724,10 @@ TEST(SimulationTest, OrderlyStopsLoseNothing_AndNoNameHasTwoHolders) {
   RunAllSeeds<StopsRun>(kSanitized ? 4 : 20);
 }
 
+TEST(SimulationTest, SubscriberWithWaitingMessagesDoesNotIdleOutAfterALongCall) {
+  EXPECT_EQ(StopsRun(432).Go(), std::vector<std::string>());
+}
+
 TEST(SimulationTest, ClientStopsSuspectingAMemberAfterAllOthersHaveRestarted) {
   EXPECT_EQ(StopsRun(754, /*basic=*/true).Go(), std::vector<std::string>());
 }

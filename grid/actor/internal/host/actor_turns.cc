@@ -271,7 +271,8 @@ void ActorCell::AskTimers() {
 void ActorCell::StopIfIdle(bool has_permit) {
   if (options_.idle.count() == 0) return;
   const TimePoint now = runtime_->clock->Now();
-  if (!lanes_.empty()) used_ = now;
+  // Messages may have queued behind a handler that took longer than the idle timeout.
+  if (!lanes_.empty() || waiting() > 0) used_ = now;
   if (now < used_ + options_.idle || stopping() != Stopping::kNo) return;
   if (has_stop_hook() && !has_permit) return AskForEarlyPermit();
   Count(runtime_->counters[&ActorStats::idle_ended]);
