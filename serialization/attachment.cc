@@ -34,6 +34,7 @@ class Releaser final : public internal::AttachmentOwner {
 struct BufferOwner final : internal::AttachmentOwner {
   explicit BufferOwner(Buffer&& taken) : bytes(std::move(taken)) {}
   size_t HandOver() const override { return internal::HandOver(bytes); }
+  bool HasRelease() const override { return bytes.has_attachment(); }
 
   const Buffer bytes;
 };

@@ -35,6 +35,8 @@ class AttachmentOwner {
   virtual ~AttachmentOwner() = default;
   // As internal::HandOver, if the bytes are in a Buffer.
   virtual size_t HandOver() const { return 0; }
+  // Whether destroying the owner may run code of the program.
+  virtual bool HasRelease() const { return true; }
 };
 
 }  // namespace internal
@@ -88,6 +90,7 @@ class Attachment {
 
   // For the library.
   size_t HandOver() const { return owner_ == nullptr ? 0 : owner_->HandOver(); }
+  bool HasRelease() const { return owner_ != nullptr && owner_->HasRelease(); }
 
  private:
   struct Bytes {

@@ -264,15 +264,22 @@ class OutputQueue {
 
   // Releasing an attachment runs the program's code, which may start calls. So those that are no
   // longer needed are kept until ReleaseAttachments, which the owner calls when that is safe.
-  void ReleaseLater(Attachment attachment) { unneeded_.push_back(std::move(attachment)); }
+  void ReleaseLater(Attachment attachment) {
+    if (attachment.HasRelease()) unneeded_.push_back(std::move(attachment));
+  }
   void ReleaseLater(Buffer payload) {
     if (payload.has_attachment()) ReleaseLater(payload.TakeAttachment());
   }
   void ReleaseAttachments() {
-    while (!unneeded_.empty()) {
-      const Attachment last = std::move(unneeded_.back());
-      unneeded_.pop_back();
-    }
+    while (has_unneeded()) TakeUnneeded();
+  }
+  bool has_unneeded() const { return !unneeded_.empty(); }
+  // Leaves the release of the latest such attachment to the caller. Empty if there is none.
+  Attachment TakeUnneeded() {
+    if (unneeded_.empty()) return {};
+    Attachment last = std::move(unneeded_.back());
+    unneeded_.pop_back();
+    return last;
   }
 
  private:

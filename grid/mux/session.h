@@ -172,10 +172,10 @@ class Session {
   }
   // FinishWrite without GoOn, which runs callbacks. GoOn must follow unless the session IsQuiet.
   void FinishDirectWrite() { output_.FinishWrite(); }
-  // Whether no message waits, and nothing waits for the output to become shorter.
+  // Whether no message and no release waits, and nothing waits for the output to become shorter.
   bool IsQuiet() const {
     return !output_.has_waiting() && !has_output_waiters_ && !draining_ && !program_draining_ &&
-           !answer_due_;
+           !answer_due_ && !output_.has_unneeded();
   }
   // Before FinishWrite, if the socket did not take the batch at once.
   void OnSlowWrite(TimePoint now) {
@@ -193,6 +193,7 @@ class Session {
   // Drops the attachments that the session no longer needs. That runs the program's code, so it must
   // not be called from a callback.
   void ReleaseAttachments() { output_.ReleaseAttachments(); }
+  Attachment TakeUnneededAttachment() { return output_.TakeUnneeded(); }
   // Resumes what waits for the output to become shorter. Must also be called after each event:
   // calls that end remove their messages from the output.
   void GoOn() {

@@ -102,7 +102,7 @@ class Link final : public std::enable_shared_from_this<Link>,
   // As StartCall, for a payload that is compressed already. Takes `handler` only if it returns true.
   bool TryCallDirectly(const CallArgs& args, ReplyHandler& handler,
                        CallCancellation* cancellation) ABSL_NO_THREAD_SAFETY_ANALYSIS;
-  // As Session::Answer.
+  // As Session::Answer. The attachment stays with `payload`.
   bool TryAnswerDirectly(const InboundRequest& request, RunningRequest& running,
                          const Buffer& payload, const Compressed& compressed,
                          MetadataView metadata) ABSL_NO_THREAD_SAFETY_ANALYSIS;

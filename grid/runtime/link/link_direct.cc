@@ -4,8 +4,12 @@
 // for it only costs time. So the thread takes the loop's lock, if that is free, and queues the message
 // in the session. It releases the lock before the system call, during which it is likely to be
 // preempted. Meanwhile the link has a write in progress like any other.
+//
+// An attachment's `release` may start calls, or take a mutex that the caller holds. So the I/O thread
+// runs that of a request after the write, and the handler's thread that of a response, without the lock.
 #include <utility>
 
+#include "grid/mux/split_size.h"
 #include "grid/runtime/io/io_loop.h"
 #include "grid/runtime/link/link.h"
 #include "handlers/recycling_new.h"
@@ -16,14 +20,20 @@ namespace {
 // Encoding takes a copy and a checksum, and the I/O thread may have to wait for those.
 constexpr size_t kLargestDirectPayload = size_t{32} << 10;
 
+// A larger attachment is not copied into a batch, and waits in a lane.
+bool FitsDirectWrite(PayloadRef payload) {
+  const size_t attached = payload.attached_bytes();
+  return attached == 0 ? payload.size() <= kLargestDirectPayload
+                       : payload.size() + attached < SplitSize::kLeast;
+}
+
 }  // namespace
 
 // `in_flight`: the calls in the message's direction, of which `own` are the caller's.
 std::unique_lock<LoopLock> Link::LockIfQuiet(const Counter& in_flight, uint64_t own,
                                              PayloadRef payload) {
   // Tasks in the queue may be earlier calls of this thread.
-  if (!writes_directly_ || !tasks_.empty() || in_flight.Get() != own ||
-      payload.size() > kLargestDirectPayload || payload.attached_bytes() != 0) {
+  if (!writes_directly_ || !tasks_.empty() || in_flight.Get() != own || !FitsDirectWrite(payload)) {
     return {};
   }
   std::unique_lock lock(loop_.lock(), std::try_to_lock);
@@ -39,6 +49,8 @@ bool Link::TryCallDirectly(const CallArgs& args, ReplyHandler& handler,
   const absl::StatusOr<uint64_t> started = session_.StartCall(args, call, context_.clock->Now());
   if (!started.ok()) {
     lock.unlock();
+    if (args.payload.attached_bytes() != 0)
+      home().PostIfRunning([unsent = args.payload.Take(pool())] {});
     FailLater(home(), ReplyHandler::Of(call), started.status());
     return true;
   }
@@ -50,12 +62,13 @@ bool Link::TryCallDirectly(const CallArgs& args, ReplyHandler& handler,
 bool Link::TryAnswerDirectly(const InboundRequest& request, RunningRequest& running,
                              const Buffer& payload, const Compressed& compressed,
                              MetadataView metadata) {
-  std::unique_lock<LoopLock> lock = LockIfQuiet(counters_.incoming_requests, 1, payload.view());
+  std::unique_lock<LoopLock> lock = LockIfQuiet(counters_.incoming_requests, 1, payload);
   // The end of a watched call runs the watcher's callback.
-  if (!lock || payload.has_attachment() || running.mux->counted.watched != nullptr) return false;
+  if (!lock || running.mux->counted.watched != nullptr) return false;
   // Only the running call keeps a link alive that goes down.
   const std::shared_ptr<Link> self = shared_from_this();
-  session_.Answer(request, &running, payload.view(), context_.clock->Now(), compressed, metadata);
+  session_.Answer(request, &running, payload, context_.clock->Now(), compressed, metadata);
+  const Attachment copied = session_.TakeUnneededAttachment();  // outlives the lock
   WriteDirectly(std::move(lock));
   return true;
 }

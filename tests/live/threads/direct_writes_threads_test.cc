@@ -107,6 +107,50 @@ TEST_F(DirectWritesThreads, RefusedCallFailsAsNotSent) {
   EXPECT_EQ(DeliveryOf(result.status()), Delivery::kNotSent);
 }
 
+TEST_F(DirectWritesThreads, RequestIsReleasedOutsideTheCallAndWithoutAResponse) {
+  Start({.timeouts = {.ping = std::chrono::hours(1)}});
+  std::atomic<int> released{0};
+  const auto send = [&](const RequestOptions& options) {
+    Buffer request;
+    request.Attach(Attachment(AsBytes("block"), [&, caller = std::this_thread::get_id()] {
+      EXPECT_NE(std::this_thread::get_id(), caller);
+      ++released;
+    }));
+    pair_->peer.Request(kSilent, std::move(request), options, [](const absl::StatusOr<Buffer>&) {});
+  };
+  send({.deadline = TimePoint()});  // refused
+  ASSERT_TRUE(WaitFor([&] { return released == 1; }));
+  send({.timeout = std::chrono::hours(1)});
+  ASSERT_TRUE(WaitFor([&] { return released == 2 && silent_calls_ == 1; }));
+}
+
+TEST_F(DirectWritesThreads, ReleaseMayOverwriteTheBytesAndStartACall) {
+  Start({.sockets = {.send_buffer_bytes = 4096}});
+  constexpr SingleHandler<WithAttachment<int>, WithAttachment<int>> kBlock{HandlerId{11}};
+  std::atomic<int> released{0};
+  const auto lend = [&](int size) {
+    auto bytes = std::make_shared<std::string>(size, 'b');
+    return WithAttachment<int>{
+        size, Attachment(AsBytes(*bytes), [&, bytes] {
+          bytes->assign(bytes->size(), 'x');
+          kText.Call(pair_->peer, "", {},
+                     [&](const absl::StatusOr<std::string>& text) { released += text.ok(); });
+        })};
+  };
+  const auto answer = [&](const WithAttachment<int>& block) {
+    EXPECT_EQ(block.attachment.text(), std::string(block.attachment.size(), 'b'));
+    return lend(static_cast<int>(block.attachment.size()));
+  };
+  ASSERT_TRUE(kBlock.Register(*pair_->server, answer).ok());
+  std::mt19937 random(1);
+  for (int i = 1; i <= 200; ++i) {
+    const size_t size = i % 2 == 0 ? 16'376 + random() % 16 : 1 + random() % 16'384;
+    const auto response = kBlock.CallBlocking(pair_->peer, lend(static_cast<int>(size)));
+    ASSERT_EQ(response.value().attachment.text(), std::string(size, 'b'));
+    ASSERT_TRUE(WaitFor([&] { return released == 2 * i; }));
+  }
+}
+
 // The log line comes when the link can be found, but has not written its ConnectResponse yet.
 TEST_F(DirectWritesThreads, CallThatFindsANewConnectionDoesNotOvertakeItsHandshake) {
   class CallingLog final : public LogSink {
