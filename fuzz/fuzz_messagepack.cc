@@ -50,9 +50,11 @@ struct Value {
   std::multimap<int, int> multimap;
   std::tuple<State, std::array<int, 2>> tuple;
   std::vector<std::chrono::sys_time<std::chrono::milliseconds>> times;
+  std::vector<int32_t> ints;
+  std::vector<double> reals;
   std::optional<Json> json;  // by a conversion of its own
   MSGPACK_DEFINE_MAP(flag, number, text, bytes, leaves, bits, pairs, values, maybe, set, list,
-                     table, multimap, tuple, times, json);
+                     table, multimap, tuple, times, ints, reals, json);
 };
 
 // Small, so that a short input can reach them.

@@ -105,7 +105,7 @@ void DescribeClass(SchemaBuilder& builder, ValueType& type) {
   // Only an object shows the names of its fields.
   if constexpr (std::is_default_constructible_v<T>) {
     Fields how = kDefined<T>;
-    if constexpr (kDefined<T> == Fields::kOther) how = FieldsOf<T>();
+    if constexpr (kDefined<T> == Fields::kOther) how = ProbeFields<T>().packed;
     if (how == Fields::kOther) return;
     type.kind = how == Fields::kMap ? ValueType::Kind::kStruct : ValueType::Kind::kTuple;
     FieldLister<kDefined<T> != Fields::kMap> lister(builder, type);

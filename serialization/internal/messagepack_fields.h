@@ -6,7 +6,9 @@
 #include <cstdint>
 #include <string_view>
 #include <type_traits>
+#include <vector>
 
+#include "absl/functional/function_ref.h"
 #include "serialization/msgpack.h"
 
 namespace grid::internal {
@@ -16,35 +18,44 @@ struct NullSink {
   void write(const char*, size_t) {}
 };
 
-// True for a file of msgpack-c that MSGPACK_DEFINE* expand to calls into.
-bool IsDefineMacro(std::string_view file);
+// How a class packs its fields; kOther: by a conversion of its own.
+enum class Fields { kMap, kArray, kOther };
 
-// Finds out whether the msgpack_pack of a class comes from MSGPACK_DEFINE_MAP or
-// MSGPACK_DEFINE_ARRAY, by the name of the file that calls pack_map or pack_array. A msgpack_pack
-// written by hand may pack anything, so it does not show the fields.
+struct ProbedFields {
+  Fields packed = Fields::kOther;
+  // Whether msgpack_pack behaves as that of msgpack-c's macros, so that a reader can fill the fields that
+  // it passes.
+  bool in_place = false;
+};
+
+// A packer that finds out whether a msgpack_pack ends in that of MSGPACK_DEFINE_MAP or
+// MSGPACK_DEFINE_ARRAY, by the name of the file that calls pack_map or pack_array. Any other
+// msgpack_pack may pack anything, so it does not show the fields.
 class DefineProbe : public msgpack::packer<NullSink> {
  public:
-  DefineProbe() : packer(sink_) {}
-  bool map() const { return map_; }
-  bool array() const { return array_; }
+  using PackObject = absl::FunctionRef<void(DefineProbe&)>;
+  static ProbedFields Run(PackObject pack_object);
 
   DefineProbe& pack_map(uint32_t, const char* file = __builtin_FILE()) {
-    map_ = IsDefineMacro(file);
-    return *this;
+    return OnHeader(Fields::kMap, file);
   }
   DefineProbe& pack_array(uint32_t, const char* file = __builtin_FILE()) {
-    array_ = IsDefineMacro(file);
-    return *this;
+    return OnHeader(Fields::kArray, file);
   }
   template <typename T>
-  DefineProbe& pack(const T&) {
-    return *this;
+  DefineProbe& pack(const T& item) {
+    return OnItem(reinterpret_cast<uintptr_t>(__builtin_addressof(item)));
   }
 
  private:
-  NullSink sink_;
-  bool map_ = false;
-  bool array_ = false;
+  DefineProbe() : packer(sink_) {}
+  DefineProbe& OnHeader(Fields how, std::string_view file);
+  DefineProbe& OnItem(uintptr_t address);
+
+  static inline NullSink sink_;
+  ProbedFields found_;
+  size_t headers_ = 0, items_ = 0;
+  std::vector<uintptr_t> fields_;  // their addresses
 };
 
 // Types that carry msgpack_pack, by macro or by hand.
@@ -64,8 +75,7 @@ template <typename Member, typename... Others>
 inline constexpr bool kOfOneClass =
     (std::is_same_v<typename ClassOf<Member>::type, typename ClassOf<Others>::type> && ...);
 
-// Types that have all members which msgpack-c's own MSGPACK_DEFINE* define, from the same class. A
-// derived class with a msgpack_unpack of its own is not one of them, and is read by that.
+// Types whose msgpack_pack may show their fields. ProbeFields tells whether it does.
 template <typename T>
 inline constexpr bool kShowsFields = false;
 template <typename T>
@@ -79,8 +89,12 @@ requires requires(const T& value, DefineProbe& probe, msgpack::object* object,
 inline constexpr bool kShowsFields<T> =
     kOfOneClass<decltype(&T::template msgpack_pack<DefineProbe>), decltype(&T::msgpack_unpack)>;
 
-// How a class packs its fields; kOther: by a conversion of its own.
-enum class Fields { kMap, kArray, kOther };
+// Types that have all three functions of msgpack-c's own macros, in their form and from one class.
+template <typename T>
+concept HasMacroFunctions = kShowsFields<T> &&
+    std::is_same_v<decltype(&T::msgpack_unpack),
+                   void (ClassOf<decltype(&T::template msgpack_object<msgpack::object>)>::type::*)(
+                       const msgpack::object&)>;
 
 // The parameter of the msgpack_fields of a class that was defined by messagepack_define.h.
 template <Fields kHow>
@@ -107,18 +121,28 @@ inline constexpr Fields kDefined<T> =
         ? kToldBy<decltype(&T::msgpack_fields)>
         : Fields::kOther;
 
-// How T was defined, if it uses msgpack-c's own macros. Finds out once for each type.
+struct NoObject;
+struct ObjectOrNot {
+  operator const msgpack::object&() const;  // NOLINT(google-explicit-constructor)
+  operator NoObject&() const;               // NOLINT(google-explicit-constructor)
+};
+// For a class with those macros: whether it also has a msgpack_unpack that was written by hand. The macros
+// declare two templates of that name, between which this call is ambiguous. A plain function is preferred.
 template <typename T>
-Fields FieldsOf() {
-  static const Fields fields = [] {
-    DefineProbe probe;
+concept OverloadsUnpack = requires(T& value) {
+  value.msgpack_unpack(ObjectOrNot());
+};
+
+// Probes each type once.
+template <typename T>
+ProbedFields ProbeFields() {
+  static const ProbedFields fields = [] {
     try {
-      T().msgpack_pack(probe);
+      T value = T();
+      return DefineProbe::Run([&](DefineProbe& probe) { value.msgpack_pack(probe); });
     } catch (...) {  // of T's own
-      return Fields::kOther;
+      return ProbedFields();
     }
-    if (probe.map()) return Fields::kMap;
-    return probe.array() ? Fields::kArray : Fields::kOther;
   }();
   return fields;
 }
