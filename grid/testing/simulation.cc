@@ -200,6 +200,7 @@ Simulation::~Simulation() {
   Heal();
   for (Host& host : hosts_) host.parts.reset();
   cluster_->Drain();
+  if (final_check_ != nullptr) final_check_(*cluster_);
   cluster_.reset();  // before the clocks
 }
 

@@ -135,6 +135,10 @@ class Simulation {
   // Adds a line to the story.
   void Tell(const std::string& what);
 
+ protected:
+  // The destructor calls `check` after the members have ended, and before their managers stop.
+  void SetFinalCheck(void (*check)(Cluster&)) { final_check_ = check; }
+
  private:
   class RunningStop;
   struct Host {
@@ -167,6 +171,7 @@ class Simulation {
   std::unique_ptr<Cluster> cluster_;
   std::vector<std::vector<bool>> cut_;  // [a][b], a < b
   std::string story_;
+  void (*final_check_)(Cluster&) = nullptr;
   std::map<int, std::unique_ptr<RunningStop>> stops_;  // by node
 };
 
