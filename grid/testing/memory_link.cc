@@ -121,6 +121,7 @@ void MemoryLink::Close(int side, CloseCode code, std::string_view reason) {
   End& end = ends_[side];
   if (end.closed || end.closing) return;
   end.closing = true;
+  if (code == CloseCode::kReplaced) end.close_cause = CloseCause::kPeerReplaced;
   end.close_detail = absl::StrCat("close frame ", static_cast<int>(code), " ", std::string(reason));
   if (!end.writing) SendEnd(side, end.close_detail);
   After(kCloseBound, side, [side](MemoryLink& link) {
@@ -242,7 +243,7 @@ void MemoryLink::DeliverEnd(int from, std::string_view detail) {
   ends_[to].end_sent = true;
   ends_[to].unfinished = false;
   ends_[to].unwritten = {};
-  Finish(to, ends_[to].closing ? CloseCause::kLocalClose : CloseCause::kPeerClosed, detail);
+  Finish(to, ends_[to].closing ? CloseCause::kLocalClose : ends_[from].close_cause, detail);
 }
 
 void MemoryLink::Written(int side) {

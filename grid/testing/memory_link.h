@@ -92,6 +92,7 @@ class MemoryLink : public std::enable_shared_from_this<MemoryLink> {
     TimePoint last_arrival{};
     bool delivery_scheduled = false;
     std::string close_detail;
+    CloseCause close_cause = CloseCause::kPeerClosed;  // for the other end
   };
 
   void Start(int side, TransportHandler* handler);

@@ -32,6 +32,7 @@ enum class CloseCode : uint16_t {
   kPolicyViolation = 1008,
   kMessageTooBig = 1009,
   kInternalError = 1011,
+  kReplaced = 4000,  // from the range for private use: a newer connection replaces this one
 };
 
 // Why a connection ended; the label of the counters.
@@ -42,6 +43,7 @@ enum class CloseCause : uint8_t {
   kBadFrame,       // reserved bit or opcode, masking, fragmentation: RFC 6455 violated
   kMessageTooBig,  // a message above the limit
   kIoError,        // any other error of the socket or of TLS
+  kPeerReplaced,   // a close frame with CloseCode::kReplaced
 };
 
 // Where a message goes that has begun to arrive: its first `head_bytes` stay with the transport, and

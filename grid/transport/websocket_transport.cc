@@ -45,6 +45,12 @@ std::string DescribeClose(BytesView payload) {
                       absl::Utf8SafeCEscape(Piece(reason)));
 }
 
+CloseCause CauseOfCloseFrame(BytesView payload) {
+  const int code = payload.size() < 2 ? 0 : payload[0] << 8 | payload[1];
+  return code == static_cast<int>(CloseCode::kReplaced) ? CloseCause::kPeerReplaced
+                                                        : CloseCause::kPeerClosed;
+}
+
 bool IsPeersEnd(const error_code& ec) {
   return ec == asio::error::eof || ec == asio::error::connection_reset ||
          ec == asio::error::broken_pipe || ec == asio::error::connection_aborted ||
@@ -383,7 +389,7 @@ class TransportCore final : public std::enable_shared_from_this<TransportCore> {
         writer_.SetPong(frame.payload);
         return Pump();
       case FrameReader::Kind::kClose:
-        StartClosing(CloseCause::kPeerClosed, DescribeClose(frame.payload));
+        StartClosing(CauseOfCloseFrame(frame.payload), DescribeClose(frame.payload));
         ends_with_close_ = true;
         writer_.SetClose(frame.payload);
         return Pump();

@@ -57,6 +57,8 @@ std::string_view CauseName(CloseCause cause) {
       return "close-local";
     case CloseCause::kPeerClosed:
       return "close-peer-closed";
+    case CloseCause::kPeerReplaced:
+      return "close-peer-replaced";
     case CloseCause::kTextFrame:
       return "close-text-frame";
     case CloseCause::kBadFrame:
@@ -223,7 +225,8 @@ void Link::OnWritten() {
 }
 
 void Link::OnClosed(CloseCause cause, std::string_view detail) {
-  const bool drained = cause == CloseCause::kPeerClosed && session().peer_draining();
+  const bool drained = (cause == CloseCause::kPeerClosed || cause == CloseCause::kPeerReplaced) &&
+                       session().peer_draining();
   Down(DisconnectedError(drained ? "the peer has drained" : detail, Delivery::kMaybeExecuted),
        drained ? "close-peer-drained" : CauseName(cause));
   // Not from inside the transport's own callback.
@@ -538,8 +541,10 @@ void Link::Close(const absl::Status& status, CloseCode code, std::string_view ca
   if (down_) return;
   Down(status, cause);
   const std::string reason(status.message().substr(0, 120));  // a close frame holds 123 bytes
+  const bool extended = config_.session.extensions != Extensions();
+  if (extended && cause == "close-replaced") code = CloseCode::kReplaced;
   // MinIO logs every close frame as an error. It stops by ending the socket, and so do we for its like.
-  const bool quietly = code == CloseCode::kGoingAway && config_.session.extensions == Extensions();
+  const bool quietly = code == CloseCode::kGoingAway && !extended;
   transport_->Close(quietly ? CloseCode::kNoFrame : code, reason);
 }
 

@@ -3,14 +3,21 @@
 #include <algorithm>
 #include <utility>
 
+#include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "grid/base/host_url.h"
+#include "grid/base/text.h"
 #include "grid/runtime/manager/handshake.h"
 #include "grid/runtime/manager/manager_core.h"
 #include "grid/runtime/manager/peer.h"
 
 namespace grid::internal {
 namespace {
+
+// The fallback for peers without the extension Identity, whose refusals have no label.
+std::string RefusalLabelFromText(const std::string& reason) {
+  return absl::StrContains(reason, Piece(kSameName)) ? std::string(kSameNameRefusal) : "";
+}
 
 // A node that can only wait to be dialed logs a warning after this time.
 constexpr std::chrono::seconds kWarnNotDialed{10};
@@ -85,7 +92,7 @@ class Dialer::Exchange final : public TransportHandler {
   // an address at which the node is missing.
   void OnRefused(const ConnectResponse& answer, const std::optional<AcceptorIntroduction>& theirs) {
     const std::string reason = absl::StrCat("refused: ", Printable(answer.rejected_reason));
-    const std::string label = theirs.has_value() ? theirs->refusal : "";
+    const std::string label = theirs.has_value() ? theirs->refusal : RefusalLabelFromText(reason);
     if (!theirs.has_value() && dialer_.reverse()) {
       dialer_.peer_.OnReverseDialUnsupported();
       dialer_.peer_.SetAwaitsNode(false);
@@ -99,7 +106,10 @@ class Dialer::Exchange final : public TransportHandler {
     }
     const bool other_node =
         label == kWrongNode || label == kWrongCluster || label == kDuplicateConnection;
-    Finish(other_node ? absl::UnavailableError(reason) : absl::PermissionDeniedError(reason));
+    absl::Status why =
+        other_node ? absl::UnavailableError(reason) : absl::PermissionDeniedError(reason);
+    if (label == kSameNameRefusal) why.SetPayload(kSameNamePayload, {});
+    Finish(why);
   }
 
   // The checks of a node that has accepted us.

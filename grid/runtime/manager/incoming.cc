@@ -109,9 +109,10 @@ void Incoming::OnMessage(BytesView message) {
   if (const auto other =
           member && peer != nullptr ? peer->DisplacedBy(request->id) : std::nullopt) {
     const std::string_view here = transport_->remote_address();
-    return Refuse("same-name", absl::AlreadyExistsError(absl::StrCat(
-                                   peer->host(), ": ", Piece(kSameName), ", at ", *other,
-                                   "; this one is at ", Piece(here.substr(0, here.rfind(':'))))));
+    return Refuse(kSameNameRefusal,
+                  absl::AlreadyExistsError(absl::StrCat(peer->host(), ": ", Piece(kSameName),
+                                                        ", at ", *other, "; this one is at ",
+                                                        Piece(here.substr(0, here.rfind(':'))))));
   }
   if (peer != nullptr && theirs_.has_value() && !CheckReplacement(*request, *peer, origin)) return;
   AcceptorIntroduction introduction;

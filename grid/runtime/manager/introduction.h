@@ -44,6 +44,9 @@ inline constexpr std::string_view kWrongNode = "wrong-node";
 inline constexpr std::string_view kWrongCluster = "wrong-cluster";
 inline constexpr std::string_view kCrossedDial = "crossed-dial";
 inline constexpr std::string_view kDuplicateConnection = "duplicate-connection";
+inline constexpr std::string_view kSameNameRefusal = "same-name";
+// Marks the error of a dial that ended with that refusal.
+inline constexpr char kSameNamePayload[] = "grid/same-name";
 
 // The value of the key Node.
 template <typename Introduction>

@@ -17,6 +17,14 @@
 #include "handlers/delivery.h"
 
 namespace grid::internal {
+namespace {
+
+// The fallback for releases up to 0.5.0, which do not send CloseCode::kReplaced.
+bool IsReplacedByReleasedPeer(const absl::Status& why) {
+  return absl::StrContains(why.message(), Piece(kReplaced));
+}
+
+}  // namespace
 
 Peer::Peer(std::shared_ptr<ManagerCore> core, std::string host, size_t home, Kind kind,
            std::string_view written)
@@ -112,7 +120,7 @@ void Peer::OnAttemptFailed(const absl::Status& why, bool extra) {
     if (state_ == ConnectionState::kShutdown || link_ != nullptr) return;
     state_ = ConnectionState::kConnectionError;
     last_error_ = cause;
-    same_name_ = absl::StrContains(why.message(), Piece(kSameName));
+    same_name_ = why.GetPayload(kSameNamePayload).has_value();
     dial_error_ = why;
     if (!extra)
       retries = waiters_.TakeIf([](const Waiter& waiter) { return waiter.ends_with_dial; });
@@ -332,6 +340,7 @@ void Peer::OnLinkDown(Link& link, const absl::Status& why, std::string_view caus
   std::shared_ptr<Link> keep;  // not destroyed under the lock
   Activity serving;
   local_[link.loop().index()] = nullptr;
+  const bool replaced_by_peer = cause == "close-peer-replaced";
   bool redial = false;
   bool orderly = false;
   const TimePoint now = context_.clock->Now();
@@ -350,7 +359,7 @@ void Peer::OnLinkDown(Link& link, const absl::Status& why, std::string_view caus
     orderly = std::exchange(peer_drain_, DrainScope::kNone) == DrainScope::kAll ||
               state_ == ConnectionState::kShutdown;
     AddCounters(link.counters(), &totals_);
-    Count(cause);
+    Count(replaced_by_peer ? "close-peer-closed" : cause);
     // The end that accepts presents no token, so a reverse dial would let a revoked peer in again.
     if (cause == "close-revoked") has_identity_ = false;
     last_error_ = std::string(why.message());
@@ -376,7 +385,8 @@ void Peer::OnLinkDown(Link& link, const absl::Status& why, std::string_view caus
   // A node that accepts and closes at once is not dialed in a tight loop, and neither do two clients
   // with one name evict each other in one.
   const Timeouts& timeouts = context_.options.timeouts;
-  const bool evicted = absl::StrContains(why.message(), Piece(kReplaced));
+  const bool evicted =
+      cause == "close-replaced" || replaced_by_peer || IsReplacedByReleasedPeer(why);
   const bool worked = lasted >= (evicted ? timeouts.redial_max : timeouts.redial_min / 8);
   home_.loop().Post([self = shared_from_this(), worked] { self->Connect(worked); });
 }

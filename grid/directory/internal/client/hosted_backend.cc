@@ -6,6 +6,7 @@
 #include <optional>
 #include <utility>
 
+#include "absl/strings/match.h"
 #include "grid/directory/internal/hosted_protocol.h"
 #include "grid/directory/internal/server/registry_host.h"
 #include "grid/loop/io_gate.h"
@@ -26,10 +27,21 @@ absl::Status NotReached(const absl::Status& why) {
   return NotLeaderError(why.message(), "");
 }
 
+// Marks an error that comes from a limit of the host's Manager, not from its registry.
+constexpr char kHostLimitUrl[] = "grid/host-limit";
+
+// The fallback for peers that send no status codes.
+bool TextNamesWatchLimit(const absl::Status& why) {
+  return absl::IsUnavailable(why) && absl::StrContains(why.message(), "max_watches");
+}
+
 // How a watch ended: the table's own refusals are answers.
 absl::Status EndOf(const absl::Status& why) {
   const bool answer = absl::IsResourceExhausted(why) || absl::IsInvalidArgument(why);
-  return answer && IsRemote(why) ? absl::Status(why.code(), why.message()) : NotReached(why);
+  if (!answer || !IsRemote(why)) return NotReached(why);
+  absl::Status end(why.code(), why.message());
+  if (IsOverload(why)) end.SetPayload(kHostLimitUrl, {});
+  return end;
 }
 
 // The stream of one watch, read one message at a time. On the directory's thread; what it waits for
@@ -316,6 +328,11 @@ class HostedBackend final : public DirectoryBackend {
 };
 
 }  // namespace
+
+bool IsRegistryFull(const absl::Status& why) {
+  if (absl::IsResourceExhausted(why)) return !why.GetPayload(kHostLimitUrl).has_value();
+  return TextNamesWatchLimit(why);
+}
 
 std::unique_ptr<DirectoryBackend> MakeBackendOf(std::function<Connection()> server,
                                                 asio::io_context& io) {

@@ -15,6 +15,9 @@ namespace grid::internal {
 std::unique_ptr<DirectoryBackend> MakeBackendOf(std::function<Connection()> server,
                                                 boost::asio::io_context& io);
 
+// Whether a lookup has reached the registry, which refused it because of max_watches.
+bool IsRegistryFull(const absl::Status& why);
+
 }  // namespace grid::internal
 
 #endif  // GRID_GRID_DIRECTORY_INTERNAL_CLIENT_HOSTED_BACKEND_H_

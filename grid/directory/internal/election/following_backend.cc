@@ -4,7 +4,7 @@
 #include <chrono>
 #include <utility>
 
-#include "absl/strings/match.h"
+#include "grid/directory/internal/client/hosted_backend.h"
 #include "grid/directory/internal/election/election.h"
 #include "grid/directory/internal/server/registry_host.h"
 #include "handlers/internal/status_in.h"
@@ -134,9 +134,8 @@ void FollowingBackend::Probe(const std::string& host, bool follows_hint) {
       [this, host, follows_hint](const absl::StatusOr<std::vector<Entry>>& found) {
         probing_.erase(host);
         if (!lost_.has_value()) return;
-        // Only a table has this limit.
-        const bool full = absl::StrContains(found.status().message(), "max_watches");
-        if (found.ok() || full) return MoveTo(host);
+        // Only the leader has a registry.
+        if (found.ok() || IsRegistryFull(found.status())) return MoveTo(host);
         const std::string hint = LeaderHint(found.status()).value_or("");
         AddHint(hint);
         if (follows_hint && !hint.empty()) Probe(hint, /*follows_hint=*/false);
