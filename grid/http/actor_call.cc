@@ -3,7 +3,6 @@
 #include <utility>
 
 #include "absl/algorithm/container.h"
-#include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "grid/http/gateway.h"
 #include "grid/http/http_error.h"
@@ -138,18 +137,6 @@ absl::StatusOr<Name> CheckActorCall(const HttpCall& call) {
       absl::StrCat("the path must be /actor/NAME/MESSAGE: ", name.status().message())));
 }
 
-// A member without handler 252 refuses it as unknown. Only the text tells that from an actor's own
-// refusal, and the protocol fixes that text (Session::RefuseUnknownHandler).
-absl::Status WithAdvice(const absl::Status& error) {
-  if (!absl::IsUnimplemented(error) || !IsSafeToRetry(error) ||
-      !absl::StrContains(error.message(),
-                         absl::StrCat("Invalid Handler for type: ", reserved::kForward.value()))) {
-    return error;
-  }
-  return NotSent(absl::UnimplementedError(
-      absl::StrCat(error.message(), "; the actor's member must enable calls over HTTP, too")));
-}
-
 }  // namespace
 
 asio::awaitable<absl::Status> CallActor(const HttpCall& call) {
@@ -189,7 +176,7 @@ asio::awaitable<absl::Status> CallActor(const HttpCall& call) {
   };
   auto running = Initiate<const asio::use_awaitable_t<>, RawResult>(asio::use_awaitable, start);
   RawResult result = co_await std::move(running);
-  if (!result.answer.ok()) co_return WithAdvice(result.answer.status());
+  if (!result.answer.ok()) co_return result.answer.status();
   result.Unborrow();
   co_return co_await call.Respond((*converters)->response, *result.answer);
 }

@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "grid/actor/internal/send/actor_protocol.h"
+#include "grid/actor/internal/send/forwarding.h"
 #include "grid/base/prefetch.h"
 #include "handlers/delivery.h"
 
@@ -73,6 +74,7 @@ void CallOperation::Sent::Reply(asio::io_context& io, BufferPool& pool, PayloadR
 }
 
 void CallOperation::Sent::Fail(asio::io_context* io, absl::Status why) {
+  if (call->message_.client() != nullptr) why = ExplainForwardingError(why);
   ReplyHandlerFor(std::exchange(call, nullptr)->AsSink()).Fail(io, std::move(why));
 }
 

@@ -2,6 +2,10 @@
 
 #include <algorithm>
 
+#include "absl/strings/str_cat.h"
+#include "handlers/delivery.h"
+#include "handlers/internal/status_text.h"
+
 namespace grid::internal {
 
 CallerIdentity ForwardedCall::Identity() const {
@@ -35,6 +39,12 @@ absl::StatusOr<ForwardedCall> DecodeForwarded(Buffer& request) {
   if (absl::Status decoded = Decode(request.view(), call); !decoded.ok()) return decoded;
   request.DropFront(request.size() - in.remaining());
   return call;
+}
+
+absl::Status ExplainForwardingError(const absl::Status& error) {
+  if (!absl::IsUnimplemented(error) || !IsSafeToRetry(error)) return error;
+  return WithText(error, absl::StrCat(error.message(),
+                                      "; the actor's member must enable calls over HTTP, too"));
 }
 
 }  // namespace grid::internal

@@ -37,6 +37,9 @@ struct ForwardedCall {
 Buffer EncodeForwarded(const Caller& client, HandlerId handler, BytesView payload);
 // Leaves the inner payload in `request`.
 absl::StatusOr<ForwardedCall> DecodeForwarded(Buffer& request);
+// Adds advice if the member lacks handler 252. `error` is that of the request itself, since an
+// actor's errors arrive inside a response.
+absl::Status ExplainForwardingError(const absl::Status& error);
 
 }  // namespace grid::internal
 
