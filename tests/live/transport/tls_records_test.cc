@@ -3,8 +3,6 @@
 
 #include <fcntl.h>
 #include <gtest/gtest.h>
-#include <openssl/evp.h>
-#include <openssl/x509.h>
 #include <sys/socket.h>
 #include <unistd.h>
 
@@ -15,6 +13,7 @@
 #include <optional>
 #include <string>
 
+#include "bench/common/make_certificate.h"
 #include "grid/testing/random.h"
 
 namespace grid::internal {
@@ -25,8 +24,6 @@ using boost::system::error_code;
 
 struct Free {
   void operator()(SSL_CTX* context) const { SSL_CTX_free(context); }
-  void operator()(X509* certificate) const { X509_free(certificate); }
-  void operator()(EVP_PKEY* key) const { EVP_PKEY_free(key); }
 };
 
 class TlsRecordsTest : public ::testing::Test {
@@ -34,12 +31,7 @@ class TlsRecordsTest : public ::testing::Test {
   void SetUp() override {
     ASSERT_EQ(::socketpair(AF_UNIX, SOCK_STREAM | SOCK_NONBLOCK, 0, sockets_), 0);
     const std::unique_ptr<SSL_CTX, Free> context(SSL_CTX_new(TLS_method()));
-    const std::unique_ptr<EVP_PKEY, Free> key(EVP_EC_gen("P-256"));
-    const std::unique_ptr<X509, Free> certificate(X509_new());
-    X509_set_pubkey(certificate.get(), key.get());
-    X509_gmtime_adj(X509_getm_notBefore(certificate.get()), 0);
-    X509_gmtime_adj(X509_getm_notAfter(certificate.get()), 3600);
-    X509_sign(certificate.get(), key.get(), EVP_sha256());
+    const auto [key, certificate] = bench::MakeCertificate({.name = "server"});
     ASSERT_EQ(SSL_CTX_use_certificate(context.get(), certificate.get()), 1);
     ASSERT_EQ(SSL_CTX_use_PrivateKey(context.get(), key.get()), 1);
     for (int end = 0; end < 2; ++end) {
