@@ -16,6 +16,7 @@
 
 #include "grid/manager.h"
 #include "grid/runtime/manager/handshake.h"
+#include "grid/runtime/manager/introduction.h"
 #include "grid/testing/cluster.h"
 #include "grid/testing/probe.h"
 
@@ -267,6 +268,32 @@ class ScriptedDialTest : public ::testing::Test {
   void OnLoop(std::function<void(TransportHandler&)> event) {
     asio::post(io_, [this, event = std::move(event)] { event(network_->transport->handler()); });
   }
+  void AwaitDial() {
+    ASSERT_TRUE(testing::RunUntil(
+        io_, *clock_, [&] { return network_->transport != nullptr; }, seconds(10), nullptr));
+    testing::Drain(io_);
+  }
+  void Respond(const ConnectResponse& response) {
+    ASSERT_NO_FATAL_FAILURE(AwaitDial());
+    OnLoop([&response](TransportHandler& handler) {
+      handler.OnWritten();
+      handler.OnMessage(EncodeConnectResponse(response).view());
+    });
+    testing::Drain(io_);
+  }
+  // The time for six connections, each of which the peer closes after 200 ms.
+  Duration TimeOfSixConnections(CloseCause cause, std::string_view detail) {
+    const TimePoint start = clock_->Now();
+    for (int round = 0; round < 6; ++round) {
+      Respond({InstanceId{}, true, ""});
+      if (HasFatalFailure()) break;
+      testing::RunFor(io_, *clock_, milliseconds(200), nullptr);
+      OnLoop([&](TransportHandler& handler) { handler.OnClosed(cause, detail); });
+      testing::Drain(io_);
+    }
+    EXPECT_EQ(manager_->Stats().total.drops["close-peer-closed"], 6u);
+    return clock_->Now() - start;
+  }
 
   const std::shared_ptr<testing::VirtualClock> clock_ = std::make_shared<testing::VirtualClock>();
   const std::shared_ptr<ScriptedNetwork> network_ = std::make_shared<ScriptedNetwork>();
@@ -286,6 +313,33 @@ TEST_F(ScriptedDialTest, AnswerForARemovedPeer_LeavesTheTransportAHandler) {
   });
   testing::Drain(io_);
   EXPECT_EQ(network_->transport, nullptr);
+}
+
+TEST_F(ScriptedDialTest, SameNameIsKnownByItsLabel_AndByItsTextOnlyWithoutALabel) {
+  const auto gauge_after = [this](const std::string& label, const std::string& text) {
+    const std::string introduction =
+        internal::EncodeIntroduction(internal::AcceptorIntroduction{.refusal = label});
+    Respond({InstanceId{}, false, text, {}, label.empty() ? "" : introduction});
+    return manager_->Stats().total.same_name;
+  };
+  EXPECT_EQ(gauge_after("same-name", "reworded"), 1u);
+  EXPECT_EQ(gauge_after("bad-token", "another process has the same name"), 0u);
+  EXPECT_EQ(gauge_after("", "http://a:1: another process has the same name, at b"), 1u);
+  EXPECT_EQ(gauge_after("", "invalid token"), 0u);
+}
+
+TEST_F(ScriptedDialTest, ReplacementSlowsRedialsWhateverItsText) {
+  EXPECT_GT(TimeOfSixConnections(CloseCause::kPeerReplaced, "reworded"), seconds(2));
+}
+
+TEST_F(ScriptedDialTest, ReplacementByAReleasedPeerSlowsRedials) {
+  EXPECT_GT(TimeOfSixConnections(CloseCause::kPeerClosed,
+                                 "close frame 1001: disconnected: replaced by a new connection"),
+            seconds(2));
+}
+
+TEST_F(ScriptedDialTest, OtherClosesDoNotSlowRedials) {
+  EXPECT_LT(TimeOfSixConnections(CloseCause::kPeerClosed, "gone"), milliseconds(1300));
 }
 
 // The dialer goes between a refusal and the end of the connection that follows it.

@@ -144,6 +144,15 @@ TEST(Frames, PeersClose_IsAnsweredAndReported) {
   EXPECT_TRUE(socket.ReadAll().starts_with("\x88"));
 }
 
+TEST(Frames, CloseCodeOfAReplacement_HasItsOwnCause) {
+  Node node;
+  node.Listen();
+  RawSocket socket = Connect(node);
+  socket.Send(CloseFrame(4000, "reworded", true));
+  const auto [cause, detail] = node.Accepted().WaitClosed();
+  EXPECT_EQ(cause, CloseCause::kPeerReplaced) << detail;
+}
+
 TEST(Frames, EndOfFile_IsReported) {
   Node node;
   node.Listen();

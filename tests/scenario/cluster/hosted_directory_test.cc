@@ -7,6 +7,7 @@
 #include <map>
 
 #include "grid/directory/directory_client.h"
+#include "grid/directory/internal/client/hosted_backend.h"
 #include "grid/directory/internal/client/reregistration.h"
 #include "grid/directory/internal/election/election_rounds.h"
 #include "grid/directory/internal/hosted_protocol.h"
@@ -274,6 +275,28 @@ TEST_P(HostedDirectoryTest, ClientOfTheMesh_WatchesAndFlushesNothing) {
   hosted->server.reset();
   held.value() = absl::NotFoundError("dropped");
   cluster.Drain();
+}
+
+// Whether a lookup that the host ends with `error` counts as the refusal of a full registry.
+bool LookupFindsRegistryFull(const absl::Status& error) {
+  testing::Cluster cluster({.nodes = 2});
+  EXPECT_TRUE(cluster.StartAll());
+  const auto refuse = [error](const internal::WatchMessage&,
+                              decltype(internal::kDirectoryWatch)::HandlerStream stream,
+                              RequestContext&) { stream.Finish(error); };
+  EXPECT_TRUE(internal::kDirectoryWatch.Register(cluster.manager(0), refuse).ok());
+  const auto backend = MakeHostedBackend(cluster.Peer(1, 0), cluster.io());
+  testing::Probe<absl::StatusOr<std::vector<Entry>>> found("found");
+  backend->Resolve(Selector(), seconds(1), found.Handler());
+  return cluster.RunUntil([&] { return found.done(); }, seconds(2)) &&
+         internal::IsRegistryFull(found.value().status());
+}
+
+TEST(HostedDirectoryWatches, AFullRegistryIsKnownByItsCode_AndByItsTextWithoutACode) {
+  EXPECT_TRUE(LookupFindsRegistryFull(absl::ResourceExhaustedError("reworded")));
+  EXPECT_TRUE(
+      LookupFindsRegistryFull(absl::UnknownError("too many watches: the limit max_watches is 1")));
+  EXPECT_FALSE(LookupFindsRegistryFull(absl::UnknownError("another error")));
 }
 
 TEST(HostedDirectoryWatches, TheServerForgetsAWatchThatItsReaderHasClosed) {

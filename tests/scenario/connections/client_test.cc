@@ -1,6 +1,7 @@
 // Clients: processes that are no members, and connect under a name that their token allows.
 #include <tuple>
 
+#include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "grid/authenticator.h"
 #include "grid/jwt_authenticator.h"
@@ -120,6 +121,10 @@ TEST_F(ClientTest, OfTheSameName_ReplacesTheOneThatThereIs) {
   auto another = AnotherOf(kName);
   ASSERT_TRUE(cluster().RunUntil([&] { return running.done(); }, seconds(5)));
   EXPECT_TRUE(IsDisconnected(running.value().status())) << running.value().status();
+  // Released peers match this text.
+  EXPECT_TRUE(absl::StrContains(running.value().status().message(),
+                                "4000 disconnected: replaced by a new connection"))
+      << running.value().status();
   EXPECT_EQ(Clients(), 1u);
   StopIt(*another);
   // The first comes back.
