@@ -75,6 +75,13 @@ inline void ExpectStopFreesEverything(testing::Cluster& cluster) {
   }
 }
 
+// A Cluster that runs that check when it is destroyed.
+class CheckedCluster : public testing::Cluster {
+ public:
+  using Cluster::Cluster;
+  ~CheckedCluster() { ExpectStopFreesEverything(*this); }
+};
+
 }  // namespace grid
 
 #endif  // GRID_TESTS_SCENARIO_LEAK_CHECKS_H_

@@ -236,7 +236,7 @@ class ActorMesh : public ::testing::Test {
   }
 
   ActorLimits limits_;
-  std::optional<testing::Cluster> cluster_;
+  std::optional<CheckedCluster> cluster_;
   std::set<int> clients_;
   std::vector<std::unique_ptr<internal::NodeParts>> nodes_;
   std::map<int, std::unique_ptr<Patrol>> patrols_;  // by node

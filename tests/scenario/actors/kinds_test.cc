@@ -14,6 +14,7 @@
 #include "grid/testing/cluster.h"
 #include "grid/testing/probe.h"
 #include "handlers/delivery.h"
+#include "tests/scenario/leak_checks.h"
 #include "tests/unit/actor/kind_world.h"
 
 namespace grid {
@@ -68,7 +69,7 @@ class KindsTest : public ::testing::Test {
       manager.extensions.handlers16 = manager.extensions.goaway = false;
     };
     options.setup = [this](int node, Manager& manager) { MakeNode(node, manager); };
-    cluster_ = std::make_unique<testing::Cluster>(std::move(options));
+    cluster_ = std::make_unique<CheckedCluster>(std::move(options));
     table_ = std::make_unique<LocalDirectory>(
         LocalDirectoryOptions{.io = &cluster_->io(), .clock = cluster_->shared_clock()});
     ASSERT_TRUE(cluster_->StartAll()) << cluster_->LogText();
@@ -149,7 +150,7 @@ class KindsTest : public ::testing::Test {
 
   int old_ = -1;                       // a node of a release that can't be asked to isolate
   std::vector<std::string> isolated_;  // what was started so, and who has asked
-  std::unique_ptr<testing::Cluster> cluster_;
+  std::unique_ptr<CheckedCluster> cluster_;
   std::unique_ptr<LocalDirectory> table_;
   Node nodes_[3];
 };

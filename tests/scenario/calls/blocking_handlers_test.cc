@@ -3,6 +3,7 @@
 
 #include "handlers/single_handler.h"
 #include "handlers/stream_handler.h"
+#include "tests/scenario/leak_checks.h"
 #include "tests/scenario/scenario.h"
 
 namespace grid {
@@ -67,7 +68,7 @@ asio::awaitable<void> Collect(Connection peer, int last, std::vector<int>& numbe
 }
 
 TEST_F(BlockingHandlersTest, WhatIsWrittenBlocking_ComesInOrderAndEnds) {
-  testing::Cluster cluster(Options());
+  CheckedCluster cluster(Options());
   ASSERT_TRUE(cluster.StartAll());
   std::vector<int> numbers;
   absl::Status ended = absl::UnknownError("never");
@@ -79,7 +80,7 @@ TEST_F(BlockingHandlersTest, WhatIsWrittenBlocking_ComesInOrderAndEnds) {
 TEST_F(BlockingHandlersTest, TheSameSeed_TakesTheSameTimeAndLogsTheSame) {
   std::vector<std::pair<TimePoint, std::string>> runs;
   for (int run = 0; run < 3; ++run) {
-    testing::Cluster cluster(Options(7));
+    CheckedCluster cluster(Options(7));
     ASSERT_TRUE(cluster.StartAll());
     std::vector<int> numbers[3];
     absl::Status ended[3];
@@ -97,7 +98,7 @@ TEST_F(BlockingHandlersTest, TheSameSeed_TakesTheSameTimeAndLogsTheSame) {
 
 // The test's own thread goes on while handlers wait for it.
 TEST_F(BlockingHandlersTest, ManyThatWaitForTheirCallers_HoldUpNothing) {
-  testing::Cluster cluster(Options());
+  CheckedCluster cluster(Options());
   ASSERT_TRUE(cluster.StartAll());
   const Connection peer = cluster.Peer(0, 1);
   using Adding = decltype(kAddUp)::CallerStream;

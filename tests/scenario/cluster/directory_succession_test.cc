@@ -6,6 +6,7 @@
 #include "grid/directory/directory_client.h"
 #include "grid/directory/internal/hosted_protocol.h"
 #include "tests/directory/hosted_world.h"
+#include "tests/scenario/leak_checks.h"
 
 namespace grid {
 namespace {
@@ -107,7 +108,7 @@ TEST_P(DirectorySuccessionTest, Client_FollowsTheDirectoryFromAnyHost) {
 
 // The next keeper does not know it: it waits for a whole lease before it gives names to others.
 TEST_P(DirectorySuccessionTest, MemberOutsideOfTheList_KeepsItsNameWhenTheKeeperDies) {
-  testing::Cluster cluster({.nodes = 4});
+  CheckedCluster cluster({.nodes = 4});
   ASSERT_TRUE(cluster.StartAll());
   std::vector<HostedDirectory> hosted;
   for (int node = 0; node < 4; ++node) {
@@ -152,7 +153,7 @@ TEST_P(DirectorySuccessionTest, MemberOutsideOfTheList_KeepsItsNameWhenTheKeeper
 
 // While the list is being changed, host by host: all hosts elect one leader.
 TEST_P(DirectorySuccessionTest, HostWithAnotherList_TakesPart_SaysSo_AndLeadsClientsOn) {
-  testing::Cluster cluster({.nodes = 4});
+  CheckedCluster cluster({.nodes = 4});
   ASSERT_TRUE(cluster.StartAll());
   std::vector<HostedDirectory> hosted;
   for (int node = 0; node < 3; ++node) {
@@ -282,7 +283,7 @@ class DirectoryHostsTest : public ::testing::Test {
     return cluster_.RunUntil([&] { return HasLed(node); }, seconds(20));
   }
 
-  testing::Cluster cluster_{testing::ClusterOptions{.nodes = 3}};
+  CheckedCluster cluster_{testing::ClusterOptions{.nodes = 3}};
   std::unique_ptr<DirectoryServer> servers_[3];
   std::unique_ptr<Directory> directory_;
 };

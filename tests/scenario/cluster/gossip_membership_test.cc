@@ -15,6 +15,7 @@
 
 #include "grid/testing/cluster.h"
 #include "grid/testing/probe.h"
+#include "tests/scenario/leak_checks.h"
 
 namespace grid {
 namespace {
@@ -119,7 +120,7 @@ class GossipMembershipTest : public ::testing::Test {
   std::set<int> old_release_;
   std::vector<std::string> seeds_;
   std::vector<std::unique_ptr<GossipMembership>> members_;
-  std::optional<testing::Cluster> cluster_;
+  std::optional<CheckedCluster> cluster_;
 };
 
 TEST_F(GossipMembershipTest, EachSeesWhoJoinsAndLeaves) {

@@ -16,6 +16,7 @@
 #include "tests/directory/contract.h"
 #include "tests/directory/hosted_world.h"
 #include "tests/sanitized.h"
+#include "tests/scenario/leak_checks.h"
 
 namespace grid {
 namespace {
@@ -246,7 +247,7 @@ TEST_P(HostedDirectoryTest, BadMessages_AreAnsweredWithWhatIsWrong) {
 
 // Whatever it asks for, only members may take names from others.
 TEST_P(HostedDirectoryTest, ClientOfTheMesh_WatchesAndFlushesNothing) {
-  testing::Cluster cluster(
+  CheckedCluster cluster(
       {.nodes = 2, .names = {"http://node0:9000", "backup@host7"}, .clients = {1}});
   ASSERT_TRUE(cluster.Start(0).ok());
   const DirectoryOptions options = Options(cluster);
@@ -279,7 +280,7 @@ TEST_P(HostedDirectoryTest, ClientOfTheMesh_WatchesAndFlushesNothing) {
 
 // Whether a lookup that the host ends with `error` counts as the refusal of a full registry.
 bool LookupFindsRegistryFull(const absl::Status& error) {
-  testing::Cluster cluster({.nodes = 2});
+  CheckedCluster cluster({.nodes = 2});
   EXPECT_TRUE(cluster.StartAll());
   const auto refuse = [error](const internal::WatchMessage&,
                               decltype(internal::kDirectoryWatch)::HandlerStream stream,
@@ -313,7 +314,7 @@ TEST(HostedDirectoryWatches, TheServerForgetsAWatchThatItsReaderHasClosed) {
 }
 
 TEST_P(HostedDirectoryTest, TableOfOneMember_IsWatchedByOthers_AndChangedByThatOneAlone) {
-  testing::Cluster cluster({.nodes = 2});
+  CheckedCluster cluster({.nodes = 2});
   DirectoryOptions options = Options(cluster);
   ASSERT_TRUE(cluster.Start(0).ok());
   auto server = DirectoryServer::Serve(
@@ -347,9 +348,9 @@ TEST_P(HostedDirectoryTest, TableOfOneMember_IsWatchedByOthers_AndChangedByThatO
 // Who patrols need not be a member; but what members hold is out of its reach, whatever it is
 // called.
 TEST_P(HostedDirectoryTest, ClientOfTheMesh_HoldsTheNamesOfPatrolsOnly) {
-  testing::Cluster cluster({.nodes = 3,
-                            .names = {"http://node0:9000", "backup@host7", "http://node1:9000"},
-                            .clients = {1, 2}});
+  CheckedCluster cluster({.nodes = 3,
+                          .names = {"http://node0:9000", "backup@host7", "http://node1:9000"},
+                          .clients = {1, 2}});
   ASSERT_TRUE(cluster.Start(0).ok());
   auto hosted = MakeHostedDirectory(cluster.manager(0), {cluster.name(0)}, Options(cluster));
   ASSERT_TRUE(hosted.ok()) << hosted.status();
@@ -405,7 +406,7 @@ TEST_P(HostedDirectoryTest, HostThatServesNoDirectory_IsAnErrorAtOnce) {
 
 // As members of a large cluster do. The first that it names is down.
 TEST_P(HostedDirectoryTest, HostThatRefersToOthers_LeadsAClientToTheNames) {
-  testing::Cluster cluster({.nodes = 4, .clients = {3}});
+  CheckedCluster cluster({.nodes = 4, .clients = {3}});
   for (const int node : {0, 2}) ASSERT_TRUE(cluster.Start(node).ok());
   DirectoryOptions options = Options(cluster);
   auto hosted = MakeHostedDirectory(cluster.manager(0), {cluster.name(0)}, options);
@@ -493,7 +494,7 @@ class ReregistrationBatchTest : public ::testing::Test {
     return absl::InternalError("never completed");
   }
 
-  testing::Cluster cluster_{testing::ClusterOptions{.nodes = 2}};
+  CheckedCluster cluster_{testing::ClusterOptions{.nodes = 2}};
   std::unique_ptr<DirectoryServer> server_;
   std::unique_ptr<DirectoryBackend> backend_;
 };

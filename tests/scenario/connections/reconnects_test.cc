@@ -4,6 +4,7 @@
 #include "grid/peer_group.h"
 #include "grid/testing/cluster.h"
 #include "handlers/single_handler.h"
+#include "tests/scenario/leak_checks.h"
 
 namespace grid::reconnects_test {
 
@@ -47,7 +48,7 @@ class ReconnectsTest : public ::testing::Test {
   }
 
   int executions_ = 0;
-  testing::Cluster cluster_{
+  CheckedCluster cluster_{
       {.nodes = 3,
        .network = {.min_latency = 20ms, .max_latency = 20ms},
        .setup = [this](int node, Manager& manager) {
@@ -117,7 +118,7 @@ TEST_F(ReconnectsTest, FiveAttemptsSurviveARestartOf1500Ms) {
 }
 
 TEST(ExtraDials, ReachARestartedPeerSoonButOnlyWhileCallsNeedIt) {
-  testing::Cluster cluster({.clients = {0}});
+  CheckedCluster cluster({.clients = {0}});
   ASSERT_TRUE(cluster.StartAll());
   for (const std::string calls : {"fail", "wait", "none"}) {
     Duration longest{0};
