@@ -20,6 +20,9 @@ namespace grid {
 template <typename Run>
 void RunSeeds(uint64_t count) {
   for (const uint64_t seed : testing::Seeds(count)) {
+    // The check for leftovers fails only when its run is destroyed.
+    if (::testing::Test::HasFailure()) return;
+    SCOPED_TRACE("seed " + std::to_string(seed));
     Run run(seed);
     EXPECT_NO_THROW(run.Go());
     ASSERT_FALSE(::testing::Test::HasFailure())

@@ -22,6 +22,7 @@
 #include "grid/actor/subscriber.h"
 #include "grid/testing/simulation.h"
 #include "tests/sanitized.h"
+#include "tests/scenario/checked_simulation.h"
 #include "tests/scenario/run_seeds.h"
 
 namespace grid {
@@ -217,7 +218,7 @@ class DeliveryRun {
   std::map<Pair, size_t> last_run_;
   int open_ = 0, published_ = 0;
   std::set<std::string> heard_;
-  testing::Simulation simulation_;
+  CheckedSimulation simulation_;
   std::optional<Publisher> publisher_;
 };
 

@@ -15,6 +15,7 @@
 #include "grid/sleep.h"
 #include "grid/testing/probe.h"
 #include "grid/testing/simulation.h"
+#include "tests/scenario/checked_simulation.h"
 
 namespace grid {
 namespace {
@@ -93,7 +94,7 @@ class FailedStartsTest : public ::testing::Test {
   absl::StatusCode code_ = absl::StatusCode::kUnavailable;
   std::vector<std::string> tried_;
   int last_key_ = 0;
-  std::optional<testing::Simulation> cluster_;
+  std::optional<CheckedSimulation> cluster_;
 };
 
 TEST_F(FailedStartsTest, CallsFindTheOnlyHealthyMember) {

@@ -12,6 +12,7 @@
 #include "grid/actor/coroutine_actor.h"
 #include "grid/sleep.h"
 #include "grid/testing/simulation.h"
+#include "tests/scenario/checked_simulation.h"
 
 namespace grid::hung_actors {
 namespace {
@@ -84,7 +85,7 @@ class HungActorsTest : public ::testing::TestWithParam<int> {
   }
 
   CallPolicy policy_{.deadline = seconds(2)};
-  testing::Simulation simulation_{testing::SimulationOptions{.nodes = 2, .drift = 0}};
+  CheckedSimulation simulation_{testing::SimulationOptions{.nodes = 2, .drift = 0}};
 };
 
 TEST_P(HungActorsTest, DeferredRunningAndQueuedCallsCountOnce_AtTheirDeadline) {
@@ -160,7 +161,7 @@ TEST(AbsentMembersTest, AConfiguredMemberIsAbsentUntilItIsRemoved_AndOneThatJoin
   testing::SimulationOptions options{.nodes = 4, .drift = 0};
   options.members = {0, 1, 2};
   options.node.allow_join = {"node*:9000"};
-  testing::Simulation simulation(options);
+  CheckedSimulation simulation(options);
   simulation.SetJoin(3, 0);
   simulation.Start(3);
   simulation.RunFor(seconds(20));

@@ -16,6 +16,7 @@
 #include "grid/sleep.h"
 #include "grid/testing/probe.h"
 #include "grid/testing/simulation.h"
+#include "tests/scenario/checked_simulation.h"
 
 namespace grid::lasting_actors {
 namespace {
@@ -146,7 +147,7 @@ class LastingActorsTest : public ::testing::Test {
   std::map<std::string, int> saved_;
   std::map<std::string, std::vector<int>> received_;
   std::map<std::string, absl::Status> stopped_;
-  std::optional<testing::Simulation> simulation_;
+  std::optional<CheckedSimulation> simulation_;
 };
 
 TEST_F(LastingActorsTest, RollingRestartKeepsAllStateWithinTheLimitOnHooks) {

@@ -13,6 +13,7 @@
 #include "grid/actor/kind_starter.h"
 #include "grid/sleep.h"
 #include "grid/testing/simulation.h"
+#include "tests/scenario/checked_simulation.h"
 
 namespace grid {
 namespace {
@@ -91,7 +92,7 @@ class ActorTreesTest : public ::testing::Test {
   bool remote_ = false;
   Duration save_time_ = milliseconds(20);
   int begun_ = 0, saved_ = 0;
-  std::optional<testing::Simulation> cluster_;
+  std::optional<CheckedSimulation> cluster_;
   std::vector<ActorHandle> roots_;
 };
 
@@ -227,7 +228,7 @@ class RestartPausesTest : public ::testing::Test {
   TimePoint ended_;
   Duration pause_{0};
   std::shared_ptr<Clock> clock_;
-  std::optional<testing::Simulation> cluster_;
+  std::optional<CheckedSimulation> cluster_;
 };
 
 TEST_F(RestartPausesTest, RunOfOneSecondResetsThePause) {

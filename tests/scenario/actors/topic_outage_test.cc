@@ -12,6 +12,7 @@
 #include "grid/testing/simulation.h"
 #include "tests/directory/parsed_name.h"
 #include "tests/sanitized.h"
+#include "tests/scenario/checked_simulation.h"
 #include "tests/scenario/run_seeds.h"
 
 namespace grid {
@@ -84,7 +85,7 @@ class TopicOutageRun {
 
   std::map<int, int> heard_;  // how often, by number
   int sent_ = 0, completed_ = 0;
-  testing::Simulation simulation_;
+  CheckedSimulation simulation_;
   std::optional<Recipients> to_;
   std::optional<Publisher> publisher_;
   std::deque<Watcher> watchers_;

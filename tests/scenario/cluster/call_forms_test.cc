@@ -13,6 +13,7 @@
 #include "grid/testing/simulation.h"
 #include "handlers/stream_handler.h"
 #include "tests/directory/parsed_name.h"
+#include "tests/scenario/checked_simulation.h"
 #include "tests/scenario/scenario.h"
 
 namespace grid::call_forms {
@@ -241,7 +242,7 @@ class CallFormsTest : public ::testing::TestWithParam<std::tuple<Form, unsigned>
   std::string answered_by_;
   Metadata inherited_, own_;
   asio::cancellation_signal cancel_parent_, cancel_;
-  std::optional<testing::Simulation> simulation_;
+  std::optional<CheckedSimulation> simulation_;
   std::optional<Recipients> actor_;
   RequestContext* parent_ = nullptr;
   std::vector<SingleReply> replies_;

@@ -17,6 +17,7 @@
 #include "grid/testing/seeds.h"
 #include "grid/testing/simulation.h"
 #include "tests/directory/parsed_name.h"
+#include "tests/scenario/checked_simulation.h"
 
 namespace grid {
 namespace {
@@ -56,7 +57,7 @@ class ChangingClusterTest : public ::testing::Test {
   }
   std::string Blocked(int node) { return std::string(cluster_->parts(node).Blocked().message()); }
 
-  std::optional<Simulation> cluster_;
+  std::optional<CheckedSimulation> cluster_;
 };
 
 TEST_F(ChangingClusterTest, ADnsSeedWithNamedVoters_FormsOneCluster_ThatGrowsAndShrinks) {

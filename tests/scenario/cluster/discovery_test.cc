@@ -12,6 +12,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "grid/testing/simulation.h"
+#include "tests/scenario/checked_simulation.h"
 
 namespace grid {
 namespace {
@@ -61,7 +62,7 @@ class DiscoveryScenarioTest : public ::testing::Test {
   }
 
   const std::shared_ptr<Inventory> inventory_ = std::make_shared<Inventory>();
-  std::optional<testing::Simulation> cluster_;
+  std::optional<CheckedSimulation> cluster_;
 };
 
 TEST_F(DiscoveryScenarioTest, PartialListsAddUp_AndAnIdleClusterOpensNoConnection) {

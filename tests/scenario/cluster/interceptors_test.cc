@@ -6,6 +6,7 @@
 #include "absl/strings/str_cat.h"
 #include "grid/actor/publisher.h"
 #include "grid/testing/simulation.h"
+#include "tests/scenario/checked_simulation.h"
 #include "tests/scenario/scenario.h"
 
 namespace grid {
@@ -169,7 +170,7 @@ TEST(ActorInterceptorsTest, EachTargetIsInterceptedByItself) {
   testing::SimulationOptions options{.nodes = 2};
   options.node.manager.client_interceptors = {Recorder(&sent), AddBlue, spare("r/k/unsent")};
   options.node.manager.server_interceptors = {Recorder(&served), MarkChecked, spare("r/k/denied")};
-  testing::Simulation simulation(options);
+  CheckedSimulation simulation(options);
   simulation.RunFor(seconds(10));
   std::vector<ActorHandle> actors;
   for (const char* name : {"r/k/a", "r/k/b", "r/k/unsent", "r/k/denied"}) {

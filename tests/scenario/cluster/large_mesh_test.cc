@@ -9,6 +9,7 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
 #include "grid/testing/simulation.h"
+#include "tests/scenario/checked_simulation.h"
 
 namespace grid::large_mesh_test {
 
@@ -89,7 +90,7 @@ class LargeMeshTest : public ::testing::Test {
 
   const int size_;
   std::vector<int> actors_ = std::vector<int>(static_cast<size_t>(size_));
-  testing::Simulation mesh_{{.nodes = size_}};
+  CheckedSimulation mesh_{{.nodes = size_}};
 };
 
 TEST_F(LargeMeshTest, FormsWithFewConnections_AndTheLeadersCrashCostsNoActor) {

@@ -18,6 +18,7 @@
 #include "grid/testing/simulation.h"
 #include "handlers/single_handler.h"
 #include "tests/sanitized.h"
+#include "tests/scenario/checked_simulation.h"
 #include "tests/scenario/run_seeds.h"
 
 namespace grid {
@@ -242,7 +243,7 @@ class MovingAddressesRun {
   const milliseconds lease_;
   std::vector<int> machine_;  // by name
   std::set<int> foreign_;     // machines whose processes belong to another cluster
-  testing::Simulation simulation_;
+  CheckedSimulation simulation_;
   std::map<int, Registration> own_, locks_;  // by machine
   int registered_ = 0;
 };

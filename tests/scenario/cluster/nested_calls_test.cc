@@ -9,6 +9,7 @@
 #include "grid/testing/simulation.h"
 #include "handlers/stream_handler.h"
 #include "tests/directory/parsed_name.h"
+#include "tests/scenario/checked_simulation.h"
 #include "tests/scenario/scenario.h"
 
 namespace grid {
@@ -130,7 +131,7 @@ class NestedCallsTest : public ::testing::TestWithParam<Nesting> {
   Seen seen_;
   std::optional<absl::Status> inner_;
   asio::cancellation_signal cancel_;
-  testing::Simulation simulation_{{.nodes = 3, .drift = 0}};
+  CheckedSimulation simulation_{{.nodes = 3, .drift = 0}};
   RequestContext* context_ = nullptr;
   SingleReply outer_reply_;
   std::vector<SingleReply> replies_;
@@ -240,7 +241,7 @@ class Countdown final : public Actor {
 TEST(NestedActorCalls, AChainDoesNotKeepItsAncestors) {
   std::vector<std::weak_ptr<Cancellation>> parents;
   int last = -1;
-  testing::Simulation simulation({.nodes = 1});
+  CheckedSimulation simulation({.nodes = 1});
   simulation.RunFor(seconds(10));
   simulation.actors(0).Start(
       N("n/k/countdown"), [&] { return std::make_unique<Countdown>(parents, last); }, {},

@@ -12,6 +12,7 @@
 #include "grid/runtime/group/peer_set.h"
 #include "grid/testing/simulation.h"
 #include "handlers/stream_handler.h"
+#include "tests/scenario/checked_simulation.h"
 #include "tests/scenario/scenario.h"
 
 namespace grid {
@@ -711,7 +712,7 @@ TEST_F(PeerGroupTest, FailedQuorumsReadsAndCancelledCallsDoNotWarn) {
 }
 
 TEST(MemberGroupTest, FollowsTheMembersThatPassItsFilter) {
-  testing::Simulation simulation({.nodes = 4});
+  CheckedSimulation simulation({.nodes = 4});
   simulation.RunFor(seconds(10));
   testing::Cluster& cluster = simulation.cluster();
   const PeerGroup group =

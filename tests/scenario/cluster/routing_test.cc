@@ -20,6 +20,7 @@
 #include "grid/testing/probe.h"
 #include "grid/testing/simulation.h"
 #include "tests/directory/parsed_name.h"
+#include "tests/scenario/checked_simulation.h"
 
 namespace grid {
 namespace {
@@ -93,7 +94,7 @@ class RoutingTest : public ::testing::Test {
   size_t rebalance_ = 0;
   bool hosts_carts_ = true;  // for members that start from now on
   bool broken_ = false;      // the same, and for as long as it stays set
-  std::optional<testing::Simulation> cluster_;
+  std::optional<CheckedSimulation> cluster_;
 };
 
 TEST_F(RoutingTest, CallsToKnownNames_AskTheDirectoryNothing) {

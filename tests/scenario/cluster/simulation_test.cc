@@ -17,6 +17,7 @@
 #include "grid/actor/kind_factory.h"
 #include "grid/directory/state_store.h"
 #include "tests/sanitized.h"
+#include "tests/scenario/checked_simulation.h"
 #include "tests/scenario/run_seeds.h"
 
 namespace grid {
@@ -267,7 +268,7 @@ class RandomRun {
   std::map<std::string, Account> accounts_;
   std::map<Name, uint64_t> newest_;  // epoch
   std::set<int> asked_, answered_;
-  testing::Simulation simulation_;
+  CheckedSimulation simulation_;
   std::vector<Held> held_;
 };
 
@@ -405,7 +406,7 @@ class HealthyRun {
   }
 
   std::vector<int> members_;
-  testing::Simulation simulation_;
+  CheckedSimulation simulation_;
   std::map<int, Registration> names_;
   int registered_ = 0;
 };

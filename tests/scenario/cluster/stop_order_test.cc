@@ -13,6 +13,7 @@
 #include "grid/testing/simulation.h"
 #include "handlers/delivery.h"
 #include "handlers/single_handler.h"
+#include "tests/scenario/checked_simulation.h"
 
 namespace grid::stop_order {
 namespace {
@@ -125,7 +126,7 @@ class StopOrderTest : public ::testing::Test {
   int starting_ = 0;
   std::map<std::string, int> handled_;
   std::map<int, Stop> stops_;
-  std::optional<testing::Simulation> simulation_;
+  std::optional<CheckedSimulation> simulation_;
 };
 
 TEST_F(StopOrderTest, RunningCallActivatesALocalActorWhileNewCallsAreRefusedOrWait) {
