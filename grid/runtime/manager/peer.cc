@@ -17,14 +17,6 @@
 #include "handlers/delivery.h"
 
 namespace grid::internal {
-namespace {
-
-// The fallback for releases up to 0.5.0, which do not send CloseCode::kReplaced.
-bool IsReplacedByReleasedPeer(const absl::Status& why) {
-  return absl::StrContains(why.message(), Piece(kReplaced));
-}
-
-}  // namespace
 
 Peer::Peer(std::shared_ptr<ManagerCore> core, std::string host, size_t home, Kind kind,
            std::string_view written)
@@ -382,11 +374,12 @@ void Peer::OnLinkDown(Link& link, const absl::Status& why, std::string_view caus
   if (unlisted() && cause != "close-replaced") core_->OnUnlistedGone(*this);
   serving.reset();
   if (!redial) return;
+  // The fallback for releases up to 0.5.0, which do not send CloseCode::kReplaced.
+  const bool replaced_by_old_release = absl::StrContains(why.message(), Piece(kReplaced));
   // A node that accepts and closes at once is not dialed in a tight loop, and neither do two clients
   // with one name evict each other in one.
   const Timeouts& timeouts = context_.options.timeouts;
-  const bool evicted =
-      cause == "close-replaced" || replaced_by_peer || IsReplacedByReleasedPeer(why);
+  const bool evicted = cause == "close-replaced" || replaced_by_peer || replaced_by_old_release;
   const bool worked = lasted >= (evicted ? timeouts.redial_max : timeouts.redial_min / 8);
   home_.loop().Post([self = shared_from_this(), worked] { self->Connect(worked); });
 }

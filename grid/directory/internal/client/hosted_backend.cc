@@ -30,11 +30,6 @@ absl::Status NotReached(const absl::Status& why) {
 // Marks an error that comes from a limit of the host's Manager, not from its registry.
 constexpr char kHostLimitUrl[] = "grid/host-limit";
 
-// The fallback for peers that send no status codes.
-bool TextNamesWatchLimit(const absl::Status& why) {
-  return absl::IsUnavailable(why) && absl::StrContains(why.message(), "max_watches");
-}
-
 // How a watch ended: the table's own refusals are answers.
 absl::Status EndOf(const absl::Status& why) {
   const bool answer = absl::IsResourceExhausted(why) || absl::IsInvalidArgument(why);
@@ -331,7 +326,8 @@ class HostedBackend final : public DirectoryBackend {
 
 bool IsRegistryFull(const absl::Status& why) {
   if (absl::IsResourceExhausted(why)) return !why.GetPayload(kHostLimitUrl).has_value();
-  return TextNamesWatchLimit(why);
+  // The fallback for peers that send no status codes.
+  return absl::IsUnavailable(why) && absl::StrContains(why.message(), "max_watches");
 }
 
 std::unique_ptr<DirectoryBackend> MakeBackendOf(std::function<Connection()> server,
