@@ -5,6 +5,7 @@
 #include <list>
 #include <map>
 #include <optional>
+#include <set>
 #include <string>
 #include <utility>
 
@@ -40,6 +41,7 @@ class EtcdChanges final : public std::enable_shared_from_this<EtcdChanges> {
  private:
   // No request starts later than this after its change was added.
   static constexpr std::chrono::seconds kLastRequest{24};
+  static constexpr std::chrono::seconds kRequestTimeout{5}, kHedgeAfter{2};
 
   struct Job : RecordStore::Change {
     std::shared_ptr<EtcdChanges> owner;  // a change outlives the store
@@ -48,8 +50,12 @@ class EtcdChanges final : public std::enable_shared_from_this<EtcdChanges> {
     TimePoint deadline;
     std::unique_ptr<RetryTimer> retry = nullptr;
     absl::Status error = absl::OkStatus();  // of the last request that failed
-    // Set once a write of a Save has failed, and so may have landed: the revision known before it.
+    // Set once a write of a Save has failed or was hedged, and so may have landed: the revision
+    // known before it.
     std::optional<uint64_t> maybe_saved_after = std::nullopt;
+    std::unique_ptr<LoopTimer> hedge = nullptr;
+    // The requests for the present step, of which the first response counts. Null: the job ends.
+    std::shared_ptr<std::set<uint64_t>> awaited = std::make_shared<std::set<uint64_t>>();
   };
 
   // The oldest goes first, unlike in RequestTurns. So a change that has waited for its own name does
@@ -120,35 +126,51 @@ class EtcdChanges final : public std::enable_shared_from_this<EtcdChanges> {
     return etcd::PutWithoutLease(job.key, StateRecord{job.epoch, job.state}.ToString());
   }
 
-  // A slow server looks like a silent one. A minority of the endpoints therefore shares half of a
-  // stop hook's default time. A Load leaves them sooner, because a read is cheap to repeat.
-  Duration RequestLimit(const Job& job, bool writes) const {
-    constexpr std::chrono::milliseconds kShortest{2'000}, kLongest{5'000};
-    const auto minority = static_cast<uint32_t>(gateway_->options().endpoints.size() / 2);
-    if (job.retry->failures() >= minority) return kLongest;
-    return writes || job.saves() ? std::max(kShortest, kLongest / minority) : kShortest;
-  }
-
   // Later calls `next`, or retries the job, or finishes it.
   void Ask(Job& job, bool writes, json::object body,
            absl::AnyInvocable<void(const json::object&)> next) {
     if (gateway_->Now() >= job.deadline || (failing_ && *job.cancelled)) {
       if (job.error.ok()) job.error = absl::UnavailableError("etcd is busy with earlier states");
+      job.awaited = nullptr;
       return PostTo(io_, [this, &job] { Finish(job, job.error); });
     }
-    const Duration limit = RequestLimit(job, writes);
-    auto done = [this, &job, writes, known = revision_,
+    const uint64_t request = ++last_number_;
+    job.awaited->insert(request);
+    const auto retry = [this, &job, writes, known = revision_](const absl::Status& error) {
+      if (writes && job.saves() && !job.maybe_saved_after) job.maybe_saved_after = known;
+      OnError(job, error);
+    };
+    // A slow server looks like a silent one. So the job is retried early at the next endpoint, while
+    // this request stays in flight. Only a minority of a working etcd can be silent.
+    const TimePoint hedge_at = gateway_->Now() + kHedgeAfter;
+    job.hedge = std::make_unique<LoopTimer>(
+        io_, gateway_->clock(), [this, retry, endpoint = gateway_->endpoint()] {
+          gateway_->LeaveEndpoint(endpoint);
+          retry(absl::UnavailableError("etcd is slow to respond"));
+        });
+    const uint32_t failures = job.retry->failures();
+    if (failures < gateway_->options().endpoints.size() / 2 && hedge_at < job.deadline)
+      job.hedge->Set(hedge_at);
+    auto done = [this, &job, alive = std::weak_ptr(job.awaited), request, failures, retry, writes,
+                 known = revision_,
                  next = std::move(next)](const absl::StatusOr<json::object>& answer) mutable {
+      if (alive.expired()) return;
+      // A write that has landed ends the job, whichever step that has reached meanwhile.
+      const bool landed = writes && answer.ok() && etcd::Succeeded(*answer);
+      if (job.awaited->erase(request) == 0 && !landed) return;
+      if (!answer.ok() && failures != job.retry->failures()) return;  // it has been retried already
+      job.hedge->Clear();
       failing_ = !answer.ok();
-      if (failing_ && writes && job.saves() && !job.maybe_saved_after)
-        job.maybe_saved_after = known;
-      if (!answer.ok()) return OnError(job, answer.status());
+      if (!answer.ok()) return retry(answer.status());
+      job.awaited->clear();
+      job.retry->Clear();
       // Responses overtake each other, but only a restored backup goes back behind `known`.
       const uint64_t revision = etcd::Revision(*answer);
       revision_ = revision < known ? revision : std::max(revision_, revision);
       next(*answer);
     };
-    gateway_->Ask(writes ? "/v3/kv/txn" : "/v3/kv/range", std::move(body), limit, std::move(done));
+    gateway_->Ask(writes ? "/v3/kv/txn" : "/v3/kv/range", std::move(body), kRequestTimeout,
+                  std::move(done));
   }
 
   void OnError(Job& job, const absl::Status& error) {

@@ -53,6 +53,14 @@ class EtcdStateStoreTest : public ::testing::Test {
     for (auto& respond : std::exchange(http_->waiting, {})) respond(said);
     testing::RunFor(io_, *clock_, std::chrono::seconds(1));
   }
+  void Wait(int milliseconds) {
+    testing::RunFor(io_, *clock_, std::chrono::milliseconds(milliseconds));
+  }
+  // Responds to one request, by its position in `asked`. Not to be mixed with Respond.
+  void RespondTo(size_t request, const Said& said) {
+    std::exchange(http_->waiting.at(request), nullptr)(said);
+    Wait(1);
+  }
   static Said Found(const char* record) {
     return {200, absl::StrCat(R"({"header":{"revision":"3"},"kvs":[{"mod_revision":"3","value":")",
                               EtcdBase64(record), R"("}]})")};
@@ -91,24 +99,49 @@ TEST_F(EtcdStateStoreTest, ASaveThatMayHaveLanded_IsNotReportedAsRefused) {
   EXPECT_THAT(results_, ElementsAre(Code::kUnavailable));
 }
 
-TEST_F(EtcdStateStoreTest, AWriteMayTakeFiveSecondsWithUpToThreeEndpoints) {
-  for (const int endpoints : {1, 2, 3}) {
+TEST_F(EtcdStateStoreTest, AWriteMayTakeFiveSeconds) {
+  for (const int endpoints : {1, 2, 3, 5}) {
     UseEndpoints(endpoints);
     Save("1");
-    Respond(written_);
     EXPECT_EQ(http_->asked.at(0).limit, std::chrono::seconds(5)) << endpoints;
+    Wait(4'900);
+    RespondTo(0, written_);
+    EXPECT_THAT(std::exchange(results_, {}), ElementsAre(Code::kOk)) << endpoints;
   }
 }
 
-TEST_F(EtcdStateStoreTest, TwoSilentEndpointsOfFiveLeaveHalfOfAStopHooksTime) {
-  UseEndpoints(5);
+TEST_F(EtcdStateStoreTest, ASaveLeavesEachSilentEndpointAfterTwoSeconds) {
+  for (const int silent : {1, 2}) {
+    UseEndpoints(2 * silent + 1);
+    Save("1");
+    Wait(silent * 2'200);
+    EXPECT_EQ(http_->asked.back().origin, gateway_->options().endpoints[silent]);
+    RespondTo(silent, Found("grid-state 1 5 -\n"));
+    RespondTo(silent + 1, written_);
+    RespondTo(0, away_);  // after the end of its save
+    EXPECT_THAT(std::exchange(results_, {}), ElementsAre(Code::kOk)) << silent;
+  }
+}
+
+TEST_F(EtcdStateStoreTest, ASlowWriteDoesNotWaitForItsRetry) {
   Save("1");
-  for (const Said& said : {away_, away_, Found("grid-state 1 5 -\n"), written_}) Respond(said);
+  Wait(2'200);
+  RespondTo(1, Found("grid-state 1 5 -\n"));
+  RespondTo(0, written_);
   EXPECT_THAT(results_, ElementsAre(Code::kOk));
-  ASSERT_EQ(http_->asked.size(), 4u);
-  EXPECT_EQ(http_->asked[0].limit, std::chrono::milliseconds(2'500));
-  EXPECT_EQ(http_->asked[1].limit, std::chrono::milliseconds(2'500));
-  EXPECT_EQ(http_->asked[3].limit, std::chrono::seconds(5));
+  RespondTo(2, {200, R"({"header":{"revision":"7"}})"});
+  EXPECT_EQ(http_->asked.size(), 3u);
+}
+
+TEST_F(EtcdStateStoreTest, OnlyTheFirstResponseOfTwoSlowReadsCounts) {
+  Save(std::string(70'000, 'x'));  // a large save reads first
+  Wait(2'200);
+  RespondTo(0, Found("grid-state 1 5 -\n"));
+  EXPECT_EQ(http_->asked.size(), 3u);
+  RespondTo(1, Found("grid-state 1 5 -\n"));
+  EXPECT_EQ(http_->asked.size(), 3u);
+  RespondTo(2, written_);
+  EXPECT_THAT(results_, ElementsAre(Code::kOk));
 }
 
 TEST_F(EtcdStateStoreTest, ALoadLeavesASilentEndpointAfterTwoSeconds) {
@@ -116,10 +149,13 @@ TEST_F(EtcdStateStoreTest, ALoadLeavesASilentEndpointAfterTwoSeconds) {
   store_->Load(N("r/k/a"), 5, BindTo(io_, [this](const StateStore::Loaded& loaded) {
                  results_.push_back(loaded.status().code());
                }));
-  testing::Drain(io_);
-  for (const Said& said : {away_, Found("grid-state 1 4 -\n"), written_}) Respond(said);
+  Wait(2'200);
+  RespondTo(0, away_);  // causes no second retry
+  Wait(1'000);
+  RespondTo(1, Found("grid-state 1 4 -\n"));
+  RespondTo(2, written_);
   EXPECT_THAT(results_, ElementsAre(Code::kOk));
-  EXPECT_EQ(http_->asked.at(0).limit, std::chrono::seconds(2));
+  EXPECT_EQ(http_->asked.size(), 3u);
 }
 
 TEST_F(EtcdStateStoreTest, AWriteThatLandsAfterItsTimeoutIsNotRepeated) {

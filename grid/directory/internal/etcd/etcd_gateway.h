@@ -74,6 +74,10 @@ class EtcdGateway {
 
   // The index of the endpoint that requests go to.
   size_t endpoint() const { return endpoint_; }
+  // Moves on to the next endpoint, only once if many requests fail at the same one.
+  void LeaveEndpoint(size_t failed) {
+    if (endpoint_ == failed) endpoint_ = (failed + 1) % options_.endpoints.size();
+  }
   // A stream that was opened at `endpoint` has stopped responding.
   void OnSilentStream(size_t endpoint) {
     ++silent_streams_;
@@ -103,10 +107,6 @@ class EtcdGateway {
   void Login(Duration limit, absl::AnyInvocable<void(absl::Status)> done);
   void Send(std::string target, const json::object& body, bool authorize, Duration limit,
             Done done);
-  // Many requests may fail there at once.
-  void LeaveEndpoint(size_t failed) {
-    if (endpoint_ == failed) endpoint_ = (failed + 1) % options_.endpoints.size();
-  }
 
   const std::shared_ptr<Clock> clock_;
   const EtcdOptions options_;
