@@ -5,6 +5,7 @@
 #include <functional>
 
 #include "grid/authenticator.h"
+#include "grid/peer_group.h"
 #include "tests/scenario/scenario.h"
 
 namespace grid::unlisted_members_test {
@@ -74,6 +75,22 @@ TEST_F(UnlistedMembersTest, APipelineRightAfterAddPeerEndsWithTheFirstDial) {
                   runs ? absl::StatusCode::kOk : absl::StatusCode::kUnavailable);
       }
     }
+  }
+}
+
+TEST_F(UnlistedMembersTest, AnOrderedCallToAnyPeerDoesNotAwaitTheFirstDialOfASilentOne) {
+  Start(3);
+  ASSERT_TRUE(Joins(0, 1));
+  cluster().Partition(0, 2);
+  const PeerGroup group =
+      PeerGroup::Of(cluster().manager(0), {cluster().name(1), cluster().name(2)}).value();
+  std::deque<ReplyProbe> replies(4);
+  for (ReplyProbe& reply : replies)
+    group.Any().Request(kEcho.Ordered(), Buffer(), {.timeout = milliseconds(200)}, reply.Handler());
+  cluster().RunFor(seconds(1));
+  for (ReplyProbe& reply : replies) {
+    ASSERT_TRUE(reply.done());
+    EXPECT_EQ(reply.value().status(), absl::OkStatus());
   }
 }
 
