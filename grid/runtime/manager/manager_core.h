@@ -165,6 +165,7 @@ class ManagerCore final : public std::enable_shared_from_this<ManagerCore> {
   PeerList AllPeers() const ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
 
   ManagerContext context_;
+  const bool in_real_time_ = context_.clock->NewAlarm([] {}) == nullptr;
   SettingsWatch settings_;
   std::atomic<bool> revocations_due_{false};
   MeshState mesh_;
