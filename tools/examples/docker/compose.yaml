@@ -1,5 +1,5 @@
 # Three members on one machine. GRID_TOKEN in the environment is the auth token that they share.
-# GRID_ADMIN_TOKEN permits `gridctl calls` and the actions of the console.
+# GRID_ADMIN_TOKEN permits `gridctl calls` and the actions of the console. Its default is GRID_TOKEN.
 name: grid
 
 x-member: &member
@@ -56,4 +56,4 @@ secrets:
   token:
     environment: GRID_TOKEN
   admin-token:
-    environment: GRID_ADMIN_TOKEN
+    environment: GRID_${GRID_ADMIN_TOKEN:+ADMIN_}TOKEN
