@@ -511,7 +511,7 @@ ManagerStats ManagerCore::Stats() const {
     stats.inline_calls += dispatcher->inline_calls();
   stats.io_threads = context_.loops->ThreadStats();
   // A simulation must not depend on real time.
-  if (context_.clock->NewAlarm([] {}) == nullptr) {
+  if (in_real_time_) {
     stats.blocked_io_threads = context_.loops->CheckBlocked(std::chrono::steady_clock::now());
   }
   stats.io_thread_takeovers = context_.loops->takeovers();
@@ -543,7 +543,7 @@ void ManagerCore::ListCalls(size_t limit, bool library, std::function<void(Calls
   context_.orphans->ListIn(*list, now);
   // Every I/O thread may hang, so none of them can keep the time. A simulation must not depend on
   // real time.
-  const bool real_time = context_.clock->NewAlarm([] {}) == nullptr;
+  const bool real_time = in_real_time_;
   if (real_time) {
     const auto until = std::chrono::steady_clock::now() + kListingTimeout;
     RunInBackground([list, until] { list->FinishBy(until); });

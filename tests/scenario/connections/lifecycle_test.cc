@@ -64,6 +64,26 @@ TEST(ManagerNeverStartedTest, AnswersWithStatuses) {
   EXPECT_EQ(manager.Start().code(), absl::StatusCode::kFailedPrecondition);
 }
 
+// Any thread may call Stats, but the alarms of a virtual clock belong to one thread.
+TEST(ManagerNeverStartedTest, StatsCreatesNoAlarm) {
+  struct CountingClock final : Clock {
+    TimePoint Now() const override { return {}; }
+    WallTime WallNow() const override { return {}; }
+    std::unique_ptr<Alarm> NewAlarm(absl::AnyInvocable<void()>) override {
+      ++alarms;
+      return nullptr;
+    }
+    int alarms = 0;
+  };
+  const auto counting = std::make_shared<CountingClock>();
+  ManagerOptions options = Offline("http://node0:9000");
+  options.clock = counting;
+  Manager manager(options);
+  const int before = counting->alarms;
+  EXPECT_EQ(manager.Stats().blocked_io_threads, 0u);
+  EXPECT_EQ(counting->alarms, before);
+}
+
 TEST(ManagerRegistrationTest, DuplicatesAndBadIdsAreStatuses) {
   Manager manager(Offline("http://node0:9000"));
   const SingleFunction echo = [](BytesView request, RequestContext&) -> RawReply {
