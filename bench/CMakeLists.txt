@@ -2,15 +2,23 @@
 file(GLOB sources CONFIGURE_DEPENDS "${CMAKE_CURRENT_SOURCE_DIR}/micro/*_bench.cc")
 foreach(source IN LISTS sources)
   get_filename_component(program "${source}" NAME_WE)
+  set(library grid_testing)
+  if(program STREQUAL "struct_bench")
+    set(library grid_rpc) # shortens its build with the last release
+  endif()
   grid_program(
     ${program}
     SOURCES "${source}" micro/allocations.cc
-    LINK grid_testing benchmark::benchmark_main
+    LINK ${library} benchmark::benchmark_main
   )
   # That it runs at all; the figures are for a machine with nothing else to do.
   add_test(NAME ${program} COMMAND ${program} --benchmark_min_time=0.001)
   set_tests_properties(${program} PROPERTIES TIMEOUT 60 LABELS bench)
 endforeach()
+
+# tools/bench finds its command in compile_commands.json, and times it.
+add_library(bench_nested_structs OBJECT EXCLUDE_FROM_ALL micro/nested_structs.cc)
+target_link_libraries(bench_nested_structs PRIVATE grid_usage)
 
 find_package(Python3 REQUIRED COMPONENTS Interpreter)
 
@@ -39,7 +47,7 @@ if(GRID_BUILD_TESTS)
 endif()
 
 # The library in the README's form: two processes.
-grid_program(bench_default SOURCES e2e/grid_default.cc LINK bench_common)
+grid_program(bench_default SOURCES e2e/grid_default.cc LINK bench_common ${CMAKE_DL_LIBS})
 target_sources(bench_default PRIVATE e2e/allocation_counter.cc e2e/grid_wire_echo.cc)
 if(GRID_SANITIZE)
   target_compile_definitions(bench_default PRIVATE GRID_BENCH_SANITIZED)

@@ -29,6 +29,8 @@ std::string_view ModeName(Mode mode) {
       return "upload";
     case Mode::kList:
       return "list";
+    case Mode::kGet:
+      return "get";
   }
   return "";
 }

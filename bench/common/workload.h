@@ -17,6 +17,7 @@ enum class Mode : uint8_t {
   kPut,     // requests, each answered with a few bytes
   kUpload,  // the client sends on a stream, and counts
   kList,    // requests, each answered with a Listing (listing.h)
+  kGet,     // requests of a few bytes, each answered with a block
 };
 
 // Of the handler that waits for a disk.

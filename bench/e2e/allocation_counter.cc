@@ -1,5 +1,7 @@
 // Counts the allocations of the program that links this file, where a CountMeter can read them. It
-// wraps glibc's allocator and not operator new, because Asio and OpenSSL call the former directly.
+// wraps malloc and not operator new, because Asio and OpenSSL call the former directly. The memory
+// comes from glibc, or from an allocator in LD_PRELOAD.
+#include <dlfcn.h>
 #include <malloc.h>
 #include <sys/mman.h>
 #include <unistd.h>
@@ -31,21 +33,38 @@ void* Counted(void* memory) {
   return memory;
 }
 
+thread_local volatile bool in_dlsym = false;
+
+// The definition that the program would use without this file.
+template <typename... Arguments>
+auto NextDefinition(const char* name) {
+  in_dlsym = true;
+  void* const function = dlsym(RTLD_NEXT, name);
+  in_dlsym = false;
+  return reinterpret_cast<void* (*)(Arguments...)>(function);
+}
+
 }  // namespace
 
 // NOLINTBEGIN: glibc chooses these names.
 extern "C" {
 
-void* __libc_malloc(size_t size);
-void* __libc_calloc(size_t count, size_t size);
-void* __libc_realloc(void* memory, size_t size);
-void* __libc_memalign(size_t alignment, size_t size);
-
-void* malloc(size_t size) noexcept { return Counted(__libc_malloc(size)); }
-void* calloc(size_t count, size_t size) noexcept { return Counted(__libc_calloc(count, size)); }
-void* realloc(void* memory, size_t size) noexcept { return Counted(__libc_realloc(memory, size)); }
+void* malloc(size_t size) noexcept {
+  static const auto next = NextDefinition<size_t>("malloc");
+  return Counted(next(size));
+}
+void* calloc(size_t count, size_t size) noexcept {
+  if (in_dlsym) return nullptr;  // before glibc 2.34, dlsym calls it and tolerates a failure
+  static const auto next = NextDefinition<size_t, size_t>("calloc");
+  return Counted(next(count, size));
+}
+void* realloc(void* memory, size_t size) noexcept {
+  static const auto next = NextDefinition<void*, size_t>("realloc");
+  return Counted(next(memory, size));
+}
 void* aligned_alloc(size_t alignment, size_t size) noexcept {
-  return Counted(__libc_memalign(alignment, size));
+  static const auto next = NextDefinition<size_t, size_t>("memalign");
+  return Counted(next(alignment, size));
 }
 int posix_memalign(void** memory, size_t alignment, size_t size) noexcept {
   *memory = aligned_alloc(alignment, size);

@@ -1,8 +1,9 @@
-// The two ways in which a program calls from its own threads: blocking calls, and coroutines on its
-// own io_context. Both repeat one call until the end of the window. `Call` provides that call:
+// Three ways to call: blocking calls, coroutines on the program's own io_context, and callbacks on
+// the I/O thread. Each repeats one call until the end of the window. `Call` provides that call:
 //
 //   absl::StatusOr<Response> Blocking() const;
 //   asio::awaitable<absl::StatusOr<Response>> Awaited() const;
+//   void Start(Callback) const;
 //   absl::Status Check(const absl::StatusOr<Response>&) const;
 #ifndef GRID_BENCH_E2E_CALLERS_H_
 #define GRID_BENCH_E2E_CALLERS_H_
@@ -13,7 +14,9 @@
 #include <boost/asio/io_context.hpp>
 #include <boost/asio/steady_timer.hpp>
 #include <boost/asio/use_awaitable.hpp>
+#include <condition_variable>
 #include <future>
+#include <mutex>
 #include <thread>
 #include <vector>
 
@@ -113,6 +116,48 @@ class CoroutineCallers {
   Load load_;
   size_t in_flight_ = 0;
   boost::asio::io_context io_;
+};
+
+// A closed loop in which each completion starts the next call, on the manager's I/O thread.
+template <typename Call>
+class CallbackCallers {
+ public:
+  CallbackCallers(const Call& call, const Workload& workload, const Window& window)
+      : call_(call), load_(workload, window) {}
+
+  Tally Run() {
+    const size_t callers = load_.workload().inflight;
+    for (size_t i = 0; i < callers; ++i) Start(Clock::now());
+    std::unique_lock lock(mutex_);
+    caller_ended_.wait(lock, [&] { return ended_ == callers; });
+    return load_.tally();
+  }
+
+ private:
+  void Start(Clock::time_point sent) {
+    call_.Start(
+        [this, sent](const auto& response) { this->Complete(sent, call_.Check(response)); });
+  }
+
+  void Complete(Clock::time_point sent, const absl::Status& status) {
+    const Clock::time_point now = Clock::now();
+    {
+      const std::lock_guard lock(mutex_);
+      status.ok() ? load_.Answered(sent, now) : load_.Failed(status);
+      if (!status.ok() || load_.Over(now)) {
+        ++ended_;
+        caller_ended_.notify_one();
+        return;
+      }
+    }
+    Start(now);
+  }
+
+  const Call& call_;
+  std::mutex mutex_;
+  std::condition_variable caller_ended_;
+  Load load_;         // guarded by mutex_
+  size_t ended_ = 0;  // guarded by mutex_
 };
 
 }  // namespace grid::bench

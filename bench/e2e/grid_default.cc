@@ -5,6 +5,8 @@
 //   bench_default run ADDRESS --caller blocking --inflight 1 --size 512 --server-pid PID
 //   bench_default run ADDRESS --mode put --inflight 4 --size 1048576 --small-calls-every 2ms
 //
+// `serve --io-thread` and `run --caller callback` move the same calls to the I/O threads.
+//
 // tools/bench also builds this program with the last release, so it may use no newer API.
 #include <CLI/CLI.hpp>
 #include <boost/asio/use_future.hpp>
@@ -28,7 +30,6 @@
 #include "bench/e2e/callers.h"
 #include "bench/e2e/grid_wire_echo.h"
 #include "bench/e2e/item_streams.h"
-#include "bench/e2e/unchecked.h"
 #include "grid/manager.h"
 #include "grid/peer_group.h"
 #include "handlers/single_handler.h"
@@ -51,10 +52,12 @@ constexpr SingleHandler<std::string, uint64_t> kPutString{HandlerId{15}};
 constexpr SingleHandler<uint64_t, Listing> kList{HandlerId{16}};  // is told the number of entries
 constexpr StreamHandler<std::string, NoPayload, std::string> kDownload{HandlerId{17}};
 constexpr StreamHandler<NoPayload, std::string, NoPayload> kUpload{HandlerId{18}};
+constexpr SingleHandler<uint64_t, Block> kGetBlock{HandlerId{19}};  // the request is the size
 
 constexpr auto kLockTime = 1ms;
 constexpr auto kComputeTime = 200us;
 constexpr size_t kSmallCallBytes = 512;
+constexpr size_t kMaxBlockBytes = size_t{1} << 20;
 constexpr auto kConnectLimit = 10s;
 
 // Uses kComputeTime of the CPU. The thread's CPU clock would cost system calls, so this reads the
@@ -69,15 +72,39 @@ void Compute() {
   }
 }
 
-absl::Status RegisterHandlers(Manager& manager) {
-  absl::Status status = kEcho.Register(manager, [](const std::string& text) { return text; });
+struct ServerFlags {
+  bool io_thread = false;
+  bool shared_response = false;
+};
+
+absl::Status RegisterListing(Manager& manager, bool shared, const RegisterOptions& options) {
+  const auto stored = std::make_shared<const Listing>(MakeListing());
+  const auto share = [stored](uint64_t) -> absl::StatusOr<SharedResponse<Listing>> {
+    return stored;
+  };
+  const auto build = [stored](uint64_t) { return Listing(stored->begin(), stored->end()); };
+  return shared ? kList.Register(manager, share, options) : kList.Register(manager, build, options);
+}
+
+absl::StatusOr<Block> GetBlock(uint64_t size) {
+  static Pages stored(kMaxBlockBytes);
+  if (size > kMaxBlockBytes) return absl::OutOfRangeError("--mode get reads at most 1 MiB");
+  return Block{size, Attachment(AsBytes(std::string_view(stored.data(), size)), nullptr)};
+}
+
+absl::Status RegisterHandlers(Manager& manager, const ServerFlags& flags) {
+  RegisterOptions quick;  // for the handlers that respond from memory
+  if (flags.io_thread) quick.run_on = RunOn::kIoThread;
+  absl::Status status = kEcho.Register(
+      manager, [](const std::string& text) { return text; }, quick);
   status.Update(kComputeAndEcho.Register(manager, [](const std::string& text) {
     Compute();
     return text;
   }));
-  status.Update(kEchoBlock.Register(manager, [](const Block& block) { return block; }));
-  status.Update(
-      kPut.Register(manager, [](const Block& block) { return uint64_t{block.attachment.size()}; }));
+  status.Update(kEchoBlock.Register(
+      manager, [](const Block& block) { return block; }, quick));
+  status.Update(kPut.Register(
+      manager, [](const Block& block) { return uint64_t{block.attachment.size()}; }, quick));
   status.Update(kSleepAndEcho.Register(manager, [](const std::string& text) {
     std::this_thread::sleep_for(kSleepTime);
     return text;
@@ -90,9 +117,8 @@ absl::Status RegisterHandlers(Manager& manager) {
       }));
   status.Update(
       kPutString.Register(manager, [](const std::string& text) { return uint64_t{text.size()}; }));
-  status.Update(kList.Register(manager,
-                               [listing = std::make_shared<const Listing>(MakeListing())](uint64_t)
-                                   -> absl::StatusOr<SharedResponse<Listing>> { return listing; }));
+  status.Update(RegisterListing(manager, flags.shared_response, quick));
+  status.Update(kGetBlock.Register(manager, GetBlock, quick));
   status.Update(kDownload.Register(manager, WriteItems));
   status.Update(kUpload.Register(manager, ReadItems));
   return status;
@@ -109,6 +135,10 @@ template <typename Req, typename Resp>
 struct RepeatedCall {
   auto Blocking() const { return handler.CallBlocking(server, request); }
   auto Awaited() const { return handler.Call(server, request); }
+  template <typename Callback>
+  void Start(Callback done) const {
+    handler.Call(server, request, {}, std::move(done));
+  }
   absl::Status Check(const absl::StatusOr<Resp>& response) const {
     if (!response.ok() || SizeOf(*response) == SizeOf(request)) return response.status();
     return absl::DataLossError("the response does not have the size of the request");
@@ -117,6 +147,23 @@ struct RepeatedCall {
   SingleHandler<Req, Resp> handler;
   Connection server;
   Req request;
+};
+
+// Reads a block into the caller's memory. Each call in flight has memory of its own.
+struct BlockRead {
+  asio::awaitable<absl::Status> Awaited() const {
+    Pages memory = std::move(unused.back());
+    unused.pop_back();
+    RequestOptions options;
+    options.attachment_into = MutableBytes(reinterpret_cast<uint8_t*>(memory.data()), get.request);
+    const absl::StatusOr<Block> block = co_await get.handler.Call(get.server, get.request, options);
+    unused.push_back(std::move(memory));
+    co_return get.Check(block);
+  }
+  static absl::Status Check(const absl::Status& status) { return status; }
+
+  RepeatedCall<uint64_t, Block> get;
+  std::vector<Pages>& unused;
 };
 
 // Waits for all replicas, because the calls to a slower one would otherwise pile up.
@@ -162,11 +209,9 @@ class DefaultClient final : public Client {
         manager_(ClientOptions(place)) {}
 
   absl::Status Connect() {
-    absl::StatusOr<Attachment> attachment =
-        UncheckedIf(flags_.unchecked,
-                    Attachment(AsBytes(std::string_view(pages_.data(), workload_.size)), nullptr));
-    if (!attachment.ok()) return attachment.status();
-    block_.attachment = *std::move(attachment);
+    block_.attachment =
+        Attachment(AsBytes(std::string_view(pages_.data(), workload_.size)), nullptr);
+    if (flags_.unchecked) block_.attachment = block_.attachment.Unchecked();
     absl::Status status = manager_.Start();
     for (const std::string& server : Servers()) {
       status.Update(manager_.AddPeer(server));
@@ -219,6 +264,11 @@ class DefaultClient final : public Client {
           QuorumPut{PeerGroup::Of(manager_, Servers()).value(), {.count = flags_.replicas}, text},
           window);
     }
+    if (workload_.mode == Mode::kGet) {
+      std::vector<Pages> memory(workload_.inflight, pages_);
+      const BlockRead read{{kGetBlock, manager_.Connection(server_), workload_.size}, memory};
+      return CoroutineCallers(read, workload_, window).Run();
+    }
     if (workload_.mode == Mode::kList) return Repeat(kList, uint64_t{kListedObjects}, window);
     if (workload_.mode == Mode::kPut) return Repeat(kPut, block_, window);
     if (flags_.attachment) return Repeat(kEchoBlock, block_, window);
@@ -245,7 +295,9 @@ class DefaultClient final : public Client {
 
   template <typename Req, typename Resp>
   Tally Repeat(SingleHandler<Req, Resp> handler, const Req& request, const Window& window) {
-    return Repeat(RepeatedCall<Req, Resp>{handler, manager_.Connection(server_), request}, window);
+    const RepeatedCall<Req, Resp> call{handler, manager_.Connection(server_), request};
+    if (flags_.caller == "callback") return CallbackCallers(call, workload_, window).Run();
+    return Repeat(call, window);
   }
   template <typename Call>
   Tally Repeat(const Call& call, const Window& window) {
@@ -281,14 +333,22 @@ class DefaultSystem final : public System {
  public:
   std::string name() const override { return "default"; }
   std::set<Mode> modes() const override {
-    return {Mode::kEcho, Mode::kPut, Mode::kOneWay, Mode::kUpload, Mode::kList};
+    return {Mode::kEcho, Mode::kPut, Mode::kOneWay, Mode::kUpload, Mode::kList, Mode::kGet};
   }
   bool encrypts() const override { return true; }
 
+  void AddServeFlags(CLI::App& serve) override {
+    serve.add_flag("--io-thread", server_flags_.io_thread,
+                   "run the handlers that respond from memory on the I/O thread");
+    serve.add_flag("--shared-response", server_flags_.shared_response,
+                   "return one cached listing, instead of building it for each call");
+  }
+
   void AddRunFlags(CLI::App& run) override {
-    run.add_option("--caller", flags_.caller,
-                   "for each call in flight a coroutine (the default), or a blocking thread")
-        ->check(CLI::IsMember({"coroutine", "blocking"}));
+    run.add_option(
+           "--caller", flags_.caller,
+           "for each call in flight a coroutine (the default), a blocking thread or a callback")
+        ->check(CLI::IsMember({"coroutine", "blocking", "callback"}));
     run.add_flag("--attachment", flags_.attachment,
                  "echo an attachment and not a string; a put is always an attachment");
     run.add_flag("--unchecked", flags_.unchecked, "put without the library's checksum");
@@ -308,7 +368,7 @@ class DefaultSystem final : public System {
     ManagerOptions options{.local = ServerName(place), .log = NullLog()};
     options.tls = {.certificate_file = place.certificate, .key_file = place.certificate};
     Manager manager(std::move(options));
-    absl::Status status = RegisterHandlers(manager);
+    absl::Status status = RegisterHandlers(manager, server_flags_);
     status.Update(manager.StartListening(place.address).status());
     if (!status.ok()) return status;
     PrintReady(place.address);
@@ -323,6 +383,12 @@ class DefaultSystem final : public System {
     if (flags_.handler != "echo" && (workload.mode != Mode::kEcho || flags_.attachment)) {
       return absl::InvalidArgumentError("--handler works only with an echo of a string");
     }
+    if (workload.mode == Mode::kGet && flags_.caller != "coroutine") {
+      return absl::InvalidArgumentError("--mode get needs --caller coroutine");
+    }
+    if (flags_.caller == "callback" && (workload.rate > 0 || flags_.replicas > 0)) {
+      return absl::InvalidArgumentError("--caller callback excludes --rate and --replicas");
+    }
     if (flags_.many_connections) {
       if (flags_.handler == "echo" && !flags_.attachment)
         return ConnectManyToGrid(place, workload, kEchoId);
@@ -334,6 +400,7 @@ class DefaultSystem final : public System {
   }
 
  private:
+  ServerFlags server_flags_;
   DefaultFlags flags_;
 };
 

@@ -27,7 +27,6 @@
 #include "bench/common/address.h"
 #include "bench/common/program.h"
 #include "bench/common/stop.h"
-#include "bench/e2e/unchecked.h"
 #include "grid/manager.h"
 #include "handlers/stream_handler.h"
 
@@ -106,7 +105,8 @@ template <typename Out>
 absl::Status SendByGrid(const MemoryFile& file, Out& stream, size_t size, bool unchecked,
                         const Progress& progress) {
   for (uint64_t at = 0; progress(size); at = file.Behind(at, size)) {
-    absl::StatusOr<Attachment> range = RangeOfFile(unchecked, file.fd(), at, size);
+    absl::StatusOr<Attachment> range = unchecked ? Attachment::OfFileUnchecked(file.fd(), at, size)
+                                                 : Attachment::OfFile(file.fd(), at, size);
     if (!range.ok()) return range.status();
     if (absl::Status sent = stream.WriteBlocking({at, *std::move(range)}); !sent.ok()) return sent;
   }
@@ -203,7 +203,6 @@ class FileSystem final : public System {
   }
 
   absl::Status Serve(const Place& place) override {
-    if (auto known = UncheckedIf(flags_.unchecked, {}); !known.ok()) return known.status();
     const MemoryFile file(flags_.bytes);
     return flags_.by == "grid" ? ServeGrid(place, file) : ServeTcp(place, file);
   }

@@ -177,52 +177,12 @@ void Structs(benchmark::State& state) {
   });
 }
 
-template <typename T>
-void EncodeStruct(benchmark::State& state) {
-  const T sample = Sample<T>();
-  Buffer out;
-  Measure(state, [&] {
-    out.Resize(0);
-    if (!Encode(sample, out).ok()) std::abort();
-    benchmark::DoNotOptimize(out.data());
-  });
-}
-
-template <typename T>
-void DecodeStruct(benchmark::State& state) {
-  const Buffer payload = Encoded<T>();
-  Measure(state, [&] {
-    T info;
-    if (!Decode(payload.view(), info).ok()) std::abort();
-    benchmark::DoNotOptimize(info);
-  });
-}
-
-// What it would be by msgpack-c's own conversion.
-template <typename T>
-void DecodeStructByTree(benchmark::State& state) {
-  const Buffer payload = Encoded<T>();
-  Measure(state, [&] {
-    T info;
-    msgpack::unpack(reinterpret_cast<const char*>(payload.data()), payload.size())
-        .get()
-        .convert(info);
-    benchmark::DoNotOptimize(info);
-  });
-}
-
 BENCHMARK_TEMPLATE(RawCall, DiskInfo);
 BENCHMARK_TEMPLATE(TypedCall, DiskInfo);
 BENCHMARK_TEMPLATE(Structs, DiskInfo);
-BENCHMARK_TEMPLATE(EncodeStruct, DiskInfo);
-BENCHMARK_TEMPLATE(DecodeStruct, DiskInfo);
-BENCHMARK_TEMPLATE(DecodeStructByTree, DiskInfo);
 BENCHMARK_TEMPLATE(RawCall, ObjectInfo);
 BENCHMARK_TEMPLATE(TypedCall, ObjectInfo);
 BENCHMARK_TEMPLATE(Structs, ObjectInfo);
-BENCHMARK_TEMPLATE(EncodeStruct, ObjectInfo);
-BENCHMARK_TEMPLATE(DecodeStruct, ObjectInfo);
-BENCHMARK_TEMPLATE(DecodeStructByTree, ObjectInfo);
 
 }  // namespace
 }  // namespace grid

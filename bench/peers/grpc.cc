@@ -1,4 +1,5 @@
-// gRPC: the callback API, generic calls of plain bytes.
+// gRPC: generic calls of plain bytes with the callback API. Listings are Protobuf messages, and the
+// handler that sleeps runs in the synchronous server.
 #include <grpcpp/generic/async_generic_service.h>
 #include <grpcpp/grpcpp.h>
 #include <grpcpp/impl/codegen/proto_utils.h>
@@ -22,9 +23,9 @@
 namespace grid::bench {
 namespace {
 
-proto::Listing MakeListingMessage() {
+proto::Listing MakeListingMessage(const Listing& stored) {
   proto::Listing listing;
-  for (const ListedObject& from : MakeListing()) {
+  for (const ListedObject& from : stored) {
     proto::ListedObject& to = *listing.add_objects();
     to.set_bucket(from.bucket);
     to.set_name(from.name);
@@ -40,14 +41,15 @@ proto::Listing MakeListingMessage() {
   return listing;
 }
 
-// Responds with the listing, or else with the request.
+// Responds with a message that it builds from the listing, or else with the request.
 class UnaryReactor final : public grpc::ServerGenericBidiReactor {
  public:
-  explicit UnaryReactor(const proto::Listing* listing) : listing_(listing) { StartRead(&message_); }
+  explicit UnaryReactor(const Listing* listing) : listing_(listing) { StartRead(&message_); }
   void OnReadDone(bool ok) override {
     if (bool owned = false; ok && listing_ != nullptr) {
       message_.Clear();
-      ok = grpc::SerializationTraits<proto::Listing>::Serialize(*listing_, &message_, &owned).ok();
+      const proto::Listing response = MakeListingMessage(*listing_);
+      ok = grpc::SerializationTraits<proto::Listing>::Serialize(response, &message_, &owned).ok();
     }
     if (ok) {
       StartWriteAndFinish(&message_, grpc::WriteOptions(), grpc::Status::OK);
@@ -58,7 +60,7 @@ class UnaryReactor final : public grpc::ServerGenericBidiReactor {
   void OnDone() override { delete this; }
 
  private:
-  const proto::Listing* const listing_;
+  const Listing* const listing_;
   grpc::ByteBuffer message_;
 };
 
@@ -147,7 +149,7 @@ class Service final : public grpc::CallbackGenericService {
     return CallbackGenericService::CreateReactor(context);  // answers "unimplemented"
   }
 
-  const proto::Listing listing_ = MakeListingMessage();
+  const Listing listing_ = MakeListing();
 };
 
 // A handler that blocks needs the synchronous API, which has no generic service.
@@ -203,6 +205,8 @@ class Grpc final : public System {
     SleepingService sleeping;
     grpc::ServerBuilder builder;
     builder.AddListeningPort(place.address, ServerCredentials(place));
+    // By default the synchronous server keeps two idle threads, so it starts one for most calls.
+    if (sleeps_) builder.SetSyncServerOption(grpc::ServerBuilder::MAX_POLLERS, 512);
     sleeps_ ? builder.RegisterService(&sleeping) : builder.RegisterCallbackGenericService(&service);
     const std::unique_ptr<grpc::Server> server = builder.BuildAndStart();
     if (server == nullptr) return absl::UnavailableError("can't listen on " + place.address);
