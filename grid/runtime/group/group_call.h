@@ -31,10 +31,12 @@ class GroupCall {
                     ReplyHandler completion) const {
     RegisterPath(peer);
     // An ordered request would await the peer's first dial, while another peer could respond.
-    const bool fails_at_once = handler_.ordered() && !peer.TakesCalls() && !peer.IsStalled();
-    const HandlerId id =
-        fails_at_once ? HandlerId(handler_.value()).Named(handler_.name()) : handler_;
-    peer.StartRequest(id, subroute(), payload, options, std::move(completion));
+    if (const absl::Status untried = handler_.ordered() ? peer.CheckTried() : absl::OkStatus();
+        !untried.ok()) {
+      peer.CountUnsent(handler_, subroute(), untried);
+      return FailLater(peer.home(), std::move(completion), untried);
+    }
+    peer.StartRequest(handler_, subroute(), payload, options, std::move(completion));
   }
   void StartRequest(Peer& peer, PayloadRef payload, const RequestOptions& options,
                     ReplyHandler completion) const {

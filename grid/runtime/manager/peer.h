@@ -230,6 +230,8 @@ class Peer final : public LinkOwner, public std::enable_shared_from_this<Peer> {
   ConnectionState state() const;
   // Whether a call would be sent now, or in a moment.
   bool TakesCalls() const;
+  // Fails as an unordered call would, if the first dial has not ended yet.
+  absl::Status CheckTried();
   // Whether writes to the connection have made no progress for a while.
   bool IsStalled() const;
   // Whether this side dials, and no node has responded yet. A second dialer would fare no better.

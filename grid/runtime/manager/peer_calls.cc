@@ -411,6 +411,13 @@ absl::Status Peer::CheckCall(HandlerId handler, const Compression& compression) 
 
 // --- Calls that wait for a connection ---
 
+absl::Status Peer::CheckTried() {
+  std::lock_guard lock(mutex_);
+  if (!IsUntried() || Waits(/*wait_for_ready=*/false)) return absl::OkStatus();
+  NoteDemand();
+  return NotConnected();
+}
+
 absl::Status Peer::NotConnected() {
   if (state_ == ConnectionState::kShutdown) {
     return WithDelivery(shutdown_why_, Delivery::kNotSent);
