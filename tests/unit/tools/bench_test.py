@@ -158,20 +158,19 @@ class BenchTest(unittest.TestCase):
         page = self.page()
         self.bench("--quick", "--only", "64 KiB|open loop 512 B 1k", "--repetitions", "1", "--markdown", str(page))
         text = page.read_text()
-        self.assertRegex(text, r"begin -->\n\| load \| figure \| grid \| gRPC \| ZeroMQ ")
+        self.assertRegex(text, r"begin -->\n\| load \| figure \| grid \| grid on I/O threads \| gRPC ")
         self.assertIn("- gRPC is ahead in no row.", text)
         self.assertIn("- ZeroMQ is ahead in these rows:\n  - 64 KiB string, 16 in flight: 2.00 times", text)
         for name in ("latency", "throughput"):
             self.assertTrue(xml.etree.ElementTree.parse(self.folder / f"page-{name}.svg").findall(".//{*}circle"))
 
-    def test_publishing_measures_for_a_second_without_release_counts_or_targets(self) -> None:
+    def test_publishing_judges_against_the_release_but_leaves_it_out_of_the_page(self) -> None:
         self.program("bench_default")
         self.released({})
         page = self.page()
         out = self.bench("--quick", "--only", "512 B P=1, .* TLS", "--repetitions", "1", "--markdown", str(page)).stdout
-        (only_run,) = self.lines("runs")
-        self.assertIn("--duration 1s", only_run)
-        self.assertIn("verdict", out)
+        self.assertEqual(["--duration 1s" in run for run in self.lines("runs")], [True, True])
+        self.assertEqual(self.cells(out, "p50 vs release")[-1], "pass")
         self.assertIn("over TLS | p50", page.read_text())
         self.assertNotRegex(page.read_text(), "release|verdict|instructions")
 
@@ -189,15 +188,33 @@ class BenchTest(unittest.TestCase):
         self.released({"server_cpu_s": 0.01})
         for load in ("1000 connections", "300/s"):
             out = self.bench("--quick", "--only", load, "--repetitions", "1", "--no-counts").stdout
-            self.assertEqual(self.cells(out, "server CPU vs release")[3:], ["0.750", "<= × 0.8", "pass"])
+            self.assertEqual(self.cells(out, "server CPU vs release")[3:], ["0.750", "<= × 1.1", "pass"])
         self.assertEqual(["--many-connections" in run for run in self.lines("runs")], [True, True, False, False])
 
-    def test_puts_must_beat_the_release_or_come_close_to_tcp(self) -> None:
-        self.released({})
-        for grid, tcp, status in ((1400, 1750, 0), (1000, 1100, 0), (1200, 1500, 1)):
-            self.program("bench_default", {"rps": grid})
-            self.program("bench_raw_tcp", {"rps": tcp})
-            self.bench("--quick", "--only", "^put.*(grid|release|tcp)$", "--repetitions", "1", status=status)
+    def test_small_attachment_must_be_as_fast_as_a_string(self) -> None:
+        self.program("bench_default", {"p50_us": 50}, {"p50_us": 55})
+        out = self.bench("--quick", "--only", "4 KiB P=1,", "--repetitions", "1", "--no-counts", status=1).stdout
+        self.assertEqual(self.cells(out, "vs a string")[3:], ["1.10", "<= × 1.05", "FAIL"])
+        self.assertEqual(["--caller blocking" in run for run in self.lines("runs")], [True, True])
+
+    def test_page_has_ranges_and_gains_and_readme_has_medians(self) -> None:
+        self.program("bench_default", *({"rps": rps} for rps in (100, 150, 300, 750)))
+        self.program("bench_grpc")
+        readme, page = self.page().rename(self.folder / "README.md"), self.page()
+        self.bench("--quick", "--only", "^list.*(grid|threads|grpc)$", "--repetitions", "2",
+                   "--markdown", str(page), "--readme", str(readme))
+        self.assertIn("| 200 (100–300) | 450 (150–750) | 1,000 | callback, Protobuf |", page.read_text())
+        self.assertIn("I/O threads | 450 | 2.00 (1.50–2.50) |", page.read_text())
+        self.assertIn("| 200 | 450 | 1,000 | callback, Protobuf |", readme.read_text())
+
+    def test_compilation_runs_once_with_the_command_of_the_build_tree(self) -> None:
+        self.program("struct_bench")
+        self.program("compiler")
+        entry = {"file": "bench/micro/nested_structs.cc", "directory": str(self.folder),
+                 "command": "bin/compiler -O2 -o nested.o"}
+        (self.folder / "compile_commands.json").write_text(json.dumps([entry]))
+        self.assertIn("compiler CPU s", self.bench("--quick", "--only", "nested").stdout)
+        self.assertEqual(self.lines("runs"), ["compiler -O2 -o /dev/null -g0"])
 
     def test_small_calls_beside_puts_must_be_no_slower_than_with_the_release(self) -> None:
         self.program("bench_default", {"small_p99_us": 1500})
@@ -208,7 +225,7 @@ class BenchTest(unittest.TestCase):
     @unittest.skipIf(len(os.sched_getaffinity(0)) < 2, "needs two cores")
     def test_dispatch_by_two_threads_is_held_against_one(self) -> None:
         self.program("dispatch_bench", *({"benchmarks": [{"items_per_second": rate}]} for rate in (3e6, 4.2e6)))
-        out = self.bench("--quick", "--only", "dispatch", "--repetitions", "1", status=1).stdout
+        out = self.bench("--further", "--only", "dispatch", "--repetitions", "1", status=1).stdout
         self.assertEqual(self.cells(out, "threads: 2")[2], "4.20 M/s")
         self.assertEqual(self.cells(out, "vs one thread")[3:], ["1.40", ">= × 1.5", "FAIL"])
 

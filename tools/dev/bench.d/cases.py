@@ -33,11 +33,18 @@ class Row:
     figure: Figure
     grid: Case
     peers: tuple[Case, ...] = ()
+    in_readme: bool = False
+    io_threads: bool = False  # grid is also measured on its I/O threads
 
     @property
     def cases(self) -> list[Case]:
         """The release runs right after grid, so that both meet the same noise."""
-        return [self.grid, of_release(self.grid), *self.peers]
+        moved = [loads.on_io_threads(self.grid)] if self.io_threads else []
+        return [self.grid, of_release(self.grid), *moved, *self.peers]
+
+
+def featured(row: Row) -> Row:
+    return dataclasses.replace(row, in_readme=True, io_threads=True)
 
 
 def echo_row(title: str, figure: Figure, system: System, inflight: int, size: int) -> Row:
@@ -48,7 +55,7 @@ def echo_row(title: str, figure: Figure, system: System, inflight: int, size: in
 
 # The points of the plot of throughput against size, by size.
 BY_SIZE = {
-    512: echo_row("512 B, 256 coroutines", RATE, GRID, 256, 512),
+    512: echo_row("512 B, 256 in flight", RATE, GRID, 256, 512),
     4 * KIB: echo_row("4 KiB string, 64 in flight", EACH_WAY, GRID, 64, 4 * KIB),
     64 * KIB: echo_row("64 KiB string, 16 in flight", EACH_WAY, GRID, 16, 64 * KIB),
     4 * MIB: echo_row("4 MiB attachment, 2 in flight", EACH_WAY, ATTACHED, 2, 4 * MIB),
@@ -57,30 +64,35 @@ BY_SIZE = {
 CONNECTIONS = Row("512 B, 1,000 connections with one call each", SERVER_CPU, loads.connections(GRID),
                   (loads.connections(GRPC),))
 
+LISTING = loads.listing(GRID)
+
 HEADLINE = [
-    echo_row("512 B, one blocking call at a time", P50, GRID, 1, 512),
-    Row("512 B, one blocking call at a time over TLS", P50, echo(BLOCKING.with_tls(), 1), (echo(GRPC.with_tls(), 1),)),
-    echo_row("512 B, 16 coroutines", RATE, GRID, 16, 512),
-    BY_SIZE[512],
+    featured(echo_row("512 B, one call at a time", P50, GRID, 1, 512)),
+    Row("512 B, one call at a time over TLS", P50, echo(BLOCKING.with_tls(), 1), (echo(GRPC.with_tls(), 1),)),
+    featured(echo_row("512 B, 16 in flight", RATE, GRID, 16, 512)),
+    featured(BY_SIZE[512]),
     Row("512 B, 16 blocking threads", RATE, loads.blocking_threads()),
     CONNECTIONS,
     Row("512 B, 300 calls/s", SERVER_CPU, loads.open_loop(GRID, 300), (loads.open_loop(GRPC, 300),)),
     Row("a handler that computes for 200 µs, 16 in flight", RATE, loads.computing()),
-    Row("a handler that waits 5 ms, 256 in flight", RATE, loads.sleeping(GRID), (loads.sleeping(GRPC),)),
+    Row("a handler that waits 5 ms, 256 in flight", RATE, loads.sleeping(GRID), (loads.sleeping(GRPC),),
+        in_readme=True),
     Row("a handler that holds one lock for 1 ms, 256 in flight", RATE, loads.locking()),
     *(Row(f"an awaited stream of 200 B items {way} the handler", ITEMS, loads.items(GRID, mode),
           (loads.items(GRPC, mode),)) for way, mode in (("from", "oneway"), ("to", "upload"))),
-    *(Row(f"a listing of 100 structs, {p} in flight", RATE, loads.listing(GRID, p), (loads.listing(GRPC, p),))
-      for p in (8, 16)),
+    featured(Row("a listing of 100 structs, 8 in flight", RATE, LISTING, (loads.listing(GRPC),))),
     Row("a 1 MiB string to a quorum of 3, 4 in flight", RATE, loads.quorum()),
+    Row("4 KiB string, one call at a time", P50, echo(GRID, 1, 4 * KIB)),
+    Row("4 KiB attachment, one call at a time", P50, echo(ATTACHED, 1, 4 * KIB)),
     BY_SIZE[4 * KIB],
     Row("4 KiB attachment, 64 in flight", EACH_WAY, echo(ATTACHED, 64, 4 * KIB)),
-    BY_SIZE[64 * KIB],
+    featured(BY_SIZE[64 * KIB]),
     Row("64 KiB attachment, 16 in flight", EACH_WAY, echo(ATTACHED, 16, 64 * KIB)),
+    Row("128 KiB reads into the caller's memory, 8 in flight", ONE_WAY, loads.calls(GRID, "get", 8, 128 * KIB)),
     BY_SIZE[4 * MIB],
     Row("4 MiB attachment over TLS, 2 in flight", EACH_WAY, echo(ATTACHED.with_tls(), 2, 4 * MIB),
         (echo(GRPC.with_tls(), 2, 4 * MIB),)),
-    Row("1 MiB puts, 4 in flight", ONE_WAY, put(GRID), (put(GRPC), put(RAW_TCP))),
+    featured(Row("1 MiB puts, 4 in flight", ONE_WAY, put(GRID), (put(GRPC), put(RAW_TCP)))),
     Row("1 MiB puts, unchecked", ONE_WAY, put(UNCHECKED), (put(RAW_TCP),)),
     Row("1 MiB puts beside a small call every 2 ms", ONE_WAY, put(BESIDE_SMALL)),
     Row("the small calls beside those puts", SMALL_P99, put(BESIDE_SMALL)),
@@ -93,6 +105,13 @@ BY_RATE = {rate: Row(f"512 B, {rate:,} calls/s offered", P50, loads.open_loop(GR
                      tuple(loads.open_loop(peer, rate) for peer in (GRPC, ZMQ)))
            for rate in (1_000, 5_000, 20_000, 100_000)}
 
+# The changes that make listings faster, by their titles.
+FASTER_LISTINGS = {"handler and completions on the I/O threads": loads.on_io_threads(LISTING),
+                   "jemalloc at both ends": loads.with_jemalloc(LISTING),
+                   "`SharedResponse`": loads.with_shared_response(LISTING)}
+
+SHAPES = ("listing", "request", "object", "log", "integers", "doubles")
+
 
 def unique(found: list[Case]) -> list[Case]:
     return list(dict.fromkeys(found))
@@ -103,7 +122,9 @@ def table_cases() -> list[Case]:
 
 
 def headline_cases() -> list[Case]:
-    return [*table_cases(), *(case for row in BY_RATE.values() for case in row.cases), *map(loads.dispatch, (1, 2))]
+    plotted = [case for row in BY_RATE.values() for case in (row.grid, *row.peers)]
+    return unique([*table_cases(), *FASTER_LISTINGS.values(), *plotted,
+                   *beside_release([*map(loads.codec, SHAPES), loads.COMPILATION])])
 
 
 ASKS_IN_FLIGHT = (1, 256)
@@ -141,7 +162,7 @@ def further_cases(echoes: list[tuple[int, int]], names: tuple[int, ...] = (1_000
     for count in SUBSCRIBERS:
         found += [*beside_release([loads.publish(TOPIC, count)]), loads.publish(NATS, count)]
     found += [loads.ask(system, p) for p in ASKS_IN_FLIGHT for system in (ACTOR, CAF)]
-    found += REPLICA_READS
+    found += [*REPLICA_READS, loads.dispatch(1), loads.dispatch(2)]
     found += [loads.threads(1, 1), loads.threads(2, 4), loads.CIPHER, loads.IDLE_STREAMS, loads.IDLE_CONNECTIONS]
     return unique([*found, *overload_cases(), *beside_release([loads.node_echo(), loads.node_large_echo()])])
 
@@ -155,7 +176,7 @@ def smoke_cases() -> list[Case]:
     found += [file_copy(system, direction, 4 * MIB) for direction in ("get", "put")
               for system in ("grid", "grid unchecked", "tcp")]
     found += [*(loads.overload(system, 2) for system in loads.OVERLOADED), loads.replica_reads(True, False),
-              put(BESIDE_SMALL)]
+              put(BESIDE_SMALL), loads.with_shared_response(LISTING)]
     return unique([dataclasses.replace(case, timing=None) for case in found])
 
 

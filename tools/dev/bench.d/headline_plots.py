@@ -18,7 +18,7 @@ KEEPS_UP = 0.95  # of the offered rate. Below it the latency only tells how long
 def curves_of(run: Run, rows: dict[int, cases.Row], key: str) -> Curves:
     curves: Curves = {}
     for x, row in rows.items():
-        for case in row.cases:
+        for case in (row.grid, *row.peers):
             report = run.median(case)
             if report.get(key) and report["rps"] >= KEEPS_UP * (report.get("rate") or 0):
                 title = loads.PEER_TITLES.get(case.system, "grid")

@@ -71,6 +71,8 @@ class Case:
     timing: tuple[str, str] | None = None  # its own warm-up and duration, in place of those of the run
     client: str | None = None  # "gridctl" for a gridnode; otherwise the program is its own client
     released: bool = False  # the programs are those of the last release; with a `client`, those of --release
+    preload: str = ""  # the name of a library for the LD_PRELOAD of both ends
+    cost: str = ""  # the key of a figure that codec_costs.py measures once, outside the rounds
 
     @property
     def name(self) -> str:
@@ -79,6 +81,28 @@ class Case:
 
 def of_release(case: Case) -> Case:
     return dataclasses.replace(case, system=case.system.replace("grid", "release"), released=True)
+
+
+def on_io_threads(case: Case) -> Case:
+    """A case of bench_default, with its handler and its completions on the I/O threads."""
+    run = tuple(word for word in case.run if word not in BLOCKING.flags)
+    return dataclasses.replace(case, system=f"{case.system} on I/O threads", run=(*run, "--caller", "callback"),
+                               serve=("--io-thread",), options=(*case.options, "run_on=kIoThread", "callbacks"))
+
+
+def with_jemalloc(case: Case) -> Case:
+    return dataclasses.replace(case, system=f"{case.system} with jemalloc", preload="jemalloc",
+                               options=(*case.options, "jemalloc"))
+
+
+def with_shared_response(case: Case) -> Case:
+    return dataclasses.replace(case, system=f"{case.system} with SharedResponse", serve=("--shared-response",))
+
+
+def grpc_form(case: Case) -> str:
+    """The API of gRPC's server, and the type of its messages."""
+    api = "synchronous" if "--sleep" in (case.serve or ()) else "callback"
+    return f"{api}, {'Protobuf' if 'list' in case.run else 'bytes'}"
 
 
 def bytes_text(size: int) -> str:
@@ -96,7 +120,9 @@ def calls(system: System, mode: str, inflight: int, size: int) -> Case:
 
 def echo(system: System, inflight: int, size: int = 512) -> Case:
     # With one call in flight, a program in the README's form blocks.
-    return calls(BLOCKING if system == GRID and inflight == 1 else system, "echo", inflight, size)
+    if system in (GRID, ATTACHED) and inflight == 1:
+        system = dataclasses.replace(system, flags=(*system.flags, *BLOCKING.flags))
+    return calls(system, "echo", inflight, size)
 
 
 def put(system: System) -> Case:
@@ -117,7 +143,7 @@ def computing() -> Case:
 def sleeping(system: System) -> Case:
     case = dataclasses.replace(echo(system, 256), load="sleep 5 ms P=256")
     if system == GRPC:
-        return dataclasses.replace(case, serve=("--sleep",))
+        return dataclasses.replace(case, serve=("--sleep",), options=("MAX_POLLERS=512",))
     return dataclasses.replace(case, run=(*case.run, "--handler", "sleep"))
 
 
@@ -131,7 +157,7 @@ def items(system: System, mode: str) -> Case:
     return dataclasses.replace(calls(system, mode, 1, 200), load=f"{mode} 200 B items")
 
 
-def listing(system: System, inflight: int = 16) -> Case:
+def listing(system: System, inflight: int = 8) -> Case:
     return dataclasses.replace(calls(system, "list", inflight, 0), load=f"list 100 structs P={inflight}")
 
 
@@ -267,4 +293,10 @@ def dispatch(io_threads: int) -> Case:
     return dataclasses.replace(case, own_cores=io_threads)
 
 
+def codec(shape: str) -> Case:
+    """Encodes, decodes and frees one message."""
+    return dataclasses.replace(micro(f"codec, {shape}", "struct_bench", f"Counted/{shape}"), cost="instructions")
+
+
+COMPILATION = Case("codec, 20 nested structs", "grid", "struct_bench", (), cost="compile_s")
 CIPHER = micro("AES-256-GCM", "connection_bench", "Cipher", "openssl")

@@ -17,6 +17,7 @@ VERSION_COMMANDS = {
     "ZeroMQ": ("pkg-config", "--modversion", "libzmq"),
     "CAF": ("dpkg-query", "--show", "--showformat=${Version}", "libcaf-dev"),
     "NATS": ("nats-server", "--version"),
+    "jemalloc": ("dpkg-query", "--show", "--showformat=${Version}", "libjemalloc2"),
     "OpenSSL": ("pkg-config", "--modversion", "openssl"),
 }
 

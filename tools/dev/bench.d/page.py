@@ -1,5 +1,6 @@
 """Writes the results of a run between the marks of a Markdown page, and its plots beside the page."""
 
+import dataclasses
 import pathlib
 import textwrap
 
@@ -23,8 +24,14 @@ def is_long_enough(duration: str) -> bool:
 
 
 def shows(case: loads.Case) -> bool:
-    """A page describes the present code only, and leaves out a case whose own fixed round is too short."""
-    return not case.released and (case.timing is None or is_long_enough(case.timing[1]))
+    """A page leaves out a case whose own fixed round is too short."""
+    return case.timing is None or is_long_enough(case.timing[1])
+
+
+def without_release(run: Run) -> Run:
+    """A page describes the present code only."""
+    return dataclasses.replace(run, reports={case: each for case, each in run.reports.items() if not case.released},
+                               notes=[note for note in run.notes if "release" not in note])
 
 
 def split_at_marks(path: pathlib.Path) -> tuple[str, str]:
@@ -80,7 +87,8 @@ def headline_parts(page: pathlib.Path, run: Run) -> list[str]:
     return [tables.as_markdown(tables.headline(run)),
             *plot(page, "latency", headline_plots.latency(run)),
             *plot(page, "throughput", headline_plots.throughput(run)),
-            *(["## Where a peer is ahead\n", "".join(ahead)] if ahead else [])]
+            *(["## Where a peer is ahead\n", "".join(ahead)] if ahead else []),
+            *section("Listings beyond the defaults", tables.faster_listings(run))]
 
 
 def further_parts(page: pathlib.Path, run: Run) -> list[str]:
@@ -96,8 +104,16 @@ def further_parts(page: pathlib.Path, run: Run) -> list[str]:
             *section("Results", tables.all_cases(run, without={*asks, *topics, *reads}))]
 
 
+def write_readme(readme: pathlib.Path, run: Run) -> None:
+    head, tail = split_at_marks(readme)
+    table = tables.as_markdown(tables.headline(run, brief=True))
+    origin = paragraph(f"Each figure is the median of {run.rounds} rounds of {run.duration} ({run.machine['cpu']}).")
+    readme.write_text(f"{head}{BEGIN}\n{table}\n{origin}{END}{tail}", encoding="utf-8")
+
+
 def write(page: pathlib.Path, run: Run, headline: bool) -> None:
     """Nothing of an earlier run stays, except a plot that the page shows outside the marks."""
+    run = without_release(run)
     head, tail = split_at_marks(page)
     for path in (plot_path(page, name) for name in PLOTS):
         if path.name not in head + tail:

@@ -9,8 +9,8 @@ import shutil
 import subprocess
 from collections.abc import Callable, Collection
 
-COMMIT = "e983cf78"
-VERSION = "0.4.0"
+COMMIT = "7bc59851"
+VERSION = "0.5.0"
 
 
 def programs_folder(folder: pathlib.Path) -> pathlib.Path:

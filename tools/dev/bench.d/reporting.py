@@ -51,7 +51,8 @@ def as_text(run: Run, judged: list[Judged]) -> str:
     parts = [describe(run) + "\n", tables.as_text(tables.all_cases(run))]
     if curves := overload_curves(run):
         parts.append(overload_plot.as_text(curves, loads.CAPACITY, loads.DEADLINE_MS))
-    parts += [tables.as_text(rows) for rows in (tables.counts(run), tables.targets(judged)) if len(rows) > 1]
+    parts += [tables.as_text(rows) for rows in (tables.counts(run), tables.codec_costs(run), tables.targets(judged))
+              if len(rows) > 1]
     return "\n".join(parts) + "".join(f"\nnote: {note}" for note in run.notes)
 
 

@@ -1,6 +1,7 @@
 """Runs one case: a server and a client, each on cores of its own; or a program without a server."""
 
 import contextlib
+import ctypes.util
 import dataclasses
 import json
 import os
@@ -21,7 +22,6 @@ Command = Sequence[str | pathlib.Path]
 
 LIMIT = 30  # seconds, for what takes no time of its own
 STOP_LIMIT = 3  # seconds from SIGTERM to SIGKILL
-LACKS = "which this version of the library lacks"  # bench/e2e/unchecked.h
 
 
 class Failed(Exception):
@@ -168,6 +168,9 @@ def client_command(case: Case, folder: pathlib.Path, port: int, pids: list[int])
 
 def measure(case: Case, settings: Settings) -> Report:
     """One repetition: the report of the case's program."""
+    if case.preload:
+        preload = f"LD_PRELOAD={ctypes.util.find_library(case.preload)}"
+        settings = dataclasses.replace(settings, wrapper=("env", preload, *settings.wrapper))
     with tempfile.TemporaryDirectory() as scratch:
         return measure_with(case, settings, ("--tls", os.path.join(scratch, "certificate.pem")) if case.tls else ())
 

@@ -5,7 +5,7 @@ from collections.abc import Collection
 import cases
 import loads
 from loads import Case
-from results import Run, Spread
+from results import Run, Spread, spread
 from targets import Judged
 
 Table = list[list[str]]
@@ -40,16 +40,36 @@ def with_range(value: Spread | None) -> str:
     return number(value.median) + ("" if value.low == value.high else f" ({short(value.low)}–{short(value.high)})")
 
 
-def headline(run: Run) -> Table:
-    titles = ["gRPC", "ZeroMQ", "Cap'n Proto", "plain TCP"]
-    rows = [["load", "figure", "grid", *titles]]
+def headline(run: Run, brief: bool = False) -> Table:
+    """The brief table is the README's. It has fewer rows, and no ranges."""
+    def cell(case: Case, key: str) -> str:
+        return number(run.median(case).get(key)) if brief else with_range(spread(run.values(case, key)))
+
+    titles = ["grid", "grid on I/O threads", "gRPC", "gRPC's form", "ZeroMQ", "Cap'n Proto", "plain TCP"]
+    rows = [["load", "figure", *titles]]
     for row in cases.HEADLINE:
-        key = row.figure.key
-        peers = {loads.PEER_TITLES[peer.system]: run.median(peer).get(key) for peer in row.peers}
-        if run.median(row.grid):
-            rows.append([row.title, row.figure.title, number(run.median(row.grid).get(key)),
-                         *(number(peers.get(title)) for title in titles)])
+        if not run.median(row.grid) or (brief and not row.in_readme):
+            continue
+        systems = {"grid": row.grid, "grid on I/O threads": loads.on_io_threads(row.grid),
+                   **{loads.PEER_TITLES[peer.system]: peer for peer in row.peers}}
+        cells = {title: cell(case, row.figure.key) for title, case in systems.items()}
+        if cells.get("gRPC"):
+            cells["gRPC's form"] = loads.grpc_form(systems["gRPC"])
+        rows.append([row.title, row.figure.title, *(cells.get(title, "") for title in titles)])
     return rows
+
+
+def faster_listings(run: Run) -> Table:
+    return [["[change](#getting-more-speed)", "calls/s", "rate vs the default", "server CPU per call vs the default"],
+            *([title, number(run.median(case)["rps"]),
+               *(with_range(run.ratio(case, cases.LISTING, key)) for key in ("rps", "server_cpu_us"))]
+              for title, case in cases.FASTER_LISTINGS.items() if run.median(case))]
+
+
+def codec_costs(run: Run) -> Table:
+    return [["load", "system", "instructions", "compiler CPU s"],
+            *([case.load, case.system, *(number(run.median(case).get(key)) for key in ("instructions", "compile_s"))]
+              for case in run.measured() if case.cost)]
 
 
 def counts(run: Run) -> Table:

@@ -4,8 +4,7 @@ import dataclasses
 
 import cases
 import loads
-from loads import (ATTACHED, BESIDE_SMALL, GRID, GRID_OVERLOAD, GRPC, IO, KIB, MIB, RAW_TCP, UNCHECKED, Case, echo,
-                   of_release, overload, put)
+from loads import ATTACHED, GRID, GRID_OVERLOAD, GRPC, IO, KIB, MIB, Case, echo, of_release, overload
 from results import Run, Spread, ratio, spread
 
 
@@ -27,38 +26,37 @@ class Target:
     at_least: bool = True
     cipher: Case | None = None
     peak: tuple[Case, ...] = ()
-    alternative: "Target | None" = None  # takes the place of this target if only the alternative is met
 
     @property
     def is_ratio(self) -> bool:
         return bool(self.against or self.peak)
 
 
-# The ratios to the release that are wanted of the headline rows. Any other row must be no worse, within the noise.
-GAINS = {loads.connections(GRID): 0.8, loads.open_loop(GRID, 300): 0.8, loads.listing(GRID, 8): 1.3, put(GRID): 1.3}
-# Where plain TCP leaves no room for the gain, it is enough to come close to it.
-ALTERNATIVES = {put(GRID): Target("rate vs raw TCP, instead of release", put(GRID), put(RAW_TCP), "rps", 0.85)}
 NOISE = 0.1
+# The codec's instructions, as a ratio to the release. The other shapes must need no more than with the release.
+CODEC_BOUNDS = {"listing": 0.85, "integers": 0.55, "doubles": 0.2}
 
 
-def against_release(row: cases.Row) -> Target:
+def no_worse_than_release(row: cases.Row) -> Target:
     figure = row.figure
-    bound = GAINS.get(row.grid, 1 + NOISE if figure.less_is_better else 1 - NOISE)
-    return Target(f"{figure.noun} vs release", row.grid, of_release(row.grid), figure.key, bound,
-                  at_least=not figure.less_is_better, alternative=ALTERNATIVES.get(row.grid))
+    return Target(f"{figure.noun} vs release", row.grid, of_release(row.grid), figure.key,
+                  1 + NOISE if figure.less_is_better else 1 - NOISE, at_least=not figure.less_is_better)
+
+
+def cheaper_than_release(noun: str, case: Case, bound: float) -> Target:
+    return Target(f"{noun} vs release", case, of_release(case), case.cost, bound, at_least=False)
 
 
 HEADLINE = [
-    *map(against_release, cases.HEADLINE),
-    Target("rate vs one thread", loads.dispatch(2), loads.dispatch(1), "items_per_second", 1.5),
-    Target("rate vs a string", echo(ATTACHED, 64, 4 * KIB), echo(GRID, 64, 4 * KIB), "rps", 0.9),
-    Target("rate vs raw TCP", put(GRID), put(RAW_TCP), "rps", 0.75),
-    Target("rate vs raw TCP", put(UNCHECKED), put(RAW_TCP), "rps", 0.9),
-    Target("rate vs the puts alone", put(BESIDE_SMALL), put(GRID), "rps", 0.9),
+    *(cheaper_than_release("instructions", loads.codec(shape), CODEC_BOUNDS.get(shape, 1)) for shape in cases.SHAPES),
+    cheaper_than_release("compile time", loads.COMPILATION, 0.65),
+    Target("p50 vs a string", echo(ATTACHED, 1, 4 * KIB), echo(GRID, 1, 4 * KIB), "p50_us", 1.05, at_least=False),
+    *map(no_worse_than_release, cases.HEADLINE),
 ]
 
 TLS_BOUNDS = {(256, 512): 0.47, (1024, 32): 0.8, (16, 64 * KIB): 0.31}
 FURTHER = [
+    Target("rate vs one thread", loads.dispatch(2), loads.dispatch(1), "items_per_second", 1.5),
     *(Target("rate vs no TLS", echo(IO.with_tls(), *load), echo(IO, *load), "rps", bound)
       for load, bound in TLS_BOUNDS.items()),
     *(Target("rate vs no TLS plus cipher time", echo(IO.with_tls(), *load), echo(IO, *load), "bytes_per_s", 0.7,
@@ -104,15 +102,10 @@ def bases(target: Target, run: Run) -> list[float | None]:
             for rate, cipher in zip(plain, run.values(target.cipher, "bytes_per_second"))]
 
 
-def judge_alone(target: Target, run: Run) -> Judged:
+def judge(target: Target, run: Run) -> Judged:
     values = run.values(target.case, target.key)
     if not target.is_ratio:
         return Judged(target, spread(values))
     # A server that completes nothing has no peak, and must still miss its target.
     return Judged(target, spread([0 if value == 0 and target.peak else ratio(value, base)
                                   for value, base in zip(values, bases(target, run))]))
-
-
-def judge(target: Target, run: Run) -> Judged:
-    judged = [judge_alone(each, run) for each in (target, target.alternative) if each]
-    return next((each for each in judged if each.verdict == PASS), judged[0])
