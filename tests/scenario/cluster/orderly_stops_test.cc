@@ -657,7 +657,7 @@ class StopsRun {
         process->missed = publisher.Stats().missed;
       if (history_.AnyBusy()) {
         last_work = Now();
-      } else if (WhyNotReady().empty() && history_.Losses().empty()) {
+      } else if (WhyNotReady().empty() && history_.Losses().empty() && !history_.AnyEnding()) {
         break;
       }
     }
@@ -691,6 +691,10 @@ class StopsRun {
     }
     if (!simulation_.RunUntil(starts_ended, minutes(2)))
       found.emplace("leftovers", "a start does not end");
+    // Kept publications may still arrive, and a running handler holds the buffer of its message.
+    const auto quiet = [this] { return history_.IsQuietSince(Now() - milliseconds(100)); };
+    if (!simulation_.RunUntil(quiet, minutes(2)))
+      found.emplace("leftovers", "the handlers do not end");
     const bool failed_before = ::testing::Test::HasFailure();
     ExpectStopFreesEverything(simulation_.cluster());
     if (!failed_before && ::testing::Test::HasFailure()) found.emplace("leftovers", "see above");

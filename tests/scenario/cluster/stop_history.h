@@ -203,6 +203,17 @@ class History {
     return std::any_of(holders.begin(), holders.end(),
                        [](const Holder& one) { return one.busy(); });
   }
+  bool IsQuietSince(TimePoint since) const {
+    return std::none_of(holders.begin(), holders.end(),
+                        [since](const Holder& one) { return one.busy() || one.last_used > since; });
+  }
+  // Whether a holder has lost its lease, and its hook still runs or waits for a permit. Check can
+  // judge it only after its OnStop.
+  bool AnyEnding() const {
+    return std::any_of(holders.begin(), holders.end(), [](const Holder& one) {
+      return one.lives() && one.has_hook && (one.has_handled || one.loaded) && !one.lease.valid();
+    });
+  }
   bool AnyStopping() const {
     return std::any_of(processes.begin(), processes.end(),
                        [](const Process& one) { return one.stopping(); });
