@@ -1,5 +1,6 @@
 #include "grid/node/subscriber_moves.h"
 
+#include <algorithm>
 #include <memory>
 #include <utility>
 #include <vector>
@@ -17,16 +18,18 @@ bool SubscriberMoves::Advance() {
       static_cast<SystemCore&>(parts_.actors().host()).subscription_ends().TakeRetired(ended);
   for (RetiredSubscriber& subscriber : ended) {
     if (!HasHost(subscriber)) continue;
-    waiting_.push_back(std::move(subscriber));
+    waiting_.push_back({std::move(subscriber)});
     progress_ = now;
   }
   std::erase_if(starting_, [&](Move& move) { return TakeOutcome(move, now); });
   if (now >= end_) return false;
-  const size_t most = now < hurry_ ? kAtOnce : kAtOnceInHurry;
+  if (!waiting_.empty()) CheckSlowStarts(now);
+  const size_t most =
+      std::min((now < hurry_ ? kAtOnce : kAtOnceInHurry) + kAtOnce * failures_, kMostAfterFailures);
   for (; !waiting_.empty() && starting_.size() < most; waiting_.pop_front()) {
-    if (!HasHost(waiting_.front())) continue;
-    if (!waiting_.front().IsReleased()) break;
-    Start(waiting_.front());
+    if (!HasHost(waiting_.front().subscriber)) continue;
+    if (!waiting_.front().subscriber.IsReleased()) break;
+    Start(std::move(waiting_.front()));
   }
   if (waiting_.empty() && starting_.empty()) return now < noticed_;
   return now < progress_ + kLongestStall;
@@ -46,29 +49,58 @@ bool SubscriberMoves::HasHost(const RetiredSubscriber& subscriber) const {
   return Place(kind->placement, *view, query).ok();
 }
 
-void SubscriberMoves::Start(const RetiredSubscriber& subscriber) {
-  StartRequest request{.name = subscriber.actor->target().name};
-  request.policy.deadline = kRequestTimeout;
+void SubscriberMoves::Start(Move move) {
+  StartRequest request{.name = move.subscriber.actor->target().name};
+  request.policy.deadline = ++move.requests == 2 ? kSecondRequestTimeout : kRequestTimeout;
   request.policy.back_off.first = std::chrono::milliseconds(1);
   request.policy.retry_maybe_executed = request.policy.retry_executed = true;
   request.running.emplace();  // as for a call, the hashes of the names spread the actors
-  const auto outcome = std::make_shared<std::promise<absl::Status>>();
-  starting_.push_back({subscriber, outcome->get_future()});
+  const auto outcome = std::make_shared<std::promise<absl::StatusOr<StartResult>>>();
+  move.outcome = outcome->get_future();
+  starting_.push_back(std::move(move));
   parts_.starter().Start(request, [outcome](const absl::StatusOr<StartResult>& started) {
-    outcome->set_value(started.status());
+    outcome->set_value(started);
   });
 }
 
 bool SubscriberMoves::TakeOutcome(Move& move, TimePoint now) {
   if (move.outcome.wait_for(std::chrono::seconds(0)) != std::future_status::ready) return false;
-  const absl::Status status = move.outcome.get();
+  const absl::StatusOr<StartResult> started = move.outcome.get();
+  const absl::Status& status = started.status();
   if (status.ok()) {
     progress_ = now;
     noticed_ = now + kTimeToNotice;
+    if (started->already_running) slow_.push_back(move.subscriber.actor->target().name);
   } else if (absl::IsDeadlineExceeded(status) && DeliveryOf(status) != Delivery::kExecuted) {
-    waiting_.push_front(move.subscriber);
+    waiting_.push_front(std::move(move));
+  } else if (!absl::IsResourceExhausted(status) || DeliveryOf(status) == Delivery::kExecuted) {
+    ++failures_;  // a host at its limits is no reason to request more
   }
   return true;
+}
+
+void SubscriberMoves::CheckSlowStarts(TimePoint now) {
+  if (still_held_.valid()) {
+    if (still_held_.wait_for(std::chrono::seconds(0)) != std::future_status::ready) return;
+    const std::vector<Name> held = still_held_.get();
+    failures_ += looked_up_ - held.size();
+    slow_.insert(slow_.begin(), held.begin(), held.end());
+  }
+  if (slow_.empty() || now < next_lookup_) return;
+  next_lookup_ = now + kLookupInterval;
+  if (slow_.size() > kMostSlowStarts) slow_.erase(slow_.begin(), slow_.end() - kMostSlowStarts);
+  looked_up_ = slow_.size();
+  const auto outcome = std::make_shared<std::promise<std::vector<Name>>>();
+  still_held_ = outcome->get_future();
+  auto resolved = [outcome, names = slow_](const absl::StatusOr<Resolution>& found) mutable {
+    std::erase_if(names, [&](const Name& name) {
+      return found.ok() && found->complete && !found->stale &&
+             !std::ranges::binary_search(found->entries, name, std::less<>(), &Entry::name);
+    });
+    outcome->set_value(std::move(names));
+  };
+  parts_.directory().Resolve(Selector::Of(std::exchange(slow_, {})), kRequestTimeout,
+                             std::move(resolved));
 }
 
 }  // namespace grid::internal

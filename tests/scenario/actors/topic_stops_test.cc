@@ -564,6 +564,44 @@ TEST(OwnSubscriptionsTest, FailedStartsDoNotDelayTheStopAndTheLossIsCounted) {
   EXPECT_EQ(chat.publisher->Stats().missed, 12u);
 }
 
+TEST(OwnSubscriptionsTest, FailingStartsDoNotAddUpAndTheOtherUsersStillMove) {
+  for (const int ms : {250, 500, 1'000, 3'000}) {
+    SCOPED_TRACE(ms);
+    const milliseconds time(ms);
+    Chat chat(400);
+    chat.hook = Duration(0);
+    chat.MakePublisher(kClient, /*groups=*/false);
+    // By name, this user is the last one.
+    chat.on_start = [time](ActorContext& context) {
+      if (context.name().text() == Audit(99)) return JoinTopics(context, Duration(0), 0);
+      return FailAfter(time);
+    };
+    chat.BeginStop(chat.host);
+    EXPECT_EQ(chat.AwaitStop(chat.host), absl::OkStatus());
+    EXPECT_LT(chat.took[chat.host], time + seconds(3));
+    chat.Publish(1);
+    chat.simulation.RunFor(seconds(5));
+    EXPECT_EQ(chat.received[Audit(99)], (std::multiset<int>{0, 1}));
+  }
+}
+
+TEST(OwnSubscriptionsTest, SlowStartsThatSucceedKeepTheirPace) {
+  Chat chat(200);
+  chat.hook = Duration(0);
+  chat.MakePublisher(kClient, /*groups=*/false);
+  int begun = 0;
+  chat.on_start = [&begun](ActorContext& context) {
+    ++begun;
+    return JoinTopics(context, seconds(2), 0);
+  };
+  chat.BeginStop(chat.host);
+  chat.simulation.RunFor(milliseconds(3'700));
+  EXPECT_EQ(begun, 4 * 32);
+  chat.Publish(3);
+  EXPECT_EQ(chat.AwaitStop(chat.host), absl::OkStatus());
+  chat.ExpectEachUserHasEachMessageOnce();
+}
+
 TEST(OwnSubscriptionsTest, StopOfAllMembersDoesNotWaitForAHost) {
   Chat chat(4);
   for (int node = 0; node < kClient; ++node) chat.BeginStop(node);
