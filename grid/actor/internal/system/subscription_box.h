@@ -48,6 +48,9 @@ class SubscriptionBox final : public ResidentBox {
   // Whether the box has ended, and the directory no longer lists it.
   bool released() const { return released_; }
   void SetReleased() { released_ = true; }
+  // Whether a publisher that does not know kFollowsActor has sent to it.
+  bool has_older_publisher() const { return older_publisher_; }
+  void SetOlderPublisher() { older_publisher_ = true; }
 
   bool Put(Letter&& letter) override {
     if (const auto actor = Receiver()) return actor->Put(std::move(letter));
@@ -80,7 +83,7 @@ class SubscriptionBox final : public ResidentBox {
   const std::weak_ptr<ResidentBox> actor_;
   const std::optional<LeaseToken> actor_lease_;  // of an exclusive actor
   const std::shared_ptr<WaitingList> registered_;
-  std::atomic<bool> closed_{false}, released_{false};
+  std::atomic<bool> closed_{false}, released_{false}, older_publisher_{false};
   std::atomic<Ending> ending_{Ending::kOnPurpose};
 };
 

@@ -7,6 +7,7 @@
 #include "absl/container/inlined_vector.h"
 #include "absl/strings/str_cat.h"
 #include "grid/actor/internal/send/actor_protocol.h"
+#include "grid/actor/internal/system/subscription_box.h"
 #include "grid/actor/internal/topics/topic_session.h"
 #include "handlers/delivery.h"
 #include "handlers/recycling_allocator.h"
@@ -219,6 +220,8 @@ void TopicServer::Cursor::Advance(Lock& lock) {
     // For each frame, because the subscriber may have registered again under another epoch.
     if (box_ == nullptr || run.next == 0) {
       auto found = server_.residents_->Find(target_.name, target_.epoch, &session_->sender());
+      auto* const subscription = dynamic_cast<SubscriptionBox*>(found.get());
+      if (subscription != nullptr && !session_->follows_actors) subscription->SetOlderPublisher();
       if (found != box_ && box_ != nullptr) released.push_back(std::move(box_));
       box_ = std::move(found);
     }

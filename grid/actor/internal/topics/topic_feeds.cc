@@ -611,7 +611,8 @@ void PublisherCore::Open(const MemberPtr& member) {
                    .incarnation = incarnation_,
                    .acknowledge = static_cast<uint8_t>(policy.acknowledge),
                    .timeout_ms = static_cast<uint32_t>(policy.deadline.count()),
-                   .from = to_->from().has_value() ? to_->from()->text() : ""},
+                   .from = to_->from().has_value() ? to_->from()->text() : "",
+                   .follows_actors = true},
          open)
       .IgnoreError();
   // Pump keeps this object.

@@ -41,7 +41,8 @@ struct TopicOpen {
   uint8_t acknowledge = 0;                  // Acknowledgement
   uint32_t timeout_ms = 0;                  // for each message, once it is a subscriber's next one
   std::string from = {};                    // the actor that publishes; empty: none
-  MSGPACK_DEFINE_ARRAY(publisher, incarnation, acknowledge, timeout_ms, from);
+  bool follows_actors = false;              // the publisher knows kFollowsActor
+  MSGPACK_DEFINE_ARRAY(publisher, incarnation, acknowledge, timeout_ms, from, follows_actors);
 };
 
 struct SlotTarget {

@@ -67,6 +67,7 @@ class TopicServer::Session final : public std::enable_shared_from_this<Session> 
           const InterceptorChain* interceptors)
       : server(std::move(owner)),
         acknowledge(static_cast<Acknowledgement>(open.acknowledge)),
+        follows_actors(open.follows_actors),
         timeout(open.timeout_ms),
         stream_(std::move(stream)),
         sender_(std::move(sender)),
@@ -92,6 +93,7 @@ class TopicServer::Session final : public std::enable_shared_from_this<Session> 
 
   const std::shared_ptr<TopicServer> server;
   const Acknowledgement acknowledge;
+  const bool follows_actors;  // see TopicOpen
   const std::chrono::milliseconds timeout;
 
  private:
