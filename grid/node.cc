@@ -17,7 +17,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "grid/actor/internal/host/actor_host.h"
-#include "grid/actor/internal/system/subscription_box.h"
+#include "grid/actor/internal/host/subscription_box.h"
 #include "grid/base/host_url.h"
 #include "grid/discovery/internal/seeds.h"
 #include "grid/loop/io_strand.h"

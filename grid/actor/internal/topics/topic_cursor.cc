@@ -6,8 +6,8 @@
 
 #include "absl/container/inlined_vector.h"
 #include "absl/strings/str_cat.h"
+#include "grid/actor/internal/host/subscription_box.h"
 #include "grid/actor/internal/send/actor_protocol.h"
-#include "grid/actor/internal/system/subscription_box.h"
 #include "grid/actor/internal/topics/topic_session.h"
 #include "handlers/delivery.h"
 #include "handlers/recycling_allocator.h"

@@ -1,8 +1,8 @@
 // SubscriptionBox: the name below a topic that ActorContext::Subscribe registers. Its messages go
 // straight into the actor's mailbox, so publishers see an ordinary subscriber. It ends with its actor.
 // Any thread.
-#ifndef GRID_GRID_ACTOR_INTERNAL_SYSTEM_SUBSCRIPTION_BOX_H_
-#define GRID_GRID_ACTOR_INTERNAL_SYSTEM_SUBSCRIPTION_BOX_H_
+#ifndef GRID_GRID_ACTOR_INTERNAL_HOST_SUBSCRIPTION_BOX_H_
+#define GRID_GRID_ACTOR_INTERNAL_HOST_SUBSCRIPTION_BOX_H_
 
 #include <atomic>
 #include <map>
@@ -96,4 +96,4 @@ struct ActorSubscriptions {
 
 }  // namespace grid::internal
 
-#endif  // GRID_GRID_ACTOR_INTERNAL_SYSTEM_SUBSCRIPTION_BOX_H_
+#endif  // GRID_GRID_ACTOR_INTERNAL_HOST_SUBSCRIPTION_BOX_H_
