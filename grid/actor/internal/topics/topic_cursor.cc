@@ -220,8 +220,9 @@ void TopicServer::Cursor::Advance(Lock& lock) {
     // For each frame, because the subscriber may have registered again under another epoch.
     if (box_ == nullptr || run.next == 0) {
       auto found = server_.residents_->Find(target_.name, target_.epoch, &session_->sender());
-      auto* const subscription = dynamic_cast<SubscriptionBox*>(found.get());
-      if (subscription != nullptr && !session_->follows_actors) subscription->SetOlderPublisher();
+      if (found != box_ && !session_->follows_actors) {
+        if (auto* const own = dynamic_cast<SubscriptionBox*>(found.get())) own->SetOlderPublisher();
+      }
       if (found != box_ && box_ != nullptr) released.push_back(std::move(box_));
       box_ = std::move(found);
     }
