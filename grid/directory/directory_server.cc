@@ -8,6 +8,7 @@
 
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
+#include "grid/base/creation_order.h"
 #include "grid/directory/internal/client/reregistration.h"
 #include "grid/directory/internal/election/election_rounds.h"
 #include "grid/directory/internal/epoch_range.h"
@@ -27,14 +28,14 @@ class ServedWatch;
 struct OpenWatches {
   const std::shared_ptr<RegistryHost> host;
   boost::asio::io_context& io;
-  std::set<std::shared_ptr<ServedWatch>> watches = {};
+  std::set<std::shared_ptr<ServedWatch>, OldestFirst> watches = {};
   std::map<std::string, size_t> readers = {};  // by selector
 };
 
 // Sends the events of one watch, one message at a time: what the reader has no room for waits in
 // the table's WatchView, which is bounded. What it waits for does not keep it; OpenWatches do. On the
 // thread of `gate`.
-class ServedWatch final : public std::enable_shared_from_this<ServedWatch> {
+class ServedWatch final : public CreationNumber, public std::enable_shared_from_this<ServedWatch> {
  public:
   ServedWatch(std::shared_ptr<IoGate> gate, WatchStream stream, Selector selector, WatchUse use)
       : gate_(std::move(gate)),

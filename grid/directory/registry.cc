@@ -277,7 +277,7 @@ Entry Registry::Insert(Session& session, const RegisterCall& call) {
 
 template <typename Change>
 void Registry::ChangeViews(const Name& name, Change change) {
-  internal::ForEachAbove(watches_by_key_, name, [&](const std::set<Watch*>& watches) {
+  internal::ForEachAbove(watches_by_key_, name, [&](const auto& watches) {
     for (Watch* watch : watches) {
       change(watch->view_);
       if (watch->ready()) watch->notify_();

@@ -39,6 +39,7 @@
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
 #include "grid/base/clock.h"
+#include "grid/base/creation_order.h"
 #include "grid/directory/directory_backend.h"
 #include "grid/directory/entry.h"
 #include "grid/directory/selector.h"
@@ -189,7 +190,7 @@ class Registry {
   std::set<Watch*> watches_;
   std::map<WatchUse, size_t> watches_by_use_;
   // Each watch under its path, or under each of its names.
-  std::map<std::string, std::set<Watch*>, std::less<>> watches_by_key_;
+  std::map<std::string, std::set<Watch*, internal::OldestFirst>, std::less<>> watches_by_key_;
   std::set<std::string> awaited_;                     // expected, and not done with their claims
   bool awaits_unknown_;                               // there are more members than those
   std::map<std::string, TimePoint> claiming_until_;   // LeaseGrant::reserved, by member
@@ -204,7 +205,7 @@ class Registry {
   RegistryStats stats_;
 };
 
-class Registry::Watch {
+class Registry::Watch : public internal::CreationNumber {
  public:
   ~Watch();
   Watch(const Watch&) = delete;

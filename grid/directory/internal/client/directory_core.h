@@ -35,6 +35,7 @@
 #include <vector>
 
 #include "absl/base/thread_annotations.h"
+#include "grid/base/creation_order.h"
 #include "grid/base/totals.h"
 #include "grid/directory/directory.h"
 #include "grid/directory/directory_backend.h"
@@ -187,9 +188,9 @@ class DirectoryCore final : public std::enable_shared_from_this<DirectoryCore> {
   TimePoint until_;                             // while up_; by LeaseNow
   std::shared_ptr<LeaseToken::State> session_;  // the tokens of attached holds follow it
   absl::Status why_down_;
-  std::set<std::shared_ptr<HeldRegistration>> holds_;
-  std::set<std::shared_ptr<RetryLoop>> loops_;
-  std::map<DirectoryWatch*, std::shared_ptr<DirectoryWatch>> watches_;
+  std::set<std::shared_ptr<HeldRegistration>, OldestFirst> holds_;
+  std::set<std::shared_ptr<RetryLoop>, OldestFirst> loops_;
+  std::map<DirectoryWatch*, std::shared_ptr<DirectoryWatch>, OldestFirst> watches_;
   std::map<std::string, std::vector<Entry>> cache_;  // by selector
   std::list<std::string> cached_;                    // the oldest first
   std::optional<RetryTimer> renew_timer_;

@@ -8,13 +8,16 @@
 #include <memory>
 #include <optional>
 
+#include "grid/base/creation_order.h"
 #include "grid/directory/internal/client/directory_core.h"
 #include "grid/directory/internal/event_watch.h"
 #include "grid/directory/watch_view.h"
 
 namespace grid::internal {
 
-class DirectoryWatch final : public EventWatch<WatchEvent>, public SubscriptionSink {
+class DirectoryWatch final : public CreationNumber,
+                             public EventWatch<WatchEvent>,
+                             public SubscriptionSink {
  public:
   DirectoryWatch(std::shared_ptr<DirectoryCore> core, Selector selector, WatchUse use);
 

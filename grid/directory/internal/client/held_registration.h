@@ -14,11 +14,13 @@
 #include <optional>
 
 #include "absl/base/thread_annotations.h"
+#include "grid/base/creation_order.h"
 #include "grid/directory/internal/client/directory_core.h"
 
 namespace grid::internal {
 
-class HeldRegistration final : public RegistrationBackend,
+class HeldRegistration final : public CreationNumber,
+                               public RegistrationBackend,
                                public std::enable_shared_from_this<HeldRegistration> {
  public:
   HeldRegistration(std::shared_ptr<DirectoryCore> core, Entry entry, uint64_t request,

@@ -10,6 +10,7 @@
 #include "absl/functional/any_invocable.h"
 #include "absl/status/status.h"
 #include "grid/base/clock.h"
+#include "grid/base/creation_order.h"
 #include "grid/loop/retry_timer.h"
 
 namespace grid::internal {
@@ -19,7 +20,7 @@ class DirectoryCore;
 // True if a retry may help: the directory was not reached, or did not know our session.
 bool MayPass(const absl::Status& status);
 
-class RetryLoop final : public std::enable_shared_from_this<RetryLoop> {
+class RetryLoop final : public CreationNumber, public std::enable_shared_from_this<RetryLoop> {
  public:
   using Done = absl::AnyInvocable<void(absl::Status)>;
   // One attempt, to be over after `limit`; may call `done` at once.

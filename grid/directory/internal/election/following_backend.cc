@@ -4,6 +4,7 @@
 #include <chrono>
 #include <utility>
 
+#include "grid/base/creation_order.h"
 #include "grid/directory/internal/client/hosted_backend.h"
 #include "grid/directory/internal/election/election.h"
 #include "grid/directory/internal/server/registry_host.h"
@@ -23,7 +24,9 @@ absl::Status Moved() { return absl::UnavailableError("the directory leader has c
 }  // namespace
 
 // A subscription at one host, which ends when another one is asked.
-class FollowingBackend::Following final : public Subscription, public SubscriptionSink {
+class FollowingBackend::Following final : public CreationNumber,
+                                          public Subscription,
+                                          public SubscriptionSink {
  public:
   Following(FollowingBackend& owner, SubscriptionSink& sink) : owner_(owner), sink_(sink) {
     owner_.subscriptions_.insert(this);
@@ -152,7 +155,7 @@ void FollowingBackend::MoveTo(const std::string& host) {
     current_host_ = host;
     current_ = &BackendOf(host);
     // The callbacks may begin new requests and subscriptions, which go to the new host.
-    const std::set<Following*> former = subscriptions_;
+    const std::set<Following*, OldestFirst> former(subscriptions_.begin(), subscriptions_.end());
     for (auto& [number, fail] : std::exchange(in_flight_, {})) fail();
     for (Following* const subscription : former) {
       if (subscriptions_.contains(subscription)) subscription->OnEnd(Moved());

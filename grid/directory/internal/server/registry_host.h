@@ -25,6 +25,7 @@
 #include "absl/functional/any_invocable.h"
 #include "absl/status/statusor.h"
 #include "absl/strings/string_view.h"
+#include "grid/base/creation_order.h"
 #include "grid/directory/registry.h"
 #include "grid/loop/loop_timer.h"
 
@@ -82,7 +83,7 @@ class RegistryHost final : public std::enable_shared_from_this<RegistryHost> {
   bool Reachable(const std::string& member) const;
 
   // A watch; ends when it is destroyed.
-  class Watch {
+  class Watch : public CreationNumber {
    public:
     ~Watch();
     // The next event, if there is one; NotLeaderError ends the watch.
@@ -117,7 +118,7 @@ class RegistryHost final : public std::enable_shared_from_this<RegistryHost> {
   TimePoint until_ ABSL_GUARDED_BY(mutex_) = TimePoint::max();
   std::vector<std::string> keepers_ ABSL_GUARDED_BY(mutex_);
   size_t referred_ ABSL_GUARDED_BY(mutex_) = 0;  // callers
-  std::set<Watch*> watches_ ABSL_GUARDED_BY(mutex_);
+  std::set<Watch*, OldestFirst> watches_ ABSL_GUARDED_BY(mutex_);
   std::set<std::string> unreachable_ ABSL_GUARDED_BY(mutex_);
 };
 
