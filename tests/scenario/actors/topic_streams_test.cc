@@ -206,6 +206,7 @@ TEST_F(TopicStreamsTest, AStuckSubscriber_DoesNotKeepAStreamThatHasToEnd) {
   cluster().RunFor(seconds(3));
   EXPECT_THAT(heard->numbers(), ElementsAre(7));
   TearDown();
+  cluster().Kill(2);  // the kept reply, with the buffer of its message, outlives this node
   cluster_.reset();
 }
 
