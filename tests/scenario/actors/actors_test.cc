@@ -458,5 +458,21 @@ TEST_F(ActorsTest, MaxActors_IsALimitThatIsNamed) {
   EXPECT_EQ(At(1).Stats().actor_limit, 1u);
 }
 
+// The program may destroy its io_context once that has no work left.
+TEST_F(ActorsTest, DestroyedNodeLeavesNoNotificationToABackgroundThread) {
+  Make();
+  const absl::StatusOr<ActorHandle> actor = Start(1, "r/demo/a");
+  ASSERT_TRUE(actor.ok()) << actor.status();
+  testing::Probe<absl::Status> stopped("WaitStopped");
+  actor->WaitStopped(stopped.Handler());
+  nodes_[1].reset();
+  cluster().io().restart();
+  while (SeenBy(1, "r/demo/a").stopped == 0) ASSERT_EQ(cluster().io().poll_one(), 1u);
+  EXPECT_FALSE(actor->running());
+  cluster().Drain();
+  EXPECT_TRUE(stopped.done());
+  Kill(1);
+}
+
 }  // namespace
 }  // namespace grid::actors_test

@@ -160,6 +160,12 @@ void Resident::End(const absl::Status& why, std::function<void()> done) {
     self->waiting_->Tell(why);
   };
   if (!registration) return released(absl::OkStatus());
+  if (!runtime_->UnlessEnded([] {})) {
+    // The system is gone. A directory that is gone too completes the release on a background thread, which
+    // could notify the waiters after the program has destroyed their io_context.
+    registration.Release([](const absl::Status&) {});
+    return released(absl::OkStatus());
+  }
   // The directory may have stopped first, and a parent's hook that waits here has yet to save.
   if (runtime_->member_stops) {
     const std::chrono::milliseconds limit(runtime_->cuts_backlogs ? 100 : 1'000);
