@@ -740,5 +740,9 @@ TEST(SimulationTest, SubscriberThatLosesItsLeaseForAMomentIsNotTakenForUnsubscri
   EXPECT_EQ(StopsRun(802, /*basic=*/true).Go(), std::vector<std::string>());
 }
 
+TEST(SimulationTest, SingleUseNameThatLosesItsLeaseDuringAPartitionIsNotTakenForUnsubscribed) {
+  EXPECT_EQ(StopsRun(1919).Go(), std::vector<std::string>());
+}
+
 }  // namespace
 }  // namespace grid::orderly_stops

@@ -358,7 +358,8 @@ bool PublisherCore::HandOver(const SubscriberPtr& gone) {
 
 void PublisherCore::Relocate(const SubscriberPtr& gone, const absl::Status& why) {
   Subscriber& subscriber = *gone;
-  subscriber.ended |= IsNoSuchTarget(why) || IsClosed(why);
+  const bool refused = IsNoSuchTarget(why) || IsClosed(why);
+  subscriber.ended |= refused;
   if (HandOver(gone)) return;
   const Target& target = subscriber.target->target;
   CandidatePtr successor;
@@ -366,9 +367,12 @@ void PublisherCore::Relocate(const SubscriberPtr& gone, const absl::Status& why)
     if (holder->target.epoch > target.epoch) successor = std::move(holder);
   }
   const bool replaced = subscriber.target->follows_actor && successor != nullptr;
+  // A single-use name that has vanished may register again after a lost lease. If its member stops
+  // instead, the name is marked as draining, but only for the publishers of other nodes.
+  const bool ended_for_good = refused && (!IsVanished(why) || subscriber.target->here);
   // A closed mailbox does not tell why it was closed, so its member is asked until it has gone.
   const bool unsubscribed = subscriber.target->single_use
-                                ? subscriber.ended || subscriber.target->draining
+                                ? ended_for_good || subscriber.target->draining
                                 : replaced || (IsNoSuchTarget(why) && !subscriber.disrupted);
   if (unsubscribed) subscriber.expected = false;
   const bool had_kept = HasKept(subscriber);
