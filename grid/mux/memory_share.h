@@ -41,7 +41,9 @@ class MemoryShare {
 
   // The bytes of responses and stream messages that wait to be written.
   void SetBacklog(size_t bytes) {
-    if (bytes <= kLeastBacklog) bytes = 0;
+    // Handlers that were running at the limit take a backlog beyond half of the budget. That excess must
+    // not use up the room for the backlogs of other connections.
+    bytes = bytes <= kLeastBacklog ? 0 : std::min(bytes, pool_.budget() / 2);
     if (bytes != backlog_) totals_.backlog_bytes += bytes - backlog_;
     backlog_ = bytes;
   }

@@ -88,8 +88,10 @@ TEST_F(MemoryShareTest, BacklogOfAnotherConnectionLowersTheLimit) {
   MemoryShare other(*pool_, totals_, counters_, 0);
   other.SetBacklog(48 * kMi);
   EXPECT_EQ(share_.BacklogLimit(), 96 * kMi);
-  other.SetBacklog(200 * kMi);
+  MemoryShare third(*pool_, totals_, counters_, 0);
+  third.SetBacklog(48 * kMi);
   EXPECT_EQ(share_.BacklogLimit(), MemoryShare::kLeastBacklog);
+  third.SetBacklog(0);
   other.SetBacklog(0);
   EXPECT_EQ(share_.BacklogLimit(), 192 * kMi);
 }
@@ -102,6 +104,17 @@ TEST_F(MemoryShareTest, OneStoppedReaderHoldsHalfOfTheBudgetAndManyLeaveAQuarter
     EXPECT_GE(totals_.backlog_bytes, 64 * kMi);
     EXPECT_LE(totals_.backlog_bytes, i == 0 ? 64 * kMi : 96 * kMi + 2 * MemoryShare::kLeastBacklog);
   }
+}
+
+TEST_F(MemoryShareTest, BurstBeyondTheLimitHoldsOnlyItsOwnConnection) {
+  MemoryShare stopped(*pool_, totals_, counters_, 0);
+  stopped.SetBacklog(100 * kMi);
+  EXPECT_EQ(stopped.BacklogLimit(), 64 * kMi);
+  EXPECT_EQ(share_.BacklogLimit(), 64 * kMi);
+  // Payloads in the pool still count in full.
+  pool_->Charge(100 * kMi);
+  EXPECT_EQ(share_.BacklogLimit(), 56 * kMi);
+  pool_->Charge(-static_cast<ptrdiff_t>(100 * kMi));
 }
 
 TEST_F(MemoryShareTest, RequestsOfAnotherPeerLeaveAUsefulBacklog) {
