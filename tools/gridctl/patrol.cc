@@ -47,7 +47,8 @@ struct PatrolFlags {
 // mesh's thread, but for what says otherwise.
 class Patrols {
  public:
-  Patrols(MeshClient& mesh, const PatrolFlags& flags) : mesh_(mesh), flags_(flags) {}
+  Patrols(MeshClient& mesh, const PatrolFlags& flags, std::shared_ptr<LogSink> log)
+      : mesh_(mesh), flags_(flags), log_(std::move(log)) {}
   // Any other thread.
   ~Patrols() {
     for (Patrolled& kind : kinds_) kind.watcher.Close();
@@ -63,23 +64,12 @@ class Patrols {
   Patrols& operator=(const Patrols&) = delete;
 
   // Any other thread, once.
-  absl::Status Begin(const std::vector<PatrolEntry>& entries, std::shared_ptr<LogSink> log) {
+  absl::Status Begin(const std::vector<PatrolEntry>& entries) {
     kinds_.reserve(entries.size());
     for (const PatrolEntry& entry : entries) {
-      PatrolOptions options{.io = &mesh_.io(),
-                            .path = entry.kind,
-                            .count = Activation::Count(entry.count).count(),
-                            .each_member = entry.each_member,
-                            .placement = entry.placement,
-                            .parameters = entry.parameters,
-                            .log = log};
-      auto patrol =
-          Patrol::Make(mesh_.directory(), mesh_.members(), mesh_.starter(), std::move(options));
-      if (!patrol.ok()) return patrol.status();
       absl::StatusOr<Watcher> watcher = mesh_.directory().Watch(Selector::Under(entry.kind));
       if (!watcher.ok()) return watcher.status();
       kinds_.push_back({.wanted = entry,
-                        .patrol = *std::move(patrol),
                         .watcher = *std::move(watcher),
                         .view = WatchView(Selector::Under(entry.kind), 1)});
     }
@@ -102,10 +92,10 @@ class Patrols {
     for (const Patrolled& kind : kinds_) {
       const PatrolPlan plan = PlanOf(kind);
       if (kind.view.filled() && plan.start.empty() && plan.stop.empty()) continue;
-      open.push_back(absl::StrCat(
-          kind.wanted.kind.text(), ": ", plan.start.size(), " to start, ", plan.stop.size(),
-          " to stop",
-          kind.patrol->acting() ? "" : ", and this process is not the active supervisor"));
+      const bool acting = kind.patrol != nullptr && kind.patrol->acting();
+      open.push_back(absl::StrCat(kind.wanted.kind.text(), ": ", plan.start.size(), " to start, ",
+                                  plan.stop.size(), " to stop",
+                                  acting ? "" : ", and this process is not the active supervisor"));
     }
     return absl::StrJoin(open, "; ");
   }
@@ -113,7 +103,7 @@ class Patrols {
  private:
   struct Patrolled {
     PatrolEntry wanted;
-    std::unique_ptr<Patrol> patrol;
+    std::unique_ptr<Patrol> patrol = nullptr;  // null until the view is filled
     Watcher watcher;
     WatchView view;  // only its entries are used, not its events
   };
@@ -138,8 +128,26 @@ class Patrols {
       if (absl::IsCancelled(event.status())) co_return;
       if (!event.ok()) co_return End(event.status());
       Apply(*event, kind);
+      // Not earlier: an actor that is started before the first listing would be reported as one
+      // that was already running.
+      if (kind.patrol == nullptr && kind.view.filled()) Supervise(kind);
       if (flags_.once && Open().empty()) End(absl::OkStatus());
     }
+  }
+
+  void Supervise(Patrolled& kind) {
+    const PatrolEntry& entry = kind.wanted;
+    PatrolOptions options{.io = &mesh_.io(),
+                          .path = entry.kind,
+                          .count = Activation::Count(entry.count).count(),
+                          .each_member = entry.each_member,
+                          .placement = entry.placement,
+                          .parameters = entry.parameters,
+                          .log = log_};
+    auto patrol =
+        Patrol::Make(mesh_.directory(), mesh_.members(), mesh_.starter(), std::move(options));
+    if (!patrol.ok()) return End(patrol.status());
+    kind.patrol = *std::move(patrol);
   }
 
   void Apply(const WatchEvent& event, Patrolled& kind) {
@@ -173,6 +181,7 @@ class Patrols {
 
   MeshClient& mesh_;
   const PatrolFlags& flags_;
+  const std::shared_ptr<LogSink> log_;
   std::vector<Patrolled> kinds_;
   std::vector<std::future<void>> watching_;
   std::promise<absl::Status> ended_;
@@ -207,12 +216,12 @@ int RunPatrol(const PatrolFlags& flags) {
   (*mesh)->ReachAll();
   const auto log =
       SpdlogLog("gridctl", flags.client.client.verbose ? LogLevel::kDebug : LogLevel::kInfo);
-  Patrols patrols(**mesh, flags);
+  Patrols patrols(**mesh, flags, log);
   asio::signal_set signals((*mesh)->io(), SIGINT, SIGTERM);
   signals.async_wait([&](const boost::system::error_code& ec, int) {
     if (!ec) patrols.End(flags.once ? absl::CancelledError("interrupted") : absl::OkStatus());
   });
-  if (absl::Status status = patrols.Begin(*entries, log); !status.ok()) return Fail(status);
+  if (absl::Status status = patrols.Begin(*entries); !status.ok()) return Fail(status);
   const absl::Status ended = Wait(**mesh, patrols, flags);
   return ended.ok() ? 0 : Fail(ended);
 }

@@ -390,6 +390,19 @@ TEST_F(ActorsProgramsTest, PatrolKeepsWhatTheFileSays) {
   EXPECT_EQ(Gridctl({"names", "demo"}).out, "");
 }
 
+// The supervisor's starts race with the first listing, so a single run proves little.
+TEST_F(ActorsProgramsTest, PatrolNeverReportsItsOwnStartsAsAlreadyRunning) {
+  WaitForMembers();
+  const TempDir dir;
+  const std::string file = dir.File("kinds.yaml");
+  for (int running = 0; running < 10; ++running) {
+    WriteFile(file, absl::StrCat("- {kind: demo/counter, count: ", running + 1, "}\n"));
+    const Result once = Gridctl({"patrol", file, "--once"});
+    ASSERT_THAT(once.out, HasSubstr(absl::StrCat("started demo/counter/", running, " at ")))
+        << once.err;
+  }
+}
+
 // Of two, with files that differ, one acts; the other one takes over when that ends.
 TEST_F(ActorsProgramsTest, TwoPatrols_OneActs_TheOtherWaits) {
   WaitForMembers();
