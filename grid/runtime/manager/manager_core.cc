@@ -543,13 +543,12 @@ void ManagerCore::ListCalls(size_t limit, bool library, std::function<void(Calls
   context_.orphans->ListIn(*list, now);
   // Every I/O thread may hang, so none of them can keep the time. A simulation must not depend on
   // real time.
-  const bool real_time = in_real_time_;
-  if (real_time) {
+  if (in_real_time_) {
     const auto until = std::chrono::steady_clock::now() + kListingTimeout;
     RunInBackground([list, until] { list->FinishBy(until); });
   }
   for (size_t i = 0; i < listings_.size(); ++i) {
-    if (real_time && listings_[i] >= kMostListings) continue;
+    if (in_real_time_ && listings_[i] >= kMostListings) continue;
     ++listings_[i];
     context_.loops->PostIfRunning(i, [this, running, i, list] {
       --listings_[i];
