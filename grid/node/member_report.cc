@@ -15,7 +15,9 @@
 
 #include "grid/actor/internal/system/system_core.h"
 #include "grid/runtime/link/handler_calls.h"
+#include "grid/runtime/manager/dialer.h"
 #include "grid/runtime/manager/manager_core.h"
+#include "grid/runtime/manager/peer.h"
 #include "grid/version.h"
 #include "handlers/completion.h"
 
@@ -185,12 +187,15 @@ MemberReport ReportOf(const Manager& manager, const ActorSystem* actors) {
   for (const auto& [host, link] : stats.peers) {
     if (stats.peers.size() > kMostLinks && link.state == ConnectionState::kConnected) continue;
     const auto round_trip = std::chrono::duration_cast<std::chrono::microseconds>(link.round_trip);
+    const std::shared_ptr<Peer> peer = CoreAccess::Of(manager)->FindCaller(host);
+    const bool refused = peer != nullptr && peer->dial_error().GetPayload(kRefusedDialPayload);
     report.links.push_back({.peer = host,
                             .state = std::string(ConnectionStateName(link.state)),
                             .round_trip_us = static_cast<uint64_t>(round_trip.count()),
                             .bytes_in = link.bytes_in,
                             .bytes_out = link.bytes_out,
-                            .error = link.error});
+                            .error = link.error,
+                            .refused = refused});
   }
   const std::vector<StuckHandlers> stuck = manager.Stuck();
   for (const StuckHandlers& of : stuck) {

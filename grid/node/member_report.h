@@ -52,8 +52,9 @@ struct ReportedLink {
   std::string peer = {};
   std::string state = {};  // by ConnectionStateName
   uint64_t round_trip_us = 0, bytes_in = 0, bytes_out = 0;
-  std::string error = {};  // ConnectionStats::error
-  MSGPACK_DEFINE_MAP(peer, state, round_trip_us, bytes_in, bytes_out, error);
+  std::string error = {};            // ConnectionStats::error
+  std::optional<bool> refused = {};  // whether `error` is the peer's refusal of a dial
+  MSGPACK_DEFINE_MAP(peer, state, round_trip_us, bytes_in, bytes_out, error, refused);
 };
 struct ReportedKind {
   std::string path = {};

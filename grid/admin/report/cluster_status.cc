@@ -108,6 +108,9 @@ std::string QuotedList(const std::vector<std::string>& names) {
   });
 }
 
+// The fallback for released members, whose reports lack ReportedLink::refused.
+bool IsRefusalByText(const std::string& error) { return absl::StartsWith(error, "refused: "); }
+
 void AddDirectoryProblems(const MemberReports& told, std::vector<std::string>& problems) {
   const internal::DirectoryReport queried = DirectoryOf(told);
   if (!queried.voters.empty() && queried.leader.empty()) {
@@ -143,7 +146,7 @@ void AddDirectoryProblems(const MemberReports& told, std::vector<std::string>& p
     }
     for (const internal::ReportedLink& link : member.links) {
       // A member that is only down has its own line.
-      if (!absl::StartsWith(link.error, "refused: ")) continue;
+      if (!link.refused.value_or(IsRefusalByText(link.error))) continue;
       add(absl::StrCat("can't connect to ", internal::Quoted(link.peer), ": ",
                        internal::Quoted(link.error)));
     }

@@ -108,6 +108,7 @@ class Dialer::Exchange final : public TransportHandler {
         label == kWrongNode || label == kWrongCluster || label == kDuplicateConnection;
     absl::Status why =
         other_node ? absl::UnavailableError(reason) : absl::PermissionDeniedError(reason);
+    why.SetPayload(kRefusedDialPayload, {});
     if (label == kSameNameRefusal) why.SetPayload(kSameNamePayload, {});
     Finish(why);
   }

@@ -27,6 +27,9 @@
 
 namespace grid::internal {
 
+// Marks the error of a dial that the remote node refused in its ConnectResponse.
+inline constexpr char kRefusedDialPayload[] = "grid/refused-dial";
+
 class ManagerContext;
 class ManagerCore;
 class Peer;

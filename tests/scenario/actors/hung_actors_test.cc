@@ -1,4 +1,5 @@
-// What a member reports of actors that hang, and of members that are absent. Node 0 has the actors.
+// What a member reports of actors that hang, and of members that are absent or refuse it. Node 0
+// has the actors.
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
@@ -175,6 +176,21 @@ TEST(AbsentMembersTest, AConfiguredMemberIsAbsentUntilItIsRemoved_AndOneThatJoin
   for (const int node : {0, 1}) simulation.SetMembers(node, {0, 1});
   simulation.RunFor(seconds(1));
   EXPECT_THAT(simulation.parts(0).ReportDirectory().absent, IsEmpty());
+}
+
+TEST(ReportedLinksTest, APeerThatRefusesIsFlagged_AndOneThatIsDownIsNot) {
+  CheckedCluster cluster({.names = testing::NamesForDialDirection(true),
+                          .adjust = [](int node, ManagerOptions& options) {
+                            options.cluster = node == 0 ? "ours" : "theirs";
+                          }});
+  const auto link_after_dials = [&] {
+    cluster.RunFor(seconds(30));
+    return internal::ReportOf(cluster.manager(0), nullptr).links.at(0);
+  };
+  ASSERT_TRUE(cluster.Start(0).ok() && cluster.Start(1).ok());
+  EXPECT_EQ(link_after_dials().refused, true);
+  cluster.Stop(1);
+  EXPECT_EQ(link_after_dials().refused, false);
 }
 
 }  // namespace

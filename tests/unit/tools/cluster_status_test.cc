@@ -183,5 +183,18 @@ TEST(ClusterStatusTest, AbsentMembersBlockedThreadsAndStuckActorsAreProblems_And
   EXPECT_EQ(status.at("members").at(1).at("stuck_actors").at("store/volume/2"), 306'000);
 }
 
+TEST(ClusterStatusTest, NamesARefusedDialByItsFlag_AndByItsTextOnlyWithoutAFlag) {
+  const auto is_named = [](const char* error, std::optional<bool> refused) {
+    internal::MemberReports told = Told();
+    told.members[0].links = {{.peer = "http://c:1", .error = error, .refused = refused}};
+    return ::testing::Value(ProblemsOf(Report(), told),
+                            ::testing::Contains(HasSubstr("can't connect to http://c:1")));
+  };
+  EXPECT_TRUE(is_named("another wording", true));
+  EXPECT_FALSE(is_named("refused: by a proxy", false));
+  EXPECT_TRUE(is_named("refused: invalid token", std::nullopt));
+  EXPECT_FALSE(is_named("connecting: Connection refused", std::nullopt));
+}
+
 }  // namespace
 }  // namespace grid::admin
