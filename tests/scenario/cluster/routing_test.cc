@@ -52,6 +52,7 @@ class RoutingTest : public ::testing::Test {
       Kind cart{.path = *Path::Parse("r/cart"), .factory = factory};
       if (broken_)
         cart.factory = [this, factory](const StartArguments& start) {
+          failed_starts_ += broken_;
           return broken_ ? absl::InternalError("no database") : factory(start);
         };
       cart.activation = Activation::OnCall();
@@ -92,6 +93,7 @@ class RoutingTest : public ::testing::Test {
 
   Placement placement_ = Placement::Spread();
   size_t rebalance_ = 0;
+  int failed_starts_ = 0;
   bool hosts_carts_ = true;  // for members that start from now on
   bool broken_ = false;      // the same, and for as long as it stays set
   std::optional<CheckedSimulation> cluster_;
@@ -288,7 +290,7 @@ TEST_F(RoutingTest, AfterARestart_IdleActorsMoveUntilTheMembersAreEven_AtTheirRa
   EXPECT_EQ(stats[2].actors->rebalanced, 0u);
 }
 
-TEST_F(RoutingTest, AMemberAtWhichStartsFailCostsFewActors_AndGetsItsShareOnceItWorks) {
+TEST_F(RoutingTest, AMemberAtWhichStartsFailCostsNoActor_AndGetsItsShareOnceItWorks) {
   rebalance_ = 20;
   Make(3);
   cluster_->Stop(2);
@@ -296,10 +298,12 @@ TEST_F(RoutingTest, AMemberAtWhichStartsFailCostsFewActors_AndGetsItsShareOnceIt
   broken_ = true;
   cluster_->Start(2);
   cluster_->RunFor(seconds(60));
-  EXPECT_GE(Actors(0) + Actors(1), 150u - 2 * 3) << "each has tried after 0, 10 and 30 s";
+  EXPECT_EQ(Actors(0) + Actors(1), 150u);
+  EXPECT_GE(failed_starts_, 2);
+  EXPECT_LE(failed_starts_, 2 * 3) << "each has tried after 0, 10 and 30 s";
   broken_ = false;
   cluster_->RunFor(seconds(60));
-  EXPECT_NEAR(Actors(2), 48, 2);
+  EXPECT_NEAR(Actors(2), 50, 2);
 }
 
 TEST_F(RoutingTest, ANodeWithoutTheKindHeedsItsPlacement) {

@@ -184,12 +184,17 @@ void Rebalancer::OnStopped(const Place& place, const StartRequest& start,
     --moving_;
     return;
   }
-  starter_.Start(start, BindTo(io_, IfAlive(this, &Rebalancer::OnStarted, place)));
+  starter_.Start(start, BindTo(io_, IfAlive(this, &Rebalancer::OnStarted, place, start.name)));
 }
 
-// If the start has failed, the actor's next message starts it.
-void Rebalancer::OnStarted(const Place& place, const absl::StatusOr<StartResult>& started) {
+void Rebalancer::OnStarted(const Place& place, const Name& name,
+                           const absl::StatusOr<StartResult>& started) {
   --moving_;
+  // A call would start the actor again, but a publication for its subscriptions would not.
+  if (!started.ok()) {
+    starter_.Start(StartRequest{.name = name, .placement = Placement::On(members_.self())},
+                   BindTo(io_, [](const absl::StatusOr<StartResult>&) {}));
+  }
   if (started.ok() && started->member != members_.self()) ++moved_;
   const auto found = records_.find(place);
   // A message may have started the actor elsewhere, which says nothing about that member.

@@ -66,7 +66,7 @@ class Rebalancer final : public std::enable_shared_from_this<Rebalancer> {
   };
 
   void OnStopped(const Place& place, const StartRequest& start, const absl::Status& stopped);
-  void OnStarted(const Place& place, const absl::StatusOr<StartResult>& started);
+  void OnStarted(const Place& place, const Name& name, const absl::StatusOr<StartResult>& started);
 
   boost::asio::io_context& io_;
   const std::shared_ptr<Clock> clock_;
