@@ -18,6 +18,7 @@
 #include "grid/actor/internal/topics/topic_protocol.h"
 #include "grid/actor/producer.h"
 #include "grid/actor/publisher.h"
+#include "grid/actor/subscriber.h"
 #include "grid/sleep.h"
 #include "grid/testing/simulation.h"
 #include "tests/sanitized.h"
@@ -684,6 +685,35 @@ TEST(OwnSubscriptionsTest, DrainKeepsSubscriptions) {
   chat.simulation.RunFor(seconds(1));
   chat.MakePublisher(kClient, /*groups=*/false);
   chat.ExpectEachUserHasEachMessageOnce();
+}
+
+void StartSingleUseSubscriber(World& world, int node) {
+  world.simulation.actors(node).Start(
+      *Name::Parse(kBilling),
+      Hears(kNumbers,
+            [&world](const Numbers& numbers) { world.received[kBilling].insert(numbers.at(0)); }),
+      {.holding = Holding::kShared, .attributes = {{kSingleUseName, "true"}}},
+      [&world](const absl::StatusOr<ActorHandle>& handle) { world.workers += handle.ok(); });
+  world.Await("subscriber", [&] { return world.workers == 1; });
+}
+
+TEST(LocalSubscriberTest, GetsEveryPublicationWhileItsMemberIsCutOff) {
+  World world;
+  const int node = world.Follower();
+  StartSingleUseSubscriber(world, node);
+  world.MakePublisher(node, /*groups=*/false);
+  for (const bool cut : {true, false}) {
+    for (int other = 0; other <= kClient; ++other) {
+      if (other != node) world.simulation.SetCut(node, other, cut);
+    }
+    for (int i = 0; i < 30; ++i) {
+      world.Publish(1);
+      world.simulation.RunFor(seconds(1));
+    }
+  }
+  world.AwaitPublications();
+  EXPECT_EQ(std::ssize(world.received[kBilling]), world.published);
+  EXPECT_EQ(world.Lost(kBilling), 0u);
 }
 
 // As a rebalancer moves it, on a member that stays healthy.
