@@ -58,7 +58,7 @@ CallAction ActionOf(const StartArguments& start, const KindTable& kinds) {
 class KindHost::Core final : public std::enable_shared_from_this<Core> {
  public:
   Core(KindTable kinds, internal::ActorHost& actors, KindHostOptions options)
-      : actors_(&actors), options_(std::move(options)) {
+      : actors_(&actors), self_(actors.self()), options_(std::move(options)) {
     kinds_ = &tables_.emplace_back(std::move(kinds));
     if (options_.clock == nullptr) options_.clock = RealClock();
     options_.log = internal::GuardedLog(options_.log);
@@ -91,7 +91,11 @@ class KindHost::Core final : public std::enable_shared_from_this<Core> {
     kinds_ = &tables_.emplace_back(*std::move(all));
     return absl::OkStatus();
   }
-  const std::string& self() const { return actors_->self(); }
+  const std::string& self() const { return self_; }
+  // A start or stop in progress keeps this object alive after the KindHost and its actor system are
+  // gone. Later requests must not reach that system.
+  void Close() { closed_ = true; }
+  bool closed() const { return closed_; }
   bool Admits(const Caller& caller) const { return actors_->Admits(caller); }
   KindHostStats Stats() const {
     KindHostStats stats;
@@ -113,6 +117,8 @@ class KindHost::Core final : public std::enable_shared_from_this<Core> {
   std::list<KindTable> tables_ ABSL_GUARDED_BY(mutex_);
   std::atomic<const KindTable*> kinds_{nullptr};  // the last one
   internal::ActorHost* const actors_;
+  const std::string self_;
+  std::atomic<bool> closed_{false};
   KindHostOptions options_;
   std::shared_ptr<internal::Alarms> alarms_;  // the limits of stops
   std::mutex mutex_;
@@ -184,8 +190,7 @@ void KindHost::Core::OnStarted(const Name& name, absl::StatusOr<uint64_t> starte
                                Completion<StartAnswer> completion) {
   if (started.ok()) {
     ++totals_[&KindHostStats::started];
-    return completion(
-        {.what = StartAnswer::kStarted, .member = actors_->self(), .epoch = *started});
+    return completion({.what = StartAnswer::kStarted, .member = self_, .epoch = *started});
   }
   if (const auto holder = HolderOf(started.status())) {
     ++totals_[&KindHostStats::already_running];
@@ -263,7 +268,7 @@ KindHost::KindHost(KindTable kinds, ActorSystem& actors, KindHostOptions options
 
 KindHost::KindHost(KindTable kinds, internal::ActorHost& actors, KindHostOptions options)
     : core_(std::make_shared<Core>(std::move(kinds), actors, std::move(options))) {}
-KindHost::~KindHost() = default;
+KindHost::~KindHost() { core_->Close(); }
 
 const KindTable& KindHost::kinds() const { return core_->kinds(); }
 absl::Status KindHost::Add(const KindTable& kinds) { return core_->Add(kinds); }
@@ -288,7 +293,7 @@ absl::Status KindHost::Serve(Registrar& registrar) {
     const auto core = weak.lock();
     absl::StatusOr<StartArguments> arguments = internal::FromMessage(message);
     absl::Status refused = arguments.status();
-    if (core == nullptr || !core->Admits(context.caller()))
+    if (core == nullptr || core->closed() || !core->Admits(context.caller()))
       refused = absl::UnavailableError("can't start actors: this member is shutting down");
     if (!refused.ok()) co_return Rejected(StartAnswer::kFailed, refused);
     const auto report = internal::InterceptInHandler(context, ActionOf(*arguments, core->kinds()),
@@ -320,7 +325,7 @@ absl::Status KindHost::Serve(Registrar& registrar) {
       [weak = std::weak_ptr<Core>(core_)](const StopMessage& message, RequestContext& context)
           -> asio::awaitable<absl::StatusOr<StopAnswer>> {
         const auto core = weak.lock();
-        if (core == nullptr) {
+        if (core == nullptr || core->closed()) {
           co_return internal::CarryStatus<StopAnswer>(
               absl::UnavailableError("can't stop actors: this member is shutting down"),
               Delivery::kRejected);
