@@ -6,7 +6,6 @@
 
 #include "absl/strings/match.h"
 #include "grid/actor/internal/send/forwarding.h"
-#include "grid/actor/placement.h"
 #include "grid/authenticator.h"
 #include "grid/authorization.h"
 #include "grid/http_calls.h"
@@ -158,13 +157,15 @@ TEST_F(HttpActorsTest, EveryMemberConvertsByTheDeclaredFields) {
 
 TEST_F(HttpActorsTest, TheFieldsOfAnotherMembersKindAreCachedUntilItRestarts) {
   Start();
-  // The key of the cache has the host's incarnation and kind, which arrive by gossip.
-  ASSERT_TRUE(WaitUntil([&] {
-    const auto view = nodes_.front().members().View();
+  // The key of the cache has the host's incarnation. The gateway may first see the one of the host's
+  // directory session, which gossip then replaces.
+  const auto incarnation_at = [&](const Node& node) {
+    const auto view = node.members().View();
     const Member* const host = view->Find(nodes_.back().name());
-    return host != nullptr && host->incarnation != 0 &&
-           !HostedKind(*host, *Name::Parse("bank/account/1")).empty();
-  }));
+    return host != nullptr ? host->incarnation : 0;
+  };
+  ASSERT_TRUE(
+      WaitUntil([&] { return incarnation_at(nodes_.front()) == incarnation_at(nodes_.back()); }));
   const auto complaint = [&](const std::string& key) {
     return Post(gateway_, "members", "bank/account/" + key + "/deposit", R"({"cents": "a lot"})")
         .Error("message");
