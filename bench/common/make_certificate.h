@@ -7,6 +7,7 @@
 
 #include <openssl/evp.h>
 #include <openssl/pem.h>
+#include <openssl/rsa.h>
 #include <openssl/x509.h>
 #include <openssl/x509v3.h>
 
@@ -45,12 +46,13 @@ struct CertificateRequest {
   const CertifiedKey* issuer = nullptr;  // null: self-signed
   Validity validity = {};
   bool authority = false;
+  bool rsa = false;  // a 2,048-bit RSA key instead of P-256
 };
 
 // Makes a new key and its certificate. Throws std::runtime_error if signing fails. Not thread-safe.
 inline CertifiedKey MakeCertificate(const CertificateRequest& request) {
   CertifiedKey made;
-  made.key.reset(EVP_EC_gen("P-256"), EVP_PKEY_free);
+  made.key.reset(request.rsa ? EVP_RSA_gen(2048) : EVP_EC_gen("P-256"), EVP_PKEY_free);
   made.certificate.reset(X509_new(), X509_free);
   const CertifiedKey& issuer = request.issuer != nullptr ? *request.issuer : made;
   X509* const certificate = made.certificate.get();

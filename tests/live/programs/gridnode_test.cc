@@ -3,6 +3,7 @@
 
 #include <boost/json.hpp>
 
+#include "bench/common/make_certificate.h"
 #include "grid/base/escape.h"
 #include "tests/live/tools_fixture.h"
 #include "tests/skipping.h"
@@ -376,18 +377,18 @@ TEST(Gridnode, AdminPages) {
   EXPECT_EQ(node->Wait(kLimit), 0) << node->err();
 }
 
-// One authority, and a certificate for 127.0.0.1 signed by it.
+// A CA, an RSA certificate for 127.0.0.1 that it signed, and an unrelated CA.
 class TlsTest : public ToolsTest {
  protected:
   void SetUp() override {
-    const std::string script = R"(set -e; cd "$1"
-openssl req -x509 -newkey rsa:2048 -nodes -days 2 -subj "/CN=test authority" -keyout ca.key -out ca.pem
-openssl req -newkey rsa:2048 -nodes -subj "/CN=127.0.0.1" -keyout node.key -out node.csr
-printf 'subjectAltName=IP:127.0.0.1\n' >san
-openssl x509 -req -in node.csr -CA ca.pem -CAkey ca.key -CAcreateserial -days 2 -extfile san -out node.pem
-openssl req -x509 -newkey rsa:2048 -nodes -days 2 -subj "/CN=stranger" -keyout other.key -out other.pem)";
-    const Result made = RunProgram({"/bin/bash", "-c", script, "make-certificates", dir_.File("")});
-    ASSERT_EQ(made.status, 0) << made.err;
+    const auto make = [this](const bench::CertificateRequest& request) {
+      bench::CertifiedKey made = bench::MakeCertificate(request);
+      EXPECT_TRUE(made.Write(dir_.File(request.name + ".pem"), dir_.File(request.name + ".key")));
+      return made;
+    };
+    const bench::CertifiedKey ca = make({.name = "ca", .authority = true, .rsa = true});
+    make({.name = "node", .alternative_names = "IP:127.0.0.1", .issuer = &ca, .rsa = true});
+    make({.name = "other", .authority = true});
   }
 
   Arguments Tls() const {
