@@ -254,5 +254,21 @@ TEST_F(KindsTest, AHostThatIsGoneRefuses) {
   EXPECT_EQ(DeliveryOf(status), Delivery::kRejected);
 }
 
+TEST_F(KindsTest, DestroyedHostRefusesRequestsWhileAStopIsStillInProgress) {
+  Make(true);
+  ASSERT_TRUE(Start(0, Worker("1", 1)).ok());
+  nodes_[1].actors->queue = std::chrono::hours(1);
+  nodes_[1].kinds->Stop(
+      {.name = "test/worker/1", .mode = static_cast<uint8_t>(StopMode::kAfterQueue)},
+      Completion<internal::StopAnswer>([](const internal::StopAnswer&) {}));
+  ASSERT_EQ(nodes_[1].kinds->Stats().under_way, 1u);
+  nodes_[1].kinds.reset();
+
+  const absl::Status status = Start(0, Worker("2", 1)).status();
+  EXPECT_EQ(status.code(), absl::StatusCode::kUnavailable);
+  EXPECT_EQ(DeliveryOf(status), Delivery::kRejected);
+  EXPECT_FALSE(nodes_[1].actors->Held().contains("test/worker/2"));
+}
+
 }  // namespace
 }  // namespace grid
