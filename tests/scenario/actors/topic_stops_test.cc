@@ -158,6 +158,7 @@ class World {
   std::function<asio::awaitable<absl::Status>(ActorContext&)> on_start;
   std::function<void(ActorContext&)> in_handler;
   int starts = 0, workers = 0, published = 0;
+  int late = 0;  // publications that a subscriber has received after a later one
   std::map<int, absl::Status> outcomes, stops;  // by number, and by node
   std::map<int, Duration> took;
   std::map<std::string, std::multiset<int>> received;
@@ -184,7 +185,10 @@ class World {
     asio::awaitable<absl::Status> Handle(int number, ActorContext& context) {
       if (world_.in_handler != nullptr) std::exchange(world_.in_handler, nullptr)(context);
       const absl::Status slept = co_await grid::Sleep(world_.work);
-      if (slept.ok()) world_.received[context.name().text()].insert(number);
+      if (!slept.ok()) co_return slept;
+      std::multiset<int>& numbers = world_.received[context.name().text()];
+      world_.late += !numbers.empty() && number >= 0 && number < *numbers.rbegin();
+      numbers.insert(number);
       co_return slept;
     }
 
@@ -474,8 +478,9 @@ asio::awaitable<absl::Status> JoinTopics(ActorContext& context, Duration load, i
 // All users begin on `host`.
 class Chat : public World {
  public:
-  explicit Chat(int count, int rooms = 0, const testing::MemoryNetworkOptions& network = {})
-      : World(/*seed=*/1, /*declared=*/0, network), users(count) {
+  explicit Chat(int count, int rooms = 0, const testing::MemoryNetworkOptions& network = {},
+                uint64_t seed = 1)
+      : World(seed, /*declared=*/0, network), users(count) {
     hook = milliseconds(200);
     AwaitReady(kClient);
     simulation.RunFor(seconds(3));
@@ -503,6 +508,7 @@ class Chat : public World {
       all.insert(number);
     }
     for (int i = 0; i < users; ++i) ASSERT_EQ(received[Audit(i)], all) << Audit(i);
+    EXPECT_EQ(late, 0);
     EXPECT_EQ(publisher->Stats().missed, 0u);
   }
   // Actors and subscriptions of all members.
@@ -531,6 +537,50 @@ TEST(OwnSubscriptionsTest, UsersGetEveryMessageOfARollingRestart) {
     chat.ExpectEachUserHasEachMessageOnce();
     EXPECT_EQ(chat.Names(), 12u);
   }
+}
+
+// A rolling restart in which the client's connections pause briefly, as on a busy machine. The directory
+// can then report a user's new subscription before the former member has responded.
+class BusyRestartRun {
+ public:
+  explicit BusyRestartRun(uint64_t seed)
+      : random_(~seed),
+        chat_(seed % 8 == 0 ? 80 : 4, /*rooms=*/0,
+              {.max_latency = milliseconds(seed % 3 == 0 ? 20 : 1)}, seed) {}
+
+  void Go() {
+    chat_.hook = milliseconds(random_.OneIn(2) ? 0 : random_.Below(100));
+    chat_.SetStartTime(milliseconds(random_.OneIn(2) ? 0 : random_.Below(100)));
+    chat_.MakePublisher(kClient, /*groups=*/false,
+                        {.slow = random_.OneIn(4) ? Slow::kDropOldest : Slow::kWaitFor});
+    for (int node = 0; node < kClient; ++node) {
+      chat_.BeginStop(node);
+      while (chat_.simulation.exists(node)) PublishDuringAPause();
+      EXPECT_EQ(chat_.stops.at(node), absl::OkStatus());
+      chat_.AwaitReady(node);
+    }
+    chat_.Publish(1);
+    chat_.ExpectEachUserHasEachMessageOnce();
+  }
+  const std::string& story() const { return chat_.simulation.story(); }
+
+ private:
+  void PublishDuringAPause() {
+    const int member = static_cast<int>(random_.Below(kClient));
+    chat_.simulation.cluster().Stall(kClient, member);
+    for (uint64_t left = random_.Below(12); left > 0; --left) {
+      chat_.Publish(static_cast<int>(random_.Below(3)));
+    }
+    chat_.simulation.cluster().Heal(kClient, member);
+    chat_.Publish(1);
+  }
+
+  testing::Random random_;
+  Chat chat_;
+};
+
+TEST(SimulationTest, MovingSubscribersGetEachMessageOnceAndInOrder) {
+  RunSeeds<BusyRestartRun>(kSanitized ? 4 : 16);
 }
 
 TEST(OwnSubscriptionsTest, PublisherOnTheStoppingMemberDeliversWhatItHasKept) {

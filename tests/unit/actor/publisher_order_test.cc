@@ -244,5 +244,110 @@ TEST_F(PublisherOrderTest, AnEndlessChainNeedsNoStack) {
   ASSERT_TRUE(Run([&] { return left == 0; }, seconds(10)));
 }
 
+// The subscriber r/k/0 has left m0, and m0 has not responded to publication 2 yet.
+class MovingSubscriberTest : public PublisherTest {
+ protected:
+  using Sequences = std::vector<uint64_t>;
+
+  void SetUp() override {
+    PublisherTest::SetUp();
+    held_ = Register("m0", "r/k/0");
+    publisher_ = ToTopic("attempts=3");
+    post_->script = AnswerOne();
+    PublishOne();
+    held_.reset();
+    post_->script = [this](const FakeCarrier::Sent& sent) -> std::optional<LetterOutcome> {
+      if (sent.target.member == "m0") return std::nullopt;
+      if (sent.target.member != holder_) return ClosedError("r/k/0");
+      received_.push_back(sent.publication->sequence);
+      return Number(1);
+    };
+    PublishOne();
+    ASSERT_EQ(post_->open(), 1u);
+  }
+  void TearDown() override {
+    publisher_.reset();
+    held_.reset();
+    PublisherTest::TearDown();
+  }
+
+  void PublishOne() {
+    RunFor(milliseconds(10));
+    publisher_->Send(kNote, 1, [](const absl::Status& sent) { EXPECT_EQ(sent, absl::OkStatus()); });
+    RunFor(milliseconds(10));
+  }
+  void MoveTo(const std::string& member) {
+    held_.reset();
+    RunFor(milliseconds(10));
+    held_ = Register(holder_ = member, "r/k/0");
+  }
+  void Respond(LetterOutcome outcome) {
+    ASSERT_EQ(post_->open(), 1u);
+    std::ranges::find_if(post_->sent, &FakeCarrier::Sent::open)->complete(std::move(outcome));
+    RunFor(milliseconds(10));
+  }
+
+  std::optional<Registration> held_;
+  std::optional<Publisher> publisher_;
+  std::string holder_;
+  Sequences received_;  // by the new holders
+};
+
+TEST_F(MovingSubscriberTest, RejectedMessageReachesTheNewHolderBeforeLaterOnes) {
+  PublishOne();
+  MoveTo("m1");
+  PublishOne();
+  Respond(ClosedError("r/k/0"));
+  EXPECT_EQ(received_, (Sequences{2, 3, 4}));
+  EXPECT_EQ(publisher_->Stats().missed, 0u);
+}
+
+TEST_F(MovingSubscriberTest, AcknowledgedMessageIsNotRepeated) {
+  MoveTo("m1");
+  PublishOne();
+  Respond(Number(1));
+  EXPECT_EQ(received_, Sequences{3});
+  EXPECT_EQ(publisher_->Stats().missed, 0u);
+}
+
+TEST_F(MovingSubscriberTest, RejectedMessageFollowsSeveralMoves) {
+  for (const char* member : {"m1", "m2", "m1", "m3"}) {
+    MoveTo(member);
+    PublishOne();
+  }
+  Respond(Unreachable());
+  EXPECT_EQ(received_, (Sequences{2, 3, 4, 5, 6}));
+  EXPECT_EQ(publisher_->Stats().missed, 0u);
+}
+
+TEST_F(MovingSubscriberTest, SilentMemberDelaysTheNewHolderOnlyBrieflyAndTheLossIsCounted) {
+  MoveTo("m1");
+  PublishOne();
+  RunFor(milliseconds(3'250));
+  EXPECT_EQ(received_, Sequences{3});
+  Respond(ClosedError("r/k/0"));
+  EXPECT_EQ(received_, Sequences{3});
+  EXPECT_EQ(publisher_->Stats().missed, 1u);
+}
+
+// A stopping member rejects a message, but accepts it later while the actor waits for its stop hook.
+TEST_F(MovingSubscriberTest, MessageThatIsAcceptedAfterARejectionIsNotRepeated) {
+  Respond(ClosedError("r/k/0"));
+  ASSERT_TRUE(Run([&] { return post_->open() == 1; }, seconds(1)));
+  MoveTo("m1");
+  PublishOne();
+  Respond(Number(1));
+  EXPECT_EQ(received_, Sequences{3});
+}
+
+TEST_F(MovingSubscriberTest, MemberThatFallsSilentAfterARejectionLosesNoMessage) {
+  Respond(ClosedError("r/k/0"));
+  ASSERT_TRUE(Run([&] { return post_->open() == 1; }, seconds(1)));
+  MoveTo("m1");
+  PublishOne();
+  RunFor(milliseconds(3'250));
+  EXPECT_EQ(received_, (Sequences{2, 3}));
+}
+
 }  // namespace
 }  // namespace grid

@@ -341,6 +341,7 @@ void PublisherCore::UpdateVanished() {
   for (const SubscriberPtr& subscriber : addressed_) {
     if (grouped()) served.emplace(GroupOf(subscriber->target->target.name, segments));
     subscriber->expected = true;
+    ReleaseSuccessor(*subscriber);  // it is listed again, so both get their own copies
     if (!HasKept(*subscriber)) continue;
     for (size_t i = 0; i < subscriber->queue.size(); ++i) subscriber->queue[i].kept = false;
     subscriber->stalled = subscriber->ended = false;

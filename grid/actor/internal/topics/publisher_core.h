@@ -124,6 +124,11 @@ class PublisherCore final : public std::enable_shared_from_this<PublisherCore> {
     size_t overflow = 0;
     TimePoint host_failed = TimePoint::max();  // see CheckHost
 
+    // The next holder of its name. That one is held back, so nothing is sent to it, while messages
+    // that this one may still reject would have to go first.
+    std::shared_ptr<Subscriber> successor = {};
+    std::optional<TimePoint> held_until = {};  // set while this one is such a successor
+
     // These are about the first message of the queue.
     Attempts attempts = {};
     TimePoint deadline = {};
@@ -133,7 +138,7 @@ class PublisherCore final : public std::enable_shared_from_this<PublisherCore> {
     bool looking_up = false;  // the ticket is for all its messages
 
     bool ready = false;    // it is in Member::ready
-    bool used = false;     // it has had a message
+    bool used = false;     // it has had a message, or was held back for one
     bool stalled = false;  // a message has taken long, and none has succeeded since
     bool evicted = false;
     bool reregistered = false;  // what is in flight may still name its former epoch
@@ -262,6 +267,10 @@ class PublisherCore final : public std::enable_shared_from_this<PublisherCore> {
   void StopWaiting(Subscriber& subscriber);
   // Gives the unsent messages to a new holder of its name, or to its group. False: there is neither.
   bool HandOver(const SubscriberPtr& gone);
+  // False once its member has failed, or has taken too long to respond.
+  bool MayHoldSuccessor(const Subscriber& subscriber);
+  // Lets Subscriber::successor send, if there is one.
+  void ReleaseSuccessor(Subscriber& subscriber);
   // Hands over, keeps or drops the queue of a subscriber that has gone. Nothing is in flight to it.
   void Relocate(const SubscriberPtr& gone, const absl::Status& why);
   // Whether its next message is a kept one.

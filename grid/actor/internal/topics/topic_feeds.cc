@@ -25,6 +25,8 @@ constexpr std::chrono::seconds kIdleStream{60};
 constexpr std::chrono::milliseconds kHealthCheck{250};
 // A subscriber whose next message takes so long is stalled.
 constexpr std::chrono::seconds kStalledAfter{1};
+// The new holder of a name waits at most so long for the messages in flight to the former one.
+constexpr std::chrono::seconds kLongestHold{3};
 
 // Nothing: the stream has ended. `needs_meta`: the member must take the metadata of interceptors.
 absl::StatusOr<std::optional<TopicAck>> AckIn(const ReadResult& read, bool needs_meta) {
@@ -89,7 +91,8 @@ void PublisherCore::FollowReregistration(const CandidatePtr& target) {
   const auto end = subscribers_.lower_bound(key);
   for (auto at = subscribers_.lower_bound({key.first, 0}); at != end; ++at) {
     Subscriber& former = *at->second;
-    if (former.awaited == 0 || former.evicted || former.member->name != target->target.member ||
+    if (former.awaited == 0 || former.evicted || former.successor != nullptr ||
+        former.member->name != target->target.member ||
         to_->outbox().Find(former.target->target) != nullptr) {
       continue;
     }
@@ -106,7 +109,7 @@ void PublisherCore::FollowReregistration(const CandidatePtr& target) {
 void PublisherCore::RemoveIdleSubscribers() {
   std::erase_if(subscribers_, [&](const auto& entry) {
     Subscriber& subscriber = *entry.second;
-    if (subscriber.expected || FirstAwaited(subscriber) ||
+    if (subscriber.expected || FirstAwaited(subscriber) || subscriber.held_until.has_value() ||
         to_->outbox().Find(subscriber.target->target) != nullptr) {
       return false;
     }
@@ -161,7 +164,10 @@ void PublisherCore::BeginNext(Subscriber& subscriber) {
     subscriber.overflow = 0;
   }
   if (!subscriber.looking_up) StopWaiting(subscriber);
-  if (subscriber.awaited == 0) return;
+  if (subscriber.awaited == 0) {
+    if (!subscriber.held_until.has_value()) ReleaseSuccessor(subscriber);
+    return;
+  }
   subscriber.deadline = Now() + to_->policy().deadline;
   WakeAt(std::min(subscriber.deadline, Now() + kHealthCheck));
 }
@@ -223,6 +229,7 @@ void PublisherCore::OnFailure(const SubscriberPtr& failed, const absl::Status& f
   const bool away =
       IsSafeToRetry(failure) && (absl::IsUnavailable(failure) || absl::IsNotFound(failure));
   subscriber.disrupted |= away && (!refused || IsVanished(failure));
+  if (away && subscriber.successor != nullptr) return Relocate(failed, failure);
   // Each failure makes the member discard all later messages, so few are sent until some succeed.
   subscriber.window = 1;
   Pending& first = subscriber.queue.front();
@@ -330,15 +337,18 @@ bool PublisherCore::HandOver(const SubscriberPtr& gone) {
     if (holder->target.epoch > target.epoch && !SubscriberOf(holder)->used)
       next = SubscriberOf(holder);
   }
+  if (subscriber.successor != nullptr) next = subscriber.successor;
   const bool to_group = next == nullptr;
   if (to_group) next = StandIn(subscriber, /*present=*/false);
   if (next == nullptr || next == gone) return false;
   subscriber.expected = false;
-  if (subscriber.ended) {
-    // Its member rejects whatever is in flight.
+  const bool may_hold = !to_group && MayHoldSuccessor(subscriber);
+  if (subscriber.ended && !may_hold) {
+    // Its member has rejected the last message, so those in flight count as rejected too.
     subscriber.single = nullptr;
     Rewind(gone);
   }
+  const size_t later = to_group ? 0 : next->queue.size();
   for (size_t left = subscriber.queue.size() - subscriber.sent; left > 0; --left) {
     const Pending pending = Take(subscriber, subscriber.sent);
     if (pending.call != 0 && pending.maybe_executed && next->member != subscriber.member) {
@@ -352,8 +362,29 @@ bool PublisherCore::HandOver(const SubscriberPtr& gone) {
     if (!to_group || left == 1) continue;
     if (SubscriberPtr other = StandIn(subscriber, /*present=*/false)) next = std::move(other);
   }
-  if (subscriber.sent == 0) BeginNext(subscriber);
+  // What the successor has queued while it was held back goes behind these.
+  for (size_t i = 0; i < later; ++i) next->queue.PushBack(next->queue.PopFront());
+  const bool more_may_follow = subscriber.awaited > 0 || subscriber.held_until.has_value();
+  if (more_may_follow && may_hold && subscriber.successor == nullptr) {
+    next->used = true;
+    next->held_until = Now() + kLongestHold;
+    subscriber.successor = std::move(next);
+  }
+  if (subscriber.sent == 0 || subscriber.awaited == 0) BeginNext(subscriber);
   return true;
+}
+
+bool PublisherCore::MayHoldSuccessor(const Subscriber& subscriber) {
+  return !IsAbsent(subscriber) &&
+         (subscriber.successor == nullptr || Now() < subscriber.successor->held_until);
+}
+
+void PublisherCore::ReleaseSuccessor(Subscriber& subscriber) {
+  const SubscriberPtr next = std::exchange(subscriber.successor, nullptr);
+  if (next == nullptr) return;
+  next->held_until.reset();
+  BeginNext(*next);
+  MarkReady(next);
 }
 
 void PublisherCore::Relocate(const SubscriberPtr& gone, const absl::Status& why) {
@@ -364,7 +395,11 @@ void PublisherCore::Relocate(const SubscriberPtr& gone, const absl::Status& why)
   const Target& target = subscriber.target->target;
   CandidatePtr successor;
   for (CandidatePtr& holder : to_->outbox().Holders(target.name)) {
-    if (holder->target.epoch > target.epoch) successor = std::move(holder);
+    // The watch runs on another thread. An unused holder has appeared since HandOver looked, and
+    // will still get the queue.
+    if (holder->target.epoch > target.epoch && SubscriberOf(holder)->used) {
+      successor = std::move(holder);
+    }
   }
   const bool replaced = subscriber.target->follows_actor && successor != nullptr;
   // A single-use name that has vanished may register again after a lost lease. If its member stops
@@ -424,6 +459,7 @@ void PublisherCore::PassKept(Subscriber& subscriber) {
 }
 
 void PublisherCore::CheckTimes(const SubscriberPtr& subscriber) {
+  if (subscriber->held_until.has_value()) return;  // its deadline begins with its release
   if (HasKept(*subscriber) && subscriber->deadline <= Now()) {
     subscriber->expected = false;
     const absl::Status why = absl::DeadlineExceededError("the subscriber has not returned");
@@ -437,6 +473,10 @@ void PublisherCore::CheckTimes(const SubscriberPtr& subscriber) {
   if (subscriber->awaited == 0) return;
   if (subscriber->by_name != nullptr) CheckHost(*subscriber);
   subscriber->stalled |= subscriber->deadline - to_->policy().deadline + kStalledAfter <= Now();
+  if (subscriber->successor != nullptr && !MayHoldSuccessor(*subscriber)) {
+    HandOver(subscriber);
+    ReleaseSuccessor(*subscriber);
+  }
   if (HasKept(*subscriber)) {
     PassKept(*subscriber);
   } else if (waits_for_slow() && IsAbsent(*subscriber)) {
@@ -453,7 +493,8 @@ void PublisherCore::Send(const MemberPtr& member) {
     std::vector<SubscriberPtr> ready = std::exchange(member->ready, {});
     for (const SubscriberPtr& subscriber : ready) subscriber->ready = false;
     std::erase_if(ready, [](const SubscriberPtr& one) {
-      return one->ticket != nullptr || one->single != nullptr || one->sent == one->queue.size();
+      return one->ticket != nullptr || one->single != nullptr || one->sent == one->queue.size() ||
+             one->held_until.has_value();
     });
     member->used = Now();
     member->open ? SendFrames(*member, ready) : SendSingly(*member, ready);
@@ -536,7 +577,7 @@ void PublisherCore::OnSingle(const SubscriberPtr& subscriber, const Single& sing
   subscriber->sent = 0;
   // A message by name has had its retries.
   if (outcome.ok() || subscriber->by_name != nullptr) {
-    subscriber->stalled = subscriber->disrupted = false;
+    subscriber->stalled = subscriber->disrupted = subscriber->ended = false;
     subscriber->host_failed = TimePoint::max();
     to_->outbox().Answered(*subscriber->target);
     Settle(Take(*subscriber, 0), subscriber->target, outcome);
@@ -692,7 +733,7 @@ absl::Status PublisherCore::TakeAck(Member& member, const TopicAck& ack) {
     subscriber.sent -= count;
     subscriber.acknowledged += count;
     subscriber.window = std::min<size_t>(subscriber.window + count, kMaxMessagesPerFrame);
-    subscriber.stalled = subscriber.disrupted = false;
+    subscriber.stalled = subscriber.disrupted = subscriber.ended = false;
     to_->outbox().Answered(*subscriber.target);
     if (subscriber.awaited != awaited) BeginNext(subscriber);
     MarkReady(found->second);
