@@ -252,13 +252,12 @@ class MovingSubscriberTest : public PublisherTest {
   void SetUp() override {
     PublisherTest::SetUp();
     held_ = Register("m0", "r/k/0");
-    publisher_ = ToTopic("attempts=3");
+    publisher_ = ToTopic("attempts=3", options_);
     post_->script = AnswerOne();
     PublishOne();
     held_.reset();
     post_->script = [this](const FakeCarrier::Sent& sent) -> std::optional<LetterOutcome> {
-      if (sent.target.member == "m0") return std::nullopt;
-      if (sent.target.member != holder_) return ClosedError("r/k/0");
+      if (sent.target.member != holder_) return std::nullopt;
       received_.push_back(sent.publication->sequence);
       return Number(1);
     };
@@ -281,12 +280,14 @@ class MovingSubscriberTest : public PublisherTest {
     RunFor(milliseconds(10));
     held_ = Register(holder_ = member, "r/k/0");
   }
+  // Completes the oldest message in flight.
   void Respond(LetterOutcome outcome) {
-    ASSERT_EQ(post_->open(), 1u);
+    ASSERT_GE(post_->open(), 1u);
     std::ranges::find_if(post_->sent, &FakeCarrier::Sent::open)->complete(std::move(outcome));
     RunFor(milliseconds(10));
   }
 
+  PublisherOptions options_;
   std::optional<Registration> held_;
   std::optional<Publisher> publisher_;
   std::string holder_;
@@ -347,6 +348,34 @@ TEST_F(MovingSubscriberTest, MemberThatFallsSilentAfterARejectionLosesNoMessage)
   PublishOne();
   RunFor(milliseconds(3'250));
   EXPECT_EQ(received_, (Sequences{2, 3}));
+}
+
+TEST_F(MovingSubscriberTest, OvertakenMessageDoesNotDisturbTheNextMove) {
+  MoveTo("m1");
+  PublishOne();
+  RunFor(seconds(4));
+  held_.reset();
+  holder_.clear();
+  PublishOne();
+  MoveTo("m2");
+  PublishOne();
+  Respond(ClosedError("r/k/0"));
+  Respond(ClosedError("r/k/0"));
+  EXPECT_EQ(received_, (Sequences{3, 4, 5}));
+  EXPECT_EQ(publisher_->Stats().missed, 1u);
+}
+
+class MovingSubscriberWithShortQueueTest : public MovingSubscriberTest {
+ protected:
+  MovingSubscriberWithShortQueueTest() {
+    options_ = {.slow = PublisherOptions::Slow::kGiveUp, .max_behind = 4};
+  }
+};
+
+TEST_F(MovingSubscriberWithShortQueueTest, NewHolderIsNotEvictedBecauseOfASilentFormerMember) {
+  MoveTo("m1");
+  for (int i = 0; i < 8; ++i) PublishOne();
+  EXPECT_EQ(received_, (Sequences{3, 4, 5, 6, 7, 8, 9, 10}));
 }
 
 }  // namespace

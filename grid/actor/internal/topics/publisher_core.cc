@@ -341,6 +341,7 @@ void PublisherCore::UpdateVanished() {
   for (const SubscriberPtr& subscriber : addressed_) {
     if (grouped()) served.emplace(GroupOf(subscriber->target->target.name, segments));
     subscriber->expected = true;
+    subscriber->overtaken = false;
     ReleaseSuccessor(*subscriber);  // it is listed again, so both get their own copies
     if (!HasKept(*subscriber)) continue;
     for (size_t i = 0; i < subscriber->queue.size(); ++i) subscriber->queue[i].kept = false;
@@ -362,7 +363,9 @@ void PublisherCore::UpdateVanished() {
                            vanished_.size() < env().limits().max_targets &&
                            (!grouped() || subscriber->by_name != nullptr ||
                             served.emplace(GroupOf(key.first, segments)).second);
-    if (subscriber->expected || HasKept(*subscriber)) HandOver(subscriber);
+    // A group's expected subscriber stays until the audience has another one. The watch may already
+    // know that one, but the next publication would then go to neither.
+    if (subscriber->expected ? !grouped() : HasKept(*subscriber)) HandOver(subscriber);
     if (subscriber->expected) vanished_.push_back(subscriber);
   }
 }
@@ -519,6 +522,12 @@ absl::Status PublisherCore::ApplySlowRule(Subscriber& subscriber, const Item& it
   if (subscriber.evicted) {
     ++stats_.missed;
     return TooSlow("the subscriber was evicted because it was too slow");
+  }
+  // A hold ends early, so that it does not make a healthy subscriber count as slow.
+  if (subscriber.held_until.has_value() && (subscriber.awaited >= options_.max_behind / 2 ||
+                                            subscriber.bytes >= options_.max_queue_bytes / 2)) {
+    subscriber.held_until = Now();
+    WakeAt(Now());
   }
   if (!IsFull(subscriber, item)) return absl::OkStatus();
   Ring<Pending>& queue = subscriber.queue;

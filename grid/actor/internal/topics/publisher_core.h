@@ -124,10 +124,11 @@ class PublisherCore final : public std::enable_shared_from_this<PublisherCore> {
     size_t overflow = 0;
     TimePoint host_failed = TimePoint::max();  // see CheckHost
 
-    // The next holder of its name. That one is held back, so nothing is sent to it, while messages
-    // that this one may still reject would have to go first.
+    // The next holder of the name. It is held back, and receives nothing, until this subscriber's
+    // messages in flight are acknowledged or rejected.
     std::shared_ptr<Subscriber> successor = {};
-    std::optional<TimePoint> held_until = {};  // set while this one is such a successor
+    std::optional<TimePoint> held_until = {};  // set while this subscriber is held back
+    bool overtaken = false;  // the hold has expired, so its messages are too old for any new holder
 
     // These are about the first message of the queue.
     Attempts attempts = {};
@@ -267,9 +268,7 @@ class PublisherCore final : public std::enable_shared_from_this<PublisherCore> {
   void StopWaiting(Subscriber& subscriber);
   // Gives the unsent messages to a new holder of its name, or to its group. False: there is neither.
   bool HandOver(const SubscriberPtr& gone);
-  // False once its member has failed, or has taken too long to respond.
-  bool MayHoldSuccessor(const Subscriber& subscriber);
-  // Lets Subscriber::successor send, if there is one.
+  // Ends the hold of Subscriber::successor, if there is one.
   void ReleaseSuccessor(Subscriber& subscriber);
   // Hands over, keeps or drops the queue of a subscriber that has gone. Nothing is in flight to it.
   void Relocate(const SubscriberPtr& gone, const absl::Status& why);

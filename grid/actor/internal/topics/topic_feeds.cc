@@ -25,8 +25,9 @@ constexpr std::chrono::seconds kIdleStream{60};
 constexpr std::chrono::milliseconds kHealthCheck{250};
 // A subscriber whose next message takes so long is stalled.
 constexpr std::chrono::seconds kStalledAfter{1};
-// The new holder of a name waits at most so long for the messages in flight to the former one.
-constexpr std::chrono::seconds kLongestHold{3};
+// The new holder of a name is held back so long for the messages in flight to the former one. The
+// second limit applies if the former member has failed.
+constexpr std::chrono::milliseconds kLongestHold{3'000}, kLongestHoldIfAbsent{250};
 
 // Nothing: the stream has ended. `needs_meta`: the member must take the metadata of interceptors.
 absl::StatusOr<std::optional<TopicAck>> AckIn(const ReadResult& read, bool needs_meta) {
@@ -91,7 +92,7 @@ void PublisherCore::FollowReregistration(const CandidatePtr& target) {
   const auto end = subscribers_.lower_bound(key);
   for (auto at = subscribers_.lower_bound({key.first, 0}); at != end; ++at) {
     Subscriber& former = *at->second;
-    if (former.awaited == 0 || former.evicted || former.successor != nullptr ||
+    if (former.awaited == 0 || former.evicted || former.successor != nullptr || former.overtaken ||
         former.member->name != target->target.member ||
         to_->outbox().Find(former.target->target) != nullptr) {
       continue;
@@ -337,12 +338,12 @@ bool PublisherCore::HandOver(const SubscriberPtr& gone) {
     if (holder->target.epoch > target.epoch && !SubscriberOf(holder)->used)
       next = SubscriberOf(holder);
   }
-  if (subscriber.successor != nullptr) next = subscriber.successor;
+  if (subscriber.successor != nullptr || subscriber.overtaken) next = subscriber.successor;
   const bool to_group = next == nullptr;
   if (to_group) next = StandIn(subscriber, /*present=*/false);
   if (next == nullptr || next == gone) return false;
   subscriber.expected = false;
-  const bool may_hold = !to_group && MayHoldSuccessor(subscriber);
+  const bool may_hold = !to_group && !subscriber.overtaken;
   if (subscriber.ended && !may_hold) {
     // Its member has rejected the last message, so those in flight count as rejected too.
     subscriber.single = nullptr;
@@ -362,27 +363,23 @@ bool PublisherCore::HandOver(const SubscriberPtr& gone) {
     if (!to_group || left == 1) continue;
     if (SubscriberPtr other = StandIn(subscriber, /*present=*/false)) next = std::move(other);
   }
-  // What the successor has queued while it was held back goes behind these.
+  // Messages that were queued during the hold go behind these.
   for (size_t i = 0; i < later; ++i) next->queue.PushBack(next->queue.PopFront());
   const bool more_may_follow = subscriber.awaited > 0 || subscriber.held_until.has_value();
   if (more_may_follow && may_hold && subscriber.successor == nullptr) {
     next->used = true;
-    next->held_until = Now() + kLongestHold;
+    next->held_until = Now() + (IsAbsent(subscriber) ? kLongestHoldIfAbsent : kLongestHold);
     subscriber.successor = std::move(next);
   }
   if (subscriber.sent == 0 || subscriber.awaited == 0) BeginNext(subscriber);
   return true;
 }
 
-bool PublisherCore::MayHoldSuccessor(const Subscriber& subscriber) {
-  return !IsAbsent(subscriber) &&
-         (subscriber.successor == nullptr || Now() < subscriber.successor->held_until);
-}
-
 void PublisherCore::ReleaseSuccessor(Subscriber& subscriber) {
   const SubscriberPtr next = std::exchange(subscriber.successor, nullptr);
   if (next == nullptr) return;
   next->held_until.reset();
+  if (next->successor != nullptr) HandOver(next);  // it has moved again during the hold
   BeginNext(*next);
   MarkReady(next);
 }
@@ -473,7 +470,8 @@ void PublisherCore::CheckTimes(const SubscriberPtr& subscriber) {
   if (subscriber->awaited == 0) return;
   if (subscriber->by_name != nullptr) CheckHost(*subscriber);
   subscriber->stalled |= subscriber->deadline - to_->policy().deadline + kStalledAfter <= Now();
-  if (subscriber->successor != nullptr && !MayHoldSuccessor(*subscriber)) {
+  if (subscriber->successor != nullptr && subscriber->successor->held_until <= Now()) {
+    subscriber->overtaken = true;
     HandOver(subscriber);
     ReleaseSuccessor(*subscriber);
   }
