@@ -1,5 +1,10 @@
 include("${PROJECT_SOURCE_DIR}/tools/cmake/cold_code.cmake")
 
+# The simulations spend their time in the library, and under AddressSanitizer -O1 halves it.
+if(GRID_SANITIZE MATCHES "address")
+  add_compile_options("$<$<CONFIG:Sanitize>:-O1>")
+endif()
+
 grid_glob(sources *.cc)
 list(FILTER sources EXCLUDE REGEX "/grid/(testing/|http/|http_calls|json/|admin[./]|settings[./]|plugin[./])")
 # An optional package has one source that uses it, and one that takes its place.

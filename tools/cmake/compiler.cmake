@@ -14,7 +14,7 @@ if(PROJECT_IS_TOP_LEVEL)
   # Line tables only: stack traces stay readable, objects stay small.
   set(CMAKE_CXX_FLAGS_RELWITHDEBINFO "-O2 -g1 -DNDEBUG")
   set(CMAKE_CXX_FLAGS_DEBUG "-O0 -g")
-  # For sanitizers, assertions on. With -O1 the tests run faster, by less than compiling takes longer.
+  # For sanitizers, assertions on. Optimizing the tests' own code costs more time than it saves.
   set(CMAKE_CXX_FLAGS_SANITIZE "-O0 -g1")
 endif()
 
