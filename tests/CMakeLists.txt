@@ -118,27 +118,18 @@ grid_test_code(fault_host example)
 add_dependencies(live_tests gridnode gridctl isolated_host fault_host example_blob_store example_http_inventory
                  example_plugin)
 
-add_library(counter_plugin MODULE live/programs/counter_plugin.cc)
-target_link_libraries(counter_plugin PRIVATE grid::plugin)
-set_target_properties(counter_plugin PROPERTIES PREFIX "" LIBRARY_OUTPUT_DIRECTORY "${GRID_BIN_DIR}")
-add_dependencies(live_tests counter_plugin)
-
-add_library(relay_plugin MODULE live/programs/relay_plugin.cc)
-target_link_libraries(relay_plugin PRIVATE grid::plugin)
-set_target_properties(relay_plugin PROPERTIES PREFIX "" LIBRARY_OUTPUT_DIRECTORY "${GRID_BIN_DIR}")
-add_dependencies(live_tests relay_plugin)
-
-add_library(hanging_plugin MODULE live/programs/hanging_plugin.cc)
-target_link_libraries(hanging_plugin PRIVATE grid::plugin)
+foreach(plugin counter_plugin hanging_plugin relay_plugin)
+  grid_test_plugin(${plugin} MODULE live/programs/${plugin}.cc)
+  add_dependencies(live_tests ${plugin})
+endforeach()
 
 # One plugin contains its messages, and the other has them in a shared library.
-add_library(proto_plugin_entry OBJECT live/programs/proto_plugin.cc)
-target_link_libraries(proto_plugin_entry PRIVATE grid::plugin)
+grid_test_plugin(proto_plugin_entry OBJECT live/programs/proto_plugin.cc)
 add_library(proto_plugin_messages OBJECT)
 protobuf_generate(TARGET proto_plugin_messages APPEND_PATH PROTOS live/programs/proto_plugin.proto)
 target_compile_options(proto_plugin_messages PRIVATE -w)
 target_link_libraries(proto_plugin_messages PUBLIC protobuf::libprotobuf)
-set_target_properties(proto_plugin_entry proto_plugin_messages PROPERTIES POSITION_INDEPENDENT_CODE ON)
+set_target_properties(proto_plugin_messages PROPERTIES POSITION_INDEPENDENT_CODE ON)
 add_library(plugin_messages SHARED)
 target_link_libraries(plugin_messages PRIVATE proto_plugin_messages)
 add_library(own_proto_plugin MODULE)
@@ -146,9 +137,9 @@ target_link_libraries(own_proto_plugin PRIVATE proto_plugin_entry proto_plugin_m
 add_library(shared_proto_plugin MODULE)
 target_link_libraries(shared_proto_plugin PRIVATE proto_plugin_entry -Wl,--no-as-needed plugin_messages)
 set_target_properties(
-  hanging_plugin own_proto_plugin shared_proto_plugin PROPERTIES PREFIX "" LIBRARY_OUTPUT_DIRECTORY "${GRID_BIN_DIR}"
+  own_proto_plugin shared_proto_plugin PROPERTIES PREFIX "" LIBRARY_OUTPUT_DIRECTORY "${GRID_BIN_DIR}"
 )
-add_dependencies(live_tests hanging_plugin own_proto_plugin shared_proto_plugin)
+add_dependencies(live_tests own_proto_plugin shared_proto_plugin)
 
 # The rules of the tree, and the scripts that hold it to them.
 find_package(Python3 REQUIRED COMPONENTS Interpreter)

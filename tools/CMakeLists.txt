@@ -80,9 +80,7 @@ if(GRID_BUILD_TESTS)
     set_target_properties(disk_server block_device_plugin PROPERTIES EXCLUDE_FROM_ALL ON)
   endif()
   # tests/live loads it into gridnode.
-  add_library(example_plugin MODULE examples/plugin/greeter.cc)
-  target_link_libraries(example_plugin PRIVATE grid::plugin)
-  set_target_properties(example_plugin PROPERTIES PREFIX "" LIBRARY_OUTPUT_DIRECTORY "${GRID_BIN_DIR}")
+  grid_test_plugin(example_plugin MODULE examples/plugin/greeter.cc)
 
   # What protoc writes is not ours: no warnings in it, nor in whoever includes it.
   add_library(example_messages STATIC EXCLUDE_FROM_ALL)

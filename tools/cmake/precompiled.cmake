@@ -1,6 +1,5 @@
-# Precompiled headers: what nearly every file of a kind includes from outside the project. They save
-# more than half of a cold build. A file still includes what it uses: the public headers are compiled
-# without them, one by one, by tools/dev/headers.
+# Precompiled headers: what nearly every file of a kind includes. They save more than half of a cold
+# build. A file still includes what it uses: tools/dev/headers and tools/dev/alone compile without them.
 
 set(grid_common_headers
     <algorithm>
@@ -32,12 +31,14 @@ set(grid_common_headers
     <boost/asio/use_awaitable.hpp>
 )
 set(grid_library_headers <tools/cmake/asio_config.h> ${grid_common_headers})
-set(grid_example_headers ${grid_common_headers})
+# Examples and plugins are small, so parsing grid's own headers would take most of their time.
+set(grid_example_headers ${grid_common_headers} <grid/node.h> <handlers/single_handler.h>)
+set(grid_plugin_headers <grid/plugin.h> <handlers/single_handler.h>)
 set(grid_test_headers ${grid_common_headers} <boost/json.hpp> <gmock/gmock.h>)
 # Not CLI11: its global validators are compiled into every object that sees them, 4 s each.
 set(grid_program_headers ${grid_common_headers} <boost/json.hpp>)
 
-# grid_precompile(<target> <kind>): kind is library, example, test or program. The first target of a kind
+# grid_precompile(<target> <kind>): kind is library, example, plugin, test or program. The first target of a kind
 # compiles its headers, the others share them; all of a kind are compiled with the same flags.
 function(grid_precompile target kind)
   if(CMAKE_DISABLE_PRECOMPILE_HEADERS)

@@ -149,6 +149,18 @@ function(grid_test_code target kind)
   endif()
 endfunction()
 
+# grid_test_plugin(<name> MODULE|OBJECT <source>): a plugin in bin/ that tests load, or an object of one.
+function(grid_test_plugin name type source)
+  add_library(${name} ${type} "${source}")
+  target_link_libraries(${name} PRIVATE grid::plugin)
+  # Targets that share precompiled headers need the same macros, so <name>_EXPORTS is not defined.
+  set_target_properties(
+    ${name} PROPERTIES DEFINE_SYMBOL "" POSITION_INDEPENDENT_CODE ON PREFIX ""
+                       LIBRARY_OUTPUT_DIRECTORY "${GRID_BIN_DIR}"
+  )
+  grid_precompile(${name} plugin)
+endfunction()
+
 # grid_gtest_code(<target>): it is compiled and linked as tests of GoogleTest are.
 function(grid_gtest_code target)
   target_link_libraries(${target} PRIVATE grid_usage GTest::gmock_main)

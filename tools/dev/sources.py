@@ -11,6 +11,7 @@ import sys
 from concurrent.futures import ThreadPoolExecutor
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
+TREE = "build/tidy"
 # bench/peers is built on its own; tests/consumer and tests/compile_fail are other projects.
 OTHERS = re.compile(r"(bench/peers|tests/consumer|tests/compile_fail)/")
 
@@ -30,30 +31,26 @@ def output(*command):
     return subprocess.run(command, check=True, stdout=subprocess.PIPE).stdout
 
 
-def compiles(tree, made, *flags):
+def compiles(made, *flags):
     """Runs the build's own command for one object, so that its compiler cache is asked, but not those of the
     libraries that the build would finish first."""
-    command = output("ninja", "-C", tree, "-t", "commands", "-s", made).decode().strip()
-    pathlib.Path(tree, made).parent.mkdir(parents=True, exist_ok=True)
-    return subprocess.run(" ".join([command, *flags]), shell=True, cwd=tree, check=False).returncode == 0
+    command = output("ninja", "-C", TREE, "-t", "commands", "-s", made).decode().strip()
+    pathlib.Path(TREE, made).parent.mkdir(parents=True, exist_ok=True)
+    return subprocess.run(" ".join([command, *flags]), shell=True, cwd=TREE, check=False).returncode == 0
 
 
-def configured(tree, named, *options):
-    """The sources that are `named`, or all. Configures `tree` with `options`, and builds only what they include:
-    the code that protoc writes, and precompiled headers. Changes to the project's folder."""
+def configured(named):
+    """The sources that are `named`, or all. Configures TREE without precompiled headers, which would hide a missing
+    include, and builds only the code that protoc writes. Changes to the project's folder."""
     os.chdir(ROOT)
-    output("cmake", "--preset", "clang", "-B", tree, "--log-level=WARNING", *options)
-    known, precompiled = {}, []
-    for entry in json.loads(pathlib.Path(tree, "compile_commands.json").read_text()):
+    output("cmake", "--preset", "clang", "-B", TREE, "--log-level=WARNING", "-DCMAKE_DISABLE_PRECOMPILE_HEADERS=ON")
+    known = {}
+    for entry in json.loads(pathlib.Path(TREE, "compile_commands.json").read_text()):
         *command, _o, made, _c, _file = shlex.split(entry["command"])
         path = os.path.relpath(entry["file"])
         known[path] = Source(path, made, tuple(command))
-        if made.endswith(".pch"):
-            precompiled.append(made)
-    subprocess.run(["cmake", "--build", tree, "--target", "messages", "--", "--quiet"], check=True,
+    subprocess.run(["cmake", "--build", TREE, "--target", "messages", "--", "--quiet"], check=True,
                    stdout=sys.stderr)
-    if not all(side_by_side(lambda made: compiles(tree, made), precompiled)):
-        sys.exit("the precompiled headers do not compile")
     everything = output("git", "ls-files", "-co", "--exclude-standard", "--", "*.cc").decode().split()
     paths = sorted(path for path in named or everything if not OTHERS.match(path))
     for path in paths:
