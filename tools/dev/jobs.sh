@@ -8,16 +8,18 @@ grid_setup() {
   [ ! -f build/env.sh ] || . build/env.sh
 }
 
-# grid_jobs PRESET: how many compilers to run side by side, by the processors and the memory there is.
-# Where the sources of a folder are compiled together, one takes up to 2.5 GB; with sanitizers, 3 GB.
+# grid_jobs PRESET|library: how many compilers to run in parallel, given the CPUs and the available memory.
+# One process takes up to 3.9 GB in a build with tests, and 3.1 GB for the library alone. The presets debug and
+# clang compile each source by itself, and need less.
 grid_jobs() {
   if [ -n "${GRID_JOBS:-}" ]; then
     echo "$GRID_JOBS"
     return
   fi
   case $1 in
-    asan | tsan) each=3000000 ;;
-    *) each=2500000 ;;
+    debug | clang) each=2500000 ;;
+    library) each=3300000 ;;
+    *) each=4100000 ;;
   esac
   jobs=$(nproc)
   memory=$(awk '/^MemAvailable:/ { print $2 }' /proc/meminfo)
