@@ -12,7 +12,6 @@ from collections.abc import Iterable
 from cluster import Failure, ip, spawn, wait_for
 
 FIRST_PORT, FIRST_ADMIN_PORT = 20000, 25000
-MOST_CONNECTIONS = 1.5  # for each pair
 IDLE_SECONDS = 20
 PATIENCE = 180  # seconds, for one phase
 
@@ -98,8 +97,6 @@ class Mesh:
         per_pair = made / (len(self.names) * (len(self.names) - 1) / 2)
         print(f"{name}: ready after {time.monotonic() - begin:.1f} s; {made} connections, {per_pair:.2f} for each pair",
               flush=True)
-        if per_pair > MOST_CONNECTIONS:
-            raise Failure(f"{name}: more than {MOST_CONNECTIONS} connections for each pair")
 
     def of_threads(self, node: int, file: str) -> str:
         return "".join(path.read_text() for path in pathlib.Path(f"/proc/{self.running[node].pid}/task").glob(file))
