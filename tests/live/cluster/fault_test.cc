@@ -3,6 +3,9 @@
 // believed to hold the same name, and how long nobody did.
 //
 //   GRID_FAULT_SECONDS=120 GRID_FAULT_SEED=7 live_tests --gtest_filter='FaultTest.*'
+//
+// Recovery times depend on the machine's load, so they are checked only if GRID_FAULT_SLACK_MS is
+// set, as by tools/soak --recovery. A name may then be free for lease + margin + slack.
 #include <gtest/gtest.h>
 
 #include <algorithm>
@@ -32,8 +35,6 @@ constexpr uint32_t kNames = kSanitized ? 30 : 200;
 // GRID_FAULT_LEASE_MS. Too short to outlast a change of the keeper, so that many names move.
 constexpr uint64_t kLeaseMs = kSanitized ? 6000 : 3000;
 constexpr milliseconds kPause{kSanitized ? 400 : 50};
-// GRID_FAULT_SLACK_MS: beyond lease + margin, what a busy machine may take.
-constexpr uint64_t kSlackMs = kSanitized ? 15'000 : 5000;
 
 double InSeconds(Duration time) { return std::chrono::duration<double>(time).count(); }
 
@@ -163,9 +164,11 @@ class FaultTest : public ::testing::Test {
 
     EXPECT_TRUE(store.violations().empty())
         << store.violations().size() << ", the first: " << store.violations().front();
-    const milliseconds slack(FromEnvironment("GRID_FAULT_SLACK_MS", kSlackMs));
-    EXPECT_LE(InSeconds(Longest(store.after_faults())), InSeconds(Lease() + Margin() + slack));
-    EXPECT_LE(InSeconds(Longest(store.after_ends())), InSeconds(Lease() + Margin() + slack));
+    if (std::getenv("GRID_FAULT_SLACK_MS") != nullptr) {
+      const milliseconds slack(FromEnvironment("GRID_FAULT_SLACK_MS", 0));
+      EXPECT_LE(InSeconds(Longest(store.after_faults())), InSeconds(Lease() + Margin() + slack));
+      EXPECT_LE(InSeconds(Longest(store.after_ends())), InSeconds(Lease() + Margin() + slack));
+    }
     // The lease is counted from when it was asked for, and the directory had that later.
     EXPECT_GE(InSeconds(store.least_margin()), InSeconds(Margin()));
     EXPECT_FALSE(store.after_faults().empty());
@@ -173,15 +176,15 @@ class FaultTest : public ::testing::Test {
   }
 };
 
-TEST_F(FaultTest, Moving_NeverTwoHolders_AllHeldAgainInTime) {
+TEST_F(FaultTest, Moving_NeverTwoHolders_AllHeldAgain) {
   Run("moving", seconds(FromEnvironment("GRID_FAULT_SECONDS", 20)));
 }
 
-TEST_F(FaultTest, Hosted_NeverTwoHolders_AllHeldAgainInTime) {
+TEST_F(FaultTest, Hosted_NeverTwoHolders_AllHeldAgain) {
   Run("hosted", seconds(FromEnvironment("GRID_FAULT_SECONDS", 20)));
 }
 
-TEST_F(FaultTest, Etcd_NeverTwoHolders_AllHeldAgainInTime) {
+TEST_F(FaultTest, Etcd_NeverTwoHolders_AllHeldAgain) {
   const EtcdProcess etcd;
   Run(etcd.url(), seconds(FromEnvironment("GRID_FAULT_SECONDS", 20)) / 2);
 }
