@@ -62,8 +62,9 @@ struct Limits {
   // stream messages not yet read, and output. As it fills, windows shrink and large reads wait. Beyond it
   // incoming calls are rejected. Small calls, and stream messages that had credit, are accepted up to
   // twice the limit. What we send ourselves has its own limits.
-  // One peer may hold four times the bytes that are still free. Bytes that the program keeps do not
-  // count: a request's after its handler has ended, and responses and messages that it has read.
+  // One peer may hold four times the bytes that are still free. Its calls to a handler and subroute where
+  // it holds few bytes are accepted beyond that, up to 1.5 times the limit. Bytes that the program keeps do
+  // not count: a request's after its handler has ended, and responses and messages that it has read.
   size_t max_buffered_bytes = size_t{1} << 30;
   // Sum of the byte windows (StreamWindow) of all streams on one connection. A window gets at most
   // half of what is left, at first and when it grows, but never less than 4 KiB. Idle streams keep

@@ -60,7 +60,9 @@ size_t BufferPool::CapacityFor(size_t size) {
   return std::bit_ceil(std::max(size, kMinBlock));
 }
 
-size_t BufferPool::Available() const { return state_->Available(); }
+size_t BufferPool::Available() const { return budget() - std::min(budget(), InUse()); }
+
+size_t BufferPool::InUse() const { return state_->InUse(); }
 
 size_t BufferPool::budget() const { return state_->budget(); }
 

@@ -77,6 +77,8 @@ class BufferPool : public std::enable_shared_from_this<BufferPool> {
 
   // Bytes of the budget that are not in use, as this thread sees it.
   size_t Available() const;
+  // The bytes that count against the budget, which they may exceed.
+  size_t InUse() const;
   size_t budget() const;  // BufferPoolOptions::budget_bytes
 
   // Capacity that a Take(size) gets.

@@ -18,6 +18,14 @@ Reassembly::Partial* Reassembly::Find(MuxDirection from) {
   return found == partials_.end() ? nullptr : found->second.get();
 }
 
+size_t Reassembly::BytesOf(const HandlerEntry* route) const {
+  size_t bytes = 0;
+  for (const auto& [from, partial] : partials_) {
+    if (partial->route == route) bytes += partial->received();
+  }
+  return bytes;
+}
+
 Reassembly::Partial* Reassembly::Begin(MuxDirection from, const Message& message) {
   if (partials_.size() >= limits_.max_reassemblies) return nullptr;
   std::unique_ptr<Partial> partial;

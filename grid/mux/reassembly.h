@@ -26,6 +26,8 @@
 
 namespace grid {
 
+struct HandlerEntry;
+
 struct ReassemblyLimits {
   size_t max_payload_bytes = size_t{1} << 30;     // of one payload
   size_t max_reassembly_bytes = size_t{1} << 30;  // of all
@@ -50,8 +52,9 @@ class Reassembly {
     Op op = Op::kInvalid;
     uint8_t flags = 0;
     uint32_t seq = 0;
-    Part attachment, payload;  // they arrive in this order
-    Attachment provided;       // owns the attachment's memory, if that is the program's
+    Part attachment, payload;             // they arrive in this order
+    Attachment provided;                  // owns the attachment's memory, if that is the program's
+    const HandlerEntry* route = nullptr;  // only a key; null for a response
 
     size_t received() const { return attachment.filled + payload.filled; }
     bool lacks_attachment() const { return attachment.filled < attachment.announced; }
@@ -72,6 +75,7 @@ class Reassembly {
   size_t size() const { return partials_.size(); }
   // Bytes that have come, of all payloads and attachments.
   size_t bytes() const { return bytes_; }
+  size_t BytesOf(const HandlerEntry* route) const;
   // Null when that direction has none. The pointer is valid until Remove.
   Partial* Find(MuxDirection from);
 

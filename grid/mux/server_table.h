@@ -29,7 +29,7 @@ struct ServerMux {
   TimerNode timer;      // a request's deadline; once a call has ended, when its handler outlives it
   CountedCall counted;  // of a request
   const HandlerEntry* entry = nullptr;  // may be gone once a stream's handler has finished
-  size_t held_bytes = 0;                // of the payload that came with it
+  HeldBytes::Part payload;              // the bytes that came with it
   uint64_t id = 0;
   uint32_t seq = 0;
   bool cancelled = false;   // the caller no longer waits for the answer

@@ -35,6 +35,7 @@
 #include "grid/base/clock.h"
 #include "grid/mux/call_ledger.h"
 #include "grid/mux/counters.h"
+#include "grid/mux/held_bytes.h"
 #include "grid/mux/keepalive.h"
 #include "grid/mux/memory_share.h"
 #include "grid/mux/mux_table.h"
@@ -346,6 +347,11 @@ class Session {
   // `own`: held already for the payload in question. It does not count, so that a single payload
   // can be as large as the pool allows.
   bool WithinShare(Overdraft overdraft, size_t bytes, size_t own = 0) const;
+  // The overdraft with which the peer may make us hold `bytes` more for `route`; nothing if it may not.
+  // That is `usual` within the peer's share. A route that holds few bytes needs no share and has an
+  // overdraft, so that a hung disk can't shut out the others. A null `route` stands for responses to us.
+  std::optional<Overdraft> AdmitBytes(const HandlerEntry* route, Overdraft usual, size_t bytes,
+                                      size_t own = 0) const;
 
   // Inside OnRequest, OnReply and OnData: the payload, if it came in fragments or compressed, so
   // that it need not be copied; otherwise nil. Once. The view that came with the callback stays
@@ -394,6 +400,8 @@ class Session {
   static constexpr size_t kControlCalls = 1'000;
   // Large payloads of any length.
   static constexpr size_t kLargeAtOnce = 4;
+  // The calls of a peer are small up to this part of the budget together: 256 KiB by default.
+  static constexpr size_t kSmallCallsPerBudget = 4096;
 
   // How often a backlog in the output is searched for messages of calls that have ended.
   static constexpr std::chrono::milliseconds kPruneEvery{100};
@@ -533,6 +541,7 @@ class Session {
   void NotifyCallersOfDrain(DrainScope scope);
 
   // session_overload.cc
+  bool HoldsFewBytes(const HandlerEntry* route, size_t more) const;
   void HoldUnread(StreamMux* mux, size_t bytes);
   void PruneSoon() {
     if (output_.has_waiting() && !prune_timer_.set()) wheel_.Set(&prune_timer_, now_ + kPruneEvery);
@@ -602,6 +611,7 @@ class Session {
   }
   void OnFragmentOrWhole(const Message& message, size_t largest_fragment);
   bool Accepted(Reassembly::Added added, const Message& fragment, Op op);
+  const HandlerEntry* RouteOf(const Message& message);
   Reassembly::Partial* BeginPayload(const Message& message, MuxDirection from);
   bool AdmitPayload(const Message& message, Drop late = Drop::kLateFragment);
   void AwaitMore(Reassembly::Partial* partial);
@@ -660,7 +670,7 @@ class Session {
   bool drain_notice_due_ = false;  // calls to our own node have begun since Drain
   bool answer_due_ = false;        // our answer to its drain has to wait until our calls have left
   RateLimit broken_streams_;
-  size_t held_bytes_ = 0;  // payloads of the peer's calls, and its unread stream messages
+  HeldBytes held_{pool_.budget() / kSmallCallsPerBudget};
   absl::flat_hash_map<const HandlerEntry*, uint32_t> lingering_;  // see ServerMux::lingers
   // Calls that the peer has cancelled since the last pruning, while messages waited.
   absl::flat_hash_set<uint64_t> cancelled_by_peer_;

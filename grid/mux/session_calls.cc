@@ -514,8 +514,10 @@ ServerMux* Session::AddServer(const Message& message, const HandlerEntry& entry)
   mux->timer.owner = mux;
   mux->entry = &entry;
   mux->of_library = entry.id.of_library();
-  mux->held_bytes = BytesIn(message);
-  held_bytes_ += mux->held_bytes;
+  mux->payload.route = &entry;
+  const size_t bytes = BytesIn(message);
+  held_.Add(mux->payload, bytes, std::max<size_t>(bytes, CompressedIn(message).original_bytes),
+            now_);
   mux->cancelled = false;
   return mux;
 }
@@ -526,9 +528,9 @@ void Session::RemoveServer(ServerMux* mux) {
   if ((draining_ || awaited) && !ended_) counters_.drained.Add(1);
   wheel_.Clear(&mux->timer);
   if (mux->lingers) StopLingering(mux);
-  held_bytes_ -= mux->held_bytes;
+  held_.Release(mux->payload);
   if (mux->stream != nullptr) {
-    held_bytes_ -= mux->stream->unread_bytes;
+    held_.Release(mux->stream->unread);
     wheel_.Clear(&mux->stream->deadline_timer);
     wheel_.Clear(&mux->stream->ping_timer);
     ReleaseWindow(*mux->stream);

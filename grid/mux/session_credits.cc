@@ -82,9 +82,7 @@ void Session::ResumeWaiters() {
 
 void Session::Consumed(StreamMux* mux, uint32_t messages, size_t bytes, TimePoint now) {
   mux->receive.Consume(messages, bytes);
-  const size_t held = std::min(bytes, mux->unread_bytes);
-  mux->unread_bytes -= held;
-  held_bytes_ -= held;
+  held_.Release(mux->unread, bytes);
   if (ended_ || mux->over || mux->received_eof || mux->finishing) return;
   const Op op = mux->side == StreamMux::Side::kCaller ? Op::kUnblockSrvMux : Op::kUnblockClMux;
   if (config_.extensions.credits != 0) {

@@ -238,8 +238,10 @@ void Session::HandleCompressed(const Message& message) {
     const HandlerEntry* const entry = message.op == Op::kRequest ? FindHandler(message) : nullptr;
     if (entry != nullptr && entry->run_on == RunOn::kWorkerPool) return OnRequest(message, entry);
     Buffer payload;
-    fault = codec.Decompress(message.payload, compressed, pool_, &payload,
-                             OverdraftFor(message.op, compressed.original_bytes));
+    const Overdraft usual = OverdraftFor(message.op, compressed.original_bytes);
+    fault = codec.Decompress(
+        message.payload, compressed, pool_, &payload,
+        AdmitBytes(RouteOf(message), usual, compressed.original_bytes).value_or(usual));
     if (fault == CompressionFault::kNone) {
       Message whole = message;
       whole.flags &= static_cast<uint8_t>(~kFlagCompressed);

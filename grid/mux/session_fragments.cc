@@ -85,13 +85,16 @@ OutputQueue::Ticket Session::Schedule(const Message& message, Priority priority,
                          fragment ? "a fragment is larger than agreed"
                                   : "a message came between the fragments of another");
   }
-  const Overdraft overdraft = OverdraftFor(partial->op, message.payload.size());
-  if (from.from_opener && !WithinShare(overdraft, message.payload.size(), partial->received())) {
+  const Overdraft usual = OverdraftFor(partial->op, message.payload.size());
+  const auto overdraft =
+      AdmitBytes(partial->route, usual, message.payload.size(), partial->received());
+  if (from.from_opener && !overdraft.has_value()) {
     return RefusePayload(message, partial->op, Drop::kReassemblyLimit,
                          "this caller's share of max_buffered_bytes is in use");
   }
-  if (!Accepted(reassembly_.Add(partial, message, inbound_.fields.offset, overdraft), message,
-                partial->op))
+  if (!Accepted(
+          reassembly_.Add(partial, message, inbound_.fields.offset, overdraft.value_or(usual)),
+          message, partial->op))
     return;
   if (inbound_.fields.more) return AwaitMore(partial);
   if (!partial->lacks_attachment()) return FinishPayload(message, partial);
@@ -121,7 +124,15 @@ bool Session::Accepted(Reassembly::Added added, const Message& fragment, Op op) 
   return true;
 }
 
-// Null: it was refused, or nobody waits for it.
+// The handler that a message is for; null if it belongs to a call of ours.
+const HandlerEntry* Session::RouteOf(const Message& message) {
+  if (Opens(message.op)) return FindHandler(message);
+  const ServerMux* const mux =
+      message.op == Op::kMuxClientMsg ? serving_.Find(message.mux_id) : nullptr;
+  return mux != nullptr ? mux->entry : nullptr;
+}
+
+// Null: the payload was refused, or its call has ended.
 Reassembly::Partial* Session::BeginPayload(const Message& message, MuxDirection from) {
   const bool opens = Opens(message.op);
   if (inbound_.fields.offset != 0) {
@@ -141,6 +152,7 @@ Reassembly::Partial* Session::BeginPayload(const Message& message, MuxDirection 
                   "incomplete payloads have reached the limit max_reassemblies");
     return nullptr;
   }
+  partial->route = RouteOf(message);
   partial->payload.announced = static_cast<size_t>(inbound_.fields.payload_bytes);
   if (inbound_.fields.attachment_bytes != 0 && !BeginAttachment(message, partial)) return nullptr;
   // Requests and new streams have no mux yet whose deadline would end them.

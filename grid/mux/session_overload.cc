@@ -12,8 +12,10 @@ namespace {
 constexpr size_t kShareOfFree = 4;
 // A handler that still runs this long after its call was cancelled lingers.
 constexpr std::chrono::seconds kLingerAfter{1};
-// The calls of a peer are small up to this part of the budget together: 256 KiB by default.
-constexpr size_t kSmallCallsPerBudget = 4096;
+// A route holds few bytes while this many times as much is left. Each further sick route thus gets less.
+constexpr size_t kRoomPerRouteByte = 8;
+// The same for the bytes of a route that lags by kLingerAfter or more.
+constexpr size_t kRoomPerLaggingByte = 128;
 
 }  // namespace
 
@@ -22,18 +24,37 @@ constexpr size_t kSmallCallsPerBudget = 4096;
 Overdraft Session::OverdraftFor(Op op, size_t bytes) const {
   const bool of_stream = op == Op::kMuxClientMsg || op == Op::kMuxServerMsg;
   const bool allowed = of_stream ? config_.extensions.credits != 0
-                                 : held_bytes_ + reassembly_.bytes() + bytes <=
-                                       pool_.budget() / kSmallCallsPerBudget;
+                                 : held_.total() + reassembly_.bytes() + bytes <= held_.small();
   return allowed ? Overdraft::kAllowed : Overdraft::kRefused;
 }
 
 // With an overdraft, the peer has the share that it would have without other peers.
 bool Session::WithinShare(Overdraft overdraft, size_t bytes, size_t own) const {
-  const size_t held = held_bytes_ + reassembly_.bytes() + output_.bytes() - own;
+  const size_t held = held_.total() + reassembly_.bytes() + output_.bytes() - own;
   if (held == 0) return true;
   const size_t needed = bytes + held / kShareOfFree;
   return (overdraft == Overdraft::kAllowed && held + needed <= pool_.budget()) ||
          needed <= pool_.Available();
+}
+
+std::optional<Overdraft> Session::AdmitBytes(const HandlerEntry* route, Overdraft usual,
+                                             size_t bytes, size_t own) const {
+  const bool within = WithinShare(usual, bytes, own);
+  if (within && (usual == Overdraft::kAllowed || pool_.Available() >= pool_.budget() / 2))
+    return usual;
+  if (HoldsFewBytes(route, bytes)) return Overdraft::kAllowed;
+  return within ? std::optional(usual) : std::nullopt;
+}
+
+// These routes share half of the overdraft. The other half remains for stream messages that had credit.
+[[gnu::noinline]] bool Session::HoldsFewBytes(const HandlerEntry* route, size_t more) const {
+  const HeldBytes::Route held = held_.Of(route);
+  // Sick routes look healthy at first. They must stop soon after, or many of them would take all memory.
+  const size_t weight =
+      now_ - held.reached >= kLingerAfter ? kRoomPerLaggingByte : kRoomPerRouteByte;
+  // Unwritten responses count for every route, because any call may add to them.
+  more += reassembly_.BytesOf(route) + AnswerBytes();
+  return pool_.InUse() + weight * held.bytes + kRoomPerRouteByte * more <= pool_.budget() / 2 * 3;
 }
 
 size_t Session::RoomForResponses() const {
@@ -47,9 +68,7 @@ size_t Session::LargestResponseOf(const HandlerEntry& entry) const {
 }
 
 void Session::HoldUnread(StreamMux* mux, size_t bytes) {
-  if (mux->side != StreamMux::Side::kHandler) return;
-  mux->unread_bytes += bytes;
-  held_bytes_ += bytes;
+  if (mux->side == StreamMux::Side::kHandler) held_.Add(mux->unread, bytes, bytes, now_);
 }
 
 // --- Output that is no longer wanted ---

@@ -130,6 +130,7 @@ void Session::OnConnectMux(const Message& message) {
   ++serving_streams_;
   CountServed();
   StreamMux* mux = server->stream.get();
+  mux->unread.route = entry;
   mux->counted = BeginServed(*entry, message.payload.size(), meta);
   if (mux->counted.counters != nullptr) mux->counted.counters->set_stream();
   mux->next_send = 0;

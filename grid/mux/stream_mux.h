@@ -21,6 +21,7 @@
 #include "grid/base/clock.h"
 #include "grid/mux/counted_call.h"
 #include "grid/mux/flow_control.h"
+#include "grid/mux/held_bytes.h"
 #include "grid/mux/session_host.h"
 #include "grid/mux/timer_wheel.h"
 #include "handlers/priority.h"
@@ -57,7 +58,7 @@ struct StreamMux {
   uint32_t next_send = 0;     // number of the next message that we send
   uint32_t next_receive = 0;  // number that the peer's next message must have
   uint32_t in_capacity = 0;   // caller's end: credits that AckMux brings, unless it names them
-  size_t unread_bytes = 0;    // handler's end: received and not consumed
+  HeldBytes::Part unread;     // handler's end: received and not consumed
   SendWindow send;
   ReceiveWindow receive;
   OpenMessage sending;    // where the peer reads in pieces

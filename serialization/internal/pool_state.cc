@@ -385,10 +385,7 @@ bool PoolState::Fits(size_t capacity, Overdraft overdraft) {
   return ToSigned(capacity) <= budget_ && BudgetInUse() <= limit - ToSigned(capacity);
 }
 
-size_t PoolState::Available() {
-  const int64_t in_use = std::clamp<int64_t>(BudgetInUse(), 0, budget_);
-  return static_cast<size_t>(budget_ - in_use);
-}
+size_t PoolState::InUse() { return static_cast<size_t>(std::max<int64_t>(BudgetInUse(), 0)); }
 
 void PoolState::Trim() {
   if (ThreadCache* const cache = LocalCache(this); cache != nullptr) {

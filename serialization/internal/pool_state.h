@@ -69,7 +69,7 @@ class PoolState {
   void Return(BufferBlock* block);
   // Whether a block of this capacity fits into the budget.
   bool Fits(size_t capacity, Overdraft overdraft);
-  size_t Available();
+  size_t InUse();
   size_t budget() const { return static_cast<size_t>(budget_); }
   void CountRefused();
   void CountHandedOver(int64_t bytes);

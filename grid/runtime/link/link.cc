@@ -675,12 +675,13 @@ SessionHost::Admit Link::Serve(const HandlerEntry& entry, const InboundRequest& 
     return Admit::kAnswered;
   }
 
-  const Overdraft overdraft = session_.OverdraftFor(Op::kRequest, request.payload.size());
+  const Overdraft usual = session_.OverdraftFor(Op::kRequest, request.payload.size());
+  const auto admitted = session_.AdmitBytes(&entry, usual, request.payload.size());
+  const Overdraft overdraft = admitted.value_or(usual);
   // A payload that came in fragments has been checked against the peer's share already.
   Buffer payload = session_.TakePayload();
   if (payload.is_nil()) {
-    const bool allowed = request.priority == Priority::kControl ||
-                         session_.WithinShare(overdraft, request.payload.size());
+    const bool allowed = request.priority == Priority::kControl || admitted.has_value();
     if (!allowed || !context_.pool->TryCopy(request.payload, &payload, overdraft))
       return Admit::kRefused;
   }

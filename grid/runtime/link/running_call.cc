@@ -46,6 +46,9 @@ RunningCall::RunningCall(Link& link, const HandlerEntry& entry, const InboundReq
                &link_.context().server_interceptors) {
   context_.set_received(demand().received);
   context_.set_priority(request.priority);
+  if (const size_t bytes = request.compressed.original_bytes; bytes != 0) [[unlikely]] {
+    overdraft_ = link.session().AdmitBytes(&entry, overdraft_, bytes).value_or(overdraft_);
+  }
 }
 
 bool RunningCall::KeepMeta(const CallMeta& meta, Overdraft overdraft) {
@@ -134,8 +137,8 @@ absl::StatusOr<Buffer> RunningCall::RunFunction() {
   if (request_.compressed.original_bytes != 0) {
     const Buffer frame = std::move(payload);
     payload = Buffer();
-    fault_ =
-        (*link_.context().codec)->Decompress(frame, request_.compressed, link_.pool(), &payload);
+    fault_ = (*link_.context().codec)
+                 ->Decompress(frame, request_.compressed, link_.pool(), &payload, overdraft_);
     if (fault_ != CompressionFault::kNone) return Buffer();
   }
   if (payload.has_attachment()) {

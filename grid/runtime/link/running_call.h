@@ -111,6 +111,7 @@ class RunningCall final : public RunningRequest,
   std::unique_ptr<RunningCall>* answered_at_once_ = nullptr;
   absl::StatusOr<Buffer> result_ = Buffer();
   Compressed compressed_;                             // what result_ was before compression
+  Overdraft overdraft_ = Overdraft::kRefused;         // for decompressing payload_
   CompressionFault fault_ = CompressionFault::kNone;  // of payload_
   std::optional<Shed> shed_;                          // the handler has not run
   // Loop thread only.

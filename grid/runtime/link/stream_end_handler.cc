@@ -48,17 +48,17 @@ class StreamEnd::HandlerTask final : public WorkerTask {
 StreamSink* StreamEnd::Serve(std::shared_ptr<Link> link, const HandlerEntry& entry,
                              const InboundStream& stream, const internal::OutcomeReport& report) {
   const Priority priority = stream.mux->priority;
-  if (priority != Priority::kControl &&
-      !link->session().WithinShare(Overdraft::kRefused, 0, stream.initial.size()))
-    return nullptr;
+  const auto admitted =
+      link->session().AdmitBytes(&entry, Overdraft::kRefused, 0, stream.initial.size());
+  if (priority != Priority::kControl && !admitted.has_value()) return nullptr;
   auto end = std::make_shared<StreamEnd>(link->context().pool, link->home(), link->context().alarms,
                                          entry.compression, entry.read_pieces, report);
   // The watches of the directory must open also while the budget is used up.
-  const Overdraft overdraft = priority == Priority::kControl
+  const Overdraft overdraft = priority == Priority::kControl && admitted != Overdraft::kAllowed
                                   ? link->session().OverdraftFor(Op::kConnectMux, 0)
-                                  : Overdraft::kRefused;
+                                  : *admitted;
   if (!link->pool().TryCopy(stream.initial, &end->initial_, overdraft) ||
-      !end->meta_.TryKeep(stream.meta, link->pool())) {
+      !end->meta_.TryKeep(stream.meta, link->pool(), overdraft)) {
     return nullptr;
   }
   end->entry_ = entry.self.lock();

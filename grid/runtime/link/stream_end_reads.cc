@@ -138,10 +138,12 @@ void StreamEnd::Arrive(BytesView payload, bool last) {
     link = link_.get();
     bytes = link->session().TakePayload();
     if (bytes.is_nil() && inbox_.Join(payload, last)) return;
-    const Overdraft overdraft = link->session().OverdraftFor(Op::kMuxClientMsg, 0);
+    std::optional overdraft = link->session().OverdraftFor(Op::kMuxClientMsg, 0);
     // The session has counted the payload as held already.
-    const bool allowed = !is_handler() || link->session().WithinShare(overdraft, 0, payload.size());
-    fits = !bytes.is_nil() || (allowed && pool_->TryCopy(payload, &bytes, overdraft));
+    if (is_handler())
+      overdraft = link->session().AdmitBytes(entry_.get(), *overdraft, 0, payload.size());
+    fits =
+        !bytes.is_nil() || (overdraft.has_value() && pool_->TryCopy(payload, &bytes, *overdraft));
     if (fits) {
       reader = inbox_.TakeReader();
       if (!reader) return inbox_.Put({std::move(bytes), last});

@@ -154,6 +154,9 @@ TEST_F(LimitsTest, MaxBufferedBytes_RejectsAStreamOfACallerThatHasUsedItsShare) 
   ASSERT_TRUE(cluster().RunUntil([&] { return record(0).hangs_started == 1; }, seconds(1)));
   Buffer whole_budget =
       internal::CoreAccess::Of(cluster().manager(0))->context().pool->Take(1'000'000);
+  EXPECT_EQ(TryStream({}), absl::OkStatus()) << "this route holds few bytes";
+  const Buffer half_of_overdraft =
+      internal::CoreAccess::Of(cluster().manager(0))->context().pool->Take(500'000);
   // Without an initial payload the stream needs no buffer, so only the share can refuse it.
   ExpectRejectedBy("max_buffered_bytes", TryStream({}));
   EXPECT_EQ(Stats(0, 1).incoming_streams, 0u);
