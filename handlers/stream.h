@@ -98,6 +98,9 @@ class Stream {
   // Completes with the next message, with nullopt if the other end has finished sending without an
   // error, or with the stream's status if the stream has failed. Messages that arrived before an
   // error are read first. Cancelling a Read completes it with kCancelled and loses no message.
+  //
+  // A handler loses the unread messages of a failed stream if it then reads nothing for a second, while
+  // less than half of max_buffered_bytes is free. Its next Read returns the stream's error.
   template <typename Token = asio::use_awaitable_t<>>
   auto Read(Token&& token = Token()) {
     return asio::async_initiate<Token, void(ReadResult)>(

@@ -242,6 +242,7 @@ void StreamEnd::OnEnd(const absl::Status& status) {
   unsent_ = {};
   if (!is_handler()) return Release();
   if (WithdrawHandler(status)) return;
+  DropUnreadIfHung(0);
   context_->Cancel(status);
   if (!finish_after_write_.has_value()) return;
   const std::shared_ptr<Link> link = CurrentLink();

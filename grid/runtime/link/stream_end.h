@@ -160,6 +160,8 @@ class StreamEnd final : public StreamBackend,
   void StartRead(StreamReader reader);
   void Arrive(BytesView payload, bool last);
   void GiveCredits();
+  // Handler's end, after a failure. `before`: the unread pieces at the last check; 0 at the first.
+  void DropUnreadIfHung(size_t before);
   // The program may keep a message that it has read for as long as it likes.
   PieceResult HandedOver(PieceResult read) const;
   PieceResult ReadBlocking(Timeout timeout);

@@ -10,6 +10,9 @@
 namespace grid {
 namespace {
 
+// A handler counts as hung if it reads nothing of a failed stream for this long.
+constexpr std::chrono::seconds kReaderHungAfter{1};
+
 absl::Status ReadInPiecesError() {
   return absl::FailedPreconditionError("the stream is read with ReadPiece");
 }
@@ -124,6 +127,21 @@ void StreamEnd::GiveCredits() {
     }
     if (mux != nullptr) session->Consumed(mux, read.messages, read.bytes, now);
   });
+}
+
+// The check repeats while messages are unread, because memory may become short later.
+void StreamEnd::DropUnreadIfHung(size_t before) {
+  std::vector<PieceResult>
+      dropped;  // without the lock: releasing an attachment runs the program's code
+  std::unique_lock lock(mutex_);
+  const size_t unread = inbox_.unread();
+  if (unread == before && pool_->Available() < pool_->budget() / 2) {
+    while (inbox_.unread() > 0) dropped.push_back(std::move(inbox_.Take()->result));
+  }
+  lock.unlock();
+  if (!dropped.empty()) return GiveCredits();  // releases the peer's share
+  if (unread > 0)
+    After(kReaderHungAfter, internal::IfAlive(this, &StreamEnd::DropUnreadIfHung, unread));
 }
 
 // --- The session's side ---

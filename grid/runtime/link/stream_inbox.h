@@ -59,6 +59,7 @@ class StreamInbox {
   std::optional<Taken> Take();
   // `reader` waits from now on; no other may wait already. Returns its number for TakeReader.
   uint64_t Wait(StreamReader reader);
+  size_t unread() const { return pieces_.size(); }
   bool has_reader() const { return static_cast<bool>(reader_); }
   uint64_t last_reader() const { return reader_number_; }
   // Empty if none waits, or if its number is another.
