@@ -71,7 +71,10 @@ struct Limits {
   // their windows, so a stream whose reader keeps up may also grow to 1/32 of what is left of twice
   // this limit. Applies where both ends offer the extension `credits`.
   uint64_t max_window_bytes = uint64_t{256} << 20;
-  // Requests that wait for a connection (wait_for_ready), per peer.
+  // Requests that wait for a connection (wait_for_ready), per peer. Their bytes are limited too, counted
+  // as for max_output_bytes. Ordered calls that await a first dial get that limit. Other calls get half
+  // of max_buffered_bytes, if that is more. A copied payload may take up to twice its size in memory.
+  // The one waiting write of each stream does not count.
   size_t max_waiting = 10'000;
   // Clients (ManagerOptions::client) that are connected, per manager; further ones are refused.
   // Operators have 16 places beyond it.

@@ -21,6 +21,7 @@ set(grid_cold_code
     grid/runtime/manager/incoming
     grid/runtime/manager/peer_events
     grid/runtime/manager/peer_revocation
+    grid/runtime/manager/waiting_calls
     grid/runtime/access/secret_file
     grid/runtime/io/service_manager
     grid/runtime/access/settings_watch

@@ -91,7 +91,7 @@ void Peer::NoteDemand() {
 
 bool Peer::IsInDemand() const {
   std::lock_guard lock(mutex_);
-  return demanded_ || waiters_.AnyOf([](const Waiter& waiter) { return waiter.demands; });
+  return demanded_ || waiters_.line().AnyOf([](const Waiter& waiter) { return waiter.demands; });
 }
 
 void Peer::OnAttempt() {

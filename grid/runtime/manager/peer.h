@@ -35,7 +35,6 @@
 #include "grid/base/log_limit.h"
 #include "grid/base/retry_budget.h"
 #include "grid/loop/loop_timer.h"
-#include "grid/loop/waiting_line.h"
 #include "grid/options.h"
 #include "grid/peer_watch.h"
 #include "grid/runtime/access/credentials.h"
@@ -44,6 +43,7 @@
 #include "grid/runtime/link/link_owner.h"
 #include "grid/runtime/link/manager_context.h"
 #include "grid/runtime/manager/last_calls.h"
+#include "grid/runtime/manager/waiting_calls.h"
 #include "grid/stats.h"
 #include "grid/transport/transport.h"
 #include "handlers/requester.h"
@@ -108,19 +108,6 @@ TimePoint DeadlineOf(const Options& options, TimePoint now, std::chrono::millise
   return std::min(options.deadline,
                   DeadlineAfter(now, options.timeout.count() != 0 ? options.timeout : fallback));
 }
-
-// A call that waits at a Peer, for a connection or for its next attempt.
-struct UnsentCall {
-  UnsentCall(HandlerId id, const SubrouteId* on, TimePoint until, bool is_stream = false)
-      : route((on != nullptr ? *on : SubrouteId()).ForHandler(id.value())),
-        deadline(until),
-        stream(is_stream) {}
-  HandlerId handler() const { return HandlerId(route.handler()); }  // not valid for WaitConnected
-
-  SubrouteId route;
-  TimePoint deadline;
-  bool stream;
-};
 
 class Peer final : public LinkOwner, public std::enable_shared_from_this<Peer> {
  public:
@@ -244,8 +231,8 @@ class Peer final : public LinkOwner, public std::enable_shared_from_this<Peer> {
 
   // For the pauses of RoutedRequest. Calls `over` once, never inside this call: with OK at
   // `until`, or earlier when a connection is made; with an error when the peer is shut down, or by
-  // EndWaiter with the returned number. kResourceExhausted: max_waiting.
-  absl::StatusOr<uint64_t> Pause(const UnsentCall& call, TimePoint until,
+  // EndWaiter with the returned number. kResourceExhausted: see WaitingCalls.
+  absl::StatusOr<uint64_t> Pause(UnsentCall call, TimePoint until,
                                  absl::AnyInvocable<void(absl::Status)> over);
   // The same, but it lasts until the next dial has ended. An error unless the connection was lost
   // recently.
@@ -285,18 +272,7 @@ class Peer final : public LinkOwner, public std::enable_shared_from_this<Peer> {
   bool ShareConnection(const std::optional<InstanceId>& instance);
 
  private:
-  using Ready = absl::AnyInvocable<void(absl::StatusOr<std::shared_ptr<Link>>)>;
-
-  // A call that waits for a connection, or for its next attempt.
-  struct Waiter {
-    UnsentCall call;
-    Ready ready;
-    bool pauses = false;  // for its next attempt: the deadline is no error, but ready(null)
-    bool ends_with_dial = false;
-    bool awaits_first_dial = false;  // and fails with it
-    bool demands = false;            // it is a call of the program
-    TimePoint since = {};
-  };
+  using Waiter = WaitingCall;
 
   void OnLinkDown(Link& link, const absl::Status& why, std::string_view cause) override;
   void OnLinkDrained(Link& link) override;
@@ -330,7 +306,7 @@ class Peer final : public LinkOwner, public std::enable_shared_from_this<Peer> {
   // While our own node drains, it takes only the nested calls of running ones.
   absl::Status CheckOwnDrain(HandlerId handler, const SubrouteId* subroute, ParentCall parent);
   absl::Status DrainingError() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
-  absl::StatusOr<uint64_t> Wait(const UnsentCall& call, TimePoint until, Ready ready,
+  absl::StatusOr<uint64_t> Wait(const UnsentCall& call, TimePoint until, Waiter::Ready ready,
                                 bool awaits_first_dial = false);
   // Whether this side is going to dial while there is no connection.
   bool WillDial() const;
@@ -403,7 +379,7 @@ class Peer final : public LinkOwner, public std::enable_shared_from_this<Peer> {
   Proof proof_ ABSL_GUARDED_BY(mutex_);            // of link_
   bool renewing_ ABSL_GUARDED_BY(mutex_) = false;  // the first attempt has not ended
   DrainScope peer_drain_ ABSL_GUARDED_BY(mutex_) = DrainScope::kNone;  // of link_'s peer
-  WaitingLine<Waiter> waiters_ ABSL_GUARDED_BY(mutex_);
+  WaitingCalls waiters_ ABSL_GUARDED_BY(mutex_){context_.options.limits, host_};
   bool demanded_ ABSL_GUARDED_BY(mutex_) = false;  // since the last attempt began
   std::string last_error_ ABSL_GUARDED_BY(mutex_);
   absl::Status dial_error_ ABSL_GUARDED_BY(mutex_);

@@ -261,7 +261,8 @@ void Peer::SendFromElsewhere(const CallArgs& args, const RequestOptions& options
     CountUnsent(HandlerId(args.handler), args.subroute, none);
     return fail(none);
   }
-  const absl::Status fits = CheckPayload("a payload", payload.size() + payload.attached_bytes());
+  const size_t bytes = payload.size() + payload.attached_bytes();
+  const absl::Status fits = CheckPayload("a payload", bytes);
   if (!fits.ok()) return fail(fits);
   OutgoingPayload out;
   if (link != nullptr) out = link->compressor().Compress(options.compression, payload);
@@ -287,7 +288,12 @@ void Peer::SendFromElsewhere(const CallArgs& args, const RequestOptions& options
   }
   auto shared = std::shared_ptr<CallTask>(std::move(call));
   const auto number = Wait(
-      {HandlerId(args.handler), args.subroute, args.deadline}, args.deadline,
+      {.route = UnsentCall::RouteFor(HandlerId(args.handler), args.subroute),
+       .deadline = args.deadline,
+       .bytes = bytes,
+       .priority = args.priority,
+       .ordered = args.ordered},
+      args.deadline,
       [shared, self = shared_from_this()](absl::StatusOr<std::shared_ptr<Link>> ready) {
         if (!ready.ok()) return shared->Fail(*self, ready.status());
         if (shared->cancellation() != nullptr) shared->cancellation()->GoesBy(**ready);
@@ -357,7 +363,11 @@ absl::StatusOr<Stream> Peer::OpenStream(HandlerId handler, const SubrouteId* sub
   if (link != nullptr) payload = link->compressor().Compress(options.compression, initial);
   out.compressed = payload.compressed;
   out.initial = payload.Wire(initial).Take(*context_.pool);
-  const UnsentCall call(handler, subroute, out.deadline, /*is_stream=*/true);
+  const UnsentCall call{.route = UnsentCall::RouteFor(handler, subroute),
+                        .deadline = out.deadline,
+                        .bytes = initial.size(),
+                        .priority = options.priority,
+                        .stream = true};
   auto open = std::make_unique<OpenTask>(end, std::move(out));
   if (link != nullptr) {
     std::unique_ptr<LinkTask> task = std::move(open);
@@ -450,7 +460,7 @@ TimePoint DeadlineAfter(TimePoint now, std::chrono::milliseconds timeout) {
 }
 
 // Returns the waiter's number; 0 when `ready` is on its way already.
-absl::StatusOr<uint64_t> Peer::Wait(const UnsentCall& call, TimePoint until, Ready ready,
+absl::StatusOr<uint64_t> Peer::Wait(const UnsentCall& call, TimePoint until, Waiter::Ready ready,
                                     bool awaits_first_dial) {
   const bool of_library = reserved::Contains(call.handler());
   absl::StatusOr<uint64_t> number;
@@ -487,12 +497,14 @@ void Peer::FailCallsThatAwaitFirstDial() {
   for (Waiter& call : calls) call.ready(why);
 }
 
-absl::StatusOr<uint64_t> Peer::Pause(const UnsentCall& call, TimePoint until,
+absl::StatusOr<uint64_t> Peer::Pause(UnsentCall call, TimePoint until,
                                      absl::AnyInvocable<void(absl::Status)> over) {
   absl::StatusOr<uint64_t> number;
   {
     std::lock_guard lock(mutex_);
     if (state_ == ConnectionState::kShutdown) return NotConnected();
+    // With a connection, the call only backs off.
+    if (Usable(reserved::Contains(call.handler())) != nullptr) call.is_new = false;
     number = AddWaiter(
         until,
         {.call = call,
@@ -534,21 +546,17 @@ bool Peer::MayBeBackSoon() const {
 }
 
 absl::StatusOr<uint64_t> Peer::AddWaiter(TimePoint deadline, Waiter waiter) {
-  if (waiters_.size() >= context_.options.limits.max_waiting) {
-    Count("waiting-limit");
-    return WithDelivery(
-        absl::ResourceExhaustedError(absl::StrCat("max_waiting (", waiters_.size(),
-                                                  ") requests wait for the connection to ", host_)),
-        Delivery::kRejected);
-  }
   if (waiter.demands) NoteDemand();
   waiter.since = context_.clock->Now();
-  return waiters_.Add(deadline, std::move(waiter));
+  absl::StatusOr<uint64_t> number = waiters_.Add(deadline, std::move(waiter));
+  if (number.ok()) return number;
+  Count("waiting-limit");
+  return WithDelivery(number.status(), Delivery::kRejected);
 }
 
 void Peer::ListIn(CallList& list) const {
   std::lock_guard lock(mutex_);
-  waiters_.ForEach([&](const Waiter& waiter) {
+  waiters_.line().ForEach([&](const Waiter& waiter) {
     CallInFlight call{.stream = waiter.call.stream,
                       .handler = waiter.call.handler(),
                       .peer = host_,
@@ -585,7 +593,7 @@ void Peer::ExpireWaiters() {
     std::lock_guard lock(mutex_);
     if (state_ == ConnectionState::kShutdown) return;
     expired = waiters_.TakeDue(now);
-    next = waiters_.next_deadline();
+    next = waiters_.line().next_deadline();
     why = WithDelivery(
         absl::DeadlineExceededError(absl::StrCat("no connection to ", host_, " before the deadline",
                                                  last_error_.empty() ? "" : ": ", last_error_)),
@@ -624,7 +632,7 @@ void Peer::StartWaitConnected(std::chrono::milliseconds timeout, WriteHandler ha
   }
   auto shared = std::make_shared<WriteHandler>(std::move(handler));
   const TimePoint until = DeadlineAfter(context_.clock->Now(), timeout);
-  const auto waiting = Wait({HandlerId(0), nullptr, until}, until,
+  const auto waiting = Wait({.deadline = until}, until,
                             [shared, home = home_](absl::StatusOr<std::shared_ptr<Link>> link) {
                               CompleteLater(home, shared->With(link.status()));
                             });

@@ -136,6 +136,7 @@ void RoutedRequest::OnFailure(Attempt& attempt, const absl::Status& failure) {
   const bool repeats = TakeRepeat(failure, *peer);
   const bool moves_on = repeats || retry_.Permits(delivery) || route_->MovesOn(delivery);
   rounds_.Failed(delivery);
+  if (!IsSafeToRetry(failure) || IsRemote(failure)) is_new_ = false;
   reached_ |= !IsSafeToRetry(failure) || !absl::IsUnavailable(failure);
   if (!peer->ended()) pauses_at_ = peer;
   // An error of a handler that is skipped, such as "not found", must not hide that another peer
@@ -174,9 +175,10 @@ void RoutedRequest::OnFailure(Attempt& attempt, const absl::Status& failure) {
   } else if (pause.has_value()) {
     // A connection that is made meanwhile ends the pause: its absence may have been the reason.
     const absl::StatusOr<uint64_t> number = pauses_at_->Pause(
-        {route_->handler, route_->subroute(), options_.deadline}, now + *pause,
+        AsUnsent(), now + *pause,
         [self = shared_from_this()](const absl::Status& why) { self->OnPauseOver(why); });
     pause_ = number.value_or(0);
+    is_new_ = false;
     if (number.ok()) return;
   }
   if (in_flight_.empty()) Fail(error_);
@@ -203,6 +205,15 @@ bool RoutedRequest::TakeRepeat(const absl::Status& failure, const Peer& peer) {
   return waited_;
 }
 
+UnsentCall RoutedRequest::AsUnsent() const {
+  return {.route = UnsentCall::RouteFor(route_->handler, route_->subroute()),
+          .deadline = options_.deadline,
+          .bytes = payload_.size() + PayloadRef(payload_).attached_bytes(),
+          .priority = options_.priority,
+          .ordered = route_->handler.ordered(),
+          .is_new = is_new_};
+}
+
 // An attempt without a connection would be used up in vain. A group has other peers to try.
 void RoutedRequest::OnPauseOver(const absl::Status& why) {
   if (why.ok() && !route_->is_group()) {
@@ -210,7 +221,7 @@ void RoutedRequest::OnPauseOver(const absl::Status& why) {
     pause_ = cancelled_
                  ? 0
                  : pauses_at_
-                       ->AwaitRedial({route_->handler, route_->subroute(), options_.deadline},
+                       ->AwaitRedial(AsUnsent(),
                                      [self = shared_from_this()](const absl::Status& outcome) {
                                        self->Resume(outcome);
                                      })

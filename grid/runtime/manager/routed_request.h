@@ -35,6 +35,7 @@ namespace grid::internal {
 
 class ManagerCore;
 class Peer;
+struct UnsentCall;
 
 // Its functions are called under the lock of the request.
 class RequestRoute {
@@ -112,6 +113,7 @@ class RoutedRequest final : public std::enable_shared_from_this<RoutedRequest> {
   // Whether a call of an idempotent handler gets a further attempt after this failure.
   bool TakeRepeat(const absl::Status& failure, const Peer& peer)
       ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
+  UnsentCall AsUnsent() const ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   void OnPauseOver(const absl::Status& why);
   void Resume(const absl::Status& why);
   void Cancel();
@@ -143,6 +145,7 @@ class RoutedRequest final : public std::enable_shared_from_this<RoutedRequest> {
   // An idempotent call has been repeated, and has waited for a connection without having been sent.
   bool repeated_ ABSL_GUARDED_BY(mutex_) = false;
   bool waited_ ABSL_GUARDED_BY(mutex_) = false;
+  bool is_new_ ABSL_GUARDED_BY(mutex_) = true;  // as in UnsentCall
   // The error to report, and the peer that it came from.
   absl::Status error_ ABSL_GUARDED_BY(mutex_);
   std::shared_ptr<Peer> failed_ ABSL_GUARDED_BY(mutex_);
