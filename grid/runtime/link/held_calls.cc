@@ -21,6 +21,11 @@ void HeldCalls::Hold(std::unique_ptr<WorkerTask> call) {
   places_[task] = calls_.emplace_hint(later, key, std::move(call));
 }
 
+void HeldCalls::Append(std::unique_ptr<WorkerTask> call) {
+  const WorkerTask* const task = call.get();
+  places_[task] = calls_.emplace(Calls::key_type(), std::move(call));
+}
+
 std::unique_ptr<WorkerTask> HeldCalls::Withdraw(const WorkerTask& call) {
   const auto place = places_.extract(&call);
   return place.empty() ? nullptr : std::move(calls_.extract(place.mapped()).mapped());
@@ -41,9 +46,14 @@ std::unique_ptr<WorkerTask> HeldCalls::Next(TimePoint now) {
     least_running_ = 1;
     return nullptr;
   }
-  WorkerTask& call = *calls_.begin()->second;
+  const WorkerTask& call = *calls_.begin()->second;
   if (running >= std::max(least_running_, room / session_.LargestResponseOf(*call.demand().entry)))
     return nullptr;
+  return TakeFirst(now);
+}
+
+std::unique_ptr<WorkerTask> HeldCalls::TakeFirst(TimePoint now) {
+  WorkerTask& call = *calls_.begin()->second;
   // The scheduler must not take this wait for one of its own.
   call.demand_.received = now;
   return Withdraw(call);

@@ -37,6 +37,9 @@ class HeldCalls {
   bool HasJustFilled() { return !std::exchange(holding_, !empty() || IsFull()) && holding_; }
 
   void Hold(std::unique_ptr<WorkerTask> call);
+  // For a queue in the order of arrival, instead of Hold and Next. TakeFirst needs a held call.
+  void Append(std::unique_ptr<WorkerTask> call);
+  std::unique_ptr<WorkerTask> TakeFirst(TimePoint now);
   // Null if the call is not held.
   std::unique_ptr<WorkerTask> Withdraw(const WorkerTask& call);
   // Null if none may start now. To be called after each event, and at next_check().

@@ -381,7 +381,7 @@ void Link::ListIn(CallList& list) {
   session().ForEachRunning(
       [&](RunningRequest* running) {
         const RunningCall& call = *static_cast<RunningCall*>(running);
-        call.ListIn(list, held_.Holds(call));
+        call.ListIn(list, held_.Holds(call) || deferred_.Holds(call));
       },
       [&](StreamSink* sink) { static_cast<StreamEnd*>(sink)->ListIn(list); });
   if (config_.session.relays) return;  // its outgoing calls are the same ones
@@ -499,6 +499,7 @@ void Link::RunTasks() {
 
 std::unique_ptr<WorkerTask> Link::Withdraw(WorkerTask& task) {
   if (std::unique_ptr<WorkerTask> held = held_.Withdraw(task)) return held;
+  if (std::unique_ptr<WorkerTask> deferred = deferred_.Withdraw(task)) return deferred;
   return task.demand().entry->is_scheduled() ? context_.workers->Withdraw(task) : nullptr;
 }
 
@@ -650,7 +651,7 @@ SessionHost::Admit Link::ServeTimed(const HandlerEntry& entry, const InboundRequ
 
 SessionHost::Admit Link::Serve(const HandlerEntry& entry, const InboundRequest& request,
                                RunningRequest** running, const internal::OutcomeReport* report) {
-  const bool waits = held_.MustWait(entry, request.priority);
+  const bool waits = Defers(entry, request.priority) || held_.MustWait(entry, request.priority);
   const auto* function = std::get_if<SingleFunction>(&entry.function);
   if (function != nullptr && !entry.is_scheduled() && !waits) {
     RequestContext context(caller_, entry.id, entry.subroute, request.deadline, context_.pool.get(),
@@ -690,7 +691,7 @@ SessionHost::Admit Link::Serve(const HandlerEntry& entry, const InboundRequest& 
   if (report != nullptr) call->ReportTo(*report);
   *running = call.get();
   if (waits) {
-    held_.Hold(std::move(call));
+    Defers(entry, request.priority) ? Defer(std::move(call)) : held_.Hold(std::move(call));
   } else if (entry.is_scheduled() && !entry.waits_only_for_its_line()) {
     Schedule(std::move(call));
   } else if (const auto answered = RunningCall::StartAtOnce(std::move(call))) {
@@ -731,6 +732,35 @@ StreamSink* Link::ServeIntercepted(const HandlerEntry& entry, InboundStream stre
   StreamSink* const sink = StreamEnd::Serve(shared_from_this(), entry, stream, *report);
   if (sink == nullptr) report->Send(Session::NoRoomError());
   return sink;
+}
+
+// --- Calls that are deferred on a new link ---
+
+void Link::DeferHandlersBehind(IoLoop& loop) {
+  defers_ = true;
+  loop.Post([self = shared_from_this(), activity = activity_] {
+    if (self->loop_.RunningHere()) return self->StartDeferredCalls();
+    self->loop_.Post([self, activity] { self->StartDeferredCalls(); });
+  });
+}
+
+void Link::StartDeferredCalls() {
+  defers_ = false;
+  if (deferred_.empty()) return;
+  Event event(*this);
+  while (!deferred_.empty()) {
+    std::unique_ptr<WorkerTask> task = deferred_.TakeFirst(now_);
+    const HandlerEntry& entry = *task->demand().entry;
+    if (held_.MustWait(entry, task->demand().priority)) {
+      held_.Hold(std::move(task));
+    } else if (entry.is_scheduled() && (entry.is_stream() || !entry.waits_only_for_its_line())) {
+      Schedule(std::move(task));
+    } else if (entry.is_stream()) {
+      StreamEnd::StartDeferred(*task, *this);
+    } else {
+      RunningCall::StartHeld(std::move(task));
+    }
+  }
 }
 
 // --- Calls that are held while the link is full ---

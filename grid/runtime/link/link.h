@@ -67,6 +67,13 @@ class Link final : public std::enable_shared_from_this<Link>,
   // Takes over from the handshake. `first`: a message to write before anything else; may be nil.
   // With `writing` the transport is writing it already, and OnWritten has yet to come.
   void Start(Buffer first, bool writing);
+  // Before Start. No handler starts until `loop` has run the functions that it has now. The library's
+  // control calls, such as its heartbeats, do not wait.
+  void DeferHandlersBehind(IoLoop& loop);
+  bool Defers(const HandlerEntry& entry, Priority priority) const {
+    return defers_ && !(entry.id.of_library() && priority == Priority::kControl);
+  }
+  void Defer(std::unique_ptr<WorkerTask> task) { deferred_.Append(std::move(task)); }
   // Ends every call with `status`, then closes the transport. Idempotent; not from inside a session
   // callback.
   void Close(const absl::Status& status, CloseCode code, std::string_view cause);
@@ -109,7 +116,7 @@ class Link final : public std::enable_shared_from_this<Link>,
 
   // Submits `task` to the scheduler at the end of the present event.
   void Schedule(std::unique_ptr<WorkerTask> task) { for_workers_.push_back(std::move(task)); }
-  // Takes back a call that waits for room on the connection, or in the scheduler. Null if it does not.
+  // Takes back a call that is deferred, held, or waits in the scheduler. Null for any other.
   std::unique_ptr<WorkerTask> Withdraw(WorkerTask& task);
   // Counts a call whose handler will not run, and returns its error.
   absl::Status CountShed(Shed why, const HandlerEntry& entry);
@@ -196,6 +203,7 @@ class Link final : public std::enable_shared_from_this<Link>,
   bool NeedsEvent() const;
   void AfterDirectWrite(bool written);
 
+  void StartDeferredCalls();
   // Calls that are held while the link is full.
   void StartHeldCalls();
   void HoldScheduledCalls();
@@ -231,6 +239,8 @@ class Link final : public std::enable_shared_from_this<Link>,
   SessionCounters counters_;
   Session session_;
   HeldCalls held_;
+  HeldCalls deferred_{session_};
+  bool defers_ = false;
   const PayloadCompressor compressor_;
   std::unique_ptr<Transport> transport_;
   const bool writes_directly_;

@@ -80,7 +80,10 @@ std::unique_ptr<RunningCall> RunningCall::StartAtOnce(std::unique_ptr<RunningCal
 }
 
 void RunningCall::StartHeld(std::unique_ptr<WorkerTask> call) {
-  StartOnLoop(AsCall(std::move(call)));
+  if (const auto answered = StartAtOnce(AsCall(std::move(call)))) {
+    answered->Give(answered.get());
+    answered->link_.Changed();
+  }
 }
 
 Buffer RunningCall::HandOver(Buffer payload) {

@@ -41,7 +41,7 @@ class RunningCall final : public RunningRequest,
   // Loop thread, inside OnRequest: starts a handler that runs there, or queues it behind its line.
   // Returns the call if the handler has responded already; Give must then follow.
   static std::unique_ptr<RunningCall> StartAtOnce(std::unique_ptr<RunningCall> call);
-  // Loop thread, later: the same for a call that was held.
+  // Loop thread, later: the same for a call that was held or deferred.
   static void StartHeld(std::unique_ptr<WorkerTask> call);
   // Gives the answer to the session; `running`: null for one that never became pending.
   void Give(RunningRequest* running);

@@ -81,6 +81,8 @@ class StreamEnd final : public StreamBackend,
   // Loop thread: the handler's end. Starts the handler; null when there is no memory to run it.
   static StreamSink* Serve(std::shared_ptr<Link> link, const HandlerEntry& entry,
                            const InboundStream& stream, const internal::OutcomeReport& report);
+  // Loop thread: starts a handler that Serve has given to Link::Defer, and that needs no scheduler.
+  static void StartDeferred(WorkerTask& task, Link& link);
   // Loop thread, handler's end: the link has gone down, and the handler has not finished.
   void Orphan();
   // Loop thread, handler's end.

@@ -17,6 +17,8 @@ class StreamEnd::HandlerTask final : public WorkerTask {
   HandlerTask(const Demand& demand, std::shared_ptr<StreamEnd> end)
       : WorkerTask(demand), end_(std::move(end)) {}
 
+  StreamEnd& end() const { return *end_; }
+
   void RunOnWorker(const Permit& permit) override {
     const bool on_loop = demand().entry->run_on == RunOn::kIoThread;
     {
@@ -71,7 +73,8 @@ StreamSink* StreamEnd::Serve(std::shared_ptr<Link> link, const HandlerEntry& ent
   end->context_->set_priority(priority);
   end->mux_ = stream.mux;
   std::unique_ptr<WorkerTask> task;
-  if (entry.is_scheduled()) {
+  const bool deferred = link->Defers(entry, priority);
+  if (entry.is_scheduled() || deferred) {
     const Demand demand{&entry, link->caller().connection, priority, link->Now(), stream.deadline};
     task = std::make_unique<HandlerTask>(demand, end);
   }
@@ -83,8 +86,21 @@ StreamSink* StreamEnd::Serve(std::shared_ptr<Link> link, const HandlerEntry& ent
     end->scheduled_ = task.get();
     if (stream.input_closed) end->inbox_.Close(absl::OkStatus());
   }
-  task != nullptr ? link->Schedule(std::move(task)) : end->StartOnLoop(*link);
+  if (task == nullptr) {
+    end->StartOnLoop(*link);
+  } else {
+    deferred ? link->Defer(std::move(task)) : link->Schedule(std::move(task));
+  }
   return end.get();
+}
+
+void StreamEnd::StartDeferred(WorkerTask& task, Link& link) {
+  StreamEnd& end = static_cast<HandlerTask&>(task).end();
+  {
+    std::lock_guard lock(end.mutex_);
+    end.scheduled_ = nullptr;
+  }
+  end.StartOnLoop(link);
 }
 
 void StreamEnd::StartOnLoop(Link& link) {
@@ -123,7 +139,7 @@ bool StreamEnd::WithdrawHandler(const absl::Status& why) {
   {
     // The lock keeps a worker from destroying the task meanwhile.
     std::lock_guard lock(mutex_);
-    if (scheduled_ != nullptr) task = link_->context().workers->Withdraw(*scheduled_);
+    if (scheduled_ != nullptr) task = link_->Withdraw(*scheduled_);
   }
   if (task != nullptr) Reject(ShedFor(why));
   return task != nullptr;

@@ -180,13 +180,13 @@ std::string Peer::DialedAs(const InstanceId& instance) const {
   return link_ != nullptr && last_instance_ == instance ? origin_.dialed : "";
 }
 
-void Peer::Report(PeerEvent::Kind kind, const Link& link, const absl::Status& why,
+bool Peer::Report(PeerEvent::Kind kind, const Link& link, const absl::Status& why,
                   const Activity& activity) const {
   // A watcher may call the peers that it learns of, and these two can't be called.
-  if (is_self() || is_relayed()) return;
+  if (is_self() || is_relayed()) return false;
   PeerEvent event{kind, link.caller(), why};
   event.peer.host = host_;  // a shared link has the name of another Peer
-  core_->events().Report(std::move(event), kind_ == Kind::kGuest, activity);
+  return core_->events().Report(std::move(event), kind_ == Kind::kGuest, activity);
 }
 
 std::optional<std::string> Peer::DisplacedBy(const InstanceId& instance) const {
@@ -316,7 +316,8 @@ void Peer::Install(Established established) {
   local_[loop.index()] = link.get();
   link_loop_.store(&loop, std::memory_order_release);
   context_.Log(level(), absl::StrCat("connected to ", host_, restarted));
-  Report(PeerEvent::Kind::kConnected, *link, absl::OkStatus(), link->activity());
+  if (Report(PeerEvent::Kind::kConnected, *link, absl::OkStatus(), link->activity()))
+    link->DeferHandlersBehind(context_.loops->at(0));
   const bool writing = established.writing && !established.parked->written();
   if (established.writing && !writing) established.first = Buffer();
   link->Start(std::move(established.first), writing);

@@ -284,7 +284,8 @@ class Peer final : public LinkOwner, public std::enable_shared_from_this<Peer> {
   // Returns the link if it leads to the node that `alias` looks for, and reports its end to `alias`.
   std::shared_ptr<Link> Lend(Peer& alias, const std::optional<InstanceId>& instance);
   void OnSharedLinkDown(const absl::Status& why, const Activity& activity);
-  void Report(PeerEvent::Kind kind, const Link& link, const absl::Status& why,
+  // Returns the result of PeerEvents::Report.
+  bool Report(PeerEvent::Kind kind, const Link& link, const absl::Status& why,
               const Activity& activity) const;
   void Install(Established established);
   void End(const absl::Status& why, Activity activity, std::string_view cause);

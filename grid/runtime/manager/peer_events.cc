@@ -1,5 +1,6 @@
 #include "grid/runtime/manager/peer_events.h"
 
+#include <algorithm>
 #include <atomic>
 
 #include "grid/runtime/io/process_mark.h"
@@ -54,7 +55,7 @@ PeerWatch PeerEvents::Watch(std::function<void(const PeerEvent&)> function, Gues
   return handle;
 }
 
-void PeerEvents::Report(PeerEvent event, bool of_guest, const Activity& activity) {
+bool PeerEvents::Report(PeerEvent event, bool of_guest, const Activity& activity) {
   std::lock_guard lock(mutex_);
   if (of_guest) {
     Watchers interested = watchers_;
@@ -64,12 +65,12 @@ void PeerEvents::Report(PeerEvent event, bool of_guest, const Activity& activity
   const std::string& host = event.peer.host;
   const auto open = connected_.find(host);
   if (event.kind == PeerEvent::Kind::kDisconnected) {
-    if (open == connected_.end() || open->second.connection != event.peer.connection) return;
+    if (open == connected_.end() || open->second.connection != event.peer.connection) return false;
     connected_.erase(open);
     return Deliver(event, watchers_, activity);
   }
   if (open != connected_.end()) {
-    if (open->second.connection > event.peer.connection) return;
+    if (open->second.connection > event.peer.connection) return false;
     Deliver({PeerEvent::Kind::kDisconnected, open->second,
              DisconnectedError(kReplaced, Delivery::kMaybeExecuted)},
             watchers_, activity);
@@ -84,14 +85,18 @@ void PeerEvents::Report(PeerEvent event, bool of_guest, const Activity& activity
   if (std::exchange(last, event.peer.instance) != event.peer.instance) {
     event.kind = PeerEvent::Kind::kRestarted;
   }
-  Deliver(event, watchers_, activity);
+  return Deliver(event, watchers_, activity);
 }
 
-void PeerEvents::Deliver(const PeerEvent& event, Watchers watchers, const Activity& activity) {
-  if (watchers.empty() || activity == nullptr) return;
+bool PeerEvents::Deliver(const PeerEvent& event, Watchers watchers, const Activity& activity) {
+  if (watchers.empty() || activity == nullptr) return false;
+  const bool for_program = std::any_of(watchers.begin(), watchers.end(), [](const auto& one) {
+    return one->guests == Guests::kWithout && !one->ended;
+  });
   loops_->at(0).Post([event, watchers = std::move(watchers), activity] {
     for (const auto& watcher : watchers) watcher->Call(event);
   });
+  return for_program;
 }
 
 }  // namespace grid::internal

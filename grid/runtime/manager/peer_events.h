@@ -30,14 +30,15 @@ class PeerEvents {
 
   PeerWatch Watch(std::function<void(const PeerEvent&)> function, Guests guests,
                   const Activity& activity);
-  // `event` is kConnected or kDisconnected.
-  void Report(PeerEvent event, bool of_guest, const Activity& activity);
+  // `event` is kConnected or kDisconnected. Returns true if it was posted for a watch of the program. A
+  // function that is posted to the first loop afterwards runs behind that watch.
+  bool Report(PeerEvent event, bool of_guest, const Activity& activity);
 
  private:
   struct Watcher;
   using Watchers = std::vector<std::shared_ptr<Watcher>>;
 
-  void Deliver(const PeerEvent& event, Watchers watchers, const Activity& activity)
+  bool Deliver(const PeerEvent& event, Watchers watchers, const Activity& activity)
       ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
 
   const std::shared_ptr<IoLoops> loops_;
