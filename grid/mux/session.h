@@ -318,6 +318,8 @@ class Session {
     return draining_ && drain_answered_ && serving_.empty() && output_.bytes() == 0 &&
            (!config_.to_self || calls_.size() == 0);
   }
+  // After Drain: the peer has confirmed that it sends no more calls, or is not expected to.
+  bool drain_answered() const { return drain_answered_; }
   // The peer drains: our new calls fail (rejected).
   bool peer_draining() const { return peer_drain_ == DrainScope::kAll; }
 

@@ -26,6 +26,9 @@ constexpr std::chrono::milliseconds kStalledAfter{3'500};
 // Added to that limit: TCP sends a lost segment again after about two round trips, then after four.
 constexpr int kStallRoundTrips = 6;
 
+// How often a drain checks whether it waits for a silent peer.
+constexpr std::chrono::seconds kDrainCheck{2};
+
 // Bytes of large payloads that one event writes before others have their turn: as much as is read
 // at once.
 constexpr size_t kBulkPerEvent = size_t{64} << 10;
@@ -344,6 +347,20 @@ void Link::Drain(TimePoint deadline) {
   if (down_) return;
   Event event(*this);
   session_.Drain(deadline, Now());
+  if (deadline > Now()) WatchDrain(std::min<Duration>(kDrainCheck, (deadline - Now()) / 2));
+}
+
+void Link::WatchDrain(Duration delay) {
+  const auto check = [this, weak = weak_from_this()] {
+    const std::shared_ptr<Link> self = weak.lock();
+    if (self == nullptr || down_ || drained_) return;
+    if (session().drain_answered() && !stalled_) return WatchDrain(kDrainCheck);
+    context_.Log(
+        LogLevel::kWarning,
+        absl::StrCat("the drain waits for ", caller_.Describe(),
+                     ", which does not respond; check whether it is frozen or unreachable"));
+  };
+  context_.alarms->After(delay, [loop = home(), check] { loop.PostIfRunning(check); });
 }
 
 void Link::DrainProgram(Activity calls) {

@@ -224,6 +224,8 @@ class Link final : public std::enable_shared_from_this<Link>,
   void ArmTimer();
   void OnSessionTimer();
   void OnStallTimer();
+  // Logs a warning if the drain waits for a silent peer after `delay`, or at a later check.
+  void WatchDrain(Duration delay);
 
   const LinkConfig config_;
   internal::ManagerContext& context_;
