@@ -119,6 +119,7 @@ class Stream {
   //   kFailedPrecondition  after CloseSend, or on a stream without input
   //   kInvalidArgument     `payload` exceeds the message size limit
   //   kResourceExhausted   max_output_bytes wait on the connection; only without `credits`
+  //   kCancelled           it was cancelled while it awaited credit or the connection; nothing is sent
   // Once the stream has ended, Write fails with its status, or kFailedPrecondition if that is OK.
   template <typename Token = asio::use_awaitable_t<>>
   auto Write(BytesView payload, Token&& token = Token()) {

@@ -121,26 +121,28 @@ void StreamEnd::Open(const std::shared_ptr<Link>& link, const OutgoingStream& ou
     return Fail(mux.status());
   }
   mux_ = *mux;
-  std::vector<Action> waiting;
-  {
+  if (!out.has_input) {
     std::lock_guard lock(mutex_);
-    if (!out.has_input) send_closed_ = true;
-    waiting.swap(before_open_);
+    send_closed_ = true;
   }
-  for (Action& action : waiting) action(*this, &link->session(), mux_);
+  RunBeforeOpen(&link->session());
   link->Changed();
 }
 
 void StreamEnd::Fail(const absl::Status& status) {
   End(status);
   Release();
-  // After Release nothing is added to them.
-  std::vector<Action> waiting;
-  {
-    std::lock_guard lock(mutex_);
-    waiting.swap(before_open_);
-  }
-  for (Action& action : waiting) action(*this, nullptr, nullptr);
+  RunBeforeOpen(nullptr);  // after Release nothing is added
+}
+
+void StreamEnd::RunBeforeOpen(Session* session) {
+  std::unique_lock lock(mutex_);
+  std::optional<BlockedWrite> write = std::exchange(write_before_open_, std::nullopt);
+  std::vector<Action> waiting = std::exchange(before_open_, {});
+  lock.unlock();
+  const auto mux = [&] { return session != nullptr ? mux_ : nullptr; };
+  if (write.has_value()) SendKept(session, mux(), *std::move(write));
+  for (Action& action : waiting) action(*this, session, mux());
 }
 
 // --- Ending ---

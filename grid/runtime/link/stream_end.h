@@ -128,7 +128,7 @@ class StreamEnd final : public StreamBackend,
   using Timeout = std::optional<std::chrono::milliseconds>;  // of a blocking call
   class Task;
   class HandlerTask;
-  // A write that waits for credit, with its completion.
+  // A write that waits for credit or for the link, with its completion.
   struct BlockedWrite {
     Buffer payload;
     OutgoingMessage message;
@@ -139,6 +139,8 @@ class StreamEnd final : public StreamBackend,
   // True in a forked child: only threads of the parent know the state of the stream.
   bool Inherited() const { return home_.loops->Inherited(); }
   void Run(Action action);
+  // Runs the write and the actions that have waited for Open.
+  void RunBeforeOpen(Session* session);
   std::shared_ptr<Link> CurrentLink();
   // The stream's link, on its own thread; otherwise null. Valid until the caller returns to the
   // loop.
@@ -178,6 +180,8 @@ class StreamEnd final : public StreamBackend,
   // Sends what was written ahead. False if some of it has to wait for room in the output.
   bool SendOutbox(Session* session, StreamMux* mux);
   void LendCredit(Session& session, StreamMux* mux);
+  // Continues a write that began on another thread, or before Open. Runs as an Action does.
+  void SendKept(Session* session, StreamMux* mux, BlockedWrite write);
   void SendOrBlock(Link* here, Session* session, StreamMux* mux, PayloadRef payload,
                    OutgoingMessage* message, WriteHandler handler);
   std::optional<absl::Status> Send(Session* session, StreamMux* mux, PayloadRef payload,
@@ -238,6 +242,7 @@ class StreamEnd final : public StreamBackend,
   WorkerTask* scheduled_ ABSL_GUARDED_BY(mutex_) = nullptr;  // until it runs or is rejected
   HeldPermit permit_ ABSL_GUARDED_BY(mutex_);  // of a handler on the I/O thread that has a limit
   std::shared_ptr<void> orphan_ ABSL_GUARDED_BY(mutex_);  // its place among the Orphans
+  std::optional<BlockedWrite> write_before_open_ ABSL_GUARDED_BY(mutex_);  // precedes before_open_
   std::vector<Action> before_open_ ABSL_GUARDED_BY(mutex_);
   std::vector<absl::AnyInvocable<void()>> on_drain_ ABSL_GUARDED_BY(mutex_);
   StreamInbox inbox_ ABSL_GUARDED_BY(mutex_);

@@ -70,18 +70,26 @@ void StreamEnd::StartWrite(PayloadRef payload, OutgoingMessage message, WriteHan
     return here->Changed();
   }
   make_cancellable();
-  Run([copy = payload.Take(*pool_), message, handler = std::move(handler)](
-          StreamEnd& self, Session* session, StreamMux* mux) mutable {
-    OutgoingPayload packed;
-    // What was written before there was a link to compress it for.
-    if (session != nullptr && self.compression_.enabled) {
-      if (const std::shared_ptr<Link> link = self.CurrentLink()) {
-        packed = message.Compress(link->compressor(), self.compression_, copy);
-      }
-    }
-    self.SendOrBlock(self.FindLinkHere(), session, mux, packed.Wire(std::move(copy)), &message,
-                     std::move(handler));
+  BlockedWrite write{payload.Take(*pool_), message, std::move(handler)};
+  if (std::lock_guard lock(mutex_); link_ == nullptr && !released_) {
+    write_before_open_ = std::move(write);
+    return;
+  }
+  Run([write = std::move(write)](StreamEnd& self, Session* session, StreamMux* mux) mutable {
+    self.SendKept(session, mux, std::move(write));
   });
+}
+
+void StreamEnd::SendKept(Session* session, StreamMux* mux, BlockedWrite write) {
+  OutgoingPayload packed;
+  // A write before Open had no link to compress it for.
+  if (session != nullptr && compression_.enabled) {
+    if (const std::shared_ptr<Link> link = CurrentLink()) {
+      packed = write.message.Compress(link->compressor(), compression_, write.payload);
+    }
+  }
+  SendOrBlock(FindLinkHere(), session, mux, packed.Wire(std::move(write.payload)), &write.message,
+              std::move(write.handler));
 }
 
 void StreamEnd::SendOrBlock(Link* here, Session* session, StreamMux* mux, PayloadRef payload,
@@ -190,8 +198,19 @@ bool StreamEnd::IsBlocked(uint64_t number, StreamMux* mux) {
   return write_number_ == number;
 }
 
-// It comes behind its write: that has been sent by then, or waits for credit.
 void StreamEnd::CancelWrite(uint64_t number) {
+  std::unique_lock lock(mutex_);
+  if (write_number_ != number || !write_pending_) return;
+  // The connection may never come. Without that wait, Open is about to send the write.
+  std::optional<BlockedWrite> unsent;
+  if (waits_for_connection_) unsent.swap(write_before_open_);
+  lock.unlock();
+  if (unsent.has_value()) {
+    WriteHandler handler = std::move(unsent->handler);
+    unsent.reset();
+    return FinishWrite(nullptr, std::move(handler), absl::CancelledError("Write was cancelled"));
+  }
+  // This runs behind the write, which has been sent by then, or waits for credit.
   Run([number](StreamEnd& self, Session* session, StreamMux* mux) {
     // If the peer has a part of it, it would take the message for another without the rest.
     if (!self.IsBlocked(number, mux) || self.blocked_write_->message.begun()) return;
