@@ -46,9 +46,9 @@ class TypedStream {
   // Completes with the next value, with nullopt if the other end has finished sending without an
   // error, or with the stream's status if the stream has failed. A message that can't be decoded
   // gives kInvalidArgument, which names the field; the next Read continues after that message.
+  // If `In` is NoPayload, Read only awaits the end of the stream, and its status.
   template <typename Token = asio::use_awaitable_t<>>
   auto Read(Token&& token = Token()) {
-    static_assert(!std::is_same_v<In, NoPayload>, "this end of the stream reads nothing");
     return internal::InitiateChecked<Token, Result>(
         [](auto handler, TypedStream* self) {
           self->raw().Read(internal::Converting(std::move(handler),
