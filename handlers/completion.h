@@ -23,6 +23,7 @@
 #include <boost/asio/dispatch.hpp>
 #include <boost/asio/io_context.hpp>
 #include <boost/asio/system_executor.hpp>
+#include <boost/asio/use_future.hpp>
 #include <functional>
 #include <memory>
 #include <optional>
@@ -40,6 +41,17 @@ void Unborrow(Result& result) {
   if constexpr (requires { result.Unborrow(); }) result.Unborrow();
 }
 
+template <typename A, typename B>
+inline constexpr bool kOfSameTemplate = false;
+template <template <typename...> class Template, typename... A, typename... B>
+inline constexpr bool kOfSameTemplate<Template<A...>, Template<B...>> = true;
+
+// A post to the executor of asio::use_future would start Asio's system threads (see background.h).
+template <typename Executor, typename Token = asio::use_future_t<>>
+inline constexpr bool kIsOfFuture =
+    kOfSameTemplate<Executor, asio::associated_executor_t<typename asio::async_result<
+                                  Token, void()>::completion_handler_type>>;
+
 class ReadyOperation {
  public:
   ReadyOperation() = default;
@@ -47,6 +59,7 @@ class ReadyOperation {
   ReadyOperation& operator=(const ReadyOperation&) = delete;
 
   virtual bool HasExecutorBeside(const asio::io_context& io) const = 0;
+  virtual bool CanPostBeside(const asio::io_context& io) const = 0;
 
   // Each of these ends the operation.
   virtual void Run(asio::io_context* io) = 0;
@@ -99,15 +112,13 @@ class CompletionOperationFor final : public CompletionOperation<Result> {
   }
 
   bool HasExecutorBeside(const asio::io_context& io) const override {
-    // Only those of coroutines and io_contexts. That of asio::use_future, for one, would start Asio's
-    // system threads (see background.h).
-    using Executor = asio::associated_executor_t<Handler>;
-    return (
-        std::is_same_v<Executor, asio::any_io_executor> ||
-        std::is_same_v<
-            Executor,
-            asio::io_context::executor_type>)&&!RunsHere(asio::get_associated_executor(handler_),
-                                                         io);
+    constexpr bool kOfIo = std::is_same_v<OwnExecutor, asio::any_io_executor> ||
+                           std::is_same_v<OwnExecutor, asio::io_context::executor_type>;
+    return kOfIo && CanPostBeside(io);
+  }
+  bool CanPostBeside(const asio::io_context& io) const override {
+    return kCanPostTo<OwnExecutor> && !kIsOfFuture<OwnExecutor> &&
+           !RunsHere(asio::get_associated_executor(handler_), io);
   }
 
   void Post() override {
@@ -122,6 +133,7 @@ class CompletionOperationFor final : public CompletionOperation<Result> {
 
  private:
   using Memory = OperationMemory<CompletionOperationFor, Handler>;
+  using OwnExecutor = asio::associated_executor_t<Handler>;
 
   explicit CompletionOperationFor(Handler handler)
       : CompletionOperation<Result>(asio::get_associated_cancellation_slot(handler)),
@@ -158,6 +170,8 @@ class ReadyCompletion {
   explicit ReadyCompletion(internal::ReadyOperation* operation) : operation_(operation) {}
 
   // Whether the handler has an executor that Post reaches directly, other than that of `io`.
+  bool CanPostBeside(const asio::io_context& io) const { return operation_->CanPostBeside(io); }
+  // The same, but only for the executors of coroutines and io_contexts.
   bool HasExecutorBeside(const asio::io_context& io) const {
     return operation_->HasExecutorBeside(io);
   }

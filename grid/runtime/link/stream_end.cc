@@ -44,6 +44,8 @@ std::shared_ptr<Link> StreamEnd::CurrentLink() {
 void StreamEnd::Later(Link* here, ReadyCompletion completion) {
   if (here != nullptr) {
     here->Later(std::move(completion));
+  } else if (completion.CanPostBeside(home_.loop().io())) {
+    completion.Post();  // under no lock, because the executor is the program's code
   } else {
     CompleteLater(home_, std::move(completion));
   }
