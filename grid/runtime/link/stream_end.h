@@ -159,6 +159,8 @@ class StreamEnd final : public StreamBackend,
   static asio::awaitable<void> RunCoroutine(std::shared_ptr<StreamEnd> end);
   bool WithdrawHandler(const absl::Status& why);
   void Reject(Shed why);
+  internal::Alarms::Id WatchPermits();
+  void WarnIfPermitsAreStuck();
 
   // stream_end_reads.cc
   void StartRead(StreamReader reader);

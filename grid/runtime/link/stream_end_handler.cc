@@ -5,17 +5,31 @@
 #include <utility>
 #include <variant>
 
+#include "absl/strings/str_cat.h"
+#include "grid/base/if_alive.h"
 #include "grid/runtime/link/stream_end.h"
 #include "handlers/delivery.h"
 #include "handlers/internal/reserved_ids.h"
 #include "handlers/internal/user_code.h"
 
 namespace grid {
+namespace {
+
+// A stream that waits this long for max_concurrent, while no permit is freed, causes a warning.
+constexpr std::chrono::seconds kPermitsStuckAfter{10};
+
+}  // namespace
 
 class StreamEnd::HandlerTask final : public WorkerTask {
  public:
   HandlerTask(const Demand& demand, std::shared_ptr<StreamEnd> end)
-      : WorkerTask(demand), end_(std::move(end)) {}
+      : WorkerTask(demand), end_(std::move(end)) {
+    if (demand.entry->limits.max_concurrent != HandlerLimits::kUnlimited)
+      alarm_ = end_->WatchPermits();
+  }
+  ~HandlerTask() override {
+    if (alarm_.has_value()) end_->alarms_->Cancel(*alarm_);
+  }
 
   StreamEnd& end() const { return *end_; }
 
@@ -45,6 +59,7 @@ class StreamEnd::HandlerTask final : public WorkerTask {
  private:
   const std::shared_ptr<StreamEnd> end_;
   const Activity use_ = end_->use_;  // the function may go on after it has finished the stream
+  std::optional<internal::Alarms::Id> alarm_;
 };
 
 StreamSink* StreamEnd::Serve(std::shared_ptr<Link> link, const HandlerEntry& entry,
@@ -131,6 +146,29 @@ asio::awaitable<void> StreamEnd::RunCoroutine(std::shared_ptr<StreamEnd> end) {
     status = absl::InternalError(internal::ExceptionText(std::current_exception()));
   }
   end->Finish(std::move(status));
+}
+
+internal::Alarms::Id StreamEnd::WatchPermits() {
+  return After(kPermitsStuckAfter, internal::IfAlive(this, &StreamEnd::WarnIfPermitsAreStuck));
+}
+
+void StreamEnd::WarnIfPermitsAreStuck() {
+  std::unique_lock lock(mutex_);  // keeps a worker from destroying the task
+  if (scheduled_ == nullptr) return;
+  const std::shared_ptr<Link> link = link_;
+  internal::ManagerContext& manager = link->context();
+  const bool stuck =
+      manager.workers->LacksPermitSince(*scheduled_, manager.clock->Now() - kPermitsStuckAfter);
+  lock.unlock();
+  WatchPermits();
+  if (!stuck || !manager.WarningIsDue(absl::StrCat("permits ", entry_->id.value()))) return;
+  manager.Log(
+      LogLevel::kWarning,
+      absl::StrCat("streams wait for ", entry_->Describe(), ": none of its max_concurrent (",
+                   entry_->limits.max_concurrent, ") calls has ended for ",
+                   kPermitsStuckAfter.count(),
+                   " s. If its streams depend on each other, remove that limit; otherwise check "
+                   "whether the handler is stuck"));
 }
 
 // Loop thread: the stream has ended. True if its handler had not started, and now never will.

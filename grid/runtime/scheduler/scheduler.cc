@@ -532,6 +532,7 @@ void Scheduler::Finish(const Permit& permit, TimePoint now, Duration cpu) {
   if (flow.line != nullptr) flow.line->busy = false;
   --handler.running;
   --route.bulkhead->running;
+  route.bulkhead->last_end = now;
   --route.running;
   --flow.running;
   --flow.peer.running;

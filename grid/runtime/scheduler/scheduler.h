@@ -80,6 +80,7 @@ using SetHook =
 // The state of one HandlerLimits, which several routes may share.
 struct Bulkhead : ListHook {
   HandlerLimits limits;
+  TimePoint last_end = {};  // of a call
   size_t running = 0;
   size_t waiting = 0;
   boost::intrusive::list<Flow, boost::intrusive::base_hook<BulkheadHook>,
@@ -261,6 +262,11 @@ class Scheduler {
   size_t WantedThreads(size_t long_calls, TimePoint now);
   // A handler whose calls wait because it may take no more threads; null if there is none.
   const HandlerEntry* OutOfThreads(TimePoint now) const;
+  // Whether `task` waits for max_concurrent, and no permit has been freed after `since`.
+  static bool LacksPermitSince(const WorkerTask& task, TimePoint since) {
+    return task.flow_ != nullptr && AwaitsPermit(*task.flow_) &&
+           task.flow_->route.bulkhead->last_end <= since;
+  }
   std::vector<RouteState> Routes(TimePoint now) const;
 
  private:

@@ -573,6 +573,11 @@ std::vector<Scheduler::RouteState> WorkerPool::Routes() const {
   return scheduler_.Routes(now);
 }
 
+bool WorkerPool::LacksPermitSince(const WorkerTask& task, TimePoint since) const {
+  std::lock_guard lock(mutex_);
+  return Scheduler::LacksPermitSince(task, since);
+}
+
 bool WorkerPool::RunningHere() const { return current_pool == this; }
 
 }  // namespace grid

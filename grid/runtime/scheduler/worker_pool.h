@@ -142,6 +142,7 @@ class WorkerPool final : public std::enable_shared_from_this<WorkerPool> {
   size_t cores() const { return options_.cores; }
   TimePoint Now() const { return options_.clock->Now(); }
   std::vector<Scheduler::RouteState> Routes() const;
+  bool LacksPermitSince(const WorkerTask& task, TimePoint since) const;  // see Scheduler
   // True inside a task, also on the host program's executor.
   bool RunningHere() const;
 
