@@ -28,7 +28,8 @@ struct BufferPoolOptions {
   size_t budget_bytes = size_t{1} << 30;
   // Most bytes of free blocks that are kept for reuse, over all classes and threads. Beyond it, blocks
   // of the class that was used longest ago go back to the system. Counted with the same lag. One
-  // thread caches at most 256 KiB of a class, and no block that is larger.
+  // thread caches at most 256 KiB of a class, and no block that is larger. The caches of all threads
+  // together take at most half.
   size_t retained_bytes = size_t{64} << 20;
 };
 

@@ -225,6 +225,20 @@ inline int64_t PoolState::InUseSeenBy(const ThreadCache* cache) const {
   return in_use_.load(kRelaxed) + (cache == nullptr ? 0 : cache->untold_in_use.load(kRelaxed));
 }
 
+inline int64_t PoolState::RetainedSeenBy(const ThreadCache* cache) const {
+  return allocated_bytes_.load(kRelaxed) - InUseSeenBy(cache);
+}
+
+// Nothing can evict the cache of another thread. So all caches together stop at half of the limit, and
+// leave the rest to large blocks. They shrink before that, so that later threads still get small ones.
+inline size_t PoolState::CacheRoom(int size_class, int64_t retained, int64_t limit) const {
+  const int64_t cached = retained - static_cast<int64_t>(shared_bytes_.load(kRelaxed));
+  if (cached <= (limit >> 3) * 3) [[likely]] {
+    return CacheLimit(size_class);
+  }
+  return cached <= limit / 2 ? CacheLimit(size_class) / 16 : 0;
+}
+
 BufferBlock* PoolState::Take(size_t size) {
   ThreadCache* const cache = LocalCache(this);
   if (size > BufferPool::kMaxPooledBlock) [[unlikely]] {
@@ -242,13 +256,15 @@ BufferBlock* PoolState::Take(size_t size) {
 
 BufferBlock* PoolState::TakeSlow(ThreadCache* cache, int size_class) {
   FreeList batch;
+  const size_t room = CacheRoom(size_class, RetainedSeenBy(cache), retained_limit_.load(kRelaxed));
   {
     SharedList& shared = shared_[size_class];
     shared.wanted_at.store(wants_.fetch_add(1, kRelaxed) + 1, kRelaxed);
     std::lock_guard lock(shared.mutex);
     if (!shared.batches.empty()) {
       batch = shared.batches.back();
-      shared.batches.pop_back();
+      shared.batches.back() = batch.SplitOff(1 + room);
+      if (shared.batches.back().head == nullptr) shared.batches.pop_back();
       shared.size.store(shared.batches.size(), kRelaxed);
       shared.unused = std::min(shared.unused, shared.batches.size());
       shared_bytes_.fetch_sub(batch.count * ClassCapacity(size_class), kRelaxed);
@@ -287,7 +303,7 @@ void PoolState::Return(BufferBlock* block) {
   if (handed_over) CountHandedOver(-static_cast<int64_t>(capacity));
   ThreadCache* const cache = LocalCache(this);
   CountInUse(cache, -static_cast<int64_t>(capacity));
-  const int64_t retained = allocated_bytes_.load(kRelaxed) - InUseSeenBy(cache);
+  const int64_t retained = RetainedSeenBy(cache);
   const int64_t limit = retained_limit_.load(kRelaxed);
   if (large || retained > limit) [[unlikely]] {
     if (large || limit == kPoolIsGone || !EvictFor(SizeClassOf(capacity), retained - limit)) {
@@ -305,7 +321,7 @@ void PoolState::Return(BufferBlock* block) {
   }
   FreeList& list = cache->lists[size_class];
   list.Push(block);
-  const size_t cached = CacheLimit(size_class);
+  const size_t cached = CacheRoom(size_class, retained, limit);
   if (list.count > cached) [[unlikely]] {
     Share(size_class, list.SplitOff(cached / 2));
   }
@@ -319,9 +335,15 @@ void PoolState::Share(int size_class, FreeList batch) {
     // Shutdown sets the limit before it empties this list, so a block put here after that would
     // stay.
     if (!IsGone()) {
-      shared.batches.push_back(batch);
-      shared.size.store(shared.batches.size(), kRelaxed);
       shared_bytes_.fetch_add(batch.count * ClassCapacity(size_class), kRelaxed);
+      // Threads without room in their caches return single blocks, which would make the list long.
+      if (shared.batches.size() > shared.unused &&
+          shared.batches.back().count + batch.count <= CacheLimit(size_class) / 2) {
+        while (batch.head != nullptr) shared.batches.back().Push(batch.Pop());
+      } else {
+        shared.batches.push_back(batch);
+      }
+      shared.size.store(shared.batches.size(), kRelaxed);
       return;  // nothing may be touched from here on: the blocks kept the state alive
     }
   }

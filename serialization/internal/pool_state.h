@@ -114,6 +114,9 @@ class PoolState {
   void Count(std::atomic<int64_t>* untold, std::atomic<int64_t>& total, int64_t bytes) const;
   int64_t InUseSeenBy(const ThreadCache* cache) const;
   int64_t BudgetInUse();
+  int64_t RetainedSeenBy(const ThreadCache* cache) const;
+  // How many blocks of the class a thread may cache while the pool retains so many bytes.
+  size_t CacheRoom(int size_class, int64_t retained, int64_t limit) const;
 
   // Read on every Take and return, hardly ever written.
   const int64_t budget_;
