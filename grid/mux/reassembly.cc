@@ -58,7 +58,10 @@ bool Reassembly::Grow(Part& part, size_t size, bool is_attachment, Overdraft ove
   ahead_ -= std::exchange(part.ahead, 0);
   size_t capacity = size < usual_ ? std::min(usual_, 16 * size) : 2 * size;
   if (size <= part.announced) {
-    const size_t leap = std::min(part.announced, 128 * size);
+    // A step on the way to that size is as small as possible, because its bytes will be moved.
+    const size_t leap = part.announced <= 128 * size
+                            ? part.announced
+                            : std::min(part.announced / 128 + 1, 128 * size);
     const size_t available = pool_.Available();
     if (ahead_ + leap <= available / 4 && available - leap >= pool_.budget() / 2) {
       ahead_ += part.ahead = leap;

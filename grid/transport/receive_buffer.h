@@ -11,6 +11,7 @@
 #define GRID_GRID_TRANSPORT_RECEIVE_BUFFER_H_
 
 #include <algorithm>
+#include <bit>
 #include <cstddef>
 #include <cstdint>
 #include <cstdlib>
@@ -26,15 +27,17 @@ class ReceiveBuffer {
  public:
   static constexpr size_t kSmallBytes = size_t{16} << 10;
   // While reads fill the buffer it grows up to this, so that one system call brings several
-  // messages; only a message that is larger makes it larger.
-  static constexpr size_t kBusyBytes = size_t{256} << 10;
+  // messages; only a message that is larger makes it larger. Four fragments of 64 KiB fit with their
+  // headers, so the fourth need not be moved after each read.
+  static constexpr size_t kBusyBytes = size_t{258} << 10;
 
   // Where the next bytes go; never empty. Invalidates contents(). Throws std::bad_alloc.
   MutableBytes Room() {
     if (begin_ == end_) begin_ = end_ = 0;
     if (begin_ > 0 && capacity_ - end_ < std::max(kSmallBytes, capacity_ / 2)) Compact();
     if (end_ == capacity_ || (filled_ && capacity_ < kBusyBytes)) {
-      Reallocate(std::max(kSmallBytes, capacity_ * 2));
+      const size_t doubled = std::max(kSmallBytes, std::bit_floor(capacity_) * 2);
+      Reallocate(doubled == std::bit_floor(kBusyBytes) ? kBusyBytes : doubled);
     }
     return {bytes_.get() + end_, capacity_ - end_};
   }
