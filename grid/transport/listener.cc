@@ -52,7 +52,8 @@ class ListenerCore final : public std::enable_shared_from_this<ListenerCore> {
 
   error_code Open(const tcp::endpoint& endpoint) {
     error_code ec;
-    acceptor_.open(endpoint.protocol(), ec);
+    protocol_ = endpoint.protocol();
+    acceptor_.open(protocol_, ec);
     if (ec) return ec;
     acceptor_.set_option(asio::socket_base::reuse_address(true), ec);
     if (ec) return ec;
@@ -71,7 +72,7 @@ class ListenerCore final : public std::enable_shared_from_this<ListenerCore> {
     const absl::StatusOr<int> fd = file_.emplace().Listen(path);
     if (!fd.ok()) return fd.status();
     error_code ec;
-    acceptor_.assign(tcp::v4(), *fd, ec);
+    acceptor_.assign(protocol_, *fd, ec);
     if (ec) {
       close(*fd);
       return absl::UnavailableError(ec.message());
@@ -88,13 +89,12 @@ class ListenerCore final : public std::enable_shared_from_this<ListenerCore> {
 
   // One connection for each pass of the loop, in which all handshakes that have begun take their next step.
   void Accept() {
-    asio::io_context& io = *request_->ios[next_++ % request_->ios.size()];
-    IoStrand::Of(*request_->ios[0])
-        .Begin(
-            [self = shared_from_this(), &io](const error_code& ec, Channel::Socket socket) {
-              self->OnAccept(ec, io, std::move(socket));
-            },
-            [&](auto handler) { acceptor_.async_accept(io.get_executor(), std::move(handler)); });
+    asio::io_context& io = *request_->ios[0];
+    IoStrand::Of(io).Begin(
+        [self = shared_from_this()](const error_code& ec, Channel::Socket socket) {
+          self->OnAccept(ec, std::move(socket));
+        },
+        [&](auto handler) { acceptor_.async_accept(io.get_executor(), std::move(handler)); });
   }
 
   // From any thread.
@@ -114,10 +114,10 @@ class ListenerCore final : public std::enable_shared_from_this<ListenerCore> {
   }
 
  private:
-  void OnAccept(const error_code& ec, asio::io_context& io, Channel::Socket socket) {
+  void OnAccept(const error_code& ec, Channel::Socket socket) {
     if (!acceptor_.is_open()) return;
     if (ec && ec != asio::error::connection_aborted) return Pause(ec);
-    if (!ec) Admit(io, std::move(socket));
+    if (!ec) Admit(std::move(socket));
     AcceptNext();
   }
 
@@ -134,7 +134,7 @@ class ListenerCore final : public std::enable_shared_from_this<ListenerCore> {
     pause_.Set(config_->clock->Now() + kAcceptPause);
   }
 
-  void Admit(asio::io_context& io, Channel::Socket socket) {
+  void Admit(Channel::Socket socket) {
     if (!request_->gate->TryEnter()) {
       if (request_->on_refuse) {
         request_->on_refuse(HttpRefusal::kTooMany, "too many connections before their handshake");
@@ -144,17 +144,34 @@ class ListenerCore final : public std::enable_shared_from_this<ListenerCore> {
       return;
     }
     ApplyToConnection(socket, config_->sockets);
+    Admission admission(request_->gate);
+    asio::io_context& io = request_->choose_io ? request_->choose_io(admission)
+                                               : *request_->ios[next_++ % request_->ios.size()];
+    if (&io != request_->ios[0] && !MoveTo(io, socket)) return;
     PostTo(io, [self = shared_from_this(), &io, socket = std::move(socket),
-                admission = Admission(request_->gate)]() mutable {
+                admission = std::move(admission)]() mutable {
       auto handshake = std::make_shared<ServerHandshake>(self->config_, self->request_, io,
                                                          std::move(socket), std::move(admission));
       if (self->handshakes_.Remember(handshake)) handshake->Start();
     });
   }
 
+  // False: the system has refused, and the socket is closed.
+  bool MoveTo(asio::io_context& io, Channel::Socket& socket) {
+    error_code ec;
+    const int fd = socket.release(ec);
+    socket = Channel::Socket(io);
+    if (!ec) socket.assign(protocol_, fd, ec);
+    if (!ec) return true;
+    close(fd);
+    if (request_->on_refuse) request_->on_refuse(HttpRefusal::kBadRequest, ec.message());
+    return false;
+  }
+
   const std::shared_ptr<const BeastConfig> config_;
   const std::shared_ptr<const ListenRequest> request_;
   Acceptor acceptor_;
+  tcp protocol_ = tcp::v4();
   std::optional<UnixSocketFile> file_;
   std::optional<Uninherited> uninherited_;
   LoopTimer pause_;

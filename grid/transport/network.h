@@ -143,9 +143,12 @@ class Admission {
   Admission& operator=(Admission&& other) noexcept {
     Release();
     gate_ = std::move(other.gate_);
+    place = std::move(other.place);
     return *this;
   }
   ~Admission() { Release(); }
+
+  std::shared_ptr<void> place;  // set by ListenRequest::choose_io
 
  private:
   void Release() {
@@ -227,6 +230,8 @@ struct ListenRequest {
   // Called on an I/O thread for a path other than `route`. Returns the function that serves it, or
   // null. Only for networks of sockets.
   std::function<TakePlainRequest(std::string_view path)> find_plain = nullptr;
+  // If set, it chooses among `ios` for each connection that has arrived. Only for networks of sockets.
+  std::function<asio::io_context&(Admission&)> choose_io = nullptr;
 };
 
 class Listener {

@@ -19,6 +19,7 @@ set(grid_cold_code
     grid/runtime/manager/dialer
     grid/runtime/manager/handshake
     grid/runtime/manager/incoming
+    grid/runtime/manager/loop_placement
     grid/runtime/manager/peer_events
     grid/runtime/manager/peer_revocation
     grid/runtime/manager/waiting_calls

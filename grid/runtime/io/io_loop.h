@@ -163,8 +163,6 @@ class IoLoops {
   IoLoop& at(size_t index) { return *loops_[index]; }
   // Only for own io_contexts.
   LoopRunner& runner(size_t index) { return *runners_[index]; }
-  // The next one in turn.
-  IoLoop& Next() { return at(next_.fetch_add(1, std::memory_order_relaxed) % size()); }
   // The loop on which the caller runs; null for none, and once stopped.
   IoLoop* Here() const;
   // Whether the caller runs on one of these threads, where waiting for a loop may dead-lock. False
@@ -193,7 +191,6 @@ class IoLoops {
   std::vector<std::unique_ptr<asio::io_context>> owned_;
   std::vector<std::unique_ptr<IoLoop>> loops_;
   std::vector<std::unique_ptr<LoopRunner>> runners_;  // of owned_
-  std::atomic<size_t> next_{0};
   ProcessMark made_, started_;
   std::shared_ptr<LogSink> log_;
   std::atomic<uint64_t> exceptions_{0};

@@ -68,6 +68,12 @@ ListenRequest Acceptor::NewListenRequest() {
   request.gate = std::make_shared<HandshakeGate>(context_.options.limits.max_pre_handshake);
   request.route = context_.options.route;
   request.ios = context_.loops->contexts();
+  request.choose_io = [ios = request.ios,
+                       placement = core_.placement()](Admission& admission) -> asio::io_context& {
+    const auto place = placement->Take(LoopPlacement::kConnection);
+    admission.place = place;
+    return *ios[place->loop()];
+  };
   request.allowed_origins = context_.options.allowed_origins;
   if (const auto url = ParseHostUrl(context_.options.local); url.ok())
     request.own_name = url->authority;
@@ -214,7 +220,7 @@ absl::StatusOr<AcceptPlace> Acceptor::ReserveAccept() {
                                                      ") connections are in their handshake"));
   }
   place.admission = Admission(gate);
-  place.io = &context_.loops->Next().io();
+  place.io = &place.adopter->request().choose_io(place.admission);
   return place;
 }
 

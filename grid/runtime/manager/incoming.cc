@@ -126,7 +126,10 @@ void Incoming::OnMessage(BytesView message) {
     if (!added.ok()) return Refuse("unlisted-limit", added.status());
     peer = *std::move(added);
   }
-  if (!member) peer = core_->AddClient(name, identity->role);
+  if (!member) {
+    peer = core_->AddClient(std::make_shared<Peer>(core_, name, loop_.index(), Peer::Kind::kClient),
+                            identity->role);
+  }
   if (peer == nullptr) return Refuse("client-limit", core_->TooManyClientsError());
 
   answered_ = true;
@@ -136,6 +139,7 @@ void Incoming::OnMessage(BytesView message) {
   established.serving = std::move(serving);
   established.transport = std::move(transport_);
   established.loop = &loop_;
+  established.place = std::static_pointer_cast<LoopPlacement::Place>(std::move(admission_.place));
   established.instance = request->id;
   established.identity = *std::move(identity);
   established.proof = std::move(proof);

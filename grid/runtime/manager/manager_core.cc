@@ -231,9 +231,8 @@ absl::StatusOr<std::shared_ptr<Peer>> ManagerCore::AddMember(const std::string& 
     std::shared_ptr<Peer>& place = peers_[*name];
     if (place == nullptr || place->is_client()) {
       if (place != nullptr) --clients_;
-      client = std::exchange(
-          place, std::make_shared<Peer>(shared_from_this(), *name, context_.loops->Next().index(),
-                                        Peer::Kind::kMember, host));
+      client = std::exchange(place, std::make_shared<Peer>(shared_from_this(), *name, std::nullopt,
+                                                           Peer::Kind::kMember, host));
       if (!listed) ++unlisted_;
     } else if (!listed) {
       return place;  // it was added during its handshake
@@ -250,12 +249,6 @@ absl::StatusOr<std::shared_ptr<Peer>> ManagerCore::AddMember(const std::string& 
   if (client != nullptr) client->Replace(activity());
   peer->Start();
   return peer;
-}
-
-std::shared_ptr<Peer> ManagerCore::AddClient(const std::string& host, CallerRole role) {
-  return AddClient(std::make_shared<Peer>(shared_from_this(), host, context_.loops->Next().index(),
-                                          Peer::Kind::kClient),
-                   role);
 }
 
 std::shared_ptr<Peer> ManagerCore::AddClient(std::shared_ptr<Peer> client, CallerRole role) {
@@ -354,7 +347,7 @@ std::shared_ptr<Peer> ManagerCore::AddGuest(const std::string& host, std::string
     std::lock_guard lock(mutex_);
     if (phase_ != Phase::kRunning) return nullptr;
     guest = std::make_shared<Peer>(
-        shared_from_this(), host, context_.loops->Next().index(),
+        shared_from_this(), host,
         Peer::Guest{absl::StrCat(GuestPrefixOf(context_.options.local), ++guests_made_),
                     std::move(service_name)});
     guest->set_address(std::move(address));
@@ -450,8 +443,8 @@ std::shared_ptr<Peer> ManagerCore::FindOrMissing(const std::string& host) {
 std::shared_ptr<Peer> ManagerCore::Self() {
   std::unique_lock lock(mutex_);
   if (self_ != nullptr) return self_;
-  auto self = std::make_shared<Peer>(shared_from_this(), context_.options.local,
-                                     context_.loops->Next().index(), Peer::Kind::kSelf);
+  auto self = std::make_shared<Peer>(shared_from_this(), context_.options.local, std::nullopt,
+                                     Peer::Kind::kSelf);
   const Phase phase = phase_;
   const bool stopped = phase == Phase::kStopping || phase == Phase::kStopped;
   if (!stopped) self_ = self;

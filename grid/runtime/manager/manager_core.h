@@ -27,6 +27,7 @@
 #include "grid/runtime/manager/acceptor.h"
 #include "grid/runtime/manager/dialer.h"
 #include "grid/runtime/manager/handshake.h"
+#include "grid/runtime/manager/loop_placement.h"
 #include "grid/runtime/manager/peer_events.h"
 #include "grid/stats.h"
 #include "grid/transport/network.h"
@@ -84,10 +85,8 @@ class ManagerCore final : public std::enable_shared_from_this<ManagerCore> {
   std::vector<std::string> Peers() const;
   std::vector<Caller> Connections() const;
   absl::Status Disconnect(uint64_t connection);
-  // Makes the Peer of a client whose Connect has been checked. It replaces an earlier one of that
+  // Adds the Peer of a client whose Connect has been checked. It replaces an earlier one of that
   // name. Null when max_clients are connected, which the caller counts. A few more operators fit.
-  std::shared_ptr<Peer> AddClient(const std::string& host, CallerRole role);
-  // The same for a Peer that has been made already.
   std::shared_ptr<Peer> AddClient(std::shared_ptr<Peer> client, CallerRole role);
   absl::Status TooManyClientsError() const;
   // Called by the Peer of a client when its connection has ended.
@@ -123,6 +122,7 @@ class ManagerCore final : public std::enable_shared_from_this<ManagerCore> {
   const ManagerContext& context() const { return context_; }
   Acceptor& acceptor() { return acceptor_; }
   const std::shared_ptr<Network>& network() const { return network_; }
+  const std::shared_ptr<LoopPlacement>& placement() const { return placement_; }
   MeshState& mesh() { return mesh_; }
   SettingsWatch& settings() { return settings_; }
   // The canonical spelling of a host that the program has written.
@@ -169,6 +169,8 @@ class ManagerCore final : public std::enable_shared_from_this<ManagerCore> {
   SettingsWatch settings_;
   std::atomic<bool> revocations_due_{false};
   MeshState mesh_;
+  const std::shared_ptr<LoopPlacement> placement_ =
+      std::make_shared<LoopPlacement>(context_.loops->size());
   PeerEvents events_{context_.loops};
   std::shared_ptr<ClusterRules> cluster_rules_;
   std::shared_ptr<Network> network_;  // set by Start

@@ -18,13 +18,12 @@
 
 namespace grid::internal {
 
-Peer::Peer(std::shared_ptr<ManagerCore> core, std::string host, size_t home, Kind kind,
-           std::string_view written)
+Peer::Peer(std::shared_ptr<ManagerCore> core, std::string host, std::optional<size_t> home,
+           Kind kind, std::string_view written)
     : core_(std::move(core)),
       context_(core_->context()),
       interceptors_(context_.client_interceptors.empty() ? nullptr : &context_.client_interceptors),
       host_(std::move(host)),
-      home_{context_.loops, home},
       kind_(kind),
       dials_(
           kind == Kind::kGuest || kind == Kind::kSelf ||
@@ -33,13 +32,15 @@ Peer::Peer(std::shared_ptr<ManagerCore> core, std::string host, size_t home, Kin
             MayDial({context_.options.local, context_.written_local},
                     {host_, written.find("://") == std::string_view::npos ? std::string_view(host_)
                                                                           : written})))),
+      place_(home.has_value() ? nullptr : core_->placement()->Take(UseOfHome())),
+      home_{context_.loops, home.has_value() ? *home : place_->loop()},
       absolute_name_(AbsoluteNameOf(written).value_or("")),
       local_(context_.loops->size(), nullptr) {
   totals_.host = host_;
 }
 
-Peer::Peer(std::shared_ptr<ManagerCore> core, std::string host, size_t home, Guest guest)
-    : Peer(std::move(core), std::move(host), home, Kind::kGuest) {
+Peer::Peer(std::shared_ptr<ManagerCore> core, std::string host, Guest guest)
+    : Peer(std::move(core), std::move(host), std::nullopt, Kind::kGuest) {
   guest_ = std::move(guest);
 }
 
@@ -289,6 +290,9 @@ void Peer::Install(Established established) {
                                     std::move(established.activity));
       context_.links.Add(config.key, link);
       link_ = link;
+      if (established.place != nullptr) place_ = std::move(established.place);
+      if (place_ == nullptr) place_ = core_->placement()->Take(LoopPlacement::kMayDial);
+      if (!is_self()) place_->Set(loop.index(), LoopPlacement::kConnection);
       serving_ = std::move(established.serving);
       proof_ = std::move(established.proof);
       origin_ = std::move(established.origin);
@@ -359,6 +363,7 @@ void Peer::OnLinkDown(Link& link, const absl::Status& why, std::string_view caus
     if (state_ != ConnectionState::kShutdown) {
       state_ = ConnectionState::kConnecting;
       redial = !is_client();
+      place_->Set(home_.index, UseOfHome());
     }
   }
   context_.Log(level(),
@@ -449,6 +454,7 @@ void Peer::End(const absl::Status& why, Activity activity, std::string_view caus
     state_ = ConnectionState::kShutdown;
     ended_.store(true, std::memory_order_release);
     shutdown_why_ = why;
+    place_.reset();
     waiting = waiters_.TakeAll();
     link = link_;
   }

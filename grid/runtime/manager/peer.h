@@ -43,6 +43,7 @@
 #include "grid/runtime/link/link_owner.h"
 #include "grid/runtime/link/manager_context.h"
 #include "grid/runtime/manager/last_calls.h"
+#include "grid/runtime/manager/loop_placement.h"
 #include "grid/runtime/manager/waiting_calls.h"
 #include "grid/stats.h"
 #include "grid/transport/transport.h"
@@ -92,10 +93,11 @@ struct Established {
   bool writing = false;  // or being written already: the dialler's ConnectRequest
   std::unique_ptr<Transport> transport;
   IoLoop* loop = nullptr;
-  InstanceId instance{};    // of the remote process
-  Extensions extensions;    // that both speak
-  CallerIdentity identity;  // of the remote process
-  Proof proof;              // of that identity
+  std::shared_ptr<LoopPlacement::Place> place;  // on that loop, if a listener has chosen it
+  InstanceId instance{};                        // of the remote process
+  Extensions extensions;                        // that both speak
+  CallerIdentity identity;                      // of the remote process
+  Proof proof;                                  // of that identity
   Origin origin;
 };
 
@@ -122,10 +124,10 @@ class Peer final : public LinkOwner, public std::enable_shared_from_this<Peer> {
     std::string service_name = {};  // as in DialRequest
   };
 
-  // `written`: the member's name as the program wrote it.
-  Peer(std::shared_ptr<ManagerCore> core, std::string host, size_t home, Kind kind = Kind::kMember,
-       std::string_view written = {});
-  Peer(std::shared_ptr<ManagerCore> core, std::string host, size_t home, Guest guest);
+  // `written`: the member's name as the program wrote it. Without a `home`, LoopPlacement chooses it.
+  Peer(std::shared_ptr<ManagerCore> core, std::string host, std::optional<size_t> home,
+       Kind kind = Kind::kMember, std::string_view written = {});
+  Peer(std::shared_ptr<ManagerCore> core, std::string host, Guest guest);
   ~Peer();
 
   const std::shared_ptr<ManagerCore>& core() const { return core_; }
@@ -288,6 +290,9 @@ class Peer final : public LinkOwner, public std::enable_shared_from_this<Peer> {
   bool Report(PeerEvent::Kind kind, const Link& link, const absl::Status& why,
               const Activity& activity) const;
   void Install(Established established);
+  LoopPlacement::Use UseOfHome() const {
+    return dials_ && !is_self() ? LoopPlacement::kWillDial : LoopPlacement::kMayDial;
+  }
   void End(const absl::Status& why, Activity activity, std::string_view cause);
   // True in a forked child: no thread serves the connection there, and a lock may stay locked.
   bool Inherited() const { return home_.loops->Inherited(); }
@@ -341,9 +346,11 @@ class Peer final : public LinkOwner, public std::enable_shared_from_this<Peer> {
   ManagerContext& context_;
   const InterceptorChain* const interceptors_;
   const std::string host_;
-  const LoopRef home_;  // where dialling and waiting are timed
   const Kind kind_;
   const bool dials_;
+  // On the loop of link_, or else on the home loop. Null for a client without a link, and at the end.
+  std::shared_ptr<LoopPlacement::Place> place_ ABSL_GUARDED_BY(mutex_);
+  const LoopRef home_;  // where dialling and waiting are timed
   Guest guest_;
   std::string address_;
   const std::string absolute_name_;
