@@ -63,9 +63,9 @@ struct RequestOptions {
   Metadata* response_metadata = nullptr;
   // If not nil, the attachment of the response is received into the beginning of this memory, and
   // the response refers to it. A larger attachment fails the call with kOutOfRange, executed. The
-  // memory must live until the call completes; after an error its contents are unspecified. With
-  // retries, and with a peer group's Any or Hedged, the attachment is received elsewhere and copied
-  // here. All and Quorum ignore this option.
+  // memory must live until the call completes; after an error its contents are unspecified. The
+  // attachment is received elsewhere and copied here for a peer group's Any or Hedged, and for a request
+  // that has both retries and an attachment of its own. All and Quorum ignore this option.
   MutableBytes attachment_into = {};
   // If not null, it is set before the call completes to the name of the peer that the response or
   // the error came from. It is empty if a group has tried no peer. It must live until then. All and

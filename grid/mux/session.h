@@ -101,6 +101,7 @@ struct CallArgs {
   const CallMeta& meta = kNoMeta;
   uint32_t fingerprint = 0;  // HandlerId::fingerprint
   bool ordered = false;      // HandlerId::ordered
+  bool is_retry = false;
 };
 
 struct StreamArgs {

@@ -136,6 +136,7 @@ class Link final : public std::enable_shared_from_this<Link>,
   // before the output of that event is written, or else in an event of its own. Also while the link
   // goes down.
   void Later(ReadyCompletion completion);
+  bool has_later_completions() const { return !ready_.empty(); }
 
   IoLoop& loop() const { return loop_; }
   LoopRef home() const { return {context_.loops, loop_.index()}; }

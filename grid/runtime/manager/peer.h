@@ -188,7 +188,7 @@ class Peer final : public LinkOwner, public std::enable_shared_from_this<Peer> {
   absl::Status CheckCall(HandlerId handler, const Compression& compression) const;
   // Each makes one attempt, without the client interceptors. The program's calls begin in start_call.h.
   void StartRequest(HandlerId handler, const SubrouteId* subroute, PayloadRef payload,
-                    const RequestOptions& options, ReplyHandler completion);
+                    const RequestOptions& options, ReplyHandler completion, bool is_retry = false);
   // For a layer that keeps deadlines and cancels by itself, as that of actors does. It reads no clock.
   void StartAttempt(HandlerId handler, PayloadRef payload, const CallMeta& meta, TimePoint deadline,
                     Priority priority, ReplyHandler completion,
@@ -249,6 +249,10 @@ class Peer final : public LinkOwner, public std::enable_shared_from_this<Peer> {
   // Whether a call that the peer has rejected for overload may be retried; counts it otherwise.
   bool TakeRetry(HandlerId handler, const SubrouteId* subroute);
   const LoopRef& home() const { return home_; }
+  // The link, if it takes calls and the caller runs on its loop; otherwise null.
+  Link* LinkHere() const;
+  // The same, also while the peer drains.
+  Link* AnyLinkHere() const;
 
   // --- For the Dialer, on the home loop ---
 
@@ -298,7 +302,6 @@ class Peer final : public LinkOwner, public std::enable_shared_from_this<Peer> {
   bool Inherited() const { return home_.loops->Inherited(); }
   // Whether the remote node has only one connection under this name at a time.
   bool owns_name() const { return kind_ == Kind::kMember || kind_ == Kind::kClient; }
-  Link* LinkHere() const;
   // Hands a request to the link, or has it wait for one. `here`: LinkHere(). `cancellation` may be
   // null.
   void Send(Link* here, CallArgs&& args, const RequestOptions& options, ReplyHandler completion,

@@ -176,8 +176,14 @@ Link* Peer::LinkHere() const {
   return loop != nullptr && loop->RunningHere() ? local_[loop->index()] : nullptr;
 }
 
+Link* Peer::AnyLinkHere() const {
+  if (Link* const link = LinkHere()) return link;
+  const IoLoop* const loop = context_.loops->Here();
+  return loop != nullptr ? local_[loop->index()] : nullptr;
+}
+
 void Peer::StartRequest(HandlerId handler, const SubrouteId* subroute, PayloadRef payload,
-                        const RequestOptions& options, ReplyHandler completion) {
+                        const RequestOptions& options, ReplyHandler completion, bool is_retry) {
   const auto fail = [&](const absl::Status& why) { FailLater(home_, std::move(completion), why); };
   if (const absl::Status valid = CheckCall(handler, options.compression); !valid.ok()) [[unlikely]]
     return fail(valid);
@@ -212,7 +218,8 @@ void Peer::StartRequest(HandlerId handler, const SubrouteId* subroute, PayloadRe
         .priority = options.priority,
         .meta = options.meta(),
         .fingerprint = handler.fingerprint(),
-        .ordered = handler.ordered()},
+        .ordered = handler.ordered(),
+        .is_retry = is_retry},
        options, std::move(completion), cancellation);
 }
 
@@ -292,7 +299,8 @@ void Peer::SendFromElsewhere(const CallArgs& args, const RequestOptions& options
        .deadline = args.deadline,
        .bytes = bytes,
        .priority = args.priority,
-       .ordered = args.ordered},
+       .ordered = args.ordered,
+       .is_new = !args.is_retry},
       args.deadline,
       [shared, self = shared_from_this()](absl::StatusOr<std::shared_ptr<Link>> ready) {
         if (!ready.ok()) return shared->Fail(*self, ready.status());

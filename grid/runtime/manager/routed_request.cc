@@ -8,6 +8,7 @@
 #include "absl/strings/str_cat.h"
 #include "grid/base/if_alive.h"
 #include "grid/runtime/io/io_loop.h"
+#include "grid/runtime/link/link.h"
 #include "grid/runtime/manager/manager_core.h"
 #include "grid/runtime/manager/peer.h"
 #include "grid/runtime/manager/start_call.h"
@@ -37,16 +38,21 @@ RoutedRequest::RoutedRequest(std::shared_ptr<ManagerCore> core, std::unique_ptr<
       waits_for_any_(options.wait_for_ready && route->is_group()),
       response_metadata_(options.response_metadata),
       answered_by_(options.answered_by),
-      attachment_into_(options.attachment_into),
-      options_({.wait_for_ready = options.wait_for_ready && !waits_for_any_,
-                .priority = options.priority,
-                .compression = options.compression,
-                .trace = options.trace,
-                .metadata = meta_.view().metadata,
-                .trace_state = meta_.view().trace_state,
-                .deadline = DeadlineOf(options, core_->context().clock->Now(),
-                                       core_->context().options.timeouts.request),
-                .parent = options.parent ? ParentCall(kParentOfAttempts) : ParentCall()}),
+      // Two attempts of a group may receive at once. The request's attachment may be that same memory,
+      // which a retry sends again.
+      attachment_into_(route->is_group() || payload_.has_attachment() ? options.attachment_into
+                                                                      : MutableBytes()),
+      options_(
+          {.wait_for_ready = options.wait_for_ready && !waits_for_any_,
+           .priority = options.priority,
+           .compression = options.compression,
+           .trace = options.trace,
+           .metadata = meta_.view().metadata,
+           .trace_state = meta_.view().trace_state,
+           .deadline = DeadlineOf(options, core_->context().clock->Now(),
+                                  core_->context().options.timeouts.request),
+           .parent = options.parent ? ParentCall(kParentOfAttempts) : ParentCall(),
+           .attachment_into = IsNil(attachment_into_) ? options.attachment_into : MutableBytes()}),
       route_(std::move(route)),
       completion_(std::move(completion)) {}
 
@@ -54,12 +60,23 @@ void RoutedRequest::Start(std::shared_ptr<ManagerCore> core, std::unique_ptr<Req
                           PayloadRef payload, const RequestOptions& options,
                           ReplyHandler completion) {
   asio::cancellation_slot slot = completion.cancellation_slot();
-  const auto request = std::make_shared<RoutedRequest>(std::move(core), std::move(route), payload,
-                                                       options, std::move(completion));
+  const auto request = std::allocate_shared<RoutedRequest>(RecyclingAllocator<RoutedRequest>(),
+                                                           std::move(core), std::move(route),
+                                                           payload, options, std::move(completion));
   const auto cancel = IfAlive(request.get(), &RoutedRequest::Cancel);
   OnCancellation(slot, cancel);
   if (options.parent) request->parent_.Start(options.parent.Get().cancellation, cancel);
   request->BeginRound();
+}
+
+ReplyHandler RoutedRequest::Continue(std::shared_ptr<Peer> peer,
+                                     std::unique_ptr<RequestRoute> route, PayloadRef payload,
+                                     const RequestOptions& options, ReplyHandler completion) {
+  const auto request = std::make_shared<RoutedRequest>(peer->core(), std::move(route), payload,
+                                                       options, std::move(completion));
+  std::lock_guard lock(request->mutex_);
+  ++request->rounds_.made;
+  return request->AddAttempt(std::move(peer), false);
 }
 
 void RoutedRequest::BeginRound() {
@@ -90,17 +107,21 @@ void RoutedRequest::HedgeAfter(std::optional<Duration> delay) {
   });
 }
 
-void RoutedRequest::Launch(std::shared_ptr<Peer> peer, bool hedge) {
+ReplyHandler RoutedRequest::AddAttempt(std::shared_ptr<Peer> peer, bool hedge) {
   const auto attempt = in_flight_.emplace(in_flight_.end());
   attempt->peer = std::move(peer);
   attempt->hedge = hedge;
   if (response_metadata_ != nullptr) options_.response_metadata = &attempt->response_metadata;
-  route_->Send(*attempt->peer, Share(payload_, *core_->context().pool), options_,
-               ReplyHandler(asio::bind_cancellation_slot(
-                   attempt->signal.slot(),
-                   [self = shared_from_this(), attempt](absl::StatusOr<Buffer> reply) {
-                     self->OnReply(attempt, std::move(reply));
-                   })));
+  return ReplyHandler(asio::bind_cancellation_slot(
+      attempt->signal.slot(), [self = shared_from_this(), attempt](absl::StatusOr<Buffer> reply) {
+        self->OnReply(attempt, std::move(reply));
+      }));
+}
+
+void RoutedRequest::Launch(std::shared_ptr<Peer> peer, bool hedge) {
+  Peer& to = *peer;
+  ReplyHandler attempt = AddAttempt(std::move(peer), hedge);
+  route_->Send(to, Share(payload_, *core_->context().pool), options_, std::move(attempt));
 }
 
 void RoutedRequest::Hedge() {
@@ -124,10 +145,9 @@ void RoutedRequest::OnReply(Attempts::iterator ended, absl::StatusOr<Buffer> rep
   ReplyHandler completion = Finish(ended->peer.get());
   lock.unlock();  // the copy may take long, and may run a release callback
   if (const absl::Status moved = MoveAttachmentInto(attachment_into_, *reply); !moved.ok()) {
-    return FailLater(ended->peer->home(), std::move(completion),
-                     WithDelivery(moved, Delivery::kExecuted));
+    reply = WithDelivery(moved, Delivery::kExecuted);
   }
-  ReplyLater(ended->peer->home(), core_->context().pool, std::move(completion), *std::move(reply));
+  CompleteAt(*ended->peer, std::move(completion), std::move(reply));
 }
 
 void RoutedRequest::OnFailure(Attempt& attempt, const absl::Status& failure) {
@@ -262,8 +282,24 @@ ReplyHandler RoutedRequest::Finish(const Peer* answered_by) {
 
 void RoutedRequest::Fail(const absl::Status& why) {
   const bool names_peer = failed_ != nullptr && route_->is_group();
-  FailLater(failed_ != nullptr ? failed_->home() : LoopRef{core_->context().loops, 0},
-            Finish(failed_.get()), rounds_.Error(why, names_peer ? failed_->host() : ""));
+  const absl::Status error = rounds_.Error(why, names_peer ? failed_->host() : "");
+  if (failed_ == nullptr) return FailLater({core_->context().loops, 0}, Finish(nullptr), error);
+  CompleteAt(*failed_, Finish(failed_.get()), error);
+}
+
+void CompleteAt(const Peer& peer, ReplyHandler completion, absl::StatusOr<Buffer> outcome) {
+  Link* const link = peer.AnyLinkHere();
+  if (link == nullptr) {
+    if (!outcome.ok()) return FailLater(peer.home(), std::move(completion), outcome.status());
+    return ReplyLater(peer.home(), peer.core()->context().pool, std::move(completion),
+                      *std::move(outcome));
+  }
+  Completion<absl::StatusOr<Buffer>> complete(
+      [link, completion = std::move(completion)](absl::StatusOr<Buffer> result) mutable {
+        if (!result.ok()) return completion.Fail(&link->loop().io(), result.status());
+        completion.Reply(link->loop().io(), link->pool(), *std::move(result));
+      });
+  link->Later(complete.With(std::move(outcome)));
 }
 
 bool IsPeerFailure(const absl::Status& error) {

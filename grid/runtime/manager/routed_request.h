@@ -27,6 +27,7 @@
 #include "handlers/call_meta.h"
 #include "handlers/delivery.h"
 #include "handlers/internal/nested_call.h"
+#include "handlers/recycling_allocator.h"
 #include "handlers/requester.h"
 #include "serialization/buffer.h"
 #include "serialization/subroute_id.h"
@@ -87,7 +88,13 @@ class RoutedRequest final : public std::enable_shared_from_this<RoutedRequest> {
   static void Start(std::shared_ptr<ManagerCore> core, std::unique_ptr<RequestRoute> route,
                     PayloadRef payload, const RequestOptions& options, ReplyHandler completion);
 
-  // For Start.
+  // The same for a request without a parent or a cancellation slot, whose first attempt at `peer` the
+  // caller has made. Returns the completion for that attempt.
+  static ReplyHandler Continue(std::shared_ptr<Peer> peer, std::unique_ptr<RequestRoute> route,
+                               PayloadRef payload, const RequestOptions& options,
+                               ReplyHandler completion);
+
+  // For Start and Continue.
   RoutedRequest(std::shared_ptr<ManagerCore> core, std::unique_ptr<RequestRoute> route,
                 PayloadRef payload, const RequestOptions& options, ReplyHandler completion);
 
@@ -99,9 +106,11 @@ class RoutedRequest final : public std::enable_shared_from_this<RoutedRequest> {
     bool hedge = false;  // or an attempt that follows a failed hedge
     bool overtaken = false;
   };
-  using Attempts = std::list<Attempt>;
+  using Attempts = std::list<Attempt, RecyclingAllocator<Attempt>>;
 
   void BeginRound();
+  ReplyHandler AddAttempt(std::shared_ptr<Peer> peer, bool hedge)
+      ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   void Launch(std::shared_ptr<Peer> peer, bool hedge) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   void HedgeAfter(std::optional<Duration> delay) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   void Hedge();
@@ -128,7 +137,7 @@ class RoutedRequest final : public std::enable_shared_from_this<RoutedRequest> {
   const bool waits_for_any_;  // a group with wait_for_ready
   Metadata* const response_metadata_;
   std::string* const answered_by_;
-  // Gets a copy at the end, because two attempts may receive at the same time.
+  // Gets a copy at the end. Nil if the attempts receive into it.
   const MutableBytes attachment_into_;
   RequestOptions options_;  // of one attempt
   ParentWatch parent_;
@@ -156,6 +165,10 @@ class RoutedRequest final : public std::enable_shared_from_this<RoutedRequest> {
   uint64_t pause_ ABSL_GUARDED_BY(mutex_) = 0;  // its number there; 0: none
   std::optional<Alarms::Id> hedge_ ABSL_GUARDED_BY(mutex_);
 };
+
+// Completes a request later. On the link of `peer`, that is at the end of the event, so that wake-ups and
+// further calls join its batch. Errors take the same way, and so keep their order with the responses.
+void CompleteAt(const Peer& peer, ReplyHandler completion, absl::StatusOr<Buffer> outcome);
 
 // Whether an error shows that the peer or its subroute has failed. kNotFound, for one, does not.
 bool IsPeerFailure(const absl::Status& error);
