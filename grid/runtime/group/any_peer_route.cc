@@ -100,7 +100,7 @@ absl::Status AnyPeerRoute::Ended(const Peer& peer, const absl::Status& outcome, 
     return chosen.peer.get() == &peer;
   });
   --to->member().outstanding;
-  set_->Report(*to, outcome, begun_, timeout_,
+  set_->Report(*to, handler, outcome, begun_, timeout_,
                overtaken ? std::optional<Duration>(Now() - last_sent_) : std::nullopt);
   // A probe's time is not that of the peers which calls usually go to.
   if (policy_.hedges && to == chosen_.begin() && !to->probe && (outcome.ok() || overtaken)) {
@@ -128,7 +128,7 @@ std::optional<Duration> AnyPeerRoute::DelayOfHedge() {
 }
 
 bool AnyPeerRoute::TakeHedge() {
-  hedge_ = set_->TakeHedge(tried_, view_.get(), DelayAfterRefusal());
+  hedge_ = set_->TakeHedge(handler, tried_, view_.get(), DelayAfterRefusal());
   early_ = early_ && hedge_ == HedgeGrant::kGranted;
   return hedge_ == HedgeGrant::kGranted;
 }

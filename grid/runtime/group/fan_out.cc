@@ -67,6 +67,7 @@ void FanOut::Send(HandlerId handler, const std::string* path, PayloadRef payload
   options.attachment_into = {};
   options.answered_by = nullptr;
   const TimePoint now = set_->core()->context().clock->Now();
+  handler_ = handler;
   begun_ = now;
   timeout_ = DeadlineOf(options, now, set_->core()->context().options.timeouts.request) - now;
   const Buffer bytes = payload.Take(*set_->core()->context().pool);
@@ -92,7 +93,7 @@ void FanOut::Send(HandlerId handler, const std::string* path, PayloadRef payload
 
 void FanOut::OnReply(Call& call, absl::StatusOr<Buffer> reply) {
   --call.to.member().outstanding;
-  set_->Report(call.to, reply.status(), begun_, timeout_);
+  set_->Report(call.to, handler_, reply.status(), begun_, timeout_);
   if (!reply.ok()) reply = GroupError(reply.status(), *call.to.peer);
   // Before the result counts, so that no other thread can complete the quorum with it earlier.
   if (on_result_ != nullptr) Notify(call, reply);

@@ -70,6 +70,7 @@ class FanOut final : public std::enable_shared_from_this<FanOut> {
 
   const std::shared_ptr<PeerSet> set_;
   std::deque<Call> calls_;
+  HandlerId handler_{0};
   TimePoint begun_;
   Duration timeout_{0};
 

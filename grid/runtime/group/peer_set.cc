@@ -46,14 +46,6 @@ double OthersFailureRate(const GroupSubroute& subroute, const GroupEndpoint& end
   return lowest;
 }
 
-// Whether the peer has lost to a hedge, and has not responded for `at_least` and for far longer than
-// that hedge took. In a cluster that is slow everywhere, hedges are slow too.
-bool IsSilentEndpoint(const GroupEndpoint& endpoint, Duration at_least, TimePoint now) {
-  constexpr int kTimesTheHedge = 4;
-  return std::max(endpoint.silent_since, endpoint.responded_at) <=
-         now - std::max(at_least, kTimesTheHedge * endpoint.overtaken_in);
-}
-
 // Stands in for a host that is not in the set.
 ChosenPeer OutsideOfGroup(const std::string& host, std::shared_ptr<Peer> peer) {
   return {.endpoint = std::make_shared<GroupEndpoint>(std::make_shared<GroupMember>(host, false)),
@@ -61,6 +53,26 @@ ChosenPeer OutsideOfGroup(const std::string& host, std::shared_ptr<Peer> peer) {
 }
 
 }  // namespace
+
+void PeerSilence::OnResponse(TimePoint now) {
+  since = TimePoint::max();
+  responded_at = now;
+}
+
+void PeerSilence::OnOvertaken(TimePoint begun, Duration hedge_took) {
+  since = std::min(since, begun);
+  overtaken_in = hedge_took;
+}
+
+bool PeerSilence::HasLasted(Duration at_least, TimePoint now) const {
+  constexpr int kTimesTheHedge = 4;
+  return std::max(since, responded_at) <= now - std::max(at_least, kTimesTheHedge * overtaken_in);
+}
+
+PeerSilence& GroupEndpoint::SilenceOf(HandlerId handler) {
+  const auto found = handler_silence.find(handler);
+  return found != handler_silence.end() ? found->second : silence;
+}
 
 uint64_t GroupEndpoint::Score(std::string_view key) const {
   return RendezvousScore(member->host, key);
@@ -263,25 +275,27 @@ void PeerSet::Release(const ChosenPeer& to) {
   if (to.period == to.endpoint->health.period()) to.endpoint->health.OnProbeEnded();
 }
 
-void PeerSet::Report(const ChosenPeer& to, const absl::Status& outcome, TimePoint begun,
-                     Duration timeout, std::optional<Duration> overtaken_in) {
+void PeerSet::Report(const ChosenPeer& to, HandlerId handler, const absl::Status& outcome,
+                     TimePoint begun, Duration timeout, std::optional<Duration> overtaken_in) {
   if (core_->Inherited() || to.subroute == nullptr) return;
   const bool responded = outcome.ok() || DeliveryOf(outcome) == Delivery::kExecuted;
   const bool disconnected = !responded && !to.peer->TakesCalls();
   const TimePoint now = core_->context().clock->Now();
   std::lock_guard lock(mutex_);
   Duration& usual = to.subroute->usual_time;
-  TimePoint& silent_since = to.endpoint->silent_since;
+  PeerSilence& silence = to.endpoint->silence;
   if (outcome.ok()) usual += (now - begun - usual) / (usual.count() == 0 ? 1 : 16);
   if (responded) {
-    silent_since = TimePoint::max();
-    to.endpoint->responded_at = now;
+    silence.OnResponse(now);
+    to.endpoint->SilenceOf(handler).OnResponse(now);
   }
   bool failed = !outcome.ok() && IsPeerFailure(outcome);
   if (overtaken_in.has_value() && !outcome.ok()) {
-    to.endpoint->overtaken_in = *overtaken_in;
-    silent_since = std::min(silent_since, begun);
-    failed = now - silent_since >= kSilentFor * usual;
+    PeerSilence& of_handler =
+        to.endpoint->handler_silence.try_emplace(handler, silence).first->second;
+    silence.OnOvertaken(begun, *overtaken_in);
+    of_handler.OnOvertaken(begun, *overtaken_in);
+    failed = now - std::min(silence.since, of_handler.since) >= kSilentFor * usual;
   }
   // No peer would have met such a timeout.
   const bool hopeless = absl::IsDeadlineExceeded(outcome) && timeout < usual;
@@ -315,12 +329,15 @@ std::optional<HedgeDelay::Choice> PeerSet::ChooseHedgeDelay(HandlerId handler, d
   return percentile > 0 ? hedge_delays_[handler].Choose(percentile).value_or(fixed) : fixed;
 }
 
-HedgeGrant PeerSet::TakeHedge(Tried tried, const GroupView* view, std::optional<Duration> waited) {
+HedgeGrant PeerSet::TakeHedge(HandlerId handler, Tried tried, const GroupView* view,
+                              std::optional<Duration> waited) {
   std::lock_guard lock(mutex_);
   if (tried.size() >= SizeOf(view)) return HedgeGrant::kNone;
   const TimePoint now = core_->context().clock->Now();
-  if ((waited.has_value() && IsSilentEndpoint(*tried.back(), *waited, now)) ||
-      hedge_budget_.Take(hedgeable_, now)) {
+  GroupEndpoint& endpoint = *tried.back();
+  const bool silent = waited.has_value() && (endpoint.silence.HasLasted(*waited, now) ||
+                                             endpoint.SilenceOf(handler).HasLasted(*waited, now));
+  if (silent || hedge_budget_.Take(hedgeable_, now)) {
     ++stats_.hedges;
     return HedgeGrant::kGranted;
   }

@@ -50,11 +50,27 @@ struct GroupMember {
   bool disconnected = false;   // or stalled; a call has found it so
 };
 
+// Tracks whether a peer has stopped responding to calls that other peers serve.
+struct PeerSilence {
+  void OnResponse(TimePoint now);
+  void OnOvertaken(TimePoint begun, Duration hedge_took);
+  // Whether the peer has lost to a hedge, and has not responded for `at_least` and for far longer
+  // than that hedge took. In a cluster that is slow everywhere, hedges are slow too.
+  bool HasLasted(Duration at_least, TimePoint now) const;
+
+  // The start of the earliest attempt that a hedge has overtaken since the last response.
+  TimePoint since = TimePoint::max();
+  TimePoint responded_at = TimePoint::min();
+  Duration overtaken_in{0};  // the duration of the latest hedge that has won
+};
+
 // A member on one subroute, as a Rotation needs it. Guarded by the mutex of the set.
 struct GroupEndpoint {
   explicit GroupEndpoint(std::shared_ptr<GroupMember> of)
       : member(std::move(of)), here(member->here), outstanding(member->outstanding) {}
   uint64_t Score(std::string_view key) const;
+  // Returns `silence` if the handler has no entry of its own.
+  PeerSilence& SilenceOf(HandlerId handler);
 
   const std::shared_ptr<GroupMember> member;
   const bool here;
@@ -62,10 +78,10 @@ struct GroupEndpoint {
   bool left = false;
   uint64_t last_turn = 0;  // of its subroute, when it last got a first attempt
   PeerHealth health;
-  // When the first of the attempts began that were overtaken since its last response.
-  TimePoint silent_since = TimePoint::max();
-  TimePoint responded_at = TimePoint::min();
-  Duration overtaken_in{0};  // the time that the latest hedge needed to overtake it
+  PeerSilence silence;  // of all handlers together
+  // For each handler that has lost to a hedge here. Reads from a disk may hang while its page cache
+  // still accepts writes, so only a response of the same handler ends this silence.
+  std::map<HandlerId, PeerSilence> handler_silence;
 };
 
 // The members on one subroute. Guarded by the mutex of the set.
@@ -118,8 +134,8 @@ class PeerSet {
   ChosenPeer Pick(const std::string* path, const Routing& routing, Tried tried,
                   const GroupView* view = nullptr);
   // `overtaken_in`: a hedge was quicker, and took this long.
-  void Report(const ChosenPeer& to, const absl::Status& outcome, TimePoint begun, Duration timeout,
-              std::optional<Duration> overtaken_in = std::nullopt);
+  void Report(const ChosenPeer& to, HandlerId handler, const absl::Status& outcome, TimePoint begun,
+              Duration timeout, std::optional<Duration> overtaken_in = std::nullopt);
   // For an attempt whose outcome will not be known.
   void Release(const ChosenPeer& to);
 
@@ -128,7 +144,8 @@ class PeerSet {
                                                      Duration fallback, const GroupView* view);
   // kNone if `tried` are all peers, and kRefused if the budget is used up. `waited` is the time since
   // the call's last refusal. Such a call needs no budget if its peer has been silent meanwhile.
-  HedgeGrant TakeHedge(Tried tried, const GroupView* view, std::optional<Duration> waited);
+  HedgeGrant TakeHedge(HandlerId handler, Tried tried, const GroupView* view,
+                       std::optional<Duration> waited);
   // For HedgeDelay::Add. `hedged_early`: the call has sent an early hedge.
   void AddLatency(HandlerId handler, Duration took, bool hedged_early);
 

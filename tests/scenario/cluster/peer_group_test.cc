@@ -625,6 +625,45 @@ TEST_F(PeerGroupTest, RefusedHedgesStayWithinTheBudgetIfAllPeersAreSlow) {
   EXPECT_EQ(group_->Stats().hedges_prevented, 800u) << "each call counts once";
 }
 
+class HedgesBesideWritesTest : public PeerGroupTest {
+ protected:
+  static constexpr SingleHandler<int, int> kCachedWrite{HandlerId{122}};
+
+  // Starts 900 hedged reads, and writes to all peers until they have ended. Returns the successes.
+  int ReadBesideWrites(milliseconds timeout) {
+    for (int node = 0; node < 3; ++node) {
+      EXPECT_TRUE(
+          kCachedWrite.Register(cluster().manager(node), [](int value) { return value; }).ok());
+    }
+    int ended = 0, succeeded = 0;
+    for (int i = 0; i < 900; ++i) {
+      kWhich.Call(group_->Hedged(), 0, {.timeout = timeout}, [&](const absl::StatusOr<int>& read) {
+        ++ended;
+        succeeded += read.ok();
+      });
+    }
+    while (ended < 900) {
+      group_->Quorum(kCachedWrite, 0, {.count = 3}, {}, [](const PeerGroup::Responses<int>& acks) {
+        EXPECT_EQ(acks.status(), absl::OkStatus());
+      });
+      cluster().RunFor(milliseconds(100));
+    }
+    return succeeded;
+  }
+};
+
+TEST_F(HedgesBesideWritesTest, ReadsLeaveAPeerThatRespondsOnlyToWrites) {
+  replicas_[1].takes = minutes(1);
+  EXPECT_EQ(ReadBesideWrites(seconds(5)), 900);
+  EXPECT_EQ(group_->Stats().hedges, 300u);
+}
+
+TEST_F(HedgesBesideWritesTest, HedgesStayWithinTheBudgetIfAllReadsAreSlow) {
+  for (int node = 0; node < 3; ++node) replicas_[node].takes = seconds(4 + 2 * node);
+  EXPECT_EQ(ReadBesideWrites(seconds(30)), 900);
+  EXPECT_NEAR(group_->Stats().hedges, 100 + 7 * 10, 1) << "the burst, and ten each second";
+}
+
 TEST_F(PeerGroupTest, QuorumReportsEachPeerOnceAndTheDecidingOnesFirst) {
   constexpr QuorumOptions kTwo{.count = 2};
   replicas_[1].takes = seconds(1);
