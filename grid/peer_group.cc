@@ -46,6 +46,39 @@ absl::StatusOr<std::vector<std::string>> DistinctPeerNames(const internal::Manag
   return names;
 }
 
+absl::Status CheckInView(const internal::GroupRoute& group, const std::string& name) {
+  if (group.view == nullptr || std::count(group.view->begin(), group.view->end(), name) != 0) {
+    return absl::OkStatus();
+  }
+  return absl::InvalidArgumentError(absl::StrCat("peer ", name, " is not in this view"));
+}
+
+// Gives each target its canonical name and its whole subroute. It continues after an error, because
+// the results of a refused quorum name their targets, too.
+absl::Status ResolveQuorumTargets(const internal::GroupRoute& group,
+                                  std::span<internal::RawPeerRequest> targets) {
+  const internal::ManagerCore& core = *group.set->core();
+  absl::Status status;
+  std::set<std::pair<std::string_view, std::string_view>> seen;
+  for (internal::RawPeerRequest& target : targets) {
+    if (core.Inherited()) return InheritedError();
+    absl::StatusOr<std::string> name = core.NameOf(target.peer);
+    status.Update(name.status());
+    if (name.ok()) target.peer = *std::move(name);
+    status.Update(CheckInView(group, target.peer));
+    if (group.subroute != nullptr) {
+      target.subroute =
+          absl::StrCat(*group.subroute, target.subroute.empty() ? "" : "/", target.subroute);
+    }
+    if (!seen.emplace(target.peer, target.subroute).second) {
+      status.Update(absl::InvalidArgumentError(
+          absl::StrCat("target ", internal::QuorumTargetName(target.peer, target.subroute),
+                       " occurs twice in the quorum")));
+    }
+  }
+  return status.ok() ? status : NotSent(status);
+}
+
 // Waits for all peers at once, until the first is connected or the last has failed.
 class FirstConnection final : public std::enable_shared_from_this<FirstConnection> {
  public:
@@ -199,11 +232,19 @@ std::vector<std::string> PeerGroup::Peers() const {
 }
 PeerGroupStats PeerGroup::Stats() const { return to_.set->Stats(); }
 
-absl::Status PeerGroup::CheckMayBlock(const internal::RawResultCallback& on_result) const {
+absl::Status PeerGroup::CheckMayBlock(internal::QuorumRequests& requests,
+                                      const internal::RawResultCallback& on_result) const {
   const absl::Status may = to_.set->core()->context().loops->CheckMayBlock();
   if (!may.ok() && on_result != nullptr) {
-    for (const std::string& peer : Peers()) {
-      internal::RunCallback(nullptr, [&] { on_result({.peer = peer, .response = NotSent(may)}); });
+    if (!requests.has_targets) {
+      for (const std::string& peer : Peers()) requests.targets.emplace_back().peer = peer;
+    }
+    ResolveQuorumTargets(to_, requests.targets).IgnoreError();
+    size_t index = 0;
+    for (const internal::RawPeerRequest& target : requests.targets) {
+      internal::RunCallback(nullptr, [&] {
+        on_result({{.peer = target.peer, .response = NotSent(may)}, target.subroute, index++});
+      });
     }
   }
   return may.ok() ? may : NotSent(may);
@@ -227,9 +268,7 @@ absl::StatusOr<PeerGroup> PeerGroup::View(const std::vector<std::string>& hosts)
   absl::StatusOr<std::vector<std::string>> names = DistinctPeerNames(*to_.set->core(), hosts);
   if (!names.ok()) return names.status();
   for (const std::string& name : *names) {
-    if (to_.view != nullptr && std::count(to_.view->begin(), to_.view->end(), name) == 0) {
-      return absl::InvalidArgumentError(absl::StrCat("peer ", name, " is not in this view"));
-    }
+    if (absl::Status status = CheckInView(to_, name); !status.ok()) return status;
   }
   return PeerGroup({.set = to_.set,
                     .subroute = to_.subroute,
@@ -251,18 +290,23 @@ std::shared_ptr<internal::FanOut> PeerGroup::StartAll(HandlerId handler, Payload
   return calls;
 }
 
-void PeerGroup::StartQuorum(HandlerId handler, PayloadRef payload, const absl::Status& encoded,
+void PeerGroup::StartQuorum(HandlerId handler, internal::QuorumRequests& requests,
                             QuorumOptions quorum, internal::RawResultCallback on_result,
                             const RequestOptions& options,
                             internal::RawQuorumCompletion completion) const {
+  absl::Status refusal = ResolveQuorumTargets(to_, requests.targets);
+  refusal.Update(Unencodable(requests.encoded));
   const auto calls =
-      std::make_shared<internal::FanOut>(to_.set, to_.subroute.get(), to_.view.get());
+      requests.has_targets
+          ? std::make_shared<internal::FanOut>(to_.set, requests.targets)
+          : std::make_shared<internal::FanOut>(to_.set, to_.subroute.get(), to_.view.get());
   const bool cancel_rest = quorum.rest == QuorumOptions::Rest::kCancel;
-  if (!calls->AwaitQuorum(quorum.count, cancel_rest, Unencodable(encoded), std::move(on_result),
+  if (!calls->AwaitQuorum(quorum.count, cancel_rest, std::move(refusal), std::move(on_result),
                           std::move(completion))) {
     return;
   }
-  calls->Send(handler, to_.subroute.get(), payload, encoded, options);
+  if (requests.has_targets) return calls->SendEach(handler, requests.targets, options);
+  calls->Send(handler, to_.subroute.get(), requests.common.payload(), absl::OkStatus(), options);
 }
 
 namespace internal {

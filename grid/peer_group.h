@@ -6,6 +6,7 @@
 //   auto info = co_await kInfo.Call(replicas->Any(), request);         // one of them
 //   auto block = co_await kRead.Call(replicas->Hedged(), request);     // a second one if that is slow
 //   auto acks = co_await replicas->Quorum(kWrite, request, {.count = 2});
+//   auto stored = co_await replicas->QuorumEach(kWrite, shards);       // different requests
 //   auto results = replicas->All(kList, request);
 //   while (auto result = co_await results.Next()) ...                   // as they arrive
 //
@@ -23,6 +24,7 @@
 #include <cstddef>
 #include <memory>
 #include <optional>
+#include <span>
 #include <string>
 #include <string_view>
 #include <type_traits>
@@ -59,9 +61,8 @@ struct GroupRoute {
 // Is called with each peer's result of a quorum; may be null.
 using RawResultCallback = absl::AnyInvocable<void(RawPeerResult) const>;
 
-template <typename Callback, typename Resp>
-concept ResultCallbackFor = std::is_invocable_v < const std::decay_t<Callback>
-&, PeerResult < Resp >> ;
+template <typename Callback, typename Result>
+concept ResultCallbackFor = (std::is_invocable_v<const std::decay_t<Callback>&, Result>);
 
 void StartNextResult(const std::shared_ptr<FanOut>& calls, RawResultCompletion completion);
 std::optional<RawPeerResult> NextBlocking(const std::shared_ptr<FanOut>& calls);
@@ -86,7 +87,7 @@ struct QuorumOptions {
     kCancel,
   };
 
-  size_t count = 0;  // peers that must succeed; 0: a majority
+  size_t count = 0;  // peers or targets that must succeed; 0: a majority
   Rest rest = Rest::kFinish;
 };
 
@@ -169,11 +170,14 @@ class PeerResults {
 
     std::optional<PeerResult<Resp>> operator()(std::optional<internal::RawPeerResult> raw) const {
       if (!raw.has_value()) return std::nullopt;
-      PeerResult<Resp> result{.peer = std::move(raw->peer), .metadata = std::move(raw->metadata)};
-      if (raw->response.ok()) {
-        result.response = reply(*std::move(raw->response));
+      return Decode(*raw);
+    }
+    PeerResult<Resp> Decode(PeerResult<Buffer>& raw) const {
+      PeerResult<Resp> result{.peer = std::move(raw.peer), .metadata = std::move(raw.metadata)};
+      if (raw.response.ok()) {
+        result.response = reply(*std::move(raw.response));
       } else {
-        result.response = reply.Explain(raw->response.status());
+        result.response = reply.Explain(raw.response.status());
       }
       return result;
     }
@@ -190,6 +194,11 @@ class PeerGroup {
  public:
   template <typename Resp>
   using Responses = absl::StatusOr<std::vector<PeerResponse<Resp>>>;
+  template <typename Resp>
+  using TargetResponses = absl::StatusOr<std::vector<WithTarget<PeerResponse<Resp>>>>;
+  // Accepts a std::vector or an array of PeerRequest<Req>.
+  template <typename Req>
+  using Requests = std::type_identity_t<std::span<const PeerRequest<Req>>>;
 
   // A group of `hosts`, which are written as for Manager::AddPeer. Those that are neither peers nor
   // our own node are added as peers. kInvalidArgument: one of them is no host, or occurs twice.
@@ -254,7 +263,9 @@ class PeerGroup {
   auto Quorum(const SingleHandler<Req, Resp>& handler, Given&& request, QuorumOptions quorum = {},
               RequestOptions options = {}, Token&& token = Token()) const {
     const internal::GivenValue<Req, Given, Token> given(request);
-    return InitiateQuorum<Token>(handler, *given, quorum, nullptr, options, token);
+    internal::QuorumRequests encoded(std::in_place, *given);
+    return InitiateQuorum<PeerResponse<Resp>, Token>(handler, std::move(encoded), quorum, nullptr,
+                                                     options, token);
   }
   // The same without the warning. Calls `on_result`, void(PeerResult<Resp>) const, exactly once for
   // each peer with its final result: also after the completion, if the call is refused, and when the
@@ -263,14 +274,17 @@ class PeerGroup {
   // It runs without locks and never inside this function, usually on the peer's I/O thread. So it
   // must not block, and may run for several peers at once.
   template <typename Req, typename Resp, internal::GivenAs<Req> Given = internal::InBraces<Req>,
-            internal::ResultCallbackFor<Resp> Callback, typename Token = asio::use_awaitable_t<>>
+            internal::ResultCallbackFor<PeerResult<Resp>> Callback,
+            typename Token = asio::use_awaitable_t<>>
   auto Quorum(const SingleHandler<Req, Resp>& handler, Given&& request, QuorumOptions quorum,
               Callback&& on_result, RequestOptions options = {}, Token&& token = Token()) const {
     if constexpr (internal::kIsAwaited<std::decay_t<Token>>) internal::WarnOfCaptures<Callback>();
     const internal::GivenValue<Req, Given, Token> given(request);
-    return InitiateQuorum<Token>(handler, *given, quorum,
-                                 Decoding(std::forward<Callback>(on_result), handler.decoder()),
-                                 options, token);
+    internal::QuorumRequests encoded(std::in_place, *given);
+    return InitiateQuorum<PeerResponse<Resp>, Token>(
+        handler, std::move(encoded), quorum,
+        Decoding<PeerResult<Resp>>(std::forward<Callback>(on_result), handler.decoder()), options,
+        token);
   }
 
   // The same for threads that may block. They fail where Requester::RequestBlocking does, and then
@@ -280,83 +294,141 @@ class PeerGroup {
                                  const std::type_identity_t<Req>& request,
                                  QuorumOptions quorum = {},
                                  const RequestOptions& options = {}) const {
-    return WaitForQuorum(handler, request, quorum, nullptr, options);
+    internal::QuorumRequests encoded(std::in_place, request);
+    return WaitForQuorum<PeerResponse<Resp>>(handler, std::move(encoded), quorum, nullptr, options);
   }
-  template <typename Req, typename Resp, internal::ResultCallbackFor<Resp> Callback>
+  template <typename Req, typename Resp, internal::ResultCallbackFor<PeerResult<Resp>> Callback>
   Responses<Resp> QuorumBlocking(const SingleHandler<Req, Resp>& handler,
                                  const std::type_identity_t<Req>& request, QuorumOptions quorum,
                                  Callback on_result, const RequestOptions& options = {}) const {
-    return WaitForQuorum(handler, request, quorum,
-                         Decoding(std::move(on_result), handler.decoder()), options);
+    internal::QuorumRequests encoded(std::in_place, request);
+    return WaitForQuorum<PeerResponse<Resp>>(
+        handler, std::move(encoded), quorum,
+        Decoding<PeerResult<Resp>>(std::move(on_result), handler.decoder()), options);
+  }
+
+  // Like Quorum, but each target gets its own request, such as one shard of an object. A target is a
+  // peer and a subroute, so one peer may occur several times. `quorum.count`, the majority and
+  // `on_result` refer to targets, and a result has the `index` of its request. The requests are
+  // encoded before this returns, and their attachments are not copied.
+  //
+  // A peer counts as unavailable while it is not in the group. The call fails with
+  // kInvalidArgument, and sends nothing, if a target occurs twice, a peer is no host or is outside
+  // this view, or a request can't be encoded.
+  template <typename Req, typename Resp, typename Token = asio::use_awaitable_t<>>
+  auto QuorumEach(const SingleHandler<Req, Resp>& handler, Requests<Req> requests,
+                  QuorumOptions quorum = {}, RequestOptions options = {},
+                  Token&& token = Token()) const {
+    internal::QuorumRequests encoded(requests);
+    return InitiateQuorum<WithTarget<PeerResponse<Resp>>, Token>(handler, std::move(encoded),
+                                                                 quorum, nullptr, options, token);
+  }
+  template <typename Req, typename Resp,
+            internal::ResultCallbackFor<WithTarget<PeerResult<Resp>>> Callback,
+            typename Token = asio::use_awaitable_t<>>
+  auto QuorumEach(const SingleHandler<Req, Resp>& handler, Requests<Req> requests,
+                  QuorumOptions quorum, Callback&& on_result, RequestOptions options = {},
+                  Token&& token = Token()) const {
+    if constexpr (internal::kIsAwaited<std::decay_t<Token>>) internal::WarnOfCaptures<Callback>();
+    internal::QuorumRequests encoded(requests);
+    return InitiateQuorum<WithTarget<PeerResponse<Resp>>, Token>(
+        handler, std::move(encoded), quorum,
+        Decoding<WithTarget<PeerResult<Resp>>>(std::forward<Callback>(on_result),
+                                               handler.decoder()),
+        options, token);
+  }
+
+  // The same for threads that may block; see QuorumBlocking.
+  template <typename Req, typename Resp>
+  TargetResponses<Resp> QuorumEachBlocking(const SingleHandler<Req, Resp>& handler,
+                                           Requests<Req> requests, QuorumOptions quorum = {},
+                                           const RequestOptions& options = {}) const {
+    internal::QuorumRequests encoded(requests);
+    return WaitForQuorum<WithTarget<PeerResponse<Resp>>>(handler, std::move(encoded), quorum,
+                                                         nullptr, options);
+  }
+  template <typename Req, typename Resp,
+            internal::ResultCallbackFor<WithTarget<PeerResult<Resp>>> Callback>
+  TargetResponses<Resp> QuorumEachBlocking(const SingleHandler<Req, Resp>& handler,
+                                           Requests<Req> requests, QuorumOptions quorum,
+                                           Callback on_result,
+                                           const RequestOptions& options = {}) const {
+    internal::QuorumRequests encoded(requests);
+    return WaitForQuorum<WithTarget<PeerResponse<Resp>>>(
+        handler, std::move(encoded), quorum,
+        Decoding<WithTarget<PeerResult<Resp>>>(std::move(on_result), handler.decoder()), options);
   }
 
  private:
-  template <typename Token, typename Req, typename Resp>
-  auto InitiateQuorum(const SingleHandler<Req, Resp>& handler, const Req& request,
+  template <typename Response, typename Token, typename Req, typename Resp>
+  auto InitiateQuorum(const SingleHandler<Req, Resp>& handler, internal::QuorumRequests requests,
                       QuorumOptions quorum, internal::RawResultCallback on_result,
                       const RequestOptions& options, std::remove_reference_t<Token>& token) const {
-    internal::ScratchBuffer payload;
-    absl::Status encoded = payload.Encode(request);
-    return internal::InitiateChecked<Token, Responses<Resp>>(
+    return internal::InitiateChecked<Token, absl::StatusOr<std::vector<Response>>>(
         [](auto completion, const PeerGroup& self, SingleHandler<Req, Resp> called,
-           internal::ScratchBuffer bytes, const absl::Status& status, QuorumOptions needs,
+           internal::QuorumRequests encoded, QuorumOptions needs,
            internal::RawResultCallback callback, const RequestOptions& opts) {
           const auto decode = [decoder = called.decoder()](internal::RawQuorum raw) {
-            return Decoded(std::move(raw), decoder);
+            return Decoded<Response>(std::move(raw), decoder);
           };
           self.StartQuorum(
-              called.id(), bytes.payload(), status, needs, std::move(callback), opts,
+              called.id(), encoded, needs, std::move(callback), opts,
               internal::RawQuorumCompletion(internal::Converting(std::move(completion), decode)));
         },
-        token, *this, handler, std::move(payload), std::move(encoded), quorum, std::move(on_result),
-        options);
+        token, *this, handler, std::move(requests), quorum, std::move(on_result), options);
   }
-  template <typename Req, typename Resp>
-  Responses<Resp> WaitForQuorum(const SingleHandler<Req, Resp>& handler, const Req& request,
-                                QuorumOptions quorum, internal::RawResultCallback on_result,
-                                const RequestOptions& options) const {
-    if (absl::Status may = CheckMayBlock(on_result); !may.ok()) return may;
-    internal::ScratchBuffer payload;
-    const absl::Status encoded = payload.Encode(request);
-    return Decoded(BlockingCall<internal::RawQuorum>([&](auto completion) {
-                     StartQuorum(handler.id(), payload.payload(), encoded, quorum,
-                                 std::move(on_result), options,
-                                 internal::RawQuorumCompletion(std::move(completion)));
-                   }),
-                   handler.decoder());
+  template <typename Response, typename Req, typename Resp>
+  absl::StatusOr<std::vector<Response>> WaitForQuorum(const SingleHandler<Req, Resp>& handler,
+                                                      internal::QuorumRequests requests,
+                                                      QuorumOptions quorum,
+                                                      internal::RawResultCallback on_result,
+                                                      const RequestOptions& options) const {
+    if (absl::Status may = CheckMayBlock(requests, on_result); !may.ok()) return may;
+    return Decoded<Response>(BlockingCall<internal::RawQuorum>([&](auto completion) {
+                               StartQuorum(handler.id(), requests, quorum, std::move(on_result),
+                                           options,
+                                           internal::RawQuorumCompletion(std::move(completion)));
+                             }),
+                             handler.decoder());
   }
 
-  template <typename Callback, typename Resp>
+  template <typename Result, typename Callback, typename Resp>
   static internal::RawResultCallback Decoding(Callback callback,
                                               internal::ReplyDecoder<Resp> reply) {
     const typename PeerResults<Resp>::Decoder decoder{reply};
     return [callback = std::move(callback), decoder](internal::RawPeerResult raw) {
-      callback(*decoder(std::move(raw)));
+      WithTarget<PeerResult<Resp>> result{decoder.Decode(raw), std::move(raw.subroute), raw.index};
+      callback(static_cast<Result&&>(result));
     };
   }
-  template <typename Resp>
-  static Responses<Resp> Decoded(internal::RawQuorum raw,
-                                 const internal::ReplyDecoder<Resp>& decoder) {
+  template <typename Response, typename Resp>
+  static absl::StatusOr<std::vector<Response>> Decoded(
+      internal::RawQuorum raw, const internal::ReplyDecoder<Resp>& decoder) {
     if (!raw.ok()) return decoder.Explain(raw.status());
-    std::vector<PeerResponse<Resp>> responses;
+    std::vector<Response> responses;
     responses.reserve(raw->size());
     for (internal::RawPeerResult& result : *raw) {
       absl::StatusOr<Resp> value = decoder(*std::move(result.response));
       if (!value.ok()) return value.status();
-      responses.push_back({std::move(result.peer), *std::move(value), std::move(result.metadata)});
+      WithTarget<PeerResponse<Resp>> response{
+          {std::move(result.peer), *std::move(value), std::move(result.metadata)},
+          std::move(result.subroute),
+          result.index};
+      responses.push_back(static_cast<Response&&>(response));
     }
     return responses;
   }
 
-  // An error is also the result of each peer.
-  absl::Status CheckMayBlock(const internal::RawResultCallback& on_result) const;
+  // An error is also the result of each peer or target.
+  absl::Status CheckMayBlock(internal::QuorumRequests& requests,
+                             const internal::RawResultCallback& on_result) const;
   void StartWaitConnected(std::chrono::milliseconds timeout, WriteHandler completion) const;
   std::shared_ptr<internal::FanOut> StartAll(HandlerId handler, PayloadRef payload,
                                              const absl::Status& encoded,
                                              const RequestOptions& options) const;
-  void StartQuorum(HandlerId handler, PayloadRef payload, const absl::Status& encoded,
-                   QuorumOptions quorum, internal::RawResultCallback on_result,
-                   const RequestOptions& options, internal::RawQuorumCompletion completion) const;
+  void StartQuorum(HandlerId handler, internal::QuorumRequests& requests, QuorumOptions quorum,
+                   internal::RawResultCallback on_result, const RequestOptions& options,
+                   internal::RawQuorumCompletion completion) const;
 
   internal::GroupRoute to_;
 };

@@ -21,11 +21,40 @@ namespace {
 // The error of a quorum names this many of the failed peers.
 constexpr size_t kNamedFailures = 5;
 
+const std::string* QuorumTargetPath(const RawPeerRequest& target) {
+  return target.subroute.empty() ? nullptr : &target.subroute;
+}
+
 }  // namespace
+
+std::string QuorumTargetName(const std::string& peer, const std::string& subroute) {
+  return subroute.empty() ? peer : absl::StrCat(peer, " (subroute ", subroute, ")");
+}
 
 FanOut::FanOut(std::shared_ptr<PeerSet> set, const std::string* path, const GroupView* view)
     : set_(std::move(set)) {
-  for (ChosenPeer& to : set_->All(path, view)) calls_.emplace_back().to = std::move(to);
+  AddCalls(path, view);
+}
+
+FanOut::FanOut(std::shared_ptr<PeerSet> set, std::span<const RawPeerRequest> targets)
+    : set_(std::move(set)), has_targets_(true) {
+  for (const RawPeerRequest& target : targets) {
+    const GroupView one_peer = {target.peer};
+    AddCalls(QuorumTargetPath(target), &one_peer);
+    subroutes_.push_back(target.subroute);
+  }
+}
+
+void FanOut::AddCalls(const std::string* path, const GroupView* view) {
+  for (ChosenPeer& to : set_->All(path, view)) {
+    Call& call = calls_.emplace_back();
+    call.to = std::move(to);
+    call.index = static_cast<uint32_t>(calls_.size() - 1);
+  }
+}
+
+std::string FanOut::SubrouteOf(const Call& call) const {
+  return has_targets_ ? subroutes_[call.index] : std::string();
 }
 
 LoopRef FanOut::home() const { return {set_->core()->context().loops, 0}; }
@@ -36,9 +65,9 @@ bool FanOut::AwaitQuorum(size_t needed, bool cancel_rest, absl::Status refusal,
   cancel_rest_ = cancel_rest;
   on_result_ = std::move(on_result);
   if (refusal.ok() && needed_ > calls_.size()) {
-    refusal = NotSent(absl::UnavailableError(
-        absl::StrCat("no quorum: ", needed_, " responses are needed, but the group has ",
-                     calls_.size(), " peers")));
+    refusal = NotSent(absl::UnavailableError(absl::StrCat(
+        "no quorum: ", needed_, " responses are needed, but the ", has_targets_ ? "call" : "group",
+        " has ", calls_.size(), has_targets_ ? " targets" : " peers")));
   }
   if (!refusal.ok()) {
     Refuse(refusal, completion.With(refusal));
@@ -63,32 +92,49 @@ void FanOut::Refuse(const absl::Status& refusal, ReadyCompletion ready) {
 
 void FanOut::Send(HandlerId handler, const std::string* path, PayloadRef payload,
                   const absl::Status& encoded, RequestOptions options) {
+  Prepare(handler, options);
   const GroupCall request(handler, path);
+  BufferPool& pool = *set_->core()->context().pool;
+  const Buffer bytes = payload.Take(pool);
+  for (Call& call : calls_) Start(call, request, Share(bytes, pool), encoded, options);
+}
+
+void FanOut::SendEach(HandlerId handler, std::span<RawPeerRequest> targets,
+                      RequestOptions options) {
+  Prepare(handler, options);
+  for (Call& call : calls_) {
+    RawPeerRequest& target = targets[call.index];
+    Start(call, GroupCall(handler, QuorumTargetPath(target)), target.request.payload(),
+          absl::OkStatus(), options);
+  }
+}
+
+void FanOut::Prepare(HandlerId handler, RequestOptions& options) {
   options.attachment_into = {};
   options.answered_by = nullptr;
   const TimePoint now = set_->core()->context().clock->Now();
   handler_ = handler;
   begun_ = now;
   timeout_ = DeadlineOf(options, now, set_->core()->context().options.timeouts.request) - now;
-  const Buffer bytes = payload.Take(*set_->core()->context().pool);
-  for (Call& call : calls_) {
-    Peer& peer = *call.to.peer;
-    ++call.to.member().outstanding;
-    ReplyHandler completion(asio::bind_cancellation_slot(
-        call.signal.slot(), [self = shared_from_this(), &call](absl::StatusOr<Buffer> reply) {
-          self->OnReply(call, std::move(reply));
-        }));
-    options.response_metadata = &call.response_metadata;
-    if (encoded.ok()) {
-      request.StartRequest(peer, Share(bytes, *set_->core()->context().pool), options,
-                           std::move(completion));
-    } else {
-      FailLater(peer.home(), std::move(completion), encoded);
-    }
-    std::lock_guard lock(mutex_);
-    call.started = true;
-    if (cancelled_) call.signal.emit(asio::cancellation_type::terminal);
+}
+
+void FanOut::Start(Call& call, const GroupCall& request, PayloadRef payload,
+                   const absl::Status& encoded, RequestOptions& options) {
+  Peer& peer = *call.to.peer;
+  ++call.to.member().outstanding;
+  ReplyHandler completion(asio::bind_cancellation_slot(
+      call.signal.slot(), [self = shared_from_this(), &call](absl::StatusOr<Buffer> reply) {
+        self->OnReply(call, std::move(reply));
+      }));
+  options.response_metadata = &call.response_metadata;
+  if (encoded.ok()) {
+    request.StartRequest(peer, payload, options, std::move(completion));
+  } else {
+    FailLater(peer.home(), std::move(completion), encoded);
   }
+  std::lock_guard lock(mutex_);
+  call.started = true;
+  if (cancelled_) call.signal.emit(asio::cancellation_type::terminal);
 }
 
 void FanOut::OnReply(Call& call, absl::StatusOr<Buffer> reply) {
@@ -107,17 +153,20 @@ void FanOut::OnReply(Call& call, absl::StatusOr<Buffer> reply) {
     // Stopping the manager or removing the peer is a way to cancel its calls in flight.
     if (warns && !reply.ok() &&
         (!call.to.peer->ended() || DeliveryOf(reply.status()) == Delivery::kNotSent)) {
-      WarnIfMissed(call.to.member().host, reply.status());
+      WarnIfMissed(call, reply.status());
     }
     return;
   }
-  unread_.push_back({call.to.member().host, std::move(reply), std::move(call.response_metadata)});
+  unread_.push_back({{call.to.member().host, std::move(reply), std::move(call.response_metadata)},
+                     SubrouteOf(call),
+                     call.index});
   std::optional<ReadyCompletion> ready = needed_ == 0 ? Deliver() : Decide();
   if (!ready.has_value()) return;
   if (needed_ != 0) unused.swap(unread_);
   lock.unlock();
   for (const RawPeerResult& result : unused) {
-    if (warns && !result.response.ok()) WarnIfMissed(result.peer, result.response.status());
+    if (warns && !result.response.ok())
+      WarnIfMissed(calls_[result.index], result.response.status());
   }
   // Completions without an executor of their own all run on the first loop, and so never concurrently.
   IoLoop* const here = set_->core()->context().loops->Here();
@@ -128,7 +177,9 @@ void FanOut::OnReply(Call& call, absl::StatusOr<Buffer> reply) {
 }
 
 void FanOut::Notify(const Call& call, const absl::StatusOr<Buffer>& reply) const {
-  RawPeerResult result{.peer = call.to.member().host, .metadata = call.response_metadata};
+  RawPeerResult result{{.peer = call.to.member().host, .metadata = call.response_metadata},
+                       SubrouteOf(call),
+                       call.index};
   if (reply.ok()) {
     // A copy, because both the callback and the completion may change their response.
     result.response = set_->core()->context().pool->Copy(reply->view());
@@ -139,23 +190,23 @@ void FanOut::Notify(const Call& call, const absl::StatusOr<Buffer>& reply) const
   RunCallback(nullptr, [&] { on_result_(std::move(result)); });
 }
 
-void FanOut::WarnIfMissed(const std::string& peer, const absl::Status& outcome) const {
+void FanOut::WarnIfMissed(const Call& call, const absl::Status& outcome) const {
   // kNotFound is an ordinary response to a read.
   if (absl::IsCancelled(outcome) || absl::IsNotFound(outcome)) return;
   ManagerContext& context = set_->core()->context();
-  if (!context.WarningIsDue("quorum " + peer)) return;
+  if (!context.WarningIsDue("quorum " + call.to.member().host)) return;
   context.Log(
       LogLevel::kWarning,
-      absl::StrCat(peer, " has failed a request that a quorum has accepted, and may lack data: ",
+      absl::StrCat(QuorumTargetName(call.to.member().host, SubrouteOf(call)),
+                   " has failed a request that a quorum has accepted, and may lack data: ",
                    outcome.message(), "; pass a callback to Quorum to learn each peer's result"));
 }
 
 void FanOut::Next(RawResultCompletion completion) {
   std::lock_guard lock(mutex_);
   if (reader_) {
-    return CompleteLater(
-        home(), completion.With(RawPeerResult{
-                    .response = absl::FailedPreconditionError("another Next is in progress")}));
+    const absl::Status busy = absl::FailedPreconditionError("another Next is in progress");
+    return CompleteLater(home(), completion.With(RawPeerResult{{.response = busy}, "", 0}));
   }
   OnCancellation(completion.cancellation_slot(), IfAlive(this, &FanOut::CancelNext, ++readers_));
   reader_ = std::move(completion);
@@ -167,7 +218,7 @@ std::optional<RawPeerResult> FanOut::NextBlocking() {
     // Reported once, so that a loop over the results ends.
     std::lock_guard lock(mutex_);
     if (std::exchange(refused_, true)) return std::nullopt;
-    return RawPeerResult{.response = std::move(may)};
+    return RawPeerResult{{.response = std::move(may)}, "", 0};
   }
   return BlockingCall<std::optional<RawPeerResult>>(
       [this](auto completion) { Next(RawResultCompletion(std::move(completion))); });
@@ -197,7 +248,8 @@ std::optional<ReadyCompletion> FanOut::Decide() {
 
 absl::Status FanOut::NoQuorumError() const {
   std::string text = absl::StrCat("no quorum: ", needed_, " of ", calls_.size(),
-                                  " peers are needed, but ", ended_ - succeeded_, " failed");
+                                  has_targets_ ? " targets" : " peers", " are needed, but ",
+                                  ended_ - succeeded_, " failed");
   Delivery worst = succeeded_ > 0           ? Delivery::kExecuted
                    : ended_ < calls_.size() ? Delivery::kMaybeExecuted
                                             : Delivery::kNotSent;
@@ -213,10 +265,11 @@ absl::Status FanOut::NoQuorumError() const {
     if (!common.has_value()) common = status;
     if (common->code() != status.code()) common = absl::UnavailableError("");
     if (failed++ >= kNamedFailures) continue;
+    const std::string name = QuorumTargetName(result.peer, result.subroute);
     // Most connection errors name the peer themselves.
-    const bool named = DeliveryOf(status) != Delivery::kExecuted &&
-                       absl::StrContains(status.message(), result.peer);
-    absl::StrAppend(&text, "; ", named ? "" : absl::StrCat(result.peer, ": "), status.message());
+    const bool named =
+        DeliveryOf(status) != Delivery::kExecuted && absl::StrContains(status.message(), name);
+    absl::StrAppend(&text, "; ", named ? "" : absl::StrCat(name, ": "), status.message());
   }
   if (cancelled_ || cancelled) common = absl::CancelledError("");
   return WithDelivery(WithText(common.value_or(absl::UnavailableError("")), text), worst);

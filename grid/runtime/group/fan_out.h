@@ -1,5 +1,6 @@
-// FanOut: one request to all peers of a set. Its results are either read one by one, or collected
-// until there is a quorum. It keeps itself alive until all peers have responded. Any thread.
+// FanOut: one request to all peers of a set, or a different request to each of several targets. Its
+// results are either read one by one, or collected until there is a quorum. It keeps itself alive
+// until all calls have ended. Any thread.
 #ifndef GRID_GRID_RUNTIME_GROUP_FAN_OUT_H_
 #define GRID_GRID_RUNTIME_GROUP_FAN_OUT_H_
 
@@ -10,6 +11,7 @@
 #include <memory>
 #include <mutex>
 #include <optional>
+#include <span>
 #include <string>
 #include <vector>
 
@@ -24,12 +26,19 @@
 
 namespace grid::internal {
 
+class GroupCall;
+
+// Names a peer and its subroute, which may be empty, in errors and warnings.
+std::string QuorumTargetName(const std::string& peer, const std::string& subroute);
+
 class FanOut final : public std::enable_shared_from_this<FanOut> {
  public:
   using ResultCallback = absl::AnyInvocable<void(RawPeerResult) const>;
 
   // Here and in Send, `path` is the subroute, or null.
   FanOut(std::shared_ptr<PeerSet> set, const std::string* path, const GroupView* view);
+  // The targets have canonical names and whole subroutes. SendEach takes the place of Send.
+  FanOut(std::shared_ptr<PeerSet> set, std::span<const RawPeerRequest> targets);
 
   // Makes it a quorum call. Must precede Send, which must follow only if this returns true.
   // `needed` 0: a majority. If `refusal` is an error, the call fails with it. `on_result` may be null.
@@ -38,6 +47,8 @@ class FanOut final : public std::enable_shared_from_this<FanOut> {
   // If `encoded` is an error, every peer has that as its result.
   void Send(HandlerId handler, const std::string* path, PayloadRef payload,
             const absl::Status& encoded, RequestOptions options);
+  // `targets` are those of the constructor.
+  void SendEach(HandlerId handler, std::span<RawPeerRequest> targets, RequestOptions options);
 
   // As PeerResults::Next.
   void Next(RawResultCompletion completion);
@@ -49,9 +60,15 @@ class FanOut final : public std::enable_shared_from_this<FanOut> {
     ChosenPeer to;
     boost::asio::cancellation_signal signal;
     Metadata response_metadata;
+    uint32_t index = 0;    // in calls_
     bool started = false;  // from then on the signal is used under the lock only
   };
 
+  void AddCalls(const std::string* path, const GroupView* view);
+  void Prepare(HandlerId handler, RequestOptions& options);
+  void Start(Call& call, const GroupCall& request, PayloadRef payload, const absl::Status& encoded,
+             RequestOptions& options);
+  std::string SubrouteOf(const Call& call) const;
   void Refuse(const absl::Status& refusal, ReadyCompletion ready);
   // For cancellation slots, which may be used after their operation has completed.
   void CancelQuorum();
@@ -59,7 +76,7 @@ class FanOut final : public std::enable_shared_from_this<FanOut> {
   void OnReply(Call& call, absl::StatusOr<Buffer> reply);
   // These two run code of the program, so the lock must not be held.
   void Notify(const Call& call, const absl::StatusOr<Buffer>& reply) const;
-  void WarnIfMissed(const std::string& peer, const absl::Status& outcome) const;
+  void WarnIfMissed(const Call& call, const absl::Status& outcome) const;
   // Returns the completion of a Next that has its result.
   std::optional<ReadyCompletion> Deliver() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   // Returns the completion of a quorum that has been reached, or is out of reach.
@@ -69,7 +86,9 @@ class FanOut final : public std::enable_shared_from_this<FanOut> {
   LoopRef home() const;
 
   const std::shared_ptr<PeerSet> set_;
+  const bool has_targets_ = false;
   std::deque<Call> calls_;
+  std::vector<std::string> subroutes_;  // of each call, if has_targets_
   HandlerId handler_{0};
   TimePoint begun_;
   Duration timeout_{0};

@@ -750,6 +750,157 @@ TEST_F(PeerGroupTest, FailedQuorumsReadsAndCancelledCallsDoNotWarn) {
   EXPECT_EQ(QuorumWarnings(), 0u);
 }
 
+TEST_F(PeerGroupTest, QuorumResultsHaveThreeFieldsForStructuredBindings) {
+  const auto on_result = [this](const auto& result) {
+    const auto& [peer, response, metadata] = result;
+    if (response.ok()) events_.push_back(peer);
+  };
+  testing::Probe<PeerGroup::Responses<int>> probe;
+  group_->Quorum(kWhich, 0, {.count = 3}, on_result, {}, probe.Handler());
+  const auto responses = Await(probe);
+  for (const auto& [peer, value, metadata] : responses.value()) {
+    EXPECT_EQ(peer, cluster().name(value));
+  }
+  EXPECT_EQ(events_.size(), 3u);
+}
+
+// Each node has the disks d/0 and d/1. Target i is disk i % 2 of node i / 2.
+class QuorumEachTest : public PeerGroupTest {
+ protected:
+  using Shard = WithAttachment<int>;
+  // Responds with "target:value:attachment". A negative value fails.
+  static constexpr SingleHandler<Shard, std::string> kPutShard{HandlerId{123}};
+  static constexpr std::string_view kShardBytes = "abcdef";
+
+  void SetUp() override {
+    PeerGroupTest::SetUp();
+    for (int i = 0; i < 6; ++i) {
+      const auto put = [this, i](const Shard& shard) -> absl::StatusOr<std::string> {
+        ++puts_;
+        if (shard.value < 0) return absl::DataLossError("bad disk");
+        return std::to_string(i) + ":" + std::to_string(shard.value) + ":" +
+               std::string(shard.attachment.text());
+      };
+      const std::string disk = std::to_string(i % 2);
+      ASSERT_TRUE(
+          kPutShard.Register(cluster().manager(i / 2), put, {.subroute = "d/" + disk}).ok());
+      const Attachment bytes(AsBytes(kShardBytes.substr(shards_.size(), 1)),
+                             [this] { ++released_; });
+      shards_.push_back({cluster().name(i / 2), disk, {10 * i, bytes}});
+    }
+    group_ = group_->Subroute("d");
+  }
+  // Appends the result of each target to events_, as "index subroute response" or with its code.
+  auto TargetRecorder() {
+    return [this](const WithTarget<PeerResult<std::string>>& result) {
+      events_.push_back(
+          std::to_string(result.index) + " " + result.subroute + " " +
+          result.response.value_or(absl::StatusCodeToString(result.response.status().code())));
+    };
+  }
+  template <typename... Callback>
+  PeerGroup::TargetResponses<std::string> Put(QuorumOptions quorum, const Callback&... on_result) {
+    events_.clear();
+    testing::Probe<PeerGroup::TargetResponses<std::string>> probe;
+    group_->QuorumEach(kPutShard, shards_, quorum, on_result..., {}, probe.Handler());
+    cluster().RunFor(seconds(1));
+    return Await(probe);
+  }
+
+  int puts_ = 0, released_ = 0;
+  std::vector<PeerRequest<Shard>> shards_;
+};
+
+TEST_F(QuorumEachTest, EachTargetGetsItsRequestAndIsNamedInItsResult) {
+  const auto responses = Put({}, TargetRecorder());
+  ASSERT_EQ(responses.value().size(), 4u) << "a majority of the targets";
+  for (const WithTarget<PeerResponse<std::string>>& response : *responses) {
+    EXPECT_EQ(response.peer, shards_.at(response.index).peer);
+    EXPECT_EQ(response.subroute, "d/" + shards_.at(response.index).subroute);
+    EXPECT_EQ(response.value.back(), kShardBytes[response.index]);
+  }
+  EXPECT_THAT(events_, UnorderedElementsAre("0 d/0 0:0:a", "1 d/1 1:10:b", "2 d/0 2:20:c",
+                                            "3 d/1 3:30:d", "4 d/0 4:40:e", "5 d/1 5:50:f"));
+}
+
+TEST_F(QuorumEachTest, AwaitableKeepsTheAttachmentsInsteadOfCopyingThem) {
+  const auto run = [&]() -> asio::awaitable<void> {
+    auto call = group_->QuorumEach(kPutShard, shards_, {.count = 6});
+    shards_.clear();
+    EXPECT_EQ(released_, 0);
+    const auto responses = co_await std::move(call);
+    EXPECT_EQ(responses.value().size(), 6u);
+  };
+  ASSERT_TRUE(cluster().Run(run()));
+  EXPECT_TRUE(cluster().RunUntil([&] { return released_ == 6; }, seconds(1)));
+}
+
+TEST_F(QuorumEachTest, ErrorAndWarningNameTheFailedTarget) {
+  shards_[3].request.value = -1;
+  const absl::Status failed = Put({.count = 6}).status();
+  EXPECT_TRUE(absl::IsDataLoss(failed));
+  EXPECT_THAT(
+      std::string(failed.message()),
+      HasSubstr("6 of 6 targets are needed, but 1 failed; http://node1:9000 (subroute d/1): "));
+  EXPECT_EQ(QuorumWarnings(), 0u);
+  EXPECT_TRUE(Put({.count = 5}).ok());
+  EXPECT_EQ(QuorumWarnings("node1:9000 (subroute d/1)"), 1u);
+}
+
+TEST_F(QuorumEachTest, DeadOrRemovedPeerFailsAllItsTargets) {
+  Kill(2);
+  EXPECT_TRUE(Put({}).ok());
+  EXPECT_TRUE(absl::IsUnavailable(Put({.count = 5}).status()));
+  ASSERT_TRUE(group_->SetPeers(Names({0})).ok());
+  EXPECT_TRUE(absl::IsUnavailable(Put({}).status()));
+  EXPECT_TRUE(Put({.count = 2}).ok());
+}
+
+TEST_F(QuorumEachTest, RefusedQuorumSendsNothingAndReportsEachTarget) {
+  const auto refusal = [&](QuorumOptions quorum) {
+    absl::Status status = Put(quorum, TargetRecorder()).status();
+    EXPECT_EQ(DeliveryOf(status), Delivery::kNotSent);
+    EXPECT_EQ(events_.size(), shards_.size());
+    return status;
+  };
+  EXPECT_TRUE(absl::IsUnavailable(refusal({.count = 7})));
+  shards_[5].peer = "HTTP://node1:9000/";
+  EXPECT_THAT(std::string(refusal({}).message()), HasSubstr("(subroute d/1) occurs twice"));
+  shards_[5].peer = "node1";
+  EXPECT_TRUE(absl::IsInvalidArgument(refusal({})));
+  shards_.pop_back();
+  group_ = group_->View(Names({0, 1})).value();
+  EXPECT_THAT(std::string(refusal({}).message()), HasSubstr("is not in this view"));
+  shards_.clear();
+  EXPECT_TRUE(absl::IsUnavailable(refusal({})));
+  EXPECT_EQ(puts_, 0);
+}
+
+TEST_F(QuorumEachTest, BlockingFormReportsEachTargetOnAnIoThread) {
+  shards_.resize(2);
+  const auto run = [this]() -> asio::awaitable<void> {
+    EXPECT_TRUE(absl::IsFailedPrecondition(
+        group_->QuorumEachBlocking(kPutShard, shards_, {}, TargetRecorder()).status()));
+    co_return;
+  };
+  ASSERT_TRUE(cluster().Run(run()));
+  EXPECT_THAT(events_, ElementsAre("0 d/0 FAILED_PRECONDITION", "1 d/1 FAILED_PRECONDITION"));
+}
+
+TEST_F(PeerGroupTest, QuorumEachCancelsTheRemainingTargetsOnRequest) {
+  replicas_[1].takes = seconds(1);
+  replicas_[2].takes = seconds(30);
+  const PeerRequest<int> requests[] = {{.peer = cluster().name(1)},
+                                       {.peer = cluster().name(2)},
+                                       {.peer = cluster().name(2), .subroute = "a/b"}};
+  testing::Probe<PeerGroup::TargetResponses<int>> probe;
+  group_->QuorumEach(kWhich, requests, {.rest = QuorumOptions::Rest::kCancel}, Recorder(), {},
+                     probe.Handler());
+  EXPECT_TRUE(Await(probe).ok());
+  cluster().RunFor(seconds(1));
+  EXPECT_THAT(events_, ElementsAre("2:12", "1:1", "2:CANCELLED"));
+}
+
 TEST(MemberGroupTest, FollowsTheMembersThatPassItsFilter) {
   CheckedSimulation simulation({.nodes = 4});
   simulation.RunFor(seconds(10));
