@@ -1,0 +1,275 @@
+// The manual's listings of a striped upload, a foreign event loop and a quorum of shards.
+#include <gtest/gtest.h>
+#include <sys/eventfd.h>
+#include <unistd.h>
+
+#include <boost/asio/awaitable.hpp>
+#include <boost/asio/bind_executor.hpp>
+#include <boost/asio/execution.hpp>
+#include <boost/asio/execution_context.hpp>
+#include <chrono>
+#include <deque>
+#include <functional>
+#include <map>
+#include <mutex>
+#include <string>
+#include <thread>
+#include <utility>
+#include <vector>
+
+#include "absl/functional/any_invocable.h"
+#include "grid/manager.h"
+#include "grid/peer_group.h"
+#include "grid/sleep.h"
+#include "grid/testing/cluster.h"
+#include "grid/with_timeout.h"
+#include "handlers/single_handler.h"
+#include "handlers/stream_handler.h"
+#include "tests/live/own_address.h"
+
+namespace grid::manual_storage {
+namespace {
+
+using namespace std::chrono_literals;
+
+// [striped-upload]
+// The object's name opens the stream. A disk commits its file when the stream ends without an error.
+constexpr grid::StreamHandler<std::string, std::string, grid::NoPayload> kCreate{
+    grid::HandlerId{1}};
+using Stripe = std::vector<std::string>;  // one shard for each disk
+
+// Returns the indexes of the disks that have committed the object.
+asio::awaitable<absl::StatusOr<std::vector<size_t>>> Upload(std::vector<grid::Subroute> disks,
+                                                            std::string name,
+                                                            std::vector<Stripe> stripes,
+                                                            size_t quorum) {
+  std::map<size_t, decltype(kCreate)::CallerStream> streams;  // erasing a stream cancels it
+  for (size_t i = 0; i < disks.size(); ++i) {
+    if (auto stream = kCreate.Open(disks[i], name); stream.ok())
+      streams.emplace(i, *std::move(stream));
+  }
+  for (const Stripe& stripe : stripes) {
+    for (size_t i = 0; i < disks.size(); ++i) {
+      if (!streams.contains(i)) continue;
+      const absl::Status written = co_await grid::WithTimeout(5s, streams.at(i).Write(stripe[i]));
+      if (!written.ok()) streams.erase(i);
+    }
+    if (streams.size() < quorum) co_return absl::UnavailableError("too few disks accept data");
+  }
+  for (auto& entry : streams) entry.second.CloseSend();
+  std::vector<size_t> committed;
+  for (auto& entry : streams) {
+    const auto end = co_await grid::WithTimeout(5s, entry.second.Read());  // the handler's status
+    if (end.ok()) committed.push_back(entry.first);
+  }
+  if (committed.size() < quorum) co_return absl::UnavailableError("too few disks have committed");
+  co_return committed;
+}
+// [striped-upload]
+
+// Uploads to three disks with a quorum of two, on the virtual clock.
+class ManualStripedUpload : public ::testing::Test {
+ protected:
+  static constexpr size_t kShardBytes = 64 << 10;
+  using DiskStream = decltype(kCreate)::HandlerStream;
+
+  asio::awaitable<absl::Status> Store(size_t disk, DiskStream& stream) {
+    if (disk < hung_disks_) co_return co_await grid::Sleep(1h);
+    std::string file;
+    while (true) {
+      const auto shard = co_await stream.Read();
+      if (!shard.ok()) co_return shard.status();
+      if (!shard->has_value()) break;
+      file += **shard;
+    }
+    files_[disk] = std::move(file);
+    co_return absl::OkStatus();
+  }
+
+  absl::StatusOr<std::vector<size_t>> UploadStripes(size_t count) {
+    files_.clear();
+    grid::testing::Cluster cluster;
+    EXPECT_TRUE(cluster.StartAll());
+    std::vector<grid::Subroute> disks;
+    Stripe stripe;
+    for (size_t disk = 0; disk < 3; ++disk) {
+      const auto store = [this, disk](const std::string&, DiskStream& stream, RequestContext&) {
+        return Store(disk, stream);
+      };
+      const std::string path = std::to_string(disk);
+      EXPECT_TRUE(kCreate.Register(cluster.manager(1), store, path).ok());
+      disks.push_back(cluster.Peer(0, 1).Subroute(path));
+      stripe.emplace_back(kShardBytes, path[0]);
+    }
+    absl::StatusOr<std::vector<size_t>> committed;
+    const auto run = [&]() -> asio::awaitable<void> {
+      auto upload = Upload(disks, "object", std::vector<Stripe>(count, stripe), 2);
+      committed = co_await std::move(upload);
+    };
+    EXPECT_TRUE(cluster.Run(run(), 15s));
+    cluster.RunFor(1s);
+    return committed;
+  }
+
+  size_t hung_disks_ = 0;
+  std::map<size_t, std::string> files_;
+};
+
+TEST_F(ManualStripedUpload, CommitsWithoutAHungDisk) {
+  hung_disks_ = 1;
+  // One stripe fits into the window, so only the wait for the status times out.
+  for (const size_t stripes : {1u, 32u}) {
+    EXPECT_EQ(UploadStripes(stripes).value(), (std::vector<size_t>{1, 2}));
+    EXPECT_TRUE(files_[1] == std::string(stripes * kShardBytes, '1'));
+    EXPECT_TRUE(files_[2] == std::string(stripes * kShardBytes, '2'));
+  }
+}
+
+TEST_F(ManualStripedUpload, CommitsNothingIfTooFewDisksAcceptData) {
+  hung_disks_ = 2;
+  EXPECT_TRUE(absl::IsUnavailable(UploadStripes(32).status()));
+  EXPECT_TRUE(files_.empty());
+}
+
+// [foreign-loop]
+class LoopBridge : public asio::execution_context {
+ public:
+  // `wake` makes the loop call RunQueued, as uv_async_send does. It is called on any thread.
+  explicit LoopBridge(std::function<void()> wake) : wake_(std::move(wake)) {}
+
+  void Post(absl::AnyInvocable<void()> function) {
+    const std::lock_guard lock(mutex_);
+    queue_.push_back(std::move(function));
+    wake_();  // under the lock, so that the loop cannot run the function and close first
+  }
+  // Returns false if the queue was empty.
+  bool RunQueued() {
+    std::unique_lock lock(mutex_);
+    auto batch = std::exchange(queue_, {});
+    lock.unlock();
+    for (auto& function : batch) function();
+    return !batch.empty();
+  }
+
+  struct Executor {
+    asio::execution_context& query(asio::execution::context_t) const noexcept { return *bridge; }
+    static constexpr asio::execution::blocking_t::never_t query(
+        asio::execution::blocking_t) noexcept {
+      return {};
+    }
+    template <typename Function>
+    void execute(Function function) const {
+      bridge->Post(std::move(function));
+    }
+    bool operator==(const Executor&) const noexcept = default;
+
+    LoopBridge* bridge;
+  };
+  // Makes a completion run on the loop: kEcho.Call(peer, 1, {}, bridge.OnLoop(callback)).
+  template <typename Callback>
+  auto OnLoop(Callback callback) {
+    return asio::bind_executor(Executor{this}, std::move(callback));
+  }
+
+ private:
+  const std::function<void()> wake_;
+  std::mutex mutex_;
+  std::vector<absl::AnyInvocable<void()>> queue_;
+};
+
+// The loop keeps running until `close_loop` is called, because handlers need it to finish.
+void ShutDown(grid::Manager& manager, LoopBridge& bridge, const std::function<void()>& close_loop) {
+  manager.Drain(5s, [&bridge, close_loop] { bridge.Post(close_loop); });
+}
+// [foreign-loop]
+
+TEST(ManualForeignLoop, RunsHandlersAndCompletionsUntilTheManagerHasStopped) {
+  constexpr SingleHandler<int, int> kLoopEcho{HandlerId{2}};
+  const int wakeup = eventfd(0, EFD_CLOEXEC);
+  ASSERT_GE(wakeup, 0);
+  LoopBridge bridge([wakeup] { EXPECT_EQ(eventfd_write(wakeup, 1), 0); });
+  Manager server({.local = live::OwnHost(0), .log = NullLog()});
+  Manager client({.client = true, .log = NullLog()});
+  bool closed = false;
+  // The server begins to drain while the loop still holds the reply.
+  const auto echo = [&](int number, RequestContext&, SingleHandler<int, int>::Reply reply) {
+    bridge.Post([&] { ShutDown(server, bridge, [&] { closed = true; }); });
+    bridge.Post([number, reply = std::move(reply)]() mutable { reply(number); });
+  };
+  ASSERT_TRUE(kLoopEcho.RegisterStarter(server, echo).ok());
+  ASSERT_TRUE(server.StartListening().ok());
+  ASSERT_TRUE(client.Start().ok());
+  ASSERT_TRUE(client.AddPeer(live::OwnHost(0)).ok());
+  ASSERT_TRUE(client.Connection(live::OwnHost(0)).WaitConnectedBlocking(60s).ok());
+
+  std::thread::id completed_on;
+  kLoopEcho.Call(client.Connection(live::OwnHost(0)), 7, {},
+                 bridge.OnLoop([&](const absl::StatusOr<int>& response) {
+                   EXPECT_EQ(response.value_or(-1), 7) << response.status();
+                   completed_on = std::this_thread::get_id();
+                 }));
+  // The server's own call is still pending at the stop, because its peer never listens.
+  ASSERT_TRUE(server.AddPeer(live::OwnHost(1)).ok());
+  absl::Status pending;
+  kLoopEcho.Call(server.Connection(live::OwnHost(1)), 8, {.wait_for_ready = true},
+                 bridge.OnLoop([&](const absl::StatusOr<int>& response) {
+                   EXPECT_FALSE(closed);
+                   pending = response.status();
+                 }));
+
+  while ((!closed || completed_on == std::thread::id()) && !HasFailure()) {
+    eventfd_t count = 0;
+    if (eventfd_read(wakeup, &count) == 0) bridge.RunQueued();
+  }
+  EXPECT_EQ(completed_on, std::this_thread::get_id());
+  EXPECT_FALSE(pending.ok());
+  server.Stop();
+  client.Stop();
+  EXPECT_FALSE(bridge.RunQueued());
+  close(wakeup);
+}
+
+// [quorum-each]
+using Shard = grid::WithAttachment<std::string>;  // the object's name, and the shard's bytes
+constexpr grid::SingleHandler<Shard, grid::NoPayload> kPutShard{grid::HandlerId{3}};
+
+// Writes six shards to three servers with two disks each, and waits for five of them.
+absl::Status PutShards(const grid::PeerGroup& servers, const std::string& name,
+                       const std::vector<grid::Attachment>& shards) {
+  const std::vector<std::string> hosts = servers.Peers();
+  std::vector<grid::PeerRequest<Shard>> requests;
+  for (size_t i = 0; i < 6; ++i) {
+    requests.push_back({.peer = hosts[i % 3],
+                        .subroute = i < 3 ? "disk1" : "disk2",
+                        .request = {name, shards[i]}});
+  }
+  return servers.QuorumEachBlocking(kPutShard, requests, {.count = 5}).status();
+}
+// [quorum-each]
+
+TEST(ManualQuorumEach, SucceedsWithFiveOfSixDisks) {
+  const std::vector<std::string> hosts = {live::OwnHost(0), live::OwnHost(1), live::OwnHost(2)};
+  const auto put = [](const Shard& shard) {
+    return shard.attachment.text() == "good" ? absl::OkStatus() : absl::DataLossError("bad shard");
+  };
+  std::deque<Manager> servers;
+  for (const std::string& host : hosts) {
+    Manager& server = servers.emplace_back(ManagerOptions{.local = host, .log = NullLog()});
+    ASSERT_TRUE(kPutShard.Register(server, put, {.subroutes = {"disk1", "disk2"}}).ok());
+    ASSERT_TRUE(server.StartListening().ok());
+  }
+  Manager client({.client = true, .log = NullLog()});
+  const PeerGroup group = PeerGroup::Of(client, hosts).value();
+  ASSERT_TRUE(client.Start().ok());
+  for (const std::string& host : hosts) {
+    ASSERT_TRUE(client.Connection(host).WaitConnectedBlocking(60s).ok());
+  }
+  std::vector<Attachment> shards(6, Attachment(AsBytes("good"), nullptr));
+  shards[0] = Attachment();
+  EXPECT_EQ(PutShards(group, "object", shards), absl::OkStatus());
+  shards[4] = Attachment();
+  EXPECT_TRUE(absl::IsDataLoss(PutShards(group, "object", shards)));
+}
+
+}  // namespace
+}  // namespace grid::manual_storage
