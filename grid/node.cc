@@ -187,15 +187,18 @@ Node::~Node() {
   manager_->Stop();  // first, so that the others hear nothing of what follows
   internal::IoThread& thread = inside_->thread;
   if (!thread.started()) return;  // nothing runs
-  if (inside_->parts != nullptr) inside_->parts->actors().Kill();
+  // Actors without threads of their own end during the drain, and may use their system until then.
+  const std::shared_ptr<ActorSystem> system =
+      inside_->parts != nullptr ? inside_->parts->shared_actors() : nullptr;
+  if (system != nullptr) system->Kill();
   std::promise<void> ended;
   PostTo(thread.io(), [&] {
     inside_->parts.reset();
-    // Behind the completions that the parts have posted.
-    PostTo(thread.io(), [&ended] { ended.set_value(); });
+    ended.set_value();
   });
   ended.get_future().wait();
-  thread.Stop();
+  // The parts have closed their gates. The failure of a pending operation may need several posts.
+  thread.Drain();
 }
 
 void Node::Host(std::string_view path, Activation activation, Kind::Factory factory,

@@ -10,9 +10,13 @@ bool ActorHandle::running() const { return !resident_->over(); }
 
 void ActorHandle::StartWait(const std::shared_ptr<internal::Resident>& resident,
                             std::optional<StopMode> stop, Completion<absl::Status> completion) {
-  if (const auto box = resident->box()) box->MarkStopAwaited();
-  resident->StartWait(std::move(completion));
-  if (stop.has_value()) resident->Stop(*stop);
+  // The completion may destroy the handle on another thread before this call returns.
+  const std::shared_ptr<internal::Resident> held = resident->shared_from_this();
+  const internal::CallGate::Pass pass(held->gate());
+  if (!pass) return held->StartWait(std::move(completion));
+  if (const auto box = held->box()) box->MarkStopAwaited();
+  held->StartWait(std::move(completion));
+  if (stop.has_value()) held->Stop(*stop);
 }
 
 void ActorHandle::StartUpdate(const std::shared_ptr<internal::Resident>& resident,

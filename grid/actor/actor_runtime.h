@@ -1,6 +1,6 @@
 // ActorRuntime: what the actors and mailboxes of a system share.
 //
-// Open ReplyTokens keep it alive, too; the io_contexts must outlive all of them. Any thread.
+// Handles and open ReplyTokens keep it alive, so it may outlive the system. Any thread.
 #ifndef GRID_GRID_ACTOR_ACTOR_RUNTIME_H_
 #define GRID_GRID_ACTOR_ACTOR_RUNTIME_H_
 
@@ -10,7 +10,6 @@
 #include <cstdint>
 #include <functional>
 #include <memory>
-#include <mutex>
 #include <utility>
 
 #include "grid/actor/actor_limits.h"
@@ -24,6 +23,7 @@
 #include "grid/base/log_limit.h"
 #include "grid/base/totals.h"
 #include "grid/loop/alarms.h"
+#include "grid/loop/call_gate.h"
 
 namespace grid {
 
@@ -49,19 +49,13 @@ struct ActorRuntime {
   ActorRuntime(const ActorRuntime&) = delete;
   ActorRuntime& operator=(const ActorRuntime&) = delete;
 
-  // For handles, which may outlive both io_contexts. Calls `post`, unless End was called.
-  template <typename Post>
-  bool UnlessEnded(Post post) {
-    std::lock_guard lock(end_mutex_);
-    if (!ended_) post();
-    return !ended_;
-  }
-  void End() {
-    hook_permits->Clear();
-    std::lock_guard lock(end_mutex_);
-    ended_ = true;
-  }
-
+  // A call that starts, stops or completes something holds a pass, so that its posts still run. The
+  // system kills all actors and mailboxes before it closes the gate. A call that has no effect on a
+  // killed one therefore need not check its pass.
+  CallGate gate;
+  // Owns `threads`, unless that is `control`. A sender takes no pass, and may hold the last reference
+  // to an actor's strand, which needs its io_context.
+  std::shared_ptr<boost::asio::io_context> threads_owner;
   boost::asio::io_context& control;  // timers
   boost::asio::io_context& threads;  // actors run there; may be the same
   const std::shared_ptr<Clock> clock;
@@ -81,10 +75,6 @@ struct ActorRuntime {
   const std::shared_ptr<HookPermits> hook_permits = std::make_shared<HookPermits>(alarms);
   std::atomic<bool> member_stops{false};
   std::atomic<bool> cuts_backlogs{false};  // a stop needs the rest of its time for the stop hooks
-
- private:
-  std::mutex end_mutex_;
-  bool ended_ = false;
 };
 
 }  // namespace internal

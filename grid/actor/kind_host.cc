@@ -16,6 +16,7 @@
 #include "grid/base/log_limit.h"
 #include "grid/base/totals.h"
 #include "grid/loop/alarms.h"
+#include "grid/loop/call_gate.h"
 #include "handlers/internal/interceptor_chain.h"
 
 namespace grid {
@@ -53,6 +54,33 @@ CallAction ActionOf(const StartArguments& start, const KindTable& kinds) {
                                                                 : CallAction::kStart;
 }
 
+absl::Status HostClosedError(const char* operation) {
+  return absl::UnavailableError(
+      absl::StrCat("can't ", operation, " actors: this member is shutting down"));
+}
+
+// Completes with `cancelled` as soon as the completion's slot is signalled. A manager's stop does that
+// to its handlers, and then waits for them. Only the wait ends: the actor's start or stop goes on.
+template <typename Result>
+Completion<Result> WithCancellableWait(Completion<Result> completion, Result cancelled) {
+  asio::cancellation_slot slot = completion.cancellation_slot();
+  if (!slot.is_connected()) return completion;
+  struct Waiter {
+    Completion<Result> done;
+    std::atomic<bool> completed{false};
+  };
+  const auto waiter = std::make_shared<Waiter>();
+  waiter->done = std::move(completion);
+  slot.assign([weak = std::weak_ptr<Waiter>(waiter),
+               cancelled = std::move(cancelled)](asio::cancellation_type) {
+    const std::shared_ptr<Waiter> held = weak.lock();
+    if (held != nullptr && !held->completed.exchange(true)) held->done.Post(cancelled);
+  });
+  return Completion<Result>([waiter](Result result) {
+    if (!waiter->completed.exchange(true)) waiter->done(std::move(result));
+  });
+}
+
 }  // namespace
 
 class KindHost::Core final : public std::enable_shared_from_this<Core> {
@@ -64,12 +92,13 @@ class KindHost::Core final : public std::enable_shared_from_this<Core> {
     options_.log = internal::GuardedLog(options_.log);
     alarms_ = std::make_shared<internal::Alarms>(*options_.io, options_.clock);
   }
-  ~Core() { alarms_->Close(); }
 
   void Start(StartArguments arguments, Completion<StartAnswer> completion);
   void Stop(const StopMessage& message, Completion<StopAnswer> completion);
   absl::Status CheckMayStop(const StopMessage& message, const Caller& caller) const;
   std::optional<StartAnswer> Postpone(const Name& name) const {
+    const internal::CallGate::Pass pass(gate_);
+    if (!pass) return std::nullopt;
     const auto pause = std::chrono::ceil<std::chrono::milliseconds>(actors_->RestartPause(name));
     if (pause.count() == 0) return std::nullopt;
     StartAnswer answer =
@@ -94,9 +123,18 @@ class KindHost::Core final : public std::enable_shared_from_this<Core> {
   const std::string& self() const { return self_; }
   // A start or stop in progress keeps this object alive after the KindHost and its actor system are
   // gone. Later requests must not reach that system.
-  void Close() { closed_ = true; }
-  bool closed() const { return closed_; }
-  bool Admits(const Caller& caller) const { return actors_->Admits(caller); }
+  void Close() {
+    gate_.Close();
+    alarms_->Close();
+  }
+  bool closed() const {
+    const internal::CallGate::Pass pass(gate_);
+    return !pass;
+  }
+  bool Admits(const Caller& caller) const {
+    const internal::CallGate::Pass pass(gate_);
+    return pass && actors_->Admits(caller);
+  }
   KindHostStats Stats() const {
     KindHostStats stats;
     totals_.AddTo(KindHostMetrics(), &stats);
@@ -116,9 +154,9 @@ class KindHost::Core final : public std::enable_shared_from_this<Core> {
   // Earlier tables stay, because pointers to their kinds are in use.
   std::list<KindTable> tables_ ABSL_GUARDED_BY(mutex_);
   std::atomic<const KindTable*> kinds_{nullptr};  // the last one
-  internal::ActorHost* const actors_;
+  internal::ActorHost* const actors_;             // used only with a pass of gate_
   const std::string self_;
-  std::atomic<bool> closed_{false};
+  mutable internal::CallGate gate_;
   KindHostOptions options_;
   std::shared_ptr<internal::Alarms> alarms_;  // the limits of stops
   std::mutex mutex_;
@@ -138,6 +176,8 @@ absl::Status KindHost::Core::Enter() {
 }
 
 void KindHost::Core::Start(StartArguments arguments, Completion<StartAnswer> completion) {
+  const internal::CallGate::Pass pass(gate_);
+  if (!pass) return completion(Rejected(StartAnswer::kFailed, HostClosedError("start")));
   const Name name = arguments.name;
   const Kind* const kind = kinds().Find(name);
   if (kind == nullptr) {
@@ -173,6 +213,9 @@ void KindHost::Core::Start(StartArguments arguments, Completion<StartAnswer> com
     ++totals_[&KindHostStats::failed];
     return completion(Rejected(StartAnswer::kFailed, status));
   }
+  completion = WithCancellableWait(
+      std::move(completion),
+      internal::ToAnswer(StartAnswer::kFailed, HostClosedError("start"), Delivery::kMaybeExecuted));
   Completion<absl::StatusOr<uint64_t>> started(
       [self = shared_from_this(), name,
        completion = std::move(completion)](absl::StatusOr<uint64_t> epoch) mutable {
@@ -215,6 +258,8 @@ void KindHost::Core::OnStarted(const Name& name, absl::StatusOr<uint64_t> starte
 absl::Status KindHost::Core::CheckMayStop(const StopMessage& message, const Caller& caller) const {
   const absl::StatusOr<Name> name = Name::Parse(message.name);
   if (!name.ok()) return name.status();
+  const internal::CallGate::Pass pass(gate_);
+  if (!pass) return HostClosedError("stop");
   if (caller.IsMemberOrOperator() || actors_->Trusts(*name, message.epoch, caller)) {
     return absl::OkStatus();
   }
@@ -224,7 +269,8 @@ absl::Status KindHost::Core::CheckMayStop(const StopMessage& message, const Call
 
 void KindHost::Core::Stop(const StopMessage& message, Completion<StopAnswer> completion) {
   absl::StatusOr<Name> name = Name::Parse(message.name);
-  absl::Status status = name.status();
+  const internal::CallGate::Pass pass(gate_);
+  absl::Status status = pass ? name.status() : HostClosedError("stop");
   if (status.ok() && message.mode > static_cast<uint8_t>(StopMode::kKill)) {
     status = absl::InvalidArgumentError(absl::StrCat("unknown stop mode: ", message.mode));
   }
@@ -244,12 +290,17 @@ void KindHost::Core::Stop(const StopMessage& message, Completion<StopAnswer> com
                                                        name = *name, epoch = message.epoch] {
       const auto self = weak.lock();
       if (self == nullptr) return;
+      const internal::CallGate::Pass alarm_pass(self->gate_);
+      if (!alarm_pass) return;
       *killed = true;
       ++self->totals_[&KindHostStats::killed];
       self->actors_->StopActor(name, epoch, StopMode::kKill,
                                Completion<absl::Status>([](const absl::Status&) {}));
     });
   }
+  completion = WithCancellableWait(
+      std::move(completion),
+      internal::CarryStatus<StopAnswer>(HostClosedError("stop"), Delivery::kMaybeExecuted));
   auto stopped = [self = shared_from_this(), limit, killed,
                   completion = std::move(completion)](const absl::Status& result) mutable {
     self->alarms_->Cancel(limit);
@@ -293,8 +344,7 @@ absl::Status KindHost::Serve(Registrar& registrar) {
     const auto core = weak.lock();
     absl::StatusOr<StartArguments> arguments = internal::FromMessage(message);
     absl::Status refused = arguments.status();
-    if (core == nullptr || core->closed() || !core->Admits(context.caller()))
-      refused = absl::UnavailableError("can't start actors: this member is shutting down");
+    if (core == nullptr || !core->Admits(context.caller())) refused = HostClosedError("start");
     if (!refused.ok()) co_return Rejected(StartAnswer::kFailed, refused);
     const auto report = internal::InterceptInHandler(context, ActionOf(*arguments, core->kinds()),
                                                      arguments->name.text());
@@ -326,9 +376,7 @@ absl::Status KindHost::Serve(Registrar& registrar) {
           -> asio::awaitable<absl::StatusOr<StopAnswer>> {
         const auto core = weak.lock();
         if (core == nullptr || core->closed()) {
-          co_return internal::CarryStatus<StopAnswer>(
-              absl::UnavailableError("can't stop actors: this member is shutting down"),
-              Delivery::kRejected);
+          co_return internal::CarryStatus<StopAnswer>(HostClosedError("stop"), Delivery::kRejected);
         }
         const auto report = internal::InterceptInHandler(context, CallAction::kStop, message.name);
         const absl::Status allowed =

@@ -29,9 +29,9 @@ void WaitingList::Add(Completion<absl::Status> completion) {
 
 void WaitingList::GiveUp(uint64_t number, asio::cancellation_type type) {
   if ((type & asio::cancellation_type::terminal) == asio::cancellation_type::none) return;
-  std::unique_lock lock(mutex_);
+  // The post needs the lock too: once Tell has returned, the owner may destroy the io_context.
+  std::lock_guard lock(mutex_);
   std::optional<Completion<absl::Status>> completion = waiting_.Take(number);
-  lock.unlock();
   if (completion) CompleteOn(io_, *std::move(completion), absl::CancelledError("cancelled"));
 }
 

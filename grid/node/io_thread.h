@@ -8,6 +8,7 @@
 #ifndef GRID_GRID_NODE_IO_THREAD_H_
 #define GRID_GRID_NODE_IO_THREAD_H_
 
+#include <atomic>
 #include <boost/asio/executor_work_guard.hpp>
 #include <boost/asio/io_context.hpp>
 #include <thread>
@@ -29,7 +30,12 @@ class IoThread {
 
   boost::asio::io_context& io() { return io_; }
   void Start() {
-    thread_ = std::thread([this] { KeepRunning([this] { io_.run(); }); });
+    thread_ = std::thread([this] {
+      KeepRunning([this] { io_.run(); });
+      if (!drains_) return;
+      io_.restart();
+      KeepRunning([this] { io_.poll(); });
+    });
   }
   bool started() const { return thread_.joinable(); }
   // Nothing runs there afterwards. Idempotent; not from that thread.
@@ -37,10 +43,17 @@ class IoThread {
     io_.stop();
     if (thread_.joinable()) thread_.join();
   }
+  // As Stop, but the thread first runs the posted functions, and those that they post. It waits for
+  // no timer or socket.
+  void Drain() {
+    drains_ = true;
+    Stop();
+  }
 
  private:
   boost::asio::io_context io_{1};
   const boost::asio::executor_work_guard<boost::asio::io_context::executor_type> work_;
+  std::atomic<bool> drains_{false};
   std::thread thread_;
 };
 

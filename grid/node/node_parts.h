@@ -81,6 +81,7 @@ class NodeParts {
   ClusterMembership& members() const { return *members_; }
   std::weak_ptr<ClusterMembership> weak_members() const { return members_; }
   ActorSystem& actors() const { return *actors_; }
+  std::shared_ptr<ActorSystem> shared_actors() const { return actors_; }
   KindHost& kinds() const { return *kinds_; }
   KindStarter& starter() const { return *starter_; }
   MemberDrain& drain() const { return *drain_; }

@@ -2,6 +2,7 @@
 // Node has gone. AddressSanitizer finds what a plain build may survive.
 #include <gtest/gtest.h>
 
+#include <atomic>
 #include <boost/asio/io_context.hpp>
 #include <boost/asio/use_future.hpp>
 #include <chrono>
@@ -15,9 +16,12 @@
 #include <utility>
 #include <vector>
 
+#include "grid/actor/kind_starter.h"
 #include "grid/actor/producer.h"
 #include "grid/actor/publisher.h"
+#include "grid/loop/call_gate.h"
 #include "grid/node.h"
+#include "grid/sleep.h"
 #include "handlers/single_handler.h"
 #include "handlers/stream_handler.h"
 #include "tests/live/own_address.h"
@@ -163,6 +167,162 @@ TEST_F(HandleLifetimesTest, HandlesEndBeforeOrAfterTheirNode) {
     EXPECT_FALSE(use().ok());
     use = nullptr;
   }
+}
+
+// A member that is destroyed without Stop. A destructor that hangs fails by the test's time limit.
+class NodeDestructorTest : public ::testing::Test {
+ protected:
+  // Waits until it is cancelled: in OnStart if its key is "start", otherwise in its stop hook.
+  class Sleeper final : public Actor {
+   public:
+    explicit Sleeper(std::promise<void>& asleep) : asleep_(asleep) {
+      On(kNumberBatch, [](const std::vector<int>&, ActorContext&) { return absl::OkStatus(); });
+      BeforeStop([this](ActorContext&) { return SleepUntilKilled(); });
+    }
+    asio::awaitable<absl::Status> OnStart(ActorContext& context) override {
+      if (context.name() == SleeperName("start")) return SleepUntilKilled();
+      return {};
+    }
+
+   private:
+    asio::awaitable<absl::Status> SleepUntilKilled() {
+      asleep_.set_value();
+      co_return co_await grid::Sleep(1h);
+    }
+
+    std::promise<void>& asleep_;
+  };
+
+  static Name SleeperName(const std::string& key) { return *Name::Parse("test/sleeper/" + key); }
+
+  // A dropped completion makes `get` throw.
+  template <typename Result>
+  static void ExpectCompletion(std::future<Result>& result) {
+    ASSERT_TRUE(result.wait_for(60s) == std::future_status::ready);
+    result.get().IgnoreError();
+  }
+
+  std::unique_ptr<Node> StartMember() {
+    NodeOptions options{.local = host_, .members = {host_}};
+    options.manager.log = NullLog();
+    auto node = std::make_unique<Node>(std::move(options));
+    node->Host("test/sleeper", [this] { return std::make_unique<Sleeper>(asleep_); });
+    EXPECT_TRUE(node->Start().ok());
+    return node;
+  }
+  std::unique_ptr<Node> StartClient() const {
+    NodeOptions options{.members = {host_}, .client = true};
+    options.manager.log = NullLog();
+    auto node = std::make_unique<Node>(std::move(options));
+    EXPECT_TRUE(node->Start().ok());
+    return node;
+  }
+  std::future<absl::StatusOr<ActorHandle>> StartSleeper(Node& node, const std::string& key) {
+    const ActorFactory factory = [this] { return std::make_unique<Sleeper>(asleep_); };
+    ActorOptions options;
+    options.stop_timeout = 1h;
+    return node.actors().Start(SleeperName(key), factory, options, asio::use_future);
+  }
+
+  const std::string host_ = live::OwnHost(0);
+  std::promise<void> asleep_;
+};
+
+TEST_F(NodeDestructorTest, CancelsAStartThatAClientHasCaused) {
+  std::unique_ptr<Node> member = StartMember();
+  std::unique_ptr<Node> client = StartClient();
+  while (client->members().View()->Find(member->name()) == nullptr) std::this_thread::yield();
+  auto sent = client->To("test/sleeper/start").Send(kNumberBatch, {1}, asio::use_future);
+  asleep_.get_future().wait();
+  member = nullptr;
+  client = nullptr;
+  EXPECT_FALSE(sent.get().ok());
+}
+
+TEST_F(NodeDestructorTest, CancelsAStopThatAClientHasRequested) {
+  std::unique_ptr<Node> member = StartMember();
+  const std::unique_ptr<Node> client = StartClient();
+  const ActorHandle actor = StartSleeper(*member, "hook").get().value();
+  auto ended = actor.WaitStopped(asio::use_future);
+  ASSERT_TRUE(client->manager().Connection(host_).WaitConnected(60s, asio::use_future).get().ok());
+  const StopRequest request{.name = SleeperName("hook"), .member = host_, .limit = 1h};
+  auto stopped = client->starter().Stop(request, asio::use_future);
+  asleep_.get_future().wait();
+  member = nullptr;
+  EXPECT_FALSE(stopped.get().ok());
+  ExpectCompletion(ended);
+}
+
+TEST_F(NodeDestructorTest, CompletesOperationsThatRunBesideIt) {
+  for (int round = 0; round < 10; ++round) {
+    std::unique_ptr<Node> member = StartMember();
+    std::vector<ActorHandle> actors;
+    std::vector<std::future<absl::Status>> waits;
+    for (int i = 0; i < 20; ++i) {
+      actors.push_back(StartSleeper(*member, "running" + std::to_string(i)).get().value());
+      waits.push_back(actors.back().WaitStopped(asio::use_future));
+    }
+    Mailbox box =
+        member->actors().OpenMailbox(SleeperName("box"), {}, asio::use_future).get().value();
+    auto received = box.Receive(asio::use_future);
+    const StopRequest request{.name = SleeperName("remote"), .member = live::OwnHost(1)};
+    std::vector<std::future<absl::StatusOr<ActorHandle>>> starts;
+    std::vector<std::future<absl::StatusOr<StopResult>>> stops;
+    for (int i = 0; i < 20 * round; ++i) {
+      starts.push_back(StartSleeper(*member, "starting" + std::to_string(i)));
+      stops.push_back(member->starter().Stop(request, asio::use_future));
+    }
+
+    std::thread destroyer([&member] { member = nullptr; });
+    for (const ActorHandle& actor : actors) {
+      waits.push_back(actor.Stop(StopMode::kKill, asio::use_future));
+      std::this_thread::yield();
+    }
+    box.Close();
+    destroyer.join();
+
+    for (auto& result : waits) ExpectCompletion(result);
+    for (auto& result : starts) ExpectCompletion(result);
+    for (auto& result : stops) ExpectCompletion(result);
+    ExpectCompletion(received);
+  }
+}
+
+TEST(CallGateTest, CloseWaitsForACallOnAnotherThread) {
+  using Pass = internal::CallGate::Pass;
+  internal::CallGate gate;
+  std::promise<void> entered, refused;
+  std::atomic<bool> finished{false};
+  std::thread caller([&] {
+    const Pass pass(gate);
+    entered.set_value();
+    refused.get_future().wait();
+    const Pass nested(gate);
+    EXPECT_TRUE(static_cast<bool>(nested));
+    finished = true;
+  });
+  entered.get_future().wait();
+  std::thread closer([&] {
+    gate.Close();
+    EXPECT_TRUE(finished.load());
+  });
+  for (bool admitted = true; admitted; std::this_thread::yield()) {
+    const Pass pass(gate);
+    admitted = static_cast<bool>(pass);
+  }
+  refused.set_value();
+  caller.join();
+  closer.join();
+}
+
+TEST(CallGateTest, CallCanCloseAndDestroyItsOwnGate) {
+  auto gate = std::make_unique<internal::CallGate>();
+  internal::CallGate other;
+  const internal::CallGate::Pass outer(*gate), unrelated(other), inner(*gate);
+  gate->Close();
+  gate = nullptr;
+  EXPECT_FALSE(outer || inner);
+  EXPECT_TRUE(static_cast<bool>(unrelated));
 }
 
 }  // namespace

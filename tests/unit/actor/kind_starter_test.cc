@@ -305,6 +305,27 @@ TEST_F(KindStarterTest, Stop_TheWaitCanBeCancelled_AndTheStopGoesOn) {
   EXPECT_TRUE(Held().empty());
 }
 
+TEST_F(KindStarterTest, DestructorsCancelAPendingStopAndItsLimit) {
+  MakeThree();
+  At("b").actors->queue = seconds(10);
+  ASSERT_TRUE(StartActor("a", Cart("7", Placement::On("b"))).ok());
+  testing::Probe<absl::StatusOr<StopResult>> stopped("Stop");
+  At("a").starter->Stop({.name = N("shop/cart/7"), .member = "b", .limit = seconds(3)},
+                        stopped.Handler());
+  Run(seconds(1));
+  At("a").starter.reset();
+  ASSERT_TRUE(stopped.done());
+  EXPECT_EQ(stopped.value().status().code(), absl::StatusCode::kCancelled);
+  EXPECT_EQ(DeliveryOf(stopped.value().status()), Delivery::kMaybeExecuted);
+
+  At("b").starter.reset();
+  At("b").kinds.reset();
+  Run(seconds(5));
+  EXPECT_EQ(Held().size(), 1u) << "a destroyed host must not use its actor system";
+  Run(seconds(10));
+  EXPECT_TRUE(Held().empty());
+}
+
 TEST_F(KindStarterTest, Stop_OfWhatIsNotThere) {
   MakeThree();
   auto stopped = StopActor("a", {.name = N("shop/cart/7"), .member = "b"});

@@ -6,6 +6,7 @@
 #include <boost/asio/executor_work_guard.hpp>
 #include <boost/asio/io_context.hpp>
 #include <boost/asio/post.hpp>
+#include <memory>
 #include <optional>
 #include <thread>
 #include <vector>
@@ -21,7 +22,7 @@ class ActorThreads {
   ActorThreads(boost::asio::io_context& control, int count) : control_(control) {
     if (count < 0) count = static_cast<int>(Resources().Cores());
     if (count == 0) return;
-    own_.emplace(count);
+    own_ = std::make_shared<boost::asio::io_context>(count);
     work_.emplace(own_->get_executor());
     status_ = CreateThreads([&] {
       for (int i = 0; i < count; ++i) {
@@ -29,13 +30,21 @@ class ActorThreads {
       }
     });
   }
-  ~ActorThreads() { Join(); }
+  ~ActorThreads() {
+    Join();
+    if (own_ == nullptr) return;
+    // A late wake-up of an ended actor would keep that actor alive, and with it the io_context.
+    own_->restart();
+    KeepRunning([this] { own_->poll(); });
+  }
   ActorThreads(const ActorThreads&) = delete;
   ActorThreads& operator=(const ActorThreads&) = delete;
 
   // An error if the system has refused one of the threads.
   const absl::Status& status() const { return status_; }
-  boost::asio::io_context& io() { return own_.has_value() ? *own_ : control_; }
+  boost::asio::io_context& io() { return own_ != nullptr ? *own_ : control_; }
+  // Null if there are no threads.
+  const std::shared_ptr<boost::asio::io_context>& own_io() const { return own_; }
   // Whether a thread has come to anything new since the last call. False: handlers keep all busy.
   bool Respond() {
     if (asked_.exchange(true)) return false;
@@ -51,7 +60,7 @@ class ActorThreads {
 
  private:
   boost::asio::io_context& control_;
-  std::optional<boost::asio::io_context> own_;
+  std::shared_ptr<boost::asio::io_context> own_;
   std::optional<boost::asio::executor_work_guard<boost::asio::io_context::executor_type>> work_;
   std::vector<std::thread> threads_;
   absl::Status status_;

@@ -26,10 +26,8 @@ void MailboxEnd::StartReceive(Completion<absl::StatusOr<Letter>> completion) {
                   : why_;
     if (!refused.ok()) {
       lock.unlock();
-      if (!runtime_->UnlessEnded([&] { Finish(std::move(completion), refused); })) {
-        completion.Post(refused);
-      }
-      return;
+      const CallGate::Pass pass(runtime_->gate);
+      return pass ? Finish(std::move(completion), refused) : completion.Post(refused);
     }
     receiver_ = std::move(completion);
     ++receives_;
@@ -53,6 +51,7 @@ bool MailboxEnd::IsBusyWith(TimePoint arrived) {
 }
 
 bool MailboxEnd::Serve() {
+  const CallGate::Pass pass(runtime_->gate);
   // In a process that was suspended nobody may have told us.
   Holds();
   const TimePoint now = runtime_->clock->Now();
@@ -96,6 +95,7 @@ void MailboxEnd::Finish(Receiver receiver, absl::StatusOr<Letter> result) {
 }
 
 void MailboxEnd::CancelReceive(uint64_t receive, asio::cancellation_type) {
+  const CallGate::Pass pass(runtime_->gate);
   Receiver receiver;
   {
     std::lock_guard lock(mutex_);
@@ -106,6 +106,7 @@ void MailboxEnd::CancelReceive(uint64_t receive, asio::cancellation_type) {
 }
 
 bool MailboxEnd::StopBecause(StopMode /*mode*/, const absl::Status& why) {
+  const CallGate::Pass pass(runtime_->gate);
   const absl::Status error = why.ok() ? absl::CancelledError("the mailbox was closed") : why;
   std::vector<Letter> refused;
   Receiver receiver;

@@ -59,7 +59,7 @@ void Resident::SetBox(std::shared_ptr<ResidentBox> box) {
 
 std::shared_ptr<ResidentBox> Resident::AskToStop(StopMode mode) {
   std::lock_guard lock(mutex_);
-  asked_ = mode;
+  if (asked_ != StopMode::kKill) asked_ = mode;
   return box_;
 }
 
@@ -85,10 +85,13 @@ bool Resident::RunsHere() const {
 }
 
 void Resident::StartWait(Completion<absl::Status> completion) {
-  if (!completion.cancellation_slot().is_connected() || !RunsHere()) {
-    if (runtime_->UnlessEnded([&] { waiting_->Add(std::move(completion)); })) return;
+  const CallGate::Pass pass(runtime_->gate);
+  if (!pass) {
     std::lock_guard lock(mutex_);
     return completion.Post(why_.value_or(absl::CancelledError("the actor system was stopped")));
+  }
+  if (!completion.cancellation_slot().is_connected() || !RunsHere()) {
+    return waiting_->Add(std::move(completion));
   }
   Refuse(std::move(completion),
          absl::FailedPreconditionError(absl::StrCat(
@@ -110,9 +113,9 @@ void Resident::StartUpdate(Attributes attributes, std::chrono::milliseconds time
 }
 
 void Resident::Refuse(Completion<absl::Status> completion, absl::Status why) {
-  if (!runtime_->UnlessEnded([&] { CompleteOn(runtime_->control, std::move(completion), why); })) {
-    completion.Post(std::move(why));
-  }
+  const CallGate::Pass pass(runtime_->gate);
+  if (!pass) return completion.Post(std::move(why));
+  CompleteOn(runtime_->control, std::move(completion), std::move(why));
 }
 
 void Resident::MarkDraining(bool member_stops, std::function<void()> done) {
@@ -160,7 +163,8 @@ void Resident::End(const absl::Status& why, std::function<void()> done) {
     self->waiting_->Tell(why);
   };
   if (!registration) return released(absl::OkStatus());
-  if (!runtime_->UnlessEnded([] {})) {
+  const CallGate::Pass pass(runtime_->gate);
+  if (!pass) {
     // The system is gone. A directory that is gone too completes the release on a background thread, which
     // could notify the waiters after the program has destroyed their io_context.
     registration.Release([](const absl::Status&) {});

@@ -46,6 +46,7 @@ class Resident final : public std::enable_shared_from_this<Resident> {
   const std::vector<std::string>& trusted_callers() const { return trusted_callers_; }
   // The running actor or mailbox; null before SetBox, and once it has ended.
   std::shared_ptr<ResidentBox> box() const;
+  CallGate& gate() const { return runtime_->gate; }
   bool over() const { return over_.load(); }
 
   // Must be called once. Stops the box at once, if Stop was called before.
