@@ -115,6 +115,8 @@ constexpr FieldMetric<ManagerStats> kManager[] = {
      &ManagerStats::stuck_handlers},
     {{"blocked_io_threads", kGauge, "I/O threads that have finished no event for 10 s"},
      &ManagerStats::blocked_io_threads},
+    {{"saturated_io_threads", kGauge, "I/O threads that use at least 90 % of a core: io_threads"},
+     &ManagerStats::saturated_io_threads},
 };
 
 // Named after the conventions of OpenTelemetry where they have a name.

@@ -137,6 +137,8 @@ struct ManagerStats {
   // Gauge: I/O threads that have finished no event for 10 s. A Node or an Admin checks them every
   // second. Otherwise only Manager::Stats does, and needs three calls to find one.
   uint64_t blocked_io_threads = 0;
+  // Gauge: those of io_threads that use at least 90 % of a core. Always 0 with a poll_budget.
+  uint64_t saturated_io_threads = 0;
 };
 
 }  // namespace grid

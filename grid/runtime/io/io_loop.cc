@@ -36,7 +36,8 @@ std::shared_ptr<void> WatchLoops(std::shared_ptr<IoLoops> loops,
   return timer;
 }
 
-IoLoops::IoLoops(int threads, std::chrono::microseconds poll_budget) {
+IoLoops::IoLoops(int threads, std::chrono::microseconds poll_budget)
+    : polls_(poll_budget.count() != 0) {
   made_.Set();
   for (int i = 0; i < threads; ++i) {
     // One thread runs each: the hint makes the io_context skip wake-ups it would need for more.
@@ -69,7 +70,10 @@ void IoLoops::Start(std::shared_ptr<LogSink> log) {
     std::lock_guard lock(mutex_);
     running_ = true;
   }
-  for (auto& runner : runners_) runner->Start();
+  for (size_t i = 0; i < runners_.size(); ++i) {
+    if (!polls_) runner(i).meter().OnSaturation([this, i] { LogSaturation(i); });
+    runner(i).Start();
+  }
 }
 
 void IoLoops::OnException(std::string_view line) {
@@ -91,6 +95,27 @@ std::vector<IoThreadStats> IoLoops::ThreadStats() const {
   threads.reserve(runners_.size());
   for (const auto& runner : runners_) threads.push_back(runner->meter().Read());
   return threads;
+}
+
+size_t IoLoops::CountSaturated(const std::vector<IoThreadStats>& threads) const {
+  if (polls_) return 0;
+  const auto saturated = [](const IoThreadStats& one) { return one.busy >= Saturation::kBusy; };
+  return static_cast<size_t>(std::count_if(threads.begin(), threads.end(), saturated));
+}
+
+std::string IoLoops::SaturationWarning() const {
+  return absl::StrCat(
+      "an I/O thread is saturated; if it serves several peers, raise io_threads (--io-threads) "
+      "from ",
+      size(), ", or set it to 0 for one per core");
+}
+
+void IoLoops::LogSaturation(size_t index) const {
+  std::string line = absl::StrCat(SaturationWarning(), " (thread ", index, " has used at least ",
+                                  100 * Saturation::kBusy, " % of a core for ",
+                                  Saturation::kLogAfterSeconds, " s)");
+  internal::RunInBackground(
+      [log = log_, line = std::move(line)] { log->Log(LogLevel::kWarning, line); });
 }
 
 size_t IoLoops::CheckBlocked(TimePoint now) {

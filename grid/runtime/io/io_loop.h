@@ -13,6 +13,7 @@
 #include <mutex>
 #include <optional>
 #include <shared_mutex>
+#include <string>
 #include <string_view>
 #include <utility>
 #include <vector>
@@ -131,7 +132,8 @@ class IoLoops {
   explicit IoLoops(const std::vector<asio::io_context*>& external);
   ~IoLoops();  // Stop()
 
-  // `log` gets the exceptions that completions and callbacks throw on own threads.
+  // `log` gets the exceptions that completions and callbacks throw on own threads, and the lines about
+  // blocked and saturated threads.
   void Start(std::shared_ptr<LogSink> log = NullLog());
   // Ends own threads, then runs what is still queued on the caller's thread. PostTo finds no loop
   // any more, and the host program's io_contexts are not used again. Must not be called on an own
@@ -175,6 +177,9 @@ class IoLoops {
   uint64_t exceptions() const { return exceptions_.load(std::memory_order_relaxed); }
   uint64_t takeovers() const;
   std::vector<IoThreadStats> ThreadStats() const;
+  // How many of `threads`, a result of ThreadStats, are saturated; and the sentence for the operator.
+  size_t CountSaturated(const std::vector<IoThreadStats>& threads) const;
+  std::string SaturationWarning() const;
   // Probes the loops that have finished no event since the last check. Returns how many have finished
   // none for 10 s after such a probe, and logs each new one. It never waits for a loop. Any thread.
   size_t CheckBlocked(TimePoint now);
@@ -187,7 +192,10 @@ class IoLoops {
   };
 
   void OnException(std::string_view line);
+  void LogSaturation(size_t index) const;
 
+  // A thread that polls uses its core even under a light load, so it never counts as saturated.
+  const bool polls_ = false;
   std::vector<std::unique_ptr<asio::io_context>> owned_;
   std::vector<std::unique_ptr<IoLoop>> loops_;
   std::vector<std::unique_ptr<LoopRunner>> runners_;  // of owned_

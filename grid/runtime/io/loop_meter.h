@@ -8,6 +8,7 @@
 
 #include <chrono>
 #include <ctime>
+#include <functional>
 #include <mutex>
 #include <utility>
 #include <vector>
@@ -17,8 +18,35 @@
 
 namespace grid {
 
+// Saturation: decides when the load of one I/O thread is logged. Not thread-safe.
+class Saturation {
+ public:
+  static constexpr double kBusy = 0.9;  // of a core
+  static constexpr int kLogAfterSeconds = 10, kLogEverySeconds = 600;
+
+  // Takes the thread's share of a core in its latest period. Returns whether a log line is due.
+  bool AddPeriod(double busy, double seconds) {
+    saturated_seconds_ = busy >= kBusy ? saturated_seconds_ + seconds : 0;
+    seconds_since_log_ += seconds;
+    if (saturated_seconds_ < kLogAfterSeconds || seconds_since_log_ < kLogEverySeconds)
+      return false;
+    seconds_since_log_ = 0;
+    return true;
+  }
+
+ private:
+  double saturated_seconds_ = 0;
+  double seconds_since_log_ = kLogEverySeconds;
+};
+
 class LoopMeter {
  public:
+  // Read calls `report` when Saturation wants a log line. It runs under the lock, and must not block.
+  void OnSaturation(std::function<void()> report) {
+    const std::lock_guard lock(mutex_);
+    report_ = std::move(report);
+  }
+
   void AddThisThread() {
     const std::lock_guard lock(mutex_);
     pthread_getcpuclockid(pthread_self(), &threads_.emplace_back().clock);
@@ -36,6 +64,7 @@ class LoopMeter {
     if (const double period = std::chrono::duration<double>(now - since_).count(); period >= 1) {
       busy_ = (seconds - std::exchange(seconds_before_, seconds)) / period;
       since_ = now;
+      if (report_ != nullptr && saturation_.AddPeriod(busy_, period)) report_();
     }
     return {.cpu_seconds = seconds, .busy = busy_};
   }
@@ -52,6 +81,8 @@ class LoopMeter {
       std::chrono::steady_clock::now();
   double seconds_before_ ABSL_GUARDED_BY(mutex_) = 0;  // at since_
   double busy_ ABSL_GUARDED_BY(mutex_) = 0;
+  Saturation saturation_ ABSL_GUARDED_BY(mutex_);
+  std::function<void()> report_ ABSL_GUARDED_BY(mutex_);
 };
 
 }  // namespace grid

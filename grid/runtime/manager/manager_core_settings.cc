@@ -4,7 +4,6 @@
 #include <ratio>
 #include <utility>
 
-#include "absl/algorithm/container.h"
 #include "absl/strings/str_cat.h"
 #include "grid/runtime/access/access_rules.h"
 #include "grid/runtime/access/certificate_expiry.h"
@@ -13,8 +12,6 @@
 
 namespace grid::internal {
 namespace {
-
-constexpr double kSaturated = 0.9;  // of a core
 
 using Days = std::chrono::duration<double, std::ratio<86'400>>;
 
@@ -100,16 +97,10 @@ void ManagerCore::LogCertificateExpiry(Network& network) {
 void ManagerCore::AddSettingStats(ManagerStats* stats) const {
   SettingsWatch::Summary summary = settings_.Check();
   stats->setting_warnings = summary.warnings.size();
-  // Saturation is not counted there, so that a peak of load raises no alert about settings. A thread that
-  // polls uses its core even under a light load.
-  if (context_.options.poll_budget.count() == 0 &&
-      absl::c_any_of(stats->io_threads,
-                     [](const auto& thread) { return thread.busy >= kSaturated; })) {
-    summary.warnings.push_back(
-        absl::StrCat("an I/O thread is saturated; if it serves several peers, raise io_threads "
-                     "(--io-threads) from ",
-                     stats->io_threads.size(), ", or set it to 0 for one per core"));
-  }
+  // Saturation has its own gauge, so that a peak of load raises no alert about settings.
+  const IoLoops& loops = *context_.loops;
+  stats->saturated_io_threads = loops.CountSaturated(stats->io_threads);
+  if (stats->saturated_io_threads > 0) summary.warnings.push_back(loops.SaturationWarning());
   stats->settings_not_applied = summary.faults.size();
   stats->setting_problems = std::move(summary.faults);
   for (std::string& warning : summary.warnings)

@@ -7,7 +7,10 @@
 #include "grid/node.h"
 #include "grid/node/member_report.h"
 #include "grid/runtime/io/io_loop.h"
+#include "grid/runtime/io/loop_runner.h"
+#include "grid/runtime/manager/manager_core.h"
 #include "grid/testing/capture_log.h"
+#include "tests/live/default_pair.h"
 #include "tests/live/programs/browser.h"
 #include "tests/live/tools_fixture.h"
 
@@ -228,6 +231,50 @@ TEST(BlockedLoopTest, ALoopOfTheProgramIsBlockedWhileItDoesNotRun) {
   }
   io.poll();
   EXPECT_EQ(loops.CheckBlocked(now), 0u);
+}
+
+TEST(SaturatedLoopTest, IsLoggedAfterTenSecondsAndThenEveryTenMinutes) {
+  Saturation saturation;
+  std::vector<int> logged;
+  for (int second = 1; second <= 1300; ++second) {
+    if (saturation.AddPeriod(second % 100 == 50 ? 0.5 : 0.9, 1)) logged.push_back(second);
+  }
+  EXPECT_THAT(logged, ::testing::ElementsAre(10, 610, 1210));
+}
+
+TEST(SaturatedLoopTest, APlainManagerLogsItWithoutACallOfStats) {
+  constexpr SingleHandler<int, int> kMirror{HandlerId{1}};
+  const auto log = std::make_shared<testing::CaptureLog>(RealClock());
+  ManagerOptions options;
+  options.log = log;
+  DefaultPair pair(options);
+  ASSERT_TRUE(kMirror.Register(*pair.server, [](int number) { return number; }).ok());
+  pair.Connect();
+  // A busy machine grants no thread 90 % of a core, so this thread's time counts 1,000 times.
+  IoLoops& loops = *internal::CoreAccess::Of(*pair.server)->context().loops;
+  loops.at(0).Post([&loops] {
+    for (int i = 0; i < 1000; ++i) loops.runner(0).meter().AddThisThread();
+  });
+  EXPECT_TRUE(WaitUntil([&] {
+    pair.Load(kMirror, 1, /*lanes=*/1, /*calls=*/20);
+    return log->Count("raise io_threads") == 1;
+  }));
+}
+
+TEST(SaturatedLoopTest, ShortPeaksAreNotLogged) {
+  Saturation saturation;
+  for (int peak = 0; peak < 100; ++peak) {
+    EXPECT_FALSE(saturation.AddPeriod(1, 9));
+    EXPECT_FALSE(saturation.AddPeriod(0.89, 1));
+  }
+}
+
+TEST(SaturatedLoopTest, CountsOnlyWithoutPolling) {
+  const std::vector<IoThreadStats> threads = {{.busy = 0.89}, {.busy = 0.9}, {.busy = 1}};
+  const IoLoops sleeping(3), polling(3, std::chrono::microseconds(50));
+  EXPECT_EQ(sleeping.CountSaturated(threads), 2u);
+  EXPECT_EQ(polling.CountSaturated(threads), 0u);
+  EXPECT_THAT(sleeping.SaturationWarning(), HasSubstr("raise io_threads (--io-threads) from 3"));
 }
 
 }  // namespace

@@ -58,6 +58,15 @@ groups:
         annotations:
           summary: "An I/O thread of {{ $labels.instance }} is blocked."
           description: Look for a handler, coroutine or completion that blocks there.
+      # With the median, one quiet sample does not restart the wait.
+      - alert: GridIoThreadSaturated
+        expr: 'quantile_over_time(0.5, grid_saturated_io_threads{job="grid"}[2m]) >= 1'
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "An I/O thread of {{ $labels.instance }} uses at least 90 % of a core."
+          description: If it serves several peers, raise io_threads (--io-threads), or set it to 0 for one per core.
       # The ids 224 to 252 are the library's. Add those of your long polls that expire by design.
       - alert: GridCallsTimingOut
         expr: >-
