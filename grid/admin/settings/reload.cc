@@ -4,6 +4,7 @@
 #include <exception>
 #include <filesystem>
 #include <iterator>
+#include <optional>
 #include <set>
 #include <string>
 #include <utility>
@@ -12,6 +13,7 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
 #include "grid/admin/settings/node_flags.h"
+#include "grid/admin/settings/yaml_text.h"
 #include "grid/base/escape.h"
 #include "grid/base/host_url.h"
 #include "grid/runtime/manager/manager_core.h"
@@ -35,6 +37,20 @@ absl::Status CheckConfigIsFile(const ParsedFlags& flags) {
   std::error_code ignored;
   if (!std::filesystem::is_other(path, ignored)) return absl::OkStatus();
   return absl::InvalidArgumentError(absl::StrCat("--config: ", path, " is not a regular file"));
+}
+
+bool ConfigHasSettings(const std::optional<std::string>& text) {
+  YamlFile file("", text.value_or(""));
+  const absl::StatusOr<std::vector<YAML::Node>> documents = file.Parse();
+  return documents.ok() &&
+         std::any_of(documents->begin(), documents->end(),
+                     [](const YAML::Node& root) { return root.IsMap() && root.size() > 0; });
+}
+
+bool DropsPeers(const ParsedFlags& fresh, const std::set<std::string>& before) {
+  std::set<std::string> kept = PeersOf(fresh);
+  kept.insert(NormalName(fresh.node.local));
+  return !std::includes(kept.begin(), kept.end(), before.begin(), before.end());
 }
 
 }  // namespace
@@ -85,9 +101,18 @@ absl::Status Reloader::ApplyFlags(std::vector<Remark>* remarks) {
   std::optional<std::string> text = configuration_->Read();
   ParsedFlags fresh;
   const absl::Status readable = CheckConfigIsFile(source_.first);
-  const ParseResult parsed =
+  ParseResult parsed =
       readable.ok() ? ParseFlags(source_, OwnFlags::kCheckOnly, &fresh)
                     : ParseResult::Refuse(source_.program.name, std::string(readable.message()));
+  // A failed export leaves an empty file, and a replica without peers would be its own quorum. The
+  // file is read again, because it may have been truncated just before ParseFlags read it.
+  if (parsed.go() && !fresh.config.empty() && DropsPeers(fresh, peers_) &&
+      (!ConfigHasSettings(text) || !ConfigHasSettings(configuration_->Read()))) {
+    parsed =
+        ParseResult::Refuse(source_.program.name,
+                            absl::StrCat("--config: ", fresh.config,
+                                         " has no settings; to remove all peers, write peer: []"));
+  }
   if (!parsed.go()) {
     configuration_->OnRefused(
         std::move(text), absl::FailedPreconditionError("nothing has changed: " + parsed.why()));

@@ -284,6 +284,28 @@ TEST(Gridnode, HangUpReadsItsSettingsAnew) {
   EXPECT_THAT(node->err(), HasSubstr("--workers has changed; restart the node to apply it"));
 }
 
+TEST(Gridnode, ReloadRefusesAFileWithoutSettingsIfItWouldDropPeers) {
+  const Names names;
+  const TempDir dir;
+  const std::string file = dir.File("node.yaml");
+  WriteFile(file, "peer: [" + names.dialler + "]\n");
+  const std::unique_ptr<Process> node =
+      StartNode({"--config", file, "--local", names.node, "--directory", "none"});
+  ASSERT_NE(node, nullptr);
+  const auto reload = [&](const std::string& text) {
+    WriteFile(file, text);
+    return RunProgram({kGridctl, "reload", "--remote", names.node});
+  };
+  for (const char* text :
+       {"", " \r\n", "# peer: []\n", "---\n...\n", "{}", "null\n", "\xEF\xBB\xBF"}) {
+    const Result refused = reload(text);
+    EXPECT_EQ(refused.status, 1) << text;
+    EXPECT_THAT(refused.err, HasSubstr("has no settings")) << text;
+  }
+  EXPECT_THAT(reload("peer: []\n").out, HasSubstr(names.dialler + " is no longer a peer"));
+  EXPECT_EQ(reload("").status, 0);
+}
+
 TEST(Gridctl, NamesWhatItDoesNotKnow) {
   const auto why = [](const Arguments& arguments) {
     const Result result = RunProgram(Arguments{kGridctl} + arguments);
