@@ -1,5 +1,6 @@
 // gridctl patrol: keeps as many actors of each kind running as a file says.
 #include <CLI/CLI.hpp>
+#include <algorithm>
 #include <boost/asio/co_spawn.hpp>
 #include <boost/asio/post.hpp>
 #include <boost/asio/signal_set.hpp>
@@ -131,8 +132,28 @@ class Patrols {
       // Not earlier: an actor that is started before the first listing would be reported as one
       // that was already running.
       if (kind.patrol == nullptr && kind.view.filled()) Supervise(kind);
-      if (flags_.once && Open().empty()) End(absl::OkStatus());
+      if (flags_.once && IsDoneAfter(*event)) End(absl::OkStatus());
     }
+  }
+
+  // A plan visits every actor. An event about one actor completes at most one step of the last
+  // plan, so the next plan waits for as many events as that one had steps.
+  bool IsDoneAfter(const WatchEvent& event) {
+    if (!event.whole() && steps_left_ > 1) {
+      --steps_left_;
+      return false;
+    }
+    const auto listed = [](const Patrolled& kind) { return kind.view.filled(); };
+    if (!std::all_of(kinds_.begin(), kinds_.end(), listed)) return false;
+    steps_left_ = 0;
+    bool done = true;
+    for (const Patrolled& kind : kinds_) {
+      const PatrolPlan plan = PlanOf(kind);
+      done = done && plan.start.empty() && plan.stop.empty();
+      // The start for a member that leaves becomes needless without an event.
+      steps_left_ += plan.stop.size() + (kind.wanted.each_member ? 0 : plan.start.size());
+    }
+    return done;
   }
 
   void Supervise(Patrolled& kind) {
@@ -185,6 +206,7 @@ class Patrols {
   std::vector<Patrolled> kinds_;
   std::vector<std::future<void>> watching_;
   std::promise<absl::Status> ended_;
+  size_t steps_left_ = 0;  // a lower bound on the starts and stops that --once still awaits
   bool told_ = false;
 };
 

@@ -390,6 +390,20 @@ TEST_F(ActorsProgramsTest, PatrolKeepsWhatTheFileSays) {
   EXPECT_EQ(Gridctl({"names", "demo"}).out, "");
 }
 
+TEST_F(ActorsProgramsTest, PatrolOnceEndsWithTheLastOfManyStartsAndStops) {
+  WaitForMembers();
+  const TempDir dir;
+  const std::string file = dir.File("kinds.yaml");
+  for (const size_t counters : {40u, 30u}) {
+    WriteFile(file, absl::StrCat("- {kind: demo/counter, count: ", counters,
+                                 "}\n- {kind: demo/echo, count: ", 50 - counters, "}\n"));
+    const Result once = Gridctl({"patrol", file, "--once"});
+    EXPECT_EQ(once.status, 0) << once.err;
+    EXPECT_EQ(Lines(Gridctl({"names", "demo/counter"}).out).size(), counters);
+    EXPECT_EQ(Lines(Gridctl({"names", "demo/echo"}).out).size(), 50 - counters);
+  }
+}
+
 // The supervisor's starts race with the first listing, so a single run proves little.
 TEST_F(ActorsProgramsTest, PatrolNeverReportsItsOwnStartsAsAlreadyRunning) {
   WaitForMembers();
