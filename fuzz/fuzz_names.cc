@@ -1,6 +1,7 @@
 // Arbitrary text as everything of names that is read from text: paths, names, selectors, routings,
 // policies, placements. What is read is printed as it was written, since there is one text for each
 // value; a policy may leave out its defaults, so what it prints must be read as the same again.
+// The keywords of a placement may differ in letter case.
 //
 // The text is tried as it is, so a corpus file is simply a text.
 
@@ -10,6 +11,7 @@
 #include <string_view>
 
 #include "absl/status/statusor.h"
+#include "absl/strings/match.h"
 #include "fuzz/require.h"
 #include "grid/actor/placement.h"
 #include "grid/directory/call_policy.h"
@@ -41,6 +43,16 @@ void TryPath(std::string_view text) {
   Require(Selector::Of({*name}).MatchesName(*name), "a selector misses the name it names");
 }
 
+void TryPlacement(std::string_view text) {
+  const absl::StatusOr<Placement> placement = Placement::Parse(text);
+  if (!Read(placement)) return;
+  const std::string printed = placement->ToString();
+  Require(absl::EqualsIgnoreCase(printed, std::string(text)), "a placement prints as another");
+  const absl::StatusOr<Placement> again = Placement::Parse(printed);
+  Require(again.ok() && *again == *placement, "a printed placement parses as another");
+  Require(placement->Check().ok(), "a parsed placement fails its check");
+}
+
 // For values of which there is one text each.
 template <typename Value>
 void TryExact(std::string_view text) {
@@ -67,7 +79,7 @@ extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
   grid::TryPath(text);
   grid::TryExact<grid::Selector>(text);
   grid::TryExact<grid::Routing>(text);
-  grid::TryExact<grid::Placement>(text);
+  grid::TryPlacement(text);
   grid::TryPolicy(text);
   return 0;
 }

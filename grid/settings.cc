@@ -1,5 +1,6 @@
 #include "grid/settings.h"
 
+#include <algorithm>
 #include <cstdio>
 #include <filesystem>
 #include <utility>
@@ -10,6 +11,7 @@
 #include "grid/admin/settings/node_flags.h"
 #include "grid/admin/settings/program_flags.h"
 #include "grid/admin/settings/reload.h"
+#include "grid/runtime/access/access_policy.h"
 #include "grid/runtime/io/service_manager.h"
 
 namespace grid {
@@ -36,7 +38,8 @@ int RunCheck(const std::shared_ptr<const admin::SettingsSource>& source) {
   if (!result.error.ok()) {
     return Settings{.source = source}.Finish(absl::InvalidArgumentError(result.error.message()));
   }
-  if (!result.warnings.empty()) return admin::kExitFailure;
+  if (!std::all_of(result.warnings.begin(), result.warnings.end(), internal::IsOnlyAdvice))
+    return admin::kExitFailure;
   std::puts("the settings are valid");
   return 0;
 }

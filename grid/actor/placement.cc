@@ -5,8 +5,10 @@
 #include <tuple>
 #include <vector>
 
+#include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "grid/base/host_url.h"
+#include "grid/base/text.h"
 #include "grid/base/text_cursor.h"
 #include "grid/routing/rendezvous.h"
 #include "handlers/delivery.h"
@@ -136,13 +138,18 @@ std::string Placement::ToString() const {
 
 absl::StatusOr<Placement> Placement::Parse(std::string_view text) {
   TextCursor cursor("placement", text);
+  const auto skip_keyword = [&](std::string_view keyword) {
+    const std::string_view next = text.substr(cursor.position(), keyword.size());
+    return absl::EqualsIgnoreCase(internal::Piece(next), internal::Piece(keyword)) &&
+           cursor.Skip(next);
+  };
   Placement placement;
-  placement.isolated_ = cursor.Skip("isolated(");
-  bool filter = cursor.Skip("with(");
+  placement.isolated_ = skip_keyword("isolated(");
+  bool filter = skip_keyword("with(");
   if (!filter) {
     const auto* const mode =
         std::find_if(std::begin(kModes), std::end(kModes),
-                     [&cursor](const ModeText& one) { return cursor.Skip(one.text); });
+                     [&](const ModeText& one) { return skip_keyword(one.text); });
     if (mode == std::end(kModes)) {
       return cursor.Refuse(
           "expected random, round-robin, least(METRIC), spread, on(MEMBER), near-caller, hash, "
@@ -156,7 +163,7 @@ absl::StatusOr<Placement> Placement::Parse(std::string_view text) {
       if (absl::Status status = cursor.Expect(")"); !status.ok()) return status;
     }
     const size_t end = cursor.position();
-    filter = cursor.Skip(" with(");
+    filter = skip_keyword(" with(");
     if (filter && placement.mode_ == Mode::kRandom) {
       return cursor.RefuseAt(end, "random with(...) is written with(...)");
     }

@@ -14,7 +14,7 @@
 //   Placement::Random().With("disk", "ssd")           "with(disk=ssd)"
 //   Placement::Spread().Isolated()                    "isolated(spread)": in a process of its own
 //
-// A plain value. Each placement has exactly one text, so ToString and Parse are exact inverses.
+// A plain value. ToString and Parse are inverses, but Parse accepts keywords in any letter case.
 // Place is a pure function. Any thread.
 #ifndef GRID_GRID_ACTOR_PLACEMENT_H_
 #define GRID_GRID_ACTOR_PLACEMENT_H_

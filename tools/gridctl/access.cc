@@ -6,6 +6,7 @@
 #include <string>
 #include <vector>
 
+#include "absl/strings/ascii.h"
 #include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_replace.h"
@@ -35,8 +36,9 @@ std::optional<CallerRole> RoleNamed(const std::string& name) {
 
 absl::StatusOr<Caller> CallerNamed(const std::string& text) {
   using enum IdentitySource;
-  if (const auto role = RoleNamed(text)) return Caller{.identity = {.role = *role}};
-  if (text.starts_with("jwt:"))
+  const std::string lower = absl::AsciiStrToLower(text);
+  if (const auto role = RoleNamed(lower)) return Caller{.identity = {.role = *role}};
+  if (lower.starts_with("jwt:"))
     return Caller{.identity = {.source = kJwt, .subject = text.substr(4)}};
   if (const auto name = internal::NormalAlternativeName(text)) {
     return Caller{.identity = {.source = kCertificate, .alternative_names = {*name}}};
@@ -55,7 +57,7 @@ absl::StatusOr<Caller> CallerNamed(const std::string& text) {
 
 // The result refers to `flags`.
 absl::StatusOr<CallRoute> RouteNamed(const AccessFlags& flags) {
-  const std::optional<CallAction> action = ParseCallAction(flags.action);
+  const std::optional<CallAction> action = ParseCallAction(absl::AsciiStrToLower(flags.action));
   if (!action.has_value()) return absl::InvalidArgumentError("unknown action " + flags.action);
   if (action != CallAction::kCall) return CallRoute{.action = *action, .target = flags.target};
   const std::string_view target = flags.target;

@@ -88,6 +88,13 @@ std::string FaultOfTarget(const std::vector<CallAction>& actions, const Segments
          "quotes";
 }
 
+// Such a subroute is valid, but its last character was more likely meant to end the rule.
+bool SubrouteEndsInSeparator(std::string_view text) {
+  const Segments target = SegmentsOf(text);
+  return target.size() > 1 && CheckTarget({kCall}, target).ok() &&
+         (text.ends_with(';') || text.ends_with(','));
+}
+
 // The targets of a deny rule, which may list several.
 std::vector<std::string_view> DeniedTargets(const AccessRule& rule) {
   const std::string_view written = Unquoted(rule.target);
@@ -139,6 +146,7 @@ absl::StatusOr<AccessPolicy::Warnings> AccessPolicy::Add(const AccessRule& rule,
   for (const CallAction action : rule.actions) added.actions |= BitOf(action);
   // The sender alone says whether a message is a publication, and an actor handles both alike.
   if (rule.deny && (added.actions & BitOf(kSend)) != 0) added.actions |= BitOf(kPublish);
+  bool stray_separator = SubrouteEndsInSeparator(Unquoted(rule.target));
   for (const std::string_view text :
        rule.deny ? DeniedTargets(rule) : std::vector<std::string_view>{rule.target}) {
     const Segments target = text == "*" ? Segments() : SegmentsOf(text);
@@ -147,9 +155,15 @@ absl::StatusOr<AccessPolicy::Warnings> AccessPolicy::Add(const AccessRule& rule,
     if (!fault.empty()) warnings.push_back(NeverMatches(fault));
     if (!target.empty()) added.actions &= kWithPaths;
     added.targets.emplace_back(target.begin(), target.end());
+    stray_separator = stray_separator || SubrouteEndsInSeparator(text);
+  }
+  if (stray_separator && (added.actions & BitOf(kCall)) != 0) {
+    warnings.push_back(absl::StrCat("a subroute in \"", rule.target,
+                                    "\" ends in a semicolon or comma; ", kSeparatorAdvice));
   }
   const uint32_t always = BitOf(kDiscover) | BitOf(kRegister);
-  if (rule.deny && rule.caller == "member" && (added.actions & ~always) == 0) {
+  if (rule.deny && absl::EqualsIgnoreCase(rule.caller, "member") &&
+      (added.actions & ~always) == 0) {
     warnings.push_back(NeverMatches("members may always discover and register"));
   }
   const absl::Status known =
@@ -160,11 +174,12 @@ absl::StatusOr<AccessPolicy::Warnings> AccessPolicy::Add(const AccessRule& rule,
 
 absl::Status AccessPolicy::AddCaller(std::string_view caller, const Rule& rule,
                                      Warnings& warnings) {
-  if (caller == "*" || caller == "member" || caller == "operator" || caller == "client") {
-    by_role_[std::string(caller)].push_back(rule);
-  } else if (caller.starts_with(kJwtPrefix) && caller.size() > kJwtPrefix.size()) {
+  const std::string lower = absl::AsciiStrToLower(Piece(caller));
+  if (lower == "*" || lower == "member" || lower == "operator" || lower == "client") {
+    by_role_[lower].push_back(rule);
+  } else if (lower.starts_with(kJwtPrefix) && caller.size() > kJwtPrefix.size()) {
     if (!provable_.jwts) warnings.push_back(NeverMatches("this node accepts no JWTs"));
-    AddName(std::string(caller), rule, warnings);
+    AddName(std::string(kJwtPrefix).append(caller.substr(kJwtPrefix.size())), rule, warnings);
   } else if (const auto name = NormalAlternativeName(caller)) {
     AddName(*name, rule, warnings);
   } else if (IsSubjectForm(caller) ||

@@ -21,6 +21,10 @@ namespace grid::internal {
 // For messages: the subject, or else an alternative name, or else the name that it has chosen.
 const std::string& ProvenName(const Caller& caller);
 
+// Ends the warning about a rule that may be meant as written. It fails no check or status.
+inline constexpr char kSeparatorAdvice[] = "remove it, unless it is part of the subroute's name";
+inline bool IsOnlyAdvice(std::string_view warning) { return warning.ends_with(kSeparatorAdvice); }
+
 class AccessPolicy {
  public:
   // The credentials that callers of this node can present.

@@ -96,6 +96,7 @@ void ManagerCore::LogCertificateExpiry(Network& network) {
 
 void ManagerCore::AddSettingStats(ManagerStats* stats) const {
   SettingsWatch::Summary summary = settings_.Check();
+  std::erase_if(summary.warnings, IsOnlyAdvice);
   stats->setting_warnings = summary.warnings.size();
   // Saturation has its own gauge, so that a peak of load raises no alert about settings.
   const IoLoops& loops = *context_.loops;

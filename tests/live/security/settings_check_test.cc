@@ -54,6 +54,24 @@ TEST(SettingsCheck, PrintsTheSources_AndFailsForAnyErrorOrWarning_BesideARunning
   }
 }
 
+TEST(SettingsCheck, ASeparatorAfterASubrouteIsReportedButFailsNothing) {
+  const TempDir dir;
+  const Names names;
+  WriteFile(dir.File("token"), "hunter2\n");
+  WriteFile(dir.File("rules"), "allow * *\ndeny client call 12/admin;\n");
+  const Arguments flags = {"--local",         names.node,       "--token-file",
+                           dir.File("token"), "--access-rules", dir.File("rules")};
+  const Result checked = RunProgram(Arguments{kGridnode, "--check"} + flags);
+  EXPECT_EQ(checked.status, 0) << checked.err;
+  EXPECT_THAT(checked.err, HasSubstr("ends in a semicolon or comma"));
+
+  const std::unique_ptr<Process> node = StartNode(flags);
+  const Result status =
+      RunProgram({kGridctl, "status", "--remote", names.node, "--token-file", dir.File("token")});
+  EXPECT_NE(status.out, "") << status.err;
+  EXPECT_THAT(status.out, ::testing::Not(HasSubstr("semicolon")));
+}
+
 TEST(SettingsCheck, AProgramsOwnFlagWins_AndItsSecretsAreHidden) {
   std::string zone, version, password;
   bool check = false;

@@ -37,6 +37,17 @@ TEST(PlacementTest, PrintsAndParsesExactly) {
   }
 }
 
+TEST(PlacementTest, KeywordsIgnoreLetterCase_AndArgumentsKeepIt) {
+  const std::pair<const char*, const char*> cases[] = {
+      {"Round-Robin", "round-robin"},
+      {"With(Zone=East)", "with(Zone=East)"},
+      {"ISOLATED(LEAST(Load) WITH(K=V))", "isolated(least(Load) with(K=V))"},
+  };
+  for (const auto& [text, expected] : cases) {
+    EXPECT_EQ(Placement::Parse(text).value().ToString(), expected);
+  }
+}
+
 TEST(PlacementTest, RefusalsGiveThePosition) {
   const std::pair<const char*, const char*> cases[] = {
       {"", "at byte 0: expected random"},

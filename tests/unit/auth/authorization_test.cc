@@ -212,6 +212,26 @@ TEST(AuthorizationTest, ARuleThatIsValidButCanNeverMatchIsAWarning) {
   }
 }
 
+TEST(AuthorizationTest, ASubrouteThatEndsInASeparatorIsAWarning) {
+  for (const char* rule : {"deny client call 12/admin;", "deny client call 12/admin,",
+                           "allow * call */a/b,", "deny * * 12/a;", "deny * call 12/a;,13/b"}) {
+    EXPECT_THAT(WarningOf(rule), HasSubstr("ends in a semicolon or comma")) << rule;
+  }
+  for (const char* rule : {"deny * call 12/a;b", "deny * call 12/a,13/b", "deny * send */cart,"}) {
+    EXPECT_EQ(WarningOf(rule), "") << rule;
+  }
+  EXPECT_TRUE(Allows("allow * call 12/a;", Client(), {.handler = HandlerId{12}, .subroute = "a;"}));
+}
+
+TEST(AuthorizationTest, KeywordsIgnoreLetterCase_AndNamesDoNot) {
+  EXPECT_TRUE(Allows("ALLOW CLIENT SEND", Client(), To(kSend)));
+  EXPECT_FALSE(Allows("Allow Operator Send", Client(), To(kSend)));
+  EXPECT_FALSE(Allows("allow * *\nDeny Member Stop", MemberNamed("http://a:1"), To(kStop)));
+  EXPECT_TRUE(Allows("allow JWT:Bob *", Client(IdentitySource::kJwt, "Bob"), To(kSend)));
+  EXPECT_FALSE(Allows("allow JWT:Bob *", Client(IdentitySource::kJwt, "bob"), To(kSend)));
+  EXPECT_THAT(WarningOf("deny MEMBER discover"), HasSubstr("can never match"));
+}
+
 TEST(AuthorizationTest, AFileIsReloaded_AndABadOneChangesNothing) {
   const test::TempDir folder;
   const std::string file = folder.File("rules");
