@@ -158,6 +158,44 @@ TEST_F(ConsoleTest, NamesTheActorWhoseLettersWait) {
   EXPECT_THAT(browser_.errors(), IsEmpty());
 }
 
+TEST_F(ConsoleTest, ShowsAbsentMembers_AndBusyOnesInAmberAfterThem) {
+  browser_.Open(Url());
+  ASSERT_TRUE(Until("document.querySelector('#map .member')"));
+  const std::string tones = R"js((() => {
+    cluster.members = ['a', 'b', 'c', 'd'].map(name => ({name, state: 'up'}));
+    cluster.warnings = [];
+    cluster.problems = ['b has high CPU usage on its machine; see gridctl top',
+                        'c: an I/O thread is saturated; if it serves several peers',
+                        'd has high CPU usage on its machine; see gridctl top',
+                        'd has a blocked I/O thread', 'e is absent, although a lists it'];
+    show();
+    show();
+    return [...[...$('members').rows].slice(1).map(({cells: [name, state]}) =>
+              `${name.textContent} ${state.textContent} ${name.firstChild.className}`),
+            $('verdict').textContent, $('target').options.length].join('; ');
+  })())js";
+  EXPECT_EQ(
+      browser_.Evaluate(tones),
+      "d up bad; e absent bad; b up warn; c up warn; a up good; 4 of 5 members up, 2 problems; 4");
+  EXPECT_THAT(browser_.errors(), IsEmpty());
+}
+
+TEST_F(ConsoleTest, WrapsLongNames) {
+  browser_.Open(Url(), {.width = 390});
+  ASSERT_TRUE(Until("document.querySelector('#map .member') && cluster.reports.length"));
+  const std::string too_wide = R"js((() => {
+    const name = 'x'.repeat(200);
+    cluster.local = chosen = name;
+    cluster.members = [{name, state: 'up', metrics: {[name]: '1'}}];
+    Object.assign(cluster.reports[0], {member: name, waiting_by_name: {[name]: 1}});
+    show();
+    return [document.documentElement, $('members'), $('metrics'), $('mailboxes')]
+      .filter(part => part.scrollWidth > 390).map(part => part.id || 'page').join();
+  })())js";
+  EXPECT_EQ(browser_.Evaluate(too_wide), "");
+  EXPECT_THAT(browser_.errors(), IsEmpty());
+}
+
 TEST_F(ConsoleTest, SaysWhenTheNodeHasGone) {
   browser_.Open(Url());
   ASSERT_TRUE(Until("document.querySelector('#map .member')"));
