@@ -5,13 +5,17 @@
 
 #include <boost/asio/bind_cancellation_slot.hpp>
 #include <boost/asio/detached.hpp>
+#include <functional>
 #include <map>
 #include <memory>
 #include <string>
 #include <vector>
 
 #include "grid/actor/coroutine_actor.h"
+#include "grid/node/node_parts.h"
 #include "grid/sleep.h"
+#include "grid/testing/capture_log.h"
+#include "grid/testing/cluster.h"
 #include "grid/testing/simulation.h"
 #include "tests/scenario/checked_simulation.h"
 
@@ -157,6 +161,45 @@ TEST_P(HungActorsTest, KeptRepliesTimersMailboxLoopsAndAcknowledgedSendsAreNotSt
 }
 
 INSTANTIATE_TEST_SUITE_P(LocalAndRemote, HungActorsTest, ::testing::Values(0, 1));
+
+TEST(StuckActorLogTest, HasOneLineEachTimeThatAnActorGetsStuck_AlsoAmongManyActors) {
+  std::function<void(Manager&)> setup;
+  testing::Cluster cluster(
+      testing::ClusterOptions{.nodes = 1, .setup = [&](int, Manager& manager) { setup(manager); }});
+  const auto log = std::make_shared<testing::CaptureLog>(cluster.shared_clock());
+  std::unique_ptr<internal::NodeParts> parts;
+  setup = [&](Manager& manager) {
+    NodeOptions options{.actor_threads = 0};
+    options.manager.clock = cluster.shared_clock();
+    options.manager.log = log;
+    options.manager.seed = 1;
+    parts = internal::NodeParts::Make(manager, cluster.io(), options,
+                                      *internal::ChooseDirectory(options), KindTable())
+                .value();
+  };
+  ASSERT_TRUE(cluster.Start(0).ok());
+  cluster.RunFor(seconds(30));
+  const ActorFactory factory = [] { return std::make_unique<Volume>(); };
+  for (int i = 1000; i <= 2100; ++i) {
+    parts->actors().Start(
+        *Name::Parse("t/volume/" + std::to_string(i)), factory, ActorOptions(),
+        [](const absl::StatusOr<ActorHandle>& started) { EXPECT_TRUE(started.ok()); });
+    if (i % 100 == 0) cluster.RunFor(seconds(1));
+  }
+  const CallPolicy policy{.deadline = seconds(2)};
+  for (size_t round = 0; round < 2; ++round) {
+    for (const char* name : {"t/volume/1000", "t/volume/2100"}) {
+      parts->actors().To(name, policy).Call(kFlush, 30, asio::detached);
+    }
+    cluster.RunFor(seconds(6));
+    EXPECT_EQ(log->Count("stuck"), 2 * round);
+    cluster.RunFor(seconds(30));
+    EXPECT_EQ(log->Count("actor t/volume/1000: stuck in a call"), round + 1);
+    EXPECT_EQ(log->Count("actor t/volume/2100: stuck in a call"), round + 1);
+  }
+  parts.reset();
+  cluster.Drain();
+}
 
 TEST(AbsentMembersTest, AConfiguredMemberIsAbsentUntilItIsRemoved_AndOneThatJoinedNeverIs) {
   testing::SimulationOptions options{.nodes = 4, .drift = 0};

@@ -74,6 +74,8 @@ class ActorCell final : public ResidentBox {
 
   // The earliest deadline of the calls whose handlers run; Letter::kNoDeadline if there is none.
   TimePoint EarliestDeadline();
+  // Logs a warning if the actor is stuck, and was not at the previous check.
+  void LogIfStuck(TimePoint now);
 
   const ActorOptions& options() const { return options_; }
   const boost::asio::strand<boost::asio::io_context::executor_type>& executor() const {
@@ -188,6 +190,7 @@ class ActorCell final : public ResidentBox {
   std::atomic<TimePoint> deadline_{Letter::kNoDeadline};
   std::unique_ptr<std::multiset<TimePoint>> more_deadlines_ ABSL_GUARDED_BY(mutex_);
 
+  std::atomic<bool> was_stuck_{false};
   std::atomic<bool> started_with_hook_{false}, retiring_{false};
   std::atomic<bool> asked_to_retire_{false};  // with or without a hook
   // An early permit is one that was requested while the mailbox was open.

@@ -9,6 +9,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "grid/actor/internal/host/actor_cell.h"
+#include "grid/base/timeouts.h"
 
 namespace grid::internal {
 
@@ -178,6 +179,16 @@ TimePoint ActorCell::EarliestDeadline() {
   std::lock_guard lock(mutex_);
   const bool more = more_deadlines_ != nullptr && !more_deadlines_->empty();
   return std::min(deadline_.load(), more ? *more_deadlines_->begin() : Letter::kNoDeadline);
+}
+
+void ActorCell::LogIfStuck(TimePoint now) {
+  const TimePoint deadline = EarliestDeadline();
+  const bool stuck = deadline <= now - kStuckPastDeadline;
+  if (was_stuck_.exchange(stuck) || !stuck) return;
+  answers_->Log(
+      LogLevel::kWarning, "stuck in a call",
+      absl::StrCat("its handler still runs ", (now - deadline) / std::chrono::seconds(1),
+                   " s after the deadline; check the disk, lock or service that it waits for"));
 }
 
 void ActorCell::RunPlain(Letter& letter, const Actor::PlainBehaviour& behaviour, TurnClock& time,

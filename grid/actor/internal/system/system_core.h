@@ -155,6 +155,9 @@ class SystemCore final : public ActorHost, public std::enable_shared_from_this<S
   // Notices when handlers keep all threads busy, so that every other actor waits: logs a warning,
   // and counts it. Goes on by itself.
   void WatchThreads();
+  // Logs the stuck actors among a batch of names behind `after`. It continues with the next batch
+  // each second, until the system stops.
+  void WatchStuckActors(const std::string& after);
 
   const ActorSystemOptions options_;
   const bool client_;
