@@ -275,6 +275,7 @@ absl::StatusOr<std::shared_ptr<Authenticator>> MakeJwtAuthenticator(JwtOptions o
     }
     file = *std::move(opened);
   }
+  internal::KeepOpenSslAtExit();
   return std::make_shared<JwtAuthenticator>(std::move(options), std::move(file));
 }
 

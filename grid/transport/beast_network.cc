@@ -7,7 +7,6 @@
 #include "grid/transport/dialler.h"
 #include "grid/transport/dns_records.h"
 #include "grid/transport/listener.h"
-#include "grid/transport/openssl_check.h"
 
 namespace grid {
 namespace {
@@ -45,11 +44,6 @@ absl::StatusOr<std::shared_ptr<Network>> MakeBeastNetwork(TlsOptions tls, Transp
                                                           std::shared_ptr<LogSink> log) {
   auto certificates = internal::Certificates::Open(std::move(tls), clock, log);
   if (!certificates.ok()) return certificates.status();
-  // The node can still serve HTTP and call itself.
-  if (const absl::Status usable = internal::CheckOpenSsl(); !usable.ok() && log != nullptr) {
-    log->Log(LogLevel::kError,
-             "connections to other nodes will fail: " + std::string(usable.message()));
-  }
   return std::make_shared<BeastNetwork>(
       std::make_shared<const internal::BeastConfig>(internal::BeastConfig{
           *std::move(certificates), limits, sockets, std::move(clock), std::move(log)}));

@@ -5,6 +5,7 @@
 
 #include <openssl/x509v3.h>
 #include <boost/asio/buffer.hpp>
+#include <boost/asio/ssl/detail/openssl_init.hpp>
 #include <boost/asio/ssl/verify_mode.hpp>
 #include <boost/system/system_error.hpp>
 #include <chrono>
@@ -28,6 +29,10 @@ using boost::system::error_code;
 constexpr char kOptions[] = "TlsOptions::";
 // The authorities of a whole system take 200 KiB.
 constexpr size_t kMaxFileBytes = size_t{16} << 20;
+
+// Each new ssl::context copies a static shared_ptr of Asio's. This reference keeps its count alive
+// for a first TLS dial during exit. It calls nothing in OpenSSL 3.
+[[gnu::used]] const auto* const kAsioSslReference = new ssl::detail::openssl_init<>;
 
 absl::Status FileError(std::string_view option, std::string_view file, std::string_view why) {
   return absl::InvalidArgumentError(
@@ -270,6 +275,7 @@ absl::StatusOr<Certificates::Loaded> Certificates::LoadChecked(const Loaded* cur
 }
 
 absl::StatusOr<Certificates::Loaded> Certificates::Load(uint64_t version) {
+  KeepOpenSslAtExit();
   Loaded loaded;
   loaded.version = version;
   std::optional<TextFile> certificate, key, authorities;

@@ -23,7 +23,6 @@
 #include "grid/loop/loop_timer.h"
 #include "grid/transport/channel.h"
 #include "grid/transport/http_io.h"
-#include "grid/transport/openssl_check.h"
 #include "grid/transport/spawn.h"
 #include "grid/transport/tcp_connector.h"
 #include "grid/transport/tls_client.h"
@@ -138,7 +137,6 @@ class DialAttempt final : public std::enable_shared_from_this<DialAttempt> {
 
   asio::awaitable<absl::Status> Upgrade() {
     step_ = "the HTTP upgrade";
-    if (absl::Status usable = CheckOpenSsl(); !usable.ok()) co_return usable;
     const std::string key = NewWebSocketKey();
     http::request_header<> upgrade;
     upgrade.method(http::verb::get);

@@ -1,10 +1,10 @@
 #include "grid/transport/frame_writer.h"
 
-#include <openssl/rand.h>
+#include <unistd.h>
 
 #include <algorithm>
 #include <cassert>
-#include <new>
+#include <random>
 #include <utility>
 
 namespace grid::internal {
@@ -20,6 +20,13 @@ std::string_view FitReason(std::string_view reason) {
 }
 
 }  // namespace
+
+void FillWithEntropy(MutableBytes bytes) {
+  if (getentropy(bytes.data(), bytes.size()) == 0) return;
+  // A sandbox may refuse the system call.
+  std::random_device device;
+  for (uint8_t& byte : bytes) byte = static_cast<uint8_t>(device());
+}
 
 void FrameWriter::SetMessage(MutableBytes message) {
   assert(!has_message());
@@ -133,7 +140,8 @@ void FrameWriter::Advance(size_t size) {
 MaskingKey FrameWriter::NextKey() {
   // Section 5.3: not to be predicted. Many at once, as each call of the generator costs the same.
   if (keys_used_ == keys_.size()) {
-    if (RAND_bytes(keys_[0].data(), sizeof(keys_)) != 1) throw std::bad_alloc();
+    static_assert(sizeof(keys_) <= 256, "the limit of getentropy");
+    FillWithEntropy({reinterpret_cast<uint8_t*>(keys_.data()), sizeof(keys_)});
     keys_used_ = 0;
   }
   return keys_[keys_used_++];

@@ -23,6 +23,10 @@
 
 namespace grid::internal {
 
+// Fills `bytes` with unpredictable values, for the keys of handshakes and masks. Any thread, also
+// while the process exits.
+void FillWithEntropy(MutableBytes bytes);
+
 // The payload of a ping, pong or close frame.
 struct ControlPayload {
   std::array<uint8_t, kMaxControlPayload> bytes;
@@ -35,7 +39,7 @@ class FrameWriter {
   // For sendmsg: what is left of headers and payloads. None is empty.
   using Buffers = std::span<const boost::asio::const_buffer>;
 
-  // `to_server`: payloads are masked, in place, with keys of OpenSSL's generator.
+  // `to_server`: payloads are masked, in place, with random keys.
   explicit FrameWriter(bool to_server) : to_server_(to_server), masks_(to_server) {}
 
   // From now on the key is 0.

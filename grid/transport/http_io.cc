@@ -1,6 +1,5 @@
 #include "grid/transport/http_io.h"
 
-#include <openssl/rand.h>
 #include <openssl/sha.h>
 
 #include <algorithm>
@@ -9,6 +8,7 @@
 
 #include "absl/strings/escaping.h"
 #include "absl/strings/str_cat.h"
+#include "grid/transport/frame_writer.h"
 
 namespace grid::internal {
 namespace {
@@ -76,16 +76,22 @@ template asio::awaitable<error_code> ReadHttp(Channel&, beast::flat_buffer&,
                                               beast::http::basic_parser<false>&, HttpPart);
 
 std::string NewWebSocketKey() {
-  // It only keeps caches from answering, so a failure of the generator does no harm.
   std::array<unsigned char, 16> key = {};
-  RAND_bytes(key.data(), key.size());
+  FillWithEntropy(key);
   return InBase64(key);
 }
 
 std::string WebSocketAccept(std::string_view key) {
   const std::string text = std::string(key) + "258EAFA5-E914-47DA-95CA-C5AB0DC85B11";
   std::array<unsigned char, SHA_DIGEST_LENGTH> digest = {};
-  SHA1(reinterpret_cast<const unsigned char*>(text.data()), text.size(), digest.data());
+  // Unlike SHA1() and EVP, these functions use no state that OpenSSL frees at exit.
+#pragma GCC diagnostic push
+#pragma GCC diagnostic ignored "-Wdeprecated-declarations"
+  SHA_CTX context;
+  SHA1_Init(&context);
+  SHA1_Update(&context, text.data(), text.size());
+  SHA1_Final(digest.data(), &context);
+#pragma GCC diagnostic pop
   return InBase64(digest);
 }
 

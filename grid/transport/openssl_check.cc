@@ -1,18 +1,13 @@
 #include "grid/transport/openssl_check.h"
 
+#include <openssl/crypto.h>
 #include <openssl/err.h>
-#include <openssl/rand.h>
-#include <openssl/sha.h>
 
 #include "absl/strings/str_cat.h"
 
 namespace grid::internal {
 
-absl::Status CheckOpenSsl() {
-  unsigned char byte = 0, digest[SHA_DIGEST_LENGTH];
-  if (RAND_bytes(&byte, 1) != 1) return NoOpenSslProvider("random numbers");
-  return SHA1(&byte, 1, digest) == nullptr ? NoOpenSslProvider("SHA-1") : absl::OkStatus();
-}
+void KeepOpenSslAtExit() { OPENSSL_init_crypto(OPENSSL_INIT_NO_ATEXIT, nullptr); }
 
 absl::Status NoOpenSslProvider(absl::string_view need) {
   ERR_clear_error();  // the next TLS operation of this thread would take it for its own

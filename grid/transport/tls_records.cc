@@ -27,11 +27,12 @@ namespace asio = boost::asio;
 constexpr size_t kReadAhead = size_t{64} << 10;
 constexpr size_t kWriteBehind = size_t{64} << 10;
 
-// The memory that this thread has used last. Most connections have no encrypted bytes that wait, and so
-// need none of their own.
-thread_local std::vector<char> spare_received;
+enum class SpareUse { kReceiving, kSending };
 
-// The same for bytes to send. A program may still make calls while its thread is ending.
+// Swaps `bytes` with the memory that this thread has used last. Most connections have no encrypted
+// bytes that wait, and so need no memory of their own. Does nothing once the thread has destroyed its
+// variables: the destructor of a global object may still make calls.
+template <SpareUse kUse>
 void SwapWithSpare(std::vector<char>& bytes) {
   struct Spare {
     std::vector<char> bytes;
@@ -84,7 +85,7 @@ class RecordCutter {
 }  // namespace
 
 void TlsRecords::ReserveReceived() {
-  if (received_.empty()) std::swap(received_, spare_received);
+  if (received_.empty()) SwapWithSpare<SpareUse::kReceiving>(received_);
   received_.resize(kReadAhead);
   read_ = 0;
 }
@@ -122,7 +123,7 @@ int TlsRecords::Receive(BIO* bio, char* out, int size) {
 
 int TlsRecords::Send(BIO* bio, const char* bytes, int size) {
   auto& self = *static_cast<TlsRecords*>(BIO_get_data(bio));
-  if (self.unsent_.empty()) SwapWithSpare(self.unsent_);
+  if (self.unsent_.empty()) SwapWithSpare<SpareUse::kSending>(self.unsent_);
   self.unsent_.insert(self.unsent_.end(), bytes, bytes + size);
   return size;
 }
@@ -170,7 +171,10 @@ size_t TlsRecords::Read(MutableBytes into, error_code& ec) {
         read_ == filled_ && (ec ? ec == asio::error::would_block
                                 : socket_was_emptied_ && SSL_has_pending(session_.get()) == 0);
   }
-  if (read_ == filled_ && !received_.empty()) spare_received = std::exchange(received_, {});
+  if (read_ == filled_ && !received_.empty()) {
+    std::vector<char> used = std::exchange(received_, {});
+    SwapWithSpare<SpareUse::kReceiving>(used);
+  }
   // The session answers a change of keys by itself. What is left goes with the next Write.
   if (error_code ignored; !ended_) Flush(/*more=*/false, ignored);
   if (total > 0 && ec != asio::error::would_block) read_error_ = ec;
@@ -216,7 +220,7 @@ void TlsRecords::Flush(bool more, error_code& ec) {
   if (unsent_.empty()) return;
   sent_ = 0;
   unsent_.clear();
-  SwapWithSpare(unsent_);
+  SwapWithSpare<SpareUse::kSending>(unsent_);
   std::vector<char>().swap(unsent_);  // what another connection has left there
 }
 

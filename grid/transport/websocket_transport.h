@@ -3,7 +3,7 @@
 // read where it arrived and written from where it was encoded.
 //
 // Each write is attempted at once. The kernel usually accepts all of it, so the next batch can
-// follow in the same event. Masking keys come from OpenSSL's random generator, until the handshake
+// follow in the same event. Masking keys come from the system's generator, until the handshake
 // has enabled `unmasked`. Of several pending pings, only the last gets a pong. The receive buffer
 // shrinks after a second without a large read.
 #ifndef GRID_GRID_TRANSPORT_WEBSOCKET_TRANSPORT_H_

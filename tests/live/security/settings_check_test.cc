@@ -176,20 +176,22 @@ TEST(SettingsCheck, ACrlAndAMissingAudienceAreLoggedOnlyAtARealStart) {
   }
 }
 
-TEST(SettingsCheck, OpenSslWithoutAProviderIsNamedAsTheCause) {
+TEST(SettingsCheck, OpenSslWithoutAProviderFailsOnlyTlsAndIsNamedAsTheCause) {
   const TempDir dir;
   const Names names;
   const TestCertificates ca("ca");
   WriteFile(dir.File("cnf"), "openssl_conf=a\n[a]\nproviders=p\n[p]\nbase=b\n[b]\nactivate=1\n");
   const std::unique_ptr<Process> node = StartNode({"--local", names.node});
-  for (const Arguments& command :
-       {Arguments{kGridnode, "--local", names.other, "--tls-ca", ca.ca_file()},
-        Arguments{kGridnode, "--local", names.other, "--check"},
-        Arguments{kGridctl, "call", "78", "--remote", names.node, "--timeout", "1s"}}) {
-    const Result result =
-        RunProgram(Arguments{"/usr/bin/env", "OPENSSL_CONF=" + dir.File("cnf")} + command);
-    EXPECT_EQ(result.status, 1);
-    EXPECT_THAT(result.err, HasSubstr("OpenSSL has no usable provider"));
+  const auto run = [&](const Arguments& command) {
+    return RunProgram(Arguments{"/usr/bin/env", "OPENSSL_CONF=" + dir.File("cnf")} + command);
+  };
+  const Result tls = run({kGridnode, "--local", names.other, "--tls-ca", ca.ca_file()});
+  EXPECT_EQ(tls.status, 1);
+  EXPECT_THAT(tls.err, HasSubstr("OpenSSL has no usable provider"));
+  for (const Arguments& command : {Arguments{kGridnode, "--local", names.other, "--check"},
+                                   Arguments{kGridctl, "call", "78", "--remote", names.node}}) {
+    const Result plain = run(command);
+    EXPECT_EQ(plain.status, 0) << plain.err;
   }
 }
 
