@@ -141,6 +141,8 @@ set_target_properties(
 )
 add_dependencies(live_tests own_proto_plugin shared_proto_plugin)
 
+add_subdirectory(races EXCLUDE_FROM_ALL)
+
 # The rules of the tree, and the scripts that hold it to them.
 find_package(Python3 REQUIRED COMPONENTS Interpreter)
 add_test(NAME check_layers COMMAND Python3::Interpreter "${PROJECT_SOURCE_DIR}/tools/dev/check_layers.py")

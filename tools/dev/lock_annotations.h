@@ -56,6 +56,7 @@ template <typename Mutex>
 class __attribute__((scoped_lockable)) shared_lock : public plain_shared_lock<Mutex> {
  public:
   explicit shared_lock(Mutex& mutex) __attribute__((acquire_shared_capability(mutex)));
+  shared_lock(Mutex& mutex, try_to_lock_t) __attribute__((acquire_shared_capability(mutex)));
   ~shared_lock() __attribute__((release_capability()));
 
   void lock() __attribute__((acquire_shared_capability()));
