@@ -204,7 +204,7 @@ class BenchTest(unittest.TestCase):
         self.bench("--quick", "--only", "^list.*(grid|threads|grpc)$", "--repetitions", "2",
                    "--markdown", str(page), "--readme", str(readme))
         self.assertIn("| 200 (100–300) | 450 (150–750) | 1,000 | callback, Protobuf |", page.read_text())
-        self.assertIn("I/O threads | 450 | 2.00 (1.50–2.50) |", page.read_text())
+        self.assertIn("I/O threads | 2.00 (1.50–2.50) |", page.read_text())
         self.assertIn("| 200 | 450 | 1,000 | callback, Protobuf |", readme.read_text())
 
     def test_compilation_runs_once_with_the_command_of_the_build_tree(self) -> None:
@@ -413,10 +413,10 @@ class Documents(unittest.TestCase):
             self.assertNotEqual(result.stdout, "", command)
 
     def test_options(self):
-        text = (ROOT / PAGE).read_text(encoding="utf-8")
+        text = (ROOT / "bench/README.md").read_text(encoding="utf-8")
         shown = {option for _, command in self.commands() for option in command[1:]
                  if option.startswith("--")}
-        section = text[text.index("## Running"):text.index("## Method")]
+        section = text[text.index("## Options"):text.index("## The further rows")]
         named = shown | set(re.findall(r"`(--[a-z-]+)", section))
         self.assertEqual(named, set(re.findall(r"--[a-z][a-z-]+", self.help())) - {"--help"})
 

@@ -20,6 +20,12 @@ def number(value: float | None) -> str:
     return f"{rounded:,.{digits}f}"
 
 
+def two_digits(value: float) -> str:
+    """For the headline's figures, whose rounds differ too much for a third digit."""
+    rounded = float(f"{value:.2g}")
+    return f"{rounded:,.0f}" if rounded >= 10 else f"{rounded:#.2g}"
+
+
 def rate(value: float | None) -> str:
     if value is None:
         return ""
@@ -43,7 +49,11 @@ def with_range(value: Spread | None) -> str:
 def headline(run: Run, brief: bool = False) -> Table:
     """The brief table is the README's. It has fewer rows, and no ranges."""
     def cell(case: Case, key: str) -> str:
-        return number(run.median(case).get(key)) if brief else with_range(spread(run.values(case, key)))
+        value = spread(run.values(case, key))
+        if value is None:
+            return ""
+        median, low, high = map(two_digits, (value.median, value.low, value.high))
+        return median if brief or low == high else f"{median} ({low}–{high})"
 
     titles = ["grid", "grid on I/O threads", "gRPC", "gRPC's form", "ZeroMQ", "Cap'n Proto", "plain TCP"]
     rows = [["load", "figure", *titles]]
@@ -60,9 +70,8 @@ def headline(run: Run, brief: bool = False) -> Table:
 
 
 def faster_listings(run: Run) -> Table:
-    return [["[change](#getting-more-speed)", "calls/s", "rate vs the default", "server CPU per call vs the default"],
-            *([title, number(run.median(case)["rps"]),
-               *(with_range(run.ratio(case, cases.LISTING, key)) for key in ("rps", "server_cpu_us"))]
+    return [["[change](#getting-more-speed)", "rate vs the default", "server CPU per call vs the default"],
+            *([title, *(with_range(run.ratio(case, cases.LISTING, key)) for key in ("rps", "server_cpu_us"))]
               for title, case in cases.FASTER_LISTINGS.items() if run.median(case))]
 
 
