@@ -1,11 +1,21 @@
 // PeerWatch: follows the peers and clients of a Manager as they connect and disconnect.
 //
 //   grid::PeerWatch watch = manager.WatchPeers([&](const grid::PeerEvent& event) {
-//     if (event.kind == grid::PeerEvent::Kind::kRestarted) locks.ReleaseAllOf(event.peer.host);
+//     if (event.kind == grid::PeerEvent::Kind::kDisconnected) {
+//       sessions.StartGracePeriod(event.peer.instance);
+//     } else {
+//       sessions.OpenOrResume(event.peer.instance);
+//     }
 //   });
 //
 // The function runs on one of the manager's I/O threads, one event at a time, and must not block.
 // The events of one name alternate: kConnected or kRestarted, then kDisconnected.
+//
+// A watch that exists when a connection is made gets its kConnected or kRestarted before any handler
+// of that connection starts. kDisconnected does not wait for handlers, so they may run after it.
+//
+// Key a caller's state by its instance, not by its name: after kRestarted, the earlier process may
+// still be alive. grid/docs/caller-state.md has a whole lock server.
 #ifndef GRID_GRID_PEER_WATCH_H_
 #define GRID_GRID_PEER_WATCH_H_
 
