@@ -140,7 +140,7 @@ struct Block {
 constexpr grid::SingleHandler<Block, grid::NoPayload> kWrite{grid::HandlerId{4}.Ordered()};
 
 // Many threads may call this at once, for different blocks.
-absl::Status WriteBlock(const grid::Requester& disk, const Block& block,
+absl::Status WriteBlock(const grid::Connection& disk, const Block& block,
                         std::chrono::milliseconds timeout) {
   const grid::RequestOptions options{.wait_for_ready = true,
                                      .deadline = std::chrono::steady_clock::now() + timeout};
@@ -148,6 +148,7 @@ absl::Status WriteBlock(const grid::Requester& disk, const Block& block,
     absl::Status status = kWrite.CallBlocking(disk, block, options).status();
     if (!absl::IsUnavailable(status) || grid::DeliveryOf(status) == grid::Delivery::kExecuted)
       return status;
+    if (disk.state() == grid::ConnectionState::kShutdown) return status;
     if (std::chrono::steady_clock::now() >= options.deadline) return status;
     std::this_thread::sleep_for(10ms);
   }
@@ -383,6 +384,17 @@ TEST(ManualWriters, WriteEndsWithTheHandlersErrorOrAtItsDeadline) {
   pair.server->Stop();
   ASSERT_TRUE(live::WaitUntil([&] { return pair.client->Connections().empty(); }));
   EXPECT_EQ(WriteBlock(pair.peer, {}, 50ms).code(), absl::StatusCode::kDeadlineExceeded);
+}
+
+TEST(ManualWriters, WriteEndsWhenItsManagerStops) {
+  live::DefaultPair pair;
+  pair.Connect();
+  pair.server->Stop();
+  auto write =
+      std::async(std::launch::async, [&] { return WriteBlock(pair.peer, {}, 2 * live::kLimit); });
+  pair.client->Stop();
+  ASSERT_EQ(write.wait_for(live::kLimit), std::future_status::ready);
+  EXPECT_EQ(write.get().code(), absl::StatusCode::kUnavailable);
 }
 
 void ExpectJoin(const std::string& leader_url, const std::string& new_url) {
