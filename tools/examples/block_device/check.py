@@ -103,6 +103,13 @@ class Trial:
         self.start(f"server{replica}", self.options.bin / "disk_server", self.urls[replica], f"disk{replica}",
                    *(f"certs/{name}" for name in files))
 
+    def check_start_error(self) -> None:
+        """Without -f, nbdkit must fail before it becomes a daemon."""
+        self.start("daemon", "nbdkit", "--unix", "daemon.sock", self.options.bin / "block_device_plugin.so")
+        self.end("daemon", expected=(1,))
+        if "server=URL" not in (self.folder / "daemon.log").read_text():
+            raise Failure("nbdkit did not say why it failed to start")
+
     def start_device(self) -> None:
         parameters = [f"server={url}" for url in self.urls] + (["rebuild=off"] if self.options.no_rebuild else [])
         if self.tls:
@@ -113,6 +120,7 @@ class Trial:
         for replica in REPLICAS:
             (self.folder / f"disk{replica}").write_bytes(bytes(DISK_BYTES))
             self.start_server(replica)
+        self.check_start_error()
         self.start("nbdkit", "nbdkit", "--exit-with-parent", "--unix", "nbd.sock", "--pidfile", "nbd.pid",
                    self.options.bin / "block_device_plugin.so", *parameters)
         self.wait_for("nbdkit's socket", (self.folder / "nbd.pid").exists)

@@ -7,6 +7,7 @@
 #include <algorithm>
 #include <cerrno>
 #include <iostream>
+#include <memory>
 
 #include "grid/manager.h"
 #include "grid/serve.h"
@@ -47,7 +48,10 @@ struct Disk {
             fallocate(fd, FALLOC_FL_PUNCH_HOLE | FALLOC_FL_KEEP_SIZE, range.offset, range.size),
             "fallocate");
       case Operation::kFlush:
-        return status(fdatasync(fd), "fdatasync");
+        return flush_error->Run([&] { return status(fdatasync(fd), "fdatasync"); });
+      case Operation::kClearFlushError:
+        flush_error->Clear();
+        return absl::OkStatus();
       default:
         return absl::InvalidArgumentError("unknown kind of operation");
     }
@@ -77,6 +81,7 @@ struct Disk {
 
   int fd;
   uint64_t size;
+  std::shared_ptr<FlushError> flush_error = std::make_shared<FlushError>();
 };
 
 absl::Status ServeDisk(const char* url, const char* file, const grid::TlsFiles& tls) {

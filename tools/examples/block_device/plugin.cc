@@ -6,11 +6,16 @@
 #include <nbdkit-plugin.h>
 
 #include <cerrno>
+#include <filesystem>
+#include <memory>
 #include <optional>
 #include <string>
+#include <string_view>
+#include <system_error>
 #include <thread>
 
 #include "absl/functional/function_ref.h"
+#include "grid/base/log.h"
 #include "tools/examples/block_device/device.h"
 
 namespace block_device {
@@ -28,6 +33,21 @@ std::optional<Device> device;
 std::thread rebuilder;
 std::atomic<bool> stopping = false;
 
+// nbdkit writes to standard error, or to syslog once it is a daemon.
+class NbdkitLog final : public grid::LogSink {
+ public:
+  void Log(grid::LogLevel level, std::string_view message) override {
+    if (level >= grid::LogLevel::kWarning) nbdkit_error("%s", std::string(message).c_str());
+  }
+};
+
+// A daemon changes its working directory.
+std::string Absolute(const std::string& path) {
+  std::error_code error;
+  const std::filesystem::path absolute = std::filesystem::absolute(path, error);
+  return error ? path : absolute.string();
+}
+
 int ToNbdkit(const absl::Status& status) {
   if (status.ok()) return 0;
   nbdkit_error("%s", std::string(status.message()).c_str());
@@ -39,11 +59,11 @@ absl::Status Configure(const std::string& key, const std::string& value) {
   if (key == "server") {
     servers.push_back(value);
   } else if (key == "certificate") {
-    tls.certificate_file = value;
+    tls.certificate_file = Absolute(value);
   } else if (key == "key") {
-    tls.key_file = value;
+    tls.key_file = Absolute(value);
   } else if (key == "ca") {
-    tls.ca_file = value;
+    tls.ca_file = Absolute(value);
   } else if (key == "rebuild" && value == "off") {
     rebuilds = false;
   } else {
@@ -62,9 +82,10 @@ void KeepRebuilding() {
   }
 }
 
-absl::Status Start() {
+absl::Status Connect() {
   if (servers.size() != kReplicas) return absl::InvalidArgumentError("give server=URL three times");
-  manager.emplace(grid::ManagerOptions{.client = true, .tls = tls});
+  const auto log = std::make_shared<NbdkitLog>();
+  manager.emplace(grid::ManagerOptions{.client = true, .tls = tls, .log = log});
   const absl::StatusOr<grid::PeerGroup> group = grid::PeerGroup::Of(*manager, servers);
   if (!group.ok()) return group.status();
   if (absl::Status started = manager->Start(); !started.ok()) return started;
@@ -75,17 +96,21 @@ absl::Status Start() {
     if (size.value != sizes->front().value)
       return absl::FailedPreconditionError("the servers' files differ in size");
   }
-  device.emplace(*manager, *group, sizes->front().value);
-  if (rebuilds) rebuilder = std::thread(KeepRebuilding);
+  device.emplace(*manager, *group, sizes->front().value, log);
   return absl::OkStatus();
+}
+
+void Disconnect() {
+  if (manager.has_value()) manager->Stop();  // the device's callbacks use the manager
+  manager.reset();
+  device.reset();
 }
 
 void Stop() {
   stopping = true;
   if (rebuilder.joinable()) rebuilder.join();
   if (device.has_value()) device->AwaitReplicas();
-  manager.reset();
-  device.reset();
+  Disconnect();
 }
 
 // Calls have short timeouts, so a pause of this machine fails them at all replicas.
@@ -93,7 +118,8 @@ int WithRetries(absl::FunctionRef<absl::Status()> attempt) {
   const auto end = std::chrono::steady_clock::now() + kGiveUpAfter;
   for (;; std::this_thread::sleep_for(kPause)) {
     const absl::Status status = attempt();
-    if (status.ok() || std::chrono::steady_clock::now() >= end) return ToNbdkit(status);
+    if (status.ok() || IsLost(status) || std::chrono::steady_clock::now() >= end)
+      return ToNbdkit(status);
   }
 }
 
@@ -113,10 +139,17 @@ nbdkit_plugin Describe() {
   plugin.config = [](const char* key, const char* value) {
     return ToNbdkit(Configure(key, value));
   };
-  // A manager's threads would not survive nbdkit's fork.
+  // Only an error before nbdkit's fork reaches the terminal and the exit status. A manager's threads
+  // would not survive the fork, so the plugin connects twice.
+  plugin.get_ready = [] {
+    const absl::Status status = Connect();
+    Disconnect();
+    return ToNbdkit(status);
+  };
   plugin.after_fork = [] {
-    const absl::Status status = Start();
-    if (!status.ok()) Stop();
+    const absl::Status status = Connect();
+    if (!status.ok()) Disconnect();
+    if (status.ok() && rebuilds) rebuilder = std::thread(KeepRebuilding);
     return ToNbdkit(status);
   };
   plugin.cleanup = Stop;

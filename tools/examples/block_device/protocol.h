@@ -3,7 +3,10 @@
 #define GRID_TOOLS_EXAMPLES_BLOCK_DEVICE_PROTOCOL_H_
 
 #include <cstdint>
+#include <mutex>
 
+#include "absl/functional/function_ref.h"
+#include "absl/status/status.h"
 #include "handlers/single_handler.h"
 #include "handlers/stream_handler.h"
 #include "serialization/attachment.h"
@@ -20,11 +23,30 @@ struct Range {
 };
 
 struct Operation {
-  enum Kind { kNoOp, kWrite, kTrim, kFlush };
+  enum Kind { kNoOp, kWrite, kTrim, kFlush, kClearFlushError };
 
   int kind = kNoOp;
   Range range = {};
   MSGPACK_DEFINE(kind, range);
+};
+
+// A server's failed flush. Linux reports the failure once and drops the unwritten pages, but the
+// client may miss that response. So flushes fail with kDataLoss until it sends kClearFlushError.
+class FlushError {
+ public:
+  absl::Status Run(absl::FunctionRef<absl::Status()> flush) {
+    const std::lock_guard lock(mutex_);
+    if (error_.ok()) error_ = flush();
+    return error_.ok() ? error_ : absl::DataLossError(error_.message());
+  }
+  void Clear() {
+    const std::lock_guard lock(mutex_);
+    error_ = absl::OkStatus();
+  }
+
+ private:
+  std::mutex mutex_;
+  absl::Status error_;
 };
 
 using Change = grid::WithAttachment<Operation>;
