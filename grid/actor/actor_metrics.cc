@@ -114,6 +114,8 @@ constexpr FieldMetric<ActorStats> kActors[] = {
      &ActorStats::stop_hooks_failed},
     {{"actor_stuck", kGauge, "Actors whose handler still runs well past the deadline of its call"},
      &ActorStats::stuck},
+    {{"actor_revivals_waiting", kGauge, "Lost actors that wait to be started again"},
+     &ActorStats::revivals_waiting},
 };
 
 constexpr MetricFamily kResidentsByKind{"actor_residents_by_kind", kGauge,

@@ -86,6 +86,7 @@ struct ActorStats {
   uint64_t stuck = 0;  // gauge: actors whose handler still runs 5 s after the deadline of its call
   // The milliseconds past that deadline, of the 100 names with most. Not a metric.
   std::map<std::string, uint64_t> stuck_by_name = {};
+  uint64_t revivals_waiting = 0;  // gauge: actors that Kind::revive has yet to start again
 };
 
 }  // namespace grid

@@ -59,6 +59,10 @@ absl::Status Kind::Check() const {
     status.Update(absl::InvalidArgumentError(
         "rebalance: needs Activation::OnCall, and the placement spread, random or round-robin"));
   }
+  if (revive && !(activation.on_call() && options.holding == Holding::kExclusive)) {
+    status.Update(
+        absl::InvalidArgumentError("revive: needs Activation::OnCall and exclusive names"));
+  }
   if (replace_rate < 1 || replace_rate > 10'000) {
     status.Update(absl::InvalidArgumentError("replace_rate: must be 1 to 10000"));
   }
@@ -122,13 +126,14 @@ std::string KindTable::PathsStartedByCalls() const {
 }
 
 Attributes KindTable::MemberAttributes() const {
-  std::string supervised, placements, versions;
+  std::string supervised, placements, versions, revived;
   std::map<std::string, std::vector<size_t>> by_placement;
   size_t position = 0;
   for (const auto& [path, kind] : kinds_) {
     if (kind.activation.count() != nullptr || kind.activation.each_member()) {
       absl::StrAppend(&supervised, supervised.empty() ? "" : ",", path);
     }
+    if (kind.revive) absl::StrAppend(&revived, revived.empty() ? "" : ",", path);
     if (kind.placement != Placement::Spread())
       by_placement[kind.placement.ToString()].push_back(position);
     ++position;
@@ -142,11 +147,10 @@ Attributes KindTable::MemberAttributes() const {
         absl::StrCat(placements.empty() ? "" : "\n", absl::StrJoin(kinds, ","), " ", placement);
     if (placements.size() + line.size() <= kMaxAttributeValueBytes) placements += line;
   }
-  Attributes attributes = {{Member::kKinds, Paths()},
-                           {Member::kStartedByCalls, PathsStartedByCalls()},
-                           {Member::kSupervised, supervised},
-                           {Member::kPlacements, placements},
-                           {Member::kVersions, versions}};
+  Attributes attributes = {
+      {Member::kKinds, Paths()},         {Member::kStartedByCalls, PathsStartedByCalls()},
+      {Member::kSupervised, supervised}, {Member::kPlacements, placements},
+      {Member::kVersions, versions},     {internal::kRevivedKinds, revived}};
   std::erase_if(attributes, [](const auto& attribute) { return attribute.second.empty(); });
   return attributes;
 }

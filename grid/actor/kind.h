@@ -41,6 +41,8 @@ struct PluginFile {
   int descriptor = -1;
   void* library = nullptr;  // from dlopen
 };
+// A member's attribute: the paths of its kinds with Kind::revive, separated by commas.
+inline constexpr char kRevivedKinds[] = "grid-revives";
 }  // namespace internal
 
 // The parameters of a start, by key. Their number and size have the same limits as attributes. The
@@ -168,6 +170,12 @@ struct Kind {
   size_t replace_rate = 100;
   // For the library: the plugin that the process of an isolated actor must load.
   const internal::PluginFile* plugin = nullptr;
+  // For a Node: an actor is started again, without a call and without start parameters, when it has
+  // ended with its member or its lease, or was not moved at its member's stop. An actor that has idled
+  // out or was stopped stays down, unless that happened just before or during a failure. The hosts keep
+  // the names in memory, so a restart of all hosts forgets them. This needs Activation::OnCall and
+  // exclusive names.
+  bool revive = false;
 
   // kInvalidArgument names the field.
   absl::Status Check() const;
@@ -190,7 +198,7 @@ class KindTable {
   std::string Paths() const;
   // For Member::kStartedByCalls.
   std::string PathsStartedByCalls() const;
-  // Those two, Member::kSupervised, kPlacements and kVersions, unless they are empty.
+  // Those two, Member::kSupervised, kPlacements, kVersions and kRevivedKinds, unless they are empty.
   Attributes MemberAttributes() const;
 
  private:

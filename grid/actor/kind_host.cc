@@ -193,6 +193,7 @@ void KindHost::Core::Start(StartArguments arguments, Completion<StartAnswer> com
   }
   ActorOptions options = kind->options;
   options.kind_version = kind->version;
+  if (kind->revive) options.attributes[internal::kReviveMark] = internal::kMarkStarting;
   if (options.idle.count() == 0) options.idle = kind->activation.idle();
   for (const auto& [key, value] : VisibleParameters(arguments.parameters)) {
     options.attributes.insert_or_assign(kParameterPrefix + key, value);

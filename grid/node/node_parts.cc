@@ -9,6 +9,7 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
 #include "grid/actor/internal/supervise/rebalancer.h"
+#include "grid/actor/internal/supervise/reviver.h"
 #include "grid/directory/internal/election/election_rounds.h"
 #include "grid/directory/internal/server/registry_host.h"
 #include "grid/loop/io_strand.h"
@@ -84,6 +85,7 @@ NodeParts::NodeParts(boost::asio::io_context& io, const NodeOptions& options)
 NodeParts::~NodeParts() {
   report_->Close();
   discovery_.reset();
+  revivers_.clear();
   patrols_.clear();
   rebalancer_.reset();
   starter_.reset();
@@ -215,6 +217,7 @@ absl::Status NodeParts::MakeMembers(Manager& manager, std::shared_ptr<ProgramRep
       });
   if (options_.client) return served;
   HoldMarkers();
+  UpdateRevivers();
   served.Update(drain_->Serve(manager));
   served.Update(ServeCluster(manager, members_, actors_));
   served.Update(ServeMemberReports(manager, actors_, report_, std::move(program)));
@@ -225,6 +228,25 @@ void NodeParts::StartRebalancer() {
   rebalancer_ = std::make_shared<Rebalancer>(io_, clock_, kinds_->kinds(), actors_->host(),
                                              *starter_, members_->gossip());
   has_rebalancer_ = true;
+}
+
+void NodeParts::UpdateRevivers() {
+  for (const auto& [path, kind] : kinds_->kinds().kinds()) {
+    if (!kind.revive) {
+      revivers_.erase(path);
+    } else if (!revivers_.contains(path)) {
+      const Reviver::Options options{.io = io_,
+                                     .clock = *clock_,
+                                     .directory = directory(),
+                                     .members = *members_,
+                                     .host = *kinds_,
+                                     .starter = *starter_,
+                                     .waiting = revivals_waiting_,
+                                     .log = GuardedLog(options_.manager.log),
+                                     .max_names = static_cast<size_t>(options_.max_names)};
+      revivers_[path] = std::make_shared<Reviver>(kind.path, options);
+    }
+  }
 }
 
 void NodeParts::HoldMarkers() {
@@ -267,6 +289,7 @@ absl::Status NodeParts::AddKinds(const KindTable& added) {
   // These parts are destroyed by a later event of `io_`.
   PostTo(io_, [this, needs_rebalancer] {
     HoldMarkers();
+    UpdateRevivers();
     if (rebalancer_ != nullptr) return rebalancer_->SetKinds(kinds_->kinds());
     if (needs_rebalancer) StartRebalancer();
   });
@@ -411,6 +434,7 @@ void NodeParts::AddStats(NodeStats* stats) const {
   stats->membership = members_->Stats();
   stats->actors = actors_->Stats();
   if (has_rebalancer_) stats->actors->rebalanced = rebalancer_->moved();
+  stats->actors->revivals_waiting = revivals_waiting_;
   stats->kinds = kinds_->Stats();
   if (processes_ != nullptr) stats->isolated = processes_->Stats();
 }

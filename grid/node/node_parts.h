@@ -38,6 +38,7 @@ namespace grid::internal {
 
 class ClusterDiscovery;
 class Rebalancer;
+class Reviver;
 
 // The options of a client with the name `local` that connects to the member with these
 // IsolatedProcessesOptions::node_settings, and has its credentials.
@@ -96,6 +97,8 @@ class NodeParts {
                          std::shared_ptr<const ProcessId> process);
   bool VoteCounts() const;
   void StartRebalancer();
+  // Keeps one Reviver for each present kind with Kind::revive.
+  void UpdateRevivers();
   // Holds the markers of the present Kind::subscriptions, and releases all others.
   void HoldMarkers();
   absl::Status MakeActors(Manager& manager, KindTable kinds);
@@ -124,6 +127,8 @@ class NodeParts {
   std::shared_ptr<Rebalancer> rebalancer_;                  // null: no kind asks for it
   std::atomic<bool> has_rebalancer_{false};                 // for other threads than that of `io_`
   std::map<std::string, std::unique_ptr<Patrol>> patrols_;  // by the path of the kind
+  std::atomic<uint64_t> revivals_waiting_{0};
+  std::map<std::string, std::shared_ptr<Reviver>> revivers_;  // by the path of the kind
 };
 
 }  // namespace grid::internal

@@ -1,16 +1,22 @@
-// A chat that survives a deployment: three members and a client in one process.
+// A chat that survives a deployment and a crash: a client, and three members in processes of their own.
 //
 // Each user is an actor that subscribes to the room's topic when it starts. The members restart in turn
 // while the client publishes. A member that stops starts its users on the other members, and the
 // publisher keeps their lines in the meantime. So each user receives every line once, and in order.
+//
+// Then a member is killed. Its users get no call, but Kind::revive starts them again.
+#include <algorithm>
+#include <boost/asio/signal_set.hpp>
 #include <boost/asio/use_future.hpp>
 #include <chrono>
+#include <cstdlib>
+#include <filesystem>
+#include <fstream>
 #include <future>
 #include <iostream>
-#include <map>
 #include <memory>
-#include <mutex>
 #include <string>
+#include <thread>
 #include <vector>
 
 #include "grid/actor/publisher.h"
@@ -30,28 +36,21 @@ void RequireOk(const absl::Status& status, const std::string& step) {
   Require(status.ok(), step + " failed: " + status.ToString());
 }
 
-// Stands for the users' devices, which are outside the cluster.
-class Screens {
- public:
-  void Show(const std::string& user, const std::string& line) {
-    const std::lock_guard lock(mutex_);
-    lines_[user].push_back(line);
-  }
-  std::vector<std::string> LinesOf(const std::string& user) {
-    const std::lock_guard lock(mutex_);
-    return lines_[user];
-  }
+// A file in the working directory stands for each user's device, which is outside the cluster.
+std::string ScreenOf(const std::string& user) { return *grid::SegmentOf(user); }
 
- private:
-  std::mutex mutex_;
-  std::map<std::string, std::vector<std::string>> lines_;
-};
+std::vector<std::string> LinesOf(const std::string& user) {
+  std::ifstream screen(ScreenOf(user));
+  std::vector<std::string> lines;
+  for (std::string line; std::getline(screen, line);) lines.push_back(line);
+  return lines;
+}
 
 class User final : public grid::Actor {
  public:
-  explicit User(Screens& screens) {
-    const auto show = [&screens](const std::string& line, grid::ActorContext& context) {
-      screens.Show(context.name().text(), line);
+  User() {
+    const auto show = [](const std::string& line, grid::ActorContext& context) {
+      std::ofstream(ScreenOf(context.name().text()), std::ios::app) << line << "\n";
       return absl::OkStatus();
     };
     On(kLogIn, show);
@@ -69,32 +68,50 @@ grid::NodeOptions ChatOptions(const std::vector<std::string>& members) {
   return options;
 }
 
-std::unique_ptr<grid::Node> StartMember(const std::vector<std::string>& members, size_t index,
-                                        Screens& screens) {
+// A member creates this file when it is ready.
+std::string ReadyFileOf(const std::string& member) { return *grid::SegmentOf(member) + ".ready"; }
+
+void RunMember(const std::string& local, const std::vector<std::string>& members) {
+  asio::io_context io(1);
+  asio::signal_set signals(io, SIGTERM, SIGINT);
+  signals.async_wait([](const boost::system::error_code&, int) {});
+
   grid::NodeOptions options = ChatOptions(members);
-  options.local = members[index];
-  auto node = std::make_unique<grid::Node>(options);
+  options.local = local;
+  grid::Node node(options);
   // Users have no idle timeout, because a publication would not start them again.
-  node->Host(grid::Kind{
-      .path = *grid::Path::Parse("chat/user"),
-      .factory = grid::KindFactory([&screens] { return std::make_unique<User>(screens); }),
-      .activation = grid::Activation::OnCall(std::chrono::milliseconds(0))});
-  RequireOk(node->Start(), "the start of " + options.local);
-  Require(WaitUntil([&] { return node->Ready().ok(); }), options.local + " is not ready");
-  return node;
+  node.Host(grid::Kind{.path = *grid::Path::Parse("chat/user"),
+                       .factory = grid::KindFactory([] { return std::make_unique<User>(); }),
+                       .activation = grid::Activation::OnCall(std::chrono::milliseconds(0)),
+                       .revive = true});
+  RequireOk(node.Start(), "the start of " + local);
+  Require(WaitUntil([&] { return node.Ready().ok(); }), local + " is not ready");
+  std::ofstream(ReadyFileOf(local)) << "ready\n";
+  io.run();
+  RequireOk(node.Stop(), "the stop of " + local);
+}
+
+void AwaitReady(const std::string& member) {
+  Require(WaitUntil([&] { return std::filesystem::remove(ReadyFileOf(member)); }),
+          member + " has not started");
 }
 
 void Demonstrate() {
+  std::string folder =
+      (std::filesystem::absolute(std::filesystem::temp_directory_path()) / "chat-XXXXXX").string();
+  Require(mkdtemp(folder.data()) != nullptr, "can't create " + folder);
+  std::filesystem::current_path(folder);
   const std::vector<std::string> members = demonstration::LoopbackNames(3, 7428);
-  Screens screens;
+  demonstration::Process processes[3];
+  const auto start = [&](size_t i) {
+    processes[i].Start({"example_chat", members[i], members[0], members[1], members[2]});
+  };
+  const auto stop = [&](size_t i) {
+    Require(processes[i].Terminate(), members[i] + " has failed to stop");
+  };
   // The members start side by side, because each waits for a majority.
-  std::vector<std::future<std::unique_ptr<grid::Node>>> starting;
-  for (size_t i = 0; i < members.size(); ++i) {
-    starting.push_back(
-        std::async(std::launch::async, [&, i] { return StartMember(members, i, screens); }));
-  }
-  std::vector<std::unique_ptr<grid::Node>> nodes;
-  for (auto& node : starting) nodes.push_back(node.get());
+  for (size_t i = 0; i < members.size(); ++i) start(i);
+  for (const std::string& member : members) AwaitReady(member);
   grid::NodeOptions options = ChatOptions(members);
   options.client = true;
   grid::Node client(options);
@@ -114,27 +131,50 @@ void Demonstrate() {
   };
   publish();
 
-  for (size_t i = 0; i < nodes.size(); ++i) {
-    std::future<void> restart = std::async(std::launch::async, [&] {
-      RequireOk(nodes[i]->Stop(), "the stop of " + members[i]);
-      nodes[i].reset();
-      nodes[i] = StartMember(members, i, screens);
-    });
-    while (restart.wait_for(std::chrono::milliseconds(20)) != std::future_status::ready) publish();
-    restart.get();
+  const auto publish_during = [&](std::future<void> step) {
+    while (step.wait_for(std::chrono::milliseconds(20)) != std::future_status::ready) publish();
+    step.get();
+  };
+  for (size_t i = 0; i < members.size(); ++i) {
+    publish_during(std::async(std::launch::async, stop, i));
+    start(i);
+    publish_during(std::async(std::launch::async, AwaitReady, members[i]));
   }
   publish();
 
   for (const std::string& user : users) {
-    Require(WaitUntil([&] { return screens.LinesOf(user) == lines; }),
+    Require(WaitUntil([&] { return LinesOf(user) == lines; }),
             user + " has not received each line once and in order");
   }
   std::cout << kUsers << " users have received all " << lines.size() << " lines while "
-            << nodes.size() << " members restarted\n";
+            << members.size() << " members restarted\n";
+
+  // The first member has taken over users from both others. It gets SIGKILL, and is then started again,
+  // as by a service manager. Otherwise its users would return when its lease has expired.
+  processes[0].Kill();
+  start(0);
+  AwaitReady(members[0]);
+  // A crash can lose the lines that are in flight, so this one is repeated.
+  const std::string question = "is everybody back?";
+  const auto all_are_back = [&] {
+    room.Send(kLine, question, asio::use_future).get().IgnoreError();
+    std::this_thread::sleep_for(std::chrono::milliseconds(100));
+    return std::all_of(users.begin(), users.end(),
+                       [&](const std::string& user) { return LinesOf(user).back() == question; });
+  };
+  Require(WaitUntil(all_are_back), "some users have not returned after the crash");
+  std::cout << "all users receive lines again after a member was killed\n";
+
   RequireOk(client.Stop(), "the stop of the client");
-  for (const auto& node : nodes) RequireOk(node->Stop(), "the last stop of a member");
+  for (size_t i = 0; i < members.size(); ++i) stop(i);
+  std::filesystem::remove_all(folder);
 }
 
 }  // namespace
 
-int main() { return demonstration::Run("example_chat", Demonstrate); }
+// The arguments of a member are its own name, and then those of all members.
+int main(int argc, char** argv) {
+  if (argc < 2) return demonstration::Run("example_chat", Demonstrate);
+  const std::vector<std::string> members(argv + 2, argv + argc);
+  return demonstration::Run("example_chat", [&] { RunMember(argv[1], members); });
+}

@@ -21,6 +21,15 @@
 
 namespace grid::internal {
 
+// An attribute of the actors of a kind with Kind::revive. It changes from kMarkStarting to kMarkStarted
+// when OnStart has succeeded, so that other hosts can tell a failed start from a deliberate stop.
+inline constexpr char kReviveMark[] = "grid-revive";
+inline constexpr char kMarkStarting[] = "starting", kMarkStarted[] = "started";
+inline bool IsMarkedStarting(const Attributes& attributes) {
+  const auto mark = attributes.find(kReviveMark);
+  return mark != attributes.end() && mark->second == kMarkStarting;
+}
+
 struct LocalActor {
   Target target;
   std::optional<TimePoint> idle_since;                  // nothing: it is busy, or stopping

@@ -145,6 +145,11 @@ bool Resident::Replace(Registration registration) {
   return true;
 }
 
+Registration Resident::TakeRegistration() {
+  std::lock_guard lock(mutex_);
+  return std::move(registration_);
+}
+
 void Resident::End(const absl::Status& why, std::function<void()> done) {
   Registration registration;
   std::shared_ptr<ResidentBox> box;  // let go of at the end: not under the lock

@@ -69,6 +69,8 @@ class Resident final : public std::enable_shared_from_this<Resident> {
   std::shared_ptr<NameHolder> holder() const;
   // Replaces a lost registration. False: the resident is ending, and `registration` is given back.
   bool Replace(Registration registration);
+  // Before End, which then leaves the release of the name to the caller.
+  Registration TakeRegistration();
   // The box has ended: gives the name back, calls `done`, then completes the calls that wait.
   void End(const absl::Status& why, std::function<void()> done);
 

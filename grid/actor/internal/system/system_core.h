@@ -178,6 +178,9 @@ class SystemCore final : public ActorHost, public std::enable_shared_from_this<S
 
   mutable std::mutex mutex_;
   Directory* directory_ ABSL_GUARDED_BY(mutex_);  // null: closed
+  // The names of actors with Kind::revive that Close has killed. They must end with the session,
+  // because other hosts take an earlier release for a deliberate stop.
+  std::vector<Registration> abandoned_ ABSL_GUARDED_BY(mutex_);
   std::multimap<std::string, std::shared_ptr<Resident>> all_ ABSL_GUARDED_BY(mutex_);
   std::map<std::string, uint64_t> kind_sizes_ ABSL_GUARDED_BY(mutex_);
   std::set<std::pair<uint64_t, std::string>, std::greater<>> kinds_by_size_ ABSL_GUARDED_BY(mutex_);
