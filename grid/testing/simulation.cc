@@ -262,7 +262,10 @@ void Simulation::Setup(int node, Manager& manager) {
 void Simulation::Start(int node) {
   ++hosts_[Index(node)].process;
   hosts_[Index(node)].stopped = false;
-  const absl::Status started = cluster_->Start(node);
+  absl::Status started = cluster_->Start(node);
+  if (started.ok() && options_.supervise && !cluster_->manager(node).is_client()) {
+    started = parts(node).KeepRunning();
+  }
   if (!started.ok()) throw std::runtime_error(started.ToString());
   UpdateLinks(node);
   UpdateDns();

@@ -55,6 +55,9 @@ struct SimulationOptions {
   // Changes the copy of `node` that one node uses, such as its lease. Called for each start, and by
   // SetMembers.
   std::function<void(int node, NodeOptions& options)> adjust = nullptr;
+  // Each member keeps the actors of its kinds with Activation::Count or EachMember running, as a Node
+  // does, also after a restart. Otherwise such actors do not start by themselves.
+  bool supervise = false;
 };
 
 // The faults that may be drawn besides those of the network.

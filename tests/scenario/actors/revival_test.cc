@@ -291,5 +291,20 @@ TEST(RevivalTest, TenThousandActorsOnNineMembersGetOneRequestForEachLoss) {
             << " bytes for each name and host, including the directory leader's share\n";
 }
 
+TEST(RevivalTest, SimulationRunsSingletonsOnlyWithSupervise) {
+  for (const bool supervise : {false, true}) {
+    TwinRecords records;
+    testing::Simulation simulation(
+        {.kinds = [&records] { return TwinKinds(records, Activation::Count(1)); },
+         .supervise = supervise});
+    const auto runs = [&] { return records.leases["fleet/twin/0"].valid(); };
+    EXPECT_EQ(simulation.RunUntil(runs, seconds(30)), supervise);
+    for (int node = 0; node < 3; ++node) simulation.Crash(node);
+    records.leases.clear();
+    simulation.Heal();
+    EXPECT_EQ(simulation.RunUntil(runs, seconds(40)), supervise);
+  }
+}
+
 }  // namespace
 }  // namespace grid::revival
