@@ -435,6 +435,31 @@ TEST(TopicStopsTest, BusyActorGetsItsPermitFirstAndIdleActorsStillRunTheirHooks)
   world.Await("all messages", [&] { return std::ssize(world.received[Audit(99)]) == sent; });
 }
 
+TEST(TopicStopsTest, MessagesOutlastTheSlowDrainOfTheirMember) {
+  std::vector<absl::Status> results;
+  World world(/*seed=*/1, /*declared=*/0);
+  const int host = world.Follower();
+  world.hook = Duration(0);
+  world.StartAudits(host, 1);
+  const Recipients audit = world.simulation.actors((host + 1) % kClient).To(Audit(0));
+  const auto send = [&](int number) {
+    audit.Send(kNumbers, Numbers{number},
+               [&](const absl::Status& status) { results.push_back(status); });
+    world.simulation.RunFor(milliseconds(100));
+  };
+  world.work = seconds(2);  // keeps the connection open
+  send(0);
+  world.work = Duration(0);
+  world.simulation.cluster().manager(host).Drain(seconds(30), [](const auto&...) {});
+  for (int number = 1; number <= 3; ++number) send(number);
+  world.simulation.RunFor(seconds(3));
+  world.simulation.Crash(host);
+  world.Await("messages", [&] { return results.size() == 4; });
+  EXPECT_EQ(results, std::vector<absl::Status>(4));
+  EXPECT_EQ(world.received[Audit(0)], (std::multiset<int>{0, 1, 2, 3}));
+  EXPECT_EQ(world.late, 0);
+}
+
 TEST(TopicStopsTest, ActorHasOneSubscriptionForATopic_AndLeavesNoNameBehind) {
   std::multiset<absl::StatusCode> codes;
   const auto note = [&](const absl::Status& status) { codes.insert(status.code()); };

@@ -304,6 +304,47 @@ TEST_F(TargetQueueTest, ThePollIntervalDoesNotGrowWhileMessagesSucceed) {
   }
 }
 
+TEST_F(TargetQueueTest, MessagesThatADrainRejectsWaitInOrderAndWithBackOff) {
+  for (const auto& [text, remote] : {std::pair("draining: this host takes no new calls", true),
+                                     std::pair("a is draining and accepts no new calls", false)}) {
+    const absl::Status draining =
+        WithDelivery(absl::UnavailableError(text), Delivery::kRejected, remote);
+    Locate("a", 1);
+    EXPECT_EQ(Send({1, 2}), "send 1;send 2;");
+    messages_[1]->attempts.looked_up_epoch = messages_[2]->attempts.looked_up_epoch = 1;
+    facts_.reachable = false;
+    facts_.followed = true;
+    for (const int pause : {10, 20, 40, 80, 160, 320, 500, 500}) {
+      ASSERT_EQ(Fails(1, draining), "");
+      ASSERT_EQ(Fails(2, draining), "");
+      ASSERT_EQ(After(milliseconds(pause - 1)), "");
+      ASSERT_EQ(After(milliseconds(1)), "send 1;send 2;");
+    }
+    EXPECT_EQ(messages_[1]->attempts.made, 1u);
+    EXPECT_EQ(Succeeds(1), "");
+    EXPECT_EQ(Succeeds(2), "");
+  }
+}
+
+TEST_F(TargetQueueTest, RejectionIsAnAttemptIfItIsTheActorsOwnOrTheMessageMayNotWait) {
+  const auto attempts = [this](const char* text, const char* policy, bool pinned = false) {
+    const absl::Status failure =
+        WithDelivery(absl::UnavailableError(text), Delivery::kRejected, /*remote=*/true);
+    Send({1}, policy);
+    messages_[1]->attempts.looked_up_epoch = 1;
+    messages_[1]->pinned = pinned;
+    int made = 1;
+    for (; made < 10 && Fails(1, failure).empty(); ++made) After(seconds(1));
+    return made;
+  };
+  const char* const draining = "draining: this host takes no new calls";
+  Locate("a", 1);
+  ASSERT_EQ(attempts(draining, "attempts=1"), 1);
+  ASSERT_EQ(attempts(draining, "handover=off"), 3);
+  ASSERT_EQ(attempts(draining, "attempts=3", /*pinned=*/true), 3);
+  ASSERT_EQ(attempts("the database is draining and accepts no new calls", "attempts=3"), 3);
+}
+
 TEST_F(TargetQueueTest, StaleEntriesUseUpNoAttemptsWhileMessagesSucceed) {
   Locate("a", 1);
   EXPECT_EQ(Send({1, 2, 3, 4, 5}), "send 1;send 2;send 3;send 4;send 5;");
