@@ -200,6 +200,7 @@ absl::Status StopInOrder(Manager& manager, const NodeParts* parts, Duration limi
     work.emplace_back([&] { return moves->IsFinished(); });
     steps.Finish(end, work, run_hooks);
   }
+  actors.subscription_ends().LeaveKeptToSession();
   const std::optional<absl::Status> stopped = steps.Await(
       last, [&](auto done) { actors.StopWithin(steps.Left(end), Completion<absl::Status>(done)); });
 
@@ -215,7 +216,10 @@ absl::Status StopInOrder(Manager& manager, const NodeParts* parts, Duration limi
 
   // 5. Release the remaining names, unless a killed actor is still in its handler, and leave.
   if (is_member) steps.Notify(last, [&](auto done) { members.Leave(done); });
-  if (stopped.has_value()) steps.Await(last, [&](auto done) { parts->directory().Stop(done); });
+  if (stopped.has_value()) {
+    steps.Await(last, [&](auto done) { parts->directory().Stop(done); });
+    actors.subscription_ends().Close();  // needs no requests, because the session has ended
+  }
   if (DirectoryServer* const server = parts->directory_server(); server != nullptr) {
     steps.Notify(last, [&](auto done) { server->Leave(done); });
   }

@@ -10,16 +10,30 @@
 #include "handlers/delivery.h"
 
 namespace grid::internal {
+namespace {
+
+SubscriptionEnds& SubscriptionEndsOf(const NodeParts& parts) {
+  return static_cast<SystemCore&>(parts.actors().host()).subscription_ends();
+}
+
+bool IsStartedBySupervisor(const RetiredSubscriber& subscriber, const NodeParts& parts) {
+  const Kind* const kind = parts.kinds().kinds().Find(subscriber.actor->target().name);
+  return kind != nullptr && kind->activation.count() != nullptr;
+}
+
+}  // namespace
 
 bool SubscriberMoves::Advance() {
   const TimePoint now = clock_.Now();
   std::vector<RetiredSubscriber> ended;
-  actors_retire_ =
-      static_cast<SystemCore&>(parts_.actors().host()).subscription_ends().TakeRetired(ended);
+  actors_retire_ = SubscriptionEndsOf(parts_).TakeRetired(ended);
   for (RetiredSubscriber& subscriber : ended) {
-    if (!HasHost(subscriber)) continue;
-    waiting_.push_back({std::move(subscriber)});
-    progress_ = now;
+    if (HasHost(subscriber)) {
+      waiting_.push_back({std::move(subscriber)});
+      progress_ = now;
+    } else if (!IsStartedBySupervisor(subscriber, parts_)) {
+      SubscriptionEndsOf(parts_).ReleaseKept(subscriber);
+    }
   }
   std::erase_if(starting_, [&](Move& move) { return TakeOutcome(move, now); });
   if (now >= end_) return false;
@@ -70,7 +84,12 @@ bool SubscriberMoves::TakeOutcome(Move& move, TimePoint now) {
   if (status.ok()) {
     progress_ = now;
     noticed_ = now + kTimeToNotice;
-    if (started->already_running) slow_.push_back(move.subscriber.actor->target().name);
+    if (started->already_running) {
+      // Its OnStart may not have subscribed yet, so its former subscriptions stay listed.
+      slow_.push_back(move.subscriber.actor->target().name);
+    } else {
+      SubscriptionEndsOf(parts_).ReleaseKept(move.subscriber);
+    }
   } else if (absl::IsDeadlineExceeded(status) && DeliveryOf(status) != Delivery::kExecuted) {
     waiting_.push_front(std::move(move));
   } else if (!absl::IsResourceExhausted(status) || DeliveryOf(status) == Delivery::kExecuted) {

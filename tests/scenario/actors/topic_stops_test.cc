@@ -618,13 +618,47 @@ TEST(OwnSubscriptionsTest, PublisherOnTheStoppingMemberDeliversWhatItHasKept) {
   chat.ExpectEachUserHasEachMessageOnce();
 }
 
+TEST(OwnSubscriptionsTest, NewPublishersFindUsersThatAreMoving) {
+  for (const int count : {1, 40}) {
+    Chat chat(count);
+    chat.SetStartTime(milliseconds(500));
+    chat.BeginStop(chat.host);
+    chat.simulation.RunFor(milliseconds(400));
+    // The second publisher begins when its node knows that the subscriptions are closed.
+    for (int i = 0; i < 2; ++i) chat.MakePublisher(kClient, /*groups=*/false);
+    EXPECT_TRUE(chat.received.empty());
+    EXPECT_EQ(chat.AwaitStop(chat.host), absl::OkStatus());
+    EXPECT_LT(chat.took[chat.host], seconds(2));
+    chat.simulation.RunFor(seconds(2));
+    for (int i = 0; i < count; ++i)
+      EXPECT_EQ(chat.received[Audit(i)], (std::multiset<int>{0, 1})) << i;
+  }
+}
+
+TEST(OwnSubscriptionsTest, PlainSendToATopicSkipsUsersThatAreMoving) {
+  std::optional<absl::Status> sent;
+  Chat chat(2);
+  chat.BeginWorker((chat.host + 1) % kClient, kBilling);
+  chat.SetStartTime(milliseconds(800));
+  chat.simulation.RunFor(seconds(1));
+  chat.BeginStop(chat.host);
+  chat.simulation.RunFor(milliseconds(400));
+  chat.simulation.actors(kClient)
+      .To(Selector::Under(*Path::Parse("t/orders")), Routing::All())
+      .Send(kNumbers, Numbers{-1}, [&](const absl::Status& status) { sent = status; });
+  EXPECT_EQ(chat.AwaitStop(chat.host), absl::OkStatus());
+  EXPECT_EQ(sent, absl::OkStatus());
+  EXPECT_EQ(chat.received.size(), 1u);
+}
+
 TEST(OwnSubscriptionsTest, StopStartsAFewAtATimeAndDoesNotAwaitSlowStarts) {
   Chat chat(40);
   chat.MakePublisher(kClient, /*groups=*/false);
   chat.SetStartTime(seconds(5));
   chat.BeginStop(chat.host);
   chat.simulation.RunFor(milliseconds(900));
-  EXPECT_EQ(chat.Names(), 32u);
+  EXPECT_EQ(chat.simulation.actors(chat.host).Residents().size(), 40u);  // the kept subscriptions
+  EXPECT_EQ(chat.Names(), 40u + 32u);
   chat.Publish(3);
   EXPECT_EQ(chat.AwaitStop(chat.host), absl::OkStatus());
   EXPECT_LT(chat.took[chat.host], seconds(4));

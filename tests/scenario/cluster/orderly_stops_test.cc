@@ -5,7 +5,7 @@
 //   the client ---> relays and plain handlers ---> stores and the singleton <--- any node
 //   any node -----> the topic: a singleton, a named actor, a store, and a subscription on each member
 //   the client ---> carts, whose stop hooks may call the total
-//   the client ---> actors of kinds with drawn Features, which may subscribe to the topic
+//   the client ---> actors of kinds with drawn Features, which may subscribe and publish
 //
 // No chain of calls leaves a member and returns to it, because a stopping member could not tell the
 // returning call from new work. No process is suspended, because a handler that resumes after its
@@ -66,6 +66,7 @@ class StopsRun {
   explicit StopsRun(uint64_t seed, bool basic = false)
       : basic_(basic),
         random_(~seed),
+        publishing_kinds_(seed / kModes),
         mode_(static_cast<Mode>(seed % kModes)),
         members_(random_.OneIn(3) ? 4 + Below(2) : 3),
         leases_differ_(!random_.OneIn(3)),
@@ -84,7 +85,9 @@ class StopsRun {
     ready = ready && Settle();
     History::Violations found;
     for (int round = 0; round < 2 && ready && found.empty(); ++round) {
+      in_round_ = true;
       RunRound();
+      in_round_ = false;
       ready = Settle();
       found = history_.Check();
     }
@@ -128,6 +131,7 @@ class StopsRun {
     }
     asio::awaitable<absl::Status> OnStart(ActorContext& context) override {
       holder_.lease = context.lease();
+      if (features_.publishes) run_.PublishFromActor(*holder_.process);
       absl::Status status = co_await Prepare(context);
       holder_.loaded = status.ok() && holder_.lease.valid();
       holder_.process->hooks_held_until = std::max(holder_.process->hooks_held_until, run_.Now());
@@ -206,6 +210,7 @@ class StopsRun {
       kind.hook = !random_.OneIn(3);
       kind.child = random_.OneIn(2);
       kind.subscribes = !kind.quits && random_.OneIn(2);
+      kind.publishes = !kind.quits && mode_ < kNetworkFaults && ((publishing_kinds_ >> i) & 1) != 0;
       kind.timer = random_.OneIn(3);
       // Enough parents to hold all permits of a member. Subscribers cost more time.
       kind.actors = 1 + Below(kind.subscribes || kind.supervised() ? 3 : 12);
@@ -478,23 +483,36 @@ class StopsRun {
                    });
   }
 
+  Recipients TopicOf(const Process& sender) {
+    return simulation_.actors(sender.node)
+        .To(Selector::Under(*Path::Parse(kTopic)), Routing::All());
+  }
+
+  void PublishFromActor(Process& sender) {
+    if (!in_round_ || !sender.serves()) return;
+    Message& message = NewMessage(sender, kTopic);
+    message.new_publisher = true;
+    PublishWith(actor_publishers_.emplace(&sender, Publisher(TopicOf(sender)))->second, message);
+  }
+
   void Publish(Process& sender, Duration work) {
-    if (!publishers_.contains(&sender)) {
-      const Selector topic = Selector::Under(*Path::Parse(kTopic));
-      publishers_.try_emplace(&sender, simulation_.actors(sender.node).To(topic, Routing::All()));
-    }
+    if (!publishers_.contains(&sender)) publishers_.try_emplace(&sender, TopicOf(sender));
     Message& message = NewMessage(sender, kTopic);
     message.work = work;
+    PublishWith(publishers_.at(&sender), message);
+  }
+
+  void PublishWith(const Publisher& publisher, Message& message) {
     history_.BeginPublication(message);
-    publishers_.at(&sender).Publish(kJob, message.number,
-                                    [this, &message](const absl::StatusOr<PublishReport>& report) {
-                                      Complete(message, report.status());
-                                      if (!report.ok()) return;
-                                      for (const auto& target : report->reached)
-                                        message.reached.insert(ActorOf(target));
-                                      for (const auto& failure : report->failed)
-                                        message.failed.insert(ActorOf(failure.target));
-                                    });
+    publisher.Publish(kJob, message.number,
+                      [this, &message](const absl::StatusOr<PublishReport>& report) {
+                        Complete(message, report.status());
+                        if (!report.ok()) return;
+                        for (const auto& target : report->reached)
+                          message.reached.insert(ActorOf(target));
+                        for (const auto& failure : report->failed)
+                          message.failed.insert(ActorOf(failure.target));
+                      });
   }
 
   void SendAnything() {
@@ -653,8 +671,11 @@ class StopsRun {
     for (TimePoint last_work = Now(); Now() - last_work < patience;) {
       FinishStarts();
       simulation_.RunFor(milliseconds(500));
+      for (Process& process : history_.processes) process.missed = 0;
       for (const auto& [process, publisher] : publishers_)
-        process->missed = publisher.Stats().missed;
+        process->missed += publisher.Stats().missed;
+      for (const auto& [process, publisher] : actor_publishers_)
+        process->missed += publisher.Stats().missed;
       if (history_.AnyBusy()) {
         last_work = Now();
       } else if (WhyNotReady().empty() && history_.Losses().empty() && !history_.AnyEnding()) {
@@ -667,6 +688,7 @@ class StopsRun {
   // Each node's messages end without a stop, and a stop then frees all calls and buffers.
   void CheckLeftovers(History::Violations& found) {
     publishers_.clear();
+    actor_publishers_.clear();
     // A manager's stop waits for running starts, so the supervisors must cause no further ones.
     for (int node = 0; node < members_; ++node) {
       for (const auto& entry : simulation_.parts(node).supervisors())
@@ -702,6 +724,7 @@ class StopsRun {
 
   const bool basic_;
   testing::Random random_;
+  const uint64_t publishing_kinds_;  // one bit for each drawn kind
   const Mode mode_;
   const int members_;
   const bool leases_differ_;
@@ -713,6 +736,7 @@ class StopsRun {
   const Features broken_features_{
       .path = "sim/broken", .start_time = milliseconds(50), .failure = Features::kEverywhere};
   int children_ = 0;
+  bool in_round_ = false;
   TimePoint store_returns_;  // hooks wait until then
   // Actors and completions use these until the simulation is destroyed.
   std::shared_ptr<Clock> clock_;
@@ -722,6 +746,7 @@ class StopsRun {
   std::multimap<TimePoint, std::function<void()>> plan_;
   testing::Simulation simulation_;
   std::map<Process*, Publisher> publishers_;
+  std::multimap<Process*, Publisher> actor_publishers_;
 };
 
 TEST(SimulationTest, OrderlyStopsLoseNothing_AndNoNameHasTwoHolders) {

@@ -4,7 +4,8 @@
 //   lost message      Without a crash, an accepted message is handled, or is reported as lost to
 //                     its sender or in the status of Stop.
 //   lost publication  The same for each subscriber; the publisher may also count it as missed. An actor
-//                     that has idled out is no subscriber. Without a fault, one that moves stays one.
+//                     that has idled out is no subscriber. Without a fault, one that moves stays one,
+//                     also for the new publisher of an actor that starts.
 //   many starts       Each message and each new process causes at most three starts of an actor, and
 //                     a supervisor about one a second on each member.
 //   subscription      The declared subscriber gets no publication twice. Without a fault it gets each
@@ -45,6 +46,8 @@ inline constexpr std::chrono::seconds kTimeToLeave{2};
 // A publisher may forget a subscriber that has vanished, but not within this time.
 inline constexpr std::chrono::seconds kSubscriberGap{2};
 inline constexpr std::chrono::seconds kIdleTime{3};  // of Features::kOnCallAndIdles
+// A stop that moves a subscriber lasts longer than this, and keeps its subscription listed.
+inline constexpr std::chrono::milliseconds kShortestMove{80};
 // It is in Kind::subscriptions.
 inline constexpr char kDeclaredSubscriber[] = "sim/store/audit";
 
@@ -89,6 +92,7 @@ struct Features {
   Duration start_time{0};
   std::string dependency = {};
   Failure failure = kNone;
+  bool publishes = false;  // at the beginning of OnStart, with a new publisher
 
   bool supervised() const { return start == kCount || start == kEachMember; }
   bool moves() const { return (start == kOnCall || start == kCount) && failure == kNone; }
@@ -98,9 +102,10 @@ struct Features {
     constexpr std::array kFailureNames = {"", ", fails on 0", ", fails"};
     return absl::StrCat(actors, " x ", path, ": ", kStartNames[start], hook ? ", hook" : "",
                         subscribes ? ", subscribes" : "", timer ? ", timer" : "",
-                        child ? ", child" : "", quits ? ", quits" : "", ", call of ",
-                        InMs(long_call), ", start of ", InMs(start_time),
-                        dependency.empty() ? "" : ", needs ", dependency, kFailureNames[failure]);
+                        publishes ? ", publishes" : "", child ? ", child" : "",
+                        quits ? ", quits" : "", ", call of ", InMs(long_call), ", start of ",
+                        InMs(start_time), dependency.empty() ? "" : ", needs ", dependency,
+                        kFailureNames[failure]);
   }
 };
 
@@ -146,6 +151,7 @@ struct Message {
   std::set<std::string> handled_by = {};
 
   bool publication = false;
+  bool new_publisher = false;                       // instead of the one that its process keeps
   std::vector<const Holder*> subscribers = {};      // those that the publisher must know
   std::set<std::string> reached = {}, failed = {};  // as reported
 
@@ -182,7 +188,7 @@ class History {
     }
     holder.in_handler = holder.has_handled = true;
     holder.last_used = now;
-    if (message.publication) holder.publishers.insert(message.sender);
+    if (message.publication && !message.new_publisher) holder.publishers.insert(message.sender);
   }
 
   void BeginPublication(Message& message) {
@@ -191,8 +197,13 @@ class History {
     for (Holder& holder : holders) {
       if (holder.lives() && holder.lease.valid()) holder.last_held = message.sent;
       const bool returns = calm && holder.features != nullptr && holder.features->moves();
-      if (holder.publishers.contains(message.sender) &&
-          (returns || message.sent - holder.last_held <= kSubscriberGap)) {
+      if (message.new_publisher) {
+        const bool listed = returns && holder.features->subscribes && holder.loaded &&
+                            holder.features->start == Features::kOnCall &&
+                            holder.ended >= message.sent - kShortestMove;
+        if (listed) latest[holder.name] = &holder;
+      } else if (holder.publishers.contains(message.sender) &&
+                 (returns || message.sent - holder.last_held <= kSubscriberGap)) {
         latest[holder.name] = &holder;
       }
     }

@@ -45,7 +45,7 @@ class SubscriptionBox final : public ResidentBox {
     Stop(StopMode::kKill);
   }
   Ending ending() const { return ending_; }
-  // Whether the box has ended, and the directory no longer lists it.
+  // Whether the box has ended, and its name is released or kept on purpose (subscription_ends.h).
   bool released() const { return released_; }
   void SetReleased() { released_ = true; }
   // Whether a publisher that does not know kFollowsActor has sent to it.
@@ -62,6 +62,8 @@ class SubscriptionBox final : public ResidentBox {
     return false;
   }
   bool retiring() const override {
+    // A member that admits no more senders must still let Put say that the actor moves.
+    if (closed_) return ending_ == Ending::kActorMoves;
     const auto actor = Receiver();
     return actor != nullptr && actor->retiring();
   }

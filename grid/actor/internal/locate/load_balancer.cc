@@ -1,6 +1,7 @@
 #include "grid/actor/internal/locate/load_balancer.h"
 
 #include <algorithm>
+#include <iterator>
 
 #include "grid/actor/actor_options.h"
 #include "grid/routing/rendezvous.h"
@@ -137,12 +138,18 @@ bool LoadBalancer::any_closed() const {
                      [](const auto& entry) { return entry.second->closed; });
 }
 
+bool LoadBalancer::IsReplaced(std::map<Key, CandidatePtr>::const_iterator at) const {
+  if (!at->second->follows_actor) return false;
+  const auto next = std::next(at);
+  return next != all_.end() && next->second->target.name == at->second->target.name;
+}
+
 void LoadBalancer::Rebuild() {
   if (std::exchange(built_, version_) == version_) return;
   usable_.clear();
   groups_.clear();
-  for (const auto& [key, candidate] : all_) {
-    if (Preferred(*candidate)) usable_.push_back(candidate);
+  for (auto at = all_.cbegin(); at != all_.cend(); ++at) {
+    if (Preferred(*at->second) && !IsReplaced(at)) usable_.push_back(at->second);
   }
   if (usable_.empty() && by_name_) {
     for (const auto& [key, candidate] : all_) {
@@ -202,6 +209,15 @@ std::vector<CandidatePtr> LoadBalancer::Holders(const Name& name) const {
     holders.push_back(at->second);
   }
   return holders;
+}
+
+std::vector<CandidatePtr> LoadBalancer::Moving() const {
+  std::vector<CandidatePtr> moving;
+  for (auto at = all_.begin(); at != all_.end(); ++at) {
+    if (at->second->follows_actor && at->second->closed && !IsReplaced(at))
+      moving.push_back(at->second);
+  }
+  return moving;
 }
 
 std::set<Name> LoadBalancer::Subscribed() const {

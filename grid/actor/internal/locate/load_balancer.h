@@ -128,6 +128,8 @@ class LoadBalancer {
   std::vector<CandidatePtr> Holders(const Name& name) const;
   // The actors that the markers among the targets name.
   std::set<Name> Subscribed() const;
+  // The actors' own subscriptions that are closed, and have no successor yet.
+  std::vector<CandidatePtr> Moving() const;
   size_t size() const { return all_.size(); }
   // Grows with each change.
   uint64_t version() const { return version_; }
@@ -140,6 +142,8 @@ class LoadBalancer {
     return !candidate.closed && (!candidate.draining || takes_draining_) &&
            candidate.subscribed == nullptr;
   }
+  // Whether it is an actor's own subscription, and the actor has subscribed again since.
+  bool IsReplaced(std::map<Key, CandidatePtr>::const_iterator at) const;
   void Rebuild();
   const std::map<std::string, Candidates, std::less<>>& Groups();
 
@@ -152,7 +156,7 @@ class LoadBalancer {
   uint64_t version_ = 1;
   // The rest is made from all_ when it is needed.
   uint64_t built_ = 0;            // the version that it is of
-  Candidates usable_;             // all_ without those that drain or are closed
+  Candidates usable_;             // all_ without those that drain, are closed or are replaced
   Rotation<Candidate> rotation_;  // of usable_
   std::map<std::string, Candidates, std::less<>> groups_;
 };

@@ -322,9 +322,11 @@ CandidatePtr Location::Pick(const Routing& routing, LoadBalancer::Cursor& cursor
 }
 
 std::optional<std::vector<CandidatePtr>> Location::Select(const Routing& routing,
-                                                          LoadBalancer::Cursor& cursor) {
+                                                          LoadBalancer::Cursor& cursor,
+                                                          std::vector<CandidatePtr>* moving) {
   std::lock_guard lock(mutex_);
   if (holder_ == nullptr && !details().has_all) return std::nullopt;
+  if (moving != nullptr) *moving = details().targets.Moving();
   return details().targets.Select(routing, cursor);
 }
 

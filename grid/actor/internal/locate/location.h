@@ -72,9 +72,11 @@ class Location : public std::enable_shared_from_this<Location> {
 
   CandidatePtr Pick(const Routing& routing, LoadBalancer::Cursor& cursor,
                     std::span<const CandidatePtr> tried);
-  // Nothing unless all targets are known. That can change at any time after HasAll.
+  // Nothing unless all targets are known. That can change at any time after HasAll. Unless null,
+  // `moving` gets LoadBalancer::Moving of the same moment.
   std::optional<std::vector<CandidatePtr>> Select(const Routing& routing,
-                                                  LoadBalancer::Cursor& cursor);
+                                                  LoadBalancer::Cursor& cursor,
+                                                  std::vector<CandidatePtr>* moving = nullptr);
   CandidatePtr Another(const Routing& routing, LoadBalancer::Cursor& cursor,
                        std::span<const CandidatePtr> tried);
   std::vector<CandidatePtr> Holders(const Name& name);

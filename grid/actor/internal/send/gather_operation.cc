@@ -5,6 +5,8 @@
 #include <optional>
 #include <utility>
 
+#include "grid/actor/internal/send/delivery_order.h"
+#include "grid/actor/letter.h"
 #include "grid/base/if_alive.h"
 #include "handlers/delivery.h"
 
@@ -75,6 +77,7 @@ CandidatePtr GatherOperation::NextTarget(Slot& slot) {
   if (next == nullptr) {
     const Target& before = slot.candidate->target;
     for (CandidatePtr& holder : core_->outbox().Holders(before.name)) {
+      if (holder->follows_actor && holder->closed) continue;
       if (holder->target == before) return holder;
       if (only_there && holder->target.member != before.member) continue;
       if (!known_.contains({before.name, holder->target.epoch})) next = std::move(holder);
@@ -124,23 +127,33 @@ void GatherOperation::OnOutcome(size_t slot, LetterOutcome&& outcome) {
   }();
   candidate->outstanding.fetch_sub(1, std::memory_order_relaxed);
   failure.ok() ? outbox.Answered(*candidate) : outbox.Failed(*candidate, failure);
+  // Republish must report such a subscriber as failed.
+  const bool moves = candidate->follows_actor && IsClosed(failure) && IsVanished(failure) &&
+                     !message_.publication.has_value() && core_->selector().under().has_value();
   {
     std::lock_guard lock(mutex_);
     Slot& at = slots_[slot];
     if (--*at.open == 0) --messages_;
     at.open = nullptr;
-    NextStep next;
-    if (!at.over && !failure.ok()) {
-      next = outbox.Decide({.status = failure,
-                            .target = candidate->target,
-                            .policy = core_->policy(),
-                            .deadline = message_.deadline,
-                            .budgeted_attempt = budgeted_attempt_},
-                           at.attempts);
-    }
-    if (next.kind != NextStep::kFail) {
+    if (!at.over && moves && !at.attempts.MayHaveRun()) {
+      // The subscription has ended, and is listed only for publishers. It counts as no target.
+      if (CandidatePtr other = NextTarget(at)) {
+        at.candidate = std::move(other);
+        --at.attempts.made;
+        Enqueue({slot});
+      } else {
+        at.over = true;
+        --open_;
+      }
+    } else if (!at.over && !failure.ok()) {
+      const NextStep next = outbox.Decide({.status = failure,
+                                           .target = candidate->target,
+                                           .policy = core_->policy(),
+                                           .deadline = message_.deadline,
+                                           .budgeted_attempt = budgeted_attempt_},
+                                          at.attempts);
       at.gone = next.kind == NextStep::kLookUp ? failure : absl::OkStatus();
-      Schedule(slot, next);
+      next.kind == NextStep::kFail ? AddResult(slot, failure) : Schedule(slot, next);
     } else if (!at.over) {
       AddResult(slot, std::move(outcome));
     }

@@ -52,7 +52,9 @@ class RecipientsCore final {
   CandidatePtr Pick(std::span<const CandidatePtr> tried) {
     return location_->Pick(routing_, cursor_, tried);
   }
-  std::optional<std::vector<CandidatePtr>> Select() { return location_->Select(routing_, cursor_); }
+  std::optional<std::vector<CandidatePtr>> Select(std::vector<CandidatePtr>* moving = nullptr) {
+    return location_->Select(routing_, cursor_, moving);
+  }
   CandidatePtr Another(std::span<const CandidatePtr> tried) {
     return location_->Another(routing_, cursor_, tried);
   }

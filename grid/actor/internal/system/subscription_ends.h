@@ -5,6 +5,10 @@
 //   it failed    The same, but the closed boxes stay for a while, so that publishers keep its messages.
 //   it moves     As after a failure, but the names are released a few at a time.
 //
+// During its member's stop, the subscriptions of an exclusive actor that moves are kept: they stay
+// listed, so that a new publisher finds them and queues its messages for the next holder. A kept name
+// is released by ReleaseKept, or else with the member's directory session.
+//
 // Any thread.
 #ifndef GRID_GRID_ACTOR_INTERNAL_SYSTEM_SUBSCRIPTION_ENDS_H_
 #define GRID_GRID_ACTOR_INTERNAL_SYSTEM_SUBSCRIPTION_ENDS_H_
@@ -12,6 +16,7 @@
 #include <atomic>
 #include <deque>
 #include <functional>
+#include <map>
 #include <memory>
 #include <mutex>
 #include <optional>
@@ -39,7 +44,8 @@ std::shared_ptr<SubscriptionBox> SubscriptionOf(const Resident& resident);
 
 // An exclusive actor that had subscriptions when its member's stop ended it.
 struct RetiredSubscriber {
-  // Whether the directory has released the names of the actor and of its subscriptions.
+  // Whether the directory has released the names of the actor and of its subscriptions, except for
+  // the kept ones.
   bool IsReleased() const;
 
   std::shared_ptr<Resident> actor;
@@ -67,7 +73,12 @@ class SubscriptionEnds final : public std::enable_shared_from_this<SubscriptionE
   void BeginStop();
   // Moves the collected ones to `taken`. True: further retired actors still run.
   bool TakeRetired(std::vector<RetiredSubscriber>& taken);
-  // Releases no longer wait for each other.
+  // Releases the kept names of an actor that has subscribed again, or that will not.
+  void ReleaseKept(const RetiredSubscriber& subscriber);
+  // Calls `done` for the remaining kept names, so that the stop does not wait for them. No further
+  // names are kept.
+  void LeaveKeptToSession();
+  // Releases all kept names. Releases no longer wait for each other.
   void Close();
 
  private:
@@ -76,6 +87,8 @@ class SubscriptionEnds final : public std::enable_shared_from_this<SubscriptionE
     std::function<void()> done;
   };
 
+  // Keeps the name, queues its release, or begins that.
+  void ReleaseInBackground(const Request& request);
   // `counted`: in `releases_`.
   void Begin(const Request& request, bool counted);
   // Begins the next queued release, in place of one that has completed.
@@ -90,6 +103,8 @@ class SubscriptionEnds final : public std::enable_shared_from_this<SubscriptionE
   std::mutex mutex_;
   std::set<const Resident*> retiring_ ABSL_GUARDED_BY(mutex_);
   std::optional<std::vector<RetiredSubscriber>> retired_subscribers_ ABSL_GUARDED_BY(mutex_);
+  // A request is empty until its box has stopped.
+  std::map<std::shared_ptr<SubscriptionBox>, Request> kept_ ABSL_GUARDED_BY(mutex_);
   std::deque<Request> queued_ ABSL_GUARDED_BY(mutex_);
   int releases_ ABSL_GUARDED_BY(mutex_) = 0;  // in flight, for actors that move
   bool closed_ ABSL_GUARDED_BY(mutex_) = false;

@@ -60,17 +60,6 @@ PublisherOptions ForRouting(PublisherOptions options, const RecipientsCore* to) 
   return options;
 }
 
-// A subscription may still be listed when its actor has subscribed again elsewhere. `targets` are
-// ordered by name and epoch.
-void RemoveReplaced(std::vector<CandidatePtr>& targets) {
-  for (size_t i = 0; i + 1 < targets.size(); ++i) {
-    if (targets[i]->follows_actor && targets[i]->target.name == targets[i + 1]->target.name) {
-      targets[i] = nullptr;
-    }
-  }
-  std::erase(targets, nullptr);
-}
-
 absl::Status TooSlow(const char* why) {
   return WithDelivery(absl::ResourceExhaustedError(why), Delivery::kRejected);
 }
@@ -305,9 +294,9 @@ bool PublisherCore::UpdateAudience() {
   const uint64_t version = to_->outbox().version();
   const bool changed = audience_version_ != version || !audience_;
   if (!changed && to_->routing().mode() == Routing::Mode::kAll) return true;
-  std::optional<std::vector<CandidatePtr>> selected = to_->Select();
+  std::vector<CandidatePtr> moving;
+  std::optional<std::vector<CandidatePtr>> selected = to_->Select(changed ? &moving : nullptr);
   if (!selected.has_value()) return false;
-  RemoveReplaced(*selected);
   audience_version_ = version;
   if (changed) UpdateDeclared();
   for (const auto& [name, target] : declared_) selected->push_back(target);
@@ -319,6 +308,8 @@ bool PublisherCore::UpdateAudience() {
   }
   if (audience_->size() > env().limits().max_targets) return true;
   for (const CandidatePtr& target : *audience_) addressed_.push_back(SubscriberOf(target));
+  // Another sender of this node may have found these closed before this publisher knew them.
+  for (const CandidatePtr& target : moving) SubscriberOf(target);
   if (changed) UpdateVanished();
   return true;
 }
