@@ -107,6 +107,9 @@ struct KindStarterOptions {
   size_t max_under_way = 10'000;  // starts; beyond it kResourceExhausted, not sent
   std::shared_ptr<Clock> clock = nullptr;  // null: the real one
   uint64_t seed = 0;                       // for choices and pauses; 0: random
+  // For the library: the directory's list of members, if the starter's Membership merges that into
+  // its views. It must outlive the starter.
+  const Membership* registered = nullptr;
 };
 
 class KindStarter {

@@ -195,10 +195,13 @@ absl::Status NodeParts::MakeMembers(Manager& manager, std::shared_ptr<ProgramRep
     load_ = std::make_unique<LoadReport>(io_, manager, *actors_, members_->gossip(), clock_);
   }
   drain_ = std::make_unique<MemberDrain>(*kinds_, *actors_, *members_);
-  starter_ = std::make_unique<KindStarter>(
-      *names_.directory, *members_, manager,
-      KindStarterOptions{
-          .io = &io_, .host = kinds_.get(), .clock = common.clock, .seed = common.seed});
+  starter_ =
+      std::make_unique<KindStarter>(*names_.directory, *members_, manager,
+                                    KindStarterOptions{.io = &io_,
+                                                       .host = kinds_.get(),
+                                                       .clock = common.clock,
+                                                       .seed = common.seed,
+                                                       .registered = &members_->registered()});
   actors_->StartCalleesBy(*starter_);
   if (Rebalances(kinds_->kinds())) StartRebalancer();
   absl::StatusOr<MembershipWatcher> views = members_->Watch();

@@ -5,6 +5,7 @@
 #include <boost/asio/bind_cancellation_slot.hpp>
 #include <boost/asio/cancellation_signal.hpp>
 
+#include "grid/membership/static_membership.h"
 #include "tests/unit/actor/kind_world.h"
 
 namespace grid {
@@ -41,6 +42,35 @@ TEST_F(KindStarterTest, StartedThere_ThenAlreadyRunning) {
   }
   EXPECT_EQ(Held(), (std::set<std::string>{"shop/cart/7@b"})) << "the first one is left alive";
   EXPECT_EQ(At("c").starter->Stats().already_running, 2u);
+}
+
+TEST_F(KindStarterTest, CalleeIsNotJudgedBeforeTheMembersAreKnown) {
+  const auto members_unknown = [this](const KindStarter& starter) {
+    bool unknown = false;
+    starter.callee_starter()(
+        N("shop/cart/7"), nullptr, seconds(1),
+        [&](const internal::CalleeStart& start) { unknown = start.members_unknown; });
+    Run(milliseconds(10));
+    return unknown;
+  };
+  Process& client = Start("client", {}, /*client=*/true);
+  table_.SetReachable("client", false);
+  // Like the first view of gossip without seeds.
+  const auto empty = MakeStaticMembership({.io = &io_, .self = "client"});
+  ASSERT_TRUE(empty.ok()) << empty.status();
+  const KindStarter merging(*client.names, **empty, client.caller,
+                            {.io = &io_, .clock = clock_, .registered = client.members.get()});
+  EXPECT_TRUE(members_unknown(*client.starter));
+  EXPECT_TRUE(members_unknown(merging));
+
+  table_.SetReachable("client", true);
+  ASSERT_TRUE(RunUntil([&] { return client.members->View()->number != 0; }, seconds(60)));
+  EXPECT_FALSE(members_unknown(*client.starter));
+  EXPECT_FALSE(members_unknown(merging)) << "the cluster has no members";
+
+  MakeThree();
+  EXPECT_FALSE(members_unknown(*client.starter));
+  EXPECT_TRUE(members_unknown(merging)) << "its view lacks the registered members";
 }
 
 TEST_F(KindStarterTest, TheFactoryGetsItsArguments) {

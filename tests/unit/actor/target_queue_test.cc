@@ -146,6 +146,20 @@ TEST_F(TargetQueueTest, RejectedStartIsRetriedAfterAPause) {
   EXPECT_EQ(After(TargetQueue::kFirstPoll), "look up;start;");
 }
 
+TEST_F(TargetQueueTest, MessagesWaitForTheFirstViewOfTheMembersAndNoLonger) {
+  starts_ = true;
+  facts_.followed = true;
+  for (const char* policy : {"handover=10s", "handover=off"}) {
+    EXPECT_EQ(Send({1}, policy), "look up;");
+    EXPECT_EQ(LookedUp(), "start;");
+    for (int i = 0; i < 20; ++i) {
+      ASSERT_EQ(Started({.members_unknown = true}), "");
+      ASSERT_EQ(After(seconds(1)), "start;");
+    }
+    ASSERT_EQ(Started({}), "fail 1;");
+  }
+}
+
 TEST_F(TargetQueueTest, AStartThatIsDeniedToAClient_FailsOnlyItsMessage) {
   const ForwardedClient client{};
   const CalleeStart denied{.outcome = absl::PermissionDeniedError("no")};

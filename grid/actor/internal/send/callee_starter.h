@@ -31,6 +31,8 @@ struct CalleeStart {
   // as the time at which the last host of its Kind has left. The maximum: it can be expected
   // without a limit. Nothing: it can't be expected.
   std::optional<TimePoint> expected_from = {};
+  // The node can't tell yet which kinds the members host. The message waits, and asks again.
+  bool members_unknown = false;
 };
 using CalleeStarted = absl::AnyInvocable<void(const CalleeStart&)>;
 

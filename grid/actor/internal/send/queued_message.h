@@ -88,6 +88,7 @@ class QueuedMessage {
   enum class StartState : uint8_t {
     kNeeded,
     kTried,       // since its last wait
+    kUndecided,   // see CalleeStart::members_unknown
     kSupervised,  // calls do not start the actor
     kHopeless,    // the start has failed, and waiting will not help
   };
