@@ -44,11 +44,18 @@ class FailedStartsTest : public ::testing::Test {
 
   class Dependent final : public Actor {
    public:
+    explicit Dependent(FailedStartsTest& test) : test_(test) {
+      On(kOpenCart, [](int number, ActorContext&) { return number; });
+    }
     asio::awaitable<absl::Status> OnStart(ActorContext& context) override {
-      const Recipients cart = context.system().To("r/cart/needed");
+      ++test_.dependent_starts_;
+      const Recipients cart = context.system().To(test_.dependency_);
       const absl::StatusOr<Answer<int>> answer = co_await cart.Call(kOpenCart, 1);
       co_return answer.status();
     }
+
+   private:
+    FailedStartsTest& test_;
   };
 
   void SetUp() override {
@@ -61,9 +68,14 @@ class FailedStartsTest : public ::testing::Test {
           .IgnoreError();
       table
           .Add({.path = *Path::Parse("r/order"),
-                .factory = KindFactory([] { return std::make_unique<Dependent>(); }),
+                .factory = KindFactory([this] { return std::make_unique<Dependent>(*this); }),
                 .activation = Activation::OnCall()})
           .IgnoreError();
+      Kind unplaced{.path = *Path::Parse("r/unplaced"),
+                    .factory = KindFactory([this] { return std::make_unique<Fragile>(*this); }),
+                    .activation = Activation::OnCall()};
+      unplaced.placement = Placement::Spread().With("disk", "ssd");
+      table.Add(unplaced).IgnoreError();
       return table;
     };
     cluster_.emplace(testing::SimulationOptions{.nodes = 3, .seed = 1, .kinds = kinds});
@@ -93,6 +105,8 @@ class FailedStartsTest : public ::testing::Test {
   std::string healthy_;
   absl::StatusCode code_ = absl::StatusCode::kUnavailable;
   std::vector<std::string> tried_;
+  std::string dependency_ = "r/cart/needed";
+  int dependent_starts_ = 0;
   int last_key_ = 0;
   std::optional<CheckedSimulation> cluster_;
 };
@@ -183,6 +197,23 @@ TEST_F(FailedStartsTest, FailedStartOfADependencyIsAFailure) {
   EXPECT_EQ(error.code(), code_) << error;
   EXPECT_THAT(error.ToString(), ::testing::HasSubstr("no database"));
   EXPECT_EQ(tried_.size(), 9u);
+}
+
+TEST_F(FailedStartsTest, StartWhoseDependencyFitsNoMemberBacksOffUntilTheDeadline) {
+  deadline_ = std::chrono::seconds(60);
+  dependency_ = "r/unplaced/1";
+  const absl::Status error = CallNewActor(1, "r/order/")[0];
+  EXPECT_TRUE(absl::IsDeadlineExceeded(error)) << error;
+  EXPECT_THAT(error.ToString(), ::testing::HasSubstr("no member for r/unplaced/1"));
+  EXPECT_GT(dependent_starts_, 45);
+  EXPECT_LT(dependent_starts_, 80);
+
+  // The next call to the same actor succeeds after one pause at most.
+  --last_key_;
+  deadline_ = std::chrono::seconds(2);
+  dependency_ = "r/cart/needed";
+  healthy_ = cluster_->actors(1).self();
+  EXPECT_EQ(CallNewActor(1, "r/order/")[0], absl::OkStatus());
 }
 
 TEST_F(FailedStartsTest, UnreachableDependencyUsesNoTries) {
