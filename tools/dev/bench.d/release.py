@@ -9,8 +9,8 @@ import shutil
 import subprocess
 from collections.abc import Callable, Collection
 
-COMMIT = "7bc59851"
-VERSION = "0.5.0"
+COMMIT = "bc52f7cf"
+VERSION = "0.6.0"
 
 
 def programs_folder(folder: pathlib.Path) -> pathlib.Path:
