@@ -171,22 +171,23 @@ class SoakTest(unittest.TestCase):
         return status
 
     def test_runs_of_releases_are_stored(self):
-        self.assertEqual(self.soak([1000], 2 * [1000]), 0)
+        self.assertEqual(self.soak([1000], 3 * [1000]), 0)
         self.assertEqual(self.soak([1000], []), 0)
 
     def test_a_miss_counts_only_if_it_repeats(self):
-        self.assertEqual(self.soak([0, 1000], 4 * [1000]), 0)
+        self.assertEqual(self.soak([0, 1000], 5 * [1000]), 0)
         self.assertEqual(self.soak([0, 0], []), 1)
 
     def test_one_lucky_run_of_a_release_is_outweighed(self):
-        self.assertEqual(self.soak([0], [1000, 0, 900, 900]), 0)
+        self.assertEqual(self.soak([0], [1000, 0, 0, 900, 900]), 0)
 
     def test_a_default_run_has_the_generated_and_the_fixed_workloads(self) -> None:
         self.enterContext(mock.patch("sys.argv", ["soak", "--reference-only"]))
         with mock.patch("testbed.run", return_value=run(1000)) as run_program:
             self.assertEqual(main.main(), 0)
         self.assertEqual({call.args[1] for call in run_program.call_args_list},
-                         {*WITH_NEIGHBOURS[:60], fixed.DEEP_READ_AHEAD, fixed.READS_BESIDE_COPY})
+                         {*map(neighbours.for_releases, WITH_NEIGHBOURS[:60]), fixed.DEEP_READ_AHEAD,
+                          fixed.READS_BESIDE_COPY})
 
 
 if __name__ == "__main__":

@@ -12,6 +12,8 @@ from workloads import KIB, MIB, WARM_UP, CallClass, Neighbour, Place, Workload
 LONG_DEAD = 10.5
 # With a longer round trip, a caller takes too long to move the hundreds of MiB that set up a neighbour.
 SHORT_ROUND_TRIP = 0.04
+# The same for the 900 MiB that fill a peer's share of the server's memory.
+VERY_SHORT_ROUND_TRIP = 0.005
 
 Drawn = tuple[Neighbour, list[CallClass]]
 
@@ -64,11 +66,11 @@ def draw_stopped_reader(rng: random.Random, workload: Workload) -> Drawn:
 
 
 def draw_hung_handler(rng: random.Random, workload: Workload) -> Drawn:
-    """Only another peer fills its share of the server's memory, because a peer's own calls may fail then."""
-    shared = rng.random() < 0.4 and workload.network.round_trip <= SHORT_ROUND_TRIP
-    place, total = (Place.FIRST_CALLER, 100 * MIB) if shared else (Place.NEAR_SERVER, 900 * MIB)
+    """The first caller or another peer fills its share of the server's memory."""
+    shared = rng.random() < 0.4 and workload.network.round_trip <= VERY_SHORT_ROUND_TRIP
+    place = Place.FIRST_CALLER if shared else Place.NEAR_SERVER
     size = rng.choice([4 * MIB, 8 * MIB])
-    return Neighbour("hung handler", place, once("hung", "put", total // size, size)), disk_probes(workload)
+    return Neighbour("hung handler", place, once("hung", "put", 900 * MIB // size, size)), disk_probes(workload)
 
 
 def draw_read_ahead(rng: random.Random, workload: Workload) -> Drawn:
@@ -81,6 +83,21 @@ def draw_read_ahead(rng: random.Random, workload: Workload) -> Drawn:
                       workload.end(), round(depth * size / offered, 3))
     place = Place.FIRST_CALLER if shared else Place.EXTRA_CALLER
     return Neighbour("read-ahead", place, reads), [probe(workload, "call", 100, 0.1)]
+
+
+def for_releases(workload: Workload) -> Workload:
+    """Returns the workload whose results are the reference.
+
+    The releases refuse the healthy calls of a peer that has filled its share, so those calls would not be judged.
+    Their first caller therefore sends only 100 MiB to a hung handler, and the tested library must do as well with all.
+    """
+    def reduced(neighbour: Neighbour) -> Neighbour:
+        calls = neighbour.calls
+        if calls.kind != "hung" or neighbour.place != Place.FIRST_CALLER:
+            return neighbour
+        return dataclasses.replace(neighbour, calls=dataclasses.replace(calls, width=100 * MIB // calls.size))
+
+    return dataclasses.replace(workload, neighbours=tuple(map(reduced, workload.neighbours)))
 
 
 def add_neighbours(workload: Workload) -> Workload:

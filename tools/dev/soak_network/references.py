@@ -9,6 +9,7 @@ import threading
 
 import rule
 import testbed
+from neighbours import for_releases
 from programs import ROOT, build_commit
 from run_results import Result, Results, combine
 from workloads import Workload
@@ -54,6 +55,7 @@ class Store:
 
     def references(self, workload: Workload, tested: list[Results]) -> rule.References:
         """The results of all releases. Those against which the `tested` runs miss have CONFIRMING_RUNS."""
+        workload = for_releases(workload)
         confirmed: set[str] = set()
         while True:
             references = {
