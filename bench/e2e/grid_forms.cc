@@ -1,6 +1,8 @@
 // bench_grid_forms_sends: one operation between two members, with one form of caller and one of
-// handler, and the default options. `tools/bench --forms` runs every combination.
+// handler, and the default options. `tools/bench --forms` runs every combination, and then each
+// variant of a call.
 #include <CLI/CLI.hpp>
+#include <array>
 #include <atomic>
 #include <boost/asio/co_spawn.hpp>
 #include <boost/asio/detached.hpp>
@@ -19,17 +21,26 @@
 #include "bench/e2e/node_pair.h"
 #include "grid/actor/publisher.h"
 #include "grid/peer_group.h"
+#include "handlers/cancellation.h"
 #include "handlers/single_handler.h"
 
 namespace grid::bench {
 namespace {
 
-constexpr SingleHandler<std::string, std::string> kEcho{HandlerId{9}};
+using EchoHandler = SingleHandler<std::string, std::string>;
+using BlockHandler = SingleHandler<std::string, WithAttachment<>>;
+
+constexpr EchoHandler kEcho{HandlerId{9}};
 constexpr StreamHandler<std::string, NoPayload, std::string> kDownload{HandlerId{10}};
 constexpr StreamHandler<NoPayload, std::string, NoPayload> kUpload{HandlerId{11}};
+constexpr EchoHandler kIdempotentEcho{HandlerId{12}.Idempotent()};
+constexpr EchoHandler kOrderedEcho{HandlerId{13}.Ordered()};
+constexpr BlockHandler kBlock{HandlerId{14}};
+constexpr BlockHandler kIdempotentBlock{HandlerId{15}.Idempotent()};
 constexpr MessageType<std::string, std::string> kAsk{"bench.echo"};
 constexpr MessageType<std::string> kNews{"bench.news"};
 constexpr size_t kBytes = 200;
+constexpr std::array<uint8_t, 4096> kBlockBytes{};
 
 using AwaitedText = asio::awaitable<absl::StatusOr<std::string>>;
 
@@ -63,6 +74,27 @@ absl::Status Register(Manager& manager, bool coroutines) {
   return status;
 }
 
+absl::Status RegisterVariants(Manager& manager) {
+  const auto echo = [](const std::string& text) { return text; };
+  const auto read = [](const std::string&) -> absl::StatusOr<WithAttachment<>> {
+    return WithAttachment<>{{},
+                            Attachment(BytesView(kBlockBytes.data(), kBlockBytes.size()), nullptr)};
+  };
+  absl::Status status = kEcho.Register(manager, echo, {.subroute = "disk"});
+  status.Update(kIdempotentEcho.Register(manager, echo));
+  status.Update(kOrderedEcho.Register(manager, echo));
+  status.Update(kBlock.Register(manager, read));
+  status.Update(kIdempotentBlock.Register(manager, read));
+  return status;
+}
+
+// Stands for the context of a handler that makes nested calls.
+struct ParentContext {
+  Inheritance ForNestedCall() const { return {.cancellation = cancellation}; }
+
+  std::shared_ptr<Cancellation> cancellation = std::make_shared<Cancellation>();
+};
+
 bool Succeeded(const auto& result) { return result.ok(); }
 bool Succeeded(const absl::StatusOr<std::optional<std::string>>& read) {
   return StatusOfItem(read).ok();
@@ -85,6 +117,10 @@ class GridForms final : public SendingSystem {
     app.add_option("--operation", operation_, "a stream has one operation in flight")
         ->check(CLI::IsMember(
             {"call", "download", "upload", "group", "quorum", "actor", "publication"}));
+    app.add_option("--variant", variant_, "of the operation call; see bench/README.md")
+        ->check(CLI::IsMember({"plain", "idempotent", "retry", "wait-for-ready", "ordered",
+                               "subroute", "metadata", "parent", "any", "hedged", "attached",
+                               "into", "into-idempotent"}));
     app.add_option("--caller", caller_)
         ->check(CLI::IsMember({"blocking", "coroutine", "callback", "embedded"}));
     app.add_option("--handler", handler_)->check(CLI::IsMember({"function", "coroutine"}));
@@ -101,6 +137,7 @@ class GridForms final : public SendingSystem {
                       [coroutines] { return std::make_unique<Receiver>(coroutines); });
     status.Update(Register(nodes_->host.manager(), coroutines));
     status.Update(Register(nodes_->caller.manager(), coroutines));
+    status.Update(RegisterVariants(nodes_->host.manager()));
     if (status.ok()) status = nodes_->Start();
     return status.ok() ? nodes_->caller.To("bench/echo/1").CallBlocking(kAsk, text_).status()
                        : status;
@@ -112,8 +149,9 @@ class GridForms final : public SendingSystem {
     Node& node = nodes_->caller;
     const std::string host = nodes_->host.name();
     const Connection peer = node.manager().Connection(host);
-    if (operation_ == "call") return Call(peer);
-    if (operation_ == "group") return Call(PeerGroup::Of(node.manager(), {host}).value().Any());
+    if (operation_ == "call") return CallVariant(peer);
+    if (operation_ == "group")
+      return Call(kEcho, PeerGroup::Of(node.manager(), {host}).value().Any());
     if (operation_ == "quorum") {
       const PeerGroup both = PeerGroup::Of(node.manager(), {host, node.name()}).value();
       return Repeat(
@@ -144,9 +182,38 @@ class GridForms final : public SendingSystem {
   }
 
  private:
-  Tally Call(const Requester& to) {
-    return Repeat([&] { return kEcho.CallBlocking(to, text_); },
-                  [&](auto token) { return kEcho.Call(to, text_, {}, std::move(token)); });
+  Tally CallVariant(const Connection& peer) {
+    if (variant_ == "plain") return Call(kEcho, peer);
+    if (variant_ == "idempotent") return Call(kIdempotentEcho, peer);
+    if (variant_ == "retry") return Call(kEcho, peer, {.retry = {.attempts = 3}});
+    if (variant_ == "wait-for-ready") return Call(kEcho, peer, {.wait_for_ready = true});
+    if (variant_ == "ordered") return Call(kOrderedEcho, peer);
+    if (variant_ == "subroute") return Call(kEcho, peer.Subroute("disk"));
+    if (variant_ == "metadata") {
+      Metadata metadata;
+      metadata.Add("tenant", "blue").IgnoreError();
+      return Call(kEcho, peer, {.metadata = metadata.view()});
+    }
+    if (variant_ == "parent") {
+      ParentContext parent;
+      return Call(kEcho, peer, {.parent = parent});
+    }
+    if (variant_ == "any" || variant_ == "hedged") {
+      Node& node = nodes_->caller;
+      const PeerGroup both =
+          PeerGroup::Of(node.manager(), {nodes_->host.name(), node.name()}).value();
+      return Call(kEcho, variant_ == "any" ? both.Any() : both.Hedged());
+    }
+    lanes_ = 1;  // concurrent calls can't share the memory
+    if (variant_ == "attached") return Call(kBlock, peer);
+    return Call(variant_ == "into" ? kBlock : kIdempotentBlock, peer,
+                {.attachment_into = MutableBytes(memory_.data(), memory_.size())});
+  }
+  template <typename Resp>
+  Tally Call(const SingleHandler<std::string, Resp>& handler, const Requester& to,
+             const RequestOptions& options = {}) {
+    return Repeat([&] { return handler.CallBlocking(to, text_, options); },
+                  [&](auto token) { return handler.Call(to, text_, options, std::move(token)); });
   }
 
   // Each lane repeats the operation until the window ends. `start` takes a completion token.
@@ -198,6 +265,8 @@ class GridForms final : public SendingSystem {
 
   int port_ = 0;
   std::string operation_ = "call", caller_ = "coroutine", handler_ = "function", certificate_;
+  std::string variant_ = "plain";
+  std::array<uint8_t, kBlockBytes.size()> memory_{};
   const std::string text_ = std::string(kBytes, 'x');
   Window window_;
   size_t lanes_ = 0;
