@@ -36,10 +36,10 @@ grid_gtest(core_scenario_tests CORE SHARDS 2 TIMEOUT 1200 SOURCES ${core_sources
 grid_join(scenario_sources scenario)
 grid_gtest(scenario_tests SHARDS 4 TIMEOUT 1200 SAMPLE 5 SOURCES ${scenario_sources} LABELS scenario)
 
-# Generated workloads, for handlers, peer groups and links. They compute, so they are optimised.
+# Generated workloads, for handlers, peer groups, links and memory. They compute, so they are optimised.
 grid_glob(load_sources load/*.cc)
 grid_program(load_tests SOURCES ${load_sources} LINK grid_testing_core grid_rpc GTest::gmock_main)
-foreach(subject Handlers PeerGroups Links)
+foreach(subject Handlers PeerGroups Links Bytes)
   add_test(NAME load_${subject} COMMAND load_tests --gtest_filter=GeneratedLoad.${subject})
   set_tests_properties(load_${subject} PROPERTIES TIMEOUT 3600 LABELS "load;core" COST 500)
   grid_sample_seeds(load_${subject} 10)
