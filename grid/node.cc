@@ -18,6 +18,7 @@
 #include "absl/strings/str_cat.h"
 #include "grid/actor/internal/host/actor_host.h"
 #include "grid/actor/internal/host/subscription_box.h"
+#include "grid/actor/internal/system/system_core.h"
 #include "grid/base/host_url.h"
 #include "grid/discovery/internal/seeds.h"
 #include "grid/loop/io_strand.h"
@@ -190,7 +191,10 @@ Node::~Node() {
   // Actors without threads of their own end during the drain, and may use their system until then.
   const std::shared_ptr<ActorSystem> system =
       inside_->parts != nullptr ? inside_->parts->shared_actors() : nullptr;
-  if (system != nullptr) system->Kill();
+  if (system != nullptr) {
+    system->Kill();
+    static_cast<internal::SystemCore&>(system->host()).entry_gate().Close();
+  }
   std::promise<void> ended;
   PostTo(thread.io(), [&] {
     inside_->parts.reset();
@@ -272,6 +276,8 @@ absl::Status Node::Prepare() {
                                            /*process=*/nullptr, inside_->program);
     if (!parts.ok()) return internal::InNodeOptions(parts.status());
     inside_->parts = *std::move(parts);
+    auto& runtime = static_cast<internal::SystemCore&>(inside_->parts->actors().host()).runtime();
+    if (runtime.threads_owner == nullptr) runtime.threads_owner = inside_->thread.shared_io();
   } else if (absl::Status unusable = CheckWithoutDirectory(options); !unusable.ok()) {
     return unusable;
   } else if (hosts) {

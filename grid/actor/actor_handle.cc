@@ -22,7 +22,7 @@ void ActorHandle::StartWait(const std::shared_ptr<internal::Resident>& resident,
 void ActorHandle::StartUpdate(const std::shared_ptr<internal::Resident>& resident,
                               Attributes attributes, std::chrono::milliseconds timeout,
                               Completion<absl::Status> completion) {
-  resident->StartUpdate(std::move(attributes), timeout, std::move(completion));
+  resident->shared_from_this()->StartUpdate(std::move(attributes), timeout, std::move(completion));
 }
 
 }  // namespace grid

@@ -53,7 +53,7 @@ struct ActorRuntime {
   // system kills all actors and mailboxes before it closes the gate. A call that has no effect on a
   // killed one therefore need not check its pass.
   CallGate gate;
-  // Owns `threads`, unless that is `control`. A sender takes no pass, and may hold the last reference
+  // Owns `threads`, unless the program does. A sender may hold the last reference
   // to an actor's strand, which needs its io_context.
   std::shared_ptr<boost::asio::io_context> threads_owner;
   boost::asio::io_context& control;  // timers

@@ -5,8 +5,17 @@
 #include "absl/strings/str_cat.h"
 #include "grid/actor/internal/system/system_core.h"
 #include "grid/actor/kind_starter.h"
+#include "handlers/delivery.h"
 
 namespace grid {
+namespace {
+
+absl::Status SystemDestroyedError() {
+  return WithDelivery(absl::FailedPreconditionError("the actor system was stopped"),
+                      Delivery::kNotSent);
+}
+
+}  // namespace
 
 absl::Status ActorSystemOptions::Check() const {
   if (io == nullptr) return absl::InvalidArgumentError("ActorSystemOptions::io must be set");
@@ -34,7 +43,10 @@ absl::StatusOr<std::unique_ptr<ActorSystem>> ActorSystem::Make(Manager& manager,
   return system;
 }
 
-ActorSystem::~ActorSystem() { core_->Close(); }
+ActorSystem::~ActorSystem() {
+  core_->Close();
+  core_->entry_gate().Close();
+}
 void ActorSystem::Kill() { core_->Close(); }
 
 const std::string& ActorSystem::self() const { return core_->self(); }
@@ -63,17 +75,23 @@ internal::ActorHost& ActorSystem::host() const { return *core_; }
 void ActorSystem::BeginStart(const std::shared_ptr<internal::SystemCore>& core, const Name& name,
                              ActorFactory factory, const ActorOptions& options,
                              Completion<absl::StatusOr<ActorHandle>> completion) {
+  const internal::CallGate::Pass pass(core->entry_gate());
+  if (!pass) return completion.Post(SystemDestroyedError());
   core->Start(name, std::move(factory), options, std::move(completion));
 }
 
 void ActorSystem::BeginOpen(const std::shared_ptr<internal::SystemCore>& core, const Name& name,
                             const ActorOptions& options,
                             Completion<absl::StatusOr<Mailbox>> completion) {
+  const internal::CallGate::Pass pass(core->entry_gate());
+  if (!pass) return completion.Post(SystemDestroyedError());
   core->OpenMailbox(name, options, std::move(completion));
 }
 
 void ActorSystem::BeginStop(const std::shared_ptr<internal::SystemCore>& core,
                             Completion<absl::Status> completion) {
+  const internal::CallGate::Pass pass(core->entry_gate());
+  if (!pass) return completion.Post(SystemDestroyedError());
   core->Stop(std::move(completion));
 }
 

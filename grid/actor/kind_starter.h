@@ -48,8 +48,9 @@ class KindHost;
 class Manager;
 
 namespace internal {
+class IoGate;
 class MemberCaller;
-}
+}  // namespace internal
 
 struct StartRequest {
   Name name;
@@ -137,7 +138,7 @@ class KindStarter {
   auto Start(Given&& request, Token&& token = Token()) {
     internal::GivenValue<StartRequest, Given, Token> given(request);
     return internal::Initiate<Token, absl::StatusOr<StartResult>>(token, &KindStarter::StartStart,
-                                                                  this, given.Take());
+                                                                  access(), given.Take());
   }
 
   // Completes once the actor has stopped and its name is released. Fails with kNotFound, rejected,
@@ -148,7 +149,7 @@ class KindStarter {
   auto Stop(Given&& request, Token&& token = Token()) {
     internal::GivenValue<StopRequest, Given, Token> given(request);
     return internal::Initiate<Token, absl::StatusOr<StopResult>>(token, &KindStarter::StartStop,
-                                                                 this, given.Take());
+                                                                 access(), given.Take());
   }
 
   KindStarterStats Stats() const;
@@ -161,9 +162,17 @@ class KindStarter {
  private:
   class Core;
   struct Starting;
+  // What a deferred operation keeps, which may begin after the starter is destroyed.
+  struct Access {
+    std::shared_ptr<internal::IoGate> gate;
+    std::weak_ptr<Core> core;
+  };
 
-  void StartStart(StartRequest request, Completion<absl::StatusOr<StartResult>> completion);
-  void StartStop(StopRequest request, Completion<absl::StatusOr<StopResult>> completion);
+  Access access() const;
+  static void StartStart(const Access& starter, StartRequest request,
+                         Completion<absl::StatusOr<StartResult>> completion);
+  static void StartStop(const Access& starter, StopRequest request,
+                        Completion<absl::StatusOr<StopResult>> completion);
 
   std::shared_ptr<Core> core_;  // until the end
 };

@@ -11,6 +11,7 @@
 #include <atomic>
 #include <boost/asio/executor_work_guard.hpp>
 #include <boost/asio/io_context.hpp>
+#include <memory>
 #include <thread>
 
 #include "handlers/internal/user_code.h"
@@ -24,11 +25,16 @@ class IoThread {
   explicit IoThread(Begin begin = Begin::kNow) : work_(io_.get_executor()) {
     if (begin == Begin::kNow) Start();
   }
-  ~IoThread() { Stop(); }
+  ~IoThread() {
+    Stop();
+    shared_io_->shutdown();
+  }
   IoThread(const IoThread&) = delete;
   IoThread& operator=(const IoThread&) = delete;
 
   boost::asio::io_context& io() { return io_; }
+  // For the holder of a strand that may outlive this object. It must post nothing by then.
+  std::shared_ptr<boost::asio::io_context> shared_io() const { return shared_io_; }
   void Start() {
     thread_ = std::thread([this] {
       KeepRunning([this] { io_.run(); });
@@ -51,7 +57,13 @@ class IoThread {
   }
 
  private:
-  boost::asio::io_context io_{1};
+  struct Context : boost::asio::io_context {
+    Context() : io_context(1) {}
+    using io_context::shutdown;  // drops the waiting functions, which may own the context
+  };
+
+  const std::shared_ptr<Context> shared_io_ = std::make_shared<Context>();
+  boost::asio::io_context& io_ = *shared_io_;
   const boost::asio::executor_work_guard<boost::asio::io_context::executor_type> work_;
   std::atomic<bool> drains_{false};
   std::thread thread_;

@@ -3,6 +3,7 @@
 #include <gtest/gtest.h>
 
 #include <atomic>
+#include <boost/asio/deferred.hpp>
 #include <boost/asio/io_context.hpp>
 #include <boost/asio/use_future.hpp>
 #include <chrono>
@@ -202,8 +203,9 @@ class NodeDestructorTest : public ::testing::Test {
     result.get().IgnoreError();
   }
 
-  std::unique_ptr<Node> StartMember() {
+  std::unique_ptr<Node> StartMember(int actor_threads = -1) {
     NodeOptions options{.local = host_, .members = {host_}};
+    options.actor_threads = actor_threads;
     options.manager.log = NullLog();
     auto node = std::make_unique<Node>(std::move(options));
     node->Host("test/sleeper", [this] { return std::make_unique<Sleeper>(asleep_); });
@@ -285,6 +287,53 @@ TEST_F(NodeDestructorTest, CompletesOperationsThatRunBesideIt) {
     for (auto& result : starts) ExpectCompletion(result);
     for (auto& result : stops) ExpectCompletion(result);
     ExpectCompletion(received);
+  }
+}
+
+TEST_F(NodeDestructorTest, FailsDeferredOperationsThatBeginAfterIt) {
+  std::unique_ptr<Node> member = StartMember();
+  const Name name = SleeperName("late");
+  const ActorOptions options;
+  const StartRequest start_request{.name = name};
+  const StopRequest stop_request{.name = name, .member = host_};
+  auto open = member->actors().OpenMailbox(name, options, asio::deferred);
+  auto stop_all = member->actors().Stop(asio::deferred);
+  auto start = member->starter().Start(start_request, asio::deferred);
+  auto stop = member->starter().Stop(stop_request, asio::deferred);
+  member = nullptr;
+  EXPECT_TRUE(absl::IsFailedPrecondition(std::move(open)(asio::use_future).get().status()));
+  EXPECT_TRUE(absl::IsFailedPrecondition(std::move(stop_all)(asio::use_future).get()));
+  EXPECT_TRUE(absl::IsCancelled(std::move(start)(asio::use_future).get().status()));
+  EXPECT_TRUE(absl::IsCancelled(std::move(stop)(asio::use_future).get().status()));
+}
+
+TEST_F(NodeDestructorTest, CompletesLocalSendsBesideItWithoutActorThreads) {
+  for (int round = 0; round < 5; ++round) {
+    std::unique_ptr<Node> member = StartMember(/*actor_threads=*/0);
+    ASSERT_TRUE(StartSleeper(*member, "busy").get().ok());
+    const Recipients actor = member->To("test/sleeper/busy");
+    const auto send = [&] { return actor.Send(kNumberBatch, {1}, asio::use_future).get().ok(); };
+    ASSERT_TRUE(send());
+    std::thread destroyer([&member] { member = nullptr; });
+    while (send()) std::this_thread::yield();
+    destroyer.join();
+  }
+}
+
+TEST_F(NodeDestructorTest, CompletionMayDestroyItsMailboxDuringReceive) {
+  const std::unique_ptr<Node> member = StartMember();
+  for (int round = 0; round < 100; ++round) {
+    const Name name = SleeperName("box" + std::to_string(round));
+    auto box = std::make_unique<Mailbox>(
+        member->actors().OpenMailbox(name, {}, asio::use_future).get().value());
+    box->Close();
+    std::promise<void> destroyed;
+    const std::future<void> done = destroyed.get_future();
+    box->Receive([&box, destroyed = std::move(destroyed)](const absl::StatusOr<Letter>&) mutable {
+      box = nullptr;
+      destroyed.set_value();
+    });
+    done.wait();
   }
 }
 

@@ -91,6 +91,10 @@ class SystemCore final : public ActorHost, public std::enable_shared_from_this<S
   // Only ActorStats::handlers, which visits no actor.
   std::vector<HandlerStats> MessageCounts() const { return runtime_->letters.Sums(); }
 
+  ActorRuntime& runtime() const { return *runtime_; }
+  // For the operations of ActorSystem. It stays open after Kill, while the control thread runs.
+  CallGate& entry_gate() { return entry_gate_; }
+
   // ActorHost.
   const std::string& self() const override { return env_->self(); }
   void StartActor(const Name& name, ActorFactory factory, ActorOptions options,
@@ -159,6 +163,7 @@ class SystemCore final : public ActorHost, public std::enable_shared_from_this<S
   // each second, until the system stops.
   void WatchStuckActors(const std::string& after);
 
+  CallGate entry_gate_;
   const ActorSystemOptions options_;
   const bool client_;
   const std::shared_ptr<WaitingList> stop_waiting_;
