@@ -102,5 +102,53 @@ TEST_F(RetryTest, StoppedInAPause_ItEndsAtOnce) {
   EXPECT_TRUE(IsDisconnected(probe.value().status())) << probe.value().status();
 }
 
+TEST_F(RetryTest, LaterAttemptOwnsThePayloadAndKeepsTheSubroute) {
+  ReplyProbe probe;
+  std::string payload = "original", answered_by;
+  cluster().Peer(0, 1).Subroute("disk").Request(HandlerId{130}, AsBytes(payload),
+                                                {.retry = Times(20), .answered_by = &answered_by},
+                                                probe.Handler());
+  payload.assign(payload.size(), '-');
+  ASSERT_TRUE(cluster().Start(1).ok());
+  const SingleFunction echo = [](BytesView request, RequestContext&) -> RawReply {
+    return Buffer::CopyOf(request);
+  };
+  ASSERT_TRUE(
+      cluster().manager(1).RegisterSingle({.id = HandlerId{130}, .subroute = "disk"}, echo).ok());
+  ASSERT_TRUE(cluster().RunUntil([&] { return probe.done(); }, minutes(2)));
+  EXPECT_EQ(Text(probe.value()), "original");
+  EXPECT_EQ(answered_by, cluster().name(1));
+}
+
+TEST_F(RetryTest, IdempotentCallReceivesIntoTheCallersMemoryOnlyUntilItCompletes) {
+  ASSERT_TRUE(cluster().Start(1).ok());
+  ASSERT_TRUE(cluster().RunUntilConnected(0, 1));
+  constexpr size_t kSize = 2 << 20;
+  const SingleFunction fetch = [](BytesView, RequestContext&) -> RawReply {
+    Buffer response = Buffer::CopyOf("block");
+    response.Attach(Attachment(Buffer::CopyOf(AsBytes(std::string(kSize, 'x')))));
+    return response;
+  };
+  ASSERT_TRUE(cluster().manager(1).RegisterSingle({.id = HandlerId{130}}, fetch).ok());
+  for (const bool expires : {false, true}) {
+    std::vector<uint8_t> memory(kSize);
+    ReplyProbe probe;
+    cluster().Peer(0, 1).Request(HandlerId{130}.Idempotent(), {},
+                                 {.timeout = seconds(3), .attachment_into = memory},
+                                 probe.Handler());
+    ASSERT_TRUE(cluster().RunUntil([&] { return memory.front() == 'x'; }, seconds(1)));
+    EXPECT_EQ(memory.back(), 0) << "the fragments arrive in place";
+    expires ? cluster().Stall(0, 1) : cluster().Sever(0, 1);
+    ASSERT_TRUE(cluster().RunUntil([&] { return probe.done(); }, seconds(5)));
+    EXPECT_EQ(probe.value().status().code(),
+              expires ? absl::StatusCode::kDeadlineExceeded : absl::StatusCode::kOk);
+    EXPECT_EQ(memory == std::vector<uint8_t>(kSize, 'x'), !expires);
+    const std::vector<uint8_t> at_completion = memory;
+    cluster().Heal(0, 1);
+    cluster().RunFor(seconds(1));
+    EXPECT_TRUE(memory == at_completion);
+  }
+}
+
 }  // namespace
 }  // namespace grid::retry_test
