@@ -51,6 +51,7 @@ class TargetQueueTest : public ::testing::Test, private QueueResources {
       const auto message = messages_[number] = std::make_shared<Message>(*this, number);
       message->own_policy = *CallPolicy::Parse(policy);
       message->policy = &message->own_policy;
+      message->deadline = deadline_;
       queue_.Add(*message);
     }
     return Actions();
@@ -95,6 +96,7 @@ class TargetQueueTest : public ::testing::Test, private QueueResources {
 
   const Name name_ = N("r/k/1");
   TimePoint now_{std::chrono::hours(1)};
+  TimePoint deadline_ = TimePoint::max();  // of new messages
   TargetFacts facts_;
   CandidatePtr holder_;
   bool starts_ = false;
@@ -197,6 +199,19 @@ TEST_F(TargetQueueTest, AfterAMove_NoMessageLeavesBeforeAllEarlierOnesAreBack) {
   EXPECT_EQ(Fails(3, Moved()), "");
   EXPECT_EQ(Succeeds(1), "");
   EXPECT_EQ(Fails(2, Moved()), "send 2;send 3;send 4;");
+}
+
+TEST_F(TargetQueueTest, LaterMessagesWaitForAMemberThatIsDownUnlessTheyWouldExpire) {
+  Locate("a", 1);
+  EXPECT_EQ(Send({1}), "send 1;");
+  holder_->health = std::make_shared<std::atomic<MemberHealth>>(MemberHealth::kDown);
+  Locate("b", 2);
+  EXPECT_EQ(Send({2}), "");
+  EXPECT_EQ(Fails(1, Moved()), "send 1;send 2;");
+  holder_->health = std::make_shared<std::atomic<MemberHealth>>(MemberHealth::kDown);
+  deadline_ = now_ + TargetQueue::kSettle;
+  Locate("c", 3);
+  EXPECT_EQ(Send({3}), "send 3;");
 }
 
 TEST_F(TargetQueueTest, AMessageThatWasPassed_IsNotSentAgain) {
