@@ -131,8 +131,8 @@ void StreamEnd::GiveCredits() {
 
 // The check repeats while messages are unread, because memory may become short later.
 void StreamEnd::DropUnreadIfHung(size_t before) {
-  std::vector<PieceResult>
-      dropped;  // without the lock: releasing an attachment runs the program's code
+  // Destroyed without the lock, because releasing an attachment runs the program's code.
+  std::vector<PieceResult> dropped;
   std::unique_lock lock(mutex_);
   const size_t unread = inbox_.unread();
   if (unread == before && pool_->Available() < pool_->budget() / 2) {

@@ -90,8 +90,8 @@ class WaitingCalls {
   const Limits& limits_;
   const std::string& host_;
   WaitingLine<WaitingCall> line_;
-  std::array<Room, 6>
-      rooms_;  // three for the calls that await the first dial, and three for the others
+  // Three for the calls that await the first dial, and three for the others.
+  std::array<Room, 6> rooms_;
 };
 
 }  // namespace grid::internal
