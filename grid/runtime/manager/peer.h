@@ -251,8 +251,8 @@ class Peer final : public LinkOwner, public std::enable_shared_from_this<Peer> {
   const LoopRef& home() const { return home_; }
   // The link, if it takes calls and the caller runs on its loop; otherwise null.
   Link* LinkHere() const;
-  // The same, also while the peer drains.
-  Link* AnyLinkHere() const;
+  // The link, if both it and the caller are on the home loop, also while the peer drains; otherwise null.
+  Link* LinkAtHome() const;
 
   // --- For the Dialer, on the home loop ---
 

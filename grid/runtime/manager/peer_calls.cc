@@ -176,10 +176,10 @@ Link* Peer::LinkHere() const {
   return loop != nullptr && loop->RunningHere() ? local_[loop->index()] : nullptr;
 }
 
-Link* Peer::AnyLinkHere() const {
-  if (Link* const link = LinkHere()) return link;
-  const IoLoop* const loop = context_.loops->Here();
-  return loop != nullptr ? local_[loop->index()] : nullptr;
+Link* Peer::LinkAtHome() const {
+  const Link* const link = LinkHere();  // cheaper than a search of all loops
+  const IoLoop* const loop = link != nullptr ? &link->loop() : context_.loops->Here();
+  return loop != nullptr && loop->index() == home_.index ? local_[home_.index] : nullptr;
 }
 
 void Peer::StartRequest(HandlerId handler, const SubrouteId* subroute, PayloadRef payload,

@@ -166,8 +166,9 @@ class RoutedRequest final : public std::enable_shared_from_this<RoutedRequest> {
   std::optional<Alarms::Id> hedge_ ABSL_GUARDED_BY(mutex_);
 };
 
-// Completes a request later. On the link of `peer`, that is at the end of the event, so that wake-ups and
-// further calls join its batch. Errors take the same way, and so keep their order with the responses.
+// Completes a request later, on the home loop of `peer`. Its errors and responses thus keep their order,
+// and never run concurrently, even if it reconnects on another loop. If its link is on the home loop, the
+// completion runs at the end of the link's event, so that wake-ups and further calls join that batch.
 void CompleteAt(const Peer& peer, ReplyHandler completion, absl::StatusOr<Buffer> outcome);
 
 // Whether an error shows that the peer or its subroute has failed. kNotFound, for one, does not.

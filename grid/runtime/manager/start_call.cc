@@ -110,7 +110,7 @@ class FirstAttempt final : public ReplyOperation, public RecyclingNew<FirstAttem
   void Reply(asio::io_context& io, BufferPool& pool, PayloadRef reply) override {
     const std::unique_ptr<FirstAttempt> self(this);
     // The errors of earlier requests may wait there, and must not be overtaken.
-    const Link* const link = peer_->LinkHere();
+    const Link* const link = peer_->LinkAtHome();
     if (link != nullptr && !link->has_later_completions())
       return completion_.Reply(io, pool, reply);
     CompleteAt(*peer_, std::move(completion_), reply.Take(pool));

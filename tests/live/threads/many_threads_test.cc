@@ -14,6 +14,7 @@
 #include <thread>
 #include <vector>
 
+#include "grid/peer_group.h"
 #include "grid/runtime/io/io_loop.h"
 #include "grid/runtime/manager/manager_core.h"
 #include "grid/shared_listener.h"
@@ -129,6 +130,29 @@ TEST_F(ManyThreadsServer, HandshakesAndPeersToBeDialedCount) {
   silent.connect({asio::ip::make_address("127.0.0.1"), port_});
   ASSERT_TRUE(WaitFor([&] { return server_->Stats().handshakes_pending == 1; }));
   EXPECT_EQ(Place(2), "23");
+}
+
+TEST_F(ManyThreadsServer, RetriedCallsToOnePeerCompleteOnOneThread) {
+  const std::string member = NameFor(name_);
+  ASSERT_TRUE(server_->AddPeer(member).ok());
+  ASSERT_TRUE(server_->Listen(address_).ok());
+  const auto outcome = [&](const Requester& to) {
+    std::promise<std::string> promise;
+    std::future<std::string> result = promise.get_future();
+    to.Request(kEchoHandler.Idempotent(), BytesView(), {},
+               [this, done = std::move(promise)](const absl::StatusOr<Buffer>& response) mutable {
+                 done.set_value((response.ok() ? "response on " : "error on ") + LoopHere());
+               });
+    return result.get();
+  };
+  const Connection connection = server_->Connection(member);
+  EXPECT_EQ(outcome(connection), "error on 0");
+
+  Manager& peer = *clients_.emplace_back(NewNode(NodeOptions(member), name_));
+  ASSERT_TRUE(peer.Connection(name_).WaitConnectedBlocking(std::chrono::seconds(20)).ok());
+  ASSERT_EQ(LoopOf(peer.Connection(name_)), "1");
+  EXPECT_EQ(outcome(connection), "response on 0");
+  EXPECT_EQ(outcome(PeerGroup::Of(*server_, {member}).value().Any()), "response on 0");
 }
 
 TEST_F(ManyThreadsServer, OnlyTheHandlersOfANewConnectionWaitForTheWatch) {
