@@ -31,7 +31,7 @@ ATTACHED = System("grid attachments", "bench_default", ("--attachment",))
 UNCHECKED = System("grid unchecked", "bench_default", ("--unchecked",))
 BESIDE_SMALL = System("grid beside small calls", "bench_default", ("--small-calls-every", "2ms"))
 
-# Other forms, which grid/docs/performance-further.md defines.
+# Other forms, which bench/README.md defines.
 EMBEDDED = "embedded"
 IO = System("grid io", "bench_grid", ("--handler", "io"), (EMBEDDED, "raw bytes", "run_on=kIoThread"))
 WORKER = System("grid worker", "bench_grid", ("--handler", "worker"), (EMBEDDED, "raw bytes"))
