@@ -20,7 +20,7 @@ namespace grid {
 struct CallInFlight {
   enum class State {
     kQueued,   // for a worker or a permit; an outgoing call, for a connection or a retry
-    kHeld,     // until the caller has read earlier responses
+    kHeld,     // until the caller has read earlier responses, or WatchPeers has reported it
     kRunning,  // also an outgoing call that was passed to its connection
     kWaitingForCredit
   };

@@ -1,6 +1,6 @@
-// The table of abuses in grid/docs/security.md. Each row misuses a gridnode of the test's own, with
-// its default options, while a healthy client calls it. All those calls must succeed, and the node's
-// memory must stay within the row's limit.
+// Each test misuses a gridnode of its own, with default options, while a healthy client calls it. All
+// those calls must succeed, and the memory of the node must stay within the limits that apply
+// (.github/CONTRIBUTING.md, "Security").
 //
 // Each test prints its row with the healthy client's p99, which it does not assert. The manual's
 // figures come from a longer run on an idle machine:
