@@ -8,9 +8,9 @@
 #ifndef GRID_GRID_NODE_IO_THREAD_H_
 #define GRID_GRID_NODE_IO_THREAD_H_
 
-#include <atomic>
 #include <boost/asio/executor_work_guard.hpp>
 #include <boost/asio/io_context.hpp>
+#include <boost/asio/post.hpp>
 #include <memory>
 #include <thread>
 
@@ -36,12 +36,7 @@ class IoThread {
   // For the holder of a strand that may outlive this object. It must post nothing by then.
   std::shared_ptr<boost::asio::io_context> shared_io() const { return shared_io_; }
   void Start() {
-    thread_ = std::thread([this] {
-      KeepRunning([this] { io_.run(); });
-      if (!drains_) return;
-      io_.restart();
-      KeepRunning([this] { io_.poll(); });
-    });
+    thread_ = std::thread([this] { KeepRunning([this] { io_.run(); }); });
   }
   bool started() const { return thread_.joinable(); }
   // Nothing runs there afterwards. Idempotent; not from that thread.
@@ -50,13 +45,18 @@ class IoThread {
     if (thread_.joinable()) thread_.join();
   }
   // As Stop, but the thread first runs the posted functions, and those that they post. It waits for
-  // no timer or socket.
+  // no timer or socket, and abandons a chain of more than 1,000 posts, which may be endless.
   void Drain() {
-    drains_ = true;
-    Stop();
+    StopAfterRounds(1000);
+    if (thread_.joinable()) thread_.join();
   }
 
  private:
+  void StopAfterRounds(int left) {
+    if (left == 0) return io_.stop();
+    boost::asio::post(io_, [this, left] { StopAfterRounds(left - 1); });
+  }
+
   struct Context : boost::asio::io_context {
     Context() : io_context(1) {}
     using io_context::shutdown;  // drops the waiting functions, which may own the context
@@ -65,7 +65,6 @@ class IoThread {
   const std::shared_ptr<Context> shared_io_ = std::make_shared<Context>();
   boost::asio::io_context& io_ = *shared_io_;
   const boost::asio::executor_work_guard<boost::asio::io_context::executor_type> work_;
-  std::atomic<bool> drains_{false};
   std::thread thread_;
 };
 

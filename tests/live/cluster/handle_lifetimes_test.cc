@@ -5,6 +5,7 @@
 #include <atomic>
 #include <boost/asio/deferred.hpp>
 #include <boost/asio/io_context.hpp>
+#include <boost/asio/post.hpp>
 #include <boost/asio/use_future.hpp>
 #include <chrono>
 #include <functional>
@@ -20,6 +21,7 @@
 #include "grid/actor/kind_starter.h"
 #include "grid/actor/producer.h"
 #include "grid/actor/publisher.h"
+#include "grid/actor/subscriber.h"
 #include "grid/loop/call_gate.h"
 #include "grid/node.h"
 #include "grid/sleep.h"
@@ -318,6 +320,27 @@ TEST_F(NodeDestructorTest, CompletesLocalSendsBesideItWithoutActorThreads) {
     while (send()) std::this_thread::yield();
     destroyer.join();
   }
+}
+
+void PostForEver(const asio::any_io_executor& executor) {
+  asio::post(executor, [executor] { PostForEver(executor); });
+}
+
+TEST_F(NodeDestructorTest, AbandonsAnEndlessChainOfPostsWithoutActorThreads) {
+  std::promise<void> posting;
+  std::unique_ptr<Node> member = StartMember(/*actor_threads=*/0);
+  const ActorFactory factory = internal::SubscriberFactory(
+      kNumberBatch, [&posting](const std::vector<int>&, ActorContext& context) {
+        PostForEver(context.executor());
+        posting.set_value();
+        return absl::OkStatus();
+      });
+  const ActorOptions options;
+  ASSERT_TRUE(
+      member->actors().Start(SleeperName("busy"), factory, options, asio::use_future).get().ok());
+  ASSERT_TRUE(member->To("test/sleeper/busy").Send(kNumberBatch, {1}, asio::use_future).get().ok());
+  posting.get_future().wait();
+  member = nullptr;
 }
 
 TEST_F(NodeDestructorTest, CompletionMayDestroyItsMailboxDuringReceive) {
