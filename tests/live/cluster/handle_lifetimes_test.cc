@@ -25,6 +25,7 @@
 #include "grid/loop/call_gate.h"
 #include "grid/node.h"
 #include "grid/sleep.h"
+#include "handlers/internal/wake_batch.h"
 #include "handlers/single_handler.h"
 #include "handlers/stream_handler.h"
 #include "tests/live/own_address.h"
@@ -341,6 +342,27 @@ TEST_F(NodeDestructorTest, AbandonsAnEndlessChainOfPostsWithoutActorThreads) {
   ASSERT_TRUE(member->To("test/sleeper/busy").Send(kNumberBatch, {1}, asio::use_future).get().ok());
   posting.get_future().wait();
   member = nullptr;
+}
+
+// The open batch stands for an I/O thread of another manager.
+TEST_F(NodeDestructorTest, LeavesNoWakeUpInABatchWithoutActorThreads) {
+  std::promise<void> received;
+  std::unique_ptr<Node> member = StartMember(/*actor_threads=*/0);
+  const ActorFactory factory = Hears(kNumberBatch, [&received](const std::vector<int>& numbers) {
+    if (numbers.at(0) == 2) received.set_value();
+  });
+  const ActorOptions options;
+  ASSERT_TRUE(
+      member->actors().Start(SleeperName("idle"), factory, options, asio::use_future).get().ok());
+  const Recipients actor = member->To("test/sleeper/idle");
+  ASSERT_TRUE(actor.Send(kNumberBatch, {1}, asio::use_future).get().ok());
+  // This start uses the same thread, so the first actor is idle afterwards.
+  ASSERT_TRUE(StartSleeper(*member, "other").get().ok());
+  internal::WakeBatch::Begin();
+  actor.Send(kNumberBatch, {2}, [](const absl::Status&) {});
+  EXPECT_TRUE(received.get_future().wait_for(30s) == std::future_status::ready);
+  std::thread([&member] { member = nullptr; }).join();
+  internal::WakeBatch::End();
 }
 
 TEST_F(NodeDestructorTest, CompletionMayDestroyItsMailboxDuringReceive) {
