@@ -15,6 +15,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "grid/actor/internal/host/actor_host.h"
+#include "grid/actor/internal/send/actor_protocol.h"
 #include "grid/actor/internal/topics/topic_protocol.h"
 #include "grid/actor/producer.h"
 #include "grid/actor/publisher.h"
@@ -784,6 +785,49 @@ TEST(OwnSubscriptionsTest, SubscriptionWithAnOlderPublisherIsReleasedBeforeItsAc
     chat.Await("release", [&] { return !holds("t/audit/"); });
     EXPECT_EQ(holds("t/orders/"), !older);
     EXPECT_TRUE(holds("t/room/"));
+    EXPECT_EQ(chat.AwaitStop(chat.host), absl::OkStatus());
+  }
+}
+
+std::vector<Target> SubscriptionsOnHost(Chat& chat) {
+  std::vector<Target> targets;
+  for (const Entry& entry : chat.simulation.actors(chat.host).Residents()) {
+    if (entry.name.text().starts_with("t/orders/"))
+      targets.push_back({.name = entry.name, .member = entry.member, .epoch = entry.epoch});
+  }
+  return targets;
+}
+
+// Sends one message to each subscriber of t/orders, with the header of 0.6.0.
+void SendAsOlderRelease(Chat& chat) {
+  const auto pool = BufferPool::Create();
+  internal::EncodedMessage message{.type = "stops.numbers"};
+  ASSERT_TRUE(message.body.Encode(Numbers{7}).ok());
+  const std::vector<Target> targets = SubscriptionsOnHost(chat);
+  const Buffer payload = internal::EncodeDelivery(targets, message, *pool).value();
+  const absl::StatusOr<Stream> stream =
+      chat.simulation.cluster()
+          .Peer(kClient, chat.host)
+          .OpenStream(internal::kActorDeliverMany, payload.view(),
+                      {.out_capacity = internal::kDeliverManyCapacity});
+  ASSERT_TRUE(stream.ok()) << stream.status();
+  chat.Await("delivery", [&] { return std::ssize(chat.received) == chat.users; });
+}
+
+TEST(OwnSubscriptionsTest, SubscriptionWithAnOlderSenderIsNotKept) {
+  for (const bool older : {false, true}) {
+    Chat chat(2);
+    if (older) SendAsOlderRelease(chat);
+    for (const Routing& routing : {Routing::All(), Routing::RoundRobin()}) {
+      chat.simulation.actors(kClient)
+          .To(Selector::Under(*Path::Parse("t/orders")), routing)
+          .Send(kNumbers, Numbers{-1}, [](const absl::Status& sent) { EXPECT_TRUE(sent.ok()); });
+    }
+    chat.simulation.RunFor(seconds(1));
+    chat.SetStartTime(milliseconds(800));
+    chat.BeginStop(chat.host);
+    chat.simulation.RunFor(milliseconds(600));
+    EXPECT_EQ(SubscriptionsOnHost(chat).size(), older ? 0u : 2u);
     EXPECT_EQ(chat.AwaitStop(chat.host), absl::OkStatus());
   }
 }

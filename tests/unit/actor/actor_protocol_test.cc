@@ -155,7 +155,7 @@ TEST(ActorProtocolTest, HeadersOfOtherReleasesAreRead) {
   const std::string target = "\x93\xa5r/k/a\x07\xa4more";
   DeliverHeader header;
   const std::string longer =
-      "\x9a\x91" + target + "\x01\xc3\x02\x03\x04\xa5r/k/b\x90\x95\x09\x01\x02\xc3\xa1x\xa3new";
+      "\x9b\x91" + target + "\x01\xc3\x02\x03\x04\xa5r/k/b\x90\x95\x09\x01\x02\xc3\xa1x\xc3\xa3new";
   ASSERT_TRUE(ReadHeader(AsBytes(longer), 1, header).ok());
   ASSERT_EQ(header.targets.size(), 1u);
   EXPECT_EQ(header.targets[0].name, "r/k/a");
@@ -164,6 +164,7 @@ TEST(ActorProtocolTest, HeadersOfOtherReleasesAreRead) {
   EXPECT_EQ(header.from, "r/k/b");
   EXPECT_EQ(header.order,
             (DeliveryOrder{.number = 9, .behind = 1, .lane = 2, .behind_large = true}));
+  EXPECT_TRUE(header.follows_actors);
   DeliverHeader shorter;
   ASSERT_TRUE(ReadHeader(AsBytes("\x92\x91" + target + "\x05"), 1, shorter).ok());
   EXPECT_EQ(shorter.type_bytes, 5u);
@@ -190,8 +191,8 @@ TEST(ActorProtocolTest, TheUsualHeaderAndThoseNearIt_MeanTheSameWithAFurtherFiel
   for (const std::string& end : ends) {
     const std::string fields = front + end;
     const std::string ordered = fields + "\x91\x05";
-    EXPECT_EQ(read("\x98" + fields), read("\x9a" + ordered + "\xc0"));
-    EXPECT_EQ(read("\x99" + ordered), read("\x9a" + ordered + "\xc0"));
+    EXPECT_EQ(read("\x98" + fields), read("\x9a" + ordered + "\xc2"));
+    EXPECT_EQ(read("\x99" + ordered), read("\x9a" + ordered + "\xc2"));
   }
   EXPECT_EQ(read("\x92" + front + usual), read("\x92" + front));
 }

@@ -51,6 +51,7 @@ const Name* CallOperation::Callee() const {
 
 void CallOperation::Go() {
   message_.order = order;
+  message_.follows_actors = target->follows_actor;
   target->outstanding.fetch_add(1, std::memory_order_relaxed);
   // The Answer gets a copy of this text.
   Prefetch(target->target.member.data(), 1);

@@ -11,7 +11,7 @@
 namespace grid::internal {
 namespace {
 
-constexpr unsigned kHeaderFields = 8;  // and the order, if the message has one
+constexpr unsigned kHeaderFields = 8;  // without order and follows_actors, which are optional
 constexpr unsigned kOrderFields = 4;
 constexpr size_t kMostNumberBytes = 9;  // at the most
 constexpr size_t kMostArrayBytes = 5;
@@ -157,6 +157,7 @@ bool ReadPlainCall(BytesView bytes, DeliverHeader& header) {
   if (next("from")) error = in.ReadStr(&header.from);
   if (next("published")) error = ReadPublished(in, header.published);
   if (next("order")) error = ReadOrder(in, header.order);
+  if (next("follows_actors")) error = in.ReadBool(&header.follows_actors);
   while (next("what follows")) error = in.Skip();
   return error == MsgpackError::kOk ? absl::OkStatus() : FieldError(field, error);
 }
@@ -192,7 +193,8 @@ size_t MostHeaderBytes(std::span<const Target> targets, const EncodedMessage& me
 
 uint8_t* WriteHeader(std::span<const Target> targets, const EncodedMessage& message, uint8_t* out) {
   const DeliveryOrder& order = message.order;
-  out = WriteFixArray(kHeaderFields + (order.number != 0 ? 1 : 0), out);
+  const unsigned optional_fields = message.follows_actors ? 2 : order.number != 0 ? 1 : 0;
+  out = WriteFixArray(kHeaderFields + optional_fields, out);
   out = WriteArrayHeader(targets.size(), out);
   for (const Target& target : targets) {
     out = WriteFixArray(2, out);
@@ -202,12 +204,13 @@ uint8_t* WriteHeader(std::span<const Target> targets, const EncodedMessage& mess
   out = WriteUint(message.type.size(), out);
   out = IsPlainCall(message) ? std::copy(kPlainEnd.begin(), kPlainEnd.end(), out)
                              : WriteDetails(message, out);
-  if (order.number == 0) return out;
+  if (optional_fields == 0) return out;
   out = WriteFixArray(kOrderFields, out);
   out = WriteUint(order.number, out);
   out = WriteUint(order.behind, out);
   out = WriteUint(order.lane, out);
-  return WriteBool(order.behind_large, out);
+  out = WriteBool(order.behind_large, out);
+  return message.follows_actors ? WriteBool(true, out) : out;
 }
 
 absl::Status ReadHeader(BytesView bytes, size_t max_targets, DeliverHeader& header) {

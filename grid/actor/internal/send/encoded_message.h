@@ -67,8 +67,9 @@ struct EncodedMessage {
 
   // As CallPolicy's. kAccepted: the outcome is OK once the target's member has it.
   Acknowledgement acknowledge = Acknowledgement::kProcessed;
-  TimePoint deadline = {};     // on the system's clock
-  const Name* from = nullptr;  // the actor that sends, if one does
+  bool follows_actors = false;  // a target has kFollowsActor
+  TimePoint deadline = {};      // on the system's clock
+  const Name* from = nullptr;   // the actor that sends, if one does
   // For how long the callee's member remembers the outcome, under `call`. If the same process
   // repeats the call to the same name, it gets that outcome. 0: nothing is remembered.
   std::chrono::milliseconds deduplicate{0};

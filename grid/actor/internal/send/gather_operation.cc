@@ -108,6 +108,7 @@ void GatherOperation::Pump() {
       at.failed = false;
       ++at.attempts.made;
       at.candidate->outstanding.fetch_add(1, std::memory_order_relaxed);
+      message_.follows_actors |= at.candidate->follows_actor;
       targets.push_back(at.candidate->target);
       sinks.push_back(SinkFor(slot));
     }
