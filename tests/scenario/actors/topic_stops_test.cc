@@ -16,6 +16,7 @@
 #include "absl/strings/str_cat.h"
 #include "grid/actor/internal/host/actor_host.h"
 #include "grid/actor/internal/send/actor_protocol.h"
+#include "grid/actor/internal/system/system_core.h"
 #include "grid/actor/internal/topics/topic_protocol.h"
 #include "grid/actor/producer.h"
 #include "grid/actor/publisher.h"
@@ -637,19 +638,29 @@ TEST(OwnSubscriptionsTest, NewPublishersFindUsersThatAreMoving) {
 }
 
 TEST(OwnSubscriptionsTest, PlainSendToATopicSkipsUsersThatAreMoving) {
-  std::optional<absl::Status> sent;
-  Chat chat(2);
-  chat.BeginWorker((chat.host + 1) % kClient, kBilling);
-  chat.SetStartTime(milliseconds(800));
-  chat.simulation.RunFor(seconds(1));
-  chat.BeginStop(chat.host);
-  chat.simulation.RunFor(milliseconds(400));
-  chat.simulation.actors(kClient)
-      .To(Selector::Under(*Path::Parse("t/orders")), Routing::All())
-      .Send(kNumbers, Numbers{-1}, [&](const absl::Status& status) { sent = status; });
-  EXPECT_EQ(chat.AwaitStop(chat.host), absl::OkStatus());
-  EXPECT_EQ(sent, absl::OkStatus());
-  EXPECT_EQ(chat.received.size(), 1u);
+  for (const bool actors_stopped : {false, true}) {
+    std::optional<absl::Status> stopped, sent;
+    Chat chat(2);
+    chat.BeginWorker((chat.host + 1) % kClient, kBilling);
+    chat.SetStartTime(milliseconds(800));
+    chat.simulation.RunFor(seconds(1));
+    chat.BeginStop(chat.host);
+    chat.simulation.RunFor(milliseconds(400));
+    if (actors_stopped) {
+      // A member stays in this state while others need its vote.
+      ActorSystem& actors = chat.simulation.actors(chat.host);
+      static_cast<internal::SystemCore&>(actors.host()).subscription_ends().LeaveKeptToSession();
+      actors.Stop([&](const absl::Status& status) { stopped = status; });
+      chat.simulation.RunFor(milliseconds(50));
+      ASSERT_EQ(stopped, absl::OkStatus());
+    }
+    chat.simulation.actors(kClient)
+        .To(Selector::Under(*Path::Parse("t/orders")), Routing::All())
+        .Send(kNumbers, Numbers{-1}, [&](const absl::Status& status) { sent = status; });
+    EXPECT_EQ(chat.AwaitStop(chat.host), absl::OkStatus());
+    EXPECT_EQ(sent, absl::OkStatus());
+    EXPECT_EQ(chat.received.size(), 1u);
+  }
 }
 
 TEST(OwnSubscriptionsTest, StopStartsAFewAtATimeAndDoesNotAwaitSlowStarts) {

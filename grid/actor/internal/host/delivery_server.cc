@@ -10,6 +10,7 @@
 #include "absl/strings/str_cat.h"
 #include "grid/actor/internal/host/reply_to.h"
 #include "grid/actor/internal/send/actor_protocol.h"
+#include "grid/actor/internal/send/delivery_order.h"
 #include "grid/base/timeouts.h"
 #include "handlers/delivery.h"
 #include "handlers/internal/interceptor_chain.h"
@@ -300,10 +301,13 @@ absl::Status DeliveryServer::Serve(Registrar& registrar, std::shared_ptr<Deliver
   return status;
 }
 
-absl::Status DeliveryServer::Admit(size_t count) {
+absl::Status DeliveryServer::Admit(const DeliverHeader& header) {
   if (closed_.load()) {
-    return ClosedError("the actor system was stopped");
+    const absl::Status closed = ClosedError("the actor system was stopped");
+    // The subscriptions of moving actors stay listed until the member's session ends.
+    return header.follows_actors && header.published.empty() ? AsVanished(closed) : closed;
   }
+  const size_t count = header.targets.size();
   if ((open() += count) > limits_.max_deliveries) {
     open() -= count;
     Count(runtime_->counters[&ActorStats::delivery_limit], count);
@@ -319,7 +323,7 @@ void DeliveryServer::ServeOne(Buffer request, RequestContext& context, SingleRep
     Count(runtime_->counters[&ActorStats::malformed]);
     return reply(Encoded(RejectedLetter(arrived.status()), context));
   }
-  if (absl::Status admitted = Admit(1); !admitted.ok()) {
+  if (absl::Status admitted = Admit(arrived->header); !admitted.ok()) {
     const uint64_t sender = Residents::SenderKey(context.caller());
     reply(Encoded(std::move(admitted), context));
     return residents_->Skip(To(arrived->header, 0), sender);
@@ -337,7 +341,7 @@ void DeliveryServer::ServeMany(Stream stream, RequestContext& context) {
     return stream.Finish(RejectedLetter(arrived.status()));
   }
   const size_t targets = arrived->header.targets.size();
-  const absl::Status admitted = Admit(targets);
+  const absl::Status admitted = Admit(arrived->header);
   // Without the header, which has the names of all targets.
   const Buffer message = Buffer::CopyOf(stream.initial().subspan(arrived->type_offset));
   const std::shared_ptr<const Sender> sender = SenderOf(*arrived, context);

@@ -12,6 +12,7 @@
 #include "grid/actor/actor_limits.h"
 #include "grid/actor/actor_runtime.h"
 #include "grid/actor/internal/host/residents.h"
+#include "grid/actor/internal/send/deliver_header.h"
 #include "handlers/registrar.h"
 
 namespace grid::internal {
@@ -36,7 +37,7 @@ class DeliveryServer : public std::enable_shared_from_this<DeliveryServer> {
   // Passes the letter through the server's interceptors to its target.
   void Deliver(const LocalDelivery& to, Letter&& letter, const RequestContext& context);
   // Takes `count` of max_deliveries.
-  absl::Status Admit(size_t count);
+  absl::Status Admit(const DeliverHeader& header);
   // Letters whose outcome is open.
   std::atomic_ref<uint64_t> open() const { return runtime_->counters[&ActorStats::deliveries]; }
 
