@@ -36,7 +36,7 @@ class DeliveryServer : public std::enable_shared_from_this<DeliveryServer> {
   void ServeMany(Stream stream, RequestContext& context);
   // Passes the letter through the server's interceptors to its target.
   void Deliver(const LocalDelivery& to, Letter&& letter, const RequestContext& context);
-  // Takes `count` of max_deliveries.
+  // Takes one of max_deliveries for each target.
   absl::Status Admit(const DeliverHeader& header);
   // Letters whose outcome is open.
   std::atomic_ref<uint64_t> open() const { return runtime_->counters[&ActorStats::deliveries]; }
