@@ -71,10 +71,12 @@ void RoutedRequest::Start(std::shared_ptr<ManagerCore> core, std::unique_ptr<Req
 
 ReplyHandler RoutedRequest::Continue(std::shared_ptr<Peer> peer,
                                      std::unique_ptr<RequestRoute> route, PayloadRef payload,
-                                     const RequestOptions& options, ReplyHandler completion) {
+                                     const RequestOptions& options,
+                                     ReplyHandler completion) ABSL_NO_THREAD_SAFETY_ANALYSIS {
   const auto request = std::make_shared<RoutedRequest>(peer->core(), std::move(route), payload,
                                                        options, std::move(completion));
-  std::lock_guard lock(request->mutex_);
+  // No other thread has the request yet. Locking it would invert the lock order, because the caller
+  // may hold the lock of the I/O loops.
   ++request->rounds_.made;
   return request->AddAttempt(std::move(peer), false);
 }
