@@ -9,6 +9,8 @@
 - A block fenced as "cpp NAME" equals the lines between two "// [NAME]" lines of a source under tools/examples
   or tests/live, apart from common indentation. A block fenced as "proto" equals a .proto file there.
 - A Markdown file that a source names exists.
+- A text in double quotes in the troubleshooting page is part of a string literal of the library or its programs.
+  " ... " stands for a variable part; the texts around it must be in one source.
 
 With FILE arguments, only these files are checked. The tree need not be a git checkout.
 """
@@ -35,6 +37,8 @@ EXAMPLE_FOLDERS = ("tools/examples/", "tests/live/")
 SCRIPT_FOLDERS = {"tools", "tests", ".ci"}
 FOREIGN_FOLDERS = {"absl", "boost", "google", "gtest", "gmock", "openssl", "spdlog", "sys"}
 CPP_SUFFIXES = (".h", ".cc", ".proto")
+PRODUCT_FOLDERS = ("grid/", "handlers/", "serialization/", "tools/gridctl/", "tools/gridnode/")
+TROUBLESHOOTING_PAGE = "grid/docs/troubleshooting.md"
 
 FENCE = re.compile(r"\s*(`{3,})([^`]*)")
 CODE_SPAN = re.compile(r"(`+)((?:(?!\n\n).)+?)\1", re.DOTALL)
@@ -45,6 +49,10 @@ PLAIN_PATH = re.compile(r"[\w.][\w./-]*")
 # With one dot only, since names such as shop.pb.h are generated.
 SOURCE_NAME = re.compile(r"[\w-]+\.(h|cc|md|py|sh|txt|cmake)")
 NAMED_DOCUMENT = re.compile(r"(?<![\w./*$}-])[\w.][\w./-]*\.md\b")
+QUOTATION = re.compile(r'"([^"]+)"')
+STRING_LITERAL = re.compile(r'"((?:[^"\\\n]|\\.)*)"')
+# Group 1 is a run of adjacent literals. Comments and characters match too, so that their quotes are skipped.
+CPP_TOKEN = re.compile(rf"//[^\n]*|/\*.*?\*/|'\\?.'|((?:{STRING_LITERAL.pattern}\s*)+)", re.DOTALL)
 
 # A line number and what is wrong there.
 Finding = tuple[int, str]
@@ -143,10 +151,13 @@ def line_of(match: re.Match[str]) -> int:
     return match.string.count("\n", 0, match.start()) + 1
 
 
+def without_code(page: Page) -> str:
+    return CODE_SPAN.sub(lambda span: re.sub(r".", "_", span[0]), "\n".join(page.prose))
+
+
 def check_links(tree: Tree, path: str, page: Page) -> Iterator[Finding]:
     # Code such as `[this](int)` is no link.
-    prose = CODE_SPAN.sub(lambda span: re.sub(r".", "_", span[0]), "\n".join(page.prose))
-    for link in LINK.finditer(prose):
+    for link in LINK.finditer(without_code(page)):
         written = link[1] or link[2]
         if re.match(r"[a-z]+:", written):
             continue
@@ -213,6 +224,20 @@ def check_blocks(tree: Tree, page: Page) -> Iterator[Finding]:
                 yield block.line, f"the block equals no .proto file under {' or '.join(EXAMPLE_FOLDERS)}"
 
 
+def string_literals(source: str) -> str:
+    """The string literals of C++ code, one on each line. Adjacent ones are joined, as by the compiler."""
+    return "\n".join("".join(STRING_LITERAL.findall(token[1])) for token in CPP_TOKEN.finditer(source) if token[1])
+
+
+def check_quotations(tree: Tree, page: Page) -> Iterator[Finding]:
+    sources = [string_literals(tree.read(path)) for path in tree.files
+               if path.startswith(PRODUCT_FOLDERS) and path.endswith(CPP_SUFFIXES)]
+    for quotation in QUOTATION.finditer(without_code(page)):
+        text = " ".join(quotation[1].split())
+        if not any(all(part in literals for part in text.split(" ... ")) for literals in sources):
+            yield line_of(quotation), f'no source has the message "{text}"'
+
+
 def commentary(path: str, text: str) -> list[str]:
     """The lines of a source, reduced to the text that may name a document.
 
@@ -260,6 +285,8 @@ def check_file(tree: Tree, path: str, links_only: bool) -> Iterator[Finding]:
             yield from check_paths(tree, path, page)
             yield from check_width(page)
             yield from check_blocks(tree, page)
+            if path == TROUBLESHOOTING_PAGE:
+                yield from check_quotations(tree, page)
     elif not links_only and is_source(tree, path):
         yield from check_source(tree, path)
 

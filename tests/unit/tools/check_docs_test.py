@@ -134,6 +134,32 @@ class Blocks(TreeTest):
         self.assert_fails("not closed")
 
 
+class Quotations(TreeTest):
+    PAGE = "grid/docs/troubleshooting.md"
+
+    def test_joined_literals_and_variable_parts_pass(self) -> None:
+        self.write("grid/a.cc", """Log('"', "http://a is "\n  "full", name, " for now");""")
+        self.write(self.PAGE, '| "a is full ... for now" | Set `"code"`. |', '"is', 'full"')
+        self.assert_passes()
+
+    def test_reworded_message(self) -> None:
+        self.write("grid/a.cc", 'Log("is ", "full", "for now");')
+        self.write("grid/b.cc", 'Log("for ever");')
+        self.write(self.PAGE, '"is full"', '"full ... for ever"')
+        self.assert_fails(':1: no source has the message "is full"', ":2: no source")
+
+    def test_comments_and_tests_do_not_count(self) -> None:
+        self.write("grid/a.h", '// "no reply"', '/* "no reply" */')
+        self.write("tests/a_test.cc", 'Log("no reply");')
+        self.write(self.PAGE, '"no reply"')
+        self.assert_fails("no reply")
+        self.assert_passes("--links-only")
+
+    def test_other_pages_may_quote_anything(self) -> None:
+        self.page('"no reply"')
+        self.assert_passes()
+
+
 class Sources(TreeTest):
     def test_existing_documents_and_data_of_scripts_pass(self):
         self.write("grid/a.h", "// See docs/page.md, or page.md.")
