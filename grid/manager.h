@@ -28,6 +28,7 @@
 #include <memory>
 #include <string>
 #include <string_view>
+#include <utility>
 #include <vector>
 
 #include "absl/functional/any_invocable.h"
@@ -38,6 +39,7 @@
 #include "grid/options.h"
 #include "grid/peer_watch.h"
 #include "grid/stats.h"
+#include "handlers/internal/dropped_result.h"
 #include "handlers/registrar.h"
 
 namespace grid {
@@ -66,6 +68,8 @@ class Manager final : public Registrar {
 
   // Checks the options (kInvalidArgument names the field), starts the threads and begins to
   // connect. kResourceExhausted if a thread can't be created; kFailedPrecondition when called again.
+  // After an error, calls fail with its text. If Start may yet succeed, as once a certificate exists,
+  // calls with wait_for_ready wait for that until their deadline.
   absl::Status Start();
 
   // Accepts connections on `address` ("127.0.0.1:9001", "[::]:9001", port 0 for any; or
@@ -125,6 +129,11 @@ class Manager final : public Registrar {
   // Calls `function` whenever a peer or a client connects or disconnects (peer_watch.h). It first
   // gets kConnected for each open connection. Before or after Start.
   PeerWatch WatchPeers(std::function<void(const PeerEvent&)> function) const;
+  template <internal::CoroutineOf<const PeerEvent&> Coroutine>
+  PeerWatch WatchPeers(Coroutine function) const {
+    internal::WarnIfCoroutine<Coroutine, const PeerEvent&>();
+    return WatchPeers(std::function<void(const PeerEvent&)>(std::move(function)));
+  }
 
   // The connection to `host`: a peer, a client that is connected, or our own name. For any other
   // host, a handle whose calls fail with kNotFound.

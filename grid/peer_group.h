@@ -395,6 +395,7 @@ class PeerGroup {
   template <typename Result, typename Callback, typename Resp>
   static internal::RawResultCallback Decoding(Callback callback,
                                               internal::ReplyDecoder<Resp> reply) {
+    internal::WarnIfCoroutine<const Callback, Result>();
     const typename PeerResults<Resp>::Decoder decoder{reply};
     return [callback = std::move(callback), decoder](internal::RawPeerResult raw) {
       WithTarget<PeerResult<Resp>> result{decoder.Decode(raw), std::move(raw.subroute), raw.index};

@@ -69,7 +69,8 @@ auto InitiateOnWorker(const Manager& manager, const RequestContext* call, Functi
                       Token&& token) {
   using Work = std::decay_t<Function>;
   using Result = typename WorkerResult<std::decay_t<std::invoke_result_t<Work&>>>::type;
-  return asio::async_initiate<Token, void(Result)>(
+  WarnIfCoroutine<Work>();
+  return InitiateChecked<Token, Result>(
       [](auto handler, const Manager* at, const RequestContext* of_call, Work function_to_run) {
         StartOnWorker(
             *CoreAccess::Of(*at),

@@ -12,12 +12,14 @@
 #include <cstdint>
 #include <string>
 #include <string_view>
+#include <utility>
 
 #include "absl/functional/any_invocable.h"
 #include "absl/status/status.h"
 #include "handlers/call_meta.h"
 #include "handlers/handler_id.h"
 #include "handlers/identity.h"
+#include "handlers/internal/dropped_result.h"
 #include "handlers/parent_call.h"
 #include "handlers/priority.h"
 #include "serialization/attachment.h"
@@ -114,14 +116,26 @@ class RequestContext {
   absl::Status cancellation() const;
   // Runs `callback` once when the call is cancelled, on an I/O thread (do not block there). If the
   // call is cancelled already, the callback runs inside OnCancel. It must not throw, and may end
-  // the handler. It never runs after the handler has finished.
+  // the handler. It never runs after the response, which waits for it: do not respond under a mutex
+  // that it takes. It may still run after a worker's function has returned, so it must not refer to that
+  // function's local variables.
   void OnCancel(absl::AnyInvocable<void()> callback);
+  template <internal::CoroutineOf<> Coroutine>
+  void OnCancel(Coroutine callback) {
+    internal::WarnIfCoroutine<Coroutine>();
+    OnCancel(absl::AnyInvocable<void()>(std::move(callback)));
+  }
 
   // True once this server has begun to drain (Manager::Drain). The call goes on, but should finish
   // before the drain does. The handler of an endless stream should end it now.
   bool draining() const { return draining_.load(std::memory_order_acquire); }
   // Runs `callback` once when the server begins to drain; otherwise like OnCancel.
   void OnDrain(absl::AnyInvocable<void()> callback);
+  template <internal::CoroutineOf<> Coroutine>
+  void OnDrain(Coroutine callback) {
+    internal::WarnIfCoroutine<Coroutine>();
+    OnDrain(absl::AnyInvocable<void()>(std::move(callback)));
+  }
 
   // For the library's own handlers: the server's interceptors; may be null.
   const internal::InterceptorChain* interceptors() const { return interceptors_; }

@@ -22,6 +22,7 @@
 
 #include "handlers/background.h"
 #include "handlers/internal/build_flags.h"
+#include "handlers/internal/dropped_result.h"
 #include "handlers/internal/user_code.h"
 #include "handlers/internal/wake_batch.h"
 #include "handlers/recycling_allocator.h"
@@ -101,6 +102,7 @@ auto InitiateChecked(Start&& start, std::remove_reference_t<Token>& token,
       kFits,
       "a callback takes the whole result, which for a call is absl::StatusOr of the response");
   if constexpr (kFits) {
+    WarnIfCoroutine<Callback, Result>();
     return asio::async_initiate<Token, void(Result)>(std::forward<Start>(start), token,
                                                      std::forward<Arguments>(arguments)...);
   }

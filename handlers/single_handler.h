@@ -79,7 +79,8 @@ template <typename Req, typename Resp>
 class SingleHandler {
  public:
   static_assert(Encodable<Req> && Encodable<Resp>,
-                "each type of message needs a default constructor and a grid::Codec");
+                "each type of message needs a default constructor and a grid::Codec; for void use "
+                "grid::NoPayload");
 
   // `limits` apply to what either end decodes.
   constexpr explicit SingleHandler(HandlerId id, DecodeLimits limits = {})
@@ -157,7 +158,8 @@ class SingleHandler {
 
   // Responds to one request, once, from any thread: reply(response), or reply(status) with an error.
   // The response is encoded on that thread. Move-only. Dropping it unused fails the call with kInternal.
-  // A second response has no effect.
+  // A second response has no effect. Responding or dropping waits for running callbacks of OnCancel and
+  // OnDrain, so hold no mutex that they take.
   class Reply {
    public:
     Reply() = default;
@@ -207,8 +209,11 @@ class SingleHandler {
           static_assert(kFits,
                         "the function of RegisterStarter takes (Req, RequestContext&, Reply), with "
                         "the types of this SingleHandler, and can be called when const");
-          if constexpr (kFits)
-            function(std::move(request), context, Reply(std::move(reply), context));
+          if constexpr (kFits) {
+            internal::WarnIfCoroutine<const Function, Req, RequestContext&, Reply>();
+            internal::WarnIfReturnsStatus<const Function, Req, RequestContext&, Reply>();
+            (void)function(std::move(request), context, Reply(std::move(reply), context));
+          }
         }));
   }
 

@@ -6,6 +6,7 @@
 #ifndef GRID_HANDLERS_SINGLE_REPLY_H_
 #define GRID_HANDLERS_SINGLE_REPLY_H_
 
+#include <concepts>
 #include <memory>
 #include <utility>
 
@@ -54,6 +55,11 @@ class SingleReply {
   // afterwards.
   void operator()(absl::StatusOr<Buffer> result) {
     if (call_ != nullptr) std::exchange(call_, nullptr)->Reply(std::move(result));
+  }
+  // The same with a status. OK is the empty response.
+  template <std::same_as<absl::Status> Status>
+  void operator()(const Status& status) {
+    (*this)(status.ok() ? absl::StatusOr<Buffer>(Buffer()) : absl::StatusOr<Buffer>(status));
   }
 
   // For the library's own handlers: RequestContext::OnCancel without its locks. At most once, inside

@@ -33,6 +33,8 @@
 #include "absl/status/statusor.h"
 #include "handlers/completion.h"
 #include "handlers/context.h"
+#include "handlers/internal/dropped_result.h"
+#include "handlers/operation.h"
 #include "handlers/stream_window.h"
 #include "serialization/buffer.h"
 #include "serialization/payload_ref.h"
@@ -103,7 +105,7 @@ class Stream {
   // less than half of max_buffered_bytes is free. Its next Read returns the stream's error.
   template <typename Token = asio::use_awaitable_t<>>
   auto Read(Token&& token = Token()) {
-    return asio::async_initiate<Token, void(ReadResult)>(
+    return internal::InitiateChecked<Token, ReadResult>(
         [](auto&& handler, const std::shared_ptr<StreamBackend>& backend) {
           StartRead(backend.get(), ReadHandler(std::forward<decltype(handler)>(handler)));
         },
@@ -123,7 +125,7 @@ class Stream {
   // Once the stream has ended, Write fails with its status, or kFailedPrecondition if that is OK.
   template <typename Token = asio::use_awaitable_t<>>
   auto Write(BytesView payload, Token&& token = Token()) {
-    return asio::async_initiate<Token, void(absl::Status)>(
+    return internal::InitiateChecked<Token, absl::Status>(
         [](auto&& handler, const std::shared_ptr<StreamBackend>& backend, BytesView bytes) {
           StartWrite(backend.get(), bytes, WriteHandler(std::forward<decltype(handler)>(handler)));
         },
@@ -134,7 +136,7 @@ class Stream {
   // `bulk`, or reads the stream in pieces.
   template <std::same_as<Buffer> Bytes, typename Token = asio::use_awaitable_t<>>
   auto Write(Bytes&& payload, Token&& token = Token()) {
-    return asio::async_initiate<Token, void(absl::Status)>(
+    return internal::InitiateChecked<Token, absl::Status>(
         [](auto&& handler, const std::shared_ptr<StreamBackend>& backend, Buffer bytes) {
           StartWrite(backend.get(), std::move(bytes),
                      WriteHandler(std::forward<decltype(handler)>(handler)));
@@ -144,7 +146,7 @@ class Stream {
   // The same with a Buffer that stays the caller's. Its bytes are copied, and its attachment is shared.
   template <std::same_as<Buffer> Bytes, typename Token = asio::use_awaitable_t<>>
   auto Write(const Bytes& payload, Token&& token = Token()) {
-    return asio::async_initiate<Token, void(absl::Status)>(
+    return internal::InitiateChecked<Token, absl::Status>(
         [](auto&& handler, const std::shared_ptr<StreamBackend>& backend, PayloadRef bytes) {
           StartWrite(backend.get(), bytes, WriteHandler(std::forward<decltype(handler)>(handler)));
         },
@@ -167,7 +169,7 @@ class Stream {
   // kFailedPrecondition.
   template <typename Token = asio::use_awaitable_t<>>
   auto ReadPiece(Token&& token = Token()) {
-    return asio::async_initiate<Token, void(PieceResult)>(
+    return internal::InitiateChecked<Token, PieceResult>(
         [](auto&& handler, const std::shared_ptr<StreamBackend>& backend) {
           StartReadPiece(backend.get(), PieceHandler(std::forward<decltype(handler)>(handler)));
         },
@@ -182,7 +184,7 @@ class Stream {
   // Cancellation has no effect once some of the part has been sent.
   template <typename Token = asio::use_awaitable_t<>>
   auto WritePiece(BytesView piece, bool last, Token&& token = Token()) {
-    return asio::async_initiate<Token, void(absl::Status)>(
+    return internal::InitiateChecked<Token, absl::Status>(
         [](auto&& handler, const std::shared_ptr<StreamBackend>& backend, BytesView bytes,
            bool ends) {
           StartWritePiece(backend.get(), bytes, ends,
@@ -227,6 +229,11 @@ class Stream {
   // there), or inside OnDrain if it has begun. The callback is dropped when the stream ends first.
   // It must not throw, and may still be running when the stream has ended.
   void OnDrain(absl::AnyInvocable<void()> callback);
+  template <internal::CoroutineOf<> Coroutine>
+  void OnDrain(Coroutine callback) {
+    internal::WarnIfCoroutine<Coroutine>();
+    OnDrain(absl::AnyInvocable<void()>(std::move(callback)));
+  }
 
   explicit operator bool() const { return backend_ != nullptr; }
 

@@ -15,6 +15,7 @@
 #include "absl/status/statusor.h"
 #include "absl/strings/str_cat.h"
 #include "handlers/delivery.h"
+#include "handlers/internal/dropped_result.h"
 #include "handlers/internal/schema_of.h"
 #include "handlers/internal/type_name.h"
 #include "handlers/operation.h"
@@ -187,11 +188,6 @@ auto HoldTarget(To&& to) {
     return std::forward<To>(to);
   }
 }
-
-template <typename T>
-inline constexpr bool kIsAwaitable = false;
-template <typename T>
-inline constexpr bool kIsAwaitable<boost::asio::awaitable<T>> = true;
 
 template <typename T>
 struct AwaitedType {

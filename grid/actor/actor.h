@@ -16,7 +16,7 @@
 //
 //   absl::StatusOr<Resp> (const Req&, ActorContext&)               or Resp, or absl::Status
 //   asio::awaitable<...> (const Req&, ActorContext&)               the same as a coroutine
-// responds at any time; also
+//   void                 (const Req&, Reply<Resp>, ActorContext&)  responds at any time; also
 //                                                                  asio::awaitable<void>
 //
 // and must be copyable. The request lives until the handler has finished. An error that a handler
@@ -38,6 +38,8 @@
 #define GRID_GRID_ACTOR_ACTOR_H_
 
 #include <boost/asio/awaitable.hpp>
+#include <concepts>
+#include <forward_list>
 #include <functional>
 #include <memory>
 #include <string>
@@ -72,6 +74,11 @@ class Reply {
   void operator()(const absl::StatusOr<Resp>& answer) {
     internal::AnswerWith(token_, type_, answer);
   }
+  // OK is a response only if Resp is NoPayload.
+  template <std::same_as<absl::Status> Status>
+  void operator()(const Status& status) {
+    internal::AnswerWithStatus<Resp>(token_, status);
+  }
 
  private:
   ReplyToken token_;
@@ -91,8 +98,8 @@ class Actor {
 
   // Runs before the first message, and again after each restart. An error stops the actor, and the
   // start of the actor completes with that error. During a restart, an error counts as another
-  // failure. The default returns an awaitable that is not valid(), which means that there is
-  // nothing to wait for.
+  // failure. An awaitable that is not valid() means that there is nothing to wait for. The default
+  // does nothing, and an override may await it.
   virtual asio::awaitable<absl::Status> OnStart(ActorContext& context);
   // Runs after the last message, before the name is released. It does not run after a failed
   // OnStart or at a restart. `why` is OK if the actor was stopped, kInternal if an exception
@@ -115,13 +122,13 @@ class Actor {
   Actor(const Actor&) = delete;
   Actor& operator=(const Actor&) = delete;
 
-  // Registers the handler for `type`. Call it in the constructor or in OnStart. A second handler
-  // for a type replaces the first.
+  // Registers the handler for `type`. Call it in the constructor, in OnStart or in a handler. A
+  // second handler for a type replaces the first, from the next message on.
   template <typename Req, typename Resp, typename Function>
   void On(const MessageType<Req, Resp>& type, Function function);
   // Registers the handler for messages of all other types. Without it they fail with
   // kUnimplemented.
-  void OnOther(Behaviour behaviour) { other_ = std::make_unique<Behaviour>(std::move(behaviour)); }
+  void OnOther(Behaviour behaviour) { Replace(other_, std::move(behaviour)); }
   // Registers the stop hook, a coroutine that runs after the last message and before OnStop. The
   // actor holds its name and can send until the hook ends, so the next holder finds what the hook
   // has saved. A kill, a lost lease or an exception skips the hook. A kill, a lost lease or
@@ -140,10 +147,14 @@ class Actor {
 
   void Set(std::string_view type, Behaviour behaviour);
 
-  absl::flat_hash_map<std::string, Behaviour> behaviours_;
+  void Replace(std::unique_ptr<Behaviour>& slot, Behaviour behaviour);
+
+  absl::flat_hash_map<std::string, std::unique_ptr<Behaviour>> behaviours_;
   // Messages of one type mostly come in a row. Null: none, or `behaviours_` has changed.
-  mutable const std::pair<const std::string, Behaviour>* last_found_ = nullptr;
+  mutable const std::pair<const std::string, std::unique_ptr<Behaviour>>* last_found_ = nullptr;
   std::unique_ptr<Behaviour> other_;
+  // These may still be running. The caller of Find clears the list when no handler is.
+  std::forward_list<std::unique_ptr<Behaviour>> replaced_;
   std::unique_ptr<internal::StopHook> stop_hook_;
 };
 
@@ -152,16 +163,6 @@ class Actor {
 using ActorFactory = std::function<absl::StatusOr<std::unique_ptr<Actor>>()>;
 
 namespace internal {
-
-// Responds with what a handler has returned.
-template <typename Req, typename Resp, typename Returned>
-void AnswerReturned(Letter& letter, const MessageType<Req, Resp>& type, Returned&& returned) {
-  if constexpr (std::is_same_v<std::decay_t<Returned>, absl::Status>) {
-    returned.ok() ? letter.Answer(type, Resp()) : letter.Answer(type, returned);
-  } else {
-    letter.Answer(type, std::forward<Returned>(returned));
-  }
-}
 
 // Calls `handle` with the request in a message of `type`, or refuses a message that can't be read.
 template <typename Req, typename Resp, typename Handle>
@@ -210,7 +211,7 @@ Actor::Behaviour BehaviourOf(const MessageType<Req, Resp>& type, Function functi
             co_await function(*request, std::move(reply), context);
           } else {
             auto returned = co_await function(*request, context);
-            AnswerReturned(letter, type, std::move(returned));
+            letter.Answer(type, std::move(returned));
           }
         });
   } else {
@@ -220,9 +221,9 @@ Actor::Behaviour BehaviourOf(const MessageType<Req, Resp>& type, Function functi
           function(request, Reply<Resp>(std::move(letter.reply), type.name()), context);
         } else if constexpr (std::is_same_v<Returned, absl::Status>) {
           const absl::Status status = function(request, context);
-          if (!status.ok() || !letter.reply.Postpone()) AnswerReturned(letter, type, status);
+          if (!status.ok() || !letter.reply.Postpone()) letter.Answer(type, status);
         } else {
-          AnswerReturned(letter, type, function(request, context));
+          letter.Answer(type, function(request, context));
         }
       });
     });

@@ -27,6 +27,7 @@
 #include "grid/directory/name.h"
 #include "handlers/call_meta.h"
 #include "handlers/completion.h"
+#include "handlers/internal/dropped_result.h"
 #include "handlers/parent_call.h"
 #include "handlers/typed.h"
 
@@ -48,9 +49,30 @@ struct ActorTimer {
 class ActorContext;
 
 namespace internal {
-// std::function<void(ActorContext&)> would accept such a function, and never run its body.
+// One of the two is set.
+struct TimerBody {
+  std::function<void(ActorContext&)> plain = nullptr;
+  std::function<boost::asio::awaitable<void>(ActorContext&)> coroutine = nullptr;
+};
+enum class TimerRepeat { kNever, kPeriod, kPause };
+
+// std::function<void(ActorContext&)> would accept such a function, and drop its result.
 template <typename Function>
-concept TimerCoroutineFunction = kIsAwaitable<std::invoke_result_t<Function&, ActorContext&>>;
+concept TimerWithResult = CoroutineOf<Function, ActorContext&> ||
+    HasStatus<std::invoke_result_t<Function&, ActorContext&>>;
+
+// These log a result that no caller receives as `event`, if it is an error.
+void LogIfError(ActorContext& context, const char* event, const absl::Status& status);
+template <typename Result>
+boost::asio::awaitable<void> AwaitAndLog(ActorContext& context, const char* event,
+                                         boost::asio::awaitable<Result> running) {
+  if constexpr (HasStatus<Result>) {
+    const Result result = co_await std::move(running);
+    LogIfError(context, event, StatusIn(result));
+  } else {
+    (void)co_await std::move(running);
+  }
+}
 }  // namespace internal
 
 class ActorContext {
@@ -89,6 +111,11 @@ class ActorContext {
   // `callback` runs on the thread that cancels; see Cancellation::OnCancel. Dropped when the
   // handler has finished.
   void OnCancel(absl::AnyInvocable<void()> callback);
+  template <internal::CoroutineOf<> Coroutine>
+  void OnCancel(Coroutine callback) {
+    internal::WarnIfCoroutine<Coroutine>();
+    OnCancel(absl::AnyInvocable<void()>(std::move(callback)));
+  }
 
   // Timers run `function` on the actor. Once: after `delay`. Every: each `period`, without drift;
   // missed runs are skipped. AfterEach: after `pause`, and again `pause` after the end of each
@@ -97,19 +124,20 @@ class ActorContext {
   absl::StatusOr<ActorTimer> Once(std::chrono::milliseconds delay, TimerFunction function);
   absl::StatusOr<ActorTimer> Every(std::chrono::milliseconds period, TimerFunction function);
   absl::StatusOr<ActorTimer> AfterEach(std::chrono::milliseconds pause, TimerFunction function);
-  // The same with a coroutine, whose result is ignored. Like a handler that is a
-  // coroutine, it counts for ActorOptions::concurrency. Two runs of one timer never overlap.
-  template <internal::TimerCoroutineFunction Function>
+  // The same with a function that returns a Status or StatusOr, or with a coroutine. An error is
+  // logged, and the timer continues. Like a handler that is a coroutine, such a timer counts for
+  // ActorOptions::concurrency. Two runs of one timer never overlap.
+  template <internal::TimerWithResult Function>
   absl::StatusOr<ActorTimer> Once(std::chrono::milliseconds delay, Function function) {
-    return StartOnce(delay, Erased(std::move(function)));
+    return AddTimer(delay, internal::TimerRepeat::kNever, Erased(std::move(function)));
   }
-  template <internal::TimerCoroutineFunction Function>
+  template <internal::TimerWithResult Function>
   absl::StatusOr<ActorTimer> Every(std::chrono::milliseconds period, Function function) {
-    return StartEvery(period, Erased(std::move(function)));
+    return AddTimer(period, internal::TimerRepeat::kPeriod, Erased(std::move(function)));
   }
-  template <internal::TimerCoroutineFunction Function>
+  template <internal::TimerWithResult Function>
   absl::StatusOr<ActorTimer> AfterEach(std::chrono::milliseconds pause, Function function) {
-    return StartAfterEach(pause, Erased(std::move(function)));
+    return AddTimer(pause, internal::TimerRepeat::kPause, Erased(std::move(function)));
   }
   // Never runs again, also when it was already due. False: it has ended.
   bool CancelTimer(ActorTimer timer);
@@ -131,27 +159,33 @@ class ActorContext {
   void Stop(StopMode mode = StopMode::kAfterCurrent);
 
  private:
+  friend void internal::LogIfError(ActorContext&, const char*, const absl::Status&);
+  friend class Actor;
   friend class internal::ActorCell;
   friend class internal::CoroutineActor;
   friend class internal::IsolatedActor;
   ActorContext(internal::ActorCell& cell, const Letter* letter) : cell_(cell), letter_(letter) {}
 
   template <typename Function>
-  static TimerCoroutine Erased(Function function) {
-    return [function = std::move(function)](
-               ActorContext& context) mutable -> boost::asio::awaitable<void> {
-      auto running = function(context);
-      (void)co_await std::move(running);
-    };
+  static internal::TimerBody Erased(Function function) {
+    static constexpr const char* kEvent = "a timer has failed";
+    if constexpr (internal::CoroutineOf<Function, ActorContext&>) {
+      return {.coroutine = [function = std::move(function)](ActorContext& context) mutable {
+        return internal::AwaitAndLog(context, kEvent, function(context));
+      }};
+    } else {
+      return {.plain = [function = std::move(function)](ActorContext& context) mutable {
+        internal::LogIfError(context, kEvent, internal::StatusIn(function(context)));
+      }};
+    }
   }
-  absl::StatusOr<ActorTimer> StartOnce(std::chrono::milliseconds delay, TimerCoroutine coroutine);
-  absl::StatusOr<ActorTimer> StartEvery(std::chrono::milliseconds period, TimerCoroutine coroutine);
-  absl::StatusOr<ActorTimer> StartAfterEach(std::chrono::milliseconds pause,
-                                            TimerCoroutine coroutine);
+  absl::StatusOr<ActorTimer> AddTimer(std::chrono::milliseconds step, internal::TimerRepeat repeat,
+                                      internal::TimerBody body);
   void StartSubscribe(const std::string& topic, Completion<absl::Status> completion);
 
   internal::ActorCell& cell_;
   const Letter* letter_;          // null: no message
+  bool launching_ = false;        // the ActorCell is inside its call of OnStart
   mutable bool watches_ = false;  // has callbacks with the letter's Cancellation
   // Of nested calls. The letter's own one may be shared with other messages, and keeps its sender
   // alive.

@@ -15,6 +15,7 @@
 #define GRID_GRID_ACTOR_LETTER_H_
 
 #include <atomic>
+#include <concepts>
 #include <cstddef>
 #include <cstdint>
 #include <memory>
@@ -220,6 +221,9 @@ struct Letter {
   template <typename Req, typename Resp>
   void Answer(const MessageType<Req, Resp>& type,
               const std::type_identity_t<absl::StatusOr<Resp>>& answer);
+  // The same with a status. OK is a response only if Resp is NoPayload.
+  template <typename Req, typename Resp, std::same_as<absl::Status> Status>
+  void Answer(const MessageType<Req, Resp>& type, const Status& status);
 };
 
 namespace internal {
@@ -231,6 +235,14 @@ std::string CauseOfClosing(const absl::Status& closed);
 // The actor `name` has no handler for `type`.
 absl::Status UnknownTypeError(std::string_view name, std::string_view type);
 absl::Status UnreadableError(std::string_view type, const absl::Status& why);
+
+template <typename Resp>
+void AnswerWithStatus(ReplyToken& token, const absl::Status& status) {
+  if (!status.ok()) return token.Fail(status);
+  if (!token) return;
+  std::is_same_v<Resp, NoPayload> ? token.Answer(Buffer())
+                                  : token.Fail(absl::InternalError("the handler gave no response"));
+}
 
 template <typename Resp>
 void AnswerWith(ReplyToken& token, std::string_view type, const absl::StatusOr<Resp>& answer) {
@@ -261,6 +273,11 @@ template <typename Req, typename Resp>
 void Letter::Answer(const MessageType<Req, Resp>& type,
                     const std::type_identity_t<absl::StatusOr<Resp>>& answer) {
   internal::AnswerWith(reply, type.name(), answer);
+}
+
+template <typename Req, typename Resp, std::same_as<absl::Status> Status>
+void Letter::Answer(const MessageType<Req, Resp>& /*type*/, const Status& status) {
+  internal::AnswerWithStatus<Resp>(reply, status);
 }
 
 }  // namespace grid

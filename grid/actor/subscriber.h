@@ -11,6 +11,7 @@
 #define GRID_GRID_ACTOR_SUBSCRIBER_H_
 
 #include <memory>
+#include <type_traits>
 #include <utility>
 
 #include "absl/status/status.h"
@@ -40,14 +41,32 @@ ActorFactory SubscriberFactory(const MessageType<Req>& type, Function function) 
 
 }  // namespace internal
 
-// `hear` is void(const Req&), copyable, and must not block (actor.h).
+// `hear` takes a const Req&, is copyable, and must not block (actor.h). It may be a coroutine: the
+// message is then acknowledged at its end, and the next one waits for that. An error that `hear`
+// returns is logged, and does not reach the publisher.
 template <typename Req, typename Hear>
 ActorFactory Hears(const MessageType<Req>& type, Hear hear) {
-  return internal::SubscriberFactory(
-      type, [hear = std::move(hear)](const Req& message, ActorContext&) -> absl::Status {
-        hear(message);
-        return absl::OkStatus();
-      });
+  static constexpr const char* kEvent = "the subscriber has failed";
+  if constexpr (internal::CoroutineOf<Hear, const Req&>) {
+    return internal::SubscriberFactory(
+        type,
+        [hear = std::move(hear)](const Req& message,
+                                 ActorContext& context) mutable -> asio::awaitable<absl::Status> {
+          auto running = internal::AwaitAndLog(context, kEvent, hear(message));
+          co_await std::move(running);
+          co_return absl::OkStatus();
+        });
+  } else {
+    return internal::SubscriberFactory(
+        type, [hear = std::move(hear)](const Req& message, [[maybe_unused]] ActorContext& context) {
+          if constexpr (internal::HasStatus<std::invoke_result_t<const Hear&, const Req&>>) {
+            internal::LogIfError(context, kEvent, internal::StatusIn(hear(message)));
+          } else {
+            hear(message);
+          }
+          return absl::OkStatus();
+        });
+  }
 }
 
 // Forwards each message to `to`. The message counts as processed once `to` has acknowledged it, at
@@ -56,9 +75,8 @@ template <typename Req>
 ActorFactory PassesOn(const MessageType<Req>& type, Recipients to) {
   return internal::SubscriberFactory(
       type, [type, to = std::move(to)](const Req& message, Reply<NoPayload> reply, ActorContext&) {
-        to.Send(type, message, [reply = std::move(reply)](const absl::Status& sent) mutable {
-          reply(sent.ok() ? absl::StatusOr<NoPayload>(NoPayload()) : sent);
-        });
+        to.Send(type, message,
+                [reply = std::move(reply)](const absl::Status& sent) mutable { reply(sent); });
       });
 }
 

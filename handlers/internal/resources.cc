@@ -3,6 +3,7 @@
 #include <sched.h>
 #include <unistd.h>
 
+#include <pthread.h>
 #include <algorithm>
 #include <cmath>
 #include <fstream>
@@ -210,6 +211,8 @@ double Resources::MemoryInUse() const {
   }
   return std::clamp(most, 0.0, 1.0);
 }
+
+void NameThisThread(const char* name) { pthread_setname_np(pthread_self(), name); }
 
 absl::Status CreateThreads(absl::FunctionRef<void()> create) {
   try {

@@ -10,6 +10,8 @@
 #include <optional>
 #include <string>
 #include <string_view>
+#include <thread>
+#include <utility>
 #include <vector>
 
 #include "absl/functional/function_ref.h"
@@ -53,6 +55,16 @@ class Resources {
 
 // Runs `create`. Returns kResourceExhausted if that throws because the system refuses a thread.
 absl::Status CreateThreads(absl::FunctionRef<void()> create);
+
+// Sets the name that debuggers and `top -H` show. At most 15 bytes.
+void NameThisThread(const char* name);
+template <typename Function>
+std::thread NamedThread(const char* name, Function function) {
+  return std::thread([name, function = std::move(function)]() mutable {
+    NameThisThread(name);
+    function();
+  });
+}
 
 }  // namespace grid::internal
 

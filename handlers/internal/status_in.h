@@ -13,6 +13,11 @@ absl::Status StatusIn(const absl::StatusOr<T>& result) {
   return result.status();
 }
 
+template <typename T>
+concept HasStatus = requires(const T& result) {
+  internal::StatusIn(result);
+};
+
 }  // namespace grid::internal
 
 #endif  // GRID_HANDLERS_INTERNAL_STATUS_IN_H_

@@ -87,6 +87,8 @@ class ActorCell final : public ResidentBox {
   absl::StatusOr<ActorTimer> AddTimer(std::chrono::milliseconds step, ActorTimers::Repeat repeat,
                                       ActorTimers::Function function);
   bool CancelTimer(ActorTimer timer);
+  // Logs an error that no caller receives, at a limited rate.
+  void LogFailure(const char* event, const absl::Status& error);
   std::shared_ptr<ActorSubscriptions>& subscriptions() { return subscriptions_; }
   bool has_stop_hook() const { return launched_ && actor_->stop_hook_ != nullptr; }
   void StopSelf(StopMode mode) {

@@ -26,7 +26,8 @@ class ActorThreads {
     work_.emplace(own_->get_executor());
     status_ = CreateThreads([&] {
       for (int i = 0; i < count; ++i) {
-        threads_.emplace_back([this] { KeepRunning([this] { own_->run(); }); });
+        threads_.push_back(
+            NamedThread("grid-actor", [this] { KeepRunning([this] { own_->run(); }); }));
       }
     });
   }

@@ -24,12 +24,8 @@ namespace grid::internal {
 
 class ActorTimers {
  public:
-  // One of the two is set.
-  struct Function {
-    ActorContext::TimerFunction plain = nullptr;
-    ActorContext::TimerCoroutine coroutine = nullptr;
-  };
-  enum class Repeat { kNever, kPeriod, kPause };
+  using Function = TimerBody;
+  using Repeat = TimerRepeat;
 
   // Due `step` from now. kPeriod: then every `step`, counted from when it was due; times that have
   // already passed are left out. kPause: then `step` after each run has ended.

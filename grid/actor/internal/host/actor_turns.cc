@@ -28,6 +28,7 @@ constexpr std::chrono::microseconds kLongestRun{200};
 
 void ActorCell::Run() {
   if (launching_ || finished_) return;
+  if (lanes_.empty() && actor_ != nullptr) actor_->replaced_.clear();
   size_t budget = kTurn;
   while (lanes_.size() < static_cast<size_t>(options_.concurrency)) {
     NextLetter next = Advance(budget);
@@ -223,7 +224,7 @@ void ActorCell::RunPlain(Letter& letter, const Actor::PlainBehaviour& behaviour,
 
 bool ActorCell::MayContinue(const TurnClock& time) {
   return stopping() == Stopping::kNo && !alarm_due_.load(std::memory_order_acquire) &&
-         Holds(time.lease_now());
+         actor_->replaced_.empty() && Holds(time.lease_now());
 }
 
 std::optional<TimePoint> ActorCell::IdleSince() {
@@ -271,6 +272,11 @@ asio::awaitable<void> ActorCell::RunTimerCoroutine(ActorTimers::Due due) {
   interrupted_ |= stopping() == Stopping::kKill;
   timers_->Done(std::move(due), runtime_->clock->Now());
   AskTimers();
+}
+
+void ActorCell::LogFailure(const char* event, const absl::Status& error) {
+  // An operation that a kill has cancelled is no failure.
+  if (stopping() != Stopping::kKill) answers_->Log(LogLevel::kWarning, event, error.ToString());
 }
 
 void ActorCell::AskTimers() {
@@ -341,6 +347,7 @@ asio::awaitable<void> ActorCell::RunLane(Letter letter,
       if (current->reply) current->reply.Fail(failure_);
     }
     current.reset();
+    if (lanes_.size() == 1) actor_->replaced_.clear();
     NextLetter next = Advance(budget);
     while (next.next == Next::kYield) {
       co_await asio::post(strand_, asio::use_awaitable);

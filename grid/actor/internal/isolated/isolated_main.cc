@@ -16,6 +16,7 @@
 #include <utility>
 #include <variant>
 
+#include "absl/cleanup/cleanup.h"
 #include "absl/strings/str_cat.h"
 #include "grid/actor/internal/host/actor_cell.h"
 #include "grid/actor/internal/host/reply_to.h"
@@ -24,6 +25,7 @@
 #include "grid/actor/internal/send/actor_protocol.h"
 #include "grid/actor/isolated_processes.h"
 #include "grid/loop/io_strand.h"
+#include "handlers/internal/resources.h"
 
 namespace grid {
 namespace internal {
@@ -68,6 +70,8 @@ class IsolatedGuest final : public Actor {
   asio::awaitable<void> Handle(Letter& letter, ActorContext& context) {
     // The handler may take the letter with it.
     const auto open = std::static_pointer_cast<OpenLetter>(letter.cancellation);
+    if (running_++ == 0) actor_->replaced_.clear();
+    const absl::Cleanup ended = [this] { --running_; };
     const Behaviour* const behaviour = actor_->Find(letter.type());
     if (behaviour == nullptr) {
       letter.reply.Refuse(UnknownTypeError(context.name().text(), letter.type()));
@@ -84,6 +88,7 @@ class IsolatedGuest final : public Actor {
 
   const std::unique_ptr<Actor> actor_;
   const std::function<void(uint64_t id)> handled_;
+  size_t running_ = 0;  // handlers
 };
 
 namespace {
@@ -106,7 +111,7 @@ class IsolatedMain {
     pipe_->Start([this](IsolatedFrame frame,
                         Buffer payload) { OnFrame(std::move(frame), std::move(payload)); },
                  [] { _exit(EXIT_FAILURE); });
-    std::thread actors([this] { actors_.run(); });
+    std::thread actors = NamedThread("grid-actor", [this] { actors_.run(); });
     io_.run();
     // What the actor has left behind may run still; it ends with the process, not before.
     std::fflush(nullptr);
