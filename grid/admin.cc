@@ -145,7 +145,6 @@ class Admin::Parts {
     reporter_->Close();
     asio::post(server_->executor(), [this] {
       stopped_ = true;
-      loop_watch_.reset();
       console_->Stop();
     });
     server_->Stop();
@@ -163,6 +162,8 @@ class Admin::Parts {
       tokens = *std::move(read);
     }
     if (absl::Status status = Listen(); !status.ok()) return status;
+    if (absl::Status status = internal::CoreAccess::Of(subject_.manager())->Watch(); !status.ok())
+      return status;
     absl::StatusOr<std::optional<internal::CallTrace>> trace = OpenExport();
     if (!trace.ok()) return OptionError(absl::StatusCode::kInvalidArgument, "otlp", trace.status());
 
@@ -183,10 +184,6 @@ class Admin::Parts {
     if (!status.ok()) return status;
     reporter_->Open(server_->executor(), [this] { return console_->ReportProgram(); });
     asio::co_spawn(server_->executor(), console_->Watch(), asio::detached);
-    if (!is_node) {  // a Node has a watch of its own
-      loop_watch_ = WatchLoops(internal::CoreAccess::Of(subject_.manager())->context().loops,
-                               server_->executor());
-    }
     if (trace->has_value())
       asio::co_spawn(server_->executor(), Export(**std::move(trace)), asio::detached);
     return absl::OkStatus();
@@ -257,7 +254,6 @@ class Admin::Parts {
   std::shared_ptr<admin::Operations> operations_;
   std::optional<admin::Console> console_;
   std::unique_ptr<admin::SpanOutput> spans_;
-  std::shared_ptr<void> loop_watch_;
   bool stopped_ = false;  // of the server's thread
 };
 

@@ -3,7 +3,7 @@
 //
 // Obtained from Manager::Connection. Handles are cheap to copy, safe to use from any thread, and
 // may outlive the manager: calls then fail with a status. There is one WebSocket per host,
-// whichever side dials; a handle stays valid over reconnects.
+// whichever side dials; a handle stays valid over reconnects, except a server's handle to a client.
 //
 //   grid::Connection peer = manager.Connection("http://10.0.0.2:9000");
 //   absl::StatusOr<Buffer> reply = co_await peer.Request(HandlerId{78}, AsBytes("hello"));

@@ -6,6 +6,7 @@
 #include <boost/asio/ip/v6_only.hpp>
 #include <boost/asio/use_future.hpp>
 #include <chrono>
+#include <cstdlib>
 #include <future>
 #include <mutex>
 #include <optional>
@@ -42,6 +43,7 @@
 #include "grid/runtime/manager/manager_core.h"
 #include "grid/serve.h"
 #include "handlers/internal/resources.h"
+#include "handlers/internal/standard_error.h"
 #include "handlers/internal/user_code.h"
 
 namespace grid {
@@ -122,6 +124,25 @@ bool IsUp(const MembershipView& view, const std::string& name) {
   return member != nullptr && member->state == MemberState::kUp;
 }
 
+// Runs `wait`, and logs `awaited` if that takes ten seconds. The watchdog has ended with the manager.
+void WaitInDestructor(LogSink& log, const char* awaited, absl::FunctionRef<void()> wait) {
+  std::promise<void> ended;
+  const auto warn = [&, end = ended.get_future().share()] {
+    // Wait in steps, so that a pause of the process counts only as one.
+    for (int i = 0; i < 10; ++i) {
+      if (end.wait_for(std::chrono::seconds(1)) == std::future_status::ready) return;
+    }
+    log.Log(LogLevel::kWarning, absl::StrCat("~Node has waited 10 s for ", awaited));
+  };
+  std::thread timer;
+  internal::CreateThreads([&] {
+    timer = internal::NamedThread("grid-monitor", warn);
+  }).IgnoreError();
+  wait();
+  ended.set_value();
+  if (timer.joinable()) timer.join();
+}
+
 // A result of Node::Group without a directory.
 struct ConfiguredGroup {
   void Assign(const NodeOptions& options, std::vector<std::string> members) const {
@@ -146,19 +167,38 @@ struct ConfiguredGroup {
 }  // namespace
 
 struct Node::Inside : internal::NodeAdditions {
-  // A forked child has none of their threads.
-  bool HasParts() const { return parts != nullptr && !process.Inherited(); }
+  // No thread runs the parts in a forked child, after Check, or after a failure of Open.
+  bool HasParts() const { return parts != nullptr && !process.Inherited() && !failed; }
+  // The error of `operation` on a node without a running directory.
+  absl::Status NoPartsError(const char* operation) const {
+    if (process.Inherited()) return InheritedError();
+    std::string why = started ? "NodeOptions::directory is none" : "it was called before Start";
+    if (failed) why = absl::StrCat("the start has failed: ", failure.message());
+    return absl::FailedPreconditionError(
+        absl::StrCat(operation, " needs a node that runs, with a directory, but ", why));
+  }
+  // For the accessors, which return a reference and so can't return an error.
+  internal::NodeParts& Parts(const char* accessor) {
+    if (parts == nullptr || (failed && !warned.exchange(true))) {
+      internal::WriteToStandardError(absl::StrCat("grid: ", NoPartsError(accessor).message(),
+                                                  "; check Node::HasDirectory first\n"));
+    }
+    if (parts == nullptr) std::abort();
+    return *parts;
+  }
 
   NodeOptions options;
   ProcessMark process = {};  // that has started it
   bool opened = false;
   std::atomic<bool> started{false};
   std::atomic<bool> stopped{false};
+  absl::Status failure = {};  // constant once `failed` is set
+  std::atomic<bool> failed{false};
+  std::atomic<bool> warned{false};
   // The directory, the members and all timers: one thread, which outlives what stands on it. It
   // begins once the port is ours: a program that is started twice by mistake must not take the
   // names of the first.
   internal::IoThread thread{internal::IoThread::Begin::kLater};
-  std::shared_ptr<void> loop_watch = {};            // runs on `thread`
   std::optional<asio::ip::tcp::socket> port = {};   // reserved until the node listens
   std::vector<internal::WantedName> names = {};     // to hold once it has started
   std::mutex changes_mutex = {};                    // one change of members or kinds at a time
@@ -185,24 +225,32 @@ Node::~Node() {
     KeepInherited(std::move(inside_));
     return;
   }
-  manager_->Stop();  // first, so that the others hear nothing of what follows
+  manager_->Stop();  // first, so that the other members see a failure and no orderly stop
+  const internal::ManagerContext& context = internal::CoreAccess::Of(*manager_)->context();
+  context.loops->WatchControlThread(nullptr);
   internal::IoThread& thread = inside_->thread;
   if (!thread.started()) return;  // nothing runs
   // Actors without threads of their own end during the drain, and may use their system until then.
   const std::shared_ptr<ActorSystem> system =
       inside_->parts != nullptr ? inside_->parts->shared_actors() : nullptr;
   if (system != nullptr) {
-    system->Kill();
-    static_cast<internal::SystemCore&>(system->host()).entry_gate().Close();
+    WaitInDestructor(*context.options.log, "an actor's thread; look for a handler that blocks",
+                     [&] {
+                       system->Kill();
+                       static_cast<internal::SystemCore&>(system->host()).entry_gate().Close();
+                     });
   }
-  std::promise<void> ended;
-  PostTo(thread.io(), [&] {
-    inside_->parts.reset();
-    ended.set_value();
-  });
-  ended.get_future().wait();
-  // The parts have closed their gates. The failure of a pending operation may need several posts.
-  thread.Drain();
+  WaitInDestructor(*context.options.log, "the control thread; look for a completion that blocks",
+                   [&] {
+                     std::promise<void> ended;
+                     PostTo(thread.io(), [&] {
+                       inside_->parts.reset();
+                       ended.set_value();
+                     });
+                     ended.get_future().wait();
+                     // The parts have closed their gates. The failure of a pending operation may need several posts.
+                     thread.Drain();
+                   });
 }
 
 void Node::Host(std::string_view path, Activation activation, Kind::Factory factory,
@@ -224,9 +272,27 @@ absl::Status Node::Start() {
 }
 
 absl::Status Node::Check() {
-  const absl::Status prepared = Prepare();
-  if (!prepared.ok()) return prepared;
-  return internal::InNodeOptions(internal::CoreAccess::Of(*manager_)->Check());
+  absl::Status status = Prepare();
+  if (status.ok()) status = internal::InNodeOptions(internal::CoreAccess::Of(*manager_)->Check());
+  NoteFailedStart(status.ok() ? absl::FailedPreconditionError("Check was called in its place")
+                              : status)
+      .IgnoreError();
+  return status;
+}
+
+absl::Status Node::NoteFailedStart(absl::Status why) {
+  if (inside_->started || inside_->failed) return why;
+  inside_->failure = why;
+  inside_->failed = true;
+  internal::CoreAccess::Of(*manager_)->NoteFailedStart(why,
+                                                       internal::ManagerCore::StartFailure::kFinal);
+  return why;
+}
+
+bool Node::OnOwnThread() const {
+  return IoStrand::Of(inside_->thread.io()).RunningHere() ||
+         (HasDirectory() && actors().host().RunsHere()) ||
+         internal::CoreAccess::Of(*manager_)->OnOwnThread();
 }
 
 absl::Status Node::HostAddedKinds() {
@@ -301,19 +367,20 @@ absl::Status Node::Prepare() {
 }
 
 absl::Status Node::Open() {
-  if (absl::Status prepared = Prepare(); !prepared.ok()) return prepared;
+  if (absl::Status prepared = Prepare(); !prepared.ok()) return NoteFailedStart(prepared);
   const NodeOptions& options = inside_->options;
   const absl::Status started =
       options.client ? manager_->Start() : manager_->StartListening(options.listen).status();
   inside_->port.reset();
-  if (!started.ok()) return internal::InNodeOptions(started);
+  if (!started.ok()) return NoteFailedStart(internal::InNodeOptions(started));
   inside_->process.Set();
-  inside_->loop_watch = WatchLoops(internal::CoreAccess::Of(*manager_)->context().loops,
-                                   inside_->thread.io().get_executor());
-  if (absl::Status created = internal::CreateThreads([this] { inside_->thread.Start(); });
-      !created.ok()) {
+  const auto core = internal::CoreAccess::Of(*manager_);
+  core->context().loops->WatchControlThread(&inside_->thread.io());
+  absl::Status created = core->Watch();
+  if (created.ok()) created = internal::CreateThreads([this] { inside_->thread.Start(); });
+  if (!created.ok()) {
     manager_->Stop();
-    return created;
+    return NoteFailedStart(created);
   }
   inside_->started = true;
   for (internal::WantedName& name : inside_->names) inside_->parts->Hold(std::move(name));
@@ -369,6 +436,12 @@ absl::Status Node::Stop() {
   if (std::lock_guard lock(inside_->changes_mutex); inside_->stopped.exchange(true)) {
     return absl::OkStatus();
   }
+  if (OnOwnThread()) {
+    inside_->options.manager.log->Log(
+        LogLevel::kWarning,
+        "Node::Stop was called on one of the node's own threads, and may wait for itself until "
+        "drain_timeout; call it from another thread");
+  }
   absl::Status status = internal::StopInOrder(
       *manager_, inside_->started ? inside_->parts.get() : nullptr, inside_->options.drain_timeout,
       *RealClock(), [](std::future<absl::Status>& step, Duration limit) {
@@ -412,11 +485,11 @@ absl::Status Node::SetMembers(std::vector<std::string> members, std::vector<std:
 }
 
 Recipients Node::To(std::string_view name, CallPolicy policy) const {
-  if (!inside_->HasParts()) return Recipients(nullptr);
+  if (!inside_->HasParts()) return Recipients::Refusing(inside_->NoPartsError("To"));
   return actors().To(name, policy);
 }
 Recipients Node::To(Selector selector, Routing routing, CallPolicy policy) const {
-  if (!inside_->HasParts()) return Recipients(nullptr);
+  if (!inside_->HasParts()) return Recipients::Refusing(inside_->NoPartsError("To"));
   return actors().To(std::move(selector), std::move(routing), policy);
 }
 
@@ -425,11 +498,8 @@ absl::StatusOr<ActorHandle> Node::Subscribe(std::string_view topic, ActorFactory
   absl::StatusOr<Name> name =
       internal::SubscriberName(topic, (uint64_t{random()} << 32) | random());
   if (!name.ok()) return name.status();
-  if (!HasDirectory()) {
-    return absl::FailedPreconditionError("Subscribe needs a node that runs, with a directory");
-  }
-  if (IoStrand::Of(inside_->thread.io()).RunningHere() || actors().host().RunsHere() ||
-      internal::CoreAccess::Of(*manager_)->OnOwnThread()) {
+  if (!HasDirectory()) return inside_->NoPartsError("Subscribe");
+  if (OnOwnThread()) {
     return absl::FailedPreconditionError(
         "Subscribe blocks, so the node's own threads can't call it: use ActorSystem::Start");
   }
@@ -443,6 +513,9 @@ absl::StatusOr<ActorHandle> Node::Subscribe(std::string_view topic, ActorFactory
 absl::Status Node::Ready() const {
   if (inside_->process.Inherited()) return InheritedError();
   if (inside_->stopped) return absl::UnavailableError("leaving");
+  if (inside_->failed)
+    return absl::UnavailableError(
+        absl::StrCat("the start has failed: ", inside_->failure.message()));
   if (!inside_->started) return absl::UnavailableError("starting");
   if (absl::Status ready = internal::ReadinessOf(manager_->Stats()); !ready.ok()) return ready;
   return inside_->parts != nullptr ? inside_->parts->Ready() : absl::OkStatus();
@@ -464,7 +537,7 @@ std::shared_ptr<internal::ProgramReporter> internal::ProgramReporterOf(const Nod
 
 internal::NodeAdditions& internal::AdditionsOf(Node& node) { return *node.inside_; }
 
-Directory& Node::directory() const { return inside_->parts->directory(); }
+Directory& Node::directory() const { return inside_->Parts("directory()").directory(); }
 absl::StatusOr<PeerGroup> Node::Group(MemberFilter filter) const {
   if (inside_->process.Inherited()) return InheritedError();
   if (HasDirectory()) return MemberGroup(*manager_, members(), std::move(filter));
@@ -482,12 +555,12 @@ absl::StatusOr<PeerGroup> Node::Group(MemberFilter filter) const {
   return PeerGroup({.set = std::move(set)});
 }
 
-Membership& Node::members() const { return inside_->parts->members(); }
-SharedState& Node::state() const { return gossip().state(); }
-ActorSystem& Node::actors() const { return inside_->parts->actors(); }
-KindStarter& Node::starter() const { return inside_->parts->starter(); }
-GossipMembership& Node::gossip() const { return inside_->parts->members().gossip(); }
-MemberDrain& Node::drain() const { return inside_->parts->drain(); }
+Membership& Node::members() const { return inside_->Parts("members()").members(); }
+SharedState& Node::state() const { return inside_->Parts("state()").members().gossip().state(); }
+ActorSystem& Node::actors() const { return inside_->Parts("actors()").actors(); }
+KindStarter& Node::starter() const { return inside_->Parts("starter()").starter(); }
+GossipMembership& Node::gossip() const { return inside_->Parts("gossip()").members().gossip(); }
+MemberDrain& Node::drain() const { return inside_->Parts("drain()").drain(); }
 
 NodeStats Node::Stats() const {
   NodeStats stats{.manager = manager_->Stats()};

@@ -132,17 +132,17 @@ class Node {
   // has changed then. kFailedPrecondition: the node is not running, or has NodeOptions::join.
   absl::Status SetMembers(std::vector<std::string> members, std::vector<std::string> voters = {});
 
-  // Returns a handle for Call and Send to the actor `name` (actor/recipients.h). Before Start, or
-  // if `name` is not a valid name, every call fails.
+  // Returns a handle for Call and Send to the actor `name` (actor/recipients.h). Every call fails with
+  // the reason if `name` is not valid, or if the handle was made without HasDirectory.
   Recipients To(std::string_view name, CallPolicy policy = {}) const;
   // Returns a handle for the actors that match `selector`. `routing` chooses one or several of
   // them.
   Recipients To(Selector selector, Routing routing = {}, CallPolicy policy = {}) const;
 
-  // Calls `function`, void(const Req&), for each message that is published to `topic` from now on
-  // (actor/publisher.h). It runs as an actor, so it must not block. Blocks until the subscription
-  // is registered, and returns the handle that stops it. Call it after Start, and not on one of the
-  // node's own threads.
+  // Calls `function` for each message that is published to `topic` from now on (actor/publisher.h).
+  // It may be a coroutine, and must not block; see Hears in actor/subscriber.h. Blocks until the
+  // subscription is registered, and returns the handle that stops it. Call it after Start, and not on
+  // one of the node's own threads.
   //
   //   node.Subscribe("shop/news", kNews, [](const std::string& text) { Show(text); });
   template <typename Req, typename Function>
@@ -176,7 +176,8 @@ class Node {
   Manager& manager() const { return *manager_; }
   // Whether the node has started, with a NodeOptions::directory other than "none". Any thread.
   bool HasDirectory() const;
-  // These need HasDirectory.
+  // These need HasDirectory. Otherwise they say so on standard error, and abort the process if the
+  // component does not exist.
   Directory& directory() const;
   Membership& members() const;
   // The values that members publish to each other. Each node publishes `load` automatically.
@@ -206,6 +207,9 @@ class Node {
   absl::Status Prepare();
   // Listens, and begins to join.
   absl::Status Open();
+  // Returns `why`. Later operations name it, unless the node runs.
+  absl::Status NoteFailedStart(absl::Status why);
+  bool OnOwnThread() const;
   absl::Status Join();
   absl::Status KeepRunning();
 

@@ -91,7 +91,7 @@ class FirstConnection final : public std::enable_shared_from_this<FirstConnectio
     std::lock_guard lock(mutex_);
     completion_ = std::move(completion);
     waiting_ = peers.size();
-    if (peers.empty()) return End(absl::UnavailableError("the group has no peers"));
+    if (peers.empty()) return End(internal::EmptyGroupError());
     for (const ChosenPeer& to : peers) {
       const auto done = [self = shared_from_this(), peer = to.peer](const absl::Status& status) {
         self->OnWaited(internal::GroupError(status, *peer));
@@ -181,7 +181,7 @@ absl::StatusOr<Stream> AnyPeer::OpenStream(HandlerId handler, BytesView initial,
   const GroupCall call(handler, to_.subroute.get());
   // If no peer takes the stream, the first that is not connected gives the error, or is waited for.
   std::shared_ptr<internal::Peer> absent;
-  absl::Status refusal = NotSent(absl::UnavailableError("the group has no peers"));
+  absl::Status refusal = NotSent(internal::EmptyGroupError());
   std::vector<std::shared_ptr<internal::GroupEndpoint>> tried;
   while (const ChosenPeer to = to_.set->Pick(to_.subroute.get(), routing_, tried, to_.view.get())) {
     tried.push_back(to.endpoint);

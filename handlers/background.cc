@@ -27,7 +27,8 @@ class Background {
     waiting_.push_back(std::move(function));
     const bool needs_thread = idle_ < waiting_.size() && threads_ < max_threads_;
     // Without a new thread, the function waits for an existing or a later one.
-    if (needs_thread && CreateThreads([this] { std::thread([this] { Work(); }).detach(); }).ok())
+    if (needs_thread &&
+        CreateThreads([this] { NamedThread("grid-background", [this] { Work(); }).detach(); }).ok())
       ++threads_;
     const bool stranded = threads_ == 0 && waiting_.size() == 1;
     lock.unlock();

@@ -61,6 +61,13 @@ namespace internal {
 absl::Status WithHandlerName(absl::Status error, std::string_view name);
 }  // namespace internal
 
+namespace internal {
+// Senders of all releases recognize a drain by these texts, so they must not change. The first begins
+// a host's rejection. The second follows the peer's name where the caller itself rejects a call.
+inline constexpr char kHostDrains[] = "draining: this host takes no new calls";
+inline constexpr char kPeerDrains[] = " is draining and accepts no new calls";
+}  // namespace internal
+
 }  // namespace grid
 
 #endif  // GRID_HANDLERS_DELIVERY_H_

@@ -2,6 +2,10 @@
 #ifndef GRID_HANDLERS_HANDLER_ID_H_
 #define GRID_HANDLERS_HANDLER_ID_H_
 
+#if __cplusplus <= 201703L
+#error "grid needs C++20: compile with -std=c++20"
+#endif
+
 #include <compare>
 #include <cstddef>
 #include <cstdint>

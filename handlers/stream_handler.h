@@ -66,7 +66,8 @@ template <typename Payload, typename Req, typename Resp>
 class StreamHandler {
  public:
   static_assert(Encodable<Payload> && Encodable<Req> && Encodable<Resp>,
-                "each type of message needs a default constructor and a grid::Codec");
+                "each type of message needs a default constructor and a grid::Codec; for void use "
+                "grid::NoPayload");
   static_assert(!internal::kHasAttachment<Payload>,
                 "the payload that opens a stream can't have an attachment; its messages can");
   static constexpr bool kHasInput = !std::is_same_v<Req, NoPayload>;

@@ -147,6 +147,9 @@ class TypedStream {
   // The result of Results; nullopt while its loop goes on.
   template <typename Callback>
   std::optional<absl::Status> Take(Result& next, Callback& callback) {
+    static_assert(
+        !std::is_void_v<std::invoke_result_t<Callback&, In&>>,
+        "the callback of Results returns absl::Status: OK continues, and an error ends it");
     if (next.ok() && !next->has_value()) return absl::OkStatus();
     absl::Status status = next.ok() ? std::invoke(callback, **next) : next.status();
     if (status.ok()) return std::nullopt;

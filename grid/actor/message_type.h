@@ -26,7 +26,8 @@ template <typename Req, typename Resp = NoPayload>
 class MessageType {
  public:
   static_assert(Encodable<Req> && Encodable<Resp>,
-                "each type of message needs a default constructor and a grid::Codec");
+                "each type of message needs a default constructor and a grid::Codec; for void use "
+                "grid::NoPayload");
   static_assert(!internal::kHasAttachment<Req> && !internal::kHasAttachment<Resp>,
                 "messages to actors can't have attachments; use BorrowedBytes");
 

@@ -33,7 +33,7 @@ absl::Status PublishReport::status() const {
 }
 
 Publisher::Publisher(const Recipients& to, const PublisherOptions& options)
-    : core_(internal::PublisherCore::Make(to.core_, options)) {}
+    : core_(internal::PublisherCore::Make(to.core_, options, to.refusal_)) {}
 
 PublisherStats Publisher::Stats() const { return core_->Stats(); }
 

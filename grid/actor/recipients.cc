@@ -15,8 +15,18 @@ namespace grid {
 namespace internal {
 namespace {
 
-absl::Status NoSystemError() {
-  return NotSent(absl::FailedPreconditionError("there is no actor system"));
+// `refusal`: the reason that the handle knows, or OK.
+absl::Status NoSystemError(const absl::Status& refusal) {
+  return NotSent(refusal.ok()
+                     ? absl::FailedPreconditionError(
+                           "there is no actor system; check that Node::Start succeeded before To")
+                     : refusal);
+}
+
+template <typename T>
+const T& DefaultOf() {
+  static const T* const value = new T();
+  return *value;
 }
 
 std::shared_ptr<CallOperation> MakeCall(const std::shared_ptr<RecipientsCore>& core,
@@ -57,7 +67,7 @@ absl::Status UndecodableError(const absl::Status& decoded, const Target& from) {
 
 void StartCall(const std::shared_ptr<RecipientsCore>& core, EncodedMessage&& message,
                CallCompletion completion) {
-  if (core == nullptr) return completion({.answer = NoSystemError()});
+  if (core == nullptr) return completion({.answer = NoSystemError(message.encoded)});
   const auto slot = completion.cancellation_slot();
   MakeCall(core, std::move(message), std::move(completion))->Start(&ActorStats::calls, slot);
 }
@@ -73,7 +83,7 @@ void StartForwardedCall(const Recipients& to, ForwardedClient client, BytesView 
 
 void StartSend(const std::shared_ptr<RecipientsCore>& core, EncodedMessage&& message,
                SendCompletion completion) {
-  if (core == nullptr) return completion(NoSystemError());
+  if (core == nullptr) return completion(NoSystemError(message.encoded));
   const auto slot = completion.cancellation_slot();
   if (!core->routing().one()) {
     return std::make_shared<GatherOperation>(
@@ -101,7 +111,7 @@ std::shared_ptr<GatherOperation> StartGather(const std::shared_ptr<RecipientsCor
 
 void StartGatherAll(const std::shared_ptr<RecipientsCore>& core, EncodedMessage&& message,
                     ResultsCompletion completion) {
-  if (core == nullptr) return completion({.status = NoSystemError()});
+  if (core == nullptr) return completion({.status = NoSystemError(message.encoded)});
   const auto slot = completion.cancellation_slot();
   std::make_shared<GatherOperation>(core, std::move(message), std::move(completion))
       ->Start(&ActorStats::gathers, slot);
@@ -109,7 +119,8 @@ void StartGatherAll(const std::shared_ptr<RecipientsCore>& core, EncodedMessage&
 
 void StartNext(const std::shared_ptr<GatherOperation>& gather, NextCompletion completion) {
   if (gather != nullptr) return gather->Next(std::move(completion));
-  completion(NotSent(absl::FailedPreconditionError("there is nothing to gather")));
+  completion(NotSent(absl::FailedPreconditionError(
+      "there is nothing to gather; check that Node::Start succeeded before To")));
 }
 
 void DropGather(const std::shared_ptr<GatherOperation>& gather) { gather->Drop(); }
@@ -123,8 +134,14 @@ absl::Status Recipients::CheckMayBlock() const {
   return may.ok() ? may : NotSent(may);
 }
 
-const Selector& Recipients::selector() const { return core_->selector(); }
-const Routing& Recipients::routing() const { return core_->routing(); }
-const CallPolicy& Recipients::policy() const { return core_->policy(); }
+const Selector& Recipients::selector() const {
+  return core_ != nullptr ? core_->selector() : internal::DefaultOf<Selector>();
+}
+const Routing& Recipients::routing() const {
+  return core_ != nullptr ? core_->routing() : internal::DefaultOf<Routing>();
+}
+const CallPolicy& Recipients::policy() const {
+  return core_ != nullptr ? core_->policy() : internal::DefaultOf<CallPolicy>();
+}
 
 }  // namespace grid

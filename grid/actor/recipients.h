@@ -81,7 +81,14 @@ class Recipients {
   // For ActorSystem. If `core` is null, every operation fails with kFailedPrecondition, not sent.
   explicit Recipients(std::shared_ptr<internal::RecipientsCore> core) : core_(std::move(core)) {}
 
-  // Must not be called if `core` was null.
+  // For Node: the same without a core, with `why` as the error.
+  static Recipients Refusing(absl::Status why) {
+    Recipients none(nullptr);
+    none.refusal_ = std::move(why);
+    return none;
+  }
+
+  // Without a core, these are the defaults.
   const Selector& selector() const;
   const Routing& routing() const;
   const CallPolicy& policy() const;
@@ -189,7 +196,7 @@ class Recipients {
 
   absl::Status CheckMayBlock() const;
   Recipients Inheriting(Inheritance from) const {
-    Recipients with(core_);
+    Recipients with(*this);
     with.meta_ = std::make_shared<const internal::MessageContext>(std::move(from));
     return with;
   }
@@ -210,6 +217,7 @@ class Recipients {
   internal::EncodedMessage Message(const MessageType<Req, Any>& type, const Req& request) const {
     internal::EncodedMessage message = Encoded<Resp>(type, request);
     message.meta = meta_;
+    if (core_ == nullptr) message.encoded = refusal_;
     return message;
   }
   template <typename Resp, typename Req, typename Any>
@@ -223,6 +231,7 @@ class Recipients {
 
   std::shared_ptr<internal::RecipientsCore> core_;
   std::shared_ptr<const internal::MessageContext> meta_;  // null: none
+  absl::Status refusal_;
 };
 
 }  // namespace grid

@@ -25,6 +25,7 @@
 #include "grid/base/host_url.h"
 #include "grid/loop/loop_timer.h"
 #include "grid/transport/http_io.h"
+#include "handlers/internal/resources.h"
 
 namespace grid::admin {
 namespace {
@@ -158,7 +159,7 @@ class AdminServer::Impl {
     for (tcp::acceptor& acceptor : acceptors_) {
       asio::co_spawn(io_, AcceptAll(acceptor), asio::detached);
     }
-    thread_ = std::thread([this] { io_.run(); });
+    thread_ = internal::NamedThread("grid-admin", [this] { io_.run(); });
   }
 
   asio::any_io_executor executor() { return io_.get_executor(); }

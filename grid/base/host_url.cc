@@ -176,7 +176,8 @@ absl::StatusOr<ListenAddress> ParseListenAddress(std::string_view text) {
     return ListenAddress{*address, *port};
   }
   if (host.find(':') != std::string_view::npos) {
-    return bad("an IPv6 address needs brackets");
+    return bad(host.find("://") != host.npos ? "leave out the scheme"
+                                             : "an IPv6 address needs brackets");
   }
   return ListenAddress{std::string(host), *port};
 }

@@ -175,7 +175,8 @@ class FolderStateStore final : public internal::RecordStore {
   // The constructor of asio::thread_pool would hang if the system refused one of its threads.
   absl::Status Start() {
     return internal::CreateThreads([this] {
-      while (threads_.size() < 4) threads_.emplace_back([this] { io_.run(); });
+      while (threads_.size() < 4)
+        threads_.push_back(internal::NamedThread("grid-state", [this] { io_.run(); }));
     });
   }
 

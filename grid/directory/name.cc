@@ -37,7 +37,8 @@ absl::Status CheckSegment(const char* what, std::string_view text, size_t begin,
       return Refused(what, text, i, absl::StrCat("a segment has more than 255 bytes"));
     }
     if (!IsSegmentByte(text[i])) {
-      return Refused(what, text, i, "only A-Z a-z 0-9 . _ - may be in a segment");
+      return Refused(what, text, i,
+                     "only A-Z a-z 0-9 . _ - may be in a segment; SegmentOf encodes other text");
     }
   }
   const std::string_view segment = text.substr(begin, end - begin);
@@ -64,7 +65,8 @@ absl::Status Check(const char* what, std::string_view text, size_t min_segments)
   }
   if (++segments < min_segments) {
     return Refused(what, text, text.size(),
-                   "the text ends, but a name is realm/kind/key or longer");
+                   "the text ends, but a name is realm/kind/key or longer; Selector::Under "
+                   "addresses a shorter path");
   }
   return absl::OkStatus();
 }

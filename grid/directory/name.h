@@ -11,6 +11,10 @@
 #ifndef GRID_GRID_DIRECTORY_NAME_H_
 #define GRID_GRID_DIRECTORY_NAME_H_
 
+#if __cplusplus <= 201703L
+#error "grid needs C++20: compile with -std=c++20"
+#endif
+
 #include <compare>
 #include <cstddef>
 #include <string>

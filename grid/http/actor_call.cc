@@ -124,8 +124,11 @@ asio::awaitable<absl::StatusOr<Converters>> FindConverters(const HttpCall& call,
 absl::StatusOr<Name> CheckActorCall(const HttpCall& call) {
   const Node* const node = call.gateway.node();
   if (node == nullptr || !node->HasDirectory()) {
-    return Refused(absl::UnimplementedError("this node has no directory, and so no actors"),
-                   boost::beast::http::status::not_found);
+    return Refused(
+        absl::UnimplementedError(node == nullptr ? "there are no actors: EnableHttpCalls got a "
+                                                   "Manager and no Node, so it has no directory"
+                                                 : "this node has no directory, and so no actors"),
+        boost::beast::http::status::not_found);
   }
   // Any other client would have to find the actor by itself.
   const absl::Status may_discover = call.core.context().CheckRules(
@@ -144,7 +147,7 @@ asio::awaitable<absl::Status> CallActor(const HttpCall& call) {
   if (!actor.ok()) co_return actor.status();
   const Activity share = call.core.program_calls();
   if (share == nullptr) {
-    co_return NotSent(absl::UnavailableError("draining: this host takes no new calls"));
+    co_return NotSent(absl::UnavailableError(kHostDrains));
   }
   CallPolicy policy;
   if (call.request.timeout.count() != 0) policy.deadline = call.request.timeout;

@@ -68,7 +68,9 @@ class IoGate : public std::enable_shared_from_this<IoGate> {
     });
     if (!posted && *kept) kept->Post(StoppedError());
   }
-  static absl::Status StoppedError() { return absl::CancelledError("the directory was stopped"); }
+  static absl::Status StoppedError() {
+    return absl::CancelledError("the node or its component was stopped");
+  }
 
   // Idempotent.
   void Close() {

@@ -2,10 +2,10 @@
 // of its configuration or the features of its release. Each member has its own value for a key.
 //
 //   SharedState& state = members->state();  // gossip_membership.h
-//   absl::Status set = state.Set("load", "0.7");
-//   for (const SharedValue& load : state.Get("load")) ...  // load.member, load.value, load.age
-//   absl::StatusOr<SharedStateWatcher> watcher = state.Watch("load");
-//   absl::StatusOr<std::vector<SharedValue>> loads = co_await watcher->Next();
+//   absl::Status set = state.Set("disk", "0.7");
+//   for (const SharedValue& disk : state.Get("disk")) ...  // disk.member, disk.value, disk.age
+//   absl::StatusOr<SharedStateWatcher> watcher = state.Watch("disk");
+//   absl::StatusOr<std::vector<SharedValue>> disks = co_await watcher->Next();
 //   absl::StatusOr<std::string> version = co_await state.Agreed("schema");  // all have the same
 //
 // A change reaches all members within a few seconds, usually within one. Each change costs every
@@ -51,7 +51,7 @@ class SharedState {
   virtual ~SharedState() = default;
 
   // Sets this member's value for `key`. The value stays until the next Set, even if this member is
-  // marked down and joins again. Errors:
+  // marked down and joins again. A Node sets the key "load" by itself every few seconds. Errors:
   //   kInvalidArgument: the key is empty or has more than 255 bytes.
   //   kResourceExhausted names the limit, max_keys or max_value_bytes.
   //   kFailedPrecondition: this node is a client.

@@ -483,7 +483,7 @@ bool Session::AdmitWhileDraining(const Message& message) {
     return true;
   }
   counters_.Count(Drop::kDraining);
-  SendMuxConnectError(message, absl::UnavailableError("draining: this host takes no new calls"));
+  SendMuxConnectError(message, absl::UnavailableError(internal::kHostDrains));
   return false;
 }
 
@@ -538,7 +538,7 @@ void Session::AnswerDrain() {
 
 absl::Status Session::PeerDrainingError() {
   counters_.Count(Drop::kPeerDraining);
-  return WithDelivery(absl::UnavailableError("the peer is draining and accepts no new calls"),
+  return WithDelivery(absl::UnavailableError(std::string("the peer") + internal::kPeerDrains),
                       Delivery::kRejected);
 }
 

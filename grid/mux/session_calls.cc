@@ -248,6 +248,7 @@ void Session::OnMuxConnectError(const Message& message) {
   // The only text of version 1 stable enough to be told apart (grid/docs/protocol.md, "Version 1
   // peers").
   const bool unknown = absl::StartsWith(error.error, "Invalid Handler");
+  if (unknown) error.error += "; check the peer's call of Register";
   const absl::Status status = RemoteError(
       error.error, unknown ? absl::StatusCode::kUnimplemented : absl::StatusCode::kUnavailable,
       Delivery::kRejected);
@@ -290,6 +291,11 @@ void Session::RefuseUnknownHandler(const Message& request) {
   }
   if (request.subroute == nullptr && handlers_.NeedsSubroute(request.handler)) {
     text += " without a subroute: it is registered only on subroutes";
+  } else if (const HandlerEntry* const other =
+                 request.handler != 0 ? handlers_.Find(request.handler, request.subroute) : nullptr;
+             other != nullptr && other->is_stream() != (request.op == Op::kConnectMux)) {
+    text += other->is_stream() ? ": it serves streams, not requests"
+                               : ": it serves requests, not streams";
   }
   SendMuxConnectError(request, absl::UnimplementedError(text));
 }
@@ -333,7 +339,7 @@ bool Session::AdmitInbound(const Message& message, const HandlerEntry& entry) {
     counters_.Count(Drop::kInflightLimitIn);
     SendMuxConnectError(message, absl::ResourceExhaustedError(
                                      absl::StrCat("too many requests and streams in flight (limit ",
-                                                  config_.max_inflight, ")")));
+                                                  config_.max_inflight, "): see max_inflight")));
     return false;
   }
   if (!cancelled_by_peer_.empty()) cancelled_by_peer_.erase(message.mux_id);  // it is used again

@@ -42,7 +42,8 @@ absl::Status VotersNeeded(const std::string& seed) {
   return absl::InvalidArgumentError(absl::StrCat(
       "NodeOptions::members ", seed,
       " stands for several members, and discovery can't make voters: correct the name, name the "
-      "voters in NodeOptions::voters, or use etcd"));
+      "voters in NodeOptions::voters, or use etcd; an address such as 0.0.0.0 belongs in "
+      "NodeOptions::listen"));
 }
 
 }  // namespace

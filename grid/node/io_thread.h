@@ -14,6 +14,7 @@
 #include <memory>
 #include <thread>
 
+#include "handlers/internal/resources.h"
 #include "handlers/internal/user_code.h"
 
 namespace grid::internal {
@@ -36,7 +37,7 @@ class IoThread {
   // For the holder of a strand that may outlive this object. It must post nothing by then.
   std::shared_ptr<boost::asio::io_context> shared_io() const { return shared_io_; }
   void Start() {
-    thread_ = std::thread([this] { KeepRunning([this] { io_.run(); }); });
+    thread_ = NamedThread("grid-control", [this] { KeepRunning([this] { io_.run(); }); });
   }
   bool started() const { return thread_.joinable(); }
   // Nothing runs there afterwards. Idempotent; not from that thread.

@@ -12,6 +12,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "grid/transport/name_lookup.h"
+#include "handlers/internal/resources.h"
 
 namespace grid::internal {
 namespace {
@@ -76,7 +77,7 @@ void LookUpRecords(const std::string& name, DnsType type,
                    absl::AnyInvocable<void(DnsResult)> done) {
   const auto shared = std::make_shared<absl::AnyInvocable<void(DnsResult)>>(std::move(done));
   try {
-    std::thread([name, type, shared] {
+    internal::NamedThread("grid-dns", [name, type, shared] {
       (*shared)(type == DnsType::kSrv ? LookUpSrv(name) : LookUpAddresses(name));
     }).detach();
   } catch (const std::system_error& error) {

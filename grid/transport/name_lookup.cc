@@ -20,6 +20,7 @@
 #include "absl/strings/str_cat.h"
 #include "grid/loop/io_strand.h"
 #include "grid/transport/await_callback.h"
+#include "handlers/internal/resources.h"
 
 namespace grid::internal {
 namespace {
@@ -103,7 +104,7 @@ class Lookups {
                                        [](const auto& one) { return one.second.running; });
     if (static_cast<size_t>(running) >= kMostNames) return;
     try {
-      std::thread([this, host] {
+      internal::NamedThread("grid-dns", [this, host] {
         Addresses addresses = NameLookup::AskSystem(host);
         const std::lock_guard lock(mutex_);
         Answer(host, std::move(addresses));

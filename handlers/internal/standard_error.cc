@@ -109,8 +109,9 @@ class LineBuffer {
     sigset_t all, before;
     sigfillset(&all);
     pthread_sigmask(SIG_BLOCK, &all, &before);
-    has_thread_ =
-        CreateThreads([this] { std::thread([this] { Drain(Time::max()); }).detach(); }).ok();
+    has_thread_ = CreateThreads([this] {
+                    NamedThread("grid-log", [this] { Drain(Time::max()); }).detach();
+                  }).ok();
     pthread_sigmask(SIG_SETMASK, &before, nullptr);
     // If there is room, the line should be out before a crash or other output can follow it.
     if (has_thread_ && AwaitStandardError(0))

@@ -28,6 +28,10 @@ std::string ExceptionText(const std::exception_ptr& thrown) {
   }
 }
 
+absl::Status ExceptionError() {
+  return absl::InternalError(ExceptionText(std::current_exception()) + " (an uncaught exception)");
+}
+
 void PassOnException(boost::asio::io_context* io) {
   const std::exception_ptr thrown = std::current_exception();
   if (io != nullptr) {

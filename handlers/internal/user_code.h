@@ -24,6 +24,9 @@ namespace grid::internal {
 // Its what(), or a description if it is no std::exception.
 std::string ExceptionText(const std::exception_ptr& thrown);
 
+// For a catch block: the current exception as the error of a call.
+[[gnu::cold]] absl::Status ExceptionError();
+
 // For a catch block. Throws the current exception again from `io`, later. If `io` is null, writes
 // it to the log of this thread's KeepRunning, or else to standard error.
 [[gnu::cold]] void PassOnException(boost::asio::io_context* io);
@@ -44,7 +47,7 @@ auto RunHandler(Handler&& handler) -> decltype(handler()) {
   try {
     return handler();
   } catch (...) {
-    return absl::InternalError(ExceptionText(std::current_exception()));
+    return ExceptionError();
   }
 }
 

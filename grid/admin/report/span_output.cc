@@ -76,7 +76,8 @@ class SpanCollector final : public SpanOutput {
     auto client = MakeHttpClient(io_, RealClock(), TlsOptions());
     if (!client.ok()) return client.status();
     client_ = *std::move(client);
-    return internal::CreateThreads([this] { sender_ = std::thread([this] { SendAll(); }); });
+    return internal::CreateThreads(
+        [this] { sender_ = internal::NamedThread("grid-spans", [this] { SendAll(); }); });
   }
 
   absl::Status Write(const std::vector<TracedCall>& calls) override {

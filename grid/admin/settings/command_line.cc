@@ -41,6 +41,8 @@ std::string Unknown(const CLI::App& app) {
   }
   const std::string nearest = NearestTo(typed, known);
   if (nearest == typed) return typed + " must come after the command";
+  if (known.empty() && (typed == "true" || typed == "false"))
+    return "unexpected " + typed + "; write --FLAG=" + typed;
   const char* what = is_flag ? "unknown flag " : known.empty() ? "unexpected " : "unknown command ";
   return what + typed + DidYouMean(nearest);
 }

@@ -1,13 +1,14 @@
 #include "grid/runtime/io/io_loop.h"
 
+#include <unistd.h>
 #include <algorithm>
-#include <boost/asio/steady_timer.hpp>
 #include <mutex>
 #include <thread>
 
 #include "absl/strings/str_cat.h"
 #include "grid/runtime/io/loop_runner.h"
 #include "handlers/background.h"
+#include "handlers/internal/resources.h"
 #include "handlers/internal/user_code.h"
 
 namespace grid {
@@ -15,25 +16,13 @@ namespace {
 
 constexpr std::chrono::seconds kLoopCheckInterval{1}, kLoopBlockedAfter{10};
 
-void CheckLoopsLater(std::shared_ptr<IoLoops> loops,
-                     const std::shared_ptr<asio::steady_timer>& timer) {
-  timer->expires_after(kLoopCheckInterval);
-  timer->async_wait(
-      [loops = std::move(loops), weak = std::weak_ptr(timer)](const boost::system::error_code&) {
-        const std::shared_ptr<asio::steady_timer> alive = weak.lock();
-        if (alive == nullptr) return;
-        loops->CheckBlocked(std::chrono::steady_clock::now());
-        CheckLoopsLater(loops, alive);
-      });
-}
-
 }  // namespace
 
-std::shared_ptr<void> WatchLoops(std::shared_ptr<IoLoops> loops,
-                                 const asio::any_io_executor& executor) {
-  auto timer = std::make_shared<asio::steady_timer>(executor);
-  CheckLoopsLater(std::move(loops), timer);
-  return timer;
+void IoLoop::Probe() {
+  Post([progress = progress_] {
+    progress->events.Add(1);
+    progress->thread_id = gettid();
+  });
 }
 
 IoLoops::IoLoops(int threads, std::chrono::microseconds poll_budget)
@@ -66,6 +55,7 @@ void IoLoops::Start(std::shared_ptr<LogSink> log) {
     for (auto& io : owned_) io->notify_fork(asio::execution_context::fork_child);
   }
   started_.Set();
+  NoteFailedStart(absl::OkStatus());
   {
     std::lock_guard lock(mutex_);
     running_ = true;
@@ -118,35 +108,70 @@ void IoLoops::LogSaturation(size_t index) const {
       [log = log_, line = std::move(line)] { log->Log(LogLevel::kWarning, line); });
 }
 
+void IoLoops::NoteFailedStart(const absl::Status& why) {
+  const std::lock_guard lock(log_mutex_);
+  start_failure_ = why.ok() ? "" : absl::StrCat("; the start has failed: ", why.message());
+}
+
+std::string IoLoops::StartFailure() const {
+  const std::lock_guard lock(log_mutex_);
+  return start_failure_;
+}
+
+void IoLoops::BeginWatch() {
+  const std::shared_lock running(mutex_);
+  const std::lock_guard lock(progress_mutex_);
+  watched_ = true;
+  if (!running_ || !owned_.empty()) return;
+  // Learn the ids of the program's threads now, because a blocked one runs no probe.
+  for (const auto& loop : loops_) loop->Probe();
+}
+
+void IoLoops::WatchControlThread(asio::io_context* io) {
+  const std::lock_guard lock(progress_mutex_);
+  io != nullptr ? control_.emplace(*io, size()).Probe() : control_.reset();
+}
+
 size_t IoLoops::CheckBlocked(TimePoint now) {
   const std::shared_lock running(mutex_);
   if (!running_) return 0;
   const std::lock_guard lock(progress_mutex_);
-  progress_.resize(size());
+  progress_.resize(size() + (control_.has_value() ? 1 : 0));
+  const bool was_paused = watched_ && now > next_probes_ + kWatchInterval + kLoopCheckInterval;
   const bool may_probe = now >= next_probes_;
   if (may_probe) next_probes_ = now + kLoopCheckInterval;
   size_t blocked = 0;
-  for (size_t i = 0; i < size(); ++i) {
+  for (size_t i = 0; i < progress_.size(); ++i) {
     Progress& progress = progress_[i];
-    const uint64_t events = at(i).events() + (owned_.empty() ? 0 : runner(i).runs());
-    if (events != progress.events) {
+    IoLoop& loop = i < size() ? at(i) : *control_;
+    const bool has_runner = i < runners_.size();
+    const uint64_t events = loop.events() + (has_runner ? runner(i).runs() : 0);
+    if (events != progress.events || (was_paused && !progress.blocked)) {
       progress = {.events = events};
     } else if (!progress.probed.has_value() && may_probe) {
       progress.probed = now;
-      owned_.empty() ? at(i).Probe() : runner(i).Probe();
+      has_runner ? runner(i).Probe() : loop.Probe();
     }
     if (now - progress.probed.value_or(now) < kLoopBlockedAfter) continue;
-    ++blocked;
-    if (std::exchange(progress.blocked, true)) continue;
-    // The loop may be blocked inside the log, and a readiness check must not wait there too.
-    internal::RunInBackground([log = log_, i] {
-      log->Log(LogLevel::kError,
-               absl::StrCat("I/O thread ", i, " is blocked: it has finished no event for ",
-                            kLoopBlockedAfter.count(),
-                            " s; look for a handler, coroutine or completion that blocks there"));
-    });
+    if (i < size()) ++blocked;
+    if (!std::exchange(progress.blocked, true)) LogBlocked(loop);
   }
   return blocked;
+}
+
+void IoLoops::LogBlocked(const IoLoop& loop) const {
+  const size_t i = loop.index();
+  const int id = i < runners_.size() ? runners_[i]->thread_id() : loop.thread_id();
+  std::string line = absl::StrCat(
+      i < size() ? absl::StrCat("I/O thread ", i) : "the control thread",
+      " is blocked: it has finished no event for ", kLoopBlockedAfter.count(), " s",
+      id != 0 ? absl::StrCat(" (thread id ", id, ")") : "",
+      "; look for a handler, coroutine or completion that blocks there, as on a future, a mutex or "
+      "a sleep",
+      i < size() && owned_.empty() ? ", and check that a thread runs its io_context" : "");
+  // Log on another thread: the loop may be blocked inside the log, and the caller must not wait too.
+  internal::RunInBackground(
+      [log = log_, line = std::move(line)] { log->Log(LogLevel::kError, line); });
 }
 
 void IoLoops::Stop() {
@@ -192,7 +217,8 @@ absl::Status IoLoops::CheckMayBlock() const {
   if (Inherited()) return InheritedError();
   if (!started_.is_set()) {
     return absl::FailedPreconditionError(
-        "the Manager has not been started: a blocking call would wait until it is");
+        "the Manager has not been started: a blocking call would wait until it is" +
+        StartFailure());
   }
   if (!OnTheirThread()) return absl::OkStatus();
   return absl::FailedPreconditionError(
@@ -205,7 +231,9 @@ void LoopRef::PostCompletion(absl::FunctionRef<void(IoLoop*)> post) const {
   auto io = std::make_unique<asio::io_context>();
   IoLoop loop(*io, 0);
   post(&loop);
-  std::thread([io = std::move(io)] { internal::KeepRunning([&] { io->run(); }); }).detach();
+  internal::NamedThread("grid-background", [io = std::move(io)] {
+    internal::KeepRunning([&] { io->run(); });
+  }).detach();
 }
 
 std::vector<asio::io_context*> IoLoops::contexts() const {

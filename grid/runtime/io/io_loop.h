@@ -102,23 +102,28 @@ class IoLoop {
   bool TakeTurn(const void* link) { return std::exchange(last_, link) == link; }
   // On the loop. Shows that it makes progress, and keeps the meter's period short while it is busy.
   void CountEvent() {
-    const uint64_t events = events_->Get() + 1;
-    events_->Set(events);
+    const uint64_t events = progress_->events.Get() + 1;
+    progress_->events.Set(events);
     if (events % 256 == 0 && meter_ != nullptr) meter_->Read();
   }
   // Any thread. Probe adds an event, behind those that wait.
-  uint64_t events() const { return events_->Get(); }
-  void Probe() {
-    Post([events = events_] { events->Add(1); });
-  }
+  uint64_t events() const { return progress_->events.Get(); }
+  void Probe();
+  // The kernel's id of the thread that has run the last probe, or 0.
+  int thread_id() const { return progress_->thread_id; }
 
  private:
+  struct Progress {
+    Counter events;
+    std::atomic<int> thread_id{0};
+  };
+
   asio::io_context& io_;
   IoStrand& strand_;
   const size_t index_;
   LoopMeter* const meter_;
   // A probe in an io_context of the host program may outlive the loop.
-  const std::shared_ptr<Counter> events_ = std::make_shared<Counter>();
+  const std::shared_ptr<Progress> progress_ = std::make_shared<Progress>();
   LoopLock lock_;
   const void* last_ = nullptr;
   std::unique_ptr<CallLedger> calls_;
@@ -183,6 +188,17 @@ class IoLoops {
   // Probes the loops that have finished no event since the last check. Returns how many have finished
   // none for 10 s after such a probe, and logs each new one. It never waits for a loop. Any thread.
   size_t CheckBlocked(TimePoint now);
+  // Announces that CheckBlocked is called at least every kWatchInterval. A much longer gap is then a
+  // pause of the process, and does not count against a loop.
+  static constexpr std::chrono::seconds kWatchInterval{2};
+  void BeginWatch();
+  // CheckBlocked also logs a node's control thread, but does not count it. Null ends that.
+  void WatchControlThread(asio::io_context* io);
+
+  // Records why the manager does not run, until Start. StartFailure is that reason as the end of an
+  // error message, or empty. Any thread.
+  void NoteFailedStart(const absl::Status& why);
+  std::string StartFailure() const;
 
  private:
   struct Progress {
@@ -193,6 +209,7 @@ class IoLoops {
 
   void OnException(std::string_view line);
   void LogSaturation(size_t index) const;
+  void LogBlocked(const IoLoop& loop) const;
 
   // A thread that polls uses its core even under a light load, so it never counts as saturated.
   const bool polls_ = false;
@@ -202,7 +219,8 @@ class IoLoops {
   ProcessMark made_, started_;
   std::shared_ptr<LogSink> log_;
   std::atomic<uint64_t> exceptions_{0};
-  std::mutex log_mutex_;
+  mutable std::mutex log_mutex_;
+  std::string start_failure_ ABSL_GUARDED_BY(log_mutex_);
   // A callback that always throws must not flood the log.
   LogLimit log_limit_ ABSL_GUARDED_BY(log_mutex_){std::chrono::seconds(10), 100};
 
@@ -212,12 +230,9 @@ class IoLoops {
   std::mutex progress_mutex_;                                        // taken after mutex_
   std::vector<Progress> progress_ ABSL_GUARDED_BY(progress_mutex_);  // of each loop
   TimePoint next_probes_ ABSL_GUARDED_BY(progress_mutex_) = {};
+  bool watched_ ABSL_GUARDED_BY(progress_mutex_) = false;
+  std::optional<IoLoop> control_ ABSL_GUARDED_BY(progress_mutex_);  // its index is size()
 };
-
-// Calls CheckBlocked every second on `executor`, which must not be one of the loops. That ends when the
-// result is destroyed, either on the executor or while no thread runs it.
-std::shared_ptr<void> WatchLoops(std::shared_ptr<IoLoops> loops,
-                                 const asio::any_io_executor& executor);
 
 // One loop of a manager's, for handles that may outlive the manager.
 struct LoopRef {

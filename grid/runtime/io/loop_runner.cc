@@ -6,6 +6,7 @@
 #include <system_error>
 #include <utility>
 
+#include "handlers/internal/resources.h"
 #include "handlers/internal/user_code.h"
 
 namespace grid {
@@ -23,7 +24,7 @@ LoopRunner::LoopRunner(boost::asio::io_context& io, std::chrono::microseconds po
 
 void LoopRunner::Start() {
   guard_.emplace(io_.get_executor());
-  first_ = std::thread([this] { Serve(/*has_loop=*/true); });
+  first_ = internal::NamedThread("grid-io", [this] { Serve(/*has_loop=*/true); });
 }
 
 void LoopRunner::Stop() {
@@ -50,7 +51,7 @@ void LoopRunner::CreateStandby() {
   needs_standby_ = timer_ < 0;  // descriptors may be free again later
   if (needs_standby_) return;
   try {
-    second_ = std::thread([this] { Serve(/*has_loop=*/false); });
+    second_ = internal::NamedThread("grid-io", [this] { Serve(/*has_loop=*/false); });
   } catch (const std::system_error&) {
     // The loop works without it: its thread never leaves.
   }
@@ -81,6 +82,7 @@ void LoopRunner::Serve(bool has_loop) {
 }
 
 bool LoopRunner::RunLoop() {
+  thread_id_ = gettid();
   for (;;) {
     if (work_ != nullptr && !RunWork()) return true;
     // In this order, the io_context's stop by Stop can't be lost.

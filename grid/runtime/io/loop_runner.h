@@ -124,6 +124,8 @@ class LoopRunner final : private BlockingTurns {
   // Any thread. Makes the loop count a run once its present event is over, ahead of all that wait.
   void Probe() { io_.stop(); }
   uint64_t runs() const { return runs_.load(std::memory_order_relaxed); }
+  // The kernel's id of the thread that has the loop. Any thread.
+  int thread_id() const { return thread_id_; }
 
   LoopMeter& meter() { return meter_; }
   uint64_t takeovers() const { return takeovers_.load(std::memory_order_relaxed); }
@@ -151,6 +153,7 @@ class LoopRunner final : private BlockingTurns {
   std::optional<boost::asio::executor_work_guard<boost::asio::io_context::executor_type>> guard_;
   LoopMeter meter_;
   std::thread first_, second_;
+  std::atomic<int> thread_id_{0};
 
   // Of the thread that has the loop.
   PollHistory poll_history_;

@@ -57,7 +57,7 @@ absl::Status RunUntilSignal(const ServiceSteps& steps) {
     _exit(128 + number);
   };
   std::thread waiter;
-  if (!CreateThreads([&] { waiter = std::thread(await_signal); }).ok()) {
+  if (!CreateThreads([&] { waiter = NamedThread("grid-signals", await_signal); }).ok()) {
     signals.remove(SIGTERM);
     signals.remove(SIGINT);
     return steps.stop();

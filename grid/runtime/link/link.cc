@@ -59,9 +59,9 @@ std::string_view CauseName(CloseCause cause) {
     case CloseCause::kLocalClose:
       return "close-local";
     case CloseCause::kPeerClosed:
-      return "close-peer-closed";
+      return internal::kClosePeerClosed;
     case CloseCause::kPeerReplaced:
-      return "close-peer-replaced";
+      return internal::kClosePeerReplaced;
     case CloseCause::kTextFrame:
       return "close-text-frame";
     case CloseCause::kBadFrame:
@@ -459,7 +459,7 @@ void Link::OnStallTimer() {
   stalled_ = stuck >= kStalledAfter;
   if (now > stall_since_ && stuck >= config_.write_stall) {
     return Close(DisconnectedError("a write made no progress", Delivery::kMaybeExecuted),
-                 CloseCode::kPolicyViolation, "close-write-stall");
+                 CloseCode::kPolicyViolation, internal::kCloseWriteStall);
   }
   // After two checks without progress, a frozen peer must not keep the caller's memory.
   if (now > stall_since_ && session_.WriteKeepsPayloads() &&
@@ -560,7 +560,7 @@ void Link::Close(const absl::Status& status, CloseCode code, std::string_view ca
   Down(status, cause);
   const std::string reason(status.message().substr(0, 120));  // a close frame holds 123 bytes
   const bool extended = config_.session.extensions != Extensions();
-  if (extended && cause == "close-replaced") code = CloseCode::kReplaced;
+  if (extended && cause == internal::kCloseReplaced) code = CloseCode::kReplaced;
   // MinIO logs every close frame as an error. It stops by ending the socket, and so do we for its like.
   const bool quietly = code == CloseCode::kGoingAway && !extended;
   transport_->Close(quietly ? CloseCode::kNoFrame : code, reason);

@@ -11,6 +11,15 @@ namespace grid {
 
 class Link;
 
+namespace internal {
+// The causes of OnLinkDown that change what happens next. They are labels of a public counter too.
+inline constexpr std::string_view kClosePeerClosed = "close-peer-closed";
+inline constexpr std::string_view kClosePeerReplaced = "close-peer-replaced";
+inline constexpr std::string_view kCloseReplaced = "close-replaced";
+inline constexpr std::string_view kCloseRevoked = "close-revoked";
+inline constexpr std::string_view kCloseWriteStall = "close-write-stall";
+}  // namespace internal
+
 // Called on the loop's thread. Outlives the link.
 class LinkOwner {
  public:

@@ -128,7 +128,7 @@ asio::awaitable<void> RunningCall::RunCoroutine(std::unique_ptr<RunningCall> cal
         std::get<SingleCoroutine>(call->entry().function)(std::move(payload), call->context_);
     result = co_await std::move(running);
   } catch (...) {
-    result = absl::InternalError(internal::ExceptionText(std::current_exception()));
+    result = internal::ExceptionError();
   }
   Answer(std::move(call), std::move(result));
 }

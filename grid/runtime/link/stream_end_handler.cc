@@ -143,7 +143,7 @@ asio::awaitable<void> StreamEnd::RunCoroutine(std::shared_ptr<StreamEnd> end) {
         std::get<StreamCoroutine>(end->entry_->function)(stream, *end->context_);
     status = co_await std::move(running);
   } catch (...) {
-    status = absl::InternalError(internal::ExceptionText(std::current_exception()));
+    status = internal::ExceptionError();
   }
   end->Finish(std::move(status));
 }

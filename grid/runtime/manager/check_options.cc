@@ -35,7 +35,8 @@ absl::Status CheckOptions(const ManagerOptions& options) {
   }
   if (!options.client && !url.ok()) {
     return absl::InvalidArgumentError(
-        absl::StrCat("ManagerOptions::local: ", std::string(url.status().message())));
+        absl::StrCat("ManagerOptions::local: ", std::string(url.status().message()),
+                     "; only a client (client = true) may have another name"));
   }
   if (!options.cluster.empty() && !IsClientName(options.cluster)) {
     return OutOfRange("cluster", "up to 255 printable characters without spaces");

@@ -69,7 +69,10 @@ void Incoming::OnMessage(BytesView message) {
   if (!member && !(client && IsClientName(request->host))) {
     return Refuse("unknown-host", absl::NotFoundError(absl::StrCat(
                                       "unknown incoming host: ", Printable(request->host),
-                                      members_name ? " as a client" : "")));
+                                      members_name ? " as a client"
+                                      : client     ? ""
+                                               : "; list exactly this name at the server (AddPeer, "
+                                                 "members), or set client = true")));
   }
   // A client under a member's name is kept apart, under a name that no caller can state.
   std::string name = request->host;

@@ -57,6 +57,7 @@ absl::StatusOr<uint16_t> ManagerCore::StartListening(const std::string& address)
   if (!peers.ok()) return peers.status();
   absl::StatusOr<uint16_t> port = acceptor_.Listen(address);
   if (!port.ok()) {
+    context_.loops->NoteFailedStart(port.status());
     StopAsync([] {});
     return port;
   }
@@ -100,7 +101,12 @@ absl::Status ManagerCore::Check() {
 // Everything but the peers, which are to be started next.
 absl::StatusOr<ManagerCore::PeerList> ManagerCore::Open() {
   const absl::StatusOr<std::shared_ptr<Network>> network = MakeNetwork();
-  if (!network.ok()) return network.status();
+  if (!network.ok()) {
+    // The options can't change, but a missing certificate may appear.
+    const bool valid = CheckOptions(context_.options).ok() && context_.codec.ok();
+    NoteFailedStart(network.status(), valid ? StartFailure::kRepeatable : StartFailure::kFinal);
+    return network.status();
+  }
   PeerList peers;
   {
     std::unique_lock lock(mutex_);
@@ -110,11 +116,16 @@ absl::StatusOr<ManagerCore::PeerList> ManagerCore::Open() {
                                     : "the manager has been stopped and can't start again");
     }
     // With the lock held: a peer added, or a stop asked for, from now on finds the threads running.
-    const absl::Status started = CreateThreads([this] {
+    absl::Status started = CreateThreads([this] {
       context_.workers->Start();
       context_.loops->Start(context_.options.log);
     });
+    start_failure_ = StartFailure::kNone;
+    // A program that brings all threads gets none from a plain manager.
+    if (started.ok() && (context_.options.io_contexts.empty() || !context_.options.worker_executor))
+      started = Watch();
     if (!started.ok()) {
+      context_.loops->NoteFailedStart(started);
       lock.unlock();
       StopAsync([] {});
       Join();
@@ -153,6 +164,37 @@ absl::StatusOr<ManagerCore::PeerList> ManagerCore::Open() {
                  "accepted; set --jwt-audience (JwtOptions::audience)");
   }
   return peers;
+}
+
+void ManagerCore::NoteFailedStart(const absl::Status& why, StartFailure kind) {
+  if (Inherited()) return;
+  std::unique_lock lock(mutex_);
+  if (phase_ != Phase::kNew) return;
+  context_.loops->NoteFailedStart(why);
+  start_failure_ = kind;
+  const PeerList peers = AllPeers();
+  lock.unlock();
+  // Create no thread unless a call waits, because the program may still fork to become a daemon.
+  if (std::ranges::any_of(peers, &Peer::HasWaiters)) Watch().IgnoreError();
+}
+
+absl::Status ManagerCore::Watch() {
+  if (!in_real_time_ || Inherited()) return absl::OkStatus();
+  context_.loops->BeginWatch();
+  return CreateThreads([this] { context_.workers->SetWatchdog([this] { return RunWatchdog(); }); });
+}
+
+Duration ManagerCore::RunWatchdog() {
+  context_.loops->CheckBlocked(std::chrono::steady_clock::now());
+  const StartFailure failure = start_failure_;
+  if (failure == StartFailure::kNone) return IoLoops::kWatchInterval;
+  std::unique_lock lock(mutex_);
+  const PeerList peers = AllPeers();
+  lock.unlock();
+  TimePoint next = context_.clock->Now() + IoLoops::kWatchInterval;
+  for (const auto& peer : peers)
+    next = std::min(next, peer->EndDueWaiters(/*all=*/failure == StartFailure::kFinal));
+  return next - context_.clock->Now();
 }
 
 ManagerCore::PeerList ManagerCore::AllPeers() const {
@@ -435,8 +477,10 @@ std::shared_ptr<Peer> ManagerCore::FindOrMissing(const std::string& host) {
     return Self();
   }
   auto missing = std::make_shared<Peer>(shared_from_this(), host, 0);
-  missing->Shutdown(absl::NotFoundError(absl::StrCat(host, " is not a peer: call AddPeer first")),
-                    nullptr);
+  missing->Shutdown(
+      absl::NotFoundError(absl::StrCat(
+          host, " is not a peer: call AddPeer first; if it is a client, it is not connected")),
+      nullptr);
   return missing;
 }
 
@@ -450,9 +494,7 @@ std::shared_ptr<Peer> ManagerCore::Self() {
   if (!stopped) self_ = self;
   lock.unlock();
   if (phase == Phase::kRunning) self->Start();
-  if (stopped) {
-    self->Shutdown(DisconnectedError("the manager has been stopped", Delivery::kNotSent), nullptr);
-  }
+  if (stopped) self->Shutdown(ManagerStoppedError(Delivery::kNotSent), nullptr);
   return self;
 }
 

@@ -107,6 +107,15 @@ class ManagerCore final : public std::enable_shared_from_this<ManagerCore> {
   void ListCalls(size_t limit, bool library, std::function<void(CallsInFlight)> done);
   std::vector<StuckHandlers> Stuck() const;  // of all routes
 
+  // Runs the watchdog now, and then regularly. It logs blocked threads, and after a failed start it
+  // ends the waiting calls, which have no I/O thread for their timers. Does nothing on a virtual clock.
+  absl::Status Watch();
+  // Lets later errors name `why`. Calls wait for a repeated Start until their deadline, unless it can't
+  // succeed. Does nothing once the manager has started or stopped.
+  enum class StartFailure { kNone, kRepeatable, kFinal };
+  void NoteFailedStart(const absl::Status& why, StartFailure kind);
+  bool start_failed() const { return start_failure_ != StartFailure::kNone; }
+
   // Manager::WatchPeers.
   PeerWatch WatchPeers(std::function<void(const PeerEvent&)> function, PeerEvents::Guests guests);
   PeerEvents& events() { return events_; }
@@ -143,6 +152,8 @@ class ManagerCore final : public std::enable_shared_from_this<ManagerCore> {
   void BeginStop(absl::AnyInvocable<void()> stopped);
   void StartDrainTimer(TimePoint deadline);
   void WatchStop();
+  Duration RunWatchdog();
+  absl::Status ManagerStoppedError(Delivery delivery) const;
   absl::StatusOr<std::shared_ptr<Network>> MakeNetwork() const;
   void WatchSettings(const std::shared_ptr<Network>& network);
   // First loop. Acts on changed settings, and plans the next look.
@@ -186,6 +197,7 @@ class ManagerCore final : public std::enable_shared_from_this<ManagerCore> {
   // For each loop, the requests of ListCalls that it has yet to run.
   std::vector<std::atomic<int>> listings_ = std::vector<std::atomic<int>>(context_.loops->size());
   std::atomic<bool> draining_{false};
+  std::atomic<StartFailure> start_failure_{StartFailure::kNone};
   std::mutex join_mutex_;  // held by Join while it waits
   mutable std::mutex mutex_;
   Phase phase_ ABSL_GUARDED_BY(mutex_) = Phase::kNew;

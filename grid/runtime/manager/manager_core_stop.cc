@@ -132,14 +132,18 @@ void ManagerCore::BeginStop(absl::AnyInvocable<void()> stopped) {
   }
   context_.alarms->Close();
   acceptor_.Close();
-  const absl::Status why =
-      DisconnectedError("the manager has been stopped", Delivery::kMaybeExecuted);
+  const absl::Status why = ManagerStoppedError(Delivery::kMaybeExecuted);
   for (const auto& peer : peers) peer->Shutdown(why, activity);
   if (activity != nullptr) {
     context_.loops->PostIfRunning(0, [self = shared_from_this(), activity] { self->WatchStop(); });
   }
   activity.reset();
   if (stopped != nullptr) stopped();
+}
+
+absl::Status ManagerCore::ManagerStoppedError(Delivery delivery) const {
+  return DisconnectedError("the manager has been stopped" + context_.loops->StartFailure(),
+                           delivery);
 }
 
 void ManagerCore::WatchStop() {

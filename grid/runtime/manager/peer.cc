@@ -223,7 +223,7 @@ void Peer::Establish(Established established) {
   auto shared = std::make_shared<Established>(std::move(established));
   auto close = [self = shared_from_this(), old, here, shared] {
     old->Close(DisconnectedError(kReplaced, Delivery::kMaybeExecuted), CloseCode::kNormal,
-               "close-replaced");
+               kCloseReplaced);
     here->Post([self, shared] { self->Establish(std::move(*shared)); });
   };
   old->loop().Post(std::move(close));
@@ -337,7 +337,7 @@ void Peer::OnLinkDown(Link& link, const absl::Status& why, std::string_view caus
   std::shared_ptr<Link> keep;  // not destroyed under the lock
   Activity serving;
   local_[link.loop().index()] = nullptr;
-  const bool replaced_by_peer = cause == "close-peer-replaced";
+  const bool replaced_by_peer = cause == kClosePeerReplaced;
   bool redial = false;
   bool orderly = false;
   const TimePoint now = context_.clock->Now();
@@ -356,9 +356,9 @@ void Peer::OnLinkDown(Link& link, const absl::Status& why, std::string_view caus
     orderly = std::exchange(peer_drain_, DrainScope::kNone) == DrainScope::kAll ||
               state_ == ConnectionState::kShutdown;
     AddCounters(link.counters(), &totals_);
-    Count(replaced_by_peer ? "close-peer-closed" : cause);
+    Count(replaced_by_peer ? kClosePeerClosed : cause);
     // The end that accepts presents no token, so a reverse dial would let a revoked peer in again.
-    if (cause == "close-revoked") has_identity_ = false;
+    if (cause == kCloseRevoked) has_identity_ = false;
     last_error_ = std::string(why.message());
     if (state_ != ConnectionState::kShutdown) {
       state_ = ConnectionState::kConnecting;
@@ -366,9 +366,15 @@ void Peer::OnLinkDown(Link& link, const absl::Status& why, std::string_view caus
       place_->Set(home_.index, UseOfHome());
     }
   }
-  context_.Log(level(),
+  // Warn about a silent peer, because it has held up calls for many seconds. Clients choose their own
+  // names, so they share one rate limit.
+  const bool silent =
+      cause == kCloseWriteStall || cause.ends_with(SessionEndName(SessionEnd::kPingTimeout));
+  const bool warns = silent && context_.WarningIsDue(is_client() ? "silence" : "silence " + host_);
+  context_.Log(warns ? LogLevel::kWarning : level(),
                absl::StrCat(orderly ? "end of the connection to " : "lost the connection to ",
-                            host_, ": ", std::string(why.message())));
+                            warns && is_client() ? link.caller().Describe() : host_, ": ",
+                            std::string(why.message())));
   Report(PeerEvent::Kind::kDisconnected, link, why, link.activity());
   for (const auto& weak : aliases) {
     if (const auto alias = weak.lock()) alias->OnSharedLinkDown(why, link.activity());
@@ -377,7 +383,7 @@ void Peer::OnLinkDown(Link& link, const absl::Status& why, std::string_view caus
     core_->OnClientGone(*this);
     Shutdown(why, link.activity());
   }
-  if (unlisted() && cause != "close-replaced") core_->OnUnlistedGone(*this);
+  if (unlisted() && cause != kCloseReplaced) core_->OnUnlistedGone(*this);
   serving.reset();
   if (!redial) return;
   // The fallback for releases up to 0.5.0, which do not send CloseCode::kReplaced.
@@ -385,7 +391,7 @@ void Peer::OnLinkDown(Link& link, const absl::Status& why, std::string_view caus
   // A node that accepts and closes at once is not dialed in a tight loop, and neither do two clients
   // with one name evict each other in one.
   const Timeouts& timeouts = context_.options.timeouts;
-  const bool evicted = cause == "close-replaced" || replaced_by_peer || replaced_by_old_release;
+  const bool evicted = cause == kCloseReplaced || replaced_by_peer || replaced_by_old_release;
   const bool worked = lasted >= (evicted ? timeouts.redial_max : timeouts.redial_min / 8);
   home_.loop().Post([self = shared_from_this(), worked] { self->Connect(worked); });
 }
@@ -427,8 +433,7 @@ void Peer::OnPeerDraining(Link& link, DrainScope scope) {
     if (std::exchange(peer_drain_, scope) != DrainScope::kNone) return;
     link_loop_.store(nullptr, std::memory_order_release);
   }
-  context_.Log(guest() ? LogLevel::kDebug : LogLevel::kInfo,
-               absl::StrCat(host_, " is draining and accepts no new calls"));
+  context_.Log(guest() ? LogLevel::kDebug : LogLevel::kInfo, absl::StrCat(host_, kPeerDrains));
 }
 
 void Peer::Shutdown(const absl::Status& why, Activity activity) {
@@ -437,12 +442,13 @@ void Peer::Shutdown(const absl::Status& why, Activity activity) {
 
 void Peer::EndRelay(Activity activity) {
   End(DisconnectedError("the client has gone", Delivery::kMaybeExecuted), std::move(activity),
-      "close-peer-closed");
+      kClosePeerClosed);
 }
 
 void Peer::Replace(Activity activity) {
-  End(DisconnectedError(kReplaced, Delivery::kMaybeExecuted), std::move(activity),
-      "close-replaced");
+  const std::string why =
+      std::string(kReplaced) + "; if clients share a name, leave ManagerOptions::local empty";
+  End(DisconnectedError(why, Delivery::kMaybeExecuted), std::move(activity), kCloseReplaced);
 }
 
 void Peer::End(const absl::Status& why, Activity activity, std::string_view cause) {

@@ -441,17 +441,15 @@ absl::Status Peer::NotConnected() {
     return WithDelivery(shutdown_why_, Delivery::kNotSent);
   }
   if (peer_drain_ != DrainScope::kNone) return DrainingError();
-  return DisconnectedError(last_error_.empty()
-                               ? absl::StrCat("not connected to ", host_)
-                               : absl::StrCat("not connected to ", host_, ": ", last_error_),
-                           Delivery::kNotSent);
+  std::string cause = last_error_.empty() ? context_.loops->StartFailure() : ": " + last_error_;
+  if (cause.empty()) cause = " yet; the option wait_for_ready waits for the connection";
+  return DisconnectedError(absl::StrCat("not connected to ", host_, cause), Delivery::kNotSent);
 }
 
 absl::Status Peer::DrainingError() {
   Count(Drop::kPeerDraining);
-  return WithDelivery(
-      absl::UnavailableError(absl::StrCat(host_, " is draining and accepts no new calls")),
-      Delivery::kRejected);
+  return WithDelivery(absl::UnavailableError(absl::StrCat(host_, kPeerDrains)),
+                      Delivery::kRejected);
 }
 
 absl::Status Peer::CheckOwnDrain(HandlerId handler, const SubrouteId* subroute, ParentCall parent) {
@@ -580,6 +578,7 @@ void Peer::ListIn(CallList& list) const {
 
 void Peer::WatchDeadlines() {
   home_.PostIfRunning([self = shared_from_this()] { self->ExpireWaiters(); });
+  if (core_->start_failed()) core_->Watch().IgnoreError();
 }
 
 void Peer::EndWaiter(uint64_t number, const absl::Status& why) {
@@ -591,29 +590,30 @@ void Peer::EndWaiter(uint64_t number, const absl::Status& why) {
   if (ended.has_value()) ended->ready(why);
 }
 
-// Home loop: ends who has waited long enough, and sets the timer for the next.
-void Peer::ExpireWaiters() {
+bool Peer::HasWaiters() const {
+  std::lock_guard lock(mutex_);
+  return waiters_.line().size() > 0;
+}
+
+TimePoint Peer::EndDueWaiters(bool all) {
   const TimePoint now = context_.clock->Now();
-  std::vector<Waiter> expired;
-  TimePoint next;
-  absl::Status why;
-  {
-    std::lock_guard lock(mutex_);
-    if (state_ == ConnectionState::kShutdown) return;
-    expired = waiters_.TakeDue(now);
-    next = waiters_.line().next_deadline();
-    why = WithDelivery(
-        absl::DeadlineExceededError(absl::StrCat("no connection to ", host_, " before the deadline",
-                                                 last_error_.empty() ? "" : ": ", last_error_)),
-        Delivery::kNotSent);
-  }
-  for (Waiter& waiter : expired) {
-    if (waiter.pauses) {
-      waiter.ready(std::shared_ptr<Link>());
-    } else {
-      waiter.ready(why);
-    }
-  }
+  std::unique_lock lock(mutex_);
+  std::vector<Waiter> due = all ? waiters_.TakeAll() : waiters_.TakeDue(now);
+  const TimePoint next = waiters_.line().next_deadline();
+  if (due.empty()) return next;
+  const absl::Status why = NotSent(absl::Status(
+      all ? absl::StatusCode::kFailedPrecondition : absl::StatusCode::kDeadlineExceeded,
+      absl::StrCat("no connection to ", host_, all ? "" : " before the deadline",
+                   last_error_.empty() ? context_.loops->StartFailure() : ": ", last_error_)));
+  lock.unlock();
+  for (Waiter& waiter : due)
+    waiter.pauses && !all ? waiter.ready(std::shared_ptr<Link>()) : waiter.ready(why);
+  return next;
+}
+
+// Runs on the home loop.
+void Peer::ExpireWaiters() {
+  const TimePoint next = EndDueWaiters();
   if (next == TimePoint::max()) return;
   if (wait_timer_ == nullptr) {
     wait_timer_ = std::make_unique<LoopTimer>(home_.loop().io(), *context_.clock,

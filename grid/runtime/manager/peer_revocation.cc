@@ -76,7 +76,7 @@ void Peer::ApplyRevocations() {
     if (!valid.ok()) {
       const absl::string_view why = valid.message();
       return link->Close(DisconnectedError({why.data(), why.size()}, Delivery::kMaybeExecuted),
-                         CloseCode::kPolicyViolation, "close-revoked");
+                         CloseCode::kPolicyViolation, kCloseRevoked);
     }
     if (!core->context().has_rules) return;
     link->EndStreamsUnless(

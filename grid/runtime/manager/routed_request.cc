@@ -91,7 +91,7 @@ void RoutedRequest::BeginRound() {
   }
   if (!error_.ok() && !route_->MayRetry()) return Fail(error_);
   std::shared_ptr<Peer> peer = route_->First();
-  if (peer == nullptr) return Fail(absl::UnavailableError("the group has no peers"));
+  if (peer == nullptr) return Fail(EmptyGroupError());
   ++rounds_.made;
   error_ = absl::OkStatus();
   answered_ = reached_ = false;

@@ -174,6 +174,11 @@ void CompleteAt(const Peer& peer, ReplyHandler completion, absl::StatusOr<Buffer
 // Whether an error shows that the peer or its subroute has failed. kNotFound, for one, does not.
 bool IsPeerFailure(const absl::Status& error);
 
+inline absl::Status EmptyGroupError() {
+  return absl::UnavailableError(
+      "the group has no peers; a View has only those hosts that its group has under the same name");
+}
+
 }  // namespace grid::internal
 
 #endif  // GRID_GRID_RUNTIME_MANAGER_ROUTED_REQUEST_H_

@@ -12,6 +12,7 @@
 #include <utility>
 
 #include "absl/strings/str_cat.h"
+#include "handlers/background.h"
 #include "handlers/internal/resources.h"
 
 namespace grid {
@@ -99,7 +100,20 @@ void WorkerPool::Start() {
   std::lock_guard lock(mutex_);
   AddSpares(options_.scheduler.threads);
   UseSpares(options_.scheduler.threads);
-  monitor_ = std::thread([this] { Monitor(); });
+  StartMonitor();
+}
+
+void WorkerPool::SetWatchdog(std::function<Duration()> check) {
+  std::lock_guard lock(mutex_);
+  watchdog_ = std::move(check);
+  watchdog_due_ = true;
+  StartMonitor();
+  watch_.notify_one();
+}
+
+void WorkerPool::StartMonitor() {
+  if (stopping_ || monitor_.joinable()) return;
+  monitor_ = internal::NamedThread("grid-monitor", [this] { Monitor(); });
 }
 
 bool WorkerPool::Submit(WorkerTasks& tasks, Loan* loan, bool may_defer) {
@@ -417,11 +431,12 @@ void WorkerPool::Monitor() {
   using Clock = std::chrono::steady_clock;
   const auto stopping = [this]() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_) { return stopping_; };
   Clock::time_point quiet_until = Clock::time_point::min();
+  Clock::time_point next_check = Clock::time_point::max();
   bool was_exhausted = false;
   std::unique_lock lock(mutex_);
   while (!stopping_) {
-    watch_.wait(lock, [&]() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_) {
-      return watching_ || !ended_.empty() || stopping_;
+    watch_.wait_until(lock, next_check, [&]() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_) {
+      return watching_ || !ended_.empty() || stopping_ || watchdog_due_;
     });
     Workers ended;
     ended.swap(ended_);
@@ -436,10 +451,15 @@ void WorkerPool::Monitor() {
       if (!trouble.empty() && !was_exhausted) ++exhausted_;
       was_exhausted = !trouble.empty();
     }
+    const bool due = std::exchange(watchdog_due_, false) || Clock::now() >= next_check;
+    const std::function<Duration()> check = due ? watchdog_ : nullptr;
     lock.unlock();
+    if (check != nullptr) next_check = Clock::now() + check();
     for (Worker& worker : ended) worker.thread.join();
     if (!trouble.empty() && Clock::now() >= quiet_until) {
-      options_.log->Log(LogLevel::kWarning, trouble);
+      // Log on another thread, because a log that blocks must not stop the watchdog.
+      internal::RunInBackground(
+          [log = options_.log, trouble] { log->Log(LogLevel::kWarning, trouble); });
       quiet_until = Clock::now() + kWarnEvery;
     }
     lock.lock();
@@ -477,7 +497,8 @@ void WorkerPool::ObserveCpu(std::unique_lock<std::mutex>& lock) {
 void WorkerPool::AddSpares(size_t threads) {
   while (workers_.size() + spares_.size() < threads) {
     Workers one(1);
-    one.front().thread = std::thread([this, worker = one.begin()] { Work(worker); });
+    one.front().thread =
+        internal::NamedThread("grid-worker", [this, worker = one.begin()] { Work(worker); });
     spares_.splice(spares_.end(), one);
   }
 }

@@ -38,6 +38,7 @@
 #include <condition_variable>
 #include <cstddef>
 #include <cstdint>
+#include <functional>
 #include <list>
 #include <map>
 #include <memory>
@@ -94,6 +95,9 @@ class WorkerPool final : public std::enable_shared_from_this<WorkerPool> {
 
   // Throws std::system_error if the system refuses a thread.
   void Start();
+  // The monitor thread calls `check` at once, and again after the time that it returns, until Stop.
+  // Starts that thread if necessary, and then throws as Start does.
+  void SetWatchdog(std::function<Duration()> check);
   // Runs or rejects each of `tasks`, and leaves that empty.
   void Submit(WorkerTasks& tasks) { Submit(tasks, nullptr); }
   // Also recalls the caller's `loan`, so that its later tasks do not overtake these. With `may_defer` it
@@ -188,6 +192,7 @@ class WorkerPool final : public std::enable_shared_from_this<WorkerPool> {
   void Watch() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_) {
     if (!std::exchange(watching_, true)) watch_.notify_one();
   }
+  void StartMonitor() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   void Monitor();
   void ObserveCpu(std::unique_lock<std::mutex>& lock)
       ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_) ABSL_NO_THREAD_SAFETY_ANALYSIS;
@@ -224,6 +229,8 @@ class WorkerPool final : public std::enable_shared_from_this<WorkerPool> {
   size_t busy_looks_ ABSL_GUARDED_BY(mutex_) = 0;  // in a row, with many shortages
   Workers ended_ ABSL_GUARDED_BY(mutex_);          // to be joined by the monitor
   uint64_t exhausted_ ABSL_GUARDED_BY(mutex_) = 0;
+  std::function<Duration()> watchdog_ ABSL_GUARDED_BY(mutex_);
+  bool watchdog_due_ ABSL_GUARDED_BY(mutex_) = false;
 };
 
 // Returns a Permit to its pool when it is destroyed or reset. The pool must outlive that.

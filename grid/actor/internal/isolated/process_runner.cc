@@ -375,7 +375,9 @@ void IsolatedProcess::Reap(bool wait) {
 
 void IsolatedProcess::OnReaped(int status) {
   const auto self = shared_from_this();
-  const std::string text = absl::StrCat("the process of ", name_, " ", EndText(status));
+  const std::string text = absl::StrCat(
+      "the process of ", name_, " ", EndText(status),
+      start_ && WIFEXITED(status) ? "; check that main begins with RunIsolatedActor" : "");
   limit_timer_.Clear();
   const absl::Status why = failed_.ok() ? absl::UnavailableError(text) : failed_;
   end_.emplace();

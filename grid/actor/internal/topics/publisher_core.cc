@@ -40,12 +40,15 @@ void StartCancellable(Cancellation& cancellation, const auto& start) {
   cancellation.OnCancel([signal] { signal->emit(asio::cancellation_type::terminal); });
 }
 
-absl::Status CheckPublisher(const RecipientsCore* to, const PublisherOptions& options) {
+absl::Status CheckPublisher(const RecipientsCore* to, const PublisherOptions& options,
+                            const absl::Status& refusal) {
+  if (!refusal.ok()) return refusal;
   if (to == nullptr) return absl::FailedPreconditionError("there is no actor system");
   const Routing& routing = to->routing();
   if (routing.one() || routing.mode() == Routing::Mode::kFirst) {
     return absl::InvalidArgumentError(
-        absl::StrCat("routing: ", routing.ToString(), " does not select all subscribers"));
+        absl::StrCat("routing: ", routing.ToString(),
+                     " does not select all subscribers; use Routing::All with Selector::Under"));
   }
   return options.Check();
 }
@@ -80,8 +83,9 @@ absl::Status StoppedSystem() {
 }  // namespace
 
 std::shared_ptr<PublisherCore> PublisherCore::Make(std::shared_ptr<RecipientsCore> to,
-                                                   const PublisherOptions& options) {
-  std::shared_ptr<PublisherCore> core(new PublisherCore(std::move(to), options));
+                                                   const PublisherOptions& options,
+                                                   const absl::Status& refusal) {
+  std::shared_ptr<PublisherCore> core(new PublisherCore(std::move(to), options, refusal));
   if (core->to_ == nullptr) return core;
   core->carrier_ = core->env().carrier();
   core->env().closing().OnCancel(IfAlive(core.get(), &PublisherCore::Close), core.get());
@@ -89,10 +93,11 @@ std::shared_ptr<PublisherCore> PublisherCore::Make(std::shared_ptr<RecipientsCor
   return core;
 }
 
-PublisherCore::PublisherCore(std::shared_ptr<RecipientsCore> to, const PublisherOptions& options)
+PublisherCore::PublisherCore(std::shared_ptr<RecipientsCore> to, const PublisherOptions& options,
+                             const absl::Status& refusal)
     : to_(std::move(to)),
       options_(ForRouting(options, to_.get())),
-      check_(CheckPublisher(to_.get(), options)),
+      check_(CheckPublisher(to_.get(), options, refusal)),
       id_(options_.id == 0 && to_ != nullptr ? env().NextNumber() : options_.id),
       incarnation_(to_ != nullptr ? env().NextNumber() : 0) {}
 

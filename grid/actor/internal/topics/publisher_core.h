@@ -48,7 +48,8 @@ class PublisherCore final : public std::enable_shared_from_this<PublisherCore> {
  public:
   // `to` may be null.
   static std::shared_ptr<PublisherCore> Make(std::shared_ptr<RecipientsCore> to,
-                                             const PublisherOptions& options);
+                                             const PublisherOptions& options,
+                                             const absl::Status& refusal);
   ~PublisherCore();
 
   // One of the two completions is set. With `on_absent`, it also waits for absent subscribers.
@@ -168,7 +169,8 @@ class PublisherCore final : public std::enable_shared_from_this<PublisherCore> {
   using MemberPtr = std::shared_ptr<Member>;
   using InterceptorPtr = std::shared_ptr<FrameInterceptor>;
 
-  PublisherCore(std::shared_ptr<RecipientsCore> to, const PublisherOptions& options);
+  PublisherCore(std::shared_ptr<RecipientsCore> to, const PublisherOptions& options,
+                const absl::Status& refusal);
 
   RecipientsContext& env() const { return to_->env(); }
   bool waits_for_slow() const { return options_.slow == PublisherOptions::Slow::kWaitFor; }
